@@ -51,9 +51,8 @@ endif()
 
 # Most of a compiler's time goes into headers, and into what each source makes of
 # their templates. Sources of a folder are therefore compiled together; names of
-# theirs that are for nobody else must differ within a folder. ./run lint reads
-# each by itself. With many cores, or to compile one source again and again,
-# fewer at a time are quicker.
+# theirs that are for nobody else must differ within a folder. With many cores, or to
+# compile one source again and again, fewer at a time are quicker.
 option(KV739_UNITY "Compile several sources of a folder at a time" ON)
 set(KV739_UNITY_SOURCES 100 CACHE STRING "How many of them, at most")
 
