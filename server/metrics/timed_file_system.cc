@@ -56,6 +56,10 @@ class TimedFileSystem : public wal::FileSystem {
   absl::Status CreateFilled(const std::string& path, uint64_t size) override {
     return below_->CreateFilled(path, size);
   }
+  absl::StatusOr<std::unique_ptr<wal::Filling>> BeginFilling(
+      const std::string& path, uint64_t size) override {
+    return below_->BeginFilling(path, size);
+  }
   absl::Status Rename(const std::string& from, const std::string& to) override {
     return below_->Rename(from, to);
   }

@@ -35,6 +35,16 @@ class File {
   virtual bool sync_on_write() const = 0;
 };
 
+// A file that is made piece by piece. Unless it became whole, it goes away with
+// this.
+class Filling {
+ public:
+  virtual ~Filling() = default;
+  // Writes the next piece. Returns how many bytes are missing: with 0 the file
+  // is whole, and synced.
+  virtual absl::StatusOr<uint64_t> Next() = 0;
+};
+
 class FileSystem {
  public:
   virtual ~FileSystem() = default;
@@ -48,6 +58,10 @@ class FileSystem {
   // Creates a file of `size` zero bytes that are written, not only reserved,
   // and syncs it. ALREADY_EXISTS when there is one.
   virtual absl::Status CreateFilled(const std::string& path, uint64_t size) = 0;
+  // The same in pieces, for who lets others use the disk between them. This one
+  // has a single piece.
+  virtual absl::StatusOr<std::unique_ptr<Filling>> BeginFilling(
+      const std::string& path, uint64_t size);
   virtual absl::Status Rename(const std::string& from,
                               const std::string& to) = 0;
   virtual absl::Status Remove(const std::string& path) = 0;

@@ -166,6 +166,71 @@ class PosixFile : public File {
   int direct_fd_ = -1;
 };
 
+// Past the page cache where that is possible: 64 MiB of pages that nobody will
+// read cost several times the writing itself, and have to be thrown out again.
+class PosixFilling : public Filling {
+ public:
+  PosixFilling(std::string path, int fd, uint64_t size)
+      : path_(std::move(path)),
+        fd_(fd),
+        size_(size),
+        direct_(fcntl(fd, F_SETFL, O_DIRECT) == 0),
+        zeros_(AllocateAligned(kFillBytes)) {
+    std::memset(zeros_.get(), 0, kFillBytes);
+  }
+  ~PosixFilling() override {
+    close(fd_);
+    if (!whole_) unlink(path_.c_str());  // what is there of it is of no use
+  }
+
+  absl::StatusOr<uint64_t> Next() override {
+    int error = WritePiece();
+    if (error == 0 && at_ == size_) error = Sync();
+    if (error == 0) return size_ - at_;
+    return Error(error, absl::StrCat("fill with ", size_, " bytes"), path_);
+  }
+
+ private:
+  int WritePiece() {
+    const absl::string_view piece(zeros_.get(),
+                                  std::min(kFillBytes, size_ - at_));
+    int error = WriteFully(fd_, at_, piece);
+    if (error == EINVAL && direct_) {
+      // Granted and refused, as some file systems do.
+      direct_ = false;
+      if (fcntl(fd_, F_SETFL, 0) != 0) return errno;
+      error = WriteFully(fd_, at_, piece);
+    }
+    if (error != 0) return error;
+    // Or a sync of the log beside it waits for all pieces at once. Errors come
+    // back with fsync.
+    if (!direct_) {
+      (void)sync_file_range(
+          fd_, static_cast<off64_t>(at_), static_cast<off64_t>(piece.size()),
+          SYNC_FILE_RANGE_WAIT_BEFORE | SYNC_FILE_RANGE_WRITE |
+              SYNC_FILE_RANGE_WAIT_AFTER);
+    }
+    at_ += piece.size();
+    return 0;
+  }
+
+  int Sync() {
+    if (fsync(fd_) != 0) return errno;
+    // Cached zeros would have to be thrown out by every direct write.
+    if (!direct_) posix_fadvise(fd_, 0, 0, POSIX_FADV_DONTNEED);
+    whole_ = true;
+    return 0;
+  }
+
+  const std::string path_;
+  const int fd_;
+  const uint64_t size_;
+  uint64_t at_ = 0;  // so much is written
+  bool direct_;
+  bool whole_ = false;
+  const AlignedBytes zeros_;
+};
+
 class PosixFileSystem : public FileSystem {
  public:
   absl::StatusOr<std::unique_ptr<File>> Open(const std::string& path,
@@ -182,14 +247,21 @@ class PosixFileSystem : public FileSystem {
   }
 
   absl::Status CreateFilled(const std::string& path, uint64_t size) override {
+    auto filling = BeginFilling(path, size);
+    if (!filling.ok()) return filling.status();
+    while (true) {
+      const absl::StatusOr<uint64_t> missing = (*filling)->Next();
+      if (!missing.ok()) return missing.status();
+      if (*missing == 0) return absl::OkStatus();
+    }
+  }
+
+  absl::StatusOr<std::unique_ptr<Filling>> BeginFilling(
+      const std::string& path, uint64_t size) override {
     const int fd =
         open(path.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0644);
     if (fd < 0) return Error(errno, "create", path);
-    const int error = Fill(fd, size);
-    close(fd);
-    if (error == 0) return absl::OkStatus();
-    unlink(path.c_str());  // what is there of it is of no use
-    return Error(error, absl::StrCat("fill with ", size, " bytes"), path);
+    return std::make_unique<PosixFilling>(path, fd, size);
   }
 
   absl::Status Rename(const std::string& from, const std::string& to) override {
@@ -228,43 +300,6 @@ class PosixFileSystem : public FileSystem {
     if (error != 0) return Error(error, "list", dir);
     std::sort(names.begin(), names.end());
     return names;
-  }
-
- private:
-  // Past the page cache where that is possible: 64 MiB of pages that nobody
-  // will read cost several times the writing itself, and have to be thrown out
-  // again.
-  static int Fill(int fd, uint64_t size) {
-    bool direct = fcntl(fd, F_SETFL, O_DIRECT) == 0;
-    const AlignedBytes zeros = AllocateAligned(kFillBytes);
-    std::memset(zeros.get(), 0, kFillBytes);
-    // Piece by piece, or a sync of the log beside it waits for all of them at
-    // once.
-    for (uint64_t at = 0; at < size; at += kFillBytes) {
-      const absl::string_view piece(zeros.get(),
-                                    std::min(kFillBytes, size - at));
-      int error = WriteFully(fd, at, piece);
-      if (error == EINVAL && direct) {
-        // Granted and refused, as some file systems do.
-        direct = false;
-        if (fcntl(fd, F_SETFL, 0) != 0) return errno;
-        error = WriteFully(fd, at, piece);
-      }
-      if (error != 0) return error;
-      if (!direct) FlushPiece(fd, at, piece.size());
-    }
-    if (fsync(fd) != 0) return errno;
-    // Cached zeros would have to be thrown out by every direct write.
-    if (!direct) posix_fadvise(fd, 0, 0, POSIX_FADV_DONTNEED);
-    return 0;
-  }
-
-  // Errors come back with fsync.
-  static void FlushPiece(int fd, uint64_t at, uint64_t size) {
-    (void)sync_file_range(fd, static_cast<off64_t>(at),
-                          static_cast<off64_t>(size),
-                          SYNC_FILE_RANGE_WAIT_BEFORE | SYNC_FILE_RANGE_WRITE |
-                              SYNC_FILE_RANGE_WAIT_AFTER);
   }
 };
 

@@ -203,6 +203,7 @@ absl::Status WalImpl::Flush() {
   counted_.disk_bytes += blocks.size();
   buffer_.Written(2 * kMaxWriteBytes);
   write_start_ = last_end_ = buffer_.end();
+  used_bytes_.store(last_end_);
   if (!active_listed_) {
     // Only now is the segment part of the log, and the one before it no more
     // the newest, which may never go.

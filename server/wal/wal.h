@@ -14,6 +14,7 @@
 #ifndef KV739_SERVER_WAL_WAL_H_
 #define KV739_SERVER_WAL_WAL_H_
 
+#include <chrono>
 #include <cstdint>
 #include <memory>
 #include <optional>
@@ -139,6 +140,9 @@ class Wal {
   // final, the log goes on until it needs the space.
   virtual absl::Status Maintain() = 0;
   virtual bool wants_maintenance() const = 0;  // any thread
+  // How long the next call of Maintain() had better wait: new segments that are
+  // filled as fast as the disk can leave no room for the log. Its thread.
+  virtual std::chrono::milliseconds maintenance_pause() const = 0;
 
   virtual WalStats stats() const = 0;  // any thread
   // Of the entries that the group's log holds, headers included. Any thread.

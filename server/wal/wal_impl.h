@@ -9,6 +9,8 @@
 #ifndef KV739_SERVER_WAL_WAL_IMPL_H_
 #define KV739_SERVER_WAL_WAL_IMPL_H_
 
+#include <atomic>
+#include <chrono>
 #include <deque>
 #include <memory>
 #include <mutex>
@@ -37,6 +39,7 @@ class WalImpl : public Wal {
                                                 uint64_t max_bytes) override;
   absl::Status Maintain() override;
   bool wants_maintenance() const override;
+  std::chrono::milliseconds maintenance_pause() const override;
   WalStats stats() const override;
   uint64_t log_bytes(raft::GroupId group) const override;
 
@@ -84,6 +87,7 @@ class WalImpl : public Wal {
   absl::Status FreeDeadSegments();
   absl::Status Dispose(std::shared_ptr<Segment> segment);
   absl::Status FillSpares();
+  absl::Status FillPiece();
   absl::Status NoteLiveRecords();
   static std::vector<Rewrite> DecodeAll(absl::string_view window,
                                         uint64_t offset,
@@ -117,6 +121,12 @@ class WalImpl : public Wal {
   // ---- of the background thread ----
   uint64_t scan_segment_ = 0;  // whose live records are being collected
   uint64_t scan_offset_ = 0;
+  std::unique_ptr<Filling> filling_;  // the next spare
+  std::string filling_path_;
+  uint64_t missing_bytes_ = 0;  // of it
+
+  // Of the segment in use; the writer sets it.
+  std::atomic<uint64_t> used_bytes_ = 0;
 
   // ---- under mu_ ----
   mutable std::mutex mu_;

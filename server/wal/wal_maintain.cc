@@ -16,6 +16,8 @@ constexpr size_t kUnhurriedSegments = 2;
 constexpr uint32_t kExtraSpares = 1;
 // How much of an old segment is looked at in one read.
 constexpr uint64_t kScanBytes = 1 << 20;
+// Between two pieces of a new segment, while the log does not need it soon.
+constexpr std::chrono::milliseconds kFillingPause(50);
 
 }  // namespace
 
@@ -107,8 +109,8 @@ std::string WalImpl::NewFillingPath() {
   return Path(FillingName(next_file_id_++));
 }
 
-// One file per call. Its name need not be durable: a spare that is lost is
-// made again, and one that is taken has its directory synced then.
+// One piece per call. The file's name need not be durable: a spare that is lost
+// is made again, and one that is taken has its directory synced then.
 absl::Status WalImpl::FillSpares() {
   {
     std::lock_guard lock(mu_);
@@ -116,22 +118,45 @@ absl::Status WalImpl::FillSpares() {
       return absl::OkStatus();
     }
   }
-  const std::string path = NewFillingPath();
-  if (absl::Status s = fs_->CreateFilled(path, options_.segment_bytes);
-      !s.ok()) {
+  absl::Status s = FillPiece();
+  if (!s.ok()) {
+    filling_.reset();
     std::lock_guard lock(mu_);
     filling_blocked_ = true;
     return s;
   }
+  if (missing_bytes_ > 0) return s;
+  filling_.reset();
   std::string spare;
   {
     std::lock_guard lock(mu_);
     spare = Path(SpareName(next_file_id_++));
   }
-  if (absl::Status s = fs_->Rename(path, spare); !s.ok()) return s;
+  if (s = fs_->Rename(filling_path_, spare); !s.ok()) return s;
   std::lock_guard lock(mu_);
   spares_.push_back(std::move(spare));
   return absl::OkStatus();
+}
+
+absl::Status WalImpl::FillPiece() {
+  if (filling_ == nullptr) {
+    filling_path_ = NewFillingPath();
+    auto filling = fs_->BeginFilling(filling_path_, options_.segment_bytes);
+    if (!filling.ok()) return filling.status();
+    filling_ = *std::move(filling);
+  }
+  const absl::StatusOr<uint64_t> missing = filling_->Next();
+  if (!missing.ok()) return missing.status();
+  missing_bytes_ = *missing;
+  return absl::OkStatus();
+}
+
+// The spare is ready when half of the segment in use is.
+std::chrono::milliseconds WalImpl::maintenance_pause() const {
+  const bool behind =
+      options_.segment_bytes - missing_bytes_ < 2 * used_bytes_.load();
+  return filling_ == nullptr || behind ? std::chrono::milliseconds(0)
+                                       : kFillingPause;
 }
 
 // The records that `window`, which begins at `offset` of the segment, begins

@@ -95,6 +95,7 @@ class WalThreadImpl : public WalThread {
   std::condition_variable background_cv_;
   std::deque<ReadTask> reads_;
   bool maintenance_wanted_;
+  std::chrono::steady_clock::time_point maintenance_at_;  // not before
   bool background_stopping_ = false;
 
   // Last: they use all of the above.
@@ -198,8 +199,13 @@ void WalThreadImpl::Background() {
     ReadTask read;
     {
       std::unique_lock lock(background_mu_);
-      while (reads_.empty() && !maintenance_wanted_ && !background_stopping_) {
-        background_cv_.wait(lock);
+      while (reads_.empty() && !background_stopping_) {
+        if (!maintenance_wanted_) {
+          background_cv_.wait(lock);
+        } else if (background_cv_.wait_until(lock, maintenance_at_) ==
+                   std::cv_status::timeout) {
+          break;
+        }
       }
       if (!reads_.empty()) {
         read = std::move(reads_.front());
@@ -218,7 +224,11 @@ void WalThreadImpl::Background() {
     const absl::Status status = wal_->Maintain();
     // A full disk is met again by Append, when it really needs the space.
     if (!status.ok() && !absl::IsResourceExhausted(status)) Fail(status);
-    if (status.ok() && wal_->wants_maintenance()) AskForMaintenance();
+    if (status.ok() && wal_->wants_maintenance()) {
+      maintenance_at_ =
+          std::chrono::steady_clock::now() + wal_->maintenance_pause();
+      AskForMaintenance();
+    }
   }
 }
 

@@ -131,6 +131,39 @@ TEST_P(WalPosix, ReopensWithAllThatWasAppended) {
   }
 }
 
+// A new segment leaves the log room on the disk, until the log comes near it.
+TEST_P(WalPosix, SegmentsAreFilledAtThePaceOfTheLog) {
+  WalOptions options;
+  options.segment_bytes = 4 << 20;
+  options.direct = GetParam();
+  auto wal = *Wal::Open(fs_, dir_, options);
+  const auto append = [&](uint64_t index, uint64_t bytes) {
+    GroupWrite write;
+    write.group = raft::GroupId(1);
+    write.entries = {MakeEntry(1, index, std::string(bytes, 'x'))};
+    ASSERT_TRUE(wal->Append({write}).ok());
+  };
+  append(1, 100);
+  ASSERT_TRUE(wal->Maintain().ok());
+  EXPECT_GT(wal->maintenance_pause().count(), 0);
+  append(2, 1 << 20);
+  EXPECT_EQ(wal->maintenance_pause().count(), 0);
+  ASSERT_TRUE(wal->Maintain().ok());
+  ASSERT_TRUE(wal->Maintain().ok());
+  EXPECT_GT(wal->maintenance_pause().count(), 0);
+  EXPECT_EQ(wal->stats().spares, 0u);
+  ASSERT_TRUE(wal->Maintain().ok());
+  EXPECT_EQ(wal->stats().spares, 1u);
+  EXPECT_FALSE(wal->wants_maintenance());
+
+  // One that is not whole when the log is closed is not left behind.
+  append(3, 3 << 20);
+  ASSERT_TRUE(wal->Maintain().ok());
+  EXPECT_EQ(fs_->List(dir_)->size(), 3u);
+  wal.reset();
+  EXPECT_EQ(fs_->List(dir_)->size(), 2u);
+}
+
 // The limit on the size of files stands for a full disk: a file that could
 // not be filled is gone, and the message names it and the bytes.
 void FillBeyondTheLimit() {
