@@ -93,6 +93,12 @@ void Engine::OnDone(const OperationPtr& operation, NodeIndex node,
       request.kind == OpKind::kCas || request.kind == OpKind::kDeleteIf;
   const bool yes = conditional ? answer.swapped : answer.found;
   outcome.code = yes ? 0 : 1;
+  if (request.blind) {
+    // Servers of the first release tell all the same.
+    outcome.code = 0;
+    outcome.found = false;
+    outcome.value.clear();
+  }
   if (request.kind == OpKind::kOpenSession) {
     outcome.code = 0;
     outcome.session = answer.session;

@@ -65,6 +65,7 @@ struct Request {
   std::string key;
   std::string value;
   kv::Version expected = 0;                 // kCas, kDeleteIf
+  bool blind = false;                       // kPut: what was there is not told
   raft::GroupId group;                      // kOpenSession; of `given`
   std::shared_ptr<const ScanRequest> scan;  // kScan, which has no key
   bool stale = false;  // kGet, kScan: any replica may answer

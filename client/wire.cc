@@ -25,6 +25,7 @@ void FillOperation(const Outgoing& out, v1::Operation* message) {
       v1::PutRequest* put = message->mutable_put();
       put->set_key(request.key);
       put->set_value(request.value);
+      put->set_blind(request.blind);
       FillId(out, put->mutable_id());
       return;
     }

@@ -50,6 +50,7 @@ bool DecodeFields(Reader* in, Command* c) {
   if (!in->Fixed64(&c->stamp)) return false;
   switch (c->op) {
     case Op::kPut:
+    case Op::kSet:
     case Op::kDelete:
     case Op::kAppend:
     case Op::kCompareAndSwap:

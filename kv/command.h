@@ -28,6 +28,8 @@ enum class Op : uint8_t {
   kSlots = 9,           // `value` is a change of the group's slots, kv/slots.h
   // From feature level 1 on.
   kCompareAndDelete = 10,  // deletes when the version is `expected`
+  // From feature level 1 on: puts `value`, and does not look at what was there.
+  kSet = 11,
 };
 
 // Views into the caller's bytes or into the entry.
@@ -54,7 +56,7 @@ inline bool Removes(Op op) {
 }
 // Of those that write `key`.
 inline bool IsWrite(Op op) {
-  return op == Op::kPut || op == Op::kAppend || Removes(op) ||
+  return op == Op::kPut || op == Op::kSet || op == Op::kAppend || Removes(op) ||
          IsConditional(op);
 }
 

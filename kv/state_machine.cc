@@ -325,6 +325,7 @@ class StateMachineImpl : public StateMachine {
   // What a put or a delete replaces changes nothing of what it leaves:
   // followers need not look, unless the answer is kept for a session.
   bool AsksForOldValue(const Command& command) const {
+    if (command.op == Op::kSet) return false;
     return wants_old_values_ || command.session != 0 ||
            (command.op != Op::kPut && command.op != Op::kDelete);
   }
@@ -601,7 +602,9 @@ class StateMachineImpl : public StateMachine {
       if (!status.ok()) return status;
     }
     PendingWrites::Item& item = *key_item;
-    result->existed = item.found();
+    // A replica may know from the same batch what another would have to read.
+    const bool tells = command.op != Op::kSet;
+    result->existed = tells && item.found();
     if (IsConditional(command.op) && item.version() != command.expected &&
         !(KV739_PLANTED(C6_stale_compare) &&
           item.version() > command.expected)) {
@@ -616,7 +619,7 @@ class StateMachineImpl : public StateMachine {
       result->code = ApplyCode::kValueTooLarge;
       return absl::OkStatus();
     }
-    if (wants_old_values_ || command.session != 0) {
+    if (tells && (wants_old_values_ || command.session != 0)) {
       result->old_value = std::string(item.value());
     }
     result->version = meta_.last_version =

@@ -27,6 +27,9 @@ int MakeItem(const kv739_operation& from, Request* request) {
       return make(OpKind::kGet, false);
     case KV739_GET:
       return make(OpKind::kGet, false);
+    case KV739_SET:
+      request->blind = true;
+      return make(OpKind::kPut, true);
     case KV739_PUT:
       return make(OpKind::kPut, true);
     case KV739_DELETE:

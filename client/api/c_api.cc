@@ -47,13 +47,22 @@ struct Arguments {
   size_t value_length = 0;
   uint64_t expected = 0;
   bool stale = false;
+  bool blind = false;
 
   int Make(Request* request) const {
     request->stale = stale;
+    request->blind = blind;
     return MakeRequest(kind, key, key_length, has_value, value, value_length,
                        expected, request);
   }
 };
+
+Arguments Set(const void* key, size_t key_length, const void* value,
+              size_t value_length) {
+  Arguments set = {OpKind::kPut, key, key_length, true, value, value_length};
+  set.blind = true;
+  return set;
+}
 
 int Call(kv739_client* handle, const Arguments& arguments, int timeout_ms,
          kv739_result** result) {
@@ -272,6 +281,13 @@ int kv739_client_put(kv739_client* client, const void* key, size_t key_length,
               timeout_ms, result);
 }
 
+int kv739_client_set(kv739_client* client, const void* key, size_t key_length,
+                     const void* value, size_t value_length, int timeout_ms,
+                     kv739_result** result) {
+  return Call(client, Set(key, key_length, value, value_length), timeout_ms,
+              result);
+}
+
 int kv739_client_delete(kv739_client* client, const void* key,
                         size_t key_length, int timeout_ms,
                         kv739_result** result) {
@@ -328,6 +344,14 @@ int kv739_client_put_async(kv739_client* client, const void* key,
                            kv739_callback done, void* context) {
   return CallAsync(client,
                    {OpKind::kPut, key, key_length, true, value, value_length},
+                   timeout_ms, done, context);
+}
+
+int kv739_client_set_async(kv739_client* client, const void* key,
+                           size_t key_length, const void* value,
+                           size_t value_length, int timeout_ms,
+                           kv739_callback done, void* context) {
+  return CallAsync(client, Set(key, key_length, value, value_length),
                    timeout_ms, done, context);
 }
 

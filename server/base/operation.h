@@ -109,6 +109,7 @@ struct Operation {
   std::string key;
   std::string value;
   kv::Version expected = 0;  // of IsConditional()
+  bool blind = false;  // kPut: the answer need not say what was there before
   kv::SessionId session = 0;
   kv::Sequence sequence = 0;
   kv::Sequence floor = 0;

@@ -85,6 +85,7 @@ client::Request ToClientRequest(Operation* in) {
   request.key = std::move(in->key);
   request.value = std::move(in->value);
   request.expected = in->expected;
+  request.blind = in->blind;
   request.group = in->group;
   request.stale = IsStale(in->kind);
   if (in->session != 0 || in->kind == OpKind::kOpenSession) {

@@ -37,15 +37,16 @@ absl::Status ParseItem(const Json& json, BatchItem* item) {
           absl::StrCat(op, " takes a key",
                        removes ? " and if_version" : " and nothing else"));
     }
-  } else if (op != "put" && (op != "append" || conditional)) {
+  } else if (op != "put" && ((op != "append" && op != "set") || conditional)) {
     return absl::InvalidArgumentError(
         conditional ? "if_version goes with put and delete"
-                    : "op must be get, put, delete or append");
+                    : "op must be get, put, set, delete or append");
   } else {
     auto value = BytesOf(json, "value");
     if (!value.ok()) return value.status();
     item->value = *std::move(value);
     item->op = op == "append" ? BatchOp::kAppend
+               : op == "set"  ? BatchOp::kSet
                : conditional  ? BatchOp::kCas
                               : BatchOp::kPut;
   }
@@ -82,7 +83,8 @@ class Results {
       return {{"code", "version_differs"}, {"version", version}};
     }
     if (op != BatchOp::kGet) {
-      Json json = {{"code", "ok"}, {"existed", found}};
+      Json json = {{"code", "ok"}};
+      if (op != BatchOp::kSet) json["existed"] = found;
       if (!removes) json["version"] = version;
       return json;
     }
@@ -152,6 +154,9 @@ void RunBatch(KeyClient* client, std::vector<BatchItem> items,
         break;
       case BatchOp::kPut:
         client->Put(item.key, item.value, std::move(done));
+        break;
+      case BatchOp::kSet:
+        client->Set(item.key, item.value, std::move(done));
         break;
       case BatchOp::kCas:
         client->Cas(item.key, item.expected, item.value, std::move(done));

@@ -14,7 +14,7 @@ namespace kv739::gateway {
 
 inline constexpr size_t kMaxBatch = 1000;
 
-enum class BatchOp { kGet, kPut, kCas, kDelete, kDeleteIf, kAppend };
+enum class BatchOp { kGet, kPut, kSet, kCas, kDelete, kDeleteIf, kAppend };
 
 struct BatchItem {
   BatchOp op = BatchOp::kGet;

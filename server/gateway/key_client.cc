@@ -98,6 +98,13 @@ void KeyClient::Put(absl::string_view key, absl::string_view value, Done done) {
   });
 }
 
+void KeyClient::Set(absl::string_view key, absl::string_view value, Done done) {
+  Run<KeyAnswer>(std::move(done), [&](void* context) {
+    return kv739_client_set_async(client_, key.data(), key.size(), value.data(),
+                                  value.size(), 0, OnKey, context);
+  });
+}
+
 void KeyClient::Delete(absl::string_view key, Done done) {
   Run<KeyAnswer>(std::move(done), [&](void* context) {
     return kv739_client_delete_async(client_, key.data(), key.size(), 0, OnKey,

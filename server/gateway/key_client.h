@@ -50,6 +50,8 @@ class KeyClient {
 
   void Get(absl::string_view key, Done done);
   void Put(absl::string_view key, absl::string_view value, Done done);
+  // Put() that does not ask what was there.
+  void Set(absl::string_view key, absl::string_view value, Done done);
   void Delete(absl::string_view key, Done done);
   void Append(absl::string_view key, absl::string_view value, Done done);
   void Cas(absl::string_view key, uint64_t expected, absl::string_view value,

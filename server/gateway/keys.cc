@@ -180,6 +180,14 @@ void PutKey(KeyClient* client, const http::Request& request,
     write->reply = std::move(reply);
     return Write(std::move(write));
   }
+  if (!key->old && request.Header("prefer") == "return=minimal") {
+    return client->Set(
+        key->key, request.body,
+        [reply = std::move(reply)](const KeyAnswer& answer) mutable {
+          reply(answer.code < 0 ? Failure(answer.code, answer.problem)
+                                : Written(answer.result, false, 204));
+        });
+  }
   client->Put(key->key, request.body,
               [reply = std::move(reply),
                old = key->old](const KeyAnswer& answer) mutable {

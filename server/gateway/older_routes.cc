@@ -73,7 +73,7 @@ void OlderRoutes::PutText(const http::Request& request,
   if (request.body.size() > KV739_MAX_VALUE) {
     return reply(ValueTooLong(request.body.size()));
   }
-  client_->Put(*key, request.body,
+  client_->Set(*key, request.body,
                [this, key = *key,
                 reply = std::move(reply)](const KeyAnswer& answer) mutable {
                  if (answer.code < 0) {

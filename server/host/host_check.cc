@@ -139,6 +139,8 @@ bool CheckOperation(const HostOptions& options, const kv::ClusterMap& map,
           "are of this release";
       return false;
     }
+    // Servers of the first release would not know the command.
+    if (map.feature_level < 1) operation.blind = false;
     operation.group = GroupHere(map, options.self, map.SlotOf(operation.key));
     if (operation.session != 0 && map.feature_level > 0) {
       GoToSession(map, operation);

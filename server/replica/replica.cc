@@ -36,7 +36,7 @@ kv::Op CommandOp(OpKind kind) {
 
 raft::Payload EncodeRequest(const Operation& operation, kv::Version stamp) {
   kv::Command command;
-  command.op = CommandOp(operation.kind);
+  command.op = operation.blind ? kv::Op::kSet : CommandOp(operation.kind);
   command.stamp = stamp;
   command.session = operation.session;
   command.sequence = operation.sequence;

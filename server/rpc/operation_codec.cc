@@ -20,6 +20,7 @@ void DecodeRequest(v1::GetRequest* in, Operation* out) {
 }
 void DecodeRequest(v1::PutRequest* in, Operation* out) {
   out->kind = OpKind::kPut;
+  out->blind = in->blind();
   out->key = std::move(*in->mutable_key());
   out->value = std::move(*in->mutable_value());
   SetId(in->id(), out);

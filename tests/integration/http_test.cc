@@ -158,6 +158,24 @@ TEST_F(HttpTest, OperatorsSteerAndSeeWhatHasHappened) {
   EXPECT_GT(writes, 0u);
 }
 
+TEST_F(HttpTest, WhoDoesNotAskWhatWasThere) {
+  const std::string target = "/v1/kv/unasked";
+  for (const std::string value : {"a", "b"}) {
+    const HttpAnswer put =
+        Ask("PUT", target, value, {"Prefer: return=minimal"});
+    EXPECT_EQ(put.status, 204);
+    const HttpAnswer got = Ask("GET", target);
+    EXPECT_EQ(got.body, value);
+    EXPECT_EQ(got.header("etag"), put.header("etag"));
+  }
+  const HttpAnswer batch =
+      Ask("POST", "/v1/batch",
+          R"({"operations": [{"op": "set", "key": "unasked", "value": "c"}]})");
+  EXPECT_EQ(batch.json()["results"][0]["code"], "ok");
+  EXPECT_FALSE(batch.json()["results"][0].contains("existed"));
+  EXPECT_EQ(Ask("GET", target).body, "c");
+}
+
 TEST_F(HttpTest, ConditionalRequests) {
   const std::string target = "/v1/kv/conditional";
   EXPECT_EQ(Ask("PUT", target, "x", {"If-Match: \"1\""}).status, 412);

@@ -16,6 +16,8 @@ constexpr uint64_t kClientTick = 10 * kMillisecond;
 constexpr uint64_t kBrokenAfter = 2 * kSecond;
 // Versions of a key that a client remembers.
 constexpr size_t kKnown = 4;
+// One put in so many does not ask what was there before.
+constexpr uint64_t kBlindPuts = 8;
 
 server::OpKind KindOf(client::OpKind kind) {
   switch (kind) {
@@ -290,6 +292,8 @@ void SimClient::DrawWrite(test::Operation* operation,
     value.resize(p.value_bytes, 'x');
   }
   request->value = value;
+  request->blind =
+      operation->kind == test::Kind::kPut && next_value_ % kBlindPuts == 0;
 }
 
 // What is stored under the key as far as this answer tells.
@@ -334,6 +338,7 @@ void SimClient::Finished(int worker, Call* call) {
     operation.swapped =
         test::Compares(operation.kind) && outcome.code == KV739_OK;
     if (operation.kind != test::Kind::kAppend && !scan) Remember(operation);
+    if (call->request.blind) operation.seen.reset();
     ++world_->result().done;
     world_->result().swapped += operation.swapped ? 1 : 0;
     world_->result().deleted +=
@@ -438,6 +443,7 @@ void SimClient::SendTo(client::NodeIndex node) {
       operation.key = request.key;
       operation.value = request.value;
       operation.expected = request.expected;
+      operation.blind = request.blind;
       operation.session = out.identity.session;
       operation.sequence = out.identity.sequence;
       operation.floor = out.floor;

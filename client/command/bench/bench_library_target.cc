@@ -44,8 +44,8 @@ class ThreadsTarget : public BlockingTarget {
   Result Run(const Operation& o) override {
     if (o.kind == Kind::kScan) return Scan(o);
     if (o.write) {
-      const int code =
-          kv739_client_put(client_, o.key.data(), o.key.size(), o.value.data(),
+      const auto put = o.blind ? kv739_client_set : kv739_client_put;
+      const int code = put(client_, o.key.data(), o.key.size(), o.value.data(),
                            o.value.size(), timeout_ms_, nullptr);
       return ToResult(true, code, code < 0 ? kv739_last_error() : "");
     }
@@ -96,9 +96,10 @@ class LibraryAsyncTarget : public AsyncTarget {
                                      timeout_ms_, ScanDone, call);
     }
     if (o.write) {
-      return kv739_client_put_async(client_, o.key.data(), o.key.size(),
-                                    o.value.data(), o.value.size(), timeout_ms_,
-                                    Done, call);
+      const auto put =
+          o.blind ? kv739_client_set_async : kv739_client_put_async;
+      return put(client_, o.key.data(), o.key.size(), o.value.data(),
+                 o.value.size(), timeout_ms_, Done, call);
     }
     return kv739_client_get_async(client_, o.key.data(), o.key.size(),
                                   timeout_ms_, Done, call);

@@ -15,8 +15,8 @@ constexpr int kMaxPid = 4 << 20;
 constexpr int kKeySizeForInserts = 15;
 
 constexpr char kFooter[] =
-    R"(Workloads: put, get, and the core workloads of YCSB: a (half reads, half
-updates), b (95 % reads), c (reads), d (95 % reads of the newest keys, 5 %
+    R"(Workloads: put, set (puts that do not ask what was there before, as those of
+etcd), get, and the core workloads of YCSB: a (half reads, half updates), b (95 % reads), c (reads), d (95 % reads of the newest keys, 5 %
 inserts), e (95 % scans of 1 to 100 keys, 5 % inserts), f (half reads, half
 read-modify-writes). a, b, c, e and f choose keys by a zipfian distribution, put
 and get uniformly, d the latest. It writes keys that begin with "bench"; fill
@@ -41,7 +41,7 @@ also of one kind ("read.p99_ms"), errors, unknown, not_found, late, dropped.)";
 
 void AddWorkOptions(CLI::App* verb, BenchArguments* a) {
   verb->add_option("--workload", a->workload,
-                   "put, get, a, b, c, d, e or f (a)");
+                   "put, set, get, a, b, c, d, e or f (a)");
   verb->add_option("--mix", a->mix,
                    "instead: this percentage of reads, the rest updates")
       ->check(CLI::Range(0, 100));

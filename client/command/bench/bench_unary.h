@@ -77,6 +77,9 @@ class UnaryTarget : public AsyncTarget {
     } else if (o.write) {
       state.put_request.set_key(o.key);
       state.put_request.set_value(o.value.data(), o.value.size());
+      if constexpr (requires { state.put_request.set_blind(true); }) {
+        state.put_request.set_blind(o.blind);
+      }
       state.put =
           api_->StartPut(*route, &*state.context, state.put_request, &queue_);
       state.put->Finish(&state.put_response, &state.status, &state);

@@ -32,6 +32,7 @@ class MixSource : public Source {
     operation->kind = static_cast<Kind>(kind);
     const bool insert = operation->kind == Kind::kInsert;
     operation->write = insert || operation->kind == Kind::kUpdate;
+    operation->blind = mix_.blind;
     operation->number = insert ? keys_->NewKey() : chooser_.Next(&random_);
     FormatKey(operation->number, key_size_, &operation->key);
     if (operation->kind == Kind::kScan) {
@@ -79,7 +80,7 @@ class FillSource : public Source {
       return false;
     }
     operation->kind = Kind::kInsert;
-    operation->write = true;
+    operation->write = operation->blind = true;
     FormatKey(operation->number, key_size_, &operation->key);
     operation->value = values_->Pick(&random_);
     return true;
@@ -109,15 +110,18 @@ absl::StatusOr<Mix> MixOf(absl::string_view workload) {
   // Read, update, insert, read-modify-write, scan.
   if (workload == "get") return Mix{{100, 0, 0, 0}, Distribution::kUniform};
   if (workload == "put") return Mix{{0, 100, 0, 0}, Distribution::kUniform};
+  if (workload == "set")
+    return Mix{{0, 100, 0, 0}, Distribution::kUniform, true};
   if (workload == "a") return Mix{{50, 50, 0, 0}, Distribution::kZipfian};
   if (workload == "b") return Mix{{95, 5, 0, 0}, Distribution::kZipfian};
   if (workload == "c") return Mix{{100, 0, 0, 0}, Distribution::kZipfian};
   if (workload == "d") return Mix{{95, 0, 5, 0}, Distribution::kLatest};
   if (workload == "f") return Mix{{50, 0, 0, 50}, Distribution::kZipfian};
   if (workload == "e") return Mix{{0, 0, 5, 0, 95}, Distribution::kZipfian};
-  return absl::InvalidArgumentError(absl::StrCat("no such workload: ", workload,
-                                                 "; there are put, get, a, b, "
-                                                 "c, d, e, f"));
+  return absl::InvalidArgumentError(
+      absl::StrCat("no such workload: ", workload,
+                   "; there are put, set, get, a, b, "
+                   "c, d, e, f"));
 }
 
 void FormatKey(uint64_t number, int key_size, std::string* key) {

@@ -44,6 +44,7 @@ struct Result {
 struct Operation {
   Kind kind = Kind::kRead;
   bool write = false;  // what is to be done now: put `value`, or get
+  bool blind = false;  // a write does not ask what was there before
   uint64_t number = 0;
   std::string key;
   absl::string_view value;  // lives as long as the workload
@@ -60,9 +61,10 @@ struct Operation {
 struct Mix {
   std::array<int, kKinds> percent = {};
   Distribution distribution = Distribution::kUniform;
+  bool blind = false;  // see Operation
 };
 
-// "put", "get", "a" to "f".
+// "put", "set", "get", "a" to "f".
 absl::StatusOr<Mix> MixOf(absl::string_view workload);
 
 struct KeyShape {

@@ -109,6 +109,14 @@ class AsyncClient:
             quick.kv739_client_put_async, _written, key, timeout, value, len(value)
         )
 
+    async def set(
+        self, key: Bytes, value: Bytes, *, timeout: Optional[float] = None
+    ) -> Answer:
+        value = to_bytes(value)
+        return await self._call(
+            quick.kv739_client_set_async, _answer, key, timeout, value, len(value)
+        )
+
     async def append(
         self, key: Bytes, value: Bytes, *, timeout: Optional[float] = None
     ) -> Answer:

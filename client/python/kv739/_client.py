@@ -111,6 +111,11 @@ class Client:
         answer = self._call(waiting.kv739_client_put, key, timeout, value, len(value))
         return answer._replace(done=True)
 
+    def set(self, key: Bytes, value: Bytes, *, timeout: Optional[float] = None) -> Answer:
+        """Sets the value without asking what was there, which is cheaper."""
+        value = to_bytes(value)
+        return self._call(waiting.kv739_client_set, key, timeout, value, len(value))
+
     def append(self, key: Bytes, value: Bytes, *, timeout: Optional[float] = None) -> Answer:
         """Adds to the end of the value, making it when there is none."""
         value = to_bytes(value)

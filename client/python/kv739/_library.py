@@ -99,6 +99,7 @@ _calls: Dict[str, List[Any]] = {
     "get": [],
     "get_stale": [],
     "put": [c_char_p, c_size_t],
+    "set": [c_char_p, c_size_t],
     "append": [c_char_p, c_size_t],
     "delete": [],
     "cas": [c_uint64, c_char_p, c_size_t],

@@ -45,6 +45,10 @@ class Operation(NamedTuple):
         return Operation(3, to_bytes(key), to_bytes(value))
 
     @staticmethod
+    def set(key: Bytes, value: Bytes) -> "Operation":
+        return Operation(8, to_bytes(key), to_bytes(value))
+
+    @staticmethod
     def delete(key: Bytes) -> "Operation":
         return Operation(4, to_bytes(key))
 

@@ -43,6 +43,14 @@ class ClientTest(unittest.TestCase):
         self.client.put("schlüssel", "wért")
         self.assertEqual(self.client.get("schlüssel".encode()), "wért".encode())
 
+    def test_who_sets_is_told_the_version_alone(self) -> None:
+        for value in (b"1", b"2"):
+            answer = self.client.set("set", value)
+            self.assertEqual(answer, (True, None, self.client.read("set").version))
+            self.assertEqual(self.client.get("set"), value)
+        self.assertTrue(self.client.batch([kv739.Operation.set("set", "3")])[0])
+        self.assertEqual(self.client.get("set"), b"3")
+
     def test_a_swap_says_what_is_there(self) -> None:
         client = self.client
         made = client.compare_and_swap("swapped", 0, "1")

@@ -72,6 +72,16 @@ TEST_F(HandleTest, EveryOperation) {
   kv739_result_free(result);
   EXPECT_EQ(kv739_client_delete(client_, "k", 1, 0, nullptr), 1);
   EXPECT_EQ(Get("k"), 1);
+
+  // The same answer whatever was there, though this server tells.
+  for (const char* value : {"1", "2"}) {
+    ASSERT_EQ(kv739_client_set(client_, "k", 1, value, 1, 0, &result), 0);
+    EXPECT_EQ(kv739_result_found(result), 0);
+    EXPECT_STREQ(kv739_result_value(result, nullptr), "");
+    EXPECT_GT(kv739_result_version(result), there);
+    kv739_result_free(result);
+    EXPECT_EQ(cluster_.value("k"), value);
+  }
 }
 
 TEST_F(HandleTest, FollowsALeaderThatIsNamedOrNot) {

@@ -59,10 +59,12 @@ Command Meaningful(Command c) {
   return c;
 }
 
-constexpr Op kAllOps[] = {
-    Op::kPut,         Op::kDelete,          Op::kAppend,    Op::kCompareAndSwap,
-    Op::kOpenSession, Op::kCloseSession,    Op::kDirectory, Op::kAudit,
-    Op::kSlots,       Op::kCompareAndDelete};
+constexpr Op kAllOps[] = {Op::kPut,         Op::kDelete,
+                          Op::kAppend,      Op::kCompareAndSwap,
+                          Op::kOpenSession, Op::kCloseSession,
+                          Op::kDirectory,   Op::kAudit,
+                          Op::kSlots,       Op::kCompareAndDelete,
+                          Op::kSet};
 
 TEST(Command, EveryOperationComesBackAsItWas) {
   for (Op op : kAllOps) {

@@ -74,9 +74,13 @@ class History {
     const uint64_t sizes[] = {0, 3, 200, 1100, 4000};
     const std::string value(sizes[Below(5)], 'a' + Below(26));
     Command c;
-    constexpr Op kWrites[] = {Op::kPut, Op::kDelete, Op::kAppend,
-                              Op::kCompareAndSwap, Op::kCompareAndDelete};
-    c.op = kWrites[Below(5)];
+    constexpr Op kWrites[] = {Op::kPut,
+                              Op::kDelete,
+                              Op::kAppend,
+                              Op::kCompareAndSwap,
+                              Op::kCompareAndDelete,
+                              Op::kSet};
+    c.op = kWrites[Below(6)];
     c.key = key;
     c.value = value;
     c.stamp = Below(4) == 0 ? Below(1'000'000) : 0;
@@ -116,7 +120,8 @@ class History {
     const std::string key(c.key);
     auto& [version, value] = model_[key];
     if (result.code > ApplyCode::kValueTooLarge) return;
-    EXPECT_EQ(result.existed, version != 0);
+    const bool tells = c.op != Op::kSet;
+    EXPECT_EQ(result.existed, tells && version != 0);
     if (IsConditional(c.op) && c.expected != version) {
       EXPECT_EQ(result.code, ApplyCode::kCompareFailed);
       EXPECT_EQ(result.version, version);
@@ -124,7 +129,7 @@ class History {
       return;
     }
     EXPECT_EQ(result.code, ApplyCode::kOk);
-    EXPECT_EQ(result.old_value, value);
+    EXPECT_EQ(result.old_value, tells ? value : "");
     EXPECT_EQ(result.version, std::max(c.stamp, last_ + 1));
     last_ = result.version;
     version = Removes(c.op) ? 0 : last_;

@@ -147,6 +147,23 @@ TEST(HostTest, WhatOldServersLackIsNotRefusedForGood) {
   EXPECT_TRUE(done.swapped);
 }
 
+// Before all servers know of it, it is an ordinary put.
+TEST(HostTest, WhoPutsBlindlyIsNotToldWhatWasThere) {
+  HostCluster cluster(5);
+  cluster.Call(Put("a", "1"));
+  Operation operation = Put("a", "2");
+  operation.blind = true;
+  EXPECT_EQ(cluster.Call(operation).value, "1");
+  ASSERT_TRUE(cluster.Change(kv::RaiseLevel{1}).ok());
+  const kv::SessionId session = OpenSession(cluster);
+  const Reply first = cluster.Call(With(operation, session, 1));
+  EXPECT_EQ(first.code, ReplyCode::kOk) << first.message;
+  EXPECT_FALSE(first.found);
+  EXPECT_EQ(first.value, "");
+  EXPECT_EQ(cluster.Call(Get("a")).version, first.version);
+  EXPECT_EQ(cluster.Call(With(operation, session, 1)).version, first.version);
+}
+
 TEST(HostTest, ARepeatedWriteGetsItsFirstAnswer) {
   HostCluster cluster(5);
   const kv::SessionId session = OpenSession(cluster);
