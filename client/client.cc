@@ -27,6 +27,9 @@ constexpr Instant kStandInPause = 1 * kMillisecond;
 constexpr std::chrono::seconds kIdleLook(1);
 // Lines for the program's log that may wait for it; more are left out.
 constexpr int kMaxLogLines = 256;
+// Calls in a row that make a caller one that is alone. Few threads in turn
+// would otherwise pass the sockets to and fro.
+constexpr uint64_t kCallsAlone = 16;
 
 thread_local bool in_callback = false;
 thread_local const void* client_of_thread = nullptr;
@@ -48,18 +51,26 @@ Engine::Options EngineOptions(const Client::Options& options) {
 
 }  // namespace
 
-SyncOperation::SyncOperation(Request r) : Operation(std::move(r)) {
-  sem_init(&done_, 0, 0);  // fails for values beyond SEM_VALUE_MAX alone
+SyncOperation::SyncOperation(Request r) : Operation(std::move(r)) {}
+
+void SyncOperation::Finished() {
+  done_.Give();
+  if (loop_ != nullptr && reader_ != std::this_thread::get_id()) {
+    loop_->WakeCaller();
+  }
 }
 
-SyncOperation::~SyncOperation() { sem_destroy(&done_); }
+void SyncOperation::ReadAt(SocketLoop* loop) {
+  loop_ = loop;
+  reader_ = std::this_thread::get_id();
+}
 
-void SyncOperation::Finished() { sem_post(&done_); }
-
-void SyncOperation::Wait() {
-  while (sem_wait(&done_) != 0) {
-    // A signal handler of the program has run.
+void SyncOperation::Wait() noexcept {
+  if (loop_ != nullptr) {
+    while (!done_.given()) loop_->WaitAsCaller();
+    return;
   }
+  done_.Wait();
 }
 
 // A line on its way to the program, which takes the way of all callbacks.
@@ -114,18 +125,47 @@ Instant Client::DeadlineIn(int timeout_ms) const {
 }
 
 int Client::Submit(const std::shared_ptr<Operation>& operation) {
-  Effects effects;
-  {
-    const std::lock_guard lock(mutex_);
-    const int code = engine_.Submit(operation, Now());
-    if (code != KV739_OK) return code;
-    if (!operation->IsWaitedFor()) operation->call = open_calls_.Begin();
-    if (delivering_ || held_) return KV739_OK;  // sent at the end of that
-    effects = engine_.TakeEffects();
-    WakeIfAsleep();
-  }
+  std::unique_lock lock(mutex_);
+  NoteCompany();
+  return Submit(operation, std::move(lock));
+}
+
+int Client::Submit(const std::shared_ptr<Operation>& operation,
+                   std::unique_lock<std::mutex> lock) {
+  const int code = engine_.Submit(operation, Now());
+  if (code != KV739_OK) return code;
+  if (!operation->IsWaitedFor()) operation->call = open_calls_.Begin();
+  if (delivering_ || held_) return KV739_OK;  // sent at the end of that
+  Effects effects = engine_.TakeEffects();
+  WakeIfAsleep();
+  lock.unlock();
   Perform(std::move(effects));
   return KV739_OK;
+}
+
+int Client::SubmitAndWait(const std::shared_ptr<SyncOperation>& operation) {
+  std::unique_lock lock(mutex_);
+  if (engine_.pending() == 0 && !caller_reads_ && loop_.TakesCallers()) {
+    ++calls_alone_;
+  } else {
+    NoteCompany();
+  }
+  const bool reads = CallersRead();
+  if (reads) {
+    caller_reads_ = true;
+    operation->ReadAt(&loop_);
+  }
+  const int code = Submit(operation, std::move(lock));
+  if (code == KV739_OK) operation->Wait();
+  if (reads) caller_reads_ = false;
+  return code;
+}
+
+bool Client::CallersRead() const { return calls_alone_ >= kCallsAlone; }
+
+void Client::NoteCompany() {
+  if (CallersRead()) loop_.Wake();
+  calls_alone_ = 0;
 }
 
 void Client::Hold(bool hold) {
@@ -188,6 +228,8 @@ void Client::WakeIfAsleep() {
 }
 
 void Client::TellThoseThatWait(Effects* effects) {
+  if (effects->done.empty()) return;
+  const WakeUp::Together together;
   std::erase_if(effects->done, [](const std::shared_ptr<Operation>& done) {
     if (!done->IsWaitedFor()) return false;
     done->Finished();
@@ -218,12 +260,10 @@ void Client::Perform(Effects effects) {
     const bool outer = std::exchange(in_callback, true);
     size_t told = 0;
     // Who waits is told before the callbacks, which may take long.
-    for (const bool waited_for : {true, false}) {
-      for (const std::shared_ptr<Operation>& operation : effects.done) {
-        if (operation->IsWaitedFor() != waited_for) continue;
-        operation->Finished();
-        if (++told % kLargeMessage == 0) SendGathered();
-      }
+    TellThoseThatWait(&effects);
+    for (const std::shared_ptr<Operation>& operation : effects.done) {
+      operation->Finished();
+      if (++told % kLargeMessage == 0) SendGathered();
     }
     in_callback = outer;
     // What those that were woken have submitted meanwhile travels together.
@@ -278,6 +318,7 @@ void Client::Run() {
   Instant busy = Now();
   while (true) {
     bool sleep = false;
+    bool rest = false;
     {
       const Instant now = Now();
       const std::lock_guard lock(mutex_);
@@ -286,11 +327,17 @@ void Client::Run() {
       last_tick_ = now;
       sleep = now - busy > kIdleBeforeSleep;
       asleep_ = sleep;
+      rest = !sleep && CallersRead();
       if (!sleep && std::exchange(watch_asleep_, false)) {
         watch_wakes_.notify_one();
       }
     }
-    loop_.Wait(sleep ? -1 : kTickMs);
+    if (rest) {
+      loop_.Rest(kTickMs);
+      if (!caller_reads_) loop_.Look();  // for what comes between two calls
+    } else {
+      loop_.Wait(sleep ? -1 : kTickMs);
+    }
     if (IsTickDue()) Tick();
   }
   Finish();

@@ -8,6 +8,10 @@
 // links' flags; it is never held while bytes are built, sent or received, or
 // while a callback runs.
 //
+// A caller that has been alone for a while reads the sockets itself, so that no
+// thread is woken between the server and it. The reply thread then looks at
+// them only when it ticks, until anybody else submits something.
+//
 // A second thread stands in for the reply thread while that is held up by a
 // callback that takes long: it lets time pass, and takes answers to calls that
 // wait. Callbacks are the reply thread's alone.
@@ -16,8 +20,6 @@
 // ask, from the first time on.
 #ifndef KV739_CLIENT_CLIENT_H_
 #define KV739_CLIENT_CLIENT_H_
-
-#include <semaphore.h>
 
 #include <atomic>
 #include <chrono>
@@ -37,6 +39,7 @@
 #include "client/operation.h"
 #include "client/server_link.h"
 #include "client/socket_loop.h"
+#include "client/wake_up.h"
 #include "kv/cluster/cluster_map.h"
 #include "kv/net/address_resolver.h"
 #include "proto/grpc_tls.h"
@@ -49,23 +52,23 @@ inline constexpr int kDefaultConnectTimeoutMs = 1000;
 // Of start and leave, which move data between servers.
 inline constexpr int kDefaultMembershipTimeoutMs = 120'000;
 
-// Where a finished operation is waited for. A semaphore, since the wait() of
-// std::atomic first gives up the processor four times: of many threads that
-// wait, each is run four times for nothing.
+// Where a finished operation is waited for.
 class SyncOperation : public Operation {
  public:
   explicit SyncOperation(Request r);
-  ~SyncOperation() override;
-  SyncOperation(const SyncOperation&) = delete;
-  SyncOperation& operator=(const SyncOperation&) = delete;
 
   void Finished() override;
   bool IsWaitedFor() const override { return true; }
   // Returns after Finished().
-  void Wait();
+  void Wait() noexcept;
+  // Before it is submitted, by the thread that will wait: Wait() then waits for
+  // the sockets of `loop`, and takes what comes.
+  void ReadAt(SocketLoop* loop);
 
  private:
-  sem_t done_;
+  SocketLoop* loop_ = nullptr;
+  std::thread::id reader_;
+  WakeUp done_;
 };
 
 class Client : private ServerLink::Owner {
@@ -95,6 +98,8 @@ class Client : private ServerLink::Owner {
   // Takes the operation, whose deadline is set: KV739_OK, and Finished() is
   // called once; or an error, with outcome.message set, and it is not.
   int Submit(const std::shared_ptr<Operation>& operation);
+  // The same, and waits until it has finished.
+  int SubmitAndWait(const std::shared_ptr<SyncOperation>& operation);
   // What is submitted from now on is sent at the end of this, or with the next
   // tick.
   void Hold(bool hold);
@@ -151,6 +156,13 @@ class Client : private ServerLink::Owner {
   };
 
   Client(kv::ClusterMap map, const Options& options);
+
+  // Submit() with `mutex_`, which it lets go.
+  int Submit(const std::shared_ptr<Operation>& operation,
+             std::unique_lock<std::mutex> lock) ABSL_NO_THREAD_SAFETY_ANALYSIS;
+  bool CallersRead() const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  // The sockets are the reply thread's again.
+  void NoteCompany() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
 
   // The reply thread.
   void Run();
@@ -219,6 +231,10 @@ class Client : private ServerLink::Owner {
   bool ended_ ABSL_GUARDED_BY(mutex_) = false;  // the thread is at its end
   // The thread waits without an end: whoever has something for it wakes it.
   bool asleep_ ABSL_GUARDED_BY(mutex_) = false;
+  // Calls in a row that found nothing else under way.
+  uint64_t calls_alone_ ABSL_GUARDED_BY(mutex_) = 0;
+  // A caller waits at the sockets. Set with `mutex_`.
+  std::atomic<bool> caller_reads_ = false;
 
   Instant ticked_ ABSL_GUARDED_BY(mutex_) = 0;
   // When the reply thread last had a look.

@@ -1,5 +1,6 @@
 #include "client/socket_loop.h"
 
+#include <poll.h>
 #include <sys/epoll.h>
 #include <sys/eventfd.h>
 #include <unistd.h>
@@ -20,37 +21,51 @@ void Control(int epoll, int operation, int fd, uint32_t events,
   (void)epoll_ctl(epoll, operation, fd, &event);
 }
 
+void TakeWake(int fd) {
+  uint64_t ignored = 0;
+  (void)!read(fd, &ignored, sizeof ignored);
+}
+
 }  // namespace
 
-SocketLoop::SocketLoop()
-    : epoll_(epoll_create1(EPOLL_CLOEXEC)),
-      wake_(eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK)) {
-  Control(epoll_.fd(), EPOLL_CTL_ADD, wake_.fd(), EPOLLIN, nullptr);
+SocketLoop::Place::Place()
+    : epoll(epoll_create1(EPOLL_CLOEXEC)),
+      wake(eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK)) {
+  Control(epoll.fd(), EPOLL_CTL_ADD, wake.fd(), EPOLLIN, nullptr);
 }
 
 void SocketLoop::Watch(int fd, uint32_t events, Watcher* watcher) {
-  Control(epoll_.fd(), EPOLL_CTL_ADD, fd, events, watcher);
+  ControlBoth(EPOLL_CTL_ADD, fd, events, watcher);
 }
 
 void SocketLoop::Change(int fd, uint32_t events, Watcher* watcher) {
-  Control(epoll_.fd(), EPOLL_CTL_MOD, fd, events, watcher);
+  ControlBoth(EPOLL_CTL_MOD, fd, events, watcher);
 }
 
-void SocketLoop::Unwatch(int fd) {
-  Control(epoll_.fd(), EPOLL_CTL_DEL, fd, 0, nullptr);
+void SocketLoop::Unwatch(int fd) { ControlBoth(EPOLL_CTL_DEL, fd, 0, nullptr); }
+
+void SocketLoop::ControlBoth(int operation, int fd, uint32_t events,
+                             Watcher* watcher) {
+  const std::lock_guard lock(control_mutex_);
+  for (const Place* place : {&own_, &callers_}) {
+    Control(place->epoll.fd(), operation, fd, events, watcher);
+  }
 }
 
-void SocketLoop::Wake() {
+void SocketLoop::Rest(int milliseconds) {
+  pollfd wake = {own_.wake.fd(), POLLIN, 0};
+  if (poll(&wake, 1, milliseconds) == 1) TakeWake(wake.fd);
+}
+
+void SocketLoop::Place::Wake() const {
   const uint64_t one = 1;
-  (void)!write(wake_.fd(), &one, sizeof one);
+  (void)!write(wake.fd(), &one, sizeof one);
 }
 
-void SocketLoop::Wait(int milliseconds) { Turn(milliseconds, true); }
-
-void SocketLoop::Turn(int milliseconds, bool takes_wake) {
+void SocketLoop::Place::Turn(int milliseconds, bool takes_wake) const {
   std::array<epoll_event, kMaxEvents> events;
   const int count =
-      epoll_wait(epoll_.fd(), events.data(), kMaxEvents, milliseconds);
+      epoll_wait(epoll.fd(), events.data(), kMaxEvents, milliseconds);
   for (int i = 0; i < count; ++i) {
     auto* const watcher =
         static_cast<Watcher*>(events[static_cast<size_t>(i)].data.ptr);
@@ -58,9 +73,7 @@ void SocketLoop::Turn(int milliseconds, bool takes_wake) {
       watcher->OnReady();
       continue;
     }
-    if (!takes_wake) continue;
-    uint64_t ignored = 0;
-    (void)!read(wake_.fd(), &ignored, sizeof ignored);
+    if (takes_wake) TakeWake(wake.fd());
   }
 }
 

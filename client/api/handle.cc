@@ -122,11 +122,10 @@ std::unique_ptr<kv739_result> MakeResult(Outcome outcome) {
 int RunSync(Client* client, Request request, int timeout_ms, Outcome* outcome) {
   const auto operation = std::make_shared<SyncOperation>(std::move(request));
   operation->deadline = client->DeadlineIn(timeout_ms);
-  const int code = client->Submit(operation);
+  const int code = client->SubmitAndWait(operation);
   if (code != KV739_OK) {
     return Fail(code, std::move(operation->outcome.message));
   }
-  operation->Wait();
   if (operation->outcome.code < 0) {
     return Fail(operation->outcome.code, std::move(operation->outcome.message));
   }

@@ -1,6 +1,9 @@
 // Programs that know one server by its address, and what they can do while most
 // servers are away.
+#include <ctime>
+#include <memory>
 #include <string>
+#include <thread>
 #include <vector>
 
 #include "absl/strings/str_cat.h"
@@ -65,6 +68,52 @@ TEST_F(ConnectingTest, OneAddressInsteadOfAClusterFile) {
   EXPECT_EQ(down.code, 3);
   EXPECT_THAT(down.error, ::testing::HasSubstr("within 1000 ms"));
   EXPECT_THAT(down.error, ::testing::HasSubstr(name));
+}
+
+// It waits at the sockets, where no answer comes in these cases.
+TEST_F(ConnectingTest,
+       ACallerAloneGetsCompanyMeetsItsDeadlineAndLosesItsServer) {
+  ASSERT_NO_FATAL_FAILURE(StartCluster(3));
+  const std::unique_ptr<Client> client = OpenClient();
+  ASSERT_TRUE(client->Put("k", "v").ok());
+  const auto get_alone = [&] {
+    for (int i = 0; i < 100; ++i) ASSERT_EQ(client->Get("k").code, 0);
+  };
+  for (int round = 0; round < 20; ++round) {
+    get_alone();
+    std::thread company(get_alone);
+    get_alone();
+    company.join();
+  }
+
+  get_alone();
+  std::thread::id called_on;
+  ASSERT_EQ(kv739_client_get_async(
+                client->handle(), "k", 1, 0,
+                [](void* context, int, const kv739_result*) {
+                  *static_cast<std::thread::id*>(context) =
+                      std::this_thread::get_id();
+                },
+                &called_on),
+            KV739_OK);
+  get_alone();
+  ASSERT_EQ(kv739_flush(client->handle(), 0), KV739_OK);
+  EXPECT_NE(called_on, std::thread::id());
+  EXPECT_NE(called_on, std::this_thread::get_id());
+
+  for (int i = 0; i < cluster().size(); ++i) cluster().Pause(i);
+  const auto work = [] {
+    timespec time = {};
+    clock_gettime(CLOCK_THREAD_CPUTIME_ID, &time);
+    return absl::DurationFromTimespec(time);
+  };
+  const absl::Duration before = work();
+  EXPECT_EQ(client->Get("k", 400).code, KV739_E_TIMEOUT);
+  EXPECT_LT(work() - before, absl::Milliseconds(100)) << "it does not sleep";
+  for (int i = 0; i < cluster().size(); ++i) cluster().Resume(i);
+  get_alone();
+  cluster().KillHard(cluster().WaitForLeader(cluster().only_group()));
+  get_alone();
 }
 
 }  // namespace

@@ -1,0 +1,74 @@
+#include "client/wake_up.h"
+
+#include <linux/futex.h>
+#include <sys/syscall.h>
+#include <unistd.h>
+
+#include <array>
+#include <climits>
+#include <utility>
+
+namespace kv739::client {
+namespace {
+
+constexpr uint32_t kSeatsOfAFutex = 32;
+// Threads that share a seat are woken for each other, and wait again.
+constexpr uint32_t kFutexes = 64;
+
+// Each counts its wake-ups, so that nobody goes to sleep behind one.
+std::array<std::atomic<uint32_t>, kFutexes> futexes;
+std::atomic<uint32_t> seats_taken;
+
+thread_local bool wakes_together = false;
+thread_local std::array<uint32_t, kFutexes> masks_due;
+
+uint32_t SeatOfThisThread() {
+  thread_local const uint32_t seat =
+      seats_taken++ % (kFutexes * kSeatsOfAFutex);
+  return seat;
+}
+
+uint32_t MaskOf(uint32_t seat) { return 1U << (seat % kSeatsOfAFutex); }
+
+void WakeSeats(uint32_t futex, uint32_t mask) {
+  ++futexes[futex];
+  syscall(SYS_futex, &futexes[futex], FUTEX_WAKE_BITSET_PRIVATE, INT_MAX,
+          nullptr, nullptr, mask);
+}
+
+}  // namespace
+
+WakeUp::WakeUp() : seat_(SeatOfThisThread()) {}
+
+void WakeUp::Give() {
+  const uint32_t seat = seat_;  // this may be gone behind the next line
+  if (state_.exchange(State::kGiven) != State::kAwaited) return;
+  if (wakes_together) {
+    masks_due[seat / kSeatsOfAFutex] |= MaskOf(seat);
+  } else {
+    WakeSeats(seat / kSeatsOfAFutex, MaskOf(seat));
+  }
+}
+
+void WakeUp::Wait() {
+  State expected = State::kNew;
+  state_.compare_exchange_strong(expected, State::kAwaited);
+  std::atomic<uint32_t>& futex = futexes[seat_ / kSeatsOfAFutex];
+  for (uint32_t seen = futex; !given(); seen = futex) {
+    syscall(SYS_futex, &futex, FUTEX_WAIT_BITSET_PRIVATE, seen, nullptr,
+            nullptr, MaskOf(seat_));
+  }
+}
+
+WakeUp::Together::Together() { wakes_together = true; }
+
+WakeUp::Together::~Together() {
+  wakes_together = false;
+  for (uint32_t futex = 0; futex < kFutexes; ++futex) {
+    if (const uint32_t mask = std::exchange(masks_due[futex], 0)) {
+      WakeSeats(futex, mask);
+    }
+  }
+}
+
+}  // namespace kv739::client
