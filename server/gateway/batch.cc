@@ -133,12 +133,6 @@ absl::StatusOr<std::vector<BatchItem>> ParseBatch(absl::string_view body) {
   return items;
 }
 
-bool HasWrites(const std::vector<BatchItem>& items) {
-  return std::any_of(items.begin(), items.end(), [](const BatchItem& item) {
-    return item.op != BatchOp::kGet;
-  });
-}
-
 void RunBatch(KeyClient* client, std::vector<BatchItem> items,
               http::Reply reply) {
   const auto results =

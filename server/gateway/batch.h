@@ -26,7 +26,6 @@ struct BatchItem {
 // {"operations": [{"op": "get" | "put" | "delete" | "append", "key": ...,
 // "value": ..., "if_version": ...}]}
 absl::StatusOr<std::vector<BatchItem>> ParseBatch(absl::string_view body);
-bool HasWrites(const std::vector<BatchItem>& items);
 
 // Answers {"results": [...]}, in the order of `items`.
 void RunBatch(KeyClient* client, std::vector<BatchItem> items,

@@ -11,6 +11,7 @@
 #include "server/gateway/guard.h"
 #include "server/gateway/key_client.h"
 #include "server/gateway/keys.h"
+#include "server/gateway/note_answer.h"
 #include "server/gateway/older_routes.h"
 #include "server/gateway/request.h"
 #include "server/gateway/scan.h"
@@ -123,13 +124,18 @@ class Gateway::Impl {
   void Scan(const http::Request& request, http::Reply reply) {
     gateway::Scan(&client_, request, std::move(reply));
   }
-  // Whether it writes stands in the body.
+  // Whether it writes, and which keys it names, stands in the body.
   void Batch(const http::Request& request, http::Reply reply) {
     auto items = ParseBatch(request.body);
     if (!items.ok()) return reply(BadRequest(items.status()));
-    if (HasWrites(*items)) {
-      auto refusal = guard_.Refuse(request, Access::kWrite);
+    const bool by_key = !parts_.access->IsFree(request.caller);
+    for (const BatchItem& item : *items) {
+      const bool writes = item.op != BatchOp::kGet;
+      if (!writes && !by_key) continue;
+      auto refusal = guard_.Refuse(
+          request, writes ? Access::kWrite : Access::kRead, item.key);
       if (refusal) return reply(*std::move(refusal));
+      if (!by_key) break;
     }
     RunBatch(&client_, *std::move(items), std::move(reply));
   }
@@ -197,7 +203,7 @@ const std::vector<Gateway::Impl::Route>& Gateway::Impl::Table() {
       {"PUT", "/v1/kv/{key}", Access::kWrite, &Impl::PutKey},
       {"DELETE", "/v1/kv/{key}", Access::kWrite, &Impl::DeleteKey},
       {"GET", "/v1/scan", Access::kRead, &Impl::Scan},
-      {"POST", "/v1/batch", Access::kRead, &Impl::Batch},
+      {"POST", "/v1/batch", Access::kKnown, &Impl::Batch},
       {"GET", "/v1/status", Access::kKnown, &Impl::Status},
       {"GET", "/v1/check", Access::kKnown, &Impl::Check},
       {"GET", "/v1/top", Access::kRead, &Impl::Top},
@@ -235,6 +241,14 @@ void Gateway::Impl::AddRoutes(http::Server* server) {
                                         : ScopeOf(request, route.path);
           auto refusal = guard_.Refuse(request, route.access, scope);
           if (refusal) return reply(*std::move(refusal));
+          if (route.access == Access::kSteer) {
+            // The directory hears it from this server, not from who asked.
+            reply = [access = parts_.access, request, reply = std::move(reply)](
+                        http::Response response) mutable {
+              NoteAnswer(*access, request, request.body, response);
+              reply(std::move(response));
+            };
+          }
           (this->*route.handler)(request, std::move(reply));
         });
   }

@@ -10,6 +10,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/strip.h"
 #include "server/base/local_address.h"
+#include "server/gateway/note_answer.h"
 #include "server/http/error.h"
 
 namespace kv739::gateway {
@@ -76,6 +77,14 @@ bool Guard::KnowsHost(absl::string_view authority) const {
 std::optional<http::Response> Guard::Refuse(const http::Request& request,
                                             Access access,
                                             absl::string_view scope) const {
+  std::optional<http::Response> refusal = Judge(request, access, scope);
+  if (refusal) NoteAnswer(*rules_.access, request, "", *refusal);
+  return refusal;
+}
+
+std::optional<http::Response> Guard::Judge(const http::Request& request,
+                                           Access access,
+                                           absl::string_view scope) const {
   if (!KnowsHost(request.Header("host"))) {
     return http::Error(
         421, "unknown_host",
@@ -91,9 +100,6 @@ std::optional<http::Response> Guard::Refuse(const http::Request& request,
           ? rules_.access->CheckKnown(request.caller)
           : rules_.access->Check(request.caller, role, scope);
   if (!has_role.ok()) {
-    rules_.access->Note(request.caller, request.client,
-                        absl::StrCat(request.method, " ", request.path), "",
-                        has_role);
     const bool known = !absl::IsUnauthenticated(has_role);
     http::Response refusal =
         http::Error(known ? 403 : 401, "denied", has_role.message(),

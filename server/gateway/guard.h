@@ -38,7 +38,7 @@ class Guard {
 
   explicit Guard(GuardRules rules);
 
-  // The refusal, or nothing.
+  // The refusal, which goes to the access log too, or nothing.
   //   421  Host is a name that is not ours: a page whose name was made to lead
   //        here (DNS rebinding) could read everything otherwise
   //   401  the caller has to say who he is
@@ -49,6 +49,9 @@ class Guard {
                                        absl::string_view scope = "") const;
 
  private:
+  std::optional<http::Response> Judge(const http::Request& request,
+                                      Access access,
+                                      absl::string_view scope) const;
   bool KnowsHost(absl::string_view host) const;
 
   const GuardRules rules_;

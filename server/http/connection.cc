@@ -234,13 +234,19 @@ class BeastConnection final
     if (std::exchange(new_, false)) {
       char first = 0;
       const auto& tls = parts_.access->tls();
-      const bool shakes = stream_.Peek({&first, 1}) == 1 && first == kHandshake;
+      const ssize_t peeked = stream_.Peek({&first, 1});
+      if (peeked == 0) {  // a probe of the port, which is no refusal
+        Close();
+        return false;
+      }
+      const bool shakes = peeked == 1 && first == kHandshake;
       if (shakes && tls != nullptr) {
         stream_.BeginTls(*tls, /*as_server=*/true);
         in_handshake_ = true;
       } else if (parts_.access->mode() == server::TlsMode::kRequire) {
-        Send(Error(400, "no_tls", "this port speaks nothing but HTTPS",
-                   "begin the address with https://"));
+        constexpr char kOnly[] = "this port speaks nothing but HTTPS";
+        NoteRefused(absl::UnauthenticatedError(kOnly));
+        Send(Error(400, "no_tls", kOnly, "begin the address with https://"));
         return false;
       }
     }
@@ -260,10 +266,17 @@ class BeastConnection final
                            });
         return false;
       case Stream::Handshake::kFailed:
+        if (absl::IsUnauthenticated(stream_.status())) {
+          NoteRefused(stream_.status());
+        }
         Close();
         return false;
     }
     return false;
+  }
+
+  void NoteRefused(const absl::Status& why) const {
+    parts_.access->Note(nullptr, client_, "connect", "HTTP", why);
   }
 
   void Read() {
@@ -338,6 +351,7 @@ class BeastConnection final
       absl::StatusOr<server::Caller> caller =
           parts_.access->OfHeader(authorization);
       if (!caller.ok()) {
+        NoteRefused(caller.status());
         return Send(Error(401, "denied", caller.status().message(),
                           "ask an operator for a token"));
       }

@@ -69,6 +69,8 @@ class Scraper : public std::enable_shared_from_this<Scraper> {
     // Whoever the CA knows.
     const absl::Status known = options_.access->CheckKnown(request.caller);
     if (!known.ok()) {
+      options_.access->Note(request.caller, request.client, "GET /metrics", "",
+                            known);
       return reply(http::Error(401, "denied", known.message(),
                                "give Prometheus a certificate of its own"));
     }

@@ -52,4 +52,9 @@ absl::Status Callers::Check(const grpc::ServerContextBase& context,
   return absl::OkStatus();
 }
 
+void Callers::NoteRefused(const grpc::ServerContextBase& context,
+                          absl::string_view what, const absl::Status& why) {
+  access_->Note(Of(context).value_or(nullptr), context.peer(), what, "", why);
+}
+
 }  // namespace kv739::server

@@ -38,6 +38,9 @@ class Callers {
   absl::StatusOr<Caller> Of(const grpc::ServerContextBase& context);
   // Errors of Access::Check().
   absl::Status Check(const grpc::ServerContextBase& context, CallerMust what);
+  // For the access log.
+  void NoteRefused(const grpc::ServerContextBase& context,
+                   absl::string_view what, const absl::Status& why);
 
  private:
   static constexpr size_t kMaxKnown = 1024;

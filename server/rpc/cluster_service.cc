@@ -214,6 +214,7 @@ void ClusterService::GetStatus(StatusPool::Call* call) {
     const absl::Status may =
         loop_->callers()->Check(call->context(), CallerMust::kRead);
     if (!may.ok()) {
+      loop_->callers()->NoteRefused(call->context(), "Cluster.GetStatus", may);
       call->Finish(ToGrpcStatus(may));
       return;
     }

@@ -295,6 +295,9 @@ void SnapshotService::Arm() {
 absl::Status SnapshotService::Admit(const std::shared_ptr<Send>& send) {
   absl::Status status =
       loop_->callers()->Check(send->context(), CallerMust::kBeNode);
+  if (!status.ok()) {
+    loop_->callers()->NoteRefused(send->context(), "snapshot", status);
+  }
   if (status.ok()) status = check_caller_(send->identity());
   if (status.ok() && provider_ == nullptr) {
     status = absl::UnavailableError("there are no snapshots here");

@@ -211,6 +211,14 @@ TEST_F(TlsTableTest, WhoMayDoWhatOverWhichWay) {
       {"HTTPS PUT",
        Https("PUT /v1/kv/k", "v"),
        {who, ca, late, gone, writes, ok, writes, ok}},
+      {"HTTPS batch in o/",
+       Https("POST /v1/batch",
+             R"({"operations":[{"op":"set","key":"o/1","value":"v"}]})"),
+       {who, ca, late, gone, writes, ok, ok, ok}},
+      {"HTTPS batch beyond o/",
+       Https("POST /v1/batch", R"({"operations":[{"op":"get","key":"o/1"},)"
+                               R"({"op":"get","key":"k"}]})"),
+       {who, ca, late, gone, ok, ok, reads, ok}},
       {"HTTPS balancing",
        Https("PUT /v1/balancing", R"({"state":"on"})"),
        {who, ca, late, gone, steers, steers, steers, ok}},
@@ -245,6 +253,65 @@ TEST_F(TlsTableTest, WhoMayDoWhatOverWhichWay) {
   const std::string log = ReadFile(cluster().data_dir(0) + "/access.log");
   EXPECT_THAT(log, HasSubstr(R"("from":"gRPC")"));
   EXPECT_THAT(log, HasSubstr("is refused: certificate has expired"));
+  EXPECT_THAT(log, HasSubstr(R"("detail":"HTTP","outcome":"UNAUTHENTICATED")"));
+  EXPECT_THAT(log, HasSubstr(R"("GET /metrics","outcome":"UNAUTHENTICATED")"));
+  EXPECT_THAT(log,
+              HasSubstr(R"("who":"admin","from":"127.0.0.1",)"
+                        R"("what":"PUT /v1/balancing",)"
+                        R"("detail":"{\"state\":\"on\"}","outcome":"ok")"));
+}
+
+TEST_F(TlsTest, ATokenCountsForItsKeysUntilItIsTakenBack) {
+  const TlsFiles admin = certificates_.Of("admin");
+  ASSERT_NO_FATAL_FAILURE(
+      StartClusterWith({.servers = 3,
+                        .settings = certificates_.Settings("require"),
+                        .credentials = CredentialsOf(admin),
+                        .failed = ProgramFailed}));
+  const auto tokens = [&](std::vector<std::string> words) {
+    words.insert(words.begin(), {CommandProgram(), "-c",
+                                 WithTls(cluster().config(), admin), "token"});
+    const CommandResult result = RunCommand(words, kPatience).value();
+    EXPECT_EQ(result.code, kOk) << result.error;
+    return result.output.substr(0, result.output.find('\n'));
+  };
+  const std::string token =
+      tokens({"add", "ann", "--role", "writer", "--prefix", "o/"});
+  ASSERT_FALSE(token.empty());
+  const TlsFiles nobody = certificates_.Of("");
+  const auto https_says = [&](int server, const char* key, const char* status) {
+    const auto answer = ExchangeTls(
+        cluster().http_port(server), *ContextOf(nobody),
+        absl::StrCat("GET /v1/kv/", key, " HTTP/1.1\r\nHost: localhost\r\n",
+                     "Connection: close\r\nAuthorization: Bearer ", token,
+                     "\r\n\r\n"));
+    return absl::StartsWith(answer.value_or(""),
+                            absl::StrCat("HTTP/1.1 ", status));
+  };
+  for (int i = 0; i < cluster().size(); ++i) {
+    EXPECT_TRUE(Eventually([&] { return https_says(i, "o/1", "404"); }));
+    EXPECT_TRUE(https_says(i, "k", "403"));
+  }
+  const auto client =
+      Client::Open(WithTls(cluster().config(), nobody) + "&token=" + token,
+                   20'000)
+          .value();
+  EXPECT_TRUE(client->Put("o/1", "secret").ok());
+  EXPECT_EQ(client->Put("k", "secret").code, KV739_E_DENIED);
+
+  tokens({"remove", "ann"});
+  for (int i = 0; i < cluster().size(); ++i) {
+    EXPECT_TRUE(Eventually([&] { return https_says(i, "o/1", "401"); }));
+    std::string log;
+    EXPECT_TRUE(Eventually([&] {
+      log = ReadFile(cluster().data_dir(i) + "/access.log");
+      return absl::StrContains(log, "this token is nobody's");
+    }));
+    log += ReadFile(cluster().log_path(i));
+    EXPECT_FALSE(absl::StrContains(log, token));
+    EXPECT_FALSE(absl::StrContains(log, "secret"));
+  }
+  EXPECT_THAT(client->Get("o/1").error, HasSubstr("was taken back"));
 }
 
 // Those that come without TLS are told, or leave with nothing.
