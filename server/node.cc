@@ -67,6 +67,12 @@ class DeviceRandom : public raft::Random {
   std::random_device device_;
 };
 
+// Up to a quarter less. Members of a group get the same writes: with the same
+// thresholds all would write out at once, and leave no majority that is quick.
+uint64_t Staggered(uint64_t threshold) {
+  return threshold - std::random_device()() % 256 * threshold / 1024;
+}
+
 class NodeImpl : public Node {
  public:
   explicit NodeImpl(const NodeConfig& config)
@@ -207,7 +213,8 @@ absl::Status NodeImpl::SetUpAccess() {
   if (!tls.ok()) return WithExit(tls.status(), kExitUsage);
   access_ = std::make_shared<Access>(
       settings_.tls_mode == "allow" ? TlsMode::kAllow : TlsMode::kRequire,
-      *std::move(tls), [this] { return maps_.Get(); });
+      *std::move(tls), [this] { return maps_.Get(); },
+      settings_.tls_kernel ? Encrypter::kKernel : Encrypter::kOpenSsl);
   credentials_ = Credentials(access_);
   security_ = std::make_unique<SecurityMonitor>(access_);
   return absl::OkStatus();
@@ -353,8 +360,8 @@ absl::Status NodeImpl::OpenEngine() {
   // A generation goes to RocksDB past its write buffers. The larger it is, the
   // more of what was written again in it is written out once.
   kv::BufferOptions buffer;
-  buffer.write_out_bytes = settings_.write_buffer_bytes;
-  buffer.max_dirty_bytes = 2 * buffer.write_out_bytes;
+  buffer.write_out_bytes = Staggered(settings_.write_buffer_bytes);
+  buffer.max_dirty_bytes = 2 * settings_.write_buffer_bytes;
   buffer.cache_bytes = settings_.write_buffer_bytes;
   engine_ = kv::NewBufferedEngine(*std::move(engine), buffer);
   return absl::OkStatus();
@@ -546,6 +553,7 @@ absl::Status NodeImpl::StartHost() {
     DieOf(status);
   };
   HostOptions options = MakeHostOptions(settings_, self_.id);
+  options.snapshot.min_gap_ms = Staggered(options.snapshot.min_gap_ms);
   options.planner.keep_spares = file_.keep_spares;
   auto host = Host::Create(options, parts, std::exchange(replicas_, {}));
   if (!host.ok()) return host.status();

@@ -98,6 +98,7 @@ struct Stream::Tls {
   // An SSL is for one thread at a time, whichever way the bytes go.
   mutable std::mutex mutex;
   SSL* ssl = nullptr;
+  bool kernel_encrypts = false;  // set by the handshake, then only read
   bool holds_write = false;
   bool starves = false;  // what it has is no whole record
   absl::Status status;
@@ -151,7 +152,7 @@ bool Stream::HasMore() const {
 }
 
 ssize_t Stream::Write(absl::Span<const iovec> parts) {
-  if (tls_ == nullptr) {
+  if (tls_ == nullptr || tls_->kernel_encrypts) {
     msghdr message = {};
     message.msg_iov = const_cast<iovec*>(parts.data());
     message.msg_iovlen = parts.size();
@@ -206,11 +207,18 @@ bool Stream::HoldsWrite() const {
   return tls_->holds_write;
 }
 
-void Stream::BeginTls(const TlsContext& context, bool as_server) {
+void Stream::BeginTls(const TlsContext& context, bool as_server,
+                      Encrypter encrypter) {
   tls_ = std::make_unique<Tls>();
   tls_->ssl = SSL_new(context.ssl().get());
   BIO* const bio = MakeBio(fd());
-  SSL_set_bio(tls_->ssl, bio, bio);
+  if (encrypter == Encrypter::kKernel) {
+    // Only OpenSSL's own way to a socket hands the keys to the kernel.
+    SSL_set_options(tls_->ssl, SSL_OP_ENABLE_KTLS);
+    SSL_set_bio(tls_->ssl, bio, BIO_new_socket(fd(), BIO_NOCLOSE));
+  } else {
+    SSL_set_bio(tls_->ssl, bio, bio);
+  }
   if (as_server) {
     SSL_set_accept_state(tls_->ssl);
   } else {
@@ -229,6 +237,7 @@ Stream::Handshake Stream::Shake() {
     tls_->status = principal.status();
     if (!principal.ok()) return Handshake::kFailed;
     tls_->principal = *std::move(principal);
+    tls_->kernel_encrypts = BIO_get_ktls_send(SSL_get_wbio(tls_->ssl));
     return Handshake::kDone;
   }
   const int error = errno;
@@ -253,6 +262,10 @@ Stream::Handshake Stream::Shake() {
                          X509_verify_cert_error_string(verified))
           : absl::StrCat("no TLS with it: ", TlsError()));
   return Handshake::kFailed;
+}
+
+bool Stream::kernel_encrypts() const {
+  return tls_ != nullptr && tls_->kernel_encrypts;
 }
 
 const absl::Status& Stream::status() const { return tls_->status; }

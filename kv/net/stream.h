@@ -24,6 +24,15 @@ namespace kv739 {
 inline constexpr absl::string_view kTlsMagic = "\xf7kv739t\n";
 static_assert(kTlsMagic.size() == 8);
 
+// Who encrypts what is sent. What comes is always decrypted by OpenSSL, whose
+// version 3.0 cannot leave that to the kernel with TLS 1.3.
+enum class Encrypter {
+  kOpenSsl,
+  // The kernel if it can, else OpenSSL. For processes that ignore SIGPIPE, and
+  // towards our own programs, which never ask for new keys.
+  kKernel,
+};
+
 // Threads: one at a time reads, one at a time writes. The rest is for whoever
 // has the connection to himself.
 class Stream {
@@ -60,7 +69,8 @@ class Stream {
   // ---- TLS ----
 
   // Before the handshake. The client's side has sent kTlsMagic if that is due.
-  void BeginTls(const TlsContext& context, bool as_server);
+  void BeginTls(const TlsContext& context, bool as_server,
+                Encrypter encrypter = Encrypter::kOpenSsl);
   enum class Handshake {
     kDone,
     kReads,   // call again when the socket can be read from
@@ -70,6 +80,7 @@ class Stream {
   Handshake Shake();
   const absl::Status& status() const;  // also of a Read() that gave EPROTO
   bool has_tls() const { return tls_ != nullptr; }
+  bool kernel_encrypts() const;  // after the handshake
   // Who the other side is; null when it has not said. After the handshake.
   const std::shared_ptr<const Principal>& principal() const;
 

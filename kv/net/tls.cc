@@ -251,6 +251,10 @@ TlsContext::Loaded::Load(const TlsFiles& files) {
   SSL_CTX* const ssl = loaded->ssl.get();
   if (ssl == nullptr) return absl::InternalError(TlsError());
   SSL_CTX_set_min_proto_version(ssl, TLS1_2_VERSION);
+  // The cheapest first. The keys of certificates are no stronger than it.
+  SSL_CTX_set_ciphersuites(ssl,
+                           "TLS_AES_128_GCM_SHA256:TLS_AES_256_GCM_SHA384:"
+                           "TLS_CHACHA20_POLY1305_SHA256");
   // Frames and HTTP say how long they are, so nobody is fooled by an early end.
   SSL_CTX_set_options(ssl,
                       SSL_OP_NO_RENEGOTIATION | SSL_OP_IGNORE_UNEXPECTED_EOF);

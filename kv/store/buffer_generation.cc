@@ -29,13 +29,20 @@ bool Before(const SortItem& a, const SortItem& b) {
   return a.record->key() < b.record->key();
 }
 
+absl::string_view KeyInWalk(const std::vector<RecordRef>& records, size_t i) {
+  constexpr size_t kUsualKey = 48;
+  const size_t ahead = i + BufferRecord::kPrefetchAhead;
+  if (ahead < records.size()) records[ahead]->Prefetch(kUsualKey);
+  return records[i]->key();
+}
+
 // Bytes that all keys begin with: those of one group have its number.
 size_t CommonPrefix(const std::vector<RecordRef>& records) {
   if (records.empty()) return 0;
   const absl::string_view first = records.front()->key();
   size_t common = first.size();
-  for (const RecordRef& record : records) {
-    const absl::string_view key = record->key();
+  for (size_t i = 0; i < records.size(); ++i) {
+    const absl::string_view key = KeyInWalk(records, i);
     const auto end = first.begin() + std::min(common, key.size());
     common = static_cast<size_t>(
         std::mismatch(first.begin(), end, key.begin()).first - first.begin());
@@ -47,10 +54,10 @@ BufferGeneration::Sequence InOrder(const std::vector<RecordRef>& records) {
   const size_t skip = CommonPrefix(records);
   std::vector<SortItem> items;
   items.reserve(records.size());
-  for (const RecordRef& record : records) {
-    const absl::string_view key = record->key();
+  for (size_t i = 0; i < records.size(); ++i) {
+    const absl::string_view key = KeyInWalk(records, i);
     items.push_back(
-        {BigEndian(key, skip), BigEndian(key, skip + 8), record.get()});
+        {BigEndian(key, skip), BigEndian(key, skip + 8), records[i].get()});
   }
   std::sort(items.begin(), items.end(), Before);
   BufferGeneration::Sequence sorted;

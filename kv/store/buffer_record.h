@@ -26,6 +26,17 @@ class BufferRecord {
   uint64_t hash() const { return hash_; }
   uint64_t cost() const { return kOverhead + key_size_ + value_size_; }
 
+  // Records lie all over the memory: who walks through many asks for the one
+  // that is so far ahead, with the first `size` bytes of its key and value.
+  static constexpr size_t kPrefetchAhead = 8;
+  void Prefetch(size_t size) const {
+    constexpr size_t kCacheLine = 64;
+    const auto begin = reinterpret_cast<uintptr_t>(this);
+    for (size_t at = 0; at < sizeof *this + size; at += kCacheLine) {
+      __builtin_prefetch(reinterpret_cast<const void*>(begin + at));
+    }
+  }
+
   // ---- BufferTable's, under its mutex ----
   // Set when it enters the table and kept then, so that those who got it from
   // there may read it.

@@ -77,7 +77,12 @@ void WriteTo(const BufferTable::Frozen& generation, Batch* batch) {
   for (const DeletedRange& range : generation->ranges) {
     batch->DeleteRange(range.begin, range.end);
   }
-  for (const BufferRecord* record : generation->Sorted()) {
+  constexpr size_t kUsualRecord = 320;
+  const BufferGeneration::Sequence& records = generation->Sorted();
+  for (size_t i = 0; i < records.size(); ++i) {
+    const size_t ahead = i + BufferRecord::kPrefetchAhead;
+    if (ahead < records.size()) records[ahead]->Prefetch(kUsualRecord);
+    const BufferRecord* const record = records[i];
     if (record->deleted()) {
       batch->Delete(record->key());
     } else {

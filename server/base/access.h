@@ -20,6 +20,7 @@
 #include "absl/strings/string_view.h"
 #include "kv/cluster/cluster_map.h"
 #include "kv/net/principal.h"
+#include "kv/net/stream.h"
 #include "kv/net/tls.h"
 #include "server/base/access_log.h"
 #include "server/base/operation.h"
@@ -41,12 +42,18 @@ class Access {
   // Everybody may do everything, and there is no TLS.
   Access() = default;
   // `map` has the tokens.
-  Access(TlsMode mode, std::shared_ptr<TlsContext> tls, GetMap map = {})
-      : mode_(mode), tls_(std::move(tls)), map_(std::move(map)) {}
+  Access(TlsMode mode, std::shared_ptr<TlsContext> tls, GetMap map = {},
+         Encrypter encrypter = Encrypter::kOpenSsl)
+      : mode_(mode),
+        tls_(std::move(tls)),
+        map_(std::move(map)),
+        encrypter_(encrypter) {}
 
   TlsMode mode() const { return mode_; }
   // Null when it is off.
   const std::shared_ptr<TlsContext>& tls() const { return tls_; }
+  // Of frames, to servers and to lib739kv.
+  Encrypter encrypter() const { return encrypter_; }
 
   // Nothing is looked at for this caller.
   bool IsFree(const Caller& caller) const {
@@ -77,6 +84,7 @@ class Access {
   const TlsMode mode_ = TlsMode::kOff;
   const std::shared_ptr<TlsContext> tls_;
   const GetMap map_;
+  const Encrypter encrypter_ = Encrypter::kOpenSsl;
   std::atomic<AccessLog*> log_{nullptr};
 };
 

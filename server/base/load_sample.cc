@@ -7,8 +7,8 @@
 namespace kv739::server {
 namespace {
 
-constexpr uint64_t kSecond = 1'000'000'000;
-constexpr uint64_t kWindow = 10 * kSecond;
+constexpr uint64_t kSecondNanos = 1'000'000'000;
+constexpr uint64_t kWindow = 10 * kSecondNanos;
 // So that the sample reaches back as far as that.
 constexpr uint64_t kPerSecond = LoadSample::kKept / 11;
 // Fewer of one key say nothing.
@@ -45,8 +45,8 @@ void LoadSample::DrawNext() {
 }
 
 void LoadSample::Adapt(uint64_t now_nanos) {
-  if (now_nanos < adapted_at_ + kSecond) return;
-  const uint64_t wanted = kPerSecond * (now_nanos - adapted_at_) / kSecond;
+  if (now_nanos < adapted_at_ + kSecondNanos) return;
+  const uint64_t wanted = kPerSecond * (now_nanos - adapted_at_) / kSecondNanos;
   if (adapted_at_ != 0) {
     every_ = std::max<uint64_t>(1, every_ * taken_ / wanted);
   }
@@ -66,7 +66,8 @@ GroupLoad LoadOf(const std::vector<SampledOperation>& sample,
     }
   }
   const double seconds =
-      static_cast<double>(std::max(now_nanos - oldest, kSecond)) / kSecond;
+      static_cast<double>(std::max(now_nanos - oldest, kSecondNanos)) /
+      kSecondNanos;
 
   struct OfKey {
     int seen = 0;

@@ -59,7 +59,7 @@ struct Settings {
   uint64_t disk_reserve_bytes = 256 << 20;
   // server:
   std::string bind = "auto";
-  uint32_t loops = 1;
+  uint32_t loops = 0;
   uint32_t stop_timeout_ms = 10'000;
   bool allow_remote_admin = false;
   bool allow_die = true;
@@ -69,6 +69,7 @@ struct Settings {
   std::string tls_certificate = "";
   std::string tls_key = "";
   std::string tls_revoked = "";
+  bool tls_kernel = true;
   // metrics: 0 takes the port of the cluster file
   std::string metrics_host = "0.0.0.0";
   uint32_t metrics_port = 0;

@@ -148,8 +148,9 @@ std::vector<Setting> MakeTable() {
     {"server", "bind", HostSetting{&S::bind},
      "Address to listen on, where others reach this server by another one (NAT,\n"
      "containers). auto: the addresses of its name in the cluster file."},
-    {"server", "loops", Number(&S::loops, Unit::kNone, 1, 256),
-     "Loops that the groups are spread over. One per four cores is enough."},
+    {"server", "loops", Number(&S::loops, Unit::kNone, 0, 256),
+     "Loops that the groups are spread over. 0: one for every four processors\n"
+     "that this server may use."},
     {"server", "stop_timeout_ms", Number(&S::stop_timeout_ms, Unit::kMilliseconds, 0, 600'000),
      "On a stop: longest wait for leaderships to be handed over and requests\n"
      "to be answered."},
@@ -171,6 +172,9 @@ std::vector<Setting> MakeTable() {
      "The key of that. Only its owner and group may read it."},
     {"tls", "revoked", FileSetting{&S::tls_revoked},
      "Lists of certificates that count no more (CRL), signed by the CA."},
+    {"tls", "kernel", BoolSetting{&S::tls_kernel},
+     "The kernel encrypts what goes to other servers and to lib739kv, if its\n"
+     "module tls is loaded."},
 
     {"metrics", "host", HostSetting{&S::metrics_host},
      "Address that the metrics are served on."},

@@ -1,5 +1,7 @@
 #include "server/host/host_options.h"
 
+#include <sched.h>
+
 #include <algorithm>
 #include <cstdint>
 
@@ -33,13 +35,22 @@ raft::Options RaftOptions(const Settings& settings) {
   return options;
 }
 
+// The other three are for the log, the store and connections.
+int LoopsForProcessors() {
+  constexpr int kProcessorsOfALoop = 4;
+  cpu_set_t allowed;
+  if (sched_getaffinity(0, sizeof allowed, &allowed) != 0) return 1;
+  return std::max(1, CPU_COUNT(&allowed) / kProcessorsOfALoop);
+}
+
 }  // namespace
 
 HostOptions MakeHostOptions(const Settings& settings, raft::NodeId self) {
   HostOptions options;
   options.self = self;
   options.raft = RaftOptions(settings);
-  options.loops = static_cast<int>(settings.loops);
+  options.loops = settings.loops > 0 ? static_cast<int>(settings.loops)
+                                     : LoopsForProcessors();
   options.gather_from = settings.gather_from;
   options.max_inbox_events = settings.max_inbox_events;
   options.max_key_bytes = settings.max_key_bytes;

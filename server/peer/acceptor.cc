@@ -83,7 +83,8 @@ class Acceptor::Waiting : public Poller::Watcher {
       }
       // It is there.
       stream_.Read(absl::MakeSpan(first, kTlsMagic.size()));
-      stream_.BeginTls(*tls, /*as_server=*/true);
+      stream_.BeginTls(*tls, /*as_server=*/true,
+                       acceptor_->options_.access->encrypter());
       in_handshake_ = true;
     }
   }

@@ -92,7 +92,8 @@ class TcpTransport::Connector : public Poller::Watcher,
       TryNext();
       return false;
     }
-    stream_.BeginTls(*transport_->options_.access->tls(), /*as_server=*/false);
+    const Access& access = *transport_->options_.access;
+    stream_.BeginTls(*access.tls(), /*as_server=*/false, access.encrypter());
     return true;
   }
   // Whether the handshake is over, and it is a server of the cluster.

@@ -3,8 +3,10 @@
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
+#include <netinet/in.h>
 #include <poll.h>
 #include <sys/socket.h>
+#include <unistd.h>
 
 #include <algorithm>
 #include <array>
@@ -154,6 +156,57 @@ TEST_F(StreamTest, OneThreadReadsWhileAnotherWrites) {
     });
   }
   for (std::thread& thread : threads) thread.join();
+}
+
+// Where the kernel has no TLS this tests that OpenSSL stands in.
+TEST_F(StreamTest, TheKernelEncryptsIfItCan) {
+  SocketAddress address;
+  auto* const in = reinterpret_cast<sockaddr_in*>(&address.storage);
+  auto* const any = reinterpret_cast<sockaddr*>(in);
+  in->sin_family = AF_INET;
+  in->sin_addr.s_addr = htonl(INADDR_LOOPBACK);
+  address.size = sizeof *in;
+  const Socket listener(socket(AF_INET, SOCK_STREAM, 0));
+  ASSERT_EQ(bind(listener.fd(), any, address.size), 0);
+  ASSERT_EQ(getsockname(listener.fd(), any, &address.size), 0);
+  ASSERT_EQ(listen(listener.fd(), 1), 0);
+  client_ = Stream(StartConnecting(address));
+  server_ =
+      Stream(Socket(accept4(listener.fd(), nullptr, nullptr, SOCK_NONBLOCK)));
+  const auto context = Context(ca_.Make("server"));
+  client_.BeginTls(*context, /*as_server=*/false, Encrypter::kKernel);
+  server_.BeginTls(*context, /*as_server=*/true, Encrypter::kKernel);
+  const auto arrives = [](const Stream& stream) {
+    pollfd waiting = {stream.fd(), POLLIN, 0};
+    return stream.HasMore() || poll(&waiting, 1, 30'000) == 1;
+  };
+  const auto shake = [&](Stream* stream) {
+    auto step = stream->Shake();
+    while (step == Stream::Handshake::kReads && arrives(*stream)) {
+      step = stream->Shake();
+    }
+    EXPECT_EQ(step, Stream::Handshake::kDone);
+  };
+  std::thread other(shake, &client_);
+  shake(&server_);
+  other.join();
+
+  // More than the sockets hold.
+  std::string text(8 << 20, 0);
+  for (size_t i = 0; i < text.size(); ++i) text[i] = static_cast<char>(i % 251);
+  for (auto [from, to] :
+       {std::pair(&client_, &server_), std::pair(&server_, &client_)}) {
+    EXPECT_EQ(from->kernel_encrypts(), access("/proc/net/tls_stat", F_OK) == 0);
+    std::string come;
+    for (size_t sent = 0; come.size() < text.size();) {
+      const ssize_t n = Write(from, absl::string_view(text).substr(sent));
+      ASSERT_TRUE(n >= 0 || errno == EAGAIN);
+      if (n > 0) sent += static_cast<size_t>(n);
+      ASSERT_TRUE(arrives(*to));
+      come += Read(to, 50'000);
+    }
+    EXPECT_TRUE(come == text);
+  }
 }
 
 TEST_F(StreamTest, KnowsWhatTheSocketNoLongerHas) {

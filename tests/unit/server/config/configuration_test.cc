@@ -274,7 +274,7 @@ TEST_F(ConfigurationTest, PrintsWhatCameOutAndFromWhere) {
   EXPECT_THAT(yaml, HasSubstr("  tick_ms: 10  # from " + temp_.path() +
                               "/s.yaml:2:3\n"));
   EXPECT_THAT(yaml, HasSubstr("  bind: \"[::1]:7\"  # from --bind\n"));
-  EXPECT_THAT(yaml, HasSubstr("  loops: 1\n"));
+  EXPECT_THAT(yaml, HasSubstr("  loops: 0\n"));
   const auto again = Settings::Parse(yaml, "printed");
   ASSERT_TRUE(again.ok()) << again.status();
   EXPECT_EQ(again->ToYaml(), found->settings.ToYaml());
