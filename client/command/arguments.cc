@@ -92,6 +92,12 @@ void AddDataVerbs(CLI::App* app, const std::shared_ptr<Words>& w,
   put->add_option("KEY", w->key, "the key")->required();
   put->add_option("VALUE", w->value, value_help)->required();
 
+  CLI::App* set =
+      AddVerb(app, "set", "Store a value, and do not ask what was there",
+              chosen, [w](Context& c) { return Set(c, w->key, w->value); });
+  set->add_option("KEY", w->key, "the key")->required();
+  set->add_option("VALUE", w->value, value_help)->required();
+
   CLI::App* scan =
       AddVerb(app, "scan", "Print the keys with a prefix and their values",
               chosen, [w](Context& c) { return Scan(c, w->scan); });

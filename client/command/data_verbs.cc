@@ -182,6 +182,27 @@ int Put(Context& context, const std::string& key, const std::string& value) {
   return outcome.failed() ? exit : ReportWrite(context, key, outcome, "stored");
 }
 
+int Set(Context& context, const std::string& key, const std::string& value) {
+  const absl::StatusOr<std::string> bytes = ReadValue(context, value);
+  if (!bytes.ok()) {
+    return context.Fail(kUsage, std::string(bytes.status().message()));
+  }
+  int exit = kOk;
+  const Outcome outcome =
+      Run(context, &exit, [&](auto* client, int ms, auto* r) {
+        return kv739_client_set(client, key.data(), key.size(), bytes->data(),
+                                bytes->size(), ms, r);
+      });
+  if (outcome.failed()) return exit;
+  context.changed = true;
+  if (context.options.json) {
+    context.Print({{"key", ValueJson(key)}, {"version", outcome.version()}});
+  } else {
+    context.io.err << "stored, version " << outcome.version() << std::endl;
+  }
+  return kOk;
+}
+
 int Append(Context& context, const std::string& key, const std::string& value) {
   const absl::StatusOr<std::string> bytes = ReadValue(context, value);
   if (!bytes.ok()) {

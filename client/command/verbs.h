@@ -25,6 +25,7 @@ int Put(Context& context, const std::string& key, const std::string& value);
 // `expected`: only if that is the key's version.
 int Delete(Context& context, const std::string& key,
            std::optional<uint64_t> expected);
+int Set(Context& context, const std::string& key, const std::string& value);
 int Append(Context& context, const std::string& key, const std::string& value);
 int CompareAndSwap(Context& context, const std::string& key, uint64_t expected,
                    const std::string& value);

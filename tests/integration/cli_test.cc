@@ -51,6 +51,10 @@ class CliTest : public ClusterTest {
     Expect({"del", "none"}, kNo, "");
     Expect({"del", "k", "--if-version", "0"}, kUsage, "");
     Expect({"del", "k", "--if-version", "7"}, kNo, "");
+    const CommandResult set = Run({"--json", "set", "k", "three"});
+    EXPECT_EQ(set.code, kOk);
+    EXPECT_THAT(set.output, HasSubstr(R"({"key":"k","version":)"));
+    Expect({"get", "k"}, kOk, "three\n");
     Expect({"del", "k"}, kOk, "");
     Expect({"get", "k"}, kNo, "");
     EXPECT_EQ(Run({"put", "file", "-"}, "from input").code, kOk);
