@@ -6,7 +6,7 @@ find_package(GTest CONFIG REQUIRED)
 # Programs that run under the sanitizers too (./run sanitize): code of ours
 # that does not run on gRPC's threads, because Debian's gRPC is built without a
 # sanitizer. They get the label `core`; the target core_tests builds them.
-set(KV739_CORE_TESTS "^((raft|kv|wal|host|cluster_sim|world_sim)_|client_(routing|session|timer|engine))")
+set(KV739_CORE_TESTS "^((raft|kv|wal|host|cluster_sim|world_sim)_|client_(routing|session|timer|engine|wake))")
 add_custom_target(core_tests)
 # Of these, the ones in which nothing runs beside anything else: the thread
 # sanitizer has nothing to say of them. The others have the label `threads`.
@@ -17,13 +17,16 @@ add_custom_target(thread_tests)
 
 # All that ctest needs, and nothing else: no benchmarks.
 add_custom_target(kv739_all_tests)
+# Of that, what the labels `integration` and `fault` need.
+add_custom_target(kv739_cluster_tests)
+add_dependencies(kv739_all_tests kv739_cluster_tests)
 
 # Sources of tests are not optimized: compiling them takes longer than running
 # them. What they test is compiled as for users. Programs that compute much ask
 # for kv739_seldom() too.
 function(kv739_test_options program)
   kv739_warnings(${program})
-  target_compile_options(${program} PRIVATE $<$<CONFIG:RelWithDebInfo>:-O0>)
+  target_compile_options(${program} PRIVATE $<$<CONFIG:RelWithDebInfo>:-O0;-g0>)
 endfunction()
 
 # What all tests have, however their programs are made.
@@ -47,6 +50,9 @@ function(kv739_add_test name program)
   endif()
   list(REMOVE_DUPLICATES T_LABELS)
   add_dependencies(kv739_all_tests ${program})
+  if("integration" IN_LIST T_LABELS)
+    add_dependencies(kv739_cluster_tests ${program})
+  endif()
   add_test(NAME ${name} COMMAND ${program} ${T_ARGS} WORKING_DIRECTORY ${PROJECT_SOURCE_DIR})
   set_tests_properties(${name} PROPERTIES TIMEOUT ${T_TIMEOUT} LABELS "${T_LABELS}")
   if(KV739_SANITIZE MATCHES "thread")

@@ -72,6 +72,7 @@ command_up() {
     return
   fi
   install_packages build
+  [[ -x $SERVER ]] || say "the first build takes about four minutes on two cores"
   build release kv739d kv739 739kv
   rm -f "$RUN_DIR/tls"
   if ((tls)); then

@@ -11,5 +11,6 @@ endif()
 file(GLOB sources CONFIGURE_DEPENDS *.cc store/*.cc)
 kv739_library(kv739_kv ${sources})
 kv739_unity(kv739_kv APART snapshot_chunk.cc)
+kv739_no_exceptions(kv739_kv)
 target_link_libraries(kv739_kv PUBLIC kv739_raft kv739_ring absl::function_ref absl::span
   absl::inlined_vector RocksDB::rocksdb-shared PkgConfig::ZSTD)

@@ -65,6 +65,11 @@ endif()
 set(full ${CMAKE_CURRENT_BINARY_DIR}/full)
 kv739_generate(full_sources ${full} "" ${PUBLIC_PROTOS} ${PEER_PROTOS})
 kv739_generated_library(kv739_proto ${full_sources})
+# Only the messages of keys and of Raft are on the way of a request.
+kv739_seldom(kv739_proto)
+kv739_no_exceptions(kv739_proto)
+set_source_files_properties(${full}/kv739/v1/kv.pb.cc ${full}/raft/v1/raft.pb.cc
+  PROPERTIES COMPILE_OPTIONS $<$<CONFIG:RelWithDebInfo>:-O2>)
 target_include_directories(kv739_proto SYSTEM PUBLIC ${full})
 target_link_libraries(kv739_proto PUBLIC gRPC::grpc++ protobuf::libprotobuf)
 

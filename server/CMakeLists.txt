@@ -4,6 +4,7 @@
 file(GLOB wal_sources CONFIGURE_DEPENDS wal/*.cc)
 kv739_library(kv739_wal ${wal_sources})
 kv739_unity(kv739_wal)
+kv739_no_exceptions(kv739_wal)
 target_link_libraries(kv739_wal PUBLIC kv739_raft absl::status absl::statusor absl::strings
   absl::flat_hash_map absl::any_invocable absl::synchronization PkgConfig::XXHASH Threads::Threads)
 
@@ -13,20 +14,22 @@ kv739_unity(kv739_http)
 target_link_libraries(kv739_http PUBLIC absl::any_invocable absl::flat_hash_set absl::status
   absl::strings absl::time Threads::Threads PRIVATE Boost::headers ZLIB::ZLIB nlohmann_json::nlohmann_json)
 
-# Command line, settings and files that say which server this is.
-file(GLOB config_sources CONFIGURE_DEPENDS config/*.cc)
+# What runs at a start: command line, settings, which server this is, and the
+# supervisor.
+file(GLOB config_sources CONFIGURE_DEPENDS config/*.cc join/*.cc *.cc)
+list(FILTER config_sources EXCLUDE REGEX "/(main|node)\\.cc$")
 add_library(kv739_config OBJECT ${config_sources})
 kv739_warnings(kv739_config)
-kv739_unity(kv739_config)
+kv739_unity(kv739_config MERGE ALL)
 kv739_seldom(kv739_config ONCE)
-target_link_libraries(kv739_config PUBLIC kv739_kv kv739_version absl::status absl::strings
+target_link_libraries(kv739_config PUBLIC kv739_kv kv739_proto kv739_version absl::status absl::strings
   absl::time yaml-cpp CLI11::CLI11)
 
 file(GLOB sources CONFIGURE_DEPENDS base/*.cc peer/*.cc membership/*.cc replica/*.cc
-  host/*.cc metrics/*.cc rpc/*.cc join/*.cc forward/*.cc *.cc)
-list(FILTER sources EXCLUDE REGEX "/(main|node)\\.cc$")
+  host/*.cc metrics/*.cc rpc/*.cc forward/*.cc)
 kv739_library(kv739_server ${sources} $<TARGET_OBJECTS:kv739_config>)
-kv739_unity(kv739_server MERGE base metrics forward server membership join)
+kv739_unity(kv739_server MERGE base metrics forward membership peer)
+kv739_no_exceptions(kv739_server)
 target_link_libraries(kv739_server PUBLIC kv739_kv kv739_wal kv739_http kv739_proto kv739_grpc_clock kv739_version
   kv739_client_full
   absl::any_invocable absl::btree absl::flat_hash_set absl::random_random absl::synchronization
@@ -51,11 +54,16 @@ target_sources(kv739_gateway PRIVATE ${assets})
 target_link_libraries(kv739_gateway PUBLIC kv739_client_full kv739_report kv739_server
   nlohmann_json::nlohmann_json)
 
-add_executable(kv739d main.cc node.cc)
-kv739_warnings(kv739d)
-kv739_unity(kv739d)
-kv739_seldom(kv739d)
-target_link_libraries(kv739d PRIVATE kv739_server kv739_gateway)
+kv739_library(kv739_main main.cc node.cc)
+kv739_unity(kv739_main)
+kv739_seldom(kv739_main)
+target_link_libraries(kv739_main PUBLIC kv739_server kv739_gateway)
+
+# Of a template's copies the linker keeps the first: optimized ones come first.
+add_executable(kv739d $<TARGET_OBJECTS:kv739_client_full> $<TARGET_OBJECTS:kv739_http>
+  $<TARGET_OBJECTS:kv739_server> $<TARGET_OBJECTS:kv739_kv> $<TARGET_OBJECTS:kv739_raft>
+  $<TARGET_OBJECTS:kv739_wal> $<TARGET_OBJECTS:kv739_gateway> $<TARGET_OBJECTS:kv739_ring>)
+target_link_libraries(kv739d PRIVATE kv739_main)
 if(TARGET PkgConfig::JEMALLOC)
   target_link_libraries(kv739d PRIVATE PkgConfig::JEMALLOC)
 endif()

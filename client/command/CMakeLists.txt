@@ -11,6 +11,8 @@ add_custom_command(OUTPUT ${etcd_generated}
 add_custom_target(kv739_etcd_generated DEPENDS ${etcd_generated})
 kv739_generated_library(kv739_etcd_proto ${etcd_generated})  # for `kv739 bench --target etcd`
 kv739_seldom(kv739_etcd_proto)
+set_source_files_properties(${etcd_dir}/etcd.pb.cc  # as our own
+  PROPERTIES COMPILE_OPTIONS $<$<CONFIG:RelWithDebInfo>:-O2>)
 target_include_directories(kv739_etcd_proto SYSTEM PUBLIC ${etcd_dir})
 target_link_libraries(kv739_etcd_proto PUBLIC gRPC::grpc++ protobuf::libprotobuf)
 
@@ -23,15 +25,24 @@ kv739_seldom(kv739_report)
 target_link_libraries(kv739_report PUBLIC kv739_proto kv739_ring kv739_grpc_clock absl::synchronization absl::time
   nlohmann_json::nlohmann_json)
 
+# The part of `kv739 bench` that runs for each operation.
+file(GLOB load_sources CONFIGURE_DEPENDS bench/*.cc)
+list(FILTER load_sources EXCLUDE REGEX "/bench(_options|_report|_verdict)?\\.cc$")
+kv739_library(kv739_load ${load_sources})
+kv739_unity(kv739_load)
+kv739_no_exceptions(kv739_load)
+target_link_libraries(kv739_load PUBLIC 739kv kv739_report kv739_etcd_proto)
+
 file(GLOB sources CONFIGURE_DEPENDS *.cc base/*.cc bench/*.cc)
+list(REMOVE_ITEM sources ${load_sources})
 list(FILTER sources EXCLUDE REGEX "/main\\.cc$")
 kv739_library(kv739_command ${sources})
 kv739_unity(kv739_command MERGE command base bench)
-kv739_seldom(kv739_command)
-target_link_libraries(kv739_command PUBLIC 739kv kv739_report kv739_etcd_proto kv739_ring kv739_version
+kv739_seldom(kv739_command ONCE)
+target_link_libraries(kv739_command PUBLIC 739kv kv739_report kv739_load kv739_ring kv739_version
   absl::synchronization absl::time CLI11::CLI11 nlohmann_json::nlohmann_json OpenSSL::Crypto PkgConfig::LIBEDIT)
 
-add_executable(kv739 main.cc)
+add_executable(kv739 main.cc $<TARGET_OBJECTS:kv739_load>)  # its copies of templates count
 kv739_warnings(kv739)
 target_link_libraries(kv739 PRIVATE kv739_command)
 # It finds lib739kv beside itself, wherever both are installed.

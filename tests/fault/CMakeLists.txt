@@ -15,7 +15,7 @@ target_compile_definitions(kv739_fault PRIVATE
   DISK_SHIM_PATH="$<TARGET_FILE:kv739_disk_shim>")
 target_link_libraries(kv739_fault PRIVATE kv739_test_cluster CLI11::CLI11)
 add_dependencies(kv739_fault kv739_disk_shim)
-add_dependencies(kv739_all_tests kv739_fault)
+add_dependencies(kv739_cluster_tests kv739_fault)
 
 # A cluster that grows and shrinks; `growth_test` is a short form of it.
 add_executable(kv739_grow grow_run.cc report.cc)
