@@ -29,3 +29,7 @@ target_link_libraries(wal_bench PRIVATE kv739_wal RocksDB::rocksdb-shared)
 add_executable(upkeep_bench upkeep_bench.cc upkeep_idle.cc)
 kv739_warnings(upkeep_bench)
 target_link_libraries(upkeep_bench PRIVATE kv739_test_cluster CLI11::CLI11 absl::str_format)
+# `kv739 bench` for Redis and ZooKeeper: compare.sh runs it.
+add_executable(rival_bench rival_bench.cc rival_protocols.cc $<TARGET_OBJECTS:kv739_load>)
+kv739_warnings(rival_bench)
+target_link_libraries(rival_bench PRIVATE kv739_command)

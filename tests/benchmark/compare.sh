@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
-# Side by side with etcd: five members each, on this host and this disk, in
-# turn, with the same loop, keys and sizes (`kv739 bench`). Prints a table of
-# ratios as markdown, and keeps every result as JSON for plot.py. Needs
-# Debian's etcd-server and etcd-client, and python3.
+# Side by side with other systems: five members each, on this host and this
+# disk, in turn, with the same loop, keys and sizes (`kv739 bench`). Prints tables
+# of ratios as markdown, and keeps every result as JSON for plot.py. Needs
+# Debian's packages of those systems, and python3.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 
@@ -10,18 +10,22 @@ usage() {
   cat <<'TEXT'
 usage: tests/benchmark/compare.sh [OPTION...]
 
+  --with A,B,...   what to compare with (etcd): etcd, redis, zookeeper; tls, this
+                   build with TLS; other, the build in KV739_OTHER_BUILD
   --rounds N       alternating rounds (5); the table has median, lowest, highest
   --seconds S      that each row is measured (5), after --warmup S (1)
   --rows A,B,...   rows to run (all): put-unary-1 put-unary-64 put-unary-256
                    put-threads-64 put-async-1000 get-unary-64 get-threads-64
                    a-threads-64 b-threads-64 c-threads-64 e-threads-64
-                   f-threads-64 p99
+                   f-threads-64 p99 put-threads-1 get-threads-1 get-async-1000
+                   set-threads-64 set-async-1000
   --curve          also the rows of the pictures of plot.py
   --keys N         100000, of 16 bytes; --value-size N (256)
   --out DIR        where the JSON goes (a new folder below .local/compare)
 
 The row p99 is an open loop of puts, Poisson, at SATURATION (0.9) of what etcd
-carried in the same round with 256 in flight. Environment: KV739_BUILD
+carried in the same round with 256 in flight. Redis and ZooKeeper have the rows of
+put, set and get that are not unary. Environment: KV739_BUILD
 (build/release), KV739_SETTINGS (a settings file of the servers), PORTS (where
 the ports of the servers begin, 23700).
 TEXT
@@ -29,7 +33,9 @@ TEXT
 die() { echo "compare.sh: $*" >&2; exit 2; }
 
 ALL_ROWS=(put-unary-1 put-unary-64 put-unary-256 put-threads-64 put-async-1000 get-unary-64
-  get-threads-64 a-threads-64 b-threads-64 c-threads-64 e-threads-64 f-threads-64 p99)
+  get-threads-64 a-threads-64 b-threads-64 c-threads-64 e-threads-64 f-threads-64 p99
+  put-threads-1 get-threads-1 get-async-1000 set-threads-64 set-async-1000)
+rivals=(etcd)
 rounds=5 seconds=5 warmup=1 keys=100000 value_size=256 rows=("${ALL_ROWS[@]}") curve='' out=''
 number() { [[ $2 =~ ^[0-9]+([.][0-9]+)?$ ]] || die "$1 takes a number, not '$2'"; echo "$2"; }
 while (($#)); do
@@ -40,6 +46,7 @@ while (($#)); do
     --keys) keys=$(number "$1" "${2:-}"); shift ;;
     --value-size) value_size=$(number "$1" "${2:-}"); shift ;;
     --rows) IFS=, read -ra rows <<<"${2:-}"; shift ;;
+    --with) IFS=, read -ra rivals <<<"${2:-}"; shift ;;
     --out) out=${2:?--out takes a folder}; shift ;;
     --curve) curve=1 ;;
     -h | --help) usage; exit 0 ;;
@@ -58,9 +65,22 @@ kv739=$build/client/command/kv739
 for program in "$kv739" "$build/server/kv739d"; do
   [[ -x $program ]] || die "$program is missing: ./run build"
 done
-for program in etcd etcdctl python3; do
-  command -v "$program" >/dev/null || die "$program is missing: apt-get install etcd-server etcd-client python3"
+rival_bench=$build/tests/benchmark/rival_bench
+zookeeper_jar=/usr/share/java/zookeeper.jar
+# needs PROGRAM_OR_FILE WHAT_TO_DO
+needs() { [[ -e $1 ]] || command -v "$1" >/dev/null || die "$1 is missing: $2"; }
+needs python3 'apt-get install python3'
+for system in "${rivals[@]}"; do
+  case $system in
+    etcd) needs etcd 'apt-get install etcd-server'; needs etcdctl 'apt-get install etcd-client' ;;
+    redis) needs redis-server 'apt-get install redis-server'; needs "$rival_bench" './run build' ;;
+    zookeeper) needs "$zookeeper_jar" 'apt-get install zookeeper'; needs "$rival_bench" './run build' ;;
+    other) needs "${KV739_OTHER_BUILD:-}/server/kv739d" 'KV739_OTHER_BUILD names a build' ;;
+    tls) ;;
+    *) die "no such system: $system (etcd redis zookeeper tls other)" ;;
+  esac
 done
+is_ours() { [[ $1 == kv739 || $1 == tls || $1 == other ]]; }
 out=${out:-.local/compare/$(date +%Y%m%d-%H%M%S)}
 mkdir -p "$out"
 work=$(mktemp -d "${TMPDIR:-/tmp}/kv739-compare.XXXXXX")
@@ -76,8 +96,10 @@ trap 'exit 130' INT TERM
 
 etcd_endpoints=$(for i in 1 2 3 4 5; do printf '%slocalhost:%d' "$([[ $i == 1 ]] || echo ,)" $((ports + i)); done)
 
+# Each start_ sets `driver`, the command that loads the system.
 start_etcd() {
   local i peers='' client peer
+  driver=("$kv739" bench --target etcd --endpoint "$etcd_endpoints")
   for i in 1 2 3 4 5; do peers+="${peers:+,}m$i=http://127.0.0.1:$((ports + 10 + i))"; done
   for i in 1 2 3 4 5; do
     client=http://127.0.0.1:$((ports + i)) peer=http://127.0.0.1:$((ports + 10 + i))
@@ -96,17 +118,81 @@ start_etcd() {
   die "etcd did not elect a leader"
 }
 
-start_kv739() {
-  local i
+start_redis() {
+  local i primary=$((ports + 51)) follow=()
+  driver=("$rival_bench" redis "127.0.0.1:$primary")
+  for i in 1 2 3 4 5; do
+    mkdir "$work/redis$i"
+    redis-server --bind 127.0.0.1 --port $((ports + 50 + i)) --dir "$work/redis$i" --save '' \
+      --appendonly yes --appendfsync always --repl-diskless-sync-delay 0 "${follow[@]}" \
+      >"$work/redis$i.log" 2>&1 &
+    pids+=($!)
+    follow=(--replicaof 127.0.0.1 "$primary")
+  done
+  for _ in $(seq 200); do
+    [[ $(redis-cli -p "$primary" info replication 2>/dev/null | grep -c state=online) != 4 ]] || return 0
+    sleep 0.1
+  done
+  cat "$work"/redis*.log >&2
+  die "the replicas of Redis did not connect"
+}
+
+start_zookeeper() {
+  local i members=()
+  for i in 1 2 3 4 5; do members+=("server.$i=127.0.0.1:$((ports + 70 + i)):$((ports + 80 + i))"); done
+  for i in 1 2 3 4 5; do
+    mkdir "$work/zookeeper$i"
+    echo "$i" >"$work/zookeeper$i/myid"
+    printf '%s\n' tickTime=2000 initLimit=10 syncLimit=5 maxClientCnxns=0 admin.enableServer=false \
+      "dataDir=$work/zookeeper$i" clientPortAddress=127.0.0.1 "clientPort=$((ports + 60 + i))" \
+      "${members[@]}" >"$work/zookeeper$i.cfg"
+    java -Xmx2g -cp "$zookeeper_jar" org.apache.zookeeper.server.quorum.QuorumPeerMain \
+      "$work/zookeeper$i.cfg" >"$work/zookeeper$i.log" 2>&1 &
+    pids+=($!)
+  done
+  for _ in $(seq 300); do
+    for i in 1 2 3 4 5; do
+      driver=("$rival_bench" zookeeper "127.0.0.1:$((ports + 60 + i))")
+      [[ $(ask $((ports + 60 + i)) srvr 2>/dev/null) != *'Mode: leader'* ]] || return 0
+    done
+    sleep 0.2
+  done
+  cat "$work"/zookeeper*.log >&2
+  die "ZooKeeper did not elect a leader"
+}
+
+# ask PORT TEXT: all that a server of this host answers.
+ask() { { printf '%b' "$2" >&3 && cat <&3; } 3<>"/dev/tcp/127.0.0.1/$1"; }
+
+start_kv739() { start_ours "$build" "${KV739_SETTINGS:-}"; }
+start_other() { start_ours "$KV739_OTHER_BUILD" "${KV739_SETTINGS:-}"; }
+start_tls() {
+  local dir=$work/certs
+  {
+    "$kv739" cert ca --dir "$dir"
+    "$kv739" cert server localhost --dir "$dir"
+    "$kv739" cert user bench --role writer --dir "$dir"
+  } >"$work/certs.log" 2>&1
+  cat ${KV739_SETTINGS:+"$KV739_SETTINGS"} - >"$dir/settings.yaml" <<YAML
+
+tls: {mode: require, ca: $dir/ca.crt, certificate: $dir/localhost.crt, key: $dir/localhost.key}
+YAML
+  start_ours "$build" "$dir/settings.yaml" --ca "$dir/ca.crt" --cert "$dir/bench.crt" --key "$dir/bench.key"
+}
+
+# start_ours BUILD SETTINGS OPTION_OF_THE_COMMAND...
+start_ours() {
+  local i command=("$1/client/command/kv739" -c "$work/cluster.conf" "${@:3}")
+  driver=("${command[@]}" bench)
   for i in 1 2 3 4 5; do
     echo "localhost:$((ports + 20 + i)) metrics=$((ports + 30 + i)) http=$((ports + 40 + i))"
   done >"$work/cluster.conf"
   for i in 1 2 3 4 5; do
-    "$build/server/kv739d" --cluster "$work/cluster.conf" --listen "localhost:$((ports + 20 + i))" \
-      --data "$work/kv739-$i" ${KV739_SETTINGS:+--settings "$KV739_SETTINGS"} >"$work/kv739-$i.log" 2>&1 &
+    "$1/server/kv739d" --cluster "$work/cluster.conf" --listen "localhost:$((ports + 20 + i))" \
+      --data "$work/kv739-$i" ${2:+--settings "$2"} >"$work/kv739-$i.log" 2>&1 &
     pids+=($!)
   done
-  "$kv739" -c "$work/cluster.conf" status --wait --timeout 20000 >/dev/null
+  "${command[@]}" status --wait --timeout 20000 >/dev/null
 }
 
 # Those that answer are ours: where a port was taken, somebody else would be
@@ -124,45 +210,39 @@ check_alive() {
 metrics() {
   local i
   for i in 1 2 3 4 5; do
-    exec 3<>"/dev/tcp/localhost/$((ports + 30 + i))"
-    printf 'GET /metrics HTTP/1.0\r\n\r\n' >&3
-    cat <&3
-    exec 3>&-
+    ask $((ports + 30 + i)) 'GET /metrics HTTP/1.0\r\n\r\n'
   done | awk '
     { name = $1; sub(/[{].*/, "", name) }
     name ~ /^kv739_(wal_entries|wal_syncs|raft_messages_sent)_total$/ { sum[name] += $2 }
     END { for (name in sum) print name, sum[name] }'
 }
 
-# bench SYSTEM ARGUMENTS...
-bench() {
-  local system=$1
-  shift
-  local where=(-c "$work/cluster.conf" bench)
-  [[ $system == kv739 ]] || where=(bench --target etcd --endpoint "$etcd_endpoints")
-  "$kv739" "${where[@]}" --keys "$keys" --value-size "$value_size" "$@"
-}
+bench() { "${driver[@]}" --keys "$keys" --value-size "$value_size" "$@"; }
 
 # measure SYSTEM ROW ARGUMENTS...: one result, out/ROW.SYSTEM.ROUND.json.
 measure() {
   local system=$1 row=$2 file=$out/$2.$1.$round.json before=''
   shift 2
-  [[ $system == etcd ]] || before=$(metrics)
-  bench "$system" --seconds "$seconds" --warmup "$warmup" --seed "$round" \
+  [[ $system != kv739 ]] || before=$(metrics)
+  bench --seconds "$seconds" --warmup "$warmup" --seed "$round" \
     --pid "$(IFS=,; echo "${pids[*]}")" --json "$file" "$@" >"$work/table"
-  [[ $system == etcd ]] || { echo "$before"; echo ---; metrics; } >"$out/$row.$system.$round.metrics"
+  [[ $system != kv739 ]] || { echo "$before"; echo ---; metrics; } >"$out/$row.$system.$round.metrics"
   printf '%s: round %s, %-16s %-6s %s ops/s, p99 %s ms\n' "$(date +%T)" "$round" "$row" "$system" \
     "$(field "$file" ops_per_second)" "$(field "$file" p99_ms)" >&2
 }
 field() { python3 -c 'import json, sys; print("%.4g" % json.load(open(sys.argv[1]))[sys.argv[2]])' "$1" "$2"; }
 
-# row SYSTEM ROW: etcd has one mode, that of all rows.
+# row SYSTEM ROW: other systems have one mode, that of all rows.
 row() {
   local system=$1 name=$2 rate workload mode in_flight
+  if [[ $system == redis || $system == zookeeper ]]; then
+    [[ $name =~ ^(put|set|get)-(threads|async) ]] || return 0
+  fi
   if [[ $name == p99 ]]; then
     if [[ $system == etcd ]]; then
       [[ -f $out/put-unary-256.etcd.$round.json ]] || row etcd put-unary-256
     fi
+    [[ -f $out/put-unary-256.etcd.$round.json ]] || return 0
     rate=$(python3 -c 'import json, sys; print(json.load(open(sys.argv[1]))["ops_per_second"] * float(sys.argv[2]))' \
       "$out/put-unary-256.etcd.$round.json" "$saturation")
     workload=put mode=unary in_flight=1000
@@ -171,7 +251,7 @@ row() {
   fi
   local arguments=(--workload "$workload" --in-flight "$in_flight")
   [[ -z ${rate:-} ]] || arguments+=(--rate "$rate")
-  [[ $system == etcd ]] || arguments+=(--mode "$mode")
+  ! is_ours "$system" || arguments+=(--mode "$mode")
   measure "$system" "$name" "${arguments[@]}"
 }
 
@@ -197,14 +277,14 @@ curves() {
 }
 
 for round in $(seq "$rounds"); do
-  for system in etcd kv739; do
+  for system in "${rivals[@]}" kv739; do
     "start_$system"
     check_alive
-    bench "$system" --load --seconds 0 2>&1 | sed "s/^/$system: /" >&2
+    bench --load --seconds 0 2>&1 | sed "s/^/$system: /" >&2
     for name in "${rows[@]}"; do row "$system" "$name"; done
-    [[ -z $curve ]] || curves "$system"
+    [[ -z $curve || ! $system =~ ^(etcd|kv739)$ ]] || curves "$system"
     stop
-    rm -rf "$work"/etcd* "$work"/kv739-*
+    rm -rf "${work:?}"/*
   done
 done
 python3 tests/benchmark/compare_table.py "$out" | tee "$out/table.md"

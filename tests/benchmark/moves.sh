@@ -85,14 +85,18 @@ slots=$(tr ',' '\n' <<<"$moving" | wc -l)
 rate() { python3 -c 'import json, sys; print(round(json.load(sys.stdin)["ops_per_second"]))'; }
 puts() { bench --keys "$STAYING" --in-flight "$in_flight" --seconds "$seconds" --warmup 1 --json | rate; }
 
+# timed_move GROUP: prints the seconds that it took.
+timed_move() {
+  local begin=$EPOCHREALTIME
+  kv739 --timeout 600000 move "$moving" "$1" >/dev/null
+  python3 -c 'import sys; print(round(float(sys.argv[2]) - float(sys.argv[1]), 2))' \
+    "$begin" "$EPOCHREALTIME"
+}
 # They go to and fro until somebody says that it is enough.
 move_on() {
   local to=0
   while [[ ! -e $work/enough ]]; do
-    local begin=$EPOCHREALTIME
-    kv739 --timeout 600000 move "$moving" "$to" >/dev/null
-    python3 -c 'import sys; print(round(float(sys.argv[2]) - float(sys.argv[1]), 2))' \
-      "$begin" "$EPOCHREALTIME" >>"$work/times"
+    timed_move "$to" >>"$work/times"
     to=$((1 - to))
   done
 }
@@ -111,8 +115,9 @@ for round in $(seq "$rounds"); do
   echo "$without $with" >>"$work/rounds"
   echo "round $round: $without puts/s, $with while slots move"
 done
+timed_move 0 >"$work/times.idle"
 python3 - "$work/rounds" "$work/times" "$slots" "$keys" <<'PYTHON'
-import statistics, sys
+import os, socket, statistics, sys, threading, time
 rows = [tuple(map(float, line.split())) for line in open(sys.argv[1])]
 times = [float(line) for line in open(sys.argv[2])]
 slots, keys = int(sys.argv[3]), int(sys.argv[4])
@@ -121,4 +126,21 @@ print("puts that stay keep %.2f of their rate (%.2f to %.2f)" % (
     statistics.median(b / a for a, b in rows), min(b / a for a, b in rows), max(b / a for a, b in rows)))
 print("%d slots with %.0f MiB move in %.1f s: %.1f MiB/s" % (
     slots, mib, statistics.median(times), mib / statistics.median(times)))
+idle = float(open(sys.argv[2] + ".idle").read())
+print("on an idle cluster in %.1f s: %.1f MiB/s" % (idle, mib / idle))
+
+# As many bytes over loopback into one file, which is synced.
+listener = socket.create_server(("127.0.0.1", 0))
+def send() -> None:
+    with socket.create_connection(listener.getsockname()) as out:
+        piece = os.urandom(2**20)
+        for _ in range(round(mib)):
+            out.sendall(piece)
+begin = time.monotonic()
+threading.Thread(target=send).start()
+with listener.accept()[0] as source, open(sys.argv[2] + ".copy", "wb", 0) as file:
+    while piece := source.recv(2**20):
+        file.write(piece)
+    os.fsync(file.fileno())
+print("a plain copy: %.0f MiB/s" % (round(mib) / (time.monotonic() - begin)))
 PYTHON

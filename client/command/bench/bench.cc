@@ -65,12 +65,14 @@ uint64_t Nanos(double seconds) { return static_cast<uint64_t>(seconds * 1e9); }
 
 class Run {
  public:
-  Run(Context& context, BenchArguments arguments, const Mix& mix)
+  Run(Context& context, BenchArguments arguments, const Mix& mix,
+      std::unique_ptr<AsyncTarget> target)
       : context_(context),
         arguments_(std::move(arguments)),
         timeout_(context.Timeout(kDefaultTimeout)),
         keys_(arguments_.keys),
-        values_(arguments_.shape.value_size, arguments_.seed) {
+        values_(arguments_.shape.value_size, arguments_.seed),
+        async_(std::move(target)) {
     report_.mix = mix;
   }
 
@@ -152,6 +154,7 @@ absl::Status Run::ReadBounds() {
 }
 
 absl::Status Run::Open() {
+  if (async_ != nullptr) return absl::OkStatus();
   const int places =
       std::max(arguments_.in_flight, arguments_.load ? kLoadInFlight : 1);
   if (arguments_.target == "etcd") {
@@ -376,12 +379,14 @@ int Run::Print() {
 
 namespace kv739::command {
 
-int Bench(Context& context, const bench::BenchArguments& arguments) {
+int Bench(Context& context, const bench::BenchArguments& arguments,
+          std::unique_ptr<bench::AsyncTarget> target) {
   bench::BenchArguments checked = arguments;
   const absl::StatusOr<bench::Mix> mix = bench::CheckBenchArguments(&checked);
   if (!mix.ok())
     return context.Fail(kUsage, std::string(mix.status().message()));
-  return bench::Run(context, std::move(checked), *mix).Execute();
+  return bench::Run(context, std::move(checked), *mix, std::move(target))
+      .Execute();
 }
 
 }  // namespace kv739::command

@@ -16,7 +16,8 @@ constexpr int kKeySizeForInserts = 15;
 
 constexpr char kFooter[] =
     R"(Workloads: put, set (puts that do not ask what was there before, as those of
-etcd), get, and the core workloads of YCSB: a (half reads, half updates), b (95 % reads), c (reads), d (95 % reads of the newest keys, 5 %
+etcd), get, and the core workloads of YCSB: a (half reads, half updates),
+b (95 % reads), c (reads), d (95 % reads of the newest keys, 5 %
 inserts), e (95 % scans of 1 to 100 keys, 5 % inserts), f (half reads, half
 read-modify-writes). a, b, c, e and f choose keys by a zipfian distribution, put
 and get uniformly, d the latest. It writes keys that begin with "bench"; fill
