@@ -4,8 +4,34 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
+#include "absl/time/clock.h"
 
 namespace kv739::command {
+namespace {
+
+// So it is in the first moments of a cluster, and at the end of an upgrade.
+bool LevelIsAboutToRise(const ClusterAnswers& answers) {
+  return answers.map.has_value() &&
+         std::all_of(answers.servers.begin(), answers.servers.end(),
+                     [&](const ServerAnswer& answer) {
+                       return answer.status.ok() &&
+                              answer.response.feature_level() >
+                                  answers.map->feature_level();
+                     });
+}
+
+// What needs the next feature level is not refused for a moment's sake.
+ClusterAnswers AskAtSettledLevel(ClusterClient* client) {
+  constexpr int kLevelLooks = 50;
+  ClusterAnswers answers = client->Ask(absl::Seconds(1));
+  for (int i = 0; i < kLevelLooks && LevelIsAboutToRise(answers); ++i) {
+    absl::SleepFor(absl::Milliseconds(100));
+    answers = client->Ask(absl::Seconds(1));
+  }
+  return answers;
+}
+
+}  // namespace
 
 int FindDirectoryLeader(Context& context, DirectoryLeader* leader) {
   absl::StatusOr<ClusterClient*> client = context.Cluster();
@@ -13,7 +39,7 @@ int FindDirectoryLeader(Context& context, DirectoryLeader* leader) {
     return context.Fail(kUsage, std::string(client.status().message()));
   }
   leader->client = *client;
-  leader->answers = (*client)->Ask(absl::Seconds(1));
+  leader->answers = AskAtSettledLevel(*client);
   leader->view = BuildView(leader->answers, (*client)->file());
   if (!leader->answers.map.has_value()) {
     return context.Fail(kUnreachable, "no server knows the cluster map");

@@ -61,11 +61,7 @@ for i in 1 2 3 4 5; do
   pids+=($!)
 done
 kv739 status --wait --timeout 20000 >/dev/null
-# Slots can move once the servers have told each other what they know.
-for _ in $(seq 50); do
-  if kv739 rebalance pause >/dev/null; then break; fi
-  sleep 0.2
-done
+kv739 rebalance pause >/dev/null
 
 # The first keys of the bench are those that are written; their slots stay.
 readonly STAYING=100

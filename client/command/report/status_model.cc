@@ -345,6 +345,7 @@ ServerView BuildServer(const ServerAnswer& answer) {
   view.pid = said.pid();
   view.uptime_seconds = said.uptime_seconds();
   view.map_epoch = said.map_epoch();
+  view.feature_level = said.feature_level();
   view.healthy = said.healthy();
   view.stopping = said.stopping();
   view.problems.assign(said.problems().begin(), said.problems().end());
@@ -482,6 +483,7 @@ ClusterView BuildView(const ClusterAnswers& answers,
   if (answers.map.has_value()) {
     view.cluster_id = answers.map->cluster_id();
     view.epoch = answers.map->epoch();
+    view.feature_level = answers.map->feature_level();
     AddServerProblems(answers, &view);
     const Index index(answers);
     std::map<uint64_t, uint32_t> slots;

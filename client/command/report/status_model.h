@@ -27,6 +27,7 @@ struct ServerView {
   int64_t pid = 0;
   double uptime_seconds = 0;
   uint64_t map_epoch = 0;
+  uint32_t feature_level = 0;  // that it knows
   bool healthy = false;
   bool stopping = false;
   std::vector<std::string> problems;  // in its own words
@@ -105,6 +106,7 @@ struct GroupView {
 struct ClusterView {
   uint64_t cluster_id = 0;
   uint64_t epoch = 0;
+  uint32_t feature_level = 0;
   std::vector<ServerView> servers;
   std::vector<GroupView> groups;
   std::vector<MoveView> moves;  // that are open

@@ -272,6 +272,18 @@ std::string StatusText(const ClusterView& view, bool use_color) {
   if (view.groups.empty() || someone_apart) {
     absl::StrAppend(&text, "\n", ServersText(view, use_color));
   }
+  uint32_t known = view.feature_level;
+  for (const ServerView& server : view.servers) {
+    known = std::max(known, server.feature_level);
+  }
+  // Servers of the first release know of no levels.
+  if (known > 0) {
+    absl::StrAppend(&text, "\nfeature level ", view.feature_level,
+                    known > view.feature_level
+                        ? absl::StrCat(", until all servers know level ", known)
+                        : "",
+                    "\n");
+  }
   return text;
 }
 
@@ -282,6 +294,7 @@ Json StatusJson(const ClusterView& view) {
                {"notices", view.notices},
                {"cluster_id", Id(view.cluster_id)},
                {"epoch", view.epoch},
+               {"feature_level", view.feature_level},
                {"servers", ServersJson(view)},
                {"groups", Json::array()}};
   for (const GroupView& group : view.groups) {
@@ -335,6 +348,7 @@ Json ServersJson(const ClusterView& view) {
       row["pid"] = server.pid;
       row["uptime_seconds"] = server.uptime_seconds;
       row["map_epoch"] = server.map_epoch;
+      row["feature_level"] = server.feature_level;
       row["healthy"] = server.healthy;
       row["stopping"] = server.stopping;
       row["problems"] = server.problems;
