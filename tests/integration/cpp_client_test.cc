@@ -231,6 +231,7 @@ TEST_F(CppClientTest, AClientMovesAndEndsWhatWaits) {
   EXPECT_EQ(CodeOf([&] { first.Get("a"); }), KV739_E_INVALID);  // NOLINT: moved
 
   std::vector<std::future<kv739::Answer>> answers;
+  answers.reserve(100);
   for (int i = 0; i < 100; ++i) {
     answers.push_back(second.Future(Op::Get("a")));
   }

@@ -26,7 +26,7 @@ class OneAddress {
     SetDeadline(context);
     Request forwarded = request;
     forwarded.set_forward(true);
-    const grpc::Status status = (*stub_.*method)(&context, forwarded, response);
+    grpc::Status status = (*stub_.*method)(&context, forwarded, response);
     error = ErrorOf(context);
     return status;
   }

@@ -29,7 +29,7 @@ struct HttpAnswer {
   std::string body;
 
   Json json() const {
-    const Json parsed = Json::parse(body, nullptr, false);
+    Json parsed = Json::parse(body, nullptr, false);
     EXPECT_FALSE(parsed.is_discarded()) << body;
     return parsed;
   }

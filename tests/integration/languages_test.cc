@@ -53,7 +53,7 @@ INSTANTIATE_TEST_SUITE_P(Page, LanguagesTest,
 // those that were acknowledged.
 class Appender {
  public:
-  Appender(std::string name, std::string dir)
+  Appender(std::string name, const std::string& dir)
       : name_(std::move(name)), files_(dir + "/" + name_) {}
 
   absl::Status Start(std::vector<std::string> command,

@@ -104,7 +104,7 @@ absl::Status RestartAsOperators(Cluster* cluster, int i) {
   const uint64_t group = cluster->only_group();
   cluster->Terminate(i);
   if (cluster->WaitExit(i) != 0) return absl::InternalError("no clean end");
-  const absl::Status started = cluster->Restart(i);
+  absl::Status started = cluster->Restart(i);
   if (!started.ok()) return started;
   const int leader = cluster->WaitForLeader(group);
   if (leader < 0) return absl::DeadlineExceededError("no leader");

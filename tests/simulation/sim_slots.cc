@@ -109,7 +109,7 @@ bool SlotChecks::Group::Has(const std::shared_ptr<const SlotTable>& other) {
 }
 
 void SlotChecks::Follow(GroupId id, Group* group,
-                        std::shared_ptr<const SlotTable> now,
+                        const std::shared_ptr<const SlotTable>& now,
                         const kv::Engine& engine) {
   SlotSet served;
   for (uint32_t slot = 0; slot < kv::kSlotCount; ++slot) {

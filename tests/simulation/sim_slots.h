@@ -111,7 +111,7 @@ class SlotChecks {
   static bool IsFirstFence(const Group& group, raft::Index index,
                            uint64_t move);
   void Follow(raft::GroupId id, Group* group,
-              std::shared_ptr<const kv::SlotTable> now,
+              const std::shared_ptr<const kv::SlotTable>& now,
               const kv::Engine& engine);
   void FollowExports(raft::GroupId id, const kv::SlotTable& before,
                      const kv::SlotTable& now, const kv::Engine& engine);

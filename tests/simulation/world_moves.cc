@@ -13,6 +13,7 @@ std::vector<kv::Slot> Moves::DrawSlots() {
   if (!last_.empty() && random_.Chance(1, 2)) return last_;
   const Profile& p = world_->profile();
   std::vector<kv::Slot> of_keys;
+  of_keys.reserve(p.keys);
   for (int i = 0; i < p.keys; ++i) {
     of_keys.push_back(world_->SlotOf(PutKey(i)));
   }

@@ -112,6 +112,7 @@ TEST_F(BatchTest, ALargeOneEndsWhole) {
   std::vector<std::string> keys;
   for (size_t i = 0; i < kCount; ++i) keys.push_back("k" + std::to_string(i));
   std::vector<kv739_operation> all;
+  all.reserve(keys.size());
   for (const std::string& key : keys) {
     all.push_back({KV739_PUT, Slice(key), Slice(key), 0});
   }

@@ -56,7 +56,7 @@ class HandleTest : public ::testing::Test {
   }
 
   // Reacts so to the first operation that `which` picks.
-  void Once(testing::Reaction reaction,
+  void Once(const testing::Reaction& reaction,
             bool (*which)(const testing::Seen&) = IsPut) {
     cluster_.SetScript(
         [reaction, which, used = false](const testing::Seen& s) mutable {

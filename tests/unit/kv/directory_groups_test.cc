@@ -22,7 +22,7 @@ using ::testing::HasSubstr;
 using ::testing::IsEmpty;
 using NodeIds = std::vector<NodeId>;
 
-NodeIds Ids(std::vector<uint64_t> numbers) {
+NodeIds Ids(const std::vector<uint64_t>& numbers) {
   NodeIds ids;
   for (uint64_t n : numbers) ids.emplace_back(n);
   return ids;

@@ -15,7 +15,7 @@ namespace {
 using raft::GroupId;
 using ::testing::IsEmpty;
 
-ClusterMap MapWith(std::vector<GroupState> states,
+ClusterMap MapWith(const std::vector<GroupState>& states,
                    const std::vector<GroupId>& owners) {
   ClusterMap map;
   for (GroupState state : states) {

@@ -188,6 +188,7 @@ inline void ForEachAtOnce(int64_t count,
   }
   std::atomic<int64_t> next{0};
   std::vector<std::thread> threads;
+  threads.reserve(kAtOnce);
   for (int i = 0; i < kAtOnce; ++i) {
     threads.emplace_back([&] {
       for (int64_t n = next++; n < count; n = next++) run(n);

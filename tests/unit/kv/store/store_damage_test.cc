@@ -238,6 +238,7 @@ class Walker {
       keys.erase(std::unique(keys.begin(), keys.end()), keys.end());
       std::vector<LentValue> values(keys.size());
       std::vector<KeyRead> reads;
+      reads.reserve(keys.size());
       for (const std::string& key : keys) {
         reads.push_back({{key, HashKey(key)}, &values[reads.size()]});
       }

@@ -46,6 +46,7 @@ class BindAddressTest : public ::testing::Test {
   static std::string Choose(const std::string& bind, const std::string& self,
                             const std::vector<std::string>& others) {
     std::vector<kv::Address> addresses;
+    addresses.reserve(others.size());
     for (const std::string& other : others) {
       addresses.push_back(*kv::Address::Parse(other));
     }

@@ -81,7 +81,7 @@ class ForwarderTest : public ::testing::Test {
     return seen.kind == v1::Operation::kAppend;
   }
   // The first append meets this.
-  void Once(Reaction reaction) {
+  void Once(const Reaction& reaction) {
     cluster_.SetScript([reaction, done = false](const Seen& seen) mutable {
       if (done || !IsAppend(seen)) return Reaction{};
       done = true;
@@ -239,6 +239,7 @@ TEST_F(FullForwarderTest, RefusesAtOnceWhatIsTooMuch) {
 
   cluster_.SetScript([](const Seen&) { return Reaction{Reaction::kHold, {}}; });
   std::vector<std::shared_ptr<Caller>> callers;
+  callers.reserve(3);
   for (int i = 0; i < 3; ++i) {
     callers.push_back(Forward(Make(OpKind::kGet, "k")));
   }

@@ -169,7 +169,7 @@ class SlotsHostTest : public ::testing::Test {
   void Append(const std::string& key) { client_->Do({key, Next(key)}); }
   // What the next append to the key has to say.
   std::string Next(const std::string& key) {
-    const std::string what = absl::StrCat("<append ", ++appended_, ">");
+    std::string what = absl::StrCat("<append ", ++appended_, ">");
     expected_[key] += what;
     return what;
   }

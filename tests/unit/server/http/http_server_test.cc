@@ -420,6 +420,7 @@ TEST_F(HttpServerTest, IdleConnectionsKeepNobodyOut) {
   limits_.connections = 20;
   Start();
   std::vector<Client> idle;
+  idle.reserve(500);
   for (int i = 0; i < 500; ++i) idle.push_back(Connected());
   ExpectAlive();
   // The first ones made room; the last ones still work.

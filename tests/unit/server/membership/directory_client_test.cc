@@ -37,7 +37,7 @@ TEST(DirectoryClient, ALeaderThatTheMapDoesNotHaveHearsItself) {
   DirectoryWires wires;
   size_t proposed = 0;
   DirectoryClient client(self, &maps, &wires, Clock::Real(),
-                         [&](std::vector<Operation> operations) {
+                         [&](const std::vector<Operation>& operations) {
                            proposed += operations.size();
                          });
   client.Send(kv::MoveEnded{6, true});
