@@ -21,12 +21,18 @@ add_custom_target(kv739_all_tests)
 add_custom_target(kv739_cluster_tests)
 add_dependencies(kv739_all_tests kv739_cluster_tests)
 
+# Programs through which exceptions of libraries fly (JSON, YAML, CLI11, Boost).
+set(KV739_THROWING_TESTS "^(command|gateway|outer|integration|binding|fuzz_regression)_|^kv739_fault$")
+
 # Sources of tests are not optimized: compiling them takes longer than running
 # them. What they test is compiled as for users. Programs that compute much ask
 # for kv739_seldom() too.
 function(kv739_test_options program)
   kv739_warnings(${program})
   target_compile_options(${program} PRIVATE $<$<CONFIG:RelWithDebInfo>:-O0;-g0>)
+  if(NOT program MATCHES "${KV739_THROWING_TESTS}")
+    kv739_no_exceptions(${program})
+  endif()
 endfunction()
 
 # What all tests have, however their programs are made.

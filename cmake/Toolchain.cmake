@@ -43,8 +43,9 @@ option(KV739_FUZZ "Build the fuzzers; needs clang" OFF)
 
 find_program(KV739_CCACHE ccache)
 if(KV739_CCACHE)
-  set(CMAKE_CXX_COMPILER_LAUNCHER ${KV739_CCACHE})
-  set(CMAKE_C_COMPILER_LAUNCHER ${KV739_CCACHE})
+  # Otherwise it runs the preprocessor once more for each source that it lacks.
+  set(CMAKE_CXX_COMPILER_LAUNCHER env CCACHE_DEPEND=1 ${KV739_CCACHE})
+  set(CMAKE_C_COMPILER_LAUNCHER ${CMAKE_CXX_COMPILER_LAUNCHER})
 endif()
 
 find_program(KV739_LLD ld.lld)

@@ -7,6 +7,8 @@ readonly COVERAGE_GOAL=95  # per cent of the lines, in each folder
 readonly COVERAGE_FOLDERS=(raft kv)
 # Deterministic programs that are there for these two folders.
 readonly COVERAGE_TESTS='^((raft|kv)_.*_test|cluster_sim_test|shapes_sim_test|fuzz_regression_test)$'
+readonly COVERAGE_PROGRAMS=(raft_tests kv_tests kv_cluster_tests kv_store_tests simulation_tests
+  fuzz_regression_test)
 
 # coverage_lines: "FILE LINE 0|1" of every line that has code, from the
 # counters of the objects of both folders and of the tests (inline functions).
@@ -60,14 +62,9 @@ coverage_report() {
 command_coverage() {
   (($# == 0)) || usage_error "coverage takes no arguments"
   install_packages build
-  local targets
-  configure coverage
-  mapfile -t targets < <(ctest --preset coverage -N -R "$COVERAGE_TESTS" |
-    sed -n 's/^ *Test *#[0-9]*: //p')
-  ((${#targets[@]})) || die "no tests to run"
-  build coverage "${targets[@]}"
+  build coverage "${COVERAGE_PROGRAMS[@]}"
   find build/coverage -name '*.gcda' -delete
-  say "running ${#targets[@]} test programs, counting lines"
+  say "running the tests, counting lines"
   ctest --preset coverage --parallel "${KV739_TEST_JOBS:-2}" --no-tests=error \
     -R "$COVERAGE_TESTS" >"$STATE/log/coverage.log" 2>&1 ||
     { tail -n 20 "$STATE/log/coverage.log" >&2; die "tests failed"; }

@@ -7,10 +7,8 @@ add_library(kv739_sim STATIC
   ${PROJECT_SOURCE_DIR}/tests/support/sim_node.cc)
 kv739_warnings(kv739_sim)
 kv739_unity(kv739_sim)
+kv739_no_exceptions(kv739_sim)
 target_link_libraries(kv739_sim PUBLIC kv739_raft)
-
-kv739_test(cluster_sim_test SOURCES cluster_sim_test.cc LIBS kv739_sim LABELS simulation TIMEOUT 300)
-kv739_test(shapes_sim_test SOURCES shapes_sim_test.cc LIBS kv739_sim LABELS simulation TIMEOUT 300)
 
 # The whole server and client in one thread, from seeds: see world.h.
 add_library(kv739_world STATIC
@@ -20,28 +18,24 @@ add_library(kv739_world STATIC
   world_growth.cc world_losses.cc world_moves.cc world_profile.cc world_queue.cc)
 kv739_warnings(kv739_world)
 kv739_unity(kv739_world)
+kv739_no_exceptions(kv739_world)
 target_link_libraries(kv739_world PUBLIC kv739_server kv739_client_full
   kv739_wal_test_support kv739_test_history)
 add_executable(kv739-sim kv739_sim.cc)
 kv739_warnings(kv739-sim)
 add_dependencies(kv739_all_tests kv739-sim)
 target_link_libraries(kv739-sim PRIVATE kv739_world)
-kv739_test(world_sim_test SOURCES world_sim_test.cc LIBS kv739_world LABELS simulation TIMEOUT 300)
 add_test(NAME world_sim_trace
   COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/same_trace_test.sh $<TARGET_FILE:kv739-sim>)
 set_tests_properties(world_sim_trace PROPERTIES LABELS simulation TIMEOUT 60)
-# Replica hosts that are stopped at each of their storage steps.
-add_library(kv739_crash_world STATIC ${PROJECT_SOURCE_DIR}/tests/support/crash_world.cc)
-kv739_warnings(kv739_crash_world)
-kv739_seldom(kv739_crash_world)
-target_link_libraries(kv739_crash_world PUBLIC kv739_host_cluster)
-kv739_test(crash_points_test SOURCES crash_points_test.cc LIBS kv739_crash_world
-  LABELS simulation core TIMEOUT 300)
 
-# They compute much.
-foreach(program cluster_sim_test shapes_sim_test world_sim_test crash_points_test)
-  kv739_seldom(${program})
-endforeach()
+# With crash_points_test: replica hosts that are stopped at each of their storage steps.
+kv739_tests(simulation_tests TESTS cluster_sim_test.cc shapes_sim_test.cc world_sim_test.cc
+  SUPPORT crash_points_test.cc ${PROJECT_SOURCE_DIR}/tests/support/crash_world.cc
+  LIBS kv739_sim kv739_world kv739_host_cluster LABELS simulation TIMEOUT 300)
+kv739_add_test(crash_points_test simulation_tests ARGS crash_points_test.cc
+  LABELS simulation core TIMEOUT 300)
+kv739_seldom(simulation_tests)  # they compute much
 
 # Long ones, with which ctest begins.
 set_tests_properties(crash_points_test world_sim_test PROPERTIES COST 40)
