@@ -4,6 +4,7 @@
 #include <memory>
 #include <string>
 
+#include "absl/functional/function_ref.h"
 #include "absl/strings/str_cat.h"
 #include "client/command/report/text.h"
 #include "client/command/report/value_json.h"
@@ -124,6 +125,23 @@ void PrintPage(const Context& context, const ScanArguments& arguments,
   context.io.out.flush();
 }
 
+// Writes what `value` stands for by `call`; `report` says that it was done.
+int WriteValue(Context& context, decltype(kv739_client_put)* call,
+               const std::string& key, const std::string& value,
+               absl::FunctionRef<int(const Outcome&)> report) {
+  const absl::StatusOr<std::string> bytes = ReadValue(context, value);
+  if (!bytes.ok()) {
+    return context.Fail(kUsage, std::string(bytes.status().message()));
+  }
+  int exit = kOk;
+  const Outcome outcome =
+      Run(context, &exit, [&](auto* client, int ms, auto* r) {
+        return call(client, key.data(), key.size(), bytes->data(),
+                    bytes->size(), ms, r);
+      });
+  return outcome.failed() ? exit : report(outcome);
+}
+
 }  // namespace
 
 ExitCode ExitOf(int code) {
@@ -169,53 +187,32 @@ int Get(Context& context, const GetArguments& arguments) {
 }
 
 int Put(Context& context, const std::string& key, const std::string& value) {
-  const absl::StatusOr<std::string> bytes = ReadValue(context, value);
-  if (!bytes.ok()) {
-    return context.Fail(kUsage, std::string(bytes.status().message()));
-  }
-  int exit = kOk;
-  const Outcome outcome =
-      Run(context, &exit, [&](auto* client, int ms, auto* r) {
-        return kv739_client_put(client, key.data(), key.size(), bytes->data(),
-                                bytes->size(), ms, r);
-      });
-  return outcome.failed() ? exit : ReportWrite(context, key, outcome, "stored");
+  return WriteValue(context, kv739_client_put, key, value,
+                    [&](const Outcome& outcome) {
+                      return ReportWrite(context, key, outcome, "stored");
+                    });
 }
 
 int Set(Context& context, const std::string& key, const std::string& value) {
-  const absl::StatusOr<std::string> bytes = ReadValue(context, value);
-  if (!bytes.ok()) {
-    return context.Fail(kUsage, std::string(bytes.status().message()));
-  }
-  int exit = kOk;
-  const Outcome outcome =
-      Run(context, &exit, [&](auto* client, int ms, auto* r) {
-        return kv739_client_set(client, key.data(), key.size(), bytes->data(),
-                                bytes->size(), ms, r);
-      });
-  if (outcome.failed()) return exit;
-  context.changed = true;
-  if (context.options.json) {
-    context.Print({{"key", ValueJson(key)}, {"version", outcome.version()}});
-  } else {
-    context.io.err << "stored, version " << outcome.version() << std::endl;
-  }
-  return kOk;
+  return WriteValue(context, kv739_client_set, key, value,
+                    [&](const Outcome& outcome) -> int {
+                      context.changed = true;
+                      if (context.options.json) {
+                        context.Print({{"key", ValueJson(key)},
+                                       {"version", outcome.version()}});
+                      } else {
+                        context.io.err << "stored, version "
+                                       << outcome.version() << std::endl;
+                      }
+                      return kOk;
+                    });
 }
 
 int Append(Context& context, const std::string& key, const std::string& value) {
-  const absl::StatusOr<std::string> bytes = ReadValue(context, value);
-  if (!bytes.ok()) {
-    return context.Fail(kUsage, std::string(bytes.status().message()));
-  }
-  int exit = kOk;
-  const Outcome outcome =
-      Run(context, &exit, [&](auto* client, int ms, auto* r) {
-        return kv739_client_append(client, key.data(), key.size(),
-                                   bytes->data(), bytes->size(), ms, r);
-      });
-  return outcome.failed() ? exit
-                          : ReportWrite(context, key, outcome, "appended");
+  return WriteValue(context, kv739_client_append, key, value,
+                    [&](const Outcome& outcome) {
+                      return ReportWrite(context, key, outcome, "appended");
+                    });
 }
 
 int Delete(Context& context, const std::string& key,
