@@ -14,7 +14,8 @@ size_t WireSize(const Request& request) {
   const size_t scan = request.scan == nullptr ? 0
                                               : request.scan->from.size() +
                                                     request.scan->prefix.size();
-  return request.key.size() + request.value.size() + scan + 64;
+  const size_t asker = request.asker == nullptr ? 0 : request.asker->size();
+  return request.key.size() + request.value.size() + scan + asker + 64;
 }
 
 }  // namespace
@@ -396,6 +397,7 @@ void Engine::DropAttempts(const OperationPtr& operation) {
 std::vector<Outgoing> Engine::TakeBatch(NodeIndex node) {
   std::vector<Outgoing> batch;
   NodeQueue& queue = QueueOf(node);
+  batch.reserve(std::min(queue.alive, kMaxBatchOperations));
   size_t bytes = 0;
   while (!queue.tags.empty() && batch.size() < kMaxBatchOperations) {
     const uint64_t tag = queue.tags.front();
@@ -417,6 +419,7 @@ std::vector<Outgoing> Engine::TakeBatch(NodeIndex node) {
     out.tag = tag;
     out.operation = attempt.operation;
     out.identity = attempt.identity;
+    out.deadline = attempt.operation->deadline;
     if (const auto& given = attempt.operation->request.given) {
       out.floor = given->floor;
     } else if (attempt.identity.session != 0) {

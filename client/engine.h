@@ -81,6 +81,7 @@ struct Outgoing {
   std::shared_ptr<const Operation> operation;
   WriteIdentity identity;
   kv::Sequence floor = 0;
+  Instant deadline = kNever;
 };
 
 // One result of a message.

@@ -50,6 +50,11 @@ struct ScanPage {
   bool more = false;
   uint32_t next_slot = kv::kSlotCount;  // where the next one begins
   std::string next_from;
+
+  // That is a place that there is.
+  bool NextCanBegin() const {
+    return next_slot < kv::kSlotCount && next_from.size() <= KV739_MAX_KEY;
+  }
 };
 
 // Of a caller that keeps its sessions itself: goes with a write as it is.
@@ -73,6 +78,8 @@ struct Request {
   // session only. kOpenSession: not null, and the session is the answer; null
   // when the engine opens one for itself.
   std::shared_ptr<const GivenIdentity> given;
+  // For whom a server forwards it, in that server's words; or null.
+  std::shared_ptr<const std::string> asker;
 
   bool IsWrite() const {
     return kind != OpKind::kGet && kind != OpKind::kOpenSession &&
@@ -99,6 +106,13 @@ enum class AnswerCode {
   kPermissionDenied = 11,
   kNotFound = 12,
 };
+// A newer server may know codes that are unknown here: no promise then.
+inline AnswerCode RefusalCode(int code) {
+  return code < static_cast<int>(AnswerCode::kInvalidArgument) ||
+                 code > static_cast<int>(AnswerCode::kNotFound)
+             ? AnswerCode::kUnknown
+             : static_cast<AnswerCode>(code);
+}
 
 // Identity of a write (proto WriteId); session 0: none yet.
 struct WriteIdentity {

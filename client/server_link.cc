@@ -11,6 +11,7 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "client/frame_codec.h"
 #include "client/now.h"
 #include "client/send_gate.h"
 #include "client/wire.h"
@@ -92,12 +93,10 @@ struct ServerLink::Connection : SendGate {
 
   // Of the thread that takes.
   FrameParser parser{kMaxFirstPayload};
-  v1::ResultBatch in;
   std::string server_name;
 
   // Of the thread that sends.
   FrameWriter writer;
-  v1::OperationBatch out;
   std::string payload;
 };
 
@@ -191,12 +190,10 @@ bool ServerLink::SendBatch(Connection* connection) {
       const std::lock_guard lock(mutex_);
       connection->OnSent(batch);
     }
-    FillBatch(batch, &connection->out);
-    connection->out.SerializeToString(&connection->payload);
+    EncodeOperations(batch, Now(), &connection->payload);
     sent = Send(connection, FrameType::kOperations, connection->payload);
     if (connection->payload.capacity() > kMaxKeptBytes) {
       std::string().swap(connection->payload);
-      v1::OperationBatch().Swap(&connection->out);
     }
   }
   if (!sent) return false;  // whoever sends the rest goes on
@@ -563,24 +560,13 @@ absl::Status ServerLink::OnFrame(Connection* connection, const Frame& frame,
       arrived->greeted = true;
       return absl::OkStatus();
     }
-    case FrameType::kResults: {
-      if (!connection->in.ParseFromArray(frame.payload.data(), size)) {
+    case FrameType::kResults:
+      if (!DecodeAnswers(frame.payload, &arrived->answers)) {
         return absl::DataLossError("results that are none");
       }
       arrived->has_results = true;
-      arrived->map_epoch = connection->in.map_epoch();
-      std::vector<Answer> answers = TakeAnswers(&connection->in);
-      if (arrived->answers.empty()) {
-        arrived->answers = std::move(answers);
-      } else {
-        std::move(answers.begin(), answers.end(),
-                  std::back_inserter(arrived->answers));
-      }
-      if (frame.payload.size() > kMaxKeptBytes) {
-        v1::ResultBatch().Swap(&connection->in);
-      }
+      arrived->map_epoch = frame.map_epoch;
       return absl::OkStatus();
-    }
     case FrameType::kMap: {
       v1::GetMapResponse map;
       arrived->has_map = true;

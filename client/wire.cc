@@ -74,14 +74,6 @@ void FillOperation(const Outgoing& out, v1::Operation* message) {
   }
 }
 
-// A newer server may know codes that are unknown here: no promise then.
-AnswerCode CodeOf(v1::ErrorCode code) {
-  if (code < v1::INVALID_ARGUMENT || code > v1::NOT_FOUND) {
-    return AnswerCode::kUnknown;
-  }
-  return static_cast<AnswerCode>(code);
-}
-
 // A newer server may know states that are unknown here: it has not left then.
 kv::NodeState StateOf(v1::NodeState state) {
   switch (state) {
@@ -107,15 +99,11 @@ std::shared_ptr<ScanPage> TakePage(v1::ScanResponse* scan) {
   if (!page->more) return page;
   page->next_slot = scan->next_slot();
   page->next_from = std::move(*scan->mutable_next_from());
-  if (page->next_slot >= kv::kSlotCount ||
-      page->next_from.size() > KV739_MAX_KEY) {
-    return nullptr;
-  }
-  return page;
+  return page->NextCanBegin() ? page : nullptr;
 }
 
 void TakeError(v1::Error* error, Answer* answer) {
-  answer->code = CodeOf(error->code());
+  answer->code = RefusalCode(error->code());
   answer->message = std::move(*error->mutable_message());
   if (answer->message.empty()) {
     answer->message = "error " + std::to_string(error->code());

@@ -44,6 +44,7 @@ class Applier {
   absl::Status operator()(const CancelMove& change);
   absl::Status operator()(const MoveEnded& change);
   absl::Status operator()(const FormGroup& change);
+  absl::Status operator()(const AddSiblings& change);
   absl::Status operator()(const DrainGroup& change);
   absl::Status operator()(const CloseGroup& change);
   absl::Status operator()(const SetBalancing& change);
@@ -93,6 +94,7 @@ class Applier {
   absl::Status SetTargetOf(GroupInfo* group, const NodeIds& target);
   absl::Status CheckSlots(const StartMove& change);
   absl::Status CheckLevel(absl::string_view what) const;
+  absl::Status Form(const FormGroup& change, size_t count);
   absl::Status Drain(raft::GroupId id);
   // Or may have them when an open move has ended.
   bool HasSlots(raft::GroupId group) const;
@@ -518,6 +520,28 @@ absl::Status Applier::operator()(const FormGroup& change) {
     places_.reset();
     count = 1;
   }
+  return Form(change, count);
+}
+
+absl::Status Applier::operator()(const AddSiblings& /*change*/) {
+  absl::Status status = CheckLevel("groups can be formed");
+  if (!status.ok() || map_.groups_per_five != 1) return status;
+  map_.groups_per_five = kFullGroup;
+  const std::vector<GroupInfo> groups = map_.groups;
+  for (const GroupInfo& group : groups) {
+    if (group.state != GroupState::kServing || group.changing()) {
+      return absl::FailedPreconditionError(
+          absl::StrCat("group ", group.id.value(),
+                       " is changing, and gets no siblings now"));
+    }
+    status = Form({map_.NextGroup(), group.target.front(), group.target},
+                  kFullGroup - 1);
+    if (!status.ok()) return status;
+  }
+  return absl::OkStatus();
+}
+
+absl::Status Applier::Form(const FormGroup& change, size_t count) {
   if (map_.groups.size() + count > kSlotCount ||
       change.id.value() + count - 1 > kMaxGroupId) {
     return absl::FailedPreconditionError(absl::StrCat(
@@ -535,7 +559,7 @@ absl::Status Applier::operator()(const FormGroup& change) {
     GroupInfo group;
     group.id = change.id + i;
     group.state = GroupState::kForming;
-    status = CheckTarget({group.id, {}, change.target}, group);
+    absl::Status status = CheckTarget({group.id, {}, change.target}, group);
     if (!status.ok()) return status;
     group.target = change.target;
     group.members = {change.target[next++ % change.target.size()]};

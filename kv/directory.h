@@ -152,6 +152,12 @@ struct FormGroup {
   std::vector<raft::NodeId> target;  // sorted
   std::optional<raft::GroupId> instead = {};
 };
+// Every group gets siblings, formed as by FormGroup, and
+// `groups_per_five` is kFullGroup from then on: one for each server to lead.
+// Nothing when that is not 1 any more.
+// Refused: a feature level below 1; a group that is not serving, or changes its
+// members; what FormGroup refuses.
+struct AddSiblings {};
 // The group is to go, or to stay after all (`undo`). It gets no more slots;
 // whoever balances gives away those that it has. Nothing when it is so already.
 // Refused: a feature level below 1; group 0; an unknown group; no other group
@@ -184,7 +190,8 @@ struct RemoveToken {
 using DirectoryChange =
     std::variant<Bootstrap, AddNode, RemoveNode, SetTarget, GroupSettled,
                  RaiseLevel, StartMove, CancelMove, MoveEnded, FormGroup,
-                 DrainGroup, CloseGroup, SetBalancing, SetToken, RemoveToken>;
+                 DrainGroup, CloseGroup, SetBalancing, SetToken, RemoveToken,
+                 AddSiblings>;
 
 // Begins with a version byte. Decode is INVALID_ARGUMENT for anything that
 // Encode does not make.

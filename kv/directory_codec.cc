@@ -50,6 +50,7 @@ enum class ChangeKind : uint8_t {
   kSetBalancing = 16,
   kSetToken = 17,
   kRemoveToken = 18,
+  kAddSiblings = 19,
 };
 
 absl::Status Malformed(absl::string_view what) {
@@ -469,6 +470,9 @@ struct ChangeEncoder {
     out->push_back(static_cast<char>(change.balancing));
     out->push_back(change.if_held ? 1 : 0);
   }
+  void operator()(const AddSiblings& /*change*/) const {
+    Kind(ChangeKind::kAddSiblings);
+  }
   void operator()(const SetToken& change) const {
     Kind(ChangeKind::kSetToken);
     AppendToken(out, change.token);
@@ -607,6 +611,9 @@ bool ReadChange(Reader* in, DirectoryChange* out) {
       return ReadEnum(in, Balancing::kHeld, &change.balancing) &&
              ReadBool(in, &change.if_held);
     }
+    case ChangeKind::kAddSiblings:
+      out->emplace<AddSiblings>();
+      return true;
     case ChangeKind::kSetToken:
       return ReadToken(in, &out->emplace<SetToken>().token);
     case ChangeKind::kRemoveToken: {

@@ -25,6 +25,18 @@ bool ReadAnswers(Reader* in, std::vector<Answer>* out) {
   return in->done();
 }
 
+// Their number, and each.
+template <typename Iterator>
+void AppendAnswers(Iterator first, Iterator end, std::string* record) {
+  size_t bytes = record->size() + kMaxVarintBytes;
+  for (auto it = first; it != end; ++it) {
+    bytes += 3 * kMaxVarintBytes + (it->large() ? 0 : it->old_size);
+  }
+  record->reserve(bytes);
+  AppendVarint(record, end - first);
+  for (; first != end; ++first) AppendAnswer(*first, record);
+}
+
 }  // namespace
 
 bool DecodeSessionRecord(absl::string_view record, SessionHeader* header,
@@ -70,8 +82,7 @@ void SessionTable::WriteSession(const Session& session, Batch* batch) const {
   record.push_back(static_cast<char>(kSessionFormat));
   AppendVarint(&record, session.floor);
   AppendVarint(&record, session.last_active.value());
-  AppendVarint(&record, answers.end() - first);
-  for (auto it = first; it != answers.end(); ++it) AppendAnswer(*it, &record);
+  AppendAnswers(first, answers.end(), &record);
   batch->Put(SessionKey(group_, session.id), record);
 
   for (uint64_t block : session.blocks) {
@@ -98,26 +109,21 @@ void SessionTable::WriteSession(const Session& session, Batch* batch) const {
 void SessionTable::WriteBlock(const Session& session, uint64_t block,
                               Batch* batch) const {
   const auto& answers = session.answers;
-  std::string body;
-  uint64_t count = 0;
-  for (auto it = std::lower_bound(answers.begin(), answers.end(), block,
-                                  [](const Answer&a, uint64_t b) {
-                                    return a.sequence / kBlockSequences < b;
-                                  });
-       it != answers.end() && it->sequence / kBlockSequences == block; ++it) {
-    AppendAnswer(*it, &body);
-    ++count;
-  }
+  const auto first = std::partition_point(
+      answers.begin(), answers.end(), [block](const Answer& a) {
+        return a.sequence / kBlockSequences < block;
+      });
+  const auto end = std::find_if(first, answers.end(), [block](const Answer& a) {
+    return a.sequence / kBlockSequences > block;
+  });
   const std::string key = BlockKey(group_, session.id, block);
-  if (count == 0) {
+  if (first == end) {
     batch->Delete(key);
     return;
   }
   std::string record;
-  record.reserve(2 + body.size());
   record.push_back(static_cast<char>(kBlockFormat));
-  AppendVarint(&record, count);
-  record += body;
+  AppendAnswers(first, end, &record);
   batch->Put(key, record);
 }
 

@@ -19,6 +19,10 @@ uint64_t CostOf(const Answer& answer) { return kAnswerCost + answer.old_size; }
 // First answer whose sequence is not below `sequence`.
 template <typename Answers>
 auto FindFrom(Answers& answers, Sequence sequence) {
+  // Most writes come in the order of their sequences.
+  if (answers.empty() || answers.back().sequence < sequence) {
+    return answers.end();
+  }
   return std::lower_bound(
       answers.begin(), answers.end(), sequence,
       [](const Answer& a, Sequence s) { return a.sequence < s; });
@@ -105,6 +109,12 @@ bool SessionTable::Close(SessionId id) {
 
 void SessionTable::Touch(List::iterator session, raft::Index index,
                          Sequence floor) {
+  if (session->changed && floor <= session->floor &&
+      std::next(session) == sessions_.end()) {
+    session->last_active =
+        index;  // the journal has the one of before the batch
+    return;
+  }
   Undo undo{.kind = Undo::Kind::kTouch, .session = session};
   undo.next = std::next(session);
   undo.last_active = session->last_active;
@@ -120,6 +130,7 @@ void SessionTable::Touch(List::iterator session, raft::Index index,
 void SessionTable::RaiseFloor(Session* session, Sequence floor, Undo* undo) {
   session->floor = floor;
   const auto end = FindFrom(session->answers, floor);
+  undo->dropped.reserve(end - session->answers.begin());
   for (auto it = session->answers.begin(); it != end; ++it) {
     MarkBlock(session, BlockOf(it->sequence));
     if (it->large()) session->dropped_large.push_back(it->sequence);

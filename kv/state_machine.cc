@@ -170,6 +170,43 @@ class StateMachineImpl : public StateMachine {
     }
   }
 
+  void GetTogether(
+      absl::Span<const absl::string_view> keys,
+      absl::FunctionRef<void(absl::StatusOr<Value>)> take) const override {
+    const uint64_t generation = served_.generation();
+    if (keys.size() < kMinPrefetched || generation % 2 != 0) {
+      for (const absl::string_view key : keys) take(Get(key));
+      return;
+    }
+    const SlotFunction function = served_.function();
+    thread_local std::array<std::string, kMaxReadTogether> data_keys;
+    std::array<LentValue, kMaxReadTogether> records;
+    std::array<KeyRead, kMaxReadTogether> reads;
+    for (size_t n = 0; n < keys.size(); ++n) {
+      SetDataKey(group_, function, keys[n], &data_keys[n]);
+      reads[n] = {{data_keys[n], HashKey(data_keys[n])}, &records[n]};
+    }
+    engine_->ReadTogether({reads.data(), keys.size()});
+    for (size_t n = 0; n < keys.size(); ++n) {
+      Value value;
+      value.found = reads[n].found;
+      absl::string_view bytes;
+      const bool plain =
+          reads[n].done &&
+          (generation == 0 || served_.Has(SlotOf(function, keys[n]))) &&
+          served_.generation() == generation &&
+          (!value.found || DecodeValueRecord(data_keys[n], records[n].bytes(),
+                                             &value.version, &bytes));
+      // Get() knows what to say of moved slots and of damage.
+      if (!plain) {
+        take(Get(keys[n]));
+        continue;
+      }
+      value.value = std::string(bytes);
+      take(std::move(value));
+    }
+  }
+
   absl::Status Scan(const View& view, const ScanRequest& request,
                     ScanPage* page) const override {
     return ScanGroup(view, group_, request, page, &served_);

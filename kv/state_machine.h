@@ -26,6 +26,7 @@
 #include <string>
 #include <vector>
 
+#include "absl/functional/function_ref.h"
 #include "absl/status/statusor.h"
 #include "absl/strings/string_view.h"
 #include "absl/types/span.h"
@@ -106,6 +107,11 @@ class StateMachine {
                              std::vector<ApplyResult>* results) = 0;
 
   virtual absl::StatusOr<Value> Get(absl::string_view key) const = 0;
+  // Get() of up to kMaxReadTogether keys, whose cache misses overlap. `take`
+  // is called once for each, in their order.
+  virtual void GetTogether(
+      absl::Span<const absl::string_view> keys,
+      absl::FunctionRef<void(absl::StatusOr<Value>)> take) const = 0;
   // One page as the view has it; `page` is empty before. Several pages, of
   // several groups of the engine too, may share a view. NOT_FOUND when the
   // view has nothing of the group.

@@ -17,6 +17,9 @@
 
 namespace kv739 {
 
+// Metadata of a call that a server forwards: who has asked for it.
+inline constexpr char kAskerMetadata[] = "kv739-asker-bin";
+
 // How servers are reached: each has to have the role of a node, whatever it is
 // called.
 //

@@ -26,6 +26,7 @@
 #include "server/base/notification.h"
 #include "server/base/open_files.h"
 #include "server/base/process_end.h"
+#include "server/base/usable_memory.h"
 #include "server/forward/forwarder.h"
 #include "server/gateway/gateway.h"
 #include "server/host/client_sockets.h"
@@ -363,6 +364,11 @@ absl::Status NodeImpl::OpenEngine() {
   buffer.write_out_bytes = Staggered(settings_.write_buffer_bytes);
   buffer.max_dirty_bytes = 2 * settings_.write_buffer_bytes;
   buffer.cache_bytes = settings_.write_buffer_bytes;
+  const uint64_t memory = UsableMemory();
+  // No further than to a thirty-second of the memory.
+  buffer.max_run_factor =
+      std::clamp<uint64_t>(memory / 32 / buffer.max_dirty_bytes, 1, 4);
+  buffer.value_cache_bytes = memory / 100 * settings_.value_cache_percent;
   engine_ = kv::NewBufferedEngine(*std::move(engine), buffer);
   return absl::OkStatus();
 }

@@ -9,6 +9,7 @@
 #include "absl/strings/str_cat.h"
 #include "client/api/errors.h"
 #include "client/api/handle.h"
+#include "client/api/on_behalf.h"
 #include "kv/base/types.h"
 
 namespace kv739::client {
@@ -65,6 +66,7 @@ int ScanArguments::Make(Request* request) const {
   scan->max_keys = static_cast<uint32_t>(std::min(max_keys, kMaxPageKeys));
   scan->keys_only = (flags & KV739_SCAN_KEYS_ONLY) != 0;
   request->kind = OpKind::kScan;
+  request->asker = OnBehalf::Current();
   request->stale = (flags & KV739_SCAN_STALE) != 0;
   request->scan = std::move(scan);
   return KV739_OK;

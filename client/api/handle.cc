@@ -6,6 +6,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "client/api/errors.h"
+#include "client/api/on_behalf.h"
 #include "client/fork.h"
 #include "kv/cluster/find_cluster.h"
 
@@ -77,6 +78,7 @@ int MakeRequest(OpKind kind, const void* key, size_t key_length, bool has_value,
     }
   }
   request->kind = kind;
+  request->asker = OnBehalf::Current();
   request->key.assign(static_cast<const char*>(key), key_length);
   request->expected = expected;
   return KV739_OK;

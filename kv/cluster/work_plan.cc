@@ -2,6 +2,8 @@
 
 #include <algorithm>
 #include <cstddef>
+#include <set>
+#include <string>
 
 #include "absl/container/flat_hash_map.h"
 #include "kv/cluster/ring.h"
@@ -134,6 +136,31 @@ WorkPlan PlanWork(const ClusterMap& map, const std::vector<GroupWork>& works) {
   WorkPlan none;
   if (slots.front().first > most) none.alone = slots.front().second;
   return none;
+}
+
+std::optional<raft::GroupId> NeedsMoreLeaders(
+    const ClusterMap& map, const std::vector<GroupWork>& works,
+    double processors) {
+  // A processor does this much even by unary calls. With less it is busy with
+  // files or snapshots, as the followers are.
+  constexpr double kLeastWorkOfAProcessor = 20'000;
+  if (map.groups_per_five != 1) return std::nullopt;
+  std::set<std::string> hosts;
+  for (const auto& [id, places] : map.Places()) {
+    if (!hosts.insert(map.FindNode(id)->address.host).second) {
+      return std::nullopt;
+    }
+  }
+  for (const GroupWork& group : works) {
+    const bool spread = std::none_of(
+        group.busiest.begin(), group.busiest.end(),
+        [&](const auto& slot) { return 2 * slot.second > group.work; });
+    if (group.settled && spread && group.processors >= processors &&
+        group.work >= processors * kLeastWorkOfAProcessor) {
+      return group.group;
+    }
+  }
+  return std::nullopt;
 }
 
 std::vector<raft::GroupId> BusyWithFew(const ClusterMap& map,

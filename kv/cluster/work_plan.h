@@ -41,6 +41,15 @@ struct WorkPlan {
 // one that takes gets no more than a tenth above it: nothing goes in circles.
 WorkPlan PlanWork(const ClusterMap& map, const std::vector<GroupWork>& works);
 
+// A group whose leader is the limit, and whose followers could take work over
+// if each had a group to lead. All of this holds: there is one group for five
+// servers; each server has a host of its own, since on a shared one more
+// leaders only send more messages; the leader has used `processors` for long,
+// and on requests; no slot is half of its work.
+std::optional<raft::GroupId> NeedsMoreLeaders(
+    const ClusterMap& map, const std::vector<GroupWork>& works,
+    double processors);
+
 // Groups that have fewer slots than others, and as much to do with them: they
 // need no more. `before` when there is too little work to tell.
 std::vector<raft::GroupId> BusyWithFew(const ClusterMap& map,

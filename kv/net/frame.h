@@ -31,11 +31,11 @@ enum class FrameType : uint8_t {  // the numbers are on the wire
   kHello = 1,
   kBatch = 2,    // raft.v1.PeerBatch; empty: only says that we are there
   kRefusal = 3,  // why, for a log; the connection ends
-  // Of clients and to them: messages of kv739.v1.
-  kOperations = 16,  // OperationBatch
-  kResults = 17,     // ResultBatch
+  // Of clients and to them.
+  kOperations = 16,  // operation_frames.h
+  kResults = 17,     // the same
   kAskMap = 18,      // nothing
-  kMap = 19,         // GetMapResponse
+  kMap = 19,         // kv739.v1.GetMapResponse
 };
 
 struct Frame {

@@ -1,5 +1,7 @@
 #include "kv/net/stream.h"
 
+#include <netinet/in.h>
+#include <netinet/tcp.h>
 #include <openssl/bio.h>
 #include <openssl/err.h>
 #include <openssl/ssl.h>
@@ -22,6 +24,13 @@ namespace {
 constexpr size_t kRecordBytes = 16 << 10;
 
 bool WouldBlock() { return errno == EAGAIN || errno == EINTR; }
+
+// SSL_get_error() reads both. Emptying OpenSSL's queue of errors takes as long
+// as encrypting a short message, even when it is empty.
+void ClearErrors() {
+  if (ERR_peek_error() != 0) ERR_clear_error();
+  errno = 0;
+}
 
 // OpenSSL's own way to a socket raises SIGPIPE.
 int WriteBytes(BIO* bio, const char* data, int size) {
@@ -61,6 +70,31 @@ BIO* MakeBio(int fd) {
   BIO_set_init(bio, 1);
   return bio;
 }
+
+// The records of one message leave together. Each would otherwise pass the
+// whole network stack, and wake the receiver for a part that is of no use yet.
+class Cork {
+ public:
+  Cork(int fd, absl::Span<const iovec> parts) {
+    size_t bytes = 0;
+    for (const iovec& part : parts) bytes += part.iov_len;
+    if (bytes > kRecordBytes) fd_ = fd;
+    Set(1);
+  }
+  ~Cork() { Set(0); }
+  Cork(const Cork&) = delete;
+  Cork& operator=(const Cork&) = delete;
+
+ private:
+  void Set(int on) const {
+    if (fd_ < 0) return;
+    const int error = errno;
+    (void)setsockopt(fd_, IPPROTO_TCP, TCP_CORK, &on, sizeof on);
+    errno = error;
+  }
+
+  int fd_ = -1;
+};
 
 }  // namespace
 
@@ -117,8 +151,7 @@ ssize_t Stream::Read(absl::Span<char> room) {
   const std::lock_guard lock(tls_->mutex);
   size_t taken = 0;
   while (taken < room.size()) {
-    ERR_clear_error();
-    errno = 0;
+    ClearErrors();
     const int n = SSL_read(tls_->ssl, room.data() + taken,
                            static_cast<int>(room.size() - taken));
     if (n <= 0) {
@@ -138,8 +171,7 @@ ssize_t Stream::Peek(absl::Span<char> room) {
     return recv(fd(), room.data(), room.size(), MSG_PEEK | MSG_DONTWAIT);
   }
   const std::lock_guard lock(tls_->mutex);
-  ERR_clear_error();
-  errno = 0;
+  ClearErrors();
   const int n = SSL_peek(tls_->ssl, room.data(), static_cast<int>(room.size()));
   tls_->starves = false;
   return n > 0 ? n : tls_->Failed(n);
@@ -158,6 +190,7 @@ ssize_t Stream::Write(absl::Span<const iovec> parts) {
     message.msg_iovlen = parts.size();
     return sendmsg(fd(), &message, MSG_NOSIGNAL | MSG_DONTWAIT);
   }
+  const Cork cork(fd(), parts);
   const std::lock_guard lock(tls_->mutex);
   std::array<char, kRecordBytes> record;
   size_t taken = 0;
@@ -176,8 +209,7 @@ ssize_t Stream::Write(absl::Span<const iovec> parts) {
       offset = 0;
     }
     if (size == 0) break;
-    ERR_clear_error();
-    errno = 0;
+    ClearErrors();
     const int n = SSL_write(tls_->ssl, record.data(), static_cast<int>(size));
     tls_->holds_write = n <= 0;
     if (n <= 0) {
@@ -228,8 +260,7 @@ void Stream::BeginTls(const TlsContext& context, bool as_server,
 
 Stream::Handshake Stream::Shake() {
   const std::lock_guard lock(tls_->mutex);
-  ERR_clear_error();
-  errno = 0;
+  ClearErrors();
   const int result = SSL_do_handshake(tls_->ssl);
   tls_->starves = result != 1 && SSL_want_read(tls_->ssl);
   if (result == 1) {

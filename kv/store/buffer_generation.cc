@@ -59,7 +59,8 @@ BufferGeneration::Sequence InOrder(const std::vector<RecordRef>& records) {
     items.push_back(
         {BigEndian(key, skip), BigEndian(key, skip + 8), records[i].get()});
   }
-  std::sort(items.begin(), items.end(), Before);
+  std::sort(items.begin(), items.end(),
+            [](const SortItem& a, const SortItem& b) { return Before(a, b); });
   BufferGeneration::Sequence sorted;
   sorted.reserve(items.size());
   for (const SortItem& item : items) sorted.push_back(item.record);

@@ -4,10 +4,10 @@
 
 #include <algorithm>
 #include <array>
-#include <iterator>
 #include <utility>
 
 #include "kv/base/invariant.h"
+#include "kv/store/deleted_ranges.h"
 
 namespace kv739::kv {
 namespace {
@@ -115,44 +115,20 @@ void BufferTable::Supersede(BufferRecord* old) {
 }
 
 void BufferTable::DeleteRanges(absl::Span<const Change> changes) {
-  // Apart, and in order.
   std::vector<DeletedRange> ranges;
-  for (const Change& change : changes) {
-    if (change.range.begin < change.range.end) ranges.push_back(change.range);
-  }
-  if (ranges.empty()) return;
-  std::sort(ranges.begin(), ranges.end(),
-            [](const DeletedRange& a, const DeletedRange& b) {
-              return a.begin < b.begin;
-            });
-  size_t last = 0;
-  for (size_t n = 1; n < ranges.size(); ++n) {
-    if (ranges[n].begin > ranges[last].end) {
-      std::swap(ranges[++last], ranges[n]);
-    } else if (ranges[n].end > ranges[last].end) {
-      ranges[last].end = std::move(ranges[n].end);
-    }
-  }
-  ranges.resize(last + 1);
-
-  const DeletedRange all{ranges.front().begin, ranges.back().end};
-  const auto covers = [&](absl::string_view key) {
-    if (!all.Covers(key)) return false;
-    const auto after = std::upper_bound(
-        ranges.begin(), ranges.end(), key,
-        [](absl::string_view k, const DeletedRange& r) { return k < r.begin; });
-    return std::prev(after)->Covers(key);
-  };
+  for (const Change& change : changes) ranges.push_back(change.range);
+  const DeletedRanges deleted(std::move(ranges));
+  if (deleted.ranges().empty()) return;
   std::vector<RecordRef> covered;
   for (const Slot& slot : slots_) {
-    if (covers(slot.record->key())) covered.push_back(slot.record);
+    if (deleted.Covers(slot.record->key())) covered.push_back(slot.record);
   }
   for (const RecordRef& old : covered) {
     Put(RecordRef::Make(old->hash(), old->key(), "", true));
   }
-  for (DeletedRange& range : ranges) {
+  for (const DeletedRange& range : deleted.ranges()) {
     active_->cost += range.cost();
-    active_->ranges.push_back(std::move(range));
+    active_->ranges.push_back(range);
   }
 }
 
@@ -226,6 +202,7 @@ std::vector<BufferTable::Frozen> BufferTable::Freeze(
     // The next one is likely to be as large.
     next->records.reserve(active_->records.size());
     frozen_cost_ += active_->cost;
+    run_cost_ += active_->cost;
     frozen_.push_back(std::exchange(active_, std::move(next)));
   }
   locked();
@@ -260,15 +237,16 @@ void BufferTable::EndMerge(const Frozen& older, const Frozen& newer,
   if (at == frozen_.end() || at + 1 == frozen_.end() || *(at + 1) != newer) {
     return;
   }
-  if (writing_out_ && at == frozen_.begin()) return;
+  if (at - frozen_.begin() < writing_out_) return;
   frozen_cost_ -= older->cost + newer->cost - merged->cost;
   *frozen_.erase(at) = std::move(merged);
 }
 
-BufferTable::Frozen BufferTable::OldestFrozen() {
+std::vector<BufferTable::Frozen> BufferTable::BeginWriteOut() {
   const std::lock_guard lock(mutex_);
-  writing_out_ = !frozen_.empty();
-  return writing_out_ ? frozen_.front() : nullptr;
+  writing_out_ = std::ssize(frozen_);
+  run_cost_ = 0;
+  return {frozen_.begin(), frozen_.end()};
 }
 
 void BufferTable::WrittenOut() {
@@ -278,7 +256,7 @@ void BufferTable::WrittenOut() {
     KV739_KV_CHECK(!frozen_.empty(), "nothing was to be written out");
     written = std::move(frozen_.front());
     frozen_.pop_front();
-    writing_out_ = false;
+    if (writing_out_ > 0) --writing_out_;
     frozen_cost_ -= written->cost;
     clean_.emplace_back();
     clean_.back().number = ++last_clean_;
@@ -297,6 +275,8 @@ void BufferTable::MakeClean(const Generation& generation) {
     std::vector<RecordRef>& records = clean_.back().records;
     const size_t end = std::min(next + kChunk, written.size());
     for (; next < end; ++next) {
+      const size_t ahead = next + BufferRecord::kPrefetchAhead;
+      if (ahead < written.size()) written[ahead]->Prefetch(0);
       const RecordRef& record = written[next];
       if (record->superseded) continue;
       record->clean = true;
@@ -308,6 +288,16 @@ void BufferTable::MakeClean(const Generation& generation) {
   }
 }
 
+void BufferTable::PrefetchEviction(
+    const std::vector<RecordRef>& records) const {
+  constexpr size_t kAhead = BufferRecord::kPrefetchAhead;
+  if (records.size() < 2 * kAhead) return;
+  if (const RecordRef& far = *(records.end() - 2 * kAhead)) far->Prefetch(0);
+  if (const RecordRef& near = *(records.end() - kAhead)) {
+    slots_.prefetch(AnyOf{near->hash()});
+  }
+}
+
 void BufferTable::Evict() {
   while (true) {
     std::vector<RecordRef> freed;  // without the lock
@@ -315,6 +305,7 @@ void BufferTable::Evict() {
     if (clean_.empty() || clean_cost_ <= cache_bytes_) return;
     std::vector<RecordRef>& records = clean_.front().records;
     for (size_t n = 0; n < kChunk && !records.empty(); ++n) {
+      PrefetchEviction(records);
       RecordRef record = std::move(records.back());
       records.pop_back();
       clean_cost_ -= kPlaceCost;
@@ -342,9 +333,9 @@ void BufferTable::Forget(absl::string_view begin, absl::string_view end) {
   }
 }
 
-uint64_t BufferTable::active_cost() const {
+uint64_t BufferTable::run_cost() const {
   const std::lock_guard lock(mutex_);
-  return active_->cost;
+  return run_cost_ + active_->cost;
 }
 
 uint64_t BufferTable::dirty_cost() const {

@@ -64,15 +64,16 @@ class BufferTable {
   // Closes the active generation and returns all that are frozen. `locked`
   // runs before anything else is applied or frozen.
   std::vector<Frozen> Freeze(absl::FunctionRef<void()> locked);
+  // The same, when all are about to be written out.
   std::vector<Frozen> Freeze() {
-    return Freeze([] {});
+    return Freeze([this] { run_cost_ = 0; });
   }
   // The same for a view. Views cut generations, many of them small ones, so
   // small neighbours are made one first: there are fewer to be looked at, and
   // it takes many writes, not many views, until there are too many.
   std::vector<Frozen> FreezeForView(absl::FunctionRef<void()> locked);
-  // The next one to be written out, or null.
-  Frozen OldestFrozen();
+  // All that are frozen, oldest first. They stay as they are from now on.
+  std::vector<Frozen> BeginWriteOut();
   // The engine below has the oldest frozen generation now. One thread at a
   // time.
   void WrittenOut();
@@ -80,7 +81,8 @@ class BufferTable {
   // Forgets the keys of a range, which are all clean.
   void Forget(absl::string_view begin, absl::string_view end);
 
-  uint64_t active_cost() const;
+  // Of what has come since a write-out was last due, however views cut it.
+  uint64_t run_cost() const;
   // Of what is not clean.
   uint64_t dirty_cost() const;
   uint64_t cached_cost() const;
@@ -160,6 +162,8 @@ class BufferTable {
   // key leaves that as it is.
   const RecordRef* PlaceOf(const BufferRecord& record) const;
   void PrefetchSome(absl::Span<const uint64_t> hashes, bool values) const;
+  // What is needed when the last of these have gone.
+  void PrefetchEviction(const std::vector<RecordRef>& records) const;
 
   void MakeClean(const Generation& generation);
   void Evict();
@@ -170,7 +174,8 @@ class BufferTable {
   std::shared_ptr<Generation> active_;
   std::deque<Frozen> frozen_;
   uint64_t frozen_cost_ = 0;
-  bool writing_out_ = false;  // the oldest of them, which stays as it is
+  uint64_t run_cost_ = 0;      // of them
+  ptrdiff_t writing_out_ = 0;  // so many of the oldest, which stay as they are
   bool merging_ = false;
   // Records that were superseded since are gone from these.
   std::deque<CleanGeneration> clean_;

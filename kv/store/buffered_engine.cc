@@ -1,10 +1,11 @@
 // A write buffer in front of an engine, which keeps the promises of engine.h.
 //
 // - A change goes into a hash table (buffer_table.h) that knows the newest
-//   record of every key that was written lately. Reads ask it first.
-// - The table is cut into generations, each of which is written to the engine
-//   below in one step, in key order and in the order of the generations: as a
-//   batch, or by ApplySorted() when it is large. So what the engine below
+//   record of every key that was written lately. Reads ask it first, then
+//   the cache of what the engine below has (value_cache.h).
+// - The table is cut into generations, which are written to the engine
+//   below in their order, several in one step and in key order: as a
+//   batch, or by ApplySorted() when that is large. So what the engine below
 //   holds, and what it leaves after a crash, is the state as of the end of some
 //   generation: never a part of a batch.
 // - Generations are cut when one is large, when all must become durable, and
@@ -16,7 +17,9 @@
 // Ingestion::Commit() do it where they are called. write_out_mutex_ makes it
 // one at a time and is held while the engine below is written to; whoever
 // reads or applies never takes it.
+#include <algorithm>
 #include <array>
+#include <atomic>
 #include <condition_variable>
 #include <memory>
 #include <mutex>
@@ -30,12 +33,16 @@
 #include "kv/store/buffer_table.h"
 #include "kv/store/buffered_view.h"
 #include "kv/store/engine.h"
+#include "kv/store/value_cache.h"
 
 namespace kv739::kv {
 namespace {
 
 // Generations that views may cut before they are written out.
 constexpr size_t kMaxFrozen = 8;
+// Generations of one write-out: each key is looked for in all of them.
+constexpr ptrdiff_t kMaxTogether = 2 * kMaxFrozen;
+constexpr size_t kMostPrefetched = 320;  // bytes of a record
 // After a Flush() the engine below has room; it is asked so many times.
 constexpr int kWriteOutTries = 10;
 
@@ -73,20 +80,43 @@ class BufferBatch : public Batch {
   uint64_t bytes_ = 0;
 };
 
-void WriteTo(const BufferTable::Frozen& generation, Batch* batch) {
-  for (const DeletedRange& range : generation->ranges) {
-    batch->DeleteRange(range.begin, range.end);
+// Generations that follow each other, oldest first.
+using Generations = std::vector<BufferTable::Frozen>;
+
+// The newest record of each key, in order. What a range has deleted of an older
+// generation is among the records of its own.
+void WriteTo(const Generations& generations, Batch* batch) {
+  std::vector<absl::Span<const BufferRecord* const>> rests;
+  for (const BufferTable::Frozen& generation : generations) {
+    for (const DeletedRange& range : generation->ranges) {
+      batch->DeleteRange(range.begin, range.end);
+    }
+    rests.emplace_back(generation->Sorted());
   }
-  constexpr size_t kUsualRecord = 320;
-  const BufferGeneration::Sequence& records = generation->Sorted();
-  for (size_t i = 0; i < records.size(); ++i) {
-    const size_t ahead = i + BufferRecord::kPrefetchAhead;
-    if (ahead < records.size()) records[ahead]->Prefetch(kUsualRecord);
-    const BufferRecord* const record = records[i];
-    if (record->deleted()) {
-      batch->Delete(record->key());
+  while (true) {
+    const BufferRecord* next = nullptr;
+    for (const auto& rest : rests) {
+      if (!rest.empty() && (next == nullptr || rest[0]->key() <= next->key())) {
+        next = rest[0];
+      }
+    }
+    if (next == nullptr) return;
+    for (auto& rest : rests) {
+      if (rest.empty() || rest[0]->hash() != next->hash() ||
+          rest[0]->key() != next->key()) {
+        continue;
+      }
+      rest.remove_prefix(1);
+      if (rest.size() > BufferRecord::kPrefetchAhead) {
+        // Most likely it is about as large.
+        rest[BufferRecord::kPrefetchAhead]->Prefetch(std::min(
+            next->key().size() + next->value().size(), kMostPrefetched));
+      }
+    }
+    if (next->deleted()) {
+      batch->Delete(next->key());
     } else {
-      batch->Put(record->key(), record->value());
+      batch->Put(next->key(), next->value());
     }
   }
 }
@@ -97,6 +127,7 @@ class BufferedEngine : public Engine {
       : options_(options),
         below_(std::move(below)),
         table_(options.cache_bytes),
+        cache_(below_.get(), options.value_cache_bytes),
         writer_([this] { Run(); }) {}
 
   ~BufferedEngine() override {
@@ -117,13 +148,13 @@ class BufferedEngine : public Engine {
   absl::Status Apply(Batch* batch) override {
     absl::Status error = below_->background_error();
     if (!error.ok()) return error;
-    if (table_.dirty_cost() >= options_.max_dirty_bytes) {
+    if (table_.dirty_cost() >= run_factor_ * options_.max_dirty_bytes) {
       Wake();
       return absl::ResourceExhaustedError(
           "more is to be written out than is held in memory");
     }
     table_.Apply(static_cast<BufferBatch*>(batch)->changes());
-    if (table_.active_cost() >= options_.write_out_bytes) {
+    if (table_.run_cost() >= run_factor_ * options_.write_out_bytes) {
       table_.Freeze();
       Wake();
     }
@@ -133,8 +164,9 @@ class BufferedEngine : public Engine {
   absl::StatusOr<bool> Get(absl::string_view key,
                            std::string* value) const override {
     RecordRef record;
-    const BufferTable::Where where = table_.Find({key, HashKey(key)}, &record);
-    if (where == BufferTable::Where::kBelow) return below_->Get(key, value);
+    const HashedKey hashed{key, HashKey(key)};
+    const BufferTable::Where where = table_.Find(hashed, &record);
+    if (where == BufferTable::Where::kBelow) return cache_.Get(hashed, value);
     if (!record || record->deleted()) return false;
     value->assign(record->value().data(), record->value().size());
     return true;
@@ -144,7 +176,9 @@ class BufferedEngine : public Engine {
                             LentValue* value) const override {
     RecordRef record;
     const BufferTable::Where where = table_.Find(key, &record);
-    if (where == BufferTable::Where::kBelow) return below_->Read(key, value);
+    if (where == BufferTable::Where::kBelow) {
+      return cache_.Get(key, value->copy());
+    }
     if (!record || record->deleted()) return false;
     value->Lend(std::move(record));
     return true;
@@ -155,23 +189,19 @@ class BufferedEngine : public Engine {
     size_t count = 0;
     for (const KeyRead& read : reads) hashes[count++] = read.key.hash;
     table_.Prefetch(absl::MakeConstSpan(hashes.data(), count));
-    std::array<KeyRead, kMaxReadTogether> below;
-    std::array<KeyRead*, kMaxReadTogether> origins;
+    std::array<KeyRead*, kMaxReadTogether> below;
     count = 0;
     for (KeyRead& read : reads) {
       RecordRef record;
       if (table_.Find(read.key, &record) == BufferTable::Where::kBelow) {
-        below[count] = read;
-        origins[count++] = &read;
+        below[count++] = &read;
         continue;
       }
       read.done = true;
       read.found = record && !record->deleted();
       if (read.found) read.value->Lend(std::move(record));
     }
-    if (count == 0) return;
-    below_->ReadTogether(absl::MakeSpan(below.data(), count));
-    for (size_t n = 0; n < count; ++n) *origins[n] = below[n];
+    if (count > 0) cache_.ReadTogether({below.data(), count});
   }
 
   std::unique_ptr<View> NewView() const override {
@@ -203,13 +233,17 @@ class BufferedEngine : public Engine {
     return below_->background_error();
   }
 
-  // Before an ingestion of the range is committed below, so that the range is
-  // there alone.
-  absl::Status HandOver(absl::string_view begin, absl::string_view end) {
-    const std::lock_guard lock(write_out_mutex_);
-    absl::Status status = WriteOut();
-    if (status.ok()) table_.Forget(begin, end);
-    return status;
+  uint64_t run_factor() const override { return run_factor_; }
+
+  // Of an ingestion below. The range is there alone by then.
+  absl::Status Commit(const DeletedRange& range, Ingestion* ingestion) {
+    {
+      const std::lock_guard lock(write_out_mutex_);
+      absl::Status status = WriteOut();
+      if (!status.ok()) return status;
+      table_.Forget(range.begin, range.end);
+    }
+    return cache_.Replace(range, [ingestion] { return ingestion->Commit(); });
   }
 
  private:
@@ -236,23 +270,40 @@ class BufferedEngine : public Engine {
     wake_.notify_one();
   }
 
-  // write_out_mutex_ is held, for these three.
+  // write_out_mutex_ is held, for these four.
   absl::Status WriteOut() {
     table_.Freeze();
     return WriteOutFrozen();
   }
   absl::Status WriteOutFrozen() {
-    while (BufferTable::Frozen generation = table_.OldestFrozen()) {
-      absl::Status status = WriteOutOne(generation);
+    Generations rest = table_.BeginWriteOut();
+    while (!rest.empty()) {
+      const auto end = rest.begin() + std::min(std::ssize(rest), kMaxTogether);
+      const Generations run(rest.begin(), end);
+      rest.erase(rest.begin(), end);
+      absl::Status status = WriteOutRun(run);
       if (!status.ok()) return status;
-      table_.WrittenOut();
+      for (const BufferTable::Frozen& generation : run) {
+        cache_.WrittenOut(*generation);
+        table_.WrittenOut();
+      }
     }
+    ChooseRunFactor();
     return absl::OkStatus();
   }
-  absl::Status WriteOutOne(const BufferTable::Frozen& generation) {
-    const auto fill = [&](Batch* batch) { WriteTo(generation, batch); };
-    if (generation->cost >= options_.direct_bytes &&
-        below_->ApplySorted(fill).ok()) {
+  // New files are merged with all that the store has, when there are so many of
+  // them. Larger ones make that happen less often.
+  void ChooseRunFactor() {
+    if (options_.max_run_factor == 1) return;
+    const uint64_t keys = below_->NewView()->Estimate("", "\xff").keys;
+    run_factor_ = std::min(options_.max_run_factor,
+                           1 + keys / options_.keys_per_run_factor);
+  }
+  absl::Status WriteOutRun(const Generations& run) {
+    const auto fill = [&](Batch* batch) { WriteTo(run, batch); };
+    uint64_t cost = 0;
+    for (const BufferTable::Frozen& generation : run) cost += generation->cost;
+    if (cost >= options_.direct_bytes && below_->ApplySorted(fill).ok()) {
       return absl::OkStatus();
     }
     const std::unique_ptr<Batch> batch = below_->NewBatch();
@@ -269,6 +320,8 @@ class BufferedEngine : public Engine {
   const BufferOptions options_;
   const std::unique_ptr<Engine> below_;
   mutable BufferTable table_;  // a view closes a generation
+  mutable ValueCache cache_;
+  std::atomic<uint64_t> run_factor_{1};
   std::mutex write_out_mutex_;
 
   mutable std::mutex wake_mutex_;  // guards these
@@ -291,9 +344,7 @@ class BufferedIngestion : public Ingestion {
     return below_->Put(key, value);
   }
   absl::Status Commit() override {
-    absl::Status status = engine_->HandOver(begin_, end_);
-    if (!status.ok()) return status;
-    return below_->Commit();
+    return engine_->Commit({begin_, end_}, below_.get());
   }
 
  private:

@@ -170,6 +170,8 @@ class Engine {
 
   // Everything applied before the call is durable on return. May take long.
   virtual absl::Status Flush() = 0;
+  // A large store is best flushed so many times less often than a small one.
+  virtual uint64_t run_factor() const { return 1; }
 
   // Durable copy of `key` after a crash: what a Get would find if the process
   // died now. Tells how much of the log must be kept.
@@ -217,8 +219,14 @@ struct BufferOptions {
   uint64_t direct_bytes = 1 << 20;
   // Refused when they are as much as this.
   uint64_t max_dirty_bytes = 96 << 20;
+  // That and write_out_bytes grow by as much again for so many keys of the
+  // engine below, up to this factor.
+  uint64_t keys_per_run_factor = 2'000'000;
+  uint64_t max_run_factor = 1;
   // Values that were written out and are still at hand.
   uint64_t cache_bytes = 64 << 20;
+  // Small values of the engine below, packed closely.
+  uint64_t value_cache_bytes = 0;
 };
 
 // Puts a write buffer and cache of values in front of `engine`: a change costs

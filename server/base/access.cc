@@ -16,7 +16,30 @@ absl::Status Lacks(const Principal& principal, Role role,
       "\"", principal.name, "\" has not the role ", RoleName(role), what));
 }
 
+absl::Status CheckRole(const Principal& principal, Role role,
+                       absl::string_view prefix) {
+  if (principal.May(role, prefix)) return absl::OkStatus();
+  return Lacks(principal, role, prefix.empty() ? "" : " for this key");
+}
+
 }  // namespace
+
+absl::Status CheckRoles(const Principal& principal,
+                        const Operation& operation) {
+  if (IsScan(operation.kind)) {
+    return CheckRole(principal, Role::kReader, operation.scan->prefix);
+  }
+  if (operation.kind == OpKind::kOpenSession) {
+    // For writes to whichever keys he may write.
+    return std::any_of(principal.grants.begin(), principal.grants.end(),
+                       [](const Grant& g) { return g.role >= Role::kWriter; })
+               ? absl::OkStatus()
+               : Lacks(principal, Role::kWriter, "");
+  }
+  return CheckRole(principal,
+                   IsRead(operation.kind) ? Role::kReader : Role::kWriter,
+                   operation.key);
+}
 
 absl::StatusOr<Caller> Access::OfToken(absl::string_view text) const {
   if (tls_ == nullptr) return Caller();
@@ -75,28 +98,34 @@ void Access::Note(const Caller& caller, absl::string_view from,
 absl::Status Access::Check(const Caller& caller, Role role,
                            absl::string_view prefix) const {
   absl::Status known = CheckKnown(caller);
-  if (!known.ok() || IsFree(caller) || caller->May(role, prefix)) return known;
-  return Lacks(*caller, role, prefix.empty() ? "" : " for this key");
+  if (!known.ok() || IsFree(caller)) return known;
+  return CheckRole(*caller, role, prefix);
 }
 
 absl::Status Access::Check(const Caller& caller,
                            const Operation& operation) const {
-  if (IsFree(caller)) return absl::OkStatus();
-  if (IsScan(operation.kind)) {
-    return Check(caller, Role::kReader, operation.scan->prefix);
+  absl::Status known = CheckKnown(caller);
+  if (!known.ok() || IsFree(caller)) return known;
+  return CheckRoles(*caller, operation);
+}
+
+std::shared_ptr<const std::string> Access::PassOn(const Asker& asker) const {
+  if (tls_ == nullptr) return nullptr;
+  return std::make_shared<const std::string>(EncodeAsker(asker));
+}
+
+absl::StatusOr<Asker> Access::PassedOn(const Asker& sender,
+                                       absl::string_view bytes) const {
+  if (IsFree(sender.caller)) return sender;
+  absl::Status may = Check(sender.caller, Role::kNode);
+  if (!may.ok()) return may;
+  std::optional<Asker> asker = DecodeAsker(bytes);
+  if (!asker) {
+    return absl::UnauthenticatedError(
+        "it cannot be read for whom this call is forwarded");
   }
-  if (operation.kind == OpKind::kOpenSession) {
-    // For writes to whichever keys he may write.
-    absl::Status known = CheckKnown(caller);
-    if (!known.ok() ||
-        std::any_of(caller->grants.begin(), caller->grants.end(),
-                    [](const Grant& g) { return g.role >= Role::kWriter; })) {
-      return known;
-    }
-    return Lacks(*caller, Role::kWriter, "");
-  }
-  return Check(caller, IsRead(operation.kind) ? Role::kReader : Role::kWriter,
-               operation.key);
+  absl::StrAppend(&asker->from, " via ", sender.from);
+  return *std::move(asker);
 }
 
 }  // namespace kv739::server

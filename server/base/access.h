@@ -23,6 +23,7 @@
 #include "kv/net/stream.h"
 #include "kv/net/tls.h"
 #include "server/base/access_log.h"
+#include "server/base/asker.h"
 #include "server/base/operation.h"
 
 namespace kv739::server {
@@ -33,7 +34,9 @@ enum class TlsMode : uint8_t {
   kRequire,  // nothing else
 };
 
-using Caller = std::shared_ptr<const Principal>;  // null: has not said
+// By his roles alone, whether he is still known or not. PERMISSION_DENIED names
+// the one that is missing.
+absl::Status CheckRoles(const Principal& principal, const Operation& operation);
 
 class Access {
  public:
@@ -72,6 +75,14 @@ class Access {
   absl::Status Check(const Caller& caller, const Operation& operation) const;
   // Whatever his roles are.
   absl::Status CheckKnown(const Caller& caller) const;
+
+  // What goes with a call that is forwarded for him. Null while there is no
+  // TLS.
+  std::shared_ptr<const std::string> PassOn(const Asker& asker) const;
+  // Who has asked for a call that came with that. Only servers are believed: a
+  // sender who may do everything anyway stands for himself, others are refused.
+  absl::StatusOr<Asker> PassedOn(const Asker& sender,
+                                 absl::string_view bytes) const;
 
   // From now on; it outlives this.
   void SetLog(AccessLog* log) { log_.store(log); }

@@ -120,6 +120,7 @@ struct Operation {
   bool by_session = false;
   std::shared_ptr<kv::ScanRequest> scan;  // of scans, which have no key
   uint64_t start_nanos = 0;  // Clock::MonotonicNanos() when it arrived
+  uint64_t deadline_nanos = UINT64_MAX;  // from then on nobody waits for it
 };
 
 }  // namespace kv739::server

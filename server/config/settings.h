@@ -39,6 +39,7 @@ struct Settings {
   uint64_t audit_interval_s = 300;
   bool balance_leaders = true;
   uint64_t calm_s = 60;
+  uint32_t more_leaders_at_percent = 90;
   uint64_t retire_after_s = 600;
   uint64_t move_bytes_per_second = 32 << 20;
   // limits:
@@ -55,6 +56,7 @@ struct Settings {
   bool wal_direct_io = true;
   uint64_t write_buffer_bytes = 64 << 20;
   uint64_t block_cache_bytes = 256 << 20;
+  uint32_t value_cache_percent = 6;
   uint32_t storage_threads = 2;
   uint64_t disk_reserve_bytes = 256 << 20;
   // server:

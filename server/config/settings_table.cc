@@ -95,6 +95,9 @@ std::vector<Setting> MakeTable() {
     {"membership", "calm_s", Number(&S::calm_s, Unit::kSeconds, 0, 86'400),
      "So long after servers have come or gone, spares form new groups and slots\n"
      "begin to move, so that all groups get equal numbers of them."},
+    {"membership", "more_leaders_at_percent", Number(&S::more_leaders_at_percent, Unit::kNone, 0, 1000),
+     "When a leader uses so much of one processor for two minutes, and servers have\n"
+     "hosts of their own, groups_per_five rises from 1 to 5. 0: never."},
     {"membership", "retire_after_s", Number(&S::retire_after_s, Unit::kSeconds, 0, 2'592'000),
      "A group that was removed answers clients about their last writes for so\n"
      "long after it has given its slots away."},
@@ -103,7 +106,7 @@ std::vector<Setting> MakeTable() {
      "copies them. What is written meanwhile comes on top."},
     {"membership", "audit_interval_s", Number(&S::audit_interval_s, Unit::kSeconds, 0, 2'592'000),
      "The replicas of each group compare their states so often. 0: only when\n"
-     "they are asked to."},
+     "they are asked to. Less often where that takes over 1 % of the time."},
 
     {"limits", "max_key_bytes", Number(&S::max_key_bytes, Unit::kBytes, 1, kv::kMaxKeyBytes),
      "Longest key that is taken."},
@@ -133,10 +136,14 @@ std::vector<Setting> MakeTable() {
     {"storage", "write_buffer_bytes", Number(&S::write_buffer_bytes, Unit::kBytes, kMiB, 16 * kGiB),
      "Memory for user data that is not in files yet: so much for each of four\n"
      "buffers of the store, and three times for what is in front of them,\n"
-     "values that were written lately among it."},
+     "values that were written lately among it. With millions of keys up to nine\n"
+     "times, while that is about 3 % of the host's memory."},
     {"storage", "block_cache_bytes", Number(&S::block_cache_bytes, Unit::kBytes, 0, kTiB),
      "Memory for user data read from files, and for the indexes and filters of\n"
      "all files: some three bytes for each key, kept even where that is more."},
+    {"storage", "value_cache_percent", Number(&S::value_cache_percent, Unit::kNone, 0, 80),
+     "Share of the memory of the host, or container, for keys with values of up to\n"
+     "2 KiB. It is taken as they come: their size and about 50 bytes for each."},
     {"storage", "storage_threads", Number(&S::storage_threads, Unit::kNone, 1, 64),
      "Background threads for flushes and compactions of user data. The store\n"
      "uses two, one for each, however many are given: with more of them this\n"

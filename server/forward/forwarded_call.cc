@@ -49,6 +49,8 @@ ReplyCode FailureCode(const client::Outcome& outcome) {
       return ReplyCode::kUnknown;
     case KV739_E_INVALID:
       return InvalidCode(outcome.refusal);
+    case KV739_E_DENIED:
+      return ReplyCode::kDenied;
     case KV739_E_OVERLOADED:
       return ReplyCode::kOverloaded;
     case KV739_E_TIMEOUT:
@@ -79,9 +81,11 @@ std::shared_ptr<kv::ScanPage> ToPage(client::ScanPage* in) {
 
 }  // namespace
 
-client::Request ToClientRequest(Operation* in) {
+client::Request ToClientRequest(Operation* in,
+                                std::shared_ptr<const std::string> asker) {
   client::Request request;
   request.kind = ToClientKind(in->kind);
+  request.asker = std::move(asker);
   request.key = std::move(in->key);
   request.value = std::move(in->value);
   request.expected = in->expected;

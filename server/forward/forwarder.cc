@@ -89,7 +89,7 @@ class ForwarderImpl::Call : public client::Operation {
   Call(ForwarderImpl* forwarder, server::Operation* operation,
        std::shared_ptr<ForwardedCaller> caller, raft::GroupId to,
        uint64_t bytes)
-      : client::Operation(ToClientRequest(operation)),
+      : client::Operation(ToClientRequest(operation, caller->PassOn())),
         forwarder_(forwarder),
         kind_(operation->kind),
         caller_(std::move(caller)),

@@ -133,7 +133,7 @@ absl::StatusOr<std::vector<BatchItem>> ParseBatch(absl::string_view body) {
   return items;
 }
 
-void RunBatch(KeyClient* client, std::vector<BatchItem> items,
+void RunBatch(const KeyClient& client, std::vector<BatchItem> items,
               http::Reply reply) {
   const auto results =
       std::make_shared<Results>(items.size(), std::move(reply));
@@ -144,25 +144,25 @@ void RunBatch(KeyClient* client, std::vector<BatchItem> items,
     };
     switch (item.op) {
       case BatchOp::kGet:
-        client->Get(item.key, std::move(done));
+        client.Get(item.key, std::move(done));
         break;
       case BatchOp::kPut:
-        client->Put(item.key, item.value, std::move(done));
+        client.Put(item.key, item.value, std::move(done));
         break;
       case BatchOp::kSet:
-        client->Set(item.key, item.value, std::move(done));
+        client.Set(item.key, item.value, std::move(done));
         break;
       case BatchOp::kCas:
-        client->Cas(item.key, item.expected, item.value, std::move(done));
+        client.Cas(item.key, item.expected, item.value, std::move(done));
         break;
       case BatchOp::kDelete:
-        client->Delete(item.key, std::move(done));
+        client.Delete(item.key, std::move(done));
         break;
       case BatchOp::kDeleteIf:
-        client->DeleteIf(item.key, item.expected, std::move(done));
+        client.DeleteIf(item.key, item.expected, std::move(done));
         break;
       case BatchOp::kAppend:
-        client->Append(item.key, item.value, std::move(done));
+        client.Append(item.key, item.value, std::move(done));
         break;
     }
   }

@@ -28,7 +28,7 @@ struct BatchItem {
 absl::StatusOr<std::vector<BatchItem>> ParseBatch(absl::string_view body);
 
 // Answers {"results": [...]}, in the order of `items`.
-void RunBatch(KeyClient* client, std::vector<BatchItem> items,
+void RunBatch(const KeyClient& client, std::vector<BatchItem> items,
               http::Reply reply);
 
 }  // namespace kv739::gateway

@@ -43,6 +43,10 @@ std::string ScopeOf(const http::Request& request, absl::string_view route) {
   if (const size_t key = route.find("{key}"); key != route.npos) {
     return KeyInPath(request.path, route.substr(0, key)).value_or("");
   }
+  if (route == "/set") {
+    const auto body = ParseObject(request.body, {"key", "value", "if_version"});
+    return body.ok() ? BytesOf(*body, "key").value_or("") : "";
+  }
   const bool is_scan = route == "/v1/scan";
   if (!is_scan && route != "/get" && route != "/delete") return "";
   for (const absl::string_view part : absl::StrSplit(request.query, '&')) {
@@ -101,7 +105,9 @@ class Gateway::Impl {
         client_(options.server, options.security),
         state_(parts.map, options.security),
         steering_(options.server, &state_),
-        older_(&client_, parts.map),
+        older_(
+            [this](const http::Request& request) { return ClientFor(request); },
+            parts.map),
         parts_(std::move(parts)) {}
 
   void AddRoutes(http::Server* server);
@@ -112,17 +118,25 @@ class Gateway::Impl {
   }
 
  private:
+  std::shared_ptr<const std::string> PassOn(
+      const http::Request& request) const {
+    return parts_.access->PassOn({request.caller, request.client});
+  }
+  KeyClient ClientFor(const http::Request& request) {
+    return {&client_, PassOn(request)};
+  }
+
   void GetKey(const http::Request& request, http::Reply reply) {
-    gateway::GetKey(&client_, request, std::move(reply));
+    gateway::GetKey(ClientFor(request), request, std::move(reply));
   }
   void PutKey(const http::Request& request, http::Reply reply) {
-    gateway::PutKey(&client_, request, std::move(reply));
+    gateway::PutKey(ClientFor(request), request, std::move(reply));
   }
   void DeleteKey(const http::Request& request, http::Reply reply) {
-    gateway::DeleteKey(&client_, request, std::move(reply));
+    gateway::DeleteKey(ClientFor(request), request, std::move(reply));
   }
   void Scan(const http::Request& request, http::Reply reply) {
-    gateway::Scan(&client_, request, std::move(reply));
+    gateway::Scan(ClientFor(request), request, std::move(reply));
   }
   // Whether it writes, and which keys it names, stands in the body.
   void Batch(const http::Request& request, http::Reply reply) {
@@ -137,7 +151,7 @@ class Gateway::Impl {
       if (refusal) return reply(*std::move(refusal));
       if (!by_key) break;
     }
-    RunBatch(&client_, *std::move(items), std::move(reply));
+    RunBatch(ClientFor(request), *std::move(items), std::move(reply));
   }
   void Status(const http::Request&, http::Reply reply) {
     state_.GetStatus(std::move(reply));
@@ -152,10 +166,10 @@ class Gateway::Impl {
     state_.GetEvents(std::move(reply));
   }
   void SetBalancing(const http::Request& request, http::Reply reply) {
-    steering_.SetBalancing(request, std::move(reply));
+    steering_.SetBalancing(request, PassOn(request), std::move(reply));
   }
   void CancelMove(const http::Request& request, http::Reply reply) {
-    steering_.CancelMove(request, std::move(reply));
+    steering_.CancelMove(request, PassOn(request), std::move(reply));
   }
   void Map(const http::Request&, http::Reply reply) {
     state_.GetMap(std::move(reply));
@@ -190,7 +204,7 @@ class Gateway::Impl {
   }
 
   const Guard guard_;
-  KeyClient client_;
+  SharedClient client_;
   ClusterState state_;
   Steering steering_;
   const OlderRoutes older_;
@@ -236,13 +250,11 @@ void Gateway::Impl::AddRoutes(http::Server* server) {
         route.method, path,
         [this, &route](const http::Request& request, http::Reply reply) {
           reply = WithHeaders(std::move(reply));
-          const std::string scope = parts_.access->IsFree(request.caller)
-                                        ? ""
-                                        : ScopeOf(request, route.path);
+          const std::string scope =
+              request.caller == nullptr ? "" : ScopeOf(request, route.path);
           auto refusal = guard_.Refuse(request, route.access, scope);
           if (refusal) return reply(*std::move(refusal));
           if (route.access == Access::kSteer) {
-            // The directory hears it from this server, not from who asked.
             reply = [access = parts_.access, request, reply = std::move(reply)](
                         http::Response response) mutable {
               NoteAnswer(*access, request, request.body, response);

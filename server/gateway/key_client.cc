@@ -3,13 +3,10 @@
 #include <memory>
 #include <utility>
 
-#include "client/command/report/security_fields.h"
+#include "client/api/on_behalf.h"
 
 namespace kv739::gateway {
 namespace {
-
-// On this thread somebody says when a turn ends.
-thread_local bool has_turns = false;
 
 template <typename Answer>
 using DoneOf = absl::AnyInvocable<void(const Answer&)>;
@@ -41,114 +38,85 @@ void OnPage(void* context, int code, const kv739_scan_result* page) {
 
 }  // namespace
 
-int KeyClient::Open() {
-  const std::lock_guard lock(mutex_);
-  if (client_ != nullptr) return KV739_OK;
-  kv739_options options = {};
-  options.struct_size = sizeof options;
-  options.timeout_ms = kTimeoutMs;
-  options.max_pending = kMaxPending;
-  options.connect_timeout_ms = -1;
-  const kv739_security security = command::FieldsOf(security_);
-  // The server tells of the others, whoever they are by now.
-  return kv739_open_secure(server_.c_str(), &options, &security, &client_);
-}
-
 template <typename Answer, typename Call>
-void KeyClient::Run(DoneOf<Answer> done, Call call) {
-  if (!gate_.Enter()) {
-    Answer answer;
-    answer.code = KV739_E_CLOSED;
-    answer.problem = "this server is stopping";
-    return done(answer);
-  }
+void KeyClient::Run(DoneOf<Answer> done, Call call) const {
   auto context = std::make_unique<DoneOf<Answer>>(std::move(done));
-  int code = Open();
-  if (code == KV739_OK) {
-    if (has_turns && !held_.exchange(true)) kv739_client_hold(client_, 1);
-    code = call(context.get());
-  }
-  gate_.Leave();
-  if (code == KV739_OK) {
+  const std::optional<int> code = shared_->Use([&](kv739_client* client) {
+    const client::OnBehalf on_behalf(&asker_);
+    return call(client, context.get());
+  });
+  if (!code) {
+    (*context)({.code = KV739_E_CLOSED, .problem = "this server is stopping"});
+  } else if (*code == KV739_OK) {
     static_cast<void>(context.release());  // the callback's
   } else {
-    (*context)(AnswerOf<Answer>(code));
+    (*context)(AnswerOf<Answer>(*code));
   }
 }
 
-void KeyClient::EndTurn() {
-  has_turns = true;
-  if (!held_.load() || !gate_.Enter()) return;
-  held_.store(false);
-  kv739_client_hold(client_, 0);
-  gate_.Leave();
-}
-
-void KeyClient::Get(absl::string_view key, Done done) {
-  Run<KeyAnswer>(std::move(done), [&](void* context) {
-    return kv739_client_get_async(client_, key.data(), key.size(), 0, OnKey,
+void KeyClient::Get(absl::string_view key, Done done) const {
+  Run<KeyAnswer>(std::move(done), [&](kv739_client* client, void* context) {
+    return kv739_client_get_async(client, key.data(), key.size(), 0, OnKey,
                                   context);
   });
 }
 
-void KeyClient::Put(absl::string_view key, absl::string_view value, Done done) {
-  Run<KeyAnswer>(std::move(done), [&](void* context) {
-    return kv739_client_put_async(client_, key.data(), key.size(), value.data(),
+void KeyClient::Put(absl::string_view key, absl::string_view value,
+                    Done done) const {
+  Run<KeyAnswer>(std::move(done), [&](kv739_client* client, void* context) {
+    return kv739_client_put_async(client, key.data(), key.size(), value.data(),
                                   value.size(), 0, OnKey, context);
   });
 }
 
-void KeyClient::Set(absl::string_view key, absl::string_view value, Done done) {
-  Run<KeyAnswer>(std::move(done), [&](void* context) {
-    return kv739_client_set_async(client_, key.data(), key.size(), value.data(),
+void KeyClient::Set(absl::string_view key, absl::string_view value,
+                    Done done) const {
+  Run<KeyAnswer>(std::move(done), [&](kv739_client* client, void* context) {
+    return kv739_client_set_async(client, key.data(), key.size(), value.data(),
                                   value.size(), 0, OnKey, context);
   });
 }
 
-void KeyClient::Delete(absl::string_view key, Done done) {
-  Run<KeyAnswer>(std::move(done), [&](void* context) {
-    return kv739_client_delete_async(client_, key.data(), key.size(), 0, OnKey,
+void KeyClient::Delete(absl::string_view key, Done done) const {
+  Run<KeyAnswer>(std::move(done), [&](kv739_client* client, void* context) {
+    return kv739_client_delete_async(client, key.data(), key.size(), 0, OnKey,
                                      context);
   });
 }
 
 void KeyClient::Append(absl::string_view key, absl::string_view value,
-                       Done done) {
-  Run<KeyAnswer>(std::move(done), [&](void* context) {
-    return kv739_client_append_async(client_, key.data(), key.size(),
+                       Done done) const {
+  Run<KeyAnswer>(std::move(done), [&](kv739_client* client, void* context) {
+    return kv739_client_append_async(client, key.data(), key.size(),
                                      value.data(), value.size(), 0, OnKey,
                                      context);
   });
 }
 
 void KeyClient::Cas(absl::string_view key, uint64_t expected,
-                    absl::string_view value, Done done) {
-  Run<KeyAnswer>(std::move(done), [&](void* context) {
-    return kv739_client_cas_async(client_, key.data(), key.size(), expected,
+                    absl::string_view value, Done done) const {
+  Run<KeyAnswer>(std::move(done), [&](kv739_client* client, void* context) {
+    return kv739_client_cas_async(client, key.data(), key.size(), expected,
                                   value.data(), value.size(), 0, OnKey,
                                   context);
   });
 }
 
-void KeyClient::DeleteIf(absl::string_view key, uint64_t expected, Done done) {
-  Run<KeyAnswer>(std::move(done), [&](void* context) {
-    return kv739_client_delete_if_async(client_, key.data(), key.size(),
+void KeyClient::DeleteIf(absl::string_view key, uint64_t expected,
+                         Done done) const {
+  Run<KeyAnswer>(std::move(done), [&](kv739_client* client, void* context) {
+    return kv739_client_delete_if_async(client, key.data(), key.size(),
                                         expected, 0, OnKey, context);
   });
 }
 
 void KeyClient::Scan(absl::string_view prefix, size_t max_keys, int flags,
-                     const kv739_scan_cursor& cursor, PageDone done) {
-  Run<PageAnswer>(std::move(done), [&](void* context) {
-    return kv739_client_scan_async(client_, prefix.data(), prefix.size(),
+                     const kv739_scan_cursor& cursor, PageDone done) const {
+  Run<PageAnswer>(std::move(done), [&](kv739_client* client, void* context) {
+    return kv739_client_scan_async(client, prefix.data(), prefix.size(),
                                    max_keys, flags, &cursor, 0, OnPage,
                                    context);
   });
-}
-
-void KeyClient::Close() {
-  gate_.Close();
-  kv739_close(std::exchange(client_, nullptr));
 }
 
 }  // namespace kv739::gateway

@@ -81,7 +81,9 @@ http::Response Written(const kv739_result* result, bool old, int status) {
 struct ConditionalWrite {
   static constexpr int kTries = 20;
 
-  KeyClient* client;
+  explicit ConditionalWrite(KeyClient of) : client(std::move(of)) {}
+
+  KeyClient client;
   std::string key;
   std::optional<std::string> value;  // none: the key is deleted
   bool old = false;
@@ -115,9 +117,9 @@ void WriteFor(uint64_t version, std::shared_ptr<ConditionalWrite> write) {
     WriteFor(kv739_result_version(answer.result), std::move(write));
   };
   if (write->value) {
-    write->client->Cas(write->key, version, *write->value, std::move(done));
+    write->client.Cas(write->key, version, *write->value, std::move(done));
   } else {
-    write->client->DeleteIf(write->key, version, std::move(done));
+    write->client.DeleteIf(write->key, version, std::move(done));
   }
 }
 
@@ -130,7 +132,7 @@ void Write(std::shared_ptr<ConditionalWrite> write) {
   if (write->none_match.any && write->value) {
     return WriteFor(0, std::move(write));
   }
-  write->client->Get(write->key, [write](const KeyAnswer& answer) mutable {
+  write->client.Get(write->key, [write](const KeyAnswer& answer) mutable {
     if (answer.code < 0) {
       return write->reply(Failure(answer.code, answer.problem));
     }
@@ -142,12 +144,11 @@ void Write(std::shared_ptr<ConditionalWrite> write) {
 // Null: there is no condition.
 std::shared_ptr<ConditionalWrite> ConditionOf(const http::Request& request,
                                               const KeyRequest& key,
-                                              KeyClient* client) {
-  auto write = std::make_shared<ConditionalWrite>();
+                                              const KeyClient& client) {
+  auto write = std::make_shared<ConditionalWrite>(client);
   write->match = ParseVersionMatch(request.Header("if-match"));
   write->none_match = ParseVersionMatch(request.Header("if-none-match"));
   if (!write->match.given && !write->none_match.given) return nullptr;
-  write->client = client;
   write->key = key.key;
   write->old = key.old;
   return write;
@@ -155,20 +156,20 @@ std::shared_ptr<ConditionalWrite> ConditionOf(const http::Request& request,
 
 }  // namespace
 
-void GetKey(KeyClient* client, const http::Request& request,
+void GetKey(const KeyClient& client, const http::Request& request,
             http::Reply reply) {
   const auto key = ParseKeyRequest(request, {});
   if (!key.ok()) return reply(BadRequest(key.status()));
-  client->Get(key->key,
-              [reply = std::move(reply),
-               match = ParseVersionMatch(request.Header("if-match")),
-               none_match = ParseVersionMatch(request.Header("if-none-match"))](
-                  const KeyAnswer& answer) mutable {
-                reply(AnswerGet(answer, match, none_match));
-              });
+  client.Get(key->key,
+             [reply = std::move(reply),
+              match = ParseVersionMatch(request.Header("if-match")),
+              none_match = ParseVersionMatch(request.Header("if-none-match"))](
+                 const KeyAnswer& answer) mutable {
+               reply(AnswerGet(answer, match, none_match));
+             });
 }
 
-void PutKey(KeyClient* client, const http::Request& request,
+void PutKey(const KeyClient& client, const http::Request& request,
             http::Reply reply) {
   const auto key = ParseKeyRequest(request, {"old"});
   if (!key.ok()) return reply(BadRequest(key.status()));
@@ -181,22 +182,22 @@ void PutKey(KeyClient* client, const http::Request& request,
     return Write(std::move(write));
   }
   if (!key->old && request.Header("prefer") == "return=minimal") {
-    return client->Set(
+    return client.Set(
         key->key, request.body,
         [reply = std::move(reply)](const KeyAnswer& answer) mutable {
           reply(answer.code < 0 ? Failure(answer.code, answer.problem)
                                 : Written(answer.result, false, 204));
         });
   }
-  client->Put(key->key, request.body,
-              [reply = std::move(reply),
-               old = key->old](const KeyAnswer& answer) mutable {
-                reply(answer.code < 0 ? Failure(answer.code, answer.problem)
-                                      : Written(answer.result, old, 201));
-              });
+  client.Put(key->key, request.body,
+             [reply = std::move(reply),
+              old = key->old](const KeyAnswer& answer) mutable {
+               reply(answer.code < 0 ? Failure(answer.code, answer.problem)
+                                     : Written(answer.result, old, 201));
+             });
 }
 
-void DeleteKey(KeyClient* client, const http::Request& request,
+void DeleteKey(const KeyClient& client, const http::Request& request,
                http::Reply reply) {
   const auto key = ParseKeyRequest(request, {"old"});
   if (!key.ok()) return reply(BadRequest(key.status()));
@@ -204,8 +205,8 @@ void DeleteKey(KeyClient* client, const http::Request& request,
     write->reply = std::move(reply);
     return Write(std::move(write));
   }
-  client->Delete(key->key, [reply = std::move(reply),
-                            old = key->old](const KeyAnswer& answer) mutable {
+  client.Delete(key->key, [reply = std::move(reply),
+                           old = key->old](const KeyAnswer& answer) mutable {
     if (answer.code < 0) {
       return reply(Failure(answer.code, answer.problem));
     }

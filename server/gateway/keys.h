@@ -8,9 +8,11 @@
 namespace kv739::gateway {
 
 // `client` outlives the reply.
-void GetKey(KeyClient* client, const http::Request& request, http::Reply reply);
-void PutKey(KeyClient* client, const http::Request& request, http::Reply reply);
-void DeleteKey(KeyClient* client, const http::Request& request,
+void GetKey(const KeyClient& client, const http::Request& request,
+            http::Reply reply);
+void PutKey(const KeyClient& client, const http::Request& request,
+            http::Reply reply);
+void DeleteKey(const KeyClient& client, const http::Request& request,
                http::Reply reply);
 
 }  // namespace kv739::gateway

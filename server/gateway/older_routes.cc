@@ -56,7 +56,7 @@ void OlderRoutes::GetText(const http::Request& request,
                           http::Reply reply) const {
   const auto key = TextKey(request);
   if (!key.ok()) return reply(BadRequest(key.status()));
-  client_->Get(
+  client_for_(request).Get(
       *key, [this, reply = std::move(reply)](const KeyAnswer& answer) mutable {
         if (answer.code < 0) return reply(Failure(answer.code, answer.problem));
         if (answer.code == 1) return reply(NoSuchKey());
@@ -73,23 +73,24 @@ void OlderRoutes::PutText(const http::Request& request,
   if (request.body.size() > KV739_MAX_VALUE) {
     return reply(ValueTooLong(request.body.size()));
   }
-  client_->Set(*key, request.body,
-               [this, key = *key,
-                reply = std::move(reply)](const KeyAnswer& answer) mutable {
-                 if (answer.code < 0) {
-                   return reply(Failure(answer.code, answer.problem));
-                 }
-                 reply(TextAnswer(Stored(PlacementOf(
-                     *map_(), key, kv739_result_server(answer.result)))));
-               });
+  client_for_(request).Set(
+      *key, request.body,
+      [this, key = *key,
+       reply = std::move(reply)](const KeyAnswer& answer) mutable {
+        if (answer.code < 0) {
+          return reply(Failure(answer.code, answer.problem));
+        }
+        reply(TextAnswer(Stored(
+            PlacementOf(*map_(), key, kv739_result_server(answer.result)))));
+      });
 }
 
 void OlderRoutes::DeleteText(const http::Request& request,
                              http::Reply reply) const {
   const auto key = TextKey(request);
   if (!key.ok()) return reply(BadRequest(key.status()));
-  client_->Delete(*key, [reply = std::move(reply)](
-                            const KeyAnswer& answer) mutable {
+  client_for_(request).Delete(*key, [reply = std::move(reply)](
+                                        const KeyAnswer& answer) mutable {
     if (answer.code < 0) return reply(Failure(answer.code, answer.problem));
     reply(answer.code == 1 ? NoSuchKey() : TextAnswer("Deleted successfully."));
   });
@@ -129,7 +130,7 @@ void OlderRoutes::WorkerKeys(const http::Request& request,
     page.function = map->slot_function;
     page.begin = {{"worker", worker.name},
                   {"server", worker.node->address.ToString()}};
-    return GivePage(client_, std::move(page), std::move(reply));
+    return GivePage(client_for_(request), std::move(page), std::move(reply));
   }
   reply(http::Error(404, "no_such_worker",
                     absl::StrCat("there is no worker '", name, "'"),
@@ -139,8 +140,8 @@ void OlderRoutes::WorkerKeys(const http::Request& request,
 void OlderRoutes::Get(const http::Request& request, http::Reply reply) const {
   const auto key = QueryKey(request);
   if (!key.ok()) return reply(BadRequest(key.status()));
-  client_->Get(*key, [key = *key, reply = std::move(reply)](
-                         const KeyAnswer& answer) mutable {
+  client_for_(request).Get(*key, [key = *key, reply = std::move(reply)](
+                                     const KeyAnswer& answer) mutable {
     if (answer.code < 0) return reply(Failure(answer.code, answer.problem));
     if (answer.code == 1) return reply(NoSuchKey());
     reply(JsonAnswer({{"key", command::ValueJson(key)},
@@ -183,9 +184,9 @@ void OlderRoutes::Set(const http::Request& request, http::Reply reply) const {
                       {"existed", kv739_result_found(answer.result) != 0}}));
   };
   if (conditional) {
-    client_->Cas(*key, expected, *value, std::move(done));
+    client_for_(request).Cas(*key, expected, *value, std::move(done));
   } else {
-    client_->Put(*key, *value, std::move(done));
+    client_for_(request).Put(*key, *value, std::move(done));
   }
 }
 
@@ -193,12 +194,11 @@ void OlderRoutes::Delete(const http::Request& request,
                          http::Reply reply) const {
   const auto key = QueryKey(request);
   if (!key.ok()) return reply(BadRequest(key.status()));
-  client_->Delete(*key,
-                  [reply = std::move(reply)](const KeyAnswer& answer) mutable {
-                    if (answer.code < 0)
-                      return reply(Failure(answer.code, answer.problem));
-                    reply(JsonAnswer({{"existed", answer.code == 0}}));
-                  });
+  client_for_(request).Delete(
+      *key, [reply = std::move(reply)](const KeyAnswer& answer) mutable {
+        if (answer.code < 0) return reply(Failure(answer.code, answer.problem));
+        reply(JsonAnswer({{"existed", answer.code == 0}}));
+      });
 }
 
 }  // namespace kv739::gateway

@@ -15,10 +15,11 @@ namespace kv739::gateway {
 class OlderRoutes {
  public:
   using Map = std::shared_ptr<const kv::ClusterMap>;
+  using ClientFor = std::function<KeyClient(const http::Request&)>;
 
   // `map` gives the newest one; both outlive the replies.
-  OlderRoutes(KeyClient* client, std::function<Map()> map)
-      : client_(client), map_(std::move(map)) {}
+  OlderRoutes(ClientFor client_for, std::function<Map()> map)
+      : client_for_(std::move(client_for)), map_(std::move(map)) {}
 
   // "Value: ... (Source: w1)"
   void GetText(const http::Request& request, http::Reply reply) const;
@@ -36,7 +37,7 @@ class OlderRoutes {
   void Delete(const http::Request& request, http::Reply reply) const;
 
  private:
-  KeyClient* const client_;
+  const ClientFor client_for_;
   const std::function<Map()> map_;
 };
 

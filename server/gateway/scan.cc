@@ -20,8 +20,8 @@ constexpr absl::Duration kLookFor = absl::Seconds(2);
 // Gathers pages of the servers until there is one for the client.
 class Gathering : public std::enable_shared_from_this<Gathering> {
  public:
-  Gathering(KeyClient* client, PageRequest request, http::Reply reply)
-      : client_(client),
+  Gathering(KeyClient client, PageRequest request, http::Reply reply)
+      : client_(std::move(client)),
         request_(std::move(request)),
         reply_(std::move(reply)),
         until_(server::MonotonicTime() + kLookFor) {}
@@ -29,12 +29,11 @@ class Gathering : public std::enable_shared_from_this<Gathering> {
   void Next() {
     SkipSlots();
     if (request_.cursor.slot >= kv::kSlotCount) return Finish(/*more=*/false);
-    client_->Scan(request_.prefix, request_.limit - entries_.size(),
-                  request_.keys_only ? KV739_SCAN_KEYS_ONLY : 0,
-                  request_.cursor,
-                  [self = shared_from_this()](const PageAnswer& answer) {
-                    self->OnPage(answer);
-                  });
+    client_.Scan(request_.prefix, request_.limit - entries_.size(),
+                 request_.keys_only ? KV739_SCAN_KEYS_ONLY : 0, request_.cursor,
+                 [self = shared_from_this()](const PageAnswer& answer) {
+                   self->OnPage(answer);
+                 });
   }
 
  private:
@@ -91,7 +90,7 @@ class Gathering : public std::enable_shared_from_this<Gathering> {
     reply_(JsonAnswer(json));
   }
 
-  KeyClient* const client_;
+  const KeyClient client_;
   PageRequest request_;
   http::Reply reply_;
   const absl::Time until_;
@@ -123,12 +122,13 @@ absl::StatusOr<PageRequest> ParsePageRequest(const http::Request& request) {
 
 }  // namespace
 
-void GivePage(KeyClient* client, PageRequest request, http::Reply reply) {
+void GivePage(const KeyClient& client, PageRequest request, http::Reply reply) {
   std::make_shared<Gathering>(client, std::move(request), std::move(reply))
       ->Next();
 }
 
-void Scan(KeyClient* client, const http::Request& request, http::Reply reply) {
+void Scan(const KeyClient& client, const http::Request& request,
+          http::Reply reply) {
   auto page = ParsePageRequest(request);
   if (!page.ok()) return reply(BadRequest(page.status()));
   GivePage(client, *std::move(page), std::move(reply));

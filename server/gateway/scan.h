@@ -28,9 +28,10 @@ struct PageRequest {
 // Answers {"entries": [{"key", "value", "version"}], "cursor": ...}. The cursor
 // is where the next page begins, null at the end. A page ends at the limit, at
 // about 1 MiB, or when looking for more would take long.
-void GivePage(KeyClient* client, PageRequest request, http::Reply reply);
+void GivePage(const KeyClient& client, PageRequest request, http::Reply reply);
 
-void Scan(KeyClient* client, const http::Request& request, http::Reply reply);
+void Scan(const KeyClient& client, const http::Request& request,
+          http::Reply reply);
 
 }  // namespace kv739::gateway
 

@@ -23,6 +23,9 @@ http::Response AnswerOf(const absl::Status& status) {
   if (absl::IsFailedPrecondition(status) || absl::IsAborted(status)) {
     return http::Error(409, "refused", status.message(), "see /v1/status");
   }
+  if (absl::IsPermissionDenied(status) || absl::IsUnauthenticated(status)) {
+    return Failure(KV739_E_DENIED, status.message());
+  }
   // The change is the same however often it is made.
   return http::Error(503, "unavailable", status.message(), "ask again");
 }
@@ -48,7 +51,8 @@ void Steering::Run(Change change, http::Reply reply) {
   });
 }
 
-void Steering::SetBalancing(const http::Request& request, http::Reply reply) {
+void Steering::SetBalancing(const http::Request& request, const Asker& asker,
+                            http::Reply reply) {
   const auto body = ParseObject(request.body, {"state"});
   if (!body.ok()) return reply(BadRequest(body.status()));
   const auto state = body->find("state");
@@ -58,15 +62,17 @@ void Steering::SetBalancing(const http::Request& request, http::Reply reply) {
         absl::InvalidArgumentError("'state' must be \"on\" or \"paused\"")));
   }
   Run(
-      [server = server_, on](command::ClusterClient* client) {
+      [server = server_, asker, on](command::ClusterClient* client) {
         v1::SetBalancingRequest change;
         change.set_paused(!on);
-        return client->SetBalancing(server, change, kDirectoryEntry);
+        return client->SetBalancing(server, change, kDirectoryEntry,
+                                    asker.get());
       },
       std::move(reply));
 }
 
-void Steering::CancelMove(const http::Request& request, http::Reply reply) {
+void Steering::CancelMove(const http::Request& request, const Asker& asker,
+                          http::Reply reply) {
   absl::string_view id = request.path;
   uint64_t move = 0;
   if (!absl::ConsumePrefix(&id, "/v1/moves/") || !absl::SimpleAtoi(id, &move)) {
@@ -74,10 +80,10 @@ void Steering::CancelMove(const http::Request& request, http::Reply reply) {
         absl::InvalidArgumentError("a move has a number, see /v1/status")));
   }
   Run(
-      [server = server_, move](command::ClusterClient* client) {
+      [server = server_, asker, move](command::ClusterClient* client) {
         v1::CancelMoveRequest change;
         change.set_move(move);
-        return client->CancelMove(server, change, kDirectoryEntry);
+        return client->CancelMove(server, change, kDirectoryEntry, asker.get());
       },
       std::move(reply));
 }

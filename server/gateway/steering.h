@@ -17,15 +17,20 @@ namespace kv739::gateway {
 
 class Steering {
  public:
+  // What server::Access::PassOn() says of the caller.
+  using Asker = std::shared_ptr<const std::string>;
+
   // `server`: this one, as host:port, which knows who leads the directory.
   Steering(std::string server, ClusterState* state)
       : server_(std::move(server)), state_(state) {}
   ~Steering() { Stop(); }
 
   // {"state": "on"} or {"state": "paused"}.
-  void SetBalancing(const http::Request& request, http::Reply reply);
+  void SetBalancing(const http::Request& request, const Asker& asker,
+                    http::Reply reply);
   // /v1/moves/{id}: the move is given up.
-  void CancelMove(const http::Request& request, http::Reply reply);
+  void CancelMove(const http::Request& request, const Asker& asker,
+                  http::Reply reply);
   // After the state has stopped, which ends what is under way.
   void Stop();
 

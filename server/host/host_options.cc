@@ -73,6 +73,7 @@ HostOptions MakeHostOptions(const Settings& settings, raft::NodeId self) {
   options.planner.retire_ticks = ticks(settings.retire_after_s);
   options.planner.hold_ticks = ticks(600);
   options.planner.lost_ticks = ticks(30);
+  options.planner.leader_processors = settings.more_leaders_at_percent / 100.0;
   options.planner.tick_ms = settings.tick_ms;
   options.max_pending_proposals =
       static_cast<uint32_t>(settings.max_pending_proposals);

@@ -323,6 +323,7 @@ void Loop::HandOverForSpace(Turn& turn) {
 void Loop::HandleOperations(std::vector<Operation> operations, Turn& turn) {
   const bool low = conditions_->disk_low();
   for (Operation& operation : operations) {
+    if (turn.RefuseIfLate(operation)) continue;
     Replica* replica = Find(operation.group);
     if (replica == nullptr || stopping_) {
       Reply reply;

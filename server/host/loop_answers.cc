@@ -5,11 +5,49 @@
 #include <string>
 #include <utility>
 
+#include "absl/container/inlined_vector.h"
 #include "server/host/client_sockets.h"
 #include "server/host/loop.h"
 #include "server/replica/snapshot_replica.h"
 
 namespace kv739::server {
+namespace {
+
+using Gets = absl::InlinedVector<Operation*, kv::kMaxReadTogether>;
+
+void AnswerGet(Operation& operation, absl::StatusOr<kv::Value>& value,
+               Turn& turn) {
+  Reply reply;
+  if (value.ok() && !value->served) {
+    reply.code = ReplyCode::kWrongGroup;
+    reply.message = kSlotNotHere;
+  } else if (value.ok()) {
+    reply.found = value->found;
+    reply.version = value->version;
+    reply.value = std::move(value->value);
+  } else {
+    // Another replica has it whole.
+    const bool damaged = absl::IsDataLoss(value.status());
+    if (damaged) {
+      turn.damage.emplace_back(operation.group, value.status().message());
+    }
+    reply.code = damaged ? ReplyCode::kUnavailable : ReplyCode::kInternal;
+    reply.message = std::string(value.status().message());
+  }
+  reply.group = operation.group;
+  turn.Answer(operation, std::move(reply));
+}
+
+void ServeGets(const kv::StateMachine& machine, const Gets& gets, Turn& turn) {
+  absl::InlinedVector<absl::string_view, kv::kMaxReadTogether> keys;
+  for (const Operation* get : gets) keys.emplace_back(get->key);
+  size_t next = 0;
+  machine.GetTogether(keys, [&](absl::StatusOr<kv::Value> value) {
+    AnswerGet(*gets[next++], value, turn);
+  });
+}
+
+}  // namespace
 
 // Answers leave by this thread: handed to gRPC's own, 64 unary puts at a time
 // are a fifth slower.
@@ -38,33 +76,24 @@ void Loop::ServeReads(Turn& turn) {
   LoopStats stats;
   turn.stats = &stats;
   turn.map_epoch = parts_.maps->epoch();
+  size_t replies = turn.replies.size();
+  for (const ReadyReads& ready : turn.reads) replies += ready.reads.size();
+  turn.replies.reserve(replies);
   for (ReadyReads& ready : turn.reads) {
+    Gets gets;
     for (Operation& operation : ready.reads) {
+      if (turn.RefuseIfLate(operation)) continue;
       if (IsScan(operation.kind)) {
         scans_.Add(ready.machine, std::move(operation), turn);
         continue;
       }
-      auto value = ready.machine->Get(operation.key);
-      Reply reply;
-      if (value.ok() && !value->served) {
-        reply.code = ReplyCode::kWrongGroup;
-        reply.message = kSlotNotHere;
-      } else if (value.ok()) {
-        reply.found = value->found;
-        reply.version = value->version;
-        reply.value = std::move(value->value);
-      } else {
-        // Another replica has it whole.
-        const bool damaged = absl::IsDataLoss(value.status());
-        if (damaged) {
-          turn.damage.emplace_back(operation.group, value.status().message());
-        }
-        reply.code = damaged ? ReplyCode::kUnavailable : ReplyCode::kInternal;
-        reply.message = std::string(value.status().message());
+      gets.push_back(&operation);
+      if (gets.size() == kv::kMaxReadTogether) {
+        ServeGets(*ready.machine, gets, turn);
+        gets.clear();
       }
-      reply.group = operation.group;
-      turn.Answer(operation, std::move(reply));
     }
+    ServeGets(*ready.machine, gets, turn);
   }
   const bool left = scans_.Serve(turn);
   for (auto& [group, what] : turn.damage) {

@@ -55,8 +55,7 @@ void NodeReports::TellRoom() {
 
 bool NodeReports::LoadMatters() const {
   const MapHolder::Map map = parts_.maps->Get();
-  return parts_.processor_nanos != nullptr && map->feature_level >= 1 &&
-         map->groups.size() > 1;
+  return parts_.processor_nanos != nullptr && map->feature_level >= 1;
 }
 
 void NodeReports::TellLoad(const HostStats& stats) {

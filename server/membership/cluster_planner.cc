@@ -319,12 +319,30 @@ ClusterPlanner::Change ClusterPlanner::Even(const View& view) {
       kv::PlanSizes(view.map, sizes, kLeastDifference);
   const absl::string_view why = set ? " holds more" : " has more to do";
   if (!set) set = Spread(view, sizes);
-  if (!set || !Obstacle(view, *set).empty()) return std::nullopt;
+  if (!set) return AddLeaders(view);
+  if (!Obstacle(view, *set).empty()) return std::nullopt;
   Say(PlannerState::kMoving,
       absl::StrCat("group ", set->from.value(), why,
                    " than others: ", SlotsText(set->slots.size()),
                    " go to group ", set->to.value()));
   return kv::StartMove{set->slots, set->to, view.map.moves_started + 1};
+}
+
+ClusterPlanner::Change ClusterPlanner::AddLeaders(const View& view) {
+  if (options_.leader_processors == 0) return std::nullopt;
+  const std::optional<raft::GroupId> busy =
+      kv::NeedsMoreLeaders(view.map, view.works(), options_.leader_processors);
+  if (!busy) return std::nullopt;
+  for (const kv::GroupInfo& group : view.map.groups) {
+    if (group.state != kv::GroupState::kServing ||
+        !ObstacleOf(view, group.id).empty()) {
+      return std::nullopt;
+    }
+  }
+  Say(PlannerState::kForming,
+      absl::StrCat("the leader of group ", busy->value(),
+                   " is the limit: every server gets a group to lead"));
+  return kv::AddSiblings{};
 }
 
 std::optional<kv::SlotSet> ClusterPlanner::Spread(

@@ -9,7 +9,7 @@
 //   balancing is paused                       | nothing, until somebody resumes
 //   a move was cancelled                      | nothing for hold_ticks, then on
 //   a new group that its first server has not | after lost_ticks it is given
-//   up, made, or without a majority               | and another id begins with
+//   made, or without a majority               | up, and another id begins with
 //                                             | another server
 //   a group that is to go, without slots      | closed after retire_ticks
 //   five spares more than are to be kept or   | after calm_ticks they form a
@@ -22,6 +22,8 @@
 //                                             | after the move before
 //   a group works much more than the others   | busy slots go, or others make
 //   (kv::PlanWork)                            | room, if sizes stay even
+//   a leader is the limit all the same        | every group gets siblings, once
+//   (kv::NeedsMoreLeaders)                    | all of them are whole
 //
 // A set may begin when neither group has an open move, at most kOpenMoves are
 // open, and both groups are whole: not changing their members, with all of them
@@ -67,6 +69,8 @@ struct PlannerOptions {
   uint64_t repeat_ticks = 50;
   // Spares that no group is formed of.
   size_t keep_spares = 0;
+  // See kv::NeedsMoreLeaders. 0: there are never more.
+  double leader_processors = 0;
   uint64_t tick_ms = 20;  // for people
 };
 
@@ -130,6 +134,7 @@ class ClusterPlanner {
   Change Form(const View& view);
   Change Move(const View& view);
   Change Even(const View& view);
+  Change AddLeaders(const View& view);
   // The first set of slots that makes the work more even, and nothing uneven.
   std::optional<kv::SlotSet> Spread(const View& view,
                                     const std::vector<uint64_t>& sizes);

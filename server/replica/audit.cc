@@ -340,6 +340,17 @@ AuditLeader::AuditLeader(const AuditOptions& options, raft::GroupId group,
 
 void AuditLeader::Applied(uint64_t now) {
   next_ = now + options_.interval_ticks;
+  hashing_since_ = now;
+}
+
+void AuditLeader::Hashed(uint64_t now) {
+  // Shorter times say more of the scheduler than of the state.
+  constexpr uint64_t kLongTicks = 100;
+  constexpr uint64_t kRestPerTick = 100;
+  const uint64_t took = now - std::exchange(hashing_since_, {}).value_or(now);
+  if (took >= kLongTicks) next_ = std::max(next_, now + kRestPerTick * took);
+  // Others may be slower.
+  if (open_) open_->collect_by += 2 * took;
 }
 
 void AuditLeader::StepDown() {
@@ -374,8 +385,8 @@ void AuditLeader::Begin(raft::LogPosition at,
   open.result.group = group_;
   open.result.at = at;
   open.begun = now;
-  open.deadline =
-      std::min(now + options_.collect_ticks, std::exchange(until_, UINT64_MAX));
+  open.deadline = std::exchange(until_, UINT64_MAX);
+  open.collect_by = now + options_.collect_ticks;
   for (raft::NodeId node : members.Members()) {
     AuditedReplica replica;
     replica.node = node;
@@ -439,7 +450,10 @@ std::optional<AuditResult> AuditLeader::Poll(uint64_t now) {
     open_->deadline = std::min(open_->deadline, now + 3 * (now - open_->begun) +
                                                     options_.linger_ticks);
   }
-  if (open_->missing > 0 && now < open_->deadline) return std::nullopt;
+  const bool collects = hashing_since_ || now < open_->collect_by;
+  if (open_->missing > 0 && now < open_->deadline && collects) {
+    return std::nullopt;
+  }
   took_ = now - open_->begun;
   Judge(&open_->result);
   last_ = std::move(open_->result);

@@ -161,7 +161,8 @@ class AuditDuty {
 
 struct AuditOptions {
   uint64_t interval_ticks = 0;  // 0: only when asked
-  // Who has not reported by then is not waited for.
+  // Who has not reported by then is not waited for. The time that the leader
+  // hashes its own state does not count.
   uint64_t collect_ticks = 3000;
   // Once most have reported, the rest get three times as long again and this:
   // a replica may have gone, or have got a snapshot from behind the audit.
@@ -230,6 +231,8 @@ class AuditLeader {
   // ---- every replica ----
   // An audit entry was applied: the interval begins anew.
   void Applied(uint64_t now);
+  // This replica has hashed its state. One that took long is read less often.
+  void Hashed(uint64_t now);
   // This replica does not lead, or no longer in the term in which it began.
   // Whoever waits for an audit is to be told.
   void StepDown();
@@ -267,6 +270,7 @@ class AuditLeader {
     AuditResult result;
     uint64_t begun = 0;
     uint64_t deadline = 0;
+    uint64_t collect_by = 0;
     size_t missing = 0;
     std::vector<raft::NodeId> waived;
     bool hurried = false;  // most have reported
@@ -276,6 +280,7 @@ class AuditLeader {
   const AuditOptions options_;
   const raft::GroupId group_;
   uint64_t next_ = 0;
+  std::optional<uint64_t> hashing_since_;
   uint64_t later_ = 0;  // when another one was asked for; 0: none
   uint64_t took_ = 0;   // the last one
   bool asked_ = false;

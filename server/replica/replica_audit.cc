@@ -41,6 +41,8 @@ void Replica::Hashed(raft::LogPosition at,
                      Turn& turn) {
   if (auto next = audit_duty_.Finished()) {
     turn.hashes.push_back({group_, *std::move(next)});
+  } else {
+    audits_.Hashed(audit_ticks_);
   }
   AuditReport report = MakeAuditReport(group_, at, hash);
   if (report.code == absl::StatusCode::kDataLoss) {

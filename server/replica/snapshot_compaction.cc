@@ -77,7 +77,8 @@ bool Compaction::FlushIsDue(uint64_t now, raft::Index applied) {
   if (idle_) return true;
   if (applied - durable_ >= options.entries &&
       (compactions_ == 0 ||
-       now - flushed_at_ >= options.min_gap_ms * kMillisecond)) {
+       now - flushed_at_ >= options.min_gap_ms * kMillisecond *
+                                context_->engine->run_factor())) {
     return true;
   }
   if (log_bytes_ > options.log_bytes &&

@@ -36,7 +36,8 @@ struct SnapshotOptions {
   // one. What is written again until then is written out once, and fewer files
   // are to be merged: at 30,000 puts a second to 100,000 keys, applying and
   // storing one costs a quarter less with five seconds than with two. Longer
-  // gaps mean longer logs, and more to apply again at a start.
+  // gaps mean longer logs, and more to apply again at a start. Large stores
+  // have longer ones: kv::Engine::run_factor().
   uint64_t min_gap_ms = 10'000;
 };
 

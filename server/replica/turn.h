@@ -94,6 +94,17 @@ struct Turn {
   std::vector<std::pair<raft::GroupId, std::string>> damage;
 
   void Answer(Operation& operation, Reply reply);
+  // True: its caller has given up, and it is answered. A server that is behind
+  // so catches up with those who still wait.
+  bool RefuseIfLate(Operation& operation) {
+    if (now_nanos < operation.deadline_nanos) return false;
+    Reply reply;
+    reply.code = ReplyCode::kOverloaded;
+    reply.group = operation.group;
+    reply.message = "its deadline passed while it waited in this server";
+    Answer(operation, std::move(reply));
+    return true;
+  }
 };
 
 }  // namespace kv739::server

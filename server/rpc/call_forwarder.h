@@ -5,6 +5,7 @@
 #define KV739_SERVER_CALL_FORWARDER_H_
 
 #include <memory>
+#include <string>
 
 #include "absl/time/time.h"
 #include "raft/types.h"
@@ -17,6 +18,8 @@ class ForwardedCaller : public ReplySink {
  public:
   // False: it has gone, and what is not done yet need not be.
   virtual bool IsAwaited() const = 0;
+  // Access::PassOn() of him.
+  virtual std::shared_ptr<const std::string> PassOn() { return nullptr; }
 };
 
 class CallForwarder {

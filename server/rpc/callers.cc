@@ -6,11 +6,36 @@
 #include <vector>
 
 #include "absl/strings/string_view.h"
+#include "proto/grpc_tls.h"
 
 namespace kv739::server {
 
 absl::StatusOr<Caller> Callers::Of(const grpc::ServerContextBase& context) {
   if (access_->tls() == nullptr) return Caller();
+  const auto asker = PassedOn(context);
+  if (!asker) return Sender(context);
+  if (!asker->ok()) return asker->status();
+  return (*asker)->caller;
+}
+
+std::string Callers::From(const grpc::ServerContextBase& context) {
+  const auto asker = PassedOn(context);
+  return asker && asker->ok() ? (*asker)->from : context.peer();
+}
+
+std::optional<absl::StatusOr<Asker>> Callers::PassedOn(
+    const grpc::ServerContextBase& context) {
+  const auto said = context.client_metadata().find(kAskerMetadata);
+  if (said == context.client_metadata().end() || access_->tls() == nullptr) {
+    return std::nullopt;
+  }
+  const absl::StatusOr<Caller> sender = Sender(context);
+  if (!sender.ok()) return sender.status();
+  return access_->PassedOn({*sender, context.peer()},
+                           {said->second.data(), said->second.size()});
+}
+
+absl::StatusOr<Caller> Callers::Sender(const grpc::ServerContextBase& context) {
   const auto authorization = context.client_metadata().find("authorization");
   if (authorization != context.client_metadata().end()) {
     return access_->OfHeader(absl::string_view(authorization->second.data(),
@@ -54,7 +79,7 @@ absl::Status Callers::Check(const grpc::ServerContextBase& context,
 
 void Callers::NoteRefused(const grpc::ServerContextBase& context,
                           absl::string_view what, const absl::Status& why) {
-  access_->Note(Of(context).value_or(nullptr), context.peer(), what, "", why);
+  access_->Note(Of(context).value_or(nullptr), From(context), what, "", why);
 }
 
 }  // namespace kv739::server

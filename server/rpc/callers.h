@@ -1,5 +1,6 @@
 // Who makes a gRPC call, and whether he may: by the token in the call's
 // metadata (authorization: Bearer ...) or the certificate of his connection.
+// A call that a server forwards is made by who has asked that server.
 //
 // Threads: one, the loop's.
 #ifndef KV739_SERVER_RPC_CALLERS_H_
@@ -8,6 +9,7 @@
 #include <grpcpp/server_context.h>
 
 #include <memory>
+#include <optional>
 #include <string>
 #include <utility>
 
@@ -36,6 +38,8 @@ class Callers {
   // Null: he has not said. UNAUTHENTICATED for a certificate that makes no
   // sense, and for a token of nobody.
   absl::StatusOr<Caller> Of(const grpc::ServerContextBase& context);
+  // His address, for the access log.
+  std::string From(const grpc::ServerContextBase& context);
   // Errors of Access::Check().
   absl::Status Check(const grpc::ServerContextBase& context, CallerMust what);
   // For the access log.
@@ -44,6 +48,12 @@ class Callers {
 
  private:
   static constexpr size_t kMaxKnown = 1024;
+
+  // Who is at the other end of the connection.
+  absl::StatusOr<Caller> Sender(const grpc::ServerContextBase& context);
+  // None: the call is not forwarded.
+  std::optional<absl::StatusOr<Asker>> PassedOn(
+      const grpc::ServerContextBase& context);
 
   const std::shared_ptr<const Access> access_;
   // By the text of the certificate, which takes longer to read than most calls

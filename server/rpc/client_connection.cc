@@ -8,7 +8,8 @@
 #include <cstring>
 
 #include "absl/strings/str_cat.h"
-#include "server/rpc/operation_codec.h"
+#include "server/rpc/frame_codec.h"
+#include "server/rpc/operation_intake.h"
 
 namespace kv739::server {
 namespace {
@@ -16,7 +17,7 @@ namespace {
 // Of one connection, before the others' turn.
 constexpr int kReadsPerTurn = 16;
 // Buffers that were larger are not kept for the next message.
-constexpr size_t kMaxKeptBytes = 1 << 20;
+constexpr size_t kMaxKeptBytes = 256 << 10;
 
 }  // namespace
 
@@ -26,8 +27,7 @@ ClientConnection::ClientConnection(Owner* owner, Stream stream,
     : owner_(owner),
       shared_(std::move(shared)),
       limits_(limits),
-      caller_(stream.principal()),
-      from_(PeerAddress(stream.fd())),
+      sender_{stream.principal(), PeerAddress(stream.fd())},
       stream_(std::make_shared<Stream>(std::move(stream))),
       results_(limits) {}
 
@@ -148,12 +148,12 @@ absl::Status ClientConnection::OnFrame(const Frame& frame) {
     if (!hello.token().empty()) {
       absl::StatusOr<Caller> caller = owner_->access().OfToken(hello.token());
       known = caller.status();
-      if (caller.ok()) caller_ = *std::move(caller);
+      if (caller.ok()) sender_.caller = *std::move(caller);
     }
-    if (known.ok()) known = owner_->access().CheckKnown(caller_);
+    if (known.ok()) known = owner_->access().CheckKnown(sender_.caller);
     // He learns why, and nothing else.
     if (!known.ok()) {
-      owner_->access().Note(caller_, from_, "connect", "", known);
+      owner_->access().Note(sender_.caller, sender_.from, "connect", "", known);
       return known;
     }
     greeted_ = true;
@@ -174,11 +174,10 @@ absl::Status ClientConnection::OnFrame(const Frame& frame) {
 }
 
 absl::Status ClientConnection::OnOperations(absl::string_view payload) {
-  if (!batch_.ParseFromArray(payload.data(),
-                             static_cast<int>(payload.size()))) {
-    return absl::InvalidArgumentError("a batch of operations that is none");
-  }
-  const auto count = static_cast<uint32_t>(batch_.operations_size());
+  constexpr absl::string_view kMalformed = "a batch of operations that is none";
+  kv::Reader in(payload);
+  uint64_t count = 0;
+  if (!in.Varint(&count)) return absl::InvalidArgumentError(kMalformed);
   if (count > limits_.max_message_operations) {
     return absl::InvalidArgumentError(
         absl::StrCat("a message of ", count, " operations; the limit is ",
@@ -189,28 +188,34 @@ absl::Status ClientConnection::OnOperations(absl::string_view payload) {
   {
     const std::lock_guard lock(mutex_);
     stopping = stopping_;
-    room = results_.Admit(count);
+    room = results_.Admit(static_cast<uint32_t>(count));
   }
-  const size_t first = owner_->operations()->size();
-  std::vector<Operation> refused;
-  TakenOperations taken = TakeOperations(
-      &batch_, room, limits_, owner_->now_nanos(), shared_from_this(),
-      stopping ? &refused : owner_->operations());
-  if (batch_.operations_size() > kMaxKeptOperations ||
-      payload.size() > kMaxKeptBytes) {
-    v1::OperationBatch().Swap(&batch_);
+  OperationIntake intake(&owner_->access(), &sender_, &limits_, room);
+  std::vector<Operation>* const operations = owner_->operations();
+  const size_t before = operations->size();
+  if (before == 0) operations->reserve(room);
+  const std::shared_ptr<ReplySink> self = shared_from_this();
+  const uint64_t now = owner_->now_nanos();
+  for (; count > 0; --count) {
+    FramedOperation framed;
+    if (!ReadFramed(&in, &framed)) break;
+    Operation operation = OperationOf(framed, now);
+    if (stopping) {
+      intake.Refuse(operation, ReplyCode::kUnavailable, "server is stopping");
+    } else if (intake.Takes(operation, framed.asker)) {
+      operation.sink = self;
+      operation.start_nanos = now;
+      operations->push_back(std::move(operation));
+    }
   }
-  for (const Operation& operation : refused) {
-    taken.invalid.push_back(
-        RefusedReply(operation, ReplyCode::kUnavailable, "server is stopping"));
+  if (count > 0 || !in.done()) {
+    operations->resize(before);
+    return absl::InvalidArgumentError(kMalformed);
   }
-  RefuseDenied(owner_->access(), caller_, from_, first, owner_->operations(),
-               &taken.invalid);
-  if (taken.invalid.empty() && taken.refused.empty()) return absl::OkStatus();
+  if (!intake.has_refused()) return absl::OkStatus();
   {
     const std::lock_guard lock(mutex_);
-    for (Reply& reply : taken.invalid) results_.Answer(&reply);
-    for (Reply& reply : taken.refused) results_.Refuse(&reply);
+    intake.AnswerRefused(&results_);
   }
   Flush();
   return absl::OkStatus();
@@ -232,7 +237,6 @@ void ClientConnection::Say(FrameType type, std::string payload) {
 }
 
 void ClientConnection::Flush() {
-  std::string payload;
   while (true) {
     FrameType type = FrameType::kResults;
     std::unique_ptr<ResultQueue::Batch> batch;
@@ -243,10 +247,10 @@ void ClientConnection::Flush() {
       if (sending_ || stream_ == nullptr) return;
       if (!sayings_.empty()) {
         type = sayings_.front().first;
-        payload = std::move(sayings_.front().second);
+        payload_ = std::move(sayings_.front().second);
         sayings_.pop_front();
       } else {
-        batch = results_.Take(map_epoch);
+        batch = results_.Take();
         if (batch == nullptr) return;
       }
       if (paused_ && !results_.holds_reading()) {
@@ -256,9 +260,10 @@ void ClientConnection::Flush() {
       stream = stream_;
       sending_ = true;
     }
-    if (batch != nullptr) batch->message.SerializeToString(&payload);
+    if (batch != nullptr) EncodeResults(batch->replies, &payload_);
     const FrameWriter::Sent sent =
-        writer_.Send(stream.get(), type, map_epoch, payload);
+        writer_.Send(stream.get(), type, map_epoch, payload_);
+    if (payload_.capacity() > kMaxKeptBytes) std::string().swap(payload_);
     const std::lock_guard lock(mutex_);
     if (batch != nullptr) results_.Recycle(std::move(batch));
     sending_ = false;

@@ -90,10 +90,8 @@ class ClientConnection final
   const std::shared_ptr<RpcShared> shared_;
   const StreamLimits limits_;
   // Poller's thread.
-  Caller caller_;
-  const std::string from_;
+  Asker sender_;
   FrameParser parser_{kMaxFirstPayload};
-  v1::OperationBatch batch_;
   size_t magic_left_ = kClientMagic.size();
   bool greeted_ = false;
   bool ended_ = false;
@@ -109,6 +107,7 @@ class ClientConnection final
   bool sending_ = false;   // somebody sends, or something is kept
   bool keeps_ = false;     // writer_ has a rest that the socket did not take
   FrameWriter writer_;     // of whoever has made sending_ true
+  std::string payload_;    // the same
   std::deque<std::pair<FrameType, std::string>> sayings_;
   ResultQueue results_;
 };

@@ -96,6 +96,11 @@ class KeyValueCall final : public UnaryCall<Request, Response>,
   }
   void Flush() override {}
   bool IsAwaited() const override { return !this->cancelled(); }
+  std::shared_ptr<const std::string> PassOn() override {
+    const Access& access = this->loop()->callers()->access();
+    if (access.tls() == nullptr) return nullptr;  // peer() takes time
+    return access.PassOn({caller_, this->context().peer()});
+  }
 
  private:
   absl::Status Permitted(const Operation& operation) {
@@ -104,8 +109,9 @@ class KeyValueCall final : public UnaryCall<Request, Response>,
     const absl::StatusOr<Caller> caller = callers->Of(this->context());
     absl::Status may = caller.ok() ? callers->access().Check(*caller, operation)
                                    : caller.status();
+    caller_ = caller.value_or(nullptr);
     if (!may.ok()) {
-      callers->access().Note(caller.value_or(nullptr), this->context().peer(),
+      callers->access().Note(caller_, this->context().peer(),
                              OpName(operation.kind), operation.key, may);
     }
     return may;
@@ -124,6 +130,7 @@ class KeyValueCall final : public UnaryCall<Request, Response>,
   CallForwarder* const forwarder_;  // null: nothing is forwarded
   // Of whoever has the operation.
   bool may_forward_ = false;
+  Caller caller_;
 };
 
 template <typename Request, typename Response>

@@ -5,6 +5,7 @@
 #include <vector>
 
 #include "server/rpc/operation_codec.h"
+#include "server/rpc/operation_intake.h"
 
 namespace kv739::server {
 OperationStream::OperationStream(RpcLoop* loop, const StreamLimits& limits,
@@ -44,10 +45,11 @@ void OperationStream::OnAccepted(bool ok) {
   }
   absl::StatusOr<Caller> caller = loop_->callers()->Of(*context_);
   if (caller.ok()) {
-    caller_ = *std::move(caller);
+    sender_ = {*std::move(caller), loop_->callers()->From(*context_)};
     Read();
     return;
   }
+  loop_->callers()->NoteRefused(*context_, "KeyValue.Stream", caller.status());
   refusal_ = std::string(caller.status().message());
   input_over_ = true;
   FinishIfDone();
@@ -100,22 +102,22 @@ void OperationStream::TakeOperations() {
     const std::lock_guard lock(mutex_);
     room = results_.Admit(static_cast<uint32_t>(request_.operations_size()));
   }
-  std::vector<Operation> operations;
-  TakenOperations taken =
-      server::TakeOperations(&request_, room, limits_, loop_->now_nanos(),
-                             shared_from_this(), &operations);
-  const Access& access = loop_->callers()->access();
-  if (!access.IsFree(caller_)) {  // gRPC makes the name of the peer anew
-    RefuseDenied(access, caller_, context_->peer(), 0, &operations,
-                 &taken.invalid);
+  OperationIntake intake(&loop_->callers()->access(), &sender_, &limits_, room);
+  for (v1::Operation& message : *request_.mutable_operations()) {
+    Operation operation;
+    if (!DecodeOperation(&message, &operation)) {
+      intake.Refuse(operation, ReplyCode::kInvalidArgument,
+                    "the operation says not what to do");
+    } else if (intake.Takes(operation)) {
+      operation.sink = shared_from_this();
+      operation.start_nanos = loop_->now_nanos();
+      operation.finds_slot_by_hash = !request_.follows_slot_function();
+      loop_->AddOperation(std::move(operation));
+    }
   }
-  for (Operation& operation : operations) {
-    loop_->AddOperation(std::move(operation));
-  }
-  if (taken.invalid.empty() && taken.refused.empty()) return;
+  if (!intake.has_refused()) return;
   const std::lock_guard lock(mutex_);
-  for (Reply& reply : taken.invalid) results_.Answer(&reply);
-  for (Reply& reply : taken.refused) results_.Refuse(&reply);
+  intake.AnswerRefused(&results_);
 }
 
 void OperationStream::Deliver(Reply reply) {
@@ -129,10 +131,16 @@ void OperationStream::Flush() {
   {
     const std::lock_guard lock(mutex_);
     if (writing_ != nullptr) return;
-    writing_ = results_.Take(shared_->map_epoch.load());
+    writing_ = results_.Take();
     if (writing_ == nullptr) return;
   }
-  call_->Write(writing_->message, &written_tag_);
+  // Write() has serialized it when it returns.
+  v1::ResultBatch message;
+  message.set_map_epoch(shared_->map_epoch.load());
+  for (Reply& reply : writing_->replies) {
+    EncodeResult(&reply, message.add_results());
+  }
+  call_->Write(message, &written_tag_);
 }
 
 void OperationStream::OnWritten(bool ok) {

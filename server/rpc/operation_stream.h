@@ -93,7 +93,7 @@ class OperationStream final
       grpc::ServerAsyncReaderWriter<v1::ResultBatch, v1::OperationBatch>>
       call_;
   v1::OperationBatch request_;
-  Caller caller_;
+  Asker sender_;
 
   // Loop thread.
   bool open_ = false;  // accepted and not finished

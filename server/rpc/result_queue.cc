@@ -4,8 +4,6 @@
 #include <string>
 #include <utility>
 
-#include "server/rpc/operation_codec.h"
-
 namespace kv739::server {
 namespace {
 
@@ -14,8 +12,6 @@ constexpr uint64_t kResultOverhead = 64;
 // A read is easily done again, a write is not: its old value may wait in so
 // many times the room.
 constexpr uint64_t kWriteRoom = 4;
-// Messages that held more are not kept for reuse.
-constexpr int kMaxKeptResults = 1024;
 
 }  // namespace
 
@@ -43,7 +39,7 @@ void ResultQueue::Add(Reply* reply) {
     reply->code =
         IsRead(reply->kind) ? ReplyCode::kOverloaded : ReplyCode::kUnknown;
     reply->message = "the client does not take its results";
-    reply->value.clear();
+    std::string().swap(reply->value);
     reply->page = nullptr;
   }
   const uint64_t bytes =
@@ -54,27 +50,26 @@ void ResultQueue::Add(Reply* reply) {
                                          : std::make_unique<Batch>());
   }
   Batch* const batch = waiting_.back().get();
-  EncodeResult(reply, batch->message.add_results());
+  batch->replies.push_back(std::move(*reply));
   batch->bytes += bytes;
   waiting_bytes_ += bytes;
   ++waiting_results_;
 }
 
-std::unique_ptr<ResultQueue::Batch> ResultQueue::Take(uint64_t map_epoch) {
+std::unique_ptr<ResultQueue::Batch> ResultQueue::Take() {
   if (broken_ || waiting_.empty()) return nullptr;
   std::unique_ptr<Batch> batch = std::move(waiting_.front());
   waiting_.pop_front();
-  batch->message.set_map_epoch(map_epoch);
   waiting_bytes_ -= batch->bytes;
-  waiting_results_ -= static_cast<uint32_t>(batch->message.results_size());
+  waiting_results_ -= static_cast<uint32_t>(batch->replies.size());
   return batch;
 }
 
 void ResultQueue::Recycle(std::unique_ptr<Batch> batch) {
-  if (spare_ != nullptr || batch->message.results_size() > kMaxKeptResults) {
+  if (spare_ != nullptr || batch->replies.size() > size_t{kMaxKeptOperations}) {
     return;
   }
-  batch->message.Clear();
+  batch->replies.clear();
   batch->bytes = 0;
   spare_ = std::move(batch);
 }
@@ -84,54 +79,6 @@ void ResultQueue::Break() {
   waiting_.clear();
   waiting_bytes_ = 0;
   waiting_results_ = 0;
-}
-
-TakenOperations TakeOperations(v1::OperationBatch* batch, uint32_t room,
-                               const StreamLimits& limits, uint64_t now,
-                               const std::shared_ptr<ReplySink>& sink,
-                               std::vector<Operation>* operations) {
-  TakenOperations taken;
-  const auto count = static_cast<uint32_t>(batch->operations_size());
-  for (uint32_t i = 0; i < count; ++i) {
-    Operation operation;
-    const bool valid = DecodeOperation(
-        batch->mutable_operations(static_cast<int>(i)), &operation);
-    if (i >= room) {
-      taken.refused.push_back(
-          RefusedReply(operation, ReplyCode::kOverloaded,
-                       "more than " + std::to_string(limits.max_operations) +
-                           " operations in flight on one stream"));
-    } else if (!valid) {
-      taken.invalid.push_back(
-          RefusedReply(operation, ReplyCode::kInvalidArgument,
-                       "the operation says not what to do"));
-    } else {
-      operation.sink = sink;
-      operation.start_nanos = now;
-      operation.finds_slot_by_hash = !batch->follows_slot_function();
-      operations->push_back(std::move(operation));
-    }
-  }
-  return taken;
-}
-
-void RefuseDenied(const Access& access, const Caller& caller,
-                  const std::string& from, size_t first,
-                  std::vector<Operation>* operations,
-                  std::vector<Reply>* refused) {
-  if (access.IsFree(caller)) return;
-  const auto denied = std::remove_if(
-      operations->begin() + static_cast<ptrdiff_t>(first), operations->end(),
-      [&](const Operation& operation) {
-        const absl::Status allowed = access.Check(caller, operation);
-        if (allowed.ok()) return false;
-        access.Note(caller, from, OpName(operation.kind), operation.key,
-                    allowed);
-        refused->push_back(RefusedReply(operation, ReplyCode::kDenied,
-                                        std::string(allowed.message())));
-        return true;
-      });
-  operations->erase(denied, operations->end());
 }
 
 }  // namespace kv739::server

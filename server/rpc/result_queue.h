@@ -11,8 +11,6 @@
 #include <memory>
 #include <vector>
 
-#include "kv739/v1/kv.pb.h"
-#include "server/base/access.h"
 #include "server/base/operation.h"
 
 namespace kv739::server {
@@ -37,7 +35,7 @@ inline constexpr int kMaxKeptOperations = 1024;
 class ResultQueue {
  public:
   struct Batch {
-    v1::ResultBatch message;
+    std::vector<Reply> replies;
     uint64_t bytes = 0;
   };
 
@@ -51,7 +49,7 @@ class ResultQueue {
   void Refuse(Reply* reply) { Add(reply); }
 
   // The next message, or none.
-  std::unique_ptr<Batch> Take(uint64_t map_epoch);
+  std::unique_ptr<Batch> Take();
   // Gives it back once it was sent.
   void Recycle(std::unique_ptr<Batch> batch);
   // Nobody takes results any more: those that are there and come are dropped.
@@ -73,24 +71,6 @@ class ResultQueue {
   std::deque<std::unique_ptr<Batch>> waiting_;
   std::unique_ptr<Batch> spare_;
 };
-
-// Takes the operations out of `batch`: the first `room` of them go to
-// `operations`, with `sink` and `now`; the others, and those that say not what
-// to do, are answered here.
-struct TakenOperations {
-  std::vector<Reply> invalid;  // of the first `room`
-  std::vector<Reply> refused;  // of the others
-};
-TakenOperations TakeOperations(v1::OperationBatch* batch, uint32_t room,
-                               const StreamLimits& limits, uint64_t now,
-                               const std::shared_ptr<ReplySink>& sink,
-                               std::vector<Operation>* operations);
-// Answers those of `operations`, from `first` on, that this caller may not do,
-// and takes them out.
-void RefuseDenied(const Access& access, const Caller& caller,
-                  const std::string& from, size_t first,
-                  std::vector<Operation>* operations,
-                  std::vector<Reply>* refused);
 
 }  // namespace kv739::server
 

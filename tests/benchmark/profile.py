@@ -18,7 +18,7 @@ PARTS = [
     ("applying", ["StateMachineImpl::Apply", "BufferTable::"]),
     ("messages between servers", ["PeerConnection::", "PeerLink::", "DecodeMessage", "TcpTransport::Send"]),
     ("log: encoding, writing, syncing", ["WalImpl::"]),
-    ("answers to clients, requests from them", ["RpcLoop::", "OperationStream::", "KeyValueService", "libgrpc", "libprotobuf"]),
+    ("answers to clients, requests from them", ["ClientConnection::", "Loop::CarryOut", "RpcLoop::", "OperationStream::", "KeyValueService", "libgrpc", "libprotobuf"]),
     ("consensus and its loop", ["Loop::", "Replica::", "raft::"]),
     ("waking, waiting, switching threads", ["futex", "schedule", "epoll_wait", "Poller::", "WalThreadImpl"]),
 ]

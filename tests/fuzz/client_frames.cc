@@ -8,7 +8,9 @@
 #include <string>
 #include <vector>
 
+#include "client/frame_codec.h"
 #include "kv/net/frame.h"
+#include "kv/net/operation_frames.h"
 #include "server/rpc/client_connection.h"
 #include "tests/fuzz/fuzz.h"
 
@@ -50,19 +52,19 @@ class Port : public server::ClientConnection::Owner {
   std::vector<server::Operation> operations_;
 };
 
-v1::OperationBatch Batch(Input* in) {
-  v1::OperationBatch batch;
-  for (uint64_t i = in->Below(5); i > 0; --i) {
-    v1::Operation* const operation = batch.add_operations();
-    operation->set_tag(in->Number());
-    if (in->Bool()) {
-      operation->mutable_get()->set_key(std::string(in->Bytes(20)));
-    } else if (in->Bool()) {
-      operation->mutable_put()->set_key(std::string(in->Bytes(20)));
-      operation->mutable_put()->set_value(std::string(in->Bytes(100)));
-    }
+std::string Batch(Input* in, uint64_t count) {
+  std::string payload;
+  kv::AppendVarint(&payload, count);
+  for (; count > 0; --count) {
+    FramedOperation operation;
+    operation.tag = in->Number();
+    // Some of them are none.
+    operation.kind = static_cast<FramedOperation::Kind>(1 + in->Below(9));
+    operation.key = in->Bytes(20);
+    operation.value = in->Bytes(100);
+    AppendFramed(operation, &payload);
   }
-  return batch;
+  return payload;
 }
 
 // Results that have come back, each in a sound frame.
@@ -73,10 +75,10 @@ size_t Results(int fd, FrameParser* parser) {
     KV739_FUZZ_CHECK(frame.ok(), "the server sends no frame");
     if (frame->has_value()) {
       if ((*frame)->type != FrameType::kResults) continue;
-      v1::ResultBatch batch;
-      KV739_FUZZ_CHECK(batch.ParseFromString(std::string((*frame)->payload)),
+      std::vector<client::Answer> answers;
+      KV739_FUZZ_CHECK(client::DecodeAnswers((*frame)->payload, &answers),
                        "results that are none");
-      results += static_cast<size_t>(batch.results_size());
+      results += answers.size();
       continue;
     }
     const auto room = parser->Room();
@@ -95,15 +97,15 @@ KV739_FUZZ_TARGET(client_frames, 4000) {
   size_t sent = 0;
   bool sound = in.Below(8) != 0;
   for (uint64_t i = in.Below(6); i > 0; --i) {
-    const v1::OperationBatch batch = Batch(&in);
+    const uint64_t count = in.Below(5);
     std::string frame =
-        EncodeFrame({FrameType::kOperations, 0, batch.SerializeAsString()});
+        EncodeFrame({FrameType::kOperations, 0, Batch(&in, count)});
     if (in.Below(8) == 0) {
       const size_t at = in.Below(frame.size());
       frame[at] = static_cast<char>(frame[at] ^ (1 + in.Below(255)));
       sound = false;
     }
-    if (sound) sent += static_cast<size_t>(batch.operations_size());
+    if (sound) sent += count;
     stream += frame;
   }
   if (in.Bool()) stream += std::string(in.Bytes(200));

@@ -129,6 +129,8 @@ void Change(Input* in) {
                                  std::string(kTokenHashBytes, hash),
                                  {{static_cast<Role>(in->Below(4)), ""}},
                                  0}};
+        } else if (in->Bool()) {
+          change = kv::AddSiblings{};
         } else {
           change = kv::RemoveToken{"d"};
         }

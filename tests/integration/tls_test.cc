@@ -7,10 +7,12 @@
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "absl/strings/str_replace.h"
 #include "client/command/certificates.h"
 #include "client/lib739kv.h"
 #include "kv/net/frame.h"
 #include "kv/net/stream.h"
+#include "proto/grpc_tls.h"
 #include "tests/integration/tls_cluster.h"
 #include "tests/support/tcp.h"
 
@@ -28,6 +30,12 @@ class TlsTest : public ClusterTest {
     certificates_.Make({"user", "admin", "--role", "admin"});
     certificates_.Make({"user", "gone", "--role", "admin"});
     certificates_.Make({"revoke", certificates_.Path("gone.crt")});
+  }
+  void StartClosed() {
+    StartClusterWith({.servers = 3,
+                      .settings = certificates_.Settings("require"),
+                      .credentials = CredentialsOf(certificates_.Of("admin")),
+                      .failed = ProgramFailed});
   }
   std::string address(int i) { return cluster().address(i); }
 
@@ -136,11 +144,7 @@ TEST_F(TlsTableTest, WhoMayDoWhatOverWhichWay) {
   ASSERT_EQ(chmod(certificates_.Path("late.key").c_str(), 0600), 0);
 
   const TlsFiles admin = certificates_.Of("admin");
-  ASSERT_NO_FATAL_FAILURE(
-      StartClusterWith({.servers = 3,
-                        .settings = certificates_.Settings("require"),
-                        .credentials = CredentialsOf(admin),
-                        .failed = ProgramFailed}));
+  ASSERT_NO_FATAL_FAILURE(StartClosed());
 
   std::array<Caller, kWho> callers = {
       Make("nobody", certificates_.Of(""), false),
@@ -219,6 +223,12 @@ TEST_F(TlsTableTest, WhoMayDoWhatOverWhichWay) {
        Https("POST /v1/batch", R"({"operations":[{"op":"get","key":"o/1"},)"
                                R"({"op":"get","key":"k"}]})"),
        {who, ca, late, gone, ok, ok, reads, ok}},
+      {"HTTPS /set in o/",
+       Https("POST /set", R"({"key":"o/1","value":"v"})"),
+       {who, ca, late, gone, writes, ok, ok, ok}},
+      {"HTTPS /set beyond o/",
+       Https("POST /set", R"({"key":"k","value":"v"})"),
+       {who, ca, late, gone, writes, ok, writes, ok}},
       {"HTTPS balancing",
        Https("PUT /v1/balancing", R"({"state":"on"})"),
        {who, ca, late, gone, steers, steers, steers, ok}},
@@ -261,13 +271,55 @@ TEST_F(TlsTableTest, WhoMayDoWhatOverWhichWay) {
                         R"("detail":"{\"state\":\"on\"}","outcome":"ok")"));
 }
 
+// Server 0 lets everybody in and has no list of revoked certificates. The
+// leader is stricter, and hears who has asked.
+TEST_F(TlsTableTest, WhatIsForwardedSaysWhoAsked) {
+  ASSERT_NO_FATAL_FAILURE(StartClosed());
+  WriteFile(cluster().settings_path(),
+            absl::StrReplaceAll(certificates_.Settings("allow"),
+                                {{certificates_.Path("revoked.crl"), "\"\""}}));
+  ASSERT_TRUE(RestartAsOperators(&cluster(), 0).ok());
+  const uint64_t group = cluster().only_group();
+  ASSERT_TRUE(Eventually([&] {
+    return cluster().TransferLeader(group, 1).ok() &&
+           cluster().WaitForLeader(group) == 1;
+  }));
+  Caller admin = Make("admin", certificates_.Of("admin"), true);
+  Caller gone = Make("revoked", certificates_.Of("gone"), true);
+  Caller nobody = Make("nobody", certificates_.Of(""), true);
+  v1::PutRequest put;
+  put.set_key("k");
+  put.set_forward(true);
+  for (const Way& way :
+       {Call(&v1::KeyValue::NewStub, &v1::KeyValue::Stub::Put, put),
+        Https("PUT /v1/kv/k", "v"), Https("GET /v1/scan"),
+        Https("GET /get?key=k"),
+        Https("PUT /v1/balancing", R"({"state":"on"})")}) {
+    EXPECT_EQ(way(admin), "");
+    EXPECT_THAT(way(gone), HasSubstr("was revoked"));
+    EXPECT_THAT(way(nobody), HasSubstr("has not said who he is"));
+  }
+  for (const char* line : {R"("who":"gone","from":"127.0.0.1 via )",
+                           R"("who":"admin","from":"127.0.0.1 via )"}) {
+    EXPECT_TRUE(Eventually([&] {
+      return absl::StrContains(ReadFile(cluster().data_dir(1) + "/access.log"),
+                               line);
+    })) << line;
+  }
+
+  // Only servers speak for others.
+  grpc::ClientContext context;
+  SetDeadline(context);
+  context.AddMetadata(kAskerMetadata, std::string(1, 0));
+  v1::WriteResponse response;
+  EXPECT_THAT(
+      Why(v1::KeyValue::NewStub(admin.channel)->Put(&context, put, &response)),
+      HasSubstr("has not the role node"));
+}
+
 TEST_F(TlsTest, ATokenCountsForItsKeysUntilItIsTakenBack) {
   const TlsFiles admin = certificates_.Of("admin");
-  ASSERT_NO_FATAL_FAILURE(
-      StartClusterWith({.servers = 3,
-                        .settings = certificates_.Settings("require"),
-                        .credentials = CredentialsOf(admin),
-                        .failed = ProgramFailed}));
+  ASSERT_NO_FATAL_FAILURE(StartClosed());
   const auto tokens = [&](std::vector<std::string> words) {
     words.insert(words.begin(), {CommandProgram(), "-c",
                                  WithTls(cluster().config(), admin), "token"});
@@ -316,11 +368,7 @@ TEST_F(TlsTest, ATokenCountsForItsKeysUntilItIsTakenBack) {
 
 // Those that come without TLS are told, or leave with nothing.
 TEST_F(TlsTest, NothingWithoutIt) {
-  ASSERT_NO_FATAL_FAILURE(
-      StartClusterWith({.servers = 3,
-                        .settings = certificates_.Settings("require"),
-                        .credentials = CredentialsOf(certificates_.Of("admin")),
-                        .failed = ProgramFailed}));
+  ASSERT_NO_FATAL_FAILURE(StartClosed());
   constexpr char kOnly[] = "this server speaks nothing but TLS";
   EXPECT_THAT((*Client::Open(cluster().config()))->Get("k", 1000).error,
               HasSubstr(kOnly));

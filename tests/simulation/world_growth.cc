@@ -37,6 +37,12 @@ void Growth::Act() {
       return Propose(kv::DrainGroup{group, /*undo=*/true});
     case 2:
       return Propose(kv::SetBalancing{kv::Balancing::kPaused});
+    case 3:
+      // As the planner does for a busy leader. Of few groups, to keep it short.
+      if (map->groups.size() <= 2 && random_.Chance(1, 2)) {
+        return Propose(kv::AddSiblings{});
+      }
+      [[fallthrough]];
     default:
       return Propose(kv::SetBalancing{kv::Balancing::kOn});
   }

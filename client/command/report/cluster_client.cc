@@ -285,11 +285,12 @@ absl::StatusOr<std::string> ClusterClient::TransferLeader(
 template <typename Request, typename Response>
 absl::StatusOr<Response> ClusterClient::AskDirectory(
     const std::string& first, const Request& request, absl::Duration timeout,
-    DirectoryCall<Request, Response> call) {
+    DirectoryCall<Request, Response> call, const std::string* asker) {
   std::string at = first;
   for (int hop = 0; hop < kMaxHops; ++hop) {
     grpc::ClientContext context;
     SetDeadline(timeout, &context);
+    if (asker != nullptr) context.AddMetadata(kAskerMetadata, *asker);
     Response response;
     const std::unique_ptr<v1::Admin::Stub> stub =
         v1::Admin::NewStub(ChannelTo(at));
@@ -325,8 +326,10 @@ absl::StatusOr<v1::MoveSlotsResponse> ClusterClient::MoveSlots(
 
 absl::Status ClusterClient::CancelMove(const std::string& first,
                                        const v1::CancelMoveRequest& request,
-                                       absl::Duration timeout) {
-  return AskDirectory(first, request, timeout, &v1::Admin::Stub::CancelMove)
+                                       absl::Duration timeout,
+                                       const std::string* asker) {
+  return AskDirectory(first, request, timeout, &v1::Admin::Stub::CancelMove,
+                      asker)
       .status();
 }
 
@@ -345,8 +348,10 @@ absl::Status ClusterClient::RemoveGroup(const std::string& first,
 
 absl::Status ClusterClient::SetBalancing(const std::string& first,
                                          const v1::SetBalancingRequest& request,
-                                         absl::Duration timeout) {
-  return AskDirectory(first, request, timeout, &v1::Admin::Stub::SetBalancing)
+                                         absl::Duration timeout,
+                                         const std::string* asker) {
+  return AskDirectory(first, request, timeout, &v1::Admin::Stub::SetBalancing,
+                      asker)
       .status();
 }
 

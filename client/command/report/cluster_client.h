@@ -76,9 +76,11 @@ class ClusterClient {
   absl::StatusOr<v1::MoveSlotsResponse> MoveSlots(
       const std::string& first, const v1::MoveSlotsRequest& request,
       absl::Duration timeout);
+  // `asker`, here and below: for whom a server makes the call.
   absl::Status CancelMove(const std::string& first,
                           const v1::CancelMoveRequest& request,
-                          absl::Duration timeout);
+                          absl::Duration timeout,
+                          const std::string* asker = nullptr);
   // Groups that come and go, and balancing; asked as SetMembers is.
   absl::StatusOr<v1::AddGroupResponse> AddGroup(
       const std::string& first, const v1::AddGroupRequest& request,
@@ -88,7 +90,8 @@ class ClusterClient {
                            absl::Duration timeout);
   absl::Status SetBalancing(const std::string& first,
                             const v1::SetBalancingRequest& request,
-                            absl::Duration timeout);
+                            absl::Duration timeout,
+                            const std::string* asker = nullptr);
   // Tokens; the first two are asked as SetMembers is.
   absl::Status SetToken(const std::string& first,
                         const v1::SetTokenRequest& request,
@@ -124,7 +127,8 @@ class ClusterClient {
   absl::StatusOr<Response> AskDirectory(const std::string& first,
                                         const Request& request,
                                         absl::Duration timeout,
-                                        DirectoryCall<Request, Response> call);
+                                        DirectoryCall<Request, Response> call,
+                                        const std::string* asker = nullptr);
   const std::string& ReachedAs(const std::string& address) const
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   std::shared_ptr<grpc::Channel> ChannelTo(const std::string& address);

@@ -237,5 +237,20 @@ TEST_F(DirectoryGroupsTest, ATokenIsFoundByItsHashAndReplacedByItsName) {
   EXPECT_FALSE(Do(SetToken{TokenOf("", 'c', Role::kReader)}).ok());
 }
 
+TEST_F(DirectoryGroupsTest, EveryGroupGetsSiblingsOrNoneDoes) {
+  map_ = MapOf(11, 1);
+  ASSERT_TRUE(Do(DrainGroup{GroupId(1)}).ok());
+  EXPECT_EQ(Do(AddSiblings{}).message(),
+            "group 1 is changing, and gets no siblings now");
+  ASSERT_TRUE(Do(DrainGroup{GroupId(1), /*undo=*/true}).ok());
+  ASSERT_TRUE(Do(AddSiblings{}).ok());
+  EXPECT_EQ(map_.groups_per_five, 5u);
+  ASSERT_EQ(map_.groups.size(), 10u);
+  for (size_t i = 2; i < 10; ++i) {
+    EXPECT_EQ(map_.groups[i].state, GroupState::kForming);
+    EXPECT_EQ(map_.groups[i].target, map_.groups[i < 6 ? 0 : 1].members);
+  }
+}
+
 }  // namespace
 }  // namespace kv739::kv

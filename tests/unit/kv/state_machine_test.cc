@@ -647,5 +647,19 @@ TEST_P(StateMachineDeathTest, BrokenInvariantsEndTheProcess) {
   EXPECT_DEATH(apply(entry), "a configuration does not decode");
 }
 
+TEST_P(StateMachineTest, KeysThatAreReadTogetherAreAsEachAlone) {
+  group_.Do(Op::kPut, "a", "1");
+  group_.Do(Op::kPut, "empty", "");
+  group_.Do(Op::kPut, "gone", "2");
+  group_.Do(Op::kDelete, "gone", "");
+  const absl::string_view keys[] = {"a", "none", "empty", "gone", "a"};
+  std::string all;
+  group_.machine().GetTogether(keys, [&](absl::StatusOr<Value> value) {
+    absl::StrAppend(&all, value->found ? value->value : "-", "@",
+                    value->version, " ");
+  });
+  EXPECT_EQ(all, "1@1 -@0 @2 -@0 1@1 ");
+}
+
 }  // namespace
 }  // namespace kv739::kv

@@ -53,6 +53,7 @@ inline BufferOptions SmallBuffer() {
   BufferOptions options;
   options.write_out_bytes = 64 << 10;
   options.cache_bytes = 16 << 10;
+  options.value_cache_bytes = 256 << 10;
   return options;
 }
 

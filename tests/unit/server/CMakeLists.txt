@@ -7,6 +7,7 @@ add_library(kv739_host_cluster STATIC
 kv739_warnings(kv739_host_cluster)
 kv739_seldom(kv739_host_cluster)
 kv739_unity(kv739_host_cluster)
+kv739_no_exceptions(kv739_host_cluster)
 target_link_libraries(kv739_host_cluster PUBLIC kv739_server kv739_fake_disk GTest::gtest)
 
 set(replica_tests replica/write_gathering_test.cc replica/retreat_test.cc replica/audit_test.cc
@@ -18,6 +19,7 @@ kv739_tests(server_host_tests
   SUPPORT host/gathering_host_test.cc host/snapshot_host_test.cc host/slots_host_test.cc
   SECOND ${replica_tests}
   LIBS kv739_host_cluster LABELS unit host)
+kv739_seldom(server_host_tests)  # models that compute much
 kv739_add_test(gathering_host_test server_host_tests ARGS gathering_host_test.cc
   LABELS unit host core)
 kv739_add_test(host_snapshot_test server_host_tests ARGS snapshot_host_test.cc
@@ -40,6 +42,7 @@ kv739_tests(server_rpc_tests
   LIBS kv739_server kv739_fake_server LABELS unit rpc)
 kv739_tests(gateway_tests
   TESTS gateway/request_test.cc gateway/guard_test.cc gateway/routes_test.cc base/access_test.cc
+    base/usable_memory_test.cc
   LIBS kv739_gateway kv739_test_certificates LABELS unit)
 
 # The write-ahead log.

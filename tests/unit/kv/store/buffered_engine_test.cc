@@ -4,6 +4,7 @@
 
 #include <atomic>
 #include <condition_variable>
+#include <filesystem>
 #include <map>
 #include <mutex>
 #include <random>
@@ -49,9 +50,9 @@ TEST(BufferTable, AGenerationHasOneRecordOfAKey) {
   BufferTable table(1 << 20);
   Put(&table, "a", "1");
   Put(&table, "b", "1");
-  const uint64_t cost = table.active_cost();
+  const uint64_t cost = table.run_cost();
   Put(&table, "a", "2");
-  EXPECT_EQ(table.active_cost(), cost);
+  EXPECT_EQ(table.run_cost(), cost);
   const auto frozen = table.Freeze();
   ASSERT_EQ(frozen.size(), 1u);
   ASSERT_EQ(frozen[0]->records.size(), 2u);
@@ -162,7 +163,7 @@ TEST(BufferTable, ViewsLeaveFewGenerations) {
   EXPECT_EQ(found, expected);
   EXPECT_EQ(table.dirty_cost(), cost);
   // They are written out as others are.
-  while (table.OldestFrozen() != nullptr) table.WrittenOut();
+  while (!table.BeginWriteOut().empty()) table.WrittenOut();
   EXPECT_EQ(table.dirty_cost(), 0u);
   for (const auto& [key, value] : expected) EXPECT_EQ(Find(table, key), value);
   table.Freeze();
@@ -173,14 +174,14 @@ TEST(BufferTable, WhatIsBeingWrittenOutIsNotMerged) {
   BufferTable table(1 << 20);
   Put(&table, "a", "1");
   table.Freeze();
-  const auto taken = table.OldestFrozen();
+  const auto taken = table.BeginWriteOut().front();
   Put(&table, "a", "2");
   table.FreezeForView([] {});
-  EXPECT_EQ(table.OldestFrozen(), taken);
+  EXPECT_EQ(table.BeginWriteOut().front(), taken);
   EXPECT_EQ(taken->Sorted()[0]->value(), "1");
   table.WrittenOut();
   ASSERT_EQ(table.frozen_count(), 1u);
-  EXPECT_EQ(table.OldestFrozen()->Sorted()[0]->value(), "2");
+  EXPECT_EQ(table.BeginWriteOut().front()->Sorted()[0]->value(), "2");
 }
 
 // A range that was deleted between two generations hides what is below, and
@@ -210,7 +211,7 @@ TEST(BufferTable, WhatIsWrittenOutStaysAsLongAsItFits) {
   table.Freeze();
   for (int i = 0; i < 1000; ++i) Put(&table, absl::StrCat("key", i), "new");
   table.WrittenOut();
-  EXPECT_EQ(table.OldestFrozen(), nullptr);
+  EXPECT_TRUE(table.BeginWriteOut().empty());
   EXPECT_EQ(Find(table, "key0"), "new");
   EXPECT_EQ(Find(table, "key1999"), "old");
   // Not those that were superseded before they were clean.
@@ -513,6 +514,44 @@ TEST_F(BufferedEngineTest, EverythingAtOnce) {
   ASSERT_TRUE(engine_->Flush().ok());
   check(*below_->NewView(), "a");
   check(*below_->NewView(), "b");
+}
+
+// Each file more is work for every read, and brings the next merge nearer.
+TEST(BufferedEngineRuns, WhatViewsHaveCutIsOneFileAndGrowsWithTheStore) {
+  const TempDir dir;
+  BufferOptions options;
+  options.direct_bytes = 1;
+  options.cache_bytes = 0;
+  options.keys_per_run_factor = 100;
+  options.max_run_factor = 3;
+  const auto engine = NewBufferedEngine(
+      OpenRocksEngine(dir.path(), SmallEngine()).value(), options);
+  const auto files = [&] {
+    EXPECT_TRUE(engine->Flush().ok());
+    int count = 0;
+    for (const auto& file : std::filesystem::directory_iterator(dir.path())) {
+      count += file.path().extension() == ".sst";
+    }
+    return count;
+  };
+  const int before = files();
+  EXPECT_EQ(engine->run_factor(), 1u);
+  for (const int keys : {2000, 200, 20}) {
+    const auto batch = engine->NewBatch();
+    if (keys == 200) batch->DeleteRange("1999", "2");
+    for (int n = 0; n < keys; ++n)
+      batch->Put(absl::StrCat(n), absl::StrCat(keys));
+    ASSERT_TRUE(engine->Apply(batch.get()).ok());
+    engine->NewView();
+  }
+  EXPECT_EQ(files(), before + 1);
+  EXPECT_EQ(engine->run_factor(), 3u);
+  for (const auto& [key, expected] :
+       {std::pair("19", "20"), {"20", "200"}, {"200", "2000"}, {"1999", ""}}) {
+    std::string value;
+    ASSERT_TRUE(engine->GetDurable(key, &value).ok());
+    EXPECT_EQ(value, expected) << key;
+  }
 }
 
 }  // namespace

@@ -130,5 +130,21 @@ TEST_F(AccessTest, ATokenStandsForItsOwnerUntilItIsTakenBack) {
             "the token of \"ann\" was taken back");
 }
 
+TEST_F(AccessTest, OnlyServersSayWhoHasAsked) {
+  const Access access = Of(TlsMode::kAllow);
+  const Asker node = {Make("db1", {{Role::kNode, ""}}), "there"};
+  const std::string bytes = *access.PassOn({mixed_, "afar"});
+  const Asker asker = access.PassedOn(node, bytes).value();
+  EXPECT_EQ(asker.from, "afar via there");
+  EXPECT_EQ(asker.caller->name, "mixed");
+  EXPECT_EQ(asker.caller->grants, mixed_->grants);
+  EXPECT_FALSE(access.PassedOn(node, bytes + "x").ok());
+  EXPECT_TRUE(
+      absl::IsPermissionDenied(access.PassedOn({writer_, ""}, bytes).status()));
+  // Who has shown nothing gains no role by it.
+  EXPECT_EQ(access.PassedOn({}, bytes)->caller, nullptr);
+  EXPECT_FALSE(Of(TlsMode::kRequire).PassedOn({}, bytes).ok());
+}
+
 }  // namespace
 }  // namespace kv739::server

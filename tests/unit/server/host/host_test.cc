@@ -579,5 +579,16 @@ TEST(HostTest, ALeaderThatHasHandedOverAnswersNoReadAlone) {
   EXPECT_EQ(cluster.answers()->Of(22).code, ReplyCode::kNotLeader);
 }
 
+TEST(HostTest, WhatNobodyWaitsForAnyMoreIsNotDone) {
+  HostCluster cluster(3);
+  const int leader = cluster.ElectLeader(kGroup);
+  Operation put = Put("a", "1");
+  put.tag = 7;
+  put.deadline_nanos = 1;
+  cluster.Submit(leader, std::move(put));
+  EXPECT_EQ(cluster.answers()->Of(7).code, ReplyCode::kOverloaded);
+  EXPECT_FALSE(cluster.Call(Get("a")).found);
+}
+
 }  // namespace
 }  // namespace kv739::server

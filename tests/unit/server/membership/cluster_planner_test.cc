@@ -451,5 +451,36 @@ TEST(ClusterPlannerTest, ASlotThatNoMoveCanHelpIsNamed) {
   EXPECT_THAT(world.status().text, HasSubstr("slot 9 of group"));
 }
 
+TEST(ClusterPlannerTest, ALeaderThatIsTheLimitGetsOthersBesideIt) {
+  PlannerOptions options = SmallOptions();
+  options.leader_processors = 0.9;
+  PlannerWorld world(5, options);
+  const auto stays = [&](const kv::GroupWork& work) {
+    world.works = {work};
+    return !world.Wait(2 * kEven);
+  };
+  const GroupId group(0);
+  const kv::GroupWork busy = {group, 90'000, {}, 1, true};
+  EXPECT_TRUE(stays({group, 90'000, {}, 0.8, true})) << "it has time left";
+  EXPECT_TRUE(stays({group, 90'000, {}, 1, false})) << "not for long";
+  EXPECT_TRUE(stays({group, 100, {}, 1, true})) << "not with requests";
+  EXPECT_TRUE(stays({group, 90'000, {{9, 50'000}}, 1, true})) << "one slot";
+  world.away = {world.map.nodes[1].id};
+  EXPECT_TRUE(stays(busy)) << "a server is away";
+  world.away.clear();
+  const kv::Address own =
+      std::exchange(world.map.nodes[1].address, {"h0", 5001});
+  EXPECT_TRUE(stays(busy)) << "two share a host";
+  world.map.nodes[1].address = own;
+
+  ASSERT_NE(As<kv::AddSiblings>(world.Wait(2 * kEven)), nullptr);
+  world.Settle();
+  while (world.Wait(2 * kEven)) world.EndMoves();
+  ASSERT_EQ(world.map.groups.size(), 5u);
+  for (uint64_t id = 0; id < 5; ++id) {
+    EXPECT_GE(world.Held(id), kv::BoundsOf(5).least);
+  }
+}
+
 }  // namespace
 }  // namespace kv739::server

@@ -723,5 +723,21 @@ TEST(AuditHashTest, OfThoseThatWaitOnlyTheNewestIsHashed) {
   EXPECT_EQ(replica.Run().size(), 1u);
 }
 
+TEST_F(AuditLeaderTest, ALargeStateIsWaitedForAndReadLessOften) {
+  constexpr uint64_t kHashing = 5 * kCollect;
+  Begin({1, 2, 3});
+  leader.Applied(now);
+  now += kHashing;
+  EXPECT_FALSE(leader.Poll(now));
+  leader.Hashed(now);
+  Report(1, 7);
+  EXPECT_FALSE(leader.Poll(now + kCollect));
+  Report(2, 7);
+  Report(3, 7);
+  EXPECT_TRUE(leader.Poll(now + kCollect).value_or(AuditResult()).majority);
+  EXPECT_FALSE(leader.Due(now + 99 * kHashing));
+  EXPECT_TRUE(leader.Due(now + 100 * kHashing));
+}
+
 }  // namespace
 }  // namespace kv739::server

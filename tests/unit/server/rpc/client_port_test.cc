@@ -10,9 +10,11 @@
 #include <vector>
 
 #include "client/client.h"
+#include "client/frame_codec.h"
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
 #include "kv/net/frame.h"
+#include "kv/net/operation_frames.h"
 #include "kv/net/socket.h"
 #include "tests/unit/server/rpc/rpc_fakes.h"
 
@@ -69,16 +71,16 @@ class RawClient {
     }
   }
   // Results of `count` operations, by tag.
-  std::map<uint64_t, v1::OperationResult> Results(size_t count) {
-    std::map<uint64_t, v1::OperationResult> results;
+  std::map<uint64_t, client::Answer> Results(size_t count) {
+    std::map<uint64_t, client::Answer> results;
     while (results.size() < count) {
       const auto heard = Hear();
       if (!heard.has_value()) break;
       EXPECT_EQ(heard->first, FrameType::kResults);
-      v1::ResultBatch batch;
-      EXPECT_TRUE(batch.ParseFromString(heard->second));
-      for (v1::OperationResult& result : *batch.mutable_results()) {
-        const uint64_t tag = result.tag();
+      std::vector<client::Answer> batch;
+      EXPECT_TRUE(client::DecodeAnswers(heard->second, &batch));
+      for (client::Answer& result : batch) {
+        const uint64_t tag = result.tag;
         EXPECT_TRUE(results.emplace(tag, std::move(result)).second) << tag;
       }
     }
@@ -92,14 +94,13 @@ class RawClient {
 };
 
 std::string Gets(uint64_t first, uint64_t count) {
-  v1::OperationBatch batch;
-  batch.set_follows_slot_function(true);
+  std::string payload;
+  kv::AppendVarint(&payload, count);
   for (uint64_t tag = first; tag < first + count; ++tag) {
-    v1::Operation* const operation = batch.add_operations();
-    operation->set_tag(tag);
-    operation->mutable_get()->set_key("k");
+    AppendFramed(FramedOperation{.tag = tag, .timeout_ms = 7, .key = "k"},
+                 &payload);
   }
-  return batch.SerializeAsString();
+  return payload;
 }
 
 Reply Found(std::string value) {
@@ -116,6 +117,7 @@ TEST_F(ClientPortTest, AnswersOperations) {
   handler_.SetAnswer([](const Operation& operation) {
     EXPECT_EQ(operation.kind, OpKind::kGet);
     EXPECT_FALSE(operation.finds_slot_by_hash);
+    EXPECT_EQ(operation.deadline_nanos - operation.start_nanos, 7'000'000u);
     return Found("v" + std::to_string(operation.tag));
   });
   RawClient client(server_->port());
@@ -124,7 +126,7 @@ TEST_F(ClientPortTest, AnswersOperations) {
   client.Say(FrameType::kOperations, Gets(4, 1));
   const auto results = client.Results(4);
   for (uint64_t tag = 1; tag <= 4; ++tag) {
-    EXPECT_EQ(results.at(tag).get().value(), "v" + std::to_string(tag));
+    EXPECT_EQ(results.at(tag).value, "v" + std::to_string(tag));
   }
 }
 
@@ -149,7 +151,7 @@ TEST_F(ClientPortTest, LargeValuesArriveWhole) {
   client.Greet();
   client.Say(FrameType::kOperations, Gets(1, 8));
   for (const auto& [tag, result] : client.Results(8)) {
-    EXPECT_EQ(result.get().value(), large) << tag;
+    EXPECT_EQ(result.value, large) << tag;
   }
 }
 
@@ -177,6 +179,9 @@ TEST_F(ClientPortTest, NonsenseEndsTheConnectionWithASentence) {
       {"a second hello", true, EncodeFrame({FrameType::kHello, 0, ""}),
        "from a client"},
       {"no batch", true, EncodeFrame({FrameType::kOperations, 0, "\xff\xff"}),
+       "that is none"},
+      {"bytes behind a batch", true,
+       EncodeFrame({FrameType::kOperations, 0, Gets(1, 1) + "x"}),
        "that is none"},
       {"too many operations", true,
        EncodeFrame({FrameType::kOperations, 0, Gets(1, 4)}), "the limit is 3"},
@@ -210,7 +215,7 @@ TEST_F(ClientPortTest, TooManyOperationsUnderWayAreRefused) {
   client.Greet();
   client.Say(FrameType::kOperations, Gets(1, 12));
   for (const auto& [tag, result] : client.Results(2)) {
-    EXPECT_EQ(result.error().code(), v1::OVERLOADED) << tag;
+    EXPECT_EQ(result.code, client::AnswerCode::kOverloaded) << tag;
   }
   EXPECT_EQ(handler_.Take(10).size(), 10u);
 }
@@ -228,12 +233,12 @@ TEST_F(ClientPortTest, AStopWaitsForAnswers) {
   std::thread stop([this] { server_->Shutdown(absl::Now() + kPatience); });
   EXPECT_FALSE(idle.Hear().has_value());
   client.Say(FrameType::kOperations, Gets(2, 1));
-  EXPECT_EQ(client.Results(1).at(2).error().code(), v1::UNAVAILABLE);
+  EXPECT_EQ(client.Results(1).at(2).code, client::AnswerCode::kUnavailable);
   Reply reply = Found("late");
   reply.tag = 1;
   operations[0].sink->Deliver(std::move(reply));
   operations[0].sink->Flush();
-  EXPECT_EQ(client.Results(1).at(1).get().value(), "late");
+  EXPECT_EQ(client.Results(1).at(1).value, "late");
   EXPECT_FALSE(client.Hear().has_value());
   stop.join();
 }

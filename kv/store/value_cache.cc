@@ -1,0 +1,116 @@
+#include "kv/store/value_cache.h"
+
+#include <algorithm>
+#include <array>
+#include <optional>
+
+namespace kv739::kv {
+
+ValueCache::ValueCache(const Engine* below, uint64_t bytes) : below_(below) {
+  // A fifth is left for the tables that find entries.
+  const uint64_t each = std::min<uint64_t>(bytes / 5 * 4 / kShards, UINT32_MAX);
+  shards_.reserve(kShards);
+  for (size_t i = 0; i < kShards; ++i) {
+    shards_.push_back(std::make_unique<Shard>(static_cast<uint32_t>(each)));
+  }
+}
+
+bool ValueCache::Find(const HashedKey& key, std::string* value) {
+  Shard& shard = *shards_[ShardOf(key.hash)];
+  const std::lock_guard lock(shard.mutex);
+  const std::optional<absl::string_view> found = shard.ring.Find(key);
+  if (found) value->assign(found->data(), found->size());
+  return found.has_value();
+}
+
+void ValueCache::Keep(const HashedKey& key, absl::string_view value,
+                      uint64_t changes) {
+  Shard& shard = *shards_[ShardOf(key.hash)];
+  const std::lock_guard lock(shard.mutex);
+  // Whoever changes these later takes the lock afterwards, and corrects it.
+  if (replacing_ == 0 && changes_ == changes) shard.ring.Put(key, value);
+}
+
+absl::StatusOr<bool> ValueCache::Get(const HashedKey& key, std::string* value) {
+  if (Find(key, value)) return true;
+  const uint64_t changes = changes_;
+  absl::StatusOr<bool> found = below_->Get(key.bytes, value);
+  if (found.value_or(false)) Keep(key, *value, changes);
+  return found;
+}
+
+void ValueCache::Prefetch(absl::Span<const uint64_t> hashes) {
+  for (const auto step :
+       {&ValueRing::PrefetchPlace, &ValueRing::PrefetchEntry}) {
+    for (const uint64_t hash : hashes) {
+      Shard& shard = *shards_[ShardOf(hash)];
+      const std::lock_guard lock(shard.mutex);
+      (shard.ring.*step)(hash);
+    }
+  }
+}
+
+void ValueCache::ReadTogether(absl::Span<KeyRead* const> reads) {
+  std::array<uint64_t, kMaxReadTogether> hashes = {};
+  for (size_t n = 0; n < reads.size(); ++n) hashes[n] = reads[n]->key.hash;
+  Prefetch({hashes.data(), reads.size()});
+  std::array<KeyRead, kMaxReadTogether> missing;
+  std::array<KeyRead*, kMaxReadTogether> origins = {};
+  size_t count = 0;
+  for (KeyRead* const read : reads) {
+    read->done = read->found = Find(read->key, read->value->copy());
+    if (read->done) continue;
+    missing[count] = *read;
+    origins[count++] = read;
+  }
+  if (count == 0) return;
+  const uint64_t changes = changes_;
+  below_->ReadTogether({missing.data(), count});
+  for (size_t n = 0; n < count; ++n) {
+    const KeyRead& read = *origins[n] = missing[n];
+    if (read.done && read.found) Keep(read.key, read.value->bytes(), changes);
+  }
+}
+
+void ValueCache::WrittenOut(const BufferGeneration& generation) {
+  ++changes_;
+  Erase(DeletedRanges(generation.ranges));
+  absl::Span<const RecordRef> rest = generation.records;
+  while (!rest.empty()) {
+    const auto some = rest.subspan(0, kMaxReadTogether);
+    rest.remove_prefix(some.size());
+    std::array<uint64_t, kMaxReadTogether> hashes = {};
+    for (size_t n = 0; n < some.size(); ++n) hashes[n] = some[n]->hash();
+    Prefetch({hashes.data(), some.size()});
+    for (const RecordRef& record : some) {
+      Shard& shard = *shards_[ShardOf(record->hash())];
+      const std::lock_guard lock(shard.mutex);
+      if (record->deleted()) {
+        shard.ring.Erase(record->hash());
+      } else {
+        shard.ring.Put({record->key(), record->hash()}, record->value());
+      }
+    }
+  }
+}
+
+absl::Status ValueCache::Replace(const DeletedRange& range,
+                                 absl::FunctionRef<absl::Status()> change) {
+  // Nothing old may be here once anything new can be read.
+  ++replacing_;
+  Erase(DeletedRanges({range}));
+  absl::Status status = change();
+  ++changes_;
+  --replacing_;
+  return status;
+}
+
+void ValueCache::Erase(const DeletedRanges& ranges) {
+  if (ranges.ranges().empty()) return;
+  for (const std::unique_ptr<Shard>& shard : shards_) {
+    const std::lock_guard lock(shard->mutex);
+    shard->ring.Erase(ranges);
+  }
+}
+
+}  // namespace kv739::kv

@@ -1,0 +1,73 @@
+// Values as the engine below a write buffer has them. A read from RocksDB asks
+// the filter of every new file and unpacks a block, and each replica makes one
+// for a put that returns the old value. Here it is two cache misses.
+//
+// What is written out comes in, and so does what had to be read from below.
+// Such a read may be overtaken by a change of its key, so it counts only if
+// nothing has changed below meanwhile.
+//
+// Threads: any. No lock is held while the engine below is read.
+#ifndef KV739_KV_STORE_VALUE_CACHE_H_
+#define KV739_KV_STORE_VALUE_CACHE_H_
+
+#include <atomic>
+#include <cstddef>
+#include <cstdint>
+#include <memory>
+#include <mutex>
+#include <string>
+#include <vector>
+
+#include "absl/functional/function_ref.h"
+#include "absl/status/statusor.h"
+#include "absl/types/span.h"
+#include "kv/store/buffer_generation.h"
+#include "kv/store/deleted_ranges.h"
+#include "kv/store/engine.h"
+#include "kv/store/value_ring.h"
+
+namespace kv739::kv {
+
+class ValueCache {
+ public:
+  // Grows to about `bytes`. `below` outlives it.
+  ValueCache(const Engine* below, uint64_t bytes);
+
+  // As those of Engine.
+  absl::StatusOr<bool> Get(const HashedKey& key, std::string* value);
+  void ReadTogether(absl::Span<KeyRead* const> reads);
+
+  // The engine below has taken this generation. Until the call returns, its
+  // keys must be answered by somebody else. One generation at a time.
+  void WrittenOut(const BufferGeneration& generation);
+  // Runs `change`, which gives the range below another content.
+  absl::Status Replace(const DeletedRange& range,
+                       absl::FunctionRef<absl::Status()> change);
+
+ private:
+  // So many that nobody waits long while one grows or is searched for a range.
+  static constexpr size_t kShardBits = 6;
+  static constexpr size_t kShards = size_t{1} << kShardBits;
+
+  struct Shard {
+    explicit Shard(uint32_t bytes) : ring(bytes) {}
+    std::mutex mutex;
+    ValueRing ring;
+  };
+
+  static size_t ShardOf(uint64_t hash) { return hash >> (64 - kShardBits); }
+  bool Find(const HashedKey& key, std::string* value);
+  // Of a value that was read from below after `changes` of it.
+  void Keep(const HashedKey& key, absl::string_view value, uint64_t changes);
+  void Prefetch(absl::Span<const uint64_t> hashes);
+  void Erase(const DeletedRanges& ranges);
+
+  const Engine* const below_;
+  std::vector<std::unique_ptr<Shard>> shards_;
+  std::atomic<uint64_t> changes_{0};
+  std::atomic<int> replacing_{0};
+};
+
+}  // namespace kv739::kv
+
+#endif  // KV739_KV_STORE_VALUE_CACHE_H_

@@ -1,0 +1,181 @@
+// The cache may forget any value, and never has another than the store.
+#include "kv/store/value_cache.h"
+
+#include <gtest/gtest.h>
+
+#include <functional>
+#include <map>
+#include <random>
+#include <string>
+#include <utility>
+
+#include "absl/strings/str_cat.h"
+
+namespace kv739::kv {
+namespace {
+
+HashedKey WithHash(absl::string_view key) { return {key, HashKey(key)}; }
+
+TEST(ValueRingTest, HasTheNewestValueOrNone) {
+  for (const uint32_t bytes : {0, 100, 3000, 1 << 20}) {
+    std::mt19937 random(bytes);
+    ValueRing ring(bytes);
+    std::map<std::string, std::string> model;
+    const auto some_key = [&] { return absl::StrCat(random() % 100); };
+    for (int step = 0; step < 10'000; ++step) {
+      const std::string key = some_key();
+      const auto what = random() % 100;
+      if (what == 0) {
+        const DeletedRange range{key, some_key()};
+        ring.Erase(DeletedRanges({range}));
+        std::erase_if(model,
+                      [&](const auto& e) { return range.Covers(e.first); });
+      } else if (what < 10) {
+        ring.Erase(HashKey(key));
+        model.erase(key);
+      } else if (what < 50) {
+        model[key] = absl::StrCat(step, std::string(random() % 120, 'x'));
+        ring.Put(WithHash(key), model[key]);
+        if (bytes > 100) {
+          ASSERT_EQ(ring.Find(WithHash(key)), model[key]);
+        }
+      } else if (const auto found = ring.Find(WithHash(key))) {
+        ASSERT_TRUE(model.contains(key)) << step;
+        ASSERT_EQ(*found, model[key]);
+      } else if (bytes == 1 << 20) {
+        ASSERT_FALSE(model.contains(key)) << "there was room for it";
+      }
+    }
+  }
+}
+
+TEST(ValueRingTest, ABusyKeyPushesNoOtherOut) {
+  ValueRing ring(100);
+  ring.Put(WithHash("calm"), "v");
+  for (int i = 1000; i < 2000; ++i) ring.Put(WithHash("busy"), absl::StrCat(i));
+  EXPECT_EQ(ring.Find(WithHash("calm")), "v");
+}
+
+TEST(ValueRingTest, NeitherEqualHashesNorLargeValuesLeaveAWrongOne) {
+  ValueRing ring(1 << 20);
+  ring.Put({"a", 7}, "1");
+  EXPECT_EQ(ring.Find({"b", 7}), std::nullopt);
+  ring.Put({"b", 7}, "2");
+  EXPECT_EQ(ring.Find({"a", 7}), std::nullopt);
+  EXPECT_EQ(ring.Find({"b", 7}), "2");
+  ring.Put({"b", 7}, std::string(ValueRing::kMaxEntryBytes, 'x'));
+  EXPECT_EQ(ring.Find({"b", 7}), std::nullopt);
+}
+
+// All keys have one value. Something may happen between a read and its return.
+class OneValueEngine : public Engine {
+ public:
+  absl::StatusOr<bool> Get(absl::string_view, std::string* out) const override {
+    ++reads;
+    *out = value;
+    if (meanwhile) std::exchange(meanwhile, nullptr)();
+    return !out->empty();
+  }
+  void ReadTogether(absl::Span<KeyRead> all) const override {
+    for (KeyRead& read : all) {
+      read.found = *Get(read.key.bytes, read.value->copy());
+      read.done = true;
+    }
+  }
+  std::unique_ptr<Batch> NewBatch() override { return nullptr; }
+  absl::Status Apply(Batch*) override { return {}; }
+  std::unique_ptr<View> NewView() const override { return nullptr; }
+  absl::Status Flush() override { return {}; }
+  absl::StatusOr<bool> GetDurable(absl::string_view,
+                                  std::string*) const override {
+    return false;
+  }
+  absl::StatusOr<std::unique_ptr<Ingestion>> NewIngestion(
+      absl::string_view, absl::string_view, const std::string&) override {
+    return nullptr;
+  }
+  absl::Status background_error() const override { return {}; }
+
+  std::string value = "old";  // "": none
+  mutable int reads = 0;
+  mutable std::function<void()> meanwhile;
+};
+
+// The parameter: keys are read together.
+class ValueCacheTest : public ::testing::TestWithParam<bool> {
+ protected:
+  std::string Get() {
+    LentValue value;
+    KeyRead read{WithHash("k"), &value};
+    if (GetParam()) {
+      cache_.ReadTogether({&read});
+    } else {
+      read.found = *cache_.Get(read.key, value.copy());
+    }
+    return read.found ? std::string(value.bytes()) : "";
+  }
+  void WriteOut(const std::string& value) {
+    below_.value = value;
+    BufferGeneration generation;
+    generation.records.push_back(
+        RecordRef::Make(HashKey("k"), "k", value, value.empty()));
+    cache_.WrittenOut(generation);
+  }
+  void Replace(const std::function<void()>& change) {
+    EXPECT_TRUE(cache_
+                    .Replace({"a", "z"},
+                             [&] {
+                               change();
+                               return absl::OkStatus();
+                             })
+                    .ok());
+  }
+
+  OneValueEngine below_;
+  ValueCache cache_{&below_, 1 << 20};
+};
+
+INSTANTIATE_TEST_SUITE_P(All, ValueCacheTest, ::testing::Bool());
+
+TEST_P(ValueCacheTest, KeepsWhatIsReadOrWrittenOut) {
+  EXPECT_EQ(Get(), "old");
+  EXPECT_EQ(Get(), "old");
+  WriteOut("new");
+  EXPECT_EQ(Get(), "new");
+  EXPECT_EQ(below_.reads, 1);
+  WriteOut("");
+  EXPECT_EQ(Get(), "");
+}
+
+TEST_P(ValueCacheTest, ForgetsADeletedRange) {
+  WriteOut("new");
+  below_.value = "";
+  BufferGeneration generation;
+  generation.ranges = {{"x", "y"}, {"a", "l"}, {"b", "c"}};
+  cache_.WrittenOut(generation);
+  EXPECT_EQ(Get(), "");
+}
+
+TEST_P(ValueCacheTest, AReadThatAWriteOvertakesIsNotKept) {
+  below_.meanwhile = [this] { WriteOut("new"); };
+  EXPECT_EQ(Get(), "old");
+  EXPECT_EQ(Get(), "new");
+}
+
+TEST_P(ValueCacheTest, AReadThatASnapshotOvertakesIsNotKept) {
+  below_.meanwhile = [this] { Replace([this] { below_.value = "new"; }); };
+  EXPECT_EQ(Get(), "old");
+  EXPECT_EQ(Get(), "new");
+}
+
+TEST_P(ValueCacheTest, ASnapshotCountsFromTheMomentThatItIsBelow) {
+  EXPECT_EQ(Get(), "old");
+  Replace([this] {
+    EXPECT_EQ(Get(), "old");
+    below_.value = "new";
+    EXPECT_EQ(Get(), "new");
+  });
+}
+
+}  // namespace
+}  // namespace kv739::kv
