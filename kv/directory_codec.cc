@@ -791,7 +791,9 @@ absl::Status CheckClusterMap(const ClusterMap& map) {
     if (!status.ok()) return status;
   }
   if (map.slots.size() != kSlotCount) return Malformed("map: slots missing");
-  for (raft::GroupId owner : map.slots) {
+  for (size_t slot = 0; slot < kSlotCount; ++slot) {
+    const raft::GroupId owner = map.slots[slot];
+    if (slot > 0 && owner == map.slots[slot - 1]) continue;
     if (!groups.contains(owner)) return Malformed("map: a slot of no group");
   }
   for (size_t i = 0; i < map.tokens.size(); ++i) {

@@ -277,6 +277,9 @@ class Replica {
   std::vector<AuditDone> next_audit_waiters_;
   SlotMover mover_;
   SlotTallies tallies_;
+  // The table that CountSlots() saw last, and what it found.
+  mutable std::pair<std::shared_ptr<const kv::SlotTable>, uint64_t>
+      counted_slots_;
   bool look_at_slots_ = false;
   std::string slot_step_;  // that was proposed last, for the log
   // When the fence of a move to here was asked for; 0: not yet.

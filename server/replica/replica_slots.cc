@@ -98,7 +98,10 @@ void Replica::AppliedSlots(raft::Index at, const kv::ApplyResult& result,
 
 uint64_t Replica::CountSlots() const {
   if (const auto table = machine_->slots()) {
-    return static_cast<uint64_t>(absl::c_count(table->served, true));
+    if (counted_slots_.first != table) {
+      counted_slots_ = {table, absl::c_count(table->served, true)};
+    }
+    return counted_slots_.second;
   }
   return static_cast<uint64_t>(absl::c_count(maps_->Get()->slots, group_));
 }

@@ -20,10 +20,12 @@ target_link_libraries(kv739_test_certificates PUBLIC kv739_test_process kv739_ri
 
 # main() of programs with the tests of several sources.
 kv739_library(kv739_test_main test_main.cc)
+kv739_seldom(kv739_test_main ONCE)
 target_link_libraries(kv739_test_main PUBLIC GTest::gmock)
 
 # The disk of a write-ahead log, in memory, with faults.
 kv739_library(kv739_fake_disk fake_file_system.cc)
+kv739_no_exceptions(kv739_fake_disk)
 target_link_libraries(kv739_fake_disk PUBLIC kv739_wal)
 
 kv739_library(kv739_test_cluster client.cc cluster.cc scrape.cc workload.cc)
