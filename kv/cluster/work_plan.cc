@@ -155,7 +155,8 @@ std::optional<raft::GroupId> NeedsMoreLeaders(
     const bool spread = std::none_of(
         group.busiest.begin(), group.busiest.end(),
         [&](const auto& slot) { return 2 * slot.second > group.work; });
-    if (group.settled && spread && group.processors >= processors &&
+    if (group.settled && spread && group.reads >= 0.9 * group.work &&
+        group.processors >= processors &&
         group.work >= processors * kLeastWorkOfAProcessor) {
       return group.group;
     }

@@ -25,6 +25,7 @@ struct GroupWork {
   double processors = 0;
   // It had these slots for long enough for the rest to be true of them.
   bool settled = false;
+  double reads = 0;  // of `work`
 };
 
 struct WorkPlan {
@@ -42,10 +43,12 @@ struct WorkPlan {
 WorkPlan PlanWork(const ClusterMap& map, const std::vector<GroupWork>& works);
 
 // A group whose leader is the limit, and whose followers could take work over
-// if each had a group to lead. All of this holds: there is one group for five
-// servers; each server has a host of its own, since on a shared one more
-// leaders only send more messages; the leader has used `processors` for long,
-// and on requests; no slot is half of its work.
+// if each had a group to lead. All of this holds:
+// - there is one group for five servers, and each server has a host of its own;
+// - the leader has used `processors` for long, and on requests;
+// - nine tenths of its work are reads: every server does every write anyway,
+//   and would do them in smaller batches;
+// - no slot is half of its work.
 std::optional<raft::GroupId> NeedsMoreLeaders(
     const ClusterMap& map, const std::vector<GroupWork>& works,
     double processors);

@@ -96,8 +96,8 @@ std::vector<Setting> MakeTable() {
      "So long after servers have come or gone, spares form new groups and slots\n"
      "begin to move, so that all groups get equal numbers of them."},
     {"membership", "more_leaders_at_percent", Number(&S::more_leaders_at_percent, Unit::kNone, 0, 1000),
-     "When a leader uses so much of one processor for two minutes, and servers have\n"
-     "hosts of their own, groups_per_five rises from 1 to 5. 0: never."},
+     "When a leader uses so much of one processor on reads for two minutes, and\n"
+     "servers have own hosts, groups_per_five rises from 1 to 5. 0: never."},
     {"membership", "retire_after_s", Number(&S::retire_after_s, Unit::kSeconds, 0, 2'592'000),
      "A group that was removed answers clients about their last writes for so\n"
      "long after it has given its slots away."},

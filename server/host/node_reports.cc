@@ -69,6 +69,7 @@ void NodeReports::TellLoad(const HostStats& stats) {
     LoadReport::Group& group = report.groups.emplace_back();
     group.group = replica.group;
     group.work = WorkOf(load.rates);
+    group.reads = std::llround(load.rates.reads);
     for (const SlotLoad& slot : load.slots) {
       group.busiest.emplace_back(slot.slot, WorkOf(slot.rates));
     }

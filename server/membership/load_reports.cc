@@ -22,6 +22,7 @@ std::string EncodeLoadReport(const LoadReport& report) {
   for (const LoadReport::Group& group : report.groups) {
     kv::AppendVarint(&out, group.group.value());
     kv::AppendVarint(&out, group.work);
+    kv::AppendVarint(&out, group.reads);
     kv::AppendVarint(&out, group.busiest.size());
     for (const auto& [slot, work] : group.busiest) {
       kv::AppendVarint(&out, slot);
@@ -43,7 +44,8 @@ absl::StatusOr<LoadReport> DecodeLoadReport(absl::string_view bytes) {
     LoadReport::Group& group = report.groups.emplace_back();
     uint64_t id = 0;
     uint64_t slots = 0;
-    good = in.Varint(&id) && in.Varint(&group.work) && in.Varint(&slots) &&
+    good = in.Varint(&id) && in.Varint(&group.work) &&
+           in.Varint(&group.reads) && in.Varint(&slots) &&
            slots <= in.rest().size() / 2;
     group.group = raft::GroupId(id);
     for (uint64_t k = 0; good && k < slots; ++k) {
@@ -79,6 +81,7 @@ void LoadReports::Said(const kv::ClusterMap& map, const LoadReport& report) {
       *mean += (value - *mean) / n;
     };
     add(&known.work, static_cast<double>(group.work));
+    add(&known.reads, static_cast<double>(group.reads));
     add(&known.processors,
         static_cast<double>(report.processor_permille) / 1000);
     for (const auto& [slot, work] : group.busiest)
@@ -105,6 +108,7 @@ std::vector<kv::GroupWork> LoadReports::Works(const kv::ClusterMap& map) const {
     kv::GroupWork work;
     work.group = group.id;
     work.work = known->second.work;
+    work.reads = known->second.reads;
     work.processors = known->second.processors;
     work.settled = known->second.reports == kReports;
     work.busiest.assign(known->second.busiest.begin(),

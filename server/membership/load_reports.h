@@ -31,6 +31,7 @@ struct LoadReport {
     raft::GroupId group;
     uint64_t work = 0;  // as kv::GroupWork::work
     std::vector<std::pair<kv::Slot, uint64_t>> busiest;
+    uint64_t reads = 0;  // of `work`
     bool operator==(const Group&) const = default;
   };
   uint64_t processor_permille = 0;  // that the server has used
@@ -53,6 +54,7 @@ class LoadReports {
  private:
   struct Known {
     double work = 0;
+    double reads = 0;
     double processors = 0;
     absl::flat_hash_map<kv::Slot, double> busiest;
     size_t slots = 0;      // that the group has had since it is known

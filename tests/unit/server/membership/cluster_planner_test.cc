@@ -460,11 +460,14 @@ TEST(ClusterPlannerTest, ALeaderThatIsTheLimitGetsOthersBesideIt) {
     return !world.Wait(2 * kEven);
   };
   const GroupId group(0);
-  const kv::GroupWork busy = {group, 90'000, {}, 1, true};
-  EXPECT_TRUE(stays({group, 90'000, {}, 0.8, true})) << "it has time left";
-  EXPECT_TRUE(stays({group, 90'000, {}, 1, false})) << "not for long";
-  EXPECT_TRUE(stays({group, 100, {}, 1, true})) << "not with requests";
-  EXPECT_TRUE(stays({group, 90'000, {{9, 50'000}}, 1, true})) << "one slot";
+  constexpr double kWork = 90'000;
+  const kv::GroupWork busy = {group, kWork, {}, 1, true, kWork};
+  EXPECT_TRUE(stays({group, kWork, {}, 0.8, true, kWork})) << "has time left";
+  EXPECT_TRUE(stays({group, kWork, {}, 1, false, kWork})) << "not for long";
+  EXPECT_TRUE(stays({group, 100, {}, 1, true, 100})) << "not with requests";
+  EXPECT_TRUE(stays({group, kWork, {}, 1, true, kWork / 2})) << "with writes";
+  EXPECT_TRUE(stays({group, kWork, {{9, 50'000}}, 1, true, kWork}))
+      << "one slot";
   world.away = {world.map.nodes[1].id};
   EXPECT_TRUE(stays(busy)) << "a server is away";
   world.away.clear();

@@ -15,7 +15,7 @@ using ::testing::IsEmpty;
 using ::testing::SizeIs;
 
 LoadReport Report(uint64_t group, uint64_t work, kv::Slot slot) {
-  return {700, {{GroupId(group), work, {{slot, work / 2}}}}};
+  return {700, {{GroupId(group), work, {{slot, work / 2}}, work / 4}}};
 }
 
 TEST(LoadReportsTest, AreReadAsTheyWereWrittenAndNothingElseIs) {
@@ -46,6 +46,7 @@ TEST(LoadReportsTest, OldWorkFadesAndAGroupWithOtherSlotsHasToSettle) {
   kv::GroupWork work = reports.Works(map)[0];
   EXPECT_TRUE(work.settled);
   EXPECT_DOUBLE_EQ(work.work, 1000);
+  EXPECT_DOUBLE_EQ(work.reads, 250);
   EXPECT_DOUBLE_EQ(work.processors, 0.7);
   ASSERT_THAT(work.busiest, SizeIs(1));
   EXPECT_DOUBLE_EQ(work.busiest[0].second, 500);
