@@ -15,6 +15,10 @@ set(CMAKE_CXX_FLAGS_DEBUG "-O1 -g1 -fno-omit-frame-pointer")
 # checkout; a compiler cache then serves all checkouts of a machine.
 add_compile_options(-fmacro-prefix-map=${PROJECT_SOURCE_DIR}/=)
 
+# Nobody replaces a function of ours at run time. Unless gcc knows that, it inlines
+# none that other files can call into position-independent code.
+add_compile_options(-fno-semantic-interposition)
+
 # gcc collects its garbage from 128 MB on, which every unit here exceeds.
 add_compile_options($<$<CXX_COMPILER_ID:GNU>:--param=ggc-min-heapsize=600000>)
 

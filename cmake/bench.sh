@@ -41,7 +41,7 @@ command_bench() {
   mapfile -t known < <(bench_programs)
   for program in ${programs[@]+"${programs[@]}"}; do
     case $program in
-      wal_bench | upkeep_bench)
+      wal_bench | table_bench | upkeep_bench)
         usage_error "$program is run by hand, see docs/performance.md: build/release/tests/benchmark/$program" ;;
     esac
     [[ " ${known[*]} " == *" $program "* ]] || usage_error "no such program: $program (${known[*]})"
@@ -62,7 +62,7 @@ command_bench() {
       mapfile -t programs < <(python3 tests/benchmark/check_baseline.py --suspects "$folder")
   done
   python3 tests/benchmark/check_baseline.py $update "$folder" || result=$?
-  say 'run by hand: wal_bench (the log on a disk), upkeep_bench (real servers), and for whole clusters' \
-    'kv739 bench and tests/benchmark/compare.sh; see docs/performance.md'
+  say 'run by hand: wal_bench (the log on a disk), table_bench (files of the store), upkeep_bench (real servers),' \
+    'and for whole clusters kv739 bench and tests/benchmark/compare.sh; see docs/performance.md'
   return "$result"
 }

@@ -13,6 +13,8 @@ namespace {
 //   kDirectory    value
 //   kSlots        value
 constexpr uint8_t kFormat = 1;
+// A write as above, then: 1 if the key existed, else 0 [old value, if it did]
+constexpr uint8_t kFormatWithOldValue = 2;
 
 bool HasValue(Op op) { return IsWrite(op) && !Removes(op); }
 bool IsChange(Op op) { return op == Op::kDirectory || op == Op::kSlots; }
@@ -33,6 +35,8 @@ size_t EncodedBytes(const Command& c) {
   if (IsConditional(c.op)) bytes += VarintBytes(c.expected);
   bytes += VarintBytes(c.key.size()) + c.key.size();
   if (HasValue(c.op)) bytes += VarintBytes(c.value.size()) + c.value.size();
+  if (c.old)
+    bytes += 1 + VarintBytes(c.old->bytes.size()) + c.old->bytes.size();
   return bytes;
 }
 
@@ -44,6 +48,14 @@ bool DecodeWrite(Reader* in, Command* c) {
   if (IsConditional(c->op) && !in->Varint(&c->expected)) return false;
   if (!in->Bytes(&c->key)) return false;
   return !HasValue(c->op) || in->Bytes(&c->value);
+}
+
+bool DecodeOldValue(Reader* in, Command* c) {
+  uint8_t existed = 0;
+  if (!MayCarryOldValue(c->op) || !in->Byte(&existed) || existed > 1)
+    return false;
+  c->old = OldValue{.existed = existed == 1};
+  return existed == 0 || in->Bytes(&c->old->bytes);
 }
 
 bool DecodeFields(Reader* in, Command* c) {
@@ -74,7 +86,7 @@ bool DecodeFields(Reader* in, Command* c) {
 std::string EncodeCommand(const Command& c) {
   std::string out;
   out.reserve(EncodedBytes(c));
-  out.push_back(static_cast<char>(kFormat));
+  out.push_back(static_cast<char>(c.old ? kFormatWithOldValue : kFormat));
   out.push_back(static_cast<char>(c.op));
   AppendFixed64(&out, c.stamp);
   if (c.op == Op::kCloseSession) AppendVarint(&out, c.session);
@@ -88,6 +100,10 @@ std::string EncodeCommand(const Command& c) {
   if (IsConditional(c.op)) AppendVarint(&out, c.expected);
   AppendBytes(&out, c.key);
   if (HasValue(c.op)) AppendBytes(&out, c.value);
+  if (c.old) {
+    out.push_back(c.old->existed ? 1 : 0);
+    if (c.old->existed) AppendBytes(&out, c.old->bytes);
+  }
   return out;
 }
 
@@ -95,13 +111,16 @@ absl::StatusOr<Command> DecodeCommand(absl::string_view bytes) {
   Reader in(bytes);
   uint8_t format = 0;
   uint8_t op = 0;
-  if (!in.Byte(&format) || format != kFormat) {
+  if (!in.Byte(&format) ||
+      (format != kFormat && format != kFormatWithOldValue)) {
     return absl::InvalidArgumentError("command of an unknown format");
   }
   if (!in.Byte(&op)) return absl::InvalidArgumentError("command cut short");
   Command command;
   command.op = static_cast<Op>(op);
-  if (!DecodeFields(&in, &command) || !in.done()) {
+  if (!DecodeFields(&in, &command) ||
+      (format == kFormatWithOldValue && !DecodeOldValue(&in, &command)) ||
+      !in.done()) {
     return absl::InvalidArgumentError("malformed command");
   }
   return command;

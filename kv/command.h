@@ -7,6 +7,7 @@
 #define KV739_KV_COMMAND_H_
 
 #include <cstdint>
+#include <optional>
 #include <string>
 
 #include "absl/status/statusor.h"
@@ -32,6 +33,12 @@ enum class Op : uint8_t {
   kSet = 11,
 };
 
+// What a key holds before a command.
+struct OldValue {
+  bool existed = false;
+  absl::string_view bytes;
+};
+
 // Views into the caller's bytes or into the entry.
 struct Command {
   Op op = Op::kPut;
@@ -46,8 +53,15 @@ struct Command {
   Version expected = 0;  // of IsConditional(); 0: the key must not be there
   absl::string_view key;
   absl::string_view value;
+  // From feature level 1 on, of MayCarryOldValue(): the leader has read it for
+  // all replicas.
+  std::optional<OldValue> old;
 };
 
+// What these leave does not depend on the old value, only what they answer.
+inline bool MayCarryOldValue(Op op) {
+  return op == Op::kPut || op == Op::kDelete;
+}
 inline bool IsConditional(Op op) {
   return op == Op::kCompareAndSwap || op == Op::kCompareAndDelete;
 }

@@ -59,18 +59,54 @@ absl::StatusOr<Meta> ReadMeta(GroupId group, absl::StatusOr<bool> found,
   return meta;
 }
 
+// Everything of the group as it stands in the engine, which is the same bytes
+// on all replicas; the group's number, the same in every key, is left out.
 class ViewHash : public StateMachine::HashJob {
  public:
+  ViewHash(GroupId group, const View& view) : group_(group), view_(view) {}
   ViewHash(GroupId group, std::unique_ptr<View> view)
-      : group_(group), view_(std::move(view)) {}
+      : group_(group), view_(*view), owned_(std::move(view)) {}
+
+  // Each step has a cursor of its own: one that stayed would keep all files on
+  // the disk that are merged away meanwhile.
+  bool Step(uint64_t bytes) override {
+    if (done_) return false;
+    done_ = true;
+    uint64_t read = 0;
+    status_ = view_.Scan(std::string(next_), GroupBegin(group_ + 1),
+                         [&](absl::string_view key, absl::string_view value) {
+                           if (read >= bytes) {
+                             next_ = std::string(key);
+                             done_ = false;
+                             return false;
+                           }
+                           read += key.size() + value.size();
+                           sum_.Add(key.substr(prefix_.size()), value);
+                           return true;
+                         });
+    return !done_;
+  }
 
   absl::StatusOr<StateMachine::StateHash> Run() override {
-    return HashState(*view_, group_);
+    std::string record;
+    absl::StatusOr<bool> found = view_.Get(MetaKey(group_), &record);
+    absl::StatusOr<Meta> meta = ReadMeta(group_, found, record);
+    if (!meta.ok()) return meta.status();
+    Step(UINT64_MAX);
+    if (!status_.ok()) return status_;
+    return StateMachine::StateHash{meta->applied.index, sum_.witness().hash,
+                                   sum_.keys(), sum_.records(), sum_.shares()};
   }
 
  private:
   const GroupId group_;
-  const std::unique_ptr<View> view_;
+  const View& view_;
+  const std::unique_ptr<View> owned_;
+  const std::string prefix_ = GroupBegin(group_);
+  std::string next_ = prefix_;
+  bool done_ = false;
+  absl::Status status_;
+  StateSum sum_;
 };
 
 class StateMachineImpl : public StateMachine {
@@ -362,9 +398,9 @@ class StateMachineImpl : public StateMachine {
   // What a put or a delete replaces changes nothing of what it leaves:
   // followers need not look, unless the answer is kept for a session.
   bool AsksForOldValue(const Command& command) const {
-    if (command.op == Op::kSet) return false;
+    if (command.op == Op::kSet || command.old) return false;
     return wants_old_values_ || command.session != 0 ||
-           (command.op != Op::kPut && command.op != Op::kDelete);
+           !MayCarryOldValue(command.op);
   }
 
   absl::Status ApplyEntry(const raft::Entry& entry, const Decoded& decoded,
@@ -641,7 +677,9 @@ class StateMachineImpl : public StateMachine {
     PendingWrites::Item& item = *key_item;
     // A replica may know from the same batch what another would have to read.
     const bool tells = command.op != Op::kSet;
-    result->existed = tells && item.found();
+    const OldValue old =
+        command.old.value_or(OldValue{item.found(), item.value()});
+    result->existed = tells && old.existed;
     if (IsConditional(command.op) && item.version() != command.expected &&
         !(KV739_PLANTED(C6_stale_compare) &&
           item.version() > command.expected)) {
@@ -657,7 +695,7 @@ class StateMachineImpl : public StateMachine {
       return absl::OkStatus();
     }
     if (tells && (wants_old_values_ || command.session != 0)) {
-      result->old_value = std::string(item.value());
+      result->old_value = std::string(old.bytes);
     }
     result->version = meta_.last_version =
         std::max(std::min(command.stamp, kMaxStamp), meta_.last_version + 1);
@@ -698,25 +736,9 @@ class StateMachineImpl : public StateMachine {
 
 }  // namespace
 
-// Everything of the group as it stands in the engine, which is the same bytes
-// on all replicas; the group's number, the same in every key, is left out.
 absl::StatusOr<StateMachine::StateHash> HashState(const View& view,
                                                   GroupId group) {
-  std::string record;
-  absl::StatusOr<bool> found = view.Get(MetaKey(group), &record);
-  absl::StatusOr<Meta> meta = ReadMeta(group, found, record);
-  if (!meta.ok()) return meta.status();
-  const std::string prefix = GroupBegin(group);
-  StateSum sum;
-  absl::Status status =
-      view.Scan(prefix, GroupBegin(group + 1),
-                [&](absl::string_view key, absl::string_view value) {
-                  sum.Add(key.substr(prefix.size()), value);
-                  return true;
-                });
-  if (!status.ok()) return status;
-  return StateMachine::StateHash{meta->applied.index, sum.witness().hash,
-                                 sum.keys(), sum.records(), sum.shares()};
+  return ViewHash(group, view).Run();
 }
 
 absl::Status StateMachine::Create(Engine* engine, GroupId group,

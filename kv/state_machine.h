@@ -153,6 +153,8 @@ class StateMachine {
   class HashJob {
    public:
     virtual ~HashJob() = default;
+    // Reads about so much of what Run() would. True when more is left.
+    virtual bool Step(uint64_t bytes) = 0;
     virtual absl::StatusOr<StateHash> Run() = 0;
   };
   virtual std::unique_ptr<HashJob> BeginHash() const = 0;

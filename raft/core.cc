@@ -80,6 +80,7 @@ void Core::Persisted(const PersistedPosition& position) {
   impl_->Persisted(position);
 }
 void Core::Applied(Index index) { impl_->Applied(index); }
+Index Core::cold_to() const { return impl_->cold_to(); }
 void Core::Fetched(NodeId peer, std::vector<Entry> entries) {
   impl_->Fetched(peer, std::move(entries));
 }

@@ -163,6 +163,8 @@ class Core {
   void Persisted(const PersistedPosition& position);
   // The state machine has applied everything up to `index`.
   void Applied(Index index);
+  // Entries up to here are unlikely to be sent again: not worth caching.
+  Index cold_to() const;
   // Entries for a follower as Ready::fetch asked; empty when they could not
   // be read (asked again later).
   void Fetched(NodeId peer, std::vector<Entry> entries);

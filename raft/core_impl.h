@@ -40,7 +40,8 @@ class Core::Impl {
   absl::StatusOr<LogPosition> ProposeConfiguration(Configuration target);
   void ReadIndex(ReadId id);
   void Persisted(const PersistedPosition& position);
-  void Applied(Index index) { log_.AppliedTo(index); }
+  void Applied(Index index);
+  Index cold_to() const { return log_.cold_to(); }
   void Fetched(NodeId peer, std::vector<Entry> entries);
   void SnapshotSent(NodeId peer, Index index);
   void SnapshotInstalled(const SnapshotMeta& meta);

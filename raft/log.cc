@@ -259,8 +259,9 @@ bool Log::Install(LogPosition position) {
 
 void Log::EvictCached() {
   const Index needless = std::min(applied_, durable_);
-  while (memory_bytes_ > max_cached_bytes_ && memory_count() > 0 &&
-         memory_[head_].index <= needless) {
+  while (
+      memory_count() > 0 && memory_[head_].index <= needless &&
+      (memory_bytes_ > max_cached_bytes_ || memory_[head_].index <= cold_to_)) {
     memory_bytes_ -= EntryBytes(memory_[head_]);
     memory_[head_++].data.reset();
   }

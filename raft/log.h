@@ -108,6 +108,9 @@ class Log {
   bool HasUnapplied() const { return handed_to_apply_ < Applicable(); }
   std::vector<Entry> TakeUnapplied(uint64_t max_bytes);
   void AppliedTo(Index index);
+  // Entries up to here leave the memory as soon as they may.
+  void ColdTo(Index index) { cold_to_ = index; }
+  Index cold_to() const { return cold_to_; }
 
   // The log begins behind `index` from now on: applied and durable.
   void Compact(Index index);
@@ -124,6 +127,7 @@ class Log {
   void Check() const;
 
   const uint64_t max_cached_bytes_;
+  Index cold_to_;
   LogPosition snapshot_;
   Index last_;
   Index committed_;

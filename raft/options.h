@@ -44,6 +44,8 @@ struct Options {
   uint64_t hold_back_nanos = 0;
   // Recent applied and durable entries kept in memory to feed followers.
   uint64_t max_cached_bytes = 16 << 20;
+  // Of those that no follower is known to lack, only so many.
+  uint64_t cached_tail = 1024;
   // Rounds of heartbeats for reads that may be under way; reads that come
   // meanwhile share the next one.
   uint32_t max_read_rounds = 1;

@@ -303,6 +303,19 @@ void Core::Impl::SendAppend(Progress* peer, std::vector<Entry> entries,
            term_, {*term, previous}, log_.committed(), std::move(entries)});
 }
 
+// Memory that is freed soon is used again while the processor still caches it.
+// A tail stays, for the followers that the next leader finds a little behind.
+void Core::Impl::Applied(Index index) {
+  Index everywhere = index;
+  if (const auto* leader = std::get_if<Leader>(&role_)) {
+    for (const Progress& peer : leader->peers) {
+      everywhere = std::min(everywhere, peer.match());
+    }
+  }
+  log_.ColdTo(everywhere - std::min(everywhere.value(), options_.cached_tail));
+  log_.AppliedTo(index);
+}
+
 void Core::Impl::AskForFetch(Progress* peer) {
   const Index last = std::min(peer->next() + (options_.max_append_entries - 1),
                               log_.first_in_memory() - 1);

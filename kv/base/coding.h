@@ -1,6 +1,7 @@
 // Numbers and byte strings in records of our own: little-endian fixed width,
 // LEB128 varints in their shortest form (a longer one does not decode, so a
 // value has one encoding), and big-endian where bytes must sort like numbers.
+// Loops over bytes are unrolled, so that gcc makes one load or store of each.
 #ifndef KV739_KV_CODING_H_
 #define KV739_KV_CODING_H_
 
@@ -29,18 +30,21 @@ inline void AppendVarint(std::string* out, uint64_t value) {
 
 inline void AppendFixed64(std::string* out, uint64_t value) {
   char bytes[8];
+#pragma GCC unroll 8
   for (int i = 0; i < 8; ++i) bytes[i] = static_cast<char>(value >> (8 * i));
   out->append(bytes, sizeof bytes);
 }
 
 inline void AppendFixed32(std::string* out, uint32_t value) {
   char bytes[4];
+#pragma GCC unroll 8
   for (int i = 0; i < 4; ++i) bytes[i] = static_cast<char>(value >> (8 * i));
   out->append(bytes, sizeof bytes);
 }
 
 inline void AppendBigEndian64(std::string* out, uint64_t value) {
   char bytes[8];
+#pragma GCC unroll 8
   for (int i = 0; i < 8; ++i) {
     bytes[i] = static_cast<char>(value >> (56 - 8 * i));
   }
@@ -73,6 +77,7 @@ class Reader {
   bool Fixed64(uint64_t* out) {
     if (rest_.size() < 8) return false;
     *out = 0;
+#pragma GCC unroll 8
     for (int i = 7; i >= 0; --i) {
       *out = *out << 8 | static_cast<uint8_t>(rest_[i]);
     }
@@ -83,6 +88,7 @@ class Reader {
   bool Fixed32(uint32_t* out) {
     if (rest_.size() < 4) return false;
     *out = 0;
+#pragma GCC unroll 8
     for (int i = 3; i >= 0; --i) {
       *out = *out << 8 | static_cast<uint8_t>(rest_[i]);
     }
@@ -93,6 +99,7 @@ class Reader {
   bool BigEndian64(uint64_t* out) {
     if (rest_.size() < 8) return false;
     *out = 0;
+#pragma GCC unroll 8
     for (int i = 0; i < 8; ++i) {
       *out = *out << 8 | static_cast<uint8_t>(rest_[i]);
     }

@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <utility>
 
+#include "kv/base/coding.h"
+
 namespace kv739::kv {
 namespace {
 
@@ -11,11 +13,14 @@ namespace {
 struct SortItem {
   uint64_t first;
   uint64_t second;
+  uint64_t third;
   const BufferRecord* record;
 };
 
 uint64_t BigEndian(absl::string_view bytes, size_t at) {
   uint64_t number = 0;
+  if (Reader(absl::ClippedSubstr(bytes, at)).BigEndian64(&number))
+    return number;
   for (size_t i = at; i < at + 8; ++i) {
     number = number << 8 |
              (i < bytes.size() ? static_cast<unsigned char>(bytes[i]) : 0);
@@ -26,6 +31,7 @@ uint64_t BigEndian(absl::string_view bytes, size_t at) {
 bool Before(const SortItem& a, const SortItem& b) {
   if (a.first != b.first) return a.first < b.first;
   if (a.second != b.second) return a.second < b.second;
+  if (a.third != b.third) return a.third < b.third;
   return a.record->key() < b.record->key();
 }
 
@@ -56,8 +62,8 @@ BufferGeneration::Sequence InOrder(const std::vector<RecordRef>& records) {
   items.reserve(records.size());
   for (size_t i = 0; i < records.size(); ++i) {
     const absl::string_view key = KeyInWalk(records, i);
-    items.push_back(
-        {BigEndian(key, skip), BigEndian(key, skip + 8), records[i].get()});
+    items.push_back({BigEndian(key, skip), BigEndian(key, skip + 8),
+                     BigEndian(key, skip + 16), records[i].get()});
   }
   std::sort(items.begin(), items.end(),
             [](const SortItem& a, const SortItem& b) { return Before(a, b); });

@@ -271,7 +271,7 @@ void BufferTable::MakeClean(const Generation& generation) {
   const std::vector<RecordRef>& written = generation.records;
   size_t next = 0;
   while (next < written.size()) {
-    const std::lock_guard lock(mutex_);
+    const auto lock = mutex_.LockInTurn();
     std::vector<RecordRef>& records = clean_.back().records;
     const size_t end = std::min(next + kChunk, written.size());
     for (; next < end; ++next) {
@@ -301,7 +301,7 @@ void BufferTable::PrefetchEviction(
 void BufferTable::Evict() {
   while (true) {
     std::vector<RecordRef> freed;  // without the lock
-    const std::lock_guard lock(mutex_);
+    const auto lock = mutex_.LockInTurn();
     if (clean_.empty() || clean_cost_ <= cache_bytes_) return;
     std::vector<RecordRef>& records = clean_.front().records;
     for (size_t n = 0; n < kChunk && !records.empty(); ++n) {

@@ -34,6 +34,7 @@
 #include "kv/store/buffer_generation.h"
 #include "kv/store/buffer_record.h"
 #include "kv/store/engine.h"
+#include "kv/store/turnstile_mutex.h"
 
 namespace kv739::kv {
 
@@ -169,7 +170,7 @@ class BufferTable {
   void Evict();
 
   const uint64_t cache_bytes_;
-  mutable std::mutex mutex_;  // guards what follows
+  mutable TurnstileMutex mutex_;  // guards what follows
   Slots slots_;
   std::shared_ptr<Generation> active_;
   std::deque<Frozen> frozen_;

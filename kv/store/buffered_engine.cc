@@ -45,6 +45,10 @@ constexpr ptrdiff_t kMaxTogether = 2 * kMaxFrozen;
 constexpr size_t kMostPrefetched = 320;  // bytes of a record
 // After a Flush() the engine below has room; it is asked so many times.
 constexpr int kWriteOutTries = 10;
+// So many reads say where reads go.
+constexpr uint64_t kJudgedReads = 1024;
+// With one miss in so many reads, misses are most of what reading costs.
+constexpr uint64_t kReadsOfAMiss = 4;
 
 class BufferBatch : public Batch {
  public:
@@ -165,6 +169,7 @@ class BufferedEngine : public Engine {
                            std::string* value) const override {
     RecordRef record;
     const HashedKey hashed{key, HashKey(key)};
+    CountReads(1);
     const BufferTable::Where where = table_.Find(hashed, &record);
     if (where == BufferTable::Where::kBelow) return cache_.Get(hashed, value);
     if (!record || record->deleted()) return false;
@@ -175,6 +180,7 @@ class BufferedEngine : public Engine {
   absl::StatusOr<bool> Read(const HashedKey& key,
                             LentValue* value) const override {
     RecordRef record;
+    CountReads(1);
     const BufferTable::Where where = table_.Find(key, &record);
     if (where == BufferTable::Where::kBelow) {
       return cache_.Get(key, value->copy());
@@ -188,6 +194,7 @@ class BufferedEngine : public Engine {
     std::array<uint64_t, kMaxReadTogether> hashes;
     size_t count = 0;
     for (const KeyRead& read : reads) hashes[count++] = read.key.hash;
+    CountReads(count);
     table_.Prefetch(absl::MakeConstSpan(hashes.data(), count));
     std::array<KeyRead*, kMaxReadTogether> below;
     count = 0;
@@ -203,6 +210,8 @@ class BufferedEngine : public Engine {
     }
     if (count > 0) cache_.ReadTogether({below.data(), count});
   }
+
+  bool reads_go_to_files() const override { return reads_go_to_files_; }
 
   std::unique_ptr<View> NewView() const override {
     std::unique_ptr<View> below;
@@ -247,6 +256,16 @@ class BufferedEngine : public Engine {
   }
 
  private:
+  // A hint: threads may lose each other's counts.
+  void CountReads(uint64_t count) const {
+    uint64_t reads = reads_.load(std::memory_order_relaxed) + count;
+    if (reads >= kJudgedReads) {
+      reads_go_to_files_ = cache_.TakeMisses() * kReadsOfAMiss >= reads;
+      reads = 0;
+    }
+    reads_.store(reads, std::memory_order_relaxed);
+  }
+
   void Run() {
     while (true) {
       {
@@ -322,6 +341,8 @@ class BufferedEngine : public Engine {
   mutable BufferTable table_;  // a view closes a generation
   mutable ValueCache cache_;
   std::atomic<uint64_t> run_factor_{1};
+  mutable std::atomic<uint64_t> reads_{0};
+  mutable std::atomic<bool> reads_go_to_files_{false};
   std::mutex write_out_mutex_;
 
   mutable std::mutex wake_mutex_;  // guards these

@@ -168,10 +168,15 @@ RangeEstimate BufferedView::Estimate(absl::string_view begin,
   RangeEstimate estimate = below_->Estimate(begin, end);
   for (const BufferTable::Frozen& generation : frozen_) {
     const Sequence& records = generation->Sorted();
-    for (auto it = LowerBound(records.begin(), records.end(), begin);
-         it != records.end() && (*it)->key() < end; ++it) {
-      ++estimate.keys;
-      estimate.bytes += (*it)->key().size() + (*it)->value().size();
+    const auto first = LowerBound(records.begin(), records.end(), begin);
+    const ptrdiff_t count = LowerBound(first, records.end(), end) - first;
+    estimate.keys += count;
+    // Each record is a cache miss: of many, some stand for their neighbours.
+    constexpr ptrdiff_t kMostLookedAt = 4096;
+    const ptrdiff_t stride = count / kMostLookedAt + 1;
+    for (ptrdiff_t at = 0; at < count; at += stride) {
+      estimate.bytes += std::min(stride, count - at) *
+                        (first[at]->key().size() + first[at]->value().size());
     }
   }
   return estimate;

@@ -166,6 +166,8 @@ class Engine {
   // `done` then, be it for an error or because nothing is gained, is to be read
   // by Read(). At most kMaxReadTogether.
   virtual void ReadTogether(absl::Span<KeyRead> /*reads*/) const {}
+  // Many of the latest reads were not answered from memory.
+  virtual bool reads_go_to_files() const { return false; }
   virtual std::unique_ptr<View> NewView() const = 0;
 
   // Everything applied before the call is durable on return. May take long.

@@ -33,6 +33,7 @@ void ValueCache::Keep(const HashedKey& key, absl::string_view value,
 
 absl::StatusOr<bool> ValueCache::Get(const HashedKey& key, std::string* value) {
   if (Find(key, value)) return true;
+  ++misses_;
   const uint64_t changes = changes_;
   absl::StatusOr<bool> found = below_->Get(key.bytes, value);
   if (found.value_or(false)) Keep(key, *value, changes);
@@ -64,6 +65,7 @@ void ValueCache::ReadTogether(absl::Span<KeyRead* const> reads) {
     origins[count++] = read;
   }
   if (count == 0) return;
+  misses_ += count;
   const uint64_t changes = changes_;
   below_->ReadTogether({missing.data(), count});
   for (size_t n = 0; n < count; ++n) {

@@ -36,6 +36,8 @@ class ValueCache {
   // As those of Engine.
   absl::StatusOr<bool> Get(const HashedKey& key, std::string* value);
   void ReadTogether(absl::Span<KeyRead* const> reads);
+  // How many of them went to the engine below since the last call.
+  uint64_t TakeMisses() { return misses_.exchange(0); }
 
   // The engine below has taken this generation. Until the call returns, its
   // keys must be answered by somebody else. One generation at a time.
@@ -65,6 +67,7 @@ class ValueCache {
   const Engine* const below_;
   std::vector<std::unique_ptr<Shard>> shards_;
   std::atomic<uint64_t> changes_{0};
+  std::atomic<uint64_t> misses_{0};
   std::atomic<int> replacing_{0};
 };
 

@@ -79,10 +79,14 @@ void ValueRing::Put(const HashedKey& key, absl::string_view value) {
 
 uint32_t ValueRing::MakeRoom(uint32_t size) {
   const auto drop_before = [this](uint32_t end) {
-    for (; oldest_ < std::min(end, old_end_);
-         oldest_ += HeaderAt(oldest_).room) {
-      Drop(oldest_);
+    if (oldest_ >= end) return;
+    // Some more than need be, so that their cache misses overlap.
+    const uint64_t ahead = std::min<uint64_t>(size_ / 256, kMaxEntryBytes);
+    const uint64_t until = std::min<uint64_t>(end + ahead, old_end_);
+    for (uint32_t at = oldest_; at < until; at += HeaderAt(at).room) {
+      PrefetchPlace(HeaderAt(at).hash);
     }
+    for (; oldest_ < until; oldest_ += HeaderAt(oldest_).room) Drop(oldest_);
   };
   if (size > size_ - next_) {
     drop_before(size_);

@@ -39,6 +39,25 @@ void Touch(Replica* replica, Turn& turn) {
   if (replica->Touch()) turn.touched.push_back(replica);
 }
 
+// A large state takes minutes. Flushes, snapshots, moves and the end of the
+// process have their turn between the steps.
+void HashInSteps(const SnapshotContext& context, uint64_t step_bytes,
+                 HashRequest request) {
+  context.background->Run(
+      [context, step_bytes, request = std::move(request)]() mutable {
+        AuditDuty::Work& work = request.work;
+        if (work.job->Step(step_bytes)) {
+          return HashInSteps(context, step_bytes, std::move(request));
+        }
+        auto hash = work.job->Run();
+        work.job.reset();  // its view holds on to old data
+        context.post(request.group, [at = work.at, hash = std::move(hash)](
+                                        Replica& replica, Turn& next) {
+          replica.Hashed(at, hash, next);
+        });
+      });
+}
+
 }  // namespace
 
 Loop::Loop(const HostOptions& options, const HostParts& parts,
@@ -161,6 +180,7 @@ void Loop::Run(bool on_log_thread) {
     // unless HandleDurable() finds it there.
     turn.log_busy = LogBusy();
     turn.may_wait = timer_ != nullptr;
+    turn.reads_go_to_files = parts_.engine->reads_go_to_files();
     turn.disk_low = conditions_->disk_low();
     turn.processors_busy =
         parts_.processors != nullptr && parts_.processors->busy();
@@ -483,15 +503,7 @@ void Loop::StartFetches(Turn& turn) {
 
 void Loop::StartHashes(Turn& turn) {
   for (HashRequest& request : turn.hashes) {
-    parts_.background->Run([post = snapshots_.post, group = request.group,
-                            work = std::move(request.work)]() mutable {
-      auto hash = work.job->Run();
-      work.job.reset();  // its view holds on to old data
-      post(group, [at = work.at, hash = std::move(hash)](Replica& replica,
-                                                         Turn& next) {
-        replica.Hashed(at, hash, next);
-      });
-    });
+    HashInSteps(snapshots_, options_.audit.step_bytes, std::move(request));
   }
 }
 

@@ -425,33 +425,43 @@ bool AuditLeader::Report(raft::NodeId from, const AuditReport& report) {
         replica.error = absl::StrCat(absl::StatusCodeToString(report.code),
                                      ": ", report.error);
     }
-    if (!absl::c_linear_search(open_->waived, from)) --open_->missing;
+    if (open_->waived.erase(from) == 0) --open_->missing;
     return true;
   }
   return false;
 }
 
-void AuditLeader::Waive(raft::NodeId node) {
-  if (!open_ || absl::c_linear_search(open_->waived, node)) return;
+void AuditLeader::Waive(raft::NodeId node, bool for_good) {
+  if (!open_) return;
   for (const AuditedReplica& replica : open_->result.replicas) {
     if (replica.node != node || !replica.error.empty() ||
         replica.finding != AuditedReplica::Finding::kNotTold) {
       continue;
     }
-    open_->waived.push_back(node);
-    --open_->missing;
+    if (!open_->waived.contains(node)) --open_->missing;
+    open_->waived[node] |= for_good;
   }
+}
+
+void AuditLeader::Await(raft::NodeId node) {
+  if (!open_) return;
+  const auto waived = open_->waived.find(node);
+  if (waived == open_->waived.end() || waived->second) return;
+  open_->waived.erase(waived);
+  ++open_->missing;
 }
 
 std::optional<AuditResult> AuditLeader::Poll(uint64_t now) {
   if (!open_) return std::nullopt;
-  if (!open_->hurried && open_->missing * 2 < open_->result.replicas.size()) {
-    open_->hurried = true;
-    open_->deadline = std::min(open_->deadline, now + 3 * (now - open_->begun) +
-                                                    options_.linger_ticks);
+  if (open_->missing * 2 >= open_->result.replicas.size()) {
+    open_->linger_until = UINT64_MAX;
+  } else if (open_->linger_until == UINT64_MAX) {
+    open_->linger_until =
+        now + 3 * (now - open_->begun) + options_.linger_ticks;
   }
   const bool collects = hashing_since_ || now < open_->collect_by;
-  if (open_->missing > 0 && now < open_->deadline && collects) {
+  if (open_->missing > 0 &&
+      now < std::min(open_->deadline, open_->linger_until) && collects) {
     return std::nullopt;
   }
   took_ = now - open_->begun;

@@ -38,6 +38,7 @@
 
 #include <algorithm>
 #include <cstdint>
+#include <map>
 #include <memory>
 #include <optional>
 #include <string>
@@ -167,6 +168,8 @@ struct AuditOptions {
   // Once most have reported, the rest get three times as long again and this:
   // a replica may have gone, or have got a snapshot from behind the audit.
   uint64_t linger_ticks = 250;
+  // So much of a state is hashed before other work in the background is done.
+  uint64_t step_bytes = 4 << 20;
 };
 
 struct AuditedReplica {
@@ -258,7 +261,10 @@ class AuditLeader {
   // then with them.
   bool Report(raft::NodeId from, const AuditReport& report);
   // Is not waited for, whether it reports or not.
-  void Waive(raft::NodeId node);
+  void Waive(raft::NodeId node, bool for_good = true);
+  // Takes that back unless it was for good: in an audit of minutes anybody may
+  // be silent for a moment.
+  void Await(raft::NodeId node);
   // The result, once, when all have reported or the time is up.
   std::optional<AuditResult> Poll(uint64_t now);
   bool open() const { return open_.has_value(); }
@@ -272,8 +278,8 @@ class AuditLeader {
     uint64_t deadline = 0;
     uint64_t collect_by = 0;
     size_t missing = 0;
-    std::vector<raft::NodeId> waived;
-    bool hurried = false;  // most have reported
+    std::map<raft::NodeId, bool> waived;  // whether for good
+    uint64_t linger_until = UINT64_MAX;   // once most have reported
   };
   static void Judge(AuditResult* result);
 

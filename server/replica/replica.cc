@@ -34,7 +34,7 @@ kv::Op CommandOp(OpKind kind) {
   return kv::Op::kPut;
 }
 
-raft::Payload EncodeRequest(const Operation& operation, kv::Version stamp) {
+kv::Command CommandOf(const Operation& operation, kv::Version stamp) {
   kv::Command command;
   command.op = operation.blind ? kv::Op::kSet : CommandOp(operation.kind);
   command.stamp = stamp;
@@ -44,7 +44,7 @@ raft::Payload EncodeRequest(const Operation& operation, kv::Version stamp) {
   command.expected = operation.expected;
   command.key = operation.key;
   command.value = operation.value;
-  return raft::MakePayload(kv::EncodeCommand(command));
+  return command;
 }
 
 }  // namespace
@@ -356,6 +356,33 @@ bool Replica::MayGather(Turn& turn) {
   return true;
 }
 
+absl::StatusOr<raft::LogPosition> Replica::ProposeWrites(
+    const std::vector<Operation>& writes, const Turn& turn) {
+  std::vector<kv::Command> commands;
+  commands.reserve(writes.size());
+  const uint64_t wall = clock_->WallMillis();
+  for (const Operation& operation : writes) {
+    commands.push_back(CommandOf(operation, versions_.Next(wall)));
+  }
+  const auto end = [this] {
+    return raft::LogPosition{core_->term(), core_->last_index()};
+  };
+  const bool reads_for_all = turn.reads_go_to_files && core_->IsLeader() &&
+                             maps_->Get()->feature_level >= 1;
+  std::vector<kv::Value> attached;
+  if (reads_for_all) {
+    attached = old_values_.Attach(*machine_, end(), absl::MakeSpan(commands));
+  }
+  std::vector<raft::Payload> payloads;
+  payloads.reserve(commands.size());
+  for (const kv::Command& command : commands) {
+    payloads.push_back(raft::MakePayload(kv::EncodeCommand(command)));
+  }
+  auto position = core_->Propose(std::move(payloads));
+  if (reads_for_all && position.ok()) old_values_.Proposed(end());
+  return position;
+}
+
 // While the log is busy, requests wait for those that come meanwhile: one
 // message to each follower, one log write there and one here serve them all.
 // They would have had to wait for the log anyway. And while many are in flight
@@ -363,14 +390,8 @@ bool Replica::MayGather(Turn& turn) {
 void Replica::ProposeRequested(Turn& turn) {
   if (requested_writes_.empty() || MayGather(turn)) return;
   std::vector<Operation> writes = std::exchange(requested_writes_, {});
-  std::vector<raft::Payload> commands;
-  commands.reserve(writes.size());
-  const uint64_t wall = clock_->WallMillis();
-  for (const Operation& operation : writes) {
-    commands.push_back(EncodeRequest(operation, versions_.Next(wall)));
-  }
-  turn.stats->proposals_per_turn.Observe(commands.size());
-  auto position = core_->Propose(std::move(commands));
+  turn.stats->proposals_per_turn.Observe(writes.size());
+  const auto position = ProposeWrites(writes, turn);
   if (!position.ok()) {
     for (Operation& operation : writes) {
       Reply reply = absl::IsFailedPrecondition(position.status())
@@ -424,6 +445,7 @@ void Replica::TakeReady(Turn& turn) {
     write.group = group_;
     write.hard_state = ready.persist.hard_state;
     write.entries = std::move(ready.persist.entries);
+    write.cold_to = core_->cold_to();
     if (!write.empty()) turn.writes.push_back(std::move(write));
     turn.durable.push_back(DurableGroup{this, ready.persist.position,
                                         std::move(ready.send_after_persist)});

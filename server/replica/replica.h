@@ -27,6 +27,7 @@
 #include "server/membership/node_pulse.h"
 #include "server/peer/transport.h"
 #include "server/replica/audit.h"
+#include "server/replica/old_values.h"
 #include "server/replica/replica_options.h"
 #include "server/replica/slot_mover.h"
 #include "server/replica/slot_tallies.h"
@@ -173,6 +174,8 @@ class Replica {
   // Of a quiet one: wakes it when a node is silent that it needs.
   void WatchNodes(const NodePulse& nodes);
   void ProposeRequested(Turn& turn);
+  absl::StatusOr<raft::LogPosition> ProposeWrites(
+      const std::vector<Operation>& writes, const Turn& turn);
   bool MayGather(Turn& turn);
   void StartReads(Turn& turn);
   void TakeReady(Turn& turn);
@@ -238,6 +241,7 @@ class Replica {
   // Of this turn, and of those before it while they gather.
   std::vector<Operation> requested_writes_;
   WriteGathering gathered_;
+  OldValues old_values_;
   bool waits_ = false;  // the loop has it among those in which something waits
   std::vector<Operation> requested_reads_;  // of this turn
   std::deque<Pending> pending_;             // by index

@@ -175,7 +175,11 @@ void Replica::KeepAudits(Turn& turn) {
     // Who waits for a snapshot has no state to report, and who is silent does
     // not: a snapshot may wait for the audit, and so may people.
     for (const raft::PeerProgress& peer : core_->Status().peers) {
-      if (peer.needs_snapshot || !peer.recently_active) audits_.Waive(peer.id);
+      if (peer.needs_snapshot || !peer.recently_active) {
+        audits_.Waive(peer.id, /*for_good=*/peer.needs_snapshot);
+      } else if (!KV739_PLANTED(C4_silent_once_is_left_out)) {
+        audits_.Await(peer.id);
+      }
     }
   }
   if (const auto result = audits_.Poll(audit_ticks_)) EndAudit(*result, turn);

@@ -12,6 +12,14 @@ constexpr uint64_t kCacheOverhead = 64;
 // Runs whose entries were all replaced stay queued until they are evicted in
 // turn; this bounds them when the cache never fills.
 constexpr size_t kMaxCachedRuns = 65536;
+// A run of which only the end is still cached is walked entry by entry.
+constexpr uint64_t kMaxRunEntries = 4096;
+
+// Whether any of these entries is cached.
+bool CachesAny(const GroupLog& log, raft::Index first, raft::Index last) {
+  last = std::min(last, log.last());
+  return first <= last && log.Has(last) && log.At(last).cached != nullptr;
+}
 
 }  // namespace
 
@@ -137,13 +145,13 @@ void LogIndex::Retain(Location at) {
   live_bytes_ += at.bytes();
 }
 
-void LogIndex::Release(Location at) {
-  if (!at) return;
-  Usage& usage = usage_[at.segment];
-  assert(usage.records > 0);
-  --usage.records;
-  usage.bytes -= at.bytes();
-  live_bytes_ -= at.bytes();
+void LogIndex::Release(uint32_t segment, Usage gone) {
+  if (segment == 0) return;
+  Usage& usage = usage_[segment];
+  assert(usage.records >= gone.records);
+  usage.records -= gone.records;
+  usage.bytes -= gone.bytes;
+  live_bytes_ -= gone.bytes;
 }
 
 void LogIndex::Drop(Slot& slot) {
@@ -157,10 +165,21 @@ void LogIndex::Uncache(Slot& slot) {
   slot.cached.reset();
 }
 
+void LogIndex::UncacheTo(raft::GroupId group, raft::Index index) {
+  const auto it = groups_.find(group);
+  if (it == groups_.end()) return;
+  // The oldest go first, so none is cached below one that is not.
+  GroupLog& log = it->second;
+  for (; log.Has(index) && log.At(index).cached != nullptr; index = index - 1) {
+    Uncache(log.At(index));
+  }
+}
+
 void LogIndex::Remember(raft::GroupId group, raft::Index index) {
   if (!cached_runs_.empty()) {
     CachedRun& run = cached_runs_.back();
-    if (run.group == group && run.first + run.count == index) {
+    if (run.group == group && run.first + run.count == index &&
+        run.count < kMaxRunEntries) {
       ++run.count;
       return;
     }
@@ -172,10 +191,13 @@ void LogIndex::Evict() {
   while (!cached_runs_.empty() && (cached_bytes_ > cache_limit_ ||
                                    cached_runs_.size() > kMaxCachedRuns)) {
     CachedRun& run = cached_runs_.front();
-    auto it = groups_.find(run.group);
-    if (it != groups_.end() && it->second.Has(run.first)) {
-      Uncache(it->second.At(run.first));
+    const GroupLog* const log = Find(run.group);
+    if (log == nullptr ||
+        !CachesAny(*log, run.first, run.first + (run.count - 1))) {
+      cached_runs_.pop_front();
+      continue;
     }
+    UncacheTo(run.group, run.first);
     ++run.first;
     if (--run.count == 0) cached_runs_.pop_front();
   }
@@ -198,11 +220,20 @@ void LogIndex::CutTo(GroupLog& log, raft::Index index) {
   const raft::Index first = log.start.index;
   const uint64_t count =
       std::min<uint64_t>(index > first ? index - first : 0, log.slots.size());
-  for (uint64_t i = 0; i < count; ++i) {
-    log.bytes -= log.slots.front().at.bytes();
-    Drop(log.slots.front());
-    log.slots.pop_front();
+  // Millions may go while writers wait: a segment is looked for once.
+  const auto end = log.slots.begin() + static_cast<ptrdiff_t>(count);
+  for (auto slot = log.slots.begin(); slot != end;) {
+    const uint32_t segment = slot->at.segment;
+    Usage gone;
+    for (; slot != end && slot->at.segment == segment; ++slot) {
+      Uncache(*slot);
+      ++gone.records;
+      gone.bytes += slot->at.bytes();
+    }
+    log.bytes -= gone.bytes;
+    Release(segment, gone);
   }
+  log.slots.erase(log.slots.begin(), end);
   if (log.slots.empty()) {
     log.terms.clear();
     return;

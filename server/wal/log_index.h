@@ -71,6 +71,8 @@ class LogIndex {
                Location at);
   // All but the hard state.
   void Remove(raft::GroupId group);
+  // From here down only the files have the entries.
+  void UncacheTo(raft::GroupId group, raft::Index index);
   // Puts in a group that recovery has read.
   void Adopt(raft::GroupId group, GroupLog log);
 
@@ -106,7 +108,8 @@ class LogIndex {
   };
 
   void Retain(Location at);
-  void Release(Location at);
+  void Release(Location at) { Release(at.segment, {1, at.bytes()}); }
+  void Release(uint32_t segment, Usage gone);
   void Drop(Slot& slot);  // a slot that is about to go
   void Uncache(Slot& slot);
   void Remember(raft::GroupId group, raft::Index index);

@@ -285,6 +285,7 @@ void WalImpl::Apply(absl::Span<const GroupWrite> writes) {
     for (const raft::Entry& entry : write.entries) {
       index_.Append(write.group, entry, *at++);
     }
+    index_.UncacheTo(write.group, write.cold_to);
     if (compactions_[i] != CompactionPlan::kNone) {
       index_.Compact(write.group, *write.compact,
                      compactions_[i] == CompactionPlan::kDropsAll, *at++);

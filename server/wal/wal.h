@@ -71,6 +71,8 @@ struct GroupWrite {
   // state, should it ever come back: a vote once given is never forgotten.
   // Say a commit index of 0 with it: it means nothing without the log.
   bool remove_group = false;
+  // Entries up to here are not worth caching any more. Nothing is written.
+  raft::Index cold_to;
 
   bool empty() const {
     return !hard_state && entries.empty() && !compact && !remove_group;

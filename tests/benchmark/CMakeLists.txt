@@ -25,6 +25,10 @@ endif()
 add_executable(wal_bench wal_bench.cc)
 kv739_warnings(wal_bench)
 target_link_libraries(wal_bench PRIVATE kv739_wal RocksDB::rocksdb-shared)
+# Forms of RocksDB's files; run it by hand.
+add_executable(table_bench table_bench.cc)
+kv739_warnings(table_bench)
+target_link_libraries(table_bench PRIVATE kv739_kv absl::str_format)
 # Real servers: the log, snapshots, restarts and stops; run it by hand.
 add_executable(upkeep_bench upkeep_bench.cc upkeep_idle.cc)
 kv739_warnings(upkeep_bench)

@@ -47,6 +47,8 @@ class DamagedStore : public kv::Engine {
   absl::Status Apply(kv::Batch* batch) override { return store_->Apply(batch); }
   absl::StatusOr<bool> Get(absl::string_view key,
                            std::string* value) const override;
+  // By turns, so that leaders begin and cease to read for all.
+  bool reads_go_to_files() const override { return ++asked_ % 64 < 48; }
   std::unique_ptr<kv::View> NewView() const override;
   absl::Status Flush() override { return store_->Flush(); }
   absl::StatusOr<bool> GetDurable(absl::string_view key,
@@ -64,6 +66,7 @@ class DamagedStore : public kv::Engine {
   class Ingestion;
   kv::Engine* const store_;
   std::optional<Hole> hole_;
+  mutable uint64_t asked_ = 0;
   bool inspected_ = false;
 };
 

@@ -29,8 +29,11 @@ constexpr absl::Duration kGiveUpAfter = absl::Seconds(10);
 constexpr absl::Duration kTick = absl::Milliseconds(100);
 constexpr absl::Duration kBetweenLines = absl::Seconds(1);
 constexpr char kClear[] = "\r\x1b[K";  // to the line's begin, and empty it
-// --load does not measure: enough to keep the servers busy.
-constexpr int kLoadInFlight = 256;
+// --load does not measure: enough to keep the servers busy, which takes more
+// of small values.
+int LoadInFlight(const BenchArguments& arguments) {
+  return arguments.shape.value_size <= 64 ? 2048 : 256;
+}
 // Threads share loops, so that they seldom wait for each other's bookkeeping
 // and histograms do not multiply with them.
 constexpr int kMaxLoops = 16;
@@ -155,8 +158,8 @@ absl::Status Run::ReadBounds() {
 
 absl::Status Run::Open() {
   if (async_ != nullptr) return absl::OkStatus();
-  const int places =
-      std::max(arguments_.in_flight, arguments_.load ? kLoadInFlight : 1);
+  const int places = std::max(arguments_.in_flight,
+                              arguments_.load ? LoadInFlight(arguments_) : 1);
   if (arguments_.target == "etcd") {
     absl::StatusOr<EtcdTarget> etcd =
         NewEtcdTarget(arguments_.endpoints, timeout_, places);
@@ -194,13 +197,13 @@ bool Run::Load() {
   const std::unique_ptr<Source> source =
       NewFillSource(arguments_.shape, &keys_, &values_, arguments_.seed);
   LoopOptions options;
-  options.in_flight = kLoadInFlight;
+  options.in_flight = LoadInFlight(arguments_);
   options.begin = NowNanos();
   options.measure_from = options.begin;
   options.end = LoadLoop::kNever;
   Driver driver(loader_ != nullptr ? loader_.get() : async_.get(),
                 std::make_unique<LoadLoop>(options, source.get()),
-                kLoadInFlight);
+                LoadInFlight(arguments_));
   driver.Start();
   Watch(&driver, {options.begin, options.begin, options.end},
         [this](uint64_t ops) {

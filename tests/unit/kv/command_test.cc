@@ -166,5 +166,23 @@ TEST(Command, RandomAndDamagedBytesDecodeToThemselvesOrNotAtAll) {
   EXPECT_GT(decoded, 1000);
 }
 
+TEST(CommandWithOldValue, HasOneForm) {
+  Command put{
+      .op = Op::kPut, .key = "k", .value = "v", .old = OldValue{true, "was"}};
+  const std::string front("\2\1\0\0\0\0\0\0\0\0\0\1k\1v", 15);
+  const std::string bytes = EncodeCommand(put);
+  EXPECT_EQ(bytes, front + "\1\3was");
+  EXPECT_EQ(DecodeCommand(bytes)->old->bytes, "was");
+  for (size_t size = 0; size < bytes.size(); ++size) {
+    EXPECT_FALSE(DecodeCommand(bytes.substr(0, size)).ok()) << size;
+  }
+  EXPECT_FALSE(DecodeCommand(front + "\2\3was").ok());
+  put.old = OldValue();
+  EXPECT_EQ(EncodeCommand(put), front + '\0');
+  EXPECT_FALSE(DecodeCommand(front + '\0')->old->existed);
+  put.op = Op::kAppend;
+  EXPECT_FALSE(DecodeCommand(EncodeCommand(put)).ok());
+}
+
 }  // namespace
 }  // namespace kv739::kv

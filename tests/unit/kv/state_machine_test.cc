@@ -661,5 +661,19 @@ TEST_P(StateMachineTest, KeysThatAreReadTogetherAreAsEachAlone) {
   EXPECT_EQ(all, "1@1 -@0 @2 -@0 1@1 ");
 }
 
+TEST(HashJobTest, StepsComeToTheHashOfTheStateAtItsStart) {
+  TestGroup group(TestEngine::Kind::kBuffered);
+  for (int n = 0; n < 10; ++n) group.Do(Op::kPut, std::to_string(n), "v");
+  const StateMachine::StateHash whole = *group.machine().Hash();
+  const auto job = group.machine().BeginHash();
+  uint64_t steps = 1;
+  for (; job->Step(1); ++steps) {
+    group.Do(Op::kDelete, std::to_string(steps));
+    ASSERT_TRUE(group.engine().Flush().ok());
+  }
+  EXPECT_EQ(steps, whole.records);
+  EXPECT_EQ(job->Run()->hash, whole.hash);
+}
+
 }  // namespace
 }  // namespace kv739::kv

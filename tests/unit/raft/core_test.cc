@@ -268,6 +268,30 @@ std::vector<Entry> Entries(uint64_t first, uint64_t last) {
   return entries;
 }
 
+TEST(Fetch, EntriesStayInMemoryWhileAFollowerLacksThem) {
+  State state;
+  state.options.cached_tail = 2;
+  CoreUnderTest core(state);
+  core.BecomeLeader();
+  core.AcknowledgeAll({3});
+  for (int i = 0; i < 19; ++i) core.Propose();
+  core.Turn();
+  core.AcknowledgeAll({3});
+  const auto sent = To<AppendEntries>(2, core.Answer(2, Ack(1, 1)));
+  EXPECT_TRUE(core.fetch.empty());
+  ASSERT_EQ(sent.size(), 1u);
+  const auto users = [&](size_t index) {
+    return sent[0].entries.at(index - 2).data.use_count();
+  };
+  EXPECT_EQ(users(18), users(19));
+  core.Answer(2, Ack(1, 20));
+  core.Propose();
+  core.Turn();
+  core.AcknowledgeAll({3});
+  EXPECT_EQ(core->cold_to(), Index(18));
+  EXPECT_EQ(users(18), users(19) - 1);
+}
+
 TEST(Fetch, OldEntriesAreAskedForWithinTheWindow) {
   CoreUnderTest core = LongLog();
   EXPECT_TRUE(core.fetch.empty());

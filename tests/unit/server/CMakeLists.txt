@@ -10,7 +10,8 @@ kv739_unity(kv739_host_cluster)
 kv739_no_exceptions(kv739_host_cluster)
 target_link_libraries(kv739_host_cluster PUBLIC kv739_server kv739_fake_disk GTest::gtest)
 
-set(replica_tests replica/write_gathering_test.cc replica/retreat_test.cc replica/audit_test.cc
+set(replica_tests replica/old_values_test.cc
+  replica/write_gathering_test.cc replica/retreat_test.cc replica/audit_test.cc
   replica/replica_store_test.cc replica/slot_mover_test.cc replica/slot_message_test.cc
   base/disk_monitor_test.cc)
 kv739_tests(server_host_tests

@@ -177,5 +177,31 @@ TEST_P(ValueCacheTest, ASnapshotCountsFromTheMomentThatItIsBelow) {
   });
 }
 
+TEST(WhereReadsGo, TheBufferKnowsOfTheLatest) {
+  const auto engine = NewBufferedEngine(NewMemoryEngine(), {});
+  const auto batch = engine->NewBatch();
+  batch->Put("here", "v");
+  ASSERT_TRUE(engine->Apply(batch.get()).ok());
+  for (const int one_miss_in : {10, 2, 10}) {
+    std::string value;
+    for (int n = 0; n < 3000; ++n) {
+      ASSERT_TRUE(
+          engine->Get(n % one_miss_in == 0 ? "other" : "here", &value).ok());
+    }
+    EXPECT_EQ(engine->reads_go_to_files(), one_miss_in == 2);
+  }
+}
+
+TEST(BufferEstimate, OfManyRecordsIsClose) {
+  const auto engine = NewBufferedEngine(NewMemoryEngine(), {});
+  const auto batch = engine->NewBatch();
+  for (int n = 10'000; n < 50'000; ++n)
+    batch->Put(std::to_string(n), std::string(n % 101, 'v'));
+  ASSERT_TRUE(engine->Apply(batch.get()).ok());
+  const RangeEstimate estimate = engine->NewView()->Estimate("2", "4");
+  EXPECT_EQ(estimate.keys, 20'000U);
+  EXPECT_NEAR(static_cast<double>(estimate.bytes), 20'000 * 55, 20'000);
+}
+
 }  // namespace
 }  // namespace kv739::kv

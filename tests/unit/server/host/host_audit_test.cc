@@ -24,6 +24,7 @@ class HostAuditTest : public ::testing::Test {
   static HostOptions Options() {
     HostOptions options;
     options.audit.collect_ticks = 100;
+    options.audit.step_bytes = 100;
     return options;
   }
   explicit HostAuditTest(HostOptions options = Options())
@@ -249,6 +250,23 @@ TEST_F(HostAuditTest, AnAuditOfALeaderThatIsReplacedHasNoResult) {
   cluster.Tick(99);
   ASSERT_TRUE(found->has_value());
   EXPECT_EQ((*found)->status().code(), absl::StatusCode::kUnavailable);
+}
+
+TEST_F(HostAuditTest, ALongAuditWaitsForWhoWasSilentAndIsBack) {
+  for (int node = 0; node < 5; ++node) cluster.StallBackground(node, true);
+  const Found found = Ask(leader);
+  for (int follower = 1; follower < 5; ++follower) {
+    cluster.Tick(10);
+    cluster.Isolate((leader + follower) % 5, true);
+    cluster.Tick(30);
+    cluster.Isolate((leader + follower) % 5, false);
+  }
+  cluster.Tick(1000);
+  for (int node = 0; node < 5; ++node) cluster.StallBackground(node, false);
+  cluster.Tick(10);
+  ASSERT_TRUE(found->has_value() && (*found)->ok());
+  EXPECT_TRUE(absl::StrContains((**found)->Describe(), "5 of 5"))
+      << (**found)->Describe();
 }
 
 TEST_F(HostAuditTest, WritesMeanwhileChangeNothing) {

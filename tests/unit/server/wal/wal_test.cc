@@ -165,6 +165,24 @@ TEST(Wal, CacheSharesPayloadsAndIsBounded) {
   EXPECT_EQ(wal->stats().live_bytes, 0u);
 }
 
+TEST(Wal, ColdEntriesLeaveTheCacheAndAreStillRead) {
+  FakeFileSystem fs;
+  WalOptions options = Options();
+  options.cache_bytes = 5000;
+  auto wal = MustOpen(&fs, options);
+  GroupWrite write = Entries(1, 1, 4, 1000);
+  write.cold_to = Index(3);
+  ASSERT_TRUE(AppendOne(*wal, write).ok());
+  const auto read = wal->Read(kGroup, Index(3), Index(4), 5000);
+  ASSERT_TRUE(read.ok());
+  EXPECT_NE(read->front().data, write.entries[2].data);
+  EXPECT_EQ(*read->front().data, *write.entries[2].data);
+  EXPECT_EQ(read->back().data, write.entries[3].data);
+  const uint64_t one = wal->stats().cached_bytes;
+  ASSERT_TRUE(AppendOne(*wal, Entries(1, 5, 20, 1000)).ok());
+  EXPECT_EQ(wal->stats().cached_bytes, 4 * one);
+}
+
 TEST(Wal, ARemovedGroupKeepsItsVote) {
   FakeFileSystem fs;
   auto wal = MustOpen(&fs);
