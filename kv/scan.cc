@@ -76,7 +76,8 @@ class Pager {
   }
   // False: it was done often enough, the page is over.
   bool Seek(uint32_t slot, const std::string& from) {
-    if (page_->seeks == kMaxScanSeeks) {
+    if (page_->seeks == kMaxScanSeeks ||
+        (page_->seeks > 0 && request_.out_of_time && request_.out_of_time())) {
       EndAt(slot, from == request_.prefix ? "" : from);
       return false;
     }

@@ -6,6 +6,7 @@
 #define KV739_KV_SCAN_H_
 
 #include <cstdint>
+#include <functional>
 #include <string>
 #include <vector>
 
@@ -42,6 +43,9 @@ struct ScanRequest {
   bool keys_only = false;
   // The first slot behind `slot` that is not the group's.
   uint32_t end_slot = kSlotCount;
+  // If set, asked before each seek but the first: one may read a block of every
+  // file from the disk. True ends the page.
+  std::function<bool()> out_of_time;
 };
 
 struct ScanPage {

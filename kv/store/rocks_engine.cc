@@ -8,10 +8,10 @@
 #include <rocksdb/cache.h>
 #include <rocksdb/db.h>
 #include <rocksdb/filter_policy.h>
+#include <rocksdb/sst_file_manager.h>
 #include <rocksdb/table.h>
 
 #include <algorithm>
-#include <array>
 #include <atomic>
 #include <filesystem>
 #include <memory>
@@ -34,6 +34,7 @@
 #include "kv/store/rocks_file_system.h"
 #include "kv/store/rocks_ingestion.h"
 #include "kv/store/rocks_log.h"
+#include "kv/store/rocks_multi_get.h"
 #include "kv/store/rocks_read_watch.h"
 #include "kv/store/rocks_support.h"
 #include "kv/store/rocks_view.h"
@@ -67,6 +68,12 @@ constexpr size_t kBlockBytes = 4 << 10;
 constexpr uint64_t kLevelBaseBytes = uint64_t{4} << 30;
 constexpr size_t kBatchReserveBytes = 64 << 10;
 constexpr size_t kBytesPerSync = 1 << 20;
+// A merge leaves gigabytes to delete. A disk that is told of them all at once
+// (mounted with "discard") serves nobody for seconds.
+constexpr int64_t kDeletedPerSecond = 128 << 20;
+constexpr uint64_t kDeletedAtOnce = 8 << 20;
+// Of all files. What is more goes without waiting.
+constexpr double kMaxTrashShare = 0.6;
 constexpr size_t kInfoLogBytes = 16 << 20;
 constexpr size_t kInfoLogFiles = 4;
 
@@ -152,25 +159,8 @@ class RocksEngine : public Engine {
     return RocksGet(db_.get(), rocksdb::ReadOptions(), key, value);
   }
 
-  // Filters, indexes and files are gone through once for all.
   void ReadTogether(absl::Span<KeyRead> reads) const override {
-    if (reads.size() < 2) return;
-    std::array<rocksdb::Slice, kMaxReadTogether> keys;
-    std::array<rocksdb::PinnableSlice, kMaxReadTogether> values;
-    std::array<rocksdb::Status, kMaxReadTogether> statuses;
-    for (size_t n = 0; n < reads.size(); ++n) {
-      keys[n] = ToSlice(reads[n].key.bytes);
-    }
-    db_->MultiGet(rocksdb::ReadOptions(), db_->DefaultColumnFamily(),
-                  reads.size(), keys.data(), values.data(), statuses.data());
-    for (size_t n = 0; n < reads.size(); ++n) {
-      const rocksdb::Status& status = statuses[n];
-      reads[n].done = status.ok() || status.IsNotFound();
-      reads[n].found = status.ok();
-      if (reads[n].found) {
-        reads[n].value->copy()->assign(values[n].data(), values[n].size());
-      }
-    }
+    multi_get_.Read(db_.get(), reads);
   }
 
   std::unique_ptr<View> NewView() const override {
@@ -233,6 +223,7 @@ class RocksEngine : public Engine {
   const std::shared_ptr<RocksErrors> errors_;
   const std::unique_ptr<rocksdb::DB> db_;
   rocksdb::WriteOptions write_options_;
+  mutable RocksMultiGet multi_get_;
   RangeSet ingested_ranges_;
   std::atomic<uint64_t> ingestions_{0};
   std::mutex cleaned_mutex_;
@@ -290,6 +281,10 @@ rocksdb::Options MakeOptions(const std::string& dir, rocksdb::Env* env,
   // RocksDB 7.8 (docs/dependencies.md).
   o.max_background_jobs = 2;
   o.bytes_per_sync = kBytesPerSync;
+  o.sst_file_manager.reset(rocksdb::NewSstFileManager(
+      env, /*info_log=*/nullptr, /*trash_dir=*/"", kDeletedPerSecond,
+      /*delete_existing_trash=*/true, /*status=*/nullptr, kMaxTrashShare,
+      kDeletedAtOnce));
   // The log is off. These are RocksDB's defaults, written down because
   // nothing here is right with other values.
   o.two_write_queues = false;

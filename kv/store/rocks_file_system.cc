@@ -7,6 +7,7 @@
 
 #include "absl/strings/match.h"
 #include "absl/strings/string_view.h"
+#include "kv/store/rocks_multi_get.h"
 #include "kv/store/rocks_read_watch.h"
 
 namespace kv739::kv {
@@ -54,6 +55,11 @@ class RocksFileSystem::RandomAccessFile
                 IODebugContext* debug) const override {
     ReadWatch::OnRead(name_.c_str(), offset);
     return target()->Read(offset, size, options, result, scratch, debug);
+  }
+  IOStatus MultiRead(rocksdb::FSReadRequest* blocks, size_t count,
+                     const IOOptions& options, IODebugContext* debug) override {
+    if (RocksMultiGet::Orders(target(), {blocks, count})) return IOStatus::OK();
+    return target()->MultiRead(blocks, count, options, debug);
   }
 
  private:
@@ -212,10 +218,22 @@ IOStatus RocksFileSystem::CreateDirIfMissing(const std::string& path,
   return Named(target()->CreateDirIfMissing(path, options, debug));
 }
 
+bool RocksFileSystem::MayWaitAsTrash(const std::string& path) {
+  constexpr uint64_t kLargeFileBytes = 8 << 20;
+  constexpr uint64_t kRoomyBytes = uint64_t{4} << 30;
+  uint64_t size = 0;
+  return !manifest_in_doubt_ &&
+         target()->GetFileSize(path, IOOptions(), &size, nullptr).ok() &&
+         size >= kLargeFileBytes && FreeBytes() >= kRoomyBytes;
+}
+
 IOStatus RocksFileSystem::RenameFile(const std::string& from,
                                      const std::string& to,
                                      const IOOptions& options,
                                      IODebugContext* debug) {
+  if (absl::EndsWith(to, ".trash") && !MayWaitAsTrash(from)) {
+    return IOStatus::NotSupported(from, "is not to wait as trash");
+  }
   IOStatus status = Named(target()->RenameFile(from, to, options, debug));
   if (!status.ok() && IsCurrent(to)) manifest_in_doubt_ = true;
   return status;

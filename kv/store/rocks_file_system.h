@@ -10,6 +10,9 @@
 //   found too little it is not tried again before there is more.
 // - Reads are seen by ReadWatch, and a file that could not be read when it was
 //   looked at is not ingested: a link is how RocksDB takes it over.
+// - RocksDB renames a file to delete it at a pace. Where that is refused, it
+//   deletes it at once: small files, and all on a disk that is nearly full.
+// - RocksMultiGet may order blocks before they are read.
 // Threads: any.
 #ifndef KV739_KV_ROCKS_FILE_SYSTEM_H_
 #define KV739_KV_ROCKS_FILE_SYSTEM_H_
@@ -64,6 +67,7 @@ class RocksFileSystem : public rocksdb::FileSystemWrapper {
   class Directory;
 
   uint64_t FreeBytes();
+  bool MayWaitAsTrash(const std::string& path);
 
   const std::string dir_;
   const std::shared_ptr<CompactionRoom> room_;

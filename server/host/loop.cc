@@ -39,6 +39,13 @@ void Touch(Replica* replica, Turn& turn) {
   if (replica->Touch()) turn.touched.push_back(replica);
 }
 
+size_t KeysEach(size_t turn_keys, const Turn& turn) {
+  const size_t all = turn.reads_go_to_files ? (turn_keys + 3) / 4 : turn_keys;
+  // So many wait for the disk together: fewer would take no less time.
+  const size_t least = std::min(all, kv::kMaxReadTogether);
+  return std::max(all / turn.touched.size(), least);
+}
+
 // A large state takes minutes. Flushes, snapshots, moves and the end of the
 // process have their turn between the steps.
 void HashInSteps(const SnapshotContext& context, uint64_t step_bytes,
@@ -73,7 +80,7 @@ Loop::Loop(const HostOptions& options, const HostParts& parts,
       snapshots_(std::move(snapshots)),
       to_self_(std::move(to_self)),
       balance_(options.balance, options.self, random_.get()),
-      scans_(parts.engine) {
+      scans_(parts.engine, parts.clock) {
   snapshots_.options = &options_.snapshot;
   snapshots_.post = [this, gate = snapshots_.gate](raft::GroupId group,
                                                    ReplicaCall call) {
@@ -81,9 +88,7 @@ Loop::Loop(const HostOptions& options, const HostParts& parts,
     PostTo(group, std::move(call));
     gate->Leave();
   };
-  const bool waits =
-      options_.gather_from > 0 || options_.raft.hold_back_nanos > 0;
-  if (!waits || !parts_.make_timer) return;
+  if (!parts_.make_timer) return;
   timer_ = parts_.make_timer([this, gate = snapshots_.gate] {
     if (!gate->Enter()) return;
     Post(WaitEndsEvent{});
@@ -193,6 +198,8 @@ void Loop::Run(bool on_log_thread) {
     StartHashes(turn);
     GiveUp();
     CarryOut(turn);
+    // This thread looks after its sockets, or its log, before the work goes on.
+    if (turn.cut_short) return timer_->Set(turn.now_nanos);
     // The log thread leaves what came meanwhile to the turn after its next
     // sync, when there is one to do: clients wait for the sync. It comes back
     // then, so nothing is forgotten.
@@ -399,6 +406,9 @@ bool Loop::LogBusy() {
 }
 
 void Loop::FinishTurn(Turn& turn) {
+  if (turn.may_wait && !turn.touched.empty()) {
+    turn.keys_each = KeysEach(options_.turn_keys, turn);
+  }
   for (Replica* replica : turn.touched) {
     replica->Untouch();
     Activate(replica);

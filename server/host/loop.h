@@ -44,7 +44,7 @@ struct FetchedEvent {
   std::vector<raft::Entry> entries;
 };
 struct WakeEvent {};  // nothing but a turn
-// Writes have waited for others long enough.
+// Writes have waited for others long enough, or a turn has left work.
 struct WaitEndsEvent {};
 // Anything rare: runs with the loop owned.
 using CallEvent = absl::AnyInvocable<void(Turn&)>;
@@ -213,7 +213,8 @@ class Loop {
   // What replicas that are gone have voted; in the log too.
   absl::flat_hash_map<raft::GroupId, raft::HardState> hard_states_;
   // Groups whose writes wait for the end of the log write under way, or for
-  // others, or whose leader holds entries back.
+  // others, or whose leader holds entries back, or that a turn has left work
+  // of.
   std::vector<raft::GroupId> waiting_;
   uint64_t timer_set_ = 0;  // when it rings; 0: it does not
   LoopStats stats_;

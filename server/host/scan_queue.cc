@@ -1,5 +1,6 @@
 #include "server/host/scan_queue.h"
 
+#include <functional>
 #include <string>
 #include <utility>
 
@@ -11,10 +12,13 @@ namespace {
 constexpr char kStopping[] = "the server is stopping";
 
 Reply ServeOne(const kv::StateMachine& machine, const kv::View& view,
-               const Operation& scan, Turn& turn) {
+               const Operation& scan, std::function<bool()> out_of_time,
+               Turn& turn) {
+  kv::ScanRequest request = *scan.scan;
+  request.out_of_time = std::move(out_of_time);
   Reply reply;
   auto page = std::make_shared<kv::ScanPage>();
-  const absl::Status status = machine.Scan(view, *scan.scan, page.get());
+  const absl::Status status = machine.Scan(view, request, page.get());
   if (status.ok() && !page->served) {
     reply.code = ReplyCode::kWrongGroup;
     reply.message = kSlotNotHere;
@@ -71,12 +75,19 @@ bool ScanQueue::Serve(Turn& turn) {
   if (taken.empty()) return false;
   // Later than all of them came.
   const std::unique_ptr<kv::View> view = engine_->NewView();
+  const auto out_of_time = [this, end = clock_->MonotonicNanos() + kTurnNanos] {
+    return clock_->MonotonicNanos() >= end;
+  };
   for (uint64_t work = 0; !taken.empty() && work < kTurnWork;) {
     Waiting& next = taken.front();
-    Reply reply = ServeOne(*next.machine, *view, next.scan, turn);
+    Reply reply = ServeOne(*next.machine, *view, next.scan, out_of_time, turn);
     work += reply.page != nullptr ? reply.page->work() : 1;
     turn.Answer(next.scan, std::move(reply));
     taken.pop_front();
+    if (out_of_time()) {
+      turn.cut_short = turn.may_wait;
+      break;
+    }
   }
   const std::lock_guard lock(mutex_);
   if (closed_) {

@@ -14,6 +14,7 @@
 
 #include "kv/state_machine.h"
 #include "kv/store/engine.h"
+#include "server/base/clock.h"
 #include "server/base/operation.h"
 #include "server/replica/replica.h"
 
@@ -24,10 +25,13 @@ class ScanQueue {
   // Of one turn, in keys or their like (kv::ScanPage::work()): a millisecond
   // or two. The page with which it is reached is served to its end.
   static constexpr uint64_t kTurnWork = 2048;
+  // The same from a disk can take seconds. This ends the page too.
+  static constexpr uint64_t kTurnNanos = 20'000'000;
   // So many wait at most; beyond it OVERLOADED.
   static constexpr size_t kMaxWaiting = 1024;
 
-  explicit ScanQueue(const kv::Engine* engine) : engine_(engine) {}
+  ScanQueue(const kv::Engine* engine, const Clock* clock)
+      : engine_(engine), clock_(clock) {}
 
   void Add(std::shared_ptr<const kv::StateMachine> machine, Operation scan,
            Turn& turn);
@@ -46,6 +50,7 @@ class ScanQueue {
                      Turn& turn);
 
   const kv::Engine* const engine_;
+  const Clock* const clock_;
   mutable std::mutex mutex_;  // guards what follows
   std::deque<Waiting> waiting_;
   bool closed_ = false;

@@ -112,22 +112,7 @@ void Replica::Request(Operation operation, Turn& turn) {
   if (KV739_PLANTED(R1_scan_not_confirmed) && operation.kind == OpKind::kScan) {
     operation.kind = OpKind::kScanStale;
   }
-  switch (operation.kind) {
-    case OpKind::kGetStale:
-    case OpKind::kScanStale: {
-      ReadyReads ready;
-      ready.machine = machine_;
-      ready.reads.push_back(std::move(operation));
-      turn.reads.push_back(std::move(ready));
-      return;
-    }
-    case OpKind::kGet:
-    case OpKind::kScan:
-      requested_reads_.push_back(std::move(operation));
-      return;
-    default:
-      break;
-  }
+  if (IsRead(operation.kind)) return RequestRead(std::move(operation), turn);
   // It would take the key for its own.
   if (operation.by_session && machine_->slots() == nullptr) {
     Reply reply = Refusal(operation, ReplyCode::kUnavailable,
@@ -146,7 +131,21 @@ void Replica::Request(Operation operation, Turn& turn) {
     turn.Answer(operation, std::move(reply));
     return;
   }
-  requested_writes_.push_back(std::move(operation));
+  requested_writes_.Add(std::move(operation));
+}
+
+void Replica::RequestRead(Operation&& read, Turn& turn) {
+  if (readable_.size() >= options_.raft.max_pending_reads) {
+    Reply reply =
+        Refusal(read, ReplyCode::kOverloaded,
+                absl::StrCat("more than ", options_.raft.max_pending_reads,
+                             " reads wait in this group"));
+    turn.Answer(read, std::move(reply));
+  } else if (IsStale(read.kind)) {
+    readable_.Add(std::move(read));
+  } else {
+    requested_reads_.push_back(std::move(read));
+  }
 }
 
 void Replica::Persisted(const raft::PersistedPosition& position) {
@@ -163,6 +162,8 @@ void Replica::Step(raft::NodeId from, raft::Message message) {
   if (append != nullptr && append->previous.index < kv::kFirstPosition.index) {
     return;
   }
+  // The leader sends them again, and slows down if a majority is so far behind.
+  if (append != nullptr && behind_ticks_ >= kBehindTicks) return;
   // Who does not know its group yet has no vote in it: it may have been here
   // before and have forgotten, with its log, what it acknowledged. Whoever asks
   // goes by an old configuration, in which it still counts; a member that is to
@@ -271,7 +272,8 @@ void Replica::WatchNodes(const NodePulse& nodes) {
 bool Replica::HasNoDuties() const {
   const bool requests = !requested_writes_.empty() ||
                         !requested_reads_.empty() || !pending_.empty() ||
-                        !unconfirmed_.empty() || !confirmed_.empty();
+                        !unconfirmed_.empty() || !confirmed_.empty() ||
+                        !readable_.empty();
   // A report that is sent again has time.
   const bool audits = audits_.open() || audit_duty_.running() ||
                       !audit_waiters_.empty() || !next_audit_waiters_.empty();
@@ -299,12 +301,8 @@ void Replica::Retire(Turn& turn) {
 }
 
 void Replica::AbandonAll(Turn& turn) {
-  for (Operation& operation : requested_writes_) {
-    Reply reply =
-        Refusal(operation, ReplyCode::kUnavailable, "the server is stopping");
-    turn.Answer(operation, std::move(reply));
-  }
-  requested_writes_.clear();
+  RefuseAll(requested_writes_.Take(), "the server is stopping", turn);
+  RefuseAll(readable_.Take(), "the server is stopping", turn);
   RefuseReads("the server is stopping", turn);
   FailPending(turn);
   StopAudits("the server is stopping");
@@ -325,12 +323,14 @@ absl::Status Replica::Finish(Turn& turn) {
   if (!advanced.ok()) return advanced;
   // Applying can make more ready (a leader's commit follows from what it has
   // applied only rarely), so go on until nothing is left.
+  size_t allowed = turn.keys_each;
   do {
     TakeReady(turn);
-    absl::Status status = ApplyCommitted(turn);
+    absl::Status status = ApplyCommitted(&allowed, turn);
     if (!status.ok()) return status;
     LookAtSlots(turn);
   } while (core_->HasReady());
+  if (!apply_behind_) behind_ticks_ = 0;
   ReleaseReads(turn);
   CheckTransfer();
   const uint64_t held_back_until = core_->HeldBackUntil();
@@ -342,7 +342,7 @@ bool Replica::MayGather(Turn& turn) {
   if (!core_->IsLeader()) return false;
   if (requested_writes_.size() > kMaxGathered) return false;
   uint64_t bytes = 0;
-  for (const Operation& operation : requested_writes_) {
+  for (const Operation& operation : requested_writes_.waiting()) {
     bytes += operation.value.size();
   }
   if (bytes > kMaxGatheredBytes) return false;
@@ -357,7 +357,7 @@ bool Replica::MayGather(Turn& turn) {
 }
 
 absl::StatusOr<raft::LogPosition> Replica::ProposeWrites(
-    const std::vector<Operation>& writes, const Turn& turn) {
+    const std::vector<Operation>& writes, bool reads_for_all) {
   std::vector<kv::Command> commands;
   commands.reserve(writes.size());
   const uint64_t wall = clock_->WallMillis();
@@ -367,8 +367,6 @@ absl::StatusOr<raft::LogPosition> Replica::ProposeWrites(
   const auto end = [this] {
     return raft::LogPosition{core_->term(), core_->last_index()};
   };
-  const bool reads_for_all = turn.reads_go_to_files && core_->IsLeader() &&
-                             maps_->Get()->feature_level >= 1;
   std::vector<kv::Value> attached;
   if (reads_for_all) {
     attached = old_values_.Attach(*machine_, end(), absl::MakeSpan(commands));
@@ -389,9 +387,18 @@ absl::StatusOr<raft::LogPosition> Replica::ProposeWrites(
 // a batch waits to be worth its while.
 void Replica::ProposeRequested(Turn& turn) {
   if (requested_writes_.empty() || MayGather(turn)) return;
-  std::vector<Operation> writes = std::exchange(requested_writes_, {});
+  const bool reads_for_all = turn.reads_go_to_files && core_->IsLeader() &&
+                             maps_->Get()->feature_level >= 1;
+  std::vector<Operation> writes =
+      requested_writes_.Take(reads_for_all ? turn.keys_each : SIZE_MAX);
+  if (!requested_writes_.empty()) {
+    turn.cut_short = true;
+    std::erase_if(writes,
+                  [&](Operation& write) { return turn.RefuseIfLate(write); });
+    if (writes.empty()) return;
+  }
   turn.stats->proposals_per_turn.Observe(writes.size());
-  const auto position = ProposeWrites(writes, turn);
+  const auto position = ProposeWrites(writes, reads_for_all);
   if (!position.ok()) {
     for (Operation& operation : writes) {
       Reply reply = absl::IsFailedPrecondition(position.status())
@@ -508,10 +515,12 @@ void Replica::ReleaseReads(Turn& turn) {
   const raft::Index applied = core_->applied();
   while (!confirmed_.empty() && (confirmed_.front().first <= applied ||
                                  KV739_PLANTED(R5_read_before_it_is_applied))) {
-    turn.reads.push_back(
-        ReadyReads{machine_, std::move(confirmed_.front().second)});
+    readable_.Add(std::move(confirmed_.front().second));
     confirmed_.pop_front();
   }
+  if (readable_.empty()) return;
+  turn.reads.push_back(ReadyReads{machine_, readable_.Take(turn.keys_each)});
+  if (!readable_.empty()) turn.cut_short = true;
 }
 
 void Replica::CheckTransfer() {
@@ -539,6 +548,7 @@ ReplicaStats Replica::Stats() const {
       stats.core.last_index.value() + 1 - stats.core.first_index.value();
   stats.sessions = machine_->session_count();
   stats.pending_proposals = pending_.size();
+  stats.pending_reads = readable_.size();
   for (const auto& [id, reads] : unconfirmed_) {
     stats.pending_reads += reads.size();
   }

@@ -28,6 +28,7 @@
 #include "server/peer/transport.h"
 #include "server/replica/audit.h"
 #include "server/replica/old_values.h"
+#include "server/replica/operation_queue.h"
 #include "server/replica/replica_options.h"
 #include "server/replica/slot_mover.h"
 #include "server/replica/slot_tallies.h"
@@ -120,10 +121,11 @@ class Replica {
   // into the turn, applies what is committed, releases reads.
   absl::Status Finish(Turn& turn);
   // True when writes have begun to wait, for the log write under way to end or
-  // for others, or entries for followers: Finish() must come then, after
-  // LookAgain().
+  // for others, or entries for followers, or anything for another turn:
+  // Finish() must come then, after LookAgain().
   bool BeganToWait() {
-    return (!requested_writes_.empty() || core_->HeldBackUntil() > 0) &&
+    return (!requested_writes_.empty() || !readable_.empty() || apply_behind_ ||
+            core_->HeldBackUntil() > 0) &&
            !std::exchange(waits_, true);
   }
   void LookAgain() { waits_ = false; }
@@ -151,6 +153,9 @@ class Replica {
   // After so many ticks in which nothing could be applied nobody waits for it
   // any more.
   static constexpr uint32_t kStalledTicks = 150;
+  // Who has not caught up with what is committed for so many ticks takes no
+  // more entries until it has: they would fill its memory.
+  static constexpr uint32_t kBehindTicks = 10;
   // Entries that are applied in one batch. A larger one has left the
   // processor's caches before it is done, and costs more per entry.
   static constexpr size_t kMaxApplied = 64;
@@ -175,12 +180,13 @@ class Replica {
   void WatchNodes(const NodePulse& nodes);
   void ProposeRequested(Turn& turn);
   absl::StatusOr<raft::LogPosition> ProposeWrites(
-      const std::vector<Operation>& writes, const Turn& turn);
+      const std::vector<Operation>& writes, bool reads_for_all);
   bool MayGather(Turn& turn);
   void StartReads(Turn& turn);
   void TakeReady(Turn& turn);
   void OnSoftState(const raft::SoftState& soft, Turn& turn);
-  absl::Status ApplyCommitted(Turn& turn);
+  // Up to `*allowed` entries, which it counts down.
+  absl::Status ApplyCommitted(size_t* allowed, Turn& turn);
   absl::Status OnApplyFailed(const absl::Status& status, Turn& turn);
   void TickStall();
   // Nothing will be applied soon, so what waits for it is refused.
@@ -194,8 +200,11 @@ class Replica {
   void FailPending(Turn& turn);
   // Writes up to `index` whose outcome a snapshot hides.
   void FailPendingTo(raft::Index index, Turn& turn);
-  // All reads that wait.
+  // All reads that wait for a round or for entries.
   void RefuseReads(const std::string& why, Turn& turn);
+  void RefuseAll(std::vector<Operation> operations, const std::string& why,
+                 Turn& turn);
+  void RequestRead(Operation&& read, Turn& turn);
   // Tells the node of a map that the directory has got.
   void TellDirectory();
   void CheckTransfer();
@@ -239,7 +248,7 @@ class Replica {
   bool retired_ = false;
 
   // Of this turn, and of those before it while they gather.
-  std::vector<Operation> requested_writes_;
+  OperationQueue requested_writes_;
   WriteGathering gathered_;
   OldValues old_values_;
   bool waits_ = false;  // the loop has it among those in which something waits
@@ -249,6 +258,8 @@ class Replica {
   bool apply_stalled_ = false;              // the store takes nothing now
   uint32_t stalled_ticks_ = 0;              // since when, while entries wait
   std::string stalled_by_;
+  bool apply_behind_ = false;  // the last turn has left entries
+  uint32_t behind_ticks_ = 0;  // since one has not
   // An entry needs what cannot be read. Cleared by a rebuilt state.
   bool apply_damaged_ = false;
 
@@ -256,6 +267,7 @@ class Replica {
   absl::flat_hash_map<raft::ReadId, std::vector<Operation>> unconfirmed_;
   // Confirmed, waiting for applied() to reach the index; ascending.
   std::deque<std::pair<raft::Index, std::vector<Operation>>> confirmed_;
+  OperationQueue readable_;  // waiting for nothing but a turn
 
   AuditLeader audits_;
   AuditDuty audit_duty_;

@@ -119,18 +119,21 @@ void Replica::FailPendingTo(raft::Index index, Turn& turn) {
   }
 }
 
+void Replica::RefuseAll(std::vector<Operation> operations,
+                        const std::string& why, Turn& turn) {
+  for (Operation& operation : operations) {
+    Reply reply = Refusal(operation, ReplyCode::kUnavailable, why);
+    turn.Answer(operation, std::move(reply));
+  }
+}
+
 void Replica::RefuseReads(const std::string& why, Turn& turn) {
-  auto refuse = [&](std::vector<Operation>& reads) {
-    for (Operation& operation : reads) {
-      Reply reply = Refusal(operation, ReplyCode::kUnavailable, why);
-      turn.Answer(operation, std::move(reply));
-    }
-    reads.clear();
-  };
-  refuse(requested_reads_);
-  for (auto& [id, reads] : unconfirmed_) refuse(reads);
+  RefuseAll(std::exchange(requested_reads_, {}), why, turn);
+  for (auto& [id, reads] : unconfirmed_) RefuseAll(std::move(reads), why, turn);
   unconfirmed_.clear();
-  for (auto& [index, reads] : confirmed_) refuse(reads);
+  for (auto& [index, reads] : confirmed_) {
+    RefuseAll(std::move(reads), why, turn);
+  }
   confirmed_.clear();
 }
 

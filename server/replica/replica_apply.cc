@@ -1,4 +1,5 @@
 // What is committed becomes state, or waits until it can.
+#include <algorithm>
 #include <iterator>
 #include <string>
 #include <utility>
@@ -28,16 +29,21 @@ absl::Status Replica::OnApplyFailed(const absl::Status& status, Turn& turn) {
   return absl::OkStatus();
 }
 
-absl::Status Replica::ApplyCommitted(Turn& turn) {
-  apply_stalled_ = false;
+absl::Status Replica::ApplyCommitted(size_t* allowed, Turn& turn) {
+  apply_stalled_ = apply_behind_ = false;
   if (snapshots_->applying_stopped() || apply_damaged_) return absl::OkStatus();
   if (KV739_PLANTED(C5_followers_do_not_apply) && !core_->IsLeader()) {
     return absl::OkStatus();
   }
   while (!unapplied_.empty()) {
+    if (*allowed == 0) {
+      turn.cut_short = apply_behind_ = true;
+      break;
+    }
     // One batch of what is there; the core bounds it too (max_apply_bytes). It
     // ends where the state is to be hashed.
-    const AuditBatch batch = NextAuditBatch(unapplied_, kMaxApplied);
+    const AuditBatch batch =
+        NextAuditBatch(unapplied_, std::min(*allowed, kMaxApplied));
     const auto end = unapplied_.begin() + static_cast<ptrdiff_t>(batch.count);
     std::vector<raft::Entry> entries(
         std::make_move_iterator(unapplied_.begin()),
@@ -52,6 +58,7 @@ absl::Status Replica::ApplyCommitted(Turn& turn) {
       return OnApplyFailed(status, turn);
     }
     unapplied_.erase(unapplied_.begin(), end);
+    *allowed -= entries.size();
     turn.stats->entries_per_apply.Observe(entries.size());
     turn.now_nanos = clock_->MonotonicNanos();
     if (batch.slots) {
@@ -75,6 +82,7 @@ void Replica::TellDirectory() {
 }
 
 void Replica::TickStall() {
+  if (apply_behind_) ++behind_ticks_;
   stalled_ticks_ = apply_stalled_ ? stalled_ticks_ + 1 : 0;
   if (stalled_ticks_ == 0) {
     snapshots_->OnStalled("");

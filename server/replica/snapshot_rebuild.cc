@@ -172,6 +172,7 @@ void ReplicaSnapshots::LeaveService(Fault fault, Turn& turn) {
   offers_.Clear();
   replica_->core_->SetFit(false);
   replica_->RefuseReads(fault_.what, turn);
+  replica_->RefuseAll(replica_->readable_.Take(), fault_.what, turn);
 }
 
 void ReplicaSnapshots::ReturnToService() {

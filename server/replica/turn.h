@@ -78,6 +78,10 @@ struct Turn {
   void WakeAt(uint64_t nanos) {
     if (wake_at == 0 || nanos < wake_at) wake_at = nanos;
   }
+  // Each replica's share of HostOptions::turn_keys, and whether one had more to
+  // do: there is another turn at once then.
+  size_t keys_each = SIZE_MAX;
+  bool cut_short = false;
   std::vector<Replica*> touched;  // each once
   absl::flat_hash_map<raft::NodeId, std::vector<GroupMessage>> outbox;
   std::vector<wal::GroupWrite> writes;

@@ -222,6 +222,8 @@ absl::Status SimServer::StartHost(std::vector<server::HostedReplica> replicas) {
                         p.has(Fault::kShortWalk) || p.has(Fault::kPoorMajority);
   options.audit.interval_ticks = compares ? 250 : 15'000;
   options.audit.step_bytes = 32 * (p.value_bytes + uint64_t{64});
+  // So few that the few clients of a run leave work for other turns.
+  if (p.gather_from == 2) options.turn_keys = 4;
   options.raft.cached_tail = 16;
   options.mover.page_bytes = p.move_page_bytes;
   options.mover.bytes_per_second = p.move_bytes_per_s;

@@ -196,6 +196,17 @@ TEST_P(ScanTest, APrefixThatMatchesNothingIsLookedForInBoundedPages) {
   }
 }
 
+TEST_P(ScanTest, PagesThatAreOutOfTimeEndEarlyAndStillLeadToAllKeys) {
+  for (int i = 0; i < 200; ++i) Put(absl::StrCat("key", i), "v");
+  for (const char* prefix : {"a", "z", "key1"}) {
+    ScanRequest request;
+    request.prefix = prefix;
+    request.out_of_time = [] { return true; };
+    EXPECT_EQ(Page(request).seeks, 1u);
+    EXPECT_EQ(All(request), ModelFrom(request)) << prefix;
+  }
+}
+
 TEST_P(ScanTest, EndsBeforeASlotOfAnotherGroup) {
   for (int i = 0; i < 2000; ++i) Put(absl::StrCat("key", i), "v");
   ScanRequest request;

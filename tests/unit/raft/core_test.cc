@@ -247,11 +247,15 @@ TEST(Flow, ASilentFollowerIsOnlyProbed) {
 
 // ---- entries that are no longer in memory, or in the log ----
 
-// A leader of 20 committed entries with the last few in memory.
-CoreUnderTest LongLog() {
+State FewInMemory() {
   State state;
   state.options.max_cached_bytes = 3 * (1 + kEntryOverhead);
   state.options.max_append_entries = 4;
+  return state;
+}
+
+// A leader of 20 committed entries, which node 2 lacks.
+CoreUnderTest LongLog(const State& state = FewInMemory()) {
   CoreUnderTest core(state);
   core.BecomeLeader();
   core.AcknowledgeAll({3});
@@ -271,12 +275,7 @@ std::vector<Entry> Entries(uint64_t first, uint64_t last) {
 TEST(Fetch, EntriesStayInMemoryWhileAFollowerLacksThem) {
   State state;
   state.options.cached_tail = 2;
-  CoreUnderTest core(state);
-  core.BecomeLeader();
-  core.AcknowledgeAll({3});
-  for (int i = 0; i < 19; ++i) core.Propose();
-  core.Turn();
-  core.AcknowledgeAll({3});
+  CoreUnderTest core = LongLog(state);
   const auto sent = To<AppendEntries>(2, core.Answer(2, Ack(1, 1)));
   EXPECT_TRUE(core.fetch.empty());
   ASSERT_EQ(sent.size(), 1u);

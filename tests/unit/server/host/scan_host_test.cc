@@ -195,7 +195,9 @@ TEST(ScanHost, AFloodIsServedInSeveralTurns) {
 }
 
 TEST(ScanHost, TooManyThatWaitAreRefused) {
-  HostCluster cluster(3);
+  HostOptions options;
+  options.turn_keys = 2 * ScanQueue::kMaxWaiting;  // all come in one turn
+  HostCluster cluster(3, options);
   Fill(cluster, 300);
   const int leader = cluster.ElectLeader(kGroup);
   cluster.Tick(20);
