@@ -17,7 +17,7 @@ constexpr size_t kNamedPlaces = 8;
 using Json = nlohmann::ordered_json;
 
 std::string RoleOf(const GroupView& group, const MemberView& member) {
-  if (group.leader == member.server) return "leader";
+  if (group.leader == member.server && member.reachable) return "leader";
   if (member.learner) return "learner";
   return member.place;  // voter, joining, leaving
 }
@@ -71,7 +71,7 @@ MembersView BuildMembers(const ClusterAnswers& answers,
     if (node.state() != v1::LEFT) {
       for (const GroupView& group : cluster.groups) {
         for (const MemberView& member : group.members) {
-          if (member.server != row.address) continue;
+          if (member.node != row.id) continue;
           row.places.push_back({group.id, RoleOf(group, member)});
         }
       }

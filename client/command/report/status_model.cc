@@ -33,7 +33,15 @@ class Index {
   }
   const ServerAnswer* Answer(uint64_t node) const {
     const auto found = by_node_.find(node);
-    return found == by_node_.end() ? nullptr : found->second;
+    return found == by_node_.end() || IsReplaced(node) ? nullptr
+                                                       : found->second;
+  }
+  // Another node of the map answers at its address.
+  bool IsReplaced(uint64_t node) const {
+    const auto found = by_node_.find(node);
+    if (found == by_node_.end() || !found->second->status.ok()) return false;
+    const uint64_t there = found->second->response.node();
+    return there != node && Address(there) == Address(node);
   }
   std::string Address(uint64_t node) const {
     const auto found = nodes_.find(node);
@@ -111,6 +119,7 @@ MemberView BuildMember(const Index& index, const v1::Group& map_group,
                        uint64_t node) {
   const uint64_t group = map_group.id();
   MemberView member;
+  member.node = node;
   member.place = !Has(map_group.members(), node) ? "joining"
                  : IsTarget(map_group, node)     ? "voter"
                                                  : "leaving";
@@ -121,8 +130,9 @@ MemberView BuildMember(const Index& index, const v1::Group& map_group,
                  answer->response.problems().empty();
   if (!member.reachable) {
     member.state = "unreachable";
-    member.reason = answer == nullptr ? "not in the map"
-                                      : std::string(answer->status.message());
+    member.reason = index.IsReplaced(node) ? "a new server has its address"
+                    : answer == nullptr    ? "not in the map"
+                                        : std::string(answer->status.message());
     return member;
   }
   const v1::ReplicaStatus* replica = FindReplica(answer, group);
@@ -170,19 +180,19 @@ void AddLeadersKnowledge(const Index& index, const v1::Group& group,
   if (leader.last_index() + 1 > leader.first_index()) {
     view->log_entries = leader.last_index() + 1 - leader.first_index();
   }
-  std::map<std::string, const v1::PeerStatus*> peers;
+  std::map<uint64_t, const v1::PeerStatus*> peers;
   for (const v1::PeerStatus& peer : leader.peers()) {
-    peers[index.Address(peer.node())] = &peer;
+    peers[peer.node()] = &peer;
   }
   for (MemberView& member : view->members) {
-    if (member.server == view->leader) {
+    if (member.node == leader_node) {
       member.lag = 0;
       member.match = leader.last_index();
       member.heard = true;
       continue;
     }
     if (member.state == "leader") member.state = "deposed leader";
-    const auto peer = peers.find(member.server);
+    const auto peer = peers.find(member.node);
     if (peer == peers.end()) continue;
     const uint64_t last = leader.last_index();
     member.match = peer->second->match();
@@ -194,9 +204,10 @@ void AddLeadersKnowledge(const Index& index, const v1::Group& group,
       if (member.state == "follower") member.state = "learner";
     }
     if (!member.heard) member.silent_ms = peer->second->silent_ms();
-    if (member.reachable && !member.heard) {
-      problems->push_back(absl::StrCat("the leader of group ", view->id,
-                                       " does not hear ", member.server));
+    if ((member.reachable || index.IsReplaced(member.node)) && !member.heard) {
+      problems->push_back(absl::StrCat(
+          "the leader of group ", view->id, " does not hear ", member.server,
+          member.reachable ? "" : ": ", member.reason));
     }
   }
   view->joint = !leader.outgoing().empty();
@@ -205,10 +216,10 @@ void AddLeadersKnowledge(const Index& index, const v1::Group& group,
   }
   for (const uint64_t voter :
        leader.voters().empty() ? group.members() : leader.voters()) {
-    view->voters.push_back(index.Address(voter));
+    view->voters.push_back(voter);
   }
   for (const uint64_t voter : leader.outgoing()) {
-    view->outgoing.push_back(index.Address(voter));
+    view->outgoing.push_back(voter);
   }
 }
 

@@ -45,6 +45,9 @@ struct TransferView {
 };
 
 struct MemberView {
+  // A server with a new disk is another node at the same address, and for a
+  // while both are members.
+  uint64_t node = 0;
   std::string server;
   // Of the group as the map has it: "voter"; "joining", on its way to be one;
   // "leaving", still one.
@@ -93,8 +96,8 @@ struct GroupView {
   int can_lose = 0;
   // As its leader has them: who decides, and in a joint configuration also who
   // did before.
-  std::vector<std::string> voters;
-  std::vector<std::string> outgoing;
+  std::vector<uint64_t> voters;
+  std::vector<uint64_t> outgoing;
   std::vector<MemberView> members;    // in the map's order, joining ones too
   bool changing = false;              // its members are being changed
   bool automatic = false;             // because a server was away

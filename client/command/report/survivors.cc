@@ -7,16 +7,15 @@
 namespace kv739::command {
 namespace {
 
-const MemberView* FindMember(const GroupView& group,
-                             const std::string& server) {
+const MemberView* FindMember(const GroupView& group, uint64_t node) {
   for (const MemberView& member : group.members) {
-    if (member.server == server) return &member;
+    if (member.node == node) return &member;
   }
   return nullptr;
 }
 
-bool Has(const std::vector<std::string>& servers, const std::string& server) {
-  return std::find(servers.begin(), servers.end(), server) != servers.end();
+bool Has(const std::vector<uint64_t>& nodes, uint64_t node) {
+  return std::find(nodes.begin(), nodes.end(), node) != nodes.end();
 }
 
 // What the member lacks of what had been committed at the earlier look, if it
@@ -51,10 +50,10 @@ bool IsHelped(const GroupView& group, const MemberView& member) {
                      });
 }
 
-int Margin(const GroupView& group, const std::vector<std::string>& voters,
+int Margin(const GroupView& group, const std::vector<uint64_t>& voters,
            bool looked_again) {
-  const auto living = std::count_if(
-      voters.begin(), voters.end(), [&](const std::string& voter) {
+  const auto living =
+      std::count_if(voters.begin(), voters.end(), [&](uint64_t voter) {
         const MemberView* member = FindMember(group, voter);
         return member != nullptr && member->sound && member->heard &&
                member->state != "missing" && member->fault.empty() &&
@@ -70,11 +69,11 @@ void FindWhoIsBehind(const GroupView* earlier, GroupView* group) {
   for (MemberView& member : group->members) {
     // Of the others it is known already that they are not to be counted on.
     if (!member.sound || !member.heard || !member.fault.empty() ||
-        member.state == "missing" || !Has(group->voters, member.server)) {
+        member.state == "missing" || !Has(group->voters, member.node)) {
       continue;
     }
     const MemberView* before =
-        earlier == nullptr ? &member : FindMember(*earlier, member.server);
+        earlier == nullptr ? &member : FindMember(*earlier, member.node);
     if (before == nullptr || !before->reachable) continue;
     member.behind =
         Lacks(earlier == nullptr ? *group : *earlier, *before, *group, member);

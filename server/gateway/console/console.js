@@ -91,7 +91,9 @@ function showGroups(status) {
     name.append(element('small', `can lose ${group.can_lose}`));
     row.append(name);
     for (const server of servers) {
-      row.append(memberCell(group.members.find((member) => member.server === server.server)));
+      // A server with a new disk is there twice for a while.
+      const members = group.members.filter((member) => member.server === server.server);
+      row.append(memberCell(members.find((member) => member.reachable) ?? members[0]));
     }
     return row;
   });

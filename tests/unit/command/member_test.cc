@@ -120,6 +120,23 @@ TEST_F(MemberTest, StatusShowsTheChangeUnderWay) {
   EXPECT_EQ(status["problems"].size(), 1u) << "a learner's state is none";
 }
 
+TEST_F(MemberTest, AServerWithANewDiskIsNotTakenForTheOneItReplaces) {
+  Start({kUp, kUp, kUp, kUp, kDown, kUp});
+  BeginChange();
+  cluster_->map()->mutable_nodes(4)->set_address(At(5));
+  const json group = Json({"status"}, kDegraded)["groups"][0];
+  EXPECT_EQ(group["members"][4]["reason"], "a new server has its address");
+  EXPECT_EQ(group["members"][5]["state"], "learner");
+  EXPECT_EQ(group["can_lose"], 1);
+  EXPECT_THAT(Kv739({"status"}).out,
+              HasSubstr("joining; receives a snapshot: 45 %, 3.0 MiB\n"));
+  const json members = Json({"member", "list"}, kOk)["members"];
+  EXPECT_EQ(members[4]["groups"],
+            json::parse(R"([{"group":0,"role":"leaving"}])"));
+  EXPECT_EQ(members[5]["groups"],
+            json::parse(R"([{"group":0,"role":"learner"}])"));
+}
+
 TEST_F(MemberTest, BetweenOldAndNewVotersBothMajoritiesCount) {
   Start({kUp, kUp, kUp, kDown, kDown, kUp});
   BeginChange();
