@@ -77,8 +77,9 @@ class SnapshotReader {
   // That was the last one.
   bool done() const { return done_; }
   // What the whole view comes to, by a walk of its own.
-  absl::StatusOr<StateMachine::StateHash> Hash() const {
-    return HashState(*view_, group_);
+  // It must not outlive the reader.
+  std::unique_ptr<StateMachine::HashJob> BeginHash() const {
+    return BeginHashOf(*view_, group_);
   }
 
   // The next chunk gets the number `chunk` and the records that follow

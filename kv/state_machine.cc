@@ -736,9 +736,9 @@ class StateMachineImpl : public StateMachine {
 
 }  // namespace
 
-absl::StatusOr<StateMachine::StateHash> HashState(const View& view,
-                                                  GroupId group) {
-  return ViewHash(group, view).Run();
+std::unique_ptr<StateMachine::HashJob> BeginHashOf(const View& view,
+                                                   GroupId group) {
+  return std::make_unique<ViewHash>(group, view);
 }
 
 absl::Status StateMachine::Create(Engine* engine, GroupId group,

@@ -160,9 +160,9 @@ class StateMachine {
   virtual std::unique_ptr<HashJob> BeginHash() const = 0;
 };
 
-// Of the group as the view has it. Reads all of it.
-absl::StatusOr<StateMachine::StateHash> HashState(const View& view,
-                                                  raft::GroupId group);
+// Of the group as the view has it, which must live longer.
+std::unique_ptr<StateMachine::HashJob> BeginHashOf(const View& view,
+                                                   raft::GroupId group);
 
 }  // namespace kv739::kv
 

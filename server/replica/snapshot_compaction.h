@@ -11,7 +11,7 @@
 // stays, which is all that the write-ahead log ever has to carry along for it.
 //
 // The log is held for a follower that is there and behind, within `log_bytes`,
-// and from the position of a snapshot on that is under way, within
+// and for one that gets a snapshot, until it has caught up, within
 // kHeldLogFactor times that; for nobody else.
 //
 // Owned by the replica, with the loop.

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <atomic>
+#include <iterator>
 #include <utility>
 
 #include "raft/planted.h"
@@ -83,6 +84,16 @@ void SnapshotOffers::Announce(raft::NodeId peer, Offer* offer, uint64_t now,
       group_, raft::InstallSnapshot{core.term(), offer->snapshot->info.meta}});
 }
 
+// The log has grown during the transfer, perhaps beyond what is kept for other
+// followers. If it were cut now, the next snapshot would follow, and so on.
+bool SnapshotOffers::CatchesUp(const raft::PeerProgress& peer,
+                               const raft::Core& core) {
+  constexpr uint64_t kGoneTicks = 500;
+  return !peer.needs_snapshot && peer.silent_ticks < kGoneTicks &&
+         peer.match < core.applied() &&
+         !KV739_PLANTED(S8_log_cut_behind_a_snapshot);
+}
+
 bool SnapshotOffers::Tick(uint64_t now, raft::Core* core, Turn& turn) {
   if (offers_.empty()) return false;
   bool audit = false;
@@ -94,6 +105,11 @@ bool SnapshotOffers::Tick(uint64_t now, raft::Core* core, Turn& turn) {
                                    [&](const auto& p) { return p.id == node; });
     if (peer == status.peers.end()) {  // no member any more
       it = offers_.erase(it);
+      continue;
+    }
+    if (offer.caught_up_to) {
+      offer.caught_up_to = std::max(offer.caught_up_to, peer->match);
+      it = CatchesUp(*peer, *core) ? std::next(it) : offers_.erase(it);
       continue;
     }
     if (!offer.failed.ok()) {
@@ -121,7 +137,9 @@ bool SnapshotOffers::Tick(uint64_t now, raft::Core* core, Turn& turn) {
     const raft::LogPosition position = offer.snapshot->info.meta.position;
     if (!peer->needs_snapshot || peer->match >= position.index) {
       core->SnapshotSent(node, std::min(peer->match, position.index));
-      it = offers_.erase(it);
+      offer.snapshot = nullptr;
+      offer.caught_up_to = position.index;
+      ++it;
       continue;
     }
     // By another thread's clock it may be a little ahead of us.
@@ -142,15 +160,18 @@ bool SnapshotOffers::Tick(uint64_t now, raft::Core* core, Turn& turn) {
 
 raft::Index SnapshotOffers::Held(uint64_t now) const {
   raft::Index held;
+  const auto hold = [&held](raft::Index index) {
+    held = held ? std::min(held, index) : index;
+  };
   for (const auto& [peer, offer] : offers_) {
+    if (offer.caught_up_to) hold(offer.caught_up_to);
     if (offer.snapshot == nullptr) continue;
     const uint64_t active = offer.snapshot->active_nanos.load();
     const bool complete = offer.snapshot->complete.load();
     // Once all has been read the peer puts it in place.
     const uint64_t patience = complete ? kUnfetchedNanos : kFlowingNanos;
     if (now > active && now - active >= patience) continue;
-    const raft::Index index = offer.snapshot->info.meta.position.index;
-    held = held ? std::min(held, index) : index;
+    hold(offer.snapshot->info.meta.position.index);
   }
   return held;
 }

@@ -46,7 +46,8 @@ class SnapshotOffers {
   void Clear() { offers_.clear(); }
   bool empty() const { return offers_.empty(); }
 
-  // The log behind this index is of use to somebody who receives; or 0.
+  // The log behind this index is of use to somebody who receives a snapshot, or
+  // catches up after one; or 0.
   raft::Index Held(uint64_t now) const;
 
  private:
@@ -57,9 +58,12 @@ class SnapshotOffers {
     std::shared_ptr<OutgoingSnapshot> snapshot;  // null while it is made
     absl::Status failed;                         // or could not be
     uint64_t repeat_at = 0;
+    // Once the snapshot is in place: how far the peer has the log behind it.
+    raft::Index caught_up_to;
   };
   void Make(raft::NodeId peer, Offer* offer, const raft::Core& core,
             std::shared_ptr<const kv::View> audited) const;
+  static bool CatchesUp(const raft::PeerProgress& peer, const raft::Core& core);
   // The least that is of use to the peer.
   static raft::Index AtLeast(raft::NodeId peer, const raft::Core& core);
   void Announce(raft::NodeId peer, Offer* offer, uint64_t now,

@@ -65,9 +65,11 @@ class SnapshotStore::Impl {
   }
   absl::StatusOr<std::shared_ptr<Kept>> Open(
       raft::GroupId group, std::shared_ptr<const kv::View> view);
-  // What the state must come to. UNAVAILABLE: not known yet.
+  // What the state must come to. UNAVAILABLE: not known yet. Where no audit
+  // tells it, `walk` is taken a step further.
   absl::StatusOr<kv::StateWitness> Witness(Kept* entry,
-                                           const kv::SnapshotReader& reader);
+                                           const kv::SnapshotReader& reader,
+                                           kv::StateMachine::HashJob* walk);
   // The same of the newest from this index on.
   Kept* NewestFrom(raft::GroupId group, raft::Index at_least) const {
     Kept* best = nullptr;
@@ -112,7 +114,8 @@ absl::StatusOr<std::shared_ptr<Kept>> SnapshotStore::Impl::Open(
 }
 
 absl::StatusOr<kv::StateWitness> SnapshotStore::Impl::Witness(
-    Kept* entry, const kv::SnapshotReader& reader) {
+    Kept* entry, const kv::SnapshotReader& reader,
+    kv::StateMachine::HashJob* walk) {
   std::optional<kv::StateMachine::StateHash> hash;
   {
     const std::lock_guard lock(mutex);
@@ -126,7 +129,10 @@ absl::StatusOr<kv::StateWitness> SnapshotStore::Impl::Witness(
     }
   }
   if (!hash) {
-    auto own = reader.Hash();
+    if (walk->Step(kWitnessStepBytes)) {
+      return absl::UnavailableError("the state is being hashed");
+    }
+    auto own = walk->Run();
     if (!own.ok()) return own.status();
     hash = *std::move(own);
     const std::lock_guard lock(mutex);
@@ -190,6 +196,7 @@ class SnapshotStore::Cursor : public SnapshotCursor {
       : store_(std::move(store)),
         kept_(std::move(kept)),
         reader_(std::move(reader)),
+        walk_(reader_->BeginHash()),
         outgoing_(std::move(outgoing)),
         begin_nanos_(store_->clock->MonotonicNanos()) {
     outgoing_->streams.fetch_add(1);
@@ -230,6 +237,9 @@ class SnapshotStore::Cursor : public SnapshotCursor {
     } else if (reader_->done()) {
       last_.swap(*chunk);
       return NextIsLast(chunk);
+    } else {
+      previous_ = *chunk;
+      previous_nanos_ = store_->clock->MonotonicNanos();
     }
     return more;
   }
@@ -244,10 +254,17 @@ class SnapshotStore::Cursor : public SnapshotCursor {
 
  private:
   absl::StatusOr<bool> NextIsLast(std::string* chunk) {
-    const auto witness = store_->Witness(kept_.get(), *reader_);
+    const auto witness = store_->Witness(kept_.get(), *reader_, walk_.get());
     waits_ = absl::IsUnavailable(witness.status());
     // Somebody waits, and the view is his.
-    outgoing_->active_nanos.store(store_->clock->MonotonicNanos());
+    const uint64_t now = store_->clock->MonotonicNanos();
+    outgoing_->active_nanos.store(now);
+    if (waits_ && !previous_.empty() &&
+        now - previous_nanos_ >= kSignOfLifeNanos) {
+      previous_nanos_ = now;
+      *chunk = previous_;
+      return true;
+    }
     if (!witness.ok()) return store_->Tell(kept_->group, witness.status());
     witness_ = *witness;
     chunk->swap(last_);
@@ -258,11 +275,14 @@ class SnapshotStore::Cursor : public SnapshotCursor {
   const std::shared_ptr<Impl> store_;
   const std::shared_ptr<Kept> kept_;
   std::unique_ptr<kv::SnapshotReader> reader_;
+  const std::unique_ptr<kv::StateMachine::HashJob> walk_;
   const std::shared_ptr<OutgoingSnapshot> outgoing_;
   const uint64_t begin_nanos_;
   uint64_t bytes_ = 0;
   bool ended_ = false;
   std::string last_;  // the last chunk while it is held back
+  std::string previous_;
+  uint64_t previous_nanos_ = 0;  // when it was sent last
   bool waits_ = false;
   std::optional<kv::StateWitness> witness_;
 };

@@ -9,7 +9,9 @@
 // over the view of its own, and, where the view was taken behind an audit entry
 // (server/replica/audit.h), the comparison with the other replicas. It is held
 // back for that comparison, but not for longer than kComparedNanos after our
-// own hash and as long as that took.
+// own hash and as long as that took. For a large state all this takes minutes.
+// So the walk goes in steps, and the chunk before is sent again now and then:
+// receivers pass over it, and nobody takes the transfer for dead.
 //
 // Threads: any; blocks for the disk, but in the methods for loops. Cursors may
 // outlive it, the engine must outlive them.
@@ -35,6 +37,8 @@ namespace kv739::server {
 inline constexpr size_t kMaxKeptSnapshots = 8;  // of a node
 inline constexpr uint64_t kKeptIdleNanos = 60'000'000'000;
 inline constexpr uint64_t kComparedNanos = 5'000'000'000;
+inline constexpr uint64_t kSignOfLifeNanos = 20'000'000'000;
+inline constexpr uint64_t kWitnessStepBytes = 8 << 20;
 
 // One snapshot for one peer, over all its streams.
 struct OutgoingSnapshot {

@@ -15,6 +15,7 @@ import sys
 # names of its functions and libraries.
 PARTS = [
     ("writing out, flushing, merging", ["BufferedEngine::WriteOut", "Flusher::Run", "rocksdb:low", "rocksdb:high"]),
+    ("reading values", ["StateMachineImpl::Get", "RocksMultiGet::", "MultiGet"]),
     ("applying", ["StateMachineImpl::Apply", "BufferTable::"]),
     ("messages between servers", ["PeerConnection::", "PeerLink::", "DecodeMessage", "TcpTransport::Send"]),
     ("log: encoding, writing, syncing", ["WalImpl::"]),

@@ -121,7 +121,7 @@ TEST_P(SnapshotTest, MustComeToWhatAWitnessSays) {
   Fill(&sender_, 20, 100'000);
   auto reader = SnapshotReader::Open(&sender_.engine(), kGroup);
   ASSERT_TRUE(reader.ok());
-  const auto hash = (*reader)->Hash();
+  const auto hash = (*reader)->BeginHash()->Run();
   ASSERT_TRUE(hash.ok()) << hash.status();
   EXPECT_EQ(hash->hash, sender_.Hash());
   TestEngine target(GetParam());

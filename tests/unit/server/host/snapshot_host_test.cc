@@ -14,6 +14,7 @@
 #include "kv/snapshot.h"
 #include "server/host/host.h"
 #include "server/replica/replica_store.h"
+#include "server/replica/snapshot_store.h"
 #include "tests/support/host_cluster.h"
 
 namespace kv739::server {
@@ -245,7 +246,8 @@ class InstallTest : public ::testing::Test {
  protected:
   static constexpr size_t kValueBytes = 100'000;
 
-  InstallTest() : cluster_(5, SmallLogs()) {}
+  explicit InstallTest(const HostOptions& options = SmallLogs())
+      : cluster_(5, options) {}
 
   // Writes, with `down_` crashed for the second half; it is not started.
   void LeaveBehind() {
@@ -378,6 +380,72 @@ TEST_F(InstallTest, WritesGoOnMeanwhileAndOneSnapshotIsEnough) {
   ExpectEqual(1);
   cluster_.Tick(200);
   EXPECT_LE(StatsOf(cluster_, leader_).log_entries, 70u);
+}
+
+class LongInstallTest : public InstallTest {
+ protected:
+  LongInstallTest() : InstallTest(Options()) {}
+  static HostOptions Options() {
+    HostOptions options = SmallLogs();
+    options.snapshot.log_bytes = 15 * kValueBytes;
+    options.raft.max_inflight_bytes = options.raft.max_append_bytes =
+        kValueBytes;
+    return options;
+  }
+};
+
+TEST_F(LongInstallTest, TheLogIsKeptUntilTheReceiverHasCaughtUp) {
+  LeaveBehind();
+  cluster_.Restart(down_);
+  Faults([](int, int, int number, std::string*) {
+    return number >= 2 ? Fault::kHold : Fault::kNone;
+  });
+  cluster_.Tick(10);
+  PutMany(cluster_, 20, 40, kValueBytes);
+  // Its disk is slow as soon as the entries behind the snapshot come.
+  cluster_.SetSendHook([this](int, int to, const GroupMessage& sent) {
+    const auto* append = std::get_if<raft::AppendEntries>(&sent.message);
+    if (to == down_ && append != nullptr && !append->entries.empty()) {
+      cluster_.StallLog(down_, true);
+    }
+  });
+  Faults(nullptr);
+  cluster_.Tick(200);
+  EXPECT_EQ(StatsOf(cluster_, down_).received.done, 1u);
+  cluster_.SetSendHook(nullptr);
+  cluster_.StallLog(down_, false);
+  ExpectEqual(1);
+}
+
+// Each call stands for ten seconds of a slow walk.
+TEST(SnapshotStoreTest, BothEndsSeeLifeWhileTheWitnessIsMade) {
+  HostCluster cluster(3);
+  PutMany(cluster, 0, 70, kWitnessStepBytes / 16);
+  cluster.Tick(10);
+  testing::ManualClock clock;
+  SnapshotStore store(cluster.engine(0), &clock, nullptr);
+  store.SetServing(kGroup, true);
+  const raft::NodeId peer(7);
+  const auto outgoing = store.Prepare(kGroup, peer, {}, nullptr).value();
+  SnapshotRequest request;
+  request.group = kGroup;
+  const auto cursor = store.OpenSnapshot(peer, request).value();
+  int waits = 0;
+  int repeats = 0;
+  for (std::string before; !cursor->witness();) {
+    clock.Advance(kSignOfLifeNanos / 2);
+    std::string chunk;
+    if (cursor->Next(&chunk).ok()) {
+      repeats += std::exchange(before, chunk) == chunk;
+    } else {
+      ASSERT_TRUE(cursor->waits());
+      ++waits;
+    }
+    EXPECT_EQ(outgoing->active_nanos.load(), clock.MonotonicNanos());
+  }
+  EXPECT_EQ(waits, 2);
+  EXPECT_EQ(repeats, 2);
+  EXPECT_EQ(cursor->witness()->hash, cluster.Hash(0, kGroup).hash);
 }
 
 TEST_F(InstallTest, ASnapshotThatDoesNotMoveDoesNotKeepTheLog) {
