@@ -492,6 +492,8 @@ void Host::Impl::Stop() {
     });
   }
   gate_->Close();
+  // A turn that was cut short just now has left the above to its timer.
+  for (auto& loop : loops_) loop->Post(WakeEvent{});
 }
 
 Host::Host(std::unique_ptr<Impl> impl) : impl_(std::move(impl)) {}

@@ -199,7 +199,12 @@ void Loop::Run(bool on_log_thread) {
     GiveUp();
     CarryOut(turn);
     // This thread looks after its sockets, or its log, before the work goes on.
-    if (turn.cut_short) return timer_->Set(turn.now_nanos);
+    // Once the host has stopped, no timer is heard.
+    if (turn.cut_short && snapshots_.gate->Enter()) {
+      timer_->Set(turn.now_nanos);
+      snapshots_.gate->Leave();
+      return;
+    }
     // The log thread leaves what came meanwhile to the turn after its next
     // sync, when there is one to do: clients wait for the sync. It comes back
     // then, so nothing is forgotten.
