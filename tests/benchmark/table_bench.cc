@@ -6,6 +6,7 @@
 // disk, and CPU to read a key that only the page cache has.
 #include <rocksdb/cache.h>
 #include <rocksdb/db.h>
+#include <rocksdb/env.h>
 #include <rocksdb/filter_policy.h>
 #include <rocksdb/sst_file_writer.h>
 #include <rocksdb/table.h>
@@ -190,6 +191,7 @@ class Store {
 };
 
 void Compare(const std::string& dir, uint64_t keys, uint64_t value_bytes) {
+  Check(rocksdb::Env::Default()->CreateDirIfMissing(dir));
   std::vector<std::unique_ptr<Store>> stores;
   stores.reserve(kForms.size());
   for (const Form& form : kForms)
