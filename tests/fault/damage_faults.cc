@@ -38,7 +38,8 @@ class Damage : public Nemesis {
 
   absl::StatusOr<Begun> Begin() override {
     const std::vector<int> members = target_.Members();
-    if (members.size() < 5) return absl::UnavailableError("no leader");
+    if (members.size() < 5)
+      return absl::UnavailableError("no leader, or fewer than five members");
     victim_ = members[target_.Draw(static_cast<int>(members.size()))];
     killed_ = -1;
     Cluster& cluster = target_.cluster;
@@ -77,7 +78,10 @@ class Damage : public Nemesis {
             return false;
           }
           last = cluster.WaitForEqualHashes(target_.group(), absl::Seconds(2));
-          return last.ok() && cluster.running(victim_);
+          // It may have joined as a new node meanwhile, and the map names it
+          // later than its group does.
+          return last.ok() && cluster.running(victim_) &&
+                 target_.Members().size() >= 5;
         },
         kRepair);
     if (!healed || !last.ok()) {
