@@ -51,7 +51,7 @@ struct HostParts {
   wal::LogWriter* log = nullptr;
   Transport* transport = nullptr;
   Clock* clock = nullptr;
-  MakeWakeTimer make_timer;  // may be none: no write waits for others then
+  MakeWakeTimer make_timer;  // none: no write waits, no turn is cut short
   MapHolder* maps = nullptr;
   Background* background = nullptr;
   DiskMonitor* disk = nullptr;  // may be null: there is always room

@@ -259,7 +259,7 @@ class Replica {
   uint32_t stalled_ticks_ = 0;              // since when, while entries wait
   std::string stalled_by_;
   bool apply_behind_ = false;  // the last turn has left entries
-  uint32_t behind_ticks_ = 0;  // since one has not
+  uint32_t behind_ticks_ = 0;  // since it last caught up
   // An entry needs what cannot be read. Cleared by a rebuilt state.
   bool apply_damaged_ = false;
 

@@ -42,9 +42,9 @@ struct HostOptions {
   uint32_t gather_from = 16;
   // Proposals of one group whose answers are due.
   uint32_t max_pending_proposals = 65536;
-  // Any key may have to come from the disk, while heartbeats wait. So one turn
-  // applies so many entries at most, reads as many old values, and serves as
-  // many reads; a quarter of that while reads go to files.
+  // Any key may have to come from the disk, while heartbeats wait. So the
+  // replicas of a turn share so many entries to apply, as many old values, and
+  // as many reads; a quarter of that while reads go to files.
   uint32_t turn_keys = 512;
   SnapshotOptions snapshot;
 };

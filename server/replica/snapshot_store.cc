@@ -281,6 +281,7 @@ class SnapshotStore::Cursor : public SnapshotCursor {
   uint64_t bytes_ = 0;
   bool ended_ = false;
   std::string last_;  // the last chunk while it is held back
+  // The chunk before that one, which is repeated as a sign of life.
   std::string previous_;
   uint64_t previous_nanos_ = 0;  // when it was sent last
   bool waits_ = false;
