@@ -9,10 +9,12 @@ declare -Ar PACKAGES=(
     librocksdb-dev libboost-dev zlib1g-dev prometheus-cpp-dev libspdlog-dev libcli11-dev libyaml-cpp-dev
     nlohmann-json3-dev libxxhash-dev libzstd-dev libedit-dev libjemalloc-dev
     libgtest-dev libgmock-dev libbenchmark-dev'
-  # And promtool, see below. Go's packages take longer than all of these.
+  # And the tools that are unpacked below; haproxy needs the last two libraries.
+  # Go's packages take longer than all of these.
   [test]='curl nodejs mypy python3-grpcio python3-protobuf
     openjdk-17-jdk-headless protobuf-compiler-grpc-java-plugin libgrpc-java libprotobuf-java
-    libnetty-java libperfmark-java libguava-java libgeronimo-annotation-1.3-spec-java'
+    libnetty-java libperfmark-java libguava-java libgeronimo-annotation-1.3-spec-java
+    liblua5.3-0 libopentracing-c-wrapper0'
   # The console's test clicks in it; without it that test is skipped.
   [browser]='chromium chromium-driver'
   [bench]='python3'
@@ -39,7 +41,11 @@ install_packages() {
       missing+=("$package")
   done
   if ((${#missing[@]})); then apt_install "${missing[@]}"; fi
-  if [[ " $* " == *' test '* ]]; then install_promtool; fi
+  if [[ " $* " == *' test '* ]]; then
+    unpack_tool prometheus usr/bin/promtool
+    unpack_tool nginx usr/sbin/nginx
+    unpack_tool haproxy usr/sbin/haproxy
+  fi
 }
 
 # as_root COMMAND...: with sudo when not root.
@@ -69,23 +75,24 @@ apt_install() {
   } </dev/null >"$log" 2>&1 || { tail -n 20 "$log" >&2; die "apt-get failed (all of it: $log); $hint"; }
 }
 
-# The tests check our metrics with promtool. Its package also starts a
-# Prometheus on port 9090, which is our first server's metrics port; so the
-# package is fetched and unpacked, not installed.
-install_promtool() {
-  command -v promtool >/dev/null && return
-  [[ ${KV739_NO_INSTALL:-} != 1 ]] || die "promtool is missing (Debian package prometheus)"
-  say "fetching promtool"
-  local scratch log=$STATE/log/promtool.log
+# unpack_tool PACKAGE FILE: takes one program out of a package without installing
+# it. These packages start services, Prometheus even on port 9090, which is our
+# first server's metrics port.
+unpack_tool() {
+  local package=$1 file=$2 tool=${2##*/}
+  command -v "$tool" >/dev/null && return
+  [[ ${KV739_NO_INSTALL:-} != 1 ]] || die "$tool is missing (Debian package $package)"
+  say "fetching $tool"
+  local scratch log=$STATE/log/$tool.log
   mkdir -p "$STATE/log" "$STATE/tools"
   scratch=$(mktemp -d)
   (
     set -e
     cd "$scratch"
-    apt-get -qq -o Acquire::Retries=3 download prometheus ||
-      { as_root apt-get -qq update && apt-get -qq -o Acquire::Retries=3 download prometheus; }
-    dpkg-deb --fsys-tarfile prometheus_*.deb | tar -x ./usr/bin/promtool
-    mv usr/bin/promtool "$STATE/tools/"
-  ) >"$log" 2>&1 || { tail -n 20 "$log" >&2; die "could not fetch promtool (all of it: $log)"; }
+    apt-get -qq -o Acquire::Retries=3 download "$package" ||
+      { as_root apt-get -qq update && apt-get -qq -o Acquire::Retries=3 download "$package"; }
+    dpkg-deb --fsys-tarfile "$package"_*.deb | tar -x "./$file"
+    mv "$file" "$STATE/tools/"
+  ) >"$log" 2>&1 || { tail -n 20 "$log" >&2; die "could not fetch $tool (all of it: $log)"; }
   rm -rf "$scratch"
 }

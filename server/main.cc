@@ -128,7 +128,8 @@ class StopSwitch {
 // it is asked to stop first. The log and the service manager hear of it for as
 // long as it takes, or the latter would end the server.
 bool WaitForRoom(const std::string& data, const Settings& settings,
-                 const absl::Status& why, const Notification* stop) {
+                 const absl::Status& why, const Notification* stop,
+                 gateway::StartupProbes* probes) {
   constexpr uint64_t kLeast = 1 << 20;  // without a reserve
   const uint64_t reserve = std::max(settings.disk_reserve_bytes, kLeast);
   DiskMonitor disk(
@@ -148,6 +149,7 @@ bool WaitForRoom(const std::string& data, const Settings& settings,
                 : "",
         why.message());
     TellServiceManagerToWait(waiting, absl::Seconds(30));
+    probes->SetReason(waiting);
     uint64_t left_out = 0;
     if (limit.Admit(&left_out)) LogWarn(waiting);
     if (stop->WaitForNotificationWithTimeout(absl::Seconds(1))) return false;
@@ -181,6 +183,7 @@ int RunNode(const CommandLine& line, const Configuration& found) {
   }
   StopSwitch stop(absl::Milliseconds(settings.stop_timeout_ms) +
                   absl::Seconds(50));
+  gateway::StartupProbes probes;
   const auto start = [&]() -> absl::StatusOr<std::unique_ptr<Node>> {
     NodeConfig config;
     config.cluster = *found.cluster;
@@ -193,6 +196,7 @@ int RunNode(const CommandLine& line, const Configuration& found) {
     config.metrics_port = line.metrics_port;
     config.http_port = line.http_port;
     config.cancel = stop.asked();
+    config.probes = &probes;
     return Node::Start(config);
   };
   // Declared before the watcher, so that it outlives the watcher's calls.
@@ -205,7 +209,7 @@ int RunNode(const CommandLine& line, const Configuration& found) {
   auto started = start();
   while (absl::IsResourceExhausted(started.status()) &&
          DataDirectory::HasIdentity(data).value_or(false)) {
-    if (!WaitForRoom(data, settings, started.status(), stop.asked())) {
+    if (!WaitForRoom(data, settings, started.status(), stop.asked(), &probes)) {
       LogInfo("server stopped gracefully, before it had started");
       return kExitStopped;
     }

@@ -8,9 +8,9 @@
 #include <utility>
 #include <vector>
 
-#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
+#include "absl/strings/str_split.h"
 #include "absl/synchronization/mutex.h"
 #include "absl/time/clock.h"
 #include "absl/time/time.h"
@@ -51,6 +51,8 @@
 namespace kv739::server {
 namespace {
 
+constexpr char kOpeningStore[] = "opening the store and the write-ahead log";
+
 // Of all threads, since the process began.
 uint64_t ProcessorNanos() {
   timespec used{};
@@ -81,6 +83,7 @@ class NodeImpl : public Node {
         file_(config.cluster),
         data_dir_(config.data_dir),
         also_listen_(config.also_listen),
+        probes_(config.probes),
         maps_(std::make_shared<const kv::ClusterMap>(
             kv::InitialClusterMap(config.cluster))),
         file_system_(
@@ -119,6 +122,12 @@ class NodeImpl : public Node {
   // Where this server listens, which others call `self`.
   absl::StatusOr<std::string> BindAddress(const kv::Address& self);
   ServerQuestions Questions(const kv::Address& self);
+  // Opens the probes' ports and sets http_addresses_.
+  absl::Status OpenProbes(const kv::ServerLine& self);
+  uint16_t HttpPort(uint16_t in_cluster) const {
+    return settings_.http_port != 0 ? static_cast<uint16_t>(settings_.http_port)
+                                    : in_cluster;
+  }
   void OnNewMap();
   // Before anything of the map's feature level is stored here.
   void KeepLevel();
@@ -142,9 +151,11 @@ class NodeImpl : public Node {
   const kv::ClusterFile file_;
   const std::string data_dir_;
   const std::string also_listen_;
+  gateway::StartupProbes* const probes_;
   kv::NodeInfo self_;
   std::string address_;  // of self_
   std::string bind_;     // empty: not chosen yet
+  HttpAddresses http_addresses_;
   MapHolder maps_;
   Membership membership_;  // without its directory, which is below
   std::atomic<bool> left_{false};
@@ -192,12 +203,32 @@ MembershipConfig ToMembershipConfig(const NodeConfig& config) {
   membership.metrics_port = config.metrics_port;
   membership.http_port = config.http_port;
   membership.cancel = config.cancel;
+  membership.on_wait = [probes = config.probes](absl::string_view why) {
+    probes->SetReason(why);
+  };
   return membership;
 }
 
 ServerQuestions NodeImpl::Questions(const kv::Address& self) {
   return OverTheNetwork([this, self] { return BindAddress(self); },
                         credentials_);
+}
+
+absl::Status NodeImpl::OpenProbes(const kv::ServerLine& self) {
+  // Not BindAddress(): its choice is final, and the map may still be unknown.
+  const absl::StatusOr<std::string> bind =
+      bind_.empty()
+          ? ChooseBindAddress(settings_.bind, self.address, OtherServers())
+          : bind_;
+  if (!bind.ok()) return bind.status();
+  const std::string name = self.address.ToString();
+  http_addresses_ =
+      HttpAddresses(settings_.http_host, name, {*bind, also_listen_});
+  const MetricsOptions metrics = MetricsAt(name, self.metrics_port);
+  probes_->Open({{{HostToListenOn(metrics.host, name)}, metrics.port},
+                 {http_addresses_.hosts(), HttpPort(self.http_port)}},
+                *access_);
+  return absl::OkStatus();
 }
 
 absl::Status NodeImpl::SetUpAccess() {
@@ -224,22 +255,36 @@ absl::Status NodeImpl::SetUpAccess() {
 absl::Status NodeImpl::FindSelf(const NodeConfig& config) {
   const bool has_begun =
       DataDirectory::HasIdentity(config.data_dir).value_or(true);
+  kv::ServerLine expected = {config.listen, config.metrics_port,
+                             config.http_port};
   for (const kv::ServerLine& line : config.cluster.servers) {
-    if (has_begun || line.address != config.listen) continue;
+    if (line.address != config.listen) continue;
+    expected = line;
+    if (has_begun) continue;
     // Told at once, not after a wait for the other servers.
     absl::Status free = MetricsServer::CheckPort(
         MetricsAt(config.listen.ToString(), line.metrics_port));
     if (!free.ok()) return free;
   }
-  auto membership =
-      BeginMembership(ToMembershipConfig(config), Questions(config.listen));
+  MembershipConfig begin = ToMembershipConfig(config);
+  bool waited = false;
+  begin.on_wait = [&](absl::string_view why) {
+    probes_->SetReason(why);
+    // An address that is of no use ends the start further on.
+    if (!std::exchange(waited, true)) OpenProbes(expected).IgnoreError();
+  };
+  auto membership = BeginMembership(begin, Questions(config.listen));
   if (!membership.ok()) return membership.status();
   membership_ = *std::move(membership);
   directory_ = std::move(membership_.directory);
   self_ = membership_.self;
   address_ = self_.address.ToString();
   maps_.Begin(membership_.map);
-  return absl::OkStatus();
+  probes_->SetReason(membership_.joining ? "joining the cluster"
+                                         : kOpeningStore);
+  if (const auto bind = BindAddress(self_.address); !bind.ok())
+    return bind.status();
+  return OpenProbes({self_.address, self_.metrics_port, self_.http_port});
 }
 
 absl::Status NodeImpl::JoinCluster(const NodeConfig& config) {
@@ -248,13 +293,13 @@ absl::Status NodeImpl::JoinCluster(const NodeConfig& config) {
       Join(ToMembershipConfig(config), Questions(self_.address),
            directory_.get(), &membership_);
   if (status.ok()) maps_.Begin(membership_.map);
+  probes_->SetReason(kOpeningStore);
   return status;
 }
 
 void NodeImpl::KeepMaps() {
   background_ = std::make_unique<BackgroundThread>();
-  access_log_ =
-      std::make_unique<AccessLog>(data_dir_ + "/access.log", background_.get());
+  access_log_ = std::make_unique<AccessLog>(data_dir_ + "/access.log");
   access_->SetLog(access_log_.get());
   map_saver_ = std::make_unique<MapSaver>(directory_->map_path(), &maps_,
                                           background_.get(), 0);
@@ -450,14 +495,16 @@ absl::Status NodeImpl::Listen() {
   options.access = credentials_.access;
   forwarder_ = Forwarder::Make(&maps_, {}, *credentials_.access);
   options.forwarder = forwarder_.get();
-  options.admin.allow_remote = settings_.allow_remote_admin;
+  options.forward_by_default = settings_.forward_grpc;
+  options.admin.trust = {settings_.trust_local, settings_.allow_remote_admin};
   options.admin.allow_die = settings_.allow_die;
   options.admin.stop = [this] {
     LogInfo("asked to stop");
     RequestStop();
   };
-  options.admin.exit_now = [] {
+  options.admin.exit_now = [this] {
     LogWarn("asked to exit at once");
+    access_log_->Flush();
     ExitAtOnce(kExitFailure);
   };
   options.admin.directory.is_there = [this](raft::NodeId id) {
@@ -629,7 +676,12 @@ void NodeImpl::MakeGateway() {
         credentials_.access->mode() == TlsMode::kAllow ? "prefer" : "require";
   }
   options.remote_writes = settings_.http_remote_writes;
-  if (settings_.http_name != "auto") options.name = settings_.http_name;
+  options.trust = {settings_.trust_local && settings_.http_trust_local,
+                   settings_.allow_remote_admin};
+  options.addresses = http_addresses_;
+  if (settings_.http_name != "auto") {
+    options.names = absl::StrSplit(settings_.http_name, ',');
+  }
   gateway::GatewayParts parts;
   parts.access = credentials_.access;
   parts.map = [this] { return maps_.Get(); };
@@ -649,18 +701,15 @@ void NodeImpl::StartHttp() {
   auto server = std::make_unique<http::Server>(limits, credentials_.access);
   gateway_->AddRoutes(server.get());
   server->Route("GET", "/metrics", metrics_->handler());
-  const uint16_t port = settings_.http_port != 0
-                            ? static_cast<uint16_t>(settings_.http_port)
-                            : self_.http_port;
-  const absl::Status status =
-      server->Start(HostToListenOn(settings_.http_host, address_), port);
+  const uint16_t port = HttpPort(self_.http_port);
+  const absl::Status status = server->Start(http_addresses_.hosts(), port);
   if (status.ok()) {
     http_ = std::move(server);
     return;
   }
-  LogWarn("no HTTP on ", settings_.http_host, " port ", port, ": ",
-          status.message(), "; until the next start port ", metrics_->port(),
-          " alone has it");
+  LogWarn("no HTTP on ", absl::StrJoin(http_addresses_.hosts(), ", "), " port ",
+          port, ": ", status.message(), "; until the next start port ",
+          metrics_->port(), " alone has it");
 }
 
 absl::Status NodeImpl::StartMetrics() {
@@ -678,6 +727,7 @@ absl::Status NodeImpl::StartMetrics() {
   parts.more_routes = [this](http::Server* server) {
     gateway_->AddRoutes(server);
   };
+  probes_->Close();
   auto metrics = MetricsServer::Start(MetricsAt(address_, self_.metrics_port),
                                       std::move(parts));
   if (!metrics.ok()) return metrics.status();
@@ -688,10 +738,14 @@ absl::Status NodeImpl::StartMetrics() {
 void NodeImpl::Serve() {
   for (const std::string& listening : rpc_->listening()) {
     const auto address = kv::Address::Parse(listening);
-    if (address.ok() && !absl::StartsWith(address->host, "127.") &&
-        address->host != "::1") {
+    if (address.ok() && !IsLoopbackHost(address->host)) {
       security_->SetReachable();
     }
+  }
+  // trust_local is turned off where a relay brings callers from the network.
+  if (http_addresses_.ReachableFromNetwork() || !settings_.trust_local ||
+      !settings_.http_trust_local) {
+    security_->SetReachable();
   }
   rpc_->Start(host_.get(), host_->snapshots());
   LogInfo(
@@ -795,6 +849,7 @@ void NodeImpl::Release() {
   host_.reset();
   map_saver_.reset();
   access_->SetLog(nullptr);
+  access_log_.reset();
   background_.reset();
   rpc_.reset();
   forwarder_.reset();

@@ -11,6 +11,7 @@
 #include "server/base/exit_code.h"
 #include "server/base/notification.h"
 #include "server/config/settings.h"
+#include "server/gateway/startup_probes.h"
 
 namespace kv739::server {
 
@@ -28,6 +29,9 @@ struct NodeConfig {
   uint16_t http_port = 0;
   // Ends a start that waits for other servers.
   const Notification* cancel = nullptr;
+  // Required. Open while the start takes its time, and still when it has
+  // failed.
+  gateway::StartupProbes* probes = nullptr;
 };
 
 class Node {

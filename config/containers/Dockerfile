@@ -19,7 +19,9 @@ VOLUME /var/lib/kv739
 EXPOSE 50051 9090 8080
 # Data is flushed before the server ends.
 STOPSIGNAL SIGTERM
+# HTTPS first: with tls.mode require, plain HTTP is rejected and logged. The probe
+# sends no secret, so it need not verify the certificate.
 HEALTHCHECK --interval=5s --timeout=3s --start-period=60s \
-  CMD ["curl", "-fsS", "-o", "/dev/null", "http://localhost:8080/readyz"]
+  CMD curl -fsk https://localhost:8080/readyz || curl -fsS http://localhost:8080/readyz
 CMD ["kv739d", "--cluster", "/etc/kv739/cluster.conf", "--listen", "auto", \
      "--data", "/var/lib/kv739/data", "--settings", "/etc/kv739/kv739d.yaml"]

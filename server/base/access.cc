@@ -83,7 +83,11 @@ absl::Status Access::CheckKnown(const Caller& caller) const {
     return absl::UnauthenticatedError(
         absl::StrCat("the token of \"", caller->name, "\" was taken back"));
   }
-  return tls_->StillGood(*caller);
+  absl::Status valid = tls_->StillGood(*caller);
+  if (!valid.ok() || !caller->grants.empty()) return valid;
+  return absl::PermissionDeniedError(
+      absl::StrCat("the certificate of \"", caller->name,
+                   "\" has no role: it needs a URI name such as kv739:reader"));
 }
 
 void Access::Note(const Caller& caller, absl::string_view from,

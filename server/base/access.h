@@ -73,7 +73,7 @@ class Access {
   absl::Status Check(const Caller& caller, Role role,
                      absl::string_view prefix = "") const;
   absl::Status Check(const Caller& caller, const Operation& operation) const;
-  // Whatever his roles are.
+  // Any role is enough; PERMISSION_DENIED for a caller that has none.
   absl::Status CheckKnown(const Caller& caller) const;
 
   // What goes with a call that is forwarded for him. Null while there is no

@@ -1,16 +1,17 @@
-// What operators did and who was refused: one line of JSON for each in the file
-// access.log of the data directory. Never a value.
+// The audit log: one line of JSON in access.log for each admin call and each
+// rejected request. It never contains a value.
 //
-// Bounded: the file is set aside as access.log.1 when it is full, and so on to
-// kKept; lines that come faster than they can be written are counted in the
-// next one. What cannot be written is left out, and the server's log says so.
+// Bounded: a full file is rotated, and kKept old ones remain. Anyone can cause
+// rejections, so they never displace admin calls: they get only half of the
+// queue, and the admin calls of a file that is about to be deleted move to
+// access.log.admin, which is rotated separately. Lines that do not fit into the
+// queue are counted in the next one. Write errors go to the server log.
 //
-// Threads: any; the file is written by the background.
+// Threads: any. The files are written by a thread of its own.
 #ifndef KV739_SERVER_ACCESS_LOG_H_
 #define KV739_SERVER_ACCESS_LOG_H_
 
 #include <cstdint>
-#include <memory>
 #include <mutex>
 #include <string>
 #include <utility>
@@ -27,32 +28,38 @@ class AccessLog {
   static constexpr int kKept = 4;
   static constexpr uint64_t kMaxWaitingBytes = 1 << 20;
   static constexpr size_t kMaxDetailBytes = 1024;
+  static constexpr size_t kMaxFieldBytes = 400;  // of each other field
 
-  // `background` outlives it, and is stopped by then.
-  AccessLog(std::string path, Background* background)
-      : path_(std::move(path)), background_(background) {}
+  explicit AccessLog(std::string path, uint64_t max_file_bytes = kMaxFileBytes)
+      : path_(std::move(path)), max_file_bytes_(max_file_bytes) {}
+  ~AccessLog() { Flush(); }
 
   struct Event {
-    absl::string_view who;   // "": he has not said
+    absl::string_view who;   // "": anonymous
     absl::string_view from;  // address
     absl::string_view what;  // "Admin.RemoveServer", "put"
     absl::string_view detail;
     absl::Status outcome;
   };
   void Add(const Event& event);
+  // Waits until the lines added so far are written. False after a second: a
+  // server whose disk hangs must still be able to exit.
+  bool Flush();
 
  private:
   void Write();
-  absl::Status Append(const std::string& lines);
+  absl::Status Append(const std::string& lines) const;
+  absl::Status ArchiveAdminCalls(const std::string& from) const;
 
   const std::string path_;
-  Background* const background_;
+  const uint64_t max_file_bytes_;
   std::mutex mutex_;  // guards what follows
   std::string waiting_;
   uint64_t left_out_ = 0;
   bool writing_ = false;
 
-  bool failed_ = false;  // the background's: that was said
+  bool failed_ = false;      // the writer's: the last error has been logged
+  BackgroundThread writer_;  // last, so that it stops first
 };
 
 }  // namespace kv739::server

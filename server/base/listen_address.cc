@@ -7,7 +7,9 @@
 #include <cerrno>
 #include <cstring>
 
+#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "server/base/local_address.h"
 
 namespace kv739::server {
 namespace {
@@ -37,6 +39,16 @@ int TryListen(const SocketAddress& address, bool alone, Socket* out) {
   }
   *out = std::move(fd);
   return 0;
+}
+
+std::vector<std::string> NumericHostsOf(absl::string_view host_port) {
+  std::vector<std::string> hosts;
+  const auto addresses = ResolveHostPort(host_port);
+  if (!addresses.ok()) return hosts;
+  for (const SocketAddress& address : *addresses) {
+    hosts.push_back(NumericHost(address.storage));
+  }
+  return hosts;
 }
 
 }  // namespace
@@ -92,6 +104,46 @@ std::string HostToListenOn(const std::string& host,
                     return address.storage.ss_family == AF_INET6;
                   });
   return only_ipv6 ? "::" : host;
+}
+
+HttpAddresses::HttpAddresses(const std::string& setting,
+                             const std::string& self,
+                             const std::vector<std::string>& binds) {
+  if (setting != "auto") {
+    hosts_ = NumericHostsOf(absl::StrCat(HostToListenOn(setting, self), ":0"));
+    if (hosts_.empty()) hosts_ = {setting};  // listening says what is wrong
+    return;
+  }
+  hosts_ = {"127.0.0.1"};
+  for (const std::string& bind : binds) {
+    for (const std::string& host : NumericHostsOf(bind)) {
+      if (host == "0.0.0.0" || host == "::") {
+        hosts_ = {HostToListenOn("0.0.0.0", self)};
+        return;
+      }
+      hosts_.push_back(host);
+      if (absl::StrContains(host, ':')) hosts_.emplace_back("::1");
+    }
+  }
+  std::sort(hosts_.begin(), hosts_.end());
+  hosts_.erase(std::unique(hosts_.begin(), hosts_.end()), hosts_.end());
+}
+
+bool HttpAddresses::Contains(absl::string_view local) const {
+  return IsLoopbackHost(local) ||
+         std::any_of(
+             hosts_.begin(), hosts_.end(), [local](const std::string& host) {
+               return host == local || host == "::" ||
+                      (host == "0.0.0.0" && !absl::StrContains(local, ':'));
+             });
+}
+
+bool HttpAddresses::ReachableFromNetwork() const {
+  return !std::all_of(hosts_.begin(), hosts_.end(), IsLoopbackHost);
+}
+
+bool IsLoopbackHost(absl::string_view host) {
+  return absl::StartsWith(host, "127.") || host == "::1";
 }
 
 }  // namespace kv739::server

@@ -30,6 +30,30 @@ absl::StatusOr<Listening> ListenOn(absl::string_view host_port);
 std::string HostToListenOn(const std::string& host,
                            const std::string& host_port);
 
+// The addresses at which a server gives out keys over HTTP, on any port.
+class HttpAddresses {
+ public:
+  HttpAddresses() = default;  // all
+  // `setting` is http.host. With "auto" these are the addresses of `binds`, the
+  // host:port pairs that the server itself listens on, and the loopback
+  // address. `self` is the server's name in the cluster. May block to resolve
+  // names.
+  HttpAddresses(const std::string& setting, const std::string& self,
+                const std::vector<std::string>& binds);
+
+  // To listen on.
+  const std::vector<std::string>& hosts() const { return hosts_; }
+  // Whether a connection to this numeric address of the machine is served.
+  bool Contains(absl::string_view local) const;
+  bool ReachableFromNetwork() const;
+
+ private:
+  std::vector<std::string> hosts_ = {"::"};
+};
+
+// Of a numeric address: 127.x.x.x and ::1.
+bool IsLoopbackHost(absl::string_view host);
+
 }  // namespace kv739::server
 
 #endif  // KV739_SERVER_LISTEN_ADDRESS_H_

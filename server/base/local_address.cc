@@ -80,6 +80,25 @@ bool SameAddress(const sockaddr_storage& a, const sockaddr_storage& b) {
 
 }  // namespace
 
+std::string NumericHost(sockaddr_storage address) {
+  auto* const generic = reinterpret_cast<sockaddr*>(&address);
+  Unmap(generic);
+  if (address.ss_family != AF_INET && address.ss_family != AF_INET6) return "";
+  char host[NI_MAXHOST];
+  return ::getnameinfo(generic, sizeof address, host, sizeof host, nullptr, 0,
+                       NI_NUMERICHOST) == 0
+             ? host
+             : "";
+}
+
+std::string LocalHostOf(int fd) {
+  return NumericHost(AddressOf(fd, ::getsockname));
+}
+
+std::string RemoteHostOf(int fd) {
+  return NumericHost(AddressOf(fd, ::getpeername));
+}
+
 bool ComesFromThisHost(int fd) {
   const sockaddr_storage from = AddressOf(fd, ::getpeername);
   // The kernel gives a connection to an address of the host that address as

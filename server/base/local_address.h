@@ -19,6 +19,13 @@ bool IsLoopback(const sockaddr* address);
 // of a link ("fe80::1%2") is this host's only with that link.
 bool IsLocalAddress(const std::string& address);
 
+// Numeric and without the port; an IPv4 address within IPv6 as IPv4. Empty for
+// other families.
+std::string NumericHost(sockaddr_storage address);
+// The same for the two ends of a connected socket.
+std::string LocalHostOf(int fd);
+std::string RemoteHostOf(int fd);
+
 // Of a connected socket: whether its other end is on this host.
 bool ComesFromThisHost(int fd);
 

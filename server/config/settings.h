@@ -64,7 +64,9 @@ struct Settings {
   uint32_t loops = 0;
   uint32_t stop_timeout_ms = 10'000;
   bool allow_remote_admin = false;
+  bool trust_local = true;
   bool allow_die = true;
+  bool forward_grpc = false;
   // tls:
   std::string tls_mode = "off";  // off | allow | require
   std::string tls_ca = "";
@@ -76,10 +78,11 @@ struct Settings {
   std::string metrics_host = "0.0.0.0";
   uint32_t metrics_port = 0;
   // http: port 0 takes that of the cluster file
-  std::string http_host = "0.0.0.0";
+  std::string http_host = "auto";
   uint32_t http_port = 0;
   bool http_remote_writes = false;
-  std::string http_name = "auto";
+  bool http_trust_local = true;
+  std::string http_name = "auto";  // or names, separated by commas
   // log:
   std::string log_level = "info";   // trace debug info warn error
   std::string log_format = "text";  // text | json

@@ -8,6 +8,8 @@
 #include "absl/strings/match.h"
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
+#include "absl/strings/str_join.h"
+#include "absl/strings/str_split.h"
 #include "kv/cluster/cluster_file.h"
 #include "server/config/yaml_values.h"
 
@@ -137,6 +139,19 @@ absl::Status Assign(const Setting& setting, const HostSetting& kind,
   return absl::OkStatus();
 }
 
+absl::Status Assign(const Setting& setting, const HostListSetting& kind,
+                    absl::string_view text, Settings* settings) {
+  std::vector<absl::string_view> hosts = absl::StrSplit(text, ',');
+  for (absl::string_view& host : hosts) {
+    host = absl::StripAsciiWhitespace(host);
+    if (!IsHost(host) && !kv::Address::Parse(host).ok()) {
+      return Expected(setting, FormatRange(setting), host);
+    }
+  }
+  settings->*kind.field = absl::StrJoin(hosts, ",");
+  return absl::OkStatus();
+}
+
 absl::Status Assign(const Setting& setting, const FileSetting& kind,
                     absl::string_view text, Settings* settings) {
   // What a settings file can hold between quotes.
@@ -234,7 +249,8 @@ absl::Status SettingsLayers::Contradiction(const std::string& a,
 std::vector<YamlName> SettingNames() {
   std::vector<YamlName> names;
   for (const Setting& setting : AllSettings()) {
-    names.push_back({setting.FullName()});
+    names.push_back({setting.FullName(),
+                     std::holds_alternative<HostListSetting>(setting.kind)});
   }
   return names;
 }

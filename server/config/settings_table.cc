@@ -163,8 +163,14 @@ std::vector<Setting> MakeTable() {
      "to be answered."},
     {"server", "allow_remote_admin", BoolSetting{&S::allow_remote_admin},
      "Take administrative calls from other hosts too, not only from this one."},
+    {"server", "trust_local", BoolSetting{&S::trust_local},
+     "Callers on this host may make admin calls and HTTP writes without\n"
+     "credentials. Turn it off if a relay on this host forwards to the server's\n"
+     "port. http.trust_local does the same for HTTP only."},
     {"server", "allow_die", BoolSetting{&S::allow_die},
      "Take the call that ends this server (kv739_die)."},
+    {"server", "forward_grpc", BoolSetting{&S::forward_grpc},
+     "Forward unary gRPC calls to the leader even if they do not set forward."},
 
     {"tls", "mode", ChoiceSetting{&S::tls_mode, kTlsModes},
      "off: no TLS. allow: connections with and without it, for the time in which\n"
@@ -190,15 +196,19 @@ std::vector<Setting> MakeTable() {
      "in it, 9091 for the next, and so on."},
 
     {"http", "host", HostSetting{&S::http_host},
-     "Address that HTTP for keys is served on."},
+     "Address that HTTP for keys is served on, at the metrics port too. auto: the\n"
+     "addresses that the server itself listens on, and the loopback address."},
     {"http", "port", Number(&S::http_port, Unit::kNone, 0, 65'535),
      "0: the port of the cluster file, or 8080 for the first server of a host\n"
      "in it, 8081 for the next, and so on."},
     {"http", "remote_writes", BoolSetting{&S::http_remote_writes},
      "Take writes over HTTP from other hosts too, not only from this one."},
-    {"http", "name", HostSetting{&S::http_name},
-     "A further name by which browsers and programs reach HTTP here, such as that\n"
-     "of a proxy. auto: those of the cluster, of this host, and addresses."},
+    {"http", "trust_local", BoolSetting{&S::http_trust_local},
+     "Callers on this host may write and make admin calls over HTTP without\n"
+     "credentials. Turn it off if a proxy runs on this host."},
+    {"http", "name", HostListSetting{&S::http_name},
+     "Further names by which browsers and programs reach HTTP here, such as that\n"
+     "of a proxy. auto: only those of the cluster, of this host, and addresses."},
 
     {"log", "level", ChoiceSetting{&S::log_level, kLogLevels},
      "Least important lines that are written."},
@@ -299,6 +309,9 @@ std::string FormatValue(const Settings& settings, const Setting& setting) {
           [&](const HostSetting& s) {
             return absl::StrCat("\"", settings.*s.field, "\"");
           },
+          [&](const HostListSetting& s) {
+            return absl::StrCat("\"", settings.*s.field, "\"");
+          },
           [&](const FileSetting& s) {
             return absl::StrCat("\"", settings.*s.field, "\"");
           },
@@ -324,6 +337,9 @@ std::string FormatRange(const Setting& setting) {
           },
           [](const ChoiceSetting& s) { return absl::StrJoin(s.choices, ", "); },
           [](const HostSetting&) { return std::string("a host or address"); },
+          [](const HostListSetting&) {
+            return std::string("a host or a list of hosts");
+          },
           [](const FileSetting&) { return std::string("a file's path"); },
       },
       setting.kind);

@@ -55,13 +55,19 @@ struct HostSetting {
   std::string Settings::*field;
 };
 
+// One host or a list of them, kept with commas between them.
+struct HostListSetting {
+  std::string Settings::*field;
+};
+
 // The path of a file; empty: none.
 struct FileSetting {
   std::string Settings::*field;
 };
 
-using SettingKind = std::variant<NumberSetting, BoolSetting, WordSetting,
-                                 ChoiceSetting, HostSetting, FileSetting>;
+using SettingKind =
+    std::variant<NumberSetting, BoolSetting, WordSetting, ChoiceSetting,
+                 HostSetting, HostListSetting, FileSetting>;
 
 struct Setting {
   absl::string_view section;

@@ -4,22 +4,17 @@
 #include <utility>
 
 #include "absl/strings/str_format.h"
-#include "client/command/report/check_cluster.h"
-#include "client/command/report/check_view.h"
 #include "client/command/report/event_view.h"
 #include "client/command/report/load_view.h"
 #include "client/command/report/status_view.h"
 #include "server/base/clock.h"
 #include "server/gateway/answer.h"
-#include "server/http/error.h"
 
 namespace kv739::gateway {
 namespace {
 
 // How long one server may take to say how it is.
 constexpr absl::Duration kPerServer = absl::Seconds(1);
-// Shorter than http::Limits::answer_time.
-constexpr absl::Duration kCheck = absl::Seconds(12);
 // A member that has not moved for so long stands still.
 constexpr absl::Duration kStandstill = absl::Seconds(2);
 constexpr absl::Duration kTooOld = absl::Minutes(1);
@@ -108,7 +103,6 @@ ClusterState::ClusterState(std::function<Map()> map,
       security_(std::make_shared<GrpcSecurity>(
           kv::MakeTls(security).value_or(nullptr), security.prefers())),
       status_([this] { return AskStatus(); }),
-      check_([this] { return AskCheck(); }),
       top_([this] { return AskTop(); }),
       events_([this] { return AskEvents(); }) {}
 
@@ -123,7 +117,6 @@ void ClusterState::Stop() {
     if (client_ != nullptr) client_->Cancel();
   }
   status_.Stop();
-  check_.Stop();
   top_.Stop();
   events_.Stop();
 }
@@ -174,15 +167,6 @@ http::Response ClusterState::AskEvents() {
   question.set_log_lines(kEvents);
   return JsonAnswer(command::EventJson(
       command::BuildEvents(client->Ask(kPerServer, question), kEvents)));
-}
-
-http::Response ClusterState::AskCheck() {
-  const auto client = Client();
-  if (client == nullptr) return Stopping();
-  const auto view = command::CheckCluster(client.get(), std::nullopt, kCheck);
-  if (view.ok()) return JsonAnswer(command::CheckJson(*view));
-  return http::Error(503, "unavailable", view.status().message(),
-                     "see /v1/status");
 }
 
 }  // namespace kv739::gateway

@@ -1,4 +1,4 @@
-// /v1/status, /v1/check, /v1/top, /v1/events and /v1/map: the cluster as a
+// /v1/status, /v1/top, /v1/events and /v1/map: the cluster as a
 // whole, in the JSON of the command's verbs of these names.
 //
 // All but the map ask other servers and block, each on a thread of its own.
@@ -58,7 +58,6 @@ class ClusterState {
   ~ClusterState() { Stop(); }
 
   void GetStatus(http::Reply reply) { status_.Ask(std::move(reply)); }
-  void GetCheck(http::Reply reply) { check_.Ask(std::move(reply)); }
   void GetTop(http::Reply reply) { top_.Ask(std::move(reply)); }
   void GetEvents(http::Reply reply) { events_.Ask(std::move(reply)); }
   void GetMap(http::Reply reply) const;
@@ -71,7 +70,6 @@ class ClusterState {
   http::Response AskStatus();
   http::Response AskTop();
   http::Response AskEvents();
-  http::Response AskCheck();
 
   const std::function<Map()> map_;
   const std::shared_ptr<GrpcSecurity> security_;
@@ -89,7 +87,6 @@ class ClusterState {
   std::optional<Look> earlier_;
 
   SharedQuestion status_;
-  SharedQuestion check_;
   SharedQuestion top_;
   SharedQuestion events_;
 };

@@ -3,12 +3,14 @@
 #include <optional>
 #include <utility>
 
+#include "absl/strings/match.h"
 #include "absl/strings/str_split.h"
 #include "server/gateway/answer.h"
 #include "server/gateway/assets.h"
 #include "server/gateway/batch.h"
 #include "server/gateway/cluster_state.h"
 #include "server/gateway/guard.h"
+#include "server/gateway/host_names.h"
 #include "server/gateway/key_client.h"
 #include "server/gateway/keys.h"
 #include "server/gateway/note_answer.h"
@@ -25,12 +27,17 @@ using Access = Guard::Access;
 GuardRules Rules(const GatewayOptions& options, const GatewayParts& parts) {
   GuardRules rules;
   rules.remote_writes = options.remote_writes;
-  rules.name = options.name;
+  rules.trust = options.trust;
+  rules.addresses = options.addresses;
+  rules.names = options.names;
   rules.access = parts.access;
   rules.is_server = [map = parts.map](absl::string_view host) {
     const auto newest = map();
     for (const kv::NodeInfo& node : newest->nodes) {
-      if (node.address.host == host) return true;
+      if (absl::EqualsIgnoreCase(node.address.host, host) ||
+          absl::EqualsIgnoreCase(ShortHostName(node.address.host), host)) {
+        return true;
+      }
     }
     return false;
   };
@@ -105,6 +112,7 @@ class Gateway::Impl {
         client_(options.server, options.security),
         state_(parts.map, options.security),
         steering_(options.server, &state_),
+        checks_(options.server, &state_),
         older_(
             [this](const http::Request& request) { return ClientFor(request); },
             parts.map),
@@ -115,6 +123,7 @@ class Gateway::Impl {
     client_.Close();
     state_.Stop();
     steering_.Stop();
+    checks_.Stop();
   }
 
  private:
@@ -156,8 +165,8 @@ class Gateway::Impl {
   void Status(const http::Request&, http::Reply reply) {
     state_.GetStatus(std::move(reply));
   }
-  void Check(const http::Request&, http::Reply reply) {
-    state_.GetCheck(std::move(reply));
+  void Check(const http::Request& request, http::Reply reply) {
+    checks_.Check(request, std::move(reply));
   }
   void Top(const http::Request&, http::Reply reply) {
     state_.GetTop(std::move(reply));
@@ -166,10 +175,10 @@ class Gateway::Impl {
     state_.GetEvents(std::move(reply));
   }
   void SetBalancing(const http::Request& request, http::Reply reply) {
-    steering_.SetBalancing(request, PassOn(request), std::move(reply));
+    steering_.SetBalancing(request, std::move(reply));
   }
   void CancelMove(const http::Request& request, http::Reply reply) {
-    steering_.CancelMove(request, PassOn(request), std::move(reply));
+    steering_.CancelMove(request, std::move(reply));
   }
   void Map(const http::Request&, http::Reply reply) {
     state_.GetMap(std::move(reply));
@@ -207,6 +216,7 @@ class Gateway::Impl {
   SharedClient client_;
   ClusterState state_;
   Steering steering_;
+  Steering checks_;  // they take long, and must not delay the other calls
   const OlderRoutes older_;
   const GatewayParts parts_;
 };
@@ -219,11 +229,11 @@ const std::vector<Gateway::Impl::Route>& Gateway::Impl::Table() {
       {"GET", "/v1/scan", Access::kRead, &Impl::Scan},
       {"POST", "/v1/batch", Access::kKnown, &Impl::Batch},
       {"GET", "/v1/status", Access::kKnown, &Impl::Status},
-      {"GET", "/v1/check", Access::kKnown, &Impl::Check},
+      {"GET", "/v1/check", Access::kAdmin, &Impl::Check},
       {"GET", "/v1/top", Access::kRead, &Impl::Top},
       {"GET", "/v1/events", Access::kRead, &Impl::Events},
-      {"PUT", "/v1/balancing", Access::kSteer, &Impl::SetBalancing},
-      {"DELETE", "/v1/moves/{id}", Access::kSteer, &Impl::CancelMove},
+      {"PUT", "/v1/balancing", Access::kAdmin, &Impl::SetBalancing},
+      {"DELETE", "/v1/moves/{id}", Access::kAdmin, &Impl::CancelMove},
       {"GET", "/v1/map", Access::kKnown, &Impl::Map},
       {"GET", "/openapi.json", Access::kAnybody, &Impl::OpenApi},
       {"GET", "/api/kv/{key}", Access::kRead, &Impl::GetText},
@@ -254,7 +264,7 @@ void Gateway::Impl::AddRoutes(http::Server* server) {
               request.caller == nullptr ? "" : ScopeOf(request, route.path);
           auto refusal = guard_.Refuse(request, route.access, scope);
           if (refusal) return reply(*std::move(refusal));
-          if (route.access == Access::kSteer) {
+          if (route.access == Access::kAdmin) {
             reply = [access = parts_.access, request, reply = std::move(reply)](
                         http::Response response) mutable {
               NoteAnswer(*access, request, request.body, response);

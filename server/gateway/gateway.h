@@ -14,6 +14,8 @@
 #include "kv/cluster/cluster_map.h"
 #include "kv/cluster/find_security.h"
 #include "server/base/access.h"
+#include "server/base/host_trust.h"
+#include "server/base/listen_address.h"
 #include "server/gateway/health.h"
 #include "server/http/message.h"
 #include "server/http/server.h"
@@ -25,7 +27,9 @@ struct GatewayOptions {
   std::string server;
   kv::ClientSecurity security;  // with which it reaches the servers
   bool remote_writes = false;   // take writes of other hosts
-  std::string name;             // a further one that HTTP may call us by, or ""
+  server::HostTrust trust;
+  server::HttpAddresses addresses;
+  std::vector<std::string> names;  // further ones that HTTP may call us by
 };
 
 // All stay valid until the HTTP servers with the routes are gone.

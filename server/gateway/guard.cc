@@ -1,8 +1,8 @@
 #include "server/gateway/guard.h"
 
 #include <arpa/inet.h>
-#include <unistd.h>
 
+#include <algorithm>
 #include <utility>
 
 #include "absl/strings/ascii.h"
@@ -10,16 +10,12 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/strip.h"
 #include "server/base/local_address.h"
+#include "server/gateway/host_names.h"
 #include "server/gateway/note_answer.h"
 #include "server/http/error.h"
 
 namespace kv739::gateway {
 namespace {
-
-std::string HostName() {
-  char name[256] = "";
-  return gethostname(name, sizeof name - 1) == 0 ? name : "";
-}
 
 // "Db1.example.com.:8080" and "[::1]:8080" without port, brackets and dot.
 std::string HostOf(absl::string_view authority) {
@@ -38,40 +34,53 @@ bool IsNumeric(const std::string& host) {
          inet_pton(AF_INET6, host.c_str(), &address) == 1;
 }
 
-// Whether the request was made on this host. A proxy here speaks for others.
-bool IsFromHere(const http::Request& request) {
+bool IsProxied(const http::Request& request) {
   for (const absl::string_view forwarded :
        {"forwarded", "x-forwarded-for", "x-real-ip", "via"}) {
-    if (!request.Header(forwarded).empty()) return false;
+    if (!request.Header(forwarded).empty()) return true;
   }
-  return absl::StartsWith(request.client, "127.") || request.client == "::1" ||
-         (!request.client.empty() && server::IsLocalAddress(request.client));
+  return false;
 }
 
-// Whether a page of another site makes the request. Browsers say so with every
-// write; other programs say nothing.
-bool IsFromOtherSite(const http::Request& request) {
-  const absl::string_view site = request.Header("sec-fetch-site");
-  if (!site.empty() && site != "same-origin" && site != "none") return true;
-  absl::string_view origin = request.Header("origin");
-  if (origin.empty()) return false;
-  if (!absl::ConsumePrefix(&origin, "http://")) {
-    absl::ConsumePrefix(&origin, "https://");
-  }
-  return !absl::EqualsIgnoreCase(origin, request.Header("host"));
+// Whether the request was made on this host. A proxy here speaks for others.
+bool IsFromHere(const http::Request& request) {
+  return !IsProxied(request) &&
+         (server::IsLoopbackHost(request.client) ||
+          (!request.client.empty() && server::IsLocalAddress(request.client)));
 }
 
 }  // namespace
 
 Guard::Guard(GuardRules rules)
-    : rules_(std::move(rules)), host_name_(absl::AsciiStrToLower(HostName())) {}
+    : rules_(std::move(rules)), hosts_(NamesOfThisHost()) {
+  for (const std::string& name : rules_.names) hosts_.push_back(HostOf(name));
+}
 
 bool Guard::KnowsHost(absl::string_view authority) const {
   const std::string host = HostOf(authority);
   // One without a name is from a program of before HTTP/1.1, not a browser.
   return host.empty() || IsNumeric(host) || host == "localhost" ||
-         absl::EndsWith(host, ".localhost") || host == host_name_ ||
-         absl::EqualsIgnoreCase(host, rules_.name) || rules_.is_server(host);
+         absl::EndsWith(host, ".localhost") ||
+         std::find(hosts_.begin(), hosts_.end(), host) != hosts_.end() ||
+         rules_.is_server(host);
+}
+
+// Browsers send Sec-Fetch-Site to HTTPS and localhost, and Origin with every
+// write. Other programs send neither.
+bool Guard::IsFromOtherSite(const http::Request& request) const {
+  const absl::string_view site = request.Header("sec-fetch-site");
+  if (!site.empty()) return site != "same-origin" && site != "none";
+  absl::string_view origin = request.Header("origin");
+  if (origin.empty()) return false;
+  if (!absl::ConsumePrefix(&origin, "http://")) {
+    absl::ConsumePrefix(&origin, "https://");
+  }
+  const auto is_origin = [origin](absl::string_view authority) {
+    return absl::EqualsIgnoreCase(origin, authority);
+  };
+  // A proxy may have replaced Host.
+  return !is_origin(request.Header("host")) &&
+         std::none_of(rules_.names.begin(), rules_.names.end(), is_origin);
 }
 
 std::optional<http::Response> Guard::Refuse(const http::Request& request,
@@ -85,11 +94,19 @@ std::optional<http::Response> Guard::Refuse(const http::Request& request,
 std::optional<http::Response> Guard::Judge(const http::Request& request,
                                            Access access,
                                            absl::string_view scope) const {
+  if (!rules_.addresses.Contains(request.local)) {
+    return http::Error(
+        403, "metrics_only",
+        absl::StrCat("at ", request.local,
+                     " this server serves only /metrics, /livez and /readyz"),
+        "use an address that the server itself listens on, or set http.host");
+  }
   if (!KnowsHost(request.Header("host"))) {
     return http::Error(
         421, "unknown_host",
         absl::StrCat("this server is not known as ", request.Header("host")),
-        "use its name in the cluster file or its address, or set http.name");
+        "use its name in the cluster file or its address, or add this one to "
+        "http.name");
   }
   if (access == Access::kAnybody) return std::nullopt;
   const Role role = access == Access::kRead    ? Role::kReader
@@ -112,27 +129,40 @@ std::optional<http::Response> Guard::Judge(const http::Request& request,
   }
   if (access == Access::kRead || access == Access::kKnown) return std::nullopt;
   if (IsFromOtherSite(request)) {
-    return http::Error(403, "other_site",
-                       "a page of another site may not write",
-                       "write from a program, or from this server's own pages");
+    return http::Error(
+        403, "other_site",
+        "a page of another site may not write or make admin calls",
+        "write from a program, or from this server's own pages");
   }
   // It does not matter then where he is.
   if (request.caller != nullptr) return std::nullopt;
-  if (access == Access::kSteer && !IsFromHere(request)) {
-    return http::Error(403, "remote_operator",
-                       absl::StrCat("over HTTP the cluster is steered from its "
-                                    "servers' own hosts alone (",
-                                    request.client, ")"),
-                       "use the kv739 command, or a browser on that host");
+  return JudgeByHost(request, access);
+}
+
+std::optional<http::Response> Guard::JudgeByHost(const http::Request& request,
+                                                 Access access) const {
+  const bool here = IsFromHere(request);
+  if (access == Access::kAdmin) {
+    const absl::Status allowed = rules_.trust.CheckAdmin(
+        here,
+        absl::StrCat(IsProxied(request) ? "a proxy at " : "", request.client));
+    if (!allowed.ok()) {
+      return http::Error(403, "remote_operator", allowed.message(),
+                         "see the roles in docs/security.md");
+    }
+    if (request.method == "GET") return std::nullopt;
   }
-  if (!rules_.remote_writes && !IsFromHere(request)) {
+  if (!rules_.remote_writes && !rules_.trust.Trusts(here)) {
     return http::Error(
         403, "remote_write",
         absl::StrCat(
             "this server takes no writes over HTTP from other hosts or "
             "through proxies (",
             request.client, ")"),
-        "write on its host or with lib739kv, or set http.remote_writes");
+        rules_.trust.local
+            ? "write on its host or with lib739kv, or set http.remote_writes"
+            : "trust_local is false, so its own host counts as another one: "
+              "write with lib739kv or with a role, or set http.remote_writes");
   }
   return std::nullopt;
 }

@@ -8,9 +8,12 @@
 #include <memory>
 #include <optional>
 #include <string>
+#include <vector>
 
 #include "absl/strings/string_view.h"
 #include "server/base/access.h"
+#include "server/base/host_trust.h"
+#include "server/base/listen_address.h"
 #include "server/http/message.h"
 
 namespace kv739::gateway {
@@ -18,9 +21,11 @@ namespace kv739::gateway {
 struct GuardRules {
   // Take writes of other hosts.
   bool remote_writes = false;
-  // A further name that this server may be called by; may be empty.
-  std::string name;
-  // Whether a server of the cluster has this name; any thread.
+  server::HostTrust trust;
+  server::HttpAddresses addresses;
+  // Further names that this server may be called by, with or without a port.
+  std::vector<std::string> names;
+  // Whether a server of the cluster has this full or short name; any thread.
   std::function<bool(absl::string_view host)> is_server;
   std::shared_ptr<const server::Access> access =
       std::make_shared<server::Access>();
@@ -33,7 +38,7 @@ class Guard {
     kKnown,    // whoever has any role
     kRead,
     kWrite,
-    kSteer,  // what operators do: only from this host
+    kAdmin,  // also a write, unless the method is GET
   };
 
   explicit Guard(GuardRules rules);
@@ -43,7 +48,8 @@ class Guard {
   //        here (DNS rebinding) could read everything otherwise
   //   401  the caller has to say who he is
   //   403  a write that another site's page makes, or another host; a role that
-  //        the caller lacks, for keys that begin with `scope`
+  //        the caller lacks, for keys that begin with `scope`; a request to an
+  //        address that is only for metrics and probes
   std::optional<http::Response> Refuse(const http::Request& request,
                                        Access access,
                                        absl::string_view scope = "") const;
@@ -52,10 +58,14 @@ class Guard {
   std::optional<http::Response> Judge(const http::Request& request,
                                       Access access,
                                       absl::string_view scope) const;
+  // For writes and admin calls without credentials.
+  std::optional<http::Response> JudgeByHost(const http::Request& request,
+                                            Access access) const;
   bool KnowsHost(absl::string_view host) const;
+  bool IsFromOtherSite(const http::Request& request) const;
 
   const GuardRules rules_;
-  const std::string host_name_;  // of this machine
+  std::vector<std::string> hosts_;  // this machine's names, and rules_.names
 };
 
 }  // namespace kv739::gateway

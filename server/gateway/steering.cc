@@ -5,6 +5,10 @@
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/strip.h"
+#include "client/command/report/check_cluster.h"
+#include "client/command/report/check_view.h"
+#include "server/base/asker.h"
+#include "server/base/clock.h"
 #include "server/gateway/answer.h"
 #include "server/gateway/request.h"
 #include "server/http/error.h"
@@ -14,6 +18,14 @@ namespace {
 
 // What the log of group 0 must carry.
 constexpr absl::Duration kDirectoryEntry = absl::Seconds(5);
+// With the wait in the queue; shorter than http::Limits::answer_time.
+constexpr absl::Duration kCheckTime = absl::Seconds(12);
+constexpr absl::Duration kLeastCheckTime = absl::Seconds(1);
+
+http::Response TooManyAdminCalls() {
+  return http::Error(503, "unavailable", "too many admin calls are in progress",
+                     "retry later");
+}
 
 http::Response AnswerOf(const absl::Status& status) {
   if (status.ok()) return EmptyAnswer();
@@ -32,9 +44,11 @@ http::Response AnswerOf(const absl::Status& status) {
 
 }  // namespace
 
-void Steering::Run(Change change, http::Reply reply) {
+void Steering::Run(const http::Request& request, Call call, http::Reply reply) {
   const std::lock_guard lock(mutex_);
   if (stopped_) return reply(Stopping());
+  if (calls_.load() >= kMaxCalls) return reply(TooManyAdminCalls());
+  ++calls_;
   if (thread_ == nullptr) {
     thread_ = std::make_unique<server::BackgroundThread>();
   }
@@ -44,15 +58,16 @@ void Steering::Run(Change change, http::Reply reply) {
         if (*left) (*left)(Stopping());
         delete left;
       });
-  thread_->Run([this, change = std::move(change), owner] {
+  thread_->Run([this, call = std::move(call), owner,
+                asker = server::EncodeAsker({request.caller, request.client})] {
     const auto client = state_->Client();
     if (client == nullptr) return;
-    std::exchange(*owner, nullptr)(AnswerOf(change(client.get())));
+    std::exchange(*owner, nullptr)(call(client.get(), &asker));
+    --calls_;
   });
 }
 
-void Steering::SetBalancing(const http::Request& request, const Asker& asker,
-                            http::Reply reply) {
+void Steering::SetBalancing(const http::Request& request, http::Reply reply) {
   const auto body = ParseObject(request.body, {"state"});
   if (!body.ok()) return reply(BadRequest(body.status()));
   const auto state = body->find("state");
@@ -62,17 +77,18 @@ void Steering::SetBalancing(const http::Request& request, const Asker& asker,
         absl::InvalidArgumentError("'state' must be \"on\" or \"paused\"")));
   }
   Run(
-      [server = server_, asker, on](command::ClusterClient* client) {
+      request,
+      [server = server_, on](command::ClusterClient* client,
+                             const std::string* asker) {
         v1::SetBalancingRequest change;
         change.set_paused(!on);
-        return client->SetBalancing(server, change, kDirectoryEntry,
-                                    asker.get());
+        return AnswerOf(
+            client->SetBalancing(server, change, kDirectoryEntry, asker));
       },
       std::move(reply));
 }
 
-void Steering::CancelMove(const http::Request& request, const Asker& asker,
-                          http::Reply reply) {
+void Steering::CancelMove(const http::Request& request, http::Reply reply) {
   absl::string_view id = request.path;
   uint64_t move = 0;
   if (!absl::ConsumePrefix(&id, "/v1/moves/") || !absl::SimpleAtoi(id, &move)) {
@@ -80,10 +96,28 @@ void Steering::CancelMove(const http::Request& request, const Asker& asker,
         absl::InvalidArgumentError("a move has a number, see /v1/status")));
   }
   Run(
-      [server = server_, asker, move](command::ClusterClient* client) {
+      request,
+      [server = server_, move](command::ClusterClient* client,
+                               const std::string* asker) {
         v1::CancelMoveRequest change;
         change.set_move(move);
-        return client->CancelMove(server, change, kDirectoryEntry, asker.get());
+        return AnswerOf(
+            client->CancelMove(server, change, kDirectoryEntry, asker));
+      },
+      std::move(reply));
+}
+
+void Steering::Check(const http::Request& request, http::Reply reply) {
+  Run(
+      request,
+      [end = server::MonotonicTime() + kCheckTime](
+          command::ClusterClient* client, const std::string* asker) {
+        const absl::Duration left = end - server::MonotonicTime();
+        if (left < kLeastCheckTime) return TooManyAdminCalls();
+        const auto view =
+            command::CheckCluster(client, std::nullopt, left, asker);
+        return view.ok() ? JsonAnswer(command::CheckJson(*view))
+                         : AnswerOf(view.status());
       },
       std::move(reply));
 }

@@ -1,6 +1,5 @@
 #include "server/http/connection.h"
 
-#include <netdb.h>
 #include <netinet/in.h>
 #include <sys/socket.h>
 #include <unistd.h>
@@ -25,6 +24,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/string_view.h"
 #include "kv/net/stream.h"
+#include "server/base/local_address.h"
 #include "server/http/error.h"
 #include "server/http/gzip.h"
 #include "server/http/head.h"
@@ -67,31 +67,14 @@ std::pair<absl::string_view, absl::string_view> SplitTarget(
   return {target.substr(0, mark), target.substr(mark + 1)};
 }
 
-// Of the other end; one of IPv4 as such, by whatever socket it has come.
-std::string ClientOf(int fd) {
-  sockaddr_storage address = {};
-  socklen_t size = sizeof address;
-  char host[NI_MAXHOST];
-  if (getpeername(fd, reinterpret_cast<sockaddr*>(&address), &size) != 0 ||
-      getnameinfo(reinterpret_cast<const sockaddr*>(&address), size, host,
-                  sizeof host, nullptr, 0, NI_NUMERICHOST) != 0) {
-    return "";
-  }
-  constexpr absl::string_view kMapped = "::ffff:";
-  absl::string_view text = host;
-  if (absl::StartsWith(text, kMapped) && absl::StrContains(text, '.')) {
-    text.remove_prefix(kMapped.size());
-  }
-  return std::string(text);
-}
-
 class BeastConnection final
     : public Connection,
       public std::enable_shared_from_this<BeastConnection> {
  public:
   BeastConnection(int fd, ConnectionParts parts)
       : parts_(std::move(parts)),
-        client_(ClientOf(fd)),
+        client_(server::RemoteHostOf(fd)),
+        local_(server::LocalHostOf(fd)),
         socket_(*parts_.context),
         stream_(Socket(fd)),
         timer_(*parts_.context) {
@@ -344,6 +327,7 @@ class BeastConnection final
     accepts_gzip_ = AcceptsGzip(View(head[wire::field::accept_encoding]));
     request_.accepts_gzip = accepts_gzip_;
     request_.client = client_;
+    request_.local = local_;
     request_.caller = stream_.principal();
     const absl::string_view authorization =
         View(head[wire::field::authorization]);
@@ -490,6 +474,7 @@ class BeastConnection final
 
   const ConnectionParts parts_;
   const std::string client_;
+  const std::string local_;
   asio::generic::stream_protocol::socket socket_;
   Stream stream_;  // over the socket, which asio closes
   bool new_ = true;

@@ -23,6 +23,7 @@ struct Request {
   std::string body;
   bool accepts_gzip = false;
   std::string client;  // its address, numeric and without a port
+  std::string local;   // the address of this machine that it connected to
   server::Caller caller;
   Headers headers;
 

@@ -112,18 +112,19 @@ class Server::Impl {
   Router* router() { return &router_; }
   uint16_t port() const { return port_; }
 
-  absl::Status Start(const std::string& host, uint16_t port) {
+  absl::Status Start(const std::vector<std::string>& hosts, uint16_t port) {
     ErrorCode error;
     tcp::resolver resolver(context_);
-    const auto found = resolver.resolve(
-        host, absl::StrCat(port),
-        tcp::resolver::passive | tcp::resolver::numeric_service, error);
-    if (error) return absl::InvalidArgumentError(error.message());
-    absl::Status unusable;
     std::set<tcp::endpoint> endpoints;  // /etc/hosts may name one twice
-    for (const auto& entry : found) {
-      tcp::endpoint endpoint = entry.endpoint();
-      if (!endpoints.insert(endpoint).second) continue;
+    for (const std::string& host : hosts) {
+      const auto found = resolver.resolve(
+          host, absl::StrCat(port),
+          tcp::resolver::passive | tcp::resolver::numeric_service, error);
+      if (error) return absl::InvalidArgumentError(error.message());
+      for (const auto& entry : found) endpoints.insert(entry.endpoint());
+    }
+    absl::Status unusable = absl::InvalidArgumentError("no address");
+    for (tcp::endpoint endpoint : endpoints) {
       if (port == 0) endpoint.port(port_);
       tcp::acceptor acceptor(context_);
       absl::Status status = Listen(&acceptor, endpoint, &error);
@@ -284,8 +285,9 @@ void Server::Route(const std::string& method, const std::string& path,
                    Handler handler) {
   impl_->router()->Add(method, path, std::move(handler));
 }
-absl::Status Server::Start(const std::string& host, uint16_t port) {
-  return impl_->Start(host, port);
+absl::Status Server::Start(const std::vector<std::string>& hosts,
+                           uint16_t port) {
+  return impl_->Start(hosts, port);
 }
 uint16_t Server::port() const { return impl_->port(); }
 

@@ -7,6 +7,7 @@
 #include <functional>
 #include <memory>
 #include <string>
+#include <vector>
 
 #include "absl/status/status.h"
 #include "server/base/access.h"
@@ -39,7 +40,10 @@ class Server {
   // IPv4 and IPv6. Port 0 takes any free one, the same for all. Call it once.
   //   INVALID_ARGUMENT  the host is not known
   //   UNAVAILABLE       it cannot be listened on; says why
-  absl::Status Start(const std::string& host, uint16_t port);
+  absl::Status Start(const std::string& host, uint16_t port) {
+    return Start(std::vector<std::string>{host}, port);
+  }
+  absl::Status Start(const std::vector<std::string>& hosts, uint16_t port);
   uint16_t port() const;
 
  private:

@@ -100,6 +100,8 @@ struct MembershipConfig {
   uint16_t http_port = 0;
   absl::Duration deadline = kJoinDeadline;
   const Notification* cancel = nullptr;  // may be null
+  // Called with the reason before each pause; may be empty.
+  std::function<void(absl::string_view why)> on_wait;
 };
 
 struct Membership {

@@ -14,6 +14,7 @@ constexpr absl::Duration kUsualWait = absl::Seconds(5);
 
 bool PauseStart(const MembershipConfig& config, absl::string_view why,
                 absl::Duration pause) {
+  if (config.on_wait) config.on_wait(why);
   static const absl::Time first = MonotonicTime();
   if (MonotonicTime() - first >= kUsualWait) {
     TellServiceManagerToWait(why, absl::Seconds(30));

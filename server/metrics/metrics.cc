@@ -66,12 +66,12 @@ class Scraper : public std::enable_shared_from_this<Scraper> {
         worker_(std::move(worker)) {}
 
   void Scrape(const http::Request& request, http::Reply reply) {
-    // Whoever the CA knows.
     const absl::Status known = options_.access->CheckKnown(request.caller);
     if (!known.ok()) {
       options_.access->Note(request.caller, request.client, "GET /metrics", "",
                             known);
-      return reply(http::Error(401, "denied", known.message(),
+      return reply(http::Error(absl::IsUnauthenticated(known) ? 401 : 403,
+                               "denied", known.message(),
                                "give Prometheus a certificate of its own"));
     }
     const uint64_t id = ++last_scrape_;

@@ -2,6 +2,7 @@
 
 #include <utility>
 
+#include "server/base/local_address.h"
 #include "server/peer/peer_connection.h"
 
 namespace kv739::server {
@@ -59,12 +60,16 @@ PeerState PeerLink::State() const {
   state.malformed_messages = malformed_messages.load();
   state.connects = connects.load();
   state.refused = refused.load();
+  const std::lock_guard lock(mutex_);
+  state.remote_host = remote_host_;
   return state;
 }
 
 std::shared_ptr<PeerConnection> PeerLink::Attach(
     std::shared_ptr<PeerConnection> connection) {
+  std::string remote_host = RemoteHostOf(connection->fd());
   const std::lock_guard lock(mutex_);
+  remote_host_ = std::move(remote_host);
   connection_.swap(connection);
   return connection;
 }

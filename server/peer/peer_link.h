@@ -36,6 +36,7 @@ struct PeerState {
   uint64_t malformed_messages = 0;  // received, made no sense
   uint64_t connects = 0;            // connections that came up
   uint64_t refused = 0;             // those of a wrong identity
+  std::string remote_host;          // numeric, of the latest connection
 };
 
 class PeerLink {
@@ -77,8 +78,9 @@ class PeerLink {
  private:
   const raft::NodeId id_;
   const std::string address_;
-  mutable std::mutex mutex_;  // guards connection_
+  mutable std::mutex mutex_;  // guards these two
   std::shared_ptr<PeerConnection> connection_;
+  std::string remote_host_;
 };
 
 }  // namespace kv739::server

@@ -70,7 +70,7 @@ class Checks {
 }  // namespace
 
 void AdminService::Check(CheckPool::Call* call) {
-  grpc::Status may = Permitted(call->context());
+  grpc::Status may = Permitted(call->context(), HttpRoute::kYes);
   if (may.ok() && call->overloaded()) {
     may = grpc::Status(grpc::StatusCode::RESOURCE_EXHAUSTED,
                        "too many calls are under way");

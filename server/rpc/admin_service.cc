@@ -7,6 +7,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_replace.h"
 #include "absl/strings/strip.h"
+#include "proto/grpc_tls.h"
 #include "server/base/local_address.h"
 #include "server/rpc/admin_answer.h"
 #include "server/rpc/group_changes.h"
@@ -21,17 +22,20 @@ const kv::NodeInfo* FindNode(const kv::ClusterMap& map,
   return parsed.ok() ? map.FindNode(*parsed) : nullptr;
 }
 
+// "10.0.0.1" of gRPC's "ipv4:10.0.0.1:4711"; empty for other kinds of peer.
+std::string HostOfPeer(absl::string_view peer) {
+  const bool v6 = absl::ConsumePrefix(&peer, "ipv6:");
+  if (!v6 && !absl::ConsumePrefix(&peer, "ipv4:")) return "";
+  // Brackets, and the % before a link, come as they are or percent-encoded.
+  return absl::StrReplaceAll(
+      peer.substr(0, peer.rfind(':')),
+      {{"%5B", ""}, {"%5D", ""}, {"[", ""}, {"]", ""}, {"%25", "%"}});
+}
+
 }  // namespace
 
 bool IsPeerOfThisHost(absl::string_view peer) {
-  if (absl::StartsWith(peer, "unix:")) return true;
-  const bool v6 = absl::ConsumePrefix(&peer, "ipv6:");
-  if (!v6 && !absl::ConsumePrefix(&peer, "ipv4:")) return false;
-  // Brackets, and the % before a link, come as they are or percent-encoded.
-  const std::string address = absl::StrReplaceAll(
-      peer.substr(0, peer.rfind(':')),
-      {{"%5B", ""}, {"%5D", ""}, {"[", ""}, {"]", ""}, {"%25", "%"}});
-  return IsLocalAddress(address);
+  return absl::StartsWith(peer, "unix:") || IsLocalAddress(HostOfPeer(peer));
 }
 
 AdminService::AdminService(RpcLoop* loop, Rules rules)
@@ -101,17 +105,20 @@ void AdminService::Release() {
   check_.Release();
 }
 
-grpc::Status AdminService::Permitted(const grpc::ServerContext& context) const {
+grpc::Status AdminService::Permitted(const grpc::ServerContext& context,
+                                     HttpRoute route) const {
   // An operator by his certificate, which was looked at before this.
   const absl::StatusOr<Caller> caller = loop_->callers()->Of(context);
   if (caller.ok() && *caller != nullptr) return grpc::Status::OK;
   const std::string peer = context.peer();
-  if (rules_.allow_remote || IsPeerOfThisHost(peer)) return grpc::Status::OK;
-  return grpc::Status(
-      grpc::StatusCode::PERMISSION_DENIED,
-      absl::StrCat(
-          "only from this host (setting server.allow_remote_admin), not ",
-          peer));
+  // That server has checked where its caller is. Anyone on its host who
+  // imitates it gains nothing that its HTTP port does not offer.
+  const bool forwarded = route == HttpRoute::kYes &&
+                         context.client_metadata().count(kAskerMetadata) > 0 &&
+                         rules_.is_server_host &&
+                         rules_.is_server_host(HostOfPeer(peer));
+  return ToGrpcStatus(
+      rules_.trust.CheckAdmin(forwarded || IsPeerOfThisHost(peer), peer));
 }
 
 void AdminService::Die(DiePool::Call* call) {
@@ -125,6 +132,7 @@ void AdminService::Die(DiePool::Call* call) {
     return;
   }
   if (!call->request().clean()) {
+    call->Note(absl::OkStatus());  // Finish() is not reached
     rules_.exit_now();
   } else {
     call->RunAfterwards(rules_.stop);
@@ -173,8 +181,9 @@ void AdminService::TransferLeader(TransferPool::Call* call) {
 }
 
 grpc::Status AdminService::MayChangeMembers(const grpc::ServerContext& context,
-                                            bool overloaded) const {
-  grpc::Status permitted = Permitted(context);
+                                            bool overloaded,
+                                            HttpRoute route) const {
+  grpc::Status permitted = Permitted(context, route);
   if (!permitted.ok()) return permitted;
   if (overloaded) {
     return grpc::Status(grpc::StatusCode::RESOURCE_EXHAUSTED,
@@ -187,9 +196,9 @@ grpc::Status AdminService::MayChangeMembers(const grpc::ServerContext& context,
   return grpc::Status::OK;
 }
 
-bool AdminService::RefusesChange(AnyUnaryCall* call) const {
+bool AdminService::RefusesChange(AnyUnaryCall* call, HttpRoute route) const {
   const grpc::Status may =
-      MayChangeMembers(call->context(), call->overloaded());
+      MayChangeMembers(call->context(), call->overloaded(), route);
   if (!may.ok()) call->Finish(may);
   return !may.ok();
 }
@@ -241,7 +250,7 @@ void AdminService::MoveSlots(MovePool::Call* call) {
 }
 
 void AdminService::CancelMove(CancelPool::Call* call) {
-  if (RefusesChange(call)) return;
+  if (RefusesChange(call, HttpRoute::kYes)) return;
   ChangeMembers(
       loop_->handler(), rules_.directory,
       [move = call->request().move()](
@@ -285,7 +294,7 @@ void AdminService::RemoveGroup(RemoveGroupPool::Call* call) {
 }
 
 void AdminService::SetBalancing(BalancingPool::Call* call) {
-  if (RefusesChange(call)) return;
+  if (RefusesChange(call, HttpRoute::kYes)) return;
   ChangeMembers(
       loop_->handler(), rules_.directory,
       [paused = call->request().paused()](

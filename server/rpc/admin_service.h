@@ -10,6 +10,7 @@
 #include "absl/strings/string_view.h"
 #include "absl/time/time.h"
 #include "kv739/v1/admin.grpc.pb.h"
+#include "server/base/host_trust.h"
 #include "server/replica/audit.h"
 #include "server/rpc/member_changes.h"
 #include "server/rpc/rpc_loop.h"
@@ -26,7 +27,9 @@ bool IsPeerOfThisHost(absl::string_view peer);
 class AdminService {
  public:
   struct Rules {
-    bool allow_remote = false;
+    HostTrust trust;
+    // Whether a connected server of the cluster has this numeric address.
+    std::function<bool(absl::string_view host)> is_server_host;
     bool allow_die = true;
     // Die with clean = true, once the answer has left. Must not wait: it runs
     // in the loop thread.
@@ -75,12 +78,18 @@ class AdminService {
   using StartPool = UnaryPool<v1::StartServerRequest, v1::StartServerResponse>;
   using CheckPool = UnaryPool<v1::CheckRequest, v1::CheckResponse>;
 
+  // Whether a call has an HTTP route, so that the server that got the request
+  // may have forwarded it to this one.
+  enum class HttpRoute : uint8_t { kNo, kYes };
+
   // OK, or why this caller may not.
-  grpc::Status Permitted(const grpc::ServerContext& context) const;
+  grpc::Status Permitted(const grpc::ServerContext& context,
+                         HttpRoute route = HttpRoute::kNo) const;
   grpc::Status MayChangeMembers(const grpc::ServerContext& context,
-                                bool overloaded) const;
+                                bool overloaded, HttpRoute route) const;
   // Ends the call if so.
-  bool RefusesChange(AnyUnaryCall* call) const;
+  bool RefusesChange(AnyUnaryCall* call,
+                     HttpRoute route = HttpRoute::kNo) const;
   void Die(DiePool::Call* call);
   void TransferLeader(TransferPool::Call* call);
   void RemoveServer(RemovePool::Call* call);

@@ -4,10 +4,22 @@
 #include <string>
 #include <utility>
 
+#include "absl/strings/str_cat.h"
+#include "server/rpc/grpc_status.h"
 #include "server/rpc/operation_codec.h"
 
 namespace kv739::server {
 namespace {
+
+constexpr char kForwardHint[] =
+    "; to have any server forward the call, set forward: true in the request "
+    "or the metadata kv739-forward: true";
+
+bool WantsForwarding(const grpc::ServerContext& context, bool by_default) {
+  const auto found = context.client_metadata().find(kForwardMetadata);
+  if (found == context.client_metadata().end()) return by_default;
+  return found->second == "true";
+}
 
 // Another server may do what this one cannot. All three promise that nothing
 // was done.
@@ -36,11 +48,13 @@ class KeyValueCall final : public UnaryCall<Request, Response>,
                            public ForwardedCaller {
  public:
   using Base = UnaryCall<Request, Response>;
-  KeyValueCall(AnyUnaryPool* pool, CallForwarder* forwarder)
-      : Base(pool), forwarder_(forwarder) {}
+  KeyValueCall(AnyUnaryPool* pool, Forwarding forwarding)
+      : Base(pool), forwarding_(forwarding) {}
 
   void Start() {
-    may_forward_ = forwarder_ != nullptr && this->request().forward();
+    wants_forward_ = this->request().forward() ||
+                     WantsForwarding(this->context(), forwarding_.by_default);
+    may_forward_ = forwarding_.forwarder != nullptr && wants_forward_;
     Operation operation;
     if (may_forward_) {
       // The request stays whole for whoever can answer it.
@@ -62,8 +76,9 @@ class KeyValueCall final : public UnaryCall<Request, Response>,
     }
     if (const absl::Status may = Permitted(operation); !may.ok()) {
       may_forward_ = false;
-      Deliver(RefusedReply(operation, ReplyCode::kDenied,
-                           std::string(may.message())));
+      Fail(RefusedReply(operation, ReplyCode::kDenied,
+                        std::string(may.message())),
+           ToGrpcStatus(may));
       return;
     }
     operation.sink =
@@ -89,10 +104,11 @@ class KeyValueCall final : public UnaryCall<Request, Response>,
         !reply.settled) {
       reply.leader = SomeMember(*this->loop()->handler()->map(), reply.group);
     }
-    v1::Error error;
-    EncodeError(reply, &error);
-    this->AddTrailer(kErrorTrailer, error.SerializeAsString());
-    this->Finish(ToStatus(reply));
+    if (forwarding_.forwarder != nullptr && !wants_forward_ &&
+        !reply.leader.empty() && IsForOthers(reply)) {
+      absl::StrAppend(&reply.message, kForwardHint);
+    }
+    Fail(reply, ToStatus(reply));
   }
   void Flush() override {}
   bool IsAwaited() const override { return !this->cancelled(); }
@@ -103,6 +119,12 @@ class KeyValueCall final : public UnaryCall<Request, Response>,
   }
 
  private:
+  void Fail(const Reply& reply, const grpc::Status& status) {
+    v1::Error error;
+    EncodeError(reply, &error);
+    this->AddTrailer(kErrorTrailer, error.SerializeAsString());
+    this->Finish(status);
+  }
   absl::Status Permitted(const Operation& operation) {
     Callers* const callers = this->loop()->callers();
     if (callers->access().tls() == nullptr) return absl::OkStatus();
@@ -121,21 +143,22 @@ class KeyValueCall final : public UnaryCall<Request, Response>,
     may_forward_ = false;
     Operation operation;
     DecodeRequest(&this->request(), &operation);
-    forwarder_->Forward(
+    forwarding_.forwarder->Forward(
         std::move(operation),
         std::static_pointer_cast<KeyValueCall>(this->shared_from_this()), group,
         this->TimeLeft());
   }
 
-  CallForwarder* const forwarder_;  // null: nothing is forwarded
+  const Forwarding forwarding_;
   // Of whoever has the operation.
+  bool wants_forward_ = false;
   bool may_forward_ = false;
   Caller caller_;
 };
 
 template <typename Request, typename Response>
 UnaryPool<Request, Response> MakePool(RpcLoop* loop, int armed, int max_calls,
-                                      CallForwarder* forwarder,
+                                      Forwarding forwarding,
                                       UnaryMethods* methods,
                                       absl::string_view method) {
   using Call = KeyValueCall<Request, Response>;
@@ -144,41 +167,41 @@ UnaryPool<Request, Response> MakePool(RpcLoop* loop, int armed, int max_calls,
       [](UnaryCall<Request, Response>* call) {
         static_cast<Call*>(call)->Start();
       },
-      [forwarder](AnyUnaryPool* pool) {
-        return std::make_shared<Call>(pool, forwarder);
+      [forwarding](AnyUnaryPool* pool) {
+        return std::make_shared<Call>(pool, forwarding);
       });
 }
 
 }  // namespace
 
 KeyValueService::KeyValueService(RpcLoop* loop, const KeyValueLimits& limits,
-                                 CallForwarder* forwarder)
+                                 Forwarding forwarding)
     : loop_(loop),
       limits_(limits),
       get_(MakePool<v1::GetRequest, v1::GetResponse>(
-          loop, limits.armed_calls, limits.max_calls, forwarder, &service_,
+          loop, limits.armed_calls, limits.max_calls, forwarding, &service_,
           "Get")),
       put_(MakePool<v1::PutRequest, v1::WriteResponse>(
-          loop, limits.armed_calls, limits.max_calls, forwarder, &service_,
+          loop, limits.armed_calls, limits.max_calls, forwarding, &service_,
           "Put")),
       delete_(MakePool<v1::DeleteRequest, v1::WriteResponse>(
-          loop, kOtherArmedCalls, limits.max_calls, forwarder, &service_,
+          loop, kOtherArmedCalls, limits.max_calls, forwarding, &service_,
           "Delete")),
       append_(MakePool<v1::AppendRequest, v1::WriteResponse>(
-          loop, kOtherArmedCalls, limits.max_calls, forwarder, &service_,
+          loop, kOtherArmedCalls, limits.max_calls, forwarding, &service_,
           "Append")),
       compare_and_swap_(MakePool<v1::CompareAndSwapRequest, v1::WriteResponse>(
-          loop, kOtherArmedCalls, limits.max_calls, forwarder, &service_,
+          loop, kOtherArmedCalls, limits.max_calls, forwarding, &service_,
           "CompareAndSwap")),
       compare_and_delete_(
           MakePool<v1::CompareAndDeleteRequest, v1::WriteResponse>(
-              loop, kOtherArmedCalls, limits.max_calls, forwarder, &service_,
+              loop, kOtherArmedCalls, limits.max_calls, forwarding, &service_,
               "CompareAndDelete")),
       open_session_(MakePool<v1::OpenSessionRequest, v1::OpenSessionResponse>(
-          loop, kOtherArmedCalls, limits.max_calls, forwarder, &service_,
+          loop, kOtherArmedCalls, limits.max_calls, forwarding, &service_,
           "OpenSession")),
       scan_(MakePool<v1::ScanRequest, v1::ScanResponse>(
-          loop, kOtherArmedCalls, limits.max_calls, forwarder, &service_,
+          loop, kOtherArmedCalls, limits.max_calls, forwarding, &service_,
           "Scan")) {}
 
 KeyValueService::~KeyValueService() = default;

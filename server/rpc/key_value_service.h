@@ -30,12 +30,20 @@ struct KeyValueLimits {
   StreamLimits stream;
 };
 
+// Metadata of a call: "true" forwards it as `forward` in its request does, and
+// "false" overrides the server's default.
+inline constexpr char kForwardMetadata[] = "kv739-forward";
+
+struct Forwarding {
+  // Null: nothing is forwarded. It must outlive the last answer.
+  CallForwarder* forwarder = nullptr;
+  bool by_default = false;
+};
+
 class KeyValueService {
  public:
-  // `forwarder` may be null: then nothing is forwarded. It must outlive the
-  // last answer.
   KeyValueService(RpcLoop* loop, const KeyValueLimits& limits,
-                  CallForwarder* forwarder);
+                  Forwarding forwarding);
   ~KeyValueService();
 
   grpc::Service* service() { return &service_; }

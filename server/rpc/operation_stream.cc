@@ -4,6 +4,7 @@
 #include <utility>
 #include <vector>
 
+#include "server/rpc/grpc_status.h"
 #include "server/rpc/operation_codec.h"
 #include "server/rpc/operation_intake.h"
 
@@ -44,13 +45,14 @@ void OperationStream::OnAccepted(bool ok) {
     return;
   }
   absl::StatusOr<Caller> caller = loop_->callers()->Of(*context_);
-  if (caller.ok()) {
+  refusal_ = caller.ok() ? loop_->callers()->access().CheckKnown(*caller)
+                         : caller.status();
+  if (refusal_.ok()) {
     sender_ = {*std::move(caller), loop_->callers()->From(*context_)};
     Read();
     return;
   }
-  loop_->callers()->NoteRefused(*context_, "KeyValue.Stream", caller.status());
-  refusal_ = std::string(caller.status().message());
+  loop_->callers()->NoteRefused(*context_, "KeyValue.Stream", refusal_);
   input_over_ = true;
   FinishIfDone();
 }
@@ -72,8 +74,9 @@ void OperationStream::OnRead(bool ok) {
   }
   if (static_cast<uint32_t>(request_.operations_size()) >
       limits_.max_message_operations) {
-    refusal_ = "a message holds more than " +
-               std::to_string(limits_.max_message_operations) + " operations";
+    refusal_ = absl::InvalidArgumentError(
+        "a message holds more than " +
+        std::to_string(limits_.max_message_operations) + " operations");
     input_over_ = true;
   } else {
     TakeOperations();
@@ -176,8 +179,8 @@ void OperationStream::FinishIfDone() {
     }
     results_.Break();
   }
-  if (!refusal_.empty()) {
-    status = grpc::Status(grpc::StatusCode::INVALID_ARGUMENT, refusal_);
+  if (!refusal_.ok()) {
+    status = ToGrpcStatus(refusal_);
   } else if (stopping_ && !input_over_) {
     status = grpc::Status(grpc::StatusCode::UNAVAILABLE, "server is stopping");
   }

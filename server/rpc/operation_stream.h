@@ -103,7 +103,7 @@ class OperationStream final
   bool stopping_ = false;
   bool finishing_ = false;
   bool finished_ = false;
-  std::string refusal_;  // why input is over, when it is our doing
+  absl::Status refusal_;  // why input is over, when it is our doing
 
   std::mutex mutex_;     // guards what follows
   ResultQueue results_;  // broken: the stream has no client any more

@@ -84,12 +84,20 @@ absl::Status RpcServer::Listen() {
                                     std::make_shared<RpcShared>(),
                                     options_.clock, options_.access);
   key_value_ = std::make_unique<KeyValueService>(
-      loop_.get(), options_.key_value, options_.forwarder);
+      loop_.get(), options_.key_value,
+      Forwarding{options_.forwarder, options_.forward_by_default});
   cluster_ = std::make_unique<ClusterService>(
       loop_.get(), ClusterService::Node{
                        options_.transport.cluster_id, options_.transport.self,
                        options_.address, [this] { return healthy_; },
                        options_.problems, options_.notices, options_.tick_ms});
+  options_.admin.is_server_host = [this](absl::string_view host) {
+    const std::vector<PeerState> peers = Peers();
+    return std::any_of(peers.begin(), peers.end(),
+                       [host](const PeerState& peer) {
+                         return peer.connected && peer.remote_host == host;
+                       });
+  };
   admin_ = std::make_unique<AdminService>(loop_.get(), options_.admin);
   health_ = std::make_unique<HealthService>(loop_.get());
   poller_ = std::make_unique<Poller>();

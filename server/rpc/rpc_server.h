@@ -72,6 +72,7 @@ struct RpcServerOptions {
   // For unary calls that another server has to answer; null: their callers are
   // told which. Must outlive the server.
   CallForwarder* forwarder = nullptr;
+  bool forward_by_default = false;  // also calls that do not ask for it
   std::shared_ptr<const Access> access = std::make_shared<Access>();
   Clock* clock = Clock::Real();
 };

@@ -109,6 +109,8 @@ class AnyUnaryCall : public Event,
   // the loop has ended it does nothing.
   void Finish(const grpc::Status& status);
   void AddTrailer(const std::string& key, const std::string& value);
+  // Adds the call to the audit log. Finish() does so for admin calls.
+  void Note(const absl::Status& outcome);
 
   void Complete(bool ok) override;
 
@@ -131,8 +133,6 @@ class AnyUnaryCall : public Event,
     AnyUnaryCall* const call;
   };
 
-  // Of what operators do, and of who is refused, there is a record.
-  void Note(const absl::Status& outcome);
   void OneEventLess();
   void Reset();
 

@@ -2,6 +2,8 @@
 # two clusters run at once, whatever the number of jobs, so each test takes
 # one of two locks.
 find_program(PROMTOOL promtool)
+find_program(NGINX nginx)
+find_program(HAPROXY haproxy)
 
 set(tests
   basic_test damage_test quiet_test failover_test exactly_once_test http_test scan_test bench_test
@@ -12,12 +14,17 @@ set(tests
 set(second
   cli_test snapshot_test sibling_groups_test multi_group_test many_groups_test membership_test
   membership_first_start_test clock_test classic_api_test restart_test host_names_test
-  moving_slots_test disk_full_test hash_tags_test no_cluster_file_test connecting_test
+  permissions_test moving_slots_test disk_full_test hash_tags_test no_cluster_file_test connecting_test
   tls_test tls_renewal_test)
 if(PROMTOOL)
   list(APPEND second metrics_test)
 else()
   message(WARNING "promtool is missing (package prometheus): no metrics_test")
+endif()
+if(NGINX AND HAPROXY)
+  list(APPEND tests proxy_test)
+else()
+  message(WARNING "nginx or haproxy is missing: no proxy_test")
 endif()
 list(TRANSFORM tests APPEND .cc OUTPUT_VARIABLE sources)
 list(TRANSFORM second APPEND .cc OUTPUT_VARIABLE second_sources)
@@ -51,6 +58,7 @@ target_include_directories(clock_program PRIVATE ${PROJECT_SOURCE_DIR})
 target_link_libraries(clock_program PRIVATE 739kv)
 
 target_compile_definitions(integration_tests PRIVATE PROMTOOL="${PROMTOOL}"
+  NGINX="${NGINX}" HAPROXY="${HAPROXY}"
   BUILD_DIR="${PROJECT_BINARY_DIR}"
   CLASSIC_API_PROGRAM="$<TARGET_FILE:classic_api_program>"
   CLOCK_PROGRAM="$<TARGET_FILE:clock_program>" STEPPED_CLOCK="$<TARGET_FILE:stepped_clock>")

@@ -1,9 +1,11 @@
 // console.mjs HOST:PORT STEP [DIR]: uses the console of a server as a person
 // does, in Debian's Chromium. STEP: `keys` finds, changes and deletes keys,
-// `steer` pauses balancing, `look TEXT` waits until the page says so. With DIR a
-// picture of the page is left there. Exit code 77 without ChromeDriver.
+// `steer` pauses balancing, `look TEXT` waits until the page says so, `faults`
+// gives the page rejections and a server that hangs. With DIR a picture of the
+// page is left there. Exit code 77 without ChromeDriver.
 import {spawn} from 'node:child_process';
 import {existsSync, writeFileSync} from 'node:fs';
+import {createServer} from 'node:http';
 
 const [address, step, ...rest] = process.argv.slice(2);
 const base = `http://${address}`;
@@ -118,6 +120,44 @@ async function steer() {
   await says('balance-note', 'paused');
   await click('#balancing');
   await says('balancing', 'Pause');
+  await click('#check');
+  await says('check-result', 'all replicas are equal');
+}
+
+// The page comes through a relay that answers as a server does to a caller with
+// a prefix, and later not at all.
+async function faults() {
+  let hangs = false;
+  const relay = createServer(async (request, response) => {
+    if (hangs) return;
+    if (['/v1/top', '/v1/events'].includes(request.url)) {
+      return response.writeHead(403).end('{"message": "needs the role reader"}');
+    }
+    const answer = await fetch(base + request.url);
+    response.writeHead(answer.status, {'Content-Type': answer.headers.get('Content-Type')});
+    response.end(Buffer.from(await answer.arrayBuffer()));
+  });
+  await new Promise((resolve) => relay.listen(0, '127.0.0.1', resolve));
+  try {
+    await command('POST', '/url', {url: `http://127.0.0.1:${relay.address().port}/`});
+    await says('load-note', 'needs the role reader');
+    await says('events-note', 'needs the role reader');
+    must((await run(text('verdict-text'))).includes('Every group can lose'), 'a rejection was shown as an outage');
+    hangs = true;
+    await run('refresh()');
+    await says('verdict-text', 'This server does not answer');
+    must(/updated ([89]|\d\d) s ago/.test(await run(text('age'))), 'the age of the state is not shown');
+    hangs = false;
+    await run('refresh()');
+    await says('verdict-text', 'Every group can lose');
+    // As after the computer has slept.
+    must(await run(`updatedAt -= 60_000; showAge(); ${text('verdict-text')}`) === 'The state shown is out of date',
+         'an old state is shown as current');
+  } finally {
+    await command('POST', '/url', {url: 'about:blank'});
+    relay.close();
+    relay.closeAllConnections();
+  }
 }
 
 try {
@@ -127,7 +167,7 @@ try {
     await wait(`the page must say "${word}"`, 'return document.body.innerText', (seen) => seen.includes(word));
   } else {
     await says('verdict-text', 'Every group can lose');
-    await (step === 'keys' ? keys : steer)();
+    await {keys, steer, faults}[step]();
   }
   if (rest[0]) {
     // So that there is something to see in the plots.
@@ -135,7 +175,7 @@ try {
     writeFileSync(`${rest[0]}/${step}.png`, Buffer.from(await command('GET', '/screenshot'), 'base64'));
   }
   const errors = (await command('POST', '/se/log', {type: 'browser'}))
-      .filter(({level, message}) => level === 'SEVERE' && !/status of (404|412|503)/.test(message));
+      .filter(({level, message}) => level === 'SEVERE' && !/status of (403|404|412|503)/.test(message));
   must(errors.length === 0, `the page has errors: ${JSON.stringify(errors)}`);
 } finally {
   await command('DELETE', '').catch(() => {});

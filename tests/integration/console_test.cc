@@ -30,6 +30,7 @@ TEST_F(ConsoleTest, APersonFindsChangesAndSteers) {
   ASSERT_NO_FATAL_FAILURE(StartCluster(5));
   if (!Use(0, {"keys"})) GTEST_SKIP() << "there is no browser";
   EXPECT_TRUE(Use(1, {"steer"}));
+  EXPECT_TRUE(Use(2, {"faults"}));
   cluster().KillHard(4);
   EXPECT_TRUE(Use(0, {"look", "Every group can lose 1 server"}));
   EXPECT_TRUE(Use(

@@ -9,6 +9,7 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_split.h"
 #include "tests/integration/cluster_test.h"
+#include "tests/integration/probes.h"
 #include "tests/support/notify_socket.h"
 #include "tests/support/private_world.h"
 #include "tests/support/scrape.h"
@@ -285,6 +286,7 @@ TEST_F(DiskFullTest, AServerThatStartsWithoutRoomWaitsForIt) {
   ASSERT_TRUE(cluster_->Restart(2).ok());
   ASSERT_TRUE(waits(2)) << cluster_->LogTails();
   EXPECT_TRUE(cluster_->running(2));
+  ExpectAliveAndNotReady(*cluster_, 2, "waiting for room");
   ASSERT_TRUE(client_->Put("a", "2").ok());
   // For as long as it waits, so that the start is not given up.
   for (int i = 0; i < 2; ++i) {

@@ -14,6 +14,7 @@
 namespace kv739::test {
 namespace {
 
+using ::testing::EndsWith;
 using ::testing::HasSubstr;
 
 constexpr int kServers = 3;
@@ -86,10 +87,18 @@ class HostNamesTest : public ::testing::Test {
   // Code and output of `kv739 -c FILE` with these words; on the host of server
   // `where`, or on one of its own.
   CommandResult Kv739(std::vector<std::string> words, int where = -1) {
+    words.insert(words.begin(), {CommandProgram(), "-c", Path("cluster")});
+    return RunAt(std::move(words), where);
+  }
+  // The body, a blank and the status; 000 when there is no connection.
+  std::string Curl(std::vector<std::string> words, int where = -1) {
+    words.insert(words.begin(), {"/usr/bin/env", "curl", "-s", "--noproxy", "*",
+                                 "-w", " %{http_code}"});
+    return RunAt(std::move(words), where).output;
+  }
+  CommandResult RunAt(std::vector<std::string> words, int where) {
     ProcessOptions options;
-    options.arguments = {CommandProgram(), "-c", Path("cluster")};
-    options.arguments.insert(options.arguments.end(), words.begin(),
-                             words.end());
+    options.arguments = std::move(words);
     const std::string output = Path(absl::StrCat("output", ++commands_));
     options.error = options.output = output;
     if (where >= 0) options.network = network_->Namespace(where);
@@ -113,6 +122,18 @@ TEST_F(HostNamesTest, ServersFindEachOtherAndTheirOwnHostMayStopThem) {
   EXPECT_EQ(Kv739({"put", "a", "b"}).code, 0);
   EXPECT_THAT(Kv739({"get", "a"}).output, HasSubstr("b"));
 
+  // Admin calls over HTTP, wherever the leader is.
+  for (int i = 0; i < kServers; ++i) {
+    EXPECT_THAT(Curl({"localhost:8080/v1/check"}, i), HasSubstr("\"ok\":true"));
+    EXPECT_EQ(Curl({"-XPUT", "-d", R"({"state":"on"})",
+                    "localhost:8080/v1/balancing"},
+                   i),
+              " 204");
+  }
+  EXPECT_THAT(Curl({"db0:8080/v1/check"}, 1), HasSubstr("remote_operator"));
+  EXPECT_EQ(Curl({"db0:8080/v1/kv/a"}), "b 200");
+  EXPECT_NE(Kv739({"server", "stop", Name(0)}, /*where=*/1).code, 0);
+
   // From another host, and from its own by the address that others use.
   result = Kv739({"server", "stop", Name(0)});
   EXPECT_NE(result.code, 0);
@@ -121,6 +142,40 @@ TEST_F(HostNamesTest, ServersFindEachOtherAndTheirOwnHostMayStopThem) {
   result = Kv739({"server", "stop", Name(0)}, /*where=*/0);
   EXPECT_EQ(result.code, 0) << result.output;
   EXPECT_EQ(servers_[0]->Wait(kPatience), 0);
+}
+
+TEST_F(HostNamesTest, ALocalhostClusterGivesNoKeysToTheNetwork) {
+  WriteFile(Path("cluster"),
+            "localhost:7390\nlocalhost:7391\nlocalhost:7392\n");
+  for (const bool open : {false, true}) {
+    WriteFile(
+        Path("settings"),
+        absl::StrCat(kTestSettings, open ? "http: {host: 0.0.0.0}\n" : ""));
+    for (int i = 0; i < kServers; ++i) {
+      auto server = Process::Start(
+          {.arguments = {ServerProgram(), "--cluster", Path("cluster"),
+                         "--listen", absl::StrCat("localhost:739", i), "--data",
+                         Path(absl::StrCat("data", i)), "--settings",
+                         Path("settings")},
+           .output = Path("log"),
+           .error = Path("log"),
+           .network = network_->Namespace(0)});
+      ASSERT_TRUE(server.ok()) << server.status();
+      servers_.push_back(*std::move(server));
+    }
+    const CommandResult status = Kv739({"status", "--wait"}, 0);
+    ASSERT_EQ(status.code, 0) << status.output << ReadFile(Path("log"));
+    EXPECT_EQ(status.output.find("without TLS") != std::string::npos, open)
+        << status.output;
+    EXPECT_EQ(Kv739({"put", "a", "b"}, 0).code, 0);
+    const std::string outer = Network::Host(0);
+    EXPECT_EQ(Curl({"localhost:9090/v1/kv/a"}, 0), "b 200");
+    EXPECT_EQ(Curl({outer + ":8080/v1/kv/a"}), open ? "b 200" : " 000");
+    EXPECT_THAT(Curl({outer + ":9090/v1/kv/a"}),
+                EndsWith(open ? "b 200" : " 403"));
+    EXPECT_THAT(Curl({outer + ":9090/metrics"}), EndsWith(" 200"));
+    servers_.clear();
+  }
 }
 
 // As behind NAT, in containers, with an address that moves between hosts.

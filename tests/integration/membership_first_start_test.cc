@@ -8,6 +8,7 @@
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_split.h"
 #include "tests/integration/cluster_test.h"
+#include "tests/integration/probes.h"
 
 namespace kv739::test {
 namespace {
@@ -72,6 +73,7 @@ TEST_F(FirstStartsTest, ServersWithNewDisksWaitForThoseThatHaveTheData) {
           absl::StrCat("waiting for ", cluster().address(0), " and ",
                        cluster().address(1), ", which do not answer"));
     })) << Excuse(i);
+    ExpectAliveAndNotReady(cluster(), i, "waiting for");
   }
   for (int i : {0, 1}) ASSERT_TRUE(cluster().Restart(i).ok());
   for (int i : {2, 3, 4}) {
@@ -79,6 +81,7 @@ TEST_F(FirstStartsTest, ServersWithNewDisksWaitForThoseThatHaveTheData) {
       return absl::StrContains(ReadFile(cluster().log_path(i)),
                                "joining as a new server");
     })) << cluster().LogTails();
+    ExpectAliveAndNotReady(cluster(), i, "waiting to join");
   }
   // Nobody says that it is not there, and nobody takes another one.
   EXPECT_LT(client->Get("precious", 1'000).code, 0);

@@ -19,7 +19,8 @@ constexpr absl::Duration kToSayWhoLeads = absl::Seconds(1);
 
 absl::StatusOr<CheckView> CheckCluster(ClusterClient* client,
                                        std::optional<uint64_t> group,
-                                       absl::Duration timeout) {
+                                       absl::Duration timeout,
+                                       const std::string* asker) {
   const absl::Time end = SteadyNow() + timeout;
   const ClusterAnswers answers =
       client->Ask(std::min(kToSayWhoLeads, timeout / 4));
@@ -48,7 +49,7 @@ absl::StatusOr<CheckView> CheckCluster(ClusterClient* client,
     }
   }
   const auto responses = client->Check(
-      led, absl::Ceil(end - SteadyNow(), absl::Milliseconds(100)));
+      led, absl::Ceil(end - SteadyNow(), absl::Milliseconds(100)), asker);
   for (const auto& [leader, request] : led) {
     const absl::StatusOr<v1::CheckResponse>& response = responses.at(leader);
     for (const uint64_t id : request.groups()) {

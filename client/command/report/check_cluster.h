@@ -4,6 +4,7 @@
 
 #include <cstdint>
 #include <optional>
+#include <string>
 
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
@@ -13,12 +14,13 @@
 namespace kv739::command {
 
 // Blocks for `timeout` at most. Of one group, or of all; a group that could not
-// be compared says why.
+// be compared says why. `asker`: the caller on whose behalf a server asks.
 //   UNAVAILABLE  no server knows the cluster map
 //   NOT_FOUND    there is no such group; names those that there are
 absl::StatusOr<CheckView> CheckCluster(ClusterClient* client,
                                        std::optional<uint64_t> group,
-                                       absl::Duration timeout);
+                                       absl::Duration timeout,
+                                       const std::string* asker = nullptr);
 
 }  // namespace kv739::command
 

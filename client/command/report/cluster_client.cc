@@ -384,7 +384,7 @@ absl::StatusOr<v1::ListTokensResponse> ClusterClient::ListTokens(
 
 std::map<std::string, absl::StatusOr<v1::CheckResponse>> ClusterClient::Check(
     const std::map<std::string, v1::CheckRequest>& by_leader,
-    absl::Duration timeout) {
+    absl::Duration timeout, const std::string* asker) {
   struct Call {
     std::unique_ptr<v1::Admin::Stub> stub;
     grpc::ClientContext context;
@@ -399,6 +399,7 @@ std::map<std::string, absl::StatusOr<v1::CheckResponse>> ClusterClient::Check(
     Call& call = calls[leader];
     call.stub = v1::Admin::NewStub(ChannelTo(leader));
     SetDeadline(timeout, &call.context);
+    if (asker != nullptr) call.context.AddMetadata(kAskerMetadata, *asker);
     call.reader = call.stub->AsyncCheck(&call.context, request, &queue);
     call.reader->Finish(&call.response, &call.status, &call);
     call.cancellable.emplace(this, &call.context);

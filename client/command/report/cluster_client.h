@@ -105,7 +105,7 @@ class ClusterClient {
   // that they lead. The answers by server.
   std::map<std::string, absl::StatusOr<v1::CheckResponse>> Check(
       const std::map<std::string, v1::CheckRequest>& by_leader,
-      absl::Duration timeout);
+      absl::Duration timeout, const std::string* asker = nullptr);
 
   // Ask() and Check() end now, and later ones at once, as if nobody answered.
   void Cancel();

@@ -1,9 +1,16 @@
 // The console: the state of the cluster, and one key at a time. All text of
-// users gets into the page as text.
+// users gets into the page as text. Paths are relative, because a proxy may serve
+// the page below a path of its own.
 'use strict';
 
 const $ = (id) => document.getElementById(id);
 const REFRESH_MS = 5000;
+// The state of the cluster takes two seconds when some servers hang.
+const POLL_TIMEOUT_MS = 8000;
+// The server ends every request within 15 s.
+const TIMEOUT_MS = 20000;
+// An older state is not shown as current, whatever delayed the next one.
+const STALE_MS = 15000;
 
 function element(name, text, attributes = {}) {
   const made = document.createElement(name);
@@ -18,10 +25,24 @@ async function problemOf(response) {
   return error.next ? `${text}: ${error.next}` : text;
 }
 
-async function getJson(path) {
-  const response = await fetch(path);
-  if (!response.ok) throw new Error(await problemOf(response));
-  return response.json();
+// The deadline covers the body too.
+async function request(path, options = {}, timeout = TIMEOUT_MS) {
+  try {
+    return await fetch(path, {...options, signal: AbortSignal.timeout(timeout)});
+  } catch (error) {
+    const why = error.name === 'TimeoutError' ? `no response within ${timeout / 1000} s` : 'the connection failed';
+    throw new Error(options.method ? `${why}; the change may have taken effect` : why);
+  }
+}
+
+// The server works, and rejects this caller.
+class Denied extends Error {}
+
+async function getJson(path, timeout) {
+  const response = await request(path, {}, timeout);
+  if (response.ok) return response.json();
+  const problem = await problemOf(response);
+  throw [401, 403, 421].includes(response.status) ? new Denied(problem) : new Error(problem);
 }
 
 const count = (n, noun) => `${n} ${noun}${n === 1 ? '' : 's'}`;
@@ -130,7 +151,7 @@ const sizeOf = (bytes) => {
 
 async function steer(method, path, body, done) {
   try {
-    const response = await fetch(path, {method, body: body && JSON.stringify(body)});
+    const response = await request(path, {method, body: body && JSON.stringify(body)});
     if (!response.ok) throw new Error(await problemOf(response));
     $('balance-outcome').textContent = done;
     refresh();
@@ -164,7 +185,7 @@ function moveItem(move) {
   cancel.disabled = move.cancelled;
   cancel.addEventListener('click', () => ask(
       `Cancel move ${move.id}? What it has copied is thrown away, and balancing waits for ten minutes.`, 'Cancel it',
-      () => steer('DELETE', `/v1/moves/${move.id}`, null, `Move ${move.id} is being given up.`)));
+      () => steer('DELETE', `v1/moves/${move.id}`, null, `Move ${move.id} is being given up.`)));
   item.append(cancel);
   const progress = element('progress', undefined, {'aria-label': `Move ${move.id}`});
   showProgress(progress, move);
@@ -197,7 +218,7 @@ function showBalance(status) {
 
 $('balancing').addEventListener('click', () => {
   const next = $('balancing').dataset.next;
-  steer('PUT', '/v1/balancing', {state: next},
+  steer('PUT', 'v1/balancing', {state: next},
         next === 'on' ? 'Balancing is on.' : 'Balancing is paused. Open moves go on to their end.');
 });
 
@@ -326,42 +347,89 @@ $('slots').addEventListener('pointermove', (event) => {
   $('slot').textContent = `Slot ${slot} is in group ${owners[slot]}${busy}.`;
 });
 
+// ---- refreshing ----
+
 let epoch = null;
 let asking = false;
+let updatedAt = null;  // of the status that is shown
+let failure = null;  // of the latest request for the status
+
+const ageText = (ms) => ms < 120_000 ? `${Math.floor(ms / 1000)} s` : `${Math.floor(ms / 60_000)} min`;
+
+function showAge() {
+  const age = updatedAt === null ? 0 : Date.now() - updatedAt;
+  $('age').textContent = updatedAt === null ? '' : `updated ${ageText(age)} ago`;
+  const stale = failure !== null || age > STALE_MS;
+  document.body.classList.toggle('stale', stale);
+  // The verdict is replaced once, so that its text can be selected.
+  if (stale && failure === null && $('verdict').dataset.state !== 'loading') {
+    showVerdict('loading', 'The state shown is out of date', []);
+  }
+}
+
+// A part of the page that has a route of its own. Its failure says nothing
+// about the cluster. One that the caller may not see is not requested again:
+// each rejection is a line in the audit log.
+function panel(note, path, show) {
+  let busy = false;
+  let denied = false;
+  return async () => {
+    if (busy || denied) return;
+    busy = true;
+    try {
+      show(await getJson(path, POLL_TIMEOUT_MS));
+      $(note).textContent = '';
+    } catch (error) {
+      denied = error instanceof Denied;
+      $(note).textContent = `${denied ? 'Not shown' : 'Out of date'}: ${error.message}`;
+    }
+    busy = false;
+  };
+}
+
+const refreshSlots = panel('slots-note', 'v1/map', (map) => {
+  showSlots(map);
+  epoch = map.epoch;
+});
+const refreshLoad = panel('load-note', 'v1/top', showLoad);
+const refreshEvents = panel('events-note', 'v1/events', showEvents);
 
 async function refresh() {
+  showAge();
   if (asking || document.hidden) return;
   asking = true;
   try {
-    const status = await getJson('/v1/status');
+    const status = await getJson('v1/status', POLL_TIMEOUT_MS);
     $('cluster').textContent = `cluster ${status.cluster_id}, map ${status.epoch}, ${count(status.servers.length, 'server')}`;
     showVerdict(status.verdict, verdictText(status), [...status.problems, ...status.changes, ...status.notices]);
     showGroups(status);
     showBalance(status);
-    if (status.epoch !== epoch) {
-      showSlots(await getJson('/v1/map'));
-      epoch = status.epoch;
-    }
-    showLoad(await getJson('/v1/top'));
-    showEvents(await getJson('/v1/events'));
+    updatedAt = Date.now();
+    failure = null;
+    if (status.epoch !== epoch) refreshSlots();
+    refreshLoad();
+    refreshEvents();
   } catch (error) {
-    showVerdict('unreachable', 'This server does not answer', [error.message]);
-  } finally {
-    asking = false;
+    failure = error;
+    if (error instanceof Denied) showVerdict('denied', 'Access denied', [error.message]);
+    else showVerdict('unreachable', 'This server does not answer', [error.message]);
   }
+  asking = false;
+  showAge();
 }
 
 $('check').addEventListener('click', async () => {
   $('check').disabled = true;
   $('check-result').textContent = 'Every replica reads its data';
   try {
-    const check = await getJson('/v1/check');
+    const check = await getJson('v1/check');
     const findings = check.groups.flatMap((group) => [
       ...(group.problem ? [`group ${group.id}: ${group.problem}`] : []),
       ...group.replicas.filter((replica) => replica.finding)
         .map((replica) => `group ${group.id}, ${replica.server}: ${replica.finding}`),
     ]);
-    $('check-result').textContent = findings.length === 0 ? 'All replicas are equal.' : findings.join('; ');
+    $('check-result').textContent = `${new Date().toLocaleString()}: ` +
+        (findings.length === 0 ? 'all replicas are equal.' : findings.join('; '));
   } catch (error) {
     $('check-result').textContent = error.message;
   }
@@ -377,10 +445,10 @@ const nameOf = (key) => isBytes(key) ? `base64 ${key.base64}` : key;
 function pathOf(key) {
   if (isBytes(key)) {
     const bytes = Array.from(atob(key.base64), (c) => c.charCodeAt(0));
-    return '/v1/kv/' + bytes.map((b) => '%' + b.toString(16).padStart(2, '0')).join('');
+    return 'v1/kv/' + bytes.map((b) => '%' + b.toString(16).padStart(2, '0')).join('');
   }
   if (key === '.' || key === '..') throw new Error('browsers cannot ask for this key; kv739 can');
-  return '/v1/kv/' + encodeURIComponent(key);
+  return 'v1/kv/' + encodeURIComponent(key);
 }
 
 // What is in the form: the key as the server has it, and the version that was
@@ -405,7 +473,7 @@ async function find(cursor) {
   const query = new URLSearchParams({prefix: $('prefix').value, keys_only: 'true', limit: '100'});
   if (cursor) query.set('cursor', cursor);
   try {
-    const page = await getJson('/v1/scan?' + query);
+    const page = await getJson('v1/scan?' + query);
     if (!cursor) $('list').replaceChildren();
     for (const {key} of page.entries) {
       const item = element('li');
@@ -443,7 +511,7 @@ async function read(key) {
   $('key').value = nameOf(key);
   $('download').hidden = true;
   try {
-    const response = await fetch(pathOf(key));
+    const response = await request(pathOf(key));
     if (response.status === 404) {
       setCurrent(key, null);
       showValue('');
@@ -487,7 +555,7 @@ $('edit').addEventListener('submit', async (event) => {
   event.preventDefault();
   const {key, version} = wanted();
   try {
-    const response = await fetch(pathOf(key), {
+    const response = await request(pathOf(key), {
       method: 'PUT',
       headers: version === null ? {'If-None-Match': '*'} : {'If-Match': version},
       body: $('value').value,
@@ -509,7 +577,7 @@ $('delete').addEventListener('click', () => ask(
 async function deleteKey() {
   const {key, version} = wanted();
   try {
-    const response = await fetch(pathOf(key), {method: 'DELETE', headers: {'If-Match': version}});
+    const response = await request(pathOf(key), {method: 'DELETE', headers: {'If-Match': version}});
     if (response.status === 412) {
       return say('The key is not as you have read it. Read it again before you delete it.', true);
     }
@@ -527,4 +595,5 @@ async function deleteKey() {
 refresh();
 find(null);
 setInterval(refresh, REFRESH_MS);
+setInterval(showAge, 1000);
 document.addEventListener('visibilitychange', refresh);

@@ -60,7 +60,8 @@ TEST_F(AccessTest, WhoHasNotSaidMayDoAllUntilItIsRequired) {
               HasSubstr("has not said who he is"));
   // Who has said has no more than his roles, whatever the mode.
   for (const Access* access : {&allow, &require}) {
-    EXPECT_TRUE(access->CheckKnown(none_).ok());
+    EXPECT_TRUE(access->CheckKnown(orders_).ok());
+    EXPECT_TRUE(absl::IsPermissionDenied(access->CheckKnown(none_)));
     EXPECT_EQ(access->Check(reader_, Role::kAdmin).message(),
               "\"reader\" has not the role admin");
   }

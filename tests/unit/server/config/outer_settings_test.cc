@@ -265,7 +265,7 @@ TEST(Settings, PrintedSettingsParseToThemselves) {
   changed.bind = "::1";
   changed.metrics_host = "::";
   changed.http_host = "::";
-  changed.http_name = "db.example.com";
+  changed.http_name = "db.example.com,db";
   changed.tls_mode = "allow";
   changed.tls_ca = changed.tls_certificate = "/etc/a file.crt";
   changed.tls_key = changed.tls_revoked = "relative/file";
@@ -279,6 +279,19 @@ TEST(Settings, PrintedSettingsParseToThemselves) {
   const auto parsed = Settings::Parse(changed.ToYaml(), "printed");
   ASSERT_TRUE(parsed.ok()) << parsed.status();
   ExpectEqual(*parsed, changed);
+}
+
+TEST(Settings, HttpNameTakesAList) {
+  for (const char* yaml :
+       {"http: {name: [kv, kv.svc]}", "http: {name: 'kv, kv.svc'}"}) {
+    const auto settings = Settings::Parse(yaml, "s.yaml");
+    ASSERT_TRUE(settings.ok()) << settings.status();
+    EXPECT_EQ(settings->http_name, "kv,kv.svc");
+  }
+  EXPECT_THAT(std::string(Settings::Parse("http: {name: [kv, a/b]}", "s.yaml")
+                              .status()
+                              .message()),
+              HasSubstr("found 'a/b'"));
 }
 
 TEST(Settings, TheFileInTheTreeIsTheGeneratedOne) {

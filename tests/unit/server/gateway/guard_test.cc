@@ -1,9 +1,13 @@
 // Requests of browsers that were led here, and of those who mean it.
 #include "server/gateway/guard.h"
 
+#include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
 #include <string>
+#include <vector>
+
+#include "server/gateway/host_names.h"
 
 namespace kv739::gateway {
 namespace {
@@ -19,6 +23,8 @@ class GuardTest : public ::testing::Test {
       return host == "db1.example.com";
     };
     http::Request request;
+    request.method = method_;
+    request.local = local_;
     request.client = client;
     request.headers = std::move(headers);
     const auto refusal = Guard(rules_).Refuse(request, access);
@@ -26,6 +32,8 @@ class GuardTest : public ::testing::Test {
   }
 
   GuardRules rules_;
+  std::string method_ = "PUT";
+  std::string local_ = "127.0.0.1";
 };
 
 TEST_F(GuardTest, AnswersToItsNamesAlone) {
@@ -39,8 +47,22 @@ TEST_F(GuardTest, AnswersToItsNamesAlone) {
         "127.0.0.1.evil.example", "localhost.evil.example"}) {
     EXPECT_EQ(Ask(Access::kRead, {{"host", host}}), 421) << host;
   }
-  rules_.name = "kv.example.com";
-  EXPECT_EQ(Ask(Access::kRead, {{"host", "KV.example.com"}}), 0);
+  rules_.names = {"kv.example.com", "kv.default.svc:8443"};
+  for (const char* host : {"KV.example.com", "kv.default.svc:8080"}) {
+    EXPECT_EQ(Ask(Access::kRead, {{"host", host}}), 0) << host;
+  }
+}
+
+TEST(HostNames, ShortAndFull) {
+  EXPECT_THAT(
+      HostNamesFrom("DB1",
+                    "127.0.0.1 localhost\n10.0.0.1\tdb1.example.com db1 # "
+                    "old\n10.0.0.2 db2\n",
+                    "nameserver 10.0.0.9\nsearch a.example b.example\n"),
+      testing::UnorderedElementsAre("db1", "db1.example.com", "db1.a.example",
+                                    "db1.b.example"));
+  EXPECT_THAT(HostNamesFrom("db1.example.com", "", ""),
+              testing::UnorderedElementsAre("db1", "db1.example.com"));
 }
 
 TEST_F(GuardTest, PagesOfOtherSitesDoNotWrite) {
@@ -58,6 +80,83 @@ TEST_F(GuardTest, PagesOfOtherSitesDoNotWrite) {
   }
   // What it reads its browser keeps from the page.
   EXPECT_EQ(Ask(Access::kRead, {host, {"origin", "http://evil.example"}}), 0);
+}
+
+TEST_F(GuardTest, TheConsoleWritesThroughAProxyThatReplacesHost) {
+  const std::pair<std::string, std::string> host = {"host", "127.0.0.1:8080"};
+  const std::pair<std::string, std::string> origin = {"origin",
+                                                      "http://kv.example.com"};
+  EXPECT_EQ(Ask(Access::kWrite, {host, origin}), 403);
+  EXPECT_EQ(
+      Ask(Access::kWrite, {host, origin, {"sec-fetch-site", "same-origin"}}),
+      0);
+  rules_.names = {"kv.example.com"};
+  EXPECT_EQ(Ask(Access::kWrite, {host, origin}), 0);
+  EXPECT_EQ(
+      Ask(Access::kWrite, {host, origin, {"sec-fetch-site", "same-site"}}),
+      403);
+  EXPECT_EQ(Ask(Access::kWrite, {host, {"origin", "http://kv.example.com:81"}}),
+            403);
+}
+
+TEST_F(GuardTest, AdminCallsFollowTheSettingOfGrpc) {
+  for (const char* method : {"GET", "PUT"}) {
+    method_ = method;
+    EXPECT_EQ(Ask(Access::kAdmin, {}), 0);
+    EXPECT_EQ(Ask(Access::kAdmin, {{"sec-fetch-site", "cross-site"}}), 403);
+    EXPECT_EQ(Ask(Access::kAdmin, {{"via", "1.1 proxy"}}), 403);
+    EXPECT_EQ(Ask(Access::kAdmin, {}, "192.0.2.7"), 403);
+  }
+  rules_.trust.remote_admin = true;
+  EXPECT_EQ(Ask(Access::kAdmin, {}, "192.0.2.7"), 403) << "it is a write";
+  method_ = "GET";
+  EXPECT_EQ(Ask(Access::kAdmin, {}, "192.0.2.7"), 0);
+  method_ = "PUT";
+  rules_.remote_writes = true;
+  EXPECT_EQ(Ask(Access::kAdmin, {}, "192.0.2.7"), 0);
+  rules_.trust.remote_admin = false;
+  EXPECT_EQ(Ask(Access::kAdmin, {}, "192.0.2.7"), 403);
+}
+
+TEST_F(GuardTest, BehindARelayTheOwnHostIsLikeAnyOther) {
+  rules_.trust.local = false;
+  EXPECT_EQ(Ask(Access::kRead, {}), 0);
+  EXPECT_EQ(Ask(Access::kWrite, {}), 403);
+  rules_.remote_writes = true;
+  EXPECT_EQ(Ask(Access::kWrite, {}), 0);
+  EXPECT_EQ(Ask(Access::kAdmin, {}), 403);
+}
+
+TEST_F(GuardTest, KeysAreServedOnlyWhereTheServerListens) {
+  struct Row {
+    const char* setting;
+    std::vector<std::string> binds;
+    bool first, second, v6;  // served at 192.0.2.1, 192.0.2.2 and 2001:db8::1
+  };
+  for (const Row& row : std::vector<Row>{
+           {"auto", {"127.0.0.1:1", ""}, false, false, false},
+           {"auto", {"[::1]:1"}, false, false, false},
+           {"auto", {"192.0.2.1:1"}, true, false, false},
+           {"auto", {"[2001:db8::1]:1"}, false, false, true},
+           {"auto", {"127.0.0.1:1", "192.0.2.2:2"}, false, true, false},
+           {"auto", {"*:1"}, true, true, false},
+           {"0.0.0.0", {"127.0.0.1:1"}, true, true, false},
+           {"::", {"127.0.0.1:1"}, true, true, true},
+           {"127.0.0.1", {"*:1"}, false, false, false}}) {
+    SCOPED_TRACE(testing::Message() << row.setting << " " << row.binds[0]);
+    rules_.addresses =
+        server::HttpAddresses(row.setting, "192.0.2.1:1", row.binds);
+    const auto serves = [this](const char* local) {
+      local_ = local;
+      return Ask(Access::kRead, {}) == 0;
+    };
+    EXPECT_TRUE(serves("127.0.0.1"));
+    EXPECT_EQ(serves("192.0.2.1"), row.first);
+    EXPECT_EQ(serves("192.0.2.2"), row.second);
+    EXPECT_EQ(serves("2001:db8::1"), row.v6);
+    EXPECT_EQ(rules_.addresses.ReachableFromNetwork(),
+              row.first || row.second || row.v6);
+  }
 }
 
 TEST_F(GuardTest, OtherHostsWriteOnlyIfTheyMay) {

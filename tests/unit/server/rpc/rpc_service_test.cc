@@ -549,6 +549,14 @@ TEST_F(RpcAdminTest, DieCanBeSwitchedOff) {
   EXPECT_FALSE(stopped_.HasBeenNotified());
 }
 
+TEST_F(RpcAdminTest, BehindARelayTheOwnHostIsNotTrusted) {
+  RpcServerOptions options = Options();
+  options.admin.trust.local = false;
+  Start(options);
+  EXPECT_EQ(Die(false).error_code(), grpc::PERMISSION_DENIED);
+  EXPECT_FALSE(exited_.HasBeenNotified());
+}
+
 TEST_F(RpcAdminTest, TransferFindsTheTargetByItsAddress) {
   raft::NodeId wanted;
   absl::StatusOr<raft::NodeId> answer = raft::NodeId(1);
@@ -862,6 +870,7 @@ class RpcForwardTest : public RpcServiceTest {
     });
     RpcServerOptions options = TestOptions();
     options.forwarder = &forwarder_;
+    options.forward_by_default = by_default_;
     Start(std::move(options));
     request_.set_key("k");
     request_.set_value("v");
@@ -869,6 +878,25 @@ class RpcForwardTest : public RpcServiceTest {
     request_.set_forward(true);
   }
 
+  // Without `forward` in the request; `metadata` may be null.
+  grpc::Status PutWith(const char* metadata) {
+    request_.set_forward(false);
+    grpc::ClientContext context;
+    SetPatience(&context);
+    if (metadata != nullptr) context.AddMetadata("kv739-forward", metadata);
+    return stub_->Put(&context, request_, &response_);
+  }
+  void ExpectForwarded(const char* metadata) {
+    std::thread answerer([&] {
+      const Forwarded call = forwarder_.Take();
+      EXPECT_EQ(call.operation.value, "v");
+      call.caller->Deliver(Reply());
+    });
+    EXPECT_TRUE(PutWith(metadata).ok());
+    answerer.join();
+  }
+
+  bool by_default_ = false;
   ReplyCode refusal_ = ReplyCode::kNotLeader;
   FakeForwarder forwarder_;
   v1::PutRequest request_;
@@ -919,11 +947,22 @@ TEST_F(RpcForwardTest, ARefusalFromThereIsTheAnswer) {
 }
 
 TEST_F(RpcForwardTest, WhoDoesNotAskForItGetsARedirect) {
-  request_.set_forward(false);
-  grpc::ClientContext context;
-  SetPatience(&context);
-  EXPECT_EQ(stub_->Put(&context, request_, &response_).error_code(),
-            grpc::StatusCode::UNAVAILABLE);
+  const grpc::Status status = PutWith(nullptr);
+  EXPECT_EQ(status.error_code(), grpc::StatusCode::UNAVAILABLE);
+  EXPECT_THAT(status.error_message(), HasSubstr("kv739-forward: true"));
+  EXPECT_TRUE(forwarder_.idle());
+}
+
+TEST_F(RpcForwardTest, MetadataTurnsItOn) { ExpectForwarded("true"); }
+
+class RpcForwardByDefaultTest : public RpcForwardTest {
+ protected:
+  RpcForwardByDefaultTest() { by_default_ = true; }
+};
+
+TEST_F(RpcForwardByDefaultTest, UnlessMetadataTurnsItOff) {
+  ExpectForwarded(nullptr);
+  EXPECT_EQ(PutWith("false").error_code(), grpc::StatusCode::UNAVAILABLE);
   EXPECT_TRUE(forwarder_.idle());
 }
 

@@ -1,0 +1,32 @@
+// What a caller without credentials may do because of where it connects from.
+// gRPC and HTTP both decide by this.
+#ifndef KV739_SERVER_BASE_HOST_TRUST_H_
+#define KV739_SERVER_BASE_HOST_TRUST_H_
+
+#include "absl/status/status.h"
+#include "absl/strings/str_cat.h"
+#include "absl/strings/string_view.h"
+
+namespace kv739::server {
+
+struct HostTrust {
+  // False behind a relay, where every caller seems to be on this host.
+  bool local = true;
+  bool remote_admin = false;
+
+  bool Trusts(bool from_this_host) const { return local && from_this_host; }
+
+  // For admin calls. `from` is the caller's address, for the error.
+  absl::Status CheckAdmin(bool from_this_host, absl::string_view from) const {
+    if (remote_admin || Trusts(from_this_host)) return absl::OkStatus();
+    return absl::PermissionDeniedError(absl::StrCat(
+        "admin calls without credentials are accepted ",
+        local ? "only from this host" : "from no host (trust_local is false)",
+        ", and this one is from ", from,
+        "; use the role admin, or set server.allow_remote_admin"));
+  }
+};
+
+}  // namespace kv739::server
+
+#endif  // KV739_SERVER_BASE_HOST_TRUST_H_

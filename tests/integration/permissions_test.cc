@@ -1,0 +1,146 @@
+// One rule for each action on every protocol, and what the audit log says of
+// it.
+#include <sys/stat.h>
+
+#include <string>
+#include <vector>
+
+#include "absl/strings/match.h"
+#include "absl/strings/str_cat.h"
+#include "absl/strings/str_replace.h"
+#include "client/command/certificates.h"
+#include "tests/integration/tls_cluster.h"
+
+namespace kv739::test {
+namespace {
+
+using ::testing::HasSubstr;
+using ::testing::StartsWith;
+
+class PermissionsTest : public ClusterTest {
+ protected:
+  void StartWithTls() {
+    certificates_.Make({"server", "localhost", "127.0.0.1"});
+    certificates_.Make({"user", "op", "--role", "admin"});
+    certificates_.Make({"user", "ann", "--role", "reader"});
+    StartClusterWith({.servers = 3,
+                      .settings = certificates_.Settings("require"),
+                      .credentials = CredentialsOf(certificates_.Of("op")),
+                      .failed = ProgramFailed});
+  }
+  void MakeUserWithoutRole(const std::string& name) {
+    const auto made = command::MakeCertificate(
+        {ReadFile(certificates_.Path("ca.crt")),
+         ReadFile(certificates_.Path("ca.key"))},
+        {.name = name, .hosts = {"printer.example"}, .grants = {}, .days = 30});
+    ASSERT_TRUE(made.ok()) << made.status();
+    WriteFile(certificates_.Path(name + ".crt"), made->certificate);
+    WriteFile(certificates_.Path(name + ".key"), made->key);
+    ASSERT_EQ(chmod(certificates_.Path(name + ".key").c_str(), 0600), 0);
+  }
+  std::string HttpsGet(const std::string& user, int server,
+                       const std::string& path) {
+    const auto answer = ExchangeTls(
+        cluster().http_port(server), *ContextOf(certificates_.Of(user)),
+        absl::StrCat(
+            "GET ", path,
+            " HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n"));
+    return answer.ok() ? *answer : answer.status().ToString();
+  }
+  std::shared_ptr<grpc::Channel> ChannelOf(const std::string& user) {
+    return grpc::CreateChannel(cluster().address(0),
+                               CredentialsOf(certificates_.Of(user)));
+  }
+  std::string AuditLog(int server) {
+    return ReadFile(cluster().data_dir(server) + "/access.log");
+  }
+  // Runs the HEALTHCHECK of the Dockerfile against a server.
+  bool IsHealthyForDocker(int server) {
+    const std::string file = ReadFile("config/containers/Dockerfile");
+    const size_t start = file.find("CMD ", file.find("HEALTHCHECK")) + 4;
+    const std::string check = absl::StrReplaceAll(
+        file.substr(start, file.find('\n', start) - start),
+        {{"8080", absl::StrCat(cluster().http_port(server))}});
+    const auto ran = RunCommand({"/bin/sh", "-c", check}, absl::Seconds(3), "",
+                                {"no_proxy=*"});
+    return ran.ok() && ran->code == 0;
+  }
+
+  const Certificates certificates_;
+};
+
+TEST_F(PermissionsTest, WithTls) {
+  ASSERT_NO_FATAL_FAILURE(StartWithTls());
+  const int leader = cluster().WaitForLeader(cluster().only_group());
+  ASSERT_GE(leader, 0);
+  const int follower = (leader + 1) % 3;
+
+  EXPECT_TRUE(Eventually([&] { return IsHealthyForDocker(0); }));
+
+  EXPECT_THAT(HttpsGet("ann", follower, "/v1/check"),
+              StartsWith("HTTP/1.1 403"));
+  EXPECT_THAT(HttpsGet("op", follower, "/v1/check"),
+              StartsWith("HTTP/1.1 200"));
+  EXPECT_TRUE(Eventually([&] {
+    return absl::StrContains(AuditLog(leader),
+                             R"("who":"op","from":"127.0.0.1 via )") &&
+           absl::StrContains(AuditLog(follower),
+                             R"("GET /v1/check","outcome":"ok")");
+  })) << AuditLog(leader)
+      << AuditLog(follower);
+
+  ASSERT_NO_FATAL_FAILURE(MakeUserWithoutRole("printer"));
+  for (const char* path : {"/v1/status", "/v1/map", "/metrics"}) {
+    EXPECT_THAT(HttpsGet("printer", 0, path), StartsWith("HTTP/1.1 403"))
+        << path;
+    EXPECT_THAT(HttpsGet("ann", 0, path), StartsWith("HTTP/1.1 200")) << path;
+  }
+  {
+    grpc::ClientContext context;
+    SetDeadline(context);
+    v1::GetMapResponse map;
+    EXPECT_EQ(v1::Cluster::NewStub(ChannelOf("printer"))
+                  ->GetMap(&context, {}, &map)
+                  .error_code(),
+              grpc::PERMISSION_DENIED);
+  }
+
+  for (const auto& [user, code] :
+       {std::pair("", grpc::UNAUTHENTICATED),
+        std::pair("printer", grpc::PERMISSION_DENIED)}) {
+    const auto stub = v1::KeyValue::NewStub(ChannelOf(user));
+    grpc::ClientContext unary;
+    SetDeadline(unary);
+    v1::GetResponse response;
+    EXPECT_EQ(stub->Get(&unary, {}, &response).error_code(), code) << user;
+    grpc::ClientContext stream;
+    SetDeadline(stream);
+    EXPECT_EQ(stub->Stream(&stream)->Finish().error_code(), code) << user;
+  }
+
+  // The line is written before the process ends, gracefully or not.
+  for (const bool clean : {true, false}) {
+    const int server = clean ? follower : leader;
+    grpc::ClientContext context;
+    SetDeadline(context);
+    v1::DieRequest request;
+    request.set_clean(clean);
+    v1::DieResponse response;
+    EXPECT_EQ(
+        cluster().AdminStub(server)->Die(&context, request, &response).ok(),
+        clean);
+    ASSERT_TRUE(cluster().WaitExit(server).has_value());
+    EXPECT_THAT(AuditLog(server), HasSubstr("Admin.Die"));
+  }
+}
+
+TEST_F(PermissionsTest, TheHealthCheckOfTheImageWithoutTls) {
+  ASSERT_NO_FATAL_FAILURE(StartCluster(3));
+  EXPECT_TRUE(Eventually([&] { return IsHealthyForDocker(0); }));
+  cluster().KillHard(1);
+  cluster().KillHard(2);
+  EXPECT_TRUE(Eventually([&] { return !IsHealthyForDocker(0); }));
+}
+
+}  // namespace
+}  // namespace kv739::test
