@@ -202,16 +202,26 @@ class PosixFilling : public Filling {
       error = WriteFully(fd_, at_, piece);
     }
     if (error != 0) return error;
-    // Or a sync of the log beside it waits for all pieces at once. Errors come
-    // back with fsync.
-    if (!direct_) {
-      (void)sync_file_range(
-          fd_, static_cast<off64_t>(at_), static_cast<off64_t>(piece.size()),
-          SYNC_FILE_RANGE_WAIT_BEFORE | SYNC_FILE_RANGE_WRITE |
-              SYNC_FILE_RANGE_WAIT_AFTER);
+    // Or a sync of the log beside it waits for all pieces at once.
+    if (!direct_) error = WriteBack(piece.size());
+    if (error == 0) at_ += piece.size();
+    return error;
+  }
+
+  // The kernel reports a writeback error once per descriptor. This call waits,
+  // so it consumes the error, and the final fsync would succeed.
+  int WriteBack(uint64_t bytes) const {
+    constexpr unsigned kWriteAndWait = SYNC_FILE_RANGE_WAIT_BEFORE |
+                                       SYNC_FILE_RANGE_WRITE |
+                                       SYNC_FILE_RANGE_WAIT_AFTER;
+    if (sync_file_range(fd_, static_cast<off64_t>(at_),
+                        static_cast<off64_t>(bytes), kWriteAndWait) == 0) {
+      return 0;
     }
-    at_ += piece.size();
-    return 0;
+    // Sandboxes may not offer the call. Then it has consumed nothing.
+    const bool unavailable =
+        errno == ENOSYS || errno == EOPNOTSUPP || errno == EPERM;
+    return unavailable ? 0 : errno;
   }
 
   int Sync() {

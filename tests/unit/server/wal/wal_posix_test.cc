@@ -1,9 +1,12 @@
 // The log and its file system on a real disk, direct and buffered.
 #include <fcntl.h>
 #include <sys/resource.h>
+#include <sys/syscall.h>
 #include <unistd.h>
 
 #include <algorithm>
+#include <atomic>
+#include <cerrno>
 #include <csignal>
 #include <cstdio>
 #include <cstdlib>
@@ -16,6 +19,28 @@
 #include "gtest/gtest.h"
 #include "server/wal/wal.h"
 #include "tests/support/wal_model.h"
+
+namespace {
+
+std::atomic<int> writeback_error{0};  // for the next sync_file_range
+std::atomic<int> fsync_error{0};      // for the next fsync
+
+}  // namespace
+
+// These two replace the C library's functions in this program. Like the kernel,
+// they report an error only once.
+extern "C" int sync_file_range(int fd, off64_t offset, off64_t bytes,
+                               unsigned flags) {
+  errno = writeback_error.exchange(0);
+  if (errno != 0) return -1;
+  return static_cast<int>(
+      syscall(SYS_sync_file_range, fd, offset, bytes, flags));
+}
+
+extern "C" int fsync(int fd) {
+  errno = fsync_error.exchange(0);
+  return errno != 0 ? -1 : static_cast<int>(syscall(SYS_fsync, fd));
+}
 
 namespace kv739::wal {
 namespace {
@@ -184,6 +209,32 @@ void FillBeyondTheLimit() {
 TEST(WalPosixErrors, AFileThatCannotBeFilledIsRemoved) {
   EXPECT_EXIT(FillBeyondTheLimit(), ::testing::ExitedWithCode(0),
               "fill with 8388608 bytes .*/a");
+}
+
+using WalPosixSync = WalPosix;
+
+TEST_F(WalPosixSync, AWritebackErrorFailsTheFile) {
+  constexpr uint64_t kUnaligned = 5001;  // so it goes through the page cache
+  writeback_error = EIO;
+  const absl::Status failed = fs_->CreateFilled(Path("a"), kUnaligned);
+  if (writeback_error.exchange(0) != 0) {
+    GTEST_SKIP() << "this file system accepts unaligned direct writes";
+  }
+  EXPECT_TRUE(absl::IsInternal(failed)) << failed;
+  writeback_error = ENOSPC;
+  EXPECT_TRUE(
+      absl::IsResourceExhausted(fs_->CreateFilled(Path("a"), kUnaligned)));
+  EXPECT_TRUE(fs_->List(dir_)->empty());
+  writeback_error = ENOSYS;
+  EXPECT_TRUE(fs_->CreateFilled(Path("a"), kUnaligned).ok());
+}
+
+TEST_F(WalPosixSync, AnFsyncErrorIsReturned) {
+  fsync_error = EIO;
+  EXPECT_TRUE(absl::IsInternal(fs_->CreateFilled(Path("a"), kBlockBytes)));
+  EXPECT_TRUE(fs_->List(dir_)->empty());
+  fsync_error = EIO;
+  EXPECT_TRUE(absl::IsInternal(fs_->SyncDir(dir_)));
 }
 
 INSTANTIATE_TEST_SUITE_P(Io, WalPosix, ::testing::Bool());
