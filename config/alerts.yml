@@ -23,6 +23,17 @@ groups:
         annotations:
           summary: "group {{ $labels.group }} has no leader and serves nothing"
 
+      # A group whose servers are all down has no series left, so the rule above
+      # cannot see it. Its slots are missing from the sum of all 4096.
+      - alert: Kv739SlotsUnserved
+        expr: >
+          4096 - (sum by (job) (max by (job, group) (kv739_slots))
+            or 0 * count by (job) (up{job="kv739"})) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "no running server serves {{ $value }} of the 4096 slots; kv739 status names the groups"
+
       - alert: Kv739DiskFull
         expr: kv739_writes_refused == 1
         labels: {severity: critical}

@@ -85,6 +85,40 @@ tests:
       - eval_time: 15m
         alertname: Kv739ServerDown
 
+  # Group 2 gives its slots to group 0 and is closed. All servers of group 1 are
+  # down from the fifth minute on, and the whole cluster from the tenth.
+  - interval: 15s
+    input_series:
+      - series: up{job="kv739", instance="A"}
+        values: 1x39 0x20
+      - series: up{job="kv739", instance="B"}
+        values: 1x39 0x20
+      - series: up{job="kv739", instance="C"}
+        values: 1x19 0x40
+      - series: kv739_slots{job="kv739", instance="A", group="0"}
+        values: 2048x3 3072x35 stale
+      - series: kv739_slots{job="kv739", instance="B", group="0"}
+        values: 2048x3 3072x35 stale
+      - series: kv739_slots{job="kv739", instance="C", group="1"}
+        values: 1024x19 stale
+      - series: kv739_slots{job="kv739", instance="C", group="2"}
+        values: 1024x2 0x3 stale
+    alert_rule_test:
+      - eval_time: 4m
+        alertname: Kv739SlotsUnserved
+      - eval_time: 7m
+        alertname: Kv739SlotsUnserved
+        exp_alerts:
+          - exp_labels: {severity: critical, job: kv739}
+            exp_annotations:
+              summary: no running server serves 1024 of the 4096 slots; kv739 status names the groups
+      - eval_time: 12m
+        alertname: Kv739SlotsUnserved
+        exp_alerts:
+          - exp_labels: {severity: critical, job: kv739}
+            exp_annotations:
+              summary: no running server serves 4096 of the 4096 slots; kv739 status names the groups
+
   # Nobody leads group 1, and nobody answers at C. A refuses clients from the
   # third minute on and has lost lines of its log long ago.
   - interval: 15s
