@@ -28,6 +28,7 @@
 #include "server/base/standard_streams.h"
 #include "server/config/command_line.h"
 #include "server/config/configuration.h"
+#include "server/config/memory_defaults.h"
 #include "server/config/settings.h"
 #include "server/join/data_directory.h"
 #include "server/node.h"
@@ -161,7 +162,8 @@ bool WaitForRoom(const std::string& data, const Settings& settings,
   return true;
 }
 
-int RunNode(const CommandLine& line, const Configuration& found) {
+int RunNode(const CommandLine& line, const Configuration& found,
+            const MemoryBudget& memory) {
   const Settings& settings = found.settings;
   const std::string& data = found.data.text;
   if (absl::Status s = CheckSelf(line, found); !s.ok()) {
@@ -181,6 +183,10 @@ int RunNode(const CommandLine& line, const Configuration& found) {
             " of them for clients; see ulimit -Hn, or LimitNOFILE= of its "
             "service");
   }
+  if (const std::string warning = MemoryWarning(settings, memory);
+      !warning.empty()) {
+    LogWarn(warning);
+  }
   StopSwitch stop(absl::Milliseconds(settings.stop_timeout_ms) +
                   absl::Seconds(50));
   gateway::StartupProbes probes;
@@ -191,6 +197,7 @@ int RunNode(const CommandLine& line, const Configuration& found) {
     config.also_listen = found.also_listen.text;
     config.data_dir = data;
     config.settings = settings;
+    config.memory = memory;
     config.join = line.join;
     config.new_cluster = line.new_cluster;
     config.metrics_port = line.metrics_port;
@@ -315,6 +322,8 @@ int Main(int argc, const char* const* argv) {
   }
   auto found = LoadConfiguration(*line);
   if (!found.ok()) return Complain(found.status(), kExitUsage);
+  const MemoryBudget memory = MemoryOfServer(*found);
+  FitDefaultsTo(memory, &*found);
   if (line->action == CommandLine::Action::kPrintSettings) {
     return Print(found->ToYaml());
   }
@@ -324,7 +333,7 @@ int Main(int argc, const char* const* argv) {
   }
   return line->action == CommandLine::Action::kRunSupervisor || !found->self
              ? Supervise(*line, *found->cluster, found->settings)
-             : RunNode(*line, *found);
+             : RunNode(*line, *found, memory);
 }
 
 // Before the libraries are initialized: gRPC opens a file then.

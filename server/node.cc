@@ -80,6 +80,7 @@ class NodeImpl : public Node {
  public:
   explicit NodeImpl(const NodeConfig& config)
       : settings_(config.settings),
+        memory_(config.memory),
         file_(config.cluster),
         data_dir_(config.data_dir),
         also_listen_(config.also_listen),
@@ -148,6 +149,7 @@ class NodeImpl : public Node {
   std::string AddressFromHere() const;
 
   const Settings settings_;
+  const MemoryBudget memory_;
   const kv::ClusterFile file_;
   const std::string data_dir_;
   const std::string also_listen_;
@@ -409,7 +411,7 @@ absl::Status NodeImpl::OpenEngine() {
   buffer.write_out_bytes = Staggered(settings_.write_buffer_bytes);
   buffer.max_dirty_bytes = 2 * settings_.write_buffer_bytes;
   buffer.cache_bytes = settings_.write_buffer_bytes;
-  const uint64_t memory = UsableMemory();
+  const uint64_t memory = memory_.bytes;
   // No further than to a thirty-second of the memory.
   buffer.max_run_factor =
       std::clamp<uint64_t>(memory / 32 / buffer.max_dirty_bytes, 1, 4);
@@ -493,7 +495,12 @@ absl::Status NodeImpl::Listen() {
   options.tick_ms = settings_.tick_ms;
   options.client_sockets = &client_sockets_;
   options.access = credentials_.access;
-  forwarder_ = Forwarder::Make(&maps_, {}, *credentials_.access);
+  uint64_t& results = options.key_value.stream.max_waiting_bytes;
+  results = memory_.Scale(results, 16 << 20);
+  ForwardLimits forward;
+  forward.bytes = memory_.Scale(forward.bytes, 16 << 20);
+  forward.group_bytes = memory_.Scale(forward.group_bytes, 8 << 20);
+  forwarder_ = Forwarder::Make(&maps_, forward, *credentials_.access);
   options.forwarder = forwarder_.get();
   options.forward_by_default = settings_.forward_grpc;
   options.admin.trust = {settings_.trust_local, settings_.allow_remote_admin};

@@ -10,6 +10,7 @@
 #include "kv/cluster/cluster_file.h"
 #include "server/base/exit_code.h"
 #include "server/base/notification.h"
+#include "server/base/usable_memory.h"
 #include "server/config/settings.h"
 #include "server/gateway/startup_probes.h"
 
@@ -21,6 +22,7 @@ struct NodeConfig {
   std::string also_listen;  // a further [host]:port; empty: none
   std::string data_dir;
   Settings settings;
+  MemoryBudget memory;
   // Become a server of a cluster that runs already, see joining.h.
   bool join = false;
   // Begin without servers of the file that do not answer.

@@ -29,9 +29,17 @@ uint64_t LowestLimit(const std::string& mount, std::string group,
 
 }  // namespace
 
-uint64_t UsableMemory(const std::string& root) {
-  uint64_t bytes = static_cast<uint64_t>(sysconf(_SC_PHYS_PAGES)) *
-                   static_cast<uint64_t>(sysconf(_SC_PAGESIZE));
+uint64_t MemoryBudget::Scale(uint64_t full, uint64_t least) const {
+  constexpr uint64_t kEnoughForDefaults = uint64_t{2} << 30;
+  if (!limited || bytes >= kEnoughForDefaults) return full;
+  const uint64_t mebibytes = (full >> 20) * bytes / kEnoughForDefaults;
+  return std::min(full, std::max(least, mebibytes << 20));
+}
+
+MemoryBudget UsableMemory(const std::string& root) {
+  const uint64_t host = static_cast<uint64_t>(sysconf(_SC_PHYS_PAGES)) *
+                        static_cast<uint64_t>(sysconf(_SC_PAGESIZE));
+  uint64_t bytes = host;
   const std::string mount = root + "/sys/fs/cgroup";
   std::ifstream groups(root + "/proc/self/cgroup");
   // "0::/path", or "4:memory:/path" with version 1 of control groups.
@@ -46,7 +54,7 @@ uint64_t UsableMemory(const std::string& root) {
                                           "memory.limit_in_bytes"));
     }
   }
-  return bytes;
+  return {bytes, bytes < host};
 }
 
 }  // namespace kv739::server

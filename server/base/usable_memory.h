@@ -7,10 +7,20 @@
 
 namespace kv739::server {
 
-// The bytes of the host, or fewer if a control group of the process (a
-// container, a unit of systemd) has a limit. /proc and /sys are looked for
-// below `root`.
-uint64_t UsableMemory(const std::string& root = "");
+struct MemoryBudget {
+  uint64_t bytes = 0;
+  // `bytes` comes from the limit of a control group (a container, a unit of
+  // systemd), not from the size of the host.
+  bool limited = false;
+
+  // The size for a cache or queue whose default is `full`. Under a limit below
+  // 2 GiB it shrinks in proportion, in whole MiB, but not below `least`.
+  uint64_t Scale(uint64_t full, uint64_t least) const;
+};
+
+// The host's memory, or the lowest limit of the process's control groups. /proc
+// and /sys are looked for below `root`.
+MemoryBudget UsableMemory(const std::string& root = "");
 
 }  // namespace kv739::server
 

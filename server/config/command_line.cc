@@ -72,7 +72,8 @@ std::unique_ptr<CLI::App> MakeApp(Flags* flags) {
       ->option_text("FILE");
   app->add_option("--listen", flags->line.listen,
                   "Which server of the cluster to be. auto: the one whose "
-                  "address this host has; if it has several, all of them, with "
+                  "address this host has; if it has several of a cluster file, "
+                  "all of them, with "
                   "their data below --data")
       ->option_text("HOST:PORT");
   app->add_option("--bind", flags->line.bind,
@@ -114,7 +115,8 @@ std::unique_ptr<CLI::App> MakeApp(Flags* flags) {
                   "each server. Default: data")
       ->option_text("DIR");
   app->add_flag("--print-settings", flags->print_settings,
-                "Print the settings in force, with their descriptions.");
+                "Check the files and print the settings in force, with their "
+                "descriptions.");
   app->add_flag("--version", flags->version, "Print version and revision.");
   app->add_flag("-h,--help", flags->help, "Print this.");
   app->footer(
@@ -206,6 +208,7 @@ absl::StatusOr<CommandLine> Interpret(const CLI::App& app, const Flags& flags) {
   }
   if (flags.print_settings) {
     line.action = CommandLine::Action::kPrintSettings;
+    if (line.cluster.empty()) line.cluster = flags.supervised;
     return line;
   }
   if ((line.metrics_port != 0 || line.http_port != 0) && !line.join &&

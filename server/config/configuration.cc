@@ -29,12 +29,6 @@ class Loader {
   absl::StatusOr<Configuration> Load() {
     if (absl::Status s = ReadSettings(); !s.ok()) return s;
     absl::Status status = FindServers();
-    // Whoever asks for the settings alone gets them on any host.
-    if (!status.ok() && line_.action == CommandLine::Action::kPrintSettings &&
-        line_.ByClusterFile()) {
-      found_.obstacle = std::string(status.message());
-      status = absl::OkStatus();
-    }
     if (status.ok()) status = SetFromFlags();
     if (status.ok()) status = settings_.Check();
     if (!status.ok()) return status;
@@ -113,7 +107,9 @@ class Loader {
     if (line_.action == CommandLine::Action::kRunSupervisor) {
       return absl::OkStatus();
     }
-    if (self.name.text == kListenAuto && found_.cluster) {
+    if (self.name.text == kListenAuto && !found_.cluster) {
+      if (absl::Status s = FindPeerOnThisHost(peers); !s.ok()) return s;
+    } else if (self.name.text == kListenAuto) {
       if (absl::Status s = FindOnThisHost(); !s.ok()) return s;
       if (self.name.text == kListenAuto) return absl::OkStatus();
     }
@@ -137,20 +133,53 @@ class Loader {
     }
     Said& name = file_.self.name;
     if (here.empty()) {
-      return Wrong(
-          name.place,
-          absl::StrCat("no server of ", line_.cluster, " has an address of ",
-                       "this host: ", absl::StrJoin(all, ", "),
-                       ". Behind NAT and in containers, name the server with "
-                       "--listen HOST:PORT and say with --bind where it "
-                       "listens"));
-    }
-    if (here.size() == 1) {
+      absl::Status none = NoneOnThisHost(line_.cluster, all);
+      // The files can be checked on any host.
+      if (line_.action != CommandLine::Action::kPrintSettings) return none;
+      found_.obstacle = std::string(none.message());
+    } else if (here.size() == 1) {
       name = {here.front(), absl::StrCat(name.place, " ", kListenAuto)};
     } else {
       found_.data = file_.data;
     }
     return absl::OkStatus();
+  }
+
+  // Resolves `auto` without a cluster file, which running several servers in
+  // one command would need.
+  absl::Status FindPeerOnThisHost(const std::vector<Peer>& peers) {
+    SelfSaid& self = file_.self;
+    if (peers.empty() || self.id || self.addr) {
+      self.name = {};
+      return absl::OkStatus();
+    }
+    std::vector<std::string> here;
+    std::vector<std::string> all;
+    for (const Peer& peer : peers) {
+      all.push_back(peer.address.ToString());
+      if (IsLocalHost(peer.address.host)) here.push_back(all.back());
+    }
+    if (here.empty()) return NoneOnThisHost(file_.peers.place, all);
+    if (here.size() > 1) {
+      return Wrong(
+          self.name.place,
+          absl::StrCat("several servers of ", file_.peers.place,
+                       " are on this host: ", absl::StrJoin(here, ", "),
+                       ". Choose one with --id or --listen HOST:PORT"));
+    }
+    self.name = {here.front(), absl::StrCat(self.name.place, " ", kListenAuto)};
+    return absl::OkStatus();
+  }
+
+  absl::Status NoneOnThisHost(const std::string& list,
+                              const std::vector<std::string>& all) const {
+    return Wrong(
+        file_.self.name.place,
+        absl::StrCat("no server of ", list, " has an address of ",
+                     "this host: ", absl::StrJoin(all, ", "),
+                     ". Behind NAT and in containers, name the server with "
+                     "--listen HOST:PORT and say with --bind where it "
+                     "listens"));
   }
 
   absl::Status NobodyNamed() const {
@@ -361,7 +390,7 @@ std::string Configuration::ToYaml() const {
     absl::StrAppend(&out, "# ", ShownText(line, line.size()), "\n");
   };
   if (!obstacle.empty()) {
-    absl::StrAppend(&out, "# Not known which servers there are: ",
+    absl::StrAppend(&out, "# Not known which server this is: ",
                     ShownText(obstacle, obstacle.size()), "\n");
   }
   if (self) {

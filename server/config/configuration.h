@@ -31,7 +31,7 @@ struct Configuration {
   std::string self_place;
   Said data;             // directory; without a place it is the default
   Said also_listen;      // a further host:port
-  std::string obstacle;  // for --print-settings: why the rest is not known
+  std::string obstacle;  // for --print-settings: why `self` is not known
 
   // The settings file that would give the settings. Comments say the rest, and
   // where everything is from.

@@ -10,6 +10,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_split.h"
+#include "absl/time/time.h"
 #include "kv/cluster/cluster_file.h"
 #include "server/config/yaml_values.h"
 
@@ -49,6 +50,23 @@ bool ParseBytes(absl::string_view text, uint64_t* bytes) {
   return !__builtin_mul_overflow(number, factor, bytes);
 }
 
+// "5m", "1h30m" or "250ms" as a number of `unit`. False for other units than
+// those of time, and for a duration that is not a whole number of them.
+bool ParseDurationIn(Unit unit, absl::string_view text, uint64_t* value) {
+  if (unit != Unit::kSeconds && unit != Unit::kMilliseconds) return false;
+  absl::Duration duration;
+  if (text.empty() || !absl::ascii_isdigit(text.front()) ||
+      !absl::ParseDuration(text, &duration)) {
+    return false;
+  }
+  absl::Duration rest;
+  *value = static_cast<uint64_t>(absl::IDivDuration(
+      duration,
+      unit == Unit::kSeconds ? absl::Seconds(1) : absl::Milliseconds(1),
+      &rest));
+  return rest == absl::ZeroDuration();
+}
+
 // The words that YAML has for it.
 bool ParseBool(absl::string_view text, bool* value) {
   for (const auto& [yes, no] :
@@ -83,7 +101,8 @@ absl::Status Assign(const Setting& setting, const NumberSetting& kind,
     if (!ParseBytes(text, &value)) {
       return Expected(setting, "a size such as 1048576 or 64MiB", text);
     }
-  } else if (!ParseDigits(text, &value)) {
+  } else if (!ParseDigits(text, &value) &&
+             !ParseDurationIn(kind.unit, text, &value)) {
     const absl::string_view unit = UnitName(kind.unit);
     return Expected(
         setting,

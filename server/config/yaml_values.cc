@@ -192,6 +192,11 @@ class YamlReader {
         return Error(key.Mark(), "expected the name of a section");
       }
       const std::string& name = key.Scalar();
+      if (absl::StrContains(name, '.')) {
+        absl::Status status = ReadSetting(name, key, item.second);
+        if (!status.ok()) return status;
+        continue;
+      }
       if (!IsIn(top_, name)) return Unknown(key.Mark(), "section", name);
       if (auto [it, added] = seen.emplace(name, key.Mark()); !added) {
         return Twice(key.Mark(), "section", name, it->second);
@@ -211,22 +216,27 @@ class YamlReader {
                                              "' is not a list of 'name: "
                                              "value' lines"));
     }
-    std::map<std::string, YAML::Mark> seen;
     for (const auto& item : node) {
       const YAML::Node& key = item.first;
       if (!key.IsScalar()) {
         return Error(key.Mark(), "expected the name of a setting");
       }
       const std::string full = absl::StrCat(section, ".", key.Scalar());
-      if (!IsIn(names_, full)) return Unknown(key.Mark(), "setting", full);
-      if (auto [it, added] = seen.emplace(full, key.Mark()); !added) {
-        return Twice(key.Mark(), "setting", full, it->second);
-      }
-      if (absl::Status s = ReadValue(full, key, item.second); !s.ok()) {
+      if (absl::Status s = ReadSetting(full, key, item.second); !s.ok()) {
         return s;
       }
     }
     return absl::OkStatus();
+  }
+
+  // `full` is "section.name", whether the file nests it or writes it so.
+  absl::Status ReadSetting(const std::string& full, const YAML::Node& key,
+                           const YAML::Node& node) {
+    if (!IsIn(names_, full)) return Unknown(key.Mark(), "setting", full);
+    if (auto [it, added] = settings_seen_.emplace(full, key.Mark()); !added) {
+      return Twice(key.Mark(), "setting", full, it->second);
+    }
+    return ReadValue(full, key, node);
   }
 
   absl::Status ReadValue(const std::string& name, const YAML::Node& key,
@@ -259,6 +269,7 @@ class YamlReader {
   std::vector<std::string> names_;
   std::vector<std::string> lists_;  // of them
   std::vector<std::string> top_;    // sections, and names without one
+  std::map<std::string, YAML::Mark> settings_seen_;
 };
 
 }  // namespace

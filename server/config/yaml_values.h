@@ -1,4 +1,5 @@
-// The files that configure a server, as text: sections of `name: value` lines.
+// The files that configure a server, as text: sections of `name: value` lines,
+// or `section.name: value` lines.
 // Which names there are, and what the values mean, is the caller's.
 #ifndef KV739_SERVER_YAML_VALUES_H_
 #define KV739_SERVER_YAML_VALUES_H_

@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "absl/strings/str_replace.h"
+#include "server/config/memory_defaults.h"
 #include "tests/unit/server/outer_temp_dir.h"
 
 namespace kv739::server {
@@ -237,6 +238,77 @@ TEST_F(ConfigurationTest, ListenAutoIsTheServerOfThisHost) {
                 "this host: 203.0.113.1:1, 203.0.113.2:2, 203.0.113.3:3."));
 }
 
+TEST_F(ConfigurationTest, ListenAutoFindsThisHostAmongThePeers) {
+  const auto one = Load({"--listen", "auto", "--peers",
+                         "203.0.113.1:1,localhost:2,203.0.113.3:3"});
+  ASSERT_TRUE(one.ok()) << one.status();
+  EXPECT_EQ(one->self->ToString(), "localhost:2");
+  EXPECT_EQ(one->data.text, "data/localhost-2");
+  EXPECT_THAT(ErrorOf({"--listen", "auto", "--peers", kPeersOfThree}),
+              HasSubstr("several servers of --peers are on this host"));
+  const auto by_id =
+      Load({"--listen", "auto", "--peers", kPeersOfThree, "--id", "3"});
+  ASSERT_TRUE(by_id.ok()) << by_id.status();
+  EXPECT_EQ(by_id->self->ToString(), "localhost:10003");
+  EXPECT_THAT(ErrorOf({"--listen", "auto", "--peers",
+                       "203.0.113.1:1,203.0.113.2:2,203.0.113.3:3"}),
+              HasSubstr("no server of --peers has an address of this host"));
+}
+
+TEST_F(ConfigurationTest, PrintSettingsChecksTheClusterFileOnAnyHost) {
+  Write("bad", "db1:5oo51\n");
+  for (const char* flag : {"--cluster", "-c"}) {
+    EXPECT_THAT(ErrorOf({"--print-settings", flag, "DIR/bad"}),
+                HasSubstr("DIR/bad:1"));
+    EXPECT_THAT(ErrorOf({"--print-settings", flag, "DIR/missing"}),
+                HasSubstr("No such file"));
+  }
+  Write("good", "203.0.113.1:1\n203.0.113.2:2\n203.0.113.3:3\n");
+  const auto elsewhere =
+      Load({"--print-settings", "--cluster", "DIR/good", "--listen", "auto"});
+  ASSERT_TRUE(elsewhere.ok()) << elsewhere.status();
+  EXPECT_THAT(elsewhere->ToYaml(), HasSubstr("Not known which server this is"));
+}
+
+constexpr uint64_t kMebibyte = 1 << 20;
+
+TEST_F(ConfigurationTest, DefaultsStayWithoutALimitAndUnderALargeOne) {
+  for (const MemoryBudget memory : {MemoryBudget{512 * kMebibyte, false},
+                                    MemoryBudget{2048 * kMebibyte, true}}) {
+    Configuration found = *Load({"--print-settings"});
+    FitDefaultsTo(memory, &found);
+    EXPECT_EQ(found.ToYaml(), Settings().ToYaml());
+  }
+}
+
+TEST_F(ConfigurationTest, DefaultsFitEveryLimitFromTheMinimumOn) {
+  for (uint64_t mebibytes = 16; mebibytes < 4096; mebibytes += 7) {
+    const MemoryBudget memory = {mebibytes * kMebibyte, true};
+    Configuration found;
+    FitDefaultsTo(memory, &found);
+    EXPECT_TRUE(Settings::Parse(found.ToYaml(), "printed").ok()) << mebibytes;
+    if (mebibytes >= 256) {
+      EXPECT_EQ(MemoryWarning(found.settings, memory), "");
+    } else if (mebibytes < 128) {
+      EXPECT_NE(MemoryWarning(found.settings, memory), "");
+    }
+  }
+}
+
+TEST_F(ConfigurationTest, ExplicitSettingsAreKeptUnderALimitWithAWarning) {
+  Write("s.yaml",
+        "storage.block_cache_bytes: 256MiB\nraft.max_append_bytes: 12MiB\n");
+  Configuration found = *Load({"--print-settings", "--settings", "DIR/s.yaml"});
+  const MemoryBudget memory = {256 * kMebibyte, true};
+  FitDefaultsTo(memory, &found);
+  EXPECT_EQ(found.settings.block_cache_bytes, 256 * kMebibyte);
+  EXPECT_THAT(found.ToYaml(), HasSubstr("write_buffer_bytes: 8MiB  # from the "
+                                        "memory limit of 256 MiB"));
+  EXPECT_TRUE(Settings::Parse(found.ToYaml(), "printed").ok());
+  EXPECT_THAT(MemoryWarning(found.settings, memory),
+              HasSubstr("memory limit is 256 MiB"));
+}
+
 TEST_F(ConfigurationTest, BindGoesBeforeTheSettingsFile) {
   Write("s.yaml", "server:\n  bind: 10.0.0.1\n");
   const auto found =
@@ -279,10 +351,6 @@ TEST_F(ConfigurationTest, PrintsWhatCameOutAndFromWhere) {
   ASSERT_TRUE(again.ok()) << again.status();
   EXPECT_EQ(again->ToYaml(), found->settings.ToYaml());
   EXPECT_EQ(Load({"--print-settings"})->ToYaml(), Settings().ToYaml());
-  EXPECT_EQ(Load({"--print-settings", "--cluster", "/nowhere"})->ToYaml(),
-            "# Not known which servers there are: /nowhere: No such file or "
-            "directory\n\n" +
-                Settings().ToYaml());
   Write("s.yaml", "raft:\n  tick_mss: 10\n");
   EXPECT_THAT(ErrorOf({"--print-settings", "--settings", "DIR/s.yaml"}),
               HasSubstr("DIR/s.yaml:2:3: unknown setting"));

@@ -69,6 +69,38 @@ TEST(Settings, TakesEveryKindOfValue) {
   EXPECT_EQ(s->heartbeat_ticks, Settings().heartbeat_ticks);
 }
 
+TEST(Settings, TakesDottedNamesBesideSections) {
+  const auto s = Settings::Parse(
+      "server.allow_remote_admin: true\nserver:\n  loops: 2\n"
+      "server.allow_die: false\n",
+      "s.yaml");
+  ASSERT_TRUE(s.ok()) << s.status();
+  EXPECT_TRUE(s->allow_remote_admin);
+  EXPECT_EQ(s->loops, 2u);
+  EXPECT_FALSE(s->allow_die);
+  EXPECT_THAT(ErrorOf("server.loops: 2\nserver:\n  loops: 2\n"),
+              HasSubstr("3:3: setting 'server.loops' stands here again"));
+  EXPECT_THAT(ErrorOf("server.lops: 2\n"),
+              HasSubstr("unknown setting 'server.lops'; did you mean "
+                        "'server.loops'?"));
+}
+
+TEST(Settings, TakesDurationsWithUnits) {
+  const auto s = Settings::Parse(
+      "membership: {replace_after_s: 5m, calm_s: 1h30m}\n"
+      "server: {stop_timeout_ms: 1.5s}\n",
+      "s.yaml");
+  ASSERT_TRUE(s.ok()) << s.status();
+  EXPECT_EQ(s->replace_after_s, 300u);
+  EXPECT_EQ(s->calm_s, 5400u);
+  EXPECT_EQ(s->stop_timeout_ms, 1500u);
+  EXPECT_THAT(ErrorOf("membership.calm_s: 500ms"),
+              HasSubstr("a whole number of seconds"));
+  EXPECT_THAT(ErrorOf("membership.calm_s: 25h"), HasSubstr("out of range"));
+  EXPECT_THAT(ErrorOf("raft.heartbeat_ticks: 5s"),
+              HasSubstr("a whole number of ticks"));
+}
+
 TEST(Settings, IsReadAsPeopleSaveIt) {
   const std::string plain =
       "# ours\nraft:\n  tick_ms: 7\n  read_leases: true\nlog:\n"
@@ -145,8 +177,8 @@ TEST(Settings, WrongTypesAreNamed) {
   EXPECT_EQ(ErrorOf("raft:\n  tick_ms: fast\n"),
             "s.yaml:2:12: raft.tick_ms: expected a whole number of "
             "milliseconds, found 'fast'");
-  for (const char* number : {"20ms", "-1", "+1", "1.5", "0x10", "1e3", "1 2",
-                             "18446744073709551616", "''"}) {
+  for (const char* number : {"20us", "-1ms", "inf", "-1", "+1", "1.5", "0x10",
+                             "1e3", "1 2", "18446744073709551616", "''"}) {
     EXPECT_THAT(ErrorOf(absl::StrCat("raft:\n  tick_ms: ", number)),
                 HasSubstr("2:12: raft.tick_ms: expected a whole number"))
         << number;

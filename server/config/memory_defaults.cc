@@ -1,0 +1,74 @@
+#include "server/config/memory_defaults.h"
+
+#include <algorithm>
+#include <cstdint>
+#include <cstdlib>
+
+#include "absl/strings/str_cat.h"
+#include "kv/cluster/supervisor_protocol.h"
+#include "server/base/local_address.h"
+
+namespace kv739::server {
+
+MemoryBudget MemoryOfServer(const Configuration& configuration) {
+  MemoryBudget memory = UsableMemory();
+  if (!memory.limited || !configuration.cluster ||
+      std::getenv(kv::kSupervisorVariable) == nullptr) {
+    return memory;
+  }
+  uint64_t servers = 1;
+  for (const kv::ServerLine& server : configuration.cluster->servers) {
+    if (server.address != configuration.self &&
+        IsLocalHost(server.address.host)) {
+      ++servers;
+    }
+  }
+  memory.bytes /= servers;
+  return memory;
+}
+
+void FitDefaultsTo(const MemoryBudget& memory, Configuration* configuration) {
+  Settings& s = configuration->settings;
+  const auto fit = [&](const char* name, uint64_t* bytes, uint64_t least) {
+    const uint64_t scaled = memory.Scale(*bytes, least);
+    if (scaled == *bytes || configuration->places.contains(name)) return;
+    *bytes = scaled;
+    configuration->places[name] =
+        absl::StrCat("the memory limit of ", memory.bytes >> 20, " MiB");
+  };
+  // Room for several of the largest values, and for one message to a follower.
+  const uint64_t queue = std::max<uint64_t>(4 << 20, s.max_append_bytes);
+  fit("raft.max_inflight_bytes", &s.max_inflight_bytes, queue);
+  fit("raft.max_uncommitted_bytes", &s.max_uncommitted_bytes, queue);
+  fit("limits.max_peer_queue_bytes", &s.max_peer_queue_bytes,
+      std::max(2 * queue, s.max_inflight_bytes));
+  fit("raft.entry_cache_bytes", &s.entry_cache_bytes, 2 << 20);
+  fit("storage.wal_cache_bytes", &s.wal_cache_bytes, 2 << 20);
+  fit("storage.write_buffer_bytes", &s.write_buffer_bytes, 4 << 20);
+  fit("storage.block_cache_bytes", &s.block_cache_bytes, 16 << 20);
+}
+
+std::string MemoryWarning(const Settings& settings,
+                          const MemoryBudget& memory) {
+  // Code, stacks, connections and requests in flight.
+  constexpr uint64_t kProcessBytes = 80 << 20;
+  // Four of RocksDB, and three in front of it.
+  constexpr uint64_t kWriteBuffers = 7;
+  const uint64_t needed =
+      kProcessBytes + settings.block_cache_bytes +
+      kWriteBuffers * settings.write_buffer_bytes + settings.wal_cache_bytes +
+      settings.entry_cache_bytes + settings.max_uncommitted_bytes +
+      settings.max_peer_queue_bytes +
+      memory.bytes / 100 * settings.value_cache_percent;
+  if (needed <= memory.bytes) return "";
+  return absl::StrCat(
+      "with these settings the server can use about ", needed >> 20,
+      " MiB of memory, but ",
+      memory.limited ? "its memory limit is " : "the host has ",
+      memory.bytes >> 20,
+      " MiB, so the kernel may kill it. Give it more memory (at least 256 "
+      "MiB), or lower storage.block_cache_bytes, storage.write_buffer_bytes "
+      "or storage.value_cache_percent");
+}
+
+}  // namespace kv739::server
