@@ -6,6 +6,7 @@
 #include "client/grpc_call.h"
 #include "client/wire.h"
 #include "kv/cluster/cluster_file.h"
+#include "proto/grpc_channel.h"
 
 namespace kv739::client {
 
@@ -36,21 +37,9 @@ grpc::ChannelArguments ChannelSettings() {
   args.SetInt(GRPC_ARG_KEEPALIVE_TIME_MS, kKeepaliveMs);
   args.SetInt(GRPC_ARG_KEEPALIVE_TIMEOUT_MS, kKeepaliveTimeoutMs);
   args.SetInt(GRPC_ARG_HTTP2_MAX_PINGS_WITHOUT_DATA, 0);
-  args.SetInt(GRPC_ARG_ENABLE_HTTP_PROXY, 0);
-  args.SetInt(GRPC_ARG_SERVICE_CONFIG_DISABLE_RESOLUTION, 1);
   // Repeating is the engine's business.
   args.SetInt(GRPC_ARG_ENABLE_RETRIES, 0);
-  // Shares no connection with other channels of the process.
-  args.SetInt(GRPC_ARG_USE_LOCAL_SUBCHANNEL_POOL, 1);
   return args;
-}
-
-std::string ChannelTarget(const std::string& address) {
-  if (address.starts_with("[")) return absl::StrCat("ipv6:", address);
-  if (address.find_first_not_of("0123456789.:") == std::string::npos) {
-    return absl::StrCat("ipv4:", address);
-  }
-  return absl::StrCat("dns:///", address);
 }
 
 struct NodeStream::Event : Completion {
@@ -96,9 +85,8 @@ NodeStream::NodeStream(NodeIndex node, const std::string& address,
     : node_(node),
       owner_(owner),
       queue_(queue),
-      channel_(grpc::CreateCustomChannel(ChannelTarget(address),
-                                         grpc::InsecureChannelCredentials(),
-                                         ChannelSettings())) {}
+      channel_(OpenChannel(address, grpc::InsecureChannelCredentials(),
+                           ChannelSettings())) {}
 
 NodeStream::~NodeStream() = default;
 

@@ -38,8 +38,6 @@ inline constexpr int kKeepaliveTimeoutMs = 3'000;
 
 // Settings of every channel that the library opens.
 grpc::ChannelArguments ChannelSettings();
-// "ipv4:...", "ipv6:..." for numbers, which need no resolver.
-std::string ChannelTarget(const std::string& address);
 
 class StreamOwner {
  public:

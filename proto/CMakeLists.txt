@@ -54,7 +54,7 @@ target_include_directories(kv739_proto_lite SYSTEM PUBLIC ${lite})
 target_link_libraries(kv739_proto_lite PUBLIC gRPC::grpc++ protobuf::libprotobuf-lite)
 
 # For clients and servers: gRPC with a clock that is set, and with our TLS.
-kv739_library(kv739_grpc_clock grpc_clock.cc grpc_tls.cc)
+kv739_library(kv739_grpc_clock grpc_channel.cc grpc_clock.cc grpc_tls.cc)
 set_target_properties(kv739_grpc_clock PROPERTIES CXX_VISIBILITY_PRESET hidden
   VISIBILITY_INLINES_HIDDEN ON)
 target_link_libraries(kv739_grpc_clock PUBLIC kv739_ring gRPC::grpc++)

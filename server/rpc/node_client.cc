@@ -1,7 +1,6 @@
 #include "server/rpc/node_client.h"
 
 #include <grpcpp/client_context.h>
-#include <grpcpp/create_channel.h>
 
 #include <algorithm>
 #include <memory>
@@ -9,6 +8,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/time/clock.h"
+#include "proto/grpc_channel.h"
 #include "raft/v1/raft.grpc.pb.h"
 #include "server/rpc/grpc_status.h"
 
@@ -44,14 +44,11 @@ class Asking {
   static std::shared_ptr<grpc::Channel> MakeChannel(const std::string& address,
                                                     GrpcSecurity* security) {
     grpc::ChannelArguments arguments;
-    arguments.SetInt(GRPC_ARG_ENABLE_HTTP_PROXY, 0);
-    arguments.SetInt(GRPC_ARG_USE_LOCAL_SUBCHANNEL_POOL, 1);
     arguments.SetMaxReceiveMessageSize(kMaxAnswerBytes);
-    return grpc::CreateCustomChannel(address,
-                                     security == nullptr
-                                         ? grpc::InsecureChannelCredentials()
-                                         : security->For(address),
-                                     arguments);
+    return OpenChannel(address,
+                       security == nullptr ? grpc::InsecureChannelCredentials()
+                                           : security->For(address),
+                       arguments);
   }
 
   const std::string address_;

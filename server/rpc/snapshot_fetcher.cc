@@ -1,7 +1,6 @@
 #include "server/rpc/snapshot_fetcher.h"
 
 #include <grpcpp/client_context.h>
-#include <grpcpp/create_channel.h>
 #include <grpcpp/support/sync_stream.h>
 
 #include <algorithm>
@@ -9,6 +8,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "kv/snapshot_chunk.h"
+#include "proto/grpc_channel.h"
 #include "raft/v1/raft.grpc.pb.h"
 #include "server/base/clock.h"
 #include "server/base/identity_file.h"
@@ -40,11 +40,8 @@ std::shared_ptr<grpc::Channel> MakeChannel(const std::string& address,
   arguments.SetInt(GRPC_ARG_KEEPALIVE_TIMEOUT_MS,
                    Millis(Fetcher::kKeepaliveTimeout));
   arguments.SetInt(GRPC_ARG_HTTP2_MAX_PINGS_WITHOUT_DATA, 0);
-  arguments.SetInt(GRPC_ARG_ENABLE_HTTP_PROXY, 0);
-  // A connection of its own.
-  arguments.SetInt(GRPC_ARG_USE_LOCAL_SUBCHANNEL_POOL, 1);
   arguments.SetMaxReceiveMessageSize(kMaxPartBytes);
-  return grpc::CreateCustomChannel(address, security->For(address), arguments);
+  return OpenChannel(address, security->For(address), arguments);
 }
 
 }  // namespace

@@ -39,9 +39,16 @@ class HostNamesTest : public ::testing::Test {
     ASSERT_EQ(
         mount(Path("hosts").c_str(), "/etc/hosts", nullptr, MS_BIND, nullptr),
         0);
+    // DNS is down: nothing listens there in this private network.
+    WriteFile(Path("resolv"), "nameserver 127.0.0.1\n");
+    ASSERT_EQ(mount(Path("resolv").c_str(), "/etc/resolv.conf", nullptr,
+                    MS_BIND, nullptr),
+              0);
   }
   void TearDown() override {
-    if (network_ != nullptr) umount2("/etc/hosts", MNT_DETACH);
+    if (network_ == nullptr) return;
+    umount2("/etc/hosts", MNT_DETACH);
+    umount2("/etc/resolv.conf", MNT_DETACH);
   }
 
   std::string Path(const std::string& name) const {

@@ -51,4 +51,9 @@ if grep -rnE '^[[:space:]]*#[[:space:]]*include[[:space:]]*[<"](spdlog|absl/log)
   printf 'only server/base/logging.cc may include this\n'
   broken=1
 fi
+# A channel that is opened in another way needs DNS for names in /etc/hosts.
+if grep -rnE 'Create(Custom)?Channel\(' --include='*.h' --include='*.cc' server client; then
+  printf 'open gRPC channels with OpenChannel of proto/grpc_channel.h\n'
+  broken=1
+fi
 exit "$broken"

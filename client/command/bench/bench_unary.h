@@ -16,19 +16,16 @@
 #include "absl/time/clock.h"
 #include "absl/time/time.h"
 #include "client/command/bench/bench_target.h"
+#include "proto/grpc_channel.h"
 
 namespace kv739::bench {
 
 inline std::shared_ptr<grpc::Channel> ConnectTo(const std::string& endpoint) {
   grpc::ChannelArguments arguments;
-  // No proxy of the environment, a connection of its own, and quick to see a
-  // server that is back.
-  arguments.SetInt(GRPC_ARG_ENABLE_HTTP_PROXY, 0);
-  arguments.SetInt(GRPC_ARG_USE_LOCAL_SUBCHANNEL_POOL, 1);
+  // Quick to see a server that is back.
   arguments.SetInt(GRPC_ARG_INITIAL_RECONNECT_BACKOFF_MS, 100);
   arguments.SetInt(GRPC_ARG_MAX_RECONNECT_BACKOFF_MS, 500);
-  return grpc::CreateCustomChannel(endpoint, grpc::InsecureChannelCredentials(),
-                                   arguments);
+  return OpenChannel(endpoint, grpc::InsecureChannelCredentials(), arguments);
 }
 
 // `Api` has the types PutRequest, PutResponse, GetRequest, GetResponse,

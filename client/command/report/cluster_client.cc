@@ -2,7 +2,6 @@
 
 #include <grpcpp/client_context.h>
 #include <grpcpp/completion_queue.h>
-#include <grpcpp/create_channel.h>
 #include <grpcpp/support/channel_arguments.h>
 
 #include <algorithm>
@@ -14,6 +13,7 @@
 #include "absl/strings/str_cat.h"
 #include "kv739/v1/admin.grpc.pb.h"
 #include "kv739/v1/cluster.grpc.pb.h"
+#include "proto/grpc_channel.h"
 
 namespace kv739::command {
 namespace {
@@ -126,16 +126,13 @@ std::shared_ptr<grpc::Channel> ClusterClient::ChannelTo(
   std::shared_ptr<grpc::Channel>& channel = channels_[name];
   if (channel == nullptr) {
     grpc::ChannelArguments arguments;
-    // Servers are named by us, not by the environment's proxies; and a server
-    // that comes back is seen at once, not after a long back-off.
-    arguments.SetInt(GRPC_ARG_ENABLE_HTTP_PROXY, 0);
-    arguments.SetInt(GRPC_ARG_USE_LOCAL_SUBCHANNEL_POOL, 1);
+    // A server that comes back is seen at once, not after a long back-off.
     arguments.SetInt(GRPC_ARG_INITIAL_RECONNECT_BACKOFF_MS, 100);
     // Also how long one attempt to connect may take: longer than any question
     // here, so that it is the question's deadline that ends the wait.
     arguments.SetInt(GRPC_ARG_MIN_RECONNECT_BACKOFF_MS, 10'000);
     arguments.SetInt(GRPC_ARG_MAX_RECONNECT_BACKOFF_MS, 500);
-    channel = grpc::CreateCustomChannel(name, security_->For(name), arguments);
+    channel = OpenChannel(name, security_->For(name), arguments);
   }
   return channel;
 }
