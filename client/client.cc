@@ -10,6 +10,7 @@
 #include "client/fork.h"
 #include "client/now.h"
 #include "kv/base/thread.h"
+#include "proto/grpc_channel.h"
 
 namespace kv739::client {
 namespace {
@@ -65,12 +66,19 @@ void SyncOperation::ReadAt(SocketLoop* loop) {
   reader_ = std::this_thread::get_id();
 }
 
-void SyncOperation::Wait() noexcept {
-  if (loop_ != nullptr) {
-    while (!done_.given()) loop_->WaitAsCaller();
+void SyncOperation::Wait(Instant until) noexcept {
+  if (loop_ == nullptr) {
+    done_.Wait(until);
     return;
   }
-  done_.Wait();
+  while (!done_.given()) {
+    int milliseconds = -1;
+    if (until != kNever) {
+      milliseconds = static_cast<int>((until - Now()) / kMillisecond);
+      if (milliseconds <= 0) return;
+    }
+    loop_->WaitAsCaller(milliseconds);
+  }
 }
 
 // A line on its way to the program, which takes the way of all callbacks.
@@ -143,7 +151,8 @@ int Client::Submit(const std::shared_ptr<Operation>& operation,
   return KV739_OK;
 }
 
-int Client::SubmitAndWait(const std::shared_ptr<SyncOperation>& operation) {
+int Client::SubmitAndWait(const std::shared_ptr<SyncOperation>& operation,
+                          Instant until) {
   std::unique_lock lock(mutex_);
   if (engine_.pending() == 0 && !caller_reads_ && loop_.TakesCallers()) {
     ++calls_alone_;
@@ -156,8 +165,13 @@ int Client::SubmitAndWait(const std::shared_ptr<SyncOperation>& operation) {
     operation->ReadAt(&loop_);
   }
   const int code = Submit(operation, std::move(lock));
-  if (code == KV739_OK) operation->Wait();
-  if (reads) caller_reads_ = false;
+  if (code == KV739_OK) operation->Wait(until);
+  if (!reads) return code;
+  caller_reads_ = false;
+  if (code == KV739_OK && !operation->finished()) {
+    const std::lock_guard again(mutex_);
+    NoteCompany();  // the reply thread has to read the answer
+  }
   return code;
 }
 
@@ -307,8 +321,7 @@ GrpcQueue* Client::Grpc() {
 
 std::shared_ptr<grpc::Channel> Client::ChannelTo(const std::string& address) {
   Grpc();  // whose clock is looked at from now on
-  return grpc::CreateCustomChannel(
-      ChannelTarget(address), grpc_security_.For(address), ChannelSettings());
+  return OpenChannel(address, grpc_security_.For(address), ChannelSettings());
 }
 
 // ---- the thread ----

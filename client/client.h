@@ -59,8 +59,11 @@ class SyncOperation : public Operation {
 
   void Finished() override;
   bool IsWaitedFor() const override { return true; }
-  // Returns after Finished().
-  void Wait() noexcept;
+  bool finished() const { return done_.given(); }
+  // Returns after Finished(), or at `until`.
+  void Wait(Instant until = kNever) noexcept;
+  // The same after SubmitAndWait() has returned: it never reads the sockets.
+  void WaitAgain(Instant until) noexcept { done_.Wait(until); }
   // Before it is submitted, by the thread that will wait: Wait() then waits for
   // the sockets of `loop`, and takes what comes.
   void ReadAt(SocketLoop* loop);
@@ -98,8 +101,9 @@ class Client : private ServerLink::Owner {
   // Takes the operation, whose deadline is set: KV739_OK, and Finished() is
   // called once; or an error, with outcome.message set, and it is not.
   int Submit(const std::shared_ptr<Operation>& operation);
-  // The same, and waits until it has finished.
-  int SubmitAndWait(const std::shared_ptr<SyncOperation>& operation);
+  // The same, and waits until it has finished, but not beyond `until`.
+  int SubmitAndWait(const std::shared_ptr<SyncOperation>& operation,
+                    Instant until = kNever);
   // What is submitted from now on is sent at the end of this, or with the next
   // tick.
   void Hold(bool hold);

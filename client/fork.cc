@@ -21,10 +21,13 @@ constexpr std::chrono::milliseconds kWait(1);
 std::atomic<int> open_clients{0};
 std::atomic<uint64_t> fork_count{0};
 std::atomic<bool> in_use{false};  // at the fork that is under way
-std::atomic<bool> from_user{false};
+std::atomic<bool> grpc_inherited{false};
+std::atomic<bool> client_inherited{false};
+std::atomic<bool> open_after_fork{false};
 
 // In the parent, where gRPC's lock is sure to be free in a moment.
 void Prepare() {
+  if (grpc_inherited) return;  // its lock may be held for ever
   in_use = grpc_is_initialized() != 0;
   for (int n = 0; in_use && n < kMaxWaits && users == 0 && grpc_is_ours; ++n) {
     std::this_thread::sleep_for(kWait);
@@ -32,12 +35,13 @@ void Prepare() {
   }
   // In vain once is enough.
   if (in_use && users == 0) grpc_is_ours = false;
-  in_use = in_use || open_clients > 0;
 }
 
 void InChild() {
   fork_count.fetch_add(1);
-  if (in_use) from_user = true;
+  // Another thread may have begun to use gRPC since Prepare().
+  if (in_use || users > 0) grpc_inherited = true;
+  if (open_clients > 0) client_inherited = true;
 }
 
 // At load, so that forks before the first call are seen too.
@@ -62,8 +66,12 @@ OpenClientMark::~OpenClientMark() { open_clients.fetch_sub(1); }
 
 uint64_t ForkCount() { return fork_count.load(std::memory_order_relaxed); }
 
-bool ForkedFromNetworkUser() {
-  return from_user.load(std::memory_order_relaxed);
+bool GrpcIsInherited() { return grpc_inherited; }
+
+void AllowOpenAfterFork() { open_after_fork = true; }
+
+bool MayOpenClient() {
+  return open_after_fork || !(grpc_inherited || client_inherited);
 }
 
 }  // namespace kv739::client

@@ -3,7 +3,8 @@
 // A child has none of the library's threads, so what was made before the fork
 // is dead in it. And gRPC 1.51 shares its epoll set with the child: one that
 // used the network would have the parent handed pointers of the child's. So a
-// child of a process in which gRPC was in use opens nothing.
+// child of a process in which gRPC was in use must not use gRPC. Operations on
+// keys do not need it.
 #ifndef KV739_CLIENT_FORK_H_
 #define KV739_CLIENT_FORK_H_
 
@@ -22,8 +23,8 @@ class NetworkUse {
   NetworkUse& operator=(const NetworkUse&) = delete;
 };
 
-// A client that is open. The child of a fork may not open one then, whether or
-// not gRPC was in use: so it has been from the first release on.
+// A client that is open. Released programs may rely on a forked child being
+// unable to open one then, so that needs AllowOpenAfterFork().
 class OpenClientMark {
  public:
   OpenClientMark();
@@ -34,8 +35,13 @@ class OpenClientMark {
 
 // How many forks this process is away from the one that loaded the library.
 uint64_t ForkCount();
-// gRPC was in use, or a client open, when some fork on the way here happened.
-bool ForkedFromNetworkUser();
+// gRPC was in use when some fork on the way here happened.
+bool GrpcIsInherited();
+// For this process and the children that it forks later.
+void AllowOpenAfterFork();
+// False if gRPC was in use, or a client open, when some fork on the way here
+// happened, unless the program has allowed it.
+bool MayOpenClient();
 
 }  // namespace kv739::client
 

@@ -11,6 +11,7 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "client/fork.h"
 #include "client/frame_codec.h"
 #include "client/now.h"
 #include "client/send_gate.h"
@@ -648,7 +649,7 @@ void ServerLink::Release(Connection* connection) {
     const std::lock_guard lock(mutex_);
     if (--connection->holders > 0) return;
     ended = std::move(connection_);
-    use_grpc = ended->no_frames && !stopped_;
+    use_grpc = ended->no_frames && !stopped_ && !GrpcIsInherited();
     if (!use_grpc && ended->tried && ended->state != Connection::State::kOpen) {
       if (ended->state != Connection::State::kFinding &&
           ended->state != Connection::State::kConnecting && security_->prefer) {

@@ -40,7 +40,7 @@ class SocketLoop {
   void Rest(int milliseconds);
 
   // Wait() and Wake() for a second thread, one of the program.
-  void WaitAsCaller() { callers_.Turn(-1, true); }
+  void WaitAsCaller(int milliseconds) { callers_.Turn(milliseconds, true); }
   void WakeCaller() { callers_.Wake(); }
   // False when the process had no descriptors for these two.
   bool TakesCallers() const { return callers_.epoll && callers_.wake; }

@@ -5,7 +5,9 @@
 #include <unistd.h>
 
 #include <array>
+#include <cerrno>
 #include <climits>
+#include <ctime>
 #include <utility>
 
 namespace kv739::client {
@@ -50,13 +52,19 @@ void WakeUp::Give() {
   }
 }
 
-void WakeUp::Wait() {
+void WakeUp::Wait(Instant until) {
+  // Of the monotonic clock, as this futex call expects.
+  const timespec end = {until / 1'000'000, until % 1'000'000 * 1000};
   State expected = State::kNew;
   state_.compare_exchange_strong(expected, State::kAwaited);
   std::atomic<uint32_t>& futex = futexes[seat_ / kSeatsOfAFutex];
   for (uint32_t seen = futex; !given(); seen = futex) {
-    syscall(SYS_futex, &futex, FUTEX_WAIT_BITSET_PRIVATE, seen, nullptr,
-            nullptr, MaskOf(seat_));
+    if (syscall(SYS_futex, &futex, FUTEX_WAIT_BITSET_PRIVATE, seen,
+                until == kNever ? nullptr : &end, nullptr,
+                MaskOf(seat_)) != 0 &&
+        errno == ETIMEDOUT) {
+      return;
+    }
   }
 }
 

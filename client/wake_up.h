@@ -6,6 +6,8 @@
 #include <atomic>
 #include <cstdint>
 
+#include "client/timer_wheel.h"
+
 namespace kv739::client {
 
 // Given once, by any thread, to the thread that has made it.
@@ -14,7 +16,8 @@ class WakeUp {
   WakeUp();
   void Give();
   bool given() const { return state_.load() == State::kGiven; }
-  void Wait();
+  // Returns when it is given, or at `until`. May be repeated.
+  void Wait(Instant until = kNever);
 
   // What this thread gives while one of these lives wakes at its end.
   class Together {

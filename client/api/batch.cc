@@ -15,37 +15,6 @@ namespace {
 // Operations of one batch that are under way at once.
 constexpr size_t kBatchWindow = 4096;
 
-int MakeItem(const kv739_operation& from, Request* request) {
-  const auto make = [&](OpKind kind, bool has_value) {
-    return MakeRequest(kind, from.key.data, from.key.length, has_value,
-                       from.value.data, from.value.length, from.expected,
-                       request);
-  };
-  switch (from.kind) {
-    case KV739_GET_STALE:
-      request->stale = true;
-      return make(OpKind::kGet, false);
-    case KV739_GET:
-      return make(OpKind::kGet, false);
-    case KV739_SET:
-      request->blind = true;
-      return make(OpKind::kPut, true);
-    case KV739_PUT:
-      return make(OpKind::kPut, true);
-    case KV739_DELETE:
-      return make(OpKind::kDelete, false);
-    case KV739_APPEND:
-      return make(OpKind::kAppend, true);
-    case KV739_CAS:
-      return make(OpKind::kCas, true);
-    case KV739_DELETE_IF:
-      return make(OpKind::kDeleteIf, false);
-    default:
-      return Fail(KV739_E_INVALID,
-                  absl::StrCat("there is no operation of kind ", from.kind));
-  }
-}
-
 // The batch's code: that of the first item that failed, which it names.
 int Conclude(const std::vector<Outcome>& outcomes) {
   for (size_t i = 0; i < outcomes.size(); ++i) {

@@ -9,6 +9,7 @@
 #include "absl/strings/str_cat.h"
 #include "client/api/errors.h"
 #include "client/api/handle.h"
+#include "client/fork.h"
 
 namespace kv739::client {
 namespace {
@@ -218,6 +219,8 @@ int kv739_open_secure(const char* config, const kv739_options* options,
     return KV739_OK;
   });
 }
+
+void kv739_allow_open_after_fork(void) { AllowOpenAfterFork(); }
 
 void kv739_close(kv739_client* client) {
   if (client == nullptr) return;

@@ -19,10 +19,10 @@ static_assert(KV739_MEMBERSHIP_TIMEOUT_MS == kDefaultMembershipTimeoutMs);
 int OpenClient(const char* config, const Client::Options& options,
                const kv::ClientSecurity& given,
                std::shared_ptr<Client>* client) {
-  if (ForkedFromNetworkUser()) {
+  if (!MayOpenClient()) {
     return Fail(KV739_E_FORKED,
                 "this process was forked while its parent had a client open "
-                "or used gRPC; fork before, or exec a program");
+                "or used gRPC; call kv739_allow_open_after_fork() first");
   }
   absl::StatusOr<std::string> name =
       kv::FindCluster(config == nullptr ? "" : config, getenv);
@@ -84,6 +84,37 @@ int MakeRequest(OpKind kind, const void* key, size_t key_length, bool has_value,
   return KV739_OK;
 }
 
+int MakeItem(const kv739_operation& from, Request* request) {
+  const auto make = [&](OpKind kind, bool has_value) {
+    return MakeRequest(kind, from.key.data, from.key.length, has_value,
+                       from.value.data, from.value.length, from.expected,
+                       request);
+  };
+  switch (from.kind) {
+    case KV739_GET_STALE:
+      request->stale = true;
+      return make(OpKind::kGet, false);
+    case KV739_GET:
+      return make(OpKind::kGet, false);
+    case KV739_SET:
+      request->blind = true;
+      return make(OpKind::kPut, true);
+    case KV739_PUT:
+      return make(OpKind::kPut, true);
+    case KV739_DELETE:
+      return make(OpKind::kDelete, false);
+    case KV739_APPEND:
+      return make(OpKind::kAppend, true);
+    case KV739_CAS:
+      return make(OpKind::kCas, true);
+    case KV739_DELETE_IF:
+      return make(OpKind::kDeleteIf, false);
+    default:
+      return Fail(KV739_E_INVALID,
+                  absl::StrCat("there is no operation of kind ", from.kind));
+  }
+}
+
 int CheckUse(const Client* client, int timeout_ms, bool synchronous) {
   if (client->Forked()) {
     return Fail(KV739_E_FORKED,
@@ -139,6 +170,12 @@ int RunOnServer(Client* client, ServerCall call, const char* server, int flag,
                 int timeout_ms) {
   if (const int code = CheckUse(client, timeout_ms, true)) return code;
   if (server == nullptr) return Fail(KV739_E_INVALID, "the server is NULL");
+  if (GrpcIsInherited()) {
+    return Fail(KV739_E_FORKED,
+                "this call needs gRPC, which cannot be used in a process that "
+                "was forked while its parent used it; make the call in the "
+                "parent, or exec a program");
+  }
   std::string message;
   const int code = (client->*call)(server, flag != 0, timeout_ms, &message);
   return code == KV739_OK ? code : Fail(code, std::move(message));

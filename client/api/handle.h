@@ -47,6 +47,8 @@ int OpenClient(const char* config, const Client::Options& options,
 int MakeRequest(OpKind kind, const void* key, size_t key_length, bool has_value,
                 const void* value, size_t value_length, uint64_t expected,
                 Request* request);
+// The same for an operation of any kind.
+int MakeItem(const kv739_operation& from, Request* request);
 // KV739_OK when the client may be used here with this timeout.
 int CheckUse(const Client* client, int timeout_ms, bool synchronous);
 

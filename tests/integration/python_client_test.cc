@@ -1,10 +1,15 @@
 // The Python module: runs the programs of tests/integration/python.
+#include <unistd.h>
+
+#include <cstdlib>
 #include <memory>
 #include <string>
 #include <utility>
 #include <vector>
 
 #include "absl/strings/ascii.h"
+#include "absl/strings/str_cat.h"
+#include "absl/strings/str_split.h"
 #include "client/lib739kv.h"
 #include "tests/integration/cluster_test.h"
 
@@ -15,14 +20,31 @@ constexpr char kPython[] = "/usr/bin/python3";
 constexpr char kPrograms[] = "tests/integration/python/";
 constexpr char kExample[] = "client/examples/example.py";
 
+// The system's Python, and the newest python3.N on PATH that is newer than
+// Debian 12's and runs.
+std::vector<std::string> Interpreters() {
+  const char* const path = std::getenv("PATH");
+  for (int minor = 40; minor > 11 && path != nullptr; --minor) {
+    for (const absl::string_view directory : absl::StrSplit(path, ':')) {
+      const std::string python = absl::StrCat(directory, "/python3.", minor);
+      if (access(python.c_str(), X_OK) != 0) continue;
+      const auto ran = RunCommand({python, "-c", "import ctypes"});
+      if (ran.ok() && ran->code == 0) return {kPython, python};
+    }
+  }
+  return {kPython};
+}
+
 class PythonClientTest : public SharedClusterTest {
  protected:
   static std::vector<std::string> Environment() {
     return {"CLUSTER=" + cluster().config(), "PYTHONPATH=client/python",
             "LD_LIBRARY_PATH=" LIB739KV_DIR, "PYTHONDONTWRITEBYTECODE=1"};
   }
-  static void Run(std::vector<std::string> arguments) {
-    arguments.insert(arguments.begin(), kPython);
+  static void Run(std::vector<std::string> arguments,
+                  const std::string& python = kPython) {
+    SCOPED_TRACE(python);
+    arguments.insert(arguments.begin(), python);
     const auto ran =
         RunCommand(arguments, absl::Seconds(240), "", Environment());
     ASSERT_TRUE(ran.ok()) << ran.status().message();
@@ -31,11 +53,15 @@ class PythonClientTest : public SharedClusterTest {
 };
 
 TEST_F(PythonClientTest, CallsThatWait) {
-  Run({std::string(kPrograms) + "client.py"});
+  for (const std::string& python : Interpreters()) {
+    Run({"-X", "dev", std::string(kPrograms) + "client.py"}, python);
+  }
 }
 
 TEST_F(PythonClientTest, CallsOfAsyncio) {
-  Run({std::string(kPrograms) + "asynchronous.py"});
+  for (const std::string& python : Interpreters()) {
+    Run({"-X", "dev", std::string(kPrograms) + "asynchronous.py"}, python);
+  }
 }
 
 TEST_F(PythonClientTest, TheExampleRuns) {

@@ -6,9 +6,10 @@
         client.put("greeting", "hello")
         print(client.get("greeting"))
 
-Keys and values are bytes. A str is taken too, as its UTF-8; what comes back is
-always bytes. Timeouts are in seconds; without one a call has the client's,
-which is 5 s if connect() was given none.
+Keys and values are bytes. A bytearray or memoryview is accepted too, and a str as
+its UTF-8; results are always bytes. Timeouts are in seconds; without one a call has
+the client's, which is 5 s if connect() was given none. math.inf means the longest
+timeout, 24 hours.
 
 A call that fails raises an Error. After a write it says in maybe_applied
 whether the write may have taken effect all the same.

@@ -5,9 +5,12 @@ there, and the loop is woken for the first of a list alone: waking it for each
 answer would cost more than the answer.
 """
 
+import _thread
 import asyncio
 import atexit
 import itertools
+import os
+import threading
 from collections import deque
 from ctypes import byref
 from types import TracebackType
@@ -29,7 +32,7 @@ from typing import (
 from . import _library as lib
 from ._errors import Closed
 from ._library import FileName, Page, milliseconds, quick
-from ._states import States
+from ._thread_state import ThreadState
 from ._values import Answer, Bytes, Operation, Stats, to_bytes
 
 T = TypeVar("T")
@@ -61,15 +64,21 @@ def connect_async(
 class AsyncClient:
     """A connection to a cluster, for one event loop. See Client for the calls.
 
-    It stays open until its `async with` ends, close(), or the end of the program.
+    It closes with its `async with`, by close(), or when nothing refers to it.
     A write whose task is cancelled may take effect all the same.
     """
 
     def __init__(self, handle: lib.Handle, loop: asyncio.AbstractEventLoop) -> None:
         """For connect_async()."""
-        self._handle: Optional[lib.Handle] = handle
-        self._answers = _Answers(loop)
-        _open.add(self)
+        self._connection = _Connection(handle, loop)
+
+    def __del__(self) -> None:
+        # The garbage collector may run in a callback, which cannot close its client.
+        if self._connection.handle is not None:
+            try:
+                _thread.start_new_thread(self._connection.close, ())
+            except RuntimeError:
+                pass  # it is closed at exit
 
     async def __aenter__(self) -> "AsyncClient":
         return self
@@ -84,13 +93,7 @@ class AsyncClient:
 
     def close(self) -> None:
         """Closes the client; what waits ends with Closed."""
-        handle, self._handle = self._handle, None
-        if handle is None:
-            return
-        _open.discard(self)
-        self._answers.states.closing()
-        handle.close()
-        self._answers.states.closed()
+        self._connection.close()
 
     async def get(
         self, key: Bytes, *, stale: bool = False, timeout: Optional[float] = None
@@ -159,14 +162,14 @@ class AsyncClient:
 
     async def flush(self) -> None:
         """Waits until every call that was begun before has ended."""
-        begun = self._answers.begun()
+        begun = self._connection.begun()
         if begun:
             await asyncio.wait(begun)
 
     def stats(self) -> Stats:
-        if self._handle is None:
+        if self._connection.handle is None:
             raise Closed("the client is closed")
-        return lib.stats_of(self._handle)
+        return lib.stats_of(self._connection.handle)
 
     async def keys(
         self, prefix: Bytes = b"", *, stale: bool = False, timeout: Optional[float] = None
@@ -209,34 +212,51 @@ class AsyncClient:
         )
 
     def _start(self, function: Any, take: "Take[T]", *arguments: Any) -> "asyncio.Future[T]":
-        loop = self._answers.loop
+        loop = self._connection.loop
         if asyncio.get_running_loop() is not loop:
             raise RuntimeError("the client belongs to another event loop")
         future: "asyncio.Future[T]" = loop.create_future()
         number = next(_numbers)
-        _waiting[number] = self._answers, future, take
+        _waiting[number] = self._connection, future, take
         code = -1
         try:
-            code = function(self._handle, *arguments, number)
+            code = function(self._connection.handle, *arguments, number)
         finally:
             if code < 0:
                 del _waiting[number]
         if code < 0:
-            raise Closed("the client is closed") if self._handle is None else lib.failure(code)
+            closed = self._connection.handle is None
+            raise Closed("the client is closed") if closed else lib.failure(code)
+        self._connection.started += 1
         return future
 
 
-class _Answers:
-    """Answers on their way to a loop."""
+class _Connection:
+    """A handle, and its answers on their way to a loop. It outlives its client."""
 
-    def __init__(self, loop: asyncio.AbstractEventLoop) -> None:
+    def __init__(self, handle: lib.Handle, loop: asyncio.AbstractEventLoop) -> None:
+        self.handle: Optional[lib.Handle] = handle
         self.loop = loop
-        self.states = States()
+        self.started = 0  # calls; only the loop's thread counts
+        self._answered = 0  # only callbacks count
+        self._thread_state = ThreadState()
+        self._closing = threading.RLock()
         self._ended: "Deque[Tuple[asyncio.Future[Any], Any]]" = deque()
         self._woken = False
+        _open.add(self)
+
+    def close(self) -> None:
+        """Returns after the last callback, also if another thread began to close."""
+        with self._closing:
+            handle, self.handle = self.handle, None
+            if handle is not None:
+                handle.close()
+                _open.discard(self)
 
     def add(self, future: "asyncio.Future[Any]", outcome: Any) -> None:
         """On the library's thread."""
+        self._answered += 1
+        self._thread_state.keep(self.started > self._answered)
         self._ended.append((future, outcome))
         if self._woken:
             return
@@ -248,7 +268,7 @@ class _Answers:
 
     def begun(self) -> "List[asyncio.Future[Any]]":
         waiting = list(_waiting.values())
-        return [future for answers, future, _ in waiting if answers is self] + [
+        return [future for owner, future, _ in waiting if owner is self] + [
             future for future, _ in list(self._ended)
         ]
 
@@ -288,27 +308,28 @@ def _page(code: int, result: int) -> Tuple[Page, lib.Cursor]:
 
 def _end(number: int, *arguments: Any) -> None:
     """On the library's thread."""
-    answers, future, take = _waiting[number]
-    answers.states.hold()
+    connection, future, take = _waiting[number]
     outcome: Any
     try:
         outcome = take(*arguments)
     except Exception as error:
         outcome = error.with_traceback(None)  # of a thread that is no matter
-    answers.add(future, outcome)
+    connection.add(future, outcome)
     del _waiting[number]  # now that begun() sees it elsewhere
 
 
 _on_answer = lib.Callback(_end)
 _on_batch = lib.BatchCallback(_end)
 # By the number that the library hands back.
-_waiting: "Dict[int, Tuple[_Answers, asyncio.Future[Any], Take[Any]]]" = {}
+_waiting: "Dict[int, Tuple[_Connection, asyncio.Future[Any], Take[Any]]]" = {}
 _numbers = itertools.count(1)
-_open: Set[AsyncClient] = set()
+_open: Set[_Connection] = set()
+# A child has no callbacks to wait for, and may find a lock held.
+os.register_at_fork(after_in_child=_open.clear)
 
 
 @atexit.register
 def _close_all() -> None:
     """No callback may come when Python has ended."""
-    for client in list(_open):
-        client.close()
+    for connection in list(_open):
+        connection.close()

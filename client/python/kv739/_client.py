@@ -7,7 +7,9 @@ from typing import Any, Iterator, List, Optional, Sequence, Tuple, Type
 
 from . import _library as lib
 from ._errors import Closed, Error, InvalidArgument
+from ._interruptible import STEP_MS, interruptible
 from ._library import FileName, Page, milliseconds, waiting
+from ._values import APPEND, CAS, DELETE, DELETE_IF, GET, GET_STALE, PUT, SET
 from ._values import Answer, Bytes, Operation, Stats, to_bytes
 
 
@@ -49,15 +51,19 @@ def ping(
     config: FileName = "", *, timeout: Optional[float] = None
 ) -> None:
     """Raises an Error unless the cluster answers a read; without a timeout in 1 s."""
-    lib.check(waiting.kv739_ping(os.fsencode(config), milliseconds(timeout)))
+    name, timeout_ms = os.fsencode(config), milliseconds(timeout)
+    interruptible(lambda: lib.check(waiting.kv739_ping(name, timeout_ms)))
 
 
 class Client:
     """A connection to a cluster, for any number of threads.
 
     It closes with its `with`, by close(), or when nobody refers to it. After a
-    fork only the parent can use it; calls of the child raise Forked. Python runs
-    signal handlers, that of Ctrl-C too, when a call has returned.
+    fork only the parent can use it: calls of the child raise Forked, and the child
+    opens its own client.
+
+    Ctrl-C, or any signal handler that raises, interrupts a call. An interrupted
+    write continues until its timeout, so it may still take effect.
     """
 
     def __init__(self, handle: lib.Handle) -> None:
@@ -88,58 +94,39 @@ class Client:
 
         stale: as any server of the key's group has it, perhaps an old one.
         """
-        key = to_bytes(key)
-        call = waiting.kv739_client_get_stale if stale else waiting.kv739_client_get
-        result = c_void_p()
-        try:
-            code = call(
-                self._handle, key, len(key), milliseconds(timeout), byref(result)
-            )
-            if code < 0:
-                raise self._failure(code)
-            return lib.value_of(result) if code == 0 else None
-        finally:
-            lib.quick.kv739_result_free(result)
+        return self._call(GET_STALE if stale else GET, key, timeout).value
 
     def read(self, key: Bytes, *, timeout: Optional[float] = None) -> Answer:
         """The value with its version."""
-        return self._call(waiting.kv739_client_get, key, timeout)
+        return self._call(GET, key, timeout)
 
     def put(self, key: Bytes, value: Bytes, *, timeout: Optional[float] = None) -> Answer:
         """Sets the value."""
-        value = to_bytes(value)
-        answer = self._call(waiting.kv739_client_put, key, timeout, value, len(value))
-        return answer._replace(done=True)
+        return self._call(PUT, key, timeout, value)
 
     def set(self, key: Bytes, value: Bytes, *, timeout: Optional[float] = None) -> Answer:
         """Sets the value without asking what was there, which is cheaper."""
-        value = to_bytes(value)
-        return self._call(waiting.kv739_client_set, key, timeout, value, len(value))
+        return self._call(SET, key, timeout, value)
 
     def append(self, key: Bytes, value: Bytes, *, timeout: Optional[float] = None) -> Answer:
         """Adds to the end of the value, making it when there is none."""
-        value = to_bytes(value)
-        answer = self._call(waiting.kv739_client_append, key, timeout, value, len(value))
-        return answer._replace(done=True)
+        return self._call(APPEND, key, timeout, value)
 
     def delete(self, key: Bytes, *, timeout: Optional[float] = None) -> Answer:
         """Deletes the key, if it is there."""
-        return self._call(waiting.kv739_client_delete, key, timeout)
+        return self._call(DELETE, key, timeout)
 
     def compare_and_swap(
         self, key: Bytes, expected: int, value: Bytes, *, timeout: Optional[float] = None
     ) -> Answer:
         """Sets the value if the key has the version `expected`; 0: if it is not there."""
-        value = to_bytes(value)
-        return self._call(
-            waiting.kv739_client_cas, key, timeout, expected, value, len(value)
-        )
+        return self._call(CAS, key, timeout, value, expected)
 
     def delete_if(
         self, key: Bytes, expected: int, *, timeout: Optional[float] = None
     ) -> Answer:
         """Deletes the key if it has the version `expected`, which is not 0."""
-        return self._call(waiting.kv739_client_delete_if, key, timeout, expected)
+        return self._call(DELETE_IF, key, timeout, b"", expected)
 
     # ---- many keys ----
 
@@ -151,20 +138,7 @@ class Client:
         Each has its own outcome: a batch is not atomic. When some fail, the
         BatchError that is raised has them all.
         """
-        count = len(operations)
-        codes = (c_int * count)()
-        results = (c_void_p * count)()
-        try:
-            code = waiting.kv739_client_batch(
-                self._handle, lib.items_of(operations), count, milliseconds(timeout),
-                codes, results,
-            )  # fmt: skip
-            if code < 0 and not any(codes):
-                raise self._failure(code)  # of the call, before any began
-            return lib.answers_of(operations, code, codes, results)
-        finally:
-            for result in results:
-                lib.quick.kv739_result_free(result)
+        return interruptible(lambda: self._batch(operations, timeout))
 
     def keys(
         self, prefix: Bytes = b"", *, stale: bool = False, timeout: Optional[float] = None
@@ -209,48 +183,84 @@ class Client:
 
     # ----
 
-    # The handle is never in a variable: a traceback would keep it open.
+    # The handle must not stay in a variable: a traceback would keep it open.
 
     def _call(
-        self, function: Any, key: Bytes, timeout: Optional[float], *arguments: Any
+        self,
+        kind: int,
+        key: Bytes,
+        timeout: Optional[float],
+        value: Bytes = b"",
+        expected: int = 0,
     ) -> Answer:
-        key = to_bytes(key)
-        result = c_void_p()
+        key, value = to_bytes(key), to_bytes(value)
+        item = lib.Item(kind, (key, len(key)), (value, len(value)), expected)
+        result, call = c_void_p(), c_void_p()
+        handle = self._handle  # stays open until the call has ended
         try:
-            code = function(
-                self._handle, key, len(key), *arguments, milliseconds(timeout), byref(result)
+            code = waiting.kv739_client_begin(
+                handle, item, milliseconds(timeout), STEP_MS, result, call
             )
+            while code == lib.PENDING:  # signal handlers run between the steps
+                code = waiting.kv739_call_wait(call, STEP_MS, result)
             if code < 0:
                 raise self._failure(code)
-            return lib.answer_of(code == 0, result)
+            return lib.answer_of(code == 0 or kind in (PUT, APPEND), result)
         finally:
+            del handle
             lib.quick.kv739_result_free(result)
+            if call:
+                lib.quick.kv739_call_free(call)
+
+    def _batch(self, operations: Sequence[Operation], timeout: Optional[float]) -> List[Answer]:
+        count = len(operations)
+        codes = (c_int * count)()
+        results = (c_void_p * count)()
+        try:
+            code = waiting.kv739_client_batch(
+                self._handle, lib.items_of(operations), count, milliseconds(timeout),
+                codes, results,
+            )  # fmt: skip
+            if code < 0 and not any(codes):
+                raise self._failure(code)  # of the call, before any began
+            return lib.answers_of(operations, code, codes, results)
+        finally:
+            for result in results:
+                lib.quick.kv739_result_free(result)
 
     def _pages(self, prefix: Bytes, flags: int, timeout: Optional[float]) -> Iterator[Page]:
-        prefix = to_bytes(prefix)
+        start = to_bytes(prefix)
         cursor = lib.Cursor()
         more = True
         while more:
-            result = c_void_p()
-            try:
-                code = waiting.kv739_client_scan(
-                    self._handle, prefix, len(prefix), 0, flags, byref(cursor),
-                    milliseconds(timeout), byref(result),
-                )  # fmt: skip
-                if code < 0:
-                    raise self._failure(code)
-                page = lib.page_of(result)
-            finally:
-                lib.quick.kv739_scan_result_free(result)
+            page = interruptible(lambda: self._page(start, flags, cursor, timeout))
             more = page.more
             yield page
+
+    def _page(
+        self, prefix: bytes, flags: int, cursor: lib.Cursor, timeout: Optional[float]
+    ) -> Page:
+        result = c_void_p()
+        try:
+            code = waiting.kv739_client_scan(
+                self._handle, prefix, len(prefix), 0, flags, byref(cursor),
+                milliseconds(timeout), byref(result),
+            )  # fmt: skip
+            if code < 0:
+                raise self._failure(code)
+            return lib.page_of(result)
+        finally:
+            lib.quick.kv739_scan_result_free(result)
 
     def _on_server(
         self, function: Any, server: str, flag: bool, timeout: Optional[float]
     ) -> None:
-        code = function(self._handle, server.encode(), flag, milliseconds(timeout))
-        if code < 0:
-            raise self._failure(code)
+        def work() -> None:
+            code = function(self._handle, server.encode(), flag, milliseconds(timeout))
+            if code < 0:
+                raise self._failure(code)
+
+        interruptible(work)
 
     def _failure(self, code: int) -> Error:
         # A call that was under way when the client was closed has its own.

@@ -60,7 +60,7 @@ class Closed(Error):
 
 
 class Forked(Error):
-    """The client belongs to the parent of this process."""
+    """The client belongs to the parent of this process, or the call needs its gRPC."""
 
     code = -9
 

@@ -5,6 +5,7 @@ meanwhile. The others take less than a switch of threads and go through `quick`.
 """
 
 import ctypes
+import math
 import os
 from ctypes import POINTER, byref, c_char_p, c_int, c_size_t, c_uint64, c_void_p
 from pathlib import Path
@@ -16,6 +17,8 @@ from ._values import Answer, Operation, Outcomes, Stats
 KEYS_ONLY = 1
 STALE = 2
 MAX_KEY = 256
+PENDING = 2
+LONGEST_TIMEOUT_MS = 24 * 3600 * 1000
 
 _NAME = "lib739kv.so.1"
 
@@ -67,7 +70,7 @@ class Slice(ctypes.Structure):
 
 
 class Item(ctypes.Structure):
-    """An operation of a batch."""
+    """A kv739_operation."""
 
     _fields_ = [("kind", c_int), ("key", Slice), ("value", Slice), ("expected", c_uint64)]
 
@@ -93,6 +96,7 @@ def _declare(library: ctypes.CDLL, name: str, result: Any, *arguments: Any) -> N
 
 
 _declare(waiting, "open", c_int, c_char_p, POINTER(Options), c_void_p)
+_declare(quick, "allow_open_after_fork", None)
 _declare(waiting, "close", None, c_void_p)
 # What they take between the key and the timeout.
 _calls: Dict[str, List[Any]] = {
@@ -108,8 +112,14 @@ _calls: Dict[str, List[Any]] = {
 }
 for _name, _own in _calls.items():
     _all = [c_void_p, c_char_p, c_size_t, *_own, c_int]
-    _declare(waiting, f"client_{_name}", c_int, *_all, POINTER(c_void_p))
     _declare(quick, f"client_{_name}_async", c_int, *_all, Callback, c_void_p)
+_out = POINTER(c_void_p)
+_declare(
+    waiting, "client_scan", c_int, c_void_p, c_char_p, c_size_t, *_calls["scan"], c_int, _out
+)
+_declare(waiting, "client_begin", c_int, c_void_p, POINTER(Item), c_int, c_int, _out, _out)
+_declare(waiting, "call_wait", c_int, c_void_p, c_int, _out)
+_declare(quick, "call_free", None, c_void_p)
 _batch = [c_void_p, POINTER(Item), c_size_t, c_int]
 _declare(waiting, "client_batch", c_int, *_batch, POINTER(c_int), POINTER(c_void_p))
 _declare(quick, "client_batch_async", c_int, *_batch, BatchCallback, c_void_p)
@@ -131,6 +141,8 @@ _declare(quick, "scan_result_more", c_int, c_void_p)
 _declare(quick, "scan_result_key", c_void_p, c_void_p, c_size_t, POINTER(c_size_t))
 _declare(quick, "scan_result_value", c_void_p, c_void_p, c_size_t, POINTER(c_size_t))
 _declare(quick, "scan_result_cursor", None, c_void_p, POINTER(Cursor))
+
+quick.kv739_allow_open_after_fork()
 
 
 class Handle(c_void_p):
@@ -185,7 +197,9 @@ def milliseconds(timeout: Optional[float]) -> int:
     """For the C calls, where 0 stands for the default."""
     if timeout is None:
         return 0
-    return max(1, int(min(timeout * 1000, 0x7FFFFFFF)))
+    if timeout == math.inf:
+        return LONGEST_TIMEOUT_MS
+    return int(min(max(timeout * 1000, 1), 0x7FFFFFFF))
 
 
 def failure(code: int) -> Error:

@@ -2,7 +2,10 @@
 
 from typing import NamedTuple, Optional, Union
 
-Bytes = Union[bytes, str]
+Bytes = Union[bytes, bytearray, memoryview, str]
+
+# The kinds of operations: KV739_GET and so on.
+GET, GET_STALE, PUT, DELETE, APPEND, CAS, DELETE_IF, SET = range(1, 9)
 
 
 def to_bytes(text: Bytes) -> bytes:
@@ -10,6 +13,8 @@ def to_bytes(text: Bytes) -> bytes:
         return text
     if isinstance(text, str):
         return text.encode()
+    if isinstance(text, (bytearray, memoryview)):
+        return bytes(text)
     raise TypeError(f"keys and values are bytes or str, not {type(text).__name__}")
 
 
@@ -31,47 +36,47 @@ class Answer(NamedTuple):
 class Operation(NamedTuple):
     """One operation of a batch; see the calls of Client with these names."""
 
-    kind: int  # KV739_GET and so on
+    kind: int
     key: bytes
     value: bytes = b""
     expected: int = 0
 
     @staticmethod
     def get(key: Bytes, *, stale: bool = False) -> "Operation":
-        return Operation(2 if stale else 1, to_bytes(key))
+        return Operation(GET_STALE if stale else GET, to_bytes(key))
 
     @staticmethod
     def put(key: Bytes, value: Bytes) -> "Operation":
-        return Operation(3, to_bytes(key), to_bytes(value))
+        return Operation(PUT, to_bytes(key), to_bytes(value))
 
     @staticmethod
     def set(key: Bytes, value: Bytes) -> "Operation":
-        return Operation(8, to_bytes(key), to_bytes(value))
+        return Operation(SET, to_bytes(key), to_bytes(value))
 
     @staticmethod
     def delete(key: Bytes) -> "Operation":
-        return Operation(4, to_bytes(key))
+        return Operation(DELETE, to_bytes(key))
 
     @staticmethod
     def append(key: Bytes, value: Bytes) -> "Operation":
-        return Operation(5, to_bytes(key), to_bytes(value))
+        return Operation(APPEND, to_bytes(key), to_bytes(value))
 
     @staticmethod
     def compare_and_swap(key: Bytes, expected: int, value: Bytes) -> "Operation":
-        return Operation(6, to_bytes(key), to_bytes(value), expected)
+        return Operation(CAS, to_bytes(key), to_bytes(value), expected)
 
     @staticmethod
     def delete_if(key: Bytes, expected: int) -> "Operation":
-        return Operation(7, to_bytes(key), b"", expected)
+        return Operation(DELETE_IF, to_bytes(key), b"", expected)
 
     @property
     def writes(self) -> bool:
-        return self.kind > 2
+        return self.kind > GET_STALE
 
     @property
     def writes_always(self) -> bool:
         """A put or append is done whether there was a value or not."""
-        return self.kind in (3, 5)
+        return self.kind in (PUT, APPEND)
 
 
 class Outcomes(NamedTuple):

@@ -1,9 +1,11 @@
 """kv739.AsyncClient, against the cluster of the file in CLUSTER."""
 
 import asyncio
+import ctypes
 import os
 import subprocess
 import sys
+import time
 import unittest
 
 import kv739
@@ -89,6 +91,23 @@ class AsyncClientTest(unittest.IsolatedAsyncioTestCase):
         with self.assertRaises(kv739.Closed):
             await self.client.get("a")
         self.client.close()
+
+    async def test_extension_modules_work_after_a_close(self) -> None:
+        await asyncio.gather(*(self.client.get("a") for _ in range(100)))
+        self.client.close()
+        # Aborts the process if the close has disturbed this thread's state.
+        state = ctypes.pythonapi.PyGILState_Ensure()
+        ctypes.pythonapi.PyGILState_Release(state)
+        self.assertEqual(state, 0)  # PyGILState_LOCKED
+
+    async def test_unreferenced_clients_release_their_threads(self) -> None:
+        before = set(os.listdir("/proc/self/task"))
+        for _ in range(10):
+            await kv739.connect_async(CLUSTER, timeout=20).get("a")
+        deadline = time.monotonic() + 30
+        while set(os.listdir("/proc/self/task")) - before:
+            self.assertLess(time.monotonic(), deadline)
+            await asyncio.sleep(0.01)
 
     async def test_another_loop_is_refused(self) -> None:
         def elsewhere() -> None:

@@ -1,18 +1,34 @@
 """kv739.Client, against the cluster of the file in CLUSTER."""
 
+import math
+import multiprocessing
 import os
 import pickle
 import resource
+import signal
 import socket
 import tempfile
 import threading
+import time
 import unittest
 from pathlib import Path
+from typing import Callable, List, Optional
 from unittest import mock
 
 import kv739
 
 CLUSTER = os.environ["CLUSTER"]
+
+
+def setUpModule() -> None:
+    """Another version of Python may have run these tests on the same cluster."""
+    with kv739.connect(CLUSTER, timeout=20, connect_timeout=20) as client:
+        client.batch([kv739.Operation.delete(key) for key in client.keys()])
+
+
+def read_in_worker(key: str) -> Optional[bytes]:
+    with kv739.connect(CLUSTER, timeout=20, connect_timeout=20) as client:
+        return client.get(key)
 
 
 class ClientTest(unittest.TestCase):
@@ -137,10 +153,8 @@ class ClientTest(unittest.TestCase):
         with self.assertRaisesRegex(kv739.InvalidArgument, "version is 0"):
             client.delete_if("a", 0)
         with self.assertRaises(kv739.InvalidArgument):
-            client.get("a", timeout=float("inf"))
-        with self.assertRaises(kv739.InvalidArgument):
             client.die("nobody:1", clean=True)
-        for wrong in (1, None, 1.5, ["a"], bytearray(b"a")):
+        for wrong in (1, None, 1.5, ["a"]):
             with self.assertRaisesRegex(TypeError, "bytes or str"):
                 client.get(wrong)  # type: ignore[arg-type]
             with self.assertRaisesRegex(TypeError, "bytes or str"):
@@ -226,6 +240,38 @@ class ClientTest(unittest.TestCase):
                 os._exit(code)
         self.assertEqual(os.waitpid(child, 0)[1], 0)
         self.client.get("a")
+
+    def test_forked_workers_open_their_own_clients(self) -> None:
+        self.client.put("forked", "1")
+        with multiprocessing.get_context("fork").Pool(2) as pool:
+            found = pool.map_async(read_in_worker, ["forked"] * 4).get(60)
+        self.assertEqual(found, [b"1"] * 4)
+        self.assertEqual(self.client.get("forked"), b"1")
+
+    def test_buffers_and_an_infinite_timeout_are_accepted(self) -> None:
+        self.client.put(bytearray(b"buffer"), memoryview(b"0123")[::2], timeout=math.inf)
+        with kv739.connect(CLUSTER, timeout=math.inf, connect_timeout=math.inf) as client:
+            self.assertEqual(client.get(memoryview(b"buffer")), b"02")
+
+    def test_a_signal_interrupts_every_call_that_waits(self) -> None:
+        self.addCleanup(signal.signal, signal.SIGALRM, signal.SIG_DFL)
+        signal.signal(signal.SIGALRM, signal.default_int_handler)
+        with socket.create_server(("127.0.0.1", 0)) as silent:
+            address = "127.0.0.1:%d" % silent.getsockname()[1]
+            with kv739.connect(address, timeout=30, connect_timeout=30) as client:
+                calls: List[Callable[[], object]] = [
+                    lambda: client.get("a"),
+                    lambda: client.put("a", "b"),
+                    lambda: client.batch([kv739.Operation.get("a")]),
+                    lambda: list(client.keys()),
+                    lambda: kv739.ping(address, timeout=30),
+                ]
+                for call in calls:
+                    began = time.monotonic()
+                    with self.assertRaises(KeyboardInterrupt):
+                        signal.setitimer(signal.ITIMER_REAL, 0.1)
+                        call()
+                    self.assertLess(time.monotonic() - began, 15)
 
     def test_results_are_freed(self) -> None:
         self.client.put("large", bytes(1_000_000))

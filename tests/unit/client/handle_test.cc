@@ -488,5 +488,44 @@ TEST(ErrorsTest, EveryCodeHasATextAndItsProperties) {
   EXPECT_THAT(kv739_version(), HasSubstr("0.1.0 ("));
 }
 
+TEST_F(HandleTest, ACallIsWaitedForInSteps) {
+  // So many calls in a row make the caller read the sockets.
+  for (int i = 0; i < 20; ++i) ASSERT_GE(Put("k", "old"), 0);
+  Once({testing::Reaction::kHold, {}});
+  const size_t seen = cluster_.seen().size();
+  const kv739_operation put = {KV739_PUT, {"k", 1}, {"new", 3}, 0};
+  kv739_result* result = nullptr;
+  kv739_call* call = nullptr;
+  ASSERT_EQ(kv739_client_begin(client_, &put, 0, 5, &result, &call),
+            KV739_PENDING);
+  cluster_.AwaitSeen(seen + 1);
+  EXPECT_EQ(kv739_call_wait(call, 5, &result), KV739_PENDING);
+  EXPECT_EQ(result, nullptr);
+  cluster_.Release();
+  ASSERT_EQ(kv739_call_wait(call, kPatient, &result), 0);
+  EXPECT_STREQ(kv739_result_value(result, nullptr), "old");
+  kv739_result_free(result);
+  EXPECT_EQ(kv739_call_wait(call, 0, nullptr), KV739_E_INVALID);
+  kv739_call_free(call);
+
+  EXPECT_EQ(kv739_client_begin(client_, &put, 0, kPatient, nullptr, &call), 0);
+  EXPECT_EQ(call, nullptr);
+  EXPECT_EQ(kv739_client_begin(client_, &put, 0, -1, nullptr, &call),
+            KV739_E_INVALID);
+}
+
+TEST_F(HandleTest, APendingCallOutlivesItsClient) {
+  Once({testing::Reaction::kSilent, {}},
+       [](const testing::Seen&) { return true; });
+  const kv739_operation get = {KV739_GET, {"k", 1}, {}, 0};
+  kv739_call* call = nullptr;
+  ASSERT_EQ(kv739_client_begin(client_, &get, 0, 0, nullptr, &call),
+            KV739_PENDING);
+  kv739_close(client_);
+  client_ = nullptr;
+  EXPECT_EQ(kv739_call_wait(call, kPatient, nullptr), KV739_E_CLOSED);
+  kv739_call_free(call);
+}
+
 }  // namespace
 }  // namespace kv739

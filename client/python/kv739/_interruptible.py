@@ -1,0 +1,45 @@
+"""Waiting for the library so that signal handlers, such as that of Ctrl-C, run.
+
+Python runs them in the main thread, and only between calls of C.
+"""
+
+import _thread
+import threading
+from typing import Callable, List, TypeVar
+
+T = TypeVar("T")
+
+# The longest time that a signal handler has to wait.
+STEP_MS = 50
+
+
+def interruptible(work: Callable[[], T]) -> T:
+    """Returns work(), which blocks in C and takes much longer than a thread switch.
+
+    The main thread leaves it to a helper thread, which finishes it even if a signal
+    handler raises meanwhile. So `work` must own everything that the C call uses.
+    """
+    if threading.get_ident() != threading.main_thread().ident:
+        return work()
+    results: List[T] = []
+    errors: List[BaseException] = []
+    running = threading.Lock()
+    running.acquire()
+
+    def run() -> None:
+        try:
+            results.append(work())
+        except BaseException as error:
+            errors.append(error)
+        finally:
+            running.release()
+
+    try:
+        _thread.start_new_thread(run, ())
+    except RuntimeError:  # no threads are left, or Python is exiting
+        run()
+    while not running.acquire(timeout=STEP_MS / 1000):
+        pass  # a signal that another thread received does not end the wait
+    if errors:
+        raise errors.pop()
+    return results.pop()
