@@ -551,12 +551,24 @@ bool Client::PauseFor(std::chrono::milliseconds time) {
 void Client::OnMap(std::unique_ptr<kv::ClusterMap> map,
                    const std::string& name) {
   Effects effects;
+  uint64_t left = 0;
   {
     const std::lock_guard lock(mutex_);
+    const uint64_t before = engine_.router().map().generation;
     engine_.OnMap(std::move(map), Now(), name);
+    if (engine_.router().HasLeft(before)) left = before;
     effects = TakeEffects();
   }
+  if (left != 0) {
+    for (ServerLink* link : Links()) link->LeaveGeneration(left);
+  }
   Perform(std::move(effects));
+}
+
+// OnConnected() follows, and performs the effects.
+bool Client::OnGeneration(uint64_t generation) {
+  const std::lock_guard lock(mutex_);
+  return engine_.OnGeneration(generation, Now());
 }
 
 }  // namespace kv739::client

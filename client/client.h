@@ -201,6 +201,7 @@ class Client : private ServerLink::Owner {
   void OnBroken(NodeIndex node, const std::string& why) override;
   void OnMap(std::unique_ptr<kv::ClusterMap> map,
              const std::string& name) override;
+  bool OnGeneration(uint64_t generation) override;
 
   const OpenClientMark open_;
   const kv::ClusterMap file_map_;

@@ -26,6 +26,10 @@
 // kFirstTryTimeout (doubling to kLastTryTimeout) is left too; its late answer
 // still counts.
 //
+// A cluster that is created again has another generation. The engine then takes
+// its map and drops the sessions. The new cluster knows none of them, so writes
+// in doubt end with KV739_E_UNKNOWN.
+//
 // Until the first server was connected, all that are known share the time that
 // there is for this, and an operation ends when it is over. Afterwards servers
 // that are gone are waited for until the deadline.
@@ -133,6 +137,9 @@ class Engine {
   std::vector<Outgoing> TakeBatch(NodeIndex node);
   // Operations that have not been taken.
   size_t Waiting(NodeIndex node);
+  // A server has said which generation it has. False: one that this client has
+  // left, and nothing may be sent to it.
+  bool OnGeneration(uint64_t generation, Instant now);
   // There is a connection to the node.
   void OnConnected(NodeIndex node);
   // Results from a node, with the newest epoch that it knows.
@@ -147,7 +154,7 @@ class Engine {
              absl::string_view name = "");
   // A map that came another way, from the server of that address.
   void LearnMap(kv::ClusterMap map, absl::string_view from = "") {
-    router_.Update(std::move(map), router_.Find(from));
+    TakeMap(std::move(map), router_.Find(from));
   }
   // Lets time pass. To be called at least every few milliseconds while
   // HasTimers().
@@ -233,6 +240,7 @@ class Engine {
   void SessionOpened(raft::GroupId group, kv::SessionId id);
   void SessionFailed(raft::GroupId group, int code, const std::string& message);
   void SessionLost(const WriteIdentity& identity);
+  void DropSessions();
   void ReleaseIdentity(const OperationPtr& operation);
   void PumpWaiting(raft::GroupId group);
   void Wait(const OperationPtr& operation, Session* session);
@@ -248,6 +256,9 @@ class Engine {
   void OnWrongGroup(const OperationPtr& operation, NodeIndex node,
                     uint64_t map_epoch);
   void WantMap(uint64_t epoch, std::optional<NodeIndex> knower = {});
+  // Router::Update(), and what follows from another generation.
+  bool TakeMap(kv::ClusterMap map, std::optional<NodeIndex> from);
+  void PollIfOtherGeneration(uint64_t generation);
   void DoubtMap();
   void MaybeFetchMap();
   // A member of the group for a read that any of them may answer: one after
@@ -286,6 +297,9 @@ class Engine {
   std::optional<NodeIndex> map_asked_;   // last
   bool map_doubted_ = false;  // until somebody has answered with a map
   Instant next_doubt_ = 0;
+  // Servers that are still to be asked for the map, because one has another
+  // generation and most must agree.
+  size_t generation_polls_ = 0;
   size_t reader_turn_ = 0;
   int log_level_ = 0;
   kv739_stats stats_ = {};

@@ -8,6 +8,42 @@
 
 namespace kv739::client {
 
+bool Engine::OnGeneration(uint64_t generation, Instant now) {
+  now_ = now;
+  if (router_.HasLeft(generation)) return false;
+  PollIfOtherGeneration(generation);
+  MaybeFetchMap();
+  return true;
+}
+
+void Engine::PollIfOtherGeneration(uint64_t generation) {
+  if (generation_polls_ > 0 || router_.HasLeft(generation) ||
+      !kv::GenerationsDiffer(generation, router_.map().generation)) {
+    return;
+  }
+  generation_polls_ = router_.node_count();
+  map_wanted_ = true;
+}
+
+bool Engine::TakeMap(kv::ClusterMap map, std::optional<NodeIndex> from) {
+  const uint64_t generation = map.generation;
+  const bool other =
+      kv::GenerationsDiffer(generation, router_.map().generation);
+  if (!router_.Update(std::move(map), from)) {
+    PollIfOtherGeneration(generation);
+    return false;
+  }
+  if (other) {
+    Log(KV739_LOG_WARNING,
+        "the cluster was created again: its earlier data is gone, and writes "
+        "in doubt have an unknown outcome");
+    generation_polls_ = 0;
+    wanted_epoch_ = 0;
+    DropSessions();
+  }
+  return true;
+}
+
 void Engine::OnConnected(NodeIndex node) {
   connected_ = true;
   NodeQueue& queue = QueueOf(node);
@@ -291,7 +327,7 @@ void Engine::OnMap(std::unique_ptr<kv::ClusterMap> map, Instant now,
   if (map_asked_ && !got) router_.GaveNoMap(*map_asked_);
   if (map_asked_ && !name.empty()) router_.Named(*map_asked_, name);
   if (!got) map_knower_.reset();
-  const bool newer = got && router_.Update(std::move(*map), map_asked_);
+  const bool newer = got && TakeMap(std::move(*map), map_asked_);
   if (got && router_.Undecided()) {
     map_wanted_ = true;
     return;
@@ -303,6 +339,7 @@ void Engine::OnMap(std::unique_ptr<kv::ClusterMap> map, Instant now,
   if (!got || (!newer && wanted_epoch_ > router_.epoch() + 1)) {
     map_wanted_ = wanted_epoch_ > router_.epoch() || map_doubted_;
   }
+  if (generation_polls_ > 0 && --generation_polls_ > 0) map_wanted_ = true;
   stray_pause_ = newer ? kFirstBackoff : std::min(2 * stray_pause_, kMapPause);
   if (newer) {
     Log(KV739_LOG_INFO, absl::StrCat("cluster map ", router_.epoch(), ": ",

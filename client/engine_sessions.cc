@@ -1,7 +1,9 @@
 // The engine's sessions: one per group, opened by the first write, its
 // numbers given to writes in the order in which they came.
+#include <algorithm>
 #include <iterator>
 #include <utility>
+#include <vector>
 
 #include "absl/strings/str_cat.h"
 #include "client/engine.h"
@@ -83,6 +85,17 @@ void Engine::SessionFailed(raft::GroupId group, int code,
 void Engine::SessionLost(const WriteIdentity& identity) {
   Session& session = *sessions_.at(identity.group);
   if (session.tracker.session() == identity.session) session.tracker.Close();
+}
+
+// Writes that wait for a full window get a new session, in the groups' order.
+void Engine::DropSessions() {
+  std::vector<raft::GroupId> groups;
+  for (const auto& [group, session] : sessions_) {
+    session->tracker.Close();
+    groups.push_back(group);
+  }
+  std::sort(groups.begin(), groups.end());
+  for (const raft::GroupId group : groups) PumpWaiting(group);
 }
 
 // The write will not be sent again under its identity.

@@ -31,7 +31,8 @@ FramedOperation::Kind FramedKind(OpKind kind) {
   return Kind::kGet;
 }
 
-FramedOperation Framed(const Outgoing& out, Instant now) {
+FramedOperation Framed(const Outgoing& out, Instant now,
+                       uint32_t server_level) {
   const Request& request = out.operation->request;
   FramedOperation framed;
   framed.kind = FramedKind(request.kind);
@@ -43,7 +44,11 @@ FramedOperation Framed(const Outgoing& out, Instant now) {
     framed.timeout_ms = static_cast<uint32_t>(std::clamp<Instant>(
         (out.deadline - now) / kMillisecond + 1, 1, UINT32_MAX));
   }
-  if (request.asker != nullptr) framed.asker = *request.asker;
+  if (request.asker != nullptr) {
+    framed.asker = *request.asker;
+    framed.askers_session =
+        request.given != nullptr && server_level >= kv::kGenerationLevel;
+  }
   framed.key = request.key;
   framed.value = request.value;
   framed.session = out.identity.session;
@@ -97,10 +102,11 @@ void FillAnswer(const FramedResult& result, Answer* answer) {
 }  // namespace
 
 void EncodeOperations(const std::vector<Outgoing>& batch, Instant now,
-                      std::string* payload) {
+                      std::string* payload, uint32_t server_level) {
   payload->clear();
   kv::AppendVarint(payload, batch.size());
-  for (const Outgoing& out : batch) AppendFramed(Framed(out, now), payload);
+  for (const Outgoing& out : batch)
+    AppendFramed(Framed(out, now, server_level), payload);
 }
 
 bool DecodeAnswers(absl::string_view payload, std::vector<Answer>* answers) {

@@ -11,9 +11,10 @@
 
 namespace kv739::client {
 
-// Replaces what is in `payload`, and reuses its memory.
+// Replaces what is in `payload`, and reuses its memory. `server_level`: the
+// feature level of the server's hello.
 void EncodeOperations(const std::vector<Outgoing>& batch, Instant now,
-                      std::string* payload);
+                      std::string* payload, uint32_t server_level = 0);
 // Adds to `answers`. False, and nothing is added, when the payload is
 // malformed.
 bool DecodeAnswers(absl::string_view payload, std::vector<Answer>* answers);

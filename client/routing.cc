@@ -39,7 +39,31 @@ bool Router::NamesMostOfTheFile(const kv::ClusterMap& map) const {
   return static_cast<size_t>(named) * 2 > file_map_.nodes.size();
 }
 
+bool Router::HasLeft(uint64_t generation) const {
+  return std::find(left_generations_.begin(), left_generations_.end(),
+                   generation) != left_generations_.end();
+}
+
+// One server is not enough: it may be left over from an earlier cluster.
+bool Router::MostServersHaveGeneration(const kv::ClusterMap& map) const {
+  size_t with = 0;
+  size_t ours = 0;
+  for (const auto& [node, said] : said_) {
+    if (said.generation == map.generation) ++with;
+    if (said.generation == map_.generation) ++ours;
+  }
+  const auto servers = static_cast<size_t>(std::count_if(
+      map.nodes.begin(), map.nodes.end(), [](const kv::NodeInfo& node) {
+        return node.state != kv::NodeState::kLeft;
+      }));
+  return with > ours && with * 2 > std::min(servers, sources_.size());
+}
+
 bool Router::Believes(const kv::ClusterMap& map) const {
+  if (HasLeft(map.generation)) return false;
+  if (kv::GenerationsDiffer(map.generation, map_.generation)) {
+    return MostServersHaveGeneration(map);
+  }
   const bool same = map.cluster_id == map_.cluster_id;
   if (same && map.epoch > epoch()) return true;
   if (!learned_ && NamesMostOfTheFile(map)) return true;
@@ -49,7 +73,8 @@ bool Router::Believes(const kv::ClusterMap& map) const {
   for (const NodeIndex source : sources_) {
     const auto said = said_.find(source);
     if (said == said_.end() || said->second.cluster == 0) continue;
-    const auto [cluster, epoch] = said->second;
+    const uint64_t cluster = said->second.cluster;
+    const uint64_t epoch = said->second.epoch;
     if (learned_ && cluster == map_.cluster_id && epoch >= map_.epoch) {
       return false;
     }
@@ -65,14 +90,22 @@ bool Router::Undecided() const {
 }
 
 bool Router::Update(kv::ClusterMap map, std::optional<NodeIndex> from) {
-  if (from) said_[*from] = {map.cluster_id, map.epoch};
+  if (from) said_[*from] = {map.cluster_id, map.epoch, map.generation};
   if (!Believes(map)) return false;
-  const bool differs =
-      map.cluster_id != map_.cluster_id || map.epoch != map_.epoch;
+  const bool differs = map.cluster_id != map_.cluster_id ||
+                       map.epoch != map_.epoch ||
+                       map.generation != map_.generation;
   learned_ = true;
   said_.clear();
-  if (from) said_[*from] = {map.cluster_id, map.epoch};
+  if (from) said_[*from] = {map.cluster_id, map.epoch, map.generation};
   if (!differs) return false;
+  if (kv::GenerationsDiffer(map.generation, map_.generation)) {
+    if (left_generations_.size() == kMaxLeftGenerations) {
+      left_generations_.erase(left_generations_.begin());
+    }
+    left_generations_.push_back(map_.generation);
+    taken_over_.clear();
+  }
   map_ = std::move(map);
   TakeMap();
   return true;

@@ -26,6 +26,7 @@ namespace kv739::client {
 // Addresses that are remembered at most; names beyond are ignored, so that a
 // server that answers nonsense cannot fill the memory.
 inline constexpr size_t kMaxAddresses = 4096;
+inline constexpr size_t kMaxLeftGenerations = 1024;
 
 // Who may know the newest map: the servers of `map`, then those of the cluster
 // file that it does not name; not those that have left.
@@ -48,8 +49,12 @@ class Router {
   // otherwise once every server of the file was asked and most of those that
   // answered gave it. A map that was learned gives way to another cluster's, or
   // to an older one, when no server gives it any more and more than half give
-  // the other: the cluster was made anew.
+  // the other: the cluster was made anew. Another generation needs only more
+  // than half of its servers, and the one that it replaces is never taken
+  // again.
   bool Update(kv::ClusterMap map, std::optional<NodeIndex> from = {});
+  // Whether a later generation has replaced this one here.
+  bool HasLeft(uint64_t generation) const;
   // `node` was asked for the map and gave none.
   void GaveNoMap(NodeIndex node);
   // The server that is reached as `node` is called `name` by the others: maps
@@ -121,6 +126,7 @@ class Router {
   std::optional<NodeIndex> Intern(absl::string_view address);
   void TakeMap();
   bool Believes(const kv::ClusterMap& map) const;
+  bool MostServersHaveGeneration(const kv::ClusterMap& map) const;
   const kv::SlotMove* MoveOf(kv::Slot slot) const;
   bool NamesMostOfTheFile(const kv::ClusterMap& map) const;
   // The servers of the file gave maps of several clusters.
@@ -134,8 +140,10 @@ class Router {
   struct Said {
     uint64_t cluster = 0;  // 0: nothing
     uint64_t epoch = 0;
+    uint64_t generation = 0;
   };
   absl::flat_hash_map<NodeIndex, Said> said_;
+  std::vector<uint64_t> left_generations_;  // the latest kMaxLeftGenerations
   std::vector<NodeIndex> sources_;
   const uint64_t seed_;
   size_t map_turn_ = 0;

@@ -34,6 +34,9 @@ constexpr size_t kMaxKeptBytes = 1 << 20;
 // given up when it takes nothing for so long.
 constexpr int kAskAfterSeconds = 10;
 constexpr int kMaxUntakenMs = 10'000;
+constexpr char kEarlierCluster[] =
+    "it belongs to an earlier cluster at the same addresses, which this client "
+    "has left; open a new client to use that cluster";
 constexpr char kEnded[] = "the connection ended";
 
 void Set(int fd, int level, int option, int value) {
@@ -84,6 +87,7 @@ struct ServerLink::Connection : SendGate {
   bool wants_map = false;  // to be asked for
   bool keeps = false;      // `writer` has a rest that the socket did not take
   std::string why;
+  uint64_t generation = 0;      // of the server
   Instant give_up_at = kNever;  // unless there is a connection by then
   Instant map_by = kNever;      // asked for, and an answer is due
 
@@ -95,6 +99,7 @@ struct ServerLink::Connection : SendGate {
   // Of the thread that takes.
   FrameParser parser{kMaxFirstPayload};
   std::string server_name;
+  uint32_t server_level = 0;  // set before the connection is open
 
   // Of the thread that sends.
   FrameWriter writer;
@@ -104,6 +109,7 @@ struct ServerLink::Connection : SendGate {
 // What was read, for those who are told of it.
 struct ServerLink::Arrived {
   bool greeted = false;
+  uint64_t generation = 0;
   bool has_results = false;
   std::vector<Answer> answers;
   uint64_t map_epoch = 0;
@@ -191,7 +197,8 @@ bool ServerLink::SendBatch(Connection* connection) {
       const std::lock_guard lock(mutex_);
       connection->OnSent(batch);
     }
-    EncodeOperations(batch, Now(), &connection->payload);
+    EncodeOperations(batch, Now(), &connection->payload,
+                     connection->server_level);
     sent = Send(connection, FrameType::kOperations, connection->payload);
     if (connection->payload.capacity() > kMaxKeptBytes) {
       std::string().swap(connection->payload);
@@ -558,7 +565,9 @@ absl::Status ServerLink::OnFrame(Connection* connection, const Frame& frame,
       }
       connection->server_name = std::move(*hello.mutable_address());
       connection->parser.set_max_payload(kMaxFramePayload);
+      connection->server_level = hello.feature_level();
       arrived->greeted = true;
+      arrived->generation = hello.generation();
       return absl::OkStatus();
     }
     case FrameType::kResults:
@@ -585,8 +594,13 @@ absl::Status ServerLink::OnFrame(Connection* connection, const Frame& frame,
 
 void ServerLink::Tell(Connection* connection, Arrived arrived) {
   if (arrived.greeted) {
+    if (!owner_->OnGeneration(arrived.generation)) {
+      Break(connection, kEarlierCluster);
+      return;
+    }
     {
       const std::lock_guard lock(mutex_);
+      connection->generation = arrived.generation;
       connection->state = Connection::State::kOpen;
       connection->give_up_at = kNever;
       next_connect_ = 0;
@@ -666,6 +680,18 @@ void ServerLink::Release(Connection* connection) {
   }
   owner_->OnBroken(node_, ended->why);
   if (map_due) owner_->OnMap(nullptr, "");
+}
+
+void ServerLink::LeaveGeneration(uint64_t generation) {
+  Connection* connection = nullptr;
+  {
+    const std::lock_guard lock(mutex_);
+    connection = connection_.get();
+    if (connection == nullptr || connection->generation != generation) return;
+    ++connection->holders;
+  }
+  Break(connection, kEarlierCluster);
+  Release(connection);
 }
 
 void ServerLink::Stop() {

@@ -44,6 +44,8 @@ class ServerLink : private SocketLoop::Watcher {
     // the map does not have the address that it is reached at.
     virtual void OnMap(std::unique_ptr<kv::ClusterMap> map,
                        const std::string& name) = 0;
+    // As Engine::OnGeneration().
+    virtual bool OnGeneration(uint64_t generation) = 0;
   };
 
   // Who the client is, and how it makes sure of the servers.
@@ -69,6 +71,8 @@ class ServerLink : private SocketLoop::Watcher {
   void Tick(Instant now);
   // Asks for the cluster map; the answer is OnMap().
   void AskMap(Instant now);
+  // Ends the connection if its server has this generation.
+  void LeaveGeneration(uint64_t generation);
   // Ends the connection; none is opened any more.
   void Stop();
   bool IsOpen();

@@ -168,6 +168,7 @@ std::vector<Answer> TakeAnswers(v1::ResultBatch* message) {
 std::unique_ptr<kv::ClusterMap> ReadMap(const v1::GetMapResponse& message) {
   auto map = std::make_unique<kv::ClusterMap>();
   map->cluster_id = message.cluster_id();
+  map->generation = message.generation();
   map->epoch = message.epoch();
   map->groups_per_five = std::max(1u, message.groups_per_five());
   for (const v1::Node& node : message.nodes()) {

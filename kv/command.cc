@@ -15,6 +15,12 @@ namespace {
 constexpr uint8_t kFormat = 1;
 // A write as above, then: 1 if the key existed, else 0 [old value, if it did]
 constexpr uint8_t kFormatWithOldValue = 2;
+// kOpenSession or a write with a session as above, then: flags [caller's id]
+// [sessions_from, of kOpenSession] [old value, as in format 2]
+constexpr uint8_t kFormatWithCaller = 3;
+constexpr uint8_t kOldValueFlag = 1;
+constexpr uint8_t kCallerIdFlag = 2;
+constexpr uint8_t kRestrictedFlag = 4;
 
 bool HasValue(Op op) { return IsWrite(op) && !Removes(op); }
 bool IsChange(Op op) { return op == Op::kDirectory || op == Op::kSlots; }
@@ -24,7 +30,7 @@ bool IsCommandOf(Op op, absl::string_view bytes) {
 }
 
 size_t EncodedBytes(const Command& c) {
-  size_t bytes = 2 + 8;
+  size_t bytes = 2 + 8 + (c.caller ? 1 + 8 : 0);
   if (c.op == Op::kCloseSession) return bytes + VarintBytes(c.session);
   if (IsChange(c.op)) {
     return bytes + VarintBytes(c.value.size()) + c.value.size();
@@ -58,6 +64,37 @@ bool DecodeOldValue(Reader* in, Command* c) {
   return existed == 0 || in->Bytes(&c->old->bytes);
 }
 
+bool DecodeCaller(Reader* in, Command* c) {
+  const bool opens = c->op == Op::kOpenSession;
+  uint8_t flags = 0;
+  if (!(opens || (IsWrite(c->op) && c->session != 0)) || !in->Byte(&flags) ||
+      flags > (kOldValueFlag | kCallerIdFlag | kRestrictedFlag)) {
+    return false;
+  }
+  SessionCaller& caller = c->caller.emplace();
+  caller.restricted = (flags & kRestrictedFlag) != 0;
+  if ((flags & kCallerIdFlag) != 0 ? !in->Fixed64(&caller.id) || caller.id == 0
+                                   : caller.restricted) {
+    return false;
+  }
+  if (opens && !in->Varint(&c->sessions_from)) return false;
+  return (flags & kOldValueFlag) == 0 || DecodeOldValue(in, c);
+}
+
+void AppendCaller(const Command& c, std::string* out) {
+  const bool known = c.caller->id != 0;
+  out->push_back(static_cast<char>(
+      (c.old ? kOldValueFlag : 0) | (known ? kCallerIdFlag : 0) |
+      (known && c.caller->restricted ? kRestrictedFlag : 0)));
+  if (known) AppendFixed64(out, c.caller->id);
+  if (c.op == Op::kOpenSession) AppendVarint(out, c.sessions_from);
+}
+
+uint8_t CommandFormat(const Command& c) {
+  if (c.caller) return kFormatWithCaller;
+  return c.old ? kFormatWithOldValue : kFormat;
+}
+
 bool DecodeFields(Reader* in, Command* c) {
   if (!in->Fixed64(&c->stamp)) return false;
   switch (c->op) {
@@ -86,11 +123,12 @@ bool DecodeFields(Reader* in, Command* c) {
 std::string EncodeCommand(const Command& c) {
   std::string out;
   out.reserve(EncodedBytes(c));
-  out.push_back(static_cast<char>(c.old ? kFormatWithOldValue : kFormat));
+  out.push_back(static_cast<char>(CommandFormat(c)));
   out.push_back(static_cast<char>(c.op));
   AppendFixed64(&out, c.stamp);
   if (c.op == Op::kCloseSession) AppendVarint(&out, c.session);
   if (IsChange(c.op)) AppendBytes(&out, c.value);
+  if (c.op == Op::kOpenSession && c.caller) AppendCaller(c, &out);
   if (!IsWrite(c.op)) return out;
   AppendVarint(&out, c.session);
   if (c.session != 0) {
@@ -100,6 +138,7 @@ std::string EncodeCommand(const Command& c) {
   if (IsConditional(c.op)) AppendVarint(&out, c.expected);
   AppendBytes(&out, c.key);
   if (HasValue(c.op)) AppendBytes(&out, c.value);
+  if (c.caller) AppendCaller(c, &out);
   if (c.old) {
     out.push_back(c.old->existed ? 1 : 0);
     if (c.old->existed) AppendBytes(&out, c.old->bytes);
@@ -111,8 +150,7 @@ absl::StatusOr<Command> DecodeCommand(absl::string_view bytes) {
   Reader in(bytes);
   uint8_t format = 0;
   uint8_t op = 0;
-  if (!in.Byte(&format) ||
-      (format != kFormat && format != kFormatWithOldValue)) {
+  if (!in.Byte(&format) || format < kFormat || format > kFormatWithCaller) {
     return absl::InvalidArgumentError("command of an unknown format");
   }
   if (!in.Byte(&op)) return absl::InvalidArgumentError("command cut short");
@@ -120,6 +158,7 @@ absl::StatusOr<Command> DecodeCommand(absl::string_view bytes) {
   command.op = static_cast<Op>(op);
   if (!DecodeFields(&in, &command) ||
       (format == kFormatWithOldValue && !DecodeOldValue(&in, &command)) ||
+      (format == kFormatWithCaller && !DecodeCaller(&in, &command)) ||
       !in.done()) {
     return absl::InvalidArgumentError("malformed command");
   }

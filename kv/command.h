@@ -39,6 +39,15 @@ struct OldValue {
   absl::string_view bytes;
 };
 
+// The caller that opens a session or writes in one.
+struct SessionCaller {
+  // 0 is not checked: servers admit a caller that is not authenticated only
+  // where everybody may do everything.
+  SessionOwner id = 0;
+  bool restricted = false;  // may not read all keys; only with an id
+  bool operator==(const SessionCaller&) const = default;
+};
+
 // Views into the caller's bytes or into the entry.
 struct Command {
   Op op = Op::kPut;
@@ -56,6 +65,10 @@ struct Command {
   // From feature level 1 on, of MayCarryOldValue(): the leader has read it for
   // all replicas.
   std::optional<OldValue> old;
+  // From feature level 2 on, of kOpenSession and of writes with a session.
+  std::optional<SessionCaller> caller;
+  // Of kOpenSession with a `caller`: the session's number is above this one.
+  uint64_t sessions_from = 0;
 };
 
 // What these leave does not depend on the old value, only what they answer.
@@ -86,17 +99,20 @@ bool IsSlotChange(absl::string_view bytes);
 // How a command ended, the same on all replicas.
 enum class ApplyCode : uint8_t {
   kOk = 0,
-  kCompareFailed = 1,   // version differs; `version` is the one there
-  kValueTooLarge = 2,   // an append would pass the limit; nothing changed
-  kSessionUnknown = 3,  // never opened, closed or evicted; nothing changed
-  kSequenceStale = 4,   // below the session's floor; nothing changed
-  kSessionWindow = 5,   // too far above the floor; nothing changed
+  kCompareFailed = 1,  // version differs; `version` is the one there
+  kValueTooLarge = 2,  // an append would pass the limit; nothing changed
+  // Never opened, closed, evicted, or another caller's; nothing changed.
+  kSessionUnknown = 3,
+  kSequenceStale = 4,  // below the session's floor; nothing changed
+  kSessionWindow = 5,  // too far above the floor; nothing changed
   // A change of the directory or of the group's slots: `old_value` says why,
   // `version` is the absl::StatusCode.
   kRefused = 6,
   // The group does not serve the key's slot; nothing changed. A session
   // remembers this answer as any other.
   kNotOwned = 7,
+  // The sequence was used for a write to another key; nothing changed.
+  kSequenceReused = 8,
 };
 
 struct ApplyResult {

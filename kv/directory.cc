@@ -385,6 +385,9 @@ absl::Status Applier::operator()(const RaiseLevel& change) {
                                            change.epoch, " is not the newest"));
   }
   map_.feature_level = change.level;
+  if (change.level >= kGenerationLevel && map_.generation == 0) {
+    map_.generation = change.generation;
+  }
   return absl::OkStatus();
 }
 

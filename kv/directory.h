@@ -109,6 +109,8 @@ struct GroupSettled {
 struct RaiseLevel {
   uint32_t level = 0;
   uint64_t epoch = 0;  // of that map; 0: of no matter which
+  // From level 2 on: becomes the cluster's, unless it has one.
+  uint64_t generation = 0;
 };
 // Begins to move slots, in moves of at most kMaxSlotsOfMove, one after the
 // other in the order of the slots. Slots that `to` owns already are left out;

@@ -20,12 +20,14 @@ namespace {
 // and of every group the nodes that were withdrawn. 4 has the feature level,
 // behind the format as in all later ones, of every node whether it was set
 // free, the states of groups, and at the end open moves and what balancing
-// needs. A map is of the first of them that can say all of it, so that older
-// servers read what they can.
+// needs. 5 has the generation after the id of the cluster. A map is of the
+// first of them that can say all of it, so that older servers read what they
+// can.
 constexpr uint8_t kMapFormat = 1;
 constexpr uint8_t kSiblingsMapFormat = 2;
 constexpr uint8_t kWithdrawnMapFormat = 3;
 constexpr uint8_t kMovesMapFormat = 4;
+constexpr uint8_t kGenerationMapFormat = 5;
 constexpr uint8_t kChangeFormat = 1;
 constexpr size_t kChecksumBytes = 8;
 constexpr uint64_t kMaxPort = std::numeric_limits<uint16_t>::max();
@@ -51,6 +53,7 @@ enum class ChangeKind : uint8_t {
   kSetToken = 17,
   kRemoveToken = 18,
   kAddSiblings = 19,
+  kRaiseWithGeneration = 20,  // also RaiseLevel: one that has a generation
 };
 
 absl::Status Malformed(absl::string_view what) {
@@ -336,6 +339,7 @@ bool AnyWithdrawn(const ClusterMap& map) {
 }
 
 uint8_t FormatOf(const ClusterMap& map) {
+  if (map.generation != 0) return kGenerationMapFormat;
   if (map.feature_level > 0) return kMovesMapFormat;
   if (AnyWithdrawn(map)) return kWithdrawnMapFormat;
   return map.groups_per_five == 1 ? kMapFormat : kSiblingsMapFormat;
@@ -357,8 +361,9 @@ bool ReadMap(Reader* in, uint8_t format, ClusterMap* out) {
     }
     out->slot_function = static_cast<SlotFunction>(function);
   }
-  if (!in->Fixed64(&out->cluster_id) || !in->Varint(&out->epoch) ||
-      !in->Varint(&nodes) || nodes > kMaxNodes) {
+  if (!in->Fixed64(&out->cluster_id) ||
+      (format >= kGenerationMapFormat && !in->Fixed64(&out->generation)) ||
+      !in->Varint(&out->epoch) || !in->Varint(&nodes) || nodes > kMaxNodes) {
     return false;
   }
   out->nodes.resize(nodes);
@@ -430,9 +435,11 @@ struct ChangeEncoder {
     if (change.released != 0) AppendVarint(out, change.released);
   }
   void operator()(const RaiseLevel& change) const {
-    Kind(ChangeKind::kRaiseLevel);
+    Kind(change.generation == 0 ? ChangeKind::kRaiseLevel
+                                : ChangeKind::kRaiseWithGeneration);
     AppendVarint(out, change.level);
     AppendVarint(out, change.epoch);
+    if (change.generation != 0) AppendFixed64(out, change.generation);
   }
   void operator()(const StartMove& change) const {
     Kind(ChangeKind::kStartMove);
@@ -572,6 +579,11 @@ bool ReadChange(Reader* in, DirectoryChange* out) {
     case ChangeKind::kRaiseLevel: {
       RaiseLevel& change = out->emplace<RaiseLevel>();
       return ReadLevel(in, &change.level) && in->Varint(&change.epoch);
+    }
+    case ChangeKind::kRaiseWithGeneration: {
+      RaiseLevel& change = out->emplace<RaiseLevel>();
+      return ReadLevel(in, &change.level) && in->Varint(&change.epoch) &&
+             in->Fixed64(&change.generation) && change.generation != 0;
     }
     case ChangeKind::kStartMove: {
       StartMove& change = out->emplace<StartMove>();
@@ -771,6 +783,9 @@ absl::Status CheckClusterMap(const ClusterMap& map) {
   if (map.cluster_id == 0 || map.epoch == 0) {
     return Malformed("map: no cluster or no epoch");
   }
+  if (map.generation != 0 && map.feature_level < kGenerationLevel) {
+    return Malformed("map: a generation without its feature level");
+  }
   if (map.nodes.size() > kMaxNodes) return Malformed("map: too many nodes");
   if (map.groups_per_five < 1 || map.groups_per_five > kMaxGroupsPerFive) {
     return Malformed("map: groups per five");
@@ -816,6 +831,7 @@ std::string EncodeClusterMap(const ClusterMap& map) {
     out.push_back(static_cast<char>(map.slot_function));
   }
   AppendFixed64(&out, map.cluster_id);
+  if (format >= kGenerationMapFormat) AppendFixed64(&out, map.generation);
   AppendVarint(&out, map.epoch);
   AppendVarint(&out, map.nodes.size());
   for (const NodeInfo& node : map.nodes) AppendNode(&out, node);
@@ -851,7 +867,7 @@ absl::StatusOr<ClusterMap> DecodeClusterMap(absl::string_view bytes) {
     absl::Status known = CheckLevel(map.feature_level);
     if (!known.ok()) return known;
   }
-  if (format > kMovesMapFormat) {
+  if (format > kGenerationMapFormat) {
     return absl::InvalidArgumentError("map of an unknown format");
   }
   if (!ReadMap(&in, format, &map)) return Malformed("map");

@@ -22,6 +22,7 @@ constexpr uint8_t kNoFlags = 0;
 constexpr uint8_t kChangeRecordFormat = 1;
 
 constexpr uint8_t kExistedFlag = 0x80;  // beside the code of an answer
+constexpr uint8_t kFingerprintFlag = 0x40;
 
 std::string SessionSpaceKey(GroupId group, SessionId session,
                             SessionRecordKey::Kind kind) {
@@ -230,10 +231,16 @@ bool DecodeValueRecord(absl::string_view key, absl::string_view record,
   return checksum == ValueChecksum(key, *version, *value);
 }
 
+uint64_t KeyFingerprint(absl::string_view key) {
+  return XXH3_64bits(key.data(), key.size()) | 1;
+}
+
 void AppendAnswer(const Answer& answer, std::string* out) {
   AppendVarint(out, answer.sequence);
   out->push_back(static_cast<char>(static_cast<uint8_t>(answer.code) |
-                                   (answer.existed ? kExistedFlag : 0)));
+                                   (answer.existed ? kExistedFlag : 0) |
+                                   (answer.key != 0 ? kFingerprintFlag : 0)));
+  if (answer.key != 0) AppendFixed64(out, answer.key);
   AppendFixed64(out, answer.version);
   AppendVarint(out, answer.old_size);
   if (!answer.large()) *out += answer.old_value;
@@ -242,13 +249,16 @@ void AppendAnswer(const Answer& answer, std::string* out) {
 bool ReadAnswer(Reader* in, Answer* out) {
   uint8_t code = 0;
   uint64_t size = 0;
+  out->key = 0;
   if (!in->Varint(&out->sequence) || !in->Byte(&code) ||
+      ((code & kFingerprintFlag) != 0 &&
+       (!in->Fixed64(&out->key) || out->key == 0)) ||
       !in->Fixed64(&out->version) || !in->Varint(&size) ||
       size > std::numeric_limits<uint32_t>::max()) {
     return false;
   }
   out->existed = (code & kExistedFlag) != 0;
-  out->code = static_cast<ApplyCode>(code & ~kExistedFlag);
+  out->code = static_cast<ApplyCode>(code & ~(kExistedFlag | kFingerprintFlag));
   out->old_size = static_cast<uint32_t>(size);
   out->old_value.clear();
   if (out->large()) return true;

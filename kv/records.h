@@ -110,6 +110,9 @@ struct Answer {
   ApplyCode code = ApplyCode::kOk;
   bool existed = false;
   Version version = 0;
+  // KeyFingerprint() of the write's key; 0: it was written below feature
+  // level 2.
+  uint64_t key = 0;
   uint32_t old_size = 0;
   // Empty for a large one that is in the engine alone.
   std::string old_value;
@@ -121,6 +124,9 @@ struct Answer {
 // of their own, so that they are written once and not with every neighbour.
 inline constexpr uint32_t kMaxInlineOldValueBytes = 1024;
 inline bool Answer::large() const { return old_size > kMaxInlineOldValueBytes; }
+
+// Never 0.
+uint64_t KeyFingerprint(absl::string_view key);
 
 void AppendAnswer(const Answer& answer, std::string* out);
 class Reader;

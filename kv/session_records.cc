@@ -13,6 +13,15 @@ namespace {
 
 constexpr uint8_t kSessionFormat = 1;
 constexpr uint8_t kBlockFormat = 1;
+// From feature level 2 on, where format 1 cannot express a record: a session
+// has an owner, and answers may have the fingerprint of their key.
+constexpr uint8_t kOwnedSessionFormat = 2;
+constexpr uint8_t kFingerprintBlockFormat = 2;
+
+template <typename Iterator>
+bool AnyFingerprint(Iterator first, Iterator end) {
+  return std::any_of(first, end, [](const Answer& a) { return a.key != 0; });
+}
 
 bool ReadAnswers(Reader* in, std::vector<Answer>* out) {
   uint64_t count = 0;
@@ -30,7 +39,7 @@ template <typename Iterator>
 void AppendAnswers(Iterator first, Iterator end, std::string* record) {
   size_t bytes = record->size() + kMaxVarintBytes;
   for (auto it = first; it != end; ++it) {
-    bytes += 3 * kMaxVarintBytes + (it->large() ? 0 : it->old_size);
+    bytes += 4 * kMaxVarintBytes + (it->large() ? 0 : it->old_size);
   }
   record->reserve(bytes);
   AppendVarint(record, end - first);
@@ -44,8 +53,10 @@ bool DecodeSessionRecord(absl::string_view record, SessionHeader* header,
   Reader in(record);
   uint8_t format = 0;
   uint64_t last_active = 0;
-  if (!in.Byte(&format) || format != kSessionFormat ||
-      !in.Varint(&header->floor) || !in.Varint(&last_active)) {
+  if (!in.Byte(&format) ||
+      (format != kSessionFormat && format != kOwnedSessionFormat) ||
+      !in.Varint(&header->floor) || !in.Varint(&last_active) ||
+      (format == kOwnedSessionFormat && !in.Varint(&header->owner))) {
     return false;
   }
   header->last_active = raft::Index(last_active);
@@ -55,7 +66,8 @@ bool DecodeSessionRecord(absl::string_view record, SessionHeader* header,
 bool DecodeBlockRecord(absl::string_view record, std::vector<Answer>* answers) {
   Reader in(record);
   uint8_t format = 0;
-  return in.Byte(&format) && format == kBlockFormat &&
+  return in.Byte(&format) &&
+         (format == kBlockFormat || format == kFingerprintBlockFormat) &&
          ReadAnswers(&in, answers);
 }
 
@@ -79,9 +91,12 @@ void SessionTable::WriteSession(const Session& session, Batch* batch) const {
     --first;
   }
   std::string record;
-  record.push_back(static_cast<char>(kSessionFormat));
+  const bool owned = session.owner != 0 || AnyFingerprint(first, answers.end());
+  record.push_back(
+      static_cast<char>(owned ? kOwnedSessionFormat : kSessionFormat));
   AppendVarint(&record, session.floor);
   AppendVarint(&record, session.last_active.value());
+  if (owned) AppendVarint(&record, session.owner);
   AppendAnswers(first, answers.end(), &record);
   batch->Put(SessionKey(group_, session.id), record);
 
@@ -122,7 +137,8 @@ void SessionTable::WriteBlock(const Session& session, uint64_t block,
     return;
   }
   std::string record;
-  record.push_back(static_cast<char>(kBlockFormat));
+  record.push_back(static_cast<char>(
+      AnyFingerprint(first, end) ? kFingerprintBlockFormat : kBlockFormat));
   AppendAnswers(first, end, &record);
   batch->Put(key, record);
 }
@@ -163,6 +179,7 @@ absl::Status SessionTable::Restore(const View& view, uint64_t opened) {
   sessions_.sort([](const Session& a, const Session& b) {
     return a.last_active < b.last_active;
   });
+  CountShares();
   return absl::OkStatus();
 }
 
@@ -184,6 +201,7 @@ absl::Status SessionTable::RestoreRecord(absl::string_view key,
       return bad("malformed session");
     }
     session.floor = header.floor;
+    session.owner = header.owner;
     session.last_active = header.last_active;
     session.answers.assign(std::make_move_iterator(answers.begin()),
                            std::make_move_iterator(answers.end()));

@@ -6,6 +6,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "kv/base/invariant.h"
+#include "raft/planted.h"
 
 namespace kv739::kv {
 namespace {
@@ -28,6 +29,14 @@ auto FindFrom(Answers& answers, Sequence sequence) {
       [](const Answer& a, Sequence s) { return a.sequence < s; });
 }
 
+// Whether the command is a retry of the write that got `first`. Without a
+// fingerprint the answer may hold the old value of any key.
+bool IsRetryOf(const Answer& first, const Command& command) {
+  if (KV739_PLANTED(K1_retry_names_another_key)) return true;
+  if (first.key != 0) return first.key == KeyFingerprint(command.key);
+  return !(command.caller && command.caller->restricted);
+}
+
 }  // namespace
 
 bool IsSessionOf(raft::GroupId group, SessionId id, uint64_t opened) {
@@ -47,14 +56,25 @@ SessionTable::Admission SessionTable::Admit(const Command& command,
   const auto found = by_id_.find(command.session);
   if (found == by_id_.end()) return {ApplyCode::kSessionUnknown};
   const List::iterator session = found->second;
+  const SessionOwner caller = command.caller ? command.caller->id : 0;
+  if (caller != 0 && session->owner != 0 && caller != session->owner &&
+      !KV739_PLANTED(K1_session_serves_anybody)) {
+    return {ApplyCode::kSessionUnknown};
+  }
+  // Raising the floor leaves this answer in its place.
+  const auto at = FindFrom(session->answers, command.sequence);
+  const Answer* const first =
+      at != session->answers.end() && at->sequence == command.sequence
+          ? &*at
+          : nullptr;
+  if (first != nullptr && !IsRetryOf(*first, command)) {
+    return {ApplyCode::kSequenceReused};
+  }
   // A floor above the write itself would say that it needs no answer.
   Touch(session, index, std::min(command.floor, command.sequence));
+  if (caller != 0 && session->owner == 0) Claim(session, caller);
   if (command.sequence < session->floor) return {ApplyCode::kSequenceStale};
-  const auto answer = FindFrom(session->answers, command.sequence);
-  if (answer != session->answers.end() &&
-      answer->sequence == command.sequence) {
-    return {ApplyCode::kOk, &*answer};
-  }
+  if (first != nullptr) return {ApplyCode::kOk, first};
   if (command.sequence - session->floor >= limits_.window ||
       session->bytes >= limits_.bytes_per_session) {
     return {ApplyCode::kSessionWindow};
@@ -78,22 +98,26 @@ void SessionTable::Remember(Answer answer) {
   if (answer.large()) session->new_large.push_back(answer.sequence);
   session->bytes += CostOf(answer);
   bytes_ += CostOf(answer);
+  Charge(session->owner, 0, static_cast<int64_t>(CostOf(answer)));
   session->answers.insert(FindFrom(session->answers, answer.sequence),
                           std::move(answer));
   journal_.push_back(std::move(undo));
   EvictOverLimits();
 }
 
-SessionId SessionTable::Open(raft::Index index) {
-  ++opened_;
+SessionId SessionTable::Open(raft::Index index, SessionOwner owner,
+                             uint64_t from) {
+  opened_ = std::max(opened_, std::min(from, kMaxSessionsFrom)) + 1;
   KV739_KV_CHECK(opened_ < uint64_t{1} << kGroupShift,
                  "session ids of the group are used up");
   sessions_.emplace_back();
   const List::iterator session = std::prev(sessions_.end());
   session->id = group_.value() << kGroupShift | opened_;
   session->last_active = index;
+  session->owner = owner;
   by_id_.emplace(session->id, session);
   bytes_ += session->bytes;
+  Charge(owner, 1, static_cast<int64_t>(session->bytes));
   journal_.push_back({.kind = Undo::Kind::kOpen, .session = session});
   MarkChanged(session);
   EvictOverLimits();
@@ -105,6 +129,28 @@ bool SessionTable::Close(SessionId id) {
   if (found == by_id_.end()) return false;
   Remove(found->second);
   return true;
+}
+
+void SessionTable::Charge(SessionOwner owner, int64_t sessions, int64_t bytes) {
+  const auto share = shares_.try_emplace(owner).first;
+  share->second.sessions += sessions;
+  share->second.bytes += bytes;
+  if (share->second.sessions == 0) shares_.erase(share);
+}
+
+void SessionTable::CountShares() {
+  shares_.clear();
+  for (const Session& session : sessions_) {
+    Charge(session.owner, 1, static_cast<int64_t>(session.bytes));
+  }
+}
+
+void SessionTable::Claim(List::iterator session, SessionOwner owner) {
+  const auto bytes = static_cast<int64_t>(session->bytes);
+  Charge(session->owner, -1, -bytes);
+  session->owner = owner;
+  Charge(owner, 1, bytes);
+  journal_.push_back({.kind = Undo::Kind::kClaim, .session = session});
 }
 
 void SessionTable::Touch(List::iterator session, raft::Index index,
@@ -139,6 +185,8 @@ void SessionTable::RaiseFloor(Session* session, Sequence floor, Undo* undo) {
     undo->dropped.push_back(std::move(*it));
   }
   session->answers.erase(session->answers.begin(), end);
+  Charge(session->owner, 0,
+         -static_cast<int64_t>(undo->bytes - session->bytes));
 }
 
 void SessionTable::MarkChanged(List::iterator session) {
@@ -159,6 +207,7 @@ void SessionTable::Remove(List::iterator session) {
   undo.next = std::next(session);
   by_id_.erase(session->id);
   bytes_ -= session->bytes;
+  Charge(session->owner, -1, -static_cast<int64_t>(session->bytes));
   MarkChanged(session);
   session->removed = true;
   removed_.splice(removed_.end(), sessions_, session);
@@ -170,8 +219,25 @@ void SessionTable::Remove(List::iterator session) {
 void SessionTable::EvictOverLimits() {
   while (sessions_.size() > 1 &&
          (sessions_.size() > limits_.sessions || bytes_ > limits_.bytes)) {
-    Remove(sessions_.begin());
+    Remove(NextToEvict());
   }
+}
+
+// At most one owner holds more than half of what all hold, so the order of the
+// hash table does not matter.
+SessionTable::List::iterator SessionTable::NextToEvict() {
+  const bool too_many = sessions_.size() > limits_.sessions;
+  const auto all = static_cast<int64_t>(too_many ? sessions_.size() : bytes_);
+  for (const auto& [owner, share] : shares_) {
+    if (2 * (too_many ? share.sessions : share.bytes) <= all) continue;
+    const auto last = std::prev(sessions_.end());
+    const auto idlest = std::find_if(sessions_.begin(), last,
+                                     [heavy = owner](const Session& session) {
+                                       return session.owner == heavy;
+                                     });
+    if (idlest != last) return idlest;
+  }
+  return sessions_.begin();
 }
 
 void SessionTable::Commit() {
@@ -190,6 +256,7 @@ void SessionTable::Rollback() {
   for (auto it = journal_.rbegin(); it != journal_.rend(); ++it) UndoStep(&*it);
   bytes_ = bytes_before_;
   opened_ = opened_before_;
+  CountShares();
   EndBatch();
 }
 
@@ -213,6 +280,9 @@ void SessionTable::UndoStep(Undo* undo) {
       by_id_.erase(session->id);
       session->removed = true;
       removed_.splice(removed_.end(), sessions_, session);
+      return;
+    case Undo::Kind::kClaim:
+      session->owner = 0;
       return;
     case Undo::Kind::kRemove:
       session->removed = false;

@@ -12,6 +12,11 @@
 // one with thousands does not have them all written again for every batch.
 // The records are a function of the state alone: equal states, equal bytes.
 //
+// A session serves only its owner: the caller that opened it, or the first
+// authenticated caller that writes in a session without one. A retry must name
+// the key of the first attempt. An owner that holds more than half of a limit
+// loses its own sessions first, so that it cannot evict those of the others.
+//
 // Changes since Begin() are kept or undone together. Not thread-safe.
 #ifndef KV739_KV_SESSION_TABLE_H_
 #define KV739_KV_SESSION_TABLE_H_
@@ -48,6 +53,8 @@ inline constexpr uint64_t kAnswerCost = 96;
 // Sessions that a state from elsewhere may have opened; of the ids that are
 // left nobody can use up all.
 inline constexpr uint64_t kMaxSessionsOpened = uint64_t{1} << 39;
+// The highest Command::sessions_from that counts.
+inline constexpr uint64_t kMaxSessionsFrom = kMaxSessionsOpened / 4 * 3;
 // Whether the group may have given this id, as one of the first `opened`.
 bool IsSessionOf(raft::GroupId group, SessionId id, uint64_t opened);
 
@@ -55,6 +62,7 @@ bool IsSessionOf(raft::GroupId group, SessionId id, uint64_t opened);
 struct SessionHeader {
   Sequence floor = 0;
   raft::Index last_active;
+  SessionOwner owner = 0;
 };
 bool DecodeSessionRecord(absl::string_view record, SessionHeader* header,
                          std::vector<Answer>* newest);
@@ -83,13 +91,15 @@ class SessionTable {
     // The first answer, when this is a repetition. Valid until the next call.
     const Answer* duplicate = nullptr;
   };
-  // Says whether the command's write is to be done. A known session counts as
-  // active at `index` and gets the command's floor whatever the answer is.
+  // Says whether the command's write is to be done. The session counts as
+  // active at `index` and gets the command's floor whatever the answer is,
+  // unless it is unknown or another caller's, or the sequence is reused.
   Admission Admit(const Command& command, raft::Index index);
   // The answer of the write that was admitted last.
   void Remember(Answer answer);
 
-  SessionId Open(raft::Index index);
+  // `owner`, `from`: see Command::caller and Command::sessions_from.
+  SessionId Open(raft::Index index, SessionOwner owner = 0, uint64_t from = 0);
   bool Close(SessionId session);
 
   uint64_t size() const { return by_id_.size(); }
@@ -99,6 +109,7 @@ class SessionTable {
  private:
   struct Session {
     SessionId id = 0;
+    SessionOwner owner = 0;
     Sequence floor = 1;
     raft::Index last_active;
     std::deque<Answer> answers;  // sorted by sequence, none below floor
@@ -115,7 +126,7 @@ class SessionTable {
 
   // One step back.
   struct Undo {
-    enum class Kind { kTouch, kRemember, kOpen, kRemove } kind;
+    enum class Kind { kTouch, kRemember, kOpen, kRemove, kClaim } kind;
     List::iterator session;
     List::iterator next;  // kTouch, kRemove: what it stood before
     raft::Index last_active;
@@ -125,6 +136,16 @@ class SessionTable {
     Sequence sequence = 0;        // kRemember
   };
 
+  // What the sessions of one owner hold of the limits.
+  struct Share {
+    int64_t sessions = 0;
+    int64_t bytes = 0;
+  };
+
+  void Charge(SessionOwner owner, int64_t sessions, int64_t bytes);
+  void CountShares();
+  void Claim(List::iterator session, SessionOwner owner);
+  List::iterator NextToEvict();
   void Touch(List::iterator session, raft::Index index, Sequence floor);
   void RaiseFloor(Session* session, Sequence floor, Undo* undo);
   void MarkChanged(List::iterator session);
@@ -144,6 +165,7 @@ class SessionTable {
   const SessionLimits limits_;
   List sessions_;  // the one idle for the longest first
   absl::flat_hash_map<SessionId, List::iterator> by_id_;
+  absl::flat_hash_map<SessionOwner, Share> shares_;
   uint64_t bytes_ = 0;
   uint64_t opened_ = 0;
 

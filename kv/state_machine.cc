@@ -254,6 +254,7 @@ class StateMachineImpl : public StateMachine {
   }
   Version last_version() const override { return meta_.last_version; }
   uint64_t session_count() const override { return sessions_->size(); }
+  uint64_t last_session_number() const override { return sessions_->opened(); }
 
   std::shared_ptr<const ClusterMap> directory() const override {
     return directory_;
@@ -426,7 +427,9 @@ class StateMachineImpl : public StateMachine {
   absl::Status ApplyCommand(const Command& command, PendingWrites::Item* item,
                             raft::Index index, ApplyResult* result) {
     if (command.op == Op::kOpenSession) {
-      result->session = sessions_->Open(index);
+      result->session =
+          sessions_->Open(index, command.caller.value_or(SessionCaller()).id,
+                          command.sessions_from);
       return absl::OkStatus();
     }
     if (command.op == Op::kCloseSession) {
@@ -459,6 +462,7 @@ class StateMachineImpl : public StateMachine {
     answer.code = result->code;
     answer.existed = result->existed;
     answer.version = result->version;
+    if (command.caller) answer.key = KeyFingerprint(command.key);
     answer.old_size = static_cast<uint32_t>(result->old_value.size());
     if (wants_old_values_) {
       answer.old_value = result->old_value;

@@ -125,6 +125,8 @@ class StateMachine {
   // would leave nothing: Create() has not been flushed.
   virtual absl::StatusOr<raft::LogPosition> durable() const = 0;
   virtual uint64_t session_count() const = 0;
+  // 0: the group has never opened one. By the thread that applies.
+  virtual uint64_t last_session_number() const = 0;
   // The cluster map as the directory has it at applied(); null when there is
   // none, as in every group but 0 and in group 0 before its first change. By
   // the thread that applies. Another pointer means another map.

@@ -37,7 +37,9 @@ Slot TagSlotOf(absl::string_view key);
 // What this program knows, see ClusterMap::feature_level.
 //   0  the first release
 //   1  slots move between groups
-inline constexpr uint32_t kFeatureLevel = 1;
+//   2  the cluster has a generation, and sessions have owners
+inline constexpr uint32_t kFeatureLevel = 2;
+inline constexpr uint32_t kGenerationLevel = 2;
 
 // Stamp of a write: hybrid logical clock, milliseconds since 1970 in the
 // upper 48 bits and a counter in the lower 16. Rises with every write of a
@@ -50,6 +52,8 @@ inline constexpr int kVersionCounterBits = 16;
 using SessionId = uint64_t;
 // Number of a write within its session, from 1.
 using Sequence = uint64_t;
+// A hash of an authenticated caller's name and roles. 0: not authenticated.
+using SessionOwner = uint64_t;
 
 // Defaults of the limits; the settings may lower them. That of values is also
 // a rule of the replicas, which refuse to let an append pass it.

@@ -121,6 +121,9 @@ struct Candidate {
 
 struct ClusterMap {
   uint64_t cluster_id = 0;
+  // Random, so that a cluster that is created again at the same addresses
+  // differs from the earlier one. 0 below feature level 2.
+  uint64_t generation = 0;
   uint64_t epoch = 0;
   // Groups that every five of the cluster file got, 1..kMaxGroupsPerFive; for
   // ever the number of groups that a node may have places in.
@@ -165,6 +168,11 @@ struct ClusterMap {
   // Of every node that has any: groups that have it or are to have it.
   absl::flat_hash_map<raft::NodeId, size_t> Places() const;
 };
+
+// Whether two generations are known to differ: 0 is an unknown one.
+inline bool GenerationsDiffer(uint64_t a, uint64_t b) {
+  return a != 0 && b != 0 && a != b;
+}
 
 // The map that a cluster starts with, epoch 1: with N groups per five,
 // consecutive fives of the file form groups 0 to N-1, N to 2N-1, ...; three or

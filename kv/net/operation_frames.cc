@@ -6,6 +6,7 @@ namespace {
 // Flags of an operation.
 constexpr uint8_t kStaleFlag = 1;
 constexpr uint8_t kWithoutValuesFlag = 2;
+constexpr uint8_t kAskersSessionFlag = 4;
 // Flags of a result.
 constexpr uint8_t kFoundFlag = 1;
 constexpr uint8_t kSwappedFlag = 2;
@@ -57,7 +58,8 @@ void AppendFramed(const FramedOperation& operation, std::string* out) {
   out->push_back(static_cast<char>(operation.kind));
   out->push_back(
       static_cast<char>((operation.stale ? kStaleFlag : 0) |
-                        (operation.without_values ? kWithoutValuesFlag : 0)));
+                        (operation.without_values ? kWithoutValuesFlag : 0) |
+                        (operation.askers_session ? kAskersSessionFlag : 0)));
   kv::AppendVarint(out, operation.tag);
   kv::AppendVarint(out, operation.timeout_ms);
   kv::AppendBytes(out, operation.asker);
@@ -83,14 +85,15 @@ bool ReadFramed(kv::Reader* in, FramedOperation* out) {
   uint8_t kind = 0;
   uint8_t flags = 0;
   if (!in->Byte(&kind) || !in->Byte(&flags) ||
-      flags > (kStaleFlag | kWithoutValuesFlag) || !in->Varint(&out->tag) ||
-      !ReadVarint32(in, &out->timeout_ms) || !in->Bytes(&out->asker) ||
-      !in->Bytes(&out->key)) {
+      flags > (kStaleFlag | kWithoutValuesFlag | kAskersSessionFlag) ||
+      !in->Varint(&out->tag) || !ReadVarint32(in, &out->timeout_ms) ||
+      !in->Bytes(&out->asker) || !in->Bytes(&out->key)) {
     return false;
   }
   out->kind = static_cast<Kind>(kind);
   out->stale = (flags & kStaleFlag) != 0;
   out->without_values = (flags & kWithoutValuesFlag) != 0;
+  out->askers_session = (flags & kAskersSessionFlag) != 0;
   switch (out->kind) {
     case Kind::kGet:
       return true;

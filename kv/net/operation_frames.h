@@ -30,6 +30,9 @@ struct FramedOperation {
   Kind kind = Kind::kGet;
   bool stale = false;
   bool without_values = false;  // a put without the old one, a scan of keys
+  // The session is that of `asker`, not of the server that forwards the write.
+  // Only for servers that know feature level 2.
+  bool askers_session = false;
   uint64_t tag = 0;
   uint32_t timeout_ms = 0;  // that the caller still waits; 0: for ever
   absl::string_view asker;  // for whom a server forwards it; "": for nobody

@@ -113,6 +113,7 @@ struct Operation {
   kv::SessionId session = 0;
   kv::Sequence sequence = 0;
   kv::Sequence floor = 0;
+  kv::SessionCaller session_caller;      // also of kOpenSession
   raft::GroupId group = raft::kNoGroup;  // kOpenSession
   // The client may not know how this cluster finds the slot of a key.
   bool finds_slot_by_hash = false;

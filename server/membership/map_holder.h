@@ -2,7 +2,7 @@
 //
 // Maps come from the cluster file or the data directory at the start, from the
 // directory's log where group 0 has a replica, and from other nodes. Only a
-// newer epoch of the same cluster is taken.
+// newer epoch of the same cluster and generation is taken.
 //
 // Threads: any.
 #ifndef KV739_SERVER_MAP_HOLDER_H_
@@ -48,7 +48,9 @@ class MapHolder {
   bool Offer(Map map) {
     {
       const std::lock_guard lock(mutex_);
-      if (map->cluster_id != map_->cluster_id || map->epoch <= map_->epoch) {
+      if (map->cluster_id != map_->cluster_id ||
+          kv::GenerationsDiffer(map->generation, map_->generation) ||
+          map->epoch <= map_->epoch) {
         return false;
       }
       map_.swap(map);

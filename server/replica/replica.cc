@@ -120,8 +120,9 @@ void Replica::Request(Operation operation, Turn& turn) {
     turn.Answer(operation, std::move(reply));
     return;
   }
-  if (apply_stalled_ || pending_.size() + requested_writes_.size() >=
-                            options_.max_pending_proposals) {
+  if (apply_stalled_ ||
+      pending_.size() + requested_writes_.size() + first_sessions_.size() >=
+          options_.max_pending_proposals) {
     Reply reply =
         Refusal(operation, ReplyCode::kOverloaded,
                 apply_stalled_
@@ -131,7 +132,30 @@ void Replica::Request(Operation operation, Turn& turn) {
     turn.Answer(operation, std::move(reply));
     return;
   }
+  if (operation.kind == OpKind::kOpenSession && HoldsFirstSession()) {
+    first_sessions_.push_back(std::move(operation));
+    return;
+  }
   requested_writes_.Add(std::move(operation));
+}
+
+// The state may know of the level before this node's map does.
+bool Replica::SessionsHaveOwners() const {
+  return SessionNumbers::AreRandom(machine_->last_session_number()) ||
+         maps_->Get()->feature_level >= kv::kGenerationLevel;
+}
+
+bool Replica::HoldsFirstSession() const {
+  return core_->IsLeader() && machine_->last_session_number() == 0 &&
+         audit_ticks_ - leads_since_ < options_.first_session_wait_ticks &&
+         !SessionsHaveOwners();
+}
+
+void Replica::ReleaseFirstSessions(Turn& turn) {
+  if (first_sessions_.empty() || HoldsFirstSession()) return;
+  for (Operation& operation : std::exchange(first_sessions_, {})) {
+    Request(std::move(operation), turn);
+  }
 }
 
 void Replica::RequestRead(Operation&& read, Turn& turn) {
@@ -273,7 +297,7 @@ bool Replica::HasNoDuties() const {
   const bool requests = !requested_writes_.empty() ||
                         !requested_reads_.empty() || !pending_.empty() ||
                         !unconfirmed_.empty() || !confirmed_.empty() ||
-                        !readable_.empty();
+                        !readable_.empty() || !first_sessions_.empty();
   // A report that is sent again has time.
   const bool audits = audits_.open() || audit_duty_.running() ||
                       !audit_waiters_.empty() || !next_audit_waiters_.empty();
@@ -302,6 +326,7 @@ void Replica::Retire(Turn& turn) {
 
 void Replica::AbandonAll(Turn& turn) {
   RefuseAll(requested_writes_.Take(), "the server is stopping", turn);
+  RefuseAll(std::exchange(first_sessions_, {}), "the server is stopping", turn);
   RefuseAll(readable_.Take(), "the server is stopping", turn);
   RefuseReads("the server is stopping", turn);
   FailPending(turn);
@@ -317,6 +342,7 @@ void Replica::AbandonAll(Turn& turn) {
 absl::Status Replica::Finish(Turn& turn) {
   // The requests of this turn came before this moment.
   core_->SetTime(turn.now_nanos);
+  ReleaseFirstSessions(turn);
   ProposeRequested(turn);
   StartReads(turn);
   absl::Status advanced = snapshots_->Advance(turn);
@@ -361,8 +387,18 @@ absl::StatusOr<raft::LogPosition> Replica::ProposeWrites(
   std::vector<kv::Command> commands;
   commands.reserve(writes.size());
   const uint64_t wall = clock_->WallMillis();
+  const bool owners = SessionsHaveOwners();
   for (const Operation& operation : writes) {
-    commands.push_back(CommandOf(operation, versions_.Next(wall)));
+    kv::Command& command =
+        commands.emplace_back(CommandOf(operation, versions_.Next(wall)));
+    if (!owners) continue;
+    if (command.op == kv::Op::kOpenSession) {
+      command.caller = operation.session_caller;
+      command.sessions_from = session_numbers_.From(
+          core_->term(), machine_->last_session_number(), random_);
+    } else if (kv::IsWrite(command.op) && command.session != 0) {
+      command.caller = operation.session_caller;
+    }
   }
   const auto end = [this] {
     return raft::LogPosition{core_->term(), core_->last_index()};
@@ -497,6 +533,7 @@ void Replica::OnSoftState(const raft::SoftState& soft, Turn& turn) {
     LogInfo("group ", group_.value(), ": this server leads, term ",
             soft.term.value());
     ++elections_won_;
+    leads_since_ = audit_ticks_;
     versions_.Observe(machine_->last_version());
   }
   // Another leader, or this one again in a later term, decides what becomes

@@ -30,6 +30,7 @@
 #include "server/replica/old_values.h"
 #include "server/replica/operation_queue.h"
 #include "server/replica/replica_options.h"
+#include "server/replica/session_numbers.h"
 #include "server/replica/slot_mover.h"
 #include "server/replica/slot_tallies.h"
 #include "server/replica/snapshot_context.h"
@@ -178,6 +179,13 @@ class Replica {
   bool HasNoDuties() const;
   // Of a quiet one: wakes it when a node is silent that it needs.
   void WatchNodes(const NodePulse& nodes);
+  // Of the directory's leader, when all servers know a higher feature level.
+  void RaiseLevel(const kv::ClusterMap& map, DirectoryClient* directory);
+  // Whether commands name their caller, and sessions get random numbers.
+  bool SessionsHaveOwners() const;
+  // A new cluster opens no session until they do, if that is soon.
+  bool HoldsFirstSession() const;
+  void ReleaseFirstSessions(Turn& turn);
   void ProposeRequested(Turn& turn);
   absl::StatusOr<raft::LogPosition> ProposeWrites(
       const std::vector<Operation>& writes, bool reads_for_all);
@@ -251,6 +259,9 @@ class Replica {
   OperationQueue requested_writes_;
   WriteGathering gathered_;
   OldValues old_values_;
+  SessionNumbers session_numbers_;
+  std::vector<Operation> first_sessions_;  // while HoldsFirstSession()
+  uint64_t leads_since_ = 0;               // as audit_ticks_
   bool waits_ = false;  // the loop has it among those in which something waits
   std::vector<Operation> requested_reads_;  // of this turn
   std::deque<Pending> pending_;             // by index

@@ -30,11 +30,19 @@ Reply ReplyOf(kv::ApplyResult result, OpKind kind, bool of_session) {
       break;
     case kv::ApplyCode::kSessionUnknown:
       reply.code = ReplyCode::kSessionUnknown;
-      reply.message = "the session was never opened or has been forgotten";
+      reply.message =
+          "the session has expired, was never opened, or belongs to another "
+          "caller; open a new one";
       break;
     case kv::ApplyCode::kSequenceStale:
       reply.code = ReplyCode::kSequenceRefused;
       reply.message = "the sequence is below the session's floor";
+      break;
+    case kv::ApplyCode::kSequenceReused:
+      reply.code = ReplyCode::kSequenceRefused;
+      reply.message =
+          "the sequence was used for another write; a retry must name the same "
+          "key, and a new write needs a new sequence";
       break;
     case kv::ApplyCode::kRefused:
       reply.code = ReplyCode::kRefused;
@@ -42,8 +50,10 @@ Reply ReplyOf(kv::ApplyResult result, OpKind kind, bool of_session) {
       break;
     case kv::ApplyCode::kSessionWindow:
       reply.code = ReplyCode::kSequenceRefused;
-      reply.message = absl::StrCat("the sequence is more than ",
-                                   kv::kSessionWindow, " above the floor");
+      reply.message = absl::StrCat(
+          "the session is full: the sequence is more than ", kv::kSessionWindow,
+          " above the floor, or its unacknowledged answers hold ",
+          kv::kMaxBytesOfSession >> 20, " MiB of old values; raise the floor");
       break;
     case kv::ApplyCode::kNotOwned:
       reply.code = ReplyCode::kWrongGroup;

@@ -17,11 +17,11 @@ void Replica::Keep(const kv::ClusterMap& map,
   if (group_ == kv::kDirectoryGroup && machine_->directory() == nullptr) {
     // A new cluster: what the servers' files agree on becomes the directory.
     directory->Send(kv::Bootstrap{map});
+    RaiseLevel(map, directory);
     return;
   }
   if (group_ == kv::kDirectoryGroup) {
-    const auto raise = directory->levels().Decide(map);
-    if (raise) directory->Send(*raise);
+    RaiseLevel(map, directory);
     Plan(map, now_ticks, directory);
   }
   const kv::GroupInfo* group = map.FindGroup(group_);
@@ -53,6 +53,15 @@ void Replica::Keep(const kv::ClusterMap& map,
   } else if (auto* change = std::get_if<kv::DirectoryChange>(&action)) {
     directory->Send(*change);
   }
+}
+
+void Replica::RaiseLevel(const kv::ClusterMap& map,
+                         DirectoryClient* directory) {
+  std::optional<kv::RaiseLevel> raise = directory->levels().Decide(map);
+  if (!raise) return;
+  if (raise->level >= kv::kGenerationLevel)
+    raise->generation = random_->Next() | 1;
+  directory->Send(*raise);
 }
 
 void Replica::Plan(const kv::ClusterMap& map, uint64_t now_ticks,

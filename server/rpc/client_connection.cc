@@ -202,7 +202,7 @@ absl::Status ClientConnection::OnOperations(absl::string_view payload) {
     Operation operation = OperationOf(framed, now);
     if (stopping) {
       intake.Refuse(operation, ReplyCode::kUnavailable, "server is stopping");
-    } else if (intake.Takes(operation, framed.asker)) {
+    } else if (intake.Takes(operation, framed.asker, framed.askers_session)) {
       operation.sink = self;
       operation.start_nanos = now;
       operations->push_back(std::move(operation));

@@ -61,6 +61,8 @@ std::string ClientPort::Hello() const {
   hello.set_cluster_id(options_.cluster_id);
   hello.set_node(options_.node.value());
   hello.set_address(options_.address);
+  if (handler_ != nullptr) hello.set_generation(handler_->map()->generation);
+  hello.set_feature_level(kv::kFeatureLevel);
   return hello.SerializeAsString();
 }
 

@@ -76,6 +76,7 @@ void EncodeMap(const kv::ClusterMap& map, v1::GetMapResponse* out) {
     range->set_last(static_cast<uint32_t>(slot));
   }
   out->set_feature_level(map.feature_level);
+  out->set_generation(map.generation);
   out->set_hash_tags(map.slot_function == kv::SlotFunction::kTag);
   out->set_balancing(static_cast<v1::Balancing>(map.balancing));
   for (const kv::SlotMove& move : map.moves) {

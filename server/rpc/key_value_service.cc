@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "server/base/session_caller.h"
 #include "server/rpc/grpc_status.h"
 #include "server/rpc/operation_codec.h"
 
@@ -81,6 +82,7 @@ class KeyValueCall final : public UnaryCall<Request, Response>,
            ToGrpcStatus(may));
       return;
     }
+    operation.session_caller = SessionCallerOf(caller_);
     operation.sink =
         std::static_pointer_cast<KeyValueCall>(this->shared_from_this());
     operation.start_nanos = this->loop()->now_nanos();

@@ -3,6 +3,7 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "server/base/session_caller.h"
 #include "server/rpc/operation_codec.h"
 
 namespace kv739::server {
@@ -13,10 +14,11 @@ OperationIntake::OperationIntake(const Access* access, const Asker* sender,
       sender_(sender),
       limits_(limits),
       sender_known_(access->CheckKnown(sender->caller)),
+      sender_in_sessions_(SessionCallerOf(sender->caller)),
       room_(room) {}
 
-bool OperationIntake::Takes(const Operation& operation,
-                            absl::string_view asker) {
+bool OperationIntake::Takes(Operation& operation, absl::string_view asker,
+                            bool askers_session) {
   if (room_ == 0) {
     Refuse(operation, ReplyCode::kOverloaded,
            absl::StrCat("more than ", limits_->max_operations,
@@ -24,7 +26,8 @@ bool OperationIntake::Takes(const Operation& operation,
     return false;
   }
   if (!access_->IsFree(sender_->caller)) {
-    if (const absl::Status may = Check(operation, asker); !may.ok()) {
+    if (const absl::Status may = Check(operation, asker, askers_session);
+        !may.ok()) {
       Refuse(operation, ReplyCode::kDenied, std::string(may.message()));
       return false;
     }
@@ -33,8 +36,9 @@ bool OperationIntake::Takes(const Operation& operation,
   return true;
 }
 
-absl::Status OperationIntake::Check(const Operation& operation,
-                                    absl::string_view asker) const {
+absl::Status OperationIntake::Check(Operation& operation,
+                                    absl::string_view asker,
+                                    bool askers_session) const {
   const auto noted = [&](const Asker& who, absl::Status may) {
     if (!may.ok()) {
       access_->Note(who.caller, who.from, OpName(operation.kind), operation.key,
@@ -43,11 +47,13 @@ absl::Status OperationIntake::Check(const Operation& operation,
     return may;
   };
   if (!sender_known_.ok()) return noted(*sender_, sender_known_);
+  operation.session_caller = sender_in_sessions_;
   if (asker.empty()) {
     return noted(*sender_, CheckRoles(*sender_->caller, operation));
   }
   const absl::StatusOr<Asker> who = access_->PassedOn(*sender_, asker);
   if (!who.ok()) return noted(*sender_, who.status());
+  if (askers_session) operation.session_caller = SessionCallerOf(who->caller);
   return noted(*who, access_->Check(who->caller, operation));
 }
 

@@ -23,20 +23,24 @@ class OperationIntake {
                   const StreamLimits* limits, uint32_t room);
 
   // One of these two for each operation.
-  // False: it is refused. `asker`: for whom it is forwarded, or "".
-  bool Takes(const Operation& operation, absl::string_view asker = "");
+  // False: it is refused. `asker`: for whom it is forwarded, or "". Sets its
+  // `session_caller`: the asker with `askers_session`, otherwise the sender.
+  bool Takes(Operation& operation, absl::string_view asker = "",
+             bool askers_session = false);
   void Refuse(const Operation& operation, ReplyCode code, std::string why);
 
   bool has_refused() const { return !admitted_.empty() || !beyond_.empty(); }
   void AnswerRefused(ResultQueue* results);
 
  private:
-  absl::Status Check(const Operation& operation, absl::string_view asker) const;
+  absl::Status Check(Operation& operation, absl::string_view asker,
+                     bool askers_session) const;
 
   const Access* const access_;
   const Asker* const sender_;
   const StreamLimits* const limits_;
   const absl::Status sender_known_;  // asked once for all of them
+  const kv::SessionCaller sender_in_sessions_;
   uint32_t room_;
   // Refusals of operations within the room, and beyond it.
   std::vector<Reply> admitted_;

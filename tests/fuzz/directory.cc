@@ -93,7 +93,8 @@ void Change(Input* in) {
         break;
       case 5:
         change = kv::RaiseLevel{static_cast<uint32_t>(in->Below(3)),
-                                in->Bool() ? map.epoch : in->Below(9)};
+                                in->Bool() ? map.epoch : in->Below(9),
+                                map.epoch % 2};
         break;
       case 6:
         change = kv::StartMove{slots(), raft::GroupId(in->Below(4)),

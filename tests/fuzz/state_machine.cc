@@ -48,6 +48,13 @@ std::string AnyCommand(Input* in, raft::GroupId group) {
   // At times one that is not kept in the session's own record.
   if (in->Below(8) == 0) value.resize(2000, 'v');
   command.value = value;
+  if (command.stamp % 2 != 0 &&
+      (command.op == kv::Op::kOpenSession ||
+       (kv::IsWrite(command.op) && command.session != 0))) {
+    command.caller = {.id = command.expected % 3,
+                      .restricted = command.floor % 2 != 0};
+    command.sessions_from = command.sequence;
+  }
   std::string bytes = kv::EncodeCommand(command);
   if (in->Below(8) == 0) Damage(in, &bytes);
   return bytes;

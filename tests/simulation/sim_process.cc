@@ -218,6 +218,7 @@ absl::Status SimServer::StartHost(std::vector<server::HostedReplica> replicas) {
   options.raft.quiesce_after_ticks = p.quiesce_after_ticks;
   options.keeper.replace_after_ticks = p.replace_after_ticks;
   options.keeper.candidate_timeout_ticks = 250;
+  options.first_session_wait_ticks = 50;
   const bool compares = p.has(Fault::kAudit) || p.has(Fault::kBadBlock) ||
                         p.has(Fault::kShortWalk) || p.has(Fault::kPoorMajority);
   options.audit.interval_ticks = compares ? 250 : 15'000;

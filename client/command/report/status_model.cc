@@ -495,6 +495,7 @@ ClusterView BuildView(const ClusterAnswers& answers,
     view.cluster_id = answers.map->cluster_id();
     view.epoch = answers.map->epoch();
     view.feature_level = answers.map->feature_level();
+    view.generation = answers.map->generation();
     AddServerProblems(answers, &view);
     const Index index(answers);
     std::map<uint64_t, uint32_t> slots;

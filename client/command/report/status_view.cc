@@ -293,6 +293,7 @@ Json StatusJson(const ClusterView& view) {
                {"changes", view.changes},
                {"notices", view.notices},
                {"cluster_id", Id(view.cluster_id)},
+               {"generation", Id(view.generation)},
                {"epoch", view.epoch},
                {"feature_level", view.feature_level},
                {"servers", ServersJson(view)},

@@ -51,5 +51,69 @@ TEST(EngineMapTest, AllServersOfTheFileAreAskedWhileOneAnswers) {
   EXPECT_EQ(engine.router().map(), stranger);
 }
 
+kv::ClusterMap GenerationMap(uint64_t generation, uint64_t epoch) {
+  kv::ClusterMap map = MapOf(5);
+  map.generation = generation;
+  map.epoch = epoch;
+  return map;
+}
+
+// Gives each server's map when the engine asks for it, for two seconds.
+void ServeMaps(Engine& engine, const std::vector<kv::ClusterMap>& maps,
+               Instant* now) {
+  for (const Instant end = *now + 2 * kSecond; *now < end; *now += kMapPause) {
+    engine.Tick(*now);
+    if (const auto node = engine.TakeEffects().fetch_map) {
+      engine.OnMap(std::make_unique<kv::ClusterMap>(maps.at(*node)), *now);
+    }
+  }
+}
+
+TEST(EngineMapTest, FollowsMostServersToANewGenerationAndNeverReturns) {
+  const kv::ClusterMap earlier = GenerationMap(11, 90);
+  const kv::ClusterMap later = GenerationMap(22, 2);
+  Engine engine(MapOf(5), {.seed = 1});
+  engine.LearnMap(earlier);
+  Instant now = 0;
+
+  // One server may be a leftover, whatever its epoch.
+  EXPECT_TRUE(engine.OnGeneration(33, now));
+  ServeMaps(engine,
+            {GenerationMap(33, 500), earlier, earlier, earlier, earlier}, &now);
+  EXPECT_EQ(engine.router().map(), earlier);
+  EXPECT_FALSE(engine.HasTimers()) << "the polling ends";
+
+  EXPECT_TRUE(engine.OnGeneration(22, now));
+  ServeMaps(engine, {earlier, later, later, earlier, later}, &now);
+  EXPECT_EQ(engine.router().map(), later);
+
+  EXPECT_FALSE(engine.OnGeneration(11, now));
+  for (NodeIndex node = 0; node < 5; ++node) {
+    engine.LearnMap(earlier, engine.router().AddressOf(node));
+  }
+  EXPECT_EQ(engine.router().map(), later);
+}
+
+TEST(EngineMapTest, ANewGenerationGetsANewSession) {
+  Engine engine(MapOf(5), {.seed = 1});
+  engine.LearnMap(GenerationMap(11, 2));
+  // What a put sends first, which is answered with session 7.
+  const auto first_sent = [&engine] {
+    auto put =
+        std::make_shared<Operation>(Request{.kind = OpKind::kPut, .key = "k"});
+    EXPECT_EQ(engine.Submit(put, 0), KV739_OK);
+    const NodeIndex node = engine.TakeEffects().send.at(0);
+    const Outgoing sent = engine.TakeBatch(node).back();
+    engine.OnAnswers(node, {Answer{.tag = sent.tag, .session = 7}}, 2, 0);
+    return sent.operation->request.kind;
+  };
+  EXPECT_EQ(first_sent(), OpKind::kOpenSession);
+  EXPECT_EQ(first_sent(), OpKind::kPut);
+  for (NodeIndex node = 0; node < 3; ++node) {
+    engine.LearnMap(GenerationMap(22, 2), engine.router().AddressOf(node));
+  }
+  EXPECT_EQ(first_sent(), OpKind::kOpenSession);
+}
+
 }  // namespace
 }  // namespace kv739::client

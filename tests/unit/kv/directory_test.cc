@@ -1031,6 +1031,24 @@ TEST(DirectoryCodec, MovesHaveTheBytesThatTheyHad) {
             "000000");
 }
 
+TEST(DirectoryCodec, AMapOfLevelOneGetsItsGenerationOnce) {
+  const auto stored = DecodeClusterMap(EncodeClusterMap(MapWithMoves()));
+  ASSERT_TRUE(stored.ok());
+  EXPECT_EQ(stored->generation, 0u);
+  const std::string raise = EncodeDirectoryChange(RaiseLevel{2, 0, 77});
+  EXPECT_EQ(absl::BytesToHexString(raise), "011402004d00000000000000");
+  auto raised = ApplyDirectoryChange(&*stored, *DecodeDirectoryChange(raise));
+  ASSERT_TRUE(raised.ok());
+  EXPECT_EQ(raised->generation, 77u);
+  EXPECT_EQ(raised->moves, stored->moves);
+  const std::string bytes = EncodeClusterMap(*raised);
+  EXPECT_EQ(absl::BytesToHexString(bytes.substr(0, 2)), "0502");
+  EXPECT_EQ(*DecodeClusterMap(bytes), *raised);
+  EXPECT_EQ(*ApplyDirectoryChange(&*raised, RaiseLevel{2, 0, 78}), *raised);
+  raised->feature_level = 1;
+  EXPECT_FALSE(CheckClusterMap(*raised).ok());
+}
+
 TEST(DirectoryCodec, MovesThatMakeNoSenseAreRefused) {
   const ClusterMap good = MapWithMoves();
   ASSERT_TRUE(CheckClusterMap(good).ok()) << CheckClusterMap(good);
@@ -1062,7 +1080,7 @@ TEST(DirectoryCodec, ALevelThatIsNotKnownIsToldFromDamage) {
   map.feature_level = kFeatureLevel + 1;
   std::string bytes = EncodeClusterMap(map);
   // Whatever else such a map may have.
-  for (const char format : {4, 5}) {
+  for (const char format : {4, 5, 6}) {
     bytes.resize(bytes.size() - 8);
     bytes[0] = format;
     bytes += "news";

@@ -27,6 +27,7 @@ struct Model {
   struct Session {
     Sequence floor = 1;
     uint64_t last_active = 0;
+    SessionOwner owner = 0;
     std::map<Sequence, Answer> answers;
     uint64_t bytes() const {
       uint64_t sum = kSessionCost;
@@ -46,14 +47,25 @@ struct Model {
   }
   void Evict() {
     while (sessions.size() > kSmall.sessions || bytes() > kSmall.bytes) {
-      sessions.erase(std::min_element(
-          sessions.begin(), sessions.end(), [](const auto& a, const auto& b) {
-            return a.second.last_active < b.second.last_active;
-          }));
+      const bool too_many = sessions.size() > kSmall.sessions;
+      const uint64_t all = too_many ? sessions.size() : bytes();
+      std::map<SessionOwner, uint64_t> held;
+      for (const auto& [id, session] : sessions) {
+        held[session.owner] += too_many ? 1 : session.bytes();
+      }
+      const auto rank = [&](const Session& session) {
+        return std::pair(2 * held[session.owner] <= all, session.last_active);
+      };
+      sessions.erase(std::min_element(sessions.begin(), sessions.end(),
+                                      [&](const auto& a, const auto& b) {
+                                        return rank(a.second) < rank(b.second);
+                                      }));
     }
   }
-  SessionId Open(uint64_t index) {
+  SessionId Open(uint64_t index, SessionOwner owner, uint64_t from) {
+    opened = std::max(opened, from);
     const SessionId id = kGroup.value() << 40 | ++opened;
+    sessions[id].owner = owner;
     sessions[id].last_active = index;
     Evict();
     return id;
@@ -64,6 +76,17 @@ struct Model {
     const auto it = sessions.find(c.session);
     if (it == sessions.end()) return {ApplyCode::kSessionUnknown, nullptr};
     Session& session = it->second;
+    const SessionCaller caller = c.caller.value_or(SessionCaller());
+    if (caller.id != 0 && session.owner != 0 && caller.id != session.owner) {
+      return {ApplyCode::kSessionUnknown, nullptr};
+    }
+    const auto first = session.answers.find(c.sequence);
+    if (first != session.answers.end() &&
+        (first->second.key == 0 ? caller.restricted
+                                : first->second.key != KeyFingerprint(c.key))) {
+      return {ApplyCode::kSequenceReused, nullptr};
+    }
+    if (session.owner == 0) session.owner = caller.id;
     session.last_active = index;
     session.floor = std::max(session.floor, std::min(c.floor, c.sequence));
     session.answers.erase(session.answers.begin(),
@@ -103,7 +126,16 @@ class Driver {
                       : kind == 1 ? Op::kCloseSession
                                   : Op::kPut;
     if (model.opened < 2) step.command.op = Op::kOpenSession;
-    if (step.command.op == Op::kOpenSession) return step;
+    if (Below(3) != 0) {
+      const SessionOwner id = Below(3);
+      step.command.caller = {.id = id, .restricted = id == 2};
+    }
+    if (step.command.op == Op::kOpenSession) {
+      step.command.sessions_from = Below(model.opened + 5);
+      return step;
+    }
+    step.command.key = Below(5) == 0 ? "other" : "key";
+    if (step.command.caller) step.answer.key = KeyFingerprint(step.command.key);
     // Mostly one that is there.
     step.command.session = kGroup.value() << 40 | (1 + Below(model.opened));
     Sequence floor = 1;
@@ -129,9 +161,11 @@ class Driver {
   void Do(const Step& step, uint64_t index, Model* model) {
     const Command& c = step.command;
     if (c.op == Op::kOpenSession) {
-      const SessionId id = table_->Open(raft::Index(index));
+      const SessionOwner owner = c.caller.value_or(SessionCaller()).id;
+      const SessionId id =
+          table_->Open(raft::Index(index), owner, c.sessions_from);
       if (model != nullptr) {
-        EXPECT_EQ(id, model->Open(index));
+        EXPECT_EQ(id, model->Open(index, owner, c.sessions_from));
       }
       return;
     }
@@ -157,6 +191,7 @@ class Driver {
   void ExpectSameAnswer(const Command& c, const Answer& got,
                         const Answer& expected) {
     EXPECT_EQ(got.sequence, expected.sequence);
+    EXPECT_EQ(got.key, expected.key);
     EXPECT_EQ(got.version, expected.version);
     EXPECT_EQ(got.code, expected.code);
     EXPECT_EQ(got.existed, expected.existed);

@@ -147,6 +147,37 @@ TEST(HostTest, WhatOldServersLackIsNotRefusedForGood) {
   EXPECT_TRUE(done.swapped);
 }
 
+// Submits a request for a session to the leader, without waiting.
+void AskForSession(HostCluster& cluster, uint64_t tag) {
+  Operation operation;
+  operation.kind = OpKind::kOpenSession;
+  operation.group = kGroup;
+  operation.tag = tag;
+  cluster.Submit(cluster.ElectLeader(kGroup), std::move(operation));
+}
+
+TEST(HostTest, ANewClusterOpensItsFirstSessionAtARandomNumber) {
+  HostCluster cluster(3, {.first_session_wait_ticks = 1000});
+  AskForSession(cluster, 900);
+  cluster.Tick(30);
+  EXPECT_FALSE(cluster.answers()->Has(900));
+  ASSERT_TRUE(cluster.Change(kv::RaiseLevel{2, 0, 77}).ok());
+  cluster.Tick(2);
+  const kv::SessionId first = cluster.answers()->Of(900).session;
+  EXPECT_GT(first, uint64_t{1} << 32);
+  EXPECT_EQ(OpenSession(cluster), first + 1);
+  // A cluster that is restored from copies must not repeat its numbers.
+  cluster.Crash(cluster.ElectLeader(kGroup));
+  EXPECT_GT(OpenSession(cluster), first + 2);
+}
+
+TEST(HostTest, AClusterThatStaysBelowLevelTwoOpensSessionsAfterAWait) {
+  HostCluster cluster(3, {.first_session_wait_ticks = 50});
+  AskForSession(cluster, 900);
+  cluster.Tick(52);
+  EXPECT_EQ(cluster.answers()->Of(900).session, 1u);
+}
+
 // Before all servers know of it, it is an ordinary put.
 TEST(HostTest, WhoPutsBlindlyIsNotToldWhatWasThere) {
   HostCluster cluster(5);
