@@ -34,7 +34,7 @@ target_link_libraries(kv739_server PUBLIC kv739_kv kv739_wal kv739_http kv739_pr
   kv739_client_full
   absl::any_invocable absl::btree absl::flat_hash_set absl::random_random absl::synchronization
   absl::time gRPC::grpc++ gRPC::grpc++_reflection PkgConfig::PROMETHEUS
-  spdlog::spdlog yaml-cpp CLI11::CLI11)
+  spdlog::spdlog yaml-cpp CLI11::CLI11 ZLIB::ZLIB)
 
 # HTTP for keys. A client of the cluster, by the calls of lib739kv.
 set(gateway ${CMAKE_CURRENT_SOURCE_DIR}/gateway)

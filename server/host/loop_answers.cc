@@ -15,6 +15,10 @@ namespace {
 
 using Gets = absl::InlinedVector<Operation*, kv::kMaxReadTogether>;
 
+// Beyond it values are handed to their connections, which bound them, before
+// the turn reads more.
+constexpr size_t kMaxCollectedBytes = 4 << 20;
+
 void AnswerGet(Operation& operation, absl::StatusOr<kv::Value>& value,
                Turn& turn) {
   Reply reply;
@@ -38,13 +42,27 @@ void AnswerGet(Operation& operation, absl::StatusOr<kv::Value>& value,
   turn.Answer(operation, std::move(reply));
 }
 
-void ServeGets(const kv::StateMachine& machine, const Gets& gets, Turn& turn) {
+// Returns the bytes of the values.
+size_t ServeGets(const kv::StateMachine& machine, const Gets& gets,
+                 Turn& turn) {
   absl::InlinedVector<absl::string_view, kv::kMaxReadTogether> keys;
   for (const Operation* get : gets) keys.emplace_back(get->key);
   size_t next = 0;
+  size_t bytes = 0;
   machine.GetTogether(keys, [&](absl::StatusOr<kv::Value> value) {
+    if (value.ok()) bytes += value->value.size();
     AnswerGet(*gets[next++], value, turn);
   });
+  return bytes;
+}
+
+void SendReplies(Turn& turn) {
+  for (auto& [sink, reply] : turn.replies) sink->Deliver(std::move(reply));
+  const ReplySink* last = nullptr;
+  for (auto& [sink, reply] : turn.replies) {
+    if (sink.get() != last) sink->Flush();
+    last = sink.get();
+  }
 }
 
 }  // namespace
@@ -64,12 +82,7 @@ void Loop::CarryOut(Turn& turn) {
   }
   const ClientSockets::Burst burst(parts_.client_sockets, messages,
                                    turn.now_nanos);
-  for (auto& [sink, reply] : turn.replies) sink->Deliver(std::move(reply));
-  last = nullptr;
-  for (auto& [sink, reply] : turn.replies) {
-    if (sink.get() != last) sink->Flush();
-    last = sink.get();
-  }
+  SendReplies(turn);
 }
 
 void Loop::ServeReads(Turn& turn) {
@@ -79,8 +92,17 @@ void Loop::ServeReads(Turn& turn) {
   size_t replies = turn.replies.size();
   for (const ReadyReads& ready : turn.reads) replies += ready.reads.size();
   turn.replies.reserve(replies);
+  size_t collected = 0;
   for (ReadyReads& ready : turn.reads) {
     Gets gets;
+    const auto serve = [&] {
+      collected += ServeGets(*ready.machine, gets, turn);
+      gets.clear();
+      if (collected <= kMaxCollectedBytes) return;
+      SendReplies(turn);
+      turn.replies.clear();
+      collected = 0;
+    };
     for (Operation& operation : ready.reads) {
       if (turn.RefuseIfLate(operation)) continue;
       if (IsScan(operation.kind)) {
@@ -88,12 +110,9 @@ void Loop::ServeReads(Turn& turn) {
         continue;
       }
       gets.push_back(&operation);
-      if (gets.size() == kv::kMaxReadTogether) {
-        ServeGets(*ready.machine, gets, turn);
-        gets.clear();
-      }
+      if (gets.size() == kv::kMaxReadTogether) serve();
     }
-    ServeGets(*ready.machine, gets, turn);
+    serve();
   }
   const bool left = scans_.Serve(turn);
   for (auto& [group, what] : turn.damage) {

@@ -114,6 +114,8 @@ class WaitingServer : public Presence {
     absl::StatusOr<Listening> listening = ListenOn(listen);
     if (!listening.ok()) return listening.status();
     grpc::ServerBuilder builder;
+    // gRPC would decompress without a bound, and servers do not compress.
+    builder.AddChannelArgument(GRPC_ARG_ENABLE_PER_MESSAGE_DECOMPRESSION, 0);
     clients_ = std::make_unique<GrpcDoor>(access_, &builder);
     builder.RegisterService(&inquiries_);
     builder.RegisterCallbackGenericService(&refusals_);

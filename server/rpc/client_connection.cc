@@ -126,6 +126,7 @@ absl::Status ClientConnection::TakeFrames() {
       return status;
     }
   }
+  if (maps_asked_ > 0) SendMaps(std::exchange(maps_asked_, 0));
   const std::lock_guard lock(mutex_);
   if (stream_ != nullptr && results_.holds_reading()) {
     paused_ = true;
@@ -165,7 +166,7 @@ absl::Status ClientConnection::OnFrame(const Frame& frame) {
     case FrameType::kOperations:
       return OnOperations(frame.payload);
     case FrameType::kAskMap:
-      Say(FrameType::kMap, owner_->Map());
+      ++maps_asked_;
       return absl::OkStatus();
     default:
       return absl::InvalidArgumentError(absl::StrCat(
@@ -236,6 +237,16 @@ void ClientConnection::Say(FrameType type, std::string payload) {
   Flush();
 }
 
+void ClientConnection::SendMaps(uint64_t count) {
+  std::string map = owner_->Map();
+  {
+    const std::lock_guard lock(mutex_);
+    map_ = std::move(map);
+    maps_due_ += count;
+  }
+  Flush();
+}
+
 void ClientConnection::Flush() {
   while (true) {
     FrameType type = FrameType::kResults;
@@ -249,6 +260,10 @@ void ClientConnection::Flush() {
         type = sayings_.front().first;
         payload_ = std::move(sayings_.front().second);
         sayings_.pop_front();
+      } else if (maps_due_ > 0) {
+        type = FrameType::kMap;
+        payload_ = map_;
+        if (--maps_due_ == 0) std::string().swap(map_);
       } else {
         batch = results_.Take();
         if (batch == nullptr) return;

@@ -76,8 +76,10 @@ class ClientConnection final
   absl::Status TakeFrames();
   absl::Status OnFrame(const Frame& frame);
   absl::Status OnOperations(absl::string_view payload);
-  // A frame beside the results.
+  // The hello, or the refusal that ends the connection.
   void Say(FrameType type, std::string payload);
+  // Queues a response to each of `count` requests for the map.
+  void SendMaps(uint64_t count);
   // Sends more of what the socket did not take.
   void SendRest();
   void EndIfDone();
@@ -93,6 +95,7 @@ class ClientConnection final
   Asker sender_;
   FrameParser parser_{kMaxFirstPayload};
   size_t magic_left_ = kClientMagic.size();
+  uint64_t maps_asked_ = 0;  // in the frames that are being taken
   bool greeted_ = false;
   bool ended_ = false;
 
@@ -109,6 +112,9 @@ class ClientConnection final
   FrameWriter writer_;     // of whoever has made sending_ true
   std::string payload_;    // the same
   std::deque<std::pair<FrameType, std::string>> sayings_;
+  // All requests for the map that wait get the newest one, so one copy is kept.
+  uint64_t maps_due_ = 0;
+  std::string map_;
   ResultQueue results_;
 };
 

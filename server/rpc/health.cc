@@ -34,9 +34,10 @@ class HealthService::Watch {
     // to it for days.
     context_->AsyncNotifyWhenDone(&done_);
     writer_.emplace(&*context_);
-    health_->service_.RequestWatch(&*context_, &request_, &*writer_,
-                                   health_->loop_->queue(),
-                                   health_->loop_->queue(), &arrived_);
+    UnaryMethods& methods = health_->service_;
+    methods.RequestStreaming(methods.IndexOf("Watch", request_, Response()),
+                             &*context_, &bounded_, &*writer_,
+                             health_->loop_->queue(), &arrived_);
   }
   void Update() {
     if (!open_ || writing_ || finishing_) return;
@@ -126,6 +127,7 @@ class HealthService::Watch {
   std::optional<grpc::ServerContext> context_;
   std::optional<grpc::ServerAsyncWriter<Response>> writer_;
   HealthCheckRequest request_;
+  BoundedRequest bounded_{&request_};
   Response response_;
   std::optional<Response::ServingStatus> told_;
   std::optional<grpc::Status> finish_with_;

@@ -21,13 +21,14 @@ OperationStream::OperationStream(RpcLoop* loop, const StreamLimits& limits,
       finished_tag_(this, &OperationStream::OnFinished),
       results_(limits) {}
 
-void OperationStream::Arm(v1::KeyValue::AsyncService* service) {
+void OperationStream::Arm(UnaryMethods* service) {
   OpPass pass(&shared_->gate);
   if (!pass) return;
   context_.emplace();
   call_.emplace(&*context_);
-  service->RequestStream(&*context_, &*call_, loop_->queue(), loop_->queue(),
-                         &accepted_tag_);
+  service->RequestStreaming(
+      service->IndexOf("Stream", request_, v1::ResultBatch()), &*context_,
+      nullptr, &*call_, loop_->queue(), &accepted_tag_);
 }
 
 void OperationStream::OnAccepted(bool ok) {
@@ -61,12 +62,13 @@ void OperationStream::Read() {
   OpPass pass(&shared_->gate);
   if (!pass) return;
   reading_ = true;
-  call_->Read(&request_, &read_tag_);
+  call_->Read(&bounded_, &read_tag_);
 }
 
 void OperationStream::OnRead(bool ok) {
   reading_ = false;
   if (finishing_ || !ok) {
+    refusal_ = bounded_.status;
     input_over_ = true;
     FinishIfDone();
     EndIfOver();

@@ -31,6 +31,7 @@
 #include "server/base/operation.h"
 #include "server/rpc/result_queue.h"
 #include "server/rpc/rpc_loop.h"
+#include "server/rpc/unary_call.h"
 
 namespace kv739::server {
 
@@ -47,7 +48,7 @@ class OperationStream final
   OperationStream(RpcLoop* loop, const StreamLimits& limits, Hooks hooks);
 
   // Waits for a client.
-  void Arm(v1::KeyValue::AsyncService* service);
+  void Arm(UnaryMethods* service);
   // Ends when all operations under way are answered.
   void BeginStop();
   // After the loop has ended: lets go of what belongs to gRPC.
@@ -89,10 +90,10 @@ class OperationStream final
   Tag accepted_tag_, read_tag_, written_tag_, finished_tag_;
 
   std::optional<grpc::ServerContext> context_;
-  std::optional<
-      grpc::ServerAsyncReaderWriter<v1::ResultBatch, v1::OperationBatch>>
+  std::optional<grpc::ServerAsyncReaderWriter<v1::ResultBatch, BoundedRequest>>
       call_;
   v1::OperationBatch request_;
+  BoundedRequest bounded_{&request_};
   Asker sender_;
 
   // Loop thread.

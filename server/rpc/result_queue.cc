@@ -12,6 +12,10 @@ constexpr uint64_t kResultOverhead = 64;
 // A read is easily done again, a write is not: its old value may wait in so
 // many times the room.
 constexpr uint64_t kWriteRoom = 4;
+// A queue with less does not count towards the total, and is not limited by it.
+constexpr uint64_t kExemptBytes = 256 << 10;
+
+uint64_t CountedOf(uint64_t bytes) { return bytes < kExemptBytes ? 0 : bytes; }
 
 }  // namespace
 
@@ -29,13 +33,28 @@ void ResultQueue::Answer(Reply* reply) {
   Add(reply);
 }
 
+bool ResultQueue::HasRoomFor(const Reply& reply) const {
+  const uint64_t factor = IsRead(reply.kind) ? 1 : kWriteRoom;
+  const uint64_t data = reply.data_bytes();
+  if (data == 0) return true;
+  if (waiting_bytes_ + data > limits_.max_waiting_bytes * factor) return false;
+  return waiting_bytes_ < kExemptBytes ||
+         limits_.total_bytes->load(std::memory_order_relaxed) + data <=
+             limits_.max_total_bytes * factor;
+}
+
+void ResultQueue::SetWaitingBytes(uint64_t bytes) {
+  // Wraps around when it shrinks.
+  const uint64_t change = CountedOf(bytes) - CountedOf(waiting_bytes_);
+  if (change != 0) {
+    limits_.total_bytes->fetch_add(change, std::memory_order_relaxed);
+  }
+  waiting_bytes_ = bytes;
+}
+
 void ResultQueue::Add(Reply* reply) {
   if (broken_) return;
-  const uint64_t room =
-      limits_.max_waiting_bytes * (IsRead(reply->kind) ? 1 : kWriteRoom);
-  const uint64_t data = reply->data_bytes();
-  if (reply->code == ReplyCode::kOk && data > 0 &&
-      waiting_bytes_ + data > room) {
+  if (reply->code == ReplyCode::kOk && !HasRoomFor(*reply)) {
     reply->code =
         IsRead(reply->kind) ? ReplyCode::kOverloaded : ReplyCode::kUnknown;
     reply->message = "the client does not take its results";
@@ -52,7 +71,7 @@ void ResultQueue::Add(Reply* reply) {
   Batch* const batch = waiting_.back().get();
   batch->replies.push_back(std::move(*reply));
   batch->bytes += bytes;
-  waiting_bytes_ += bytes;
+  SetWaitingBytes(waiting_bytes_ + bytes);
   ++waiting_results_;
 }
 
@@ -60,7 +79,7 @@ std::unique_ptr<ResultQueue::Batch> ResultQueue::Take() {
   if (broken_ || waiting_.empty()) return nullptr;
   std::unique_ptr<Batch> batch = std::move(waiting_.front());
   waiting_.pop_front();
-  waiting_bytes_ -= batch->bytes;
+  SetWaitingBytes(waiting_bytes_ - batch->bytes);
   waiting_results_ -= static_cast<uint32_t>(batch->replies.size());
   return batch;
 }
@@ -77,7 +96,7 @@ void ResultQueue::Recycle(std::unique_ptr<Batch> batch) {
 void ResultQueue::Break() {
   broken_ = true;
   waiting_.clear();
-  waiting_bytes_ = 0;
+  SetWaitingBytes(0);
   waiting_results_ = 0;
 }
 

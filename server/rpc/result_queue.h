@@ -6,6 +6,7 @@
 #ifndef KV739_SERVER_RESULT_QUEUE_H_
 #define KV739_SERVER_RESULT_QUEUE_H_
 
+#include <atomic>
 #include <cstdint>
 #include <deque>
 #include <memory>
@@ -27,6 +28,11 @@ struct StreamLimits {
   uint64_t max_message_bytes = 2 << 20;
   uint64_t pause_bytes = 8 << 20;
   uint64_t max_waiting_bytes = 64 << 20;
+  // The same for all queues together. One whose client keeps up is exempt.
+  uint64_t max_total_bytes = 128 << 20;
+  // Shared by all copies of these limits.
+  std::shared_ptr<std::atomic<uint64_t>> total_bytes =
+      std::make_shared<std::atomic<uint64_t>>(0);
 };
 
 // A message that held more is not kept for reuse.
@@ -40,6 +46,9 @@ class ResultQueue {
   };
 
   explicit ResultQueue(const StreamLimits& limits) : limits_(limits) {}
+  ~ResultQueue() { SetWaitingBytes(0); }
+  ResultQueue(const ResultQueue&) = delete;
+  ResultQueue& operator=(const ResultQueue&) = delete;
 
   // So many of `count` more operations may be under way, and are from now on.
   uint32_t Admit(uint32_t count);
@@ -62,6 +71,8 @@ class ResultQueue {
 
  private:
   void Add(Reply* reply);
+  bool HasRoomFor(const Reply& reply) const;
+  void SetWaitingBytes(uint64_t bytes);
 
   const StreamLimits limits_;
   bool broken_ = false;

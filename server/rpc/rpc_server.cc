@@ -1,6 +1,7 @@
 #include "server/rpc/rpc_server.h"
 
 #include <grpcpp/ext/proto_server_reflection_plugin.h>
+#include <grpcpp/resource_quota.h>
 #include <grpcpp/server_builder.h>
 #include <unistd.h>
 
@@ -22,6 +23,8 @@ constexpr char kKeyValueName[] = "kv739.v1.KeyValue";
 // Serve as long as the process does.
 constexpr const char* kOtherNames[] = {"kv739.v1.Cluster", "kv739.v1.Admin",
                                        "raft.v1.Raft"};
+// Each open stream of reflection takes one; further ones are rejected.
+constexpr int kMaxReflectionThreads = 16;
 
 void SetArguments(const RpcServerOptions& options,
                   grpc::ServerBuilder* builder) {
@@ -39,6 +42,11 @@ void SetArguments(const RpcServerOptions& options,
                               options.max_connection_calls);
   builder->SetMaxReceiveMessageSize(options.max_receive_bytes);
   builder->SetMaxSendMessageSize(-1);
+  // BoundedRequest does it.
+  builder->AddChannelArgument(GRPC_ARG_ENABLE_PER_MESSAGE_DECOMPRESSION, 0);
+  builder->SetResourceQuota(grpc::ResourceQuota()
+                                .Resize(options.max_grpc_bytes)
+                                .SetMaxThreads(kMaxReflectionThreads));
   // Reflection is the only user of threads; beside a polled queue they wait
   // and do not poll.
   builder->SetSyncServerOption(grpc::ServerBuilder::NUM_CQS, 1);

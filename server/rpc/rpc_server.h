@@ -53,8 +53,11 @@ struct RpcServerOptions {
   std::string address;      // what status calls this node; empty: `listen`
   uint32_t tick_ms = 20;
   // One message from a client. A larger one fails its call with
-  // RESOURCE_EXHAUSTED. Streams of clients send up to 16 MiB.
-  int max_receive_bytes = (16 << 20) + (1 << 20);
+  // RESOURCE_EXHAUSTED.
+  int max_receive_bytes = kMaxRequestBytes;
+  // Of gRPC's calls and read buffers together. Beyond it gRPC closes idle
+  // connections, then cancels calls with RESOURCE_EXHAUSTED.
+  size_t max_grpc_bytes = size_t{512} << 20;
   // Per connection; the others wait in their client.
   int max_connection_calls = 4096;
   bool reflection = true;

@@ -39,9 +39,11 @@ class SnapshotService::Send : public std::enable_shared_from_this<Send> {
     context_.emplace();
     writer_.emplace(&*context_);
     context_->AsyncNotifyWhenDone(&over_tag_);
-    grpc::ServerCompletionQueue* queue = service_->loop_->queue();
-    service_->service_->RequestFetchSnapshot(&*context_, &request_, &*writer_,
-                                             queue, queue, &accepted_tag_);
+    UnaryMethods* const methods = service_->service_;
+    methods->RequestStreaming(
+        methods->IndexOf("FetchSnapshot", request_, wire::SnapshotPart()),
+        &*context_, &bounded_, &*writer_, service_->loop_->queue(),
+        &accepted_tag_);
   }
   // Ends it before its time; what waits is dropped. Loop thread.
   void Break(const absl::Status& status) {
@@ -250,6 +252,7 @@ class SnapshotService::Send : public std::enable_shared_from_this<Send> {
   std::optional<grpc::ServerContext> context_;
   std::optional<grpc::ServerAsyncWriter<wire::SnapshotPart>> writer_;
   wire::FetchSnapshotRequest request_;
+  BoundedRequest bounded_{&request_};
 
   // Loop thread.
   bool open_ = false;
@@ -267,8 +270,7 @@ class SnapshotService::Send : public std::enable_shared_from_this<Send> {
   bool finishing_ = false;
 };
 
-SnapshotService::SnapshotService(RpcLoop* loop,
-                                 wire::Raft::AsyncService* service,
+SnapshotService::SnapshotService(RpcLoop* loop, UnaryMethods* service,
                                  CheckCaller check_caller, Options options)
     : loop_(loop),
       service_(service),

@@ -30,6 +30,7 @@
 #include "server/peer/peer_frame.h"
 #include "server/replica/snapshot_exchange.h"
 #include "server/rpc/rpc_loop.h"
+#include "server/rpc/unary_call.h"
 
 namespace kv739::server {
 
@@ -52,7 +53,7 @@ class SnapshotService {
   // Loop thread.
   using CheckCaller = std::function<absl::Status(const PeerIdentity&)>;
 
-  SnapshotService(RpcLoop* loop, ::raft::v1::Raft::AsyncService* service,
+  SnapshotService(RpcLoop* loop, UnaryMethods* service,
                   CheckCaller check_caller, Options options);
   ~SnapshotService();
   SnapshotService(const SnapshotService&) = delete;
@@ -76,7 +77,7 @@ class SnapshotService {
   void Work();
 
   RpcLoop* const loop_;
-  ::raft::v1::Raft::AsyncService* const service_;
+  UnaryMethods* const service_;
   const CheckCaller check_caller_;
   const Options options_;
   ByteRate rate_;

@@ -150,8 +150,9 @@ void AnyUnaryPool::ArmOne() {
   call->context_->AsyncNotifyWhenDone(&call->end_);
   call->armed_ = true;
   ++armed_;
-  methods_->Request(method_, &*call->context_, call->request_message(),
-                    &*call->writer_, loop_->queue(), call);
+  call->bounded_.message = call->request_message();
+  methods_->Request(method_, &*call->context_, &call->bounded_, &*call->writer_,
+                    loop_->queue(), call);
 }
 
 void AnyUnaryPool::OnArrived(AnyUnaryCall* call) {
@@ -169,6 +170,10 @@ void AnyUnaryPool::OnArrived(AnyUnaryCall* call) {
     // Of operators' calls Finish() takes a note.
     if (methods_->caller_must() != CallerMust::kBeOperator) call->Note(may);
     call->Finish(ToGrpcStatus(may));
+    return;
+  }
+  if (!call->bounded_.status.ok()) {
+    call->Finish(ToGrpcStatus(call->bounded_.status));
     return;
   }
   handle_(call);

@@ -31,6 +31,7 @@
 #include "absl/functional/any_invocable.h"
 #include "absl/strings/string_view.h"
 #include "absl/time/time.h"
+#include "server/rpc/bounded_request.h"
 #include "server/rpc/rpc_loop.h"
 
 namespace kv739::server {
@@ -48,9 +49,14 @@ class UnaryMethods {
               const google::protobuf::MessageLite& response) const;
   // Asks gRPC for the next request.
   virtual void Request(int method, grpc::ServerContext* context,
-                       google::protobuf::MessageLite* request,
-                       UnaryWriter* writer, grpc::ServerCompletionQueue* queue,
-                       void* tag) = 0;
+                       BoundedRequest* request, UnaryWriter* writer,
+                       grpc::ServerCompletionQueue* queue, void* tag) = 0;
+  // The same for a method that streams its responses. `request` is null if it
+  // streams its requests too.
+  virtual void RequestStreaming(
+      int method, grpc::ServerContext* context, BoundedRequest* request,
+      grpc::internal::ServerAsyncStreamingInterface* stream,
+      grpc::ServerCompletionQueue* queue, void* tag) = 0;
   // "Admin.Die"
   std::string NameOf(int method) const;
   // Others are refused before a call is handled.
@@ -69,10 +75,23 @@ class UnaryService final : public Definition::AsyncService,
 
   CallerMust caller_must() const override { return caller_must_; }
   void Request(int method, grpc::ServerContext* context,
-               google::protobuf::MessageLite* request, UnaryWriter* writer,
+               BoundedRequest* request, UnaryWriter* writer,
                grpc::ServerCompletionQueue* queue, void* tag) override {
     this->RequestAsyncUnary(method, context, request, writer, queue, queue,
                             tag);
+  }
+  void RequestStreaming(int method, grpc::ServerContext* context,
+                        BoundedRequest* request,
+                        grpc::internal::ServerAsyncStreamingInterface* stream,
+                        grpc::ServerCompletionQueue* queue,
+                        void* tag) override {
+    if (request == nullptr) {
+      this->RequestAsyncBidiStreaming(method, context, stream, queue, queue,
+                                      tag);
+    } else {
+      this->RequestAsyncServerStreaming(method, context, request, stream, queue,
+                                        queue, tag);
+    }
   }
 
  protected:
@@ -117,7 +136,7 @@ class AnyUnaryCall : public Event,
  protected:
   explicit AnyUnaryCall(AnyUnaryPool* pool);
   const std::shared_ptr<RpcShared>& shared() const { return shared_; }
-  virtual google::protobuf::MessageLite* request_message() = 0;
+  virtual google::protobuf::Message* request_message() = 0;
   virtual google::protobuf::MessageLite* response_message() = 0;
   // Clear() would keep the memory of the largest value there ever was.
   virtual void DropMessagesAbove(size_t bytes) = 0;
@@ -146,6 +165,7 @@ class AnyUnaryCall : public Event,
   End end_{this};
   std::optional<grpc::ServerContext> context_;
   std::optional<UnaryWriter> writer_;
+  BoundedRequest bounded_{.owner_rejects = true};
   absl::AnyInvocable<void()> afterwards_;
 };
 
@@ -198,9 +218,7 @@ class UnaryCall : public AnyUnaryCall {
   }
 
  private:
-  google::protobuf::MessageLite* request_message() override {
-    return &request_;
-  }
+  google::protobuf::Message* request_message() override { return &request_; }
   google::protobuf::MessageLite* response_message() override {
     return &response_;
   }

@@ -143,6 +143,50 @@ TEST_F(ClientPortTest, GivesTheMap) {
   EXPECT_EQ(map.epoch(), 5u);
 }
 
+TEST_F(ClientPortTest, EveryRequestForTheMapIsAnswered) {
+  Start();
+  RawClient client(server_->port());
+  client.Greet();
+  constexpr int kRequests = 1000;
+  std::string all;
+  for (int i = 0; i < kRequests; ++i) {
+    all += EncodeFrame({FrameType::kAskMap, 0, ""});
+  }
+  client.Send(all);
+  for (int i = 0; i < kRequests; ++i) {
+    const auto heard = client.Hear();
+    ASSERT_TRUE(heard.has_value());
+    ASSERT_EQ(heard->first, FrameType::kMap);
+    ASSERT_FALSE(heard->second.empty());
+  }
+}
+
+TEST(ResultQueue, QueuesShareABoundThatSparesClientsThatKeepUp) {
+  StreamLimits limits;
+  limits.max_total_bytes = 3'500'000;
+  const auto kept = [](ResultQueue* queue, uint32_t results) {
+    EXPECT_EQ(queue->Admit(results), results);
+    for (uint32_t i = 0; i < results; ++i) {
+      Reply reply = Found(std::string(1'000'000, 'x'));
+      queue->Answer(&reply);
+    }
+    int values = 0;
+    while (const auto batch = queue->Take()) {
+      for (const Reply& reply : batch->replies) values += !reply.value.empty();
+    }
+    return values;
+  };
+  ResultQueue queue(limits);
+  {
+    ResultQueue stalled(limits);
+    stalled.Admit(1);
+    Reply reply = Found(std::string(3'400'000, 'x'));
+    stalled.Answer(&reply);
+    EXPECT_EQ(kept(&queue, 5), 1);
+  }
+  EXPECT_EQ(kept(&queue, 5), 3);
+}
+
 TEST_F(ClientPortTest, LargeValuesArriveWhole) {
   Start();
   const std::string large(3 << 20, 'x');
