@@ -41,14 +41,28 @@ const FailureKind& KindOf(int code) {
 
 }  // namespace
 
-http::Response JsonAnswer(const Json& json, int status) {
+std::string JsonText(const Json& json) {
+  return json.dump(-1, ' ', false, Json::error_handler_t::replace);
+}
+
+http::Response JsonTextAnswer(std::string text) {
   http::Response response;
-  response.status = status;
   response.content_type = "application/json";
   response.compressible = true;
-  response.body =
-      json.dump(-1, ' ', false, Json::error_handler_t::replace) + "\n";
+  response.body = std::move(text);
+  response.body += '\n';
   return response;
+}
+
+http::Response JsonAnswer(const Json& json, int status) {
+  http::Response response = JsonTextAnswer(JsonText(json));
+  response.status = status;
+  return response;
+}
+
+void AddVersion(uint64_t version, Json* object) {
+  (*object)["version"] = version;
+  (*object)["version_string"] = absl::StrCat(version);
 }
 
 http::Response TextAnswer(std::string text) {
@@ -77,6 +91,16 @@ http::Response BadRequest(const absl::Status& status) {
 http::Response NoSuchKey() {
   return http::Error(404, "no_such_key", "the key does not exist",
                      "write it first");
+}
+
+http::Response VersionDiffers(int status, uint64_t version) {
+  http::Response response =
+      http::Error(status, "version_differs",
+                  version == 0 ? "the key does not exist"
+                               : absl::StrCat("the key has version ", version),
+                  "read the key again before you retry");
+  if (version != 0) response.headers.emplace_back("ETag", ETag(version));
+  return response;
 }
 
 http::Response ValueTooLong(size_t bytes) {

@@ -1,14 +1,14 @@
-// /v1/batch: many operations in one request, in parallel and each on its own: a
-// batch is not atomic.
+// The request of /v1/batch. batch_run.h runs it.
 #ifndef KV739_SERVER_GATEWAY_BATCH_H_
 #define KV739_SERVER_GATEWAY_BATCH_H_
 
+#include <cstddef>
+#include <cstdint>
+#include <string>
 #include <vector>
 
 #include "absl/status/statusor.h"
-#include "server/gateway/key_client.h"
-#include "server/gateway/request.h"
-#include "server/http/message.h"
+#include "absl/strings/string_view.h"
 
 namespace kv739::gateway {
 
@@ -26,10 +26,6 @@ struct BatchItem {
 // {"operations": [{"op": "get" | "put" | "delete" | "append", "key": ...,
 // "value": ..., "if_version": ...}]}
 absl::StatusOr<std::vector<BatchItem>> ParseBatch(absl::string_view body);
-
-// Answers {"results": [...]}, in the order of `items`.
-void RunBatch(const KeyClient& client, std::vector<BatchItem> items,
-              http::Reply reply);
 
 }  // namespace kv739::gateway
 

@@ -9,6 +9,7 @@
 #include "client/command/report/status_view.h"
 #include "server/base/clock.h"
 #include "server/gateway/answer.h"
+#include "server/http/exceptions.h"
 
 namespace kv739::gateway {
 namespace {
@@ -75,7 +76,8 @@ void SharedQuestion::Ask(http::Reply reply) {
 }
 
 void SharedQuestion::Answer() {
-  const http::Response response = ask_();
+  http::Response response = Failure(KV739_E_INTERNAL, "internal error");
+  http::RunCatching([&] { response = ask_(); });
   std::vector<http::Reply> waiting;
   {
     const std::lock_guard lock(mutex_);

@@ -8,6 +8,7 @@
 #include "server/gateway/answer.h"
 #include "server/gateway/assets.h"
 #include "server/gateway/batch.h"
+#include "server/gateway/batch_run.h"
 #include "server/gateway/cluster_state.h"
 #include "server/gateway/guard.h"
 #include "server/gateway/host_names.h"
@@ -160,7 +161,8 @@ class Gateway::Impl {
       if (refusal) return reply(*std::move(refusal));
       if (!by_key) break;
     }
-    RunBatch(ClientFor(request), *std::move(items), std::move(reply));
+    RunBatch(ClientFor(request), *std::move(items), request.response_memory,
+             std::move(reply));
   }
   void Status(const http::Request&, http::Reply reply) {
     state_.GetStatus(std::move(reply));
@@ -309,6 +311,16 @@ Gateway::Gateway(const GatewayOptions& options, GatewayParts parts)
 Gateway::~Gateway() = default;
 void Gateway::AddRoutes(http::Server* server) const {
   impl_->AddRoutes(server);
+  for (const char* path : {"/livez", "/readyz", "/openapi.json"}) {
+    server->SetPathOptions(path, {.is_public = true});
+  }
+  for (const ConsoleFile& file : kConsole) {
+    server->SetPathOptions(file.path, {.is_public = true});
+  }
+  // Their writes go through WriteKey().
+  for (const char* path : {"/v1/kv/*", "/api/kv/*", "/set", "/delete"}) {
+    server->SetPathOptions(path, {.obeys_conditions = true});
+  }
 }
 void Gateway::Stop() { impl_->Stop(); }
 

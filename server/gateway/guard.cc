@@ -118,14 +118,8 @@ std::optional<http::Response> Guard::Judge(const http::Request& request,
           : rules_.access->Check(request.caller, role, scope);
   if (!has_role.ok()) {
     const bool known = !absl::IsUnauthenticated(has_role);
-    http::Response refusal =
-        http::Error(known ? 403 : 401, "denied", has_role.message(),
-                    "show a certificate or a token that has the role");
-    // Browsers ask for it then: any name, and the token as the password.
-    if (!known) {
-      refusal.headers.emplace_back("WWW-Authenticate", "Basic realm=\"kv739\"");
-    }
-    return refusal;
+    return http::Error(known ? 403 : 401, "denied", has_role.message(),
+                       "show a certificate or a token that has the role");
   }
   if (access == Access::kRead || access == Access::kKnown) return std::nullopt;
   if (IsFromOtherSite(request)) {

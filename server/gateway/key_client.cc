@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "client/api/on_behalf.h"
+#include "server/http/exceptions.h"
 
 namespace kv739::gateway {
 namespace {
@@ -19,13 +20,14 @@ Answer AnswerOf(int code) {
   return answer;
 }
 
-// What the library calls back; `context` is a DoneOf<...> on the heap.
+// What the library calls back; `context` is a DoneOf<...> on the heap. An
+// exception must not reach the library; its request times out instead.
 void OnKey(void* context, int code, const kv739_result* result) {
   const std::unique_ptr<DoneOf<KeyAnswer>> done(
       static_cast<DoneOf<KeyAnswer>*>(context));
   KeyAnswer answer = AnswerOf<KeyAnswer>(code);
   answer.result = result;
-  (*done)(answer);
+  http::RunCatching([&] { (*done)(answer); });
 }
 
 void OnPage(void* context, int code, const kv739_scan_result* page) {
@@ -33,7 +35,7 @@ void OnPage(void* context, int code, const kv739_scan_result* page) {
       static_cast<DoneOf<PageAnswer>*>(context));
   PageAnswer answer = AnswerOf<PageAnswer>(code);
   answer.page = page;
-  (*done)(answer);
+  http::RunCatching([&] { (*done)(answer); });
 }
 
 }  // namespace

@@ -1,14 +1,11 @@
 #include "server/gateway/keys.h"
 
-#include <memory>
-#include <optional>
 #include <string>
 #include <utility>
 
-#include "absl/strings/str_cat.h"
 #include "server/gateway/answer.h"
+#include "server/gateway/key_write.h"
 #include "server/gateway/request.h"
-#include "server/http/error.h"
 
 namespace kv739::gateway {
 namespace {
@@ -44,25 +41,18 @@ void SetVersion(uint64_t version, http::Response* response) {
   if (version != 0) response->headers.emplace_back("ETag", ETag(version));
 }
 
-http::Response Differs(uint64_t version) {
-  http::Response response =
-      http::Error(412, "version_differs",
-                  version == 0 ? "the key does not exist"
-                               : absl::StrCat("the key has version ", version),
-                  "read the key again and decide anew");
-  SetVersion(version, &response);
-  return response;
-}
-
-http::Response AnswerGet(const KeyAnswer& answer, const VersionMatch& match,
-                         const VersionMatch& none_match) {
+http::Response AnswerGet(const KeyAnswer& answer,
+                         const Conditions& conditions) {
   if (answer.code < 0) return Failure(answer.code, answer.problem);
   const uint64_t version =
       answer.code == 0 ? kv739_result_version(answer.result) : 0;
-  if (match.given && !match.Matches(version)) return Differs(version);
+  if (conditions.match.given && !conditions.match.Matches(version)) {
+    return VersionDiffers(412, version);
+  }
   if (version == 0) return NoSuchKey();
-  http::Response response =
-      none_match.Matches(version) ? EmptyAnswer(304) : Bytes(answer.result);
+  http::Response response = conditions.none_match.Matches(version)
+                                ? EmptyAnswer(304)
+                                : Bytes(answer.result);
   SetVersion(version, &response);
   return response;
 }
@@ -76,84 +66,6 @@ http::Response Written(const kv739_result* result, bool old, int status) {
   return response;
 }
 
-// A write that If-Match or If-None-Match allows only for some versions. It is
-// made for the version that the key has, and tried again when that changes.
-struct ConditionalWrite {
-  static constexpr int kTries = 20;
-
-  explicit ConditionalWrite(KeyClient of) : client(std::move(of)) {}
-
-  KeyClient client;
-  std::string key;
-  std::optional<std::string> value;  // none: the key is deleted
-  bool old = false;
-  VersionMatch match;
-  VersionMatch none_match;
-  http::Reply reply;
-  int tries = 0;
-
-  bool Allows(uint64_t version) const {
-    return (!match.given || match.Matches(version)) &&
-           (!none_match.given || !none_match.Matches(version));
-  }
-};
-
-void WriteFor(uint64_t version, std::shared_ptr<ConditionalWrite> write) {
-  if (!write->Allows(version)) return write->reply(Differs(version));
-  if (version == 0 && !write->value) return write->reply(NoSuchKey());
-  if (write->tries++ == ConditionalWrite::kTries) {
-    return write->reply(http::Error(503, "busy_key",
-                                    "others change the key all the time",
-                                    "ask again, or name one version"));
-  }
-  KeyClient::Done done = [write](const KeyAnswer& answer) mutable {
-    if (answer.code < 0) {
-      return write->reply(Failure(answer.code, answer.problem));
-    }
-    if (answer.code == 0) {
-      return write->reply(
-          Written(answer.result, write->old, write->value ? 201 : 204));
-    }
-    WriteFor(kv739_result_version(answer.result), std::move(write));
-  };
-  if (write->value) {
-    write->client.Cas(write->key, version, *write->value, std::move(done));
-  } else {
-    write->client.DeleteIf(write->key, version, std::move(done));
-  }
-}
-
-void Write(std::shared_ptr<ConditionalWrite> write) {
-  // What it most likely is; otherwise the first try tells.
-  const VersionMatch& match = write->match;
-  if (match.versions.size() == 1 && !match.any) {
-    return WriteFor(match.versions.front(), std::move(write));
-  }
-  if (write->none_match.any && write->value) {
-    return WriteFor(0, std::move(write));
-  }
-  write->client.Get(write->key, [write](const KeyAnswer& answer) mutable {
-    if (answer.code < 0) {
-      return write->reply(Failure(answer.code, answer.problem));
-    }
-    WriteFor(answer.code == 0 ? kv739_result_version(answer.result) : 0,
-             std::move(write));
-  });
-}
-
-// Null: there is no condition.
-std::shared_ptr<ConditionalWrite> ConditionOf(const http::Request& request,
-                                              const KeyRequest& key,
-                                              const KeyClient& client) {
-  auto write = std::make_shared<ConditionalWrite>(client);
-  write->match = ParseVersionMatch(request.Header("if-match"));
-  write->none_match = ParseVersionMatch(request.Header("if-none-match"));
-  if (!write->match.given && !write->none_match.given) return nullptr;
-  write->key = key.key;
-  write->old = key.old;
-  return write;
-}
-
 }  // namespace
 
 void GetKey(const KeyClient& client, const http::Request& request,
@@ -161,11 +73,9 @@ void GetKey(const KeyClient& client, const http::Request& request,
   const auto key = ParseKeyRequest(request, {});
   if (!key.ok()) return reply(BadRequest(key.status()));
   client.Get(key->key,
-             [reply = std::move(reply),
-              match = ParseVersionMatch(request.Header("if-match")),
-              none_match = ParseVersionMatch(request.Header("if-none-match"))](
+             [reply = std::move(reply), conditions = ConditionsOf(request)](
                  const KeyAnswer& answer) mutable {
-               reply(AnswerGet(answer, match, none_match));
+               reply(AnswerGet(answer, conditions));
              });
 }
 
@@ -173,46 +83,28 @@ void PutKey(const KeyClient& client, const http::Request& request,
             http::Reply reply) {
   const auto key = ParseKeyRequest(request, {"old"});
   if (!key.ok()) return reply(BadRequest(key.status()));
-  if (request.body.size() > KV739_MAX_VALUE) {
-    return reply(ValueTooLong(request.body.size()));
-  }
-  if (auto write = ConditionOf(request, *key, client)) {
-    write->value = request.body;
-    write->reply = std::move(reply);
-    return Write(std::move(write));
-  }
-  if (!key->old && request.Header("prefer") == "return=minimal") {
-    return client.Set(
-        key->key, request.body,
-        [reply = std::move(reply)](const KeyAnswer& answer) mutable {
-          reply(answer.code < 0 ? Failure(answer.code, answer.problem)
-                                : Written(answer.result, false, 204));
-        });
-  }
-  client.Put(key->key, request.body,
-             [reply = std::move(reply),
-              old = key->old](const KeyAnswer& answer) mutable {
-               reply(answer.code < 0 ? Failure(answer.code, answer.problem)
-                                     : Written(answer.result, old, 201));
-             });
+  const bool blind = !key->old &&
+                     request.Header("prefer") == "return=minimal" &&
+                     !ConditionsOf(request).given();
+  WriteKey(
+      client, request, {key->key, request.body, blind},
+      [old = key->old, blind](const kv739_result* result) {
+        return Written(result, old, blind ? 204 : 201);
+      },
+      std::move(reply));
 }
 
 void DeleteKey(const KeyClient& client, const http::Request& request,
                http::Reply reply) {
   const auto key = ParseKeyRequest(request, {"old"});
   if (!key.ok()) return reply(BadRequest(key.status()));
-  if (auto write = ConditionOf(request, *key, client)) {
-    write->reply = std::move(reply);
-    return Write(std::move(write));
-  }
-  client.Delete(key->key, [reply = std::move(reply),
-                           old = key->old](const KeyAnswer& answer) mutable {
-    if (answer.code < 0) {
-      return reply(Failure(answer.code, answer.problem));
-    }
-    if (answer.code == 1) return reply(NoSuchKey());
-    reply(old ? Bytes(answer.result) : EmptyAnswer(204));
-  });
+  WriteKey(
+      client, request, {.key = key->key},
+      [old = key->old](const kv739_result* result) {
+        if (result == nullptr) return NoSuchKey();
+        return old ? Bytes(result) : EmptyAnswer(204);
+      },
+      std::move(reply));
 }
 
 }  // namespace kv739::gateway

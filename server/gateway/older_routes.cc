@@ -8,6 +8,7 @@
 #include "absl/strings/str_join.h"
 #include "client/command/report/value_json.h"
 #include "server/gateway/answer.h"
+#include "server/gateway/key_write.h"
 #include "server/gateway/request.h"
 #include "server/gateway/scan.h"
 #include "server/gateway/workers.h"
@@ -50,6 +51,13 @@ std::string Stored(const Placement& placement) {
                       absl::StrJoin(placement.asynchronous, ", "), "}");
 }
 
+http::Response SetResponse(absl::string_view key, const kv739_result* result) {
+  Json json = {{"key", command::ValueJson(key)}};
+  AddVersion(kv739_result_version(result), &json);
+  json["existed"] = kv739_result_found(result) != 0;
+  return JsonAnswer(json);
+}
+
 }  // namespace
 
 void OlderRoutes::GetText(const http::Request& request,
@@ -70,30 +78,26 @@ void OlderRoutes::PutText(const http::Request& request,
                           http::Reply reply) const {
   auto key = TextKey(request);
   if (!key.ok()) return reply(BadRequest(key.status()));
-  if (request.body.size() > KV739_MAX_VALUE) {
-    return reply(ValueTooLong(request.body.size()));
-  }
-  client_for_(request).Set(
-      *key, request.body,
-      [this, key = *key,
-       reply = std::move(reply)](const KeyAnswer& answer) mutable {
-        if (answer.code < 0) {
-          return reply(Failure(answer.code, answer.problem));
-        }
-        reply(TextAnswer(Stored(
-            PlacementOf(*map_(), key, kv739_result_server(answer.result)))));
-      });
+  WriteKey(
+      client_for_(request), request, {*key, request.body, /*blind=*/true},
+      [this, key = *key](const kv739_result* result) {
+        return TextAnswer(
+            Stored(PlacementOf(*map_(), key, kv739_result_server(result))));
+      },
+      std::move(reply));
 }
 
 void OlderRoutes::DeleteText(const http::Request& request,
                              http::Reply reply) const {
   const auto key = TextKey(request);
   if (!key.ok()) return reply(BadRequest(key.status()));
-  client_for_(request).Delete(*key, [reply = std::move(reply)](
-                                        const KeyAnswer& answer) mutable {
-    if (answer.code < 0) return reply(Failure(answer.code, answer.problem));
-    reply(answer.code == 1 ? NoSuchKey() : TextAnswer("Deleted successfully."));
-  });
+  WriteKey(
+      client_for_(request), request, {.key = *key},
+      [](const kv739_result* result) {
+        return result == nullptr ? NoSuchKey()
+                                 : TextAnswer("Deleted successfully.");
+      },
+      std::move(reply));
 }
 
 void OlderRoutes::Workers(const http::Request& request,
@@ -130,7 +134,8 @@ void OlderRoutes::WorkerKeys(const http::Request& request,
     page.function = map->slot_function;
     page.begin = {{"worker", worker.name},
                   {"server", worker.node->address.ToString()}};
-    return GivePage(client_for_(request), std::move(page), std::move(reply));
+    return GivePage(client_for_(request), std::move(page),
+                    request.response_memory, std::move(reply));
   }
   reply(http::Error(404, "no_such_worker",
                     absl::StrCat("there is no worker '", name, "'"),
@@ -144,9 +149,10 @@ void OlderRoutes::Get(const http::Request& request, http::Reply reply) const {
                                      const KeyAnswer& answer) mutable {
     if (answer.code < 0) return reply(Failure(answer.code, answer.problem));
     if (answer.code == 1) return reply(NoSuchKey());
-    reply(JsonAnswer({{"key", command::ValueJson(key)},
-                      {"value", command::ValueJson(ValueOf(answer))},
-                      {"version", kv739_result_version(answer.result)}}));
+    Json json = {{"key", command::ValueJson(key)},
+                 {"value", command::ValueJson(ValueOf(answer))}};
+    AddVersion(kv739_result_version(answer.result), &json);
+    reply(JsonAnswer(json));
   });
 }
 
@@ -161,44 +167,40 @@ void OlderRoutes::Set(const http::Request& request, http::Reply reply) const {
   if (value->size() > KV739_MAX_VALUE) {
     return reply(ValueTooLong(value->size()));
   }
-  const bool conditional = body->contains("if_version");
-  uint64_t expected = 0;
-  if (conditional) {
-    const auto version = VersionOf(*body, "if_version");
-    if (!version.ok()) return reply(BadRequest(version.status()));
-    expected = *version;
+  if (!body->contains("if_version")) {
+    return WriteKey(
+        client_for_(request), request, {*key, *value},
+        [key = *key](const kv739_result* result) {
+          return SetResponse(key, result);
+        },
+        std::move(reply));
   }
-  KeyClient::Done done = [key = *key, conditional, reply = std::move(reply)](
-                             const KeyAnswer& answer) mutable {
-    if (answer.code < 0) return reply(Failure(answer.code, answer.problem));
-    const uint64_t version = kv739_result_version(answer.result);
-    if (conditional && answer.code == 1) {
-      return reply(http::Error(
-          409, "version_differs",
-          version == 0 ? "the key does not exist"
-                       : absl::StrCat("the key has version ", version),
-          "read the key again and decide anew"));
-    }
-    reply(JsonAnswer({{"key", command::ValueJson(key)},
-                      {"version", version},
-                      {"existed", kv739_result_found(answer.result) != 0}}));
-  };
-  if (conditional) {
-    client_for_(request).Cas(*key, expected, *value, std::move(done));
-  } else {
-    client_for_(request).Put(*key, *value, std::move(done));
+  if (ConditionsOf(request).given()) {
+    return reply(BadRequest(absl::InvalidArgumentError(
+        "if_version cannot be combined with If-Match or If-None-Match")));
   }
+  const auto expected = VersionOf(*body, "if_version");
+  if (!expected.ok()) return reply(BadRequest(expected.status()));
+  client_for_(request).Cas(
+      *key, *expected, *value,
+      [key = *key, reply = std::move(reply)](const KeyAnswer& answer) mutable {
+        if (answer.code < 0) return reply(Failure(answer.code, answer.problem));
+        reply(answer.code == 1
+                  ? VersionDiffers(409, kv739_result_version(answer.result))
+                  : SetResponse(key, answer.result));
+      });
 }
 
 void OlderRoutes::Delete(const http::Request& request,
                          http::Reply reply) const {
   const auto key = QueryKey(request);
   if (!key.ok()) return reply(BadRequest(key.status()));
-  client_for_(request).Delete(
-      *key, [reply = std::move(reply)](const KeyAnswer& answer) mutable {
-        if (answer.code < 0) return reply(Failure(answer.code, answer.problem));
-        reply(JsonAnswer({{"existed", answer.code == 0}}));
-      });
+  WriteKey(
+      client_for_(request), request, {.key = *key},
+      [](const kv739_result* result) {
+        return JsonAnswer({{"existed", result != nullptr}});
+      },
+      std::move(reply));
 }
 
 }  // namespace kv739::gateway

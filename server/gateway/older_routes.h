@@ -30,7 +30,7 @@ class OlderRoutes {
   void Workers(const http::Request& request, http::Reply reply) const;
   void WorkerKeys(const http::Request& request, http::Reply reply) const;
 
-  // {"key", "value", "version"}
+  // {"key", "value", "version", "version_string"}
   void Get(const http::Request& request, http::Reply reply) const;
   void Set(const http::Request& request, http::Reply reply) const;
   // {"existed"}

@@ -1,6 +1,7 @@
 #include "server/gateway/request.h"
 
 #include <algorithm>
+#include <array>
 #include <utility>
 
 #include "absl/strings/ascii.h"
@@ -32,25 +33,56 @@ bool ParseDigits(absl::string_view text, uint64_t* number) {
          absl::SimpleAtoi(text, number);
 }
 
-// Of brackets and braces outside of strings. Each level costs the parser an
-// allocation, so a body of brackets alone would hold up all clients.
-bool IsDeep(absl::string_view json) {
-  constexpr int kMaxDepth = 16;  // nothing here asks for more than 4
-  int depth = 0;
+// Bounds the work of the parser, which allocates for every value and compares
+// each field of an object with all before it. Does not validate.
+absl::Status CheckShape(absl::string_view json) {
+  // Valid requests have at most 4 levels, 4 fields and about 4000 values.
+  constexpr size_t kMaxDepth = 16;
+  constexpr int kMaxFields = 16;
+  constexpr int kMaxValues = 16'384;
+  std::array<int, kMaxDepth + 1> fields = {};  // of each open object
+  size_t depth = 0;
+  int values = 1;
   bool quoted = false;
   for (size_t i = 0; i < json.size(); ++i) {
     const char c = json[i];
-    if (quoted && c == '\\') {
-      ++i;
-    } else if (c == '"') {
+    if (c == '"') {
       quoted = !quoted;
-    } else if (!quoted && (c == '[' || c == '{')) {
-      if (++depth > kMaxDepth) return true;
-    } else if (!quoted && (c == ']' || c == '}')) {
-      --depth;
+    } else if (quoted) {
+      if (c == '\\') ++i;
+    } else if (c == '[' || c == '{') {
+      if (++depth > kMaxDepth) {
+        return Wrong("the JSON of the body is nested too deeply");
+      }
+      fields[depth] = 0;
+    } else if (c == ']' || c == '}') {
+      if (depth > 0) --depth;
+    } else if (c == ':' && ++fields[depth] > kMaxFields) {
+      return Wrong(absl::StrCat("an object in the body has more than ",
+                                kMaxFields, " fields"));
+    } else if (c == ',' && ++values > kMaxValues) {
+      return Wrong(
+          absl::StrCat("the body has more than ", kMaxValues,
+                       " JSON values; split it into several requests"));
     }
   }
-  return false;
+  return absl::OkStatus();
+}
+
+VersionMatch ParseVersionMatch(const std::string* header, bool weak_matches) {
+  VersionMatch match;
+  if (header == nullptr) return match;
+  match.given = true;
+  for (absl::string_view tag : absl::StrSplit(*header, ',')) {
+    tag = absl::StripAsciiWhitespace(tag);
+    if (tag == "*") match.any = true;
+    if (weak_matches) absl::ConsumePrefix(&tag, "W/");
+    // People forget the quotes.
+    if (absl::ConsumePrefix(&tag, "\"")) absl::ConsumeSuffix(&tag, "\"");
+    uint64_t version = 0;
+    if (ParseDigits(tag, &version)) match.versions.push_back(version);
+  }
+  return match;
 }
 
 }  // namespace
@@ -147,19 +179,11 @@ bool VersionMatch::Matches(uint64_t version) const {
                                            version) != versions.end());
 }
 
-VersionMatch ParseVersionMatch(absl::string_view header) {
-  VersionMatch match;
-  match.given = !header.empty();
-  for (absl::string_view tag : absl::StrSplit(header, ',')) {
-    tag = absl::StripAsciiWhitespace(tag);
-    if (tag == "*") match.any = true;
-    absl::ConsumePrefix(&tag, "W/");
-    // People forget the quotes.
-    if (absl::ConsumePrefix(&tag, "\"")) absl::ConsumeSuffix(&tag, "\"");
-    uint64_t version = 0;
-    if (ParseDigits(tag, &version)) match.versions.push_back(version);
-  }
-  return match;
+Conditions ConditionsOf(const http::Request& request) {
+  return {ParseVersionMatch(request.FindHeader("if-match"),
+                            /*weak_matches=*/false),
+          ParseVersionMatch(request.FindHeader("if-none-match"),
+                            /*weak_matches=*/true)};
 }
 
 std::string ETag(uint64_t version) { return absl::StrCat("\"", version, "\""); }
@@ -200,7 +224,7 @@ absl::Status CheckFields(const Json& object,
     if (std::find(known.begin(), known.end(), item.key()) != known.end()) {
       continue;
     }
-    return Wrong(absl::StrCat("unknown field '", item.key(),
+    return Wrong(absl::StrCat("unknown field '", item.key().substr(0, 100),
                               "'; there are: ", absl::StrJoin(known, ", ")));
   }
   return absl::OkStatus();
@@ -208,7 +232,7 @@ absl::Status CheckFields(const Json& object,
 
 absl::StatusOr<Json> ParseObject(absl::string_view text,
                                  const std::vector<absl::string_view>& known) {
-  if (IsDeep(text)) return Wrong("the JSON of the body is nested too deeply");
+  if (absl::Status status = CheckShape(text); !status.ok()) return status;
   Json object = Json::parse(text.begin(), text.end(), nullptr,
                             /*allow_exceptions=*/false);
   if (object.is_discarded()) return Wrong("the body is not JSON");

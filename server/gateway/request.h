@@ -56,14 +56,26 @@ struct VersionMatch {
 
   bool Matches(uint64_t version) const;  // 0: the key does not exist
 };
-VersionMatch ParseVersionMatch(absl::string_view header);
+struct Conditions {
+  VersionMatch match;  // without weak tags, which never match here
+  VersionMatch none_match;
+
+  bool given() const { return match.given || none_match.given; }
+  // Whether a key that has this version may be written.
+  bool Allow(uint64_t version) const {
+    return (!match.given || match.Matches(version)) &&
+           !none_match.Matches(version);
+  }
+};
+Conditions ConditionsOf(const http::Request& request);
 std::string ETag(uint64_t version);
 
 // Where a page begins, as one word for URLs. "" is the beginning.
 std::string CursorWord(const kv739_scan_cursor& cursor);
 absl::StatusOr<kv739_scan_cursor> ParseCursor(absl::string_view word);
 
-// An object with no other fields than `known`.
+// An object with no other fields than `known`. JSON that is deeper or wider
+// than any valid request is rejected before it is parsed.
 absl::StatusOr<Json> ParseObject(absl::string_view text,
                                  const std::vector<absl::string_view>& known);
 absl::Status CheckFields(const Json& object,

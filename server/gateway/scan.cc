@@ -20,9 +20,11 @@ constexpr absl::Duration kLookFor = absl::Seconds(2);
 // Gathers pages of the servers until there is one for the client.
 class Gathering : public std::enable_shared_from_this<Gathering> {
  public:
-  Gathering(KeyClient client, PageRequest request, http::Reply reply)
+  Gathering(KeyClient client, PageRequest request,
+            std::shared_ptr<http::MemoryBudget> memory, http::Reply reply)
       : client_(std::move(client)),
         request_(std::move(request)),
+        memory_(std::move(memory)),
         reply_(std::move(reply)),
         until_(server::MonotonicTime() + kLookFor) {}
 
@@ -61,7 +63,9 @@ class Gathering : public std::enable_shared_from_this<Gathering> {
     kv739_scan_result_cursor(answer.page, &request_.cursor);
     const bool more = kv739_scan_result_more(answer.page) != 0;
     if (!more || entries_.size() >= request_.limit || bytes_ >= kMaxBytes ||
-        server::MonotonicTime() >= until_) {
+        server::MonotonicTime() >= until_ ||
+        (bytes_ > http::kUncountedBytes &&
+         !memory_->TryGrow(&lease_, bytes_))) {
       return Finish(more);
     }
     Next();
@@ -79,7 +83,7 @@ class Gathering : public std::enable_shared_from_this<Gathering> {
       entry["value"] = command::ValueJson({value, length});
       bytes_ += length;
     }
-    entry["version"] = kv739_scan_result_version(page, i);
+    AddVersion(kv739_scan_result_version(page, i), &entry);
     entries_.push_back(std::move(entry));
   }
 
@@ -87,11 +91,14 @@ class Gathering : public std::enable_shared_from_this<Gathering> {
     Json json = std::move(request_.begin);
     json["entries"] = std::move(entries_);
     json["cursor"] = more ? Json(CursorWord(request_.cursor)) : Json(nullptr);
+    lease_ = {};
     reply_(JsonAnswer(json));
   }
 
   const KeyClient client_;
   PageRequest request_;
+  const std::shared_ptr<http::MemoryBudget> memory_;
+  http::MemoryBudget::Lease lease_;  // for entries_
   http::Reply reply_;
   const absl::Time until_;
   Json entries_ = Json::array();
@@ -122,8 +129,10 @@ absl::StatusOr<PageRequest> ParsePageRequest(const http::Request& request) {
 
 }  // namespace
 
-void GivePage(const KeyClient& client, PageRequest request, http::Reply reply) {
-  std::make_shared<Gathering>(client, std::move(request), std::move(reply))
+void GivePage(const KeyClient& client, PageRequest request,
+              std::shared_ptr<http::MemoryBudget> memory, http::Reply reply) {
+  std::make_shared<Gathering>(client, std::move(request), std::move(memory),
+                              std::move(reply))
       ->Next();
 }
 
@@ -131,7 +140,7 @@ void Scan(const KeyClient& client, const http::Request& request,
           http::Reply reply) {
   auto page = ParsePageRequest(request);
   if (!page.ok()) return reply(BadRequest(page.status()));
-  GivePage(client, *std::move(page), std::move(reply));
+  GivePage(client, *std::move(page), request.response_memory, std::move(reply));
 }
 
 }  // namespace kv739::gateway

@@ -2,6 +2,7 @@
 #ifndef KV739_SERVER_GATEWAY_SCAN_H_
 #define KV739_SERVER_GATEWAY_SCAN_H_
 
+#include <memory>
 #include <string>
 #include <vector>
 
@@ -25,10 +26,12 @@ struct PageRequest {
   Json begin = Json::object();                          // of the answer
 };
 
-// Answers {"entries": [{"key", "value", "version"}], "cursor": ...}. The cursor
-// is where the next page begins, null at the end. A page ends at the limit, at
-// about 1 MiB, or when looking for more would take long.
-void GivePage(const KeyClient& client, PageRequest request, http::Reply reply);
+// Answers {"entries": [{"key", "value", "version", "version_string"}],
+// "cursor": ...}. The cursor is where the next page begins, null at the end. A
+// page ends at the limit, at about 1 MiB, when looking for more would take
+// long, or when `memory` is exhausted.
+void GivePage(const KeyClient& client, PageRequest request,
+              std::shared_ptr<http::MemoryBudget> memory, http::Reply reply);
 
 void Scan(const KeyClient& client, const http::Request& request,
           http::Reply reply);

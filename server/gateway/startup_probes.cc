@@ -35,6 +35,9 @@ void StartupProbes::Open(const std::vector<Port>& ports,
                       reply(NotReady());
                     });
     }
+    // No token is known yet, and a conditional write must get the same 503.
+    server->SetPathOptions("/livez", {.is_public = true});
+    server->SetPathOptions("/*", {.is_public = true, .obeys_conditions = true});
     if (server->Start(port.hosts, port.number).ok()) {
       servers_.push_back(std::move(server));
     }

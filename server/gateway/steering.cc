@@ -12,6 +12,7 @@
 #include "server/gateway/answer.h"
 #include "server/gateway/request.h"
 #include "server/http/error.h"
+#include "server/http/exceptions.h"
 
 namespace kv739::gateway {
 namespace {
@@ -62,7 +63,9 @@ void Steering::Run(const http::Request& request, Call call, http::Reply reply) {
                 asker = server::EncodeAsker({request.caller, request.client})] {
     const auto client = state_->Client();
     if (client == nullptr) return;
-    std::exchange(*owner, nullptr)(call(client.get(), &asker));
+    http::Response response = Failure(KV739_E_INTERNAL, "internal error");
+    http::RunCatching([&] { response = call(client.get(), &asker); });
+    std::exchange(*owner, nullptr)(std::move(response));
     --calls_;
   });
 }

@@ -17,23 +17,23 @@
 #include <boost/asio/post.hpp>
 #include <boost/asio/steady_timer.hpp>
 #include <boost/beast/core/flat_buffer.hpp>
-#include <boost/beast/http.hpp>
 
-#include "absl/strings/ascii.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/string_view.h"
 #include "kv/net/stream.h"
 #include "server/base/local_address.h"
 #include "server/http/error.h"
+#include "server/http/exceptions.h"
 #include "server/http/gzip.h"
 #include "server/http/head.h"
+#include "server/http/header_rules.h"
+#include "server/http/request_parser.h"
 
 namespace kv739::http {
 namespace {
 
 namespace asio = boost::asio;
-namespace wire = boost::beast::http;
 using ErrorCode = boost::system::error_code;
 using SteadyClock = std::chrono::steady_clock;
 
@@ -47,24 +47,36 @@ constexpr absl::string_view kContinue = "HTTP/1.1 100 Continue\r\n\r\n";
 constexpr char kHandshake = 0x16;
 // A shorter answer is one packet as it is.
 constexpr size_t kWorthGzip = 1400;
+// Compressing a longer one would hold up all other connections.
+constexpr size_t kMaxGzip = 2 << 20;
 // What is read at a time: most requests at once, and then their bodies.
 constexpr size_t kHeadRead = 4 << 10;
 constexpr size_t kBodyRead = 64 << 10;
 
-absl::string_view View(boost::beast::string_view text) {
-  return {text.data(), text.size()};
+// 503 promises that nothing took effect, which is certain only for a read.
+Response NoResponse(bool is_read, absl::string_view code,
+                    absl::string_view why) {
+  if (is_read) return Error(503, code, why, "retry later");
+  return Error(504, "outcome_unknown", why,
+               "the write may take effect, at most once; read the key to find "
+               "out");
 }
 
-// Path and query of a target, which may be a whole URL.
-std::pair<absl::string_view, absl::string_view> SplitTarget(
-    absl::string_view target) {
-  if (absl::StartsWithIgnoreCase(target, "http://")) {
-    const size_t path = target.find('/', 7);
-    target = path == absl::string_view::npos ? "/" : target.substr(path);
+// Charges a response to the budget, or replaces it by an error. A read is
+// easier to repeat than a write.
+MemoryBudget::Lease Charge(MemoryBudget* budget, bool is_read,
+                           Response* response) {
+  MemoryBudget::Lease lease;
+  const size_t bytes = response->body.size();
+  if (bytes > kUncountedBytes &&
+      !budget->TryGrow(&lease, bytes,
+                       is_read ? MemoryBudget::Priority::kNormal
+                               : MemoryBudget::Priority::kHigh)) {
+    std::string().swap(response->body);  // an assignment may keep the memory
+    *response = NoResponse(is_read, "overloaded",
+                           "too many large responses are waiting to be sent");
   }
-  const size_t mark = target.find('?');
-  if (mark == absl::string_view::npos) return {target, {}};
-  return {target.substr(0, mark), target.substr(mark + 1)};
+  return lease;
 }
 
 class BeastConnection final
@@ -108,6 +120,8 @@ class BeastConnection final
     timer_.cancel();
     ErrorCode ignored;
     socket_.close(ignored);
+    DropRequest();
+    response_lease_ = {};
     if (auto on_closed = std::exchange(on_closed_, nullptr)) on_closed(this);
   }
 
@@ -122,12 +136,34 @@ class BeastConnection final
   }
 
  private:
+  // Every callback of a connection runs in this.
+  void Guarded(absl::FunctionRef<void()> step) {
+    if (state_ != State::kClosed && !RunCatching(step)) Close();
+  }
+
+  // A completion handler that keeps the connection alive and calls `step`.
+  template <typename... Arguments>
+  auto Then(void (BeastConnection::*step)(Arguments...)) {
+    return [self = shared_from_this(), step](Arguments... arguments) {
+      self->Guarded([&] { (self.get()->*step)(arguments...); });
+    };
+  }
+
   void Enter(State state, absl::Duration at_most) {
     state_ = state;
     since_ = SteadyClock::now();
     late_ = false;
     ++turn_;
+    stall_check_ = SteadyClock::time_point::max();
     SetDeadline(since_ + absl::ToChronoNanoseconds(at_most));
+  }
+
+  // The connection holds memory of `budget` and waits for its client.
+  void WatchForStall(const MemoryBudget& budget) {
+    denials_seen_ = budget.denials();
+    stall_check_ = SteadyClock::now() +
+                   absl::ToChronoNanoseconds(parts_.limits->stall_time);
+    if (stall_check_ < wakes_at_) Wake(stall_check_);
   }
 
   // Deadlines come four to a request, and hardly any of them passes. So a timer
@@ -142,18 +178,34 @@ class BeastConnection final
     timer_.expires_at(at);
     timer_.async_wait([weak = weak_from_this()](const ErrorCode& error) {
       const auto self = weak.lock();
-      if (error || self == nullptr || self->state_ == State::kClosed) return;
-      self->wakes_at_ = SteadyClock::time_point::max();
-      if (SteadyClock::now() < self->deadline_) {
-        return self->Wake(self->deadline_);
-      }
-      self->OnLate();
+      if (!error && self != nullptr) self->Guarded([&] { self->OnTimer(); });
     });
+  }
+
+  void OnTimer() {
+    wakes_at_ = SteadyClock::time_point::max();
+    const SteadyClock::time_point now = SteadyClock::now();
+    if (now >= deadline_) return OnLate();
+    if (now >= stall_check_) {
+      const MemoryBudget& budget = state_ == State::kReceiving
+                                       ? *parts_.request_memory
+                                       : *parts_.response_memory;
+      if (budget.has_waiters() || budget.denials() != denials_seen_) {
+        return OnLate();
+      }
+      WatchForStall(budget);
+    }
+    Wake(std::min(deadline_, stall_check_));
   }
 
   void OnLate() {
     switch (state_) {
       case State::kReceiving: {
+        if (memory_ticket_ != 0) {
+          return Reject(Error(503, "overloaded",
+                              "too many large requests are being received",
+                              "nothing took effect; retry later"));
+        }
         late_ = true;
         ErrorCode ignored;
         socket_.cancel(ignored);  // the read ends, see Fail()
@@ -161,8 +213,8 @@ class BeastConnection final
                            absl::ToChronoNanoseconds(kCancelAgain));
       }
       case State::kAnswering: {
-        return Send(Error(503, "no_answer", "there was no answer in time",
-                          "ask again later; a write may have been done"));
+        return Send(
+            NoResponse(is_read_, "no_answer", "there was no answer in time"));
       }
       case State::kIdle:
       case State::kSending:
@@ -173,16 +225,14 @@ class BeastConnection final
   }
 
   void AwaitRequest() {
-    parser_.emplace();
-    parser_->header_limit(parts_.limits->head_bytes);
-    parser_->body_limit(parts_.limits->body_bytes);
+    parser_.emplace(parts_.limits);
     keep_ = false;
     head_only_ = false;
+    http_1_0_ = false;
     if (buffer_.size() > 0) {
       // The next one has come with the last. Not here: many may have.
       Enter(State::kReceiving, parts_.limits->head_time);
-      return asio::post(*parts_.context,
-                        [self = shared_from_this()] { self->Parse(); });
+      return asio::post(*parts_.context, Then(&BeastConnection::Parse));
     }
     if (buffer_.capacity() > kHeadRead) buffer_.shrink_to_fit();
     Enter(State::kIdle, parts_.limits->idle_time);
@@ -192,24 +242,16 @@ class BeastConnection final
   void AwaitMore() {
     if (parts_.access->tls() == nullptr) {
       // One call of the kernel less than to wait first.
-      return socket_.async_read_some(
-          Room(),
-          [self = shared_from_this()](const ErrorCode& error, size_t size) {
-            if (self->state_ == State::kClosed) return;
-            self->Receiving();
-            self->OnRead(error, size);
-          });
+      return socket_.async_read_some(Room(), Then(&BeastConnection::OnRead));
     }
     if (stream_.HasMore()) {
-      return asio::post(*parts_.context,
-                        [self = shared_from_this()] { self->Read(); });
+      return asio::post(*parts_.context, Then(&BeastConnection::Read));
     }
     socket_.async_wait(asio::socket_base::wait_read,
-                       [self = shared_from_this()](const ErrorCode& error) {
-                         if (error) return self->Fail(error);
-                         self->Read();
-                       });
+                       Then(&BeastConnection::OnReady));
   }
+
+  void OnReady(ErrorCode error) { error ? Fail(error) : Read(); }
 
   // Looks for TLS before the first request, and does its handshake. False while
   // no request can be read.
@@ -243,10 +285,7 @@ class BeastConnection final
         return false;
       case Stream::Handshake::kWrites:
         socket_.async_wait(asio::socket_base::wait_write,
-                           [self = shared_from_this()](const ErrorCode& error) {
-                             if (error) return self->Fail(error);
-                             self->Read();
-                           });
+                           Then(&BeastConnection::OnReady));
         return false;
       case Stream::Handshake::kFailed:
         if (absl::IsUnauthenticated(stream_.status())) {
@@ -263,7 +302,6 @@ class BeastConnection final
   }
 
   void Read() {
-    if (state_ == State::kClosed) return;
     Receiving();
     if ((new_ || in_handshake_) && !Secure()) return;
     const auto room = Room();
@@ -278,7 +316,8 @@ class BeastConnection final
 
   // For the next bytes.
   asio::mutable_buffer Room() {
-    return buffer_.prepare(parser_->is_header_done() ? kBodyRead : kHeadRead);
+    if (request_lease_.bytes() > 0) return buffer_.prepare(kBodyRead);
+    return buffer_.prepare(parser_->has_head() ? kUncountedBytes : kHeadRead);
   }
 
   void Receiving() {
@@ -287,51 +326,75 @@ class BeastConnection final
   }
 
   void OnRead(ErrorCode error, size_t size) {
+    Receiving();
     buffer_.commit(size);
-    if (error == asio::error::eof) {
-      error = wire::error::end_of_stream;
-      if (parser_->got_some()) parser_->put_eof(error);
-    }
     if (error) return Fail(error);
     Parse();
   }
 
   // Goes as far as what has come allows.
   void Parse() {
-    if (state_ == State::kClosed) return;
     while (buffer_.size() > 0) {
-      const bool had_head = parser_->is_header_done();
-      ErrorCode error;
-      buffer_.consume(parser_->put(buffer_.data(), error));
-      if (error == wire::error::need_more) break;
-      if (error) return Fail(error);
-      if (!had_head && parser_->is_header_done()) return OnHead();
-      if (parser_->is_done()) return OnBody();
+      const bool had_head = parser_->has_head();
+      if (had_head && !ReserveBody()) return;
+      RequestParser::Step step = parser_->Parse(
+          {static_cast<const char*>(buffer_.data().data()), buffer_.size()});
+      buffer_.consume(step.consumed);
+      if (step.error) return Reject(*std::move(step.error));
+      if (step.needs_more) break;
+      if (!had_head && parser_->has_head()) return OnHead();
+      if (parser_->done()) return Handle();
     }
     AwaitMore();
   }
 
+  // False: nothing is read until there is memory for the body.
+  bool ReserveBody() {
+    const size_t bytes = parser_->BytesToReserve();
+    if (bytes <= request_lease_.bytes()) return true;
+    MemoryBudget& budget = *parts_.request_memory;
+    if (budget.TryGrow(&request_lease_, bytes)) {
+      WatchForStall(budget);
+      return true;
+    }
+    memory_ticket_ =
+        budget.Wait(bytes, [weak = weak_from_this(), worker = parts_.worker,
+                            turn = turn_](MemoryBudget::Lease lease) {
+          worker->Post([weak, turn, lease = std::move(lease)]() mutable {
+            const auto self = weak.lock();
+            if (self == nullptr || self->turn_ != turn) return;  // late
+            self->Guarded([&] { self->OnMemory(std::move(lease)); });
+          });
+        });
+    return false;
+  }
+
+  void OnMemory(MemoryBudget::Lease lease) {
+    memory_ticket_ = 0;
+    request_lease_ = std::move(lease);
+    WatchForStall(*parts_.request_memory);
+    Parse();
+  }
+
   void OnHead() {
-    const auto& head = parser_->get();
-    const auto [path, query] = SplitTarget(View(head.target()));
-    head_only_ = head.method() == wire::verb::head;
+    request_ = {};
+    parser_->ReadHead(&request_);
+    head_only_ = parser_->is_head_request();
+    http_1_0_ = parser_->http_1_0();
+    is_read_ = request_.IsRead();
     // A body that nobody reads would be taken for the next request.
-    keep_ = head.keep_alive() && parser_->is_done();
-    Router::Match match = parts_.router->Find(View(head.method_string()), path);
+    keep_ = parser_->keep_alive() && parser_->done();
+    Router::Match match = parts_.router->Find(request_.method, request_.path);
     if (match.handler == nullptr) return Send(std::move(match.refusal));
     handler_ = match.handler;
-    request_ = {};
-    request_.method = head_only_ ? "GET" : std::string(head.method_string());
-    request_.path = std::string(path);
-    request_.query = std::string(query);
-    accepts_gzip_ = AcceptsGzip(View(head[wire::field::accept_encoding]));
+    accepts_gzip_ = AcceptsGzip(request_.Header("accept-encoding"));
     request_.accepts_gzip = accepts_gzip_;
     request_.client = client_;
     request_.local = local_;
+    request_.response_memory = parts_.response_memory;
     request_.caller = stream_.principal();
-    const absl::string_view authorization =
-        View(head[wire::field::authorization]);
-    if (!authorization.empty()) {
+    const absl::string_view authorization = request_.Header("authorization");
+    if (!authorization.empty() && !match.options.is_public) {
       absl::StatusOr<server::Caller> caller =
           parts_.access->OfHeader(authorization);
       if (!caller.ok()) {
@@ -341,15 +404,12 @@ class BeastConnection final
       }
       if (*caller != nullptr) request_.caller = *std::move(caller);
     }
-    for (const auto& field : head) {
-      request_.headers.emplace_back(
-          absl::AsciiStrToLower(View(field.name_string())),
-          std::string(View(field.value())));
+    if (auto error = RejectHeaders(request_, match.options)) {
+      return Send(*std::move(error));
     }
-    if (parser_->is_done()) return Handle();
+    if (parser_->done()) return Handle();
     Enter(State::kReceiving, parts_.limits->request_time);
-    if (!absl::EqualsIgnoreCase(View(head[wire::field::expect]),
-                                "100-continue")) {
+    if (!absl::EqualsIgnoreCase(request_.Header("expect"), "100-continue")) {
       return Parse();
     }
     // Who has just sent a head takes as much.
@@ -360,71 +420,72 @@ class BeastConnection final
     Parse();
   }
 
-  void OnBody() {
-    keep_ = parser_->get().keep_alive();
-    Handle();
+  void Handle() {
+    keep_ = parser_->keep_alive();
+    request_.body = parser_->TakeBody();
+    parser_.reset();
+    Enter(State::kAnswering, parts_.limits->answer_time);
+    (*handler_)(std::move(request_), MakeReply());
   }
 
-  void Handle() {
-    request_.body = std::move(parser_->get().body());
-    Enter(State::kAnswering, parts_.limits->answer_time);
-    (*handler_)(
-        std::move(request_), [weak = weak_from_this(), worker = parts_.worker,
-                              turn = turn_](Response response) {
-          worker->Post([weak, turn, response = std::move(response)]() mutable {
-            const auto self = weak.lock();
-            if (self == nullptr || self->turn_ != turn) return;  // late
-            self->Send(std::move(response));
-          });
-        });
+  // The response is charged at once: many may wait for this thread.
+  Reply MakeReply() {
+    return [weak = weak_from_this(), worker = parts_.worker,
+            budget = parts_.response_memory, is_read = is_read_,
+            turn = turn_](Response response) {
+      MemoryBudget::Lease lease = Charge(budget.get(), is_read, &response);
+      worker->Post([weak, turn, lease = std::move(lease),
+                    response = std::move(response)]() mutable {
+        const auto self = weak.lock();
+        if (self == nullptr || self->turn_ != turn) return;  // late
+        self->Guarded(
+            [&] { self->Send(std::move(response), std::move(lease)); });
+      });
+    };
   }
 
   // A request could not be read to its end.
   void Fail(const ErrorCode& error) {
-    if (state_ == State::kClosed) return;
     if (in_handshake_) return Close();  // he could not read an answer
-    Response response;
     if (late_) {
-      response = Error(408, "too_slow", "the request took too long to come",
-                       "ask again");
-    } else if (error == wire::error::header_limit) {
-      response = Error(431, "head_too_long",
-                       absl::StrCat("request line and headers are longer than ",
-                                    parts_.limits->head_bytes, " bytes"),
-                       "send fewer headers or a shorter path");
-    } else if (error == wire::error::body_limit) {
-      response = Error(413, "body_too_long",
-                       absl::StrCat("the body is longer than ",
-                                    parts_.limits->body_bytes, " bytes"),
-                       "send it in several parts");
-    } else if (error != wire::error::end_of_stream &&
-               error.category() ==
-                   make_error_code(wire::error::end_of_stream).category()) {
-      response = Error(400, "no_request",
-                       absl::StrCat("not a request: ", error.message()),
-                       "speak HTTP/1.1");
-    } else {
-      return Close();  // the client has gone
+      return Reject(Error(408, "too_slow", "the request took too long to come",
+                          "ask again"));
     }
+    if (error == asio::error::eof && parser_->started()) {
+      return Reject(Malformed("it is incomplete"));
+    }
+    Close();  // the client has gone
+  }
+
+  // Sends the last response of this connection.
+  void Reject(Response response) {
     keep_ = false;
     Send(std::move(response));
   }
 
-  void Send(Response response) {
+  void DropRequest() {
+    parser_.reset();
+    if (memory_ticket_ != 0) {
+      parts_.request_memory->Cancel(std::exchange(memory_ticket_, 0));
+    }
+    request_lease_ = {};
+  }
+
+  void Send(Response response, MemoryBudget::Lease lease = {}) {
     Enter(State::kSending, parts_.limits->send_time);
+    DropRequest();
+    response_lease_ = std::move(lease);
+    if (response_lease_.bytes() > 0) WatchForStall(*parts_.response_memory);
     if (finishing_) keep_ = false;
     Compress(&response);
-    const bool old =
-        parser_ && parser_->is_header_done() && parser_->get().version() < 11;
-    head_ = HeadOf(response, {.http_1_0 = old, .keep = keep_});
-    body_ = head_only_ ? std::string() : std::move(response.body);
+    head_ = HeadOf(response, {.http_1_0 = http_1_0_, .keep = keep_});
+    if (!head_only_) body_ = std::move(response.body);
     sent_ = 0;
     SendRest();
   }
 
   // Most answers fit into the socket as they are.
   void SendRest() {
-    if (state_ == State::kClosed) return;
     const size_t of_head = std::min(sent_, head_.size());
     const size_t of_body = sent_ - of_head;
     const std::array<iovec, 2> parts = {
@@ -437,25 +498,25 @@ class BeastConnection final
     if (n > 0) sent_ += static_cast<size_t>(n);
     if (sent_ == head_.size() + body_.size()) return OnSent({});
     socket_.async_wait(asio::socket_base::wait_write,
-                       [self = shared_from_this()](const ErrorCode& error) {
-                         if (error) return self->OnSent(error);
-                         self->SendRest();
-                       });
+                       Then(&BeastConnection::OnWritable));
   }
+
+  void OnWritable(ErrorCode error) { error ? OnSent(error) : SendRest(); }
 
   void Compress(Response* response) const {
     if (!response->compressible || !response->content_encoding.empty()) return;
     response->headers.emplace_back("Vary", "Accept-Encoding");
-    if (!accepts_gzip_ || response->body.size() < kWorthGzip) return;
+    const size_t size = response->body.size();
+    if (!accepts_gzip_ || size < kWorthGzip || size > kMaxGzip) return;
     std::string zipped = Gzip(response->body);
-    if (zipped.empty() || zipped.size() >= response->body.size()) return;
+    if (zipped.empty() || zipped.size() >= size) return;
     response->body = std::move(zipped);
     response->content_encoding = "gzip";
   }
 
   void OnSent(const ErrorCode& error) {
-    if (state_ == State::kClosed) return;
-    body_ = {};
+    std::string().swap(body_);  // an assignment would keep the memory
+    response_lease_ = {};
     if (error) return Close();
     if (keep_ && !finishing_) return AwaitRequest();
     stream_.EndWrites();
@@ -464,12 +525,12 @@ class BeastConnection final
   }
 
   void Drain() {
-    socket_.async_read_some(
-        asio::buffer(scrap_),
-        [self = shared_from_this()](const ErrorCode& error, size_t) {
-          if (error) return self->Close();
-          self->Drain();
-        });
+    socket_.async_read_some(asio::buffer(scrap_),
+                            Then(&BeastConnection::OnDrained));
+  }
+
+  void OnDrained(ErrorCode error, size_t /*size*/) {
+    error ? Close() : Drain();
   }
 
   const ConnectionParts parts_;
@@ -490,10 +551,12 @@ class BeastConnection final
   bool late_ = false;  // the deadline has ended the read under way
 
   boost::beast::flat_buffer buffer_;
-  std::optional<wire::request_parser<wire::string_body>> parser_;
+  std::optional<RequestParser> parser_;  // until the request is complete
   Request request_;
   const Handler* handler_ = nullptr;
   bool head_only_ = false;
+  bool http_1_0_ = false;
+  bool is_read_ = false;
   bool accepts_gzip_ = false;
   bool keep_ = false;       // the connection, for another request
   bool finishing_ = false;  // the server takes no more
@@ -501,6 +564,12 @@ class BeastConnection final
   std::string body_;
   size_t sent_ = 0;  // of both
   std::array<char, 4096> scrap_;
+
+  MemoryBudget::Lease request_lease_;  // until the handler has replied
+  MemoryBudget::Lease response_lease_;
+  MemoryBudget::Ticket memory_ticket_ = 0;  // not 0: waits for request_lease_
+  SteadyClock::time_point stall_check_ = SteadyClock::time_point::max();
+  uint64_t denials_seen_ = 0;
 };
 
 }  // namespace

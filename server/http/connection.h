@@ -1,5 +1,6 @@
 // One client's connection: reads requests, has them handled one after the other
-// and sends the answers, within the limits.
+// and sends the answers, within the limits. An exception, of the parser or of a
+// handler, closes this connection only.
 //
 // Threads: the one that runs the context.
 #ifndef KV739_SERVER_HTTP_CONNECTION_H_
@@ -11,6 +12,7 @@
 #include "absl/time/time.h"
 #include "server/base/access.h"
 #include "server/http/limits.h"
+#include "server/http/memory_budget.h"
 #include "server/http/router.h"
 #include "server/http/worker.h"
 
@@ -26,6 +28,9 @@ struct ConnectionParts {
   std::shared_ptr<Worker> worker;
   const Router* router = nullptr;
   const Limits* limits = nullptr;
+  // Shared by all connections of a server.
+  std::shared_ptr<MemoryBudget> request_memory;
+  std::shared_ptr<MemoryBudget> response_memory;
   std::shared_ptr<const server::Access> access =
       std::make_shared<server::Access>();
 };

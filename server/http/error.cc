@@ -19,6 +19,11 @@ Response Error(int status, absl::string_view code, absl::string_view message,
   if (status == 429 || status == 503) {
     response.headers.emplace_back("Retry-After", "1");
   }
+  if (status == 401) {
+    // Browsers then prompt for a name, which is ignored, and the token.
+    response.headers.emplace_back("WWW-Authenticate", "Basic realm=\"kv739\"");
+    response.headers.emplace_back("WWW-Authenticate", "Bearer realm=\"kv739\"");
+  }
   return response;
 }
 

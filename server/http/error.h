@@ -10,6 +10,7 @@ namespace kv739::http {
 
 // {"code": ..., "message": ..., "next": ...}. Bytes that are no text are
 // replaced. One of 429 or 503 tells the client to come again in a second.
+// A 401 names the ways to authenticate.
 Response Error(int status, absl::string_view code, absl::string_view message,
                absl::string_view next);
 

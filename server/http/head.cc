@@ -1,5 +1,6 @@
 #include "server/http/head.h"
 
+#include <ctime>
 #include <utility>
 
 // After <utility>, which it forgets.
@@ -7,8 +8,25 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/string_view.h"
+#include "absl/time/time.h"
 
 namespace kv739::http {
+namespace {
+
+// Formatted once a second.
+absl::string_view CurrentDate() {
+  thread_local time_t formatted = -1;
+  thread_local std::string text;
+  const time_t now = time(nullptr);
+  if (std::exchange(formatted, now) != now) {
+    // The names are English, since the server never sets a locale.
+    text = absl::FormatTime("%a, %d %b %Y %H:%M:%S GMT", absl::FromTimeT(now),
+                            absl::UTCTimeZone());
+  }
+  return text;
+}
+
+}  // namespace
 
 std::string HeadOf(const Response& response, const HeadOptions& options) {
   const auto reason = boost::beast::http::obsolete_reason(
@@ -19,6 +37,7 @@ std::string HeadOf(const Response& response, const HeadOptions& options) {
   const auto add = [&head](absl::string_view name, absl::string_view value) {
     absl::StrAppend(&head, name, ": ", value, "\r\n");
   };
+  add("Date", CurrentDate());
   if (!response.content_type.empty()) {
     add("Content-Type", response.content_type);
   }

@@ -3,6 +3,7 @@
 #define KV739_SERVER_HTTP_MESSAGE_H_
 
 #include <functional>
+#include <memory>
 #include <string>
 #include <utility>
 #include <vector>
@@ -10,10 +11,12 @@
 #include "absl/functional/any_invocable.h"
 #include "absl/strings/string_view.h"
 #include "server/base/access.h"
+#include "server/http/memory_budget.h"
 
 namespace kv739::http {
 
-// Names as they are sent; of a request in lower case.
+// Names as they are sent. Those of a request are in lower case and unique: the
+// lines of one name are joined with commas.
 using Headers = std::vector<std::pair<std::string, std::string>>;
 
 struct Request {
@@ -26,13 +29,22 @@ struct Request {
   std::string local;   // the address of this machine that it connected to
   server::Caller caller;
   Headers headers;
+  // For handlers that collect a large response in several steps. They release
+  // their lease before they reply.
+  std::shared_ptr<MemoryBudget> response_memory;
 
-  // The first one of that name, which is in lower case; "" when there is none.
-  absl::string_view Header(absl::string_view name) const {
+  bool IsRead() const { return method == "GET"; }
+  // `name` is in lower case. Null when there is no such header.
+  const std::string* FindHeader(absl::string_view name) const {
     for (const auto& [known, value] : headers) {
-      if (known == name) return value;
+      if (known == name) return &value;
     }
-    return "";
+    return nullptr;
+  }
+  // "" when there is none.
+  absl::string_view Header(absl::string_view name) const {
+    const std::string* const value = FindHeader(name);
+    return value == nullptr ? absl::string_view() : *value;
   }
 };
 

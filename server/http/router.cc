@@ -16,22 +16,28 @@ absl::string_view WithoutSlash(absl::string_view path) {
 
 }  // namespace
 
-void Router::Add(const std::string& method, const std::string& path,
-                 Handler handler) {
-  if (absl::EndsWith(path, "/*")) {
-    beginnings_[path.substr(0, path.size() - 1)][method] = std::move(handler);
-  } else {
-    paths_[std::string(WithoutSlash(path))][method] = std::move(handler);
-  }
+Router::Path& Router::AddPath(const std::string& path) {
+  return absl::EndsWith(path, "/*")
+             ? beginnings_[path.substr(0, path.size() - 1)]
+             : paths_[std::string(WithoutSlash(path))];
 }
 
-const Router::Methods* Router::FindPath(absl::string_view path) const {
+void Router::Add(const std::string& method, const std::string& path,
+                 Handler handler) {
+  AddPath(path).methods[method] = std::move(handler);
+}
+
+void Router::SetOptions(const std::string& path, const PathOptions& options) {
+  AddPath(path).options = options;
+}
+
+const Router::Path* Router::FindPath(absl::string_view path) const {
   const auto whole = paths_.find(WithoutSlash(path));
   if (whole != paths_.end()) return &whole->second;
   // There are few of them. Of two that match, the longer one stands behind.
-  const Methods* longest = nullptr;
-  for (const auto& [beginning, methods] : beginnings_) {
-    if (absl::StartsWith(path, beginning)) longest = &methods;
+  const Path* longest = nullptr;
+  for (const auto& [beginning, known] : beginnings_) {
+    if (absl::StartsWith(path, beginning)) longest = &known;
   }
   return longest;
 }
@@ -39,20 +45,21 @@ const Router::Methods* Router::FindPath(absl::string_view path) const {
 Router::Match Router::Find(absl::string_view method,
                            absl::string_view path) const {
   Match match;
-  const Methods* const methods = FindPath(path);
-  if (methods == nullptr) {
+  const Path* const found = FindPath(path);
+  if (found == nullptr) {
     match.refusal = Error(404, "no_such_path", "there is nothing at this path",
                           "see /openapi.json for the paths that there are");
     return match;
   }
   const auto handler =
-      methods->find(std::string(method == "HEAD" ? "GET" : method));
-  if (handler != methods->end()) {
+      found->methods.find(std::string(method == "HEAD" ? "GET" : method));
+  if (handler != found->methods.end()) {
     match.handler = &handler->second;
+    match.options = found->options;
     return match;
   }
   std::string allowed;
-  for (const auto& [name, unused] : *methods) {
+  for (const auto& [name, unused] : found->methods) {
     absl::StrAppend(&allowed, allowed.empty() ? "" : ", ", name,
                     name == "GET" ? ", HEAD" : "");
   }

@@ -11,27 +11,41 @@
 
 namespace kv739::http {
 
+struct PathOptions {
+  // Credentials are not looked at, so wrong ones do not keep anybody out.
+  bool is_public = false;
+  // Writes obey If-Match and If-None-Match. Elsewhere they are rejected.
+  bool obeys_conditions = false;
+};
+
 class Router {
  public:
   // A path is matched whole; a slash at its end does not count. One that ends
   // in
   // "/*" matches all that begin so, unless another one matches more of them.
   void Add(const std::string& method, const std::string& path, Handler handler);
+  // For all methods of a path, written as for Add().
+  void SetOptions(const std::string& path, const PathOptions& options);
 
   struct Match {
     const Handler* handler = nullptr;  // null: refuse with `refusal`
     Response refusal;                  // 404, or 405 with what is allowed
+    PathOptions options;
   };
   // HEAD goes to the handler of GET.
   Match Find(absl::string_view method, absl::string_view path) const;
 
  private:
-  using Methods = std::map<std::string, Handler>;
+  struct Path {
+    std::map<std::string, Handler> methods;
+    PathOptions options;
+  };
 
-  const Methods* FindPath(absl::string_view path) const;
+  Path& AddPath(const std::string& path);
+  const Path* FindPath(absl::string_view path) const;
 
-  std::map<std::string, Methods, std::less<>> paths_;
-  std::map<std::string, Methods> beginnings_;  // each with its slash at the end
+  std::map<std::string, Path, std::less<>> paths_;
+  std::map<std::string, Path> beginnings_;  // each with its slash at the end
 };
 
 }  // namespace kv739::http

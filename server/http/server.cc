@@ -25,6 +25,7 @@
 #include "absl/strings/str_cat.h"
 #include "server/http/connection.h"
 #include "server/http/error.h"
+#include "server/http/exceptions.h"
 #include "server/http/router.h"
 
 namespace kv739::http {
@@ -145,7 +146,14 @@ class Server::Impl {
   }
 
  private:
+  // Connections catch their own exceptions. These are of posted tasks, whose
+  // requests time out.
   void Run() {
+    while (!RunCatching([this] { RunTurns(); })) {
+    }
+  }
+
+  void RunTurns() {
     while (context_.run_one() > 0) {
       for (int i = 0; i < kHandlersOfTurn && context_.poll_one() > 0; ++i) {
       }
@@ -165,7 +173,7 @@ class Server::Impl {
       const int fd = accept4(acceptor->native_handle(), nullptr, nullptr,
                              SOCK_NONBLOCK | SOCK_CLOEXEC);
       if (fd >= 0) {
-        Serve(fd);
+        RunCatching([this, fd] { Serve(fd); });
         continue;
       }
       if (errno == EAGAIN) break;
@@ -188,7 +196,8 @@ class Server::Impl {
     }
     const bool room = connections_.size() < limits_.connections;
     const auto connection =
-        Connection::Make(fd, {&context_, worker_, &router_, &limits_, access_});
+        Connection::Make(fd, {&context_, worker_, &router_, &limits_,
+                              request_memory_, response_memory_, access_});
     connections_.insert(connection);
     const auto on_closed = [this](Connection* closed) { OnClosed(closed); };
     if (room) return connection->Start(on_closed);
@@ -259,6 +268,10 @@ class Server::Impl {
 
   const Limits limits_;
   const std::shared_ptr<const server::Access> access_;
+  const std::shared_ptr<MemoryBudget> request_memory_ =
+      std::make_shared<MemoryBudget>(limits_.request_memory);
+  const std::shared_ptr<MemoryBudget> response_memory_ =
+      std::make_shared<MemoryBudget>(limits_.response_memory);
   Router router_;
   // Before all that it runs; its own tasks go last.
   asio::io_context context_{1};
@@ -284,6 +297,10 @@ void Server::SetTurnEnd(std::function<void()> end) {
 void Server::Route(const std::string& method, const std::string& path,
                    Handler handler) {
   impl_->router()->Add(method, path, std::move(handler));
+}
+void Server::SetPathOptions(const std::string& path,
+                            const PathOptions& options) {
+  impl_->router()->SetOptions(path, options);
 }
 absl::Status Server::Start(const std::vector<std::string>& hosts,
                            uint16_t port) {

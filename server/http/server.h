@@ -13,6 +13,7 @@
 #include "server/base/access.h"
 #include "server/http/limits.h"
 #include "server/http/message.h"
+#include "server/http/router.h"
 #include "server/http/worker.h"
 
 namespace kv739::http {
@@ -31,11 +32,12 @@ class Server {
 
   // For handlers; what it is given runs once Start() has returned OK.
   std::shared_ptr<Worker> worker() const;
-  // Before Start(), these two. `end` is called after each turn, in which all
+  // Before Start(), these three. `end` is called after each turn, in which all
   // requests that have come are handled.
   void SetTurnEnd(std::function<void()> end);
   void Route(const std::string& method, const std::string& path,
              Handler handler);
+  void SetPathOptions(const std::string& path, const PathOptions& options);
   // Listens on every address of the host that this machine has; "::" stands for
   // IPv4 and IPv6. Port 0 takes any free one, the same for all. Call it once.
   //   INVALID_ARGUMENT  the host is not known

@@ -1,7 +1,8 @@
 // What comes on a connection of an HTTP client: sound requests, damaged ones,
 // and other bytes, cut anywhere. Each sound request in front is answered, and
 // the answers are the same however the bytes are cut; up to the first refusal,
-// for which of several mistakes is seen first depends on it.
+// for which of several mistakes is seen first depends on it. Bodies come with a
+// length or in chunks, with extensions and trailers. Nothing may throw.
 #include <sys/socket.h>
 #include <unistd.h>
 
@@ -71,8 +72,10 @@ std::string Exchange(absl::string_view bytes, Piece piece) {
   boost::asio::io_context context;
   const auto worker = std::make_shared<InlineWorker>(&context);
   bool closed = false;
-  const auto connection =
-      http::Connection::Make(ends[0], {&context, worker, &Routes(), &limits});
+  const auto connection = http::Connection::Make(
+      ends[0], {&context, worker, &Routes(), &limits,
+                std::make_shared<http::MemoryBudget>(limits.request_memory),
+                std::make_shared<http::MemoryBudget>(limits.response_memory)});
   connection->Start([&](http::Connection*) { closed = true; });
   std::string answers;
   const auto settle = [&] {
@@ -91,11 +94,56 @@ std::string Exchange(absl::string_view bytes, Piece piece) {
     bytes.remove_prefix(static_cast<size_t>(sent));
     settle();
   }
+  // Only an exception closes a connection without a last response.
+  KV739_FUZZ_CHECK(!closed || absl::StrContains(answers, "Connection: close") ||
+                       absl::StrContains(answers, "HTTP/1.0 "),
+                   "closed without a response");
   shutdown(ends[1], SHUT_WR);
   settle();
   KV739_FUZZ_CHECK(closed, "still open after the client's end");
   close(ends[1]);
+  // Responses differ in their dates.
+  constexpr absl::string_view kDate = "\r\nDate: ";
+  constexpr size_t kDateLength = sizeof "Sun, 06 Nov 1994 08:49:37 GMT" - 1;
+  for (size_t at = 0;
+       (at = answers.find(kDate.data(), at)) != std::string::npos; ++at) {
+    if (at + kDate.size() + kDateLength <= answers.size() &&
+        answers.compare(at + kDate.size() + kDateLength - 3, 3, "GMT") == 0) {
+      answers.erase(at + kDate.size(), kDateLength);
+    }
+  }
   return answers;
+}
+
+// Usually short. Otherwise it is too long for any limit, at times also for the
+// 16 bits in which Beast keeps a length, and `valid` is cleared.
+std::string Padding(Input* in, bool* valid) {
+  const uint64_t kind = in->Below(16);
+  if (kind < 14) return std::string(1 + kind, 'p');
+  *valid = false;
+  return std::string(kind == 14 ? 200 + in->Byte() : 70'000, 'p');
+}
+
+// A few chunks, the last chunk and a trailer.
+std::string Chunked(Input* in, absl::string_view body, bool* valid) {
+  const auto extension = [&]() -> std::string {
+    const uint64_t kind = in->Below(4);
+    if (kind < 2) return "";
+    const char* const quote = kind == 2 ? "" : "\"";
+    return absl::StrCat(";e=", quote, Padding(in, valid), quote);
+  };
+  std::string text;
+  for (uint64_t left = in->Below(5); !body.empty(); --left) {
+    const size_t size = left == 0 ? body.size() : 1 + in->Below(body.size());
+    absl::StrAppend(&text, absl::Hex(size), extension(), "\r\n",
+                    body.substr(0, size), "\r\n");
+    body.remove_prefix(size);
+  }
+  absl::StrAppend(&text, "0", extension(), "\r\n");
+  for (uint64_t i = in->Below(3); i > 0; --i) {
+    absl::StrAppend(&text, "Note: ", Padding(in, valid), "\r\n");
+  }
+  return text + "\r\n";
 }
 
 absl::string_view BeforeRefusal(absl::string_view answers) {
@@ -130,9 +178,10 @@ KV739_FUZZ_TARGET(http_requests, 4000) {
     std::string request = absl::StrCat(put ? "PUT" : "GET", " /echo?", i,
                                        " HTTP/1.1\r\nHost: x\r\n");
     const absl::string_view body = put ? in.Bytes(100) : "";
-    if (put && !body.empty() && in.Bool()) {
+    bool valid = true;
+    if (put && in.Bool()) {
       absl::StrAppend(&request, "Transfer-Encoding: chunked\r\n\r\n",
-                      absl::Hex(body.size()), "\r\n", body, "\r\n0\r\n\r\n");
+                      Chunked(&in, body, &valid));
     } else {
       absl::StrAppend(&request, "Content-Length: ", body.size(), "\r\n\r\n",
                       body);
@@ -141,12 +190,16 @@ KV739_FUZZ_TARGET(http_requests, 4000) {
       Damage(&in, &request);
       damaged = true;
     }
+    damaged = damaged || !valid;
     if (!damaged) ++sound;
     stream += request;
   }
   if (in.Bool()) absl::StrAppend(&stream, in.Bytes(400));
   const std::string whole = Exchange(stream, [] { return size_t{1} << 20; });
-  const std::string cut = Exchange(stream, [&] { return in.Below(64); });
+  // Byte by byte when the input has run out, but not through long padding.
+  const std::string cut = Exchange(stream, [&, pieces = 0]() mutable {
+    return ++pieces > 2000 ? size_t{1} << 20 : in.Below(64);
+  });
   KV739_FUZZ_CHECK(BeforeRefusal(whole) == BeforeRefusal(cut),
                    "other answers when cut");
   size_t answered = 0;

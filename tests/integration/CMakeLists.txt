@@ -8,7 +8,7 @@ find_program(HAPROXY haproxy)
 set(tests
   basic_test damage_test quiet_test failover_test exactly_once_test http_test scan_test bench_test
   leader_spread_test forwarding_test languages_test console_test bad_input_test clean_stop_test
-  growth_test membership_cli_test)
+  growth_test membership_cli_test limits_test)
 # Compiled together, apart from those above: names at namespace scope must differ
 # within one of the two.
 set(second

@@ -1,5 +1,6 @@
 // HTTP for keys, as curl speaks it, at real servers.
 #include <algorithm>
+#include <array>
 #include <map>
 #include <nlohmann/json.hpp>
 #include <string>
@@ -210,6 +211,97 @@ TEST_F(HttpTest, ConditionalRequests) {
   EXPECT_EQ(Ask("PUT", target, "g", {"If-Match: *"}).status, 412);
   EXPECT_EQ(Ask("DELETE", target, "", {"If-Match: *"}).status, 412);
   EXPECT_EQ(Ask("DELETE", target, "", {"If-None-Match: \"5\""}).status, 404);
+}
+
+TEST_F(HttpTest, EveryWriteObeysOrRejectsConditions) {
+  const std::string set = R"({"key":"kept","value":"new"})";
+  const std::vector<std::array<std::string, 3>> writes = {
+      {"PUT", "/v1/kv/kept", "new"},     {"DELETE", "/v1/kv/kept", ""},
+      {"PUT", "/api/kv/kept", "new"},    {"POST", "/api/kv/kept", "new"},
+      {"DELETE", "/api/kv/kept", ""},    {"POST", "/set", set},
+      {"DELETE", "/delete?key=kept", ""}};
+  for (const auto& [method, target, body] : writes) {
+    SCOPED_TRACE(absl::StrCat(method, " ", target));
+    const std::string etag = Ask("PUT", "/v1/kv/kept", "old").header("etag");
+    for (const std::vector<std::string>& headers :
+         std::vector<std::vector<std::string>>{
+             {"If-None-Match: *"},
+             {"If-Match: \"1\""},
+             {"If-Match:"},
+             {"If-Match: W/" + etag},
+             {"If-None-Match: \"1\"", "Accept: */*",
+              "If-None-Match: " + etag}}) {
+      EXPECT_EQ(Ask(method, target, body, headers).status, 412) << headers[0];
+    }
+    for (const char* header :
+         {"Content-Range: bytes 3-5/6", "If-None-Match:"}) {
+      EXPECT_EQ(Ask(method, target, body, {header}).status, 400) << header;
+    }
+    EXPECT_EQ(Ask(method, target, body, {"If-Match: " + etag}).status / 100, 2);
+    EXPECT_NE(Ask("GET", "/v1/kv/kept").header("etag"), etag);
+  }
+  for (const auto& [method, target] :
+       {std::pair("POST", "/v1/batch"), std::pair("PUT", "/v1/balancing"),
+        std::pair("DELETE", "/v1/moves/1")}) {
+    EXPECT_EQ(Ask(method, target, "", {"If-Match: *"}).json()["code"],
+              "unsupported_header");
+  }
+}
+
+TEST_F(HttpTest, ABatchKeepsTheOrderOnEachKey) {
+  Json operations = Json::array();
+  for (int i = 0; i < 60; ++i) {
+    const std::string key = absl::StrCat("ordered/", i % 3);
+    const std::string value = absl::StrCat(i);
+    operations.push_back({{"op", "set"}, {"key", key}, {"value", value}});
+    operations.push_back({{"op", "append"}, {"key", key}, {"value", "!"}});
+    operations.push_back({{"op", "get"}, {"key", key}});
+    operations.push_back({{"op", "delete"}, {"key", key}});
+    operations.push_back({{"op", "get"}, {"key", key}});
+  }
+  Json results =
+      Ask("POST", "/v1/batch", Json{{"operations", operations}}.dump())
+          .json()["results"];
+  ASSERT_EQ(results.size(), operations.size());
+  for (int i = 0; i < 60; ++i) {
+    EXPECT_EQ(results[5 * i + 2]["value"], absl::StrCat(i, "!"));
+    EXPECT_EQ(results[5 * i + 4]["code"], "no_such_key");
+  }
+}
+
+TEST_F(HttpTest, VersionsAreStringsToo) {
+  const auto version_of = [](Json object) {
+    EXPECT_EQ(object["version_string"], object["version"].dump()) << object;
+    return object["version_string"];
+  };
+  const auto batch = [](const Json& operation) -> Json {
+    const Json body = {{"operations", Json::array({operation})}};
+    return Ask("POST", "/v1/batch", body.dump()).json()["results"][0];
+  };
+  Json write = {{"key", "exact"}, {"value", "v"}};
+  const Json first = version_of(Ask("POST", "/set", write.dump()).json());
+  EXPECT_EQ(version_of(Ask("GET", "/get?key=exact").json()), first);
+  EXPECT_EQ(
+      version_of(Ask("GET", "/v1/scan?prefix=exact").json()["entries"][0]),
+      first);
+  EXPECT_EQ(version_of(batch({{"op", "get"}, {"key", "exact"}})), first);
+  write["if_version"] = first;
+  const Json second = version_of(Ask("POST", "/set", write.dump()).json());
+  write["op"] = "put";
+  EXPECT_EQ(version_of(batch(write)), second) << "the condition is false";
+  write["if_version"] = second;
+  EXPECT_NE(version_of(batch(write)), second);
+}
+
+TEST_F(HttpTest, WrongCredentialsDoNotCloseWhatIsPublic) {
+  const std::vector<std::string> wrong = {"Authorization: Digest x"};
+  for (const char* path :
+       {"/livez", "/readyz", "/openapi.json", "/", "/console.js"}) {
+    EXPECT_NE(Ask("GET", path, "", wrong).status, 401) << path;
+  }
+  for (const char* path : {"/metrics", "/v1/kv/a"}) {
+    EXPECT_EQ(Ask("GET", path, "", wrong).status, 401) << path;
+  }
 }
 
 TEST_F(HttpTest, ScansInPages) {

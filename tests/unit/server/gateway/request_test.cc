@@ -69,16 +69,24 @@ TEST(Parameters, NothingIsLeftOutSilently) {
   EXPECT_FALSE(Parameters::Parse("a=%", {"a"}).ok());
 }
 
-TEST(VersionMatch, ReadsETags) {
-  EXPECT_FALSE(ParseVersionMatch("").given);
-  EXPECT_THAT(ParseVersionMatch("\"12\", W/\"13\",14").versions,
+TEST(Conditions, ReadETags) {
+  const auto of = [](const char* name, const std::string& value) {
+    http::Request request;
+    request.headers = {{name, value}};
+    return ConditionsOf(request);
+  };
+  EXPECT_FALSE(of("accept", "*").given());
+  const std::string list = "\"12\", W/\"13\",14";
+  EXPECT_THAT(of("if-match", list).match.versions, ElementsAre(12, 14));
+  EXPECT_THAT(of("if-none-match", list).none_match.versions,
               ElementsAre(12, 13, 14));
-  EXPECT_TRUE(ParseVersionMatch("*").Matches(1));
-  EXPECT_FALSE(ParseVersionMatch("*").Matches(0)) << "there is no such key";
-  EXPECT_TRUE(ParseVersionMatch(ETag(~uint64_t{0})).Matches(~uint64_t{0}));
-  const VersionMatch foreign = ParseVersionMatch("\"abc\", \"-1\"");
-  EXPECT_TRUE(foreign.given);
-  EXPECT_THAT(foreign.versions, IsEmpty());
+  EXPECT_TRUE(of("if-match", "*").Allow(1));
+  EXPECT_FALSE(of("if-match", "*").Allow(0)) << "there is no such key";
+  EXPECT_TRUE(of("if-match", ETag(~uint64_t{0})).Allow(~uint64_t{0}));
+  for (const char* foreign : {"\"abc\", \"-1\"", ""}) {
+    EXPECT_THAT(of("if-match", foreign).match.versions, IsEmpty());
+    EXPECT_FALSE(of("if-match", foreign).Allow(1));
+  }
 }
 
 TEST(Cursor, ComesBackAsItWas) {
@@ -124,6 +132,16 @@ TEST(Body, IsAnObjectWithKnownFields) {
               HasSubstr("too deeply"));
   EXPECT_TRUE(
       ParseObject(R"({"key":"\"[[[[[[[[[[[[[[[[[[[[["})", {"key"}).ok());
+  std::string wide = "{";
+  std::string long_list = "{\"key\":[";
+  for (int i = 0; i < 20'000; ++i) {
+    absl::StrAppend(&wide, "\"", i, "\":{},");
+    long_list += "0,";
+  }
+  EXPECT_THAT(ProblemOf(ParseObject(wide, {"key"}).status()),
+              HasSubstr("more than 16 fields"));
+  EXPECT_THAT(ProblemOf(ParseObject(long_list, {"key"}).status()),
+              HasSubstr("more than 16384 JSON values"));
   const auto odd =
       ParseObject(R"({"value":{"base64":"?"},"key":5})", {"key", "value"});
   EXPECT_FALSE(BytesOf(*odd, "value").ok());

@@ -48,6 +48,20 @@ TEST(OpenApi, DescribesEveryRouteAndNoOther) {
                                                               routes.end())));
 }
 
+TEST(OpenApi, SaysWhichRoutesNeedCredentials) {
+  const auto json = nlohmann::json::parse(kOpenApi.begin(), kOpenApi.end());
+  EXPECT_EQ(json["components"]["securitySchemes"]["bearer"]["scheme"],
+            "bearer");
+  const std::set<std::string> open = {"/livez", "/readyz", "/openapi.json"};
+  for (const auto& [path, operations] : json["paths"].items()) {
+    for (const auto& operation : operations) {
+      EXPECT_EQ(operation.contains("security"), open.contains(path)) << path;
+      EXPECT_NE(operation["responses"].contains("401"), open.contains(path))
+          << path;
+    }
+  }
+}
+
 TEST(Workers, SayWhereAKeyIs) {
   const kv::ClusterMap three = MapOf(3);
   const Placement placement =

@@ -11,6 +11,7 @@
 
 #include <algorithm>
 #include <mutex>
+#include <stdexcept>
 #include <thread>
 
 #include "absl/strings/match.h"
@@ -25,6 +26,7 @@ namespace kv739::http {
 namespace {
 
 using ::testing::AllOf;
+using ::testing::ContainsRegex;
 using ::testing::EndsWith;
 using ::testing::HasSubstr;
 using ::testing::Not;
@@ -152,11 +154,19 @@ class HttpServerTest : public ::testing::Test {
       response.body = std::move(request.body);
       reply(std::move(response));
     });
-    server_->Route("GET", "/later", [this](const Request&, Reply reply) {
-      const std::lock_guard lock(mutex_);
-      later_.push_back(std::move(reply));
-      if (later_.size() == awaited_) all_here_.Notify();
+    for (const char* method : {"GET", "POST"}) {
+      server_->Route(method, "/later", [this](const Request&, Reply reply) {
+        const std::lock_guard lock(mutex_);
+        later_.push_back(std::move(reply));
+        if (later_.size() == awaited_) all_here_.Notify();
+      });
+    }
+    server_->Route("GET", "/throw", [](const Request&, Reply) {
+      throw std::length_error("too long");
     });
+    server_->Route("GET", "/public",
+                   [](const Request&, Reply reply) { reply({}); });
+    server_->SetPathOptions("/public", {.is_public = true});
     const absl::Status status = server_->Start(host, 0);
     ASSERT_TRUE(status.ok()) << status;
   }
@@ -172,6 +182,18 @@ class HttpServerTest : public ::testing::Test {
   }
   static std::string Get(const std::string& target) {
     return absl::StrCat("GET ", target, " HTTP/1.1\r\nHost: x\r\n\r\n");
+  }
+  static std::string Post(const std::string& target, const std::string& body,
+                          const std::string& headers = "") {
+    return absl::StrCat("POST ", target, " HTTP/1.1\r\nHost: x\r\n", headers,
+                        "Content-Length: ", body.size(), "\r\n\r\n", body);
+  }
+  // All that the server sends to a client that sends only this.
+  std::string AskOnce(const std::string& bytes) const {
+    Client client = Connected();
+    client.Send(bytes);
+    client.EndSending();
+    return client.Rest();
   }
   void ExpectAlive() const {
     Client client = Connected();
@@ -215,14 +237,17 @@ TEST_F(HttpServerTest, TakesARequestInPieces) {
     client.Send(absl::string_view(&byte, 1));
   }
   EXPECT_THAT(client.Answer(), EndsWith("hello pieces"));
-  client.Send("POST /echo HTTP/1.1\r\nContent-Length: 6\r\n\r\nabc");
+  client.Send("POST /echo HTTP/1.1\r\nHost: x\r\nContent-Length: 6\r\n\r\nabc");
   client.Send("def");
   EXPECT_THAT(client.Answer(), EndsWith("\r\n\r\nabcdef"));
-  client.Send("POST /echo HTTP/1.1\r\nTransfer-Encoding: chunked\r\n\r\n3\r\n");
+  client.Send(
+      "POST /echo HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: "
+      "chunked\r\n\r\n3\r\n");
   client.Send("abc\r\n2\r\nde\r\n0\r\n\r\n");
   EXPECT_THAT(client.Answer(), EndsWith("\r\n\r\nabcde"));
   client.Send(
-      "POST /echo HTTP/1.1\r\nContent-Length: 3\r\nExpect: 100-continue"
+      "POST /echo HTTP/1.1\r\nHost: x\r\nContent-Length: 3\r\nExpect: "
+      "100-continue"
       "\r\n\r\n");
   EXPECT_EQ(client.Answer(), "HTTP/1.1 100 Continue\r\n\r\n");
   client.Send("abc");
@@ -247,7 +272,7 @@ TEST_F(HttpServerTest, AnswersWhoHasEndedItsSide) {
   old.Send("GET /hello?old HTTP/1.0\r\n\r\n");
   EXPECT_THAT(old.Rest(), EndsWith("hello old"));
   Client close = Connected();
-  close.Send("GET /hello?bye HTTP/1.1\r\nConnection: close\r\n\r\n");
+  close.Send("GET /hello?bye HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n");
   EXPECT_THAT(close.Rest(), EndsWith("hello bye"));
 }
 
@@ -266,18 +291,19 @@ TEST_F(HttpServerTest, SaysWhatIsWrong) {
   EXPECT_THAT(ask(Get("/../etc/passwd")), StartsWith("HTTP/1.1 404 "));
   EXPECT_THAT(ask(Get("/hello/")), StartsWith("HTTP/1.1 200 "));
   EXPECT_THAT(ask(Get("http://x:1/hello")), StartsWith("HTTP/1.1 200 "));
-  EXPECT_THAT(ask("POST /hello HTTP/1.1\r\n\r\n"),
+  EXPECT_THAT(ask("POST /hello HTTP/1.1\r\nHost: x\r\n\r\n"),
               AllOf(StartsWith("HTTP/1.1 405 "),
                     HasSubstr("\r\nAllow: GET, HEAD\r\n")));
   EXPECT_THAT(
-      ask("ODD /echo HTTP/1.1\r\n\r\n"),
+      ask("ODD /echo HTTP/1.1\r\nHost: x\r\n\r\n"),
       AllOf(StartsWith("HTTP/1.1 405 "), HasSubstr("\r\nAllow: POST\r\n")));
   for (const absl::string_view bad :
        {"\r\n\r\n", "GET", "GET /hello HTTP/9.9\r\n\r\n", "GET /hello\r\n\r\n",
-        "GET /hello HTTP/1.1\r\nno colon\r\n\r\n",
-        "GET /hello HTTP/1.1\r\nContent-Length: -1\r\n\r\n",
-        "POST /echo HTTP/1.1\r\nContent-Length: 9\r\n\r\nabc",
-        "POST /echo HTTP/1.1\r\nTransfer-Encoding: chunked\r\n\r\nz\r\n"}) {
+        "GET /hello HTTP/1.1\r\nHost: x\r\nno colon\r\n\r\n",
+        "GET /hello HTTP/1.1\r\nHost: x\r\nContent-Length: -1\r\n\r\n",
+        "POST /echo HTTP/1.1\r\nHost: x\r\nContent-Length: 9\r\n\r\nabc",
+        "POST /echo HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: "
+        "chunked\r\n\r\nz\r\n"}) {
     EXPECT_THAT(ask(std::string(bad)),
                 AllOf(StartsWith("HTTP/1.1 400 "), HasSubstr("not a request")))
         << bad;
@@ -286,17 +312,135 @@ TEST_F(HttpServerTest, SaysWhatIsWrong) {
       ask(Get("/" + std::string(100'000, 'a'))),
       AllOf(StartsWith("HTTP/1.1 431 "), HasSubstr("longer than 1000 bytes")));
   EXPECT_THAT(
-      ask("POST /echo HTTP/1.1\r\nContent-Length: 1001\r\n\r\n"),
+      ask("POST /echo HTTP/1.1\r\nHost: x\r\nContent-Length: 1001\r\n\r\n"),
       AllOf(StartsWith("HTTP/1.1 413 "), HasSubstr("longer than 1000 bytes")));
   // The answer arrives though the client is still sending.
-  EXPECT_THAT(ask("POST /echo HTTP/1.1\r\nContent-Length: 1000000\r\n\r\n" +
-                  std::string(1'000'000, 'x')),
-              StartsWith("HTTP/1.1 413 "));
-  EXPECT_THAT(ask("POST /echo HTTP/1.1\r\nTransfer-Encoding: chunked\r\n\r\n"
-                  "3e9\r\n" +
-                  std::string(1001, 'x')),
-              StartsWith("HTTP/1.1 413 "));
+  EXPECT_THAT(
+      ask("POST /echo HTTP/1.1\r\nHost: x\r\nContent-Length: 1000000\r\n\r\n" +
+          std::string(1'000'000, 'x')),
+      StartsWith("HTTP/1.1 413 "));
+  EXPECT_THAT(
+      ask("POST /echo HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n"
+          "3e9\r\n" +
+          std::string(1001, 'x')),
+      StartsWith("HTTP/1.1 413 "));
   ExpectAlive();
+}
+
+TEST_F(HttpServerTest, RejectsAmbiguousFraming) {
+  Start();
+  for (const char* headers :
+       {"", "Host: a\r\nHost: b\r\n", "Host: x\r\nTransfer-Encoding: gzip\r\n",
+        "Host: x\r\nTransfer-Encoding: gzip, chunked\r\n",
+        "Host: x\r\nTransfer-Encoding: gzip\r\nTransfer-Encoding: "
+        "chunked\r\n"}) {
+    EXPECT_THAT(
+        AskOnce(
+            absl::StrCat("POST /echo HTTP/1.1\r\n", headers, "\r\n0\r\n\r\n")),
+        AllOf(StartsWith("HTTP/1.1 400 "), HasSubstr("Connection: close")))
+        << headers;
+  }
+}
+
+TEST_F(HttpServerTest, BoundsChunkLinesAndTrailers) {
+  Start();
+  const std::string head =
+      "POST /echo HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n";
+  const std::string much(70'000, 'x');
+  EXPECT_THAT(AskOnce(head + "1;a=b\r\nx\r\n0\r\nNote: y\r\n\r\n"),
+              EndsWith("\r\n\r\nx"));
+  EXPECT_THAT(AskOnce(head + "0\r\nNote: " + much + "\r\n\r\n"),
+              StartsWith("HTTP/1.1 431 "));
+  EXPECT_THAT(AskOnce(head + "1;a=" + much), StartsWith("HTTP/1.1 431 "));
+  EXPECT_THAT(AskOnce(head + "0\r\nIf-Match: \"1\"\r\n\r\n"),
+              HasSubstr("if-match in a trailer"));
+}
+
+TEST_F(HttpServerTest, RejectsHeadersThatItCannotObey) {
+  Start();
+  const auto post = [&](const char* header) {
+    return AskOnce(Post("/echo", "x", absl::StrCat(header, "\r\n")));
+  };
+  for (const char* header :
+       {"If-Match: \"1\"", "If-None-Match: *", "If-Range: \"1\"",
+        "If-Unmodified-Since: Sat, 29 Oct 1994 19:43:31 GMT",
+        "Content-Range: bytes 6-6/7", "Range: bytes=1-",
+        "X-HTTP-Method-Override: DELETE", "Idempotency-Key: 1"}) {
+    EXPECT_THAT(post(header), AllOf(StartsWith("HTTP/1.1 400 "),
+                                    HasSubstr("unsupported_header")))
+        << header;
+  }
+  EXPECT_THAT(post("Content-Encoding: identity\r\nContent-Encoding: gzip"),
+              StartsWith("HTTP/1.1 415 "));
+  for (const char* harmless :
+       {"Content-Encoding: identity", "X-HTTP-Method-Override: POST"}) {
+    EXPECT_THAT(post(harmless), StartsWith("HTTP/1.1 200 ")) << harmless;
+  }
+  const std::string get = "GET /hello HTTP/1.1\r\nHost: x\r\n";
+  EXPECT_THAT(AskOnce(get + "Range: bytes=1-\r\n\r\n"), EndsWith("hello "));
+  EXPECT_THAT(AskOnce(get + "X-HTTP-Method: DELETE\r\n\r\n"),
+              StartsWith("HTTP/1.1 400 "));
+}
+
+TEST_F(HttpServerTest, AnExceptionClosesOnlyItsConnection) {
+  Start();
+  Client other = Connected();
+  Client client = Connected();
+  client.Send(Get("/throw"));
+  EXPECT_EQ(client.Rest(), "");
+  server_->worker()->Post([] { throw std::out_of_range("in a task"); });
+  other.Send(Get("/hello?still"));
+  EXPECT_THAT(other.Answer(), EndsWith("hello still"));
+}
+
+TEST_F(HttpServerTest, WrongCredentialsGetAChallengeExceptAtPublicPaths) {
+  Start();
+  const std::string rest =
+      " HTTP/1.1\r\nHost: x\r\nAuthorization: Digest x\r\n\r\n";
+  EXPECT_THAT(AskOnce("GET /hello" + rest),
+              AllOf(StartsWith("HTTP/1.1 401 "),
+                    HasSubstr("\r\nWWW-Authenticate: Basic realm="),
+                    HasSubstr("\r\nWWW-Authenticate: Bearer realm=")));
+  EXPECT_THAT(AskOnce("GET /public" + rest),
+              AllOf(StartsWith("HTTP/1.1 200 "),
+                    ContainsRegex("\r\nDate: [A-Z][a-z]{2}, [0-9]{2} [A-Z][a-z]"
+                                  "{2} [0-9]{4} [0-9:]{8} GMT\r\n")));
+}
+
+TEST_F(HttpServerTest, ALargeBodyWaitsUntilAStalledOneIsDropped) {
+  limits_.request_memory = 100'000;
+  limits_.request_time = absl::Hours(1);
+  limits_.stall_time = absl::Milliseconds(200);
+  Start();
+  const std::string body(60'000, 'x');
+  const std::string request = Post("/echo", body);
+  Client stalled = Connected();
+  stalled.Send(request.substr(0, 1000));
+  ExpectAlive();  // by now its first bytes have been read
+  Client waits = Connected();
+  waits.Send(request);
+  EXPECT_THAT(stalled.Rest(), StartsWith("HTTP/1.1 408 "));
+  EXPECT_TRUE(absl::EndsWith(waits.Answer(), body));
+}
+
+TEST_F(HttpServerTest, ResponsesShareABudget) {
+  limits_.response_memory = 20 << 20;
+  limits_.stall_time = absl::Hours(1);
+  awaited_ = 4;
+  Start();
+  std::vector<Client> clients;
+  for (const std::string& request :
+       {Get("/later"), Get("/later"), Post("/later", ""), Post("/later", "")}) {
+    clients.push_back(Connected());
+    clients.back().Send(request);
+    ExpectAlive();  // by now it has been handled
+  }
+  all_here_.WaitForNotification();
+  // More than the sockets take.
+  for (Reply& reply : later_) reply({.body = std::string(16 << 20, 'x')});
+  for (size_t i = 0; const char* status : {"200", "503", "200", "504"}) {
+    EXPECT_EQ(clients[i++].Answer().substr(9, 3), status);
+  }
 }
 
 TEST_F(HttpServerTest, BeginningsOfPathsAreRoutesToo) {
@@ -319,7 +463,7 @@ TEST_F(HttpServerTest, BeginningsOfPathsAreRoutesToo) {
     client.Send(Get(path));
     EXPECT_THAT(client.Answer(), EndsWith("\r\n\r\n" + answer));
   }
-  client.Send("PUT /k/a HTTP/1.1\r\n\r\n");
+  client.Send("PUT /k/a HTTP/1.1\r\nHost: x\r\n\r\n");
   EXPECT_THAT(client.Answer(), StartsWith("HTTP/1.1 405 "));
   client.Send(Get("/k"));
   EXPECT_THAT(client.Answer(), StartsWith("HTTP/1.1 404 "));
@@ -337,7 +481,7 @@ TEST_F(HttpServerTest, HandsHeadersOnAndGivesThem) {
   });
   ASSERT_TRUE(server_->Start("127.0.0.1", 0).ok());
   Client client = Connected();
-  client.Send("GET / HTTP/1.1\r\nIF-Match: \"7\"\r\n\r\n");
+  client.Send("GET / HTTP/1.1\r\nHost: x\r\nIF-Match: \"7\"\r\n\r\n");
   EXPECT_THAT(
       client.Answer(),
       AllOf(StartsWith("HTTP/1.1 204 "), HasSubstr("ETag: \"7\"\r\n"),
@@ -355,7 +499,8 @@ TEST_F(HttpServerTest, CompressesWhatPays) {
   ASSERT_TRUE(server_->Start("127.0.0.1", 0).ok());
   const auto ask = [&](const std::string& path, const std::string& headers) {
     Client client = Connected();
-    client.Send(absl::StrCat("GET ", path, " HTTP/1.1\r\n", headers, "\r\n"));
+    client.Send(absl::StrCat("GET ", path, " HTTP/1.1\r\nHost: x\r\n", headers,
+                             "\r\n"));
     return client.Answer();
   };
   const std::string gzip = "Accept-Encoding: gzip\r\n";
@@ -376,7 +521,7 @@ TEST_F(HttpServerTest, ASlowSenderIsToldAndHoldsUpNobody) {
   ExpectAlive();
   EXPECT_THAT(slow.Rest(), StartsWith("HTTP/1.1 408 "));
   Client body = Connected();
-  body.Send("POST /echo HTTP/1.1\r\nContent-Length: 6\r\n\r\nabc");
+  body.Send("POST /echo HTTP/1.1\r\nHost: x\r\nContent-Length: 6\r\n\r\nabc");
   EXPECT_THAT(body.Rest(), StartsWith("HTTP/1.1 408 "));
   // A byte now and then does not make a request last.
   Client drips = Connected();
@@ -385,7 +530,7 @@ TEST_F(HttpServerTest, ASlowSenderIsToldAndHoldsUpNobody) {
     EXPECT_THAT(drips.Rest(), StartsWith("HTTP/1.1 408 "));
     told.Notify();
   });
-  drips.Send("GET /hello HTTP/1.1\r\n");
+  drips.Send("GET /hello HTTP/1.1\r\nHost: x\r\n");
   do {
     drips.Send("a: b\r\n");
   } while (!told.WaitForNotificationWithTimeout(absl::Milliseconds(5)));
@@ -474,6 +619,9 @@ TEST_F(HttpServerTest, AHandlerThatDoesNotAnswerIsNotWaitedForForEver) {
   client.Send(Get("/hello"));
   EXPECT_THAT(client.Answer(), EndsWith("hello "))
       << "an answer that came late was taken for the next one";
+  client.Send(Post("/later", ""));
+  EXPECT_THAT(client.Answer(), StartsWith("HTTP/1.1 504 "))
+      << "503 promises that a write took no effect";
 }
 
 TEST_F(HttpServerTest, EndsBehindTheAnswersThatAreDue) {

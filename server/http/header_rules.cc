@@ -1,0 +1,122 @@
+#include "server/http/header_rules.h"
+
+#include <cstdint>
+
+#include "absl/strings/match.h"
+#include "absl/strings/str_cat.h"
+#include "server/http/error.h"
+
+namespace kv739::http {
+namespace {
+
+enum class Meaning : uint8_t {
+  kVersionCondition,
+  kDateCondition,
+  kOtherCondition,
+  kPartialWrite,
+  kCompressedBody,
+  kOtherMethod,
+  kAtMostOnce,
+};
+
+struct HeaderRule {
+  absl::string_view name;
+  Meaning meaning;
+};
+constexpr HeaderRule kHeaderRules[] = {
+    {"if-match", Meaning::kVersionCondition},
+    {"if-none-match", Meaning::kVersionCondition},
+    {"if-unmodified-since", Meaning::kDateCondition},
+    {"if-range", Meaning::kOtherCondition},
+    {"if", Meaning::kOtherCondition},  // WebDAV
+    {"content-range", Meaning::kPartialWrite},
+    {"range", Meaning::kPartialWrite},
+    {"x-update-range", Meaning::kPartialWrite},
+    {"upload-offset", Meaning::kPartialWrite},
+    {"content-encoding", Meaning::kCompressedBody},
+    {"x-http-method-override", Meaning::kOtherMethod},
+    {"x-http-method", Meaning::kOtherMethod},
+    {"x-method-override", Meaning::kOtherMethod},
+    {"idempotency-key", Meaning::kAtMostOnce},
+};
+
+const HeaderRule* RuleFor(absl::string_view name) {
+  for (const HeaderRule& rule : kHeaderRules) {
+    if (rule.name == name) return &rule;
+  }
+  return nullptr;
+}
+
+std::optional<Response> Apply(const HeaderRule& rule, absl::string_view value,
+                              const Request& request,
+                              const PathOptions& options) {
+  const auto reject = [&](absl::string_view why, absl::string_view next,
+                          int status = 400) {
+    return Error(status, "unsupported_header",
+                 absl::StrCat("cannot obey the header ", rule.name, ": ", why),
+                 next);
+  };
+  if (request.IsRead() && rule.meaning != Meaning::kOtherMethod) {
+    return std::nullopt;
+  }
+  constexpr absl::string_view kUseVersions =
+      "use If-Match with the key's ETag, or if_version in a batch";
+  switch (rule.meaning) {
+    case Meaning::kVersionCondition:
+      if (!options.obeys_conditions) {
+        return reject("this route does not write a single key",
+                      "remove the header; in a batch, use if_version");
+      }
+      // Probably an unset variable. It would allow every write, whereas an
+      // empty If-Match allows none.
+      if (value.empty() && rule.name == "if-none-match") {
+        return reject("it is empty", "send * or a list of ETags");
+      }
+      break;
+    case Meaning::kDateCondition:
+      // If-Match takes its place (RFC 9110, 13.1.4).
+      if (request.FindHeader("if-match") != nullptr) break;
+      return reject("there are no modification times", kUseVersions);
+    case Meaning::kOtherCondition:
+      return reject("this kind of condition is not supported", kUseVersions);
+    case Meaning::kPartialWrite:
+      return reject("partial writes are not supported", "send the whole value");
+    case Meaning::kCompressedBody: {
+      if (value.empty() || absl::EqualsIgnoreCase(value, "identity")) break;
+      Response response = reject(
+          "request bodies are not decompressed",
+          "send the body uncompressed, or remove the header to store it as is",
+          415);
+      response.headers.emplace_back("Accept-Encoding", "identity");
+      return response;
+    }
+    case Meaning::kOtherMethod:
+      if (absl::EqualsIgnoreCase(value, request.method)) break;
+      return reject("method overrides are not supported",
+                    "put the method into the request line");
+    case Meaning::kAtMostOnce:
+      return reject("a repeated request would be a second write", kUseVersions);
+  }
+  return std::nullopt;
+}
+
+}  // namespace
+
+std::optional<Response> RejectHeaders(const Request& request,
+                                      const PathOptions& options) {
+  for (const auto& [name, value] : request.headers) {
+    const HeaderRule* const rule = RuleFor(name);
+    if (rule == nullptr) continue;
+    if (auto error = Apply(*rule, value, request, options)) return error;
+  }
+  return std::nullopt;
+}
+
+std::optional<Response> RejectTrailer(absl::string_view name) {
+  if (RuleFor(name) == nullptr) return std::nullopt;
+  return Error(400, "unsupported_header",
+               absl::StrCat("cannot obey ", name, " in a trailer"),
+               "send it as a header, before the body");
+}
+
+}  // namespace kv739::http
