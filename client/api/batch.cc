@@ -1,6 +1,9 @@
-// Batches of lib739kv.h: many operations in one call, each on its own.
+// Batches of lib739kv.h: many operations in one call, each with its own
+// outcome. KeyOrder decides when each of them starts.
 #include <algorithm>
 #include <memory>
+#include <mutex>
+#include <optional>
 #include <string>
 #include <utility>
 #include <vector>
@@ -8,12 +11,11 @@
 #include "absl/strings/str_cat.h"
 #include "client/api/errors.h"
 #include "client/api/handle.h"
+#include "client/api/key_order.h"
+#include "client/wake_up.h"
 
 namespace kv739::client {
 namespace {
-
-// Operations of one batch that are under way at once.
-constexpr size_t kBatchWindow = 4096;
 
 // The batch's code: that of the first item that failed, which it names.
 int Conclude(const std::vector<Outcome>& outcomes) {
@@ -28,23 +30,77 @@ int Conclude(const std::vector<Outcome>& outcomes) {
 
 // ---- for callers that wait ----
 
-// Starts item `i` of a batch: nothing when it ended at once, as `outcome` says.
-std::shared_ptr<SyncOperation> StartItem(Client* client,
-                                         const kv739_operation& item,
-                                         Instant deadline, Outcome* outcome) {
-  Request request;
-  outcome->code = MakeItem(item, &request);
-  if (outcome->code != KV739_OK) {
-    outcome->message = kv739_last_error();
-    return nullptr;
+// The items that have ended, on their way to the thread that waits for them.
+class EndedItems {
+ public:
+  explicit EndedItems(size_t count) : outcomes(count) {
+    ended_.reserve(count);  // Add() must not fail
   }
-  auto operation = std::make_shared<SyncOperation>(std::move(request));
-  operation->deadline = deadline;
-  const int code = client->Submit(operation);
-  if (code == KV739_OK) return operation;
-  *outcome = std::move(operation->outcome);
-  outcome->code = code;
-  return nullptr;
+
+  // Any thread, after it has set outcomes[i].
+  void Add(size_t i) {
+    std::unique_lock lock(mutex_);
+    ended_.push_back(i);
+    WakeUp* const waiter = std::exchange(waiter_, nullptr);
+    lock.unlock();
+    if (waiter != nullptr) waiter->Give();
+  }
+  // Waits for one or more. Unlike a condition variable, WakeUp wakes the thread
+  // only after all responses of a message were added.
+  std::vector<size_t> Take() {
+    std::unique_lock lock(mutex_);
+    if (ended_.empty()) {
+      WakeUp added;
+      waiter_ = &added;
+      lock.unlock();
+      added.Wait();
+      lock.lock();
+    }
+    std::vector<size_t> taken = ended_;
+    ended_.clear();
+    return taken;
+  }
+
+  std::vector<Outcome> outcomes;
+
+ private:
+  std::mutex mutex_;
+  WakeUp* waiter_ = nullptr;
+  std::vector<size_t> ended_;
+};
+
+struct AwaitedItem : Operation {
+  AwaitedItem(Request r, std::shared_ptr<EndedItems> e, size_t i)
+      : Operation(std::move(r)), ended(std::move(e)), index(i) {}
+  void Finished() override {
+    ended->outcomes[index] = std::move(outcome);
+    ended->Add(index);
+  }
+  bool IsWaitedFor() const override { return true; }
+
+  const std::shared_ptr<EndedItems> ended;
+  const size_t index;
+};
+
+// Starts item `i` of a batch, which then comes to `ended` in any case.
+void StartItem(Client* client, const kv739_operation& from, size_t i,
+               Instant deadline, const KeyOrder& order,
+               const std::shared_ptr<EndedItems>& ended) {
+  Request request;
+  int code = MakeItem(from, &request);
+  const auto item = std::make_shared<AwaitedItem>(std::move(request), ended, i);
+  item->deadline = deadline;
+  if (code != KV739_OK) {
+    item->outcome.message = kv739_last_error();
+  } else if (std::optional<Outcome> cancelled = order.Cancellation(i)) {
+    item->outcome = *std::move(cancelled);
+    code = item->outcome.code;
+  } else {
+    code = client->Submit(item);
+    if (code == KV739_OK) return;
+  }
+  item->outcome.code = code;
+  item->Finished();
 }
 
 // `item(i)` is the operation number i.
@@ -59,16 +115,12 @@ int RunBatch(kv739_client* handle, Item item, bool complete, size_t count,
       return Fail(KV739_E_INVALID, "the operations or the codes are NULL");
     }
     if (results != nullptr) std::fill_n(results, count, nullptr);
-    std::vector<std::shared_ptr<SyncOperation>> open(count);
-    std::vector<Outcome> outcomes(count);
+    const auto ended = std::make_shared<EndedItems>(count);
+    KeyOrder order(count, item);
     const Instant deadline = client->DeadlineIn(timeout_ms);
     const auto collect = [&](size_t i) {
-      Outcome& outcome = outcomes[i];
-      if (open[i] != nullptr) {
-        open[i]->Wait();
-        outcome = std::move(open[i]->outcome);
-        open[i] = nullptr;
-      }
+      Outcome& outcome = ended->outcomes[i];
+      order.End(i, outcome.code);
       codes[i] = outcome.code;
       if (outcome.code < 0) return;
       if (results != nullptr) {
@@ -77,14 +129,13 @@ int RunBatch(kv739_client* handle, Item item, bool complete, size_t count,
       outcome = Outcome();  // many values are much memory
       outcome.code = KV739_OK;
     };
-    for (size_t i = 0; i < count; ++i) {
-      if (i >= kBatchWindow) collect(i - kBatchWindow);
-      open[i] = StartItem(client.get(), item(i), deadline, &outcomes[i]);
+    while (!order.done()) {
+      while (const std::optional<size_t> i = order.Next()) {
+        StartItem(client.get(), item(*i), *i, deadline, order, ended);
+      }
+      for (const size_t i : ended->Take()) collect(i);
     }
-    for (size_t i = count - std::min(count, kBatchWindow); i < count; ++i) {
-      collect(i);
-    }
-    return Conclude(outcomes);
+    return Conclude(ended->outcomes);
   });
 }
 
@@ -93,14 +144,16 @@ int RunBatch(kv739_client* handle, Item item, bool complete, size_t count,
 // Lives until its callback was called: every item that has not ended holds it.
 class AsyncBatch : public std::enable_shared_from_this<AsyncBatch> {
  public:
-  AsyncBatch(Client* client, Instant deadline, kv739_batch_callback done,
-             void* context)
-      : client_(client), deadline_(deadline), done_(done), context_(context) {}
-
   // Copies the operations. What is wrong with one is the outcome of that one.
-  void Take(const kv739_operation* operations, size_t count) {
-    requests_.resize(count);
-    outcomes_.resize(count);
+  AsyncBatch(Client* client, const kv739_operation* operations, size_t count,
+             Instant deadline, kv739_batch_callback done, void* context)
+      : client_(client),
+        deadline_(deadline),
+        done_(done),
+        context_(context),
+        requests_(count),
+        outcomes_(count),
+        order_(count, [operations](size_t i) { return operations[i]; }) {
     for (size_t i = 0; i < count; ++i) {
       outcomes_[i].code = MakeItem(operations[i], &requests_[i]);
       if (outcomes_[i].code != KV739_OK) {
@@ -110,11 +163,11 @@ class AsyncBatch : public std::enable_shared_from_this<AsyncBatch> {
   }
 
   void Run() {
+    // Once an item has started, only callbacks may use the order.
+    std::vector<size_t> first;
+    while (const std::optional<size_t> i = order_.Next()) first.push_back(*i);
     call_ = client_->BeginCall();
-    left_ = requests_.size();
-    const size_t first = std::min(left_, kBatchWindow);
-    next_ = first;
-    for (size_t i = 0; i < first; ++i) Start(i);
+    for (const size_t i : first) Start(i);
   }
 
  private:
@@ -145,8 +198,15 @@ class AsyncBatch : public std::enable_shared_from_this<AsyncBatch> {
   // Where callbacks run, so one after the other.
   void Ended(size_t i, Outcome* outcome) {
     outcomes_[i] = std::move(*outcome);
-    if (next_ < outcomes_.size()) Start(next_++);
-    if (--left_ == 0) CallBack();
+    order_.End(i, outcomes_[i].code);
+    while (const std::optional<size_t> next = order_.Next()) {
+      std::optional<Outcome> cancelled = order_.Cancellation(*next);
+      if (cancelled && outcomes_[*next].code == KV739_OK) {
+        outcomes_[*next] = *std::move(cancelled);
+      }
+      Start(*next);
+    }
+    if (order_.done()) CallBack();
   }
 
   void CallBack() {
@@ -171,8 +231,7 @@ class AsyncBatch : public std::enable_shared_from_this<AsyncBatch> {
   OpenCalls::Round call_ = 0;
   std::vector<Request> requests_;
   std::vector<Outcome> outcomes_;
-  size_t next_ = 0;  // to be started when one has ended
-  size_t left_ = 0;
+  KeyOrder order_;
 };
 
 }  // namespace
@@ -222,8 +281,8 @@ int kv739_client_batch_async(kv739_client* client,
       return Fail(KV739_E_INVALID, "there are no operations in the batch");
     }
     const auto batch = std::make_shared<AsyncBatch>(
-        own.get(), own->DeadlineIn(timeout_ms), done, context);
-    batch->Take(operations, count);
+        own.get(), operations, count, own->DeadlineIn(timeout_ms), done,
+        context);
     batch->Run();
     return KV739_OK;
   });

@@ -136,7 +136,8 @@ class Client:
         """Runs many operations side by side and waits for all.
 
         Each has its own outcome: a batch is not atomic. When some fail, the
-        BatchError that is raised has them all.
+        BatchError that is raised has them all. Operations on one key take
+        effect in their order.
         """
         return interruptible(lambda: self._batch(operations, timeout))
 

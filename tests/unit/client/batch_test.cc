@@ -5,6 +5,7 @@
 #include <atomic>
 #include <future>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "tests/unit/client/handle_fixture.h"
@@ -136,6 +137,87 @@ TEST_F(BatchTest, ALargeOneEndsWhole) {
   EXPECT_EQ(refused.codes.size(), kCount);
   EXPECT_EQ(refused.codes[0], 0);
   kv739_close(narrow);
+}
+
+// The parameter: the form with a callback, or the one that waits.
+class BatchOrderTest : public BatchTest,
+                       public ::testing::WithParamInterface<bool> {
+ protected:
+  void RunAll(const std::vector<kv739_operation>& all) {
+    if (GetParam()) {
+      ASSERT_EQ(kv739_client_batch_async(client_, all.data(), all.size(), 0,
+                                         Told::Call, &told_),
+                KV739_OK);
+      told_.done.get_future().wait();
+      return;
+    }
+    told_.codes.resize(all.size());
+    std::vector<kv739_result*> results(all.size());
+    told_.code = kv739_client_batch(client_, all.data(), all.size(), 0,
+                                    told_.codes.data(), results.data());
+    for (kv739_result* result : results) {
+      told_.values.emplace_back(kv739_result_value(result, nullptr));
+      kv739_result_free(result);
+    }
+  }
+  // Answers the first attempts on key "a" with these errors.
+  void Reject(std::vector<v1::ErrorCode> errors) {
+    cluster_.SetScript([errors = std::move(errors),
+                        next = size_t{0}](const Seen& seen) mutable {
+      return seen.key == "a" && next < errors.size()
+                 ? testing::ErrorReaction(errors[next++])
+                 : Reaction{};
+    });
+  }
+
+  Told told_;
+};
+INSTANTIATE_TEST_SUITE_P(, BatchOrderTest, ::testing::Bool());
+
+TEST_P(BatchOrderTest, ARetriedWriteIsNotOvertaken) {
+  Reject({v1::OVERLOADED});
+  RunAll({{KV739_PUT, Slice(a_), Slice(b_), 0},
+          {KV739_GET, Slice(a_), {}, 0},
+          {KV739_GET, Slice(a_), {}, 0},
+          {99, Slice(a_), {}, 0},
+          {KV739_APPEND, Slice(a_), Slice(c_), 0},
+          {KV739_DELETE, Slice(a_), {}, 0},
+          {KV739_GET, Slice(a_), {}, 0}});
+  EXPECT_THAT(told_.codes, ElementsAre(0, 0, 0, KV739_E_INVALID, 0, 0, 1));
+  EXPECT_THAT(told_.values, ElementsAre("old", "b", "b", "", "b", "bc", ""));
+}
+
+TEST_P(BatchOrderTest, ARetriedReadIsNotOvertaken) {
+  Reject({v1::OVERLOADED});
+  RunAll({{KV739_GET, Slice(a_), {}, 0}, {KV739_SET, Slice(a_), Slice(b_), 0}});
+  EXPECT_THAT(told_.values, ElementsAre("old", ""));
+}
+
+TEST_P(BatchOrderTest, NothingFollowsAnUnknownWriteOnItsKey) {
+  Reject({v1::UNKNOWN, v1::SESSION_UNKNOWN});
+  RunAll({{KV739_PUT, Slice(a_), Slice(b_), 0},
+          {KV739_GET, Slice(a_), {}, 0},
+          {KV739_PUT, Slice(a_), Slice(c_), 0},
+          {KV739_PUT, Slice(d_), Slice(c_), 0},
+          {KV739_GET, Slice(d_), {}, 0}});
+  EXPECT_THAT(told_.codes, ElementsAre(KV739_E_UNKNOWN, KV739_E_TIMEOUT,
+                                       KV739_E_TIMEOUT, 0, 0));
+  EXPECT_EQ(cluster_.value("a"), "old");
+}
+
+TEST_P(BatchOrderTest, OtherKeysDoNotWait) {
+  // The write of "a" is rejected until the second operation on "d" has arrived.
+  cluster_.SetScript([others = 0](const Seen& seen) mutable {
+    if (seen.key == "d") ++others;
+    return seen.key == "a" && others < 2
+               ? testing::ErrorReaction(v1::OVERLOADED)
+               : Reaction{};
+  });
+  RunAll({{KV739_PUT, Slice(a_), Slice(b_), 0},
+          {KV739_GET, Slice(a_), {}, 0},
+          {KV739_PUT, Slice(d_), Slice(c_), 0},
+          {KV739_GET, Slice(d_), {}, 0}});
+  EXPECT_THAT(told_.values, ElementsAre("old", "b", "old", "c"));
 }
 
 TEST_F(BatchTest, WhatIsHeldTravelsTogether) {
