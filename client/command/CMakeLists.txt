@@ -33,6 +33,16 @@ kv739_unity(kv739_load)
 kv739_no_exceptions(kv739_load)
 target_link_libraries(kv739_load PUBLIC 739kv kv739_report kv739_etcd_proto)
 
+# The parts of `kv739 export` and `import` that run for each key: the file formats,
+# which need no cluster, and the writer.
+file(GLOB record_sources CONFIGURE_DEPENDS transfer/*.cc)
+list(FILTER record_sources EXCLUDE REGEX "/bulk_writer\\.cc$")
+kv739_library(kv739_records ${record_sources})
+kv739_unity(kv739_records)
+target_link_libraries(kv739_records PUBLIC kv739_report)
+kv739_library(kv739_bulk_writer transfer/bulk_writer.cc)
+target_link_libraries(kv739_bulk_writer PUBLIC 739kv absl::node_hash_map absl::strings)
+
 file(GLOB sources CONFIGURE_DEPENDS *.cc base/*.cc bench/*.cc)
 list(REMOVE_ITEM sources ${load_sources})
 list(FILTER sources EXCLUDE REGEX "/main\\.cc$")
@@ -40,9 +50,12 @@ kv739_library(kv739_command ${sources})
 kv739_unity(kv739_command MERGE command base bench)
 kv739_seldom(kv739_command ONCE)
 target_link_libraries(kv739_command PUBLIC 739kv kv739_report kv739_load kv739_ring kv739_version
+  kv739_records kv739_bulk_writer
   absl::synchronization absl::time CLI11::CLI11 nlohmann_json::nlohmann_json OpenSSL::Crypto PkgConfig::LIBEDIT)
 
-add_executable(kv739 main.cc $<TARGET_OBJECTS:kv739_load>)  # its copies of templates count
+# The optimized objects come first, so that their copies of templates count.
+add_executable(kv739 main.cc $<TARGET_OBJECTS:kv739_load> $<TARGET_OBJECTS:kv739_records>
+  $<TARGET_OBJECTS:kv739_bulk_writer>)
 kv739_warnings(kv739)
 target_link_libraries(kv739 PRIVATE kv739_command)
 # It finds lib739kv beside itself, wherever both are installed.

@@ -12,6 +12,7 @@
 #include "client/command/base/candidates.h"
 #include "client/command/bench/bench.h"
 #include "client/command/report/text.h"
+#include "client/command/transfer_verbs.h"
 #include "client/command/verbs.h"
 #include "kv/base/edit_distance.h"
 #include "kv/cluster/cluster_file.h"
@@ -487,6 +488,7 @@ std::unique_ptr<CLI::App> BuildParser(bool in_shell, Options* options,
   // Subcommands take this over: `kv739 status --json` is `kv739 --json status`.
   app->fallthrough();
   AddDataVerbs(app.get(), words, chosen);
+  AddTransferVerbs(app.get(), chosen);
   AddClusterVerbs(app.get(), words, chosen);
   app->add_flag("--json", options->json, "results as one line of JSON each");
   app->add_option("--timeout", options->timeout_ms,

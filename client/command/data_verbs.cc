@@ -5,6 +5,7 @@
 #include <string>
 
 #include "absl/functional/function_ref.h"
+#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "client/command/report/text.h"
 #include "client/command/report/value_json.h"
@@ -98,9 +99,9 @@ int ReportWrite(Context& context, const std::string& key,
   return kOk;
 }
 
-// What "kv739 scan" prints of one page.
+// What "kv739 scan" prints of one page. `warned`: of ambiguous output.
 void PrintPage(const Context& context, const ScanArguments& arguments,
-               const kv739_scan_result* page) {
+               const kv739_scan_result* page, bool* warned) {
   const size_t count = kv739_scan_result_count(page);
   for (size_t n = 0; n < count; ++n) {
     size_t length = 0;
@@ -114,6 +115,15 @@ void PrintPage(const Context& context, const ScanArguments& arguments,
       json["version"] = absl::StrCat(kv739_scan_result_version(page, n));
       context.Print(json);
     } else if (arguments.nul) {
+      if (!*warned &&
+          (absl::StrContains(key, '\0') ||
+           (!arguments.keys_only && absl::StrContains(value, '\0')))) {
+        *warned = true;
+        context.io.err
+            << "kv739: warning: the output is ambiguous, because key "
+            << Escape(key) << " or its value has a NUL byte; use `kv739 export`"
+            << std::endl;
+      }
       context.io.out << key << '\0';
       if (!arguments.keys_only) context.io.out << value << '\0';
     } else {
@@ -287,6 +297,7 @@ int Scan(Context& context, const ScanArguments& arguments) {
   uint64_t left = arguments.limit;
   kv739_scan_cursor cursor = {};
   bool more = true;
+  bool warned = false;
   while (more && context.io.out.good()) {
     kv739_scan_result* page = nullptr;
     const int code =
@@ -295,7 +306,7 @@ int Scan(Context& context, const ScanArguments& arguments) {
     if (code != KV739_OK) {
       return context.Fail(ExitOf(code), kv739_last_error());
     }
-    PrintPage(context, arguments, page);
+    PrintPage(context, arguments, page, &warned);
     const uint64_t count = kv739_scan_result_count(page);
     more = kv739_scan_result_more(page) != 0;
     kv739_scan_result_free(page);

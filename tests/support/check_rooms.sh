@@ -41,6 +41,7 @@ server/gateway
 server
 client/command/base
 client/command/bench
+client/command/transfer
 client/command
 '
 

@@ -39,7 +39,8 @@ std::vector<Candidate> ValuesOf(const CLI::Option& option,
                                 const std::vector<std::string>& servers) {
   std::vector<Candidate> values;
   const std::string name = option.get_name(/*positional=*/true);
-  if (name == "ADDRESS" || name == "SERVER" || name == "TARGET") {
+  if (name == "ADDRESS" || name == "SERVER" || name == "TARGET" ||
+      option.check_lname("server")) {
     for (const std::string& server : servers) values.push_back({server, ""});
     return values;
   }

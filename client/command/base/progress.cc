@@ -4,6 +4,9 @@
 #include <condition_variable>
 #include <mutex>
 #include <thread>
+#include <utility>
+
+#include "client/command/report/steady_time.h"
 
 namespace kv739::command {
 namespace {
@@ -39,6 +42,23 @@ int WithProgress(const Context& context, const std::function<int()>& work,
   changed.notify_one();
   teller.join();
   return code;
+}
+
+ProgressLine::ProgressLine(const Context& context, bool wanted)
+    : err_(context.io.err),
+      enabled_(wanted && context.io.err_terminal && !context.options.json),
+      next_(SteadyNow() + absl::FromChrono(kBetweenLines)) {}
+
+bool ProgressLine::Due() const { return enabled_ && SteadyNow() >= next_; }
+
+void ProgressLine::Show(const std::string& line) {
+  err_ << kClear << line << std::flush;
+  shown_ = true;
+  next_ = SteadyNow() + absl::FromChrono(kBetweenLines);
+}
+
+void ProgressLine::Clear() {
+  if (std::exchange(shown_, false)) err_ << kClear << std::flush;
 }
 
 }  // namespace kv739::command

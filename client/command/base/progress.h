@@ -6,6 +6,7 @@
 #include <functional>
 #include <string>
 
+#include "absl/time/time.h"
 #include "client/command/base/context.h"
 
 namespace kv739::command {
@@ -15,6 +16,25 @@ namespace kv739::command {
 // second. Not used in tests of what is printed: those have no terminal.
 int WithProgress(const Context& context, const std::function<int()>& work,
                  const std::function<std::string()>& tell);
+
+// The same for a loop that knows its own progress, without a thread.
+class ProgressLine {
+ public:
+  // Shows nothing unless it is `wanted` and standard error is a terminal.
+  ProgressLine(const Context& context, bool wanted);
+
+  // Whether it is time for the next Show().
+  bool Due() const;
+  void Show(const std::string& line);
+  // Before anything else is written to standard error.
+  void Clear();
+
+ private:
+  std::ostream& err_;
+  const bool enabled_;
+  absl::Time next_;
+  bool shown_ = false;
+};
 
 }  // namespace kv739::command
 

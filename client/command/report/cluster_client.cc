@@ -13,6 +13,7 @@
 #include "absl/strings/str_cat.h"
 #include "kv739/v1/admin.grpc.pb.h"
 #include "kv739/v1/cluster.grpc.pb.h"
+#include "kv739/v1/kv.grpc.pb.h"
 #include "proto/grpc_channel.h"
 
 namespace kv739::command {
@@ -260,6 +261,31 @@ absl::Status ClusterClient::Ping(const std::string& address,
   const std::unique_ptr<v1::Cluster::Stub> stub =
       v1::Cluster::NewStub(ChannelTo(address));
   return Shorten(FromGrpc(stub->GetStatus(&context, {}, &response)), timeout);
+}
+
+absl::Status ClusterClient::Scan(const std::string& address,
+                                 const v1::ScanRequest& request,
+                                 absl::Duration timeout, v1::ScanResponse* page,
+                                 v1::Error* error) {
+  // Where TLS is only preferred, the second attempt takes the other way.
+  for (bool first = true;; first = false) {
+    grpc::ClientContext context;
+    SetDeadline(timeout, &context);
+    absl::Status status = FromGrpc(v1::KeyValue::NewStub(ChannelTo(address))
+                                       ->Scan(&context, request, page));
+    const auto& trailers = context.GetServerTrailingMetadata();
+    if (const auto found = trailers.find("kv739-error-bin");
+        found != trailers.end() &&
+        error->ParseFromArray(found->second.data(),
+                              static_cast<int>(found->second.size()))) {
+      return status;
+    }
+    if (!first || !absl::IsUnavailable(status)) return Shorten(status, timeout);
+    absl::MutexLock lock(&mutex_);
+    const std::string& name = ReachedAs(address);
+    channels_.erase(name);
+    if (!security_->Failed(name)) return Shorten(status, timeout);
+  }
 }
 
 absl::StatusOr<std::string> ClusterClient::TransferLeader(

@@ -22,6 +22,7 @@
 #include "kv/cluster/cluster_file.h"
 #include "kv739/v1/admin.grpc.pb.h"
 #include "kv739/v1/cluster.pb.h"
+#include "kv739/v1/kv.pb.h"
 #include "proto/grpc_tls.h"
 
 namespace kv739::command {
@@ -57,6 +58,11 @@ class ClusterClient {
                      const v1::GetStatusRequest& question = {});
   // One small request and its answer.
   absl::Status Ping(const std::string& address, absl::Duration timeout);
+  // One page from this server. If the server itself rejects the request,
+  // `error` has its reason.
+  absl::Status Scan(const std::string& address, const v1::ScanRequest& request,
+                    absl::Duration timeout, v1::ScanResponse* page,
+                    v1::Error* error);
   // Asks `leader` to hand over `group`; `target` may be empty. The new
   // leader's address. FAILED_PRECONDITION and ABORTED as admin.proto says.
   absl::StatusOr<std::string> TransferLeader(const std::string& leader,

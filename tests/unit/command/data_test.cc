@@ -159,6 +159,9 @@ TEST(Data, ScanEndsAtItsLimit) {
 TEST(Data, ScanForScripts) {
   const Ran nul = Batch(std::string(kFill) + "scan -0 a3\n");
   EXPECT_EQ(nul.out, std::string("a3\0\0\n\0", 6));
+  EXPECT_NE(nul.err.find("ambiguous, because key a3"), std::string::npos);
+  EXPECT_EQ(Batch(std::string(kFill) + "scan -0 -k\n").err.find("ambiguous"),
+            std::string::npos);
   const Ran lines = Batch(std::string(kFill) + "scan --json --limit 1\n");
   const json entry = json::parse(lines.out);
   EXPECT_EQ(entry["key"], "a1");

@@ -1,0 +1,233 @@
+// export: scans the cluster, or one server, page by page into standard output.
+#include <memory>
+#include <optional>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "absl/strings/str_cat.h"
+#include "absl/strings/str_format.h"
+#include "absl/strings/str_join.h"
+#include "client/command/base/progress.h"
+#include "client/command/report/text.h"
+#include "client/command/transfer/encoder.h"
+#include "client/command/transfer_verbs.h"
+#include "client/command/verbs.h"
+#include "kv/base/types.h"
+#include "kv739/v1/kv.pb.h"
+
+namespace kv739::command {
+namespace {
+
+class Exporter {
+ public:
+  Exporter(Context* context, const ExportArguments& arguments)
+      : context_(*context),
+        arguments_(arguments),
+        encoder_{arguments.format == "csv" ? transfer::Format::kCsv
+                                           : transfer::Format::kJsonLines,
+                 arguments.base64},
+        progress_(*context, !context->io.out_terminal),
+        page_(encoder_.Header()) {}
+
+  int Run();
+
+ private:
+  struct Failure {
+    ExitCode exit = kUsage;
+    std::string message;
+  };
+
+  void ScanCluster();
+  void ScanServer(ClusterClient* client, const std::string& address);
+  void ConnectAndScanServer();
+  // Both return false if the export cannot continue.
+  bool Add(absl::string_view key, absl::string_view value, uint64_t version);
+  bool WritePage(uint32_t next_slot);
+  void NoteMissing(uint32_t slot, const std::string& why);
+  std::string MissingSlots() const;
+  void Summarize() const;
+
+  Context& context_;
+  const ExportArguments& arguments_;
+  const transfer::Encoder encoder_;
+  ProgressLine progress_;
+  std::string page_;  // encoded, and not written yet
+  uint64_t keys_ = 0;
+  std::optional<Failure> failure_;
+  // Slots that the one server does not serve: first and last of each range.
+  std::vector<std::pair<uint32_t, uint32_t>> missing_;
+  uint32_t missing_count_ = 0;
+  std::string why_missing_;
+};
+
+int Exporter::Run() {
+  if (arguments_.stale) {
+    ConnectAndScanServer();
+  } else {
+    ScanCluster();
+  }
+  progress_.Clear();
+  if (!context_.io.out.good()) return kUnwritten;  // Context::Finish() says why
+  if (failure_) {
+    return context_.Fail(
+        failure_->exit,
+        absl::StrCat(failure_->message,
+                     keys_ > 0 ? "; the export is incomplete" : ""));
+  }
+  Summarize();
+  return missing_.empty() ? kOk : kDegraded;
+}
+
+bool Exporter::Add(absl::string_view key, absl::string_view value,
+                   uint64_t version) {
+  const absl::Status status = encoder_.Append(key, value, version, &page_);
+  if (!status.ok()) {
+    failure_ = {kUsage, std::string(status.message())};
+    return false;
+  }
+  ++keys_;
+  return true;
+}
+
+bool Exporter::WritePage(uint32_t next_slot) {
+  context_.io.out << page_ << std::flush;
+  page_.clear();
+  if (progress_.Due()) {
+    progress_.Show(absl::StrFormat("exporting: %d keys, %d %%", keys_,
+                                   next_slot * 100 / kv::kSlotCount));
+  }
+  return context_.io.out.good();
+}
+
+void Exporter::ScanCluster() {
+  const absl::StatusOr<kv739_client*> client = context_.Data();
+  if (!client.ok()) {
+    failure_ = {kUsage, std::string(client.status().message())};
+    return;
+  }
+  const auto timeout_ms = static_cast<int>(
+      absl::ToInt64Milliseconds(context_.Timeout(kTransferTimeout)));
+  const std::string& prefix = arguments_.prefix;
+  kv739_scan_cursor cursor = {};
+  for (bool more = true; more;) {
+    kv739_scan_result* page = nullptr;
+    const int code = kv739_client_scan(*client, prefix.data(), prefix.size(), 0,
+                                       0, &cursor, timeout_ms, &page);
+    if (code != KV739_OK) {
+      failure_ = {ExitOf(code), kv739_last_error()};
+      return;
+    }
+    const std::unique_ptr<kv739_scan_result, void (*)(kv739_scan_result*)> own(
+        page, kv739_scan_result_free);
+    for (size_t n = 0; n < kv739_scan_result_count(page); ++n) {
+      size_t key_size = 0;
+      size_t value_size = 0;
+      const char* key = kv739_scan_result_key(page, n, &key_size);
+      const char* value = kv739_scan_result_value(page, n, &value_size);
+      if (!Add({key, key_size}, {value, value_size},
+               kv739_scan_result_version(page, n))) {
+        return;
+      }
+    }
+    more = WritePage(cursor.slot) && kv739_scan_result_more(page) != 0;
+  }
+}
+
+void Exporter::ConnectAndScanServer() {
+  const auto address = kv::Address::Parse(arguments_.server);
+  if (!address.ok()) {
+    failure_ = {kUsage, absl::StrCat("--server: ", address.status().message())};
+    return;
+  }
+  // No cluster file is needed, but a connection string may carry TLS settings.
+  Options options = context_.options;
+  if (!kv::FindCluster(options.config, context_.io.env).ok()) {
+    options.config = address->ToString();
+  }
+  Context connection(options, context_.io);
+  const absl::StatusOr<ClusterClient*> client = connection.Cluster();
+  if (!client.ok()) {
+    failure_ = {kUsage, std::string(client.status().message())};
+    return;
+  }
+  ScanServer(*client, address->ToString());
+}
+
+void Exporter::ScanServer(ClusterClient* client, const std::string& address) {
+  v1::ScanRequest request;
+  request.set_prefix(arguments_.prefix);
+  request.set_consistency(v1::STALE);
+  while (request.slot() < kv::kSlotCount) {
+    v1::ScanResponse page;
+    v1::Error error;
+    const absl::Status status = client->Scan(
+        address, request, context_.Timeout(kTransferTimeout), &page, &error);
+    if (error.code() == v1::WRONG_GROUP || error.code() == v1::UNAVAILABLE) {
+      // Another group has the slot, or this replica has no usable state.
+      NoteMissing(request.slot(), error.message());
+      page.set_more(true);
+      page.set_next_slot(request.slot() + 1);
+    } else if (!status.ok()) {
+      const bool denied =
+          absl::IsPermissionDenied(status) || absl::IsUnauthenticated(status);
+      failure_ = {denied                            ? kNo
+                  : absl::IsInvalidArgument(status) ? kUsage
+                                                    : kUnreachable,
+                  absl::StrCat(address, ": ", status.message())};
+      return;
+    }
+    for (const v1::ScanResponse::Entry& entry : page.entries()) {
+      if (!Add(entry.key(), entry.value(), entry.version())) return;
+    }
+    if (!WritePage(page.next_slot()) || !page.more()) return;
+    request.set_slot(page.next_slot());
+    request.set_from(page.next_from());
+  }
+}
+
+void Exporter::NoteMissing(uint32_t slot, const std::string& why) {
+  if (missing_count_++ == 0) why_missing_ = why;
+  if (!missing_.empty() && missing_.back().second + 1 == slot) {
+    missing_.back().second = slot;
+  } else {
+    missing_.emplace_back(slot, slot);
+  }
+}
+
+std::string Exporter::MissingSlots() const {
+  return absl::StrJoin(missing_, ",", [](std::string* out, const auto& range) {
+    absl::StrAppend(out, range.first);
+    if (range.second != range.first) absl::StrAppend(out, "-", range.second);
+  });
+}
+
+// On standard error, also as JSON: standard output holds the data.
+void Exporter::Summarize() const {
+  std::ostream& err = context_.io.err;
+  if (context_.options.json) {
+    err << nlohmann::ordered_json{{"exported", keys_},
+                                  {"stale", arguments_.stale},
+                                  {"missing_slots", MissingSlots()}}
+        << std::endl;
+    return;
+  }
+  err << "exported " << Count(keys_, "key")
+      << (arguments_.stale ? " of one server; the latest writes may be missing"
+                           : "; this is a scan, not a snapshot of one instant")
+      << std::endl;
+  if (missing_.empty()) return;
+  context_.Fail(kDegraded,
+                absl::StrCat("the export lacks ", missing_count_, " of ",
+                             kv::kSlotCount, " slots (", Escape(why_missing_),
+                             "); export them from another server. --json "
+                             "lists them"));
+}
+
+}  // namespace
+
+int Export(Context& context, const ExportArguments& arguments) {
+  return Exporter(&context, arguments).Run();
+}
+
+}  // namespace kv739::command

@@ -1,0 +1,132 @@
+#include "client/command/transfer/bulk_writer.h"
+
+#include <algorithm>
+#include <utility>
+
+namespace kv739::command::transfer {
+namespace {
+
+constexpr size_t kBatchRecords = 256;
+constexpr size_t kBatchBytes = 256 << 10;
+// Another batch is sent while less than this is in flight or queued.
+constexpr size_t kWindowRecords = 2048;
+constexpr size_t kWindowBytes = 8 << 20;
+// With a rate, batches are small enough to keep the load even.
+constexpr uint64_t kBatchesPerSecond = 50;
+
+size_t BytesOf(const Record& record) {
+  return record.key.size() + record.value.size();
+}
+
+}  // namespace
+
+BulkWriter::BulkWriter(kv739_client* client, const WriteOptions& options)
+    : client_(client),
+      options_(options),
+      batch_size_(options.rate == 0
+                      ? kBatchRecords
+                      : std::clamp<size_t>(options.rate / kBatchesPerSecond, 1,
+                                           kBatchRecords)) {}
+
+BulkWriter::~BulkWriter() {
+  std::unique_lock lock(mutex_);
+  changed_.wait(lock, [this] { return queues_.empty(); });
+}
+
+bool BulkWriter::Add(Record record) {
+  batch_bytes_ += BytesOf(record);
+  batch_.push_back(std::move(record));
+  return (batch_.size() < batch_size_ && batch_bytes_ < kBatchBytes) ||
+         SendBatch();
+}
+
+WriteFailure BulkWriter::Finish() {
+  if (!batch_.empty()) SendBatch();
+  std::unique_lock lock(mutex_);
+  changed_.wait(lock, [this] { return queues_.empty(); });
+  return failure_;
+}
+
+WriteCounts BulkWriter::counts() const {
+  const std::lock_guard lock(mutex_);
+  return counts_;
+}
+
+bool BulkWriter::SendBatch() {
+  std::vector<Record> batch = std::exchange(batch_, {});
+  const size_t bytes = std::exchange(batch_bytes_, 0);
+  std::vector<std::pair<Queue*, const Record*>> ready;
+  {
+    std::unique_lock lock(mutex_);
+    if (options_.rate > 0) {
+      // Time that was lost in a stall is not made up for by a burst.
+      const auto duration = std::chrono::nanoseconds(
+          batch.size() * std::nano::den / options_.rate);
+      next_batch_ = std::max(next_batch_ + duration, Clock::now());
+      changed_.wait_until(lock, next_batch_, [this] { return failed(); });
+    }
+    changed_.wait(lock, [this] {
+      return failed() ||
+             (open_records_ < kWindowRecords && open_bytes_ < kWindowBytes);
+    });
+    if (failed()) return false;
+    open_records_ += batch.size();
+    open_bytes_ += bytes;
+    for (Record& record : batch) {
+      const auto [place, is_new] = queues_.try_emplace(record.key);
+      Queue& queue = place->second;
+      queue.records.push_back(std::move(record));
+      if (!is_new) continue;
+      queue.writer = this;
+      ready.emplace_back(&queue, &queue.records.front());
+    }
+  }
+  kv739_client_hold(client_, 1);
+  for (const auto& [queue, record] : ready) Send(queue, *record);
+  kv739_client_hold(client_, 0);
+  return true;
+}
+
+void BulkWriter::Send(Queue* queue, const Record& record) {
+  const kv739_callback done = [](void* context, int code, const kv739_result*) {
+    auto* own = static_cast<Queue*>(context);
+    own->writer->Complete(own, code);
+  };
+  const std::string& key = record.key;
+  const std::string& value = record.value;
+  const int code =
+      options_.if_absent
+          ? kv739_client_cas_async(client_, key.data(), key.size(),
+                                   /*expected=*/0, value.data(), value.size(),
+                                   options_.timeout_ms, done, queue)
+          : kv739_client_set_async(client_, key.data(), key.size(),
+                                   value.data(), value.size(),
+                                   options_.timeout_ms, done, queue);
+  if (code != KV739_OK) Complete(queue, code);
+}
+
+void BulkWriter::Complete(Queue* queue, int code) {
+  std::unique_lock lock(mutex_);
+  const Record record = std::move(queue->records.front());
+  queue->records.pop_front();
+  if (code >= 0) {
+    ++(code == 0 ? counts_.written : counts_.existing);
+  } else {
+    ++(kv739_maybe_applied(code) != 0 ? counts_.unknown : counts_.failed);
+    if (!failed()) failure_ = {code, record.line, kv739_last_error()};
+  }
+  --open_records_;
+  open_bytes_ -= BytesOf(record);
+  const Record* next = nullptr;
+  if (failed() || queue->records.empty()) {
+    queues_.erase(record.key);
+  } else {
+    next = &queue->records.front();
+  }
+  // With the lock held: the writer may be destroyed as soon as it is released.
+  changed_.notify_one();
+  lock.unlock();
+  if (next != nullptr) Send(queue, *next);
+}
+
+}  // namespace kv739::command::transfer

@@ -1,0 +1,94 @@
+// Writes many records to a cluster, in batches and with many in flight. Records
+// of one key take effect in the order in which they were added. lib739kv
+// retries each write until its timeout; after the first one that fails, nothing
+// more is sent. Memory is bounded: Add() blocks while the window is full.
+//
+// Threads: one calls the methods; lib739kv's thread completes the writes.
+#ifndef KV739_CLIENT_COMMAND_TRANSFER_BULK_WRITER_H_
+#define KV739_CLIENT_COMMAND_TRANSFER_BULK_WRITER_H_
+
+#include <chrono>
+#include <condition_variable>
+#include <cstddef>
+#include <cstdint>
+#include <list>
+#include <mutex>
+#include <string>
+#include <vector>
+
+#include "absl/container/node_hash_map.h"
+#include "client/command/transfer/record.h"
+#include "client/lib739kv.h"
+
+namespace kv739::command::transfer {
+
+struct WriteOptions {
+  bool if_absent = false;  // keys that exist keep their values
+  uint64_t rate = 0;       // records a second; 0: unlimited
+  int timeout_ms = 0;      // of each write
+};
+
+struct WriteCounts {
+  uint64_t written = 0;   // acknowledged by the cluster
+  uint64_t existing = 0;  // not written because of `if_absent`
+  uint64_t failed = 0;    // without effect
+  uint64_t unknown = 0;   // may take effect
+};
+
+// The first write that failed or whose outcome is unknown.
+struct WriteFailure {
+  int code = KV739_OK;
+  uint64_t line = 0;
+  std::string message;
+};
+
+class BulkWriter {
+ public:
+  BulkWriter(kv739_client* client, const WriteOptions& options);
+  ~BulkWriter();  // waits for the writes in flight
+  BulkWriter(const BulkWriter&) = delete;
+  BulkWriter& operator=(const BulkWriter&) = delete;
+
+  // False if a write has failed.
+  bool Add(Record record);
+  // Sends what was added and waits for it. The code is KV739_OK if all is done.
+  WriteFailure Finish();
+  WriteCounts counts() const;
+
+ private:
+  using Clock = std::chrono::steady_clock;
+
+  // The records of one key that are not done. Only the first is in flight.
+  struct Queue {
+    BulkWriter* writer = nullptr;
+    std::list<Record> records;
+  };
+
+  bool SendBatch();
+  void Send(Queue* queue, const Record& record);
+  // Counts the first record of `queue`, and sends the next.
+  void Complete(Queue* queue, int code);
+  bool failed() const { return failure_.code != KV739_OK; }
+
+  kv739_client* const client_;
+  const WriteOptions options_;
+  const size_t batch_size_;
+
+  // Of the calling thread.
+  std::vector<Record> batch_;
+  size_t batch_bytes_ = 0;
+  Clock::time_point next_batch_ = Clock::now();  // as the rate allows
+
+  // std::mutex: Debian's abseil is not built for the thread sanitizer.
+  mutable std::mutex mutex_;  // guards the rest
+  std::condition_variable changed_;
+  absl::node_hash_map<std::string, Queue> queues_;
+  size_t open_records_ = 0;  // in the queues
+  size_t open_bytes_ = 0;
+  WriteCounts counts_;
+  WriteFailure failure_;
+};
+
+}  // namespace kv739::command::transfer
+
+#endif  // KV739_CLIENT_COMMAND_TRANSFER_BULK_WRITER_H_

@@ -1,0 +1,91 @@
+#include "client/command/transfer/encoder.h"
+
+#include "absl/strings/escaping.h"
+#include "absl/strings/match.h"
+#include "absl/strings/str_cat.h"
+
+namespace kv739::command::transfer {
+namespace {
+
+void AppendJsonBase64(absl::string_view bytes, std::string* out) {
+  absl::StrAppend(out, R"({"base64":")", absl::Base64Escape(bytes), R"("})");
+}
+
+void AppendJsonEscape(unsigned char byte, std::string* out) {
+  out->push_back('\\');
+  if (byte == '\n') {
+    out->push_back('n');
+  } else if (byte == '\r') {
+    out->push_back('r');
+  } else if (byte == '\t') {
+    out->push_back('t');
+  } else if (byte < ' ') {
+    absl::StrAppend(out, "u", absl::Hex(byte, absl::kZeroPad4));
+  } else {
+    out->push_back(static_cast<char>(byte));
+  }
+}
+
+// Always in quotes: a reader then notices a file that ends inside a field.
+void AppendCsvField(absl::string_view text, std::string* out) {
+  out->push_back('"');
+  for (size_t quote = text.find('"'); quote != absl::string_view::npos;
+       quote = text.find('"')) {
+    out->append(text.data(), quote + 1).push_back('"');
+    text.remove_prefix(quote + 1);
+  }
+  out->append(text.data(), text.size()).push_back('"');
+}
+
+bool FitsCsv(absl::string_view bytes) {
+  return !absl::StrContains(bytes, '\0') && IsValidUtf8(bytes);
+}
+
+}  // namespace
+
+void AppendJsonBytes(absl::string_view bytes, std::string* out) {
+  if (!IsValidUtf8(bytes)) return AppendJsonBase64(bytes, out);
+  out->push_back('"');
+  size_t plain = 0;  // where the bytes begin that are not appended yet
+  for (size_t i = 0; i < bytes.size(); ++i) {
+    const auto byte = static_cast<unsigned char>(bytes[i]);
+    if (byte >= ' ' && byte != '"' && byte != '\\') continue;
+    out->append(bytes.data() + plain, i - plain);
+    AppendJsonEscape(byte, out);
+    plain = i + 1;
+  }
+  out->append(bytes.data() + plain, bytes.size() - plain).push_back('"');
+}
+
+absl::string_view Encoder::Header() const {
+  if (format != Format::kCsv) return "";
+  return base64 ? "key_base64,value_base64\r\n" : "key,value\r\n";
+}
+
+absl::Status Encoder::Append(absl::string_view key, absl::string_view value,
+                             uint64_t version, std::string* out) const {
+  if (format == Format::kJsonLines) {
+    const auto append = base64 ? AppendJsonBase64 : AppendJsonBytes;
+    out->append(R"({"key":)");
+    append(key, out);
+    out->append(R"(,"value":)");
+    append(value, out);
+    absl::StrAppend(out, R"(,"version":")", version, "\"}\n");
+  } else if (base64) {
+    absl::StrAppend(out, "\"", absl::Base64Escape(key), "\",\"",
+                    absl::Base64Escape(value), "\"\r\n");
+  } else if (FitsCsv(key) && FitsCsv(value)) {
+    AppendCsvField(key, out);
+    out->push_back(',');
+    AppendCsvField(value, out);
+    out->append("\r\n");
+  } else {
+    return absl::InvalidArgumentError(absl::StrCat(
+        FitsCsv(key) ? "the value of key " : "key ", Excerpt(key),
+        " is not UTF-8 text, which CSV requires; use --base64 or --format "
+        "jsonl"));
+  }
+  return absl::OkStatus();
+}
+
+}  // namespace kv739::command::transfer

@@ -1,0 +1,31 @@
+// Writes keys and values as JSON lines or as CSV (RFC 4180).
+#ifndef KV739_CLIENT_COMMAND_TRANSFER_ENCODER_H_
+#define KV739_CLIENT_COMMAND_TRANSFER_ENCODER_H_
+
+#include <cstdint>
+#include <string>
+
+#include "absl/status/status.h"
+#include "absl/strings/string_view.h"
+#include "client/command/transfer/record.h"
+
+namespace kv739::command::transfer {
+
+struct Encoder {
+  Format format = Format::kJsonLines;
+  bool base64 = false;  // for every key and value, also if it is text
+
+  // What the file begins with.
+  absl::string_view Header() const;
+  // INVALID_ARGUMENT, with `out` unchanged, if CSV without base64 cannot hold
+  // the bytes.
+  absl::Status Append(absl::string_view key, absl::string_view value,
+                      uint64_t version, std::string* out) const;
+};
+
+// A JSON string, or {"base64":"..."} if the bytes are not UTF-8.
+void AppendJsonBytes(absl::string_view bytes, std::string* out);
+
+}  // namespace kv739::command::transfer
+
+#endif  // KV739_CLIENT_COMMAND_TRANSFER_ENCODER_H_

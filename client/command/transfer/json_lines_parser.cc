@@ -1,0 +1,177 @@
+// JSON lines: one object a line, with `key` and `value`. Each of the two is a
+// string or {"base64": "..."}.
+#include <bitset>
+#include <memory>
+#include <nlohmann/json.hpp>
+#include <string>
+#include <utility>
+
+#include "absl/strings/ascii.h"
+#include "absl/strings/escaping.h"
+#include "absl/strings/match.h"
+#include "absl/strings/str_cat.h"
+#include "client/command/transfer/parser.h"
+
+namespace kv739::command::transfer {
+namespace {
+
+constexpr char kOneObjectPerLine[] =
+    "expected one JSON object on each line; convert an array with "
+    "`jq -c '.[]'`, and indented objects with `jq -c .`";
+
+// Receives the events of one line. It stops at the first that does not belong
+// there, so no tree is built and nesting costs nothing.
+class ObjectHandler final : public nlohmann::json::json_sax_t {
+ public:
+  explicit ObjectHandler(Record* record) : record_(record) {}
+
+  bool null() override {
+    return (depth_ == 1 && field_ == kTimeToLive) || Number();
+  }
+  bool boolean(bool /*value*/) override { return Unexpected(); }
+  bool number_integer(number_integer_t /*value*/) override { return Number(); }
+  bool number_unsigned(number_unsigned_t /*value*/) override {
+    return Number();
+  }
+  bool number_float(number_float_t /*value*/,
+                    const string_t& /*text*/) override {
+    return Number();
+  }
+  bool binary(binary_t& /*value*/) override { return Unexpected(); }
+  bool start_array(size_t /*size*/) override { return Unexpected(); }
+  bool end_array() override { return Unexpected(); }
+
+  bool string(string_t& text) override {
+    std::string* bytes = Bytes();
+    if (bytes == nullptr) return Number();
+    if (depth_ == 1) {
+      *bytes = std::move(text);
+      return true;
+    }
+    decoded_ = true;
+    return absl::Base64Unescape(text, bytes) ||
+           Reject(absl::StrCat("'", kNames[field_], "' is not valid base64"));
+  }
+
+  bool start_object(size_t /*size*/) override {
+    if (depth_ > 1 || (depth_ == 1 && Bytes() == nullptr)) return Unexpected();
+    ++depth_;
+    decoded_ = false;
+    return true;
+  }
+
+  bool key(string_t& name) override {
+    if (depth_ == 2) return (name == "base64" && !decoded_) || Unexpected();
+    for (const Field field : {kKey, kValue, kVersion, kTimeToLive}) {
+      if (name != kNames[field]) continue;
+      if (seen_[field]) {
+        return Reject(absl::StrCat("the field '", name, "' appears twice"));
+      }
+      seen_[field] = true;
+      field_ = field;
+      return true;
+    }
+    return Reject(absl::StrCat("unknown field ", Excerpt(name),
+                               "; expected 'key', 'value' and 'version'"));
+  }
+
+  bool end_object() override {
+    if (depth_ == 2 && !decoded_) return Unexpected();
+    if (--depth_ > 0 || (seen_[kKey] && seen_[kValue])) return true;
+    return Reject(absl::StrCat(
+        "the field '", kNames[seen_[kKey] ? kValue : kKey], "' is missing"));
+  }
+
+  bool parse_error(size_t position, const std::string& /*token*/,
+                   const nlohmann::json::exception& /*error*/) override {
+    error_position_ = position;
+    return Reject(absl::StrCat("invalid JSON at byte ", position));
+  }
+
+  // Of a syntax error, from 1; 0 if there is none.
+  size_t error_position() const { return error_position_; }
+
+ private:
+  enum Field { kKey, kValue, kVersion, kTimeToLive, kFieldCount };
+  static constexpr absl::string_view kNames[] = {"key", "value", "version",
+                                                 "ttl_ms"};
+
+  // Where the current field goes, if it is the key or the value.
+  std::string* Bytes() const {
+    if (depth_ == 0) return nullptr;
+    if (field_ == kKey) return &record_->key;
+    return field_ == kValue ? &record_->value : nullptr;
+  }
+  // The version is ignored: the cluster gives each write a new one.
+  bool Number() { return (depth_ == 1 && field_ == kVersion) || Unexpected(); }
+  bool Unexpected() {
+    if (depth_ == 0) return Reject(kOneObjectPerLine);
+    if (field_ == kTimeToLive) return Reject(kHasTimeToLive);
+    return Reject(absl::StrCat(
+        "'", kNames[field_], "' must be a string",
+        field_ == kVersion ? " or a number" : R"( or {"base64": "..."})"));
+  }
+  bool Reject(std::string problem) {
+    record_->problem = std::move(problem);
+    return false;
+  }
+
+  Record* const record_;
+  int depth_ = 0;
+  Field field_ = kKey;
+  std::bitset<kFieldCount> seen_;
+  bool decoded_ = false;  // the inner object has had its string
+  size_t error_position_ = 0;
+};
+
+void ParseObject(absl::string_view line, Record* record) {
+  ObjectHandler handler(record);
+  // The library takes a NUL byte for the end of its input.
+  if (!absl::StrContains(line, '\0') &&
+      nlohmann::json::sax_parse(line.data(), line.data() + line.size(),
+                                &handler)) {
+    return;
+  }
+  if (const absl::string_view problem = TextProblem(line); !problem.empty()) {
+    record->problem = std::string(problem);
+  } else if (absl::StripAsciiWhitespace(line) == "{") {
+    record->problem = kOneObjectPerLine;
+  } else if (handler.error_position() > line.size()) {
+    record->problem = "the JSON object is incomplete; is the file truncated?";
+  } else if (handler.error_position() > 0) {
+    absl::StrAppend(&record->problem, ": ",
+                    Excerpt(line.substr(handler.error_position() - 1)));
+  }
+}
+
+class JsonLinesParser final : public Parser {
+ public:
+  explicit JsonLinesParser(LineReader* lines) : lines_(*lines) {}
+
+  absl::StatusOr<bool> Next(Record* record) override {
+    while (lines_.Next()) {
+      record->line = lines_.number();
+      if (lines_.too_long()) {
+        record->problem =
+            absl::StrCat("the line is longer than ", kMaxLineBytes, " bytes");
+        return true;
+      }
+      if (absl::StripAsciiWhitespace(text()).empty()) continue;
+      ParseObject(text(), record);
+      return true;
+    }
+    return false;
+  }
+  absl::string_view text() const override { return lines_.text(); }
+
+ private:
+  LineReader& lines_;
+};
+
+}  // namespace
+
+std::unique_ptr<Parser> NewJsonLinesParser(LineReader* lines) {
+  return std::make_unique<JsonLinesParser>(lines);
+}
+
+}  // namespace kv739::command::transfer

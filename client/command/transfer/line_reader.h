@@ -1,0 +1,66 @@
+// Splits a stream into lines, in bounded memory. Accepts LF, CRLF and CR as
+// line ends, drops a byte order mark, and converts UTF-16 that has one to
+// UTF-8. Malformed UTF-16 becomes malformed UTF-8, which callers reject.
+#ifndef KV739_CLIENT_COMMAND_TRANSFER_LINE_READER_H_
+#define KV739_CLIENT_COMMAND_TRANSFER_LINE_READER_H_
+
+#include <cstddef>
+#include <cstdint>
+#include <istream>
+#include <string>
+
+#include "absl/status/status.h"
+#include "absl/strings/string_view.h"
+
+namespace kv739::command::transfer {
+
+// Holds the largest key and value with every byte escaped as \u00NN.
+inline constexpr size_t kMaxLineBytes = size_t{8} << 20;
+
+class LineReader {
+ public:
+  explicit LineReader(std::istream* in) : in_(in) {}
+
+  // False at the end of the input, or after an error: see status().
+  bool Next();
+  // The next call of Next() stays on this line.
+  void Unread() { unread_ = true; }
+
+  // Of the current line; valid until Next().
+  absl::string_view text() const { return text_; }
+  absl::string_view end() const { return end_; }  // empty if it has none
+  uint64_t number() const { return number_; }     // from 1
+  // The line is longer than kMaxLineBytes, and text() is its beginning.
+  bool too_long() const { return too_long_; }
+
+  // The input cannot be read, or is not a text file.
+  const absl::Status& status() const { return status_; }
+
+ private:
+  enum class Encoding { kUnknown, kUtf8, kUtf16Little, kUtf16Big };
+
+  bool ReadLine();
+  // Appends to the buffer, and drops the lines that were consumed.
+  void Fill();
+  void DetectEncoding(absl::string_view* first_bytes);
+  void AppendUtf16(absl::string_view bytes);
+
+  std::istream* const in_;
+  absl::Status status_;
+  Encoding encoding_ = Encoding::kUnknown;
+  uint32_t high_surrogate_ = 0;  // waits for the second half of its pair
+  std::string chunk_;            // as read
+  std::string buffer_;           // UTF-8
+  size_t consumed_ = 0;          // of the buffer
+  bool exhausted_ = false;
+
+  absl::string_view text_;
+  absl::string_view end_;
+  uint64_t number_ = 0;
+  bool too_long_ = false;
+  bool unread_ = false;
+};
+
+}  // namespace kv739::command::transfer
+
+#endif  // KV739_CLIENT_COMMAND_TRANSFER_LINE_READER_H_

@@ -1,0 +1,85 @@
+#include "client/command/transfer/record_reader.h"
+
+#include <utility>
+
+#include "absl/strings/ascii.h"
+#include "absl/strings/match.h"
+#include "absl/strings/str_cat.h"
+#include "absl/strings/strip.h"
+#include "client/lib739kv.h"
+
+namespace kv739::command::transfer {
+namespace {
+
+// A row of CSV may begin with a brace too: "{user1}name,Ada".
+Format DetectFormat(absl::string_view line) {
+  line = absl::StripAsciiWhitespace(line);
+  if (!absl::ConsumePrefix(&line, "{") && !absl::ConsumePrefix(&line, "[")) {
+    return Format::kCsv;
+  }
+  line = absl::StripLeadingAsciiWhitespace(line);
+  return line.empty() || absl::StrContains("\"'{}]", line.front())
+             ? Format::kJsonLines
+             : Format::kCsv;
+}
+
+std::string LimitProblem(const Record& record) {
+  if (record.key.empty()) return "the key is empty";
+  if (record.key.size() > KV739_MAX_KEY) {
+    return absl::StrCat("the key has ", record.key.size(),
+                        " bytes; the limit is ", KV739_MAX_KEY);
+  }
+  if (record.value.size() > KV739_MAX_VALUE) {
+    return absl::StrCat("the value has ", record.value.size(),
+                        " bytes; the limit is ", KV739_MAX_VALUE);
+  }
+  return "";
+}
+
+}  // namespace
+
+absl::string_view TextProblem(absl::string_view text) {
+  if (absl::StrContains(text, '\0')) {
+    return "found a NUL byte; the input must be UTF-8 text, or UTF-16 with a "
+           "byte order mark";
+  }
+  if (IsValidUtf8(text)) return "";
+  return "found bytes that are not valid Unicode; save the file as UTF-8, and "
+         "use base64 for binary data";
+}
+
+RecordReader::RecordReader(std::istream* in, const ReadOptions& options)
+    : lines_(in) {
+  do {
+    if (!lines_.Next()) {
+      if (lines_.status().ok()) notes_.emplace_back("the input is empty");
+      return;
+    }
+  } while (!lines_.too_long() &&
+           absl::StripAsciiWhitespace(lines_.text()).empty());
+  lines_.Unread();
+  if (options.format.value_or(DetectFormat(lines_.text())) ==
+      Format::kJsonLines) {
+    parser_ = NewJsonLinesParser(&lines_);
+    return;
+  }
+  auto parser = NewCsvParser(&lines_, options.csv, &notes_);
+  status_ = parser.status();
+  if (parser.ok()) parser_ = *std::move(parser);
+}
+
+bool RecordReader::Next(Record* record) {
+  if (parser_ == nullptr) return false;
+  *record = Record();
+  const absl::StatusOr<bool> found = parser_->Next(record);
+  if (!found.value_or(false)) {
+    status_ = found.status();
+    parser_ = nullptr;
+    return false;
+  }
+  if (!record->bad()) record->problem = LimitProblem(*record);
+  if (record->bad()) record->text = std::string(parser_->text());
+  return true;
+}
+
+}  // namespace kv739::command::transfer

@@ -1,0 +1,50 @@
+// Reads keys and values from JSON lines or CSV, in bounded memory. Input that
+// has more than one plausible meaning is rejected or noted, never guessed at.
+#ifndef KV739_CLIENT_COMMAND_TRANSFER_RECORD_READER_H_
+#define KV739_CLIENT_COMMAND_TRANSFER_RECORD_READER_H_
+
+#include <istream>
+#include <memory>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "absl/status/status.h"
+#include "client/command/transfer/line_reader.h"
+#include "client/command/transfer/parser.h"
+#include "client/command/transfer/record.h"
+
+namespace kv739::command::transfer {
+
+struct ReadOptions {
+  std::optional<Format> format;  // detected from the first line if not given
+  CsvOptions csv;
+};
+
+class RecordReader {
+ public:
+  // Reads up to the first record.
+  RecordReader(std::istream* in, const ReadOptions& options);
+  RecordReader(const RecordReader&) = delete;
+  RecordReader& operator=(const RecordReader&) = delete;
+
+  // The next record, which is either bad or within the limits of keys and
+  // values. False at the end of the input, or after an error: see status().
+  bool Next(Record* record);
+  // Why the rest of the input cannot be read; names the line if there is one.
+  absl::Status status() const {
+    return lines_.status().ok() ? status_ : lines_.status();
+  }
+  // Parts of the input that are ignored, such as a title or a column.
+  const std::vector<std::string>& notes() const { return notes_; }
+
+ private:
+  LineReader lines_;
+  std::unique_ptr<Parser> parser_;  // null if there are no records
+  absl::Status status_;
+  std::vector<std::string> notes_;
+};
+
+}  // namespace kv739::command::transfer
+
+#endif  // KV739_CLIENT_COMMAND_TRANSFER_RECORD_READER_H_

@@ -1,0 +1,46 @@
+// `kv739 export` and `kv739 import`. Both return an exit code.
+#ifndef KV739_CLIENT_COMMAND_TRANSFER_VERBS_H_
+#define KV739_CLIENT_COMMAND_TRANSFER_VERBS_H_
+
+#include <CLI/CLI.hpp>
+#include <cstdint>
+#include <functional>
+#include <string>
+
+#include "absl/time/time.h"
+#include "client/command/base/context.h"
+
+namespace kv739::command {
+
+// Of one page or one write, without --timeout: a long transfer should outlast
+// an election or a slow disk.
+inline constexpr absl::Duration kTransferTimeout = absl::Seconds(30);
+
+struct ExportArguments {
+  std::string prefix;
+  std::string format = "jsonl";
+  bool base64 = false;
+  bool stale = false;  // read `server` instead of the leaders
+  std::string server;
+};
+int Export(Context& context, const ExportArguments& arguments);
+
+struct ImportArguments {
+  std::string file;       // "-": standard input
+  std::string format;     // empty: detected
+  std::string delimiter;  // one character, or "tab"; empty: detected
+  bool no_header = false;
+  std::string prefix;
+  bool if_absent = false;
+  int64_t rate = 0;  // 0: unlimited
+  bool dry_run = false;
+  std::string skip_bad;  // the file for bad lines; empty: they are errors
+};
+int Import(Context& context, const ImportArguments& arguments);
+
+// Adds both to the parser; parsing one of them sets *chosen.
+void AddTransferVerbs(CLI::App* app, std::function<int(Context&)>* chosen);
+
+}  // namespace kv739::command
+
+#endif  // KV739_CLIENT_COMMAND_TRANSFER_VERBS_H_

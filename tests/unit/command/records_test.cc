@@ -1,0 +1,234 @@
+// The file formats of export and import.
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
+#include <sstream>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "absl/strings/str_cat.h"
+#include "absl/strings/str_join.h"
+#include "client/command/transfer/encoder.h"
+#include "client/command/transfer/record_reader.h"
+#include "client/lib739kv.h"
+
+namespace kv739::command::transfer {
+namespace {
+
+using ::testing::ElementsAre;
+using ::testing::HasSubstr;
+using ::testing::IsEmpty;
+using namespace std::string_literals;  // NOLINT: texts with NUL
+
+using KeyValues = std::vector<std::pair<std::string, std::string>>;
+
+struct Contents {
+  KeyValues pairs;
+  std::vector<std::string> problems;  // of records, then of the file
+  std::string notes;
+};
+
+Contents ReadAll(const std::string& text, const ReadOptions& options = {}) {
+  std::istringstream in(text);
+  RecordReader reader(&in, options);
+  Contents contents;
+  for (Record record; reader.Next(&record);) {
+    if (record.bad()) {
+      contents.problems.push_back(
+          absl::StrCat("line ", record.line, ": ", record.problem));
+    } else {
+      contents.pairs.emplace_back(record.key, record.value);
+    }
+  }
+  if (!reader.status().ok()) {
+    contents.problems.emplace_back(reader.status().message());
+  }
+  contents.notes = absl::StrJoin(reader.notes(), "\n");
+  return contents;
+}
+
+void ExpectRead(const std::string& text, const KeyValues& pairs,
+                const ReadOptions& options = {}) {
+  const Contents contents = ReadAll(text, options);
+  EXPECT_THAT(contents.problems, IsEmpty()) << Excerpt(text);
+  EXPECT_TRUE(contents.pairs == pairs) << Excerpt(text);
+}
+
+void ExpectProblem(const std::string& text, const std::string& problem,
+                   const ReadOptions& options = {}) {
+  EXPECT_THAT(ReadAll(text, options).problems, ElementsAre(HasSubstr(problem)))
+      << Excerpt(text);
+}
+
+std::string Encoded(const Encoder& encoder, const KeyValues& pairs) {
+  std::string text(encoder.Header());
+  for (const auto& [key, value] : pairs) {
+    EXPECT_TRUE(encoder.Append(key, value, 7, &text).ok()) << Excerpt(key);
+  }
+  return text;
+}
+
+std::string Utf16(const std::u16string& text, bool big_endian) {
+  std::string bytes;
+  for (const char16_t unit : u"\ufeff" + text) {
+    bytes += static_cast<char>(big_endian ? unit >> 8 : unit);
+    bytes += static_cast<char>(big_endian ? unit : unit >> 8);
+  }
+  return bytes;
+}
+
+const ReadOptions kNoHeader = {Format::kCsv, {.header = false}};
+
+TEST(Records, WhatIsEncodedIsReadBack) {
+  KeyValues pairs = {{"key", "value"},    {" ", ""},        {"\"", "\"\""},
+                     {"a,b", "\r\n\n\r"}, {"sep=;", " x "}, {"\ufeff", "\\n"}};
+  ExpectRead(Encoded({Format::kCsv}, pairs), pairs);
+  for (int byte = 0; byte < 256; ++byte) {
+    pairs.emplace_back(std::string(1, static_cast<char>(byte)),
+                       "12345678" + std::string(1, static_cast<char>(byte)));
+  }
+  pairs.emplace_back(std::string(KV739_MAX_KEY, '\1'),
+                     std::string(KV739_MAX_VALUE, '\1'));
+  for (const Encoder encoder :
+       {Encoder{Format::kJsonLines, false}, Encoder{Format::kJsonLines, true},
+        Encoder{Format::kCsv, true}}) {
+    ExpectRead(Encoded(encoder, pairs), pairs);
+  }
+}
+
+TEST(Records, TheEncodingIsStable) {
+  EXPECT_EQ(Encoded({}, {{"é\n", "\xff"}}),
+            R"({"key":"é\n","value":{"base64":"/w=="},"version":"7"})"
+            "\n");
+  EXPECT_EQ(Encoded({Format::kCsv}, {{"a", "\""}}),
+            "key,value\r\n\"a\",\"\"\"\"\r\n");
+  for (const std::string& binary : {"\xff"s, "a\0"s}) {
+    std::string text;
+    EXPECT_THAT(Encoder{Format::kCsv}.Append("k", binary, 1, &text).ToString(),
+                HasSubstr("--base64"));
+    EXPECT_EQ(text, "");
+  }
+}
+
+TEST(Records, ATruncatedExportGivesNoWrongValue) {
+  const KeyValues pairs = {{"key", "some,\nvalue"}};
+  for (const Format format : {Format::kJsonLines, Format::kCsv}) {
+    const std::string text = Encoded({format}, pairs);
+    for (size_t size = 0; size < text.size(); ++size) {
+      const KeyValues read = ReadAll(text.substr(0, size)).pairs;
+      EXPECT_TRUE(read.empty() || read == pairs) << text.substr(0, size);
+    }
+  }
+}
+
+TEST(Records, FilesAsPeopleSaveThem) {
+  const KeyValues pairs = {{"a", "1"}, {"b", "é😀"}};
+  for (const std::string& text : std::vector<std::string>{
+           "key,value\na,1\nb,é😀",
+           "\ufeffKey,VALUE\r\na,1\r\n\r\n,\r\n  \r\nb,é😀\r\n\r\n",
+           "key;value\ra;1\rb;é😀\r", "value\tversion\tkey\n1\t5\ta\né😀\t6\tb\n",
+           "sep=:\nkey:value\na:1\nb:é😀\n",
+           "\"key\", \"value\"\n\"a\", \"1\"\n\"b\", \"é😀\"\n",
+           "key,value,ttl_ms,\na,1,,\nb,é😀,,\n",
+           Utf16(u"key\tvalue\r\na\t1\r\nb\té😀\r\n", false),
+           Utf16(u"key,value\na,1\nb,é😀", true),
+           "\ufeff\r\n { \"value\": \"1\", \"key\": \"a\", \"version\": 3 "
+           "}\r\n\n"
+           R"({"key":"b","value":"\u00e9\ud83d\ude00","ttl_ms":null})"}) {
+    ExpectRead(text, pairs);
+    EXPECT_EQ(ReadAll(text).notes, "");
+  }
+  ExpectRead("a;1\nb;é😀\n", pairs, kNoHeader);
+  ExpectRead("key,value\n{a}1, 5\" disk \n", {{"{a}1", " 5\" disk "}});
+  for (const char* empty : {"", "\n\n", "key,value\n"}) ExpectRead(empty, {});
+}
+
+TEST(Records, WhatIsIgnoredIsNoted) {
+  const std::string text = "My keys,,\n\nkey, value, note\na, 1, x\n";
+  ExpectRead(text, {{"a", "1"}});
+  const std::string notes = ReadAll(text).notes;
+  EXPECT_THAT(notes, HasSubstr("line 1: ignoring the title 'My keys,,'"));
+  EXPECT_THAT(notes, HasSubstr("line 3: ignoring the column ' note'"));
+  EXPECT_THAT(notes, HasSubstr("line 3: ignoring spaces"));
+  EXPECT_EQ(ReadAll("").notes, "the input is empty");
+}
+
+TEST(Records, LineEndsAndSurrogatesSpanReads) {
+  // The input is read in pieces of 64 KiB.
+  for (size_t size = 32740; size < 32770; ++size) {
+    std::u16string text = u"key,value\r\na,";
+    text.append(size, u'x').append(u"😀\r\nb\r\n");
+    const Contents contents = ReadAll(Utf16(text, false));
+    EXPECT_TRUE(contents.pairs ==
+                KeyValues({{"a", std::string(size, 'x') + "😀"}}));
+    EXPECT_THAT(contents.problems, ElementsAre(HasSubstr("line 3: expected")));
+  }
+}
+
+TEST(Records, BadCsvNamesLineAndCause) {
+  const std::string head = "key,value\n\"two\nlines\",1\n";
+  for (const auto& [row, problem] : KeyValues{
+           {"a\n", "expected 2 fields"},
+           {"a,1,5\n", "expected 2 fields"},
+           {",1\n", "the key is empty"},
+           {std::string(257, 'k') + ",1\n", "the key has 257 bytes"},
+           {"a," + std::string(KV739_MAX_VALUE + 1, 'v'), "the value has"},
+           {"a,caf\xe9\n", "found bytes that are not valid Unicode"},
+           {"a,\0\n"s, "found a NUL"},
+           {"a,\"1\nb,2\n", "a quote is never closed"},
+           {"a,\"1\"2\nb,\n", "field 2 has text after its closing quote"},
+           {"key,value\n", "the row repeats the header"},
+           {"\ufeffkey,value\n", "the row begins with a byte order mark"},
+           {std::string(5000, ','), "the row has more than 1024 fields"},
+           {"a,\"" + std::string(kMaxLineBytes, 'v'), "the row is longer"}}) {
+    ExpectProblem(head + row, "line 4: " + problem);
+  }
+  ExpectProblem("key,value,ttl_ms\na,1,5\n", "line 2: the key has a time to");
+  ExpectProblem("key,value,\na,1,5\n", "line 2: field 3 has no name");
+  ExpectProblem("key,value_base64\na,?\n", "line 2: field 2 is not valid");
+  ExpectProblem(Utf16(u"key,value\na,"s + char16_t{0xd800}, false),
+                "line 2: found bytes");
+}
+
+TEST(Records, AnAmbiguousFileIsRejected) {
+  ExpectProblem("name,city\nAda,London\n", "--no-header");
+  ExpectProblem("a,1\nkey,value\n", "line 1: 'a,1' looks like data");
+  ExpectProblem("key,value,value\n", "line 1: the header has more than one");
+  ExpectProblem("k\0v\0"s, "line 1: found a NUL");
+  ExpectProblem("\x1f\x8b\x08", "compressed");
+  ExpectProblem("a;1,5\n", "line 1: cannot tell", kNoHeader);
+  ExpectProblem("key,value\n", "line 1: this is a header", kNoHeader);
+  ExpectProblem("a, 1\n", "line 1: field 2 has spaces", kNoHeader);
+  ExpectProblem("a\tx\\ny\n", "line 1: a backslash", kNoHeader);
+  ExpectRead("a;1,5\n", {{"a", "1,5"}}, {Format::kCsv, {';', false}});
+}
+
+TEST(Records, ABadJsonLineDoesNotHideTheNext) {
+  const std::string good = R"({"key":"a","value":"1"})"
+                           "\n";
+  for (const auto& [line, problem] : KeyValues{
+           {R"({"key":"a"})", "the field 'value' is missing"},
+           {R"({"key":"a","value":1})", "'value' must be a string"},
+           {R"({"key":"a","value":null})", "'value' must be a string"},
+           {R"({"key":"a","value":{}})", "'value' must be a string"},
+           {R"({"key":{"base64":"?"},"value":""})",
+            "'key' is not valid base64"},
+           {R"({"key":"a","key":"b","value":""})", "the field 'key' appears"},
+           {R"({"key":"a","value":"","ttl_ms":5})", "the key has a time to"},
+           {R"({"key":"a","value":"","ttl_ms":"5"})", "the key has a time to"},
+           {R"({"key":"a","value":"","ttl":5})", "unknown field 'ttl'"},
+           {R"({"key":"a","value":"x)", "the JSON object is incomplete"},
+           {R"({"key":"a","value":""},)", "invalid JSON at byte 23"},
+           {"{\"key\":\"a\",\"value\":\"\"}\0x"s, "found a NUL"},
+           {std::string(100'000, '['), "expected one JSON object"},
+           {std::string(kMaxLineBytes + 9, 'x'), "the line is longer"}}) {
+    const Contents contents = ReadAll(absl::StrCat(good, line, "\n", good));
+    EXPECT_THAT(contents.problems,
+                ElementsAre(HasSubstr("line 2: " + problem)));
+    EXPECT_EQ(contents.pairs.size(), 2u) << problem;
+  }
+}
+
+}  // namespace
+}  // namespace kv739::command::transfer
