@@ -122,7 +122,9 @@ TEST_F(TransferTest, ASurvivorWithTlsRefillsANewCluster) {
 }
 
 TEST_F(TransferTest, AServerWithSomeOfTheSlotsSaysWhichItLacks) {
-  ASSERT_NO_FATAL_FAILURE(StartCluster(10));
+  // It must not fetch them from other servers, even if that is its default.
+  ASSERT_NO_FATAL_FAILURE(StartCluster(
+      10, absl::StrCat(kTestSettings, "server:\n  forward_grpc: true\n")));
   Data data;
   for (int i = 0; i < 50; ++i) data[absl::StrCat("k", i)] = "v";
   ASSERT_NO_FATAL_FAILURE(Store(cluster().config(), data));

@@ -270,6 +270,7 @@ absl::Status ClusterClient::Scan(const std::string& address,
   // Where TLS is only preferred, the second attempt takes the other way.
   for (bool first = true;; first = false) {
     grpc::ClientContext context;
+    context.AddMetadata("kv739-forward", "false");  // whatever its default is
     SetDeadline(timeout, &context);
     absl::Status status = FromGrpc(v1::KeyValue::NewStub(ChannelTo(address))
                                        ->Scan(&context, request, page));

@@ -58,8 +58,8 @@ class ClusterClient {
                      const v1::GetStatusRequest& question = {});
   // One small request and its answer.
   absl::Status Ping(const std::string& address, absl::Duration timeout);
-  // One page from this server. If the server itself rejects the request,
-  // `error` has its reason.
+  // One page from this server, never forwarded. If the server itself rejects
+  // the request, `error` has its reason.
   absl::Status Scan(const std::string& address, const v1::ScanRequest& request,
                     absl::Duration timeout, v1::ScanResponse* page,
                     v1::Error* error);
