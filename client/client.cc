@@ -379,6 +379,7 @@ void Client::Tick() {
 void Client::Watch() {
   std::unique_lock lock(mutex_);
   bool standing_in = false;
+  uint64_t tls_generation = 0;
   while (!closing_) {
     if (asleep_) {
       watch_asleep_ = true;
@@ -394,7 +395,10 @@ void Client::Watch() {
     lock.unlock();
     LookAtClock();
     if (standing_in) StandIn();
+    const uint64_t generation = TlsGeneration();
     lock.lock();
+    // The next tick replaces the connections, also those that are idle.
+    if (std::exchange(tls_generation, generation) != generation) WakeIfAsleep();
   }
 }
 

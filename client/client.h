@@ -140,6 +140,8 @@ class Client : private ServerLink::Owner {
 
   // For what operators ask; not after the client's end.
   std::shared_ptr<grpc::Channel> ChannelTo(const std::string& address);
+  // Reloads changed TLS files; see GrpcSecurity::Generation().
+  uint64_t TlsGeneration() { return grpc_security_.Generation(); }
 
   // The calling thread is in a callback of some client.
   static bool InCallback();

@@ -26,6 +26,8 @@ namespace {
 
 constexpr Instant kConnectTimeout = kConnectTimeoutMs * kMillisecond;
 constexpr Instant kReconnectPause = kReconnectMs * kMillisecond;
+// How long a connection that is being replaced waits for its answers.
+constexpr Instant kDrainTimeout = 500 * kMillisecond;
 // Reads of one event.
 constexpr int kReads = 16;
 // Buffers that were larger are not kept for the next message.
@@ -90,6 +92,11 @@ struct ServerLink::Connection : SendGate {
   uint64_t generation = 0;      // of the server
   Instant give_up_at = kNever;  // unless there is a connection by then
   Instant map_by = kNever;      // asked for, and an answer is due
+  // Of the TlsContext at the handshake; 0: no TLS. After a reload the
+  // connection sends nothing more, and is replaced once it has its answers.
+  uint64_t tls_generation = 0;
+  Instant drain_by = kNever;
+  bool drained = false;
 
   // Of the thread that connects, then only read.
   std::vector<SocketAddress> addresses;
@@ -175,7 +182,8 @@ bool ServerLink::MaySend(Connection* connection, bool hold, size_t waiting) {
     connection->more = true;
     return false;
   }
-  if (connection->state != Connection::State::kOpen || connection->broken) {
+  if (connection->state != Connection::State::kOpen || connection->broken ||
+      connection->drain_by != kNever) {
     return false;  // served when it opens, or told that it broke
   }
   connection->held = hold && connection->Full(waiting);
@@ -246,7 +254,31 @@ void ServerLink::SendRest(Connection* connection) {
   Pump();
 }
 
+void ServerLink::ReplaceIfOutdated(Instant now) {
+  Connection* connection = nullptr;
+  {
+    const std::lock_guard lock(mutex_);
+    connection = connection_.get();
+    if (connection == nullptr || connection->broken ||
+        connection->state != Connection::State::kOpen ||
+        connection->tls_generation == 0 ||
+        connection->tls_generation == security_->tls->generation()) {
+      return;
+    }
+    if (connection->drain_by == kNever) {
+      connection->drain_by = now + kDrainTimeout;
+    }
+    connection->drained = connection->out_operations == 0 &&
+                          !connection->writing && connection->map_by == kNever;
+    if (!connection->drained && now < connection->drain_by) return;
+    ++connection->holders;
+  }
+  Break(connection, "reconnecting with the reloaded TLS files");
+  Release(connection);
+}
+
 void ServerLink::Tick(Instant now) {
+  if (security_->tls != nullptr) ReplaceIfOutdated(now);
   Connection* late = nullptr;
   bool held = false;
   bool next = false;
@@ -428,6 +460,7 @@ void ServerLink::OnConnected(Connection* connection) {
   {
     const std::lock_guard lock(mutex_);
     with_tls = with_tls_;
+    if (with_tls) connection->tls_generation = security_->tls->generation();
     connection->state =
         with_tls ? Connection::State::kSecuring : Connection::State::kGreeting;
   }
@@ -438,8 +471,6 @@ void ServerLink::OnConnected(Connection* connection) {
   // A socket that is new takes it.
   const iovec magic = {const_cast<char*>(kTlsMagic.data()), kTlsMagic.size()};
   connection->stream.Write({&magic, 1});
-  // Files that make no sense for now leave it as it was.
-  (void)security_->tls->Refresh();
   connection->stream.BeginTls(*security_->tls, /*as_server=*/false);
   if (Secure(connection)) Greet(connection);
 }
@@ -678,7 +709,11 @@ void ServerLink::Release(Connection* connection) {
     UseGrpc(map_due);
     return;
   }
-  owner_->OnBroken(node_, ended->why);
+  if (ended->drained) {
+    Pump();  // nothing was lost, and what is waiting takes a new connection
+  } else {
+    owner_->OnBroken(node_, ended->why);
+  }
   if (map_due) owner_->OnMap(nullptr, "");
 }
 

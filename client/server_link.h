@@ -88,6 +88,9 @@ class ServerLink : private SocketLoop::Watcher {
   // Sends what is waiting; true when there may be more.
   bool SendBatch(Connection* connection);
 
+  // Reconnects after the TLS files have been reloaded.
+  void ReplaceIfOutdated(Instant now);
+
   void Connect(Connection* connection);
   void TryNext(Connection* connection);
   void OnConnected(Connection* connection);

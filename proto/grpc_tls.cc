@@ -1,5 +1,7 @@
 #include "proto/grpc_tls.h"
 
+#include <grpc/grpc.h>
+#include <grpc/grpc_security.h>
 #include <grpcpp/security/tls_certificate_provider.h>
 #include <grpcpp/security/tls_certificate_verifier.h>
 #include <grpcpp/security/tls_credentials_options.h>
@@ -13,29 +15,23 @@ namespace kv739 {
 namespace {
 
 using grpc::experimental::ExternalCertificateVerifier;
-using grpc::experimental::FileWatcherCertificateProvider;
 using grpc::experimental::IdentityKeyCertPair;
 using grpc::experimental::StaticDataCertificateProvider;
 using grpc::experimental::TlsCustomVerificationCheckRequest;
 
-constexpr unsigned int kLookSeconds = 1;
-
-// Looks at the certificate of the other side, which is none if it has shown
-// none.
+// Checks the role of a server and looks up its chain in the revocation lists.
 class Verifier final : public ExternalCertificateVerifier {
  public:
-  using Check = std::function<absl::Status(absl::string_view pem,
-                                           absl::string_view chain)>;
-  explicit Verifier(Check check) : check_(std::move(check)) {}
+  explicit Verifier(std::shared_ptr<const TlsContext> tls)
+      : tls_(std::move(tls)) {}
 
   bool Verify(TlsCustomVerificationCheckRequest* request,
               std::function<void(grpc::Status)> /*callback*/,
               grpc::Status* sync_status) override {
-    const grpc::string_ref pem = request->peer_cert();
+    // At the client's end the chain begins with the peer's own certificate.
     const grpc::string_ref chain = request->peer_cert_full_chain();
     const absl::Status known =
-        check_(absl::string_view(pem.data(), pem.size()),
-               absl::string_view(chain.data(), chain.size()));
+        tls_->CheckServer(absl::string_view(chain.data(), chain.size()));
     *sync_status = known.ok() ? grpc::Status::OK
                               : grpc::Status(grpc::StatusCode::UNAUTHENTICATED,
                                              std::string(known.message()));
@@ -44,7 +40,57 @@ class Verifier final : public ExternalCertificateVerifier {
   void Cancel(TlsCustomVerificationCheckRequest* /*request*/) override {}
 
  private:
-  const Check check_;
+  const std::shared_ptr<const TlsContext> tls_;
+};
+
+// gRPC's C++ API reloads certificates only from files, without validating them.
+// The core API can fetch them from memory.
+class ReloadingCredentials final : public grpc::ServerCredentials {
+ public:
+  ReloadingCredentials(std::shared_ptr<const TlsContext> tls,
+                       std::function<bool()> forget_sessions)
+      : tls_(std::move(tls)), forget_sessions_(std::move(forget_sessions)) {}
+
+  // Callers are authenticated by the services.
+  void SetAuthMetadataProcessor(
+      const std::shared_ptr<grpc::AuthMetadataProcessor>& /*processor*/)
+      override {}
+
+ private:
+  int AddPortToServer(const std::string& address,
+                      grpc_server* server) override {
+    // gRPC would reject an unknown CA without giving anyone the reason.
+    grpc_server_credentials* const credentials =
+        grpc_ssl_server_credentials_create_with_options(
+            grpc_ssl_server_credentials_create_options_using_config_fetcher(
+                GRPC_SSL_REQUEST_CLIENT_CERTIFICATE_BUT_DONT_VERIFY, Fetch,
+                this));
+    const int port =
+        grpc_server_add_http2_port(server, address.c_str(), credentials);
+    grpc_server_credentials_release(credentials);
+    return port;
+  }
+
+  // Called under a lock of gRPC's. A new configuration has new ticket keys.
+  static grpc_ssl_certificate_config_reload_status Fetch(
+      void* user_data, grpc_ssl_server_certificate_config** config) {
+    auto* const self = static_cast<ReloadingCredentials*>(user_data);
+    const uint64_t generation = self->tls_->generation();
+    const bool forget = self->forget_sessions_();
+    if (std::exchange(self->generation_, generation) == generation && !forget) {
+      return GRPC_SSL_CERTIFICATE_CONFIG_RELOAD_UNCHANGED;
+    }
+    const TlsFiles texts = self->tls_->texts();
+    const grpc_ssl_pem_key_cert_pair own = {texts.key.c_str(),
+                                            texts.certificate.c_str()};
+    *config =
+        grpc_ssl_server_certificate_config_create(texts.ca.c_str(), &own, 1);
+    return GRPC_SSL_CERTIFICATE_CONFIG_RELOAD_NEW;
+  }
+
+  const std::shared_ptr<const TlsContext> tls_;
+  const std::function<bool()> forget_sessions_;
+  uint64_t generation_ = 0;  // of what gRPC has
 };
 
 std::shared_ptr<grpc::ChannelCredentials> ToServers(
@@ -61,10 +107,7 @@ std::shared_ptr<grpc::ChannelCredentials> ToServers(
   if (!own.empty()) options.watch_identity_key_cert_pairs();
   // gRPC has checked by then that the CA has signed it.
   options.set_certificate_verifier(
-      ExternalCertificateVerifier::Create<Verifier>(
-          [tls](absl::string_view pem, absl::string_view /*chain*/) {
-            return tls->CheckServer(pem);
-          }));
+      ExternalCertificateVerifier::Create<Verifier>(tls));
   options.set_check_call_host(false);
   return grpc::experimental::TlsCredentials(options);
 }
@@ -78,10 +121,17 @@ std::shared_ptr<grpc::ChannelCredentials> GrpcSecurity::For(
     const std::lock_guard lock(mutex_);
     if (plain_.contains(address)) return grpc::InsecureChannelCredentials();
   }
+  tls_->RefreshIfDue();
   const auto channel = ToServers(tls_);
   return token_.empty() ? channel
                         : grpc::CompositeChannelCredentials(
                               channel, grpc::AccessTokenCredentials(token_));
+}
+
+uint64_t GrpcSecurity::Generation() {
+  if (tls_ == nullptr) return 0;
+  tls_->RefreshIfDue();
+  return tls_->generation();
 }
 
 bool GrpcSecurity::Failed(const std::string& address) {
@@ -93,26 +143,9 @@ bool GrpcSecurity::Failed(const std::string& address) {
 
 std::shared_ptr<grpc::ServerCredentials> OfServer(
     std::shared_ptr<const TlsContext> tls,
-    std::function<void(const absl::Status& why)> on_refused) {
-  const TlsFiles& files = tls->files();
-  grpc::experimental::TlsServerCredentialsOptions options(
-      std::make_shared<FileWatcherCertificateProvider>(
-          files.key, files.certificate, files.ca, kLookSeconds));
-  options.watch_root_certs();
-  options.watch_identity_key_cert_pairs();
-  // gRPC would refuse without a word whom the CA does not know.
-  options.set_cert_request_type(
-      GRPC_SSL_REQUEST_CLIENT_CERTIFICATE_BUT_DONT_VERIFY);
-  options.set_certificate_verifier(
-      ExternalCertificateVerifier::Create<Verifier>(
-          [tls = std::move(tls), on_refused = std::move(on_refused)](
-              absl::string_view pem, absl::string_view chain) {
-            if (pem.empty()) return absl::OkStatus();
-            absl::Status known = tls->CheckClient(pem, chain);
-            if (!known.ok()) on_refused(known);
-            return known;
-          }));
-  return grpc::experimental::TlsServerCredentials(options);
+    std::function<bool()> forget_sessions) {
+  return std::make_shared<ReloadingCredentials>(std::move(tls),
+                                                std::move(forget_sessions));
 }
 
 }  // namespace kv739

@@ -5,6 +5,7 @@
 #include <grpcpp/security/credentials.h>
 #include <grpcpp/security/server_credentials.h>
 
+#include <cstdint>
 #include <functional>
 #include <memory>
 #include <mutex>
@@ -28,7 +29,7 @@ class GrpcSecurity {
  public:
   // `tls` null: without it. `prefer`: servers without TLS will do, too.
   // `token` goes with each call that has TLS.
-  explicit GrpcSecurity(std::shared_ptr<const TlsContext> tls = nullptr,
+  explicit GrpcSecurity(std::shared_ptr<TlsContext> tls = nullptr,
                         bool prefer = false, std::string token = "")
       : tls_(std::move(tls)),
         prefer_(prefer && tls_ != nullptr),
@@ -37,12 +38,15 @@ class GrpcSecurity {
   // For a new channel to `address`. The files are taken as the context has
   // them.
   std::shared_ptr<grpc::ChannelCredentials> For(const std::string& address);
+  // A channel keeps the certificates that it was created with. Its owner
+  // replaces it when this number changes.
+  uint64_t Generation();
   // The server could not be reached. True when there is another way, which the
   // next channel takes.
   bool Failed(const std::string& address);
 
  private:
-  const std::shared_ptr<const TlsContext> tls_;
+  const std::shared_ptr<TlsContext> tls_;
   const bool prefer_;
   const std::string token_;
   std::mutex mutex_;
@@ -51,13 +55,13 @@ class GrpcSecurity {
   absl::flat_hash_set<std::string> plain_ ABSL_GUARDED_BY(mutex_);
 };
 
-// Of a server. Clients may show a certificate; what it says is for who serves
-// the call. `on_refused` hears why a connection ended because of it; gRPC does
-// not say whose address it has. gRPC looks at the server's own files itself,
-// every second.
+// Of a server. Each handshake uses what `tls` has accepted most recently. A
+// client's certificate is requested but NOT verified: pass it to
+// TlsContext::VerifyClient() before trusting it. `forget_sessions` is called
+// before each handshake; true invalidates all session tickets.
 std::shared_ptr<grpc::ServerCredentials> OfServer(
     std::shared_ptr<const TlsContext> tls,
-    std::function<void(const absl::Status& why)> on_refused);
+    std::function<bool()> forget_sessions);
 
 }  // namespace kv739
 

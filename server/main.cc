@@ -190,6 +190,7 @@ int RunNode(const CommandLine& line, const Configuration& found,
   StopSwitch stop(absl::Milliseconds(settings.stop_timeout_ms) +
                   absl::Seconds(50));
   gateway::StartupProbes probes;
+  const auto reload = std::make_shared<ReloadTrigger>();
   const auto start = [&]() -> absl::StatusOr<std::unique_ptr<Node>> {
     NodeConfig config;
     config.cluster = *found.cluster;
@@ -198,6 +199,7 @@ int RunNode(const CommandLine& line, const Configuration& found,
     config.data_dir = data;
     config.settings = settings;
     config.memory = memory;
+    config.reload = reload;
     config.join = line.join;
     config.new_cluster = line.new_cluster;
     config.metrics_port = line.metrics_port;
@@ -208,9 +210,13 @@ int RunNode(const CommandLine& line, const Configuration& found,
   };
   // Declared before the watcher, so that it outlives the watcher's calls.
   std::unique_ptr<Node> node;
-  const auto watcher =
-      SignalWatcher::Start([&](int signal, StopSignals::Meaning meaning) {
+  const auto watcher = SignalWatcher::Start(
+      [&](int signal, StopSignals::Meaning meaning) {
         stop.OnSignal(signal, meaning);
+      },
+      [reload] {
+        LogInfo("Received SIGHUP, reloading the TLS files");
+        reload->Request();
       });
   if (!watcher.ok()) return Complain(watcher.status(), kExitFailure);
   auto started = start();
@@ -353,6 +359,12 @@ int main(int argc, char** argv) {
   // A server that starts itself afresh is run as /proc/self/exe, and known as
   // "exe" until it says its name.
   ::prctl(PR_SET_NAME, program_invocation_short_name);
+  // Stays pending until it is watched for. The supervisor's children inherit
+  // the mask, so a reload cannot end one that is just starting.
+  sigset_t hangup;
+  sigemptyset(&hangup);
+  sigaddset(&hangup, SIGHUP);
+  ::pthread_sigmask(SIG_BLOCK, &hangup, nullptr);
   kv739::server::StartLogWriter();
   const int code = kv739::server::Main(argc, argv);
   kv739::server::FlushLog();

@@ -85,6 +85,7 @@ class NodeImpl : public Node {
         data_dir_(config.data_dir),
         also_listen_(config.also_listen),
         probes_(config.probes),
+        reload_(config.reload),
         maps_(std::make_shared<const kv::ClusterMap>(
             kv::InitialClusterMap(config.cluster))),
         file_system_(
@@ -154,6 +155,7 @@ class NodeImpl : public Node {
   const std::string data_dir_;
   const std::string also_listen_;
   gateway::StartupProbes* const probes_;
+  const std::shared_ptr<ReloadTrigger> reload_;
   kv::NodeInfo self_;
   std::string address_;  // of self_
   std::string bind_;     // empty: not chosen yet
@@ -234,8 +236,10 @@ absl::Status NodeImpl::OpenProbes(const kv::ServerLine& self) {
 }
 
 absl::Status NodeImpl::SetUpAccess() {
-  security_ = std::make_unique<SecurityMonitor>(access_);
-  if (settings_.tls_mode == "off") return absl::OkStatus();
+  if (settings_.tls_mode == "off") {
+    security_ = std::make_unique<SecurityMonitor>(access_, reload_);
+    return absl::OkStatus();
+  }
   if (settings_.tls_certificate.empty()) {
     return WithExit(absl::InvalidArgumentError(absl::StrCat(
                         "tls.mode is ", settings_.tls_mode,
@@ -243,14 +247,15 @@ absl::Status NodeImpl::SetUpAccess() {
                     kExitUsage);
   }
   auto tls = TlsContext::Make({settings_.tls_ca, settings_.tls_certificate,
-                               settings_.tls_key, settings_.tls_revoked});
+                               settings_.tls_key, settings_.tls_revoked},
+                              TlsSide::kServer);
   if (!tls.ok()) return WithExit(tls.status(), kExitUsage);
   access_ = std::make_shared<Access>(
       settings_.tls_mode == "allow" ? TlsMode::kAllow : TlsMode::kRequire,
       *std::move(tls), [this] { return maps_.Get(); },
       settings_.tls_kernel ? Encrypter::kKernel : Encrypter::kOpenSsl);
   credentials_ = Credentials(access_);
-  security_ = std::make_unique<SecurityMonitor>(access_);
+  security_ = std::make_unique<SecurityMonitor>(access_, reload_);
   return absl::OkStatus();
 }
 
@@ -495,6 +500,7 @@ absl::Status NodeImpl::Listen() {
   options.tick_ms = settings_.tick_ms;
   options.client_sockets = &client_sockets_;
   options.access = credentials_.access;
+  options.tls_connection_age_s = settings_.tls_grpc_connection_age_s;
   uint64_t& results = options.key_value.stream.max_waiting_bytes;
   results = memory_.Scale(results, 16 << 20);
   ForwardLimits forward;
@@ -603,7 +609,6 @@ absl::Status NodeImpl::StartHost() {
       settings_.disk_reserve_bytes);
   parts.disk = disk_.get();
   parts.processors = &processors_;
-  parts.look_after = [this] { security_->Look(); };
   parts.processor_nanos = ProcessorNanos;
   parts.install_dir = directory_->install_path();
   parts.random = &random_;
@@ -677,7 +682,9 @@ std::string NodeImpl::AddressFromHere() const {
 void NodeImpl::MakeGateway() {
   gateway::GatewayOptions options;
   options.server = AddressFromHere();
+  options.security.mode = "off";  // whatever the environment says
   if (credentials_.access->tls() != nullptr) {
+    options.security.context = credentials_.access->tls();
     options.security.files = credentials_.access->tls()->files();
     options.security.mode =
         credentials_.access->mode() == TlsMode::kAllow ? "prefer" : "require";

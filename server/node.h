@@ -10,6 +10,7 @@
 #include "kv/cluster/cluster_file.h"
 #include "server/base/exit_code.h"
 #include "server/base/notification.h"
+#include "server/base/reload_trigger.h"
 #include "server/base/usable_memory.h"
 #include "server/config/settings.h"
 #include "server/gateway/startup_probes.h"
@@ -23,6 +24,8 @@ struct NodeConfig {
   std::string data_dir;
   Settings settings;
   MemoryBudget memory;
+  // Requests to reload the TLS files, also while the start waits.
+  std::shared_ptr<ReloadTrigger> reload = std::make_shared<ReloadTrigger>();
   // Become a server of a cluster that runs already, see joining.h.
   bool join = false;
   // Begin without servers of the file that do not answer.

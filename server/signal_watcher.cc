@@ -17,8 +17,8 @@ namespace {
 
 class SignalFdWatcher : public SignalWatcher {
  public:
-  explicit SignalFdWatcher(OnSignal on_signal)
-      : on_signal_(std::move(on_signal)) {}
+  SignalFdWatcher(OnSignal on_signal, std::function<void()> on_hangup)
+      : on_signal_(std::move(on_signal)), on_hangup_(std::move(on_hangup)) {}
 
   absl::Status Open() {
     ::signal(SIGPIPE, SIG_IGN);
@@ -26,6 +26,7 @@ class SignalFdWatcher : public SignalWatcher {
     sigemptyset(&set);
     sigaddset(&set, SIGINT);
     sigaddset(&set, SIGTERM);
+    sigaddset(&set, SIGHUP);
     ::pthread_sigmask(SIG_BLOCK, &set, nullptr);
     signals_ = ::signalfd(-1, &set, SFD_CLOEXEC);
     end_ = ::eventfd(0, EFD_CLOEXEC);
@@ -54,17 +55,22 @@ class SignalFdWatcher : public SignalWatcher {
       if (::poll(fds, 2, -1) < 0 && errno != EINTR) return;
       if (fds[1].revents != 0) return;
       if ((fds[0].revents & POLLIN) == 0) continue;
-      signalfd_siginfo infos[2];
+      signalfd_siginfo infos[3];
       const ssize_t size = ::read(signals_, infos, sizeof(infos));
       // The kernel gives SIGINT first; see StopSignals.
       for (auto i = size / static_cast<ssize_t>(sizeof(infos[0])); i > 0; --i) {
         const int signal = static_cast<int>(infos[i - 1].ssi_signo);
-        on_signal_(signal, signals.Take(signal));
+        if (signal == SIGHUP) {
+          on_hangup_();
+        } else {
+          on_signal_(signal, signals.Take(signal));
+        }
       }
     }
   }
 
   const OnSignal on_signal_;
+  const std::function<void()> on_hangup_;
   int signals_ = -1;
   int end_ = -1;
   std::thread thread_;
@@ -73,8 +79,9 @@ class SignalFdWatcher : public SignalWatcher {
 }  // namespace
 
 absl::StatusOr<std::unique_ptr<SignalWatcher>> SignalWatcher::Start(
-    OnSignal on_signal) {
-  auto watcher = std::make_unique<SignalFdWatcher>(std::move(on_signal));
+    OnSignal on_signal, std::function<void()> on_hangup) {
+  auto watcher = std::make_unique<SignalFdWatcher>(std::move(on_signal),
+                                                   std::move(on_hangup));
   if (absl::Status s = watcher->Open(); !s.ok()) return s;
   return watcher;
 }

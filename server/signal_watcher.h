@@ -1,4 +1,4 @@
-// SIGINT and SIGTERM as calls on a thread, not as interruptions.
+// SIGINT, SIGTERM and SIGHUP as calls on a thread, not as interruptions.
 #ifndef KV739_SERVER_SIGNAL_WATCHER_H_
 #define KV739_SERVER_SIGNAL_WATCHER_H_
 
@@ -12,13 +12,13 @@ namespace kv739::server {
 
 class SignalWatcher {
  public:
-  // Blocks both signals, and ignores SIGPIPE, in this thread and those that
+  // Blocks these signals, and ignores SIGPIPE, in this thread and those that
   // it starts from now on: call it before any thread is started that does not
   // block them itself. Calls back on a thread of its own.
   using OnSignal =
       std::function<void(int signal, StopSignals::Meaning meaning)>;
   static absl::StatusOr<std::unique_ptr<SignalWatcher>> Start(
-      OnSignal on_signal);
+      OnSignal on_signal, std::function<void()> on_hangup = [] {});
   // No more calls once it returns. The signals stay blocked.
   virtual ~SignalWatcher() = default;
 };

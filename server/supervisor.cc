@@ -42,6 +42,7 @@ sigset_t WatchedSignals() {
   sigemptyset(&set);
   sigaddset(&set, SIGINT);
   sigaddset(&set, SIGTERM);
+  sigaddset(&set, SIGHUP);
   sigaddset(&set, SIGCHLD);
   return set;
 }
@@ -149,6 +150,7 @@ class Supervisor {
       // Signals of one kind may have come as one.
       if (info.ssi_signo == SIGCHLD) Reap();
       if (info.ssi_signo == SIGTERM) OnStopSignal(SIGTERM);
+      if (info.ssi_signo == SIGHUP) SignalAll(SIGHUP);
       // The kernel gives it first; see StopSignals.
       if (info.ssi_signo == SIGINT) asked = true;
     }

@@ -5,8 +5,9 @@
 // are.
 //
 // One thread, which the caller gives; it must be the only one of the process
-// beside the log's (children are forked), and it blocks SIGINT, SIGTERM and
-// SIGCHLD for good. What these signals mean is in stop_signals.h.
+// beside the log's (children are forked), and it blocks SIGINT, SIGTERM, SIGHUP
+// and SIGCHLD for good. SIGHUP is passed on to the servers; for the first two
+// see stop_signals.h.
 // Children are process groups of their own, so that Ctrl-C in a terminal
 // reaches the supervisor alone, and get SIGTERM when it dies in any way. They
 // find the socket in their environment (kSupervisorVariable).

@@ -53,6 +53,10 @@ std::vector<std::unique_ptr<Asked<Response>>> AskAll(
 }  // namespace
 
 std::shared_ptr<grpc::Channel> Servers::To(const std::string& address) {
+  const uint64_t generation = client_->TlsGeneration();
+  if (std::exchange(tls_generation_, generation) != generation) {
+    channels_.clear();
+  }
   std::shared_ptr<grpc::Channel>& channel = channels_[address];
   if (channel == nullptr) {
     channel = client_->ChannelTo(address);

@@ -68,6 +68,7 @@ class Servers {
   std::chrono::milliseconds next_look_ = kFirstLook;
   bool closed_ = false;
   std::map<std::string, std::shared_ptr<grpc::Channel>> channels_;
+  uint64_t tls_generation_ = 0;  // of channels_
 };
 
 // KV739_E_INVALID for a name that neither the map nor the file has; `message`

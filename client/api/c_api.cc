@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "client/api/embedded.h"
 #include "client/api/errors.h"
 #include "client/api/handle.h"
 #include "client/fork.h"
@@ -192,6 +193,21 @@ int UseOptions(const kv739_options* from, Client::Options* options) {
 }
 
 }  // namespace
+
+int OpenHandle(const char* config, const kv739_options* options,
+               const kv::ClientSecurity& security, kv739_client** client) {
+  return Guarded([&] {
+    Client::Options own;
+    if (const int code = UseOptions(options, &own)) return code;
+    auto handle = std::make_unique<kv739_client>();
+    if (const int code = OpenClient(config, own, security, &handle->client)) {
+      return code;
+    }
+    *client = handle.release();
+    return KV739_OK;
+  });
+}
+
 }  // namespace kv739::client
 
 using namespace kv739::client;  // NOLINT: the names of this file
@@ -207,16 +223,9 @@ int kv739_open_secure(const char* config, const kv739_options* options,
                       const kv739_security* security, kv739_client** client) {
   return Guarded([&] {
     if (client == nullptr) return Fail(KV739_E_INVALID, "client is NULL");
-    kv739::client::Client::Options own;
     kv739::kv::ClientSecurity given;
-    if (const int code = UseOptions(options, &own)) return code;
     if (const int code = UseSecurity(security, &given)) return code;
-    auto handle = std::make_unique<kv739_client>();
-    if (const int code = OpenClient(config, own, given, &handle->client)) {
-      return code;
-    }
-    *client = handle.release();
-    return KV739_OK;
+    return OpenHandle(config, options, given, client);
   });
 }
 

@@ -91,6 +91,7 @@ absl::StatusOr<ClientSecurity> FindSecurity(const ClientSecurity& given,
 
 absl::StatusOr<std::shared_ptr<TlsContext>> MakeTls(
     const ClientSecurity& security) {
+  if (security.context != nullptr) return security.context;
   if (security.files.ca.empty()) return std::shared_ptr<TlsContext>();
   return TlsContext::Make(security.files);
 }

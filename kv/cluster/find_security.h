@@ -18,6 +18,8 @@ struct ClientSecurity {
   // "prefer": servers without TLS will do, too; "off": it is not used whatever
   // else is said; "require" or ""
   std::string mode;
+  // Inside a server: its context, which has loaded `files` already.
+  std::shared_ptr<TlsContext> context = nullptr;
 
   bool prefers() const { return mode == "prefer"; }
 };

@@ -4,6 +4,7 @@
 #define KV739_KV_NET_PRINCIPAL_H_
 
 #include <cstdint>
+#include <memory>
 #include <string>
 #include <vector>
 
@@ -40,6 +41,8 @@ absl::StatusOr<Grant> ParseGrantUri(absl::string_view uri);
 // A token is known by this; the text is its owner's alone.
 inline constexpr size_t kTokenHashBytes = 32;
 
+struct VerifiedChain;  // opaque outside kv/net/tls.cc
+
 struct Principal {
   std::string name;
   std::vector<Grant> grants;
@@ -47,6 +50,9 @@ struct Principal {
   std::string certificate;
   int64_t expires_unix = 0;  // 0: never
   std::string token;         // the hash, of who has shown one
+  // Of a certificate that this process has verified. `expires_unix` is then the
+  // earliest expiry in the chain.
+  std::shared_ptr<const VerifiedChain> chain = nullptr;
 
   // For all keys.
   bool May(Role role) const { return May(role, ""); }

@@ -1,7 +1,8 @@
-// TLS: what one end of a connection shows, and whom it trusts.
+// TLS: what one end of a connection presents, and whom it trusts.
 #ifndef KV739_KV_NET_TLS_H_
 #define KV739_KV_NET_TLS_H_
 
+#include <atomic>
 #include <cstddef>
 #include <cstdint>
 #include <memory>
@@ -19,6 +20,9 @@ using SSL_CTX = struct ssl_ctx_st;
 
 namespace kv739 {
 
+class TlsLoader;
+struct TlsState;
+
 // Paths of PEM files.
 struct TlsFiles {
   std::string ca;           // whom to trust, one or several
@@ -28,47 +32,89 @@ struct TlsFiles {
   bool operator==(const TlsFiles&) const = default;
 };
 
-// Takes the files as they are when it is made, and anew at a Refresh().
+// A server's certificate needs the role node and is used at both ends of
+// connections.
+enum class TlsSide : uint8_t { kClient, kServer };
+
+// The outcome of the last load.
+struct TlsStatus {
+  // The earliest expiry in the chain of our certificate; 0 without one.
+  int64_t expires_unix = 0;
+  std::string expiry;  // the same as a sentence that names the certificate
+  // Not OK: the certificate in use is expired, revoked or not valid yet.
+  absl::Status validity;
+  // Why files were not accepted; their previous contents stay in use.
+  std::vector<absl::Status> rejected;
+  // Defects of what is in use.
+  std::vector<std::string> warnings;
+};
+
+// The only reader of the TLS files. Every listener and client gets what it has
+// accepted, from memory. The rules are in kv/net/tls_loader.h.
 //
 // Threads: any.
 class TlsContext {
  public:
   // Clients may do without a certificate; `key` is then empty, too. Errors name
-  // the file: NOT_FOUND, INVALID_ARGUMENT (no PEM; the key of another
-  // certificate), PERMISSION_DENIED (others may read the key).
-  static absl::StatusOr<std::shared_ptr<TlsContext>> Make(TlsFiles files);
+  // the file: NOT_FOUND, INVALID_ARGUMENT (not PEM; the key of another
+  // certificate), PERMISSION_DENIED (unreadable; others may read the key).
+  static absl::StatusOr<std::shared_ptr<TlsContext>> Make(
+      TlsFiles files, TlsSide side = TlsSide::kClient);
+  ~TlsContext();
 
-  // Reads the files again when one has changed. An error leaves all as it was.
-  absl::Status Refresh();
+  // Reloads the files that have changed, or all of them with `force`. Returns
+  // the first of status().rejected. Does nothing while another thread reloads.
+  absl::Status Refresh(bool force = false);
+  // For clients: Refresh(), at most twice a second. Does nothing on a server,
+  // whose SecurityMonitor reloads the files.
+  void RefreshIfDue();
+  // Changes whenever different contents are accepted.
+  uint64_t generation() const { return generation_.load(); }
+  TlsStatus status() const;
 
-  // A new connection's; the files may be refreshed meanwhile.
+  // For a new connection.
   std::shared_ptr<SSL_CTX> ssl() const;
-  // OK, or UNAUTHENTICATED: it has expired or was revoked since.
-  absl::Status StillGood(const Principal& principal) const;
-  // Of this only whether it was revoked: connections outlast a certificate that
-  // has expired, so that its successor breaks none.
-  absl::Status CheckNotRevoked(const Principal& principal) const;
-  // When our own certificate ends; 0 without one.
-  int64_t expires_unix() const;
   const TlsFiles& files() const { return files_; }
-  // What they held.
+  // The accepted CAs, certificate and key in PEM.
   TlsFiles texts() const;
-  // Whether this is a server's certificate, of which is known already that the
-  // CA has signed it.
-  absl::Status CheckServer(absl::string_view pem) const;
+
+  // OK, or UNAUTHENTICATED: a certificate of the chain has expired or was
+  // revoked, or its CA is no longer trusted.
+  absl::Status StillGood(const Principal& principal) const;
+  // The same without expiry. Connections between servers outlast the
+  // certificates of their handshake, so a renewal causes no election.
+  absl::Status CheckNotRevoked(const Principal& principal) const;
+  // Whether the certificate that was presented at a handshake has expired or
+  // lost its CA since. Its connection should be closed, so that the peer
+  // reconnects with its current certificate.
+  bool IsStale(const Principal& principal) const;
+
+  // Of a peer that has completed a handshake as a server.
   absl::Status CheckServer(const Principal* principal) const;
-  // What a handshake checks of a client's certificate: whether the CA has
-  // signed it and when it ends. `chain` leads from it to the CA. Both in PEM.
-  absl::Status CheckClient(absl::string_view pem,
-                           absl::string_view chain) const;
+  // The same for a certificate in PEM, followed by its intermediate CAs.
+  absl::Status CheckServer(absl::string_view pem) const;
+  // What a handshake checks of a client's certificate, which intermediate CAs
+  // may follow in `pem`. Revocation is left to StillGood(). A `resumed` session
+  // lacks them, so those of earlier calls are tried.
+  absl::StatusOr<Principal> VerifyClient(absl::string_view pem, bool resumed);
 
  private:
-  struct Loaded;
-  explicit TlsContext(TlsFiles files) : files_(std::move(files)) {}
+  struct Intermediates;
+  enum class Standing : uint8_t { kGood, kUntrusted, kRevoked, kIssuerRevoked };
+
+  TlsContext(TlsFiles files, TlsSide side);
+  std::shared_ptr<const TlsState> state() const;
+  Standing StandingOf(const Principal& principal) const;
 
   const TlsFiles files_;
-  mutable std::mutex mutex_;  // guards what follows
-  std::shared_ptr<const Loaded> loaded_;
+  const TlsSide side_;
+  std::atomic<bool> loading_{false};  // the thread that set it owns loader_
+  const std::unique_ptr<TlsLoader> loader_;
+  std::atomic<int64_t> refresh_due_ms_{0};
+  std::atomic<uint64_t> generation_{0};  // of state_
+  mutable std::mutex mutex_;             // guards what follows
+  std::shared_ptr<const TlsState> state_;
+  const std::unique_ptr<Intermediates> intermediates_;
 };
 
 // Who the other end is, once the handshake is over: OK and null when it has

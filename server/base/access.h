@@ -62,6 +62,10 @@ class Access {
   bool IsFree(const Caller& caller) const {
     return caller == nullptr && mode_ != TlsMode::kRequire;
   }
+  // The caller's connection should be closed: see TlsContext::IsStale().
+  bool IsStale(const Caller& caller) const {
+    return caller != nullptr && tls_ != nullptr && tls_->IsStale(*caller);
+  }
   // Who has this token; UNAUTHENTICATED: nobody. Null while there is no TLS.
   absl::StatusOr<Caller> OfToken(absl::string_view text) const;
   // The same, of a header `Authorization`: "Bearer TOKEN", or as browsers ask

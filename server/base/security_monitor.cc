@@ -1,49 +1,75 @@
 #include "server/base/security_monitor.h"
 
+#include <algorithm>
+#include <chrono>
+#include <utility>
+
 #include "absl/strings/str_cat.h"
 #include "absl/time/clock.h"
+#include "kv/base/thread.h"
+#include "server/base/clock.h"
 #include "server/base/logging.h"
 
 namespace kv739::server {
 namespace {
 
+constexpr std::chrono::seconds kReloadInterval(1);
 constexpr absl::Duration kWarnAgain = absl::Hours(24);
-
-std::string DayOf(absl::Time time) {
-  return absl::FormatTime("%Y-%m-%d", time, absl::UTCTimeZone());
-}
 
 }  // namespace
 
-void SecurityMonitor::Look() {
-  if (access_->tls() != nullptr) Refresh();
-  const Report report = Read();
-  if ((report.problems.empty() && report.notices.empty()) ||
-      absl::Now() - warned_at_ < kWarnAgain) {
-    return;
-  }
-  warned_at_ = absl::Now();
-  for (const std::string& line : report.problems) LogWarn(line);
-  for (const std::string& line : report.notices) LogWarn(line);
+SecurityMonitor::SecurityMonitor(std::shared_ptr<const Access> access,
+                                 std::shared_ptr<ReloadTrigger> reload)
+    : access_(std::move(access)), reload_(std::move(reload)) {
+  thread_ = StartThread([this] { Run(); });
 }
 
-void SecurityMonitor::Refresh() {
-  const int64_t before = access_->tls()->expires_unix();
-  const absl::Status fresh = access_->tls()->Refresh();
-  const std::string bad = fresh.ok() ? "" : std::string(fresh.message());
-  bool changed = false;
-  {
-    const std::lock_guard lock(mutex_);
-    changed = bad != std::exchange(bad_files_, bad);
+SecurityMonitor::~SecurityMonitor() {
+  stopping_.store(true);
+  reload_->Request();
+  thread_.join();
+}
+
+void SecurityMonitor::Run() {
+  while (true) {
+    LogFindings();
+    const bool requested = reload_->Wait(kReloadInterval);
+    if (stopping_.load()) return;
+    Reload(requested);
   }
-  if (changed && !bad.empty()) {
-    LogWarn("the files of TLS cannot be read anew, what they were goes on: ",
-            bad);
+}
+
+void SecurityMonitor::Reload(bool requested) {
+  TlsContext* const tls = access_->tls().get();
+  if (tls == nullptr) {
+    if (requested) LogInfo("nothing to reload: TLS is off");
+    return;
   }
-  if (access_->tls()->expires_unix() != before) {
-    LogInfo("a new certificate is in use, valid until ",
-            DayOf(absl::FromUnixSeconds(access_->tls()->expires_unix())));
+  if (requested) logged_.clear();
+  const uint64_t generation = tls->generation();
+  const std::string certificate = tls->texts().certificate;
+  const bool accepted_all = tls->Refresh(/*force=*/requested).ok();
+  if (tls->generation() == generation) {
+    if (requested && accepted_all) LogInfo("the TLS files are unchanged");
+  } else if (tls->texts().certificate != certificate) {
+    LogInfo("a new certificate is in use; ", tls->status().expiry);
+  } else {
+    LogInfo("new CAs or revocation lists are in use");
   }
+}
+
+void SecurityMonitor::LogFindings() {
+  if (MonotonicTime() - logged_all_at_ >= kWarnAgain) {
+    logged_all_at_ = MonotonicTime();
+    logged_.clear();
+  }
+  const Report report = Read();
+  std::vector<std::string> findings = report.problems;
+  findings.insert(findings.end(), report.notices.begin(), report.notices.end());
+  for (const std::string& line : findings) {
+    if (std::count(logged_.begin(), logged_.end(), line) == 0) LogWarn(line);
+  }
+  logged_ = std::move(findings);
 }
 
 SecurityMonitor::Report SecurityMonitor::Read() const {
@@ -54,21 +80,22 @@ SecurityMonitor::Report SecurityMonitor::Read() const {
         "what others send: it takes connections without TLS");
   }
   if (access_->tls() == nullptr) return report;
-  report.expires_unix = access_->tls()->expires_unix();
-  const absl::Time end = absl::FromUnixSeconds(report.expires_unix);
-  if (end <= absl::Now()) {
-    report.problems.push_back(absl::StrCat("its certificate has expired on ",
-                                           DayOf(end), ": others refuse it"));
-  } else if (end - absl::Now() < kWarnBefore) {
-    report.notices.push_back(absl::StrCat("its certificate ends on ",
-                                          DayOf(end),
-                                          ": put a new one in its place"));
+  const TlsStatus tls = access_->tls()->status();
+  report.expires_unix = tls.expires_unix;
+  if (!tls.validity.ok()) {
+    report.problems.push_back(absl::StrCat(
+        tls.validity.message(), "; clients and other servers reject it"));
+  } else if (absl::FromUnixSeconds(tls.expires_unix) - absl::Now() <
+             kWarnBefore) {
+    report.notices.push_back(absl::StrCat(tls.expiry, ": renew it"));
   }
-  const std::lock_guard lock(mutex_);
-  if (!bad_files_.empty()) {
+  for (const absl::Status& why : tls.rejected) {
     report.notices.push_back(
-        absl::StrCat("the files of TLS cannot be read anew: ", bad_files_));
+        absl::StrCat("cannot reload a TLS file (", why.message(),
+                     "); still using its previous contents"));
   }
+  report.notices.insert(report.notices.end(), tls.warnings.begin(),
+                        tls.warnings.end());
   return report;
 }
 

@@ -1,20 +1,21 @@
-// Looks after the files of TLS: has them read anew when they change, and says
-// what is wrong with them or soon will be.
+// Reloads the TLS files, every second and on request, and reports what is wrong
+// with them or soon will be. It has a thread of its own, so that it also works
+// while the server waits at its start.
 //
-// Threads: Look() the background's; the rest any.
+// Threads: any.
 #ifndef KV739_SERVER_SECURITY_MONITOR_H_
 #define KV739_SERVER_SECURITY_MONITOR_H_
 
 #include <atomic>
 #include <cstdint>
 #include <memory>
-#include <mutex>
 #include <string>
-#include <utility>
+#include <thread>
 #include <vector>
 
 #include "absl/time/time.h"
 #include "server/base/access.h"
+#include "server/base/reload_trigger.h"
 
 namespace kv739::server {
 
@@ -23,28 +24,36 @@ class SecurityMonitor {
   // So long before its end a certificate is spoken of.
   static constexpr absl::Duration kWarnBefore = absl::Hours(14 * 24);
 
-  explicit SecurityMonitor(std::shared_ptr<const Access> access)
-      : access_(std::move(access)) {}
+  SecurityMonitor(std::shared_ptr<const Access> access,
+                  std::shared_ptr<ReloadTrigger> reload);
+  ~SecurityMonitor();
+  SecurityMonitor(const SecurityMonitor&) = delete;
+  SecurityMonitor& operator=(const SecurityMonitor&) = delete;
 
   // Somebody on another host can reach this server.
   void SetReachable() { reachable_.store(true); }
-  void Look();
 
   struct Report {
     std::vector<std::string> problems;  // others refuse this server
     std::vector<std::string> notices;
-    int64_t expires_unix = 0;  // of its certificate; 0: it has none
+    int64_t expires_unix = 0;  // the earliest in its chain; 0: no TLS
   };
   Report Read() const;
 
  private:
-  void Refresh();
+  void Run();
+  void Reload(bool requested);
+  // Logs each finding when it appears, and all of them once a day.
+  void LogFindings();
 
   const std::shared_ptr<const Access> access_;
   std::atomic<bool> reachable_{false};
-  mutable std::mutex mutex_;  // guards it
-  std::string bad_files_;
-  absl::Time warned_at_ = absl::InfinitePast();  // Look()'s
+  const std::shared_ptr<ReloadTrigger> reload_;
+  std::atomic<bool> stopping_{false};
+  // Of the thread.
+  std::vector<std::string> logged_;
+  absl::Time logged_all_at_ = absl::InfinitePast();
+  std::thread thread_;
 };
 
 }  // namespace kv739::server

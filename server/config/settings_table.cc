@@ -178,7 +178,7 @@ std::vector<Setting> MakeTable() {
      "else, and every caller needs a role."},
     {"tls", "ca", FileSetting{&S::tls_ca},
      "Certificates that sign those of the cluster, in PEM. Changed files of this\n"
-     "section are read anew within seconds."},
+     "section are reloaded within seconds, and on SIGHUP."},
     {"tls", "certificate", FileSetting{&S::tls_certificate},
      "This server's own, with the role node: kv739 cert server makes it."},
     {"tls", "key", FileSetting{&S::tls_key},
@@ -188,6 +188,9 @@ std::vector<Setting> MakeTable() {
     {"tls", "kernel", BoolSetting{&S::tls_kernel},
      "The kernel encrypts what goes to other servers and to lib739kv, if its\n"
      "module tls is loaded."},
+    {"tls", "grpc_connection_age_s", Number(&S::tls_grpc_connection_age_s, Unit::kSeconds, 0, 604'800),
+     "gRPC clients are asked to reconnect after this time, so that they present\n"
+     "a renewed certificate before the old one expires. 0: never."},
 
     {"metrics", "host", HostSetting{&S::metrics_host},
      "Address that the metrics are served on."},

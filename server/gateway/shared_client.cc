@@ -1,6 +1,6 @@
 #include "server/gateway/shared_client.h"
 
-#include "client/command/report/security_fields.h"
+#include "client/api/embedded.h"
 
 namespace kv739::gateway {
 namespace {
@@ -18,9 +18,8 @@ int SharedClient::Open() {
   options.timeout_ms = kTimeoutMs;
   options.max_pending = kMaxPending;
   options.connect_timeout_ms = -1;
-  const kv739_security security = command::FieldsOf(security_);
   // The server tells of the others, whoever they are by now.
-  return kv739_open_secure(server_.c_str(), &options, &security, &client_);
+  return client::OpenHandle(server_.c_str(), &options, security_, &client_);
 }
 
 std::optional<int> SharedClient::Use(

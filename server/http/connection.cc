@@ -21,6 +21,7 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/string_view.h"
+#include "absl/time/clock.h"
 #include "kv/net/stream.h"
 #include "server/base/local_address.h"
 #include "server/http/error.h"
@@ -377,6 +378,8 @@ class BeastConnection final
   }
 
   void OnHead() {
+    // HTTP clients retry on a new connection, with their current certificate.
+    if (parts_.access->IsStale(stream_.principal())) return Close();
     request_ = {};
     parser_->ReadHead(&request_);
     head_only_ = parser_->is_head_request();
@@ -463,6 +466,15 @@ class BeastConnection final
     Send(std::move(response));
   }
 
+  // Whether the client's certificate will be good for another request.
+  bool CertificateOutlastsIdleTime() const {
+    const server::Caller& client = stream_.principal();
+    return client == nullptr ||
+           (absl::FromUnixSeconds(client->expires_unix) - absl::Now() >
+                parts_.limits->idle_time + parts_.limits->request_time &&
+            parts_.access->tls()->CheckNotRevoked(*client).ok());
+  }
+
   void DropRequest() {
     parser_.reset();
     if (memory_ticket_ != 0) {
@@ -476,7 +488,7 @@ class BeastConnection final
     DropRequest();
     response_lease_ = std::move(lease);
     if (response_lease_.bytes() > 0) WatchForStall(*parts_.response_memory);
-    if (finishing_) keep_ = false;
+    if (finishing_ || !CertificateOutlastsIdleTime()) keep_ = false;
     Compress(&response);
     head_ = HeadOf(response, {.http_1_0 = http_1_0_, .keep = keep_});
     if (!head_only_) body_ = std::move(response.body);

@@ -105,7 +105,8 @@ class Builder {
     }
     if (source.condition.security.expires_unix != 0) {
       Gauge("kv739_certificate_expires_timestamp_seconds",
-            "When the certificate of this server ends, in seconds since 1970.",
+            "The earliest expiry in this server's certificate chain, in Unix "
+            "time.",
             source.condition.security.expires_unix);
     }
     if (source.refused_clients) {

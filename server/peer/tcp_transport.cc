@@ -44,8 +44,12 @@ class TcpTransport::Connector : public Poller::Watcher,
   }
   // Opens another one some time after its connection has ended.
   void OnEnded(const PeerConnection* connection) {
+    if (connection == replaced_) replaced_ = nullptr;
     if (connection != connection_) return;
     connection_ = nullptr;
+    if (std::exchange(gone_deferred_, false) && !connection->came_up()) {
+      transport_->OnGone(peer_.id);
+    }
     if (connection->came_up()) {
       delay_ = kFirstRetry;
     } else {
@@ -53,11 +57,40 @@ class TcpTransport::Connector : public Poller::Watcher,
     }
     Retry();
   }
+  // After a reload, opens a new connection if this server's certificate has
+  // changed or the peer's is no longer accepted. The old connection, which is
+  // returned, works until the new one takes its place; closing it first would
+  // cause an election. Null: nothing to do.
+  const PeerConnection* ReplaceIfOutdated() {
+    if (connection_ == nullptr || !connection_->came_up() ||
+        peer_principal_ == nullptr) {
+      return nullptr;
+    }
+    const TlsContext& tls = *transport_->options_.access->tls();
+    const uint64_t generation = tls.generation();
+    if (std::exchange(tls_generation_, generation) == generation ||
+        (tls.texts().certificate == own_certificate_ &&
+         tls.CheckNotRevoked(*peer_principal_).ok())) {
+      return nullptr;
+    }
+    replaced_ = std::exchange(connection_, nullptr);
+    Open();
+    return replaced_;
+  }
+  // The peer closes the old connection when it accepts the new one, and that
+  // may be seen before its hello. It is gone only if the new one fails, too.
+  bool DefersGone() {
+    gone_deferred_ = replaced_ != nullptr && connection_ != nullptr;
+    return gone_deferred_;
+  }
   // For good. Its connection ends; it may be freed.
   void Stop() {
     stopped_ = true;
     transport_->poller_->Cancel(&timer_);
     CloseSocket();
+    if (PeerConnection* const old = std::exchange(replaced_, nullptr)) {
+      old->End(absl::CancelledError("no longer wanted"));
+    }
     if (connection_ != nullptr) {
       connection_->End(absl::CancelledError("no longer wanted"));
     }
@@ -78,6 +111,7 @@ class TcpTransport::Connector : public Poller::Watcher,
     transport_->poller_->Cancel(&timer_);
     transport_->poller_->Unwatch(watch_, stream_.fd());
     watch_ = 0;
+    peer_principal_ = stream_.principal();
     auto connection = std::make_shared<PeerConnection>(
         transport_, std::move(stream_), peer_.id);
     connection_ = connection.get();
@@ -93,6 +127,8 @@ class TcpTransport::Connector : public Poller::Watcher,
       return false;
     }
     const Access& access = *transport_->options_.access;
+    tls_generation_ = access.tls()->generation();
+    own_certificate_ = access.tls()->texts().certificate;
     stream_.BeginTls(*access.tls(), /*as_server=*/false, access.encrypter());
     return true;
   }
@@ -120,7 +156,8 @@ class TcpTransport::Connector : public Poller::Watcher,
   }
   // While a cluster is on its way to TLS, some of its servers do not know it.
   void TryOtherWay() {
-    if (transport_->options_.access->mode() == TlsMode::kAllow) {
+    if (transport_->options_.access->mode() == TlsMode::kAllow &&
+        replaced_ == nullptr) {
       with_tls_ = !with_tls_;
     }
   }
@@ -156,6 +193,12 @@ class TcpTransport::Connector : public Poller::Watcher,
   void Retry() {
     transport_->poller_->Cancel(&timer_);
     if (stopped_) return;
+    if (replaced_ != nullptr) {
+      // The old connection stays, and the next reload tries again.
+      connection_ = std::exchange(replaced_, nullptr);
+      own_certificate_.clear();
+      return;
+    }
     const absl::Duration delay =
         delay_ * absl::Uniform(transport_->random_, 0.8, 1.2);
     delay_ = std::min(2 * delay_, kLastRetry);
@@ -174,6 +217,12 @@ class TcpTransport::Connector : public Poller::Watcher,
   Poller::WatchId watch_ = 0;
   Poller::TimerId timer_;
   PeerConnection* connection_ = nullptr;
+  PeerConnection* replaced_ = nullptr;  // see ReplaceIfOutdated()
+  bool gone_deferred_ = false;
+  // Of the last handshake.
+  uint64_t tls_generation_ = 0;
+  std::string own_certificate_;
+  Caller peer_principal_;
   bool stopped_ = false;
   absl::Duration delay_ = kFirstRetry;
 };
@@ -307,9 +356,16 @@ bool TcpTransport::ComesFromPeer(int fd) const {
 
 void TcpTransport::LookForSilent() {
   const uint64_t now = Poller::NowNanos();
+  // These have until the next look to be replaced before they are checked.
+  absl::flat_hash_set<const PeerConnection*> replaced;
+  for (const auto& [id, connector] : connectors_) {
+    replaced.insert(connector->ReplaceIfOutdated());
+  }
   const std::vector<std::shared_ptr<PeerConnection>> connections(
       connections_.begin(), connections_.end());
-  for (const auto& connection : connections) connection->CheckTime(now);
+  for (const auto& connection : connections) {
+    if (!replaced.contains(connection.get())) connection->CheckTime(now);
+  }
   poller_->After(kLookInterval, [this] { LookForSilent(); });
 }
 
@@ -340,7 +396,10 @@ void TcpTransport::OnLevel(raft::NodeId from, uint32_t feature_level) {
 }
 
 void TcpTransport::OnGone(raft::NodeId from) {
-  if (!stopping_) gone_.push_back(from);
+  const auto it = connectors_.find(from);
+  if (stopping_ || (it != connectors_.end() && it->second->DefersGone()))
+    return;
+  gone_.push_back(from);
 }
 
 void TcpTransport::OnEnded(PeerConnection* connection,

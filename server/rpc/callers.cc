@@ -1,10 +1,5 @@
 #include "server/rpc/callers.h"
 
-#include <grpc/grpc_security_constants.h>
-#include <grpcpp/security/auth_context.h>
-
-#include <vector>
-
 #include "absl/strings/string_view.h"
 #include "proto/grpc_tls.h"
 
@@ -41,19 +36,12 @@ absl::StatusOr<Caller> Callers::Sender(const grpc::ServerContextBase& context) {
     return access_->OfHeader(absl::string_view(authorization->second.data(),
                                                authorization->second.size()));
   }
-  const std::vector<grpc::string_ref> shown =
-      context.auth_context()->FindPropertyValues(
-          GRPC_X509_PEM_CERT_PROPERTY_NAME);
-  if (shown.empty()) return Caller();
-  const absl::string_view pem(shown[0].data(), shown[0].size());
-  const auto found = known_.find(pem);
-  if (found != known_.end()) return found->second;
-  absl::StatusOr<Principal> principal = ReadPrincipal(pem);
-  if (!principal.ok()) return principal.status();
-  if (known_.size() >= kMaxKnown) known_.clear();
-  return known_
-      .emplace(pem, std::make_shared<const Principal>(*std::move(principal)))
-      .first->second;
+  return certificates_.Of(context, access_->tls().get());
+}
+
+void Callers::CloseIfStale(const grpc::ServerContextBase& context,
+                           const Caller& caller) {
+  if (access_->IsStale(caller)) certificates_.Close(context);
 }
 
 absl::Status Callers::Check(const grpc::ServerContextBase& context,

@@ -13,10 +13,10 @@
 #include <string>
 #include <utility>
 
-#include "absl/container/flat_hash_map.h"
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "server/base/access.h"
+#include "server/rpc/client_certificates.h"
 
 namespace kv739::server {
 
@@ -35,6 +35,7 @@ class Callers {
       : access_(std::move(access)) {}
 
   const Access& access() const { return *access_; }
+  ClientCertificates* certificates() { return &certificates_; }
   // Null: he has not said. UNAUTHENTICATED for a certificate that makes no
   // sense, and for a token of nobody.
   absl::StatusOr<Caller> Of(const grpc::ServerContextBase& context);
@@ -42,13 +43,15 @@ class Callers {
   std::string From(const grpc::ServerContextBase& context);
   // Errors of Access::Check().
   absl::Status Check(const grpc::ServerContextBase& context, CallerMust what);
+  // For a stream whose `caller` is no longer accepted: closes the connection if
+  // a new handshake may help.
+  void CloseIfStale(const grpc::ServerContextBase& context,
+                    const Caller& caller);
   // For the access log.
   void NoteRefused(const grpc::ServerContextBase& context,
                    absl::string_view what, const absl::Status& why);
 
  private:
-  static constexpr size_t kMaxKnown = 1024;
-
   // Who is at the other end of the connection.
   absl::StatusOr<Caller> Sender(const grpc::ServerContextBase& context);
   // None: the call is not forwarded.
@@ -56,9 +59,7 @@ class Callers {
       const grpc::ServerContextBase& context);
 
   const std::shared_ptr<const Access> access_;
-  // By the text of the certificate, which takes longer to read than most calls
-  // last.
-  absl::flat_hash_map<std::string, Caller> known_;
+  ClientCertificates certificates_;
 };
 
 }  // namespace kv739::server

@@ -192,6 +192,13 @@ absl::Status ClientConnection::OnOperations(absl::string_view payload) {
     room = results_.Admit(static_cast<uint32_t>(count));
   }
   OperationIntake intake(&owner_->access(), &sender_, &limits_, room);
+  // The client retries on a new connection, with its current certificate.
+  const bool stale =
+      !intake.sender_known().ok() && owner_->access().IsStale(sender_.caller);
+  if (stale) {
+    const std::lock_guard lock(mutex_);
+    stopping_ = true;
+  }
   std::vector<Operation>* const operations = owner_->operations();
   const size_t before = operations->size();
   if (before == 0) operations->reserve(room);
@@ -201,7 +208,10 @@ absl::Status ClientConnection::OnOperations(absl::string_view payload) {
     FramedOperation framed;
     if (!ReadFramed(&in, &framed)) break;
     Operation operation = OperationOf(framed, now);
-    if (stopping) {
+    if (stale) {
+      intake.Refuse(operation, ReplyCode::kUnavailable,
+                    std::string(intake.sender_known().message()));
+    } else if (stopping) {
       intake.Refuse(operation, ReplyCode::kUnavailable, "server is stopping");
     } else if (intake.Takes(operation, framed.asker, framed.askers_session)) {
       operation.sink = self;

@@ -10,6 +10,7 @@
 #include "kv/net/socket.h"
 #include "proto/grpc_tls.h"
 #include "server/base/access.h"
+#include "server/rpc/grpc_tls_connections.h"
 
 namespace kv739::server {
 
@@ -33,16 +34,19 @@ class GrpcDoor {
       : plain_(AddTo(builder, grpc::InsecureServerCredentials())),
         tls_(access->tls() == nullptr
                  ? nullptr
-                 : AddTo(builder, OfServer(access->tls(),
-                                           [access](const absl::Status& why) {
-                                             access->Note(nullptr, "gRPC",
-                                                          "connect", "", why);
-                                           }))) {}
+                 : AddTo(builder, OfServer(access->tls(), [all = connections_] {
+                           return all->TakeForgetSessions();
+                         }))) {}
+
+  const std::shared_ptr<GrpcTlsConnections>& connections() const {
+    return connections_;
+  }
 
   // `tls`: it begins with a handshake; only where there is TLS.
   void Take(Socket socket, int listener, bool tls) {
     grpc::experimental::ExternalConnectionAcceptor::NewConnectionParameters
         connection;
+    if (tls) connections_->Add(socket.fd());
     connection.listener_fd = listener;
     connection.fd = socket.Release();
     (tls ? tls_ : plain_)->HandleNewConnection(&connection);
@@ -59,6 +63,8 @@ class GrpcDoor {
         Builder::ExternalConnectionType::FROM_FD, std::move(credentials));
   }
 
+  const std::shared_ptr<GrpcTlsConnections> connections_ =
+      std::make_shared<GrpcTlsConnections>();
   const Acceptor plain_;
   const Acceptor tls_;
 };

@@ -29,6 +29,7 @@ class OperationIntake {
              bool askers_session = false);
   void Refuse(const Operation& operation, ReplyCode code, std::string why);
 
+  const absl::Status& sender_known() const { return sender_known_; }
   bool has_refused() const { return !admitted_.empty() || !beyond_.empty(); }
   void AnswerRefused(ResultQueue* results);
 

@@ -108,6 +108,9 @@ void OperationStream::TakeOperations() {
     room = results_.Admit(static_cast<uint32_t>(request_.operations_size()));
   }
   OperationIntake intake(&loop_->callers()->access(), &sender_, &limits_, room);
+  if (!intake.sender_known().ok()) {
+    loop_->callers()->CloseIfStale(*context_, sender_.caller);
+  }
   for (v1::Operation& message : *request_.mutable_operations()) {
     Operation operation;
     if (!DecodeOperation(&message, &operation)) {

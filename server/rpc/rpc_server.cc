@@ -40,6 +40,13 @@ void SetArguments(const RpcServerOptions& options,
       GRPC_ARG_HTTP2_MIN_RECV_PING_INTERVAL_WITHOUT_DATA_MS, 4'000);
   builder->AddChannelArgument(GRPC_ARG_MAX_CONCURRENT_STREAMS,
                               options.max_connection_calls);
+  // gRPC clients present a renewed certificate only on a new connection. This
+  // sends GOAWAY; calls in flight continue for as long as they take.
+  if (options.access->tls() != nullptr && options.tls_connection_age_s != 0) {
+    builder->AddChannelArgument(
+        GRPC_ARG_MAX_CONNECTION_AGE_MS,
+        static_cast<int>(options.tls_connection_age_s * 1000));
+  }
   builder->SetMaxReceiveMessageSize(options.max_receive_bytes);
   builder->SetMaxSendMessageSize(-1);
   // BoundedRequest does it.
@@ -91,6 +98,8 @@ absl::Status RpcServer::Listen() {
   loop_ = std::make_unique<RpcLoop>(builder.AddCompletionQueue(),
                                     std::make_shared<RpcShared>(),
                                     options_.clock, options_.access);
+  loop_->callers()->certificates()->SetConnections(
+      grpc_clients_->connections());
   key_value_ = std::make_unique<KeyValueService>(
       loop_.get(), options_.key_value,
       Forwarding{options_.forwarder, options_.forward_by_default});

@@ -60,6 +60,8 @@ struct RpcServerOptions {
   size_t max_grpc_bytes = size_t{512} << 20;
   // Per connection; the others wait in their client.
   int max_connection_calls = 4096;
+  // With TLS, gRPC clients are asked to reconnect after this time; 0: never.
+  uint32_t tls_connection_age_s = 0;
   bool reflection = true;
   KeyValueLimits key_value;
   AdminService::Rules admin;

@@ -177,9 +177,9 @@ TEST_F(TlsTableTest, WhoMayDoWhatOverWhichWay) {
   const char* const who = "has not said who he is";
   const char* const ca = "alert unknown ca";
   const char* const late = "alert certificate expired";
-  // gRPC keeps the reason to itself.
-  const char* const cut = "failed to connect";
-  const char* const away = "cannot be reached";
+  // gRPC verifies the certificate for each call, not in the handshake.
+  const char* const issuer = "unable to get local issuer certificate";
+  const char* const ended = "certificate has expired";
   const char* const gone = "was revoked";
   const char* const reads = "has not the role reader for this key";
   const char* const writes = "has not the role writer";
@@ -195,20 +195,20 @@ TEST_F(TlsTableTest, WhoMayDoWhatOverWhichWay) {
       {"put o/1", Put("o/1"), {who, ca, late, gone, writes, ok, ok, ok}},
       {"status",
        Command({"status"}),
-       {who, "UNREACHABLE", "UNREACHABLE", gone, ok, ok, ok, ok}},
+       {who, issuer, ended, gone, ok, ok, ok, ok}},
       {"gRPC Get",
        Call(&v1::KeyValue::NewStub, &v1::KeyValue::Stub::Get, get),
-       {who, cut, cut, gone, ok, ok, reads, ok}},
+       {who, issuer, ended, gone, ok, ok, reads, ok}},
       {"gRPC Put",
        Call(&v1::KeyValue::NewStub, &v1::KeyValue::Stub::Put, put),
-       {who, cut, cut, gone, writes, ok, writes, ok}},
+       {who, issuer, ended, gone, writes, ok, writes, ok}},
       {"gRPC GetStatus",
        Call(&v1::Cluster::NewStub, &v1::Cluster::Stub::GetStatus,
             v1::GetStatusRequest()),
-       {who, cut, cut, gone, ok, ok, ok, ok}},
+       {who, issuer, ended, gone, ok, ok, ok, ok}},
       {"gRPC Check",
        Call(&v1::Admin::NewStub, &v1::Admin::Stub::Check, v1::CheckRequest()),
-       {who, cut, cut, gone, steers, steers, steers, ok}},
+       {who, issuer, ended, gone, steers, steers, steers, ok}},
       {"HTTPS GET",
        Https("GET /v1/kv/k"),
        {who, ca, late, gone, ok, ok, reads, ok}},
@@ -239,7 +239,7 @@ TEST_F(TlsTableTest, WhoMayDoWhatOverWhichWay) {
       // The last one to be asked is told to.
       {"server die",
        Command({"server", "die", address(2)}),
-       {who, away, away, gone, steers, steers, steers, ok}},
+       {who, issuer, ended, gone, steers, steers, steers, ok}},
   };
   for (const Row& row : table) {
     for (size_t i = 0; i < kWho; ++i) {
@@ -259,9 +259,7 @@ TEST_F(TlsTableTest, WhoMayDoWhatOverWhichWay) {
   }
   EXPECT_EQ(cluster().WaitExit(2), 0);
 
-  // gRPC keeps the reason to itself, the server does not.
   const std::string log = ReadFile(cluster().data_dir(0) + "/access.log");
-  EXPECT_THAT(log, HasSubstr(R"("from":"gRPC")"));
   EXPECT_THAT(log, HasSubstr("is refused: certificate has expired"));
   EXPECT_THAT(log, HasSubstr(R"("detail":"HTTP","outcome":"UNAUTHENTICATED")"));
   EXPECT_THAT(log, HasSubstr(R"("GET /metrics","outcome":"UNAUTHENTICATED")"));

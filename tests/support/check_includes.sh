@@ -40,7 +40,7 @@ check kv '^(raft/[^v]|kv/)' "$rpc|^raft/v1/|^boost/"
 check server '^(raft|kv|server)/|^kv739/' '^rocksdb/utilities/transaction' server/gateway
 if [[ -d server/gateway ]]; then
   check server/gateway \
-    '^server/(base|http|metrics|replica|gateway)/|^kv/(base|cluster|net)/|^client/(lib739kv\.h|api/on_behalf\.h|command/report/)' \
+    '^server/(base|http|metrics|replica|gateway)/|^kv/(base|cluster|net)/|^client/(lib739kv\.h|api/(embedded|on_behalf)\.h|command/report/)' \
     "$rpc|^rocksdb/"
 fi
 check client '^(client|kv739)/|^lib739kv|^kv739\.hpp$|^kv/(cluster|net)/|^kv/base/(types|edit_distance|thread)\.h$|^raft/(types|planted)\.h$' '^rocksdb/|^raft/v1/|^boost/'

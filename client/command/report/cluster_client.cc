@@ -122,7 +122,12 @@ std::string ClusterClient::MappedName(const std::string& address) {
 
 std::shared_ptr<grpc::Channel> ClusterClient::ChannelTo(
     const std::string& address) {
+  const uint64_t generation = security_->Generation();
   absl::MutexLock lock(&mutex_);
+  // Calls in flight keep their channel.
+  if (std::exchange(tls_generation_, generation) != generation) {
+    channels_.clear();
+  }
   const std::string& name = ReachedAs(address);
   std::shared_ptr<grpc::Channel>& channel = channels_[name];
   if (channel == nullptr) {

@@ -154,6 +154,7 @@ class ClusterClient {
   absl::Mutex mutex_;
   std::map<std::string, std::shared_ptr<grpc::Channel>> channels_
       ABSL_GUARDED_BY(mutex_);
+  uint64_t tls_generation_ ABSL_GUARDED_BY(mutex_) = 0;  // of channels_
   // Servers that have answered under another name than the map's: by that,
   // the name in the file.
   std::map<std::string, std::string> reached_as_ ABSL_GUARDED_BY(mutex_);

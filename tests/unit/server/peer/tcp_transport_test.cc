@@ -83,6 +83,10 @@ class Node : public PeerHandler {
     EXPECT_TRUE(changed_.wait_for(lock, std::chrono::seconds(60),
                                   [&] { return epochs_ >= count; }));
   }
+  int gone() {
+    const std::lock_guard lock(mutex_);
+    return gone_;
+  }
   void AwaitGone() {
     std::unique_lock lock(mutex_);
     EXPECT_TRUE(changed_.wait_for(lock, std::chrono::seconds(60),
@@ -201,6 +205,27 @@ TEST(TcpTransportTest, AServerWhoseCertificateIsRevokedIsCutOff) {
   one.AwaitGone();
   two.AwaitGone();
   EXPECT_FALSE(one.transport().Connected(NodeId(2)));
+}
+
+// A peer that is reported as gone causes an election.
+TEST(TcpTransportTest, ARenewedCertificateReplacesTheConnectionWithoutAGap) {
+  const test::TestCa ca;
+  const auto tls = TlsContext::Make(ca.Make("one")).value();
+  Node one(1, "localhost:0", std::make_shared<Access>(TlsMode::kRequire, tls));
+  Node two(2, "localhost:0",
+           std::make_shared<Access>(TlsMode::kRequire,
+                                    TlsContext::Make(ca.Make("two")).value()));
+  const auto peers = std::vector<TcpTransport::Peer>{
+      {NodeId(1), one.address()}, {NodeId(2), two.address()}};
+  one.Start(peers);
+  two.Start(peers);
+  two.AwaitEpochs(1);
+
+  ca.Make("one");
+  EXPECT_TRUE(tls->Refresh(/*force=*/true).ok());
+  two.AwaitEpochs(2);
+  EXPECT_EQ(two.transport().States().at(0).connects, 2);
+  EXPECT_EQ(one.gone() + two.gone(), 0);
 }
 
 }  // namespace

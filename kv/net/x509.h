@@ -1,0 +1,75 @@
+// Certificates, keys and revocation lists in memory: parsing and verification
+// with OpenSSL. Nothing here reads a file or a terminal.
+//
+// Threads: any; the objects do not change after they are parsed.
+#ifndef KV739_KV_NET_X509_H_
+#define KV739_KV_NET_X509_H_
+
+#include <openssl/types.h>
+
+#include <cstddef>
+#include <cstdint>
+#include <memory>
+#include <string>
+#include <vector>
+
+#include "absl/status/statusor.h"
+#include "absl/strings/string_view.h"
+#include "kv/net/principal.h"
+
+namespace kv739::x509 {
+
+using Certificate = std::shared_ptr<X509>;
+// In a chain, each certificate is followed by its issuer.
+using Certificates = std::vector<Certificate>;
+using Crl = std::shared_ptr<X509_CRL>;
+using Key = std::shared_ptr<EVP_PKEY>;
+using Store = std::shared_ptr<X509_STORE>;
+
+template <typename T>
+struct Parsed {
+  std::vector<T> items;
+  bool truncated = false;  // a malformed or incomplete block follows them
+};
+
+// PEM blocks of other types are skipped.
+Parsed<Certificate> ParseCertificates(absl::string_view pem,
+                                      size_t limit = SIZE_MAX);
+Parsed<Crl> ParseCrls(absl::string_view pem);
+// INVALID_ARGUMENT: there is no key, or it needs a pass phrase.
+absl::StatusOr<Key> ParseKey(absl::string_view pem);
+
+std::string ToPem(const Certificates& certificates);
+std::string ToPem(const Key& key);
+
+// The common name, or "".
+std::string NameOf(const X509_NAME* name);
+std::string NameOf(const Certificate& certificate);
+int64_t NotBefore(const Certificate& certificate);  // in Unix seconds
+int64_t NotAfter(const Certificate& certificate);
+// The certificate that expires first. `chain` is not empty.
+const Certificate& FirstToExpire(const Certificates& chain);
+// UNAUTHENTICATED: a role is malformed.
+absl::StatusOr<Principal> PrincipalOf(const Certificate& certificate);
+
+Store MakeStore(const Certificates& authorities);
+
+enum class Purpose : uint8_t { kAny, kClient, kServer };
+enum class Dates : uint8_t { kCheck, kIgnore };
+
+// The chain from the first of `presented` to a root in `store`; the others may
+// be intermediate CAs. UNAUTHENTICATED has OpenSSL's reason.
+absl::StatusOr<Certificates> BuildChain(const Store& store,
+                                        const Certificates& presented,
+                                        Purpose purpose, Dates dates);
+
+bool IsSignedBy(const Crl& crl, const Certificate& issuer);
+// The first certificate of `chain` that its issuer has revoked, or null.
+Certificate FindRevoked(const Certificates& chain,
+                        const std::vector<Crl>& crls);
+// The entries of `crl`, in the form of Principal::certificate.
+std::vector<std::string> EntriesOf(const Crl& crl);
+
+}  // namespace kv739::x509
+
+#endif  // KV739_KV_NET_X509_H_
