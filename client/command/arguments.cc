@@ -145,8 +145,9 @@ constexpr char kMoveHelp[] =
     "served all the time, in moves of up to 128 slots. `move cancel` gives up\n"
     "what has not been taken over: those slots stay where they were.";
 constexpr char kStartHelp[] =
-    "Its host's supervisor (kv739d -c) starts it; where there is none, the\n"
-    "error says what to run. Returns when it has caught up (--timeout, 120 s).";
+    "Needs a supervisor (kv739d -c) on its host; with the packages, run\n"
+    "`systemctl start kv739d` there instead. Returns when the server has\n"
+    "caught up (--timeout, 120 s).";
 constexpr char kLeaveHelp[] =
     "Spares take its places; it then stops by itself. Refused when a group\n"
     "would be left with fewer than three voters or without a live majority.\n"
@@ -298,8 +299,7 @@ constexpr char kTokenHelp[] =
 
 void AddTokenVerbs(CLI::App* app, const std::shared_ptr<Words>& w,
                    Action* chosen) {
-  CLI::App* token =
-      app->add_subcommand("token", "Who may do what without a certificate");
+  CLI::App* token = app->add_subcommand("token", "Manage access tokens");
   token->require_subcommand(1);
   token->footer(kTokenHelp);
   const auto add_name = [&](CLI::App* verb) {
@@ -308,40 +308,53 @@ void AddTokenVerbs(CLI::App* app, const std::shared_ptr<Words>& w,
         ->expected(1);
   };
   CLI::App* add =
-      AddVerb(token, "add", "Make a token, in the place of one of that name",
+      AddVerb(token, "add", "Create a token; replaces one of the same name",
               chosen, [w](Context& c) { return TokenAdd(c, w->cert); });
   add_name(add);
   AddRoles(add, w);
   add->add_option("--days", w->cert.days, "how long it is valid (365)")
       ->check(CLI::Range(1, 36500));
-  add_name(AddVerb(token, "remove", "Take a token back", chosen,
+  add_name(AddVerb(token, "remove", "Revoke a token", chosen,
                    [w](Context& c) { return TokenRemove(c, w->cert); }));
-  AddVerb(token, "list", "Whose tokens there are", chosen,
+  AddVerb(token, "list", "List tokens, their roles and expiry dates", chosen,
           [](Context& c) { return TokenList(c); });
 }
 
 constexpr char kCertHelp[] =
-    "Files of one folder (--dir): ca.crt and ca.key sign all others, and\n"
-    "revoked.crl has those that count no more. Keep ca.key away from the\n"
-    "servers; they and their clients need ca.crt, and each its own two files.\n"
-    "docs/security.md says where they go.";
+    "The files are in one directory (--dir). ca.crt and ca.key sign all "
+    "others,\n"
+    "and revoked.crl lists the revoked ones. Keep ca.key away from the "
+    "servers.\n"
+    "Servers and clients need ca.crt and their own certificate and key: see\n"
+    "docs/security.md.";
+constexpr char kRenewHelp[] =
+    "The key, the names and the roles stay the same, so only the .crt file is\n"
+    "replaced. Revoked certificates are never renewed, and expired ones only\n"
+    "when they are named.";
 
 void AddCertVerbs(CLI::App* app, const std::shared_ptr<Words>& w,
                   Action* chosen) {
-  CLI::App* cert = app->add_subcommand("cert", "Make certificates for TLS");
+  CLI::App* cert =
+      app->add_subcommand("cert", "Create, renew and revoke TLS certificates");
   cert->require_subcommand(1);
   cert->footer(kCertHelp);
   const auto add = [&](const char* name, const char* what, auto run) {
     CLI::App* verb = AddVerb(cert, name, what, chosen,
                              [w, run](Context& c) { return run(c, w->cert); });
-    verb->add_option("--dir", w->cert.folder, "the folder (.)");
+    verb->add_option("--dir", w->cert.folder, "the CA's directory (.)");
     return verb;
   };
   const auto add_days = [&](CLI::App* verb, const char* what) {
     verb->add_option("--days", w->cert.days, what)->check(CLI::Range(1, 36500));
   };
-  add_days(add("ca", "A CA, which signs the others", CertCa),
-           "how long it is valid (3650)");
+  CLI::App* ca = add("ca", "A CA, which signs the others", CertCa);
+  add_days(ca, "how long it is valid (3650)");
+  CLI::Option* rotate =
+      ca->add_flag("--rotate", w->cert.rotate,
+                   "add a new CA that signs from now on; the old one stays");
+  ca->add_flag("--retire-old", w->cert.retire_old,
+               "finish a rotation: remove the old CA")
+      ->excludes(rotate);
   CLI::App* server =
       add("server", "For a server, or for several that share it", CertServer);
   server
@@ -356,6 +369,12 @@ void AddCertVerbs(CLI::App* app, const std::shared_ptr<Words>& w,
       ->expected(1);
   AddRoles(user, w);
   add_days(user, "how long it is valid (365)");
+  CLI::App* renew =
+      add("renew", "Replace certificates before they expire", CertRenew);
+  renew->add_option("FILE", w->cert.names,
+                    "certificates; default: all of the directory");
+  add_days(renew, "how long they are valid (as long as before)");
+  renew->footer(kRenewHelp);
   for (CLI::App* verb :
        {add("revoke", "Put a certificate on the list revoked.crl", CertRevoke),
         add("show", "Who it is for, and until when", CertShow)}) {

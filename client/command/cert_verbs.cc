@@ -1,17 +1,16 @@
-// cert: makes what TLS needs, in files of one folder.
-#include <fcntl.h>
+// cert: creates, renews and revokes the certificates that TLS needs.
 #include <sys/stat.h>
-#include <unistd.h>
 
-#include <cerrno>
-#include <cstring>
-#include <fstream>
-#include <iterator>
+#include <algorithm>
+#include <ctime>
+#include <filesystem>
 #include <utility>
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
+#include "client/command/ca_directory.h"
 #include "client/command/certificates.h"
+#include "client/command/pem_files.h"
 #include "client/command/report/text.h"
 #include "client/command/verbs.h"
 #include "kv/net/tls.h"
@@ -19,118 +18,168 @@
 namespace kv739::command {
 namespace {
 
-using Json = nlohmann::ordered_json;
-
-constexpr char kCaName[] = "ca";
-constexpr char kListName[] = "revoked.crl";
 constexpr int kCaDays = 3650;
-std::string In(const CertArguments& arguments, const std::string& name) {
-  return arguments.folder == "." ? name
-                                 : absl::StrCat(arguments.folder, "/", name);
+
+int CertFailure(const Context& context, const absl::Status& status) {
+  const bool usage =
+      absl::IsInvalidArgument(status) || absl::IsNotFound(status);
+  return context.Fail(usage ? kUsage : kNo, std::string(status.message()));
 }
 
-absl::StatusOr<std::string> Read(const std::string& path) {
-  std::ifstream file(path);
-  if (!file) {
-    return absl::NotFoundError(absl::StrCat(path, ": ", strerror(errno)));
+std::string DirectoryOption(const CertArguments& arguments) {
+  return arguments.folder.empty() ? "." : arguments.folder;
+}
+
+// A file that the user names, and the directory of its CA.
+struct CertificateLocation {
+  std::string file;
+  std::string directory;
+};
+
+// The file may be named relative to --dir. Without --dir the CA is the one in
+// the current directory or, if there is none, the one beside the file.
+CertificateLocation Locate(const CertArguments& arguments,
+                           const std::string& file) {
+  if (!arguments.folder.empty()) {
+    const std::string inside = absl::StrCat(arguments.folder, "/", file);
+    return {!FileExists(file) && FileExists(inside) ? inside : file,
+            arguments.folder};
   }
-  return std::string(std::istreambuf_iterator<char>(file), {});
+  const std::string beside = std::filesystem::path(file).parent_path().string();
+  return {file, beside.empty() || FileExists("ca.key") ? "." : beside};
 }
 
-// Whole or not at all. `replace`: there may be one.
-absl::Status Write(const std::string& path, const std::string& text,
-                   mode_t mode, bool replace) {
-  const std::string part = absl::StrCat(path, ".new");
-  const auto failed = [&](int error) {
-    unlink(part.c_str());
-    return absl::UnavailableError(absl::StrCat(path, ": ", strerror(error)));
-  };
-  if (!replace && access(path.c_str(), F_OK) == 0) return failed(EEXIST);
-  unlink(part.c_str());
-  const int fd =
-      open(part.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, mode);
-  if (fd < 0) return failed(errno);
-  const bool written =
-      write(fd, text.data(), text.size()) == static_cast<ssize_t>(text.size());
-  const int error = written && fsync(fd) == 0 ? 0 : errno;
-  close(fd);
-  if (error != 0) return failed(error);
-  return rename(part.c_str(), path.c_str()) == 0 ? absl::OkStatus()
-                                                 : failed(errno);
-}
+struct CertificateSummary {
+  std::string name;
+  std::vector<std::string> roles;
+  bool is_ca = false;
+  int64_t until = 0;  // the earliest expiry of its chain
+  bool ca_expires_first = false;
+  bool revoked = false;
 
-// The key first: a certificate without its key is of no use.
-absl::Status WritePair(const std::string& stem, const KeyPair& pair) {
-  if (access((stem + ".crt").c_str(), F_OK) == 0) {
-    return absl::UnavailableError(absl::StrCat(stem, ".crt: is there already"));
+  // "ann: reader; valid until 2027-01-31"
+  std::string Text() const {
+    std::string text =
+        absl::StrCat(Escape(name), ": ",
+                     is_ca           ? "CA"
+                     : roles.empty() ? "no role"
+                                     : absl::StrJoin(roles, ", "));
+    if (revoked) return text + "; revoked";
+    absl::StrAppend(&text,
+                    until > time(nullptr) ? "; valid until " : "; expired on ",
+                    DayOf(until));
+    if (ca_expires_first) {
+      text += ", with its CA (`kv739 cert ca --rotate` replaces the CA)";
+    }
+    return text;
   }
-  absl::Status written =
-      Write(stem + ".key", pair.key, S_IRUSR | S_IWUSR | S_IRGRP, false);
-  return written.ok() ? Write(stem + ".crt", pair.certificate, 0644, false)
-                      : written;
-}
+};
 
-absl::StatusOr<KeyPair> ReadCa(const CertArguments& arguments) {
-  const std::string stem = In(arguments, kCaName);
-  absl::StatusOr<std::string> certificate = Read(stem + ".crt");
-  absl::StatusOr<std::string> key = Read(stem + ".key");
-  for (const auto* part : {&certificate, &key}) {
-    if (part->ok()) continue;
-    return absl::Status(
-        part->status().code(),
-        absl::StrCat(part->status().message(), "; `kv739 cert ca` makes a CA"));
+absl::StatusOr<CertificateSummary> SummaryOf(const CaDirectory& directory,
+                                             const std::string& path) {
+  const absl::StatusOr<std::string> pem = ReadPemFile(path);
+  if (!pem.ok()) return pem.status();
+  const std::vector<CertificateInfo> file = ParseCertificates(*pem);
+  const absl::StatusOr<Principal> principal = ReadPrincipal(*pem);
+  if (file.empty() || !principal.ok()) {
+    return absl::FailedPreconditionError(
+        absl::StrCat(path, ": ", principal.status().message()));
   }
-  return KeyPair{*std::move(certificate), *std::move(key)};
+  CertificateSummary summary = {principal->name, RoleTexts(principal->grants),
+                                file[0].is_ca, file[0].expires_unix};
+  // A certificate can be shown without its CA's files.
+  const std::string cas =
+      ReadPemFile(directory.certificate_path()).value_or("");
+  const std::string lists = ReadPemFile(directory.list_path()).value_or("");
+  summary.revoked = IsRevoked(*pem, lists).value_or(false);
+  for (const CertificateInfo& ca : IssuersOf(*pem, *pem + cas)) {
+    summary.ca_expires_first |= ca.expires_unix < summary.until;
+    summary.until = std::min(summary.until, ca.expires_unix);
+    summary.revoked |= IsRevoked(ca.pem, lists).value_or(false);
+  }
+  return summary;
 }
 
-// Says what was made.
-int Made(Context& context, const std::string& stem, const KeyPair& pair) {
-  const absl::StatusOr<Principal> made = ReadPrincipal(pair.certificate);
-  const std::string until = made.ok() ? DayOf(made->expires_unix) : "";
+// Reports a certificate that was written, with its new key if there is one.
+int ReportWritten(Context& context, const CaDirectory& directory,
+                  const std::string& certificate, const std::string& key) {
+  context.changed = true;
+  const auto summary = SummaryOf(directory, certificate);
+  if (!summary.ok()) return CertFailure(context, summary.status());
   if (context.options.json) {
-    context.Print({{"certificate", stem + ".crt"},
-                   {"key", stem + ".key"},
-                   {"until", until}});
+    nlohmann::ordered_json json = {{"certificate", certificate}};
+    if (!key.empty()) json["key"] = key;
+    json["roles"] = summary->roles;
+    json["until"] = DayOf(summary->until);
+    context.Print(json);
   } else {
-    context.io.out << stem << ".crt and " << stem << ".key, valid until "
-                   << until << "\n";
+    context.io.out << certificate << (key.empty() ? "" : " and " + key)
+                   << " for " << summary->Text() << std::endl;
   }
   return kOk;
 }
 
-int Sign(Context& context, const CertArguments& arguments,
-         CertificateWish wish) {
+int IssueCertificate(Context& context, const CertArguments& arguments,
+                     CertificateWish wish) {
   wish.days = arguments.days > 0 ? arguments.days : kValidDays;
-  const absl::StatusOr<KeyPair> ca = ReadCa(arguments);
-  if (!ca.ok()) return context.Fail(kUsage, std::string(ca.status().message()));
-  const absl::StatusOr<KeyPair> pair = MakeCertificate(*ca, wish);
-  if (!pair.ok()) {
-    return context.Fail(kUsage, std::string(pair.status().message()));
+  CaDirectory directory(DirectoryOption(arguments));
+  const absl::StatusOr<std::string> stem = directory.Issue(wish);
+  if (!stem.ok()) return CertFailure(context, stem.status());
+  return ReportWritten(context, directory, *stem + ".crt", *stem + ".key");
+}
+
+// Skips what should not come back to life without being named.
+int RenewDirectory(Context& context, const CertArguments& arguments) {
+  CaDirectory directory(DirectoryOption(arguments));
+  size_t renewed = 0;
+  for (const std::string& path : directory.CertificateFiles()) {
+    const auto file = ParseCertificates(ReadPemFile(path).value_or(""));
+    const absl::Status status =
+        !file.empty() && file[0].expires_unix <= time(nullptr)
+            ? absl::FailedPreconditionError(
+                  path + ": it has expired; name the file to renew it")
+            : directory.RenewFile(path, arguments.days);
+    if (absl::IsFailedPrecondition(status)) {
+      context.io.err << "skipped " << status.message() << std::endl;
+      continue;
+    }
+    if (!status.ok()) return CertFailure(context, status);
+    if (const int code = ReportWritten(context, directory, path, "")) {
+      return code;
+    }
+    ++renewed;
   }
-  const std::string stem = In(arguments, wish.name);
-  const absl::Status written = WritePair(stem, *pair);
-  return written.ok() ? Made(context, stem, *pair)
-                      : context.Fail(kNo, std::string(written.message()));
+  if (renewed > 0) return kOk;
+  return context.Fail(kNo, absl::StrCat("no certificate to renew in ",
+                                        DirectoryOption(arguments),
+                                        "; --dir names the CA's directory"));
 }
 
 }  // namespace
 
 int CertCa(Context& context, const CertArguments& arguments) {
-  mkdir(arguments.folder.c_str(), 0755);  // what is wrong, the files will say
-  const absl::StatusOr<KeyPair> pair =
-      MakeCa("kv739 CA", arguments.days > 0 ? arguments.days : kCaDays);
-  if (!pair.ok()) {
-    return context.Fail(kNo, std::string(pair.status().message()));
-  }
-  const std::string stem = In(arguments, kCaName);
-  absl::Status written = WritePair(stem, *pair);
-  // Empty, so that servers can be told of it from the beginning.
-  const absl::StatusOr<std::string> list = Revoke(*pair, "", "");
-  if (written.ok() && list.ok()) {
-    written = Write(In(arguments, kListName), *list, 0644, /*replace=*/false);
-  }
-  return written.ok() ? Made(context, stem, *pair)
-                      : context.Fail(kNo, std::string(written.message()));
+  const std::string path = DirectoryOption(arguments);
+  const bool creates = !arguments.rotate && !arguments.retire_old;
+  if (creates) mkdir(path.c_str(), 0755);  // a failure shows in Create()
+  CaDirectory directory(path);
+  const int days = arguments.days > 0 ? arguments.days : kCaDays;
+  const absl::Status status = creates            ? directory.Create(days)
+                              : arguments.rotate ? directory.Rotate(days)
+                                                 : directory.RetireOld();
+  if (!status.ok()) return CertFailure(context, status);
+  const int code = ReportWritten(
+      context, directory, directory.certificate_path(), directory.key_path());
+  if (creates || context.options.json) return code;
+  context.io.err
+      << (arguments.rotate
+              ? "ca.crt now holds the new CA and the old one. Next:\n"
+                "1. Copy ca.crt to all servers and clients, then revoked.crl.\n"
+                "2. Run `kv739 cert renew` and deploy the certificates.\n"
+                "3. Run `kv739 cert ca --retire-old`."
+              : "ca.crt now holds only this CA. Copy it to all servers and "
+                "clients, then revoked.crl.")
+      << std::endl;
+  return code;
 }
 
 int CertServer(Context& context, const CertArguments& arguments) {
@@ -138,51 +187,63 @@ int CertServer(Context& context, const CertArguments& arguments) {
   wish.name = arguments.names.front();
   wish.hosts = arguments.names;
   wish.grants = {{Role::kNode, ""}};
-  return Sign(context, arguments, std::move(wish));
+  return IssueCertificate(context, arguments, std::move(wish));
 }
 
 int CertUser(Context& context, const CertArguments& arguments) {
   const absl::StatusOr<Role> role = ParseRole(arguments.role);
-  if (!role.ok()) {
-    return context.Fail(kUsage, std::string(role.status().message()));
-  }
+  if (!role.ok()) return CertFailure(context, role.status());
   if (*role > Role::kWriter && !arguments.prefixes.empty()) {
     return context.Fail(kUsage, "--prefix goes with reader and writer");
   }
   CertificateWish wish;
   wish.name = arguments.names.front();
-  if (wish.name.find('/') != std::string::npos || wish.name == kCaName) {
-    return context.Fail(kUsage,
-                        absl::StrCat("no name of a user: ", Escape(wish.name)));
-  }
   for (const std::string& prefix : arguments.prefixes) {
     wish.grants.push_back({*role, prefix});
   }
   if (wish.grants.empty()) wish.grants.push_back({*role, ""});
-  return Sign(context, arguments, std::move(wish));
+  const int code = IssueCertificate(context, arguments, std::move(wish));
+  if (code == kOk && !context.options.json && *role == Role::kReader &&
+      arguments.prefixes.empty()) {
+    context.io.err << "This user can read all keys and write none; --role and "
+                      "--prefix choose other permissions."
+                   << std::endl;
+  }
+  return code;
+}
+
+int CertRenew(Context& context, const CertArguments& arguments) {
+  if (arguments.names.empty()) return RenewDirectory(context, arguments);
+  int exit = kOk;
+  for (const std::string& name : arguments.names) {
+    const CertificateLocation at = Locate(arguments, name);
+    CaDirectory directory(at.directory);
+    const absl::Status status = directory.RenewFile(at.file, arguments.days);
+    exit = std::max(exit, status.ok()
+                              ? ReportWritten(context, directory, at.file, "")
+                              : CertFailure(context, status));
+  }
+  return exit;
 }
 
 int CertRevoke(Context& context, const CertArguments& arguments) {
-  const absl::StatusOr<KeyPair> ca = ReadCa(arguments);
-  if (!ca.ok()) return context.Fail(kUsage, std::string(ca.status().message()));
-  const absl::StatusOr<std::string> certificate = Read(arguments.names.front());
-  if (!certificate.ok()) {
-    return context.Fail(kUsage, std::string(certificate.status().message()));
-  }
-  const std::string path = In(arguments, kListName);
-  const absl::StatusOr<std::string> list =
-      Revoke(*ca, Read(path).value_or(""), *certificate);
-  if (!list.ok()) {
-    return context.Fail(kNo, absl::StrCat(arguments.names.front(), ": ",
-                                          list.status().message()));
-  }
-  const absl::Status written = Write(path, *list, 0644, /*replace=*/true);
-  if (!written.ok()) return context.Fail(kNo, std::string(written.message()));
+  const CertificateLocation at = Locate(arguments, arguments.names.front());
+  CaDirectory directory(at.directory);
+  const absl::Status status = directory.RevokeFile(at.file);
+  if (!status.ok()) return CertFailure(context, status);
+  context.changed = true;
   if (context.options.json) {
-    context.Print({{"list", path}});
-  } else {
-    context.io.out << path << " has it; servers read it as tls.revoked\n";
+    context.Print({{"list", directory.list_path()}});
+    return kOk;
   }
+  const auto summary = SummaryOf(directory, at.file);
+  context.io.out << "revoked " << at.file
+                 << (summary.ok() && summary->is_ca
+                         ? " and with it all certificates that this CA signed"
+                         : "")
+                 << "; it takes effect when the servers have "
+                 << directory.list_path() << " as their tls.revoked"
+                 << std::endl;
   return kOk;
 }
 
@@ -198,23 +259,16 @@ std::vector<std::string> RoleTexts(const std::vector<Grant>& grants) {
 }
 
 int CertShow(Context& context, const CertArguments& arguments) {
-  const absl::StatusOr<std::string> text = Read(arguments.names.front());
-  if (!text.ok()) {
-    return context.Fail(kUsage, std::string(text.status().message()));
-  }
-  const absl::StatusOr<Principal> found = ReadPrincipal(*text);
-  if (!found.ok()) {
-    return context.Fail(kNo, std::string(found.status().message()));
-  }
-  const std::vector<std::string> roles = RoleTexts(found->grants);
+  const CertificateLocation at = Locate(arguments, arguments.names.front());
+  const auto summary = SummaryOf(CaDirectory(at.directory), at.file);
+  if (!summary.ok()) return CertFailure(context, summary.status());
   if (context.options.json) {
-    context.Print({{"name", found->name},
-                   {"roles", roles},
-                   {"until", DayOf(found->expires_unix)}});
+    context.Print({{"name", summary->name},
+                   {"roles", summary->roles},
+                   {"until", DayOf(summary->until)},
+                   {"revoked", summary->revoked}});
   } else {
-    context.io.out << Escape(found->name) << ": "
-                   << (roles.empty() ? "no role" : absl::StrJoin(roles, ", "))
-                   << "; valid until " << DayOf(found->expires_unix) << "\n";
+    context.io.out << summary->Text() << std::endl;
   }
   return kOk;
 }

@@ -1,17 +1,23 @@
 #include "client/command/certificates.h"
 
 #include <arpa/inet.h>
+#include <openssl/err.h>
 #include <openssl/evp.h>
 #include <openssl/pem.h>
 #include <openssl/rand.h>
 #include <openssl/x509v3.h>
 
+#include <algorithm>
 #include <array>
+#include <ctime>
 #include <memory>
+#include <utility>
 
 #include "absl/strings/ascii.h"
+#include "absl/strings/escaping.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
+#include "absl/strings/str_split.h"
 #include "kv/net/tls.h"
 
 namespace kv739::command {
@@ -23,6 +29,7 @@ constexpr long kBefore = -60L * 60;
 
 struct Freer {
   void operator()(BIO* bio) const { BIO_free_all(bio); }
+  void operator()(ASN1_STRING* string) const { ASN1_STRING_free(string); }
   void operator()(X509* certificate) const { X509_free(certificate); }
   void operator()(X509_CRL* list) const { X509_CRL_free(list); }
   void operator()(EVP_PKEY* key) const { EVP_PKEY_free(key); }
@@ -49,23 +56,142 @@ absl::Status Failed() {
   return absl::InternalError(absl::StrCat("OpenSSL: ", TlsError()));
 }
 
+using Certificates = std::vector<Owned<X509>>;
+using RevocationLists = std::vector<Owned<X509_CRL>>;
+
+Certificates ReadCertificates(const std::string& pem) {
+  Certificates all;
+  const Owned<BIO> in = Reader(pem);
+  while (X509* next = PEM_read_bio_X509(in.get(), nullptr, nullptr, nullptr)) {
+    all.emplace_back(next);
+  }
+  ERR_clear_error();  // the end of the text
+  return all;
+}
+
+// A corrupt list is an error: to skip it would drop its revocations.
+absl::StatusOr<RevocationLists> ReadLists(const std::string& pem) {
+  RevocationLists all;
+  const Owned<BIO> in = Reader(pem);
+  while (X509_CRL* next =
+             PEM_read_bio_X509_CRL(in.get(), nullptr, nullptr, nullptr)) {
+    all.emplace_back(next);
+  }
+  ERR_clear_error();  // the end of the text
+  const std::vector<absl::string_view> parts =
+      absl::StrSplit(pem, "-----BEGIN X509 CRL-----");
+  if (all.size() + 1 != parts.size() || (all.empty() && !pem.empty())) {
+    return absl::InvalidArgumentError("the revocation list is not valid PEM");
+  }
+  return all;
+}
+
+std::string PemOf(X509* certificate) {
+  return TextOf([&](BIO* bio) { PEM_write_bio_X509(bio, certificate); });
+}
+
+std::string PemOf(const RevocationLists& lists) {
+  return TextOf([&](BIO* bio) {
+    for (const auto& list : lists) PEM_write_bio_X509_CRL(bio, list.get());
+  });
+}
+
+int64_t UnixTimeOf(const ASN1_TIME* time) {
+  tm parts = {};
+  return ASN1_TIME_to_tm(time, &parts) == 1 ? timegm(&parts) : 0;
+}
+
+CertificateInfo InfoOf(X509* certificate) {
+  CertificateInfo info;
+  info.pem = PemOf(certificate);
+  info.public_key = TextOf([&](BIO* bio) {
+    i2d_X509_PUBKEY_bio(bio, X509_get_X509_PUBKEY(certificate));
+  });
+  info.is_ca = X509_check_ca(certificate) != 0;
+  info.expires_unix = UnixTimeOf(X509_get0_notAfter(certificate));
+  const int64_t seconds =
+      info.expires_unix - UnixTimeOf(X509_get0_notBefore(certificate));
+  info.days =
+      static_cast<int>(std::max<int64_t>(1, (seconds + kDay / 2) / kDay));
+  return info;
+}
+
+// Two CAs may have the same name, so the signature decides.
+bool HasSigned(X509* ca, X509* certificate) {
+  const bool signed_it =
+      X509_NAME_cmp(X509_get_subject_name(ca),
+                    X509_get_issuer_name(certificate)) == 0 &&
+      X509_verify(certificate, X509_get0_pubkey(ca)) == 1;
+  ERR_clear_error();
+  return signed_it;
+}
+
+bool HasSigned(X509* ca, X509_CRL* list) {
+  const bool signed_it = X509_NAME_cmp(X509_get_subject_name(ca),
+                                       X509_CRL_get_issuer(list)) == 0 &&
+                         X509_CRL_verify(list, X509_get0_pubkey(ca)) == 1;
+  ERR_clear_error();
+  return signed_it;
+}
+
+// Moves the issuers of `certificate` out of `bundle`, the nearest first.
+Certificates TakeIssuers(X509* certificate, Certificates bundle) {
+  Certificates issuers;
+  while (!HasSigned(certificate, certificate)) {
+    const auto issuer =
+        std::find_if(bundle.begin(), bundle.end(), [&](const Owned<X509>& ca) {
+          return X509_check_ca(ca.get()) != 0 &&
+                 HasSigned(ca.get(), certificate);
+        });
+    if (issuer == bundle.end()) break;
+    certificate = issuer->get();
+    issuers.push_back(std::move(*issuer));
+    bundle.erase(issuer);
+  }
+  return issuers;
+}
+
+bool Contains(X509_CRL* list, X509* certificate) {
+  X509_REVOKED* entry = nullptr;
+  return X509_CRL_get0_by_cert(list, &entry, certificate) == 1;
+}
+
 struct Signer {
-  Owned<X509> certificate;
+  Certificates chain;  // its own certificate first
   Owned<EVP_PKEY> key;
+
+  X509* certificate() const { return chain.front().get(); }
+  // Peers have only the root.
+  std::string Intermediates() const {
+    std::string pem;
+    for (const Owned<X509>& ca : chain) {
+      if (!HasSigned(ca.get(), ca.get())) pem += PemOf(ca.get());
+    }
+    return pem;
+  }
 };
 
 absl::StatusOr<Signer> ReadSigner(const KeyPair& ca) {
   Signer signer;
-  signer.certificate.reset(PEM_read_bio_X509(Reader(ca.certificate).get(),
-                                             nullptr, nullptr, nullptr));
   signer.key.reset(
       PEM_read_bio_PrivateKey(Reader(ca.key).get(), nullptr, nullptr, nullptr));
-  if (signer.certificate == nullptr || signer.key == nullptr ||
-      X509_check_private_key(signer.certificate.get(), signer.key.get()) != 1) {
-    TlsError();
-    return absl::InvalidArgumentError(
-        "the CA's files are no certificate and its key in PEM");
+  Certificates bundle = ReadCertificates(ca.certificate);
+  if (signer.key == nullptr) {
+    return absl::InvalidArgumentError("the CA's key is not a PEM private key");
   }
+  const auto own =
+      std::find_if(bundle.begin(), bundle.end(), [&](const Owned<X509>& one) {
+        return X509_check_private_key(one.get(), signer.key.get()) == 1;
+      });
+  ERR_clear_error();
+  if (own == bundle.end()) {
+    return absl::InvalidArgumentError(
+        "the CA's key does not match a certificate in the CA's file");
+  }
+  Owned<X509> certificate = std::move(*own);
+  bundle.erase(own);
+  signer.chain = TakeIssuers(certificate.get(), std::move(bundle));
+  signer.chain.insert(signer.chain.begin(), std::move(certificate));
   return signer;
 }
 
@@ -83,9 +209,8 @@ bool AddExtension(X509* certificate, const X509* issuer, int kind,
   return added;
 }
 
-// A certificate of `name` without extensions and signature.
-absl::StatusOr<Owned<X509>> Begin(const std::string& name, int days,
-                                  EVP_PKEY* key) {
+// A certificate without subject, extensions and signature.
+absl::StatusOr<Owned<X509>> Begin(int days, EVP_PKEY* key) {
   Owned<X509> certificate(X509_new());
   std::array<unsigned char, 16> serial;
   if (RAND_bytes(serial.data(), serial.size()) != 1) return Failed();
@@ -97,13 +222,20 @@ absl::StatusOr<Owned<X509>> Begin(const std::string& name, int days,
   X509_gmtime_adj(X509_getm_notBefore(certificate.get()), kBefore);
   X509_gmtime_adj(X509_getm_notAfter(certificate.get()), days * kDay);
   X509_set_pubkey(certificate.get(), key);
+  return certificate;
+}
+
+absl::StatusOr<Owned<X509>> Begin(const std::string& name, int days,
+                                  EVP_PKEY* key) {
+  absl::StatusOr<Owned<X509>> certificate = Begin(days, key);
+  if (!certificate.ok()) return certificate;
+  const std::string common = CommonNameOf(name);
   if (X509_NAME_add_entry_by_txt(
-          X509_get_subject_name(certificate.get()), "CN", MBSTRING_UTF8,
-          reinterpret_cast<const unsigned char*>(name.data()),
-          static_cast<int>(name.size()), -1, 0) != 1) {
-    TlsError();
-    return absl::InvalidArgumentError(
-        absl::StrCat("\"", name, "\" is no name of 1 to 64 letters"));
+          X509_get_subject_name(certificate->get()), "CN", MBSTRING_UTF8,
+          reinterpret_cast<const unsigned char*>(common.data()),
+          static_cast<int>(common.size()), -1, 0) != 1) {
+    ERR_clear_error();
+    return absl::InvalidArgumentError("a name must be UTF-8 and not empty");
   }
   return certificate;
 }
@@ -111,12 +243,10 @@ absl::StatusOr<Owned<X509>> Begin(const std::string& name, int days,
 absl::StatusOr<KeyPair> Finish(X509* certificate, EVP_PKEY* own,
                                EVP_PKEY* signer) {
   if (X509_sign(certificate, signer, EVP_sha256()) == 0) return Failed();
-  return KeyPair{
-      TextOf([&](BIO* bio) { PEM_write_bio_X509(bio, certificate); }),
-      TextOf([&](BIO* bio) {
-        PEM_write_bio_PKCS8PrivateKey(bio, own, nullptr, nullptr, 0, nullptr,
-                                      nullptr);
-      })};
+  return KeyPair{PemOf(certificate), TextOf([&](BIO* bio) {
+                   PEM_write_bio_PKCS8PrivateKey(bio, own, nullptr, nullptr, 0,
+                                                 nullptr, nullptr);
+                 })};
 }
 
 // "DNS:db1" or "IP:10.0.0.1"; "" when it is neither.
@@ -135,7 +265,83 @@ std::string NameOf(const std::string& host) {
   return host.empty() ? "" : absl::StrCat("DNS:", host);
 }
 
+// Dates the list, gives it the next CRL number and the issuer's key identifier
+// (RFC 5280, 5.2), and signs it.
+bool SignList(const Signer& signer, X509_CRL* list) {
+  X509* const ca = signer.certificate();
+  const time_t now = time(nullptr);
+  // The list changes only by a revocation, and programs that enforce
+  // nextUpdate must not start to reject everybody before the CA expires.
+  const Owned<ASN1_STRING> this_update(ASN1_TIME_set(nullptr, now));
+  const Owned<ASN1_STRING> next_update(ASN1_TIME_set(
+      nullptr,
+      std::max<time_t>(now + kDay, UnixTimeOf(X509_get0_notAfter(ca)))));
+  Owned<ASN1_STRING> number(static_cast<ASN1_INTEGER*>(
+      X509_CRL_get_ext_d2i(list, NID_crl_number, nullptr, nullptr)));
+  if (number == nullptr) number.reset(ASN1_INTEGER_new());
+  BIGNUM* const next = ASN1_INTEGER_to_BN(number.get(), nullptr);
+  const bool counted = next != nullptr && BN_add_word(next, 1) == 1 &&
+                       BN_to_ASN1_INTEGER(next, number.get()) != nullptr;
+  BN_free(next);
+  AUTHORITY_KEYID issuer = {};
+  issuer.keyid = const_cast<ASN1_OCTET_STRING*>(X509_get0_subject_key_id(ca));
+  return counted && X509_CRL_set_version(list, X509_CRL_VERSION_2) == 1 &&
+         X509_CRL_set_issuer_name(list, X509_get_subject_name(ca)) == 1 &&
+         X509_CRL_set1_lastUpdate(list, this_update.get()) == 1 &&
+         X509_CRL_set1_nextUpdate(list, next_update.get()) == 1 &&
+         X509_CRL_add1_ext_i2d(list, NID_crl_number, number.get(), 0,
+                               X509V3_ADD_REPLACE) == 1 &&
+         (issuer.keyid == nullptr ||
+          X509_CRL_add1_ext_i2d(list, NID_authority_key_identifier, &issuer, 0,
+                                X509V3_ADD_REPLACE) == 1) &&
+         X509_CRL_sort(list) == 1 &&
+         X509_CRL_sign(list, signer.key.get(), EVP_sha256()) != 0;
+}
+
 }  // namespace
+
+std::vector<CertificateInfo> ParseCertificates(const std::string& pem) {
+  std::vector<CertificateInfo> all;
+  for (const Owned<X509>& one : ReadCertificates(pem)) {
+    all.push_back(InfoOf(one.get()));
+  }
+  return all;
+}
+
+std::vector<CertificateInfo> IssuersOf(const std::string& certificate,
+                                       const std::string& bundle) {
+  const Certificates own = ReadCertificates(certificate);
+  std::vector<CertificateInfo> issuers;
+  if (own.empty()) return issuers;
+  for (const Owned<X509>& ca :
+       TakeIssuers(own.front().get(), ReadCertificates(bundle))) {
+    issuers.push_back(InfoOf(ca.get()));
+  }
+  return issuers;
+}
+
+std::string CommonNameOf(const std::string& name) {
+  constexpr size_t kMaxCharacters = 64;
+  constexpr size_t kHashDigits = 16;
+  std::vector<size_t> starts;  // of the UTF-8 characters
+  for (size_t i = 0; i < name.size(); ++i) {
+    if ((name[i] & 0xc0) != 0x80) starts.push_back(i);
+  }
+  if (starts.size() <= kMaxCharacters) return name;
+  return absl::StrCat(
+      name.substr(0, starts[kMaxCharacters - kHashDigits - 1]), "-",
+      absl::BytesToHexString(HashToken(name)).substr(0, kHashDigits));
+}
+
+absl::StatusOr<std::vector<CertificateInfo>> SigningChain(const KeyPair& ca) {
+  const absl::StatusOr<Signer> signer = ReadSigner(ca);
+  if (!signer.ok()) return signer.status();
+  std::vector<CertificateInfo> chain;
+  for (const Owned<X509>& one : signer->chain) {
+    chain.push_back(InfoOf(one.get()));
+  }
+  return chain;
+}
 
 absl::StatusOr<KeyPair> MakeCa(const std::string& name, int days) {
   const Owned<EVP_PKEY> key(EVP_EC_gen("P-256"));
@@ -161,7 +367,7 @@ absl::StatusOr<KeyPair> MakeCertificate(const KeyPair& ca,
   auto certificate = Begin(wish.name, wish.days, key.get());
   if (!certificate.ok()) return certificate.status();
   X509* const made = certificate->get();
-  X509_set_issuer_name(made, X509_get_subject_name(signer->certificate.get()));
+  X509_set_issuer_name(made, X509_get_subject_name(signer->certificate()));
   std::vector<std::string> names;
   for (const std::string& host : wish.hosts) {
     names.push_back(NameOf(host));
@@ -173,60 +379,101 @@ absl::StatusOr<KeyPair> MakeCertificate(const KeyPair& ca,
   for (const Grant& grant : wish.grants) {
     names.push_back(absl::StrCat("URI:", GrantUri(grant)));
   }
-  const X509* const issuer = signer->certificate.get();
+  const X509* const issuer = signer->certificate();
   if (!AddExtension(made, issuer, NID_basic_constraints, "critical,CA:FALSE") ||
       !AddExtension(made, issuer, NID_key_usage, "critical,digitalSignature") ||
       !AddExtension(
           made, issuer, NID_ext_key_usage,
           wish.hosts.empty() ? "clientAuth" : "serverAuth,clientAuth") ||
-      !AddExtension(made, issuer, NID_authority_key_identifier, "keyid") ||
+      !AddExtension(made, issuer, NID_authority_key_identifier,
+                    "keyid,issuer") ||
       !AddExtension(made, issuer, NID_subject_alt_name,
                     absl::StrJoin(names, ","))) {
     return Failed();
   }
-  return Finish(made, key.get(), signer->key.get());
+  absl::StatusOr<KeyPair> pair = Finish(made, key.get(), signer->key.get());
+  if (pair.ok()) pair->certificate += signer->Intermediates();
+  return pair;
 }
 
-absl::StatusOr<std::string> Revoke(const KeyPair& ca, const std::string& list,
+absl::StatusOr<std::string> Renew(const KeyPair& ca,
+                                  const std::string& certificate, int days) {
+  const absl::StatusOr<Signer> signer = ReadSigner(ca);
+  if (!signer.ok()) return signer.status();
+  const Certificates file = ReadCertificates(certificate);
+  if (file.empty()) return absl::InvalidArgumentError("not a PEM certificate");
+  X509* const old = file.front().get();
+  const auto renewed = Begin(days, X509_get0_pubkey(old));
+  if (!renewed.ok()) return renewed.status();
+  X509* const made = renewed->get();
+  X509_set_subject_name(made, X509_get_subject_name(old));
+  X509_set_issuer_name(made, X509_get_subject_name(signer->certificate()));
+  // Other extensions may describe the previous issuer.
+  for (const int kind : {NID_basic_constraints, NID_key_usage,
+                         NID_ext_key_usage, NID_subject_alt_name}) {
+    const int at = X509_get_ext_by_NID(old, kind, -1);
+    if (at >= 0 && X509_add_ext(made, X509_get_ext(old, at), -1) != 1) {
+      return Failed();
+    }
+  }
+  if (!AddExtension(made, signer->certificate(), NID_authority_key_identifier,
+                    "keyid,issuer") ||
+      X509_sign(made, signer->key.get(), EVP_sha256()) == 0) {
+    return Failed();
+  }
+  return PemOf(made) + signer->Intermediates();
+}
+
+absl::StatusOr<std::string> Revoke(const KeyPair& ca, const std::string& lists,
                                    const std::string& certificate) {
   const absl::StatusOr<Signer> signer = ReadSigner(ca);
   if (!signer.ok()) return signer.status();
-  Owned<X509> revoked;
-  if (!certificate.empty()) {
-    revoked.reset(PEM_read_bio_X509(Reader(certificate).get(), nullptr, nullptr,
-                                    nullptr));
-    if (revoked == nullptr ||
-        X509_verify(revoked.get(), signer->key.get()) != 1) {
-      TlsError();
-      return absl::InvalidArgumentError("this CA has not signed it");
-    }
+  const Certificates file = ReadCertificates(certificate);
+  if (!certificate.empty() &&
+      (file.empty() || !HasSigned(signer->certificate(), file[0].get()))) {
+    return absl::FailedPreconditionError("this CA has not signed it");
   }
-  Owned<X509_CRL> all(list.empty()
-                          ? X509_CRL_new()
-                          : PEM_read_bio_X509_CRL(Reader(list).get(), nullptr,
-                                                  nullptr, nullptr));
-  if (all == nullptr) {
-    TlsError();
-    return absl::InvalidArgumentError(
-        "the list of revoked certificates is none in PEM");
-  }
-  X509_CRL_set_version(all.get(), X509_CRL_VERSION_2);
-  X509_CRL_set_issuer_name(all.get(),
-                           X509_get_subject_name(signer->certificate.get()));
-  ASN1_TIME* const now = X509_gmtime_adj(nullptr, 0);
-  X509_CRL_set1_lastUpdate(all.get(), now);
-  if (revoked != nullptr) {
+  absl::StatusOr<RevocationLists> all = ReadLists(lists);
+  if (!all.ok()) return all.status();
+  const auto own =
+      std::find_if(all->begin(), all->end(), [&](const Owned<X509_CRL>& one) {
+        return HasSigned(signer->certificate(), one.get());
+      });
+  X509_CRL* const list =
+      own != all->end() ? own->get() : all->emplace_back(X509_CRL_new()).get();
+  if (!file.empty() && !Contains(list, file[0].get())) {
+    const Owned<ASN1_STRING> now(X509_gmtime_adj(nullptr, 0));
     X509_REVOKED* const entry = X509_REVOKED_new();
-    X509_REVOKED_set_serialNumber(entry, X509_get_serialNumber(revoked.get()));
-    X509_REVOKED_set_revocationDate(entry, now);
-    X509_CRL_add0_revoked(all.get(), entry);
+    X509_REVOKED_set_serialNumber(entry, X509_get_serialNumber(file[0].get()));
+    X509_REVOKED_set_revocationDate(entry, now.get());
+    X509_CRL_add0_revoked(list, entry);
   }
-  ASN1_TIME_free(now);
-  X509_CRL_sort(all.get());
-  if (X509_CRL_sign(all.get(), signer->key.get(), EVP_sha256()) == 0) {
-    return Failed();
-  }
-  return TextOf([&](BIO* bio) { PEM_write_bio_X509_CRL(bio, all.get()); });
+  if (!SignList(*signer, list)) return Failed();
+  return PemOf(*all);
+}
+
+absl::StatusOr<bool> IsRevoked(const std::string& certificate,
+                               const std::string& lists) {
+  const absl::StatusOr<RevocationLists> all = ReadLists(lists);
+  if (!all.ok()) return all.status();
+  const Certificates file = ReadCertificates(certificate);
+  return !file.empty() &&
+         std::any_of(all->begin(), all->end(), [&](const Owned<X509_CRL>& one) {
+           return Contains(one.get(), file[0].get());
+         });
+}
+
+absl::StatusOr<std::string> ListsSignedBy(const std::string& bundle,
+                                          const std::string& lists) {
+  absl::StatusOr<RevocationLists> all = ReadLists(lists);
+  if (!all.ok()) return all.status();
+  const Certificates cas = ReadCertificates(bundle);
+  std::erase_if(*all, [&](const Owned<X509_CRL>& list) {
+    return std::none_of(cas.begin(), cas.end(), [&](const Owned<X509>& ca) {
+      return HasSigned(ca.get(), list.get());
+    });
+  });
+  return PemOf(*all);
 }
 
 }  // namespace kv739::command

@@ -109,8 +109,10 @@ int Ping(Context& context, const PingArguments& arguments);
 inline constexpr int kValidDays = 365;
 
 struct CertArguments {
-  std::string folder = ".";
-  int days = 0;  // 0: the usual
+  std::string folder;  // empty: not given
+  int days = 0;        // 0: the usual
+  bool rotate = false;
+  bool retire_old = false;
   std::vector<std::string> names;
   std::string role = "reader";
   std::vector<std::string> prefixes;
@@ -119,6 +121,8 @@ int CertCa(Context& context, const CertArguments& arguments);
 // `names`: of one server, or of all that share the certificate.
 int CertServer(Context& context, const CertArguments& arguments);
 int CertUser(Context& context, const CertArguments& arguments);
+// `names`: the files of certificates; none: all of the directory.
+int CertRenew(Context& context, const CertArguments& arguments);
 // `names`: the certificate's file, for these two.
 int CertRevoke(Context& context, const CertArguments& arguments);
 int CertShow(Context& context, const CertArguments& arguments);
