@@ -4,6 +4,7 @@
 #include <random>
 
 #include "absl/strings/str_cat.h"
+#include "server/base/identity_file.h"
 #include "server/base/logging.h"
 
 namespace kv739::server {
@@ -335,7 +336,7 @@ void Loop::BalanceLeaders(Turn& turn) {
   }
   for (const LeaderBalance::Move& move : balance_.Look(groups, ticks_)) {
     LogInfo("group ", move.group.value(), ": hands its leadership to node ",
-            move.to.value(), ", which leads fewer groups");
+            FormatId(move.to.value()), ", which leads fewer groups");
     ++stats_.leader_moves;
     Replica* replica = Find(move.group);
     replica->HandOverTo([&](raft::NodeId peer) { return peer == move.to; });

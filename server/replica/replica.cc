@@ -2,6 +2,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "raft/planted.h"
+#include "server/base/identity_file.h"
 #include "server/base/logging.h"
 #include "server/replica/snapshot_replica.h"
 
@@ -512,7 +513,7 @@ void Replica::TakeReady(Turn& turn) {
     unconfirmed_.erase(it);
   }
   for (const raft::Forgetful& member : ready.forgetful) {
-    LogWarn("group ", group_.value(), ": node ", absl::Hex(member.peer.value()),
+    LogWarn("group ", group_.value(), ": node ", FormatId(member.peer.value()),
             " had acknowledged entry ", member.index.value(),
             " and has it no more: its disk has lost it, or was put back to an "
             "older copy");

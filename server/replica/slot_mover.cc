@@ -284,7 +284,7 @@ const kv::SlotImport* SlotMover::Follow(const View& view) {
   if (move != import_.move) {
     import_ = Import();
     import_.move = move;
-    import_.came_at = view.now;
+    import_.came_at = import_.active_at = view.now;
     if (move != 0) given_up_.reset();
   }
   if (current == nullptr) return nullptr;
@@ -309,7 +309,11 @@ void SlotMover::Ask(const View& view, const kv::SlotImport& import,
   // Behind the fence clients wait for the little that is left.
   if (view.full && !import_.ready) return;
   const bool paced = !import.changes && options_.bytes_per_second > 0;
-  if (paced && allowance_ <= 0) return;
+  import_.throttled = paced && allowance_ <= 0;
+  if (import_.throttled) {
+    import_.active_at = view.now;
+    return;
+  }
   if (import_.asked) {  // and nothing has come of it
     import_.giver = raft::NodeId();
     ++import_.next_member;
@@ -417,7 +421,7 @@ void SlotMover::OnPush(raft::NodeId from, SlotPush push) {
   import_.bytes += bytes;
   import_.left_bytes = page.left_bytes;
   bytes_ += bytes;
-  import_.came_at = now_;
+  import_.came_at = import_.active_at = now_;
   import_.refusals = 0;
   import_.giver = from;
   const bool last = page.done && page.fenced;
@@ -459,7 +463,7 @@ std::optional<MoveProgress> SlotMover::progress() const {
   }
   progress.left_bytes = import_.left_bytes;
   progress.changes = import_.changes;
-  progress.stalled_ms = (now_ - import_.came_at) * options_.tick_ms;
+  progress.stalled_ms = (now_ - import_.active_at) * options_.tick_ms;
   if (!refusal_.empty()) {
     progress.problem = refusal_;
   } else if (import_.confirm_until != 0 &&
@@ -469,10 +473,17 @@ std::optional<MoveProgress> SlotMover::progress() const {
         "they hold";
   } else if (full_ && !import_.ready) {
     progress.problem = "there is no room on the disk that it comes to";
-  } else if (now_ - import_.came_at > 4 * options_.answer_ticks) {
-    progress.problem = import_.refusals > 0
-                           ? "the group that has the slots has not begun"
-                           : "the group that has the slots does not answer";
+  } else if (now_ - import_.active_at > 4 * options_.answer_ticks) {
+    progress.problem =
+        proposed_ ? "the receiving group has not committed the last page"
+        : import_.refusals > 0 ? "the group that has the slots has not begun"
+                               : "the group that has the slots does not answer";
+  } else if (import_.throttled &&
+             now_ - import_.came_at > 4 * options_.answer_ticks) {
+    progress.problem = "limited by the setting move_bytes_per_second";
+    if (pace_ < options_.bytes_per_second) {
+      progress.problem += ", and slowed further while the CPUs are busy";
+    }
   }
   return progress;
 }

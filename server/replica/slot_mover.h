@@ -75,7 +75,7 @@ struct MoveProgress {
   uint64_t left_bytes = 0;  // about, until `changes`
   bool changes = false;     // all keys are there
   bool given_up = false;    // it has ended: the copy was not equal
-  uint64_t stalled_ms = 0;  // since anything came
+  uint64_t stalled_ms = 0;  // without data, the rate limit aside
   std::string problem;      // for people; empty: none
 };
 
@@ -161,7 +161,9 @@ class SlotMover {
     uint64_t ask_again = 0;
     raft::NodeId giver;  // has answered last
     size_t next_member = 0;
-    uint64_t came_at = 0;  // when anything last did
+    uint64_t came_at = 0;    // when anything last did
+    uint64_t active_at = 0;  // the same, or the last wait for the rate limit
+    bool throttled = false;  // the next request waits for the rate limit
     bool changes = false;
     size_t refusals = 0;  // without a page between them
     std::vector<Witness> witnesses;

@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "raft/planted.h"
+#include "server/base/identity_file.h"
 #include "server/base/logging.h"
 #include "server/replica/replica.h"
 #include "server/replica/snapshot_replica.h"
@@ -114,7 +115,7 @@ bool SnapshotOffers::Tick(uint64_t now, raft::Core* core, Turn& turn) {
     }
     if (!offer.failed.ok()) {
       LogWarn("group ", group_.value(), ": no snapshot for node ",
-              absl::Hex(node.value()), ": ", offer.failed.ToString());
+              FormatId(node.value()), ": ", offer.failed.ToString());
       core->SnapshotSent(node, raft::Index());
       it = offers_.erase(it);
       continue;
@@ -146,7 +147,7 @@ bool SnapshotOffers::Tick(uint64_t now, raft::Core* core, Turn& turn) {
     const uint64_t active = offer.snapshot->active_nanos.load();
     const bool silent = now > active && now - active >= kUnfetchedNanos;
     if (silent || !context_->store->Keeps(group_, position)) {
-      LogInfo("group ", group_.value(), ": node ", absl::Hex(node.value()),
+      LogInfo("group ", group_.value(), ": node ", FormatId(node.value()),
               " does not fetch the snapshot at ", position.index.value());
       core->SnapshotSent(node, raft::Index());
       it = offers_.erase(it);

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "server/base/identity_file.h"
 #include "server/base/logging.h"
 #include "server/replica/replica.h"
 #include "server/replica/snapshot_replica.h"
@@ -187,7 +188,7 @@ void SnapshotReceiver::Begin(uint64_t now) {
   }
   LogInfo("group ", group_.value(), ": fetching a snapshot at ",
           wanted_.position.index.value(), " from node ",
-          absl::Hex(wanted_.from.value()));
+          FormatId(wanted_.from.value()));
   OpenStream(now);
 }
 

@@ -49,8 +49,9 @@ kv::ClusterMap TestMap() {
 // One leader and its group's log, in which everything is applied at once.
 class MoverLeader {
  public:
-  MoverLeader(GroupId group, kv::ClusterMap* map)
-      : mover({}, group), group_(group), map_(map) {}
+  MoverLeader(GroupId group, kv::ClusterMap* map,
+              const MoverOptions& options = {})
+      : mover(options, group), group_(group), map_(map) {}
 
   // One look; what it proposes stays in `steps`.
   const SlotMover::Steps& Look(uint64_t ticks = 0) {
@@ -424,6 +425,30 @@ TEST_F(SlotMoverPaceTest, PagesKeepToThePace) {
   const uint64_t bytes = BytesOfASecond();
   EXPECT_GT(bytes, 30u << 20);
   EXPECT_LT(bytes, 37u << 20);
+}
+
+TEST_F(SlotMoverTest, WaitingForTheRateLimitIsNotAStall) {
+  MoverLeader slow(kDestination, &map, {.bytes_per_second = 64 << 10});
+  slow.Does<kv::AdoptSlots>();
+  Begin();
+  slow.Does<kv::BeginImport>();
+  ASSERT_EQ(slow.Look(1).ask.size(), 1u);
+  const auto [source_node, pull] = slow.steps.ask[0];
+  kv::SlotPage page;
+  page.applied = Index(20);
+  page.records = {{"a", 5, std::string(256 << 10, 'v')}};
+  slow.mover.OnPush(source_node, {kDestination, pull.move, pull.number, page});
+  slow.Does<kv::ImportPage>();
+  for (uint64_t tick = 0; tick < 6 * kAnswerTicks; ++tick) {
+    ASSERT_TRUE(slow.Look(1).ask.empty());
+  }
+  EXPECT_EQ(slow.mover.progress()->stalled_ms, 0u);
+  EXPECT_EQ(slow.mover.progress()->problem,
+            "limited by the setting move_bytes_per_second");
+  // Once requests go out again, the silence is the source's.
+  for (uint64_t tick = 0; tick < 20 * kAnswerTicks; ++tick) slow.Look(1);
+  EXPECT_EQ(slow.mover.progress()->problem,
+            "the group that has the slots does not answer");
 }
 
 TEST_F(SlotMoverPaceTest, PagesAreSlowerWhileProcessorsAreBusy) {
