@@ -534,6 +534,16 @@ void Client::OnBroken(NodeIndex node, const std::string& why) {
   Perform(std::move(effects));
 }
 
+void Client::OnRejected(NodeIndex node, const std::string& why) {
+  Effects effects;
+  {
+    const std::lock_guard lock(mutex_);
+    engine_.OnRejected(node, why, Now());
+    effects = TakeEffects();
+  }
+  Perform(std::move(effects));
+}
+
 // ---- the map ----
 
 kv::ClusterMap Client::KnownMap() {

@@ -81,8 +81,6 @@ class Client : private ServerLink::Owner {
     size_t max_pending = 65536;
     // How long a call waits for the first server; -1: until its deadline.
     int connect_timeout_ms = -1;
-    // For messages; some name when there is no file.
-    std::string config_file = "CLUSTER_FILE";
     ServerLink::Security security;
   };
 
@@ -201,6 +199,7 @@ class Client : private ServerLink::Owner {
   void OnAnswers(NodeIndex node, std::vector<Answer> answers,
                  uint64_t map_epoch) override;
   void OnBroken(NodeIndex node, const std::string& why) override;
+  void OnRejected(NodeIndex node, const std::string& why) override;
   void OnMap(std::unique_ptr<kv::ClusterMap> map,
              const std::string& name) override;
   bool OnGeneration(uint64_t generation) override;

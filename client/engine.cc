@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "client/rejection.h"
 #include "raft/planted.h"
 
 namespace kv739::client {
@@ -282,6 +283,20 @@ std::string Engine::Problems(const Operation& operation) const {
   return text;
 }
 
+std::string Engine::Rejection(raft::GroupId group) {
+  std::string message;
+  for (size_t i = 0; i < router_.MemberCount(group); ++i) {
+    const NodeIndex node = *router_.Member(group, i);
+    const NodeQueue& queue = QueueOf(node);
+    if (queue.connected) return "";
+    if (message.empty() && !queue.rejection.empty()) {
+      message = absl::StrCat(kRejected, queue.rejection, " [",
+                             router_.AddressOf(node), "]");
+    }
+  }
+  return message;
+}
+
 void Engine::FinishAtDeadline(const OperationPtr& operation) {
   // One that waits for a session has met what the opening of it has.
   const Operation* tried = operation.get();
@@ -296,6 +311,15 @@ void Engine::FinishAtDeadline(const OperationPtr& operation) {
                               "is unknown: it may take effect",
                               why));
     return;
+  }
+  // To the caller of a server that forwards, that server's rejection is an
+  // outage.
+  if (operation->request.asker == nullptr) {
+    if (std::string rejection = Rejection(operation->group);
+        !rejection.empty()) {
+      FinishFailed(operation, KV739_E_DENIED, std::move(rejection));
+      return;
+    }
   }
   if (now_ < operation->deadline) {
     FinishFailed(
@@ -446,6 +470,7 @@ void Engine::OnBroken(NodeIndex node, absl::string_view why, Instant now) {
                      why));
   }
   lost.connected = false;
+  lost.rejection.clear();
   Shun(node);
   std::vector<uint64_t> broken;
   for (const auto& [tag, attempt] : attempts_) {
@@ -472,6 +497,11 @@ void Engine::OnBroken(NodeIndex node, absl::string_view why, Instant now) {
   for (const OperationPtr& operation : again) {
     if (operation->phase == Phase::kTrying) Retry(operation, false);
   }
+}
+
+void Engine::OnRejected(NodeIndex node, absl::string_view why, Instant now) {
+  OnBroken(node, why, now);
+  QueueOf(node).rejection = std::string(why);
 }
 
 }  // namespace kv739::client

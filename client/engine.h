@@ -148,6 +148,10 @@ class Engine {
   // The stream to a node broke or could not be opened: what was sent on it
   // has no answer, what was queued was not sent.
   void OnBroken(NodeIndex node, absl::string_view why, Instant now);
+  // The same, because of TLS or credentials. Operations go on, since another
+  // server may accept them, or this one in a moment. One whose time ends
+  // without a connection to its group fails with KV739_E_DENIED and `why`.
+  void OnRejected(NodeIndex node, absl::string_view why, Instant now);
   // The fetch of the map ended; nullptr: it failed. `name`: what the server
   // that was asked calls itself, where the map does not have its address.
   void OnMap(std::unique_ptr<kv::ClusterMap> map, Instant now,
@@ -191,6 +195,7 @@ class Engine {
     bool connected = false;
     bool lost = false;          // or could not be connected, since it was
     Instant shunned_until = 0;  // by reads that any replica may answer
+    std::string rejection;      // of the last attempt to connect
   };
   struct Session {
     SessionTracker tracker;
@@ -215,6 +220,9 @@ class Engine {
   static void Note(Operation* operation, NodeIndex node, std::string problem);
   // "; last: ..." with the servers before, or "".
   std::string Problems(const Operation& operation) const;
+  // The message for an operation whose group does not let this client in, or
+  // "".
+  std::string Rejection(raft::GroupId group);
   void FinishFailed(const OperationPtr& operation, int code,
                     std::string message);
   bool FinishIfAbandoned(const OperationPtr& operation);

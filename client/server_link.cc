@@ -487,6 +487,14 @@ bool ServerLink::Secure(Connection* connection) {
           ? connection->stream.status()
           : security_->tls->CheckServer(connection->stream.principal().get());
   if (!known.ok()) {
+    if (step != Stream::Handshake::kFailed || IsTlsRejection(known)) {
+      const absl::string_view why = known.message();
+      NoteRejection(
+          absl::StrContains(why, "alert handshake failure") ? Rejected::kTls
+          : absl::StrContains(why, " alert ") ? Rejected::kClientCertificate
+                                              : Rejected::kServerCertificate,
+          why);
+    }
     Break(connection, std::string(known.message()));
     return false;
   }
@@ -565,6 +573,14 @@ ServerLink::Arrived ServerLink::Read(Connection* connection) {
       if (static_cast<size_t>(n) < room.size()) break;
     }
   }
+  if (connection->server_name.empty() &&
+      (absl::IsFailedPrecondition(arrived.status) ||
+       IsTlsRejection(arrived.status))) {
+    NoteRejection(IsTlsRejection(arrived.status)
+                      ? Rejected::kClientCertificate
+                      : RejectedByServer(*connection),
+                  arrived.status.message());
+  }
   // gRPC ends a connection that begins with what it does not know.
   // One with TLS knows them.
   arrived.no_frames = !arrived.status.ok() && connection->server_name.empty() &&
@@ -635,6 +651,7 @@ void ServerLink::Tell(Connection* connection, Arrived arrived) {
       connection->state = Connection::State::kOpen;
       connection->give_up_at = kNever;
       next_connect_ = 0;
+      rejection_.clear();
     }
     Pump();
     owner_->OnConnected(node_);
@@ -687,8 +704,27 @@ void ServerLink::Break(Connection* connection, std::string why,
   Release(connection);
 }
 
+Rejected ServerLink::RejectedByServer(const Connection& connection) const {
+  if (!connection.stream.has_tls()) return Rejected::kPlaintext;
+  if (!security_->token.empty()) return Rejected::kToken;
+  return security_->tls->files().certificate.empty()
+             ? Rejected::kAnonymous
+             : Rejected::kClientCertificate;
+}
+
+void ServerLink::NoteRejection(Rejected what, absl::string_view reason) {
+  // An attempt the other way follows, and has the reason that matters.
+  if (security_->prefer && security_->tls != nullptr &&
+      (what == Rejected::kPlaintext || what == Rejected::kTls)) {
+    return;
+  }
+  const std::lock_guard lock(mutex_);
+  rejection_ = ExplainRejection(what, reason);
+}
+
 void ServerLink::Release(Connection* connection) {
   std::unique_ptr<Connection> ended;
+  std::string rejection;
   bool use_grpc = false;
   {
     const std::lock_guard lock(mutex_);
@@ -696,13 +732,17 @@ void ServerLink::Release(Connection* connection) {
     ended = std::move(connection_);
     use_grpc = ended->no_frames && !stopped_ && !GrpcIsInherited();
     if (!use_grpc && ended->tried && ended->state != Connection::State::kOpen) {
-      if (ended->state != Connection::State::kFinding &&
-          ended->state != Connection::State::kConnecting && security_->prefer) {
+      if (ended->state == Connection::State::kFinding ||
+          ended->state == Connection::State::kConnecting) {
+        rejection_.clear();
+      } else if (security_->prefer) {
         with_tls_ = !with_tls_;
       }
       next_connect_ = Now() + kReconnectPause;
       problem_ = ended->why;
     }
+    if (use_grpc) rejection_.clear();
+    rejection = rejection_;
   }
   const bool map_due = ended->map_by != kNever;
   if (use_grpc) {
@@ -711,8 +751,10 @@ void ServerLink::Release(Connection* connection) {
   }
   if (ended->drained) {
     Pump();  // nothing was lost, and what is waiting takes a new connection
-  } else {
+  } else if (rejection.empty()) {
     owner_->OnBroken(node_, ended->why);
+  } else {
+    owner_->OnRejected(node_, rejection);
   }
   if (map_due) owner_->OnMap(nullptr, "");
 }

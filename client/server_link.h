@@ -26,6 +26,7 @@
 #include "client/engine.h"
 #include "client/map_fetch.h"
 #include "client/node_stream.h"
+#include "client/rejection.h"
 #include "client/socket_loop.h"
 #include "kv/cluster/cluster_map.h"
 #include "kv/net/address_resolver.h"
@@ -46,6 +47,9 @@ class ServerLink : private SocketLoop::Watcher {
                        const std::string& name) = 0;
     // As Engine::OnGeneration().
     virtual bool OnGeneration(uint64_t generation) = 0;
+    // In place of OnBroken(): the server runs, but it does not accept this
+    // client's credentials, or this client does not trust it.
+    virtual void OnRejected(NodeIndex node, const std::string& why) = 0;
   };
 
   // Who the client is, and how it makes sure of the servers.
@@ -110,6 +114,10 @@ class ServerLink : private SocketLoop::Watcher {
   bool Send(Connection* connection, FrameType type, absl::string_view payload);
 
   void Break(Connection* connection, std::string why, bool no_frames = false);
+  // What the server has rejected, judging by what `connection` has presented.
+  Rejected RejectedByServer(const Connection& connection) const;
+  // Before Break().
+  void NoteRejection(Rejected what, absl::string_view reason);
   void Release(Connection* connection);
   // By gRPC: the stream, or none while frames are the way.
   NodeStream* Grpc();
@@ -129,6 +137,9 @@ class ServerLink : private SocketLoop::Watcher {
   // After a failure: when the next attempt may be made, and what was wrong.
   Instant next_connect_ ABSL_GUARDED_BY(mutex_) = 0;
   std::string problem_ ABSL_GUARDED_BY(mutex_);
+  // Kept until a connection opens or the server cannot be reached at all: a
+  // rejected attempt may also end in a reset that hides the reason.
+  std::string rejection_ ABSL_GUARDED_BY(mutex_);
   // Made for a server without frames, and kept.
   std::unique_ptr<NodeStream> grpc_ ABSL_GUARDED_BY(mutex_);
   bool uses_grpc_ ABSL_GUARDED_BY(mutex_) = false;

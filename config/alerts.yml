@@ -59,13 +59,19 @@ groups:
         expr: increase(kv739_clients_refused_total[5m]) > 0
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} has no file descriptors left for clients and refuses them; raise ulimit -n"
+          summary: "{{ $labels.instance }} has no file descriptors left for clients and refuses them; raise ulimit -Hn, or LimitNOFILE= of its service"
 
       - alert: Kv739CertificateEnds
         expr: kv739_certificate_expires_timestamp_seconds - time() < 14 * 86400
         labels: {severity: warning}
         annotations:
           summary: "the certificate of {{ $labels.instance }} ends in {{ $value | humanizeDuration }}; others refuse it then"
+
+      - alert: Kv739TokenExpires
+        expr: min by (job) (kv739_token_expires_timestamp_seconds) - time() < 14 * 86400
+        labels: {severity: warning}
+        annotations:
+          summary: "an access token expires within 14 days or has expired; see kv739 token list"
 
       - alert: Kv739LogNotRead
         expr: increase(kv739_log_lines_dropped_total[15m]) > 0

@@ -26,6 +26,7 @@
 #include "server/base/notification.h"
 #include "server/base/open_files.h"
 #include "server/base/process_end.h"
+#include "server/base/token_expiry.h"
 #include "server/base/usable_memory.h"
 #include "server/forward/forwarder.h"
 #include "server/gateway/gateway.h"
@@ -38,6 +39,7 @@
 #include "server/join/node_questions.h"
 #include "server/membership/map_file.h"
 #include "server/membership/map_seeker.h"
+#include "server/membership/peer_watch.h"
 #include "server/metrics/condition.h"
 #include "server/metrics/metrics.h"
 #include "server/metrics/sync_monitor.h"
@@ -171,6 +173,9 @@ class NodeImpl : public Node {
   std::shared_ptr<Access> access_ = std::make_shared<Access>();
   Credentials credentials_;
   std::unique_ptr<SecurityMonitor> security_;
+  // Of the background thread.
+  TokenExpiryLog token_log_;
+  PeerWatch peer_watch_;
   std::unique_ptr<AccessLog> access_log_;
   std::unique_ptr<DataDirectory> directory_;
   std::unique_ptr<kv::Engine> engine_;
@@ -552,7 +557,12 @@ absl::Status NodeImpl::Listen() {
   };
   options.transport.max_queue_bytes = settings_.max_peer_queue_bytes;
   options.problems = [this] { return ReadCondition().Problems(); };
-  options.notices = [this] { return security_->Read().notices; };
+  options.notices = [this] {
+    std::vector<std::string> notices = security_->Read().notices;
+    std::string tokens = TokenExpiryNotice(*maps_.Get(), absl::Now());
+    if (!tokens.empty()) notices.push_back(std::move(tokens));
+    return notices;
+  };
   options.node = AnswerOverTheNetwork(&maps_, directory_.get(),
                                       options.admin.directory.propose);
   auto rpc = RpcServer::Create(std::move(options));
@@ -609,6 +619,17 @@ absl::Status NodeImpl::StartHost() {
       settings_.disk_reserve_bytes);
   parts.disk = disk_.get();
   parts.processors = &processors_;
+  parts.look_after = [this] {
+    const std::shared_ptr<const kv::ClusterMap> map = maps_.Get();
+    token_log_.Look(*map, absl::Now());
+    const auto connected = [this](raft::NodeId id) {
+      return rpc_->transport()->Connected(id);
+    };
+    for (const PeerWatch::Event& event :
+         peer_watch_.Look(*map, self_.id, connected, MonotonicTime())) {
+      Log(event.lost ? LogLevel::kWarn : LogLevel::kInfo, event.text);
+    }
+  };
   parts.processor_nanos = ProcessorNanos;
   parts.install_dir = directory_->install_path();
   parts.random = &random_;
@@ -653,6 +674,7 @@ Condition NodeImpl::ReadCondition() const {
   condition.open_files = LowestFreeDescriptor();
   condition.files_for_clients = CurrentOpenFiles().for_clients;
   condition.security = security_->Read();
+  condition.token_expires_unix = EarliestTokenExpiry(*maps_.Get());
   return condition;
 }
 

@@ -65,9 +65,12 @@ int Client::Die(const std::string& server, bool clean, int timeout_ms,
   // one that a server has.
   bool known = address.ok() && (file_map_.FindNode(*address) != nullptr ||
                                 KnownMap().FindNode(*address) != nullptr);
+  Servers servers(this, timeout_ms == 0 ? options_.timeout_ms : timeout_ms);
+  const auto rejected = [&] {
+    return !servers.Refresh() && servers.RejectsClient(message);
+  };
   if (!known) {
-    Servers servers(this, timeout_ms == 0 ? options_.timeout_ms : timeout_ms);
-    servers.Refresh();
+    if (rejected()) return KV739_E_DENIED;
     known = address.ok() && servers.map().FindNode(*address) != nullptr;
     if (!known) return UnknownServer(server, servers.map(), message);
   }
@@ -78,6 +81,7 @@ int Client::Die(const std::string& server, bool clean, int timeout_ms,
   const auto channel = ChannelTo(name);
   const std::optional<bool> connected = Connects(channel.get(), deadline);
   if (!connected.value_or(false)) {
+    if (connected.has_value() && rejected()) return KV739_E_DENIED;
     *message = absl::StrCat("server ", name,
                             " cannot be reached; it may have been stopped "
                             "already");
@@ -93,6 +97,9 @@ int Client::Die(const std::string& server, bool clean, int timeout_ms,
   if (!status.ok() && status.error_code() != grpc::StatusCode::UNAVAILABLE) {
     *message = absl::StrCat("server ", name, ": ", status.error_message());
     switch (status.error_code()) {
+      case grpc::StatusCode::UNAUTHENTICATED:
+        rejected();  // for the message that every other call gives
+        return KV739_E_DENIED;
       case grpc::StatusCode::PERMISSION_DENIED:
         return KV739_E_DENIED;
       case grpc::StatusCode::DEADLINE_EXCEEDED:

@@ -7,6 +7,7 @@
 #include "absl/strings/str_join.h"
 #include "client/grpc_call.h"
 #include "client/node_stream.h"
+#include "client/rejection.h"
 #include "client/wire.h"
 #include "proto/grpc_clock.h"
 
@@ -74,8 +75,19 @@ bool Servers::Refresh() {
       AskAll<v1::GetMapResponse>(this, MapSources(map_, client_->file_map()),
                                  kGetMap, v1::GetMapRequest());
   std::vector<uint64_t> clusters;
+  may_be_rejected_ = false;
+  denial_.clear();
   for (const auto& asked : all) {
-    if (!asked->status.ok()) continue;
+    if (!asked->status.ok()) {
+      may_be_rejected_ |= MayBeRejection(absl::Status(
+          static_cast<absl::StatusCode>(asked->status.error_code()),
+          asked->status.error_message()));
+      std::string said;
+      if (Refusal(asked->address, asked->status, &said) == KV739_E_DENIED) {
+        denial_ = std::move(said);
+      }
+      continue;
+    }
     std::unique_ptr<kv::ClusterMap> map = ReadMap(asked->response);
     if (map == nullptr) continue;
     clusters.push_back(map->cluster_id);
@@ -83,6 +95,24 @@ bool Servers::Refresh() {
   }
   map_ = client_->KnownMap();
   return std::count(clusters.begin(), clusters.end(), map_.cluster_id) > 0;
+}
+
+bool Servers::RejectsClient(std::string* message) {
+  if (may_be_rejected_) {
+    Request request;
+    request.kind = OpKind::kGet;
+    request.key = std::string(kProbeKey);
+    const auto probe = std::make_shared<SyncOperation>(std::move(request));
+    probe->deadline =
+        client_->DeadlineIn(std::min(timeout_ms_, kProbeTimeoutMs));
+    if (client_->SubmitAndWait(probe) == KV739_OK &&
+        absl::StartsWith(probe->outcome.message, kRejected)) {
+      denial_ = std::move(probe->outcome.message);
+    }
+  }
+  if (denial_.empty()) return false;
+  *message = denial_;
+  return true;
 }
 
 std::map<std::string, v1::GetStatusResponse> Servers::Statuses(
@@ -146,6 +176,7 @@ int Refusal(const std::string& server, const grpc::Status& status,
   *message = absl::StrCat("server ", server, ": ", status.error_message());
   switch (status.error_code()) {
     case grpc::StatusCode::PERMISSION_DENIED:
+    case grpc::StatusCode::UNAUTHENTICATED:
       return KV739_E_DENIED;
     case grpc::StatusCode::INVALID_ARGUMENT:
     case grpc::StatusCode::NOT_FOUND:

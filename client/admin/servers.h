@@ -41,6 +41,9 @@ class Servers {
   // Asks every server that may know the map; the newest is map() and the
   // client's from then on. False when none answered.
   bool Refresh();
+  // After a Refresh() that failed: whether that is because the servers do not
+  // let this client in. `message` then says why, as for any other operation.
+  bool RejectsClient(std::string* message);
   const kv::ClusterMap& map() const { return map_; }
   // Of those that answer, by address. `silent`: how many of the others did not
   // refuse the connection, and may be alive.
@@ -67,6 +70,9 @@ class Servers {
   const Clock::time_point deadline_;
   std::chrono::milliseconds next_look_ = kFirstLook;
   bool closed_ = false;
+  // Of the last Refresh().
+  bool may_be_rejected_ = false;
+  std::string denial_;  // in the words of a server
   std::map<std::string, std::shared_ptr<grpc::Channel>> channels_;
   uint64_t tls_generation_ = 0;  // of channels_
 };

@@ -7,7 +7,6 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
-#include "absl/strings/str_replace.h"
 #include "client/admin/servers.h"
 #include "client/client.h"
 #include "client/grpc_call.h"
@@ -48,15 +47,21 @@ bool IsElsewhere(absl::StatusCode code) {
          code == absl::StatusCode::kInvalidArgument;
 }
 
-// What a person types there.
-std::string ByHand(const std::string& config_file, const kv::Address& address,
-                   bool is_new) {
+// Only its host knows how the server is installed. A guessed command line would
+// start an empty server without its settings.
+std::string ByHand(const kv::Address& address, bool is_new) {
+  const std::string name = address.ToString();
   return absl::StrCat(
-      "no supervisor (kv739d -c) that can start it was found on ", address.host,
-      "; run there: kv739d --cluster ", config_file, " --listen ",
-      address.ToString(), " --data data/",
-      absl::StrReplaceAll(address.host, {{":", "_"}}), "-", address.port,
-      is_new ? " --join" : "");
+      "no supervisor (kv739d -c) on ", address.host, " can start ", name, "; ",
+      is_new ? absl::StrCat(
+                   "start it on that host with an empty data directory and the "
+                   "settings of the other servers, TLS included: kv739d "
+                   "--cluster FILE --settings FILE --data DIR --listen ",
+                   name, " --join")
+             : "start it on that host the way it was installed, with its own "
+               "data directory and settings: `systemctl start kv739d` with the "
+               "packages, otherwise its container or its original command "
+               "line");
 }
 
 class Start {
@@ -70,7 +75,7 @@ class Start {
         is_new_(is_new) {}
 
   // Asks for the start.
-  int Launch(const std::string& config_file, std::string* message);
+  int Launch(std::string* message);
   // True when it has caught up; otherwise what it still waits for.
   bool CaughtUp(std::string* waiting) {
     std::string why;
@@ -107,7 +112,7 @@ class Start {
   std::string hopeless_;
 };
 
-int Start::Launch(const std::string& config_file, std::string* message) {
+int Start::Launch(std::string* message) {
   bool found = false;
   runs_ = false;
   message->clear();
@@ -115,7 +120,7 @@ int Start::Launch(const std::string& config_file, std::string* message) {
   if (!found) code = LaunchThere(&found, message);
   if (found) return code;
   *message = absl::StrCat(message->empty() ? "" : absl::StrCat(*message, "; "),
-                          ByHand(config_file, address_, is_new_));
+                          ByHand(address_, is_new_));
   return code == KV739_OK ? KV739_E_REFUSED : code;
 }
 
@@ -314,6 +319,7 @@ int Client::Start(const std::string& server, bool is_new, int timeout_ms,
   }
   const std::string name = address->ToString();
   const bool answered = servers.Refresh();
+  if (!answered && servers.RejectsClient(message)) return KV739_E_DENIED;
   const kv::NodeInfo* node = servers.map().FindNode(*address);
   if (!is_new && node == nullptr && file_map_.FindNode(*address) == nullptr) {
     return UnknownServer(server, servers.map(), message);
@@ -335,7 +341,7 @@ int Client::Start(const std::string& server, bool is_new, int timeout_ms,
   }
   client::Start start(&servers, file_map_, *address, is_new);
   const auto ended_by = std::chrono::steady_clock::now() + kEndingTimeout;
-  while (const int code = start.Launch(options_.config_file, message)) {
+  while (const int code = start.Launch(message)) {
     if (is_new || !start.runs() ||
         std::chrono::steady_clock::now() >= ended_by || !servers.Pause()) {
       return code;

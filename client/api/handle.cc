@@ -44,8 +44,6 @@ int OpenClient(const char* config, const Client::Options& options,
   }
   Client::Options own = options;
   own.security = {*std::move(tls), security->prefers(), security->token};
-  const bool is_file = cluster->servers.front().line > 0;
-  if (is_file) own.config_file = *name;
   *client = Client::Make(kv::InitialClusterMap(*cluster), own);
   return KV739_OK;
 }

@@ -1,4 +1,8 @@
 // check: every group's leader compares its replicas at one index of its log.
+#include <algorithm>
+#include <string>
+
+#include "absl/strings/str_cat.h"
 #include "client/command/report/check_cluster.h"
 #include "client/command/verbs.h"
 
@@ -18,15 +22,29 @@ int Check(Context& context, std::optional<uint64_t> group) {
   const absl::StatusOr<CheckView> view =
       CheckCluster(*client, group, context.Timeout(kCheck));
   if (!view.ok()) {
-    return context.Fail(absl::IsNotFound(view.status()) ? kUsage : kUnreachable,
-                        std::string(view.status().message()));
+    const std::string why(view.status().message());
+    if (absl::IsNotFound(view.status())) return context.Fail(kUsage, why);
+    return context.FailUnanswered(
+        (*client)->Ask(std::min(kPerServer, context.Timeout(kCheck) / 4)), why);
   }
+  // A group that the caller may not check is not a finding.
+  CheckView allowed;
+  std::string denial;
+  for (const CheckedGroupView& checked : view->groups) {
+    if (!checked.denied) {
+      allowed.groups.push_back(checked);
+    } else if (denial.empty()) {
+      denial = absl::StrCat(checked.leader, ": ", checked.problem);
+    }
+  }
+  if (!denial.empty()) context.Fail(kNo, denial);
   if (context.options.json) {
     context.Print(CheckJson(*view));
-  } else {
-    context.io.out << CheckText(*view, context.UseColor()) << std::flush;
+  } else if (!allowed.groups.empty()) {
+    context.io.out << CheckText(allowed, context.UseColor()) << std::flush;
   }
-  return view->Finds() ? kDegraded : kOk;
+  if (allowed.Finds()) return kDegraded;
+  return denial.empty() ? kOk : kNo;
 }
 
 }  // namespace kv739::command

@@ -67,6 +67,15 @@ ClusterView LookAgain(ClusterClient* client, absl::Duration each,
   }
 }
 
+// The status for a caller that is not let in, and so knows nothing of servers.
+Json DeniedJson(ClusterView view, const std::string& rejection) {
+  view.servers.clear();
+  view.problems = {rejection};
+  Json json = StatusJson(view);
+  json["verdict"] = "denied";
+  return json;
+}
+
 ExitCode StatusExit(const ClusterView& view) {
   switch (view.verdict) {
     case Verdict::kOk:
@@ -92,12 +101,20 @@ int Status(Context& context, bool wait) {
   const absl::Duration each =
       wait ? kPerServer : std::min(kPerServer, context.Timeout(kPerServer));
   const absl::Time end = SteadyNow() + context.Timeout(kWaitForLeaders);
-  ClusterView view = BuildView((*client)->Ask(each), (*client)->file());
-  while (wait && !view.Settled() && SteadyNow() < end &&
-         !interrupt->Wait(kBetweenAsks)) {
-    const absl::Duration left = end - SteadyNow();
-    if (left <= absl::ZeroDuration()) break;
-    view = BuildView((*client)->Ask(std::min(each, left)), (*client)->file());
+  ClusterView view;
+  for (absl::Duration time = each; time > absl::ZeroDuration();
+       time = std::min(each, end - SteadyNow())) {
+    const ClusterAnswers answers = (*client)->Ask(time);
+    view = BuildView(answers, (*client)->file());
+    if (const std::string rejection = context.Rejection(answers.servers);
+        !rejection.empty()) {
+      if (context.options.json) context.Print(DeniedJson(view, rejection));
+      return context.Fail(kNo, rejection);
+    }
+    if (!wait || view.Settled() || SteadyNow() >= end ||
+        interrupt->Wait(kBetweenAsks)) {
+      break;
+    }
   }
   const std::vector<MoveView> moves = view.moves;
   const absl::Time looked = SteadyNow();
@@ -122,8 +139,12 @@ int Status(Context& context, bool wait) {
 int ServerList(Context& context) {
   absl::StatusOr<ClusterClient*> client = context.Cluster();
   if (!client.ok()) return BadConfig(context, client.status());
-  const ClusterView view =
-      BuildView((*client)->Ask(context.Timeout(kPerServer)), (*client)->file());
+  const ClusterAnswers answers = (*client)->Ask(context.Timeout(kPerServer));
+  if (const std::string rejection = context.Rejection(answers.servers);
+      !rejection.empty()) {
+    return context.Fail(kNo, rejection);
+  }
+  const ClusterView view = BuildView(answers, (*client)->file());
   Show(context, ServersText(view, context.UseColor()), ServersJson(view));
   return view.verdict == Verdict::kUnreachable ? kUnreachable : kOk;
 }
@@ -149,9 +170,9 @@ int ServerDie(Context& context, const std::string& address, bool now) {
 int LeaderMove(Context& context, uint64_t group, const std::string& to) {
   absl::StatusOr<ClusterClient*> client = context.Cluster();
   if (!client.ok()) return BadConfig(context, client.status());
-  const ClusterView view =
-      BuildView((*client)->Ask(kPerServer), (*client)->file());
-  if (view.groups.empty()) return context.Fail(kUnreachable, NoMap(view));
+  const ClusterAnswers answers = (*client)->Ask(kPerServer);
+  const ClusterView view = BuildView(answers, (*client)->file());
+  if (view.groups.empty()) return context.FailUnanswered(answers, NoMap(view));
   const GroupView* found = view.FindGroup(group);
   if (found == nullptr) {
     return context.Fail(kUsage, absl::StrCat("no such group: ", group));
@@ -237,7 +258,7 @@ int Ring(Context& context, const std::optional<std::string>& key) {
       (*client)->Ask(std::min(kPerServer, context.Timeout(kPerServer)));
   const ClusterView view = BuildView(answers, (*client)->file());
   if (!answers.map.has_value()) {
-    return context.Fail(kUnreachable, NoMap(view));
+    return context.FailUnanswered(answers, NoMap(view));
   }
   if (key.has_value()) return RingOfKey(context, answers, view, *key);
 

@@ -42,7 +42,8 @@ int FindDirectoryLeader(Context& context, DirectoryLeader* leader) {
   leader->answers = AskAtSettledLevel(*client);
   leader->view = BuildView(leader->answers, (*client)->file());
   if (!leader->answers.map.has_value()) {
-    return context.Fail(kUnreachable, "no server knows the cluster map");
+    return context.FailUnanswered(leader->answers,
+                                  "no server knows the cluster map");
   }
   const GroupView* group = leader->view.FindGroup(0);
   if (group == nullptr || group->leader.empty()) {

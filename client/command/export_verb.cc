@@ -39,7 +39,8 @@ class Exporter {
   };
 
   void ScanCluster();
-  void ScanServer(ClusterClient* client, const std::string& address);
+  void ScanServer(Context& connection, ClusterClient* client,
+                  const std::string& address);
   void ConnectAndScanServer();
   // Both return false if the export cannot continue.
   bool Add(absl::string_view key, absl::string_view value, uint64_t version);
@@ -151,10 +152,11 @@ void Exporter::ConnectAndScanServer() {
     failure_ = {kUsage, std::string(client.status().message())};
     return;
   }
-  ScanServer(*client, address->ToString());
+  ScanServer(connection, *client, address->ToString());
 }
 
-void Exporter::ScanServer(ClusterClient* client, const std::string& address) {
+void Exporter::ScanServer(Context& connection, ClusterClient* client,
+                          const std::string& address) {
   v1::ScanRequest request;
   request.set_prefix(arguments_.prefix);
   request.set_consistency(v1::STALE);
@@ -169,11 +171,13 @@ void Exporter::ScanServer(ClusterClient* client, const std::string& address) {
       page.set_more(true);
       page.set_next_slot(request.slot() + 1);
     } else if (!status.ok()) {
-      const bool denied =
-          absl::IsPermissionDenied(status) || absl::IsUnauthenticated(status);
-      failure_ = {denied                            ? kNo
-                  : absl::IsInvalidArgument(status) ? kUsage
-                                                    : kUnreachable,
+      if (const std::string rejection =
+              connection.Rejection({{address, status, {}}});
+          !rejection.empty()) {
+        failure_ = {kNo, rejection};
+        return;
+      }
+      failure_ = {absl::IsInvalidArgument(status) ? kUsage : kUnreachable,
                   absl::StrCat(address, ": ", status.message())};
       return;
     }

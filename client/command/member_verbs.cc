@@ -120,7 +120,7 @@ int MemberList(Context& context) {
   const ClusterAnswers answers =
       (*client)->Ask(std::min(kPerServer, context.Timeout(kPerServer)));
   if (!answers.map.has_value()) {
-    return context.Fail(kUnreachable, "no server knows the cluster map");
+    return context.FailUnanswered(answers, "no server knows the cluster map");
   }
   const MembersView view =
       BuildMembers(answers, BuildView(answers, (*client)->file()));
@@ -141,7 +141,7 @@ int MemberSet(Context& context, uint64_t group,
   const ClusterAnswers answers = (*client)->Ask(kPerServer);
   const ClusterView view = BuildView(answers, (*client)->file());
   if (!answers.map.has_value()) {
-    return context.Fail(kUnreachable, "no server knows the cluster map");
+    return context.FailUnanswered(answers, "no server knows the cluster map");
   }
   const GroupView* found = view.FindGroup(group);
   if (found == nullptr) {

@@ -4,6 +4,7 @@
 #include <utility>
 #include <vector>
 
+#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "client/command/base/interrupt.h"
@@ -12,6 +13,7 @@
 #include "client/command/report/steady_time.h"
 #include "client/command/report/text.h"
 #include "client/command/verbs.h"
+#include "client/rejection.h"
 
 namespace kv739::command {
 namespace {
@@ -30,22 +32,23 @@ double Milliseconds(absl::Duration time) {
   return absl::ToDoubleMilliseconds(time);
 }
 
-// The cluster, or where there is no cluster file the one server that is asked.
-absl::StatusOr<ClusterClient*> FindServers(Context& context,
-                                           const std::string& address,
-                                           std::optional<ClusterClient>* lone) {
+// The context of the cluster, or where there is no cluster file one for the
+// server that is pinged.
+absl::StatusOr<Context*> FindServers(Context& context,
+                                     const std::string& address,
+                                     std::optional<Context>* lone) {
   const absl::Status found =
       kv::FindCluster(context.options.config, context.io.env).status();
-  if (found.ok()) return context.Cluster();
+  if (found.ok()) return &context;
   const absl::StatusOr<kv::Address> server =
       kv::Address::Parse(address.empty() ? kUsualAddress : address);
   if (!server.ok()) return server.status();
   if (address.empty()) {
     context.io.err << "no cluster file: asking " << kUsualAddress << "\n";
   }
-  kv::ClusterFile file;
-  file.servers.push_back({*server});
-  return &lone->emplace(std::move(file));
+  Options options = context.options;
+  options.config = server->ToString();
+  return &lone->emplace(std::move(options), context.io);
 }
 
 void Summarize(const Context& context, const std::string& id,
@@ -88,9 +91,13 @@ int Ping(Context& context, const PingArguments& arguments) {
                                              " is no time; try 1s or 100ms"));
   }
   Interrupt interrupt;
-  std::optional<ClusterClient> lone;
-  absl::StatusOr<ClusterClient*> client =
+  std::optional<Context> lone;
+  const absl::StatusOr<Context*> servers =
       FindServers(context, arguments.address, &lone);
+  if (!servers.ok()) {
+    return context.Fail(kUsage, std::string(servers.status().message()));
+  }
+  absl::StatusOr<ClusterClient*> client = (*servers)->Cluster();
   if (!client.ok()) {
     return context.Fail(kUsage, std::string(client.status().message()));
   }
@@ -124,6 +131,15 @@ int Ping(Context& context, const PingArguments& arguments) {
       }
     } else {
       stats.Lost();
+      // Further pings do not help a client that the cluster rejects.
+      if (i == 0) {
+        const std::string rejection =
+            (*servers)->Rejection({{address, status, {}}});
+        if (absl::StartsWith(rejection, kv739::client::kRejected)) {
+          context.Fail(kNo, prefix + rejection);
+          break;
+        }
+      }
       context.io.err << prefix << address << ": " << status.message() << "\n";
     }
   }

@@ -1,6 +1,7 @@
 // token: what programs may have that cannot show a certificate.
 #include <openssl/rand.h>
 
+#include <algorithm>
 #include <array>
 #include <utility>
 
@@ -58,24 +59,42 @@ int TokenAdd(Context& context, const CertArguments& arguments) {
   if (const int code = FindDirectoryLeader(context, &leader); code != kOk) {
     return code;
   }
+  const auto before = leader.client->ListTokens(
+      leader.address, context.Timeout(kDirectoryEntry));
+  if (!before.ok()) {
+    return context.Fail(
+        ExitOfRefusal(before.status()),
+        absl::StrCat("cannot add the token: ", before.status().message()));
+  }
+  const bool replaces = std::any_of(
+      before->tokens().begin(), before->tokens().end(),
+      [&](const v1::Token& old) { return old.name() == token->name(); });
   const absl::Status status = leader.client->SetToken(
       leader.address, request, context.Timeout(kDirectoryEntry));
   if (!status.ok()) {
-    return context.Fail(ExitOfRefusal(status),
-                        absl::StrCat("no token is made: ", status.message()));
+    return context.Fail(
+        ExitOfRefusal(status),
+        absl::StrCat("cannot add the token: ", status.message()));
   }
   context.changed = true;
   if (context.options.json) {
     context.Print({{"name", token->name()},
                    {"token", text},
-                   {"until", DayOf(token->expires_unix())}});
+                   {"until", DayOf(token->expires_unix())},
+                   {"replaced", replaces}});
     return kOk;
   }
   context.io.out << text << std::endl;
   context.io.err << Escape(token->name()) << ": "
-                 << absl::StrJoin(RolesOf(*token), ", ") << ", until "
+                 << absl::StrJoin(RolesOf(*token), ", ") << "; valid until "
                  << DayOf(token->expires_unix())
-                 << ". Nobody can show the token again" << std::endl;
+                 << ". Store the token now: it cannot be shown again."
+                 << std::endl;
+  if (replaces) {
+    context.io.err << "It replaces the previous token of "
+                   << Escape(token->name()) << ", which no longer works."
+                   << std::endl;
+  }
   return kOk;
 }
 
@@ -91,7 +110,7 @@ int TokenRemove(Context& context, const CertArguments& arguments) {
   if (!status.ok()) {
     return context.Fail(
         ExitOfRefusal(status),
-        absl::StrCat("no token is removed: ", status.message()));
+        absl::StrCat("cannot remove the token: ", status.message()));
   }
   context.changed = true;
   return kOk;
@@ -111,9 +130,12 @@ int TokenList(Context& context) {
   Table table({{"NAME"}, {"ROLES"}, {"UNTIL"}});
   Json all = Json::array();
   for (const v1::Token& token : tokens->tokens()) {
+    const bool expired =
+        token.expires_unix() != 0 &&
+        token.expires_unix() <= absl::ToUnixSeconds(absl::Now());
     table.Add({Escape(token.name()), absl::StrJoin(RolesOf(token), ", "),
-               DayOf(token.expires_unix())},
-              Color::kNone);
+               DayOf(token.expires_unix()) + (expired ? " (expired)" : "")},
+              expired ? Color::kRed : Color::kNone);
     all.push_back({{"name", token.name()},
                    {"roles", RolesOf(token)},
                    {"until", DayOf(token.expires_unix())}});

@@ -32,7 +32,8 @@ int Top(Context& context, uint64_t count) {
   }
   const LoadView view = BuildLoad(answers, count);
   if (view.groups.empty()) {
-    return context.Fail(kUnreachable, "no server that answers leads a group");
+    return context.FailUnanswered(answers,
+                                  "no server that answers leads a group");
   }
   if (context.options.json) {
     context.Print(LoadJson(view));
@@ -52,7 +53,7 @@ int Events(Context& context, uint64_t count) {
   }
   const EventView view = BuildEvents(answers, count);
   if (view.servers == 0) {
-    return context.Fail(kUnreachable, "no server answers");
+    return context.FailUnanswered(answers, "no server answers");
   }
   if (context.options.json) {
     context.Print(EventJson(view));

@@ -6,6 +6,7 @@
 #include <map>
 #include <utility>
 
+#include "absl/strings/ascii.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
 
@@ -76,6 +77,8 @@ absl::StatusOr<ClientSecurity> FindSecurity(const ClientSecurity& given,
         part.file != nullptr ? all.files.*part.file : all.*part.field;
     if (value.empty()) value = say(part.parameter, part.variable);
   }
+  // Servers ignore it too, but gRPC metadata cannot hold a line end.
+  absl::StripAsciiWhitespace(&all.token);
   if (all.mode == "off") return ClientSecurity{.mode = "off"};
   if (!all.mode.empty() && all.mode != "prefer" && all.mode != "require") {
     return absl::InvalidArgumentError(
@@ -83,8 +86,8 @@ absl::StatusOr<ClientSecurity> FindSecurity(const ClientSecurity& given,
   }
   if (all.files.ca.empty() && !(all.token.empty() && all.files.key.empty())) {
     return absl::InvalidArgumentError(
-        "a certificate or token is of use with TLS alone, which needs the file "
-        "of the CA that signs the servers' certificates");
+        "a certificate or token needs TLS; name the file of the CA that signs "
+        "the servers' certificates with --ca (KV739_CA)");
   }
   return all;
 }

@@ -6,6 +6,7 @@
 #include "absl/strings/escaping.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "server/base/token_expiry.h"
 
 namespace kv739::server {
 namespace {
@@ -13,7 +14,11 @@ namespace {
 absl::Status Lacks(const Principal& principal, Role role,
                    absl::string_view what) {
   return absl::PermissionDeniedError(absl::StrCat(
-      "\"", principal.name, "\" has not the role ", RoleName(role), what));
+      "\"", principal.name, "\" does not have the role ", RoleName(role), what,
+      role == Role::kNode
+          ? ""
+          : absl::StrCat("; use a certificate or token made with --role ",
+                         RoleName(role))));
 }
 
 absl::Status CheckRole(const Principal& principal, Role role,
@@ -43,11 +48,12 @@ absl::Status CheckRoles(const Principal& principal,
 
 absl::StatusOr<Caller> Access::OfToken(absl::string_view text) const {
   if (tls_ == nullptr) return Caller();
-  const std::string hash = HashToken(text);
+  const std::string hash = HashToken(absl::StripAsciiWhitespace(text));
   const std::shared_ptr<const kv::ClusterMap> map = map_();
   const kv::AccessToken* const token = map->FindToken(hash);
   if (token == nullptr) {
-    return absl::UnauthenticatedError("this token is nobody's (any more)");
+    return absl::UnauthenticatedError(
+        "unknown token: it is mistyped, or was removed or replaced");
   }
   Principal principal;
   principal.name = token->name;
@@ -61,28 +67,25 @@ absl::StatusOr<Caller> Access::OfHeader(absl::string_view authorization) const {
   constexpr absl::string_view kBearer = "Bearer ";
   constexpr absl::string_view kBasic = "Basic ";
   if (absl::StartsWithIgnoreCase(authorization, kBearer)) {
-    return OfToken(
-        absl::StripAsciiWhitespace(authorization.substr(kBearer.size())));
+    return OfToken(authorization.substr(kBearer.size()));
   }
   std::string pair;
   if (absl::StartsWithIgnoreCase(authorization, kBasic) &&
       absl::Base64Unescape(authorization.substr(kBasic.size()), &pair)) {
     return OfToken(pair.substr(std::min(pair.find(':') + 1, pair.size())));
   }
-  return absl::UnauthenticatedError("authorization is by Bearer or Basic");
+  return absl::UnauthenticatedError(
+      "the Authorization header must be \"Bearer TOKEN\", or Basic with the "
+      "token as the password");
 }
 
 absl::Status Access::CheckKnown(const Caller& caller) const {
   if (IsFree(caller)) return absl::OkStatus();
   if (caller == nullptr) {
     return absl::UnauthenticatedError(
-        "the caller has not said who he is: this server wants a certificate or "
-        "a token");
+        "authentication required: send a client certificate or a token");
   }
-  if (!caller->token.empty() && map_()->FindToken(caller->token) == nullptr) {
-    return absl::UnauthenticatedError(
-        absl::StrCat("the token of \"", caller->name, "\" was taken back"));
-  }
+  if (!caller->token.empty()) return CheckTokenValid(*caller, *map_());
   absl::Status valid = tls_->StillGood(*caller);
   if (!valid.ok() || !caller->grants.empty()) return valid;
   return absl::PermissionDeniedError(

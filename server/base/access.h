@@ -66,7 +66,8 @@ class Access {
   bool IsStale(const Caller& caller) const {
     return caller != nullptr && tls_ != nullptr && tls_->IsStale(*caller);
   }
-  // Who has this token; UNAUTHENTICATED: nobody. Null while there is no TLS.
+  // The owner of this token, for every protocol; white space around it is
+  // ignored. UNAUTHENTICATED: it is unknown. Null while there is no TLS.
   absl::StatusOr<Caller> OfToken(absl::string_view text) const;
   // The same, of a header `Authorization`: "Bearer TOKEN", or as browsers ask
   // for it "Basic " and NAME:TOKEN in Base64, where the name does not count.

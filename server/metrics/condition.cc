@@ -29,7 +29,9 @@ std::vector<std::string> Condition::Problems() const {
   if (files_for_clients != 0 && open_files >= files_for_clients) {
     problems.push_back(absl::StrCat(
         open_files, " files and connections are open, and clients may take ",
-        files_for_clients, ": further ones are refused; raise ulimit -n"));
+        files_for_clients,
+        ": further ones are refused; raise ulimit -Hn, or "
+        "LimitNOFILE= of its service"));
   }
   problems.insert(problems.end(), security.problems.begin(),
                   security.problems.end());

@@ -29,6 +29,7 @@ struct Condition {
   uint64_t files_for_clients = 0;  // 0: not known
 
   SecurityMonitor::Report security;
+  int64_t token_expires_unix = 0;  // the earliest; 0: no token expires
 
   // A write of the log that takes longer hangs.
   static constexpr absl::Duration kMaxSync = absl::Seconds(5);

@@ -109,6 +109,11 @@ class Builder {
             "time.",
             source.condition.security.expires_unix);
     }
+    if (source.condition.token_expires_unix != 0) {
+      Gauge("kv739_token_expires_timestamp_seconds",
+            "The earliest expiry of an access token, in seconds since 1970.",
+            source.condition.token_expires_unix);
+    }
     if (source.refused_clients) {
       Counter("kv739_clients_refused_total",
               "Connections of clients refused because too many files are open.",

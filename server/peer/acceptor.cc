@@ -19,6 +19,10 @@ constexpr int kAcceptsPerTurn = 64;
 // When the process has no descriptors left.
 constexpr absl::Duration kPause = absl::Milliseconds(100);
 
+// A TLS record with the fatal alert handshake_failure (RFC 8446, section 6).
+constexpr absl::string_view kHandshakeFailure("\x15\x03\x03\x00\x02\x02\x28",
+                                              7);
+
 bool IsUndecided(const absl::StatusOr<Opening>& opening) {
   return opening.ok() && opening->kind == Opening::Kind::kUndecided;
 }
@@ -79,6 +83,9 @@ class Acceptor::Waiting : public Poller::Watcher {
       }
       const auto& tls = acceptor_->options_.access->tls();
       if (tls == nullptr) {
+        // Without it the client could not tell this from a server that is down.
+        (void)!send(stream_.fd(), kHandshakeFailure.data(),
+                    kHandshakeFailure.size(), MSG_NOSIGNAL | MSG_DONTWAIT);
         return absl::UnauthenticatedError("TLS is off at this server");
       }
       // It is there.
@@ -237,7 +244,7 @@ bool Acceptor::IsWelcome(const Stream& stream, const Opening& opening) {
       welcome = absl::UnauthenticatedError("TLS is off at this server");
     }
   } else if (access.mode() == TlsMode::kRequire && !stream.has_tls()) {
-    welcome = absl::UnauthenticatedError("this server speaks nothing but TLS");
+    welcome = absl::UnauthenticatedError("this server requires TLS");
     if (opening.kind != Opening::Kind::kOther) {
       const std::string refusal =
           EncodeFrame({FrameType::kRefusal, 0, welcome.message()});

@@ -174,16 +174,16 @@ TEST_F(TlsTableTest, WhoMayDoWhatOverWhichWay) {
   put.set_forward(true);
 
   const char* const ok = "";
-  const char* const who = "has not said who he is";
+  const char* const who = "authentication required";
   const char* const ca = "alert unknown ca";
   const char* const late = "alert certificate expired";
   // gRPC verifies the certificate for each call, not in the handshake.
   const char* const issuer = "unable to get local issuer certificate";
   const char* const ended = "certificate has expired";
   const char* const gone = "was revoked";
-  const char* const reads = "has not the role reader for this key";
-  const char* const writes = "has not the role writer";
-  const char* const steers = "has not the role admin";
+  const char* const reads = "does not have the role reader for this key";
+  const char* const writes = "does not have the role writer";
+  const char* const steers = "does not have the role admin";
   struct Row {
     const char* way;
     Way ask;
@@ -193,9 +193,7 @@ TEST_F(TlsTableTest, WhoMayDoWhatOverWhichWay) {
       {"get", Get("k"), {who, ca, late, gone, ok, ok, reads, ok}},
       {"put", Put("k"), {who, ca, late, gone, writes, ok, writes, ok}},
       {"put o/1", Put("o/1"), {who, ca, late, gone, writes, ok, ok, ok}},
-      {"status",
-       Command({"status"}),
-       {who, issuer, ended, gone, ok, ok, ok, ok}},
+      {"status", Command({"status"}), {who, ca, late, gone, ok, ok, ok, ok}},
       {"gRPC Get",
        Call(&v1::KeyValue::NewStub, &v1::KeyValue::Stub::Get, get),
        {who, issuer, ended, gone, ok, ok, reads, ok}},
@@ -239,7 +237,7 @@ TEST_F(TlsTableTest, WhoMayDoWhatOverWhichWay) {
       // The last one to be asked is told to.
       {"server die",
        Command({"server", "die", address(2)}),
-       {who, issuer, ended, gone, steers, steers, steers, ok}},
+       {who, ca, late, gone, steers, steers, steers, ok}},
   };
   for (const Row& row : table) {
     for (size_t i = 0; i < kWho; ++i) {
@@ -295,7 +293,7 @@ TEST_F(TlsTableTest, WhatIsForwardedSaysWhoAsked) {
         Https("PUT /v1/balancing", R"({"state":"on"})")}) {
     EXPECT_EQ(way(admin), "");
     EXPECT_THAT(way(gone), HasSubstr("was revoked"));
-    EXPECT_THAT(way(nobody), HasSubstr("has not said who he is"));
+    EXPECT_THAT(way(nobody), HasSubstr("authentication required"));
   }
   for (const char* line : {R"("who":"gone","from":"127.0.0.1 via )",
                            R"("who":"admin","from":"127.0.0.1 via )"}) {
@@ -312,7 +310,7 @@ TEST_F(TlsTableTest, WhatIsForwardedSaysWhoAsked) {
   v1::WriteResponse response;
   EXPECT_THAT(
       Why(v1::KeyValue::NewStub(admin.channel)->Put(&context, put, &response)),
-      HasSubstr("has not the role node"));
+      HasSubstr("does not have the role node"));
 }
 
 TEST_F(TlsTest, ATokenCountsForItsKeysUntilItIsTakenBack) {
@@ -328,6 +326,13 @@ TEST_F(TlsTest, ATokenCountsForItsKeysUntilItIsTakenBack) {
   const std::string token =
       tokens({"add", "ann", "--role", "writer", "--prefix", "o/"});
   ASSERT_FALSE(token.empty());
+  tokens({"add", "brief", "--days", "1"});
+  EXPECT_THAT(tokens({"add", "brief", "--days", "2", "--json"}),
+              HasSubstr(R"("replaced":true)"));
+  EXPECT_TRUE(Eventually([&] {
+    return absl::StrContains(ReadFile(cluster().log_path(0)),
+                             "1 token expires on ");
+  }));
   const TlsFiles nobody = certificates_.Of("");
   const auto https_says = [&](int server, const char* key, const char* status) {
     const auto answer = ExchangeTls(
@@ -342,10 +347,10 @@ TEST_F(TlsTest, ATokenCountsForItsKeysUntilItIsTakenBack) {
     EXPECT_TRUE(Eventually([&] { return https_says(i, "o/1", "404"); }));
     EXPECT_TRUE(https_says(i, "k", "403"));
   }
-  const auto client =
-      Client::Open(WithTls(cluster().config(), nobody) + "&token=" + token,
-                   20'000)
-          .value();
+  const auto client = Client::Open(WithTls(cluster().config(), nobody) +
+                                       "&token=" + token + "\n",
+                                   20'000)
+                          .value();
   EXPECT_TRUE(client->Put("o/1", "secret").ok());
   EXPECT_EQ(client->Put("k", "secret").code, KV739_E_DENIED);
 
@@ -355,19 +360,75 @@ TEST_F(TlsTest, ATokenCountsForItsKeysUntilItIsTakenBack) {
     std::string log;
     EXPECT_TRUE(Eventually([&] {
       log = ReadFile(cluster().data_dir(i) + "/access.log");
-      return absl::StrContains(log, "this token is nobody's");
+      return absl::StrContains(log, "unknown token");
     }));
     log += ReadFile(cluster().log_path(i));
     EXPECT_FALSE(absl::StrContains(log, token));
     EXPECT_FALSE(absl::StrContains(log, "secret"));
   }
-  EXPECT_THAT(client->Get("o/1").error, HasSubstr("was taken back"));
+  EXPECT_THAT(client->Get("o/1").error, HasSubstr("was removed or replaced"));
+}
+
+TEST_F(TlsTest, EveryCommandGivesARejectedCallerTheSameReason) {
+  certificates_.Make({"user", "reader"});
+  const Certificates others;
+  ASSERT_NO_FATAL_FAILURE(StartClosed());
+  const auto as = [&](const TlsFiles& files) {
+    return WithTls(cluster().config(), files);
+  };
+  const auto run = [](const std::string& config,
+                      std::vector<std::string> words) {
+    words.insert(words.begin(), {CommandProgram(), "-c", config});
+    return RunCommand(words, kPatience).value();
+  };
+  // On a busy machine a second may pass before any server has answered.
+  const auto rejection = [&](const std::string& config,
+                             const std::vector<std::string>& words) {
+    CommandResult result;
+    EXPECT_TRUE(Eventually([&] {
+      result = run(config, words);
+      return absl::StartsWith(result.error, "kv739: connection rejected: ");
+    })) << words[0]
+        << ": " << result.error;
+    EXPECT_EQ(result.code, kNo) << words[0];
+    return result.error.substr(0, result.error.rfind(" ["));
+  };
+  for (const auto& [config, flag] :
+       std::vector<std::pair<std::string, std::string>>{
+           {cluster().config(), "--ca"},
+           {as(certificates_.Of("admin", others)), "--ca"},
+           {as(certificates_.Of("")), "--cert"},
+           {as(certificates_.Of("")) + "&token=wrong", "--token"}}) {
+    EXPECT_THAT(rejection(config, {"status"}), HasSubstr(flag));
+  }
+  const std::string gone = as(certificates_.Of("gone"));
+  const std::string reason = rejection(gone, {"get", "k"});
+  EXPECT_THAT(reason, HasSubstr("was revoked"));
+  for (const std::vector<std::string>& words :
+       std::vector<std::vector<std::string>>{{"status", "--wait"},
+                                             {"check"},
+                                             {"ping"},
+                                             {"member", "list"},
+                                             {"token", "list"},
+                                             {"server", "start", address(0)}}) {
+    EXPECT_EQ(rejection(gone, words), reason) << words[0];
+  }
+
+  const std::string reader = as(certificates_.Of("reader"));
+  CommandResult check;
+  EXPECT_TRUE(Eventually([&] {
+    check = run(reader, {"check"});
+    return check.code == kNo;
+  })) << check.output;
+  EXPECT_THAT(check.error, HasSubstr("--role admin"));
+  EXPECT_EQ(check.output, "");
+  EXPECT_THAT(run(reader, {"server", "list"}).output, HasSubstr("https://"));
 }
 
 // Those that come without TLS are told, or leave with nothing.
 TEST_F(TlsTest, NothingWithoutIt) {
   ASSERT_NO_FATAL_FAILURE(StartClosed());
-  constexpr char kOnly[] = "this server speaks nothing but TLS";
+  constexpr char kOnly[] = "this server requires TLS";
   EXPECT_THAT((*Client::Open(cluster().config()))->Get("k", 1000).error,
               HasSubstr(kOnly));
   const std::string hello =
@@ -397,7 +458,19 @@ TEST_F(TlsTest, NothingWithoutIt) {
   }
   EXPECT_THAT(ReadFile(cluster().log_path(0)) +
                   ReadFile(cluster().data_dir(0) + "/access.log"),
-              HasSubstr("has not the role node"));
+              HasSubstr("does not have the role node"));
+}
+
+TEST_F(TlsTest, AServerWithoutTlsSaysSo) {
+  ASSERT_NO_FATAL_FAILURE(
+      StartClusterWith({.servers = 3, .failed = ProgramFailed}));
+  const auto client =
+      Client::Open(WithTls(cluster().config(), certificates_.Of("admin")))
+          .value();
+  EXPECT_TRUE(Eventually([&] {
+    return absl::StrContains(client->Get("k", 1000).error,
+                             "does not accept TLS");
+  }));
 }
 
 // ---- a cluster that works ----

@@ -1,10 +1,14 @@
 #include "client/command/base/context.h"
 
+#include <algorithm>
 #include <utility>
 
 #include "absl/status/status.h"
+#include "absl/strings/match.h"
+#include "absl/strings/str_cat.h"
 #include "client/command/base/output.h"
 #include "client/command/report/security_fields.h"
+#include "client/rejection.h"
 
 namespace kv739::command {
 
@@ -60,6 +64,40 @@ absl::StatusOr<ClusterClient*> Context::Cluster() {
       std::make_shared<GrpcSecurity>(*std::move(tls), security_.prefers(),
                                      security_.token));
   return cluster_.get();
+}
+
+std::string Context::Rejection(const std::vector<ServerAnswer>& servers) {
+  bool suspected = false;
+  std::string denial;
+  for (const ServerAnswer& server : servers) {
+    if (server.status.ok()) return "";
+    suspected = suspected || client::MayBeRejection(server.status);
+    if (denial.empty() && IsDenial(server.status)) {
+      denial = absl::StrCat(server.address, ": ", server.status.message());
+    }
+  }
+  if (!suspected) return denial;
+  const absl::StatusOr<kv739_client*> data = Data();
+  if (!data.ok()) return denial;
+  const int timeout_ms =
+      options.timeout_ms > 0
+          ? std::min(options.timeout_ms, client::kProbeTimeoutMs)
+          : client::kProbeTimeoutMs;
+  kv739_result* result = nullptr;
+  const int code =
+      kv739_client_get(*data, client::kProbeKey.data(),
+                       client::kProbeKey.size(), timeout_ms, &result);
+  kv739_result_free(result);
+  return code == KV739_E_DENIED &&
+                 absl::StartsWith(kv739_last_error(), client::kRejected)
+             ? kv739_last_error()
+             : denial;
+}
+
+int Context::FailUnanswered(const ClusterAnswers& answers,
+                            const std::string& what) {
+  const std::string rejection = Rejection(answers.servers);
+  return rejection.empty() ? Fail(kUnreachable, what) : Fail(kNo, rejection);
 }
 
 int Context::Fail(ExitCode code, const std::string& what) const {

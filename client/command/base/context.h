@@ -7,6 +7,7 @@
 #include <nlohmann/json.hpp>
 #include <ostream>
 #include <string>
+#include <vector>
 
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
@@ -39,6 +40,12 @@ class Context {
   // The errors of both are about the cluster file. Owned by the context.
   absl::StatusOr<kv739_client*> Data();
   absl::StatusOr<ClusterClient*> Cluster();
+
+  // If none of `servers` has answered because they do not let this client in:
+  // why, in the words of lib739kv. Otherwise "". May take a second.
+  std::string Rejection(const std::vector<ServerAnswer>& servers);
+  // Fails with that reason and kNo, or else with `what` and kUnreachable.
+  int FailUnanswered(const ClusterAnswers& answers, const std::string& what);
 
   // "kv739: what" on err; returns `code`.
   int Fail(ExitCode code, const std::string& what) const;

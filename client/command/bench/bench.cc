@@ -84,9 +84,10 @@ class Run {
       return context_.Fail(command::kUsage, std::string(status.message()));
     }
     if (absl::Status status = Open(); !status.ok()) {
-      return context_.Fail(
-          absl::IsUnavailable(status) ? command::kUnreachable : command::kUsage,
-          std::string(status.message()));
+      return context_.Fail(absl::IsUnavailable(status) ? command::kUnreachable
+                           : command::IsDenial(status) ? command::kNo
+                                                       : command::kUsage,
+                           std::string(status.message()));
     }
     if (arguments_.load && !Load()) return Ending(command::kNo);
     if (arguments_.seconds == 0) return command::kOk;
@@ -174,7 +175,12 @@ absl::Status Run::Open() {
     if (!cluster.ok()) return cluster.status();
     absl::StatusOr<std::unique_ptr<AsyncTarget>> unary =
         NewUnaryTarget(*cluster, arguments_.endpoints, timeout_, places);
-    if (!unary.ok()) return unary.status();
+    if (!unary.ok()) {
+      const std::string rejection =
+          context_.Rejection((*cluster)->Ask(command::kPerServer).servers);
+      return rejection.empty() ? unary.status()
+                               : absl::PermissionDeniedError(rejection);
+    }
     async_ = *std::move(unary);
     return absl::OkStatus();
   }

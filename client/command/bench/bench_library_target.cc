@@ -137,7 +137,9 @@ absl::Status AskLibrary(kv739_client* client, int timeout_ms) {
   const int code =
       kv739_client_get(client, key.data(), key.size(), timeout_ms, nullptr);
   if (code >= 0) return absl::OkStatus();
-  return absl::UnavailableError(kv739_last_error());
+  return code == KV739_E_DENIED
+             ? absl::PermissionDeniedError(kv739_last_error())
+             : absl::UnavailableError(kv739_last_error());
 }
 
 }  // namespace kv739::bench

@@ -56,8 +56,11 @@ absl::StatusOr<CheckView> CheckCluster(ClusterClient* client,
       view.groups.push_back(
           response.ok()
               ? BuildCheckedGroup(id, leader, *response, *answers.map)
-              : CheckedGroupView{
-                    id, leader, std::string(response.status().message()), {}});
+              : CheckedGroupView{id,
+                                 leader,
+                                 std::string(response.status().message()),
+                                 {},
+                                 IsDenial(response.status())});
     }
   }
   std::sort(view.groups.begin(), view.groups.end(),

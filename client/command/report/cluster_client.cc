@@ -1,5 +1,6 @@
 #include "client/command/report/cluster_client.h"
 
+#include <grpc/grpc_security_constants.h>
 #include <grpcpp/client_context.h>
 #include <grpcpp/completion_queue.h>
 #include <grpcpp/support/channel_arguments.h>
@@ -29,6 +30,13 @@ absl::Status FromGrpc(const grpc::Status& status) {
 
 void SetDeadline(absl::Duration timeout, grpc::ClientContext* context) {
   context->set_deadline(absl::ToChronoTime(absl::Now() + timeout));
+}
+
+// Of a call that has been answered.
+bool UsedTls(const grpc::ClientContext& context) {
+  const auto peer = context.auth_context();
+  return peer != nullptr &&
+         !peer->FindPropertyValues(GRPC_X509_PEM_CERT_PROPERTY_NAME).empty();
 }
 
 // Both questions to one server, in flight at the same time.
@@ -184,6 +192,7 @@ void ClusterClient::AskServers(absl::Duration each,
       channels_.erase(name);
       if (security_->Failed(name) && other_way) again.push_back(i);
     }
+    (*servers)[i].tls = q.status.ok() && UsedTls(q.status_context);
     (*servers)[i].response.Swap(&q.status_response);
     if (q.map_status.ok() &&
         (!map->has_value() || q.map_response.epoch() > (*map)->epoch())) {

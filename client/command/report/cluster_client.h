@@ -32,7 +32,13 @@ struct ServerAnswer {
   std::string address;
   absl::Status status;  // short enough for a table
   v1::GetStatusResponse response;
+  bool tls = false;  // it has answered over TLS
 };
+
+// The server runs, and does not accept the caller's credentials or role.
+inline bool IsDenial(const absl::Status& status) {
+  return absl::IsUnauthenticated(status) || absl::IsPermissionDenied(status);
+}
 
 // What all servers said: those of the cluster file, in its order, then those
 // that only the map names.

@@ -196,8 +196,11 @@ void AddLeadersKnowledge(const Index& index, const v1::Group& group,
     if (peer == peers.end()) continue;
     const uint64_t last = leader.last_index();
     member.match = peer->second->match();
-    member.lag = last - std::min(last, member.match);
     member.heard = peer->second->active();
+    // A new leader does not know the log of a member that was down already.
+    if (member.reachable || member.match > 0) {
+      member.lag = last - std::min(last, member.match);
+    }
     member.needs_snapshot = peer->second->needs_snapshot();
     if (peer->second->learner()) {
       member.learner = true;
@@ -333,10 +336,10 @@ GroupView BuildGroup(const Index& index, const v1::Group& group,
   return view;
 }
 
-std::string MetricsUrl(const std::string& address, uint32_t port) {
+std::string MetricsUrl(const std::string& address, uint32_t port, bool tls) {
   const size_t colon = address.rfind(':');
-  return absl::StrCat("http://", address.substr(0, colon), ":", port,
-                      "/metrics");
+  return absl::StrCat(tls ? "https://" : "http://", address.substr(0, colon),
+                      ":", port, "/metrics");
 }
 
 ServerView BuildServer(const ServerAnswer& answer) {
@@ -389,6 +392,10 @@ void AddServers(const ClusterAnswers& answers, const kv::ClusterFile& file,
       busy.insert(group.withdrawn().begin(), group.withdrawn().end());
     }
   }
+  // A server that does not answer is taken to be like those that do.
+  const bool others_use_tls =
+      std::any_of(answers.servers.begin(), answers.servers.end(),
+                  [](const ServerAnswer& answer) { return answer.tls; });
   for (const ServerAnswer& answer : answers.servers) {
     ServerView server = BuildServer(answer);
     if (const auto found = mapped.find(answer.address); found != mapped.end()) {
@@ -401,7 +408,9 @@ void AddServers(const ClusterAnswers& answers, const kv::ClusterFile& file,
     }
     if (const auto port = metrics.find(answer.address);
         port != metrics.end() && port->second != 0) {
-      server.metrics_url = MetricsUrl(answer.address, port->second);
+      server.metrics_url =
+          MetricsUrl(answer.address, port->second,
+                     server.reachable ? answer.tls : others_use_tls);
     }
     view->servers.push_back(std::move(server));
   }
@@ -436,7 +445,10 @@ void AddServerProblems(const ClusterAnswers& answers, ClusterView* view) {
       continue;
     }
     if (!server.reachable) {
-      what = absl::StrCat(" is unreachable: ", server.reason);
+      what = absl::StrCat(IsDenial(answers.servers[i].status)
+                              ? " rejects this client: "
+                              : " is unreachable: ",
+                          server.reason);
     } else if (answers.servers[i].response.cluster_id() != view->cluster_id) {
       what = absl::StrFormat(" belongs to another cluster, %016x",
                              answers.servers[i].response.cluster_id());

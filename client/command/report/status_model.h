@@ -63,7 +63,7 @@ struct MemberView {
   uint64_t applied = 0;
   uint64_t last_index = 0;
   // Entries of the leader's log that this member has not acknowledged to it;
-  // none without a leader.
+  // none without a leader, or if it is down and the leader never heard it.
   std::optional<uint64_t> lag;
   uint64_t match = 0;  // the last one that it has acknowledged
   // What the leader says of it.

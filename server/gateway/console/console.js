@@ -52,8 +52,9 @@ const count = (n, noun) => `${n} ${noun}${n === 1 ? '' : 's'}`;
 // What to do about a problem; the words are those of `kv739 status`.
 const ADVICE = [
   [/^(\S+) is unreachable/,
-   (server) => `If its process has ended, start it: kv739 server start ${server}. ` +
-       `If it is gone for good, let a spare take its place: kv739 member remove ${server}.`],
+   (server) => 'If its process has ended, start it on its host: systemctl start kv739d with the packages, ' +
+       `kv739 server start ${server} under kv739d -c, or start its container. ` +
+       `If it is gone for good, remove it: kv739 member remove ${server}.`],
   [/^group \d+ has no leader/,
    () => 'Its keys are served again as soon as more than half of its servers run.'],
 ];

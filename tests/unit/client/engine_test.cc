@@ -345,6 +345,44 @@ TEST_F(EngineTest, WhatNobodyTookIsUnavailable) {
   EXPECT_THAT(get->outcome.message, HasSubstr("10.0.0.1:500"));
 }
 
+TEST_F(EngineTest, ARejectedClientIsDeniedAndNotToldOfAnOutage) {
+  // Server 0 is down, and the others reject the client or are down as well.
+  const auto run = [&](bool reject) {
+    for (const Instant end = now_ + 2 * kSecond; now_ < end;) {
+      Effects effects = engine_.TakeEffects();
+      for (const auto& done : effects.done) done_.push_back(done);
+      for (NodeIndex node : effects.send) {
+        if (reject && node != 0) {
+          engine_.OnRejected(node, "unknown token", now_);
+        } else {
+          engine_.OnBroken(node, "connection refused", now_);
+        }
+      }
+      Advance(kMillisecond);
+    }
+  };
+  const auto put = Put("k", kSecond);
+  const auto get = Submit(OpKind::kGet, "k", kSecond);
+  Request request;
+  request.kind = OpKind::kGet;
+  request.key = "k";
+  request.asker = std::make_shared<const std::string>("a caller");
+  const auto forwarded = std::make_shared<Operation>(std::move(request));
+  forwarded->deadline = now_ + kSecond;
+  ASSERT_EQ(engine_.Submit(forwarded, now_), KV739_OK);
+  run(/*reject=*/true);
+  EXPECT_EQ(CodeOf(put), KV739_E_DENIED);
+  EXPECT_EQ(CodeOf(get), KV739_E_DENIED);
+  EXPECT_THAT(put->outcome.message,
+              ::testing::StartsWith("connection rejected: unknown token"));
+  EXPECT_EQ(get->outcome.message, put->outcome.message);
+  EXPECT_EQ(CodeOf(forwarded), KV739_E_UNAVAILABLE);
+
+  const auto later = Submit(OpKind::kGet, "k", kSecond);
+  run(/*reject=*/false);
+  EXPECT_EQ(CodeOf(later), KV739_E_UNAVAILABLE);
+}
+
 TEST_F(EngineTest, ASilentMemberIsLeftButItsLateAnswerCounts) {
   Sent first;
   auto put = SentPut(&first);

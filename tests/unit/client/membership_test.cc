@@ -310,10 +310,8 @@ TEST_F(StartTest, SaysWhatToRunWhereNobodyCanStartIt) {
   cluster_->Stop(2);
   EXPECT_EQ(Start(2, 0), KV739_E_REFUSED);
   EXPECT_THAT(kv739_last_error(),
-              AllOf(HasSubstr("run there: kv739d --cluster " +
-                              cluster_->config_file() + " --listen " +
-                              cluster_->address(2) + " --data data/127.0.0.1-"),
-                    Not(HasSubstr("--join"))));
+              AllOf(HasSubstr("systemctl start kv739d"),
+                    Not(HasSubstr("--data")), Not(HasSubstr("--join"))));
   EXPECT_EQ(Start(2, 1), KV739_E_REFUSED);
   EXPECT_THAT(kv739_last_error(), HasSubstr("--join"));
   cluster_->SetStarter([](int, const v1::StartServerRequest&,

@@ -215,7 +215,7 @@ TEST_F(MemberTest, StartOfOneThatRunsOrThatNobodyCanStart) {
   EXPECT_THAT(ran.err, HasSubstr("runs already"));
   ran = Kv739({"server", "start", At(2)});
   EXPECT_EQ(ran.exit, kNo);
-  EXPECT_THAT(ran.err, HasSubstr("run there: kv739d --cluster " + config_));
+  EXPECT_THAT(ran.err, HasSubstr("systemctl start kv739d"));
   ran = Kv739({"member", "add", At(2)});
   EXPECT_EQ(ran.exit, kNo);
   EXPECT_THAT(ran.err, HasSubstr("--join"));

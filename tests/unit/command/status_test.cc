@@ -93,6 +93,12 @@ TEST_F(StatusTest, ADeadServerIsARowAndTheClusterDegraded) {
   EXPECT_EQ(status["servers"][2]["reachable"], false);
 }
 
+TEST_F(StatusTest, TheLagOfADeadFormerLeaderIsUnknown) {
+  Start({kDown, kUp, kUp});
+  cluster_->status(1)->mutable_replicas(0)->mutable_peers(0)->set_match(0);
+  EXPECT_EQ(StatusJson(kDegraded)["groups"][0]["members"][0]["lag"], nullptr);
+}
+
 TEST_F(StatusTest, AHungServerCostsItsOwnDeadlineAndNoMore) {
   Start({kUp, kHangs, kUp, kHangs, kUp});
   const absl::Time start = absl::Now();

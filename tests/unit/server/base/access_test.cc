@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "absl/status/status.h"
+#include "server/base/token_expiry.h"
 #include "tests/support/certificates.h"
 
 namespace kv739::server {
@@ -57,13 +58,15 @@ TEST_F(AccessTest, WhoHasNotSaidMayDoAllUntilItIsRequired) {
   EXPECT_TRUE(absl::IsUnauthenticated(require.CheckKnown(nullptr)));
   EXPECT_TRUE(absl::IsUnauthenticated(require.Check(nullptr, Role::kReader)));
   EXPECT_THAT(require.Check(nullptr, Ask(OpKind::kGet, "k")).message(),
-              HasSubstr("has not said who he is"));
+              HasSubstr("authentication required"));
   // Who has said has no more than his roles, whatever the mode.
   for (const Access* access : {&allow, &require}) {
     EXPECT_TRUE(access->CheckKnown(orders_).ok());
     EXPECT_TRUE(absl::IsPermissionDenied(access->CheckKnown(none_)));
-    EXPECT_EQ(access->Check(reader_, Role::kAdmin).message(),
-              "\"reader\" has not the role admin");
+    EXPECT_EQ(
+        access->Check(reader_, Role::kAdmin).message(),
+        "\"reader\" does not have the role admin; use a certificate or token "
+        "made with --role admin");
   }
 }
 
@@ -96,7 +99,8 @@ TEST_F(AccessTest, OperationsOfCallersWithRoles) {
     EXPECT_TRUE(absl::IsPermissionDenied(access.Check(none_, operation)));
   }
   EXPECT_EQ(access.Check(orders_, Ask(OpKind::kPut, "k")).message(),
-            "\"orders\" has not the role writer for this key");
+            "\"orders\" does not have the role writer for this key; use a "
+            "certificate or token made with --role writer");
 }
 
 TEST_F(AccessTest, ACertificateThatHasEnded) {
@@ -128,7 +132,43 @@ TEST_F(AccessTest, ATokenStandsForItsOwnerUntilItIsTakenBack) {
   const Caller ann = access.OfToken("secret").value();
   map = std::make_shared<kv::ClusterMap>();
   EXPECT_EQ(access.CheckKnown(ann).message(),
-            "the token of \"ann\" was taken back");
+            "the token of \"ann\" was removed or replaced");
+}
+
+TEST_F(AccessTest, WhiteSpaceAroundATokenIsIgnoredAndExpiryIsNamed) {
+  auto map = std::make_shared<kv::ClusterMap>();
+  map->tokens = {{"ann", HashToken("secret"), {{Role::kReader, ""}}, 0},
+                 {"bob", HashToken("old"), {{Role::kReader, ""}}, 86400}};
+  const Access access(TlsMode::kRequire,
+                      TlsContext::Make(ca_.Make("server")).value(),
+                      [&] { return map; });
+  EXPECT_TRUE(access.OfToken(" secret\r\n").ok());
+  EXPECT_TRUE(access.OfHeader("Bearer \tsecret\n").ok());
+  EXPECT_TRUE(
+      access.OfHeader("Basic YW55OnNlY3JldAo=").ok());  // "any:secret\n"
+  EXPECT_THAT(std::string(access.OfToken("sec ret").status().message()),
+              HasSubstr("unknown token"));
+  EXPECT_EQ(access.CheckKnown(access.OfToken("old").value()).message(),
+            "the token of \"bob\" has expired (on 1970-01-02)");
+}
+
+TEST(TokenExpiry, WarnsFromTwoWeeksBeforeUntilTheTokenIsRemoved) {
+  constexpr int64_t kOneDay = 86400;
+  kv::ClusterMap map;
+  map.tokens = {{"never", "", {}, 0}};
+  EXPECT_EQ(EarliestTokenExpiry(map), 0);
+  map.tokens.push_back({"later", "", {}, 25 * kOneDay});
+  map.tokens.push_back({"first", "", {}, 20 * kOneDay});
+  EXPECT_EQ(EarliestTokenExpiry(map), 20 * kOneDay);
+  const auto on_day = [&](int64_t day) {
+    return TokenExpiryNotice(map, absl::FromUnixSeconds(day * kOneDay));
+  };
+  EXPECT_EQ(on_day(5), "");
+  EXPECT_THAT(on_day(6), HasSubstr("1 token expires on 1970-01-21; see"));
+  EXPECT_THAT(on_day(12),
+              HasSubstr("2 tokens expire soon, the first on 1970-01-21"));
+  EXPECT_THAT(on_day(21), HasSubstr("1 token expires on 1970-01-26; 1 token "
+                                    "expired on 1970-01-21"));
 }
 
 TEST_F(AccessTest, OnlyServersSayWhoHasAsked) {

@@ -137,6 +137,10 @@ tests:
         values: 1209600x20
       - series: kv739_certificate_expires_timestamp_seconds{job="kv739", instance="B"}
         values: 1300000x20
+      - series: kv739_token_expires_timestamp_seconds{job="kv739", instance="A"}
+        values: 1209780x20
+      - series: kv739_token_expires_timestamp_seconds{job="kv739", instance="B"}
+        values: 1209780x20
       - series: kv739_log_lines_dropped_total{job="kv739", instance="A"}
         values: 700x20
       - series: kv739_log_lines_dropped_total{job="kv739", instance="B"}
@@ -149,13 +153,21 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: kv739, instance: A}
             exp_annotations:
-              summary: A has no file descriptors left for clients and refuses them; raise ulimit -n
+              summary: A has no file descriptors left for clients and refuses them; raise ulimit -Hn, or LimitNOFILE= of its service
       - eval_time: 4m
         alertname: Kv739CertificateEnds
         exp_alerts:
           - exp_labels: {severity: warning, job: kv739, instance: A}
             exp_annotations:
               summary: the certificate of A ends in 13d 23h 56m 0s; others refuse it then
+      - eval_time: 2m
+        alertname: Kv739TokenExpires
+      - eval_time: 4m
+        alertname: Kv739TokenExpires
+        exp_alerts:
+          - exp_labels: {severity: warning, job: kv739}
+            exp_annotations:
+              summary: an access token expires within 14 days or has expired; see kv739 token list
       - eval_time: 4m
         alertname: Kv739LogNotRead
         exp_alerts:

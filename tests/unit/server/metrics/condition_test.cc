@@ -36,7 +36,8 @@ TEST(Condition, EachProblemIsToldInASentence) {
                   "the disk of the log hangs: a write has been under way for 7 "
                   "s",
                   "800 files and connections are open, and clients may take "
-                  "768: further ones are refused; raise ulimit -n"));
+                  "768: further ones are refused; raise ulimit -Hn, or "
+                  "LimitNOFILE= of its service"));
 }
 
 TEST(Condition, WorksWithoutRoomForClients) {

@@ -65,7 +65,8 @@ std::string FullScrape() {
   parts.condition = [] {
     return Condition{.disk = Condition::Disk(),
                      .files_for_clients = 1,
-                     .security = {.expires_unix = 1}};
+                     .security = {.expires_unix = 1},
+                     .token_expires_unix = 1};
   };
   parts.refused_clients = [] { return uint64_t{0}; };
   parts.forwarded = [] { return ForwardStats(); };
