@@ -3,7 +3,8 @@
 # lib739kv (kv739_proto_lite), which must live beside a program's own protobuf.
 set(GRPC_PLUGIN $<TARGET_FILE:gRPC::grpc_cpp_plugin>)
 set(PUBLIC_PROTOS kv739/v1/kv.proto kv739/v1/cluster.proto kv739/v1/admin.proto)
-set(PEER_PROTOS raft/v1/raft.proto grpc/health/v1/health.proto)
+set(PEER_PROTOS raft/v1/raft.proto grpc/health/v1/health.proto
+  grpc/reflection/v1alpha/reflection.proto)
 
 # FLAVOUR `lite:` is messages without services.
 function(kv739_generate out_sources dir flavour)

@@ -33,7 +33,7 @@ kv739_no_exceptions(kv739_server)
 target_link_libraries(kv739_server PUBLIC kv739_kv kv739_wal kv739_http kv739_proto kv739_grpc_clock kv739_version
   kv739_client_full
   absl::any_invocable absl::btree absl::flat_hash_set absl::random_random absl::synchronization
-  absl::time gRPC::grpc++ gRPC::grpc++_reflection PkgConfig::PROMETHEUS
+  absl::time gRPC::grpc++ PkgConfig::PROMETHEUS
   spdlog::spdlog yaml-cpp CLI11::CLI11 ZLIB::ZLIB)
 
 # HTTP for keys. A client of the cluster, by the calls of lib739kv.

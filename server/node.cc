@@ -55,6 +55,13 @@ namespace {
 
 constexpr char kOpeningStore[] = "opening the store and the write-ahead log";
 
+http::Limits HttpLimitsWithin(const MemoryBudget& memory) {
+  http::Limits limits;
+  limits.request_memory = memory.Scale(limits.request_memory, 8 << 20);
+  limits.response_memory = memory.Scale(limits.response_memory, 16 << 20);
+  return limits;
+}
+
 // Of all threads, since the process began.
 uint64_t ProcessorNanos() {
   timespec used{};
@@ -506,8 +513,13 @@ absl::Status NodeImpl::Listen() {
   options.client_sockets = &client_sockets_;
   options.access = credentials_.access;
   options.tls_connection_age_s = settings_.tls_grpc_connection_age_s;
-  uint64_t& results = options.key_value.stream.max_waiting_bytes;
-  results = memory_.Scale(results, 16 << 20);
+  StreamLimits& stream = options.key_value.stream;
+  stream.max_waiting_bytes = memory_.Scale(stream.max_waiting_bytes, 16 << 20);
+  stream.max_total_bytes = memory_.Scale(stream.max_total_bytes, 16 << 20);
+  // Room for the largest message, in both.
+  stream.max_unfinished_bytes =
+      memory_.Scale(stream.max_unfinished_bytes, 32 << 20);
+  options.max_grpc_bytes = memory_.Scale(options.max_grpc_bytes, 64 << 20);
   ForwardLimits forward;
   forward.bytes = memory_.Scale(forward.bytes, 16 << 20);
   forward.group_bytes = memory_.Scale(forward.group_bytes, 8 << 20);
@@ -683,6 +695,7 @@ MetricsOptions NodeImpl::MetricsAt(const std::string& server,
   MetricsOptions options;
   options.host = settings_.metrics_host;
   options.server = server;
+  options.limits = HttpLimitsWithin(memory_);
   options.access = credentials_.access;
   options.port = settings_.metrics_port != 0
                      ? static_cast<uint16_t>(settings_.metrics_port)
@@ -731,7 +744,7 @@ void NodeImpl::MakeGateway() {
 // The metrics' port carries the same, so a port that another program has is no
 // reason to keep away from the cluster.
 void NodeImpl::StartHttp() {
-  http::Limits limits;
+  http::Limits limits = HttpLimitsWithin(memory_);
   limits.connections =
       std::clamp<uint64_t>(CurrentOpenFiles().for_clients / 4, 16, 1024);
   auto server = std::make_unique<http::Server>(limits, credentials_.access);

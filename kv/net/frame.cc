@@ -135,6 +135,14 @@ absl::Span<char> FrameParser::Room() {
   return absl::MakeSpan(buffer_.get() + end_, capacity_ - end_);
 }
 
+size_t FrameParser::Shrink() {
+  if (capacity_ <= kBufferBytes) return 0;
+  if (waiting() > 0) return capacity_;
+  buffer_.reset();
+  capacity_ = begin_ = end_ = 0;
+  return 0;
+}
+
 absl::StatusOr<std::optional<Frame>> FrameParser::Next() {
   if (waiting() < kFrameHeaderBytes) return std::nullopt;
   const absl::string_view bytes(buffer_.get() + begin_, waiting());

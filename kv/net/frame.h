@@ -84,6 +84,9 @@ class FrameParser {
   // length, version or type that cannot be, DATA_LOSS for a wrong checksum;
   // nothing after an error makes sense.
   absl::StatusOr<std::optional<Frame>> Next();
+  // Once Next() has no more: frees a large buffer that holds no part of a
+  // frame. Returns the size of a large buffer that remains, or 0.
+  size_t Shrink();
 
  private:
   size_t waiting() const { return end_ - begin_; }

@@ -178,7 +178,7 @@ absl::Status Listen(const MetricsOptions& options, http::Server* server) {
 class HttpMetrics : public MetricsServer {
  public:
   HttpMetrics(const MetricsOptions& options, MetricsParts parts)
-      : server_(http::Limits(), options.access) {
+      : server_(options.limits, options.access) {
     if (parts.more_routes) parts.more_routes(&server_);
     scraper_ =
         std::make_shared<Scraper>(options, std::move(parts), server_.worker());

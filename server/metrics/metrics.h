@@ -31,6 +31,7 @@ struct MetricsOptions {
   std::string host = "0.0.0.0";
   std::string server;    // host:port under which others know it; may be empty
   uint16_t port = 9090;  // 0: any free one
+  http::Limits limits;
   absl::Duration host_timeout = absl::Seconds(1);
   // A write of the log that takes longer makes the node unhealthy.
   absl::Duration max_sync = Condition::kMaxSync;

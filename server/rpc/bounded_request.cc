@@ -67,7 +67,7 @@ bool SkipFields(const Descriptor& type, CodedInputStream* in, int64_t* left) {
 }
 
 // Replaces the contents of `buffer`.
-absl::Status Decompress(grpc::ByteBuffer* buffer) {
+absl::Status Decompress(grpc::ByteBuffer* buffer, size_t max_bytes) {
   constexpr int kGzipOrDeflate = 32;
   grpc::Slice packed;
   z_stream stream = {};
@@ -80,16 +80,16 @@ absl::Status Decompress(grpc::ByteBuffer* buffer) {
   std::string plain;
   std::array<char, 16 << 10> part;
   int code = Z_OK;
-  while (code == Z_OK && plain.size() <= kMaxRequestBytes) {
+  while (code == Z_OK && plain.size() <= max_bytes) {
     stream.next_out = reinterpret_cast<Bytef*>(part.data());
     stream.avail_out = static_cast<uInt>(part.size());
     code = inflate(&stream, Z_NO_FLUSH);
     plain.append(part.data(), part.size() - stream.avail_out);
   }
   inflateEnd(&stream);
-  if (plain.size() > kMaxRequestBytes) {
+  if (plain.size() > max_bytes) {
     return absl::ResourceExhaustedError(absl::StrCat(
-        "a decompressed message is longer than ", kMaxRequestBytes, " bytes"));
+        "a decompressed message is longer than ", max_bytes, " bytes"));
   }
   if (code != Z_STREAM_END) {
     return absl::InvalidArgumentError("malformed compressed message");
@@ -99,10 +99,15 @@ absl::Status Decompress(grpc::ByteBuffer* buffer) {
   return absl::OkStatus();
 }
 
-absl::Status ParseWithinBounds(grpc::ByteBuffer* buffer,
+absl::Status ParseWithinBounds(grpc::ByteBuffer* buffer, size_t max_bytes,
                                google::protobuf::Message* message) {
+  if (buffer->Length() > max_bytes) {
+    return absl::ResourceExhaustedError(
+        absl::StrCat("a message is longer than ", max_bytes, " bytes"));
+  }
   if (IsCompressed(*buffer)) {
-    if (absl::Status status = Decompress(buffer); !status.ok()) return status;
+    if (absl::Status status = Decompress(buffer, max_bytes); !status.ok())
+      return status;
   }
   int64_t fields_left = kMaxRequestFields;
   bool valid = true;
@@ -124,7 +129,7 @@ absl::Status ParseWithinBounds(grpc::ByteBuffer* buffer,
 }  // namespace
 
 grpc::Status BoundedRequest::Parse(grpc::ByteBuffer* buffer) {
-  status = ParseWithinBounds(buffer, message);
+  status = ParseWithinBounds(buffer, max_bytes, message);
   buffer->Clear();
   if (status.ok() || (owner_rejects && absl::IsResourceExhausted(status))) {
     return grpc::Status::OK;

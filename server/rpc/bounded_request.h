@@ -26,6 +26,7 @@ struct BoundedRequest {
   grpc::Status Parse(grpc::ByteBuffer* buffer);
 
   google::protobuf::Message* message = nullptr;
+  size_t max_bytes = kMaxRequestBytes;
   // The owner rejects a request beyond the bounds, so Parse() lets it pass.
   // Otherwise gRPC ends a call whose first message fails with INTERNAL.
   bool owner_rejects = false;

@@ -110,7 +110,10 @@ void ClientConnection::Read() {
       if (status.ok() && static_cast<size_t>(n) < wanted) break;
     }
   }
-  if (!status.ok()) End(status);
+  if (!status.ok()) return End(status);
+  const size_t held = parser_.Shrink();
+  if (ended_ || held == std::exchange(unfinished_, held)) return;
+  owner_->OnUnfinished(this, held);
 }
 
 absl::Status ClientConnection::TakeFrames() {

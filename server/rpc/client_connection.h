@@ -49,6 +49,10 @@ class ClientConnection final
     virtual std::string Map() const = 0;
     // For the end of the turn.
     virtual std::vector<Operation>* operations() = 0;
+    // The connection now holds `bytes` for a large frame that is incomplete.
+    // The owner may end any connection, including this one.
+    virtual void OnUnfinished(ClientConnection* /*connection*/,
+                              size_t /*bytes*/) {}
     // The connection is freed after this.
     virtual void OnEnded(ClientConnection* connection,
                          const absl::Status& why) = 0;
@@ -96,6 +100,7 @@ class ClientConnection final
   FrameParser parser_{kMaxFirstPayload};
   size_t magic_left_ = kClientMagic.size();
   uint64_t maps_asked_ = 0;  // in the frames that are being taken
+  size_t unfinished_ = 0;    // as the owner knows it
   bool greeted_ = false;
   bool ended_ = false;
 

@@ -1,5 +1,6 @@
 #include "server/rpc/client_port.h"
 
+#include <algorithm>
 #include <utility>
 
 #include "server/rpc/cluster_service.h"
@@ -53,7 +54,26 @@ void ClientPort::EndTurn() {
 
 void ClientPort::OnEnded(ClientConnection* connection,
                          const absl::Status& /*why*/) {
+  OnUnfinished(connection, 0);
   connections_.erase(connection->shared_from_this());
+}
+
+void ClientPort::OnUnfinished(ClientConnection* connection, size_t bytes) {
+  auto held = std::find_if(
+      unfinished_.begin(), unfinished_.end(),
+      [connection](const auto& entry) { return entry.first == connection; });
+  if (held == unfinished_.end())
+    held = unfinished_.emplace(held, connection, 0);
+  unfinished_bytes_ += bytes - std::exchange(held->second, bytes);
+  if (bytes == 0) {
+    unfinished_.erase(held);
+    return;
+  }
+  // End() comes back here with 0.
+  while (unfinished_bytes_ > options_.limits.max_unfinished_bytes) {
+    unfinished_.front().first->End(
+        absl::ResourceExhaustedError("incomplete frames hold too much memory"));
+  }
 }
 
 std::string ClientPort::Hello() const {

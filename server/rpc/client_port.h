@@ -9,6 +9,7 @@
 #include <functional>
 #include <memory>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "absl/container/flat_hash_set.h"
@@ -46,6 +47,7 @@ class ClientPort final : public ClientConnection::Owner {
   std::string Map() const override;
   std::vector<Operation>* operations() override { return &operations_; }
   void OnEnded(ClientConnection* connection, const absl::Status& why) override;
+  void OnUnfinished(ClientConnection* connection, size_t bytes) override;
   void EndTurn();
 
   const std::shared_ptr<RpcShared> shared_;
@@ -58,6 +60,9 @@ class ClientPort final : public ClientConnection::Owner {
   bool stopping_ = false;
   std::vector<Operation> operations_;
   absl::flat_hash_set<std::shared_ptr<ClientConnection>> connections_;
+  // Connections that hold a large incomplete frame, the oldest first.
+  std::vector<std::pair<ClientConnection*, size_t>> unfinished_;
+  uint64_t unfinished_bytes_ = 0;
 };
 
 }  // namespace kv739::server

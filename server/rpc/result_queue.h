@@ -30,6 +30,9 @@ struct StreamLimits {
   uint64_t max_waiting_bytes = 64 << 20;
   // The same for all queues together. One whose client keeps up is exempt.
   uint64_t max_total_bytes = 128 << 20;
+  // Large frames that have arrived in part, of all connections of lib739kv.
+  // Beyond it the connection with the oldest such frame is closed.
+  uint64_t max_unfinished_bytes = 256 << 20;
   // Shared by all copies of these limits.
   std::shared_ptr<std::atomic<uint64_t>> total_bytes =
       std::make_shared<std::atomic<uint64_t>>(0);

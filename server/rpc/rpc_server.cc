@@ -1,6 +1,5 @@
 #include "server/rpc/rpc_server.h"
 
-#include <grpcpp/ext/proto_server_reflection_plugin.h>
 #include <grpcpp/resource_quota.h>
 #include <grpcpp/server_builder.h>
 #include <unistd.h>
@@ -15,6 +14,7 @@
 #include "server/base/listen_address.h"
 #include "server/base/local_address.h"
 #include "server/base/logging.h"
+#include "server/rpc/reflection.h"
 
 namespace kv739::server {
 namespace {
@@ -88,9 +88,6 @@ absl::Status RpcServer::Listen() {
     listening_.insert(listening_.end(), more->addresses.begin(),
                       more->addresses.end());
   }
-  if (options_.reflection) {
-    grpc::reflection::InitProtoReflectionServerBuilderPlugin();
-  }
   grpc::ServerBuilder builder;
   SetArguments(options_, &builder);
   grpc_clients_ = std::make_unique<GrpcDoor>(options_.access, &builder);
@@ -139,6 +136,11 @@ absl::Status RpcServer::Listen() {
   builder.RegisterService(admin_->service());
   builder.RegisterService(health_->service());
   builder.RegisterService(&raft_service_);
+  std::vector<std::string> names(std::begin(kOtherNames),
+                                 std::end(kOtherNames));
+  names.insert(names.end(), {kKeyValueName, "grpc.health.v1.Health"});
+  reflection_ = MakeReflectionService(std::move(names));
+  builder.RegisterService(reflection_.get());
   server_ = builder.BuildAndStart();
   if (server_ == nullptr) {
     return absl::FailedPreconditionError("gRPC does not start");

@@ -62,7 +62,6 @@ struct RpcServerOptions {
   int max_connection_calls = 4096;
   // With TLS, gRPC clients are asked to reconnect after this time; 0: never.
   uint32_t tls_connection_age_s = 0;
-  bool reflection = true;
   KeyValueLimits key_value;
   AdminService::Rules admin;
   TcpTransport::Options transport;  // names cluster and node, too
@@ -166,6 +165,7 @@ class RpcServer {
   std::unique_ptr<ClusterService> cluster_;
   std::unique_ptr<AdminService> admin_;
   std::unique_ptr<HealthService> health_;
+  std::unique_ptr<grpc::Service> reflection_;
   UnaryService<::raft::v1::Raft> raft_service_{CallerMust::kBeNode};
   std::unique_ptr<Poller> poller_;
   std::unique_ptr<TcpTransport> transport_;

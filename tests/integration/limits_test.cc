@@ -300,6 +300,14 @@ TEST_F(LimitsTest, FramesAreBounded) {
                     .value_or(""),
                 HasSubstr("the limit is 65536"));
   });
+  ExpectAtMost({360, 10}, "frames that never end", [&] {
+    std::string frame =
+        EncodeFrame({FrameType::kOperations, 0, std::string(16 << 20, 'x')});
+    frame.pop_back();
+    std::vector<SlowReader> clients;
+    for (int i = 0; i < 40; ++i)
+      clients.emplace_back(FrameClient()).Send(frame);
+  });
   ExpectAtMost({300, 10}, "results that are not read", [&] {
     std::vector<SlowReader> clients;
     for (int i = 0; i < 8; ++i) {
@@ -344,7 +352,9 @@ TEST_F(LimitsTest, GrpcMessagesAreBounded) {
                 HasSubstr("more than 1048576 fields"));
   });
   const std::string unknown_fields = Times(8 << 20, "\x78\x01");
-  for (const char* method : {kPut, "/grpc.health.v1.Health/Watch"}) {
+  for (const char* method :
+       {kPut, "/grpc.health.v1.Health/Watch",
+        "/grpc.reflection.v1alpha.ServerReflection/ServerReflectionInfo"}) {
     ExpectAtMost({64, 2}, absl::StrCat("unknown fields: ", method), [&] {
       EXPECT_FALSE(Grpc(method, unknown_fields, GRPC_COMPRESS_NONE).ok());
     });

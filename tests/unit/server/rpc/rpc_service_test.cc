@@ -1,4 +1,6 @@
 // Unary calls, cluster, admin and health against a fake handler.
+#include <google/protobuf/descriptor.pb.h>
+#include <google/protobuf/descriptor_database.h>
 #include <grpcpp/generic/generic_stub.h>
 #include <ifaddrs.h>
 #include <netdb.h>
@@ -13,6 +15,7 @@
 
 #include "absl/strings/str_replace.h"
 #include "gmock/gmock.h"
+#include "grpc/reflection/v1alpha/reflection.grpc.pb.h"
 #include "gtest/gtest.h"
 #include "kv739/v1/kv.grpc.pb.h"
 #include "server/base/listen_address.h"
@@ -659,44 +662,42 @@ TEST_F(RpcHealthTest, WatcherOfAnUnknownServiceIsTold) {
 
 // ---- reflection ----
 
-// A blocking wait for one step of an asynchronous call.
-bool Step(grpc::CompletionQueue* queue) {
-  void* tag;
-  bool ok = false;
-  return queue->Next(&tag, &ok) && ok;
-}
-
-TEST_F(RpcServiceTest, ReflectionListsTheServices) {
+TEST_F(RpcServiceTest, ReflectionListsAndDescribesTheServices) {
+  namespace reflection = grpc::reflection::v1alpha;
   Start();
-  grpc::GenericStub stub(channel_);
-  grpc::CompletionQueue queue;
   grpc::ClientContext context;
   SetPatience(&context);
-  auto call = stub.PrepareCall(
-      &context,
-      "/grpc.reflection.v1alpha.ServerReflection/ServerReflectionInfo", &queue);
-  call->StartCall(nullptr);
-  ASSERT_TRUE(Step(&queue));
-  // ServerReflectionRequest{list_services: ""}, field 7.
-  const grpc::Slice slice(std::string("\x3a\x00", 2));
-  call->Write(grpc::ByteBuffer(&slice, 1), nullptr);
-  ASSERT_TRUE(Step(&queue));
-  grpc::ByteBuffer answer;
-  call->Read(&answer, nullptr);
-  ASSERT_TRUE(Step(&queue));
-  grpc::Slice whole;
-  ASSERT_TRUE(answer.DumpToSingleSlice(&whole).ok());
-  const std::string bytes(reinterpret_cast<const char*>(whole.begin()),
-                          whole.size());
-  for (const char* name :
-       {"kv739.v1.KeyValue", "kv739.v1.Cluster", "kv739.v1.Admin",
-        "raft.v1.Raft", "grpc.health.v1.Health"}) {
-    EXPECT_THAT(bytes, HasSubstr(name));
+  const auto stub = reflection::ServerReflection::NewStub(channel_);
+  const auto call = stub->ServerReflectionInfo(&context);
+  reflection::ServerReflectionRequest request;
+  reflection::ServerReflectionResponse response;
+  request.set_list_services("");
+  ASSERT_TRUE(call->Write(request) && call->Read(&response));
+  const reflection::ListServiceResponse list =
+      response.list_services_response();
+  EXPECT_EQ(list.service_size(), 6);
+  for (const reflection::ServiceResponse& service : list.service()) {
+    request.set_file_containing_symbol(service.name());
+    ASSERT_TRUE(call->Write(request) && call->Read(&response));
+    // The files are complete: they build without others.
+    google::protobuf::SimpleDescriptorDatabase files;
+    for (const std::string& bytes :
+         response.file_descriptor_response().file_descriptor_proto()) {
+      google::protobuf::FileDescriptorProto file;
+      ASSERT_TRUE(file.ParseFromString(bytes) && files.Add(file));
+    }
+    EXPECT_NE(google::protobuf::DescriptorPool(&files).FindServiceByName(
+                  service.name()),
+              nullptr)
+        << service.name();
   }
-  context.TryCancel();
-  grpc::Status status;
-  call->Finish(&status, nullptr);
-  Step(&queue);
+  request.set_file_by_filename("missing.proto");
+  ASSERT_TRUE(call->Write(request) && call->Read(&response));
+  EXPECT_EQ(response.error_response().error_code(),
+            grpc::StatusCode::NOT_FOUND);
+  request.set_host(std::string(20'000, 'x'));
+  call->Write(request);
+  EXPECT_EQ(call->Finish().error_code(), grpc::StatusCode::RESOURCE_EXHAUSTED);
 }
 
 // ---- the port ----
