@@ -1,7 +1,7 @@
 // One server as a client sees it: a connection that carries frames
-// (docs/client_protocol.md), opened at the first need and again after it broke.
-// A server that is too old for them answers as gRPC does; it is talked to by
-// gRPC until that stream breaks, and then frames are tried again.
+// (docs/internals/client_protocol.md), opened at the first need and again after
+// it broke. A server that is too old for them answers as gRPC does; it is
+// talked to by gRPC until that stream breaks, and then frames are tried again.
 //
 // Threads: any. At most one message is being sent at a time: who finds the
 // connection idle sends, who does not leaves a note. One thread at a time takes

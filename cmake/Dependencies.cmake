@@ -1,4 +1,4 @@
-# What is used and why: docs/dependencies.md. All from Debian 12.
+# What is used and why: docs/internals/dependencies.md. All from Debian 12.
 set(CMAKE_FIND_PACKAGE_PREFER_CONFIG TRUE)
 find_package(Threads REQUIRED)
 find_package(OpenSSL 3.0 REQUIRED)

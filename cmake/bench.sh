@@ -42,7 +42,7 @@ command_bench() {
   for program in ${programs[@]+"${programs[@]}"}; do
     case $program in
       wal_bench | table_bench | upkeep_bench)
-        usage_error "$program is run by hand, see docs/performance.md: build/release/tests/benchmark/$program" ;;
+        usage_error "$program is run by hand, see docs/operating/performance.md: build/release/tests/benchmark/$program" ;;
     esac
     [[ " ${known[*]} " == *" $program "* ]] || usage_error "no such program: $program (${known[*]})"
   done
@@ -63,6 +63,6 @@ command_bench() {
   done
   python3 tests/benchmark/check_baseline.py $update "$folder" || result=$?
   say 'run by hand: wal_bench (the log on a disk), table_bench (files of the store), upkeep_bench (real servers),' \
-    'and for whole clusters kv739 bench and tests/benchmark/compare.sh; see docs/performance.md'
+    'and for whole clusters kv739 bench and tests/benchmark/compare.sh; see docs/operating/performance.md'
   return "$result"
 }

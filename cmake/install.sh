@@ -1,7 +1,7 @@
 # shellcheck shell=bash
 # install_packages SET...: makes sure that the packages of the sets are there.
 # Part of ./run. Asks dpkg first, so that a machine that has everything needs
-# neither network nor root. Why each package: docs/dependencies.md.
+# neither network nor root. Why each package: docs/internals/dependencies.md.
 
 declare -Ar PACKAGES=(
   [build]='cmake ninja-build g++ ccache git pkg-config lld

@@ -396,7 +396,7 @@ absl::Status Applier::CheckLevel(absl::string_view what) const {
   return absl::FailedPreconditionError(absl::StrCat(
       what,
       " once all servers of the cluster run a version that knows how; see "
-      "\"feature level\" in docs/upgrading.md"));
+      "\"feature level\" in docs/operating/upgrading.md"));
 }
 
 absl::Status Applier::CheckSlots(const StartMove& change) {

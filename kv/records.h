@@ -1,5 +1,6 @@
 // Keys and records of the state machines in the engine. The page that
-// describes them, for readers of a data directory: docs/storage_format.md.
+// describes them, for readers of a data directory:
+// docs/internals/storage_format.md.
 //
 //   group(8) | 1 | 1                        meta: applied position, counters
 //   group(8) | 1 | 2                        meta: applied configuration

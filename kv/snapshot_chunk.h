@@ -1,5 +1,5 @@
 // The form of the chunks that a group's snapshot is sent in. Described for
-// readers of bytes in docs/storage_format.md. Values, no threads.
+// readers of bytes in docs/internals/storage_format.md. Values, no threads.
 //
 // A chunk can be judged alone: it says which snapshot and which part of it it
 // is, and a checksum covers all of it. Its records are keys without the prefix

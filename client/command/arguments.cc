@@ -326,7 +326,7 @@ constexpr char kCertHelp[] =
     "and revoked.crl lists the revoked ones. Keep ca.key away from the "
     "servers.\n"
     "Servers and clients need ca.crt and their own certificate and key: see\n"
-    "docs/security.md.";
+    "docs/operating/security.md.";
 constexpr char kRenewHelp[] =
     "The key, the names and the roles stay the same, so only the .crt file is\n"
     "replaced. Revoked certificates are never renewed, and expired ones only\n"

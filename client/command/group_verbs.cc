@@ -67,7 +67,7 @@ int FindLeaderOfLevel(Context& context, DirectoryLeader* leader) {
   return context.Fail(kNo,
                       "groups and slots are fixed until all servers run a "
                       "version that can change them; see \"feature level\" in "
-                      "docs/upgrading.md");
+                      "docs/operating/upgrading.md");
 }
 
 // What the plan depends on, of the map that servers send.

@@ -1,5 +1,6 @@
-// Frames: the bytes of a connection between two nodes (docs/peer_protocol.md)
-// and of one between lib739kv and a server (docs/client_protocol.md).
+// Frames: the bytes of a connection between two nodes
+// (docs/internals/peer_protocol.md) and of one between lib739kv and a server
+// (docs/internals/client_protocol.md).
 //
 // Pure: bytes in, frames or an error out. Values, no threads. Numbers are
 // little-endian.

@@ -1,5 +1,6 @@
-// What the frames kOperations and kResults carry (docs/client_protocol.md):
-// how many there are, as a varint, and then each.
+// What the frames kOperations and kResults carry
+// (docs/internals/client_protocol.md): how many there are, as a varint, and
+// then each.
 //
 // All strings here are views: of what is to be written, or into the payload.
 #ifndef KV739_KV_NET_OPERATION_FRAMES_H_

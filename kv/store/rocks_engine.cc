@@ -278,7 +278,7 @@ rocksdb::Options MakeOptions(const std::string& dir, rocksdb::Env* env,
   // the path of a read.
   o.max_open_files = -1;
   // One flush and one compaction at a time. Several of a kind meet bugs of
-  // RocksDB 7.8 (docs/dependencies.md).
+  // RocksDB 7.8 (docs/internals/dependencies.md).
   o.max_background_jobs = 2;
   o.bytes_per_sync = kBytesPerSync;
   o.sst_file_manager.reset(rocksdb::NewSstFileManager(

@@ -1,5 +1,5 @@
 // Who has asked for a call, as one server tells it to the server that it
-// forwards the call to. The bytes: docs/client_protocol.md.
+// forwards the call to. The bytes: docs/internals/client_protocol.md.
 #ifndef KV739_SERVER_BASE_ASKER_H_
 #define KV739_SERVER_BASE_ASKER_H_
 

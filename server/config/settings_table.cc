@@ -280,10 +280,12 @@ absl::string_view SectionDescription(absl::string_view section) {
   if (section == "storage") return "The write-ahead log and the user data.";
   if (section == "server") return "The process.";
   if (section == "tls") {
-    return "Encrypted connections, and who may do what: docs/security.md.";
+    return "Encrypted connections, and who may do what: "
+           "docs/operating/security.md.";
   }
   if (section == "metrics") return "Prometheus metrics, at /metrics.";
-  if (section == "http") return "Keys and the cluster over HTTP: docs/http.md.";
+  if (section == "http")
+    return "Keys and the cluster over HTTP: docs/guides/http.md.";
   if (section == "log") return "What the server says on standard error.";
   return "";
 }

@@ -1,4 +1,4 @@
-// HTTP for keys and for the state of the cluster: docs/http.md.
+// HTTP for keys and for the state of the cluster: docs/guides/http.md.
 //
 // It is a client of the cluster like any other, whose answers it turns into
 // HTTP. Several HTTP servers may carry its routes.

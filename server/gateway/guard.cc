@@ -142,7 +142,7 @@ std::optional<http::Response> Guard::JudgeByHost(const http::Request& request,
         absl::StrCat(IsProxied(request) ? "a proxy at " : "", request.client));
     if (!allowed.ok()) {
       return http::Error(403, "remote_operator", allowed.message(),
-                         "see the roles in docs/security.md");
+                         "see the roles in docs/operating/security.md");
     }
     if (request.method == "GET") return std::nullopt;
   }

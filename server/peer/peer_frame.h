@@ -1,5 +1,5 @@
 // What the connection between two nodes begins with; kv/net/frame.h has the
-// frames that follow. docs/peer_protocol.md draws them.
+// frames that follow. docs/internals/peer_protocol.md draws them.
 //
 // A connection begins with kPeerMagic, by which a port that also serves gRPC
 // tells peers from clients, and a hello frame; the other side answers with a

@@ -1,5 +1,6 @@
-// One connection of lib739kv (docs/client_protocol.md): batches of operations
-// come, results go, as on a stream of gRPC, but without its threads and queues.
+// One connection of lib739kv (docs/internals/client_protocol.md): batches of
+// operations come, results go, as on a stream of gRPC, but without its threads
+// and queues.
 //
 // Results leave in the thread that has them, when the socket takes them; what
 // it does not take waits for the poller's. One message is sent at a time, and

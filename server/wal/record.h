@@ -1,4 +1,5 @@
-// One record of the write-ahead log, as bytes. Format: docs/wal_format.md.
+// One record of the write-ahead log, as bytes. Format:
+// docs/internals/wal_format.md.
 //
 // The checksum is XXH3 (64 bits): recovery looks for records at every aligned
 // offset behind a damaged one, where 32 bits would sooner or later believe

@@ -1,5 +1,5 @@
 // Reads a log directory back. What is torn, what is damaged and what is told
-// apart how: docs/wal_format.md.
+// apart how: docs/internals/wal_format.md.
 #ifndef KV739_SERVER_WAL_RECOVERY_H_
 #define KV739_SERVER_WAL_RECOVERY_H_
 

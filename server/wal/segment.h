@@ -1,5 +1,5 @@
 // A segment: one file of the log, its name and its first block. Format:
-// docs/wal_format.md.
+// docs/internals/wal_format.md.
 #ifndef KV739_SERVER_WAL_SEGMENT_H_
 #define KV739_SERVER_WAL_SEGMENT_H_
 

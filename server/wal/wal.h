@@ -1,5 +1,5 @@
 // The write-ahead log of a node: the Raft log and hard state of all its
-// groups in one stream of segments. Format: docs/wal_format.md.
+// groups in one stream of segments. Format: docs/internals/wal_format.md.
 //
 // Two layers. `Wal` is the log itself: synchronous, no threads, on a
 // FileSystem that a test or the simulator can put in the place of the disk.

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # languages.sh HEADING GRPC_ADDRESS HTTP_ADDRESS [PROGRAM]: does what
-# docs/languages.md says under HEADING, in a folder of its own, against one
+# docs/guides/languages.md says under HEADING, in a folder of its own, against one
 # server. The program of the page must print "hello from LANGUAGE". With PROGRAM
 # that file takes its place, and may print anything. Exit code 77, and a word,
 # when a package that the page names is not installed. BUILD is the build tree
@@ -13,7 +13,7 @@ folder=$(mktemp -d)
 trap 'rm -rf "$folder"' EXIT
 
 section=$(awk -v heading="## $heading" '
-  /^## / { inside = $0 == heading; next } inside' "$source/docs/languages.md")
+  /^## / { inside = $0 == heading; next } inside' "$source/docs/guides/languages.md")
 [[ $section ]] || { printf 'the page has no "%s"\n' "$heading" >&2; exit 2; }
 # The code of the first block in a language.
 block() { awk -v fence="\`\`\`$1" '$0 == fence { on = 1; next } /^```/ { if (on) exit } on' <<<"$section"; }

@@ -1,4 +1,4 @@
-// The proxy configurations of docs/http.md, in real nginx and haproxy.
+// The proxy configurations of docs/guides/http.md, in real nginx and haproxy.
 #include <memory>
 #include <string>
 #include <vector>
@@ -18,7 +18,7 @@ class ProxyTest : public ClusterTest {
  protected:
   // The first block of that language in the page's section on proxies.
   static std::string Block(const std::string& language) {
-    const std::string page = ReadFile("docs/http.md");
+    const std::string page = ReadFile("docs/guides/http.md");
     const std::string fence = absl::StrCat("```", language, "\n");
     const size_t start = page.find(fence, page.find("## Behind a proxy"));
     EXPECT_NE(start, std::string::npos) << language;

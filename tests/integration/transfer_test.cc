@@ -86,7 +86,8 @@ TEST_F(TransferTest, AnExportIsImportedByteForByte) {
   for (const std::string& file : files) ExpectImported(file, data);
 }
 
-// The steps of docs/operations.md, "The disks of a majority are lost".
+// The steps of docs/operating/operations.md, "The disks of a majority are
+// lost".
 TEST_F(TransferTest, ASurvivorWithTlsRefillsANewCluster) {
   const Certificates certificates;
   certificates.Make({"server", "localhost", "127.0.0.1"});

@@ -1,6 +1,6 @@
 // Damage to a log at rest, where a log can find it. One kind it cannot find:
 // what is damaged within the very last write looks like a torn write, see
-// docs/wal_format.md; such places are left alone here.
+// docs/internals/wal_format.md; such places are left alone here.
 #ifndef KV739_TESTS_SIMULATION_SIM_DAMAGE_H_
 #define KV739_TESTS_SIMULATION_SIM_DAMAGE_H_
 

@@ -247,7 +247,8 @@ void SimServer::Crash(bool power_loss, uint64_t down) {
   const uint64_t survives = random.Below(5) * 25;  // percent
   if (power_loss) {
     // Of a sector, too, only the beginning may get there; but the header of a
-    // segment, which is shorter, arrives as a whole (docs/wal_format.md).
+    // segment, which is shorter, arrives as a whole
+    // (docs/internals/wal_format.md).
     constexpr uint64_t kLeast = 64;
     const bool torn = random.Chance(1, 2);
     disk_->files.PowerLoss(

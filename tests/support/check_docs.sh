@@ -9,7 +9,8 @@ cd "${1:-$(dirname "$0")/../..}"
 failed=0
 complain() { echo "$1"; failed=1; }
 
-pages=(README.md config/README.md docs/*.md)
+shopt -s nullglob
+pages=(README.md config/README.md docs/*.md docs/*/*.md)
 # The name of a test may stand on the next line.
 sources=$(find tests/ -name '*.cc' -exec awk '
   /^TEST(_F|_P)?\(/ { test = ""; begun = 1 }

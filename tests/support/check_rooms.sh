@@ -11,7 +11,7 @@ if [[ ${1:-} == --graph ]]; then
 fi
 cd "${1:-.}"
 
-# What each is for stands in docs/design.md.
+# What each is for stands in docs/internals/design.md.
 readonly ROOMS='
 raft
 kv/base

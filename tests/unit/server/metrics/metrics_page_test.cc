@@ -1,5 +1,5 @@
-// docs/metrics.md against the program and against config/alerts.yml: what one
-// of them has, the other has too.
+// docs/operating/metrics.md against the program and against config/alerts.yml:
+// what one of them has, the other has too.
 #include <arpa/inet.h>
 #include <gtest/gtest.h>
 #include <netinet/in.h>
@@ -21,7 +21,7 @@
 namespace kv739::server {
 namespace {
 
-constexpr char kPage[] = "docs/metrics.md";
+constexpr char kPage[] = "docs/operating/metrics.md";
 
 std::string Scrape(uint16_t port) {
   const int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
