@@ -79,3 +79,14 @@ set_tests_properties(python_client_test PROPERTIES RESOURCE_LOCK cluster_b)
 add_test(NAME cpp_header_test
   COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/cpp_header_test.sh ${CMAKE_CXX_COMPILER})
 set_tests_properties(cpp_header_test PROPERTIES LABELS integration TIMEOUT 120)
+
+# The shell blocks of the manual print what the pages show, and the test notices
+# when they do not.
+add_test(NAME recipes_test
+  COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/recipes.py --build ${PROJECT_BINARY_DIR}
+  WORKING_DIRECTORY ${PROJECT_SOURCE_DIR})
+add_test(NAME recipes_check
+  COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/recipes_check.py --build ${PROJECT_BINARY_DIR})
+set_tests_properties(recipes_test recipes_check PROPERTIES LABELS integration TIMEOUT 300
+  RESOURCE_LOCK cluster_b SKIP_RETURN_CODE 77 ENVIRONMENT PYTHONDONTWRITEBYTECODE=1)
+add_dependencies(kv739_cluster_tests kv739 kv739d 739kv)

@@ -1,0 +1,317 @@
+#!/usr/bin/python3
+"""Runs the shell blocks of the manual and compares their output with the page.
+
+    tests/integration/recipes.py                         all pages, with build/release
+    tests/integration/recipes.py --programs DIR PAGE     one page, with kv739 and kv739d of DIR
+    tests/integration/recipes.py --print PAGE            the real output, to refresh a transcript
+
+Each page runs top to bottom in one bash, in an empty directory, against a new cluster of
+config/local.conf. The cluster has a private network, so the documented ports are always free.
+kv739 is on PATH, KV739_CONFIG is set, and pkg-config and Python find the client library.
+
+- Every command of a ```sh block must succeed.
+- A ```console block has commands after "$ ", each followed by its output (stdout and stderr).
+  "..." stands for any text within a line or, on a line of its own, for any lines. Numbers,
+  hexadecimal IDs and spacing may differ, but exit statuses ("echo $?") and HTTP status lines may
+  not. A command with no text under it must succeed, unless the next command reads "$?".
+- A block after the line "<!-- not run: REASON -->" is skipped.
+
+The exit status is 0 if all pages pass, 1 if one fails, and 77 if there is no private network.
+"""
+
+import argparse
+import contextlib
+import ctypes
+import fcntl
+import json
+import os
+import re
+import select
+import shlex
+import shutil
+import signal
+import socket
+import struct
+import subprocess
+import sys
+import tempfile
+import textwrap
+import time
+from collections.abc import Iterator
+from dataclasses import dataclass, field
+from pathlib import Path
+
+ROOT = Path(__file__).resolve().parents[2]
+CLUSTER_FILE = ROOT / "config/local.conf"
+PAGES = ("README.md", "docs/start/*.md", "docs/guides/*.md")
+SKIPPED = 77
+TIMEOUT_S = 90  # for one command, or for the start of the cluster, on a busy machine
+
+BLOCK = re.compile(r"^( *)```(\S*)[^\n]*\n(.*?)^ *```$", re.MULTILINE | re.DOTALL)
+NOT_RUN = re.compile(r"<!-- not run: \S[^\n]*-->\s*\Z")
+NUMBER = re.compile(r"\b[0-9a-f]{8,}\b|\d+(?:[.,]\d+)*(?:e[-+]\d+)?")
+
+
+class PageError(Exception):
+    """The page could not be run to its end."""
+
+    def __init__(self, line: int, message: str) -> None:
+        super().__init__(message)
+        self.line = line
+
+
+@dataclass
+class Step:
+    """One command of a console block, or a whole sh block."""
+
+    line: int
+    command: str
+    is_script: bool = False
+    expected: list[str] = field(default_factory=list)
+    must_succeed: bool = True
+
+
+@dataclass
+class Result:
+    status: int
+    output: str
+
+
+def is_complete(command: str) -> bool:
+    """False while a quote, a here-document or a continued line is open."""
+    check = subprocess.run(["bash", "-n"], input=command + "\n", capture_output=True, text=True)
+    return check.returncode == 0 and not check.stderr and not command.endswith("\\")
+
+
+def parse_transcript(first_line: int, body: str) -> list[Step]:
+    steps: list[Step] = []
+    complete = True
+    for number, line in enumerate(body.splitlines(), first_line):
+        if not complete:
+            steps[-1].command += "\n" + line.removeprefix("> ")
+            complete = is_complete(steps[-1].command)
+        elif line.startswith("$ "):
+            if steps and "$?" in line:
+                steps[-1].must_succeed = False
+            steps.append(Step(number, line[2:]))
+            complete = is_complete(steps[-1].command)
+        elif steps:
+            steps[-1].expected.append(line)
+            if line.strip() not in ("", "..."):
+                steps[-1].must_succeed = False
+        else:
+            raise PageError(number, 'a console block must begin with "$ "')
+    if not complete:
+        raise PageError(steps[-1].line, "the command is incomplete or has a syntax error")
+    return steps
+
+
+def parse_page(text: str) -> list[Step]:
+    steps: list[Step] = []
+    for block in BLOCK.finditer(text):
+        if NOT_RUN.search(text, 0, block.start()):
+            continue
+        line = text.count("\n", 0, block.start(3)) + 1
+        body = re.sub(f"^{block[1]}", "", block[3], flags=re.MULTILINE)
+        if block[2] == "console":
+            steps += parse_transcript(line, body)
+        elif block[2] in ("sh", "bash", "shell"):
+            steps.append(Step(line, body.rstrip(), is_script=True))
+    return steps
+
+
+def matches(step: Step, output: str) -> bool:
+    def essentials(lines: list[str]) -> list[str]:
+        kept = []
+        for line in lines:
+            is_exit_status = "$?" in step.command and re.fullmatch(r"\D*\d{1,3}", line)
+            if not is_exit_status and not line.startswith("HTTP/"):
+                line = NUMBER.sub("0", line)
+            if line.strip():
+                kept.append("".join(line.split()))
+        return kept
+
+    pattern = "".join(
+        r"(?:.*\n)*" if line == "..." else ".*".join(map(re.escape, line.split("..."))) + r"\n"
+        for line in essentials(step.expected))
+    actual = "".join(line + "\n" for line in essentials(output.splitlines()))
+    return re.fullmatch(pattern, actual) is not None
+
+
+def quoted(text: str) -> str:
+    return textwrap.indent(text.rstrip() or "(nothing)", "    ")
+
+
+def judge(step: Step, result: Result) -> str | None:
+    """Returns what is wrong with the result, or None."""
+    if step.must_succeed and result.status != 0:
+        return (f"exit status {result.status}\n{quoted(step.command)}\n"
+                f"  output:\n{quoted(result.output)}")
+    if not step.is_script and not matches(step, result.output):
+        expected = "\n".join(step.expected)
+        return (f"the output differs\n{quoted(step.command)}\n"
+                f"  expected:\n{quoted(expected)}\n  actual:\n{quoted(result.output)}")
+    return None
+
+
+def enter_private_network() -> None:
+    """Moves this process to a new network that has only loopback. Raises OSError."""
+    clone_newuser, clone_newnet = 0x10000000, 0x40000000
+    siocsifflags, iff_up = 0x8914, 0x1
+    libc = ctypes.CDLL(None, use_errno=True)
+    if libc.unshare(clone_newnet) != 0:
+        # Without root, a user namespace grants the permission.
+        user, group = os.geteuid(), os.getegid()
+        if libc.unshare(clone_newuser | clone_newnet) != 0:
+            raise OSError(ctypes.get_errno(), "unshare: " + os.strerror(ctypes.get_errno()))
+        Path("/proc/self/setgroups").write_text("deny")
+        Path("/proc/self/uid_map").write_text(f"0 {user} 1")
+        Path("/proc/self/gid_map").write_text(f"0 {group} 1")
+    with socket.socket() as handle:
+        fcntl.ioctl(handle, siocsifflags, struct.pack("16sH22x", b"lo", iff_up))
+
+
+def search_paths(build: Path, programs: Path | None) -> dict[str, str]:
+    def joined(*directories: Path) -> str:
+        return ":".join(map(str, ([programs] if programs else []) + list(directories)))
+
+    return {
+        "PATH": joined(build / "client/command", build / "server") + ":" + os.environ["PATH"],
+        "LD_LIBRARY_PATH": joined(build / "client"),
+        "PKG_CONFIG_PATH": str(build / "pkgconfig"),
+        "PYTHONPATH": str(ROOT / "client/python"),
+    }
+
+
+def is_ready(environment: dict[str, str]) -> bool:
+    """Whether the cluster is healthy and has reached the feature level of its servers."""
+    status = subprocess.run(["kv739", "status", "--json"], env=environment, capture_output=True)
+    if status.returncode != 0:
+        return False
+    report = json.loads(status.stdout)
+    return all(server["feature_level"] == report["feature_level"] for server in report["servers"])
+
+
+@contextlib.contextmanager
+def cluster(scratch: Path, environment: dict[str, str]) -> Iterator[None]:
+    log = scratch / "kv739d.log"
+    with log.open("wb") as output:
+        servers = subprocess.Popen(["kv739d", "-c", CLUSTER_FILE, "--data-root", scratch / "data"],
+                                   env=environment, stdout=output, stderr=output)
+    try:
+        deadline = time.monotonic() + TIMEOUT_S
+        while not is_ready(environment):
+            if servers.poll() is not None or time.monotonic() > deadline:
+                raise PageError(1, "the cluster did not start\n" + quoted(log.read_text()[-4000:]))
+            time.sleep(0.05)
+        yield
+    finally:
+        servers.terminate()
+        servers.wait()
+
+
+def shell_script(steps: list[Step], scratch: Path, report: int) -> str:
+    """Step N writes to the file N.out, and then its exit status to the descriptor `report`."""
+    lines = ["recipe_status=0"]
+    for index, step in enumerate(steps):
+        output = shlex.quote(str(scratch / f"{index}.out"))
+        run = f"eval {shlex.quote(step.command)} >{output} 2>&1 {report}>&-"
+        if step.is_script:
+            lines += ["recipe_status=0", "trap 'recipe_status=$?' ERR", run, "trap - ERR"]
+        else:
+            lines += ['(exit "$recipe_status")', run, "recipe_status=$?"]
+        lines.append(f'echo "$recipe_status" >&{report}')
+    return "\n".join(lines) + "\n"
+
+
+def run_steps(steps: list[Step], scratch: Path, environment: dict[str, str]) -> Iterator[Result]:
+    (scratch / "page").mkdir()
+    reader, writer = os.pipe()
+    (scratch / "page.sh").write_text(shell_script(steps, scratch, writer))
+    shell = subprocess.Popen(["bash", scratch / "page.sh"], cwd=scratch / "page", env=environment,
+                             stdin=subprocess.DEVNULL, pass_fds=[writer], start_new_session=True)
+    os.close(writer)
+    try:
+        with open(reader, "rb", buffering=0) as statuses:
+            for index, step in enumerate(steps):
+                in_time = select.select([statuses], [], [], TIMEOUT_S)[0]
+                status = statuses.readline() if in_time else b""
+                output = (scratch / f"{index}.out").read_text(errors="replace")
+                if not status:
+                    what = "the shell exited" if in_time else f"timed out after {TIMEOUT_S} s"
+                    raise PageError(
+                        step.line, f"{what}\n{quoted(step.command)}\n  output:\n{quoted(output)}")
+                yield Result(int(status), output)
+    finally:
+        os.killpg(shell.pid, signal.SIGKILL)  # including the page's background jobs
+        shell.wait()
+
+
+def run_page(steps: list[Step], paths: dict[str, str]) -> Iterator[tuple[Step, Result]]:
+    enter_private_network()
+    with tempfile.TemporaryDirectory(prefix="kv739-recipes-") as directory:
+        scratch = Path(directory)
+        # On a terminal, curl shows no progress meter beside a response.
+        (scratch / ".curlrc").write_text("no-progress-meter\n")
+        # Nothing else is inherited: the caller's KV739_ variables belong to another cluster.
+        environment = paths | {
+            "HOME": directory,
+            "LC_ALL": "C.UTF-8",
+            "PYTHONDONTWRITEBYTECODE": "1",
+            "KV739_CONFIG": str(CLUSTER_FILE),
+            "KV739_RUN_DIR": str(scratch / "run"),
+        }
+        with cluster(scratch, environment):
+            for index, result in enumerate(run_steps(steps, scratch, environment)):
+                yield steps[index], result
+
+
+def check_page(page: Path, paths: dict[str, str], print_output: bool) -> bool:
+    name = os.path.relpath(page)
+    started = time.monotonic()
+    passed = True
+    try:
+        steps = parse_page(page.read_text())
+        for step, result in run_page(steps, paths) if steps else ():
+            if print_output:
+                print(f"# {name}:{step.line}\n$ {step.command}\n{result.output}".rstrip())
+            elif problem := judge(step, result):
+                print(f"{name}:{step.line}: {problem}")
+                passed = False
+    except PageError as error:
+        print(f"{name}:{error.line}: {error}")
+        return False
+    if not print_output:
+        print(f"{'ok' if passed else 'FAILED'}: {name} "
+              f"(steps: {len(steps)}, {time.monotonic() - started:.1f} s)", flush=True)
+    return passed
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(description=__doc__,
+                                     formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("pages", nargs="*", type=Path, metavar="PAGE")
+    parser.add_argument("--build", type=Path, default=ROOT / "build/release", metavar="DIR",
+                        help="the build tree (default: build/release)")
+    parser.add_argument("--programs", type=Path, metavar="DIR",
+                        help="look here first for kv739, kv739d and lib739kv.so")
+    parser.add_argument("--print", action="store_true", help="print the output; do not compare")
+    options = parser.parse_args()
+
+    paths = search_paths(options.build.resolve(), options.programs and options.programs.resolve())
+    for program in ("kv739", "kv739d"):
+        if not shutil.which(program, path=paths["PATH"]):
+            parser.error(f"cannot find {program}: run ./run build, or use --programs")
+    try:
+        enter_private_network()
+    except OSError as error:
+        print(f"skipped: the documented ports need a network namespace, which this host does not "
+              f"allow ({error})")
+        return SKIPPED
+    signal.signal(signal.SIGTERM, lambda number, _: sys.exit(128 + number))  # stop the servers
+    pages = options.pages or [page for pattern in PAGES for page in sorted(ROOT.glob(pattern))]
+    return 0 if all([check_page(page, paths, options.print) for page in pages]) else 1
+
+
+if __name__ == "__main__":
+    sys.exit(main())

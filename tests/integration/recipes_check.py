@@ -1,0 +1,116 @@
+#!/usr/bin/python3
+"""Checks that recipes.py notices a wrong page. Arguments are passed on to recipes.py."""
+
+import re
+import subprocess
+import sys
+import tempfile
+import unittest
+from pathlib import Path
+
+import recipes
+
+# Every line that must be reported says WRONG.
+PAGE = """\
+```sh
+greeting=hello
+```
+
+```console
+$ kv739 put greeting "$greeting"
+...
+$ kv739 get greeting
+hello
+$ kv739 get greeting  # WRONG
+goodbye
+$ kv739 get missing 2>/dev/null
+$ echo $?
+1
+$ false; echo $?  # WRONG
+4
+$ kv739 get missing  # WRONG: the dots must not hide a failure
+...
+$ cat <<END
+one
+END
+one
+```
+
+1. In a list:
+
+   ```sh
+   false  # WRONG, although the block's last command succeeds
+   true
+   ```
+
+<!-- not run: it would fail -->
+```sh
+false
+```
+
+```sh
+exit 0  # WRONG: the rest of the page would not run
+```
+"""
+
+
+def run(page: str, *options: str) -> subprocess.CompletedProcess[str]:
+    with tempfile.NamedTemporaryFile("w", suffix=".md") as file:
+        file.write(page)
+        file.flush()
+        result = subprocess.run(
+            [sys.executable, recipes.__file__, *sys.argv[1:], *options, file.name],
+            stdout=subprocess.PIPE, text=True)
+    if result.returncode == recipes.SKIPPED:
+        raise unittest.SkipTest(result.stdout)
+    return result
+
+
+class RecipesCheck(unittest.TestCase):
+    def test_reports_exactly_the_wrong_lines(self) -> None:
+        result = run(PAGE)
+        self.assertEqual(result.returncode, 1)
+        wrong = [str(n) for n, line in enumerate(PAGE.splitlines(), 1) if "WRONG" in line]
+        self.assertEqual(re.findall(r"\.md:(\d+): ", result.stdout), wrong, result.stdout)
+        self.assertIn("expected:\n    goodbye\n  actual:\n    hello\n", result.stdout)
+
+    def test_prints_the_real_output(self) -> None:
+        result = run("```console\n$ echo new\nold\n```\n", "--print")
+        self.assertEqual(result.returncode, 0)
+        self.assertIn("$ echo new\nnew\n", result.stdout)
+
+    def test_what_may_differ(self) -> None:
+        for expected, actual, same in [
+            ("version 12,  0.5 s", "version 3456, 10 s\n\n", True),
+            ("cluster c9129a3a64540ef0", "cluster 0ba4a3d241872e4f", True),
+            ("a ... d", "a b c d", True),
+            ("a\n...\nd", "a\nb\nc\nd", True),
+            ("a\n...\nd", "a\nd", True),
+            ("a ... d", "a\nd", False),
+            ("a", "a\nb", False),
+            ("a\nb", "b\na", False),
+            ("a.c", "abc", False),
+            ("version 12", "version none", False),
+            ("HTTP/1.1 200 ...", "HTTP/1.1 412 Precondition Failed", False),
+            ("", "a warning", False),
+        ]:
+            with self.subTest(expected=expected, actual=actual):
+                step = recipes.Step(1, "command", expected=expected.splitlines())
+                self.assertEqual(recipes.matches(step, actual), same)
+
+    def test_rejects_malformed_transcripts(self) -> None:
+        for body in ("output without a command", "$ echo 'open"):
+            with self.subTest(body), self.assertRaises(recipes.PageError):
+                recipes.parse_page(f"```console\n{body}\n```\n")
+
+    def test_types(self) -> None:
+        result = subprocess.run(
+            [sys.executable, "-m", "mypy", "--strict", "--cache-dir=/dev/null", Path(__file__)],
+            capture_output=True, text=True)
+        if "No module named mypy" in result.stderr:
+            self.skipTest("the package mypy is not installed")
+        self.assertEqual(result.returncode, 0, result.stdout + result.stderr)
+
+
+if __name__ == "__main__":
+    unittest.main(argv=sys.argv[:1], verbosity=2)
