@@ -151,9 +151,9 @@ absl::StatusOr<Command> DecodeCommand(absl::string_view bytes) {
   uint8_t format = 0;
   uint8_t op = 0;
   if (!in.Byte(&format) || format < kFormat || format > kFormatWithCaller) {
-    return absl::InvalidArgumentError("command of an unknown format");
+    return absl::InvalidArgumentError("command has an unknown format");
   }
-  if (!in.Byte(&op)) return absl::InvalidArgumentError("command cut short");
+  if (!in.Byte(&op)) return absl::InvalidArgumentError("truncated command");
   Command command;
   command.op = static_cast<Op>(op);
   if (!DecodeFields(&in, &command) ||

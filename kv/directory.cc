@@ -119,21 +119,22 @@ absl::Status Applier::operator()(const AddNode& change) {
     if (known->state == NodeState::kLeft) {
       return absl::FailedPreconditionError(
           absl::StrCat(known->address.ToString(),
-                       " has left the cluster; it can come back with an empty "
-                       "data directory"));
+                       " has left the cluster; to rejoin, start it with an "
+                       "empty data directory"));
     }
     if (!(known->address == node.address)) {
       return absl::FailedPreconditionError(
-          absl::StrCat(NodeText(node.id), " is ", known->address.ToString(),
-                       " and cannot be ", node.address.ToString(), " too"));
+          absl::StrCat(NodeText(node.id), " already has the address ",
+                       known->address.ToString(), " and cannot also have ",
+                       node.address.ToString()));
     }
     known->metrics_port = node.metrics_port;
     known->http_port = node.http_port;
     return absl::OkStatus();
   }
   if (map_.nodes.size() >= kMaxNodes) {
-    return absl::FailedPreconditionError(
-        absl::StrCat("the cluster has ", kMaxNodes, " servers, the limit"));
+    return absl::FailedPreconditionError(absl::StrCat(
+        "the cluster has ", kMaxNodes, " servers, which is the limit"));
   }
   const NodeInfo* same = map_.FindNode(node.address);
   const raft::NodeId lost = same != nullptr && same->state != NodeState::kLeft
@@ -209,10 +210,10 @@ absl::Status Applier::SetTargetOf(GroupInfo* group, const NodeIds& target) {
   size_t withdrawn = 0;
   for (const GroupInfo& g : map_.groups) withdrawn += g.withdrawn.size();
   if (withdrawn <= kMaxWithdrawn) return absl::OkStatus();
-  return absl::FailedPreconditionError(absl::StrCat(
-      "more than ", kMaxWithdrawn,
-      " nodes were taken out of targets and are not let go by their groups "
-      "yet; wait until these have leaders"));
+  return absl::FailedPreconditionError(
+      absl::StrCat("more than ", kMaxWithdrawn,
+                   " withdrawn members have not been released by their groups "
+                   "yet; retry when those groups have leaders"));
 }
 
 absl::Status Applier::operator()(const RemoveNode& change) {
@@ -229,7 +230,7 @@ absl::Status Applier::operator()(const RemoveNode& change) {
           return other.group == it->group;
         })) {
       return absl::InvalidArgumentError(
-          absl::StrCat("group ", it->group.value(), " twice"));
+          absl::StrCat("group ", it->group.value(), " is listed twice"));
     }
   }
   for (GroupInfo& group : map_.groups) {
@@ -240,9 +241,9 @@ absl::Status Applier::operator()(const RemoveNode& change) {
                                    group.id) != change.drained.end();
     const bool named = drained || it != change.targets.end();
     if (named != group.Concerns(change.node)) {
-      return absl::AbortedError(absl::StrCat(
-          "the groups of ", name, " have changed: ", named ? "not in" : "in",
-          " group ", group.id.value(), " now"));
+      return absl::AbortedError(
+          absl::StrCat("the groups of ", name, " have changed: it is now ",
+                       named ? "not in" : "in", " group ", group.id.value()));
     }
     if (!named) continue;
     if (drained) {
@@ -288,21 +289,21 @@ absl::Status Applier::CheckTarget(const GroupTarget& change,
                                   const GroupInfo& group) {
   const std::string name = absl::StrCat("group ", group.id.value());
   if (change.expected != group.target) {
-    return absl::AbortedError(absl::StrCat(
-        "the members that ", name,
-        " is to have were changed by someone else meanwhile; look and try "
-        "again"));
+    return absl::AbortedError(
+        absl::StrCat("the target membership of ", name,
+                     " was changed concurrently; check the status and retry"));
   }
   const NodeIds& target = change.target;
   if (std::adjacent_find(target.begin(), target.end(),
                          std::greater_equal<>()) != target.end()) {
     return absl::InvalidArgumentError(absl::StrCat(
-        "members of ", name, ": not sorted, or one of them twice"));
+        "the member list of ", name, " is not sorted or has a duplicate"));
   }
   if (target.size() < kSmallestGroup) {
     return absl::FailedPreconditionError(
         absl::StrCat(name, " would be left with ", target.size(),
-                     " voters, fewer than ", kSmallestGroup));
+                     target.size() == 1 ? " voter" : " voters", ", fewer than ",
+                     kSmallestGroup));
   }
   if (target.size() > kLargestGroup) {
     return absl::FailedPreconditionError(
@@ -327,7 +328,8 @@ absl::Status Applier::CheckPlace(raft::NodeId id, const GroupInfo& group) {
                      node->state == NodeState::kLeaving && group.Concerns(id);
   if (node->state != NodeState::kActive && !stays) {
     return absl::FailedPreconditionError(absl::StrCat(
-        Name(id), " is leaving or has left; it cannot be in ", name));
+        Name(id), " is leaving or has left the cluster; it cannot join ",
+        name));
   }
   if (!places_) places_ = map_.Places();
   const auto it = places_->find(id);
@@ -339,12 +341,12 @@ absl::Status Applier::CheckPlace(raft::NodeId id, const GroupInfo& group) {
       [&](const GroupInfo& g) { return g.id != group.id && g.Concerns(id); });
   if (map_.groups_per_five == 1) {
     return absl::FailedPreconditionError(
-        absl::StrCat(Name(id), " has a place in group ", other->id.value(),
-                     "; it cannot be in ", name, " too"));
+        absl::StrCat(Name(id), " is already a member of group ",
+                     other->id.value(), "; it cannot also join ", name));
   }
   return absl::FailedPreconditionError(absl::StrCat(
-      Name(id), " has places in ", others, " groups, group ", other->id.value(),
-      " among them; it cannot be in ", name, " too"));
+      Name(id), " is already a member of ", others, " groups, including group ",
+      other->id.value(), "; it cannot also join ", name));
 }
 
 absl::Status Applier::operator()(const GroupSettled& change) {
@@ -358,7 +360,7 @@ absl::Status Applier::operator()(const GroupSettled& change) {
   if (members.empty() ||
       std::adjacent_find(members.begin(), members.end(),
                          std::greater_equal<>()) != members.end()) {
-    return absl::InvalidArgumentError("members: none, or not sorted");
+    return absl::InvalidArgumentError("the member list is empty or not sorted");
   }
   for (raft::NodeId id : members) {
     if (Node(id) == nullptr) {
@@ -378,11 +380,12 @@ absl::Status Applier::operator()(const RaiseLevel& change) {
   if (change.level <= map_.feature_level) return absl::OkStatus();
   if (change.level > kFeatureLevel) {
     return absl::InvalidArgumentError(absl::StrCat(
-        "feature level ", change.level, ": this server knows ", kFeatureLevel));
+        "feature level ", change.level,
+        " is not supported; this server supports up to ", kFeatureLevel));
   }
   if (change.epoch != 0 && change.epoch != map_.epoch) {
     return absl::AbortedError(absl::StrCat("the cluster map of epoch ",
-                                           change.epoch, " is not the newest"));
+                                           change.epoch, " is out of date"));
   }
   map_.feature_level = change.level;
   if (change.level >= kGenerationLevel && map_.generation == 0) {
@@ -393,14 +396,14 @@ absl::Status Applier::operator()(const RaiseLevel& change) {
 
 absl::Status Applier::CheckLevel(absl::string_view what) const {
   if (map_.feature_level >= 1) return absl::OkStatus();
-  return absl::FailedPreconditionError(absl::StrCat(
-      what,
-      " once all servers of the cluster run a version that knows how; see "
-      "\"feature level\" in docs/operating/upgrading.md"));
+  return absl::FailedPreconditionError(
+      absl::StrCat(what,
+                   " requires a higher feature level: upgrade all servers (see "
+                   "docs/operating/upgrading.md)"));
 }
 
 absl::Status Applier::CheckSlots(const StartMove& change) {
-  absl::Status known = CheckLevel("slots can move");
+  absl::Status known = CheckLevel("moving slots");
   if (!known.ok()) return known;
   const GroupInfo* to = Group(change.to);
   if (to == nullptr) {
@@ -411,18 +414,18 @@ absl::Status Applier::CheckSlots(const StartMove& change) {
     return absl::FailedPreconditionError(absl::StrCat(
         "group ", change.to.value(),
         to->state == GroupState::kForming
-            ? " does not have all of its voters yet, and gets no slots before"
-            : " is to be dissolved, and gets no more slots"));
+            ? " cannot receive slots until it has all of its voters"
+            : " is being removed and cannot receive slots"));
   }
   if (change.first != 0 && change.first != map_.moves_started + 1) {
     return absl::AbortedError(
-        "other slots began to move meanwhile; look and try again");
+        "another slot move started concurrently; check the status and retry");
   }
   const std::vector<Slot>& slots = change.slots;
   if (std::adjacent_find(slots.begin(), slots.end(), std::greater_equal<>()) !=
       slots.end()) {
     return absl::InvalidArgumentError(
-        "slots: not sorted, or one of them twice");
+        "the slot list is not sorted or has a duplicate");
   }
   if (!slots.empty() && slots.back() >= kSlotCount) {
     return absl::InvalidArgumentError(
@@ -434,9 +437,9 @@ absl::Status Applier::CheckSlots(const StartMove& change) {
     for (Slot slot : move.slots) {
       if (!std::binary_search(slots.begin(), slots.end(), slot)) continue;
       return absl::AbortedError(absl::StrCat(
-          "slot ", slot, " is on its way from group ", move.from.value(),
+          "slot ", slot, " is already moving from group ", move.from.value(),
           " to group ", move.to.value(), " (move ", move.id,
-          "); wait until that has ended, or cancel it"));
+          "); wait for that move to finish, or cancel it"));
     }
   }
   return absl::OkStatus();
@@ -457,9 +460,9 @@ absl::Status Applier::operator()(const StartMove& change) {
       continue;
     }
     if (map_.moves.size() >= kMaxMoves) {
-      return absl::FailedPreconditionError(
-          absl::StrCat("more than ", kMaxMoves,
-                       " moves would be open; move fewer slots at a time"));
+      return absl::FailedPreconditionError(absl::StrCat(
+          "more than ", kMaxMoves,
+          " moves would be in progress; move fewer slots at a time"));
     }
     filling[from] = map_.moves.size();
     map_.moves.push_back({++map_.moves_started, from, change.to, {slot}});
@@ -473,7 +476,7 @@ absl::Status Applier::operator()(const CancelMove& change) {
     return absl::NotFoundError(
         absl::StrCat("there is no move ", change.id,
                      change.id != 0 && change.id <= map_.moves_started
-                         ? " any more: it has ended"
+                         ? ": it has already ended"
                          : ""));
   }
   if (!move->cancelled && map_.balancing == Balancing::kOn) {
@@ -494,30 +497,29 @@ absl::Status Applier::operator()(const MoveEnded& change) {
 }
 
 absl::Status Applier::operator()(const FormGroup& change) {
-  absl::Status status = CheckLevel("groups can be formed");
+  absl::Status status = CheckLevel("adding groups");
   if (!status.ok()) return status;
   if (const GroupInfo* same = Group(change.id);
       same != nullptr && same->target == change.target) {
     return absl::OkStatus();  // asked for again
   }
   if (change.id != map_.NextGroup()) {
-    return absl::AbortedError(
-        absl::StrCat("the next new group is ", map_.NextGroup().value(),
-                     ", not ", change.id.value(),
-                     ": others were formed meanwhile; look and try "
-                     "again"));
+    return absl::AbortedError(absl::StrCat(
+        "the next new group is ", map_.NextGroup().value(), ", not ",
+        change.id.value(),
+        ": another group was added concurrently; check the status and retry"));
   }
   size_t count = map_.groups_per_five;
   if (change.instead) {
     const GroupInfo* given_up = Group(*change.instead);
     if (given_up == nullptr || given_up->state != GroupState::kForming) {
       return absl::AbortedError(absl::StrCat("group ", change.instead->value(),
-                                             " is not being formed any more"));
+                                             " is no longer being formed"));
     }
     if (HasSlots(*change.instead)) {
       return absl::FailedPreconditionError(
           absl::StrCat("group ", change.instead->value(),
-                       " has slots and cannot be given up"));
+                       " owns slots and cannot be abandoned"));
     }
     map_.groups.erase(map_.groups.begin() + (given_up - map_.groups.data()));
     places_.reset();
@@ -527,7 +529,7 @@ absl::Status Applier::operator()(const FormGroup& change) {
 }
 
 absl::Status Applier::operator()(const AddSiblings& /*change*/) {
-  absl::Status status = CheckLevel("groups can be formed");
+  absl::Status status = CheckLevel("adding groups");
   if (!status.ok() || map_.groups_per_five != 1) return status;
   map_.groups_per_five = kFullGroup;
   const std::vector<GroupInfo> groups = map_.groups;
@@ -535,7 +537,8 @@ absl::Status Applier::operator()(const AddSiblings& /*change*/) {
     if (group.state != GroupState::kServing || group.changing()) {
       return absl::FailedPreconditionError(
           absl::StrCat("group ", group.id.value(),
-                       " is changing, and gets no siblings now"));
+                       " is changing; cannot add groups on the same servers "
+                       "until the change is complete"));
     }
     status = Form({map_.NextGroup(), group.target.front(), group.target},
                   kFullGroup - 1);
@@ -555,7 +558,7 @@ absl::Status Applier::Form(const FormGroup& change, size_t count) {
       std::find(change.target.begin(), change.target.end(), change.seed);
   if (seed == change.target.end()) {
     return absl::InvalidArgumentError(
-        "the server that is to make the group is not among its servers");
+        "the server that creates the group must be one of its members");
   }
   size_t next = seed - change.target.begin();
   for (size_t i = 0; i < count; ++i) {
@@ -583,7 +586,7 @@ bool Applier::HasSlots(raft::GroupId group) const {
 }
 
 absl::Status Applier::Drain(raft::GroupId id) {
-  absl::Status status = CheckLevel("groups can be dissolved");
+  absl::Status status = CheckLevel("removing groups");
   if (!status.ok()) return status;
   GroupInfo* group = Group(id);
   if (group == nullptr) {
@@ -592,7 +595,8 @@ absl::Status Applier::Drain(raft::GroupId id) {
   if (group->state == GroupState::kDraining) return absl::OkStatus();
   if (id == kDirectoryGroup) {
     return absl::FailedPreconditionError(
-        "group 0 has the cluster map and stays; its servers can be replaced");
+        "group 0 stores the cluster metadata and cannot be removed; replace "
+        "its servers instead");
   }
   group->state = GroupState::kDraining;
   if (std::none_of(map_.groups.begin(), map_.groups.end(),
@@ -600,7 +604,7 @@ absl::Status Applier::Drain(raft::GroupId id) {
                      return other.state == GroupState::kServing;
                    })) {
     return absl::FailedPreconditionError(absl::StrCat(
-        "no other group could have the slots of group ", id.value()));
+        "no other group can take the slots of group ", id.value()));
   }
   return absl::OkStatus();
 }
@@ -616,9 +620,9 @@ absl::Status Applier::operator()(const DrainGroup& change) {
   for (raft::NodeId id : group->target) {
     const NodeInfo* node = map_.FindNode(id);
     if (node != nullptr && node->state == NodeState::kActive) continue;
-    return absl::FailedPreconditionError(
-        absl::StrCat("group ", change.group.value(), " cannot stay: ", Name(id),
-                     " leaves the cluster"));
+    return absl::FailedPreconditionError(absl::StrCat(
+        "cannot cancel the removal of group ", change.group.value(), ": ",
+        Name(id), " is leaving the cluster"));
   }
   // One that has never had all of its voters has them to get still. A group
   // that has slots has had them, and must never be given up for another.
@@ -634,11 +638,11 @@ absl::Status Applier::operator()(const CloseGroup& change) {
   const std::string name = absl::StrCat("group ", change.group.value());
   if (group->state != GroupState::kDraining) {
     return absl::FailedPreconditionError(
-        absl::StrCat(name, " is not to be dissolved"));
+        absl::StrCat(name, " is not being removed"));
   }
   if (HasSlots(change.group)) {
     return absl::FailedPreconditionError(
-        absl::StrCat(name, " has slots, or moves that are open"));
+        absl::StrCat(name, " still owns slots or has moves in progress"));
   }
   map_.next_group = map_.NextGroup().value();
   const GroupInfo gone = std::move(*group);
@@ -652,7 +656,7 @@ absl::Status Applier::operator()(const CloseGroup& change) {
 }
 
 absl::Status Applier::operator()(const SetBalancing& change) {
-  absl::Status status = CheckLevel("slots can be balanced");
+  absl::Status status = CheckLevel("balancing slots");
   if (!status.ok()) return status;
   if (change.if_held && map_.balancing != Balancing::kHeld) {
     return absl::OkStatus();
@@ -662,7 +666,7 @@ absl::Status Applier::operator()(const SetBalancing& change) {
 }
 
 absl::Status Applier::operator()(const SetToken& change) {
-  absl::Status status = CheckLevel("there can be tokens");
+  absl::Status status = CheckLevel("using access tokens");
   if (status.ok()) status = CheckToken(change.token);
   if (!status.ok()) return status;
   std::vector<AccessToken> tokens = map_.tokens;
@@ -670,8 +674,8 @@ absl::Status Applier::operator()(const SetToken& change) {
     return token.name == change.token.name;
   });
   if (tokens.size() >= kMaxTokens) {
-    return absl::FailedPreconditionError(
-        absl::StrCat("there are ", kMaxTokens, " tokens already"));
+    return absl::FailedPreconditionError(absl::StrCat(
+        "the cluster already has ", kMaxTokens, " tokens, which is the limit"));
   }
   const auto place =
       std::lower_bound(tokens.begin(), tokens.end(), change.token,
@@ -680,7 +684,7 @@ absl::Status Applier::operator()(const SetToken& change) {
                        });
   if (place != tokens.end() && place->hash == change.token.hash) {
     return absl::FailedPreconditionError(
-        absl::StrCat(place->name, " has that token"));
+        absl::StrCat(place->name, " already uses that token"));
   }
   tokens.insert(place, change.token);
   map_.tokens = std::move(tokens);
@@ -735,7 +739,8 @@ absl::StatusOr<ClusterMap> ApplyDirectoryChange(const ClusterMap* before,
   if (before == nullptr) {
     const Bootstrap* first = std::get_if<Bootstrap>(&change);
     if (first == nullptr) {
-      return absl::UnavailableError("there is no directory yet");
+      return absl::UnavailableError(
+          "the cluster metadata is not initialized yet");
     }
     absl::Status status = CheckClusterMap(first->map);
     if (!status.ok()) return status;

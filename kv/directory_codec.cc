@@ -649,10 +649,11 @@ absl::Status CheckNodes(const ClusterMap& map,
   for (const NodeInfo& node : map.nodes) {
     const absl::Status status = CheckNode(node);
     if (!status.ok()) return status;
-    if (!known->insert(node.id).second) return Malformed("map: an id twice");
+    if (!known->insert(node.id).second)
+      return Malformed("map: duplicate node id");
     if (node.state != NodeState::kLeft &&
         !addresses.insert(node.address.ToString()).second) {
-      return Malformed("map: an address twice");
+      return Malformed("map: duplicate address");
     }
   }
   return absl::OkStatus();
@@ -662,14 +663,14 @@ absl::Status CheckGroup(const GroupInfo& group,
                         const absl::flat_hash_set<raft::NodeId>& known) {
   for (const auto* list : {&group.members, &group.target, &group.withdrawn}) {
     if ((list->empty() && list != &group.withdrawn) || !StrictlyRising(*list)) {
-      return Malformed("map: an empty or unsorted list");
+      return Malformed("map: empty or unsorted list");
     }
     for (raft::NodeId node : *list) {
-      if (!known.contains(node)) return Malformed("map: an unknown node");
+      if (!known.contains(node)) return Malformed("map: unknown node");
     }
   }
   if (group.automatic && group.members == group.target) {
-    return Malformed("map: an automatic change to the same");
+    return Malformed("map: automatic membership change that changes nothing");
   }
   const auto in = [](const std::vector<raft::NodeId>& list, raft::NodeId id) {
     return std::binary_search(list.begin(), list.end(), id);
@@ -679,16 +680,17 @@ absl::Status CheckGroup(const GroupInfo& group,
                   [&](raft::NodeId id) {
                     return in(group.members, id) || in(group.target, id);
                   })) {
-    return Malformed("map: withdrawn nodes");
+    return Malformed("map: invalid list of withdrawn nodes");
   }
   return absl::OkStatus();
 }
 
 absl::Status CheckLevel(uint32_t level) {
   if (level <= kFeatureLevel) return absl::OkStatus();
-  return absl::FailedPreconditionError(absl::StrCat(
-      "the cluster has feature level ", level, ", and this program knows ",
-      kFeatureLevel, " at most; a newer version is needed"));
+  return absl::FailedPreconditionError(
+      absl::StrCat("the cluster has feature level ", level,
+                   ", but this program supports only up to ", kFeatureLevel,
+                   "; a newer version is needed"));
 }
 
 // What maps of the first release cannot say.
@@ -710,28 +712,28 @@ absl::Status CheckMoves(const ClusterMap& map,
     return Malformed("map: moves or states without their feature level");
   }
   if (map.next_group > uint64_t{kMaxGroupId} + 1) {
-    return Malformed("map: the id of the next group");
+    return Malformed("map: invalid next group id");
   }
   if (map.moves.size() > kMaxMoves) return Malformed("map: too many moves");
   std::vector<bool> moving(kSlotCount);
   uint64_t before = 0;
   for (const SlotMove& move : map.moves) {
     if (move.id <= before || move.id > map.moves_started) {
-      return Malformed("map: ids of moves");
+      return Malformed("map: invalid move ids");
     }
     before = move.id;
     if (!groups.contains(move.from) || !groups.contains(move.to) ||
         move.from == move.to) {
-      return Malformed("map: groups of a move");
+      return Malformed("map: invalid groups in a move");
     }
     if (move.slots.empty() || move.slots.size() > kMaxSlotsOfMove ||
         std::adjacent_find(move.slots.begin(), move.slots.end(),
                            std::greater_equal<>()) != move.slots.end()) {
-      return Malformed("map: slots of a move");
+      return Malformed("map: invalid slots in a move");
     }
     for (Slot slot : move.slots) {
       if (slot >= kSlotCount || map.slots[slot] != move.from || moving[slot]) {
-        return Malformed("map: slots of a move");
+        return Malformed("map: invalid slots in a move");
       }
       moving[slot] = true;
     }
@@ -742,36 +744,39 @@ absl::Status CheckMoves(const ClusterMap& map,
 }  // namespace
 
 absl::Status CheckNode(const NodeInfo& node) {
-  if (!node.id) return absl::InvalidArgumentError("a node with the id 0");
+  if (!node.id) return absl::InvalidArgumentError("node id 0 is not valid");
   const absl::StatusOr<Address> address =
       Address::Parse(node.address.ToString());
   if (!address.ok()) return address.status();
   if (!(*address == node.address)) {
-    return absl::InvalidArgumentError("an address in another spelling");
+    return absl::InvalidArgumentError("an address is not in canonical form");
   }
   return absl::OkStatus();
 }
 
 absl::Status CheckToken(const AccessToken& token) {
   if (token.name.empty() || token.name.size() > kMaxTokenNameBytes) {
-    return absl::InvalidArgumentError(
-        absl::StrCat("a token's name has 1 to ", kMaxTokenNameBytes, " bytes"));
+    return absl::InvalidArgumentError(absl::StrCat(
+        "a token name must have 1 to ", kMaxTokenNameBytes, " bytes"));
   }
   if (token.hash.size() != kTokenHashBytes) {
-    return absl::InvalidArgumentError("no hash of a token");
+    return absl::InvalidArgumentError("invalid token hash");
   }
   if (token.grants.empty() || token.grants.size() > kMaxTokenGrants) {
     return absl::InvalidArgumentError(
-        absl::StrCat("a token has 1 to ", kMaxTokenGrants, " roles"));
+        absl::StrCat("a token must have 1 to ", kMaxTokenGrants, " roles"));
   }
   for (const Grant& grant : token.grants) {
     if (grant.role >= Role::kNode) {
       return absl::InvalidArgumentError(
-          "servers have certificates, not tokens");
+          "a token cannot have the node role; servers authenticate with "
+          "certificates");
     }
     if (grant.prefix.size() > kMaxKeyBytes ||
         (grant.role > Role::kWriter && !grant.prefix.empty())) {
-      return absl::InvalidArgumentError("a prefix that is none");
+      return absl::InvalidArgumentError(
+          "invalid key prefix: it is too long, or the role does not take a "
+          "prefix");
     }
   }
   return absl::OkStatus();
@@ -781,14 +786,14 @@ absl::Status CheckClusterMap(const ClusterMap& map) {
   absl::Status status = CheckLevel(map.feature_level);
   if (!status.ok()) return status;
   if (map.cluster_id == 0 || map.epoch == 0) {
-    return Malformed("map: no cluster or no epoch");
+    return Malformed("map: missing cluster id or epoch");
   }
   if (map.generation != 0 && map.feature_level < kGenerationLevel) {
     return Malformed("map: a generation without its feature level");
   }
   if (map.nodes.size() > kMaxNodes) return Malformed("map: too many nodes");
   if (map.groups_per_five < 1 || map.groups_per_five > kMaxGroupsPerFive) {
-    return Malformed("map: groups per five");
+    return Malformed("map: invalid groups_per_five");
   }
   absl::flat_hash_set<raft::NodeId> known;
   status = CheckNodes(map, &known);
@@ -798,7 +803,7 @@ absl::Status CheckClusterMap(const ClusterMap& map) {
   for (const GroupInfo& group : map.groups) {
     if (group.id.value() > kMaxGroupId ||
         (before != nullptr && before->id >= group.id)) {
-      return Malformed("map: ids of groups");
+      return Malformed("map: invalid group ids");
     }
     before = &group;
     groups.insert(group.id);
@@ -809,13 +814,14 @@ absl::Status CheckClusterMap(const ClusterMap& map) {
   for (size_t slot = 0; slot < kSlotCount; ++slot) {
     const raft::GroupId owner = map.slots[slot];
     if (slot > 0 && owner == map.slots[slot - 1]) continue;
-    if (!groups.contains(owner)) return Malformed("map: a slot of no group");
+    if (!groups.contains(owner))
+      return Malformed("map: a slot belongs to an unknown group");
   }
   for (size_t i = 0; i < map.tokens.size(); ++i) {
     status = CheckToken(map.tokens[i]);
     if (!status.ok()) return status;
     if (i > 0 && map.tokens[i - 1].hash >= map.tokens[i].hash) {
-      return Malformed("map: tokens");
+      return Malformed("map: invalid tokens");
     }
   }
   return CheckMoves(map, groups);
@@ -848,7 +854,7 @@ std::string EncodeClusterMap(const ClusterMap& map) {
 }
 
 absl::StatusOr<ClusterMap> DecodeClusterMap(absl::string_view bytes) {
-  if (bytes.size() < kChecksumBytes) return Malformed("map: cut short");
+  if (bytes.size() < kChecksumBytes) return Malformed("map: truncated");
   const absl::string_view body = bytes.substr(0, bytes.size() - kChecksumBytes);
   uint64_t checksum = 0;
   if (!Reader(bytes.substr(body.size())).Fixed64(&checksum) ||
@@ -858,7 +864,7 @@ absl::StatusOr<ClusterMap> DecodeClusterMap(absl::string_view bytes) {
   Reader in(body);
   uint8_t format = 0;
   if (!in.Byte(&format) || format < kMapFormat) {
-    return absl::InvalidArgumentError("map of an unknown format");
+    return absl::InvalidArgumentError("cluster map has an unknown format");
   }
   ClusterMap map;
   if (format >= kMovesMapFormat) {
@@ -868,7 +874,7 @@ absl::StatusOr<ClusterMap> DecodeClusterMap(absl::string_view bytes) {
     if (!known.ok()) return known;
   }
   if (format > kGenerationMapFormat) {
-    return absl::InvalidArgumentError("map of an unknown format");
+    return absl::InvalidArgumentError("cluster map has an unknown format");
   }
   if (!ReadMap(&in, format, &map)) return Malformed("map");
   absl::Status status = CheckClusterMap(map);
@@ -888,11 +894,11 @@ absl::StatusOr<DirectoryChange> DecodeDirectoryChange(absl::string_view bytes) {
   uint8_t format = 0;
   if (!in.Byte(&format) || format != kChangeFormat) {
     return absl::InvalidArgumentError(
-        "change of the directory of an unknown format");
+        "cluster metadata change has an unknown format");
   }
   DirectoryChange change;
   if (!ReadChange(&in, &change) || !in.done()) {
-    return Malformed("change of the directory");
+    return Malformed("cluster metadata change");
   }
   return change;
 }

@@ -71,7 +71,7 @@ absl::Status PendingWrites::Read(const Engine& engine, Item* item) {
   if (!found.ok()) return found.status();
   if (*found && !item->Decode()) {
     return absl::DataLossError(
-        absl::StrCat("group ", group_.value(), ": damaged value"));
+        absl::StrCat("group ", group_.value(), ": corrupt value"));
   }
   item->known_ = true;
   return absl::OkStatus();

@@ -67,7 +67,7 @@ class Pager {
  private:
   absl::Status Damaged(absl::string_view what) const {
     return absl::DataLossError(absl::StrCat("group ", group_.value(),
-                                            ": damaged or malformed ", what));
+                                            ": corrupt or malformed ", what));
   }
   void EndAt(uint32_t slot, absl::string_view from) {
     page_->more = slot < kSlotCount;
@@ -148,7 +148,7 @@ absl::Status ScanGroup(const View& view, GroupId group,
   Meta meta;
   if (!DecodeMeta(record, &meta)) {
     return absl::DataLossError(absl::StrCat(
-        "group ", group.value(), ": damaged or malformed meta record"));
+        "group ", group.value(), ": corrupt or malformed meta record"));
   }
   const uint32_t end = std::min(request.end_slot, kSlotCount);
   std::optional<uint32_t> end_of_served;

@@ -192,7 +192,7 @@ absl::Status SessionTable::RestoreRecord(absl::string_view key,
         absl::StrCat("group ", group_.value(), ": ", what));
   };
   SessionRecordKey name;
-  if (!ParseSessionKey(key, &name)) return bad("unknown key of a session");
+  if (!ParseSessionKey(key, &name)) return bad("unknown session key");
   std::vector<Answer> answers;
   if (name.kind == SessionRecordKey::Kind::kSession) {
     Session session;
@@ -214,12 +214,12 @@ absl::Status SessionTable::RestoreRecord(absl::string_view key,
     return absl::OkStatus();
   }
   if (sessions_.empty() || sessions_.back().id != name.session) {
-    return bad("answers of no session");
+    return bad("stored responses without a session");
   }
   if (name.kind == SessionRecordKey::Kind::kOldValue) return absl::OkStatus();
   Session& session = sessions_.back();
   if (!DecodeBlockRecord(value, &answers)) {
-    return bad("malformed block of answers");
+    return bad("malformed block of stored responses");
   }
   uint64_t bytes = answers.size() * kAnswerCost;
   for (const Answer& answer : answers) bytes += answer.old_size;
@@ -240,9 +240,9 @@ absl::Status SessionTable::CheckRestored() const {
     Sequence last = session.floor - 1;
     for (const Answer& answer : session.answers) {
       if (answer.sequence <= last) {
-        return absl::DataLossError(
-            absl::StrCat("group ", group_.value(), ": answers of session ",
-                         session.id, " are not in order"));
+        return absl::DataLossError(absl::StrCat(
+            "group ", group_.value(), ": stored responses of session ",
+            session.id, " are out of order"));
       }
       last = answer.sequence;
     }

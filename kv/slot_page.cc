@@ -36,9 +36,9 @@ class SlotPageReader {
     const SlotExport* const move =
         *table == nullptr ? nullptr : (*table)->FindExport(request_.move);
     if (move == nullptr) {
-      return absl::NotFoundError(
-          absl::StrCat("no slots of group ", group_.value(),
-                       " go away by move ", request_.move));
+      return absl::NotFoundError(absl::StrCat("group ", group_.value(),
+                                              " is not the source of move ",
+                                              request_.move));
     }
     function_ = (*table)->function;
     page_->applied = meta.applied.index;
@@ -53,7 +53,7 @@ class SlotPageReader {
  private:
   absl::Status Damaged(absl::string_view what) const {
     return absl::DataLossError(absl::StrCat("group ", group_.value(),
-                                            ": damaged or malformed ", what));
+                                            ": corrupt or malformed ", what));
   }
 
   // `slots` is sorted and not empty.
@@ -175,7 +175,7 @@ class SlotPageReader {
   }
 
   static absl::Status NoCursor() {
-    return absl::InvalidArgumentError("malformed cursor of a move");
+    return absl::InvalidArgumentError("malformed move cursor");
   }
 
   static constexpr size_t kBeforeSlot = 8 + 1;  // group, space

@@ -25,7 +25,7 @@ absl::StatusOr<SlotCount> SlotTally::Follow(std::unique_ptr<View> view) {
       *table == nullptr ? nullptr : (*table)->FindExport(move_);
   if (move == nullptr) {
     return absl::NotFoundError(absl::StrCat(
-        "no slots of group ", group_.value(), " go away by move ", move_));
+        "group ", group_.value(), " is not the source of move ", move_));
   }
   function_ = (*table)->function;
   // A state that was put in the place of the old one goes on from it too: it
@@ -115,7 +115,7 @@ absl::Status SlotTally::Count(const View& view, absl::string_view key,
 
 absl::Status SlotTally::Damaged(absl::string_view what) const {
   return absl::DataLossError(
-      absl::StrCat("group ", group_.value(), ": damaged or malformed ", what));
+      absl::StrCat("group ", group_.value(), ": corrupt or malformed ", what));
 }
 
 }  // namespace kv739::kv

@@ -400,17 +400,18 @@ struct SlotChanger {
       Serve(move.slots, false);
       return absl::OkStatus();
     }
-    return Refused("no slots go away by move ", change.move);
+    return Refused("this group is not the source of move ", change.move);
   }
 
   absl::Status operator()(const EndExport& change) const {
     const SlotExport* const move = table->FindExport(change.move);
     if (move == nullptr) {
       if (HasEnded(change.move)) return absl::OkStatus();
-      return Refused("no slots go away by move ", change.move);
+      return Refused("this group is not the source of move ", change.move);
     }
     if (change.taken && !move->fenced) {
-      return Refused("the slots of move ", change.move, " are served here");
+      return Refused("the slots of move ", change.move,
+                     " are still served by this group");
     }
     Serve(move->slots, !change.taken);
     End(change.move, move->slots);
@@ -453,7 +454,7 @@ struct SlotChanger {
       move.sum = sum;
       return absl::OkStatus();
     }
-    return Refused("no slots come by move ", page.move);
+    return Refused("this group is not the destination of move ", page.move);
   }
 
   absl::Status operator()(const Abandon& change) const {
@@ -475,12 +476,12 @@ struct SlotChanger {
     if (slots.empty()) return Refused("move ", id, " has no slots");
     for (Slot slot : slots) {
       if (table->ended[slot] >= id) {
-        return Refused("slot ", slot, " is beyond move ", id, ": move ",
-                       table->ended[slot], " has ended for it");
+        return Refused("slot ", slot, " cannot be part of move ", id, ": move ",
+                       table->ended[slot], " has already ended for that slot");
       }
       if (table->served[slot] != served) {
         return Refused("slot ", slot, " is ", served ? "not " : "",
-                       "served here");
+                       "served by this group");
       }
     }
     for (const SlotExport& move : table->exports) {
@@ -498,7 +499,7 @@ struct SlotChanger {
                                  const std::vector<Slot>& slots) {
     for (Slot slot : slots) {
       if (std::binary_search(moving.begin(), moving.end(), slot)) {
-        return Refused("slot ", slot, " is in move ", id);
+        return Refused("slot ", slot, " is already part of move ", id);
       }
     }
     return absl::OkStatus();
@@ -511,17 +512,17 @@ struct SlotChanger {
     }
     if (page.source < move.source && !KV739_PLANTED(H1_older_page_taken)) {
       return Refused("page ", page.number, " of move ", move.move,
-                     " shows the state at ", page.source.value(),
-                     ", the one before it that at ", move.source.value());
+                     " was read at index ", page.source.value(),
+                     ", but the previous page at index ", move.source.value());
     }
     if (move.changes ? !page.changes && !page.take_over : page.take_over) {
       return Refused("page ", page.number, " of move ", move.move,
-                     " comes before all keys are there, or after that");
+                     " is out of sequence with the end of the initial copy");
     }
     if (page.cursor.size() > sizeof(Slot) + kMaxKeyBytes ||
         page.last_version > kMaxForeignVersion) {
       return Refused("page ", page.number, " of move ", move.move,
-                     " is beyond all bounds");
+                     " exceeds the limits");
     }
     for (const SlotRecord& record : page.records) {
       const Slot slot = SlotOf(table->function, record.key);
@@ -533,7 +534,7 @@ struct SlotChanger {
           record.value.size() > kMaxValueBytes ||
           record.version > kMaxForeignVersion) {
         return Refused("page ", page.number, " of move ", move.move,
-                       " has a key or a value beyond all bounds");
+                       " has a key or value that exceeds the size limits");
       }
     }
     return absl::OkStatus();
@@ -543,11 +544,11 @@ struct SlotChanger {
     if (sum == page.sum || KV739_PLANTED(H1_copy_not_compared)) {
       return absl::OkStatus();
     }
-    return absl::DataLossError(
-        absl::StrCat("move ", page.move, " has brought ", sum.keys,
-                     " keys, and the group that has them counts ",
-                     page.sum.keys, sum.keys == page.sum.keys ? ", others" : "",
-                     "; it is given up, and the slots stay there"));
+    return absl::DataLossError(absl::StrCat(
+        "move ", page.move, " copied ", sum.keys,
+        " keys, but the source group has ", page.sum.keys,
+        sum.keys == page.sum.keys ? " with a different checksum" : "",
+        "; the move is aborted and the slots stay in the source group"));
   }
 
   void Serve(const std::vector<Slot>& slots, bool served) const {
@@ -622,7 +623,7 @@ absl::StatusOr<SlotTable> DecodeSlotTable(absl::string_view bytes) {
       return table;
     }
   }
-  return absl::DataLossError("damaged or malformed table of slots");
+  return absl::DataLossError("corrupt or malformed slot table");
 }
 
 std::string EncodeSlotChange(const SlotChange& change) {
@@ -636,11 +637,11 @@ absl::StatusOr<SlotChange> DecodeSlotChange(absl::string_view bytes) {
   Reader in(bytes);
   uint8_t format = 0;
   if (!in.Byte(&format) || format != kSlotChangeFormat) {
-    return absl::InvalidArgumentError("change of slots of an unknown format");
+    return absl::InvalidArgumentError("slot change has an unknown format");
   }
   SlotChange change;
   if (!ReadSlotChange(&in, &change) || !in.done()) {
-    return absl::InvalidArgumentError("malformed change of slots");
+    return absl::InvalidArgumentError("malformed slot change");
   }
   return change;
 }
@@ -654,7 +655,7 @@ absl::StatusOr<SlotTable> ApplySlotChange(const SlotTable* table,
   } else if (const auto* const adopted = std::get_if<AdoptSlots>(&change)) {
     after = NewSlotTable(*adopted);
   } else {
-    return Refused("the group has no table of its slots");
+    return Refused("the group has no slot table");
   }
   absl::Status status = std::visit(SlotChanger{&after, sum}, change);
   if (!status.ok()) return status;

@@ -15,7 +15,7 @@ constexpr size_t kChecksumBytes = 8;
 constexpr int kCompressionLevel = 1;  // the network is faster than level 3
 
 absl::Status NoChunk(absl::string_view what) {
-  return absl::DataLossError(absl::StrCat("damaged snapshot chunk: ", what));
+  return absl::DataLossError(absl::StrCat("corrupt snapshot chunk: ", what));
 }
 
 }  // namespace
@@ -102,7 +102,7 @@ absl::StatusOr<ChunkHeader> ChunkDecoder::DecodeHeader(
   if (!in.Byte(&format)) return NoChunk("empty");
   if (format != kChunkFormat) {
     return absl::InvalidArgumentError(
-        absl::StrCat("snapshot chunk of the unknown version ", format));
+        absl::StrCat("snapshot chunk has the unknown version ", format));
   }
   if (!in.Byte(&flags) || flags > kLastFlag ||
       !in.Fixed64(&header.snapshot_id) || !in.Varint(&term) ||
@@ -134,7 +134,7 @@ absl::StatusOr<absl::string_view> ChunkDecoder::DecodeRecords() {
       ZSTD_decompressDCtx(context_, records_.data(), records_.size(),
                           compressed_.data(), compressed_.size());
   if (ZSTD_isError(size) || size != raw_bytes_) {
-    return NoChunk("records do not decompress");
+    return NoChunk("cannot decompress the records");
   }
   return absl::string_view(records_);
 }

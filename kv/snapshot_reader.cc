@@ -104,7 +104,7 @@ absl::StatusOr<bool> SnapshotReader::Next(std::string* chunk) {
         key.remove_prefix(begin_.size());
         if (key.size() > kMaxSnapshotKeyBytes ||
             value.size() > kMaxSnapshotRecordBytes) {
-          bad = absl::DataLossError("a record too large for a snapshot");
+          bad = absl::DataLossError("a record is too large for a snapshot");
           return false;
         }
         const size_t bytes = VarintBytes(key.size()) + key.size() +
@@ -138,7 +138,8 @@ absl::StatusOr<bool> SnapshotReader::Next(std::string* chunk) {
 absl::Status SnapshotReader::Seek(uint64_t chunk, absl::string_view last_key) {
   if ((chunk == 0) != last_key.empty()) {
     return absl::InvalidArgumentError(
-        "the first chunk, and no other, follows no key");
+        "the previous key must be empty for the first chunk, and only for that "
+        "chunk");
   }
   SnapshotTotals totals;
   bool done = false;
@@ -172,7 +173,7 @@ absl::Status SnapshotReader::SeekByReading(absl::string_view last_key,
       });
   if (status.ok() && !there) {
     status = absl::InvalidArgumentError(
-        "the snapshot has no such key: it is another one; start anew");
+        "the resume key is not in this snapshot; restart the transfer");
   }
   return status;
 }

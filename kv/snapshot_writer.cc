@@ -87,7 +87,8 @@ absl::StatusOr<std::unique_ptr<SnapshotWriter>> SnapshotWriter::Create(
 absl::Status SnapshotWriter::Add(absl::string_view chunk) {
   if (!error_.ok()) return error_;
   if (ingestion_ == nullptr) {
-    return absl::FailedPreconditionError("this snapshot was ended");
+    return absl::FailedPreconditionError(
+        "this snapshot transfer has already ended");
   }
   absl::StatusOr<ChunkHeader> header = decoder_.DecodeHeader(chunk);
   if (!header.ok()) return header.status();
@@ -137,12 +138,12 @@ absl::Status SnapshotWriter::CheckPlace(const ChunkHeader& header,
   if (complete_) {
     return absl::OutOfRangeError(
         absl::StrCat("got chunk ", header.number, ", expected none: all ",
-                     checksums_.size(), " were taken"));
+                     checksums_.size(), " were already received"));
   }
   if (header.number != next_chunk() || header.after != last_key_) {
     return absl::OutOfRangeError(
         absl::StrCat("got chunk ", header.number, ", expected chunk ",
-                     next_chunk(), " that follows the last key taken"));
+                     next_chunk(), " that follows the last key received"));
   }
   return absl::OkStatus();
 }
@@ -165,7 +166,7 @@ absl::Status SnapshotWriter::CheckRecords(const ChunkHeader& header,
         value.size() > kMaxSnapshotRecordBytes) {
       return NotOfAGroup("malformed record");
     }
-    if (key <= last) return NotOfAGroup("keys do not rise");
+    if (key <= last) return NotOfAGroup("keys are not in ascending order");
     full.assign(begin_).append(key.data(), key.size());
     if (!IsRecord(group_, full, value, function, sessions))
       return NotOfAGroup("unknown record");
@@ -180,7 +181,7 @@ absl::Status SnapshotWriter::CheckRecords(const ChunkHeader& header,
           meta.applied.index.value() >= raft::kNumberLimit ||
           meta.last_version > kMaxForeignVersion ||
           meta.sessions_opened > kMaxSessionsOpened) {
-        return NotOfAGroup("counters beyond all bounds");
+        return NotOfAGroup("counters are out of range");
       }
       sessions->Begin(meta);
     } else if (totals->records == 1 && full != ConfigurationKey(group_)) {
@@ -209,10 +210,10 @@ absl::Status SnapshotWriter::CheckSum(const StateSum& sum) const {
       KV739_PLANTED(S5_short_snapshot_taken)) {
     return absl::OkStatus();
   }
-  return NotOfAGroup(
-      absl::StrCat("all of them have ", sum.keys(), " keys with the sum ",
-                   absl::Hex(sum.witness().hash), ", but the state has ",
-                   expected_->keys, " with ", absl::Hex(expected_->hash)));
+  return NotOfAGroup(absl::StrCat(
+      "the chunks contain ", sum.keys(), " keys with checksum ",
+      absl::Hex(sum.witness().hash), ", but the source state has ",
+      expected_->keys, " with checksum ", absl::Hex(expected_->hash)));
 }
 
 // What cannot be read is no reason to keep it: a damaged replica is rebuilt
@@ -236,7 +237,8 @@ absl::Status SnapshotWriter::CheckNotBehind() const {
 absl::Status SnapshotWriter::Commit(bool may_go_back) {
   if (!error_.ok()) return error_;
   if (ingestion_ == nullptr) {
-    return absl::FailedPreconditionError("this snapshot was ended");
+    return absl::FailedPreconditionError(
+        "this snapshot transfer has already ended");
   }
   if (!complete_) {
     return absl::FailedPreconditionError(absl::StrCat(

@@ -44,7 +44,7 @@ static_assert(kMaxBytesOfSession + kMaxValueBytes + kAnswerCost <
 
 absl::Status Damaged(GroupId group, absl::string_view what) {
   return absl::DataLossError(
-      absl::StrCat("group ", group.value(), ": damaged or malformed ", what));
+      absl::StrCat("group ", group.value(), ": corrupt or malformed ", what));
 }
 
 absl::StatusOr<Meta> ReadMeta(GroupId group, absl::StatusOr<bool> found,
@@ -127,7 +127,7 @@ class StateMachineImpl : public StateMachine {
     if (!meta.ok()) return meta.status();
     found = view->Get(ConfigurationKey(group_), &record);
     if (!found.ok()) return found.status();
-    if (!*found) return Damaged(group_, "configuration: none");
+    if (!*found) return Damaged(group_, "configuration: missing");
     absl::StatusOr<raft::Configuration> configuration =
         raft::DecodeConfiguration(record);
     if (!configuration.ok()) return Damaged(group_, "configuration");
@@ -635,7 +635,7 @@ class StateMachineImpl : public StateMachine {
                                               absl::string_view bytes) const {
     if (group_ != kDirectoryGroup) {
       return absl::InvalidArgumentError(absl::StrCat(
-          "group ", group_.value(), " does not carry the directory"));
+          "group ", group_.value(), " does not store the cluster metadata"));
     }
     absl::StatusOr<DirectoryChange> change = DecodeDirectoryChange(bytes);
     if (!change.ok()) return change.status();

@@ -25,7 +25,7 @@ absl::Status CheckList(const std::vector<NodeId>& list,
   if (std::adjacent_find(list.begin(), list.end(), std::greater_equal<>()) !=
       list.end()) {
     return absl::InvalidArgumentError(
-        absl::StrCat(name, ": not sorted or with repetition"));
+        absl::StrCat(name, ": not sorted or has a duplicate"));
   }
   return absl::OkStatus();
 }
@@ -81,7 +81,7 @@ std::vector<NodeId> Configuration::Members() const {
 }
 
 absl::Status Configuration::Validate() const {
-  if (voters.empty()) return absl::InvalidArgumentError("no voter");
+  if (voters.empty()) return absl::InvalidArgumentError("no voters");
   if (absl::Status s = CheckList(voters, "voters"); !s.ok()) return s;
   if (absl::Status s = CheckList(outgoing, "outgoing"); !s.ok()) return s;
   if (absl::Status s = CheckList(learners, "learners"); !s.ok()) return s;
@@ -113,7 +113,7 @@ absl::StatusOr<Configuration> DecodeConfiguration(absl::string_view bytes) {
   if (!GetList(&bytes, &configuration.voters) ||
       !GetList(&bytes, &configuration.outgoing) ||
       !GetList(&bytes, &configuration.learners)) {
-    return absl::InvalidArgumentError("configuration: cut short");
+    return absl::InvalidArgumentError("configuration: truncated");
   }
   if (!bytes.empty()) {
     return absl::InvalidArgumentError("configuration: trailing bytes");

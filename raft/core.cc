@@ -192,7 +192,7 @@ absl::StatusOr<LogPosition> Core::Impl::Propose(std::vector<Payload> commands) {
   Leader* leader = std::get_if<Leader>(&role_);
   if (leader == nullptr) return absl::FailedPreconditionError("not the leader");
   if (leader->transfer) {
-    return absl::UnavailableError("leadership is being handed over");
+    return absl::UnavailableError("a leadership transfer is in progress");
   }
   if (commands.empty()) return absl::InvalidArgumentError("nothing to propose");
   uint64_t bytes = 0;
@@ -202,7 +202,7 @@ absl::StatusOr<LogPosition> Core::Impl::Propose(std::vector<Payload> commands) {
   }
   const uint64_t waiting = leader->uncommitted.total();
   if (waiting > 0 && waiting + bytes > options_.max_uncommitted_bytes) {
-    return absl::ResourceExhaustedError("too much is not committed yet");
+    return absl::ResourceExhaustedError("too many uncommitted entries");
   }
   Wake();
   const Index first = log_.last() + 1;

@@ -22,12 +22,15 @@ absl::Status Log::Validate(const Start& start) {
   if (bool(start.snapshot.index) != bool(start.snapshot.term)) {
     return Bad("snapshot position with only one of term and index");
   }
-  if (start.last < start.snapshot.index) return Bad("ends before its snapshot");
+  if (start.last < start.snapshot.index)
+    return Bad("it ends before its snapshot");
   if (start.applied < start.snapshot.index) {
-    return Bad("applied less than the snapshot");
+    return Bad("the applied index is before the snapshot");
   }
-  if (start.applied > start.last) return Bad("applied more than the log has");
-  if (start.commit > start.last) return Bad("committed more than the log has");
+  if (start.applied > start.last)
+    return Bad("the applied index is after the last entry");
+  if (start.commit > start.last)
+    return Bad("the commit index is after the last entry");
   if (start.terms.empty() != (start.last == start.snapshot.index)) {
     return Bad("terms do not fit the range of indexes");
   }
@@ -40,14 +43,15 @@ absl::Status Log::Validate(const Start& start) {
     }
     // A run may go on with the term of the snapshot.
     if (!run.term || (first ? run.term < term : run.term <= term)) {
-      return Bad("terms that do not rise");
+      return Bad("terms are not in ascending order");
     }
-    if (run.first > start.last) return Bad("a run behind the last index");
+    if (run.first > start.last)
+      return Bad("a run of terms starts after the last index");
     term = run.term;
     next = run.first;
   }
   if (start.entries.size() != start.last - start.applied) {
-    return Bad("entries are not those that follow the applied ones");
+    return Bad("the entries do not follow the applied index");
   }
   Index index = start.applied;
   size_t run = 0;

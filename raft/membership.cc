@@ -94,11 +94,11 @@ absl::StatusOr<LogPosition> Core::Impl::ProposeConfiguration(
   auto* leader = std::get_if<Leader>(&role_);
   if (leader == nullptr) return absl::FailedPreconditionError("not the leader");
   if (target.joint()) {
-    return absl::InvalidArgumentError("the target is joint");
+    return absl::InvalidArgumentError("the target is a joint configuration");
   }
   if (absl::Status s = target.Validate(); !s.ok()) return s;
   if (leader->transfer) {
-    return absl::UnavailableError("leadership is being handed over");
+    return absl::UnavailableError("a leadership transfer is in progress");
   }
   // Until then an earlier leader's change may be in the log of a majority, and
   // ours would build on another one.
@@ -106,7 +106,7 @@ absl::StatusOr<LogPosition> Core::Impl::ProposeConfiguration(
     return absl::UnavailableError("nothing is committed in this term yet");
   }
   if (Changing()) {
-    return absl::AbortedError("another change of members is under way");
+    return absl::AbortedError("another membership change is in progress");
   }
   const Configuration& now = configuration();
   for (NodeId id : target.learners) {

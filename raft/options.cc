@@ -8,7 +8,7 @@ absl::Status Options::Validate() const {
   auto bad = [](const char* what) {
     return absl::InvalidArgumentError(absl::StrCat("raft options: ", what));
   };
-  if (!self) return bad("self is none");
+  if (!self) return bad("self is not set");
   if (heartbeat_ticks == 0) return bad("heartbeat_ticks is 0");
   if (election_timeout_ticks <= heartbeat_ticks) {
     return bad("election_timeout_ticks is not above heartbeat_ticks");

@@ -10,7 +10,7 @@ absl::Status Core::Impl::TransferLeadership(NodeId target) {
   auto* leader = std::get_if<Leader>(&role_);
   if (leader == nullptr) return absl::FailedPreconditionError("not the leader");
   if (!configuration().IsVoter(target)) {
-    return absl::NotFoundError("the target is no voter of the group");
+    return absl::NotFoundError("the target is not a voter of the group");
   }
   if (target == self()) return absl::OkStatus();
   const Progress* peer = leader->Find(target);

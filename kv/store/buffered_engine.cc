@@ -155,7 +155,7 @@ class BufferedEngine : public Engine {
     if (table_.dirty_cost() >= run_factor_ * options_.max_dirty_bytes) {
       Wake();
       return absl::ResourceExhaustedError(
-          "more is to be written out than is held in memory");
+          "the write buffers are full and must be flushed first");
     }
     table_.Apply(static_cast<BufferBatch*>(batch)->changes());
     if (table_.run_cost() >= run_factor_ * options_.write_out_bytes) {

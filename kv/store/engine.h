@@ -152,7 +152,7 @@ class Engine {
   // have it so. One thread at a time.
   virtual absl::Status ApplySorted(
       absl::FunctionRef<void(Batch* batch)> /*fill*/) {
-    return absl::UnavailableError("no way around a batch");
+    return absl::UnavailableError("direct ingestion is not available");
   }
 
   virtual absl::StatusOr<bool> Get(absl::string_view key,

@@ -41,7 +41,7 @@ class RangeSet {
   };
 
   absl::StatusOr<Claim> Take(absl::string_view begin, absl::string_view end) {
-    if (begin >= end) return absl::InvalidArgumentError("an empty range");
+    if (begin >= end) return absl::InvalidArgumentError("the range is empty");
     std::string first(begin);
     std::string last(end);
     const std::lock_guard lock(mutex_);
@@ -51,7 +51,7 @@ class RangeSet {
         (next != ranges_.begin() && std::prev(next)->second > first);
     if (taken) {
       return absl::FailedPreconditionError(
-          "another ingestion for keys of this range is under way");
+          "another ingestion into this key range is in progress");
     }
     ranges_.emplace(first, last);
     return Claim(this, std::move(first), std::move(last));
@@ -68,10 +68,11 @@ inline absl::Status CheckIngestedKey(const RangeSet::Claim& range,
                                      absl::string_view last,
                                      absl::string_view key) {
   if (key < range.begin() || key >= range.end()) {
-    return absl::InvalidArgumentError("a key outside of the ingested range");
+    return absl::InvalidArgumentError("a key is outside the ingested range");
   }
   if (key <= last) {
-    return absl::InvalidArgumentError("keys of an ingestion must rise");
+    return absl::InvalidArgumentError(
+        "ingested keys must be in ascending order");
   }
   return absl::OkStatus();
 }

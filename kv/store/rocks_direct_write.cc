@@ -43,7 +43,8 @@ class FileBatch : public Batch {
     error_ = ToStatus(writer_.DeleteRange(ToSlice(begin), ToSlice(end)));
   }
   void Clear() override {
-    error_ = absl::FailedPreconditionError("what is in the file stays there");
+    error_ = absl::FailedPreconditionError(
+        "cannot truncate data that is already written");
   }
   uint64_t bytes() const override {
     return const_cast<rocksdb::SstFileWriter&>(writer_).FileSize();

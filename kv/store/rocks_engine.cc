@@ -138,7 +138,8 @@ class RocksEngine : public Engine {
     auto* rocks = static_cast<RocksBatch*>(batch);
     if (!rocks->error().ok()) return rocks->error();
     if (HasFiles(kMaxFilesForWrites)) {
-      return absl::ResourceExhaustedError("too many files are to be compacted");
+      return absl::ResourceExhaustedError(
+          "too many files are waiting for compaction");
     }
     return ToStatus(db_->Write(write_options_, rocks->batch()));
   }
@@ -148,7 +149,8 @@ class RocksEngine : public Engine {
     absl::Status error = errors_->error();
     if (!error.ok()) return error;
     if (HasFiles(kMaxDirectFiles)) {
-      return absl::UnavailableError("too many files are to be compacted");
+      return absl::UnavailableError(
+          "too many files are waiting for compaction");
     }
     return WriteDirectly(
         db_.get(), [this] { return errors_->error(); }, fill);
@@ -310,7 +312,7 @@ absl::Status CheckOptions(const rocksdb::DB& db) {
                     o.max_background_jobs == 2 && o.max_subcompactions == 1;
   return good ? absl::OkStatus()
               : absl::InternalError(
-                    "RocksDB changed an option that correctness rests on");
+                    "RocksDB changed an option that correctness depends on");
 }
 
 // RocksDB makes a new store where CURRENT is missing; over the files of an
@@ -330,7 +332,7 @@ absl::Status CheckDirectory(const std::string& dir) {
     if (absl::EndsWith(name, ".sst") ||
         (absl::StartsWith(name, "MANIFEST-") && name != kFirstManifest)) {
       return absl::DataLossError(
-          absl::StrCat(dir, ": there is ", name, " but no CURRENT"));
+          absl::StrCat(dir, ": found ", name, " but no CURRENT file"));
     }
   }
   return error ? absl::InternalError(absl::StrCat(dir, ": ", error.message()))

@@ -68,7 +68,7 @@ void RocksErrors::OnErrorRecoveryEnd(
     Set(ToStatus(info.new_bg_error), info.new_bg_error.IsNoSpace());
     return;
   }
-  Set(absl::AbortedError("the disk works again; the store must be opened anew"),
+  Set(absl::AbortedError("the disk has recovered; the store must be reopened"),
       false);
 }
 

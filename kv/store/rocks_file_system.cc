@@ -124,7 +124,9 @@ class RocksFileSystem::WritableFile
            files_->room_->MayWrite(files_->FreeBytes(), data.size());
   }
   static IOStatus NoRoom() {
-    return IOStatus::NoSpace("what is left is not for compactions");
+    return IOStatus::NoSpace(
+        "the remaining disk space is reserved and cannot be used for "
+        "compaction");
   }
   IOStatus Seen(IOStatus status) {
     if (manifest_ && !status.ok()) files_->manifest_in_doubt_ = true;
@@ -193,7 +195,7 @@ IOStatus RocksFileSystem::NewWritableFile(
   const bool compacted =
       room_ != nullptr && room_->compacting() && IsTable(path);
   if (compacted && !room_->MayBegin(FreeBytes())) {
-    return IOStatus::NoSpace(path, "no room for a compaction");
+    return IOStatus::NoSpace(path, "not enough disk space for a compaction");
   }
   IOStatus status =
       Named(target()->NewWritableFile(path, options, file, debug));
@@ -232,7 +234,8 @@ IOStatus RocksFileSystem::RenameFile(const std::string& from,
                                      const IOOptions& options,
                                      IODebugContext* debug) {
   if (absl::EndsWith(to, ".trash") && !MayWaitAsTrash(from)) {
-    return IOStatus::NotSupported(from, "is not to wait as trash");
+    return IOStatus::NotSupported(from,
+                                  "delayed deletion is disabled for this file");
   }
   IOStatus status = Named(target()->RenameFile(from, to, options, debug));
   if (!status.ok() && IsCurrent(to)) manifest_in_doubt_ = true;
@@ -245,7 +248,7 @@ IOStatus RocksFileSystem::LinkFile(const std::string& from,
                                    IODebugContext* debug) {
   // The last step before the store takes it over.
   if (!ReadWatch::AllRead()) {
-    return IOStatus::IOError(from, "a block of it cannot be read");
+    return IOStatus::IOError(from, "a block of the file cannot be read");
   }
   return Named(target()->LinkFile(from, to, options, debug));
 }

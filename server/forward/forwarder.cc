@@ -131,15 +131,15 @@ std::string ForwarderImpl::TakeRoom(raft::GroupId group, uint64_t bytes) {
   const auto full = [bytes](const Load& load, uint32_t calls, uint64_t most,
                             absl::string_view whose) -> std::string {
     if (load.calls < calls && load.bytes + bytes <= most) return "";
-    return absl::StrCat("this server forwards ", load.calls, " calls with ",
-                        load.bytes, " bytes ", whose,
-                        " already; the limits are ", calls, " and ", most);
+    return absl::StrCat("this server is already forwarding ", load.calls,
+                        " calls with ", load.bytes, " bytes ", whose,
+                        "; the limits are ", calls, " and ", most);
   };
   const std::lock_guard lock(mutex_);
   Load& of_group = group_loads_[group];
   std::string why = full(of_group, limits_.group_calls, limits_.group_bytes,
                          absl::StrCat("to group ", group.value()));
-  if (why.empty()) why = full(load_, limits_.calls, limits_.bytes, "in all");
+  if (why.empty()) why = full(load_, limits_.calls, limits_.bytes, "in total");
   if (!why.empty()) return why;
   of_group.Add(bytes);
   load_.Add(bytes);

@@ -18,19 +18,20 @@ struct FailureKind {
 constexpr FailureKind kFailures[] = {
     {KV739_E_INVALID, 400, "bad_request", "correct the request"},
     {KV739_E_TIMEOUT, 503, "no_answer_in_time",
-     "nothing took effect; ask again later"},
+     "the request had no effect; retry later"},
     {KV739_E_UNKNOWN, 504, "outcome_unknown",
-     "the write may take effect, at most once; read the key to find out"},
+     "the write may still take effect, at most once; read the key to find out"},
     {KV739_E_UNAVAILABLE, 503, "unavailable",
-     "nothing took effect; ask again later"},
-    {KV739_E_CLOSED, 503, "stopping", "ask another server"},
-    {KV739_E_DENIED, 403, "denied", "see the settings of the servers"},
+     "the request had no effect; retry later"},
+    {KV739_E_CLOSED, 503, "stopping", "use another server"},
+    {KV739_E_DENIED, 403, "denied",
+     "check the security settings of the servers"},
     {KV739_E_OVERLOADED, 503, "overloaded",
-     "too many operations wait in this server; ask again later"},
+     "too many operations are queued in this server; retry later"},
     {KV739_E_REFUSED, 503, "refused", "see /v1/status"},
 };
 constexpr FailureKind kInternal = {KV739_E_INTERNAL, 500, "internal",
-                                   "see the log of this server"};
+                                   "see the server log"};
 
 const FailureKind& KindOf(int code) {
   for (const FailureKind& kind : kFailures) {
@@ -80,7 +81,7 @@ http::Response EmptyAnswer(int status) {
 
 http::Response Stopping() {
   return http::Error(503, "stopping", "this server is stopping",
-                     "ask another server");
+                     "use another server");
 }
 
 http::Response BadRequest(const absl::Status& status) {
@@ -107,7 +108,7 @@ http::Response ValueTooLong(size_t bytes) {
   return http::Error(413, "value_too_long",
                      absl::StrCat("the value has ", bytes,
                                   " bytes, the limit is ", KV739_MAX_VALUE),
-                     "spread it over several keys");
+                     "split it across several keys");
 }
 
 absl::string_view FailureWord(int code) { return KindOf(code).word; }

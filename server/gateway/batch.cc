@@ -26,13 +26,12 @@ absl::Status ParseItem(const Json& json, BatchItem* item) {
     item->op = removes ? conditional ? BatchOp::kDeleteIf : BatchOp::kDelete
                        : BatchOp::kGet;
     if (json.contains("value") || (conditional && !removes)) {
-      return absl::InvalidArgumentError(
-          absl::StrCat(op, " takes a key",
-                       removes ? " and if_version" : " and nothing else"));
+      return absl::InvalidArgumentError(absl::StrCat(
+          op, " accepts only a key", removes ? " and if_version" : ""));
     }
   } else if (op != "put" && ((op != "append" && op != "set") || conditional)) {
     return absl::InvalidArgumentError(
-        conditional ? "if_version goes with put and delete"
+        conditional ? "if_version is valid only with put and delete"
                     : "op must be get, put, set, delete or append");
   } else {
     auto value = BytesOf(json, "value");

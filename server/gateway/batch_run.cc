@@ -135,9 +135,10 @@ class BatchRun : public std::enable_shared_from_this<BatchRun> {
     const std::lock_guard lock(mutex_);
     value_bytes_ += length;
     if (value_bytes_ > kMaxAnswerBytes && full_.empty()) {
-      full_ = FailedResult("answer_too_long",
-                           absl::StrCat("the values of one batch have ",
-                                        kMaxAnswerBytes, " bytes at most"));
+      full_ = FailedResult(
+          "answer_too_long",
+          absl::StrCat("the values in one batch response are limited to ",
+                       kMaxAnswerBytes, " bytes"));
     }
     std::string result;
     if (length == 0 || full_.empty()) result = ResultOf(op, answer);

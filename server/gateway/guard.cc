@@ -104,9 +104,10 @@ std::optional<http::Response> Guard::Judge(const http::Request& request,
   if (!KnowsHost(request.Header("host"))) {
     return http::Error(
         421, "unknown_host",
-        absl::StrCat("this server is not known as ", request.Header("host")),
-        "use its name in the cluster file or its address, or add this one to "
-        "http.name");
+        absl::StrCat("this server does not accept the host name ",
+                     request.Header("host")),
+        "use the server's address or its name in the cluster file, or add this "
+        "name to http.name");
   }
   if (access == Access::kAnybody) return std::nullopt;
   const Role role = access == Access::kRead    ? Role::kReader
@@ -118,15 +119,15 @@ std::optional<http::Response> Guard::Judge(const http::Request& request,
           : rules_.access->Check(request.caller, role, scope);
   if (!has_role.ok()) {
     const bool known = !absl::IsUnauthenticated(has_role);
-    return http::Error(known ? 403 : 401, "denied", has_role.message(),
-                       "show a certificate or a token that has the role");
+    return http::Error(
+        known ? 403 : 401, "denied", has_role.message(),
+        "send a client certificate or a token that has the required role");
   }
   if (access == Access::kRead || access == Access::kKnown) return std::nullopt;
   if (IsFromOtherSite(request)) {
     return http::Error(
-        403, "other_site",
-        "a page of another site may not write or make admin calls",
-        "write from a program, or from this server's own pages");
+        403, "other_site", "cross-site writes and admin calls are not allowed",
+        "send the request from a program or from this server's console");
   }
   // It does not matter then where he is.
   if (request.caller != nullptr) return std::nullopt;
@@ -147,16 +148,16 @@ std::optional<http::Response> Guard::JudgeByHost(const http::Request& request,
     if (request.method == "GET") return std::nullopt;
   }
   if (!rules_.remote_writes && !rules_.trust.Trusts(here)) {
-    return http::Error(
-        403, "remote_write",
-        absl::StrCat(
-            "this server takes no writes over HTTP from other hosts or "
-            "through proxies (",
-            request.client, ")"),
-        rules_.trust.local
-            ? "write on its host or with lib739kv, or set http.remote_writes"
-            : "trust_local is false, so its own host counts as another one: "
-              "write with lib739kv or with a role, or set http.remote_writes");
+    return http::Error(403, "remote_write",
+                       absl::StrCat("this server does not accept HTTP writes "
+                                    "from other hosts or through proxies (",
+                                    request.client, ")"),
+                       rules_.trust.local
+                           ? "write from the server's host or with lib739kv, "
+                             "or set http.remote_writes"
+                           : "trust_local is false, so local clients count as "
+                             "remote: write with lib739kv, authenticate with a "
+                             "role that can write, or set http.remote_writes");
   }
   return std::nullopt;
 }

@@ -30,8 +30,7 @@ std::vector<std::string> WhyNotAlive(const server::Condition& condition) {
   disk.disk.reset();  // a full one is as full after a start
   disk.files_for_clients = 0;
   std::vector<std::string> reasons = disk.Problems();
-  if (disk.sync_failures > 0)
-    reasons.push_back("a write of the log has failed");
+  if (disk.sync_failures > 0) reasons.push_back("a WAL write has failed");
   return reasons;
 }
 
@@ -40,7 +39,7 @@ std::vector<std::string> WhyNotReady(
     const std::optional<server::HostStats>& host) {
   std::vector<std::string> reasons = condition.Problems();
   if (!host) {
-    reasons.push_back("the replicas have not answered within 1 s");
+    reasons.push_back("the replicas did not respond within 1 s");
     return reasons;
   }
   if (host->stopping) reasons.push_back("this server is stopping");
@@ -57,7 +56,7 @@ std::vector<std::string> WhyNotReady(
 http::Response HealthAnswer(const std::vector<std::string>& reasons) {
   if (!reasons.empty()) {
     return http::Error(503, "not_healthy", absl::StrJoin(reasons, "; "),
-                       "see /v1/status and the log of this server");
+                       "see /v1/status and the server log");
   }
   http::Response response;
   response.body = "ok\n";

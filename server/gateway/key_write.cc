@@ -33,9 +33,9 @@ void WriteFor(uint64_t version,
     return write->reply(write->respond(nullptr));
   }
   if (write->tries++ == ConditionalWrite::kTries) {
-    return write->reply(http::Error(503, "busy_key",
-                                    "others change the key all the time",
-                                    "ask again, or name one version"));
+    return write->reply(http::Error(
+        503, "busy_key", "the key keeps being changed by other clients",
+        "retry, or send If-Match with a single version"));
   }
   KeyClient::Done done = [write](const KeyAnswer& answer) {
     if (answer.code < 0) {

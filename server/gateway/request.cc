@@ -52,7 +52,7 @@ absl::Status CheckShape(absl::string_view json) {
       if (c == '\\') ++i;
     } else if (c == '[' || c == '{') {
       if (++depth > kMaxDepth) {
-        return Wrong("the JSON of the body is nested too deeply");
+        return Wrong("the JSON body is nested too deeply");
       }
       fields[depth] = 0;
     } else if (c == ']' || c == '}') {
@@ -100,8 +100,8 @@ absl::StatusOr<std::string> PercentDecode(absl::string_view text, Part part) {
       const int low = i + 2 < text.size() ? HexDigit(text[i + 2]) : -1;
       if (high < 0 || low < 0) {
         return Wrong(
-            "a % in the URL has no two hexadecimal digits behind it; "
-            "% itself is %25");
+            "a % in the URL is not followed by two hexadecimal digits; write a "
+            "literal % as %25");
       }
       out += static_cast<char>(high * 16 + low);
       i += 2;
@@ -112,8 +112,8 @@ absl::StatusOr<std::string> PercentDecode(absl::string_view text, Part part) {
 
 absl::Status CheckKey(absl::string_view key) {
   if (!key.empty() && key.size() <= KV739_MAX_KEY) return absl::OkStatus();
-  return Wrong(absl::StrCat("a key has 1 to ", KV739_MAX_KEY,
-                            " bytes, this one has ", key.size()));
+  return Wrong(absl::StrCat("a key must have 1 to ", KV739_MAX_KEY,
+                            " bytes; this one has ", key.size()));
 }
 
 absl::StatusOr<std::string> KeyInPath(absl::string_view path,
@@ -139,9 +139,9 @@ absl::StatusOr<Parameters> Parameters::Parse(
     if (std::find(known.begin(), known.end(), *name) == known.end()) {
       return Wrong(absl::StrCat(
           "unknown parameter '", *name, "'; ",
-          known.empty()
-              ? "this path takes none"
-              : absl::StrCat("there are: ", absl::StrJoin(known, ", "))));
+          known.empty() ? "this path accepts no parameters"
+                        : absl::StrCat("valid parameters: ",
+                                       absl::StrJoin(known, ", "))));
     }
     if (!parameters.values_.emplace(*name, *std::move(value)).second) {
       return Wrong(absl::StrCat("parameter '", *name, "' is given twice"));
@@ -160,7 +160,7 @@ absl::StatusOr<bool> Parameters::Flag(const std::string& name) const {
   if (value == nullptr || *value == "false" || *value == "0") return false;
   if (value->empty() || *value == "true" || *value == "1") return true;
   return Wrong(
-      absl::StrCat(name, " is '", *value, "', it must be true or ", "false"));
+      absl::StrCat(name, " is '", *value, "'; it must be true or ", "false"));
 }
 
 absl::StatusOr<size_t> Parameters::Count(const std::string& name,
@@ -171,7 +171,8 @@ absl::StatusOr<size_t> Parameters::Count(const std::string& name,
   if (ParseDigits(*value, &number) && number >= 1 && number <= max) {
     return number;
   }
-  return Wrong(absl::StrCat(name, " is '", *value, "', it must be 1 to ", max));
+  return Wrong(
+      absl::StrCat(name, " is '", *value, "'; it must be between 1 and ", max));
 }
 
 bool VersionMatch::Matches(uint64_t version) const {
@@ -205,7 +206,8 @@ absl::StatusOr<kv739_scan_cursor> ParseCursor(absl::string_view word) {
       !absl::StrContains(word, '-') || from.size() % 2 != 0 ||
       from.size() > 2 * KV739_MAX_KEY ||
       !std::all_of(from.begin(), from.end(), absl::ascii_isxdigit)) {
-    return Wrong("the cursor is not one that an earlier page gave");
+    return Wrong(
+        "invalid cursor; use the cursor that the previous page returned");
   }
   const std::string bytes = absl::HexStringToBytes(from);
   cursor.slot = static_cast<unsigned>(slot);
@@ -225,7 +227,7 @@ absl::Status CheckFields(const Json& object,
       continue;
     }
     return Wrong(absl::StrCat("unknown field '", item.key().substr(0, 100),
-                              "'; there are: ", absl::StrJoin(known, ", ")));
+                              "'; valid fields: ", absl::StrJoin(known, ", ")));
   }
   return absl::OkStatus();
 }
@@ -235,7 +237,7 @@ absl::StatusOr<Json> ParseObject(absl::string_view text,
   if (absl::Status status = CheckShape(text); !status.ok()) return status;
   Json object = Json::parse(text.begin(), text.end(), nullptr,
                             /*allow_exceptions=*/false);
-  if (object.is_discarded()) return Wrong("the body is not JSON");
+  if (object.is_discarded()) return Wrong("the body is not valid JSON");
   if (absl::Status status = CheckFields(object, known); !status.ok()) {
     return status;
   }
@@ -256,7 +258,7 @@ absl::StatusOr<std::string> BytesOf(const Json& object, const char* field) {
     return bytes;
   }
   return Wrong(absl::StrCat("the field '", field,
-                            "' must be a text, or {\"base64\": \"...\"}"));
+                            "' must be a string or {\"base64\": \"...\"}"));
 }
 
 absl::StatusOr<uint64_t> VersionOf(const Json& object, const char* field) {

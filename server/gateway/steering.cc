@@ -40,7 +40,7 @@ http::Response AnswerOf(const absl::Status& status) {
     return Failure(KV739_E_DENIED, status.message());
   }
   // The change is the same however often it is made.
-  return http::Error(503, "unavailable", status.message(), "ask again");
+  return http::Error(503, "unavailable", status.message(), "retry the request");
 }
 
 }  // namespace
@@ -95,8 +95,8 @@ void Steering::CancelMove(const http::Request& request, http::Reply reply) {
   absl::string_view id = request.path;
   uint64_t move = 0;
   if (!absl::ConsumePrefix(&id, "/v1/moves/") || !absl::SimpleAtoi(id, &move)) {
-    return reply(BadRequest(
-        absl::InvalidArgumentError("a move has a number, see /v1/status")));
+    return reply(BadRequest(absl::InvalidArgumentError(
+        "the move id must be a number; /v1/status lists the moves")));
   }
   Run(
       request,

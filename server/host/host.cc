@@ -331,7 +331,7 @@ void Host::Impl::WatchDisk() {
       if (low) {
         LogWarn(what);
       } else {
-        LogInfo("the disk has room again: ", parts_.disk->free_bytes() >> 20,
+        LogInfo("the disk is no longer full: ", parts_.disk->free_bytes() >> 20,
                 " MiB are free");
       }
       conditions_.SetDiskLow(low ? what : std::string());

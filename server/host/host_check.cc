@@ -25,12 +25,13 @@ bool CheckScan(const HostOptions& options, const kv::ClusterMap& map,
   };
   auto too_long = [&](const char* what, const std::string& bytes) {
     return invalid(absl::StrCat(what, " has ", bytes.size(),
-                                " bytes; the limit of keys is ",
+                                " bytes; the key size limit is ",
                                 options.max_key_bytes));
   };
   kv::ScanRequest& scan = *operation.scan;
   if (scan.slot >= kv::kSlotCount) {
-    return invalid(absl::StrCat("slot ", scan.slot, ": the last one is ",
+    return invalid(absl::StrCat("slot ", scan.slot,
+                                " does not exist; the last slot is ",
                                 kv::kSlotCount - 1));
   }
   if (scan.from.size() > options.max_key_bytes) {
@@ -102,8 +103,8 @@ bool CheckOperation(const HostOptions& options, const kv::ClusterMap& map,
   if (operation.finds_slot_by_hash && map.groups.size() > 1 &&
       map.slot_function != kv::SlotFunction::kHash) {
     return invalid(
-        "this cluster has hash_tags=on, which the client is too old for: it "
-        "needs a newer lib739kv");
+        "this cluster has hash_tags=on, which this client does not support; "
+        "upgrade lib739kv");
   }
   if (IsScan(operation.kind)) {
     return CheckScan(options, map, operation, refusal);
@@ -135,8 +136,7 @@ bool CheckOperation(const HostOptions& options, const kv::ClusterMap& map,
       // It may be in a moment: a cluster that has just come up is asked again.
       refusal->code = ReplyCode::kUnavailable;
       refusal->message =
-          "a key can be deleted on a condition once all servers of the cluster "
-          "are of this release";
+          "conditional delete needs feature level 1: upgrade all servers";
       return false;
     }
     // Servers of the first release would not know the command.

@@ -29,7 +29,7 @@ raft::Options RaftOptions(const Settings& settings) {
                          uint64_t{settings.tick_ms} * 1'000'000);
     if (options.lease_nanos == 0) {
       LogWarn("raft.read_leases has no effect: raft.election_timeout_ticks is ",
-              settings.election_timeout_ticks, ", and leases need more than 2");
+              settings.election_timeout_ticks, ", but leases need more than 2");
     }
   }
   return options;

@@ -155,7 +155,7 @@ void Loop::PostFrom(InboxEvent event, bool on_log_thread) {
     reply.kind = operation.kind;
     reply.code = ReplyCode::kOverloaded;
     reply.message = absl::StrCat("more than ", options_.max_inbox_events,
-                                 " requests wait in this server");
+                                 " requests are queued in this server");
     operation.sink->Deliver(std::move(reply));
   }
   for (Operation& operation : *operations) operation.sink->Flush();
@@ -335,7 +335,7 @@ void Loop::BalanceLeaders(Turn& turn) {
     });
   }
   for (const LeaderBalance::Move& move : balance_.Look(groups, ticks_)) {
-    LogInfo("group ", move.group.value(), ": hands its leadership to node ",
+    LogInfo("group ", move.group.value(), ": transferring leadership to node ",
             FormatId(move.to.value()), ", which leads fewer groups");
     ++stats_.leader_moves;
     Replica* replica = Find(move.group);

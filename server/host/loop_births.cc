@@ -52,7 +52,7 @@ void Loop::GroupMade(raft::GroupId group,
   being_made_.erase(group);
   if (!machine.ok()) {
     LogWarn("group ", group.value(),
-            ": could not be made: ", machine.status().ToString());
+            ": cannot create the group: ", machine.status().ToString());
     return;
   }
   turn.writes.push_back(FirstWrite(group));
@@ -61,7 +61,7 @@ void Loop::GroupMade(raft::GroupId group,
     parts_.on_failure(status);
     return;
   }
-  LogInfo("group ", group.value(), ": a new group, with this server as its ",
+  LogInfo("group ", group.value(), ": created, with this server as its ",
           "first voter");
   TakeMap(turn);  // it may have been given up meanwhile
 }

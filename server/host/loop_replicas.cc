@@ -42,7 +42,8 @@ Replica* Loop::MakeVacant(raft::GroupId group) {
     parts_.on_failure(status);
     return nullptr;
   }
-  LogInfo("group ", group.value(), ": a new replica, waiting for a snapshot");
+  LogInfo("group ", group.value(),
+          ": new replica created, waiting for a snapshot");
   return Find(group);
 }
 
@@ -55,9 +56,10 @@ void Loop::TakeMap(Turn& turn) {
     // It was formed behind that map.
     if (group == nullptr && replica->group() >= map->NextGroup()) continue;
     if (group != nullptr && replica->VotesSince() > group->settled) {
-      LogInfo("group ", group->id.value(), ": the cluster map of epoch ",
-              map->epoch, " does not name this server and is older than the ",
-              "log, which does");
+      LogInfo("group ", group->id.value(),
+              ": keeping the replica: the cluster map of epoch ", map->epoch,
+              " does not list this server, but is older than the ",
+              "Raft log, which does");
       continue;
     }
     gone.push_back(replica.get());
@@ -73,7 +75,7 @@ void Loop::TakeMap(Turn& turn) {
 
 void Loop::Retire(Replica* replica, Turn& turn) {
   const raft::GroupId group = replica->group();
-  LogInfo("group ", group.value(), ": this server is no member any more");
+  LogInfo("group ", group.value(), ": this server is no longer a member");
   replica->Retire(turn);
   if (!replica->has_leader()) {
     leaderless_.fetch_sub(1, std::memory_order_relaxed);
@@ -134,9 +136,9 @@ void Loop::RemoveData(Replica* replica) {
       if (!status.ok()) {
         // What is left is found and removed at the next start.
         LogWarn("group ", group.value(),
-                ": its data could not be removed: ", status.ToString());
+                ": cannot delete the replica's data: ", status.ToString());
       } else {
-        LogInfo("group ", group.value(), ": its data is removed");
+        LogInfo("group ", group.value(), ": deleted the replica's data");
       }
       retired_.erase(group);
     });

@@ -55,7 +55,7 @@ void ScanQueue::Add(std::shared_ptr<const kv::StateMachine> machine,
     Refuse(scan, ReplyCode::kUnavailable, kStopping, turn);
   } else if (waiting_.size() >= kMaxWaiting) {
     Refuse(scan, ReplyCode::kOverloaded,
-           absl::StrCat("more than ", kMaxWaiting, " scans wait"), turn);
+           absl::StrCat("more than ", kMaxWaiting, " scans are queued"), turn);
   } else {
     waiting_.push_back({std::move(machine), std::move(scan)});
   }

@@ -59,8 +59,8 @@ Response NoResponse(bool is_read, absl::string_view code,
                     absl::string_view why) {
   if (is_read) return Error(503, code, why, "retry later");
   return Error(504, "outcome_unknown", why,
-               "the write may take effect, at most once; read the key to find "
-               "out");
+               "the write may still take effect, at most once; read the key to "
+               "find out");
 }
 
 // Charges a response to the budget, or replaces it by an error. A read is
@@ -205,7 +205,7 @@ class BeastConnection final
         if (memory_ticket_ != 0) {
           return Reject(Error(503, "overloaded",
                               "too many large requests are being received",
-                              "nothing took effect; retry later"));
+                              "the request had no effect; retry later"));
         }
         late_ = true;
         ErrorCode ignored;
@@ -214,8 +214,8 @@ class BeastConnection final
                            absl::ToChronoNanoseconds(kCancelAgain));
       }
       case State::kAnswering: {
-        return Send(
-            NoResponse(is_read_, "no_answer", "there was no answer in time"));
+        return Send(NoResponse(is_read_, "no_answer",
+                               "timed out waiting for a response"));
       }
       case State::kIdle:
       case State::kSending:
@@ -270,9 +270,9 @@ class BeastConnection final
         stream_.BeginTls(*tls, /*as_server=*/true);
         in_handshake_ = true;
       } else if (parts_.access->mode() == server::TlsMode::kRequire) {
-        constexpr char kOnly[] = "this port speaks nothing but HTTPS";
+        constexpr char kOnly[] = "this port accepts only HTTPS";
         NoteRefused(absl::UnauthenticatedError(kOnly));
-        Send(Error(400, "no_tls", kOnly, "begin the address with https://"));
+        Send(Error(400, "no_tls", kOnly, "use an https:// URL"));
         return false;
       }
     }
@@ -451,8 +451,8 @@ class BeastConnection final
   void Fail(const ErrorCode& error) {
     if (in_handshake_) return Close();  // he could not read an answer
     if (late_) {
-      return Reject(Error(408, "too_slow", "the request took too long to come",
-                          "ask again"));
+      return Reject(Error(408, "too_slow", "timed out reading the request",
+                          "retry the request"));
     }
     if (error == asio::error::eof && parser_->started()) {
       return Reject(Malformed("it is incomplete"));

@@ -53,7 +53,7 @@ std::optional<Response> Apply(const HeaderRule& rule, absl::string_view value,
   const auto reject = [&](absl::string_view why, absl::string_view next,
                           int status = 400) {
     return Error(status, "unsupported_header",
-                 absl::StrCat("cannot obey the header ", rule.name, ": ", why),
+                 absl::StrCat("unsupported header ", rule.name, ": ", why),
                  next);
   };
   if (request.IsRead() && rule.meaning != Meaning::kOtherMethod) {
@@ -76,7 +76,7 @@ std::optional<Response> Apply(const HeaderRule& rule, absl::string_view value,
     case Meaning::kDateCondition:
       // If-Match takes its place (RFC 9110, 13.1.4).
       if (request.FindHeader("if-match") != nullptr) break;
-      return reject("there are no modification times", kUseVersions);
+      return reject("keys have no modification times", kUseVersions);
     case Meaning::kOtherCondition:
       return reject("this kind of condition is not supported", kUseVersions);
     case Meaning::kPartialWrite:
@@ -93,9 +93,10 @@ std::optional<Response> Apply(const HeaderRule& rule, absl::string_view value,
     case Meaning::kOtherMethod:
       if (absl::EqualsIgnoreCase(value, request.method)) break;
       return reject("method overrides are not supported",
-                    "put the method into the request line");
+                    "put the method in the request line");
     case Meaning::kAtMostOnce:
-      return reject("a repeated request would be a second write", kUseVersions);
+      return reject("a retried request would be applied as a second write",
+                    kUseVersions);
   }
   return std::nullopt;
 }
@@ -115,7 +116,7 @@ std::optional<Response> RejectHeaders(const Request& request,
 std::optional<Response> RejectTrailer(absl::string_view name) {
   if (RuleFor(name) == nullptr) return std::nullopt;
   return Error(400, "unsupported_header",
-               absl::StrCat("cannot obey ", name, " in a trailer"),
+               absl::StrCat("unsupported field ", name, " in a trailer"),
                "send it as a header, before the body");
 }
 

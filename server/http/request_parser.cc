@@ -39,8 +39,8 @@ std::pair<absl::string_view, absl::string_view> SplitTarget(
 }  // namespace
 
 Response Malformed(absl::string_view why) {
-  return Error(400, "no_request", absl::StrCat("not a request: ", why),
-               "speak HTTP/1.1");
+  return Error(400, "no_request", absl::StrCat("malformed HTTP request: ", why),
+               "send a valid HTTP/1.1 request");
 }
 
 RequestParser::RequestParser(const Limits* limits) : limits_(limits) {
@@ -158,7 +158,7 @@ Response RequestParser::BodyTooLong() const {
   return Error(
       413, "body_too_long",
       absl::StrCat("the body is longer than ", limits_->body_bytes, " bytes"),
-      "send it in several parts");
+      "split it into several requests");
 }
 
 }  // namespace kv739::http

@@ -47,8 +47,8 @@ Router::Match Router::Find(absl::string_view method,
   Match match;
   const Path* const found = FindPath(path);
   if (found == nullptr) {
-    match.refusal = Error(404, "no_such_path", "there is nothing at this path",
-                          "see /openapi.json for the paths that there are");
+    match.refusal = Error(404, "no_such_path", "this path does not exist",
+                          "see /openapi.json for the available paths");
     return match;
   }
   const auto handler =
@@ -63,9 +63,9 @@ Router::Match Router::Find(absl::string_view method,
     absl::StrAppend(&allowed, allowed.empty() ? "" : ", ", name,
                     name == "GET" ? ", HEAD" : "");
   }
-  match.refusal =
-      Error(405, "no_such_method", absl::StrCat("this path takes ", allowed),
-            "ask with one of these methods");
+  match.refusal = Error(405, "no_such_method",
+                        absl::StrCat("this path accepts only ", allowed),
+                        "use one of these methods");
   match.refusal.headers.emplace_back("Allow", allowed);
   return match;
 }

@@ -203,8 +203,8 @@ class Server::Impl {
     if (room) return connection->Start(on_closed);
     connection->Refuse(Error(503, "too_many_connections",
                              absl::StrCat("all ", limits_.connections,
-                                          " connections are being answered"),
-                             "ask again later"),
+                                          " connections are busy"),
+                             "retry later"),
                        on_closed);
   }
 

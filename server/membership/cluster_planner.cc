@@ -88,8 +88,7 @@ std::optional<kv::DirectoryChange> ClusterPlanner::Decide(const View& view) {
     empty_since_.clear();
   }
   if (view.map.feature_level < 1) {
-    Say(PlannerState::kOff,
-        "slots are balanced once all servers know how to move them");
+    Say(PlannerState::kOff, "balancing starts after all servers are upgraded");
     return std::nullopt;
   }
   Remember(view);
@@ -182,9 +181,9 @@ ClusterPlanner::Change ClusterPlanner::Next(const View& view) {
   }
   if (held_at_ != 0) {
     Say(PlannerState::kHeld,
-        absl::StrCat("a move was cancelled; balancing goes on in ",
+        absl::StrCat("a move was cancelled; balancing resumes in ",
                      Left(view, held_at_, options_.hold_ticks),
-                     " (kv739 rebalance resume: now)"));
+                     " (to resume now: kv739 rebalance resume)"));
     if (view.now - held_at_ < options_.hold_ticks) return std::nullopt;
     return kv::SetBalancing{kv::Balancing::kOn, /*if_held=*/true};
   }
@@ -231,7 +230,7 @@ ClusterPlanner::Change ClusterPlanner::Close(const View& view) {
     // Clients may still ask it what became of their last writes.
     Say(PlannerState::kClosing,
         absl::StrCat("group ", group.value(),
-                     " has given all of its slots away, and is closed in ",
+                     " has no slots left and will be closed in ",
                      Left(view, since, options_.retire_ticks)));
   }
   return std::nullopt;
@@ -262,7 +261,7 @@ ClusterPlanner::Change ClusterPlanner::Form(const View& view) {
   if (open.size() < needed) {
     std::sort(times.begin(), times.end());
     Say(PlannerState::kForming,
-        absl::StrCat(times.size(), " servers are spare, and form a group in ",
+        absl::StrCat(times.size(), " spare servers will form a group in ",
                      Left(view, times[needed - 1], options_.calm_ticks)));
     return std::nullopt;
   }
@@ -275,16 +274,17 @@ ClusterPlanner::Change ClusterPlanner::Move(const View& view) {
   const size_t open = view.map.moves.size();
   if (open > 0) {
     Say(PlannerState::kMoving,
-        absl::StrCat(open, open == 1 ? " move is" : " moves are", " open, ",
-                     SlotsText(SlotsOf(plan_)), " more are to move"));
+        absl::StrCat(open, open == 1 ? " move is" : " moves are",
+                     " in progress, ", SlotsText(SlotsOf(plan_)),
+                     " still to move"));
   }
   if (plan_.empty()) return std::nullopt;
   const std::string all = SlotsText(SlotsOf(plan_));
   if (view.now - changed_at_ < options_.calm_ticks) {
     Say(PlannerState::kCalming,
-        absl::StrCat(all, " are to move; servers have come or gone, so this ",
-                     "begins in ",
-                     Left(view, changed_at_, options_.calm_ticks)));
+        absl::StrCat(
+            all, " to move; servers were added or removed, so balancing ",
+            "starts in ", Left(view, changed_at_, options_.calm_ticks)));
     return std::nullopt;
   }
   if (open >= kOpenMoves) return std::nullopt;
@@ -292,14 +292,14 @@ ClusterPlanner::Change ClusterPlanner::Move(const View& view) {
   for (const kv::SlotSet& set : plan_) {
     const std::string obstacle = Obstacle(view, set);
     if (obstacle.empty()) {
-      Say(PlannerState::kMoving, absl::StrCat(all, " are to move"));
+      Say(PlannerState::kMoving, absl::StrCat(all, " to move"));
       return kv::StartMove{set.slots, set.to, view.map.moves_started + 1};
     }
     if (first.empty()) first = obstacle;
   }
   if (open == 0) {
     Say(PlannerState::kWaiting,
-        absl::StrCat(all, " are to move, which waits: ", first));
+        absl::StrCat(all, " to move; waiting because ", first));
   }
   return std::nullopt;
 }
@@ -317,14 +317,14 @@ ClusterPlanner::Change ClusterPlanner::Even(const View& view) {
   const std::vector<uint64_t> sizes = view.sizes();
   std::optional<kv::SlotSet> set =
       kv::PlanSizes(view.map, sizes, kLeastDifference);
-  const absl::string_view why = set ? " holds more" : " has more to do";
+  const absl::string_view why = set ? " holds more data" : " is busier";
   if (!set) set = Spread(view, sizes);
   if (!set) return AddLeaders(view);
   if (!Obstacle(view, *set).empty()) return std::nullopt;
   Say(PlannerState::kMoving,
       absl::StrCat("group ", set->from.value(), why,
-                   " than others: ", SlotsText(set->slots.size()),
-                   " go to group ", set->to.value()));
+                   " than the others: moving ", SlotsText(set->slots.size()),
+                   " to group ", set->to.value()));
   return kv::StartMove{set->slots, set->to, view.map.moves_started + 1};
 }
 
@@ -340,8 +340,9 @@ ClusterPlanner::Change ClusterPlanner::AddLeaders(const View& view) {
     }
   }
   Say(PlannerState::kForming,
-      absl::StrCat("the leader of group ", busy->value(),
-                   " is the limit: every server gets a group to lead"));
+      absl::StrCat(
+          "the leader of group ", busy->value(),
+          " is the bottleneck: adding groups so that every server leads one"));
   return kv::AddSiblings{};
 }
 
@@ -350,10 +351,10 @@ std::optional<kv::SlotSet> ClusterPlanner::Spread(
   kv::WorkPlan plan = kv::PlanWork(view.map, view.works());
   alone_.clear();
   if (plan.alone) {
-    alone_ =
-        absl::StrCat("most of the work is in slot ", *plan.alone, " of group ",
-                     view.map.OwnerOf(*plan.alone).value(),
-                     ", which no move can spread; kv739 top names its keys");
+    alone_ = absl::StrCat(
+        "most of the load is on slot ", *plan.alone, " of group ",
+        view.map.OwnerOf(*plan.alone).value(),
+        ", and a move cannot split a slot; kv739 top shows the hot keys");
   }
   if (!plan.set) return std::nullopt;
   // Or it would come back for its size.
@@ -376,16 +377,17 @@ std::string ClusterPlanner::ObstacleOf(const View& view,
                                        raft::GroupId id) const {
   const std::string name = absl::StrCat("group ", id.value());
   const kv::GroupInfo* group = view.map.FindGroup(id);
-  if (group == nullptr) return name + " is gone";
-  if (HasMoves(view.map, id)) return name + " has an open move";
+  if (group == nullptr) return name + " no longer exists";
+  if (HasMoves(view.map, id)) return name + " has a move in progress";
   const bool goes = group->state == kv::GroupState::kDraining;
   const auto away = std::find_if_not(group->members.begin(),
                                      group->members.end(), view.is_there);
   if (away != group->members.end() && (!goes || !HasMajority(view, *group))) {
     return absl::StrCat(ServerName(view.map, *away), " of ", name,
-                        " is not there");
+                        " is unreachable");
   }
-  if (group->changing() && !goes) return name + " is changing its members";
+  if (group->changing() && !goes)
+    return name + " has a membership change in progress";
   return "";
 }
 

@@ -99,7 +99,8 @@ void DirectoryClient::OnReceived(const std::string& encoded) {
   if (!kv::DecodeDirectoryChange(encoded).ok()) return;
   ProposeEncoded(encoded, [](DirectoryAnswer answer) {
     if (absl::IsFailedPrecondition(answer.status)) {
-      LogInfo("the directory refused a change: ", answer.status.message());
+      LogInfo("the metadata group rejected a change: ",
+              answer.status.message());
     }
   });
 }

@@ -122,31 +122,30 @@ std::string KeeperStatus::Describe() const {
   const std::string who =
       name.empty() ? absl::StrCat("node ", FormatId(node.value())) : name;
   const std::string silence =
-      absl::StrCat(who, " has not answered for ", silent_seconds, " s");
+      absl::StrCat(who, " has not responded for ", silent_seconds, " s");
   switch (state) {
     case KeeperState::kSettled:
       return "";
     case KeeperState::kNoSpare:
       return passed_over
-                 ? absl::StrCat(who, " is to join and does not get on",
-                                silent ? absl::StrCat(" (no answer for ",
+                 ? absl::StrCat(who, " is joining but is not making progress",
+                                silent ? absl::StrCat(" (no response for ",
                                                       silent_seconds, " s)")
                                        : "",
-                                "; there is no spare in its place")
+                                "; there is no spare to replace it")
                  : absl::StrCat(silence,
                                 ", and there is no spare to replace it");
     case KeeperState::kReporting:
-      return "telling the directory who the voters are";
+      return "reporting the voters to the metadata group";
     case KeeperState::kAskingForTarget:
-      return absl::StrCat(
-          "asking the directory for another member in place of ", who);
+      return absl::StrCat("requesting a replacement for ", who);
     case KeeperState::kChangingLearners:
       return absl::StrCat("adding and removing learners",
                           silent ? "; " + silence : "");
     case KeeperState::kCatchingUp:
       if (silent) return absl::StrCat("waiting for ", who, ": ", silence);
       return absl::StrCat("waiting for ", who, " to catch up: ",
-                          snapshot ? std::string("it gets a snapshot")
+                          snapshot ? std::string("receiving a snapshot")
                                    : absl::StrCat(percent, " %"));
     case KeeperState::kWaitingForMajority:
       return absl::StrCat("waiting for a majority of the new voters: ",
@@ -154,7 +153,7 @@ std::string KeeperStatus::Describe() const {
     case KeeperState::kChangingVoters:
       return absl::StrCat("changing the voters", silent ? "; " + silence : "");
     case KeeperState::kHeldUp:
-      return "waiting for a leader that stays";
+      return "waiting for a stable leader";
   }
   return "";
 }

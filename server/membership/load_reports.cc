@@ -56,7 +56,7 @@ absl::StatusOr<LoadReport> DecodeLoadReport(absl::string_view bytes) {
     }
   }
   if (good && in.done()) return report;
-  return absl::InvalidArgumentError("malformed report of load");
+  return absl::InvalidArgumentError("malformed load report");
 }
 
 void LoadReports::Said(const kv::ClusterMap& map, const LoadReport& report) {

@@ -39,7 +39,7 @@ absl::StatusOr<std::shared_ptr<const kv::ClusterMap>> ReadMapFile(
   if (IsTooNew(map.status())) return map.status();
   if (!map.ok()) {
     return absl::DataLossError(
-        absl::StrCat(path, " is damaged: ", map.status().message()));
+        absl::StrCat(path, " is corrupt: ", map.status().message()));
   }
   return std::make_shared<const kv::ClusterMap>(*std::move(map));
 }

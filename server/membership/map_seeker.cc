@@ -53,8 +53,10 @@ bool MapSeeker::Round() {
     return false;
   }
   if (++rounds_alone_ % kRoundsPerWarning == 0) {
-    LogWarn("no stream with a majority of the other servers of map epoch ",
-            map->epoch, "; asking them for a newer map");
+    LogWarn(
+        "not connected to a majority of the other servers in the cluster map "
+        "of epoch ",
+        map->epoch, "; requesting a newer map from them");
   }
   auto answer = parts_.inquire(missing[next_++ % missing.size()], kTimeout);
   if (!answer.ok()) return false;

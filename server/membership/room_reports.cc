@@ -61,7 +61,7 @@ absl::StatusOr<RoomReport> DecodeRoomReport(absl::string_view bytes) {
     report.slots.emplace_back(static_cast<kv::Slot>(next++), held * kSlotUnit);
   }
   if (good && in.done()) return report;
-  return absl::InvalidArgumentError("malformed report of room");
+  return absl::InvalidArgumentError("malformed disk space report");
 }
 
 void RoomReports::Said(raft::NodeId node, RoomReport report) {
@@ -118,10 +118,10 @@ absl::Status RoomReports::CheckDrain(const kv::ClusterMap& map,
       continue;
     }
     return absl::FailedPreconditionError(absl::StrCat(
-        "there is no room for what group ", group.value(),
-        " holds: ", node.address.ToString(), " would get ", share->second >> 20,
-        " MiB, and has ", report->second.free_bytes >> 20,
-        " MiB above its reserve"));
+        "not enough disk space for the data of group ", group.value(), ": ",
+        node.address.ToString(), " would receive ", share->second >> 20,
+        " MiB, but has only ", report->second.free_bytes >> 20,
+        " MiB free above its reserve"));
   }
   return absl::OkStatus();
 }

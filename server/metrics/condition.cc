@@ -18,20 +18,21 @@ std::vector<std::string> Condition::Problems() const {
   if (disk && !disk->full.empty()) problems.push_back(disk->full);
   if (!store.ok()) {
     problems.push_back(
-        absl::StrCat("the store does not write: ", store.message()));
+        absl::StrCat("the store cannot write: ", store.message()));
   }
   if (absl::Nanoseconds(sync_nanos) > kMaxSync) {
-    problems.push_back(
-        absl::StrCat("the disk of the log hangs: a write has "
-                     "been under way for ",
-                     sync_nanos / 1'000'000'000, " s"));
+    problems.push_back(absl::StrCat(
+        "the WAL disk is stalled: a write has been in progress for ",
+        sync_nanos / 1'000'000'000, " s"));
   }
   if (files_for_clients != 0 && open_files >= files_for_clients) {
-    problems.push_back(absl::StrCat(
-        open_files, " files and connections are open, and clients may take ",
-        files_for_clients,
-        ": further ones are refused; raise ulimit -Hn, or "
-        "LimitNOFILE= of its service"));
+    problems.push_back(
+        absl::StrCat(open_files,
+                     " files and connections are open, and the limit for "
+                     "accepting clients is ",
+                     files_for_clients,
+                     ": new connections are rejected; raise ulimit -Hn, or "
+                     "LimitNOFILE= in the systemd unit"));
   }
   problems.insert(problems.end(), security.problems.begin(),
                   security.problems.end());

@@ -81,13 +81,13 @@ class Builder {
 
   std::vector<MetricFamily> Build(const MetricsSource& source) {
     Gauge("raft_node_health",
-          "1 when the server answers and its disk makes progress, else 0.",
+          "1 if the server responds and its disk makes progress, otherwise 0.",
           source.healthy ? 1 : 0);
     Family(&out_, MetricType::Gauge, "kv739_build_info",
-           "Always 1; the labels say what was built.")
+           "Always 1; the labels identify the build.")
         .Add({{"version", kVersion}, {"revision", kGitRevision}}, 1);
     Counter("kv739_host_stats_timeouts_total",
-            "Scrapes in which the replica host did not answer in time.",
+            "Scrapes that timed out waiting for replica statistics.",
             source.host_timeouts);
     if (source.host) {
       Replicas(source.host->replicas);
@@ -100,7 +100,8 @@ class Builder {
     if (source.condition.disk) Disk(*source.condition.disk);
     if (source.condition.files_for_clients != 0) {
       Gauge("kv739_client_max_fds",
-            "With more open file descriptors than this, clients are refused.",
+            "Number of open file descriptors above which client connections "
+            "are rejected.",
             source.condition.files_for_clients);
     }
     if (source.condition.security.expires_unix != 0) {
@@ -116,12 +117,12 @@ class Builder {
     }
     if (source.refused_clients) {
       Counter("kv739_clients_refused_total",
-              "Connections of clients refused because too many files are open.",
+              "Client connections rejected because too many files were open.",
               *source.refused_clients);
     }
     if (source.forwarded) Forwarded(*source.forwarded);
     Counter("kv739_log_lines_dropped_total",
-            "Lines of the log that found no room, because nobody read them.",
+            "Server log lines dropped because the output was not being read.",
             source.log_lines_dropped);
     if (source.process) Process(*source.process);
     return std::move(out_);
@@ -202,8 +203,8 @@ void Builder::Replicas(const std::vector<ReplicaStats>& replicas) {
   constexpr auto kCounter = MetricType::Counter;
   {
     Family lag(&out_, kGauge, "raft_replication_lag",
-               "Entries of the leader's log that a peer is not known to have; "
-               "leaders only.");
+               "Entries of the leader's Raft log that a peer has not "
+               "acknowledged; leaders only.");
     for (const R& replica : replicas) {
       if (replica.core.soft.role != raft::Role::kLeader) continue;
       for (const auto& [address, peer] : ByAddress(replica.core.peers)) {
@@ -221,31 +222,31 @@ void Builder::Replicas(const std::vector<ReplicaStats>& replicas) {
   PerGroup(replicas, kGauge, "raft_state", "0 follower, 1 candidate, 2 leader.",
            [](const R& r) { return static_cast<int>(r.core.soft.role); });
   PerGroup(replicas, kGauge, "raft_log_size",
-           "Entries held in the log, behind the snapshot.",
+           "Entries in the Raft log after the snapshot.",
            [](const R& r) { return r.log_entries; });
   PerGroup(replicas, kGauge, "raft_committed_index",
-           "Index of the last committed entry that is known here.",
+           "Highest index that this replica knows to be committed.",
            [](const R& r) { return r.core.commit.value(); });
   PerGroup(replicas, kGauge, "kv739_applied_index",
-           "Index of the last entry in the state machine.",
+           "Index of the last entry applied to the state machine.",
            [](const R& r) { return r.core.applied.value(); });
   PerGroup(replicas, kGauge, "kv739_durable_index",
            "Index of the last entry that is on this server's disk.",
            [](const R& r) { return r.core.durable.value(); });
   PerGroup(replicas, kGauge, "kv739_last_log_index",
-           "Index of the last entry in the log.",
+           "Index of the last entry in the Raft log.",
            [](const R& r) { return r.core.last_index.value(); });
   Snapshots(replicas);
   PerGroup(replicas, kGauge, "kv739_leader_known",
-           "1 when this replica knows a leader of its term.",
+           "1 if this replica knows the leader of its term.",
            [](const R& r) { return r.core.soft.leader ? 1 : 0; });
-  PerGroup(replicas, kGauge, "kv739_sessions", "Client sessions remembered.",
+  PerGroup(replicas, kGauge, "kv739_sessions", "Open client sessions.",
            [](const R& r) { return r.sessions; });
   PerGroup(replicas, kGauge, "kv739_pending_proposals",
-           "Writes whose answers are due.",
+           "Writes waiting for a response.",
            [](const R& r) { return r.pending_proposals; });
   PerGroup(replicas, kGauge, "kv739_pending_reads",
-           "Reads whose answers are due.",
+           "Reads waiting for a response.",
            [](const R& r) { return r.pending_reads; });
   PerGroup(replicas, kCounter, "kv739_elections_started_total",
            "Elections that this replica has started.",
@@ -254,34 +255,34 @@ void Builder::Replicas(const std::vector<ReplicaStats>& replicas) {
            "Elections that this replica has won.",
            [](const R& r) { return r.elections_won; });
   PerGroup(replicas, kCounter, "kv739_audits_total",
-           "Audits that this replica has led to an end.",
+           "Consistency checks that this replica completed as leader.",
            [](const R& r) { return r.audits; });
   PerGroup(replicas, kCounter, "kv739_audit_mismatches_total",
-           "Replicas that audits led by this one have found to differ from the "
-           "others or to be unreadable.",
+           "Replicas found inconsistent or unreadable by consistency checks "
+           "that this replica led.",
            [](const R& r) { return r.audit_mismatches; });
   PerGroup(replicas, kGauge, "kv739_slots", "Slots that the group serves.",
            [](const R& r) { return r.slots; });
   PerGroup(replicas, kCounter, "kv739_moves_total",
-           "Moves that brought slots to the group while this replica led it.",
+           "Slot moves into the group that completed while this replica was "
+           "its leader.",
            [](const R& r) { return r.moves; });
   PerGroup(replicas, kCounter, "kv739_move_bytes_total",
-           "Bytes of keys and values that came with them.",
+           "Bytes of keys and values received in slot moves.",
            [](const R& r) { return r.move_bytes; });
-  PerGroup(
-      replicas, kCounter, "kv739_moves_differed_total",
-      "Moves to the group that were given up, since what came was not what "
-      "the other group had.",
-      [](const R& r) { return r.moves_differed; });
+  PerGroup(replicas, kCounter, "kv739_moves_differed_total",
+           "Slot moves into the group that were aborted because the copy did "
+           "not match the source.",
+           [](const R& r) { return r.moves_differed; });
   PerGroup(replicas, kGauge, "kv739_move_stalled_seconds",
-           "Time since anything came with the move that brings slots here.",
+           "Time since the incoming slot move last made progress.",
            [](const R& r) {
              return r.move && !r.move->given_up
                         ? static_cast<double>(r.move->stalled_ms) / 1000
                         : 0;
            });
   Family moves(&out_, kGauge, "kv739_moves",
-               "Moves that bring slots to groups led here, by state.");
+               "Slot moves into groups that this server leads, by state.");
   for (const R& replica : replicas) {
     if (replica.core.soft.role != raft::Role::kLeader) continue;
     for (const bool changes : {false, true}) {
@@ -300,29 +301,28 @@ void Builder::Snapshots(const std::vector<ReplicaStats>& replicas) {
   constexpr auto kGauge = MetricType::Gauge;
   constexpr auto kCounter = MetricType::Counter;
   PerGroup(replicas, kGauge, "kv739_snapshot_index",
-           "Index up to which the state is durable without the log.",
+           "Index up to which the state is durable without the Raft log.",
            [](const R& r) { return r.snapshot_index.value(); });
   PerGroup(replicas, kGauge, "kv739_log_start_index",
-           "Index up to which the log has been dropped.", [](const R& r) {
+           "Index up to which the Raft log has been truncated.",
+           [](const R& r) {
              const uint64_t first = r.core.first_index.value();
              return first == 0 ? 0 : first - 1;
            });
   PerGroup(replicas, kCounter, "kv739_log_compactions_total",
-           "Times that the log was cut.",
-           [](const R& r) { return r.compactions; });
-  PerGroup(
-      replicas, kGauge, "kv739_replica_fault",
-      "1 while this replica is not to be counted on: its state is in doubt "
-      "or damaged and is rebuilt, or it cannot apply.",
-      [](const R& r) { return r.fault.empty() ? 0 : 1; });
+           "Raft log truncations.", [](const R& r) { return r.compactions; });
+  PerGroup(replicas, kGauge, "kv739_replica_fault",
+           "1 while this replica has a fault: its state is suspect, corrupt or "
+           "being rebuilt, or it cannot apply entries.",
+           [](const R& r) { return r.fault.empty() ? 0 : 1; });
   PerGroup(replicas, kGauge, "kv739_replica_out_of_service",
-           "1 while this replica answers nobody, because it has a fault.",
+           "1 while this replica serves no requests because of a fault.",
            [](const R& r) { return r.out_of_service ? 1 : 0; });
   PerGroup(replicas, kCounter, "kv739_snapshots_sent_total",
-           "Snapshots that were sent to the end.",
+           "Snapshots sent completely.",
            [](const R& r) { return r.sent.done; });
   PerGroup(replicas, kCounter, "kv739_snapshots_received_total",
-           "Snapshots that were received and put in place.",
+           "Snapshots received and installed.",
            [](const R& r) { return r.received.done; });
   // Both directions of one count, in one family.
   const auto both = [&](MetricType type, const char* name, const char* help,
@@ -338,23 +338,22 @@ void Builder::Snapshots(const std::vector<ReplicaStats>& replicas) {
   };
   both(
       kCounter, "kv739_snapshot_bytes_total",
-      "Bytes of snapshots, as they travelled.",
+      "Snapshot bytes transferred over the network.",
       [](const R& r) { return r.sent.bytes; },
       [](const R& r) { return r.received.bytes; });
   both(
       kCounter, "kv739_snapshot_failures_total",
-      "Streams of snapshots that broke, and snapshots that could not be put in "
-      "place.",
+      "Snapshot transfers that were interrupted, and snapshots that could not "
+      "be installed.",
       [](const R& r) { return r.sent.failures; },
       [](const R& r) { return r.received.failures; });
   both(
       kCounter, "kv739_snapshot_seconds_total",
-      "Seconds spent sending snapshots, and from a snapshot's first byte until "
-      "it was in place.",
+      "Seconds spent sending snapshots, or receiving and installing them.",
       [](const R& r) { return static_cast<double>(r.sent.nanos) * 1e-9; },
       [](const R& r) { return static_cast<double>(r.received.nanos) * 1e-9; });
   both(
-      kGauge, "kv739_snapshot_transfers", "Snapshots under way.",
+      kGauge, "kv739_snapshot_transfers", "Snapshot transfers in progress.",
       [](const R& r) { return r.sending.size(); },
       [](const R& r) { return r.receiving ? 1 : 0; });
 }
@@ -362,7 +361,7 @@ void Builder::Snapshots(const std::vector<ReplicaStats>& replicas) {
 void Builder::Requests(const HostStats& host) {
   {
     Family latency(&out_, MetricType::Histogram, "raft_request_latency_seconds",
-                   "Time from a request's arrival to its answer.");
+                   "Time from the arrival of a request to its response.");
     for (int op = 0; op < kOpKinds; ++op) {
       latency.AddHistogram({{"op", OpName(static_cast<OpKind>(op))}},
                            host.latency_us[op].counts(),
@@ -370,52 +369,53 @@ void Builder::Requests(const HostStats& host) {
     }
   }
   ByOutcome("kv739_requests_total",
-            "Requests answered, by operation and outcome.", host.replies);
+            "Completed requests, by operation and outcome.", host.replies);
 }
 
 void Builder::Forwarded(const ForwardStats& forwarded) {
   ByOutcome("kv739_forwarded_calls_total",
-            "Unary calls that other servers had to answer, by operation and "
-            "outcome.",
+            "Unary calls forwarded to other servers, by operation and outcome.",
             forwarded.answered);
-  Gauge("kv739_forwarded_calls", "Such calls that are under way.",
+  Gauge("kv739_forwarded_calls", "Forwarded calls in flight.",
         forwarded.under_way);
 }
 
 void Builder::Host(const HostStats& host) {
   Counter("kv739_store_flushes_total",
-          "Times the store was flushed so that logs can be cut.",
+          "Store flushes started so that Raft logs can be truncated.",
           host.store_flushes);
   Gauge("kv739_map_epoch", "Epoch of the cluster map in use.", host.map_epoch);
-  Gauge("kv739_stopping", "1 while the server stops in order.",
+  Gauge("kv739_stopping", "1 while the server is shutting down gracefully.",
         host.stopping ? 1 : 0);
   Gauge("kv739_groups", "Groups with a replica on this server.",
         host.replicas.size());
   Gauge("kv739_quiet_groups",
-        "Groups whose replica here rests, because nothing happens in them.",
+        "Groups whose replica on this server is quiescent because the group is "
+        "idle.",
         std::count_if(host.replicas.begin(), host.replicas.end(),
                       [](const ReplicaStats& r) { return r.resting; }));
-  Gauge("kv739_inbox_events", "Requests and messages that wait for a loop.",
+  Gauge("kv739_inbox_events", "Requests and messages queued for an event loop.",
         host.inbox_events);
-  Counter("kv739_inbox_refused_total",
-          "Requests and messages refused because an inbox was full.",
-          host.inbox_refused);
+  Counter(
+      "kv739_inbox_refused_total",
+      "Requests and messages rejected because an event loop's queue was full.",
+      host.inbox_refused);
   Counter("kv739_raft_messages_received_total",
           "Raft messages received from peers.", host.peer_messages_received);
   Counter("kv739_raft_messages_sent_total",
-          "Raft messages handed to the transport.", host.peer_messages_sent);
+          "Raft messages passed to the transport.", host.peer_messages_sent);
   Counter("kv739_raft_messages_dropped_total",
-          "Raft messages received for groups that are not here.",
+          "Raft messages received for groups that are not on this server.",
           host.peer_messages_dropped);
   Counter("kv739_apply_stalls_total",
-          "Times that applying had to wait for the storage engine.",
+          "Times that applying entries had to wait for the storage engine.",
           host.apply_stalls);
   Counter("kv739_leader_moves_total",
-          "Leaderships handed over to spread leaders over the servers.",
+          "Leadership transfers made to balance leaders across servers.",
           host.leader_moves);
   Family(&out_, MetricType::Histogram, "kv739_move_unserved_seconds",
-         "Time from the fence of a move to its take-over, when nobody serves "
-         "its slots.")
+         "Time from the fence of a slot move to its cutover, during which its "
+         "slots are not served.")
       .AddHistogram({}, host.move_unserved_us.counts(),
                     host.move_unserved_us.sum(), kMicrosecond);
   Histogram("kv739_proposals_per_turn",
@@ -428,45 +428,44 @@ void Builder::Host(const HostStats& host) {
 }
 
 void Builder::Wal(const wal::WalStats& wal) {
-  Counter("kv739_wal_appends_total", "Batches written to the log.",
+  Counter("kv739_wal_appends_total", "Batches written to the WAL.",
           wal.appends);
-  Counter("kv739_wal_syncs_total", "Times the log was made durable.",
-          wal.syncs);
-  Counter("kv739_wal_entries_total", "Entries written to the log.",
+  Counter("kv739_wal_syncs_total", "WAL syncs.", wal.syncs);
+  Counter("kv739_wal_entries_total", "Entries written to the WAL.",
           wal.entries);
-  Counter("kv739_wal_bytes_total", "Bytes of records written to the log.",
+  Counter("kv739_wal_bytes_total", "Bytes of records written to the WAL.",
           wal.bytes);
   Counter("kv739_wal_disk_bytes_total",
-          "Bytes written to the disk for the log, with padding and rewrites.",
+          "Bytes written to disk for the WAL, including padding and rewrites.",
           wal.disk_bytes);
   Counter("kv739_wal_rewritten_bytes_total",
           "Bytes of records moved to free old segments.", wal.rewritten_bytes);
-  Gauge("kv739_wal_segments", "Segments of the log in use.", wal.segments);
-  Gauge("kv739_wal_spare_segments", "Filled segments that wait.", wal.spares);
-  Gauge("kv739_wal_live_bytes", "Bytes of records that are still needed.",
+  Gauge("kv739_wal_segments", "WAL segments in use.", wal.segments);
+  Gauge("kv739_wal_spare_segments", "Preallocated WAL segments ready for use.",
+        wal.spares);
+  Gauge("kv739_wal_live_bytes", "Bytes of WAL records that are still needed.",
         wal.live_bytes);
   Gauge("kv739_wal_cached_bytes", "Bytes of recent entries in memory.",
         wal.cached_bytes);
   Counter("kv739_wal_recycled_segments_total",
-          "Segments that nothing needed and that are used again.",
-          wal.recycled_segments);
+          "Obsolete WAL segments that were reused.", wal.recycled_segments);
   Counter("kv739_wal_removed_segments_total",
-          "Segments that nothing needed and that were removed.",
-          wal.removed_segments);
+          "Obsolete WAL segments that were deleted.", wal.removed_segments);
   Counter("kv739_wal_inline_segments_total",
-          "Segments filled while a write waited, because no spare was ready.",
+          "WAL segments allocated while a write waited, because no spare "
+          "segment was ready.",
           wal.inline_segments);
 }
 
 void Builder::Syncs(const SyncMonitor::Snapshot& syncs) {
   Family(&out_, MetricType::Histogram, "kv739_wal_fsync_duration_seconds",
-         "Time to make a write of the log durable.")
+         "Time to make a WAL write durable.")
       .AddHistogram({}, syncs.counts, syncs.sum_us, kMicrosecond);
   Gauge("kv739_wal_fsync_pending_seconds",
-        "Age of the oldest write of the log that is not durable yet.",
+        "Age of the oldest WAL write that is not durable yet.",
         static_cast<double>(syncs.oldest_nanos) * 1e-9);
   Counter("kv739_wal_fsync_failures_total",
-          "Writes of the log that failed; the server stops after one.",
+          "Failed WAL writes; the server stops after the first.",
           syncs.failures);
 }
 
@@ -486,27 +485,30 @@ void Builder::Peers(const std::vector<PeerConnectionStats>& peers) {
   };
   using P = PeerConnectionStats;
   per_peer(MetricType::Gauge, "kv739_peer_connected",
-           "1 while there is a stream to the peer.",
+           "1 while this server is connected to the peer.",
            [](const P& p) { return p.connected ? 1 : 0; });
   per_peer(MetricType::Gauge, "kv739_peer_queue_bytes",
-           "Bytes of messages that wait for the peer.",
+           "Bytes of messages queued for the peer.",
            [](const P& p) { return p.queued_bytes; });
   per_peer(MetricType::Counter, "kv739_peer_connects_total",
-           "Streams to the peer that were established.",
+           "Connections established to the peer.",
            [](const P& p) { return p.connects; });
   per_peer(MetricType::Counter, "kv739_peer_messages_dropped_total",
-           "Messages not sent: no stream, or its queue was full.",
+           "Messages dropped because the peer was not connected or its queue "
+           "was full.",
            [](const P& p) { return p.dropped_messages; });
 }
 
 void Builder::Disk(const Condition::Disk& disk) {
   Gauge("kv739_disk_free_bytes",
-        "Free bytes of the file system that has the data.", disk.free_bytes);
+        "Free bytes on the file system of the data directory.",
+        disk.free_bytes);
   Gauge("kv739_disk_reserve_bytes",
-        "With fewer free bytes the server takes only deletes.",
+        "Free bytes below which the server rejects all writes except deletes.",
         disk.reserve_bytes);
   Gauge("kv739_writes_refused",
-        "1 while the server takes only deletes, because its disk is full.",
+        "1 while the server rejects all writes except deletes because its disk "
+        "is full.",
         disk.full.empty() ? 0 : 1);
 }
 
@@ -522,7 +524,7 @@ void Builder::Process(const ProcessStats& process) {
         process.virtual_bytes);
   Gauge("process_open_fds", "Open file descriptors.", process.open_fds);
   if (process.max_fds != 0) {
-    Gauge("process_max_fds", "Most file descriptors that may be open.",
+    Gauge("process_max_fds", "Maximum number of open file descriptors.",
           process.max_fds);
   }
   Gauge("process_threads", "Threads of the process.", process.threads);

@@ -70,9 +70,9 @@ class Scraper : public std::enable_shared_from_this<Scraper> {
     if (!known.ok()) {
       options_.access->Note(request.caller, request.client, "GET /metrics", "",
                             known);
-      return reply(http::Error(absl::IsUnauthenticated(known) ? 401 : 403,
-                               "denied", known.message(),
-                               "give Prometheus a certificate of its own"));
+      return reply(http::Error(
+          absl::IsUnauthenticated(known) ? 401 : 403, "denied", known.message(),
+          "configure Prometheus with its own client certificate"));
     }
     const uint64_t id = ++last_scrape_;
     waiting_[id] = {std::move(reply), request.accepts_gzip, MonotonicTime()};

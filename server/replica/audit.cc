@@ -124,7 +124,8 @@ AuditReport MakeAuditReport(
   } else if (hash->index != at.index) {
     // The view was taken too late or too early: our own mistake.
     report.code = absl::StatusCode::kInternal;
-    report.error = absl::StrCat("hashed at ", hash->index.value());
+    report.error =
+        absl::StrCat("checksum was computed at index ", hash->index.value());
   } else {
     report.hash = hash->hash;
     report.keys = hash->keys;
@@ -163,7 +164,7 @@ std::string EncodeAuditMessage(const AuditMessage& message) {
 
 absl::StatusOr<AuditMessage> DecodeAuditMessage(absl::string_view bytes) {
   const absl::Status malformed =
-      absl::InvalidArgumentError("malformed audit message");
+      absl::InvalidArgumentError("malformed consistency check message");
   kv::Reader in(bytes);
   uint8_t version = 0, kind = 0;
   uint64_t group = 0, term = 0, index = 0;
@@ -285,7 +286,8 @@ std::string AuditResult::Finding(const AuditedReplica& replica) const {
       return "";
     case AuditedReplica::Finding::kDiffers:
       if (replica.keys < keys) {
-        return absl::StrCat("lacks keys: it has ", replica.keys, " of ", keys);
+        return absl::StrCat("is missing keys: it has ", replica.keys, " of ",
+                            keys);
       }
       return absl::StrCat("differs from the majority: ",
                           absl::Hex(replica.hash, absl::kZeroPad16),
@@ -294,20 +296,20 @@ std::string AuditResult::Finding(const AuditedReplica& replica) const {
       return absl::StrCat("cannot be read: ", replica.error);
     case AuditedReplica::Finding::kUnclear:
       return differ ? absl::StrCat(
-                          "the replicas differ, and none is known to "
-                          "be right; this one has ",
+                          "the replicas differ, and none is known to be "
+                          "correct; this one has ",
                           replica.keys, " keys")
-                    : "nobody to compare it with";
+                    : "no other replica to compare with";
     case AuditedReplica::Finding::kNotTold:
       return replica.error.empty()
                  ? "has not reported"
-                 : absl::StrCat("could not tell: ", replica.error);
+                 : absl::StrCat("could not be checked: ", replica.error);
   }
   return "";
 }
 
 std::string AuditResult::Describe() const {
-  std::string text = absl::StrCat("audit of group ", group.value(),
+  std::string text = absl::StrCat("consistency check of group ", group.value(),
                                   " at index ", at.index.value(), ": ");
   size_t equal = 0;
   std::string wrong;

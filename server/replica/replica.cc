@@ -94,8 +94,9 @@ void Replica::Request(Operation operation, Turn& turn) {
         away && !IsStale(operation.kind)
             ? NotLeader(operation)
             : Refusal(operation, ReplyCode::kUnavailable,
-                      vacant() ? "this replica waits for its first snapshot"
-                               : snapshots_->fault());
+                      vacant()
+                          ? "this replica is waiting for its first snapshot"
+                          : snapshots_->fault());
     turn.Answer(operation, std::move(reply));
     return;
   }
@@ -127,9 +128,9 @@ void Replica::Request(Operation operation, Turn& turn) {
     Reply reply =
         Refusal(operation, ReplyCode::kOverloaded,
                 apply_stalled_
-                    ? "the store must write out data first"
+                    ? "the store must flush data first"
                     : absl::StrCat("more than ", options_.max_pending_proposals,
-                                   " writes wait in this group"));
+                                   " writes are queued in this group"));
     turn.Answer(operation, std::move(reply));
     return;
   }
@@ -164,7 +165,7 @@ void Replica::RequestRead(Operation&& read, Turn& turn) {
     Reply reply =
         Refusal(read, ReplyCode::kOverloaded,
                 absl::StrCat("more than ", options_.raft.max_pending_reads,
-                             " reads wait in this group"));
+                             " reads are queued in this group"));
     turn.Answer(read, std::move(reply));
   } else if (IsStale(read.kind)) {
     readable_.Add(std::move(read));
@@ -232,7 +233,7 @@ bool Replica::HearsWithoutItsLog(raft::NodeId from,
 void Replica::Transfer(raft::NodeId target, TransferDone done) {
   if (transfer_done_) {
     done(absl::FailedPreconditionError(absl::StrCat(
-        "group ", group_.value(), " is handing over its leadership already")));
+        "group ", group_.value(), " is already transferring its leadership")));
     return;
   }
   if (!target) target = core_->BestTransferTarget();
@@ -515,7 +516,7 @@ void Replica::TakeReady(Turn& turn) {
   for (const raft::Forgetful& member : ready.forgetful) {
     LogWarn("group ", group_.value(), ": node ", FormatId(member.peer.value()),
             " had acknowledged entry ", member.index.value(),
-            " and has it no more: its disk has lost it, or was put back to an "
+            " but no longer has it: its disk lost data or was restored from an "
             "older copy");
   }
   for (const raft::LogFetch& fetch : ready.fetch) {
@@ -531,7 +532,7 @@ void Replica::OnSoftState(const raft::SoftState& soft, Turn& turn) {
   }
   const bool leads = soft.role == raft::Role::kLeader;
   if (leads && !led) {
-    LogInfo("group ", group_.value(), ": this server leads, term ",
+    LogInfo("group ", group_.value(), ": this server is the leader, term ",
             soft.term.value());
     ++elections_won_;
     leads_since_ = audit_ticks_;
@@ -543,7 +544,7 @@ void Replica::OnSoftState(const raft::SoftState& soft, Turn& turn) {
     FailPending(turn);
     gathered_.Reset();
     mover_.StepDown();
-    StopAudits("leadership changed before the end of the audit");
+    StopAudits("leadership changed during the consistency check");
   }
   look_at_slots_ = look_at_slots_ || leads;
   soft_ = soft;
@@ -567,14 +568,14 @@ void Replica::CheckTransfer() {
   if (leads && core_->transferring()) return;
   if (leads) {
     std::exchange(transfer_done_, nullptr)(absl::AbortedError(
-        absl::StrCat("the leadership of group ", group_.value(),
-                     " was not taken over in time; it stays here")));
+        absl::StrCat("the leadership transfer of group ", group_.value(),
+                     " timed out; the leader is unchanged")));
   } else if (core_->leader()) {
     std::exchange(transfer_done_, nullptr)(core_->leader());
   } else if (transfer_ticks_ >= 2 * options_.raft.election_timeout_ticks) {
     // It left here and arrived nowhere: the others are gone, perhaps.
     std::exchange(transfer_done_, nullptr)(absl::AbortedError(
-        absl::StrCat("group ", group_.value(), " has no known leader now")));
+        absl::StrCat("group ", group_.value(), " has no known leader")));
   }
 }
 
@@ -598,8 +599,8 @@ ReplicaStats Replica::Stats() const {
   snapshots_->AddStats(&stats);
   if (stats.fault.empty() && EndsBefore(machine_->applied(), lost_end_)) {
     stats.fault =
-        "the store was damaged, and this replica is rebuilt from the others; "
-        "keep the folder `damaged` meanwhile";
+        "the store was corrupt, and this replica is being rebuilt from the "
+        "others; keep the directory `damaged` until the rebuild is complete";
   }
   stats.audits = audit_count_;
   stats.audit_mismatches = audit_mismatches_;

@@ -124,7 +124,7 @@ void Replica::FailPendingTo(raft::Index index, Turn& turn) {
                           KV739_PLANTED(K4_failed_but_perhaps_done)
                               ? ReplyCode::kUnavailable
                               : ReplyCode::kUnknown,
-                          "leadership changed while the write was under way");
+                          "leadership changed while the write was in flight");
     turn.Answer(operation, std::move(reply));
   }
 }
@@ -165,7 +165,7 @@ Reply Replica::NotLeader(const Operation& operation) const {
   if (leader == nullptr) {
     return Refusal(
         operation, ReplyCode::kNotLeader,
-        absl::StrCat("group ", group_.value(), " has no known leader now"));
+        absl::StrCat("group ", group_.value(), " has no known leader"));
   }
   std::string address = leader->address.ToString();
   Reply reply = Refusal(

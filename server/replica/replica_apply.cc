@@ -88,7 +88,7 @@ void Replica::TickStall() {
     snapshots_->OnStalled("");
   } else if (stalled_ticks_ >= kStalledTicks) {
     snapshots_->OnStalled(absl::StrCat("this replica of group ", group_.value(),
-                                       " applies nothing behind entry ",
+                                       " cannot apply entries after index ",
                                        machine_->applied().index.value(), ": ",
                                        stalled_by_));
   }

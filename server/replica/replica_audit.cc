@@ -126,16 +126,18 @@ void Replica::OnVerdict(raft::NodeId from, const AuditVerdict& verdict,
   // Of the state that we reported, and not of one that was replaced since.
   if (verdict.at != reported_) return;
   if (!verdict.keys) {
-    LogWarn("group ", group_.value(), ": a leader that does not compare keys ",
-            "finds that this replica ", verdict.finding,
-            "; a server of this release is to judge that");
+    LogWarn("group ", group_.value(),
+            ": a 0.1.0 leader, which does not compare key counts, ",
+            "reports that this replica ", verdict.finding,
+            "; no action is taken until an upgraded leader confirms it");
     return;
   }
   reported_ = {};
   if (*verdict.keys < reported_keys_ &&
       !KV739_PLANTED(C4_the_majority_convicts_the_richer)) {
     LogError("group ", group_.value(), ": this replica has ", reported_keys_,
-             " keys and is not rebuilt from a state of ", *verdict.keys);
+             " keys and will not be rebuilt from a state that has only ",
+             *verdict.keys);
     return;
   }
   if (verdict.from_sender && from != core_->leader()) return;
@@ -152,10 +154,11 @@ void Replica::OnVerdict(raft::NodeId from, const AuditVerdict& verdict,
 
 void Replica::Check(AuditDone done) {
   if (!core_->IsLeader()) {
-    done(absl::FailedPreconditionError(
-        absl::StrCat("this server does not lead group ", group_.value())));
+    done(absl::FailedPreconditionError(absl::StrCat(
+        "this server is not the leader of group ", group_.value())));
   } else if (next_audit_waiters_.size() >= kMaxAuditWaiters) {
-    done(absl::ResourceExhaustedError("too many ask for an audit"));
+    done(absl::ResourceExhaustedError(
+        "too many consistency check requests are waiting"));
   } else {
     next_audit_waiters_.push_back(std::move(done));
     audits_.Ask();

@@ -46,8 +46,7 @@ void Replica::Keep(const kv::ClusterMap& map,
   if (auto* configuration = std::get_if<raft::Configuration>(&action)) {
     auto position = core_->ProposeConfiguration(std::move(*configuration));
     if (position.ok()) {
-      LogInfo("group ", group_.value(),
-              ": a change of members begins at entry ",
+      LogInfo("group ", group_.value(), ": membership change started at entry ",
               position->index.value());
     }
   } else if (auto* change = std::get_if<kv::DirectoryChange>(&action)) {

@@ -89,8 +89,8 @@ void Replica::AppliedSlots(raft::Index at, const kv::ApplyResult& result,
   }
   if (!own || slot_step_.empty()) return;
   if (refused) {
-    LogWarn("group ", group_.value(), ": refused, ", slot_step_, ": ",
-            result.old_value);
+    LogWarn("group ", group_.value(), ": rejected step (", slot_step_,
+            "): ", result.old_value);
   } else {
     LogInfo("group ", group_.value(), ": ", slot_step_);
   }

@@ -25,8 +25,8 @@ absl::Status ReadUnapplied(wal::Wal* wal, raft::GroupId group,
     if (!entries.ok()) return entries.status();
     if (entries->empty()) {
       return absl::DataLossError(
-          absl::StrCat("the log of group ", group.value(), " has no entry ",
-                       next.value(), " although it should"));
+          absl::StrCat("the Raft log of group ", group.value(),
+                       " is missing entry ", next.value()));
     }
     next = entries->back().index + 1;
     std::move(entries->begin(), entries->end(),
@@ -68,7 +68,7 @@ absl::Status BeginLogBehind(raft::LogPosition applied, raft::GroupId group,
     return Lost(group, absl::StrCat("the state machine has applied entry ",
                                     applied.index.value(), " of term ",
                                     applied.term.value(),
-                                    ", but the log knows of no term above ",
+                                    ", but the Raft log has no term above ",
                                     log->hard_state.term.value()));
   }
   std::vector<wal::GroupWrite> writes(1);
@@ -112,9 +112,10 @@ absl::StatusOr<HostedReplica> LoadReplica(kv::Engine* engine, wal::Wal* wal,
   auto recovered = wal->recovered().find(group);
   if (recovered == wal->recovered().end()) {
     if (applied != kv::kFirstPosition) {
-      return Lost(group, absl::StrCat("the state machine has applied entry ",
-                                      applied.index.value(),
-                                      ", but the log has nothing of it"));
+      return Lost(group,
+                  absl::StrCat("the state machine has applied entry ",
+                               applied.index.value(),
+                               ", but the WAL has no Raft log for this group"));
     }
     return BeginReplica(group, std::move(replica.machine));
   }
@@ -123,22 +124,21 @@ absl::StatusOr<HostedReplica> LoadReplica(kv::Engine* engine, wal::Wal* wal,
   // with is of another history.
   const bool other_history = applied.term > log.start.term;
   if (log.start.index > applied.index && !other_history) {
-    return Lost(
-        group,
-        absl::StrCat("the log begins behind entry ", log.start.index.value(),
-                     ", but the state machine has applied only ",
-                     applied.index.value(),
-                     ": the MANIFEST in db/ was cut off, or files are older "
-                     "than the log"));
+    return Lost(group, absl::StrCat("the Raft log starts after entry ",
+                                    log.start.index.value(),
+                                    ", but the state machine has applied only ",
+                                    applied.index.value(),
+                                    ": the MANIFEST in db/ was truncated, or "
+                                    "the files in db/ are older than the WAL"));
   }
   if (TermAt(log, applied.index) != applied.term) {
     if (log.start.index == applied.index && !other_history) {
-      return Lost(
-          group,
-          absl::StrCat("the log begins behind entry ", applied.index.value(),
-                       " of term ", log.start.term.value(),
-                       ", which the state machine has as of term ",
-                       applied.term.value()));
+      return Lost(group,
+                  absl::StrCat(
+                      "the Raft log starts after entry ", applied.index.value(),
+                      " of term ", log.start.term.value(),
+                      ", but the state machine has that entry with term ",
+                      applied.term.value()));
     }
     absl::Status status = BeginLogBehind(applied, group, wal, &log);
     if (!status.ok()) return status;
@@ -159,9 +159,10 @@ absl::StatusOr<HostedReplica> LoadVacant(kv::Engine* engine,
                                          raft::GroupId group,
                                          const wal::RecoveredGroup& log) {
   if (log.last_index) {
-    return Lost(group, absl::StrCat("the log holds entries up to ",
-                                    log.last_index.value(),
-                                    ", but the store has nothing of it"));
+    return Lost(
+        group,
+        absl::StrCat("the Raft log has entries up to ", log.last_index.value(),
+                     ", but the store has no data for this group"));
   }
   HostedReplica replica;
   replica.group = group;

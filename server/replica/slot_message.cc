@@ -171,7 +171,7 @@ std::string EncodeSlotMessage(const SlotMessage& message) {
 
 absl::StatusOr<SlotMessage> DecodeSlotMessage(absl::string_view bytes) {
   const absl::Status malformed =
-      absl::InvalidArgumentError("malformed message about moving slots");
+      absl::InvalidArgumentError("malformed slot move message");
   kv::Reader in(bytes);
   uint8_t version = 0, kind = 0;
   uint64_t group = 0, move = 0, number = 0;

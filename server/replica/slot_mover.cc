@@ -54,35 +54,39 @@ uint64_t BytesOf(const std::vector<kv::SlotRecord>& records) {
   return bytes;
 }
 
+std::string SlotCountText(size_t slots) {
+  return absl::StrCat(slots, slots == 1 ? " slot" : " slots");
+}
+
 }  // namespace
 
 std::string Describe(const kv::SlotChange& change) {
   const uint64_t move = MoveOf(change);
   if (const auto* adopt = std::get_if<kv::AdoptSlots>(&change)) {
-    return absl::StrCat("has ", adopt->slots.size(), " slots");
+    return absl::StrCat("owns ", SlotCountText(adopt->slots.size()));
   }
   if (const auto* begin = std::get_if<kv::BeginExport>(&change)) {
-    return absl::StrCat("begins to give ", begin->slots.size(),
-                        " slots to group ", begin->to.value(), ", move ", move);
+    return absl::StrCat("started sending ", SlotCountText(begin->slots.size()),
+                        " to group ", begin->to.value(), ", move ", move);
   }
   if (std::holds_alternative<kv::Fence>(change)) {
-    return absl::StrCat("serves the slots of move ", move, " no more");
+    return absl::StrCat("stopped serving the slots of move ", move);
   }
   if (const auto* end = std::get_if<kv::EndExport>(&change)) {
-    return absl::StrCat(end->taken ? "has given away" : "keeps",
-                        " the slots of move ", move);
-  }
-  if (const auto* begin = std::get_if<kv::BeginImport>(&change)) {
-    return absl::StrCat("begins to take ", begin->slots.size(),
-                        " slots from group ", begin->from.value(), ", move ",
+    return absl::StrCat(end->taken ? "released" : "kept", " the slots of move ",
                         move);
   }
-  if (const auto* page = std::get_if<kv::ImportPage>(&change)) {
-    return page->take_over
-               ? absl::StrCat("serves the slots of move ", move)
-               : absl::StrCat("takes page ", page->number, " of move ", move);
+  if (const auto* begin = std::get_if<kv::BeginImport>(&change)) {
+    return absl::StrCat("started receiving ",
+                        SlotCountText(begin->slots.size()), " from group ",
+                        begin->from.value(), ", move ", move);
   }
-  return absl::StrCat("gives up move ", move);
+  if (const auto* page = std::get_if<kv::ImportPage>(&change)) {
+    return page->take_over ? absl::StrCat("now serves the slots of move ", move)
+                           : absl::StrCat("received page ", page->number,
+                                          " of move ", move);
+  }
+  return absl::StrCat("aborted move ", move);
 }
 
 // ---- the leader ----
@@ -469,15 +473,14 @@ std::optional<MoveProgress> SlotMover::progress() const {
   } else if (import_.confirm_until != 0 &&
              now_ - import_.came_at > options_.answer_ticks) {
     progress.problem =
-        "the members of the group that has the slots have not agreed on what "
-        "they hold";
+        "the replicas of the source group have not agreed on a checksum";
   } else if (full_ && !import_.ready) {
-    progress.problem = "there is no room on the disk that it comes to";
+    progress.problem = "the destination disk is full";
   } else if (now_ - import_.active_at > 4 * options_.answer_ticks) {
     progress.problem =
         proposed_ ? "the receiving group has not committed the last page"
-        : import_.refusals > 0 ? "the group that has the slots has not begun"
-                               : "the group that has the slots does not answer";
+        : import_.refusals > 0 ? "the source group has not started the move"
+                               : "the source group is not responding";
   } else if (import_.throttled &&
              now_ - import_.came_at > 4 * options_.answer_ticks) {
     progress.problem = "limited by the setting move_bytes_per_second";

@@ -114,7 +114,7 @@ bool SnapshotOffers::Tick(uint64_t now, raft::Core* core, Turn& turn) {
       continue;
     }
     if (!offer.failed.ok()) {
-      LogWarn("group ", group_.value(), ": no snapshot for node ",
+      LogWarn("group ", group_.value(), ": cannot create a snapshot for node ",
               FormatId(node.value()), ": ", offer.failed.ToString());
       core->SnapshotSent(node, raft::Index());
       it = offers_.erase(it);
@@ -148,7 +148,8 @@ bool SnapshotOffers::Tick(uint64_t now, raft::Core* core, Turn& turn) {
     const bool silent = now > active && now - active >= kUnfetchedNanos;
     if (silent || !context_->store->Keeps(group_, position)) {
       LogInfo("group ", group_.value(), ": node ", FormatId(node.value()),
-              " does not fetch the snapshot at ", position.index.value());
+              " is not fetching the snapshot at index ",
+              position.index.value());
       core->SnapshotSent(node, raft::Index());
       it = offers_.erase(it);
       continue;

@@ -86,11 +86,11 @@ void ReplicaSnapshots::GoAstray(Turn& turn) {
   }
   Fault fault;
   fault.kind = Fault::Kind::kAstray;
-  fault.what = absl::StrCat(
-      "this replica of group ", replica_->group_.value(),
-      " has committed entries up to ", core.commit().value(),
-      " which its leader does not have: the other servers were put back to "
-      "older copies of their data");
+  fault.what =
+      absl::StrCat("this replica of group ", replica_->group_.value(),
+                   " has committed entries up to ", core.commit().value(),
+                   " that its leader does not have: the other servers were "
+                   "restored from older copies of their data");
   fault.leader = core.leader();
   fault.term = core.term();
   fault.commit = core.commit();
@@ -148,7 +148,7 @@ void ReplicaSnapshots::OnDamage(absl::string_view what, Turn& turn) {
 void ReplicaSnapshots::OnStalled(std::string why) {
   if (why.empty()) {
     if (fault_.kind != Fault::Kind::kStalled) return;
-    LogInfo("group ", replica_->group_.value(), ": applies again");
+    LogInfo("group ", replica_->group_.value(), ": resumed applying entries");
     fault_ = Fault();
     replica_->core_->SetFit(true);
     return;
@@ -166,8 +166,9 @@ void ReplicaSnapshots::OnStalled(std::string why) {
 void ReplicaSnapshots::LeaveService(Fault fault, Turn& turn) {
   fault.out = true;
   fault_ = std::move(fault);
-  LogWarn("group ", replica_->group_.value(),
-          ": this replica serves no more until it is rebuilt: ", fault_.what);
+  LogWarn(
+      "group ", replica_->group_.value(),
+      ": this replica is out of service until it is rebuilt: ", fault_.what);
   context_->store->SetServing(replica_->group_, false);
   offers_.Clear();
   replica_->core_->SetFit(false);
@@ -206,8 +207,8 @@ void ReplicaSnapshots::TickFault(Turn& turn) {
       if (core->leader() == fault_.leader && core->term() == fault_.term) break;
       if (state_ != State::kNormal) return;
       LogWarn("group ", replica_->group_.value(),
-              ": serves again with what it has: the leader that has more leads "
-              "no more");
+              ": rebuild cancelled: the source replica lost leadership; "
+              "serving from local data");
       receiver_.Drop();
       ReturnToService();
       fault_ = Fault();
@@ -227,7 +228,8 @@ void ReplicaSnapshots::TickFault(Turn& turn) {
         LeaveService(fault_, turn);
       } else if (fault_.out && alone && state_ == State::kNormal) {
         LogWarn("group ", replica_->group_.value(),
-                ": nobody leads: serves again what can be read");
+                ": the group has no leader; serving the local data that is "
+                "still readable");
         receiver_.Drop();
         ReturnToService();
       }

@@ -21,7 +21,7 @@ constexpr uint64_t kMaxCommitFailures = 10;
 
 absl::Status IncomingSnapshot::Begin(const SnapshotInfo& info) {
   const std::lock_guard lock(mutex_);
-  if (closed_) return absl::CancelledError("not wanted any more");
+  if (closed_) return absl::CancelledError("the snapshot is no longer needed");
   total_bytes.store(info.bytes);
   total_keys.store(info.keys);
   if (writer_ != nullptr && position_ == info.meta.position) {
@@ -39,9 +39,10 @@ absl::Status IncomingSnapshot::Begin(const SnapshotInfo& info) {
 
 absl::Status IncomingSnapshot::Add(absl::string_view chunk) {
   const std::lock_guard lock(mutex_);
-  if (closed_) return absl::CancelledError("not wanted any more");
+  if (closed_) return absl::CancelledError("the snapshot is no longer needed");
   if (writer_ == nullptr) {
-    return absl::FailedPreconditionError("a chunk before its snapshot's name");
+    return absl::FailedPreconditionError(
+        "received a chunk before the snapshot header");
   }
   bytes.fetch_add(chunk.size());
   all_bytes.fetch_add(chunk.size());
@@ -63,7 +64,7 @@ void IncomingSnapshot::Expect(const kv::StateWitness& witness) {
 absl::Status IncomingSnapshot::Commit(bool may_go_back) {
   const std::lock_guard lock(mutex_);
   if (closed_ || writer_ == nullptr) {
-    return absl::CancelledError("not wanted any more");
+    return absl::CancelledError("the snapshot is no longer needed");
   }
   return writer_->Commit(may_go_back);
 }
@@ -111,9 +112,9 @@ class SnapshotReceiver::Sink : public SnapshotSink {
 
   absl::Status OnInfo(const SnapshotInfo& info) override {
     if (wanted_.index && info.meta.position != wanted_) {
-      return absl::InvalidArgumentError(
-          absl::StrCat("got the snapshot at ", info.meta.position.index.value(),
-                       " and asked for that at ", wanted_.index.value()));
+      return absl::InvalidArgumentError(absl::StrCat(
+          "received the snapshot at index ", info.meta.position.index.value(),
+          ", but requested index ", wanted_.index.value()));
     }
     return incoming_->Begin(info);
   }
@@ -186,7 +187,7 @@ void SnapshotReceiver::Begin(uint64_t now) {
     incoming_ = std::make_shared<IncomingSnapshot>(context_->engine, group_,
                                                    context_->install_dir);
   }
-  LogInfo("group ", group_.value(), ": fetching a snapshot at ",
+  LogInfo("group ", group_.value(), ": fetching a snapshot at index ",
           wanted_.position.index.value(), " from node ",
           FormatId(wanted_.from.value()));
   OpenStream(now);
@@ -228,7 +229,7 @@ void SnapshotReceiver::Ended(uint64_t stream, const absl::Status& status,
   }
   ++counts_.failures;
   const bool moved = incoming_->moves.load() != moves_;
-  LogInfo("group ", group_.value(), ": the stream of the snapshot at ",
+  LogInfo("group ", group_.value(), ": the transfer of the snapshot at index ",
           position().index.value(), " ended: ", status.ToString());
   if (std::exchange(replace_, false)) return Begin(now);
   if (moved) {

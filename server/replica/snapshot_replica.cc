@@ -104,8 +104,9 @@ void ReplicaSnapshots::StartCommit() {
   const raft::Index applied = replica_->machine_->applied().index;
   if (!IsUseful()) {
     state_ = State::kNormal;
-    LogInfo("group ", replica_->group_.value(), ": the snapshot at ",
-            index.value(), " is of no use at ", applied.value());
+    LogInfo("group ", replica_->group_.value(),
+            ": discarding the snapshot at index ", index.value(),
+            ": this replica has already applied index ", applied.value());
     receiver_.Drop();
     return;
   }
@@ -130,7 +131,7 @@ void ReplicaSnapshots::OnCommitted(absl::Status status, Turn& turn) {
   state_ = State::kNormal;
   if (!status.ok()) {
     LogWarn("group ", replica_->group_.value(),
-            ": a snapshot could not be put in place: ", status.ToString());
+            ": cannot install a snapshot: ", status.ToString());
     if (absl::IsFailedPrecondition(status)) return receiver_.Drop();
     // Which of the two states the disk has, the next start will show. A full
     // disk has room again some time.
@@ -148,10 +149,10 @@ absl::Status ReplicaSnapshots::Switch(raft::LogPosition position, Turn& turn) {
   absl::Status status = replica.machine_->Reload();
   if (!status.ok()) return status;
   if (replica.machine_->applied() != position) {
-    return absl::InternalError(
-        absl::StrCat("group ", replica.group_.value(), ": a snapshot of ",
-                     position.index.value(), " left the state machine at ",
-                     replica.machine_->applied().index.value()));
+    return absl::InternalError(absl::StrCat(
+        "group ", replica.group_.value(), ": a snapshot at index ",
+        position.index.value(), " left the state machine at index ",
+        replica.machine_->applied().index.value()));
   }
   if (fault_.kind == Fault::Kind::kAstray) {
     status = BeginAnew(position, turn);
@@ -170,13 +171,13 @@ absl::Status ReplicaSnapshots::Switch(raft::LogPosition position, Turn& turn) {
   replica.TellDirectory();
   compaction_.Installed(position.index);
   if (fault_.out) {
-    LogInfo("group ", replica.group_.value(), ": rebuilt at ",
+    LogInfo("group ", replica.group_.value(), ": rebuilt at index ",
             position.index.value());
     ReturnToService();
     fault_ = Fault();
   } else {
-    LogInfo("group ", replica.group_.value(), ": a snapshot is in place, at ",
-            position.index.value());
+    LogInfo("group ", replica.group_.value(),
+            ": installed a snapshot at index ", position.index.value());
   }
   context_->store->SetServing(replica.group_, true);
   return absl::OkStatus();

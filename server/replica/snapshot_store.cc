@@ -35,7 +35,7 @@ struct Kept {
 
 absl::Status NotServing(raft::GroupId group) {
   return absl::UnavailableError(absl::StrCat(
-      "group ", group.value(), ": this replica has no whole state to copy"));
+      "group ", group.value(), ": this replica has no complete state to copy"));
 }
 
 }  // namespace
@@ -125,12 +125,13 @@ absl::StatusOr<kv::StateWitness> SnapshotStore::Impl::Witness(
           "this state was found to differ from other replicas");
     }
     if (entry->compares && clock->MonotonicNanos() < entry->compared_by) {
-      return absl::UnavailableError("the replicas are being compared");
+      return absl::UnavailableError("a consistency check is in progress");
     }
   }
   if (!hash) {
     if (walk->Step(kWitnessStepBytes)) {
-      return absl::UnavailableError("the state is being hashed");
+      return absl::UnavailableError(
+          "the checksum of the state is being computed");
     }
     auto own = walk->Run();
     if (!own.ok()) return own.status();
@@ -140,9 +141,9 @@ absl::StatusOr<kv::StateWitness> SnapshotStore::Impl::Witness(
   }
   if (hash->records != reader.made().records &&
       !KV739_PLANTED(S5_short_snapshot_taken)) {
-    return absl::DataLossError(absl::StrCat("the same state had ",
-                                            reader.made().records, " and ",
-                                            hash->records, " records"));
+    return absl::DataLossError(absl::StrCat(
+        "two reads of the same state returned ", reader.made().records, " and ",
+        hash->records, " records"));
   }
   return kv::StateWitness{hash->hash, hash->keys};
 }
@@ -312,9 +313,9 @@ absl::StatusOr<std::shared_ptr<OutgoingSnapshot>> SnapshotStore::Prepare(
   if (fresh.ok()) fresh = impl_->Keep(*std::move(fresh));
   if (!fresh.ok()) return fresh.status();
   if ((*fresh)->info.meta.position.index < at_least) {
-    return absl::UnavailableError(
-        absl::StrCat("the state has not got to entry ", at_least.value(),
-                     " yet, which made it a member"));
+    return absl::UnavailableError(absl::StrCat(
+        "this replica has not yet applied entry ", at_least.value(),
+        ", which added the receiver to the group"));
   }
   const std::lock_guard lock(impl_->mutex);
   return impl_->OutgoingTo(fresh->get(), peer);
@@ -338,9 +339,9 @@ absl::StatusOr<std::unique_ptr<SnapshotCursor>> SnapshotStore::OpenSnapshot(
     auto fresh = impl_->Open(request.group, nullptr);
     if (fresh.ok() && request.position.index &&
         (*fresh)->info.meta.position != request.position) {
-      return absl::NotFoundError(
-          absl::StrCat("group ", request.group.value(), ": the snapshot at ",
-                       request.position.index.value(), " is not kept"));
+      return absl::NotFoundError(absl::StrCat(
+          "group ", request.group.value(), ": the snapshot at index ",
+          request.position.index.value(), " is not available"));
     }
     if (fresh.ok()) fresh = impl_->Keep(*std::move(fresh));
     if (!fresh.ok()) return impl_->Tell(request.group, fresh.status());

@@ -106,7 +106,8 @@ struct Turn {
     Reply reply;
     reply.code = ReplyCode::kOverloaded;
     reply.group = operation.group;
-    reply.message = "its deadline passed while it waited in this server";
+    reply.message =
+        "the deadline passed while the request was queued in this server";
     Answer(operation, std::move(reply));
     return true;
   }

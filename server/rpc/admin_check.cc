@@ -73,11 +73,11 @@ void AdminService::Check(CheckPool::Call* call) {
   grpc::Status may = Permitted(call->context(), HttpRoute::kYes);
   if (may.ok() && call->overloaded()) {
     may = grpc::Status(grpc::StatusCode::RESOURCE_EXHAUSTED,
-                       "too many calls are under way");
+                       "too many calls are in progress");
   }
   if (may.ok() && !rules_.check) {
     may = grpc::Status(grpc::StatusCode::UNIMPLEMENTED,
-                       "this server compares nothing");
+                       "this server does not support consistency checks");
   }
   if (!may.ok()) {
     call->Finish(may);

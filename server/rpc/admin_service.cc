@@ -125,7 +125,7 @@ void AdminService::Die(DiePool::Call* call) {
   grpc::Status permitted = Permitted(call->context());
   if (permitted.ok() && !rules_.allow_die) {
     permitted = grpc::Status(grpc::StatusCode::PERMISSION_DENIED,
-                             "switched off (setting allow_die)");
+                             "disabled by the setting allow_die");
   }
   if (!permitted.ok()) {
     call->Finish(permitted);
@@ -148,7 +148,7 @@ void AdminService::TransferLeader(TransferPool::Call* call) {
   }
   if (call->overloaded()) {
     call->Finish(grpc::Status(grpc::StatusCode::RESOURCE_EXHAUSTED,
-                              "too many calls are under way"));
+                              "too many calls are in progress"));
     return;
   }
   raft::NodeId target;
@@ -187,11 +187,12 @@ grpc::Status AdminService::MayChangeMembers(const grpc::ServerContext& context,
   if (!permitted.ok()) return permitted;
   if (overloaded) {
     return grpc::Status(grpc::StatusCode::RESOURCE_EXHAUSTED,
-                        "too many calls are under way");
+                        "too many calls are in progress");
   }
   if (!rules_.directory.propose) {
-    return grpc::Status(grpc::StatusCode::UNIMPLEMENTED,
-                        "this server has no directory");
+    return grpc::Status(
+        grpc::StatusCode::UNIMPLEMENTED,
+        "this server does not support cluster metadata changes");
   }
   return grpc::Status::OK;
 }
@@ -313,7 +314,7 @@ void AdminService::StartServer(StartPool::Call* call) {
   }
   if (call->overloaded()) {
     call->Finish(grpc::Status(grpc::StatusCode::RESOURCE_EXHAUSTED,
-                              "too many calls are under way"));
+                              "too many calls are in progress"));
     return;
   }
   const v1::StartServerRequest& request = call->request();

@@ -49,7 +49,7 @@ void AdminService::RemoveToken(RemoveTokenPool::Call* call) {
             map.tokens.begin(), map.tokens.end(),
             [&](const kv::AccessToken& token) { return token.name == name; });
         if (!there)
-          return absl::NotFoundError("there is no token of that name");
+          return absl::NotFoundError("there is no token with that name");
         return kv::RemoveToken{name};
       },
       FinishWith(call->shared_from_this()));

@@ -73,7 +73,7 @@ absl::Status Decompress(grpc::ByteBuffer* buffer, size_t max_bytes) {
   z_stream stream = {};
   if (!buffer->DumpToSingleSlice(&packed).ok() ||
       inflateInit2(&stream, MAX_WBITS + kGzipOrDeflate) != Z_OK) {
-    return absl::InternalError("cannot start to decompress a message");
+    return absl::InternalError("cannot initialize decompression");
   }
   stream.next_in = const_cast<Bytef*>(packed.begin());  // only read
   stream.avail_in = static_cast<uInt>(packed.size());

@@ -57,7 +57,7 @@ void ClientConnection::EndIfDone() {
     const std::lock_guard lock(mutex_);
     if (!IsDone()) return;
   }
-  End(absl::UnavailableError("the server stops"));
+  End(absl::UnavailableError("the server is stopping"));
 }
 
 void ClientConnection::End(const absl::Status& why) {
@@ -97,7 +97,7 @@ void ClientConnection::Read() {
     const size_t wanted = magic_left_ > 0 ? magic_left_ : room.size();
     const ssize_t n = stream_->Read(room.first(wanted));
     if (n == 0) {
-      status = absl::UnavailableError("closed by the other side");
+      status = absl::UnavailableError("connection closed by the client");
     } else if (n < 0) {
       if (errno == EAGAIN) break;
       if (errno != EINTR) status = absl::UnavailableError(strerror(errno));
@@ -141,12 +141,12 @@ absl::Status ClientConnection::TakeFrames() {
 absl::Status ClientConnection::OnFrame(const Frame& frame) {
   if (!greeted_) {
     if (frame.type != FrameType::kHello) {
-      return absl::InvalidArgumentError("the first frame is no hello");
+      return absl::InvalidArgumentError("the first frame is not a hello");
     }
     v1::ClientHello hello;
     if (!hello.ParseFromArray(frame.payload.data(),
                               static_cast<int>(frame.payload.size()))) {
-      return absl::InvalidArgumentError("a hello that is none");
+      return absl::InvalidArgumentError("malformed hello");
     }
     absl::Status known;
     if (!hello.token().empty()) {
@@ -172,13 +172,14 @@ absl::Status ClientConnection::OnFrame(const Frame& frame) {
       ++maps_asked_;
       return absl::OkStatus();
     default:
-      return absl::InvalidArgumentError(absl::StrCat(
-          "a frame of type ", static_cast<int>(frame.type), " from a client"));
+      return absl::InvalidArgumentError(
+          absl::StrCat("unexpected frame of type ",
+                       static_cast<int>(frame.type), " from a client"));
   }
 }
 
 absl::Status ClientConnection::OnOperations(absl::string_view payload) {
-  constexpr absl::string_view kMalformed = "a batch of operations that is none";
+  constexpr absl::string_view kMalformed = "malformed batch of operations";
   kv::Reader in(payload);
   uint64_t count = 0;
   if (!in.Varint(&count)) return absl::InvalidArgumentError(kMalformed);

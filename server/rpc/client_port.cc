@@ -42,7 +42,7 @@ void ClientPort::Stop() {
   poller_.Stop();
   const auto connections = std::exchange(connections_, {});
   for (const auto& connection : connections) {
-    connection->End(absl::CancelledError("the server stops"));
+    connection->End(absl::CancelledError("the server is stopping"));
   }
   operations_.clear();
 }
@@ -72,7 +72,7 @@ void ClientPort::OnUnfinished(ClientConnection* connection, size_t bytes) {
   // End() comes back here with 0.
   while (unfinished_bytes_ > options_.limits.max_unfinished_bytes) {
     unfinished_.front().first->End(
-        absl::ResourceExhaustedError("incomplete frames hold too much memory"));
+        absl::ResourceExhaustedError("incomplete frames use too much memory"));
   }
 }
 

@@ -207,7 +207,7 @@ void ClusterService::Release() {
 void ClusterService::GetStatus(StatusPool::Call* call) {
   if (call->overloaded()) {
     call->Finish(grpc::Status(grpc::StatusCode::RESOURCE_EXHAUSTED,
-                              "too many calls are under way"));
+                              "too many calls are in progress"));
     return;
   }
   // Both name keys.

@@ -28,10 +28,9 @@ absl::StatusOr<kv::FormGroup> PlanGroup(const kv::ClusterMap& map,
     }
     if (change.target.size() < kv::kFullGroup) {
       return absl::FailedPreconditionError(
-          absl::StrCat(change.target.size(),
-                       " servers are spare; a group "
-                       "needs ",
-                       kv::kFullGroup, ", or name the servers (at least ",
+          absl::StrCat("not enough spare servers: ", change.target.size(),
+                       " available, but a group needs ", kv::kFullGroup,
+                       "; start more servers, or name the servers (at least ",
                        kv::kSmallestGroup, ")"));
     }
   }
@@ -53,7 +52,7 @@ absl::StatusOr<kv::DrainGroup> PlanDrain(const kv::ClusterMap& map,
       std::find(map.slots.begin(), map.slots.end(), group) != map.slots.end();
   if (undo || !has_slots) return change;
   absl::Status status =
-      CheckMajority(map, group, info.members, "is now", is_there);
+      CheckMajority(map, group, info.members, "is currently", is_there);
   if (!status.ok()) return status;
   return change;
 }

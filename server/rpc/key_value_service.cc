@@ -72,7 +72,7 @@ class KeyValueCall final : public UnaryCall<Request, Response>,
     }
     if (this->overloaded()) {
       Deliver(RefusedReply(operation, ReplyCode::kOverloaded,
-                           "too many calls are under way"));
+                           "too many calls are in progress"));
       return;
     }
     if (const absl::Status may = Permitted(operation); !may.ok()) {

@@ -52,7 +52,7 @@ namespace {
 absl::Status CheckChange(const kv::ClusterMap& map, const kv::GroupInfo& group,
                          const NodeIds& target, const IsThere& is_there) {
   absl::Status status =
-      CheckMajority(map, group.id, group.members, "is now", is_there);
+      CheckMajority(map, group.id, group.members, "is currently", is_there);
   if (!status.ok()) return status;
   return CheckMajority(map, group.id, target, "would be left", is_there);
 }
@@ -129,7 +129,7 @@ absl::StatusOr<kv::RemoveNode> PlanRemoval(const kv::ClusterMap& map,
       const auto drained =
           kv::ApplyDirectoryChange(&map, kv::DrainGroup{group.id});
       absl::Status status =
-          CheckMajority(map, group.id, group.members, "is now", is_there);
+          CheckMajority(map, group.id, group.members, "is currently", is_there);
       if (drained.ok() && !status.ok()) return status;
       if (drained.ok()) {
         change.drained.push_back(group.id);
@@ -137,8 +137,9 @@ absl::StatusOr<kv::RemoveNode> PlanRemoval(const kv::ClusterMap& map,
       }
       return absl::FailedPreconditionError(absl::StrCat(
           "group ", group.id.value(), " would be left with ",
-          target.target.size(), " voters, fewer than ", kv::kSmallestGroup,
-          ", and no connected spare can take the place of ",
+          target.target.size(),
+          target.target.size() == 1 ? " voter" : " voters", ", fewer than ",
+          kv::kSmallestGroup, ", and no connected spare can replace ",
           node.address.ToString(), "; start another server first"));
     }
     absl::Status status = CheckChange(map, group, target.target, is_there);
@@ -184,7 +185,8 @@ absl::StatusOr<PlannedMoves> PlanMoves(const kv::ClusterMap& map,
                                        absl::Span<const uint32_t> slots,
                                        raft::GroupId to,
                                        const IsThere& is_there) {
-  if (slots.empty()) return absl::InvalidArgumentError("no slot is named");
+  if (slots.empty())
+    return absl::InvalidArgumentError("no slots were specified");
   PlannedMoves plan;
   plan.change.to = to;
   plan.change.first = map.moves_started + 1;
@@ -204,7 +206,7 @@ absl::StatusOr<PlannedMoves> PlanMoves(const kv::ClusterMap& map,
     for (raft::GroupId id : {move.from, move.to}) {
       const kv::GroupInfo& group = *map.FindGroup(id);
       absl::Status status =
-          CheckMajority(map, id, group.members, "is now", is_there);
+          CheckMajority(map, id, group.members, "is currently", is_there);
       if (!status.ok()) return status;
     }
   }
@@ -269,8 +271,8 @@ void ChangeMembers(RequestHandler* handler, const DirectoryParts& parts,
     DirectoryAnswer answer;
     if (!Leads(stats)) {
       answer.status = absl::UnavailableError(
-          "this server does not lead the directory (group 0), and does not "
-          "know who does");
+          "this server is not the leader of the metadata group (group 0) and "
+          "does not know the leader");
       answer.leader = LeaderHint(*map, stats, parts.is_there);
       done(std::move(answer));
       return;

@@ -16,24 +16,25 @@ namespace wire = ::raft::v1;
 absl::Status CheckAddress(const std::string& address) {
   if (address.size() > NodeService::kMaxAddressBytes) {
     return absl::InvalidArgumentError(
-        absl::StrCat("an address of ", address.size(), " bytes"));
+        absl::StrCat("invalid address of ", address.size(), " bytes"));
   }
   return kv::Address::Parse(address).status();
 }
 
 absl::Status CheckPort(uint32_t port) {
   if (port <= std::numeric_limits<uint16_t>::max()) return absl::OkStatus();
-  return absl::InvalidArgumentError(absl::StrCat("port ", port));
+  return absl::InvalidArgumentError(absl::StrCat("invalid port ", port));
 }
 
 // What is wrong with the request by itself.
 absl::Status CheckJoin(const wire::JoinRequest& request, uint64_t cluster_id) {
   if (request.cluster_id() != cluster_id) {
-    return absl::FailedPreconditionError(
-        absl::StrCat("cluster ", absl::Hex(request.cluster_id()),
-                     " is meant, this is cluster ", absl::Hex(cluster_id)));
+    return absl::FailedPreconditionError(absl::StrCat(
+        "the request is for cluster ", absl::Hex(request.cluster_id()),
+        ", but this server is in cluster ", absl::Hex(cluster_id)));
   }
-  if (request.node() == 0) return absl::InvalidArgumentError("node 0");
+  if (request.node() == 0)
+    return absl::InvalidArgumentError("invalid node id 0");
   absl::Status status = CheckAddress(request.address());
   if (status.ok()) status = CheckPort(request.metrics_port());
   if (status.ok()) status = CheckPort(request.http_port());
@@ -62,7 +63,7 @@ void NodeService::Release() {
 void NodeService::Inquire(InquirePool::Call* call) {
   absl::Status status = CheckAddress(call->request().address());
   if (status.ok() && !rules_.inquire) {
-    status = absl::UnavailableError("nobody to ask here");
+    status = absl::UnavailableError("this server does not accept inquiries");
   }
   if (!status.ok()) {
     call->Finish(ToGrpcStatus(status));
@@ -82,10 +83,11 @@ void NodeService::Join(JoinPool::Call* call) {
   const wire::JoinRequest& request = call->request();
   absl::Status status = CheckJoin(request, rules_.cluster_id);
   if (status.ok() && !rules_.join) {
-    status = absl::UnavailableError("nobody to ask here");
+    status =
+        absl::UnavailableError("this server does not accept join requests");
   }
   if (status.ok() && call->overloaded()) {
-    status = absl::ResourceExhaustedError("too many calls are under way");
+    status = absl::ResourceExhaustedError("too many calls are in progress");
   }
   if (!status.ok()) {
     call->Finish(ToGrpcStatus(status));

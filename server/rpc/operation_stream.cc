@@ -115,7 +115,7 @@ void OperationStream::TakeOperations() {
     Operation operation;
     if (!DecodeOperation(&message, &operation)) {
       intake.Refuse(operation, ReplyCode::kInvalidArgument,
-                    "the operation says not what to do");
+                    "the operation has no type");
     } else if (intake.Takes(operation)) {
       operation.sink = shared_from_this();
       operation.start_nanos = loop_->now_nanos();

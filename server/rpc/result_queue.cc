@@ -57,7 +57,7 @@ void ResultQueue::Add(Reply* reply) {
   if (reply->code == ReplyCode::kOk && !HasRoomFor(*reply)) {
     reply->code =
         IsRead(reply->kind) ? ReplyCode::kOverloaded : ReplyCode::kUnknown;
-    reply->message = "the client does not take its results";
+    reply->message = "the client is not reading its results";
     std::string().swap(reply->value);
     reply->page = nullptr;
   }

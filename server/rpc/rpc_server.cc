@@ -143,7 +143,7 @@ absl::Status RpcServer::Listen() {
   builder.RegisterService(reflection_.get());
   server_ = builder.BuildAndStart();
   if (server_ == nullptr) {
-    return absl::FailedPreconditionError("gRPC does not start");
+    return absl::FailedPreconditionError("cannot start the gRPC server");
   }
   Accept(std::move(listening->sockets));
   return absl::OkStatus();

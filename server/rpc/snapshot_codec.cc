@@ -27,11 +27,11 @@ absl::StatusOr<SnapshotRequest> DecodeSnapshotRequest(
   request.group = raft::GroupId(in.group());
   request.position = {Term(in.last_term()), Index(in.last_index())};
   if ((in.last_term() == 0) != (in.last_index() == 0)) {
-    return absl::InvalidArgumentError("half a position");
+    return absl::InvalidArgumentError("incomplete log position");
   }
   if (in.last_key().size() > kv::kMaxSnapshotKeyBytes) {
     return absl::InvalidArgumentError(
-        absl::StrCat("a key of ", in.last_key().size(), " bytes"));
+        absl::StrCat("invalid key of ", in.last_key().size(), " bytes"));
   }
   request.next_chunk = in.next_chunk();
   request.last_key = in.last_key();
@@ -50,7 +50,7 @@ absl::StatusOr<SnapshotInfo> DecodeSnapshotInfo(const wire::SnapshotInfo& in) {
   SnapshotInfo info;
   info.meta.position = {Term(in.last_term()), Index(in.last_index())};
   if (!info.meta.position.term || !info.meta.position.index) {
-    return absl::InvalidArgumentError("snapshot of no position");
+    return absl::InvalidArgumentError("the snapshot has no log position");
   }
   auto configuration = raft::DecodeConfiguration(in.configuration());
   if (!configuration.ok()) return configuration.status();

@@ -165,7 +165,7 @@ void GrpcSnapshotFetcher::Work() {
     // Another one watches over it; it may have slept while nothing ran.
     changed_.notify_one();
     const absl::Status status =
-        cancelled ? absl::CancelledError("cancelled before it began")
+        cancelled ? absl::CancelledError("cancelled before it started")
                   : Run(job.get());
     ++(status.ok() ? completed_ : failed_);
     job->sink->OnEnd(status);
@@ -206,7 +206,7 @@ absl::Status GrpcSnapshotFetcher::Run(Job* job) {
   const std::lock_guard lock(mutex_);
   job->reading_since = absl::InfiniteFuture();
   if (theirs.ok()) {
-    return has_info ? theirs : absl::DataLossError("an empty answer");
+    return has_info ? theirs : absl::DataLossError("empty response");
   }
   if (job->cancelled) return absl::CancelledError("cancelled");
   if (job->silent) {
@@ -243,7 +243,8 @@ absl::Status GrpcSnapshotFetcher::ReadAll(Job* job, Reader* reader,
     if (!more) break;
     absl::Status status;
     if (*has_info == part.has_info()) {
-      status = absl::DataLossError("a snapshot begins with what it is, once");
+      status = absl::DataLossError(
+          "a snapshot stream must start with exactly one header");
     } else if (part.has_info()) {
       absl::StatusOr<SnapshotInfo> info = DecodeSnapshotInfo(part.info());
       status = info.ok() ? job->sink->OnInfo(*info)

@@ -106,7 +106,7 @@ class SnapshotService::Send : public std::enable_shared_from_this<Send> {
   // The receiver has gone, or the call has ended.
   void OnOver(bool) {
     over_ = true;
-    Break(absl::CancelledError("the receiver has gone"));
+    Break(absl::CancelledError("the receiver disconnected"));
     EndIfOver();
   }
   void OnWritten(bool ok) {
@@ -119,7 +119,7 @@ class SnapshotService::Send : public std::enable_shared_from_this<Send> {
       }
     }
     changed_.notify_all();
-    if (!ok) Break(absl::CancelledError("the receiver has gone"));
+    if (!ok) Break(absl::CancelledError("the receiver disconnected"));
     Pump();
   }
   void OnFinished(bool) {
@@ -224,13 +224,13 @@ class SnapshotService::Send : public std::enable_shared_from_this<Send> {
       std::swap(written, written_bytes_);
     }
     if (written > 0) cursor->Sent(written);
-    if (broken) return absl::CancelledError("broken off");
+    if (broken) return absl::CancelledError("the transfer was interrupted");
     if (in_time) return absl::OkStatus();
     // A write under way would hold the end of the call back.
     service_->loop_->Post([self = shared_from_this()] {
       if (self->context_.has_value()) self->context_->TryCancel();
     });
-    return absl::UnavailableError("the receiver takes nothing");
+    return absl::UnavailableError("the receiver stopped reading");
   }
 
   absl::Status WaitForRate(uint64_t bytes) {
@@ -243,7 +243,8 @@ class SnapshotService::Send : public std::enable_shared_from_this<Send> {
       changed_.wait_for(lock, std::chrono::nanoseconds(nanos),
                         [this] { return broken_; });
     }
-    return broken_ ? absl::CancelledError("broken off") : absl::OkStatus();
+    return broken_ ? absl::CancelledError("the transfer was interrupted")
+                   : absl::OkStatus();
   }
 
   SnapshotService* const service_;  // outlives all events and threads
@@ -302,7 +303,7 @@ absl::Status SnapshotService::Admit(const std::shared_ptr<Send>& send) {
   }
   if (status.ok()) status = check_caller_(send->identity());
   if (status.ok() && provider_ == nullptr) {
-    status = absl::UnavailableError("there are no snapshots here");
+    status = absl::UnavailableError("this server does not serve snapshots");
   }
   if (status.ok() && stopping_) {
     status = absl::UnavailableError("server is stopping");

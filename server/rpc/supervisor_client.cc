@@ -50,7 +50,7 @@ void SupervisorRelay::Ask(kv::SupervisorRequest request, Done done) {
       return;
     }
   }
-  done(absl::ResourceExhaustedError("too many starts are asked for at once"));
+  done(absl::ResourceExhaustedError("too many start requests are in progress"));
 }
 
 void SupervisorRelay::Run() {

@@ -101,7 +101,7 @@ class SyncErrors : public Nemesis {
     size_t count = 0;
     const std::string log = ReadFile(target_.cluster.log_path(victim_));
     for (const std::string_view line :
-         {"a snapshot could not be put in place", "could not be saved",
+         {"cannot install a snapshot", "could not be saved",
           "peers.unfinished: "}) {
       for (size_t at = log.find(line); at != std::string::npos;
            at = log.find(line, at + 1)) {

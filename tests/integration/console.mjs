@@ -94,7 +94,7 @@ async function keys() {
   await put(key, 'three');  // somebody was faster
   await type('#value', 'four');
   await click('#write');
-  await says('outcome', 'not as you have read it');
+  await says('outcome', 'has changed since you read it');
   must(await get(key) === 'three', "somebody's value was overwritten");
   await click('#delete');
   await click('#question-yes');
@@ -145,7 +145,7 @@ async function faults() {
     must((await run(text('verdict-text'))).includes('Every group can lose'), 'a rejection was shown as an outage');
     hangs = true;
     await run('refresh()');
-    await says('verdict-text', 'This server does not answer');
+    await says('verdict-text', 'This server is not responding');
     must(/updated ([89]|\d\d) s ago/.test(await run(text('age'))), 'the age of the state is not shown');
     hangs = false;
     await run('refresh()');

@@ -146,7 +146,7 @@ TEST_F(HttpTest, OperatorsSteerAndSeeWhatHasHappened) {
   const bool elected =
       std::any_of(events.begin(), events.end(), [](const Json& event) {
         return absl::StrContains(event["message"].get<std::string>(),
-                                 "this server leads");
+                                 "this server is the leader");
       });
   EXPECT_TRUE(elected) << events;
   Ask("PUT", "/v1/kv/counted", "x");
@@ -464,10 +464,10 @@ TEST_F(HttpTest, RefusalsSayWhatToDo) {
          "value_too_long", "the limit is 1024000");
   expect(Ask("PUT", "/v1/kv/long", std::string(3'000'000, 'x')), 413,
          "body_too_long", "longer than 1048576");
-  expect(Ask("GET", "/v2"), 404, "no_such_path", "nothing");
+  expect(Ask("GET", "/v2"), 404, "no_such_path", "does not exist");
   expect(Ask("PATCH", "/v1/kv/a"), 405, "no_such_method", "GET, HEAD, PUT");
   expect(Ask("PUT", "/v1/kv/a", "x", {"Origin: http://evil.example"}), 403,
-         "other_site", "another site");
+         "other_site", "cross-site");
   // Text of users stays text.
   const HttpAnswer odd = Ask("GET", "/get?%0d%0aX-Odd:1=%22%3Cb%3E");
   EXPECT_EQ(odd.status, 400);

@@ -197,7 +197,8 @@ TEST_F(ScanTest, UnaryPages) {
     SetDeadline(context);
     const grpc::Status status = stub->Scan(&context, request, &response);
     EXPECT_EQ(status.error_code(), grpc::StatusCode::INVALID_ARGUMENT);
-    EXPECT_EQ(status.error_message(), "slot 4096: the last one is 4095");
+    EXPECT_EQ(status.error_message(),
+              "slot 4096 does not exist; the last slot is 4095");
     EXPECT_EQ(ErrorOf(context).code(), v1::INVALID_ARGUMENT);
   }
   // This one's own state, whoever leads; the groups' slots take turns.

@@ -445,7 +445,7 @@ TEST_F(TlsTest, NothingWithoutIt) {
   for (const uint16_t port :
        {cluster().http_port(0), cluster().metrics_port(0)}) {
     EXPECT_THAT(*Exchange(port, "GET /metrics HTTP/1.1\r\nHost: a\r\n\r\n"),
-                HasSubstr("begin the address with https://"));
+                HasSubstr("use an https:// URL"));
   }
 
   // A peer has to be a server, whatever else he may do.

@@ -21,7 +21,7 @@ function element(name, text, attributes = {}) {
 
 async function problemOf(response) {
   const error = await response.json().catch(() => ({}));
-  const text = error.message || `the server answered ${response.status}`;
+  const text = error.message || `the server returned ${response.status}`;
   return error.next ? `${text}: ${error.next}` : text;
 }
 
@@ -52,11 +52,11 @@ const count = (n, noun) => `${n} ${noun}${n === 1 ? '' : 's'}`;
 // What to do about a problem; the words are those of `kv739 status`.
 const ADVICE = [
   [/^(\S+) is unreachable/,
-   (server) => 'If its process has ended, start it on its host: systemctl start kv739d with the packages, ' +
+   (server) => 'If the process has exited, start it on its host: systemctl start kv739d with the packages, ' +
        `kv739 server start ${server} under kv739d -c, or start its container. ` +
-       `If it is gone for good, remove it: kv739 member remove ${server}.`],
+       `If it is permanently lost, remove it: kv739 member remove ${server}.`],
   [/^group \d+ has no leader/,
-   () => 'Its keys are served again as soon as more than half of its servers run.'],
+   () => 'Its keys become available again when a majority of its servers are running.'],
 ];
 
 function problemItem(problem) {
@@ -80,7 +80,7 @@ function verdictText(status) {
   const least = Math.min(...status.groups.map((group) => group.can_lose));
   const leaderless = status.groups.filter((group) => !group.leader).length;
   if (leaderless > 0) return `${count(leaderless, 'group')} without a leader`;
-  return least === 0 ? 'The next failure stops a group'
+  return least === 0 ? 'One more failure makes a group unavailable'
                      : `Every group can lose ${count(least, 'server')}`;
 }
 
@@ -91,7 +91,7 @@ function memberCell(member) {
   const notes = [];
   if (member.lag) notes.push(`${member.lag} behind`);
   if (member.place !== 'voter') notes.push(member.place);
-  if (member.receiving) notes.push(`copies ${member.receiving.percent} %`);
+  if (member.receiving) notes.push(`snapshot ${member.receiving.percent} %`);
   if (notes.length > 0) cell.append(element('small', notes.join(', ')));
   const why = member.fault || member.behind || member.reason;
   if (why) cell.title = why;
@@ -163,8 +163,8 @@ async function steer(method, path, body, done) {
 
 function moveText(move) {
   const parts = [`Move ${move.id}: ${count(move.slots.length, 'slot')} from group ${move.from} to group ${move.to}`];
-  if (move.cancelled) parts.push('is being given up');
-  else if (!move.begun) parts.push('waits for its turn');
+  if (move.cancelled) parts.push('cancelling');
+  else if (!move.begun) parts.push('queued');
   else parts.push(sizeOf(move.bytes));
   if (move.bytes_per_second) parts.push(`${sizeOf(move.bytes_per_second)}/s`);
   if (move.seconds_left) parts.push(`${Math.ceil(move.seconds_left)} s left`);
@@ -185,8 +185,8 @@ function moveItem(move) {
   const cancel = element('button', 'Cancel', {type: 'button', 'aria-label': `Cancel move ${move.id}`});
   cancel.disabled = move.cancelled;
   cancel.addEventListener('click', () => ask(
-      `Cancel move ${move.id}? What it has copied is thrown away, and balancing waits for ten minutes.`, 'Cancel it',
-      () => steer('DELETE', `v1/moves/${move.id}`, null, `Move ${move.id} is being given up.`)));
+      `Cancel move ${move.id}? The copied data is discarded, and balancing pauses for ten minutes.`, 'Cancel move',
+      () => steer('DELETE', `v1/moves/${move.id}`, null, `Move ${move.id} is being cancelled.`)));
   item.append(cancel);
   const progress = element('progress', undefined, {'aria-label': `Move ${move.id}`});
   showProgress(progress, move);
@@ -200,7 +200,7 @@ function showBalance(status) {
   $('balancing').textContent = paused ? 'Resume' : 'Pause';
   $('balancing').dataset.next = paused ? 'on' : 'paused';
   $('balance-note').textContent = status.balancing.note ||
-      (status.moves.length === 0 ? 'The groups have equal shares.' : '');
+      (status.moves.length === 0 ? 'The groups are balanced.' : '');
   // A button that somebody is about to press stays where it is.
   const items = new Map(Array.from($('moves').children, (item) => [Number(item.dataset.move), item]));
   for (const move of status.moves) {
@@ -220,7 +220,7 @@ function showBalance(status) {
 $('balancing').addEventListener('click', () => {
   const next = $('balancing').dataset.next;
   steer('PUT', 'v1/balancing', {state: next},
-        next === 'on' ? 'Balancing is on.' : 'Balancing is paused. Open moves go on to their end.');
+        next === 'on' ? 'Balancing is on.' : 'Balancing is paused. Moves in progress will finish.');
 });
 
 // ---- load ----
@@ -317,7 +317,7 @@ function paintSlots() {
     context.fillStyle = byLoad ? `hsl(${50 - 50 * share} ${20 + 70 * share}% ${share > 0 ? 75 - 30 * share : 80}%)` : colorOf(group);
     context.fillRect((slot % 64) * 8, Math.floor(slot / 64) * 8, 7, 7);
   });
-  $('slots').setAttribute('aria-label', byLoad ? '4096 slots, the busiest in red' : '4096 slots in the colors of their groups');
+  $('slots').setAttribute('aria-label', byLoad ? '4096 slots, the busiest in red' : '4096 slots colored by group');
 }
 for (const input of document.querySelectorAll('input[name=colors]')) input.addEventListener('change', paintSlots);
 
@@ -344,7 +344,7 @@ $('slots').addEventListener('pointermove', (event) => {
   const at = (position, size) => Math.min(63, Math.max(0, Math.floor(position / size * 64)));
   const slot = at(event.clientY - box.top, box.height) * 64 + at(event.clientX - box.left, box.width);
   if (owners[slot] === undefined) return;
-  const busy = load.has(slot) ? `, and has ${rounded(load.get(slot))} operations a second` : '';
+  const busy = load.has(slot) ? ` and handles ${rounded(load.get(slot))} operations per second` : '';
   $('slot').textContent = `Slot ${slot} is in group ${owners[slot]}${busy}.`;
 });
 
@@ -401,7 +401,7 @@ async function refresh() {
   asking = true;
   try {
     const status = await getJson('v1/status', POLL_TIMEOUT_MS);
-    $('cluster').textContent = `cluster ${status.cluster_id}, map ${status.epoch}, ${count(status.servers.length, 'server')}`;
+    $('cluster').textContent = `cluster ${status.cluster_id}, map epoch ${status.epoch}, ${count(status.servers.length, 'server')}`;
     showVerdict(status.verdict, verdictText(status), [...status.problems, ...status.changes, ...status.notices]);
     showGroups(status);
     showBalance(status);
@@ -413,7 +413,7 @@ async function refresh() {
   } catch (error) {
     failure = error;
     if (error instanceof Denied) showVerdict('denied', 'Access denied', [error.message]);
-    else showVerdict('unreachable', 'This server does not answer', [error.message]);
+    else showVerdict('unreachable', 'This server is not responding', [error.message]);
   }
   asking = false;
   showAge();
@@ -421,7 +421,7 @@ async function refresh() {
 
 $('check').addEventListener('click', async () => {
   $('check').disabled = true;
-  $('check-result').textContent = 'Every replica reads its data';
+  $('check-result').textContent = 'Checking all replicas';
   try {
     const check = await getJson('v1/check');
     const findings = check.groups.flatMap((group) => [
@@ -448,7 +448,7 @@ function pathOf(key) {
     const bytes = Array.from(atob(key.base64), (c) => c.charCodeAt(0));
     return 'v1/kv/' + bytes.map((b) => '%' + b.toString(16).padStart(2, '0')).join('');
   }
-  if (key === '.' || key === '..') throw new Error('browsers cannot ask for this key; kv739 can');
+  if (key === '.' || key === '..') throw new Error('a browser cannot request this key; use the kv739 command');
   return 'v1/kv/' + encodeURIComponent(key);
 }
 
@@ -516,7 +516,7 @@ async function read(key) {
     if (response.status === 404) {
       setCurrent(key, null);
       showValue('');
-      return say('This key does not exist. Write makes it.');
+      return say('This key does not exist. Click Write to create it.');
     }
     if (!response.ok) throw new Error(await problemOf(response));
     const bytes = await response.arrayBuffer();
@@ -526,7 +526,7 @@ async function read(key) {
     $('download').href = pathOf(key);
     $('download').hidden = false;
     say(`${count(bytes.byteLength, 'byte')}, version ${current.version.replaceAll('"', '')}` +
-        (text === null ? '. This is no plain text: download it.' : ''));
+        (text === null ? '. The value is not plain text; download it to view it.' : ''));
   } catch (error) {
     say(error.message, true);
   }
@@ -562,7 +562,7 @@ $('edit').addEventListener('submit', async (event) => {
       body: $('value').value,
     });
     if (response.status === 412) {
-      return say('The key is not as you have read it. Read it again before you write.', true);
+      return say('The key already exists or has changed since you read it. Read it again before you write.', true);
     }
     if (!response.ok) throw new Error(await problemOf(response));
     setCurrent(key, response.headers.get('ETag'));
@@ -573,14 +573,14 @@ $('edit').addEventListener('submit', async (event) => {
 });
 
 $('delete').addEventListener('click', () => ask(
-    `Delete the key ${nameOf(wanted().key)}? Nobody can bring it back.`, 'Delete it', deleteKey));
+    `Delete the key ${nameOf(wanted().key)}? This cannot be undone.`, 'Delete key', deleteKey));
 
 async function deleteKey() {
   const {key, version} = wanted();
   try {
     const response = await request(pathOf(key), {method: 'DELETE', headers: {'If-Match': version}});
     if (response.status === 412) {
-      return say('The key is not as you have read it. Read it again before you delete it.', true);
+      return say('The key has changed since you read it. Read it again before you delete it.', true);
     }
     if (!response.ok) throw new Error(await problemOf(response));
     setCurrent(key, null);

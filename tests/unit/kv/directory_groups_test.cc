@@ -102,7 +102,7 @@ TEST_F(DirectoryGroupsTest, AGroupIsBornWithOneVoterAndServesWithAll) {
   EXPECT_TRUE(group(1).unborn());
   EXPECT_THAT(map_.Spares(), IsEmpty());
   EXPECT_THAT(Do(StartMove{{1, 2}, GroupId(1)}).message(),
-              HasSubstr("does not have all of its voters yet"));
+              HasSubstr("until it has all of its voters"));
 
   ASSERT_TRUE(Do(GroupSettled{GroupId(1), Index(3), Ids({8}), 0}).ok());
   EXPECT_FALSE(group(1).unborn());
@@ -141,7 +141,7 @@ TEST_F(DirectoryGroupsTest, GroupsThatCannotBeAreNotFormed) {
       absl::IsInvalidArgument(Do(FormGroup{GroupId(1), NodeId(1), five, {}})));
   EXPECT_THAT(
       Do(FormGroup{GroupId(1), NodeId(5), Ids({5, 6, 7}), {}}).message(),
-      HasSubstr("h5:5000 has a place in group 0"));
+      HasSubstr("h5:5000 is already a member of group 0"));
   EXPECT_THAT(Do(FormGroup{GroupId(1), NodeId(6), Ids({6, 7}), {}}).message(),
               HasSubstr("fewer than 3"));
   map_.feature_level = 0;
@@ -153,8 +153,9 @@ TEST_F(DirectoryGroupsTest, ADrainedGroupIsClosedWithoutSlotsAndItsIdIsGone) {
   map_ = MapOf(10, 0);
   ASSERT_TRUE(Do(DrainGroup{GroupId(1)}).ok());
   EXPECT_THAT(Do(StartMove{{1, 2}, GroupId(1)}).message(),
-              HasSubstr("is to be dissolved"));
-  EXPECT_THAT(Do(CloseGroup{GroupId(1)}).message(), HasSubstr("has slots"));
+              HasSubstr("is being removed"));
+  EXPECT_THAT(Do(CloseGroup{GroupId(1)}).message(),
+              HasSubstr("still owns slots"));
   GiveAll(1, 0);
   ASSERT_TRUE(Do(CloseGroup{GroupId(1)}).ok());
   EXPECT_EQ(map_.groups.size(), 1u);
@@ -169,7 +170,8 @@ TEST_F(DirectoryGroupsTest, ADrainedGroupIsClosedWithoutSlotsAndItsIdIsGone) {
 }
 
 TEST_F(DirectoryGroupsTest, GroupZeroAndTheLastThatCouldServeStay) {
-  EXPECT_THAT(Do(DrainGroup{GroupId(0)}).message(), HasSubstr("stays"));
+  EXPECT_THAT(Do(DrainGroup{GroupId(0)}).message(),
+              HasSubstr("cannot be removed"));
   ASSERT_TRUE(
       Do(FormGroup{GroupId(1), NodeId(6), Ids({6, 7, 8, 9, 10}), {}}).ok());
   ASSERT_TRUE(Do(DrainGroup{GroupId(1)}).ok());
@@ -196,7 +198,7 @@ TEST_F(DirectoryGroupsTest, WhoLeavesADrainedGroupIsOutWhenThatIsClosed) {
   EXPECT_THAT(group(1).target, ElementsAre(NodeId(6), NodeId(7), NodeId(8),
                                            NodeId(9), NodeId(10)));
   EXPECT_THAT(Do(DrainGroup{GroupId(1), true}).message(),
-              HasSubstr("h7:5000 leaves the cluster"));
+              HasSubstr("h7:5000 is leaving the cluster"));
   GiveAll(1, 0);
   ASSERT_TRUE(Do(CloseGroup{GroupId(1)}).ok());
   EXPECT_EQ(state(7), NodeState::kLeft);
@@ -227,7 +229,7 @@ TEST_F(DirectoryGroupsTest, ATokenIsFoundByItsHashAndReplacedByItsName) {
   EXPECT_EQ(map_.FindToken(std::string(kTokenHashBytes, 'a'))->name, "bob");
   EXPECT_EQ(*DecodeClusterMap(EncodeClusterMap(map_)), map_);
   EXPECT_THAT(Do(SetToken{TokenOf("eve", 'a', Role::kReader)}).message(),
-              HasSubstr("bob has that token"));
+              HasSubstr("bob already uses that token"));
   ASSERT_TRUE(Do(SetToken{TokenOf("ann", 'c', Role::kReader)}).ok());
   EXPECT_EQ(map_.FindToken(std::string(kTokenHashBytes, 'b')), nullptr);
   ASSERT_TRUE(Do(RemoveToken{"ann"}).ok());
@@ -241,7 +243,7 @@ TEST_F(DirectoryGroupsTest, EveryGroupGetsSiblingsOrNoneDoes) {
   map_ = MapOf(11, 1);
   ASSERT_TRUE(Do(DrainGroup{GroupId(1)}).ok());
   EXPECT_EQ(Do(AddSiblings{}).message(),
-            "group 1 is changing, and gets no siblings now");
+            "group 1 is changing; cannot add groups");
   ASSERT_TRUE(Do(DrainGroup{GroupId(1), /*undo=*/true}).ok());
   ASSERT_TRUE(Do(AddSiblings{}).ok());
   EXPECT_EQ(map_.groups_per_five, 5u);

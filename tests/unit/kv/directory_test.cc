@@ -269,8 +269,8 @@ TEST(Directory, ANodeHasNoMorePlacesThanItMay) {
   ASSERT_TRUE(directory.Target(0, Ids({2, 3, 4})).ok());
   const absl::Status early = directory.Target(2, Ids({1, 5, 6, 7, 8}));
   EXPECT_EQ(early.message(),
-            "h1:5000 has places in 2 groups, group 0 among them; it cannot be "
-            "in group 2 too");
+            "h1:5000 is already a member of 2 groups, including group 0; it "
+            "cannot also join group 2");
   ASSERT_TRUE(directory.Settle(0, 10, Ids({2, 3, 4})).ok());
   ASSERT_TRUE(directory.Target(2, Ids({1, 5, 6, 7, 8})).ok());
   // And none is left for a third.
@@ -625,7 +625,8 @@ TEST(Directory, SlotsMoveInPartsOfOneOwnerEach) {
   EXPECT_EQ(directory.map().OwnerOf(slot), owner);
   const absl::Status ended = directory.Do(CancelMove{4});
   EXPECT_TRUE(absl::IsNotFound(ended));
-  EXPECT_THAT(std::string(ended.message()), ::testing::HasSubstr("has ended"));
+  EXPECT_THAT(std::string(ended.message()),
+              ::testing::HasSubstr("has already ended"));
   ASSERT_TRUE(directory.Do(StartMove{{slot}, GroupId(2), 5}).ok());
   EXPECT_EQ(directory.map().moves.back().id, 5u);
 }

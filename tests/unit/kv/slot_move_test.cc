@@ -491,7 +491,7 @@ TEST_P(SlotMoveTest, ACopyThatLacksAKeyIsGivenUp) {
   EXPECT_EQ(result.code, ApplyCode::kRefused);
   EXPECT_EQ(static_cast<absl::StatusCode>(result.version),
             absl::StatusCode::kDataLoss);
-  EXPECT_THAT(result.old_value, ::testing::HasSubstr("has brought 2 keys"));
+  EXPECT_THAT(result.old_value, ::testing::HasSubstr("copied 2 keys"));
   EXPECT_FALSE(b_.machine().slots()->served[100]);
   EXPECT_EQ(Contents(&b_, {100}), "");
   EXPECT_EQ(b_.Do(page).code, ApplyCode::kRefused);

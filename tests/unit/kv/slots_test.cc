@@ -100,8 +100,9 @@ TEST(Slots, TheSourceOfAMove) {
   EXPECT_TRUE(going.served[1]);
   ExpectNothing(going, BeginExport{4, kOther, {1, 2}});
   EXPECT_THAT(Refusal(going, BeginExport{5, kOther, {2, 3}}),
-              HasSubstr("slot 2 is in move 4"));
-  EXPECT_THAT(Refusal(going, EndExport{4, true}), HasSubstr("are served"));
+              HasSubstr("slot 2 is already part of move 4"));
+  EXPECT_THAT(Refusal(going, EndExport{4, true}),
+              HasSubstr("are still served"));
 
   const SlotTable fenced = After(going, {Fence{4}});
   EXPECT_FALSE(fenced.served[1]);
@@ -117,9 +118,9 @@ TEST(Slots, TheSourceOfAMove) {
     ExpectNothing(ended, EndExport{4, true});
     EXPECT_THAT(Refusal(ended, Fence{4}), HasSubstr("move 4"));
     EXPECT_THAT(Refusal(ended, BeginExport{4, kOther, {1}}),
-                HasSubstr("move 4 has ended"));
+                HasSubstr("move 4 has already ended"));
     EXPECT_THAT(Refusal(ended, BeginExport{3, kOther, {1}}),
-                HasSubstr("move 4 has ended"));
+                HasSubstr("move 4 has already ended"));
   }
   // Other slots have not seen it.
   After(gone, {BeginExport{3, kOther, {3}}});
@@ -134,10 +135,10 @@ TEST(Slots, TheDestinationOfAMove) {
   EXPECT_FALSE(coming.served[2]);
   ExpectNothing(coming, BeginImport{4, kOther, {2, 3}});
   EXPECT_THAT(Refusal(coming, BeginImport{5, kOther, {3, 4}}),
-              HasSubstr("slot 3 is in move 4"));
+              HasSubstr("slot 3 is already part of move 4"));
 
   EXPECT_THAT(Refusal(coming, Page(4, 1, 9)), HasSubstr("expected page 0"));
-  EXPECT_THAT(Refusal(coming, LastPage(4, 0, 9)), HasSubstr("all keys"));
+  EXPECT_THAT(Refusal(coming, LastPage(4, 0, 9)), HasSubstr("out of sequence"));
   ImportPage first = Page(4, 0, 9);
   first.cursor = "here";
   const SlotTable one = After(coming, {first});
@@ -145,10 +146,10 @@ TEST(Slots, TheDestinationOfAMove) {
   EXPECT_EQ(one.FindImport(4)->cursor, "here");
   EXPECT_EQ(one.FindImport(4)->source, raft::Index(9));
   EXPECT_THAT(Refusal(one, first), HasSubstr("got page 0"));
-  EXPECT_THAT(Refusal(one, Page(4, 1, 8)), HasSubstr("shows the state at 8"));
+  EXPECT_THAT(Refusal(one, Page(4, 1, 8)), HasSubstr("was read at index 8"));
 
   const SlotTable all = After(one, {Page(4, 1, 9, true)});
-  EXPECT_THAT(Refusal(all, Page(4, 2, 9, false)), HasSubstr("after that"));
+  EXPECT_THAT(Refusal(all, Page(4, 2, 9, false)), HasSubstr("out of sequence"));
   const SlotTable taken = After(all, {LastPage(4, 2, 12)});
   EXPECT_TRUE(taken.served[2]);
   EXPECT_TRUE(taken.imports.empty());
@@ -161,7 +162,7 @@ TEST(Slots, TheDestinationOfAMove) {
   ExpectNothing(given_up, Abandon{4, {2, 3}});
   EXPECT_THAT(Refusal(given_up, LastPage(4, 2, 12)), HasSubstr("move 4"));
   EXPECT_THAT(Refusal(given_up, BeginImport{4, kOther, {2, 3}}),
-              HasSubstr("move 4 has ended"));
+              HasSubstr("move 4 has already ended"));
   // Nor does it go on in the next one.
   const SlotTable again = After(given_up, {BeginImport{5, kOther, {2, 3}}});
   EXPECT_THAT(Refusal(again, Page(4, 0, 9)), HasSubstr("move 4"));
@@ -174,7 +175,7 @@ TEST(Slots, AMoveCanBeGivenUpBeforeItBegins) {
   EXPECT_THAT(Refusal(begin, Abandon{4, {}}), HasSubstr("no slots"));
   const SlotTable over = After(begin, {Abandon{4, {2, 3}}});
   EXPECT_THAT(Refusal(over, BeginImport{4, kOther, {2, 3}}),
-              HasSubstr("move 4 has ended"));
+              HasSubstr("move 4 has already ended"));
   After(over, {BeginImport{5, kOther, {2, 3}}});
 }
 
@@ -190,16 +191,16 @@ TEST(Slots, APageBringsWhatBelongsToTheMove) {
   EXPECT_THAT(Refusal(coming, with({KeyOf(3), 5, "v"})),
               HasSubstr("a key of slot 3"));
   EXPECT_THAT(Refusal(coming, with({KeyOf(2), kMaxForeignVersion + 1, ""})),
-              HasSubstr("beyond all bounds"));
+              HasSubstr("exceeds the size limits"));
   EXPECT_THAT(Refusal(coming, with({KeyOf(2), 5,
                                     std::string(kMaxValueBytes + 1, 'x')})),
-              HasSubstr("beyond all bounds"));
+              HasSubstr("exceeds the size limits"));
   ImportPage page = Page(4, 0, 9);
   page.last_version = kMaxForeignVersion + 1;
-  EXPECT_THAT(Refusal(coming, page), HasSubstr("beyond all bounds"));
+  EXPECT_THAT(Refusal(coming, page), HasSubstr("exceeds the limits"));
   page = Page(4, 0, 9);
   page.cursor = std::string(1000, 'x');
-  EXPECT_THAT(Refusal(coming, page), HasSubstr("beyond all bounds"));
+  EXPECT_THAT(Refusal(coming, page), HasSubstr("exceeds the limits"));
 }
 
 // ---- forms ----
@@ -439,7 +440,7 @@ TEST_P(SlotStateTest, WithoutATableAGroupServesAll) {
   EXPECT_EQ(r.code, ApplyCode::kRefused);
   EXPECT_EQ(r.version,
             static_cast<Version>(absl::StatusCode::kFailedPrecondition));
-  EXPECT_THAT(r.old_value, HasSubstr("no table"));
+  EXPECT_THAT(r.old_value, HasSubstr("no slot table"));
   const ApplyResult rubbish = group_.Do(Op::kSlots, "", "rubbish");
   EXPECT_EQ(rubbish.code, ApplyCode::kRefused);
   EXPECT_EQ(rubbish.version,

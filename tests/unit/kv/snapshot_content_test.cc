@@ -119,7 +119,7 @@ TEST(SnapshotContent, MustLeaveRoomToGoOn) {
            at({Term(~uint64_t{0}), Index(9)}),
            [](Content& c) { c.meta.last_version = ~uint64_t{0}; },
            [](Content& c) { c.meta.sessions_opened = ~uint64_t{0}; }}) {
-    ExpectRefused(change, "counters beyond all bounds");
+    ExpectRefused(change, "counters are out of range");
   }
 }
 
@@ -134,9 +134,9 @@ TEST(SnapshotContent, MustConsistOfRecordsThatAGroupHas) {
   ExpectRefused(with(SlotBegin(kGroup, kSlotCount - 1), ""), "unknown record");
   ExpectRefused(with(begin + std::string(5000, '\x03'), ""),
                 "malformed record");
-  ExpectRefused(with(begin, ""), "keys do not rise");
+  ExpectRefused(with(begin, ""), "not in ascending order");
   ExpectRefused([](Content& c) { std::swap(c.records[1], c.records[2]); },
-                "keys do not rise");
+                "not in ascending order");
   // The directory is a matter of group 0.
   ExpectRefused(
       [](Content& c) {

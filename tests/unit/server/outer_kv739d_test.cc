@@ -272,7 +272,7 @@ TEST(Kv739d, JoinsComesBackWithoutItsDiskAndLeaves) {
     EXPECT_THAT(node.said(), HasSubstr("joined the cluster"));
     EXPECT_THAT(node.said(),
                 HasSubstr(absl::StrCat("metrics on port ", ports[1])));
-    ASSERT_TRUE(node.WaitUntilItSays("a new replica")) << node.said();
+    ASSERT_TRUE(node.WaitUntilItSays("new replica created")) << node.said();
     node.Signal(SIGKILL);
     EXPECT_EQ(node.Wait(), 1000 + SIGKILL);
   }

@@ -39,7 +39,7 @@ TEST(KeyInPath, SaysWhatIsWrong) {
   };
   EXPECT_THAT(problem(""), HasSubstr("has 0"));
   EXPECT_THAT(problem(std::string(257, 'k')),
-              HasSubstr("1 to 256 bytes, this one has 257"));
+              HasSubstr("1 to 256 bytes; this one has 257"));
   for (const char* path : {"%", "a%2", "%zz", "%2"}) {
     EXPECT_THAT(problem(path), HasSubstr("%25")) << path;
   }
@@ -63,7 +63,7 @@ TEST(Parameters, AreDecodedAndChecked) {
 
 TEST(Parameters, NothingIsLeftOutSilently) {
   EXPECT_THAT(ProblemOf(Parameters::Parse("limits=3", {"limit"}).status()),
-              HasSubstr("unknown parameter 'limits'; there are: limit"));
+              HasSubstr("unknown parameter 'limits'; valid parameters: limit"));
   EXPECT_THAT(ProblemOf(Parameters::Parse("a=1&a=2", {"a"}).status()),
               HasSubstr("twice"));
   EXPECT_FALSE(Parameters::Parse("a=%", {"a"}).ok());

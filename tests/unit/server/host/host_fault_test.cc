@@ -76,7 +76,7 @@ TEST_F(HostFaultTest, WhoseStoreTakesNothingHandsOver) {
   const uint64_t put = SubmitTo(leader, Put("a", "2"));
   cluster.Tick(kLong);
   EXPECT_NE(cluster.ElectLeader(kGroup), leader);
-  EXPECT_TRUE(absl::StrContains(Fault(leader), "applies nothing"))
+  EXPECT_TRUE(absl::StrContains(Fault(leader), "cannot apply entries"))
       << Fault(leader);
   ASSERT_TRUE(cluster.answers()->Has(put));
   EXPECT_EQ(cluster.answers()->Of(put).code, ReplyCode::kUnknown);

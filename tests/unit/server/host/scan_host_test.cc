@@ -87,15 +87,15 @@ TEST(ScanHost, LimitsAreNamed) {
   cluster.Submit(leader, scan);
   EXPECT_EQ(cluster.answers()->Of(7).code, ReplyCode::kInvalidArgument);
   EXPECT_EQ(cluster.answers()->Of(7).message,
-            "slot 4096: the last one is 4095");
+            "slot 4096 does not exist; the last slot is 4095");
   EXPECT_EQ(cluster.answers()->Of(7).page, nullptr);
   Reply reply = cluster.Call(Scan(0, std::string(257, 'k')));
   EXPECT_EQ(reply.code, ReplyCode::kInvalidArgument);
-  EXPECT_EQ(reply.message, "`from` has 257 bytes; the limit of keys is 256");
+  EXPECT_EQ(reply.message, "`from` has 257 bytes; the key size limit is 256");
   scan = Scan(0);
   scan.scan->prefix = std::string(257, 'k');
   EXPECT_EQ(cluster.Call(scan).message,
-            "the prefix has 257 bytes; the limit of keys is 256");
+            "the prefix has 257 bytes; the key size limit is 256");
 }
 
 TEST(ScanHost, FollowersNameTheLeaderAndServeWhatMayBeStale) {
@@ -219,7 +219,7 @@ TEST(ScanHost, TooManyThatWaitAreRefused) {
     if (reply.code == ReplyCode::kOk) continue;
     ++refused;
     EXPECT_EQ(reply.code, ReplyCode::kOverloaded);
-    EXPECT_EQ(reply.message, "more than 1024 scans wait");
+    EXPECT_EQ(reply.message, "more than 1024 scans are queued");
   }
   EXPECT_EQ(refused, 10u);
 }

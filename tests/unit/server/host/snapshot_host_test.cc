@@ -917,7 +917,7 @@ TEST_F(InstallTest, ALogWithoutAStateIsALoss) {
   auto replicas = LoadReplicas(engine.get(), wal->get(), "");
   EXPECT_TRUE(absl::IsDataLoss(replicas.status()));
   EXPECT_THAT(std::string(replicas.status().message()),
-              ::testing::HasSubstr("the store has nothing of it"));
+              ::testing::HasSubstr("the store has no data for this group"));
 }
 
 }  // namespace

@@ -79,7 +79,7 @@ TEST_F(TurnHost, TooManyReadsThatWaitAreRefused) {
   EXPECT_EQ(Answered(), kTurnKeys);
   EXPECT_EQ(Answered(ReplyCode::kOverloaded), 7U);
   EXPECT_EQ(cluster_.answers()->Of(tags_).message,
-            "more than 100 reads wait in this group");
+            "more than 100 reads are queued in this group");
   RingTimers();
   EXPECT_EQ(Answered(), kMostReads);
 }

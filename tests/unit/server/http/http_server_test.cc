@@ -304,8 +304,9 @@ TEST_F(HttpServerTest, SaysWhatIsWrong) {
         "POST /echo HTTP/1.1\r\nHost: x\r\nContent-Length: 9\r\n\r\nabc",
         "POST /echo HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: "
         "chunked\r\n\r\nz\r\n"}) {
-    EXPECT_THAT(ask(std::string(bad)),
-                AllOf(StartsWith("HTTP/1.1 400 "), HasSubstr("not a request")))
+    EXPECT_THAT(
+        ask(std::string(bad)),
+        AllOf(StartsWith("HTTP/1.1 400 "), HasSubstr("malformed HTTP request")))
         << bad;
   }
   EXPECT_THAT(
@@ -548,7 +549,7 @@ TEST_F(HttpServerTest, WhoStaysInTheHandshakeIsSentAway) {
   EXPECT_EQ(slow.Rest(), "");
   Client plain = Connected();
   plain.Send(Get("/hello"));
-  EXPECT_THAT(plain.Rest(), HasSubstr("begin the address with https://"));
+  EXPECT_THAT(plain.Rest(), HasSubstr("use an https:// URL"));
 }
 
 TEST_F(HttpServerTest, IdleConnectionsEnd) {

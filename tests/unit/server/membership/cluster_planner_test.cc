@@ -137,13 +137,13 @@ TEST(ClusterPlannerTest, FiveSparesFormAGroupAndItGetsItsShare) {
   EXPECT_FALSE(world.Wait(3 * kCalm));
   world.Join(104, 1);
   EXPECT_FALSE(world.Wait(kCalm - 1));
-  EXPECT_THAT(world.status().text, HasSubstr("5 servers are spare"));
+  EXPECT_THAT(world.status().text, HasSubstr("5 spare servers"));
   const auto formed = world.Wait(3);
   ASSERT_NE(As<kv::FormGroup>(formed), nullptr);
   EXPECT_FALSE(world.Wait(kLost - 1)) << "it gets no slots before it is there";
   world.Settle();
   EXPECT_FALSE(world.Wait(kCalm - 1));
-  EXPECT_THAT(world.status().text, HasSubstr("servers have come or gone"));
+  EXPECT_THAT(world.status().text, HasSubstr("servers were added or removed"));
   size_t moves = 0;
   while (const auto move = world.Wait(2 * kCalm)) {
     ASSERT_NE(As<kv::StartMove>(move), nullptr);
@@ -204,7 +204,7 @@ TEST(ClusterPlannerTest, ADrainedGroupIsClosedAndItsServersStayFree) {
     world.EndMoves();
   }
   EXPECT_FALSE(world.Wait(kRetire - 1));
-  EXPECT_THAT(world.status().text, HasSubstr("is closed in"));
+  EXPECT_THAT(world.status().text, HasSubstr("will be closed in"));
   ASSERT_NE(As<kv::CloseGroup>(world.Wait(3)), nullptr);
   EXPECT_FALSE(world.Wait(3 * kCalm)) << "no new group of them";
 }
@@ -235,7 +235,7 @@ TEST(ClusterPlannerTest, GroupsThatAreNotWholeGiveAndTakeNothing) {
   EXPECT_FALSE(world.Wait(kCalm));
   EXPECT_THAT(world.status().text,
               HasSubstr(world.map.FindNode(out)->address.ToString() +
-                        " of group 1 is not there"));
+                        " of group 1 is unreachable"));
   world.away.clear();
   EXPECT_NE(As<kv::StartMove>(world.Wait(3)), nullptr);
 }

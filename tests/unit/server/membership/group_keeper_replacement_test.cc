@@ -269,9 +269,8 @@ TEST_F(ReplacementTest, WithoutAnotherSpareTheOldOneStaysAndTheStatusSaysWhy) {
   ExpectNothing(KeeperState::kNoSpare);
   EXPECT_EQ(keeper.status().node, NodeId(4));
   EXPECT_EQ(keeper.status().Describe(),
-            "node 0000000000000004 is to join and does not get on (no answer "
-            "for 1000 s); there is "
-            "no spare in its place");
+            "node 0000000000000004 is joining but is not making progress (no "
+            "response for 1000 s); there is no spare to replace it");
 }
 
 TEST_F(ReplacementTest, OfSeveralTheOneThatIsBackTakesThePlaceOfTheSlowest) {

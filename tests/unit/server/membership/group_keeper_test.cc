@@ -64,7 +64,7 @@ TEST_F(KeeperTest, ALearnerThatNeedsASnapshotIsWaitedForHoweverShortTheLog) {
   ExpectNothing(KeeperState::kCatchingUp);
   EXPECT_EQ(
       keeper.status().Describe(),
-      "waiting for node 0000000000000004 to catch up: it gets a snapshot");
+      "waiting for node 0000000000000004 to catch up: receiving a snapshot");
   Peer(4).needs_snapshot = false;  // begun, and nothing known of it yet
   ExpectNothing(KeeperState::kCatchingUp);
   Peer(4).match = Index(2);

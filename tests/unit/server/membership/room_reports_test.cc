@@ -54,7 +54,7 @@ TEST(RoomReportsTest, AGroupGoesOnlyWhereTheOthersHaveRoomForIt) {
   EXPECT_TRUE(rooms.CheckDrain(map, GroupId(2)).ok());
   rooms.Said(NodeId(5), {49 * kMiB, {}});
   EXPECT_THAT(rooms.CheckDrain(map, GroupId(2)).message(),
-              HasSubstr("h5:5000 would get 50 MiB, and has 49 MiB"));
+              HasSubstr("h5:5000 would receive 50 MiB, but has only 49 MiB"));
   EXPECT_TRUE(rooms.CheckDrain(map, GroupId(1)).ok()) << "it holds nothing";
 }
 

@@ -32,12 +32,12 @@ TEST(Condition, EachProblemIsToldInASentence) {
   EXPECT_THAT(
       condition.Problems(),
       ElementsAre("the disk is full: 0 MiB are free",
-                  "the store does not write: No space left on device",
-                  "the disk of the log hangs: a write has been under way for 7 "
+                  "the store cannot write: No space left on device",
+                  "the WAL disk is stalled: a write has been in progress for 7 "
                   "s",
-                  "800 files and connections are open, and clients may take "
-                  "768: further ones are refused; raise ulimit -Hn, or "
-                  "LimitNOFILE= of its service"));
+                  "800 files and connections are open, and the limit for "
+                  "accepting clients is 768: new connections are rejected; "
+                  "raise ulimit -Hn, or LimitNOFILE= in the systemd unit"));
 }
 
 TEST(Condition, WorksWithoutRoomForClients) {

@@ -107,7 +107,7 @@ TEST_F(AuditLeaderTest, EqualReplicasAreClean) {
   EXPECT_TRUE(result->Convicted().empty());
   EXPECT_EQ(result->replicas[2].keys, 7u);
   EXPECT_EQ(result->Describe(),
-            "audit of group 3 at index 40: 3 of 3 are equal");
+            "consistency check of group 3 at index 40: 3 of 3 are equal");
   EXPECT_FALSE(leader.Poll(now + 5000).has_value()) << "a result comes once";
   ASSERT_TRUE(leader.last().has_value());
   EXPECT_EQ(leader.last()->hash, 11u);
@@ -157,7 +157,7 @@ TEST_F(AuditLeaderTest, OtherErrorsSayNothingAboutTheState) {
   EXPECT_TRUE(result.Clean());
   EXPECT_EQ(Of(result, 2), Finding::kNotTold);
   EXPECT_EQ(result.Finding(result.replicas[1]),
-            "could not tell: UNAVAILABLE: stopping");
+            "could not be checked: UNAVAILABLE: stopping");
 }
 
 TEST_F(AuditLeaderTest, TwoAgainstTwoIsNoMajority) {
@@ -170,7 +170,8 @@ TEST_F(AuditLeaderTest, TwoAgainstTwoIsNoMajority) {
   EXPECT_FALSE(result.majority);
   EXPECT_TRUE(result.Convicted().empty());
   EXPECT_FALSE(result.Clean()) << "it is reported";
-  EXPECT_TRUE(absl::StrContains(result.Describe(), "none is known to be right"))
+  EXPECT_TRUE(
+      absl::StrContains(result.Describe(), "none is known to be correct"))
       << result.Describe();
   EXPECT_TRUE(absl::StrContains(result.Describe(), "000000000000000c"))
       << "people need the hashes: " << result.Describe();
@@ -201,7 +202,8 @@ TEST_F(AuditLeaderTest, NorOneAlone) {
   const AuditResult result = End();
   EXPECT_FALSE(result.majority);
   EXPECT_TRUE(result.Clean());
-  EXPECT_EQ(result.Finding(result.replicas[0]), "nobody to compare it with");
+  EXPECT_EQ(result.Finding(result.replicas[0]),
+            "no other replica to compare with");
 }
 
 TEST_F(AuditLeaderTest, ThoseThatReportInTimeAreComparedWithoutTheOthers) {
@@ -261,7 +263,8 @@ TEST_F(AuditKeysTest, TheOneThatHasAllIsToLead) {
   EXPECT_TRUE(result.richest);
   EXPECT_EQ(result.hash, 12u);
   EXPECT_FALSE(result.Clean());
-  EXPECT_EQ(result.Finding(result.replicas[0]), "lacks keys: it has 5 of 10");
+  EXPECT_EQ(result.Finding(result.replicas[0]),
+            "is missing keys: it has 5 of 10");
   AuditSteps steps;
   steps.successor = NodeId(2);
   steps.again = true;
@@ -304,7 +307,8 @@ TEST_F(AuditKeysTest, EachHasWhatTheOtherLacksAndNobodyIsRebuilt) {
   EXPECT_FALSE(result.majority);
   EXPECT_FALSE(result.Clean());
   EXPECT_EQ(result.Steps(NodeId(1)), AuditSteps());
-  EXPECT_TRUE(absl::StrContains(result.Describe(), "none is known to be right"))
+  EXPECT_TRUE(
+      absl::StrContains(result.Describe(), "none is known to be correct"))
       << result.Describe();
 }
 
@@ -504,7 +508,7 @@ TEST(AuditMessageTest, GoesThereAndBack) {
         AuditMessage(Error(absl::StatusCode::kDataLoss, "torn")),
         AuditMessage(Counted(9, {1, 2, 3})),
         AuditMessage(AuditVerdict{kGroup, kAt, "differs", {}, false}),
-        AuditMessage(AuditVerdict{kGroup, kAt, "lacks keys", 300, true}),
+        AuditMessage(AuditVerdict{kGroup, kAt, "is missing keys", 300, true}),
         AuditMessage(AuditCall{kGroup, kAt}),
         AuditMessage(AuditPosition{kGroup, kAt})}) {
     const auto back = DecodeAuditMessage(EncodeAuditMessage(message));

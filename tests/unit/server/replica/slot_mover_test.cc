@@ -448,7 +448,7 @@ TEST_F(SlotMoverTest, WaitingForTheRateLimitIsNotAStall) {
   // Once requests go out again, the silence is the source's.
   for (uint64_t tick = 0; tick < 20 * kAnswerTicks; ++tick) slow.Look(1);
   EXPECT_EQ(slow.mover.progress()->problem,
-            "the group that has the slots does not answer");
+            "the source group is not responding");
 }
 
 TEST_F(SlotMoverPaceTest, PagesAreSlowerWhileProcessorsAreBusy) {

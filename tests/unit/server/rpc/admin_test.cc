@@ -164,7 +164,7 @@ TEST_F(MemberPlans, TheLastThreeStay) {
   EXPECT_TRUE(absl::IsFailedPrecondition(status));
   EXPECT_THAT(std::string(status.message()),
               AllOf(HasSubstr("group 0"), HasSubstr("2 voters"),
-                    HasSubstr("place of h:1")));
+                    HasSubstr("can replace h:1")));
 }
 
 TEST_F(MemberPlans, AGroupWithoutALiveMajorityIsLeftAlone) {

@@ -213,7 +213,7 @@ TEST_F(ClientPortTest, NonsenseEndsTheConnectionWithASentence) {
   };
   const Case cases[] = {
       {"no hello", false, EncodeFrame({FrameType::kOperations, 0, Gets(1, 1)}),
-       "no hello"},
+       "not a hello"},
       {"a hello that is too long", false,
        EncodeFrame({FrameType::kHello, 0, std::string(5000, 'x')}),
        "the limit is 4096"},
@@ -223,10 +223,10 @@ TEST_F(ClientPortTest, NonsenseEndsTheConnectionWithASentence) {
       {"a second hello", true, EncodeFrame({FrameType::kHello, 0, ""}),
        "from a client"},
       {"no batch", true, EncodeFrame({FrameType::kOperations, 0, "\xff\xff"}),
-       "that is none"},
+       "malformed batch"},
       {"bytes behind a batch", true,
        EncodeFrame({FrameType::kOperations, 0, Gets(1, 1) + "x"}),
-       "that is none"},
+       "malformed batch"},
       {"too many operations", true,
        EncodeFrame({FrameType::kOperations, 0, Gets(1, 4)}), "the limit is 3"},
   };

@@ -48,7 +48,7 @@ class GroupChangesTest : public ::testing::Test {
 TEST_F(GroupChangesTest, AGroupIsFormedOfFiveSparesThatAreThereOrAsNamed) {
   const kv::ClusterMap map = MapOf(9);
   EXPECT_THAT(PlanGroup(map, {}, is_there_).status().message(),
-              HasSubstr("4 servers are spare"));
+              HasSubstr("not enough spare servers: 4 available"));
   const auto named = PlanGroup(map, {Name(6), Name(5), Name(8)}, is_there_);
   ASSERT_TRUE(named.ok()) << named.status();
   EXPECT_THAT(named->target, SizeIs(3));
@@ -60,7 +60,7 @@ TEST_F(GroupChangesTest, AGroupIsFormedOfFiveSparesThatAreThereOrAsNamed) {
   EXPECT_TRUE(absl::IsNotFound(PlanGroup(map, {"x:1"}, is_there_).status()));
   EXPECT_THAT(
       PlanGroup(map, {Name(0), Name(5), Name(8)}, is_there_).status().message(),
-      HasSubstr("has a place in group 0"));
+      HasSubstr("is already a member of group 0"));
 }
 
 TEST_F(GroupChangesTest, OnlyAGroupThatCanGiveItsSlotsAwayIsDrained) {
