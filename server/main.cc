@@ -72,7 +72,7 @@ absl::Status CheckSelf(const CommandLine& line, const Configuration& found) {
   return absl::InvalidArgumentError(absl::StrCat(
       found.self_place, " ", found.self->ToString(), " is not in ",
       found.cluster_place, "; its servers are: ", absl::StrJoin(known, ", "),
-      ". A further server of the cluster is started with --join"));
+      ". To add a new server to the cluster, start it with --join"));
 }
 
 // Brings a stop that was asked for to the node, also when it was asked for
@@ -85,13 +85,14 @@ class StopSwitch {
   void OnSignal(int signal, StopSignals::Meaning meaning) {
     if (meaning == StopSignals::Meaning::kEndAtOnce) {
       // No data is flushed: what was acknowledged is on disk already.
-      LogWarn("Second signal, exiting at once");
+      LogWarn("Received a second signal, exiting immediately");
       ExitAtOnce(kExitSecondSignal);
     }
     if (meaning == StopSignals::Meaning::kStopping) return;
     LogInfo("Received ", signal == SIGINT ? "SIGINT" : "SIGTERM",
-            ", stopping; ", signal == SIGINT ? "again" : "SIGINT",
-            " to exit at once");
+            ", stopping; ",
+            signal == SIGINT ? "press Ctrl-C again" : "send SIGINT",
+            " to exit immediately");
     asked_.Notify();
     Node* node = nullptr;
     {
@@ -144,7 +145,7 @@ bool WaitForRoom(const std::string& data, const Settings& settings,
   static LogLimit limit(60);
   for (int seconds = 0;; ++seconds) {
     const std::string waiting = absl::StrCat(
-        "waiting for room on the disk of ", data, ": ",
+        "waiting for free disk space in ", data, ": ",
         visible ? absl::StrCat(disk.free_bytes() >> 20, " MiB are free, ",
                                reserve >> 20, " MiB are needed; ")
                 : "",
@@ -158,7 +159,7 @@ bool WaitForRoom(const std::string& data, const Settings& settings,
     if (visible ? !disk.low() : seconds >= 10) break;
   }
   // As long as a start may take that has not waited.
-  TellServiceManagerToWait("reading its data", absl::Minutes(10));
+  TellServiceManagerToWait("loading data", absl::Minutes(10));
   return true;
 }
 
@@ -178,10 +179,10 @@ int RunNode(const CommandLine& line, const Configuration& found,
   }
   constexpr uint64_t kFewFiles = 4096;
   if (const OpenFiles files = RaiseOpenFiles(); files.limit < kFewFiles) {
-    LogWarn("this server may have no more than ", files.limit,
-            " files and connections open, ", files.for_clients,
-            " of them for clients; see ulimit -Hn, or LimitNOFILE= of its "
-            "service");
+    LogWarn("the open file limit is only ", files.limit, ", which allows ",
+            files.for_clients,
+            " client connections; raise it with ulimit -Hn, or with "
+            "LimitNOFILE= in the systemd unit");
   }
   if (const std::string warning = MemoryWarning(settings, memory);
       !warning.empty()) {
@@ -223,13 +224,13 @@ int RunNode(const CommandLine& line, const Configuration& found,
   while (absl::IsResourceExhausted(started.status()) &&
          DataDirectory::HasIdentity(data).value_or(false)) {
     if (!WaitForRoom(data, settings, started.status(), stop.asked(), &probes)) {
-      LogInfo("server stopped gracefully, before it had started");
+      LogInfo("server stopped gracefully during startup");
       return kExitStopped;
     }
     started = start();
   }
   if (absl::IsCancelled(started.status())) {
-    LogInfo("server stopped gracefully, before it had started");
+    LogInfo("server stopped gracefully during startup");
     return Node::ExitCodeFor(started.status());
   }
   if (!started.ok()) {
@@ -258,15 +259,15 @@ absl::Status FindDataOfAuto(CommandLine* line, Configuration* found) {
   if (has_data(root)) {
     return absl::InvalidArgumentError(
         absl::StrCat("--listen auto: ", line->cluster,
-                     " has several servers on this host, ", "and ", root,
-                     " is the data of one of them: stop it, and move its data "
-                     "to ",
+                     " has several servers on this host, but ", root,
+                     " is the data directory of one of them; stop that server "
+                     "and move its data to ",
                      root, "/HOST-PORT"));
   }
   if (kv::Address::Parse(line->bind).ok()) {
     return absl::InvalidArgumentError(
-        "--listen auto: this host has several servers, each with a port of its "
-        "own: --bind takes no port");
+        "--listen auto: this host has several servers, each with its own port, "
+        "so --bind must not include a port");
   }
   line->data_root = root;
   return absl::OkStatus();

@@ -333,7 +333,7 @@ void NodeImpl::KeepLevel() {
   background_->Run([this, level] {
     const absl::Status status = directory_->KeepLevel(level);
     if (status.ok()) return;
-    LogWarn("the feature level ", level,
+    LogWarn("feature level ", level,
             " could not be saved: ", status.ToString());
     kept_level_.store(0);
   });
@@ -375,7 +375,7 @@ absl::Status NodeImpl::SetStoreAside(const absl::Status& damage) {
   if (wal_ == nullptr) {
     absl::Status status = OpenLog();
     if (!status.ok()) {
-      LogError("the log cannot be read either: ", status.ToString());
+      LogError("cannot read the WAL either: ", status.ToString());
       return damage;
     }
   }
@@ -384,21 +384,21 @@ absl::Status NodeImpl::SetStoreAside(const absl::Status& damage) {
   wal_.reset();
   absl::Status status = directory_->SetAside(lost);
   if (!status.ok()) {
-    return WithExit(
-        absl::DataLossError(absl::StrCat(
-            damage.message(),
-            ". The store is not set aside, to be rebuilt from the other "
-            "servers: ",
-            status.message(),
-            ". Or move the whole data directory away and start this server on "
-            "an empty one")),
-        kExitDirectory);
+    return WithExit(absl::DataLossError(absl::StrCat(
+                        damage.message(),
+                        ". Cannot quarantine the store to rebuild it from the "
+                        "other servers: ",
+                        status.message(),
+                        ". Alternatively, move the whole data directory away "
+                        "and start this server with an empty one")),
+                    kExitDirectory);
   }
-  LogError("the store is damaged: ", damage.message(),
-           ". It was set aside, with its log, in ", directory_->DamagedPath(),
-           ", and this server is rebuilt from the others. Delete that folder "
-           "when `kv739 status` does not speak of the damage any more, not "
-           "before: it holds all that this server had");
+  LogError("the store is corrupt: ", damage.message(),
+           ". The store and its WAL were quarantined in ",
+           directory_->DamagedPath(),
+           ", and this server is being rebuilt from the other servers. That "
+           "directory holds all of this server's previous data: keep it until "
+           "`kv739 status` no longer reports the corruption");
   return BeginAnew();
 }
 
@@ -473,9 +473,10 @@ absl::Status NodeImpl::ReadStorage() {
     if (!status.ok()) return status;
     const std::string damaged = directory_->DamagedPath();
     if (!damaged.empty()) {
-      LogWarn("this server has all again that it had in ", damaged,
-              ", whose store was damaged: check the disk and delete that "
-              "folder");
+      LogWarn(
+          "this server has been rebuilt after its store was corrupt; check the "
+          "disk, then delete the quarantined data in ",
+          damaged);
     }
   }
   return absl::OkStatus();
@@ -529,11 +530,11 @@ absl::Status NodeImpl::Listen() {
   options.admin.trust = {settings_.trust_local, settings_.allow_remote_admin};
   options.admin.allow_die = settings_.allow_die;
   options.admin.stop = [this] {
-    LogInfo("asked to stop");
+    LogInfo("shutdown requested");
     RequestStop();
   };
   options.admin.exit_now = [this] {
-    LogWarn("asked to exit at once");
+    LogWarn("immediate exit requested");
     access_log_->Flush();
     ExitAtOnce(kExitFailure);
   };
@@ -590,15 +591,16 @@ void NodeImpl::EndDamagedStore() {
   if (!absl::IsDataLoss(error)) return;
   const absl::Status marked = directory_->MarkDamage(error.message());
   if (marked.ok()) StartAfresh(error);
-  LogError("the damaged store cannot be set aside: ", marked.message());
+  LogError("cannot quarantine the corrupt store: ", marked.message());
 }
 
 absl::Status NodeImpl::StartHost() {
   for (const HostedReplica& replica : replicas_) {
-    LogInfo("group ", replica.group.value(), ": log to ",
-            replica.state.last_index.value(), ", applied to ",
+    LogInfo("group ", replica.group.value(), ": last index ",
+            replica.state.last_index.value(), ", applied index ",
             replica.state.applied.value(), ", ", replica.state.entries.size(),
-            " entries to replay, term ", replica.state.hard_state.term.value());
+            replica.state.entries.size() == 1 ? " entry" : " entries",
+            " to replay, term ", replica.state.hard_state.term.value());
   }
   wal_thread_ = wal::WalThread::Start(
       wal_.get(), [](const absl::Status& status) { DieOf(status); });
@@ -756,9 +758,10 @@ void NodeImpl::StartHttp() {
     http_ = std::move(server);
     return;
   }
-  LogWarn("no HTTP on ", absl::StrJoin(http_addresses_.hosts(), ", "), " port ",
-          port, ": ", status.message(), "; until the next start port ",
-          metrics_->port(), " alone has it");
+  LogWarn("cannot serve HTTP on ", absl::StrJoin(http_addresses_.hosts(), ", "),
+          " port ", port, ": ", status.message(),
+          "; until the next restart, HTTP is available only on metrics port ",
+          metrics_->port());
 }
 
 absl::Status NodeImpl::StartMetrics() {
@@ -850,7 +853,7 @@ ExitCode NodeImpl::WaitUntilStopped() {
   absl::Status status = engine_->Flush();
   if (!status.ok()) {
     // Nothing is lost: the log replays it.
-    LogWarn("the store could not be flushed: ", status.ToString());
+    LogWarn("cannot flush the store: ", status.ToString());
   } else {
     LogInfo("data flushed");
   }
@@ -860,7 +863,7 @@ ExitCode NodeImpl::WaitUntilStopped() {
 }
 
 void NodeImpl::HandOver() {
-  LogInfo("stopping: handing over leaderships");
+  LogInfo("stopping: transferring leadership");
   rpc_->BeginStop();
   // Shared: the host may answer after we have stopped waiting.
   struct Result {
@@ -874,12 +877,14 @@ void NodeImpl::HandOver() {
   });
   if (!result->done.WaitForNotificationWithTimeout(
           absl::Milliseconds(settings_.stop_timeout_ms))) {
-    LogWarn("leaderships not handed over within ", settings_.stop_timeout_ms,
-            " ms");
+    LogWarn("leadership transfer did not finish within ",
+            settings_.stop_timeout_ms, " ms");
   } else if (result->still_led > 0) {
-    LogWarn(result->still_led, " groups have nobody to take over");
+    LogWarn("no successor for ", result->still_led,
+            result->still_led == 1 ? " group" : " groups",
+            " that this server leads");
   } else {
-    LogInfo("leaderships handed over");
+    LogInfo("leadership transferred");
   }
 }
 

@@ -75,8 +75,8 @@ absl::Status CheckEmpty(const std::string& path) {
   if (!obstacle.ok()) return obstacle.status();
   if (obstacle->empty()) return absl::OkStatus();
   return absl::AlreadyExistsError(
-      absl::StrCat("the data directory ", path, " is not empty (it holds '",
-                   *obstacle, "'); a new server starts on an empty one"));
+      absl::StrCat("the data directory ", path, " is not empty (it contains '",
+                   *obstacle, "'); a new server needs an empty directory"));
 }
 
 class Supervisor {
@@ -97,11 +97,11 @@ class Supervisor {
     }
     if (!Listen()) return kExitDirectory;
     for (Child& child : children_) Start(&child, false).IgnoreError();
-    TellServiceManager(
-        absl::StrCat("READY=1\nSTATUS=has started ", Running(), " servers"));
+    TellServiceManager(absl::StrCat("READY=1\nSTATUS=started ", Running(),
+                                    Running() == 1 ? " server" : " servers"));
     while (Running() > 0) Wait(signal_fd);
     ::close(signal_fd);
-    LogInfo("All servers have ended");
+    LogInfo("All servers have exited");
     return ExitCode();
   }
 
@@ -132,7 +132,8 @@ class Supervisor {
       LogError("Cannot start: ", socket.status().message());
       return false;
     }
-    LogWarn("No socket for start requests: ", socket.status().message());
+    LogWarn("Cannot open the socket for start requests: ",
+            socket.status().message());
     return true;
   }
 
@@ -232,7 +233,7 @@ class Supervisor {
     Child* child = Find(name);
     if (child != nullptr && child->pid != 0) {
       return absl::AlreadyExistsError(absl::StrCat(
-          "server ", name, " runs already, as process ", child->pid));
+          "server ", name, " is already running as process ", child->pid));
     }
     if (child == nullptr) {
       auto added = MakeAdded(request);
@@ -253,15 +254,16 @@ class Supervisor {
     const std::string name = request.server.ToString();
     if (!config_.make) {
       return absl::NotFoundError(
-          absl::StrCat("server ", name, " is none of this supervisor's"));
+          absl::StrCat("server ", name, " is not managed by this supervisor"));
     }
     if (!IsLocalHost(request.server.host)) {
       return absl::InvalidArgumentError(
           absl::StrCat("server ", name, " is not on this host"));
     }
     if (children_.size() >= config_.servers.size() + kMaxAddedServers) {
-      return absl::InternalError(absl::StrCat(
-          "this supervisor has run ", children_.size(), " servers, its limit"));
+      return absl::InternalError(
+          absl::StrCat("this supervisor has reached its limit of ",
+                       children_.size(), " servers"));
     }
     return config_.make(request.server);
   }
@@ -273,7 +275,7 @@ class Supervisor {
     if (added && !std::filesystem::is_directory(server.data, error)) {
       return absl::NotFoundError(absl::StrCat(
           "server ", server.address, " is not in the cluster file and has no ",
-          "data directory ", server.data, "; start it as a new one"));
+          "data directory ", server.data, "; start it as a new server"));
     }
     return absl::OkStatus();
   }
@@ -297,8 +299,8 @@ class Supervisor {
         LogInfo(what);
       } else {
         LogPieces(status == 0 ? LogLevel::kWarn : LogLevel::kError, what,
-                  "; it is not restarted, ", Running(), " of ",
-                  children_.size(), " go on");
+                  "; it will not be restarted (", Running(), " of ",
+                  children_.size(), " still running)");
       }
     }
   }
@@ -306,15 +308,17 @@ class Supervisor {
   void OnStopSignal(int signal) {
     switch (signals_.Take(signal)) {
       case StopSignals::Meaning::kStop:
-        LogInfo("Stopping ", Running(), " servers; ",
-                signal == SIGINT ? "again" : "SIGINT", " to kill them");
+        LogInfo("Stopping ", Running(),
+                Running() == 1 ? " server; " : " servers; ",
+                signal == SIGINT ? "press Ctrl-C again" : "send SIGINT",
+                " to force an immediate exit");
         TellServiceManager("STOPPING=1");
         SignalAll(SIGTERM);
         return;
       case StopSignals::Meaning::kStopping:
         return;
       case StopSignals::Meaning::kEndAtOnce:
-        LogWarn("Killing ", Running(), " servers");
+        LogWarn("Killing ", Running(), Running() == 1 ? " server" : " servers");
         killed_ = true;
         SignalAll(SIGKILL);
         return;
@@ -356,21 +360,21 @@ class Supervisor {
 
 std::string DescribeExit(int wait_status) {
   if (WIFSIGNALED(wait_status)) {
-    return absl::StrCat("was ended by signal ", WTERMSIG(wait_status), " (",
+    return absl::StrCat("was killed by signal ", WTERMSIG(wait_status), " (",
                         strsignal(WTERMSIG(wait_status)), ")");
   }
   const int code = WEXITSTATUS(wait_status);
   switch (code) {
     case kExitStopped:
-      return "stopped in order";
+      return "shut down gracefully";
     case kExitUsage:
-      return "ended with code 2 (bad arguments or configuration)";
+      return "exited with status 2 (bad arguments or configuration)";
     case kExitDirectory:
-      return "ended with code 3 (data directory in use or damaged)";
+      return "exited with status 3 (data directory in use or corrupt)";
     case kExitCannotRun:
-      return "could not be run (is the program there?)";
+      return "could not be executed (check that the kv739d binary exists)";
     default:
-      return absl::StrCat("ended with code ", code);
+      return absl::StrCat("exited with status ", code);
   }
 }
 
@@ -407,8 +411,7 @@ absl::StatusOr<std::vector<SupervisedServer>> ServersOfThisHost(
     return absl::InvalidArgumentError(absl::StrCat(
         "no server of ", cluster_path,
         " is on this host; its servers are: ", absl::StrJoin(all, ", "),
-        ". One whose address this host does not have (NAT) is started with "
-        "--listen and --bind"));
+        ". Behind NAT, start each server with --listen and --bind"));
   }
   return servers;
 }

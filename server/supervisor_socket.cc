@@ -35,7 +35,8 @@ absl::Status PrepareDirectory(const std::string& path) {
   if (::lstat(path.c_str(), &info) != 0) return Wrong(path, strerror(errno));
   if (!S_ISDIR(info.st_mode) || info.st_uid != ::geteuid() ||
       (info.st_mode & (S_IWGRP | S_IWOTH)) != 0) {
-    return Wrong(path, "must be a directory of this user alone (mode 0700)");
+    return Wrong(
+        path, "must be a directory that only this user can access (mode 0700)");
   }
   return absl::OkStatus();
 }
@@ -52,7 +53,7 @@ absl::Status RunsAlready(int fd) {
   char owner[32] = {};
   const ssize_t n = ::pread(fd, owner, sizeof(owner) - 1, 0);
   return absl::AlreadyExistsError(absl::StrCat(
-      "a supervisor of this cluster runs here already",
+      "a supervisor for this cluster is already running on this host",
       n > 0 ? absl::StrCat(", process ", absl::StripAsciiWhitespace(owner))
             : ""));
 }
@@ -86,11 +87,13 @@ absl::StatusOr<std::unique_ptr<SupervisorSocket>> SupervisorSocket::Listen(
   sockaddr_un address = {};
   address.sun_family = AF_UNIX;
   if (path.size() >= sizeof(address.sun_path)) {
-    return Wrong(path, "longer than the path of a socket may be");
+    return Wrong(path, "the path is too long for a Unix socket");
   }
   std::memcpy(address.sun_path, path.data(), path.size());
   const size_t slash = path.rfind('/');
-  if (slash == std::string::npos) return Wrong(path, "has no directory");
+  if (slash == std::string::npos) {
+    return Wrong(path, "the path has no directory");
+  }
   if (absl::Status s = PrepareDirectory(path.substr(0, slash)); !s.ok()) {
     return s;
   }

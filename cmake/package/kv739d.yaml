@@ -1,9 +1,10 @@
-# Settings of kv739d. Each has a default; /usr/share/kv739/kv739d.yaml lists all
-# with their meaning. kv739d --print-settings --settings FILE shows what is in
-# force. After a change: systemctl restart kv739d
+# Settings of kv739d. All are optional; /usr/share/kv739/kv739d.yaml describes
+# each one. To see the effective values: kv739d --print-settings --settings FILE
+# After a change: systemctl restart kv739d
 #
-# Other hosts may stop servers and change who is in the cluster. `kv739 member`,
-# `kv739 leader` and `kv739 server stop` need it where servers are on several
-# hosts; a firewall has to keep strangers out.
+# allow_remote_admin lets other hosts stop servers and change the membership
+# without credentials. On a cluster that spans several hosts, `kv739 member`,
+# `kv739 leader` and `kv739 server stop` need either this setting or the role
+# admin. If you enable it, restrict access with a firewall.
 #server:
 #  allow_remote_admin: true

@@ -237,7 +237,8 @@ class Parser {
   absl::Status ParseSwitch(absl::string_view word, size_t equals, int* line,
                            bool* out) {
     if (*line != 0) {
-      return Error(absl::StrCat(setting_, " twice, first in line ", *line));
+      return Error(
+          absl::StrCat(setting_, " is set twice, first on line ", *line));
     }
     *line = line_;
     column_ += equals + 1;
@@ -245,14 +246,15 @@ class Parser {
     *out = absl::EqualsIgnoreCase(text, "on");
     if (*out || absl::EqualsIgnoreCase(text, "off")) return absl::OkStatus();
     return Error(
-        absl::StrCat(setting_, " ", Quote(text), " is neither on nor off"));
+        absl::StrCat(setting_, " ", Quote(text), " must be on or off"));
   }
 
   // The number behind the = of `setting_`.
   absl::Status ParseCount(absl::string_view word, size_t equals, uint32_t least,
                           uint32_t most, int* line, uint32_t* out) {
     if (*line != 0) {
-      return Error(absl::StrCat(setting_, " twice, first in line ", *line));
+      return Error(
+          absl::StrCat(setting_, " is set twice, first on line ", *line));
     }
     *line = line_;
     column_ += equals + 1;
@@ -300,7 +302,7 @@ class Parser {
     const std::string name = address->ToString();
     const auto [it, fresh] = lines_.emplace(name, line_);
     if (!fresh) {
-      return Error(absl::StrCat("duplicate address ", name, ", first in line ",
+      return Error(absl::StrCat("duplicate address ", name, ", first on line ",
                                 it->second));
     }
     ServerLine server;
@@ -317,7 +319,7 @@ class Parser {
     if (equals == absl::string_view::npos) {
       return Error(absl::StrCat("expected key=value, found ", Quote(word),
                                 Address::Parse(word).ok()
-                                    ? "; each server has a line of its own"
+                                    ? "; put each server on its own line"
                                     : ""));
     }
     const absl::string_view key = word.substr(0, equals);
@@ -329,7 +331,8 @@ class Parser {
     }
     ServerLine& server = file_.servers.back();
     uint16_t& port = metrics ? server.metrics_port : server.http_port;
-    if (port != 0) return Error(absl::StrCat("attribute \"", key, "\" twice"));
+    if (port != 0)
+      return Error(absl::StrCat("attribute \"", key, "\" is set twice"));
     const size_t start = column_;
     column_ += equals + 1;
     absl::StatusOr<uint16_t> value = ParsePort(word.substr(equals + 1));
@@ -377,9 +380,9 @@ class Parser {
       return ErrorAt(
           server.line, given ? column : server_column,
           absl::StrCat(given ? "" : "default ", what, " port ", wanted, " of ",
-                       server.address.host, " is that of ", it->second.what,
-                       " in line ", it->second.line,
-                       given ? "" : absl::StrCat("; give ", what, "=PORT")));
+                       server.address.host, " is already used by ",
+                       it->second.what, " on line ", it->second.line,
+                       given ? "" : absl::StrCat("; set ", what, "=PORT")));
     }
     // Not over 65535: the ports of a host would have clashed before.
     *port = static_cast<uint16_t>(wanted);

@@ -76,25 +76,26 @@ absl::StatusOr<std::string> FindCluster(const std::string& given,
     std::error_code ignored;
     if (std::filesystem::is_regular_file(place, ignored)) return place;
   }
-  return absl::NotFoundError(absl::StrCat(
-      "no cluster file: neither a file nor host:port is given, KV739_CONFIG is "
-      "not set, and there is none of ",
-      absl::StrJoin(places, ", ")));
+  return absl::NotFoundError(
+      absl::StrCat("no cluster file: no file or host:port was given, "
+                   "KV739_CONFIG is not set, and none of these files exists: ",
+                   absl::StrJoin(places, ", ")));
 }
 
 absl::StatusOr<ClusterFile> LoadCluster(const std::string& name) {
   const int why = WhyNoFile(name);
   if (why == 0) return ReadClusterFile(name, kMinClientServers);
   if (name.size() > kMaxClusterFileBytes) {
-    return absl::InvalidArgumentError(absl::StrCat("addresses of ", name.size(),
-                                                   " bytes; the limit is ",
-                                                   kMaxClusterFileBytes));
+    return absl::InvalidArgumentError(
+        absl::StrCat("address list of ", name.size(), " bytes; the limit is ",
+                     kMaxClusterFileBytes));
   }
   absl::StatusOr<ClusterFile> cluster = ParseAddresses(name);
   if (cluster.ok()) return cluster;
   return absl::NotFoundError(absl::StrCat(
       name.substr(0, kMaxClusterFileLineBytes), ": ", std::strerror(why),
-      "; as addresses of servers: ", cluster.status().message()));
+      "; it is not a valid list of server addresses either: ",
+      cluster.status().message()));
 }
 
 }  // namespace kv739::kv

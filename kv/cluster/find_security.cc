@@ -45,8 +45,8 @@ absl::StatusOr<Parameters> TakeParameters(std::string* config) {
     for (const Part& part : kParts) known |= parts.first == part.parameter;
     if (!known) {
       return absl::InvalidArgumentError(
-          absl::StrCat("no such parameter of a connection: ", parts.first,
-                       " (there are ca, cert, key, revoked, token and tls)"));
+          absl::StrCat("unknown connection parameter: ", parts.first,
+                       " (expected ca, cert, key, revoked, token or tls)"));
     }
     found[parts.first] = parts.second;
   }
@@ -82,7 +82,7 @@ absl::StatusOr<ClientSecurity> FindSecurity(const ClientSecurity& given,
   if (all.mode == "off") return ClientSecurity{.mode = "off"};
   if (!all.mode.empty() && all.mode != "prefer" && all.mode != "require") {
     return absl::InvalidArgumentError(
-        absl::StrCat("tls is off, prefer or require, not ", all.mode));
+        absl::StrCat("tls must be off, prefer or require, not ", all.mode));
   }
   if (all.files.ca.empty() && !(all.token.empty() && all.files.key.empty())) {
     return absl::InvalidArgumentError(

@@ -59,7 +59,7 @@ absl::Status Connect(int fd, const std::string& path) {
   socklen_t length = sizeof(peer);
   if (::getsockopt(fd, SOL_SOCKET, SO_PEERCRED, &peer, &length) != 0 ||
       (peer.uid != ::geteuid() && peer.uid != 0)) {
-    return None(path, "it is another user's");
+    return None(path, "the socket belongs to another user");
   }
   return absl::OkStatus();
 }
@@ -75,24 +75,24 @@ absl::StatusOr<std::string> ReadLine(int fd, Clock::time_point deadline) {
         &polled, 1, static_cast<int>(std::max<int64_t>(left.count(), 0)));
     if (ready < 0 && errno == EINTR) continue;
     if (ready == 0) {
-      return absl::DeadlineExceededError("the supervisor does not answer");
+      return absl::DeadlineExceededError("the supervisor did not respond");
     }
     char buffer[256];
     const ssize_t n = ready < 0 ? -1 : ::recv(fd, buffer, sizeof(buffer), 0);
     if (n < 0 && (errno == EINTR || errno == EAGAIN)) continue;
     if (n <= 0) {
-      return absl::InternalError("the supervisor ended the connection");
+      return absl::InternalError("the supervisor closed the connection");
     }
     line.append(buffer, static_cast<size_t>(n));
     const size_t end = line.find('\n');
     if (end != std::string::npos) return line.substr(0, end);
   }
-  return absl::InternalError("the supervisor's answer has no end");
+  return absl::InternalError("the supervisor's response is too long");
 }
 
 absl::Status NoAnswer(absl::string_view line) {
   return absl::InternalError(
-      absl::StrCat("the supervisor answers with nonsense: ", OneLine(line)));
+      absl::StrCat("malformed response from the supervisor: ", OneLine(line)));
 }
 
 }  // namespace

@@ -53,7 +53,7 @@ struct ServerProcess {
   State state = State::kUnknown;
   int64_t pid = 0;  // kRunning
   int code = 0;     // kEnded
-  std::string how;  // kEnded, for people: "ended with code 3 (...)"
+  std::string how;  // kEnded, for people: "exited with status 3 (...)"
 };
 
 // Without the newline.

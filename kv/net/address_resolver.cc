@@ -44,7 +44,7 @@ void AddressResolver::Resolve(const std::string& host_port, Done done) {
           StartThread([state = state_] { Run(state.get()); }).detach();
         }
       } else if (known.empty()) {
-        numeric = absl::ResourceExhaustedError("too many names are asked for");
+        numeric = absl::ResourceExhaustedError("too many host name lookups");
       }
     }
     if (known.empty() && question != questions.end()) {

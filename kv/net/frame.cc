@@ -76,7 +76,7 @@ absl::StatusOr<FrameHeader> ReadFrameHeader(absl::string_view bytes,
   const auto version = Take<uint8_t>(header + kVersion);
   if (version != kFrameVersion) {
     return absl::InvalidArgumentError(absl::StrCat("frame of protocol version ",
-                                                   int{version}, ", this is ",
+                                                   int{version}, ", expected ",
                                                    int{kFrameVersion}));
   }
   const auto type = Take<uint8_t>(header + kType);

@@ -58,8 +58,9 @@ absl::StatusOr<Role> ParseRole(absl::string_view name) {
   for (size_t i = 0; i < kRoles.size(); ++i) {
     if (name == kRoles[i]) return static_cast<Role>(i);
   }
-  return absl::InvalidArgumentError(absl::StrCat(
-      "no such role: ", name, " (", absl::StrJoin(kRoles, ", "), ")"));
+  return absl::InvalidArgumentError(
+      absl::StrCat("unknown role: ", name, " (expected one of ",
+                   absl::StrJoin(kRoles, ", "), ")"));
 }
 
 std::string GrantUri(const Grant& grant) {
@@ -72,7 +73,7 @@ std::string GrantUri(const Grant& grant) {
 
 absl::StatusOr<Grant> ParseGrantUri(absl::string_view uri) {
   if (!absl::ConsumePrefix(&uri, kScheme)) {
-    return absl::NotFoundError("not a role of kv739");
+    return absl::NotFoundError("not a kv739 role");
   }
   const size_t end = std::min(uri.find('?'), uri.size());
   absl::StatusOr<Role> role = ParseRole(uri.substr(0, end));
@@ -84,7 +85,8 @@ absl::StatusOr<Grant> ParseGrantUri(absl::string_view uri) {
       *role > Role::kWriter) {
     return absl::InvalidArgumentError(
         absl::StrCat("\"", kScheme, uri,
-                     "\" is no role: a reader or writer may have ?prefix=..."));
+                     "\" is not a valid role: only reader and writer take a "
+                     "parameter, ?prefix=..."));
   }
   return grant;
 }

@@ -64,8 +64,9 @@ absl::StatusOr<std::vector<SocketAddress>> ResolveHostPort(
   const int failed = getaddrinfo(every ? nullptr : split->host.c_str(),
                                  split->port.c_str(), &hints, &found);
   if (failed != 0) {
-    return absl::InvalidArgumentError(absl::StrCat(
-        "host of \"", host_port, "\" is not known: ", gai_strerror(failed)));
+    return absl::InvalidArgumentError(
+        absl::StrCat("cannot resolve the host of \"", host_port,
+                     "\": ", gai_strerror(failed)));
   }
   const std::unique_ptr<addrinfo, void (*)(addrinfo*)> owner(found,
                                                              freeaddrinfo);

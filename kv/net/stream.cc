@@ -280,7 +280,7 @@ Stream::Handshake Stream::Shake() {
     case SSL_ERROR_SYSCALL:
       ERR_clear_error();
       tls_->status = absl::UnavailableError(
-          error == 0 ? "the other side has ended the handshake"
+          error == 0 ? "connection closed during the TLS handshake"
                      : strerror(error));
       return Handshake::kFailed;
     default:
@@ -289,9 +289,9 @@ Stream::Handshake Stream::Shake() {
   const long verified = SSL_get_verify_result(tls_->ssl);
   tls_->status = absl::UnauthenticatedError(
       verified != X509_V_OK
-          ? absl::StrCat("its certificate is refused: ",
+          ? absl::StrCat("its certificate was rejected: ",
                          X509_verify_cert_error_string(verified))
-          : absl::StrCat("no TLS with it: ", TlsError()));
+          : absl::StrCat("TLS handshake failed: ", TlsError()));
   return Handshake::kFailed;
 }
 

@@ -72,7 +72,7 @@ absl::StatusOr<Principal> VerifyPresented(const x509::Certificates& presented,
   if (chain.ok()) return PrincipalOfChain(*std::move(chain));
   return absl::UnauthenticatedError(
       absl::StrCat("the certificate of \"", x509::NameOf(presented.front()),
-                   "\" is refused: ", chain.status().message()));
+                   "\" was rejected: ", chain.status().message()));
 }
 
 bool HasExpired(const Principal& principal) {
@@ -93,14 +93,13 @@ absl::StatusOr<std::shared_ptr<TlsContext>> TlsContext::Make(TlsFiles files,
                                                              TlsSide side) {
   if (files.certificate.empty() != files.key.empty()) {
     return absl::InvalidArgumentError(
-        "a certificate and its key are given together");
+        "a certificate and its key must be given together");
   }
   if (side == TlsSide::kServer && files.certificate.empty()) {
     return absl::InvalidArgumentError("a server needs a certificate");
   }
   if (files.ca.empty()) {
-    return absl::InvalidArgumentError(
-        "TLS needs the file of the CA that is trusted");
+    return absl::InvalidArgumentError("TLS needs a CA certificate file");
   }
   // Threads of gRPC and of lib739kv may still use OpenSSL during exit(). The
   // option takes effect only in the first initialization of the process.
@@ -161,9 +160,9 @@ absl::Status TlsContext::CheckServer(absl::string_view pem) const {
 
 absl::Status TlsContext::CheckServer(const Principal* principal) const {
   if (principal == nullptr || !principal->May(Role::kNode)) {
-    return absl::UnauthenticatedError(
-        absl::StrCat("\"", principal == nullptr ? "" : principal->name,
-                     "\" is no server: its certificate has not the role node"));
+    return absl::UnauthenticatedError(absl::StrCat(
+        "\"", principal == nullptr ? "" : principal->name,
+        "\" is not a server: its certificate lacks the role node"));
   }
   return StillGood(*principal);
 }

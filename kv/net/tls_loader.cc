@@ -352,7 +352,7 @@ absl::Status TlsLoader::CheckValidNow(const x509::Certificates& chain,
     const int64_t from = x509::NotBefore(certificate);
     const int64_t until = x509::NotAfter(certificate);
     if (until <= now) {
-      return invalid(certificate, " has expired on " + UtcText(until));
+      return invalid(certificate, " has expired (on " + UtcText(until) + ")");
     }
     recheck_unix_ = std::min(recheck_unix_, from > now ? from : until);
     if (from > now) {

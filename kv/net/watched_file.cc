@@ -63,7 +63,8 @@ absl::StatusOr<std::string> WatchedFile::Read(bool first) {
   if (secrecy_ == Secrecy::kSecret && !is_pipe_ &&
       (file.st_mode & S_IRWXO) != 0) {
     return absl::PermissionDeniedError(absl::StrCat(
-        path_, ": everybody on this host may read the key; run `chmod o= ",
+        path_,
+        ": the key is readable by every user on this host; run `chmod o= ",
         path_, "`"));
   }
   std::string bytes;

@@ -129,7 +129,7 @@ absl::StatusOr<Asker> Access::PassedOn(const Asker& sender,
   std::optional<Asker> asker = DecodeAsker(bytes);
   if (!asker) {
     return absl::UnauthenticatedError(
-        "it cannot be read for whom this call is forwarded");
+        "malformed identity of the original caller in a forwarded request");
   }
   absl::StrAppend(&asker->from, " via ", sender.from);
   return *std::move(asker);

@@ -106,7 +106,7 @@ void AccessLog::Write() {
   }
   const absl::Status written = Append(lines);
   if (!written.ok() && !failed_) {
-    LogWarn("the access log cannot be written: ", written.message());
+    LogWarn("cannot write the audit log (access.log): ", written.message());
   }
   failed_ = !written.ok();
 }

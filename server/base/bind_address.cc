@@ -58,14 +58,15 @@ absl::StatusOr<std::string> ChooseBindAddress(
   const bool meant = IsWordForLoopback(self.host) ||
                      ResolveHostPort(own, /*numeric_only=*/true).ok();
   if (meant) {
-    LogWarn("only this host can reach ", own, ", and server ", far->ToString(),
-            " is on another one");
+    LogWarn(
+        "only this host can reach ", own, ", but server ", far->ToString(),
+        " is on another host; use an address that the other hosts can reach");
     return own;
   }
-  LogInfo(self.host, " is a loopback address on this host, and server ",
+  LogInfo(self.host, " resolves to a loopback address, but server ",
           far->ToString(),
-          " is on another one: listening at all addresses (--bind says where "
-          "else)");
+          " is on another host; listening on all addresses (use --bind to "
+          "choose one)");
   return absl::StrCat(kEveryAddress, ":", self.port);
 }
 

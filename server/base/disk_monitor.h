@@ -60,9 +60,10 @@ class DiskMonitor {
   // As last seen; any thread.
   bool low() const { return low_; }
   std::string Describe() const {
-    return absl::StrCat("the disk is full: ", free_bytes() >> 20,
-                        " MiB are free, ", reserve_ >> 20,
-                        " MiB are kept in reserve; only deletes are taken");
+    return absl::StrCat(
+        "the disk is full: ", free_bytes() >> 20, " MiB are free, ",
+        reserve_ >> 20,
+        " MiB are kept in reserve; only reads and deletes are accepted");
   }
   uint64_t free_bytes() const { return free_.load(std::memory_order_relaxed); }
   uint64_t reserve_bytes() const { return reserve_; }

@@ -112,7 +112,7 @@ absl::Status MakeDirectories(const std::string& path) {
   if (::stat(trimmed.c_str(), &info) == 0) {
     if (S_ISDIR(info.st_mode)) return absl::OkStatus();
     return absl::InvalidArgumentError(
-        absl::StrCat(path, " is there and is not a directory"));
+        absl::StrCat(path, " exists and is not a directory"));
   }
   if (errno == ENOTDIR) {
     return absl::InvalidArgumentError(

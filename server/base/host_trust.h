@@ -22,7 +22,7 @@ struct HostTrust {
     return absl::PermissionDeniedError(absl::StrCat(
         "admin calls without credentials are accepted ",
         local ? "only from this host" : "from no host (trust_local is false)",
-        ", and this one is from ", from,
+        ", and this call is from ", from,
         "; use the role admin, or set server.allow_remote_admin"));
   }
 };

@@ -28,10 +28,10 @@ std::string WithChecksum(std::string text) {
 }
 
 absl::Status Damaged(absl::string_view path, absl::string_view what) {
-  return absl::DataLossError(absl::StrCat(
-      path, " is damaged (", what,
-      "). Put it back from a copy, or remove this server from its groups and "
-      "add it again with an empty data directory"));
+  return absl::DataLossError(
+      absl::StrCat(path, " is corrupt (", what,
+                   "). Restore it from a backup, or remove this server from "
+                   "its groups and add it again with an empty data directory"));
 }
 
 // False for anything but 16 hexadecimal digits.
@@ -63,7 +63,7 @@ absl::StatusOr<std::vector<absl::string_view>> CheckedLines(
       absl::StrSplit(text.substr(0, body), '\n');
   absl::string_view first = lines.front();
   if (!absl::ConsumePrefix(&first, title)) {
-    return Damaged(path, "it is another kind of file");
+    return Damaged(path, "it has the wrong header");
   }
   if (has_level != nullptr) *has_level = first == kLevelFormat;
   if (first != kFormat && (has_level == nullptr || !*has_level)) {
@@ -72,7 +72,7 @@ absl::StatusOr<std::vector<absl::string_view>> CheckedLines(
         kFormat, has_level == nullptr ? "" : " and 2"));
   }
   if (lines.size() < 2 || !lines.back().empty()) {
-    return Damaged(path, "a line is cut off");
+    return Damaged(path, "a line is truncated");
   }
   lines.pop_back();
   lines.erase(lines.begin());
@@ -136,7 +136,7 @@ absl::StatusOr<Identity> ParseIdentity(absl::string_view text,
       !ParseId(node_text, &node) ||
       !ParseId(incarnation_text, &identity.incarnation) ||
       identity.incarnation == 0) {
-    return Damaged(path, "a line makes no sense");
+    return Damaged(path, "a line is malformed");
   }
   identity.node = raft::NodeId(node);
   identity.address = std::string(address);
@@ -154,7 +154,7 @@ absl::StatusOr<PeerIncarnations> ParsePeers(absl::string_view text,
     absl::string_view number = lines->empty() ? "" : lines->front();
     if (!absl::ConsumePrefix(&number, "level ") ||
         !absl::SimpleAtoi(number, &known) || known == 0) {
-      return Damaged(path, "a line makes no sense");
+      return Damaged(path, "a line is malformed");
     }
     lines->erase(lines->begin());
   }
@@ -167,7 +167,7 @@ absl::StatusOr<PeerIncarnations> ParsePeers(absl::string_view text,
     if (words.size() != 4 || words[0] != "peer" || !ParseId(words[1], &node) ||
         words[2] != "incarnation" || !ParseId(words[3], &incarnation) ||
         !peers.emplace(raft::NodeId(node), incarnation).second) {
-      return Damaged(path, "a line makes no sense");
+      return Damaged(path, "a line is malformed");
     }
   }
   return peers;
@@ -189,14 +189,14 @@ absl::StatusOr<LostLogs> ParseLostLogs(absl::string_view text,
         words[4] != "vote" || words[6] != "end" || !ParseId(words[1], &group) ||
         !ParseId(words[3], &term) || !ParseId(words[5], &vote) ||
         !ParseId(words[7], &end_term) || !ParseId(words[8], &end_index)) {
-      return Damaged(path, "a line makes no sense");
+      return Damaged(path, "a line is malformed");
     }
     LostLog log;
     log.hard_state.term = raft::Term(term);
     log.hard_state.vote = raft::NodeId(vote);
     log.end = {raft::Term(end_term), raft::Index(end_index)};
     if (!logs.emplace(raft::GroupId(group), log).second) {
-      return Damaged(path, "a line makes no sense");
+      return Damaged(path, "a line is malformed");
     }
   }
   return logs;

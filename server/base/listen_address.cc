@@ -86,8 +86,8 @@ absl::StatusOr<Listening> ListenOn(absl::string_view host_port) {
   if (listening.sockets.empty()) {
     return absl::FailedPreconditionError(absl::StrCat(
         "cannot listen on ", host_port, ": ", std::strerror(unusable),
-        unusable == EADDRNOTAVAIL ? " (no address of this host; --bind says "
-                                    "where a server listens)"
+        unusable == EADDRNOTAVAIL ? " (not an address of this host; use --bind "
+                                    "to set the listen address)"
                                   : ""));
   }
   return listening;

@@ -254,13 +254,14 @@ absl::Status StartLogging(const LogOptions& options) {
 }
 
 void StartLogWriter() {
-  writer.store(LogWriter::Start(STDERR_FILENO,
-                                [](uint64_t lost) {
-                                  LogWarn(lost,
-                                          " lines of the log were dropped: "
-                                          "nobody took them in time");
-                                }),
-               std::memory_order_release);
+  writer.store(
+      LogWriter::Start(
+          STDERR_FILENO,
+          [](uint64_t lost) {
+            LogWarn("dropped ", lost, lost == 1 ? " log line" : " log lines",
+                    " because standard error was not read fast enough");
+          }),
+      std::memory_order_release);
   CatchStandardError([](absl::string_view line) { LogError(line); });
   BeforeFatalSignals(FlushLog);
 }

@@ -101,8 +101,8 @@ class LogLimit {
     if (left_out == 0) {
       server::Log(level, absl::StrCat(pieces...));
     } else {
-      server::Log(
-          level, absl::StrCat(pieces..., " (and ", left_out, " more like it)"));
+      server::Log(level, absl::StrCat(pieces..., " (", left_out,
+                                      " similar suppressed)"));
     }
   }
 

@@ -64,8 +64,7 @@ enum class ReplyCode : uint8_t {
 inline constexpr int kReplyCodes = 13;
 const char* ReplyCodeName(ReplyCode code);  // "ok", "not_leader", ...
 // The message of kWrongGroup where the group has given the slot away.
-inline constexpr char kSlotNotHere[] =
-    "the group does not have the key's slot (any more)";
+inline constexpr char kSlotNotHere[] = "this group does not own the key's slot";
 
 struct Reply {
   uint64_t tag = 0;

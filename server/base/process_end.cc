@@ -14,13 +14,13 @@
 namespace kv739::server {
 
 void DieOf(const absl::Status& status) {
-  LogError("stopping at once, nothing more is acknowledged: ",
+  LogError("fatal error, exiting without acknowledging further requests: ",
            status.ToString());
   ExitAtOnce(ExitCodeOf(status));
 }
 
 void StartAfresh(const absl::Status& status) {
-  LogWarn("starting afresh: ", status.message());
+  LogWarn("restarting the process: ", status.message());
   std::ifstream file("/proc/self/cmdline", std::ios::binary);
   std::vector<std::string> words;
   for (std::string word; std::getline(file, word, '\0');) words.push_back(word);

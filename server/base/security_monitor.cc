@@ -76,8 +76,8 @@ SecurityMonitor::Report SecurityMonitor::Read() const {
   Report report;
   if (reachable_.load() && access_->mode() != TlsMode::kRequire) {
     report.notices.push_back(
-        "whoever reaches this server over the network may read, write and see "
-        "what others send: it takes connections without TLS");
+        "this server accepts connections without TLS: anyone who can reach it "
+        "over the network can read and write data and intercept traffic");
   }
   if (access_->tls() == nullptr) return report;
   const TlsStatus tls = access_->tls()->status();

@@ -30,28 +30,31 @@ struct Flags {
 // A server without a cluster file.
 void AddPeerOptions(CLI::App* app, Flags* flags) {
   app->add_option("--peers", flags->line.peers,
-                  "Instead of --cluster: the servers, all of them or all but "
-                  "this one")
+                  "List the servers here instead of in a cluster file. The "
+                  "list may omit this server.")
       ->option_text("[ID@]HOST:PORT,...");
   app->add_option("--id", flags->line.id,
-                  "Which server of --peers to be: its ID, or its position from "
-                  "1 on where they have none")
+                  "Select this server in --peers, by ID or, if the list has no "
+                  "IDs, by position (starting at 1).")
       ->option_text("ID");
   app->add_option("--addr", flags->line.addr,
-                  "Where to listen; without a host at all addresses. Says also "
-                  "which server to be when --id does not")
+                  "Listen on this address (all addresses if HOST is omitted). "
+                  "Without --id, it also selects this server.")
       ->option_text("[HOST]:PORT");
   app->add_option("--config", flags->line.config,
-                  "A file with all this and any settings for one server")
+                  "Read one server's ID, address, peers, data directory and "
+                  "settings from this file.")
       ->option_text("FILE.yaml");
   app->add_option("--heartbeat-interval", flags->line.heartbeat_interval,
-                  "raft.heartbeat_ticks as a time, like 100ms")
+                  "Set raft.heartbeat_ticks as a duration, such as 100ms.")
       ->option_text("TIME");
   app->add_option("--sync-interval", flags->line.sync_interval,
-                  "membership.audit_interval_s as a time, like 5m")
+                  "Set the interval between consistency checks "
+                  "(membership.audit_interval_s) as a duration, such as 5m.")
       ->option_text("TIME");
   app->add_option("--replication-factor", flags->line.replication_factor,
-                  "Refused unless every key will be on so many servers")
+                  "Fail unless a new cluster of these servers would keep N "
+                  "replicas of each key. This flag does not change the number.")
       ->option_text("N");
   // Known, to be refused with what to use instead.
   app->add_option("--virtual-nodes", flags->virtual_nodes)->group("");
@@ -60,70 +63,81 @@ void AddPeerOptions(CLI::App* app, Flags* flags) {
 
 std::unique_ptr<CLI::App> MakeApp(Flags* flags) {
   auto app = std::make_unique<CLI::App>(
-      absl::StrCat(
-          "Runs one server of a cluster, or with -c all of its servers "
-          "that are on this host.\n\n",
-          UsageText()),
+      absl::StrCat("Run one server of a kv739 cluster or, with -c, all of the "
+                   "cluster's servers on this host.\n\n",
+                   UsageText()),
       "kv739d");
   app->set_help_flag("");  // so that --help is a flag like the others
   app->allow_extras();     // to name the nearest flag
-  app->add_option("--cluster", flags->line.cluster,
-                  "The cluster file: one host:port a line.")
+  app->add_option(
+         "--cluster", flags->line.cluster,
+         "Read the servers from this cluster file, one host:port per line.")
       ->option_text("FILE");
-  app->add_option("--listen", flags->line.listen,
-                  "Which server of the cluster to be. auto: the one whose "
-                  "address this host has; if it has several of a cluster file, "
-                  "all of them, with "
-                  "their data below --data")
+  app->add_option(
+         "--listen", flags->line.listen,
+         "Run as the server with this address. auto: the server whose address "
+         "belongs to this host. If the cluster file has several, auto runs "
+         "them all, each in a subdirectory of --data.")
       ->option_text("HOST:PORT");
   app->add_option("--bind", flags->line.bind,
-                  "Address to listen on, with a port or without, where others "
-                  "reach the server by another one (NAT, containers). ::: all "
-                  "of this host. Default: the addresses of its name")
+                  "Listen on this local address (port optional) when clients "
+                  "reach the server at a different one (NAT, containers). Use "
+                  ":: for all addresses. Default: the addresses that the "
+                  "server's name resolves to.")
       ->option_text("ADDRESS");
   app->add_option("--data", flags->line.data,
-                  "The server's data directory; made when it is not there.")
+                  "Store the server's data in this directory, which is created "
+                  "if needed.")
       ->option_text("DIR");
-  app->add_option("--settings", flags->line.settings,
-                  "Settings; see --print-settings.")
+  app->add_option(
+         "--settings", flags->line.settings,
+         "Read settings from this file. --print-settings lists them all.")
       ->option_text("FILE.yaml");
   AddPeerOptions(app.get(), flags);
   app->add_flag("--join", flags->line.join,
-                "Become a new server of a running cluster, on an empty data "
-                "directory. The cluster file need not have its address, only "
-                "some that are still good.");
+                "Join a running cluster as a new server, with an empty data "
+                "directory. The cluster file must list some running servers, "
+                "but need not list this one.");
   app->add_flag("--new-cluster", flags->line.new_cluster,
-                "On an empty data directory: begin without those servers of "
-                "the cluster file that do not answer. They are gone for good, "
-                "or were never in use; what only they have is lost.");
-  app->add_option("--metrics-port", flags->line.metrics_port,
-                  "With --join, for an address that the file does not have, or "
-                  "without --cluster. Default: the next one of this host from "
-                  "9090 on")
+                "With an empty data directory, start without waiting for "
+                "servers that do not respond. Use it only if they never ran or "
+                "are permanently lost: data that only they hold is lost.");
+  app->add_option(
+         "--metrics-port", flags->line.metrics_port,
+         "Serve metrics on this port. Applies with --join if the cluster file "
+         "does not list this server, and without --cluster. Default: this "
+         "host's next port, counting from 9090.")
       ->check(CLI::Range(1, 65535))
       ->option_text("PORT");
-  app->add_option("--http-port", flags->line.http_port,
-                  "The same for HTTP, from 8080 on.")
+  app->add_option(
+         "--http-port", flags->line.http_port,
+         "Serve HTTP on this port. Applies in the same cases as "
+         "--metrics-port. Default: this host's next port, counting from 8080.")
       ->check(CLI::Range(1, 65535))
       ->option_text("PORT");
-  app->add_option("-c", flags->supervised,
-                  "Run all servers of this cluster file that are on this "
-                  "host. Ctrl-C stops them, again kills them.")
+  app->add_option(
+         "-c", flags->supervised,
+         "Run all servers in this cluster file that are on this host. Ctrl-C "
+         "shuts them down gracefully; a second Ctrl-C kills them.")
       ->option_text("FILE");
-  app->add_option("--data-root", flags->data_root,
-                  "With -c: where the data directories are, one HOST-PORT for "
-                  "each server. Default: data")
+  app->add_option(
+         "--data-root", flags->data_root,
+         "With -c, store each server's data in DIR/HOST-PORT. Default: data")
       ->option_text("DIR");
   app->add_flag("--print-settings", flags->print_settings,
-                "Check the files and print the settings in force, with their "
-                "descriptions.");
-  app->add_flag("--version", flags->version, "Print version and revision.");
-  app->add_flag("-h,--help", flags->help, "Print this.");
+                "Validate the configuration and print the effective settings "
+                "with their descriptions.");
+  app->add_flag("--version", flags->version, "Print the version and revision.");
+  app->add_flag("-h,--help", flags->help, "Print this help.");
   app->footer(
-      "Exit codes: 0 stopped in order, 2 bad arguments or configuration,\n"
-      "3 data directory in use or damaged, 130 ended at once by a second "
-      "Ctrl-C,\n"
-      "1 anything else.");
+      "Examples:\n"
+      "  kv739d -c cluster.conf\n"
+      "  kv739d --cluster cluster.conf --listen db1:50051 --data data\n"
+      "  kv739d --cluster cluster.conf --listen db6:50051 --data data --join\n"
+      "\n"
+      "Exit status: 0 graceful shutdown, 2 bad arguments or configuration,\n"
+      "3 data directory in use or corrupt, 130 killed by a second Ctrl-C,\n"
+      "1 any other failure.");
   return app;
 }
 
@@ -198,13 +212,13 @@ absl::StatusOr<CommandLine> Interpret(const CLI::App& app, const Flags& flags) {
     return line;
   }
   if (!flags.port.empty()) {
-    return Bad(absl::StrCat("--port: a server is one of several; say --addr :",
-                            flags.port, " and --peers"));
+    return Bad(absl::StrCat("--port: not supported; use --addr :", flags.port,
+                            " and --peers"));
   }
   if (!flags.virtual_nodes.empty()) {
     return Bad(
-        "--virtual-nodes: keys are spread over 4096 slots, whatever servers "
-        "there are; leave it out");
+        "--virtual-nodes: not supported, because keys are always spread over "
+        "4096 slots; remove the flag");
   }
   if (flags.print_settings) {
     line.action = CommandLine::Action::kPrintSettings;
@@ -213,17 +227,22 @@ absl::StatusOr<CommandLine> Interpret(const CLI::App& app, const Flags& flags) {
   }
   if ((line.metrics_port != 0 || line.http_port != 0) && !line.join &&
       line.ByClusterFile()) {
-    return Bad("--metrics-port and --http-port go with --join");
+    return Bad(
+        "with a cluster file, --metrics-port and --http-port require --join; "
+        "otherwise set metrics=PORT and http=PORT in that file");
   }
   if (line.new_cluster && line.join) {
     return Bad(
-        "--new-cluster begins a cluster and --join enters one: only one "
-        "of them");
+        "--new-cluster and --join cannot be combined: use --new-cluster to "
+        "create a cluster, or --join to join a running one");
   }
   if (!flags.supervised.empty()) {
-    if (line.join) return Bad("--join is for a single server, not for -c");
+    if (line.join)
+      return Bad(
+          "--join applies to a single server and cannot be used with -c");
     if (kv::Address::Parse(line.bind).ok()) {
-      return Bad("with -c --bind takes no port: each server has its own");
+      return Bad(
+          "with -c, --bind must not include a port: each server has its own");
     }
     for (const auto& [name, value] :
          {std::pair<const char*, const std::string&>{"--cluster", line.cluster},
@@ -236,8 +255,8 @@ absl::StatusOr<CommandLine> Interpret(const CLI::App& app, const Flags& flags) {
           {"--heartbeat-interval", line.heartbeat_interval},
           {"--sync-interval", line.sync_interval}}) {
       if (!value.empty()) {
-        return Bad(absl::StrCat("-c runs all servers of this host; ", name,
-                                " is for a single one"));
+        return Bad(absl::StrCat("-c runs all servers on this host; ", name,
+                                " applies only to a single server"));
       }
     }
     line.action = CommandLine::Action::kRunSupervisor;
@@ -246,10 +265,12 @@ absl::StatusOr<CommandLine> Interpret(const CLI::App& app, const Flags& flags) {
     return line;
   }
   if (!flags.data_root.empty()) {
-    return Bad("--data-root goes with -c; one server takes --data");
+    return Bad("--data-root requires -c; for a single server, use --data");
   }
   if (line.join && line.listen == kListenAuto) {
-    return Bad("--join needs --listen HOST:PORT: nobody knows the server yet");
+    return Bad(
+        "--join needs --listen HOST:PORT: auto cannot find a server that is "
+        "not in the cluster yet");
   }
   line.action = CommandLine::Action::kRunNode;
   if (!line.ByClusterFile()) return line;
@@ -258,10 +279,10 @@ absl::StatusOr<CommandLine> Interpret(const CLI::App& app, const Flags& flags) {
         {"--listen", line.listen},
         {"--data", line.data}}) {
     if (value.empty()) {
-      return Bad(absl::StrCat(name,
-                              " is missing: one server takes --cluster, "
-                              "--listen and --data; -c FILE runs all of this "
-                              "host"));
+      return Bad(absl::StrCat(
+          name,
+          " is missing: a single server needs --cluster, --listen and --data; "
+          "to run all servers on this host, use -c FILE"));
     }
   }
   return line;

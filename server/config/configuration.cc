@@ -37,8 +37,8 @@ class Loader {
     if (!line_.bind.empty()) {
       if (!bind_.empty() && bind_ != line_.bind) {
         return Wrong("--bind",
-                     absl::StrCat("is ", ShownText(line_.bind), ", and ",
-                                  file_.self.addr.place, " says ",
+                     absl::StrCat("is ", ShownText(line_.bind), ", but ",
+                                  file_.self.addr.place, " sets ",
                                   ShownText(file_.self.addr.text)));
       }
       found_.settings.bind = line_.bind;
@@ -60,7 +60,7 @@ class Loader {
       if (!status.ok()) return status;
     }
     if (line_.config.empty()) return absl::OkStatus();
-    const auto text = ReadYamlFile(line_.config, "server's file");
+    const auto text = ReadYamlFile(line_.config, "configuration file");
     if (!text.ok()) return text.status();
     auto file = ParseServerFile(*text, line_.config, &settings_);
     if (!file.ok()) return file.status();
@@ -74,8 +74,8 @@ class Loader {
     if (text.empty()) return absl::OkStatus();
     if (*said && said->text != text) {
       return Wrong(flag,
-                   absl::StrCat("is ", ShownText(text), ", and ", said->place,
-                                " says ", ShownText(said->text)));
+                   absl::StrCat("is ", ShownText(text), ", but ", said->place,
+                                " sets ", ShownText(said->text)));
     }
     *said = {text, flag};
     return absl::OkStatus();
@@ -175,18 +175,18 @@ class Loader {
                               const std::vector<std::string>& all) const {
     return Wrong(
         file_.self.name.place,
-        absl::StrCat("no server of ", list, " has an address of ",
-                     "this host: ", absl::StrJoin(all, ", "),
-                     ". Behind NAT and in containers, name the server with "
-                     "--listen HOST:PORT and say with --bind where it "
-                     "listens"));
+        absl::StrCat(
+            "no server of ", list, " has an address of ",
+            "this host: ", absl::StrJoin(all, ", "),
+            ". Behind NAT and in containers, select the server with --listen "
+            "HOST:PORT and set its listen address with --bind"));
   }
 
   absl::Status NobodyNamed() const {
     const bool file = !line_.config.empty();
     return absl::InvalidArgumentError(absl::StrCat(
         file ? absl::StrCat(line_.config, ": ") : "",
-        "the other servers are not named: add --peers HOST:PORT,..., ",
+        "no other servers are configured: add --peers HOST:PORT,..., ",
         file ? "'peers:' to the file, " : "", "or --cluster FILE"));
   }
 
@@ -207,10 +207,11 @@ class Loader {
       if (rpc->port != addr->port) {
         found_.also_listen = also;
       } else if (!addr->host.empty() && addr->host != rpc->host) {
-        return Wrong(file_.rpc.place,
-                     absl::StrCat("port ", rpc->port, " is at ",
-                                  ShownText(self.addr.text), " by ",
-                                  self.addr.place, ", and elsewhere here"));
+        return Wrong(
+            file_.rpc.place,
+            absl::StrCat("port ", rpc->port,
+                         " has a different host here than in ", self.addr.place,
+                         " (", ShownText(self.addr.text), ")"));
       }
       return absl::OkStatus();
     }
@@ -307,8 +308,10 @@ class Loader {
         time < absl::Hours(24 * 365)) {
       return time;
     }
-    return Wrong(flag,
-                 absl::StrCat(ShownText(text), " is no time; try 1s or 100ms"));
+    return Wrong(
+        flag, absl::StrCat(
+                  ShownText(text),
+                  " is not a valid duration; use a value such as 1s or 100ms"));
   }
 
   absl::Status SetHeartbeat() {
@@ -327,7 +330,7 @@ class Loader {
         kHeartbeatsOfAnElection * settings_.settings().heartbeat_ticks;
     if (enough <= settings_.settings().election_timeout_ticks) return status;
     return settings_.Set(FindSetting(election), absl::StrCat(enough),
-                         absl::StrCat(kFlag, ", five times"));
+                         absl::StrCat(kFlag, ", multiplied by 5"));
   }
 
   absl::Status SetSyncInterval() {
@@ -344,7 +347,7 @@ class Loader {
   absl::Status CheckReplicationFactor() const {
     if (line_.replication_factor.empty()) return absl::OkStatus();
     constexpr const char* kFlag = "--replication-factor";
-    if (!found_.cluster) return Wrong(kFlag, "goes with --peers or --cluster");
+    if (!found_.cluster) return Wrong(kFlag, "requires --peers or --cluster");
     const size_t servers = found_.cluster->servers.size();
     const size_t copies = servers < kv::kFive ? kv::kFew : kv::kFive;
     size_t wanted = 0;
@@ -354,10 +357,10 @@ class Loader {
     }
     return Wrong(
         kFlag,
-        absl::StrCat("a cluster that begins with ", servers,
-                     " servers has each key on ", copies, " of them, not on ",
+        absl::StrCat("a new cluster of ", servers, " servers keeps ", copies,
+                     " replicas of each key, not ",
                      ShownText(line_.replication_factor),
-                     "; 'kv739 member set' changes that later"));
+                     "; use 'kv739 member set' to change the number later"));
   }
 
   const CommandLine& line_;
@@ -390,14 +393,14 @@ std::string Configuration::ToYaml() const {
     absl::StrAppend(&out, "# ", ShownText(line, line.size()), "\n");
   };
   if (!obstacle.empty()) {
-    absl::StrAppend(&out, "# Not known which server this is: ",
+    absl::StrAppend(&out, "# Cannot determine which server this is: ",
                     ShownText(obstacle, obstacle.size()), "\n");
   }
   if (self) {
     add("This server: ", self->ToString(), self_place);
-    add("Its data: ", data.text, data.place);
+    add("Data directory: ", data.text, data.place);
     if (also_listen) {
-      add("Listens also at: ", also_listen.text, also_listen.place);
+      add("Also listens on: ", also_listen.text, also_listen.place);
     }
   }
   if (cluster) {

@@ -61,7 +61,8 @@ const Peer* FindPeer(const std::vector<Peer>& peers, const std::string& id) {
 
 std::string HowToSay(const std::vector<Peer>& peers) {
   if (!HaveIds(peers)) {
-    return absl::StrCat("--id is a position there, 1 to ", peers.size());
+    return absl::StrCat("--id must be a position in that list, from 1 to ",
+                        peers.size());
   }
   return absl::StrCat(
       "its servers are ",
@@ -82,13 +83,12 @@ absl::StatusOr<kv::Address> GuessName(
   if (hosts.size() == 1) return kv::Address{*hosts.begin(), port};
   const auto by_id = kv::Address::Parse(absl::StrCat(said.id.text, ":", port));
   if (hosts.empty() && by_id.ok() && is_here(by_id->host)) return *by_id;
-  return Refused(
-      said.addr.place,
-      absl::StrCat(ShownText(said.addr.text),
-                   " does not say by which name others reach this server: "
-                   "give HOST:",
-                   port, ", or have the server itself in ", where,
-                   " and say with --id which one it is"));
+  return Refused(said.addr.place,
+                 absl::StrCat(ShownText(said.addr.text),
+                              " has no host name that other servers can use to "
+                              "reach this server: use HOST:",
+                              port, ", or list this server in ", where,
+                              " and select it with --id"));
 }
 
 }  // namespace
@@ -111,13 +111,12 @@ absl::StatusOr<std::vector<Peer>> ParsePeers(const Said& peers) {
     if (!address.ok()) return Refused(peers.place, address.status().message());
     peer.address = *std::move(address);
     if (FindPeer(all, peer.address) != nullptr) {
-      return Refused(peers.place, absl::StrCat(peer.address.ToString(),
-                                               " stands there twice"));
+      return Refused(peers.place,
+                     absl::StrCat(peer.address.ToString(), " is listed twice"));
     }
     if (!all.empty() && HaveIds(all) != !peer.id.empty()) {
       return Refused(peers.place,
-                     "either all servers have an id, as in "
-                     "ID@HOST:PORT, or none has");
+                     "give an id (ID@HOST:PORT) to all servers or to none");
     }
     if (!peer.id.empty() && FindPeer(all, peer.id) != nullptr) {
       return Refused(peers.place, absl::StrCat("two servers have the id ",
@@ -129,7 +128,7 @@ absl::StatusOr<std::vector<Peer>> ParsePeers(const Said& peers) {
                      absl::StrCat("more than ", kv::kMaxNodes, " servers"));
     }
   }
-  if (all.empty()) return Refused(peers.place, "no server is named");
+  if (all.empty()) return Refused(peers.place, "the list of servers is empty");
   return all;
 }
 
@@ -141,10 +140,11 @@ absl::StatusOr<kv::Address> FindSelf(
     const auto name = kv::Address::Parse(said.name.text);
     if (!name.ok()) return Refused(said.name.place, name.status().message());
     if (by_id != nullptr && !(by_id->address == *name)) {
-      return Refused(said.name.place,
-                     absl::StrCat("this server is ", name->ToString(),
-                                  " here, and ", by_id->address.ToString(),
-                                  " by ", Cite(said.id), " in ", where));
+      return Refused(
+          said.name.place,
+          absl::StrCat("this server is ", name->ToString(), " here, but ",
+                       by_id->address.ToString(), " according to ",
+                       Cite(said.id), " in ", where));
     }
     return *name;
   }
@@ -158,22 +158,24 @@ absl::StatusOr<kv::Address> FindSelf(
     if (listen && listen->port != by_id->address.port) {
       return Refused(
           said.addr.place,
-          absl::StrCat("this server has port ", listen->port, " here, and is ",
-                       by_id->address.ToString(), " by ", Cite(said.id), " in ",
-                       where, "; --bind is for listening elsewhere"));
+          absl::StrCat("this server has port ", listen->port, " here, but is ",
+                       by_id->address.ToString(), " according to ",
+                       Cite(said.id), " in ", where,
+                       "; use --bind to listen on a different address"));
     }
     return by_id->address;
   }
   if (!listen) {
     if (!said.id) {
       return absl::InvalidArgumentError(absl::StrCat(
-          where, " does not say which server this one is: add --id, or --addr ",
-          "HOST:PORT"));
+          where,
+          " does not identify this server: add --id or --addr HOST:PORT"));
     }
     return Refused(said.id.place,
-                   absl::StrCat(ShownText(said.id.text), " is no server of ",
+                   absl::StrCat(ShownText(said.id.text), " is not a server in ",
                                 where, ": ", HowToSay(peers),
-                                ". Or say with --addr HOST:PORT where it is"));
+                                ". Alternatively, give this server's address "
+                                "with --addr HOST:PORT"));
   }
   if (!listen->host.empty()) return kv::Address{listen->host, listen->port};
   return GuessName(peers, where, said, listen->port, is_here);
@@ -215,9 +217,10 @@ absl::StatusOr<kv::ClusterFile> ToClusterFile(const std::vector<Peer>& peers,
   if (servers.size() < kv::kMinClusterServers ||
       servers.size() > kv::kMaxNodes) {
     return Refused(
-        where, absl::StrCat(servers.size(), " servers",
-                            added ? " with this one" : "", "; a cluster has ",
-                            kv::kMinClusterServers, " to ", kv::kMaxNodes));
+        where, absl::StrCat(
+                   servers.size(), servers.size() == 1 ? " server" : " servers",
+                   added ? " including this one" : "", "; a cluster needs ",
+                   kv::kMinClusterServers, " to ", kv::kMaxNodes));
   }
   std::map<std::string, std::set<uint32_t>> used;
   for (const kv::Address& server : servers) {

@@ -97,9 +97,9 @@ class ServerFileReader {
     if (!absl::SimpleAtoi(value.text, &bytes) || bytes >= least) {
       return settings_->Set(setting, value.text, value.place, value.text_place);
     }
-    return settings_->Set(setting, absl::StrCat(least),
-                          absl::StrCat(value.place, ", where it is ", bytes,
-                                       ": less than the ", "least"));
+    return settings_->Set(
+        setting, absl::StrCat(least),
+        absl::StrCat(value.place, ", raised from ", bytes, " to the minimum"));
   }
 
   // A bound that always holds: the state of a group is kept once.
@@ -109,7 +109,7 @@ class ServerFileReader {
     if (absl::SimpleAtoi(value.text, &most) && most >= 1) {
       return absl::OkStatus();
     }
-    return Bad(value, "is how many states of a group may be kept: at least 1");
+    return Bad(value, "must be a whole number, at least 1");
   }
 
   SettingsLayers* const settings_;
@@ -126,7 +126,7 @@ absl::StatusOr<ServerFile> ParseServerFile(absl::string_view yaml,
   if (status.ok()) return reader.file();
   if (kv::ParseClusterFile(yaml, file).ok()) {
     return absl::InvalidArgumentError(
-        absl::StrCat(file, " is a cluster file, which --cluster takes, or -c"));
+        absl::StrCat(file, " is a cluster file; pass it with --cluster or -c"));
   }
   return status;
 }

@@ -26,10 +26,9 @@ std::string Settings::ToYaml(
     const std::map<std::string, std::string>& places) const {
   const Settings defaults;
   std::string out =
-      "# Settings of kv739d, each with its default, its range and what it is\n"
-      "# for. Any may be left out. Sizes are in bytes, or with a suffix: "
-      "64MiB\n"
-      "# (2^20 each), 64MB (10^6 each).\n";
+      "# Settings of kv739d, each with its description, range and default.\n"
+      "# All are optional. Sizes are in bytes or have a suffix, such as 64MiB\n"
+      "# (1MiB = 2^20 bytes) or 64MB (1MB = 10^6 bytes).\n";
   absl::string_view section;
   for (const Setting& setting : AllSettings()) {
     if (setting.section != section) {

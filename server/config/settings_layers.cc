@@ -209,7 +209,7 @@ absl::Status SettingsLayers::Set(const Setting& setting, absl::string_view text,
   const std::string value = FormatValue(with, setting);
   const std::string before = FormatValue(settings_, setting);
   if (!added && value != before) {
-    return At(place, absl::StrCat(name, " is ", value, " here and ", before,
+    return At(place, absl::StrCat(name, " is ", value, " here but ", before,
                                   " at ", first->second));
   }
   settings_ = std::move(with);

@@ -31,192 +31,203 @@ std::vector<Setting> MakeTable() {
   using S = Settings;
   return {
     {"raft", "tick_ms", Number(&S::tick_ms, Unit::kMilliseconds, 1, 1000),
-     "Length of a tick, the unit of the timeouts below."},
+     "Length of one tick, the unit of the timeouts below."},
     {"raft", "heartbeat_ticks", Number(&S::heartbeat_ticks, Unit::kTicks, 1, 1000),
-     "A leader that has nothing to send says so after this time."},
+     "Interval between heartbeats when a leader has no entries to send."},
     {"raft", "election_timeout_ticks", Number(&S::election_timeout_ticks, Unit::kTicks, 2, 10'000),
-     "A follower that hears of no leader campaigns after one to two times\n"
-     "this. More than heartbeat_ticks; several times it is wise."},
+     "A follower starts an election after one to two times this long without\n"
+     "hearing from a leader. Must be greater than heartbeat_ticks, preferably\n"
+     "several times greater."},
     {"raft", "gone_timeout_ticks", Number(&S::gone_timeout_ticks, Unit::kTicks, 0, 10'000),
-     "When its connection to the leader ends, after up to this. Followers that\n"
-     "still hear from the leader do not let it be deposed. 0: that is no reason."},
+     "A follower starts an election within this time after its connection to the\n"
+     "leader closes. The election fails if the other followers still hear from\n"
+     "the leader. 0: wait for the normal election timeout."},
     {"raft", "quiesce_after_ticks", Number(&S::quiesce_after_ticks, Unit::kTicks, 0, 1'000'000),
-     "A group in which nothing happened for so long rests: it sends no\n"
-     "heartbeats, and costs no work, until something does. 0: never."},
+     "A group that is idle for this long becomes quiescent: it sends no\n"
+     "heartbeats and uses no CPU until it has work again. 0: never."},
     {"raft", "max_append_bytes", Number(&S::max_append_bytes, Unit::kBytes, 4 * kKiB, 64 * kMiB),
-     "Entries that one message to a follower carries. A larger single entry\n"
-     "still travels, alone."},
+     "Maximum size of the entries in one message to a follower. An entry that is\n"
+     "larger is sent in a message of its own."},
     {"raft", "max_inflight_bytes", Number(&S::max_inflight_bytes, Unit::kBytes, 4 * kKiB, kGiB),
-     "Sent to one follower and not answered yet, per group. At least\n"
-     "max_append_bytes."},
+     "Maximum unacknowledged bytes sent to one follower, per group. Must be at\n"
+     "least max_append_bytes."},
     {"raft", "max_inflight_messages", Number(&S::max_inflight_messages, Unit::kNone, 1, 65'536),
-     "The same, counted in messages."},
+     "Maximum unacknowledged messages sent to one follower, per group."},
     {"raft", "max_uncommitted_bytes", Number(&S::max_uncommitted_bytes, Unit::kBytes, 2 * kMiB, 16 * kGiB),
-     "Writes that a leader takes in before they are committed, per group;\n"
-     "beyond it clients are told to try later."},
+     "Maximum size of a leader's uncommitted writes, per group. Above this limit,\n"
+     "clients are told to retry later."},
     {"raft", "entry_cache_bytes", Number(&S::entry_cache_bytes, Unit::kBytes, 64 * kKiB, 16 * kGiB),
-     "Recent entries kept in memory per group, to feed followers."},
+     "Memory per group for recent entries, used to replicate them to followers."},
     {"raft", "read_leases", BoolSetting{&S::read_leases},
-     "Leaders answer reads by lease, without asking the others: sound while no\n"
-     "server's clock runs a quarter faster than another's. To be set alike on\n"
-     "all servers; those with it do not heed gone_timeout_ticks."},
+     "Let leaders serve reads under a lease, without contacting followers. This\n"
+     "is safe as long as no server's clock runs 25% faster than another's. Use\n"
+     "the same value on all servers. If true, gone_timeout_ticks is ignored."},
     {"raft", "gather_from", Number(&S::gather_from, Unit::kNone, 0, 65'536),
-     "Writes of a group in flight from which on its leader gathers them: a batch\n"
-     "waits, at most 4 ms, until it has a third of them. 0: never."},
+     "With at least this many writes in flight in a group, the leader waits up to\n"
+     "4 ms until a batch holds a third of them. 0: never wait."},
     {"raft", "hold_back_ms", Number(&S::hold_back_ms, Unit::kMilliseconds, 0, 1000),
-     "How long entries may wait for followers that a majority does not need, to\n"
-     "share a message. Leaders do so where commits are the faster for it, which\n"
-     "they try from time to time. 0: never."},
+     "Maximum time that a leader delays entries to batch them for followers that\n"
+     "are not needed for a majority. Leaders measure periodically and delay\n"
+     "entries only if that makes commits faster. 0: never delay."},
 
     {"snapshot", "entries", Number(&S::snapshot_entries, Unit::kEntries, 1, 1'000'000'000),
-     "The state is made durable and the log before it dropped after this many\n"
-     "applied entries of a group, ..."},
+     "Flush a group's state to disk and truncate its Raft log after this many\n"
+     "applied entries. log_bytes and interval_s also trigger a snapshot; the\n"
+     "first limit that is reached applies."},
     {"snapshot", "log_bytes", Number(&S::snapshot_log_bytes, Unit::kBytes, kMiB, kTiB),
-     "... or when its log has grown by this much, ..."},
+     "Take a snapshot when a group's Raft log has grown by this much."},
     {"snapshot", "interval_s", Number(&S::snapshot_interval_s, Unit::kSeconds, 0, 2'592'000),
-     "... or after this time, whichever comes first. 0: never by time."},
+     "Take a snapshot after this much time. 0: no time limit."},
     {"snapshot", "trailing_entries", Number(&S::snapshot_trailing_entries, Unit::kEntries, 0, 1'000'000'000),
-     "Entries kept behind that point, so that a slow follower catches up\n"
-     "from the log."},
+     "Entries to keep when the Raft log is truncated, so that a slow follower can\n"
+     "catch up without a snapshot."},
 
     {"snapshot", "send_bytes_per_s", Number(&S::snapshot_send_bytes_per_s, Unit::kBytes, 0, kTiB),
-     "What this server sends of snapshots to others in a second, of all\n"
-     "groups together. 0: as fast as it goes."},
+     "Maximum bytes per second of snapshots that this server sends, for all\n"
+     "groups combined. 0: unlimited."},
 
     {"membership", "replace_after_s", Number(&S::replace_after_s, Unit::kSeconds, 0, 2'592'000),
-     "A server that is away for longer is replaced by a spare in each of its\n"
-     "groups. 0: never."},
+     "A server that is unreachable for longer than this is replaced by a spare in\n"
+     "each of its groups. 0: never."},
     {"membership", "candidate_timeout_s", Number(&S::candidate_timeout_s, Unit::kSeconds, 1, 86'400),
-     "A spare that is silent for so long while it is to replace another\n"
-     "server is given up for the next one."},
+     "If the spare chosen as a replacement does not respond for this long, the\n"
+     "next spare is tried."},
     {"membership", "balance_leaders", BoolSetting{&S::balance_leaders},
-     "Servers that lead more of the groups that they share than others hand\n"
-     "some over, one after the other."},
+     "Balance leadership automatically. A server that leads more groups than the\n"
+     "other members of those groups transfers leadership, one group at a time."},
     {"membership", "calm_s", Number(&S::calm_s, Unit::kSeconds, 0, 86'400),
-     "So long after servers have come or gone, spares form new groups and slots\n"
-     "begin to move, so that all groups get equal numbers of them."},
+     "Delay between adding or removing servers and automatic rebalancing, in\n"
+     "which spares form new groups and slots move until all groups have equal\n"
+     "shares."},
     {"membership", "more_leaders_at_percent", Number(&S::more_leaders_at_percent, Unit::kNone, 0, 1000),
-     "When a leader uses so much of one processor on reads for two minutes, and\n"
-     "servers have own hosts, groups_per_five rises from 1 to 5. 0: never."},
+     "Raise groups_per_five from 1 to 5 when a leader uses this percentage of one\n"
+     "CPU core for two minutes, mostly on reads, and every server has its own\n"
+     "host. 0: never."},
     {"membership", "retire_after_s", Number(&S::retire_after_s, Unit::kSeconds, 0, 2'592'000),
-     "A group that was removed answers clients about their last writes for so\n"
-     "long after it has given its slots away."},
+     "How long a removed group keeps running after its last slot has moved, so\n"
+     "that clients can still learn the outcome of their last writes."},
     {"membership", "move_bytes_per_second", Number(&S::move_bytes_per_second, Unit::kBytes, 64 * kKiB, 16 * kGiB),
-     "A group takes slots of others no faster: keys and values, as a move\n"
-     "copies them. What is written meanwhile comes on top."},
+     "Maximum rate at which a group copies keys and values during a slot\n"
+     "migration. Writes that arrive during the migration do not count."},
     {"membership", "audit_interval_s", Number(&S::audit_interval_s, Unit::kSeconds, 0, 2'592'000),
-     "The replicas of each group compare their states so often. 0: only when\n"
-     "they are asked to. Less often where that takes over 1 % of the time."},
+     "Interval between consistency checks, which compare the replicas of each\n"
+     "group. Checks run less often if they would take over 1% of the time. 0:\n"
+     "only on request."},
 
     {"limits", "max_key_bytes", Number(&S::max_key_bytes, Unit::kBytes, 1, kv::kMaxKeyBytes),
-     "Longest key that is taken."},
+     "Maximum size of a key."},
     {"limits", "max_value_bytes", Number(&S::max_value_bytes, Unit::kBytes, 1, kv::kMaxValueBytes),
-     "Longest value that is taken."},
+     "Maximum size of a value."},
     {"limits", "key_charset", WordSetting{&S::portable_keys, "any", "portable"},
-     "portable: only letters, digits and - _ . / in keys."},
+     "Characters allowed in keys. portable: only letters, digits and - _ . /"},
     {"limits", "max_inbox_events", Number(&S::max_inbox_events, Unit::kNone, 64, 16 * kMiB),
-     "Requests and messages that wait for one loop; beyond it clients are\n"
-     "told to try later."},
+     "Maximum requests and messages queued for one event loop. Above this limit,\n"
+     "clients are told to retry later."},
     {"limits", "max_pending_proposals", Number(&S::max_pending_proposals, Unit::kNone, 16, 16 * kMiB),
-     "Writes of one group whose answers are due."},
+     "Maximum writes per group that are waiting for a response."},
     {"limits", "max_peer_queue_bytes", Number(&S::max_peer_queue_bytes, Unit::kBytes, 4 * kMiB, 16 * kGiB),
-     "Messages that wait for one peer; beyond it they are dropped, and sent\n"
-     "again by Raft itself."},
+     "Maximum size of the messages queued for one other server. Above this limit,\n"
+     "messages are dropped and Raft resends them."},
 
     {"storage", "wal_segment_bytes", Number(&S::wal_segment_bytes, Unit::kBytes, 4 * kMiB, kGiB),
-     "Size of a file of the write-ahead log, a multiple of 4096. Files are\n"
-     "filled in advance and used again."},
+     "Size of one WAL segment file. Must be a multiple of 4096. Segments are\n"
+     "preallocated and reused."},
     {"storage", "wal_spare_segments", Number(&S::wal_spare_segments, Unit::kNone, 0, 64),
-     "Files of the log kept ready beyond those in use."},
+     "Number of unused WAL segments to keep ready."},
     {"storage", "wal_cache_bytes", Number(&S::wal_cache_bytes, Unit::kBytes, 0, 64 * kGiB),
-     "Recent entries of all groups kept in memory by the log."},
+     "Memory for recent WAL entries, shared by all groups."},
     {"storage", "wal_direct_io", BoolSetting{&S::wal_direct_io},
-     "Write the log past the page cache where the file system takes it. When\n"
-     "off, writes are buffered and then synced: as durable, and slower."},
+     "Write the WAL with direct I/O if the file system supports it. If false,\n"
+     "writes are buffered and then synced, which is equally durable but slower."},
     {"storage", "write_buffer_bytes", Number(&S::write_buffer_bytes, Unit::kBytes, kMiB, 16 * kGiB),
-     "Memory for user data that is not in files yet: so much for each of four\n"
-     "buffers of the store, and three times for what is in front of them,\n"
-     "values that were written lately among it. With millions of keys up to nine\n"
-     "times, while that is about 3 % of the host's memory."},
+     "Size of one write buffer. Plan for 7 times this value: 4 for the store's\n"
+     "buffers and 3 for the cache of recent writes in front of them. With\n"
+     "millions of keys, that cache grows to as much as 9 times this value (13 in\n"
+     "total), limited to about 3% of the host's memory."},
     {"storage", "block_cache_bytes", Number(&S::block_cache_bytes, Unit::kBytes, 0, kTiB),
-     "Memory for user data read from files, and for the indexes and filters of\n"
-     "all files: some three bytes for each key, kept even where that is more."},
+     "Memory for data read from disk, and for the indexes and filters of all data\n"
+     "files. Indexes and filters need about 3 bytes per key and stay in memory\n"
+     "even if they exceed this size."},
     {"storage", "value_cache_percent", Number(&S::value_cache_percent, Unit::kNone, 0, 80),
-     "Share of the memory of the host, or container, for keys with values of up to\n"
-     "2 KiB. It is taken as they come: their size and about 50 bytes for each."},
+     "Percentage of the host's or container's memory used to cache values of up\n"
+     "to 2 KiB. The cache grows on demand. Each entry uses the size of its key\n"
+     "and value plus about 50 bytes."},
     {"storage", "storage_threads", Number(&S::storage_threads, Unit::kNone, 1, 64),
-     "Background threads for flushes and compactions of user data. The store\n"
-     "uses two, one for each, however many are given: with more of them this\n"
-     "version of RocksDB can stop for good."},
+     "Background threads for flushes and compactions. The store always uses two,\n"
+     "one for each task, regardless of this value, because this version of\n"
+     "RocksDB can hang with more."},
     {"storage", "disk_reserve_bytes", Number(&S::disk_reserve_bytes, Unit::kBytes, 0, kTiB),
-     "With less than this free, writes that take room are refused and others\n"
-     "lead; deletes go on. 0: never."},
+     "With less free disk space than this, the server rejects writes other than\n"
+     "deletes and transfers leadership to other servers. 0: no reserve."},
 
     {"server", "bind", HostSetting{&S::bind},
-     "Address to listen on, where others reach this server by another one (NAT,\n"
-     "containers). auto: the addresses of its name in the cluster file."},
+     "Local address to listen on when clients reach this server at a different\n"
+     "one (NAT, containers). auto: the addresses that the server's name in the\n"
+     "cluster file resolves to."},
     {"server", "loops", Number(&S::loops, Unit::kNone, 0, 256),
-     "Loops that the groups are spread over. 0: one for every four processors\n"
-     "that this server may use."},
+     "Number of event loops (threads) that run the groups. 0: one for every four\n"
+     "CPU cores available to this server."},
     {"server", "stop_timeout_ms", Number(&S::stop_timeout_ms, Unit::kMilliseconds, 0, 600'000),
-     "On a stop: longest wait for leaderships to be handed over and requests\n"
-     "to be answered."},
+     "Maximum time that a graceful shutdown waits for leadership transfers and\n"
+     "for requests in flight."},
     {"server", "allow_remote_admin", BoolSetting{&S::allow_remote_admin},
-     "Take administrative calls from other hosts too, not only from this one."},
+     "Accept admin calls without credentials from other hosts."},
     {"server", "trust_local", BoolSetting{&S::trust_local},
      "Callers on this host may make admin calls and HTTP writes without\n"
      "credentials. Turn it off if a relay on this host forwards to the server's\n"
      "port. http.trust_local does the same for HTTP only."},
     {"server", "allow_die", BoolSetting{&S::allow_die},
-     "Take the call that ends this server (kv739_die)."},
+     "Accept the admin call that stops this server (kv739_die)."},
     {"server", "forward_grpc", BoolSetting{&S::forward_grpc},
      "Forward unary gRPC calls to the leader even if they do not set forward."},
 
     {"tls", "mode", ChoiceSetting{&S::tls_mode, kTlsModes},
-     "off: no TLS. allow: connections with and without it, for the time in which\n"
-     "the servers of a running cluster are changed one by one. require: nothing\n"
-     "else, and every caller needs a role."},
+     "off: no TLS. allow: accept connections with and without TLS, for enabling\n"
+     "TLS in a running cluster one server at a time. require: accept only TLS\n"
+     "connections, and every caller needs a role."},
     {"tls", "ca", FileSetting{&S::tls_ca},
-     "Certificates that sign those of the cluster, in PEM. Changed files of this\n"
-     "section are reloaded within seconds, and on SIGHUP."},
+     "CA certificates to trust, in PEM format. The files in this section are\n"
+     "reloaded within seconds of a change, and on SIGHUP."},
     {"tls", "certificate", FileSetting{&S::tls_certificate},
-     "This server's own, with the role node: kv739 cert server makes it."},
+     "This server's certificate, which must have the role node. Create it with\n"
+     "kv739 cert server."},
     {"tls", "key", FileSetting{&S::tls_key},
-     "The key of that. Only its owner and group may read it."},
+     "The certificate's private key. Only its owner and group may have read\n"
+     "permission."},
     {"tls", "revoked", FileSetting{&S::tls_revoked},
-     "Lists of certificates that count no more (CRL), signed by the CA."},
+     "Certificate revocation lists (CRLs), signed by the CA."},
     {"tls", "kernel", BoolSetting{&S::tls_kernel},
-     "The kernel encrypts what goes to other servers and to lib739kv, if its\n"
-     "module tls is loaded."},
+     "Use kernel TLS to encrypt data sent to other servers and to lib739kv, if\n"
+     "the tls kernel module is loaded."},
     {"tls", "grpc_connection_age_s", Number(&S::tls_grpc_connection_age_s, Unit::kSeconds, 0, 604'800),
      "gRPC clients are asked to reconnect after this time, so that they present\n"
      "a renewed certificate before the old one expires. 0: never."},
 
     {"metrics", "host", HostSetting{&S::metrics_host},
-     "Address that the metrics are served on."},
+     "Address to serve metrics on."},
     {"metrics", "port", Number(&S::metrics_port, Unit::kNone, 0, 65'535),
-     "0: the port of the cluster file, or 9090 for the first server of a host\n"
-     "in it, 9091 for the next, and so on."},
+     "Port to serve metrics on. 0: the port in the cluster file. If it has none,\n"
+     "9090 for a host's first server, 9091 for the second, and so on."},
 
     {"http", "host", HostSetting{&S::http_host},
-     "Address that HTTP for keys is served on, at the metrics port too. auto: the\n"
-     "addresses that the server itself listens on, and the loopback address."},
+     "Address to serve the HTTP API on, including on the metrics port. auto: the\n"
+     "addresses that the server listens on, and the loopback address."},
     {"http", "port", Number(&S::http_port, Unit::kNone, 0, 65'535),
-     "0: the port of the cluster file, or 8080 for the first server of a host\n"
-     "in it, 8081 for the next, and so on."},
+     "Port to serve the HTTP API on. 0: the port in the cluster file. If it has\n"
+     "none, 8080 for a host's first server, 8081 for the second, and so on."},
     {"http", "remote_writes", BoolSetting{&S::http_remote_writes},
-     "Take writes over HTTP from other hosts too, not only from this one."},
+     "Accept HTTP writes without credentials from other hosts."},
     {"http", "trust_local", BoolSetting{&S::http_trust_local},
      "Callers on this host may write and make admin calls over HTTP without\n"
      "credentials. Turn it off if a proxy runs on this host."},
     {"http", "name", HostListSetting{&S::http_name},
-     "Further names by which browsers and programs reach HTTP here, such as that\n"
-     "of a proxy. auto: only those of the cluster, of this host, and addresses."},
+     "Additional host names to accept in HTTP requests, such as a proxy's name.\n"
+     "auto: only the cluster's server names, this host's names and IP addresses."},
 
     {"log", "level", ChoiceSetting{&S::log_level, kLogLevels},
-     "Least important lines that are written."},
+     "Minimum severity of the messages to log."},
     {"log", "format", ChoiceSetting{&S::log_format, kLogFormats},
-     "text: for people. json: one object a line."},
+     "text: human-readable lines. json: one JSON object per line."},
   };
 }
 // clang-format on
@@ -270,23 +281,22 @@ absl::Span<const Setting> AllSettings() {
 }
 
 absl::string_view SectionDescription(absl::string_view section) {
-  if (section == "raft")
-    return "Consensus: timeouts and what may be under way.";
-  if (section == "snapshot") return "When the log is shortened.";
+  if (section == "raft") return "Raft timeouts and flow control.";
+  if (section == "snapshot") return "Snapshots and truncation of the Raft log.";
   if (section == "membership") {
-    return "Servers that are away, and replicas that differ.";
+    return "Server replacement, rebalancing and consistency checks.";
   }
-  if (section == "limits") return "What is taken from clients and peers.";
-  if (section == "storage") return "The write-ahead log and the user data.";
-  if (section == "server") return "The process.";
+  if (section == "limits") return "Limits on requests and queues.";
+  if (section == "storage")
+    return "The write-ahead log (WAL) and the key-value store.";
+  if (section == "server") return "The server process and admin access.";
   if (section == "tls") {
-    return "Encrypted connections, and who may do what: "
-           "docs/operating/security.md.";
+    return "Encryption and authentication. See docs/operating/security.md.";
   }
   if (section == "metrics") return "Prometheus metrics, at /metrics.";
   if (section == "http")
-    return "Keys and the cluster over HTTP: docs/guides/http.md.";
-  if (section == "log") return "What the server says on standard error.";
+    return "The HTTP API and the console. See docs/guides/http.md.";
+  if (section == "log") return "The server log, written to standard error.";
   return "";
 }
 
@@ -345,7 +355,7 @@ std::string FormatRange(const Setting& setting) {
           [](const HostListSetting&) {
             return std::string("a host or a list of hosts");
           },
-          [](const FileSetting&) { return std::string("a file's path"); },
+          [](const FileSetting&) { return std::string("a file path"); },
       },
       setting.kind);
 }

@@ -89,7 +89,8 @@ class YamlReader {
     } catch (const YAML::Exception& e) {
       const YAML::Mark tab = FindTabIndent(text);
       if (!tab.is_null()) {
-        return Error(tab, "a tab indents this line; YAML takes blanks alone");
+        return Error(
+            tab, "this line is indented with a tab; YAML allows only spaces");
       }
       return Error(e.mark, e.msg);
     }
@@ -126,7 +127,8 @@ class YamlReader {
     if (second.mark().pos <= first.mark().pos) {
       return Error(first.mark(), "this is not YAML");
     }
-    return Error(second.mark(), "a second document; only one is read");
+    return Error(second.mark(),
+                 "found a second YAML document; only one is allowed");
   }
 
   absl::Status Unknown(const YAML::Mark& mark, absl::string_view what,
@@ -177,8 +179,9 @@ class YamlReader {
 
   absl::Status Twice(const YAML::Mark& mark, absl::string_view what,
                      absl::string_view name, const YAML::Mark& first) const {
-    return Error(mark, absl::StrCat(what, " '", name, "' stands here again; ",
-                                    "it is given in line ", first.line + 1));
+    return Error(
+        mark, absl::StrCat(what, " '", name, "' is given twice, first on line ",
+                           first.line + 1));
   }
 
   absl::Status ReadTop(const YAML::Node& top) {
@@ -248,7 +251,8 @@ class YamlReader {
     if (node.IsSequence() && IsIn(lists_, name)) {
       for (const auto& item : node) {
         if (!item.IsScalar()) {
-          return Error(item.Mark(), absl::StrCat(name, ": expected a word"));
+          return Error(item.Mark(),
+                       absl::StrCat(name, ": expected a single value"));
         }
         absl::StrAppend(&value.text, value.text.empty() ? "" : ",",
                         item.Scalar());

@@ -105,7 +105,7 @@ absl::StatusOr<bool> Exists(const std::string& path) {
   struct stat info;
   if (::lstat(path.c_str(), &info) == 0) return true;
   if (errno == ENOENT) return false;
-  return FileError("cannot look at", path, errno);
+  return FileError("cannot stat", path, errno);
 }
 
 // What file systems and filers put into directories by themselves. None of it
@@ -146,9 +146,9 @@ absl::Status CheckNew(const std::string& dir) {
   if (!foreign.ok()) return foreign.status();
   if (!foreign->empty()) {
     return absl::InvalidArgumentError(absl::StrCat(
-        "the data directory ", dir, " is not empty (it holds '", *foreign,
-        "') and has no file 'identity': it is not a data directory of kv739d, "
-        "or it has been damaged; nothing was changed"));
+        "the data directory ", dir, " is not empty (it contains '", *foreign,
+        "') and has no 'identity' file: it is not a kv739d data directory, or "
+        "it is corrupt; nothing was changed"));
   }
   return absl::OkStatus();
 }
@@ -284,10 +284,10 @@ class PosixDataDirectory : public DataDirectory {
     if (name.ok() && !name->empty()) return absl::OkStatus();
     return absl::DataLossError(absl::StrCat(
         dir, name.ok() ? " is empty" : " cannot be read",
-        " although this server has been in use (",
+        " although this server has run before (",
         name.ok() ? "is its disk mounted?" : name.status().message(),
-        "). Put it back, or remove this server from its groups and add it "
-        "again with an empty data directory"));
+        "). Restore it, or remove this server from its groups and add it again "
+        "with an empty data directory"));
   }
 
   absl::Status OpenIdentity() {
@@ -315,8 +315,8 @@ class PosixDataDirectory : public DataDirectory {
     if (level > kv::kFeatureLevel) {
       return absl::FailedPreconditionError(
           absl::StrCat(File(kPeers), ": the cluster has feature level ", level,
-                       ", and this program knows ", kv::kFeatureLevel,
-                       " at most; a newer version is needed"));
+                       ", but this kv739d supports only up to level ",
+                       kv::kFeatureLevel, "; install a newer version"));
     }
     absl::MutexLock lock(&mutex_);
     level_ = level;
@@ -328,12 +328,12 @@ class PosixDataDirectory : public DataDirectory {
                           uint64_t incarnation) const {
     if (known == incarnation) return absl::OkStatus();
     return absl::FailedPreconditionError(absl::StrCat(
-        "node ", FormatId(peer.value()), " is known here with data directory ",
-        FormatId(known), " and comes with ", FormatId(incarnation),
-        ": one of the two servers has a directory of another life of the "
-        "cluster, or an older disk that was put back. It takes no part; keep "
-        "both directories until it is known which has the data that is "
-        "wanted"));
+        "node ", FormatId(peer.value()), " was last seen with data directory ",
+        FormatId(known), " but now has ", FormatId(incarnation),
+        ": one of the two servers has a data directory from an earlier cluster "
+        "with the same addresses, or from a restored older disk. The node is "
+        "excluded; keep both directories until you know which one has the data "
+        "you need"));
   }
 
   const std::string path_;
@@ -375,21 +375,21 @@ absl::Status PosixDataDirectory::CheckMovable() const {
   if (*there) {
     return absl::FailedPreconditionError(
         absl::StrCat(File(kDamaged),
-                     " is there already, from another time. Move it away, "
-                     "and start the server again"));
+                     " already exists from an earlier quarantine. Move it away "
+                     "and restart the server"));
   }
   struct stat own;
   if (::lstat(absl::StrCat(path_, "/.").c_str(), &own) != 0) {
-    return FileError("cannot look at", path_, errno);
+    return FileError("cannot stat", path_, errno);
   }
   for (const std::string& dir : {db_path(), wal_path()}) {
     struct stat info;
     if (::lstat(dir.c_str(), &info) != 0) {
-      return FileError("cannot look at", dir, errno);
+      return FileError("cannot stat", dir, errno);
     }
     if (!S_ISDIR(info.st_mode) || info.st_dev != own.st_dev) {
       return absl::FailedPreconditionError(
-          absl::StrCat(dir, " is a disk of its own or a link"));
+          absl::StrCat(dir, " is a separate file system or a symbolic link"));
     }
   }
   return absl::OkStatus();

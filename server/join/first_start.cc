@@ -79,12 +79,12 @@ std::vector<std::string> Silent(absl::Span<const Asked> asked) {
 }
 
 absl::Status Stranger(const kv::Address& listen, const kv::ClusterMap& map) {
-  return absl::InvalidArgumentError(absl::StrCat(
-      listen.ToString(), " is not a server of the cluster (of ",
-      map.nodes.size(), " servers, map epoch ", map.epoch,
-      "); to add it, start it with --join. If it is one of them under another "
-      "name, use the cluster's own: ",
-      Names(Addresses(map))));
+  return absl::InvalidArgumentError(
+      absl::StrCat(listen.ToString(), " is not a member of the cluster (",
+                   map.nodes.size(), " servers, map epoch ", map.epoch,
+                   "); to add it, start it with --join. If it is a member "
+                   "under another name, use the name in the cluster map: ",
+                   Names(Addresses(map))));
 }
 
 FirstStart Wait(std::vector<std::string> silent,
@@ -94,12 +94,12 @@ FirstStart Wait(std::vector<std::string> silent,
     const bool one = silent.size() == 1;
     differences.insert(
         differences.begin(),
-        absl::StrCat("waiting for ", Names(std::move(silent)), ", which ",
-                     one ? "does" : "do",
-                     " not answer and may hold data of this cluster. Start ",
-                     one ? "it" : "them", "; --new-cluster begins without ",
-                     one ? "it, if it is" : "them, if they are",
-                     " gone for good"));
+        absl::StrCat(
+            "waiting for ", Names(std::move(silent)), ", which ",
+            one ? "is" : "are",
+            " not responding and may hold data of this cluster. Start ",
+            one ? "it" : "them", ", or use --new-cluster to start without ",
+            one ? "it if it is" : "them if they are", " permanently lost"));
   }
   wait.reason = absl::StrJoin(differences, "; ");
   return wait;
@@ -119,7 +119,7 @@ std::string DescribeDifference(const kv::ClusterMap& own,
                                const kv::ClusterMap& theirs,
                                const std::string& whose) {
   const std::string begin =
-      absl::StrCat("the cluster file of ", whose, " is another one: ");
+      absl::StrCat("the cluster file of ", whose, " is different: ");
   const std::vector<std::string> here = Addresses(own);
   const std::vector<std::string> there = Addresses(theirs);
   if (here != there) {
@@ -128,11 +128,12 @@ std::string DescribeDifference(const kv::ClusterMap& own,
       std::vector<std::string> rest;
       std::set_difference(a.begin(), a.end(), b.begin(), b.end(),
                           std::back_inserter(rest));
-      return rest.empty() ? std::string("nobody") : Names(std::move(rest));
+      return rest.empty() ? std::string("none") : Names(std::move(rest));
     };
-    return absl::StrCat(begin, "only there: ", only(there, here),
-                        "; only here: ", only(here, there),
-                        ". Give all servers the same names and the same file");
+    return absl::StrCat(
+        begin, "only there: ", only(there, here),
+        "; only here: ", only(here, there),
+        ". Use the same server names and the same cluster file on all servers");
   }
   if (own.groups_per_five != theirs.groups_per_five) {
     return absl::StrCat(begin, "groups_per_five is ", theirs.groups_per_five,
@@ -140,10 +141,10 @@ std::string DescribeDifference(const kv::ClusterMap& own,
   }
   for (size_t i = 0; i < own.groups.size(); ++i) {
     if (own.groups[i].members == theirs.groups[i].members) continue;
-    return absl::StrCat(begin, "the order of its lines gives group ",
-                        own.groups[i].id.value(), " the servers ",
-                        Members(theirs, theirs.groups[i]), ", and here ",
-                        Members(own, own.groups[i]));
+    return absl::StrCat(
+        begin, "the order of its lines gives group ", own.groups[i].id.value(),
+        " the servers ", Members(theirs, theirs.groups[i]),
+        ", but here the group has ", Members(own, own.groups[i]));
   }
   return "";
 }
@@ -228,8 +229,8 @@ absl::StatusOr<FirstStart> DecideFirstStart(const kv::ClusterMap& own,
     if (!unknown.empty()) {
       FirstStart wait;
       wait.reason =
-          absl::StrCat("waiting a moment for ", Names(std::move(unknown)),
-                       ", to hear whether this server was lost");
+          absl::StrCat("waiting briefly for ", Names(std::move(unknown)),
+                       " to check whether this server has lost its data");
       return wait;
     }
   }

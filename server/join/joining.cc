@@ -80,12 +80,12 @@ absl::StatusOr<Map> WaitForMap(const MembershipConfig& config,
     const absl::Time now = MonotonicTime();
     if (now >= end) {
       return WithExit(absl::UnavailableError(absl::StrCat(
-                          "no server of the cluster file has answered within ",
+                          "no server in the cluster file responded within ",
                           absl::FormatDuration(config.deadline))),
                       kExitFailure);
     }
     constexpr char kAlone[] =
-        "no server of the cluster file answers yet; asking again";
+        "no server in the cluster file has responded yet; retrying";
     if (now - told >= kJoinProgress) {
       LogInfo(kAlone);
       told = now;
@@ -159,9 +159,9 @@ class Beginner {
     ReadFile();
     if (file_map_->cluster_id == id) return false;
     LogInfo(
-        "the cluster has other names for the servers of the cluster file; "
-        "this one is ",
-        listen_, before == listen_ ? "" : ", here " + before);
+        "the cluster map and the cluster file use different server names; this "
+        "server is ",
+        listen_, before == listen_ ? "" : ", configured as " + before);
     return true;
   }
 
@@ -200,10 +200,9 @@ class Beginner {
     if (node == nullptr) return ResumeUnknown();
     if (node->state == kv::NodeState::kLeft) return HasLeft();
     if (config_.join && in_file_ != nullptr && in_file_->id == node->id) {
-      return WrongDirectory(
-          absl::StrCat(Directory(), " is not empty: it is that of ", listen_,
-                       ", one of the first servers of the cluster; start it "
-                       "without --join"));
+      return WrongDirectory(absl::StrCat(
+          Directory(), " is not empty: it belongs to ", listen_,
+          ", one of the cluster's original servers; start it without --join"));
     }
     result_.map = newest;
     return absl::OkStatus();
@@ -217,12 +216,12 @@ class Beginner {
                                          saved.status().message()));
     }
     if (!saved.ok()) {
-      LogWarn(saved.status().message(), "; going on without it");
+      LogWarn(saved.status().message(), "; continuing without it");
       return nullptr;
     }
     if (*saved != nullptr && (*saved)->cluster_id != identity().cluster_id) {
       LogWarn(result_.directory->map_path(),
-              " is of another cluster; going on without it");
+              " belongs to another cluster; ignoring it");
       return nullptr;
     }
     return *saved;
@@ -248,7 +247,7 @@ class Beginner {
     result_.map = *map;
     const kv::NodeInfo* node = (*map)->FindNode(identity().node);
     if (node == nullptr && !result_.directory->initialized()) {
-      LogInfo("going on with joining the cluster");
+      LogInfo("resuming the interrupted join");
       result_.joining = true;
       return absl::OkStatus();
     }
@@ -259,17 +258,18 @@ class Beginner {
   }
 
   absl::Status OfAnotherCluster(uint64_t theirs) const {
-    return WrongDirectory(absl::StrCat(
-        Directory(), " belongs to server ", identity().address, " of cluster ",
-        FormatId(identity().cluster_id),
-        "; the servers of the cluster file are of cluster ", FormatId(theirs)));
+    return WrongDirectory(
+        absl::StrCat(Directory(), " belongs to server ", identity().address,
+                     " of cluster ", FormatId(identity().cluster_id),
+                     "; the servers in the cluster file belong to cluster ",
+                     FormatId(theirs)));
   }
 
   absl::Status HasLeft() const {
-    return Usage(absl::StrCat(
-        listen_, " (node ", FormatId(identity().node.value()),
-        ") has left the cluster; to have it in the cluster again, start it "
-        "anew with an empty data directory and --join"));
+    return Usage(absl::StrCat(listen_, " (node ",
+                              FormatId(identity().node.value()),
+                              ") has left the cluster; to add it again, start "
+                              "it with an empty data directory and --join"));
   }
 
   // ---- an empty directory ----
@@ -307,8 +307,8 @@ class Beginner {
             std::any_of(asked.begin(), asked.end(),
                         [](const Asked& other) { return !other.reply.ok(); })) {
           LogWarn(
-              "not all servers of the cluster file answer, and --new-cluster "
-              "says that they need not; leave it out at later starts");
+              "starting without the servers that did not respond, because of "
+              "--new-cluster; omit that flag from now on");
         }
         return start->kind == FirstStart::Kind::kBegin
                    ? BeginAsFirst(start->map)
@@ -348,8 +348,8 @@ class Beginner {
   absl::Status BeginAgain(const Map& map) {
     if (result_.directory->has_identity()) return ResumeUnknown();
     LogWarn(listen_,
-            " was in use and its data directory is empty: joining as a new "
-            "server, which takes the places of the old one");
+            " has run before, but its data directory is empty: joining as a "
+            "new server that replaces the old one in its groups");
     return BeginJoining(map);
   }
 

@@ -51,7 +51,8 @@ void HandleJoin(const JoinQuestion& question, const MapHolder* maps,
             if (answer.status.ok()) {
               joined.map = *maps->Get();
               if (joined.map->FindNode(id) == nullptr) {
-                done(absl::UnavailableError("not in the map here yet"));
+                done(absl::UnavailableError(
+                    "the new server is not in this server's cluster map yet"));
                 return;
               }
             }

@@ -26,8 +26,7 @@ bool PauseStart(const MembershipConfig& config, absl::string_view why,
 }
 
 absl::Status StartCancelled() {
-  return WithExit(absl::CancelledError("stopped before it was started"),
-                  kExitStopped);
+  return WithExit(absl::CancelledError("stopped during startup"), kExitStopped);
 }
 
 }  // namespace kv739::server

@@ -64,10 +64,10 @@ std::string NeededMembers(const kv::ClusterMap& map) {
     if (node != nullptr) members.push_back(node->address.ToString());
   }
   std::sort(members.begin(), members.end());
-  return absl::StrCat(
-      "waiting to join, for which group 0 must have a leader and so ",
-      members.size() / 2 + 1, " of ", absl::StrJoin(members, ", "),
-      " must run with the data that they had");
+  return absl::StrCat("waiting to join, which needs a leader in group 0, so ",
+                      members.size() / 2 + 1, " of ",
+                      absl::StrJoin(members, ", "),
+                      " must be running with their data intact");
 }
 
 // Asking again cannot help.
@@ -83,9 +83,9 @@ absl::Status Join(const MembershipConfig& config,
                   const DataDirectory* directory, Membership* membership) {
   Candidates candidates(config, membership->self.address, *membership->map);
   if (candidates.empty()) {
-    return WithExit(
-        absl::InvalidArgumentError("there is no other server to ask"),
-        kExitUsage);
+    return WithExit(absl::InvalidArgumentError(
+                        "cannot join: no other server is configured"),
+                    kExitUsage);
   }
   // Nobody else serves this address on this host: the directory would give the
   // places of that one to this.
@@ -117,22 +117,22 @@ absl::Status Join(const MembershipConfig& config,
     }
     if (IsTooNew(answer.status())) return answer.status();
     if (IsRefusal(answer.status())) {
-      return WithExit(absl::FailedPreconditionError(absl::StrCat(
-                          to.ToString(),
-                          " refuses this server: ", answer.status().message())),
+      return WithExit(absl::FailedPreconditionError(
+                          absl::StrCat(to.ToString(), " rejected this server: ",
+                                       answer.status().message())),
                       kExitFailure);
     }
     if (answer.ok()) candidates.Hint(answer->leader);
     const std::string why =
         answer.ok()
-            ? absl::StrCat(to.ToString(), " does not lead group 0")
+            ? absl::StrCat(to.ToString(), " is not the leader of group 0")
             : absl::StrCat(to.ToString(), ": ", answer.status().message());
     const absl::Time now = MonotonicTime();
     if (now >= end) {
       return WithExit(absl::UnavailableError(absl::StrCat(
                           "could not join the cluster within ",
                           absl::FormatDuration(config.deadline), " (", why,
-                          "; ", needed, "). Start the server again to go on")),
+                          "; ", needed, "). Restart the server to retry")),
                       kExitFailure);
     }
     (*presence)->Explain(needed);

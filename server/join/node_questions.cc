@@ -93,19 +93,20 @@ InquireForMaps(const Identity& own, const std::string& data_dir,
     auto answer =
         Inquire(to, *address, timeout, security.get(), own.incarnation);
     if (!answer.ok()) return answer.status();
-    if (answer->is_new) return absl::UnavailableError("it is new itself");
+    if (answer->is_new) {
+      return absl::UnavailableError("that server is also new");
+    }
     if (answer->met_as_another && MonotonicTime() - *told >= kOtherLifePause) {
       *told = MonotonicTime();
       LogWarn(to.ToString(),
-              " has met this server with another data directory "
-              "than ",
+              " knows this server with a different data directory, so ",
               data_dir,
-              ", so this one is of another life of the "
-              "cluster, or an older disk that was put back. The servers that "
-              "know the other one do not let it vote or serve. To go on with "
-              "what they have, move this directory away and start this server "
-              "with an empty one. If the data that is wanted is here, keep it, "
-              "and stop them first");
+              " is from an earlier cluster with the same addresses, or from a "
+              "restored older disk. Servers that know the other directory do "
+              "not let this server vote or serve requests. To continue with "
+              "their data, move this directory away and start this server with "
+              "an empty one. If this directory has the data you need, keep it "
+              "and stop those servers first");
     }
     return std::move(answer->map);
   };

@@ -41,7 +41,7 @@ class Reason {
 
  private:
   mutable std::mutex mutex_;
-  std::string text_ = "it has just begun to look for the others";
+  std::string text_ = "looking for the other servers";
 };
 
 class Inquiries : public wire::Raft::CallbackService {
@@ -121,7 +121,7 @@ class WaitingServer : public Presence {
     builder.RegisterCallbackGenericService(&refusals_);
     server_ = builder.BuildAndStart();
     if (server_ == nullptr) {
-      return absl::FailedPreconditionError("gRPC does not start");
+      return absl::FailedPreconditionError("cannot start the gRPC server");
     }
     Acceptor::Options options;
     options.access = access_;

@@ -86,7 +86,7 @@ class Acceptor::Waiting : public Poller::Watcher {
         // Without it the client could not tell this from a server that is down.
         (void)!send(stream_.fd(), kHandshakeFailure.data(),
                     kHandshakeFailure.size(), MSG_NOSIGNAL | MSG_DONTWAIT);
-        return absl::UnauthenticatedError("TLS is off at this server");
+        return absl::UnauthenticatedError("TLS is off on this server");
       }
       // It is there.
       stream_.Read(absl::MakeSpan(first, kTlsMagic.size()));
@@ -241,7 +241,7 @@ bool Acceptor::IsWelcome(const Stream& stream, const Opening& opening) {
   absl::Status welcome;
   if (opening.kind == Opening::Kind::kOtherTls) {
     if (access.tls() == nullptr) {
-      welcome = absl::UnauthenticatedError("TLS is off at this server");
+      welcome = absl::UnauthenticatedError("TLS is off on this server");
     }
   } else if (access.mode() == TlsMode::kRequire && !stream.has_tls()) {
     welcome = absl::UnauthenticatedError("this server requires TLS");
@@ -281,10 +281,10 @@ void Acceptor::CountRefused() {
   }
   refusal_logged_at_ = now;
   const OpenFiles files = options_.open_files();
-  LogWarn("too many clients: a connection is refused, the ", refused,
-          ". so far; this process may have ", files.limit,
-          " open files (ulimit -n), of which ", files.limit - files.for_clients,
-          " are kept for its own and for other servers");
+  LogWarn("too many clients: connection refused (", refused,
+          " so far); raise the open file limit (ulimit -n), which is ",
+          files.limit, " with ", files.limit - files.for_clients,
+          " reserved for data files and other servers");
 }
 
 bool Acceptor::RefuseNext(int listener) {

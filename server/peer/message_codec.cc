@@ -179,7 +179,7 @@ absl::StatusOr<raft::Message> DecodeKind(Term term, wire::GroupMessage* in) {
     case wire::GroupMessage::KIND_NOT_SET:
       break;
   }
-  return absl::InvalidArgumentError("message of no known kind");
+  return absl::InvalidArgumentError("unknown message type");
 }
 
 }  // namespace

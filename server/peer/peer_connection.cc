@@ -118,7 +118,7 @@ absl::Status PeerConnection::Greet(const PeerIdentity& identity) {
   }
   const std::shared_ptr<PeerConnection> old = link_->Attach(shared_from_this());
   if (old != nullptr) {
-    old->End(absl::AbortedError("a newer connection has taken its place"));
+    old->End(absl::AbortedError("replaced by a newer connection"));
   }
   // Also what has changed since the hello, when nobody knew the connection.
   Announce(/*anyway=*/static_cast<bool>(expected_));
@@ -144,12 +144,13 @@ void PeerConnection::CheckTime(uint64_t now_nanos) {
   const bool greeted = link_ != nullptr && (confirmed_.load() || expected_);
   const absl::Duration patience = greeted ? kMaxSilence : kMaxGreeting;
   if (now_nanos - std::min(now_nanos, heard_at_) > Nanos(patience)) {
-    End(absl::DeadlineExceededError(greeted ? "nothing heard for too long"
-                                            : "no hello"));
+    End(absl::DeadlineExceededError(
+        greeted ? "timed out waiting for data"
+                : "timed out waiting for the hello frame"));
     return;
   }
   if (answers_.Gone(stream_.fd(), now_nanos)) {
-    End(absl::UnavailableError("its host does not answer"));
+    End(absl::UnavailableError("the peer's host is not responding"));
     return;
   }
   if (stream_.principal() != nullptr) {
@@ -219,7 +220,7 @@ absl::Status PeerConnection::OnFrame(const Frame& frame) {
     case FrameType::kHello: {
       if (link_ != nullptr) {
         ++link_->malformed_messages;
-        return absl::InvalidArgumentError("a second hello");
+        return absl::InvalidArgumentError("duplicate hello frame");
       }
       const auto identity = DecodeHelloPayload(frame.payload);
       if (!identity.ok()) return identity.status();
@@ -233,10 +234,10 @@ absl::Status PeerConnection::OnFrame(const Frame& frame) {
     case FrameType::kBatch:
       break;
     default:
-      return absl::InvalidArgumentError("a client's frame");
+      return absl::InvalidArgumentError("client frame on a peer connection");
   }
   if (link_ == nullptr) {
-    return absl::InvalidArgumentError("messages before the hello");
+    return absl::InvalidArgumentError("messages before the hello frame");
   }
   if (!confirmed_.load()) {
     owner_->OnLevel(theirs_.from, 0);
@@ -268,7 +269,7 @@ absl::Status PeerConnection::Receive(absl::string_view payload) {
   if (!read_batch_.ParseFromArray(payload.data(),
                                   static_cast<int>(payload.size()))) {
     ++link_->malformed_messages;
-    return absl::InvalidArgumentError("a batch that is none");
+    return absl::InvalidArgumentError("malformed batch of messages");
   }
   HearLevel(read_batch_.feature_level());
   // First: a map may explain the messages of groups.
@@ -282,7 +283,7 @@ absl::Status PeerConnection::ReceiveNodeMessages() {
     if (in.payload().size() > kMaxNodeMessageBytes) {
       ++link_->malformed_messages;
       return absl::InvalidArgumentError(
-          absl::StrCat("node ", FormatId(theirs_.from.value()), " sends ",
+          absl::StrCat("node ", FormatId(theirs_.from.value()), " sent ",
                        in.payload().size(), " bytes in one message"));
     }
     if (!IsNodeMessageKind(in.kind())) {

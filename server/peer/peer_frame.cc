@@ -60,7 +60,7 @@ absl::StatusOr<Opening> ReadOpening(absl::string_view first) {
   if (!header.ok()) return header.status();
   if (header->type != FrameType::kHello ||
       header->payload_bytes != kHelloPayloadBytes) {
-    return absl::InvalidArgumentError("the first frame is no hello");
+    return absl::InvalidArgumentError("the first frame is not a hello frame");
   }
   if (first.size() < kFrameHeaderBytes + kHelloPayloadBytes) return Opening{};
   const absl::StatusOr<Frame> frame = ReadFrame(first);

@@ -89,10 +89,10 @@ class TcpTransport::Connector : public Poller::Watcher,
     transport_->poller_->Cancel(&timer_);
     CloseSocket();
     if (PeerConnection* const old = std::exchange(replaced_, nullptr)) {
-      old->End(absl::CancelledError("no longer wanted"));
+      old->End(absl::CancelledError("connection no longer needed"));
     }
     if (connection_ != nullptr) {
-      connection_->End(absl::CancelledError("no longer wanted"));
+      connection_->End(absl::CancelledError("connection no longer needed"));
     }
   }
   // The attempt under way has come to something.
@@ -313,7 +313,7 @@ void TcpTransport::RemovePeer(raft::NodeId id) {
   }
   const std::shared_ptr<PeerConnection> connection = link->Connection();
   if (connection != nullptr) {
-    connection->End(absl::CancelledError("no longer wanted"));
+    connection->End(absl::CancelledError("connection no longer needed"));
   }
 }
 
@@ -323,7 +323,7 @@ void TcpTransport::Stop() {
   for (auto& [id, connector] : connectors_) connector->Stop();
   const auto connections = std::exchange(connections_, {});
   for (const std::shared_ptr<PeerConnection>& connection : connections) {
-    connection->End(absl::CancelledError("the server stops"));
+    connection->End(absl::CancelledError("the server is shutting down"));
   }
   connectors_.clear();
   arrived_.clear();
@@ -338,9 +338,9 @@ void TcpTransport::Accept(Stream stream, const PeerIdentity& identity) {
 }
 
 void TcpTransport::RefuseOpening(int fd, const absl::Status& why) {
-  const absl::Status refused = Refused(
-      RefusalReason::kOpening, nullptr,
-      absl::StrCat("a connection that begins like a node's: ", why.message()));
+  const absl::Status refused =
+      Refused(RefusalReason::kOpening, nullptr,
+              absl::StrCat("invalid peer handshake: ", why.message()));
   const std::string frame =
       EncodeFrame({FrameType::kRefusal, map_epoch_->load(), refused.message()});
   (void)!send(fd, frame.data(), frame.size(), MSG_NOSIGNAL | MSG_DONTWAIT);
@@ -491,8 +491,8 @@ absl::StatusOr<std::shared_ptr<PeerLink>> TcpTransport::Admit(
   if (!status.ok()) return status;
   if (expected && identity.from != expected) {
     return Refused(RefusalReason::kSender, link.get(),
-                   absl::StrCat("node ", IdOf(expected), " was called, node ",
-                                IdOf(identity.from), " answers"));
+                   absl::StrCat("expected node ", IdOf(expected), ", but node ",
+                                IdOf(identity.from), " responded"));
   }
   if (link == nullptr || (!expected && identity.from > options_.self)) {
     return Refused(
@@ -539,17 +539,18 @@ absl::Status TcpTransport::CheckCaller(const PeerIdentity& identity) {
 absl::Status TcpTransport::CheckAim(const PeerIdentity& identity,
                                     PeerLink* link) {
   if (identity.cluster_id != options_.cluster_id) {
-    return Refused(RefusalReason::kCluster, link,
-                   absl::StrCat("node ", IdOf(identity.from), " is of cluster ",
-                                FormatId(identity.cluster_id), ", node ",
-                                IdOf(options_.self), " of cluster ",
-                                FormatId(options_.cluster_id)));
+    return Refused(
+        RefusalReason::kCluster, link,
+        absl::StrCat("node ", IdOf(identity.from), " belongs to cluster ",
+                     FormatId(identity.cluster_id), ", node ",
+                     IdOf(options_.self), " to cluster ",
+                     FormatId(options_.cluster_id)));
   }
   if (identity.to != options_.self) {
     return Refused(RefusalReason::kReceiver, link,
-                   absl::StrCat("node ", IdOf(identity.from), " means node ",
-                                IdOf(identity.to), ", this is node ",
-                                IdOf(options_.self)));
+                   absl::StrCat("node ", IdOf(identity.from),
+                                " tried to reach node ", IdOf(identity.to),
+                                ", but this is node ", IdOf(options_.self)));
   }
   return absl::OkStatus();
 }
@@ -575,7 +576,8 @@ absl::Status TcpTransport::Refused(RefusalReason reason, PeerLink* link,
     // A node that has just joined is a stranger until the map comes.
     const bool expected = reason == RefusalReason::kSender;
     LogPieces(expected ? LogLevel::kInfo : LogLevel::kWarn,
-              "peer refused: ", message, " (the ", count, ". for this reason)");
+              "peer rejected: ", message, " (", count,
+              " so far for this reason)");
   }
   return absl::FailedPreconditionError(message);
 }

@@ -113,8 +113,8 @@ absl::Status Recovery::TakeStock() {
   for (size_t i = 1; i < numbers_.size(); ++i) {
     if (numbers_[i] != numbers_[i - 1] + 1) {
       return absl::DataLossError(absl::StrCat(
-          Path(SegmentName(numbers_[i - 1] + 1)), ": segment is missing, ",
-          SegmentName(numbers_[i]), " is there"));
+          Path(SegmentName(numbers_[i - 1] + 1)), ": segment is missing, but ",
+          SegmentName(numbers_[i]), " exists"));
     }
   }
   return absl::OkStatus();
@@ -167,11 +167,11 @@ absl::Status Recovery::TakeHeader(Segment& segment, bool newest, bool* unused) {
   if (log_.segments.empty()) {
     log_.log_id = header->log_id;
   } else if (header->log_id != log_.log_id) {
-    return DataLossAt(segment.path, 0, "segment of another log");
+    return DataLossAt(segment.path, 0, "segment belongs to another WAL");
   }
   if (segment.size < header->file_bytes) {
     return DataLossAt(segment.path, segment.size,
-                      absl::StrCat("the file has been cut: it had ",
+                      absl::StrCat("the file is truncated: it had ",
                                    header->file_bytes, " bytes"));
   }
   segment.seal = SealOf(*header);
@@ -187,7 +187,7 @@ absl::Status Recovery::CheckUnused(const Segment& segment) {
     // The first segment of a log gets its header before anything else.
     const size_t used = bytes_.find_first_not_of('\0');
     if (used == std::string::npos) return absl::OkStatus();
-    return DataLossAt(segment.path, used, "data in a log without a header");
+    return DataLossAt(segment.path, used, "the segment has data but no header");
   }
   // The header would tell in which format it was written.
   for (uint32_t version = kOldestFormat; version <= kFormatVersion; ++version) {
@@ -201,7 +201,7 @@ absl::Status Recovery::CheckUnused(const Segment& segment) {
       }
       if (record->write_start > kFirstRecord) {
         return DataLossAt(segment.path, 0,
-                          "the header is gone and records are there");
+                          "the segment has records but no header");
       }
       at += RecordBytes(record->payload.size());
     }
@@ -218,7 +218,7 @@ absl::Status Recovery::ReadSegment(size_t i) {
   if (limit > segment.size || limit < kFirstRecord) {
     return DataLossAt(
         segment.path, segment.size,
-        absl::StrCat("the segment must reach to ",
+        absl::StrCat("the segment is truncated: it must reach offset ",
                      newest ? kFirstRecord : std::max(limit, kFirstRecord)));
   }
   if (absl::Status s = LoadBytes(segment, limit); !s.ok()) return s;
@@ -262,8 +262,9 @@ absl::Status Recovery::ReadSegment(size_t i) {
   if (later) {
     return DataLossAt(
         segment.path, at,
-        absl::StrCat("record fails its checksum; good ones follow at offset ",
-                     *later));
+        absl::StrCat(
+            "record fails its checksum; valid records follow at offset ",
+            *later));
   }
   return absl::OkStatus();
 }

@@ -12,7 +12,7 @@ namespace {
 absl::Status Beyond(const Record& record) {
   return absl::DataLossError(absl::StrCat("term ", record.term.value(),
                                           " or index ", record.index.value(),
-                                          " is beyond all bounds"));
+                                          " is out of range"));
 }
 
 }  // namespace

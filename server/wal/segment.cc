@@ -69,7 +69,7 @@ absl::StatusOr<SegmentHeader> DecodeSegmentHeader(absl::string_view bytes) {
     return absl::NotFoundError("no segment header");
   }
   if (bytes.size() < kHeaderBytes) {
-    return absl::DataLossError("segment header cut short");
+    return absl::DataLossError("segment header is truncated");
   }
   HeaderOnDisk disk;
   std::memcpy(&disk, bytes.data(), sizeof(disk));
@@ -85,7 +85,7 @@ absl::StatusOr<SegmentHeader> DecodeSegmentHeader(absl::string_view bytes) {
   if (disk.version < kOldestFormat || disk.version > kFormatVersion ||
       disk.block_bytes != kBlockBytes) {
     return absl::FailedPreconditionError(absl::StrCat(
-        "log format version ", disk.version, " with blocks of ",
+        "WAL format version ", disk.version, " with blocks of ",
         disk.block_bytes, " bytes; this program reads versions ", kOldestFormat,
         " to ", kFormatVersion, " with blocks of ", kBlockBytes));
   }

@@ -80,7 +80,7 @@ absl::Status WalImpl::Fail(const absl::Status& cause) {
                                       ? absl::StatusCode::kResourceExhausted
                                       : absl::StatusCode::kInternal;
     failure_ = absl::Status(
-        code, absl::StrCat("the log has failed: ", cause.message()));
+        code, absl::StrCat("the WAL has failed: ", cause.message()));
   }
   return failure_;
 }

@@ -274,8 +274,8 @@ TEST_F(DiskFullTest, AServerThatStartsWithoutRoomWaitsForIt) {
   ASSERT_TRUE(disks_[2]->FillUpTo(0).ok());
   const auto waits = [&](int times) {
     return Eventually([&] {
-      const std::vector<std::string> parts =
-          absl::StrSplit(ReadFile(cluster_->log_path(2)), "waiting for room");
+      const std::vector<std::string> parts = absl::StrSplit(
+          ReadFile(cluster_->log_path(2)), "waiting for free disk space");
       return static_cast<int>(parts.size()) > times;
     });
   };
@@ -286,11 +286,12 @@ TEST_F(DiskFullTest, AServerThatStartsWithoutRoomWaitsForIt) {
   ASSERT_TRUE(cluster_->Restart(2).ok());
   ASSERT_TRUE(waits(2)) << cluster_->LogTails();
   EXPECT_TRUE(cluster_->running(2));
-  ExpectAliveAndNotReady(*cluster_, 2, "waiting for room");
+  ExpectAliveAndNotReady(*cluster_, 2, "waiting for free disk space");
   ASSERT_TRUE(client_->Put("a", "2").ok());
   // For as long as it waits, so that the start is not given up.
   for (int i = 0; i < 2; ++i) {
-    manager.WaitFor("EXTEND_TIMEOUT_USEC=30000000\nSTATUS=waiting for room");
+    manager.WaitFor(
+        "EXTEND_TIMEOUT_USEC=30000000\nSTATUS=waiting for free disk space");
   }
   disks_[2]->MakeRoom();
   manager.WaitFor("READY=1\nSTATUS=serving");

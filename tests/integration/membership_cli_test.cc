@@ -97,7 +97,7 @@ void MembershipCliTest::ServersAreStoppedStartedAndKilled() {
   Expect({"put", "a", "1"}, kOk);
   const int follower = Follower();
   const std::string server = address(follower);
-  ExpectNo({"server", "start", server}, kNo, {server, "runs already"});
+  ExpectNo({"server", "start", server}, kNo, {server, "already running"});
   Expect({"server", "stop", server}, kOk);
   EXPECT_FALSE(cluster().running(follower));
   ExpectNo({"server", "stop", server}, kUnreachable, {server});
@@ -112,9 +112,9 @@ void MembershipCliTest::ServersAreStoppedStartedAndKilled() {
 
   // A leader hands over before it stops.
   const int leader = Leader();
-  const uint64_t before = LogMentions("leaderships handed over");
+  const uint64_t before = LogMentions("leadership transferred");
   Expect({"server", "stop", address(leader)}, kOk);
-  EXPECT_EQ(LogMentions("leaderships handed over"), before + 1);
+  EXPECT_EQ(LogMentions("leadership transferred"), before + 1);
   Expect({"get", "a"}, kOk);
   Expect({"server", "start", address(leader)}, kOk);
   Expect({"status"}, kOk);
@@ -144,7 +144,7 @@ void MembershipCliTest::ServersComeAndGo() {
   Expect({"put", "a", "1"}, kOk);
   const std::string added = address(5);
   Expect({"member", "add", added}, kOk);
-  ExpectNo({"member", "add", added}, kNo, {"runs already"});
+  ExpectNo({"member", "add", added}, kNo, {"already running"});
   const CommandResult list = Run({"member", "list"});
   EXPECT_EQ(list.code, kOk);
   for (int i = 0; i < 6; ++i) EXPECT_THAT(list.output, HasSubstr(address(i)));
@@ -190,7 +190,7 @@ void MembershipCliTest::DataOfAnotherIsRefused() {
   Expect({"server", "stop", address(1)}, kOk);
   fs::copy(cluster().data_dir(1), own, fs::copy_options::recursive);
   Expect({"server", "start", address(1)}, kOk);
-  ExpectNo({"server", "start", address(0)}, kNo, {"ended with code 3"});
+  ExpectNo({"server", "start", address(0)}, kNo, {"exited with status 3"});
   fs::remove_all(own);
   // Of a server of this address in another cluster.
   const std::string other = cluster().dir() + "/other.conf";
@@ -205,7 +205,7 @@ void MembershipCliTest::DataOfAnotherIsRefused() {
     ASSERT_TRUE(process.ok()) << process.status();
     ASSERT_TRUE(Eventually([&] { return fs::exists(own / "identity"); }));
   }
-  ExpectNo({"server", "start", address(0)}, kNo, {"ended with code 3"});
+  ExpectNo({"server", "start", address(0)}, kNo, {"exited with status 3"});
   EXPECT_GE(LogMentions("belongs to server"), 2u);
   fs::remove_all(own);
   fs::rename(kept, own);
@@ -238,8 +238,8 @@ TEST_F(MembershipCliTest, TheClassicCalls) {
   ExpectFails(kv739_start("nonsense", 0), "nonsense");
   ExpectFails(kv739_leave("", 0), "");
   const std::string leader = address(Leader());
-  ExpectFails(kv739_start(leader.c_str(), 0), "runs already");
-  ExpectFails(kv739_start(leader.c_str(), 1), "runs already");
+  ExpectFails(kv739_start(leader.c_str(), 0), "already running");
+  ExpectFails(kv739_start(leader.c_str(), 1), "already running");
   for (int clean : {1, 0}) {
     const int victim = Leader();
     EXPECT_EQ(kv739_die(address(victim).c_str(), clean), 0)

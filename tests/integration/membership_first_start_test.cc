@@ -71,7 +71,7 @@ TEST_F(FirstStartsTest, ServersWithNewDisksWaitForThoseThatHaveTheData) {
       return absl::StrContains(
           Excuse(i),
           absl::StrCat("waiting for ", cluster().address(0), " and ",
-                       cluster().address(1), ", which do not answer"));
+                       cluster().address(1), ", which are not responding"));
     })) << Excuse(i);
     ExpectAliveAndNotReady(cluster(), i, "waiting for");
   }
@@ -158,7 +158,7 @@ TEST_F(FirstStartsTest, ADirectoryOfAnotherLifeIsNamedAsThat) {
   ASSERT_TRUE(cluster().Restart(4).ok());
   EXPECT_TRUE(Eventually([&] {
     return absl::StrContains(ReadFile(cluster().log_path(4)),
-                             "is of another life of the cluster");
+                             "is from an earlier cluster");
   })) << cluster().LogTails();
 }
 

@@ -258,7 +258,7 @@ TEST_F(TlsTableTest, WhoMayDoWhatOverWhichWay) {
   EXPECT_EQ(cluster().WaitExit(2), 0);
 
   const std::string log = ReadFile(cluster().data_dir(0) + "/access.log");
-  EXPECT_THAT(log, HasSubstr("is refused: certificate has expired"));
+  EXPECT_THAT(log, HasSubstr("was rejected: certificate has expired"));
   EXPECT_THAT(log, HasSubstr(R"("detail":"HTTP","outcome":"UNAUTHENTICATED")"));
   EXPECT_THAT(log, HasSubstr(R"("GET /metrics","outcome":"UNAUTHENTICATED")"));
   EXPECT_THAT(log,

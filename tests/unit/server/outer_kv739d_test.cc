@@ -171,7 +171,7 @@ TEST(Kv739d, SaysWhatCameOutOfItsFileAndWhatContradictsIt) {
   EXPECT_THAT(result.said, HasSubstr("# This server: b:1  (" + own + ":1:8)"));
   result = RunToEnd({"-config", own, "-id", "3"});
   EXPECT_EQ(result.code, 2);
-  EXPECT_THAT(result.said, HasSubstr("--id: is 3, and " + own + ":1:8 says 2"));
+  EXPECT_THAT(result.said, HasSubstr("--id: is 3, but " + own + ":1:8 sets 2"));
 }
 
 TEST(Kv739d, StopsInOrder) {
@@ -238,7 +238,7 @@ TEST(Kv739d, DirectoryInUseOrDamagedEndsWithThree) {
   WriteText(identity, text);
   const Result damaged = RunToEnd(cluster.Node(0));
   EXPECT_EQ(damaged.code, 3) << damaged.said;
-  EXPECT_THAT(damaged.said, HasSubstr("identity is damaged"));
+  EXPECT_THAT(damaged.said, HasSubstr("identity is corrupt"));
 }
 
 // A fourth server joins three, loses its disk, and stops when it has left.
@@ -317,7 +317,7 @@ TEST(Kv739d, WaitsForAClusterToJoinUntilItIsTold) {
   std::vector<std::string> arguments = cluster.Node(0);
   arguments.push_back("--join");
   Process node(Command(arguments));
-  ASSERT_TRUE(node.WaitUntilItSays("answers yet")) << node.said();
+  ASSERT_TRUE(node.WaitUntilItSays("has responded yet")) << node.said();
   node.Signal(SIGINT);
   EXPECT_EQ(node.Wait(), 0) << node.said();
 }
@@ -338,7 +338,7 @@ TEST(Kv739d, SupervisorRunsAllAndStopsThem) {
   EXPECT_EQ(second.code, 3) << second.said;
   supervisor.Signal(SIGTERM);
   EXPECT_EQ(supervisor.Wait(), 0) << supervisor.said();
-  EXPECT_EQ(supervisor.Count("stopped in order"), 3) << supervisor.said();
+  EXPECT_EQ(supervisor.Count("shut down gracefully"), 3) << supervisor.said();
 }
 
 TEST(Kv739d, ListenAutoRunsTheServersOfThisHost) {
@@ -360,7 +360,7 @@ TEST(Kv739d, ListenAutoRunsTheServersOfThisHost) {
   std::filesystem::rename(one + "/identity", cluster.root() + "/identity");
   const Result refused = RunToEnd(arguments);
   EXPECT_EQ(refused.code, 2) << refused.said;
-  EXPECT_THAT(refused.said, HasSubstr("is the data of one of them"));
+  EXPECT_THAT(refused.said, HasSubstr("is the data directory of one of them"));
 }
 
 TEST(Kv739d, SupervisorThatIsKilledLeavesNoServers) {
@@ -479,7 +479,8 @@ TEST(Kv739d, TakesAllTheFilesThatItMayHave) {
   const Cluster cluster;
   Process node(InShell("ulimit -Sn 100; ulimit -Hn 1000; exec \"$@\"",
                        Command(cluster.Node(0))));
-  ASSERT_TRUE(node.WaitUntilItSays("no more than 1000 files")) << node.said();
+  ASSERT_TRUE(node.WaitUntilItSays("open file limit is only 1000,"))
+      << node.said();
   EXPECT_THAT(ReadText(absl::StrCat("/proc/", node.pid(), "/limits")),
               ContainsRegex("Max open files +1000 +1000 "));
 }

@@ -108,15 +108,16 @@ TEST_F(SupervisorSocketTest, StartsAServerAgainThatHasEnded) {
   ASSERT_EQ(before.state, State::kRunning);
   const auto running = Ask(kOne, false);
   EXPECT_TRUE(absl::IsAlreadyExists(running.status())) << running.status();
-  EXPECT_THAT(std::string(running.status().message()),
-              HasSubstr(absl::StrCat("runs already, as process ", before.pid)));
+  EXPECT_THAT(
+      std::string(running.status().message()),
+      HasSubstr(absl::StrCat("is already running as process ", before.pid)));
 
   ASSERT_EQ(kill(static_cast<pid_t>(before.pid), SIGKILL), 0);
-  WaitUntilSaid("it is not restarted, 1 of 2 go on\n");
+  WaitUntilSaid("it will not be restarted (1 of 2 still running)\n");
   const ServerProcess ended = StateOf(kOne);
   EXPECT_EQ(ended.state, State::kEnded);
   EXPECT_EQ(ended.code, 128 + SIGKILL);
-  EXPECT_THAT(ended.how, HasSubstr("was ended by signal 9"));
+  EXPECT_THAT(ended.how, HasSubstr("was killed by signal 9"));
 
   said_.clear();
   const auto again = Ask(kOne, false);
@@ -156,7 +157,7 @@ TEST_F(SupervisorSocketTest, StartsNewServersOnEmptyDirectoriesAlone) {
   EXPECT_EQ(StateOf(kThree).state, State::kRunning);
 
   ASSERT_EQ(kill(static_cast<pid_t>(started->pid), SIGKILL), 0);
-  WaitUntilSaid("2 of 3 go on\n");
+  WaitUntilSaid("(2 of 3 still running)\n");
   // On its old data, without joining again.
   ASSERT_TRUE(Ask(kThree, false).ok());
   WaitUntilSaid(absl::StrCat(kThree, " with /bin/sh\n"));
@@ -173,8 +174,8 @@ TEST_F(SupervisorSocketTest, OfOneClusterThereIsOneSupervisor) {
   other.Begin(Config());
   EXPECT_EQ(other.Wait(), 3);
   EXPECT_THAT(other.said_,
-              HasSubstr(absl::StrCat("a supervisor of this cluster runs here "
-                                     "already, process ",
+              HasSubstr(absl::StrCat("a supervisor for this cluster is already "
+                                     "running on this host, process ",
                                      pid_)));
   EXPECT_EQ(StateOf(kOne).state, State::kRunning);
 
@@ -235,7 +236,7 @@ TEST_F(SupervisorSocketTest, ADirectoryOpenToOthersIsNotUsed) {
   std::filesystem::create_directories(temp_.Sub("run"));
   ASSERT_EQ(chmod(temp_.Sub("run").c_str(), 0777), 0);
   StartBoth(Config());
-  EXPECT_THAT(said_, HasSubstr("No socket for start requests"));
+  EXPECT_THAT(said_, HasSubstr("Cannot open the socket for start requests"));
   EXPECT_TRUE(absl::IsFailedPrecondition(Ask(kOne, false).status()));
 }
 
@@ -289,7 +290,7 @@ TEST(SupervisorProtocolTest, WhatIsFormattedIsRead) {
   ServerProcess ended;
   ended.state = State::kEnded;
   ended.code = 3;
-  ended.how = "ended with code 3 (data directory in use or damaged)";
+  ended.how = "exited with status 3 (data directory in use or corrupt)";
   const auto read = kv::ParseAnswer({}, kv::FormatAnswer({}, ended));
   ASSERT_TRUE(read.ok());
   EXPECT_EQ(read->state, State::kEnded);

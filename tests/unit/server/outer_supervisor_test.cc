@@ -52,7 +52,7 @@ TEST_F(SupervisorTest, SecondCtrlCKills) {
   ASSERT_EQ(kill(pid_, SIGTERM), 0);
   ASSERT_EQ(kill(pid_, SIGINT), 0);
   EXPECT_EQ(Wait(), 130);
-  EXPECT_THAT(said_, HasSubstr("was ended by signal 9"));
+  EXPECT_THAT(said_, HasSubstr("was killed by signal 9"));
 }
 
 // GNU timeout signals the process and its group; scripts hand on what the
@@ -115,7 +115,7 @@ TEST_F(SupervisorTest, AloneTellsTheServiceManager) {
   Start({Script("one", "echo \"tells ${NOTIFY_SOCKET:-nobody}\"; " +
                            std::string(kGood))});
   unsetenv("NOTIFY_SOCKET");
-  manager.WaitFor("READY=1\nSTATUS=has started 1 servers");
+  manager.WaitFor("READY=1\nSTATUS=started 1 server");
   WaitUntilSaid("tells nobody\n");
   WaitUntilSaid("one is up\n");
   ASSERT_EQ(kill(pid_, SIGTERM), 0);
@@ -132,8 +132,8 @@ TEST_F(SupervisorTest, NamesTheDeadAndGoesOnWithTheOthers) {
   WaitUntilSaid("three is up\n");
   WriteText(temp.Sub("go"), "");
   WaitUntilSaid(
-      "ended with code 3 (data directory in use or damaged); it is not "
-      "restarted, 2 of 3 go on\n");
+      "exited with status 3 (data directory in use or corrupt); it will not be "
+      "restarted (2 of 3 still running)\n");
   EXPECT_THAT(said_, HasSubstr("Server two (process "));
   ASSERT_EQ(kill(pid_, SIGTERM), 0);
   EXPECT_EQ(Wait(), 0) << said_;
@@ -157,7 +157,7 @@ TEST_F(SupervisorTest, EndsWhenAllHaveEnded) {
   }
   Start({{"gone", {"/nonexistent/kv739d"}}});
   EXPECT_EQ(Wait(), 1);
-  EXPECT_THAT(said_, HasSubstr("could not be run"));
+  EXPECT_THAT(said_, HasSubstr("could not be executed"));
 }
 
 TEST_F(SupervisorTest, KilledItLeavesNobodyBehind) {

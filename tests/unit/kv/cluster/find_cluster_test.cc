@@ -102,15 +102,18 @@ TEST_F(FindClusterTest, AFileWinsOverAddressesOfTheSameText) {
 TEST_F(FindClusterTest, ErrorsNameBothReadings) {
   const auto wrong = LoadCluster("db1:50051,db2:5005x");
   EXPECT_TRUE(absl::IsNotFound(wrong.status()));
-  EXPECT_EQ(wrong.status().message(),
-            "db1:50051,db2:5005x: No such file or directory; as addresses of "
-            "servers: port \"5005x\" is not in 1..65535");
+  EXPECT_EQ(
+      wrong.status().message(),
+      "db1:50051,db2:5005x: No such file or directory; it is not a valid list "
+      "of server addresses either: port \"5005x\" is not in 1..65535");
   for (const char* bad : {"nobody.conf", "db1", "db1:1,", ",", "db1:1 db2:1",
                           "http://db1:1/x", "db1:0", "::1:5"}) {
-    EXPECT_THAT(Addresses(LoadCluster(bad)), HasSubstr("; as addresses of"))
+    EXPECT_THAT(Addresses(LoadCluster(bad)),
+                HasSubstr("; it is not a valid list"))
         << bad;
   }
-  EXPECT_THAT(Addresses(LoadCluster(dir_)), ::testing::Not(HasSubstr("; as")))
+  EXPECT_THAT(Addresses(LoadCluster(dir_)),
+              ::testing::Not(HasSubstr("; it is not")))
       << "a folder is there";
 }
 

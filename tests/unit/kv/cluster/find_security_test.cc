@@ -76,11 +76,12 @@ TEST_F(FindSecurityTest, OffLeavesAllOfItOut) {
 }
 
 TEST_F(FindSecurityTest, WhatIsRefused) {
-  Refused("db1:1?ca=a&password=b", "no such parameter of a connection: passw");
-  Refused("db1:1?", "no such parameter");
-  Refused("db1:1?ca=a&tls=maybe", "tls is off, prefer or require, not maybe");
-  Refused("db1:1?token=t", "needs the file of the CA");
-  Refused("db1:1?key=k", "needs the file of the CA");
+  Refused("db1:1?ca=a&password=b", "unknown connection parameter: passw");
+  Refused("db1:1?", "unknown connection parameter");
+  Refused("db1:1?ca=a&tls=maybe",
+          "tls must be off, prefer or require, not maybe");
+  Refused("db1:1?token=t", "needs a CA certificate file");
+  Refused("db1:1?key=k", "needs a CA certificate file");
   const auto missing = MakeTls(*Find("db1:1?ca=/nowhere/ca.crt"));
   EXPECT_TRUE(absl::IsNotFound(missing.status()));
   EXPECT_THAT(missing.status().message(), HasSubstr("/nowhere/ca.crt"));

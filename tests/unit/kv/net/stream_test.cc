@@ -250,7 +250,7 @@ TEST_F(StreamTest, TheClientRefusesServersOfAnotherCa) {
   Begin({.ca = ca_.Path("ca.crt")}, other.Make("server"));
   EXPECT_FALSE(Shake());
   EXPECT_THAT(client_.status().message(),
-              HasSubstr("its certificate is refused: "));
+              HasSubstr("its certificate was rejected: "));
   EXPECT_THAT(server_.status().message(), HasSubstr("unknown ca"));
 }
 
@@ -258,7 +258,7 @@ TEST_F(StreamTest, TheServerRefusesWhoHasExpired) {
   Begin(ca_.Make("late", {{Role::kReader, ""}}, -1), ca_.Make("server"));
   EXPECT_FALSE(Shake());
   EXPECT_EQ(server_.status().message(),
-            "its certificate is refused: certificate has expired");
+            "its certificate was rejected: certificate has expired");
   // It was through with the handshake before that was said.
   std::array<char, 4> room;
   EXPECT_EQ(client_.Read(absl::MakeSpan(room)), -1);
@@ -268,7 +268,7 @@ TEST_F(StreamTest, PlainBytesAreNoTls) {
   server_.BeginTls(*Context(ca_.Make("server")), /*as_server=*/true);
   ASSERT_EQ(Write(&client_, "GET / HTTP/1.1\r\n\r\n"), 18);
   EXPECT_EQ(server_.Shake(), Stream::Handshake::kFailed);
-  EXPECT_THAT(server_.status().message(), HasSubstr("no TLS with it: "));
+  EXPECT_THAT(server_.status().message(), HasSubstr("TLS handshake failed: "));
 }
 
 TEST_F(StreamTest, WhoLeavesInTheHandshake) {
@@ -276,7 +276,8 @@ TEST_F(StreamTest, WhoLeavesInTheHandshake) {
   EXPECT_EQ(server_.Shake(), Stream::Handshake::kReads);
   client_.Close();
   EXPECT_EQ(server_.Shake(), Stream::Handshake::kFailed);
-  EXPECT_THAT(server_.status().message(), HasSubstr("ended the handshake"));
+  EXPECT_THAT(server_.status().message(),
+              HasSubstr("closed during the TLS handshake"));
 }
 
 }  // namespace

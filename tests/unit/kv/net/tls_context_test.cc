@@ -48,9 +48,10 @@ TEST_F(TlsContextTest, SaysWhichFileIsWrong) {
   Refused(with(&TlsFiles::key, ""), absl::StatusCode::kInvalidArgument,
           "given together");
   Refused(with(&TlsFiles::ca, ""), absl::StatusCode::kInvalidArgument,
-          "the CA that is trusted");
+          "needs a CA certificate file");
   ASSERT_EQ(chmod(good.key.c_str(), 0644), 0);
-  Refused(good, absl::StatusCode::kPermissionDenied, "a.key: everybody");
+  Refused(good, absl::StatusCode::kPermissionDenied,
+          "a.key: the key is readable by every user");
   ASSERT_EQ(chmod(good.key.c_str(), 0640), 0);
   EXPECT_TRUE(TlsContext::Make(good).ok());
 }
@@ -96,7 +97,7 @@ TEST_F(TlsContextTest, WhoHasExpiredOrWasRevokedSince) {
 
   EXPECT_TRUE(context->CheckServer(test::ReadFile(files.certificate)).ok());
   EXPECT_THAT(context->CheckServer(test::ReadFile(user.certificate)).message(),
-              HasSubstr("\"user\" is no server"));
+              HasSubstr("\"user\" is not a server"));
   EXPECT_FALSE(context->CheckServer("text").ok());
 }
 

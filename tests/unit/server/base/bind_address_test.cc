@@ -81,7 +81,8 @@ TEST_F(BindAddressTest, WhoSaysLoopbackMeansIt) {
 TEST_F(BindAddressTest, OtherNamesAreTakenAsTheyAre) {
   EXPECT_EQ(Choose("auto", "db2:5", {"db1:5"}), "db2:5");
   EXPECT_EQ(Choose("auto", "203.0.113.7:5", {"db1:5"}), "203.0.113.7:5");
-  EXPECT_THAT(Choose("auto", "unknown.invalid:5", {}), HasSubstr("not known"));
+  EXPECT_THAT(Choose("auto", "unknown.invalid:5", {}),
+              HasSubstr("cannot resolve"));
 }
 
 TEST_F(BindAddressTest, WhatIsSaidCounts) {

@@ -123,7 +123,7 @@ TEST_F(LoggingTest, LimitLetsOneLineThroughAndCountsTheRest) {
   clock.now += 9'999'999'999;
   EXPECT_THAT(LinesOf(log), IsEmpty());
   clock.now += 1;
-  EXPECT_THAT(LinesOf(log), HasSubstr("is away (and 6 more like it)\n"));
+  EXPECT_THAT(LinesOf(log), HasSubstr("is away (6 similar suppressed)\n"));
   clock.now += 10'000'000'000;
   EXPECT_THAT(LinesOf(log), HasSubstr("is away\n"));
 }

@@ -106,7 +106,7 @@ TEST_F(ConfigurationTest, AFileOfTheServersOwn) {
   EXPECT_EQ(found->settings.snapshot_interval_s, 30u);
   EXPECT_EQ(found->settings.snapshot_log_bytes, 1u << 20);
   EXPECT_THAT(found->places.at("snapshot.log_bytes"),
-              HasSubstr("c.yaml:11:3, where it is 1024"));
+              HasSubstr("c.yaml:11:3, raised from 1024"));
 }
 
 TEST_F(ConfigurationTest, TheServersFileTakesSettingsToo) {
@@ -139,8 +139,9 @@ TEST_F(ConfigurationTest, OnePortOfTheFileDoesForCallsAndServers) {
   EXPECT_EQ(found->also_listen.text, "*:9");
   EXPECT_EQ(found->settings.bind, "auto");
   found = load("rpcAddr: ':1'\nraft: {bindAddr: 'localhost:1'}\n");
-  EXPECT_THAT(std::string(found.status().message()),
-              HasSubstr("c.yaml:2:1: port 1 is at localhost:1 by "));
+  EXPECT_THAT(
+      std::string(found.status().message()),
+      HasSubstr("c.yaml:2:1: port 1 has a different host here than in "));
 }
 
 TEST_F(ConfigurationTest, AServerThatJoinsIsNotYetOfTheCluster) {
@@ -165,14 +166,14 @@ TEST_F(ConfigurationTest, KeysOfTheServersFileHaveTheirEffectOrAreRefused) {
             "did you mean 'raft.election_timeout_ticks'?"},
            {"httpAddr: 8080\n", "DIR/c.yaml:1:11: httpAddr expected host:port"},
            {"raft:\n  maxSnapshots: 0\n",
-            "DIR/c.yaml:2:17: raft.maxSnapshots is how many"},
+            "DIR/c.yaml:2:17: raft.maxSnapshots must be a whole number"},
            {"raft:\n  snapshotInterval: soon\n",
             "DIR/c.yaml:2:21: snapshot.interval_s: expected a whole number"},
            {"raft:\n  nodeID: ''\n", "DIR/c.yaml:2:11: raft.nodeID is empty"},
            {"raft:\n  nodeID: n1\n",
-            "DIR/c.yaml: the other servers are not named: add --peers"},
+            "DIR/c.yaml: no other servers are configured: add --peers"},
            {"localhost:1\nlocalhost:2\nlocalhost:3\n",
-            "DIR/c.yaml is a cluster file, which --cluster takes"},
+            "DIR/c.yaml is a cluster file; pass it with --cluster"},
        }) {
     Write("c.yaml", text);
     EXPECT_THAT(ErrorOf({"--config", "DIR/c.yaml"}), HasSubstr(what)) << text;
@@ -182,16 +183,16 @@ TEST_F(ConfigurationTest, KeysOfTheServersFileHaveTheirEffectOrAreRefused) {
 TEST_F(ConfigurationTest, WhatTwoPlacesSayDifferentlyIsAnErrorThatNamesBoth) {
   Write("c.yaml", kServerFile);
   Write("s.yaml", "log:\n  level: debug\n");
-  EXPECT_EQ(ErrorOf({"--config", "DIR/c.yaml", "--settings", "DIR/s.yaml"}),
-            "DIR/c.yaml:9:3: log.level is info here and debug at "
-            "DIR/s.yaml:2:3");
+  EXPECT_EQ(
+      ErrorOf({"--config", "DIR/c.yaml", "--settings", "DIR/s.yaml"}),
+      "DIR/c.yaml:9:3: log.level is info here but debug at DIR/s.yaml:2:3");
   EXPECT_EQ(ErrorOf({"--config", "DIR/c.yaml", "--id", "n7"}),
-            "--id: is n7, and DIR/c.yaml:5:3 says node1");
+            "--id: is n7, but DIR/c.yaml:5:3 sets node1");
   EXPECT_EQ(ErrorOf({"--config", "DIR/c.yaml", "--http-port", "7"}),
-            "--http-port: http.port is 7 here and 8080 at DIR/c.yaml:2:1");
+            "--http-port: http.port is 7 here but 8080 at DIR/c.yaml:2:1");
   EXPECT_EQ(ErrorOf({"--id", "1", "--peers", kPeersOfThree, "--addr", ":10001",
                      "--bind", "127.0.0.1"}),
-            "--bind: is 127.0.0.1, and --addr says :10001");
+            "--bind: is 127.0.0.1, but --addr sets :10001");
   // The same twice is none.
   Write("s.yaml", "log:\n  level: info\nhttp:\n  port: 8080\n");
   EXPECT_EQ(ErrorOf({"--config", "DIR/c.yaml", "--settings", "DIR/s.yaml",
@@ -267,7 +268,8 @@ TEST_F(ConfigurationTest, PrintSettingsChecksTheClusterFileOnAnyHost) {
   const auto elsewhere =
       Load({"--print-settings", "--cluster", "DIR/good", "--listen", "auto"});
   ASSERT_TRUE(elsewhere.ok()) << elsewhere.status();
-  EXPECT_THAT(elsewhere->ToYaml(), HasSubstr("Not known which server this is"));
+  EXPECT_THAT(elsewhere->ToYaml(),
+              HasSubstr("Cannot determine which server this is"));
 }
 
 constexpr uint64_t kMebibyte = 1 << 20;
@@ -325,11 +327,13 @@ TEST_F(ConfigurationTest, NumbersThatThisClusterCannotHaveAreRefused) {
     return ErrorOf(all);
   };
   EXPECT_THAT(with("--replication-factor", "5"),
-              HasSubstr("3 servers has each key on 3 of them, not on 5"));
+              HasSubstr("3 servers keeps 3 replicas of each key, not 5"));
   EXPECT_THAT(with("--virtual-nodes", "10"), HasSubstr("4096 slots"));
-  EXPECT_THAT(with("--heartbeat-interval", "soon"), HasSubstr("is no time"));
+  EXPECT_THAT(with("--heartbeat-interval", "soon"),
+              HasSubstr("is not a valid duration"));
   EXPECT_THAT(with("--heartbeat-interval", "1h"), HasSubstr("out of range"));
-  EXPECT_THAT(with("--sync-interval", "0"), HasSubstr("is no time"));
+  EXPECT_THAT(with("--sync-interval", "0"),
+              HasSubstr("is not a valid duration"));
 }
 
 TEST_F(ConfigurationTest, PrintsWhatCameOutAndFromWhere) {
@@ -339,10 +343,11 @@ TEST_F(ConfigurationTest, PrintsWhatCameOutAndFromWhere) {
             "--heartbeat-interval", "50ms", "--bind", "[::1]:7"});
   ASSERT_TRUE(found.ok()) << found.status();
   const std::string yaml = found->ToYaml();
-  EXPECT_THAT(yaml, HasSubstr("# This server: localhost:10001  (--id)\n"
-                              "# Its data: data/localhost-10001  (default)\n"
-                              "# Servers: 3  (--peers)\n"
-                              "#   localhost:10001 metrics=9090 http=8080\n"));
+  EXPECT_THAT(yaml,
+              HasSubstr("# This server: localhost:10001  (--id)\n"
+                        "# Data directory: data/localhost-10001  (default)\n"
+                        "# Servers: 3  (--peers)\n"
+                        "#   localhost:10001 metrics=9090 http=8080\n"));
   EXPECT_THAT(yaml, HasSubstr("  tick_ms: 10  # from " + temp_.path() +
                               "/s.yaml:2:3\n"));
   EXPECT_THAT(yaml, HasSubstr("  bind: \"[::1]:7\"  # from --bind\n"));

@@ -55,10 +55,10 @@ TEST(CommandLine, AServerThatJoins) {
   EXPECT_FALSE(line->join);
   EXPECT_EQ(line->metrics_port, 0);
   EXPECT_THAT(ErrorOf({"-c", "c", "--join"}),
-              HasSubstr("--join is for a single server"));
+              HasSubstr("--join applies to a single server"));
   EXPECT_THAT(ErrorOf({"--cluster", "c", "--listen", "h:1", "--data", "d",
                        "--http-port", "7"}),
-              HasSubstr("go with --join"));
+              HasSubstr("require --join"));
   for (const char* bad : {"0", "65536", "x", "-1"}) {
     EXPECT_THAT(ErrorOf({"--cluster", "c", "--listen", "h:1", "--data", "d",
                          "--join", "--http-port", bad}),
@@ -85,7 +85,8 @@ TEST(CommandLine, WhereToListen) {
   ASSERT_TRUE(line.ok()) << line.status();
   EXPECT_EQ(line->bind, "a:2");
   EXPECT_EQ(Parse({"-c", "c", "--bind", "::"})->bind, "::");
-  EXPECT_THAT(ErrorOf({"-c", "c", "--bind", "a:2"}), HasSubstr("no port"));
+  EXPECT_THAT(ErrorOf({"-c", "c", "--bind", "a:2"}),
+              HasSubstr("must not include a port"));
 }
 
 TEST(CommandLine, Questions) {
@@ -115,12 +116,12 @@ TEST(CommandLine, WhatIsMissingOrDoesNotGoTogether) {
   EXPECT_THAT(ErrorOf({"--cluster", "c", "--listen", "h:1"}),
               HasSubstr("--data is missing"));
   EXPECT_THAT(ErrorOf({"-c", "c", "--listen", "h:1"}),
-              HasSubstr("--listen is for a single one"));
+              HasSubstr("--listen applies only to a single server"));
   EXPECT_THAT(ErrorOf({"-c", "c", "--cluster", "c"}),
-              HasSubstr("--cluster is for a single one"));
+              HasSubstr("--cluster applies only to a single server"));
   EXPECT_THAT(ErrorOf({"--cluster", "c", "--listen", "h:1", "--data", "d",
                        "--data-root", "r"}),
-              HasSubstr("--data-root goes with -c"));
+              HasSubstr("--data-root requires -c"));
   EXPECT_THAT(ErrorOf({"--cluster"}), HasSubstr("--cluster"));
   EXPECT_THAT(ErrorOf({"-c"}), HasSubstr("-c"));
   EXPECT_THAT(ErrorOf({"-c", ""}), HasSubstr("-c has an empty value"));
@@ -137,7 +138,7 @@ TEST(CommandLine, LongFlagsMayHaveOneDash) {
   EXPECT_EQ(line->data, "-id");  // a value, whatever it looks like
   EXPECT_TRUE(line->join);
   EXPECT_THAT(ErrorOf({"--port=10001", "--id=server-1"}),
-              HasSubstr("say --addr :10001 and --peers"));
+              HasSubstr("use --addr :10001 and --peers"));
   // Short ones are as they were.
   EXPECT_EQ(Parse({"-cfile"})->cluster, "file");
   EXPECT_THAT(ErrorOf({"-peerz", "a:1"}), HasSubstr("unknown flag '-peerz'"));
@@ -152,9 +153,10 @@ TEST(CommandLine, AServerThatIsToldByItsPeers) {
   EXPECT_EQ(line->config, "c.yaml");
   EXPECT_EQ(line->http_port, 7);
   EXPECT_THAT(ErrorOf({"-c", "c", "--peers", "a:1"}),
-              HasSubstr("--peers is for a single one"));
-  EXPECT_THAT(ErrorOf({"-c", "c", "--heartbeat-interval", "1s"}),
-              HasSubstr("--heartbeat-interval is for a single one"));
+              HasSubstr("--peers applies only to a single server"));
+  EXPECT_THAT(
+      ErrorOf({"-c", "c", "--heartbeat-interval", "1s"}),
+      HasSubstr("--heartbeat-interval applies only to a single server"));
 }
 
 TEST(CommandLine, HelpNamesEveryFlagAndExitCode) {
@@ -162,7 +164,7 @@ TEST(CommandLine, HelpNamesEveryFlagAndExitCode) {
        {"--cluster", "--listen", "--data ", "--settings", "-c ", "--data-root",
         "--peers", "--id ", "--addr", "--config", "--join", "--metrics-port",
         "--http-port", "--print-settings", "--version", "--help",
-        "0 stopped in order", "2 bad arguments", "3 data directory"}) {
+        "0 graceful shutdown", "2 bad arguments", "3 data directory"}) {
     EXPECT_THAT(HelpText(), HasSubstr(word));
   }
 }

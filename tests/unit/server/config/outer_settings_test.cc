@@ -79,7 +79,7 @@ TEST(Settings, TakesDottedNamesBesideSections) {
   EXPECT_EQ(s->loops, 2u);
   EXPECT_FALSE(s->allow_die);
   EXPECT_THAT(ErrorOf("server.loops: 2\nserver:\n  loops: 2\n"),
-              HasSubstr("3:3: setting 'server.loops' stands here again"));
+              HasSubstr("3:3: setting 'server.loops' is given twice"));
   EXPECT_THAT(ErrorOf("server.lops: 2\n"),
               HasSubstr("unknown setting 'server.lops'; did you mean "
                         "'server.loops'?"));
@@ -125,8 +125,9 @@ TEST(Settings, IsReadAsPeopleSaveIt) {
 }
 
 TEST(Settings, ATabThatIndentsIsNamed) {
-  EXPECT_EQ(ErrorOf("raft:\n  tick_ms: 5\n\theartbeat_ticks: 2\n"),
-            "s.yaml:3:1: a tab indents this line; YAML takes blanks alone");
+  EXPECT_EQ(
+      ErrorOf("raft:\n  tick_ms: 5\n\theartbeat_ticks: 2\n"),
+      "s.yaml:3:1: this line is indented with a tab; YAML allows only spaces");
 }
 
 TEST(Settings, WordsAreTakenInAnyCase) {
@@ -227,10 +228,10 @@ TEST(Settings, ValuesOutsideTheirRangeGetTheRange) {
 
 TEST(Settings, ShapesAndSyntaxErrorsGetTheirLine) {
   EXPECT_THAT(ErrorOf("raft:\n  tick_ms: 5\n  tick_ms: 6\n"),
-              HasSubstr("s.yaml:3:3: setting 'raft.tick_ms' stands here "
-                        "again; it is given in line 2"));
+              HasSubstr("s.yaml:3:3: setting 'raft.tick_ms' is given twice, "
+                        "first on line 2"));
   EXPECT_THAT(ErrorOf("raft:\n  tick_ms: 5\nlog:\nraft:\n  tick_ms: 6\n"),
-              HasSubstr("s.yaml:4:1: section 'raft' stands here again"));
+              HasSubstr("s.yaml:4:1: section 'raft' is given twice"));
   EXPECT_THAT(ErrorOf("- raft\n"), HasSubstr("s.yaml:1:1: expected sections"));
   EXPECT_THAT(ErrorOf("hello"), HasSubstr("s.yaml:1:1: expected sections"));
   EXPECT_THAT(ErrorOf("raft: 5\n"), HasSubstr("s.yaml:1:7: section 'raft'"));
@@ -240,7 +241,7 @@ TEST(Settings, ShapesAndSyntaxErrorsGetTheirLine) {
               HasSubstr("s.yaml:3:"));
   EXPECT_THAT(ErrorOf("raft:\n\ttick_ms: 5\n"), HasSubstr("s.yaml:2:"));
   EXPECT_THAT(ErrorOf("raft: {}\n---\nlog: {}\n"),
-              HasSubstr("a second document"));
+              HasSubstr("a second YAML document"));
   // What a YAML reader may wait at for ever.
   EXPECT_THAT(ErrorOf(","), HasSubstr("s.yaml:1:1: this is not YAML"));
   EXPECT_THAT(ErrorOf("log: {}\n---\n,"), Not(IsEmpty()));

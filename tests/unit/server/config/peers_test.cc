@@ -60,9 +60,10 @@ TEST(Peers, AnIdIsAPositionOrAName) {
   // A name, though it is a number.
   EXPECT_EQ(SelfOf("2@db2:1,1@db1:1,3@db3:1", Id("1")), "db1:1");
   EXPECT_EQ(SelfOf(kThree, Id("4")),
-            "--id: 4 is no server of --peers: --id is a position there, 1 to "
-            "3. Or say with --addr HOST:PORT where it is");
-  EXPECT_THAT(SelfOf(kThree, Id("0")), HasSubstr("0 is no server"));
+            "--id: 4 is not a server in --peers: --id must be a position in "
+            "that list, from 1 to 3. Alternatively, give this server's address "
+            "with --addr HOST:PORT");
+  EXPECT_THAT(SelfOf(kThree, Id("0")), HasSubstr("0 is not a server"));
   EXPECT_THAT(SelfOf("n1@a:1,n2@b:1", Id("n3")),
               HasSubstr("its servers are n1, n2"));
   EXPECT_THAT(SelfOf(kThree, {}), HasSubstr("add --id"));
@@ -80,8 +81,8 @@ TEST(Peers, AServerThatItsOwnListLeavesOutSaysWhereItIs) {
   for (const char* far :
        {"n2@db2:1,n3@db3:1", "n2@127.0.0.1:1,n3@localhost:2"}) {
     EXPECT_THAT(SelfOf(far, Id("n1", ":50051")),
-                HasSubstr("--addr: :50051 does not say by which name others "
-                          "reach this server: give HOST:50051, or "))
+                HasSubstr("--addr: :50051 has no host name that other servers "
+                          "can use to reach this server: use HOST:50051, or "))
         << far;
   }
 }
@@ -89,25 +90,26 @@ TEST(Peers, AServerThatItsOwnListLeavesOutSaysWhereItIs) {
 TEST(Peers, TwoThingsThatNameTwoServersAreAnError) {
   EXPECT_EQ(SelfOf(kThree, Id("2", ":10002")), "localhost:10002");
   EXPECT_EQ(SelfOf(kThree, Id("2", ":10001")),
-            "--addr: this server has port 10001 here, and is localhost:10002 "
-            "by --id 2 in --peers; --bind is for listening elsewhere");
+            "--addr: this server has port 10001 here, but is localhost:10002 "
+            "according to --id 2 in --peers; use --bind to listen on a "
+            "different address");
   SelfSaid said = Id("2");
   said.name = {"localhost:10003", "c.yaml:4:3"};
   EXPECT_EQ(SelfOf(kThree, said),
-            "c.yaml:4:3: this server is localhost:10003 here, and "
-            "localhost:10002 by --id 2 in --peers");
+            "c.yaml:4:3: this server is localhost:10003 here, but "
+            "localhost:10002 according to --id 2 in --peers");
 }
 
 TEST(Peers, WhatIsNoListIsRefused) {
   for (const auto& [text, what] :
-       {std::pair{"", "no server is named"},
-        {" , ", "no server is named"},
+       {std::pair{"", "the list of servers is empty"},
+        {" , ", "the list of servers is empty"},
         {"a:1,b", "expected host:port"},
         {"a:1,@b:1", "an id is missing"},
-        {"a:1,A:1", "a:1 stands there twice"},
+        {"a:1,A:1", "a:1 is listed twice"},
         {"n1@a:1,n1@b:1", "two servers have the id n1"},
-        {"n1@a:1,b:1", "either all servers have an id"},
-        {"a:1,n2@b:1", "either all servers have an id"}}) {
+        {"n1@a:1,b:1", "to all servers or to none"},
+        {"a:1,n2@b:1", "to all servers or to none"}}) {
     const auto peers = ParsePeers({text, "--peers"});
     EXPECT_THAT(std::string(peers.status().message()),
                 HasSubstr(absl::StrCat("--peers: ", what)))
@@ -139,9 +141,9 @@ TEST(Peers, PortsOfOneHostAreDifferent) {
 
 TEST(Peers, AClusterHasThreeServersAtLeast) {
   EXPECT_EQ(ClusterOf("a:1", "b:1"),
-            "--peers: 2 servers with this one; a cluster has 3 to 1024");
+            "--peers: 2 servers including this one; a cluster needs 3 to 1024");
   EXPECT_EQ(ClusterOf("a:1,b:1", "b:1"),
-            "--peers: 2 servers; a cluster has 3 to 1024");
+            "--peers: 2 servers; a cluster needs 3 to 1024");
 }
 
 TEST(Peers, AddrSaysWhereToListen) {

@@ -68,9 +68,9 @@ TEST_F(FirstStartTest, ItWaitsForEachThatMayHaveTheData) {
     EXPECT_EQ(KindOf(others), Kind::kWait) << others;
   }
   EXPECT_EQ(Decide("nnn-")->reason,
-            "waiting for h:5, which does not answer and may hold data of this "
-            "cluster. Start it; --new-cluster begins without it, if it is gone "
-            "for good");
+            "waiting for h:5, which is not responding and may hold data of "
+            "this cluster. Start it, or use --new-cluster to start without it "
+            "if it is permanently lost");
 }
 
 // Its disk was replaced, whoever else is there.
@@ -107,8 +107,9 @@ TEST_F(FirstStartTest, ASpareThatMayHaveBeenMetJoinsAsANewServer) {
   EXPECT_EQ(KindOf("nnnnn"), Kind::kBegin);
   // Who is only slow at a first start has a moment.
   EXPECT_EQ(KindOf("rrrr-"), Kind::kWait);
-  EXPECT_EQ(Decide("rrrr-")->reason,
-            "waiting a moment for h:6, to hear whether this server was lost");
+  EXPECT_EQ(
+      Decide("rrrr-")->reason,
+      "waiting briefly for h:6 to check whether this server has lost its data");
   EXPECT_EQ(KindOf("rrrr-", MayLack::kSpares), Kind::kJoin);
   EXPECT_EQ(KindOf("r----", MayLack::kSpares), Kind::kJoin);
   EXPECT_EQ(KindOf("rrrr-", MayLack::kAnybody), Kind::kJoin);
@@ -124,7 +125,7 @@ TEST_F(FirstStartTest, AnOperatorMaySayThatTheMissingAreGone) {
 TEST_F(FirstStartTest, AStrangerIsToldTheNamesOfTheCluster) {
   cluster_ = Map("localhost:1\nlocalhost:2\nlocalhost:3\n");
   EXPECT_THAT(std::string(Decide("rrrr").status().message()),
-              AllOf(HasSubstr("h:1 is not a server of the cluster"),
+              AllOf(HasSubstr("h:1 is not a member of the cluster"),
                     HasSubstr("--join"),
                     HasSubstr("localhost:1, localhost:2 and localhost:3")));
   EXPECT_FALSE(Decide("rrrr", MayLack::kAnybody).ok());
@@ -154,7 +155,7 @@ TEST_F(FirstStartTest, FilesThatContradictEachOtherAreNamedWithWhatTheySay) {
     return start->reason;
   };
   EXPECT_THAT(reason(kFive, "h:1\nh:2\nh:3\nh:4\nx:5\n"),
-              AllOf(HasSubstr("the cluster file of h:2 is another one"),
+              AllOf(HasSubstr("the cluster file of h:2 is different"),
                     HasSubstr("only there: x:5; only here: h:5"),
                     Not(HasSubstr("waiting for"))));
   EXPECT_THAT(reason(kFive, absl::StrCat("groups_per_five=3\n", kFive)),
@@ -162,9 +163,9 @@ TEST_F(FirstStartTest, FilesThatContradictEachOtherAreNamedWithWhatTheySay) {
   const std::string more = "h:6\nh:7\nh:8\nh:9\nh:10\n";
   EXPECT_THAT(
       reason(kFive + more, more + kFive),
-      HasSubstr("the order of its lines gives group 0 the servers h:10, "
-                "h:6, h:7, h:8 and h:9, and here h:1, h:2, h:3, h:4 "
-                "and h:5"));
+      HasSubstr(
+          "the order of its lines gives group 0 the servers h:10, h:6, h:7, "
+          "h:8 and h:9, but here the group has h:1, h:2, h:3, h:4 and h:5"));
 }
 
 }  // namespace

@@ -174,10 +174,9 @@ TEST_F(JoiningTest, ItBeginsNothingWhileOneWithDataMayBeMissing) {
   EXPECT_NE(made->self.id, FileId("h:1"));
   EXPECT_EQ(presences_, 0) << "its port is needed";
   ASSERT_FALSE(explanations_.empty());
-  EXPECT_THAT(
-      explanations_[0],
-      HasSubstr("waiting for h:2, h:3, h:4 and h:5, which do not answer "
-                "and may hold data"));
+  EXPECT_THAT(explanations_[0],
+              HasSubstr("waiting for h:2, h:3, h:4 and h:5, which are not "
+                        "responding and may hold data"));
 }
 
 TEST_F(JoiningTest, AnOperatorMaySayThatTheMissingAreGone) {
@@ -407,8 +406,10 @@ TEST_F(JoiningTest, WhoLostItsDiskWaitsForALeaderAndSaysForWhom) {
   EXPECT_TRUE(status.ok()) << status;
   EXPECT_GE(joins_.size(), 3u);
   ASSERT_FALSE(explanations_.empty());
-  EXPECT_THAT(explanations_[0],
-              HasSubstr("3 of h:1, h:2, h:3, h:4, h:5 must run with the data"));
+  EXPECT_THAT(
+      explanations_[0],
+      HasSubstr(
+          "3 of h:1, h:2, h:3, h:4, h:5 must be running with their data"));
   EXPECT_EQ(presences_, 0) << "its port is needed";
 }
 

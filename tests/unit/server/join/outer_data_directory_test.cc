@@ -175,7 +175,7 @@ TEST(DataDirectory, SaysWhenAnotherVersionWroteIt) {
   ASSERT_TRUE(ParseIdentity(text, "p").ok());
   EXPECT_EQ(ParsePeers(text, "p").status().code(), absl::StatusCode::kDataLoss);
   EXPECT_THAT(Message(ParsePeers(text, "p").status()),
-              HasSubstr("another kind of file"));
+              HasSubstr("the wrong header"));
   const size_t title = text.find("format 1");
   ASSERT_NE(title, std::string::npos);
   text = text.replace(title, 8, "format 2").substr(0, text.find("checksum"));

@@ -206,13 +206,13 @@ TEST_F(RpcRawPeerTest, RefusalsNameBothValues) {
   PeerIdentity identity = Us();
   identity.cluster_id = 12;
   std::string why = RefusalOf(identity);
-  EXPECT_THAT(why, HasSubstr("of cluster 000000000000000c"));
-  EXPECT_THAT(why, HasSubstr("of cluster 0000000000001cde"));
+  EXPECT_THAT(why, HasSubstr("to cluster 000000000000000c"));
+  EXPECT_THAT(why, HasSubstr("to cluster 0000000000001cde"));
 
   identity = Us();
   identity.to = NodeId(77);
   why = RefusalOf(identity);
-  EXPECT_THAT(why, HasSubstr("means node 000000000000004d"));
+  EXPECT_THAT(why, HasSubstr("tried to reach node 000000000000004d"));
   EXPECT_THAT(why, HasSubstr("this is node 0000000000000002"));
 
   identity = Us();

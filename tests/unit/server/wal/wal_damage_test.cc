@@ -186,7 +186,7 @@ TEST_F(WalDamage, ANewestSegmentThatWasCutIsReported) {
     fs_.SetContents(SegmentPath(1), whole.substr(0, size));
     const absl::Status status = Reopen().status();
     EXPECT_EQ(status.code(), absl::StatusCode::kDataLoss) << size;
-    EXPECT_THAT(status.message(), HasSubstr("has been cut")) << size;
+    EXPECT_THAT(status.message(), HasSubstr("the file is truncated")) << size;
   }
   fs_.SetContents(SegmentPath(1), whole);
   EXPECT_TRUE(Reopen().ok());
