@@ -502,7 +502,7 @@ TEST_F(JoiningTest, AClusterForNewerProgramsIsLeftAlone) {
       Fail(kExitDirectory),
       AllOf(HasSubstr("cluster_map"),
             HasSubstr(absl::StrCat("feature level ", newer.feature_level)),
-            HasSubstr(absl::StrCat("knows ", kv::kFeatureLevel))));
+            HasSubstr(absl::StrCat("only up to ", kv::kFeatureLevel))));
   EXPECT_EQ(ReadText(config_.data_dir + "/cluster_map"), before);
 
   // An empty directory stays empty of an identity: others say it.
