@@ -1,4 +1,5 @@
-# Alerts on the metrics of kv739d; prometheus.yml loads them.
+# Prometheus alert rules for kv739d, loaded by prometheus.yml. The runbook
+# annotation of each alert names the section of the manual that says what to do.
 groups:
   - name: kv739
     rules:
@@ -7,21 +8,24 @@ groups:
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} cannot be scraped"
+          summary: "Prometheus cannot scrape {{ $labels.instance }}"
+          runbook: docs/operating/runbooks.md#kv739serverdown
 
       - alert: Kv739ServerUnhealthy
         expr: raft_node_health == 0
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} does not answer, or its disk makes no progress; kv739 status says what it is"
+          summary: "{{ $labels.instance }} is unresponsive or its disk is stalled; run kv739 status for the reason"
+          runbook: docs/operating/runbooks.md#kv739serverunhealthy
 
       - alert: Kv739GroupWithoutLeader
         expr: max by (job, group) (raft_state) < 2
         for: 30s
         labels: {severity: critical}
         annotations:
-          summary: "group {{ $labels.group }} has no leader and serves nothing"
+          summary: "group {{ $labels.group }} has no leader, so its keys are unavailable"
+          runbook: docs/operating/runbooks.md#kv739groupwithoutleader
 
       # A group whose servers are all down has no series left, so the rule above
       # cannot see it. Its slots are missing from the sum of all 4096.
@@ -32,67 +36,78 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "no running server serves {{ $value }} of the 4096 slots; kv739 status names the groups"
+          summary: "{{ $value }} of the 4096 slots have no running server; run kv739 status to see the groups"
+          runbook: docs/operating/runbooks.md#kv739slotsunserved
 
       - alert: Kv739DiskFull
         expr: kv739_writes_refused == 1
         labels: {severity: critical}
         annotations:
-          summary: "the disk of {{ $labels.instance }} is full; it takes only deletes"
+          summary: "the disk of {{ $labels.instance }} is full; the server rejects all writes except deletes"
+          runbook: docs/operating/runbooks.md#kv739diskfull
 
       - alert: Kv739DiskAlmostFull
         expr: kv739_disk_free_bytes < 4 * kv739_disk_reserve_bytes
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $value | humanize1024 }}B are free on the disk of {{ $labels.instance }}"
+          summary: "the disk of {{ $labels.instance }} has only {{ $value | humanize1024 }}B free"
+          runbook: docs/operating/runbooks.md#kv739diskalmostfull
 
-      # Such a replica is rebuilt by itself, from a snapshot.
+      # A faulty replica is normally rebuilt automatically from a snapshot.
       - alert: Kv739ReplicaFault
         expr: kv739_replica_fault == 1
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "the replica of group {{ $labels.group }} on {{ $labels.instance }} is in doubt and has not been rebuilt"
+          summary: "the replica of group {{ $labels.group }} on {{ $labels.instance }} is faulty and has not been rebuilt"
+          runbook: docs/operating/runbooks.md#kv739replicafault
 
       - alert: Kv739ClientsRefused
         expr: increase(kv739_clients_refused_total[5m]) > 0
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} has no file descriptors left for clients and refuses them; raise ulimit -Hn, or LimitNOFILE= of its service"
+          summary: "{{ $labels.instance }} is short of file descriptors and rejects new clients; raise LimitNOFILE= or ulimit -Hn"
+          runbook: docs/operating/runbooks.md#kv739clientsrefused
 
       - alert: Kv739CertificateEnds
         expr: kv739_certificate_expires_timestamp_seconds - time() < 14 * 86400
         labels: {severity: warning}
         annotations:
-          summary: "the certificate of {{ $labels.instance }} ends in {{ $value | humanizeDuration }}; others refuse it then"
+          summary: "the certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}; renew it"
+          runbook: docs/operating/runbooks.md#kv739certificateends
 
       - alert: Kv739TokenExpires
         expr: min by (job) (kv739_token_expires_timestamp_seconds) - time() < 14 * 86400
         labels: {severity: warning}
         annotations:
           summary: "an access token expires within 14 days or has expired; see kv739 token list"
+          runbook: docs/operating/runbooks.md#kv739tokenexpires
 
       - alert: Kv739LogNotRead
         expr: increase(kv739_log_lines_dropped_total[15m]) > 0
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} drops lines of its log, because nobody reads them in time"
+          summary: "{{ $labels.instance }} drops server log lines because its standard error is read too slowly"
+          runbook: docs/operating/runbooks.md#kv739lognotread
 
       - alert: Kv739AuditMismatch
         expr: increase(kv739_audit_mismatches_total[15m]) > 0
         labels: {severity: warning}
         annotations:
-          summary: "an audit has found replicas of group {{ $labels.group }} that differ"
+          summary: "a consistency check found differing replicas in group {{ $labels.group }}"
+          runbook: docs/operating/runbooks.md#kv739auditmismatch
 
       - alert: Kv739ApplyStandsStill
         expr: raft_committed_index > kv739_applied_index and changes(kv739_applied_index[1m]) == 0
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} applies nothing of what group {{ $labels.group }} has committed"
+          summary: "{{ $labels.instance }} has stopped applying the committed entries of group {{ $labels.group }}"
+          runbook: docs/operating/runbooks.md#kv739applystandsstill
 
-      # What a peer has of the log is its end less the lag: it does not move.
+      # The follower's position is the leader's last index minus the lag. The
+      # alert fires when that position stops changing.
       - alert: Kv739FollowerStandsStill
         expr: >
           raft_replication_lag > 0
@@ -101,4 +116,5 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.peer }} does not follow group {{ $labels.group }}: {{ $value }} entries behind"
+          summary: "follower {{ $labels.peer }} of group {{ $labels.group }} is stalled, {{ $value }} entries behind"
+          runbook: docs/operating/runbooks.md#kv739followerstandsstill

@@ -1,9 +1,9 @@
-# Scrapes the five servers of config/local.conf. Prometheus itself listens on
-# 9090 by default, where the first server serves its metrics: start it with
+# Scrapes the five servers of config/local.conf. The first server uses port
+# 9090, which is also Prometheus's default, so give Prometheus another port:
 #   prometheus --config.file=config/prometheus.yml --web.listen-address=:9099
 global:
   scrape_interval: 5s
-  # A server answers within a second, also when it is not well.
+  # A server responds within a second, even when it is unhealthy.
   scrape_timeout: 4s
 
 rule_files:

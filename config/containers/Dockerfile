@@ -1,6 +1,6 @@
-# kv739d and kv739, from the project's own packages. At the top of the sources:
+# An image with kv739d and kv739. Build it from the repository root:
 #   docker build -f config/containers/Dockerfile -t kv739 .
-# The server is the one of /etc/kv739/cluster.conf that is the container's name.
+# It runs the server in /etc/kv739/cluster.conf that has the container's name.
 FROM debian:12 AS build
 RUN apt-get update && apt-get install --no-install-recommends -y ca-certificates git
 COPY . /kv739
@@ -15,9 +15,9 @@ RUN --mount=from=build,source=/kv739/build/package,target=/packages \
     install -d -o kv739 -g kv739 -m 750 /var/lib/kv739
 USER kv739
 VOLUME /var/lib/kv739
-# Clients and servers, metrics, HTTP.
+# Ports for clients and peers, for metrics, and for HTTP.
 EXPOSE 50051 9090 8080
-# Data is flushed before the server ends.
+# SIGTERM shuts the server down gracefully.
 STOPSIGNAL SIGTERM
 # HTTPS first: with tls.mode require, plain HTTP is rejected and logged. The probe
 # sends no secret, so it need not verify the certificate.

@@ -1,5 +1,5 @@
 # Five servers and a spare, with Prometheus (localhost:9099) and Grafana
-# (localhost:3000, dashboard kv739). At the top of the sources:
+# (localhost:3000, dashboard kv739). Run from the repository root:
 #   docker compose -f config/containers/compose.yaml up -d --build --wait
 #   docker compose -f config/containers/compose.yaml exec kv1 kv739 status
 name: kv739

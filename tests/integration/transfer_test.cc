@@ -86,8 +86,7 @@ TEST_F(TransferTest, AnExportIsImportedByteForByte) {
   for (const std::string& file : files) ExpectImported(file, data);
 }
 
-// The steps of docs/operating/operations.md, "The disks of a majority are
-// lost".
+// The steps of docs/operating/runbooks.md, "Lost majority".
 TEST_F(TransferTest, ASurvivorWithTlsRefillsANewCluster) {
   const Certificates certificates;
   certificates.Make({"server", "localhost", "127.0.0.1"});

@@ -1,8 +1,9 @@
 #!/usr/bin/env bash
 # Pages name what is there: tests (Suite.Name; with `program: Suite.Name`, of
 # that program; or `Suite.*`), tests of ctest that are `fault_...`, files of the
-# tree, functions Class::Name, and pages and headings that they link to. An
-# argument is the tree to look at, instead of the one that this is in.
+# tree, functions Class::Name, and pages and headings that they link to. Every
+# alert has a runbook. An argument is the tree to look at, instead of the one
+# that this is in.
 set -euo pipefail
 export LC_ALL=C.UTF-8
 cd "${1:-$(dirname "$0")/../..}"
@@ -113,4 +114,17 @@ for page in "${pages[@]}"; do
     fi
   done < <(grep -oE '\]\([^) ]+' "$page" | sed 's/^](//' | grep -vE '^https?:' || true)
 done
+
+# Each alert has a heading in the runbooks, and an annotation that points to it.
+runbooks=docs/operating/runbooks.md
+if [ -e config/alerts.yml ]; then
+  sections=$([ ! -e $runbooks ] || anchors $runbooks)
+  while read -r alert annotation; do
+    grep -qxF "${alert,,}" <<<"$sections" || complain "$runbooks has no heading for the alert $alert"
+    [ "$annotation" = "$runbooks#${alert,,}" ] ||
+      complain "the alert $alert needs the annotation runbook: $runbooks#${alert,,}"
+  done < <(awk '$1 == "-" && $2 == "alert:" { alert = $3; runbook[alert] = "" }
+                $1 == "runbook:" { runbook[alert] = $2 }
+                END { for (alert in runbook) print alert, runbook[alert] }' config/alerts.yml | sort)
+fi
 exit $failed

@@ -8,11 +8,12 @@ tree=$(mktemp -d)
 trap 'rm -rf "$tree"' EXIT
 for part in "$root"/*; do
   case $(basename "$part") in
-    docs | README.md | build | .local) ;;
+    config | docs | README.md | build | .local) ;;
     *) ln -s "$part" "$tree" ;;
   esac
 done
-mkdir "$tree/docs"
+mkdir -p "$tree/docs/operating" "$tree/config"
+touch "$tree/config/README.md"
 echo "# kv739" >"$tree/README.md"
 
 failed=0
@@ -52,4 +53,20 @@ try 1 '```
 # A comment
 ```
 [there](#a-comment)'
+
+try_alerts() {  # expected exit code, the rules, the runbooks
+  echo "$2" >"$tree/config/alerts.yml"
+  echo "$3" >"$tree/docs/operating/runbooks.md"
+  try "$1" "The alerts $2 with the runbooks $3"
+}
+down='- alert: Down
+  runbook: docs/operating/runbooks.md#down'
+try_alerts 0 "$down" '## Down'
+try_alerts 1 "$down" '## Downgrade'
+try_alerts 1 "$down
+- alert: Full" '## Down
+## Full'
+try_alerts 1 '- alert: Full
+  runbook: docs/operating/runbooks.md#down' '## Down
+## Full'
 exit $failed

@@ -47,25 +47,29 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, job: kv739, instance: A}
             exp_annotations:
-              summary: the disk of A is full; it takes only deletes
+              summary: the disk of A is full; the server rejects all writes except deletes
+              runbook: docs/operating/runbooks.md#kv739diskfull
       - eval_time: 10m15s
         alertname: Kv739DiskAlmostFull
         exp_alerts:
           - exp_labels: {severity: warning, job: kv739, instance: A}
             exp_annotations:
-              summary: 512MiB are free on the disk of A
+              summary: the disk of A has only 512MiB free
+              runbook: docs/operating/runbooks.md#kv739diskalmostfull
       - eval_time: 15m
         alertname: Kv739ServerUnhealthy
         exp_alerts:
           - exp_labels: {severity: warning, job: kv739, instance: A}
             exp_annotations:
-              summary: A does not answer, or its disk makes no progress; kv739 status says what it is
+              summary: A is unresponsive or its disk is stalled; run kv739 status for the reason
+              runbook: docs/operating/runbooks.md#kv739serverunhealthy
       - eval_time: 18m
         alertname: Kv739ReplicaFault
         exp_alerts:
           - exp_labels: {severity: warning, job: kv739, instance: B, group: "0"}
             exp_annotations:
-              summary: the replica of group 0 on B is in doubt and has not been rebuilt
+              summary: the replica of group 0 on B is faulty and has not been rebuilt
+              runbook: docs/operating/runbooks.md#kv739replicafault
       - eval_time: 4m
         alertname: Kv739ApplyStandsStill
       - eval_time: 10m
@@ -73,13 +77,15 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, job: kv739, instance: B, group: "0"}
             exp_annotations:
-              summary: B applies nothing of what group 0 has committed
+              summary: B has stopped applying the committed entries of group 0
+              runbook: docs/operating/runbooks.md#kv739applystandsstill
       - eval_time: 10m
         alertname: Kv739FollowerStandsStill
         exp_alerts:
           - exp_labels: {severity: warning, job: kv739, instance: A, group: "0", peer: C}
             exp_annotations:
-              summary: "C does not follow group 0: 4000 entries behind"
+              summary: follower C of group 0 is stalled, 4000 entries behind
+              runbook: docs/operating/runbooks.md#kv739followerstandsstill
       - eval_time: 15m
         alertname: Kv739GroupWithoutLeader
       - eval_time: 15m
@@ -111,13 +117,15 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, job: kv739}
             exp_annotations:
-              summary: no running server serves 1024 of the 4096 slots; kv739 status names the groups
+              summary: 1024 of the 4096 slots have no running server; run kv739 status to see the groups
+              runbook: docs/operating/runbooks.md#kv739slotsunserved
       - eval_time: 12m
         alertname: Kv739SlotsUnserved
         exp_alerts:
           - exp_labels: {severity: critical, job: kv739}
             exp_annotations:
-              summary: no running server serves 4096 of the 4096 slots; kv739 status names the groups
+              summary: 4096 of the 4096 slots have no running server; run kv739 status to see the groups
+              runbook: docs/operating/runbooks.md#kv739slotsunserved
 
   # Nobody leads group 1, and nobody answers at C. A refuses clients from the
   # third minute on and has lost lines of its log long ago.
@@ -153,13 +161,15 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: kv739, instance: A}
             exp_annotations:
-              summary: A has no file descriptors left for clients and refuses them; raise ulimit -Hn, or LimitNOFILE= of its service
+              summary: A is short of file descriptors and rejects new clients; raise LimitNOFILE= or ulimit -Hn
+              runbook: docs/operating/runbooks.md#kv739clientsrefused
       - eval_time: 4m
         alertname: Kv739CertificateEnds
         exp_alerts:
           - exp_labels: {severity: warning, job: kv739, instance: A}
             exp_annotations:
-              summary: the certificate of A ends in 13d 23h 56m 0s; others refuse it then
+              summary: the certificate of A expires in 13d 23h 56m 0s; renew it
+              runbook: docs/operating/runbooks.md#kv739certificateends
       - eval_time: 2m
         alertname: Kv739TokenExpires
       - eval_time: 4m
@@ -168,27 +178,32 @@ tests:
           - exp_labels: {severity: warning, job: kv739}
             exp_annotations:
               summary: an access token expires within 14 days or has expired; see kv739 token list
+              runbook: docs/operating/runbooks.md#kv739tokenexpires
       - eval_time: 4m
         alertname: Kv739LogNotRead
         exp_alerts:
           - exp_labels: {severity: warning, job: kv739, instance: B}
             exp_annotations:
-              summary: B drops lines of its log, because nobody reads them in time
+              summary: B drops server log lines because its standard error is read too slowly
+              runbook: docs/operating/runbooks.md#kv739lognotread
       - eval_time: 4m
         alertname: Kv739GroupWithoutLeader
         exp_alerts:
           - exp_labels: {severity: critical, job: kv739, group: "1"}
             exp_annotations:
-              summary: group 1 has no leader and serves nothing
+              summary: group 1 has no leader, so its keys are unavailable
+              runbook: docs/operating/runbooks.md#kv739groupwithoutleader
       - eval_time: 4m
         alertname: Kv739ServerDown
         exp_alerts:
           - exp_labels: {severity: warning, job: kv739, instance: C}
             exp_annotations:
-              summary: C cannot be scraped
+              summary: Prometheus cannot scrape C
+              runbook: docs/operating/runbooks.md#kv739serverdown
       - eval_time: 4m
         alertname: Kv739AuditMismatch
         exp_alerts:
           - exp_labels: {severity: warning, job: kv739, instance: A, group: "1"}
             exp_annotations:
-              summary: an audit has found replicas of group 1 that differ
+              summary: a consistency check found differing replicas in group 1
+              runbook: docs/operating/runbooks.md#kv739auditmismatch
