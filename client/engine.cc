@@ -34,9 +34,10 @@ int Engine::Submit(OperationPtr operation, Instant now) {
     return KV739_E_CLOSED;
   }
   if (pending_ >= options_.max_pending) {
-    operation->outcome.message =
-        absl::StrCat(pending_, " operations wait already, the limit is ",
-                     options_.max_pending);
+    operation->outcome.message = absl::StrCat(
+        pending_,
+        " operations are already pending, the limit (max_pending) is ",
+        options_.max_pending);
     return KV739_E_OVERLOADED;
   }
   ++pending_;
@@ -92,7 +93,7 @@ bool Engine::Settle(const OperationPtr& operation) {
     operation->group = before;
     if (router_.map().FindGroup(before) != nullptr) return true;
     FinishFailed(operation, KV739_E_UNKNOWN,
-                 "the group that was asked for the write is gone, and the "
+                 "the group that received the write no longer exists, and the "
                  "write may have taken effect");
     return false;
   }
@@ -201,9 +202,10 @@ void Engine::OnTimer(const OperationPtr& operation) {
   const uint64_t tag = operation->attempts.back();
   const Attempt& attempt = attempts_.at(tag);
   const NodeIndex node = attempt.node;
-  Note(operation.get(), node,
-       absl::StrCat(router_.AddressOf(node),
-                    attempt.sent ? " does not answer" : " cannot be reached"));
+  Note(
+      operation.get(), node,
+      absl::StrCat(router_.AddressOf(node),
+                   attempt.sent ? " is not responding" : " cannot be reached"));
   if (!attempt.sent) DropAttempt(tag, true);
   router_.Failed(operation->group, node);
   Shun(node);
@@ -246,7 +248,7 @@ bool Engine::FinishIfAbandoned(const OperationPtr& operation) {
   if (!operation->IsAbandoned()) return false;
   FinishFailed(operation,
                InDoubt(*operation) ? KV739_E_UNKNOWN : KV739_E_TIMEOUT,
-               "the caller has gone");
+               "the original caller is no longer waiting");
   return true;
 }
 
@@ -267,13 +269,13 @@ std::string Engine::Problems(const Operation& operation) const {
     const Attempt& attempt = attempts_.at(operation.attempts.back());
     last = absl::StrCat(
         router_.AddressOf(attempt.node),
-        attempt.sent ? " has not answered yet" : " could not be reached yet");
+        attempt.sent ? " has not responded yet" : " could not be reached yet");
   } else if (before > 0) {
     --before;  // the one that `last` is about
   }
-  std::string text = absl::StrCat("; last: ", last);
+  std::string text = absl::StrCat("; last attempt: ", last);
   for (size_t i = 0; i < before; ++i) {
-    absl::StrAppend(&text, i == 0 ? "; in vain before: " : ", ",
+    absl::StrAppend(&text, i == 0 ? "; also tried: " : ", ",
                     router_.AddressOf(operation.troubled[i]));
   }
   if (!operation.troubled.empty()) {
@@ -307,7 +309,7 @@ void Engine::FinishAtDeadline(const OperationPtr& operation) {
   const std::string why = Problems(*tried);
   if (InDoubt(*operation)) {
     FinishFailed(operation, KV739_E_UNKNOWN,
-                 absl::StrCat("deadline passed and the outcome of the write "
+                 absl::StrCat("deadline exceeded and the outcome of the write "
                               "is unknown: it may take effect",
                               why));
     return;
@@ -324,16 +326,15 @@ void Engine::FinishAtDeadline(const OperationPtr& operation) {
   if (now_ < operation->deadline) {
     FinishFailed(
         operation, KV739_E_UNAVAILABLE,
-        absl::StrCat("no server could be connected within ",
+        absl::StrCat("cannot connect to any server within ",
                      options_.connect_timeout / kMillisecond, " ms", why));
     return;
   }
   const bool reached = tried->answered || tried->doubt > 0;
   FinishFailed(
       operation, reached ? KV739_E_TIMEOUT : KV739_E_UNAVAILABLE,
-      absl::StrCat(reached ? "deadline passed, nothing took effect"
-                           : "none of the servers that were tried could be "
-                             "reached before the deadline",
+      absl::StrCat(reached ? "deadline exceeded, nothing took effect"
+                           : "no server could be reached before the deadline",
                    why));
 }
 
@@ -463,11 +464,10 @@ void Engine::OnBroken(NodeIndex node, absl::string_view why, Instant now) {
   if (lost.connected) ++stats_.disconnects;
   // Once, however often it is tried in vain.
   if (!std::exchange(lost.lost, true)) {
-    Log(KV739_LOG_WARNING,
-        absl::StrCat(router_.AddressOf(node),
-                     lost.connected ? ": the connection is lost: "
-                                    : ": cannot be connected: ",
-                     why));
+    Log(KV739_LOG_WARNING, absl::StrCat(router_.AddressOf(node),
+                                        lost.connected ? ": connection lost: "
+                                                       : ": cannot connect: ",
+                                        why));
   }
   lost.connected = false;
   lost.rejection.clear();

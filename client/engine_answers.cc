@@ -35,8 +35,8 @@ bool Engine::TakeMap(kv::ClusterMap map, std::optional<NodeIndex> from) {
   }
   if (other) {
     Log(KV739_LOG_WARNING,
-        "the cluster was created again: its earlier data is gone, and writes "
-        "in doubt have an unknown outcome");
+        "the cluster was recreated: its earlier data is gone, and "
+        "unacknowledged writes have an unknown outcome");
     generation_polls_ = 0;
     wanted_epoch_ = 0;
     DropSessions();
@@ -110,7 +110,7 @@ void Engine::OnDone(const OperationPtr& operation, NodeIndex node,
       SessionOpened(request.group, answer.session);
     } else {
       SessionFailed(request.group, KV739_E_INTERNAL,
-                    "the server gave no session");
+                    "the server's response contains no session");
     }
     return;
   }
@@ -141,7 +141,8 @@ void Engine::OnDone(const OperationPtr& operation, NodeIndex node,
   }
   if (request.kind == OpKind::kScan) {
     if (answer.page == nullptr) {
-      FinishFailed(operation, KV739_E_INTERNAL, "the server gave no page");
+      FinishFailed(operation, KV739_E_INTERNAL,
+                   "the server's response contains no scan page");
       return;
     }
     outcome.code = 0;
@@ -162,7 +163,8 @@ void Engine::OnRefused(const OperationPtr& operation, NodeIndex node,
         ++stats_.redirects;
         Log(KV739_LOG_DEBUG,
             absl::StrCat("group ", operation->group.value(), " is led by ",
-                         answer.leader, ", says ", router_.AddressOf(node)));
+                         answer.leader, ", according to ",
+                         router_.AddressOf(node)));
       }
       Retry(operation, named);
       return;
@@ -209,7 +211,7 @@ void Engine::OnRefused(const OperationPtr& operation, NodeIndex node,
   if (InDoubt(*operation) && !KV739_PLANTED(K4_client_calls_doubt_a_failure)) {
     code = KV739_E_UNKNOWN;
     operation->last_problem +=
-        "; an earlier try of the write may have taken effect";
+        "; an earlier attempt of the write may have taken effect";
   }
   FinishFailed(operation, code, operation->last_problem);
 }
@@ -226,10 +228,11 @@ void Engine::OnIdentityRefused(const OperationPtr& operation,
   // The key may be of another group than it is here.
   DoubtMap();
   if (operation->doubt > 0 && !KV739_PLANTED(K1_blind_retry)) {
-    FinishFailed(operation, KV739_E_UNKNOWN,
-                 absl::StrCat(operation->last_problem,
-                              "; an earlier try of the write may have taken "
-                              "effect"));
+    FinishFailed(
+        operation, KV739_E_UNKNOWN,
+        absl::StrCat(
+            operation->last_problem,
+            "; an earlier attempt of the write may have taken effect"));
     return;
   }
   // A server that refuses every session is asked again at intervals.
@@ -342,9 +345,12 @@ void Engine::OnMap(std::unique_ptr<kv::ClusterMap> map, Instant now,
   if (generation_polls_ > 0 && --generation_polls_ > 0) map_wanted_ = true;
   stray_pause_ = newer ? kFirstBackoff : std::min(2 * stray_pause_, kMapPause);
   if (newer) {
-    Log(KV739_LOG_INFO, absl::StrCat("cluster map ", router_.epoch(), ": ",
-                                     router_.map().nodes.size(), " servers, ",
-                                     router_.map().groups.size(), " groups"));
+    const size_t servers = router_.map().nodes.size();
+    const size_t groups = router_.map().groups.size();
+    Log(KV739_LOG_INFO,
+        absl::StrCat("cluster map ", router_.epoch(), ": ", servers,
+                     servers == 1 ? " server, " : " servers, ", groups,
+                     groups == 1 ? " group" : " groups"));
     FollowMap();
   }
   std::erase_if(strays_, [](const OperationPtr& operation) {

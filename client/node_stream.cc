@@ -16,7 +16,8 @@ namespace {
 // the address once more, and the reason at the end. "CANCELLED" is our own
 // doing, after the stream broke.
 std::string WhyEnded(const std::string& message) {
-  if (message.empty() || message == "CANCELLED") return "the connection ended";
+  if (message.empty() || message == "CANCELLED")
+    return "the connection was closed";
   if (!message.starts_with("failed to connect to all addresses")) {
     return message;
   }

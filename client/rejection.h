@@ -49,7 +49,7 @@ inline std::string ExplainRejection(Rejected what, absl::string_view reason) {
   switch (what) {
     case Rejected::kPlaintext:
       return absl::StrCat(
-          reason, "; name the file of the cluster's CA with --ca (KV739_CA)");
+          reason, "; pass the cluster's CA certificate with --ca (KV739_CA)");
     case Rejected::kTls:
       return absl::StrCat("the server does not accept TLS (", reason,
                           "); omit --ca (KV739_CA), or set KV739_TLS=prefer");

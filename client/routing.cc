@@ -139,7 +139,7 @@ bool Router::ClustersDiffer() const {
 
 std::string Router::Explain(NodeIndex node) const {
   if (!learned_ && ClustersDiffer()) {
-    return "the servers of the cluster file are of different clusters";
+    return "the servers in the cluster file belong to different clusters";
   }
   const auto address = kv::Address::Parse(AddressOf(node));
   if (renamed_.empty() || !address.ok() ||
@@ -147,7 +147,7 @@ std::string Router::Explain(NodeIndex node) const {
     return "";
   }
   return absl::StrCat(
-      "the servers call themselves otherwise than the cluster file does: ",
+      "the servers' own addresses differ from those in the cluster file: ",
       renamed_);
 }
 

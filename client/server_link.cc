@@ -39,7 +39,7 @@ constexpr int kMaxUntakenMs = 10'000;
 constexpr char kEarlierCluster[] =
     "it belongs to an earlier cluster at the same addresses, which this client "
     "has left; open a new client to use that cluster";
-constexpr char kEnded[] = "the connection ended";
+constexpr char kEnded[] = "the connection was closed";
 
 void Set(int fd, int level, int option, int value) {
   (void)setsockopt(fd, level, option, &value, sizeof value);
@@ -307,7 +307,7 @@ void ServerLink::Tick(Instant now) {
     if (next) {
       TryNext(late);
     } else {
-      Break(late, late->why.empty() ? absl::StrCat("no answer within ",
+      Break(late, late->why.empty() ? absl::StrCat("no response within ",
                                                    kConnectTimeoutMs, " ms")
                                     : late->why);
     }
@@ -608,7 +608,7 @@ absl::Status ServerLink::OnFrame(Connection* connection, const Frame& frame,
       v1::ServerHello hello;
       if (!hello.ParseFromArray(frame.payload.data(), size) ||
           hello.address().empty()) {
-        return absl::DataLossError("a greeting that is none");
+        return absl::DataLossError("malformed server greeting");
       }
       connection->server_name = std::move(*hello.mutable_address());
       connection->parser.set_max_payload(kMaxFramePayload);
@@ -619,7 +619,7 @@ absl::Status ServerLink::OnFrame(Connection* connection, const Frame& frame,
     }
     case FrameType::kResults:
       if (!DecodeAnswers(frame.payload, &arrived->answers)) {
-        return absl::DataLossError("results that are none");
+        return absl::DataLossError("malformed results frame");
       }
       arrived->has_results = true;
       arrived->map_epoch = frame.map_epoch;
@@ -635,7 +635,7 @@ absl::Status ServerLink::OnFrame(Connection* connection, const Frame& frame,
     case FrameType::kRefusal:
       return absl::FailedPreconditionError(frame.payload);
     default:
-      return absl::DataLossError("a frame that is not for clients");
+      return absl::DataLossError("unexpected frame type");
   }
 }
 

@@ -158,7 +158,7 @@ std::vector<Answer> TakeAnswers(v1::ResultBatch* message) {
         break;
       case v1::OperationResult::KIND_NOT_SET:
         answer.code = AnswerCode::kUnknown;
-        answer.message = "an answer without a result";
+        answer.message = "the response contains no result";
         break;
     }
   }

@@ -83,8 +83,7 @@ int Client::Die(const std::string& server, bool clean, int timeout_ms,
   if (!connected.value_or(false)) {
     if (connected.has_value() && rejected()) return KV739_E_DENIED;
     *message = absl::StrCat("server ", name,
-                            " cannot be reached; it may have been stopped "
-                            "already");
+                            " cannot be reached; it may already be stopped");
     return KV739_E_UNAVAILABLE;
   }
   grpc::ClientContext context;
@@ -119,9 +118,9 @@ int Client::Die(const std::string& server, bool clean, int timeout_ms,
   }
   if (gone) return KV739_OK;
   *message = status.ok()
-                 ? absl::StrCat("server ", name,
-                                " has begun to stop and was not gone before "
-                                "the deadline")
+                 ? absl::StrCat(
+                       "server ", name,
+                       " is shutting down but did not exit before the deadline")
                  : absl::StrCat("server ", name, ": ", status.error_message());
   return status.ok() ? KV739_E_TIMEOUT : KV739_E_UNAVAILABLE;
 }

@@ -46,7 +46,7 @@ int RequestRemoval(Servers* servers, const kv::ClusterMap& file_map,
   const std::vector<std::string> all =
       DirectoryServers(servers->map(), file_map);
   std::string named;
-  std::string last = "no server answers";
+  std::string last = "no server responds";
   int hops = 0;
   size_t denied = 0;  // one after the other
   for (size_t turn = 0;;) {
@@ -77,7 +77,7 @@ int RequestRemoval(Servers* servers, const kv::ClusterMap& file_map,
       last = absl::StrCat(at, ": ", status.error_message());
     } else if (!response.leader().empty() && response.leader() != at) {
       named = response.leader();
-      last = absl::StrCat(at, " names ", named, " as the leader of group 0");
+      last = absl::StrCat(at, " reports ", named, " as the leader of group 0");
       if (++hops <= kMaxHops) continue;
     } else {
       last = "group 0 has no leader";
@@ -85,7 +85,7 @@ int RequestRemoval(Servers* servers, const kv::ClusterMap& file_map,
     hops = 0;
     if (!servers->Pause()) {
       return servers->GiveUp(
-          absl::StrCat("nobody has taken the request to remove ", name, "; ",
+          absl::StrCat("no server accepted the request to remove ", name, "; ",
                        last),
           message);
     }
@@ -104,7 +104,7 @@ std::string GroupsOf(const kv::ClusterMap& map, raft::NodeId node) {
   std::string text = absl::StrCat(count == 1 ? "group " : "groups ",
                                   absl::StrJoin(groups, ", "));
   if (count > groups.size()) {
-    absl::StrAppend(&text, " and ", count - groups.size(), " others");
+    absl::StrAppend(&text, " and ", count - groups.size(), " more");
   }
   return text;
 }
@@ -156,8 +156,9 @@ int Client::Leave(const std::string& server, bool clean, int timeout_ms,
     if (now == nullptr || now->state == kv::NodeState::kLeft) break;
     if (!servers.Pause()) {
       return servers.GiveUp(
-          absl::StrCat("server ", name, " is leaving and still in ",
-                       GroupsOf(servers.map(), node.id), "; it goes on"),
+          absl::StrCat("server ", name, " is leaving but is still in ",
+                       GroupsOf(servers.map(), node.id),
+                       "; the removal continues"),
           message);
     }
     servers.Refresh();
@@ -166,7 +167,7 @@ int Client::Leave(const std::string& server, bool clean, int timeout_ms,
     if (!servers.Pause()) {
       return servers.GiveUp(
           absl::StrCat("server ", name,
-                       " has left and its process has not ended"),
+                       " has left the cluster, but its process has not exited"),
           message);
     }
   }

@@ -151,7 +151,8 @@ int Servers::GiveUp(const std::string& waiting, std::string* message) const {
     *message = absl::StrCat("the client was closed: ", waiting);
     return KV739_E_CLOSED;
   }
-  *message = absl::StrCat("not done within ", timeout_ms_, " ms: ", waiting);
+  *message =
+      absl::StrCat("not completed within ", timeout_ms_, " ms: ", waiting);
   return KV739_E_UNKNOWN;
 }
 
@@ -166,7 +167,8 @@ int UnknownServer(const std::string& server, const kv::ClusterMap& map,
     }
     known.push_back(node.address.ToString());
   }
-  *message = absl::StrCat("no server \"", server, "\" in the cluster; it has ",
+  *message = absl::StrCat("no server \"", server,
+                          "\" in the cluster; its servers are ",
                           absl::StrJoin(known, ", "));
   return KV739_E_INVALID;
 }

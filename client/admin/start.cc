@@ -187,7 +187,7 @@ std::optional<std::string> Start::Ended() {
         kv::AskSupervisorAt(starter_.socket, {Verb::kStatus, address_, false});
     // A supervisor ends with the last of its servers.
     if (absl::IsFailedPrecondition(process.status())) {
-      return "ended, and its supervisor with it";
+      return "exited together with its supervisor";
     }
     if (!process.ok() || process->state != kv::ServerProcess::State::kEnded) {
       return std::nullopt;
@@ -209,7 +209,7 @@ std::optional<std::string> Start::Ended() {
 bool Start::Look(std::string* waiting) {
   auto statuses = servers_->Statuses({name_});
   if (statuses.empty()) {
-    *waiting = "does not answer yet";
+    *waiting = "is not responding yet";
     return false;
   }
   const v1::GetStatusResponse self = statuses.begin()->second;
@@ -250,7 +250,7 @@ bool Start::Look(std::string* waiting) {
         return !group.Concerns(id) || goals_.contains(group.id);
       });
   if (all_led && !self.healthy()) {
-    *waiting = "says that it is not healthy";
+    *waiting = "reports that it is unhealthy";
     return false;
   }
   return true;
@@ -280,7 +280,7 @@ bool Start::CaughtUpIn(
     return true;
   }
   if (leader == nullptr) {
-    *waiting = absl::StrCat("waits for a leader of ", where);
+    *waiting = absl::StrCat("is waiting for a leader of ", where);
     return false;
   }
   const uint64_t goal =
@@ -294,13 +294,13 @@ bool Start::CaughtUpIn(
     return false;
   }
   if (mine->applied() < goal) {
-    *waiting =
-        absl::StrCat("is at ", mine->applied(), " of ", goal, " in ", where);
+    *waiting = absl::StrCat("has applied entry ", mine->applied(), " of ", goal,
+                            " in ", where);
     return false;
   }
   if (!std::binary_search(group.members.begin(), group.members.end(),
                           raft::NodeId(self))) {
-    *waiting = absl::StrCat("does not vote in ", where, " yet");
+    *waiting = absl::StrCat("is not a voter in ", where, " yet");
     return false;
   }
   return true;
@@ -325,18 +325,18 @@ int Client::Start(const std::string& server, bool is_new, int timeout_ms,
     return UnknownServer(server, servers.map(), message);
   }
   if (is_new && !answered) {
-    *message = "no server of the cluster that it is to join can be reached";
+    *message = "cannot join: no server of the cluster can be reached";
     return KV739_E_UNAVAILABLE;
   }
   if (!servers.Statuses({name}).empty()) {
-    *message = absl::StrCat("server ", name, " runs already");
+    *message = absl::StrCat("server ", name, " is already running");
     return KV739_E_REFUSED;
   }
   if (!is_new && node != nullptr && node->state == kv::NodeState::kLeft) {
     *message =
         absl::StrCat("server ", name,
-                     " has left the cluster: its data is of no use; start "
-                     "it as a new one on an empty data directory");
+                     " has left the cluster and its data is obsolete; start it "
+                     "as a new server with an empty data directory");
     return KV739_E_REFUSED;
   }
   client::Start start(&servers, file_map_, *address, is_new);
@@ -347,7 +347,7 @@ int Client::Start(const std::string& server, bool is_new, int timeout_ms,
       return code;
     }
   }
-  std::string waiting = "does not answer yet";
+  std::string waiting = "is not responding yet";
   while (!start.CaughtUp(&waiting)) {
     if (!start.hopeless().empty()) {
       *message = absl::StrCat("server ", name, " ", start.hopeless());
@@ -355,12 +355,12 @@ int Client::Start(const std::string& server, bool is_new, int timeout_ms,
     }
     if (const auto how = start.Ended()) {
       *message =
-          absl::StrCat("server ", name, " ", *how, "; its log says more");
+          absl::StrCat("server ", name, " ", *how, "; see its server log");
       return KV739_E_REFUSED;
     }
     if (!servers.Pause()) {
       return servers.GiveUp(
-          absl::StrCat("server ", name, " was started and ", waiting), message);
+          absl::StrCat("server ", name, " was started but ", waiting), message);
     }
   }
   return KV739_OK;

@@ -278,7 +278,7 @@ int kv739_client_batch_async(kv739_client* client,
     if (const int code = Enter(client, timeout_ms, false, &own)) return code;
     if (done == nullptr) return Fail(KV739_E_INVALID, "the callback is NULL");
     if (operations == nullptr || count == 0) {
-      return Fail(KV739_E_INVALID, "there are no operations in the batch");
+      return Fail(KV739_E_INVALID, "the batch is empty");
     }
     const auto batch = std::make_shared<AsyncBatch>(
         own.get(), operations, count, own->DeadlineIn(timeout_ms), done,

@@ -129,7 +129,7 @@ int ReadOptions(const kv739_options* from, kv739_options* given) {
                   [](unsigned char byte) { return byte != 0; })) {
     return Fail(KV739_E_INVALID,
                 absl::StrCat("an option is set that version ", kv739_version(),
-                             " of the library does not have"));
+                             " of the library does not support"));
   }
   const auto has = [size](size_t offset, size_t length) {
     return offset + length <= size;
@@ -235,7 +235,8 @@ void kv739_close(kv739_client* client) {
   if (client == nullptr) return;
   if (client->client->InOwnCallback()) {
     Fail(KV739_E_INVALID,
-         "a callback may not close its client, which is open still");
+         "kv739_close cannot be called from a callback of the same client; the "
+         "client is still open");
     return;
   }
   if (client->client->Forked()) {
@@ -434,7 +435,7 @@ int kv739_flush(kv739_client* client, int timeout_ms) {
                                                          : timeout_ms);
     if (own->Flush(time)) return KV739_OK;
     return Fail(KV739_E_TIMEOUT,
-                absl::StrCat("some calls have not called back within ",
+                absl::StrCat("some asynchronous calls did not complete within ",
                              time.count(), " ms"));
   });
 }
@@ -444,7 +445,7 @@ int kv739_client_stats(kv739_client* client, kv739_stats* stats, size_t size) {
     std::shared_ptr<Client> own;
     if (const int code = Enter(client, 0, false, &own)) return code;
     if (stats == nullptr || size == 0) {
-      return Fail(KV739_E_INVALID, "there is no room for the counters");
+      return Fail(KV739_E_INVALID, "stats is NULL or its size is 0");
     }
     const kv739_stats now = own->Stats();
     // A later header may have counters that are unknown here.

@@ -66,7 +66,7 @@ int kv739_call_wait(kv739_call* call, int wait_ms, kv739_result** result) {
   return Guarded([&] {
     if (result != nullptr) *result = nullptr;
     if (call == nullptr || call->operation == nullptr) {
-      return Fail(KV739_E_INVALID, "the call is NULL or has already ended");
+      return Fail(KV739_E_INVALID, "the call is NULL or has already completed");
     }
     if (call->fork_count != ForkCount()) {
       return Fail(KV739_E_FORKED, "the call belongs to the parent process");

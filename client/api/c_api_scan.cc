@@ -43,7 +43,8 @@ struct ScanArguments {
 int ScanArguments::Make(Request* request) const {
   if (cursor == nullptr) return Fail(KV739_E_INVALID, "the cursor is NULL");
   if (cursor->slot > kv::kSlotCount || cursor->from_length > KV739_MAX_KEY) {
-    return Fail(KV739_E_INVALID, "the cursor was not set by this library");
+    return Fail(KV739_E_INVALID,
+                "the cursor is invalid; zero it or use kv739_scan_cursor_set");
   }
   if (prefix == nullptr && prefix_length > 0) {
     return Fail(KV739_E_INVALID, "the prefix is NULL");
@@ -51,11 +52,10 @@ int ScanArguments::Make(Request* request) const {
   if (prefix_length > KV739_MAX_KEY) {
     return Fail(KV739_E_INVALID,
                 absl::StrCat("the prefix has ", prefix_length,
-                             " bytes, the limit of keys is ", KV739_MAX_KEY));
+                             " bytes, the key limit is ", KV739_MAX_KEY));
   }
   if ((flags & ~(KV739_SCAN_KEYS_ONLY | KV739_SCAN_STALE)) != 0) {
-    return Fail(KV739_E_INVALID,
-                absl::StrCat("flags are ", flags, ", of which some are none"));
+    return Fail(KV739_E_INVALID, absl::StrCat("unknown scan flags in ", flags));
   }
   auto scan = std::make_shared<ScanRequest>();
   scan->slot = cursor->slot;

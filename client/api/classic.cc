@@ -102,8 +102,8 @@ int CopyOut(const Outcome& outcome, const char* what, char* buffer) {
     return FailClassic(
         KV739_E_TOO_SMALL,
         absl::StrCat(what, " has ", length,
-                     " bytes with a NUL among them, which a C string cannot "
-                     "hold; the calls with lengths give it"));
+                     " bytes and contains a NUL, which a C string cannot hold; "
+                     "use kv739_get_sized or kv739_put_sized"));
   }
   std::memcpy(buffer, outcome.value.c_str(), length + 1);
   return 0;
@@ -189,7 +189,8 @@ int kv739_init(const char* config) {
 int kv739_shutdown(void) {
   return GuardedClassic([&] {
     if (Client::InCallback()) {
-      return Fail(KV739_E_INVALID, "a callback may not end its client");
+      return Fail(KV739_E_INVALID,
+                  "kv739_shutdown cannot be called from a callback");
     }
     return Shutdown();
   });
@@ -223,7 +224,8 @@ int kv739_put(const char* key, const char* value, char* old_value) {
     const int code = Run(OpKind::kPut, key, key == nullptr ? 0 : strlen(key),
                          value, length, &outcome);
     if (code != 0 || old_value == nullptr) return code;
-    return CopyOut(outcome, "the write was done, but the old value", old_value);
+    return CopyOut(outcome, "the write was applied, but the old value",
+                   old_value);
   });
 }
 

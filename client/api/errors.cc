@@ -28,11 +28,11 @@ const char* kv739_strerror(int code) {
     case KV739_OK:
       return "done";
     case 1:
-      return "there was nothing";
+      return "no such key, or version mismatch";
     case KV739_E_INVALID:
-      return "bad argument or over a limit";
+      return "invalid argument or limit exceeded";
     case KV739_E_TIMEOUT:
-      return "deadline passed, nothing took effect";
+      return "deadline exceeded, nothing took effect";
     case KV739_E_UNKNOWN:
       return "outcome unknown, the write may take effect";
     case KV739_E_UNAVAILABLE:
@@ -44,17 +44,17 @@ const char* kv739_strerror(int code) {
     case KV739_E_CLOSED:
       return "client closed";
     case KV739_E_FORKED:
-      return "client of the parent process";
+      return "client inherited from the parent process";
     case KV739_E_DENIED:
-      return "refused by the server";
+      return "authentication failed or permission denied";
     case KV739_E_OVERLOADED:
-      return "too many operations wait in this client";
+      return "too many pending operations in this client";
     case KV739_E_INTERNAL:
       return "internal error";
     case KV739_E_REFUSED:
-      return "the servers cannot do this";
+      return "request rejected by the cluster";
     default:
-      return "unknown code";
+      return "unknown error code";
   }
 }
 

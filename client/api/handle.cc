@@ -59,8 +59,7 @@ int MakeRequest(OpKind kind, const void* key, size_t key_length, bool has_value,
                              " bytes, the limit is ", KV739_MAX_KEY));
   }
   if (kind == OpKind::kDeleteIf && expected == 0) {
-    return Fail(KV739_E_INVALID,
-                "the expected version is 0, which no key has that is there");
+    return Fail(KV739_E_INVALID, "the expected version must be greater than 0");
   }
   if (has_value) {
     if (value == nullptr && value_length > 0) {
@@ -109,15 +108,15 @@ int MakeItem(const kv739_operation& from, Request* request) {
       return make(OpKind::kDeleteIf, false);
     default:
       return Fail(KV739_E_INVALID,
-                  absl::StrCat("there is no operation of kind ", from.kind));
+                  absl::StrCat("unknown operation kind ", from.kind));
   }
 }
 
 int CheckUse(const Client* client, int timeout_ms, bool synchronous) {
   if (client->Forked()) {
     return Fail(KV739_E_FORKED,
-                "the client belongs to the process that this one was forked "
-                "from");
+                "the client was opened before this process was forked; open a "
+                "new client in the child");
   }
   if (timeout_ms < 0 || timeout_ms > kMaxTimeoutMs) {
     return Fail(KV739_E_INVALID,
@@ -125,9 +124,9 @@ int CheckUse(const Client* client, int timeout_ms, bool synchronous) {
                              " ms, it must be 0 to ", kMaxTimeoutMs));
   }
   if (synchronous && Client::InCallback()) {
-    return Fail(KV739_E_INVALID,
-                "a callback may not make a call that waits; use an "
-                "asynchronous one");
+    return Fail(
+        KV739_E_INVALID,
+        "a callback cannot make a blocking call; use the asynchronous form");
   }
   return KV739_OK;
 }

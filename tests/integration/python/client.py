@@ -150,7 +150,7 @@ class ClientTest(unittest.TestCase):
             client.put("x" * 257, "")
         with self.assertRaisesRegex(kv739.InvalidArgument, "value"):
             client.put("a", bytes(2_000_000))
-        with self.assertRaisesRegex(kv739.InvalidArgument, "version is 0"):
+        with self.assertRaisesRegex(kv739.InvalidArgument, "greater than 0"):
             client.delete_if("a", 0)
         with self.assertRaises(kv739.InvalidArgument):
             client.die("nobody:1", clean=True)

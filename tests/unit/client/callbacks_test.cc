@@ -111,7 +111,7 @@ TEST_F(HandleTest, ASlowCallbackIsNobodyElsesDelay) {
     return Reaction{Reaction::kSilent, {}};
   });
   EXPECT_EQ(Get("k", nullptr, 200), KV739_E_TIMEOUT);
-  EXPECT_THAT(kv739_last_error(), HasSubstr("has not answered yet"));
+  EXPECT_THAT(kv739_last_error(), HasSubstr("has not responded yet"));
   // Callbacks come one after the other.
   std::atomic<int> second{0};
   const kv739_callback count = [](void* context, int, const kv739_result*) {

@@ -1083,10 +1083,9 @@ TEST_F(EngineTest, AServerThatStaysAwayIsLoggedOnce) {
     lines.push_back(line.text);
   }
   const std::string& name = engine_.router().AddressOf(1);
-  EXPECT_THAT(lines,
-              ::testing::ElementsAre(name + " is connected",
-                                     name + ": the connection is lost: gone",
-                                     name + " is connected again"));
+  EXPECT_THAT(lines, ::testing::ElementsAre(name + " is connected",
+                                            name + ": connection lost: gone",
+                                            name + " is connected again"));
   EXPECT_EQ(engine_.Stats().connects, 2u);
   EXPECT_EQ(engine_.Stats().disconnects, 1u);
   engine_.SetLogLevel(0);

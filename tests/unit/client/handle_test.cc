@@ -468,7 +468,7 @@ TEST_F(HandleTest, DieWaitsUntilTheServerIsGone) {
       << kv739_last_error();
   EXPECT_EQ(kv739_client_die(client_, name.c_str(), 1, 2000),
             KV739_E_UNAVAILABLE);
-  EXPECT_THAT(kv739_last_error(), HasSubstr("stopped already"));
+  EXPECT_THAT(kv739_last_error(), HasSubstr("already be stopped"));
   EXPECT_EQ(kv739_client_die(client_, "localhost:1", 1, 0), KV739_E_INVALID);
   EXPECT_THAT(kv739_last_error(), HasSubstr(cluster_.address(0)));
   EXPECT_THAT(kv739_last_error(), HasSubstr(cluster_.address(4)));

@@ -230,7 +230,8 @@ TEST_F(LeaveTest, ALeaderOnAnotherHostIsNamed) {
 TEST_F(LeaveTest, AtTheDeadlineItGoesOn) {
   cluster_->SetMapsUntilLeft(-1);
   EXPECT_EQ(Leave(1, 0, 300), KV739_E_UNKNOWN);
-  EXPECT_THAT(kv739_last_error(), HasSubstr("still in group 0; it goes on"));
+  EXPECT_THAT(kv739_last_error(),
+              HasSubstr("still in group 0; the removal continues"));
   cluster_->SetMapsUntilLeft(1);
   EXPECT_EQ(Leave(1, 0), KV739_OK) << kv739_last_error();
 }
@@ -249,7 +250,7 @@ TEST_F(LeaveTest, NobodyAnswers) {
 
 TEST_F(LeaveTest, CleanWaitsUntilTheServerIsGone) {
   EXPECT_EQ(Leave(1, 1, 400), KV739_E_UNKNOWN) << "it runs on";
-  EXPECT_THAT(kv739_last_error(), HasSubstr("its process has not ended"));
+  EXPECT_THAT(kv739_last_error(), HasSubstr("its process has not exited"));
   cluster_->Stop(1);
   EXPECT_EQ(Leave(1, 1), KV739_OK) << kv739_last_error();
 }
@@ -301,7 +302,7 @@ class StartTest : public MembershipTest {
 
 TEST_F(StartTest, OneThatRunsIsRefused) {
   EXPECT_EQ(Start(2, 0), KV739_E_REFUSED);
-  EXPECT_THAT(kv739_last_error(), HasSubstr("runs already"));
+  EXPECT_THAT(kv739_last_error(), HasSubstr("already running"));
   EXPECT_EQ(kv739_client_start(client_, "localhost:1", 0, 0), KV739_E_INVALID);
   EXPECT_EQ(kv739_client_start(client_, "nonsense", 1, 0), KV739_E_INVALID);
 }
@@ -328,12 +329,13 @@ TEST_F(StartTest, ReturnsWhenItHasCaughtUp) {
   GiveSupervisor();
   cluster_->SetApplied(2, 7);
   EXPECT_EQ(Start(2, 0, 3000), KV739_E_UNKNOWN);
-  EXPECT_THAT(kv739_last_error(), HasSubstr("is at 7 of 100 in group 0"));
+  EXPECT_THAT(kv739_last_error(),
+              HasSubstr("has applied entry 7 of 100 in group 0"));
   cluster_->Stop(2);
   cluster_->SetApplied(2, 100);
   cluster_->SetHealthy(2, false);
   EXPECT_EQ(Start(2, 0, 3000), KV739_E_UNKNOWN);
-  EXPECT_THAT(kv739_last_error(), HasSubstr("not healthy"));
+  EXPECT_THAT(kv739_last_error(), HasSubstr("unhealthy"));
   cluster_->Stop(2);
   cluster_->SetHealthy(2, true);
   EXPECT_EQ(Start(2, 0), KV739_OK) << kv739_last_error();
@@ -348,7 +350,8 @@ TEST_F(StartTest, WithoutAMajorityThereIsNobodyToCatchUpWith) {
   cluster_->SetLeader(kGroup, -1);
   EXPECT_EQ(Start(3, 0), KV739_OK) << kv739_last_error();
   EXPECT_EQ(Start(2, 0, 3000), KV739_E_UNKNOWN) << "three of five are enough";
-  EXPECT_THAT(kv739_last_error(), HasSubstr("waits for a leader of group 0"));
+  EXPECT_THAT(kv739_last_error(),
+              HasSubstr("is waiting for a leader of group 0"));
 }
 
 TEST_F(StartTest, ANewOneIsASpareOrAVoter) {
@@ -372,7 +375,7 @@ TEST_F(StartTest, ANewOneIsASpareOrAVoter) {
   cluster_->SetMap(joining);
   cluster_->Stop(5);
   EXPECT_EQ(Start(5, 1, 400), KV739_E_UNKNOWN);
-  EXPECT_THAT(kv739_last_error(), HasSubstr("does not vote in group 0 yet"));
+  EXPECT_THAT(kv739_last_error(), HasSubstr("is not a voter in group 0 yet"));
 
   kv::ClusterMap spare = with;
   spare.epoch = 4;

@@ -108,7 +108,7 @@ TEST_F(HandleTest, TheLogTellsOfServersThatGoAndCome) {
   ASSERT_EQ(Put("k", "v"), 1);
   lines.Await(cluster_.address(0) + " is connected");
   cluster_.Stop(0);
-  lines.Await("1 " + cluster_.address(0) + ": the connection is lost");
+  lines.Await("1 " + cluster_.address(0) + ": connection lost");
   cluster_.Start(0);
   EXPECT_EQ(Put("k", "w"), 0) << kv739_last_error();
   lines.Await("2 " + cluster_.address(0) + " is connected again");

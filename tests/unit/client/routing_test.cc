@@ -215,7 +215,7 @@ TEST(RouterTest, OneGoodAddressIsEnoughAndTwoClustersAreNone) {
     const NodeIndex last = router.NextForMap();
     EXPECT_EQ(router.Update(cluster, last), !stranger);
     EXPECT_EQ(router.Explain(last),
-              stranger ? "the servers of the cluster file are of different "
+              stranger ? "the servers in the cluster file belong to different "
                          "clusters"
                        : "");
   }

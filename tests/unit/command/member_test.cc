@@ -212,7 +212,7 @@ TEST_F(MemberTest, StartOfOneThatRunsOrThatNobodyCanStart) {
   Start({kUp, kUp, kDown});
   Ran ran = Kv739({"server", "start", At(0)});
   EXPECT_EQ(ran.exit, kNo);
-  EXPECT_THAT(ran.err, HasSubstr("runs already"));
+  EXPECT_THAT(ran.err, HasSubstr("already running"));
   ran = Kv739({"server", "start", At(2)});
   EXPECT_EQ(ran.exit, kNo);
   EXPECT_THAT(ran.err, HasSubstr("systemctl start kv739d"));
