@@ -7,20 +7,20 @@
 #include <stdio.h>
 #include <string.h>
 
-/* The classic calls: one client for the process, C strings. */
+/* The classic calls: one global client and C strings. */
 static int classic(const char *config_file) {
   char value[KV739_MAX_CLASSIC_VALUE + 1];
   if (kv739_init(config_file) != 0) return -1;
 
   switch (kv739_put("greeting", "hello", value)) {
     case 0:
-      printf("put; before it was \"%s\"\n", value);
+      printf("put; the old value was \"%s\"\n", value);
       break;
     case 1:
-      printf("put; there was none before\n");
+      printf("put; the key is new\n");
       break;
     default:
-      /* Refused for sure, or nobody could say before the deadline? */
+      /* Was the write rejected, or is its outcome unknown? */
       printf("put failed%s\n", kv739_maybe_applied(kv739_last_error_code())
                                    ? ", but it may take effect"
                                    : "");
@@ -39,7 +39,7 @@ static int classic(const char *config_file) {
   return kv739_shutdown();
 }
 
-/* The handle-based calls: any bytes, a deadline for each call, versions. */
+/* The handle-based calls: binary data, per-call timeouts and versions. */
 static int handles(const char *config_file) {
   kv739_client *client = NULL;
   kv739_result *result = NULL;
@@ -54,13 +54,12 @@ static int handles(const char *config_file) {
     const char *bytes = kv739_result_value(result, &length);
     printf("counter is %.*s\n", (int)length, bytes);
     kv739_result_free(result);
-    /* Done only when nobody has written in between. */
+    /* Succeeds only if no other client has written the key since the read. */
     code =
         kv739_client_cas(client, "counter", 7, version, "2", 1, 2000, &result);
-    if (code >= 0) printf(code == 0 ? "swapped\n" : "somebody was faster\n");
+    if (code >= 0) printf(code == 0 ? "swapped\n" : "version conflict\n");
   }
-  /* There is a result whenever a call did not fail: also "no such key" is one.
-   */
+  /* Every successful call returns a result, even for a missing key. */
   kv739_result_free(result);
   kv739_close(client);
   return code < 0 ? code : 0;

@@ -9,14 +9,14 @@
 
 namespace {
 
-// The classic calls with strings: any length up to the limit, any bytes.
+// The classic calls with std::string, which allows long and binary values.
 bool Strings(const std::string& config_file) {
   if (kv739_init(config_file) != 0) return false;
   std::string value;
   const std::string key = "page/1";
   int code = kv739_put(key, std::string(100'000, 'x'), value);
   if (code < 0) return false;
-  std::cout << (code == 0 ? "replaced " : "new, before it was ") << value.size()
+  std::cout << (code == 0 ? "replaced " : "new key, replaced ") << value.size()
             << " bytes\n";
   code = kv739_get(key, value);
   if (code < 0) return false;
@@ -31,6 +31,6 @@ int main(int argc, char** argv) {
   const int code = kv739_last_error_code();
   std::cerr << kv739_strerror(code) << ": " << kv739_last_error() << "\n"
             << (kv739_maybe_applied(code) ? "it may have taken effect\n" : "")
-            << (kv739_is_retryable(code) ? "asking again may help\n" : "");
+            << (kv739_is_retryable(code) ? "a retry may succeed\n" : "");
   return 1;
 }

@@ -10,7 +10,7 @@ import kv739
 
 
 def count(client: kv739.Client, key: str) -> int:
-    """Adds 1 to a number that other programs add to as well."""
+    """Increments a counter that other clients may increment concurrently."""
     seen = client.read(key)
     while True:
         number = int(seen.value or 0) + 1
@@ -20,7 +20,7 @@ def count(client: kv739.Client, key: str) -> int:
 
 
 async def many(config: str) -> None:
-    """A thousand operations at a time, without a thread for each."""
+    """Keeps a thousand operations in flight from one thread."""
     async with kv739.connect_async(config) as client:
         keys = [f"page/{i}" for i in range(1000)]
         await asyncio.gather(*(client.put(key, "x" * 100) for key in keys))

@@ -12,7 +12,7 @@ namespace {
 
 using kv739::Operation;
 
-// Adds 1 to a number that other programs add to as well.
+// Increments a counter that other clients may increment concurrently.
 int Count(kv739::Client& client, const std::string& key) {
   kv739::Answer seen = client.Read(key);
   while (true) {
@@ -22,7 +22,7 @@ int Count(kv739::Client& client, const std::string& key) {
   }
 }
 
-// A thousand operations at a time, without a thread for each.
+// Keeps a thousand operations in flight from one thread.
 void Many(kv739::Client& client) {
   const std::string text(100, 'x');
   std::vector<std::future<kv739::Answer>> written;

@@ -1,4 +1,4 @@
-"""Client of kv739, a replicated key-value store.
+"""Client for kv739, a replicated key-value store.
 
     import kv739
 
@@ -6,13 +6,14 @@
         client.put("greeting", "hello")
         print(client.get("greeting"))
 
-Keys and values are bytes. A bytearray or memoryview is accepted too, and a str as
-its UTF-8; results are always bytes. Timeouts are in seconds; without one a call has
-the client's, which is 5 s if connect() was given none. math.inf means the longest
-timeout, 24 hours.
+Keys and values are bytes. Arguments may also be bytearray, memoryview or str (encoded
+as UTF-8); results are always bytes.
 
-A call that fails raises an Error. After a write it says in maybe_applied
-whether the write may have taken effect all the same.
+Timeouts are in seconds. The default is the timeout passed to connect(), or 5 s.
+math.inf means the maximum, 24 hours.
+
+A failed call raises Error. Its maybe_applied attribute tells whether a write may still
+have taken effect.
 """
 
 from ._asynchronous import AsyncClient, connect_async

@@ -1,8 +1,8 @@
-"""The client for asyncio.
+"""The asyncio client.
 
-The library calls back on a thread of its own. What it gives is put on a list
-there, and the loop is woken for the first of a list alone: waking it for each
-answer would cost more than the answer.
+The library runs callbacks on its own thread, where results are queued. Only the first
+result in the queue wakes the event loop, because a wake-up costs more than handling a
+result.
 """
 
 import _thread
@@ -52,7 +52,7 @@ def connect_async(
     token: Optional[str] = None,
     tls: Optional[str] = None,
 ) -> "AsyncClient":
-    """As connect(), for the event loop that runs."""
+    """Like connect(), but returns an AsyncClient for the running event loop."""
     loop = asyncio.get_running_loop()
     handle = lib.open_handle(
         *(config, timeout, connect_timeout, max_pending),
@@ -62,14 +62,15 @@ def connect_async(
 
 
 class AsyncClient:
-    """A connection to a cluster, for one event loop. See Client for the calls.
+    """A connection to a cluster for one event loop. Its methods mirror those of Client.
 
-    It closes with its `async with`, by close(), or when nothing refers to it.
-    A write whose task is cancelled may take effect all the same.
+    It is closed by close(), at the end of an `async with` block, or by garbage
+    collection. Concurrent calls are unordered. A write may take effect even if its task
+    is cancelled.
     """
 
     def __init__(self, handle: lib.Handle, loop: asyncio.AbstractEventLoop) -> None:
-        """For connect_async()."""
+        """Internal. Use connect_async()."""
         self._connection = _Connection(handle, loop)
 
     def __del__(self) -> None:
@@ -92,7 +93,7 @@ class AsyncClient:
         self.close()
 
     def close(self) -> None:
-        """Closes the client; what waits ends with Closed."""
+        """Closes the client. Pending calls raise Closed, or OutcomeUnknown for sent writes."""
         self._connection.close()
 
     async def get(
@@ -161,7 +162,7 @@ class AsyncClient:
         )
 
     async def flush(self) -> None:
-        """Waits until every call that was begun before has ended."""
+        """Waits until all earlier calls have completed."""
         begun = self._connection.begun()
         if begun:
             await asyncio.wait(begun)
@@ -232,7 +233,7 @@ class AsyncClient:
 
 
 class _Connection:
-    """A handle, and its answers on their way to a loop. It outlives its client."""
+    """A handle and the results queued for its event loop. It outlives its AsyncClient."""
 
     def __init__(self, handle: lib.Handle, loop: asyncio.AbstractEventLoop) -> None:
         self.handle: Optional[lib.Handle] = handle
@@ -246,7 +247,7 @@ class _Connection:
         _open.add(self)
 
     def close(self) -> None:
-        """Returns after the last callback, also if another thread began to close."""
+        """Returns after the last callback, even if another thread started closing."""
         with self._closing:
             handle, self.handle = self.handle, None
             if handle is not None:
@@ -254,7 +255,7 @@ class _Connection:
                 _open.discard(self)
 
     def add(self, future: "asyncio.Future[Any]", outcome: Any) -> None:
-        """On the library's thread."""
+        """Runs on the library's thread."""
         self._answered += 1
         self._thread_state.keep(self.started > self._answered)
         self._ended.append((future, outcome))
@@ -307,7 +308,7 @@ def _page(code: int, result: int) -> Tuple[Page, lib.Cursor]:
 
 
 def _end(number: int, *arguments: Any) -> None:
-    """On the library's thread."""
+    """Runs on the library's thread."""
     connection, future, take = _waiting[number]
     outcome: Any
     try:
@@ -330,6 +331,6 @@ os.register_at_fork(after_in_child=_open.clear)
 
 @atexit.register
 def _close_all() -> None:
-    """No callback may come when Python has ended."""
+    """Closes all clients, so that no callback runs after the interpreter exits."""
     for connection in list(_open):
         connection.close()

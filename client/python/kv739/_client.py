@@ -1,4 +1,4 @@
-"""The client whose calls wait."""
+"""The blocking client."""
 
 import os
 from ctypes import byref, c_int, c_void_p
@@ -25,19 +25,20 @@ def connect(
     token: Optional[str] = None,
     tls: Optional[str] = None,
 ) -> "Client":
-    """Opens a client. Does not wait for a server.
+    """Opens a client without waiting for a server.
 
-    `config` is addresses of servers, "db1:50051,db2:50051", or the name of a
-    cluster file; without it $KV739_CONFIG or the usual files say. `timeout` is
-    that of calls that give none (5 s), `connect_timeout` how long calls wait as
-    long as no server was ever connected (1 s), and `max_pending` how many
-    operations may wait at once (0: 65536).
+    `config` is a list of addresses ("db1:50051,db2:50051") or the path of a cluster
+    file. The default is $KV739_CONFIG, or else the first that exists of ./config,
+    ~/.config/kv739/config, /etc/kv739/config and /etc/kv739/cluster.conf.
 
-    For servers with TLS, `ca` is the file of who signs their certificates, and
-    `certificate` and `key` are the program's own; `token` does instead of them.
-    `tls` is "require", the default, "prefer" or "off". What is None comes from
-    `config`, "db1:50051?ca=ca.crt", or from $KV739_CA, $KV739_CERT, $KV739_KEY,
-    $KV739_TOKEN and $KV739_TLS.
+    `timeout` is the default timeout of calls (5 s). `connect_timeout` limits the wait
+    for the first connection (1 s). `max_pending` limits the number of pending
+    operations (0 means 65536).
+
+    For TLS, `ca` is the CA certificate file. Authenticate with the files `certificate`
+    and `key`, or with a `token`. `tls` is "require" (the default), "prefer" or "off".
+    An argument that is None is taken from `config` ("db1:50051?ca=ca.crt"), or else
+    from $KV739_CA, $KV739_CERT, $KV739_KEY, $KV739_TOKEN or $KV739_TLS.
     """
     return Client(
         lib.open_handle(
@@ -50,24 +51,23 @@ def connect(
 def ping(
     config: FileName = "", *, timeout: Optional[float] = None
 ) -> None:
-    """Raises an Error unless the cluster answers a read; without a timeout in 1 s."""
+    """Raises Error unless the cluster serves a read within the timeout (default 1 s)."""
     name, timeout_ms = os.fsencode(config), milliseconds(timeout)
     interruptible(lambda: lib.check(waiting.kv739_ping(name, timeout_ms)))
 
 
 class Client:
-    """A connection to a cluster, for any number of threads.
+    """A thread-safe connection to a cluster.
 
-    It closes with its `with`, by close(), or when nobody refers to it. After a
-    fork only the parent can use it: calls of the child raise Forked, and the child
-    opens its own client.
+    It is closed by close(), at the end of a `with` block, or by garbage collection.
+    After a fork, calls in the child raise Forked; the child must open its own client.
 
-    Ctrl-C, or any signal handler that raises, interrupts a call. An interrupted
-    write continues until its timeout, so it may still take effect.
+    Ctrl-C, or any signal handler that raises, interrupts a call. An interrupted write
+    continues until its timeout, so it may still take effect.
     """
 
     def __init__(self, handle: lib.Handle) -> None:
-        """For connect()."""
+        """Internal. Use connect()."""
         self._handle: Optional[lib.Handle] = handle
 
     def __enter__(self) -> "Client":
@@ -82,7 +82,7 @@ class Client:
         self.close()
 
     def close(self) -> None:
-        """Closes the client; calls of other threads that wait go on to their end."""
+        """Closes the client. Calls in progress in other threads run to completion."""
         self._handle = None
 
     # ---- one key ----
@@ -90,42 +90,47 @@ class Client:
     def get(
         self, key: Bytes, *, stale: bool = False, timeout: Optional[float] = None
     ) -> Optional[bytes]:
-        """The value, or None when there is no such key.
+        """Returns the value, or None if the key does not exist.
 
-        stale: as any server of the key's group has it, perhaps an old one.
+        With stale=True, any voter of the key's group may respond, so the value may be
+        out of date.
         """
         return self._call(GET_STALE if stale else GET, key, timeout).value
 
     def read(self, key: Bytes, *, timeout: Optional[float] = None) -> Answer:
-        """The value with its version."""
+        """Returns the value and its version."""
         return self._call(GET, key, timeout)
 
     def put(self, key: Bytes, value: Bytes, *, timeout: Optional[float] = None) -> Answer:
-        """Sets the value."""
+        """Writes the value. The Answer has the old value and the new version."""
         return self._call(PUT, key, timeout, value)
 
     def set(self, key: Bytes, value: Bytes, *, timeout: Optional[float] = None) -> Answer:
-        """Sets the value without asking what was there, which is cheaper."""
+        """A faster put() that does not read the old value."""
         return self._call(SET, key, timeout, value)
 
     def append(self, key: Bytes, value: Bytes, *, timeout: Optional[float] = None) -> Answer:
-        """Adds to the end of the value, making it when there is none."""
+        """Appends to the value, creating the key if necessary."""
         return self._call(APPEND, key, timeout, value)
 
     def delete(self, key: Bytes, *, timeout: Optional[float] = None) -> Answer:
-        """Deletes the key, if it is there."""
+        """Deletes the key. The Answer is false if the key did not exist."""
         return self._call(DELETE, key, timeout)
 
     def compare_and_swap(
         self, key: Bytes, expected: int, value: Bytes, *, timeout: Optional[float] = None
     ) -> Answer:
-        """Sets the value if the key has the version `expected`; 0: if it is not there."""
+        """Writes the value only if the key's version is `expected`.
+
+        0 means that the key must not exist. If the version differs, the Answer is false
+        and has the current value and version.
+        """
         return self._call(CAS, key, timeout, value, expected)
 
     def delete_if(
         self, key: Bytes, expected: int, *, timeout: Optional[float] = None
     ) -> Answer:
-        """Deletes the key if it has the version `expected`, which is not 0."""
+        """Deletes the key only if its version is `expected`, which must not be 0."""
         return self._call(DELETE_IF, key, timeout, b"", expected)
 
     # ---- many keys ----
@@ -133,22 +138,22 @@ class Client:
     def batch(
         self, operations: Sequence[Operation], *, timeout: Optional[float] = None
     ) -> List[Answer]:
-        """Runs many operations side by side and waits for all.
+        """Runs operations concurrently and waits for all of them.
 
-        Each has its own outcome: a batch is not atomic. When some fail, the
-        BatchError that is raised has them all. Operations on one key take
-        effect in their order.
+        Operations on the same key take effect in order. A batch is not atomic: if any
+        operation fails, BatchError is raised with the outcome of each.
         """
         return interruptible(lambda: self._batch(operations, timeout))
 
     def keys(
         self, prefix: Bytes = b"", *, stale: bool = False, timeout: Optional[float] = None
     ) -> Iterator[bytes]:
-        """All keys that begin with `prefix`, fetched page by page.
+        """Yields the keys that start with `prefix`, fetching one page at a time.
 
-        They come by slot (a hash of the key), then by key. One that is there all
-        the time comes once, one that comes or goes meanwhile once or not at all.
-        `timeout` is that of each page, and `stale` as in get().
+        Keys are ordered by slot (a hash of the key), then by key. A key that exists
+        throughout the scan appears exactly once; a key that is created or deleted
+        meanwhile appears at most once. `timeout` applies to each page. For `stale`, see
+        get().
         """
         flags = lib.KEYS_ONLY | (lib.STALE if stale else 0)
         for page in self._pages(prefix, flags, timeout):
@@ -158,12 +163,12 @@ class Client:
     def items(
         self, prefix: Bytes = b"", *, stale: bool = False, timeout: Optional[float] = None
     ) -> Iterator[Tuple[bytes, bytes]]:
-        """As keys(), with the values."""
+        """Like keys(), but yields (key, value) pairs."""
         for page in self._pages(prefix, lib.STALE if stale else 0, timeout):
             yield from page.entries
 
     def stats(self) -> Stats:
-        """Counters since the client was opened."""
+        """Returns counters since the client was opened."""
         if self._handle is None:
             raise Closed("the client is closed")
         return lib.stats_of(self._handle)
@@ -171,15 +176,15 @@ class Client:
     # ---- servers ----
 
     def die(self, server: str, *, clean: bool, timeout: Optional[float] = None) -> None:
-        """Stops a server; clean: in order, and returns when it is gone."""
+        """Stops a server: gracefully if `clean` is true, otherwise immediately."""
         self._on_server(waiting.kv739_client_die, server, clean, timeout)
 
     def start(self, server: str, *, new: bool, timeout: Optional[float] = None) -> None:
-        """Starts a server: one that was stopped, or a new one that joins."""
+        """Restarts a stopped server, or starts a `new` one that joins the cluster."""
         self._on_server(waiting.kv739_client_start, server, new, timeout)
 
     def leave(self, server: str, *, clean: bool, timeout: Optional[float] = None) -> None:
-        """Takes a server out of the cluster; clean: and its process ends."""
+        """Removes a server from the cluster. If `clean`, also waits for it to exit."""
         self._on_server(waiting.kv739_client_leave, server, clean, timeout)
 
     # ----

@@ -1,4 +1,4 @@
-"""What calls raise: a class for each error code of lib739kv.h."""
+"""Exceptions: one class for each error code of lib739kv.h."""
 
 from typing import Dict, List, Type, Union
 
@@ -6,33 +6,34 @@ from ._values import Answer
 
 
 class Error(Exception):
-    """A call failed; str() is a sentence that says why."""
+    """Base class of all kv739 errors. str() returns the message."""
 
-    # Of lib739kv.h: KV739_E_...
+    # The KV739_E_* code from lib739kv.h.
     code: int = 0
-    # The write may have taken effect, or may yet.
+    # True if the write may have taken effect or still may.
     maybe_applied: bool = False
-    # Asking again later may succeed.
+    # True if a retry may succeed.
     retryable: bool = False
 
 
 class InvalidArgument(Error, ValueError):
-    """An argument is wrong or over a limit."""
+    """An argument is invalid or exceeds a limit."""
 
     code = -2
 
 
 class Timeout(Error):
-    """The deadline passed, and nothing took effect."""
+    """The deadline was exceeded, and nothing took effect."""
 
     code = -3
     retryable = True
 
 
 class OutcomeUnknown(Error):
-    """The deadline passed, and nobody could say whether the write was done.
+    """The outcome of a write is unknown.
 
-    It takes effect once or not at all, perhaps later. Read the key to find out.
+    It takes effect at most once, possibly later. Read the key to find out, and retry
+    only if the write is idempotent.
     """
 
     code = -4
@@ -60,32 +61,32 @@ class Closed(Error):
 
 
 class Forked(Error):
-    """The client belongs to the parent of this process, or the call needs its gRPC."""
+    """The client was opened before a fork, or the call needs gRPC, which the parent used."""
 
     code = -9
 
 
 class Denied(Error):
-    """The server refuses this from here."""
+    """Authentication failed, or the caller lacks permission."""
 
     code = -10
 
 
 class Overloaded(Error):
-    """Too many operations wait in this client."""
+    """This client has too many pending operations (see max_pending)."""
 
     code = -11
     retryable = True
 
 
 class InternalError(Error):
-    """Something went wrong that should not."""
+    """An unexpected error occurred in the library or a server."""
 
     code = -12
 
 
 class Refused(Error):
-    """The servers cannot do this."""
+    """The cluster rejected the request. The message says why."""
 
     code = -13
 
@@ -95,7 +96,7 @@ CLASSES: Dict[int, Type[Error]] = {kind.code: kind for kind in Error.__subclasse
 
 
 class BatchError(Error):
-    """Some operations of a batch failed; `outcomes` has what became of each."""
+    """Some operations of a batch failed. `outcomes` has the outcome of each."""
 
-    # An Answer, or the Error that this operation ended with.
+    # One Answer or Error per operation, in batch order.
     outcomes: "List[Union[Answer, Error]]"

@@ -1,6 +1,6 @@
-"""Waiting for the library so that signal handlers, such as that of Ctrl-C, run.
+"""Blocking calls that still let signal handlers, such as Ctrl-C's, run.
 
-Python runs them in the main thread, and only between calls of C.
+Python runs signal handlers in the main thread, and only between C calls.
 """
 
 import _thread

@@ -1,7 +1,7 @@
-"""The calls of lib739kv, and what they take and give as Python has it.
+"""ctypes bindings for lib739kv, and conversions to and from Python types.
 
-Calls that wait go through `waiting`, which lets other threads of Python run
-meanwhile. The others take less than a switch of threads and go through `quick`.
+Blocking calls go through `waiting`, which releases the GIL. The other calls are faster
+than a thread switch and go through `quick`, which keeps it.
 """
 
 import ctypes
@@ -26,7 +26,7 @@ FileName = Union[str, "os.PathLike[str]"]
 
 
 def _load() -> Tuple[ctypes.CDLL, ctypes.PyDLL]:
-    """The library that the loader finds, or the one that is installed beside."""
+    """Loads the library from the loader's path, or from this module's installation."""
     lib = Path(__file__).parent / "../../.."
     problems = []
     for name in [_NAME, *map(str, lib.glob(_NAME)), *map(str, lib.glob("*/" + _NAME))]:
@@ -35,7 +35,7 @@ def _load() -> Tuple[ctypes.CDLL, ctypes.PyDLL]:
         except OSError as error:
             problems.append(str(error))
     raise ImportError(
-        f"{'; '.join(problems)}. Install kv739's C library, or name its folder in "
+        f"{'; '.join(problems)}. Install kv739's C library, or add its directory to "
         "LD_LIBRARY_PATH"
     )
 
@@ -146,14 +146,14 @@ quick.kv739_allow_open_after_fork()
 
 
 class Handle(c_void_p):
-    """A kv739_client.
+    """A kv739_client handle, closed by garbage collection.
 
-    It is closed when nobody refers to it any more. Each call refers to the one
-    that it was given until it returns, so a client may be closed beside it.
+    Each call holds a reference until it returns, so another thread can safely close the
+    Client in the meantime.
     """
 
     def close(self, _close: Any = waiting.kv739_close) -> None:
-        """No call may be in the library."""
+        """Closes the handle. No call may be in progress."""
         pointer, self.value = self.value, None
         _close(pointer)
 
@@ -194,7 +194,7 @@ def open_handle(
 
 
 def milliseconds(timeout: Optional[float]) -> int:
-    """For the C calls, where 0 stands for the default."""
+    """Converts a timeout for the C calls, where 0 means the default."""
     if timeout is None:
         return 0
     if timeout == math.inf:
@@ -203,7 +203,7 @@ def milliseconds(timeout: Optional[float]) -> int:
 
 
 def failure(code: int) -> Error:
-    """Of the C call that has just failed in this thread."""
+    """Returns the error of the C call that just failed in this thread."""
     return error_of(code, quick.kv739_last_error())
 
 
@@ -258,7 +258,7 @@ def items_of(operations: Sequence[Operation]) -> "ctypes.Array[Item]":
 def answers_of(
     operations: Sequence[Operation], first: int, codes: Any, results: Any
 ) -> List[Answer]:
-    """Of a batch; `first` is its own code, that of the first that failed."""
+    """Converts the results of a batch. `first` is the code of the first failure."""
     why = quick.kv739_last_error() if first < 0 else b""
     outcomes: List[Union[Answer, Error]] = []
     for operation, code, result in zip(operations, codes, results):

@@ -13,14 +13,14 @@ _python = ctypes.PyDLL(None)
 
 
 class ThreadState:
-    """Of the thread that runs the callbacks of one client."""
+    """The Python state of the thread that runs one client's callbacks."""
 
     def __init__(self) -> None:
         self._thread: Optional[int] = None
         self._token = 0
 
     def keep(self, wanted: bool) -> None:
-        """In a callback: whether the state is to outlive it."""
+        """Called in a callback. Sets whether the state outlives that callback."""
         if wanted and self._thread is None:
             self._thread = threading.get_ident()
             self._token = _python.PyGILState_Ensure()

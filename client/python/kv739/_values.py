@@ -1,4 +1,4 @@
-"""What calls take and give."""
+"""Argument and result types."""
 
 from typing import NamedTuple, Optional, Union
 
@@ -19,14 +19,14 @@ def to_bytes(text: Bytes) -> bytes:
 
 
 class Answer(NamedTuple):
-    """What an operation found. It is true when `done` is."""
+    """The result of an operation. Its truth value is `done`."""
 
-    # False when there was nothing to read or delete, or when the key had
-    # another version than expected; value and version are then what is there.
+    # False if the key to read or delete did not exist, or if its version did not match.
+    # `value` and `version` are then the key's current ones.
     done: bool
-    # The value read, or the one before a write; None when there was none.
+    # The value that was read, or the old value of a write; None if there was none.
     value: Optional[bytes]
-    # Of the value read or of the write done; 0: there is no such key.
+    # The version that was read or written; 0 if the key does not exist.
     version: int
 
     def __bool__(self) -> bool:
@@ -34,7 +34,7 @@ class Answer(NamedTuple):
 
 
 class Operation(NamedTuple):
-    """One operation of a batch; see the calls of Client with these names."""
+    """One operation of a batch. See the Client methods with the same names."""
 
     kind: int
     key: bytes
@@ -75,15 +75,15 @@ class Operation(NamedTuple):
 
     @property
     def writes_always(self) -> bool:
-        """A put or append is done whether there was a value or not."""
+        """True for put and append, which succeed whether or not the key exists."""
         return self.kind in (PUT, APPEND)
 
 
 class Outcomes(NamedTuple):
-    """How many operations of a kind ended in which way."""
+    """Operation counts by outcome."""
 
     done: int
-    failed: int  # without any effect
+    failed: int  # failed without taking effect
     unknown: int  # OutcomeUnknown
 
 
