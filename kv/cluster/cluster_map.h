@@ -76,7 +76,7 @@ struct GroupInfo {
 };
 
 // Slots on their way from one group to another, which owns them when the move
-// has ended. See docs/internals/design.md, "Moving slots".
+// has ended. See docs/internals/migration.md, "Moving slots".
 struct SlotMove {
   uint64_t id = 0;  // rises with every move; names it in all groups
   raft::GroupId from;

@@ -1,4 +1,4 @@
-// What the two groups of a move say to each other (docs/internals/design.md,
+// What the two groups of a move say to each other (docs/internals/migration.md,
 // "Moving slots"): the payload of NodeMessage::Kind::kSlots. Either may be
 // lost; the leader of the destination asks again.
 #ifndef KV739_SERVER_REPLICA_SLOT_MESSAGE_H_

@@ -1,5 +1,5 @@
 // What the leaders of two groups do next so that slots get from one to the
-// other (docs/internals/design.md, "Moving slots"; the entries are in
+// other (docs/internals/migration.md, "Moving slots"; the entries are in
 // kv/slots.h).
 //
 // The map says which moves are open, the group's slot table what has been done.
