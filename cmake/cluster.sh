@@ -61,12 +61,12 @@ command_up() {
     tls=1
     shift
   fi
-  (($# <= 1)) || usage_error "up takes one cluster file or none"
+  (($# <= 1)) || usage_error "up takes at most one cluster file"
   file=$(realpath -- "${1:-config/local.conf}")
   [[ -r $file ]] || die "cannot read the cluster file $file"
   if pid=$(cluster_pid); then
-    say "already up: $(cluster_file), process $pid"
-    [[ $(cluster_file) == "$file" ]] || die "stop it first: ./run down"
+    say "already running: $(cluster_file), process $pid"
+    [[ $(cluster_file) == "$file" ]] || die "another cluster is running; stop it first with ./run down"
     [[ ! -e $RUN_DIR/tls ]] || use_tls
     print_cluster "$file"
     return
@@ -105,14 +105,24 @@ start_cluster() {
   if [[ $ended == "$server" ]]; then
     kill "$asker" 2>/dev/null || true
     rm -f "$RUN_DIR/kv739d.pid"
-    say "the servers ended with exit code $status; the end of $log:"
+    say "the servers exited with status $status; last lines of $log:"
   else
     cat "$STATE/log/up.log" >&2
-    say "not every group has a leader after $UP_TIMEOUT_S s; the servers are left running (./run down stops them); the end of $log:"
+    say "a group still has no leader after $UP_TIMEOUT_S s; the servers keep running (stop them with ./run down); last lines of $log:"
     disown "$server"
   fi
   tail -n 20 "$log" >&2
   exit 1
+}
+
+# The console of the first server in the cluster file. Every server has one.
+console_url() {
+  local server scheme=http port=8080
+  server=$(sed 's/#.*//' "$1" | tr , '\n' | awk '$1 ~ /:[0-9]+$/ && !found++ { $1 = $1; print }')
+  [[ ! -e $RUN_DIR/tls ]] || scheme=https
+  if [[ $server =~ \ http=([0-9]+) ]]; then port=${BASH_REMATCH[1]}; fi
+  server=${server%% *}
+  printf '%s://%s:%s/' "$scheme" "${server%:*}" "$port"
 }
 
 print_cluster() {
@@ -120,7 +130,8 @@ print_cluster() {
   "$COMMAND" -c "$file" status || true
   printf '\nServers:\n'
   "$COMMAND" -c "$file" server list
-  printf '\nLog: %s\nData: %s\n\nTry:\n' "$STATE/log/kv739d.log" "$(data_root "$file")"
+  printf '\nConsole: %s\n' "$(console_url "$file")"
+  printf 'Log: %s\nData: %s\n\nTry:\n' "$STATE/log/kv739d.log" "$(data_root "$file")"
   local try="${COMMAND#"$PWD"/}"
   [[ $file == "$PWD/config/local.conf" ]] && try+=' -c config/local.conf' || try+=" -c $file"
   [[ ! -e $RUN_DIR/tls ]] ||
@@ -132,27 +143,27 @@ print_cluster() {
 command_down() {
   local pid
   if ! pid=$(cluster_pid); then
-    say "no cluster of this checkout is up"
+    say "no cluster is running in this checkout"
     return
   fi
   say "stopping $(cluster_file), process $pid"
   kill -TERM "$pid"
   if ! timeout "$DOWN_TIMEOUT_S" tail --pid="$pid" -s 0.1 -f /dev/null; then
     tail -n 20 "$STATE/log/kv739d.log" >&2
-    die "process $pid has not ended within $DOWN_TIMEOUT_S s"
+    die "process $pid did not exit within $DOWN_TIMEOUT_S s"
   fi
   rm -f "$RUN_DIR/kv739d.pid"
-  say "stopped; the data stays in $(data_root "$(cluster_file)")"
+  say "stopped; the data is kept in $(data_root "$(cluster_file)")"
 }
 
 command_status() {
-  cluster_pid >/dev/null || { say "no cluster of this checkout is up; ./run up starts one"; exit 3; }
+  cluster_pid >/dev/null || { say "no cluster is running in this checkout; start one with ./run up"; exit 3; }
   [[ ! -e $RUN_DIR/tls ]] || use_tls
   "$COMMAND" -c "$(cluster_file)" status "$@"
 }
 
 command_clean() {
-  ! cluster_pid >/dev/null || die "a cluster is up; stop it first: ./run down"
+  ! cluster_pid >/dev/null || die "a cluster is running; stop it first with ./run down"
   local answer directories=()
   mapfile -t directories < <(compgen -G "$STATE/data*"; compgen -G "$STATE/log"; compgen -G "$STATE/run"; compgen -G "$STATE/tls")
   if ((${#directories[@]} == 0)); then
@@ -160,7 +171,7 @@ command_clean() {
     return
   fi
   if [[ ${1:-} != --yes ]]; then
-    [[ -t 0 ]] || die "this removes ${directories[*]}; say so with --yes"
+    [[ -t 0 ]] || die "this would remove ${directories[*]}; confirm with --yes"
     read -r -p "Remove ${directories[*]}? [y/N] " answer
     [[ $answer == [yY]* ]] || die "nothing removed"
   fi
