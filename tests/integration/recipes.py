@@ -12,8 +12,8 @@ kv739 is on PATH, KV739_CONFIG is set, and pkg-config and Python find the client
 - Every command of a ```sh block must succeed.
 - A ```console block has commands after "$ ", each followed by its output (stdout and stderr).
   "..." stands for any text within a line or, on a line of its own, for any lines. Numbers,
-  hexadecimal IDs and spacing may differ, but exit statuses ("echo $?") and HTTP status lines may
-  not. A command with no text under it must succeed, unless the next command reads "$?".
+  sizes, hexadecimal IDs and spacing may differ, but not exit statuses ("echo $?") or HTTP status
+  lines. A command with no text under it must succeed, unless the next command reads "$?".
 - A block after the line "<!-- not run: REASON -->" is skipped.
 
 The exit status is 0 if all pages pass, 1 if one fails, and 77 if there is no private network.
@@ -49,7 +49,7 @@ TIMEOUT_S = 90  # for one command, or for the start of the cluster, on a busy ma
 
 BLOCK = re.compile(r"^( *)```(\S*)[^\n]*\n(.*?)^ *```$", re.MULTILINE | re.DOTALL)
 NOT_RUN = re.compile(r"<!-- not run: \S[^\n]*-->\s*\Z")
-NUMBER = re.compile(r"\b[0-9a-f]{8,}\b|\d+(?:[.,]\d+)*(?:e[-+]\d+)?")
+NUMBER = re.compile(r"\b[0-9a-f]{8,}\b|\d+(?:[.,]\d+)*(?:e[-+]\d+)?(?: (?:[KMG]i)?B\b)?")
 
 
 class PageError(Exception):

@@ -83,6 +83,7 @@ class RecipesCheck(unittest.TestCase):
         for expected, actual, same in [
             ("version 12,  0.5 s", "version 3456, 10 s\n\n", True),
             ("cluster c9129a3a64540ef0", "cluster 0ba4a3d241872e4f", True),
+            ("496 B", "1.1 KiB", True),
             ("a ... d", "a b c d", True),
             ("a\n...\nd", "a\nb\nc\nd", True),
             ("a\n...\nd", "a\nd", True),
