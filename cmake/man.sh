@@ -27,15 +27,28 @@ to_roff() {
       next
     }
     section == "about" { about = about $0 " "; next }
-    /^(Options|Positionals|Subcommands):$/ { section = $1; next }
+    /^Examples:$/ && part == "verb" { section = "examples"; print ".PP\n.EX"; next }
+    section == "examples" {
+      if (/^ /) print safe($0)
+      next
+    }
+    END { if (section == "examples") print ".EE" }
+    /^(Options|Arguments|Positionals):$/ { section = $1; next }
+    /^[A-Z][a-z]+:$/ && section ~ /^(usage|commands)$/ { section = "commands"; next }
     # The first unindented line behind the lists begins the notes.
     /^[^ ]/ && section != "notes" {
       if (part == "options") exit
       section = "notes"
       print ".PP"
     }
-    section == "notes" { if ($0 != "") print safe($0); next }
-    section == "usage" || section == "Subcommands:" || $0 == "" { next }
+    section == "notes" {
+      if ($0 == "") print ".PP"
+      else if (indented && /^[^ ]/) print ".br\n" safe($0)
+      else print safe($0)
+      indented = /^ /
+      next
+    }
+    section == "usage" || section == "commands" || $0 == "" { next }
     /-h,--help/ && part == "verb" { next }
     # Names stand in columns 3 to 30, what they mean behind them.
     /^  [^ ]/ {
@@ -60,15 +73,14 @@ to_roff() {
 
 verbs_below() {
   "$source" "$@" --help |
-    awk '/^Subcommands:/ { on = 1; next } !/^  / { on = 0 } on && /^  [^ ]/ { print $1 }'
+    awk '/^(Arguments|Options|Examples):$/ { done = 1 } !done && /^  [a-z]/ && listing { print $1 }
+         /^[^ ]/ { listing = /^[A-Z][a-z]+:$/ }'
 }
 
 verbs() {
   for verb in $(verbs_below); do
     below=$(verbs_below "$verb")
-    if [ -z "$below" ]; then
-      "$source" "$verb" --help | to_roff verb
-    fi
+    "$source" "$verb" --help | to_roff verb
     for second in $below; do
       "$source" "$verb" "$second" --help | to_roff verb
     done

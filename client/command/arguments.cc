@@ -11,6 +11,7 @@
 #include "absl/strings/str_join.h"
 #include "client/command/base/candidates.h"
 #include "client/command/bench/bench.h"
+#include "client/command/help.h"
 #include "client/command/report/text.h"
 #include "client/command/transfer_verbs.h"
 #include "client/command/verbs.h"
@@ -65,94 +66,94 @@ CLI::App* AddVerb(CLI::App* app, const char* name, const char* what,
 }
 
 constexpr char kScanHelp[] =
-    "In the order of the store: by slot (a hash of the key), then by key; not\n"
-    "sorted over all. One line for each: key, tab, value, with bytes that are "
-    "no\n"
-    "text as \\xNN. It is no snapshot: a key that comes or goes meanwhile may "
-    "be\n"
-    "printed or not, all others are, once.";
+    "Prints one line per key: the key, a tab and the value. Bytes that are not "
+    "text appear as \\xNN. Keys are ordered by slot (a hash of the key), so "
+    "the output is not sorted. A scan is not a snapshot: it may miss keys that "
+    "are added or deleted while it runs.";
 
 // The words outlive the parser: verbs run after it is gone.
 void AddDataVerbs(CLI::App* app, const std::shared_ptr<Words>& w,
                   Action* chosen) {
-  const char* value_help = "its value; - reads standard input";
+  const char* value_help = "Value, or - to read standard input";
   CLI::App* get =
       AddVerb(app, "get", "Print the value of a key", chosen, [w](Context& c) {
         w->get.key = w->key;
         w->get.raw = w->output == "raw";
         return Get(c, w->get);
       });
-  get->add_option("KEY", w->key, "the key")->required();
-  get->add_option("-o,--output", w->output, "raw: no newline after the value")
+  get->add_option("KEY", w->key, "Key name")->required();
+  get->add_option("-o,--output", w->output,
+                  "Output format; raw omits the final newline")
       ->check(CLI::IsMember({"text", "raw"}));
-  get->add_flag("-v,--verbose", w->get.verbose, "the version on stderr");
+  get->add_flag("-v,--verbose", w->get.verbose,
+                "Also print the version, to standard error");
 
   CLI::App* put =
-      AddVerb(app, "put", "Store a value; says what was there", chosen,
+      AddVerb(app, "put", "Store a value and show the previous one", chosen,
               [w](Context& c) { return Put(c, w->key, w->value); });
-  put->add_option("KEY", w->key, "the key")->required();
+  put->add_option("KEY", w->key, "Key name")->required();
   put->add_option("VALUE", w->value, value_help)->required();
 
   CLI::App* set =
-      AddVerb(app, "set", "Store a value, and do not ask what was there",
+      AddVerb(app, "set", "Store a value without reading the previous one",
               chosen, [w](Context& c) { return Set(c, w->key, w->value); });
-  set->add_option("KEY", w->key, "the key")->required();
+  set->add_option("KEY", w->key, "Key name")->required();
   set->add_option("VALUE", w->value, value_help)->required();
 
-  CLI::App* scan =
-      AddVerb(app, "scan", "Print the keys with a prefix and their values",
-              chosen, [w](Context& c) { return Scan(c, w->scan); });
-  scan->add_option("PREFIX", w->scan.prefix, "of the keys; without: all");
-  scan->add_flag("-k,--keys-only", w->scan.keys_only, "without the values");
-  scan->add_option("--limit", w->scan.limit, "so many keys at most; 0: all")
+  CLI::App* scan = AddVerb(app, "scan", "List keys and their values", chosen,
+                           [w](Context& c) { return Scan(c, w->scan); });
+  scan->add_option("PREFIX", w->scan.prefix, "Key prefix (default: all keys)");
+  scan->add_flag("-k,--keys-only", w->scan.keys_only, "Omit the values");
+  scan->add_option("--limit", w->scan.limit,
+                   "Maximum number of keys (default: no limit)")
       ->check(WholeNumber());
   scan->add_flag("-0,--null", w->scan.nul,
-                 "bytes as they are, a NUL after each key and value");
+                 "Print raw bytes, with a NUL after each key and value");
   scan->footer(kScanHelp);
 
-  CLI::App* del =
-      AddVerb(app, "del", "Delete a key; 1 when there is none", chosen,
-              [w](Context& c) { return Delete(c, w->key, w->if_version); });
-  del->add_option("KEY", w->key, "the key")->required();
+  CLI::App* del = AddVerb(
+      app, "del", "Delete a key (exit status 1 if it is missing)", chosen,
+      [w](Context& c) { return Delete(c, w->key, w->if_version); });
+  del->add_option("KEY", w->key, "Key name")->required();
   del->add_option("--if-version", w->if_version,
-                  "only if the key has this version, as `get -v` says")
+                  "Delete only if the key has this version")
       ->check(WholeNumber());
 
   CLI::App* append =
-      AddVerb(app, "append", "Append to a value, making it when there is none",
+      AddVerb(app, "append", "Append to a value, creating the key if needed",
               chosen, [w](Context& c) { return Append(c, w->key, w->value); });
-  append->add_option("KEY", w->key, "the key")->required();
+  append->add_option("KEY", w->key, "Key name")->required();
   append
-      ->add_option("VALUE", w->value, "what to append; - reads standard input")
+      ->add_option("VALUE", w->value,
+                   "Text to append, or - to read standard input")
       ->required();
 
-  CLI::App* cas = AddVerb(
-      app, "cas", "Store a value if the key's version is the expected one",
-      chosen, [w](Context& c) {
-        return CompareAndSwap(c, w->key, w->number, w->value);
-      });
-  cas->add_option("KEY", w->key, "the key")->required();
+  CLI::App* cas =
+      AddVerb(app, "cas", "Store a value only if the key's version matches",
+              chosen, [w](Context& c) {
+                return CompareAndSwap(c, w->key, w->number, w->value);
+              });
+  cas->add_option("KEY", w->key, "Key name")->required();
   cas->add_option("EXPECTED_VERSION", w->number,
-                  "as `get -v` says; 0: only if there is no such key")
+                  "Version from `get -v`, or 0 if the key must not exist")
       ->required()
       ->check(WholeNumber());
   cas->add_option("VALUE", w->value, value_help)->required();
 }
 
 constexpr char kMoveHelp[] =
-    "SLOTS are of 0 to 4095; `kv739 ring KEY` says the slot of a key. They "
-    "are\n"
-    "served all the time, in moves of up to 128 slots. `move cancel` gives up\n"
-    "what has not been taken over: those slots stay where they were.";
+    "Slots are numbered 0 to 4095 and stay available while they move. To "
+    "cancel a move, run `kv739 move cancel ID` or `kv739 move cancel all`. "
+    "Slots that have already moved stay in the new group.";
 constexpr char kStartHelp[] =
-    "Needs a supervisor (kv739d -c) on its host; with the packages, run\n"
-    "`systemctl start kv739d` there instead. Returns when the server has\n"
-    "caught up (--timeout, 120 s).";
+    "Requires a supervisor (`kv739d -c`) on the server's host. If you "
+    "installed the packages, run `systemctl start kv739d` there instead. Waits "
+    "up to 120 s (--timeout) for the server to catch up.";
 constexpr char kLeaveHelp[] =
-    "Spares take its places; it then stops by itself. Refused when a group\n"
-    "would be left with fewer than three voters or without a live majority.\n"
-    "Several servers leave as one plan: a group that all of them leave gives\n"
-    "its data to the others once. That takes ten minutes at least.";
+    "Spares replace the server in its groups, and then it stops. The request "
+    "is rejected if a group would lose its majority or have fewer than three "
+    "voters. If all members of a group leave, its slots first move to other "
+    "groups. That takes at least ten minutes.";
 
 // A verb below another, for one server. What was meant by the name, the
 // library says: it has the newest map.
@@ -160,21 +161,20 @@ CLI::App* AddAddressVerb(CLI::App* app, const char* name, const char* what,
                          const std::shared_ptr<Words>& w, Action* chosen,
                          Action action) {
   CLI::App* verb = AddVerb(app, name, what, chosen, std::move(action));
-  verb->add_option("ADDRESS", w->address, "host:port")->required();
+  verb->add_option("ADDRESS", w->address, "The server's host:port")->required();
   return verb;
 }
 
-void AddLeaveVerb(CLI::App* app, const char* name,
-                  const std::shared_ptr<Words>& w, Action* chosen) {
-  CLI::App* leave = AddVerb(
-      app, name, "Take servers out of their groups for good", chosen,
-      [w](Context& c) { return ServerLeave(c, w->addresses, !w->flag); });
-  leave->add_option("ADDRESS", w->addresses, "host:port, one or several")
+CLI::App* AddLeaveVerb(CLI::App* app, const char* name, const char* what,
+                       const std::shared_ptr<Words>& w, Action* chosen) {
+  CLI::App* leave = AddVerb(app, name, what, chosen, [w](Context& c) {
+    return ServerLeave(c, w->addresses, !w->flag);
+  });
+  leave->add_option("ADDRESS", w->addresses, "Each server's host:port")
       ->required();
-  leave->add_flag(
-      "--no-wait-stop", w->flag,
-      "return when it is out, without waiting until it has stopped");
-  leave->footer(kLeaveHelp);
+  leave->add_flag("--no-wait-stop", w->flag,
+                  "Do not wait for the servers to stop");
+  return leave;
 }
 
 void AddServerVerbs(CLI::App* app, const std::shared_ptr<Words>& w,
@@ -182,120 +182,128 @@ void AddServerVerbs(CLI::App* app, const std::shared_ptr<Words>& w,
   CLI::App* server =
       app->add_subcommand("server", "List, start, stop or remove servers");
   server->require_subcommand(1);
-  AddVerb(server, "list", "All servers, how they are, where their metrics are",
+  AddVerb(server, "list", "List servers with their state and metrics URL",
           chosen, [](Context& c) { return ServerList(c); });
   CLI::App* start = AddAddressVerb(
       server, "start", "Start a server and wait until it has caught up", w,
       chosen, [w](Context& c) { return ServerStart(c, w->address, w->flag); });
   start->add_flag("--new", w->flag,
-                  "on an empty data directory, to join the cluster");
+                  "Join the cluster with an empty data directory");
   start->footer(kStartHelp);
   CLI::App* die = AddAddressVerb(
-      server, "die", "Stop a server: leaderships first, then it exits", w,
-      chosen, [w](Context& c) { return ServerDie(c, w->address, w->flag); });
-  die->add_flag("--now", w->flag, "exit at once, as in a crash");
-  AddAddressVerb(server, "stop", "The same as die", w, chosen,
+      server, "die", "Stop a server after it transfers leadership", w, chosen,
+      [w](Context& c) { return ServerDie(c, w->address, w->flag); });
+  die->add_flag("--now", w->flag, "Exit immediately, as in a crash");
+  AddAddressVerb(server, "stop", "Stop a server gracefully (same as `die`)", w,
+                 chosen,
                  [w](Context& c) { return ServerDie(c, w->address, false); });
-  AddAddressVerb(server, "kill", "The same as die --now", w, chosen,
+  AddAddressVerb(server, "kill",
+                 "Stop a server immediately (same as `die --now`)", w, chosen,
                  [w](Context& c) { return ServerDie(c, w->address, true); });
-  AddLeaveVerb(server, "leave", w, chosen);
+  AddLeaveVerb(server, "leave",
+               "Remove servers permanently (same as `member remove`)", w,
+               chosen);
 }
 
 void AddMemberVerbs(CLI::App* app, const std::shared_ptr<Words>& w,
                     Action* chosen) {
   CLI::App* member =
-      app->add_subcommand("member", "Who is in the cluster and its groups");
+      app->add_subcommand("member", "List, add or remove cluster members");
   member->require_subcommand(1);
-  AddVerb(member, "list", "The servers of the map and their groups", chosen,
+  AddVerb(member, "list", "List servers and their roles in each group", chosen,
           [](Context& c) { return MemberList(c); });
-  AddAddressVerb(member, "add",
-                 "Start a new server that joins: server start --new", w, chosen,
+  AddAddressVerb(member, "add", "Add a server (same as `server start --new`)",
+                 w, chosen,
                  [w](Context& c) { return ServerStart(c, w->address, true); })
       ->footer(kStartHelp);
-  AddLeaveVerb(member, "remove", w, chosen);
-  CLI::App* set =
-      AddVerb(member, "set", "Give a group these voters and no others", chosen,
-              [w](Context& c) {
-                return MemberSet(c, w->number, w->addresses, !w->flag);
-              });
-  set->add_option("GROUP", w->number, "the group")
+  AddLeaveVerb(member, "remove", "Remove servers from the cluster permanently",
+               w, chosen)
+      ->footer(kLeaveHelp);
+  CLI::App* set = AddVerb(
+      member, "set", "Replace the voters of a group", chosen, [w](Context& c) {
+        return MemberSet(c, w->number, w->addresses, !w->flag);
+      });
+  set->add_option("GROUP", w->number, "Group ID")
       ->required()
       ->check(WholeNumber());
-  set->add_option("SERVER", w->addresses, "host:port, at least three")
+  set->add_option("SERVER", w->addresses,
+                  "Each voter's host:port (at least three)")
       ->required();
-  set->add_flag("--no-wait", w->flag,
-                "return when it is recorded, before it is done");
+  set->add_flag("--no-wait", w->flag, "Do not wait for the change to finish");
 }
 
 constexpr char kGroupAddHelp[] =
-    "Servers that are in no group. Five spares form one by themselves after a\n"
-    "minute, unless the cluster file says keep_spares=N.";
+    "Five spares also form a group automatically after one minute, unless "
+    "keep_spares=N in the cluster file reserves them.";
 constexpr char kGroupRemoveHelp[] =
-    "Its slots move to the other groups; ten minutes later it is gone and its\n"
-    "servers are spares. Group 0 stays.";
+    "The group closes ten minutes after its last slot has moved, and its "
+    "servers become spares. Group 0 cannot be removed.";
 constexpr char kRebalanceHelp[] =
-    "Slots move by themselves until all groups have equal numbers of them.\n"
-    "pause begins no new moves, resume goes on, status says what is done.";
+    "The cluster moves slots automatically to balance its groups. A pause "
+    "stops new moves; moves in progress finish.";
 
 void AddBalanceVerbs(CLI::App* app, const std::shared_ptr<Words>& w,
                      Action* chosen) {
-  CLI::App* group = app->add_subcommand("group", "Groups that come and go");
+  CLI::App* group = app->add_subcommand("group", "Add or remove Raft groups");
   group->require_subcommand(1);
   CLI::App* add =
-      AddVerb(group, "add", "Form a group of spare servers", chosen,
+      AddVerb(group, "add", "Create a group from spare servers", chosen,
               [w](Context& c) { return GroupAdd(c, w->addresses, !w->flag); });
-  add->add_option("SERVER", w->addresses, "host:port; without: five spares");
-  add->add_flag("--no-wait", w->flag,
-                "return when it is recorded, before the group is there");
+  add->add_option("SERVER", w->addresses,
+                  "Each spare's host:port (default: any five spares)");
+  add->add_flag("--no-wait", w->flag, "Do not wait for the group to form");
   add->footer(kGroupAddHelp);
   const auto add_group = [&](CLI::App* verb) {
-    verb->add_option("GROUP", w->number, "the group")
+    verb->add_option("GROUP", w->number, "Group ID")
         ->required()
         ->check(WholeNumber());
   };
   CLI::App* remove =
-      AddVerb(group, "remove", "Give the slots of a group away, and end it",
+      AddVerb(group, "remove", "Move a group's slots away and close the group",
               chosen, [w](Context& c) {
                 return GroupRemove(c, w->number, /*undo=*/false, !w->flag);
               });
   add_group(remove);
-  remove->add_flag("--no-wait", w->flag,
-                   "return when it is recorded, before the slots have moved");
+  remove->add_flag("--no-wait", w->flag, "Do not wait for the slots to move");
   remove->footer(kGroupRemoveHelp);
-  add_group(
-      AddVerb(group, "keep", "Take group remove back", chosen, [w](Context& c) {
-        return GroupRemove(c, w->number, /*undo=*/true, false);
-      }));
+  add_group(AddVerb(group, "keep", "Cancel the removal of a group", chosen,
+                    [w](Context& c) {
+                      return GroupRemove(c, w->number, /*undo=*/true, false);
+                    }));
 
   CLI::App* rebalance = AddVerb(
-      app, "rebalance", "Whether slots move by themselves, and which", chosen,
-      [w](Context& c) {
+      app, "rebalance", "Pause, resume or show automatic slot balancing",
+      chosen, [w](Context& c) {
         return Rebalance(c, w->key.empty() ? "resume" : w->key, w->flag);
       });
-  rebalance->add_option("WHAT", w->key, "pause, resume or status; else resume")
+  rebalance
+      ->add_option("ACTION", w->key,
+                   "pause, resume or status (default: resume)")
       ->check(CLI::IsMember({"pause", "resume", "status"}));
-  rebalance->add_flag("--dry-run", w->flag,
-                      "show what is to move, and change nothing");
+  rebalance->add_flag("--dry-run", w->flag, "Only show the planned moves");
   rebalance->footer(kRebalanceHelp);
 }
 
 void AddRoles(CLI::App* verb, const std::shared_ptr<Words>& w) {
-  verb->add_option("--role", w->cert.role, "reader, writer or admin (reader)")
+  verb->add_option("--role", w->cert.role, "Role to grant (default: reader)")
       ->check(CLI::IsMember({"reader", "writer", "admin"}));
   verb->add_option("--prefix", w->cert.prefixes,
-                   "only for keys that begin with it; may be given again")
+                   "Limit access to keys with this prefix (repeatable)")
+      ->type_name("PREFIX")
       ->expected(1)
       ->check([](const std::string& prefix) {  // "$UNSET" would be all keys
-        return std::string(prefix.empty() ? "an empty prefix is all keys" : "");
+        return std::string(prefix.empty()
+                               ? "must not be empty; omit it to allow all keys"
+                               : "");
       })
       ->take_all();
 }
 
 constexpr char kTokenHelp[] =
-    "For programs that cannot show a certificate, where the servers have TLS:\n"
-    "$KV739_TOKEN, or `Authorization: Bearer ...` for HTTP and gRPC. A "
-    "browser\n"
-    "asks for it as a password, and takes any name with it.";
+    "A token authenticates a client that has no certificate. The servers must "
+    "use TLS. Pass the token in $KV739_TOKEN, or as `Authorization: Bearer "
+    "TOKEN` over HTTP and gRPC. In a browser, enter it as the password with "
+    "any user name.";
 
 void AddTokenVerbs(CLI::App* app, const std::shared_ptr<Words>& w,
                    Action* chosen) {
@@ -303,16 +311,16 @@ void AddTokenVerbs(CLI::App* app, const std::shared_ptr<Words>& w,
   token->require_subcommand(1);
   token->footer(kTokenHelp);
   const auto add_name = [&](CLI::App* verb) {
-    verb->add_option("NAME", w->cert.names, "whose it is")
+    verb->add_option("NAME", w->cert.names, "Token name")
         ->required()
         ->expected(1);
   };
   CLI::App* add =
-      AddVerb(token, "add", "Create a token; replaces one of the same name",
+      AddVerb(token, "add", "Create a token, or replace an existing one",
               chosen, [w](Context& c) { return TokenAdd(c, w->cert); });
   add_name(add);
   AddRoles(add, w);
-  add->add_option("--days", w->cert.days, "how long it is valid (365)")
+  add->add_option("--days", w->cert.days, "Days until expiry (default: 365)")
       ->check(CLI::Range(1, 36500));
   add_name(AddVerb(token, "remove", "Revoke a token", chosen,
                    [w](Context& c) { return TokenRemove(c, w->cert); }));
@@ -321,16 +329,13 @@ void AddTokenVerbs(CLI::App* app, const std::shared_ptr<Words>& w,
 }
 
 constexpr char kCertHelp[] =
-    "The files are in one directory (--dir). ca.crt and ca.key sign all "
-    "others,\n"
-    "and revoked.crl lists the revoked ones. Keep ca.key away from the "
-    "servers.\n"
-    "Servers and clients need ca.crt and their own certificate and key: see\n"
-    "docs/operating/security.md.";
+    "All files are in one directory (--dir). The CA is ca.crt and ca.key, and "
+    "revoked.crl lists revoked certificates. Give each server and client "
+    "ca.crt and its own certificate and key. Never copy ca.key to a server.";
 constexpr char kRenewHelp[] =
-    "The key, the names and the roles stay the same, so only the .crt file is\n"
-    "replaced. Revoked certificates are never renewed, and expired ones only\n"
-    "when they are named.";
+    "Replaces only the .crt file: the key, names and roles do not change. "
+    "Revoked certificates are never renewed. To renew an expired certificate, "
+    "name its file.";
 
 void AddCertVerbs(CLI::App* app, const std::shared_ptr<Words>& w,
                   Action* chosen) {
@@ -341,44 +346,48 @@ void AddCertVerbs(CLI::App* app, const std::shared_ptr<Words>& w,
   const auto add = [&](const char* name, const char* what, auto run) {
     CLI::App* verb = AddVerb(cert, name, what, chosen,
                              [w, run](Context& c) { return run(c, w->cert); });
-    verb->add_option("--dir", w->cert.folder, "the CA's directory (.)");
+    verb->add_option("--dir", w->cert.folder, "CA directory (default: .)")
+        ->type_name("DIR");
     return verb;
   };
   const auto add_days = [&](CLI::App* verb, const char* what) {
     verb->add_option("--days", w->cert.days, what)->check(CLI::Range(1, 36500));
   };
-  CLI::App* ca = add("ca", "A CA, which signs the others", CertCa);
-  add_days(ca, "how long it is valid (3650)");
-  CLI::Option* rotate =
-      ca->add_flag("--rotate", w->cert.rotate,
-                   "add a new CA that signs from now on; the old one stays");
+  CLI::App* ca =
+      add("ca", "Create or rotate the certificate authority (CA)", CertCa);
+  add_days(ca, "Days until expiry (default: 3650)");
+  CLI::Option* rotate = ca->add_flag(
+      "--rotate", w->cert.rotate, "Add a new CA and keep trusting the old one");
   ca->add_flag("--retire-old", w->cert.retire_old,
-               "finish a rotation: remove the old CA")
+               "Remove the old CA to finish a rotation")
       ->excludes(rotate);
   CLI::App* server =
-      add("server", "For a server, or for several that share it", CertServer);
+      add("server", "Create a certificate for one or more servers", CertServer);
   server
       ->add_option(
           "HOST", w->cert.names,
-          "names and addresses of the server; the first names the files")
+          "Host names and IP addresses; the first is also the file name")
       ->required();
-  add_days(server, "how long it is valid (365)");
-  CLI::App* user = add("user", "For a program or a person", CertUser);
-  user->add_option("NAME", w->cert.names, "who it is; names the files")
+  add_days(server, "Days until expiry (default: 365)");
+  CLI::App* user = add("user", "Create a client certificate", CertUser);
+  user->add_option("NAME", w->cert.names,
+                   "User name, also used as the file name")
       ->required()
       ->expected(1);
   AddRoles(user, w);
-  add_days(user, "how long it is valid (365)");
+  add_days(user, "Days until expiry (default: 365)");
   CLI::App* renew =
-      add("renew", "Replace certificates before they expire", CertRenew);
+      add("renew", "Renew certificates before they expire", CertRenew);
   renew->add_option("FILE", w->cert.names,
-                    "certificates; default: all of the directory");
-  add_days(renew, "how long they are valid (as long as before)");
+                    "Certificate files (default: all in --dir)");
+  add_days(renew, "Days until expiry (default: same lifetime as before)");
   renew->footer(kRenewHelp);
   for (CLI::App* verb :
-       {add("revoke", "Put a certificate on the list revoked.crl", CertRevoke),
-        add("show", "Who it is for, and until when", CertShow)}) {
-    verb->add_option("FILE", w->cert.names, "the certificate")
+       {add("revoke", "Revoke a certificate by adding it to revoked.crl",
+            CertRevoke),
+        add("show", "Show a certificate's name, roles and expiry date",
+            CertShow)}) {
+    verb->add_option("FILE", w->cert.names, "Certificate file")
         ->required()
         ->expected(1);
   }
@@ -387,14 +396,15 @@ void AddCertVerbs(CLI::App* app, const std::shared_ptr<Words>& w,
 void AddClusterVerbs(CLI::App* app, const std::shared_ptr<Words>& w,
                      Action* chosen) {
   CLI::App* status =
-      AddVerb(app, "status", "How the cluster is; 4 when degraded", chosen,
-              [w](Context& c) { return Status(c, w->flag); });
-  status->add_flag("--wait", w->flag,
-                   "wait until every group has a leader (--timeout, 30 s)");
+      AddVerb(app, "status", "Show cluster health (exit status 4 if degraded)",
+              chosen, [w](Context& c) { return Status(c, w->flag); });
+  status->add_flag(
+      "--wait", w->flag,
+      "Wait up to 30 s (--timeout) until every group has a leader");
 
   CLI::App* ring =
-      AddVerb(app, "ring", "Which group has a key, or how many slots each has",
-              chosen, [w](Context& c) {
+      AddVerb(app, "ring", "Show the slot, group and leader of a key", chosen,
+              [w](Context& c) {
                 return Ring(c, w->flag ? std::optional(w->key) : std::nullopt);
               });
   ring->add_option_function<std::string>(
@@ -403,29 +413,32 @@ void AddClusterVerbs(CLI::App* app, const std::shared_ptr<Words>& w,
         w->key = key;
         w->flag = true;
       },
-      "the key");
+      "Key to look up (default: count each group's slots)");
 
-  CLI::App* top =
-      AddVerb(app, "top", "Which groups, slots and keys have most to do",
-              chosen, [w](Context& c) { return Top(c, w->rows); });
-  top->add_option("-n", w->rows, "so many slots (10)")->check(WholeNumber());
-
-  CLI::App* events = AddVerb(
-      app, "events", "What has happened lately, from the logs of all servers",
-      chosen, [w](Context& c) { return Events(c, w->lines); });
-  events->add_option("-n", w->lines, "so many lines (50, at most 200)")
+  CLI::App* top = AddVerb(app, "top", "Show the busiest groups, slots and keys",
+                          chosen, [w](Context& c) { return Top(c, w->rows); });
+  top->add_option("-n", w->rows, "Number of slots to show (default: 10)")
       ->check(WholeNumber());
 
-  CLI::App* leader = app->add_subcommand("leader", "Move leaderships");
+  CLI::App* events =
+      AddVerb(app, "events", "Show recent log lines from all servers", chosen,
+              [w](Context& c) { return Events(c, w->lines); });
+  events
+      ->add_option("-n", w->lines,
+                   "Number of lines (default: 50, maximum: 200)")
+      ->check(WholeNumber());
+
+  CLI::App* leader = app->add_subcommand("leader", "Transfer leadership");
   leader->require_subcommand(1);
-  CLI::App* move =
-      AddVerb(leader, "move", "Hand the leadership of a group over", chosen,
-              [w](Context& c) { return LeaderMove(c, w->number, w->address); });
-  move->add_option("GROUP", w->number, "the group")
+  CLI::App* move = AddVerb(
+      leader, "move", "Transfer a group's leadership to another server", chosen,
+      [w](Context& c) { return LeaderMove(c, w->number, w->address); });
+  move->add_option("GROUP", w->number, "Group ID")
       ->required()
       ->check(WholeNumber());
-  move->add_option("TARGET", w->address,
-                   "host:port; without: who has caught up most");
+  move->add_option(
+      "TARGET", w->address,
+      "New leader's host:port (default: the most up-to-date follower)");
 
   AddServerVerbs(app, w, chosen);
   AddMemberVerbs(app, w, chosen);
@@ -434,24 +447,22 @@ void AddClusterVerbs(CLI::App* app, const std::shared_ptr<Words>& w,
   AddTokenVerbs(app, w, chosen);
 
   CLI::App* slots = AddVerb(
-      app, "move", "Move slots to another group: move SLOTS GROUP", chosen,
+      app, "move", "Move slots to another group, or cancel a move", chosen,
       [w](Context& c) {
         return w->key == "cancel" ? CancelMove(c, w->value)
                                   : MoveSlots(c, w->key, w->value, !w->flag);
       });
-  slots->add_option("SLOTS", w->key, "like 17, 0-99 or 0-9,20; or: cancel")
-      ->required();
   slots
-      ->add_option("GROUP", w->value,
-                   "who gets them; after cancel the move's id, or all")
+      ->add_option("SLOTS", w->key, "Slots to move, such as 17, 0-99 or 0-9,20")
       ->required();
-  slots->add_flag("--no-wait", w->flag,
-                  "return when the moves have begun, before they have ended");
+  slots->add_option("GROUP", w->value, "ID of the destination group")
+      ->required();
+  slots->add_flag("--no-wait", w->flag, "Do not wait for the moves to finish");
   slots->footer(kMoveHelp);
 
   CLI::App* check = AddVerb(
-      app, "check", "Compare the replicas of the groups; 4 when one differs",
-      chosen, [w](Context& c) {
+      app, "check", "Compare replicas (exit status 4 if they differ)", chosen,
+      [w](Context& c) {
         return Check(c, w->flag ? std::optional(w->number) : std::nullopt);
       });
   check
@@ -461,32 +472,34 @@ void AddClusterVerbs(CLI::App* app, const std::shared_ptr<Words>& w,
             w->number = group;
             w->flag = true;
           },
-          "the group; without: all")
+          "Group ID (default: all groups)")
       ->check(WholeNumber());
 
   CLI::App* ping =
-      AddVerb(app, "ping", "Time small requests; 1 when one gets no answer",
+      AddVerb(app, "ping", "Measure latency (exit status 1 if a ping fails)",
               chosen, [w](Context& c) {
                 w->ping.continuous = w->output == "continuous";
                 return Ping(c, w->ping);
               });
   ping->add_option("ADDRESS,--addr", w->ping.address,
-                   "host:port; without: every server in turn, or\n"
-                   "localhost:50051 when there is no cluster file");
-  ping->add_option("--id", w->ping.id, "a name, to tell its lines from others");
+                   "The server's host:port, also accepted as --addr (default: "
+                   "every server, or localhost:50051 without a cluster file)");
+  ping->add_option("--id", w->ping.id, "Label for the output lines")
+      ->type_name("NAME");
   // `output` doubles as the mode: a run has one verb.
-  ping->add_option("--mode", w->output, "single, or continuous until Ctrl-C")
-      ->check(CLI::IsMember({"single", "continuous"}))
-      ->default_str("single");
+  ping->add_option("--mode", w->output,
+                   "Ping once (default), or repeat until Ctrl-C")
+      ->check(CLI::IsMember({"single", "continuous"}));
   ping->add_option("--requests", w->ping.requests,
-                   "how many; 0: one to each server, or no end")
+                   "Stop after this many requests")
       ->check(CLI::NonNegativeNumber);
-  ping->add_option("--delay", w->ping.delay, "between rounds, like 100ms")
-      ->default_str("1s");
+  ping->add_option("--delay", w->ping.delay,
+                   "Pause between rounds, such as 100ms (default: 1s)")
+      ->type_name("TIME");
 
   bench::AddBenchOptions(
-      AddVerb(app, "bench", "Load the cluster, or an etcd, and time it", chosen,
-              [w](Context& c) { return Bench(c, w->bench); }),
+      AddVerb(app, "bench", "Measure throughput and latency of kv739 or etcd",
+              chosen, [w](Context& c) { return Bench(c, w->bench); }),
       &w->bench);
 }
 
@@ -502,46 +515,62 @@ std::vector<std::string> VerbsOf(const CLI::App& app) {
 std::unique_ptr<CLI::App> BuildParser(bool in_shell, Options* options,
                                       Action* chosen) {
   auto app = std::make_unique<CLI::App>(
-      "kv739: read, write and look after a kv739 cluster", "kv739");
+      "Read and write keys, and manage a kv739 cluster", "kv739");
+  UseHelpLayout(app.get());
   const auto words = std::make_shared<Words>();
   // Subcommands take this over: `kv739 status --json` is `kv739 --json status`.
   app->fallthrough();
   AddDataVerbs(app.get(), words, chosen);
   AddTransferVerbs(app.get(), chosen);
   AddClusterVerbs(app.get(), words, chosen);
-  app->add_flag("--json", options->json, "results as one line of JSON each");
-  app->add_option("--timeout", options->timeout_ms,
-                  "milliseconds to wait for an answer (5000)")
+  app->add_flag("--json", options->json,
+                "Print each result as one line of JSON");
+  app->add_option(
+         "--timeout", options->timeout_ms,
+         "Timeout in milliseconds (default: 5000 for reads and writes)")
+      ->type_name("MS")
       ->check(CLI::Range(1, kMaxTimeoutMs));
   if (!in_shell) {
-    AddVerb(app.get(), "shell", "Read commands from the terminal or a file",
+    AddVerb(app.get(), "shell", "Run commands from a prompt or standard input",
             chosen, [](Context& c) { return Shell(c); });
-    app->add_option("-c,--config", options->config,
-                    "cluster file, or host:port[,host:port...];\n"
-                    "else $KV739_CONFIG, ./config,\n"
-                    "~/.config/kv739/config, /etc/kv739/config,\n"
-                    "/etc/kv739/cluster.conf");
-    app->add_option("--ca", options->security.files.ca,
-                    "TLS: who signs the servers' certificates (PEM);\n"
-                    "else $KV739_CA; so with $KV739_CERT, $KV739_KEY and\n"
-                    "$KV739_TOKEN");
+    app->add_option(
+           "-c,--config", options->config,
+           "Cluster file, or a comma-separated list of host:port. Default: the "
+           "first of $KV739_CONFIG, ./config, ~/.config/kv739/config, "
+           "/etc/kv739/config and /etc/kv739/cluster.conf")
+        ->type_name("CLUSTER");
+    app->add_option(
+           "--ca", options->security.files.ca,
+           "CA certificate that verifies the servers (default: $KV739_CA)")
+        ->type_name("FILE");
     app->add_option("--cert", options->security.files.certificate,
-                    "the certificate that says who you are");
-    app->add_option("--key", options->security.files.key, "its key");
+                    "Client certificate (default: $KV739_CERT)")
+        ->type_name("FILE");
+    app->add_option("--key", options->security.files.key,
+                    "Client private key (default: $KV739_KEY)")
+        ->type_name("FILE");
     app->add_option("--token", options->security.token,
-                    "instead of a certificate");
+                    "Access token (default: $KV739_TOKEN)")
+        ->type_name("TOKEN");
     app->add_option("--connect-timeout", options->connect_timeout_ms,
-                    "milliseconds that get, put, del, append, cas and scan\n"
-                    "wait for a first server (1000)")
+                    "Milliseconds that reads and writes wait for the first "
+                    "connection (default: 1000)")
+        ->type_name("MS")
         ->check(CLI::Range(1, kMaxTimeoutMs));
-    app->add_option("--color", options->color, "auto, always, never")
+    app->add_option("--color", options->color,
+                    "When to use color (default: auto)")
         ->check(CLI::IsMember({"auto", "always", "never"}));
-    app->set_version_flag("--version", [] {
-      return absl::StrCat("kv739 ", kVersion, " (", kGitRevision, ")");
-    });
+    app->set_version_flag(
+        "--version",
+        [] {
+          return absl::StrCat("kv739 ", kVersion, " (", kGitRevision, ")");
+        },
+        "Print the version");
   }
   app->footer(absl::StrCat(
-      kExitCodeHelp, "\nA key or value that begins with - goes after --."));
+      "Run `kv739 help COMMAND` for a command's options and examples.\n"
+      "Put -- before a key or value that starts with a dash.\n\n",
+      kExitCodeHelp));
   app->require_subcommand(0, 1);
   // Last, so that verbs do not take it over: what nobody wants is looked at
   // in CheckRest, which can say what was meant.
@@ -555,19 +584,20 @@ std::string CheckRest(const CLI::App& app) {
   if (rest.empty()) return "";
   const std::string shown = Escape(rest.front());
   if (absl::StartsWith(shown, "-") && shown != "--") {
-    return absl::StrCat("unknown option ", shown,
-                        "; a value that begins with - goes after --");
+    return absl::StrCat(
+        "unknown option ", shown,
+        "; put -- before a key or value that starts with a dash");
   }
   // Verbs that could stand here: of the whole, or below `leader` or `server`.
   const CLI::App* at = &app;
   if (!app.get_subcommands().empty()) at = app.get_subcommands().front();
   const bool complete = at != &app && (at->get_subcommands({}).empty() ||
                                        !at->get_subcommands().empty());
-  if (complete) return absl::StrCat("one argument too many: ", shown);
+  if (complete) return absl::StrCat("unexpected argument: ", shown);
   const std::string near = kv::NearestName(rest.front(), VerbsOf(*at));
-  return absl::StrCat("no such verb: ", at == &app ? "" : at->get_name() + " ",
-                      shown,
-                      near.empty() ? "" : "; did you mean " + near + "?");
+  return absl::StrCat(
+      "unknown command: ", at == &app ? "" : at->get_name() + " ", shown,
+      near.empty() ? "" : "; did you mean " + near + "?");
 }
 
 // For `leader` or `server` alone; "" otherwise.
@@ -576,7 +606,7 @@ std::string MissingVerb(const CLI::App& app) {
     const std::vector<std::string> below = VerbsOf(*verb);
     if (!below.empty() && verb->get_subcommands().empty()) {
       return absl::StrCat(verb->get_name(),
-                          " needs a verb: ", absl::StrJoin(below, ", "));
+                          " needs a subcommand: ", absl::StrJoin(below, ", "));
     }
   }
   return "";
@@ -671,7 +701,7 @@ int Run(std::vector<std::string> words, const Io& io) {
   if (!go) return context.Finish(exit);
   if (parsed.verb) return context.Finish(parsed.verb(context));
   if (io.in_terminal) return Shell(context);
-  io.err << "kv739: no verb\nTry: kv739 --help\n" << std::flush;
+  io.err << "kv739: no command given\nTry: kv739 --help\n" << std::flush;
   return kUsage;
 }
 

@@ -69,7 +69,7 @@ struct CertificateSummary {
                     until > time(nullptr) ? "; valid until " : "; expired on ",
                     DayOf(until));
     if (ca_expires_first) {
-      text += ", with its CA (`kv739 cert ca --rotate` replaces the CA)";
+      text += ", limited by its CA (`kv739 cert ca --rotate` replaces the CA)";
     }
     return text;
   }
@@ -152,7 +152,7 @@ int RenewDirectory(Context& context, const CertArguments& arguments) {
   if (renewed > 0) return kOk;
   return context.Fail(kNo, absl::StrCat("no certificate to renew in ",
                                         DirectoryOption(arguments),
-                                        "; --dir names the CA's directory"));
+                                        "; set the CA's directory with --dir"));
 }
 
 }  // namespace
@@ -194,7 +194,8 @@ int CertUser(Context& context, const CertArguments& arguments) {
   const absl::StatusOr<Role> role = ParseRole(arguments.role);
   if (!role.ok()) return CertFailure(context, role.status());
   if (*role > Role::kWriter && !arguments.prefixes.empty()) {
-    return context.Fail(kUsage, "--prefix goes with reader and writer");
+    return context.Fail(kUsage,
+                        "--prefix requires --role reader or --role writer");
   }
   CertificateWish wish;
   wish.name = arguments.names.front();
@@ -239,11 +240,10 @@ int CertRevoke(Context& context, const CertArguments& arguments) {
   const auto summary = SummaryOf(directory, at.file);
   context.io.out << "revoked " << at.file
                  << (summary.ok() && summary->is_ca
-                         ? " and with it all certificates that this CA signed"
+                         ? " and all certificates that this CA signed"
                          : "")
-                 << "; it takes effect when the servers have "
-                 << directory.list_path() << " as their tls.revoked"
-                 << std::endl;
+                 << "; to apply this, copy " << directory.list_path()
+                 << " to each server's tls.revoked file" << std::endl;
   return kOk;
 }
 

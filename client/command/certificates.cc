@@ -372,8 +372,8 @@ absl::StatusOr<KeyPair> MakeCertificate(const KeyPair& ca,
   for (const std::string& host : wish.hosts) {
     names.push_back(NameOf(host));
     if (names.back().empty()) {
-      return absl::InvalidArgumentError(absl::StrCat(
-          "\"", host, "\" is neither a host's name nor an address"));
+      return absl::InvalidArgumentError(
+          absl::StrCat("\"", host, "\" is not a host name or an IP address"));
     }
   }
   for (const Grant& grant : wish.grants) {

@@ -37,7 +37,7 @@ int BadConfig(const Context& context, const absl::Status& status) {
 
 // Why there is nothing to go on with, for verbs that need the map.
 std::string NoMap(const ClusterView& view) {
-  return view.problems.empty() ? "no server knows the cluster map"
+  return view.problems.empty() ? "no server returned the cluster map"
                                : view.problems.back();
 }
 
@@ -161,7 +161,8 @@ int ServerDie(Context& context, const std::string& address, bool now) {
   if (context.options.json) {
     context.Print({{"server", address}, {"stopped", true}});
   } else {
-    context.io.err << address << (now ? " told to exit at once" : " stopped")
+    context.io.err << address
+                   << (now ? " was told to exit immediately" : " stopped")
                    << std::endl;
   }
   return kOk;
@@ -186,8 +187,8 @@ int LeaderMove(Context& context, uint64_t group, const std::string& to) {
     if (context.options.json) {
       context.Print({{"group", group}, {"from", target}, {"leader", target}});
     } else {
-      context.io.out << "group " << group << ": " << target << " leads already"
-                     << std::endl;
+      context.io.out << "group " << group << ": " << target
+                     << " is already the leader" << std::endl;
     }
     return kOk;
   }
@@ -201,16 +202,16 @@ int LeaderMove(Context& context, uint64_t group, const std::string& to) {
         unreachable ? kUnreachable
         : usage     ? kUsage
                     : kNo,
-        absl::StrCat("group ", group, " is still led by ", found->leader,
-                     " as far as is known: ", leader.status().message()));
+        absl::StrCat("cannot transfer the leadership of group ", group,
+                     " from ", found->leader, ": ", leader.status().message()));
   }
   context.changed = true;
   if (context.options.json) {
     context.Print(
         {{"group", group}, {"from", found->leader}, {"leader", *leader}});
   } else {
-    context.io.out << "group " << group << ": " << *leader << ", was "
-                   << found->leader << std::endl;
+    context.io.out << "group " << group << ": leadership moved from "
+                   << found->leader << " to " << *leader << std::endl;
   }
   return kOk;
 }
@@ -221,8 +222,8 @@ int RingOfKey(const Context& context, const ClusterAnswers& answers,
               const ClusterView& view, const std::string& key) {
   if (key.empty() || key.size() > kv::kMaxKeyBytes) {
     return context.Fail(kUsage,
-                        absl::StrCat("a key has 1 to ", kv::kMaxKeyBytes,
-                                     " bytes, this one has ", key.size()));
+                        absl::StrCat("a key must have 1 to ", kv::kMaxKeyBytes,
+                                     " bytes, but this key has ", key.size()));
   }
   const uint32_t slot =
       kv::SlotOf(answers.map->hash_tags() ? kv::SlotFunction::kTag
@@ -245,8 +246,8 @@ int RingOfKey(const Context& context, const ClusterAnswers& answers,
     }
     return kOk;
   }
-  return context.Fail(
-      kDegraded, absl::StrCat("the map gives slot ", slot, " to no group"));
+  return context.Fail(kDegraded, absl::StrCat("the cluster map assigns slot ",
+                                              slot, " to no group"));
 }
 
 }  // namespace

@@ -66,7 +66,8 @@ absl::StatusOr<std::string> ReadValue(const Context& context,
   // One byte over the limit is enough to be refused for its size.
   std::string value(KV739_MAX_VALUE + 1, '\0');
   context.io.in.read(value.data(), static_cast<std::streamsize>(value.size()));
-  if (context.io.in.bad()) return absl::DataLossError("cannot read the input");
+  if (context.io.in.bad())
+    return absl::DataLossError("cannot read standard input");
   value.resize(context.io.in.gcount());
   return value;
 }
@@ -93,7 +94,7 @@ int ReportWrite(Context& context, const std::string& key,
     context.io.err << ": " << Escape(old.substr(0, kShown))
                    << (old.size() > kShown ? "..." : "");
   } else {
-    context.io.err << ", there was no value";
+    context.io.err << ", new key";
   }
   context.io.err << std::endl;
   return kOk;
@@ -243,9 +244,9 @@ int Delete(Context& context, const std::string& key,
                      {"version", outcome.version()}});
       return kNo;
     }
-    return context.Fail(
-        kNo, absl::StrCat("the key has version ", outcome.version(), ", not ",
-                          *expected, "; nothing is deleted"));
+    return context.Fail(kNo,
+                        absl::StrCat("not deleted: the key has version ",
+                                     outcome.version(), ", not ", *expected));
   }
   if (outcome.code == 1) {
     if (context.options.json) {
@@ -284,7 +285,7 @@ int CompareAndSwap(Context& context, const std::string& key, uint64_t expected,
     return context.Fail(kNo, "not stored: no such key: " + Escape(key));
   }
   return context.Fail(
-      kNo, absl::StrCat("not stored: the version is ", outcome.version()));
+      kNo, absl::StrCat("not stored: the key has version ", outcome.version()));
 }
 
 int Scan(Context& context, const ScanArguments& arguments) {

@@ -43,12 +43,12 @@ int FindDirectoryLeader(Context& context, DirectoryLeader* leader) {
   leader->view = BuildView(leader->answers, (*client)->file());
   if (!leader->answers.map.has_value()) {
     return context.FailUnanswered(leader->answers,
-                                  "no server knows the cluster map");
+                                  "no server returned the cluster map");
   }
   const GroupView* group = leader->view.FindGroup(0);
   if (group == nullptr || group->leader.empty()) {
     return context.Fail(kUnreachable,
-                        "group 0, which has the map, has no leader");
+                        "the metadata group (group 0) has no leader");
   }
   leader->address = group->leader;
   return kOk;

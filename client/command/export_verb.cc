@@ -217,8 +217,9 @@ void Exporter::Summarize() const {
     return;
   }
   err << "exported " << Count(keys_, "key")
-      << (arguments_.stale ? " of one server; the latest writes may be missing"
-                           : "; this is a scan, not a snapshot of one instant")
+      << (arguments_.stale
+              ? " from one server; the latest writes may be missing"
+              : "; this is a scan, not a snapshot of one instant")
       << std::endl;
   if (missing_.empty()) return;
   context_.Fail(kDegraded,

@@ -65,9 +65,8 @@ int FindLeaderOfLevel(Context& context, DirectoryLeader* leader) {
   const int code = FindDirectoryLeader(context, leader);
   if (code != kOk || leader->answers.map->feature_level() > 0) return code;
   return context.Fail(kNo,
-                      "groups and slots are fixed until all servers run a "
-                      "version that can change them; see \"feature level\" in "
-                      "docs/operating/upgrading.md");
+                      "changing groups or slots requires feature level 1: "
+                      "upgrade all servers (see docs/operating/upgrading.md)");
 }
 
 // What the plan depends on, of the map that servers send.
@@ -116,7 +115,7 @@ void ShowPlan(const Context& context, const std::vector<kv::SlotSet>& plan) {
     return;
   }
   if (plan.empty()) {
-    context.io.err << "nothing is to move: the slots are balanced" << std::endl;
+    context.io.err << "nothing to move: the slots are balanced" << std::endl;
     return;
   }
   using Align = Table::Align;
@@ -190,7 +189,7 @@ int GroupAdd(Context& context, const std::vector<std::string>& servers,
   if (!added.ok()) {
     return context.Fail(
         ExitOfRefusal(added.status()),
-        absl::StrCat("no group is formed: ", added.status().message()));
+        absl::StrCat("cannot create a group: ", added.status().message()));
   }
   context.changed = true;
   const std::vector<uint64_t> groups(added->groups().begin(),
@@ -205,16 +204,15 @@ int GroupAdd(Context& context, const std::vector<std::string>& servers,
         });
       });
   if (wait && !formed) {
-    return context.Fail(kUnknown, absl::StrCat(names,
-                                               " is still being formed, "
-                                               "which goes on (kv739 status)"));
+    return context.Fail(kUnknown,
+                        absl::StrCat("still creating ", names,
+                                     " in the background; see `kv739 status`"));
   }
   if (context.options.json) {
     context.Print({{"groups", groups}, {"formed", formed}});
   } else {
-    context.io.err << names
-                   << (formed ? " is there, and gets its share of the slots"
-                              : " is being formed")
+    context.io.err << (formed ? "created " : "creating ") << names
+                   << (formed ? "; rebalancing moves slots there" : "")
                    << std::endl;
   }
   return kOk;
@@ -233,7 +231,7 @@ int GroupRemove(Context& context, uint64_t group, bool undo, bool wait) {
   if (!status.ok()) {
     return context.Fail(
         ExitOfRefusal(status),
-        absl::StrCat("group ", group, " is not changed: ", status.message()));
+        absl::StrCat("cannot change group ", group, ": ", status.message()));
   }
   context.changed = true;
   const bool drained =
@@ -245,19 +243,19 @@ int GroupRemove(Context& context, uint64_t group, bool undo, bool wait) {
   if (!undo && wait && !drained) {
     return context.Fail(kUnknown,
                         absl::StrCat("group ", group,
-                                     " still has slots, and goes on "
-                                     "giving them away (kv739 status)"));
+                                     " is still moving its slots away in the "
+                                     "background; see `kv739 status`"));
   }
   if (context.options.json) {
     context.Print({{"group", group}, {"stays", undo}, {"drained", drained}});
   } else {
-    context.io.err << "group " << group
-                   << (undo      ? " stays"
-                       : drained ? " has no slots any more; its servers are "
-                                   "spare when it is closed (kv739 status)"
-                                 : " gives its slots to others, and is closed "
-                                   "then")
-                   << std::endl;
+    context.io.err
+        << "group " << group
+        << (undo ? " will not be removed"
+            : drained
+                ? " has no slots left; its servers become spares when it closes"
+                : " will close after its slots have moved to other groups")
+        << std::endl;
   }
   return kOk;
 }
@@ -286,17 +284,16 @@ int Rebalance(Context& context, const std::string& what, bool dry_run) {
   if (!status.ok()) {
     return context.Fail(
         ExitOfRefusal(status),
-        absl::StrCat("balancing is not changed: ", status.message()));
+        absl::StrCat("cannot ", what, " balancing: ", status.message()));
   }
   context.changed = true;
   const bool paused = request.paused();
   if (context.options.json) {
     context.Print({{"state", paused ? "paused" : "on"}});
   } else {
-    context.io.err << (paused
-                           ? "balancing is paused; open moves go on to their "
-                             "end (kv739 move cancel all)"
-                           : "balancing is on (kv739 rebalance status)")
+    context.io.err << (paused ? "balancing is paused; moves in progress will "
+                                "finish unless you run `kv739 move cancel all`"
+                              : "balancing is on; see `kv739 rebalance status`")
                    << std::endl;
   }
   return kOk;

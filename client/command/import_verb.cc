@@ -241,7 +241,7 @@ void Importer::Summarize(bool complete) const {
   const auto add = [&text](uint64_t count, absl::string_view what) {
     if (count > 0) absl::StrAppend(&text, ", ", count, " ", what);
   };
-  add(written_.existing, "existed already");
+  add(written_.existing, "already existed");
   add(written_.failed, "failed");
   add(written_.unknown, "with an unknown outcome");
   if (complete) add(read_.filtered, "without the prefix");

@@ -48,10 +48,10 @@ class Leaving {
       }
       if ((limited && SteadyNow() >= end) || interrupt.Wait(kBetweenLooks)) {
         return context_.Fail(
-            kUnknown, absl::StrCat(names_.size() - steps.left.size(),
-                                   " servers are still leaving. What was asked "
-                                   "for goes on; the same command again asks "
-                                   "for the rest"));
+            kUnknown, absl::StrCat("stopped waiting with ", steps.left.size(),
+                                   " of ", Count(names_.size(), "server"),
+                                   " removed. Steps in progress continue; run "
+                                   "the same command again to finish"));
       }
     }
   }
@@ -92,7 +92,7 @@ class Leaving {
   int Refused(const absl::Status& status) {
     return context_.Fail(
         ExitOfRefusal(status),
-        absl::StrCat("not all servers can leave: ", status.message()));
+        absl::StrCat("cannot remove all of the servers: ", status.message()));
   }
 
   Context& context_;

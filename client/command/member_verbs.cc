@@ -64,11 +64,11 @@ absl::Status CheckNames(const v1::GetMapResponse& map,
       const std::string near = kv::NearestName(name, known);
       return absl::InvalidArgumentError(absl::StrCat(
           "no such server: ", Escape(name),
-          near.empty() ? "; there are: " + absl::StrJoin(known, ", ")
+          near.empty() ? "; the servers are " + absl::StrJoin(known, ", ")
                        : "; did you mean " + near + "?"));
     }
     if (!seen.insert(name).second) {
-      return absl::InvalidArgumentError("named twice: " + name);
+      return absl::InvalidArgumentError("server listed twice: " + name);
     }
   }
   return absl::OkStatus();
@@ -120,7 +120,8 @@ int MemberList(Context& context) {
   const ClusterAnswers answers =
       (*client)->Ask(std::min(kPerServer, context.Timeout(kPerServer)));
   if (!answers.map.has_value()) {
-    return context.FailUnanswered(answers, "no server knows the cluster map");
+    return context.FailUnanswered(answers,
+                                  "no server returned the cluster map");
   }
   const MembersView view =
       BuildMembers(answers, BuildView(answers, (*client)->file()));
@@ -141,7 +142,8 @@ int MemberSet(Context& context, uint64_t group,
   const ClusterAnswers answers = (*client)->Ask(kPerServer);
   const ClusterView view = BuildView(answers, (*client)->file());
   if (!answers.map.has_value()) {
-    return context.FailUnanswered(answers, "no server knows the cluster map");
+    return context.FailUnanswered(answers,
+                                  "no server returned the cluster map");
   }
   const GroupView* found = view.FindGroup(group);
   if (found == nullptr) {
@@ -154,7 +156,7 @@ int MemberSet(Context& context, uint64_t group,
   const GroupView* directory = view.FindGroup(0);
   if (directory == nullptr || directory->leader.empty()) {
     return context.Fail(kUnreachable,
-                        "group 0, which has the map, has no leader");
+                        "the metadata group (group 0) has no leader");
   }
   v1::SetMembersRequest request;
   request.set_group(group);
@@ -166,7 +168,7 @@ int MemberSet(Context& context, uint64_t group,
       !s.ok()) {
     return context.Fail(
         static_cast<ExitCode>(ExitOf(s)),
-        absl::StrCat("group ", group, " is not changed: ", s.message()));
+        absl::StrCat("cannot change group ", group, ": ", s.message()));
   }
   if (wait) {
     const int code = WithProgress(
@@ -175,21 +177,21 @@ int MemberSet(Context& context, uint64_t group,
     if (code == kNo) {
       return context.Fail(
           kNo, absl::StrCat("another change of group ", group,
-                            " has taken the place of this one (kv739 status)"));
+                            " has replaced this change; see `kv739 status`"));
     }
     if (code != kOk) {
       return context.Fail(kUnknown,
                           absl::StrCat("group ", group,
-                                       " is still changing its members; it "
-                                       "goes on (kv739 status)"));
+                                       " is still changing its members in the "
+                                       "background; see `kv739 status`"));
     }
   }
   context.changed = true;
   if (context.options.json) {
     context.Print({{"group", group}, {"servers", servers}, {"settled", wait}});
   } else {
-    context.io.err << "group " << group
-                   << (wait ? " has the voters " : " will have the voters ")
+    context.io.err << "the voters of group " << group
+                   << (wait ? " are now " : " will be ")
                    << absl::StrJoin(servers, ", ") << std::endl;
   }
   return kOk;

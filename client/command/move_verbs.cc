@@ -31,15 +31,16 @@ std::string LacksFeature(const ClusterAnswers& answers) {
   std::vector<std::string> old;
   for (const ServerAnswer& answer : answers.servers) {
     if (!answer.status.ok()) {
-      old.push_back(answer.address + " does not answer");
+      old.push_back(answer.address + " is unreachable");
     } else if (answer.response.feature_level() == 0) {
-      old.push_back(absl::StrCat(answer.address, " has version ",
-                                 answer.response.version(), ", which cannot"));
+      old.push_back(absl::StrCat(answer.address, " runs version ",
+                                 answer.response.version(),
+                                 " and needs an upgrade"));
     }
   }
   return absl::StrCat(
-      "slots can be moved when all servers know how to: ",
-      old.empty() ? "they do, and have not agreed on it yet; try again soon"
+      "moving slots requires feature level 1: ",
+      old.empty() ? "the cluster is about to enable it; retry in a few seconds"
                   : absl::StrJoin(old, ", "));
 }
 
@@ -169,10 +170,10 @@ std::string EndingText(const Followed& followed) {
     return absl::StrCat("move ", move.id, ": ", slots, " moved, group ",
                         move.from, " -> ", move.to);
   }
-  return absl::StrCat("move ", move.id, " was given up: ", slots,
-                      move.slots.size() == 1 ? " stays" : " stay",
-                      " with group ", move.from,
-                      move.problem.empty() ? "" : ": ", move.problem);
+  return absl::StrCat("move ", move.id, " was aborted: ", slots,
+                      move.slots.size() == 1 ? " stays" : " stay", " in group ",
+                      move.from, move.problem.empty() ? "" : ": ",
+                      move.problem);
 }
 
 void ShowEndings(const Context& context, uint64_t group,
@@ -201,7 +202,7 @@ int MoveSlots(Context& context, const std::string& slots,
   }
   uint64_t to = 0;
   if (!absl::SimpleAtoi(group, &to)) {
-    return context.Fail(kUsage, "not a group: " + Escape(group));
+    return context.Fail(kUsage, "invalid group ID: " + Escape(group));
   }
   DirectoryLeader directory;
   if (const int code = FindDirectoryLeader(context, &directory); code != kOk) {
@@ -222,12 +223,12 @@ int MoveSlots(Context& context, const std::string& slots,
   if (!begun.ok()) {
     return context.Fail(
         ExitOfRefusal(begun.status()),
-        absl::StrCat("no slot is moved: ", begun.status().message()));
+        absl::StrCat("cannot move the slots: ", begun.status().message()));
   }
   if (begun->moves().empty() && !context.options.json) {
-    context.io.err << "group " << to << " has "
+    context.io.err << "group " << to << " already has "
                    << (wanted->size() == 1 ? "this slot" : "these slots")
-                   << " already" << std::endl;
+                   << std::endl;
     return kOk;
   }
   context.changed = !begun->moves().empty();
@@ -246,9 +247,9 @@ int MoveSlots(Context& context, const std::string& slots,
   const size_t open = follower.Count(Ending::kOpen);
   if (wait && open > 0) {
     return context.Fail(
-        kUnknown, absl::StrCat(Count(open, "move"), open == 1 ? " is" : " are",
-                               " still open and will go on "
-                               "(kv739 status)"));
+        kUnknown,
+        absl::StrCat(Count(open, "move"), open == 1 ? " is" : " are",
+                     " still running in the background; see `kv739 status`"));
   }
   return follower.Count(Ending::kGivenUp) > 0 ? kNo : kOk;
 }
@@ -257,8 +258,9 @@ int CancelMove(Context& context, const std::string& move) {
   uint64_t id = 0;
   const bool all = move == "all";
   if (!all && !absl::SimpleAtoi(move, &id)) {
-    return context.Fail(kUsage,
-                        absl::StrCat("neither a move nor all: ", Escape(move)));
+    return context.Fail(
+        kUsage,
+        absl::StrCat("expected a move ID or `all`, but got: ", Escape(move)));
   }
   DirectoryLeader directory;
   if (const int code = FindDirectoryLeader(context, &directory); code != kOk) {
@@ -280,7 +282,7 @@ int CancelMove(Context& context, const std::string& move) {
     if (!status.ok()) {
       return context.Fail(
           ExitOfRefusal(status),
-          absl::StrCat("move ", one, " is not cancelled: ", status.message()));
+          absl::StrCat("cannot cancel move ", one, ": ", status.message()));
     }
     cancelled.push_back(one);
     context.changed = true;
@@ -288,10 +290,12 @@ int CancelMove(Context& context, const std::string& move) {
   if (context.options.json) {
     context.Print({{"cancelled", cancelled}});
   } else if (cancelled.empty()) {
-    context.io.err << "no move is open" << std::endl;
+    context.io.err << "no move is in progress" << std::endl;
   } else {
-    context.io.err << "cancelled: move " << absl::StrJoin(cancelled, ", ")
-                   << "; slots that were taken over already stay there"
+    context.io.err << "cancelled "
+                   << (cancelled.size() == 1 ? "move " : "moves ")
+                   << absl::StrJoin(cancelled, ", ")
+                   << "; slots that have already moved stay in the new group"
                    << std::endl;
   }
   return kOk;

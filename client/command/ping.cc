@@ -44,7 +44,7 @@ absl::StatusOr<Context*> FindServers(Context& context,
       kv::Address::Parse(address.empty() ? kUsualAddress : address);
   if (!server.ok()) return server.status();
   if (address.empty()) {
-    context.io.err << "no cluster file: asking " << kUsualAddress << "\n";
+    context.io.err << "no cluster file: using " << kUsualAddress << "\n";
   }
   Options options = context.options;
   options.config = server->ToString();
@@ -87,8 +87,9 @@ int Ping(Context& context, const PingArguments& arguments) {
   absl::Duration delay;
   if (!absl::ParseDuration(arguments.delay, &delay) ||
       delay < absl::ZeroDuration()) {
-    return context.Fail(kUsage, absl::StrCat("--delay ", arguments.delay,
-                                             " is no time; try 1s or 100ms"));
+    return context.Fail(kUsage,
+                        absl::StrCat("--delay ", arguments.delay,
+                                     " is not a duration; try 1s or 100ms"));
   }
   Interrupt interrupt;
   std::optional<Context> lone;

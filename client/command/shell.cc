@@ -25,10 +25,14 @@ namespace {
 
 constexpr int kHistoryLines = 1000;
 constexpr char kShellHelp[] =
-    "Verbs are those of the command line; `help VERB` explains one.\n"
-    "  \"a b\" 'a b'      one word; \\xNN \\n \\t \\\\ in \"\" and outside\n"
-    "  .timing          show how long each command takes, or stop that\n"
-    "  help, exit       Ctrl-D exits too\n";
+    "Type any command without the leading `kv739`. The shell also accepts:\n"
+    "  help COMMAND     Show the help of a command\n"
+    "  .timing          Turn the timing of commands on or off\n"
+    "  exit             Leave the shell (or press Ctrl-D)\n"
+    "Put quotes around a word that contains spaces. The escapes \\xNN, \\n, "
+    "\\t\n"
+    "and \\\\ work everywhere except inside single quotes.\n"
+    "\n";
 
 // What is the same on a terminal and in a batch.
 class Interpreter {
@@ -102,7 +106,7 @@ int RunBatch(Context& context) {
     if (exit != kOk) last_failure = exit;
   }
   if (context.io.in.bad()) {
-    return context.Fail(kUsage, "cannot read the commands");
+    return context.Fail(kUsage, "cannot read commands from standard input");
   }
   return last_failure;
 }
@@ -177,7 +181,8 @@ void Editor::OpenHistory() {
                                       error);
   const int fd = open(path.c_str(), O_RDWR | O_CREAT | O_CLOEXEC, 0600);
   if (fd < 0 || fchmod(fd, 0600) != 0) {
-    context_.io.err << "kv739: no history: cannot write " << path << std::endl;
+    context_.io.err << "kv739: command history is off: cannot write " << path
+                    << std::endl;
     if (fd >= 0) close(fd);
     return;
   }
@@ -237,7 +242,8 @@ bool Editor::ReadLine(std::string* line) {
 int RunTerminal(Context& context) {
   Interpreter interpreter(&context);
   Editor editor(&context);
-  context.io.out << "help explains, exit leaves.\n" << std::flush;
+  context.io.out << "Type `help` for a list of commands, or `exit` to leave.\n"
+                 << std::flush;
   std::string line;
   while (!interpreter.ended() && editor.ReadLine(&line)) {
     interpreter.RunLine(line);

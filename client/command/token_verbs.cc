@@ -33,7 +33,8 @@ std::vector<std::string> RolesOf(const v1::Token& token) {
 
 int TokenAdd(Context& context, const CertArguments& arguments) {
   if (arguments.role == "admin" && !arguments.prefixes.empty()) {
-    return context.Fail(kUsage, "--prefix goes with reader and writer");
+    return context.Fail(kUsage,
+                        "--prefix requires --role reader or --role writer");
   }
   std::array<unsigned char, 32> secret;
   if (RAND_bytes(secret.data(), secret.size()) != 1) {

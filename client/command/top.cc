@@ -32,8 +32,7 @@ int Top(Context& context, uint64_t count) {
   }
   const LoadView view = BuildLoad(answers, count);
   if (view.groups.empty()) {
-    return context.FailUnanswered(answers,
-                                  "no server that answers leads a group");
+    return context.FailUnanswered(answers, "no group has a reachable leader");
   }
   if (context.options.json) {
     context.Print(LoadJson(view));
@@ -53,7 +52,7 @@ int Events(Context& context, uint64_t count) {
   }
   const EventView view = BuildEvents(answers, count);
   if (view.servers == 0) {
-    return context.FailUnanswered(answers, "no server answers");
+    return context.FailUnanswered(answers, "no server responded");
   }
   if (context.options.json) {
     context.Print(EventJson(view));

@@ -9,29 +9,19 @@ namespace kv739::command {
 namespace {
 
 constexpr char kExportHelp[] =
-    R"(Writes to standard output, and the count to standard error (with --json, as
-JSON). An export is a scan, not a snapshot: keys that change meanwhile have an
-older or a newer value. The output is complete only if the exit status is 0.
-With --stale it is 4 if the server lacks some slots. --timeout is for each page
-(30 s).
-
-Examples:
-  kv739 export > keys.jsonl
-  kv739 export --prefix users/ --format csv > users.csv
-  kv739 export --stale --server db1:50051 > db1.jsonl)";
+    "Writes the data to standard output and the count to standard error. An "
+    "export is not a snapshot: a key that changes during it may have its old "
+    "or new value. The output is complete only if the exit status is 0. With "
+    "--stale, the status is 4 if the server lacks some slots. --timeout "
+    "applies to each page of keys (default: 30 s).";
 
 constexpr char kImportHelp[] =
-    R"(Reads what `kv739 export` or `kv739 --json scan` wrote, or CSV with the columns
-key and value. A file is checked completely before the first write. A pipe is
-imported up to its first bad line. Lines of one key are written in order, and
-keys get new versions. An import is not atomic: after a failure it reports how
-many keys were written, and it can be run again. --timeout is for each write
-(30 s).
-
-Examples:
-  kv739 import keys.jsonl
-  kv739 import users.csv --if-absent --rate 5000
-  kv739 -c old:50051 export | kv739 -c new:50051 import -)";
+    "Reads the output of `kv739 export` or `kv739 --json scan`, or CSV with "
+    "the columns key and value. A file is validated before the first write. A "
+    "pipe is imported up to its first bad line. Lines with the same key are "
+    "written in order, and keys get new versions. An import is not atomic, but "
+    "you can run it again after a failure. --timeout applies to each write "
+    "(default: 30 s).";
 
 // An unset variable of a script would otherwise turn the option off.
 std::string RejectEmpty(const std::string& word) {
@@ -46,39 +36,43 @@ std::string CheckDelimiter(const std::string& word) {
 }
 
 void AddExportOptions(CLI::App* verb, ExportArguments* a) {
-  verb->add_option("--prefix", a->prefix, "only keys that begin with it");
-  verb->add_option("--format", a->format, "JSON lines or CSV (jsonl)")
+  verb->add_option("--prefix", a->prefix, "Export only keys with this prefix")
+      ->type_name("PREFIX");
+  verb->add_option("--format", a->format, "Output format (default: jsonl)")
       ->check(CLI::IsMember({"jsonl", "csv"}));
   verb->add_flag("--base64", a->base64,
-                 "encode all keys and values; CSV needs it for binary data");
+                 "Encode keys and values; required for binary data in CSV");
   CLI::Option* stale = verb->add_flag(
-      "--stale", a->stale, "read what one server has; needs no majority");
+      "--stale", a->stale, "Read one server's data, even without a majority");
   CLI::Option* server =
-      verb->add_option("--server", a->server, "host:port of that server");
+      verb->add_option("--server", a->server, "Server to read with --stale")
+          ->type_name("ADDRESS");
   stale->needs(server);
   server->needs(stale);
   verb->footer(kExportHelp);
 }
 
 void AddImportOptions(CLI::App* verb, ImportArguments* a) {
-  verb->add_option("FILE", a->file, "the input; - reads standard input")
+  verb->add_option("FILE", a->file, "Input file, or - to read standard input")
       ->required();
-  verb->add_option("--format", a->format, "JSON lines or CSV (detected)")
+  verb->add_option("--format", a->format, "Input format (default: detected)")
       ->check(CLI::IsMember({"jsonl", "csv"}));
   verb->add_option("--delimiter", a->delimiter,
-                   "of CSV: a character, or tab (detected)")
+                   "CSV delimiter: a character or `tab` (default: detected)")
+      ->type_name("CHAR")
       ->check(CheckDelimiter);
   verb->add_flag("--no-header", a->no_header,
-                 "the CSV has no header: each row is a key and its value");
-  verb->add_option("--prefix", a->prefix, "only keys that begin with it")
+                 "Read CSV that has no header row");
+  verb->add_option("--prefix", a->prefix, "Import only keys with this prefix")
+      ->type_name("PREFIX")
       ->check(RejectEmpty);
-  verb->add_flag("--if-absent", a->if_absent, "do not overwrite existing keys");
-  verb->add_option("--rate", a->rate, "maximum number of keys a second")
+  verb->add_flag("--if-absent", a->if_absent, "Do not overwrite existing keys");
+  verb->add_option("--rate", a->rate, "Maximum keys per second")
       ->check(CLI::Range(1, 1'000'000'000));
   verb->add_flag("--dry-run", a->dry_run,
-                 "only check the input; needs no cluster");
+                 "Only validate the input; needs no cluster");
   verb->add_option("--skip-bad", a->skip_bad,
-                   "write bad lines to this file, and import the others")
+                   "Write bad lines to FILE and import the rest")
       ->type_name("FILE")
       ->check(RejectEmpty);
   verb->footer(kImportHelp);
@@ -98,7 +92,7 @@ void AddTransferVerbs(CLI::App* app, std::function<int(Context&)>* chosen) {
 
   const auto in = std::make_shared<ImportArguments>();
   verb = app->add_subcommand("import",
-                             "Store keys and values from JSON lines or CSV");
+                             "Load keys and values from JSON lines or CSV");
   verb->callback([chosen, in] {
     *chosen = [in](Context& context) { return Import(context, *in); };
   });

@@ -16,9 +16,14 @@ enum ExitCode : int {
 };
 
 inline constexpr char kExitCodeHelp[] =
-    "Exit codes: 0 ok; 1 no (missing key, compare failed, refused); 2 usage;\n"
-    "3 unreachable; 4 degraded; 5 outcome of a write unknown; 6 done, but the\n"
-    "output could not be written.";
+    "Exit status:\n"
+    "  0  Success\n"
+    "  1  Key not found, version mismatch, or request rejected\n"
+    "  2  Invalid arguments, key, value or cluster file\n"
+    "  3  No server or no leader responded in time\n"
+    "  4  The cluster is degraded\n"
+    "  5  The write or change may or may not have taken effect\n"
+    "  6  The command succeeded, but its output could not be written";
 
 }  // namespace kv739::command
 

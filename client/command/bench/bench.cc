@@ -14,6 +14,7 @@
 #include "client/command/base/interrupt.h"
 #include "client/command/bench/bench_driver.h"
 #include "client/command/bench/bench_report.h"
+#include "client/command/report/text.h"
 
 namespace kv739::bench {
 namespace {
@@ -137,13 +138,13 @@ absl::Status Run::ReadBounds() {
   const std::string& json = arguments_.json_file;
   if (!json.empty() && json != "-" && !std::ofstream(json, std::ios::app)) {
     return absl::InvalidArgumentError(
-        absl::StrCat("--json ", json, ": it cannot be written"));
+        absl::StrCat("--json ", json, ": cannot write the file"));
   }
   if (arguments_.target_file.empty()) return absl::OkStatus();
   std::ifstream file(arguments_.target_file);
   if (!file) {
     return absl::InvalidArgumentError(absl::StrCat(
-        "--target-file ", arguments_.target_file, ": it cannot be read"));
+        "--target-file ", arguments_.target_file, ": cannot read the file"));
   }
   std::stringstream text;
   text << file.rdbuf();
@@ -221,14 +222,16 @@ bool Run::Load() {
   const double seconds = static_cast<double>(NowNanos() - options.begin) * 1e-9;
   if (!source->Exhausted()) {
     report_.stats = stats;
-    context_.io.err << absl::StrFormat("%d of %d keys were loaded",
-                                       AllOf(stats).count(), arguments_.keys)
+    context_.io.err << absl::StrFormat("loaded only %d of %s",
+                                       AllOf(stats).count(),
+                                       command::Count(arguments_.keys, "key"))
                     << std::endl;
     return false;
   }
   context_.io.err << absl::StrFormat(
-                         "loaded %d keys in %.1f s, %d failures repeated",
-                         arguments_.keys, seconds, stats.failures.count())
+                         "loaded %s in %.1f s, %s retried",
+                         command::Count(arguments_.keys, "key"), seconds,
+                         command::Count(stats.failures.count(), "failed write"))
                   << std::endl;
   return true;
 }
@@ -375,7 +378,7 @@ int Run::Print() {
     if (!out) {
       return context_.Fail(
           opened ? command::kUnwritten : command::kUsage,
-          absl::StrCat("--json ", file, ": it could not be written"));
+          absl::StrCat("--json ", file, ": cannot write the file"));
     }
   }
   const bool met = std::all_of(verdict.begin(), verdict.end(),

@@ -77,7 +77,7 @@ absl::StatusOr<EtcdTarget> NewEtcdTarget(
     int in_flight) {
   std::shared_ptr<grpc::Channel> chosen;
   EtcdTarget target;
-  std::string why = "no etcd endpoint answers";
+  std::string why = "no etcd endpoint responded";
   for (const std::string& endpoint : endpoints) {
     std::shared_ptr<grpc::Channel> channel = ConnectTo(endpoint);
     grpc::ClientContext context;

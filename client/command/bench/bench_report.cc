@@ -57,16 +57,16 @@ std::string MixText(const Mix& mix) {
 std::string Heading(const Report& report) {
   const BenchArguments& a = report.arguments;
   std::string text =
-      absl::StrFormat("workload %s: %s; %d keys, %s, values of %s\n",
-                      a.workload, MixText(report.mix), a.keys, a.distribution,
-                      command::Bytes(a.shape.value_size));
+      absl::StrFormat("workload %s: %s; %s, %s, values of %s\n", a.workload,
+                      MixText(report.mix), command::Count(a.keys, "key"),
+                      a.distribution, command::Bytes(a.shape.value_size));
   absl::StrAppend(&text, a.target);
   if (!report.etcd_version.empty()) {
     absl::StrAppend(&text, " ", report.etcd_version, " at ", report.endpoint);
   }
   absl::StrAppend(&text, ", ", a.mode, ", ", a.in_flight, " in flight, ");
   if (a.rate > 0) {
-    absl::StrAppendFormat(&text, "%.6g a second (open loop, %s)", a.rate,
+    absl::StrAppendFormat(&text, "%.6g per second (open loop, %s)", a.rate,
                           a.arrivals);
   } else {
     absl::StrAppend(&text, "closed loop");
@@ -174,14 +174,15 @@ std::string FormatTable(const Report& report, bool use_color) {
   absl::StrAppend(&text, "errors ", stats.failed, ", outcome unknown ",
                   stats.unknown, ", not found ", stats.not_found,
                   2 * stats.not_found > AllOf(stats).count()
-                      ? " (--load fills the keys)\n"
+                      ? " (create the keys with --load)\n"
                       : "\n");
   if (const Histogram& scans = ScansOf(stats); scans.count() > 0) {
-    absl::StrAppendFormat(
-        &text, "scans got %d keys, %.0f a second, %.1f each\n", stats.scanned,
-        PerSecond(stats.scanned, report.seconds),
-        static_cast<double>(stats.scanned) /
-            static_cast<double>(scans.count()));
+    absl::StrAppendFormat(&text,
+                          "scans returned %s, %.0f per second, %.1f per scan\n",
+                          command::Count(stats.scanned, "key"),
+                          PerSecond(stats.scanned, report.seconds),
+                          static_cast<double>(stats.scanned) /
+                              static_cast<double>(scans.count()));
   }
   if (!stats.first_error.empty()) {
     absl::StrAppend(&text, "first error: ", command::Escape(stats.first_error),
@@ -189,9 +190,7 @@ std::string FormatTable(const Report& report, bool use_color) {
   }
   if (report.arguments.rate > 0) {
     absl::StrAppendFormat(
-        &text,
-        "%d arrived; %d began more than 1 ms late, %d were dropped (never "
-        "began)\n",
+        &text, "%d scheduled, %d started more than 1 ms late, %d dropped\n",
         stats.arrivals, stats.late, stats.dropped);
   }
   if (!report.arguments.pids.empty()) {

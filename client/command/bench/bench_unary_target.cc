@@ -160,7 +160,7 @@ std::map<uint64_t, uint64_t> LeadersOf(const command::ClusterAnswers& answers) {
 absl::StatusOr<std::unique_ptr<Kv739Api>> Kv739Api::Create(
     const command::ClusterAnswers& answers) {
   if (!answers.map.has_value()) {
-    std::string why = "no server answers";
+    std::string why = "no server responded";
     for (const command::ServerAnswer& answer : answers.servers) {
       absl::StrAppend(&why, "; ", answer.address, ": ",
                       answer.status.message());

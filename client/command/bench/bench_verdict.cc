@@ -38,7 +38,7 @@ absl::Status ReadLimit(const std::string& name, const Json& bound,
   if (found == bound.end()) return absl::OkStatus();
   if (!found->is_number()) {
     return absl::InvalidArgumentError(
-        absl::StrCat(name, ": ", which, " is no number"));
+        absl::StrCat(name, ": ", which, " is not a number"));
   }
   *limit = found->get<double>();
   return absl::OkStatus();
@@ -48,9 +48,9 @@ absl::StatusOr<Bound> ParseBound(const std::string& name, const Json& json) {
   Bound bound;
   bound.name = name;
   if (!IsKnown(name)) {
-    return absl::InvalidArgumentError(absl::StrCat(
-        "nothing is measured that is called ", command::Escape(name),
-        "; the names are in kv739 bench --help"));
+    return absl::InvalidArgumentError(
+        absl::StrCat("unknown measurement ", command::Escape(name),
+                     "; `kv739 bench --help` lists the names"));
   }
   if (!json.is_object()) {
     return absl::InvalidArgumentError(absl::StrCat(
@@ -58,8 +58,9 @@ absl::StatusOr<Bound> ParseBound(const std::string& name, const Json& json) {
   }
   for (const auto& [key, value] : json.items()) {
     if (key != "min" && key != "max") {
-      return absl::InvalidArgumentError(absl::StrCat(
-          name, " has ", command::Escape(key), "; there are min and max"));
+      return absl::InvalidArgumentError(
+          absl::StrCat(name, " has the unknown field ", command::Escape(key),
+                       "; use min or max"));
     }
   }
   absl::Status status = ReadLimit(name, json, "min", &bound.min);
@@ -96,7 +97,7 @@ absl::StatusOr<std::vector<Bound>> ParseBounds(absl::string_view text) {
                                 /*allow_exceptions=*/false);
   if (!json.is_object()) {
     return absl::InvalidArgumentError(
-        R"(it is no JSON object like {"p99_ms": {"max": 5}})");
+        R"(expected a JSON object such as {"p99_ms": {"max": 5}})");
   }
   std::vector<Bound> bounds;
   for (const auto& [name, value] : json.items()) {
@@ -104,7 +105,8 @@ absl::StatusOr<std::vector<Bound>> ParseBounds(absl::string_view text) {
     if (!bound.ok()) return bound.status();
     bounds.push_back(*std::move(bound));
   }
-  if (bounds.empty()) return absl::InvalidArgumentError("it has no bound");
+  if (bounds.empty())
+    return absl::InvalidArgumentError("the file has no bounds");
   return bounds;
 }
 
@@ -138,7 +140,7 @@ std::string FormatVerdict(const std::vector<Judged>& verdict, bool use_color) {
       absl::StrAppendFormat(&line, " <= %.6g", *judged.bound.max);
     }
     if (judged.measured) {
-      absl::StrAppendFormat(&line, ": %s, it is %.6g",
+      absl::StrAppendFormat(&line, ": %s, measured %.6g",
                             judged.met ? "met" : "NOT MET", judged.value);
     } else {
       absl::StrAppend(&line, ": NOT MET, nothing was measured");

@@ -120,8 +120,7 @@ absl::StatusOr<Mix> MixOf(absl::string_view workload) {
   if (workload == "e") return Mix{{0, 0, 5, 0, 95}, Distribution::kZipfian};
   return absl::InvalidArgumentError(
       absl::StrCat("no such workload: ", workload,
-                   "; there are put, set, get, a, b, "
-                   "c, d, e, f"));
+                   "; choose from put, set, get, a, b, c, d, e, f"));
 }
 
 void FormatKey(uint64_t number, int key_size, std::string* key) {

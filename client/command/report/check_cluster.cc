@@ -27,12 +27,12 @@ absl::StatusOr<CheckView> CheckCluster(ClusterClient* client,
   const ClusterView cluster = BuildView(answers, client->file());
   if (cluster.groups.empty()) {
     return absl::UnavailableError(cluster.problems.empty()
-                                      ? "no server knows the cluster map"
+                                      ? "no server returned the cluster map"
                                       : cluster.problems.back());
   }
   if (group.has_value() && cluster.FindGroup(*group) == nullptr) {
     return absl::NotFoundError(
-        absl::StrCat("no such group: ", *group, "; there are: ",
+        absl::StrCat("no such group: ", *group, "; the groups are ",
                      absl::StrJoin(cluster.groups, ", ",
                                    [](std::string* out, const GroupView& g) {
                                      absl::StrAppend(out, g.id);

@@ -36,7 +36,7 @@ CheckedGroupView BuildCheckedGroup(uint64_t group, const std::string& leader,
                                    const v1::CheckResponse& response,
                                    const v1::GetMapResponse& map) {
   CheckedGroupView view{
-      group, leader, "the leader's answer does not have it", {}};
+      group, leader, "the leader returned no result for this group", {}};
   for (const v1::CheckedGroup& checked : response.groups()) {
     if (checked.group() != group) continue;
     view.problem.clear();

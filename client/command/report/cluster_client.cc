@@ -77,7 +77,7 @@ absl::Status Shorten(const absl::Status& status, absl::Duration timeout) {
   if (absl::IsDeadlineExceeded(status)) {
     return absl::Status(
         status.code(),
-        absl::StrCat("no answer within ", absl::FormatDuration(timeout)));
+        absl::StrCat("no response within ", absl::FormatDuration(timeout)));
   }
   if (!absl::IsUnavailable(status)) return status;
   // gRPC strings its layers together with colons, the cause comes last.
@@ -339,7 +339,7 @@ absl::StatusOr<Response> ClusterClient::AskDirectory(
     if (response.leader().empty() || response.leader() == at) break;
     at = response.leader();
   }
-  return absl::UnavailableError("group 0, which has the map, has no leader");
+  return absl::UnavailableError("the metadata group (group 0) has no leader");
 }
 
 absl::Status ClusterClient::SetMembers(const std::string& first,

@@ -168,7 +168,7 @@ class ClusterClient {
   bool cancelled_ ABSL_GUARDED_BY(mutex_) = false;
 };
 
-// A connection's failure in a few words: "connection refused", "no answer
+// A connection's failure in a few words: "connection refused", "no response
 // within 1s".
 absl::Status Shorten(const absl::Status& status, absl::Duration timeout);
 

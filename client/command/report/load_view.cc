@@ -133,11 +133,11 @@ std::string LoadText(const LoadView& view, bool use_color) {
     const double whole = All(group.load.rates());
     for (const v1::KeyLoad& key : group.load.keys()) {
       if (All(key.rates()) < kHotKey * whole) continue;
-      absl::StrAppend(&text, "\nThe key ", Escape(key.key()), " (slot ",
-                      key.slot(), ") is ", Share(All(key.rates()), whole),
-                      " of what group ", group.group,
-                      " does. Moving slots does not help a single key: spread "
-                      "what it holds over several.\n");
+      absl::StrAppend(&text, "\nHot key: ", Escape(key.key()), " (slot ",
+                      key.slot(), ") causes ", Share(All(key.rates()), whole),
+                      " of the load on group ", group.group,
+                      ". Moving slots cannot spread this load; split the data "
+                      "over several keys.\n");
     }
   }
   return text;

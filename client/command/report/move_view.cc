@@ -121,17 +121,17 @@ std::string MoveText(const MoveView& move) {
   std::string text =
       absl::StrCat("move ", move.id, ": ", Count(move.slots.size(), "slot"),
                    ", group ", move.from, " -> ", move.to);
-  if (move.cancelled) absl::StrAppend(&text, ", is being given up");
+  if (move.cancelled) absl::StrAppend(&text, ", cancelling");
   if (move.begun) {
     absl::StrAppend(&text, ", ", Bytes(static_cast<double>(move.bytes)));
     if (const std::optional<double> share = DoneShare(move)) {
       absl::StrAppend(&text, " (", static_cast<int>(100 * *share), " %)");
     }
   } else if (!move.cancelled) {
-    absl::StrAppend(&text, ", waits for its turn");
+    absl::StrAppend(&text, ", queued");
   }
   if (StandsStill(move)) {
-    absl::StrAppend(&text, ", stands still for ",
+    absl::StrAppend(&text, ", stalled for ",
                     WholeSeconds(move.stalled_seconds));
   } else if (move.bytes_per_second.has_value()) {
     absl::StrAppend(&text, ", ", Bytes(*move.bytes_per_second), "/s");
@@ -175,17 +175,18 @@ absl::StatusOr<std::vector<uint32_t>> ParseSlots(absl::string_view text) {
     uint32_t last = 0;
     if (!ParseSlot(ends.first, &first) ||
         !ParseSlot(range ? ends.second : ends.first, &last)) {
-      return absl::InvalidArgumentError(absl::StrCat(
-          "not slots: ", Escape(part), "; write them like 17, 0-99 or 0-9,20"));
+      return absl::InvalidArgumentError(
+          absl::StrCat("invalid slots: ", Escape(part),
+                       "; use a form such as 17, 0-99 or 0-9,20"));
     }
     if (std::max(first, last) >= kv::kSlotCount) {
       return absl::InvalidArgumentError(
           absl::StrCat("no such slot: ", std::max(first, last),
-                       "; there are 0 to ", kv::kSlotCount - 1));
+                       "; slots are numbered 0 to ", kv::kSlotCount - 1));
     }
     if (first > last) {
-      return absl::InvalidArgumentError(
-          absl::StrCat("not slots: ", part, "; the lower one goes first"));
+      return absl::InvalidArgumentError(absl::StrCat(
+          "invalid slots: ", part, "; put the lower number first"));
     }
     for (uint32_t slot = first; slot <= last; ++slot) slots.insert(slot);
   }

@@ -130,8 +130,9 @@ MemberView BuildMember(const Index& index, const v1::Group& map_group,
                  answer->response.problems().empty();
   if (!member.reachable) {
     member.state = "unreachable";
-    member.reason = index.IsReplaced(node) ? "a new server has its address"
-                    : answer == nullptr    ? "not in the map"
+    member.reason = index.IsReplaced(node)
+                        ? "replaced by a new server at the same address"
+                    : answer == nullptr ? "not in the cluster map"
                                         : std::string(answer->status.message());
     return member;
   }
@@ -209,8 +210,8 @@ void AddLeadersKnowledge(const Index& index, const v1::Group& group,
     if (!member.heard) member.silent_ms = peer->second->silent_ms();
     if ((member.reachable || index.IsReplaced(member.node)) && !member.heard) {
       problems->push_back(absl::StrCat(
-          "the leader of group ", view->id, " does not hear ", member.server,
-          member.reachable ? "" : ": ", member.reason));
+          "the leader of group ", view->id, " gets no response from ",
+          member.server, member.reachable ? "" : ": ", member.reason));
     }
   }
   view->joint = !leader.outgoing().empty();
@@ -265,8 +266,8 @@ std::string BalancingNote(const ClusterAnswers& answers) {
 std::string Change(const GroupView& group) {
   if (group.state == "draining") {
     return absl::StrCat(
-        "group ", group.id, " is to be dissolved: ",
-        group.slots == 0 ? "it has given all of its slots away"
+        "group ", group.id, " is being removed: ",
+        group.slots == 0 ? "all of its slots have moved"
                          : Count(group.slots, "slot") +
                                (group.slots == 1 ? " is left" : " are left"));
   }
@@ -274,22 +275,21 @@ std::string Change(const GroupView& group) {
   std::vector<std::string> steps;
   for (const MemberView& member : group.members) {
     if (member.place == "joining") {
-      steps.push_back(absl::StrCat(member.server, " joins"));
+      steps.push_back(absl::StrCat(member.server, " is joining"));
       if (member.receiving.has_value()) {
-        absl::StrAppend(&steps.back(), " (receives a snapshot, ",
+        absl::StrAppend(&steps.back(), " (receiving a snapshot, ",
                         member.receiving->percent, " %)");
       }
     } else if (member.place == "leaving") {
-      steps.push_back(absl::StrCat(member.server, " goes"));
+      steps.push_back(absl::StrCat(member.server, " is leaving"));
     }
   }
-  return absl::StrCat("group ", group.id,
-                      group.state == "forming" ? " is being formed: "
-                      : group.automatic
-                          ? " is replacing a server that is away: "
-                          : " is changing its members: ",
-                      absl::StrJoin(steps, ", "),
-                      group.joint ? " (in the joint configuration)" : "");
+  return absl::StrCat(
+      "group ", group.id,
+      group.state == "forming" ? " is being formed: "
+      : group.automatic        ? " is replacing an unreachable server: "
+                               : " is changing its members: ",
+      absl::StrJoin(steps, ", "), group.joint ? " (joint consensus)" : "");
 }
 
 GroupView BuildGroup(const Index& index, const v1::Group& group,
@@ -329,9 +329,9 @@ GroupView BuildGroup(const Index& index, const v1::Group& group,
     if (earlier != nullptr) AddStandstills(view, problems);
     view.can_lose = CanLose(view, /*looked_again=*/earlier != nullptr);
   } else {
-    problems->push_back(absl::StrCat("group ", view.id, " has no leader, ",
+    problems->push_back(absl::StrCat("group ", view.id, " has no leader (",
                                      answering, " of ", Count(voters, "member"),
-                                     answering == 1 ? " answers" : " answer"));
+                                     " reachable)"));
   }
   return view;
 }
@@ -424,11 +424,9 @@ void AddNotices(ClusterView* view) {
     }
   }
   for (const auto& [notice, servers] : by_text) {
-    view->notices.push_back(
-        absl::StrCat(servers.size() == 1
-                         ? servers.front()
-                         : absl::StrCat("each of ", servers.size(), " servers"),
-                     ": ", notice));
+    view->notices.push_back(absl::StrCat(
+        servers.size() == 1 ? servers.front() : Count(servers.size(), "server"),
+        ": ", notice));
   }
 }
 
@@ -455,7 +453,7 @@ void AddServerProblems(const ClusterAnswers& answers, ClusterView* view) {
     } else if (server.stopping) {
       what = " is stopping";
     } else if (!server.healthy && server.problems.empty()) {
-      what = " says that it is not healthy";
+      what = " reports that it is unhealthy";
     }
     if (!what.empty()) view->problems.push_back(server.address + what);
     for (const std::string& problem : server.problems) {
@@ -533,10 +531,10 @@ ClusterView BuildView(const ClusterAnswers& answers,
       view.problems.push_back(MoveText(move));
     }
   } else if (answered) {
-    view.problems.push_back("no server knows the cluster map");
+    view.problems.push_back("no server returned the cluster map");
   } else {
-    view.problems.push_back(absl::StrCat(
-        "none of ", Count(answers.servers.size(), "server"), " answers"));
+    view.problems.push_back(absl::StrCat("no server responded (tried ",
+                                         answers.servers.size(), ")"));
   }
   view.verdict = !answered               ? Verdict::kUnreachable
                  : view.problems.empty() ? Verdict::kOk

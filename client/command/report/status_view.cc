@@ -99,21 +99,21 @@ std::string GroupsText(const ClusterView& view, bool use_color) {
 std::string NoteOf(const MemberView& member) {
   std::vector<std::string> notes;
   if (!member.reason.empty()) notes.push_back(member.reason);
-  if (!member.fault.empty()) notes.push_back("does not serve: " + member.fault);
+  if (!member.fault.empty()) notes.push_back("not serving: " + member.fault);
   if (member.place == "joining") notes.push_back("joining");
   if (member.place == "leaving") notes.push_back("leaving");
   if (member.receiving.has_value()) {
     const TransferView& t = *member.receiving;
-    notes.push_back(absl::StrCat("receives a snapshot: ", t.percent, " %, ",
+    notes.push_back(absl::StrCat("receiving a snapshot: ", t.percent, " %, ",
                                  Bytes(t.bytes)));
   } else if (member.needs_snapshot) {
     notes.push_back("needs a snapshot");
   } else if (!member.behind.empty()) {
-    notes.push_back("does not follow: " + member.behind);
+    notes.push_back("stalled: " + member.behind);
   }
   if (member.silent_ms > 0) {
     notes.push_back(absl::StrCat(
-        "silent for ",
+        "no response for ",
         absl::FormatDuration(absl::Trunc(absl::Milliseconds(member.silent_ms),
                                          absl::Milliseconds(100)))));
   }
@@ -163,8 +163,8 @@ std::string MembersText(const ClusterView& view, bool use_color) {
   std::string text =
       left_out == view.groups.size() ? "" : table.Format(use_color);
   if (left_out > 0) {
-    absl::StrAppend(&text, Count(left_out, "group"),
-                    " with all members in place not shown\n");
+    absl::StrAppend(&text, "members of ", Count(left_out, "healthy group"),
+                    " not shown (--json lists them)\n");
   }
   return text;
 }
@@ -246,8 +246,8 @@ std::string StatusText(const ClusterView& view, bool use_color) {
                     "\n");
   }
   if (shown < view.changes.size()) {
-    absl::StrAppend(&text, "and ", view.changes.size() - shown,
-                    " more changes\n");
+    absl::StrAppend(&text, "and ",
+                    Count(view.changes.size() - shown, "more change"), "\n");
   }
   for (const std::string& notice : view.notices) {
     absl::StrAppend(&text, Paint(notice, Color::kYellow, use_color), "\n");
@@ -278,11 +278,13 @@ std::string StatusText(const ClusterView& view, bool use_color) {
   }
   // Servers of the first release know of no levels.
   if (known > 0) {
-    absl::StrAppend(&text, "\nfeature level ", view.feature_level,
-                    known > view.feature_level
-                        ? absl::StrCat(", until all servers know level ", known)
-                        : "",
-                    "\n");
+    absl::StrAppend(
+        &text, "\nfeature level ", view.feature_level,
+        known > view.feature_level
+            ? absl::StrCat(" (rises when all servers support level ", known,
+                           ")")
+            : "",
+        "\n");
   }
   return text;
 }

@@ -29,15 +29,15 @@ std::string Lacks(const GroupView& earlier_group, const MemberView& earlier,
       return "it needs a snapshot";
     }
     if (earlier.match == member.match && member.match < earlier_group.commit) {
-      return absl::StrCat("its log ends at entry ", member.match, " of ",
+      return absl::StrCat("its Raft log ends at entry ", member.match, " of ",
                           group.commit);
     }
   }
   // An entry that is just being applied is no sign.
   if (earlier.applied == member.applied &&
       member.applied + 1 < earlier.commit) {
-    return absl::StrCat("it has applied entry ", member.applied, " of ",
-                        member.commit);
+    return absl::StrCat("it has applied only up to entry ", member.applied,
+                        " of ", member.commit);
   }
   return "";
 }
@@ -84,7 +84,7 @@ void AddStandstills(const GroupView& group,
                     std::vector<std::string>* problems) {
   for (const MemberView& member : group.members) {
     if (member.behind.empty() || IsHelped(group, member)) continue;
-    problems->push_back(absl::StrCat(member.server, " does not follow group ",
+    problems->push_back(absl::StrCat(member.server, " is stalled in group ",
                                      group.id, ": ", member.behind));
   }
 }
@@ -104,10 +104,10 @@ void AddLackOfMargin(const std::vector<GroupView>& groups,
     for (const MemberView& member : group.members) {
       if (member.behind.empty()) continue;
       absl::StrAppend(&why, why.empty() ? ": " : ", ", member.server,
-                      " receives a snapshot");
+                      " is receiving a snapshot");
     }
-    problems->push_back(
-        absl::StrCat("group ", group.id, " can lose no server", why));
+    problems->push_back(absl::StrCat("group ", group.id,
+                                     " cannot tolerate a server failure", why));
   }
 }
 

@@ -2,7 +2,7 @@
 set(bench_tests bench/bench_histogram_test.cc bench/bench_keys_test.cc bench/bench_loop_test.cc
   bench/bench_driver_test.cc bench/bench_report_test.cc bench/bench_arguments_test.cc)
 kv739_tests(command_tests PREFIX command_
-  TESTS text_test.cc line_test.cc arguments_test.cc member_test.cc status_test.cc survivors_test.cc
+  TESTS text_test.cc line_test.cc arguments_test.cc help_test.cc member_test.cc status_test.cc survivors_test.cc
     top_test.cc leave_plan_test.cc candidates_test.cc move_test.cc group_test.cc cert_test.cc ${bench_tests}
     records_test.cc transfer_test.cc
   SUPPORT fake_cluster.cc
@@ -16,3 +16,7 @@ kv739_tests(command_data_tests PREFIX command_
 add_test(NAME command_install_test COMMAND sh ${CMAKE_CURRENT_SOURCE_DIR}/install_test.sh
   ${PROJECT_BINARY_DIR} ${CMAKE_COMMAND})
 set_tests_properties(command_install_test PROPERTIES TIMEOUT 120 LABELS command)
+# The command reference matches the program's help.
+add_test(NAME docs_cli_page COMMAND ${PROJECT_SOURCE_DIR}/cmake/cli_page.sh $<TARGET_FILE:kv739>
+  --check ${PROJECT_SOURCE_DIR}/docs/guides/cli.md)
+set_tests_properties(docs_cli_page PROPERTIES TIMEOUT 120 LABELS docs)

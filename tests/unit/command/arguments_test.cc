@@ -38,8 +38,8 @@ TEST(Arguments, VersionAndHelp) {
        {std::vector<std::string>{"--help"}, {"help"}, {"-h"}}) {
     const Ran help = RunCommand(words);
     EXPECT_EQ(help.exit, kOk);
-    EXPECT_THAT(help.out, HasSubstr("0 ok; 1 no"));
-    EXPECT_THAT(help.out, HasSubstr("5 outcome of a write unknown"));
+    EXPECT_THAT(help.out, HasSubstr("0  Success"));
+    EXPECT_THAT(help.out, HasSubstr("5  The write or change may"));
     for (const std::string& verb : Verbs(false)) {
       EXPECT_THAT(help.out, HasSubstr("\n  " + verb + " "));
     }
@@ -54,17 +54,18 @@ TEST(Arguments, VersionAndHelp) {
 }
 
 TEST(Arguments, Refused) {
-  ExpectUsage({}, "no verb");
-  ExpectUsage({"statsu"}, "no such verb: statsu; did you mean status?");
-  ExpectUsage({"frobnicate"}, "no such verb: frobnicate\n");
-  ExpectUsage({"server", "di"}, "no such verb: server di; did you mean die?");
-  ExpectUsage({"leader"}, "leader needs a verb: move");
+  ExpectUsage({}, "no command given");
+  ExpectUsage({"statsu"}, "unknown command: statsu; did you mean status?");
+  ExpectUsage({"frobnicate"}, "unknown command: frobnicate\n");
+  ExpectUsage({"server", "di"},
+              "unknown command: server di; did you mean die?");
+  ExpectUsage({"leader"}, "leader needs a subcommand: move");
   ExpectUsage({"get"}, "KEY is required");
-  ExpectUsage({"get", "a", "b"}, "one argument too many: b");
+  ExpectUsage({"get", "a", "b"}, "unexpected argument: b");
   ExpectUsage({"put", "k"}, "VALUE is required");
   ExpectUsage({"--nope", "get", "k"}, "unknown option --nope");
   ExpectUsage({"get", "k", "--nope"}, "unknown option --nope");
-  ExpectUsage({"put", "k", "-x"}, "a value that begins with - goes after --");
+  ExpectUsage({"put", "k", "-x"}, "put -- before a key or value");
   ExpectUsage({"cas", "k", "-1", "v"}, "not a whole number: -1");
   ExpectUsage({"cas", "k", "one", "v"}, "not a whole number: one");
   ExpectUsage({"leader", "move", "x"}, "not a whole number: x");
@@ -72,7 +73,7 @@ TEST(Arguments, Refused) {
   ExpectUsage({"--color", "pink", "get", "k"}, "--color");
   ExpectUsage({"get", "-o", "xml", "k"}, "--output");
   ExpectUsage({"ping", "--mode", "often"}, "--mode");
-  ExpectUsage({"ping", "--delay", "soon"}, "--delay soon is no time");
+  ExpectUsage({"ping", "--delay", "soon"}, "--delay soon is not a duration");
   ExpectUsage({"ping", "--requests", "-3"}, "--requests");
 }
 
@@ -147,7 +148,7 @@ TEST(Batch, RunsEveryLineAndKeepsTheLastFailure) {
   EXPECT_EQ(ran.exit, kUsage);
   EXPECT_THAT(ran.out, StartsWith("Store a value"));
   EXPECT_THAT(ran.out, HasSubstr(".timing"));
-  EXPECT_THAT(ran.err, HasSubstr("no such verb: bogus"));
+  EXPECT_THAT(ran.err, HasSubstr("unknown command: bogus"));
   EXPECT_THAT(ran.err, HasSubstr("column 5: this quote is never closed"));
   EXPECT_THAT(ran.err, ::testing::Not(HasSubstr("never reached")));
   EXPECT_EQ(RunCommand({"shell"}, "help get\n").exit, kOk);

@@ -26,7 +26,8 @@ std::string After(std::vector<std::string> words) {
 TEST(Candidates, Verbs) {
   EXPECT_THAT(After({""}), AllOf(HasSubstr("get\tPrint the value of a key\n"),
                                  HasSubstr("\nserver\t")));
-  EXPECT_EQ(After({"sta"}), "status\tHow the cluster is; 4 when degraded\n");
+  EXPECT_EQ(After({"sta"}),
+            "status\tShow cluster health (exit status 4 if degraded)\n");
   EXPECT_THAT(After({"help", "sta"}), StartsWith("status\t"));
   EXPECT_THAT(After({"server", "sta"}), StartsWith("start\t"));
   EXPECT_THAT(After({"--timeout", "get", "server", "sta"}),

@@ -264,7 +264,7 @@ TEST_F(CertTest, AnIntermediateCaSignsAndIsRevoked) {
   EXPECT_THAT(
       made.out,
       HasSubstr(DayOf(ParseCertificates(Text("middle.crt"))[0].expires_unix) +
-                ", with its CA"));
+                ", limited by its CA"));
   EXPECT_THAT(made.err, HasSubstr("can read all keys"));
   EXPECT_EQ(ParseCertificates(Text("eve.crt")).size(), 2u);
   // Without --dir, from another directory.

@@ -23,7 +23,7 @@ TEST(Data, GetPrintsTheValueAlone) {
   const Ran ran = Batch("put k 'a b'\nget k\nget -o raw k\n");
   EXPECT_EQ(ran.exit, kOk);
   EXPECT_EQ(ran.out, "a b\na b");
-  EXPECT_THAT(ran.err, HasSubstr("there was no value"));
+  EXPECT_THAT(ran.err, HasSubstr("new key"));
 }
 
 TEST(Data, MissingKeyIsOne) {
@@ -105,7 +105,7 @@ TEST(Data, CompareAndSwap) {
   EXPECT_EQ(ran.out, "a\nb\n");
   EXPECT_THAT(ran.err, HasSubstr("version 116911111111111112\n"));
   EXPECT_THAT(ran.err,
-              HasSubstr("not stored: the version is 116911111111111113"));
+              HasSubstr("not stored: the key has version 116911111111111113"));
   EXPECT_THAT(Batch("cas k 1 a\n").err,
               HasSubstr("not stored: no such key: k"));
   EXPECT_EQ(json::parse(Batch("cas --json k 1 a\n").out)["swapped"], false);

@@ -98,13 +98,13 @@ TEST_F(MemberTest, StatusShowsTheChangeUnderWay) {
   BeginChange();
   const Ran ran = Kv739({"status"});
   EXPECT_EQ(ran.exit, kDegraded);
+  EXPECT_THAT(ran.out, HasSubstr(absl::StrCat(
+                           "group 0 is replacing an unreachable server: ",
+                           At(4), " is leaving, ", At(5),
+                           " is joining (receiving a snapshot, 45 %)\n")));
   EXPECT_THAT(ran.out,
-              HasSubstr(absl::StrCat(
-                  "group 0 is replacing a server that is away: ", At(4),
-                  " goes, ", At(5), " joins (receives a snapshot, 45 %)\n")));
-  EXPECT_THAT(ran.out,
-              HasSubstr("joining; receives a snapshot: 45 %, 3.0 MiB\n"));
-  EXPECT_THAT(ran.out, HasSubstr("leaving; silent for 12.3s\n"));
+              HasSubstr("joining; receiving a snapshot: 45 %, 3.0 MiB\n"));
+  EXPECT_THAT(ran.out, HasSubstr("leaving; no response for 12.3s\n"));
   const json status = Json({"status"}, kDegraded);
   const json& group = status["groups"][0];
   EXPECT_EQ(group["changing"], true);
@@ -125,11 +125,12 @@ TEST_F(MemberTest, AServerWithANewDiskIsNotTakenForTheOneItReplaces) {
   BeginChange();
   cluster_->map()->mutable_nodes(4)->set_address(At(5));
   const json group = Json({"status"}, kDegraded)["groups"][0];
-  EXPECT_EQ(group["members"][4]["reason"], "a new server has its address");
+  EXPECT_EQ(group["members"][4]["reason"],
+            "replaced by a new server at the same address");
   EXPECT_EQ(group["members"][5]["state"], "learner");
   EXPECT_EQ(group["can_lose"], 1);
   EXPECT_THAT(Kv739({"status"}).out,
-              HasSubstr("joining; receives a snapshot: 45 %, 3.0 MiB\n"));
+              HasSubstr("joining; receiving a snapshot: 45 %, 3.0 MiB\n"));
   const json members = Json({"member", "list"}, kOk)["members"];
   EXPECT_EQ(members[4]["groups"],
             json::parse(R"([{"group":0,"role":"leaving"}])"));
@@ -170,7 +171,7 @@ TEST_F(MemberTest, SetGivesAGroupItsVoters) {
                                           At(1),    At(2), At(3), At(5)};
   const Ran ran = Kv739(words);
   EXPECT_EQ(ran.exit, kOk) << ran.err;
-  EXPECT_THAT(ran.err, HasSubstr("group 0 has the voters "));
+  EXPECT_THAT(ran.err, HasSubstr("the voters of group 0 are now "));
   EXPECT_EQ(cluster_->map()->groups(0).members(4), 6u);
   const json again = Json(words, kOk);
   EXPECT_EQ(again["group"], 0);
@@ -185,7 +186,7 @@ TEST_F(MemberTest, SetRefusesNamesThatAreNone) {
                                               "x; did you mean 127.0.0.1:")));
   ran = Kv739({"member", "set", "0", At(0), At(1), At(1)});
   EXPECT_EQ(ran.exit, kUsage);
-  EXPECT_THAT(ran.err, HasSubstr("named twice"));
+  EXPECT_THAT(ran.err, HasSubstr("listed twice"));
   ran = Kv739({"member", "set", "7", At(0), At(1), At(2)});
   EXPECT_EQ(ran.exit, kUsage);
   EXPECT_THAT(ran.err, HasSubstr("no such group: 7"));
@@ -263,7 +264,7 @@ TEST_F(MemberTest, CheckComparesWhatTheLeadersSay) {
 TEST_F(MemberTest, AGroupThatNobodyComparedIsAFinding) {
   Start({kUp, kUp, kUp});
   EXPECT_EQ(Json({"check"}, kDegraded)["groups"][0]["problem"],
-            "the leader's answer does not have it");
+            "the leader returned no result for this group");
   for (size_t i = 0; i < 3; ++i) {
     cluster_->status(i)->mutable_replicas(0)->set_role(v1::FOLLOWER);
   }
@@ -281,7 +282,7 @@ TEST_F(MemberTest, MistypedVerbsAreMadeOut) {
   EXPECT_EQ(ran.exit, kUsage);
   EXPECT_THAT(ran.err, HasSubstr("did you mean remove?"));
   EXPECT_THAT(Kv739({"member"}).err,
-              HasSubstr("member needs a verb: add, list, remove, set"));
+              HasSubstr("member needs a subcommand: add, list, remove, set"));
 }
 
 }  // namespace

@@ -26,11 +26,12 @@ TEST(MoveViewTest, SlotsAreNumbersAndRanges) {
   EXPECT_THAT(*ParseSlots("3-5,4,0"), ElementsAre(0, 3, 4, 5));
   EXPECT_THAT(*ParseSlots("0-4095"), SizeIs(4096));
   for (const char* wrong : {"", "x", "1,", "1-", "-1", "1-2-3", "1 2", "5-3"}) {
-    EXPECT_THAT(ParseSlots(wrong).status().message(), HasSubstr("not slots: "))
+    EXPECT_THAT(ParseSlots(wrong).status().message(),
+                HasSubstr("invalid slots: "))
         << wrong;
   }
   EXPECT_EQ(ParseSlots("0,5000").status().message(),
-            "no such slot: 5000; there are 0 to 4095");
+            "no such slot: 5000; slots are numbered 0 to 4095");
 }
 
 TEST(MoveViewTest, SaysHowFastAMoveIsAndWhyItIsNot) {
@@ -38,8 +39,7 @@ TEST(MoveViewTest, SaysHowFastAMoveIsAndWhyItIsNot) {
   move.id = 12;
   move.to = 3;
   move.slots.resize(64);
-  EXPECT_EQ(MoveText(move),
-            "move 12: 64 slots, group 0 -> 3, waits for its turn");
+  EXPECT_EQ(MoveText(move), "move 12: 64 slots, group 0 -> 3, queued");
   move.begun = true;
   move.bytes = 6 << 20;
   std::vector<MoveView> later = {move};
@@ -58,7 +58,7 @@ TEST(MoveViewTest, SaysHowFastAMoveIsAndWhyItIsNot) {
   later[0].stalled_seconds = 42.7;
   later[0].problem = "group 0 has no leader";
   EXPECT_EQ(MoveText(later[0]),
-            "move 12: 64 slots, group 0 -> 3, 18.0 MiB, stands still for 42s: "
+            "move 12: 64 slots, group 0 -> 3, 18.0 MiB, stalled for 42s: "
             "group 0 has no leader");
 }
 
@@ -106,7 +106,7 @@ TEST_F(MoveTest, WaitsAndSaysWhatBecameOfEachMove) {
   const Ran again = Kv739({"move", slots, absl::StrCat(to)});
   EXPECT_EQ(again.exit, kOk);
   EXPECT_EQ(again.err,
-            absl::StrCat("group ", to, " has these slots already\n"));
+            absl::StrCat("group ", to, " already has these slots\n"));
   EXPECT_THAT(Json({"move", "0", absl::StrCat(to)}, kOk)["moves"], IsEmpty());
   const json back = Json({"move", "0", absl::StrCat(from)}, kOk);
   EXPECT_EQ(back["moves"][0]["state"], "moved");
@@ -123,10 +123,11 @@ TEST_F(MoveTest, GoesOnWithoutAWaiterAndCanBeCancelled) {
   while (OwnerOf(other) != from) ++other;
   Ran ran = Kv739({"--timeout", "300", "move", absl::StrCat(other), to});
   EXPECT_EQ(ran.exit, kUnknown);
-  EXPECT_THAT(ran.err, HasSubstr("1 move is still open and will go on"));
+  EXPECT_THAT(ran.err, HasSubstr("1 move is still running in the background"));
   ran = Kv739({"move", "7", to});
   EXPECT_EQ(ran.exit, kNo);
-  EXPECT_THAT(ran.err, HasSubstr("no slot is moved: slot 7 is on its way"));
+  EXPECT_THAT(ran.err,
+              HasSubstr("cannot move the slots: slot 7 is on its way"));
 
   EXPECT_EQ(Json({"move", "cancel", "1"}, kOk)["cancelled"], json::array({1}));
   EXPECT_TRUE(cluster_.map().moves[0].cancelled);
@@ -137,7 +138,7 @@ TEST_F(MoveTest, GoesOnWithoutAWaiterAndCanBeCancelled) {
   cluster_.SetMapsUntilMoved(0);
   while (!cluster_.map().moves.empty()) Kv739({"ring"});
   EXPECT_EQ(OwnerOf(7), from);
-  EXPECT_EQ(Kv739({"move", "cancel", "all"}).err, "no move is open\n");
+  EXPECT_EQ(Kv739({"move", "cancel", "all"}).err, "no move is in progress\n");
 }
 
 TEST_F(MoveTest, RefusesWhatThereIsNot) {
@@ -158,8 +159,8 @@ class OldMoveTest : public MoveTest {
 TEST_F(OldMoveTest, ServersThatCannotAreNamed) {
   const Ran ran = Kv739({"move", "0-9", "1"});
   EXPECT_EQ(ran.exit, kNo);
-  EXPECT_THAT(ran.err, HasSubstr("when all servers know how to: "));
-  EXPECT_THAT(ran.err, HasSubstr(cluster_.address(3) + " has version "));
+  EXPECT_THAT(ran.err, HasSubstr("requires feature level 1: "));
+  EXPECT_THAT(ran.err, HasSubstr(cluster_.address(3) + " runs version "));
 }
 
 // Group 0 is led by the first server, group 1 by the sixth.
@@ -181,7 +182,7 @@ TEST(StatusOfMovesTest, HasALineForEachAndMindsThoseThatStandStill) {
   EXPECT_EQ(ran.exit, kOk) << ran.out;
   EXPECT_THAT(ran.out,
               HasSubstr("\nmove 12: 1 slot, group 0 -> 1, 18.0 MiB, 0 B/s\n"
-                        "move 13: 1 slot, group 0 -> 1, waits for its turn\n"));
+                        "move 13: 1 slot, group 0 -> 1, queued\n"));
 
   status->set_stalled_seconds(601);
   status->set_problem("group 0 has no leader");
@@ -189,8 +190,8 @@ TEST(StatusOfMovesTest, HasALineForEachAndMindsThoseThatStandStill) {
   EXPECT_EQ(ran.exit, kDegraded);
   const json view = json::parse(ran.out);
   EXPECT_EQ(view["problems"],
-            json::array({"move 12: 1 slot, group 0 -> 1, 18.0 MiB, stands "
-                         "still for 10m1s: group 0 has no leader"}));
+            json::array({"move 12: 1 slot, group 0 -> 1, 18.0 MiB, stalled for "
+                         "10m1s: group 0 has no leader"}));
   EXPECT_EQ(view["moves"][0]["problem"], "group 0 has no leader");
   EXPECT_EQ(view["moves"][1]["begun"], false);
 }

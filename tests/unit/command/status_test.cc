@@ -106,7 +106,7 @@ TEST_F(StatusTest, AHungServerCostsItsOwnDeadlineAndNoMore) {
   // Two that hang one after the other would take 2 s, each with two questions
   // 4 s.
   EXPECT_LT(absl::Now() - start, absl::Seconds(1.9));
-  EXPECT_EQ(status["servers"][1]["reason"], "no answer within 1s");
+  EXPECT_EQ(status["servers"][1]["reason"], "no response within 1s");
   EXPECT_EQ(status["servers"][3]["reachable"], false);
   EXPECT_EQ(status["groups"][0]["can_lose"], 0);
 }
@@ -115,7 +115,8 @@ TEST_F(StatusTest, NobodyAnswers) {
   Start({kDown, kDown, kDown});
   const Ran ran = Kv739({"status"});
   EXPECT_EQ(ran.exit, kUnreachable);
-  EXPECT_THAT(ran.out, StartsWith("UNREACHABLE: none of 3 servers answers\n"));
+  EXPECT_THAT(ran.out,
+              StartsWith("UNREACHABLE: no server responded (tried 3)\n"));
   EXPECT_THAT(ran.out, HasSubstr(cluster_->address(1)));
   const json status = StatusJson(kUnreachable);
   EXPECT_EQ(status["verdict"], "unreachable");
@@ -135,7 +136,7 @@ TEST_F(StatusTest, GroupWithoutLeaderIsDegraded) {
   EXPECT_EQ(status["groups"][0]["members"][0]["lag"], nullptr);
   EXPECT_EQ(status["groups"][0]["members"][0]["state"], "candidate");
   EXPECT_EQ(status["problems"].back(),
-            "group 0 has no leader, 2 of 5 members answer");
+            "group 0 has no leader (2 of 5 members reachable)");
   // Waiting for a leader ends with the timeout.
   EXPECT_EQ(Kv739({"status", "--wait", "--timeout", "300"}).exit, kDegraded);
 }
@@ -167,7 +168,8 @@ TEST_F(StatusTest, WhatServersSayOfThemselvesCounts) {
   cluster_->status(2)->set_cluster_id(5);
   const json problems = StatusJson(kDegraded)["problems"];
   ASSERT_EQ(problems.size(), 3u);
-  EXPECT_EQ(problems[0], cluster_->address(0) + " says that it is not healthy");
+  EXPECT_EQ(problems[0],
+            cluster_->address(0) + " reports that it is unhealthy");
   EXPECT_EQ(problems[1], cluster_->address(1) + " is stopping");
   EXPECT_EQ(problems[2], cluster_->address(2) +
                              " belongs to another cluster, 0000000000000005");
@@ -181,8 +183,9 @@ TEST_F(StatusTest, AMissingReplicaAndADeafPeerAreProblems) {
   EXPECT_EQ(status["groups"][0]["members"][4]["state"], "missing");
   EXPECT_EQ(status["problems"][0],
             cluster_->address(4) + " has no replica of group 0");
-  EXPECT_EQ(status["problems"][1],
-            "the leader of group 0 does not hear " + cluster_->address(1));
+  EXPECT_EQ(
+      status["problems"][1],
+      "the leader of group 0 gets no response from " + cluster_->address(1));
 }
 
 TEST_F(StatusTest, WhatAServerSaysIsWrongWithItIsTold) {
@@ -209,13 +212,14 @@ TEST_F(StatusTest, AMemberThatStandsStillIsNoSurvivor) {
   const absl::Time start = absl::Now();
   const json status = StatusJson(kDegraded);
   EXPECT_LT(absl::Now() - start, absl::Seconds(6));
-  EXPECT_EQ(status["problems"],
-            json::array({cluster_->address(2) +
-                         " does not follow group 0: its log ends at entry 60 "
-                         "of 99"}));
+  EXPECT_EQ(
+      status["problems"],
+      json::array({cluster_->address(2) +
+                   " is stalled in group 0: its Raft log ends at entry 60 "
+                   "of 99"}));
   EXPECT_EQ(status["groups"][0]["can_lose"], 0);
   EXPECT_EQ(status["groups"][0]["members"][2]["behind"],
-            "its log ends at entry 60 of 99");
+            "its Raft log ends at entry 60 of 99");
 }
 
 // The file says localhost where the servers call themselves 127.0.0.1.
@@ -308,14 +312,15 @@ TEST_F(StatusTest, LeaderMove) {
   const std::string target = cluster_->address(2);
   const Ran moved = Kv739({"leader", "move", "0", target});
   EXPECT_EQ(moved.exit, kOk) << moved.err;
-  EXPECT_EQ(moved.out, absl::StrCat("group 0: ", target, ", was ",
-                                    cluster_->address(0), "\n"));
+  EXPECT_EQ(moved.out,
+            absl::StrCat("group 0: leadership moved from ",
+                         cluster_->address(0), " to ", target, "\n"));
   EXPECT_EQ(cluster_->last_transfer(),
             absl::StrCat(cluster_->address(0), " 0 ", target));
   const Ran leads = Kv739({"leader", "move", "0", cluster_->address(0)});
   EXPECT_EQ(leads.exit, kOk);
   EXPECT_EQ(leads.out, absl::StrCat("group 0: ", cluster_->address(0),
-                                    " leads already\n"));
+                                    " is already the leader\n"));
   const Ran refused = Kv739({"leader", "move", "0", "nowhere:1"});
   EXPECT_EQ(refused.exit, kNo);
   EXPECT_THAT(refused.err, HasSubstr("it did not happen"));
@@ -334,7 +339,7 @@ TEST_F(StatusTest, LeaderMoveTakesTheNamesOfTheFile) {
   EXPECT_EQ(cluster_->last_transfer(),
             absl::StrCat(cluster_->address(0), " 0 ", cluster_->address(2)));
   EXPECT_THAT(Kv739({"leader", "move", "0", spelled(cluster_->address(0))}).out,
-              HasSubstr("leads already"));
+              HasSubstr("is already the leader"));
 }
 
 TEST_F(StatusTest, LeaderMoveWithoutServersOrLeader) {

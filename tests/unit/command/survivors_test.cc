@@ -81,9 +81,10 @@ TEST_F(SurvivorsTest, WhoDoesNotFollowIsToldAndNotCounted) {
   Peer(1)->set_match(300);
   const ClusterView second = SecondLook();
   EXPECT_EQ(second.verdict, Verdict::kDegraded);
-  EXPECT_THAT(second.problems,
-              ElementsAre(At(2) + " does not follow group 0: its log ends at "
-                                  "entry 96 of 300"));
+  EXPECT_THAT(
+      second.problems,
+      ElementsAre(At(2) + " is stalled in group 0: its Raft log ends at "
+                          "entry 96 of 300"));
   EXPECT_EQ(second.groups[0].can_lose, 0);
 }
 
@@ -92,9 +93,11 @@ TEST_F(SurvivorsTest, WhoDoesNotApplyIsToldAndNotCounted) {
   Replica(0)->set_applied(20);
   FirstLook();
   const ClusterView second = SecondLook();
-  EXPECT_THAT(second.problems,
-              ElementsAre(At(0) + " does not follow group 0: it has applied "
-                                  "entry 20 of 99"));
+  EXPECT_THAT(
+      second.problems,
+      ElementsAre(
+          At(0) +
+          " is stalled in group 0: it has applied only up to entry 20 of 99"));
   EXPECT_EQ(second.groups[0].can_lose, 0);
 }
 
@@ -123,14 +126,15 @@ TEST_F(SurvivorsTest, ASnapshotThatPassesIsNothingOneThatLastsCounts) {
   Replica(2)->mutable_receiving()->set_peer(1);
   ClusterView second = SecondLook();
   EXPECT_EQ(second.groups[0].can_lose, 0);
-  EXPECT_THAT(second.problems, ElementsAre("group 0 can lose no server: " +
-                                           At(2) + " receives a snapshot"));
+  EXPECT_THAT(second.problems,
+              ElementsAre("group 0 cannot tolerate a server failure: " + At(2) +
+                          " is receiving a snapshot"));
 
   // Nobody sends one.
   now_ = before;
   second = SecondLook();
   EXPECT_THAT(second.problems,
-              ElementsAre(At(2) + " does not follow group 0: it needs a "
+              ElementsAre(At(2) + " is stalled in group 0: it needs a "
                                   "snapshot"));
 }
 

@@ -39,7 +39,7 @@ TEST(TopTest, TheBusiestComeFirstAndAHotKeyIsNamed) {
   EXPECT_LT(ran.out.find("1000"), ran.out.find("100 "));
   EXPECT_THAT(ran.out, HasSubstr("\n   8      890"));
   EXPECT_THAT(ran.out, Not(HasSubstr("\n   7 ")));
-  EXPECT_THAT(ran.out, HasSubstr("The key hot\\n (slot 0) is 60 %"));
+  EXPECT_THAT(ran.out, HasSubstr("Hot key: hot\\n (slot 0) causes 60 %"));
   EXPECT_THAT(ran.out, Not(HasSubstr("cool")));
 
   const auto report =

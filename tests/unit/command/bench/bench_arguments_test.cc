@@ -57,16 +57,16 @@ TEST(BenchArguments, Refused) {
   ExpectUsage({"--endpoint", "a:1"}, {"--endpoint", "--target etcd", "unary"});
   ExpectUsage({"--pid", "0"}, {"--pid"});
   ExpectUsage({"--pid", "4194304"}, {"--pid 4194304", "no such process"});
-  ExpectUsage({"put"}, {"one argument too many: put"});
+  ExpectUsage({"put"}, {"unexpected argument: put"});
   ExpectUsage({"--loda"}, {"unknown option --loda"});
 }
 
 TEST(BenchArguments, FilesAreLookedAtBeforeTheRun) {
   const TempDir folder;
   ExpectUsage({"--json", folder.path() + "/none/x.json"},
-              {"--json", "none/x.json: it cannot be written"});
+              {"--json", "none/x.json: cannot write the file"});
   ExpectUsage({"--target-file", folder.path() + "/none"},
-              {"--target-file", "it cannot be read"});
+              {"--target-file", "cannot read the file"});
   const std::string bounds = folder.Write("bounds", R"({"p98_ms": 1})");
   ExpectUsage({"--target-file", bounds}, {bounds, "p98_ms"});
   // All is well: the cluster file is looked for.
@@ -108,7 +108,7 @@ TEST(BenchArguments, NoServers) {
   const Ran etcd = Bench({"--target", "etcd", "--endpoint",
                           "localhost:1,localhost:2", "--timeout", "300"});
   EXPECT_EQ(etcd.exit, kUnreachable);
-  EXPECT_THAT(etcd.err, AllOf(HasSubstr("no etcd endpoint answers"),
+  EXPECT_THAT(etcd.err, AllOf(HasSubstr("no etcd endpoint responded"),
                               HasSubstr("localhost:2")));
 }
 

@@ -34,11 +34,11 @@ TEST(Report, Table) {
   EXPECT_THAT(table, HasSubstr("\nall     2000   1000  1.000  2.000"));
   EXPECT_THAT(table, HasSubstr("errors 0, outcome unknown 0, not found 0"));
   EXPECT_THAT(table, Not(HasSubstr("failed")));
-  EXPECT_THAT(table, Not(HasSubstr("arrived")));
+  EXPECT_THAT(table, Not(HasSubstr("scheduled")));
   EXPECT_THAT(table, Not(HasSubstr("--load")));
   report.stats.not_found = 1500;
   EXPECT_THAT(FormatTable(report, false),
-              HasSubstr("not found 1500 (--load fills the keys)"));
+              HasSubstr("not found 1500 (create the keys with --load)"));
 
   report.arguments.rate = 1000;
   report.stats.failed = 1;
@@ -52,8 +52,9 @@ TEST(Report, Table) {
   EXPECT_THAT(table, HasSubstr("\nfailed     3"));
   EXPECT_THAT(table, HasSubstr("errors 1, outcome unknown 2"));
   EXPECT_THAT(table, HasSubstr("first error: no\\nleader"));
-  EXPECT_THAT(table, HasSubstr("2010 arrived; 4 began more than 1 ms late, "
-                               "7 were dropped"));
+  EXPECT_THAT(
+      table,
+      HasSubstr("2010 scheduled, 4 started more than 1 ms late, 7 dropped"));
 }
 
 TEST(Report, JsonHasEverything) {
@@ -112,15 +113,17 @@ TEST(Verdict, EachBound) {
 
 TEST(Report, ScansAndTheirKeys) {
   Report report = Known();
-  EXPECT_EQ(FormatTable(report, false).find("scans got"), std::string::npos);
+  EXPECT_EQ(FormatTable(report, false).find("scans returned"),
+            std::string::npos);
   EXPECT_EQ(ToJson(report)["scanned_keys"], 0);
   for (int i = 0; i < 4; ++i) {
     report.stats.latency[static_cast<int>(Kind::kScan)].Record(1'000'000);
   }
   report.stats.scanned = 202;
-  EXPECT_NE(FormatTable(report, false).find("scans got 202 keys, "),
+  EXPECT_NE(FormatTable(report, false).find("scans returned 202 keys, "),
             std::string::npos);
-  EXPECT_NE(FormatTable(report, false).find("50.5 each"), std::string::npos);
+  EXPECT_NE(FormatTable(report, false).find("50.5 per scan"),
+            std::string::npos);
   EXPECT_EQ(ToJson(report)["scanned_keys"], 202);
   EXPECT_EQ(ToJson(report)["operations"]["scan"]["ops"], 4);
 }
@@ -130,24 +133,26 @@ TEST(Verdict, NamesTheValueAndTheBound) {
       R"({"max_ms": {"max": 2.5}, "ops": {"min": 10, "max": 5000}})");
   ASSERT_TRUE(bounds.ok());
   EXPECT_EQ(FormatVerdict(Judge(*bounds, Known()), false),
-            "max_ms <= 2.5: NOT MET, it is 3\n"
-            "10 <= ops <= 5000: met, it is 2000\n");
+            "max_ms <= 2.5: NOT MET, measured 3\n"
+            "10 <= ops <= 5000: met, measured 2000\n");
 }
 
 TEST(Verdict, RefusedFiles) {
   for (const auto& [text, why] :
        std::vector<std::pair<std::string, std::string>>{
-           {"", "no JSON object"},
-           {"[1]", "no JSON object"},
-           {"{\"p99_ms\": ", "no JSON object"},
+           {"", "expected a JSON object"},
+           {"[1]", "expected a JSON object"},
+           {"{\"p99_ms\": ", "expected a JSON object"},
            {"{}", "no bound"},
-           {R"({"p98_ms": {"max": 1}})", "called p98_ms"},
-           {R"({"scans.p99_ms": {"max": 1}})", "called scans.p99_ms"},
-           {R"({"read.errors": {"max": 1}})", "called read.errors"},
+           {R"({"p98_ms": {"max": 1}})", "unknown measurement p98_ms"},
+           {R"({"scans.p99_ms": {"max": 1}})",
+            "unknown measurement scans.p99_ms"},
+           {R"({"read.errors": {"max": 1}})",
+            "unknown measurement read.errors"},
            {R"({"p99_ms": 5})", "p99_ms needs"},
            {R"({"p99_ms": {}})", "neither min nor max"},
-           {R"({"p99_ms": {"most": 1}})", "has most"},
-           {R"({"p99_ms": {"max": "5"}})", "max is no number"}}) {
+           {R"({"p99_ms": {"most": 1}})", "unknown field most"},
+           {R"({"p99_ms": {"max": "5"}})", "max is not a number"}}) {
     SCOPED_TRACE(text);
     const auto bounds = ParseBounds(text);
     ASSERT_FALSE(bounds.ok());

@@ -1,0 +1,173 @@
+#include "client/command/help.h"
+
+#include <memory>
+#include <string>
+#include <vector>
+
+#include "absl/strings/match.h"
+#include "absl/strings/str_cat.h"
+#include "absl/strings/str_join.h"
+#include "absl/strings/str_replace.h"
+#include "absl/strings/str_split.h"
+#include "absl/strings/string_view.h"
+#include "client/command/examples.h"
+
+namespace kv739::command {
+namespace {
+
+constexpr size_t kHelpWidth = 80;
+constexpr size_t kDescriptionColumn = 30;  // cmake/man.sh splits rows here
+
+struct CommandGroup {
+  const char* title;
+  const char* commands;
+};
+
+constexpr CommandGroup kCommandGroups[] = {
+    {"Keys", "get put set append cas del scan"},
+    {"Status", "status top events ring check ping"},
+    {"Membership", "server member group leader move rebalance"},
+    {"Security", "cert token"},
+    {"Tools", "export import bench shell"},
+};
+
+// Continues `line` with `text`. Further lines are indented as far as `line` is
+// long.
+std::string WrapAfter(std::string line, absl::string_view text) {
+  const size_t indent = line.size();
+  std::string wrapped;
+  for (absl::string_view word : absl::StrSplit(text, ' ', absl::SkipEmpty())) {
+    if (line.size() > indent && line.size() + 1 + word.size() > kHelpWidth) {
+      absl::StrAppend(&wrapped, line, "\n");
+      line.assign(indent, ' ');
+    }
+    absl::StrAppend(&line, line.size() > indent ? " " : "", word);
+  }
+  return absl::StrCat(wrapped, line, "\n");
+}
+
+std::string HelpRow(absl::string_view name, absl::string_view description) {
+  std::string line = absl::StrCat("  ", name);
+  std::string own_line;
+  if (line.size() + 2 > kDescriptionColumn) {
+    own_line = line + "\n";
+    line.clear();
+  }
+  line.resize(kDescriptionColumn, ' ');
+  return own_line + WrapAfter(line, description);
+}
+
+std::string HelpSection(absl::string_view title, absl::string_view rows) {
+  return rows.empty() ? "" : absl::StrCat("\n", title, ":\n", rows);
+}
+
+// CLI11 describes a value as TYPE:CHECK, and a choice of words as {a,b}.
+std::string ValueName(const CLI::Option& option) {
+  const std::string type = option.get_type_name();
+  if (const size_t open = type.find('{'); open != std::string::npos) {
+    return absl::StrReplaceAll(type.substr(open + 1, type.find('}') - open - 1),
+                               {{",", "|"}});
+  }
+  const std::string name = type.substr(0, type.find(':'));
+  return name == "INT" || name == "UINT" || name == "FLOAT" ? "N" : name;
+}
+
+// "-o, --output text|raw"
+std::string OptionSynopsis(const CLI::Option& option) {
+  std::vector<std::string> names;
+  for (const auto& name : option.get_snames()) names.push_back("-" + name);
+  for (const auto& name : option.get_lnames()) names.push_back("--" + name);
+  std::string text = absl::StrJoin(names, ", ");
+  if (option.get_items_expected_max() > 0) {
+    absl::StrAppend(&text, " ", ValueName(option));
+  }
+  return text;
+}
+
+// "[SERVER...]"
+std::string ArgumentSynopsis(const CLI::Option& option) {
+  const std::string name =
+      absl::StrCat(option.get_name(/*positional=*/true),
+                   option.get_expected_max() > 1 ? "..." : "");
+  return option.get_required() ? name : absl::StrCat("[", name, "]");
+}
+
+// The commands of `app`, or only the one called `name`.
+std::string CommandRows(const CLI::App& app, absl::string_view name) {
+  std::string rows;
+  for (const CLI::App* command : app.get_subcommands({})) {
+    if (!name.empty() && command->get_name() != name) continue;
+    rows += HelpRow(command->get_name(), command->get_description());
+  }
+  return rows;
+}
+
+std::string CommandSections(const CLI::App& app) {
+  if (app.get_parent() != nullptr) {
+    return HelpSection("Commands", CommandRows(app, ""));
+  }
+  std::string text;
+  for (const CommandGroup& group : kCommandGroups) {
+    std::string rows;
+    for (absl::string_view name : absl::StrSplit(group.commands, ' ')) {
+      rows += CommandRows(app, name);
+    }
+    text += HelpSection(group.title, rows);
+  }
+  return text;
+}
+
+std::string HelpNotes(const CLI::App& app) {
+  const std::string footer = app.get_footer();
+  const CLI::App* parent = app.get_parent();
+  // CLI11 copies a footer to subcommands.
+  if (footer.empty() || (parent != nullptr && parent->get_footer() == footer)) {
+    return "";
+  }
+  std::string text = "\n";
+  for (absl::string_view line : absl::StrSplit(footer, '\n')) {
+    text += absl::StartsWith(line, " ") ? absl::StrCat(line, "\n")
+                                        : WrapAfter("", line);
+  }
+  return text;
+}
+
+// `path` is like "kv739 server start".
+std::string HelpText(const CLI::App* app, const std::string& path,
+                     CLI::AppFormatMode /*mode*/) {
+  const bool is_top = app->get_parent() == nullptr;
+  std::string usage;
+  std::string arguments;
+  std::string options;
+  for (const CLI::Option* option : app->get_options()) {
+    if (option == app->get_help_ptr() && !is_top) continue;
+    if (option->get_positional()) {
+      absl::StrAppend(&usage, " ", ArgumentSynopsis(*option));
+      arguments += HelpRow(option->get_name(/*positional=*/true),
+                           option->get_description());
+    } else {
+      options += HelpRow(OptionSynopsis(*option), option->get_description());
+    }
+  }
+  const std::string commands = CommandSections(*app);
+  std::string examples;
+  for (absl::string_view example : ExamplesOf(path)) {
+    absl::StrAppend(&examples, "  ", example, "\n");
+  }
+  return absl::StrCat(
+      WrapAfter("", app->get_description()), "\nUsage: ", path,
+      options.empty() ? "" : " [OPTIONS]", commands.empty() ? "" : " COMMAND",
+      usage, "\n", commands, HelpSection("Arguments", arguments),
+      HelpSection("Options", options), HelpNotes(*app),
+      HelpSection("Examples", examples),
+      is_top ? "" : "\nRun `kv739 --help` for the global options.\n");
+}
+
+}  // namespace
+
+void UseHelpLayout(CLI::App* app) {
+  app->formatter_fn(HelpText);
+  app->set_help_flag("-h,--help", "Show this help");
+}
+
+}  // namespace kv739::command
