@@ -285,12 +285,12 @@ std::string Engine::Problems(const Operation& operation) const {
   return text;
 }
 
-std::string Engine::Rejection(raft::GroupId group) {
+std::string Engine::Rejection(raft::GroupId group, bool redirected) {
   std::string message;
   for (size_t i = 0; i < router_.MemberCount(group); ++i) {
     const NodeIndex node = *router_.Member(group, i);
     const NodeQueue& queue = QueueOf(node);
-    if (queue.connected) return "";
+    if (queue.connected && !redirected) return "";
     if (message.empty() && !queue.rejection.empty()) {
       message = absl::StrCat(kRejected, queue.rejection, " [",
                              router_.AddressOf(node), "]");
@@ -317,7 +317,8 @@ void Engine::FinishAtDeadline(const OperationPtr& operation) {
   // To the caller of a server that forwards, that server's rejection is an
   // outage.
   if (operation->request.asker == nullptr) {
-    if (std::string rejection = Rejection(operation->group);
+    if (std::string rejection = Rejection(
+            operation->group, tried->refusal == AnswerCode::kNotLeader);
         !rejection.empty()) {
       FinishFailed(operation, KV739_E_DENIED, std::move(rejection));
       return;

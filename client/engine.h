@@ -221,8 +221,8 @@ class Engine {
   // "; last: ..." with the servers before, or "".
   std::string Problems(const Operation& operation) const;
   // The message for an operation whose group does not let this client in, or
-  // "".
-  std::string Rejection(raft::GroupId group);
+  // "". `redirected`: the members that do let it in do not lead.
+  std::string Rejection(raft::GroupId group, bool redirected);
   void FinishFailed(const OperationPtr& operation, int code,
                     std::string message);
   bool FinishIfAbandoned(const OperationPtr& operation);

@@ -111,7 +111,7 @@ enum class ApplyCode : uint8_t {
   // The group does not serve the key's slot; nothing changed. A session
   // remembers this answer as any other.
   kNotOwned = 7,
-  // The sequence was used for a write to another key; nothing changed.
+  // The sequence was used for another key or kind of write; nothing changed.
   kSequenceReused = 8,
 };
 

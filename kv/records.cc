@@ -231,16 +231,19 @@ bool DecodeValueRecord(absl::string_view key, absl::string_view record,
   return checksum == ValueChecksum(key, *version, *value);
 }
 
-uint64_t KeyFingerprint(absl::string_view key) {
-  return XXH3_64bits(key.data(), key.size()) | 1;
+uint64_t FingerprintOf(const Command& write) {
+  const Op kind = write.op == Op::kSet ? Op::kPut : write.op;
+  return (XXH3_64bits(write.key.data(), write.key.size()) +
+          2 * static_cast<uint64_t>(kind)) |
+         1;
 }
 
 void AppendAnswer(const Answer& answer, std::string* out) {
   AppendVarint(out, answer.sequence);
-  out->push_back(static_cast<char>(static_cast<uint8_t>(answer.code) |
-                                   (answer.existed ? kExistedFlag : 0) |
-                                   (answer.key != 0 ? kFingerprintFlag : 0)));
-  if (answer.key != 0) AppendFixed64(out, answer.key);
+  out->push_back(static_cast<char>(
+      static_cast<uint8_t>(answer.code) | (answer.existed ? kExistedFlag : 0) |
+      (answer.fingerprint != 0 ? kFingerprintFlag : 0)));
+  if (answer.fingerprint != 0) AppendFixed64(out, answer.fingerprint);
   AppendFixed64(out, answer.version);
   AppendVarint(out, answer.old_size);
   if (!answer.large()) *out += answer.old_value;
@@ -249,10 +252,10 @@ void AppendAnswer(const Answer& answer, std::string* out) {
 bool ReadAnswer(Reader* in, Answer* out) {
   uint8_t code = 0;
   uint64_t size = 0;
-  out->key = 0;
+  out->fingerprint = 0;
   if (!in->Varint(&out->sequence) || !in->Byte(&code) ||
       ((code & kFingerprintFlag) != 0 &&
-       (!in->Fixed64(&out->key) || out->key == 0)) ||
+       (!in->Fixed64(&out->fingerprint) || out->fingerprint == 0)) ||
       !in->Fixed64(&out->version) || !in->Varint(&size) ||
       size > std::numeric_limits<uint32_t>::max()) {
     return false;

@@ -111,9 +111,9 @@ struct Answer {
   ApplyCode code = ApplyCode::kOk;
   bool existed = false;
   Version version = 0;
-  // KeyFingerprint() of the write's key; 0: it was written below feature
+  // FingerprintOf() the write; 0: it was written below feature
   // level 2.
-  uint64_t key = 0;
+  uint64_t fingerprint = 0;
   uint32_t old_size = 0;
   // Empty for a large one that is in the engine alone.
   std::string old_value;
@@ -126,8 +126,9 @@ struct Answer {
 inline constexpr uint32_t kMaxInlineOldValueBytes = 1024;
 inline bool Answer::large() const { return old_size > kMaxInlineOldValueBytes; }
 
-// Never 0.
-uint64_t KeyFingerprint(absl::string_view key);
+// Of a write's key and kind; never 0. kSet counts as kPut, because a server
+// below feature level 1 proposes it as one.
+uint64_t FingerprintOf(const Command& write);
 
 void AppendAnswer(const Answer& answer, std::string* out);
 class Reader;

@@ -20,7 +20,8 @@ constexpr uint8_t kFingerprintBlockFormat = 2;
 
 template <typename Iterator>
 bool AnyFingerprint(Iterator first, Iterator end) {
-  return std::any_of(first, end, [](const Answer& a) { return a.key != 0; });
+  return std::any_of(first, end,
+                     [](const Answer& a) { return a.fingerprint != 0; });
 }
 
 bool ReadAnswers(Reader* in, std::vector<Answer>* out) {

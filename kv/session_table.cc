@@ -33,7 +33,8 @@ auto FindFrom(Answers& answers, Sequence sequence) {
 // fingerprint the answer may hold the old value of any key.
 bool IsRetryOf(const Answer& first, const Command& command) {
   if (KV739_PLANTED(K1_retry_names_another_key)) return true;
-  if (first.key != 0) return first.key == KeyFingerprint(command.key);
+  if (first.fingerprint != 0)
+    return first.fingerprint == FingerprintOf(command);
   return !(command.caller && command.caller->restricted);
 }
 

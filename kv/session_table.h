@@ -14,8 +14,9 @@
 //
 // A session serves only its owner: the caller that opened it, or the first
 // authenticated caller that writes in a session without one. A retry must name
-// the key of the first attempt. An owner that holds more than half of a limit
-// loses its own sessions first, so that it cannot evict those of the others.
+// the first attempt's key and kind. An owner that holds more than half of a
+// limit loses its own sessions first, so that it cannot evict those of the
+// others.
 //
 // Changes since Begin() are kept or undone together. Not thread-safe.
 #ifndef KV739_KV_SESSION_TABLE_H_

@@ -462,7 +462,7 @@ class StateMachineImpl : public StateMachine {
     answer.code = result->code;
     answer.existed = result->existed;
     answer.version = result->version;
-    if (command.caller) answer.key = KeyFingerprint(command.key);
+    if (command.caller) answer.fingerprint = FingerprintOf(command);
     answer.old_size = static_cast<uint32_t>(result->old_value.size());
     if (wants_old_values_) {
       answer.old_value = result->old_value;

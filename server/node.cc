@@ -249,6 +249,7 @@ absl::Status NodeImpl::OpenProbes(const kv::ServerLine& self) {
 
 absl::Status NodeImpl::SetUpAccess() {
   if (settings_.tls_mode == "off") {
+    credentials_ = Credentials(access_);
     security_ = std::make_unique<SecurityMonitor>(access_, reload_);
     return absl::OkStatus();
   }

@@ -17,8 +17,8 @@
 #include "absl/strings/escaping.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
-#include "absl/strings/str_split.h"
 #include "kv/net/tls.h"
+#include "kv/net/x509.h"
 
 namespace kv739::command {
 namespace {
@@ -31,7 +31,6 @@ struct Freer {
   void operator()(BIO* bio) const { BIO_free_all(bio); }
   void operator()(ASN1_STRING* string) const { ASN1_STRING_free(string); }
   void operator()(X509* certificate) const { X509_free(certificate); }
-  void operator()(X509_CRL* list) const { X509_CRL_free(list); }
   void operator()(EVP_PKEY* key) const { EVP_PKEY_free(key); }
 };
 template <typename T>
@@ -56,34 +55,20 @@ absl::Status Failed() {
   return absl::InternalError(absl::StrCat("OpenSSL: ", TlsError()));
 }
 
-using Certificates = std::vector<Owned<X509>>;
-using RevocationLists = std::vector<Owned<X509_CRL>>;
+using x509::Certificates;
+using RevocationLists = std::vector<x509::Crl>;
 
 Certificates ReadCertificates(const std::string& pem) {
-  Certificates all;
-  const Owned<BIO> in = Reader(pem);
-  while (X509* next = PEM_read_bio_X509(in.get(), nullptr, nullptr, nullptr)) {
-    all.emplace_back(next);
-  }
-  ERR_clear_error();  // the end of the text
-  return all;
+  return x509::ParseCertificates(pem).items;
 }
 
 // A corrupt list is an error: to skip it would drop its revocations.
 absl::StatusOr<RevocationLists> ReadLists(const std::string& pem) {
-  RevocationLists all;
-  const Owned<BIO> in = Reader(pem);
-  while (X509_CRL* next =
-             PEM_read_bio_X509_CRL(in.get(), nullptr, nullptr, nullptr)) {
-    all.emplace_back(next);
-  }
-  ERR_clear_error();  // the end of the text
-  const std::vector<absl::string_view> parts =
-      absl::StrSplit(pem, "-----BEGIN X509 CRL-----");
-  if (all.size() + 1 != parts.size() || (all.empty() && !pem.empty())) {
+  x509::Parsed<x509::Crl> lists = x509::ParseCrls(pem);
+  if (lists.truncated || (lists.items.empty() && !pem.empty())) {
     return absl::InvalidArgumentError("the revocation list is not valid PEM");
   }
-  return all;
+  return std::move(lists.items);
 }
 
 std::string PemOf(X509* certificate) {
@@ -126,23 +111,15 @@ bool HasSigned(X509* ca, X509* certificate) {
   return signed_it;
 }
 
-bool HasSigned(X509* ca, X509_CRL* list) {
-  const bool signed_it = X509_NAME_cmp(X509_get_subject_name(ca),
-                                       X509_CRL_get_issuer(list)) == 0 &&
-                         X509_CRL_verify(list, X509_get0_pubkey(ca)) == 1;
-  ERR_clear_error();
-  return signed_it;
-}
-
 // Moves the issuers of `certificate` out of `bundle`, the nearest first.
 Certificates TakeIssuers(X509* certificate, Certificates bundle) {
   Certificates issuers;
   while (!HasSigned(certificate, certificate)) {
-    const auto issuer =
-        std::find_if(bundle.begin(), bundle.end(), [&](const Owned<X509>& ca) {
-          return X509_check_ca(ca.get()) != 0 &&
-                 HasSigned(ca.get(), certificate);
-        });
+    const auto issuer = std::find_if(bundle.begin(), bundle.end(),
+                                     [&](const x509::Certificate& ca) {
+                                       return X509_check_ca(ca.get()) != 0 &&
+                                              HasSigned(ca.get(), certificate);
+                                     });
     if (issuer == bundle.end()) break;
     certificate = issuer->get();
     issuers.push_back(std::move(*issuer));
@@ -164,7 +141,7 @@ struct Signer {
   // Peers have only the root.
   std::string Intermediates() const {
     std::string pem;
-    for (const Owned<X509>& ca : chain) {
+    for (const x509::Certificate& ca : chain) {
       if (!HasSigned(ca.get(), ca.get())) pem += PemOf(ca.get());
     }
     return pem;
@@ -179,8 +156,8 @@ absl::StatusOr<Signer> ReadSigner(const KeyPair& ca) {
   if (signer.key == nullptr) {
     return absl::InvalidArgumentError("the CA's key is not a PEM private key");
   }
-  const auto own =
-      std::find_if(bundle.begin(), bundle.end(), [&](const Owned<X509>& one) {
+  const auto own = std::find_if(
+      bundle.begin(), bundle.end(), [&](const x509::Certificate& one) {
         return X509_check_private_key(one.get(), signer.key.get()) == 1;
       });
   ERR_clear_error();
@@ -188,7 +165,7 @@ absl::StatusOr<Signer> ReadSigner(const KeyPair& ca) {
     return absl::InvalidArgumentError(
         "the CA's key does not match a certificate in the CA's file");
   }
-  Owned<X509> certificate = std::move(*own);
+  x509::Certificate certificate = std::move(*own);
   bundle.erase(own);
   signer.chain = TakeIssuers(certificate.get(), std::move(bundle));
   signer.chain.insert(signer.chain.begin(), std::move(certificate));
@@ -302,7 +279,7 @@ bool SignList(const Signer& signer, X509_CRL* list) {
 
 std::vector<CertificateInfo> ParseCertificates(const std::string& pem) {
   std::vector<CertificateInfo> all;
-  for (const Owned<X509>& one : ReadCertificates(pem)) {
+  for (const x509::Certificate& one : ReadCertificates(pem)) {
     all.push_back(InfoOf(one.get()));
   }
   return all;
@@ -313,7 +290,7 @@ std::vector<CertificateInfo> IssuersOf(const std::string& certificate,
   const Certificates own = ReadCertificates(certificate);
   std::vector<CertificateInfo> issuers;
   if (own.empty()) return issuers;
-  for (const Owned<X509>& ca :
+  for (const x509::Certificate& ca :
        TakeIssuers(own.front().get(), ReadCertificates(bundle))) {
     issuers.push_back(InfoOf(ca.get()));
   }
@@ -337,7 +314,7 @@ absl::StatusOr<std::vector<CertificateInfo>> SigningChain(const KeyPair& ca) {
   const absl::StatusOr<Signer> signer = ReadSigner(ca);
   if (!signer.ok()) return signer.status();
   std::vector<CertificateInfo> chain;
-  for (const Owned<X509>& one : signer->chain) {
+  for (const x509::Certificate& one : signer->chain) {
     chain.push_back(InfoOf(one.get()));
   }
   return chain;
@@ -436,11 +413,13 @@ absl::StatusOr<std::string> Revoke(const KeyPair& ca, const std::string& lists,
   absl::StatusOr<RevocationLists> all = ReadLists(lists);
   if (!all.ok()) return all.status();
   const auto own =
-      std::find_if(all->begin(), all->end(), [&](const Owned<X509_CRL>& one) {
-        return HasSigned(signer->certificate(), one.get());
+      std::find_if(all->begin(), all->end(), [&](const x509::Crl& one) {
+        return x509::IsSignedBy(one, signer->chain.front());
       });
   X509_CRL* const list =
-      own != all->end() ? own->get() : all->emplace_back(X509_CRL_new()).get();
+      own != all->end()
+          ? own->get()
+          : all->emplace_back(X509_CRL_new(), X509_CRL_free).get();
   if (!file.empty() && !Contains(list, file[0].get())) {
     const Owned<ASN1_STRING> now(X509_gmtime_adj(nullptr, 0));
     X509_REVOKED* const entry = X509_REVOKED_new();
@@ -458,7 +437,7 @@ absl::StatusOr<bool> IsRevoked(const std::string& certificate,
   if (!all.ok()) return all.status();
   const Certificates file = ReadCertificates(certificate);
   return !file.empty() &&
-         std::any_of(all->begin(), all->end(), [&](const Owned<X509_CRL>& one) {
+         std::any_of(all->begin(), all->end(), [&](const x509::Crl& one) {
            return Contains(one.get(), file[0].get());
          });
 }
@@ -468,10 +447,11 @@ absl::StatusOr<std::string> ListsSignedBy(const std::string& bundle,
   absl::StatusOr<RevocationLists> all = ReadLists(lists);
   if (!all.ok()) return all.status();
   const Certificates cas = ReadCertificates(bundle);
-  std::erase_if(*all, [&](const Owned<X509_CRL>& list) {
-    return std::none_of(cas.begin(), cas.end(), [&](const Owned<X509>& ca) {
-      return HasSigned(ca.get(), list.get());
-    });
+  std::erase_if(*all, [&](const x509::Crl& list) {
+    return std::none_of(cas.begin(), cas.end(),
+                        [&](const x509::Certificate& ca) {
+                          return x509::IsSignedBy(list, ca);
+                        });
   });
   return PemOf(*all);
 }

@@ -129,6 +129,9 @@ int Status(Context& context, bool wait) {
     view = LookAgain(*client, each, view, &interrupt);
   }
   AddRates(moves, absl::ToDoubleSeconds(SteadyNow() - looked), &view.moves);
+  if (std::string warning = context.ExpiryWarning(); !warning.empty()) {
+    view.notices.push_back(std::move(warning));
+  }
   Show(context, StatusText(view, context.UseColor()), StatusJson(view));
   if (wait && view.verdict != Verdict::kUnreachable && view.AllGroupsLed()) {
     return kOk;

@@ -76,6 +76,12 @@ absl::StatusOr<std::string> ReadPemFile(const std::string& path) {
 absl::StatusOr<std::string> ReadOptionalPemFile(const std::string& path) {
   absl::StatusOr<std::string> text = ReadPemFile(path);
   if (absl::IsNotFound(text.status())) return std::string();
+  // A truncated revocation list must not pass for one that was never created.
+  if (text.ok() && text->empty()) {
+    return absl::InvalidArgumentError(path +
+                                      ": the file is empty; restore it from a "
+                                      "copy, or delete it to start over");
+  }
   return text;
 }
 

@@ -10,6 +10,7 @@
 
 #include "absl/status/statusor.h"
 #include "absl/strings/string_view.h"
+#include "absl/time/time.h"
 
 namespace kv739 {
 
@@ -37,6 +38,9 @@ struct Grant {
 std::string GrantUri(const Grant& grant);
 // INVALID_ARGUMENT for a URI of ours that is none; NOT_FOUND for others'.
 absl::StatusOr<Grant> ParseGrantUri(absl::string_view uri);
+
+// Warnings begin this long before a certificate or a token expires.
+inline constexpr absl::Duration kWarnBeforeExpiry = absl::Hours(14 * 24);
 
 // A token is known by this; the text is its owner's alone.
 inline constexpr size_t kTokenHashBytes = 32;

@@ -49,7 +49,8 @@ constexpr size_t kMaxPresentedCertificates = 16;
 
 absl::StatusOr<Principal> PrincipalOfChain(x509::Certificates chain) {
   absl::StatusOr<Principal> principal = x509::PrincipalOf(chain.front());
-  if (!principal.ok()) return principal;
+  // Such a caller may do nothing, and is told why after the handshake.
+  if (!principal.ok()) principal = x509::WithoutRoles(chain.front());
   principal->expires_unix = x509::NotAfter(x509::FirstToExpire(chain));
   principal->chain = std::make_shared<const VerifiedChain>(std::move(chain));
   return principal;

@@ -243,13 +243,14 @@ void TlsLoader::SelectCrls(TlsState* next) const {
     return;
   }
   next->crls = *crls;
-  // A wrong or half-written file must not reinstate revoked certificates.
+  // A wrong, outdated or half-written file must not reinstate revoked
+  // certificates.
   const x509::Certificates issuers = KnownIssuers(*current_);
   for (const x509::Crl& old : current_->crls) {
     const x509::Certificate signer = SignerOf(old, issuers);
     if (signer != nullptr &&
         std::none_of(crls->begin(), crls->end(), [&](const x509::Crl& crl) {
-          return x509::IsSignedBy(crl, signer);
+          return x509::IsSignedBy(crl, signer) && x509::Supersedes(crl, old);
         })) {
       next->crls.push_back(old);
       next->retained_crls.push_back(old);
@@ -378,7 +379,8 @@ void TlsLoader::ReviewCrls(TlsState* next) const {
       if (!verified) continue;  // its CA has been removed
       next->status.rejected.push_back(BadTlsFile(
           revoked_, absl::StrCat("the revocation list of the CA \"", name,
-                                 "\" is missing; add it to the file")));
+                                 "\" is missing or older than the one in use; "
+                                 "add the current one to the file")));
     } else if (!verified) {
       // It may be of an intermediate CA that only callers present.
       next->status.warnings.push_back(absl::StrCat(
@@ -415,6 +417,15 @@ void TlsLoader::ReviewIdentity(TlsState* next) {
   status.validity = CheckValidNow(chain, next->crls);
   const absl::Status usable = CheckUsable(next->identity, next->trust);
   if (!usable.ok()) status.warnings.emplace_back(usable.message());
+  if (first_certificate_ == nullptr) first_certificate_ = chain.front();
+  if (side_ == TlsSide::kServer &&
+      !x509::KeepsAHost(chain.front(), first_certificate_)) {
+    status.warnings.push_back(
+        absl::StrCat(certificate_.path(),
+                     ": the certificate names none of the hosts of the one "
+                     "that the server started with, so gRPC and HTTPS clients "
+                     "may reject it; check that it is this server's"));
+  }
 }
 
 }  // namespace kv739

@@ -87,6 +87,7 @@ class TlsLoader {
   WatchedFile key_;
   WatchedFile revoked_;
   std::shared_ptr<const TlsState> current_;  // null before the first load
+  x509::Certificate first_certificate_;
   // When a certificate that was examined becomes valid or expires.
   int64_t recheck_unix_ = INT64_MAX;
 };

@@ -9,6 +9,7 @@
 #include <utility>
 
 #include "absl/strings/ascii.h"
+#include "absl/strings/escaping.h"
 #include "absl/strings/match.h"
 
 namespace kv739::x509 {
@@ -16,6 +17,7 @@ namespace {
 
 struct Deleter {
   void operator()(BIO* bio) const { BIO_free_all(bio); }
+  void operator()(ASN1_INTEGER* number) const { ASN1_INTEGER_free(number); }
   void operator()(GENERAL_NAMES* names) const { GENERAL_NAMES_free(names); }
   void operator()(X509_STORE_CTX* check) const { X509_STORE_CTX_free(check); }
   // Its elements are borrowed.
@@ -83,6 +85,12 @@ absl::string_view ViewOf(const ASN1_STRING* text) {
           static_cast<size_t>(ASN1_STRING_length(text))};
 }
 
+// Null if there are none, which OpenSSL counts as -1 elements.
+Owned<GENERAL_NAMES> AlternativeNames(const Certificate& certificate) {
+  return Owned<GENERAL_NAMES>(static_cast<GENERAL_NAMES*>(X509_get_ext_d2i(
+      certificate.get(), NID_subject_alt_name, nullptr, nullptr)));
+}
+
 // Servers pass this to each other, so its form is fixed.
 std::string IdOf(const X509_NAME* issuer, const ASN1_INTEGER* serial) {
   unsigned char* der = nullptr;
@@ -136,7 +144,11 @@ std::string ToPem(const Key& key) {
 
 std::string NameOf(const X509_NAME* name) {
   const int at = X509_NAME_get_index_by_NID(name, NID_commonName, -1);
-  if (at < 0) return "";
+  if (at < 0) {
+    const Owned<BIO> text(BIO_new(BIO_s_mem()));
+    X509_NAME_print_ex(text.get(), name, 0, XN_FLAG_RFC2253);
+    return TextOf(text);
+  }
   unsigned char* bytes = nullptr;
   const int size = ASN1_STRING_to_UTF8(
       &bytes, X509_NAME_ENTRY_get_data(X509_NAME_get_entry(name, at)));
@@ -150,7 +162,37 @@ std::string NameOf(const X509_NAME* name) {
 }
 
 std::string NameOf(const Certificate& certificate) {
-  return NameOf(X509_get_subject_name(certificate.get()));
+  std::string subject = NameOf(X509_get_subject_name(certificate.get()));
+  if (!subject.empty()) return subject;
+  const Owned<GENERAL_NAMES> names = AlternativeNames(certificate);
+  for (int i = 0; i < sk_GENERAL_NAME_num(names.get()); ++i) {
+    const GENERAL_NAME* const name = sk_GENERAL_NAME_value(names.get(), i);
+    if (name->type != GEN_DNS && name->type != GEN_EMAIL &&
+        name->type != GEN_URI)
+      continue;
+    const absl::string_view text = ViewOf(name->d.ia5);
+    if (!absl::StartsWith(text, "kv739:")) return std::string(text);
+  }
+  return "serial " + absl::BytesToHexString(
+                         ViewOf(X509_get0_serialNumber(certificate.get())));
+}
+
+bool KeepsAHost(const Certificate& next, const Certificate& previous) {
+  const Owned<GENERAL_NAMES> names = AlternativeNames(previous);
+  bool had_any = false;
+  for (int i = 0; i < sk_GENERAL_NAME_num(names.get()); ++i) {
+    const GENERAL_NAME* const name = sk_GENERAL_NAME_value(names.get(), i);
+    if (name->type != GEN_DNS && name->type != GEN_IPADD) continue;
+    had_any = true;
+    const absl::string_view host = ViewOf(name->d.ia5);
+    const int matches =
+        name->type == GEN_DNS
+            ? X509_check_host(next.get(), host.data(), host.size(), 0, nullptr)
+            : X509_check_ip(next.get(), ASN1_STRING_get0_data(name->d.ip),
+                            host.size(), 0);
+    if (matches == 1) return true;
+  }
+  return !had_any;
 }
 
 int64_t NotBefore(const Certificate& certificate) {
@@ -168,14 +210,18 @@ const Certificate& FirstToExpire(const Certificates& chain) {
                            });
 }
 
-absl::StatusOr<Principal> PrincipalOf(const Certificate& certificate) {
+Principal WithoutRoles(const Certificate& certificate) {
   Principal principal;
   principal.name = NameOf(certificate);
   principal.certificate = IdOf(X509_get_issuer_name(certificate.get()),
                                X509_get0_serialNumber(certificate.get()));
   principal.expires_unix = NotAfter(certificate);
-  const Owned<GENERAL_NAMES> names(static_cast<GENERAL_NAMES*>(X509_get_ext_d2i(
-      certificate.get(), NID_subject_alt_name, nullptr, nullptr)));
+  return principal;
+}
+
+absl::StatusOr<Principal> PrincipalOf(const Certificate& certificate) {
+  Principal principal = WithoutRoles(certificate);
+  const Owned<GENERAL_NAMES> names = AlternativeNames(certificate);
   for (int i = 0; names != nullptr && i < sk_GENERAL_NAME_num(names.get());
        ++i) {
     const GENERAL_NAME* const name = sk_GENERAL_NAME_value(names.get(), i);
@@ -242,6 +288,25 @@ bool IsSignedBy(const Crl& crl, const Certificate& issuer) {
       X509_CRL_verify(crl.get(), X509_get0_pubkey(issuer.get())) == 1;
   ERR_clear_error();
   return signed_by;
+}
+
+bool Supersedes(const Crl& next, const Crl& previous) {
+  std::vector<std::string> kept = EntriesOf(next);
+  std::vector<std::string> revoked = EntriesOf(previous);
+  std::sort(kept.begin(), kept.end());
+  std::sort(revoked.begin(), revoked.end());
+  if (std::includes(kept.begin(), kept.end(), revoked.begin(), revoked.end()))
+    return true;
+  const auto number_of = [](const Crl& crl) {
+    return Owned<ASN1_INTEGER>(static_cast<ASN1_INTEGER*>(
+        X509_CRL_get_ext_d2i(crl.get(), NID_crl_number, nullptr, nullptr)));
+  };
+  const Owned<ASN1_INTEGER> number = number_of(next);
+  const Owned<ASN1_INTEGER> before = number_of(previous);
+  if (number != nullptr && before != nullptr)
+    return ASN1_INTEGER_cmp(number.get(), before.get()) > 0;
+  return UnixOf(X509_CRL_get0_lastUpdate(next.get())) >
+         UnixOf(X509_CRL_get0_lastUpdate(previous.get()));
 }
 
 Certificate FindRevoked(const Certificates& chain,

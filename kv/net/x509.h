@@ -42,13 +42,18 @@ absl::StatusOr<Key> ParseKey(absl::string_view pem);
 std::string ToPem(const Certificates& certificates);
 std::string ToPem(const Key& key);
 
-// The common name, or "".
+// The common name, or else the whole distinguished name.
 std::string NameOf(const X509_NAME* name);
+// Never empty, because callers are told apart by it: without a subject it is
+// the first alternative name, or the serial number.
 std::string NameOf(const Certificate& certificate);
+// False if `previous` names hosts, and `next` is valid for none of them.
+bool KeepsAHost(const Certificate& next, const Certificate& previous);
 int64_t NotBefore(const Certificate& certificate);  // in Unix seconds
 int64_t NotAfter(const Certificate& certificate);
 // The certificate that expires first. `chain` is not empty.
 const Certificate& FirstToExpire(const Certificates& chain);
+Principal WithoutRoles(const Certificate& certificate);
 // UNAUTHENTICATED: a role is malformed.
 absl::StatusOr<Principal> PrincipalOf(const Certificate& certificate);
 
@@ -64,6 +69,8 @@ absl::StatusOr<Certificates> BuildChain(const Store& store,
                                         Purpose purpose, Dates dates);
 
 bool IsSignedBy(const Crl& crl, const Certificate& issuer);
+// Of two lists of one CA: `next` has all entries of `previous`, or is newer.
+bool Supersedes(const Crl& next, const Crl& previous);
 // The first certificate of `chain` that its issuer has revoked, or null.
 Certificate FindRevoked(const Certificates& chain,
                         const std::vector<Crl>& crls);

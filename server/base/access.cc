@@ -24,7 +24,15 @@ absl::Status Lacks(const Principal& principal, Role role,
 absl::Status CheckRole(const Principal& principal, Role role,
                        absl::string_view prefix) {
   if (principal.May(role, prefix)) return absl::OkStatus();
-  return Lacks(principal, role, prefix.empty() ? "" : " for this key");
+  if (!prefix.empty()) return Lacks(principal, role, " for this key");
+  const bool has_prefix =
+      std::any_of(principal.grants.begin(), principal.grants.end(),
+                  [role](const Grant& g) { return g.role >= role; });
+  if (!has_prefix) return Lacks(principal, role, "");
+  return absl::PermissionDeniedError(absl::StrCat(
+      "\"", principal.name, "\" does not have the role ", RoleName(role),
+      " for all keys, only for a prefix; limit the request to that prefix, or "
+      "use credentials made without --prefix"));
 }
 
 }  // namespace
@@ -90,7 +98,8 @@ absl::Status Access::CheckKnown(const Caller& caller) const {
   if (!valid.ok() || !caller->grants.empty()) return valid;
   return absl::PermissionDeniedError(
       absl::StrCat("the certificate of \"", caller->name,
-                   "\" has no role: it needs a URI name such as kv739:reader"));
+                   "\" has no role, or a malformed one: it needs a URI name "
+                   "such as kv739:reader"));
 }
 
 void Access::Note(const Caller& caller, absl::string_view from,

@@ -86,7 +86,7 @@ SecurityMonitor::Report SecurityMonitor::Read() const {
     report.problems.push_back(absl::StrCat(
         tls.validity.message(), "; clients and other servers reject it"));
   } else if (absl::FromUnixSeconds(tls.expires_unix) - absl::Now() <
-             kWarnBefore) {
+             kWarnBeforeExpiry) {
     report.notices.push_back(absl::StrCat(tls.expiry, ": renew it"));
   }
   for (const absl::Status& why : tls.rejected) {

@@ -22,7 +22,6 @@ namespace kv739::server {
 class SecurityMonitor {
  public:
   // So long before its end a certificate is spoken of.
-  static constexpr absl::Duration kWarnBefore = absl::Hours(14 * 24);
 
   SecurityMonitor(std::shared_ptr<const Access> access,
                   std::shared_ptr<ReloadTrigger> reload);

@@ -59,9 +59,9 @@ int64_t EarliestTokenExpiry(const kv::ClusterMap& map) {
 std::string TokenExpiryNotice(const kv::ClusterMap& map, absl::Time now) {
   const int64_t today = absl::ToUnixSeconds(now);
   const std::string tokens =
-      DescribeExpiries(
-          map, today, absl::ToUnixSeconds(now + kWarnBeforeTokenExpiry),
-          " token expires on ", " tokens expire soon, the first on ") +
+      DescribeExpiries(map, today, absl::ToUnixSeconds(now + kWarnBeforeExpiry),
+                       " token expires on ",
+                       " tokens expire soon, the first on ") +
       DescribeExpiries(map, 0, today, " token expired on ",
                        " tokens have expired, the first on ");
   if (tokens.empty()) return "";

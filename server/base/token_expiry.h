@@ -13,15 +13,13 @@
 
 namespace kv739::server {
 
-inline constexpr absl::Duration kWarnBeforeTokenExpiry = absl::Hours(14 * 24);
-
 // UNAUTHENTICATED if the caller's token has expired or is no longer in `map`.
 absl::Status CheckTokenValid(const Principal& caller,
                              const kv::ClusterMap& map);
 
 // An expired token counts until it is removed or replaced. 0: none expires.
 int64_t EarliestTokenExpiry(const kv::ClusterMap& map);
-// Empty unless a token has expired or expires within kWarnBeforeTokenExpiry.
+// Empty unless a token has expired or expires within kWarnBeforeExpiry.
 std::string TokenExpiryNotice(const kv::ClusterMap& map, absl::Time now);
 
 // Logs that notice when it changes, and once a day. One thread.

@@ -37,8 +37,9 @@ std::vector<PeerWatch::Event> PeerWatch::Look(
                                    absl::FormatDuration(
                                        absl::Trunc(away, absl::Seconds(1)))));
       }
-      peer = Watched();
       peer.was_connected = true;
+      peer.reported = false;
+      peer.away_since.reset();
     } else if (!peer.away_since) {
       peer.away_since = now;
     } else if (away >= (peer.was_connected ? kGrace : kFirstGrace) &&

@@ -21,6 +21,8 @@ DirectoryDone FinishWith(std::shared_ptr<Call> call) {
       return;
     } else {
       call->response().set_leader(answer.leader);
+      call->FinishRedirected(answer.leader);
+      return;
     }
     call->Finish(grpc::Status::OK);
   };

@@ -1,9 +1,11 @@
 #include "server/rpc/key_value_service.h"
 
 #include <atomic>
+#include <optional>
 #include <string>
 #include <utility>
 
+#include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "server/base/session_caller.h"
 #include "server/rpc/grpc_status.h"
@@ -16,10 +18,15 @@ constexpr char kForwardHint[] =
     "; to have any server forward the call, set forward: true in the request "
     "or the metadata kv739-forward: true";
 
-bool WantsForwarding(const grpc::ServerContext& context, bool by_default) {
+// Empty if the metadata is not a boolean.
+std::optional<bool> WantsForwarding(const grpc::ServerContext& context,
+                                    bool by_default) {
   const auto found = context.client_metadata().find(kForwardMetadata);
   if (found == context.client_metadata().end()) return by_default;
-  return found->second == "true";
+  bool wanted = false;
+  if (!absl::SimpleAtob({found->second.data(), found->second.size()}, &wanted))
+    return std::nullopt;
+  return wanted;
 }
 
 // Another server may do what this one cannot. All three promise that nothing
@@ -53,8 +60,11 @@ class KeyValueCall final : public UnaryCall<Request, Response>,
       : Base(pool), forwarding_(forwarding) {}
 
   void Start() {
-    wants_forward_ = this->request().forward() ||
-                     WantsForwarding(this->context(), forwarding_.by_default);
+    const std::optional<bool> wanted =
+        this->request().forward()
+            ? true
+            : WantsForwarding(this->context(), forwarding_.by_default);
+    wants_forward_ = wanted.value_or(false);
     may_forward_ = forwarding_.forwarder != nullptr && wants_forward_;
     Operation operation;
     if (may_forward_) {
@@ -63,6 +73,11 @@ class KeyValueCall final : public UnaryCall<Request, Response>,
       DecodeRequest(&copy, &operation);
     } else {
       DecodeRequest(&this->request(), &operation);
+    }
+    if (!wanted) {
+      Deliver(RefusedReply(operation, ReplyCode::kInvalidArgument,
+                           "the metadata kv739-forward must be true or false"));
+      return;
     }
     if (this->shared()->stopping.load()) {
       may_forward_ = false;

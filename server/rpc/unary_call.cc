@@ -60,11 +60,20 @@ void AnyUnaryCall::Note(const absl::Status& outcome) {
                                    request->ShortDebugString(), outcome);
 }
 
-void AnyUnaryCall::Finish(const grpc::Status& status) {
+void AnyUnaryCall::Finish(const grpc::Status& status) { End(status, status); }
+
+void AnyUnaryCall::FinishRedirected(absl::string_view leader) {
+  End(grpc::Status::OK,
+      grpc::Status(grpc::StatusCode::UNAVAILABLE,
+                   absl::StrCat("redirected to the leader, ", leader)));
+}
+
+void AnyUnaryCall::End(const grpc::Status& status,
+                       const grpc::Status& outcome) {
   OpPass pass(&shared_->gate);
   if (!pass) return;
   if (pool_->methods_->caller_must() == CallerMust::kBeOperator) {
-    Note(FromGrpcStatus(status));
+    Note(FromGrpcStatus(outcome));
   }
   if (status.ok()) {
     writer_->Finish(*response_message(), status, this);

@@ -130,6 +130,8 @@ class AnyUnaryCall : public Event,
   void AddTrailer(const std::string& key, const std::string& value);
   // Adds the call to the audit log. Finish() does so for admin calls.
   void Note(const absl::Status& outcome);
+  // Ends an admin call whose response only names the leader to ask.
+  void FinishRedirected(absl::string_view leader);
 
   void Complete(bool ok) override;
 
@@ -152,6 +154,8 @@ class AnyUnaryCall : public Event,
     AnyUnaryCall* const call;
   };
 
+  // Responds with `status`, and puts `outcome` into the audit log.
+  void End(const grpc::Status& status, const grpc::Status& outcome);
   void OneEventLess();
   void Reset();
 

@@ -118,6 +118,14 @@ TEST_F(PermissionsTest, WithTls) {
     EXPECT_EQ(stub->Stream(&stream)->Finish().error_code(), code) << user;
   }
 
+  certificates_.Make({"user", "soon", "--days", "1"});
+  const auto status = RunCommand(
+      {CommandProgram(), "-c",
+       WithTls(cluster().config(), certificates_.Of("soon")), "status"},
+      kPatience);
+  ASSERT_TRUE(status.ok()) << status.status();
+  EXPECT_THAT(status->output, HasSubstr("soon.crt: the certificate expires"));
+
   // The line is written before the process ends, gracefully or not.
   for (const bool clean : {true, false}) {
     const int server = clean ? follower : leader;
@@ -134,9 +142,19 @@ TEST_F(PermissionsTest, WithTls) {
   }
 }
 
-TEST_F(PermissionsTest, TheHealthCheckOfTheImageWithoutTls) {
+TEST_F(PermissionsTest, TheAuditLogAndTheHealthCheckOfTheImageWithoutTls) {
   ASSERT_NO_FATAL_FAILURE(StartCluster(3));
   EXPECT_TRUE(Eventually([&] { return IsHealthyForDocker(0); }));
+  const int follower = (cluster().WaitForLeader(0) + 1) % cluster().size();
+  EXPECT_TRUE(Eventually([&] {
+    grpc::ClientContext context;
+    SetDeadline(context);
+    v1::SetBalancingRequest request;
+    request.set_paused(true);
+    v1::SetBalancingResponse response;
+    cluster().AdminStub(follower)->SetBalancing(&context, request, &response);
+    return absl::StrContains(AuditLog(follower), "redirected to the leader");
+  }));
   cluster().KillHard(1);
   cluster().KillHard(2);
   EXPECT_TRUE(Eventually([&] { return !IsHealthyForDocker(0); }));

@@ -41,7 +41,7 @@ Issued IssueBy(const Issued* issuer, const IssueOptions& options) {
   X509_gmtime_adj(X509_getm_notAfter(x), options.until_s);
   X509_set_pubkey(x, key.get());
   X509_NAME_add_entry_by_txt(
-      X509_get_subject_name(x), "CN", MBSTRING_UTF8,
+      X509_get_subject_name(x), options.name_field.c_str(), MBSTRING_UTF8,
       reinterpret_cast<const unsigned char*>(options.name.c_str()), -1, -1, 0);
   X509_set_issuer_name(x, X509_get_subject_name(parent.get()));
   const auto extend = [&](int kind, const std::string& value) {
@@ -60,8 +60,7 @@ Issued IssueBy(const Issued* issuer, const IssueOptions& options) {
     extend(NID_key_usage, "critical,keyCertSign,cRLSign");
   } else {
     extend(NID_ext_key_usage, options.usage);
-    extend(NID_subject_alt_name,
-           "DNS:localhost,IP:127.0.0.1,URI:kv739:" + options.role);
+    extend(NID_subject_alt_name, options.hosts + "URI:kv739:" + options.role);
   }
   const x509::Key signer =
       issuer == nullptr ? key : x509::ParseKey(issuer->key).value();

@@ -23,6 +23,8 @@ struct IssueOptions {
   int64_t until_s = 365 * 86'400;
   std::string usage = "serverAuth,clientAuth";
   int rsa_bits = 0;  // 0: an EC key
+  std::string hosts = "DNS:localhost,IP:127.0.0.1,";
+  std::string name_field = "CN";
 };
 
 Issued IssueRoot(const std::string& name, int64_t until_s = 730 * 86'400);

@@ -6,6 +6,7 @@
 #include "absl/status/status.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "absl/time/clock.h"
 #include "client/command/base/output.h"
 #include "client/command/report/security_fields.h"
 #include "client/rejection.h"
@@ -59,11 +60,23 @@ absl::StatusOr<ClusterClient*> Context::Cluster() {
   if (!file.ok()) return file.status();
   auto tls = kv::MakeTls(security_);
   if (!tls.ok()) return tls.status();
+  tls_ = *tls;
   cluster_ = std::make_unique<ClusterClient>(
       *std::move(file),
       std::make_shared<GrpcSecurity>(*std::move(tls), security_.prefers(),
                                      security_.token));
   return cluster_.get();
+}
+
+std::string Context::ExpiryWarning() const {
+  if (tls_ == nullptr) return "";
+  const TlsStatus own = tls_->status();
+  if (own.expires_unix == 0 ||
+      absl::FromUnixSeconds(own.expires_unix) - absl::Now() >=
+          kWarnBeforeExpiry)
+    return "";
+  return absl::StrCat(tls_->files().certificate, ": ", own.expiry,
+                      "; renew it");
 }
 
 std::string Context::Rejection(const std::vector<ServerAnswer>& servers) {

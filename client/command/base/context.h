@@ -41,6 +41,9 @@ class Context {
   absl::StatusOr<kv739_client*> Data();
   absl::StatusOr<ClusterClient*> Cluster();
 
+  // After Cluster(): a warning if this client's certificate, or a CA above it,
+  // expires soon. Otherwise "".
+  std::string ExpiryWarning() const;
   // If none of `servers` has answered because they do not let this client in:
   // why, in the words of lib739kv. Otherwise "". May take a second.
   std::string Rejection(const std::vector<ServerAnswer>& servers);
@@ -59,6 +62,7 @@ class Context {
   std::string config_;  // found once
   kv::ClientSecurity security_;
   absl::Status FindConfigOnce();
+  std::shared_ptr<TlsContext> tls_;  // of cluster_; null without TLS
   kv739_client* data_ = nullptr;
   std::unique_ptr<ClusterClient> cluster_;
 };

@@ -295,6 +295,9 @@ TEST_F(CertTest, TheListLastsAsLongAsTheCaAndIsNeverLost) {
   dir_.Write("revoked.crl", cut);
   EXPECT_EQ(Cert({"revoke", "eve.crt"}).exit, kUsage);
   EXPECT_EQ(Text("revoked.crl"), cut);
+  dir_.Write("revoked.crl", "");
+  EXPECT_EQ(Cert({"revoke", "eve.crt"}).exit, kUsage);
+  EXPECT_EQ(Text("revoked.crl"), "");
 }
 
 TEST_F(CertTest, LongNamesStayDistinct) {

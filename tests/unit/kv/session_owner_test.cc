@@ -64,6 +64,12 @@ TEST_F(SessionOwnerTest, ARetryWithAnotherKeyIsRejected) {
   EXPECT_EQ(Put(SessionCaller(), session, 1, "b").code,
             ApplyCode::kSequenceReused);
   EXPECT_EQ(Stored("b"), "");
+  const Command removal{.op = Op::kDelete,
+                        .session = session,
+                        .sequence = 1,
+                        .key = "a",
+                        .caller = SessionCaller()};
+  EXPECT_EQ(group_.Do(removal).code, ApplyCode::kSequenceReused);
   EXPECT_EQ(Put(SessionCaller(), session, 1, "a").version, first.version);
 }
 

@@ -82,8 +82,9 @@ struct Model {
     }
     const auto first = session.answers.find(c.sequence);
     if (first != session.answers.end() &&
-        (first->second.key == 0 ? caller.restricted
-                                : first->second.key != KeyFingerprint(c.key))) {
+        (first->second.fingerprint == 0
+             ? caller.restricted
+             : first->second.fingerprint != FingerprintOf(c))) {
       return {ApplyCode::kSequenceReused, nullptr};
     }
     if (session.owner == 0) session.owner = caller.id;
@@ -135,7 +136,8 @@ class Driver {
       return step;
     }
     step.command.key = Below(5) == 0 ? "other" : "key";
-    if (step.command.caller) step.answer.key = KeyFingerprint(step.command.key);
+    if (step.command.caller)
+      step.answer.fingerprint = FingerprintOf(step.command);
     // Mostly one that is there.
     step.command.session = kGroup.value() << 40 | (1 + Below(model.opened));
     Sequence floor = 1;
@@ -191,7 +193,7 @@ class Driver {
   void ExpectSameAnswer(const Command& c, const Answer& got,
                         const Answer& expected) {
     EXPECT_EQ(got.sequence, expected.sequence);
-    EXPECT_EQ(got.key, expected.key);
+    EXPECT_EQ(got.fingerprint, expected.fingerprint);
     EXPECT_EQ(got.version, expected.version);
     EXPECT_EQ(got.code, expected.code);
     EXPECT_EQ(got.existed, expected.existed);

@@ -136,6 +136,40 @@ TEST_F(TlsReloadTest, ACertificateThatPeersWouldRejectIsNotUsed) {
   EXPECT_EQ(tls_->texts().certificate, rsa.certificate);
 }
 
+TEST_F(TlsReloadTest, ACertificateForAnotherHostIsWarnedOf) {
+  Install(Issue(root_, {.name = "moved", .hosts = "DNS:localhost,"}));
+  EXPECT_EQ(Reload(), "");
+  EXPECT_THAT(tls_->status().warnings, ::testing::IsEmpty());
+  Install(Issue(root_, {.name = "other", .hosts = "DNS:other.example,"}));
+  EXPECT_EQ(Reload(), "");
+  EXPECT_THAT(tls_->status().warnings,
+              ::testing::ElementsAre(HasSubstr("names none of the hosts")));
+}
+
+TEST_F(TlsReloadTest, AnOutdatedListReinstatesNobody) {
+  const Issued ann = Issue(root_, {.name = "ann"});
+  test::WriteFile(files_.revoked, IssueCrl(root_, {gone_, ann}));
+  EXPECT_EQ(Reload(), "");
+  test::WriteFile(files_.revoked, crl_);
+  EXPECT_THAT(Reload(), HasSubstr("older than the one in use"));
+  EXPECT_THAT(Standing(Connect(ann)), HasSubstr("was revoked"));
+}
+
+TEST_F(TlsReloadTest, CallersWithoutACommonNameHaveDifferentNames) {
+  EXPECT_EQ(Connect(Issue(root_, {.name = "one", .name_field = "O"})).name,
+            "O=one");
+  EXPECT_EQ(Connect(Issue(root_, {.name = ""})).name, "localhost");
+  EXPECT_NE(Connect(Issue(root_, {.name = "", .hosts = ""})).name,
+            Connect(Issue(root_, {.name = "", .hosts = ""})).name);
+}
+
+TEST_F(TlsReloadTest, AMalformedRoleGivesNoRole) {
+  const Principal caller =
+      Connect(Issue(root_, {.name = "ann", .role = "writer?prefx=a"}));
+  EXPECT_EQ(caller.name, "ann");
+  EXPECT_THAT(caller.grants, ::testing::IsEmpty());
+}
+
 TEST_F(TlsReloadTest, AnEarlyCertificateIsUsedOnceItIsValid) {
   const Issued early = Issue(root_, {.name = "early", .from_s = 1});
   Install(early);

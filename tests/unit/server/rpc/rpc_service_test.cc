@@ -954,7 +954,10 @@ TEST_F(RpcForwardTest, WhoDoesNotAskForItGetsARedirect) {
   EXPECT_TRUE(forwarder_.idle());
 }
 
-TEST_F(RpcForwardTest, MetadataTurnsItOn) { ExpectForwarded("true"); }
+TEST_F(RpcForwardTest, MetadataTurnsItOn) {
+  for (const char* yes : {"true", "True", "1"}) ExpectForwarded(yes);
+  EXPECT_EQ(PutWith("maybe").error_code(), grpc::StatusCode::INVALID_ARGUMENT);
+}
 
 class RpcForwardByDefaultTest : public RpcForwardTest {
  protected:
