@@ -21,8 +21,6 @@ namespace kv739::server {
 
 class SecurityMonitor {
  public:
-  // So long before its end a certificate is spoken of.
-
   SecurityMonitor(std::shared_ptr<const Access> access,
                   std::shared_ptr<ReloadTrigger> reload);
   ~SecurityMonitor();
