@@ -86,6 +86,7 @@ class Importer {
   std::ofstream bad_lines_;
   std::optional<transfer::BulkWriter> writer_;  // none in a dry run
   std::optional<InputCounts> checked_;          // of the first of two passes
+  std::optional<uint64_t> checked_bytes_;
   InputCounts read_;
   transfer::WriteCounts written_;
 };
@@ -154,12 +155,15 @@ absl::Status Importer::CheckAndWrite() {
   if (absl::Status status = Pass(nullptr); !status.ok()) return status;
   checked_ = std::exchange(read_, {});
   in_->clear();
+  checked_bytes_ = static_cast<uint64_t>(in_->tellg() - start);
   if (!in_->seekg(start)) return InputError("cannot read it a second time");
   return Pass(&*writer_);
 }
 
 absl::Status Importer::Pass(transfer::BulkWriter* writer) {
-  transfer::RecordReader reader(in_, ReadOptionsOf(arguments_));
+  transfer::ReadOptions options = ReadOptionsOf(arguments_);
+  options.bytes = checked_bytes_;
+  transfer::RecordReader reader(in_, options);
   if (!checked_) {
     for (const std::string& note : reader.notes()) {
       context_.io.err << "kv739: " << name_ << ": " << note << std::endl;

@@ -23,7 +23,8 @@ struct HostTrust {
         "admin calls without credentials are accepted ",
         local ? "only from this host" : "from no host (trust_local is false)",
         ", and this call is from ", from,
-        "; use the role admin, or set server.allow_remote_admin"));
+        "; use the role admin, or set server.allow_remote_admin, which allows "
+        "them from every host"));
   }
 };
 

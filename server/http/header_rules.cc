@@ -2,8 +2,12 @@
 
 #include <cstdint>
 
+#include "absl/strings/ascii.h"
 #include "absl/strings/match.h"
+#include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
+#include "absl/strings/str_split.h"
+#include "absl/strings/strip.h"
 #include "server/http/error.h"
 
 namespace kv739::http {
@@ -47,6 +51,22 @@ const HeaderRule* RuleFor(absl::string_view name) {
   return nullptr;
 }
 
+bool ListsVersions(absl::string_view list) {
+  bool any = false;
+  for (absl::string_view tag :
+       absl::StrSplit(list, ',', absl::SkipWhitespace())) {
+    any = true;
+    tag = absl::StripAsciiWhitespace(tag);
+    if (tag == "*") continue;
+    absl::ConsumePrefix(&tag, "W/");
+    if (absl::ConsumePrefix(&tag, "\"") && !absl::ConsumeSuffix(&tag, "\""))
+      return false;
+    uint64_t version = 0;
+    if (!absl::SimpleAtoi(tag, &version)) return false;
+  }
+  return any;
+}
+
 std::optional<Response> Apply(const HeaderRule& rule, absl::string_view value,
                               const Request& request,
                               const PathOptions& options) {
@@ -67,10 +87,11 @@ std::optional<Response> Apply(const HeaderRule& rule, absl::string_view value,
         return reject("this route does not write a single key",
                       "remove the header; in a batch, use if_version");
       }
-      // Probably an unset variable. It would allow every write, whereas an
-      // empty If-Match allows none.
-      if (value.empty() && rule.name == "if-none-match") {
-        return reject("it is empty", "send * or a list of ETags");
+      // An unset variable or wrong quotes would allow every write, whereas a
+      // malformed If-Match allows none.
+      if (rule.name == "if-none-match" && !ListsVersions(value)) {
+        return reject("it is empty or is not a version",
+                      "send * without quotes, or a list of ETags");
       }
       break;
     case Meaning::kDateCondition:

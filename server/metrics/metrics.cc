@@ -170,9 +170,11 @@ absl::Status Listen(const MetricsOptions& options, http::Server* server) {
   absl::Status status =
       server->Start(HostToListenOn(options.host, options.server), options.port);
   if (status.ok()) return status;
-  return {status.code(),
-          absl::StrCat("cannot serve metrics on ", options.host, " port ",
-                       options.port, ": ", status.message())};
+  return {
+      status.code(),
+      absl::StrCat("cannot serve metrics on ", options.host, " port ",
+                   options.port, ": ", status.message(),
+                   "; choose another port with metrics= in the cluster file")};
 }
 
 class HttpMetrics : public MetricsServer {

@@ -11,6 +11,13 @@
 #include "server/replica/snapshot_replica.h"
 
 namespace kv739::server {
+namespace {
+
+// Beyond it the old values of a turn are handed to their connections, which
+// bound them, before more entries are applied.
+constexpr size_t kMaxOldValueBytes = 4 << 20;
+
+}  // namespace
 
 // What was committed stays where it is and is applied later, or comes with a
 // snapshot.
@@ -35,6 +42,7 @@ absl::Status Replica::ApplyCommitted(size_t* allowed, Turn& turn) {
   if (KV739_PLANTED(C5_followers_do_not_apply) && !core_->IsLeader()) {
     return absl::OkStatus();
   }
+  size_t old_value_bytes = 0;
   while (!unapplied_.empty()) {
     if (*allowed == 0) {
       turn.cut_short = apply_behind_ = true;
@@ -65,8 +73,10 @@ absl::Status Replica::ApplyCommitted(size_t* allowed, Turn& turn) {
       AppliedSlots(entries.back().index, results.back(), turn);
     }
     for (size_t i = 0; i < results.size(); ++i) {
+      old_value_bytes += results[i].old_value.size();
       AnswerApplied(entries[i], std::move(results[i]), turn);
     }
+    if (old_value_bytes > kMaxOldValueBytes && turn.may_wait) *allowed = 0;
     core_->Applied(entries.back().index);
     if (asked) gathered_.Answered(turn.now_nanos);
     TellDirectory();

@@ -14,6 +14,9 @@
 namespace kv739::server {
 namespace {
 
+// Smaller responses are bounded by the number of calls.
+constexpr uint64_t kCountedResponseBytes = 16 << 10;
+
 constexpr char kForwardHint[] =
     "; to have any server forward the call, set forward: true in the request "
     "or the metadata kv739-forward: true";
@@ -56,8 +59,8 @@ class KeyValueCall final : public UnaryCall<Request, Response>,
                            public ForwardedCaller {
  public:
   using Base = UnaryCall<Request, Response>;
-  KeyValueCall(AnyUnaryPool* pool, Forwarding forwarding)
-      : Base(pool), forwarding_(forwarding) {}
+  KeyValueCall(AnyUnaryPool* pool, Forwarding forwarding, StreamLimits limits)
+      : Base(pool), forwarding_(forwarding), limits_(std::move(limits)) {}
 
   void Start() {
     const std::optional<bool> wanted =
@@ -105,6 +108,7 @@ class KeyValueCall final : public UnaryCall<Request, Response>,
   }
 
   void Deliver(Reply reply) override {
+    if (reply.data_bytes() >= kCountedResponseBytes) CountUntilSent(&reply);
     if (reply.code == ReplyCode::kOk) {
       EncodeResponse(&reply, &this->response());
       this->Finish(grpc::Status::OK);
@@ -136,6 +140,15 @@ class KeyValueCall final : public UnaryCall<Request, Response>,
   }
 
  private:
+  // gRPC would queue any amount for a client that does not read.
+  void CountUntilSent(Reply* reply) {
+    if (!TotalHasRoomFor(limits_, *reply)) return DropResult(reply);
+    const uint64_t bytes = reply->data_bytes();
+    limits_.total_bytes->fetch_add(bytes, std::memory_order_relaxed);
+    this->RunAfterwards([total = limits_.total_bytes, bytes] {
+      total->fetch_sub(bytes, std::memory_order_relaxed);
+    });
+  }
   void Fail(const Reply& reply, const grpc::Status& status) {
     v1::Error error;
     EncodeError(reply, &error);
@@ -167,6 +180,7 @@ class KeyValueCall final : public UnaryCall<Request, Response>,
   }
 
   const Forwarding forwarding_;
+  const StreamLimits limits_;
   // Of whoever has the operation.
   bool wants_forward_ = false;
   bool may_forward_ = false;
@@ -174,18 +188,19 @@ class KeyValueCall final : public UnaryCall<Request, Response>,
 };
 
 template <typename Request, typename Response>
-UnaryPool<Request, Response> MakePool(RpcLoop* loop, int armed, int max_calls,
+UnaryPool<Request, Response> MakePool(RpcLoop* loop, int armed,
+                                      const KeyValueLimits& limits,
                                       Forwarding forwarding,
                                       UnaryMethods* methods,
                                       absl::string_view method) {
   using Call = KeyValueCall<Request, Response>;
   return UnaryPool<Request, Response>(
-      loop, armed, max_calls, methods, method,
+      loop, armed, limits.max_calls, methods, method,
       [](UnaryCall<Request, Response>* call) {
         static_cast<Call*>(call)->Start();
       },
-      [forwarding](AnyUnaryPool* pool) {
-        return std::make_shared<Call>(pool, forwarding);
+      [forwarding, stream = limits.stream](AnyUnaryPool* pool) {
+        return std::make_shared<Call>(pool, forwarding, stream);
       });
 }
 
@@ -196,30 +211,25 @@ KeyValueService::KeyValueService(RpcLoop* loop, const KeyValueLimits& limits,
     : loop_(loop),
       limits_(limits),
       get_(MakePool<v1::GetRequest, v1::GetResponse>(
-          loop, limits.armed_calls, limits.max_calls, forwarding, &service_,
-          "Get")),
+          loop, limits.armed_calls, limits, forwarding, &service_, "Get")),
       put_(MakePool<v1::PutRequest, v1::WriteResponse>(
-          loop, limits.armed_calls, limits.max_calls, forwarding, &service_,
-          "Put")),
+          loop, limits.armed_calls, limits, forwarding, &service_, "Put")),
       delete_(MakePool<v1::DeleteRequest, v1::WriteResponse>(
-          loop, kOtherArmedCalls, limits.max_calls, forwarding, &service_,
-          "Delete")),
+          loop, kOtherArmedCalls, limits, forwarding, &service_, "Delete")),
       append_(MakePool<v1::AppendRequest, v1::WriteResponse>(
-          loop, kOtherArmedCalls, limits.max_calls, forwarding, &service_,
-          "Append")),
+          loop, kOtherArmedCalls, limits, forwarding, &service_, "Append")),
       compare_and_swap_(MakePool<v1::CompareAndSwapRequest, v1::WriteResponse>(
-          loop, kOtherArmedCalls, limits.max_calls, forwarding, &service_,
+          loop, kOtherArmedCalls, limits, forwarding, &service_,
           "CompareAndSwap")),
       compare_and_delete_(
           MakePool<v1::CompareAndDeleteRequest, v1::WriteResponse>(
-              loop, kOtherArmedCalls, limits.max_calls, forwarding, &service_,
+              loop, kOtherArmedCalls, limits, forwarding, &service_,
               "CompareAndDelete")),
       open_session_(MakePool<v1::OpenSessionRequest, v1::OpenSessionResponse>(
-          loop, kOtherArmedCalls, limits.max_calls, forwarding, &service_,
+          loop, kOtherArmedCalls, limits, forwarding, &service_,
           "OpenSession")),
       scan_(MakePool<v1::ScanRequest, v1::ScanResponse>(
-          loop, kOtherArmedCalls, limits.max_calls, forwarding, &service_,
-          "Scan")) {}
+          loop, kOtherArmedCalls, limits, forwarding, &service_, "Scan")) {}
 
 KeyValueService::~KeyValueService() = default;
 

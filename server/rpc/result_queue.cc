@@ -17,7 +17,31 @@ constexpr uint64_t kExemptBytes = 256 << 10;
 
 uint64_t CountedOf(uint64_t bytes) { return bytes < kExemptBytes ? 0 : bytes; }
 
+bool ChangedNothing(const Reply& reply) {
+  return IsRead(reply.kind) || (IsConditional(reply.kind) && !reply.swapped);
+}
+
+uint64_t RoomFactor(const Reply& reply) {
+  return ChangedNothing(reply) ? 1 : kWriteRoom;
+}
+
 }  // namespace
+
+bool TotalHasRoomFor(const StreamLimits& limits, const Reply& reply) {
+  return limits.total_bytes->load(std::memory_order_relaxed) +
+             reply.data_bytes() <=
+         limits.max_total_bytes * RoomFactor(reply);
+}
+
+void DropResult(Reply* reply) {
+  reply->code =
+      ChangedNothing(*reply) ? ReplyCode::kOverloaded : ReplyCode::kUnknown;
+  reply->message =
+      "too many results wait for their clients to read them; read faster, or "
+      "send fewer large requests at once";
+  std::string().swap(reply->value);
+  reply->page = nullptr;
+}
 
 uint32_t ResultQueue::Admit(uint32_t count) {
   const uint32_t held = unanswered_ + waiting_results_;
@@ -34,13 +58,11 @@ void ResultQueue::Answer(Reply* reply) {
 }
 
 bool ResultQueue::HasRoomFor(const Reply& reply) const {
-  const uint64_t factor = IsRead(reply.kind) ? 1 : kWriteRoom;
   const uint64_t data = reply.data_bytes();
   if (data == 0) return true;
-  if (waiting_bytes_ + data > limits_.max_waiting_bytes * factor) return false;
-  return waiting_bytes_ < kExemptBytes ||
-         limits_.total_bytes->load(std::memory_order_relaxed) + data <=
-             limits_.max_total_bytes * factor;
+  if (waiting_bytes_ + data > limits_.max_waiting_bytes * RoomFactor(reply))
+    return false;
+  return waiting_bytes_ < kExemptBytes || TotalHasRoomFor(limits_, reply);
 }
 
 void ResultQueue::SetWaitingBytes(uint64_t bytes) {
@@ -55,11 +77,7 @@ void ResultQueue::SetWaitingBytes(uint64_t bytes) {
 void ResultQueue::Add(Reply* reply) {
   if (broken_) return;
   if (reply->code == ReplyCode::kOk && !HasRoomFor(*reply)) {
-    reply->code =
-        IsRead(reply->kind) ? ReplyCode::kOverloaded : ReplyCode::kUnknown;
-    reply->message = "the client is not reading its results";
-    std::string().swap(reply->value);
-    reply->page = nullptr;
+    DropResult(reply);
   }
   const uint64_t bytes =
       kResultOverhead + reply->data_bytes() + reply->message.size();

@@ -38,6 +38,11 @@ struct StreamLimits {
       std::make_shared<std::atomic<uint64_t>>(0);
 };
 
+// Whether the results that wait at all connections leave room for this one.
+bool TotalHasRoomFor(const StreamLimits& limits, const Reply& reply);
+// Replaces a result for which there is no room by an error.
+void DropResult(Reply* reply);
+
 // A message that held more is not kept for reuse.
 inline constexpr int kMaxKeptOperations = 1024;
 

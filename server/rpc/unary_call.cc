@@ -60,16 +60,18 @@ void AnyUnaryCall::Note(const absl::Status& outcome) {
                                    request->ShortDebugString(), outcome);
 }
 
-void AnyUnaryCall::Finish(const grpc::Status& status) { End(status, status); }
-
-void AnyUnaryCall::FinishRedirected(absl::string_view leader) {
-  End(grpc::Status::OK,
-      grpc::Status(grpc::StatusCode::UNAVAILABLE,
-                   absl::StrCat("redirected to the leader, ", leader)));
+void AnyUnaryCall::Finish(const grpc::Status& status) {
+  Respond(status, status);
 }
 
-void AnyUnaryCall::End(const grpc::Status& status,
-                       const grpc::Status& outcome) {
+void AnyUnaryCall::FinishRedirected(absl::string_view leader) {
+  Respond(grpc::Status::OK,
+          grpc::Status(grpc::StatusCode::UNAVAILABLE,
+                       absl::StrCat("redirected to the leader, ", leader)));
+}
+
+void AnyUnaryCall::Respond(const grpc::Status& status,
+                           const grpc::Status& outcome) {
   OpPass pass(&shared_->gate);
   if (!pass) return;
   if (pool_->methods_->caller_must() == CallerMust::kBeOperator) {

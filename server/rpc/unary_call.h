@@ -155,7 +155,7 @@ class AnyUnaryCall : public Event,
   };
 
   // Responds with `status`, and puts `outcome` into the audit log.
-  void End(const grpc::Status& status, const grpc::Status& outcome);
+  void Respond(const grpc::Status& status, const grpc::Status& outcome);
   void OneEventLess();
   void Reset();
 

@@ -233,8 +233,8 @@ TEST_F(HttpTest, EveryWriteObeysOrRejectsConditions) {
               "If-None-Match: " + etag}}) {
       EXPECT_EQ(Ask(method, target, body, headers).status, 412) << headers[0];
     }
-    for (const char* header :
-         {"Content-Range: bytes 3-5/6", "If-None-Match:"}) {
+    for (const char* header : {"Content-Range: bytes 3-5/6", "If-None-Match:",
+                               "If-None-Match: junk", "If-None-Match: \"*\""}) {
       EXPECT_EQ(Ask(method, target, body, {header}).status, 400) << header;
     }
     EXPECT_EQ(Ask(method, target, body, {"If-Match: " + etag}).status / 100, 2);

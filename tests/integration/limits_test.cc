@@ -322,6 +322,50 @@ TEST_F(LimitsTest, FramesAreBounded) {
   });
 }
 
+TEST_F(LimitsTest, OldValuesOfFailedComparisonsAreBounded) {
+  v1::CompareAndSwapRequest swap;
+  swap.set_key("large");
+  swap.set_expected_version(1);
+  const auto stub = cluster().KeyValueStub(leader_);
+  ExpectAtMost({250, 10}, "failed comparisons in one message", [&] {
+    v1::OperationBatch batch;
+    for (int i = 0; i < 600; ++i)
+      *batch.add_operations()->mutable_compare_and_swap() = swap;
+    grpc::ClientContext context;
+    SetDeadline(context, kPatience);
+    const auto stream = stub->Stream(&context);
+    ASSERT_TRUE(stream->Write(batch));
+    int results = 0;
+    for (v1::ResultBatch some; results < 600 && stream->Read(&some);)
+      results += some.results_size();
+    EXPECT_EQ(results, 600);
+  });
+  ExpectAtMost({450, 10}, "failed comparisons as unary calls", [&] {
+    struct Call {
+      grpc::ClientContext context;
+      v1::WriteResponse response;
+      grpc::Status status;
+    };
+    std::vector<Call> calls(800);
+    grpc::CompletionQueue queue;
+    for (Call& call : calls) {
+      SetDeadline(call.context, kPatience);
+      stub->AsyncCompareAndSwap(&call.context, swap, &queue)
+          ->Finish(&call.response, &call.status, &call);
+    }
+    for (size_t i = 0; i < calls.size(); ++i) {
+      void* tag = nullptr;
+      bool ok = false;
+      ASSERT_TRUE(queue.Next(&tag, &ok));
+      auto* const call = static_cast<Call*>(tag);
+      delete call->response.release_old_value();
+      EXPECT_THAT(call->status.error_code(),
+                  ::testing::AnyOf(grpc::OK, grpc::RESOURCE_EXHAUSTED,
+                                   grpc::UNAVAILABLE));
+    }
+  });
+}
+
 TEST_F(LimitsTest, GrpcMessagesAreBounded) {
   constexpr char kPut[] = "/kv739.v1.KeyValue/Put";
   constexpr char kStream[] = "/kv739.v1.KeyValue/Stream";

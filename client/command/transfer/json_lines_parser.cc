@@ -62,7 +62,8 @@ class ObjectHandler final : public nlohmann::json::json_sax_t {
 
   bool key(string_t& name) override {
     if (depth_ == 2) return (name == "base64" && !decoded_) || Unexpected();
-    for (const Field field : {kKey, kValue, kVersion, kTimeToLive}) {
+    for (const Field field :
+         {kKey, kValue, kVersion, kVersionString, kTimeToLive}) {
       if (name != kNames[field]) continue;
       if (seen_[field]) {
         return Reject(absl::StrCat("the field '", name, "' appears twice"));
@@ -92,9 +93,16 @@ class ObjectHandler final : public nlohmann::json::json_sax_t {
   size_t error_position() const { return error_position_; }
 
  private:
-  enum Field { kKey, kValue, kVersion, kTimeToLive, kFieldCount };
+  enum Field {
+    kKey,
+    kValue,
+    kVersion,
+    kVersionString,
+    kTimeToLive,
+    kFieldCount
+  };
   static constexpr absl::string_view kNames[] = {"key", "value", "version",
-                                                 "ttl_ms"};
+                                                 "version_string", "ttl_ms"};
 
   // Where the current field goes, if it is the key or the value.
   std::string* Bytes() const {
@@ -103,13 +111,16 @@ class ObjectHandler final : public nlohmann::json::json_sax_t {
     return field_ == kValue ? &record_->value : nullptr;
   }
   // The version is ignored: the cluster gives each write a new one.
-  bool Number() { return (depth_ == 1 && field_ == kVersion) || Unexpected(); }
+  bool IsVersion() const {
+    return field_ == kVersion || field_ == kVersionString;
+  }
+  bool Number() { return (depth_ == 1 && IsVersion()) || Unexpected(); }
   bool Unexpected() {
     if (depth_ == 0) return Reject(kOneObjectPerLine);
     if (field_ == kTimeToLive) return Reject(kHasTimeToLive);
     return Reject(absl::StrCat(
         "'", kNames[field_], "' must be a string",
-        field_ == kVersion ? " or a number" : R"( or {"base64": "..."})"));
+        IsVersion() ? " or a number" : R"( or {"base64": "..."})"));
   }
   bool Reject(std::string problem) {
     record_->problem = std::move(problem);

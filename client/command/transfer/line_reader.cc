@@ -91,6 +91,12 @@ void LineReader::Fill() {
   }
   absl::string_view bytes(chunk_.data(), static_cast<size_t>(in_->gcount()));
   exhausted_ = bytes.size() < kChunkBytes;
+  bytes_read_ += bytes.size();
+  if (expected_bytes_ && (bytes_read_ > *expected_bytes_ ||
+                          (exhausted_ && bytes_read_ < *expected_bytes_))) {
+    status_ = absl::DataLossError("the file has changed during the import");
+    return;
+  }
   if (encoding_ == Encoding::kUnknown) DetectEncoding(&bytes);
   if (encoding_ == Encoding::kUtf8) {
     buffer_.append(bytes.data(), bytes.size());

@@ -7,6 +7,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <istream>
+#include <optional>
 #include <string>
 
 #include "absl/status/status.h"
@@ -19,7 +20,11 @@ inline constexpr size_t kMaxLineBytes = size_t{8} << 20;
 
 class LineReader {
  public:
-  explicit LineReader(std::istream* in) : in_(in) {}
+  // If the input does not have `expected_bytes`, that is an error, and the line
+  // at which it was cut off is not returned.
+  explicit LineReader(std::istream* in,
+                      std::optional<uint64_t> expected_bytes = {})
+      : in_(in), expected_bytes_(expected_bytes) {}
 
   // False at the end of the input, or after an error: see status().
   bool Next();
@@ -46,6 +51,8 @@ class LineReader {
   void AppendUtf16(absl::string_view bytes);
 
   std::istream* const in_;
+  const std::optional<uint64_t> expected_bytes_;
+  uint64_t bytes_read_ = 0;
   absl::Status status_;
   Encoding encoding_ = Encoding::kUnknown;
   uint32_t high_surrogate_ = 0;  // waits for the second half of its pair

@@ -49,7 +49,7 @@ absl::string_view TextProblem(absl::string_view text) {
 }
 
 RecordReader::RecordReader(std::istream* in, const ReadOptions& options)
-    : lines_(in) {
+    : lines_(in, options.bytes) {
   do {
     if (!lines_.Next()) {
       if (lines_.status().ok()) notes_.emplace_back("the input is empty");

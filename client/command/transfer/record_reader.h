@@ -19,6 +19,7 @@ namespace kv739::command::transfer {
 struct ReadOptions {
   std::optional<Format> format;  // detected from the first line if not given
   CsvOptions csv;
+  std::optional<uint64_t> bytes;  // of the input, if an earlier pass found them
 };
 
 class RecordReader {

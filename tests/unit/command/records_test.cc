@@ -80,6 +80,23 @@ std::string Utf16(const std::u16string& text, bool big_endian) {
 
 const ReadOptions kNoHeader = {Format::kCsv, {.header = false}};
 
+TEST(ImportInput, ALineThatWasCutOffSinceTheCheckIsNotReturned) {
+  const std::string whole = "key,value\na,123456\n";
+  EXPECT_EQ(ReadAll(whole, {.bytes = whole.size()}).pairs.size(), 1U);
+  for (const std::string& changed : {whole.substr(0, 14), whole + "b,1"}) {
+    const Contents contents = ReadAll(changed, {.bytes = whole.size()});
+    EXPECT_THAT(contents.pairs, IsEmpty());
+    EXPECT_THAT(contents.problems, ElementsAre(HasSubstr("has changed")));
+  }
+}
+
+TEST(ImportInput, EntriesOfAnHttpScanAreRead) {
+  EXPECT_THAT(
+      ReadAll(R"({"key":"a","value":"1","version":5,"version_string":"5"})")
+          .pairs,
+      ElementsAre(::testing::Pair("a", "1")));
+}
+
 TEST(Records, WhatIsEncodedIsReadBack) {
   KeyValues pairs = {{"key", "value"},    {" ", ""},        {"\"", "\"\""},
                      {"a,b", "\r\n\n\r"}, {"sep=;", " x "}, {"\ufeff", "\\n"}};
