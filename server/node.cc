@@ -881,9 +881,8 @@ void NodeImpl::HandOver() {
     LogWarn("leadership transfer did not finish within ",
             settings_.stop_timeout_ms, " ms");
   } else if (result->still_led > 0) {
-    LogWarn("no successor for ", result->still_led,
-            result->still_led == 1 ? " group" : " groups",
-            " that this server leads");
+    LogWarn("could not transfer leadership of ", result->still_led,
+            result->still_led == 1 ? " group" : " groups");
   } else {
     LogInfo("leadership transferred");
   }

@@ -149,11 +149,15 @@ constexpr char kStartHelp[] =
     "Requires a supervisor (`kv739d -c`) on the server's host. If you "
     "installed the packages, run `systemctl start kv739d` there instead. Waits "
     "up to 120 s (--timeout) for the server to catch up.";
+constexpr char kJoinHelp[] =
+    "Requires a supervisor (`kv739d -c`) on the new server's host. Otherwise "
+    "run `kv739d --join` there. Waits up to 120 s (--timeout) for the server "
+    "to catch up.";
 constexpr char kLeaveHelp[] =
-    "Spares replace the server in its groups, and then it stops. The request "
-    "is rejected if a group would lose its majority or have fewer than three "
-    "voters. If all members of a group leave, its slots first move to other "
-    "groups. That takes at least ten minutes.";
+    "Spares replace the server in its groups, and then it stops. A group that "
+    "would have fewer than three voters first moves its slots to other groups, "
+    "which takes at least ten minutes. The request is rejected if that is "
+    "impossible, or if a group would lose its majority.";
 
 // A verb below another, for one server. What was meant by the name, the
 // library says: it has the newest map.
@@ -215,7 +219,7 @@ void AddMemberVerbs(CLI::App* app, const std::shared_ptr<Words>& w,
   AddAddressVerb(member, "add", "Add a server (same as `server start --new`)",
                  w, chosen,
                  [w](Context& c) { return ServerStart(c, w->address, true); })
-      ->footer(kStartHelp);
+      ->footer(kJoinHelp);
   AddLeaveVerb(member, "remove", "Remove servers from the cluster permanently",
                w, chosen)
       ->footer(kLeaveHelp);
@@ -300,8 +304,8 @@ void AddRoles(CLI::App* verb, const std::shared_ptr<Words>& w) {
 }
 
 constexpr char kTokenHelp[] =
-    "A token authenticates a client that has no certificate. The servers must "
-    "use TLS. Pass the token in $KV739_TOKEN, or as `Authorization: Bearer "
+    "A token authenticates a client that has no certificate. Tokens work only "
+    "with TLS. Pass the token in $KV739_TOKEN, or as `Authorization: Bearer "
     "TOKEN` over HTTP and gRPC. In a browser, enter it as the password with "
     "any user name.";
 
@@ -362,7 +366,8 @@ void AddCertVerbs(CLI::App* app, const std::shared_ptr<Words>& w,
                "Remove the old CA to finish a rotation")
       ->excludes(rotate);
   CLI::App* server =
-      add("server", "Create a certificate for one or more servers", CertServer);
+      add("server", "Create one server certificate for the given hosts",
+          CertServer);
   server
       ->add_option(
           "HOST", w->cert.names,

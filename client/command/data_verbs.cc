@@ -69,6 +69,11 @@ absl::StatusOr<std::string> ReadValue(const Context& context,
   if (context.io.in.bad())
     return absl::DataLossError("cannot read standard input");
   value.resize(context.io.in.gcount());
+  if (value.size() > KV739_MAX_VALUE) {
+    return absl::InvalidArgumentError(
+        absl::StrCat("the value on standard input exceeds the limit of ",
+                     KV739_MAX_VALUE, " bytes"));
+  }
   return value;
 }
 

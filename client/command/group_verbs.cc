@@ -212,8 +212,7 @@ int GroupAdd(Context& context, const std::vector<std::string>& servers,
     context.Print({{"groups", groups}, {"formed", formed}});
   } else {
     context.io.err << (formed ? "created " : "creating ") << names
-                   << (formed ? "; rebalancing moves slots there" : "")
-                   << std::endl;
+                   << (formed ? ", with no slots yet" : "") << std::endl;
   }
   return kOk;
 }

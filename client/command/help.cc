@@ -11,12 +11,13 @@
 #include "absl/strings/str_split.h"
 #include "absl/strings/string_view.h"
 #include "client/command/examples.h"
+#include "kv/base/help_layout.h"
 
 namespace kv739::command {
 namespace {
 
-constexpr size_t kHelpWidth = 80;
-constexpr size_t kDescriptionColumn = 30;  // cmake/man.sh splits rows here
+using kv::HelpRow;
+using kv::WrapAfter;
 
 struct CommandGroup {
   const char* title;
@@ -30,32 +31,6 @@ constexpr CommandGroup kCommandGroups[] = {
     {"Security", "cert token"},
     {"Tools", "export import bench shell"},
 };
-
-// Continues `line` with `text`. Further lines are indented as far as `line` is
-// long.
-std::string WrapAfter(std::string line, absl::string_view text) {
-  const size_t indent = line.size();
-  std::string wrapped;
-  for (absl::string_view word : absl::StrSplit(text, ' ', absl::SkipEmpty())) {
-    if (line.size() > indent && line.size() + 1 + word.size() > kHelpWidth) {
-      absl::StrAppend(&wrapped, line, "\n");
-      line.assign(indent, ' ');
-    }
-    absl::StrAppend(&line, line.size() > indent ? " " : "", word);
-  }
-  return absl::StrCat(wrapped, line, "\n");
-}
-
-std::string HelpRow(absl::string_view name, absl::string_view description) {
-  std::string line = absl::StrCat("  ", name);
-  std::string own_line;
-  if (line.size() + 2 > kDescriptionColumn) {
-    own_line = line + "\n";
-    line.clear();
-  }
-  line.resize(kDescriptionColumn, ' ');
-  return own_line + WrapAfter(line, description);
-}
 
 std::string HelpSection(absl::string_view title, absl::string_view rows) {
   return rows.empty() ? "" : absl::StrCat("\n", title, ":\n", rows);

@@ -135,9 +135,10 @@ class Parser {
     }
     if (file_.servers.size() < least_) {
       column_ = 1;
-      return Error(absl::StrCat(file_.servers.size(), " servers; at least ",
-                                least_, least_ == 1 ? " is" : " are",
-                                " needed"));
+      const size_t count = file_.servers.size();
+      return Error(absl::StrCat(count, count == 1 ? " server" : " servers",
+                                "; at least ", least_,
+                                least_ == 1 ? " is" : " are", " needed"));
     }
     absl::Status status = GivePorts();
     if (status.ok()) status = CheckGroups();

@@ -10,6 +10,7 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "kv/base/edit_distance.h"
+#include "kv/base/help_layout.h"
 #include "kv/cluster/cluster_file.h"
 #include "kv739/version.h"
 
@@ -53,8 +54,9 @@ void AddPeerOptions(CLI::App* app, Flags* flags) {
                   "(membership.audit_interval_s) as a duration, such as 5m.")
       ->option_text("TIME");
   app->add_option("--replication-factor", flags->line.replication_factor,
-                  "Fail unless a new cluster of these servers would keep N "
-                  "replicas of each key. This flag does not change the number.")
+                  "Check that a new cluster would keep N replicas of each key, "
+                  "and fail otherwise. The number of replicas depends only on "
+                  "the number of servers.")
       ->option_text("N");
   // Known, to be refused with what to use instead.
   app->add_option("--virtual-nodes", flags->virtual_nodes)->group("");
@@ -63,9 +65,8 @@ void AddPeerOptions(CLI::App* app, Flags* flags) {
 
 std::unique_ptr<CLI::App> MakeApp(Flags* flags) {
   auto app = std::make_unique<CLI::App>(
-      absl::StrCat("Run one server of a kv739 cluster or, with -c, all of the "
-                   "cluster's servers on this host.\n\n",
-                   UsageText()),
+      "Run one server of a kv739 cluster or, with -c, all of the cluster's "
+      "servers on this host.",
       "kv739d");
   app->set_help_flag("");  // so that --help is a flag like the others
   app->allow_extras();     // to name the nearest flag
@@ -75,9 +76,9 @@ std::unique_ptr<CLI::App> MakeApp(Flags* flags) {
       ->option_text("FILE");
   app->add_option(
          "--listen", flags->line.listen,
-         "Run as the server with this address. auto: the server whose address "
-         "belongs to this host. If the cluster file has several, auto runs "
-         "them all, each in a subdirectory of --data.")
+         "Run as the server with this address. With `auto`, run the server "
+         "whose address belongs to this host. If there are several, run them "
+         "all, each in a subdirectory of --data.")
       ->option_text("HOST:PORT");
   app->add_option("--bind", flags->line.bind,
                   "Listen on this local address (port optional) when clients "
@@ -104,15 +105,15 @@ std::unique_ptr<CLI::App> MakeApp(Flags* flags) {
                 "are permanently lost: data that only they hold is lost.");
   app->add_option(
          "--metrics-port", flags->line.metrics_port,
-         "Serve metrics on this port. Applies with --join if the cluster file "
-         "does not list this server, and without --cluster. Default: this "
-         "host's next port, counting from 9090.")
+         "Serve metrics on this port. If the cluster file lists this server, "
+         "set metrics=PORT there instead. Default: 9090 for the first server "
+         "on a host, 9091 for the second, and so on.")
       ->check(CLI::Range(1, 65535))
       ->option_text("PORT");
   app->add_option(
          "--http-port", flags->line.http_port,
-         "Serve HTTP on this port. Applies in the same cases as "
-         "--metrics-port. Default: this host's next port, counting from 8080.")
+         "Serve HTTP on this port. If the cluster file lists this server, set "
+         "http=PORT there instead. Default: 8080, 8081, and so on.")
       ->check(CLI::Range(1, 65535))
       ->option_text("PORT");
   app->add_option(
@@ -125,8 +126,8 @@ std::unique_ptr<CLI::App> MakeApp(Flags* flags) {
          "With -c, store each server's data in DIR/HOST-PORT. Default: data")
       ->option_text("DIR");
   app->add_flag("--print-settings", flags->print_settings,
-                "Validate the configuration and print the effective settings "
-                "with their descriptions.");
+                "Check the settings and print their effective values and "
+                "descriptions.");
   app->add_flag("--version", flags->version, "Print the version and revision.");
   app->add_flag("-h,--help", flags->help, "Print this help.");
   app->footer(
@@ -316,10 +317,11 @@ absl::StatusOr<CommandLine> ParseCommandLine(int argc,
 
 std::string UsageText() {
   return "usage: kv739d --cluster FILE --listen HOST:PORT --data DIR "
-         "[--join] [--settings FILE.yaml]\n"
+         "[--join]\n"
+         "              [--settings FILE.yaml]\n"
          "       kv739d --id ID --peers [ID@]HOST:PORT,... [--addr "
-         "[HOST]:PORT] "
-         "[--data DIR]\n"
+         "[HOST]:PORT]\n"
+         "              [--data DIR]\n"
          "       kv739d --config FILE.yaml\n"
          "       kv739d -c FILE [--data-root DIR] [--settings FILE.yaml]\n"
          "       kv739d --print-settings | --version | --help\n";
@@ -327,7 +329,18 @@ std::string UsageText() {
 
 std::string HelpText() {
   Flags flags;
-  return MakeApp(&flags)->help();
+  const std::unique_ptr<CLI::App> app = MakeApp(&flags);
+  std::string text = absl::StrCat(kv::WrapAfter("", app->get_description()),
+                                  "\n", UsageText(), "\nOptions:\n");
+  for (const CLI::Option* option : app->get_options()) {
+    if (option->get_group().empty()) continue;  // hidden
+    std::string name = option->get_name(false, /*all_options=*/true);
+    if (!option->get_option_text().empty()) {
+      absl::StrAppend(&name, " ", option->get_option_text());
+    }
+    text += kv::HelpRow(name, option->get_description());
+  }
+  return absl::StrCat(text, "\n", app->get_footer(), "\n");
 }
 
 std::string VersionText() {

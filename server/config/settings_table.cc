@@ -140,10 +140,9 @@ std::vector<Setting> MakeTable() {
      "Write the WAL with direct I/O if the file system supports it. If false,\n"
      "writes are buffered and then synced, which is equally durable but slower."},
     {"storage", "write_buffer_bytes", Number(&S::write_buffer_bytes, Unit::kBytes, kMiB, 16 * kGiB),
-     "Size of one write buffer. Plan for 7 times this value: 4 for the store's\n"
-     "buffers and 3 for the cache of recent writes in front of them. With\n"
-     "millions of keys, that cache grows to as much as 9 times this value (13 in\n"
-     "total), limited to about 3% of the host's memory."},
+     "Size of one write buffer. The buffers and the cache of recent writes\n"
+     "together use 7 times this value. With millions of keys they use up to 13\n"
+     "times, but the cache does not grow beyond about 3% of the host's memory."},
     {"storage", "block_cache_bytes", Number(&S::block_cache_bytes, Unit::kBytes, 0, kTiB),
      "Memory for data read from disk, and for the indexes and filters of all data\n"
      "files. Indexes and filters need about 3 bytes per key and stay in memory\n"
@@ -153,9 +152,8 @@ std::vector<Setting> MakeTable() {
      "to 2 KiB. The cache grows on demand. Each entry uses the size of its key\n"
      "and value plus about 50 bytes."},
     {"storage", "storage_threads", Number(&S::storage_threads, Unit::kNone, 1, 64),
-     "Background threads for flushes and compactions. The store always uses two,\n"
-     "one for each task, regardless of this value, because this version of\n"
-     "RocksDB can hang with more."},
+     "Has no effect. The store always uses one thread for flushes and one for\n"
+     "compactions, because this version of RocksDB can hang with more."},
     {"storage", "disk_reserve_bytes", Number(&S::disk_reserve_bytes, Unit::kBytes, 0, kTiB),
      "With less free disk space than this, the server rejects writes other than\n"
      "deletes and transfers leadership to other servers. 0: no reserve."},

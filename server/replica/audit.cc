@@ -326,8 +326,8 @@ std::string AuditResult::Describe() const {
       }
     }
   }
-  return absl::StrCat(text, equal, " of ", replicas.size(), " are equal",
-                      wrong);
+  return absl::StrCat(text, equal, " of ", replicas.size(),
+                      " replicas are equal", wrong);
 }
 
 // ---- leader ----

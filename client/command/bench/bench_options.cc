@@ -78,8 +78,8 @@ void AddLoopOptions(CLI::App* verb, BenchArguments* a) {
       ->delimiter(',')
       ->allow_extra_args(false);
   verb->add_option("--mode", a->mode,
-                   "Use blocking library calls (default), callbacks, or gRPC "
-                   "calls (always for etcd)")
+                   "threads: blocking library calls (default); async: "
+                   "callbacks; unary: gRPC calls, the only mode for etcd")
       ->check(CLI::IsMember({"threads", "async", "unary"}));
   verb->add_option("--in-flight", a->in_flight,
                    "Maximum concurrent operations (default: 64)")

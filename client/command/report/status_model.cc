@@ -453,7 +453,7 @@ void AddServerProblems(const ClusterAnswers& answers, ClusterView* view) {
     } else if (server.stopping) {
       what = " is stopping";
     } else if (!server.healthy && server.problems.empty()) {
-      what = " reports that it is unhealthy";
+      what = " has a group without a leader";
     }
     if (!what.empty()) view->problems.push_back(server.address + what);
     for (const std::string& problem : server.problems) {

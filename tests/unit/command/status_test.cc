@@ -169,7 +169,7 @@ TEST_F(StatusTest, WhatServersSayOfThemselvesCounts) {
   const json problems = StatusJson(kDegraded)["problems"];
   ASSERT_EQ(problems.size(), 3u);
   EXPECT_EQ(problems[0],
-            cluster_->address(0) + " reports that it is unhealthy");
+            cluster_->address(0) + " has a group without a leader");
   EXPECT_EQ(problems[1], cluster_->address(1) + " is stopping");
   EXPECT_EQ(problems[2], cluster_->address(2) +
                              " belongs to another cluster, 0000000000000005");

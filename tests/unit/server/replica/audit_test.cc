@@ -106,8 +106,9 @@ TEST_F(AuditLeaderTest, EqualReplicasAreClean) {
   EXPECT_EQ(result->at, kAt);
   EXPECT_TRUE(result->Convicted().empty());
   EXPECT_EQ(result->replicas[2].keys, 7u);
-  EXPECT_EQ(result->Describe(),
-            "consistency check of group 3 at index 40: 3 of 3 are equal");
+  EXPECT_EQ(
+      result->Describe(),
+      "consistency check of group 3 at index 40: 3 of 3 replicas are equal");
   EXPECT_FALSE(leader.Poll(now + 5000).has_value()) << "a result comes once";
   ASSERT_TRUE(leader.last().has_value());
   EXPECT_EQ(leader.last()->hash, 11u);
