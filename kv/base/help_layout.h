@@ -31,7 +31,8 @@ inline std::string WrapAfter(std::string line, absl::string_view text) {
   return absl::StrCat(wrapped, line, "\n");
 }
 
-inline std::string HelpRow(absl::string_view name, absl::string_view description) {
+inline std::string HelpRow(absl::string_view name,
+                           absl::string_view description) {
   std::string line = absl::StrCat("  ", name);
   std::string own_line;
   if (line.size() + 2 > kDescriptionColumn) {

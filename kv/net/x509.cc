@@ -332,7 +332,9 @@ std::vector<std::string> EntriesOf(const Crl& crl) {
   X509_CRL_get0_by_serial(crl.get(), nullptr, zero.get());
   std::vector<std::string> ids;
   STACK_OF(X509_REVOKED)* const entries = X509_CRL_get_REVOKED(crl.get());
-  for (int i = 0; i < sk_X509_REVOKED_num(entries); ++i) {
+  const int count = std::max(0, sk_X509_REVOKED_num(entries));  // -1 if null
+  ids.reserve(count);
+  for (int i = 0; i < count; ++i) {
     ids.push_back(IdOf(
         X509_CRL_get_issuer(crl.get()),
         X509_REVOKED_get0_serialNumber(sk_X509_REVOKED_value(entries, i))));

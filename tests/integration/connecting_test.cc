@@ -48,6 +48,8 @@ TEST_F(ConnectingTest, OneAddressInsteadOfAClusterFile) {
   kv739_client* client = nullptr;
   ASSERT_EQ(kv739_open(name.c_str(), &options, &client), KV739_OK);
   ASSERT_EQ(kv739_client_get(client, "k", 1, 0, nullptr), 0);
+  // A follower learns of the last commit only with the next heartbeat.
+  ASSERT_TRUE(cluster().WaitForEqualReplicas(0).ok());
   // One server is left: it has no majority, and its state all the same.
   for (int i = 0; i < cluster().size(); ++i) {
     if (i != 1) cluster().KillHard(i);

@@ -43,7 +43,7 @@ if [[ -d server/gateway ]]; then
     '^server/(base|http|metrics|replica|gateway)/|^kv/(base|cluster|net)/|^client/(lib739kv\.h|api/(embedded|on_behalf)\.h|command/report/)' \
     "$rpc|^rocksdb/"
 fi
-check client '^(client|kv739)/|^lib739kv|^kv739\.hpp$|^kv/(cluster|net)/|^kv/base/(types|edit_distance|thread)\.h$|^raft/(types|planted)\.h$' '^rocksdb/|^raft/v1/|^boost/'
+check client '^(client|kv739)/|^lib739kv|^kv739\.hpp$|^kv/(cluster|net)/|^kv/base/(types|edit_distance|help_layout|thread)\.h$|^raft/(types|planted)\.h$' '^rocksdb/|^raft/v1/|^boost/'
 
 # Whoever logs past the logger writes lines without its level, format and node.
 if grep -rnE '^[[:space:]]*#[[:space:]]*include[[:space:]]*[<"](spdlog|absl/log)/' \

@@ -243,7 +243,8 @@ TEST_F(DirectoryGroupsTest, EveryGroupGetsSiblingsOrNoneDoes) {
   map_ = MapOf(11, 1);
   ASSERT_TRUE(Do(DrainGroup{GroupId(1)}).ok());
   EXPECT_EQ(Do(AddSiblings{}).message(),
-            "group 1 is changing; cannot add groups");
+            "group 1 is changing; cannot add groups on the same servers until "
+            "the change is complete");
   ASSERT_TRUE(Do(DrainGroup{GroupId(1), /*undo=*/true}).ok());
   ASSERT_TRUE(Do(AddSiblings{}).ok());
   EXPECT_EQ(map_.groups_per_five, 5u);

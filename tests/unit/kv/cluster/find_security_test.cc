@@ -80,8 +80,8 @@ TEST_F(FindSecurityTest, WhatIsRefused) {
   Refused("db1:1?", "unknown connection parameter");
   Refused("db1:1?ca=a&tls=maybe",
           "tls must be off, prefer or require, not maybe");
-  Refused("db1:1?token=t", "needs a CA certificate file");
-  Refused("db1:1?key=k", "needs a CA certificate file");
+  Refused("db1:1?token=t", "needs TLS");
+  Refused("db1:1?key=k", "needs TLS");
   const auto missing = MakeTls(*Find("db1:1?ca=/nowhere/ca.crt"));
   EXPECT_TRUE(absl::IsNotFound(missing.status()));
   EXPECT_THAT(missing.status().message(), HasSubstr("/nowhere/ca.crt"));

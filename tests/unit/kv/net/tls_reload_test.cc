@@ -228,9 +228,9 @@ TEST_F(TlsReloadTest, AnotherCasListDoesNotReinstateRevokedCertificates) {
   test::WriteFile(files_.revoked, IssueCrl(IssueRoot("root")));
   EXPECT_THAT(Reload(), HasSubstr("the CA \"root\" is missing"));
   EXPECT_THAT(Standing(gone), HasSubstr("was revoked"));
-  test::WriteFile(files_.revoked, IssueCrl(root_));
+  test::WriteFile(files_.revoked, crl_);
   EXPECT_EQ(Reload(), "");
-  EXPECT_EQ(Standing(gone), "");
+  EXPECT_THAT(Standing(gone), HasSubstr("was revoked"));
 }
 
 TEST_F(TlsReloadTest, EveryCertificateOfAChainIsLookedUp) {
@@ -242,7 +242,7 @@ TEST_F(TlsReloadTest, EveryCertificateOfAChainIsLookedUp) {
   EXPECT_EQ(Reload(), "");
   EXPECT_THAT(Standing(of_ann), HasSubstr("\"ann\" was revoked"));
   EXPECT_EQ(Standing(of_bob), "");
-  test::WriteFile(files_.revoked, IssueCrl(root_, {team, middle_}));
+  test::WriteFile(files_.revoked, IssueCrl(root_, {gone_, team, middle_}));
   EXPECT_EQ(Reload(), "");
   EXPECT_THAT(Standing(of_bob), HasSubstr("intermediate CA that was revoked"));
   EXPECT_FALSE(tls_->CheckServer(ann.certificate).ok());

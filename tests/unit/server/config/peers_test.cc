@@ -108,8 +108,9 @@ TEST(Peers, WhatIsNoListIsRefused) {
         {"a:1,@b:1", "an id is missing"},
         {"a:1,A:1", "a:1 is listed twice"},
         {"n1@a:1,n1@b:1", "two servers have the id n1"},
-        {"n1@a:1,b:1", "to all servers or to none"},
-        {"a:1,n2@b:1", "to all servers or to none"}}) {
+        {"n1@a:1,b:1", "give an id (ID@HOST:PORT) to all servers or to none"},
+        {"a:1,n2@b:1",
+         "give an id (ID@HOST:PORT) to all servers or to none"}}) {
     const auto peers = ParsePeers({text, "--peers"});
     EXPECT_THAT(std::string(peers.status().message()),
                 HasSubstr(absl::StrCat("--peers: ", what)))

@@ -56,7 +56,7 @@ TEST(Parameters, AreDecodedAndChecked) {
   EXPECT_EQ(parsed->Count("limit", 1, 10).value(), 7u);
   EXPECT_EQ(parsed->Count("other", 3, 10).value(), 3u);
   EXPECT_THAT(ProblemOf(parsed->Count("limit", 1, 6).status()),
-              HasSubstr("1 to 6"));
+              HasSubstr("between 1 and 6"));
   EXPECT_FALSE(parsed->Flag("limit").ok());
   EXPECT_FALSE(parsed->Count("key", 1, 10).ok());
 }

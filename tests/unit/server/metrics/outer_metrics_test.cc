@@ -151,7 +151,8 @@ struct FakeNode {
   HostStats stats = FullStats();
   Condition condition = {.disk = Condition::Disk{5000, 2000, ""},
                          .files_for_clients = 768,
-                         .security = {.expires_unix = 9}};
+                         .security = {.expires_unix = 9},
+                         .token_expires_unix = 10};
   std::function<void(absl::AnyInvocable<void(HostStats)>)> ask =
       [this](absl::AnyInvocable<void(HostStats)> done) { done(stats); };
   MetricsOptions options;

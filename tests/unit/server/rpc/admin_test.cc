@@ -181,7 +181,7 @@ TEST_F(MemberPlans, AGroupWithoutALiveMajorityIsLeftAlone) {
   away_ = {3, 4, 5};
   status = Remove(map, "h:4").status();
   EXPECT_THAT(std::string(status.message()),
-              HasSubstr("group 0 is now without a live majority"));
+              HasSubstr("group 0 is currently without a live majority"));
 }
 
 TEST_F(MemberPlans, UnknownServersAndRepetitions) {
@@ -250,7 +250,7 @@ TEST_F(MemberPlans, MovesOfSlotsAreNamedBeforehand) {
   const absl::Status status =
       PlanMoves(map, all, GroupId(1), is_there_).status();
   EXPECT_THAT(std::string(status.message()),
-              HasSubstr("group 1 is now without a live majority"));
+              HasSubstr("group 1 is currently without a live majority"));
 }
 
 // ---- over the network ----
