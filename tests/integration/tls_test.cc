@@ -426,6 +426,30 @@ TEST_F(TlsTest, EveryCommandGivesARejectedCallerTheSameReason) {
 }
 
 // Those that come without TLS are told, or leave with nothing.
+TEST_F(TlsTest, TheGrpcBenchmarkAuthenticatesWithACertificateOrAToken) {
+  ASSERT_NO_FATAL_FAILURE(StartClosed());
+  const std::string admin =
+      WithTls(cluster().config(), certificates_.Of("admin"));
+  const CommandResult added =
+      RunCommand({CommandProgram(), "-c", admin, "token", "add", "ann",
+                  "--role", "writer"},
+                 kPatience)
+          .value();
+  ASSERT_EQ(added.code, kOk) << added.error;
+  const std::string with_token =
+      absl::StrCat(WithTls(cluster().config(), certificates_.Of("")),
+                   "&token=", added.output.substr(0, added.output.find('\n')));
+  for (const std::string& config : {admin, with_token}) {
+    const CommandResult result =
+        RunCommand({CommandProgram(), "-c", config, "bench", "--mode", "unary",
+                    "--load", "--keys", "10", "--seconds", "0"},
+                   kPatience)
+            .value();
+    EXPECT_EQ(result.code, kOk) << result.error;
+    EXPECT_THAT(result.error, HasSubstr("loaded 10 keys"));
+  }
+}
+
 TEST_F(TlsTest, NothingWithoutIt) {
   ASSERT_NO_FATAL_FAILURE(StartClosed());
   constexpr char kOnly[] = "this server requires TLS";

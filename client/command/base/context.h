@@ -41,6 +41,9 @@ class Context {
   absl::StatusOr<kv739_client*> Data();
   absl::StatusOr<ClusterClient*> Cluster();
 
+  // After Cluster(): this client's credentials. tls() is null without TLS.
+  const TlsContext* tls() const { return tls_.get(); }
+  const std::string& token() const { return security_.token; }
   // After Cluster(): a warning if this client's certificate, or a CA above it,
   // expires soon. Otherwise "".
   std::string ExpiryWarning() const;

@@ -175,7 +175,8 @@ absl::Status Run::Open() {
     absl::StatusOr<command::ClusterClient*> cluster = context_.Cluster();
     if (!cluster.ok()) return cluster.status();
     absl::StatusOr<std::unique_ptr<AsyncTarget>> unary =
-        NewUnaryTarget(*cluster, arguments_.endpoints, timeout_, places);
+        NewUnaryTarget(*cluster, arguments_.endpoints, context_.tls(),
+                       context_.token(), timeout_, places);
     if (!unary.ok()) {
       const std::string rejection =
           context_.Rejection((*cluster)->Ask(command::kPerServer).servers);

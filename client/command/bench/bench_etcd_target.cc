@@ -79,7 +79,8 @@ absl::StatusOr<EtcdTarget> NewEtcdTarget(
   EtcdTarget target;
   std::string why = "no etcd endpoint responded";
   for (const std::string& endpoint : endpoints) {
-    std::shared_ptr<grpc::Channel> channel = ConnectTo(endpoint);
+    std::shared_ptr<grpc::Channel> channel =
+        ConnectTo(endpoint, grpc::InsecureChannelCredentials());
     grpc::ClientContext context;
     context.set_deadline(absl::ToChronoTime(absl::Now() + timeout));
     etcdserverpb::StatusResponse response;

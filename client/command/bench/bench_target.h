@@ -12,6 +12,7 @@
 #include "client/command/bench/bench_workload.h"
 #include "client/command/report/cluster_client.h"
 #include "client/lib739kv.h"
+#include "kv/net/tls.h"
 
 namespace kv739::bench {
 
@@ -56,10 +57,11 @@ absl::Status AskLibrary(kv739_client* client, int timeout_ms);
 
 // Unary calls to the leader of each key's group, who is found by asking the
 // servers first; with `endpoints` to these in turn. UNAVAILABLE: no server, or
-// no leader of a group.
+// no leader of a group. `tls` is null for plaintext, and `token` may be empty.
 absl::StatusOr<std::unique_ptr<AsyncTarget>> NewUnaryTarget(
     command::ClusterClient* cluster, const std::vector<std::string>& endpoints,
-    absl::Duration timeout, int in_flight);
+    const TlsContext* tls, const std::string& token, absl::Duration timeout,
+    int in_flight);
 
 struct EtcdTarget {
   std::unique_ptr<AsyncTarget> target;

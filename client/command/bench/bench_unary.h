@@ -20,12 +20,15 @@
 
 namespace kv739::bench {
 
-inline std::shared_ptr<grpc::Channel> ConnectTo(const std::string& endpoint) {
+using Credentials = std::shared_ptr<grpc::ChannelCredentials>;
+
+inline std::shared_ptr<grpc::Channel> ConnectTo(
+    const std::string& endpoint, const Credentials& credentials) {
   grpc::ChannelArguments arguments;
   // Quick to see a server that is back.
   arguments.SetInt(GRPC_ARG_INITIAL_RECONNECT_BACKOFF_MS, 100);
   arguments.SetInt(GRPC_ARG_MAX_RECONNECT_BACKOFF_MS, 500);
-  return OpenChannel(endpoint, grpc::InsecureChannelCredentials(), arguments);
+  return OpenChannel(endpoint, credentials, arguments);
 }
 
 // `Api` has the types PutRequest, PutResponse, GetRequest, GetResponse,

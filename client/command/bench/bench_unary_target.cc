@@ -38,12 +38,13 @@ class Kv739Api {
 
   // The leaders as the servers see them.
   static absl::StatusOr<std::unique_ptr<Kv739Api>> Create(
-      const command::ClusterAnswers& answers);
+      const command::ClusterAnswers& answers, const Credentials& credentials);
   // These in turn, whoever leads.
-  explicit Kv739Api(const std::vector<std::string>& endpoints) {
+  Kv739Api(const std::vector<std::string>& endpoints,
+           const Credentials& credentials) {
     for (const std::string& endpoint : endpoints) {
       servers_.push_back(
-          {endpoint, v1::KeyValue::NewStub(ConnectTo(endpoint))});
+          {endpoint, v1::KeyValue::NewStub(ConnectTo(endpoint, credentials))});
     }
     in_turn_ = true;
   }
@@ -158,7 +159,7 @@ std::map<uint64_t, uint64_t> LeadersOf(const command::ClusterAnswers& answers) {
 }
 
 absl::StatusOr<std::unique_ptr<Kv739Api>> Kv739Api::Create(
-    const command::ClusterAnswers& answers) {
+    const command::ClusterAnswers& answers, const Credentials& credentials) {
   if (!answers.map.has_value()) {
     std::string why = "no server responded";
     for (const command::ServerAnswer& answer : answers.servers) {
@@ -173,7 +174,8 @@ absl::StatusOr<std::unique_ptr<Kv739Api>> Kv739Api::Create(
   for (const v1::Node& node : answers.map->nodes()) {
     server_of[node.id()] = static_cast<int>(api->servers_.size());
     api->servers_.push_back(
-        {node.address(), v1::KeyValue::NewStub(ConnectTo(node.address()))});
+        {node.address(),
+         v1::KeyValue::NewStub(ConnectTo(node.address(), credentials))});
   }
   const std::map<uint64_t, uint64_t> leaders = LeadersOf(answers);
   std::map<uint64_t, int> group_of;
@@ -203,17 +205,29 @@ absl::StatusOr<std::unique_ptr<Kv739Api>> Kv739Api::Create(
   return api;
 }
 
+Credentials CredentialsOf(const TlsContext* tls, const std::string& token) {
+  if (tls == nullptr) return grpc::InsecureChannelCredentials();
+  const TlsFiles pem = tls->texts();
+  Credentials credentials =
+      grpc::SslCredentials({pem.ca, pem.key, pem.certificate});
+  if (token.empty()) return credentials;
+  return grpc::CompositeChannelCredentials(credentials,
+                                           grpc::AccessTokenCredentials(token));
+}
+
 }  // namespace
 
 absl::StatusOr<std::unique_ptr<AsyncTarget>> NewUnaryTarget(
     command::ClusterClient* cluster, const std::vector<std::string>& endpoints,
-    absl::Duration timeout, int in_flight) {
+    const TlsContext* tls, const std::string& token, absl::Duration timeout,
+    int in_flight) {
+  const Credentials credentials = CredentialsOf(tls, token);
   if (!endpoints.empty()) {
     return std::make_unique<UnaryTarget<Kv739Api>>(
-        std::make_unique<Kv739Api>(endpoints), timeout, in_flight);
+        std::make_unique<Kv739Api>(endpoints, credentials), timeout, in_flight);
   }
   absl::StatusOr<std::unique_ptr<Kv739Api>> api =
-      Kv739Api::Create(cluster->Ask(timeout));
+      Kv739Api::Create(cluster->Ask(timeout), credentials);
   if (!api.ok()) return api.status();
   return std::make_unique<UnaryTarget<Kv739Api>>(*std::move(api), timeout,
                                                  in_flight);
