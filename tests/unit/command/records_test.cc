@@ -141,6 +141,10 @@ TEST(Records, ATruncatedExportGivesNoWrongValue) {
 
 TEST(Records, FilesAsPeopleSaveThem) {
   const KeyValues pairs = {{"a", "1"}, {"b", "é😀"}};
+  const std::string json_lines =
+      "\ufeff\r\n { \"value\": \"1\", \"key\": \"a\", \"version\": 3 "
+      "}\r\n\n"
+      R"({"key":"b","value":"\u00e9\ud83d\ude00","ttl_ms":null})";
   for (const std::string& text : std::vector<std::string>{
            "key,value\na,1\nb,é😀",
            "\ufeffKey,VALUE\r\na,1\r\n\r\n,\r\n  \r\nb,é😀\r\n\r\n",
@@ -149,10 +153,7 @@ TEST(Records, FilesAsPeopleSaveThem) {
            "\"key\", \"value\"\n\"a\", \"1\"\n\"b\", \"é😀\"\n",
            "key,value,ttl_ms,\na,1,,\nb,é😀,,\n",
            Utf16(u"key\tvalue\r\na\t1\r\nb\té😀\r\n", false),
-           Utf16(u"key,value\na,1\nb,é😀", true),
-           "\ufeff\r\n { \"value\": \"1\", \"key\": \"a\", \"version\": 3 "
-           "}\r\n\n"
-           R"({"key":"b","value":"\u00e9\ud83d\ude00","ttl_ms":null})"}) {
+           Utf16(u"key,value\na,1\nb,é😀", true), json_lines}) {
     ExpectRead(text, pairs);
     EXPECT_EQ(ReadAll(text).notes, "");
   }

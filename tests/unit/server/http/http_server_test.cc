@@ -297,13 +297,15 @@ TEST_F(HttpServerTest, SaysWhatIsWrong) {
   EXPECT_THAT(
       ask("ODD /echo HTTP/1.1\r\nHost: x\r\n\r\n"),
       AllOf(StartsWith("HTTP/1.1 405 "), HasSubstr("\r\nAllow: POST\r\n")));
+  const char* const bad_chunk =
+      "POST /echo HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: "
+      "chunked\r\n\r\nz\r\n";
   for (const absl::string_view bad :
        {"\r\n\r\n", "GET", "GET /hello HTTP/9.9\r\n\r\n", "GET /hello\r\n\r\n",
         "GET /hello HTTP/1.1\r\nHost: x\r\nno colon\r\n\r\n",
         "GET /hello HTTP/1.1\r\nHost: x\r\nContent-Length: -1\r\n\r\n",
         "POST /echo HTTP/1.1\r\nHost: x\r\nContent-Length: 9\r\n\r\nabc",
-        "POST /echo HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: "
-        "chunked\r\n\r\nz\r\n"}) {
+        bad_chunk}) {
     EXPECT_THAT(
         ask(std::string(bad)),
         AllOf(StartsWith("HTTP/1.1 400 "), HasSubstr("malformed HTTP request")))
@@ -330,11 +332,11 @@ TEST_F(HttpServerTest, SaysWhatIsWrong) {
 
 TEST_F(HttpServerTest, RejectsAmbiguousFraming) {
   Start();
+  const char* const two_encodings =
+      "Host: x\r\nTransfer-Encoding: gzip\r\nTransfer-Encoding: chunked\r\n";
   for (const char* headers :
        {"", "Host: a\r\nHost: b\r\n", "Host: x\r\nTransfer-Encoding: gzip\r\n",
-        "Host: x\r\nTransfer-Encoding: gzip, chunked\r\n",
-        "Host: x\r\nTransfer-Encoding: gzip\r\nTransfer-Encoding: "
-        "chunked\r\n"}) {
+        "Host: x\r\nTransfer-Encoding: gzip, chunked\r\n", two_encodings}) {
     EXPECT_THAT(
         AskOnce(
             absl::StrCat("POST /echo HTTP/1.1\r\n", headers, "\r\n0\r\n\r\n")),
