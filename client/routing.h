@@ -49,7 +49,7 @@ class Router {
   // otherwise once every server of the file was asked and most of those that
   // answered gave it. A map that was learned gives way to another cluster's, or
   // to an older one, when no server gives it any more and more than half give
-  // the other: the cluster was made anew. Another generation needs only more
+  // the other: the cluster was recreated. Another generation needs only more
   // than half of its servers, and the one that it replaces is never taken
   // again.
   bool Update(kv::ClusterMap map, std::optional<NodeIndex> from = {});
