@@ -38,8 +38,11 @@ Slot TagSlotOf(absl::string_view key);
 //   0  the first release
 //   1  slots move between groups
 //   2  the cluster has a generation, and sessions have owners
-inline constexpr uint32_t kFeatureLevel = 2;
+//   3  a removal of servers is one plan; servers report the size of their disks
+//      and how long they have waited
+inline constexpr uint32_t kFeatureLevel = 3;
 inline constexpr uint32_t kGenerationLevel = 2;
+inline constexpr uint32_t kPlanLevel = 3;
 
 // Stamp of a write: hybrid logical clock, milliseconds since 1970 in the
 // upper 48 bits and a counter in the lower 16. Rises with every write of a

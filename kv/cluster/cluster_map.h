@@ -67,6 +67,9 @@ struct GroupInfo {
   // The epoch in which the last of these was withdrawn; 0: none.
   uint64_t withdrawn_at = 0;
   GroupState state = GroupState::kServing;
+  // Becomes the target when draining groups have freed these servers; sorted.
+  // Empty unless a removal of servers is waiting for that.
+  std::vector<raft::NodeId> planned = {};
   // Formed, and nothing of it is there yet: its only member is to make it.
   bool unborn() const { return state == GroupState::kForming && !settled; }
   bool changing() const { return members != target || !withdrawn.empty(); }

@@ -277,6 +277,8 @@ void Host::Impl::OnNodeMessage(raft::NodeId from, NodeMessage message) {
       if (report.ok()) directory_.rooms().Said(from, *std::move(report));
       return;
     }
+    case NodeMessage::Kind::kWaits:
+      return;
     case NodeMessage::Kind::kLoad: {
       const auto report = DecodeLoadReport(message.payload);
       if (report.ok()) directory_.loads().Said(*parts_.maps->Get(), *report);

@@ -29,6 +29,8 @@ struct NodeMessage {
     kSlots = 6,  // server/replica/slot_message.h: slots that move
     kRoom = 7,   // server/membership/room_reports.h: what is free and taken
     kLoad = 8,   // server/membership/load_reports.h: who has how much to do
+    kWaits =
+        9,  // server/membership/wait_times.h: how long conditions have held
   };
   Kind kind = Kind::kMap;
   std::string payload;
