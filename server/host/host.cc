@@ -58,10 +58,12 @@ class Host::Impl {
         parts_(parts),
         pulse_(PulseOptions(options, parts), parts.maps, parts.transport),
         spreader_(options.self, parts.maps, parts.transport),
-        directory_(options.self, parts.maps, parts.transport, parts.clock,
-                   [this](std::vector<Operation> operations) {
-                     Submit(std::move(operations));
-                   }),
+        directory_(
+            options.self, parts.maps, parts.transport, parts.clock,
+            [this](std::vector<Operation> operations) {
+              Submit(std::move(operations));
+            },
+            options.planner.tick_ms),
         reports_(options.self, parts_, &directory_),
         flusher_(parts.engine, parts.background, gate_),
         store_(parts.engine, parts.clock,
@@ -126,6 +128,7 @@ class Host::Impl {
   }
   void Tick() {
     spreader_.Tick();
+    directory_.Tick();
     if (conditions_.Tick()) TellDiskLow();
     WatchDisk();
     for (raft::NodeId node : pulse_.Tick()) {
@@ -278,6 +281,7 @@ void Host::Impl::OnNodeMessage(raft::NodeId from, NodeMessage message) {
       return;
     }
     case NodeMessage::Kind::kWaits:
+      directory_.OnWaits(from, message.payload);
       return;
     case NodeMessage::Kind::kLoad: {
       const auto report = DecodeLoadReport(message.payload);

@@ -74,6 +74,11 @@ HostOptions MakeHostOptions(const Settings& settings, raft::NodeId self) {
   options.planner.retire_ticks = ticks(settings.retire_after_s);
   options.planner.hold_ticks = ticks(600);
   options.planner.lost_ticks = ticks(30);
+  options.planner.remove_lost_groups = settings.replace_after_s != 0;
+  if (settings.replace_after_s != 0) {
+    options.planner.give_up_ticks = ticks(settings.replace_after_s);
+  }
+  options.planner.report_ticks = ticks(12);
   options.planner.leader_processors = settings.more_leaders_at_percent / 100.0;
   options.planner.tick_ms = settings.tick_ms;
   options.max_pending_proposals =

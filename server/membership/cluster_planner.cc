@@ -1,24 +1,16 @@
 #include "server/membership/cluster_planner.h"
 
 #include <algorithm>
+#include <map>
 
+#include "absl/algorithm/container.h"
+#include "absl/container/flat_hash_set.h"
 #include "absl/strings/str_cat.h"
 #include "kv/cluster/ring.h"
+#include "raft/planted.h"
 
 namespace kv739::server {
 namespace {
-
-// Since when each of `now` is there; what is there no more is forgotten.
-template <typename Id>
-void KeepTimes(const std::vector<Id>& there, uint64_t now,
-               std::map<Id, uint64_t>* since) {
-  std::map<Id, uint64_t> kept;
-  for (const Id& id : there) {
-    const auto before = since->find(id);
-    kept[id] = before == since->end() ? now : before->second;
-  }
-  *since = std::move(kept);
-}
 
 std::string ServerName(const kv::ClusterMap& map, raft::NodeId id) {
   const kv::NodeInfo* node = map.FindNode(id);
@@ -35,11 +27,12 @@ size_t SlotsOf(const std::vector<kv::SlotSet>& plan) {
   return slots;
 }
 
-bool HasMoves(const kv::ClusterMap& map, raft::GroupId group) {
-  return std::any_of(map.moves.begin(), map.moves.end(),
-                     [&](const kv::SlotMove& move) {
-                       return move.from == group || move.to == group;
-                     });
+// The group and its siblings own no slots.
+bool ServersHoldNothing(const kv::ClusterMap& map, const kv::GroupInfo& group) {
+  return absl::c_none_of(map.groups, [&](const kv::GroupInfo& other) {
+    return other.target == group.target &&
+           absl::c_linear_search(map.slots, other.id);
+  });
 }
 
 // So that a host that fails takes as few voters of one group as possible: of
@@ -62,30 +55,18 @@ std::vector<raft::NodeId> ChooseFive(const kv::ClusterMap& map,
   return chosen;
 }
 
-bool HasMajority(const ClusterPlanner::View& view, const kv::GroupInfo& group) {
-  const size_t there =
-      std::count_if(group.members.begin(), group.members.end(), view.is_there);
-  return 2 * there > group.members.size();
-}
-
 }  // namespace
 
 std::optional<kv::DirectoryChange> ClusterPlanner::Decide(const View& view) {
   if (view.term != term_) {
-    // The times are of another leadership, and of what was seen in it.
     term_ = view.term;
     epoch_ = sent_epoch_ = 0;
-    members_ = {};
-    held_at_ = 0;
-    changed_at_ = evened_at_ = view.now;
+    evened_at_.reset();
     worked_at_ = 0;
     few_.clear();
     gave_.clear();
     inherits_ = true;
     alone_.clear();
-    spare_since_.clear();
-    lost_since_.clear();
-    empty_since_.clear();
   }
   if (view.map.feature_level < 1) {
     Say(PlannerState::kOff, "balancing starts after all servers are upgraded");
@@ -110,34 +91,41 @@ void ClusterPlanner::Remember(const View& view) {
   if (map.epoch != epoch_ || view.now - worked_at_ >= options_.work_ticks) {
     LookAtWork(view);
   }
-  if (map.epoch == epoch_ && few_ == before) return;
-  epoch_ = map.epoch;
-  Members members;
-  for (const kv::NodeInfo& node : map.nodes) {
-    members.nodes.emplace_back(node.id, node.state);
-  }
-  std::vector<raft::GroupId> empty;
+  std::vector<raft::GroupId> lost;
   for (const kv::GroupInfo& group : map.groups) {
-    members.groups.emplace_back(group.id, group.members);
-    members.groups.emplace_back(group.id, group.target);
-    if (group.state == kv::GroupState::kDraining && !HasMoves(map, group.id) &&
-        std::find(map.slots.begin(), map.slots.end(), group.id) ==
-            map.slots.end()) {
-      empty.push_back(group.id);
+    if (!HasReachableMajority(group, view.is_there) &&
+        view.waits.WithoutMajority(group) >= options_.lost_ticks &&
+        !KV739_PLANTED(H7_lost_group_is_planned_for)) {
+      lost.push_back(group.id);
     }
   }
-  if (!(members == members_)) {
-    members_ = std::move(members);
-    changed_at_ = view.now;
+  if (map.epoch == epoch_ && few_ == before && lost == lost_) return;
+  epoch_ = map.epoch;
+  lost_ = std::move(lost);
+  std::vector<raft::GroupId> keep = few_;
+  for (raft::GroupId id : lost_) {
+    if (!absl::c_linear_search(keep, id)) keep.push_back(id);
   }
-  KeepTimes(map.Spares(), view.now, &spare_since_);
-  KeepTimes(empty, view.now, &empty_since_);
-  if (map.balancing != kv::Balancing::kHeld) {
-    held_at_ = 0;
-  } else if (held_at_ == 0) {
-    held_at_ = std::max<uint64_t>(1, view.now);
+  plan_ = kv::PlanSlots(map, keep);
+  // A cancelled move to a lost group may keep its slots fenced.
+  for (const kv::SlotMove& move : map.moves) {
+    if (IsLive(move)) continue;
+    for (kv::SlotSet& set : plan_) {
+      std::erase_if(set.slots, [&](kv::Slot slot) {
+        return absl::c_binary_search(move.slots, slot);
+      });
+    }
   }
-  plan_ = kv::PlanSlots(map, few_);
+  std::erase_if(plan_,
+                [](const kv::SlotSet& set) { return set.slots.empty(); });
+}
+
+bool ClusterPlanner::IsLost(raft::GroupId group) const {
+  return absl::c_linear_search(lost_, group);
+}
+
+bool ClusterPlanner::IsLive(const kv::SlotMove& move) const {
+  return !IsLost(move.from) && !IsLost(move.to);
 }
 
 // A group that is being filled must not stop there because it is busy: it was
@@ -167,48 +155,78 @@ void ClusterPlanner::LookAtWork(const View& view) {
   });
 }
 
-std::string ClusterPlanner::Left(const View& view, uint64_t since,
-                                 uint64_t ticks) const {
-  const uint64_t gone = view.now - std::min(view.now, since);
-  const uint64_t left = ticks - std::min(ticks, gone);
+std::string ClusterPlanner::Left(uint64_t waited, uint64_t ticks) const {
+  const uint64_t left = ticks - std::min(ticks, waited);
   return absl::StrCat((left * options_.tick_ms + 999) / 1000, " s");
 }
 
 ClusterPlanner::Change ClusterPlanner::Next(const View& view) {
+  Say(PlannerState::kBalanced, alone_);
+  // It moves no data, so it need not pause.
+  if (Change close = Close(view)) return close;
   if (view.map.balancing == kv::Balancing::kPaused) {
     Say(PlannerState::kPaused, "balancing is paused (kv739 rebalance resume)");
     return std::nullopt;
   }
-  if (held_at_ != 0) {
+  if (view.map.balancing == kv::Balancing::kHeld) {
+    const uint64_t held = view.waits.BalancingHeld();
     Say(PlannerState::kHeld,
         absl::StrCat("a move was cancelled; balancing resumes in ",
-                     Left(view, held_at_, options_.hold_ticks),
+                     Left(held, options_.hold_ticks),
                      " (to resume now: kv739 rebalance resume)"));
-    if (view.now - held_at_ < options_.hold_ticks) return std::nullopt;
+    if (held < options_.hold_ticks) return std::nullopt;
     return kv::SetBalancing{kv::Balancing::kOn, /*if_held=*/true};
   }
-  Say(PlannerState::kBalanced, alone_);
   for (const auto step :
-       {&ClusterPlanner::BeginAgain, &ClusterPlanner::Close,
+       {&ClusterPlanner::GiveUp, &ClusterPlanner::BeginAgain,
         &ClusterPlanner::Form, &ClusterPlanner::Move, &ClusterPlanner::Even}) {
     if (Change change = (this->*step)(view)) return change;
   }
   return std::nullopt;
 }
 
+ClusterPlanner::Change ClusterPlanner::GiveUp(const View& view) {
+  for (const kv::GroupInfo& group : view.map.groups) {
+    if (group.state == kv::GroupState::kDraining ||
+        group.id == kv::kDirectoryGroup) {
+      continue;
+    }
+    if (group.state == kv::GroupState::kForming) {
+      std::vector<raft::NodeId> rest = group.target;
+      std::erase_if(rest, [&](raft::NodeId node) {
+        return view.waits.Unreachable(node) >= options_.give_up_ticks;
+      });
+      if (!options_.remove_lost_groups || rest == group.target) continue;
+      if (rest.size() < kv::kSmallestGroup) return kv::DrainGroup{group.id};
+      return kv::SetTarget{{group.id, group.target, std::move(rest)}};
+    }
+    if (!IsLost(group.id)) continue;
+    const std::string name = absl::StrCat("group ", group.id.value());
+    if (!options_.remove_lost_groups || !ServersHoldNothing(view.map, group)) {
+      Say(PlannerState::kWaiting,
+          name + " has no majority and is left out of balancing");
+      continue;
+    }
+    const uint64_t waited = view.waits.WithoutMajority(group);
+    if (waited >= options_.give_up_ticks) return kv::DrainGroup{group.id};
+    Say(PlannerState::kClosing,
+        absl::StrCat(name, " has no slots and no majority; it is removed in ",
+                     Left(waited, options_.give_up_ticks),
+                     " unless its servers return"));
+  }
+  return std::nullopt;
+}
+
 ClusterPlanner::Change ClusterPlanner::BeginAgain(const View& view) {
-  std::vector<raft::GroupId> lost;
   for (const kv::GroupInfo& group : view.map.groups) {
     if (group.state != kv::GroupState::kForming) continue;
     Say(PlannerState::kForming,
         absl::StrCat("group ", group.id.value(), " is being formed"));
-    if (group.unborn() || !HasMajority(view, group)) lost.push_back(group.id);
-  }
-  KeepTimes(lost, view.now, &lost_since_);
-  for (const auto& [id, since] : lost_since_) {
-    if (view.now - since < options_.lost_ticks) continue;
+    if (view.waits.Unborn(group.id) < options_.lost_ticks &&
+        !IsLost(group.id)) {
+      continue;
+    }
     // The one behind the server that began it, and so on.
-    const kv::GroupInfo& group = *view.map.FindGroup(id);
     const std::vector<raft::NodeId>& target = group.target;
     const size_t before =
         std::lower_bound(target.begin(), target.end(), group.members.front()) -
@@ -216,22 +234,25 @@ ClusterPlanner::Change ClusterPlanner::BeginAgain(const View& view) {
     for (size_t i = 1; i <= target.size(); ++i) {
       const raft::NodeId seed = target[(before + i) % target.size()];
       if (!view.is_there(seed)) continue;
-      return kv::FormGroup{view.map.NextGroup(), seed, target, id};
+      return kv::FormGroup{view.map.NextGroup(), seed, target, group.id};
     }
   }
   return std::nullopt;
 }
 
 ClusterPlanner::Change ClusterPlanner::Close(const View& view) {
-  for (const auto& [group, since] : empty_since_) {
-    if (view.now - since >= options_.retire_ticks) {
-      return kv::CloseGroup{group};
-    }
+  const kv::ClusterMap& map = view.map;
+  for (const kv::GroupInfo& group : map.groups) {
+    if (!IsDrained(map, group)) continue;
     // Clients may still ask it what became of their last writes.
+    const uint64_t waited = view.waits.Drained(group.id);
+    if (waited >= options_.retire_ticks || IsLost(group.id)) {
+      return kv::CloseGroup{group.id};
+    }
     Say(PlannerState::kClosing,
-        absl::StrCat("group ", group.value(),
+        absl::StrCat("group ", group.id.value(),
                      " has no slots left and will be closed in ",
-                     Left(view, since, options_.retire_ticks)));
+                     Left(waited, options_.retire_ticks)));
   }
   return std::nullopt;
 }
@@ -240,29 +261,28 @@ ClusterPlanner::Change ClusterPlanner::Form(const View& view) {
   const kv::ClusterMap& map = view.map;
   std::vector<raft::NodeId> open;
   std::vector<uint64_t> times;
-  for (const kv::NodeInfo& node : map.nodes) {
-    const auto since = spare_since_.find(node.id);
-    if (since == spare_since_.end() || node.set_free ||
-        !view.is_there(node.id)) {
-      continue;
-    }
-    times.push_back(since->second);
-    if (view.now - since->second >= options_.calm_ticks) {
-      open.push_back(node.id);
-    }
+  for (raft::NodeId spare : map.Spares()) {
+    if (map.FindNode(spare)->set_free || !view.is_there(spare)) continue;
+    times.push_back(view.waits.Spare(spare));
+    if (times.back() >= options_.calm_ticks) open.push_back(spare);
   }
   size_t needed = kv::kFullGroup + options_.keep_spares;
   if (times.size() < needed) return std::nullopt;
-  // Silent voters will need others in their places.
-  for (const auto& [node, places] : map.Places()) {
-    if (!view.is_there(node)) ++needed;
+  // Silent voters will need others in their places, which takes a majority.
+  absl::flat_hash_set<raft::NodeId> silent;
+  for (const kv::GroupInfo& group : map.groups) {
+    if (IsLost(group.id) || group.state == kv::GroupState::kDraining) continue;
+    for (raft::NodeId node : group.target) {
+      if (!view.is_there(node)) silent.insert(node);
+    }
   }
+  needed += silent.size();
   if (times.size() < needed) return std::nullopt;
   if (open.size() < needed) {
-    std::sort(times.begin(), times.end());
+    std::sort(times.rbegin(), times.rend());
     Say(PlannerState::kForming,
         absl::StrCat(times.size(), " spare servers will form a group in ",
-                     Left(view, times[needed - 1], options_.calm_ticks)));
+                     Left(times[needed - 1], options_.calm_ticks)));
     return std::nullopt;
   }
   std::vector<raft::NodeId> target = ChooseFive(map, std::move(open));
@@ -271,7 +291,8 @@ ClusterPlanner::Change ClusterPlanner::Form(const View& view) {
 }
 
 ClusterPlanner::Change ClusterPlanner::Move(const View& view) {
-  const size_t open = view.map.moves.size();
+  const auto open = static_cast<size_t>(absl::c_count_if(
+      view.map.moves, [this](const auto& move) { return IsLive(move); }));
   if (open > 0) {
     Say(PlannerState::kMoving,
         absl::StrCat(open, open == 1 ? " move is" : " moves are",
@@ -280,11 +301,21 @@ ClusterPlanner::Change ClusterPlanner::Move(const View& view) {
   }
   if (plan_.empty()) return std::nullopt;
   const std::string all = SlotsText(SlotsOf(plan_));
-  if (view.now - changed_at_ < options_.calm_ticks) {
+  const uint64_t calm = view.waits.SameServers();
+  // Groups that are to go come first, and an operator is waiting for them.
+  const kv::GroupInfo* source = view.map.FindGroup(plan_.front().from);
+  const bool drains =
+      source != nullptr && source->state == kv::GroupState::kDraining;
+  if (!drains && calm < options_.calm_ticks) {
     Say(PlannerState::kCalming,
-        absl::StrCat(
-            all, " to move; servers were added or removed, so balancing ",
-            "starts in ", Left(view, changed_at_, options_.calm_ticks)));
+        absl::StrCat(all,
+                     " to move; servers were added or removed, so balancing ",
+                     "starts in ", Left(calm, options_.calm_ticks)));
+    return std::nullopt;
+  }
+  if (!drains && inherits_ && view.waits.Uptime() < options_.report_ticks) {
+    Say(PlannerState::kCalming,
+        absl::StrCat(all, " to move; waiting for the servers' load reports"));
     return std::nullopt;
   }
   if (open >= kOpenMoves) return std::nullopt;
@@ -306,11 +337,11 @@ ClusterPlanner::Change ClusterPlanner::Move(const View& view) {
 
 ClusterPlanner::Change ClusterPlanner::Even(const View& view) {
   // What has moved must show in the reports before more of it moves.
-  if (!plan_.empty() || !view.map.moves.empty()) {
-    evened_at_ = view.now;
-    return std::nullopt;
-  }
-  if (view.now - std::max(evened_at_, changed_at_) < options_.even_ticks) {
+  const uint64_t quiet =
+      std::min(view.waits.NoMoves(), view.waits.SameServers());
+  if (!plan_.empty() || !view.map.moves.empty() ||
+      quiet < options_.even_ticks ||
+      (evened_at_ && view.now - *evened_at_ < options_.even_ticks)) {
     return std::nullopt;
   }
   evened_at_ = view.now;
@@ -335,7 +366,7 @@ ClusterPlanner::Change ClusterPlanner::AddLeaders(const View& view) {
   if (!busy) return std::nullopt;
   for (const kv::GroupInfo& group : view.map.groups) {
     if (group.state != kv::GroupState::kServing ||
-        !ObstacleOf(view, group.id).empty()) {
+        !ObstacleOf(view, group.id, UINT64_MAX).empty()) {
       return std::nullopt;
     }
   }
@@ -369,25 +400,44 @@ std::optional<kv::SlotSet> ClusterPlanner::Spread(
 
 std::string ClusterPlanner::Obstacle(const View& view,
                                      const kv::SlotSet& set) const {
-  std::string obstacle = ObstacleOf(view, set.from);
-  return obstacle.empty() ? ObstacleOf(view, set.to) : obstacle;
+  const kv::GroupInfo* source = view.map.FindGroup(set.from);
+  const bool drains =
+      source != nullptr && source->state == kv::GroupState::kDraining;
+  const uint64_t patience =
+      drains ? options_.lost_ticks : options_.give_up_ticks;
+  std::string obstacle = ObstacleOf(view, set.from, patience);
+  return obstacle.empty() ? ObstacleOf(view, set.to, patience) : obstacle;
 }
 
-std::string ClusterPlanner::ObstacleOf(const View& view,
-                                       raft::GroupId id) const {
+std::string ClusterPlanner::ObstacleOf(const View& view, raft::GroupId id,
+                                       uint64_t patience) const {
   const std::string name = absl::StrCat("group ", id.value());
   const kv::GroupInfo* group = view.map.FindGroup(id);
   if (group == nullptr) return name + " no longer exists";
-  if (HasMoves(view.map, id)) return name + " has a move in progress";
+  for (const kv::SlotMove& move : view.map.moves) {
+    if ((move.from == id || move.to == id) && IsLive(move)) {
+      return name + " has a move in progress";
+    }
+  }
   const bool goes = group->state == kv::GroupState::kDraining;
-  const auto away = std::find_if_not(group->members.begin(),
-                                     group->members.end(), view.is_there);
-  if (away != group->members.end() && (!goes || !HasMajority(view, *group))) {
-    return absl::StrCat(ServerName(view.map, *away), " of ", name,
+  const bool majority = HasReachableMajority(*group, view.is_there);
+  const auto given_up = [&](raft::NodeId node) {
+    return view.waits.Unreachable(node) >= patience;
+  };
+  for (raft::NodeId member : group->members) {
+    if (view.is_there(member) || (majority && (goes || given_up(member)))) {
+      continue;
+    }
+    return absl::StrCat(ServerName(view.map, member), " of ", name,
                         " is unreachable");
   }
-  if (group->changing() && !goes)
+  // A change stays open while a server that is to join does not respond.
+  const bool stuck = absl::c_any_of(group->target, [&](raft::NodeId node) {
+    return !absl::c_binary_search(group->members, node) && given_up(node);
+  });
+  if (group->changing() && !goes && !stuck) {
     return name + " has a membership change in progress";
+  }
   return "";
 }
 

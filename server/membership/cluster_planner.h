@@ -6,17 +6,20 @@
 //   the map and the servers show              | what follows
 //   ------------------------------------------+---------------------------------
 //   feature level 0                           | nothing, until it rises
+//   a group that is to go, without slots      | closed after retire_ticks, or
+//                                             | lost_ticks without a majority
 //   balancing is paused                       | nothing, until somebody resumes
 //   a move was cancelled                      | nothing for hold_ticks, then on
-//   a new group that its first server has not | after lost_ticks it is given
+//   a group without slots whose servers are   | a new group continues without
+//   unreachable for give_up_ticks             | them if it can; others are to
+//   go a new group that its first server has not | after lost_ticks it is given
 //   made, or without a majority               | up, and another id begins with
 //                                             | another server
-//   a group that is to go, without slots      | closed after retire_ticks
 //   five spares more than are to be kept or   | after calm_ticks they form a
 //   are needed in the place of silent voters  | group
 //   slots that are to move (kv::PlanSlots)    | the first set that may begin,
-//                                             | calm_ticks after servers or
-//                                             | voters have changed
+//                                             | calm_ticks after servers have
+//                                             | joined or were removed
 //   some groups hold much more than others    | large slots of the fullest go
 //   (kv::PlanSizes)                           | to the emptiest one, even_ticks
 //                                             | after the move before
@@ -27,11 +30,13 @@
 //
 // A set may begin when neither group has an open move, at most kOpenMoves are
 // open, and both groups are whole: not changing their members, with all of them
-// there. A group that is to go needs no more than a majority.
+// there. A group that is to go needs no more than a majority. A server that
+// stays unreachable is waited for until give_up_ticks, or until lost_ticks if
+// the source is to go. A group without a majority for lost_ticks is *lost*: it
+// keeps its slots, and the others are balanced without it and its moves.
 //
 // The plan is nowhere but in the map: it is made anew from each, and a new
-// leader goes on with what it finds. What a planner remembers are times, and
-// losing them only makes it wait longer.
+// leader goes on with what it finds, and with the same waits (wait_times.h).
 //
 // One belongs to one replica of group 0 and is asked while that leads. It
 // decides and does nothing itself.
@@ -41,7 +46,6 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <map>
 #include <optional>
 #include <string>
 #include <utility>
@@ -53,6 +57,7 @@
 #include "kv/cluster/work_plan.h"
 #include "kv/directory.h"
 #include "raft/types.h"
+#include "server/membership/wait_times.h"
 
 namespace kv739::server {
 
@@ -61,6 +66,10 @@ struct PlannerOptions {
   uint64_t retire_ticks = 30'000;
   uint64_t hold_ticks = 30'000;
   uint64_t lost_ticks = 1500;
+  uint64_t give_up_ticks = 15'000;
+  bool remove_lost_groups = true;
+  // Every server has reported its load this long after our start.
+  uint64_t report_ticks = 600;
   // Sizes of slots are told every minute: two of these.
   uint64_t even_ticks = 6000;
   // How often the work of the groups is looked at for BusyWithFew().
@@ -107,6 +116,7 @@ class ClusterPlanner {
     absl::FunctionRef<std::vector<uint64_t>()> sizes;
     // Of the groups that it is known of.
     absl::FunctionRef<std::vector<kv::GroupWork>()> works;
+    const WaitTimes& waits;  // has observed `map`
   };
 
   explicit ClusterPlanner(const PlannerOptions& options) : options_(options) {}
@@ -117,18 +127,13 @@ class ClusterPlanner {
 
  private:
   using Change = std::optional<kv::DirectoryChange>;
-  // What a change of members changes.
-  struct Members {
-    std::vector<std::pair<raft::NodeId, kv::NodeState>> nodes;
-    std::vector<std::pair<raft::GroupId, std::vector<raft::NodeId>>> groups;
-    bool operator==(const Members&) const = default;
-  };
 
-  // Keeps the times of what is there now.
+  // Brings the plan up to date.
   void Remember(const View& view);
   void LookAtWork(const View& view);
   Change Next(const View& view);
   // Each has nothing to say when there is nothing to be done about it.
+  Change GiveUp(const View& view);
   Change BeginAgain(const View& view);
   Change Close(const View& view);
   Change Form(const View& view);
@@ -140,32 +145,32 @@ class ClusterPlanner {
                                     const std::vector<uint64_t>& sizes);
   // Why the set cannot begin now; empty: it can.
   std::string Obstacle(const View& view, const kv::SlotSet& set) const;
-  std::string ObstacleOf(const View& view, raft::GroupId group) const;
+  // `patience`: for how long an unreachable server is waited for.
+  std::string ObstacleOf(const View& view, raft::GroupId group,
+                         uint64_t patience) const;
+  bool IsLost(raft::GroupId group) const;
+  // Neither of its groups is lost.
+  bool IsLive(const kv::SlotMove& move) const;
   void Say(PlannerState state, std::string text) {
     status_ = {state, std::move(text), few_};
   }
-  // Of `ticks` that began at `since`, for people: "43 s".
-  std::string Left(const View& view, uint64_t since, uint64_t ticks) const;
+  // What remains of `ticks`, for people: "43 s".
+  std::string Left(uint64_t waited, uint64_t ticks) const;
 
   const PlannerOptions options_;
   PlannerStatus status_;
   raft::Term term_;
   uint64_t epoch_ = 0;  // of the map that was looked at last
-  Members members_;
-  uint64_t changed_at_ = 0;  // the members
-  uint64_t evened_at_ = 0;   // sizes were looked at, or slots have moved
-  uint64_t worked_at_ = 0;   // work was looked at for few_
+  std::vector<raft::GroupId> lost_;
+  std::optional<uint64_t> evened_at_;  // sizes were looked at
+  uint64_t worked_at_ = 0;             // work was looked at for few_
   // Groups that have given slots away for their work, and of these the ones
   // that need no more now, see kv::BusyWithFew.
   std::vector<raft::GroupId> gave_;
   std::vector<raft::GroupId> few_;
   bool inherits_ = false;  // not all have told of their work in this term
   std::string alone_;      // of a slot that no move can help
-  uint64_t held_at_ = 0;   // 0: balancing is not held
   std::vector<kv::SlotSet> plan_;
-  std::map<raft::NodeId, uint64_t> spare_since_;
-  std::map<raft::GroupId, uint64_t> lost_since_;
-  std::map<raft::GroupId, uint64_t> empty_since_;
   // What was sent last, for which map and when.
   uint64_t sent_epoch_ = 0;
   uint64_t sent_at_ = 0;

@@ -9,6 +9,9 @@
 namespace kv739::server {
 namespace {
 
+constexpr uint64_t kObserveTicks = 10;
+constexpr uint64_t kAskForWaitsTicks = 5 * kObserveTicks;
+
 // The directory's own code travels as the version.
 absl::Status RefusalOf(const Reply& reply) {
   const auto code = static_cast<absl::StatusCode>(reply.version);
@@ -91,6 +94,31 @@ void DirectoryClient::Send(const kv::DirectoryChange& change) {
       transport_->SendToNode(member,
                              {NodeMessage::Kind::kDirectoryChange, encoded});
     }
+  }
+}
+
+void DirectoryClient::Tick() {
+  const uint64_t now = ticks_.fetch_add(1, std::memory_order_relaxed);
+  if (now % kObserveTicks != 0) return;
+  const MapHolder::Map map = maps_->Get();
+  waits_.Observe(
+      *map, [this](raft::NodeId node) { return IsThere(node); }, now);
+  const kv::GroupInfo* group = map->FindGroup(kv::kDirectoryGroup);
+  if (now % kAskForWaitsTicks != 0 || map->feature_level < kv::kPlanLevel ||
+      group == nullptr || !waits_.Inherits()) {
+    return;
+  }
+  for (raft::NodeId member : group->members) {
+    if (member == self_ || !transport_->Connected(member)) continue;
+    transport_->SendToNode(member, {NodeMessage::Kind::kWaits, std::string()});
+  }
+}
+
+void DirectoryClient::OnWaits(raft::NodeId from, const std::string& payload) {
+  if (payload.empty()) {
+    transport_->SendToNode(from, {NodeMessage::Kind::kWaits, waits_.Encode()});
+  } else {
+    waits_.Inherit(payload);
   }
 }
 

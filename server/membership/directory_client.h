@@ -7,6 +7,7 @@
 #ifndef KV739_SERVER_DIRECTORY_CLIENT_H_
 #define KV739_SERVER_DIRECTORY_CLIENT_H_
 
+#include <atomic>
 #include <cstdint>
 #include <functional>
 #include <string>
@@ -21,6 +22,7 @@
 #include "server/membership/map_holder.h"
 #include "server/membership/peer_levels.h"
 #include "server/membership/room_reports.h"
+#include "server/membership/wait_times.h"
 #include "server/peer/transport.h"
 
 namespace kv739::server {
@@ -43,13 +45,14 @@ class DirectoryClient {
 
   // All must outlive it.
   DirectoryClient(raft::NodeId self, MapHolder* maps, Transport* transport,
-                  Clock* clock, Submit submit)
+                  Clock* clock, Submit submit, uint64_t tick_ms = 20)
       : self_(self),
         maps_(maps),
         transport_(transport),
         clock_(clock),
         submit_(std::move(submit)),
-        levels_(self, transport) {}
+        levels_(self, transport),
+        waits_(tick_ms) {}
 
   // Proposes it here. `done` is called once, on some thread, perhaps before
   // this returns.
@@ -65,6 +68,11 @@ class DirectoryClient {
   PeerLevels& levels() { return levels_; }
   RoomReports& rooms() { return rooms_; }
   LoadReports& loads() { return loads_; }
+  WaitTimes& waits() { return waits_; }
+  // Once a tick: keeps waits() current.
+  void Tick();
+  // The payload of NodeMessage::Kind::kWaits.
+  void OnWaits(raft::NodeId from, const std::string& payload);
 
  private:
   void ProposeEncoded(std::string encoded, DirectoryDone done);
@@ -77,6 +85,8 @@ class DirectoryClient {
   PeerLevels levels_;
   RoomReports rooms_;
   LoadReports loads_;
+  WaitTimes waits_;
+  std::atomic<uint64_t> ticks_{0};
 };
 
 }  // namespace kv739::server

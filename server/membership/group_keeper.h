@@ -20,7 +20,7 @@
 //   some during the joint       | it ends as soon as majorities of both halves
 //   change                      | are there; nothing can take it back
 //   the leader                  | the next one finds target and configuration,
-//                               | and counts these times from its election
+//                               | and continues the waits (wait_times.h)
 //
 // A group that goes on without a joiner has as many voters as it is to have,
 // with some of the old ones for those that are missing. Only who leaves the

@@ -544,6 +544,7 @@ void Replica::OnSoftState(const raft::SoftState& soft, Turn& turn) {
     FailPending(turn);
     gathered_.Reset();
     mover_.StepDown();
+    absent_partners_ = {};
     StopAudits("leadership changed during the consistency check");
   }
   look_at_slots_ = look_at_slots_ || leads;

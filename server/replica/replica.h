@@ -303,6 +303,7 @@ class Replica {
   std::vector<AuditDone> audit_waiters_;
   std::vector<AuditDone> next_audit_waiters_;
   SlotMover mover_;
+  AbsentPartners absent_partners_;  // as of the last Keep()
   SlotTallies tallies_;
   // The table that CountSlots() saw last, and what it found.
   mutable std::pair<std::shared_ptr<const kv::SlotTable>, uint64_t>

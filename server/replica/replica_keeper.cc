@@ -1,5 +1,6 @@
 // A leader's part in the membership of its group: asks the keeper, and does
 // what it says.
+#include <algorithm>
 #include <utility>
 #include <variant>
 #include <vector>
@@ -26,7 +27,17 @@ void Replica::Keep(const kv::ClusterMap& map,
   }
   const kv::GroupInfo* group = map.FindGroup(group_);
   if (group == nullptr) return;
-  const raft::CoreStatus core = core_->Status();
+  absent_partners_ = FindAbsentPartners(
+      map, group_,
+      [directory](raft::NodeId node) { return directory->IsThere(node); },
+      directory->waits(), options_.planner.lost_ticks);
+  raft::CoreStatus core = core_->Status();
+  // The core counts a peer's silence from the election.
+  for (raft::PeerProgress& peer : core.peers) {
+    if (peer.recently_active) continue;
+    peer.silent_ticks = std::max<uint64_t>(
+        peer.silent_ticks, directory->waits().Unreachable(peer.id));
+  }
   std::vector<SentSnapshot> sent;
   if (!core.configuration.learners.empty()) {
     ReplicaStats stats;
@@ -75,8 +86,9 @@ void Replica::Plan(const kv::ClusterMap& map, uint64_t now_ticks,
   const auto works = [directory, &map] {
     return directory->loads().Works(map);
   };
-  const auto change =
-      planner_.Decide({core_->term(), map, is_there, now_ticks, sizes, works});
+  directory->waits().ObserveMap(map);
+  const auto change = planner_.Decide({core_->term(), map, is_there, now_ticks,
+                                       sizes, works, directory->waits()});
   const PlannerStatus& status = planner_.status();
   if (status.state != before && !status.text.empty()) {
     LogInfo("cluster: ", status.text);

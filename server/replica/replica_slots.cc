@@ -24,8 +24,9 @@ void Replica::LookAtSlots(Turn& turn) {
   look_at_slots_ = false;
   const MapHolder::Map map = maps_->Get();
   const std::shared_ptr<const kv::SlotTable> table = machine_->slots();
-  SlotMover::Steps steps = mover_.Decide(
-      {*map, table.get(), audit_ticks_, turn.disk_low, turn.processors_busy});
+  SlotMover::Steps steps =
+      mover_.Decide({*map, table.get(), audit_ticks_, turn.disk_low,
+                     turn.processors_busy, absent_partners_});
   if (table == nullptr || table->imports.empty()) unserved_since_ = 0;
   for (SlotMover::Question& question : steps.ask) {
     if (question.pull.ready && unserved_since_ == 0) {

@@ -170,6 +170,9 @@ std::optional<kv::SlotChange> SlotMover::NextChange(const View& view) const {
                             map.OwnerOf(given.slots.front()) != group_};
     if (may(end)) return end;
   }
+  for (kv::SlotChange& abort : PlanAborts(map, table, group_, view.absent)) {
+    if (may(abort)) return std::move(abort);
+  }
   // Followers hear with the next entry that one is committed, and they are to
   // count what is behind the fence. The second fence changes nothing.
   if (announce_ != 0 && table.FindExport(announce_) != nullptr) {
@@ -261,7 +264,9 @@ void SlotMover::Tell(const View& view, Steps* steps) {
   });
   for (const kv::SlotMove& move : view.map.moves) {
     const kv::Slot slot = move.slots.front();
-    if (move.to != group_ || view.table->ended[slot] != move.id ||
+    const bool served = view.table->served[slot];
+    const bool decides = move.to == group_ || (move.from == group_ && served);
+    if (!decides || view.table->ended[slot] != move.id ||
         std::any_of(told_.begin(), told_.end(),
                     [&](const Repeat& told) { return told.move == move.id; })) {
       continue;
@@ -270,7 +275,7 @@ void SlotMover::Tell(const View& view, Steps* steps) {
                      KV739_PLANTED(H6_the_end_is_told_once)
                          ? ~uint64_t{0}
                          : view.now + options_.repeat_ticks});
-    steps->tell.push_back(kv::MoveEnded{move.id, view.table->served[slot]});
+    steps->tell.push_back(kv::MoveEnded{move.id, move.to == group_ && served});
   }
 }
 

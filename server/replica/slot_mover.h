@@ -19,8 +19,9 @@
 //   what they had                            |
 //   a cancelled move to here                 | Abandon, begun or not
 //   a last page that nobody confirms         | Abandon
-//   a move to here that has ended here       | tells the directory, until the
-//                                            | map shows it
+//   a move that cannot go on                 | aborts it, see move_aborts.h
+//   a move that has ended here, and was to   | tells the directory, until the
+//   here or was aborted                      | map shows it
 //
 // A move that is cancelled before it has begun is given up all the same: then
 // the log has the decision, and a leader with an older map cannot begin it.
@@ -42,6 +43,7 @@
 #include "kv/directory.h"
 #include "kv/slots.h"
 #include "raft/types.h"
+#include "server/replica/move_aborts.h"
 #include "server/replica/slot_message.h"
 
 namespace kv739::server {
@@ -88,6 +90,7 @@ class SlotMover {
     uint64_t now = 0;            // ticks; never falls
     bool full = false;           // the disk: nothing is to come here now
     bool busy = false;           // the processors: clients need them
+    AbsentPartners absent = {};
   };
   struct Question {
     raft::NodeId node;  // who is asked, or who has asked

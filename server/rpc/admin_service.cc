@@ -251,6 +251,10 @@ void AdminService::MoveSlots(MovePool::Call* call) {
 }
 
 void AdminService::CancelMove(CancelPool::Call* call) {
+  if (call->request().force()) {
+    ForceCancel(call);
+    return;
+  }
   if (RefusesChange(call, HttpRoute::kYes)) return;
   ChangeMembers(
       loop_->handler(), rules_.directory,

@@ -96,6 +96,7 @@ class AdminService {
   void SetMembers(MembersPool::Call* call);
   void MoveSlots(MovePool::Call* call);
   void CancelMove(CancelPool::Call* call);
+  void ForceCancel(CancelPool::Call* call);
   void AddGroup(AddGroupPool::Call* call);
   void RemoveGroup(RemoveGroupPool::Call* call);
   void SetBalancing(BalancingPool::Call* call);

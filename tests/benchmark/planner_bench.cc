@@ -45,9 +45,11 @@ void BM_LookAtTheMap(benchmark::State& state) {
   const auto sizes = [] { return std::vector<uint64_t>(); };
   const auto works = [] { return std::vector<kv::GroupWork>(); };
   uint64_t now = 1;
+  WaitTimes waits(PlannerOptions().tick_ms);
+  waits.Observe(map, is_there, now);
   for (auto _ : state) {
-    const auto change =
-        planner.Decide({raft::Term(1), map, is_there, ++now, sizes, works});
+    const auto change = planner.Decide(
+        {raft::Term(1), map, is_there, ++now, sizes, works, waits});
     if (change) std::abort();
   }
   SetSizes(map, &state);

@@ -29,6 +29,7 @@ constexpr uint64_t kCalm = 100;
 constexpr uint64_t kRetire = 300;
 constexpr uint64_t kHold = 500;
 constexpr uint64_t kLost = 50;
+constexpr uint64_t kGiveUp = 350;
 constexpr uint64_t kEven = 400;
 
 PlannerOptions SmallOptions() {
@@ -37,6 +38,8 @@ PlannerOptions SmallOptions() {
   options.retire_ticks = kRetire;
   options.hold_ticks = kHold;
   options.lost_ticks = kLost;
+  options.give_up_ticks = kGiveUp;
+  options.report_ticks = kCalm * 3 / 5;
   options.repeat_ticks = 5;
   options.even_ticks = kEven;
   options.work_ticks = kCalm / 5;
@@ -49,7 +52,7 @@ class PlannerWorld {
  public:
   explicit PlannerWorld(uint64_t servers,
                         PlannerOptions options = SmallOptions())
-      : options_(options), planner_(options) {
+      : options_(options), planner_(options), waits_(options.tick_ms) {
     kv::ClusterFile file;
     for (uint64_t i = 0; i < servers; ++i) {
       kv::ServerLine line;
@@ -65,13 +68,28 @@ class PlannerWorld {
     const auto is_there = [this](NodeId node) { return !away.contains(node); };
     const auto slot_sizes = [this] { return sizes; };
     const auto group_works = [this] { return works; };
-    auto change =
-        planner_.Decide({term, map, is_there, now, slot_sizes, group_works});
+    waits_->Observe(map, is_there, now);
+    auto change = planner_->Decide(
+        {term, map, is_there, now, slot_sizes, group_works, *waits_});
     if (change) {
       const absl::Status status = Do(*change);
       EXPECT_TRUE(status.ok()) << status;
     }
     return change;
+  }
+  // A server that has just started is elected.
+  void RestartLeader() {
+    const std::string others = waits_->Encode();
+    waits_.emplace(options_.tick_ms);
+    waits_->Observe(
+        map, [this](NodeId node) { return !away.contains(node); }, now);
+    waits_->Inherit(others);
+    planner_.emplace(options_);
+    term = term + 1;
+  }
+  void Lose(uint64_t group) {
+    const std::vector<NodeId>& target = map.FindGroup(GroupId(group))->target;
+    away.insert(target.begin(), target.end());
   }
   absl::Status Do(const kv::DirectoryChange& change) {
     const auto after = kv::ApplyDirectoryChange(&map, change);
@@ -111,7 +129,7 @@ class PlannerWorld {
   size_t Held(uint64_t group) const {
     return std::count(map.slots.begin(), map.slots.end(), GroupId(group));
   }
-  const PlannerStatus& status() const { return planner_.status(); }
+  const PlannerStatus& status() const { return planner_->status(); }
 
   kv::ClusterMap map;
   std::set<NodeId> away;
@@ -122,7 +140,8 @@ class PlannerWorld {
 
  private:
   PlannerOptions options_;
-  ClusterPlanner planner_;
+  std::optional<ClusterPlanner> planner_;
+  std::optional<WaitTimes> waits_;
   uint64_t index_ = 0;
 };
 
@@ -142,10 +161,9 @@ TEST(ClusterPlannerTest, FiveSparesFormAGroupAndItGetsItsShare) {
   ASSERT_NE(As<kv::FormGroup>(formed), nullptr);
   EXPECT_FALSE(world.Wait(kLost - 1)) << "it gets no slots before it is there";
   world.Settle();
-  EXPECT_FALSE(world.Wait(kCalm - 1));
-  EXPECT_THAT(world.status().text, HasSubstr("servers were added or removed"));
   size_t moves = 0;
-  while (const auto move = world.Wait(2 * kCalm)) {
+  // There is no second wait.
+  while (const auto move = world.Wait(2)) {
     ASSERT_NE(As<kv::StartMove>(move), nullptr);
     ++moves;
     EXPECT_FALSE(world.Wait(kCalm)) << "one move of a group at a time";
@@ -237,6 +255,83 @@ TEST(ClusterPlannerTest, GroupsThatAreNotWholeGiveAndTakeNothing) {
               HasSubstr(world.map.FindNode(out)->address.ToString() +
                         " of group 1 is unreachable"));
   world.away.clear();
+  EXPECT_NE(As<kv::StartMove>(world.Wait(3)), nullptr);
+}
+
+TEST(ClusterPlannerTest, ElectionsAndRestartsDoNotRestartAWait) {
+  PlannerWorld world(5);
+  world.Join(100, 5);
+  // The first change, with a new leader five times in each `ticks`.
+  const auto within = [&](uint64_t ticks) {
+    std::optional<kv::DirectoryChange> change;
+    for (int i = 0; i < 6 && !change; ++i) {
+      change = world.Wait(ticks / 5);
+      world.RestartLeader();
+    }
+    return change;
+  };
+  ASSERT_NE(As<kv::FormGroup>(within(kCalm)), nullptr);
+  world.Settle();
+  ASSERT_NE(As<kv::StartMove>(world.Wait(kCalm)), nullptr);
+  ASSERT_TRUE(world.Do(kv::CancelMove{1}).ok());
+  world.EndMoves();
+  ASSERT_NE(As<kv::SetBalancing>(within(kHold)), nullptr);
+  ASSERT_TRUE(world.Do(kv::DrainGroup{GroupId(1)}).ok());
+  ASSERT_NE(As<kv::CloseGroup>(within(kRetire)), nullptr);
+}
+
+TEST(ClusterPlannerTest, ALostGroupWithoutSlotsIsRemoved) {
+  PlannerWorld world(5);
+  world.Join(100, 5);
+  ASSERT_NE(As<kv::FormGroup>(world.Wait(2 * kCalm)), nullptr);
+  world.Settle();
+  world.Lose(1);
+  EXPECT_FALSE(world.Wait(kGiveUp - 1));
+  EXPECT_THAT(world.status().text, HasSubstr("no slots and no majority"));
+  ASSERT_NE(As<kv::DrainGroup>(world.Wait(3)), nullptr);
+  EXPECT_NE(As<kv::CloseGroup>(world.Wait(3)), nullptr);
+}
+
+TEST(ClusterPlannerTest, ALostGroupWithSlotsIsKept) {
+  PlannerWorld world(10);
+  world.Lose(1);
+  EXPECT_FALSE(world.Wait(3 * kGiveUp));
+  EXPECT_THAT(world.status().text, HasSubstr("group 1 has no majority"));
+}
+
+TEST(ClusterPlannerTest, AMoveToALostGroupHoldsUpNoOtherMove) {
+  PlannerOptions options = SmallOptions();
+  options.remove_lost_groups = false;
+  for (const bool cancelled : {false, true}) {
+    PlannerWorld world(5, options);
+    world.Join(100, 5);
+    ASSERT_NE(As<kv::FormGroup>(world.Wait(2 * kCalm)), nullptr);
+    world.Settle();
+    ASSERT_NE(As<kv::StartMove>(world.Wait(3)), nullptr);
+    world.map.moves.front().cancelled = cancelled;
+    world.Lose(1);  // past the fence, so the move stays open
+    world.Join(200, 5);
+    ASSERT_NE(As<kv::FormGroup>(world.Wait(2 * kCalm)), nullptr);
+    world.Settle();
+    while (world.Wait(kCalm)) {
+      ASSERT_TRUE(world.Do(kv::MoveEnded{world.map.moves_started, true}).ok());
+    }
+    EXPECT_GT(world.Held(2), 1800u);
+  }
+}
+
+TEST(ClusterPlannerTest, AServerThatNeverReturnsIsNotWaitedForForEver) {
+  PlannerWorld world(5);
+  world.Join(100, 5);
+  ASSERT_NE(As<kv::FormGroup>(world.Wait(2 * kCalm)), nullptr);
+  const std::vector<NodeId> four = {NodeId(100), NodeId(101), NodeId(102),
+                                    NodeId(103)};
+  ASSERT_TRUE(
+      world.Do(kv::GroupSettled{GroupId(1), raft::Index(9), four, 0}).ok());
+  world.away = {NodeId(104), world.map.nodes[0].id};
+  EXPECT_FALSE(world.Wait(kGiveUp - 1));
+  ASSERT_NE(As<kv::SetTarget>(world.Wait(3)), nullptr);
+  EXPECT_EQ(world.map.FindGroup(GroupId(1))->target, four);
   EXPECT_NE(As<kv::StartMove>(world.Wait(3)), nullptr);
 }
 
@@ -425,7 +520,7 @@ TEST(ClusterPlannerTest, ANewLeaderLeavesRoomWhereTheOldOneMadeIt) {
   const size_t few = world.Held(busy.value());
   EXPECT_LT(few, 1500u);
 
-  world.term = raft::Term(2);
+  world.RestartLeader();
   const auto told = std::exchange(world.works, {});
   EXPECT_FALSE(world.Wait(kCalm / 2)) << "nobody has told of work yet";
   world.works = told;
