@@ -29,7 +29,8 @@ set(KV739_THROWING_TESTS "^(command|gateway|outer|integration|binding|fuzz_regre
 # for kv739_seldom() too.
 function(kv739_test_options program)
   kv739_warnings(${program})
-  target_compile_options(${program} PRIVATE $<$<CONFIG:RelWithDebInfo>:-O0;-g0>)
+  target_compile_options(${program} PRIVATE $<${KV739_QUICK_BUILD}:-O0>
+    $<$<CONFIG:RelWithDebInfo>:-g0>)
   target_link_options(${program} PRIVATE $<$<CONFIG:RelWithDebInfo>:LINKER:--strip-debug>)
   if(NOT program MATCHES "${KV739_THROWING_TESTS}")
     kv739_no_exceptions(${program})

@@ -102,6 +102,14 @@ function(kv739_unity target)
     $<$<CXX_COMPILER_ID:GNU>:-Wno-subobject-linkage;--param=large-unit-insns=1000000>)
 endfunction()
 
+# The builds in which the functions below save compile time. Under a sanitizer,
+# optimizing and exception handling cost the compiler most.
+if(KV739_SANITIZE AND NOT KV739_FUZZ)
+  set(KV739_QUICK_BUILD 1)
+else()
+  set(KV739_QUICK_BUILD $<CONFIG:RelWithDebInfo>)
+endif()
+
 # kv739_seldom(target [ONCE]): for what runs for people, or once at the start.
 # Optimizing it takes the compiler longer than running it will ever take.
 function(kv739_seldom target)
@@ -109,14 +117,14 @@ function(kv739_seldom target)
   if("ONCE" IN_LIST ARGN)
     set(level -O0)
   endif()
-  target_compile_options(${target} PRIVATE $<$<CONFIG:RelWithDebInfo>:${level}>)
+  target_compile_options(${target} PRIVATE $<${KV739_QUICK_BUILD}:${level}>)
 endfunction()
 
 # kv739_no_exceptions(target): for what catches none, and is called by nothing that
 # does. Code that cleans up behind them takes 7 % of the compiler's time.
 function(kv739_no_exceptions target)
-  target_compile_options(${target} PRIVATE $<$<CONFIG:RelWithDebInfo>:-fno-exceptions>)
-  target_compile_definitions(${target} PRIVATE $<$<CONFIG:RelWithDebInfo>:SPDLOG_NO_EXCEPTIONS>)
+  target_compile_options(${target} PRIVATE $<${KV739_QUICK_BUILD}:-fno-exceptions>)
+  target_compile_definitions(${target} PRIVATE $<${KV739_QUICK_BUILD}:SPDLOG_NO_EXCEPTIONS>)
 endfunction()
 
 # kv739_library(name sources...): a static library of ours under full warnings.
