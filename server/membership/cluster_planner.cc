@@ -187,10 +187,7 @@ ClusterPlanner::Change ClusterPlanner::Next(const View& view) {
 
 ClusterPlanner::Change ClusterPlanner::GiveUp(const View& view) {
   for (const kv::GroupInfo& group : view.map.groups) {
-    if (group.state == kv::GroupState::kDraining ||
-        group.id == kv::kDirectoryGroup) {
-      continue;
-    }
+    if (group.id == kv::kDirectoryGroup) continue;
     if (group.state == kv::GroupState::kForming) {
       std::vector<raft::NodeId> rest = group.target;
       std::erase_if(rest, [&](raft::NodeId node) {
@@ -202,6 +199,11 @@ ClusterPlanner::Change ClusterPlanner::GiveUp(const View& view) {
     }
     if (!IsLost(group.id)) continue;
     const std::string name = absl::StrCat("group ", group.id.value());
+    if (group.state == kv::GroupState::kDraining) {
+      Say(PlannerState::kWaiting,
+          name + " cannot give up its slots until it has a majority again");
+      continue;
+    }
     if (!options_.remove_lost_groups || !ServersHoldNothing(view.map, group)) {
       Say(PlannerState::kWaiting,
           name + " has no majority and is left out of balancing");

@@ -332,6 +332,7 @@ TEST(ClusterPlannerTest, AServerThatNeverReturnsIsNotWaitedForForEver) {
   EXPECT_FALSE(world.Wait(kGiveUp - 1));
   ASSERT_NE(As<kv::SetTarget>(world.Wait(3)), nullptr);
   EXPECT_EQ(world.map.FindGroup(GroupId(1))->target, four);
+  world.Settle();
   EXPECT_NE(As<kv::StartMove>(world.Wait(3)), nullptr);
 }
 
