@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "absl/container/flat_hash_map.h"
+#include "absl/container/flat_hash_set.h"
 #include "absl/status/status.h"
 #include "absl/strings/str_cat.h"
 #include "kv/records.h"
@@ -37,6 +38,7 @@ class Applier {
   absl::Status operator()(const Bootstrap&) { return absl::OkStatus(); }
   absl::Status operator()(const AddNode& change);
   absl::Status operator()(const RemoveNode& change);
+  absl::Status operator()(const RemoveNodes& change);
   absl::Status operator()(const SetTarget& change);
   absl::Status operator()(const GroupSettled& change);
   absl::Status operator()(const RaiseLevel& change);
@@ -52,6 +54,7 @@ class Applier {
   absl::Status operator()(const RemoveToken& change);
 
   ClusterMap Finish() && {
+    AdvancePlans();
     for (GroupInfo& group : map_.groups) {
       if (group.members == group.target) {
         group.automatic = false;
@@ -89,9 +92,23 @@ class Applier {
   size_t TakePlaces(raft::NodeId lost, raft::NodeId fresh);
   void TakeFreePlaces(raft::NodeId fresh, size_t has);
   absl::Status CheckTarget(const GroupTarget& change, const GroupInfo& group);
+  // The part of CheckTarget() that does not depend on the nodes.
+  static absl::Status CheckVoterList(const GroupTarget& change,
+                                     const GroupInfo& group);
   // OK when the node may be in the target of the group.
   absl::Status CheckPlace(raft::NodeId id, const GroupInfo& group);
   absl::Status SetTargetOf(GroupInfo* group, const NodeIds& target);
+  // SetTargetOf() is these two.
+  void Retarget(GroupInfo* group, const NodeIds& target);
+  absl::Status CheckWithdrawn() const;
+  absl::Status SetNodeStates(const RemoveNodes& change, bool* changed);
+  // Carries a change of the target, which was `before`, over to `planned`.
+  void AdjustPlan(GroupInfo* group, const NodeIds& before);
+  // Moves planned nodes that have a free place into the targets.
+  void AdvancePlans();
+  // A planned node that closing the draining groups would not free, if any.
+  raft::NodeId Overbooked() const;
+  void Undrain(GroupInfo* group);
   absl::Status CheckSlots(const StartMove& change);
   absl::Status CheckLevel(absl::string_view what) const;
   absl::Status Form(const FormGroup& change, size_t count);
@@ -154,11 +171,11 @@ absl::Status Applier::operator()(const AddNode& change) {
 size_t Applier::TakePlaces(raft::NodeId lost, raft::NodeId fresh) {
   size_t places = 0;
   for (GroupInfo& group : map_.groups) {
-    const auto it =
-        std::lower_bound(group.target.begin(), group.target.end(), lost);
-    if (it == group.target.end() || *it != lost) continue;
-    group.target.erase(it);
-    Insert(&group.target, fresh);
+    if (!Has(group.target, lost) && !Has(group.planned, lost)) continue;
+    for (NodeIds* list : {&group.target, &group.planned}) {
+      if (std::erase(*list, lost) > 0) Insert(list, fresh);
+    }
+    if (Has(group.target, fresh)) AdjustPlan(&group, group.target);
     ++places;
   }
   return places;
@@ -186,12 +203,18 @@ void Applier::TakeFreePlaces(raft::NodeId fresh, size_t has) {
   for (GroupInfo* group : free) {
     if (has >= map_.groups_per_five) break;
     Insert(&group->target, fresh);
+    AdjustPlan(group, group->target);
     group->automatic = false;  // it is more than a replacement now
     ++has;
   }
 }
 
 absl::Status Applier::SetTargetOf(GroupInfo* group, const NodeIds& target) {
+  Retarget(group, target);
+  return CheckWithdrawn();
+}
+
+void Applier::Retarget(GroupInfo* group, const NodeIds& target) {
   // Whoever goes keeps its place: as a member, or as one that was withdrawn.
   for (raft::NodeId id : target) {
     if (group->Concerns(id)) {
@@ -207,6 +230,9 @@ absl::Status Applier::SetTargetOf(GroupInfo* group, const NodeIds& target) {
     group->withdrawn_at = map_.epoch + 1;
   }
   group->target = target;
+}
+
+absl::Status Applier::CheckWithdrawn() const {
   size_t withdrawn = 0;
   for (const GroupInfo& g : map_.groups) withdrawn += g.withdrawn.size();
   if (withdrawn <= kMaxWithdrawn) return absl::OkStatus();
@@ -240,6 +266,11 @@ absl::Status Applier::operator()(const RemoveNode& change) {
     const bool drained = std::find(change.drained.begin(), change.drained.end(),
                                    group.id) != change.drained.end();
     const bool named = drained || it != change.targets.end();
+    if (!group.planned.empty() && (named || Has(group.planned, change.node))) {
+      return absl::AbortedError(
+          absl::StrCat("another removal has changed the plan for group ",
+                       group.id.value(), "; check the status and retry"));
+    }
     if (named != group.Concerns(change.node)) {
       return absl::AbortedError(
           absl::StrCat("the groups of ", name, " have changed: it is now ",
@@ -267,6 +298,138 @@ absl::Status Applier::operator()(const RemoveNode& change) {
   return absl::OkStatus();
 }
 
+absl::Status Applier::SetNodeStates(const RemoveNodes& change, bool* changed) {
+  for (const NodeIds* list : {&change.leaving, &change.staying}) {
+    const NodeState state =
+        list == &change.leaving ? NodeState::kLeaving : NodeState::kActive;
+    for (raft::NodeId id : *list) {
+      NodeInfo* node = Node(id);
+      if (node == nullptr) {
+        return absl::NotFoundError(absl::StrCat("there is no ", NodeText(id)));
+      }
+      if (node->state == NodeState::kLeft) {
+        if (state == NodeState::kLeaving) continue;
+        return absl::FailedPreconditionError(
+            absl::StrCat(Name(id), " has already left the cluster"));
+      }
+      *changed = std::exchange(node->state, state) != state || *changed;
+    }
+  }
+  return absl::OkStatus();
+}
+
+absl::Status Applier::operator()(const RemoveNodes& change) {
+  if (map_.feature_level < kPlanLevel) {
+    return absl::FailedPreconditionError(
+        absl::StrCat("a removal plan requires feature level ", kPlanLevel,
+                     ": upgrade all servers"));
+  }
+  bool changed = false;
+  absl::Status status = SetNodeStates(change, &changed);
+  if (!status.ok() || !changed) return status;
+  const auto outdated = [](absl::string_view what) {
+    return absl::AbortedError(absl::StrCat(
+        what, " was changed concurrently; check the status and retry"));
+  };
+  for (raft::GroupId id : change.kept) {
+    GroupInfo* group = Group(id);
+    if (group == nullptr) return outdated(absl::StrCat("group ", id.value()));
+    Undrain(group);
+  }
+  for (raft::GroupId id : change.drained) {
+    status = Drain(id);
+    if (!status.ok()) return status;
+  }
+  for (const GroupTarget& target : change.targets) {
+    GroupInfo* group = Group(target.group);
+    if (group == nullptr || group->state == GroupState::kDraining) {
+      return outdated(absl::StrCat("group ", target.group.value()));
+    }
+    status = CheckVoterList(target, *group);
+    if (!status.ok()) return status;
+    group->planned = target.target;
+    group->automatic = false;
+  }
+  absl::flat_hash_set<raft::NodeId> active;
+  for (const NodeInfo& node : map_.nodes) {
+    if (node.state == NodeState::kActive) active.insert(node.id);
+  }
+  for (GroupInfo& group : map_.groups) {
+    if (group.state == GroupState::kDraining) continue;
+    for (raft::NodeId id : FinalVoters(group)) {
+      if (active.contains(id)) continue;
+      return outdated(absl::StrCat("group ", group.id.value()));
+    }
+  }
+  if (const raft::NodeId id = Overbooked()) {
+    return outdated(absl::StrCat("the placement of ", Name(id)));
+  }
+  AdvancePlans();
+  return CheckWithdrawn();
+}
+
+raft::NodeId Applier::Overbooked() const {
+  absl::flat_hash_map<raft::NodeId, size_t> places = map_.Places();
+  for (const GroupInfo& group : map_.groups) {
+    if (group.state != GroupState::kDraining) continue;
+    absl::flat_hash_set<raft::NodeId> freed;
+    for (const NodeIds* list :
+         {&group.members, &group.target, &group.withdrawn}) {
+      for (raft::NodeId id : *list) {
+        if (freed.insert(id).second) --places[id];
+      }
+    }
+  }
+  for (const GroupInfo& group : map_.groups) {
+    for (raft::NodeId id : group.planned) {
+      if (!group.Concerns(id) && ++places[id] > map_.groups_per_five) return id;
+    }
+  }
+  return {};
+}
+
+void Applier::AdjustPlan(GroupInfo* group, const NodeIds& before) {
+  if (group->planned.empty()) return;
+  NodeIds planned = group->target;
+  const size_t leaving = std::erase_if(planned, [&](raft::NodeId id) {
+    return Node(id)->state != NodeState::kActive;
+  });
+  const size_t size = std::max(group->planned.size(), kFullGroup);
+  for (raft::NodeId id : group->planned) {
+    if (planned.size() < size && !Has(before, id) && !Has(planned, id)) {
+      Insert(&planned, id);
+    }
+  }
+  group->planned = leaving == 0 ? NodeIds() : std::move(planned);
+}
+
+void Applier::AdvancePlans() {
+  places_.reset();
+  for (GroupInfo& group : map_.groups) {
+    if (group.planned.empty()) continue;
+    if (!places_) places_ = map_.Places();
+    NodeIds target = group.target;
+    bool waits = false;
+    for (raft::NodeId id : group.planned) {
+      if (Has(target, id)) continue;
+      if (!group.Concerns(id) && (*places_)[id] >= map_.groups_per_five) {
+        waits = true;
+        continue;
+      }
+      // One for one, so the group keeps its size while it waits for the rest.
+      const auto replaced = std::find_if(
+          target.begin(), target.end(),
+          [&](raft::NodeId old) { return !Has(group.planned, old); });
+      if (replaced != target.end()) target.erase(replaced);
+      Insert(&target, id);
+    }
+    if (!waits) target = std::exchange(group.planned, {});
+    if (target == group.target) continue;
+    Retarget(&group, target);
+    group.automatic = false;
+  }
+}
+
 absl::Status Applier::operator()(const SetTarget& change) {
   GroupInfo* group = Group(change.group.group);
   if (group == nullptr) {
@@ -282,11 +445,18 @@ absl::Status Applier::operator()(const SetTarget& change) {
   if (!status.ok()) return status;
   status = SetTargetOf(group, change.group.target);
   group->automatic = change.automatic;
-  return status;
+  if (!status.ok() || group->planned.empty()) return status;
+  AdjustPlan(group, change.group.expected);
+  if (FinalVoters(*group).size() < kSmallestGroup) {
+    return absl::FailedPreconditionError(absl::StrCat(
+        "group ", group->id.value(), " would have fewer than ", kSmallestGroup,
+        " voters after the removal that is in progress"));
+  }
+  return absl::OkStatus();
 }
 
-absl::Status Applier::CheckTarget(const GroupTarget& change,
-                                  const GroupInfo& group) {
+absl::Status Applier::CheckVoterList(const GroupTarget& change,
+                                     const GroupInfo& group) {
   const std::string name = absl::StrCat("group ", group.id.value());
   if (change.expected != group.target) {
     return absl::AbortedError(
@@ -310,8 +480,15 @@ absl::Status Applier::CheckTarget(const GroupTarget& change,
         absl::StrCat(name, " would have ", target.size(), " voters, more than ",
                      kLargestGroup));
   }
-  for (raft::NodeId id : target) {
-    absl::Status status = CheckPlace(id, group);
+  return absl::OkStatus();
+}
+
+absl::Status Applier::CheckTarget(const GroupTarget& change,
+                                  const GroupInfo& group) {
+  absl::Status status = CheckVoterList(change, group);
+  if (!status.ok()) return status;
+  for (raft::NodeId id : change.target) {
+    status = CheckPlace(id, group);
     if (!status.ok()) return status;
   }
   return absl::OkStatus();
@@ -323,9 +500,12 @@ absl::Status Applier::CheckPlace(raft::NodeId id, const GroupInfo& group) {
   if (node == nullptr) {
     return absl::NotFoundError(absl::StrCat("there is no ", NodeText(id)));
   }
-  // Who leaves stays in a drained group until that is closed.
-  const bool stays = group.state == GroupState::kDraining &&
-                     node->state == NodeState::kLeaving && group.Concerns(id);
+  // A leaving node stays in a drained group until that is closed, and in a
+  // waiting group until its replacement is free.
+  const bool stays = node->state == NodeState::kLeaving &&
+                     (group.state == GroupState::kDraining
+                          ? group.Concerns(id)
+                          : !group.planned.empty() && Has(group.target, id));
   if (node->state != NodeState::kActive && !stays) {
     return absl::FailedPreconditionError(absl::StrCat(
         Name(id), " is leaving or has left the cluster; it cannot join ",
@@ -599,6 +779,7 @@ absl::Status Applier::Drain(raft::GroupId id) {
         "its servers instead");
   }
   group->state = GroupState::kDraining;
+  group->planned.clear();
   if (std::none_of(map_.groups.begin(), map_.groups.end(),
                    [](const GroupInfo& other) {
                      return other.state == GroupState::kServing;
@@ -622,14 +803,28 @@ absl::Status Applier::operator()(const DrainGroup& change) {
     if (node != nullptr && node->state == NodeState::kActive) continue;
     return absl::FailedPreconditionError(absl::StrCat(
         "cannot cancel the removal of group ", change.group.value(), ": ",
-        Name(id), " is leaving the cluster"));
+        Name(id),
+        " is leaving the cluster; run `kv739 member remove --undo` for the "
+        "leaving servers instead"));
   }
+  Undrain(group);
+  if (const raft::NodeId id = Overbooked()) {
+    return absl::FailedPreconditionError(absl::StrCat(
+        "cannot cancel the removal of group ", change.group.value(), ": ",
+        Name(id),
+        " must replace a leaving server in another group; run `kv739 member "
+        "remove --undo` for the leaving servers instead"));
+  }
+  return absl::OkStatus();
+}
+
+void Applier::Undrain(GroupInfo* group) {
+  if (group->state != GroupState::kDraining) return;
   // One that has never had all of its voters has them to get still. A group
   // that has slots has had them, and must never be given up for another.
   group->state = group->members == group->target || HasSlots(group->id)
                      ? GroupState::kServing
                      : GroupState::kForming;
-  return absl::OkStatus();
 }
 
 absl::Status Applier::operator()(const CloseGroup& change) {

@@ -22,6 +22,12 @@
 // configuration without the node in the log, behind the last report; so every
 // later leader with an older map sees that its log knows more than its map, and
 // asks before it acts.
+//
+// A group whose final voters still have their places in draining groups keeps
+// them in `planned`, and its leaving nodes stay in the target meanwhile. The
+// change that frees a place also gives it to the waiting group, so nothing else
+// can take it. Other changes of the target carry over to `planned`; a target
+// without leaving nodes replaces the plan.
 #ifndef KV739_KV_DIRECTORY_H_
 #define KV739_KV_DIRECTORY_H_
 
@@ -74,11 +80,28 @@ struct GroupTarget {
 // those of `drained`: these are drained as by DrainGroup, and the node keeps
 // its place in them until they are closed. Nothing when it is leaving already.
 // Refused: an unknown node; other groups than those (ABORTED); targets that
-// still name the node or break a rule of SetTarget; what DrainGroup refuses.
+// still name the node or break a rule of SetTarget; what DrainGroup refuses; a
+// node that is in `planned`, or in a group that has such a list (ABORTED).
 struct RemoveNode {
   raft::NodeId node;
   std::vector<GroupTarget> targets;
   std::vector<raft::GroupId> drained = {};
+};
+// A whole removal plan, or its revision. `leaving` become kLeaving, and
+// `staying` active again. Each of `targets` names a group's final voters, which
+// become its target as they get free places. Does nothing when all these nodes
+// have their new state already.
+// Rejected: a feature level below kPlanLevel; an unknown node or group; one of
+// `staying` that has left; what DrainGroup rejects; a voter list that SetTarget
+// rejects for its form; a plan that the map has outdated (ABORTED): another
+// target than expected, a remaining group that would keep a leaving node, or a
+// node that would have too many places after the draining groups have closed.
+struct RemoveNodes {
+  std::vector<raft::NodeId> leaving;
+  std::vector<raft::NodeId> staying;
+  std::vector<GroupTarget> targets;
+  std::vector<raft::GroupId> drained;
+  std::vector<raft::GroupId> kept;  // no longer draining
 };
 // Refused: an unknown group; another target than expected (ABORTED); fewer than
 // kSmallestGroup or more than kLargestGroup; a node that is unknown, not
@@ -163,7 +186,8 @@ struct AddSiblings {};
 // The group is to go, or to stay after all (`undo`). It gets no more slots;
 // whoever balances gives away those that it has. Nothing when it is so already.
 // Refused: a feature level below 1; group 0; an unknown group; no other group
-// that could have the slots; undo with members that leave.
+// that could have the slots; undo with members that leave, or that are
+// planned for other groups.
 struct DrainGroup {
   raft::GroupId group;
   bool undo = false;
@@ -193,7 +217,13 @@ using DirectoryChange =
     std::variant<Bootstrap, AddNode, RemoveNode, SetTarget, GroupSettled,
                  RaiseLevel, StartMove, CancelMove, MoveEnded, FormGroup,
                  DrainGroup, CloseGroup, SetBalancing, SetToken, RemoveToken,
-                 AddSiblings>;
+                 AddSiblings, RemoveNodes>;
+
+// The voters that the group has when all recorded changes are complete, unless
+// it is draining.
+inline const std::vector<raft::NodeId>& FinalVoters(const GroupInfo& group) {
+  return group.planned.empty() ? group.target : group.planned;
+}
 
 // Begins with a version byte. Decode is INVALID_ARGUMENT for anything that
 // Encode does not make.

@@ -20,14 +20,15 @@ namespace {
 // and of every group the nodes that were withdrawn. 4 has the feature level,
 // behind the format as in all later ones, of every node whether it was set
 // free, the states of groups, and at the end open moves and what balancing
-// needs. 5 has the generation after the id of the cluster. A map is of the
-// first of them that can say all of it, so that older servers read what they
-// can.
+// needs. 5 has the generation after the id of the cluster. 6 has the planned
+// voters of every group. A map is of the first of them that can say all of it,
+// so that older servers read what they can.
 constexpr uint8_t kMapFormat = 1;
 constexpr uint8_t kSiblingsMapFormat = 2;
 constexpr uint8_t kWithdrawnMapFormat = 3;
 constexpr uint8_t kMovesMapFormat = 4;
 constexpr uint8_t kGenerationMapFormat = 5;
+constexpr uint8_t kPlannedMapFormat = 6;
 constexpr uint8_t kChangeFormat = 1;
 constexpr size_t kChecksumBytes = 8;
 constexpr uint64_t kMaxPort = std::numeric_limits<uint16_t>::max();
@@ -54,6 +55,7 @@ enum class ChangeKind : uint8_t {
   kRemoveToken = 18,
   kAddSiblings = 19,
   kRaiseWithGeneration = 20,  // also RaiseLevel: one that has a generation
+  kRemoveNodes = 21,
 };
 
 absl::Status Malformed(absl::string_view what) {
@@ -121,6 +123,7 @@ void AppendGroup(std::string* out, uint8_t format, const GroupInfo& group) {
   AppendVarint(out, group.withdrawn_at);
   if (format < kMovesMapFormat) return;
   out->push_back(static_cast<char>(group.state));
+  if (format >= kPlannedMapFormat) AppendNodeIds(out, group.planned);
 }
 
 bool ReadBool(Reader* in, bool* out) {
@@ -152,6 +155,9 @@ bool ReadGroup(Reader* in, uint8_t format, GroupInfo* out) {
   }
   if (format >= kMovesMapFormat &&
       !ReadEnum(in, GroupState::kDraining, &out->state)) {
+    return false;
+  }
+  if (format >= kPlannedMapFormat && !ReadNodeIds(in, &out->planned)) {
     return false;
   }
   out->id = raft::GroupId(id);
@@ -338,7 +344,13 @@ bool AnyWithdrawn(const ClusterMap& map) {
                      [](const GroupInfo& g) { return !g.withdrawn.empty(); });
 }
 
+bool AnyPlanned(const ClusterMap& map) {
+  return std::any_of(map.groups.begin(), map.groups.end(),
+                     [](const GroupInfo& g) { return !g.planned.empty(); });
+}
+
 uint8_t FormatOf(const ClusterMap& map) {
+  if (AnyPlanned(map)) return kPlannedMapFormat;
   if (map.generation != 0) return kGenerationMapFormat;
   if (map.feature_level > 0) return kMovesMapFormat;
   if (AnyWithdrawn(map)) return kWithdrawnMapFormat;
@@ -421,6 +433,17 @@ struct ChangeEncoder {
     AppendVarint(out, change.drained.size());
     for (raft::GroupId group : change.drained) AppendVarint(out, group.value());
   }
+  void operator()(const RemoveNodes& change) const {
+    Kind(ChangeKind::kRemoveNodes);
+    AppendNodeIds(out, change.leaving);
+    AppendNodeIds(out, change.staying);
+    AppendVarint(out, change.targets.size());
+    for (const GroupTarget& target : change.targets) AppendTarget(out, target);
+    for (const auto* groups : {&change.drained, &change.kept}) {
+      AppendVarint(out, groups->size());
+      for (raft::GroupId group : *groups) AppendVarint(out, group.value());
+    }
+  }
   void operator()(const SetTarget& change) const {
     Kind(ChangeKind::kSetTarget);
     AppendTarget(out, change.group);
@@ -490,17 +513,20 @@ struct ChangeEncoder {
   }
 };
 
-bool ReadRemoveNode(Reader* in, RemoveNode* out) {
-  uint64_t node = 0;
-  uint64_t targets = 0;
-  if (!in->Fixed64(&node) || !in->Varint(&targets) || targets > kSlotCount) {
-    return false;
-  }
-  out->node = raft::NodeId(node);
-  for (uint64_t i = 0; i < targets; ++i) {
-    if (!ReadTarget(in, &out->targets.emplace_back())) return false;
+bool ReadTargets(Reader* in, std::vector<GroupTarget>* out) {
+  uint64_t count = 0;
+  if (!in->Varint(&count) || count > kSlotCount) return false;
+  for (uint64_t i = 0; i < count; ++i) {
+    if (!ReadTarget(in, &out->emplace_back())) return false;
   }
   return true;
+}
+
+bool ReadRemoveNode(Reader* in, RemoveNode* out) {
+  uint64_t node = 0;
+  if (!in->Fixed64(&node)) return false;
+  out->node = raft::NodeId(node);
+  return ReadTargets(in, &out->targets);
 }
 
 bool ReadGroupOf(Reader* in, raft::GroupId* out) {
@@ -510,9 +536,9 @@ bool ReadGroupOf(Reader* in, raft::GroupId* out) {
   return true;
 }
 
-bool ReadDrained(Reader* in, std::vector<raft::GroupId>* out) {
+bool ReadGroupIds(Reader* in, std::vector<raft::GroupId>* out) {
   uint64_t count = 0;
-  if (!in->Varint(&count) || count == 0 || count > kSlotCount) return false;
+  if (!in->Varint(&count) || count > kSlotCount) return false;
   for (uint64_t i = 0; i < count; ++i) {
     if (!ReadGroupOf(in, &out->emplace_back())) return false;
   }
@@ -603,7 +629,16 @@ bool ReadChange(Reader* in, DirectoryChange* out) {
     }
     case ChangeKind::kRemoveAndDrain: {
       RemoveNode& change = out->emplace<RemoveNode>();
-      return ReadRemoveNode(in, &change) && ReadDrained(in, &change.drained);
+      return ReadRemoveNode(in, &change) && ReadGroupIds(in, &change.drained) &&
+             !change.drained.empty();
+    }
+    case ChangeKind::kRemoveNodes: {
+      RemoveNodes& change = out->emplace<RemoveNodes>();
+      return ReadNodeIds(in, &change.leaving) &&
+             ReadNodeIds(in, &change.staying) &&
+             ReadTargets(in, &change.targets) &&
+             ReadGroupIds(in, &change.drained) &&
+             ReadGroupIds(in, &change.kept);
     }
     case ChangeKind::kFormGroup:
       return ReadFormGroup(in, &out->emplace<FormGroup>());
@@ -661,13 +696,20 @@ absl::Status CheckNodes(const ClusterMap& map,
 
 absl::Status CheckGroup(const GroupInfo& group,
                         const absl::flat_hash_set<raft::NodeId>& known) {
-  for (const auto* list : {&group.members, &group.target, &group.withdrawn}) {
-    if ((list->empty() && list != &group.withdrawn) || !StrictlyRising(*list)) {
+  for (const auto* list :
+       {&group.members, &group.target, &group.withdrawn, &group.planned}) {
+    if (group.members.empty() || group.target.empty() ||
+        !StrictlyRising(*list)) {
       return Malformed("map: empty or unsorted list");
     }
     for (raft::NodeId node : *list) {
       if (!known.contains(node)) return Malformed("map: unknown node");
     }
+  }
+  if (!group.planned.empty() && (group.state == GroupState::kDraining ||
+                                 group.planned.size() < kSmallestGroup ||
+                                 group.planned.size() > kLargestGroup)) {
+    return Malformed("map: invalid list of planned voters");
   }
   if (group.automatic && group.members == group.target) {
     return Malformed("map: automatic membership change that changes nothing");
@@ -791,6 +833,9 @@ absl::Status CheckClusterMap(const ClusterMap& map) {
   if (map.generation != 0 && map.feature_level < kGenerationLevel) {
     return Malformed("map: a generation without its feature level");
   }
+  if (map.feature_level < kPlanLevel && AnyPlanned(map)) {
+    return Malformed("map: planned voters without their feature level");
+  }
   if (map.nodes.size() > kMaxNodes) return Malformed("map: too many nodes");
   if (map.groups_per_five < 1 || map.groups_per_five > kMaxGroupsPerFive) {
     return Malformed("map: invalid groups_per_five");
@@ -873,7 +918,7 @@ absl::StatusOr<ClusterMap> DecodeClusterMap(absl::string_view bytes) {
     absl::Status known = CheckLevel(map.feature_level);
     if (!known.ok()) return known;
   }
-  if (format > kGenerationMapFormat) {
+  if (format > kPlannedMapFormat) {
     return absl::InvalidArgumentError("cluster map has an unknown format");
   }
   if (!ReadMap(&in, format, &map)) return Malformed("map");

@@ -64,6 +64,7 @@ void EncodeMap(const kv::ClusterMap& map, v1::GetMapResponse* out) {
     for (raft::NodeId member : group.target) g->add_target(member.value());
     g->set_automatic(group.automatic);
     for (raft::NodeId node : group.withdrawn) g->add_withdrawn(node.value());
+    for (raft::NodeId node : group.planned) g->add_planned(node.value());
     g->set_state(static_cast<v1::GroupState>(group.state));
   }
   v1::SlotRange* range = nullptr;

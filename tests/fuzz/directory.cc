@@ -86,13 +86,21 @@ void Change(Input* in) {
           remove.targets.push_back(target());
         }
         change = remove;
+        if (map.feature_level < kv::kPlanLevel || in->Bool()) break;
+        kv::RemoveNodes plan{
+            {remove.node}, {}, remove.targets, remove.drained, {}};
+        if (in->Below(4) == 0) {
+          plan.staying.push_back(node());
+          plan.kept.emplace_back(in->Below(6));
+        }
+        change = plan;
         break;
       }
       case 3:
         change = kv::SetTarget{target(), in->Bool()};
         break;
       case 5:
-        change = kv::RaiseLevel{static_cast<uint32_t>(in->Below(3)),
+        change = kv::RaiseLevel{static_cast<uint32_t>(in->Below(4)),
                                 in->Bool() ? map.epoch : in->Below(9),
                                 map.epoch % 2};
         break;

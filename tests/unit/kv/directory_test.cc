@@ -1006,6 +1006,55 @@ TEST(DirectoryCodec, OnlyMapsOfALevelHaveTheFourthForm) {
   EXPECT_EQ(EncodeClusterMap(map)[0], 3);
 }
 
+// A map goes from format 5 to 6 and back; the bytes of both do not change.
+TEST(DirectoryCodec, OnlyMapsWithPlannedVotersHaveTheSixthForm) {
+  ClusterMap map = MapOf({3, 3});
+  map.feature_level = kGenerationLevel;
+  map.generation = 9;
+  const std::string released = EncodeClusterMap(map);
+  EXPECT_EQ(released[0], 5);
+  map = *DecodeClusterMap(released);
+  map = *ApplyDirectoryChange(&map, RaiseLevel{kPlanLevel});
+  const std::string fifth = EncodeClusterMap(map);
+  EXPECT_EQ(fifth[0], 5);
+
+  const RemoveNodes change{Ids({1}),
+                           {},
+                           {{GroupId(0), Ids({1, 2, 3}), Ids({2, 3, 4})}},
+                           {GroupId(1)},
+                           {}};
+  const std::string voters_hex =
+      "03020000000000000003000000000000000400000000000000";
+  EXPECT_EQ(absl::BytesToHexString(EncodeDirectoryChange(change)),
+            "0115"
+            "01010000000000000000"
+            "0100"
+            "03010000000000000002000000000000000300000000000000" +
+                voters_hex + "010100");
+  map = *ApplyDirectoryChange(&map, change);
+  const std::string sixth = EncodeClusterMap(map);
+  EXPECT_EQ(sixth[0], 6);
+  EXPECT_EQ(sixth.size(), fifth.size() + 2 + 3 * sizeof(uint64_t));
+  // After the state of group 0, and before the id of group 1.
+  EXPECT_NE(absl::BytesToHexString(sixth).find("00" + voters_hex + "01"),
+            std::string::npos);
+  EXPECT_EQ(*DecodeClusterMap(sixth), map);
+
+  ClusterMap bad = map;
+  bad.feature_level = kGenerationLevel;
+  EXPECT_FALSE(DecodeClusterMap(EncodeClusterMap(bad)).ok());
+  for (const auto& planned : {Ids({2, 3}), Ids({3, 2, 4}), Ids({2, 3, 99})}) {
+    bad = map;
+    bad.groups[0].planned = planned;
+    EXPECT_FALSE(DecodeClusterMap(EncodeClusterMap(bad)).ok());
+  }
+
+  map.slots.assign(kSlotCount, GroupId(0));
+  map = *ApplyDirectoryChange(&map, CloseGroup{GroupId(1)});
+  EXPECT_EQ(map.groups[0].target, Ids({2, 3, 4}));
+  EXPECT_EQ(EncodeClusterMap(map)[0], 5);
+}
+
 // What is on disks stays readable: these bytes do not change.
 TEST(DirectoryCodec, MovesHaveTheBytesThatTheyHad) {
   const auto hex = [](const DirectoryChange& change) {
