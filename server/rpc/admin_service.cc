@@ -48,6 +48,9 @@ AdminService::AdminService(RpcLoop* loop, Rules rules)
           [this](TransferPool::Call* call) { TransferLeader(call); }),
       remove_server_(loop, kArmedCalls, kMaxCalls, &service_, "RemoveServer",
                      [this](RemovePool::Call* call) { RemoveServer(call); }),
+      remove_servers_(
+          loop, kArmedCalls, kMaxCalls, &service_, "RemoveServers",
+          [this](RemoveSeveralPool::Call* call) { RemoveServers(call); }),
       set_members_(loop, kArmedCalls, kMaxCalls, &service_, "SetMembers",
                    [this](MembersPool::Call* call) { SetMembers(call); }),
       move_slots_(loop, kArmedCalls, kMaxCalls, &service_, "MoveSlots",
@@ -75,6 +78,7 @@ void AdminService::Start() {
   die_.Start();
   transfer_leader_.Start();
   remove_server_.Start();
+  remove_servers_.Start();
   set_members_.Start();
   move_slots_.Start();
   cancel_move_.Start();
@@ -92,6 +96,7 @@ void AdminService::Release() {
   die_.Release();
   transfer_leader_.Release();
   remove_server_.Release();
+  remove_servers_.Release();
   set_members_.Release();
   move_slots_.Release();
   cancel_move_.Release();
@@ -202,17 +207,6 @@ bool AdminService::RefusesChange(AnyUnaryCall* call, HttpRoute route) const {
       MayChangeMembers(call->context(), call->overloaded(), route);
   if (!may.ok()) call->Finish(may);
   return !may.ok();
-}
-
-void AdminService::RemoveServer(RemovePool::Call* call) {
-  if (RefusesChange(call)) return;
-  ChangeMembers(
-      loop_->handler(), rules_.directory,
-      [server = call->request().server(), is_there = rules_.directory.is_there](
-          const kv::ClusterMap& map) -> absl::StatusOr<kv::DirectoryChange> {
-        return PlanRemoval(map, server, is_there);
-      },
-      FinishWith(call->shared_from_this()));
 }
 
 void AdminService::SetMembers(MembersPool::Call* call) {

@@ -62,6 +62,8 @@ class AdminService {
       UnaryPool<v1::TransferLeaderRequest, v1::TransferLeaderResponse>;
   using RemovePool =
       UnaryPool<v1::RemoveServerRequest, v1::RemoveServerResponse>;
+  using RemoveSeveralPool =
+      UnaryPool<v1::RemoveServersRequest, v1::RemoveServersResponse>;
   using MembersPool = UnaryPool<v1::SetMembersRequest, v1::SetMembersResponse>;
   using MovePool = UnaryPool<v1::MoveSlotsRequest, v1::MoveSlotsResponse>;
   using CancelPool = UnaryPool<v1::CancelMoveRequest, v1::CancelMoveResponse>;
@@ -93,6 +95,7 @@ class AdminService {
   void Die(DiePool::Call* call);
   void TransferLeader(TransferPool::Call* call);
   void RemoveServer(RemovePool::Call* call);
+  void RemoveServers(RemoveSeveralPool::Call* call);
   void SetMembers(MembersPool::Call* call);
   void MoveSlots(MovePool::Call* call);
   void CancelMove(CancelPool::Call* call);
@@ -112,6 +115,7 @@ class AdminService {
   DiePool die_;
   TransferPool transfer_leader_;
   RemovePool remove_server_;
+  RemoveSeveralPool remove_servers_;
   MembersPool set_members_;
   MovePool move_slots_;
   CancelPool cancel_move_;

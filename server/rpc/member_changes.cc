@@ -31,22 +31,6 @@ absl::StatusOr<const kv::NodeInfo*> FindServer(const kv::ClusterMap& map,
       absl::StrCat("no server ", address->ToString(), " in the cluster"));
 }
 
-absl::Status CheckMajority(const kv::ClusterMap& map, raft::GroupId group,
-                           const NodeIds& voters, absl::string_view when,
-                           const IsThere& is_there) {
-  const size_t needed = voters.size() / 2 + 1;
-  std::vector<std::string> missed;
-  for (raft::NodeId id : voters) {
-    if (!is_there(id)) missed.push_back(Name(map, id));
-  }
-  if (voters.size() - missed.size() >= needed) return absl::OkStatus();
-  return absl::FailedPreconditionError(absl::StrCat(
-      "group ", group.value(), " ", when, " without a live majority: of its ",
-      voters.size(), " voters ", needed, " must be connected, and ",
-      absl::StrJoin(missed, ", "), missed.size() == 1 ? " is" : " are",
-      " not"));
-}
-
 namespace {
 
 absl::Status CheckChange(const kv::ClusterMap& map, const kv::GroupInfo& group,
@@ -57,96 +41,21 @@ absl::Status CheckChange(const kv::ClusterMap& map, const kv::GroupInfo& group,
   return CheckMajority(map, group.id, target, "would be left", is_there);
 }
 
-// Who may take the places of a node that leaves.
-class Substitutes {
- public:
-  Substitutes(const kv::ClusterMap& map, raft::NodeId leaving,
-              const IsThere& is_there)
-      : most_(map.groups_per_five) {
-    for (const kv::Candidate& candidate : map.Candidates()) {
-      if (candidate.id != leaving && is_there(candidate.id)) {
-        open_.push_back({candidate, false});
-      }
-    }
-  }
-
-  // None when there is none for this group.
-  raft::NodeId Take(const kv::GroupInfo& group) {
-    One* best = nullptr;
-    for (One& one : open_) {
-      if (one.node.places >= most_ || group.Concerns(one.node.id)) continue;
-      if (best == nullptr || Rank(one) < Rank(*best)) best = &one;
-    }
-    if (best == nullptr) return {};
-    ++best->node.places;
-    best->taken = true;
-    return best->node.id;
-  }
-
- private:
-  struct One {
-    kv::Candidate node;
-    bool taken;
-  };
-  static std::pair<bool, size_t> Rank(const One& one) {
-    return {!one.taken, one.node.places};
-  }
-
-  const size_t most_;
-  std::vector<One> open_;  // in the order of the map
-};
-
 }  // namespace
 
-absl::StatusOr<kv::RemoveNode> PlanRemoval(const kv::ClusterMap& map,
-                                           absl::string_view server,
-                                           const IsThere& is_there) {
-  const auto found = FindServer(map, server);
-  if (!found.ok()) return found.status();
-  const kv::NodeInfo& node = **found;
-  kv::RemoveNode change;
-  change.node = node.id;
-  if (node.state != kv::NodeState::kActive) return change;  // asked for again
-  Substitutes substitutes(map, node.id, is_there);
-  for (const kv::GroupInfo& group : map.groups) {
-    if (!group.Concerns(node.id)) continue;
-    if (group.state == kv::GroupState::kDraining) {
-      change.drained.push_back(group.id);
-      continue;
-    }
-    kv::GroupTarget target{group.id, group.target, group.target};
-    const auto place =
-        std::find(target.target.begin(), target.target.end(), node.id);
-    if (place != target.target.end()) {
-      target.target.erase(place);
-      if (const raft::NodeId fresh = substitutes.Take(group)) {
-        target.target.push_back(fresh);
-        std::sort(target.target.begin(), target.target.end());
-      }
-    }
-    if (target.target.size() < kv::kSmallestGroup) {
-      // Where the others cannot take its slots, the directory says the rest.
-      const auto drained =
-          kv::ApplyDirectoryChange(&map, kv::DrainGroup{group.id});
-      absl::Status status =
-          CheckMajority(map, group.id, group.members, "is currently", is_there);
-      if (drained.ok() && !status.ok()) return status;
-      if (drained.ok()) {
-        change.drained.push_back(group.id);
-        continue;
-      }
-      return absl::FailedPreconditionError(absl::StrCat(
-          "group ", group.id.value(), " would be left with ",
-          target.target.size(),
-          target.target.size() == 1 ? " voter" : " voters", ", fewer than ",
-          kv::kSmallestGroup, ", and no connected spare can replace ",
-          node.address.ToString(), "; start another server first"));
-    }
-    absl::Status status = CheckChange(map, group, target.target, is_there);
-    if (!status.ok()) return status;
-    change.targets.push_back(std::move(target));
-  }
-  return change;
+absl::StatusOr<kv::DirectoryChange> PlanRemoval(const kv::ClusterMap& map,
+                                                absl::string_view server,
+                                                const IsThere& is_there,
+                                                RemovalOptions options) {
+  const auto node = FindServer(map, server);
+  if (!node.ok()) return node.status();
+  const raft::NodeId id = (*node)->id;
+  options.may_wait = false;
+  auto changes =
+      PlanRemoval(map, absl::MakeConstSpan(&id, 1), is_there, options);
+  if (!changes.ok()) return changes.status();
+  if (changes->empty()) return kv::RemoveNode{id, {}};  // a retry
+  return std::move(changes->front());
 }
 
 absl::StatusOr<kv::SetTarget> PlanMembers(
@@ -239,6 +148,22 @@ bool Leads(const HostStats& stats) {
                      });
 }
 
+// Proposes the changes from the last to the first, until one fails.
+void ProposeReversed(const DirectoryParts& parts,
+                     std::vector<kv::DirectoryChange> changes,
+                     DirectoryDone done) {
+  const kv::DirectoryChange next = std::move(changes.back());
+  changes.pop_back();
+  parts.propose(next, [parts, rest = std::move(changes),
+                       done = std::move(done)](DirectoryAnswer answer) mutable {
+    if (!answer.status.ok() || rest.empty()) {
+      done(std::move(answer));
+      return;
+    }
+    ProposeReversed(parts, std::move(rest), std::move(done));
+  });
+}
+
 }  // namespace
 
 absl::Status CheckDrained(const kv::ClusterMap& map,
@@ -247,6 +172,8 @@ absl::Status CheckDrained(const kv::ClusterMap& map,
   std::vector<raft::GroupId> drained;
   if (const auto* remove = std::get_if<kv::RemoveNode>(&change)) {
     drained = remove->drained;
+  } else if (const auto* plan = std::get_if<kv::RemoveNodes>(&change)) {
+    drained = plan->drained;
   } else if (const auto* drain = std::get_if<kv::DrainGroup>(&change);
              drain != nullptr && !drain->undo) {
     drained.push_back(drain->group);
@@ -265,6 +192,21 @@ absl::Status CheckDrained(const kv::ClusterMap& map,
 
 void ChangeMembers(RequestHandler* handler, const DirectoryParts& parts,
                    MemberPlan plan, DirectoryDone done) {
+  ChangeMembersInSteps(
+      handler, parts,
+      [parts, plan = std::move(plan)](const kv::ClusterMap& map) mutable
+      -> absl::StatusOr<std::vector<kv::DirectoryChange>> {
+        absl::StatusOr<kv::DirectoryChange> change = plan(map);
+        const absl::Status status =
+            change.ok() ? CheckDrained(map, *change, parts) : change.status();
+        if (!status.ok()) return status;
+        return std::vector<kv::DirectoryChange>{*std::move(change)};
+      },
+      std::move(done));
+}
+
+void ChangeMembersInSteps(RequestHandler* handler, const DirectoryParts& parts,
+                          MemberSteps plan, DirectoryDone done) {
   handler->CollectStats([handler, parts, plan = std::move(plan),
                          done = std::move(done)](HostStats stats) mutable {
     const std::shared_ptr<const kv::ClusterMap> map = handler->map();
@@ -277,14 +219,15 @@ void ChangeMembers(RequestHandler* handler, const DirectoryParts& parts,
       done(std::move(answer));
       return;
     }
-    const absl::StatusOr<kv::DirectoryChange> change = plan(*map);
-    answer.status =
-        change.ok() ? CheckDrained(*map, *change, parts) : change.status();
-    if (!answer.status.ok()) {
+    auto changes = plan(*map);
+    if (!changes.ok() || changes->empty()) {
+      answer.status = changes.status();
+      answer.epoch = map->epoch;
       done(std::move(answer));
       return;
     }
-    parts.propose(*change, std::move(done));
+    std::reverse(changes->begin(), changes->end());
+    ProposeReversed(parts, *std::move(changes), std::move(done));
   });
 }
 

@@ -17,6 +17,8 @@
 #include "raft/types.h"
 #include "server/host/request_handler.h"
 #include "server/membership/directory_client.h"
+#include "server/membership/live_majority.h"
+#include "server/membership/removal_plan.h"
 
 namespace kv739::server {
 
@@ -26,23 +28,15 @@ using IsThere = std::function<bool(raft::NodeId)>;
 // NOT_FOUND for a server that the map does not have.
 absl::StatusOr<const kv::NodeInfo*> FindServer(const kv::ClusterMap& map,
                                                absl::string_view server);
-// OK, or who of the voters of the group is missed. `when` says whose they are:
-// a sentence goes on.
-absl::Status CheckMajority(const kv::ClusterMap& map, raft::GroupId group,
-                           const std::vector<raft::NodeId>& voters,
-                           absl::string_view when, const IsThere& is_there);
 
-// Takes the server out of its groups. In each, a node that is there and may
-// have another place takes it, or the group shrinks: one that has just got a
-// place by this, so that sibling groups stay on the same nodes, then the one
-// with the fewest places, then the first in the map. A group that would have
-// fewer than three voters is drained, where groups can be. NOT_FOUND for an
-// unknown server; FAILED_PRECONDITION, naming the group and why, when it cannot
-// be drained, or has no majority that is there, before or after.
-absl::StatusOr<kv::RemoveNode> PlanRemoval(const kv::ClusterMap& map,
-                                           absl::string_view server,
-                                           const IsThere& is_there);
-// `expected` empty: whatever the target is now. Errors as above.
+// Removes one server, as in removal_plan.h, but changes only that server's
+// groups. NOT_FOUND for an unknown server.
+absl::StatusOr<kv::DirectoryChange> PlanRemoval(const kv::ClusterMap& map,
+                                                absl::string_view server,
+                                                const IsThere& is_there,
+                                                RemovalOptions options = {});
+// `expected` empty: whatever the target is now. NOT_FOUND for an unknown
+// server; FAILED_PRECONDITION without a live majority, before or after.
 absl::StatusOr<kv::SetTarget> PlanMembers(
     const kv::ClusterMap& map, raft::GroupId group,
     const std::vector<std::string>& servers,
@@ -80,6 +74,14 @@ absl::Status CheckDrained(const kv::ClusterMap& map,
 // `done` is called once, on some thread.
 void ChangeMembers(RequestHandler* handler, const DirectoryParts& parts,
                    MemberPlan plan, DirectoryDone done);
+// The same for a plan of several changes, which the plan itself must have
+// checked. Each is proposed when the one before has been accepted. Without any,
+// the answer has the current epoch.
+using MemberSteps =
+    absl::AnyInvocable<absl::StatusOr<std::vector<kv::DirectoryChange>>(
+        const kv::ClusterMap&)>;
+void ChangeMembersInSteps(RequestHandler* handler, const DirectoryParts& parts,
+                          MemberSteps plan, DirectoryDone done);
 
 }  // namespace kv739::server
 

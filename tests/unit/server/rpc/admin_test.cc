@@ -81,11 +81,10 @@ class MemberPlans : public testing::Test {
   absl::StatusOr<kv::RemoveNode> Remove(const kv::ClusterMap& map,
                                         const std::string& server) {
     auto change = PlanRemoval(map, server, is_there_);
-    if (change.ok()) {
-      const auto after = kv::ApplyDirectoryChange(&map, *change);
-      EXPECT_TRUE(after.ok()) << after.status();
-    }
-    return change;
+    if (!change.ok()) return change.status();
+    const auto after = kv::ApplyDirectoryChange(&map, *change);
+    EXPECT_TRUE(after.ok()) << after.status();
+    return std::get<kv::RemoveNode>(*change);
   }
   absl::StatusOr<kv::SetTarget> Set(const kv::ClusterMap& map, uint64_t group,
                                     const std::vector<std::string>& servers,
@@ -298,6 +297,54 @@ TEST_F(AdminTest, TheLeaderOfTheDirectoryProposesThePlan) {
             Ids({1, 3, 4, 5, 6}));
   EXPECT_EQ(Remove("h:99").error_code(), grpc::NOT_FOUND);
   EXPECT_EQ(changes_.size(), 1u);
+}
+
+TEST_F(AdminTest, SeveralServersAreRemovedAsAWholeOrNotAtAll) {
+  answer_.epoch = 6;
+  Start(options_);
+  v1::RemoveServersResponse plan;
+  const auto remove = [&](const std::vector<std::string>& servers,
+                          bool dry_run) {
+    grpc::ClientContext context;
+    SetPatience(&context);
+    v1::RemoveServersRequest request;
+    request.mutable_servers()->Add(servers.begin(), servers.end());
+    request.set_dry_run(dry_run);
+    return v1::Admin::NewStub(channel_)
+        ->RemoveServers(&context, request, &plan)
+        .error_code();
+  };
+  EXPECT_EQ(remove({}, false), grpc::INVALID_ARGUMENT);
+  EXPECT_EQ(remove({"h:1", "h:99"}, false), grpc::NOT_FOUND);
+  EXPECT_EQ(remove({"h:1", "h:2", "h:3", "h:4"}, false),
+            grpc::FAILED_PRECONDITION);
+  ASSERT_EQ(remove({"h:1", "h:2"}, true), grpc::OK);
+  EXPECT_EQ(plan.epoch(), 5u);
+  ASSERT_EQ(plan.groups_size(), 1);
+  EXPECT_EQ(plan.groups(0).before_size(), 5);
+  EXPECT_THAT(plan.groups(0).after(),
+              testing::ElementsAre("h:3", "h:4", "h:5", "h:6"));
+  EXPECT_TRUE(changes_.empty());
+  // Below the feature level of plans: one change for each server.
+  ASSERT_EQ(remove({"h:1", "h:2"}, false), grpc::OK);
+  EXPECT_EQ(plan.epoch(), 6u);
+  ASSERT_EQ(changes_.size(), 2u);
+  EXPECT_EQ(std::get<kv::RemoveNode>(changes_[1]).targets[0].target,
+            Ids({3, 4, 5, 6}));
+
+  // A repeated request returns the recorded plan, with the group it waits for.
+  kv::ClusterMap map = MapOf({3, 3}, 0);
+  map.feature_level = kv::kPlanLevel;
+  handler_.SetMap(std::make_shared<kv::ClusterMap>(map));
+  ASSERT_EQ(remove({"h:1"}, false), grpc::OK);
+  ASSERT_EQ(changes_.size(), 3u);
+  handler_.SetMap(std::make_shared<kv::ClusterMap>(
+      *kv::ApplyDirectoryChange(&map, changes_[2])));
+  ASSERT_EQ(remove({"h:1"}, false), grpc::OK);
+  EXPECT_EQ(changes_.size(), 3u);
+  ASSERT_EQ(plan.groups_size(), 2);
+  EXPECT_EQ(plan.groups(0).after_size(), 5);
+  EXPECT_EQ(plan.groups(1).after_size(), 0);
 }
 
 TEST_F(AdminTest, MembersAreSetForTheLeader) {

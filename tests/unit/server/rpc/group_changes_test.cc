@@ -79,7 +79,7 @@ TEST_F(GroupChangesTest, TheThirdServerThatLeavesTakesItsGroupAlong) {
   for (const int server : {5, 6}) {
     const auto change = PlanRemoval(map, Name(server), is_there_);
     ASSERT_TRUE(change.ok()) << change.status();
-    EXPECT_THAT(change->drained, IsEmpty());
+    EXPECT_THAT(std::get<kv::RemoveNode>(*change).drained, IsEmpty());
     map = *kv::ApplyDirectoryChange(&map, *change);
     kv::GroupInfo& group = map.groups[1];
     group.members = group.target;
@@ -88,8 +88,9 @@ TEST_F(GroupChangesTest, TheThirdServerThatLeavesTakesItsGroupAlong) {
   for (const int server : {7, 8}) {
     const auto change = PlanRemoval(map, Name(server), is_there_);
     ASSERT_TRUE(change.ok()) << change.status();
-    EXPECT_THAT(change->targets, IsEmpty());
-    EXPECT_THAT(change->drained, ElementsAre(GroupId(1)));
+    EXPECT_THAT(std::get<kv::RemoveNode>(*change).targets, IsEmpty());
+    EXPECT_THAT(std::get<kv::RemoveNode>(*change).drained,
+                ElementsAre(GroupId(1)));
     map = *kv::ApplyDirectoryChange(&map, *change);
   }
   map.feature_level = 0;

@@ -1,0 +1,147 @@
+// Admin.RemoveServer and Admin.RemoveServers.
+#include <memory>
+#include <utility>
+#include <vector>
+
+#include "absl/algorithm/container.h"
+#include "absl/container/flat_hash_map.h"
+#include "absl/container/flat_hash_set.h"
+#include "absl/strings/str_cat.h"
+#include "server/membership/removal_plan.h"
+#include "server/rpc/admin_answer.h"
+#include "server/rpc/admin_service.h"
+
+namespace kv739::server {
+namespace {
+
+using RemovalSteps = std::vector<kv::DirectoryChange>;
+
+// The groups of `after` that the request changes, or that the leaving servers
+// among `named` wait for.
+std::vector<const kv::GroupInfo*> AffectedGroups(
+    const kv::ClusterMap& before, const kv::ClusterMap& after,
+    const absl::flat_hash_set<raft::NodeId>& named) {
+  absl::flat_hash_set<raft::NodeId> awaited;
+  for (const kv::NodeInfo& node : after.nodes) {
+    if (node.state == kv::NodeState::kLeaving && named.contains(node.id)) {
+      awaited.insert(node.id);
+    }
+  }
+  const auto has_awaited = [&](const kv::GroupInfo& group) {
+    const auto is = [&](raft::NodeId id) { return awaited.contains(id); };
+    return absl::c_any_of(group.members, is) ||
+           absl::c_any_of(group.target, is) ||
+           absl::c_any_of(group.withdrawn, is);
+  };
+  absl::flat_hash_set<raft::NodeId> to_be_freed;
+  for (const kv::GroupInfo& group : after.groups) {
+    if (!has_awaited(group)) continue;
+    for (raft::NodeId id : group.planned) {
+      if (!group.Concerns(id)) to_be_freed.insert(id);
+    }
+  }
+  std::vector<const kv::GroupInfo*> affected;
+  for (const kv::GroupInfo& group : after.groups) {
+    const kv::GroupInfo& old = *before.FindGroup(group.id);
+    const bool frees = group.state == kv::GroupState::kDraining &&
+                       absl::c_any_of(group.target, [&](raft::NodeId id) {
+                         return to_be_freed.contains(id);
+                       });
+    if (frees || has_awaited(group) || group.state != old.state ||
+        kv::FinalVoters(group) != kv::FinalVoters(old)) {
+      affected.push_back(&group);
+    }
+  }
+  return affected;
+}
+
+void DescribeRemoval(const kv::ClusterMap& before, const kv::ClusterMap& after,
+                     const std::vector<raft::NodeId>& named,
+                     v1::RemoveServersResponse* response) {
+  absl::flat_hash_map<raft::NodeId, std::string> addresses;
+  for (const kv::NodeInfo& node : after.nodes) {
+    addresses[node.id] = node.address.ToString();
+  }
+  for (const kv::GroupInfo* group :
+       AffectedGroups(before, after, {named.begin(), named.end()})) {
+    v1::GroupPlan* plan = response->add_groups();
+    plan->set_group(group->id.value());
+    plan->set_slots(
+        static_cast<uint32_t>(absl::c_count(after.slots, group->id)));
+    for (raft::NodeId id : group->members) plan->add_before(addresses[id]);
+    if (group->state == kv::GroupState::kDraining) continue;
+    for (raft::NodeId id : kv::FinalVoters(*group)) {
+      plan->add_after(addresses[id]);
+    }
+  }
+  absl::flat_hash_set<raft::NodeId> voters;
+  for (const kv::GroupInfo& group : after.groups) {
+    if (group.state == kv::GroupState::kDraining) continue;
+    voters.insert(kv::FinalVoters(group).begin(), kv::FinalVoters(group).end());
+  }
+  for (const kv::NodeInfo& node : after.nodes) {
+    if (node.state == kv::NodeState::kActive && !voters.contains(node.id)) {
+      response->add_spares(addresses[node.id]);
+    }
+  }
+}
+
+absl::StatusOr<RemovalSteps> PlanRequestedRemoval(
+    const kv::ClusterMap& map, const v1::RemoveServersRequest& request,
+    const DirectoryParts& parts, v1::RemoveServersResponse* response) {
+  if (request.servers().empty() ||
+      static_cast<size_t>(request.servers().size()) > kv::kMaxNodes) {
+    return absl::InvalidArgumentError(
+        absl::StrCat("specify 1 to ", kv::kMaxNodes, " servers"));
+  }
+  std::vector<raft::NodeId> named;
+  for (const std::string& server : request.servers()) {
+    const auto node = FindServer(map, server);
+    if (!node.ok()) return node.status();
+    named.push_back((*node)->id);
+  }
+  auto steps = request.undo() ? PlanRemovalUndo(map, named, parts.is_there)
+                              : PlanRemoval(map, named, parts.is_there);
+  if (!steps.ok()) return steps.status();
+  kv::ClusterMap after = map;
+  for (const kv::DirectoryChange& step : *steps) {
+    absl::Status status = CheckDrained(after, step, parts);
+    if (!status.ok()) return status;
+    auto next = kv::ApplyDirectoryChange(&after, step);
+    if (!next.ok()) return next.status();
+    after = *std::move(next);
+  }
+  DescribeRemoval(map, after, named, response);
+  if (request.dry_run()) steps->clear();
+  return steps;
+}
+
+}  // namespace
+
+void AdminService::RemoveServer(RemovePool::Call* call) {
+  if (RefusesChange(call)) return;
+  ChangeMembers(
+      loop_->handler(), rules_.directory,
+      [server = call->request().server(), is_there = rules_.directory.is_there](
+          const kv::ClusterMap& map) -> absl::StatusOr<kv::DirectoryChange> {
+        return PlanRemoval(map, server, is_there);
+      },
+      FinishWith(call->shared_from_this()));
+}
+
+void AdminService::RemoveServers(RemoveSeveralPool::Call* call) {
+  if (RefusesChange(call)) return;
+  ChangeMembersInSteps(
+      loop_->handler(), rules_.directory,
+      [call = call->shared_from_this(),
+       parts = rules_.directory](const kv::ClusterMap& map) {
+        return PlanRequestedRemoval(map, call->request(), parts,
+                                    &call->response());
+      },
+      [call = call->shared_from_this()](DirectoryAnswer answer) {
+        if (!answer.status.ok()) call->response().Clear();
+        FinishWith(call)(std::move(answer));
+      });
+}
+
+}  // namespace kv739::server
