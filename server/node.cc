@@ -550,6 +550,13 @@ absl::Status NodeImpl::Listen() {
                                                raft::GroupId group) {
     return host_->CheckDrain(map, group);
   };
+  options.admin.directory.check_plan = [this](const kv::ClusterMap& before,
+                                              const kv::ClusterMap& after) {
+    return host_->rooms().CheckPlan(before, after);
+  };
+  options.admin.directory.group_bytes = [this](raft::GroupId group) {
+    return host_->rooms().GroupBytes(group);
+  };
   options.admin.check =
       [this](raft::GroupId group,
              absl::AnyInvocable<void(absl::StatusOr<AuditResult>)> done) {

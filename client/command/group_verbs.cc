@@ -159,12 +159,16 @@ void ShowBalance(const Context& context, const ClusterView& view) {
   context.io.out << table.Format(context.UseColor()) << std::flush;
 }
 
-// As the leader of the directory says.
-std::vector<raft::GroupId> BusyWithFew(const ClusterAnswers& answers) {
+// Groups that keep fewer slots for their load or their disks, as the leader of
+// the directory says.
+std::vector<raft::GroupId> GroupsWithFewSlots(const ClusterAnswers& answers) {
   std::vector<raft::GroupId> few;
   for (const ServerAnswer& answer : answers.servers) {
     for (const v1::ReplicaStatus& replica : answer.response.replicas()) {
       for (const uint64_t group : replica.busy_with_few()) {
+        few.emplace_back(group);
+      }
+      for (const uint64_t group : replica.limited_by_disk()) {
         few.emplace_back(group);
       }
     }
@@ -269,7 +273,7 @@ int Rebalance(Context& context, const std::string& what, bool dry_run) {
   }
   if (dry_run) {
     ShowPlan(context, kv::PlanSlots(MapOf(*leader.answers.map),
-                                    BusyWithFew(leader.answers)));
+                                    GroupsWithFewSlots(leader.answers)));
     return kOk;
   }
   if (what == "status") {

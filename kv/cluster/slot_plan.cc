@@ -60,7 +60,8 @@ std::vector<SlotSet> PlanSlots(const ClusterMap& map,
 
 std::optional<SlotSet> PlanSizes(const ClusterMap& map,
                                  const std::vector<uint64_t>& sizes,
-                                 uint64_t least) {
+                                 uint64_t least,
+                                 const std::vector<raft::GroupId>& apart) {
   constexpr uint64_t kPart = 5;  // of the mean: 20 %
   if (sizes.size() != kSlotCount || !map.moves.empty()) return std::nullopt;
   struct Held {
@@ -68,12 +69,20 @@ std::optional<SlotSet> PlanSizes(const ClusterMap& map,
     uint64_t bytes = 0;
     std::vector<Slot> slots;
   };
+  const auto is_apart = [&apart](raft::GroupId group) {
+    return std::find(apart.begin(), apart.end(), group) != apart.end();
+  };
   std::vector<Held> held;
   for (const GroupInfo& group : map.groups) {
-    if (group.state == GroupState::kServing) held.push_back({group.id, 0, {}});
+    if (group.state == GroupState::kServing && !is_apart(group.id)) {
+      held.push_back({group.id, 0, {}});
+    }
   }
   uint64_t all = 0;
+  size_t shared = 0;
   for (uint32_t slot = 0; slot < kSlotCount; ++slot) {
+    if (is_apart(map.slots[slot])) continue;
+    ++shared;
     const auto owner = std::find_if(
         held.begin(), held.end(),
         [&](const Held& group) { return group.group == map.slots[slot]; });
@@ -94,7 +103,7 @@ std::optional<SlotSet> PlanSizes(const ClusterMap& map,
   if (std::max(over, under) <= std::max(mean / kPart, least)) {
     return std::nullopt;
   }
-  const SlotBounds bounds = BoundsOf(held.size());
+  const SlotBounds bounds = BoundsOf(held.size(), shared);
   size_t room =
       std::min(from->slots.size() - std::min(from->slots.size(), bounds.least),
                bounds.most - std::min(to->slots.size(), bounds.most));

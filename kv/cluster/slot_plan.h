@@ -41,9 +41,11 @@ std::vector<SlotSet> PlanSlots(const ClusterMap& map,
 // within 20 % of the mean, or `least` bytes; nor when the numbers of slots
 // leave no room for it. What it moves brings both groups closer to the mean and
 // neither beyond it, so it comes to an end, and does not take back what it did.
+// Groups of `apart` and their slots are left out.
 std::optional<SlotSet> PlanSizes(const ClusterMap& map,
                                  const std::vector<uint64_t>& sizes,
-                                 uint64_t least);
+                                 uint64_t least,
+                                 const std::vector<raft::GroupId>& apart = {});
 
 }  // namespace kv739::kv
 

@@ -29,11 +29,15 @@ struct Held {
 
 // By group; empty when something is not known or is about to change.
 std::vector<Held> HeldBy(const ClusterMap& map,
-                         const std::vector<GroupWork>& works) {
+                         const std::vector<GroupWork>& works,
+                         const std::vector<raft::GroupId>& apart) {
+  const auto is_apart = [&apart](raft::GroupId group) {
+    return std::find(apart.begin(), apart.end(), group) != apart.end();
+  };
   std::vector<Held> held;
   absl::flat_hash_map<raft::GroupId, size_t> position;
   for (const GroupInfo& group : map.groups) {
-    if (group.state != GroupState::kServing) continue;
+    if (group.state != GroupState::kServing || is_apart(group.id)) continue;
     const auto work = std::find_if(
         works.begin(), works.end(),
         [&](const GroupWork& one) { return one.group == group.id; });
@@ -42,11 +46,18 @@ std::vector<Held> HeldBy(const ClusterMap& map,
     held.push_back({&*work, {}});
   }
   for (uint32_t slot = 0; slot < kSlotCount; ++slot) {
+    if (is_apart(map.slots[slot])) continue;
     const auto owner = position.find(map.slots[slot]);
     if (owner == position.end()) return {};
     held[owner->second].slots.push_back(static_cast<Slot>(slot));
   }
   return held;
+}
+
+size_t SharedSlots(const std::vector<Held>& held) {
+  size_t slots = 0;
+  for (const Held& group : held) slots += group.slots.size();
+  return slots;
 }
 
 double AllWork(const std::vector<Held>& held) {
@@ -97,8 +108,9 @@ double Take(const std::vector<std::pair<double, Slot>>& slots, size_t room,
 
 }  // namespace
 
-WorkPlan PlanWork(const ClusterMap& map, const std::vector<GroupWork>& works) {
-  const std::vector<Held> held = HeldBy(map, works);
+WorkPlan PlanWork(const ClusterMap& map, const std::vector<GroupWork>& works,
+                  const std::vector<raft::GroupId>& apart) {
+  const std::vector<Held> held = HeldBy(map, works, apart);
   const bool settled =
       std::all_of(held.begin(), held.end(),
                   [](const Held& group) { return group.work->settled; });
@@ -117,7 +129,7 @@ WorkPlan PlanWork(const ClusterMap& map, const std::vector<GroupWork>& works) {
   SlotSet set{from->work->group, to->work->group, {}};
 
   // As long as busy slots do it, the groups have equal numbers of them.
-  const SlotBounds bounds = BoundsOf(held.size());
+  const SlotBounds bounds = BoundsOf(held.size(), SharedSlots(held));
   const size_t spare = std::min(
       {from->slots.size() - std::min(from->slots.size(), bounds.least),
        bounds.most - std::min(to->slots.size(), bounds.most), kMaxSlotsOfMove});
@@ -126,7 +138,7 @@ WorkPlan PlanWork(const ClusterMap& map, const std::vector<GroupWork>& works) {
     return {set, std::nullopt};
   }
   set.slots.clear();
-  const size_t least = kSlotCount / held.size() / 8;
+  const size_t least = SharedSlots(held) / held.size() / 8;
   const size_t room =
       std::min(from->slots.size() - std::min(from->slots.size(), least),
                kMaxSlotsOfMove);
@@ -164,21 +176,22 @@ std::optional<raft::GroupId> NeedsMoreLeaders(
   return std::nullopt;
 }
 
-std::vector<raft::GroupId> BusyWithFew(const ClusterMap& map,
-                                       const std::vector<GroupWork>& works,
-                                       std::vector<raft::GroupId> before) {
-  const std::vector<Held> held = HeldBy(map, works);
+std::vector<raft::GroupId> BusyWithFew(
+    const ClusterMap& map, const std::vector<GroupWork>& works,
+    std::vector<raft::GroupId> before,
+    const std::vector<raft::GroupId>& apart) {
+  const std::vector<Held> held = HeldBy(map, works, apart);
   if (held.size() < 2) return {};
   const double all = AllWork(held);
   if (all < kLeastWork) return before;
-  const SlotBounds bounds = BoundsOf(held.size());
+  const SlotBounds bounds = BoundsOf(held.size(), SharedSlots(held));
   const double mean = all / static_cast<double>(held.size());
   std::vector<raft::GroupId> few;
   for (const Held& group : held) {
     const size_t slots = group.slots.size();
     if (slots > 0 && slots < bounds.least &&
         group.work->work >= kStillBusy * mean &&
-        group.work->work / slots >= kBusySlots * all / kSlotCount) {
+        group.work->work / slots >= kBusySlots * all / SharedSlots(held)) {
       few.push_back(group.work->group);
     }
   }

@@ -40,7 +40,9 @@ struct WorkPlan {
 // slot is too much for that, it gets room: others go, as far as an eighth of
 // what a group has of them. The one that gives stays above the mean, and the
 // one that takes gets no more than a tenth above it: nothing goes in circles.
-WorkPlan PlanWork(const ClusterMap& map, const std::vector<GroupWork>& works);
+// Groups of `apart` and their slots are left out, here and in BusyWithFew().
+WorkPlan PlanWork(const ClusterMap& map, const std::vector<GroupWork>& works,
+                  const std::vector<raft::GroupId>& apart = {});
 
 // A group whose leader is the limit, and whose followers could take work over
 // if each had a group to lead. All of this holds:
@@ -55,9 +57,10 @@ std::optional<raft::GroupId> NeedsMoreLeaders(
 
 // Groups that have fewer slots than others, and as much to do with them: they
 // need no more. `before` when there is too little work to tell.
-std::vector<raft::GroupId> BusyWithFew(const ClusterMap& map,
-                                       const std::vector<GroupWork>& works,
-                                       std::vector<raft::GroupId> before);
+std::vector<raft::GroupId> BusyWithFew(
+    const ClusterMap& map, const std::vector<GroupWork>& works,
+    std::vector<raft::GroupId> before,
+    const std::vector<raft::GroupId>& apart = {});
 
 }  // namespace kv739::kv
 

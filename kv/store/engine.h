@@ -58,6 +58,7 @@ class Batch {
 struct RangeEstimate {
   uint64_t keys = 0;
   uint64_t bytes = 0;  // keys and values, before compression
+  uint64_t saved = 0;  // of `bytes`, by compression
 };
 
 // Goes over the keys of a range, in order. One thread at a time; the view that

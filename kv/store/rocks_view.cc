@@ -148,6 +148,9 @@ RangeEstimate RocksView::Estimate(absl::string_view begin,
     const double part = static_cast<double>(file_bytes) / stored;
     estimate.keys += static_cast<uint64_t>(keys * part);
     estimate.bytes += static_cast<uint64_t>(raw * part);
+    if (raw > stored) {
+      estimate.saved = static_cast<uint64_t>((raw - stored) * part);
+    }
   }
   return estimate;
 }

@@ -20,13 +20,14 @@
 #include "server/membership/room_reports.h"
 #include "server/replica/snapshot_flusher.h"
 #include "server/replica/snapshot_replica.h"
+#include "server/replica/snapshot_space.h"
 #include "server/replica/snapshot_store.h"
 
 namespace kv739::server {
 namespace {
 
-// How often nodes say how much room they have, and how much work.
-constexpr uint64_t kReportTicks = 10 * NodeConditions::kRepeatTicks;
+// How often the disk is checked while data is being moved to it.
+constexpr uint64_t kReceivingTicks = 5;
 
 NodePulse::Options PulseOptions(const HostOptions& options,
                                 const HostParts& parts) {
@@ -80,6 +81,9 @@ class Host::Impl {
     snapshots.flusher = &flusher_;
     snapshots.store = &store_;
     snapshots.fetcher = parts_.fetcher;
+    snapshots.space = std::make_shared<SnapshotSpace>(
+        options_.self, parts_.disk, &directory_.rooms());
+    if (parts_.disk != nullptr) directory_.rooms().ExpectReports();
     snapshots.install_dir = parts_.install_dir;
     snapshots.gate = gate_;
     for (int i = 0; i < options_.loops; ++i) {
@@ -121,6 +125,7 @@ class Host::Impl {
   absl::Status CheckDrain(const kv::ClusterMap& map, raft::GroupId group) {
     return directory_.rooms().CheckDrain(map, group);
   }
+  const RoomReports& rooms() { return directory_.rooms(); }
   // Once all replicas are there.
   void Begin() {
     parts_.maps->Listen([this] { OnNewMap(); });
@@ -188,6 +193,7 @@ class Host::Impl {
   NodeConditions conditions_;
   std::atomic<uint64_t> disk_ticks_{0};
   std::atomic<bool> disk_asked_{false};
+  std::atomic<bool> receiving_{false};  // slots or a new replica
   NodePulse pulse_;
   MapSpreader spreader_;
   DirectoryClient directory_;
@@ -326,11 +332,12 @@ void Host::Impl::OnAuditMessage(raft::NodeId from, const std::string& payload) {
 void Host::Impl::WatchDisk() {
   if (parts_.disk == nullptr) return;
   const uint64_t ticks = disk_ticks_.fetch_add(1);
-  if (ticks % NodeConditions::kRepeatTicks != 0) return;
+  const bool regular = ticks % NodeConditions::kRepeatTicks == 0;
+  if (!regular && (ticks % kReceivingTicks != 0 || !receiving_)) return;
   if (disk_asked_.exchange(true)) return;
-  parts_.background->Run([this, tell = ticks % kReportTicks == 0] {
-    if (parts_.processors != nullptr) parts_.processors->Check();
-    if (parts_.look_after) parts_.look_after();
+  parts_.background->Run([this, ticks, regular] {
+    if (regular && parts_.processors != nullptr) parts_.processors->Check();
+    if (regular && parts_.look_after) parts_.look_after();
     if (parts_.disk->Check()) {
       const bool low = parts_.disk->low();
       const std::string what = parts_.disk->Describe();
@@ -342,10 +349,8 @@ void Host::Impl::WatchDisk() {
       }
       conditions_.SetDiskLow(low ? what : std::string());
     }
-    if (tell) {
-      reports_.TellRoom();
-      TellLoad();
-    }
+    reports_.TellRoom(ticks);
+    if (ticks % NodeReports::kReportTicks == 0) TellLoad();
     disk_asked_.store(false);
   });
 }
@@ -370,6 +375,8 @@ void Host::Impl::TellDiskLow() {
 
 void Host::Impl::OnNewMap() {
   const MapHolder::Map map = parts_.maps->Get();
+  directory_.rooms().Observe(*map);
+  receiving_ = ReceivesData(*map, options_.self);
   parts_.transport->SetMapEpoch(map->epoch);
   const kv::GroupInfo* directory = map->FindGroup(kv::kDirectoryGroup);
   // Those who have it at first hand.
@@ -565,6 +572,7 @@ void Host::Stop() { impl_->Stop(); }
 absl::Status Host::CheckDrain(const kv::ClusterMap& map, raft::GroupId group) {
   return impl_->CheckDrain(map, group);
 }
+const RoomReports& Host::rooms() { return impl_->rooms(); }
 SnapshotProvider* Host::snapshots() { return impl_->snapshots(); }
 void Host::RebuildReplica(raft::GroupId group, std::string why) {
   impl_->RebuildReplica(group, std::move(why));

@@ -3,14 +3,20 @@
 #include <algorithm>
 #include <cmath>
 #include <memory>
+#include <utility>
 
+#include "absl/algorithm/container.h"
 #include "kv/records.h"
 
 namespace kv739::server {
 namespace {
 
-// Every so many reports of room have the sizes of slots in them.
-constexpr uint64_t kReportsPerSizes = 6;
+// The sizes of slots are measured at least this often.
+constexpr uint64_t kSlotSizeTicks = 6 * NodeReports::kReportTicks;
+// Less data can grow by much between two regular reports, so it is measured
+// more often.
+constexpr uint64_t kLittleDataBytes = uint64_t{1} << 30;
+constexpr uint64_t kLittleDataTicks = NodeReports::kReportTicks / 10;
 // Reads that one write costs the servers.
 constexpr double kReadsPerWrite = 3;
 
@@ -18,39 +24,157 @@ uint64_t WorkOf(const Rates& rates) {
   return std::llround(rates.reads + kReadsPerWrite * rates.writes);
 }
 
+uint64_t RawBytesOf(const RoomReport& report) {
+  uint64_t held = 0;
+  for (const auto& [group, bytes] : report.groups) held += bytes;
+  return held;
+}
+
+bool DifferByAPart(uint64_t a, uint64_t b, uint64_t part) {
+  return std::max(a, b) - std::min(a, b) > std::max(a, b) / part;
+}
+
+bool IsInGroup(const kv::ClusterMap& map, raft::GroupId id, raft::NodeId node) {
+  const kv::GroupInfo* group = map.FindGroup(id);
+  return group != nullptr && group->Concerns(node);
+}
+
+// Some server is outside of group 0, so data may be sent to it.
+bool HasOtherServers(const kv::ClusterMap& map) {
+  return absl::c_any_of(map.nodes, [&map](const kv::NodeInfo& node) {
+    return node.state == kv::NodeState::kActive &&
+           !IsInGroup(map, kv::kDirectoryGroup, node.id);
+  });
+}
+
 }  // namespace
 
-void NodeReports::TellRoom() {
+bool ReceivesData(const kv::ClusterMap& map, raft::NodeId node) {
+  const auto slots = [&](const kv::SlotMove& move) {
+    return IsInGroup(map, move.to, node);
+  };
+  const auto replica = [node](const kv::GroupInfo& group) {
+    return absl::c_binary_search(group.target, node) &&
+           !absl::c_binary_search(group.members, node);
+  };
+  return absl::c_any_of(map.moves, slots) ||
+         absl::c_any_of(map.groups, replica);
+}
+
+void NodeReports::TellRoom(uint64_t now) {
   const MapHolder::Map map = parts_.maps->Get();
   if (map->feature_level < 1 || !parts_.disk->known()) return;
+  RoomReports& rooms = directory_->rooms();
+  rooms.ForgetUnreachable(
+      [this](raft::NodeId node) { return directory_->IsThere(node); });
+  const bool due = !told_at_ || now - measured_at_ >= kReportTicks;
+  RoomReport report = newest_;
+  if (due || (now - measured_at_ >= kLittleDataTicks &&
+              RawBytesOf(report) < kLittleDataBytes && HasOtherServers(*map))) {
+    MeasureGroups(*map, now, &report);
+  }
   const uint64_t free = parts_.disk->free_bytes();
-  RoomReport report;
-  report.free_bytes = free - std::min(free, parts_.disk->reserve_bytes());
+  report.reserve_bytes = parts_.disk->reserve_bytes();
+  report.free_bytes = free - std::min(free, report.reserve_bytes);
+  report.epoch = map->feature_level >= kv::kPlanLevel ? map->epoch : 0;
+  newest_ = report;
+  newest_.slots.clear();
+
+  std::vector<raft::NodeId> audience = Audience(*map);
+  const bool news = !report.slots.empty() || audience != told_to_ ||
+                    (map->epoch != told_epoch_ && !report.groups.empty()) ||
+                    IsShort(SpaceOf(report)) != IsShort(SpaceOf(told_)) ||
+                    DifferByAPart(report.free_bytes, told_.free_bytes, 16) ||
+                    DifferByAPart(RawBytesOf(report), RawBytesOf(told_), 16);
+  if (!due && !news && now - *told_at_ < kReportTicks) return;
+  const std::string all = EncodeRoomReport(report);
+  const std::string brief = EncodeRoomReport(newest_);
+  for (raft::NodeId node : audience) {
+    parts_.transport->SendToNode(
+        node, {NodeMessage::Kind::kRoom,
+               IsInGroup(*map, kv::kDirectoryGroup, node) ? all : brief});
+  }
+  rooms.Said(self_, std::move(report));
+  told_ = newest_;
+  told_to_ = std::move(audience);
+  told_at_ = now;
+  told_epoch_ = map->epoch;
+}
+
+void NodeReports::MeasureGroups(const kv::ClusterMap& map, uint64_t now,
+                                RoomReport* report) {
+  measured_at_ = now;
   const std::unique_ptr<kv::View> view = parts_.engine->NewView();
-  uint64_t held = 0;
-  for (const kv::GroupInfo& group : map->groups) {
+  report->groups.clear();
+  uint64_t saved = 0;
+  for (const kv::GroupInfo& group : map.groups) {
     if (!group.Concerns(self_)) continue;
     const kv::RangeEstimate estimate =
         view->Estimate(kv::GroupBegin(group.id), kv::GroupBegin(group.id + 1));
-    report.groups.emplace_back(group.id, estimate.bytes);
-    held += estimate.bytes;
+    report->groups.emplace_back(group.id, estimate.bytes);
+    saved += std::min(estimate.saved, estimate.bytes);
   }
-  // Slots move for their sizes only where there are much larger differences.
-  const bool matters =
-      map->groups.size() > 1 && held > ClusterPlanner::kLeastDifference / 4;
-  if (matters && rooms_told_++ % kReportsPerSizes == 0) {
-    for (uint32_t slot = 0; slot < kv::kSlotCount; ++slot) {
-      const raft::GroupId owner = map->OwnerOf(static_cast<kv::Slot>(slot));
-      if (!map->FindGroup(owner)->Concerns(self_)) continue;
-      const kv::RangeEstimate estimate = view->Estimate(
-          kv::SlotBegin(owner, slot), kv::SlotBegin(owner, slot + 1));
-      if (estimate.bytes > 0) {
-        report.slots.emplace_back(static_cast<kv::Slot>(slot), estimate.bytes);
-      }
+  const uint64_t held = RawBytesOf(*report);
+  report->stored_permille = held == 0 ? 1000 : 1000 - saved * 1000 / held;
+  if (!SlotsAreDue(map, held, now)) return;
+  sized_at_ = now;
+  sized_bytes_ = held;
+  for (uint32_t slot = 0; slot < kv::kSlotCount; ++slot) {
+    const raft::GroupId owner = map.OwnerOf(static_cast<kv::Slot>(slot));
+    if (!IsInGroup(map, owner, self_)) continue;
+    const kv::RangeEstimate estimate = view->Estimate(
+        kv::SlotBegin(owner, slot), kv::SlotBegin(owner, slot + 1));
+    if (estimate.bytes > 0) {
+      report->slots.emplace_back(static_cast<kv::Slot>(slot), estimate.bytes);
     }
   }
-  SendToDirectory(*map, NodeMessage::Kind::kRoom, EncodeRoomReport(report));
-  if (IsOfDirectory(*map)) directory_->rooms().Said(self_, std::move(report));
+}
+
+bool NodeReports::SlotsAreDue(const kv::ClusterMap& map, uint64_t held,
+                              uint64_t now) {
+  // The older format is too coarse for small slots.
+  const uint64_t least = map.feature_level >= kv::kPlanLevel
+                             ? RoomReport::kLeastBytesForSlots
+                             : ClusterPlanner::kLeastDifference / 4;
+  if (map.groups.size() < 2 || held < least) {
+    sized_at_.reset();
+    return false;
+  }
+  // Slots take their sizes along, so a move is no reason to measure.
+  if (!map.moves.empty() || map.moves_started != sized_moves_) {
+    sized_bytes_ = held;
+    sized_moves_ = map.moves_started;
+  }
+  return !sized_at_ || now - *sized_at_ >= kSlotSizeTicks ||
+         DifferByAPart(held, sized_bytes_, 5);
+}
+
+std::vector<raft::NodeId> NodeReports::Audience(const kv::ClusterMap& map) {
+  if (map.epoch != audience_epoch_) {
+    audience_epoch_ = map.epoch;
+    const auto places = static_cast<uint32_t>(absl::c_count_if(
+        map.groups,
+        [this](const kv::GroupInfo& group) { return group.Concerns(self_); }));
+    audience_.clear();
+    for (const kv::GroupInfo& group : map.groups) {
+      // Any group may choose a server with a free place as a replacement.
+      if (group.id == kv::kDirectoryGroup || group.Concerns(self_) ||
+          places < map.groups_per_five) {
+        audience_.insert(audience_.end(), group.members.begin(),
+                         group.members.end());
+        audience_.insert(audience_.end(), group.target.begin(),
+                         group.target.end());
+      }
+    }
+    absl::c_sort(audience_);
+    audience_.erase(std::unique(audience_.begin(), audience_.end()),
+                    audience_.end());
+  }
+  std::vector<raft::NodeId> connected = audience_;
+  std::erase_if(connected, [this](raft::NodeId node) {
+    return node == self_ || !parts_.transport->Connected(node);
+  });
+  return connected;
 }
 
 bool NodeReports::LoadMatters() const {

@@ -74,6 +74,7 @@ std::optional<kv::DirectoryChange> ClusterPlanner::Decide(const View& view) {
   }
   Remember(view);
   Change next = Next(view);
+  SayWhatDoesNotFit(view);
   if (!next) return std::nullopt;
   // It may be on its way still.
   if (sent_epoch_ == view.map.epoch &&
@@ -99,14 +100,22 @@ void ClusterPlanner::Remember(const View& view) {
       lost.push_back(group.id);
     }
   }
-  if (map.epoch == epoch_ && few_ == before && lost == lost_) return;
+  const bool read_space =
+      view.space && view.now - space_read_at_ >= options_.space_ticks;
+  if (map.epoch == epoch_ && few_ == before && lost == lost_ && !read_space) {
+    return;
+  }
+  if (view.space) {
+    space_.Look(map, view.space(), view.is_there, view.now);
+    space_read_at_ = view.now;
+  }
   epoch_ = map.epoch;
   lost_ = std::move(lost);
   std::vector<raft::GroupId> keep = few_;
   for (raft::GroupId id : lost_) {
     if (!absl::c_linear_search(keep, id)) keep.push_back(id);
   }
-  plan_ = kv::PlanSlots(map, keep);
+  plan_ = space_.Plan(map, keep);
   // A cancelled move to a lost group may keep its slots fenced.
   for (const kv::SlotMove& move : map.moves) {
     if (IsLive(move)) continue;
@@ -137,10 +146,10 @@ void ClusterPlanner::LookAtWork(const View& view) {
   const std::vector<kv::GroupWork> works = view.works();
   if (inherits_ && works.size() >= map.groups.size()) {
     // Which groups made room under another leader shows in their work.
-    gave_ = kv::BusyWithFew(map, works, {});
+    gave_ = kv::BusyWithFew(map, works, {}, space_.limited());
     inherits_ = false;
   }
-  few_ = kv::BusyWithFew(map, works, std::move(few_));
+  few_ = kv::BusyWithFew(map, works, std::move(few_), space_.limited());
   const auto has = [](const std::vector<raft::GroupId>& groups,
                       raft::GroupId group) {
     return std::find(groups.begin(), groups.end(), group) != groups.end();
@@ -177,9 +186,9 @@ ClusterPlanner::Change ClusterPlanner::Next(const View& view) {
     if (held < options_.hold_ticks) return std::nullopt;
     return kv::SetBalancing{kv::Balancing::kOn, /*if_held=*/true};
   }
-  for (const auto step :
-       {&ClusterPlanner::GiveUp, &ClusterPlanner::BeginAgain,
-        &ClusterPlanner::Form, &ClusterPlanner::Move, &ClusterPlanner::Even}) {
+  for (const auto step : {&ClusterPlanner::GiveUp, &ClusterPlanner::BeginAgain,
+                          &ClusterPlanner::Form, &ClusterPlanner::Relieve,
+                          &ClusterPlanner::Move, &ClusterPlanner::Even}) {
     if (Change change = (this->*step)(view)) return change;
   }
   return std::nullopt;
@@ -292,6 +301,23 @@ ClusterPlanner::Change ClusterPlanner::Form(const View& view) {
   return kv::FormGroup{map.NextGroup(), seed, std::move(target), std::nullopt};
 }
 
+ClusterPlanner::Change ClusterPlanner::Relieve(const View& view) {
+  const auto open = static_cast<size_t>(absl::c_count_if(
+      view.map.moves, [this](const auto& move) { return IsLive(move); }));
+  if (open >= kOpenMoves) return std::nullopt;
+  std::optional<kv::SlotSet> set =
+      space_.Relieve(view.map, [&](const kv::SlotSet& candidate) {
+        return Obstacle(view, candidate).empty();
+      });
+  if (!set) return std::nullopt;
+  Say(PlannerState::kMoving,
+      absl::StrCat("moving ", SlotsText(set->slots.size()), " from group ",
+                   set->from.value(), " to group ", set->to.value(),
+                   " to free disk space"));
+  return kv::StartMove{std::move(set->slots), set->to,
+                       view.map.moves_started + 1};
+}
+
 ClusterPlanner::Change ClusterPlanner::Move(const View& view) {
   const auto open = static_cast<size_t>(absl::c_count_if(
       view.map.moves, [this](const auto& move) { return IsLive(move); }));
@@ -323,10 +349,14 @@ ClusterPlanner::Change ClusterPlanner::Move(const View& view) {
   if (open >= kOpenMoves) return std::nullopt;
   std::string first;
   for (const kv::SlotSet& set : plan_) {
-    const std::string obstacle = Obstacle(view, set);
+    std::string obstacle = Obstacle(view, set);
     if (obstacle.empty()) {
-      Say(PlannerState::kMoving, absl::StrCat(all, " to move"));
-      return kv::StartMove{set.slots, set.to, view.map.moves_started + 1};
+      if (const std::optional<kv::SlotSet> part = space_.Fit(view.map, set)) {
+        Say(PlannerState::kMoving, absl::StrCat(all, " to move"));
+        return kv::StartMove{part->slots, set.to, view.map.moves_started + 1};
+      }
+      obstacle = absl::StrCat("the free disk space of group ", set.to.value(),
+                              " is promised to other data");
     }
     if (first.empty()) first = obstacle;
   }
@@ -349,11 +379,12 @@ ClusterPlanner::Change ClusterPlanner::Even(const View& view) {
   evened_at_ = view.now;
   const std::vector<uint64_t> sizes = view.sizes();
   std::optional<kv::SlotSet> set =
-      kv::PlanSizes(view.map, sizes, kLeastDifference);
+      kv::PlanSizes(view.map, sizes, kLeastDifference, space_.limited());
   const absl::string_view why = set ? " holds more data" : " is busier";
   if (!set) set = Spread(view, sizes);
   if (!set) return AddLeaders(view);
-  if (!Obstacle(view, *set).empty()) return std::nullopt;
+  set = space_.Fit(view.map, *set);
+  if (!set || !Obstacle(view, *set).empty()) return std::nullopt;
   Say(PlannerState::kMoving,
       absl::StrCat("group ", set->from.value(), why,
                    " than the others: moving ", SlotsText(set->slots.size()),
@@ -381,7 +412,7 @@ ClusterPlanner::Change ClusterPlanner::AddLeaders(const View& view) {
 
 std::optional<kv::SlotSet> ClusterPlanner::Spread(
     const View& view, const std::vector<uint64_t>& sizes) {
-  kv::WorkPlan plan = kv::PlanWork(view.map, view.works());
+  kv::WorkPlan plan = kv::PlanWork(view.map, view.works(), space_.limited());
   alone_.clear();
   if (plan.alone) {
     alone_ = absl::StrCat(
@@ -393,11 +424,34 @@ std::optional<kv::SlotSet> ClusterPlanner::Spread(
   // Or it would come back for its size.
   kv::ClusterMap after = view.map;
   for (kv::Slot slot : plan.set->slots) after.slots[slot] = plan.set->to;
-  if (kv::PlanSizes(after, sizes, kLeastDifference)) return std::nullopt;
+  if (kv::PlanSizes(after, sizes, kLeastDifference, space_.limited()))
+    return std::nullopt;
   if (std::find(gave_.begin(), gave_.end(), plan.set->from) == gave_.end()) {
     gave_.push_back(plan.set->from);
   }
   return std::move(plan.set);
+}
+
+void ClusterPlanner::SayWhatDoesNotFit(const View& view) {
+  const std::string why = space_.Describe(view.map);
+  if (why.empty()) return;
+  const kv::ClusterMap& map = view.map;
+  const bool stands = map.balancing == kv::Balancing::kOn && plan_.empty() &&
+                      map.moves.empty() && !space_.limited().empty();
+  for (const kv::GroupInfo& group : map.groups) {
+    if (!stands || group.state != kv::GroupState::kDraining ||
+        IsLost(group.id) || IsDrained(map, group)) {
+      continue;
+    }
+    Say(PlannerState::kWaiting,
+        absl::StrCat("group ", group.id.value(),
+                     " cannot be removed because its data does not fit "
+                     "elsewhere: free disk space, add servers, or run `kv739 "
+                     "group keep ",
+                     group.id.value(), "`"));
+    break;
+  }
+  absl::StrAppend(&status_.text, status_.text.empty() ? "" : "; ", why);
 }
 
 std::string ClusterPlanner::Obstacle(const View& view,
@@ -408,7 +462,12 @@ std::string ClusterPlanner::Obstacle(const View& view,
   const uint64_t patience =
       drains ? options_.lost_ticks : options_.give_up_ticks;
   std::string obstacle = ObstacleOf(view, set.from, patience);
-  return obstacle.empty() ? ObstacleOf(view, set.to, patience) : obstacle;
+  if (obstacle.empty()) obstacle = ObstacleOf(view, set.to, patience);
+  if (!obstacle.empty()) return obstacle;
+  const raft::NodeId awaited = space_.Awaited(view.map, set);
+  return awaited ? absl::StrCat(ServerName(view.map, awaited),
+                                " has not reported its disk space yet")
+                 : "";
 }
 
 std::string ClusterPlanner::ObstacleOf(const View& view, raft::GroupId id,

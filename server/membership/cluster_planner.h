@@ -17,6 +17,7 @@
 //                                             | another server
 //   five spares more than are to be kept or   | after calm_ticks they form a
 //   are needed in the place of silent voters  | group
+//   a server that is short of disk space      | its groups give slots away
 //   slots that are to move (kv::PlanSlots)    | the first set that may begin,
 //                                             | calm_ticks after servers have
 //                                             | joined or were removed
@@ -35,6 +36,9 @@
 // the source is to go. A group without a majority for lost_ticks is *lost*: it
 // keeps its slots, and the others are balanced without it and its moves.
 //
+// Every set is cut down to what fits on the destination's disks, and groups
+// without disk space get smaller shares (space_planner.h).
+//
 // The plan is nowhere but in the map: it is made anew from each, and a new
 // leader goes on with what it finds, and with the same waits (wait_times.h).
 //
@@ -46,6 +50,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <functional>
 #include <optional>
 #include <string>
 #include <utility>
@@ -57,6 +62,7 @@
 #include "kv/cluster/work_plan.h"
 #include "kv/directory.h"
 #include "raft/types.h"
+#include "server/membership/space_planner.h"
 #include "server/membership/wait_times.h"
 
 namespace kv739::server {
@@ -74,6 +80,8 @@ struct PlannerOptions {
   uint64_t even_ticks = 6000;
   // How often the work of the groups is looked at for BusyWithFew().
   uint64_t work_ticks = 500;
+  // How often the reports of disk space are read.
+  uint64_t space_ticks = 50;
   // A change is sent to the directory again after so long without a new map.
   uint64_t repeat_ticks = 50;
   // Spares that no group is formed of.
@@ -98,7 +106,8 @@ enum class PlannerState : uint8_t {
 struct PlannerStatus {
   PlannerState state = PlannerState::kBalanced;
   std::string text;  // for people; empty when there is nothing to do
-  std::vector<raft::GroupId> few;  // see kv::BusyWithFew
+  std::vector<raft::GroupId> few;                   // see kv::BusyWithFew
+  std::vector<raft::GroupId> limited_by_disk = {};  // see SpacePlanner
 };
 
 class ClusterPlanner {
@@ -117,9 +126,14 @@ class ClusterPlanner {
     // Of the groups that it is known of.
     absl::FunctionRef<std::vector<kv::GroupWork>()> works;
     const WaitTimes& waits;  // has observed `map`
+    // None: disk space is unlimited.
+    std::function<ClusterSpace()> space = {};
   };
 
-  explicit ClusterPlanner(const PlannerOptions& options) : options_(options) {}
+  explicit ClusterPlanner(const PlannerOptions& options)
+      : options_(options),
+        space_({options.hold_ticks, options.report_ticks,
+                options.even_ticks / 2}) {}
 
   // To be asked every few ticks, and its answer sent to the directory at once.
   std::optional<kv::DirectoryChange> Decide(const View& view);
@@ -137,12 +151,15 @@ class ClusterPlanner {
   Change BeginAgain(const View& view);
   Change Close(const View& view);
   Change Form(const View& view);
+  Change Relieve(const View& view);
   Change Move(const View& view);
   Change Even(const View& view);
   Change AddLeaders(const View& view);
   // The first set of slots that makes the work more even, and nothing uneven.
   std::optional<kv::SlotSet> Spread(const View& view,
                                     const std::vector<uint64_t>& sizes);
+  // Adds what disk space keeps from being done to the status.
+  void SayWhatDoesNotFit(const View& view);
   // Why the set cannot begin now; empty: it can.
   std::string Obstacle(const View& view, const kv::SlotSet& set) const;
   // `patience`: for how long an unreachable server is waited for.
@@ -152,12 +169,14 @@ class ClusterPlanner {
   // Neither of its groups is lost.
   bool IsLive(const kv::SlotMove& move) const;
   void Say(PlannerState state, std::string text) {
-    status_ = {state, std::move(text), few_};
+    status_ = {state, std::move(text), few_, space_.limited()};
   }
   // What remains of `ticks`, for people: "43 s".
   std::string Left(uint64_t waited, uint64_t ticks) const;
 
   const PlannerOptions options_;
+  SpacePlanner space_;
+  uint64_t space_read_at_ = 0;
   PlannerStatus status_;
   raft::Term term_;
   uint64_t epoch_ = 0;  // of the map that was looked at last

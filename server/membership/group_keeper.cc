@@ -395,7 +395,8 @@ NodeId GroupKeeper::ChooseSpare(const View& view, NodeId out) const {
     if (spare.connected && !view.group.Concerns(spare.id) &&
         std::none_of(
             given_up_.begin(), given_up_.end(),
-            [&](const auto& entry) { return entry.first == spare.id; })) {
+            [&](const auto& entry) { return entry.first == spare.id; }) &&
+        (!view.has_space || view.has_space(spare.id))) {
       open.push_back(spare);
     }
   }

@@ -52,6 +52,7 @@
 #define KV739_SERVER_GROUP_KEEPER_H_
 
 #include <cstdint>
+#include <functional>
 #include <optional>
 #include <string>
 #include <utility>
@@ -140,6 +141,8 @@ class GroupKeeper {
     absl::Span<const kv::GroupInfo> groups = {};
     absl::Span<const kv::NodeInfo> nodes = {};
     absl::Span<const SentSnapshot> snapshots = {};  // to members of the group
+    // Whether a replica of the group fits on a spare's disk; none: it does.
+    std::function<bool(raft::NodeId)> has_space = {};
   };
 
   explicit GroupKeeper(const KeeperOptions& options)

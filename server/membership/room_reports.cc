@@ -2,23 +2,62 @@
 
 #include <algorithm>
 #include <limits>
+#include <optional>
 #include <utility>
 
-#include "absl/strings/str_cat.h"
 #include "kv/base/coding.h"
 
 namespace kv739::server {
 namespace {
 
 constexpr uint8_t kRoomFormat = 1;
-// Of slots, in the report.
+// Adds the epoch, the reserve and the compression; has slots in bytes.
+constexpr uint8_t kRoomFormatWithEpoch = 2;
+// Of slots, in the first format.
 constexpr uint64_t kSlotUnit = 4096;
+
+uint64_t HeldBytes(const RoomReport& report) {
+  uint64_t held = 0;
+  for (const auto& [group, bytes] : report.groups) {
+    held = std::min(held + std::min(bytes, kMaxSpaceBytes), kMaxSpaceBytes);
+  }
+  return held;
+}
+
+int64_t StoredBytes(const RoomReport& report, uint64_t bytes) {
+  return BoundedBytes(bytes) * static_cast<int64_t>(report.stored_permille) /
+         1000;
+}
+
+int64_t StoredBytesOfGroup(const RoomReport& report, raft::GroupId group) {
+  for (const auto& [id, bytes] : report.groups) {
+    if (id == group) return StoredBytes(report, bytes);
+  }
+  return 0;
+}
+
+ClusterSpace::Server ServerFrom(const RoomReport& report, uint64_t shortages) {
+  ClusterSpace::Server server;
+  server.disk = SpaceOf(report);
+  server.shortages = shortages;
+  for (const auto& [group, held] : report.groups) {
+    server.replicas[group] = StoredBytes(report, held);
+  }
+  return server;
+}
 
 }  // namespace
 
 std::string EncodeRoomReport(const RoomReport& report) {
   std::string out;
-  out.push_back(static_cast<char>(kRoomFormat));
+  const bool with_epoch = report.epoch != 0;
+  out.push_back(
+      static_cast<char>(with_epoch ? kRoomFormatWithEpoch : kRoomFormat));
+  if (with_epoch) {
+    kv::AppendVarint(&out, report.epoch);
+    kv::AppendVarint(&out, report.reserve_bytes);
+    kv::AppendVarint(&out, report.stored_permille);
+  }
   kv::AppendVarint(&out, report.free_bytes);
   kv::AppendVarint(&out, report.groups.size());
   for (const auto& [group, bytes] : report.groups) {
@@ -29,7 +68,7 @@ std::string EncodeRoomReport(const RoomReport& report) {
   uint64_t next = 0;
   for (const auto& [slot, held] : report.slots) {
     kv::AppendVarint(&out, slot - next);
-    kv::AppendVarint(&out, held / kSlotUnit);
+    kv::AppendVarint(&out, with_epoch ? held : held / kSlotUnit);
     next = uint64_t{slot} + 1;
   }
   return out;
@@ -40,9 +79,16 @@ absl::StatusOr<RoomReport> DecodeRoomReport(absl::string_view bytes) {
   RoomReport report;
   uint8_t format = 0;
   uint64_t count = 0;
-  bool good = in.Byte(&format) && format == kRoomFormat &&
-              in.Varint(&report.free_bytes) && in.Varint(&count) &&
-              count <= in.rest().size() / 2;
+  bool good = in.Byte(&format) &&
+              (format == kRoomFormat || format == kRoomFormatWithEpoch);
+  if (good && format == kRoomFormatWithEpoch) {
+    good = in.Varint(&report.epoch) && report.epoch != 0 &&
+           in.Varint(&report.reserve_bytes) &&
+           in.Varint(&report.stored_permille) && report.stored_permille <= 1000;
+  }
+  const uint64_t unit = format == kRoomFormat ? kSlotUnit : 1;
+  good = good && in.Varint(&report.free_bytes) && in.Varint(&count) &&
+         count <= in.rest().size() / 2;
   for (uint64_t i = 0; good && i < count; ++i) {
     uint64_t group = 0;
     uint64_t held = 0;
@@ -55,75 +101,206 @@ absl::StatusOr<RoomReport> DecodeRoomReport(absl::string_view bytes) {
     uint64_t gap = 0;
     uint64_t held = 0;
     good = in.Varint(&gap) && gap < kv::kSlotCount - next && in.Varint(&held) &&
-           held <= std::numeric_limits<uint64_t>::max() / kSlotUnit /
-                       kv::kSlotCount;
+           held <= std::numeric_limits<uint64_t>::max() / unit / kv::kSlotCount;
     next += gap;
-    report.slots.emplace_back(static_cast<kv::Slot>(next++), held * kSlotUnit);
+    report.slots.emplace_back(static_cast<kv::Slot>(next++), held * unit);
   }
   if (good && in.done()) return report;
   return absl::InvalidArgumentError("malformed disk space report");
 }
 
+ServerSpace SpaceOf(const RoomReport& report) {
+  return {BoundedBytes(report.free_bytes), BoundedBytes(report.reserve_bytes),
+          StoredBytes(report, HeldBytes(report))};
+}
+
 void RoomReports::Said(raft::NodeId node, RoomReport report) {
   const std::lock_guard lock(mutex_);
-  if (!report.slots.empty()) slots_[node] = std::exchange(report.slots, {});
-  reports_[node] = std::move(report);
+  Known& known = known_[node];
+  if (report.epoch == 0) report.epoch = epoch_;
+  if (IsShort(SpaceOf(report))) ++known.shortages;
+  if (report.slots.empty() &&
+      HeldBytes(report) >= RoomReport::kLeastBytesForSlots) {
+    report.slots = std::move(known.report.slots);
+  } else {
+    known.slots_epoch = report.epoch;
+    for (size_t slot = 0; slot < owners_.size(); ++slot) {
+      Arrival& arrival = arrivals_[slot];
+      if (arrival.bytes > 0 && arrival.epoch <= report.epoch &&
+          StoredBytesOfGroup(report, owners_[slot]) > 0) {
+        arrival.bytes = 0;
+      }
+    }
+  }
+  known.report = std::move(report);
+}
+
+void RoomReports::Observe(const kv::ClusterMap& map) {
+  const std::lock_guard lock(mutex_);
+  if (map.epoch <= epoch_) return;
+  epoch_ = map.epoch;
+  if (owners_ == map.slots) return;
+  if (owners_.size() == map.slots.size()) {
+    const std::vector<int64_t> bytes = SlotBytes(map, owners_);
+    for (size_t slot = 0; slot < owners_.size(); ++slot) {
+      if (owners_[slot] == map.slots[slot]) continue;
+      arrivals_[slot] = {map.epoch, bytes[slot]};
+    }
+  }
+  owners_ = map.slots;
+}
+
+void RoomReports::ForgetUnreachable(
+    absl::FunctionRef<bool(raft::NodeId)> is_there) {
+  std::vector<raft::NodeId> nodes;
+  {
+    const std::lock_guard lock(mutex_);
+    for (const auto& [node, known] : known_) nodes.push_back(node);
+  }
+  std::erase_if(nodes, is_there);
+  const std::lock_guard lock(mutex_);
+  for (raft::NodeId node : nodes) known_.erase(node);
+}
+
+std::vector<int64_t> RoomReports::SlotBytes(
+    const kv::ClusterMap& map, const std::vector<raft::GroupId>& owners) const {
+  struct Owner {
+    int64_t slots = 0;
+    int64_t bytes = 0;
+    std::optional<uint64_t> measured_in;  // the newest epoch
+  };
+  absl::flat_hash_map<raft::GroupId, Owner> groups;
+  for (raft::GroupId owner : owners) ++groups[owner].slots;
+  std::vector<int64_t> sizes(kv::kSlotCount);
+  for (const kv::GroupInfo& group : map.groups) {
+    Owner& owner = groups[group.id];
+    for (raft::NodeId member : group.members) {
+      const auto known = known_.find(member);
+      if (known == known_.end()) continue;
+      const RoomReport& report = known->second.report;
+      owner.bytes = std::max(owner.bytes, StoredBytesOfGroup(report, group.id));
+      if (report.slots.empty()) continue;
+      owner.measured_in =
+          std::max(owner.measured_in.value_or(0), known->second.slots_epoch);
+      for (const auto& [slot, held] : report.slots) {
+        if (slot >= owners.size() || owners[slot] != group.id) continue;
+        sizes[slot] = std::max(sizes[slot], StoredBytes(report, held));
+      }
+    }
+  }
+  for (size_t slot = 0; slot < owners.size(); ++slot) {
+    const Owner& owner = groups[owners[slot]];
+    const Arrival& arrival = arrivals_[slot];
+    if (owner.measured_in && *owner.measured_in >= arrival.epoch) continue;
+    const int64_t mean = (owner.bytes + owner.slots - 1) / owner.slots;
+    sizes[slot] = std::max(arrival.bytes, mean);
+  }
+  return sizes;
+}
+
+ClusterSpace RoomReports::Space(const kv::ClusterMap& map) const {
+  const std::lock_guard lock(mutex_);
+  ClusterSpace space;
+  space.slots = SlotBytes(map, map.slots);
+  for (const auto& [node, known] : known_) {
+    space.servers[node] = ServerFrom(known.report, known.shortages);
+    for (const auto& [group, bytes] : space.servers[node].replicas) {
+      space.groups[group] = std::max(space.groups[group], bytes);
+    }
+  }
+  // By owner and epoch of arrival.
+  absl::flat_hash_map<std::pair<raft::GroupId, uint64_t>, int64_t> arrived;
+  for (size_t slot = 0; slot < map.slots.size(); ++slot) {
+    if (arrivals_[slot].epoch == 0) continue;
+    arrived[{map.slots[slot], arrivals_[slot].epoch}] += space.slots[slot];
+  }
+  for (const auto& [when, bytes] : arrived) {
+    const kv::GroupInfo* group = map.FindGroup(when.first);
+    if (group == nullptr) continue;
+    for (raft::NodeId member : group->members) {
+      const auto known = known_.find(member);
+      if (known != known_.end() && known->second.report.epoch < when.second) {
+        space.servers[member].unreported += bytes;
+      }
+    }
+  }
+  return space;
+}
+
+absl::Status RoomReports::CheckPlan(const kv::ClusterMap& before,
+                                    const kv::ClusterMap& after) const {
+  return CheckSpace(before, after, Space(before));
+}
+
+absl::Status RoomReports::CheckDrain(const kv::ClusterMap& map,
+                                     raft::GroupId group) const {
+  kv::ClusterMap after = map;
+  for (kv::GroupInfo& info : after.groups) {
+    if (info.id == group) info.state = kv::GroupState::kDraining;
+  }
+  return CheckPlan(map, after);
+}
+
+raft::NodeId RoomReports::ShortMember(const kv::GroupInfo& group) const {
+  const std::lock_guard lock(mutex_);
+  for (const auto* nodes : {&group.members, &group.target}) {
+    for (raft::NodeId node : *nodes) {
+      const auto known = known_.find(node);
+      if (known != known_.end() && IsShort(SpaceOf(known->second.report))) {
+        return node;
+      }
+    }
+  }
+  return {};
+}
+
+uint64_t RoomReports::GroupBytes(raft::GroupId group) const {
+  const std::lock_guard lock(mutex_);
+  int64_t bytes = 0;
+  for (const auto& [node, known] : known_) {
+    bytes = std::max(bytes, StoredBytesOfGroup(known.report, group));
+  }
+  return static_cast<uint64_t>(bytes);
+}
+
+uint64_t RoomReports::OnDisk(raft::GroupId group, uint64_t raw_bytes) const {
+  const std::lock_guard lock(mutex_);
+  int64_t bytes = BoundedBytes(raw_bytes);
+  int64_t largest = 0;
+  for (const auto& [node, known] : known_) {
+    const int64_t held = StoredBytesOfGroup(known.report, group);
+    if (held <= largest) continue;
+    largest = held;
+    bytes = StoredBytes(known.report, raw_bytes);
+  }
+  return static_cast<uint64_t>(bytes);
+}
+
+ClusterSpace::Server RoomReports::ServerOf(raft::NodeId node) const {
+  const std::lock_guard lock(mutex_);
+  const auto known = known_.find(node);
+  if (known == known_.end()) return {};
+  return ServerFrom(known->second.report, known->second.shortages);
 }
 
 std::vector<uint64_t> RoomReports::SlotSizes(const kv::ClusterMap& map) const {
   const std::lock_guard lock(mutex_);
   std::vector<uint64_t> sizes(kv::kSlotCount);
   for (const kv::GroupInfo& group : map.groups) {
-    bool known = false;
+    bool measured = false;
     for (raft::NodeId member : group.members) {
-      const auto said = slots_.find(member);
-      if (said == slots_.end()) continue;
-      known = true;
-      for (const auto& [slot, held] : said->second) {
+      const auto known = known_.find(member);
+      if (known == known_.end()) continue;
+      const RoomReport& report = known->second.report;
+      measured = measured || !report.slots.empty();
+      for (const auto& [slot, held] : report.slots) {
         if (map.OwnerOf(slot) != group.id) continue;
         sizes[slot] = std::max(sizes[slot], held);
       }
     }
-    if (!known && group.state == kv::GroupState::kServing) return {};
+    if (!measured && group.state == kv::GroupState::kServing) return {};
   }
   return sizes;
-}
-
-absl::Status RoomReports::CheckDrain(const kv::ClusterMap& map,
-                                     raft::GroupId group) const {
-  const std::lock_guard lock(mutex_);
-  uint64_t held = 0;
-  for (const auto& [node, report] : reports_) {
-    for (const auto& [id, bytes] : report.groups) {
-      if (id == group) held = std::max(held, bytes);
-    }
-  }
-  const auto takes = [&](const kv::GroupInfo& other) {
-    return other.id != group && other.state == kv::GroupState::kServing;
-  };
-  const uint64_t takers =
-      std::count_if(map.groups.begin(), map.groups.end(), takes);
-  if (takers == 0) return absl::OkStatus();
-  // A node with places in several groups gets the share of each.
-  absl::flat_hash_map<raft::NodeId, uint64_t> shares;
-  for (const kv::GroupInfo& other : map.groups) {
-    if (!takes(other)) continue;
-    for (raft::NodeId member : other.members) shares[member] += held / takers;
-  }
-  for (const kv::NodeInfo& node : map.nodes) {
-    const auto share = shares.find(node.id);
-    const auto report = reports_.find(node.id);
-    if (share == shares.end() || report == reports_.end() ||
-        share->second <= report->second.free_bytes) {
-      continue;
-    }
-    return absl::FailedPreconditionError(absl::StrCat(
-        "not enough disk space for the data of group ", group.value(), ": ",
-        node.address.ToString(), " would receive ", share->second >> 20,
-        " MiB, but has only ", report->second.free_bytes >> 20,
-        " MiB free above its reserve"));
-  }
-  return absl::OkStatus();
 }
 
 }  // namespace kv739::server

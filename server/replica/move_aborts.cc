@@ -47,6 +47,8 @@ std::vector<kv::SlotChange> PlanAborts(const kv::ClusterMap& map,
                                        raft::GroupId group,
                                        const AbsentPartners& absent) {
   std::vector<kv::SlotChange> steps;
+  const bool runs_short =
+      absent.short_member && !KV739_PLANTED(D7_move_fills_the_disk);
   for (const kv::SlotImport& import : table.imports) {
     if (import.move <= map.moves_started &&
         map.FindMove(import.move) == nullptr) {
@@ -55,7 +57,8 @@ std::vector<kv::SlotChange> PlanAborts(const kv::ClusterMap& map,
   }
   for (const kv::SlotMove& move : map.moves) {
     if (table.ended[move.slots.front()] >= move.id) continue;
-    if (move.to == group && absl::c_linear_search(absent.lost, move.id)) {
+    if (move.to == group &&
+        (runs_short || absl::c_linear_search(absent.lost, move.id))) {
       steps.emplace_back(kv::Abandon{move.id, move.slots});
     }
     if (move.from != group || !SourceAborts(map, move, absent)) continue;

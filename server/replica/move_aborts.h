@@ -6,7 +6,8 @@
 //   not fenced yet  | is cancelled; or the destination is   | BeginExport if it
 //                   | draining and has no majority          | had not begun
 //   the destination | the source is lost, or the map no     | Abandon
-//                   | longer has the move                   |
+//                   | longer has the move, or one of its    |
+//                   | servers is short of disk space        |
 //
 // The destination takes over only with a page from behind the fence, and the
 // source cannot fence a move that has ended in its log. So both are safe at any
@@ -34,6 +35,9 @@ struct AbsentPartners {
   // For `lost_ticks` of the move's lifetime. A move that is started again is
   // therefore not aborted in a tight loop.
   std::vector<uint64_t> lost;
+  // Not a partner, but ends moves alike: a server of this group that is short
+  // of disk space, or none.
+  raft::NodeId short_member = {};
 };
 AbsentPartners FindAbsentPartners(
     const kv::ClusterMap& map, raft::GroupId group,

@@ -1,6 +1,8 @@
 // A leader's part in the membership of its group: asks the keeper, and does
 // what it says.
 #include <algorithm>
+#include <functional>
+#include <optional>
 #include <utility>
 #include <variant>
 #include <vector>
@@ -27,10 +29,22 @@ void Replica::Keep(const kv::ClusterMap& map,
   }
   const kv::GroupInfo* group = map.FindGroup(group_);
   if (group == nullptr) return;
+  const bool was_short = static_cast<bool>(absent_partners_.short_member);
   absent_partners_ = FindAbsentPartners(
       map, group_,
       [directory](raft::NodeId node) { return directory->IsThere(node); },
       directory->waits(), options_.planner.lost_ticks);
+  const RoomReports& rooms = directory->rooms();
+  const bool receives = std::any_of(
+      map.moves.begin(), map.moves.end(),
+      [this](const kv::SlotMove& move) { return move.to == group_; });
+  if (receives) absent_partners_.short_member = rooms.ShortMember(*group);
+  if (const kv::NodeInfo* node = map.FindNode(absent_partners_.short_member);
+      node != nullptr && !was_short) {
+    LogWarn("group ", group_.value(),
+            ": aborting the moves to this group: ", node->address.ToString(),
+            " is short of disk space");
+  }
   raft::CoreStatus core = core_->Status();
   // The core counts a peer's silence from the election.
   for (raft::PeerProgress& peer : core.peers) {
@@ -47,9 +61,14 @@ void Replica::Keep(const kv::ClusterMap& map,
     }
   }
   const KeeperStatus before = keeper_.status();
+  std::optional<SpaceBudget> budget;  // rarely needed
+  const auto has_space = [&](raft::NodeId spare) {
+    if (!budget) budget.emplace(map, rooms.Space(map));
+    return budget->ReplicaFits(group_, spare);
+  };
   KeeperAction action =
       keeper_.Decide({options_.self, core, *group, spares, now_ticks,
-                      map.groups, map.nodes, sent});
+                      map.groups, map.nodes, sent, std::cref(has_space)});
   const KeeperStatus& status = keeper_.status();
   if (!status.SaysTheSameAs(before)) {
     LogInfo("group ", group_.value(), ": members: ", status.Describe());
@@ -86,9 +105,17 @@ void Replica::Plan(const kv::ClusterMap& map, uint64_t now_ticks,
   const auto works = [directory, &map] {
     return directory->loads().Works(map);
   };
+  std::function<ClusterSpace()> space;
+  if (directory->rooms().expected()) {
+    space = [directory, &map] {
+      directory->rooms().Observe(map);
+      return directory->rooms().Space(map);
+    };
+  }
   directory->waits().ObserveMap(map);
-  const auto change = planner_.Decide({core_->term(), map, is_there, now_ticks,
-                                       sizes, works, directory->waits()});
+  const auto change =
+      planner_.Decide({core_->term(), map, is_there, now_ticks, sizes, works,
+                       directory->waits(), std::move(space)});
   const PlannerStatus& status = planner_.status();
   if (status.state != before && !status.text.empty()) {
     LogInfo("cluster: ", status.text);

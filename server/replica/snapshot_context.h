@@ -20,6 +20,7 @@ namespace kv739::server {
 
 class Flusher;
 class Replica;
+class SnapshotSpace;
 class SnapshotStore;
 struct SnapshotOptions;
 struct Turn;
@@ -43,6 +44,8 @@ struct SnapshotContext {
   Flusher* flusher = nullptr;
   SnapshotStore* store = nullptr;
   SnapshotFetcher* fetcher = nullptr;  // null: nothing is ever received
+  // Null: every snapshot fits.
+  std::shared_ptr<SnapshotSpace> space;
   std::string install_dir;
   // Closed when the host stops. What runs in the background is inside.
   std::shared_ptr<Gate> gate;

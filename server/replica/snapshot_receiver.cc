@@ -8,6 +8,7 @@
 #include "server/base/logging.h"
 #include "server/replica/replica.h"
 #include "server/replica/snapshot_replica.h"
+#include "server/replica/snapshot_space.h"
 
 namespace kv739::server {
 namespace {
@@ -30,6 +31,11 @@ absl::Status IncomingSnapshot::Begin(const SnapshotInfo& info) {
   writer_.reset();  // before the next one: there is one writer of a group
   bytes.store(0);
   keys.store(0);
+  if (space_ != nullptr) {
+    absl::Status fits = space_->Admit(group_, info.bytes);
+    lacks_space.store(!fits.ok());
+    if (!fits.ok()) return fits;
+  }
   auto writer = kv::SnapshotWriter::Create(engine_, group_, dir_);
   if (!writer.ok()) return writer.status();
   writer_ = *std::move(writer);
@@ -43,6 +49,14 @@ absl::Status IncomingSnapshot::Add(absl::string_view chunk) {
   if (writer_ == nullptr) {
     return absl::FailedPreconditionError(
         "received a chunk before the snapshot header");
+  }
+  if (absl::Status fits =
+          space_ == nullptr ? absl::OkStatus() : space_->MayContinue(group_);
+      !fits.ok()) {
+    lacks_space.store(true);
+    writer_.reset();
+    space_->Release(group_);
+    return fits;
   }
   bytes.fetch_add(chunk.size());
   all_bytes.fetch_add(chunk.size());
@@ -73,6 +87,7 @@ void IncomingSnapshot::Close() {
   const std::lock_guard lock(mutex_);
   closed_ = true;
   writer_.reset();
+  if (space_ != nullptr) space_->Release(group_);
 }
 
 bool IncomingSnapshot::Continue(raft::LogPosition position,
@@ -184,8 +199,8 @@ void SnapshotReceiver::Begin(uint64_t now) {
   pause_ = kFirstPauseNanos;
   begun_at_ = now;
   if (incoming_ == nullptr) {
-    incoming_ = std::make_shared<IncomingSnapshot>(context_->engine, group_,
-                                                   context_->install_dir);
+    incoming_ = std::make_shared<IncomingSnapshot>(
+        context_->engine, group_, context_->install_dir, context_->space);
   }
   LogInfo("group ", group_.value(), ": fetching a snapshot at index ",
           wanted_.position.index.value(), " from node ",
@@ -228,6 +243,9 @@ void SnapshotReceiver::Ended(uint64_t stream, const absl::Status& status,
     return;
   }
   ++counts_.failures;
+  if (incoming_->lacks_space.load() && absl::IsResourceExhausted(status)) {
+    no_space_ = std::string(status.message());
+  }
   const bool moved = incoming_->moves.load() != moves_;
   LogInfo("group ", group_.value(), ": the transfer of the snapshot at index ",
           position().index.value(), " ended: ", status.ToString());
@@ -299,6 +317,9 @@ void SnapshotReceiver::Done(uint64_t now) {
 void SnapshotReceiver::AddStats(uint64_t now, ReplicaStats* stats) const {
   stats->received = counts_;
   if (incoming_ == nullptr) return;
+  if (stats->fault.empty() && incoming_->lacks_space.load()) {
+    stats->fault = no_space_;
+  }
   stats->received.bytes += incoming_->all_bytes.load();
   SnapshotTransferStats transfer;
   transfer.peer = wanted_.from;

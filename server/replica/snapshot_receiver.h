@@ -40,11 +40,16 @@ inline constexpr uint64_t kStalledNanos = 10'000'000'000;
 // may come while a chunk is being written; else one thread at a time has it.
 class IncomingSnapshot {
  public:
-  IncomingSnapshot(kv::Engine* engine, raft::GroupId group, std::string dir)
-      : engine_(engine), group_(group), dir_(std::move(dir)) {}
+  IncomingSnapshot(kv::Engine* engine, raft::GroupId group, std::string dir,
+                   std::shared_ptr<SnapshotSpace> space = nullptr)
+      : engine_(engine),
+        group_(group),
+        dir_(std::move(dir)),
+        space_(std::move(space)) {}
 
   // ---- the stream's thread; blocks for the disk ----
-  // Keeps what is there when it is of this snapshot.
+  // Keeps what is there when it is of this snapshot. Both return
+  // RESOURCE_EXHAUSTED, and keep nothing, if the disk has no space for it.
   absl::Status Begin(const SnapshotInfo& info);
   absl::Status Add(absl::string_view chunk);
   void Expect(const kv::StateWitness& witness);
@@ -68,12 +73,14 @@ class IncomingSnapshot {
   std::atomic<uint64_t> keys{0};
   std::atomic<uint64_t> total_bytes{0};
   std::atomic<uint64_t> total_keys{0};
-  std::atomic<uint64_t> moves{0};  // chunks taken
+  std::atomic<uint64_t> moves{0};        // chunks taken
+  std::atomic<bool> lacks_space{false};  // why the last stream ended
 
  private:
   kv::Engine* const engine_;
   const raft::GroupId group_;
   const std::string dir_;
+  const std::shared_ptr<SnapshotSpace> space_;
   mutable std::mutex mutex_;  // guards what follows
   std::unique_ptr<kv::SnapshotWriter> writer_;
   raft::LogPosition position_;
@@ -140,6 +147,7 @@ class SnapshotReceiver {
   uint64_t moved_at_ = 0;
   uint64_t begun_at_ = 0;
   SnapshotCounts counts_;
+  std::string no_space_;  // the error, while IncomingSnapshot::lacks_space
 };
 
 }  // namespace kv739::server

@@ -123,6 +123,9 @@ void EncodeReplica(const ReplicaStats& stats, uint32_t tick_ms,
   for (raft::GroupId group : stats.planner.few) {
     out->add_busy_with_few(group.value());
   }
+  for (raft::GroupId group : stats.planner.limited_by_disk) {
+    out->add_limited_by_disk(group.value());
+  }
   if (stats.move) {
     v1::MoveStatus* move = out->add_moves();
     move->set_id(stats.move->id);

@@ -169,6 +169,11 @@ void ProposeReversed(const DirectoryParts& parts,
 absl::Status CheckDrained(const kv::ClusterMap& map,
                           const kv::DirectoryChange& change,
                           const DirectoryParts& parts) {
+  if (parts.check_plan) {
+    // The directory explains a change that it rejects.
+    const auto after = kv::ApplyDirectoryChange(&map, change);
+    return after.ok() ? parts.check_plan(map, *after) : absl::OkStatus();
+  }
   std::vector<raft::GroupId> drained;
   if (const auto* remove = std::get_if<kv::RemoveNode>(&change)) {
     drained = remove->drained;

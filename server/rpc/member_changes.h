@@ -60,11 +60,18 @@ struct DirectoryParts {
   std::function<void(const kv::DirectoryChange&, DirectoryDone)> propose;
   // OK, or why the others have no room for what a group holds; may be left out.
   std::function<absl::Status(const kv::ClusterMap&, raft::GroupId)> check_drain;
+  // OK, or why the data that a change sends does not fit, given the maps before
+  // and after it (RoomReports::CheckPlan); may be left out.
+  std::function<absl::Status(const kv::ClusterMap&, const kv::ClusterMap&)>
+      check_plan;
+  // The estimated size of one replica of a group; may be left out.
+  std::function<uint64_t(raft::GroupId)> group_bytes;
 };
 using MemberPlan = absl::AnyInvocable<absl::StatusOr<kv::DirectoryChange>(
     const kv::ClusterMap&)>;
 
-// OK, or why a group that the change drains cannot be.
+// OK, or why the data that the change sends does not fit: that of drained
+// groups, moved slots or new replicas.
 absl::Status CheckDrained(const kv::ClusterMap& map,
                           const kv::DirectoryChange& change,
                           const DirectoryParts& parts);

@@ -6,6 +6,8 @@
 #include <gtest/gtest.h>
 
 #include <algorithm>
+#include <functional>
+#include <map>
 #include <random>
 #include <set>
 #include <string>
@@ -14,6 +16,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "kv/cluster/ring.h"
+#include "server/membership/room_reports.h"
 #include "tests/support/sanitizer.h"
 
 namespace kv739::server {
@@ -70,7 +73,7 @@ class PlannerWorld {
     const auto group_works = [this] { return works; };
     waits_->Observe(map, is_there, now);
     auto change = planner_->Decide(
-        {term, map, is_there, now, slot_sizes, group_works, *waits_});
+        {term, map, is_there, now, slot_sizes, group_works, *waits_, space});
     if (change) {
       const absl::Status status = Do(*change);
       EXPECT_TRUE(status.ok()) << status;
@@ -135,6 +138,7 @@ class PlannerWorld {
   std::set<NodeId> away;
   std::vector<uint64_t> sizes;  // of slots; empty: not known
   std::vector<kv::GroupWork> works;
+  std::function<ClusterSpace()> space;
   uint64_t now = 1000;
   raft::Term term{1};
 
@@ -579,6 +583,134 @@ TEST(ClusterPlannerTest, ALeaderThatIsTheLimitGetsOthersBesideIt) {
   for (uint64_t id = 0; id < 5; ++id) {
     EXPECT_GE(world.Held(id), kv::BoundsOf(5).least);
   }
+}
+
+// Every slot holds 1 MiB and belongs to group 0. The last server of a group may
+// have a small disk.
+class DiskWorld : public PlannerWorld {
+ public:
+  explicit DiskWorld(uint64_t servers) : PlannerWorld(servers) {
+    map.slots.assign(kv::kSlotCount, GroupId(0));
+    space = [this] { return Report(); };
+  }
+
+  // The moves that it takes.
+  size_t Rest() {
+    size_t moves = 0;
+    for (; moves < 200 && Wait(2 * kCalm); ++moves) EndMoves();
+    return moves;
+  }
+
+  std::map<uint64_t, uint64_t> disk_mib;  // by group, above the reserve
+
+ private:
+  ClusterSpace Report() {
+    for (const kv::GroupInfo& group : map.groups) {
+      const uint64_t id = group.id.value();
+      const uint64_t held = Held(id);
+      for (NodeId node : group.members) {
+        const bool small =
+            node == group.members.back() && disk_mib.contains(id);
+        const uint64_t disk = small ? disk_mib[id] : 100'000;
+        reports_.Said(node, {(disk - std::min(disk, held)) << 20,
+                             {{group.id, held << 20}},
+                             {},
+                             map.epoch,
+                             100 << 20});
+      }
+    }
+    return reports_.Space(map);
+  }
+
+  RoomReports reports_;
+};
+
+TEST(ClusterPlannerTest, WithAmpleDisksThePlanIsTheSame) {
+  DiskWorld world(15);
+  DiskWorld unlimited(15);
+  unlimited.space = nullptr;
+  EXPECT_EQ(world.Rest(), unlimited.Rest());
+  EXPECT_EQ(world.map.slots, unlimited.map.slots);
+  EXPECT_EQ(world.status().text, "");
+}
+
+TEST(ClusterPlannerTest, AGroupWithASmallDiskGetsASmallerShare) {
+  DiskWorld world(15);
+  world.disk_mib[1] = 600;
+  world.Rest();
+  EXPECT_GT(world.Held(1), 300u);
+  EXPECT_LE(world.Held(1), 400u) << "the headroom stays free";
+  EXPECT_NEAR(world.Held(0), world.Held(2), 190);
+  EXPECT_EQ(world.status().state, PlannerState::kBalanced);
+  EXPECT_EQ(world.status().limited_by_disk, std::vector{GroupId(1)});
+  EXPECT_THAT(world.status().text,
+              HasSubstr("group 1 gets no more slots for lack of disk space"));
+  world.RestartLeader();
+  world.sizes.assign(kv::kSlotCount, 1 << 20);
+  EXPECT_FALSE(world.Wait(2 * kHold)) << "it stays so";
+
+  world.disk_mib.clear();
+  world.Rest();
+  EXPECT_NEAR(world.Held(1), 1365, 69);
+  EXPECT_EQ(world.status().text, "");
+}
+
+TEST(ClusterPlannerTest, SlotsLeaveADiskThatFillsUpAndDoNotReturn) {
+  DiskWorld world(10);
+  world.Rest();
+  const size_t before = world.Held(1);
+  world.disk_mib[1] = before + 320;
+  EXPECT_EQ(world.Rest(), 0u) << "below the headroom, but not short";
+  world.disk_mib[1] = before + 200;
+  world.Rest();
+  EXPECT_LT(world.Held(1), before - 150);
+  EXPECT_GT(world.Held(1), before - 300);
+  EXPECT_THAT(world.status().text, HasSubstr("disk space"));
+  EXPECT_FALSE(world.Wait(2 * kHold));
+}
+
+TEST(ClusterPlannerTest, AMoveThatRanShortIsRetriedAfterEverLongerWaits) {
+  DiskWorld world(10);
+  ASSERT_NE(As<kv::StartMove>(world.Wait(2 * kCalm)), nullptr);
+  uint64_t previous = 0;
+  for (int round = 0; round < 4; ++round) {
+    world.disk_mib[1] = 10;
+    EXPECT_FALSE(world.Wait(kCalm));
+    ASSERT_TRUE(world.Do(kv::MoveEnded{world.map.moves_started, false}).ok());
+    world.disk_mib.clear();
+    EXPECT_FALSE(world.Look());
+    EXPECT_THAT(world.status().text, HasSubstr("ran out of space"));
+    const uint64_t aborted = world.now;
+    ASSERT_NE(As<kv::StartMove>(world.Wait(kHold)), nullptr);
+    EXPECT_GE(world.now - aborted, std::max(previous, kHold / 20 << round));
+    previous = world.now - aborted;
+  }
+}
+
+TEST(ClusterPlannerTest, ADrainThatNoLongerFitsSaysSoAndResumes) {
+  DiskWorld world(15);
+  world.Rest();
+  ASSERT_TRUE(world.Do(kv::DrainGroup{GroupId(2)}).ok());
+  world.disk_mib = {{0, 2000}, {1, 2200}};
+  world.Rest();
+  EXPECT_GT(world.Held(2), 0u);
+  EXPECT_EQ(world.status().state, PlannerState::kWaiting);
+  EXPECT_THAT(world.status().text, HasSubstr("group 2 cannot be removed"));
+  world.disk_mib.erase(0);
+  world.Rest();
+  EXPECT_EQ(world.Held(2), 0u);
+}
+
+TEST(ClusterPlannerTest, AMissingReportDelaysMovesForAWhile) {
+  DiskWorld world(10);
+  world.map.balancing = Balancing::kPaused;
+  world.space = nullptr;
+  EXPECT_FALSE(world.Wait(2 * kCalm));
+  world.map.balancing = Balancing::kOn;
+  world.space = [] { return ClusterSpace(); };
+  EXPECT_FALSE(world.Wait(SmallOptions().report_ticks));
+  EXPECT_THAT(world.status().text, HasSubstr("has not reported its disk"));
+  EXPECT_NE(As<kv::StartMove>(world.Wait(kCalm)), nullptr);
 }
 
 }  // namespace

@@ -47,6 +47,18 @@ TEST_F(KeeperTest, WithoutASpareItSaysSo) {
   ExpectTarget(Ids({1, 2, 5}), true);
 }
 
+TEST_F(KeeperTest, ASpareWithoutDiskSpaceIsNotChosen) {
+  spares = {{NodeId(4), true}, {NodeId(5), true}};
+  Silence(3, kReplaceAfter);
+  for (const uint64_t large : {4, 5}) {
+    GroupKeeper::View view{NodeId(1), core, group, spares, ++now};
+    view.has_space = [large](NodeId node) { return node == NodeId(large); };
+    const KeeperAction action = GroupKeeper(TestOptions()).Decide(view);
+    const auto& change = std::get<kv::DirectoryChange>(action);
+    EXPECT_EQ(std::get<kv::SetTarget>(change).group.target, Ids({1, 2, large}));
+  }
+}
+
 TEST_F(KeeperTest, OneAtATimeTheLongestAwayFirst) {
   core.configuration.voters = group.members = group.target =
       Ids({1, 2, 3, 4, 5});

@@ -69,6 +69,7 @@ class LostGroupTest : public ::testing::Test {
                            now_};
       view.absent =
           FindAbsentPartners(map_, group, Reachable(), waits_, kLostTicks);
+      view.absent.short_member = short_member_;
       const SlotMover::Steps steps = mover.Decide(view);
       for (const kv::DirectoryChange& change : steps.tell) Do(change);
       if (!steps.propose) return;
@@ -81,6 +82,7 @@ class LostGroupTest : public ::testing::Test {
 
   kv::ClusterMap map_;
   std::set<raft::NodeId> down_;
+  raft::NodeId short_member_;
   uint64_t now_ = 0;
   WaitTimes waits_{20};
   std::optional<kv::SlotTable> source_;
@@ -105,6 +107,16 @@ TEST_F(LostGroupTest, TheSourceAbortsAloneAndCanNeverFenceAfterwards) {
   ASSERT_EQ(destination_.value().imports.size(), 1u);
   Lead(kTo, &destination_);
   EXPECT_TRUE(destination_.value().imports.empty());
+}
+
+TEST_F(LostGroupTest, ADestinationWithAShortMemberAborts) {
+  Lead(kTo, &destination_);
+  ASSERT_EQ(destination_.value().imports.size(), 1u);
+  short_member_ = map_.FindGroup(kTo)->members.back();
+  Lead(kTo, &destination_);
+  EXPECT_TRUE(destination_.value().imports.empty());
+  EXPECT_TRUE(map_.moves.empty());
+  EXPECT_EQ(map_.OwnerOf(7), kFrom);
 }
 
 TEST_F(LostGroupTest, AMinorityThatIsDownAbortsNothing) {
