@@ -640,6 +640,9 @@ absl::Status NodeImpl::StartHost() {
                                  settings_.disk_reserve_bytes),
       settings_.disk_reserve_bytes);
   parts.disk = disk_.get();
+  parts.remember_lost_log = [this](raft::GroupId group, const LostLog& log) {
+    return directory_->AddLostLog(group, log);
+  };
   parts.processors = &processors_;
   parts.look_after = [this] {
     const std::shared_ptr<const kv::ClusterMap> map = maps_.Get();

@@ -28,6 +28,7 @@
 #include "server/base/background.h"
 #include "server/base/clock.h"
 #include "server/base/disk_monitor.h"
+#include "server/base/identity_file.h"
 #include "server/base/operation.h"
 #include "server/base/processor_monitor.h"
 #include "server/base/wake_timer.h"
@@ -69,6 +70,9 @@ struct HostParts {
   // Brings snapshots of other nodes; null: none are received. All streams have
   // ended before the host does, at latest after Stop().
   SnapshotFetcher* fetcher = nullptr;
+  // Durably adds to the data directory's lost logs, before a replica is deleted
+  // to make space for its snapshot. Called by the background; may be null.
+  std::function<absl::Status(raft::GroupId, const LostLog&)> remember_lost_log;
   // Called when a replica cannot go on (its store failed): the node must
   // stop. Any thread.
   std::function<void(const absl::Status&)> on_failure;

@@ -89,6 +89,10 @@ Loop::Loop(const HostOptions& options, const HostParts& parts,
     PostTo(group, std::move(call));
     gate->Leave();
   };
+  snapshots_.remember_lost_log = parts_.remember_lost_log;
+  snapshots_.discard = [this](raft::GroupId group, raft::LogPosition end) {
+    Post([this, group, end](Turn& turn) { Discard(group, end, turn); });
+  };
   if (!parts_.make_timer) return;
   timer_ = parts_.make_timer([this, gate = snapshots_.gate] {
     if (!gate->Enter()) return;

@@ -142,6 +142,8 @@ class Loop {
                  absl::StatusOr<std::unique_ptr<kv::StateMachine>> machine,
                  Turn& turn);
   void Retire(Replica* replica, Turn& turn);
+  // See SnapshotContext::discard.
+  void Discard(raft::GroupId group, raft::LogPosition end, Turn& turn);
   // Its log is gone; what is left is its data.
   void RemoveData(Replica* replica);
   bool LogBusy();
@@ -212,6 +214,8 @@ class Loop {
   absl::flat_hash_set<raft::GroupId> being_made_;  // see MakeGroup()
   // What replicas that are gone have voted; in the log too.
   absl::flat_hash_map<raft::GroupId, raft::HardState> hard_states_;
+  // How far the logs of discarded replicas went.
+  absl::flat_hash_map<raft::GroupId, raft::LogPosition> lost_ends_;
   // Groups whose writes wait for the end of the log write under way, or for
   // others, or whose leader holds entries back, or that a turn has left work
   // of.

@@ -12,6 +12,7 @@
 #include "server/base/background.h"
 #include "server/base/logging.h"
 #include "server/host/loop.h"
+#include "server/replica/snapshot_replica.h"
 
 namespace kv739::server {
 
@@ -37,6 +38,9 @@ Replica* Loop::MakeVacant(raft::GroupId group) {
   if (auto known = hard_states_.extract(group); !known.empty()) {
     hosted.state.hard_state = known.mapped();
     hosted.state.hard_state.commit = raft::Index();
+  }
+  if (auto lost = lost_ends_.extract(group); !lost.empty()) {
+    hosted.lost_end = lost.mapped();
   }
   if (absl::Status status = Insert(std::move(hosted)); !status.ok()) {
     parts_.on_failure(status);
@@ -64,7 +68,11 @@ void Loop::TakeMap(Turn& turn) {
     }
     gone.push_back(replica.get());
   }
-  for (Replica* replica : gone) Retire(replica, turn);
+  for (Replica* replica : gone) {
+    LogInfo("group ", replica->group().value(),
+            ": this server is no longer a member");
+    Retire(replica, turn);
+  }
   if (map->feature_level == 0) return;
   for (const auto& replica : replicas_) {
     if (!replica->IsLeader()) continue;
@@ -73,9 +81,17 @@ void Loop::TakeMap(Turn& turn) {
   }
 }
 
+void Loop::Discard(raft::GroupId group, raft::LogPosition end, Turn& turn) {
+  Replica* replica = Find(group);
+  if (stopping_ || replica == nullptr || !replica->snapshots().discarding()) {
+    return;
+  }
+  lost_ends_[group] = end;
+  Retire(replica, turn);
+}
+
 void Loop::Retire(Replica* replica, Turn& turn) {
   const raft::GroupId group = replica->group();
-  LogInfo("group ", group.value(), ": this server is no longer a member");
   replica->Retire(turn);
   if (!replica->has_leader()) {
     leaderless_.fetch_sub(1, std::memory_order_relaxed);

@@ -63,7 +63,7 @@ bool ReceivesData(const kv::ClusterMap& map, raft::NodeId node) {
 
 void NodeReports::TellRoom(uint64_t now) {
   const MapHolder::Map map = parts_.maps->Get();
-  if (map->feature_level < 1 || !parts_.disk->known()) return;
+  if (!parts_.disk->known()) return;
   RoomReports& rooms = directory_->rooms();
   rooms.ForgetUnreachable(
       [this](raft::NodeId node) { return directory_->IsThere(node); });
@@ -150,6 +150,7 @@ bool NodeReports::SlotsAreDue(const kv::ClusterMap& map, uint64_t held,
 }
 
 std::vector<raft::NodeId> NodeReports::Audience(const kv::ClusterMap& map) {
+  if (map.feature_level < 1) return {};
   if (map.epoch != audience_epoch_) {
     audience_epoch_ = map.epoch;
     const auto places = static_cast<uint32_t>(absl::c_count_if(

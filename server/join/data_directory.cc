@@ -242,6 +242,7 @@ class PosixDataDirectory : public DataDirectory {
   const LostLogs& lost_logs() const override { return lost_logs_; }
   bool setting_aside() const override { return setting_aside_; }
   absl::Status FinishSetAside() override;
+  absl::Status AddLostLog(raft::GroupId group, const LostLog& log) override;
   absl::Status ForgetLostLogs() override;
   std::string DamagedPath() const override {
     std::string path = File(kDamaged);
@@ -467,6 +468,12 @@ absl::Status PosixDataDirectory::FinishSetAside() {
   s = SyncDirectory(path_);
   if (s.ok()) setting_aside_ = false;
   return s;
+}
+
+absl::Status PosixDataDirectory::AddLostLog(raft::GroupId group,
+                                            const LostLog& log) {
+  lost_logs_[group] = log;
+  return WriteFileDurably(File(kLostLog), FormatLostLogs(lost_logs_));
 }
 
 absl::Status PosixDataDirectory::ForgetLostLogs() {

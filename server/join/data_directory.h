@@ -86,6 +86,12 @@ class DataDirectory {
   // there be a new store.
   virtual bool setting_aside() const = 0;
   virtual absl::Status FinishSetAside() = 0;
+  // Durably records the log of one replica that is about to be deleted. While
+  // the server runs, by one thread.
+  virtual absl::Status AddLostLog(raft::GroupId /*group*/,
+                                  const LostLog& /*log*/) {
+    return absl::UnimplementedError("this directory cannot record a lost log");
+  }
   // All replicas have got as far again as they were.
   virtual absl::Status ForgetLostLogs() = 0;
   // Where the files of a damaged store are; empty: nowhere. Any thread.

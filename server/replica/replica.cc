@@ -180,7 +180,7 @@ void Replica::Persisted(const raft::PersistedPosition& position) {
 }
 
 void Replica::Step(raft::NodeId from, raft::Message message) {
-  if (snapshots_->log_is_replaced()) return;
+  if (snapshots_->log_is_replaced() || snapshots_->discarding()) return;
   // Every group's log begins behind kFirstPosition, so nobody who knows the
   // group has entries from the very beginning; here, where there may be no
   // state yet, they could be applied to nothing.
@@ -600,8 +600,9 @@ ReplicaStats Replica::Stats() const {
   snapshots_->AddStats(&stats);
   if (stats.fault.empty() && EndsBefore(machine_->applied(), lost_end_)) {
     stats.fault =
-        "the store was corrupt, and this replica is being rebuilt from the "
-        "others; keep the directory `damaged` until the rebuild is complete";
+        "this replica is being rebuilt from the others; if the store was "
+        "corrupt, "
+        "keep the directory `damaged` until the rebuild is complete";
   }
   stats.audits = audit_count_;
   stats.audit_mismatches = audit_mismatches_;

@@ -9,10 +9,12 @@
 #include <string>
 
 #include "absl/functional/any_invocable.h"
+#include "absl/status/status.h"
 #include "kv/store/engine.h"
 #include "raft/types.h"
 #include "server/base/background.h"
 #include "server/base/gate.h"
+#include "server/base/identity_file.h"
 #include "server/replica/snapshot_exchange.h"
 #include "server/wal/wal_thread.h"
 
@@ -52,6 +54,11 @@ struct SnapshotContext {
   // Any thread, also of somebody who outlives the host: calls with the
   // group's replica, or not at all when it is gone or the host has stopped.
   std::function<void(raft::GroupId, ReplicaCall)> post;
+  // As HostParts::remember_lost_log; null: no replica is discarded.
+  std::function<absl::Status(raft::GroupId, const LostLog&)> remember_lost_log;
+  // Inside the gate: deletes the log and the data of a replica that is
+  // discarding(). Its successor starts vacant, with this end of a lost log.
+  std::function<void(raft::GroupId, raft::LogPosition)> discard;
 };
 
 }  // namespace kv739::server

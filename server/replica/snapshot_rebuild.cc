@@ -129,6 +129,42 @@ absl::Status ReplicaSnapshots::BeginAnew(raft::LogPosition position,
   return absl::OkStatus();
 }
 
+// The replica continues like one whose store was quarantined. It first records
+// how far its log went, so that it never votes for a candidate that lacks an
+// entry which it has acknowledged.
+void ReplicaSnapshots::DiscardOldCopy() {
+  const raft::Core& core = *replica_->core_;
+  if (!context_->remember_lost_log || discarding_ || state_ != State::kNormal ||
+      replica_->vacant() || core.IsLeader() || !core.leader() ||
+      KV739_PLANTED(D7_old_copy_blocks_its_repair)) {
+    return;
+  }
+  // No entry has a later term than the current one.
+  LostLog lost{replica_->hard_state(), {core.term(), core.last_index()}};
+  lost.hard_state.commit = raft::Index();
+  if (EndsBefore(lost.end, replica_->lost_end_)) lost.end = replica_->lost_end_;
+  discarding_ = true;
+  receiver_.Drop();
+  LogWarn("group ", replica_->group_.value(),
+          ": deleting this outdated replica, because its snapshot does not fit "
+          "on the disk beside it");
+  context_->background->Run(
+      [context = *context_, group = replica_->group_, lost] {
+        if (!context.gate->Enter()) return;
+        const absl::Status status = context.remember_lost_log(group, lost);
+        if (status.ok()) {
+          context.discard(group, lost.end);
+        } else {
+          LogWarn("group ", group.value(),
+                  ": cannot delete the outdated replica: ", status.ToString());
+          context.post(group, [](Replica& replica, Turn&) {
+            replica.snapshots().discarding_ = false;
+          });
+        }
+        context.gate->Leave();
+      });
+}
+
 void ReplicaSnapshots::OnDamage(absl::string_view what, Turn& turn) {
   if (fault_.out || fault_.kind == Fault::Kind::kUnreadable ||
       KV739_PLANTED(O5_damage_is_lived_with)) {

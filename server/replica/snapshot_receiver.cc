@@ -217,6 +217,7 @@ void SnapshotReceiver::OpenStream(uint64_t now) {
     wanted_.position = request.position;
   }
   state_ = State::kFetching;
+  blocked_by_old_copy_ = false;
   moves_ = incoming_->moves.load();
   moved_at_ = now;
   stream_ = NewId();
@@ -245,6 +246,13 @@ void SnapshotReceiver::Ended(uint64_t stream, const absl::Status& status,
   ++counts_.failures;
   if (incoming_->lacks_space.load() && absl::IsResourceExhausted(status)) {
     no_space_ = std::string(status.message());
+    if (!context_->space->FitsInstead(group_, incoming_->total_bytes.load())) {
+      blocked_since_.reset();
+    } else if (!blocked_since_) {
+      blocked_since_ = now;
+    }
+    blocked_by_old_copy_ =
+        blocked_since_ && now - *blocked_since_ >= kOldCopyPatienceNanos;
   }
   const bool moved = incoming_->moves.load() != moves_;
   LogInfo("group ", group_.value(), ": the transfer of the snapshot at index ",
@@ -292,6 +300,8 @@ void SnapshotReceiver::Discard() {
 }
 
 void SnapshotReceiver::Drop() {
+  blocked_since_.reset();
+  blocked_by_old_copy_ = false;
   if (state_ == State::kIdle) return;
   if (sink_ != nullptr) context_->fetcher->Cancel(sink_.get());
   sink_.reset();

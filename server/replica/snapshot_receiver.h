@@ -35,6 +35,8 @@ inline constexpr uint64_t kFirstPauseNanos = 200'000'000;
 inline constexpr uint64_t kLongestPauseNanos = 10'000'000'000;
 // A stream on which nothing came for so long does not move.
 inline constexpr uint64_t kStalledNanos = 10'000'000'000;
+// For so long a snapshot waits for disk space beside the old copy.
+inline constexpr uint64_t kOldCopyPatienceNanos = 20'000'000'000;
 
 // What has arrived, over all streams. The mutex is for Close() alone, which
 // may come while a chunk is being written; else one thread at a time has it.
@@ -108,6 +110,9 @@ class SnapshotReceiver {
   void Done(uint64_t now);
 
   State state() const { return state_; }
+  // The snapshot has been offered for kOldCopyPatienceNanos, and fits on the
+  // disk only in place of the old copy.
+  bool blocked_by_old_copy() const { return blocked_by_old_copy_; }
   // All of it is here, and it is time to put it in place.
   bool ready(uint64_t now) const {
     return state_ == State::kComplete && now >= resume_at_;
@@ -147,6 +152,8 @@ class SnapshotReceiver {
   uint64_t moved_at_ = 0;
   uint64_t begun_at_ = 0;
   SnapshotCounts counts_;
+  std::optional<uint64_t> blocked_since_;
+  bool blocked_by_old_copy_ = false;
   std::string no_space_;  // the error, while IncomingSnapshot::lacks_space
 };
 

@@ -58,6 +58,8 @@ absl::Status ReplicaSnapshots::Advance(Turn& turn) {
 void ReplicaSnapshots::Tick(Turn& turn) {
   raft::Core* core = replica_->core_.get();
   const uint64_t now = turn.now_nanos;
+  if (receiver_.blocked_by_old_copy()) DiscardOldCopy();
+  if (discarding_) return;
   if (!fault_.out) compaction_.Tick(now, *core);
   if (offers_.Tick(now, core, turn)) replica_->audits_.Ask();
   receiver_.Tick(now);

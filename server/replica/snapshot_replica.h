@@ -65,6 +65,9 @@ class ReplicaSnapshots {
   bool log_is_replaced() const {
     return fault_.kind == Fault::Kind::kAstray && state_ != State::kNormal;
   }
+  // The replica is about to be deleted, to make space for its snapshot: nothing
+  // is to reach the core.
+  bool discarding() const { return discarding_; }
   // The state is being replaced: nothing may be applied to it.
   bool applying_stopped() const {
     return state_ != State::kNormal || fault_.out;
@@ -115,6 +118,7 @@ class ReplicaSnapshots {
   bool IsUseful() const;
   absl::Status BeginAnew(raft::LogPosition position, Turn& turn);
 
+  void DiscardOldCopy();
   void TickFault(Turn& turn);
   void LookForContradiction(Turn& turn);
   void LeaveService(Fault fault, Turn& turn);
@@ -137,6 +141,7 @@ class ReplicaSnapshots {
   uint64_t commit_ = 0;  // number of the commit under way
   absl::Status failure_;
   Fault fault_;
+  bool discarding_ = false;
   Retreat retreat_;
   uint64_t leaderless_ticks_ = 0;
 };

@@ -13,6 +13,11 @@ namespace {
 // disk does not keep an empty group from forming.
 constexpr int64_t kNegligiblePartOfReserve = 256;
 
+int64_t OldCopyBytes(const ClusterSpace::Server& own, raft::GroupId group) {
+  const auto old = own.replicas.find(group);
+  return old == own.replicas.end() ? 0 : old->second;
+}
+
 }  // namespace
 
 absl::Status SnapshotSpace::Admit(raft::GroupId group, uint64_t raw_bytes) {
@@ -27,8 +32,7 @@ absl::Status SnapshotSpace::Admit(raft::GroupId group, uint64_t raw_bytes) {
   }
   const int64_t bytes = BoundedBytes(reports_->OnDisk(group, raw_bytes));
   const ClusterSpace::Server own = reports_->ServerOf(self_);
-  const auto old = own.replicas.find(group);
-  const int64_t old_bytes = old == own.replicas.end() ? 0 : old->second;
+  const int64_t old_bytes = OldCopyBytes(own, group);
 
   const std::lock_guard lock(mutex_);
   int64_t free = BoundedBytes(disk_->free_bytes());
@@ -45,10 +49,7 @@ absl::Status SnapshotSpace::Admit(raft::GroupId group, uint64_t raw_bytes) {
   return absl::ResourceExhaustedError(absl::StrCat(
       "not enough disk space for a snapshot of ", DescribeBytes(bytes), ": ",
       DescribeBytes(free), " are free and the reserve is ",
-      DescribeBytes(reserve), "; free disk space, or ",
-      old_bytes > 0 ? "restart this server with an empty data directory, which "
-                      "frees the old copy"
-                    : "replace this server"));
+      DescribeBytes(reserve), "; free disk space, or replace this server"));
 }
 
 absl::Status SnapshotSpace::MayContinue(raft::GroupId group) const {
@@ -61,6 +62,17 @@ absl::Status SnapshotSpace::MayContinue(raft::GroupId group) const {
       "not enough disk space to finish a snapshot of ",
       DescribeBytes(admitted->second.bytes), ": only ", DescribeBytes(free),
       " are free; free disk space, or replace this server"));
+}
+
+bool SnapshotSpace::FitsInstead(raft::GroupId group, uint64_t raw_bytes) const {
+  if (disk_ == nullptr) return false;
+  const ClusterSpace::Server own = reports_->ServerOf(self_);
+  const int64_t old_bytes = OldCopyBytes(own, group);
+  const int64_t reserve = BoundedBytes(disk_->reserve_bytes());
+  const int64_t free = BoundedBytes(disk_->free_bytes()) + old_bytes - reserve;
+  return old_bytes > 0 &&
+         BoundedBytes(reports_->OnDisk(group, raw_bytes)) <=
+             ReplicaCapacity({free, reserve, own.disk.data - old_bytes});
 }
 
 void SnapshotSpace::Release(raft::GroupId group) {

@@ -32,6 +32,8 @@ class SnapshotSpace {
   // Before each chunk: OK, or RESOURCE_EXHAUSTED.
   absl::Status MayContinue(raft::GroupId group) const;
   void Release(raft::GroupId group);
+  // The snapshot would fit if the group's present replica were deleted first.
+  bool FitsInstead(raft::GroupId group, uint64_t raw_bytes) const;
 
  private:
   struct Admitted {

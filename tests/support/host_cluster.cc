@@ -347,6 +347,12 @@ absl::Status HostCluster::StartHost(int index) {
   parts.fetcher = node.fetcher.get();
   if (!disks_) parts.install_dir = absl::StrCat(node.directory, "/install");
   parts.random = node.random.get();
+  parts.disk = node.monitor;
+  parts.remember_lost_log = [&node](raft::GroupId group,
+                                    const server::LostLog& log) {
+    node.lost[group] = log;
+    return absl::OkStatus();
+  };
   parts.on_failure = [&node](const absl::Status& status) {
     if (!node.down()) ADD_FAILURE() << "replica failed: " << status;
   };

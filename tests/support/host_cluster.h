@@ -138,6 +138,11 @@ class HostCluster {
   void ForgetGroup(int node, raft::GroupId group);
   // The same, by a server that knows it: its log went up to `end`.
   void LoseGroup(int node, raft::GroupId group, raft::LogPosition end);
+  // From the node's next start on; it must outlive the cluster.
+  void WatchDisk(int node, server::DiskMonitor* disk) {
+    nodes_[node]->monitor = disk;
+  }
+  const server::LostLogs& lost_logs(int node) { return nodes_[node]->lost; }
   bool running(int node) const { return nodes_[node]->host != nullptr; }
   int size() const { return static_cast<int>(nodes_.size()); }
 
@@ -195,6 +200,7 @@ class HostCluster {
     bool background_stalled = false;
     std::string directory;
     server::LostLogs lost;
+    server::DiskMonitor* monitor = nullptr;
     // On disks in memory; else null.
     std::unique_ptr<StorageSteps> steps;
     std::unique_ptr<wal::FakeFileSystem> disk;

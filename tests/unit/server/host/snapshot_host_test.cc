@@ -920,5 +920,46 @@ TEST_F(InstallTest, ALogWithoutAStateIsALoss) {
               ::testing::HasSubstr("the store has no data for this group"));
 }
 
+// ---- disk space ----
+
+TEST(SnapshotSpaceTest, AnOldCopyIsDeletedOnlyIfItsSnapshotThenFits) {
+  uint64_t free = 5'000;
+  DiskMonitor disk([&free] { return std::optional(free); }, 10'000);
+  HostCluster cluster(5, SmallLogs());
+  PutMany(cluster, 0, 100, 1000);
+  const int node = (cluster.ElectLeader(kGroup) + 1) % 5;
+  cluster.Tick(10);
+  cluster.engine(node)->Flush().IgnoreError();
+  const raft::Index acknowledged = StatsOf(cluster, node).core.last_index;
+  cluster.Crash(node);
+  for (int i = 0; i < 10; ++i) {
+    PutMany(cluster, 100 + i * 10, 10, 300);
+    cluster.Tick(10);
+  }
+  cluster.WatchDisk(node, &disk);
+  cluster.Restart(node);
+  const int patience = 2 * kOldCopyPatienceNanos / 20'000'000;
+  cluster.Tick(patience);
+  EXPECT_NE(StatsOf(cluster, node).fault.find("not enough disk space"),
+            std::string::npos);
+  EXPECT_EQ(StatsOf(cluster, node).received.bytes, 0u);
+  EXPECT_TRUE(cluster.lost_logs(node).empty());
+
+  free = 100'000;
+  for (int i = 0; i < 2 * patience && cluster.lost_logs(node).empty(); ++i) {
+    cluster.Tick();
+  }
+  ASSERT_EQ(cluster.lost_logs(node).size(), 1u);
+  EXPECT_GE(cluster.lost_logs(node).at(kGroup).end.index, acknowledged);
+  cluster.Tick(10);
+  EXPECT_NE(StatsOf(cluster, node).fault, "");
+
+  free += 100'000;  // of the old copy
+  cluster.Tick(patience);
+  EXPECT_EQ(StatsOf(cluster, node).fault, "");
+  EXPECT_EQ(cluster.Hash(node, kGroup),
+            cluster.Hash(cluster.ElectLeader(kGroup), kGroup));
+}
+
 }  // namespace
 }  // namespace kv739::server

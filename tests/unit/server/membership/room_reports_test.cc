@@ -22,8 +22,8 @@ using ::testing::HasSubstr;
 
 constexpr uint64_t kMiB = 1 << 20;
 
-// Groups 0, 1 and 2 of three nodes each, and the spare 10. Group 2 owns the slots
-// below 1024, group 0 the others.
+// Groups 0, 1 and 2 of three nodes each, and the spare 10. Group 2 owns the
+// slots below 1024, group 0 the others.
 kv::ClusterMap ThreeGroups() {
   kv::ClusterMap map;
   for (uint64_t id = 1; id <= 10; ++id) {
