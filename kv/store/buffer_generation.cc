@@ -84,11 +84,10 @@ std::shared_ptr<const BufferGeneration> BufferGeneration::Merge(
     const BufferGeneration& older, const BufferGeneration& newer) {
   auto merged = std::make_shared<BufferGeneration>();
   merged->number = newer.number;
-  // What the newer one has deleted of the older one's is among its records.
+  merged->stamp = newer.stamp;
   merged->ranges = older.ranges;
-  merged->ranges.insert(merged->ranges.end(), newer.ranges.begin(),
-                        newer.ranges.end());
-  for (const DeletedRange& range : merged->ranges) merged->cost += range.cost();
+  merged->ranges.Add(newer.ranges);
+  merged->cost = merged->ranges.cost();
   const Sequence& old = older.Sorted();
   const Sequence& young = newer.Sorted();
   Sequence sorted;

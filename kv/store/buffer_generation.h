@@ -6,26 +6,16 @@
 #include <cstdint>
 #include <memory>
 #include <mutex>
-#include <string>
 #include <vector>
 
 #include "absl/strings/string_view.h"
 #include "kv/store/buffer_record.h"
+#include "kv/store/deleted_ranges.h"
 
 namespace kv739::kv {
 
-// [begin, end)
-struct DeletedRange {
-  std::string begin;
-  std::string end;
-  bool Covers(absl::string_view key) const { return key >= begin && key < end; }
-  uint64_t cost() const {
-    return BufferRecord::kOverhead + begin.size() + end.size();
-  }
-};
-
-// Written out, the ranges come first: what was written after one of them is
-// among the records, and so is the end of what was written before.
+// Its ranges delete the keys of the engine below, and the records with an
+// earlier stamp in this and in older generations.
 class BufferGeneration {
  public:
   using Sequence = std::vector<const BufferRecord*>;
@@ -34,10 +24,12 @@ class BufferGeneration {
   // At their positions: about as they were written, and so as they lie in
   // memory.
   std::vector<RecordRef> records;
-  std::vector<DeletedRange> ranges;
+  DeletedRanges ranges;
+  DeletionStamp stamp = 0;  // the table's, when the generation was frozen
   uint64_t cost = 0;
 
   bool empty() const { return records.empty() && ranges.empty(); }
+  size_t size() const { return records.size() + ranges.size(); }
 
   // Of a frozen one: the records in the order of their keys, which is made when
   // it is first asked for. Any thread.

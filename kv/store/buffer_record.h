@@ -12,6 +12,7 @@
 
 #include "absl/strings/string_view.h"
 #include "kv/base/invariant.h"
+#include "kv/store/deleted_ranges.h"
 
 namespace kv739::kv {
 
@@ -37,6 +38,13 @@ class BufferRecord {
     }
   }
 
+  // No range deletion up to this stamp has deleted the record. Only the table
+  // sets it; raising it changes nothing for other readers.
+  DeletionStamp stamp() const { return stamp_.load(std::memory_order_relaxed); }
+  void set_stamp(DeletionStamp stamp) {
+    stamp_.store(stamp, std::memory_order_relaxed);
+  }
+
   // ---- BufferTable's, under its mutex ----
   // Set when it enters the table and kept then, so that those who got it from
   // there may read it.
@@ -49,17 +57,18 @@ class BufferRecord {
   friend class RecordRef;
   BufferRecord(uint64_t hash, uint32_t key_size, uint32_t value_size,
                bool deleted)
-      : hash_(hash),
+      : deleted_(deleted),
+        hash_(hash),
         key_size_(key_size),
-        value_size_(value_size),
-        deleted_(deleted) {}
+        value_size_(value_size) {}
   const char* bytes() const { return reinterpret_cast<const char*>(this + 1); }
 
+  const bool deleted_;
   const uint64_t hash_;
   const uint32_t key_size_;
   const uint32_t value_size_;
   std::atomic<uint32_t> refs_{1};
-  const bool deleted_;
+  std::atomic<DeletionStamp> stamp_{0};
 };
 
 // Counts as one of those who share a record.

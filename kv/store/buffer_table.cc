@@ -8,6 +8,7 @@
 
 #include "kv/base/invariant.h"
 #include "kv/store/deleted_ranges.h"
+#include "raft/planted.h"
 
 namespace kv739::kv {
 namespace {
@@ -69,6 +70,7 @@ void BufferTable::ApplySome(absl::Span<const Change> changes) {
 void BufferTable::Put(RecordRef record) {
   Generation& active = *active_;
   record->generation = active.number;
+  record->set_stamp(stamp_);
   active.cost += record->cost();
   const auto it = slots_.find(HashedKey{record->key(), record->hash()});
   if (it == slots_.end()) {
@@ -115,30 +117,27 @@ void BufferTable::Supersede(BufferRecord* old) {
 }
 
 void BufferTable::DeleteRanges(absl::Span<const Change> changes) {
-  std::vector<DeletedRange> ranges;
-  for (const Change& change : changes) ranges.push_back(change.range);
-  const DeletedRanges deleted(std::move(ranges));
-  if (deleted.ranges().empty()) return;
-  std::vector<RecordRef> covered;
-  for (const Slot& slot : slots_) {
-    if (deleted.Covers(slot.record->key())) covered.push_back(slot.record);
+  ++stamp_;
+  active_->cost -= active_->ranges.cost();
+  for (const Change& change : changes) {
+    active_->ranges.Add(change.range.begin, change.range.end, stamp_);
+    obsolete_.Add(change.range.begin, change.range.end, stamp_);
   }
-  for (const RecordRef& old : covered) {
-    Put(RecordRef::Make(old->hash(), old->key(), "", true));
+  active_->cost += active_->ranges.cost();
+}
+
+bool BufferTable::Obsolete(BufferRecord* record) const {
+  if (record->stamp() == stamp_) return false;
+  if (obsolete_.Covers(record->key(), record->stamp())) {
+    return !KV739_PLANTED(H3_buffer_keeps_a_deleted_range);
   }
-  for (const DeletedRange& range : deleted.ranges()) {
-    active_->cost += range.cost();
-    active_->ranges.push_back(range);
-  }
+  record->set_stamp(stamp_);  // spares later reads the lookup
+  return false;
 }
 
 bool BufferTable::Hidden(absl::string_view key) const {
-  const auto covers = [key](const DeletedRange& range) {
-    return range.Covers(key);
-  };
-  const auto hides = [&](const Generation& generation) {
-    return std::any_of(generation.ranges.begin(), generation.ranges.end(),
-                       covers);
+  const auto hides = [key](const Generation& generation) {
+    return generation.ranges.Covers(key);
   };
   return hides(*active_) ||
          std::any_of(frozen_.begin(), frozen_.end(),
@@ -149,7 +148,7 @@ BufferTable::Where BufferTable::Find(const HashedKey& key,
                                      RecordRef* record) const {
   const std::lock_guard lock(mutex_);
   const auto it = slots_.find(key);
-  if (it != slots_.end()) {
+  if (it != slots_.end() && !Obsolete(it->record.get())) {
     *record = it->record;
     return Where::kHere;
   }
@@ -201,6 +200,8 @@ std::vector<BufferTable::Frozen> BufferTable::Freeze(
     next->number = active_->number + 1;
     // The next one is likely to be as large.
     next->records.reserve(active_->records.size());
+    active_->stamp = stamp_;
+    total_cost_ += active_->cost;
     frozen_cost_ += active_->cost;
     run_cost_ += active_->cost;
     frozen_.push_back(std::exchange(active_, std::move(next)));
@@ -261,7 +262,9 @@ void BufferTable::WrittenOut() {
     clean_.emplace_back();
     clean_.back().number = ++last_clean_;
     clean_.back().records.reserve(written->records.size());
-    clean_cost_ += kGenerationCost;
+    clean_.back().stamp = written->stamp;
+    clean_.back().cost = kGenerationCost + written->ranges.cost();
+    clean_cost_ += clean_.back().cost;
   }
   MakeClean(*written);
   Evict();
@@ -315,22 +318,34 @@ void BufferTable::Evict() {
       freed.push_back(std::move(record));
     }
     if (!records.empty()) continue;
+    // All remaining records are newer than these deletions.
+    if (clean_.front().stamp > dropped_stamp_) {
+      dropped_stamp_ = clean_.front().stamp;
+      obsolete_.DropThrough(dropped_stamp_);
+    }
+    clean_cost_ -= clean_.front().cost;
     clean_.pop_front();
-    clean_cost_ -= kGenerationCost;
   }
 }
 
 void BufferTable::Forget(absl::string_view begin, absl::string_view end) {
-  const std::lock_guard lock(mutex_);
-  for (auto it = slots_.begin(); it != slots_.end();) {
-    const auto at = it++;
-    const RecordRef record = at->record;
-    if (record->key() < begin || record->key() >= end) continue;
-    KV739_KV_CHECK(record->clean, "a range is written to while it is replaced");
-    clean_cost_ -= record->cost();
-    CleanRecords(record->generation)[record->position] = RecordRef();
-    slots_.erase(at);
+  const std::vector<Frozen> dirty = FreezeForView([&] {
+    obsolete_.Add(begin, end, ++stamp_);
+    total_cost_ += begin.size() + end.size();
+  });
+  for (const Frozen& generation : dirty) {
+    const Generation::Sequence& records = generation->Sorted();
+    const auto first = std::partition_point(
+        records.begin(), records.end(),
+        [begin](const BufferRecord* record) { return record->key() < begin; });
+    KV739_KV_CHECK(first == records.end() || (*first)->key() >= end,
+                   "a range is written to while it is replaced");
   }
+}
+
+uint64_t BufferTable::total_cost() const {
+  const std::lock_guard lock(mutex_);
+  return total_cost_ + active_->cost;
 }
 
 uint64_t BufferTable::run_cost() const {

@@ -14,9 +14,11 @@
 // out). Records never come in by reading: an old value could come in behind a
 // newer one.
 //
+// The records of a deleted range stay until they are evicted, and are
+// recognized as obsolete when they are read (deleted_ranges.h).
+//
 // Threads: any; every method takes the mutex, and none holds it for longer
-// than a batch or kChunk records take, but Forget() and deleted ranges, which
-// look at every key.
+// than a batch or kChunk records take.
 #ifndef KV739_KV_BUFFER_TABLE_H_
 #define KV739_KV_BUFFER_TABLE_H_
 
@@ -79,7 +81,8 @@ class BufferTable {
   // time.
   void WrittenOut();
 
-  // Forgets the keys of a range, which are all clean.
+  // Forgets the keys of a range, which are all clean. May sort the records that
+  // are not clean, so it is for background threads.
   void Forget(absl::string_view begin, absl::string_view end);
 
   // Of what has come since a write-out was last due, however views cut it.
@@ -88,6 +91,8 @@ class BufferTable {
   uint64_t dirty_cost() const;
   uint64_t cached_cost() const;
   size_t frozen_count() const;
+  // Of all changes so far.
+  uint64_t total_cost() const;
 
  private:
   static constexpr size_t kChunk = 512;
@@ -139,12 +144,13 @@ class BufferTable {
   struct CleanGeneration {
     uint64_t number = 0;  // in the order in which they were written out
     std::vector<RecordRef> records;
+    DeletionStamp stamp = 0;  // as in the generation
+    uint64_t cost = 0;        // without the records
   };
 
   static bool WorthMerging(const Generation& older, const Generation& newer) {
-    const size_t both = older.records.size() + newer.records.size();
-    return both <= kMaxMerged &&
-           older.records.size() <= kMergeFactor * newer.records.size();
+    return older.size() + newer.size() <= kMaxMerged &&
+           older.size() <= kMergeFactor * newer.size();
   }
   // False: somebody else merges.
   bool BeginMerge();
@@ -155,8 +161,8 @@ class BufferTable {
   void ApplySome(absl::Span<const Change> changes);
   void Put(RecordRef record);
   void Supersede(BufferRecord* old);
-  // Looks at every key, once for all of them: slots go by the hundred.
   void DeleteRanges(absl::Span<const Change> ranges);
+  bool Obsolete(BufferRecord* record) const;
   bool Hidden(absl::string_view key) const;
   std::vector<RecordRef>& CleanRecords(uint64_t generation);
   // The place of a record in its generation, or null when a later record of the
@@ -182,6 +188,11 @@ class BufferTable {
   std::deque<CleanGeneration> clean_;
   uint64_t last_clean_ = 0;  // never more than active_->number
   uint64_t clean_cost_ = 0;
+  uint64_t total_cost_ = 0;  // without the active generation
+  // Ranges that were deleted or forgotten, as long as older records remain.
+  DeletedRanges obsolete_;
+  DeletionStamp stamp_ = 0;          // of the newest of them
+  DeletionStamp dropped_stamp_ = 0;  // of the newest that was dropped
 };
 
 }  // namespace kv739::kv

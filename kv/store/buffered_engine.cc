@@ -87,16 +87,18 @@ class BufferBatch : public Batch {
 // Generations that follow each other, oldest first.
 using Generations = std::vector<BufferTable::Frozen>;
 
-// The newest record of each key, in order. What a range has deleted of an older
-// generation is among the records of its own.
+// The deleted ranges, then the newest record of each key that they have left,
+// in order.
 void WriteTo(const Generations& generations, Batch* batch) {
   std::vector<absl::Span<const BufferRecord* const>> rests;
+  DeletedRanges deleted;
   for (const BufferTable::Frozen& generation : generations) {
-    for (const DeletedRange& range : generation->ranges) {
-      batch->DeleteRange(range.begin, range.end);
-    }
+    deleted.Add(generation->ranges);
     rests.emplace_back(generation->Sorted());
   }
+  deleted.ForEach([batch](absl::string_view begin, absl::string_view end) {
+    batch->DeleteRange(begin, end);
+  });
   while (true) {
     const BufferRecord* next = nullptr;
     for (const auto& rest : rests) {
@@ -117,6 +119,7 @@ void WriteTo(const Generations& generations, Batch* batch) {
             next->key().size() + next->value().size(), kMostPrefetched));
       }
     }
+    if (deleted.Covers(next->key(), next->stamp())) continue;
     if (next->deleted()) {
       batch->Delete(next->key());
     } else {

@@ -23,6 +23,7 @@ struct Run {
   Sequence::const_iterator begin;
   Sequence::const_iterator end;
   Sequence::const_iterator at;
+  DeletionStamp stamp;  // of the generation
 
   // Mostly forward and not far: the steps double until they are too long.
   void Seek(absl::string_view key) {
@@ -58,7 +59,8 @@ class BufferedView::MergingCursor : public Cursor {
     for (const BufferTable::Frozen& generation : view->frozen_) {
       const Sequence& records = generation->Sorted();
       if (records.empty()) continue;
-      runs_.push_back({records.begin(), records.end(), records.end()});
+      runs_.push_back(
+          {records.begin(), records.end(), records.end(), generation->stamp});
     }
   }
 
@@ -66,6 +68,7 @@ class BufferedView::MergingCursor : public Cursor {
     const absl::string_view first = std::max<absl::string_view>(key, begin_);
     for (Run& run : runs_) run.Seek(first);
     below_->Seek(first);
+    deletion_ = view_->DeletionAt(first);
     Settle();
   }
   void Next() override {
@@ -83,7 +86,7 @@ class BufferedView::MergingCursor : public Cursor {
   // Of all that stand at the smallest key, the newest; not if it says that the
   // key is gone.
   void Settle() {
-    for (;; Pass()) {
+    while (true) {
       valid_ = below_->Valid();
       if (!valid_ && !below_->status().ok()) return;
       record_ = nullptr;
@@ -102,9 +105,31 @@ class BufferedView::MergingCursor : public Cursor {
         valid_ = false;
         return;
       }
-      if (record_ != nullptr ? !record_->deleted() : !view_->Hidden(key_)) {
+      if (deletion_.end && key_ >= *deletion_.end) {
+        deletion_ = view_->DeletionAt(key_);
+      }
+      if (deletion_.stamp > (record_ != nullptr ? record_->stamp() : 0)) {
+        PassDeleted(deletion_.end.value_or(end_));
+      } else if (record_ != nullptr && record_->deleted()) {
+        Pass();
+      } else {
         return;
       }
+    }
+  }
+  // Like Pass(), but sources that are older than deletion_ skip to `end`.
+  void PassDeleted(absl::string_view end) {
+    for (Run& run : runs_) {
+      if (run.at == run.end) continue;
+      const absl::string_view key = (*run.at)->key();
+      if (run.stamp < deletion_.stamp && key < end) {
+        run.Seek(end);
+      } else if (key == key_) {
+        ++run.at;
+      }
+    }
+    if (below_->Valid() && below_->key() < end) {
+      below_->Seek(std::min<absl::string_view>(end, end_));
     }
   }
   // Takes all that stand at this key beyond it.
@@ -123,6 +148,7 @@ class BufferedView::MergingCursor : public Cursor {
   std::vector<Run> runs_;  // newest first
   bool valid_ = false;
   absl::string_view key_;
+  DeletedRanges::Span deletion_;          // that key_ is in
   const BufferRecord* record_ = nullptr;  // null: below_ has it
 };
 
@@ -130,30 +156,30 @@ BufferedView::BufferedView(std::vector<BufferTable::Frozen> frozen,
                            std::unique_ptr<View> below)
     : frozen_(std::move(frozen)), below_(std::move(below)) {
   std::reverse(frozen_.begin(), frozen_.end());
-  for (const BufferTable::Frozen& generation : frozen_) {
-    for (const DeletedRange& range : generation->ranges) {
-      ranges_.push_back(&range);
-    }
-  }
 }
 
-bool BufferedView::Hidden(absl::string_view key) const {
-  return std::any_of(
-      ranges_.begin(), ranges_.end(),
-      [key](const DeletedRange* range) { return range->Covers(key); });
+DeletedRanges::Span BufferedView::DeletionAt(absl::string_view key) const {
+  DeletedRanges::Span all;
+  for (const BufferTable::Frozen& generation : frozen_) {
+    const DeletedRanges::Span span = generation->ranges.SpanAt(key);
+    all.stamp = std::max(all.stamp, span.stamp);
+    if (span.end && (!all.end || *span.end < *all.end)) all.end = span.end;
+  }
+  return all;
 }
 
 absl::StatusOr<bool> BufferedView::Get(absl::string_view key,
                                        std::string* value) const {
+  const DeletionStamp deleted = DeletionAt(key).stamp;
   for (const BufferTable::Frozen& generation : frozen_) {
     const Sequence& records = generation->Sorted();
     const auto it = LowerBound(records.begin(), records.end(), key);
     if (it == records.end() || (*it)->key() != key) continue;
-    if ((*it)->deleted()) return false;
+    if ((*it)->deleted() || (*it)->stamp() < deleted) return false;
     value->assign((*it)->value().data(), (*it)->value().size());
     return true;
   }
-  if (Hidden(key)) return false;
+  if (deleted != 0) return false;
   return below_->Get(key, value);
 }
 
@@ -163,20 +189,41 @@ std::unique_ptr<Cursor> BufferedView::NewCursor(absl::string_view begin,
   return std::make_unique<MergingCursor>(this, begin, end, cache);
 }
 
+// Without the ranges that the buffer has deleted.
+RangeEstimate BufferedView::EstimateBelow(absl::string_view begin,
+                                          absl::string_view end) const {
+  RangeEstimate sum;
+  while (begin < end) {
+    const DeletedRanges::Span span = DeletionAt(begin);
+    const absl::string_view until = std::min(span.end.value_or(end), end);
+    if (span.stamp == 0) {
+      const RangeEstimate part = below_->Estimate(begin, until);
+      sum.keys += part.keys;
+      sum.bytes += part.bytes;
+    }
+    begin = until;
+  }
+  return sum;
+}
+
 RangeEstimate BufferedView::Estimate(absl::string_view begin,
                                      absl::string_view end) const {
-  RangeEstimate estimate = below_->Estimate(begin, end);
+  RangeEstimate estimate = EstimateBelow(begin, end);
   for (const BufferTable::Frozen& generation : frozen_) {
     const Sequence& records = generation->Sorted();
     const auto first = LowerBound(records.begin(), records.end(), begin);
     const ptrdiff_t count = LowerBound(first, records.end(), end) - first;
-    estimate.keys += count;
     // Each record is a cache miss: of many, some stand for their neighbours.
-    constexpr ptrdiff_t kMostLookedAt = 4096;
+    constexpr ptrdiff_t kMostLookedAt = 256;
     const ptrdiff_t stride = count / kMostLookedAt + 1;
     for (ptrdiff_t at = 0; at < count; at += stride) {
-      estimate.bytes += std::min(stride, count - at) *
-                        (first[at]->key().size() + first[at]->value().size());
+      const BufferRecord& record = *first[at];
+      if (record.deleted() || record.stamp() < DeletionAt(record.key()).stamp) {
+        continue;
+      }
+      const ptrdiff_t keys = std::min(stride, count - at);
+      estimate.keys += keys;
+      estimate.bytes += keys * (record.key().size() + record.value().size());
     }
   }
   return estimate;

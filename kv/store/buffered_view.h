@@ -29,11 +29,13 @@ class BufferedView : public View {
  private:
   class MergingCursor;
 
-  // What the view below has of the key does not count.
-  bool Hidden(absl::string_view key) const;
+  // The latest range deletion of `key` in any generation, and a key up to which
+  // the same holds.
+  DeletedRanges::Span DeletionAt(absl::string_view key) const;
+  RangeEstimate EstimateBelow(absl::string_view begin,
+                              absl::string_view end) const;
 
   std::vector<BufferTable::Frozen> frozen_;  // newest first
-  std::vector<const DeletedRange*> ranges_;  // of all of them
   const std::unique_ptr<View> below_;
 };
 

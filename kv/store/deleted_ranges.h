@@ -1,45 +1,71 @@
-// Tells quickly whether any of many deleted ranges covers a key.
+// Deleted key ranges, and when each was deleted. The write buffer and the value
+// cache do not search for the keys of a deleted range: each entry has a stamp,
+// and is obsolete if its key was deleted with a later one. All lookups take
+// logarithmic time.
+//
+// Not thread-safe.
 #ifndef KV739_KV_STORE_DELETED_RANGES_H_
 #define KV739_KV_STORE_DELETED_RANGES_H_
 
-#include <algorithm>
-#include <iterator>
-#include <utility>
-#include <vector>
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <map>
+#include <optional>
+#include <string>
 
+#include "absl/functional/function_ref.h"
 #include "absl/strings/string_view.h"
-#include "kv/store/buffer_generation.h"
 
 namespace kv739::kv {
 
+// [begin, end)
+struct DeletedRange {
+  std::string begin;
+  std::string end;
+};
+
+// Counts the range deletions of one buffer or cache. 0: before the first.
+using DeletionStamp = uint32_t;
+
 class DeletedRanges {
  public:
-  explicit DeletedRanges(std::vector<DeletedRange> ranges) {
-    std::sort(ranges.begin(), ranges.end(),
-              [](const DeletedRange& a, const DeletedRange& b) {
-                return a.begin < b.begin;
-              });
-    for (DeletedRange& range : ranges) {
-      if (range.begin >= range.end) continue;
-      if (ranges_.empty() || range.begin > ranges_.back().end) {
-        ranges_.push_back(std::move(range));
-      } else if (range.end > ranges_.back().end) {
-        ranges_.back().end = std::move(range.end);
-      }
-    }
-  }
+  // Consecutive keys that have the same stamp.
+  struct Span {
+    DeletionStamp stamp = 0;               // 0: not deleted
+    std::optional<absl::string_view> end;  // valid until the next change
+  };
 
-  bool Covers(absl::string_view key) const {
-    const auto after = std::upper_bound(
-        ranges_.begin(), ranges_.end(), key,
-        [](absl::string_view k, const DeletedRange& r) { return k < r.begin; });
-    return after != ranges_.begin() && key < std::prev(after)->end;
+  // `stamp` is at least as large as all earlier ones. Ignores an empty range.
+  void Add(absl::string_view begin, absl::string_view end, DeletionStamp stamp);
+  // Adds deletions that happened after all of these.
+  void Add(const DeletedRanges& later);
+  // Forgets the deletions with this stamp or an earlier one.
+  void DropThrough(DeletionStamp stamp);
+
+  // The span that begins at `key`.
+  Span SpanAt(absl::string_view key) const;
+  // Whether `key` was deleted after `stamp`.
+  bool Covers(absl::string_view key, DeletionStamp stamp = 0) const {
+    return stamp < newest_ && stamp < SpanAt(key).stamp;
   }
-  // In order, none empty, and no two of them touch.
-  const std::vector<DeletedRange>& ranges() const { return ranges_; }
+  // Visits the deleted ranges in key order. No two of them touch.
+  void ForEach(
+      absl::FunctionRef<void(absl::string_view begin, absl::string_view end)>
+          visit) const;
+
+  bool empty() const { return bounds_.empty(); }
+  // The number of range bounds.
+  size_t size() const { return bounds_.size(); }
+  // Approximate memory use.
+  uint64_t cost() const { return kBoundCost * size(); }
 
  private:
-  std::vector<DeletedRange> ranges_;
+  static constexpr uint64_t kBoundCost = 96;
+
+  // Each stamp applies from its key up to the next key. The last one is 0.
+  std::map<std::string, DeletionStamp, std::less<>> bounds_;
+  DeletionStamp newest_ = 0;
 };
 
 }  // namespace kv739::kv

@@ -76,7 +76,7 @@ void ValueCache::ReadTogether(absl::Span<KeyRead* const> reads) {
 
 void ValueCache::WrittenOut(const BufferGeneration& generation) {
   ++changes_;
-  Erase(DeletedRanges(generation.ranges));
+  Erase(generation.ranges);
   absl::Span<const RecordRef> rest = generation.records;
   while (!rest.empty()) {
     const auto some = rest.subspan(0, kMaxReadTogether);
@@ -87,7 +87,8 @@ void ValueCache::WrittenOut(const BufferGeneration& generation) {
     for (const RecordRef& record : some) {
       Shard& shard = *shards_[ShardOf(record->hash())];
       const std::lock_guard lock(shard.mutex);
-      if (record->deleted()) {
+      if (record->deleted() ||
+          generation.ranges.Covers(record->key(), record->stamp())) {
         shard.ring.Erase(record->hash());
       } else {
         shard.ring.Put({record->key(), record->hash()}, record->value());
@@ -100,7 +101,9 @@ absl::Status ValueCache::Replace(const DeletedRange& range,
                                  absl::FunctionRef<absl::Status()> change) {
   // Nothing old may be here once anything new can be read.
   ++replacing_;
-  Erase(DeletedRanges({range}));
+  DeletedRanges replaced;
+  replaced.Add(range.begin, range.end, 1);
+  Erase(replaced);
   absl::Status status = change();
   ++changes_;
   --replacing_;
@@ -108,11 +111,21 @@ absl::Status ValueCache::Replace(const DeletedRange& range,
 }
 
 void ValueCache::Erase(const DeletedRanges& ranges) {
-  if (ranges.ranges().empty()) return;
+  if (ranges.empty()) return;
+  const std::lock_guard erasing(erase_mutex_);
+  const bool clear = deleted_->size() > kMaxDeletedBounds;
+  const auto all = clear ? std::make_shared<DeletedRanges>()
+                         : std::make_shared<DeletedRanges>(*deleted_);
+  const DeletionStamp stamp = ++stamp_;
+  ranges.ForEach([&](absl::string_view begin, absl::string_view end) {
+    all->Add(begin, end, stamp);
+  });
   for (const std::unique_ptr<Shard>& shard : shards_) {
     const std::lock_guard lock(shard->mutex);
-    shard->ring.Erase(ranges);
+    if (clear) shard->ring.Clear();
+    shard->ring.Erase(all, stamp);
   }
+  deleted_ = all;  // frees the old ranges, outside the shards' locks
 }
 
 }  // namespace kv739::kv

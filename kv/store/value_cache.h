@@ -47,9 +47,11 @@ class ValueCache {
                        absl::FunctionRef<absl::Status()> change);
 
  private:
-  // So many that nobody waits long while one grows or is searched for a range.
+  // So many that nobody waits long while one grows.
   static constexpr size_t kShardBits = 6;
   static constexpr size_t kShards = size_t{1} << kShardBits;
+  // With more bounds of deleted ranges than this, the cache starts empty again.
+  static constexpr size_t kMaxDeletedBounds = 1 << 16;
 
   struct Shard {
     explicit Shard(uint32_t bytes) : ring(bytes) {}
@@ -69,6 +71,11 @@ class ValueCache {
   std::atomic<uint64_t> changes_{0};
   std::atomic<uint64_t> misses_{0};
   std::atomic<int> replacing_{0};
+
+  std::mutex erase_mutex_;  // guards what follows; taken before a shard's
+  std::shared_ptr<const DeletedRanges> deleted_ =
+      std::make_shared<DeletedRanges>();
+  DeletionStamp stamp_ = 0;
 };
 
 }  // namespace kv739::kv

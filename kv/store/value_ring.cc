@@ -35,12 +35,21 @@ absl::string_view ValueRing::KeyAt(uint32_t place) const {
   return {memory_ + place + sizeof(Header), HeaderAt(place).key_size};
 }
 
-std::optional<absl::string_view> ValueRing::Find(const HashedKey& key) const {
+std::optional<absl::string_view> ValueRing::Find(const HashedKey& key) {
   const auto found = places_.find(static_cast<uint32_t>(key.hash));
   if (found == places_.end()) return std::nullopt;
   const absl::string_view there = KeyAt(found->second);
   if (there != key.bytes) return std::nullopt;
-  return absl::string_view(there.end(), HeaderAt(found->second).value_size);
+  Header header = HeaderAt(found->second);
+  if (header.stamp != stamp_) {
+    if (deleted_->Covers(there, header.stamp)) {
+      places_.erase(found);
+      return std::nullopt;
+    }
+    header.stamp = stamp_;  // spares later reads the lookup
+    std::memcpy(memory_ + found->second, &header, sizeof header);
+  }
+  return absl::string_view(there.end(), header.value_size);
 }
 
 void ValueRing::PrefetchEntry(uint64_t hash) const {
@@ -56,7 +65,7 @@ void ValueRing::Put(const HashedKey& key, absl::string_view value) {
   const size_t size = sizeof(Header) + content;
   if (content > kMaxEntryBytes || size > size_) return Erase(key.hash);
   const auto hash = static_cast<uint32_t>(key.hash);
-  Header header = {hash, static_cast<uint16_t>(size),
+  Header header = {hash, stamp_, static_cast<uint16_t>(size),
                    static_cast<uint16_t>(key.bytes.size()),
                    static_cast<uint16_t>(value.size())};
   uint32_t place = 0;
@@ -102,14 +111,10 @@ void ValueRing::Drop(uint32_t place) {
   if (found != places_.end() && found->second == place) places_.erase(found);
 }
 
-void ValueRing::Erase(const DeletedRanges& ranges) {
-  const auto look_at = [&](uint32_t place, uint32_t end) {
-    for (; place < end; place += HeaderAt(place).room) {
-      if (ranges.Covers(KeyAt(place))) Drop(place);
-    }
-  };
-  look_at(0, next_);
-  look_at(oldest_, old_end_);
+void ValueRing::Erase(std::shared_ptr<const DeletedRanges> ranges,
+                      DeletionStamp stamp) {
+  deleted_ = std::move(ranges);
+  stamp_ = stamp;
 }
 
 }  // namespace kv739::kv

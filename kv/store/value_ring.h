@@ -1,5 +1,5 @@
 // Keys and values, packed one behind the other into memory of a fixed size.
-// When that is full the oldest go. A key costs about 25 bytes beside itself and
+// When that is full the oldest go. A key costs about 30 bytes beside itself and
 // its value, and no allocation.
 //
 // Not thread-safe.
@@ -8,6 +8,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <memory>
 #include <optional>
 
 #include "absl/container/flat_hash_map.h"
@@ -31,12 +32,14 @@ class ValueRing {
   ValueRing& operator=(const ValueRing&) = delete;
 
   // Valid until the next change.
-  std::optional<absl::string_view> Find(const HashedKey& key) const;
+  std::optional<absl::string_view> Find(const HashedKey& key);
   // The key has this value afterwards, or none.
   void Put(const HashedKey& key, absl::string_view value);
   void Erase(uint64_t hash) { places_.erase(static_cast<uint32_t>(hash)); }
-  // Looks at every entry.
-  void Erase(const DeletedRanges& ranges);
+  // Erases the entries that `ranges` covers, in constant time. `ranges` has all
+  // deletions since the last Clear(), and `stamp` is that of the newest.
+  void Erase(std::shared_ptr<const DeletedRanges> ranges, DeletionStamp stamp);
+  void Clear() { places_.clear(); }
 
   // The two cache misses of a Find() or Put(), for who has many keys.
   void PrefetchPlace(uint64_t hash) const {
@@ -48,7 +51,8 @@ class ValueRing {
   // Key and value follow.
   struct [[gnu::packed]] Header {
     uint32_t hash;
-    uint16_t room;  // up to the next header
+    DeletionStamp stamp;  // no deletion up to this one covers the entry
+    uint16_t room;        // up to the next header
     uint16_t key_size;
     uint16_t value_size;
   };
@@ -72,6 +76,8 @@ class ValueRing {
   uint32_t old_end_ = 0;
   // By the lower half of the hash. Of two keys that share it, one is kept.
   absl::flat_hash_map<uint32_t, uint32_t, Unchanged> places_;
+  std::shared_ptr<const DeletedRanges> deleted_;  // null while stamp_ is 0
+  DeletionStamp stamp_ = 0;
 };
 
 }  // namespace kv739::kv

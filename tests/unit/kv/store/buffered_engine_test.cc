@@ -197,10 +197,11 @@ TEST(BufferTable, MergingKeepsDeletedRanges) {
   Put(&table, "b", "2");
   const auto frozen = table.FreezeForView([] {});
   ASSERT_EQ(frozen.size(), 1u);
-  ASSERT_EQ(frozen[0]->ranges.size(), 1u);
   std::string seen;
   for (const BufferRecord* record : frozen[0]->Sorted()) {
-    absl::StrAppend(&seen, record->key(), record->deleted() ? "-" : "+");
+    absl::StrAppend(
+        &seen, record->key(),
+        frozen[0]->ranges.Covers(record->key(), record->stamp()) ? "-" : "+");
   }
   EXPECT_EQ(seen, "a-b+c+");
 }
@@ -264,14 +265,14 @@ TEST(BufferTable, ADeletedRangeHidesWhatIsBelowUntilItIsWrittenOut) {
                                        {Record("bb", "2"), {}}};
   table.Apply(changes);
   EXPECT_EQ(Find(table, "a"), "(hidden)");
-  EXPECT_EQ(Find(table, "b"), "(deleted)");
+  EXPECT_EQ(Find(table, "b"), "(hidden)");
   EXPECT_EQ(Find(table, "bb"), "2");
   EXPECT_EQ(Find(table, "c"), "(below)");
   table.Freeze();
   EXPECT_EQ(Find(table, "a"), "(hidden)");
   table.WrittenOut();
   EXPECT_EQ(Find(table, "a"), "(below)");
-  EXPECT_EQ(Find(table, "b"), "(deleted)");
+  EXPECT_EQ(Find(table, "b"), "(below)");
 }
 
 TEST(BufferTable, RangesThatAreDeletedTogetherMayTouchAndOverlap) {
@@ -288,11 +289,25 @@ TEST(BufferTable, RangesThatAreDeletedTogetherMayTouchAndOverlap) {
   for (const char* key : {"a", "b", "c", "d", "e", "f", "g", "h"}) {
     left += Find(table, key) + " ";
   }
-  EXPECT_EQ(left, "a (deleted) 2 (deleted) (deleted) f (deleted) h ");
+  EXPECT_EQ(left, "a (hidden) 2 (hidden) (hidden) f (hidden) h ");
   EXPECT_EQ(Find(table, "bb"), "(hidden)");
   EXPECT_EQ(Find(table, "ee"), "(hidden)");
   EXPECT_EQ(Find(table, "ff"), "(below)");
   EXPECT_EQ(Find(table, "gg"), "(hidden)");
+}
+
+TEST(BufferTable, DeletingARangeCostsTheSameForAnyNumberOfKeys) {
+  const auto cost = [](int keys) {
+    BufferTable table(1 << 20);
+    for (int i = 0; i < keys; ++i) Put(&table, absl::StrCat("b", i), "1");
+    table.Freeze();
+    table.WrittenOut();
+    const std::vector<Change> gone = {{RecordRef(), {"b", "c"}}};
+    table.Apply(gone);
+    EXPECT_EQ(Find(table, "b0"), "(hidden)");
+    return table.dirty_cost();
+  };
+  EXPECT_EQ(cost(1000), cost(1));
 }
 
 TEST(BufferTable, ForgetsARange) {
@@ -454,6 +469,59 @@ TEST_F(BufferedEngineTest, AnIngestionTakesThePlaceOfWhatWasCached) {
   EXPECT_EQ(Read("b2"), "(none)");
   EXPECT_EQ(Read("b3"), "ingested");
   EXPECT_EQ(Read("c"), "other");
+}
+
+// Deleted ranges overlap each other and records in every state, with caches
+// that evict. Gets and old views must agree with a model.
+TEST(BufferedEngineModel, RangeDeletions) {
+  using Model = std::map<std::string, std::string>;
+  for (const uint64_t cache_bytes : {0, 8 << 10, 1 << 20}) {
+    BufferOptions options;
+    options.cache_bytes = cache_bytes;
+    options.value_cache_bytes = 1 << 20;
+    const auto engine = NewBufferedEngine(NewMemoryEngine(), options);
+    std::mt19937 random(cache_bytes);
+    const auto some_key = [&] { return absl::StrCat(100 + random() % 60); };
+    Model model;
+    Model seen_by_view;
+    std::unique_ptr<View> view = engine->NewView();
+    for (int step = 0; step < 2000; ++step) {
+      const auto batch = engine->NewBatch();
+      for (auto changes = random() % 6; changes > 0; --changes) {
+        const std::string key = some_key();
+        const auto kind = random() % 20;
+        if (kind == 0) {
+          const std::string end = std::max(key, some_key());
+          batch->DeleteRange(key, end);
+          model.erase(model.lower_bound(key), model.lower_bound(end));
+        } else if (kind == 1) {
+          batch->Delete(key);
+          model.erase(key);
+        } else {
+          batch->Put(key, model[key] = absl::StrCat(step));
+        }
+      }
+      ASSERT_TRUE(engine->Apply(batch.get()).ok());
+      const std::string key = some_key();
+      std::string value;
+      ASSERT_EQ(*engine->Get(key, &value), model.contains(key)) << step;
+      ASSERT_TRUE(!model.contains(key) || value == model[key]) << step;
+      ASSERT_EQ(*view->Get(key, &value), seen_by_view.contains(key)) << step;
+      if (random() % 40 == 0) {
+        ASSERT_TRUE(engine->Flush().ok());
+      }
+      if (random() % 5 != 0) continue;
+      Model scanned;
+      const auto add = [&](absl::string_view k, absl::string_view v) {
+        return scanned.emplace(k, v).second;
+      };
+      ASSERT_TRUE(view->Scan("", key, add).ok());
+      ASSERT_TRUE(view->Scan(key, "z", add).ok());
+      ASSERT_EQ(scanned, seen_by_view) << step;
+      view = engine->NewView();
+      seen_by_view = model;
+    }
+  }
 }
 
 // Writers of two ranges, flushes, views and readers at once. Each writer sets

@@ -21,15 +21,18 @@ TEST(ValueRingTest, HasTheNewestValueOrNone) {
     std::mt19937 random(bytes);
     ValueRing ring(bytes);
     std::map<std::string, std::string> model;
+    DeletedRanges deleted;
     const auto some_key = [&] { return absl::StrCat(random() % 100); };
     for (int step = 0; step < 10'000; ++step) {
       const std::string key = some_key();
       const auto what = random() % 100;
       if (what == 0) {
-        const DeletedRange range{key, some_key()};
-        ring.Erase(DeletedRanges({range}));
-        std::erase_if(model,
-                      [&](const auto& e) { return range.Covers(e.first); });
+        const std::string end = some_key();
+        deleted.Add(key, end, step + 1);
+        ring.Erase(std::make_shared<DeletedRanges>(deleted), step + 1);
+        std::erase_if(model, [&](const auto& e) {
+          return e.first >= key && e.first < end;
+        });
       } else if (what < 10) {
         ring.Erase(HashKey(key));
         model.erase(key);
@@ -151,7 +154,9 @@ TEST_P(ValueCacheTest, ForgetsADeletedRange) {
   WriteOut("new");
   below_.value = "";
   BufferGeneration generation;
-  generation.ranges = {{"x", "y"}, {"a", "l"}, {"b", "c"}};
+  generation.records.push_back(RecordRef::Make(HashKey("k"), "k", "v", false));
+  generation.ranges.Add("a", "l", 1);
+  generation.ranges.Add("b", "c", 2);
   cache_.WrittenOut(generation);
   EXPECT_EQ(Get(), "");
 }
@@ -201,6 +206,20 @@ TEST(BufferEstimate, OfManyRecordsIsClose) {
   const RangeEstimate estimate = engine->NewView()->Estimate("2", "4");
   EXPECT_EQ(estimate.keys, 20'000U);
   EXPECT_NEAR(static_cast<double>(estimate.bytes), 20'000 * 55, 20'000);
+}
+
+TEST(BufferEstimate, LeavesOutDeletedRanges) {
+  const auto engine = NewBufferedEngine(NewMemoryEngine(), {});
+  const auto batch = engine->NewBatch();
+  for (const char* key : {"a1", "b1", "c1"}) batch->Put(key, "written out");
+  ASSERT_TRUE(engine->Apply(batch.get()).ok());
+  ASSERT_TRUE(engine->Flush().ok());
+  batch->Clear();
+  for (const char* key : {"a2", "b2", "c2"}) batch->Put(key, "buffered");
+  batch->DeleteRange("b", "c");
+  ASSERT_TRUE(engine->Apply(batch.get()).ok());
+  EXPECT_EQ(engine->NewView()->Estimate("a", "d").keys, 4U);
+  EXPECT_EQ(engine->NewView()->Estimate("b", "c").bytes, 0U);
 }
 
 }  // namespace
