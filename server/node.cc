@@ -26,6 +26,7 @@
 #include "server/base/notification.h"
 #include "server/base/open_files.h"
 #include "server/base/process_end.h"
+#include "server/base/space_reclaimer.h"
 #include "server/base/token_expiry.h"
 #include "server/base/usable_memory.h"
 #include "server/forward/forwarder.h"
@@ -197,6 +198,7 @@ class NodeImpl : public Node {
   std::unique_ptr<BackgroundThread> background_;
   std::unique_ptr<MapSaver> map_saver_;
   std::unique_ptr<DiskMonitor> disk_;
+  std::unique_ptr<SpaceReclaimer> reclaimer_;
   ProcessorMonitor processors_;
   std::unique_ptr<GrpcSnapshotFetcher> fetcher_;
   std::unique_ptr<Host> host_;
@@ -568,6 +570,9 @@ absl::Status NodeImpl::Listen() {
         group,
         static_cast<uint64_t>(within / absl::Milliseconds(settings_.tick_ms)));
   };
+  options.admin.compact = [this](CompactDone done) {
+    reclaimer_->Compact(std::move(done));
+  };
   options.snapshots.bytes_per_second = settings_.snapshot_send_bytes_per_s;
   options.transport.cluster_id = directory_->identity().cluster_id;
   options.transport.self = self_.id;
@@ -643,6 +648,9 @@ absl::Status NodeImpl::StartHost() {
   parts.remember_lost_log = [this](raft::GroupId group, const LostLog& log) {
     return directory_->AddLostLog(group, log);
   };
+  reclaimer_ = std::make_unique<SpaceReclaimer>(SpaceReclaimer::Parts{
+      engine_.get(), [this] { return disk_->low(); },
+      [this](bool trimming) { wal_thread_->SetTrimming(trimming); }});
   parts.processors = &processors_;
   parts.look_after = [this] {
     const std::shared_ptr<const kv::ClusterMap> map = maps_.Get();
@@ -693,6 +701,8 @@ Condition NodeImpl::ReadCondition() const {
                       disk_->low() ? disk_->Describe() : std::string()};
   }
   condition.store = engine_->background_error();
+  condition.store_bytes = reclaimer_->store_bytes();
+  condition.reclaimed_bytes = reclaimer_->reclaimed_bytes();
   const SyncMonitor::Snapshot syncs = sync_monitor_.Read();
   condition.sync_nanos = syncs.oldest_nanos;
   condition.sync_failures = syncs.failures;
@@ -848,6 +858,7 @@ ExitCode NodeImpl::WaitUntilStopped() {
     stop_mutex_.Await(absl::Condition(&stop_requested_));
   }
   HandOver();
+  reclaimer_->Stop();
   seeker_.reset();
   LogInfo("draining requests");
   http_.reset();  // behind the answers that are due
@@ -899,6 +910,7 @@ void NodeImpl::HandOver() {
 }
 
 void NodeImpl::Release() {
+  if (reclaimer_ != nullptr) reclaimer_->Stop();
   seeker_.reset();
   http_.reset();
   if (gateway_ != nullptr) gateway_->Stop();

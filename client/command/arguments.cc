@@ -465,6 +465,19 @@ void AddClusterVerbs(CLI::App* app, const std::shared_ptr<Words>& w,
   slots->add_flag("--no-wait", w->flag, "Do not wait for the moves to finish");
   slots->footer(kMoveHelp);
 
+  CLI::App* compact =
+      AddVerb(app, "compact", "Free the disk space of deleted data", chosen,
+              [w](Context& c) { return Compact(c, w->addresses); });
+  compact->add_option("SERVER", w->addresses,
+                      "Server's host:port (default: all servers)");
+  compact->footer(
+      "Compacts one server at a time, while it keeps serving, and prints the\n"
+      "size of its store before and after. Servers also compact "
+      "automatically.\n"
+      "--timeout applies to each server (default: 6 hours). After a timeout "
+      "or\n"
+      "Ctrl-C, the current server continues and the exit status is 5.");
+
   CLI::App* check = AddVerb(
       app, "check", "Compare replicas (exit status 4 if they differ)", chosen,
       [w](Context& c) {

@@ -30,6 +30,7 @@ constexpr HelpExample kHelpExamples[] = {
     {"kv739 events", "kv739 events -n 20"},
     {"kv739 ring", "kv739 ring greeting"},
     {"kv739 check", "kv739 check"},
+    {"kv739 compact", "kv739 compact db1:50051"},
     {"kv739 ping", "kv739 ping db1:50051 --requests 10"},
     {"kv739 server list", "kv739 server list"},
     {"kv739 server start", "kv739 server start db1:50051"},

@@ -29,7 +29,7 @@ constexpr CommandGroup kCommandGroups[] = {
     {"Status", "status top events ring check ping"},
     {"Membership", "server member group leader move rebalance"},
     {"Security", "cert token"},
-    {"Tools", "export import bench shell"},
+    {"Tools", "export import compact bench shell"},
 };
 
 std::string HelpSection(absl::string_view title, absl::string_view rows) {

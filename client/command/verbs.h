@@ -92,6 +92,11 @@ int Events(Context& context, uint64_t count);
 // Of all groups, or of one. kDegraded when a replica differs.
 int Check(Context& context, std::optional<uint64_t> group);
 
+// ---- compact.cc ----
+
+// Of these servers, or of all, one at a time.
+int Compact(Context& context, const std::vector<std::string>& servers);
+
 // ---- ping.cc ----
 
 struct PingArguments {

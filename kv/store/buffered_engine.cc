@@ -96,15 +96,23 @@ void WriteTo(const Generations& generations, Batch* batch) {
     deleted.Add(generation->ranges);
     rests.emplace_back(generation->Sorted());
   }
-  deleted.ForEach([batch](absl::string_view begin, absl::string_view end) {
+  // A key at the start of each range lets a compaction cut the file there.
+  std::vector<absl::string_view> markers;
+  deleted.ForEach([&](absl::string_view begin, absl::string_view end) {
     batch->DeleteRange(begin, end);
+    markers.push_back(begin);
   });
+  auto marker = markers.begin();
   while (true) {
     const BufferRecord* next = nullptr;
     for (const auto& rest : rests) {
       if (!rest.empty() && (next == nullptr || rest[0]->key() <= next->key())) {
         next = rest[0];
       }
+    }
+    for (; marker != markers.end(); ++marker) {
+      if (next != nullptr && *marker > next->key()) break;
+      if (next == nullptr || *marker < next->key()) batch->Delete(*marker);
     }
     if (next == nullptr) return;
     for (auto& rest : rests) {
@@ -246,6 +254,14 @@ class BufferedEngine : public Engine {
   }
 
   uint64_t run_factor() const override { return run_factor_; }
+
+  uint64_t file_bytes() const override { return below_->file_bytes(); }
+  uint64_t written_bytes() const override { return table_.total_cost(); }
+  absl::StatusOr<Garbage> EstimateGarbage(const View& live) const override {
+    return below_->EstimateGarbage(live);
+  }
+  absl::Status Compact() override { return below_->Compact(); }
+  void StopCompacting() override { below_->StopCompacting(); }
 
   // Of an ingestion below. The range is there alone by then.
   absl::Status Commit(const DeletedRange& range, Ingestion* ingestion) {

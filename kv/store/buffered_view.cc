@@ -200,6 +200,7 @@ RangeEstimate BufferedView::EstimateBelow(absl::string_view begin,
       const RangeEstimate part = below_->Estimate(begin, until);
       sum.keys += part.keys;
       sum.bytes += part.bytes;
+      sum.saved += part.saved;
     }
     begin = until;
   }

@@ -2,6 +2,9 @@
 // it merges, as much again at worst, and RocksDB 7.8 lets it write until the
 // disk is full. Without one nothing is lost: the store goes on with more files.
 //
+// The steps of rocks_compaction.h choose their own reserve, and wait for the
+// automatic compaction that is running.
+//
 // Threads: any; Begin() and End() by the one that compacts.
 #ifndef KV739_KV_COMPACTION_ROOM_H_
 #define KV739_KV_COMPACTION_ROOM_H_
@@ -9,8 +12,10 @@
 #include <algorithm>
 #include <atomic>
 #include <chrono>
+#include <condition_variable>
 #include <cstdint>
 #include <mutex>
+#include <optional>
 
 namespace kv739::kv {
 
@@ -23,13 +28,22 @@ class CompactionRoom {
   // Compactions leave so much free.
   explicit CompactionRoom(uint64_t reserve_bytes) : reserve_(reserve_bytes) {}
 
-  void Begin() { compacting_ = this; }
+  uint64_t reserve() const { return reserve_; }
+
+  // Of an automatic compaction.
+  void Begin() {
+    compacting_ = this;
+    const std::lock_guard lock(mutex_);
+    running_ = true;
+  }
   enum class Outcome { kDone, kNoRoom, kOther };
   // kNoRoom: the disk was full, or MayBegin() or MayWrite() said no.
   void End(Outcome outcome) {
     compacting_ = nullptr;
-    if (outcome == Outcome::kOther) return;
     const std::lock_guard lock(mutex_);
+    running_ = false;
+    ended_.notify_all();
+    if (outcome == Outcome::kOther) return;
     if (outcome == Outcome::kDone) {
       too_little_ = 0;
     } else if (tried_) {
@@ -42,12 +56,44 @@ class CompactionRoom {
   // The last one found no room.
   bool lacking() const { return lacking_.load(std::memory_order_acquire); }
 
+  // All files have been compacted since.
+  void ForgetFailure() {
+    const std::lock_guard lock(mutex_);
+    too_little_ = 0;
+    lacking_.store(false, std::memory_order_release);
+  }
+
+  // Returns when no automatic compaction is running, or after Stop().
+  // `expected`: one seems to have chosen its files and may be about to begin.
+  void WaitForAutomatic(bool expected) {
+    constexpr std::chrono::milliseconds kTimeToBegin(50);
+    std::unique_lock lock(mutex_);
+    if (expected && !stopped_) ended_.wait_for(lock, kTimeToBegin);
+    ended_.wait(lock, [this] { return !running_ || stopped_; });
+  }
+  // Like Begin() and End(), for a step that leaves `reserve_bytes` free.
+  void BeginStep(uint64_t reserve_bytes) {
+    compacting_ = this;
+    step_reserve_ = reserve_bytes;
+  }
+  void EndStep() {
+    compacting_ = nullptr;
+    step_reserve_.reset();
+  }
+  // Steps may write no more files.
+  void Stop() {
+    const std::lock_guard lock(mutex_);
+    stopped_ = true;
+    ended_.notify_all();
+  }
+  bool stopped() const { return stopped_; }
+
   // Between Begin() and End(), in that thread.
   bool compacting() const { return compacting_ == this; }
   // Before each of its files.
   bool MayBegin(uint64_t free) {
     const std::lock_guard lock(mutex_);
-    if (!tried_) {
+    if (!tried_ && !step_reserve_) {
       if (free < too_little_ + too_little_ / 8 &&
           Clock::now() - failed_at_ < kTriedAgainAfter) {
         return false;
@@ -58,16 +104,21 @@ class CompactionRoom {
     return MayWrite(free, 0);
   }
   bool MayWrite(uint64_t free, uint64_t bytes) const {
-    return free >= reserve_ + bytes;
+    if (step_reserve_ && stopped_) return false;
+    return free >= step_reserve_.value_or(reserve_) + bytes;
   }
 
  private:
   static inline constinit thread_local const CompactionRoom* compacting_ =
       nullptr;
+  static inline constinit thread_local std::optional<uint64_t> step_reserve_;
 
   const uint64_t reserve_;
+  std::atomic<bool> stopped_{false};
   std::atomic<bool> lacking_{false};
-  std::mutex mutex_;         // guards what follows
+  std::mutex mutex_;  // guards what follows
+  std::condition_variable ended_;
+  bool running_ = false;
   bool tried_ = false;       // the one under way has begun to write
   uint64_t began_with_ = 0;  // so much was free then
   uint64_t too_little_ = 0;  // the same of one that failed; 0: none has

@@ -61,6 +61,13 @@ struct RangeEstimate {
   uint64_t saved = 0;  // of `bytes`, by compression
 };
 
+// Deleted and overwritten data that still takes disk space.
+struct Garbage {
+  double share = 0;             // of the files' content, from a sample
+  double deletions = 0;         // share of the files' entries that delete a key
+  bool deleted_ranges = false;  // the files have some
+};
+
 // Goes over the keys of a range, in order. One thread at a time; the view that
 // made it must live longer.
 class Cursor {
@@ -175,6 +182,23 @@ class Engine {
   virtual absl::Status Flush() = 0;
   // A large store is best flushed so many times less often than a small one.
   virtual uint64_t run_factor() const { return 1; }
+
+  // The size of the store's files. Cheap.
+  virtual uint64_t file_bytes() const { return 0; }
+  // Grows by about the size of each change. Cheap.
+  virtual uint64_t written_bytes() const { return 0; }
+  // Compares the files with `live`, a new view of this engine or of a buffer in
+  // front of it. Reads a bounded amount from the disk.
+  virtual absl::StatusOr<Garbage> EstimateGarbage(const View& /*live*/) const {
+    return Garbage();
+  }
+  // Removes the garbage from the files, except what open views need. Call
+  // Flush() first. Rewrites all live data, beside reads and writes.
+  // RESOURCE_EXHAUSTED if some files did not fit the free disk space. One
+  // thread at a time.
+  virtual absl::Status Compact() { return absl::OkStatus(); }
+  // Makes a running Compact() and all later ones return CANCELLED soon.
+  virtual void StopCompacting() {}
 
   // Durable copy of `key` after a crash: what a Get would find if the process
   // died now. Tells how much of the log must be kept.

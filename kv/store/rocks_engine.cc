@@ -29,9 +29,11 @@
 #include "kv/store/compaction_room.h"
 #include "kv/store/engine.h"
 #include "kv/store/range_set.h"
+#include "kv/store/rocks_compaction.h"
 #include "kv/store/rocks_direct_write.h"
 #include "kv/store/rocks_errors.h"
 #include "kv/store/rocks_file_system.h"
+#include "kv/store/rocks_garbage.h"
 #include "kv/store/rocks_ingestion.h"
 #include "kv/store/rocks_log.h"
 #include "kv/store/rocks_multi_get.h"
@@ -177,6 +179,31 @@ class RocksEngine : public Engine {
     return status.ok() ? errors_->error() : status;
   }
 
+  uint64_t file_bytes() const override {
+    uint64_t bytes = 0;
+    db_->GetIntProperty(rocksdb::DB::Properties::kLiveSstFilesSize, &bytes);
+    return bytes;
+  }
+
+  absl::StatusOr<Garbage> EstimateGarbage(const View& live) const override {
+    return EstimateRocksGarbage(db_.get(), live);
+  }
+
+  absl::Status Compact() override {
+    absl::Status error = errors_->error();
+    if (!error.ok()) return error;
+    const absl::StatusOr<Garbage> garbage = EstimateGarbage(*NewView());
+    if (!garbage.ok()) return garbage.status();
+    const auto live_bytes = static_cast<uint64_t>(
+        (1 - garbage->share) * static_cast<double>(file_bytes()));
+    return CompactInSteps(db_.get(), room_.get(), live_bytes, [this] {
+      errors_->CountCompaction();
+      return errors_->error();
+    });
+  }
+
+  void StopCompacting() override { room_->Stop(); }
+
   absl::StatusOr<bool> GetDurable(absl::string_view key,
                                   std::string* value) const override {
     rocksdb::ReadOptions options;
@@ -282,6 +309,7 @@ rocksdb::Options MakeOptions(const std::string& dir, rocksdb::Env* env,
   // One flush and one compaction at a time. Several of a kind meet bugs of
   // RocksDB 7.8 (docs/internals/dependencies.md).
   o.max_background_jobs = 2;
+  o.sst_partitioner_factory = NewStepPartitioner();
   o.bytes_per_sync = kBytesPerSync;
   o.sst_file_manager.reset(rocksdb::NewSstFileManager(
       env, /*info_log=*/nullptr, /*trash_dir=*/"", kDeletedPerSecond,

@@ -83,6 +83,10 @@ void RocksErrors::OnCompactionCompleted(
   room_->End(info.status.ok()          ? Outcome::kDone
              : info.status.IsNoSpace() ? Outcome::kNoRoom
                                        : Outcome::kOther);
+  CountCompaction();
+}
+
+void RocksErrors::CountCompaction() {
   {
     const std::lock_guard lock(mutex_);
     ++compactions_;

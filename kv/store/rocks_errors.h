@@ -44,6 +44,9 @@ class RocksErrors : public rocksdb::EventListener {
   // Until a compaction has made `behind` false, or there is an error.
   void WaitForCompactions(absl::FunctionRef<bool()> behind);
 
+  // Wakes that call after a compaction that RocksDB does not report.
+  void CountCompaction();
+
   // ABORTED: the disk has room again, and the store must be opened anew.
   absl::Status error() const;
 

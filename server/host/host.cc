@@ -338,17 +338,18 @@ void Host::Impl::WatchDisk() {
   parts_.background->Run([this, ticks, regular] {
     if (regular && parts_.processors != nullptr) parts_.processors->Check();
     if (regular && parts_.look_after) parts_.look_after();
-    if (parts_.disk->Check()) {
-      const bool low = parts_.disk->low();
-      const std::string what = parts_.disk->Describe();
+    const bool changed = parts_.disk->Check();
+    const bool low = parts_.disk->low();
+    const std::string what = low ? parts_.disk->Describe() : std::string();
+    if (changed) {
       if (low) {
         LogWarn(what);
       } else {
         LogInfo("the disk is no longer full: ", parts_.disk->free_bytes() >> 20,
                 " MiB are free");
       }
-      conditions_.SetDiskLow(low ? what : std::string());
     }
+    conditions_.SetDiskLow(what);  // with the current free space
     reports_.TellRoom(ticks);
     if (ticks % NodeReports::kReportTicks == 0) TellLoad();
     disk_asked_.store(false);

@@ -25,6 +25,8 @@ struct Condition {
   absl::Status store;        // why it does not write
   uint64_t sync_nanos = 0;   // age of the oldest write of the log under way
   uint64_t sync_failures = 0;
+  uint64_t store_bytes = 0;
+  uint64_t reclaimed_bytes = 0;
   uint64_t open_files = 0;
   uint64_t files_for_clients = 0;  // 0: not known
 

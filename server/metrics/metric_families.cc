@@ -97,6 +97,11 @@ class Builder {
     if (source.wal) Wal(*source.wal);
     if (source.syncs) Syncs(*source.syncs);
     Peers(source.peers);
+    Gauge("kv739_store_bytes", "Size of the store's files.",
+          source.condition.store_bytes);
+    Counter("kv739_store_reclaimed_bytes_total",
+            "Disk space freed by compacting the whole store.",
+            source.condition.reclaimed_bytes);
     if (source.condition.disk) Disk(*source.condition.disk);
     if (source.condition.files_for_clients != 0) {
       Gauge("kv739_client_max_fds",

@@ -19,6 +19,7 @@ constexpr uint64_t kLookNanos = kSecond / 5;
 // How often a cut that somebody held back is tried again.
 constexpr uint64_t kHeldNanos = kSecond;
 constexpr uint64_t kFlushRetryNanos = 5 * kSecond;
+constexpr uint64_t kFullDiskFlushNanos = 3 * kSecond;
 
 // floor(a * b / c) for products beyond 64 bits.
 uint64_t Scale(uint64_t a, uint64_t b, uint64_t c) {
@@ -36,7 +37,7 @@ Compaction::Compaction(const SnapshotContext* context, raft::GroupId group,
                        raft::Index durable)
     : context_(context), group_(group), id_(NewId()), durable_(durable) {}
 
-void Compaction::Tick(uint64_t now, const raft::Core& core) {
+void Compaction::Tick(uint64_t now, const raft::Core& core, bool disk_full) {
   if (now_ == 0) flushed_at_ = applied_at_ = now;
   now_ = now;
   if (core.applied() != applied_) {
@@ -52,6 +53,8 @@ void Compaction::Tick(uint64_t now, const raft::Core& core) {
     idle_ = true;
     cut_wanted_ = true;
   }
+  if (disk_full && !disk_full_) cut_wanted_ = true;
+  disk_full_ = disk_full;
   if (held_back_ && now - cut_at_ >= kHeldNanos) cut_wanted_ = true;
   if (applied_ <= durable_ || now < not_before_) return;
   if (!joined_) {
@@ -75,6 +78,7 @@ void Compaction::Tick(uint64_t now, const raft::Core& core) {
 bool Compaction::FlushIsDue(uint64_t now, raft::Index applied) {
   const SnapshotOptions& options = *context_->options;
   if (idle_) return true;
+  if (disk_full_ && now - flushed_at_ >= kFullDiskFlushNanos) return true;
   if (applied - durable_ >= options.entries &&
       (compactions_ == 0 ||
        now - flushed_at_ >= options.min_gap_ms * kMillisecond *
@@ -112,7 +116,7 @@ raft::Index Compaction::Limit(uint64_t log_bytes,
   const uint64_t entries = core.last_index() - core.log_start().index;
   raft::Index limit = Minus(durable_, context_->options->trailing_entries);
   uint64_t most = context_->options->log_bytes / 2;
-  if (idle_) most = std::min(most, kIdleTailBytes);
+  if (idle_ || disk_full_) most = std::min(most, kIdleTailBytes);
   if (log_bytes > most) {
     // About; entries differ, and the next cut sees what is left.
     limit = std::max(limit,

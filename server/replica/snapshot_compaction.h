@@ -10,6 +10,8 @@
 // so every group is durable in the end, and of an idle one only a small tail
 // stays, which is all that the write-ahead log ever has to carry along for it.
 //
+// On a full disk, flushes are frequent and the tail is as small.
+//
 // The log is held for a follower that is there and behind, within `log_bytes`,
 // and for one that gets a snapshot, until it has caught up, within
 // kHeldLogFactor times that; for nobody else.
@@ -55,7 +57,7 @@ class Compaction {
              raft::Index durable);
 
   // At every tick: asks for a flush when one is due.
-  void Tick(uint64_t now, const raft::Core& core);
+  void Tick(uint64_t now, const raft::Core& core, bool disk_full);
   // Cuts when a tick or a flush found that it is time; `held` is the lowest
   // index that somebody receives a snapshot of, or 0.
   void Cut(uint64_t now, raft::Index held, raft::Core* core, Turn& turn);
@@ -81,6 +83,7 @@ class Compaction {
   raft::Index applied_;
   uint64_t applied_at_ = 0;  // when it last moved
   bool idle_ = false;
+  bool disk_full_ = false;
 
   bool joined_ = false;   // the next flush serves us
   bool started_ = false;  // and it was started

@@ -60,7 +60,7 @@ void ReplicaSnapshots::Tick(Turn& turn) {
   const uint64_t now = turn.now_nanos;
   if (receiver_.blocked_by_old_copy()) DiscardOldCopy();
   if (discarding_) return;
-  if (!fault_.out) compaction_.Tick(now, *core);
+  if (!fault_.out) compaction_.Tick(now, *core, turn.disk_low);
   if (offers_.Tick(now, core, turn)) replica_->audits_.Ask();
   receiver_.Tick(now);
   if (now - expired_at_ >= kExpireNanos) {

@@ -72,7 +72,9 @@ AdminService::AdminService(RpcLoop* loop, Rules rules)
       start_server_(loop, kArmedCalls, kMaxCalls, &service_, "StartServer",
                     [this](StartPool::Call* call) { StartServer(call); }),
       check_(loop, kArmedCalls, kMaxCalls, &service_, "Check",
-             [this](CheckPool::Call* call) { Check(call); }) {}
+             [this](CheckPool::Call* call) { Check(call); }),
+      compact_(loop, kArmedCalls, kMaxCalls, &service_, "Compact",
+               [this](CompactPool::Call* call) { Compact(call); }) {}
 
 void AdminService::Start() {
   die_.Start();
@@ -90,6 +92,7 @@ void AdminService::Start() {
   list_tokens_.Start();
   start_server_.Start();
   check_.Start();
+  compact_.Start();
 }
 
 void AdminService::Release() {
@@ -108,6 +111,7 @@ void AdminService::Release() {
   list_tokens_.Release();
   start_server_.Release();
   check_.Release();
+  compact_.Release();
 }
 
 grpc::Status AdminService::Permitted(const grpc::ServerContext& context,

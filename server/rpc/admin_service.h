@@ -11,6 +11,7 @@
 #include "absl/time/time.h"
 #include "kv739/v1/admin.grpc.pb.h"
 #include "server/base/host_trust.h"
+#include "server/base/space_reclaimer.h"
 #include "server/replica/audit.h"
 #include "server/rpc/member_changes.h"
 #include "server/rpc/rpc_loop.h"
@@ -45,6 +46,8 @@ class AdminService {
         check;
     // See Host::HurryCheck(); without it audits take the time that they take.
     std::function<void(raft::GroupId, absl::Duration within)> hurry_check;
+    // See SpaceReclaimer::Compact(); without it Compact is UNIMPLEMENTED.
+    std::function<void(CompactDone)> compact;
   };
 
   AdminService(RpcLoop* loop, Rules rules);
@@ -79,6 +82,7 @@ class AdminService {
       UnaryPool<v1::ListTokensRequest, v1::ListTokensResponse>;
   using StartPool = UnaryPool<v1::StartServerRequest, v1::StartServerResponse>;
   using CheckPool = UnaryPool<v1::CheckRequest, v1::CheckResponse>;
+  using CompactPool = UnaryPool<v1::CompactRequest, v1::CompactResponse>;
 
   // Whether a call has an HTTP route, so that the server that got the request
   // may have forwarded it to this one.
@@ -108,6 +112,7 @@ class AdminService {
   void ListTokens(ListTokensPool::Call* call);
   void StartServer(StartPool::Call* call);
   void Check(CheckPool::Call* call);
+  void Compact(CompactPool::Call* call);
 
   RpcLoop* const loop_;
   const Rules rules_;
@@ -127,6 +132,7 @@ class AdminService {
   ListTokensPool list_tokens_;
   StartPool start_server_;
   CheckPool check_;
+  CompactPool compact_;
   SupervisorRelay supervisor_;  // its thread ends calls: it goes first
 };
 

@@ -146,6 +146,13 @@ class Wal {
   // filled as fast as the disk can leave no room for the log. Its thread.
   virtual std::chrono::milliseconds maintenance_pause() const = 0;
 
+  // Maintain() has noted records; an Append() without writes moves them too.
+  // Any thread.
+  virtual bool wants_append() const = 0;
+  // While set, maintenance also frees the old segments and extra spares that
+  // are kept to save work. Any thread.
+  virtual void SetTrimming(bool trimming) = 0;
+
   virtual WalStats stats() const = 0;  // any thread
   // Of the entries that the group's log holds, headers included. Any thread.
   virtual uint64_t log_bytes(raft::GroupId group) const = 0;

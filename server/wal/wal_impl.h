@@ -40,6 +40,8 @@ class WalImpl : public Wal {
   absl::Status Maintain() override;
   bool wants_maintenance() const override;
   std::chrono::milliseconds maintenance_pause() const override;
+  bool wants_append() const override;
+  void SetTrimming(bool trimming) override;
   WalStats stats() const override;
   uint64_t log_bytes(raft::GroupId group) const override;
 
@@ -86,6 +88,8 @@ class WalImpl : public Wal {
   // Maintain, in steps. Background thread.
   absl::Status FreeDeadSegments();
   absl::Status Dispose(std::shared_ptr<Segment> segment);
+  bool HasSpareToRemove() const;  // under mu_
+  absl::Status RemoveExtraSpare();
   absl::Status FillSpares();
   absl::Status FillPiece();
   absl::Status NoteLiveRecords();
@@ -136,6 +140,7 @@ class WalImpl : public Wal {
   uint64_t next_file_id_;
   // The disk was full: no more tries until a segment is freed or taken.
   bool filling_blocked_ = false;
+  bool trimming_ = false;
   std::vector<Rewrite> noted_;
   absl::Status failure_;
   WalStats stats_;

@@ -27,6 +27,7 @@ absl::Status WalImpl::Maintain() {
     if (!failure_.ok()) return failure_;
   }
   if (absl::Status s = FreeDeadSegments(); !s.ok()) return Fail(s);
+  if (absl::Status s = RemoveExtraSpare(); !s.ok()) return Fail(s);
   // A damaged live record does not stop the log: it is safe where it is, as
   // far as it can be. The caller decides.
   if (absl::Status s = NoteLiveRecords(); !s.ok()) return s;
@@ -40,7 +41,33 @@ bool WalImpl::wants_maintenance() const {
   if (!failure_.ok()) return false;
   const bool fill =
       spares_.size() < options_.spare_segments && !filling_blocked_;
-  return fill || FrontIsDead() || (noted_.empty() && FrontIsToBeEmptied());
+  return fill || FrontIsDead() || HasSpareToRemove() ||
+         (noted_.empty() && FrontIsToBeEmptied());
+}
+
+bool WalImpl::wants_append() const {
+  std::lock_guard lock(mu_);
+  return failure_.ok() && !noted_.empty();
+}
+
+void WalImpl::SetTrimming(bool trimming) {
+  std::lock_guard lock(mu_);
+  trimming_ = trimming;
+}
+
+bool WalImpl::HasSpareToRemove() const {
+  return trimming_ && spares_.size() > options_.spare_segments;
+}
+
+absl::Status WalImpl::RemoveExtraSpare() {
+  std::string spare;
+  {
+    std::lock_guard lock(mu_);
+    if (!HasSpareToRemove()) return absl::OkStatus();
+    spare = std::move(spares_.back());
+    spares_.pop_back();
+  }
+  return fs_->Remove(spare);
 }
 
 // The newest segment never goes: it says where the log ends, and the numbers
@@ -53,10 +80,12 @@ bool WalImpl::FrontIsDead() const {
 // The oldest segment holds up all others. It is emptied when little in it is
 // alive, or when the old segments together hold more dead than live bytes.
 bool WalImpl::FrontIsToBeEmptied() const {
-  if (segments_.size() <= 1 + kUnhurriedSegments) return false;
+  if (segments_.size() <= 1) return false;
   const Segment& front = *segments_.front().segment;
   const LogIndex::Usage live = index_.live(front.number);
   if (live.records == 0) return false;
+  if (trimming_ && live.bytes <= front.size / 4) return true;
+  if (segments_.size() <= 1 + kUnhurriedSegments) return false;
   const uint64_t used =
       (segments_.size() - 1 - kUnhurriedSegments) * options_.segment_bytes;
   return live.bytes <= front.size / 4 || used > 2 * index_.live_bytes();

@@ -60,6 +60,7 @@ class WalThreadImpl : public WalThread {
   uint64_t queued_bytes() const override {
     return queued_bytes_.load(std::memory_order_relaxed);
   }
+  void SetTrimming(bool trimming) override;
 
  private:
   struct ReadTask {
@@ -75,17 +76,20 @@ class WalThreadImpl : public WalThread {
   void Fail(const absl::Status& status);
   void Background();
   void AskForMaintenance();
+  void AskForRewrites();
 
   Wal* const wal_;
   absl::AnyInvocable<void(absl::Status)> on_failure_;
   AppendObserver observer_;  // writer thread
   std::atomic<bool> failed_{false};
+  std::atomic<bool> trimming_{false};
   std::atomic<uint64_t> pending_tasks_{0};
   std::atomic<uint64_t> queued_bytes_{0};
 
   std::mutex queue_mu_;
   std::condition_variable queue_cv_;
   std::vector<WalTask> queue_;
+  bool rewrites_wanted_ = false;
   bool idle_ = false;
   bool stopping_ = false;
 
@@ -122,12 +126,13 @@ void WalThreadImpl::Write() {
   while (true) {
     {
       std::unique_lock lock(queue_mu_);
-      while (queue_.empty() && !stopping_) {
+      while (queue_.empty() && !rewrites_wanted_ && !stopping_) {
         idle_ = true;
         queue_cv_.wait(lock);
       }
       idle_ = false;
-      if (queue_.empty()) return;
+      if (queue_.empty() && stopping_) return;
+      rewrites_wanted_ = false;
       tasks.swap(queue_);
     }
     if (!failed_.load(std::memory_order_acquire)) {
@@ -167,6 +172,9 @@ absl::Status WalThreadImpl::AppendAll(std::vector<WalTask>& tasks) {
       if (observer_) observer_(observation);
       if (wal_->wants_maintenance()) AskForMaintenance();
     }
+  } else if (trimming_ && wal_->wants_append()) {
+    status = wal_->Append({});
+    if (status.ok() && wal_->wants_maintenance()) AskForMaintenance();
   }
   queued_bytes_.fetch_sub(payload_bytes, std::memory_order_relaxed);
   writes_.clear();
@@ -182,6 +190,19 @@ void WalThreadImpl::AskForMaintenance() {
   if (maintenance_wanted_) return;
   maintenance_wanted_ = true;
   background_cv_.notify_one();
+}
+
+void WalThreadImpl::AskForRewrites() {
+  if (!trimming_ || !wal_->wants_append()) return;
+  std::unique_lock lock(queue_mu_);
+  rewrites_wanted_ = true;
+  queue_cv_.notify_one();
+}
+
+void WalThreadImpl::SetTrimming(bool trimming) {
+  if (trimming_.exchange(trimming) == trimming) return;
+  wal_->SetTrimming(trimming);
+  if (trimming) AskForMaintenance();
 }
 
 void WalThreadImpl::ReadAsync(raft::GroupId group, raft::Index first,
@@ -224,6 +245,7 @@ void WalThreadImpl::Background() {
     const absl::Status status = wal_->Maintain();
     // A full disk is met again by Append, when it really needs the space.
     if (!status.ok() && !absl::IsResourceExhausted(status)) Fail(status);
+    AskForRewrites();
     if (status.ok() && wal_->wants_maintenance()) {
       maintenance_at_ =
           std::chrono::steady_clock::now() + wal_->maintenance_pause();

@@ -70,6 +70,10 @@ class WalThread : public LogWriter {
   // limits (raft::Options::max_uncommitted_bytes, max_inflight_bytes), and
   // reads by one fetch per follower.
   virtual uint64_t queued_bytes() const = 0;
+
+  // See Wal::SetTrimming(). While set, live records are moved out of old
+  // segments even if nothing is submitted. Any thread.
+  virtual void SetTrimming(bool trimming) = 0;
 };
 
 }  // namespace kv739::wal

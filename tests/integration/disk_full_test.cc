@@ -3,6 +3,7 @@
 // and of the store fail themselves.
 #include <filesystem>
 #include <memory>
+#include <random>
 #include <string>
 #include <vector>
 
@@ -21,6 +22,7 @@ using ::testing::HasSubstr;
 
 constexpr uint64_t kMiB = 1 << 20;
 constexpr uint64_t kDiskBytes = 160 * kMiB;
+constexpr int kLargeValues = 48;
 
 // Small files, and a disk that is low below 32 MiB.
 const char kWithReserve[] = R"(storage:
@@ -92,6 +94,27 @@ class DiskFullTest : public ::testing::Test {
     for (int n = 0; cluster_->running(i) && n < 400; ++n) {
       if (!client_->Put("fill" + std::to_string(n % 1000), value).ok()) break;
     }
+  }
+  // 12 MiB that do not compress, in the store's files on all servers.
+  void StoreLargeValues() {
+    std::mt19937 random(1);
+    std::string value(kMiB / 4, '\0');
+    for (int n = 0; n < kLargeValues; ++n) {
+      for (char& byte : value) byte = static_cast<char>(random());
+      ASSERT_TRUE(client_->Put("large" + std::to_string(n), value).ok());
+    }
+    ASSERT_TRUE(cluster_->WaitForEqualHashes(0).ok());
+    ASSERT_EQ(Compact({}).code, 0);
+  }
+  void DeleteLargeValues() {
+    for (int n = 0; n < kLargeValues; ++n) {
+      ASSERT_TRUE(client_->Delete("large" + std::to_string(n)).ok());
+    }
+  }
+  CommandResult Compact(std::vector<std::string> words) {
+    words.insert(words.begin(),
+                 {CommandProgram(), "-c", cluster_->config(), "compact"});
+    return RunCommand(words, kPatience).value();
   }
   void TearDown() override {
     if (workload_ != nullptr) workload_->Stop();
@@ -184,6 +207,46 @@ TEST_F(DiskFullTest, WithNoRoomAnywhereDeletesAloneAreTaken) {
   for (auto& disk : disks_) disk->MakeRoom();
   EXPECT_TRUE(Eventually([&] { return client_->Put("b", "3", 1000).ok(); }));
   EXPECT_EQ(client_->Get("b").seen, Stored("3"));
+}
+
+TEST_F(DiskFullTest, DeletesFreeSpaceWithoutFurtherWrites) {
+  ASSERT_NO_FATAL_FAILURE(Start(3, kWithReserve));
+  ASSERT_NO_FATAL_FAILURE(StoreLargeValues());
+  // The rejection names the current free space.
+  for (const char* free : {"22", "20"}) {
+    EXPECT_TRUE(Eventually([&] {
+      for (auto& disk : disks_) {
+        disk->MakeRoom();
+        EXPECT_TRUE(disk->FillUpTo(std::stoi(free) * kMiB + kMiB / 2).ok());
+      }
+      return absl::StrContains(client_->Put("b", "2", 500).error,
+                               absl::StrCat(free, " MiB are free"));
+    }));
+  }
+  ASSERT_NO_FATAL_FAILURE(DeleteLargeValues());
+  for (int i = 0; i < 3; ++i) {
+    EXPECT_TRUE(Eventually([&] {
+      return ScrapeMetric(cluster_->metrics_port(i),
+                          "kv739_store_reclaimed_bytes_total") > 8.0 * kMiB;
+    }));
+  }
+}
+
+TEST_F(DiskFullTest, CompactFreesSpaceOnRequest) {
+  ASSERT_NO_FATAL_FAILURE(Start(3, kWithReserve));
+  ASSERT_NO_FATAL_FAILURE(StoreLargeValues());
+  ASSERT_NO_FATAL_FAILURE(DeleteLargeValues());
+  ASSERT_TRUE(cluster_->WaitForEqualHashes(0).ok());
+  const CommandResult all = Compact({"--json"});
+  EXPECT_EQ(all.code, 0) << all.error;
+  EXPECT_THAT(all.output, HasSubstr("bytes_after"));
+  for (int i = 0; i < 3; ++i) {
+    EXPECT_LT(ScrapeMetric(cluster_->metrics_port(i), "kv739_store_bytes"),
+              2.0 * kMiB);
+  }
+  const CommandResult unknown = Compact({"127.0.0.1:1"});
+  EXPECT_EQ(unknown.code, 2);
+  EXPECT_THAT(unknown.error, HasSubstr("no such server"));
 }
 
 TEST_F(DiskFullTest, ALogOnADiskOfItsOwnIsWatchedToo) {

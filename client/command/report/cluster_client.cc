@@ -420,6 +420,28 @@ absl::StatusOr<v1::ListTokensResponse> ClusterClient::ListTokens(
   return response;
 }
 
+absl::StatusOr<v1::CompactResponse> ClusterClient::Compact(
+    const std::string& server, absl::Duration timeout,
+    absl::FunctionRef<bool()> interrupted) {
+  const gpr_timespec poll = gpr_time_from_millis(100, GPR_TIMESPAN);
+  grpc::ClientContext context;
+  SetDeadline(timeout, &context);
+  const std::unique_ptr<v1::Admin::Stub> stub =
+      v1::Admin::NewStub(ChannelTo(server));
+  grpc::CompletionQueue queue;
+  v1::CompactResponse response;
+  grpc::Status status;
+  const auto reader = stub->AsyncCompact(&context, {}, &queue);
+  reader->Finish(&response, &status, &response);
+  void* tag = nullptr;
+  bool ok = false;
+  while (queue.AsyncNext(&tag, &ok, poll) == grpc::CompletionQueue::TIMEOUT) {
+    if (interrupted()) context.TryCancel();
+  }
+  if (!status.ok()) return Shorten(FromGrpc(status), timeout);
+  return response;
+}
+
 std::map<std::string, absl::StatusOr<v1::CheckResponse>> ClusterClient::Check(
     const std::map<std::string, v1::CheckRequest>& by_leader,
     absl::Duration timeout, const std::string* asker) {

@@ -15,6 +15,7 @@
 #include <vector>
 
 #include "absl/base/thread_annotations.h"
+#include "absl/functional/function_ref.h"
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "absl/synchronization/mutex.h"
@@ -118,6 +119,12 @@ class ClusterClient {
   std::map<std::string, absl::StatusOr<v1::CheckResponse>> Check(
       const std::map<std::string, v1::CheckRequest>& by_leader,
       absl::Duration timeout, const std::string* asker = nullptr);
+
+  // Waits for the server's compaction. CANCELLED once `interrupted`, which is
+  // polled, returns true.
+  absl::StatusOr<v1::CompactResponse> Compact(
+      const std::string& server, absl::Duration timeout,
+      absl::FunctionRef<bool()> interrupted);
 
   // Ask() and Check() end now, and later ones at once, as if nobody answered.
   void Cancel();

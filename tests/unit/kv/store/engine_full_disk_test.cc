@@ -1,7 +1,8 @@
-// The RocksDB engine on a disk that was full and has room again.
+// The RocksDB engine on a full disk: recovery, and compaction.
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
+#include <random>
 #include <string>
 
 #include "absl/time/clock.h"
@@ -28,8 +29,15 @@ absl::Status WriteSorted(Engine* engine, int count) {
   });
 }
 
+// Once only: RocksDB's threads would not see the mounts of a later one.
+absl::Status EnterWorldOnce() {
+  static const auto* const world =
+      new absl::Status(test::EnterPrivateWorld(false));
+  return *world;
+}
+
 TEST(EngineFullDisk, MustBeOpenedAnewWhenTheDiskHasRoomAgain) {
-  const absl::Status world = test::EnterPrivateWorld(false);
+  const absl::Status world = EnterWorldOnce();
   if (!world.ok()) GTEST_SKIP() << world.message();
   auto disk = test::SmallDisk::Mount(256 << 20);
   ASSERT_TRUE(disk.ok()) << disk.status();
@@ -77,6 +85,126 @@ TEST(EngineFullDisk, MustBeOpenedAnewWhenTheDiskHasRoomAgain) {
     auto found = engine->Get(key, &value);
     EXPECT_TRUE(found.ok() && *found) << key;
   }
+}
+
+// A buffered store whose 32 MiB of incompressible values are in 64 slots.
+class EngineCompaction : public ::testing::Test {
+ protected:
+  static constexpr int kSlots = 64;
+  static constexpr int kKeysPerSlot = 128;
+  static constexpr int kKeys = kSlots * kKeysPerSlot;
+  static constexpr uint64_t kMiB = 1 << 20;
+
+  void SetUp() override {
+    const absl::Status world = EnterWorldOnce();
+    if (!world.ok()) GTEST_SKIP() << world.message();
+    disk_ = test::SmallDisk::Mount(128 * kMiB).value();
+    Reopen();
+    for (int file = 0; file < 8; ++file) {
+      Write([&](Batch* batch) {
+        for (int n = file; n < kKeys; n += 8) batch->Put(Key(n), Noise());
+      });
+    }
+  }
+  void Reopen() {
+    engine_.reset();
+    engine_ = NewBufferedEngine(
+        OpenRocksEngine(disk_->path() + "/db", {}).value(), {});
+  }
+  static std::string Slot(int slot) { return std::to_string(100 + slot); }
+  static std::string Key(int n) {
+    return Slot(n % kKeys / kKeysPerSlot) + "/" + std::to_string(n);
+  }
+  std::string Noise() {
+    std::vector<uint64_t> words(512);
+    for (uint64_t& word : words) word = random_();
+    return {reinterpret_cast<const char*>(words.data()), 8 * words.size()};
+  }
+  void Write(absl::FunctionRef<void(Batch*)> fill, bool flush = true) {
+    const auto batch = engine_->NewBatch();
+    fill(batch.get());
+    EXPECT_TRUE(engine_->Apply(batch.get()).ok());
+    EXPECT_TRUE(!flush || engine_->Flush().ok());
+  }
+  double GarbageShare() {
+    return engine_->EstimateGarbage(*engine_->NewView()).value().share;
+  }
+  static int CountKeys(const View& view) {
+    int keys = 0;
+    const auto count = [&](absl::string_view, absl::string_view) {
+      return ++keys > 0;
+    };
+    EXPECT_TRUE(view.Scan("", "z", count).ok());
+    return keys;
+  }
+  void ExpectCompactedTo(int keys) {
+    const absl::Status status = engine_->Compact();
+    EXPECT_TRUE(status.ok()) << status;
+    const double bytes = keys * 4096.0;
+    EXPECT_NEAR(static_cast<double>(engine_->file_bytes()), bytes, kMiB);
+    const RangeEstimate estimate = engine_->NewView()->Estimate("", "z");
+    EXPECT_NEAR(static_cast<double>(estimate.bytes), bytes, kMiB);
+    EXPECT_LT(GarbageShare(), 0.05);
+    Reopen();
+    EXPECT_EQ(CountKeys(*engine_->NewView()), keys);
+  }
+
+  std::mt19937_64 random_{1};
+  std::unique_ptr<test::SmallDisk> disk_;
+  std::unique_ptr<Engine> engine_;
+};
+
+TEST_F(EngineCompaction, NeedsAlmostNoSpaceWhenAllKeysAreDeleted) {
+  EXPECT_LT(GarbageShare(), 0.05);
+  Write(
+      [](Batch* batch) {
+        for (int n = 0; n < kKeys; ++n) batch->Delete(Key(n));
+      },
+      /*flush=*/false);
+  EXPECT_GT(GarbageShare(), 0.95);
+  Reopen();
+  ASSERT_TRUE(disk_->FillUpTo(kMiB).ok());
+  ExpectCompactedTo(0);
+}
+
+TEST_F(EngineCompaction, NeedsLessSpaceThanTheLiveData) {
+  Write([&](Batch* batch) {
+    for (int n = 0; n < kKeys; n += 7) batch->Put(Key(n), Noise());
+  });
+  Write([](Batch* batch) {
+    for (int n = 0; n < kKeys; n += 4) batch->Delete(Key(n));
+  });
+  EXPECT_NEAR(GarbageShare(), 0.34, 0.08);
+  ASSERT_TRUE(disk_->FillUpTo(2 * kMiB).ok());
+  EXPECT_TRUE(absl::IsResourceExhausted(engine_->Compact()));
+  EXPECT_TRUE(engine_->background_error().ok());
+  disk_->MakeRoom();
+  ASSERT_TRUE(disk_->FillUpTo(10 * kMiB).ok());
+  ExpectCompactedTo(kKeys / 4 * 3);
+
+  // Now the data is in the last level, and every other slot moves away.
+  Write([](Batch* batch) {
+    for (int slot = 0; slot < kSlots; slot += 2) {
+      batch->DeleteRange(Slot(slot), Slot(slot + 1));
+    }
+  });
+  EXPECT_NEAR(GarbageShare(), 0.5, 0.15);
+  ASSERT_TRUE(disk_->FillUpTo(6 * kMiB).ok());
+  ExpectCompactedTo(kKeys / 8 * 3);
+}
+
+TEST_F(EngineCompaction, KeepsARemovedGroupOnlyWhileAViewNeedsIt) {
+  std::unique_ptr<View> view = engine_->NewView();
+  ASSERT_TRUE(engine_->NewIngestion(Slot(16), "z", disk_->path() + "/in")
+                  .value()
+                  ->Commit()
+                  .ok());
+  ASSERT_TRUE(engine_->Compact().ok());
+  EXPECT_EQ(CountKeys(*view), kKeys);
+  view.reset();
+  ExpectCompactedTo(kKeys / 4);
+  engine_->StopCompacting();
+  EXPECT_TRUE(absl::IsCancelled(engine_->Compact()));
 }
 
 }  // namespace

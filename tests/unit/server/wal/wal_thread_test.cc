@@ -119,6 +119,27 @@ TEST_F(WalThreadTest, CompletesInOrderAndOnlyWhatIsDurable) {
   EXPECT_EQ(failures_, 0);
 }
 
+TEST_F(WalThreadTest, TrimmingFreesOldSegmentsWithoutFurtherWrites) {
+  uint64_t last = 0;
+  ASSERT_TRUE(wal_->Append(Task(2, 1, nullptr).writes).ok());  // pins the first
+  while (wal_->stats().segments < 3) {
+    ASSERT_TRUE(wal_->Append(Task(1, ++last, nullptr).writes).ok());
+  }
+  GroupWrite cut;
+  cut.group = GroupId(1);
+  cut.compact = raft::LogPosition{.term = raft::Term(1), .index = Index(last)};
+  ASSERT_TRUE(wal_->Append({cut}).ok());
+  while (wal_->wants_maintenance()) ASSERT_TRUE(wal_->Maintain().ok());
+  ASSERT_EQ(wal_->stats().segments, 3u);
+  Start();
+  thread_->SetTrimming(true);
+  while (wal_->stats().segments > 1 || wal_->stats().spares > 1) {
+    ASSERT_EQ(failures_, 0);
+    std::this_thread::yield();
+  }
+  EXPECT_TRUE(wal_->Read(GroupId(2), Index(1), Index(1), 1).ok());
+}
+
 // What is submitted while a sync is under way shares the next one.
 TEST_F(WalThreadTest, OneSyncForAllThatWaits) {
   Gate gate;

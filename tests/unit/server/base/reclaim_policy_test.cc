@@ -1,0 +1,84 @@
+#include "server/base/reclaim_policy.h"
+
+#include <gtest/gtest.h>
+
+namespace kv739::server {
+namespace {
+
+// A store of 1 GiB with a policy, in simulated time.
+class ReclaimPolicyTest : public ::testing::Test {
+ protected:
+  void Pass(int seconds, uint64_t written_per_second = 0) {
+    for (int i = 0; i < seconds; ++i) {
+      state_.now += absl::Seconds(1);
+      state_.written_bytes += written_per_second;
+      policy_.Observe(state_);
+      if (!policy_.EstimateIsDue()) continue;
+      ++estimates_;
+      if (!policy_.OnEstimate(garbage_)) continue;
+      ++compactions_;
+      if (!held_by_view_) {
+        state_.file_bytes = static_cast<uint64_t>(
+            static_cast<double>(state_.file_bytes) * (1 - garbage_.share));
+        garbage_ = {};
+      }
+      policy_.Observe(state_);
+      policy_.OnCompacted(true);
+    }
+  }
+
+  ReclaimPolicy::State state_{absl::UnixEpoch(), 0, 1 << 30, false};
+  ReclaimPolicy policy_{state_};
+  kv::Garbage garbage_;
+  bool held_by_view_ = false;
+  int estimates_ = 0;
+  int compactions_ = 0;
+};
+
+TEST_F(ReclaimPolicyTest, CompactsOnceAfterARestartAndThenRests) {
+  garbage_.share = 0.25;
+  Pass(20);
+  EXPECT_EQ(compactions_, 1);
+  Pass(10'000);
+  EXPECT_EQ(estimates_, 1);
+}
+
+TEST_F(ReclaimPolicyTest, TheThresholdFallsWithTheWriteLoad) {
+  garbage_.share = 0.9;
+  Pass(600, 10 << 20);
+  EXPECT_EQ(compactions_, 0);
+  Pass(60, 100);
+  EXPECT_EQ(compactions_, 1);
+  garbage_.share = 0.25;
+  Pass(600, 100);
+  EXPECT_EQ(compactions_, 1);
+  Pass(20);
+  EXPECT_EQ(compactions_, 2);
+}
+
+TEST_F(ReclaimPolicyTest, AFullDiskMakesLittleGarbageWorthwhile) {
+  garbage_.deleted_ranges = true;
+  Pass(30);
+  EXPECT_EQ(compactions_, 0);
+  EXPECT_FALSE(policy_.ShouldTrimWal());
+  state_.disk_full = true;
+  Pass(1);
+  EXPECT_EQ(compactions_, 1);
+  EXPECT_TRUE(policy_.ShouldTrimWal());
+  Pass(600, 100);
+  EXPECT_EQ(compactions_, 1);
+}
+
+TEST_F(ReclaimPolicyTest, RetriesAreBounded) {
+  garbage_.share = 0.5;
+  held_by_view_ = true;
+  Pass(10'000);
+  const int attempts = compactions_;
+  EXPECT_GT(attempts, 1);
+  Pass(100'000);
+  EXPECT_EQ(compactions_, attempts);
+  EXPECT_TRUE(policy_.ShouldTrimWal());
+}
+
+}  // namespace
+}  // namespace kv739::server
