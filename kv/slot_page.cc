@@ -3,9 +3,11 @@
 #include <algorithm>
 #include <utility>
 
+#include "absl/container/flat_hash_map.h"
 #include "absl/strings/str_cat.h"
 #include "kv/base/coding.h"
 #include "kv/records.h"
+#include "raft/planted.h"
 
 namespace kv739::kv {
 namespace {
@@ -46,7 +48,9 @@ class SlotPageReader {
     page_->fenced = move->fenced;
     if (request_.changes) return ReadChanges();
     absl::Status status = ReadKeys(move->slots);
-    if (status.ok() && !page_->changes) EstimateRest(move->slots);
+    if (status.ok() && !page_->changes && request_.estimate) {
+      EstimateRest(move->slots);
+    }
     return status;
   }
 
@@ -56,6 +60,25 @@ class SlotPageReader {
                                             ": corrupt or malformed ", what));
   }
 
+  // Versions increase, so each key with this version or a later one has a
+  // change record.
+  absl::StatusOr<Version> FirstChange() const {
+    const std::string begin = ChangeKey(group_, request_.move, 0);
+    const std::unique_ptr<Cursor> at = view_.NewCursor(
+        begin, ChangeKey(group_, request_.move + 1, 0), CacheUse::kLeave);
+    at->Seek(begin);
+    if (!at->status().ok()) return at->status();
+    if (!at->Valid()) return ~Version{0};
+    uint64_t move = 0;
+    Version version = 0;
+    if (!ParseChangeKey(at->key(), &move, &version)) {
+      return Damaged("change record");
+    }
+    return version;
+  }
+
+  // Leaves changed keys to the pages of changes. So the initial copy ends even
+  // if new keys are written ahead of it faster than pages carry them away.
   // `slots` is sorted and not empty.
   absl::Status ReadKeys(const std::vector<Slot>& slots) {
     std::string from = SlotBegin(group_, slots.front());
@@ -70,11 +93,14 @@ class SlotPageReader {
       // The first key that follows.
       from = SpaceBegin(group_, Space::kData) + request_.cursor + '\0';
     }
+    const absl::StatusOr<Version> first_change = FirstChange();
+    if (!first_change.ok()) return first_change.status();
     const std::string end = SlotBegin(group_, uint32_t{slots.back()} + 1);
     const std::unique_ptr<Cursor> at = view_.NewCursor(
         SlotBegin(group_, slots.front()), end, CacheUse::kLeave);
     at->Seek(from);
     while (at->Valid()) {
+      if (HasSkippedEnough()) return absl::OkStatus();
       uint32_t slot = 0;
       absl::string_view key;
       if (!ParseDataKey(at->key(), &slot, &key)) return Damaged("key");
@@ -89,11 +115,18 @@ class SlotPageReader {
       if (!DecodeValueRecord(at->key(), at->value(), &record.version, &value)) {
         return Damaged("value");
       }
-      if (IsFull(key, value)) return absl::OkStatus();
-      record.key = std::string(key);
-      record.value = std::string(value);
-      page_->records.push_back(std::move(record));
-      page_->cursor = std::string(at->key().substr(kBeforeSlot));
+      if (record.version >= *first_change &&
+          !KV739_PLANTED(H9_initial_copy_chases_new_keys)) {
+        Skip(value.size());
+      } else if (IsFull(key, value)) {
+        return absl::OkStatus();
+      } else {
+        record.key = std::string(key);
+        record.value = std::string(value);
+        page_->records.push_back(std::move(record));
+      }
+      page_->cursor.assign(at->key().data() + kBeforeSlot,
+                           at->key().size() - kBeforeSlot);
       at->Next();
     }
     if (!at->status().ok()) return at->status();
@@ -126,8 +159,8 @@ class SlotPageReader {
     const std::unique_ptr<Cursor> at = view_.NewCursor(
         ChangeKey(group_, request_.move, 0), end, CacheUse::kLeave);
     at->Seek(ChangeKey(group_, request_.move, after + 1));
-    for (uint64_t n = 0; at->Valid(); at->Next(), ++n) {
-      if (n == kMaxChangesOfPage) return absl::OkStatus();
+    for (; at->Valid(); at->Next()) {
+      if (HasSkippedEnough()) return absl::OkStatus();
       uint64_t move = 0;
       Version version = 0;
       absl::string_view key;
@@ -148,6 +181,11 @@ class SlotPageReader {
 
   // The key as the view has it, unless a later change record names it too.
   absl::Status TakeChanged(absl::string_view key, Version version, bool* full) {
+    const auto known = later_versions_.find(key);
+    if (known != later_versions_.end() && known->second > version) {
+      Skip(0);
+      return absl::OkStatus();
+    }
     SetDataKey(group_, function_, key, &data_key_);
     const absl::StatusOr<bool> found = view_.Get(data_key_, &value_record_);
     if (!found.ok()) return found.status();
@@ -157,7 +195,11 @@ class SlotPageReader {
         !DecodeValueRecord(data_key_, value_record_, &record.version, &value)) {
       return Damaged("value");
     }
-    if (record.version > version) return absl::OkStatus();
+    if (record.version > version) {
+      later_versions_.emplace(key, record.version);
+      Skip(value.size());
+      return absl::OkStatus();
+    }
     *full = IsFull(key, value);
     if (*full) return absl::OkStatus();
     record.key = std::string(key);
@@ -174,6 +216,15 @@ class SlotPageReader {
     return false;
   }
 
+  void Skip(uint64_t bytes_read) {
+    ++skipped_records_;
+    skipped_bytes_ += bytes_read;
+  }
+  bool HasSkippedEnough() const {
+    return skipped_records_ >= kMaxSkippedRecords ||
+           skipped_bytes_ >= kMaxSkippedBytes;
+  }
+
   static absl::Status NoCursor() {
     return absl::InvalidArgumentError("malformed move cursor");
   }
@@ -187,6 +238,10 @@ class SlotPageReader {
   const uint64_t max_bytes_;
   SlotFunction function_ = SlotFunction::kHash;
   uint64_t bytes_ = 0;
+  uint64_t skipped_records_ = 0;
+  uint64_t skipped_bytes_ = 0;
+  // Of skipped keys, so that a hot key's value is not read for each change.
+  absl::flat_hash_map<std::string, Version> later_versions_;
   std::string data_key_;
   std::string value_record_;
 };
@@ -197,6 +252,11 @@ absl::Status ReadSlotPage(const View& view, raft::GroupId group,
                           const SlotPageRequest& request, SlotPage* page) {
   *page = SlotPage();
   return SlotPageReader(view, group, request, page).Run();
+}
+
+Version VersionOfChangeCursor(absl::string_view cursor) {
+  Version version = 0;
+  return Reader(cursor).BigEndian64(&version) ? version : 0;
 }
 
 absl::StatusOr<std::shared_ptr<const SlotTable>> ReadSlotTable(

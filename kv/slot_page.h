@@ -10,6 +10,7 @@
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
+#include "absl/strings/string_view.h"
 #include "kv/base/types.h"
 #include "kv/slots.h"
 #include "kv/store/engine.h"
@@ -19,7 +20,8 @@ namespace kv739::kv {
 
 struct SlotPageRequest {
   uint64_t move = 0;
-  // False: all keys of the move's slots, in the store's order, `cursor` is
+  // False: the keys of the move's slots that have not changed since the move
+  // began, in the store's order; `cursor` is
   // slot(2, big-endian) and key of the last one that was read. True: the keys
   // that change records name, with their values in this view; `cursor` is the
   // version (8, big-endian) of the last record that was read. Empty: from the
@@ -29,12 +31,14 @@ struct SlotPageRequest {
   // Of keys and values, with kSlotRecordOverhead for each; one record always
   // fits. More than kMaxSlotPageBytes counts as that.
   uint64_t max_bytes = 256 << 10;
+  bool estimate = true;  // sets SlotPage::left_bytes
 };
 inline constexpr uint64_t kSlotRecordOverhead = 16;
 inline constexpr uint64_t kMaxSlotPageBytes = 1 << 20;
-// Change records that one page looks at: of a key that is written to all the
-// time there are many that say nothing.
-inline constexpr uint64_t kMaxChangesOfPage = 16384;
+// What one page may skip because a later change replaces it. Under heavy writes
+// that is most of what it reads.
+inline constexpr uint64_t kMaxSkippedRecords = 16384;
+inline constexpr uint64_t kMaxSkippedBytes = 8 << 20;
 
 struct SlotPage {
   raft::Index applied;  // of the view
@@ -53,6 +57,9 @@ struct SlotPage {
 // INVALID_ARGUMENT for a cursor that is none.
 absl::Status ReadSlotPage(const View& view, raft::GroupId group,
                           const SlotPageRequest& request, SlotPage* page);
+
+// The version in the cursor of a page of changes; 0 if there is none.
+Version VersionOfChangeCursor(absl::string_view cursor);
 
 // The group's table as the view has it; null when it has none.
 absl::StatusOr<std::shared_ptr<const SlotTable>> ReadSlotTable(

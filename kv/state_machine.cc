@@ -170,11 +170,15 @@ class StateMachineImpl : public StateMachine {
       if (new_configuration_)
         configuration_ = std::move(changed_configuration_);
       if (changed_directory_ != nullptr) directory_ = changed_directory_;
+      // Most steps of a move do not change this, and need not disturb readers.
+      const bool served_changed =
+          changed_slots_ != nullptr &&
+          (slots_ == nullptr || slots_->served != changed_slots_->served);
       if (changed_slots_ != nullptr) {
         slots_ = changed_slots_;
         pending_.FindSlotsBy(slots_->function);
       }
-      if (changed_slots_ != nullptr || served_.generation() % 2 != 0) {
+      if (served_changed || served_.generation() % 2 != 0) {
         served_.Set(slots_.get(), meta_.applied.index);
       }
     } else {

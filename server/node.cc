@@ -199,7 +199,6 @@ class NodeImpl : public Node {
   std::unique_ptr<MapSaver> map_saver_;
   std::unique_ptr<DiskMonitor> disk_;
   std::unique_ptr<SpaceReclaimer> reclaimer_;
-  ProcessorMonitor processors_;
   std::unique_ptr<GrpcSnapshotFetcher> fetcher_;
   std::unique_ptr<Host> host_;
   std::unique_ptr<gateway::Gateway> gateway_;
@@ -651,7 +650,6 @@ absl::Status NodeImpl::StartHost() {
   reclaimer_ = std::make_unique<SpaceReclaimer>(SpaceReclaimer::Parts{
       engine_.get(), [this] { return disk_->low(); },
       [this](bool trimming) { wal_thread_->SetTrimming(trimming); }});
-  parts.processors = &processors_;
   parts.look_after = [this] {
     const std::shared_ptr<const kv::ClusterMap> map = maps_.Get();
     token_log_.Look(*map, absl::Now());

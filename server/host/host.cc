@@ -336,7 +336,6 @@ void Host::Impl::WatchDisk() {
   if (!regular && (ticks % kReceivingTicks != 0 || !receiving_)) return;
   if (disk_asked_.exchange(true)) return;
   parts_.background->Run([this, ticks, regular] {
-    if (regular && parts_.processors != nullptr) parts_.processors->Check();
     if (regular && parts_.look_after) parts_.look_after();
     const bool changed = parts_.disk->Check();
     const bool low = parts_.disk->low();

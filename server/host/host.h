@@ -30,7 +30,6 @@
 #include "server/base/disk_monitor.h"
 #include "server/base/identity_file.h"
 #include "server/base/operation.h"
-#include "server/base/processor_monitor.h"
 #include "server/base/wake_timer.h"
 #include "server/host/request_handler.h"
 #include "server/membership/directory_client.h"
@@ -58,7 +57,6 @@ struct HostParts {
   DiskMonitor* disk = nullptr;  // may be null: there is always room
   // Called by the background every second or so; may be null.
   std::function<void()> look_after;
-  ProcessorMonitor* processors = nullptr;  // may be null: they have time
   // Time that this process has used of processors; none: slots do not move for
   // the work of their groups.
   std::function<uint64_t()> processor_nanos;

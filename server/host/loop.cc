@@ -192,8 +192,7 @@ void Loop::Run(bool on_log_thread) {
     turn.may_wait = timer_ != nullptr;
     turn.reads_go_to_files = parts_.engine->reads_go_to_files();
     turn.disk_low = conditions_->disk_low();
-    turn.processors_busy =
-        parts_.processors != nullptr && parts_.processors->busy();
+    turn.clients_busy = client_load_.busy();
     for (InboxEvent& event : events) Handle(std::move(event), turn);
     FinishTurn(turn);
     SubmitLog(turn);  // first: the disk works while messages are sent
@@ -287,6 +286,7 @@ void Loop::ChooseActive() {
 void Loop::HandleTick(Turn& turn) {
   ++ticks_;
   load_.Adapt(turn.now_nanos);
+  if (ticks_ % kKeeperTicks == 0) ObserveClients(turn);
   ChooseActive();
   for (Replica* replica : active_) {
     replica->Tick(turn.now_nanos, ticks_, *nodes_);

@@ -15,6 +15,7 @@
 #include "absl/container/flat_hash_map.h"
 #include "absl/container/flat_hash_set.h"
 #include "absl/functional/any_invocable.h"
+#include "server/base/client_load.h"
 #include "server/base/load_sample.h"
 #include "server/base/operation.h"
 #include "server/host/host.h"
@@ -159,6 +160,7 @@ class Loop {
   void CarryOut(Turn& turn);
   void ServeReads(Turn& turn);
   void MoveSlots(Turn& turn);
+  void ObserveClients(const Turn& turn);
   // Reads it, and sends it.
   void GivePage(const SlotRead& read);
   void CountSlots(SlotTallies::Work work);
@@ -223,6 +225,7 @@ class Loop {
   uint64_t timer_set_ = 0;  // when it rings; 0: it does not
   LoopStats stats_;
   LoadSample load_;
+  ClientLoad client_load_;
   bool stopping_ = false;
   uint64_t ticks_ = 0;
   bool was_low_ = false;  // short of disk space, at the last tick

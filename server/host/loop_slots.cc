@@ -1,6 +1,7 @@
 // What moves of slots need of a loop, once it is given up: messages between the
 // groups, which may both be on this node, and pages for other groups.
 #include <memory>
+#include <mutex>
 #include <utility>
 
 #include "kv/slot_page.h"
@@ -8,6 +9,28 @@
 #include "server/replica/snapshot_replica.h"
 
 namespace kv739::server {
+namespace {
+
+void AddClientTotals(const LoopStats& stats, ClientLoad::Totals* totals) {
+  // The later kinds are the server's own.
+  for (int kind = 0; kind < static_cast<int>(OpKind::kDirectory); ++kind) {
+    const DoublingHistogram& latency = stats.latency_us[kind];
+    totals->latency_micros += latency.sum();
+    for (uint64_t count : latency.counts()) totals->requests += count;
+  }
+}
+
+}  // namespace
+
+void Loop::ObserveClients(const Turn& turn) {
+  ClientLoad::Totals totals;
+  AddClientTotals(stats_, &totals);
+  {
+    const std::lock_guard lock(read_stats_mutex_);
+    AddClientTotals(read_stats_, &totals);
+  }
+  client_load_.Observe(totals, turn.now_nanos);
+}
 
 void Loop::MoveSlots(Turn& turn) {
   for (const kv::DirectoryChange& change : turn.directory_changes) {
@@ -56,6 +79,7 @@ void Loop::GivePage(const SlotRead& read) {
   request.changes = pull.changes;
   request.cursor = pull.cursor;
   request.max_bytes = options_.mover.page_bytes;
+  request.estimate = WantsEstimate(pull);
   kv::SlotPage page;
   const std::unique_ptr<kv::View> view = parts_.engine->NewView();
   const absl::Status status =

@@ -138,6 +138,10 @@ void Replica::Request(Operation operation, Turn& turn) {
     first_sessions_.push_back(std::move(operation));
     return;
   }
+  if (throttle_.active() &&
+      throttle_.Delay(machine_->slots().get(), &operation, turn.now_nanos)) {
+    return;
+  }
   requested_writes_.Add(std::move(operation));
 }
 
@@ -296,10 +300,10 @@ void Replica::WatchNodes(const NodePulse& nodes) {
 }
 
 bool Replica::HasNoDuties() const {
-  const bool requests = !requested_writes_.empty() ||
-                        !requested_reads_.empty() || !pending_.empty() ||
-                        !unconfirmed_.empty() || !confirmed_.empty() ||
-                        !readable_.empty() || !first_sessions_.empty();
+  const bool requests =
+      !requested_writes_.empty() || !requested_reads_.empty() ||
+      !pending_.empty() || !unconfirmed_.empty() || !confirmed_.empty() ||
+      !readable_.empty() || !first_sessions_.empty() || throttle_.active();
   // A report that is sent again has time.
   const bool audits = audits_.open() || audit_duty_.running() ||
                       !audit_waiters_.empty() || !next_audit_waiters_.empty();
@@ -327,6 +331,7 @@ void Replica::Retire(Turn& turn) {
 }
 
 void Replica::AbandonAll(Turn& turn) {
+  ReleaseThrottled(/*all=*/true, turn);
   RefuseAll(requested_writes_.Take(), "the server is stopping", turn);
   RefuseAll(std::exchange(first_sessions_, {}), "the server is stopping", turn);
   RefuseAll(readable_.Take(), "the server is stopping", turn);
@@ -345,6 +350,7 @@ absl::Status Replica::Finish(Turn& turn) {
   // The requests of this turn came before this moment.
   core_->SetTime(turn.now_nanos);
   ReleaseFirstSessions(turn);
+  if (throttle_.active()) ReleaseThrottled(!core_->IsLeader(), turn);
   ProposeRequested(turn);
   StartReads(turn);
   absl::Status advanced = snapshots_->Advance(turn);

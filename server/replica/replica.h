@@ -37,6 +37,7 @@
 #include "server/replica/stats.h"
 #include "server/replica/turn.h"
 #include "server/replica/write_gathering.h"
+#include "server/replica/write_throttle.h"
 #include "server/wal/wal.h"
 
 namespace kv739::server {
@@ -227,7 +228,9 @@ class Replica {
   void LookAtSlots(Turn& turn);
   void ProposeSlots(const kv::SlotChange& change);
   uint64_t CountSlots() const;
-  bool IsFenced(uint64_t move) const;
+  void OnPaceRequest(raft::NodeId from, const PaceRequest& request, Turn& turn);
+  // Moves delayed writes that may proceed, or `all`, to requested_writes_.
+  void ReleaseThrottled(bool all, Turn& turn);
   void AppliedSlots(raft::Index at, const kv::ApplyResult& result, Turn& turn);
   // Begins to count slots that go away, where somebody has asked.
   void CountSlotsAway(Turn& turn);
@@ -305,6 +308,7 @@ class Replica {
   SlotMover mover_;
   AbsentPartners absent_partners_;  // as of the last Keep()
   SlotTallies tallies_;
+  WriteThrottle throttle_;
   // The table that CountSlots() saw last, and what it found.
   mutable std::pair<std::shared_ptr<const kv::SlotTable>, uint64_t>
       counted_slots_;

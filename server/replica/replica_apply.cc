@@ -16,6 +16,8 @@ namespace {
 // Beyond it the old values of a turn are handed to their connections, which
 // bound them, before more entries are applied.
 constexpr size_t kMaxOldValueBytes = 4 << 20;
+// A page of a slot move counts as many entries against the limit of a turn.
+constexpr size_t kPageBytesPerEntry = 512;
 
 }  // namespace
 
@@ -70,6 +72,8 @@ absl::Status Replica::ApplyCommitted(size_t* allowed, Turn& turn) {
     turn.stats->entries_per_apply.Observe(entries.size());
     turn.now_nanos = clock_->MonotonicNanos();
     if (batch.slots) {
+      *allowed -=
+          std::min(*allowed, entries.back().data->size() / kPageBytesPerEntry);
       AppliedSlots(entries.back().index, results.back(), turn);
     }
     for (size_t i = 0; i < results.size(); ++i) {

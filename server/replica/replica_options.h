@@ -15,7 +15,7 @@
 #include "server/membership/group_keeper.h"
 #include "server/membership/leader_balance.h"
 #include "server/replica/audit.h"
-#include "server/replica/slot_mover.h"
+#include "server/replica/move_options.h"
 #include "server/replica/snapshot_compaction.h"
 
 namespace kv739::server {

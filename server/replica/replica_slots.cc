@@ -26,7 +26,7 @@ void Replica::LookAtSlots(Turn& turn) {
   const std::shared_ptr<const kv::SlotTable> table = machine_->slots();
   SlotMover::Steps steps =
       mover_.Decide({*map, table.get(), audit_ticks_, turn.disk_low,
-                     turn.processors_busy, absent_partners_});
+                     turn.clients_busy, absent_partners_, turn.now_nanos});
   if (table == nullptr || table->imports.empty()) unserved_since_ = 0;
   for (SlotMover::Question& question : steps.ask) {
     if (question.pull.ready && unserved_since_ == 0) {
@@ -44,6 +44,9 @@ void Replica::LookAtSlots(Turn& turn) {
   for (auto& [member, pull] : steps.count) {
     turn.slot_messages.emplace_back(member, pull);
   }
+  for (auto& [member, request] : steps.pace) {
+    turn.slot_messages.emplace_back(member, request);
+  }
   if (steps.propose) ProposeSlots(*steps.propose);
 }
 
@@ -58,19 +61,40 @@ void Replica::ProposeSlots(const kv::SlotChange& change) {
   const auto at = core_->Propose(std::move(commands));
   if (!at.ok()) return;  // tried again at the next tick
   mover_.Proposed(at->index);
+  look_at_slots_ = true;  // more pages may be waiting
   const auto* page = std::get_if<kv::ImportPage>(&change);
-  const auto* fence = std::get_if<kv::Fence>(&change);
-  const bool again = fence != nullptr && IsFenced(fence->move);
+  const std::shared_ptr<const kv::SlotTable> table = machine_->slots();
+  const bool again = table != nullptr && IsRepetition(*table, change);
   slot_step_ = again || (page != nullptr && !page->take_over)
                    ? std::string()
                    : Describe(change);
 }
 
-bool Replica::IsFenced(uint64_t move) const {
-  const std::shared_ptr<const kv::SlotTable> table = machine_->slots();
-  const kv::SlotExport* given =
-      table == nullptr ? nullptr : table->FindExport(move);
-  return given != nullptr && given->fenced;
+void Replica::OnPaceRequest(raft::NodeId from, const PaceRequest& request,
+                            Turn& turn) {
+  const bool source = request.group != request.destination;
+  if (!source && !turn.clients_busy) return;
+  PaceReport report{request.destination, request.move, turn.clients_busy};
+  if (source && core_->IsLeader()) {
+    throttle_.Limit(machine_->slots().get(), request, turn.now_nanos);
+    report.leads_source = true;
+    report.slows_writers = throttle_.Slows(request.move, turn.now_nanos);
+  }
+  turn.slot_messages.emplace_back(from, report);
+}
+
+void Replica::ReleaseThrottled(bool all, Turn& turn) {
+  WriteThrottle::Released released = throttle_.Release(
+      all ? nullptr : machine_->slots().get(), turn.now_nanos);
+  for (Operation& write : released.rejected) {
+    Reply reply = Refusal(write, ReplyCode::kOverloaded,
+                          "the key's slot is moving and is written faster than "
+                          "it can be copied; retry");
+    turn.Answer(write, std::move(reply));
+  }
+  for (Operation& write : released.admitted) {
+    if (!turn.RefuseIfLate(write)) requested_writes_.Add(std::move(write));
+  }
 }
 
 void Replica::AppliedSlots(raft::Index at, const kv::ApplyResult& result,
@@ -133,6 +157,14 @@ void Replica::OnSlotMessage(raft::NodeId from, SlotMessage message,
     if (!core_->IsLeader()) return;
     mover_.OnCount(from, *push);
     look_at_slots_ = true;
+    return;
+  }
+  if (const auto* report = std::get_if<PaceReport>(&message)) {
+    if (core_->IsLeader()) mover_.OnPace(from, *report);
+    return;
+  }
+  if (const auto* request = std::get_if<PaceRequest>(&message)) {
+    if (!vacant()) OnPaceRequest(from, *request, turn);
     return;
   }
   if (const auto* pull = std::get_if<TallyPull>(&message)) {

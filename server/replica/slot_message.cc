@@ -1,9 +1,12 @@
 #include "server/replica/slot_message.h"
 
+#include <xxhash.h>
+
 #include <utility>
 
 #include "absl/status/status.h"
 #include "kv/base/coding.h"
+#include "raft/planted.h"
 
 namespace kv739::server {
 namespace {
@@ -15,12 +18,21 @@ namespace {
 // and of tallies, whose number is 0,
 //   pull   destination, fenced
 //   push   applied, fenced, keys, hash
+// and of the pace, whose number is 0,
+//   request  destination, bytes per second, bytes of an append
+//   report   clients busy, leads the source, slows writers
 constexpr uint8_t kSlotVersion = 1;
 constexpr uint8_t kPull = 1;
 constexpr uint8_t kRefusal = 2;
 constexpr uint8_t kPage = 3;
 constexpr uint8_t kTallyPull = 4;
 constexpr uint8_t kTallyPush = 5;
+constexpr uint8_t kPaceRequest = 6;
+constexpr uint8_t kPaceReport = 7;
+
+// The low bits of SlotPull::number are those of the page number.
+constexpr uint64_t kPageNumberMask = 0xffff;
+constexpr uint64_t kPagesPerEstimate = 64;
 
 constexpr uint8_t kChanges = 1;
 constexpr uint8_t kReady = 2;
@@ -44,6 +56,11 @@ bool ReadString(kv::Reader* in, std::string* out) {
 }
 
 void AppendPage(const kv::SlotPage& page, std::string* out) {
+  size_t bytes = out->size() + page.cursor.size() + 64;
+  for (const kv::SlotRecord& record : page.records) {
+    bytes += record.key.size() + record.value.size() + kv::kSlotRecordOverhead;
+  }
+  out->reserve(bytes);
   kv::AppendVarint(out, page.applied.value());
   out->push_back(static_cast<char>((page.changes ? kChanges : 0) |
                                    (page.done ? kDone : 0) |
@@ -120,7 +137,27 @@ bool ReadTallyPush(kv::Reader* in, TallyPush* push) {
   return true;
 }
 
+bool ReadPaceRequest(kv::Reader* in, PaceRequest* request) {
+  uint64_t destination = 0;
+  if (!in->Fixed64(&destination)) return false;
+  request->destination = raft::GroupId(destination);
+  return in->Varint(&request->limit.bytes_per_second) &&
+         in->Varint(&request->limit.append_bytes);
+}
+
+bool ReadPaceReport(kv::Reader* in, PaceReport* report) {
+  return ReadBit(in, &report->clients_busy) &&
+         ReadBit(in, &report->leads_source) &&
+         ReadBit(in, &report->slows_writers);
+}
+
 struct AddresseeFinder {
+  raft::GroupId operator()(const PaceRequest& request) const {
+    return request.group;
+  }
+  raft::GroupId operator()(const PaceReport& report) const {
+    return report.destination;
+  }
   raft::GroupId operator()(const SlotPull& pull) const { return pull.source; }
   raft::GroupId operator()(const TallyPull& pull) const { return pull.source; }
   raft::GroupId operator()(const SlotPush& push) const {
@@ -132,6 +169,17 @@ struct AddresseeFinder {
 };
 
 }  // namespace
+
+uint64_t PullNumber(uint64_t page, bool changes, absl::string_view cursor) {
+  if (KV739_PLANTED(H3_late_page_of_another_position)) return page;
+  const uint64_t hash = XXH3_64bits_withSeed(cursor.data(), cursor.size(),
+                                             2 * page + (changes ? 1 : 0));
+  return (hash & ~kPageNumberMask) | (page & kPageNumberMask);
+}
+
+bool WantsEstimate(const SlotPull& pull) {
+  return pull.number % kPagesPerEstimate == 0;
+}
 
 raft::GroupId AddresseeOf(const SlotMessage& message) {
   return std::visit(AddresseeFinder(), message);
@@ -160,6 +208,20 @@ std::string EncodeSlotMessage(const SlotMessage& message) {
     out.push_back(push->count.fenced ? 1 : 0);
     kv::AppendVarint(&out, push->count.sum.keys);
     kv::AppendFixed64(&out, push->count.sum.hash);
+    return out;
+  }
+  if (const auto* request = std::get_if<PaceRequest>(&message)) {
+    AppendSlotHead(&out, kPaceRequest, request->group, request->move, 0);
+    kv::AppendFixed64(&out, request->destination.value());
+    kv::AppendVarint(&out, request->limit.bytes_per_second);
+    kv::AppendVarint(&out, request->limit.append_bytes);
+    return out;
+  }
+  if (const auto* report = std::get_if<PaceReport>(&message)) {
+    AppendSlotHead(&out, kPaceReport, report->destination, report->move, 0);
+    out.push_back(report->clients_busy ? 1 : 0);
+    out.push_back(report->leads_source ? 1 : 0);
+    out.push_back(report->slows_writers ? 1 : 0);
     return out;
   }
   const auto& push = std::get<SlotPush>(message);
@@ -198,6 +260,20 @@ absl::StatusOr<SlotMessage> DecodeSlotMessage(absl::string_view bytes) {
     }
     if (kind == kTallyPull) return pull;
     return push;
+  }
+  if (kind == kPaceRequest) {
+    PaceRequest request{raft::GroupId(group), move, raft::GroupId()};
+    if (number != 0 || !ReadPaceRequest(&in, &request) || !in.done()) {
+      return malformed;
+    }
+    return request;
+  }
+  if (kind == kPaceReport) {
+    PaceReport report{raft::GroupId(group), move};
+    if (number != 0 || !ReadPaceReport(&in, &report) || !in.done()) {
+      return malformed;
+    }
+    return report;
   }
   SlotPush push{raft::GroupId(group), move, number, std::nullopt};
   const bool ok =

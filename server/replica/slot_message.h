@@ -22,7 +22,7 @@ struct SlotPull {
   raft::GroupId source;
   uint64_t move = 0;
   raft::GroupId destination;
-  uint64_t number = 0;  // of the page; comes back with it
+  uint64_t number = 0;  // see PullNumber(); the response repeats it
   bool changes = false;
   std::string cursor;  // both as of kv::SlotPageRequest
   raft::Index least;   // no state older than this will do
@@ -31,6 +31,12 @@ struct SlotPull {
   bool ready = false;
   bool operator==(const SlotPull&) const = default;
 };
+
+// Identifies a request by its page and position. After a change of leaders, the
+// same page may begin elsewhere, and a late response must not be taken for it.
+uint64_t PullNumber(uint64_t page, bool changes, absl::string_view cursor);
+// Whether the page is to carry kv::SlotPage::left_bytes, which is expensive.
+bool WantsEstimate(const SlotPull& pull);
 
 struct SlotPush {
   raft::GroupId destination;
@@ -41,8 +47,8 @@ struct SlotPush {
   std::optional<kv::SlotPage> page;
 };
 
-// The leader of the destination asks every member of the source what the slots
-// hold. Who does not know of the move is silent.
+// The leader of the destination asks a member of the source what the slots
+// hold. It responds once it knows of the move.
 struct TallyPull {
   raft::GroupId source;
   uint64_t move = 0;
@@ -58,7 +64,35 @@ struct TallyPush {
   bool operator==(const TallyPush&) const = default;
 };
 
-using SlotMessage = std::variant<SlotPull, SlotPush, TallyPull, TallyPush>;
+// For the writes to the slots of a move.
+struct WriteLimit {
+  uint64_t bytes_per_second = 0;  // 0: no limit
+  // The least that an append counts, because its whole value is copied.
+  uint64_t append_bytes = 0;
+  bool operator==(const WriteLimit&) const = default;
+};
+
+// The leader of the destination polls the members of both groups, from feature
+// level kv::kPlanLevel on.
+struct PaceRequest {
+  raft::GroupId group = raft::kNoGroup;  // the source or the destination
+  uint64_t move = 0;
+  raft::GroupId destination;
+  WriteLimit limit = {};  // for the leader of the source to enforce
+  bool operator==(const PaceRequest&) const = default;
+};
+
+struct PaceReport {
+  raft::GroupId destination;
+  uint64_t move = 0;
+  bool clients_busy = false;  // see ClientLoad
+  bool leads_source = false;
+  bool slows_writers = false;
+  bool operator==(const PaceReport&) const = default;
+};
+
+using SlotMessage = std::variant<SlotPull, SlotPush, TallyPull, TallyPush,
+                                 PaceRequest, PaceReport>;
 
 // Whose replica gets it.
 raft::GroupId AddresseeOf(const SlotMessage& message);

@@ -10,19 +10,36 @@
 namespace kv739::server {
 namespace {
 
-// The moves to one group take turns, in their order.
-bool HasItsTurn(const kv::ClusterMap& map, const kv::SlotMove& move) {
-  if (move.cancelled) return false;
-  for (const kv::SlotMove& other : map.moves) {
-    if (other.id == move.id) return true;
-    if (other.to == move.to && !other.cancelled) return false;
-  }
-  return false;
-}
-
 // The group's log has decided on it, whatever the map says.
 bool HasEnded(const kv::SlotTable& table, const kv::SlotMove& move) {
   return table.ended[move.slots.front()] >= move.id;
+}
+
+bool IsFencedIn(const kv::SlotTable& table, uint64_t move) {
+  const kv::SlotExport* given = table.FindExport(move);
+  return given != nullptr && given->fenced;
+}
+
+// The moves to one group take turns, in their order.
+std::vector<const kv::SlotMove*> MovesAhead(const kv::ClusterMap& map,
+                                            const kv::SlotMove& move) {
+  std::vector<const kv::SlotMove*> ahead;
+  for (const kv::SlotMove& other : map.moves) {
+    if (other.id == move.id) break;
+    if (other.to == move.to && !other.cancelled) ahead.push_back(&other);
+  }
+  return ahead;
+}
+
+// A move may begin while the one before it ends. Its fence waits for the map:
+// without the metadata group, clients could not find the slots of either move.
+bool MayBegin(const kv::ClusterMap& map, const kv::SlotTable& table,
+              const kv::SlotMove& move) {
+  if (move.cancelled || HasEnded(table, move)) return false;
+  const std::vector<const kv::SlotMove*> ahead = MovesAhead(map, move);
+  return ahead.empty() ||
+         (ahead.size() == 1 &&
+          (HasEnded(table, *ahead[0]) || IsFencedIn(table, ahead[0]->id)));
 }
 
 uint64_t MoveOf(const kv::SlotChange& change) {
@@ -38,20 +55,11 @@ uint64_t MoveOf(const kv::SlotChange& change) {
       change);
 }
 
-// Members of the source that must have counted the same. One of them may be
-// where the keys came from; the other one has a store of its own.
-size_t WitnessesNeeded(size_t members) {
-  return KV739_PLANTED(H1_one_member_is_believed)
-             ? 1
-             : std::min<size_t>(members, 2);
-}
-
-uint64_t BytesOf(const std::vector<kv::SlotRecord>& records) {
-  uint64_t bytes = 0;
-  for (const kv::SlotRecord& record : records) {
-    bytes += record.key.size() + record.value.size();
-  }
-  return bytes;
+bool IsNewsForFollowers(const kv::SlotTable& table,
+                        const kv::SlotChange& change) {
+  return (std::holds_alternative<kv::BeginExport>(change) ||
+          std::holds_alternative<kv::Fence>(change)) &&
+         !IsRepetition(table, change);
 }
 
 std::string SlotCountText(size_t slots) {
@@ -59,6 +67,14 @@ std::string SlotCountText(size_t slots) {
 }
 
 }  // namespace
+
+bool IsRepetition(const kv::SlotTable& table, const kv::SlotChange& change) {
+  if (const auto* begin = std::get_if<kv::BeginExport>(&change)) {
+    return table.FindExport(begin->move) != nullptr;
+  }
+  const auto* fence = std::get_if<kv::Fence>(&change);
+  return fence != nullptr && IsFencedIn(table, fence->move);
+}
 
 std::string Describe(const kv::SlotChange& change) {
   const uint64_t move = MoveOf(change);
@@ -94,44 +110,46 @@ std::string Describe(const kv::SlotChange& change) {
 SlotMover::Steps SlotMover::Decide(const View& view) {
   Steps steps;
   busy_ = false;
-  full_ = view.full;
-  Refill(view.now, view.busy);
+  now_ = view.now;
+  pace_.Advance(now_, view.now_nanos, view.busy || peers_.ClientsBusy(now_));
+  pace_.SetWorking(false);
   if (view.map.feature_level < 1) return steps;
   busy_ = view.table == nullptr || !view.table->exports.empty() ||
           !view.table->imports.empty();
   for (const kv::SlotMove& move : view.map.moves) {
     busy_ = busy_ || move.from == group_ || move.to == group_;
   }
+  if (view.table != nullptr) Import(view, &steps);
   if (!busy_) return steps;
-  const kv::SlotImport* import = nullptr;
   if (view.table != nullptr) {
     Tell(view, &steps);
     AnswerWaiting(*view.table, &steps);
-    import = Follow(view);
-    if (import != nullptr) AskForCounts(view, *import, &steps);
   }
   if (proposed_) return steps;
+  proposal_.reset();
   steps.propose = NextChange(view);
   if (steps.propose) {
     proposal_ = Repeat{steps.propose->index(), MoveOf(*steps.propose), 0};
-  } else if (import != nullptr) {
-    Ask(view, *import, &steps);
+    // Followers learn from the next entry that one is committed, and the
+    // destination waits for their checksums. The repetition changes nothing.
+    announce_.reset();
+    if (view.table != nullptr &&
+        IsNewsForFollowers(*view.table, *steps.propose)) {
+      announce_ = steps.propose;
+    }
+  } else if (importer_) {
+    if (auto page = importer_->TakePage()) steps.propose = *std::move(page);
   }
   return steps;
 }
 
-void SlotMover::Refill(uint64_t now, bool busy) {
-  const uint64_t ms = std::min<uint64_t>(
-      (now - std::min(now, filled_at_)) * options_.tick_ms, 100);
-  filled_at_ = now_ = now;
-  // Slower and faster by a part of itself each time.
-  const uint64_t most = options_.bytes_per_second;
-  if (ms > 0) pace_ = busy ? pace_ - pace_ / 16 : pace_ + pace_ / 16 + 1;
-  pace_ = std::clamp(pace_, most / MoverOptions::kSlowest, most);
-  // What is not used is not saved up, but for a tenth of a second.
-  allowance_ =
-      std::min<int64_t>(allowance_ + static_cast<int64_t>(pace_ * ms / 1000),
-                        static_cast<int64_t>(pace_ / 10));
+void SlotMover::Proposed(raft::Index at) {
+  if (proposal_) {
+    proposed_ = at;
+  } else if (importer_) {
+    last_page_ = at;
+    importer_->Proposed(at);
+  }
 }
 
 bool SlotMover::MayPropose(const kv::SlotChange& change, uint64_t now) const {
@@ -173,11 +191,7 @@ std::optional<kv::SlotChange> SlotMover::NextChange(const View& view) const {
   for (kv::SlotChange& abort : PlanAborts(map, table, group_, view.absent)) {
     if (may(abort)) return std::move(abort);
   }
-  // Followers hear with the next entry that one is committed, and they are to
-  // count what is behind the fence. The second fence changes nothing.
-  if (announce_ != 0 && table.FindExport(announce_) != nullptr) {
-    return kv::Fence{announce_};
-  }
+  if (announce_ && IsRepetition(table, *announce_)) return announce_;
   for (const Question& question : waiting_) {
     const kv::SlotMove* move = map.FindMove(question.pull.move);
     const kv::Fence fence{question.pull.move};
@@ -188,14 +202,9 @@ std::optional<kv::SlotChange> SlotMover::NextChange(const View& view) const {
     kv::Abandon abandon{move.id, move.slots};
     if (may(abandon)) return abandon;
   }
-  if (import_.page && may(*import_.page)) {
-    if (!import_.page->take_over) return *import_.page;
-    if (const std::optional<kv::SlotSum> sum = Confirmed()) {
-      kv::ImportPage last = *import_.page;
-      last.sum = *sum;
-      return last;
-    }
-    if (view.now >= import_.confirm_until) return kv::Abandon{import_.move, {}};
+  if (importer_) {
+    std::optional<kv::SlotChange> decision = importer_->Decision();
+    if (decision && may(*decision)) return decision;
   }
   return NextOfMap(view);
 }
@@ -203,7 +212,8 @@ std::optional<kv::SlotChange> SlotMover::NextChange(const View& view) const {
 std::optional<kv::SlotChange> SlotMover::NextOfMap(const View& view) const {
   const kv::SlotTable& table = *view.table;
   for (const kv::SlotMove& move : view.map.moves) {
-    if (HasEnded(table, move) || !HasItsTurn(view.map, move)) continue;
+    if (move.from != group_ && move.to != group_) continue;
+    if (!MayBegin(view.map, table, move)) continue;
     if (move.from == group_ && table.FindExport(move.id) == nullptr) {
       const kv::BeginExport begin{move.id, move.to, move.slots};
       if (MayPropose(begin, view.now)) return begin;
@@ -218,17 +228,23 @@ std::optional<kv::SlotChange> SlotMover::NextOfMap(const View& view) const {
 }
 
 bool SlotMover::Applied(raft::Index at, const absl::Status& outcome) {
+  if (last_page_) {
+    if (importer_ && importer_->Applied(at, outcome.ok())) {
+      refusal_ = std::string(outcome.message());
+    } else if (outcome.ok()) {
+      refusal_.clear();
+    }
+    if (at >= last_page_) last_page_ = raft::Index();
+  }
   if (!proposed_ || at < proposed_) return false;
   const bool own = at == proposed_;
   if (own && proposal_) {
     refusal_ = std::string(outcome.message());
     refused_.reset();
-    const bool fence = proposal_->kind == kv::SlotChange(kv::Fence()).index();
-    announce_ = fence && announce_ == 0 && outcome.ok() ? proposal_->move : 0;
+    const bool page =
+        proposal_->kind == kv::SlotChange(kv::ImportPage()).index();
     if (outcome.ok()) {
-      const bool page =
-          proposal_->kind == kv::SlotChange(kv::ImportPage()).index();
-      if (page && import_.page && import_.page->take_over) ++moves_;
+      if (page) ++moves_;
     } else if (absl::IsDataLoss(outcome)) {
       ++differed_;
       given_up_ = progress();
@@ -236,9 +252,7 @@ bool SlotMover::Applied(raft::Index at, const absl::Status& outcome) {
     } else {
       refused_ = proposal_;
       refused_->at = now_ + options_.repeat_ticks;
-      // Another one is asked for.
-      import_.page.reset();
-      import_.confirm_until = 0;
+      if (page && importer_) importer_->Rewind(options_.repeat_ticks);
     }
   }
   proposed_ = raft::Index();
@@ -247,15 +261,15 @@ bool SlotMover::Applied(raft::Index at, const absl::Status& outcome) {
 
 void SlotMover::StepDown() {
   busy_ = false;
-  proposed_ = raft::Index();
+  proposed_ = last_page_ = raft::Index();
   proposal_.reset();
   refused_.reset();
   refusal_.clear();
   told_.clear();
   waiting_.clear();
-  announce_ = 0;
+  announce_.reset();
   given_up_.reset();
-  import_ = Import();
+  importer_.reset();
 }
 
 void SlotMover::Tell(const View& view, Steps* steps) {
@@ -281,218 +295,35 @@ void SlotMover::Tell(const View& view, Steps* steps) {
 
 // ---- the leader of the destination ----
 
-const kv::SlotImport* SlotMover::Follow(const View& view) {
-  const kv::SlotImport* current = nullptr;
+void SlotMover::Import(const View& view, Steps* steps) {
   for (const kv::SlotImport& import : view.table->imports) {
     const kv::SlotMove* move = view.map.FindMove(import.move);
     if (move == nullptr || move->cancelled) continue;
-    current = &import;
-    break;
-  }
-  const uint64_t move = current != nullptr ? current->move : 0;
-  if (move != import_.move) {
-    import_ = Import();
-    import_.move = move;
-    import_.came_at = import_.active_at = view.now;
-    if (move != 0) given_up_.reset();
-  }
-  if (current == nullptr) return nullptr;
-  import_.changes = current->changes;
-  import_.there = current->sum.keys;
-  if (import_.page && import_.page->number != current->pages) {
-    import_.page.reset();
-  }
-  if (import_.asked && import_.asked->number != current->pages) {
-    import_.asked.reset();
-    import_.ask_again = 0;
-  }
-  return current;
-}
-
-void SlotMover::Ask(const View& view, const kv::SlotImport& import,
-                    Steps* steps) {
-  if (import_.page) return;  // was refused, and will be proposed again
-  const kv::GroupInfo* source = view.map.FindGroup(import.from);
-  if (source == nullptr || source->members.empty()) return;
-  if (view.now < import_.ask_again) return;
-  // Behind the fence clients wait for the little that is left.
-  if (view.full && !import_.ready) return;
-  const bool paced = !import.changes && options_.bytes_per_second > 0;
-  import_.throttled = paced && allowance_ <= 0;
-  if (import_.throttled) {
-    import_.active_at = view.now;
+    if (!importer_ || importer_->move() != import.move) {
+      if (last_page_) break;  // the table is not final yet
+      importer_.emplace(options_, group_, import, now_, &pace_, &peers_);
+      given_up_.reset();
+    }
+    importer_->Advance({view.map, import, now_, view.full,
+                        MovesAhead(view.map, *move).empty()},
+                       steps);
     return;
   }
-  if (import_.asked) {  // and nothing has come of it
-    import_.giver = raft::NodeId();
-    ++import_.next_member;
-  }
-  SlotPull pull;
-  pull.source = import.from;
-  pull.move = import.move;
-  pull.destination = group_;
-  pull.number = import.pages;
-  pull.changes = import.changes;
-  pull.cursor = import.cursor;
-  pull.least = import.source;
-  pull.ready = import_.ready;
-  if (import_.giver) {
-    steps->ask.push_back({import_.giver, pull});
-  } else if (import_.ready) {
-    // Only their leader can fence, and who that is they know themselves.
-    for (raft::NodeId node : source->members) {
-      steps->ask.push_back({node, pull});
-    }
-  } else {
-    const size_t member =
-        (import.move + import_.next_member) % source->members.size();
-    steps->ask.push_back({source->members[member], pull});
-  }
-  import_.asked = std::move(pull);
-  import_.ask_again = view.now + options_.answer_ticks;
-}
-
-// From the time on when all keys are there: until then there is nothing that a
-// count could be compared with.
-void SlotMover::AskForCounts(const View& view, const kv::SlotImport& import,
-                             Steps* steps) {
-  const kv::GroupInfo* source = view.map.FindGroup(import.from);
-  if (source == nullptr || !import.changes) return;
-  std::vector<Witness>& witnesses = import_.witnesses;
-  std::erase_if(witnesses, [&](const Witness& witness) {
-    return std::find(source->members.begin(), source->members.end(),
-                     witness.node) == source->members.end();
-  });
-  for (raft::NodeId node : source->members) {
-    const bool known = std::any_of(
-        witnesses.begin(), witnesses.end(),
-        [&](const Witness& witness) { return witness.node == node; });
-    if (!known) witnesses.push_back({node});
-  }
-  for (Witness& witness : witnesses) {
-    if (view.now < witness.ask_at || (witness.count && witness.count->fenced)) {
-      continue;
-    }
-    witness.ask_at = view.now + options_.answer_ticks;
-    steps->count.emplace_back(witness.node, TallyPull{import.from, import.move,
-                                                      group_, import_.ready});
-  }
-}
-
-void SlotMover::OnCount(raft::NodeId from, const TallyPush& push) {
-  if (push.move != import_.move) return;
-  for (Witness& witness : import_.witnesses) {
-    if (witness.node != from) continue;
-    witness.count = push.count;
-    if (!import_.ready) witness.ask_at = now_ + options_.count_ticks;
-  }
-}
-
-bool SlotMover::HasWitnesses() const {
-  const auto have = static_cast<size_t>(std::count_if(
-      import_.witnesses.begin(), import_.witnesses.end(),
-      [](const Witness& witness) { return witness.count.has_value(); }));
-  return have > 0 && have >= WitnessesNeeded(import_.witnesses.size());
-}
-
-std::optional<kv::SlotSum> SlotMover::Confirmed() const {
-  const std::vector<Witness>& witnesses = import_.witnesses;
-  for (const Witness& witness : witnesses) {
-    if (!witness.count || !witness.count->fenced) continue;
-    const auto alike = static_cast<size_t>(std::count_if(
-        witnesses.begin(), witnesses.end(), [&](const Witness& other) {
-          return other.count && other.count->fenced &&
-                 other.count->sum == witness.count->sum;
-        }));
-    if (alike >= WitnessesNeeded(witnesses.size())) return witness.count->sum;
-  }
-  return std::nullopt;
+  importer_.reset();
 }
 
 void SlotMover::OnPush(raft::NodeId from, SlotPush push) {
-  if (!import_.asked || import_.page || push.move != import_.move ||
-      push.number != import_.asked->number) {
-    return;
-  }
-  const SlotPull& asked = *import_.asked;
-  if (!push.page || push.page->applied < asked.least) {
-    ++import_.refusals;
-    import_.ask_again =
-        std::min(import_.ask_again, now_ + options_.retry_ticks);
-    return;
-  }
-  kv::SlotPage& page = *push.page;
-  // Of a question from before: what is asked for is behind the fence.
-  if (asked.ready && !page.fenced) return;
-  const uint64_t bytes = BytesOf(page.records);
-  if (!asked.changes) allowance_ -= static_cast<int64_t>(bytes);
-  import_.keys += page.records.size();
-  import_.bytes += bytes;
-  import_.left_bytes = page.left_bytes;
-  bytes_ += bytes;
-  import_.came_at = import_.active_at = now_;
-  import_.refusals = 0;
-  import_.giver = from;
-  const bool last = page.done && page.fenced;
-  const bool moved = !page.records.empty() || page.changes != asked.changes ||
-                     page.cursor != asked.cursor;
-  if (page.done && !import_.ready && HasWitnesses()) {
-    import_.ready = true;
-    import_.giver = raft::NodeId();  // all are to hear it
-    for (Witness& witness : import_.witnesses) witness.ask_at = 0;
-  }
-  if (!last && !moved) {
-    import_.asked.reset();
-    import_.ask_again = import_.ready ? 0 : now_ + options_.retry_ticks;
-    return;
-  }
-  kv::ImportPage taken;
-  taken.move = push.move;
-  taken.number = push.number;
-  taken.source = page.applied;
-  taken.records = std::move(page.records);
-  taken.changes = page.changes;
-  taken.cursor = std::move(page.cursor);
-  taken.take_over = last;
-  taken.last_version = last ? page.last_version : 0;
-  if (last) import_.confirm_until = now_ + options_.confirm_ticks;
-  import_.page = std::move(taken);
+  if (importer_) bytes_ += importer_->OnPush(from, std::move(push));
+}
+
+void SlotMover::OnCount(raft::NodeId from, const TallyPush& push) {
+  if (importer_) importer_->OnCount(from, push);
 }
 
 std::optional<MoveProgress> SlotMover::progress() const {
-  if (import_.move == 0) return given_up_;
-  MoveProgress progress;
-  progress.id = import_.move;
-  progress.keys = std::max(import_.keys, import_.there);
-  progress.bytes = import_.bytes;
-  if (import_.there > import_.keys && import_.keys > 0) {
-    // Those of before are as large as those that this node has seen.
-    progress.bytes = static_cast<uint64_t>(static_cast<double>(import_.bytes) *
-                                           import_.there / import_.keys);
-  }
-  progress.left_bytes = import_.left_bytes;
-  progress.changes = import_.changes;
-  progress.stalled_ms = (now_ - import_.active_at) * options_.tick_ms;
-  if (!refusal_.empty()) {
-    progress.problem = refusal_;
-  } else if (import_.confirm_until != 0 &&
-             now_ - import_.came_at > options_.answer_ticks) {
-    progress.problem =
-        "the replicas of the source group have not agreed on a checksum";
-  } else if (full_ && !import_.ready) {
-    progress.problem = "the destination disk is full";
-  } else if (now_ - import_.active_at > 4 * options_.answer_ticks) {
-    progress.problem =
-        proposed_ ? "the receiving group has not committed the last page"
-        : import_.refusals > 0 ? "the source group has not started the move"
-                               : "the source group is not responding";
-  } else if (import_.throttled &&
-             now_ - import_.came_at > 4 * options_.answer_ticks) {
-    progress.problem = "limited by the setting move_bytes_per_second";
-    if (pace_ < options_.bytes_per_second) {
-      progress.problem += ", and slowed further while the CPUs are busy";
-    }
-  }
+  if (!importer_) return given_up_;
+  MoveProgress progress = importer_->progress();
+  if (!refusal_.empty()) progress.problem = refusal_;
   return progress;
 }
 

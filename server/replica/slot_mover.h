@@ -13,8 +13,8 @@
 //   a move from here, the next one of `to`   | BeginExport
 //   `to` is ready                            | Fence, then gives the last page
 //   an export whose move the map has no more | EndExport
-//   a move to here, the next one             | BeginImport, then asks for pages
-//                                            | and proposes them
+//   a move to here, the next one             | BeginImport, then the pages, see
+//                                            | slot_importer.h
 //   all came, and members of `from` agree on | the last page, which decides
 //   what they had                            |
 //   a cancelled move to here                 | Abandon, begun or not
@@ -25,6 +25,9 @@
 //
 // A move that is cancelled before it has begun is given up all the same: then
 // the log has the decision, and a leader with an older map cannot begin it.
+//
+// Only pages are pipelined. Any other change, and the last page, is proposed
+// when no such change is unapplied, and nothing follows it until it is applied.
 //
 // One belongs to one replica. It decides and does nothing itself.
 // Threads: one caller at a time. Time: ticks of the core.
@@ -44,43 +47,13 @@
 #include "kv/slots.h"
 #include "raft/types.h"
 #include "server/replica/move_aborts.h"
+#include "server/replica/move_options.h"
+#include "server/replica/move_pace.h"
+#include "server/replica/move_peers.h"
+#include "server/replica/slot_importer.h"
 #include "server/replica/slot_message.h"
 
 namespace kv739::server {
-
-struct MoverOptions {
-  static constexpr uint64_t kSlowest = 16;
-
-  // Of keys and values that come to a group; 0: no limit. Down to one part in
-  // kSlowest of it while the processors are busy. Changes are taken as they
-  // come: were they slower than the writes, no move would end.
-  uint64_t bytes_per_second = 32 << 20;
-  uint64_t page_bytes = 256 << 10;
-  uint64_t tick_ms = 20;
-  // Who has not answered by then is not waited for.
-  uint64_t answer_ticks = 25;
-  // After an answer without a page.
-  uint64_t retry_ticks = 2;
-  // What was refused, or was said to the directory, comes again.
-  uint64_t repeat_ticks = 25;
-  // Between two counts of a member of the source.
-  uint64_t count_ticks = 5;
-  // That the last page waits for two members who have counted the same. Nobody
-  // has the slots meanwhile.
-  uint64_t confirm_ticks = 250;
-};
-
-// A move to here, as its leader sees it.
-struct MoveProgress {
-  uint64_t id = 0;
-  uint64_t keys = 0;        // that are there
-  uint64_t bytes = 0;       // about, if another node has led before
-  uint64_t left_bytes = 0;  // about, until `changes`
-  bool changes = false;     // all keys are there
-  bool given_up = false;    // it has ended: the copy was not equal
-  uint64_t stalled_ms = 0;  // without data, the rate limit aside
-  std::string problem;      // for people; empty: none
-};
 
 class SlotMover {
  public:
@@ -89,25 +62,23 @@ class SlotMover {
     const kv::SlotTable* table;  // as applied; null: none
     uint64_t now = 0;            // ticks; never falls
     bool full = false;           // the disk: nothing is to come here now
-    bool busy = false;           // the processors: clients need them
+    bool busy = false;           // with clients, see ClientLoad
     AbsentPartners absent = {};
+    uint64_t now_nanos = 0;  // monotonic; for the pace
   };
-  struct Question {
-    raft::NodeId node;  // who is asked, or who has asked
-    SlotPull pull;
-  };
+  using Question = SlotImporter::Question;
   // All of it is to be done at once.
-  struct Steps {
-    // In the group; then Proposed(), unless it was refused.
+  struct Steps : SlotImporter::Requests {
+    // In the group. Unless that fails, call Proposed() and Decide() again.
     std::optional<kv::SlotChange> propose;
-    std::vector<Question> ask;
-    std::vector<std::pair<raft::NodeId, TallyPull>> count;
     std::vector<Question> answer;  // that had to wait; see Answer::kAtOnce
     std::vector<kv::DirectoryChange> tell;
   };
 
   SlotMover(const MoverOptions& options, raft::GroupId group)
-      : options_(options), group_(group), pace_(options.bytes_per_second) {}
+      : options_(options), group_(group), pace_(options), peers_(options) {}
+  SlotMover(const SlotMover&) = delete;
+  SlotMover& operator=(const SlotMover&) = delete;
 
   // ---- the leader, when it has applied an entry of its term ----
 
@@ -116,13 +87,16 @@ class SlotMover {
   Steps Decide(const View& view);
   // Slots are on their way, or will be: there is something to decide soon.
   bool busy() const { return busy_; }
-  void Proposed(raft::Index at) { proposed_ = at; }
+  void Proposed(raft::Index at);
   // An entry with a change of the slots; `outcome` says why it did nothing, and
   // is DATA_LOSS when the move was given up since the keys are not all there.
-  // True when it was the one that was proposed last.
+  // True when it was this leader's proposal, and not a pipelined page.
   bool Applied(raft::Index at, const absl::Status& outcome);
   void OnPush(raft::NodeId from, SlotPush push);
   void OnCount(raft::NodeId from, const TallyPush& push);
+  void OnPace(raft::NodeId from, const PaceReport& report) {
+    peers_.OnReport(from, report, now_);
+  }
   // It leads no more, or in another term.
   void StepDown();
   std::optional<MoveProgress> progress() const;
@@ -145,34 +119,6 @@ class SlotMover {
                 const kv::SlotTable* table, bool leads);
 
  private:
-  // A member of the source, and what it has counted.
-  struct Witness {
-    raft::NodeId node;
-    uint64_t ask_at = 0;
-    std::optional<kv::SlotCount> count;
-  };
-  // Since this node leads.
-  struct Import {
-    uint64_t move = 0;
-    uint64_t keys = 0;
-    uint64_t bytes = 0;
-    uint64_t left_bytes = 0;
-    uint64_t there = 0;  // keys, those that came under other leaders too
-    bool ready = false;  // all but the last changes were here once
-    std::optional<kv::ImportPage> page;  // that came, to be proposed
-    // The question under way, until then.
-    std::optional<SlotPull> asked;
-    uint64_t ask_again = 0;
-    raft::NodeId giver;  // has answered last
-    size_t next_member = 0;
-    uint64_t came_at = 0;    // when anything last did
-    uint64_t active_at = 0;  // the same, or the last wait for the rate limit
-    bool throttled = false;  // the next request waits for the rate limit
-    bool changes = false;
-    size_t refusals = 0;  // without a page between them
-    std::vector<Witness> witnesses;
-    uint64_t confirm_until = 0;  // the last page is here; 0: it is not
-  };
   // What was said to somebody, and when it may be said again.
   struct Repeat {
     size_t kind = 0;
@@ -183,40 +129,35 @@ class SlotMover {
   bool MayPropose(const kv::SlotChange& change, uint64_t now) const;
   std::optional<kv::SlotChange> NextChange(const View& view) const;
   std::optional<kv::SlotChange> NextOfMap(const View& view) const;
-  // The import that pages are asked for, if there is one.
-  const kv::SlotImport* Follow(const View& view);
-  void Ask(const View& view, const kv::SlotImport& import, Steps* steps);
+  // Advances the import that pages are requested for, if there is one.
+  void Import(const View& view, Steps* steps);
   void AnswerWaiting(const kv::SlotTable& table, Steps* steps);
-  void AskForCounts(const View& view, const kv::SlotImport& import,
-                    Steps* steps);
-  // Enough members know, but for the last changes, what the slots hold.
-  bool HasWitnesses() const;
-  // What two of them have counted behind the fence; none: they have not.
-  std::optional<kv::SlotSum> Confirmed() const;
   void Tell(const View& view, Steps* steps);
-  void Refill(uint64_t now, bool busy);
 
   const MoverOptions options_;
   const raft::GroupId group_;
   bool busy_ = false;
   uint64_t now_ = 0;
-  bool full_ = false;
-  uint64_t filled_at_ = 0;
-  uint64_t pace_;                   // bytes a second
-  int64_t allowance_ = 0;           // bytes
+  MovePace pace_;
+  MovePeers peers_;
   raft::Index proposed_;            // not applied yet; 0: none
-  std::optional<Repeat> proposal_;  // the last one
+  raft::Index last_page_;           // the same of pipelined pages
+  std::optional<Repeat> proposal_;  // the last one; none: a pipelined page
   std::optional<Repeat> refused_;
   std::string refusal_;
   std::vector<Repeat> told_;
   std::vector<Question> waiting_;  // who is ready, and waits for the fence
-  uint64_t announce_ = 0;          // the move of a fence that followers lack
-  Import import_;
+  // A BeginExport or Fence, to be proposed a second time once it is applied.
+  std::optional<kv::SlotChange> announce_;
+  std::optional<SlotImporter> importer_;
   uint64_t moves_ = 0;
   uint64_t bytes_ = 0;
   uint64_t differed_ = 0;
   std::optional<MoveProgress> given_up_;  // the last one that differed
 };
+
+// A BeginExport or Fence that the table already shows.
+bool IsRepetition(const kv::SlotTable& table, const kv::SlotChange& change);
 
 // For people: "takes over the slots of move 12".
 std::string Describe(const kv::SlotChange& change);

@@ -1,5 +1,6 @@
 #include "server/replica/slot_tallies.h"
 
+#include <iterator>
 #include <utility>
 
 namespace kv739::server {
@@ -14,7 +15,9 @@ std::vector<SlotTallies::Work> SlotTallies::Begin(const kv::SlotTable* table) {
     const kv::SlotExport* const given =
         table == nullptr ? nullptr : table->FindExport(it->first);
     if (given == nullptr) {
-      it = moves_.erase(it);
+      const bool early = it->second.tally == nullptr && !it->second.away &&
+                         moves_.size() <= kMaxMovesKept;
+      it = early ? std::next(it) : moves_.erase(it);
       continue;
     }
     Move& move = it->second;

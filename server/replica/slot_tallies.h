@@ -7,6 +7,7 @@
 #ifndef KV739_SERVER_REPLICA_SLOT_TALLIES_H_
 #define KV739_SERVER_REPLICA_SLOT_TALLIES_H_
 
+#include <cstddef>
 #include <cstdint>
 #include <map>
 #include <memory>
@@ -31,12 +32,16 @@ class SlotTallies {
 
   // Of several questions about a move the newest one is answered.
   void Ask(raft::NodeId from, const TallyPull& pull);
-  // What can be counted now. Forgets moves that `table` has no more.
+  // What can be counted now. Forgets moves that `table` no longer has. A
+  // request that arrives before the move's BeginExport is applied waits for it.
   std::vector<Work> Begin(const kv::SlotTable* table);
   // From whoever has counted.
   void Return(uint64_t move, std::unique_ptr<kv::SlotTally> tally);
 
  private:
+  // With more, the oldest requests for unknown moves are dropped.
+  static constexpr size_t kMaxMovesKept = 16;
+
   struct Question {
     raft::NodeId from;
     TallyPull pull;

@@ -16,7 +16,7 @@
 #include "server/base/operation.h"
 #include "server/membership/cluster_planner.h"
 #include "server/membership/group_keeper.h"
-#include "server/replica/slot_mover.h"
+#include "server/replica/move_options.h"
 
 namespace kv739::server {
 

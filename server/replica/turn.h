@@ -65,7 +65,7 @@ struct Turn {
   uint64_t now_nanos = 0;
   LoopStats* stats = nullptr;
   uint64_t map_epoch = 0;          // for reads that another group has to answer
-  bool processors_busy = false;    // what can wait is slow
+  bool clients_busy = false;       // see ClientLoad
   bool reads_go_to_files = false;  // as of kv::Engine
   bool disk_low = false;  // this node takes nothing that makes the store larger
   // A log write is under way that ends after this turn: what is proposed now

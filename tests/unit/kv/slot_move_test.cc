@@ -501,6 +501,26 @@ TEST_P(SlotMoveTest, ACopyThatLacksAKeyIsGivenUp) {
   CheckClean(&b_);
 }
 
+// Otherwise new keys could keep the initial copy from ever ending.
+TEST_P(SlotMoveTest, TheInitialCopyLeavesChangedKeysToTheChanges) {
+  std::vector<std::string> keys;
+  for (const std::string& key : keys_) {
+    if (HashSlotOf(key) == 100) keys.push_back(key);
+  }
+  a_.Do(Op::kPut, keys.at(0), "before");
+  a_.Do(BeginExport{1, b_.id(), {100}});
+  a_.Do(Op::kPut, keys.at(1), "after");
+  const auto view = a_.engine().NewView();
+  for (const bool changes : {false, true}) {
+    SlotPage page;
+    ASSERT_TRUE(
+        ReadSlotPage(*view, a_.id(), {.move = 1, .changes = changes}, &page)
+            .ok());
+    ASSERT_EQ(page.records.size(), 1u);
+    EXPECT_EQ(page.records[0].value, changes ? "after" : "before");
+  }
+}
+
 // A key that is written to all the time is sent once, as it is in the end.
 TEST_P(SlotMoveTest, ABusyKeyIsSentOnce) {
   std::string key;

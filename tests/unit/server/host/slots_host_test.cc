@@ -13,6 +13,7 @@
 #include "absl/strings/str_cat.h"
 #include "kv/directory.h"
 #include "kv/records.h"
+#include "server/replica/slot_message.h"
 #include "tests/support/host_cluster.h"
 
 namespace kv739::server {
@@ -276,6 +277,52 @@ TEST_F(SlotsHostTest, SlotsMoveBetweenServersAndBack) {
   Move(kSource);
   WorkWhileMoving();
   ExpectAllIn(kSource);
+}
+
+// The destination requests a limit of one write per second, and falls silent.
+TEST_F(SlotsHostTest, OnlyWritesToMovingSlotsAreDelayedAndOnlyForAWhile) {
+  Start();
+  slots_.erase(
+      std::find(slots_.begin(), slots_.end(), kv::HashSlotOf(keys_[0])));
+  const int destination = cluster_->ElectLeader(kDestination);
+  for (int node = 0; node < cluster_->size(); ++node) {
+    cluster_->StallBackground(node, true);  // no page is read
+  }
+  cluster_->SetArrivalHook([](const NodeMessage& message) {
+    return message.kind != NodeMessage::Kind::kSlots;
+  });
+  if (destination == cluster_->ElectLeader(kSource)) KillLeader(kSource);
+  const int leader = cluster_->ElectLeader(kSource);
+  ASSERT_NE(leader, cluster_->ElectLeader(kDestination));
+  Move(kDestination);
+  cluster_->Tick();
+  const PaceRequest limit{
+      kSource, cluster_->newest_map()->moves.at(0).id, kDestination, {1, 0}};
+  cluster_->host(leader)->OnNodeMessage(
+      cluster_->map().nodes[destination].id,
+      {NodeMessage::Kind::kSlots, EncodeSlotMessage(limit)});
+
+  const std::shared_ptr<testing::Answers> answers = cluster_->answers();
+  uint64_t tag = 1'000'000;
+  const auto put = [&](const std::string& key) {
+    Operation operation;
+    operation.kind = OpKind::kPut;
+    operation.key = key;
+    operation.tag = ++tag;
+    cluster_->Submit(leader, std::move(operation));
+    return tag;
+  };
+  const auto await = [&](uint64_t of) {
+    for (int i = 0; i < 200 && !answers->Has(of); ++i) cluster_->Tick();
+    return answers->Has(of) ? answers->Of(of).code : ReplyCode::kUnknown;
+  };
+  EXPECT_TRUE(answers->Has(put(keys_[1])));
+  const uint64_t delayed = put(keys_[1]);
+  EXPECT_TRUE(answers->Has(put(keys_[0])));
+  EXPECT_FALSE(answers->Has(delayed));
+  EXPECT_EQ(await(delayed), ReplyCode::kOverloaded);
+  EXPECT_EQ(await(put(keys_[1])), ReplyCode::kOk);  // when the limit expires
+  EXPECT_TRUE(answers->Has(put(keys_[1])));
 }
 
 // Wherever a move is, the next leaders go on with it.

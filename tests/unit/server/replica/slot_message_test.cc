@@ -66,6 +66,17 @@ TEST(SlotMessageTest, HasOneForm) {
   decoded = DecodeSlotMessage(EncodeSlotMessage(told));
   ASSERT_TRUE(decoded.ok());
   EXPECT_EQ(std::get<TallyPush>(*decoded), told);
+
+  const PaceRequest request{raft::GroupId(1), 300, raft::GroupId(2), {9000, 5}};
+  ExpectOneForm(request, raft::GroupId(1));
+  decoded = DecodeSlotMessage(EncodeSlotMessage(request));
+  ASSERT_TRUE(decoded.ok());
+  EXPECT_EQ(std::get<PaceRequest>(*decoded), request);
+  const PaceReport report{raft::GroupId(2), 300, true, false, true};
+  ExpectOneForm(report, raft::GroupId(2));
+  decoded = DecodeSlotMessage(EncodeSlotMessage(report));
+  ASSERT_TRUE(decoded.ok());
+  EXPECT_EQ(std::get<PaceReport>(*decoded), report);
 }
 
 }  // namespace

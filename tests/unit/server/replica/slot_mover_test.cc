@@ -10,6 +10,11 @@
 #include <variant>
 #include <vector>
 
+#include "kv/base/coding.h"
+#include "server/base/client_load.h"
+#include "server/replica/slot_tallies.h"
+#include "server/replica/write_throttle.h"
+
 namespace kv739::server {
 namespace {
 
@@ -21,6 +26,9 @@ constexpr GroupId kSource{0};
 constexpr GroupId kDestination{1};
 constexpr uint64_t kAnswerTicks = 25;
 constexpr uint64_t kConfirmTicks = 250;
+constexpr uint64_t kPollTicks = 5;
+constexpr uint64_t kTickNanos = 20'000'000;
+constexpr uint64_t kPageBytes = 256 << 10;
 
 std::vector<kv::Slot> SlotsOfAAndB() {
   std::vector<kv::Slot> slots = {kv::HashSlotOf("a"), kv::HashSlotOf("b")};
@@ -56,8 +64,12 @@ class MoverLeader {
   // One look; what it proposes stays in `steps`.
   const SlotMover::Steps& Look(uint64_t ticks = 0) {
     now_ += ticks;
-    steps = mover.Decide({*map_, table ? &*table : nullptr, now_, full, busy});
-    if (steps.propose) mover.Proposed(++last_);
+    steps = mover.Decide({*map_, table ? &*table : nullptr, now_, full, busy,
+                          AbsentPartners(), nanos()});
+    if (steps.propose && accepts) mover.Proposed(++last_);
+    if (!steps.ask.empty()) asked = steps.ask[0];
+    for (const auto& [node, pull] : steps.count) counting.push_back(node);
+    if (!steps.pace.empty()) pace = steps.pace[0].second;
     return steps;
   }
   // The same, and applies it.
@@ -73,7 +85,8 @@ class MoverLeader {
     Apply(change);
     return change;
   }
-  void Apply(const kv::SlotChange& change) {
+  // `at`: by default, the last proposal.
+  void Apply(const kv::SlotChange& change, Index at = Index()) {
     auto next = kv::ApplySlotChange(table ? &*table : nullptr, change);
     const absl::Status outcome = next.status();
     if (absl::IsDataLoss(outcome)) {  // as the state machine does
@@ -81,12 +94,18 @@ class MoverLeader {
           &*table, kv::Abandon{std::get<kv::ImportPage>(change).move, {}});
     }
     if (next.ok()) table = *std::move(next);
-    mover.Applied(last_, outcome);
+    mover.Applied(at ? at : last_, outcome);
   }
+  Index last() const { return last_; }
+  uint64_t nanos() const { return now_ * kTickNanos; }
 
   SlotMover mover;
   std::optional<kv::SlotTable> table;
   SlotMover::Steps steps;
+  std::optional<SlotMover::Question> asked;  // the last request, until answered
+  std::vector<NodeId> counting;              // asked for checksums
+  PaceRequest pace;                          // the last one
+  bool accepts = true;                       // proposals
   bool full = false;
   bool busy = false;
 
@@ -114,29 +133,45 @@ class SlotMoverTest : public ::testing::Test {
     }
     std::erase_if(map.moves, [&](const auto& m) { return m.id == move; });
   }
-  // The destination has all keys, and hears that there are no more changes.
-  void GetReady() {
+  // The destination has all keys. Move 1 copies them from node 2, and asks the
+  // nodes 3 and 1 for checksums.
+  void CopyKeys() {
     Begin();
     source.Does<kv::BeginExport>();
+    source.Does<kv::BeginExport>();
     destination.Does<kv::BeginImport>();
-    destination.Look();
-    ASSERT_EQ(destination.steps.ask.size(), 1u);
+    ASSERT_EQ(destination.Look().ask.size(), 1u);
     kv::SlotPage page;
     page.applied = Index(20);
     page.records = {{"a", 5, "1"}};
     page.changes = true;
     Push(page);
     EXPECT_EQ(destination.Does<kv::ImportPage>().records.size(), 1u);
-    destination.Look();
     ASSERT_EQ(destination.steps.ask.size(), 1u);
     EXPECT_TRUE(destination.steps.ask[0].pull.changes);
-    EXPECT_EQ(destination.steps.count.size(), 3u);
+    EXPECT_EQ(destination.counting, (std::vector{NodeId(3), NodeId(1)}));
+  }
+  // It also hears that there are no more changes.
+  void GetReady() {
+    CopyKeys();
     Count(1, {}, false);
-    Count(2, {}, false);
-    page.records.clear();
-    page.done = true;
-    Push(page);
+    Count(3, {}, false);
+    PushNoChanges();
     destination.Look();
+  }
+  void PushNoChanges() {
+    kv::SlotPage page;
+    page.applied = Index(20);
+    page.changes = page.done = true;
+    Push(page);
+  }
+  // A full page of the initial copy.
+  void PushKeys(std::string cursor) {
+    kv::SlotPage page;
+    page.applied = Index(20);
+    page.cursor = std::move(cursor);
+    page.records = {{"a", 5, std::string(kPageBytes - 17, 'v')}};
+    Push(page);
   }
   // The last page comes.
   void PushLast() {
@@ -152,8 +187,9 @@ class SlotMoverTest : public ::testing::Test {
         {kDestination, map.moves_started, {Index(30), fenced, sum}});
   }
   void Push(const kv::SlotPage& page) {
-    const SlotPull& pull = destination.steps.ask.at(0).pull;
-    destination.mover.OnPush(destination.steps.ask.at(0).node,
+    ASSERT_TRUE(destination.asked);
+    const auto [node, pull] = *std::exchange(destination.asked, std::nullopt);
+    destination.mover.OnPush(node,
                              {kDestination, pull.move, pull.number, page});
   }
 
@@ -181,6 +217,8 @@ TEST_F(SlotMoverTest, MovesToOneGroupTakeTurns) {
   Begin();
   Begin({9});
   EXPECT_EQ(source.Does<kv::BeginExport>().slots, kMoved);
+  // With this entry the followers learn that the first one is committed.
+  EXPECT_EQ(source.Does<kv::BeginExport>().move, 1u);
   EXPECT_FALSE(source.Look().propose);
   EXPECT_EQ(destination.Does<kv::BeginImport>().move, 1u);
   EXPECT_FALSE(destination.Look().propose);
@@ -197,8 +235,130 @@ TEST_F(SlotMoverTest, AnotherMemberIsAskedWhenNoneAnswers) {
   EXPECT_NE(first.node, second.node);
   EXPECT_EQ(first.pull, second.pull);
   // One that does not know of the move yet says so: no need to wait as long.
-  destination.mover.OnPush(second.node, {kDestination, 1, 0, std::nullopt});
-  EXPECT_NE(destination.Look(2).ask.at(0).node, second.node);
+  destination.mover.OnPush(second.node,
+                           {kDestination, 1, second.pull.number, std::nullopt});
+  EXPECT_NE(destination.Look().ask.at(0).node, second.node);
+}
+
+TEST_F(SlotMoverTest, TheNextMoveCopiesButDoesNotFenceBeforeTheMapIsUpdated) {
+  GetReady();
+  Begin({9});
+  Begin({10});
+  source.mover.OnPull(NodeId(4), destination.steps.ask.at(0).pull,
+                      &*source.table, true);
+  source.Does<kv::Fence>();
+  source.Does<kv::Fence>();
+  EXPECT_EQ(source.Does<kv::BeginExport>().move, 2u);
+  EXPECT_EQ(source.Does<kv::BeginExport>().move, 2u);
+  EXPECT_FALSE(source.Look().propose);
+  PushLast();
+  for (uint64_t node : {1, 3}) {
+    destination.mover.OnCount(NodeId(node),
+                              {kDestination, 1, {Index(30), true, {}}});
+  }
+  EXPECT_TRUE(destination.Does<kv::ImportPage>().take_over);
+  EXPECT_EQ(destination.Does<kv::BeginImport>().move, 2u);
+  destination.Look();
+  kv::SlotPage page;
+  page.applied = Index(20);
+  page.changes = true;
+  Push(page);
+  destination.Does<kv::ImportPage>();
+  for (const auto& [node, pull] : destination.steps.count) {
+    destination.mover.OnCount(node, {kDestination, 2, {Index(30), false, {}}});
+  }
+  PushNoChanges();
+  EXPECT_TRUE(destination.Look().ask.empty());
+  End(1, true);
+  EXPECT_TRUE(destination.Look().ask.at(0).pull.ready);
+}
+
+TEST_F(SlotMoverTest, ABoundedNumberOfPagesIsInFlight) {
+  Begin();
+  destination.Does<kv::BeginImport>();
+  std::vector<std::pair<kv::SlotChange, Index>> log;
+  for (destination.Look(); destination.asked && log.size() < 100;) {
+    PushKeys(std::to_string(log.size()));
+    ASSERT_TRUE(destination.Look().propose);
+    log.emplace_back(*destination.steps.propose, destination.last());
+  }
+  ASSERT_EQ(log.size(), MoverOptions().window_pages);
+  destination.Apply(log[0].first, log[0].second);
+  EXPECT_EQ(destination.Look().ask.at(0).pull.cursor, "3");
+  for (size_t n = 1; n < log.size(); ++n) {
+    destination.Apply(log[n].first, log[n].second);
+  }
+  EXPECT_EQ(destination.table->imports.at(0).pages, log.size());
+}
+
+TEST_F(SlotMoverTest, TheCopyResumesFromTheTableAfterARejectedPage) {
+  Begin();
+  destination.Does<kv::BeginImport>();
+  destination.Look();
+  PushKeys("first");
+  destination.Look();
+  const Index first = destination.last();
+  PushKeys("second");
+  const kv::SlotChange second = *destination.Look().propose;
+  destination.mover.Applied(first, absl::FailedPreconditionError("no"));
+  EXPECT_TRUE(destination.Look(kAnswerTicks).ask.empty());
+  destination.Apply(second);
+  EXPECT_EQ(destination.Look(kAnswerTicks).ask.at(0).pull.cursor, "");
+  // The same if Raft does not accept the proposal.
+  PushKeys("first");
+  destination.accepts = false;
+  EXPECT_TRUE(destination.Look().propose);
+  destination.accepts = true;
+  EXPECT_FALSE(destination.Look().propose);
+  EXPECT_EQ(destination.Look(kPollTicks).ask.at(0).pull.cursor, "");
+}
+
+TEST_F(SlotMoverTest, ALatePageFromAnotherPositionIsIgnored) {
+  Begin();
+  destination.Does<kv::BeginImport>();
+  destination.Look();
+  PushKeys("far");
+  const SlotMover::Question late = destination.Look().ask.at(0);
+  destination.mover.StepDown();  // and the page is lost
+  destination.Look();
+  PushKeys("near");
+  destination.Does<kv::ImportPage>();
+  destination.asked = late;
+  PushKeys("further");
+  EXPECT_FALSE(destination.Look().propose);
+}
+
+TEST_F(SlotMoverTest, AnotherMemberIsAskedForAChecksumThatIsOverdue) {
+  CopyKeys();
+  Count(1, {}, false);
+  PushNoChanges();
+  EXPECT_FALSE(destination.Look(kPollTicks).ask.at(0).pull.ready);
+  EXPECT_EQ(std::ranges::count(destination.counting, NodeId(2)), 0);
+  Count(1, {}, false);
+  destination.Look(kAnswerTicks - kPollTicks);
+  EXPECT_EQ(std::ranges::count(destination.counting, NodeId(2)), 1);
+  Count(2, {}, false);
+  PushNoChanges();
+  EXPECT_TRUE(destination.Look().ask.at(0).pull.ready);
+}
+
+TEST_F(SlotMoverTest, AllMembersAreAskedWhenTheLastPageWaits) {
+  GetReady();
+  PushLast();
+  Count(1, {});
+  EXPECT_TRUE(destination.Look(kPollTicks - 1).count.empty());
+  EXPECT_EQ(destination.Look(1).count.at(0).first, NodeId(2));
+  Count(2, {});
+  EXPECT_TRUE(destination.Does<kv::ImportPage>().take_over);
+}
+
+TEST_F(SlotMoverTest, AChecksumRequestWaitsForTheMoveToBegin) {
+  SlotTallies tallies;
+  tallies.Ask(NodeId(4), {kSource, 1, kDestination, false});
+  EXPECT_TRUE(tallies.Begin(&*source.table).empty());
+  Begin();
+  source.Does<kv::BeginExport>();
+  EXPECT_EQ(tallies.Begin(&*source.table).size(), 1u);
 }
 
 TEST_F(SlotMoverTest, APageFromAnOlderStateIsNotTaken) {
@@ -211,7 +371,7 @@ TEST_F(SlotMoverTest, APageFromAnOlderStateIsNotTaken) {
   page.records = {{"a", 5, "1"}};
   Push(page);
   destination.Does<kv::ImportPage>();
-  EXPECT_EQ(destination.Look().ask.at(0).pull.least, Index(20));
+  EXPECT_EQ(destination.steps.ask.at(0).pull.least, Index(20));
   page.applied = Index(19);
   Push(page);
   EXPECT_FALSE(destination.Look().propose);
@@ -291,15 +451,16 @@ TEST_F(SlotMoverTest, AFenceIsLiftedOnlyWhenTheMapSaysSo) {
 // One of them may be where the keys came from.
 TEST_F(SlotMoverTest, TwoMembersMustHaveCountedTheSame) {
   GetReady();
-  ASSERT_EQ(destination.steps.count.size(), 3u);
+  ASSERT_EQ(destination.steps.count.size(), 2u);
   EXPECT_TRUE(destination.steps.count[0].second.fenced);
   PushLast();
   Count(1, {});
-  Count(2, {}, false);  // of before the fence
+  Count(3, {}, false);  // of before the fence
   EXPECT_FALSE(destination.Look().propose);
-  Count(2, {7, 7});
+  Count(3, {7, 7});
   EXPECT_FALSE(destination.Look().propose);
-  Count(3, {});
+  EXPECT_EQ(destination.steps.count.at(0).first, NodeId(2));
+  Count(2, {});
   EXPECT_TRUE(destination.Does<kv::ImportPage>().take_over);
   EXPECT_TRUE(destination.table->served[kMoved[0]]);
   EXPECT_EQ(destination.mover.differed(), 0u);
@@ -345,7 +506,7 @@ TEST_F(SlotMoverTest, TheNextLeaderGoesOnWithTheNextPage) {
   destination.mover.StepDown();
   destination.Look();
   ASSERT_EQ(destination.steps.ask.size(), 1u);
-  EXPECT_EQ(destination.steps.ask[0].pull.number, 1u);
+  EXPECT_EQ(destination.steps.ask[0].pull.number, PullNumber(1, true, ""));
   EXPECT_TRUE(destination.steps.ask[0].pull.changes);
   EXPECT_FALSE(destination.steps.ask[0].pull.ready);
   // The former one had the slots fenced.
@@ -354,7 +515,7 @@ TEST_F(SlotMoverTest, TheNextLeaderGoesOnWithTheNextPage) {
   page.changes = page.done = page.fenced = true;
   Push(page);
   Count(1, {});
-  Count(2, {});
+  Count(3, {});
   EXPECT_TRUE(destination.Does<kv::ImportPage>().take_over);
 }
 
@@ -397,34 +558,38 @@ class SlotMoverPaceTest : public SlotMoverTest {
     Begin();
     destination.Does<kv::BeginImport>();
   }
-  // What comes in a second.
-  uint64_t BytesOfASecond() {
-    const uint64_t before = bytes_;
-    const std::string value(200'000, 'v');
-    for (int tick = 0; tick < 50; ++tick) {
+  // The pages that arrive in `ticks`, if the source needs `page_ticks` for
+  // each.
+  uint64_t Pages(uint64_t ticks, uint64_t page_ticks) {
+    const uint64_t before = pages_;
+    for (uint64_t tick = 0; tick < ticks; ++tick) {
+      if (destination.asked) ++waited_;
       destination.Look(1);
-      while (!destination.steps.ask.empty()) {
-        kv::SlotPage page;
-        page.applied = Index(20);
-        page.cursor = std::to_string(bytes_);
-        page.records = {{"a", 5, value}};
-        Push(page);
+      if (source_busy) {
+        destination.mover.OnPace(NodeId(1), {kDestination, 1, true});
+      }
+      while (destination.asked && waited_ >= page_ticks) {
+        waited_ = 0;
+        PushKeys(std::to_string(pages_++));
         destination.Does<kv::ImportPage>();
-        bytes_ += value.size();
         destination.Look();
       }
     }
-    return bytes_ - before;
+    return pages_ - before;
   }
 
+  bool source_busy = false;
+
  private:
-  uint64_t bytes_ = 0;
+  uint64_t pages_ = 0;
+  uint64_t waited_ = 0;
 };
 
-TEST_F(SlotMoverPaceTest, PagesKeepToThePace) {
-  const uint64_t bytes = BytesOfASecond();
-  EXPECT_GT(bytes, 30u << 20);
-  EXPECT_LT(bytes, 37u << 20);
+TEST_F(SlotMoverPaceTest, PagesKeepToTheRateLimit) {
+  const uint64_t limit = MoverOptions().bytes_per_second / kPageBytes;
+  const uint64_t pages = Pages(50, 0);
+  EXPECT_GE(pages, limit);
+  EXPECT_LE(pages, limit * 9 / 8);
 }
 
 TEST_F(SlotMoverTest, WaitingForTheRateLimitIsNotAStall) {
@@ -451,15 +616,177 @@ TEST_F(SlotMoverTest, WaitingForTheRateLimitIsNotAStall) {
             "the source group is not responding");
 }
 
-TEST_F(SlotMoverPaceTest, PagesAreSlowerWhileProcessorsAreBusy) {
+TEST_F(SlotMoverPaceTest, TheCopyYieldsToClientsOfEitherGroup) {
+  EXPECT_NEAR(Pages(100, 1), 100, 2);
   destination.busy = true;
-  BytesOfASecond();
-  const uint64_t bytes = BytesOfASecond();
-  EXPECT_GT(bytes, 1u << 20);
-  EXPECT_LT(bytes, 3u << 20);
+  EXPECT_NEAR(Pages(100, 1), 25, 2);
   destination.busy = false;
-  BytesOfASecond();
-  EXPECT_GT(BytesOfASecond(), 30u << 20);
+  EXPECT_NEAR(Pages(100, 1), 100, 2);
+  source_busy = true;
+  EXPECT_NEAR(Pages(100, 1), 25, 2);
+  // Pauses are bounded: 20 ticks of work, then 10 instead of 60.
+  EXPECT_NEAR(Pages(300, 20), 10, 1);
+}
+
+TEST(ClientLoadTest, CountsTheTimeThatRequestsAreInProgress) {
+  constexpr uint64_t kStep = 100'000'000;
+  ClientLoad load;
+  load.Observe({10, 10'000}, kStep);
+  EXPECT_FALSE(load.busy());
+  load.Observe({20, 60'000}, 2 * kStep);  // as many requests, but slower
+  EXPECT_TRUE(load.busy());
+  load.Observe({20, 60'000}, 3 * kStep);
+  EXPECT_TRUE(load.busy());
+  load.Observe({20, 60'000}, 2 * kStep + ClientLoad::kBusyNanos);
+  EXPECT_FALSE(load.busy());
+}
+
+Operation WriteOf(std::string key, size_t bytes, OpKind kind = OpKind::kPut) {
+  Operation write;
+  write.kind = kind;
+  write.key = std::move(key);
+  write.value.assign(bytes, 'v');
+  return write;
+}
+
+// The source sends one page of four changes per tick, while writers add more.
+class SlotMoverWritersTest : public SlotMoverTest {
+ protected:
+  static constexpr size_t kValueBytes = 1000;
+
+  SlotMoverWritersTest() {
+    map.feature_level = kv::kPlanLevel;
+    CopyKeys();
+  }
+  // True when the destination requests the fence.
+  bool Run(uint64_t writers, OpKind kind) {
+    for (int tick = 0; tick < 1000; ++tick) {
+      destination.Look(1);
+      if (destination.asked && destination.asked->pull.ready) return true;
+      Write(writers, kind);
+      for (uint64_t node : {1, 3}) Count(node, {}, false);
+      if (destination.asked) SendPage();
+      if (const auto progress = destination.mover.progress()) {
+        if (!progress->problem.empty()) problem = progress->problem;
+      }
+    }
+    return false;
+  }
+
+  uint64_t written = 20;
+  uint64_t copied = 0;
+  bool delayed = false;
+  std::string problem;
+
+ private:
+  // Each writer has one write in flight, and starts one per tick at most.
+  void Write(uint64_t writers, OpKind kind) {
+    const kv::SlotTable* table = &*source.table;
+    const uint64_t now = destination.nanos();
+    throttle_.Limit(table, destination.pace, now);
+    const WriteThrottle::Released released = throttle_.Release(table, now);
+    EXPECT_TRUE(released.rejected.empty());
+    written += released.admitted.size();
+    waiting_ -= released.admitted.size();
+    for (uint64_t n = waiting_; n < writers; ++n) {
+      Operation write =
+          WriteOf("a", kind == OpKind::kAppend ? 1 : kValueBytes, kind);
+      ++(throttle_.Delay(table, &write, now) ? waiting_ : written);
+    }
+    delayed = delayed || waiting_ > 0;
+    destination.mover.OnPace(
+        NodeId(2), {kDestination, 1, false, true, throttle_.Slows(1, now)});
+  }
+  void SendPage() {
+    kv::SlotPage page;
+    page.applied = Index(20 + written);
+    page.changes = true;
+    while (copied < written && page.records.size() < 4) {
+      page.records.push_back({"a", ++copied, std::string(kValueBytes, 'v')});
+    }
+    kv::AppendBigEndian64(&page.cursor, copied);
+    page.last_version = written;
+    page.done = copied == written;
+    Push(page);
+    if (destination.Look().propose) {
+      destination.Apply(*destination.steps.propose);
+    }
+  }
+
+  WriteThrottle throttle_;
+  uint64_t waiting_ = 0;
+};
+
+TEST_F(SlotMoverWritersTest, WritersThatTheCopyOutrunsAreNotSlowed) {
+  EXPECT_TRUE(Run(2, OpKind::kPut));
+  EXPECT_FALSE(delayed);
+  EXPECT_EQ(problem, "");
+}
+
+TEST_F(SlotMoverWritersTest, FasterWritersAreSlowedUntilTheFence) {
+  EXPECT_TRUE(Run(12, OpKind::kPut));
+  EXPECT_TRUE(delayed);
+  EXPECT_LE(written - copied, 4u);
+  EXPECT_EQ(problem,
+            "slowing down writes to these slots until the copy catches up");
+}
+
+TEST_F(SlotMoverWritersTest, SmallAppendsToLargeValuesAreSlowedToo) {
+  EXPECT_TRUE(Run(12, OpKind::kAppend));
+  EXPECT_TRUE(delayed);
+}
+
+class WriteThrottleTest : public SlotMoverTest {
+ protected:
+  // One write uses up the tokens for a second, and the next one waits.
+  WriteThrottleTest() {
+    Begin();
+    source.Does<kv::BeginExport>();
+    throttle.Limit(&*source.table, {kSource, 1, kDestination, {1000, 0}}, 1);
+    EXPECT_FALSE(Delays("a"));
+    EXPECT_TRUE(Delays("b"));
+  }
+  bool Delays(std::string key) {
+    Operation write = WriteOf(std::move(key), 5000);
+    return throttle.Delay(&*source.table, &write, 1);
+  }
+  WriteThrottle::Released Release(uint64_t now) {
+    return throttle.Release(&*source.table, now);
+  }
+
+  WriteThrottle throttle;
+};
+
+TEST_F(WriteThrottleTest, OtherSlotsAreNotDelayed) {
+  EXPECT_FALSE(Delays("c"));
+  EXPECT_TRUE(Release(2).admitted.empty());
+}
+
+TEST_F(WriteThrottleTest, TheDelayAndTheQueueAreBounded) {
+  for (size_t n = 0; n < WriteThrottle::kMaxDelayedWrites; ++n) {
+    Operation write = WriteOf("a", 0);
+    ASSERT_TRUE(throttle.Delay(&*source.table, &write, 1));
+  }
+  EXPECT_EQ(Release(2).rejected.size(), 1u);
+  EXPECT_EQ(Release(1 + WriteThrottle::kMaxDelayNanos).rejected.size(),
+            WriteThrottle::kMaxDelayedWrites);
+}
+
+TEST_F(WriteThrottleTest, TheLimitExpires) {
+  EXPECT_EQ(Release(1 + WriteThrottle::kExpiryNanos).admitted.size(), 1u);
+  EXPECT_FALSE(throttle.active());
+}
+
+TEST_F(WriteThrottleTest, TheDestinationLiftsTheLimit) {
+  throttle.Limit(&*source.table, {kSource, 1, kDestination}, 2);
+  EXPECT_EQ(Release(2).admitted.size(), 1u);
+  EXPECT_FALSE(throttle.active());
+}
+
+TEST_F(WriteThrottleTest, TheFenceEndsTheLimit) {
+  source.Apply(kv::Fence{1});
+  EXPECT_EQ(Release(2).admitted.size(), 1u);
+  EXPECT_FALSE(throttle.active());
 }
 
 }  // namespace
