@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
-# What moving slots costs those that stay, and how fast they move. Two groups on
-# five servers of this host; puts to keys of slots that stay, with and without
-# moves of the others meanwhile, in turn. Needs python3.
+# Measures how fast slots move, what that costs in CPU time, and how it affects
+# puts to slots that stay. Each measurement starts two groups on five servers of
+# this host. Needs python3.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 
@@ -9,134 +9,209 @@ usage() {
   cat <<'TEXT'
 usage: tests/benchmark/moves.sh [OPTION...]
 
-  --rounds N       alternating rounds (5); prints each and the medians
-  --seconds S      that puts are measured (5), after 1 s
-  --keys N         that can move, of 1000 bytes (300000)
-  --in-flight N    puts at a time (64)
+  --with DIR        also measure the build in DIR, alternating with this one
+  --rounds N        rounds per build (3); prints each and the medians
+  --seconds S       how long puts are measured (5), after 1 s of warm-up
+  --keys N          keys of 1000 bytes, of which half move (300000)
+  --small-keys N    keys of 100 bytes, for the slowest put (1000000)
+  --in-flight N     concurrent puts, for the throughput (64)
+  --quick           one round of 2 s, with 60000 and 100000 keys
 
-Environment: KV739_BUILD (build/release), KV739_SETTINGS (a settings file of the
-servers; membership.move_bytes_per_second is in it), PORTS (where the ports of
-the servers begin, 23800).
+Environment: KV739_BUILD (build/release), KV739_SETTINGS (a settings file for
+the servers, e.g. with membership.move_bytes_per_second), PORTS (the servers'
+ports start above this number, 23800).
 TEXT
 }
 die() { echo "moves.sh: $*" >&2; exit 2; }
 
-rounds=5 seconds=5 keys=300000 in_flight=64
+builds=("${KV739_BUILD:-build/release}")
+rounds=3 seconds=5 keys=300000 small_keys=1000000 in_flight=64
 while (($#)); do
-  [[ $1 == -h || $1 == --help ]] && { usage; exit 0; }
-  [[ ${2:-} =~ ^[1-9][0-9]*$ ]] || die "$1 takes a number, not '${2:-}'"
   case $1 in
-    --rounds) rounds=$2 ;;
-    --seconds) seconds=$2 ;;
-    --keys) keys=$2 ;;
-    --in-flight) in_flight=$2 ;;
-    *) usage >&2; die "what is $1?" ;;
+    -h | --help) usage; exit 0 ;;
+    --quick) rounds=1 seconds=2 keys=60000 small_keys=100000; shift; continue ;;
+    --with)
+      [[ -x ${2:-}/server/kv739d ]] || die "--with takes a build directory, not '${2:-}'"
+      builds=("${builds[0]}" "$2"); shift 2; continue ;;
+    --rounds) rounds=${2:-} ;;
+    --seconds) seconds=${2:-} ;;
+    --keys) keys=${2:-} ;;
+    --small-keys) small_keys=${2:-} ;;
+    --in-flight) in_flight=${2:-} ;;
+    *) usage >&2; die "unknown option: $1" ;;
   esac
+  [[ ${2:-} =~ ^[1-9][0-9]*$ ]] || die "$1 takes a number, not '${2:-}'"
   shift 2
 done
 
-build=${KV739_BUILD:-build/release}
+readonly STAYING=100  # the first keys; the puts go to them, and their slots stay
+readonly SETTLE=3     # seconds for flushes and compactions, which count as CPU time
 ports=${PORTS:-23800}
 work=$(mktemp -d "${TMPDIR:-/tmp}/kv739-moves.XXXXXX")
 pids=()
-stop() {
-  ((${#pids[@]})) && kill -9 "${pids[@]}" 2>/dev/null
-  wait 2>/dev/null
+stop_cluster() {
+  if ((${#pids[@]})); then
+    touch "$work/cluster/enough"
+    { kill -9 "${pids[@]}"; wait "${pids[@]}"; } 2>/dev/null || true
+  fi
+  pids=()
+}
+finish() {
+  local status=$?
+  stop_cluster
+  ((status == 0)) || tail -n 5 "$work/messages" >&2 || true
   rm -rf "$work"
 }
-trap stop EXIT
+trap finish EXIT
 trap 'exit 130' INT TERM
-kv739() { "$build/client/command/kv739" -c "$work/cluster.conf" "$@" 2>>"$work/said"; }
-bench() { kv739 bench --workload put --value-size 1000 "$@"; }
 
-{
-  echo 'groups_per_five=2'
+# One client for all builds, so that only the servers differ.
+kv739() { "${builds[0]}/client/command/kv739" -c "$work/cluster/conf" "$@" 2>>"$work/messages"; }
+field() { python3 -c 'import json, sys; print(json.load(sys.stdin)[sys.argv[1]])' "$1"; }
+record() { echo "$round $number $1 $2" >>"$work/results"; }
+
+# Starts the servers of $build, and sets $moving to every other slot except
+# those of the staying keys.
+start_cluster() {
+  local i key
+  rm -rf "$work/cluster"
+  mkdir "$work/cluster"
+  {
+    echo 'groups_per_five=2'
+    for i in 1 2 3 4 5; do
+      echo "localhost:$((ports + i)) metrics=$((ports + 10 + i)) http=$((ports + 20 + i))"
+    done
+  } >"$work/cluster/conf"
   for i in 1 2 3 4 5; do
-    echo "localhost:$((ports + i)) metrics=$((ports + 10 + i)) http=$((ports + 20 + i))"
+    "$build/server/kv739d" --cluster "$work/cluster/conf" --listen "localhost:$((ports + i))" \
+      --data "$work/cluster/$i" ${KV739_SETTINGS:+--settings "$KV739_SETTINGS"} \
+      >"$work/cluster/$i.log" 2>&1 &
+    pids+=($!)
   done
-} >"$work/cluster.conf"
-for i in 1 2 3 4 5; do
-  "$build/server/kv739d" --cluster "$work/cluster.conf" --listen "localhost:$((ports + i))" \
-    --data "$work/$i" ${KV739_SETTINGS:+--settings "$KV739_SETTINGS"} >"$work/$i.log" 2>&1 &
-  pids+=($!)
-done
-kv739 status --wait --timeout 20000 >/dev/null
-kv739 rebalance pause >/dev/null
-
-# The first keys of the bench are those that are written; their slots stay.
-readonly STAYING=100
-bench --load --seconds 0 --keys "$STAYING" >/dev/null
-mapfile -t written < <(kv739 scan --keys-only bench)
-for key in "${written[@]}"; do kv739 --json ring "$key"; done >"$work/staying"
-bench --load --seconds 0 --keys "$keys" --mode async --in-flight 1000 >/dev/null
-# Half of the slots, without these.
-moving=$(python3 - "$work/staying" <<'PYTHON'
+  kv739 status --wait --timeout 20000 >/dev/null
+  kv739 bench --load --seconds 0 --keys "$STAYING" >/dev/null
+  moving=$(kv739 scan --keys-only bench | while read -r key; do kv739 --json ring "$key"; done |
+    python3 -c '
 import json, sys
-stay = {json.loads(line)["slot"] for line in open(sys.argv[1])}
-print(",".join(str(slot) for slot in range(0, 4096, 2) if slot not in stay))
-PYTHON
-)
-slots=$(tr ',' '\n' <<<"$moving" | wc -l)
-
-rate() { python3 -c 'import json, sys; print(round(json.load(sys.stdin)["ops_per_second"]))'; }
-puts() { bench --keys "$STAYING" --in-flight "$in_flight" --seconds "$seconds" --warmup 1 --json | rate; }
-
-# timed_move GROUP: prints the seconds that it took.
-timed_move() {
-  local begin=$EPOCHREALTIME
-  kv739 --timeout 600000 move "$moving" "$1" >/dev/null
-  python3 -c 'import sys; print(round(float(sys.argv[2]) - float(sys.argv[1]), 2))' \
-    "$begin" "$EPOCHREALTIME"
+stay = {json.loads(line)["slot"] for line in sys.stdin}
+print(",".join(str(slot) for slot in range(0, 4096, 2) if slot not in stay))')
+  kv739 rebalance pause >/dev/null
+  move 1
 }
-# They go to and fro until somebody says that it is enough.
-move_on() {
-  local to=0
-  while [[ ! -e $work/enough ]]; do
-    timed_move "$to" >>"$work/times"
+move() { kv739 --timeout 600000 move "$moving" "$1" >/dev/null; }
+load() { kv739 bench --workload set --load --seconds 0 --keys "$1" --value-size "$2" --mode async >/dev/null; }
+cpu_ms() {
+  local pid
+  for pid in "${pids[@]}"; do cat "/proc/$pid/stat"; done |
+    awk -v hz="$(getconf CLK_TCK)" '{ticks += $14 + $15} END {printf "%d\n", 1000 * ticks / hz}'
+}
+now_ms() { echo $((${EPOCHREALTIME/[.,]/} / 1000)); }
+
+# puts FIELD IN_FLIGHT: prints a field of the result. A failed put is an error.
+puts() {
+  kv739 bench --workload put --value-size 1000 --keys "$STAYING" --in-flight "$2" \
+    --seconds "$seconds" --warmup 1 --json >"$work/puts.json"
+  [[ $(field errors <"$work/puts.json") == 0 ]] || die "puts failed: $(field first_error <"$work/puts.json")"
+  field "$1" <"$work/puts.json"
+}
+# The same while the slots move back and forth, starting toward group $3.
+puts_during_moves() {
+  local to=$3 mover
+  while [[ ! -e $work/cluster/enough ]]; do
+    move "$to"
     to=$((1 - to))
-  done
-}
-kv739 --timeout 600000 move "$moving" 1 >/dev/null
-for round in $(seq "$rounds"); do
-  sleep 5  # the stores merge what has come and gone
-  without=$(puts)
-  rm -f "$work/enough"
-  move_on &
+  done &
   mover=$!
-  with=$(puts)
-  touch "$work/enough"
-  wait "$mover"
-  # Back, for the next round.
-  kv739 --timeout 600000 move "$moving" 1 >/dev/null
-  echo "$without $with" >>"$work/rounds"
-  echo "round $round: $without puts/s, $with while slots move"
-done
-timed_move 0 >"$work/times.idle"
-python3 - "$work/rounds" "$work/times" "$slots" "$keys" <<'PYTHON'
-import os, socket, statistics, sys, threading, time
-rows = [tuple(map(float, line.split())) for line in open(sys.argv[1])]
-times = [float(line) for line in open(sys.argv[2])]
-slots, keys = int(sys.argv[3]), int(sys.argv[4])
-mib = keys * slots / 4096 * 1016 / 2**20
-print("puts that stay keep %.2f of their rate (%.2f to %.2f)" % (
-    statistics.median(b / a for a, b in rows), min(b / a for a, b in rows), max(b / a for a, b in rows)))
-print("%d slots with %.0f MiB move in %.1f s: %.1f MiB/s" % (
-    slots, mib, statistics.median(times), mib / statistics.median(times)))
-idle = float(open(sys.argv[2] + ".idle").read())
-print("on an idle cluster in %.1f s: %.1f MiB/s" % (idle, mib / idle))
+  puts "$1" "$2"
+  touch "$work/cluster/enough"
+  # A move that was starting at this moment runs to its end.
+  kv739 move cancel all >/dev/null
+  wait "$mover" || true
+}
 
-# As many bytes over loopback into one file, which is synced.
-listener = socket.create_server(("127.0.0.1", 0))
-def send() -> None:
-    with socket.create_connection(listener.getsockname()) as out:
-        piece = os.urandom(2**20)
-        for _ in range(round(mib)):
-            out.sendall(piece)
-begin = time.monotonic()
-threading.Thread(target=send).start()
-with listener.accept()[0] as source, open(sys.argv[2] + ".copy", "wb", 0) as file:
-    while piece := source.recv(2**20):
-        file.write(piece)
-    os.fsync(file.fileno())
-print("a plain copy: %.0f MiB/s" % (round(mib) / (time.monotonic() - begin)))
+measure_rate() {
+  local cpu begin
+  start_cluster
+  cpu=$(cpu_ms)
+  load "$keys" 1000
+  sleep "$SETTLE"
+  record set_cpu_ms $(($(cpu_ms) - cpu))
+  record set_bytes $((keys * 1016))
+  cpu=$(cpu_ms) begin=$(now_ms)
+  move 0
+  record move_ms $(($(now_ms) - begin))
+  sleep "$SETTLE"
+  record move_cpu_ms $(($(cpu_ms) - cpu))
+  record move_bytes $((keys * 1016 * $(tr ',' '\n' <<<"$moving" | wc -l) / 4096))
+  puts ops_per_second "$in_flight" >"$work/value"
+  record puts "$(<"$work/value")"
+  puts_during_moves ops_per_second "$in_flight" 1 >"$work/value"
+  record puts_moving "$(<"$work/value")"
+  stop_cluster
+}
+
+measure_slowest_put() {
+  start_cluster
+  load "$small_keys" 100
+  sleep "$SETTLE"
+  puts max_ms 1 >"$work/value"
+  record slowest_ms "$(<"$work/value")"
+  puts_during_moves max_ms 1 0 >"$work/value"
+  record slowest_moving_ms "$(<"$work/value")"
+  stop_cluster
+}
+
+for round in $(seq "$rounds"); do
+  for number in "${!builds[@]}"; do
+    build=${builds[number]}
+    echo "round $round: $build" >&2
+    measure_rate
+    measure_slowest_put
+  done
+done
+
+python3 - "$work/results" "$small_keys" "${builds[@]}" <<'PYTHON'
+import statistics
+import sys
+from collections import defaultdict
+from typing import Callable
+
+Round = dict[str, float]
+MIB = 2**20
+builds = sys.argv[3:]
+results: list[dict[str, Round]] = [defaultdict(dict) for _ in builds]
+with open(sys.argv[1], encoding="ascii") as file:
+    for line in file:
+        number, build, name, value = line.split()
+        results[int(build)][number][name] = float(value)
+
+
+def rate(r: Round) -> float:
+    return r["move_bytes"] / MIB / (r["move_ms"] / 1000)
+
+
+def cpu(r: Round, kind: str) -> float:
+    return r[kind + "_cpu_ms"] / (r[kind + "_bytes"] / MIB)
+
+
+FIGURES: list[tuple[str, Callable[[Round], float]]] = [
+    ("idle cluster: MiB/s moved", rate),
+    ("CPU ms per MiB moved", lambda r: cpu(r, "move")),
+    ("CPU ms per MiB written by set", lambda r: cpu(r, "set")),
+    ("  moved / written", lambda r: cpu(r, "move") / cpu(r, "set")),
+    ("puts/s to slots that stay", lambda r: r["puts"]),
+    ("  share kept during moves", lambda r: r["puts_moving"] / r["puts"]),
+    (f"{sys.argv[2]} keys: slowest put, ms", lambda r: r["slowest_ms"]),
+    ("  during moves", lambda r: r["slowest_moving_ms"]),
+    ("  added", lambda r: r["slowest_moving_ms"] - r["slowest_ms"]),
+]
+for path, rounds in zip(builds, results):
+    print(f"{path}: median (each round)")
+    for label, figure in FIGURES:
+        values = [figure(r) for r in rounds.values()]
+        each = " ".join(f"{v:.2f}" for v in values)
+        print(f"  {label:<34}{statistics.median(values):>10.2f}  ({each})")
+if len(builds) == 2:
+    ours, theirs = (statistics.median(map(rate, r.values())) for r in results)
+    print(f"idle rate: {ours / theirs:.1f} times that of {builds[1]}")
 PYTHON
