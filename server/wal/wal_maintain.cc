@@ -142,8 +142,10 @@ std::string WalImpl::NewFillingPath() {
 // is made again, and one that is taken has its directory synced then.
 absl::Status WalImpl::FillSpares() {
   {
+    std::unique_ptr<Filling> unneeded;  // removes its file, without the lock
     std::lock_guard lock(mu_);
     if (spares_.size() >= options_.spare_segments || filling_blocked_) {
+      if (trimming_) unneeded = std::move(filling_);
       return absl::OkStatus();
     }
   }
