@@ -46,6 +46,10 @@ class NodePulse {
   void Gone(raft::NodeId node);
 
   bool IsHeard(raft::NodeId node) const;
+  // Always false if no pulses are sent.
+  bool IsSilent(raft::NodeId node) const {
+    return options_.interval_ticks > 0 && !IsHeard(node);
+  }
 
  private:
   struct Node {

@@ -18,6 +18,9 @@ void Set(int fd, int level, int option, int64_t value) {
 
 void SetTcpOptions(int fd) {
   Set(fd, IPPROTO_TCP, TCP_NODELAY, 1);
+  // With few packets in flight, the first retransmissions do not back off, so a
+  // connection resumes soon after a short partition. No effect with BBR.
+  Set(fd, IPPROTO_TCP, TCP_THIN_LINEAR_TIMEOUTS, 1);
   Set(fd, IPPROTO_TCP, TCP_USER_TIMEOUT,
       absl::ToInt64Milliseconds(kMaxUntaken));
   Set(fd, IPPROTO_TCP, TCP_KEEPIDLE, absl::ToInt64Seconds(kAskAfter));

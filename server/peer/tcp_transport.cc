@@ -13,6 +13,7 @@
 #include "server/base/identity_file.h"
 #include "server/base/local_address.h"
 #include "server/base/logging.h"
+#include "server/peer/connect_timeouts.h"
 #include "server/peer/tcp_options.h"
 
 namespace kv739::server {
@@ -105,6 +106,8 @@ class TcpTransport::Connector : public Poller::Watcher,
         TryNext();
         return;
       }
+      timeouts_.Connected(MonotonicTime() - attempt_began_);
+      LimitAttempt(kHandshakeTimeout);
       if (with_tls_ && !BeginTls()) return;
     }
     if (stream_.has_tls() && !Shake()) return;
@@ -174,16 +177,22 @@ class TcpTransport::Connector : public Poller::Watcher,
       stream_ = Stream(StartConnecting(addresses_[next_++]));
       if (!stream_) continue;
       SetTcpOptions(stream_.fd());
-      transport_->poller_->Cancel(&timer_);
-      timer_ = transport_->poller_->After(kConnectTimeout, [this] {
-        timer_ = {};
-        TryNext();
-      });
+      attempt_began_ = MonotonicTime();
+      LimitAttempt(timeouts_.Next());
       watch_ = transport_->poller_->Watch(stream_.fd(), EPOLLOUT,
                                           shared_from_this());
       return;
     }
     Retry();
+  }
+  void LimitAttempt(absl::Duration timeout) {
+    transport_->poller_->Cancel(&timer_);
+    timer_ = transport_->poller_->After(timeout, [this] {
+      timer_ = {};
+      // The timeout has been the pause between two attempts.
+      delay_ = kFirstRetry;
+      TryNext();
+    });
   }
   void CloseSocket() {
     if (!stream_) return;
@@ -225,6 +234,8 @@ class TcpTransport::Connector : public Poller::Watcher,
   Caller peer_principal_;
   bool stopped_ = false;
   absl::Duration delay_ = kFirstRetry;
+  ConnectTimeouts timeouts_;
+  absl::Time attempt_began_;
 };
 
 TcpTransport::TcpTransport(Poller* poller, std::atomic<uint64_t>* map_epoch,

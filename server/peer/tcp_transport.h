@@ -52,8 +52,8 @@ class TcpTransport final : public Transport, public PeerConnection::Owner {
  public:
   static constexpr absl::Duration kFirstRetry = absl::Milliseconds(20);
   static constexpr absl::Duration kLastRetry = absl::Milliseconds(250);
-  // One attempt, at one address.
-  static constexpr absl::Duration kConnectTimeout = absl::Seconds(1);
+  // Of TLS; for TCP, see server/peer/connect_timeouts.h.
+  static constexpr absl::Duration kHandshakeTimeout = absl::Seconds(1);
   static constexpr absl::Duration kRefusalLogInterval = absl::Seconds(10);
   // Between two looks at who is silent or gone.
   static constexpr absl::Duration kLookInterval = absl::Milliseconds(500);

@@ -286,6 +286,7 @@ void Replica::Tick(uint64_t now_nanos, uint64_t now, const NodePulse& nodes) {
   core_->Tick();
   TickStall();
   snapshots_->Tick();
+  snapshots_->receiver().WatchSender(nodes, now_nanos);
   if (mover_.busy()) look_at_slots_ = true;
   if (transfer_done_) ++transfer_ticks_;
 }

@@ -4,6 +4,7 @@
 #include <atomic>
 #include <iterator>
 #include <utility>
+#include <vector>
 
 #include "raft/planted.h"
 #include "server/base/identity_file.h"
@@ -14,16 +15,31 @@
 namespace kv739::server {
 namespace {
 
-// Where the group commits without those who wait, an audit is worth more time.
-constexpr uint64_t kLongAuditNanos = 5 * kAuditNanos;
+// A new leader counts every peer as active for an election timeout. One that is
+// reachable responds within this many heartbeats.
+constexpr uint64_t kFirstResponseHeartbeats = 2;
 
-uint64_t PatienceFor(const raft::CoreStatus& status) {
-  size_t there = 1;
-  for (const raft::PeerProgress& peer : status.peers) {
-    there += !peer.learner && peer.recently_active && !peer.needs_snapshot;
-  }
-  return 2 * there > status.configuration.voters.size() ? kLongAuditNanos
-                                                        : kAuditNanos;
+// Whether an entry can be committed before any pending snapshot is installed.
+bool CommitsWithoutSnapshots(const raft::CoreStatus& status,
+                             uint64_t heartbeat_ticks) {
+  const auto acknowledges = [&](raft::NodeId voter) {
+    if (voter == status.soft.leader) return true;
+    return std::any_of(status.peers.begin(), status.peers.end(),
+                       [&](const raft::PeerProgress& peer) {
+                         return peer.id == voter && peer.recently_active &&
+                                !peer.needs_snapshot &&
+                                (peer.match != raft::Index() ||
+                                 peer.silent_ticks < kFirstResponseHeartbeats *
+                                                         heartbeat_ticks);
+                       });
+  };
+  const auto has_majority = [&](const std::vector<raft::NodeId>& voters) {
+    const auto count = static_cast<size_t>(
+        std::count_if(voters.begin(), voters.end(), acknowledges));
+    return voters.empty() || 2 * count > voters.size();
+  };
+  return has_majority(status.configuration.voters) &&
+         has_majority(status.configuration.outgoing);
 }
 
 }  // namespace
@@ -95,10 +111,16 @@ bool SnapshotOffers::CatchesUp(const raft::PeerProgress& peer,
          !KV739_PLANTED(S8_log_cut_behind_a_snapshot);
 }
 
-bool SnapshotOffers::Tick(uint64_t now, raft::Core* core, Turn& turn) {
+bool SnapshotOffers::Tick(uint64_t now, uint64_t heartbeat_ticks,
+                          raft::Core* core, Turn& turn) {
   if (offers_.empty()) return false;
   bool audit = false;
   const raft::CoreStatus status = core->Status();
+  const uint64_t audit_wait =
+      CommitsWithoutSnapshots(status, heartbeat_ticks) ||
+              KV739_PLANTED(S8_snapshot_waits_for_its_receiver)
+          ? kAuditNanos
+          : 0;
   for (auto it = offers_.begin(); it != offers_.end();) {
     auto& [id, offer] = *it;
     const raft::NodeId node = id;
@@ -123,7 +145,7 @@ bool SnapshotOffers::Tick(uint64_t now, raft::Core* core, Turn& turn) {
     if (!offer.made) {
       const raft::Index at_least = AtLeast(node, *core);
       if (context_->store->KeepsFrom(group_, at_least) ||
-          (offer.since > 0 && now - offer.since >= PatienceFor(status) &&
+          (offer.since > 0 && now - offer.since >= audit_wait &&
            core->applied() >= at_least)) {
         Make(node, &offer, *core, nullptr);
       } else if (offer.since == 0) {

@@ -3,9 +3,9 @@
 // does not fetch, so that the core asks again, with a newer one.
 //
 // A new view is taken right behind an audit entry, so that the other replicas
-// can say whether it is right (server/replica/snapshot_store.h). Where no such
-// entry is applied for kAuditNanos, be it that the group has no majority
-// without the one who waits, it is taken as it is.
+// can say whether it is right (server/replica/snapshot_store.h). It is taken
+// without one after kAuditNanos, or at once if that entry cannot be committed
+// without a follower that waits for a snapshot.
 //
 // Owned by the replica, with the loop.
 #ifndef KV739_SERVER_SNAPSHOT_OFFERS_H_
@@ -25,7 +25,7 @@ namespace kv739::server {
 
 // An offer that nobody has fetched anything of for so long is withdrawn.
 inline constexpr uint64_t kUnfetchedNanos = 30'000'000'000;
-inline constexpr uint64_t kAuditNanos = 2'000'000'000;
+inline constexpr uint64_t kAuditNanos = 10'000'000'000;
 inline constexpr uint64_t kRepeatOfferNanos = 1'000'000'000;
 // The leader's log is kept for a snapshot as long as its chunks flow, which is
 // when the last one is younger than this.
@@ -39,7 +39,8 @@ class SnapshotOffers {
   // Ready::needs_snapshot.
   void Need(raft::NodeId peer);
   // At every tick. True when an audit is to begin.
-  bool Tick(uint64_t now, raft::Core* core, Turn& turn);
+  bool Tick(uint64_t now, uint64_t heartbeat_ticks, raft::Core* core,
+            Turn& turn);
   // An audit entry was applied just now.
   void OnAudit(const raft::Core& core);
   // Not the leader any more, or in another term.

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "raft/planted.h"
 #include "server/base/identity_file.h"
 #include "server/base/logging.h"
 #include "server/replica/replica.h"
@@ -220,6 +221,7 @@ void SnapshotReceiver::OpenStream(uint64_t now) {
   blocked_by_old_copy_ = false;
   moves_ = incoming_->moves.load();
   moved_at_ = now;
+  sender_ = wanted_.from;
   stream_ = NewId();
   sink_ = std::make_shared<Sink>(incoming_, group_, wanted_.position, stream_,
                                  context_->post);
@@ -288,6 +290,17 @@ void SnapshotReceiver::Tick(uint64_t now) {
     return;
   }
   OpenStream(now);
+}
+
+void SnapshotReceiver::WatchSender(const NodePulse& nodes, uint64_t now) {
+  if (state_ != State::kFetching || replace_ || !latest_ ||
+      latest_->from == sender_ || !nodes.IsSilent(sender_) ||
+      KV739_PLANTED(S8_receiver_waits_for_a_lost_sender)) {
+    return;
+  }
+  if (!Stalled(now) && now - moved_at_ < kSenderLostNanos) return;
+  replace_ = true;
+  context_->fetcher->Cancel(sink_.get());
 }
 
 // Files go in the background, before anything that is asked of it later.

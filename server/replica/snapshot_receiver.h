@@ -24,6 +24,7 @@
 #include "kv/snapshot.h"
 #include "raft/configuration.h"
 #include "raft/types.h"
+#include "server/membership/node_pulse.h"
 #include "server/replica/snapshot_context.h"
 #include "server/replica/snapshot_exchange.h"
 #include "server/replica/stats.h"
@@ -35,6 +36,8 @@ inline constexpr uint64_t kFirstPauseNanos = 200'000'000;
 inline constexpr uint64_t kLongestPauseNanos = 10'000'000'000;
 // A stream on which nothing came for so long does not move.
 inline constexpr uint64_t kStalledNanos = 10'000'000'000;
+// The same if its sender is silent and another leader offers a snapshot.
+inline constexpr uint64_t kSenderLostNanos = 200'000'000;
 // For so long a snapshot waits for disk space beside the old copy.
 inline constexpr uint64_t kOldCopyPatienceNanos = 20'000'000'000;
 
@@ -102,6 +105,9 @@ class SnapshotReceiver {
   void OfferNewest(raft::NodeId from, uint64_t now);
   // At every tick.
   void Tick(uint64_t now);
+  // At every tick. Switches to a new leader's offer if the sender is
+  // unreachable, without waiting for the stream to time out.
+  void WatchSender(const NodePulse& nodes, uint64_t now);
   // Not needed any more, or of no use.
   void Drop();
   // It did not go in: again after a pause, or not at all.
@@ -143,6 +149,7 @@ class SnapshotReceiver {
   Offered wanted_;                              // what is being fetched
   std::shared_ptr<IncomingSnapshot> incoming_;  // null when idle
   std::shared_ptr<SnapshotSink> sink_;          // of the open stream
+  raft::NodeId sender_;                         // its other end
   uint64_t stream_ = 0;                         // its number
   bool replace_ = false;  // begin anew when the stream has ended
   uint64_t resume_at_ = 0;

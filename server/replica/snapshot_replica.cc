@@ -61,7 +61,9 @@ void ReplicaSnapshots::Tick(Turn& turn) {
   if (receiver_.blocked_by_old_copy()) DiscardOldCopy();
   if (discarding_) return;
   if (!fault_.out) compaction_.Tick(now, *core, turn.disk_low);
-  if (offers_.Tick(now, core, turn)) replica_->audits_.Ask();
+  if (offers_.Tick(now, replica_->options_.raft.heartbeat_ticks, core, turn)) {
+    replica_->audits_.Ask();
+  }
   receiver_.Tick(now);
   if (now - expired_at_ >= kExpireNanos) {
     expired_at_ = now;
@@ -88,6 +90,9 @@ void ReplicaSnapshots::OnReady(const raft::Ready& ready, Turn& turn) {
     if (soft_.term != ready.soft_state->term ||
         ready.soft_state->role != raft::Role::kLeader) {
       offers_.Clear();
+      if (soft_.role == raft::Role::kLeader) {
+        context_->store->StopComparing(replica_->group_);
+      }
     }
     soft_ = *ready.soft_state;
   }

@@ -423,6 +423,14 @@ void SnapshotStore::Compared(raft::GroupId group, raft::LogPosition position,
   dropped = entry;
 }
 
+void SnapshotStore::StopComparing(raft::GroupId group) {
+  if (KV739_PLANTED(S8_snapshot_waits_for_an_abandoned_check)) return;
+  const std::lock_guard lock(impl_->mutex);
+  for (const auto& entry : impl_->kept) {
+    if (entry->group == group) entry->compares = false;
+  }
+}
+
 void SnapshotStore::Expire() {
   const uint64_t now = impl_->clock->MonotonicNanos();
   std::vector<std::shared_ptr<Kept>> dropped;

@@ -84,6 +84,9 @@ class SnapshotStore : public SnapshotProvider {
   void Hashed(raft::GroupId group, raft::LogPosition position,
               const kv::StateMachine::StateHash& hash);
   void Compared(raft::GroupId group, raft::LogPosition position, bool right);
+  // This server no longer leads the group, so its audits will never finish. The
+  // snapshots that wait for one are verified by a second pass only.
+  void StopComparing(raft::GroupId group);
   // Lets go of what nobody has read for kKeptIdleNanos.
   void Expire();
   // Adds what is being sent of the group, and what has been.

@@ -570,6 +570,68 @@ TEST_F(InstallTest, TheLeaderMayChangeInTheMiddle) {
   EXPECT_EQ(cluster_.streams_opened(), 1u);
 }
 
+// No consistency check can be committed before the snapshot is installed.
+TEST_F(InstallTest, AMajorityThatNeedsASnapshotGetsItAtOnce) {
+  LeaveBehind();
+  cluster_.Isolate(leader_, true);
+  cluster_.Isolate((leader_ + 2) % 5, true);
+  cluster_.Restart(down_);
+  const auto leads = [&](int node) {
+    return StatsOf(cluster_, node).core.soft.role == raft::Role::kLeader;
+  };
+  for (int i = 0; !leads((leader_ + 3) % 5) && !leads((leader_ + 4) % 5); ++i) {
+    ASSERT_LT(i, 500);
+    cluster_.Tick();
+  }
+  // Less than an election timeout.
+  cluster_.Tick(20);
+  EXPECT_EQ(StatsOf(cluster_, down_).received.done, 1u);
+}
+
+TEST_F(InstallTest, ASnapshotDoesNotWaitForTheCheckOfAFormerLeader) {
+  LeaveBehind();
+  // The check stays open, because its reports are lost.
+  cluster_.SetArrivalHook([](const NodeMessage& message) {
+    return message.kind != NodeMessage::Kind::kAudit;
+  });
+  cluster_.Restart(down_);
+  cluster_.Tick(20);
+  ASSERT_EQ(cluster_.streams(), 1);
+  cluster_.host(leader_)->TransferLeadership(
+      kGroup, cluster_.map().nodes[(leader_ + 2) % 5].id, [](auto) {});
+  cluster_.Tick(20);
+  EXPECT_EQ(StatsOf(cluster_, down_).received.done, 1u);
+}
+
+class PulsedInstallTest : public InstallTest {
+ protected:
+  static HostOptions WithPulses() {
+    HostOptions options = SmallLogs();
+    options.raft.quiesce_after_ticks = 1000;
+    return options;
+  }
+  PulsedInstallTest() : InstallTest(WithPulses()) {}
+};
+
+// As in a partition, the stream neither delivers nor fails.
+TEST_F(PulsedInstallTest, ASilentSenderIsLeftForTheNewLeader) {
+  LeaveBehind();
+  const int sender = leader_;
+  Faults([&](int from, int, int number, std::string*) {
+    return from == sender && number >= 2 ? Fault::kHold : Fault::kNone;
+  });
+  cluster_.Restart(down_);
+  cluster_.Tick(10);
+  ASSERT_EQ(cluster_.streams(), 1);
+  cluster_.SetArrivalHook([](const NodeMessage& message) {
+    return message.kind != NodeMessage::Kind::kPulse;
+  });
+  cluster_.host(sender)->TransferLeadership(
+      kGroup, cluster_.map().nodes[(sender + 2) % 5].id, [](auto) {});
+  cluster_.Tick(60);
+  EXPECT_EQ(StatsOf(cluster_, down_).received.done, 1u);
+}
+
 // What came is of another snapshot, so it is thrown away; before the pause is
 // over another leader offers another one.
 TEST_F(InstallTest, AnotherOfferMayComeWhenAllWasThrownAway) {

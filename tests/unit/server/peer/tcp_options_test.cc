@@ -7,6 +7,7 @@
 
 #include "gtest/gtest.h"
 #include "server/base/listen_address.h"
+#include "server/peer/connect_timeouts.h"
 
 namespace kv739::server {
 namespace {
@@ -49,6 +50,18 @@ TEST(TcpOptionsTest, KernelsAskWhetherTheOtherHostIsThere) {
   // It is asked twice before it is given up.
   EXPECT_LE(get(IPPROTO_TCP, TCP_KEEPIDLE) + get(IPPROTO_TCP, TCP_KEEPINTVL),
             get(IPPROTO_TCP, TCP_USER_TIMEOUT) / 1000);
+}
+
+TEST(ConnectTimeoutsTest, FollowTheRoundTripAndSurviveASlowerPath) {
+  ConnectTimeouts timeouts;
+  EXPECT_EQ(timeouts.Next(), ConnectTimeouts::kLongest);
+  timeouts.Connected(absl::Milliseconds(150));
+  EXPECT_EQ(timeouts.Next(), absl::Milliseconds(600));
+  timeouts.Connected(absl::Microseconds(100));
+  for (uint64_t i = 1; i < ConnectTimeouts::kLongestEvery; ++i) {
+    EXPECT_EQ(timeouts.Next(), ConnectTimeouts::kShortest);
+  }
+  EXPECT_EQ(timeouts.Next(), ConnectTimeouts::kLongest);
 }
 
 TEST(AnswerWatchTest, AHostThatIsGoneIsNoticedWithinThreeSeconds) {
