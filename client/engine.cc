@@ -5,6 +5,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "client/rejection.h"
+#include "kv/cluster/slot_route.h"
 #include "raft/planted.h"
 
 namespace kv739::client {
@@ -53,15 +54,12 @@ void Engine::FindSlot(Operation* operation) const {
   const Request& request = operation->request;
   const kv::SlotFunction function = router_.map().slot_function;
   operation->function = function;
-  if (request.kind != OpKind::kScan) {
-    operation->slot = kv::SlotOf(function, request.key);
-  } else if (function == kv::SlotFunction::kHash ||
-             request.scan->from.empty()) {
-    operation->slot = static_cast<kv::Slot>(request.scan->slot);
-  } else {
-    // As the server does, for a cursor that was set to a key.
-    operation->slot = kv::SlotOf(function, request.scan->from);
-  }
+  operation->slot =
+      request.kind != OpKind::kScan
+          ? kv::SlotOf(function, request.key)
+          : kv::FirstSlotOfScan(router_.map(),
+                                static_cast<kv::Slot>(request.scan->slot),
+                                request.scan->from);
 }
 
 // ---- the course of one operation ----

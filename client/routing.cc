@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "kv/cluster/slot_route.h"
 
 namespace kv739::client {
 
@@ -206,20 +207,14 @@ std::optional<NodeIndex> Router::Intern(absl::string_view address) {
 }
 
 const kv::SlotMove* Router::MoveOf(kv::Slot slot) const {
-  for (const kv::SlotMove& move : map_.moves) {
-    if (std::binary_search(move.slots.begin(), move.slots.end(), slot)) {
-      return &move;
-    }
-  }
-  return nullptr;
+  return kv::MoveOfSlot(map_, slot);
 }
 
 raft::GroupId Router::GroupOf(kv::Slot slot) const {
-  if (!taken_over_.empty()) {
-    const kv::SlotMove* move = MoveOf(slot);
-    if (move != nullptr && taken_over_.contains(move->id)) return move->to;
-  }
-  return map_.OwnerOf(slot);
+  if (taken_over_.empty()) return map_.OwnerOf(slot);
+  return kv::RouteSlot(map_, slot, [this](const kv::SlotMove& move) {
+    return taken_over_.contains(move.id);
+  });
 }
 
 bool Router::NotServed(kv::Slot slot, raft::GroupId group) {

@@ -88,7 +88,7 @@ class Host::Impl {
     snapshots.gate = gate_;
     for (int i = 0; i < options_.loops; ++i) {
       loops_.push_back(std::make_unique<Loop>(
-          options_, parts_, &conditions_, &pulse_, &directory_,
+          options_, parts_, &conditions_, &pulse_, &directory_, &local_slots_,
           parts_.random->Next(), snapshots, [this](SlotMessage message) {
             OnSlotMessage(options_.self, std::move(message));
           }));
@@ -191,6 +191,7 @@ class Host::Impl {
   const HostOptions options_;
   const HostParts parts_;
   NodeConditions conditions_;
+  LocalSlots local_slots_;
   std::atomic<uint64_t> disk_ticks_{0};
   std::atomic<bool> disk_asked_{false};
   std::atomic<bool> receiving_{false};  // slots or a new replica
@@ -209,7 +210,7 @@ void Host::Impl::Submit(std::vector<Operation> operations) {
   std::vector<std::vector<Operation>> by_loop(loops_.size());
   for (Operation& operation : operations) {
     Reply refusal;
-    if (!CheckOperation(options_, *map, operation, &refusal)) {
+    if (!CheckOperation(options_, *map, local_slots_, operation, &refusal)) {
       refusal.tag = operation.tag;
       refusal.kind = operation.kind;
       operation.sink->Deliver(std::move(refusal));

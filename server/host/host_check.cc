@@ -5,7 +5,9 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "kv/cluster/slot_route.h"
 #include "kv/session_table.h"
+#include "raft/planted.h"
 
 namespace kv739::server {
 namespace {
@@ -17,7 +19,7 @@ bool IsPortable(char c) {
 
 // Also finds out how far the group's slots go.
 bool CheckScan(const HostOptions& options, const kv::ClusterMap& map,
-               Operation& operation, Reply* refusal) {
+               const LocalSlots& slots, Operation& operation, Reply* refusal) {
   auto invalid = [&](std::string message) {
     refusal->code = ReplyCode::kInvalidArgument;
     refusal->message = std::move(message);
@@ -40,41 +42,14 @@ bool CheckScan(const HostOptions& options, const kv::ClusterMap& map,
   if (scan.prefix.size() > options.max_key_bytes) {
     return too_long("the prefix", scan.prefix);
   }
-  // A cursor that was set to a key, by who did not know how its slot is found.
-  // Pages begin at keys that there are, and these are in the slot anyway.
-  if (map.slot_function != kv::SlotFunction::kHash && !scan.from.empty()) {
-    scan.slot = map.SlotOf(scan.from);
-  }
-  operation.group = map.OwnerOf(static_cast<kv::Slot>(scan.slot));
-  scan.end_slot = scan.slot + 1;
-  while (scan.end_slot < kv::kSlotCount &&
-         map.OwnerOf(static_cast<kv::Slot>(scan.end_slot)) == operation.group) {
-    ++scan.end_slot;
-  }
+  const kv::Slot slot =
+      kv::FirstSlotOfScan(map, static_cast<kv::Slot>(scan.slot), scan.from);
+  operation.group = KV739_PLANTED(H2_scans_go_by_the_map)
+                        ? map.OwnerOf(slot)
+                        : slots.Route(map, slot);
+  scan.slot = slot;
+  scan.end_slot = kv::EndOfRoute(map, slot, operation.group);
   return true;
-}
-
-bool IsMember(const kv::ClusterMap& map, raft::GroupId group,
-              raft::NodeId node) {
-  const kv::GroupInfo* info = map.FindGroup(group);
-  return info != nullptr &&
-         std::find(info->members.begin(), info->members.end(), node) !=
-             info->members.end();
-}
-
-// Whom this server asks for a key: its owner in the map, or the group that the
-// slot is on its way to if only that one is here. It may serve the slot before
-// the map says so, and a client that has come here has been told to.
-raft::GroupId GroupHere(const kv::ClusterMap& map, raft::NodeId self,
-                        kv::Slot slot) {
-  const raft::GroupId owner = map.OwnerOf(slot);
-  for (const kv::SlotMove& move : map.moves) {
-    if (std::binary_search(move.slots.begin(), move.slots.end(), slot) &&
-        IsMember(map, move.to, self) && !IsMember(map, owner, self)) {
-      return move.to;
-    }
-  }
-  return owner;
 }
 
 // What became of a write is known where its session is, whoever has the key.
@@ -94,7 +69,8 @@ void GoToSession(const kv::ClusterMap& map, Operation& operation) {
 }  // namespace
 
 bool CheckOperation(const HostOptions& options, const kv::ClusterMap& map,
-                    Operation& operation, Reply* refusal) {
+                    const LocalSlots& slots, Operation& operation,
+                    Reply* refusal) {
   auto invalid = [&](std::string message) {
     refusal->code = ReplyCode::kInvalidArgument;
     refusal->message = std::move(message);
@@ -107,7 +83,7 @@ bool CheckOperation(const HostOptions& options, const kv::ClusterMap& map,
         "upgrade lib739kv");
   }
   if (IsScan(operation.kind)) {
-    return CheckScan(options, map, operation, refusal);
+    return CheckScan(options, map, slots, operation, refusal);
   }
   const bool of_key = operation.kind < OpKind::kOpenSession;
   if (of_key) {
@@ -141,7 +117,7 @@ bool CheckOperation(const HostOptions& options, const kv::ClusterMap& map,
     }
     // Servers of the first release would not know the command.
     if (map.feature_level < 1) operation.blind = false;
-    operation.group = GroupHere(map, options.self, map.SlotOf(operation.key));
+    operation.group = slots.Route(map, map.SlotOf(operation.key));
     if (operation.session != 0 && map.feature_level > 0) {
       GoToSession(map, operation);
     }

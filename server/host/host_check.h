@@ -5,13 +5,15 @@
 #include "kv/cluster/cluster_map.h"
 #include "server/base/operation.h"
 #include "server/host/host.h"
+#include "server/host/local_slots.h"
 
 namespace kv739::server {
 
 // True when the limits are kept; the operation then knows its group. Else the
 // refusal has its code and message.
 bool CheckOperation(const HostOptions& options, const kv::ClusterMap& map,
-                    Operation& operation, Reply* refusal);
+                    const LocalSlots& slots, Operation& operation,
+                    Reply* refusal);
 
 }  // namespace kv739::server
 

@@ -70,13 +70,14 @@ void HashInSteps(const SnapshotContext& context, uint64_t step_bytes,
 
 Loop::Loop(const HostOptions& options, const HostParts& parts,
            const NodeConditions* conditions, const NodePulse* nodes,
-           DirectoryClient* directory, uint64_t seed, SnapshotContext snapshots,
-           std::function<void(SlotMessage)> to_self)
+           DirectoryClient* directory, LocalSlots* local_slots, uint64_t seed,
+           SnapshotContext snapshots, std::function<void(SlotMessage)> to_self)
     : options_(options),
       parts_(parts),
       conditions_(conditions),
       nodes_(nodes),
       directory_(directory),
+      local_slots_(local_slots),
       random_(std::make_unique<SeededRandom>(seed)),
       snapshots_(std::move(snapshots)),
       to_self_(std::move(to_self)),
@@ -287,6 +288,11 @@ void Loop::HandleTick(Turn& turn) {
   ++ticks_;
   load_.Adapt(turn.now_nanos);
   if (ticks_ % kKeeperTicks == 0) ObserveClients(turn);
+  // A replica whose table has changed is active until ChooseActive().
+  for (const Replica* replica : active_) {
+    local_slots_->Publish(replica->group(), replica->machine().slots(),
+                          turn.now_nanos);
+  }
   ChooseActive();
   for (Replica* replica : active_) {
     replica->Tick(turn.now_nanos, ticks_, *nodes_);

@@ -19,6 +19,7 @@
 #include "server/base/load_sample.h"
 #include "server/base/operation.h"
 #include "server/host/host.h"
+#include "server/host/local_slots.h"
 #include "server/host/scan_queue.h"
 #include "server/membership/leader_balance.h"
 #include "server/membership/node_conditions.h"
@@ -58,7 +59,7 @@ class Loop {
  public:
   Loop(const HostOptions& options, const HostParts& parts,
        const NodeConditions* conditions, const NodePulse* nodes,
-       DirectoryClient* directory, uint64_t seed,
+       DirectoryClient* directory, LocalSlots* local_slots, uint64_t seed,
        SnapshotContext snapshots,  // its options and `post` are filled in
        std::function<void(SlotMessage)> to_self);
   ~Loop();
@@ -173,6 +174,7 @@ class Loop {
   const NodeConditions* const conditions_;
   const NodePulse* const nodes_;
   DirectoryClient* const directory_;
+  LocalSlots* const local_slots_;
   std::unique_ptr<raft::Random> random_;
   SnapshotContext snapshots_;
   const std::function<void(SlotMessage)> to_self_;  // any group of this node
@@ -210,6 +212,7 @@ class Loop {
   std::vector<Replica*> active_;
   size_t next_resting_ = 0;  // of replicas_: the next to be looked at
   uint64_t kept_epoch_ = 0;  // of the map that all keepers were asked with
+  kv::Balancing balancing_ = kv::Balancing::kOn;  // in the last map taken
   // Replicas that this node has no more, kept until the log writes under way
   // are done and then until their data is gone.
   absl::flat_hash_map<raft::GroupId, std::unique_ptr<Replica>> retired_;

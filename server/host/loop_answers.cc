@@ -153,8 +153,11 @@ void Loop::Sample(const Operation& operation, const Turn& turn) {
 }
 
 void Loop::AddStats(HostStats* stats) const {
+  const MapHolder::Map map = parts_.maps->Get();
+  const uint64_t now = parts_.clock->MonotonicNanos();
   for (const auto& replica : replicas_) {
     stats->replicas.push_back(replica->Stats());
+    local_slots_->AddStats(*map, now, &stats->replicas.back());
     stats->replicas.back().log_bytes = parts_.log->log_bytes(replica->group());
   }
   stats->sample.insert(stats->sample.end(), load_.operations().begin(),

@@ -9,6 +9,8 @@
 #include <utility>
 #include <vector>
 
+#include "kv/directory.h"
+#include "raft/planted.h"
 #include "server/base/background.h"
 #include "server/base/logging.h"
 #include "server/host/loop.h"
@@ -74,6 +76,13 @@ void Loop::TakeMap(Turn& turn) {
     Retire(replica, turn);
   }
   if (map->feature_level == 0) return;
+  // The planner's status must not contradict a pause or resume that the caller
+  // has already been told of.
+  if (std::exchange(balancing_, map->balancing) != map->balancing &&
+      !stopping_ && !KV739_PLANTED(H6_balancing_status_lags)) {
+    const Replica* metadata = Find(kv::kDirectoryGroup);
+    if (metadata != nullptr && metadata->IsLeader()) Keep(turn);
+  }
   for (const auto& replica : replicas_) {
     if (!replica->IsLeader()) continue;
     replica->SlotsMayMove();
@@ -99,6 +108,7 @@ void Loop::Retire(Replica* replica, Turn& turn) {
   std::erase(turn.touched, replica);
   std::erase(active_, replica);
   by_group_.erase(group);
+  local_slots_->Remove(group);
   const auto it =
       std::find_if(replicas_.begin(), replicas_.end(),
                    [&](const auto& other) { return other.get() == replica; });

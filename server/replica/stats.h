@@ -63,6 +63,12 @@ struct SnapshotCounts {
   uint64_t failures = 0;  // streams that broke, snapshots thrown away
 };
 
+// An outgoing move whose slots this group no longer serves.
+struct FenceStats {
+  uint64_t move = 0;
+  uint64_t nanos = 0;  // since this replica applied the fence, or started
+};
+
 struct ReplicaStats {
   raft::GroupId group;
   raft::CoreStatus core;
@@ -92,6 +98,9 @@ struct ReplicaStats {
   uint64_t moves = 0;                // that this replica led to their end
   uint64_t moves_differed = 0;       // given up, since the copy was not equal
   uint64_t move_bytes = 0;           // keys and values that came with moves
+  std::vector<FenceStats> fenced;
+  // Incoming moves that are cut over, and that the cluster map still lists.
+  std::vector<uint64_t> taken_moves;
   bool resting = false;  // quiet, and without duties: no work per tick
 };
 

@@ -137,6 +137,12 @@ void EncodeReplica(const ReplicaStats& stats, uint32_t tick_ms,
                               1000);
     move->set_problem(stats.move->problem);
   }
+  for (const FenceStats& fence : stats.fenced) {
+    v1::FencedMove* fenced = out->add_fenced();
+    fenced->set_id(fence.move);
+    fenced->set_seconds(static_cast<double>(fence.nanos) * 1e-9);
+  }
+  for (const uint64_t move : stats.taken_moves) out->add_taken_moves(move);
   for (raft::NodeId learner : stats.core.configuration.learners) {
     out->add_learners(learner.value());
   }

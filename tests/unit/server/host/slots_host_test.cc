@@ -379,6 +379,76 @@ TEST_F(SlotsHostTest, ACancelledMoveLeavesNothing) {
   }
 }
 
+// The two groups share five servers, or have five each.
+class CutoverWithoutTheMapTest : public SlotsHostTest,
+                                 public ::testing::WithParamInterface<int> {
+ protected:
+  Reply AskLeader(GroupId group, Operation operation) {
+    operation.tag = ++tag_;
+    cluster_->Submit(cluster_->ElectLeader(group), std::move(operation));
+    for (int i = 0; i < 200 && !cluster_->answers()->Has(tag_); ++i) {
+      cluster_->Tick();
+    }
+    return cluster_->answers()->Of(tag_);
+  }
+  uint64_t tag_ = 500'000;  // above those of the client
+};
+
+TEST_P(CutoverWithoutTheMapTest, GetsAndScansReachTheDestination) {
+  Start(SlowMoves(), GetParam());
+  // A leader's report to itself cannot be dropped.
+  const int source = cluster_->ElectLeader(kSource);
+  while (cluster_->ElectLeader(kDestination) == source) {
+    cluster_->host(source)->TransferLeadership(kDestination, raft::NodeId(),
+                                               [](auto) {});
+    cluster_->Tick(5);
+  }
+  Move(kDestination);
+  const uint64_t move = cluster_->newest_map()->moves.at(0).id;
+  cluster_->SetArrivalHook([](const NodeMessage& message) {
+    return message.kind != NodeMessage::Kind::kDirectoryChange;
+  });
+  for (int i = 0; i < 1000 && StatsOfLeader(kDestination).moves == 0; ++i) {
+    cluster_->Tick();
+  }
+  cluster_->Tick(10);
+  ASSERT_TRUE(Moving());
+  EXPECT_EQ(StatsOfLeader(kDestination).taken_moves, std::vector{move});
+  const std::vector<FenceStats> fenced = StatsOfLeader(kSource).fenced;
+  ASSERT_EQ(fenced.size(), 1u);
+  EXPECT_EQ(fenced[0].move, move);
+  EXPECT_GT(fenced[0].nanos, 0u);
+
+  for (const std::string& key : keys_) {
+    EXPECT_EQ(AskLeader(kDestination, testing::Get(key)).value, expected_[key]);
+    Operation scan;
+    scan.kind = OpKind::kScan;
+    scan.scan = std::make_shared<kv::ScanRequest>();
+    scan.scan->slot = kv::HashSlotOf(key);
+    const Reply reply = AskLeader(kDestination, std::move(scan));
+    ASSERT_EQ(reply.code, ReplyCode::kOk) << reply.message;
+    ASSERT_FALSE(reply.page->entries.empty());
+    EXPECT_EQ(reply.page->entries[0].key, key);
+  }
+
+  cluster_->SetArrivalHook({});
+  for (int i = 0; i < 1000 && Moving(); ++i) cluster_->Tick();
+  ExpectAllIn(kDestination);
+  EXPECT_TRUE(StatsOfLeader(kSource).fenced.empty());
+  EXPECT_TRUE(StatsOfLeader(kDestination).taken_moves.empty());
+}
+
+INSTANTIATE_TEST_SUITE_P(Servers, CutoverWithoutTheMapTest,
+                         ::testing::Values(5, 10));
+
+TEST_F(SlotsHostTest, TheBalancingStatusFollowsAPauseAtOnce) {
+  Start();
+  ASSERT_TRUE(cluster_->Change(kv::SetBalancing{kv::Balancing::kPaused}).ok());
+  EXPECT_EQ(StatsOfLeader(kSource).planner.state, PlannerState::kPaused);
+  ASSERT_TRUE(cluster_->Change(kv::SetBalancing{kv::Balancing::kOn}).ok());
+  EXPECT_NE(StatsOfLeader(kSource).planner.state, PlannerState::kPaused);
+}
+
 // Its answer was lost, the slot has moved, and perhaps has come back: whoever
 // asks again learns what became of it, and it is not done twice.
 TEST_F(SlotsHostTest, AppendsWhoseAnswersWereLostAreDoneOnce) {
