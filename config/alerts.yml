@@ -19,8 +19,11 @@ groups:
           summary: "{{ $labels.instance }} is unresponsive or its disk is stalled; run kv739 status for the reason"
           runbook: docs/operating/runbooks.md#kv739serverunhealthy
 
+      # A group without slots is no outage, except group 0 with the metadata.
       - alert: Kv739GroupWithoutLeader
-        expr: max by (job, group) (raft_state) < 2
+        expr: >
+          max by (job, group) (raft_state) < 2
+          unless max by (job, group) (kv739_slots{group!="0"} + kv739_move_fenced_seconds) == 0
         for: 30s
         labels: {severity: critical}
         annotations:
@@ -28,16 +31,28 @@ groups:
           runbook: docs/operating/runbooks.md#kv739groupwithoutleader
 
       # A group whose servers are all down has no series left, so the rule above
-      # cannot see it. Its slots are missing from the sum of all 4096.
+      # cannot see it. Its slots are missing from the sum of all 4096. The range
+      # covers slots that move between the scrapes of their two groups.
       - alert: Kv739SlotsUnserved
         expr: >
-          4096 - (sum by (job) (max by (job, group) (kv739_slots))
+          4096 - (sum by (job) (max by (job, group) (max_over_time(kv739_slots[30s]) or kv739_slots))
             or 0 * count by (job) (up{job="kv739"})) > 0
-        for: 1m
+        for: 30s
         labels: {severity: critical}
         annotations:
           summary: "{{ $value }} of the 4096 slots have no running server; run kv739 status to see the groups"
           runbook: docs/operating/runbooks.md#kv739slotsunserved
+
+      # A healthy fence lasts milliseconds. A long one is harmless only if the
+      # destination serves the slots already, and then the leaders have all 4096.
+      - alert: Kv739SlotsFenced
+        expr: >
+          max by (job, group) (kv739_move_fenced_seconds and raft_state == 2) >= 1
+          and on (job) sum by (job) (max by (job, group) (kv739_slots and raft_state == 2)) < 4096
+        labels: {severity: critical}
+        annotations:
+          summary: "a move from group {{ $labels.group }} is stuck at its cutover, so its slots are unavailable; run kv739 status"
+          runbook: docs/operating/runbooks.md#kv739slotsfenced
 
       - alert: Kv739DiskFull
         expr: kv739_writes_refused == 1

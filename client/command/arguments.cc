@@ -36,6 +36,7 @@ struct Words {
   uint64_t rows = 10;
   uint64_t lines = 50;
   bool flag = false;
+  bool force = false;
   GetArguments get;
   ScanArguments scan;
   PingArguments ping;
@@ -144,7 +145,13 @@ void AddDataVerbs(CLI::App* app, const std::shared_ptr<Words>& w,
 constexpr char kMoveHelp[] =
     "Slots are numbered 0 to 4095 and stay available while they move. To "
     "cancel a move, run `kv739 move cancel ID` or `kv739 move cancel all`. "
-    "Slots that have already moved stay in the new group.";
+    "Slots that have already moved stay in the new group. If the destination "
+    "loses its majority during the cutover, the slots are unavailable until it "
+    "returns. If it is permanently lost and owns no other slots, `kv739 move "
+    "cancel ID --force` removes it and returns the slots to the source. Any "
+    "writes that it accepted for these slots are lost. Make sure that its "
+    "servers are really stopped: if they are only unreachable, both groups can "
+    "serve the slots.";
 constexpr char kStartHelp[] =
     "Requires a supervisor (`kv739d -c`) on the server's host. If you "
     "installed the packages, run `systemctl start kv739d` there instead. Waits "
@@ -403,9 +410,9 @@ void AddClusterVerbs(CLI::App* app, const std::shared_ptr<Words>& w,
   CLI::App* status =
       AddVerb(app, "status", "Show cluster health (exit status 4 if degraded)",
               chosen, [w](Context& c) { return Status(c, w->flag); });
-  status->add_flag(
-      "--wait", w->flag,
-      "Wait up to 30 s (--timeout) until every group has a leader");
+  status->add_flag("--wait", w->flag,
+                   "Wait up to 30 s (--timeout) until every group has a leader "
+                   "and every slot is served");
 
   CLI::App* ring =
       AddVerb(app, "ring", "Show the slot, group and leader of a key", chosen,
@@ -451,18 +458,26 @@ void AddClusterVerbs(CLI::App* app, const std::shared_ptr<Words>& w,
   AddCertVerbs(app, w, chosen);
   AddTokenVerbs(app, w, chosen);
 
-  CLI::App* slots = AddVerb(
-      app, "move", "Move slots to another group, or cancel a move", chosen,
-      [w](Context& c) {
-        return w->key == "cancel" ? CancelMove(c, w->value)
-                                  : MoveSlots(c, w->key, w->value, !w->flag);
-      });
+  CLI::App* slots =
+      AddVerb(app, "move", "Move slots to another group, or cancel a move",
+              chosen, [w](Context& c) {
+                if (w->key == "cancel") {
+                  return w->force ? ForceCancelMove(c, w->value)
+                                  : CancelMove(c, w->value);
+                }
+                if (!w->force) return MoveSlots(c, w->key, w->value, !w->flag);
+                return static_cast<int>(c.Fail(
+                    kUsage, "--force applies only to `kv739 move cancel ID`"));
+              });
   slots
       ->add_option("SLOTS", w->key, "Slots to move, such as 17, 0-99 or 0-9,20")
       ->required();
   slots->add_option("GROUP", w->value, "ID of the destination group")
       ->required();
   slots->add_flag("--no-wait", w->flag, "Do not wait for the moves to finish");
+  slots->add_flag(
+      "--force", w->force,
+      "With `cancel ID`: remove a lost destination group; can lose writes");
   slots->footer(kMoveHelp);
 
   CLI::App* compact =

@@ -1,16 +1,19 @@
 // status, server, leader, ring: through the Cluster and Admin services.
 #include <algorithm>
 #include <map>
+#include <utility>
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "absl/time/clock.h"
 #include "client/command/base/interrupt.h"
+#include "client/command/base/progress.h"
 #include "client/command/report/status_view.h"
 #include "client/command/report/steady_time.h"
 #include "client/command/report/table.h"
 #include "client/command/report/text.h"
 #include "client/command/report/value_json.h"
+#include "client/command/report/wait_view.h"
 #include "client/command/verbs.h"
 #include "kv/base/types.h"
 
@@ -102,12 +105,16 @@ int Status(Context& context, bool wait) {
       wait ? kPerServer : std::min(kPerServer, context.Timeout(kPerServer));
   const absl::Time end = SteadyNow() + context.Timeout(kWaitForLeaders);
   ClusterView view;
+  ProgressLine progress(context, wait);
   for (absl::Duration time = each; time > absl::ZeroDuration();
        time = std::min(each, end - SteadyNow())) {
     const ClusterAnswers answers = (*client)->Ask(time);
-    view = BuildView(answers, (*client)->file());
+    ClusterView seen = BuildView(answers, (*client)->file());
+    // Servers only seem unreachable when the deadline cuts the look short.
+    if (time == each || seen.AllGroupsLed()) view = std::move(seen);
     if (const std::string rejection = context.Rejection(answers.servers);
         !rejection.empty()) {
+      progress.Clear();
       if (context.options.json) context.Print(DeniedJson(view, rejection));
       return context.Fail(kNo, rejection);
     }
@@ -115,7 +122,9 @@ int Status(Context& context, bool wait) {
         interrupt->Wait(kBetweenAsks)) {
       break;
     }
+    if (progress.Due()) progress.Show("waiting: " + WhyUnsettled(view));
   }
+  progress.Clear();
   const std::vector<MoveView> moves = view.moves;
   const absl::Time looked = SteadyNow();
   if (std::any_of(moves.begin(), moves.end(), [](const MoveView& move) {
@@ -133,8 +142,10 @@ int Status(Context& context, bool wait) {
     view.notices.push_back(std::move(warning));
   }
   Show(context, StatusText(view, context.UseColor()), StatusJson(view));
-  if (wait && view.verdict != Verdict::kUnreachable && view.AllGroupsLed()) {
-    return kOk;
+  if (!wait) return StatusExit(view);
+  if (view.AllGroupsLed() && view.outages.empty()) return kOk;
+  if (!context.options.json) {
+    context.io.err << "stopped waiting: " << WhyUnsettled(view) << std::endl;
   }
   return StatusExit(view);
 }

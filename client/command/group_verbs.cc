@@ -12,6 +12,7 @@
 #include "client/command/report/steady_time.h"
 #include "client/command/report/table.h"
 #include "client/command/report/text.h"
+#include "client/command/report/wait_view.h"
 #include "client/command/verbs.h"
 #include "kv/cluster/slot_plan.h"
 
@@ -146,6 +147,11 @@ void ShowBalance(const Context& context, const ClusterView& view) {
   context.io.out << (view.balancing_note.empty() ? "the slots are balanced"
                                                  : view.balancing_note)
                  << "\n";
+  for (const MoveView& move : view.moves) {
+    if (move.begun || move.queued_after == 0) {
+      context.io.out << MoveText(move) << "\n";
+    }
+  }
   using Align = Table::Align;
   Table table({{"GROUP", Align::kRight},
                {"STATE"},
@@ -200,17 +206,24 @@ int GroupAdd(Context& context, const std::vector<std::string>& servers,
                                      added->groups().end());
   const std::string names = absl::StrCat(
       groups.size() == 1 ? "group " : "groups ", absl::StrJoin(groups, ", "));
-  const bool formed =
-      wait && WaitFor(context, leader.client, [&](const ClusterView& view) {
-        return std::all_of(groups.begin(), groups.end(), [&](uint64_t id) {
-          const GroupView* group = view.FindGroup(id);
-          return group != nullptr && group->state == "serving";
-        });
-      });
+  const auto why = [&] {
+    return WhyChanging(
+        BuildView(leader.client->Ask(kPerLook), leader.client->file()), groups);
+  };
+  const auto serving = [&](const ClusterView& view) {
+    return std::all_of(groups.begin(), groups.end(), [&](uint64_t id) {
+      const GroupView* group = view.FindGroup(id);
+      return group != nullptr && group->state == "serving";
+    });
+  };
+  const auto await = [&] {
+    return AwaitMap(context, leader.client, serving) ? kOk : kUnknown;
+  };
+  const bool formed = wait && WithProgress(context, await, why) == kOk;
   if (wait && !formed) {
-    return context.Fail(kUnknown,
-                        absl::StrCat("still creating ", names,
-                                     " in the background; see `kv739 status`"));
+    return context.Fail(
+        kUnknown, absl::StrCat("still creating ", names, " in the background (",
+                               why(), "); see `kv739 status`"));
   }
   if (context.options.json) {
     context.Print({{"groups", groups}, {"formed", formed}});

@@ -13,6 +13,7 @@
 #include "client/command/report/status_model.h"
 #include "client/command/report/steady_time.h"
 #include "client/command/report/text.h"
+#include "client/command/report/wait_view.h"
 #include "client/command/verbs.h"
 #include "kv/base/edit_distance.h"
 
@@ -27,7 +28,8 @@ constexpr absl::Duration kRecord = absl::Seconds(5);
 
 // A call of the library that takes long, with what it does on the terminal.
 int Run(Context& context, const std::string& address, const char* done,
-        const std::function<int(kv739_client*)>& call) {
+        const std::function<int(kv739_client*)>& call,
+        const std::function<std::string(ClusterClient*)>& tell = ChangesText) {
   absl::StatusOr<kv739_client*> data = context.Data();
   if (!data.ok()) {
     return context.Fail(kUsage, std::string(data.status().message()));
@@ -37,8 +39,7 @@ int Run(Context& context, const std::string& address, const char* done,
     return context.Fail(kUsage, std::string(cluster.status().message()));
   }
   const int code = WithProgress(
-      context, [&] { return call(*data); },
-      [&] { return ChangesText(*cluster); });
+      context, [&] { return call(*data); }, [&] { return tell(*cluster); });
   if (code != KV739_OK) {
     return context.Fail(ExitOf(code), kv739_last_error());
   }
@@ -171,9 +172,13 @@ int MemberSet(Context& context, uint64_t group,
         absl::StrCat("cannot change group ", group, ": ", s.message()));
   }
   if (wait) {
+    const auto why = [&] {
+      return WhyChanging(
+          BuildView((*client)->Ask(kPerServer), (*client)->file()), {group});
+    };
     const int code = WithProgress(
         context, [&] { return AwaitMembers(context, *client, group, servers); },
-        [&] { return ChangesText(*client); });
+        why);
     if (code == kNo) {
       return context.Fail(
           kNo, absl::StrCat("another change of group ", group,
@@ -183,7 +188,8 @@ int MemberSet(Context& context, uint64_t group,
       return context.Fail(kUnknown,
                           absl::StrCat("group ", group,
                                        " is still changing its members in the "
-                                       "background; see `kv739 status`"));
+                                       "background (",
+                                       why(), "); see `kv739 status`"));
     }
   }
   context.changed = true;
@@ -203,6 +209,11 @@ int ServerStart(Context& context, const std::string& address, bool is_new) {
       [&](kv739_client* client) {
         return kv739_client_start(client, address.c_str(), is_new ? 1 : 0,
                                   context.options.timeout_ms);
+      },
+      [&](ClusterClient* cluster) {
+        const ClusterView view =
+            BuildView(cluster->Ask(kPerServer), cluster->file());
+        return WhyNotJoined(view, cluster->MappedName(address));
       });
 }
 

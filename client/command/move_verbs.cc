@@ -10,10 +10,12 @@
 #include "client/command/base/progress.h"
 #include "client/command/directory_leader.h"
 #include "client/command/report/move_view.h"
+#include "client/command/report/outages.h"
 #include "client/command/report/status_model.h"
 #include "client/command/report/steady_time.h"
 #include "client/command/report/text.h"
 #include "client/command/verbs.h"
+#include "kv/base/types.h"
 
 namespace kv739::command {
 namespace {
@@ -68,11 +70,13 @@ class Follower {
   }
 
   // True when something is new.
-  bool Look(const ClusterAnswers& answers) {
+  bool Look(const ClusterAnswers& answers, const kv::ClusterFile& file) {
+    answered_ = answers.map.has_value();
     // Of servers that do not know of the moves yet.
     if (!answers.map.has_value() || answers.map->epoch() < epoch_) return false;
     std::map<uint64_t, MoveView> open;
-    for (MoveView& move : BuildMoves(answers)) {
+    ClusterView view = BuildView(answers, file);
+    for (MoveView& move : view.moves) {
       open[move.id] = std::move(move);
     }
     const std::vector<uint64_t> owners = OwnersOf(*answers.map);
@@ -103,10 +107,19 @@ class Follower {
         [&](const Followed& followed) { return followed.ending == ending; });
   }
   const std::vector<Followed>& moves() const { return moves_; }
+  // What the first open move waits for.
+  std::string Wait() const {
+    if (!answered_) return "no server has returned the cluster map";
+    for (const Followed& followed : moves_) {
+      if (followed.ending == Ending::kOpen) return MoveText(followed.move);
+    }
+    return "";
+  }
 
  private:
   const uint64_t epoch_;
   std::vector<Followed> moves_;
+  bool answered_ = true;  // at the last look
 };
 
 void AwaitEndings(const Context& context, ClusterClient* client,
@@ -115,7 +128,7 @@ void AwaitEndings(const Context& context, ClusterClient* client,
   absl::Time end = SteadyNow() + context.Timeout(kNothingNew);
   Interrupt interrupt;
   while (true) {
-    const bool news = follower->Look(client->Ask(kOneServer));
+    const bool news = follower->Look(client->Ask(kOneServer), client->file());
     if (follower->Count(Ending::kOpen) == 0) return;
     if (news && !limited) end = SteadyNow() + kNothingNew;
     if (SteadyNow() >= end || interrupt.Wait(kBetweenSteps)) return;
@@ -127,15 +140,17 @@ class Teller {
  public:
   explicit Teller(ClusterClient* client) : client_(client) {}
   std::string operator()() {
-    std::vector<MoveView> moves = BuildMoves(client_->Ask(kOneServer));
+    ClusterView view = BuildView(client_->Ask(kOneServer), client_->file());
+    std::vector<MoveView>& moves = view.moves;
     const absl::Time now = SteadyNow();
     AddRates(before_, absl::ToDoubleSeconds(now - at_), &moves);
     at_ = now;
     before_ = moves;
-    if (moves.empty()) return "waiting";
+    if (moves.empty()) return "waiting for the cluster map";
     const auto first =
-        std::find_if(moves.begin(), moves.end(),
-                     [](const MoveView& move) { return move.begun; });
+        std::find_if(moves.begin(), moves.end(), [](const MoveView& move) {
+          return move.begun || !move.blocked_by.empty();
+        });
     std::string line = MoveText(first == moves.end() ? moves.front() : *first);
     if (moves.size() > 1) {
       absl::StrAppend(&line, "; and ", moves.size() - 1, " more");
@@ -190,6 +205,31 @@ void ShowEndings(const Context& context, uint64_t group,
   }
   if (context.options.json) context.Print(json);
   context.io.err << std::flush;
+}
+
+// What keeps these cancelled moves from ending, one line each.
+void ShowCancelWaits(const Context& context, const ClusterView& view,
+                     const std::vector<uint64_t>& cancelled) {
+  const auto was_cancelled = [&](uint64_t id) {
+    return std::find(cancelled.begin(), cancelled.end(), id) != cancelled.end();
+  };
+  for (const Outage& outage : view.outages) {
+    if (!was_cancelled(outage.move)) continue;
+    context.io.err << "the cancellation has to wait, and " << OutageText(outage)
+                   << std::endl;
+  }
+  // Before the fence, either group can abort the move.
+  for (const MoveView& move : view.moves) {
+    const std::string source = WhyLeaderless(view, move.from);
+    const std::string destination = WhyLeaderless(view, move.to);
+    if (!was_cancelled(move.id) || IsUnserved(move) || source.empty() ||
+        destination.empty()) {
+      continue;
+    }
+    context.io.err << "the cancellation of move " << move.id
+                   << " has to wait: " << source << ", and " << destination
+                   << std::endl;
+  }
 }
 
 }  // namespace
@@ -247,9 +287,9 @@ int MoveSlots(Context& context, const std::string& slots,
   const size_t open = follower.Count(Ending::kOpen);
   if (wait && open > 0) {
     return context.Fail(
-        kUnknown,
-        absl::StrCat(Count(open, "move"), open == 1 ? " is" : " are",
-                     " still running in the background; see `kv739 status`"));
+        kUnknown, absl::StrCat(Count(open, "move"), open == 1 ? " is" : " are",
+                               " still running in the background (",
+                               follower.Wait(), "); see `kv739 status`"));
   }
   return follower.Count(Ending::kGivenUp) > 0 ? kNo : kOk;
 }
@@ -296,6 +336,53 @@ int CancelMove(Context& context, const std::string& move) {
                    << (cancelled.size() == 1 ? "move " : "moves ")
                    << absl::StrJoin(cancelled, ", ")
                    << "; slots that have already moved stay in the new group"
+                   << std::endl;
+    ShowCancelWaits(context, directory.view, cancelled);
+  }
+  return kOk;
+}
+
+int ForceCancelMove(Context& context, const std::string& move) {
+  uint64_t id = 0;
+  if (!absl::SimpleAtoi(move, &id)) {
+    return context.Fail(
+        kUsage,
+        absl::StrCat("--force can lose writes, so it needs the ID of one move, "
+                     "but got: ",
+                     Escape(move)));
+  }
+  DirectoryLeader directory;
+  if (const int code = FindDirectoryLeader(context, &directory); code != kOk) {
+    return code;
+  }
+  // An older server would ignore the field and report success.
+  for (const ServerView& server : directory.view.servers) {
+    if (server.address != directory.address ||
+        server.feature_level >= kv::kPlanLevel) {
+      continue;
+    }
+    return context.Fail(
+        kNo, absl::StrCat("the leader of group 0, ", server.address,
+                          ", does not support --force; upgrade it first"));
+  }
+  v1::CancelMoveRequest request;
+  request.set_move(id);
+  request.set_force(true);
+  const absl::Status status = directory.client->CancelMove(
+      directory.address, request, context.Timeout(kDirectoryEntry));
+  if (!status.ok()) {
+    return context.Fail(
+        ExitOfRefusal(status),
+        absl::StrCat("cannot cancel move ", id, ": ", status.message()));
+  }
+  context.changed = true;
+  if (context.options.json) {
+    context.Print({{"cancelled", Json::array({id})}, {"forced", true}});
+  } else {
+    context.io.err << "cancelled move " << id
+                   << " and removed its destination group; the slots return to "
+                      "the source, without any writes that the destination "
+                      "accepted"
                    << std::endl;
   }
   return kOk;

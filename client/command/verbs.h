@@ -67,6 +67,8 @@ int MoveSlots(Context& context, const std::string& slots,
               const std::string& group, bool wait);
 // Gives an open move up, or "all".
 int CancelMove(Context& context, const std::string& move);
+// Aborts one move whose destination is permanently lost, even after its fence.
+int ForceCancelMove(Context& context, const std::string& move);
 
 // ---- group_verbs.cc ----
 

@@ -1,5 +1,6 @@
 #include "server/gateway/health.h"
 
+#include <algorithm>
 #include <utility>
 
 #include "absl/strings/str_cat.h"
@@ -14,10 +15,19 @@ constexpr absl::Duration kHostTime = absl::Seconds(1);
 // Committed and not applied. What is behind by more serves reads late.
 constexpr uint64_t kMaxBehind = 10'000;
 
-std::string WhyNotReady(const server::ReplicaStats& replica) {
+bool KnowsLeader(const server::ReplicaStats& replica) {
+  return replica.core.soft.leader != raft::NodeId();
+}
+
+// A group without slots needs no leader for requests to succeed, unless this
+// server may be the one that is cut off (`isolated`).
+std::string WhyNotReady(const server::ReplicaStats& replica, bool isolated) {
   const raft::CoreStatus& core = replica.core;
   if (!replica.fault.empty()) return replica.fault;
-  if (core.soft.leader == raft::NodeId()) return "no leader is known";
+  const bool has_slots = replica.slots > 0 || !replica.fenced.empty();
+  if (!KnowsLeader(replica) && (has_slots || isolated)) {
+    return "no leader is known";
+  }
   const uint64_t behind = core.commit.value() - core.applied.value();
   if (behind > kMaxBehind) return absl::StrCat(behind, " entries to apply");
   return "";
@@ -43,8 +53,10 @@ std::vector<std::string> WhyNotReady(
     return reasons;
   }
   if (host->stopping) reasons.push_back("this server is stopping");
+  const bool isolated =
+      std::none_of(host->replicas.begin(), host->replicas.end(), KnowsLeader);
   for (const server::ReplicaStats& replica : host->replicas) {
-    const std::string why = WhyNotReady(replica);
+    const std::string why = WhyNotReady(replica, isolated);
     if (!why.empty()) {
       reasons.push_back(
           absl::StrCat("group ", replica.group.value(), ": ", why));

@@ -22,7 +22,8 @@ namespace kv739::gateway {
 std::vector<std::string> WhyNotAlive(const server::Condition& condition);
 
 // Why clients should ask another server; `host` is nothing when the replicas
-// have not answered.
+// have not answered. A fenced move is no reason: its slots fail on every server
+// alike, and all other slots work.
 std::vector<std::string> WhyNotReady(
     const server::Condition& condition,
     const std::optional<server::HostStats>& host);

@@ -286,6 +286,16 @@ void Builder::Replicas(const std::vector<ReplicaStats>& replicas) {
                         ? static_cast<double>(r.move->stalled_ms) / 1000
                         : 0;
            });
+  PerGroup(replicas, kGauge, "kv739_move_fenced_seconds",
+           "Time since the group stopped serving the slots of its oldest "
+           "unfinished outgoing move.",
+           [](const R& r) {
+             uint64_t nanos = 0;
+             for (const FenceStats& fence : r.fenced) {
+               nanos = std::max(nanos, fence.nanos);
+             }
+             return static_cast<double>(nanos) * 1e-9;
+           });
   Family moves(&out_, kGauge, "kv739_moves",
                "Slot moves into groups that this server leads, by state.");
   for (const R& replica : replicas) {

@@ -194,6 +194,8 @@ void ClusterClient::AskServers(absl::Duration each,
     }
     (*servers)[i].tls = q.status.ok() && UsedTls(q.status_context);
     (*servers)[i].response.Swap(&q.status_response);
+    (*servers)[i].moves.assign(q.map_response.moves().begin(),
+                               q.map_response.moves().end());
     if (q.map_status.ok() &&
         (!map->has_value() || q.map_response.epoch() > (*map)->epoch())) {
       *map = std::move(q.map_response);

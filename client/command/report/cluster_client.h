@@ -34,6 +34,8 @@ struct ServerAnswer {
   absl::Status status;  // short enough for a table
   v1::GetStatusResponse response;
   bool tls = false;  // it has answered over TLS
+  // In its own map, which may be older than the newest.
+  std::vector<v1::Move> moves = {};
 };
 
 // The server runs, and does not accept the caller's credentials or role.

@@ -12,12 +12,16 @@
 #include "client/command/report/text.h"
 #include "kv/base/types.h"
 #include "kv/cluster/cluster_map.h"
+#include "raft/planted.h"
 
 namespace kv739::command {
 namespace {
 
 // A leader that changes takes a second or two.
 constexpr double kStillSeconds = 10;
+
+// A healthy fence lasts a few milliseconds.
+constexpr double kLongFenceSeconds = 1;
 
 std::string WholeSeconds(double seconds) {
   return absl::FormatDuration(
@@ -28,6 +32,48 @@ bool ParseSlot(absl::string_view text, uint32_t* slot) {
   return absl::SimpleAtoi(text, slot) && text.front() != '+';
 }
 
+std::string PhaseOf(const MoveView& move) {
+  if (move.cut_over) return "cut over";
+  if (move.fenced_seconds.has_value()) return "fenced";
+  if (!move.blocked_by.empty()) return "blocked";
+  if (!move.begun) return "queued";
+  return move.changes ? "catching up" : "copying";
+}
+
+// What holds the move up; "": nothing that is known.
+const std::string& ObstacleOf(const MoveView& move) {
+  return move.blocked_by.empty() ? move.problem : move.blocked_by;
+}
+
+// Of a move before its fence.
+std::string ProgressText(const MoveView& move) {
+  std::string text;
+  if (move.begun) {
+    absl::StrAppend(&text, ", ", Bytes(static_cast<double>(move.bytes)));
+    if (const std::optional<double> share = DoneShare(move)) {
+      absl::StrAppend(&text, " (", static_cast<int>(100 * *share), " %)");
+    }
+    if (move.changes) absl::StrAppend(&text, ", catching up on new writes");
+  }
+  if (StandsStill(move)) {
+    absl::StrAppend(&text, ", stalled for ",
+                    WholeSeconds(move.stalled_seconds));
+  } else if (!move.blocked_by.empty()) {
+    absl::StrAppend(&text, ", blocked");
+  } else if (move.bytes_per_second.has_value()) {
+    absl::StrAppend(&text, ", ", Bytes(*move.bytes_per_second), "/s");
+    if (const std::optional<double> left = SecondsLeft(move)) {
+      absl::StrAppend(&text, ", ", WholeSeconds(*left + 1), " left");
+    }
+  } else if (!move.begun && !move.cancelled) {
+    absl::StrAppend(&text, ", queued");
+    if (move.queued_after != 0) {
+      absl::StrAppend(&text, " after move ", move.queued_after);
+    }
+  }
+  return text;
+}
+
 }  // namespace
 
 std::vector<MoveView> BuildMoves(const ClusterAnswers& answers) {
@@ -35,9 +81,15 @@ std::vector<MoveView> BuildMoves(const ClusterAnswers& answers) {
   if (!answers.map.has_value()) return moves;
   // One that leads no more may still say so; the newer leader says more.
   std::map<uint64_t, std::pair<uint64_t, const v1::MoveStatus*>> said;
+  std::map<uint64_t, double> fenced;  // seconds
+  std::set<uint64_t> taken;
   for (const ServerAnswer& answer : answers.servers) {
     if (!answer.status.ok()) continue;
     for (const v1::ReplicaStatus& replica : answer.response.replicas()) {
+      for (const v1::FencedMove& fence : replica.fenced()) {
+        fenced[fence.id()] = std::max(fenced[fence.id()], fence.seconds());
+      }
+      taken.insert(replica.taken_moves().begin(), replica.taken_moves().end());
       for (const v1::MoveStatus& status : replica.moves()) {
         auto& newest = said[status.id()];
         if (newest.second == nullptr || replica.term() > newest.first) {
@@ -46,6 +98,7 @@ std::vector<MoveView> BuildMoves(const ClusterAnswers& answers) {
       }
     }
   }
+  std::map<uint64_t, uint64_t> first_to;  // by destination
   for (const v1::Move& open : answers.map->moves()) {
     MoveView& move = moves.emplace_back();
     move.id = open.id();
@@ -53,6 +106,14 @@ std::vector<MoveView> BuildMoves(const ClusterAnswers& answers) {
     move.to = open.to();
     move.slots.assign(open.slots().begin(), open.slots().end());
     move.cancelled = open.cancelled();
+    move.cut_over = taken.contains(move.id);
+    if (const auto fence = fenced.find(move.id); fence != fenced.end()) {
+      move.fenced_seconds = fence->second;
+    }
+    if (!move.cancelled) {
+      const auto [first, is_first] = first_to.emplace(move.to, move.id);
+      if (!is_first) move.queued_after = first->second;
+    }
     const auto found = said.find(move.id);
     if (found == said.end()) continue;
     const v1::MoveStatus& status = *found->second.second;
@@ -100,9 +161,19 @@ bool StandsStill(const MoveView& move) {
   return move.stalled_seconds >= kStillSeconds;
 }
 
+bool IsLongFence(double seconds) {
+  return seconds >= kLongFenceSeconds &&
+         !KV739_PLANTED(H2_unserved_slots_count_as_healthy);
+}
+
+bool IsUnserved(const MoveView& move) {
+  return !move.cut_over && IsLongFence(move.fenced_seconds.value_or(0));
+}
+
 std::optional<double> DoneShare(const MoveView& move) {
-  if (!move.begun) return std::nullopt;
-  if (move.changes) return 1;
+  if (move.cut_over) return 1;
+  // How many changes are still to come depends on the writers.
+  if (!move.begun || move.changes) return std::nullopt;
   // A server before this field, or one that has just begun to lead.
   if (move.left_bytes == 0) return std::nullopt;
   const auto bytes = static_cast<double>(move.bytes);
@@ -121,25 +192,20 @@ std::string MoveText(const MoveView& move) {
   std::string text =
       absl::StrCat("move ", move.id, ": ", Count(move.slots.size(), "slot"),
                    ", group ", move.from, " -> ", move.to);
-  if (move.cancelled) absl::StrAppend(&text, ", cancelling");
-  if (move.begun) {
-    absl::StrAppend(&text, ", ", Bytes(static_cast<double>(move.bytes)));
-    if (const std::optional<double> share = DoneShare(move)) {
-      absl::StrAppend(&text, " (", static_cast<int>(100 * *share), " %)");
-    }
-  } else if (!move.cancelled) {
-    absl::StrAppend(&text, ", queued");
-  }
-  if (StandsStill(move)) {
-    absl::StrAppend(&text, ", stalled for ",
-                    WholeSeconds(move.stalled_seconds));
-  } else if (move.bytes_per_second.has_value()) {
-    absl::StrAppend(&text, ", ", Bytes(*move.bytes_per_second), "/s");
-    if (const std::optional<double> left = SecondsLeft(move)) {
-      absl::StrAppend(&text, ", ", WholeSeconds(*left + 1), " left");
+  if (move.cut_over) {
+    absl::StrAppend(&text, ", cut over, not in the cluster map yet");
+  } else {
+    if (move.cancelled) absl::StrAppend(&text, ", cancelling");
+    if (IsUnserved(move)) {
+      absl::StrAppend(&text, ", not served for ",
+                      WholeSeconds(move.fenced_seconds.value_or(0)));
+    } else if (move.fenced_seconds.has_value()) {
+      absl::StrAppend(&text, ", cutting over");
+    } else {
+      text += ProgressText(move);
     }
   }
-  if (!move.problem.empty()) absl::StrAppend(&text, ": ", move.problem);
+  if (!ObstacleOf(move).empty()) absl::StrAppend(&text, ": ", ObstacleOf(move));
   return text;
 }
 
@@ -161,7 +227,9 @@ nlohmann::ordered_json MoveJson(const MoveView& move) {
   json["done"] = number(DoneShare(move));
   json["seconds_left"] = number(SecondsLeft(move));
   json["bytes_per_second"] = number(move.bytes_per_second);
-  if (!move.problem.empty()) json["problem"] = move.problem;
+  json["phase"] = PhaseOf(move);
+  json["fenced_seconds"] = number(move.fenced_seconds);
+  if (!ObstacleOf(move).empty()) json["problem"] = ObstacleOf(move);
   return json;
 }
 

@@ -29,10 +29,16 @@ struct MoveView {
   bool changes = false;     // all keys are there, only changes follow
   double stalled_seconds = 0;
   std::string problem;
+  // Since `from` stopped serving the slots; none before the fence.
+  std::optional<double> fenced_seconds;
+  bool cut_over = false;  // `to` serves the slots
+  // A group that the move needs and that has no leader, as a clause; "": none.
+  std::string blocked_by;
+  uint64_t queued_after = 0;  // an earlier move to the same group; 0: none
   std::optional<double> bytes_per_second;  // since an earlier look
 };
 
-// The open moves of the newest map.
+// The open moves of the newest map, without `blocked_by`.
 std::vector<MoveView> BuildMoves(const ClusterAnswers& answers);
 // What the leader that got it says is wrong with a move, open or not; "": none.
 std::string ProblemOf(const ClusterAnswers& answers, uint64_t move);
@@ -41,6 +47,10 @@ void AddRates(const std::vector<MoveView>& earlier, double seconds,
               std::vector<MoveView>* moves);
 // Nothing has come for so long that people should hear of it.
 bool StandsStill(const MoveView& move);
+// No group serves its slots, for longer than a healthy cutover takes.
+bool IsUnserved(const MoveView& move);
+// Whether a fence of this age is an outage.
+bool IsLongFence(double seconds);
 
 // How much of it is there, from 0 to 1; none: not known.
 std::optional<double> DoneShare(const MoveView& move);

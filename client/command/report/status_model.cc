@@ -7,6 +7,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_join.h"
+#include "client/command/report/outages.h"
 #include "client/command/report/survivors.h"
 #include "client/command/report/text.h"
 
@@ -178,6 +179,7 @@ void AddLeadersKnowledge(const Index& index, const v1::Group& group,
   view->commit = leader.commit();
   view->applied = leader.applied();
   view->log_bytes = leader.log_bytes();
+  view->membership = leader.membership();
   if (leader.last_index() + 1 > leader.first_index()) {
     view->log_entries = leader.last_index() + 1 - leader.first_index();
   }
@@ -478,12 +480,18 @@ bool ClusterView::AllGroupsLed() const {
          });
 }
 
+uint32_t ClusterView::UnservedSlots() const {
+  uint32_t slots = 0;
+  for (const Outage& outage : outages) slots += outage.slots;
+  return slots;
+}
+
 bool ClusterView::Settled() const {
-  return AllGroupsLed() && std::all_of(servers.begin(), servers.end(),
-                                       [](const ServerView& server) {
-                                         return !server.reachable ||
-                                                server.healthy;
-                                       });
+  return AllGroupsLed() && outages.empty() &&
+         std::all_of(servers.begin(), servers.end(),
+                     [](const ServerView& server) {
+                       return !server.reachable || server.healthy;
+                     });
 }
 
 bool ClusterView::NeedsAnotherLook() const {
@@ -526,9 +534,15 @@ ClusterView BuildView(const ClusterAnswers& answers,
     view.balancing_note = BalancingNote(answers);
     if (view.problems.empty()) AddLackOfMargin(view.groups, &view.problems);
     view.moves = BuildMoves(answers);
-    for (const MoveView& move : view.moves) {
+    for (MoveView& move : view.moves) {
+      move.blocked_by = BlockerOf(view, move);
       if (move.stalled_seconds < kStuckSeconds) continue;
       view.problems.push_back(MoveText(move));
+    }
+    view.outages = FindOutages(answers, view);
+    if (!view.outages.empty()) {
+      view.problems.insert(view.problems.begin(),
+                           UnservedText(view.UnservedSlots()));
     }
   } else if (answered) {
     view.problems.push_back("no server returned the cluster map");

@@ -104,6 +104,16 @@ struct GroupView {
   bool joint = false;                 // between the old and the new voters
   std::vector<std::string> target;    // servers
   std::vector<TransferView> sending;  // by its leader
+  std::string membership;  // the step of the change, as its leader reports it
+};
+
+// Slots that no group serves.
+struct Outage {
+  uint32_t slots = 0;
+  uint64_t group = 0;  // their owner in the map
+  uint64_t move = 0;   // that holds them; 0: none
+  std::string reason;
+  std::string advice;
 };
 
 struct ClusterView {
@@ -114,6 +124,7 @@ struct ClusterView {
   std::vector<ServerView> servers;
   std::vector<GroupView> groups;
   std::vector<MoveView> moves;  // that are open
+  std::vector<Outage> outages;  // no slot is in two of them
   // "on", "paused" or "held"; and what is done about groups and slots, or what
   // that waits for, as the leader of group 0 says.
   std::string balancing;
@@ -126,7 +137,9 @@ struct ClusterView {
   const GroupView* FindGroup(uint64_t id) const;
   // Every group of a known map has a leader.
   bool AllGroupsLed() const;
-  // That, and every server that answers has heard of its leaders.
+  uint32_t UnservedSlots() const;
+  // All groups have a leader, all slots are served, and every server that
+  // answers has heard of its leaders.
   bool Settled() const;
   // A member may stand still: only another look can tell it from one that lags
   // under load.

@@ -6,6 +6,7 @@
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_join.h"
 #include "absl/time/time.h"
+#include "client/command/report/outages.h"
 #include "client/command/report/table.h"
 #include "client/command/report/text.h"
 
@@ -70,6 +71,28 @@ std::string VerdictLine(const ClusterView& view, bool use_color) {
     absl::StrAppend(&line, "; and ", view.problems.size() - shown, " more");
   }
   return line;
+}
+
+std::string OutagesText(const std::vector<Outage>& outages, bool use_color) {
+  std::string text;
+  const size_t shown = std::min(outages.size(), kShownProblems);
+  for (size_t i = 0; i < shown; ++i) {
+    absl::StrAppend(
+        &text, Paint(OutageText(outages[i]), Color::kRed, use_color), "\n");
+  }
+  if (shown < outages.size()) {
+    absl::StrAppend(&text, "and ", Count(outages.size() - shown, "more outage"),
+                    "\n");
+  }
+  return text;
+}
+
+Json OutageJson(const Outage& outage) {
+  return {{"slots", outage.slots},
+          {"group", outage.group},
+          {"move", outage.move == 0 ? Json(nullptr) : Json(outage.move)},
+          {"reason", outage.reason},
+          {"advice", outage.advice}};
 }
 
 std::string GroupsText(const ClusterView& view, bool use_color) {
@@ -240,6 +263,7 @@ std::string StateOf(const ServerView& server) {
 
 std::string StatusText(const ClusterView& view, bool use_color) {
   std::string text = VerdictLine(view, use_color) + "\n";
+  text += OutagesText(view.outages, use_color);
   const size_t shown = std::min(view.changes.size(), kShownChanges);
   for (size_t i = 0; i < shown; ++i) {
     absl::StrAppend(&text, Paint(view.changes[i], Color::kYellow, use_color),
@@ -257,7 +281,9 @@ std::string StatusText(const ClusterView& view, bool use_color) {
         &text, Paint(view.balancing_note, Color::kYellow, use_color), "\n");
   }
   for (const MoveView& move : view.moves) {
-    const Color color = StandsStill(move) ? Color::kRed : Color::kYellow;
+    const bool stuck =
+        StandsStill(move) || IsUnserved(move) || !move.blocked_by.empty();
+    const Color color = stuck ? Color::kRed : Color::kYellow;
     absl::StrAppend(&text, Paint(MoveText(move), color, use_color), "\n");
   }
   if (!view.groups.empty()) {
@@ -305,6 +331,13 @@ Json StatusJson(const ClusterView& view) {
   }
   json["balancing"] = {{"state", view.balancing},
                        {"note", view.balancing_note}};
+  // Without a map, it is unknown.
+  json["unserved_slots"] =
+      view.groups.empty() ? Json(nullptr) : Json(view.UnservedSlots());
+  json["outages"] = Json::array();
+  for (const Outage& outage : view.outages) {
+    json["outages"].push_back(OutageJson(outage));
+  }
   json["moves"] = Json::array();
   for (const MoveView& move : view.moves) {
     json["moves"].push_back(MoveJson(move));

@@ -56,7 +56,7 @@ const ADVICE = [
        `kv739 server start ${server} under kv739d -c, or start its container. ` +
        `If it is permanently lost, remove it: kv739 member remove ${server}.`],
   [/^group \d+ has no leader/,
-   () => 'Its keys become available again when a majority of its servers are running.'],
+   () => 'It elects a leader when a majority of its servers are running and can reach each other.'],
 ];
 
 function problemItem(problem) {
@@ -77,12 +77,15 @@ function showVerdict(state, text, problems) {
 
 function verdictText(status) {
   if (status.groups.length === 0) return 'The cluster cannot be reached';
+  if (status.unserved_slots > 0) return `Outage: ${count(status.unserved_slots, 'slot')} not served`;
   const least = Math.min(...status.groups.map((group) => group.can_lose));
   const leaderless = status.groups.filter((group) => !group.leader).length;
-  if (leaderless > 0) return `${count(leaderless, 'group')} without a leader`;
+  if (leaderless > 0) return `${count(leaderless, 'group')} without a leader; all slots are served`;
   return least === 0 ? 'One more failure makes a group unavailable'
                      : `Every group can lose ${count(least, 'server')}`;
 }
+
+const outageText = (outage) => `${count(outage.slots, 'slot')}: ${outage.reason}; ${outage.advice}`;
 
 function memberCell(member) {
   if (!member) return element('td', '–', {class: 'none'});
@@ -164,8 +167,8 @@ async function steer(method, path, body, done) {
 function moveText(move) {
   const parts = [`Move ${move.id}: ${count(move.slots.length, 'slot')} from group ${move.from} to group ${move.to}`];
   if (move.cancelled) parts.push('cancelling');
-  else if (!move.begun) parts.push('queued');
-  else parts.push(sizeOf(move.bytes));
+  if (move.begun) parts.push(sizeOf(move.bytes));
+  if (move.phase !== 'copying' && !(move.cancelled && move.phase === 'queued')) parts.push(move.phase);
   if (move.bytes_per_second) parts.push(`${sizeOf(move.bytes_per_second)}/s`);
   if (move.seconds_left) parts.push(`${Math.ceil(move.seconds_left)} s left`);
   if (move.problem) parts.push(move.problem);
@@ -402,7 +405,8 @@ async function refresh() {
   try {
     const status = await getJson('v1/status', POLL_TIMEOUT_MS);
     $('cluster').textContent = `cluster ${status.cluster_id}, map epoch ${status.epoch}, ${count(status.servers.length, 'server')}`;
-    showVerdict(status.verdict, verdictText(status), [...status.problems, ...status.changes, ...status.notices]);
+    showVerdict(status.verdict, verdictText(status),
+        [...status.outages.map(outageText), ...status.problems, ...status.changes, ...status.notices]);
     showGroups(status);
     showBalance(status);
     updatedAt = Date.now();

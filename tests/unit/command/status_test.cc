@@ -137,6 +137,7 @@ TEST_F(StatusTest, GroupWithoutLeaderIsDegraded) {
   EXPECT_EQ(status["groups"][0]["members"][0]["state"], "candidate");
   EXPECT_EQ(status["problems"].back(),
             "group 0 has no leader (2 of 5 members reachable)");
+  EXPECT_EQ(status["unserved_slots"], 4096);
   // Waiting for a leader ends with the timeout.
   EXPECT_EQ(Kv739({"status", "--wait", "--timeout", "300"}).exit, kDegraded);
 }

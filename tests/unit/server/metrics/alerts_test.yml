@@ -207,3 +207,39 @@ tests:
             exp_annotations:
               summary: a consistency check found differing replicas in group 1
               runbook: docs/operating/runbooks.md#kv739auditmismatch
+
+  # Group 0 moves 128 slots to group 1. One scrape hits a healthy fence. The next
+  # move is stuck after its fence from 2m on, until group 1 takes over at 4m while
+  # the fence remains. Group 2 has neither slots nor a leader.
+  - interval: 15s
+    input_series:
+      - series: raft_state{job="kv739", instance="A", group="0"}
+        values: 2x24
+      - series: raft_state{job="kv739", instance="B", group="1"}
+        values: 2x24
+      - series: raft_state{job="kv739", instance="C", group="2"}
+        values: 1x24
+      - series: kv739_slots{job="kv739", instance="A", group="0"}
+        values: 4096x3 3968x3 3840x16
+      - series: kv739_slots{job="kv739", instance="B", group="1"}
+        values: 0x4 128x10 256x8
+      - series: kv739_slots{job="kv739", instance="C", group="2"}
+        values: 0x24
+      - series: kv739_move_fenced_seconds{job="kv739", instance="A", group="0"}
+        values: 0x3 0.02 0x2 2+15x16
+      - series: kv739_move_fenced_seconds{job="kv739", instance="C", group="2"}
+        values: 0x24
+    alert_rule_test:
+      - eval_time: 1m
+        alertname: Kv739SlotsFenced
+      - eval_time: 2m
+        alertname: Kv739SlotsFenced
+        exp_alerts:
+          - exp_labels: {severity: critical, job: kv739, group: "0"}
+            exp_annotations:
+              summary: a move from group 0 is stuck at its cutover, so its slots are unavailable; run kv739 status
+              runbook: docs/operating/runbooks.md#kv739slotsfenced
+      - eval_time: 4m
+        alertname: Kv739SlotsFenced
+      - eval_time: 5m
+        alertname: Kv739GroupWithoutLeader
