@@ -37,6 +37,7 @@ class MoveChecksums {
   // From now on the requests are for the state after the fence.
   void ExpectFence();
 
+  bool started() const { return !asked_.empty(); }
   // Enough members have only recent changes left to add.
   bool Prepared(uint64_t now) const;
   // What enough members have computed after the fence; none: not yet.

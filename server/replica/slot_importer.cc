@@ -146,14 +146,15 @@ std::vector<raft::NodeId> SlotImporter::ChooseSenders(
   return {sender_};
 }
 
-// Starts near the end of the initial copy, so that both end at about the same
-// time. Earlier checksums would have more changes to follow.
+// A checksum reads as much as the initial copy, so the two run side by side.
+// While the copy yields to clients, the checksums start only near its end, and
+// have fewer changes to follow.
 void SlotImporter::RequestChecksums(const kv::GroupInfo& source,
                                     Requests* requests) {
-  const uint64_t near_end = std::max(
-      received_.bytes / 4, 2 * options_.window_pages * options_.page_bytes);
-  if (!next_.changes &&
-      (received_.left_bytes == 0 || received_.left_bytes > near_end)) {
+  const uint64_t left = received_.left_bytes;
+  const bool near_end = left <= received_.bytes / 4;
+  if (!next_.changes && !checksums_.started() &&
+      (left == 0 || (pace_->clients_busy() && !near_end))) {
     return;
   }
   std::vector<raft::NodeId> members = peers_->Rank(source.members, move_, now_);

@@ -328,6 +328,22 @@ TEST_F(SlotMoverTest, ALatePageFromAnotherPositionIsIgnored) {
   EXPECT_FALSE(destination.Look().propose);
 }
 
+TEST_F(SlotMoverTest, ChecksumsRunBesideTheCopyUnlessClientsAreBusy) {
+  Begin();
+  destination.Does<kv::BeginImport>();
+  destination.Look();
+  kv::SlotPage page;
+  page.applied = Index(20);
+  page.cursor = "x";
+  page.records = {{"a", 5, "1"}};
+  page.left_bytes = 1000;
+  Push(page);
+  destination.busy = true;
+  EXPECT_TRUE(destination.Look().count.empty());
+  destination.busy = false;
+  EXPECT_EQ(destination.Look().count.size(), 2u);
+}
+
 TEST_F(SlotMoverTest, AnotherMemberIsAskedForAChecksumThatIsOverdue) {
   CopyKeys();
   Count(1, {}, false);
