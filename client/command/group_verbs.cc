@@ -96,7 +96,8 @@ kv::ClusterMap MapOf(const v1::GetMapResponse& message) {
   return map;
 }
 
-void ShowPlan(const Context& context, const std::vector<kv::SlotSet>& plan) {
+void ShowPlan(const Context& context, const std::vector<kv::SlotSet>& plan,
+              const std::string& note) {
   std::map<std::pair<uint64_t, uint64_t>, std::pair<size_t, size_t>> pairs;
   size_t slots = 0;
   for (const kv::SlotSet& set : plan) {
@@ -116,7 +117,9 @@ void ShowPlan(const Context& context, const std::vector<kv::SlotSet>& plan) {
     return;
   }
   if (plan.empty()) {
-    context.io.err << "nothing to move: the slots are balanced" << std::endl;
+    context.io.err << "nothing to move: "
+                   << (note.empty() ? "the slots are balanced" : note)
+                   << std::endl;
     return;
   }
   using Align = Table::Align;
@@ -285,8 +288,9 @@ int Rebalance(Context& context, const std::string& what, bool dry_run) {
     return code;
   }
   if (dry_run) {
-    ShowPlan(context, kv::PlanSlots(MapOf(*leader.answers.map),
-                                    GroupsWithFewSlots(leader.answers)));
+    const std::vector<raft::GroupId> few = GroupsWithFewSlots(leader.answers);
+    ShowPlan(context, kv::PlanSlots(MapOf(*leader.answers.map), few),
+             few.empty() ? "" : leader.view.balancing_note);
     return kOk;
   }
   if (what == "status") {

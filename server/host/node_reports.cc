@@ -65,8 +65,12 @@ void NodeReports::TellRoom(uint64_t now) {
   const MapHolder::Map map = parts_.maps->Get();
   if (!parts_.disk->known()) return;
   RoomReports& rooms = directory_->rooms();
-  rooms.ForgetUnreachable(
-      [this](raft::NodeId node) { return directory_->IsThere(node); });
+  // Not at every call: a new peer may report before our own stream to it is up.
+  if (now - pruned_at_ >= kReportTicks) {
+    pruned_at_ = now;
+    rooms.ForgetUnreachable(
+        [this](raft::NodeId node) { return directory_->IsThere(node); });
+  }
   const bool due = !told_at_ || now - measured_at_ >= kReportTicks;
   RoomReport report = newest_;
   if (due || (now - measured_at_ >= kLittleDataTicks &&

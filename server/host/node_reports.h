@@ -61,6 +61,7 @@ class NodeReports {
   std::optional<uint64_t> told_at_;
   uint64_t told_epoch_ = 0;
   uint64_t measured_at_ = 0;
+  uint64_t pruned_at_ = 0;
   // When the slots were measured, and the data and moves that this explains.
   std::optional<uint64_t> sized_at_;
   uint64_t sized_bytes_ = 0;

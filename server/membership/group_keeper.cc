@@ -123,6 +123,9 @@ std::string KeeperStatus::Describe() const {
       name.empty() ? absl::StrCat("node ", FormatId(node.value())) : name;
   const std::string silence =
       absl::StrCat(who, " has not responded for ", silent_seconds, " s");
+  const std::string no_spare = absl::StrCat(
+      "there is no spare ", small_spare ? "with enough disk space " : "",
+      "to replace it");
   switch (state) {
     case KeeperState::kSettled:
       return "";
@@ -132,9 +135,8 @@ std::string KeeperStatus::Describe() const {
                                 silent ? absl::StrCat(" (no response for ",
                                                       silent_seconds, " s)")
                                        : "",
-                                "; there is no spare to replace it")
-                 : absl::StrCat(silence,
-                                ", and there is no spare to replace it");
+                                "; ", no_spare)
+                 : absl::StrCat(silence, ", and ", no_spare);
     case KeeperState::kReporting:
       return "reporting the voters to the metadata group";
     case KeeperState::kAskingForTarget:
@@ -268,7 +270,15 @@ KeeperAction GroupKeeper::TowardsTarget(const View& view) {
     status_.passed_over = true;
   } else {
     Say(KeeperState::kSettled);
+    return {};
   }
+  status_.small_spare =
+      view.has_space && std::any_of(view.spares.begin(), view.spares.end(),
+                                    [&view](const SpareNode& spare) {
+                                      return spare.connected &&
+                                             !view.group.Concerns(spare.id) &&
+                                             !view.has_space(spare.id);
+                                    });
   return {};
 }
 

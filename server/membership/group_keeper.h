@@ -115,6 +115,8 @@ struct KeeperStatus {
   uint64_t silent_seconds = 0;
   // `node` was to join and is not waited for: what can be done without it is.
   bool passed_over = false;
+  // In kNoSpare: a connected spare was left out for lack of disk space.
+  bool small_spare = false;
   // The same in all but numbers that change by themselves.
   bool SaysTheSameAs(const KeeperStatus& other) const {
     return state == other.state && node == other.node &&

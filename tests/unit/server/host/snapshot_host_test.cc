@@ -5,6 +5,7 @@
 #include <gtest/gtest.h>
 
 #include <algorithm>
+#include <optional>
 #include <utility>
 #include <variant>
 #include <vector>
@@ -14,6 +15,7 @@
 #include "kv/snapshot.h"
 #include "server/host/host.h"
 #include "server/replica/replica_store.h"
+#include "server/replica/snapshot_receiver.h"
 #include "server/replica/snapshot_store.h"
 #include "tests/support/host_cluster.h"
 
@@ -1019,8 +1021,8 @@ TEST(SnapshotSpaceTest, AnOldCopyIsDeletedOnlyIfItsSnapshotThenFits) {
   free += 100'000;  // of the old copy
   cluster.Tick(patience);
   EXPECT_EQ(StatsOf(cluster, node).fault, "");
-  EXPECT_EQ(cluster.Hash(node, kGroup),
-            cluster.Hash(cluster.ElectLeader(kGroup), kGroup));
+  EXPECT_EQ(cluster.Hash(node, kGroup).hash,
+            cluster.Hash(cluster.ElectLeader(kGroup), kGroup).hash);
 }
 
 }  // namespace

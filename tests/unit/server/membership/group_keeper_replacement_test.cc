@@ -57,6 +57,11 @@ TEST_F(KeeperTest, ASpareWithoutDiskSpaceIsNotChosen) {
     const auto& change = std::get<kv::DirectoryChange>(action);
     EXPECT_EQ(std::get<kv::SetTarget>(change).group.target, Ids({1, 2, large}));
   }
+  GroupKeeper::View view{NodeId(1), core, group, spares, ++now};
+  view.has_space = [](NodeId) { return false; };
+  EXPECT_TRUE(std::holds_alternative<std::monostate>(keeper.Decide(view)));
+  EXPECT_NE(keeper.status().Describe().find("no spare with enough disk space"),
+            std::string::npos);
 }
 
 TEST_F(KeeperTest, OneAtATimeTheLongestAwayFirst) {
