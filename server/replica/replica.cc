@@ -521,6 +521,9 @@ void Replica::TakeReady(Turn& turn) {
     unconfirmed_.erase(it);
   }
   for (const raft::Forgetful& member : ready.forgetful) {
+    // It is found again with every heartbeat until its snapshot is installed.
+    const std::pair found(member.peer, member.index);
+    if (std::exchange(last_forgetful_, found) == found) continue;
     LogWarn("group ", group_.value(), ": node ", FormatId(member.peer.value()),
             " had acknowledged entry ", member.index.value(),
             " but no longer has it: its disk lost data or was restored from an "

@@ -324,7 +324,8 @@ class Replica {
   uint32_t transfer_ticks_ = 0;  // since it was asked for
   uint64_t elections_started_ = 0;
   uint64_t elections_won_ = 0;
-  const raft::LogPosition lost_end_;  // as of HostedReplica
+  const raft::LogPosition lost_end_;                     // as of HostedReplica
+  std::pair<raft::NodeId, raft::Index> last_forgetful_;  // that was logged
 };
 
 }  // namespace kv739::server
