@@ -200,6 +200,7 @@ std::unique_ptr<kv::ClusterMap> ReadMap(const v1::GetMapResponse& message) {
     std::sort(info.members.begin(), info.members.end());
     std::sort(info.target.begin(), info.target.end());
     info.automatic = group.automatic();
+    if (group.state() == v1::DRAINING) info.state = kv::GroupState::kDraining;
     map->groups.push_back(std::move(info));
   }
   for (const v1::SlotRange& range : message.slots()) {
@@ -213,6 +214,9 @@ std::unique_ptr<kv::ClusterMap> ReadMap(const v1::GetMapResponse& message) {
     return nullptr;
   }
   map->feature_level = message.feature_level();
+  map->balancing = message.balancing() == v1::PAUSED ? kv::Balancing::kPaused
+                   : message.balancing() == v1::HELD ? kv::Balancing::kHeld
+                                                     : kv::Balancing::kOn;
   map->slot_function =
       message.hash_tags() ? kv::SlotFunction::kTag : kv::SlotFunction::kHash;
   for (const v1::Move& move : message.moves()) {

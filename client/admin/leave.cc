@@ -109,6 +109,16 @@ std::string GroupsOf(const kv::ClusterMap& map, raft::NodeId node) {
   return text;
 }
 
+// Whether the node waits for a drain that balancing does not advance.
+bool WaitsForBalancing(const kv::ClusterMap& map, raft::NodeId node) {
+  return map.balancing != kv::Balancing::kOn &&
+         std::any_of(map.groups.begin(), map.groups.end(),
+                     [&](const kv::GroupInfo& group) {
+                       return group.state == kv::GroupState::kDraining &&
+                              group.Concerns(node);
+                     });
+}
+
 // Its process has ended: nobody answers there, or another server does, and a
 // supervisor of this host knows of no such process.
 bool IsGone(Servers* servers, const kv::NodeInfo& node) {
@@ -158,7 +168,10 @@ int Client::Leave(const std::string& server, bool clean, int timeout_ms,
       return servers.GiveUp(
           absl::StrCat("server ", name, " is leaving but is still in ",
                        GroupsOf(servers.map(), node.id),
-                       "; the removal continues"),
+                       "; the removal continues",
+                       WaitsForBalancing(servers.map(), node.id)
+                           ? " after `kv739 rebalance resume`"
+                           : ""),
           message);
     }
     servers.Refresh();

@@ -40,6 +40,7 @@ struct Words {
   GetArguments get;
   ScanArguments scan;
   PingArguments ping;
+  LeaveArguments leave;
   CertArguments cert;
   bench::BenchArguments bench;
 };
@@ -161,10 +162,12 @@ constexpr char kJoinHelp[] =
     "run `kv739d --join` there. Waits up to 120 s (--timeout) for the server "
     "to catch up.";
 constexpr char kLeaveHelp[] =
-    "Spares replace the server in its groups, and then it stops. A group that "
-    "would have fewer than three voters first moves its slots to other groups, "
-    "which takes at least ten minutes. The request is rejected if that is "
-    "impossible, or if a group would lose its majority.";
+    "The cluster accepts or rejects one plan for all the servers, and "
+    "completes "
+    "it even if the command is interrupted. Spares replace the servers; "
+    "without "
+    "spares, groups shrink. If a group would have fewer than three voters, a "
+    "group moves its slots away and closes, which takes at least ten minutes.";
 
 // A verb below another, for one server. What was meant by the name, the
 // library says: it has the newest map.
@@ -179,12 +182,15 @@ CLI::App* AddAddressVerb(CLI::App* app, const char* name, const char* what,
 CLI::App* AddLeaveVerb(CLI::App* app, const char* name, const char* what,
                        const std::shared_ptr<Words>& w, Action* chosen) {
   CLI::App* leave = AddVerb(app, name, what, chosen, [w](Context& c) {
-    return ServerLeave(c, w->addresses, !w->flag);
+    return ServerLeave(c, w->addresses, w->leave);
   });
   leave->add_option("ADDRESS", w->addresses, "Each server's host:port")
       ->required();
-  leave->add_flag("--no-wait-stop", w->flag,
+  leave->add_flag("--no-wait-stop", w->leave.no_wait_stop,
                   "Do not wait for the servers to stop");
+  leave->add_flag("--dry-run", w->leave.dry_run, "Only show the plan");
+  leave->add_flag("--undo", w->leave.undo,
+                  "Keep the servers that have not left yet");
   return leave;
 }
 

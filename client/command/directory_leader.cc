@@ -55,10 +55,13 @@ int FindDirectoryLeader(Context& context, DirectoryLeader* leader) {
 }
 
 std::string ChangesText(ClusterClient* client) {
-  const ClusterView view =
-      BuildView(client->Ask(absl::Seconds(1)), client->file());
+  return ChangesText(BuildView(client->Ask(absl::Seconds(1)), client->file()));
+}
+
+std::string ChangesText(const ClusterView& view) {
   if (view.changes.empty()) {
-    return view.balancing_note.empty() ? "waiting" : view.balancing_note;
+    return view.balancing_note.empty() ? "a change is in progress"
+                                       : view.balancing_note;
   }
   constexpr size_t kShownChanges = 3;
   const size_t shown = std::min(view.changes.size(), kShownChanges);

@@ -9,6 +9,7 @@
 #include "client/command/base/interrupt.h"
 #include "client/command/base/progress.h"
 #include "client/command/directory_leader.h"
+#include "client/command/removal_wait.h"
 #include "client/command/report/steady_time.h"
 #include "client/command/report/table.h"
 #include "client/command/report/text.h"
@@ -253,17 +254,24 @@ int GroupRemove(Context& context, uint64_t group, bool undo, bool wait) {
         absl::StrCat("cannot change group ", group, ": ", status.message()));
   }
   context.changed = true;
+  WaitReport report(context);
+  std::string reason = "no server responds";
   const bool drained =
       !undo && wait &&
-      WaitFor(context, leader.client, [&](const ClusterView& view) {
+      AwaitMap(context, leader.client, [&](const ClusterView& view) {
         const GroupView* found = view.FindGroup(group);
-        return found == nullptr || found->slots == 0;
+        if (found == nullptr || found->slots == 0) return true;
+        reason = RemovalWaitsFor(view, {group});
+        report.Show(reason);
+        return false;
       });
+  report.Clear();
   if (!undo && wait && !drained) {
-    return context.Fail(kUnknown,
-                        absl::StrCat("group ", group,
-                                     " is still moving its slots away in the "
-                                     "background; see `kv739 status`"));
+    return context.Fail(
+        kUnknown, absl::StrCat("stopped waiting: ", reason,
+                               ". The removal stays in effect; `kv739 group "
+                               "keep ",
+                               group, "` cancels it"));
   }
   if (context.options.json) {
     context.Print({{"group", group}, {"stays", undo}, {"drained", drained}});
@@ -274,6 +282,9 @@ int GroupRemove(Context& context, uint64_t group, bool undo, bool wait) {
             : drained
                 ? " has no slots left; its servers become spares when it closes"
                 : " will close after its slots have moved to other groups")
+        << (!undo && !drained && leader.view.balancing != "on"
+                ? "; no slots move until `kv739 rebalance resume`"
+                : "")
         << std::endl;
   }
   return kOk;

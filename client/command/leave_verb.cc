@@ -1,159 +1,333 @@
 #include "client/command/leave_verb.h"
 
-#include <algorithm>
 #include <set>
 #include <string>
 #include <utility>
 #include <vector>
 
+#include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "client/command/base/interrupt.h"
-#include "client/command/base/progress.h"
 #include "client/command/directory_leader.h"
-#include "client/command/leave_plan.h"
+#include "client/command/removal_wait.h"
 #include "client/command/report/steady_time.h"
+#include "client/command/report/table.h"
 #include "client/command/report/text.h"
-#include "client/command/verbs.h"
 
 namespace kv739::command {
 namespace {
 
 constexpr absl::Duration kLook = absl::Seconds(1);
-constexpr size_t kSmallestGroup = 3;  // voters
 constexpr absl::Duration kBetweenLooks = absl::Milliseconds(500);
 
-// Asks for what is next, again and again, until all have left.
+using AddressList = google::protobuf::RepeatedPtrField<std::string>;
+
+// "remove a, b": those of `list` that `other` lacks. Nothing if there are none.
+void AppendDifference(absl::string_view verb, const AddressList& list,
+                      const AddressList& other,
+                      std::vector<std::string>* parts) {
+  std::set<std::string> only(list.begin(), list.end());
+  for (const std::string& address : other) only.erase(address);
+  if (only.empty()) return;
+  parts->push_back(absl::StrCat(verb, " ", absl::StrJoin(only, ", ")));
+}
+
+std::string GroupPlanText(const v1::GroupPlan& group) {
+  if (group.after().empty()) {
+    return group.slots() == 0 ? "close" : "move the slots away, then close";
+  }
+  std::vector<std::string> parts;
+  AppendDifference("remove", group.before(), group.after(), &parts);
+  AppendDifference("add", group.after(), group.before(), &parts);
+  return parts.empty() ? "keep" : absl::StrJoin(parts, "; ");
+}
+
+std::string RemovalPlanText(const v1::RemoveServersResponse& plan,
+                            bool use_color) {
+  using Align = Table::Align;
+  Table table({{"GROUP", Align::kRight},
+               {"SLOTS", Align::kRight},
+               {"SIZE", Align::kRight},
+               {"VOTERS"},
+               {"PLAN"}});
+  for (const v1::GroupPlan& group : plan.groups()) {
+    table.Add({absl::StrCat(group.group()), absl::StrCat(group.slots()),
+               Bytes(static_cast<double>(group.bytes())),
+               absl::StrCat(group.before_size(), " -> ", group.after_size()),
+               GroupPlanText(group)});
+  }
+  std::string text =
+      plan.groups().empty() ? "no group changes\n" : table.Format(use_color);
+  if (!plan.spares().empty()) {
+    absl::StrAppend(
+        &text, "spares afterwards: ", absl::StrJoin(plan.spares(), ", "), "\n");
+  }
+  return text;
+}
+
+void AddRemovalPlan(const v1::RemoveServersResponse& plan,
+                    nlohmann::ordered_json* json) {
+  const auto list = [](const AddressList& addresses) {
+    return std::vector<std::string>(addresses.begin(), addresses.end());
+  };
+  (*json)["groups"] = nlohmann::ordered_json::array();
+  for (const v1::GroupPlan& group : plan.groups()) {
+    (*json)["groups"].push_back({{"group", group.group()},
+                                 {"before", list(group.before())},
+                                 {"after", list(group.after())},
+                                 {"slots", group.slots()},
+                                 {"bytes", group.bytes()}});
+  }
+  (*json)["spares"] = list(plan.spares());
+}
+
+// One run of the command.
 class Leaving {
  public:
-  Leaving(Context& context, ClusterClient* client, std::set<std::string> names,
-          bool wait_stop)
+  Leaving(Context& context, const DirectoryLeader& leader,
+          const LeaveArguments& arguments)
       : context_(context),
-        client_(client),
-        names_(std::move(names)),
-        wait_stop_(wait_stop) {}
+        client_(leader.client),
+        arguments_(arguments),
+        leader_(leader.address),
+        end_(context.options.timeout_ms > 0
+                 ? SteadyNow() + context.Timeout(kLook)
+                 : absl::InfiniteFuture()) {}
 
-  int Run() {
-    const bool limited = context_.options.timeout_ms > 0;
-    const absl::Time end = SteadyNow() + context_.Timeout(kLook);
-    Interrupt interrupt;
-    while (true) {
-      const ClusterView view = BuildView(client_->Ask(kLook), client_->file());
-      const LeaveSteps steps = NextLeaveSteps(view, names_);
-      if (steps.left.size() == names_.size() && Ended(view)) return kOk;
-      const GroupView* directory = view.FindGroup(0);
-      if (directory != nullptr && !directory->leader.empty()) {
-        const absl::Status status = Ask(directory->leader, steps);
-        if (!status.ok()) return Refused(status);
-      }
-      if ((limited && SteadyNow() >= end) || interrupt.Wait(kBetweenLooks)) {
-        return context_.Fail(
-            kUnknown, absl::StrCat("stopped waiting with ", steps.left.size(),
-                                   " of ", Count(names_.size(), "server"),
-                                   " removed. Steps in progress continue; run "
-                                   "the same command again to finish"));
-      }
+  int Run(const v1::GetMapResponse& map,
+          const std::vector<std::string>& servers) {
+    int code = FindServers(map, servers);
+    if (code == kOk) code = Request();
+    if (code != kOk) return code;
+    if (arguments_.dry_run) return ShowDryRun();
+    context_.changed = true;
+    if (!context_.options.json) {
+      context_.io.err << RemovalPlanText(plan_, /*use_color=*/false)
+                      << std::flush;
     }
+    if (arguments_.undo) return ShowUndone();
+    code = Follow();
+    if (code != kOk) return code;
+    const char* done = arguments_.no_wait_stop ? "left" : "left and stopped";
+    if (context_.options.json) {
+      PrintJson({{"servers", names_}, {"done", done}});
+    } else {
+      context_.io.err << absl::StrJoin(names_, ", ") << " " << done
+                      << std::endl;
+    }
+    return kOk;
   }
 
  private:
-  // Those that have left do not answer any more, if that is to be waited for.
-  bool Ended(const ClusterView& view) const {
-    return !wait_stop_ || std::none_of(view.servers.begin(), view.servers.end(),
-                                       [&](const ServerView& server) {
-                                         return server.reachable &&
-                                                names_.contains(server.address);
-                                       });
-  }
-  absl::Status Ask(const std::string& leader, const LeaveSteps& steps) {
-    for (const uint64_t group : steps.dissolve) {
-      v1::RemoveGroupRequest request;
-      request.set_group(group);
-      absl::Status status = client_->RemoveGroup(
-          leader, request, context_.Timeout(kDirectoryEntry));
-      if (!Passes(status)) return status;
+  int FindServers(const v1::GetMapResponse& map,
+                  const std::vector<std::string>& servers) {
+    for (const std::string& server : servers) {
+      names_.insert(client_->MappedName(server));
     }
-    for (const std::string& name : steps.remove) {
-      v1::RemoveServerRequest request;
-      request.set_server(name);
-      absl::Status status = client_->RemoveServer(
-          leader, request, context_.Timeout(kDirectoryEntry));
-      // With groups under way it may be possible in a moment.
-      if (steps.waits && absl::IsFailedPrecondition(status)) continue;
-      if (!Passes(status)) return status;
+    std::set<std::string> unknown = names_;
+    for (const v1::Node& node : map.nodes()) {
+      if (!names_.contains(node.address())) continue;
+      unknown.erase(node.address());
+      // A new server at the same address is not waited for.
+      if (node.state() != v1::LEFT) ids_.insert(node.id());
     }
-    return absl::OkStatus();
+    if (unknown.empty()) return kOk;
+    return context_.Fail(kUsage, "no such server: " + Escape(*unknown.begin()));
   }
-  // Leaders change, and so does what the request was based on.
-  static bool Passes(const absl::Status& status) {
-    return status.ok() || absl::IsUnavailable(status) ||
-           absl::IsDeadlineExceeded(status) || absl::IsAborted(status);
+
+  // Until the leader of group 0 has accepted or rejected the plan.
+  int Request() {
+    v1::RemoveServersRequest request;
+    for (const std::string& name : names_) request.add_servers(name);
+    request.set_dry_run(arguments_.dry_run);
+    request.set_undo(arguments_.undo);
+    while (true) {
+      auto plan = client_->RemoveServers(leader_, request,
+                                         context_.Timeout(kDirectoryEntry));
+      if (plan.ok()) {
+        plan_ = *std::move(plan);
+        report_.Clear();
+        return kOk;
+      }
+      const absl::Status& status = plan.status();
+      if (!absl::IsUnavailable(status) && !absl::IsDeadlineExceeded(status) &&
+          !absl::IsAborted(status) && !absl::IsUnknown(status)) {
+        return Rejected(status);
+      }
+      if (!Pause(std::string(status.message()))) {
+        return context_.Fail(
+            kUnknown,
+            absl::StrCat("the cluster has not confirmed the request: ",
+                         status.message(), "; run the same command again"));
+      }
+      const ClusterView view = BuildView(client_->Ask(kLook), client_->file());
+      const GroupView* metadata = view.FindGroup(0);
+      if (metadata != nullptr && !metadata->leader.empty()) {
+        leader_ = metadata->leader;
+      }
+    }
   }
-  int Refused(const absl::Status& status) {
+
+  int Rejected(const absl::Status& status) {
+    report_.Clear();
     return context_.Fail(
         ExitOfRefusal(status),
-        absl::StrCat("cannot remove all of the servers: ", status.message()));
+        absl::StrCat(
+            arguments_.undo ? "cannot undo the removal: "
+                            : "no server was removed: ",
+            absl::IsUnimplemented(status)
+                ? "the leader of group 0 runs a release without removal plans; "
+                  "upgrade it, or remove one server at a time"
+                : status.message()));
+  }
+
+  int Follow() {
+    std::vector<uint64_t> groups;
+    for (const v1::GroupPlan& group : plan_.groups()) {
+      groups.push_back(group.group());
+    }
+    size_t remaining = ids_.size();
+    while (true) {
+      const ClusterAnswers answers = client_->Ask(kLook);
+      const ClusterView view = BuildView(answers, client_->file());
+      std::string reason = RemovalWaitsFor(view, groups);
+      if (answers.map.has_value() && answers.map->epoch() >= plan_.epoch()) {
+        const std::set<std::string> kept = InState(*answers.map, v1::ACTIVE);
+        if (!kept.empty()) {
+          report_.Clear();
+          return context_.Fail(
+              kNo, absl::StrCat("the removal of ", absl::StrJoin(kept, ", "),
+                                " was undone by another command"));
+        }
+        remaining = InState(*answers.map, v1::LEAVING).size();
+        if (remaining == 0) {
+          if (arguments_.no_wait_stop || HaveStopped(view)) break;
+          reason = "the servers have left and are shutting down";
+        }
+      }
+      if (Pause(reason)) continue;
+      return context_.Fail(
+          kUnknown,
+          absl::StrCat("stopped waiting with ", names_.size() - remaining,
+                       " of ", Count(names_.size(), "server"),
+                       " removed: ", reason,
+                       ". The plan stays in effect; run the same command again "
+                       "to follow it, or add --undo to cancel it"));
+    }
+    report_.Clear();
+    return kOk;
+  }
+
+  // False if the time is up or the user interrupts.
+  bool Pause(const std::string& reason) {
+    if (SteadyNow() < end_) {
+      report_.Show(reason);
+      if (!interrupt_.Wait(kBetweenLooks)) return true;
+    }
+    report_.Clear();
+    return false;
+  }
+
+  std::set<std::string> InState(const v1::GetMapResponse& map,
+                                v1::NodeState state) const {
+    std::set<std::string> found;
+    for (const v1::Node& node : map.nodes()) {
+      if (ids_.contains(node.id()) && node.state() == state) {
+        found.insert(node.address());
+      }
+    }
+    return found;
+  }
+
+  bool HaveStopped(const ClusterView& view) const {
+    return absl::c_none_of(view.servers, [&](const ServerView& server) {
+      return server.reachable && server.membership != "active" &&
+             names_.contains(server.address);
+    });
+  }
+
+  int ShowDryRun() {
+    if (context_.options.json) {
+      PrintJson({{"servers", names_}, {"dry_run", true}});
+    } else {
+      context_.io.out << RemovalPlanText(plan_, context_.UseColor())
+                      << std::flush;
+    }
+    return kOk;
+  }
+
+  int ShowUndone() {
+    const ClusterAnswers answers = client_->Ask(kLook);
+    if (!answers.map.has_value()) {
+      return context_.FailUnanswered(
+          answers, "the undo is recorded, but no server returned the result");
+    }
+    std::set<std::string> kept = InState(*answers.map, v1::ACTIVE);
+    // The map may be older than the change.
+    kept.merge(InState(*answers.map, v1::LEAVING));
+    std::set<std::string> left = names_;
+    for (const std::string& name : kept) left.erase(name);
+    if (context_.options.json) {
+      PrintJson({{"servers", names_}, {"kept", kept}, {"left", left}});
+      return kOk;
+    }
+    context_.io.err << absl::StrJoin(kept, ", ") << " will stay in the cluster"
+                    << (left.empty() ? "" : "; already left: ")
+                    << absl::StrJoin(left, ", ") << std::endl;
+    return kOk;
+  }
+
+  void PrintJson(nlohmann::ordered_json json) const {
+    if (names_.size() == 1) json["server"] = *names_.begin();
+    AddRemovalPlan(plan_, &json);
+    context_.Print(json);
   }
 
   Context& context_;
   ClusterClient* const client_;
-  const std::set<std::string> names_;
-  const bool wait_stop_;
+  const LeaveArguments arguments_;
+  std::string leader_;  // of group 0
+  const absl::Time end_;
+  std::set<std::string> names_;
+  std::set<uint64_t> ids_;  // of those that had not left at the start
+  v1::RemoveServersResponse plan_;
+  Interrupt interrupt_;
+  WaitReport report_{context_};
 };
 
 }  // namespace
 
-bool LeavesWithItsGroup(Context& context, const std::string& server) {
+bool LeavesWithoutDraining(Context& context, const std::string& server) {
   const absl::StatusOr<ClusterClient*> client = context.Cluster();
-  if (!client.ok()) return false;
+  if (!client.ok()) return true;
   const ClusterView view = BuildView((*client)->Ask(kLook), (*client)->file());
-  const std::string name = (*client)->MappedName(server);
-  const bool spare = std::any_of(
-      view.servers.begin(), view.servers.end(), [&](const ServerView& one) {
-        return one.spare && one.reachable && one.address != name;
-      });
-  return std::any_of(
-      view.groups.begin(), view.groups.end(), [&](const GroupView& group) {
-        const bool in = std::find(group.target.begin(), group.target.end(),
-                                  name) != group.target.end();
-        return in && (group.state == "draining" ||
-                      (group.id != 0 && !spare &&
-                       group.target.size() <= kSmallestGroup));
-      });
+  const GroupView* metadata = view.FindGroup(0);
+  if (metadata == nullptr || metadata->leader.empty()) return true;
+  v1::RemoveServersRequest request;
+  request.add_servers((*client)->MappedName(server));
+  request.set_dry_run(true);
+  const auto plan = (*client)->RemoveServers(metadata->leader, request,
+                                             context.Timeout(kDirectoryEntry));
+  if (!plan.ok()) return !absl::IsFailedPrecondition(plan.status());
+  if (absl::c_any_of(plan->groups(), [](const v1::GroupPlan& group) {
+        return group.after().empty();
+      })) {
+    return false;
+  }
+  if (!context.options.json) {
+    context.io.err << RemovalPlanText(*plan, /*use_color=*/false) << std::flush;
+  }
+  return true;
 }
 
 int ServersLeave(Context& context, const std::vector<std::string>& servers,
-                 bool wait) {
+                 const LeaveArguments& arguments) {
   DirectoryLeader leader;
   if (const int code = FindDirectoryLeader(context, &leader); code != kOk) {
     return code;
   }
-  std::set<std::string> names;
-  for (const std::string& server : servers) {
-    names.insert(leader.client->MappedName(server));
-  }
-  for (const std::string& name : names) {
-    const bool known = std::any_of(
-        leader.view.servers.begin(), leader.view.servers.end(),
-        [&](const ServerView& server) { return server.address == name; });
-    if (!known) {
-      return context.Fail(kUsage, "no such server: " + Escape(name));
-    }
-  }
-  const int code = WithProgress(
-      context,
-      [&] { return Leaving(context, leader.client, names, wait).Run(); },
-      [&] { return ChangesText(leader.client); });
-  if (code != kOk) return code;
-  context.changed = true;
-  if (context.options.json) {
-    context.Print(
-        {{"servers", names}, {"done", wait ? "left and stopped" : "left"}});
-  } else {
-    context.io.err << absl::StrJoin(names, ", ")
-                   << (wait ? " left and stopped" : " left") << std::endl;
-  }
-  return kOk;
+  return Leaving(context, leader, arguments).Run(*leader.answers.map, servers);
 }
 
 }  // namespace kv739::command

@@ -218,10 +218,12 @@ int ServerStart(Context& context, const std::string& address, bool is_new) {
 }
 
 int ServerLeave(Context& context, const std::vector<std::string>& servers,
-                bool wait) {
-  if (servers.size() > 1 || LeavesWithItsGroup(context, servers.front())) {
-    return ServersLeave(context, servers, wait);
+                const LeaveArguments& arguments) {
+  if (servers.size() > 1 || arguments.dry_run || arguments.undo ||
+      !LeavesWithoutDraining(context, servers.front())) {
+    return ServersLeave(context, servers, arguments);
   }
+  const bool wait = !arguments.no_wait_stop;
   const std::string& address = servers.front();
   return Run(context, address, wait ? "left and stopped" : "left",
              [&](kv739_client* client) {

@@ -56,9 +56,13 @@ int MemberList(Context& context);
 int MemberSet(Context& context, uint64_t group,
               std::vector<std::string> servers, bool wait);
 int ServerStart(Context& context, const std::string& address, bool is_new);
-// `wait`: until its process has ended, not only until it is out.
+struct LeaveArguments {
+  bool no_wait_stop = false;  // return before the processes have exited
+  bool dry_run = false;
+  bool undo = false;
+};
 int ServerLeave(Context& context, const std::vector<std::string>& servers,
-                bool wait);
+                const LeaveArguments& arguments);
 
 // ---- move_verbs.cc ----
 

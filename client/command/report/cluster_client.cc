@@ -351,11 +351,10 @@ absl::Status ClusterClient::SetMembers(const std::string& first,
       .status();
 }
 
-absl::Status ClusterClient::RemoveServer(const std::string& first,
-                                         const v1::RemoveServerRequest& request,
-                                         absl::Duration timeout) {
-  return AskDirectory(first, request, timeout, &v1::Admin::Stub::RemoveServer)
-      .status();
+absl::StatusOr<v1::RemoveServersResponse> ClusterClient::RemoveServers(
+    const std::string& first, const v1::RemoveServersRequest& request,
+    absl::Duration timeout) {
+  return AskDirectory(first, request, timeout, &v1::Admin::Stub::RemoveServers);
 }
 
 absl::StatusOr<v1::MoveSlotsResponse> ClusterClient::MoveSlots(

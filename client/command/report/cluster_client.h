@@ -84,9 +84,9 @@ class ClusterClient {
   absl::Status SetMembers(const std::string& first,
                           const v1::SetMembersRequest& request,
                           absl::Duration timeout);
-  absl::Status RemoveServer(const std::string& first,
-                            const v1::RemoveServerRequest& request,
-                            absl::Duration timeout);
+  absl::StatusOr<v1::RemoveServersResponse> RemoveServers(
+      const std::string& first, const v1::RemoveServersRequest& request,
+      absl::Duration timeout);
   // Begins to move slots, or gives a move up; asked as SetMembers is.
   absl::StatusOr<v1::MoveSlotsResponse> MoveSlots(
       const std::string& first, const v1::MoveSlotsRequest& request,
