@@ -547,9 +547,8 @@ absl::Status NodeImpl::Listen() {
                                            DirectoryDone done) {
     host_->ProposeDirectoryChange(change, std::move(done));
   };
-  options.admin.directory.check_drain = [this](const kv::ClusterMap& map,
-                                               raft::GroupId group) {
-    return host_->CheckDrain(map, group);
+  options.admin.directory.space = [this](const kv::ClusterMap& map) {
+    return host_->rooms().Space(map);
   };
   options.admin.directory.check_plan = [this](const kv::ClusterMap& before,
                                               const kv::ClusterMap& after) {

@@ -175,7 +175,7 @@ class Leaving {
         ExitOfRefusal(status),
         absl::StrCat(
             arguments_.undo ? "cannot undo the removal: "
-                            : "no server was removed: ",
+                            : "the removal was rejected: ",
             absl::IsUnimplemented(status)
                 ? "the leader of group 0 runs a release without removal plans; "
                   "upgrade it, or remove one server at a time"

@@ -3,6 +3,7 @@
 #include <utility>
 
 #include "absl/strings/ascii.h"
+#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "client/command/directory_leader.h"
 #include "client/command/report/steady_time.h"
@@ -42,12 +43,13 @@ std::string RemovalWaitsFor(const ClusterView& view,
   }
   if (draining == nullptr) return ChangesText(view);
   if (draining->slots == 0) {
-    return absl::StrCat(
-        "group ", draining->id,
-        " has no slots left and closes after membership.retire_after_s",
-        view.balancing == "on" && !view.balancing_note.empty()
-            ? "; " + view.balancing_note
-            : "");
+    const std::string empty =
+        absl::StrCat("group ", draining->id, " has no slots left");
+    // The note has the remaining time, unless it is about something else.
+    return (absl::StartsWith(view.balancing_note, empty)
+                ? view.balancing_note
+                : empty + " and will be closed after a delay") +
+           " (membership.retire_after_s)";
   }
   const std::string left = absl::StrCat("group ", draining->id, " still has ",
                                         Count(draining->slots, "slot"));

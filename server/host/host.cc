@@ -122,9 +122,6 @@ class Host::Impl {
                               DirectoryDone done) {
     directory_.Propose(change, std::move(done));
   }
-  absl::Status CheckDrain(const kv::ClusterMap& map, raft::GroupId group) {
-    return directory_.rooms().CheckDrain(map, group);
-  }
   const RoomReports& rooms() { return directory_.rooms(); }
   // Once all replicas are there.
   void Begin() {
@@ -570,9 +567,6 @@ void Host::BeginStop(absl::AnyInvocable<void(int still_led)> done) {
   impl_->BeginStop(std::move(done));
 }
 void Host::Stop() { impl_->Stop(); }
-absl::Status Host::CheckDrain(const kv::ClusterMap& map, raft::GroupId group) {
-  return impl_->CheckDrain(map, group);
-}
 const RoomReports& Host::rooms() { return impl_->rooms(); }
 SnapshotProvider* Host::snapshots() { return impl_->snapshots(); }
 void Host::RebuildReplica(raft::GroupId group, std::string why) {

@@ -128,9 +128,6 @@ class Host : public RequestHandler {
   void ProposeDirectoryChange(const kv::DirectoryChange& change,
                               DirectoryDone done);
 
-  // OK, or which server has no room for its share of what the group holds, as
-  // far as this node was told: the leader of group 0 is.
-  absl::Status CheckDrain(const kv::ClusterMap& map, raft::GroupId group);
   // The disk space that servers have reported to this one.
   const RoomReports& rooms();
 

@@ -306,6 +306,12 @@ bool SpaceBudget::ReplicaFits(raft::GroupId group, raft::NodeId node) const {
              ReplicaCapacity(server->second.disk);
 }
 
+bool SpaceBudget::ReserveReplica(raft::GroupId group, raft::NodeId node) {
+  if (!ReplicaFits(group, node)) return false;
+  promised_[node] += BytesOrZero(space_.groups, group);
+  return true;
+}
+
 int64_t SpaceBudget::Promised(raft::NodeId node) const {
   return BytesOrZero(promised_, node);
 }

@@ -99,6 +99,8 @@ class SpaceBudget {
   Capacity CapacityOf(const kv::GroupInfo& group, bool cautious) const;
   // Whether the server can receive one more replica, of this group.
   bool ReplicaFits(raft::GroupId group, raft::NodeId node) const;
+  // The same, and promises the space if so.
+  bool ReserveReplica(raft::GroupId group, raft::NodeId node);
   int64_t Promised(raft::NodeId node) const;
   const ClusterSpace& space() const { return space_; }
 

@@ -151,7 +151,7 @@ absl::StatusOr<DirectoryChanges> PlanRemoval(
     if (allowed.may_wait == options.may_wait) return end.status();
     kv::ClusterMap upgraded = map;
     upgraded.feature_level = kv::kPlanLevel;
-    if (!SearchEndState(upgraded, named, is_there, options).ok()) {
+    if (!SearchEndState(upgraded, named, is_there, {}).ok()) {
       return end.status();
     }
     return absl::FailedPreconditionError(absl::StrCat(

@@ -39,8 +39,9 @@ struct RemovalOptions {
   // Whether a group may wait for the servers of groups that are closed. Below
   // kv::kPlanLevel it never does.
   bool may_wait = true;
-  // Whether the server has disk space for a replica of the group. One that has
-  // not is chosen only if a group needs it to survive. Empty: all have.
+  // Whether the spare has disk space for a replica of the group; if so, it gets
+  // that replica. Otherwise it is chosen only for a group that needs it to
+  // survive. Empty: all have.
   std::function<bool(raft::GroupId, raft::NodeId)> fits = nullptr;
 };
 

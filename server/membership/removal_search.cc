@@ -439,6 +439,7 @@ absl::Status EndStateSearch::Rejection(const Group& group) const {
   for (const Server* server : group.holders) {
     if (!server->stays) leaving.push_back(server->info->address.ToString());
   }
+  absl::c_sort(leaving);
   const size_t shortage = Shortage(group);
   return absl::FailedPreconditionError(absl::StrCat(
       "group ", group.info->id.value(), " would be left with ", size,

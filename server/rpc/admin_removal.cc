@@ -16,6 +16,19 @@ namespace {
 
 using RemovalSteps = std::vector<kv::DirectoryChange>;
 
+// For one plan: it counts the replicas that the plan assigns.
+RemovalOptions WithinDiskSpace(const kv::ClusterMap& map,
+                               const DirectoryParts& parts) {
+  RemovalOptions options;
+  if (!parts.space) return options;
+  options.fits = [budget =
+                      std::make_shared<SpaceBudget>(map, parts.space(map))](
+                     raft::GroupId group, raft::NodeId node) {
+    return budget->ReserveReplica(group, node);
+  };
+  return options;
+}
+
 // The groups of `after` that the request changes, or that the leaving servers
 // among `named` wait for.
 std::vector<const kv::GroupInfo*> AffectedGroups(
@@ -57,6 +70,7 @@ std::vector<const kv::GroupInfo*> AffectedGroups(
 
 void DescribeRemoval(const kv::ClusterMap& before, const kv::ClusterMap& after,
                      const std::vector<raft::NodeId>& named,
+                     const DirectoryParts& parts,
                      v1::RemoveServersResponse* response) {
   absl::flat_hash_map<raft::NodeId, std::string> addresses;
   for (const kv::NodeInfo& node : after.nodes) {
@@ -68,6 +82,7 @@ void DescribeRemoval(const kv::ClusterMap& before, const kv::ClusterMap& after,
     plan->set_group(group->id.value());
     plan->set_slots(
         static_cast<uint32_t>(absl::c_count(after.slots, group->id)));
+    if (parts.group_bytes) plan->set_bytes(parts.group_bytes(group->id));
     for (raft::NodeId id : group->members) plan->add_before(addresses[id]);
     if (group->state == kv::GroupState::kDraining) continue;
     for (raft::NodeId id : kv::FinalVoters(*group)) {
@@ -100,18 +115,22 @@ absl::StatusOr<RemovalSteps> PlanRequestedRemoval(
     if (!node.ok()) return node.status();
     named.push_back((*node)->id);
   }
-  auto steps = request.undo() ? PlanRemovalUndo(map, named, parts.is_there)
-                              : PlanRemoval(map, named, parts.is_there);
+  const RemovalOptions options = WithinDiskSpace(map, parts);
+  auto steps = request.undo()
+                   ? PlanRemovalUndo(map, named, parts.is_there, options)
+                   : PlanRemoval(map, named, parts.is_there, options);
   if (!steps.ok()) return steps.status();
   kv::ClusterMap after = map;
   for (const kv::DirectoryChange& step : *steps) {
-    absl::Status status = CheckDrained(after, step, parts);
-    if (!status.ok()) return status;
     auto next = kv::ApplyDirectoryChange(&after, step);
     if (!next.ok()) return next.status();
     after = *std::move(next);
   }
-  DescribeRemoval(map, after, named, response);
+  if (parts.check_plan && !steps->empty()) {
+    absl::Status status = parts.check_plan(map, after);
+    if (!status.ok()) return status;
+  }
+  DescribeRemoval(map, after, named, parts, response);
   if (request.dry_run()) steps->clear();
   return steps;
 }
@@ -122,9 +141,10 @@ void AdminService::RemoveServer(RemovePool::Call* call) {
   if (RefusesChange(call)) return;
   ChangeMembers(
       loop_->handler(), rules_.directory,
-      [server = call->request().server(), is_there = rules_.directory.is_there](
+      [server = call->request().server(), parts = rules_.directory](
           const kv::ClusterMap& map) -> absl::StatusOr<kv::DirectoryChange> {
-        return PlanRemoval(map, server, is_there);
+        return PlanRemoval(map, server, parts.is_there,
+                           WithinDiskSpace(map, parts));
       },
       FinishWith(call->shared_from_this()));
 }

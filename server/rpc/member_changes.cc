@@ -169,30 +169,10 @@ void ProposeReversed(const DirectoryParts& parts,
 absl::Status CheckDrained(const kv::ClusterMap& map,
                           const kv::DirectoryChange& change,
                           const DirectoryParts& parts) {
-  if (parts.check_plan) {
-    // The directory explains a change that it rejects.
-    const auto after = kv::ApplyDirectoryChange(&map, change);
-    return after.ok() ? parts.check_plan(map, *after) : absl::OkStatus();
-  }
-  std::vector<raft::GroupId> drained;
-  if (const auto* remove = std::get_if<kv::RemoveNode>(&change)) {
-    drained = remove->drained;
-  } else if (const auto* plan = std::get_if<kv::RemoveNodes>(&change)) {
-    drained = plan->drained;
-  } else if (const auto* drain = std::get_if<kv::DrainGroup>(&change);
-             drain != nullptr && !drain->undo) {
-    drained.push_back(drain->group);
-  }
-  for (raft::GroupId id : drained) {
-    const kv::GroupInfo* group = map.FindGroup(id);
-    if (!parts.check_drain || group == nullptr ||
-        group->state == kv::GroupState::kDraining) {
-      continue;
-    }
-    absl::Status status = parts.check_drain(map, id);
-    if (!status.ok()) return status;
-  }
-  return absl::OkStatus();
+  if (!parts.check_plan) return absl::OkStatus();
+  // The directory explains a change that it rejects.
+  const auto after = kv::ApplyDirectoryChange(&map, change);
+  return after.ok() ? parts.check_plan(map, *after) : absl::OkStatus();
 }
 
 void ChangeMembers(RequestHandler* handler, const DirectoryParts& parts,

@@ -17,6 +17,7 @@
 #include "raft/types.h"
 #include "server/host/request_handler.h"
 #include "server/membership/directory_client.h"
+#include "server/membership/disk_space.h"
 #include "server/membership/live_majority.h"
 #include "server/membership/removal_plan.h"
 
@@ -58,8 +59,8 @@ absl::StatusOr<PlannedMoves> PlanMoves(const kv::ClusterMap& map,
 struct DirectoryParts {
   IsThere is_there;
   std::function<void(const kv::DirectoryChange&, DirectoryDone)> propose;
-  // OK, or why the others have no room for what a group holds; may be left out.
-  std::function<absl::Status(const kv::ClusterMap&, raft::GroupId)> check_drain;
+  // The disk space that the servers have reported; may be left out.
+  std::function<ClusterSpace(const kv::ClusterMap&)> space;
   // OK, or why the data that a change sends does not fit, given the maps before
   // and after it (RoomReports::CheckPlan); may be left out.
   std::function<absl::Status(const kv::ClusterMap&, const kv::ClusterMap&)>

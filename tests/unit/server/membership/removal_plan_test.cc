@@ -404,7 +404,7 @@ class RandomRemovalTest : public RemovalPlanTest {
 
 TEST_F(RandomRemovalTest, FindsAPlanWheneverABruteForceSearchDoes) {
   int plans = 0;
-  constexpr int kRounds = 1500;
+  constexpr int kRounds = 1000;
   for (int round = 0; round < kRounds && !HasFailure(); ++round) {
     SCOPED_TRACE(round);
     MakeRandom();

@@ -347,6 +347,42 @@ TEST_F(AdminTest, SeveralServersAreRemovedAsAWholeOrNotAtAll) {
   EXPECT_EQ(plan.groups(1).after_size(), 0);
 }
 
+TEST_F(AdminTest, ARemovalGoesOnlyWhereItFits) {
+  // One of two replicas fits on h:4, and both on h:5.
+  handler_.SetMap(std::make_shared<kv::ClusterMap>(SiblingsOf({3}, 2, 2)));
+  DirectoryParts& parts = options_.admin.directory;
+  parts.group_bytes = [](GroupId) { return 100; };
+  parts.space = [](const kv::ClusterMap&) {
+    ClusterSpace space;
+    space.groups = {{GroupId(0), 100}, {GroupId(1), 100}};
+    space.servers[NodeId(4)].disk.free = 150;
+    space.servers[NodeId(5)].disk.free = 250;
+    return space;
+  };
+  parts.check_plan = [space = parts.space](const kv::ClusterMap& before,
+                                           const kv::ClusterMap& after) {
+    return CheckSpace(before, after, space(before));
+  };
+  Start(options_);
+  const auto stub = v1::Admin::NewStub(channel_);
+  v1::RemoveServersRequest request;
+  request.set_dry_run(true);
+  request.add_servers("h:1");
+  v1::RemoveServersResponse plan;
+  grpc::ClientContext first;
+  SetPatience(&first);
+  ASSERT_TRUE(stub->RemoveServers(&first, request, &plan).ok());
+  ASSERT_EQ(plan.groups_size(), 2);
+  EXPECT_EQ(plan.groups(0).bytes(), 100u);
+  EXPECT_EQ(plan.groups(0).after(2), "h:4");
+  EXPECT_EQ(plan.groups(1).after(2), "h:5");
+  request.add_servers("h:2");
+  grpc::ClientContext second;
+  SetPatience(&second);
+  EXPECT_THAT(stub->RemoveServers(&second, request, &plan).error_message(),
+              HasSubstr("not enough disk space"));
+}
+
 TEST_F(AdminTest, MembersAreSetForTheLeader) {
   answer_.epoch = 9;
   Start(options_);

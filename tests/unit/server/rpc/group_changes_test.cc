@@ -102,8 +102,10 @@ TEST_F(GroupChangesTest, TheThirdServerThatLeavesTakesItsGroupAlong) {
 TEST_F(GroupChangesTest, NothingIsDrainedForWhichThereIsNoRoom) {
   const kv::ClusterMap map = MapOf(10);
   DirectoryParts parts;
-  parts.check_drain = [](const kv::ClusterMap&, GroupId group) {
-    return absl::FailedPreconditionError(absl::StrCat("full: ", group.value()));
+  parts.check_plan = [](const kv::ClusterMap&, const kv::ClusterMap& after) {
+    return after.groups[1].state == kv::GroupState::kDraining
+               ? absl::FailedPreconditionError("full: 1")
+               : absl::OkStatus();
   };
   const kv::DirectoryChange drain = kv::DrainGroup{GroupId(1)};
   EXPECT_EQ(CheckDrained(map, drain, parts).message(), "full: 1");
