@@ -52,10 +52,11 @@ std::string RemovalPlanText(const v1::RemoveServersResponse& plan,
                {"VOTERS"},
                {"PLAN"}});
   for (const v1::GroupPlan& group : plan.groups()) {
-    table.Add({absl::StrCat(group.group()), absl::StrCat(group.slots()),
-               Bytes(static_cast<double>(group.bytes())),
-               absl::StrCat(group.before_size(), " -> ", group.after_size()),
-               GroupPlanText(group)});
+    table.Add(
+        {absl::StrCat(group.group()), absl::StrCat(group.slots()),
+         group.bytes() == 0 ? "-" : Bytes(static_cast<double>(group.bytes())),
+         absl::StrCat(group.before_size(), " -> ", group.after_size()),
+         GroupPlanText(group)});
   }
   std::string text =
       plan.groups().empty() ? "no group changes\n" : table.Format(use_color);
