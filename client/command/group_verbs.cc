@@ -44,24 +44,6 @@ bool AwaitMap(const Context& context, ClusterClient* client,
   }
 }
 
-bool WaitFor(Context& context, ClusterClient* client,
-             const std::function<bool(const ClusterView&)>& done) {
-  bool reached = false;
-  WithProgress(
-      context,
-      [&] {
-        reached = AwaitMap(context, client, done);
-        return kOk;
-      },
-      [&] {
-        const ClusterView view =
-            BuildView(client->Ask(kPerLook), client->file());
-        return view.balancing_note.empty() ? std::string("waiting")
-                                           : view.balancing_note;
-      });
-  return reached;
-}
-
 // As FindDirectoryLeader(); and the cluster can do what is asked for.
 int FindLeaderOfLevel(Context& context, DirectoryLeader* leader) {
   const int code = FindDirectoryLeader(context, leader);

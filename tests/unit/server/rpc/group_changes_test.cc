@@ -95,7 +95,9 @@ TEST_F(GroupChangesTest, TheThirdServerThatLeavesTakesItsGroupAlong) {
   }
   map.feature_level = 0;
   map.groups[1].state = kv::GroupState::kServing;
-  for (kv::NodeInfo& node : map.nodes) node.state = kv::NodeState::kActive;
+  for (kv::NodeInfo& node : map.nodes) {
+    if (node.state != kv::NodeState::kLeft) node.state = kv::NodeState::kActive;
+  }
   EXPECT_THAT(PlanRemoval(map, Name(9), is_there_).status().message(),
               HasSubstr("would be left with 2 voters"));
 }
