@@ -11,9 +11,8 @@
 //   less than half the headroom | it is *short*: moves to it are aborted, and
 //                               | its groups give slots away until three
 //                               | quarters of the headroom are free
-//   half the margin             | a new replica must leave this much:
-//   redundancy
-//                               | matters more than balance
+//   half the margin             | a new replica must leave this much, since
+//                               | redundancy matters more than balance
 //
 // Values and pure functions. Sizes are bytes on disk, after compression.
 #ifndef KV739_SERVER_MEMBERSHIP_DISK_SPACE_H_

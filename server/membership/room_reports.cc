@@ -232,15 +232,6 @@ absl::Status RoomReports::CheckPlan(const kv::ClusterMap& before,
   return CheckSpace(before, after, Space(before));
 }
 
-absl::Status RoomReports::CheckDrain(const kv::ClusterMap& map,
-                                     raft::GroupId group) const {
-  kv::ClusterMap after = map;
-  for (kv::GroupInfo& info : after.groups) {
-    if (info.id == group) info.state = kv::GroupState::kDraining;
-  }
-  return CheckPlan(map, after);
-}
-
 raft::NodeId RoomReports::ShortMember(const kv::GroupInfo& group) const {
   const std::lock_guard lock(mutex_);
   for (const auto* nodes : {&group.members, &group.target}) {

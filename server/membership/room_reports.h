@@ -64,8 +64,6 @@ class RoomReports {
   // CheckSpace() with what is known here. `before` is the current map.
   absl::Status CheckPlan(const kv::ClusterMap& before,
                          const kv::ClusterMap& after) const;
-  // The same for draining one more group.
-  absl::Status CheckDrain(const kv::ClusterMap& map, raft::GroupId group) const;
   // A member or target member that is short of disk space, or none.
   raft::NodeId ShortMember(const kv::GroupInfo& group) const;
   // Bytes on disk of the largest replica of the group; 0 if unknown.
