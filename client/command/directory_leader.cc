@@ -55,10 +55,11 @@ int FindDirectoryLeader(Context& context, DirectoryLeader* leader) {
 }
 
 std::string ChangesText(ClusterClient* client) {
-  return ChangesText(BuildView(client->Ask(absl::Seconds(1)), client->file()));
+  return ChangesTextOf(
+      BuildView(client->Ask(absl::Seconds(1)), client->file()));
 }
 
-std::string ChangesText(const ClusterView& view) {
+std::string ChangesTextOf(const ClusterView& view) {
   if (view.changes.empty()) {
     return view.balancing_note.empty() ? "a change is in progress"
                                        : view.balancing_note;

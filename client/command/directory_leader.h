@@ -26,7 +26,7 @@ struct DirectoryLeader {
 int FindDirectoryLeader(Context& context, DirectoryLeader* leader);
 // What is under way in the cluster, in one line. Asks the servers.
 std::string ChangesText(ClusterClient* client);
-std::string ChangesText(const ClusterView& view);
+std::string ChangesTextOf(const ClusterView& view);
 // For a change that was refused, or did not get there.
 ExitCode ExitOfRefusal(const absl::Status& status);
 

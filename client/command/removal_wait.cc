@@ -41,7 +41,7 @@ std::string RemovalWaitsFor(const ClusterView& view,
       draining = group;
     }
   }
-  if (draining == nullptr) return ChangesText(view);
+  if (draining == nullptr) return ChangesTextOf(view);
   if (draining->slots == 0) {
     const std::string empty =
         absl::StrCat("group ", draining->id, " has no slots left");
