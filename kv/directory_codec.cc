@@ -194,7 +194,8 @@ bool ReadSlots(Reader* in, std::vector<raft::GroupId>* out) {
         (!out->empty() && out->back() == raft::GroupId(owner))) {
       return false;
     }
-    out->insert(out->end(), length, raft::GroupId(owner));
+    // Most runs are too short for insert() to pay off.
+    for (; length > 0; --length) out->emplace_back(owner);
   }
   return true;
 }
