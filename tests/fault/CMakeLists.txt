@@ -40,3 +40,13 @@ kv739_fault_test(fault_members a membership --seconds 3)
 add_test(NAME fault_mix COMMAND kv739_fault --faults mix --seconds 120)
 set_tests_properties(fault_mix PROPERTIES LABELS "fault;long" TIMEOUT 900 SKIP_RETURN_CODE 77
   RESOURCE_LOCK cluster_a)
+
+# kv739-grow is built only when these run.
+add_test(NAME grow_build
+  COMMAND ${CMAKE_COMMAND} --build ${PROJECT_BINARY_DIR} --target kv739_grow)
+set_tests_properties(grow_build PROPERTIES LABELS long TIMEOUT 900 FIXTURES_SETUP grow)
+add_test(NAME grow_and_shrink COMMAND kv739_grow --servers 15 --kill-every 5)
+add_test(NAME grow_despite_restarts COMMAND kv739_grow --servers 10 --default-settings
+  --grow-only --kill-group 0 --kill-every 16 --minutes 3)
+set_tests_properties(grow_and_shrink grow_despite_restarts PROPERTIES LABELS long TIMEOUT 1800
+  FIXTURES_REQUIRED grow RESOURCE_LOCK cluster_a)

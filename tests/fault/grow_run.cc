@@ -6,16 +6,20 @@
 //
 // The check is that of kv739-fault, and: no operation fails, groups hold equal
 // numbers of slots within 5 %, and no more than 1.05 times the smallest
-// possible number of them has moved.
+// possible number of them has moved. One `kv739 member remove` shrinks the
+// cluster. Afterwards the disks must hold about what the data needs.
 #include <CLI/CLI.hpp>
 #include <algorithm>
 #include <cstdio>
 #include <cstdlib>
+#include <filesystem>
 #include <fstream>
 #include <map>
 #include <memory>
+#include <optional>
 #include <random>
 #include <string>
+#include <system_error>
 #include <vector>
 
 #include "absl/strings/numbers.h"
@@ -35,13 +39,23 @@ namespace {
 constexpr uint32_t kSlots = 4096;
 constexpr size_t kFive = 5;
 constexpr double kTolerance = 0.05;
+constexpr size_t kValueBytes = 1000;
+constexpr uint64_t kMiB = 1 << 20;
+// Limits of a server's disk usage at the end: the store may hold half as much
+// again as the data, and the WAL a few segments of kTestSettings.
+constexpr uint64_t kStoreSlackBytes = 4 * kMiB;
+constexpr uint64_t kMostWalBytes = 4 * 8 * kMiB;
+constexpr absl::Duration kReclaimTime = absl::Minutes(5);
 constexpr char kHistogram[] = "kv739_move_unserved_seconds_bucket";
 
 struct Options {
   int servers = 15;
   std::string from;  // a kv739d
   int clients = 20;
-  double kill_every = 5;  // seconds; 0: never
+  double kill_every = 5;               // seconds; 0: never
+  std::optional<uint64_t> kill_group;  // none: a random one each time
+  bool default_settings = false;
+  bool grow_only = false;
   int bulk = 20'000;
   double pace_ms = 5;
   double minutes = 10;  // for each way
@@ -58,7 +72,22 @@ ClusterOptions OptionsOf(const Options& options) {
   ClusterOptions cluster;
   cluster.extra = options.servers - static_cast<int>(kFive);
   cluster.settings = options.from.empty() ? NewSettings() : kTestSettings;
+  if (options.default_settings) cluster.settings.clear();
   return cluster;
+}
+
+// Files that are deleted meanwhile count as empty.
+uint64_t BytesBelow(const std::string& directory) {
+  uint64_t bytes = 0;
+  std::error_code error;
+  for (std::filesystem::recursive_directory_iterator it(directory, error), end;
+       !error && it != end; it.increment(error)) {
+    std::error_code gone;
+    const uint64_t size = it->file_size(gone);
+    if (!gone) bytes += size;
+  }
+  // A partial sum must not pass for a small one.
+  return error ? UINT64_MAX : bytes;
 }
 
 class Run {
@@ -73,7 +102,7 @@ class Run {
     if (!Good(cluster_.Start())) return false;
     auto client = Client::Open(cluster_.config(), 60'000);
     if (!client.ok()) return Good(client.status());
-    Bulk bulk(**client, 1000);
+    Bulk bulk(**client, kValueBytes);
     if (!Good(bulk.Put(0, options_.bulk, 1))) return false;
     Workload workload(
         cluster_.config(),
@@ -91,10 +120,7 @@ class Run {
       if (!Good(cluster_.StartNew(i))) return false;
     }
     if (!Await("grow", groups)) return false;
-    for (int i = cluster_.size(); i < cluster_.total(); ++i) {
-      if (!Good(cluster_.RemoveServer(i))) return false;
-    }
-    if (!Await("shrink", 1)) return false;
+    if (!options_.grow_only && !Shrink()) return false;
 
     workload.Stop();
     const auto& operations = workload.operations();
@@ -111,6 +137,7 @@ class Run {
         "history of %zu operations: every acknowledged write is there "
         "once\n",
         operations.size());
+    if (!options_.grow_only && !AwaitReclaimedSpace()) return false;
     return Good(cluster_.WaitForEqualHashes(0, absl::Minutes(3)));
   }
 
@@ -144,6 +171,56 @@ class Run {
     return risen;
   }
 
+  // The command waits for its plan while leaders are killed.
+  bool Shrink() {
+    ProcessOptions command;
+    command.arguments = {CommandProgram(), "-c",     cluster_.config(),
+                         "member",         "remove", "--no-wait-stop"};
+    for (int i = cluster_.size(); i < cluster_.total(); ++i) {
+      command.arguments.push_back(cluster_.address(i));
+    }
+    command.output = command.error = cluster_.dir() + "/remove.log";
+    const auto removal = Process::Start(command);
+    if (!removal.ok()) return Good(removal.status());
+    const bool shrunk = Await("shrink", 1, removal->get());
+    const std::optional<int> code =
+        (*removal)->Wait(shrunk ? kPatience : absl::ZeroDuration());
+    if (shrunk && code == 0) return true;
+    return Fail(absl::StrCat(
+        "member remove ",
+        code ? absl::StrCat("exited with status ", *code) : "is still running",
+        ":\n", ReadFile(command.output)));
+  }
+
+  // Without further writes, and without `kv739 compact`.
+  bool AwaitReclaimedSpace() {
+    const uint64_t data = options_.bulk * kValueBytes;
+    const uint64_t most_store = data * 3 / 2 + kStoreSlackBytes;
+    const absl::Time begin = absl::Now();
+    uint64_t store = 0;
+    uint64_t wal = 0;
+    const bool reclaimed = Eventually(
+        [&] {
+          store = wal = 0;
+          for (int i = 0; i < cluster_.size(); ++i) {
+            store = std::max(store, BytesBelow(cluster_.data_dir(i) + "/db"));
+            wal = std::max(wal, BytesBelow(cluster_.data_dir(i) + "/wal"));
+          }
+          return store <= most_store &&
+                 (options_.default_settings || wal <= kMostWalBytes);
+        },
+        kReclaimTime);
+    const auto mib = [](uint64_t bytes) {
+      return static_cast<double>(bytes) / kMiB;
+    };
+    std::printf(
+        "disk usage after %.0f s: data %.1f MiB, largest store %.1f MiB, "
+        "largest WAL %.1f MiB\n",
+        absl::ToDoubleSeconds(absl::Now() - begin), mib(data), mib(store),
+        mib(wal));
+    return reclaimed || Fail("the disks hold more than the data needs");
+  }
+
   // Of each slot; empty when nobody says.
   std::vector<uint64_t> Owners() {
     std::vector<uint64_t> owners;
@@ -167,7 +244,9 @@ class Run {
   }
 
   // Until slots are equal over so many groups, and no others are left.
-  bool Await(const std::string& way, size_t groups) {
+  // Ends early if `command` fails.
+  bool Await(const std::string& way, size_t groups,
+             Process* command = nullptr) {
     const absl::Time begin = absl::Now();
     const absl::Time end = begin + absl::Minutes(options_.minutes);
     absl::Time kill = begin + absl::Seconds(options_.kill_every);
@@ -175,6 +254,10 @@ class Run {
     size_t moved = 0;
     int kills = 0;
     while (!IsBalanced(groups) || groups_ != groups || !AllEnded(groups)) {
+      if (command != nullptr &&
+          command->Wait(absl::ZeroDuration()).value_or(0) != 0) {
+        return false;
+      }
       if (absl::Now() > end) {
         return Fail(absl::StrCat(way, ": not done after ", options_.minutes,
                                  " minutes\n", cluster_.LogTails()));
@@ -223,7 +306,8 @@ class Run {
     for (const auto& [group, members] : cluster_.groups()) {
       groups.push_back(group);
     }
-    const int leader = cluster_.LeaderOf(groups[random_() % groups.size()]);
+    const int leader = cluster_.LeaderOf(
+        options_.kill_group.value_or(groups[random_() % groups.size()]));
     if (leader < 0) return true;
     cluster_.KillHard(leader);
     absl::SleepFor(absl::Milliseconds(200 + random_() % 800));
@@ -286,6 +370,12 @@ int Main(int argc, char** argv) {
   app.add_option("--kill-every", options.kill_every,
                  "seconds from one killed leader to the next; 0: none")
       ->capture_default_str();
+  app.add_option("--kill-group", options.kill_group,
+                 "the group whose leader is killed; default: a random one");
+  app.add_flag("--default-settings", options.default_settings,
+               "instead of short waits and small files")
+      ->excludes("--from");
+  app.add_flag("--grow-only", options.grow_only, "do not shrink afterwards");
   app.add_option("--keys", options.bulk,
                  "of 1000 bytes, besides those that "
                  "clients write")
