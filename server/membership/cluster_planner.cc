@@ -60,6 +60,7 @@ std::vector<raft::NodeId> ChooseFive(const kv::ClusterMap& map,
 std::optional<kv::DirectoryChange> ClusterPlanner::Decide(const View& view) {
   if (view.term != term_) {
     term_ = view.term;
+    elected_at_ = view.now;
     epoch_ = sent_epoch_ = 0;
     evened_at_.reset();
     worked_at_ = 0;
@@ -329,7 +330,9 @@ ClusterPlanner::Change ClusterPlanner::Move(const View& view) {
   }
   if (plan_.empty()) return std::nullopt;
   const std::string all = SlotsText(SlotsOf(plan_));
-  const uint64_t calm = view.waits.SameServers();
+  const uint64_t calm = KV739_PLANTED(H8_election_begins_waits_again)
+                            ? view.now - elected_at_
+                            : view.waits.SameServers();
   // Groups that are to go come first, and an operator is waiting for them.
   const kv::GroupInfo* source = view.map.FindGroup(plan_.front().from);
   const bool drains =

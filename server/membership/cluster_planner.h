@@ -179,6 +179,7 @@ class ClusterPlanner {
   uint64_t space_read_at_ = 0;
   PlannerStatus status_;
   raft::Term term_;
+  uint64_t elected_at_ = 0;
   uint64_t epoch_ = 0;  // of the map that was looked at last
   std::vector<raft::GroupId> lost_;
   std::optional<uint64_t> evened_at_;  // sizes were looked at

@@ -14,8 +14,10 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <array>
 #include <chrono>
 #include <csignal>
+#include <iterator>
 #include <random>
 #include <string>
 #include <thread>
@@ -51,6 +53,20 @@ struct Arguments {
   Options options;
 };
 
+struct RareEvent {
+  const char* name;
+  uint64_t Result::*count;
+};
+constexpr RareEvent kRareEvents[] = {
+    {"groups lost", &Result::lost_groups},
+    {"fences forced", &Result::fences_forced},
+    {"groups limited by disks", &Result::limited_groups},
+    {"moves under heavy writes", &Result::heavy_moves},
+    {"removals", &Result::removals},
+    {"removals undone", &Result::removals_undone},
+    {"leaders of group 0 deposed", &Result::deposed},
+};
+
 // Of one worker; in memory that it shares with the process that started it.
 struct Tally {
   uint64_t current = 0;  // seed under way; 0: none
@@ -70,7 +86,19 @@ struct Tally {
   uint64_t moves_given_up = 0;
   uint64_t moves_cancelled = 0;
   uint64_t moves_compared = 0;
+  std::array<uint64_t, std::size(kRareEvents)> rare{};
 };
+
+// For example "groups lost: 2, removals: 1"; empty if none occurred.
+std::string DescribeRareEvents(const Tally& tally) {
+  std::string text;
+  for (size_t i = 0; i < tally.rare.size(); ++i) {
+    if (tally.rare[i] == 0) continue;
+    absl::StrAppend(&text, text.empty() ? "" : ", ", kRareEvents[i].name, ": ",
+                    tally.rare[i]);
+  }
+  return text;
+}
 
 constexpr unsigned kMaxSeedSeconds = 600;
 
@@ -231,6 +259,9 @@ void Work(const Arguments& arguments, uint64_t first, uint64_t step,
     tally->moves_given_up += result.moves_given_up;
     tally->moves_cancelled += result.moves_cancelled;
     tally->moves_compared += result.moves_compared;
+    for (size_t i = 0; i < tally->rare.size(); ++i) {
+      tally->rare[i] += result.*kRareEvents[i].count;
+    }
     tally->cpu_nanos = cpu + CpuNanos() - cpu_start;
     if (arguments.verbose || options.trace) {
       printf(
@@ -336,6 +367,8 @@ int RunAll(const Arguments& arguments) {
     all.moves_given_up += tallies[i].moves_given_up;
     all.moves_cancelled += tallies[i].moves_cancelled;
     all.moves_compared += tallies[i].moves_compared;
+    for (size_t k = 0; k < all.rare.size(); ++k)
+      all.rare[k] += tallies[i].rare[k];
     if (tallies[i].first_failed != 0 &&
         (all.first_failed == 0 || tallies[i].first_failed < all.first_failed)) {
       all.first_failed = tallies[i].first_failed;
@@ -343,6 +376,9 @@ int RunAll(const Arguments& arguments) {
   }
   const double wall =
       std::chrono::duration<double>(Clock::now() - begin).count();
+  if (const std::string rare = DescribeRareEvents(all); !rare.empty()) {
+    printf("kv739-sim: %s\n", rare.c_str());
+  }
   if (all.moves > 0) {
     printf(
         "kv739-sim: %llu moves of slots: %llu taken over (%llu compared), %llu "

@@ -7,6 +7,7 @@
 #include "tests/simulation/sim_net.h"
 #include "tests/simulation/sim_server.h"
 #include "tests/simulation/world.h"
+#include "tests/simulation/world_requests.h"
 
 namespace kv739::world {
 namespace {
@@ -238,6 +239,9 @@ void SimClient::TakePage(const client::ScanRequest& asked,
     left[entry.key] = &entry;
   }
   const bool twice = left.size() != page.entries.size();
+  std::erase_if(left, [](const auto& entry) {
+    return absl::StartsWith(entry.first, kFillerPrefix);
+  });
   for (int i = 0; i < p.keys + p.append_keys; ++i) {
     test::Operation get = scan;
     get.key = i < p.keys ? PutKey(i) : AppendKey(i - p.keys);

@@ -62,6 +62,11 @@ class SimDirectory : public server::DataDirectory {
     return absl::OkStatus();
   }
   const server::LostLogs& lost_logs() const override { return lost_logs_; }
+  absl::Status AddLostLog(raft::GroupId group,
+                          const server::LostLog& log) override {
+    lost_logs_[group] = log;
+    return absl::OkStatus();
+  }
   bool setting_aside() const override { return false; }
   absl::Status FinishSetAside() override { return absl::OkStatus(); }
   absl::Status ForgetLostLogs() override {

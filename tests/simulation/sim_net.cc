@@ -36,10 +36,11 @@ SimNet::SimNet(World* world, int servers, int clients)
       servers_(servers),
       endpoints_(servers + clients),
       random_(world->random().Next()),
-      links_(static_cast<size_t>(endpoints_ * endpoints_)) {}
+      links_(static_cast<size_t>(endpoints_ * endpoints_)),
+      connections_(static_cast<size_t>(servers * servers)) {}
 
 SimNet::Connection& SimNet::ConnectionOf(int a, int b) {
-  return connections_[{std::min(a, b), std::max(a, b)}];
+  return connections_[std::min(a, b) * servers_ + std::max(a, b)];
 }
 
 std::optional<uint64_t> SimNet::Arrival(int from, int to, uint64_t bytes) {

@@ -96,7 +96,7 @@ class SimNet {
   const int endpoints_;
   sim::SimRandom random_;
   std::vector<Link> links_;
-  std::map<std::pair<int, int>, Connection> connections_;
+  std::vector<Connection> connections_;  // by lower, then higher server
   bool calm_ = false;
 };
 

@@ -10,7 +10,6 @@ namespace kv739::world {
 namespace {
 
 constexpr uint64_t kTickNanos = 20 * kMillisecond;
-constexpr uint64_t kReserveBytes = 1 << 30;
 
 }  // namespace
 
@@ -190,7 +189,7 @@ void SimServer::StartLog() {
     if (!write.remove_group) {
       world_->checks().OnWrite(id(), written_[write.group], write);
       if (world_->profile().has(Fault::kMoves) ||
-          world_->profile().has(Fault::kGrowth)) {
+          world_->profile().changes_groups()) {
         world_->slots().OnWrite(write);
       }
     }
@@ -228,7 +227,7 @@ absl::Status SimServer::StartHost(std::vector<server::HostedReplica> replicas) {
   options.raft.cached_tail = 16;
   options.mover.page_bytes = p.move_page_bytes;
   options.mover.bytes_per_second = p.move_bytes_per_s;
-  if (p.has(Fault::kGrowth)) options.planner = Growth::Planner();
+  if (p.changes_groups()) options.planner = Growth::Planner(p);
   options.snapshot.entries = p.snapshot_entries;
   options.snapshot.trailing_entries = p.trailing_entries;
   options.snapshot.min_gap_ms = p.has(Fault::kSnapshots) ? 100 : 2'000;
@@ -239,10 +238,7 @@ absl::Status SimServer::StartHost(std::vector<server::HostedReplica> replicas) {
   process_->transport = std::make_unique<Transport>(this);
   process_->fetcher = std::make_unique<Fetcher>(this);
   process_->monitor = std::make_unique<server::DiskMonitor>(
-      [this]() -> std::optional<uint64_t> {
-        return full_ ? 0 : uint64_t{1} << 40;
-      },
-      kReserveBytes);
+      [this] { return FreeDiskBytes(); }, kReserveBytes);
   server::HostParts parts;
   parts.engine = &disk_->seen;
   parts.log = process_->log.get();
@@ -256,6 +252,12 @@ absl::Status SimServer::StartHost(std::vector<server::HostedReplica> replicas) {
   parts.disk = process_->monitor.get();
   parts.random = process_->random.get();
   parts.fetcher = process_->fetcher.get();
+  parts.remember_lost_log = [this](raft::GroupId group,
+                                   const server::LostLog& log) {
+    Note("discards", group.value());
+    world_->checks().OnDiskLost(id(), disk_->durable);
+    return disk_->directory.AddLostLog(group, log);
+  };
   parts.on_failure = [this](const absl::Status& status) {
     Note("host failed", static_cast<uint64_t>(status.code()));
     if (!injected_ && !suspect_ && !doomed_ && !full_) {
@@ -271,6 +273,16 @@ absl::Status SimServer::StartHost(std::vector<server::HostedReplica> replicas) {
 }
 
 // ---- while it runs ----
+
+uint64_t SimServer::FreeDiskBytes() const {
+  if (full_) return 0;
+  const auto small = world_->profile().small_disks.find(index_);
+  if (small == world_->profile().small_disks.end()) return uint64_t{1} << 40;
+  const uint64_t size = kReserveBytes + small->second;
+  const SimStore& store = disk_->store;
+  return size -
+         std::min(size, store.BallastBytes() + store.incoming_ballast_bytes());
+}
 
 // A late tick is not made up for.
 void SimServer::Tick() {

@@ -38,6 +38,8 @@ namespace kv739::world {
 
 class World;
 
+inline constexpr uint64_t kReserveBytes = 256 << 20;  // of every disk
+
 // Time as one machine has it: `rate` is in 1/1000.
 class SimClock : public server::Clock {
  public:
@@ -96,7 +98,7 @@ class SimServer {
   // What it says that it knows.
   uint32_t feature_level() const { return old_ ? 0 : kv::kFeatureLevel; }
   // For checks: what the store really has.
-  const kv::Engine& store() const { return disk_->store; }
+  const SimStore& store() const { return disk_->store; }
   // For checks: what is read within is what the store really has.
   template <typename F>
   void Inspect(F&& look) {
@@ -227,6 +229,7 @@ class SimServer {
   void StopInOrder(uint64_t down);
   void StartAfter(uint64_t down);
   uint64_t WriteNanos();
+  uint64_t FreeDiskBytes() const;
   void Note(const char* what, uint64_t a = 0, uint64_t b = 0);
 
   World* const world_;

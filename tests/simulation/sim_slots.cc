@@ -75,7 +75,19 @@ bool SlotChecks::IsFirstFence(const Group& group, raft::Index index,
   });
 }
 
+bool SlotChecks::MayHaveTakenOver(GroupId id) const {
+  const auto group = groups_.find(id);
+  return group != groups_.end() &&
+         std::any_of(group->second.entries.begin(), group->second.entries.end(),
+                     [](const auto& item) { return !item.second.fence; });
+}
+
 // ---- what is decided ----
+
+bool SlotChecks::IsFenced(uint64_t move) const {
+  const auto it = moves_.find(move);
+  return it != moves_.end() && it->second.fenced.has_value();
+}
 
 void SlotChecks::OnApplied(GroupId id, const kv::StateMachine& machine,
                            const kv::Engine& engine) {
@@ -159,7 +171,9 @@ void SlotChecks::FollowExports(GroupId id, const SlotTable& before,
     if (now.FindExport(out.move) != nullptr) continue;
     const Move& move = moves_[out.move];
     const bool back = Serves(now, out.slots);
-    if (out.fenced && back && move.taken != false) {
+    const auto to = groups_.find(out.to);
+    const bool lost = to != groups_.end() && to->second.lost;
+    if (out.fenced && back && move.taken.value_or(!lost)) {
       parts_.fail(absl::StrCat("P13 ", MoveName(out.move, id),
                                "the fence is lifted, and nobody has decided"));
     }

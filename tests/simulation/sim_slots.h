@@ -62,6 +62,13 @@ class SlotChecks {
   // `outdated`: a server that does not know the map's feature level, or none.
   void OnMap(const kv::ClusterMap& map, const SimServer* outdated);
 
+  // The group will never commit again, so it takes no slots over.
+  void OnGroupLost(raft::GroupId group) { groups_[group].lost = true; }
+
+  // Whether any log of the group has ever had a cutover, committed or not.
+  bool MayHaveTakenOver(raft::GroupId group) const;
+  // Whether the source has ever fenced the slots of the move.
+  bool IsFenced(uint64_t move) const;
   // A slot that nobody serves; none: there is no such slot.
   std::optional<kv::Slot> Unserved(const kv::ClusterMap& map) const;
   // Why a group is not at rest yet; empty: it is.
@@ -82,6 +89,7 @@ class SlotChecks {
     // Others that are equal, of other replicas.
     std::vector<std::shared_ptr<const kv::SlotTable>> equal;
     SlotSet served;
+    bool lost = false;
     bool Has(const std::shared_ptr<const kv::SlotTable>& other);
     // Entries about slots that decide, as they are in the logs: the newest
     // write of an index counts, and is told by its term.

@@ -20,6 +20,11 @@
 
 namespace kv739::world {
 
+// A key that contains the mark is *ballast*: it counts as a large value in size
+// estimates and on the disk, so real limits apply to a few hundred keys.
+inline constexpr absl::string_view kBallastMark = "ballast";
+inline constexpr uint64_t kBallastBytes = 2 << 20;
+
 class SimStore : public kv::Engine {
  public:
   // Called when a step is the one to die at; nothing is durable from then on.
@@ -36,9 +41,7 @@ class SimStore : public kv::Engine {
                            std::string* value) const override {
     return engine_->Get(key, value);
   }
-  std::unique_ptr<kv::View> NewView() const override {
-    return engine_->NewView();
-  }
+  std::unique_ptr<kv::View> NewView() const override;
   absl::Status Flush() override {
     return Step([this] { return engine_->Flush(); });
   }
@@ -50,6 +53,12 @@ class SimStore : public kv::Engine {
       absl::string_view begin, absl::string_view end,
       const std::string& dir) override;
   absl::Status background_error() const override { return absl::OkStatus(); }
+
+  // Of the ballast in the store, in snapshots that are being received, and the
+  // largest sum of both at any installation.
+  uint64_t BallastBytes() const;
+  uint64_t incoming_ballast_bytes() const { return incoming_bytes_; }
+  uint64_t peak_ballast_bytes() const { return peak_bytes_; }
 
   // ---- faults ----
   void Stall(bool stalled) { stalled_ = stalled; }
@@ -87,6 +96,8 @@ class SimStore : public kv::Engine {
   }
 
   const std::unique_ptr<kv::MemoryEngine> engine_;
+  uint64_t incoming_bytes_ = 0;
+  uint64_t peak_bytes_ = 0;
   bool stalled_ = false;
   bool dead_ = false;
   uint64_t die_in_ = 0;

@@ -5,12 +5,14 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "absl/strings/str_join.h"
 #include "raft/describe.h"
 #include "server/replica/replica.h"
 #include "tests/simulation/sim_clients.h"
 #include "tests/simulation/sim_net.h"
 #include "tests/simulation/sim_server.h"
 #include "tests/simulation/sim_streams.h"
+#include "tests/simulation/world_endings.h"
 #include "tests/simulation/world_faults.h"
 #include "tests/simulation/world_losses.h"
 #include "tests/support/history.h"
@@ -23,6 +25,9 @@ constexpr uint64_t kElectionNanos = 500 * kMillisecond;
 constexpr uint64_t kRecoveryNanos = 2 * kSecond;
 constexpr uint64_t kAnswerNanos = 30 * kSecond;
 constexpr uint64_t kEqualNanos = 180 * kSecond;
+// An operator notices a fenced move to a lost group, and forces its end.
+constexpr uint64_t kOperatorNanos = 20 * kSecond;
+constexpr uint64_t kEndingNanos = 180 * kSecond;
 constexpr uint64_t kMaxEvents = 40'000'000;
 
 // The key of an operation that came after a newer version than its own; empty:
@@ -72,7 +77,7 @@ World::World(const Options& options)
       }),
       slots_({[this](std::string what) { checks_.Fail(std::move(what)); },
               [this](raft::GroupId group, MoveStep step, uint64_t move) {
-                faults_->moves().OnStep(group, step, move);
+                faults_->OnStep(group, step, move);
               }}) {
   const int all = profile_.servers + profile_.later;
   file_.groups_per_five = static_cast<uint32_t>(profile_.groups_per_five);
@@ -168,7 +173,10 @@ bool World::CanLoseDisk(const SimServer& server, bool keeps_votes) {
     size_t able = 0;  // to vote for whoever has the most of them
     for (raft::NodeId voter : now->voters) {
       const SimServer* holder = FindServer(voter);
-      if (holder == nullptr || holder == &server) continue;
+      if (holder == nullptr || holder == &server ||
+          faults_->lost().IsDead(voter)) {
+        continue;
+      }
       const ShadowLog* log = holder->DurableLog(group.id);
       able += log != nullptr && holder->directory().lost_logs().empty();
       others +=
@@ -289,10 +297,43 @@ void World::BurySome() {
         !CanDoWithout(*server)) {
       continue;
     }
-    journal_.Note("buried", server->index());
-    server->Bury();
-    ++result_.buried;
+    Bury(server.get());
   }
+}
+
+void World::Bury(SimServer* server) {
+  journal_.Note("buried", server->index());
+  server->Bury();
+  ++result_.buried;
+}
+
+std::string World::DescribeMap() {
+  const auto map = NewestMap();
+  if (map == nullptr) return "";
+  const auto names = [this](const std::vector<raft::NodeId>& nodes) {
+    return absl::StrJoin(nodes, ",", [this](std::string* out, raft::NodeId id) {
+      const SimServer* server = FindServer(id);
+      absl::StrAppend(out, server == nullptr ? -1 : server->index(),
+                      server != nullptr && server->running() ? "" : "(down)");
+    });
+  };
+  constexpr const char* kStates[] = {"serving", "forming", "draining"};
+  std::string text;
+  for (const kv::GroupInfo& group : map->groups) {
+    absl::StrAppend(&text, "\n  group ", group.id.value(), ": ",
+                    kStates[static_cast<size_t>(group.state)], ", ",
+                    std::count(map->slots.begin(), map->slots.end(), group.id),
+                    " slots, members ", names(group.members), ", target ",
+                    names(group.target), ", planned ", names(group.planned));
+  }
+  absl::StrAppend(&text, "\n  spares: ", names(map->Spares()));
+  if (SimServer* leader = LeaderOf(kv::kDirectoryGroup)) {
+    leader->host()->ForEachReplica([&](const server::Replica& replica) {
+      if (replica.group() != kv::kDirectoryGroup) return;
+      absl::StrAppend(&text, "\n  planner: ", replica.Stats().planner.text);
+    });
+  }
+  return text;
 }
 
 std::string World::DescribeReplicas() {
@@ -328,8 +369,9 @@ void World::Calm() {
     return checks_.Fail(absl::StrCat(
         "P9 no leader within ten election timeouts", DescribeReplicas()));
   }
-  if (!RunUntilTrue(10 * kElectionNanos,
-                    [this] { return !slots_.Unserved(*NewestMap()); })) {
+  if (!RunUntilTrue(
+          10 * kElectionNanos + (result_.lost_groups > 0 ? kOperatorNanos : 0),
+          [this] { return !slots_.Unserved(*NewestMap()); })) {
     return checks_.Fail(
         absl::StrCat("P9 nobody serves slot ", *slots_.Unserved(*NewestMap()),
                      " within ten election timeouts", DescribeReplicas()));
@@ -350,15 +392,28 @@ void World::Calm() {
       })) {
     return checks_.Fail("P9 a read has no answer in the calm");
   }
+  AwaitEndings();
   std::string why;
   if (!RunUntilTrue(kEqualNanos, [&] { return AllEqual(&why); })) {
-    return checks_.Fail(absl::StrCat("P9 not all are equal: ", why));
+    return checks_.Fail(
+        absl::StrCat("P9 not all are equal: ", why, DescribeMap()));
   }
   if (expects_key_ && !WhoLacksTheKey(this).empty()) {
     return checks_.Fail(
         absl::StrCat("P5 a key is gone from", WhoLacksTheKey(this)));
   }
   if (!checks_.failed() && !checks_.past_is_lost()) CheckHistories();
+}
+
+void World::AwaitEndings() {
+  std::string what;
+  const bool ended = RunUntilTrue(kEndingNanos, [&] {
+    const auto map = NewestMap();
+    what = map == nullptr ? "no server runs" : faults_->Unfinished(*map);
+    return what.empty();
+  });
+  if (!ended) checks_.Fail(absl::StrCat("P15 ", what, DescribeMap()));
+  faults_->elections().Stop();
 }
 
 bool World::AllLed() {
@@ -371,7 +426,8 @@ bool World::AllLed() {
                        const bool made =
                            group.state == kv::GroupState::kServing ||
                            group.settled;
-                       return !made || LeaderOf(group.id) != nullptr;
+                       return !made || faults_->lost().IsLost(group) ||
+                              LeaderOf(group.id) != nullptr;
                      });
 }
 
@@ -385,20 +441,15 @@ bool World::AllEqual(std::string* why) {
                         server->maps()->epoch(), ", newest is ", map->epoch);
     return false;
   }
-  if (!map->moves.empty()) {
-    *why = absl::StrCat("move ", map->moves.front().id, " does not end");
-    return false;
+  *why = faults_->Unfinished(*map);
+  for (const auto& server : servers_) {
+    if (why->empty() && server->running() && !checks_.past_is_lost()) {
+      *why = ForeignData(*map, *server);
+    }
   }
-  if (profile_.has(Fault::kGrowth)) {
-    *why = faults_->growth().Unfinished(*map);
-    if (!why->empty()) return false;
-  }
+  if (!why->empty()) return false;
   for (const kv::GroupInfo& group : map->groups) {
     const std::string name = absl::StrCat("group ", group.id.value(), " ");
-    if (group.changing()) {
-      *why = absl::StrCat(name, "is changing");
-      return false;
-    }
     const SimServer* leader = LeaderOf(group.id);
     if (leader == nullptr) {
       *why = absl::StrCat(name, "has no leader");
@@ -412,6 +463,7 @@ bool World::AllEqual(std::string* why) {
     const raft::Index end = leader->Seen(group.id)->last;
     std::vector<uint64_t> hashes;
     for (raft::NodeId member : group.members) {
+      if (faults_->lost().IsDead(member)) continue;
       SimServer* server = FindServer(member);
       const SeenReplica* seen =
           server == nullptr ? nullptr : server->Seen(group.id);

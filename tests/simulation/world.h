@@ -12,7 +12,8 @@
 //              starts follows its rules here; who is asked runs its functions
 //   people     Operators: they crash, cut, wipe, and change the members
 //
-// A world has a time of faults, then a calm in which everything must recover.
+// A world has a time of faults, then a calm in which everything must recover,
+// and every operation must end (world_endings.h).
 #ifndef KV739_TESTS_SIMULATION_WORLD_H_
 #define KV739_TESTS_SIMULATION_WORLD_H_
 
@@ -66,6 +67,13 @@ struct Result {
   uint64_t moves_given_up = 0;
   uint64_t moves_cancelled = 0;  // asked for
   uint64_t moves_compared = 0;   // whose content was compared
+  uint64_t heavy_moves = 0;      // that succeeded under heavy writes
+  uint64_t lost_groups = 0;      // whose majority died for good
+  uint64_t fences_forced = 0;    // moves cancelled by force past the fence
+  uint64_t limited_groups = 0;   // that end with fewer slots for their disks
+  uint64_t deposed = 0;          // leaders of group 0
+  uint64_t removals = 0;         // of sets of servers, accepted
+  uint64_t removals_undone = 0;
 };
 
 class World {
@@ -110,6 +118,8 @@ class World {
   // The group goes on without the disk of this server, and so do all others.
   // `keeps_votes`: it gives up store and log, as with a damaged store.
   bool CanLoseDisk(const SimServer& server, bool keeps_votes = false);
+  // The server dies for good.
+  void Bury(SimServer* server);
   // In the end all members must have the key of Losses.
   void ExpectTheKey() { expects_key_ = true; }
 
@@ -122,6 +132,7 @@ class World {
   void Calm();
   // For a failure.
   std::string DescribeReplicas();
+  std::string DescribeMap();
   // Nobody who lost its disk says that it is the one it was.
   void CheckIdentities();
   // Where servers are replaced, some never come back: whatever their groups are
@@ -129,6 +140,8 @@ class World {
   void BurySome();
   bool CanDoWithout(const SimServer& server);
   bool AllLed();
+  // Fails the run unless every operation ends in time; see world_endings.h.
+  void AwaitEndings();
   bool AllEqual(std::string* why);
   void CheckHistories();
   void Finish();

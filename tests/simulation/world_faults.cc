@@ -6,6 +6,8 @@
 #include "tests/simulation/sim_clients.h"
 #include "tests/simulation/sim_net.h"
 #include "tests/simulation/world.h"
+#include "tests/simulation/world_endings.h"
+#include "tests/simulation/world_requests.h"
 
 namespace kv739::world {
 
@@ -17,6 +19,31 @@ void FaultMaker::Start() {
     }
   }
   FlushStores();
+  const Profile& p = world_->profile();
+  if (p.has(Fault::kLostServers)) lost_.Start();
+  if (p.has(Fault::kSmallDisks)) small_disks_.Start();
+  if (p.has(Fault::kElections)) elections_.Start();
+}
+
+void FaultMaker::Stop() {
+  stopped_ = true;
+  losses_.PutDisksBack();
+  moves_.Stop();
+  if (world_->profile().has(Fault::kHeavyWrites)) heavy_writer_.BeginCalm();
+}
+
+std::string FaultMaker::Unfinished(const kv::ClusterMap& map) {
+  const Profile& p = world_->profile();
+  // First, because it resumes balancing.
+  std::string what = p.has(Fault::kGrowth) ? growth_.Unfinished(map) : "";
+  if (std::string open = OpenOperation(map); !open.empty()) return open;
+  if (what.empty()) what = lost_.Unfinished(map);
+  if (what.empty()) what = heavy_writer_.Unfinished();
+  if (what.empty()) what = removals_.Unfinished(map);
+  if (what.empty() && p.has(Fault::kSmallDisks) && map.feature_level > 0) {
+    what = small_disks_.Unfinished(map);
+  }
+  return what;
 }
 
 void FaultMaker::Later(Fault fault) {
@@ -79,7 +106,13 @@ void FaultMaker::Make(Fault fault) {
     case Fault::kMoves:
       return moves_.Ask();
     case Fault::kGrowth:
-      return growth_.Act();
+      if (!small_disks_.loading()) growth_.Act();
+      return;
+    case Fault::kHeavyWrites:
+      return heavy_writer_.Act();
+    case Fault::kRemovals:
+      if (!small_disks_.loading()) removals_.Act();
+      return;
     case Fault::kClientCrash:
       return world_->clients()[random_.Below(world_->clients().size())]
           ->Crash();
@@ -285,13 +318,7 @@ void FaultMaker::ChangeMembers() {
   SimServer* const server = AnyRunning();
   const auto map = world_->NewestMap();
   if (server == nullptr || map == nullptr) return;
-  SimServer* leader = world_->LeaderOf(kv::kDirectoryGroup);
-  if (leader == nullptr || leader->paused()) leader = server;
   const kv::GroupInfo& group = map->groups[random_.Below(map->groups.size())];
-  server::MemberPlan plan;
-  server::IsThere is_there = [this, leader](raft::NodeId id) {
-    return id == leader->id() || world_->net().Connected(leader->index(), id);
-  };
   // With one disk damaged and nobody knowing, a group that is made smaller may
   // be left with too few.
   for (const auto& other : world_->servers()) {
@@ -302,50 +329,24 @@ void FaultMaker::ChangeMembers() {
     if (!group.Concerns(candidate.id)) spares.push_back(candidate.id);
   }
   if (random_.Chance(1, 3) || spares.empty()) {
-    world_->journal().Note("operator removes", server->index());
-    plan = [name = server->address().ToString(),
-            is_there](const kv::ClusterMap& now) {
-      auto removal = server::PlanRemoval(now, name, is_there);
-      if (!removal.ok()) {
-        return absl::StatusOr<kv::DirectoryChange>(removal.status());
-      }
-      return absl::StatusOr<kv::DirectoryChange>(*std::move(removal));
-    };
-  } else {
-    // Another one in the place of a member.
-    std::vector<std::string> names;
-    const size_t out = random_.Below(group.target.size());
-    for (size_t i = 0; i < group.target.size(); ++i) {
-      const raft::NodeId id =
-          i == out ? spares[random_.Below(spares.size())] : group.target[i];
-      if (const kv::NodeInfo* node = map->FindNode(id)) {
-        names.push_back(node->address.ToString());
-      }
-    }
-    world_->journal().Note("operator sets", group.id.value());
-    plan = [names, id = group.id, is_there](const kv::ClusterMap& now) {
-      auto target = server::PlanMembers(now, id, names, {}, is_there);
-      if (!target.ok()) {
-        return absl::StatusOr<kv::DirectoryChange>(target.status());
-      }
-      return absl::StatusOr<kv::DirectoryChange>(*std::move(target));
-    };
+    return RequestRemoval(world_, {server->id()});
   }
-  server::DirectoryParts parts;
-  parts.is_there = is_there;
-  parts.propose = [leader](const kv::DirectoryChange& change,
-                           server::DirectoryDone done) {
-    leader->host()->ProposeDirectoryChange(change, std::move(done));
-  };
-  World* const world = world_;
-  leader->Deliver([leader, world, parts, plan = std::move(plan)]() mutable {
-    server::ChangeMembers(leader->host(), parts, std::move(plan),
-                          [world](server::DirectoryAnswer answer) {
-                            world->journal().Note(
-                                "change answered",
-                                static_cast<uint64_t>(answer.status.code()));
-                          });
-  });
+  // Another one in the place of a member.
+  std::vector<std::string> names;
+  const size_t out = random_.Below(group.target.size());
+  for (size_t i = 0; i < group.target.size(); ++i) {
+    const raft::NodeId id =
+        i == out ? spares[random_.Below(spares.size())] : group.target[i];
+    if (const kv::NodeInfo* node = map->FindNode(id)) {
+      names.push_back(node->address.ToString());
+    }
+  }
+  world_->journal().Note("operator sets", group.id.value());
+  RequestChanges(
+      world_, [names, id = group.id](const kv::ClusterMap& now,
+                                     const server::IsThere& is_there) {
+        return AsChanges(server::PlanMembers(now, id, names, {}, is_there));
+      });
 }
 
 void FaultMaker::Transfer() {

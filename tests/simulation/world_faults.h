@@ -3,14 +3,20 @@
 #ifndef KV739_TESTS_SIMULATION_WORLD_FAULTS_H_
 #define KV739_TESTS_SIMULATION_WORLD_FAULTS_H_
 
+#include <string>
 #include <utility>
 #include <vector>
 
 #include "tests/simulation/sim_server.h"
+#include "tests/simulation/world_elections.h"
 #include "tests/simulation/world_growth.h"
+#include "tests/simulation/world_heavy_writer.h"
 #include "tests/simulation/world_losses.h"
+#include "tests/simulation/world_lost_servers.h"
 #include "tests/simulation/world_moves.h"
 #include "tests/simulation/world_profile.h"
+#include "tests/simulation/world_removals.h"
+#include "tests/simulation/world_small_disks.h"
 #include "tests/support/sim_random.h"
 
 namespace kv739::world {
@@ -24,16 +30,24 @@ class FaultMaker {
         random_(seed),
         losses_(world),
         moves_(world, ~seed),
-        growth_(world, seed + 1) {}
+        growth_(world, seed + 1),
+        lost_(world, seed + 2),
+        small_disks_(world),
+        elections_(world, seed + 4),
+        heavy_writer_(world),
+        removals_(world, seed + 5) {}
   void Start();
-  // Nothing new from now on.
-  void Stop() {
-    stopped_ = true;
-    losses_.PutDisksBack();
-    moves_.Stop();
+  // No new faults from now on, except for elections and heavy writes.
+  void Stop();
+  void OnStep(raft::GroupId group, MoveStep step, uint64_t move) {
+    moves_.OnStep(group, step, move);
+    lost_.OnStep(step, move);
   }
-  Moves& moves() { return moves_; }
-  Growth& growth() { return growth_; }
+  // After the faults: a result of them that has not been reached yet; empty if
+  // there is none.
+  std::string Unfinished(const kv::ClusterMap& map);
+  const LostServers& lost() const { return lost_; }
+  Elections& elections() { return elections_; }
 
  private:
   void Later(Fault fault);
@@ -64,6 +78,11 @@ class FaultMaker {
   Losses losses_;
   Moves moves_;
   Growth growth_;
+  LostServers lost_;
+  SmallDisks small_disks_;
+  Elections elections_;
+  HeavyWriter heavy_writer_;
+  Removals removals_;
   bool stopped_ = false;
 };
 

@@ -1,20 +1,27 @@
 #include "tests/simulation/world_growth.h"
 
-#include <utility>
-
-#include "absl/strings/str_cat.h"
 #include "kv/cluster/slot_plan.h"
 #include "tests/simulation/sim_server.h"
 #include "tests/simulation/world.h"
+#include "tests/simulation/world_elections.h"
+#include "tests/simulation/world_requests.h"
 
 namespace kv739::world {
 
-server::PlannerOptions Growth::Planner() {
+server::PlannerOptions Growth::Planner(const Profile& profile) {
   server::PlannerOptions options;
   options.calm_ticks = 100;
   options.retire_ticks = 300;
   options.hold_ticks = 200;
   options.lost_ticks = 150;
+  options.give_up_ticks = 500;
+  options.report_ticks = 100;
+  if (profile.has(Fault::kElections)) {
+    // Longer than any term of group 0.
+    const uint64_t ticks = Elections::kMostMillis * 3 / 2 / options.tick_ms;
+    options.calm_ticks = options.hold_ticks = options.lost_ticks = ticks;
+    options.retire_ticks = ticks;
+  }
   return options;
 }
 
@@ -25,53 +32,54 @@ void Growth::Act() {
       continue;
     }
     server->Start(true);
-    if (random_.Chance(1, 3)) return;  // the others come later
+    if (random_.Chance(1, 5)) return;  // the others come later
   }
   const auto map = world_->NewestMap();
   if (map == nullptr) return;
   const raft::GroupId group = map->groups[random_.Below(map->groups.size())].id;
   switch (random_.Below(6)) {
     case 0:
-      return Propose(kv::DrainGroup{group});
+      return ProposeChange(world_, kv::DrainGroup{group});
     case 1:
-      return Propose(kv::DrainGroup{group, /*undo=*/true});
+      return ProposeChange(world_, kv::DrainGroup{group, /*undo=*/true});
     case 2:
-      return Propose(kv::SetBalancing{kv::Balancing::kPaused});
+      return ProposeChange(world_, kv::SetBalancing{kv::Balancing::kPaused});
     case 3:
       // As the planner does for a busy leader. Of few groups, to keep it short.
       if (map->groups.size() <= 2 && random_.Chance(1, 2)) {
-        return Propose(kv::AddSiblings{});
+        return ProposeChange(world_, kv::AddSiblings{});
       }
       [[fallthrough]];
     default:
-      return Propose(kv::SetBalancing{kv::Balancing::kOn});
+      return ProposeChange(world_, kv::SetBalancing{kv::Balancing::kOn});
   }
 }
 
 std::string Growth::Unfinished(const kv::ClusterMap& map) {
   if (map.balancing == kv::Balancing::kPaused) {
-    Propose(kv::SetBalancing{kv::Balancing::kOn});
+    ProposeChange(world_, kv::SetBalancing{kv::Balancing::kOn});
     return "balancing is paused";
   }
-  for (const kv::GroupInfo& group : map.groups) {
-    if (group.state == kv::GroupState::kServing) continue;
-    return absl::StrCat("group ", group.id.value(),
-                        group.state == kv::GroupState::kForming
-                            ? " is not formed"
-                            : " is not closed");
-  }
-  return map.feature_level == 0 || kv::PlanSlots(map).empty()
-             ? ""
-             : "slots are not balanced";
+  if (map.feature_level == 0) return "";
+  if (HasIdleSpares(map)) return "the spares do not form a group";
+  // SmallDisks knows the shares that are due there.
+  if (world_->profile().has(Fault::kSmallDisks)) return "";
+  return kv::PlanSlots(map).empty() ? "" : "slots are not balanced";
 }
 
-void Growth::Propose(kv::DirectoryChange change) {
-  SimServer* const leader = world_->LeaderOf(kv::kDirectoryGroup);
-  if (leader == nullptr) return;
-  leader->Deliver([leader, change = std::move(change)] {
-    leader->host()->ProposeDirectoryChange(
-        change, [](const server::DirectoryAnswer&) {});
-  });
+bool Growth::HasIdleSpares(const kv::ClusterMap& map) {
+  const auto runs = [this](raft::NodeId id) {
+    const SimServer* server = world_->FindServer(id);
+    return server != nullptr && server->running();
+  };
+  size_t needed = kv::kFullGroup;
+  // One is kept for each dead voter.
+  for (const auto& [node, places] : map.Places()) needed += runs(node) ? 0 : 1;
+  size_t spares = 0;
+  for (raft::NodeId spare : map.Spares()) {
+    spares += runs(spare) && !map.FindNode(spare)->set_free ? 1 : 0;
+  }
+  return spares >= needed;
 }
 
 }  // namespace kv739::world

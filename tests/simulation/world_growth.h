@@ -7,8 +7,8 @@
 #include <string>
 
 #include "kv/cluster/cluster_map.h"
-#include "kv/directory.h"
 #include "server/membership/cluster_planner.h"
+#include "tests/simulation/world_profile.h"
 #include "tests/support/sim_random.h"
 
 namespace kv739::world {
@@ -19,14 +19,15 @@ class Growth {
  public:
   Growth(World* world, uint64_t seed) : world_(world), random_(seed) {}
   // Times that fit into a world.
-  static server::PlannerOptions Planner();
+  static server::PlannerOptions Planner(const Profile& profile);
   void Act();
   // In the calm: why groups and slots are not what they will be; empty: they
   // are. Balancing that somebody has paused goes on.
   std::string Unfinished(const kv::ClusterMap& map);
 
  private:
-  void Propose(kv::DirectoryChange change);
+  // Spares that are enough for another group.
+  bool HasIdleSpares(const kv::ClusterMap& map);
 
   World* const world_;
   sim::SimRandom random_;

@@ -10,17 +10,12 @@
 #include "kv/records.h"
 #include "tests/simulation/sim_server.h"
 #include "tests/simulation/world.h"
+#include "tests/simulation/world_requests.h"
 
 namespace kv739::world {
 namespace {
 
 constexpr char kKey[] = "of value";
-
-class NoSink : public server::ReplySink {
- public:
-  void Deliver(server::Reply /*reply*/) override {}
-  void Flush() override {}
-};
 
 std::string StoredKey(const World& world, raft::GroupId group) {
   std::string key;
@@ -51,14 +46,7 @@ void Losses::LoseKeyOfMost() {
     SimServer* const leader = world_->LeaderOf(group);
     if (leader == nullptr) return;
     key_ = Stage::kPrepared;
-    leader->Deliver([leader] {
-      std::vector<server::Operation> puts(1);
-      puts[0].kind = server::OpKind::kPut;
-      puts[0].key = kKey;
-      puts[0].value = "kept";
-      puts[0].sink = std::make_shared<NoSink>();
-      leader->host()->Submit(std::move(puts));
-    });
+    PutDirectly(leader, {kKey}, "kept");
     return;
   }
   if (!WhoLacksTheKey(world_).empty()) {

@@ -6,6 +6,7 @@
 #include "tests/simulation/sim_clients.h"
 #include "tests/simulation/sim_server.h"
 #include "tests/simulation/world.h"
+#include "tests/simulation/world_requests.h"
 
 namespace kv739::world {
 
@@ -53,26 +54,19 @@ void Moves::Ask() {
   start.to = map->groups[random_.Below(map->groups.size())].id;
   world_->journal().Note("operator moves", start.slots.front(),
                          start.slots.size(), start.to.value());
-  Propose(std::move(start));
+  if (!world_->profile().has(Fault::kSmallDisks)) {
+    return ProposeChange(world_, std::move(start));
+  }
+  RequestChanges(world_,
+                 [start](const kv::ClusterMap&, const server::IsThere&) {
+                   return std::vector<kv::DirectoryChange>{start};
+                 });
 }
 
 void Moves::Cancel(uint64_t move) {
   world_->journal().Note("operator cancels", move);
   ++world_->result().moves_cancelled;
-  Propose(kv::CancelMove{move});
-}
-
-void Moves::Propose(kv::DirectoryChange change) {
-  SimServer* const leader = world_->LeaderOf(kv::kDirectoryGroup);
-  if (leader == nullptr) return;
-  World* const world = world_;
-  leader->Deliver([leader, world, change = std::move(change)] {
-    leader->host()->ProposeDirectoryChange(
-        change, [world](const server::DirectoryAnswer& answer) {
-          world->journal().Note("change answered",
-                                static_cast<uint64_t>(answer.status.code()));
-        });
-  });
+  ProposeChange(world_, kv::CancelMove{move});
 }
 
 void Moves::OnStep(raft::GroupId group, MoveStep step, uint64_t move) {

@@ -25,7 +25,6 @@ class Moves {
 
  private:
   std::vector<kv::Slot> DrawSlots();
-  void Propose(kv::DirectoryChange change);
   void Cancel(uint64_t move);
   void Fail(raft::GroupId group);
 

@@ -1,6 +1,7 @@
 #include "tests/simulation/world_profile.h"
 
 #include <algorithm>
+#include <initializer_list>
 
 #include "absl/strings/str_cat.h"
 #include "tests/support/sim_random.h"
@@ -62,7 +63,12 @@ constexpr std::array<Kind, kFaults> kKinds = {{
     {"new-disks", 12, 8'000},
     {"moves", 60, 1'500},
     {"old-server", 8, 0},
-    {"growth", 10, 3'000},
+    {"growth", 14, 3'000},
+    {"lost-servers", 45, 0},
+    {"small-disks", 30, 0},
+    {"elections", 30, 0},
+    {"heavy-writes", 12, 10'000},
+    {"removals", 7, 5'000},
 }};
 // Those from here on are drawn by themselves, so that worlds without them stay
 // what they were.
@@ -72,33 +78,74 @@ constexpr uint64_t kStream = 0x9f0f11e5;
 constexpr uint64_t kLateStream = 0x5107e5;
 constexpr uint64_t kGrowthStream = 0x960bb;
 
+void Drop(std::initializer_list<Fault> faults, Profile* p) {
+  for (Fault fault : faults) p->faults.reset(static_cast<size_t>(fault));
+}
+
 // What Raft cannot bear, or what leaves one good copy: worlds of their own, in
 // which nothing else takes a replica's data away or holds it up for long.
 void KeepGentle(Profile* p) {
-  for (Fault fault : {Fault::kPartition, Fault::kOneWay,    Fault::kShape,
-                      Fault::kCapacity,  Fault::kKill,      Fault::kPowerLoss,
-                      Fault::kStep,      Fault::kKillAll,   Fault::kPause,
-                      Fault::kRestart,   Fault::kWipe,      Fault::kFlip,
-                      Fault::kMisdirect, Fault::kReadError, Fault::kSyncFailure,
-                      Fault::kFullDisk,  Fault::kStall,     Fault::kStoreStall,
-                      Fault::kMembers,   Fault::kReplace,   Fault::kSnapshots,
-                      Fault::kBadBlock,  Fault::kShortWalk, Fault::kNoRoom,
-                      Fault::kOldFormat, Fault::kNewDisks,  Fault::kMoves,
-                      Fault::kGrowth}) {
-    p->faults.reset(static_cast<size_t>(fault));
+  Drop({Fault::kPartition, Fault::kOneWay,    Fault::kShape,
+        Fault::kCapacity,  Fault::kKill,      Fault::kPowerLoss,
+        Fault::kStep,      Fault::kKillAll,   Fault::kPause,
+        Fault::kRestart,   Fault::kWipe,      Fault::kFlip,
+        Fault::kMisdirect, Fault::kReadError, Fault::kSyncFailure,
+        Fault::kFullDisk,  Fault::kStall,     Fault::kStoreStall,
+        Fault::kMembers,   Fault::kReplace,   Fault::kSnapshots,
+        Fault::kBadBlock,  Fault::kShortWalk, Fault::kNoRoom,
+        Fault::kOldFormat, Fault::kNewDisks,  Fault::kMoves,
+        Fault::kGrowth,    Fault::kRemovals},
+       p);
+}
+
+// Some kinds occur only within another one, and some exclude each other. A kind
+// that was requested brings the one that it needs.
+void Reconcile(const Options& options, Profile* p) {
+  const auto requested = [&](Fault fault) {
+    return options.with[static_cast<size_t>(fault)];
+  };
+  const auto needs = [&](Fault fault, Fault needed) {
+    if (requested(fault)) p->faults.set(static_cast<size_t>(needed));
+    if (!p->has(needed)) Drop({fault}, p);
+  };
+  if (requested(Fault::kRemovals) || requested(Fault::kHeavyWrites)) {
+    Drop({Fault::kGrowth}, p);
+  }
+  needs(Fault::kLostServers, Fault::kGrowth);
+  if (!p->has(Fault::kRemovals)) needs(Fault::kSmallDisks, Fault::kGrowth);
+  needs(Fault::kElections, Fault::kGrowth);
+  needs(Fault::kHeavyWrites, Fault::kMoves);
+  if (p->has(Fault::kGrowth)) Drop({Fault::kRemovals, Fault::kHeavyWrites}, p);
+  if (p->has(Fault::kHeavyWrites)) {
+    // With pages of one key, a slow network would copy less than the lowest
+    // write limit allows.
+    Drop({Fault::kOldServer, Fault::kDelay}, p);
   }
 }
 
 // No others change members, or take away for good what a new group needs.
-void GrowFromFive(int later, Profile* p) {
-  p->servers = 5;
+void Resize(int servers, int later, Profile* p) {
+  p->servers = servers;
   p->later = later;
-  for (Fault fault : {Fault::kMembers, Fault::kReplace, Fault::kWipe,
-                      Fault::kNewDisks, Fault::kOldServer}) {
-    p->faults.reset(static_cast<size_t>(fault));
-  }
+  Drop({Fault::kMembers, Fault::kReplace, Fault::kWipe, Fault::kNewDisks,
+        Fault::kOldServer},
+       p);
   p->old_server = -1;
   p->replace_after_ticks = 0;
+}
+
+void DrawSmallDisks(sim::SimRandom* random, Profile* p) {
+  const int first_spare = p->servers / 5 * 5;
+  for (int i = first_spare; i < p->servers + p->later; ++i) {
+    if (i > first_spare && random->Chance(2, 3)) continue;
+    p->small_disks[i] = random->Between(20, 700) << 20;
+  }
+  // Ballast moves at about 32 MiB/s, a key at a time, so that disks fill no
+  // faster between two probes than real ones. Other keys must not slow it down.
+  p->move_page_bytes = 1;
+  p->move_bytes_per_s = 320;
+  p->value_bytes = 8;
+  p->append_keys = 0;
 }
 
 }  // namespace
@@ -126,6 +173,9 @@ std::string Profile::Describe() const {
   if (has(Fault::kMoves)) {
     absl::StrAppend(&text, " moves by ", move_page_bytes, " bytes,");
   }
+  for (const auto& [server, bytes] : small_disks) {
+    absl::StrAppend(&text, " disk ", server, " has ", bytes >> 20, " MiB,");
+  }
   if (quiesce_after_ticks > 0) {
     absl::StrAppend(&text, " quiet after ", quiesce_after_ticks, ",");
   }
@@ -143,9 +193,10 @@ Profile DrawProfile(const Options& options) {
   const uint64_t share = random.Between(30, 130);
   const uint64_t pace = random.Between(40, 250);  // percent
   sim::SimRandom late(options.seed * 0x9e3779b97f4a7c15ULL + kLateStream);
-  sim::SimRandom growth(options.seed * 0x9e3779b97f4a7c15ULL + kGrowthStream);
+  // Seeds that differ by the generator's increment would give shifted streams.
+  sim::SimRandom growth(sim::SimRandom(options.seed + kGrowthStream).Next());
   for (size_t i = 0; i < kFaults; ++i) {
-    sim::SimRandom& source = i == static_cast<size_t>(Fault::kGrowth) ? growth
+    sim::SimRandom& source = i >= static_cast<size_t>(Fault::kGrowth) ? growth
                              : i < kLateKinds                         ? random
                                                                       : late;
     const bool drawn = source.Below(10'000) < kKinds[i].percent * share;
@@ -157,6 +208,7 @@ Profile DrawProfile(const Options& options) {
     p.faults.reset(static_cast<size_t>(Fault::kOldCopy));
   }
   if (p.has(Fault::kPoorMajority) || p.has(Fault::kOldCopy)) KeepGentle(&p);
+  Reconcile(options, &p);
   static constexpr int kServers[] = {3, 3, 4, 5, 5, 5, 5, 6, 7, 10};
   p.servers = kServers[random.Below(10)];
   p.later = static_cast<int>(random.Below(3));
@@ -230,7 +282,23 @@ Profile DrawProfile(const Options& options) {
       p.old_server = static_cast<int>(late.Below(p.servers));
     }
   }
-  if (p.has(Fault::kGrowth)) GrowFromFive(late.Chance(1, 20) ? 45 : 5, &p);
+  if (p.has(Fault::kGrowth)) {
+    // A second new group must not be held up by the first one.
+    const bool two =
+        (p.has(Fault::kLostServers) || p.has(Fault::kSmallDisks)) &&
+        growth.Chance(1, 3);
+    Resize(5, late.Chance(1, 30) ? 45 : two ? 10 : 5, &p);
+  }
+  if (p.has(Fault::kRemovals)) {
+    constexpr int kSizes[] = {7, 10, 10, 11, 12, 15};
+    Resize(kSizes[growth.Below(6)], 0, &p);
+    p.groups_per_five = std::min(p.groups_per_five, 2);
+  }
+  if (p.has(Fault::kSmallDisks)) DrawSmallDisks(&growth, &p);
+  if (p.has(Fault::kHeavyWrites)) {
+    p.move_page_bytes = 1;
+    p.move_bytes_per_s = Profile().move_bytes_per_s;
+  }
   // Servers of the first release cannot be in such a cluster.
   p.hash_tags = late.Chance(1, 3) && !p.has(Fault::kOldServer);
   // Pages would show the key that is lost and found.

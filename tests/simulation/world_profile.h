@@ -6,6 +6,7 @@
 #include <array>
 #include <bitset>
 #include <cstdint>
+#include <map>
 #include <string>
 
 #include "absl/strings/string_view.h"
@@ -67,6 +68,11 @@ enum class Fault : uint8_t {
   kMoves,         // of slots between groups
   kOldServer,     // one server is of the first release: nothing may move
   kGrowth,        // five servers more, and groups that come and go
+  kLostServers,   // during growth, servers of a new group die for good
+  kSmallDisks,    // of spares, during growth or removals
+  kElections,     // during growth, group 0 keeps changing its leader
+  kHeavyWrites,   // to a slot that moves
+  kRemovals,      // of random sets of servers
   kCount,
 };
 inline constexpr size_t kFaults = static_cast<size_t>(Fault::kCount);
@@ -85,6 +91,8 @@ struct Profile {
   // What one page of a move holds: from one key to all of them.
   uint64_t move_page_bytes = 256 << 10;
   uint64_t move_bytes_per_s = 32 << 20;
+  // By server: the size of its disk above the reserve. Others have plenty.
+  std::map<int, uint64_t> small_disks;
   int later = 0;           // that may join while it runs
   int clients = 3;         // handles
   int workers = 2;         // operations at a time, of each
@@ -121,6 +129,10 @@ struct Profile {
   uint32_t hold_back_ms = 0;
 
   bool has(Fault fault) const { return faults[static_cast<size_t>(fault)]; }
+  // Groups are formed or closed, so the planner has short waits.
+  bool changes_groups() const {
+    return has(Fault::kGrowth) || has(Fault::kRemovals) || has(Fault::kMembers);
+  }
   std::string Describe() const;
 };
 

@@ -124,7 +124,53 @@ TEST_F(WorldTest, NothingMovesWhileAServerIsOld) {
   EXPECT_EQ(Run(options).moves, 0u);
 }
 
-// Each kind of fault by itself.
+// Each of these worlds also checks that all its operations end.
+class EndingTest : public WorldTest {
+ protected:
+  static Result RunOnly(Fault fault, uint64_t seed) {
+    Options options;
+    options.seed = seed;
+    options.seconds = 24;
+    options.without.set();
+    options.with.set(static_cast<size_t>(fault));
+    return Run(options);
+  }
+};
+
+TEST_F(EndingTest, AGroupDiesBeforeTheFence) {
+  const Result result = RunOnly(Fault::kLostServers, 3);
+  EXPECT_GT(result.lost_groups, 0u);
+  EXPECT_EQ(result.fences_forced, 0u);
+}
+
+TEST_F(EndingTest, AGroupDiesAfterTheFence) {
+  EXPECT_GT(RunOnly(Fault::kLostServers, 1).fences_forced, 0u);
+}
+
+TEST_F(EndingTest, SmallDisksGetSmallerShares) {
+  const Result result = RunOnly(Fault::kSmallDisks, 2);
+  EXPECT_GT(result.limited_groups, 0u);
+  EXPECT_GT(result.moves_taken, 0u);
+}
+
+TEST_F(EndingTest, ASlotMovesUnderHeavyWrites) {
+  EXPECT_GT(RunOnly(Fault::kHeavyWrites, 1).heavy_moves, 0u);
+}
+
+TEST_F(EndingTest, ServersAreRemovedAndKept) {
+  const Result result = RunOnly(Fault::kRemovals, 6);
+  EXPECT_GT(result.removals, 1u);
+  EXPECT_GT(result.removals_undone, 0u);
+  EXPECT_GT(result.moves_taken, 0u);
+}
+
+TEST_F(EndingTest, TheClusterGrowsDespiteElections) {
+  const Result result = RunOnly(Fault::kElections, 1);
+  EXPECT_GT(result.deposed, 3u);
+  EXPECT_GT(result.moves_taken, 10u);
+}
+
+// Each of the other kinds of fault by itself.
 class FaultTest : public WorldTest,
                   public ::testing::WithParamInterface<size_t> {};
 
@@ -142,14 +188,14 @@ TEST_P(FaultTest, Alone) {
   }
 }
 
-INSTANTIATE_TEST_SUITE_P(Faults, FaultTest,
-                         ::testing::Range(size_t{0}, kFaults),
-                         [](const ::testing::TestParamInfo<size_t>& param) {
-                           std::string name(
-                               FaultName(static_cast<Fault>(param.param)));
-                           std::erase(name, '-');
-                           return name;
-                         });
+INSTANTIATE_TEST_SUITE_P(
+    Faults, FaultTest,
+    ::testing::Range(size_t{0}, static_cast<size_t>(Fault::kLostServers)),
+    [](const ::testing::TestParamInfo<size_t>& param) {
+      std::string name(FaultName(static_cast<Fault>(param.param)));
+      std::erase(name, '-');
+      return name;
+    });
 
 }  // namespace
 }  // namespace kv739::world
