@@ -143,33 +143,36 @@ TEST(RoomReportsTest, CompressedDataCountsAsItIsOnDisk) {
   EXPECT_FALSE(rooms.ShortMember(map.groups[2]));
 }
 
+absl::Status CheckDrain(const RoomReports& rooms, const kv::ClusterMap& map,
+                        GroupId group) {
+  kv::ClusterMap after = map;
+  after.groups[group.value()].state = kv::GroupState::kDraining;
+  return rooms.CheckPlan(map, after);
+}
+
 TEST(RoomReportsTest, AGroupGoesOnlyWhereTheOthersHaveRoomForIt) {
   kv::ClusterMap map = ThreeGroups();
   RoomReports rooms;
-  const auto drain = [&](GroupId group) {
-    kv::ClusterMap after = map;
-    after.groups[group.value()].state = kv::GroupState::kDraining;
-    return rooms.CheckPlan(map, after);
-  };
-  EXPECT_TRUE(drain(GroupId(2)).ok()) << "nothing is known";
+  EXPECT_TRUE(CheckDrain(rooms, map, GroupId(2)).ok()) << "nothing is known";
   rooms.Said(NodeId(8), DiskOf(0, GroupId(2), 100));
   rooms.Said(NodeId(1), DiskOf(280));  // can receive 80
   rooms.Said(NodeId(5), DiskOf(100));  // 22
-  EXPECT_TRUE(drain(GroupId(2)).ok()) << "unequal shares fit";
+  EXPECT_TRUE(CheckDrain(rooms, map, GroupId(2)).ok()) << "unequal shares fit";
   rooms.Said(NodeId(5), DiskOf(68));  // 8
-  EXPECT_THAT(drain(GroupId(2)).message(),
+  EXPECT_THAT(CheckDrain(rooms, map, GroupId(2)).message(),
               HasSubstr("100.0 MiB must move, but the other groups can receive "
                         "only 88.0 MiB (h5:5000"));
-  EXPECT_TRUE(drain(GroupId(1)).ok()) << "it holds nothing";
+  EXPECT_TRUE(CheckDrain(rooms, map, GroupId(1)).ok()) << "it holds nothing";
 
   // Each of two drains fits, but not both.
   std::fill_n(map.slots.begin(), 512, GroupId(1));
   rooms.Said(NodeId(5), DiskOf(0, GroupId(1), 50));
   rooms.Said(NodeId(8), DiskOf(0, GroupId(2), 50));
-  EXPECT_TRUE(drain(GroupId(1)).ok());
-  EXPECT_TRUE(drain(GroupId(2)).ok());
+  EXPECT_TRUE(CheckDrain(rooms, map, GroupId(1)).ok());
+  EXPECT_TRUE(CheckDrain(rooms, map, GroupId(2)).ok());
   map.groups[1].state = kv::GroupState::kDraining;
-  EXPECT_THAT(drain(GroupId(2)).message(), HasSubstr("groups 1, 2"));
+  EXPECT_THAT(CheckDrain(rooms, map, GroupId(2)).message(),
+              HasSubstr("groups 1, 2"));
 }
 
 TEST(RoomReportsTest, AServerOfTwoGroupsReceivesTheSharesOfBoth) {
@@ -178,7 +181,8 @@ TEST(RoomReportsTest, AServerOfTwoGroupsReceivesTheSharesOfBoth) {
   RoomReports rooms;
   rooms.Said(NodeId(8), DiskOf(0, GroupId(2), 100));
   rooms.Said(NodeId(1), DiskOf(280));
-  EXPECT_THAT(drain(GroupId(2)).message(), HasSubstr("only 80.0 MiB"));
+  EXPECT_THAT(CheckDrain(rooms, map, GroupId(2)).message(),
+              HasSubstr("only 80.0 MiB"));
 }
 
 TEST(RoomReportsTest, ANewMemberMustHoldTheWholeReplica) {
