@@ -85,16 +85,17 @@ void Drop(std::initializer_list<Fault> faults, Profile* p) {
 // What Raft cannot bear, or what leaves one good copy: worlds of their own, in
 // which nothing else takes a replica's data away or holds it up for long.
 void KeepGentle(Profile* p) {
-  Drop({Fault::kPartition, Fault::kOneWay,    Fault::kShape,
-        Fault::kCapacity,  Fault::kKill,      Fault::kPowerLoss,
-        Fault::kStep,      Fault::kKillAll,   Fault::kPause,
-        Fault::kRestart,   Fault::kWipe,      Fault::kFlip,
-        Fault::kMisdirect, Fault::kReadError, Fault::kSyncFailure,
-        Fault::kFullDisk,  Fault::kStall,     Fault::kStoreStall,
-        Fault::kMembers,   Fault::kReplace,   Fault::kSnapshots,
-        Fault::kBadBlock,  Fault::kShortWalk, Fault::kNoRoom,
-        Fault::kOldFormat, Fault::kNewDisks,  Fault::kMoves,
-        Fault::kGrowth,    Fault::kRemovals},
+  Drop({Fault::kPartition,  Fault::kOneWay,    Fault::kShape,
+        Fault::kCapacity,   Fault::kKill,      Fault::kPowerLoss,
+        Fault::kStep,       Fault::kKillAll,   Fault::kPause,
+        Fault::kRestart,    Fault::kWipe,      Fault::kFlip,
+        Fault::kMisdirect,  Fault::kReadError, Fault::kSyncFailure,
+        Fault::kFullDisk,   Fault::kStall,     Fault::kStoreStall,
+        Fault::kMembers,    Fault::kReplace,   Fault::kSnapshots,
+        Fault::kBadBlock,   Fault::kShortWalk, Fault::kNoRoom,
+        Fault::kOldFormat,  Fault::kNewDisks,  Fault::kMoves,
+        Fault::kGrowth,     Fault::kRemovals,  Fault::kLostServers,
+        Fault::kSmallDisks, Fault::kElections, Fault::kHeavyWrites},
        p);
 }
 
@@ -204,11 +205,11 @@ Profile DrawProfile(const Options& options) {
     p.every_ms[i] =
         static_cast<uint32_t>(uint64_t{kKinds[i].every_ms} * pace / 100);
   }
+  Reconcile(options, &p);
   if (p.has(Fault::kPoorMajority)) {
     p.faults.reset(static_cast<size_t>(Fault::kOldCopy));
   }
   if (p.has(Fault::kPoorMajority) || p.has(Fault::kOldCopy)) KeepGentle(&p);
-  Reconcile(options, &p);
   static constexpr int kServers[] = {3, 3, 4, 5, 5, 5, 5, 6, 7, 10};
   p.servers = kServers[random.Below(10)];
   p.later = static_cast<int>(random.Below(3));
