@@ -29,6 +29,7 @@
 #include "server/base/space_reclaimer.h"
 #include "server/base/token_expiry.h"
 #include "server/base/usable_memory.h"
+#include "server/config/write_buffer_limit.h"
 #include "server/forward/forwarder.h"
 #include "server/gateway/gateway.h"
 #include "server/host/client_sockets.h"
@@ -415,8 +416,15 @@ absl::Status NodeImpl::BeginAnew() {
 }
 
 absl::Status NodeImpl::OpenEngine() {
+  const uint64_t buffer_bytes = EffectiveWriteBufferBytes(settings_);
+  if (buffer_bytes < settings_.write_buffer_bytes) {
+    LogWarn("using write buffers of ", buffer_bytes >> 20,
+            " MiB, less than storage.write_buffer_bytes, so that they can be "
+            "flushed to a full disk; to use the full size, set "
+            "storage.disk_reserve_bytes to four times that size");
+  }
   kv::EngineOptions engine_options;
-  engine_options.write_buffer_bytes = settings_.write_buffer_bytes;
+  engine_options.write_buffer_bytes = buffer_bytes;
   engine_options.block_cache_bytes = settings_.block_cache_bytes;
   // The log begins a segment and fills the next one.
   engine_options.room_to_open_bytes = 2 * settings_.wal_segment_bytes;
@@ -427,9 +435,9 @@ absl::Status NodeImpl::OpenEngine() {
   // A generation goes to RocksDB past its write buffers. The larger it is, the
   // more of what was written again in it is written out once.
   kv::BufferOptions buffer;
-  buffer.write_out_bytes = Staggered(settings_.write_buffer_bytes);
-  buffer.max_dirty_bytes = 2 * settings_.write_buffer_bytes;
-  buffer.cache_bytes = settings_.write_buffer_bytes;
+  buffer.write_out_bytes = Staggered(buffer_bytes);
+  buffer.max_dirty_bytes = 2 * buffer_bytes;
+  buffer.cache_bytes = buffer_bytes;
   const uint64_t memory = memory_.bytes;
   // No further than to a thirty-second of the memory.
   buffer.max_run_factor =

@@ -1,14 +1,17 @@
 #include "kv/store/rocks_compaction.h"
 
 #include <rocksdb/db.h>
+#include <rocksdb/snapshot.h>
 
 #include <algorithm>
 #include <limits>
+#include <memory>
 #include <optional>
 #include <set>
 #include <string>
 #include <vector>
 
+#include "absl/status/statusor.h"
 #include "kv/store/rocks_support.h"
 #include "raft/planted.h"
 
@@ -296,6 +299,54 @@ class StepwiseCompaction {
   absl::Status error_;
 };
 
+// Whether `snapshot` sees none of the entries of `file`.
+bool HasOnlyGarbage(rocksdb::DB* db, const rocksdb::Snapshot* snapshot,
+                    const TableFile& file) {
+  if (file.largest_seqno > snapshot->GetSequenceNumber()) return false;
+  const std::string end = file.largestkey + '\0';
+  const rocksdb::Slice bound(end);
+  rocksdb::ReadOptions options;
+  options.snapshot = snapshot;
+  options.iterate_upper_bound = &bound;
+  options.fill_cache = false;
+  const std::unique_ptr<rocksdb::Iterator> keys(db->NewIterator(options));
+  keys->Seek(file.smallestkey);
+  return !keys->Valid() && keys->status().ok();
+}
+
+// Deletes the files of the last level that have no live key, which needs no
+// disk space. Returns whether there were any.
+absl::StatusOr<bool> DeleteGarbageFiles(rocksdb::DB* db,
+                                        const CompactionRoom& room) {
+  rocksdb::ColumnFamilyMetaData store;
+  db->GetColumnFamilyMetaData(&store);
+  rocksdb::ManagedSnapshot now(db);
+  std::vector<std::string> garbage;
+  for (const TableFile& file : store.levels.back().files) {
+    if (room.stopped()) return false;
+    if (HasOnlyGarbage(db, now.snapshot(), file)) garbage.push_back(file.name);
+  }
+  if (garbage.empty()) return false;
+  // The deletions must survive a crash, and no view may precede them.
+  rocksdb::Status status = db->Flush(rocksdb::FlushOptions());
+  if (!status.ok()) return ToStatus(status);
+  uint64_t oldest = 0;
+  if (!db->GetIntProperty(rocksdb::DB::Properties::kOldestSnapshotSequence,
+                          &oldest) ||
+      oldest < now.snapshot()->GetSequenceNumber()) {
+    return false;
+  }
+  for (const std::string& name : garbage) {
+    status = db->PauseBackgroundWork();
+    if (!status.ok()) return ToStatus(status);
+    status = db->DeleteFile(name);
+    db->ContinueBackgroundWork().PermitUncheckedError();
+    // An automatic compaction may have replaced the file.
+    if (!status.ok() && !status.IsInvalidArgument()) return ToStatus(status);
+  }
+  return true;
+}
+
 }  // namespace
 
 std::shared_ptr<rocksdb::SstPartitionerFactory> NewStepPartitioner() {
@@ -307,6 +358,14 @@ absl::Status CompactInSteps(rocksdb::DB* db, CompactionRoom* room,
                             absl::FunctionRef<absl::Status()> after_step) {
   absl::Status status =
       StepwiseCompaction(db, room, after_step).Run(live_bytes);
+  if (absl::IsResourceExhausted(status) && after_step().ok() &&
+      !KV739_PLANTED(D7_deleted_range_needs_space_for_the_rest)) {
+    const absl::StatusOr<bool> deleted = DeleteGarbageFiles(db, *room);
+    if (!deleted.ok()) return deleted.status();
+    if (*deleted) {
+      status = StepwiseCompaction(db, room, after_step).Run(live_bytes);
+    }
+  }
   if (status.ok()) room->ForgetFailure();
   return status;
 }

@@ -3,7 +3,8 @@
 // RocksDB's own compaction merges all of level 0 with all of the level below,
 // and frees nothing until it has written all their live data. Here the oldest
 // files of level 0 go to an empty level first, cut where the files of the next
-// level end. Each piece is then merged with the few files below it.
+// level end. Each piece is then merged with the few files below it. If a
+// piece is still too large, the files below that have no live key are deleted.
 //
 // Facts of RocksDB 7.8 that this relies on:
 // - CompactFiles() adds the input files that correctness requires, and fails if
@@ -11,6 +12,8 @@
 //   listener. No automatic compaction is scheduled meanwhile.
 // - Output files are cut only between keys, never inside a deleted range that
 //   has none. Files that share a deleted range are compacted together.
+// - A deleted key that no file below spans is dropped, so no cut is made there.
+// - DeleteFile() does not keep a compaction from choosing the file meanwhile.
 // - In the last level, a file whose sequence numbers are 0 has no garbage.
 #ifndef KV739_KV_STORE_ROCKS_COMPACTION_H_
 #define KV739_KV_STORE_ROCKS_COMPACTION_H_

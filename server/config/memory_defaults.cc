@@ -7,6 +7,7 @@
 #include "absl/strings/str_cat.h"
 #include "kv/cluster/supervisor_protocol.h"
 #include "server/base/local_address.h"
+#include "server/config/write_buffer_limit.h"
 
 namespace kv739::server {
 
@@ -56,9 +57,9 @@ std::string MemoryWarning(const Settings& settings,
   constexpr uint64_t kWriteBuffers = 7;
   const uint64_t needed =
       kProcessBytes + settings.block_cache_bytes +
-      kWriteBuffers * settings.write_buffer_bytes + settings.wal_cache_bytes +
-      settings.entry_cache_bytes + settings.max_uncommitted_bytes +
-      settings.max_peer_queue_bytes +
+      kWriteBuffers * EffectiveWriteBufferBytes(settings) +
+      settings.wal_cache_bytes + settings.entry_cache_bytes +
+      settings.max_uncommitted_bytes + settings.max_peer_queue_bytes +
       memory.bytes / 100 * settings.value_cache_percent;
   if (needed <= memory.bytes) return "";
   return absl::StrCat(

@@ -142,7 +142,8 @@ std::vector<Setting> MakeTable() {
     {"storage", "write_buffer_bytes", Number(&S::write_buffer_bytes, Unit::kBytes, kMiB, 16 * kGiB),
      "Size of one write buffer. The buffers and the cache of recent writes\n"
      "together use 7 times this value. With millions of keys they use up to 13\n"
-     "times, but the cache does not grow beyond about 3% of the host's memory."},
+     "times, but the cache does not grow beyond about 3% of the host's memory.\n"
+     "Limited to a quarter of disk_reserve_bytes, unless that is 0."},
     {"storage", "block_cache_bytes", Number(&S::block_cache_bytes, Unit::kBytes, 0, kTiB),
      "Memory for data read from disk, and for the indexes and filters of all data\n"
      "files. Indexes and filters need about 3 bytes per key and stay in memory\n"

@@ -15,7 +15,11 @@ bool Condition::Works(absl::Duration max_sync) const {
 
 std::vector<std::string> Condition::Problems() const {
   std::vector<std::string> problems;
-  if (disk && !disk->full.empty()) problems.push_back(disk->full);
+  if (disk && !disk->full.empty()) {
+    // The second clause lists what is still accepted, if the store works.
+    problems.push_back(store.ok() ? disk->full
+                                  : disk->full.substr(0, disk->full.find(';')));
+  }
   if (!store.ok()) {
     problems.push_back(
         absl::StrCat("the store cannot write: ", store.message()));

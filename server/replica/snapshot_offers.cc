@@ -160,6 +160,7 @@ bool SnapshotOffers::Tick(uint64_t now, uint64_t heartbeat_ticks,
     const raft::LogPosition position = offer.snapshot->info.meta.position;
     if (!peer->needs_snapshot || peer->match >= position.index) {
       core->SnapshotSent(node, std::min(peer->match, position.index));
+      offer.snapshot->installed.store(true);
       offer.snapshot = nullptr;
       offer.caught_up_to = position.index;
       ++it;

@@ -33,6 +33,15 @@ struct Kept {
   uint64_t compared_by = 0;  // at the latest
 };
 
+// Then the view only keeps deleted data on disk.
+bool InstalledByAll(const Kept& entry) {
+  return !KV739_PLANTED(D7_sent_snapshot_keeps_deleted_data) &&
+         !entry.outgoing.empty() &&
+         std::ranges::all_of(entry.outgoing, [](const auto& to_peer) {
+           return to_peer.second->installed.load();
+         });
+}
+
 absl::Status NotServing(raft::GroupId group) {
   return absl::UnavailableError(absl::StrCat(
       "group ", group.value(), ": this replica has no complete state to copy"));
@@ -185,6 +194,7 @@ std::shared_ptr<OutgoingSnapshot> SnapshotStore::Impl::OutgoingTo(
     outgoing->info = entry->info;
     outgoing->begin_nanos = clock->MonotonicNanos();
   }
+  outgoing->installed.store(false);
   outgoing->active_nanos.store(clock->MonotonicNanos());
   return outgoing;
 }
@@ -437,7 +447,9 @@ void SnapshotStore::Expire() {
   const std::lock_guard lock(impl_->mutex);
   auto gone = std::partition(
       impl_->kept.begin(), impl_->kept.end(), [&](const auto& entry) {
-        return entry->streams > 0 || now - entry->used_nanos < kKeptIdleNanos;
+        return entry->streams > 0 ||
+               (now - entry->used_nanos < kKeptIdleNanos &&
+                !InstalledByAll(*entry));
       });
   dropped.assign(gone, impl_->kept.end());
   impl_->kept.erase(gone, impl_->kept.end());

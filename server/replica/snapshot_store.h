@@ -50,7 +50,8 @@ struct OutgoingSnapshot {
   std::atomic<uint64_t> bytes{0};
   std::atomic<uint64_t> keys{0};
   std::atomic<int> streams{0};
-  std::atomic<bool> complete{false};  // all chunks have been read
+  std::atomic<bool> complete{false};   // all chunks have been read
+  std::atomic<bool> installed{false};  // the peer no longer needs it
 };
 
 class SnapshotStore : public SnapshotProvider {
@@ -87,7 +88,8 @@ class SnapshotStore : public SnapshotProvider {
   // This server no longer leads the group, so its audits will never finish. The
   // snapshots that wait for one are verified by a second pass only.
   void StopComparing(raft::GroupId group);
-  // Lets go of what nobody has read for kKeptIdleNanos.
+  // Drops the snapshots that all their receivers have installed, and those that
+  // nobody has read for kKeptIdleNanos.
   void Expire();
   // Adds what is being sent of the group, and what has been.
   void AddStats(raft::GroupId group, ReplicaStats* stats) const;

@@ -193,6 +193,33 @@ TEST_F(EngineCompaction, NeedsLessSpaceThanTheLiveData) {
   ExpectCompactedTo(kKeys / 8 * 3);
 }
 
+TEST_F(EngineCompaction, DeletesNoFileThatAViewNeeds) {
+  ASSERT_TRUE(disk_->FillUpTo(16 * kMiB).ok());
+  ExpectCompactedTo(kKeys);
+  std::unique_ptr<View> view = engine_->NewView();
+  // The second range follows all keys, like the change records of a slot move.
+  Write([](Batch* batch) {
+    batch->DeleteRange(Slot(0), Slot(kSlots / 2));
+    batch->DeleteRange("x", "y");
+  });
+  ASSERT_TRUE(disk_->FillUpTo(6 * kMiB).ok());
+  EXPECT_TRUE(absl::IsResourceExhausted(engine_->Compact()));
+  EXPECT_EQ(CountKeys(*view), kKeys);
+  view.reset();
+  ExpectCompactedTo(kKeys / 2);
+}
+
+TEST_F(EngineCompaction, DeletesFilesWhenAStepCannotBeCut) {
+  ASSERT_TRUE(disk_->FillUpTo(16 * kMiB).ok());
+  ExpectCompactedTo(kKeys);
+  Write([](Batch* batch) {
+    batch->DeleteRange(Slot(1), Slot(kSlots / 2 + 1));
+    batch->DeleteRange("x", "y");
+  });
+  ASSERT_TRUE(disk_->FillUpTo(10 * kMiB).ok());
+  ExpectCompactedTo(kKeys / 2);
+}
+
 TEST_F(EngineCompaction, KeepsARemovedGroupOnlyWhileAViewNeedsIt) {
   std::unique_ptr<View> view = engine_->NewView();
   ASSERT_TRUE(engine_->NewIngestion(Slot(16), "z", disk_->path() + "/in")

@@ -9,6 +9,7 @@
 
 #include "absl/strings/str_replace.h"
 #include "server/config/memory_defaults.h"
+#include "server/config/write_buffer_limit.h"
 #include "tests/unit/server/outer_temp_dir.h"
 
 namespace kv739::server {
@@ -309,6 +310,17 @@ TEST_F(ConfigurationTest, ExplicitSettingsAreKeptUnderALimitWithAWarning) {
   EXPECT_TRUE(Settings::Parse(found.ToYaml(), "printed").ok());
   EXPECT_THAT(MemoryWarning(found.settings, memory),
               HasSubstr("memory limit is 256 MiB"));
+}
+
+TEST_F(ConfigurationTest, WriteBuffersFitIntoTheDiskReserve) {
+  Settings settings;
+  EXPECT_EQ(EffectiveWriteBufferBytes(settings), settings.write_buffer_bytes);
+  settings.disk_reserve_bytes = 16 * kMebibyte;
+  EXPECT_EQ(EffectiveWriteBufferBytes(settings), 4 * kMebibyte);
+  settings.disk_reserve_bytes = 1;
+  EXPECT_EQ(EffectiveWriteBufferBytes(settings), kMebibyte);
+  settings.disk_reserve_bytes = 0;
+  EXPECT_EQ(EffectiveWriteBufferBytes(settings), settings.write_buffer_bytes);
 }
 
 TEST_F(ConfigurationTest, BindGoesBeforeTheSettingsFile) {

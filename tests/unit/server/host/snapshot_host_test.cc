@@ -337,6 +337,18 @@ TEST_F(InstallTest, WhoWasAwayGetsOneSnapshot) {
   ExpectEqual(0);
 }
 
+TEST_F(InstallTest, TheSenderDropsItsViewAfterTheInstallation) {
+  LeaveBehind();
+  cluster_.Restart(down_);
+  for (int i = 0; i < 3000 && !CaughtUp(); ++i) cluster_.Tick();
+  ASSERT_EQ(StatsOf(cluster_, down_).received.done, 1u);
+  cluster_.Tick(200);
+  const auto* store =
+      dynamic_cast<const SnapshotStore*>(cluster_.host(leader_)->snapshots());
+  ASSERT_NE(store, nullptr);
+  EXPECT_FALSE(store->KeepsFrom(kGroup, raft::Index()));
+}
+
 // The leader's store has lost a key and does not know it. The others tell.
 TEST_F(InstallTest, ASnapshotThatEndsTooEarlyIsRefused) {
   LeaveBehind();

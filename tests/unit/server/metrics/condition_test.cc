@@ -23,8 +23,11 @@ TEST(Condition, AllIsWell) {
 
 TEST(Condition, EachProblemIsToldInASentence) {
   Condition condition;
-  condition.disk = {0, 1 << 20, "the disk is full: 0 MiB are free"};
+  condition.disk = {
+      0, 1 << 20,
+      "the disk is full: 0 MiB are free; only reads and deletes are accepted"};
   EXPECT_FALSE(condition.Works());
+  EXPECT_THAT(condition.Problems(), ElementsAre(condition.disk->full));
   condition.store = absl::ResourceExhaustedError("No space left on device");
   condition.sync_nanos = 7'900'000'000;
   condition.open_files = 800;
