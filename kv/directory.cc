@@ -364,6 +364,10 @@ absl::Status Applier::operator()(const RemoveNodes& change) {
   if (const raft::NodeId id = Overbooked()) {
     return outdated(absl::StrCat("the placement of ", Name(id)));
   }
+  for (GroupInfo& group : map_.groups) {
+    if (!change.overlap || group.planned.empty()) continue;
+    Retarget(&group, std::exchange(group.planned, {}));
+  }
   AdvancePlans();
   return CheckWithdrawn();
 }
@@ -510,6 +514,10 @@ absl::Status Applier::CheckPlace(raft::NodeId id, const GroupInfo& group) {
     return absl::FailedPreconditionError(absl::StrCat(
         Name(id), " is leaving or has left the cluster; it cannot join ",
         name));
+  }
+  // It may have this place through RemoveNodes::overlap.
+  if (map_.feature_level >= kPlanLevel && Has(group.target, id)) {
+    return absl::OkStatus();
   }
   if (!places_) places_ = map_.Places();
   const auto it = places_->find(id);
@@ -808,10 +816,18 @@ absl::Status Applier::operator()(const DrainGroup& change) {
         "leaving servers instead"));
   }
   Undrain(group);
-  if (const raft::NodeId id = Overbooked()) {
+  raft::NodeId taken = Overbooked();
+  for (raft::NodeId id : group->target) {
+    const auto groups = std::count_if(
+        map_.groups.begin(), map_.groups.end(), [id](const GroupInfo& other) {
+          return other.state != GroupState::kDraining && Has(other.target, id);
+        });
+    if (static_cast<size_t>(groups) > map_.groups_per_five) taken = id;
+  }
+  if (taken) {
     return absl::FailedPreconditionError(absl::StrCat(
         "cannot cancel the removal of group ", change.group.value(), ": ",
-        Name(id),
+        Name(taken),
         " must replace a leaving server in another group; run `kv739 member "
         "remove --undo` for the leaving servers instead"));
   }

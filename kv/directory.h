@@ -102,6 +102,9 @@ struct RemoveNodes {
   std::vector<GroupTarget> targets;
   std::vector<raft::GroupId> drained;
   std::vector<raft::GroupId> kept;  // no longer draining
+  // No group waits for a free place. Its new voters join at once, and have too
+  // many places until the draining groups have closed.
+  bool overlap = false;
 };
 // Refused: an unknown group; another target than expected (ABORTED); fewer than
 // kSmallestGroup or more than kLargestGroup; a node that is unknown, not

@@ -444,6 +444,7 @@ struct ChangeEncoder {
       AppendVarint(out, groups->size());
       for (raft::GroupId group : *groups) AppendVarint(out, group.value());
     }
+    out->push_back(change.overlap ? 1 : 0);
   }
   void operator()(const SetTarget& change) const {
     Kind(ChangeKind::kSetTarget);
@@ -639,7 +640,7 @@ bool ReadChange(Reader* in, DirectoryChange* out) {
              ReadNodeIds(in, &change.staying) &&
              ReadTargets(in, &change.targets) &&
              ReadGroupIds(in, &change.drained) &&
-             ReadGroupIds(in, &change.kept);
+             ReadGroupIds(in, &change.kept) && ReadBool(in, &change.overlap);
     }
     case ChangeKind::kFormGroup:
       return ReadFormGroup(in, &out->emplace<FormGroup>());

@@ -10,6 +10,7 @@
 #include "client/command/directory_leader.h"
 #include "client/command/leave_verb.h"
 #include "client/command/member_view.h"
+#include "client/command/removal_wait.h"
 #include "client/command/report/status_model.h"
 #include "client/command/report/steady_time.h"
 #include "client/command/report/text.h"
@@ -225,11 +226,21 @@ int ServerLeave(Context& context, const std::vector<std::string>& servers,
   }
   const bool wait = !arguments.no_wait_stop;
   const std::string& address = servers.front();
-  return Run(context, address, wait ? "left and stopped" : "left",
-             [&](kv739_client* client) {
-               return kv739_client_leave(client, address.c_str(), wait ? 1 : 0,
-                                         context.options.timeout_ms);
-             });
+  return Run(
+      context, address, wait ? "left and stopped" : "left",
+      [&](kv739_client* client) {
+        return kv739_client_leave(client, address.c_str(), wait ? 1 : 0,
+                                  context.options.timeout_ms);
+      },
+      [](ClusterClient* cluster) {
+        const ClusterView view =
+            BuildView(cluster->Ask(kPerServer), cluster->file());
+        std::vector<uint64_t> changing;
+        for (const GroupView& group : view.groups) {
+          if (group.changing) changing.push_back(group.id);
+        }
+        return RemovalWaitsFor(view, changing);
+      });
 }
 
 }  // namespace kv739::command

@@ -2,12 +2,14 @@
 
 #include <utility>
 
+#include "absl/algorithm/container.h"
 #include "absl/strings/ascii.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "client/command/directory_leader.h"
 #include "client/command/report/steady_time.h"
 #include "client/command/report/text.h"
+#include "client/command/report/wait_view.h"
 
 namespace kv739::command {
 namespace {
@@ -40,6 +42,20 @@ std::string RemovalWaitsFor(const ClusterView& view,
     if (closes && (draining == nullptr || group->slots > draining->slots)) {
       draining = group;
     }
+  }
+  // Slots cannot move to a group while it changes its members.
+  const bool joins = absl::c_any_of(groups, [&](uint64_t id) {
+    const GroupView* group = view.FindGroup(id);
+    return group != nullptr && group->changing &&
+           absl::c_any_of(group->members, [](const MemberView& member) {
+             return member.place == "joining";
+           });
+  });
+  if (joins) {
+    std::vector<uint64_t> open = groups;
+    std::erase_if(open,
+                  [&](uint64_t id) { return view.FindGroup(id) == nullptr; });
+    return WhyChanging(view, open);
   }
   if (draining == nullptr) return ChangesTextOf(view);
   if (draining->slots == 0) {

@@ -9,6 +9,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_join.h"
+#include "kv/directory.h"
 #include "raft/planted.h"
 
 namespace kv739::server {
@@ -107,20 +108,31 @@ absl::Status CheckNewReplicas(const kv::ClusterMap& before,
   for (const kv::GroupInfo& group : after.groups) {
     const kv::GroupInfo* old = before.FindGroup(group.id);
     if (old == nullptr || Drains(&group)) continue;
+    // Then it also depends on servers that were already joining.
+    const bool loses_voter =
+        absl::c_any_of(group.members, [&](raft::NodeId node) {
+          return absl::c_binary_search(kv::FinalVoters(*old), node) &&
+                 !absl::c_binary_search(kv::FinalVoters(group), node);
+        });
     for (raft::NodeId node : FutureMembers(group)) {
       const auto server = space.servers.find(node);
-      if (old->Concerns(node) || absl::c_binary_search(old->planned, node) ||
-          server == space.servers.end()) {
+      const bool known =
+          old->Concerns(node) || absl::c_binary_search(old->planned, node);
+      if ((known && !loses_voter) || server == space.servers.end() ||
+          absl::c_binary_search(group.members, node)) {
         continue;
       }
+      // A server in the target receives the replica before it loses any.
       const int64_t capacity =
-          ReplicaCapacity(SpaceAfter(after, node, server->second));
+          ReplicaCapacity(absl::c_binary_search(group.target, node)
+                              ? server->second.disk
+                              : SpaceAfter(after, node, server->second));
       if (budget.Promised(node) <= capacity) continue;
       return absl::FailedPreconditionError(absl::StrCat(
           "not enough disk space for a replica of group ", group.id.value(),
-          ": ", space.DescribeFree(after, node), " and can receive ",
-          DescribeBytes(capacity), ", but would receive ",
-          DescribeBytes(budget.Promised(node)),
+          ": it needs ", DescribeBytes(budget.Promised(node)), ", but only ",
+          DescribeBytes(capacity), " can go to ",
+          after.FindNode(node)->address.ToString(),
           "; choose another server, or free disk space"));
     }
   }

@@ -300,9 +300,16 @@ NodeIds GroupKeeper::WithoutStuck(const View& view) const {
   };
   std::stable_sort(leaving.begin(), leaving.end(),
                    [&](NodeId a, NodeId b) { return rank(a) < rank(b); });
+  // If the removal cannot finish anyway, the group keeps its redundancy.
+  const bool can_finish =
+      next.size() + static_cast<size_t>(std::count_if(
+                        leaving.begin(), leaving.end(),
+                        [&](NodeId node) { return IsActive(view, node); })) >=
+      kv::kSmallestGroup;
   for (NodeId node : leaving) {
-    const size_t enough =
-        IsActive(view, node) ? target.size() : kv::kSmallestGroup;
+    const size_t enough = IsActive(view, node) || !can_finish
+                              ? target.size()
+                              : kv::kSmallestGroup;
     if (next.size() >= enough) continue;
     next.insert(std::lower_bound(next.begin(), next.end(), node), node);
   }

@@ -24,8 +24,9 @@
 //
 // A group that goes on without a joiner has as many voters as it is to have,
 // with some of the old ones for those that are missing. Only who leaves the
-// cluster goes at once, down to kSmallestGroup voters. The target stays what
-// was asked for, so the group is at full strength as soon as there are servers.
+// cluster goes at once, provided that kSmallestGroup others remain. The target
+// stays what was asked for, so the group is at full strength as soon as there
+// are servers.
 //
 // One keeper belongs to one replica and is asked while that leads. It decides
 // and does nothing itself. All that matters is in the group's log and in the

@@ -167,6 +167,30 @@ absl::StatusOr<DirectoryChanges> PlanRemoval(
   return DirectoryChanges{std::move(change)};
 }
 
+absl::StatusOr<kv::ClusterMap> FitRemoval(
+    const kv::ClusterMap& map, DirectoryChanges* changes,
+    absl::FunctionRef<absl::Status(const kv::ClusterMap&)> check) {
+  kv::ClusterMap after = map;
+  for (const kv::DirectoryChange& change : *changes) {
+    auto next = kv::ApplyDirectoryChange(&after, change);
+    if (!next.ok()) return next.status();
+    after = *std::move(next);
+  }
+  const absl::Status status =
+      changes->empty() ? absl::OkStatus() : check(after);
+  if (status.ok()) return after;
+  const auto* plan = std::get_if<kv::RemoveNodes>(&changes->front());
+  if (plan == nullptr) return status;
+  kv::RemoveNodes overlapping = *plan;
+  overlapping.overlap = true;
+  auto other = kv::ApplyDirectoryChange(&map, overlapping);
+  if (!other.ok()) return status;
+  absl::Status fits = check(*other);
+  if (!fits.ok()) return fits;
+  changes->front() = std::move(overlapping);
+  return other;
+}
+
 absl::StatusOr<DirectoryChanges> PlanRemovalUndo(
     const kv::ClusterMap& map, absl::Span<const raft::NodeId> staying,
     absl::FunctionRef<bool(raft::NodeId)> is_there,

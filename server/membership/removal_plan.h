@@ -54,6 +54,14 @@ absl::StatusOr<std::vector<kv::DirectoryChange>> PlanRemoval(
     absl::FunctionRef<bool(raft::NodeId)> is_there,
     const RemovalOptions& options = {});
 
+// The map after the changes, or why they are rejected. `check` is given that
+// map. A drain normally fills the leaving servers before their replacements are
+// free. If `check` rejects that, the changes are turned into a plan in which
+// the replacements join first (kv::RemoveNodes::overlap), if it accepts that.
+absl::StatusOr<kv::ClusterMap> FitRemoval(
+    const kv::ClusterMap& map, std::vector<kv::DirectoryChange>* changes,
+    absl::FunctionRef<absl::Status(const kv::ClusterMap&)> check);
+
 // Keeps leaving servers after all. They return to the groups that they are
 // still members of, draining groups that they or a waiting group depend on
 // serve again, and the removal of any other servers is planned again. Servers

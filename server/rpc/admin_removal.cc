@@ -120,17 +120,11 @@ absl::StatusOr<RemovalSteps> PlanRequestedRemoval(
                    ? PlanRemovalUndo(map, named, parts.is_there, options)
                    : PlanRemoval(map, named, parts.is_there, options);
   if (!steps.ok()) return steps.status();
-  kv::ClusterMap after = map;
-  for (const kv::DirectoryChange& step : *steps) {
-    auto next = kv::ApplyDirectoryChange(&after, step);
-    if (!next.ok()) return next.status();
-    after = *std::move(next);
-  }
-  if (parts.check_plan && !steps->empty()) {
-    absl::Status status = parts.check_plan(map, after);
-    if (!status.ok()) return status;
-  }
-  DescribeRemoval(map, after, named, parts, response);
+  const auto after = FitRemoval(map, &*steps, [&](const kv::ClusterMap& next) {
+    return parts.check_plan ? parts.check_plan(map, next) : absl::OkStatus();
+  });
+  if (!after.ok()) return after.status();
+  DescribeRemoval(map, *after, named, parts, response);
   if (request.dry_run()) steps->clear();
   return steps;
 }

@@ -244,6 +244,17 @@ ClusterAnswers ClusterClient::Ask(absl::Duration each,
     answers.servers.push_back({line.address.ToString(), absl::OkStatus(), {}});
   }
   AskServers(each, question, &answers.servers, &answers.map);
+  if (!answers.map.has_value()) {
+    // All servers of the cluster file may have been replaced meanwhile.
+    std::vector<ServerAnswer> others;
+    {
+      absl::MutexLock lock(&mutex_);
+      for (const std::string& address : unlisted_) {
+        others.push_back({address, absl::OkStatus(), {}});
+      }
+    }
+    if (!others.empty()) AskServers(each, question, &others, &answers.map);
+  }
   if (!answers.map.has_value()) return answers;
   NameAsMapped(*answers.map, &answers.servers);
 
@@ -259,6 +270,11 @@ ClusterAnswers ClusterClient::Ask(absl::Duration each,
     if (asked.insert(node.address()).second) {
       more.push_back({node.address(), absl::OkStatus(), {}});
     }
+  }
+  {
+    absl::MutexLock lock(&mutex_);
+    unlisted_.clear();
+    for (const ServerAnswer& answer : more) unlisted_.push_back(answer.address);
   }
   if (more.empty()) return answers;
   AskServers(each, question, &more, &answers.map);

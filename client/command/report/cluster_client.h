@@ -173,6 +173,8 @@ class ClusterClient {
   // Servers that have answered under another name than the map's: by that,
   // the name in the file.
   std::map<std::string, std::string> reached_as_ ABSL_GUARDED_BY(mutex_);
+  // Servers of the last map that the cluster file does not list.
+  std::vector<std::string> unlisted_ ABSL_GUARDED_BY(mutex_);
   std::set<grpc::ClientContext*> open_ ABSL_GUARDED_BY(mutex_);
   bool cancelled_ ABSL_GUARDED_BY(mutex_) = false;
 };

@@ -310,5 +310,16 @@ TEST_F(ReplacementTest, AMixtureWithSomebodyElsesChangeIsNotTakenBack) {
   ExpectNothing(KeeperState::kCatchingUp);
 }
 
+TEST_F(KeeperTest, ARemovalThatCannotFinishCostsNoVoter) {
+  core.configuration.voters = group.members = Ids({1, 2, 3, 4, 5});
+  core.configuration.learners = group.target = Ids({6, 7, 8, 9, 10});
+  for (NodeId id : group.members) {
+    nodes.push_back({.id = id, .state = kv::NodeState::kLeaving});
+  }
+  Peers();
+  for (NodeId id : group.target) Silence(id.value(), kCandidateTimeout);
+  ExpectNothing(KeeperState::kNoSpare);
+}
+
 }  // namespace
 }  // namespace kv739::server

@@ -13,6 +13,7 @@
 
 #include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
+#include "server/membership/disk_space.h"
 
 namespace kv739::server {
 namespace {
@@ -480,6 +481,44 @@ TEST_F(RandomRemovalTest, EveryRemovalEndsWhateverHappensMeanwhile) {
     }
     for (const Numbers& voters : Complete()) EXPECT_GE(voters.size(), 3u);
   }
+}
+
+TEST_F(RemovalPlanTest, ReplacementsJoinFirstIfTheLeavingDisksAreTooSmall) {
+  constexpr int64_t kGiB = int64_t{1} << 30;
+  MakeFives(2, 0);
+  ClusterSpace space;
+  space.slots.assign(kv::kSlotCount, 20 * kGiB / kv::kSlotCount);
+  const auto fit = [&](int64_t free_of_old, int64_t free_of_new) {
+    for (uint64_t n : Range(1, 10)) {
+      const raft::GroupId group(n <= 5 ? 0 : 1);
+      ClusterSpace::Server& server = space.servers[raft::NodeId(n)];
+      server.disk = {(n <= 5 ? free_of_old : free_of_new) * kGiB, kGiB,
+                     10 * kGiB};
+      server.replicas[group] = space.groups[group] = 10 * kGiB;
+    }
+    auto plan = *PlanRemoval(map_, IdsOf(Range(1, 5)), is_there_);
+    const auto after = FitRemoval(map_, &plan, [&](const kv::ClusterMap& next) {
+      return CheckSpace(map_, next, space);
+    });
+    if (!after.ok()) return after;
+    return kv::ApplyDirectoryChange(
+        &map_, *kv::DecodeDirectoryChange(kv::EncodeDirectoryChange(plan[0])));
+  };
+  EXPECT_EQ(fit(100, 100).value().groups[0].planned, IdsOf(Range(6, 10)));
+  EXPECT_FALSE(fit(4, 4).ok());
+  map_ = fit(4, 100).value();
+  EXPECT_EQ(map_.groups[0].target, IdsOf(Range(6, 10)));
+  EXPECT_EQ(map_.groups[1].state, kv::GroupState::kDraining);
+
+  // The groups can still change, but the servers cannot stay in both.
+  const kv::GroupInfo& first = map_.groups[0];
+  EXPECT_TRUE(
+      kv::ApplyDirectoryChange(
+          &map_, kv::SetTarget{{first.id, first.target, IdsOf(Range(6, 9))}})
+          .ok());
+  EXPECT_FALSE(
+      kv::ApplyDirectoryChange(&map_, kv::DrainGroup{raft::GroupId(1), true})
+          .ok());
 }
 
 }  // namespace

@@ -193,7 +193,7 @@ TEST(RoomReportsTest, ANewMemberMustHoldTheWholeReplica) {
   kv::ClusterMap after = map;
   after.groups[0].target.push_back(NodeId(10));
   EXPECT_THAT(rooms.CheckPlan(map, after).message(),
-              HasSubstr("can receive 499.0 MiB, but would receive 500.0 MiB"));
+              HasSubstr("it needs 500.0 MiB, but only 499.0 MiB can go"));
   EXPECT_TRUE(rooms.CheckPlan(after, after).ok()) << "it adds nothing";
   EXPECT_FALSE(
       SpaceBudget(map, rooms.Space(map)).ReplicaFits(GroupId(0), NodeId(10)));
@@ -253,6 +253,18 @@ TEST(RoomReportsTest, SizesOfSlotsAreKnownWhenAllGroupsHaveSaidThem) {
   EXPECT_EQ(sizes[6], 12u);
   EXPECT_EQ(sizes[7], 20u) << "what another group said of it does not count";
   EXPECT_EQ(sizes[8], 30u);
+}
+
+TEST(RoomReportsTest, NoVoterLeavesInFavorOfAJoinerWithoutSpace) {
+  kv::ClusterMap map = ThreeGroups();
+  map.groups[2].target.emplace_back(10);
+  RoomReports rooms;
+  rooms.Said(NodeId(7), DiskOf(10'000, GroupId(2), 500));
+  rooms.Said(NodeId(10), DiskOf(200));
+  EXPECT_TRUE(rooms.CheckPlan(map, map).ok());
+  kv::ClusterMap after = map;
+  std::erase(after.groups[2].target, NodeId(7));
+  EXPECT_THAT(rooms.CheckPlan(map, after).message(), HasSubstr("h10:5000"));
 }
 
 }  // namespace
