@@ -336,7 +336,10 @@ TEST(ClusterPlannerTest, AServerThatNeverReturnsIsNotWaitedForForEver) {
   EXPECT_FALSE(world.Wait(kGiveUp - 1));
   ASSERT_NE(As<kv::SetTarget>(world.Wait(3)), nullptr);
   EXPECT_EQ(world.map.FindGroup(GroupId(1))->target, four);
-  world.Settle();
+  const uint64_t released = world.map.FindGroup(GroupId(1))->withdrawn_at;
+  ASSERT_TRUE(
+      world.Do(kv::GroupSettled{GroupId(1), raft::Index(10), four, released})
+          .ok());
   EXPECT_NE(As<kv::StartMove>(world.Wait(3)), nullptr);
 }
 
