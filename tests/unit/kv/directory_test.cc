@@ -1030,7 +1030,7 @@ TEST(DirectoryCodec, OnlyMapsWithPlannedVotersHaveTheSixthForm) {
             "01010000000000000000"
             "0100"
             "03010000000000000002000000000000000300000000000000" +
-                voters_hex + "010100");
+                voters_hex + "01010000");
   map = *ApplyDirectoryChange(&map, change);
   const std::string sixth = EncodeClusterMap(map);
   EXPECT_EQ(sixth[0], 6);
