@@ -497,7 +497,7 @@ TEST_F(RemovalPlanTest, ReplacementsJoinFirstIfTheLeavingDisksAreTooSmall) {
       server.replicas[group] = space.groups[group] = 10 * kGiB;
     }
     auto plan = *PlanRemoval(map_, IdsOf(Range(1, 5)), is_there_);
-    const auto after = FitRemoval(map_, &plan, [&](const kv::ClusterMap& next) {
+    auto after = FitRemoval(map_, &plan, [&](const kv::ClusterMap& next) {
       return CheckSpace(map_, next, space);
     });
     if (!after.ok()) return after;
