@@ -64,15 +64,16 @@ endif()
 option(KV739_UNITY "Compile several sources of a folder at a time" ON)
 set(KV739_UNITY_SOURCES 100 CACHE STRING "How many of them, at most")
 
-# kv739_unity(target [AT_MOST n] [MERGE folders...|ALL] [SECOND sources...]
-#             [APART sources...]): MERGE are taken for one folder, because they are
-# small. SECOND and APART have such names in common with others: SECOND are compiled
+# kv739_unity(target [AT_MOST n] [MERGE folders...|ALL] [UNITS "a,b"...]
+#             [SECOND sources...] [APART sources...]): MERGE are taken for one folder,
+# because they are small, and so is each list of UNITS.
+# SECOND and APART have such names in common with others: SECOND are compiled
 # together, whatever their folder, and APART alone.
 function(kv739_unity target)
   if(NOT KV739_UNITY)
     return()
   endif()
-  cmake_parse_arguments(U "" "AT_MOST" "MERGE;SECOND;APART" ${ARGN})
+  cmake_parse_arguments(U "" "AT_MOST" "MERGE;UNITS;SECOND;APART" ${ARGN})
   if(NOT U_AT_MOST OR U_AT_MOST GREATER KV739_UNITY_SOURCES)
     set(U_AT_MOST ${KV739_UNITY_SOURCES})
   endif()
@@ -91,6 +92,12 @@ function(kv739_unity target)
     elseif(folder IN_LIST U_MERGE OR U_MERGE STREQUAL "ALL")
       set(folder merged)
     endif()
+    foreach(unit ${U_UNITS})
+      string(REPLACE "," ";" folders ${unit})
+      if(folder IN_LIST folders)
+        list(GET folders 0 folder)
+      endif()
+    endforeach()
     math(EXPR batch "0${count_${folder}} / ${U_AT_MOST}")
     math(EXPR count_${folder} "0${count_${folder}} + 1")
     set_source_files_properties(${source} PROPERTIES UNITY_GROUP ${folder}_${batch})

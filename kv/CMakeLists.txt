@@ -1,16 +1,17 @@
 # What a group replicates. kv739_ring is the part that clients share.
-file(GLOB ring_sources CONFIGURE_DEPENDS base/*.cc net/*.cc cluster/*.cc)
+file(GLOB ring_sources CONFIGURE_DEPENDS base/*.cc net/*.cc cluster/*.cc request/*.cc)
 kv739_library(kv739_ring ${ring_sources})
 target_link_libraries(kv739_ring PUBLIC absl::status absl::statusor absl::strings
   absl::any_invocable absl::cleanup absl::flat_hash_map absl::flat_hash_set absl::span PkgConfig::XXHASH OpenSSL::SSL Threads::Threads)
-kv739_unity(kv739_ring MERGE base net cluster)
+kv739_unity(kv739_ring MERGE ALL)
 if(KV739_CLIENT_ONLY)
   return()
 endif()
 
-file(GLOB sources CONFIGURE_DEPENDS *.cc store/*.cc)
+file(GLOB sources CONFIGURE_DEPENDS *.cc store/*.cc format/*.cc directory/*.cc slots/*.cc
+  snapshot/*.cc)
 kv739_library(kv739_kv ${sources})
-kv739_unity(kv739_kv APART snapshot_chunk.cc)
+kv739_unity(kv739_kv MERGE kv format directory slots snapshot APART snapshot/snapshot_chunk.cc)
 kv739_no_exceptions(kv739_kv)
 target_link_libraries(kv739_kv PUBLIC kv739_raft kv739_ring absl::function_ref absl::span
   absl::inlined_vector RocksDB::rocksdb-shared PkgConfig::ZSTD)

@@ -2,7 +2,7 @@
 
 #include "absl/status/statusor.h"
 #include "absl/strings/str_cat.h"
-#include "kv/records.h"
+#include "kv/format/records.h"
 
 namespace kv739::kv {
 

@@ -7,9 +7,9 @@
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
-#include "kv/records.h"
-#include "kv/slot_page.h"
-#include "kv/slots.h"
+#include "kv/format/records.h"
+#include "kv/slots/slot_page.h"
+#include "kv/slots/slots.h"
 
 namespace kv739::kv {
 namespace {

@@ -32,8 +32,8 @@
 #include "absl/container/inlined_vector.h"
 #include "absl/status/status.h"
 #include "kv/base/types.h"
-#include "kv/command.h"
-#include "kv/records.h"
+#include "kv/format/command.h"
+#include "kv/format/records.h"
 #include "kv/store/engine.h"
 #include "raft/types.h"
 
@@ -59,7 +59,8 @@ inline constexpr uint64_t kMaxSessionsFrom = kMaxSessionsOpened / 4 * 3;
 // Whether the group may have given this id, as one of the first `opened`.
 bool IsSessionOf(raft::GroupId group, SessionId id, uint64_t opened);
 
-// The records of a session, see kv/records.h. False for bytes that are none.
+// The records of a session, see kv/format/records.h. False for bytes that are
+// none.
 struct SessionHeader {
   Sequence floor = 0;
   raft::Index last_active;

@@ -12,7 +12,7 @@
 // rise strictly with the log whatever the clocks do.
 //
 // Slots: a write to a slot that the group does not serve changes nothing
-// (kNotOwned), and a read says so. See kv/slots.h.
+// (kNotOwned), and a read says so. See kv/slots/slots.h.
 //
 // Threads: Apply by one thread at a time, and applied(), configuration(),
 // last_version() and session_count() by that one; Get, Scan, durable() and
@@ -31,9 +31,9 @@
 #include "absl/strings/string_view.h"
 #include "absl/types/span.h"
 #include "kv/cluster/cluster_map.h"
-#include "kv/command.h"
+#include "kv/format/command.h"
 #include "kv/scan.h"
-#include "kv/slots.h"
+#include "kv/slots/slots.h"
 #include "kv/store/engine.h"
 #include "raft/configuration.h"
 #include "raft/types.h"

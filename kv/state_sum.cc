@@ -4,7 +4,7 @@
 
 #include "kv/base/coding.h"
 #include "kv/base/invariant.h"
-#include "kv/records.h"
+#include "kv/format/records.h"
 #include "kv/state_machine.h"
 
 namespace kv739::kv {

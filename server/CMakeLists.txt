@@ -25,10 +25,12 @@ kv739_seldom(kv739_config ONCE)
 target_link_libraries(kv739_config PUBLIC kv739_kv kv739_proto kv739_version absl::status absl::strings
   absl::time yaml-cpp CLI11::CLI11)
 
-file(GLOB sources CONFIGURE_DEPENDS base/*.cc peer/*.cc membership/*.cc replica/*.cc
-  host/*.cc metrics/*.cc rpc/*.cc forward/*.cc)
+file(GLOB sources CONFIGURE_DEPENDS base/*.cc log/*.cc os/*.cc auth/*.cc peer/*.cc
+  membership/*.cc replica/*.cc replica/*/*.cc host/*.cc metrics/*.cc request/*.cc rpc/*.cc
+  frontend/*.cc frontend/native/*.cc frontend/grpc/*.cc)
 kv739_library(kv739_server ${sources} $<TARGET_OBJECTS:kv739_config>)
-kv739_unity(kv739_server MERGE base metrics forward membership peer)
+kv739_unity(kv739_server MERGE base log os auth metrics membership peer
+  UNITS "replica,audit,move,snapshot" "request,frontend,native,grpc")
 kv739_no_exceptions(kv739_server)
 target_link_libraries(kv739_server PUBLIC kv739_kv kv739_wal kv739_http kv739_proto kv739_grpc_clock kv739_version
   kv739_client_full
@@ -37,17 +39,17 @@ target_link_libraries(kv739_server PUBLIC kv739_kv kv739_wal kv739_http kv739_pr
   spdlog::spdlog yaml-cpp CLI11::CLI11 ZLIB::ZLIB)
 
 # HTTP for keys. A client of the cluster, by the calls of lib739kv.
-set(gateway ${CMAKE_CURRENT_SOURCE_DIR}/gateway)
+set(gateway ${CMAKE_CURRENT_SOURCE_DIR}/frontend/http)
 set(embedded kOpenApi=${gateway}/openapi.json kConsolePage=${gateway}/console/index.html
   kConsoleStyle=${gateway}/console/console.css kConsoleScript=${gateway}/console/console.js)
 list(TRANSFORM embedded REPLACE "^[^=]*=" "" OUTPUT_VARIABLE embedded_files)
 set(assets ${CMAKE_CURRENT_BINARY_DIR}/gateway_assets.cc)
 add_custom_command(OUTPUT ${assets}
-  COMMAND ${CMAKE_COMMAND} -DOUTPUT=${assets} -DHEADER=server/gateway/assets.h
+  COMMAND ${CMAKE_COMMAND} -DOUTPUT=${assets} -DHEADER=server/frontend/http/assets.h
           -DNAMESPACE=kv739::gateway "-DFILES=${embedded}"
           -P ${PROJECT_SOURCE_DIR}/cmake/Embed.cmake
   DEPENDS ${embedded_files} ${PROJECT_SOURCE_DIR}/cmake/Embed.cmake VERBATIM)
-file(GLOB gateway_sources CONFIGURE_DEPENDS gateway/*.cc)
+file(GLOB gateway_sources CONFIGURE_DEPENDS frontend/http/*.cc)
 kv739_library(kv739_gateway ${gateway_sources})
 kv739_unity(kv739_gateway)
 target_sources(kv739_gateway PRIVATE ${assets})

@@ -8,12 +8,12 @@
 
 #include "absl/status/statusor.h"
 #include "kv/cluster/cluster_file.h"
-#include "server/base/exit_code.h"
+#include "server/auth/reload_trigger.h"
 #include "server/base/notification.h"
-#include "server/base/reload_trigger.h"
-#include "server/base/usable_memory.h"
 #include "server/config/settings.h"
-#include "server/gateway/startup_probes.h"
+#include "server/frontend/http/startup_probes.h"
+#include "server/os/exit_code.h"
+#include "server/os/usable_memory.h"
 
 namespace kv739::server {
 

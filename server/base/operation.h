@@ -9,7 +9,7 @@
 #include <vector>
 
 #include "kv/base/types.h"
-#include "kv/command.h"
+#include "kv/format/command.h"
 #include "kv/scan.h"
 #include "raft/types.h"
 

@@ -10,10 +10,10 @@
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_replace.h"
 #include "absl/time/time.h"
-#include "server/base/listen_address.h"
-#include "server/base/local_address.h"
 #include "server/config/server_file.h"
 #include "server/config/yaml_values.h"
+#include "server/os/listen_address.h"
+#include "server/os/local_address.h"
 
 namespace kv739::server {
 namespace {

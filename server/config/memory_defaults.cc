@@ -6,8 +6,8 @@
 
 #include "absl/strings/str_cat.h"
 #include "kv/cluster/supervisor_protocol.h"
-#include "server/base/local_address.h"
 #include "server/config/write_buffer_limit.h"
+#include "server/os/local_address.h"
 
 namespace kv739::server {
 

@@ -4,9 +4,9 @@
 
 #include <string>
 
-#include "server/base/usable_memory.h"
 #include "server/config/configuration.h"
 #include "server/config/settings.h"
+#include "server/os/usable_memory.h"
 
 namespace kv739::server {
 

@@ -6,22 +6,22 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
-#include "kv/directory.h"
-#include "kv/records.h"
+#include "kv/directory/directory.h"
+#include "kv/format/records.h"
 #include "server/base/gate.h"
-#include "server/base/logging.h"
 #include "server/host/host_check.h"
 #include "server/host/loop.h"
 #include "server/host/node_reports.h"
+#include "server/log/logging.h"
 #include "server/membership/map_file.h"
 #include "server/membership/map_spreader.h"
 #include "server/membership/node_conditions.h"
 #include "server/membership/node_pulse.h"
 #include "server/membership/room_reports.h"
-#include "server/replica/snapshot_flusher.h"
-#include "server/replica/snapshot_replica.h"
-#include "server/replica/snapshot_space.h"
-#include "server/replica/snapshot_store.h"
+#include "server/replica/snapshot/snapshot_flusher.h"
+#include "server/replica/snapshot/snapshot_replica.h"
+#include "server/replica/snapshot/snapshot_space.h"
+#include "server/replica/snapshot/snapshot_store.h"
 
 namespace kv739::server {
 namespace {

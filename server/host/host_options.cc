@@ -5,7 +5,7 @@
 #include <algorithm>
 #include <cstdint>
 
-#include "server/base/logging.h"
+#include "server/log/logging.h"
 
 namespace kv739::server {
 namespace {

@@ -15,7 +15,7 @@
 
 #include "absl/container/flat_hash_map.h"
 #include "kv/cluster/cluster_map.h"
-#include "kv/slots.h"
+#include "kv/slots/slots.h"
 #include "raft/types.h"
 #include "server/replica/stats.h"
 

@@ -5,7 +5,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "server/base/identity_file.h"
-#include "server/base/logging.h"
+#include "server/log/logging.h"
 
 namespace kv739::server {
 namespace {

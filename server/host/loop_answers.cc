@@ -8,7 +8,7 @@
 #include "absl/container/inlined_vector.h"
 #include "server/host/client_sockets.h"
 #include "server/host/loop.h"
-#include "server/replica/snapshot_replica.h"
+#include "server/replica/snapshot/snapshot_replica.h"
 
 namespace kv739::server {
 namespace {

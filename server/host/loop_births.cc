@@ -9,8 +9,8 @@
 #include <utility>
 
 #include "server/base/background.h"
-#include "server/base/logging.h"
 #include "server/host/loop.h"
+#include "server/log/logging.h"
 #include "server/replica/replica_store.h"
 
 namespace kv739::server {

@@ -9,12 +9,12 @@
 #include <utility>
 #include <vector>
 
-#include "kv/directory.h"
+#include "kv/directory/directory.h"
 #include "raft/planted.h"
 #include "server/base/background.h"
-#include "server/base/logging.h"
 #include "server/host/loop.h"
-#include "server/replica/snapshot_replica.h"
+#include "server/log/logging.h"
+#include "server/replica/snapshot/snapshot_replica.h"
 
 namespace kv739::server {
 

@@ -4,9 +4,9 @@
 #include <mutex>
 #include <utility>
 
-#include "kv/slot_page.h"
+#include "kv/slots/slot_page.h"
 #include "server/host/loop.h"
-#include "server/replica/snapshot_replica.h"
+#include "server/replica/snapshot/snapshot_replica.h"
 
 namespace kv739::server {
 namespace {

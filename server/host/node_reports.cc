@@ -6,7 +6,7 @@
 #include <utility>
 
 #include "absl/algorithm/container.h"
-#include "kv/records.h"
+#include "kv/format/records.h"
 
 namespace kv739::server {
 namespace {

@@ -23,13 +23,13 @@
 #include "absl/strings/string_view.h"
 #include "absl/time/clock.h"
 #include "kv/net/stream.h"
-#include "server/base/local_address.h"
 #include "server/http/error.h"
 #include "server/http/exceptions.h"
 #include "server/http/gzip.h"
 #include "server/http/head.h"
 #include "server/http/header_rules.h"
 #include "server/http/request_parser.h"
+#include "server/os/local_address.h"
 
 namespace kv739::http {
 namespace {

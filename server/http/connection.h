@@ -10,7 +10,7 @@
 #include <memory>
 
 #include "absl/time/time.h"
-#include "server/base/access.h"
+#include "server/auth/access.h"
 #include "server/http/limits.h"
 #include "server/http/memory_budget.h"
 #include "server/http/router.h"

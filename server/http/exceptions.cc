@@ -3,7 +3,7 @@
 #include <exception>
 #include <new>
 
-#include "server/base/logging.h"
+#include "server/log/logging.h"
 
 namespace kv739::http {
 

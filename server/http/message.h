@@ -10,7 +10,7 @@
 
 #include "absl/functional/any_invocable.h"
 #include "absl/strings/string_view.h"
-#include "server/base/access.h"
+#include "server/auth/access.h"
 #include "server/http/memory_budget.h"
 
 namespace kv739::http {

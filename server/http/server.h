@@ -10,7 +10,7 @@
 #include <vector>
 
 #include "absl/status/status.h"
-#include "server/base/access.h"
+#include "server/auth/access.h"
 #include "server/http/limits.h"
 #include "server/http/message.h"
 #include "server/http/router.h"

@@ -8,12 +8,12 @@
 
 #include "absl/strings/str_cat.h"
 #include "server/base/clock.h"
-#include "server/base/exit_code.h"
 #include "server/base/identity_file.h"
-#include "server/base/logging.h"
 #include "server/join/joining_pause.h"
 #include "server/join/server_names.h"
+#include "server/log/logging.h"
 #include "server/membership/map_file.h"
+#include "server/os/exit_code.h"
 
 namespace kv739::server {
 namespace {

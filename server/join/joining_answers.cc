@@ -4,7 +4,7 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
-#include "kv/directory.h"
+#include "kv/directory/directory.h"
 #include "server/base/identity_file.h"
 #include "server/join/joining.h"
 

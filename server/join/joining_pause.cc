@@ -1,8 +1,8 @@
 #include "server/join/joining_pause.h"
 
 #include "server/base/clock.h"
-#include "server/base/exit_code.h"
-#include "server/base/service_manager.h"
+#include "server/os/exit_code.h"
+#include "server/os/service_manager.h"
 
 namespace kv739::server {
 namespace {

@@ -6,14 +6,14 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
-#include "kv/directory.h"
+#include "kv/directory/directory.h"
 #include "server/base/clock.h"
-#include "server/base/exit_code.h"
 #include "server/base/identity_file.h"
-#include "server/base/logging.h"
 #include "server/join/joining.h"
 #include "server/join/joining_pause.h"
+#include "server/log/logging.h"
 #include "server/membership/map_file.h"
+#include "server/os/exit_code.h"
 
 namespace kv739::server {
 namespace {

@@ -5,10 +5,10 @@
 #include <utility>
 
 #include "absl/time/clock.h"
-#include "kv/directory.h"
-#include "server/base/logging.h"
+#include "kv/directory/directory.h"
 #include "server/join/server_names.h"
 #include "server/join/waiting_server.h"
+#include "server/log/logging.h"
 #include "server/membership/map_file.h"
 #include "server/rpc/node_client.h"
 

@@ -10,8 +10,8 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
-#include "server/base/listen_address.h"
-#include "server/base/local_address.h"
+#include "server/os/listen_address.h"
+#include "server/os/local_address.h"
 
 namespace kv739::server {
 namespace {

@@ -9,10 +9,10 @@
 
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_replace.h"
-#include "kv/directory.h"
+#include "kv/directory/directory.h"
 #include "raft/v1/raft.grpc.pb.h"
-#include "server/base/listen_address.h"
-#include "server/base/logging.h"
+#include "server/log/logging.h"
+#include "server/os/listen_address.h"
 #include "server/peer/acceptor.h"
 #include "server/peer/poller.h"
 #include "server/rpc/callers.h"

@@ -12,7 +12,7 @@
 
 #include "absl/status/statusor.h"
 #include "kv/cluster/cluster_map.h"
-#include "server/base/access.h"
+#include "server/auth/access.h"
 #include "server/join/joining.h"
 
 namespace kv739::server {

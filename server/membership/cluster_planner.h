@@ -60,7 +60,7 @@
 #include "kv/cluster/cluster_map.h"
 #include "kv/cluster/slot_plan.h"
 #include "kv/cluster/work_plan.h"
-#include "kv/directory.h"
+#include "kv/directory/directory.h"
 #include "raft/types.h"
 #include "server/membership/space_planner.h"
 #include "server/membership/wait_times.h"

@@ -4,7 +4,7 @@
 #include <memory>
 #include <utility>
 
-#include "server/base/logging.h"
+#include "server/log/logging.h"
 
 namespace kv739::server {
 namespace {

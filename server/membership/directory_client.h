@@ -15,7 +15,7 @@
 
 #include "absl/functional/any_invocable.h"
 #include "absl/status/status.h"
-#include "kv/directory.h"
+#include "kv/directory/directory.h"
 #include "server/base/clock.h"
 #include "server/base/operation.h"
 #include "server/membership/load_reports.h"

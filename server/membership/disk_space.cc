@@ -9,7 +9,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_join.h"
-#include "kv/directory.h"
+#include "kv/directory/directory.h"
 #include "raft/planted.h"
 
 namespace kv739::server {

@@ -12,7 +12,7 @@
 #include "absl/functional/function_ref.h"
 #include "absl/status/statusor.h"
 #include "kv/cluster/cluster_map.h"
-#include "kv/directory.h"
+#include "kv/directory/directory.h"
 #include "raft/types.h"
 
 namespace kv739::server {

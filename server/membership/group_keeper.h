@@ -46,7 +46,7 @@
 //
 // The map that it is given may be old. So it first has its own configuration
 // recorded there, and goes on only with a map that shows it. That also lets
-// nodes go that were withdrawn (kv/directory.h).
+// nodes go that were withdrawn (kv/directory/directory.h).
 //
 // Threads: one caller at a time. Time: ticks of the core.
 #ifndef KV739_SERVER_GROUP_KEEPER_H_
@@ -63,7 +63,7 @@
 #include "absl/strings/string_view.h"
 #include "absl/types/span.h"
 #include "kv/cluster/cluster_map.h"
-#include "kv/directory.h"
+#include "kv/directory/directory.h"
 #include "raft/core.h"
 #include "raft/types.h"
 #include "server/membership/learner_watch.h"

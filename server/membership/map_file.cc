@@ -3,10 +3,10 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
-#include "kv/directory.h"
+#include "kv/directory/directory.h"
 #include "server/base/durable_file.h"
-#include "server/base/exit_code.h"
-#include "server/base/logging.h"
+#include "server/log/logging.h"
+#include "server/os/exit_code.h"
 
 namespace kv739::server {
 namespace {

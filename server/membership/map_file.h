@@ -1,6 +1,6 @@
 // The file `cluster_map` of a data directory: the newest cluster map that this
-// node knew (kv/directory.h has the form). With it a server finds its cluster
-// again when the cluster file is old, and knows that it has left.
+// node knew (kv/directory/directory.h has the form). With it a server finds its
+// cluster again when the cluster file is old, and knows that it has left.
 #ifndef KV739_SERVER_MAP_FILE_H_
 #define KV739_SERVER_MAP_FILE_H_
 

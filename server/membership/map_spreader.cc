@@ -4,7 +4,7 @@
 #include <string>
 #include <vector>
 
-#include "kv/directory.h"
+#include "kv/directory/directory.h"
 
 namespace kv739::server {
 

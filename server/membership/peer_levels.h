@@ -14,7 +14,7 @@
 
 #include "absl/container/flat_hash_map.h"
 #include "kv/cluster/cluster_map.h"
-#include "kv/directory.h"
+#include "kv/directory/directory.h"
 #include "raft/types.h"
 #include "server/peer/transport.h"
 

@@ -30,7 +30,7 @@
 #include "absl/status/statusor.h"
 #include "absl/types/span.h"
 #include "kv/cluster/cluster_map.h"
-#include "kv/directory.h"
+#include "kv/directory/directory.h"
 #include "raft/types.h"
 
 namespace kv739::server {

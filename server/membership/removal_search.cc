@@ -11,7 +11,7 @@
 #include "absl/container/flat_hash_map.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
-#include "kv/directory.h"
+#include "kv/directory/directory.h"
 #include "raft/planted.h"
 #include "server/membership/live_majority.h"
 

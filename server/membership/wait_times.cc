@@ -7,7 +7,7 @@
 #include <vector>
 
 #include "kv/base/coding.h"
-#include "kv/directory.h"
+#include "kv/directory/directory.h"
 #include "raft/planted.h"
 
 namespace kv739::server {

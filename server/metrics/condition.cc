@@ -4,7 +4,7 @@
 #include <unistd.h>
 
 #include "absl/strings/str_cat.h"
-#include "server/base/open_files.h"
+#include "server/os/open_files.h"
 
 namespace kv739::server {
 

@@ -11,7 +11,7 @@
 
 #include "absl/status/status.h"
 #include "absl/time/time.h"
-#include "server/base/security_monitor.h"
+#include "server/auth/security_monitor.h"
 
 namespace kv739::server {
 

@@ -10,8 +10,8 @@
 #include <string>
 #include <vector>
 
-#include "server/base/forward_stats.h"
 #include "server/metrics/condition.h"
+#include "server/metrics/forward_stats.h"
 #include "server/metrics/process_stats.h"
 #include "server/metrics/sync_monitor.h"
 #include "server/replica/stats.h"

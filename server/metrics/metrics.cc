@@ -11,11 +11,11 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/time/clock.h"
-#include "server/base/listen_address.h"
-#include "server/base/logging.h"
 #include "server/http/error.h"
 #include "server/http/gzip.h"
 #include "server/http/server.h"
+#include "server/log/logging.h"
+#include "server/os/listen_address.h"
 
 namespace kv739::server {
 namespace {

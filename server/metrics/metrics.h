@@ -18,7 +18,7 @@
 #include "absl/functional/any_invocable.h"
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
-#include "server/base/access.h"
+#include "server/auth/access.h"
 #include "server/http/message.h"
 #include "server/http/server.h"
 #include "server/metrics/condition.h"

@@ -9,7 +9,7 @@
 #include <utility>
 
 #include "absl/strings/string_view.h"
-#include "server/base/logging.h"
+#include "server/log/logging.h"
 #include "server/peer/tcp_options.h"
 
 namespace kv739::server {

@@ -7,7 +7,7 @@
 // like any others that are not a peer's.
 //
 // Clients may take only so many of the descriptors that the process may have
-// (server/base/open_files.h): the log, the store and the peers need the others.
+// (server/os/open_files.h): the log, the store and the peers need the others.
 // Who comes to a descriptor beyond is sent away as soon as it shows that it is
 // no peer. Hosts of the cluster get a few more than others: their calls look
 // like those of clients, and may be a snapshot's or those of who wants to know
@@ -33,9 +33,9 @@
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
 #include "kv/net/stream.h"
-#include "server/base/access.h"
-#include "server/base/listen_address.h"
-#include "server/base/open_files.h"
+#include "server/auth/access.h"
+#include "server/os/listen_address.h"
+#include "server/os/open_files.h"
 #include "server/peer/peer_frame.h"
 #include "server/peer/poller.h"
 

@@ -6,7 +6,7 @@
 
 #include "absl/status/status.h"
 #include "absl/strings/str_cat.h"
-#include "kv/command.h"
+#include "kv/format/command.h"
 
 namespace kv739::server {
 namespace {

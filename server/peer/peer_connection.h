@@ -39,7 +39,7 @@
 #include "absl/time/time.h"
 #include "kv/net/stream.h"
 #include "raft/v1/raft.pb.h"
-#include "server/base/listen_address.h"
+#include "server/os/listen_address.h"
 #include "server/peer/peer_frame.h"
 #include "server/peer/peer_link.h"
 #include "server/peer/poller.h"

@@ -2,7 +2,7 @@
 
 #include <utility>
 
-#include "server/base/local_address.h"
+#include "server/os/local_address.h"
 #include "server/peer/peer_connection.h"
 
 namespace kv739::server {

@@ -11,8 +11,8 @@
 #include "absl/strings/str_cat.h"
 #include "absl/time/clock.h"
 #include "server/base/identity_file.h"
-#include "server/base/local_address.h"
-#include "server/base/logging.h"
+#include "server/log/logging.h"
+#include "server/os/local_address.h"
 #include "server/peer/connect_timeouts.h"
 #include "server/peer/tcp_options.h"
 

@@ -31,7 +31,7 @@
 #include "absl/random/random.h"
 #include "absl/time/time.h"
 #include "kv/net/address_resolver.h"
-#include "server/base/access.h"
+#include "server/auth/access.h"
 #include "server/peer/peer_connection.h"
 #include "server/peer/poller.h"
 #include "server/peer/transport.h"

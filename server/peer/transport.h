@@ -23,10 +23,10 @@ struct NodeMessage {
   enum class Kind : uint8_t {  // the numbers are on the wire
     kMap = 1,                  // kv::EncodeClusterMap: a newer map
     kDirectoryChange = 2,      // kv::EncodeDirectoryChange: please propose it
-    kAudit = 3,                // server/replica/audit.h
+    kAudit = 3,                // server/replica/audit/audit.h
     kDiskLow = 4,              // no payload: the sender is short of space
     kPulse = 5,  // server/membership/node_pulse.h: the sender lives
-    kSlots = 6,  // server/replica/slot_message.h: slots that move
+    kSlots = 6,  // server/replica/move/slot_message.h: slots that move
     kRoom = 7,   // server/membership/room_reports.h: what is free and taken
     kLoad = 8,   // server/membership/load_reports.h: who has how much to do
     kWaits =

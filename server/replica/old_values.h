@@ -19,7 +19,7 @@
 
 #include "absl/container/flat_hash_map.h"
 #include "absl/types/span.h"
-#include "kv/command.h"
+#include "kv/format/command.h"
 #include "kv/state_machine.h"
 #include "raft/types.h"
 

@@ -3,8 +3,8 @@
 #include "absl/strings/str_cat.h"
 #include "raft/planted.h"
 #include "server/base/identity_file.h"
-#include "server/base/logging.h"
-#include "server/replica/snapshot_replica.h"
+#include "server/log/logging.h"
+#include "server/replica/snapshot/snapshot_replica.h"
 
 namespace kv739::server {
 namespace {

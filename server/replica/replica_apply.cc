@@ -8,7 +8,7 @@
 #include "absl/strings/str_cat.h"
 #include "raft/planted.h"
 #include "server/replica/replica.h"
-#include "server/replica/snapshot_replica.h"
+#include "server/replica/snapshot/snapshot_replica.h"
 
 namespace kv739::server {
 namespace {

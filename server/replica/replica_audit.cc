@@ -5,11 +5,11 @@
 
 #include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
-#include "kv/command.h"
+#include "kv/format/command.h"
 #include "raft/planted.h"
-#include "server/base/logging.h"
+#include "server/log/logging.h"
 #include "server/replica/replica.h"
-#include "server/replica/snapshot_replica.h"
+#include "server/replica/snapshot/snapshot_replica.h"
 
 namespace kv739::server {
 namespace {

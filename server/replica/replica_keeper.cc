@@ -7,10 +7,10 @@
 #include <variant>
 #include <vector>
 
-#include "kv/directory.h"
-#include "server/base/logging.h"
+#include "kv/directory/directory.h"
+#include "server/log/logging.h"
 #include "server/replica/replica.h"
-#include "server/replica/snapshot_replica.h"
+#include "server/replica/snapshot/snapshot_replica.h"
 
 namespace kv739::server {
 

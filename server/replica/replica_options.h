@@ -14,9 +14,9 @@
 #include "server/membership/cluster_planner.h"
 #include "server/membership/group_keeper.h"
 #include "server/membership/leader_balance.h"
-#include "server/replica/audit.h"
-#include "server/replica/move_options.h"
-#include "server/replica/snapshot_compaction.h"
+#include "server/replica/audit/audit.h"
+#include "server/replica/move/move_options.h"
+#include "server/replica/snapshot/snapshot_compaction.h"
 
 namespace kv739::server {
 

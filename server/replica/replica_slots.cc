@@ -6,10 +6,10 @@
 #include <vector>
 
 #include "absl/algorithm/container.h"
-#include "kv/command.h"
-#include "server/base/logging.h"
+#include "kv/format/command.h"
+#include "server/log/logging.h"
 #include "server/replica/replica.h"
-#include "server/replica/snapshot_replica.h"
+#include "server/replica/snapshot/snapshot_replica.h"
 
 namespace kv739::server {
 

@@ -58,9 +58,9 @@ raft::Term TermAt(const wal::RecoveredGroup& log, raft::Index index) {
 // A crash came between the switch of the state machine to a snapshot and the
 // log's share of it: nothing of such a log follows the snapshot (the rule of
 // Persist::snapshot). It may even begin behind the snapshot, where the log was
-// that of a replica gone astray (server/replica/snapshot_rebuild.cc). The hard
-// state was durable before the switch; an older one means that the log has lost
-// something else.
+// that of a replica gone astray (server/replica/snapshot/snapshot_rebuild.cc).
+// The hard state was durable before the switch; an older one means that the log
+// has lost something else.
 absl::Status BeginLogBehind(raft::LogPosition applied, raft::GroupId group,
                             wal::Wal* wal, wal::RecoveredGroup* log) {
   if (log->hard_state.term < applied.term ||

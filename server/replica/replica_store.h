@@ -9,7 +9,7 @@
 
 #include "absl/status/statusor.h"
 #include "kv/cluster/cluster_map.h"
-#include "kv/slots.h"
+#include "kv/slots/slots.h"
 #include "kv/store/engine.h"
 #include "raft/types.h"
 #include "server/base/identity_file.h"

@@ -12,11 +12,11 @@
 
 #include "raft/core.h"
 #include "raft/types.h"
-#include "server/base/load_sample.h"
 #include "server/base/operation.h"
 #include "server/membership/cluster_planner.h"
 #include "server/membership/group_keeper.h"
-#include "server/replica/move_options.h"
+#include "server/replica/load_sample.h"
+#include "server/replica/move/move_options.h"
 
 namespace kv739::server {
 

@@ -11,15 +11,15 @@
 #include <vector>
 
 #include "absl/container/flat_hash_map.h"
-#include "kv/directory.h"
+#include "kv/directory/directory.h"
 #include "kv/state_machine.h"
 #include "raft/ready.h"
 #include "raft/types.h"
 #include "server/base/operation.h"
 #include "server/peer/transport.h"
-#include "server/replica/audit.h"
-#include "server/replica/slot_message.h"
-#include "server/replica/slot_tallies.h"
+#include "server/replica/audit/audit.h"
+#include "server/replica/move/slot_message.h"
+#include "server/replica/move/slot_tallies.h"
 #include "server/replica/stats.h"
 #include "server/wal/wal.h"
 

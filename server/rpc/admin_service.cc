@@ -8,7 +8,7 @@
 #include "absl/strings/str_replace.h"
 #include "absl/strings/strip.h"
 #include "proto/grpc_tls.h"
-#include "server/base/local_address.h"
+#include "server/os/local_address.h"
 #include "server/rpc/admin_answer.h"
 #include "server/rpc/group_changes.h"
 

@@ -3,7 +3,7 @@
 #include <string>
 #include <utility>
 
-#include "kv/directory.h"
+#include "kv/directory/directory.h"
 #include "server/rpc/admin_answer.h"
 #include "server/rpc/admin_service.h"
 

@@ -15,7 +15,7 @@
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
-#include "server/base/access.h"
+#include "server/auth/access.h"
 #include "server/rpc/client_certificates.h"
 
 namespace kv739::server {

@@ -6,7 +6,7 @@
 #include <utility>
 
 #include "kv739/version.h"
-#include "server/base/log_memory.h"
+#include "server/log/log_memory.h"
 #include "server/rpc/grpc_status.h"
 
 namespace kv739::server {

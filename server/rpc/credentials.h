@@ -9,7 +9,7 @@
 
 #include "kv/net/socket.h"
 #include "proto/grpc_tls.h"
-#include "server/base/access.h"
+#include "server/auth/access.h"
 #include "server/rpc/grpc_tls_connections.h"
 
 namespace kv739::server {

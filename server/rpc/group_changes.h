@@ -8,7 +8,7 @@
 
 #include "absl/status/statusor.h"
 #include "kv/cluster/cluster_map.h"
-#include "kv/directory.h"
+#include "kv/directory/directory.h"
 #include "raft/types.h"
 #include "server/rpc/member_changes.h"
 

@@ -1,6 +1,7 @@
 // What operators ask of groups' members and slots, as changes of the directory:
 // made by the leader of group 0, which knows who is there, and refused where
-// the directory could not know better (kv/directory.h has the other rules).
+// the directory could not know better (kv/directory/directory.h has the other
+// rules).
 #ifndef KV739_SERVER_MEMBER_CHANGES_H_
 #define KV739_SERVER_MEMBER_CHANGES_H_
 
@@ -13,7 +14,7 @@
 #include "absl/strings/string_view.h"
 #include "absl/types/span.h"
 #include "kv/cluster/cluster_map.h"
-#include "kv/directory.h"
+#include "kv/directory/directory.h"
 #include "raft/types.h"
 #include "server/host/request_handler.h"
 #include "server/membership/directory_client.h"

@@ -4,7 +4,7 @@
 
 #include "absl/status/status.h"
 #include "absl/strings/str_cat.h"
-#include "kv/snapshot_chunk.h"
+#include "kv/snapshot/snapshot_chunk.h"
 
 namespace kv739::server {
 

@@ -4,7 +4,7 @@
 
 #include "absl/status/statusor.h"
 #include "raft/v1/raft.pb.h"
-#include "server/replica/snapshot_exchange.h"
+#include "server/replica/snapshot/snapshot_exchange.h"
 
 namespace kv739::server {
 

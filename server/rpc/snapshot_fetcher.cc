@@ -7,7 +7,7 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
-#include "kv/snapshot_chunk.h"
+#include "kv/snapshot/snapshot_chunk.h"
 #include "proto/grpc_channel.h"
 #include "raft/v1/raft.grpc.pb.h"
 #include "server/base/clock.h"

@@ -28,7 +28,7 @@
 #include "absl/time/time.h"
 #include "proto/grpc_tls.h"
 #include "server/peer/peer_frame.h"
-#include "server/replica/snapshot_exchange.h"
+#include "server/replica/snapshot/snapshot_exchange.h"
 
 namespace kv739::server {
 

@@ -26,9 +26,9 @@
 #include "absl/status/status.h"
 #include "absl/time/time.h"
 #include "raft/v1/raft.grpc.pb.h"
-#include "server/base/byte_rate.h"
 #include "server/peer/peer_frame.h"
-#include "server/replica/snapshot_exchange.h"
+#include "server/replica/snapshot/byte_rate.h"
+#include "server/replica/snapshot/snapshot_exchange.h"
 #include "server/rpc/rpc_loop.h"
 #include "server/rpc/unary_call.h"
 

@@ -6,9 +6,9 @@
 #include <string>
 #include <utility>
 
-#include "kv/command.h"
+#include "kv/format/command.h"
+#include "server/frontend/grpc/operation_codec.h"
 #include "server/peer/message_codec.h"
-#include "server/rpc/operation_codec.h"
 
 namespace kv739::server {
 namespace {

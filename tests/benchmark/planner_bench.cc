@@ -11,7 +11,7 @@
 #include "absl/strings/str_cat.h"
 #include "kv/cluster/cluster_file.h"
 #include "kv/cluster/slot_plan.h"
-#include "kv/directory.h"
+#include "kv/directory/directory.h"
 #include "server/membership/cluster_planner.h"
 #include "server/rpc/cluster_service.h"
 

@@ -27,7 +27,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "kv/base/coding.h"
-#include "kv/records.h"
+#include "kv/format/records.h"
 #include "kv/store/engine.h"
 
 namespace kv739::kv {

@@ -11,7 +11,7 @@
 #include "client/frame_codec.h"
 #include "kv/net/frame.h"
 #include "kv/net/operation_frames.h"
-#include "server/rpc/client_connection.h"
+#include "server/frontend/native/client_connection.h"
 #include "tests/fuzz/fuzz.h"
 
 namespace kv739::fuzz {

@@ -5,8 +5,8 @@
 
 #include "client/frame_codec.h"
 #include "kv/net/operation_frames.h"
-#include "server/base/asker.h"
-#include "server/rpc/frame_codec.h"
+#include "server/auth/asker.h"
+#include "server/frontend/native/frame_codec.h"
 #include "tests/fuzz/fuzz.h"
 
 namespace kv739::fuzz {

@@ -1,6 +1,6 @@
 // Changes of the directory, some of them damaged on their way. Promises: each
 // is refused or gives a map that makes sense, whose epoch says that it differs.
-#include "kv/directory.h"
+#include "kv/directory/directory.h"
 
 #include <algorithm>
 #include <map>

@@ -7,12 +7,12 @@
 #include <utility>
 #include <vector>
 
-#include "kv/command.h"
-#include "kv/records.h"
-#include "kv/snapshot.h"
+#include "kv/format/command.h"
+#include "kv/format/records.h"
+#include "kv/snapshot/snapshot.h"
 #include "kv/state_machine.h"
 #include "kv/store/engine.h"
-#include "server/replica/snapshot_receiver.h"
+#include "server/replica/snapshot/snapshot_receiver.h"
 #include "tests/fuzz/fuzz.h"
 
 namespace kv739::fuzz {

@@ -8,9 +8,9 @@
 #include <string>
 #include <vector>
 
-#include "kv/command.h"
-#include "kv/directory.h"
-#include "kv/snapshot.h"
+#include "kv/directory/directory.h"
+#include "kv/format/command.h"
+#include "kv/snapshot/snapshot.h"
 #include "kv/store/engine.h"
 #include "tests/fuzz/fuzz.h"
 

@@ -8,7 +8,7 @@
 #include "absl/strings/str_cat.h"
 #include "kv/cluster/cluster_file.h"
 #include "kv/cluster/cluster_map.h"
-#include "kv/directory.h"
+#include "kv/directory/directory.h"
 #include "server/config/command_line.h"
 #include "server/config/peers.h"
 #include "server/config/server_file.h"

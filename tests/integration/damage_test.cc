@@ -5,7 +5,7 @@
 #include <fstream>
 
 #include "absl/strings/match.h"
-#include "kv/records.h"
+#include "kv/format/records.h"
 #include "kv/store/engine.h"
 #include "tests/integration/cluster_test.h"
 #include "tests/support/bulk.h"

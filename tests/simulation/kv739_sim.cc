@@ -26,7 +26,7 @@
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
-#include "server/base/logging.h"
+#include "server/log/logging.h"
 #include "tests/simulation/world.h"
 #include "tests/support/printed.h"
 

@@ -3,7 +3,7 @@
 #include <algorithm>
 
 #include "absl/strings/str_cat.h"
-#include "kv/directory.h"
+#include "kv/directory/directory.h"
 #include "raft/describe.h"
 
 namespace kv739::world {

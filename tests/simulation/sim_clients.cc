@@ -60,7 +60,7 @@ client::OpKind RequestKindOf(test::Kind kind) {
   return client::OpKind::kGet;
 }
 
-// As server/rpc/operation_codec.cc and client/wire.cc together.
+// As server/frontend/grpc/operation_codec.cc and client/wire.cc together.
 client::Answer AnswerOf(server::Reply reply) {
   client::Answer answer;
   answer.tag = reply.tag;

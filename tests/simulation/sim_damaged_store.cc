@@ -4,7 +4,7 @@
 #include <utility>
 #include <vector>
 
-#include "kv/records.h"
+#include "kv/format/records.h"
 
 namespace kv739::world {
 namespace {

@@ -2,7 +2,7 @@
 
 #include <memory>
 
-#include "kv/records.h"
+#include "kv/format/records.h"
 
 namespace kv739::world {
 

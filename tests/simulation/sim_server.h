@@ -19,10 +19,10 @@
 
 #include "client/engine.h"
 #include "kv/cluster/cluster_map.h"
-#include "server/base/disk_monitor.h"
 #include "server/host/host.h"
 #include "server/join/joining.h"
 #include "server/membership/map_holder.h"
+#include "server/os/disk_monitor.h"
 #include "tests/simulation/sim_checks.h"
 #include "tests/simulation/sim_damaged_store.h"
 #include "tests/simulation/sim_disk_copy.h"

@@ -3,8 +3,8 @@
 #include <algorithm>
 
 #include "absl/strings/str_cat.h"
-#include "kv/command.h"
-#include "kv/records.h"
+#include "kv/format/command.h"
+#include "kv/format/records.h"
 
 namespace kv739::world {
 namespace {

@@ -25,7 +25,7 @@
 #include <vector>
 
 #include "kv/cluster/cluster_map.h"
-#include "kv/slots.h"
+#include "kv/slots/slots.h"
 #include "kv/state_machine.h"
 #include "kv/store/engine.h"
 #include "raft/types.h"

@@ -3,7 +3,7 @@
 #include <algorithm>
 
 #include "absl/strings/match.h"
-#include "kv/records.h"
+#include "kv/format/records.h"
 
 namespace kv739::world {
 namespace {

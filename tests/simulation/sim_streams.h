@@ -10,7 +10,7 @@
 #include <memory>
 #include <string>
 
-#include "server/replica/snapshot_exchange.h"
+#include "server/replica/snapshot/snapshot_exchange.h"
 #include "tests/simulation/world_queue.h"
 #include "tests/support/sim_random.h"
 

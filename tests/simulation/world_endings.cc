@@ -3,7 +3,7 @@
 #include <memory>
 
 #include "absl/strings/str_cat.h"
-#include "kv/records.h"
+#include "kv/format/records.h"
 #include "tests/simulation/sim_server.h"
 
 namespace kv739::world {

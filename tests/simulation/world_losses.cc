@@ -7,7 +7,7 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
-#include "kv/records.h"
+#include "kv/format/records.h"
 #include "tests/simulation/sim_server.h"
 #include "tests/simulation/world.h"
 #include "tests/simulation/world_requests.h"

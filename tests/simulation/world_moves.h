@@ -6,7 +6,7 @@
 #include <cstdint>
 #include <vector>
 
-#include "kv/directory.h"
+#include "kv/directory/directory.h"
 #include "tests/simulation/sim_slots.h"
 #include "tests/support/sim_random.h"
 

@@ -11,7 +11,7 @@
 #include "absl/status/statusor.h"
 #include "absl/strings/string_view.h"
 #include "kv/cluster/cluster_map.h"
-#include "kv/directory.h"
+#include "kv/directory/directory.h"
 #include "server/rpc/member_changes.h"
 
 namespace kv739::world {

@@ -3,7 +3,7 @@
 
 #include <string>
 
-#include "server/base/logging.h"
+#include "server/log/logging.h"
 #include "tests/simulation/world.h"
 #include "tests/support/sanitizer.h"
 

@@ -8,7 +8,7 @@
 #include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
 #include "kv/cluster/ring.h"
-#include "kv/records.h"
+#include "kv/format/records.h"
 #include "server/replica/replica.h"
 #include "tests/simulation/sim_server.h"
 #include "tests/simulation/world.h"

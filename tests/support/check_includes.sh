@@ -47,8 +47,8 @@ check client '^(client|kv739)/|^lib739kv|^kv739\.hpp$|^kv/(cluster|net)/|^kv/bas
 
 # Whoever logs past the logger writes lines without its level, format and node.
 if grep -rnE '^[[:space:]]*#[[:space:]]*include[[:space:]]*[<"](spdlog|absl/log)/' \
-  --include='*.h' --include='*.cc' raft kv server client | grep -v '^server/base/logging\.cc:'; then
-  printf 'only server/base/logging.cc may include this\n'
+  --include='*.h' --include='*.cc' raft kv server client | grep -v '^server/log/logging\.cc:'; then
+  printf 'only server/log/logging.cc may include this\n'
   broken=1
 fi
 # A channel that is opened in another way needs DNS for names in /etc/hosts.

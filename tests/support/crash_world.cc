@@ -6,7 +6,7 @@
 #include <variant>
 
 #include "absl/strings/str_cat.h"
-#include "kv/directory.h"
+#include "kv/directory/directory.h"
 #include "kv/state_machine.h"
 
 namespace kv739::testing {

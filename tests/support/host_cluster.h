@@ -15,7 +15,7 @@
 #include <vector>
 
 #include "kv/cluster/cluster_map.h"
-#include "kv/directory.h"
+#include "kv/directory/directory.h"
 #include "kv/store/engine.h"
 #include "server/base/background.h"
 #include "server/base/clock.h"

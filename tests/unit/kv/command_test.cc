@@ -1,4 +1,4 @@
-#include "kv/command.h"
+#include "kv/format/command.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>

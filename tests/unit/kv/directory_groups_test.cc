@@ -9,7 +9,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "kv/cluster/ring.h"
-#include "kv/directory.h"
+#include "kv/directory/directory.h"
 
 namespace kv739::kv {
 namespace {

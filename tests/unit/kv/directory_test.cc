@@ -1,5 +1,5 @@
 // The rules of the directory, one by one and under random sequences.
-#include "kv/directory.h"
+#include "kv/directory/directory.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>

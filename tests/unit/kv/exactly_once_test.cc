@@ -7,7 +7,7 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
-#include "kv/records.h"
+#include "kv/format/records.h"
 #include "kv/session_table.h"
 #include "kv/state_machine.h"
 #include "tests/unit/kv/state_support.h"

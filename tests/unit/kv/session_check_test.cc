@@ -1,6 +1,6 @@
 // What a snapshot may say of sessions: all that a session table writes, and
 // nothing that it could not be restored from.
-#include "kv/session_check.h"
+#include "kv/snapshot/session_check.h"
 
 #include <gtest/gtest.h>
 

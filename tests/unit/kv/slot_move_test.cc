@@ -12,11 +12,11 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
-#include "kv/records.h"
-#include "kv/slot_page.h"
-#include "kv/slot_tally.h"
-#include "kv/slots.h"
-#include "kv/snapshot.h"
+#include "kv/format/records.h"
+#include "kv/slots/slot_page.h"
+#include "kv/slots/slot_tally.h"
+#include "kv/slots/slots.h"
+#include "kv/snapshot/snapshot.h"
 #include "tests/unit/kv/state_support.h"
 
 namespace kv739::kv {

@@ -1,6 +1,6 @@
 // The table of a group's slots: its rules and its forms; and what it means for
 // reads, writes and scans.
-#include "kv/slots.h"
+#include "kv/slots/slots.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -13,9 +13,9 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
-#include "kv/records.h"
-#include "kv/slot_page.h"
-#include "kv/snapshot.h"
+#include "kv/format/records.h"
+#include "kv/slots/slot_page.h"
+#include "kv/snapshot/snapshot.h"
 #include "tests/unit/kv/state_support.h"
 
 namespace kv739::kv {

@@ -8,10 +8,10 @@
 #include <utility>
 #include <vector>
 
-#include "kv/records.h"
+#include "kv/format/records.h"
 #include "kv/session_table.h"
-#include "kv/slots.h"
-#include "kv/snapshot.h"
+#include "kv/slots/slots.h"
+#include "kv/snapshot/snapshot.h"
 #include "tests/unit/kv/state_support.h"
 
 namespace kv739::kv {

@@ -2,7 +2,7 @@
 // leaves, on both engines (known failures of other stores: deleted keys came
 // back, label and content were of different moments, a crash in an install
 // left a mixture, overlapping transfers).
-#include "kv/snapshot.h"
+#include "kv/snapshot/snapshot.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -16,8 +16,8 @@
 
 #include "absl/strings/str_cat.h"
 #include "kv/cluster/cluster_file.h"
-#include "kv/directory.h"
-#include "kv/records.h"
+#include "kv/directory/directory.h"
+#include "kv/format/records.h"
 #include "tests/unit/kv/state_support.h"
 
 namespace kv739::kv {

@@ -11,9 +11,9 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
-#include "kv/directory.h"
+#include "kv/directory/directory.h"
+#include "kv/format/records.h"
 #include "kv/hybrid_clock.h"
-#include "kv/records.h"
 #include "tests/unit/kv/state_support.h"
 
 namespace kv739::kv {

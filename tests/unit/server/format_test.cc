@@ -20,7 +20,7 @@
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "kv/cluster/cluster_map.h"
-#include "kv/command.h"
+#include "kv/format/command.h"
 #include "kv/state_machine.h"
 #include "kv/store/engine.h"
 #include "server/host/host.h"

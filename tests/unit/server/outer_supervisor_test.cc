@@ -13,8 +13,8 @@
 #include <cstring>
 
 #include "absl/strings/str_cat.h"
-#include "server/base/local_address.h"
-#include "server/base/service_manager.h"
+#include "server/os/local_address.h"
+#include "server/os/service_manager.h"
 #include "server/stop_signals.h"
 #include "server/supervisor.h"
 #include "tests/support/notify_socket.h"

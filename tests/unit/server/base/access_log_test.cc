@@ -1,4 +1,4 @@
-#include "server/base/access_log.h"
+#include "server/auth/access_log.h"
 
 #include <fcntl.h>
 #include <gmock/gmock.h>

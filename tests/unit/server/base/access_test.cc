@@ -1,5 +1,5 @@
 // Modes, callers and what they ask for.
-#include "server/base/access.h"
+#include "server/auth/access.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -8,7 +8,7 @@
 #include <vector>
 
 #include "absl/status/status.h"
-#include "server/base/token_expiry.h"
+#include "server/auth/token_expiry.h"
 #include "tests/support/certificates.h"
 
 namespace kv739::server {

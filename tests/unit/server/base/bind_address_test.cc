@@ -1,6 +1,6 @@
 // Where a server listens, for hosts files as they are found on real hosts. This
 // program has a hosts file of its own.
-#include "server/base/bind_address.h"
+#include "server/os/bind_address.h"
 
 #include <net/if.h>
 #include <netinet/in.h>
@@ -11,8 +11,8 @@
 #include "absl/strings/str_format.h"
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
-#include "server/base/listen_address.h"
-#include "server/base/local_address.h"
+#include "server/os/listen_address.h"
+#include "server/os/local_address.h"
 #include "tests/support/private_world.h"
 #include "tests/support/process.h"
 

@@ -1,4 +1,4 @@
-#include "server/base/disk_monitor.h"
+#include "server/os/disk_monitor.h"
 
 #include <gtest/gtest.h>
 

@@ -1,4 +1,4 @@
-#include "server/base/load_sample.h"
+#include "server/replica/load_sample.h"
 
 #include <gtest/gtest.h>
 

@@ -13,8 +13,8 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
-#include "server/base/log_writer.h"
-#include "server/base/logging.h"
+#include "server/log/log_writer.h"
+#include "server/log/logging.h"
 
 namespace kv739::server {
 namespace {

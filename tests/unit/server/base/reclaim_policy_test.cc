@@ -1,4 +1,4 @@
-#include "server/base/reclaim_policy.h"
+#include "server/os/reclaim_policy.h"
 
 #include <gtest/gtest.h>
 

@@ -1,4 +1,4 @@
-#include "server/base/usable_memory.h"
+#include "server/os/usable_memory.h"
 
 #include <gtest/gtest.h>
 

@@ -1,5 +1,5 @@
 // Forwarded calls against servers in this process.
-#include "server/forward/forwarder.h"
+#include "server/request/forwarder.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>

@@ -1,5 +1,5 @@
 // The order and the number of a batch's operations in flight.
-#include "server/gateway/batch_schedule.h"
+#include "server/frontend/http/batch_schedule.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>

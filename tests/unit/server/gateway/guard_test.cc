@@ -1,5 +1,5 @@
 // Requests of browsers that were led here, and of those who mean it.
-#include "server/gateway/guard.h"
+#include "server/frontend/http/guard.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -7,7 +7,7 @@
 #include <string>
 #include <vector>
 
-#include "server/gateway/host_names.h"
+#include "server/frontend/http/host_names.h"
 
 namespace kv739::gateway {
 namespace {

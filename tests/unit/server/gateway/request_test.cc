@@ -1,5 +1,5 @@
 // Keys, parameters, versions and cursors, as clients write them.
-#include "server/gateway/request.h"
+#include "server/frontend/http/request.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>

@@ -9,11 +9,11 @@
 
 #include "absl/strings/ascii.h"
 #include "absl/strings/str_cat.h"
-#include "server/gateway/assets.h"
-#include "server/gateway/cluster_state.h"
-#include "server/gateway/gateway.h"
-#include "server/gateway/health.h"
-#include "server/gateway/workers.h"
+#include "server/frontend/http/assets.h"
+#include "server/frontend/http/cluster_state.h"
+#include "server/frontend/http/gateway.h"
+#include "server/frontend/http/health.h"
+#include "server/frontend/http/workers.h"
 
 namespace kv739::gateway {
 

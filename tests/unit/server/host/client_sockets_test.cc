@@ -11,7 +11,7 @@
 #include <utility>
 #include <vector>
 
-#include "server/base/listen_address.h"
+#include "server/os/listen_address.h"
 
 namespace kv739::server {
 namespace {

@@ -8,7 +8,7 @@
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
-#include "kv/records.h"
+#include "kv/format/records.h"
 #include "server/host/host.h"
 #include "tests/support/host_cluster.h"
 

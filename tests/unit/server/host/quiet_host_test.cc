@@ -4,7 +4,7 @@
 
 #include <algorithm>
 
-#include "kv/directory.h"
+#include "kv/directory/directory.h"
 #include "server/host/host.h"
 #include "tests/support/host_cluster.h"
 

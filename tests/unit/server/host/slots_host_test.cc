@@ -11,9 +11,9 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
-#include "kv/directory.h"
-#include "kv/records.h"
-#include "server/replica/slot_message.h"
+#include "kv/directory/directory.h"
+#include "kv/format/records.h"
+#include "server/replica/move/slot_message.h"
 #include "tests/support/host_cluster.h"
 
 namespace kv739::server {

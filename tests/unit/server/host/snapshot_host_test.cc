@@ -11,12 +11,12 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
-#include "kv/records.h"
-#include "kv/snapshot.h"
+#include "kv/format/records.h"
+#include "kv/snapshot/snapshot.h"
 #include "server/host/host.h"
 #include "server/replica/replica_store.h"
-#include "server/replica/snapshot_receiver.h"
-#include "server/replica/snapshot_store.h"
+#include "server/replica/snapshot/snapshot_receiver.h"
+#include "server/replica/snapshot/snapshot_store.h"
 #include "tests/support/host_cluster.h"
 
 namespace kv739::server {

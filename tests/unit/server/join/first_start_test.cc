@@ -9,7 +9,7 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
-#include "kv/directory.h"
+#include "kv/directory/directory.h"
 
 namespace kv739::server {
 namespace {

@@ -11,9 +11,9 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
-#include "kv/directory.h"
-#include "server/base/exit_code.h"
+#include "kv/directory/directory.h"
 #include "server/membership/map_file.h"
+#include "server/os/exit_code.h"
 #include "tests/unit/server/outer_temp_dir.h"
 
 namespace kv739::server {

@@ -14,7 +14,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
-#include "kv/directory.h"
+#include "kv/directory/directory.h"
 #include "server/membership/group_keeper.h"
 #include "tests/support/sanitizer.h"
 

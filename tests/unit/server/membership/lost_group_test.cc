@@ -11,8 +11,8 @@
 #include "absl/strings/str_cat.h"
 #include "server/membership/forced_cancel.h"
 #include "server/membership/wait_times.h"
-#include "server/replica/move_aborts.h"
-#include "server/replica/slot_mover.h"
+#include "server/replica/move/move_aborts.h"
+#include "server/replica/move/slot_mover.h"
 
 namespace kv739::server {
 namespace {

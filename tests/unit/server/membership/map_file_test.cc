@@ -6,7 +6,7 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
-#include "kv/directory.h"
+#include "kv/directory/directory.h"
 #include "tests/unit/server/outer_temp_dir.h"
 
 namespace kv739::server {

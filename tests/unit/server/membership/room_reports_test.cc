@@ -9,9 +9,9 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
-#include "kv/directory.h"
-#include "server/base/disk_monitor.h"
-#include "server/replica/snapshot_space.h"
+#include "kv/directory/directory.h"
+#include "server/os/disk_monitor.h"
+#include "server/replica/snapshot/snapshot_space.h"
 
 namespace kv739::server {
 namespace {

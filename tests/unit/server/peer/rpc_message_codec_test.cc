@@ -5,7 +5,7 @@
 #include <string>
 
 #include "gtest/gtest.h"
-#include "kv/command.h"
+#include "kv/format/command.h"
 #include "server/peer/message_codec.h"
 
 namespace kv739::server {

@@ -6,7 +6,7 @@
 #include <sys/socket.h>
 
 #include "gtest/gtest.h"
-#include "server/base/listen_address.h"
+#include "server/os/listen_address.h"
 #include "server/peer/connect_timeouts.h"
 
 namespace kv739::server {

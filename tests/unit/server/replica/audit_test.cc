@@ -1,5 +1,5 @@
 // Whether the replicas of a group hold the same, and what follows.
-#include "server/replica/audit.h"
+#include "server/replica/audit/audit.h"
 
 #include <gtest/gtest.h>
 
@@ -9,7 +9,7 @@
 
 #include "absl/strings/match.h"
 #include "absl/types/span.h"
-#include "kv/command.h"
+#include "kv/format/command.h"
 #include "kv/store/engine.h"
 
 namespace kv739::server {

@@ -1,5 +1,5 @@
 // The messages between the groups of a move.
-#include "server/replica/slot_message.h"
+#include "server/replica/move/slot_message.h"
 
 #include <gtest/gtest.h>
 

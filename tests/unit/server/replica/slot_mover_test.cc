@@ -1,5 +1,5 @@
 // What the leaders of two groups decide while slots move between them.
-#include "server/replica/slot_mover.h"
+#include "server/replica/move/slot_mover.h"
 
 #include <gtest/gtest.h>
 
@@ -11,9 +11,9 @@
 #include <vector>
 
 #include "kv/base/coding.h"
-#include "server/base/client_load.h"
-#include "server/replica/slot_tallies.h"
-#include "server/replica/write_throttle.h"
+#include "server/replica/move/client_load.h"
+#include "server/replica/move/slot_tallies.h"
+#include "server/replica/move/write_throttle.h"
 
 namespace kv739::server {
 namespace {

@@ -17,7 +17,7 @@
 #include "absl/synchronization/notification.h"
 #include "absl/time/clock.h"
 #include "gtest/gtest.h"
-#include "server/rpc/rpc_server.h"
+#include "server/frontend/rpc_server.h"
 
 namespace kv739::server {
 

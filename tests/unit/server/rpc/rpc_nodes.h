@@ -12,7 +12,7 @@
 #include <utility>
 #include <vector>
 
-#include "kv/command.h"
+#include "kv/format/command.h"
 #include "tests/unit/server/rpc/rpc_fakes.h"
 
 namespace kv739::server {

@@ -18,8 +18,8 @@
 #include "grpc/reflection/v1alpha/reflection.grpc.pb.h"
 #include "gtest/gtest.h"
 #include "kv739/v1/kv.grpc.pb.h"
-#include "server/base/listen_address.h"
-#include "server/rpc/operation_codec.h"
+#include "server/frontend/grpc/operation_codec.h"
+#include "server/os/listen_address.h"
 #include "tests/unit/server/rpc/rpc_fakes.h"
 
 namespace kv739::server {

@@ -9,7 +9,7 @@
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
 #include "raft/v1/raft.grpc.pb.h"
-#include "server/base/byte_rate.h"
+#include "server/replica/snapshot/byte_rate.h"
 #include "server/rpc/snapshot_codec.h"
 #include "server/rpc/snapshot_fetcher.h"
 #include "tests/unit/server/rpc/rpc_fakes.h"

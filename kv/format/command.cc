@@ -1,0 +1,174 @@
+#include "kv/format/command.h"
+
+#include "absl/status/status.h"
+#include "kv/base/coding.h"
+
+namespace kv739::kv {
+namespace {
+
+// version | op | stamp, then by operation:
+//   writes        session [sequence floor, unless session is 0]
+//                 [expected, if conditional] key [value, unless it removes]
+//   kCloseSession session
+//   kDirectory    value
+//   kSlots        value
+constexpr uint8_t kFormat = 1;
+// A write as above, then: 1 if the key existed, else 0 [old value, if it did]
+constexpr uint8_t kFormatWithOldValue = 2;
+// kOpenSession or a write with a session as above, then: flags [caller's id]
+// [sessions_from, of kOpenSession] [old value, as in format 2]
+constexpr uint8_t kFormatWithCaller = 3;
+constexpr uint8_t kOldValueFlag = 1;
+constexpr uint8_t kCallerIdFlag = 2;
+constexpr uint8_t kRestrictedFlag = 4;
+
+bool HasValue(Op op) { return IsWrite(op) && !Removes(op); }
+bool IsChange(Op op) { return op == Op::kDirectory || op == Op::kSlots; }
+bool IsCommandOf(Op op, absl::string_view bytes) {
+  return bytes.size() > 1 && bytes[0] == static_cast<char>(kFormat) &&
+         bytes[1] == static_cast<char>(op);
+}
+
+size_t EncodedBytes(const Command& c) {
+  size_t bytes = 2 + 8 + (c.caller ? 1 + 8 : 0);
+  if (c.op == Op::kCloseSession) return bytes + VarintBytes(c.session);
+  if (IsChange(c.op)) {
+    return bytes + VarintBytes(c.value.size()) + c.value.size();
+  }
+  if (!IsWrite(c.op)) return bytes;
+  bytes += VarintBytes(c.session);
+  if (c.session != 0) bytes += VarintBytes(c.sequence) + VarintBytes(c.floor);
+  if (IsConditional(c.op)) bytes += VarintBytes(c.expected);
+  bytes += VarintBytes(c.key.size()) + c.key.size();
+  if (HasValue(c.op)) bytes += VarintBytes(c.value.size()) + c.value.size();
+  if (c.old)
+    bytes += 1 + VarintBytes(c.old->bytes.size()) + c.old->bytes.size();
+  return bytes;
+}
+
+bool DecodeWrite(Reader* in, Command* c) {
+  if (!in->Varint(&c->session)) return false;
+  if (c->session != 0 && !(in->Varint(&c->sequence) && in->Varint(&c->floor))) {
+    return false;
+  }
+  if (IsConditional(c->op) && !in->Varint(&c->expected)) return false;
+  if (!in->Bytes(&c->key)) return false;
+  return !HasValue(c->op) || in->Bytes(&c->value);
+}
+
+bool DecodeOldValue(Reader* in, Command* c) {
+  uint8_t existed = 0;
+  if (!MayCarryOldValue(c->op) || !in->Byte(&existed) || existed > 1)
+    return false;
+  c->old = OldValue{.existed = existed == 1};
+  return existed == 0 || in->Bytes(&c->old->bytes);
+}
+
+bool DecodeCaller(Reader* in, Command* c) {
+  const bool opens = c->op == Op::kOpenSession;
+  uint8_t flags = 0;
+  if (!(opens || (IsWrite(c->op) && c->session != 0)) || !in->Byte(&flags) ||
+      flags > (kOldValueFlag | kCallerIdFlag | kRestrictedFlag)) {
+    return false;
+  }
+  SessionCaller& caller = c->caller.emplace();
+  caller.restricted = (flags & kRestrictedFlag) != 0;
+  if ((flags & kCallerIdFlag) != 0 ? !in->Fixed64(&caller.id) || caller.id == 0
+                                   : caller.restricted) {
+    return false;
+  }
+  if (opens && !in->Varint(&c->sessions_from)) return false;
+  return (flags & kOldValueFlag) == 0 || DecodeOldValue(in, c);
+}
+
+void AppendCaller(const Command& c, std::string* out) {
+  const bool known = c.caller->id != 0;
+  out->push_back(static_cast<char>(
+      (c.old ? kOldValueFlag : 0) | (known ? kCallerIdFlag : 0) |
+      (known && c.caller->restricted ? kRestrictedFlag : 0)));
+  if (known) AppendFixed64(out, c.caller->id);
+  if (c.op == Op::kOpenSession) AppendVarint(out, c.sessions_from);
+}
+
+uint8_t CommandFormat(const Command& c) {
+  if (c.caller) return kFormatWithCaller;
+  return c.old ? kFormatWithOldValue : kFormat;
+}
+
+bool DecodeFields(Reader* in, Command* c) {
+  if (!in->Fixed64(&c->stamp)) return false;
+  switch (c->op) {
+    case Op::kPut:
+    case Op::kSet:
+    case Op::kDelete:
+    case Op::kAppend:
+    case Op::kCompareAndSwap:
+    case Op::kCompareAndDelete:
+      return DecodeWrite(in, c);
+    case Op::kOpenSession:
+      return true;
+    case Op::kCloseSession:
+      return in->Varint(&c->session);
+    case Op::kDirectory:
+    case Op::kSlots:
+      return in->Bytes(&c->value);
+    case Op::kAudit:
+      return true;
+  }
+  return false;  // an operation that we do not know
+}
+
+}  // namespace
+
+std::string EncodeCommand(const Command& c) {
+  std::string out;
+  out.reserve(EncodedBytes(c));
+  out.push_back(static_cast<char>(CommandFormat(c)));
+  out.push_back(static_cast<char>(c.op));
+  AppendFixed64(&out, c.stamp);
+  if (c.op == Op::kCloseSession) AppendVarint(&out, c.session);
+  if (IsChange(c.op)) AppendBytes(&out, c.value);
+  if (c.op == Op::kOpenSession && c.caller) AppendCaller(c, &out);
+  if (!IsWrite(c.op)) return out;
+  AppendVarint(&out, c.session);
+  if (c.session != 0) {
+    AppendVarint(&out, c.sequence);
+    AppendVarint(&out, c.floor);
+  }
+  if (IsConditional(c.op)) AppendVarint(&out, c.expected);
+  AppendBytes(&out, c.key);
+  if (HasValue(c.op)) AppendBytes(&out, c.value);
+  if (c.caller) AppendCaller(c, &out);
+  if (c.old) {
+    out.push_back(c.old->existed ? 1 : 0);
+    if (c.old->existed) AppendBytes(&out, c.old->bytes);
+  }
+  return out;
+}
+
+absl::StatusOr<Command> DecodeCommand(absl::string_view bytes) {
+  Reader in(bytes);
+  uint8_t format = 0;
+  uint8_t op = 0;
+  if (!in.Byte(&format) || format < kFormat || format > kFormatWithCaller) {
+    return absl::InvalidArgumentError("command has an unknown format");
+  }
+  if (!in.Byte(&op)) return absl::InvalidArgumentError("truncated command");
+  Command command;
+  command.op = static_cast<Op>(op);
+  if (!DecodeFields(&in, &command) ||
+      (format == kFormatWithOldValue && !DecodeOldValue(&in, &command)) ||
+      (format == kFormatWithCaller && !DecodeCaller(&in, &command)) ||
+      !in.done()) {
+    return absl::InvalidArgumentError("malformed command");
+  }
+  return command;
+}
+
+bool IsAudit(absl::string_view bytes) { return IsCommandOf(Op::kAudit, bytes); }
+
+bool IsSlotChange(absl::string_view bytes) {
+  return IsCommandOf(Op::kSlots, bytes);
+}
+
+}  // namespace kv739::kv

@@ -1,0 +1,130 @@
+// What a group's log entries say: one command an entry, in a form of our own
+// that is encoded once and read in place.
+//
+// Applying a command depends on nothing but the command and the replicated
+// state: no clock, no setting, no random number.
+#ifndef KV739_KV_COMMAND_H_
+#define KV739_KV_COMMAND_H_
+
+#include <cstdint>
+#include <optional>
+#include <string>
+
+#include "absl/status/statusor.h"
+#include "absl/strings/string_view.h"
+#include "kv/base/types.h"
+
+namespace kv739::kv {
+
+// The numbers are on disk and on the wire.
+enum class Op : uint8_t {
+  kPut = 1,
+  kDelete = 2,
+  kAppend = 3,
+  kCompareAndSwap = 4,  // puts `value` when the version is `expected`
+  kOpenSession = 5,     // makes a session and answers its id
+  kCloseSession = 6,    // forgets `session`
+  kDirectory = 7,       // `value` is a change of the directory; group 0 alone
+  kAudit = 8,           // changes nothing: replicas hash what they hold here
+  kSlots = 9,  // `value` is a change of the group's slots, kv/slots/slots.h
+  // From feature level 1 on.
+  kCompareAndDelete = 10,  // deletes when the version is `expected`
+  // From feature level 1 on: puts `value`, and does not look at what was there.
+  kSet = 11,
+};
+
+// What a key holds before a command.
+struct OldValue {
+  bool existed = false;
+  absl::string_view bytes;
+};
+
+// The caller that opens a session or writes in one.
+struct SessionCaller {
+  // 0 is not checked: servers admit a caller that is not authenticated only
+  // where everybody may do everything.
+  SessionOwner id = 0;
+  bool restricted = false;  // may not read all keys; only with an id
+  bool operator==(const SessionCaller&) const = default;
+};
+
+// Views into the caller's bytes or into the entry.
+struct Command {
+  Op op = Op::kPut;
+  // Given by the leader: hybrid logical time of the proposal. The state
+  // machine makes the version of it, see StateMachine.
+  Version stamp = 0;
+  // Exactly once: all writes of the session below `floor` are answered and
+  // will not be asked again.
+  SessionId session = 0;
+  Sequence sequence = 0;
+  Sequence floor = 0;
+  Version expected = 0;  // of IsConditional(); 0: the key must not be there
+  absl::string_view key;
+  absl::string_view value;
+  // From feature level 1 on, of MayCarryOldValue(): the leader has read it for
+  // all replicas.
+  std::optional<OldValue> old;
+  // From feature level 2 on, of kOpenSession and of writes with a session.
+  std::optional<SessionCaller> caller;
+  // Of kOpenSession with a `caller`: the session's number is above this one.
+  uint64_t sessions_from = 0;
+};
+
+// What these leave does not depend on the old value, only what they answer.
+inline bool MayCarryOldValue(Op op) {
+  return op == Op::kPut || op == Op::kDelete;
+}
+inline bool IsConditional(Op op) {
+  return op == Op::kCompareAndSwap || op == Op::kCompareAndDelete;
+}
+inline bool Removes(Op op) {
+  return op == Op::kDelete || op == Op::kCompareAndDelete;
+}
+// Of those that write `key`.
+inline bool IsWrite(Op op) {
+  return op == Op::kPut || op == Op::kSet || op == Op::kAppend || Removes(op) ||
+         IsConditional(op);
+}
+
+// Begins with a version byte. Decode is INVALID_ARGUMENT for anything that
+// Encode does not make, and its views point into `bytes`.
+std::string EncodeCommand(const Command& command);
+absl::StatusOr<Command> DecodeCommand(absl::string_view bytes);
+// Of what EncodeCommand makes, without decoding it.
+bool IsAudit(absl::string_view bytes);
+// A change of the group's slots, which is applied in a batch of its own.
+bool IsSlotChange(absl::string_view bytes);
+
+// How a command ended, the same on all replicas.
+enum class ApplyCode : uint8_t {
+  kOk = 0,
+  kCompareFailed = 1,  // version differs; `version` is the one there
+  kValueTooLarge = 2,  // an append would pass the limit; nothing changed
+  // Never opened, closed, evicted, or another caller's; nothing changed.
+  kSessionUnknown = 3,
+  kSequenceStale = 4,  // below the session's floor; nothing changed
+  kSessionWindow = 5,  // too far above the floor; nothing changed
+  // A change of the directory or of the group's slots: `old_value` says why,
+  // `version` is the absl::StatusCode.
+  kRefused = 6,
+  // The group does not serve the key's slot; nothing changed. A session
+  // remembers this answer as any other.
+  kNotOwned = 7,
+  // The sequence was used for another key or kind of write; nothing changed.
+  kSequenceReused = 8,
+};
+
+struct ApplyResult {
+  ApplyCode code = ApplyCode::kOk;
+  bool existed = false;    // there was a value before
+  bool duplicate = false;  // a repetition: this is the first answer again
+  // Of the write; of the value there on kCompareFailed; kDirectory: the epoch.
+  Version version = 0;
+  SessionId session = 0;  // kOpenSession
+  std::string old_value;  // value before; value there on kCompareFailed
+};
+
+}  // namespace kv739::kv
+
+#endif  // KV739_KV_COMMAND_H_

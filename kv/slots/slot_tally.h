@@ -1,0 +1,64 @@
+// What the slots of a move hold on one member of the group that gives them
+// away. It reads all keys once, and from then on only what has changed: so it
+// is up to date soon when the slots are fenced.
+//
+// It shares no code with the pages that carry the keys (kv/slots/slot_page.h):
+// what one of them overlooks the other one finds.
+//
+// Threads: one caller at a time, any thread.
+#ifndef KV739_KV_SLOT_TALLY_H_
+#define KV739_KV_SLOT_TALLY_H_
+
+#include <cstdint>
+#include <memory>
+#include <string>
+#include <vector>
+
+#include "absl/status/status.h"
+#include "absl/status/statusor.h"
+#include "absl/strings/string_view.h"
+#include "kv/base/types.h"
+#include "kv/slots/slot_sum.h"
+#include "kv/store/engine.h"
+#include "raft/types.h"
+
+namespace kv739::kv {
+
+struct SlotCount {
+  raft::Index applied;  // of the state that was counted
+  bool fenced = false;  // it stays like this
+  SlotSum sum;
+  bool operator==(const SlotCount&) const = default;
+};
+
+class SlotTally {
+ public:
+  SlotTally(raft::GroupId group, uint64_t move) : group_(group), move_(move) {}
+
+  // Counts what `view` has, and keeps it until the next one. NOT_FOUND when it
+  // has no such group, or the group gives nothing away by this move.
+  absl::StatusOr<SlotCount> Follow(std::unique_ptr<View> view);
+  // All keys were read; the rest is quick.
+  bool begun() const { return view_ != nullptr; }
+
+ private:
+  absl::Status CountAll(const View& view, const std::vector<Slot>& slots);
+  absl::Status CountChanges(const View& view);
+  // Adds the key as `view` has it, or takes it away.
+  absl::Status Count(const View& view, absl::string_view key, bool add);
+  absl::Status Damaged(absl::string_view what) const;
+
+  const raft::GroupId group_;
+  const uint64_t move_;
+  SlotFunction function_ = SlotFunction::kHash;
+  std::unique_ptr<View> view_;  // that `sum_` is of; null: of none
+  raft::Index applied_;
+  Version last_version_ = 0;
+  SlotSum sum_;
+  std::string data_key_;  // kept for their memory
+  std::string record_;
+};
+
+}  // namespace kv739::kv
+
+#endif  // KV739_KV_SLOT_TALLY_H_

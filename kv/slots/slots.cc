@@ -1,0 +1,700 @@
+#include "kv/slots/slots.h"
+
+#include <xxhash.h>
+
+#include <algorithm>
+#include <utility>
+
+#include "absl/status/status.h"
+#include "absl/strings/str_cat.h"
+#include "kv/base/coding.h"
+#include "kv/format/records.h"
+#include "raft/planted.h"
+
+namespace kv739::kv {
+namespace {
+
+constexpr uint8_t kTableFormat = 1;
+constexpr size_t kTableChecksumBytes = 8;
+constexpr uint8_t kSlotChangeFormat = 1;
+
+// The numbers are on disk and on the wire.
+enum class SlotChangeKind : uint8_t {
+  kAdopt = 1,
+  kBeginExport = 2,
+  kFence = 3,
+  kEndExport = 4,
+  kBeginImport = 5,
+  kImportPage = 6,
+  kAbandon = 7,
+};
+// Of a page.
+constexpr uint8_t kChangesFlag = 1;
+constexpr uint8_t kTakeOverFlag = 2;
+
+// ---- parts of both forms ----
+
+// As runs of neighbours, each with its distance from the one before.
+void AppendSlotRuns(std::string* out, const std::vector<Slot>& slots) {
+  std::string runs;
+  uint64_t count = 0;
+  uint64_t end = 0;
+  for (size_t first = 0; first < slots.size(); ++count) {
+    size_t next = first + 1;
+    while (next < slots.size() && slots[next] == slots[next - 1] + 1) ++next;
+    AppendVarint(&runs, slots[first] - end);
+    AppendVarint(&runs, next - first);
+    end = uint64_t{slots[next - 1]} + 1;
+    first = next;
+  }
+  AppendVarint(out, count);
+  *out += runs;
+}
+
+bool ReadSlotRuns(Reader* in, std::vector<Slot>* out) {
+  uint64_t count = 0;
+  if (!in->Varint(&count) || count > kSlotCount) return false;
+  uint64_t next = 0;
+  for (uint64_t n = 0; n < count; ++n) {
+    uint64_t gap = 0;
+    uint64_t length = 0;
+    if (!in->Varint(&gap) || (gap == 0 && n > 0) || gap > kSlotCount - next ||
+        !in->Varint(&length) || length == 0 ||
+        length > kSlotCount - next - gap) {
+      return false;
+    }
+    next += gap;
+    for (; length > 0; --length) out->push_back(static_cast<Slot>(next++));
+  }
+  return true;
+}
+
+bool ReadFlag(Reader* in, bool* out) {
+  uint8_t byte = 0;
+  if (!in->Byte(&byte) || byte > 1) return false;
+  *out = byte == 1;
+  return true;
+}
+
+bool ReadGroupId(Reader* in, raft::GroupId* out) {
+  uint64_t group = 0;
+  if (!in->Varint(&group)) return false;
+  *out = raft::GroupId(group);
+  return true;
+}
+
+bool ReadSource(Reader* in, raft::Index* out) {
+  uint64_t index = 0;
+  if (!in->Varint(&index)) return false;
+  *out = raft::Index(index);
+  return true;
+}
+
+// ---- the table ----
+
+void AppendServed(std::string* out, const std::vector<bool>& served) {
+  std::vector<Slot> slots;
+  for (uint32_t slot = 0; slot < kSlotCount; ++slot) {
+    if (served[slot]) slots.push_back(static_cast<Slot>(slot));
+  }
+  AppendSlotRuns(out, slots);
+}
+
+bool ReadServed(Reader* in, std::vector<bool>* served) {
+  std::vector<Slot> slots;
+  if (!ReadSlotRuns(in, &slots)) return false;
+  served->assign(kSlotCount, false);
+  for (Slot slot : slots) (*served)[slot] = true;
+  return true;
+}
+
+// As runs of slots with one number, up to the last slot.
+void AppendEnded(std::string* out, const std::vector<uint64_t>& ended) {
+  for (size_t first = 0; first < ended.size();) {
+    size_t end = first + 1;
+    while (end < ended.size() && ended[end] == ended[first]) ++end;
+    AppendVarint(out, end - first);
+    AppendVarint(out, ended[first]);
+    first = end;
+  }
+}
+
+bool ReadEnded(Reader* in, std::vector<uint64_t>* ended) {
+  while (ended->size() < kSlotCount) {
+    uint64_t length = 0;
+    uint64_t move = 0;
+    if (!in->Varint(&length) || length == 0 ||
+        length > kSlotCount - ended->size() || !in->Varint(&move) ||
+        (!ended->empty() && ended->back() == move)) {
+      return false;
+    }
+    ended->insert(ended->end(), length, move);
+  }
+  return true;
+}
+
+bool ReadExport(Reader* in, SlotExport* out) {
+  return in->Varint(&out->move) && ReadGroupId(in, &out->to) &&
+         ReadFlag(in, &out->fenced) && ReadSlotRuns(in, &out->slots);
+}
+
+void AppendSum(std::string* out, const SlotSum& sum) {
+  AppendVarint(out, sum.keys);
+  AppendFixed64(out, sum.hash);
+}
+
+bool ReadSum(Reader* in, SlotSum* out) {
+  return in->Varint(&out->keys) && in->Fixed64(&out->hash);
+}
+
+bool ReadImport(Reader* in, SlotImport* out) {
+  absl::string_view cursor;
+  if (!in->Varint(&out->move) || !ReadGroupId(in, &out->from) ||
+      !in->Varint(&out->pages) || !ReadFlag(in, &out->changes) ||
+      !in->Bytes(&cursor) || !ReadSource(in, &out->source) ||
+      !ReadSum(in, &out->sum)) {
+    return false;
+  }
+  out->cursor = std::string(cursor);
+  return ReadSlotRuns(in, &out->slots);
+}
+
+// What ApplySlotChange keeps: moves by their ids, each slot in one of them at
+// most, and served if that says so.
+bool IsSound(const SlotTable& table) {
+  std::vector<bool> moving(kSlotCount);
+  const auto take = [&](uint64_t move, const std::vector<Slot>& slots,
+                        bool served) {
+    for (Slot slot : slots) {
+      if (moving[slot] || table.served[slot] != served ||
+          table.ended[slot] >= move) {
+        return false;
+      }
+      moving[slot] = true;
+    }
+    return !slots.empty();
+  };
+  uint64_t last = 0;
+  for (const SlotExport& move : table.exports) {
+    if (move.move <= last || !take(move.move, move.slots, !move.fenced)) {
+      return false;
+    }
+    last = move.move;
+  }
+  last = 0;
+  for (const SlotImport& move : table.imports) {
+    if (move.move <= last || !take(move.move, move.slots, false)) return false;
+    last = move.move;
+  }
+  return true;
+}
+
+bool ReadFunction(Reader* in, SlotFunction* out) {
+  uint8_t function = 0;
+  if (!in->Byte(&function) ||
+      function > static_cast<uint8_t>(kLastSlotFunction)) {
+    return false;
+  }
+  *out = static_cast<SlotFunction>(function);
+  return true;
+}
+
+bool ReadTable(Reader* in, SlotTable* out) {
+  uint8_t format = 0;
+  uint64_t exports = 0;
+  uint64_t imports = 0;
+  if (!in->Byte(&format) || format != kTableFormat ||
+      !ReadFunction(in, &out->function) || !ReadServed(in, &out->served) ||
+      !ReadEnded(in, &out->ended) || !in->Varint(&exports) ||
+      exports > kSlotCount) {
+    return false;
+  }
+  out->exports.resize(exports);
+  for (SlotExport& move : out->exports) {
+    if (!ReadExport(in, &move)) return false;
+  }
+  if (!in->Varint(&imports) || imports > kSlotCount) return false;
+  out->imports.resize(imports);
+  for (SlotImport& move : out->imports) {
+    if (!ReadImport(in, &move)) return false;
+  }
+  return in->done() && IsSound(*out);
+}
+
+template <typename Moves>
+auto FindMoveIn(const Moves& moves, uint64_t id) -> decltype(moves.data()) {
+  for (const auto& move : moves) {
+    if (move.move == id) return &move;
+  }
+  return nullptr;
+}
+
+template <typename Moves, typename Move>
+void InsertById(Moves* moves, Move move) {
+  const auto at =
+      std::find_if(moves->begin(), moves->end(),
+                   [&](const Move& other) { return other.move > move.move; });
+  moves->insert(at, std::move(move));
+}
+
+template <typename Moves>
+void EraseMove(Moves* moves, uint64_t id) {
+  moves->erase(std::find_if(moves->begin(), moves->end(),
+                            [&](const auto& move) { return move.move == id; }));
+}
+
+// ---- changes ----
+
+struct SlotChangeEncoder {
+  std::string* out;
+
+  void Begin(SlotChangeKind kind, uint64_t move) const {
+    out->push_back(static_cast<char>(kind));
+    AppendVarint(out, move);
+  }
+  void operator()(const AdoptSlots& change) const {
+    out->push_back(static_cast<char>(SlotChangeKind::kAdopt));
+    out->push_back(static_cast<char>(change.function));
+    AppendSlotRuns(out, change.slots);
+  }
+  void operator()(const BeginExport& change) const {
+    Begin(SlotChangeKind::kBeginExport, change.move);
+    AppendVarint(out, change.to.value());
+    AppendSlotRuns(out, change.slots);
+  }
+  void operator()(const Fence& change) const {
+    Begin(SlotChangeKind::kFence, change.move);
+  }
+  void operator()(const EndExport& change) const {
+    Begin(SlotChangeKind::kEndExport, change.move);
+    out->push_back(change.taken ? 1 : 0);
+  }
+  void operator()(const BeginImport& change) const {
+    Begin(SlotChangeKind::kBeginImport, change.move);
+    AppendVarint(out, change.from.value());
+    AppendSlotRuns(out, change.slots);
+  }
+  void operator()(const ImportPage& page) const {
+    size_t bytes = out->size() + page.cursor.size() + 64;
+    for (const SlotRecord& record : page.records) {
+      bytes += record.key.size() + record.value.size() + 16;
+    }
+    out->reserve(bytes);
+    Begin(SlotChangeKind::kImportPage, page.move);
+    AppendVarint(out, page.number);
+    AppendVarint(out, page.source.value());
+    out->push_back(static_cast<char>((page.changes ? kChangesFlag : 0) |
+                                     (page.take_over ? kTakeOverFlag : 0)));
+    AppendBytes(out, page.cursor);
+    AppendFixed64(out, page.last_version);
+    if (page.take_over) AppendSum(out, page.sum);
+    AppendVarint(out, page.records.size());
+    for (const SlotRecord& record : page.records) {
+      AppendBytes(out, record.key);
+      AppendFixed64(out, record.version);
+      if (record.version != 0) AppendBytes(out, record.value);
+    }
+  }
+  void operator()(const Abandon& change) const {
+    Begin(SlotChangeKind::kAbandon, change.move);
+    AppendSlotRuns(out, change.slots);
+  }
+};
+
+bool ReadSlotRecord(Reader* in, SlotRecord* out) {
+  absl::string_view key;
+  absl::string_view value;
+  if (!in->Bytes(&key) || !in->Fixed64(&out->version) ||
+      (out->version != 0 && !in->Bytes(&value))) {
+    return false;
+  }
+  out->key = std::string(key);
+  out->value = std::string(value);
+  return true;
+}
+
+bool ReadImportPage(Reader* in, ImportPage* out) {
+  uint8_t flags = 0;
+  absl::string_view cursor;
+  uint64_t count = 0;
+  if (!in->Varint(&out->number) || !ReadSource(in, &out->source) ||
+      !in->Byte(&flags) || flags > (kChangesFlag | kTakeOverFlag) ||
+      !in->Bytes(&cursor) || !in->Fixed64(&out->last_version) ||
+      ((flags & kTakeOverFlag) != 0 && !ReadSum(in, &out->sum)) ||
+      !in->Varint(&count) || count > in->rest().size()) {
+    return false;
+  }
+  out->changes = (flags & kChangesFlag) != 0;
+  out->take_over = (flags & kTakeOverFlag) != 0;
+  out->cursor = std::string(cursor);
+  for (uint64_t n = 0; n < count; ++n) {
+    if (!ReadSlotRecord(in, &out->records.emplace_back())) return false;
+  }
+  return true;
+}
+
+bool ReadSlotChange(Reader* in, SlotChange* out) {
+  uint8_t kind = 0;
+  if (!in->Byte(&kind)) return false;
+  switch (static_cast<SlotChangeKind>(kind)) {
+    case SlotChangeKind::kAdopt: {
+      AdoptSlots& change = out->emplace<AdoptSlots>();
+      return ReadFunction(in, &change.function) &&
+             ReadSlotRuns(in, &change.slots);
+    }
+    case SlotChangeKind::kBeginExport: {
+      BeginExport& change = out->emplace<BeginExport>();
+      return in->Varint(&change.move) && ReadGroupId(in, &change.to) &&
+             ReadSlotRuns(in, &change.slots);
+    }
+    case SlotChangeKind::kFence:
+      return in->Varint(&out->emplace<Fence>().move);
+    case SlotChangeKind::kEndExport: {
+      EndExport& change = out->emplace<EndExport>();
+      return in->Varint(&change.move) && ReadFlag(in, &change.taken);
+    }
+    case SlotChangeKind::kBeginImport: {
+      BeginImport& change = out->emplace<BeginImport>();
+      return in->Varint(&change.move) && ReadGroupId(in, &change.from) &&
+             ReadSlotRuns(in, &change.slots);
+    }
+    case SlotChangeKind::kImportPage: {
+      ImportPage& page = out->emplace<ImportPage>();
+      return in->Varint(&page.move) && ReadImportPage(in, &page);
+    }
+    case SlotChangeKind::kAbandon: {
+      Abandon& change = out->emplace<Abandon>();
+      return in->Varint(&change.move) && ReadSlotRuns(in, &change.slots);
+    }
+  }
+  return false;
+}
+
+// ---- the rules ----
+
+template <typename... Parts>
+absl::Status Refused(const Parts&... parts) {
+  return absl::FailedPreconditionError(absl::StrCat(parts...));
+}
+
+// Makes `table` what it is after the change. After a refusal it means nothing.
+struct SlotChanger {
+  SlotTable* table;
+  const SlotSum& sum;  // with an ImportPage
+
+  absl::Status operator()(const AdoptSlots&) const { return absl::OkStatus(); }
+
+  absl::Status operator()(const BeginExport& change) const {
+    if (table->FindExport(change.move) != nullptr) return absl::OkStatus();
+    absl::Status status = CheckBegin(change.move, change.slots, true);
+    if (!status.ok()) return status;
+    InsertById(&table->exports,
+               SlotExport{change.move, change.to, change.slots, false});
+    return absl::OkStatus();
+  }
+
+  absl::Status operator()(const Fence& change) const {
+    for (SlotExport& move : table->exports) {
+      if (move.move != change.move) continue;
+      move.fenced = true;
+      Serve(move.slots, false);
+      return absl::OkStatus();
+    }
+    return Refused("this group is not the source of move ", change.move);
+  }
+
+  absl::Status operator()(const EndExport& change) const {
+    const SlotExport* const move = table->FindExport(change.move);
+    if (move == nullptr) {
+      if (HasEnded(change.move)) return absl::OkStatus();
+      return Refused("this group is not the source of move ", change.move);
+    }
+    if (change.taken && !move->fenced) {
+      return Refused("the slots of move ", change.move,
+                     " are still served by this group");
+    }
+    Serve(move->slots, !change.taken);
+    End(change.move, move->slots);
+    EraseMove(&table->exports, change.move);
+    return absl::OkStatus();
+  }
+
+  absl::Status operator()(const BeginImport& change) const {
+    if (table->FindImport(change.move) != nullptr) return absl::OkStatus();
+    absl::Status status = CheckBegin(change.move, change.slots, false);
+    if (!status.ok()) return status;
+    SlotImport move;
+    move.move = change.move;
+    move.from = change.from;
+    move.slots = change.slots;
+    InsertById(&table->imports, std::move(move));
+    return absl::OkStatus();
+  }
+
+  absl::Status operator()(const ImportPage& page) const {
+    for (SlotImport& move : table->imports) {
+      if (move.move != page.move &&
+          !KV739_PLANTED(H3_page_of_another_move_taken)) {
+        continue;
+      }
+      absl::Status status = CheckPage(move, page);
+      if (status.ok() && page.take_over) status = CheckCopy(page);
+      if (!status.ok()) return status;
+      if (page.take_over ||
+          (page.changes && KV739_PLANTED(H2_serves_before_the_fence))) {
+        Serve(move.slots, true);
+        End(move.move, move.slots);
+        EraseMove(&table->imports, page.move);
+        return absl::OkStatus();
+      }
+      ++move.pages;
+      move.changes = page.changes;
+      move.cursor = page.cursor;
+      move.source = page.source;
+      move.sum = sum;
+      return absl::OkStatus();
+    }
+    return Refused("this group is not the destination of move ", page.move);
+  }
+
+  absl::Status operator()(const Abandon& change) const {
+    const SlotImport* const move = table->FindImport(change.move);
+    if (move != nullptr) {
+      End(change.move, move->slots);
+      EraseMove(&table->imports, change.move);
+      return absl::OkStatus();
+    }
+    if (HasEnded(change.move)) return absl::OkStatus();
+    // Given up before it began.
+    absl::Status status = CheckBegin(change.move, change.slots, false);
+    if (status.ok()) End(change.move, change.slots);
+    return status;
+  }
+
+  absl::Status CheckBegin(uint64_t id, const std::vector<Slot>& slots,
+                          bool served) const {
+    if (slots.empty()) return Refused("move ", id, " has no slots");
+    for (Slot slot : slots) {
+      if (table->ended[slot] >= id) {
+        return Refused("slot ", slot, " cannot be part of move ", id, ": move ",
+                       table->ended[slot], " has already ended for that slot");
+      }
+      if (table->served[slot] != served) {
+        return Refused("slot ", slot, " is ", served ? "not " : "",
+                       "served by this group");
+      }
+    }
+    for (const SlotExport& move : table->exports) {
+      absl::Status status = CheckApart(move.move, move.slots, slots);
+      if (!status.ok()) return status;
+    }
+    for (const SlotImport& move : table->imports) {
+      absl::Status status = CheckApart(move.move, move.slots, slots);
+      if (!status.ok()) return status;
+    }
+    return absl::OkStatus();
+  }
+
+  static absl::Status CheckApart(uint64_t id, const std::vector<Slot>& moving,
+                                 const std::vector<Slot>& slots) {
+    for (Slot slot : slots) {
+      if (std::binary_search(moving.begin(), moving.end(), slot)) {
+        return Refused("slot ", slot, " is already part of move ", id);
+      }
+    }
+    return absl::OkStatus();
+  }
+
+  absl::Status CheckPage(const SlotImport& move, const ImportPage& page) const {
+    if (page.number != move.pages) {
+      return Refused("got page ", page.number, " of move ", move.move,
+                     ", expected page ", move.pages);
+    }
+    if (page.source < move.source && !KV739_PLANTED(H1_older_page_taken)) {
+      return Refused("page ", page.number, " of move ", move.move,
+                     " was read at index ", page.source.value(),
+                     ", but the previous page at index ", move.source.value());
+    }
+    if (move.changes ? !page.changes && !page.take_over : page.take_over) {
+      return Refused("page ", page.number, " of move ", move.move,
+                     " is out of sequence with the end of the initial copy");
+    }
+    if (page.cursor.size() > sizeof(Slot) + kMaxKeyBytes ||
+        page.last_version > kMaxForeignVersion) {
+      return Refused("page ", page.number, " of move ", move.move,
+                     " exceeds the limits");
+    }
+    for (const SlotRecord& record : page.records) {
+      const Slot slot = SlotOf(table->function, record.key);
+      if (!std::binary_search(move.slots.begin(), move.slots.end(), slot)) {
+        return Refused("page ", page.number, " of move ", move.move,
+                       " has a key of slot ", slot);
+      }
+      if (record.key.size() > kMaxKeyBytes ||
+          record.value.size() > kMaxValueBytes ||
+          record.version > kMaxForeignVersion) {
+        return Refused("page ", page.number, " of move ", move.move,
+                       " has a key or value that exceeds the size limits");
+      }
+    }
+    return absl::OkStatus();
+  }
+
+  absl::Status CheckCopy(const ImportPage& page) const {
+    if (sum == page.sum || KV739_PLANTED(H1_copy_not_compared)) {
+      return absl::OkStatus();
+    }
+    return absl::DataLossError(absl::StrCat(
+        "move ", page.move, " copied ", sum.keys,
+        " keys, but the source group has ", page.sum.keys,
+        sum.keys == page.sum.keys ? " with a different checksum" : "",
+        "; the move is aborted and the slots stay in the source group"));
+  }
+
+  void Serve(const std::vector<Slot>& slots, bool served) const {
+    for (Slot slot : slots) table->served[slot] = served;
+  }
+  void End(uint64_t id, const std::vector<Slot>& slots) const {
+    for (Slot slot : slots) table->ended[slot] = id;
+  }
+  bool HasEnded(uint64_t id) const {
+    return std::find(table->ended.begin(), table->ended.end(), id) !=
+           table->ended.end();
+  }
+};
+
+}  // namespace
+
+const SlotExport* SlotTable::FindExport(uint64_t move) const {
+  return FindMoveIn(exports, move);
+}
+
+const SlotImport* SlotTable::FindImport(uint64_t move) const {
+  return FindMoveIn(imports, move);
+}
+
+SlotTable NewSlotTable(const AdoptSlots& adopted) {
+  SlotTable table;
+  table.function = adopted.function;
+  table.served.assign(kSlotCount, false);
+  table.ended.assign(kSlotCount, 0);
+  for (Slot slot : adopted.slots) table.served[slot] = true;
+  return table;
+}
+
+std::string EncodeSlotTable(const SlotTable& table) {
+  std::string out;
+  out.push_back(static_cast<char>(kTableFormat));
+  out.push_back(static_cast<char>(table.function));
+  AppendServed(&out, table.served);
+  AppendEnded(&out, table.ended);
+  AppendVarint(&out, table.exports.size());
+  for (const SlotExport& move : table.exports) {
+    AppendVarint(&out, move.move);
+    AppendVarint(&out, move.to.value());
+    out.push_back(move.fenced ? 1 : 0);
+    AppendSlotRuns(&out, move.slots);
+  }
+  AppendVarint(&out, table.imports.size());
+  for (const SlotImport& move : table.imports) {
+    AppendVarint(&out, move.move);
+    AppendVarint(&out, move.from.value());
+    AppendVarint(&out, move.pages);
+    out.push_back(move.changes ? 1 : 0);
+    AppendBytes(&out, move.cursor);
+    AppendVarint(&out, move.source.value());
+    AppendSum(&out, move.sum);
+    AppendSlotRuns(&out, move.slots);
+  }
+  AppendFixed64(&out, XXH3_64bits(out.data(), out.size()));
+  return out;
+}
+
+absl::StatusOr<SlotTable> DecodeSlotTable(absl::string_view bytes) {
+  SlotTable table;
+  uint64_t checksum = 0;
+  if (bytes.size() >= kTableChecksumBytes) {
+    const absl::string_view body =
+        bytes.substr(0, bytes.size() - kTableChecksumBytes);
+    Reader in(body);
+    if (Reader(bytes.substr(body.size())).Fixed64(&checksum) &&
+        checksum == XXH3_64bits(body.data(), body.size()) &&
+        ReadTable(&in, &table)) {
+      return table;
+    }
+  }
+  return absl::DataLossError("corrupt or malformed slot table");
+}
+
+std::string EncodeSlotChange(const SlotChange& change) {
+  std::string out;
+  out.push_back(static_cast<char>(kSlotChangeFormat));
+  std::visit(SlotChangeEncoder{&out}, change);
+  return out;
+}
+
+absl::StatusOr<SlotChange> DecodeSlotChange(absl::string_view bytes) {
+  Reader in(bytes);
+  uint8_t format = 0;
+  if (!in.Byte(&format) || format != kSlotChangeFormat) {
+    return absl::InvalidArgumentError("slot change has an unknown format");
+  }
+  SlotChange change;
+  if (!ReadSlotChange(&in, &change) || !in.done()) {
+    return absl::InvalidArgumentError("malformed slot change");
+  }
+  return change;
+}
+
+absl::StatusOr<SlotTable> ApplySlotChange(const SlotTable* table,
+                                          const SlotChange& change,
+                                          const SlotSum& sum) {
+  SlotTable after;
+  if (table != nullptr) {
+    after = *table;
+  } else if (const auto* const adopted = std::get_if<AdoptSlots>(&change)) {
+    after = NewSlotTable(*adopted);
+  } else {
+    return Refused("the group has no slot table");
+  }
+  absl::Status status = std::visit(SlotChanger{&after, sum}, change);
+  if (!status.ok()) return status;
+  return after;
+}
+
+void ServedSlots::Unsettle() {
+  const uint64_t generation = generation_.load(std::memory_order_relaxed);
+  generation_.store(generation | 1, std::memory_order_release);
+}
+
+std::optional<uint32_t> ServedSlots::EndOfServed(raft::Index applied,
+                                                 uint32_t slot,
+                                                 uint32_t end) const {
+  const uint64_t generation = this->generation();
+  if (generation == 0) return end;
+  if (generation % 2 != 0 || applied.value() < since_.load()) {
+    return std::nullopt;
+  }
+  while (slot < end && Has(static_cast<Slot>(slot))) ++slot;
+  if (this->generation() != generation) return std::nullopt;
+  return slot;
+}
+
+void ServedSlots::Set(const SlotTable* table, raft::Index at) {
+  Unsettle();
+  if (table != nullptr) {
+    function_.store(table->function, std::memory_order_relaxed);
+  }
+  since_.store(at.value(), std::memory_order_release);
+  for (size_t n = 0; n < words_.size(); ++n) {
+    uint64_t word = ~uint64_t{0};
+    for (size_t bit = 0; table != nullptr && bit < 64; ++bit) {
+      if (!table->served[64 * n + bit]) word &= ~(uint64_t{1} << bit);
+    }
+    words_[n].store(word, std::memory_order_release);
+  }
+  generation_.store(generation_.load(std::memory_order_relaxed) + 1,
+                    std::memory_order_release);
+}
+
+}  // namespace kv739::kv

@@ -1,0 +1,147 @@
+#include "server/auth/access.h"
+
+#include <algorithm>
+
+#include "absl/strings/ascii.h"
+#include "absl/strings/escaping.h"
+#include "absl/strings/match.h"
+#include "absl/strings/str_cat.h"
+#include "server/auth/token_expiry.h"
+
+namespace kv739::server {
+namespace {
+
+absl::Status Lacks(const Principal& principal, Role role,
+                   absl::string_view what) {
+  return absl::PermissionDeniedError(absl::StrCat(
+      "\"", principal.name, "\" does not have the role ", RoleName(role), what,
+      role == Role::kNode
+          ? ""
+          : absl::StrCat("; use a certificate or token made with --role ",
+                         RoleName(role))));
+}
+
+absl::Status CheckRole(const Principal& principal, Role role,
+                       absl::string_view prefix) {
+  if (principal.May(role, prefix)) return absl::OkStatus();
+  if (!prefix.empty()) return Lacks(principal, role, " for this key");
+  const bool has_prefix =
+      std::any_of(principal.grants.begin(), principal.grants.end(),
+                  [role](const Grant& g) { return g.role >= role; });
+  if (!has_prefix) return Lacks(principal, role, "");
+  return absl::PermissionDeniedError(absl::StrCat(
+      "\"", principal.name, "\" does not have the role ", RoleName(role),
+      " for all keys, only for a prefix; limit the request to that prefix, or "
+      "use credentials made without --prefix"));
+}
+
+}  // namespace
+
+absl::Status CheckRoles(const Principal& principal,
+                        const Operation& operation) {
+  if (IsScan(operation.kind)) {
+    return CheckRole(principal, Role::kReader, operation.scan->prefix);
+  }
+  if (operation.kind == OpKind::kOpenSession) {
+    // For writes to whichever keys he may write.
+    return std::any_of(principal.grants.begin(), principal.grants.end(),
+                       [](const Grant& g) { return g.role >= Role::kWriter; })
+               ? absl::OkStatus()
+               : Lacks(principal, Role::kWriter, "");
+  }
+  return CheckRole(principal,
+                   IsRead(operation.kind) ? Role::kReader : Role::kWriter,
+                   operation.key);
+}
+
+absl::StatusOr<Caller> Access::OfToken(absl::string_view text) const {
+  if (tls_ == nullptr) return Caller();
+  const std::string hash = HashToken(absl::StripAsciiWhitespace(text));
+  const std::shared_ptr<const kv::ClusterMap> map = map_();
+  const kv::AccessToken* const token = map->FindToken(hash);
+  if (token == nullptr) {
+    return absl::UnauthenticatedError(
+        "unknown token: it is mistyped, or was removed or replaced");
+  }
+  Principal principal;
+  principal.name = token->name;
+  principal.grants = token->grants;
+  principal.expires_unix = token->expires_unix;
+  principal.token = hash;
+  return std::make_shared<const Principal>(std::move(principal));
+}
+
+absl::StatusOr<Caller> Access::OfHeader(absl::string_view authorization) const {
+  constexpr absl::string_view kBearer = "Bearer ";
+  constexpr absl::string_view kBasic = "Basic ";
+  if (absl::StartsWithIgnoreCase(authorization, kBearer)) {
+    return OfToken(authorization.substr(kBearer.size()));
+  }
+  std::string pair;
+  if (absl::StartsWithIgnoreCase(authorization, kBasic) &&
+      absl::Base64Unescape(authorization.substr(kBasic.size()), &pair)) {
+    return OfToken(pair.substr(std::min(pair.find(':') + 1, pair.size())));
+  }
+  return absl::UnauthenticatedError(
+      "the Authorization header must be \"Bearer TOKEN\", or Basic with the "
+      "token as the password");
+}
+
+absl::Status Access::CheckKnown(const Caller& caller) const {
+  if (IsFree(caller)) return absl::OkStatus();
+  if (caller == nullptr) {
+    return absl::UnauthenticatedError(
+        "authentication required: send a client certificate or a token");
+  }
+  if (!caller->token.empty()) return CheckTokenValid(*caller, *map_());
+  absl::Status valid = tls_->StillGood(*caller);
+  if (!valid.ok() || !caller->grants.empty()) return valid;
+  return absl::PermissionDeniedError(
+      absl::StrCat("the certificate of \"", caller->name,
+                   "\" has no role, or a malformed one: it needs a URI name "
+                   "such as kv739:reader"));
+}
+
+void Access::Note(const Caller& caller, absl::string_view from,
+                  absl::string_view what, absl::string_view detail,
+                  const absl::Status& outcome) const {
+  AccessLog* const log = log_.load();
+  if (log == nullptr) return;
+  log->Add({caller == nullptr ? "" : absl::string_view(caller->name), from,
+            what, detail, outcome});
+}
+
+absl::Status Access::Check(const Caller& caller, Role role,
+                           absl::string_view prefix) const {
+  absl::Status known = CheckKnown(caller);
+  if (!known.ok() || IsFree(caller)) return known;
+  return CheckRole(*caller, role, prefix);
+}
+
+absl::Status Access::Check(const Caller& caller,
+                           const Operation& operation) const {
+  absl::Status known = CheckKnown(caller);
+  if (!known.ok() || IsFree(caller)) return known;
+  return CheckRoles(*caller, operation);
+}
+
+std::shared_ptr<const std::string> Access::PassOn(const Asker& asker) const {
+  if (tls_ == nullptr) return nullptr;
+  return std::make_shared<const std::string>(EncodeAsker(asker));
+}
+
+absl::StatusOr<Asker> Access::PassedOn(const Asker& sender,
+                                       absl::string_view bytes) const {
+  if (IsFree(sender.caller)) return sender;
+  absl::Status may = Check(sender.caller, Role::kNode);
+  if (!may.ok()) return may;
+  std::optional<Asker> asker = DecodeAsker(bytes);
+  if (!asker) {
+    return absl::UnauthenticatedError(
+        "malformed identity of the original caller in a forwarded request");
+  }
+  absl::StrAppend(&asker->from, " via ", sender.from);
+  return *std::move(asker);
+}
+
+}  // namespace kv739::server

@@ -1,0 +1,74 @@
+// HTTP for keys and for the state of the cluster: docs/guides/http.md.
+//
+// It is a client of the cluster like any other, whose answers it turns into
+// HTTP. Several HTTP servers may carry its routes.
+#ifndef KV739_SERVER_GATEWAY_GATEWAY_H_
+#define KV739_SERVER_GATEWAY_GATEWAY_H_
+
+#include <functional>
+#include <memory>
+#include <string>
+#include <tuple>
+#include <vector>
+
+#include "kv/cluster/cluster_map.h"
+#include "kv/cluster/find_security.h"
+#include "server/auth/access.h"
+#include "server/auth/host_trust.h"
+#include "server/frontend/http/health.h"
+#include "server/http/message.h"
+#include "server/http/server.h"
+#include "server/os/listen_address.h"
+
+namespace kv739::gateway {
+
+struct GatewayOptions {
+  // host:port at which this process reaches its own server.
+  std::string server;
+  kv::ClientSecurity security;  // with which it reaches the servers
+  bool remote_writes = false;   // take writes of other hosts
+  server::HostTrust trust;
+  server::HttpAddresses addresses;
+  std::vector<std::string> names;  // further ones that HTTP may call us by
+};
+
+// All stay valid until the HTTP servers with the routes are gone.
+struct GatewayParts {
+  std::shared_ptr<const server::Access> access =
+      std::make_shared<server::Access>();
+  std::function<std::shared_ptr<const kv::ClusterMap>()> map;
+  HealthSources health;
+};
+
+// As /openapi.json writes them: "/v1/kv/{key}".
+struct RouteName {
+  std::string method;
+  std::string path;
+  bool operator==(const RouteName&) const = default;
+  bool operator<(const RouteName& other) const {
+    return std::tie(path, method) < std::tie(other.path, other.method);
+  }
+};
+
+class Gateway {
+ public:
+  Gateway(const GatewayOptions& options, GatewayParts parts);
+  // After the HTTP servers that have the routes.
+  ~Gateway();
+  Gateway(const Gateway&) = delete;
+  Gateway& operator=(const Gateway&) = delete;
+
+  // Before Start() of `server`.
+  void AddRoutes(http::Server* server) const;
+  static std::vector<RouteName> Routes();
+  // Requests for keys that wait are ended, and later ones are refused.
+  void Stop();
+
+ private:
+  class Impl;
+  const std::unique_ptr<Impl> impl_;
+};
+
+}  // namespace kv739::gateway
+
+#endif  // KV739_SERVER_GATEWAY_GATEWAY_H_

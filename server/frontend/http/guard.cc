@@ -1,0 +1,165 @@
+#include "server/frontend/http/guard.h"
+
+#include <arpa/inet.h>
+
+#include <algorithm>
+#include <utility>
+
+#include "absl/strings/ascii.h"
+#include "absl/strings/match.h"
+#include "absl/strings/str_cat.h"
+#include "absl/strings/strip.h"
+#include "server/frontend/http/host_names.h"
+#include "server/frontend/http/note_answer.h"
+#include "server/http/error.h"
+#include "server/os/local_address.h"
+
+namespace kv739::gateway {
+namespace {
+
+// "Db1.example.com.:8080" and "[::1]:8080" without port, brackets and dot.
+std::string HostOf(absl::string_view authority) {
+  if (absl::ConsumePrefix(&authority, "[")) {
+    return std::string(authority.substr(0, authority.find(']')));
+  }
+  authority = authority.substr(0, authority.find(':'));
+  absl::ConsumeSuffix(&authority, ".");
+  return absl::AsciiStrToLower(authority);
+}
+
+// A browser never looks one up, so nobody can have made it lead here.
+bool IsNumeric(const std::string& host) {
+  in6_addr address;
+  return inet_pton(AF_INET, host.c_str(), &address) == 1 ||
+         inet_pton(AF_INET6, host.c_str(), &address) == 1;
+}
+
+bool IsProxied(const http::Request& request) {
+  for (const absl::string_view forwarded :
+       {"forwarded", "x-forwarded-for", "x-real-ip", "via"}) {
+    if (!request.Header(forwarded).empty()) return true;
+  }
+  return false;
+}
+
+// Whether the request was made on this host. A proxy here speaks for others.
+bool IsFromHere(const http::Request& request) {
+  return !IsProxied(request) &&
+         (server::IsLoopbackHost(request.client) ||
+          (!request.client.empty() && server::IsLocalAddress(request.client)));
+}
+
+}  // namespace
+
+Guard::Guard(GuardRules rules)
+    : rules_(std::move(rules)), hosts_(NamesOfThisHost()) {
+  for (const std::string& name : rules_.names) hosts_.push_back(HostOf(name));
+}
+
+bool Guard::KnowsHost(absl::string_view authority) const {
+  const std::string host = HostOf(authority);
+  // One without a name is from a program of before HTTP/1.1, not a browser.
+  return host.empty() || IsNumeric(host) || host == "localhost" ||
+         absl::EndsWith(host, ".localhost") ||
+         std::find(hosts_.begin(), hosts_.end(), host) != hosts_.end() ||
+         rules_.is_server(host);
+}
+
+// Browsers send Sec-Fetch-Site to HTTPS and localhost, and Origin with every
+// write. Other programs send neither.
+bool Guard::IsFromOtherSite(const http::Request& request) const {
+  const absl::string_view site = request.Header("sec-fetch-site");
+  if (!site.empty()) return site != "same-origin" && site != "none";
+  absl::string_view origin = request.Header("origin");
+  if (origin.empty()) return false;
+  if (!absl::ConsumePrefix(&origin, "http://")) {
+    absl::ConsumePrefix(&origin, "https://");
+  }
+  const auto is_origin = [origin](absl::string_view authority) {
+    return absl::EqualsIgnoreCase(origin, authority);
+  };
+  // A proxy may have replaced Host.
+  return !is_origin(request.Header("host")) &&
+         std::none_of(rules_.names.begin(), rules_.names.end(), is_origin);
+}
+
+std::optional<http::Response> Guard::Refuse(const http::Request& request,
+                                            Access access,
+                                            absl::string_view scope) const {
+  std::optional<http::Response> refusal = Judge(request, access, scope);
+  if (refusal) NoteAnswer(*rules_.access, request, "", *refusal);
+  return refusal;
+}
+
+std::optional<http::Response> Guard::Judge(const http::Request& request,
+                                           Access access,
+                                           absl::string_view scope) const {
+  if (!rules_.addresses.Contains(request.local)) {
+    return http::Error(
+        403, "metrics_only",
+        absl::StrCat("at ", request.local,
+                     " this server serves only /metrics, /livez and /readyz"),
+        "use an address that the server itself listens on, or set http.host");
+  }
+  if (!KnowsHost(request.Header("host"))) {
+    return http::Error(
+        421, "unknown_host",
+        absl::StrCat("this server does not accept the host name ",
+                     request.Header("host")),
+        "use the server's address or its name in the cluster file, or add this "
+        "name to http.name");
+  }
+  if (access == Access::kAnybody) return std::nullopt;
+  const Role role = access == Access::kRead    ? Role::kReader
+                    : access == Access::kWrite ? Role::kWriter
+                                               : Role::kAdmin;
+  const absl::Status has_role =
+      access == Access::kKnown
+          ? rules_.access->CheckKnown(request.caller)
+          : rules_.access->Check(request.caller, role, scope);
+  if (!has_role.ok()) {
+    const bool known = !absl::IsUnauthenticated(has_role);
+    return http::Error(
+        known ? 403 : 401, "denied", has_role.message(),
+        "send a client certificate or a token that has the required role");
+  }
+  if (access == Access::kRead || access == Access::kKnown) return std::nullopt;
+  if (IsFromOtherSite(request)) {
+    return http::Error(
+        403, "other_site", "cross-site writes and admin calls are not allowed",
+        "send the request from a program or from this server's console");
+  }
+  // It does not matter then where he is.
+  if (request.caller != nullptr) return std::nullopt;
+  return JudgeByHost(request, access);
+}
+
+std::optional<http::Response> Guard::JudgeByHost(const http::Request& request,
+                                                 Access access) const {
+  const bool here = IsFromHere(request);
+  if (access == Access::kAdmin) {
+    const absl::Status allowed = rules_.trust.CheckAdmin(
+        here,
+        absl::StrCat(IsProxied(request) ? "a proxy at " : "", request.client));
+    if (!allowed.ok()) {
+      return http::Error(403, "remote_operator", allowed.message(),
+                         "see the roles in docs/operating/security.md");
+    }
+    if (request.method == "GET") return std::nullopt;
+  }
+  if (!rules_.remote_writes && !rules_.trust.Trusts(here)) {
+    return http::Error(403, "remote_write",
+                       absl::StrCat("this server does not accept HTTP writes "
+                                    "from other hosts or through proxies (",
+                                    request.client, ")"),
+                       rules_.trust.local
+                           ? "write from the server's host or with lib739kv, "
+                             "or set http.remote_writes"
+                           : "trust_local is false, so local clients count as "
+                             "remote: write with lib739kv, authenticate with a "
+                             "role that can write, or set http.remote_writes");
+  }
+  return std::nullopt;
+}
+
+}  // namespace kv739::gateway

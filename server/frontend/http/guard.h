@@ -1,0 +1,73 @@
+// Who may ask for what: by role where callers have shown who they are. Besides
+// it keeps out those who do not know that they ask: pages of other sites in the
+// browser of somebody who can reach this server.
+#ifndef KV739_SERVER_GATEWAY_GUARD_H_
+#define KV739_SERVER_GATEWAY_GUARD_H_
+
+#include <functional>
+#include <memory>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "absl/strings/string_view.h"
+#include "server/auth/access.h"
+#include "server/auth/host_trust.h"
+#include "server/http/message.h"
+#include "server/os/listen_address.h"
+
+namespace kv739::gateway {
+
+struct GuardRules {
+  // Take writes of other hosts.
+  bool remote_writes = false;
+  server::HostTrust trust;
+  server::HttpAddresses addresses;
+  // Further names that this server may be called by, with or without a port.
+  std::vector<std::string> names;
+  // Whether a server of the cluster has this full or short name; any thread.
+  std::function<bool(absl::string_view host)> is_server;
+  std::shared_ptr<const server::Access> access =
+      std::make_shared<server::Access>();
+};
+
+class Guard {
+ public:
+  enum class Access {
+    kAnybody,  // what is no secret
+    kKnown,    // whoever has any role
+    kRead,
+    kWrite,
+    kAdmin,  // also a write, unless the method is GET
+  };
+
+  explicit Guard(GuardRules rules);
+
+  // The refusal, which goes to the access log too, or nothing.
+  //   421  Host is a name that is not ours: a page whose name was made to lead
+  //        here (DNS rebinding) could read everything otherwise
+  //   401  the caller has to say who he is
+  //   403  a write that another site's page makes, or another host; a role that
+  //        the caller lacks, for keys that begin with `scope`; a request to an
+  //        address that is only for metrics and probes
+  std::optional<http::Response> Refuse(const http::Request& request,
+                                       Access access,
+                                       absl::string_view scope = "") const;
+
+ private:
+  std::optional<http::Response> Judge(const http::Request& request,
+                                      Access access,
+                                      absl::string_view scope) const;
+  // For writes and admin calls without credentials.
+  std::optional<http::Response> JudgeByHost(const http::Request& request,
+                                            Access access) const;
+  bool KnowsHost(absl::string_view host) const;
+  bool IsFromOtherSite(const http::Request& request) const;
+
+  const GuardRules rules_;
+  std::vector<std::string> hosts_;  // this machine's names, and rules_.names
+};
+
+}  // namespace kv739::gateway
+
+#endif  // KV739_SERVER_GATEWAY_GUARD_H_

@@ -1,0 +1,279 @@
+#include "server/frontend/http/request.h"
+
+#include <algorithm>
+#include <array>
+#include <utility>
+
+#include "absl/strings/ascii.h"
+#include "absl/strings/escaping.h"
+#include "absl/strings/match.h"
+#include "absl/strings/numbers.h"
+#include "absl/strings/str_cat.h"
+#include "absl/strings/str_join.h"
+#include "absl/strings/str_split.h"
+#include "kv/base/types.h"
+
+namespace kv739::gateway {
+namespace {
+
+absl::Status Wrong(absl::string_view what) {
+  return absl::InvalidArgumentError(what);
+}
+
+int HexDigit(char c) {
+  if (c >= '0' && c <= '9') return c - '0';
+  c = absl::ascii_tolower(c);
+  return c >= 'a' && c <= 'f' ? c - 'a' + 10 : -1;
+}
+
+// Digits alone: no sign, no blanks.
+bool ParseDigits(absl::string_view text, uint64_t* number) {
+  return !text.empty() &&
+         std::all_of(text.begin(), text.end(), absl::ascii_isdigit) &&
+         absl::SimpleAtoi(text, number);
+}
+
+// Bounds the work of the parser, which allocates for every value and compares
+// each field of an object with all before it. Does not validate.
+absl::Status CheckShape(absl::string_view json) {
+  // Valid requests have at most 4 levels, 4 fields and about 4000 values.
+  constexpr size_t kMaxDepth = 16;
+  constexpr int kMaxFields = 16;
+  constexpr int kMaxValues = 16'384;
+  std::array<int, kMaxDepth + 1> fields = {};  // of each open object
+  size_t depth = 0;
+  int values = 1;
+  bool quoted = false;
+  for (size_t i = 0; i < json.size(); ++i) {
+    const char c = json[i];
+    if (c == '"') {
+      quoted = !quoted;
+    } else if (quoted) {
+      if (c == '\\') ++i;
+    } else if (c == '[' || c == '{') {
+      if (++depth > kMaxDepth) {
+        return Wrong("the JSON body is nested too deeply");
+      }
+      fields[depth] = 0;
+    } else if (c == ']' || c == '}') {
+      if (depth > 0) --depth;
+    } else if (c == ':' && ++fields[depth] > kMaxFields) {
+      return Wrong(absl::StrCat("an object in the body has more than ",
+                                kMaxFields, " fields"));
+    } else if (c == ',' && ++values > kMaxValues) {
+      return Wrong(
+          absl::StrCat("the body has more than ", kMaxValues,
+                       " JSON values; split it into several requests"));
+    }
+  }
+  return absl::OkStatus();
+}
+
+VersionMatch ParseVersionMatch(const std::string* header, bool weak_matches) {
+  VersionMatch match;
+  if (header == nullptr) return match;
+  match.given = true;
+  for (absl::string_view tag : absl::StrSplit(*header, ',')) {
+    tag = absl::StripAsciiWhitespace(tag);
+    if (tag == "*") match.any = true;
+    if (weak_matches) absl::ConsumePrefix(&tag, "W/");
+    // People forget the quotes.
+    if (absl::ConsumePrefix(&tag, "\"")) absl::ConsumeSuffix(&tag, "\"");
+    uint64_t version = 0;
+    if (ParseDigits(tag, &version)) match.versions.push_back(version);
+  }
+  return match;
+}
+
+}  // namespace
+
+absl::StatusOr<std::string> PercentDecode(absl::string_view text, Part part) {
+  std::string out;
+  out.reserve(text.size());
+  for (size_t i = 0; i < text.size(); ++i) {
+    if (text[i] == '+' && part == Part::kQuery) {
+      out += ' ';
+    } else if (text[i] != '%') {
+      out += text[i];
+    } else {
+      const int high = i + 2 < text.size() ? HexDigit(text[i + 1]) : -1;
+      const int low = i + 2 < text.size() ? HexDigit(text[i + 2]) : -1;
+      if (high < 0 || low < 0) {
+        return Wrong(
+            "a % in the URL is not followed by two hexadecimal digits; write a "
+            "literal % as %25");
+      }
+      out += static_cast<char>(high * 16 + low);
+      i += 2;
+    }
+  }
+  return out;
+}
+
+absl::Status CheckKey(absl::string_view key) {
+  if (!key.empty() && key.size() <= KV739_MAX_KEY) return absl::OkStatus();
+  return Wrong(absl::StrCat("a key must have 1 to ", KV739_MAX_KEY,
+                            " bytes; this one has ", key.size()));
+}
+
+absl::StatusOr<std::string> KeyInPath(absl::string_view path,
+                                      absl::string_view beginning) {
+  path.remove_prefix(std::min(beginning.size(), path.size()));
+  absl::StatusOr<std::string> key = PercentDecode(path, Part::kPath);
+  if (!key.ok()) return key;
+  if (absl::Status status = CheckKey(*key); !status.ok()) return status;
+  return key;
+}
+
+absl::StatusOr<Parameters> Parameters::Parse(
+    absl::string_view query, const std::vector<absl::string_view>& known) {
+  Parameters parameters;
+  for (const absl::string_view pair :
+       absl::StrSplit(query, '&', absl::SkipEmpty())) {
+    const std::pair<absl::string_view, absl::string_view> halves =
+        absl::StrSplit(pair, absl::MaxSplits('=', 1));
+    const auto name = PercentDecode(halves.first, Part::kQuery);
+    auto value = PercentDecode(halves.second, Part::kQuery);
+    if (!name.ok()) return name.status();
+    if (!value.ok()) return value.status();
+    if (std::find(known.begin(), known.end(), *name) == known.end()) {
+      return Wrong(absl::StrCat(
+          "unknown parameter '", *name, "'; ",
+          known.empty() ? "this path accepts no parameters"
+                        : absl::StrCat("valid parameters: ",
+                                       absl::StrJoin(known, ", "))));
+    }
+    if (!parameters.values_.emplace(*name, *std::move(value)).second) {
+      return Wrong(absl::StrCat("parameter '", *name, "' is given twice"));
+    }
+  }
+  return parameters;
+}
+
+const std::string* Parameters::Find(const std::string& name) const {
+  const auto found = values_.find(name);
+  return found == values_.end() ? nullptr : &found->second;
+}
+
+absl::StatusOr<bool> Parameters::Flag(const std::string& name) const {
+  const std::string* const value = Find(name);
+  if (value == nullptr || *value == "false" || *value == "0") return false;
+  if (value->empty() || *value == "true" || *value == "1") return true;
+  return Wrong(
+      absl::StrCat(name, " is '", *value, "'; it must be true or ", "false"));
+}
+
+absl::StatusOr<size_t> Parameters::Count(const std::string& name,
+                                         size_t left_out, size_t max) const {
+  const std::string* const value = Find(name);
+  if (value == nullptr) return left_out;
+  uint64_t number = 0;
+  if (ParseDigits(*value, &number) && number >= 1 && number <= max) {
+    return number;
+  }
+  return Wrong(
+      absl::StrCat(name, " is '", *value, "'; it must be between 1 and ", max));
+}
+
+bool VersionMatch::Matches(uint64_t version) const {
+  return version != 0 && (any || std::find(versions.begin(), versions.end(),
+                                           version) != versions.end());
+}
+
+Conditions ConditionsOf(const http::Request& request) {
+  return {ParseVersionMatch(request.FindHeader("if-match"),
+                            /*weak_matches=*/false),
+          ParseVersionMatch(request.FindHeader("if-none-match"),
+                            /*weak_matches=*/true)};
+}
+
+std::string ETag(uint64_t version) { return absl::StrCat("\"", version, "\""); }
+
+std::string CursorWord(const kv739_scan_cursor& cursor) {
+  return absl::StrCat(
+      cursor.slot, "-",
+      absl::BytesToHexString({cursor.from, cursor.from_length}));
+}
+
+absl::StatusOr<kv739_scan_cursor> ParseCursor(absl::string_view word) {
+  kv739_scan_cursor cursor = {};
+  if (word.empty()) return cursor;
+  const std::pair<absl::string_view, absl::string_view> halves =
+      absl::StrSplit(word, absl::MaxSplits('-', 1));
+  uint64_t slot = 0;
+  const absl::string_view from = halves.second;
+  if (!ParseDigits(halves.first, &slot) || slot >= kv::kSlotCount ||
+      !absl::StrContains(word, '-') || from.size() % 2 != 0 ||
+      from.size() > 2 * KV739_MAX_KEY ||
+      !std::all_of(from.begin(), from.end(), absl::ascii_isxdigit)) {
+    return Wrong(
+        "invalid cursor; use the cursor that the previous page returned");
+  }
+  const std::string bytes = absl::HexStringToBytes(from);
+  cursor.slot = static_cast<unsigned>(slot);
+  cursor.from_length = static_cast<unsigned>(bytes.size());
+  std::copy(bytes.begin(), bytes.end(), cursor.from);
+  return cursor;
+}
+
+absl::Status CheckFields(const Json& object,
+                         const std::vector<absl::string_view>& known) {
+  if (!object.is_object()) {
+    return Wrong(absl::StrCat("expected a JSON object with ",
+                              absl::StrJoin(known, ", ")));
+  }
+  for (const auto& item : object.items()) {
+    if (std::find(known.begin(), known.end(), item.key()) != known.end()) {
+      continue;
+    }
+    return Wrong(absl::StrCat("unknown field '", item.key().substr(0, 100),
+                              "'; valid fields: ", absl::StrJoin(known, ", ")));
+  }
+  return absl::OkStatus();
+}
+
+absl::StatusOr<Json> ParseObject(absl::string_view text,
+                                 const std::vector<absl::string_view>& known) {
+  if (absl::Status status = CheckShape(text); !status.ok()) return status;
+  Json object = Json::parse(text.begin(), text.end(), nullptr,
+                            /*allow_exceptions=*/false);
+  if (object.is_discarded()) return Wrong("the body is not valid JSON");
+  if (absl::Status status = CheckFields(object, known); !status.ok()) {
+    return status;
+  }
+  return object;
+}
+
+absl::StatusOr<std::string> BytesOf(const Json& object, const char* field) {
+  const auto found = object.find(field);
+  if (found == object.end()) {
+    return Wrong(absl::StrCat("the field '", field, "' is missing"));
+  }
+  if (found->is_string()) return found->get<std::string>();
+  std::string bytes;
+  if (found->is_object() && found->size() == 1 && found->contains("base64") &&
+      (*found)["base64"].is_string() &&
+      absl::Base64Unescape((*found)["base64"].get_ref<const std::string&>(),
+                           &bytes)) {
+    return bytes;
+  }
+  return Wrong(absl::StrCat("the field '", field,
+                            "' must be a string or {\"base64\": \"...\"}"));
+}
+
+absl::StatusOr<uint64_t> VersionOf(const Json& object, const char* field) {
+  const auto found = object.find(field);
+  uint64_t version = 0;
+  if (found != object.end() && found->is_number_unsigned()) {
+    return found->get<uint64_t>();
+  }
+  if (found != object.end() && found->is_string() &&
+      ParseDigits(found->get_ref<const std::string&>(), &version)) {
+    return version;
+  }
+  return Wrong(absl::StrCat("the field '", field,
+                            "' must be a version, or 0 for a key that does "
+                            "not exist"));
+}
+
+}  // namespace kv739::gateway

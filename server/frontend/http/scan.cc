@@ -1,0 +1,146 @@
+#include "server/frontend/http/scan.h"
+
+#include <memory>
+#include <utility>
+
+#include "absl/time/clock.h"
+#include "absl/time/time.h"
+#include "client/command/report/value_json.h"
+#include "kv/base/types.h"
+#include "server/base/clock.h"
+#include "server/frontend/http/answer.h"
+
+namespace kv739::gateway {
+namespace {
+
+constexpr size_t kMaxBytes = 1 << 20;
+// Where few keys match, further pages of the servers are looked at for so long.
+constexpr absl::Duration kLookFor = absl::Seconds(2);
+
+// Gathers pages of the servers until there is one for the client.
+class Gathering : public std::enable_shared_from_this<Gathering> {
+ public:
+  Gathering(KeyClient client, PageRequest request,
+            std::shared_ptr<http::MemoryBudget> memory, http::Reply reply)
+      : client_(std::move(client)),
+        request_(std::move(request)),
+        memory_(std::move(memory)),
+        reply_(std::move(reply)),
+        until_(server::MonotonicTime() + kLookFor) {}
+
+  void Next() {
+    SkipSlots();
+    if (request_.cursor.slot >= kv::kSlotCount) return Finish(/*more=*/false);
+    client_.Scan(request_.prefix, request_.limit - entries_.size(),
+                 request_.keys_only ? KV739_SCAN_KEYS_ONLY : 0, request_.cursor,
+                 [self = shared_from_this()](const PageAnswer& answer) {
+                   self->OnPage(answer);
+                 });
+  }
+
+ private:
+  bool Wants(size_t slot) const {
+    return request_.slots.empty() || request_.slots[slot];
+  }
+
+  void SkipSlots() {
+    kv739_scan_cursor& cursor = request_.cursor;
+    while (cursor.slot < kv::kSlotCount && !Wants(cursor.slot)) {
+      ++cursor.slot;
+      cursor.from_length = 0;
+    }
+  }
+
+  void OnPage(const PageAnswer& answer) {
+    if (answer.code < 0) {
+      // What there is goes out, and the next page says what is wrong.
+      if (!entries_.empty()) return Finish(/*more=*/true);
+      return reply_(Failure(answer.code, answer.problem));
+    }
+    for (size_t i = 0; i < kv739_scan_result_count(answer.page); ++i) {
+      Take(answer.page, i);
+    }
+    kv739_scan_result_cursor(answer.page, &request_.cursor);
+    const bool more = kv739_scan_result_more(answer.page) != 0;
+    if (!more || entries_.size() >= request_.limit || bytes_ >= kMaxBytes ||
+        server::MonotonicTime() >= until_ ||
+        (bytes_ > http::kUncountedBytes &&
+         !memory_->TryGrow(&lease_, bytes_))) {
+      return Finish(more);
+    }
+    Next();
+  }
+
+  void Take(const kv739_scan_result* page, size_t i) {
+    size_t length = 0;
+    const char* const text = kv739_scan_result_key(page, i, &length);
+    const absl::string_view key(text, length);
+    if (!Wants(kv::SlotOf(request_.function, key))) return;
+    Json entry = {{"key", command::ValueJson(key)}};
+    bytes_ += length;
+    if (!request_.keys_only) {
+      const char* const value = kv739_scan_result_value(page, i, &length);
+      entry["value"] = command::ValueJson({value, length});
+      bytes_ += length;
+    }
+    AddVersion(kv739_scan_result_version(page, i), &entry);
+    entries_.push_back(std::move(entry));
+  }
+
+  void Finish(bool more) {
+    Json json = std::move(request_.begin);
+    json["entries"] = std::move(entries_);
+    json["cursor"] = more ? Json(CursorWord(request_.cursor)) : Json(nullptr);
+    lease_ = {};
+    reply_(JsonAnswer(json));
+  }
+
+  const KeyClient client_;
+  PageRequest request_;
+  const std::shared_ptr<http::MemoryBudget> memory_;
+  http::MemoryBudget::Lease lease_;  // for entries_
+  http::Reply reply_;
+  const absl::Time until_;
+  Json entries_ = Json::array();
+  size_t bytes_ = 0;
+};
+
+absl::StatusOr<PageRequest> ParsePageRequest(const http::Request& request) {
+  const auto parameters = Parameters::Parse(
+      request.query, {"prefix", "limit", "cursor", "keys_only"});
+  if (!parameters.ok()) return parameters.status();
+  PageRequest page;
+  if (const std::string* prefix = parameters->Find("prefix")) {
+    page.prefix = *prefix;
+  }
+  const auto limit = parameters->Count("limit", kDefaultPage, kLargestPage);
+  if (!limit.ok()) return limit.status();
+  page.limit = *limit;
+  const auto keys_only = parameters->Flag("keys_only");
+  if (!keys_only.ok()) return keys_only.status();
+  page.keys_only = *keys_only;
+  if (const std::string* word = parameters->Find("cursor")) {
+    const auto cursor = ParseCursor(*word);
+    if (!cursor.ok()) return cursor.status();
+    page.cursor = *cursor;
+  }
+  return page;
+}
+
+}  // namespace
+
+void GivePage(const KeyClient& client, PageRequest request,
+              std::shared_ptr<http::MemoryBudget> memory, http::Reply reply) {
+  std::make_shared<Gathering>(client, std::move(request), std::move(memory),
+                              std::move(reply))
+      ->Next();
+}
+
+void Scan(const KeyClient& client, const http::Request& request,
+          http::Reply reply) {
+  auto page = ParsePageRequest(request);
+  if (!page.ok()) return reply(BadRequest(page.status()));
+  GivePage(client, *std::move(page), request.response_memory, std::move(reply));
+}
+
+}  // namespace kv739::gateway

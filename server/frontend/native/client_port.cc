@@ -1,0 +1,96 @@
+#include "server/frontend/native/client_port.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "server/rpc/cluster_service.h"
+
+namespace kv739::server {
+
+ClientPort::ClientPort(std::shared_ptr<RpcShared> shared, Clock* clock,
+                       Options options)
+    : shared_(std::move(shared)), clock_(clock), options_(std::move(options)) {
+  poller_.SetTurnEnd([this] { EndTurn(); });
+  poller_.Start();
+}
+
+ClientPort::~ClientPort() { Stop(); }
+
+void ClientPort::Accept(Stream stream) {
+  poller_.Post([this, stream = std::move(stream)]() mutable {
+    if (stopping_) return;
+    auto connection = std::make_shared<ClientConnection>(
+        this, std::move(stream), shared_, options_.limits);
+    connections_.insert(connection);
+    connection->Start();
+  });
+}
+
+void ClientPort::Start(RequestHandler* handler) {
+  poller_.Post([this, handler] { handler_ = handler; });
+}
+
+void ClientPort::BeginStop() {
+  poller_.Post([this] {
+    stopping_ = true;
+    const auto connections = connections_;
+    for (const auto& connection : connections) connection->BeginStop();
+  });
+}
+
+void ClientPort::Stop() {
+  poller_.Stop();
+  const auto connections = std::exchange(connections_, {});
+  for (const auto& connection : connections) {
+    connection->End(absl::CancelledError("the server is stopping"));
+  }
+  operations_.clear();
+}
+
+void ClientPort::EndTurn() {
+  if (operations_.empty() || handler_ == nullptr) return;
+  handler_->Submit(std::exchange(operations_, {}));
+}
+
+void ClientPort::OnEnded(ClientConnection* connection,
+                         const absl::Status& /*why*/) {
+  OnUnfinished(connection, 0);
+  connections_.erase(connection->shared_from_this());
+}
+
+void ClientPort::OnUnfinished(ClientConnection* connection, size_t bytes) {
+  auto held = std::find_if(
+      unfinished_.begin(), unfinished_.end(),
+      [connection](const auto& entry) { return entry.first == connection; });
+  if (held == unfinished_.end())
+    held = unfinished_.emplace(held, connection, 0);
+  unfinished_bytes_ += bytes - std::exchange(held->second, bytes);
+  if (bytes == 0) {
+    unfinished_.erase(held);
+    return;
+  }
+  // End() comes back here with 0.
+  while (unfinished_bytes_ > options_.limits.max_unfinished_bytes) {
+    unfinished_.front().first->End(
+        absl::ResourceExhaustedError("incomplete frames use too much memory"));
+  }
+}
+
+std::string ClientPort::Hello() const {
+  v1::ServerHello hello;
+  hello.set_cluster_id(options_.cluster_id);
+  hello.set_node(options_.node.value());
+  hello.set_address(options_.address);
+  if (handler_ != nullptr) hello.set_generation(handler_->map()->generation);
+  hello.set_feature_level(kv::kFeatureLevel);
+  return hello.SerializeAsString();
+}
+
+std::string ClientPort::Map() const {
+  if (handler_ == nullptr) return "";
+  v1::GetMapResponse map;
+  EncodeMap(*handler_->map(), &map);
+  return map.SerializeAsString();
+}
+
+}  // namespace kv739::server

@@ -1,0 +1,285 @@
+#include "server/replica/move/slot_message.h"
+
+#include <xxhash.h>
+
+#include <utility>
+
+#include "absl/status/status.h"
+#include "kv/base/coding.h"
+#include "raft/planted.h"
+
+namespace kv739::server {
+namespace {
+
+// version | kind | group | move | number | then
+//   pull   destination, changes and ready as bits, least, cursor
+//   push   nothing: no page; or applied, bits, last version, bytes that are
+//          left, cursor, records
+// and of tallies, whose number is 0,
+//   pull   destination, fenced
+//   push   applied, fenced, keys, hash
+// and of the pace, whose number is 0,
+//   request  destination, bytes per second, bytes of an append
+//   report   clients busy, leads the source, slows writers
+constexpr uint8_t kSlotVersion = 1;
+constexpr uint8_t kPull = 1;
+constexpr uint8_t kRefusal = 2;
+constexpr uint8_t kPage = 3;
+constexpr uint8_t kTallyPull = 4;
+constexpr uint8_t kTallyPush = 5;
+constexpr uint8_t kPaceRequest = 6;
+constexpr uint8_t kPaceReport = 7;
+
+// The low bits of SlotPull::number are those of the page number.
+constexpr uint64_t kPageNumberMask = 0xffff;
+constexpr uint64_t kPagesPerEstimate = 64;
+
+constexpr uint8_t kChanges = 1;
+constexpr uint8_t kReady = 2;
+constexpr uint8_t kDone = 2;
+constexpr uint8_t kFenced = 4;
+
+void AppendSlotHead(std::string* out, uint8_t kind, raft::GroupId group,
+                    uint64_t move, uint64_t number) {
+  out->push_back(static_cast<char>(kSlotVersion));
+  out->push_back(static_cast<char>(kind));
+  kv::AppendFixed64(out, group.value());
+  kv::AppendVarint(out, move);
+  kv::AppendVarint(out, number);
+}
+
+bool ReadString(kv::Reader* in, std::string* out) {
+  absl::string_view bytes;
+  if (!in->Bytes(&bytes)) return false;
+  out->assign(bytes.data(), bytes.size());
+  return true;
+}
+
+void AppendPage(const kv::SlotPage& page, std::string* out) {
+  size_t bytes = out->size() + page.cursor.size() + 64;
+  for (const kv::SlotRecord& record : page.records) {
+    bytes += record.key.size() + record.value.size() + kv::kSlotRecordOverhead;
+  }
+  out->reserve(bytes);
+  kv::AppendVarint(out, page.applied.value());
+  out->push_back(static_cast<char>((page.changes ? kChanges : 0) |
+                                   (page.done ? kDone : 0) |
+                                   (page.fenced ? kFenced : 0)));
+  kv::AppendFixed64(out, page.last_version);
+  kv::AppendVarint(out, page.left_bytes);
+  kv::AppendBytes(out, page.cursor);
+  for (const kv::SlotRecord& record : page.records) {
+    kv::AppendBytes(out, record.key);
+    kv::AppendFixed64(out, record.version);
+    kv::AppendBytes(out, record.value);
+  }
+}
+
+bool ReadPage(kv::Reader* in, kv::SlotPage* page) {
+  uint64_t applied = 0;
+  uint8_t bits = 0;
+  if (!in->Varint(&applied) || !in->Byte(&bits) || bits > 7 ||
+      !in->Fixed64(&page->last_version) || !in->Varint(&page->left_bytes) ||
+      !ReadString(in, &page->cursor)) {
+    return false;
+  }
+  page->applied = raft::Index(applied);
+  page->changes = (bits & kChanges) != 0;
+  page->done = (bits & kDone) != 0;
+  page->fenced = (bits & kFenced) != 0;
+  while (!in->done()) {
+    kv::SlotRecord& record = page->records.emplace_back();
+    if (!ReadString(in, &record.key) || record.key.empty() ||
+        !in->Fixed64(&record.version) || !ReadString(in, &record.value)) {
+      return false;
+    }
+  }
+  return true;
+}
+
+bool ReadPull(kv::Reader* in, SlotPull* pull) {
+  uint64_t destination = 0;
+  uint8_t bits = 0;
+  uint64_t least = 0;
+  if (!in->Fixed64(&destination) || !in->Byte(&bits) || bits > 3 ||
+      !in->Varint(&least) || !ReadString(in, &pull->cursor)) {
+    return false;
+  }
+  pull->destination = raft::GroupId(destination);
+  pull->changes = (bits & kChanges) != 0;
+  pull->ready = (bits & kReady) != 0;
+  pull->least = raft::Index(least);
+  return true;
+}
+
+bool ReadBit(kv::Reader* in, bool* bit) {
+  uint8_t byte = 0;
+  if (!in->Byte(&byte) || byte > 1) return false;
+  *bit = byte == 1;
+  return true;
+}
+
+bool ReadTallyPull(kv::Reader* in, TallyPull* pull) {
+  uint64_t destination = 0;
+  if (!in->Fixed64(&destination) || !ReadBit(in, &pull->fenced)) return false;
+  pull->destination = raft::GroupId(destination);
+  return true;
+}
+
+bool ReadTallyPush(kv::Reader* in, TallyPush* push) {
+  uint64_t applied = 0;
+  kv::SlotCount& count = push->count;
+  if (!in->Varint(&applied) || !ReadBit(in, &count.fenced) ||
+      !in->Varint(&count.sum.keys) || !in->Fixed64(&count.sum.hash)) {
+    return false;
+  }
+  count.applied = raft::Index(applied);
+  return true;
+}
+
+bool ReadPaceRequest(kv::Reader* in, PaceRequest* request) {
+  uint64_t destination = 0;
+  if (!in->Fixed64(&destination)) return false;
+  request->destination = raft::GroupId(destination);
+  return in->Varint(&request->limit.bytes_per_second) &&
+         in->Varint(&request->limit.append_bytes);
+}
+
+bool ReadPaceReport(kv::Reader* in, PaceReport* report) {
+  return ReadBit(in, &report->clients_busy) &&
+         ReadBit(in, &report->leads_source) &&
+         ReadBit(in, &report->slows_writers);
+}
+
+struct AddresseeFinder {
+  raft::GroupId operator()(const PaceRequest& request) const {
+    return request.group;
+  }
+  raft::GroupId operator()(const PaceReport& report) const {
+    return report.destination;
+  }
+  raft::GroupId operator()(const SlotPull& pull) const { return pull.source; }
+  raft::GroupId operator()(const TallyPull& pull) const { return pull.source; }
+  raft::GroupId operator()(const SlotPush& push) const {
+    return push.destination;
+  }
+  raft::GroupId operator()(const TallyPush& push) const {
+    return push.destination;
+  }
+};
+
+}  // namespace
+
+uint64_t PullNumber(uint64_t page, bool changes, absl::string_view cursor) {
+  if (KV739_PLANTED(H3_late_page_of_another_position)) return page;
+  const uint64_t hash = XXH3_64bits_withSeed(cursor.data(), cursor.size(),
+                                             2 * page + (changes ? 1 : 0));
+  return (hash & ~kPageNumberMask) | (page & kPageNumberMask);
+}
+
+bool WantsEstimate(const SlotPull& pull) {
+  return pull.number % kPagesPerEstimate == 0;
+}
+
+raft::GroupId AddresseeOf(const SlotMessage& message) {
+  return std::visit(AddresseeFinder(), message);
+}
+
+std::string EncodeSlotMessage(const SlotMessage& message) {
+  std::string out;
+  if (const auto* pull = std::get_if<SlotPull>(&message)) {
+    AppendSlotHead(&out, kPull, pull->source, pull->move, pull->number);
+    kv::AppendFixed64(&out, pull->destination.value());
+    out.push_back(static_cast<char>((pull->changes ? kChanges : 0) |
+                                    (pull->ready ? kReady : 0)));
+    kv::AppendVarint(&out, pull->least.value());
+    kv::AppendBytes(&out, pull->cursor);
+    return out;
+  }
+  if (const auto* pull = std::get_if<TallyPull>(&message)) {
+    AppendSlotHead(&out, kTallyPull, pull->source, pull->move, 0);
+    kv::AppendFixed64(&out, pull->destination.value());
+    out.push_back(pull->fenced ? 1 : 0);
+    return out;
+  }
+  if (const auto* push = std::get_if<TallyPush>(&message)) {
+    AppendSlotHead(&out, kTallyPush, push->destination, push->move, 0);
+    kv::AppendVarint(&out, push->count.applied.value());
+    out.push_back(push->count.fenced ? 1 : 0);
+    kv::AppendVarint(&out, push->count.sum.keys);
+    kv::AppendFixed64(&out, push->count.sum.hash);
+    return out;
+  }
+  if (const auto* request = std::get_if<PaceRequest>(&message)) {
+    AppendSlotHead(&out, kPaceRequest, request->group, request->move, 0);
+    kv::AppendFixed64(&out, request->destination.value());
+    kv::AppendVarint(&out, request->limit.bytes_per_second);
+    kv::AppendVarint(&out, request->limit.append_bytes);
+    return out;
+  }
+  if (const auto* report = std::get_if<PaceReport>(&message)) {
+    AppendSlotHead(&out, kPaceReport, report->destination, report->move, 0);
+    out.push_back(report->clients_busy ? 1 : 0);
+    out.push_back(report->leads_source ? 1 : 0);
+    out.push_back(report->slows_writers ? 1 : 0);
+    return out;
+  }
+  const auto& push = std::get<SlotPush>(message);
+  AppendSlotHead(&out, push.page ? kPage : kRefusal, push.destination,
+                 push.move, push.number);
+  if (push.page) AppendPage(*push.page, &out);
+  return out;
+}
+
+absl::StatusOr<SlotMessage> DecodeSlotMessage(absl::string_view bytes) {
+  const absl::Status malformed =
+      absl::InvalidArgumentError("malformed slot move message");
+  kv::Reader in(bytes);
+  uint8_t version = 0, kind = 0;
+  uint64_t group = 0, move = 0, number = 0;
+  if (!in.Byte(&version) || version != kSlotVersion || !in.Byte(&kind) ||
+      !in.Fixed64(&group) || !in.Varint(&move) || !in.Varint(&number)) {
+    return malformed;
+  }
+  if (kind == kPull) {
+    SlotPull pull;
+    pull.source = raft::GroupId(group);
+    pull.move = move;
+    pull.number = number;
+    if (!ReadPull(&in, &pull) || !in.done()) return malformed;
+    return pull;
+  }
+  if (kind == kTallyPull || kind == kTallyPush) {
+    if (number != 0) return malformed;
+    TallyPull pull{raft::GroupId(group), move};
+    TallyPush push{raft::GroupId(group), move};
+    if (!(kind == kTallyPull ? ReadTallyPull(&in, &pull)
+                             : ReadTallyPush(&in, &push)) ||
+        !in.done()) {
+      return malformed;
+    }
+    if (kind == kTallyPull) return pull;
+    return push;
+  }
+  if (kind == kPaceRequest) {
+    PaceRequest request{raft::GroupId(group), move, raft::GroupId()};
+    if (number != 0 || !ReadPaceRequest(&in, &request) || !in.done()) {
+      return malformed;
+    }
+    return request;
+  }
+  if (kind == kPaceReport) {
+    PaceReport report{raft::GroupId(group), move};
+    if (number != 0 || !ReadPaceReport(&in, &report) || !in.done()) {
+      return malformed;
+    }
+    return report;
+  }
+  SlotPush push{raft::GroupId(group), move, number, std::nullopt};
+  const bool ok =
+      kind == kPage ? ReadPage(&in, &push.page.emplace()) : kind == kRefusal;
+  if (!ok || !in.done()) return malformed;
+  return push;
+}
+
+}  // namespace kv739::server

@@ -1,0 +1,80 @@
+// A leader's snapshots for its followers: which it has offered to whom. An
+// offer is repeated until the follower has it, and withdrawn when the follower
+// does not fetch, so that the core asks again, with a newer one.
+//
+// A new view is taken right behind an audit entry, so that the other replicas
+// can say whether it is right (server/replica/snapshot/snapshot_store.h). It is
+// taken without one after kAuditNanos, or at once if that entry cannot be
+// committed without a follower that waits for a snapshot.
+//
+// Owned by the replica, with the loop.
+#ifndef KV739_SERVER_SNAPSHOT_OFFERS_H_
+#define KV739_SERVER_SNAPSHOT_OFFERS_H_
+
+#include <cstdint>
+#include <map>
+#include <memory>
+
+#include "absl/status/statusor.h"
+#include "raft/core.h"
+#include "raft/types.h"
+#include "server/replica/snapshot/snapshot_context.h"
+#include "server/replica/snapshot/snapshot_store.h"
+
+namespace kv739::server {
+
+// An offer that nobody has fetched anything of for so long is withdrawn.
+inline constexpr uint64_t kUnfetchedNanos = 30'000'000'000;
+inline constexpr uint64_t kAuditNanos = 10'000'000'000;
+inline constexpr uint64_t kRepeatOfferNanos = 1'000'000'000;
+// The leader's log is kept for a snapshot as long as its chunks flow, which is
+// when the last one is younger than this.
+inline constexpr uint64_t kFlowingNanos = 10'000'000'000;
+
+class SnapshotOffers {
+ public:
+  SnapshotOffers(const SnapshotContext* context, raft::GroupId group)
+      : context_(context), group_(group) {}
+
+  // Ready::needs_snapshot.
+  void Need(raft::NodeId peer);
+  // At every tick. True when an audit is to begin.
+  bool Tick(uint64_t now, uint64_t heartbeat_ticks, raft::Core* core,
+            Turn& turn);
+  // An audit entry was applied just now.
+  void OnAudit(const raft::Core& core);
+  // Not the leader any more, or in another term.
+  void Clear() { offers_.clear(); }
+  bool empty() const { return offers_.empty(); }
+
+  // The log behind this index is of use to somebody who receives a snapshot, or
+  // catches up after one; or 0.
+  raft::Index Held(uint64_t now) const;
+
+ private:
+  struct Offer {
+    uint64_t id = 0;
+    uint64_t since = 0;  // a view is wanted; 0: it was not looked at yet
+    bool made = false;   // it is, or is being made
+    std::shared_ptr<OutgoingSnapshot> snapshot;  // null while it is made
+    absl::Status failed;                         // or could not be
+    uint64_t repeat_at = 0;
+    // Once the snapshot is in place: how far the peer has the log behind it.
+    raft::Index caught_up_to;
+  };
+  void Make(raft::NodeId peer, Offer* offer, const raft::Core& core,
+            std::shared_ptr<const kv::View> audited) const;
+  static bool CatchesUp(const raft::PeerProgress& peer, const raft::Core& core);
+  // The least that is of use to the peer.
+  static raft::Index AtLeast(raft::NodeId peer, const raft::Core& core);
+  void Announce(raft::NodeId peer, Offer* offer, uint64_t now,
+                const raft::Core& core, Turn& turn) const;
+
+  const SnapshotContext* const context_;
+  const raft::GroupId group_;
+  std::map<raft::NodeId, Offer> offers_;
+};
+
+}  // namespace kv739::server
+
+#endif  // KV739_SERVER_SNAPSHOT_OFFERS_H_

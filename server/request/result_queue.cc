@@ -1,0 +1,121 @@
+#include "server/request/result_queue.h"
+
+#include <algorithm>
+#include <string>
+#include <utility>
+
+namespace kv739::server {
+namespace {
+
+// A result without its value.
+constexpr uint64_t kResultOverhead = 64;
+// A read is easily done again, a write is not: its old value may wait in so
+// many times the room.
+constexpr uint64_t kWriteRoom = 4;
+// A queue with less does not count towards the total, and is not limited by it.
+constexpr uint64_t kExemptBytes = 256 << 10;
+
+uint64_t CountedOf(uint64_t bytes) { return bytes < kExemptBytes ? 0 : bytes; }
+
+bool ChangedNothing(const Reply& reply) {
+  return IsRead(reply.kind) || (IsConditional(reply.kind) && !reply.swapped);
+}
+
+uint64_t RoomFactor(const Reply& reply) {
+  return ChangedNothing(reply) ? 1 : kWriteRoom;
+}
+
+}  // namespace
+
+bool TotalHasRoomFor(const StreamLimits& limits, const Reply& reply) {
+  return limits.total_bytes->load(std::memory_order_relaxed) +
+             reply.data_bytes() <=
+         limits.max_total_bytes * RoomFactor(reply);
+}
+
+void DropResult(Reply* reply) {
+  reply->code =
+      ChangedNothing(*reply) ? ReplyCode::kOverloaded : ReplyCode::kUnknown;
+  reply->message =
+      "too many results wait for their clients to read them; read faster, or "
+      "send fewer large requests at once";
+  std::string().swap(reply->value);
+  reply->page = nullptr;
+}
+
+uint32_t ResultQueue::Admit(uint32_t count) {
+  const uint32_t held = unanswered_ + waiting_results_;
+  const uint32_t room =
+      held < limits_.max_operations ? limits_.max_operations - held : 0;
+  const uint32_t admitted = std::min(room, count);
+  unanswered_ += admitted;
+  return admitted;
+}
+
+void ResultQueue::Answer(Reply* reply) {
+  --unanswered_;
+  Add(reply);
+}
+
+bool ResultQueue::HasRoomFor(const Reply& reply) const {
+  const uint64_t data = reply.data_bytes();
+  if (data == 0) return true;
+  if (waiting_bytes_ + data > limits_.max_waiting_bytes * RoomFactor(reply))
+    return false;
+  return waiting_bytes_ < kExemptBytes || TotalHasRoomFor(limits_, reply);
+}
+
+void ResultQueue::SetWaitingBytes(uint64_t bytes) {
+  // Wraps around when it shrinks.
+  const uint64_t change = CountedOf(bytes) - CountedOf(waiting_bytes_);
+  if (change != 0) {
+    limits_.total_bytes->fetch_add(change, std::memory_order_relaxed);
+  }
+  waiting_bytes_ = bytes;
+}
+
+void ResultQueue::Add(Reply* reply) {
+  if (broken_) return;
+  if (reply->code == ReplyCode::kOk && !HasRoomFor(*reply)) {
+    DropResult(reply);
+  }
+  const uint64_t bytes =
+      kResultOverhead + reply->data_bytes() + reply->message.size();
+  if (waiting_.empty() ||
+      waiting_.back()->bytes + bytes > limits_.max_message_bytes) {
+    waiting_.push_back(spare_ != nullptr ? std::move(spare_)
+                                         : std::make_unique<Batch>());
+  }
+  Batch* const batch = waiting_.back().get();
+  batch->replies.push_back(std::move(*reply));
+  batch->bytes += bytes;
+  SetWaitingBytes(waiting_bytes_ + bytes);
+  ++waiting_results_;
+}
+
+std::unique_ptr<ResultQueue::Batch> ResultQueue::Take() {
+  if (broken_ || waiting_.empty()) return nullptr;
+  std::unique_ptr<Batch> batch = std::move(waiting_.front());
+  waiting_.pop_front();
+  SetWaitingBytes(waiting_bytes_ - batch->bytes);
+  waiting_results_ -= static_cast<uint32_t>(batch->replies.size());
+  return batch;
+}
+
+void ResultQueue::Recycle(std::unique_ptr<Batch> batch) {
+  if (spare_ != nullptr || batch->replies.size() > size_t{kMaxKeptOperations}) {
+    return;
+  }
+  batch->replies.clear();
+  batch->bytes = 0;
+  spare_ = std::move(batch);
+}
+
+void ResultQueue::Break() {
+  broken_ = true;
+  waiting_.clear();
+  SetWaitingBytes(0);
+  waiting_results_ = 0;
+}
+
+}  // namespace kv739::server
