@@ -29,6 +29,11 @@ int Set(Context& context, const std::string& key, const std::string& value);
 int Append(Context& context, const std::string& key, const std::string& value);
 int CompareAndSwap(Context& context, const std::string& key, uint64_t expected,
                    const std::string& value);
+// Of a lib739kv error code.
+ExitCode ExitOf(int code);
+
+// ---- scan_verb.cc ----
+
 struct ScanArguments {
   std::string prefix;
   bool keys_only = false;
@@ -37,8 +42,6 @@ struct ScanArguments {
 };
 // Page by page, in the store's order; none is no failure.
 int Scan(Context& context, const ScanArguments& arguments);
-// Of a lib739kv error code.
-ExitCode ExitOf(int code);
 
 // ---- cluster_verbs.cc ----
 
