@@ -132,12 +132,19 @@ class Core::Impl {
   void TickElection();
   void ResetElectionTimer();
   bool HasLiveLeader() const;
+  void Campaign(RoleReason reason);
   void StartPreVote();
   void StartElection(bool transfer);
   void EnterTerm(Term term);  // a later one
   void AskForVotes(bool pre_vote, bool transfer);
   void CountCandidateVotes();
-  void BecomeFollower(Term term, NodeId leader);
+  void BecomeFollower(Term term, NodeId leader, RoleReason reason,
+                      NodeId peer = NodeId());
+  // Becomes a follower without a leader, in the same term or in `from`'s.
+  void StepDown(RoleReason reason) { BecomeFollower(term_, NodeId(), reason); }
+  void OnHigherTerm(NodeId from, Term term) {
+    BecomeFollower(term, NodeId(), RoleReason::kHigherTerm, from);
+  }
   void BecomeLeader();
   // For messages that only a leader of `term` sends. False: go no further.
   bool AcceptLeader(NodeId from, Term term);
@@ -206,6 +213,7 @@ class Core::Impl {
   void OnTimeoutNow(NodeId from, const TimeoutNow& message);
   void TickTransfer();
   void ContinueTransfer();
+  RoleReason TransferReason() const;
 
   const Options options_;
   Random* const random_;

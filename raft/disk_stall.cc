@@ -22,7 +22,7 @@ void Core::Impl::TickDiskStall() {
     }
   } else if (stalled_ticks_ >= 2 * options_.election_timeout_ticks) {
     stalled_ticks_ = 0;
-    BecomeFollower(term_, NodeId());
+    StepDown(RoleReason::kDiskStalled);
   }
 }
 

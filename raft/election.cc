@@ -24,13 +24,28 @@ void Core::Impl::ResetElectionTimer() {
 void Core::Impl::TickElection() {
   ++election_elapsed_;
   if (election_elapsed_ < election_timeout_) return;
-  if (!MayCampaign()) {
-    // A learner cannot do anything about it, but says that it has no leader.
-    BecomeFollower(term_, NodeId());
-  } else if (options_.pre_vote && !KV739_PLANTED(E2_no_pre_vote)) {
+  const auto* follower = std::get_if<Follower>(&role_);
+  const RoleReason reason = follower != nullptr && follower->gone
+                                ? RoleReason::kLeaderDisconnected
+                                : RoleReason::kElectionTimeout;
+  if (MayCampaign()) return Campaign(reason);
+  // A learner cannot do anything about it, but says that it has no leader.
+  BecomeFollower(term_, NodeId(), reason, leader());
+}
+
+void Core::Impl::Campaign(RoleReason reason) {
+  const bool transfer = reason == RoleReason::kTransfer;
+  const bool pre_vote =
+      !transfer && options_.pre_vote && !KV739_PLANTED(E2_no_pre_vote);
+  ready_.role_changes.push_back(
+      {soft_state().role,
+       {Role::kCandidate, pre_vote ? term_ : term_ + 1, NodeId()},
+       reason,
+       leader()});
+  if (pre_vote) {
     StartPreVote();
   } else {
-    StartElection(/*transfer=*/false);
+    StartElection(transfer);
   }
 }
 
@@ -109,7 +124,7 @@ void Core::Impl::CountCandidateVotes() {
       configuration(), [&](NodeId node) { return candidate.VoteOf(node); });
   if (outcome == VoteOutcome::kPending) return;
   if (outcome == VoteOutcome::kLost) {
-    BecomeFollower(term_, NodeId());
+    StepDown(RoleReason::kElectionLost);
   } else if (candidate.pre_vote) {
     StartElection(/*transfer=*/false);
   } else {
@@ -131,7 +146,7 @@ void Core::Impl::OnRequestVote(NodeId from, const RequestVote& m) {
     Send(from, RequestVoteResponse{term_, m.pre_vote, false});
     return;
   }
-  if (!m.pre_vote && m.term > term_) BecomeFollower(m.term, NodeId());
+  if (!m.pre_vote && m.term > term_) OnHigherTerm(from, m.term);
 
   // Section 5.2: one vote per term, first come, first served; a pre-vote for a
   // term to come is bound by no vote given so far.
@@ -162,7 +177,7 @@ void Core::Impl::OnRequestVote(NodeId from, const RequestVote& m) {
 void Core::Impl::OnRequestVoteResponse(NodeId from,
                                        const RequestVoteResponse& m) {
   const bool future = m.pre_vote && m.granted;
-  if (!future && m.term > term_) return BecomeFollower(m.term, NodeId());
+  if (!future && m.term > term_) return OnHigherTerm(from, m.term);
   auto* candidate = std::get_if<Candidate>(&role_);
   if (candidate == nullptr || candidate->pre_vote != m.pre_vote) return;
   if (m.pre_vote) {
@@ -177,13 +192,21 @@ void Core::Impl::OnRequestVoteResponse(NodeId from,
   CountCandidateVotes();
 }
 
-void Core::Impl::BecomeFollower(Term term, NodeId leader) {
+void Core::Impl::BecomeFollower(Term term, NodeId leader, RoleReason reason,
+                                NodeId peer) {
   KV739_RAFT_CHECK(term >= term_, "terms do not fall");
+  const SoftState before = soft_state();
   if (term > term_) EnterTerm(term);
   if (auto* old = std::get_if<Leader>(&role_)) {
     old->reads.FailAll(&ready_.failed_reads);
+    if (old->transfer && old->transfer->target == peer) {
+      reason = TransferReason();
+    }
   }
   role_ = Follower{leader};
+  if (soft_state() != before) {
+    ready_.role_changes.push_back({before.role, soft_state(), reason, peer});
+  }
   quiet_ = false;
   ResetElectionTimer();
 }
@@ -204,6 +227,8 @@ void Core::Impl::BecomeLeader() {
   }
   if (bytes > 0) leader.uncommitted.Add(log_.last(), bytes);
   role_ = std::move(leader);
+  ready_.role_changes.push_back(
+      {Role::kCandidate, soft_state(), RoleReason::kElectionWon, NodeId()});
   active_at_ = now_;
   // Section 5.4.2 and thesis 6.4: entries of earlier terms are committed, and
   // reads answered, only once an entry of this term is committed.
@@ -228,7 +253,10 @@ bool Core::Impl::AcceptLeader(NodeId from, Term term) {
   const auto* follower = std::get_if<Follower>(&role_);
   if (term > term_ || leader() != from || follower->gone) {
     hurry_until_ = 0;
-    BecomeFollower(term, from);
+    BecomeFollower(
+        term, from,
+        term > term_ ? RoleReason::kHigherTerm : RoleReason::kLeaderFound,
+        from);
   }
   election_elapsed_ = 0;
   return true;

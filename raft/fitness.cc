@@ -21,7 +21,7 @@ void Core::Impl::SetFit(bool fit) {
     if (!fit) HandOver();
   } else if (!fit && std::holds_alternative<Candidate>(role_)) {
     // Votes that are still to come must not make it a leader.
-    BecomeFollower(term_, NodeId());
+    StepDown(RoleReason::kUnfit);
   }
 }
 
@@ -29,7 +29,7 @@ void Core::Impl::TickUnfit() {
   if (fit_ || IsAlone()) return;
   auto& leader = std::get<Leader>(role_);
   if (++leader.unfit_ticks >= 2 * options_.election_timeout_ticks) {
-    BecomeFollower(term_, NodeId());
+    StepDown(RoleReason::kUnfit);
   } else {
     HandOver();
   }

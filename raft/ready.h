@@ -78,6 +78,31 @@ struct SoftState {
   bool operator==(const SoftState&) const = default;
 };
 
+enum class RoleReason : uint8_t {
+  kElectionTimeout,     // `peer` was the leader, if there was one
+  kLeaderDisconnected,  // Core::PeerGone(peer) shortened the timeout
+  kTransfer,            // from `peer`, or to it
+  kElectionWon,
+  kElectionLost,
+  kLeaderFound,  // `peer` leads the current term
+  kHigherTerm,   // in a message from `peer`
+  kQuorumLost,
+  kRemoved,  // this replica is no longer a voter
+  kDiskStalled,
+  kUnfit,        // Core::SetFit(false)
+  kLogReplaced,  // by a snapshot
+};
+
+// A change of the soft state, or another campaign. A pre-vote and the election
+// that follows it are one campaign.
+struct RoleChange {
+  Role from = Role::kFollower;
+  SoftState to;
+  RoleReason reason = RoleReason::kElectionTimeout;
+  NodeId peer;  // see RoleReason
+  bool operator==(const RoleChange&) const = default;
+};
+
 struct Ready {
   Persist persist;
   std::vector<Envelope> send_now;
@@ -97,12 +122,15 @@ struct Ready {
   // is due.
   std::optional<SnapshotMeta> wants_snapshot;
   std::optional<SoftState> soft_state;  // set when it changed
+  // For the server log: the steps to `soft_state`, in order, including those
+  // that cancel out.
+  std::vector<RoleChange> role_changes;
 
   bool empty() const {
     return persist.empty() && send_now.empty() && send_after_persist.empty() &&
            committed.empty() && reads.empty() && failed_reads.empty() &&
            fetch.empty() && needs_snapshot.empty() && forgetful.empty() &&
-           !wants_snapshot && !soft_state;
+           !wants_snapshot && !soft_state && role_changes.empty();
   }
 };
 

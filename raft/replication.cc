@@ -146,7 +146,7 @@ void Core::Impl::OnHeartbeat(NodeId from, const Heartbeat& m) {
 
 void Core::Impl::OnAppendEntriesResponse(NodeId from,
                                          const AppendEntriesResponse& m) {
-  if (m.term > term_) return BecomeFollower(m.term, NodeId());
+  if (m.term > term_) return OnHigherTerm(from, m.term);
   auto* leader = std::get_if<Leader>(&role_);
   if (m.term < term_ || leader == nullptr) return;
   Progress* peer = leader->Find(from);
@@ -177,7 +177,7 @@ void Core::Impl::OnAppendEntriesResponse(NodeId from,
 }
 
 void Core::Impl::OnHeartbeatResponse(NodeId from, const HeartbeatResponse& m) {
-  if (m.term > term_) return BecomeFollower(m.term, NodeId());
+  if (m.term > term_) return OnHigherTerm(from, m.term);
   auto* leader = std::get_if<Leader>(&role_);
   if (m.term < term_ || leader == nullptr) return;
   Progress* peer = leader->Find(from);
@@ -220,7 +220,7 @@ void Core::Impl::TickLeader() {
   // Thesis section 6.2: a leader that hears from no quorum is none.
   if (options_.check_quorum && !KV739_PLANTED(E5_no_quorum_check) &&
       !QuorumHeardWithin(options_.election_timeout_ticks)) {
-    return BecomeFollower(term_, NodeId());
+    return StepDown(RoleReason::kQuorumLost);
   }
   TickTransfer();
   if (!is_leader()) return;

@@ -48,7 +48,7 @@ void Core::Impl::SnapshotInstalled(const SnapshotMeta& meta) {
     // cannot win.
     KV739_RAFT_CHECK(!is_leader(), "leader completeness");
     if (std::holds_alternative<Candidate>(role_)) {
-      BecomeFollower(term_, NodeId());
+      StepDown(RoleReason::kLogReplaced);
     }
   }
   // The snapshot's configuration, and what the rest of the log says after it.

@@ -58,17 +58,28 @@ void Core::Impl::TickTransfer() {
   // Section 6: who is no longer a member does not go on leading.
   if (!Removed()) return;
   if (!gave_up && !leader.transfer) HandOver();
-  if (!leader.transfer) BecomeFollower(term_, NodeId());
+  if (!leader.transfer) StepDown(RoleReason::kRemoved);
+}
+
+// The core starts some transfers itself; their cause is the better reason.
+RoleReason Core::Impl::TransferReason() const {
+  if (Removed()) return RoleReason::kRemoved;
+  if (!fit_) return RoleReason::kUnfit;
+  return stalled_ticks_ >= options_.election_timeout_ticks
+             ? RoleReason::kDiskStalled
+             : RoleReason::kTransfer;
 }
 
 void Core::Impl::OnTimeoutNow(NodeId from, const TimeoutNow& m) {
   if (m.term < term_) return;
-  if (m.term > term_) BecomeFollower(m.term, from);
+  if (m.term > term_) {
+    BecomeFollower(m.term, from, RoleReason::kHigherTerm, from);
+  }
   if (leader() != from || is_leader()) return Drop();
   // The leader cannot know that we must not lead; it will ask another.
   if (!fit_ && !IsAlone()) return;
   if (!MayCampaign()) return Drop();
-  StartElection(/*transfer=*/true);
+  Campaign(RoleReason::kTransfer);
 }
 
 NodeId Core::Impl::BestTransferTarget() const {

@@ -100,9 +100,14 @@ class NodeImpl : public Node {
         maps_(std::make_shared<const kv::ClusterMap>(
             kv::InitialClusterMap(config.cluster))),
         file_system_(
-            MakeTimedFileSystem(wal::FileSystem::Posix(), &sync_monitor_)) {}
+            MakeTimedFileSystem(wal::FileSystem::Posix(), &sync_monitor_)) {
+    SetServerAddresses([this](raft::NodeId id) { return KnownAddress(id); });
+  }
 
-  ~NodeImpl() override { Release(); }
+  ~NodeImpl() override {
+    Release();
+    SetServerAddresses(nullptr);
+  }
 
   // The steps of a start, in order.
   absl::Status SetUpAccess();
@@ -148,11 +153,11 @@ class NodeImpl : public Node {
   void HandOver();
   // Ends and frees what was started, in the order that dependencies ask for.
   void Release();
-  std::string AddressOf(raft::NodeId id) const {
+  // Empty if the map does not list the server.
+  std::string KnownAddress(raft::NodeId id) const {
     const std::shared_ptr<const kv::ClusterMap> map = maps_.Get();
     const kv::NodeInfo* node = map->FindNode(id);
-    return node != nullptr ? node->address.ToString()
-                           : absl::StrCat("node-", FormatId(id.value()));
+    return node != nullptr ? node->address.ToString() : std::string();
   }
   std::vector<PeerConnectionStats> PeerStats() const;
   // Any thread, while this server serves.
@@ -615,11 +620,11 @@ void NodeImpl::EndDamagedStore() {
 
 absl::Status NodeImpl::StartHost() {
   for (const HostedReplica& replica : replicas_) {
-    LogInfo("group ", replica.group.value(), ": last index ",
-            replica.state.last_index.value(), ", applied index ",
-            replica.state.applied.value(), ", ", replica.state.entries.size(),
+    LogInfo(replica.group, ": last index ", replica.state.last_index.value(),
+            ", applied index ", replica.state.applied.value(), ", ",
+            replica.state.entries.size(),
             replica.state.entries.size() == 1 ? " entry" : " entries",
-            " to replay, term ", replica.state.hard_state.term.value());
+            " to replay, ", replica.state.hard_state.term);
   }
   wal_thread_ = wal::WalThread::Start(
       wal_.get(), [](const absl::Status& status) { DieOf(status); });
@@ -627,11 +632,7 @@ absl::Status NodeImpl::StartHost() {
   fetches.self.cluster_id = directory_->identity().cluster_id;
   fetches.self.from = self_.id;
   fetches.self.incarnation = directory_->identity().incarnation;
-  fetches.address_of = [this](raft::NodeId id) {
-    const std::shared_ptr<const kv::ClusterMap> map = maps_.Get();
-    const kv::NodeInfo* node = map->FindNode(id);
-    return node != nullptr ? node->address.ToString() : std::string();
-  };
+  fetches.address_of = [this](raft::NodeId id) { return KnownAddress(id); };
   fetches.security = credentials_.to_servers;
   fetcher_ = std::make_unique<GrpcSnapshotFetcher>(std::move(fetches));
   HostParts parts;
@@ -665,7 +666,8 @@ absl::Status NodeImpl::StartHost() {
     };
     for (const PeerWatch::Event& event :
          peer_watch_.Look(*map, self_.id, connected, MonotonicTime())) {
-      Log(event.lost ? LogLevel::kWarn : LogLevel::kInfo, event.text);
+      Log(event.lost ? LogLevel::kWarn : LogLevel::kInfo, "server ", event.peer,
+          " ", event.text);
     }
   };
   parts.processor_nanos = ProcessorNanos;
@@ -795,7 +797,10 @@ absl::Status NodeImpl::StartMetrics() {
   parts.host = [this](absl::AnyInvocable<void(HostStats)> done) {
     host_->CollectStats(std::move(done));
   };
-  parts.address_of = [this](raft::NodeId id) { return AddressOf(id); };
+  parts.address_of = [this](raft::NodeId id) {
+    const std::string address = KnownAddress(id);
+    return address.empty() ? "node-" + FormatId(id.value()) : address;
+  };
   parts.wal = [this] { return wal_->stats(); };
   parts.peers = [this] { return PeerStats(); };
   parts.condition = [this] { return ReadCondition(); };

@@ -298,9 +298,9 @@ class Supervisor {
       if (signals_.stopping()) {
         LogInfo(what);
       } else {
-        LogPieces(status == 0 ? LogLevel::kWarn : LogLevel::kError, what,
-                  "; it will not be restarted (", Running(), " of ",
-                  children_.size(), " still running)");
+        Log(status == 0 ? LogLevel::kWarn : LogLevel::kError, what,
+            "; it will not be restarted (", Running(), " of ", children_.size(),
+            " still running)");
       }
     }
   }

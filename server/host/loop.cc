@@ -4,7 +4,6 @@
 #include <random>
 
 #include "absl/strings/str_cat.h"
-#include "server/base/identity_file.h"
 #include "server/log/logging.h"
 
 namespace kv739::server {
@@ -345,8 +344,8 @@ void Loop::BalanceLeaders(Turn& turn) {
     });
   }
   for (const LeaderBalance::Move& move : balance_.Look(groups, ticks_)) {
-    LogInfo("group ", move.group.value(), ": transferring leadership to node ",
-            FormatId(move.to.value()), ", which leads fewer groups");
+    LogInfo(move.group, ": transferring leadership to ", move.to,
+            ", which leads fewer groups");
     ++stats_.leader_moves;
     Replica* replica = Find(move.group);
     replica->HandOverTo([&](raft::NodeId peer) { return peer == move.to; });

@@ -51,8 +51,7 @@ void Loop::GroupMade(raft::GroupId group,
                      Turn& turn) {
   being_made_.erase(group);
   if (!machine.ok()) {
-    LogWarn("group ", group.value(),
-            ": cannot create the group: ", machine.status().ToString());
+    LogWarn(group, ": cannot create the group: ", machine.status().ToString());
     return;
   }
   turn.writes.push_back(FirstWrite(group));
@@ -61,8 +60,7 @@ void Loop::GroupMade(raft::GroupId group,
     parts_.on_failure(status);
     return;
   }
-  LogInfo("group ", group.value(), ": created, with this server as its ",
-          "first voter");
+  LogInfo(group, ": created, with this server as its first voter");
   TakeMap(turn);  // it may have been given up meanwhile
 }
 

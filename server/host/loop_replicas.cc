@@ -48,8 +48,7 @@ Replica* Loop::MakeVacant(raft::GroupId group) {
     parts_.on_failure(status);
     return nullptr;
   }
-  LogInfo("group ", group.value(),
-          ": new replica created, waiting for a snapshot");
+  LogInfo(group, ": new replica created, waiting for a snapshot");
   return Find(group);
 }
 
@@ -62,17 +61,15 @@ void Loop::TakeMap(Turn& turn) {
     // It was formed behind that map.
     if (group == nullptr && replica->group() >= map->NextGroup()) continue;
     if (group != nullptr && replica->VotesSince() > group->settled) {
-      LogInfo("group ", group->id.value(),
-              ": keeping the replica: the cluster map of epoch ", map->epoch,
-              " does not list this server, but is older than the ",
+      LogInfo(group->id, ": keeping the replica: the cluster map of epoch ",
+              map->epoch, " does not list this server, but is older than the ",
               "Raft log, which does");
       continue;
     }
     gone.push_back(replica.get());
   }
   for (Replica* replica : gone) {
-    LogInfo("group ", replica->group().value(),
-            ": this server is no longer a member");
+    LogInfo(replica->group(), ": this server is no longer a member");
     Retire(replica, turn);
   }
   if (map->feature_level == 0) return;
@@ -161,10 +158,10 @@ void Loop::RemoveData(Replica* replica) {
     Post([this, group, status](Turn&) {
       if (!status.ok()) {
         // What is left is found and removed at the next start.
-        LogWarn("group ", group.value(),
+        LogWarn(group,
                 ": cannot delete the replica's data: ", status.ToString());
       } else {
-        LogInfo("group ", group.value(), ": deleted the replica's data");
+        LogInfo(group, ": deleted the replica's data");
       }
       retired_.erase(group);
     });

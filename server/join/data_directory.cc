@@ -21,6 +21,7 @@
 #include "kv/base/types.h"
 #include "server/base/durable_file.h"
 #include "server/base/identity_file.h"
+#include "server/log/logging.h"
 
 namespace kv739::server {
 namespace {
@@ -329,10 +330,10 @@ class PosixDataDirectory : public DataDirectory {
                           uint64_t incarnation) const {
     if (known == incarnation) return absl::OkStatus();
     return absl::FailedPreconditionError(absl::StrCat(
-        "node ", FormatId(peer.value()), " was last seen with data directory ",
+        ServerName(peer), " was last seen with data directory ",
         FormatId(known), " but now has ", FormatId(incarnation),
         ": one of the two servers has a data directory from an earlier cluster "
-        "with the same addresses, or from a restored older disk. The node is "
+        "with the same addresses, or from a restored older disk. The server is "
         "excluded; keep both directories until you know which one has the data "
         "you need"));
   }

@@ -176,9 +176,9 @@ class Beginner {
       TakeNames(*saved);
     }
     if (identity().address != listen_) {
-      return WrongDirectory(absl::StrCat(
-          Directory(), " belongs to server ", identity().address, " (node ",
-          FormatId(identity().node.value()), "), not to ", listen_));
+      return WrongDirectory(absl::StrCat(Directory(), " belongs to server ",
+                                         identity().address, ", not to ",
+                                         listen_));
     }
     const bool same = file_map_->cluster_id == identity().cluster_id;
     Map newest = saved;

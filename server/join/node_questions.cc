@@ -98,7 +98,7 @@ InquireForMaps(const Identity& own, const std::string& data_dir,
     }
     if (answer->met_as_another && MonotonicTime() - *told >= kOtherLifePause) {
       *told = MonotonicTime();
-      LogWarn(to.ToString(),
+      LogWarn(LogField("peer", to.ToString()), to.ToString(),
               " knows this server with a different data directory, so ",
               data_dir,
               " is from an earlier cluster with the same addresses, or from a "

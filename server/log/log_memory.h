@@ -14,14 +14,13 @@
 #include <utility>
 #include <vector>
 
-#include "absl/strings/string_view.h"
-
 namespace kv739::server {
 
 struct LogLine {
   int64_t unix_ms = 0;
   std::string level;  // "info"
   std::string text;
+  bool role_change = false;
 };
 
 class LogMemory {
@@ -29,10 +28,16 @@ class LogMemory {
   static constexpr size_t kLines = 200;
   static constexpr size_t kLineBytes = 500;  // callers cut longer ones
 
-  void Add(int64_t unix_ms, absl::string_view level, std::string text) {
+  // Role changes displace other lines only until they fill half of the memory.
+  void Add(LogLine line) {
     const std::lock_guard lock(mutex_);
-    lines_.push_back({unix_ms, std::string(level), std::move(text)});
-    if (lines_.size() > kLines) lines_.pop_front();
+    lines_.push_back(std::move(line));
+    if (lines_.size() <= kLines) return;
+    const auto is_role = [](const LogLine& l) { return l.role_change; };
+    const auto roles = std::count_if(lines_.begin(), lines_.end(), is_role);
+    lines_.erase(static_cast<size_t>(roles) > kLines / 2
+                     ? std::find_if(lines_.begin(), lines_.end(), is_role)
+                     : lines_.begin());
   }
   // The oldest of them first.
   std::vector<LogLine> Newest(size_t most) const {

@@ -7,6 +7,7 @@
 #include <unistd.h>
 #include <xxhash.h>
 
+#include <algorithm>
 #include <array>
 #include <atomic>
 #include <chrono>
@@ -29,41 +30,20 @@ constexpr std::array<absl::string_view, 5> kLevelNames = {
     "trace", "debug", "info", "warn", "error"};
 
 spdlog::level::level_enum ToSpdlog(LogLevel level) {
-  switch (level) {
-    case LogLevel::kTrace:
-      return spdlog::level::trace;
-    case LogLevel::kDebug:
-      return spdlog::level::debug;
-    case LogLevel::kInfo:
-      return spdlog::level::info;
-    case LogLevel::kWarn:
-      return spdlog::level::warn;
-    case LogLevel::kError:
-      return spdlog::level::err;
-  }
-  return spdlog::level::err;
+  static_assert(static_cast<int>(LogLevel::kTrace) == spdlog::level::trace &&
+                static_cast<int>(LogLevel::kError) == spdlog::level::err);
+  return static_cast<spdlog::level::level_enum>(level);
 }
 
-absl::string_view LevelName(spdlog::level::level_enum level) {
-  switch (level) {
-    case spdlog::level::trace:
-      return "trace";
-    case spdlog::level::debug:
-      return "debug";
-    case spdlog::level::info:
-      return "info";
-    case spdlog::level::warn:
-      return "warn";
-    default:
-      return "error";
-  }
+int64_t UnixMillis(spdlog::log_clock::time_point time) {
+  return std::chrono::duration_cast<std::chrono::milliseconds>(
+             time.time_since_epoch())
+      .count();
 }
 
 // "2026-01-31T12:00:00.123Z"
 std::string FormatTime(spdlog::log_clock::time_point time) {
-  const int64_t millis = std::chrono::duration_cast<std::chrono::milliseconds>(
-                             time.time_since_epoch())
-                             .count();
+  const int64_t millis = UnixMillis(time);
   const std::time_t seconds = millis / 1000;
   std::tm parts;
   ::gmtime_r(&seconds, &parts);
@@ -136,6 +116,11 @@ std::string ToUtf8(absl::string_view text) {
   return out;
 }
 
+std::string JsonString(absl::string_view text) {
+  return absl::StrCat("\"", ToUtf8(Escape(text, true)), "\"");
+}
+
+// Puts time, level and node before a payload that LogRecord has escaped.
 class LineFormatter : public spdlog::formatter {
  public:
   LineFormatter(bool json, std::string node)
@@ -143,8 +128,17 @@ class LineFormatter : public spdlog::formatter {
 
   void format(const spdlog::details::log_msg& msg,
               spdlog::memory_buf_t& out) override {
-    const absl::string_view text(msg.payload.data(), msg.payload.size());
-    const std::string line = json_ ? Json(msg, text) : Text(msg, text);
+    const absl::string_view payload(msg.payload.data(), msg.payload.size());
+    const absl::string_view level = kLevelNames[static_cast<size_t>(msg.level)];
+    const std::string time = FormatTime(msg.time);
+    const std::string line =
+        json_ ? absl::StrCat(
+                    "{\"time\":\"", time, "\",\"level\":\"", level, "\",",
+                    node_.empty() ? "" : "\"node\":" + JsonString(node_) + ",",
+                    payload, "}\n")
+              : absl::StrCat(time, " ", level, level.size() < 5 ? "  " : " ",
+                             Escape(node_, false), node_.empty() ? "" : " ",
+                             payload, "\n");
     out.append(line.data(), line.data() + line.size());
   }
 
@@ -153,26 +147,30 @@ class LineFormatter : public spdlog::formatter {
   }
 
  private:
-  std::string Text(const spdlog::details::log_msg& msg,
-                   absl::string_view text) const {
-    const absl::string_view level = LevelName(msg.level);
-    return absl::StrCat(FormatTime(msg.time), " ", level,
-                        level.size() < 5 ? "  " : " ", node_,
-                        node_.empty() ? "" : " ", Escape(text, false), "\n");
-  }
-
-  std::string Json(const spdlog::details::log_msg& msg,
-                   absl::string_view text) const {
-    return absl::StrCat(
-        "{\"time\":\"", FormatTime(msg.time), "\",\"level\":\"",
-        LevelName(msg.level), "\"",
-        node_.empty() ? "" : absl::StrCat(",\"node\":\"", node_, "\""),
-        ",\"message\":\"", ToUtf8(Escape(text, true)), "\"}\n");
-  }
-
   const bool json_;
   const std::string node_;
 };
+
+std::atomic<bool> json_lines{false};
+
+// Never destroyed, like the logger.
+struct ServerAddresses {
+  static ServerAddresses& Get() {
+    static auto* const addresses = new ServerAddresses;
+    return *addresses;
+  }
+  std::string Find(raft::NodeId id) {
+    const std::lock_guard lock(mutex);
+    return address_of ? address_of(id) : std::string();
+  }
+
+  std::mutex mutex;
+  std::function<std::string(raft::NodeId)> address_of;
+};
+
+std::string NodeIdText(raft::NodeId id) {
+  return absl::StrCat("node ", absl::Hex(id.value(), absl::kZeroPad16));
+}
 
 // Once StartLogWriter() was called.
 std::atomic<LogWriter*> writer{nullptr};
@@ -192,14 +190,6 @@ class ErrorSink : public spdlog::sinks::base_sink<std::mutex> {
     formatter_->format(msg, line);
     WriteError(std::string(line.data(), line.size()),
                msg.level >= spdlog::level::err);
-    if (msg.level < spdlog::level::info) return;
-    RecentLog().Add(
-        std::chrono::duration_cast<std::chrono::milliseconds>(
-            msg.time.time_since_epoch())
-            .count(),
-        LevelName(msg.level),
-        ToUtf8({msg.payload.data(),
-                std::min(msg.payload.size(), LogMemory::kLineBytes)}));
   }
   void flush_() override {}
 };
@@ -221,7 +211,7 @@ void LogForGrpc(gpr_log_func_args* args) {
   const LogLevel level = args->severity == GPR_LOG_SEVERITY_ERROR
                              ? LogLevel::kWarn  // theirs are seldom fatal
                              : LogLevel::kDebug;
-  LogPieces(level, "grpc: ", args->message);
+  Log(level, "grpc: ", args->message);
 }
 
 }  // namespace
@@ -245,9 +235,8 @@ absl::Status StartLogging(const LogOptions& options) {
         absl::StrCat("unknown log format '", options.format, "'"));
   }
   const bool json = options.format == "json";
-  Logger()->set_formatter(std::make_unique<LineFormatter>(
-      json,
-      json ? ToUtf8(Escape(options.node, true)) : Escape(options.node, false)));
+  json_lines.store(json);
+  Logger()->set_formatter(std::make_unique<LineFormatter>(json, options.node));
   Logger()->set_level(ToSpdlog(static_cast<LogLevel>(level)));
   gpr_set_log_function(LogForGrpc);
   return absl::OkStatus();
@@ -287,9 +276,72 @@ bool LogEnabled(LogLevel level) {
   return Logger()->should_log(ToSpdlog(level));
 }
 
-void Log(LogLevel level, absl::string_view message) {
-  Logger()->log(ToSpdlog(level),
-                spdlog::string_view_t(message.data(), message.size()));
+void SetServerAddresses(std::function<std::string(raft::NodeId)> address_of) {
+  ServerAddresses& addresses = ServerAddresses::Get();
+  const std::lock_guard lock(addresses.mutex);
+  addresses.address_of = std::move(address_of);
+}
+
+std::string ServerName(raft::NodeId id) {
+  const std::string address = ServerAddresses::Get().Find(id);
+  return address.empty() ? NodeIdText(id) : address;
+}
+
+std::string ServerNameAndId(raft::NodeId id) {
+  const std::string address = ServerAddresses::Get().Find(id);
+  return address.empty() ? NodeIdText(id)
+                         : absl::StrCat(address, " (", NodeIdText(id), ")");
+}
+
+void LogRecord::AddPiece(const absl::AlphaNum& piece) {
+  absl::StrAppend(&text_, piece);
+}
+
+void LogRecord::AddPiece(raft::GroupId group) {
+  Add("group ", group.value(), LogField("group", group.value()));
+}
+
+void LogRecord::AddPiece(raft::Term term) {
+  Add("term ", term.value(), LogField("term", term.value()));
+}
+
+void LogRecord::AddPiece(raft::NodeId peer) {
+  const std::string name = ServerName(peer);
+  Add(name, LogField("peer", name));
+}
+
+void LogRecord::AddPiece(const LogField& field) {
+  if (!Has(field.name)) fields_.push_back(field);
+}
+
+bool LogRecord::Has(absl::string_view name) const {
+  return std::any_of(fields_.begin(), fields_.end(),
+                     [&](const LogField& field) { return field.name == name; });
+}
+
+void LogRecord::Write(LogLevel level, uint64_t suppressed) {
+  if (!LogEnabled(level)) return;
+  if (suppressed > 0) {
+    Add(" (", suppressed, " similar suppressed)",
+        LogField("suppressed", suppressed));
+  }
+  std::string payload;
+  if (json_lines.load()) {
+    payload = "\"message\":" + JsonString(text_);
+    for (const LogField& field : fields_) {
+      absl::StrAppend(&payload, ",\"", field.name, "\":",
+                      field.is_number ? field.value : JsonString(field.value));
+    }
+  } else {
+    payload = Escape(text_, false);
+  }
+  const spdlog::log_clock::time_point now = spdlog::log_clock::now();
+  Logger()->log(now, spdlog::source_loc(), ToSpdlog(level),
+                spdlog::string_view_t(payload.data(), payload.size()));
+  if (level < LogLevel::kInfo) return;
+  RecentLog().Add(
+      {UnixMillis(now), std::string(kLevelNames[static_cast<size_t>(level)]),
+       ToUtf8(text_.substr(0, LogMemory::kLineBytes)), Has("role")});
 }
 
 std::string LoggableKey(absl::string_view key) {
@@ -302,12 +354,13 @@ bool LogLimit::Admit(uint64_t* left_out) {
   const uint64_t now = clock_->MonotonicNanos();
   uint64_t next = next_nanos_.load(std::memory_order_relaxed);
   // The thread that moves the time on writes the line.
-  if (now < next ||
-      !next_nanos_.compare_exchange_strong(next, now + interval_nanos_,
-                                           std::memory_order_relaxed)) {
-    left_out_.fetch_add(1, std::memory_order_relaxed);
-    return false;
-  }
+  do {
+    if (now + burst_nanos_ < next) {
+      left_out_.fetch_add(1, std::memory_order_relaxed);
+      return false;
+    }
+  } while (!next_nanos_.compare_exchange_weak(
+      next, std::max(next, now) + interval_nanos_, std::memory_order_relaxed));
   *left_out = left_out_.exchange(0, std::memory_order_relaxed);
   return true;
 }

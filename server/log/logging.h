@@ -1,8 +1,9 @@
 // What the server says: one line per event on standard error, with time,
 // level and the node's address; or one JSON object a line.
 //
-//   2026-01-31T12:00:00.123Z info  localhost:50051 group 3: leader in term 7
-//   {"time":"2026-01-31T12:00:00.123Z","level":"info","node":"...","message":"..."}
+//   2026-01-31T12:00:00.123Z info  a:1 group 3: the leader is b:1, term 7
+//   {"time":"...","level":"info","node":"a:1","message":"group 3: the ...",
+//    "group":3,"peer":"b:1","term":7}
 //
 // A line is written with one call and holds no control characters, so that
 // lines of several processes or hostile input do not mix. Keys and values of
@@ -21,11 +22,14 @@
 
 #include <atomic>
 #include <cstdint>
+#include <functional>
 #include <string>
+#include <vector>
 
 #include "absl/status/status.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/string_view.h"
+#include "raft/types.h"
 #include "server/base/clock.h"
 
 namespace kv739::server {
@@ -57,53 +61,101 @@ void FlushLog();
 // Ends the process now, with its log and without anything else.
 [[noreturn]] void ExitAtOnce(int code);
 
-bool LogEnabled(LogLevel level);
-void Log(LogLevel level, absl::string_view message);
+// Sets where ServerName() finds addresses; null for nowhere. `address_of`
+// returns "" for an unknown server, and must neither block nor log.
+void SetServerAddresses(std::function<std::string(raft::NodeId)> address_of);
+// "host:port" for messages, or "node ID" if the address is unknown.
+std::string ServerName(raft::NodeId id);
+// "host:port (node ID)", for messages about two servers with one address.
+std::string ServerNameAndId(raft::NodeId id);
 
-// LogInfo("group ", id, ": ", what): pieces as absl::StrCat takes them, put
+// A field of a JSON line that adds nothing to the text. `name` is a literal.
+struct LogField {
+  LogField(absl::string_view field, absl::string_view text)
+      : name(field), value(text) {}
+  LogField(absl::string_view field, uint64_t number)
+      : name(field), value(absl::StrCat(number)), is_number(true) {}
+
+  absl::string_view name;
+  std::string value;
+  bool is_number = false;
+};
+
+// The text and the fields of one line. Pieces are what absl::StrCat accepts,
+// LogField, and these:
+//
+//   piece           text            field
+//   raft::GroupId   "group 3"       "group":3
+//   raft::Term      "term 7"        "term":7
+//   raft::NodeId    ServerName()    "peer":"host:port"
+//
+// Of several fields with one name, the first counts.
+class LogRecord {
+ public:
+  template <typename... Pieces>
+  LogRecord& Add(const Pieces&... pieces) {
+    (AddPiece(pieces), ...);
+    return *this;
+  }
+  // `suppressed`: similar lines that a LogLimit has left out before this one.
+  void Write(LogLevel level, uint64_t suppressed = 0);
+
+ private:
+  void AddPiece(const absl::AlphaNum& piece);
+  void AddPiece(raft::GroupId group);
+  void AddPiece(raft::Term term);
+  void AddPiece(raft::NodeId peer);
+  void AddPiece(const LogField& field);
+  bool Has(absl::string_view name) const;
+
+  std::string text_;
+  std::vector<LogField> fields_;
+};
+
+bool LogEnabled(LogLevel level);
+
+// LogInfo(group, ": ", peer, " is slow"): the pieces of a LogRecord, put
 // together only when the level is on.
 template <typename... Pieces>
-void LogPieces(LogLevel level, const Pieces&... pieces) {
-  if (LogEnabled(level)) Log(level, absl::StrCat(pieces...));
+void Log(LogLevel level, const Pieces&... pieces) {
+  if (LogEnabled(level)) LogRecord().Add(pieces...).Write(level);
 }
 template <typename... Pieces>
 void LogDebug(const Pieces&... pieces) {
-  LogPieces(LogLevel::kDebug, pieces...);
+  Log(LogLevel::kDebug, pieces...);
 }
 template <typename... Pieces>
 void LogInfo(const Pieces&... pieces) {
-  LogPieces(LogLevel::kInfo, pieces...);
+  Log(LogLevel::kInfo, pieces...);
 }
 template <typename... Pieces>
 void LogWarn(const Pieces&... pieces) {
-  LogPieces(LogLevel::kWarn, pieces...);
+  Log(LogLevel::kWarn, pieces...);
 }
 template <typename... Pieces>
 void LogError(const Pieces&... pieces) {
-  LogPieces(LogLevel::kError, pieces...);
+  Log(LogLevel::kError, pieces...);
 }
 
 // A key as it may appear in a debug line: its length and hash, not itself.
 std::string LoggableKey(absl::string_view key);
 
-// For an event that may come very often: lets one line through per interval
-// and counts the others, of which the next line tells. One object per event
-// (a static one, or a member). Any thread, no lock.
+// For an event that may come very often: lets `burst` lines through at once,
+// then one per interval, and counts the others, of which the next line tells.
+// One object per event (a static one, or a member). Any thread, no lock.
 class LogLimit {
  public:
-  explicit LogLimit(uint64_t interval_s, const Clock* clock = Clock::Real())
-      : interval_nanos_(interval_s * 1'000'000'000), clock_(clock) {}
+  explicit LogLimit(uint64_t interval_s, const Clock* clock = Clock::Real(),
+                    uint64_t burst = 1)
+      : interval_nanos_(interval_s * 1'000'000'000),
+        burst_nanos_((burst - 1) * interval_nanos_),
+        clock_(clock) {}
 
   template <typename... Pieces>
   void Log(LogLevel level, const Pieces&... pieces) {
     uint64_t left_out = 0;
     if (!LogEnabled(level) || !Admit(&left_out)) return;
-    if (left_out == 0) {
-      server::Log(level, absl::StrCat(pieces...));
-    } else {
-      server::Log(level, absl::StrCat(pieces..., " (", left_out,
-                                      " similar suppressed)"));
-    }
+    LogRecord().Add(pieces...).Write(level, left_out);
   }
 
   // True when a line may be written now; how many were not since the last.
@@ -111,6 +163,7 @@ class LogLimit {
 
  private:
   const uint64_t interval_nanos_;
+  const uint64_t burst_nanos_;
   const Clock* const clock_;
   std::atomic<uint64_t> next_nanos_{0};
   std::atomic<uint64_t> left_out_{0};

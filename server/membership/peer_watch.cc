@@ -4,7 +4,6 @@
 
 #include "absl/container/flat_hash_set.h"
 #include "absl/strings/str_cat.h"
-#include "server/base/identity_file.h"
 
 namespace kv739::server {
 
@@ -25,17 +24,13 @@ std::vector<PeerWatch::Event> PeerWatch::Look(
     if (node.id == self || node.state == kv::NodeState::kLeft) continue;
     Watched peer = peers_[node.id];
     if (!watches_all && !partners.contains(node.id) && !peer.reported) continue;
-    const auto report = [&](bool lost, absl::string_view what) {
-      events.push_back(
-          {lost, absl::StrCat("server ", node.address.ToString(), " (node ",
-                              FormatId(node.id.value()), ") ", what)});
-    };
     const absl::Duration away = now - peer.away_since.value_or(now);
     if (connected(node.id)) {
       if (peer.reported) {
-        report(false, absl::StrCat("is reachable again after ",
-                                   absl::FormatDuration(
-                                       absl::Trunc(away, absl::Seconds(1)))));
+        events.push_back({false, node.id,
+                          absl::StrCat("is reachable again after ",
+                                       absl::FormatDuration(absl::Trunc(
+                                           away, absl::Seconds(1))))});
       }
       peer.was_connected = true;
       peer.reported = false;
@@ -44,9 +39,10 @@ std::vector<PeerWatch::Event> PeerWatch::Look(
       peer.away_since = now;
     } else if (away >= (peer.was_connected ? kGrace : kFirstGrace) &&
                !std::exchange(peer.reported, true)) {
-      report(true, peer.was_connected
-                       ? "is unreachable: the connection was lost"
-                       : "is unreachable: no connection could be made");
+      events.push_back({true, node.id,
+                        peer.was_connected
+                            ? "is unreachable: the connection was lost"
+                            : "is unreachable: no connection could be made"});
     }
     watched.emplace(node.id, peer);
   }

@@ -28,7 +28,8 @@ class PeerWatch {
 
   struct Event {
     bool lost = false;  // otherwise it is back
-    std::string text;
+    raft::NodeId peer;
+    std::string text;  // follows the name of the peer
   };
   // To be called about once a second. `now` is monotonic.
   std::vector<Event> Look(const kv::ClusterMap& map, raft::NodeId self,

@@ -12,7 +12,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "kv/base/types.h"
-#include "server/base/identity_file.h"
+#include "server/log/logging.h"
 #include "server/peer/message_codec.h"
 
 namespace kv739::server {
@@ -283,8 +283,8 @@ absl::Status PeerConnection::ReceiveNodeMessages() {
     if (in.payload().size() > kMaxNodeMessageBytes) {
       ++link_->malformed_messages;
       return absl::InvalidArgumentError(
-          absl::StrCat("node ", FormatId(theirs_.from.value()), " sent ",
-                       in.payload().size(), " bytes in one message"));
+          absl::StrCat(ServerName(theirs_.from), " sent ", in.payload().size(),
+                       " bytes in one message"));
     }
     if (!IsNodeMessageKind(in.kind())) {
       ++link_->malformed_messages;  // of a newer peer

@@ -17,12 +17,6 @@
 #include "server/peer/tcp_options.h"
 
 namespace kv739::server {
-namespace {
-
-// As `status` and the log say it.
-std::string IdOf(raft::NodeId id) { return FormatId(id.value()); }
-
-}  // namespace
 
 class TcpTransport::Connector : public Poller::Watcher,
                                 public std::enable_shared_from_this<Connector> {
@@ -151,7 +145,7 @@ class TcpTransport::Connector : public Poller::Watcher,
                                          stream_.principal(), Role::kNode);
     if (known.ok()) return true;
     (void)transport_->Refused(
-        RefusalReason::kOpening, transport_->Find(peer_.id).get(),
+        RefusalReason::kOpening, peer_.id, transport_->Find(peer_.id).get(),
         absl::StrCat(peer_.address, ": ", known.message()));
     TryOtherWay();
     TryNext();
@@ -350,7 +344,7 @@ void TcpTransport::Accept(Stream stream, const PeerIdentity& identity) {
 
 void TcpTransport::RefuseOpening(int fd, const absl::Status& why) {
   const absl::Status refused =
-      Refused(RefusalReason::kOpening, nullptr,
+      Refused(RefusalReason::kOpening, raft::NodeId(), nullptr,
               absl::StrCat("invalid peer handshake: ", why.message()));
   const std::string frame =
       EncodeFrame({FrameType::kRefusal, map_epoch_->load(), refused.message()});
@@ -419,7 +413,7 @@ void TcpTransport::OnEnded(PeerConnection* connection,
   const std::shared_ptr<PeerConnection> self = connection->shared_from_this();
   connections_.erase(self);
   if (!peer || stopping_) return;
-  LogDebug("connection to node ", IdOf(peer), " ended: ", status.message());
+  LogDebug("connection to ", peer, " ended: ", status.message());
   if (auto it = connectors_.find(peer); it != connectors_.end()) {
     const std::shared_ptr<Connector> connector = it->second;
     connector->OnEnded(connection);
@@ -501,17 +495,18 @@ absl::StatusOr<std::shared_ptr<PeerLink>> TcpTransport::Admit(
   absl::Status status = CheckAim(identity, link.get());
   if (!status.ok()) return status;
   if (expected && identity.from != expected) {
-    return Refused(RefusalReason::kSender, link.get(),
-                   absl::StrCat("expected node ", IdOf(expected), ", but node ",
-                                IdOf(identity.from), " responded"));
+    return Refused(
+        RefusalReason::kSender, identity.from, link.get(),
+        absl::StrCat("expected ", ServerNameAndId(expected), ", but ",
+                     ServerNameAndId(identity.from), " responded"));
   }
   if (link == nullptr || (!expected && identity.from > options_.self)) {
-    return Refused(
-        RefusalReason::kSender, link.get(),
-        absl::StrCat("node ", IdOf(identity.from), " may not open a connection",
-                     link == nullptr ? ": not in the map of node "
-                                     : ", its id is above that of node ",
-                     IdOf(options_.self)));
+    return Refused(RefusalReason::kSender, identity.from, link.get(),
+                   absl::StrCat(ServerNameAndId(identity.from),
+                                " may not open a connection",
+                                link == nullptr ? ": not in the map of "
+                                                : ", its id is above that of ",
+                                ServerNameAndId(options_.self)));
   }
   status = CheckIncarnation(identity, link.get());
   if (!status.ok()) return status;
@@ -533,16 +528,16 @@ absl::Status TcpTransport::CheckCaller(const PeerIdentity& identity) {
   if (!status.ok()) return status;
   if (link == nullptr) {
     return absl::UnavailableError(
-        Refused(
-            RefusalReason::kSender, nullptr,
-            absl::StrCat("node ", IdOf(identity.from),
-                         " is not in the map of node ", IdOf(options_.self)))
+        Refused(RefusalReason::kSender, identity.from, nullptr,
+                absl::StrCat(ServerNameAndId(identity.from),
+                             " is not in the map of ",
+                             ServerNameAndId(options_.self)))
             .message());
   }
   if (!wanted) {
     return Refused(
-        RefusalReason::kSender, link.get(),
-        absl::StrCat("node ", IdOf(identity.from), " has left the cluster"));
+        RefusalReason::kSender, identity.from, link.get(),
+        absl::StrCat(ServerNameAndId(identity.from), " has left the cluster"));
   }
   return CheckIncarnation(identity, link.get());
 }
@@ -551,17 +546,18 @@ absl::Status TcpTransport::CheckAim(const PeerIdentity& identity,
                                     PeerLink* link) {
   if (identity.cluster_id != options_.cluster_id) {
     return Refused(
-        RefusalReason::kCluster, link,
-        absl::StrCat("node ", IdOf(identity.from), " belongs to cluster ",
-                     FormatId(identity.cluster_id), ", node ",
-                     IdOf(options_.self), " to cluster ",
+        RefusalReason::kCluster, identity.from, link,
+        absl::StrCat(ServerNameAndId(identity.from), " belongs to cluster ",
+                     FormatId(identity.cluster_id), ", ",
+                     ServerNameAndId(options_.self), " to cluster ",
                      FormatId(options_.cluster_id)));
   }
   if (identity.to != options_.self) {
-    return Refused(RefusalReason::kReceiver, link,
-                   absl::StrCat("node ", IdOf(identity.from),
-                                " tried to reach node ", IdOf(identity.to),
-                                ", but this is node ", IdOf(options_.self)));
+    return Refused(
+        RefusalReason::kReceiver, identity.from, link,
+        absl::StrCat(ServerNameAndId(identity.from), " tried to reach ",
+                     ServerNameAndId(identity.to), ", but this is ",
+                     ServerNameAndId(options_.self)));
   }
   return absl::OkStatus();
 }
@@ -571,12 +567,12 @@ absl::Status TcpTransport::CheckIncarnation(const PeerIdentity& identity,
   const absl::Status known =
       options_.check_peer(identity.from, identity.incarnation);
   if (known.ok()) return known;
-  return Refused(RefusalReason::kIncarnation, link,
+  return Refused(RefusalReason::kIncarnation, identity.from, link,
                  std::string(known.message()));
 }
 
-absl::Status TcpTransport::Refused(RefusalReason reason, PeerLink* link,
-                                   std::string message) {
+absl::Status TcpTransport::Refused(RefusalReason reason, raft::NodeId peer,
+                                   PeerLink* link, std::string message) {
   const size_t i = static_cast<size_t>(reason);
   const uint64_t count = ++refusals_[i];
   if (link != nullptr) ++link->refused;
@@ -586,9 +582,11 @@ absl::Status TcpTransport::Refused(RefusalReason reason, PeerLink* link,
     last_logged_[i] = now;
     // A node that has just joined is a stranger until the map comes.
     const bool expected = reason == RefusalReason::kSender;
-    LogPieces(expected ? LogLevel::kInfo : LogLevel::kWarn,
-              "peer rejected: ", message, " (", count,
-              " so far for this reason)");
+    LogRecord line;
+    line.Add("peer rejected: ", message, " (", count,
+             " so far for this reason)");
+    if (peer) line.Add(LogField("peer", ServerName(peer)));
+    line.Write(expected ? LogLevel::kInfo : LogLevel::kWarn);
   }
   return absl::FailedPreconditionError(message);
 }

@@ -151,7 +151,8 @@ class TcpTransport final : public Transport, public PeerConnection::Owner {
   // Cluster and receiver; then, when all else fits, the incarnation.
   absl::Status CheckAim(const PeerIdentity& identity, PeerLink* link);
   absl::Status CheckIncarnation(const PeerIdentity& identity, PeerLink* link);
-  absl::Status Refused(RefusalReason reason, PeerLink* link,
+  // `peer` is none if it has not identified itself.
+  absl::Status Refused(RefusalReason reason, raft::NodeId peer, PeerLink* link,
                        std::string message);
 
   Poller* const poller_;

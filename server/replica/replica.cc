@@ -2,7 +2,6 @@
 
 #include "absl/strings/str_cat.h"
 #include "raft/planted.h"
-#include "server/base/identity_file.h"
 #include "server/log/logging.h"
 #include "server/replica/snapshot/snapshot_replica.h"
 
@@ -479,6 +478,9 @@ void Replica::StartReads(Turn& turn) {
 void Replica::TakeReady(Turn& turn) {
   if (!core_->HasReady()) return;
   raft::Ready ready = core_->TakeReady();
+  for (const raft::RoleChange& change : ready.role_changes) {
+    role_log_.Report(change);
+  }
   if (ready.soft_state) OnSoftState(*ready.soft_state, turn);
   for (raft::Envelope& envelope : ready.send_now) {
     turn.outbox[envelope.to].push_back(
@@ -524,8 +526,8 @@ void Replica::TakeReady(Turn& turn) {
     // It is found again with every heartbeat until its snapshot is installed.
     const std::pair found(member.peer, member.index);
     if (std::exchange(last_forgetful_, found) == found) continue;
-    LogWarn("group ", group_.value(), ": node ", FormatId(member.peer.value()),
-            " had acknowledged entry ", member.index.value(),
+    LogWarn(group_, ": ", member.peer, " had acknowledged entry ",
+            member.index.value(),
             " but no longer has it: its disk lost data or was restored from an "
             "older copy");
   }
@@ -542,8 +544,6 @@ void Replica::OnSoftState(const raft::SoftState& soft, Turn& turn) {
   }
   const bool leads = soft.role == raft::Role::kLeader;
   if (leads && !led) {
-    LogInfo("group ", group_.value(), ": this server is the leader, term ",
-            soft.term.value());
     ++elections_won_;
     leads_since_ = audit_ticks_;
     versions_.Observe(machine_->last_version());

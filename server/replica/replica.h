@@ -20,6 +20,7 @@
 #include "kv/state_machine.h"
 #include "raft/core.h"
 #include "server/base/operation.h"
+#include "server/log/role_log.h"
 #include "server/membership/cluster_planner.h"
 #include "server/membership/directory_client.h"
 #include "server/membership/group_keeper.h"
@@ -250,6 +251,7 @@ class Replica {
   std::unique_ptr<raft::Core> core_;
   std::unique_ptr<ReplicaSnapshots> snapshots_;
   raft::SoftState soft_;
+  RoleLog role_log_{group_};
   kv::HybridClock versions_;
   GroupKeeper keeper_;
   ClusterPlanner planner_;  // of group 0

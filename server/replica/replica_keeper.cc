@@ -41,8 +41,7 @@ void Replica::Keep(const kv::ClusterMap& map,
   if (receives) absent_partners_.short_member = rooms.ShortMember(*group);
   if (const kv::NodeInfo* node = map.FindNode(absent_partners_.short_member);
       node != nullptr && !was_short) {
-    LogWarn("group ", group_.value(),
-            ": aborting the moves to this group: ", node->address.ToString(),
+    LogWarn(group_, ": aborting the moves to this group: ", node->id,
             " is short of disk space");
   }
   raft::CoreStatus core = core_->Status();
@@ -71,12 +70,12 @@ void Replica::Keep(const kv::ClusterMap& map,
                       map.groups, map.nodes, sent, std::cref(has_space)});
   const KeeperStatus& status = keeper_.status();
   if (!status.SaysTheSameAs(before)) {
-    LogInfo("group ", group_.value(), ": members: ", status.Describe());
+    LogInfo(group_, ": members: ", status.Describe());
   }
   if (auto* configuration = std::get_if<raft::Configuration>(&action)) {
     auto position = core_->ProposeConfiguration(std::move(*configuration));
     if (position.ok()) {
-      LogInfo("group ", group_.value(), ": membership change started at entry ",
+      LogInfo(group_, ": membership change started at entry ",
               position->index.value());
     }
   } else if (auto* change = std::get_if<kv::DirectoryChange>(&action)) {

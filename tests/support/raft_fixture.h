@@ -109,6 +109,8 @@ class CoreUnderTest {
       reads.insert(reads.end(), ready.reads.begin(), ready.reads.end());
       failed_reads.insert(failed_reads.end(), ready.failed_reads.begin(),
                           ready.failed_reads.end());
+      role_changes.insert(role_changes.end(), ready.role_changes.begin(),
+                          ready.role_changes.end());
       fetch.insert(fetch.end(), ready.fetch.begin(), ready.fetch.end());
       needs_snapshot.insert(needs_snapshot.end(), ready.needs_snapshot.begin(),
                             ready.needs_snapshot.end());
@@ -177,6 +179,7 @@ class CoreUnderTest {
   std::vector<Entry> applied;
   std::vector<ReadReady> reads;
   std::vector<ReadId> failed_reads;
+  std::vector<RoleChange> role_changes;
   std::vector<LogFetch> fetch;
   std::vector<NodeId> needs_snapshot;
   std::vector<SnapshotMeta> wants_snapshot;

@@ -9,7 +9,7 @@
 #include "absl/strings/str_cat.h"
 #include "kv/base/coding.h"
 #include "raft/planted.h"
-#include "server/base/identity_file.h"
+#include "server/log/logging.h"
 
 namespace kv739::server {
 namespace {
@@ -317,7 +317,7 @@ std::string AuditResult::Describe() const {
     if (replica.finding == AuditedReplica::Finding::kEqual) {
       ++equal;
     } else {
-      absl::StrAppend(&wrong, "; ", FormatId(replica.node.value()), " ",
+      absl::StrAppend(&wrong, "; ", ServerName(replica.node), " ",
                       Finding(replica));
       // Without a majority people need all of them.
       if (replica.finding == AuditedReplica::Finding::kUnclear) {

@@ -7,7 +7,6 @@
 #include <vector>
 
 #include "raft/planted.h"
-#include "server/base/identity_file.h"
 #include "server/log/logging.h"
 #include "server/replica/replica.h"
 #include "server/replica/snapshot/snapshot_replica.h"
@@ -136,8 +135,8 @@ bool SnapshotOffers::Tick(uint64_t now, uint64_t heartbeat_ticks,
       continue;
     }
     if (!offer.failed.ok()) {
-      LogWarn("group ", group_.value(), ": cannot create a snapshot for node ",
-              FormatId(node.value()), ": ", offer.failed.ToString());
+      LogWarn(group_, ": cannot create a snapshot for ", node, ": ",
+              offer.failed.ToString());
       core->SnapshotSent(node, raft::Index());
       it = offers_.erase(it);
       continue;
@@ -170,8 +169,7 @@ bool SnapshotOffers::Tick(uint64_t now, uint64_t heartbeat_ticks,
     const uint64_t active = offer.snapshot->active_nanos.load();
     const bool silent = now > active && now - active >= kUnfetchedNanos;
     if (silent || !context_->store->Keeps(group_, position)) {
-      LogInfo("group ", group_.value(), ": node ", FormatId(node.value()),
-              " is not fetching the snapshot at index ",
+      LogInfo(group_, ": ", node, " is not fetching the snapshot at index ",
               position.index.value());
       core->SnapshotSent(node, raft::Index());
       it = offers_.erase(it);

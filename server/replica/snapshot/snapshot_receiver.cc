@@ -5,7 +5,6 @@
 
 #include "absl/strings/str_cat.h"
 #include "raft/planted.h"
-#include "server/base/identity_file.h"
 #include "server/log/logging.h"
 #include "server/replica/replica.h"
 #include "server/replica/snapshot/snapshot_replica.h"
@@ -203,9 +202,8 @@ void SnapshotReceiver::Begin(uint64_t now) {
     incoming_ = std::make_shared<IncomingSnapshot>(
         context_->engine, group_, context_->install_dir, context_->space);
   }
-  LogInfo("group ", group_.value(), ": fetching a snapshot at index ",
-          wanted_.position.index.value(), " from node ",
-          FormatId(wanted_.from.value()));
+  LogInfo(group_, ": fetching a snapshot at index ",
+          wanted_.position.index.value(), " from ", wanted_.from);
   OpenStream(now);
 }
 
@@ -257,7 +255,7 @@ void SnapshotReceiver::Ended(uint64_t stream, const absl::Status& status,
         blocked_since_ && now - *blocked_since_ >= kOldCopyPatienceNanos;
   }
   const bool moved = incoming_->moves.load() != moves_;
-  LogInfo("group ", group_.value(), ": the transfer of the snapshot at index ",
+  LogInfo(group_, ": the transfer of the snapshot at index ",
           position().index.value(), " ended: ", status.ToString());
   if (std::exchange(replace_, false)) return Begin(now);
   if (moved) {

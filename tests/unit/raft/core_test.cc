@@ -51,6 +51,82 @@ TEST(Ready, SoftStateWhenItChanged) {
   EXPECT_FALSE(core->TakeReady().soft_state.has_value());
 }
 
+RoleChange Changed(Role from, Role to, uint64_t term, uint64_t leader,
+                   RoleReason reason, uint64_t peer = 0) {
+  return {from, {to, Term(term), NodeId(leader)}, reason, NodeId(peer)};
+}
+
+TEST(RoleChanges, ACampaignAndItsVictory) {
+  CoreUnderTest core;
+  LeadAndCommit(&core);
+  core.Propose();
+  core.AcknowledgeAll({2, 3});
+  EXPECT_EQ(core.role_changes,
+            (std::vector{Changed(Role::kFollower, Role::kCandidate, 0, 0,
+                                 RoleReason::kElectionTimeout),
+                         Changed(Role::kCandidate, Role::kLeader, 1, 1,
+                                 RoleReason::kElectionWon)}));
+}
+
+TEST(RoleChanges, OneTurnHidesNone) {
+  CoreUnderTest core;
+  LeadAndCommit(&core);
+  core.Receive(3, HeartbeatResponse{Term(2), 0});
+  core.Receive(2, Heartbeat{Term(2), Index(0), 0});
+  core.Receive(2, TimeoutNow{Term(2)});
+  EXPECT_EQ(core->TakeReady().role_changes,
+            (std::vector{Changed(Role::kLeader, Role::kFollower, 2, 0,
+                                 RoleReason::kHigherTerm, 3),
+                         Changed(Role::kFollower, Role::kFollower, 2, 2,
+                                 RoleReason::kLeaderFound, 2),
+                         Changed(Role::kFollower, Role::kCandidate, 3, 0,
+                                 RoleReason::kTransfer, 2)}));
+}
+
+TEST(RoleChanges, WhyAFollowerCampaigns) {
+  for (const bool gone : {false, true}) {
+    State state;
+    state.options.gone_timeout_ticks = 8;
+    CoreUnderTest core(state);
+    core.Answer(2, Heartbeat{Term(1), Index(0), 0});
+    if (gone) core->PeerGone(NodeId(2));
+    core.Ticks(core.options.election_timeout_ticks);
+    EXPECT_EQ(core.role_changes.at(1),
+              Changed(Role::kFollower, Role::kCandidate, 1, 0,
+                      gone ? RoleReason::kLeaderDisconnected
+                           : RoleReason::kElectionTimeout,
+                      2));
+  }
+}
+
+TEST(RoleChanges, ALeaderLosesItsQuorum) {
+  CoreUnderTest core;
+  LeadAndCommit(&core);
+  core.Ticks(core.options.election_timeout_ticks);
+  EXPECT_EQ(core.role_changes.back(), Changed(Role::kLeader, Role::kFollower, 1,
+                                              0, RoleReason::kQuorumLost));
+}
+
+TEST(RoleChanges, ATransferIsReportedWithItsCause) {
+  for (const RoleReason cause :
+       {RoleReason::kTransfer, RoleReason::kUnfit, RoleReason::kRemoved}) {
+    CoreUnderTest core;
+    LeadAndCommit(&core);
+    if (cause == RoleReason::kUnfit) core->SetFit(false);
+    if (cause == RoleReason::kRemoved) {
+      ASSERT_TRUE(core->ProposeConfiguration({Nodes({2, 3}), {}, {}}).ok());
+      for (int step = 0; step < 2; ++step) {  // joint, then final
+        core.Turn();
+        core.AcknowledgeAll({2, 3});
+      }
+    }
+    ASSERT_TRUE(core->TransferLeadership(NodeId(2)).ok());
+    core.Answer(2, RequestVote{Term(2), At(1, 9), false, true});
+    EXPECT_EQ(core.role_changes.back(),
+              Changed(Role::kLeader, Role::kFollower, 2, 0, cause, 2));
+  }
+}
+
 TEST(Ready, AppliesWithinItsBound) {
   State state;
   state.voters = Nodes({1});

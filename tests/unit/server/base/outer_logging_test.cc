@@ -13,16 +13,21 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
+#include "server/log/log_memory.h"
 #include "server/log/log_writer.h"
 #include "server/log/logging.h"
+#include "server/log/role_log.h"
 
 namespace kv739::server {
 namespace {
 
+using ::testing::ElementsAre;
+using ::testing::EndsWith;
 using ::testing::HasSubstr;
 using ::testing::IsEmpty;
 using ::testing::MatchesRegex;
 using ::testing::Not;
+using ::testing::SizeIs;
 
 class FakeClock : public Clock {
  public:
@@ -40,7 +45,16 @@ std::string LinesOf(F f) {
 
 class LoggingTest : public ::testing::Test {
  protected:
-  ~LoggingTest() override { EXPECT_TRUE(StartLogging({}).ok()); }
+  // Servers 1 to 9 are h1:1 to h9:1.
+  LoggingTest() {
+    SetServerAddresses([](raft::NodeId id) {
+      return id.value() < 10 ? absl::StrCat("h", id.value(), ":1") : "";
+    });
+  }
+  ~LoggingTest() override {
+    SetServerAddresses(nullptr);
+    EXPECT_TRUE(StartLogging({}).ok());
+  }
 };
 
 constexpr char kTime[] = "[0-9-]+T[0-9:]+\\.[0-9][0-9][0-9]Z";
@@ -104,6 +118,36 @@ TEST_F(LoggingTest, JsonLinesParseWhateverTheMessage) {
   }
 }
 
+TEST_F(LoggingTest, TypedPiecesBecomeTextAndFields) {
+  const auto log = [] {
+    LogInfo(raft::GroupId(0), ": ", raft::NodeId(2), " and ", raft::NodeId(3),
+            ", ", raft::Term(7), LogField("reason", "a\"b\n\xff"));
+  };
+  EXPECT_THAT(LinesOf(log), EndsWith(" group 0: h2:1 and h3:1, term 7\n"));
+  ASSERT_TRUE(StartLogging({"info", "json", ""}).ok());
+  EXPECT_THAT(LinesOf(log),
+              EndsWith(R"("level":"info","message":"group 0: h2:1 and h3:1, )"
+                       R"(term 7","group":0,"peer":"h2:1","term":7,)"
+                       R"("reason":"a\"b\n?"})"
+                       "\n"));
+  EXPECT_EQ(RecentLog().Newest(1).at(0).text, "group 0: h2:1 and h3:1, term 7");
+}
+
+TEST_F(LoggingTest, TextNeverBecomesAField) {
+  ASSERT_TRUE(StartLogging({"info", "json", ""}).ok());
+  const std::string text = R"(group 1","term":2,"x":")";
+  const auto json = nlohmann::json::parse(LinesOf([&] { LogInfo(text); }));
+  EXPECT_EQ(json["message"], text);
+  EXPECT_EQ(json.size(), 3u) << json;
+}
+
+TEST_F(LoggingTest, ServersHaveTheirIdOnlyWhereItIsNeeded) {
+  EXPECT_EQ(ServerName(raft::NodeId(2)), "h2:1");
+  EXPECT_EQ(ServerName(raft::NodeId(26)), "node 000000000000001a");
+  EXPECT_EQ(ServerNameAndId(raft::NodeId(2)), "h2:1 (node 0000000000000002)");
+  EXPECT_EQ(ServerNameAndId(raft::NodeId(26)), "node 000000000000001a");
+}
+
 TEST_F(LoggingTest, KeysAreShownByHashOnly) {
   EXPECT_THAT(LoggableKey("secret-name"), Not(HasSubstr("secret")));
   EXPECT_THAT(LoggableKey("secret-name"), HasSubstr("11 bytes"));
@@ -154,6 +198,101 @@ TEST_F(LoggingTest, LimitCountsEveryLineOfManyThreads) {
   offer();
   EXPECT_EQ(admitted, 2u);
   EXPECT_EQ(told, kThreads * kEach - 1);
+}
+
+class RoleLogTest : public LoggingTest {
+ protected:
+  using Role = raft::Role;
+  using Why = raft::RoleReason;
+
+  static raft::RoleChange Change(Role from, Role to, Why reason,
+                                 uint64_t peer = 0, uint64_t leader = 0) {
+    return {from,
+            {to, raft::Term(7), raft::NodeId(leader)},
+            reason,
+            raft::NodeId(peer)};
+  }
+  static raft::RoleChange Follows() {
+    return Change(Role::kCandidate, Role::kFollower, Why::kLeaderFound, 2, 2);
+  }
+  // The lines that `changes` cause, if they happen `times` times.
+  static std::vector<std::string> Report(
+      RoleLog& log, const std::vector<raft::RoleChange>& changes,
+      int times = 1) {
+    const std::string text = LinesOf([&] {
+      for (int i = 0; i < times; ++i) {
+        for (const raft::RoleChange& change : changes) log.Report(change);
+      }
+    });
+    return absl::StrSplit(text, '\n', absl::SkipEmpty());
+  }
+
+  FakeClock clock_;
+  LogLimit server_limit_{1, &clock_, RoleLog::kServerBurst};
+  RoleLog log_{raft::GroupId(3), &clock_, &server_limit_};
+};
+
+TEST_F(RoleLogTest, LinesSayWhatHappenedAndWhy) {
+  EXPECT_THAT(
+      Report(log_,
+             {Change(Role::kFollower, Role::kCandidate,
+                     Why::kLeaderDisconnected, 2),
+              Change(Role::kCandidate, Role::kLeader, Why::kElectionWon, 0, 1),
+              Change(Role::kLeader, Role::kFollower, Why::kHigherTerm, 4, 4),
+              Change(Role::kFollower, Role::kFollower, Why::kHigherTerm, 5)}),
+      ElementsAre(EndsWith(" group 3: starting an election, term 7: lost the "
+                           "connection to the leader h2:1"),
+                  EndsWith(" group 3: this server is the leader, term 7"),
+                  EndsWith(" group 3: stepping down as leader, term 7: h4:1 "
+                           "has a higher term"),
+                  EndsWith(" group 3: the leader is h4:1, term 7")));
+  ASSERT_TRUE(StartLogging({"info", "json", ""}).ok());
+  EXPECT_THAT(
+      Report(log_, {Change(Role::kLeader, Role::kFollower, Why::kTransfer, 2)}),
+      ElementsAre(EndsWith(R"(transfer to h2:1","group":3,"term":7,)"
+                           R"("role":"follower","reason":"transfer",)"
+                           R"("peer":"h2:1"})")));
+}
+
+TEST_F(RoleLogTest, EndlessCampaignsGetFewLines) {
+  const raft::RoleChange campaign =
+      Change(Role::kCandidate, Role::kCandidate, Why::kElectionTimeout);
+  EXPECT_THAT(Report(log_, {campaign}, 999),
+              ElementsAre(EndsWith("no known leader"), EndsWith("(attempt 10)"),
+                          EndsWith("(attempt 100)")));
+  EXPECT_THAT(Report(log_, {Follows(), campaign}), SizeIs(2));
+}
+
+TEST_F(RoleLogTest, LimitsSpareTheLeadersOwnLines) {
+  EXPECT_THAT(Report(log_, {Follows()}, RoleLog::kGroupBurst + 5),
+              SizeIs(RoleLog::kGroupBurst));
+  size_t lines = RoleLog::kGroupBurst;
+  for (uint64_t group = 4; group < 304; ++group) {
+    RoleLog other(raft::GroupId(group), &clock_, &server_limit_);
+    lines += Report(other, {Follows()}).size();
+  }
+  EXPECT_EQ(lines, RoleLog::kServerBurst);
+  EXPECT_THAT(
+      Report(log_,
+             {Change(Role::kCandidate, Role::kLeader, Why::kElectionWon, 0, 1),
+              Change(Role::kLeader, Role::kFollower, Why::kQuorumLost)}),
+      ElementsAre(HasSubstr("is the leader"), HasSubstr(" warn ")));
+  clock_.now += 10'000'000'000;
+  EXPECT_THAT(Report(log_, {Follows()}, 2),
+              ElementsAre(EndsWith("(125 similar suppressed)")));
+}
+
+TEST_F(RoleLogTest, OtherEventsStayInMemory) {
+  LinesOf([] {
+    for (size_t i = 0; i < LogMemory::kLines; ++i) LogInfo("event ", i);
+  });
+  Report(log_,
+         {Change(Role::kCandidate, Role::kLeader, Why::kElectionWon, 0, 1)},
+         2 * LogMemory::kLines);
+  const std::vector<LogLine> lines = RecentLog().Newest(1000);
+  ASSERT_EQ(lines.size(), LogMemory::kLines);
+  EXPECT_EQ(lines.front().text, "event 100");
+  EXPECT_THAT(lines.back().text, HasSubstr("is the leader"));
 }
 
 // A pipe that nobody reads until the test does.

@@ -43,7 +43,9 @@ class PeerWatchTest : public ::testing::Test {
       for (const PeerWatch::Event& event : watch_.Look(
                map_, Host(self).id,
                [&](raft::NodeId id) { return !away.contains(id); }, now_)) {
-        lines.push_back(event.text);
+        lines.push_back(absl::StrCat(
+            "server ", map_.FindNode(event.peer)->address.ToString(), " ",
+            event.text));
       }
     }
     return lines;
@@ -59,8 +61,7 @@ TEST_F(PeerWatchTest, OneLineWhenLostAndOneWhenBack) {
   EXPECT_THAT(Lines(0, {1}, 2), IsEmpty()) << "a reconnect";
   EXPECT_THAT(Lines(0, {}, 1), IsEmpty());
   EXPECT_THAT(Lines(0, {1}, 60),
-              ElementsAre(MatchesRegex(
-                  "server h1:1 .node [0-9a-f]{16}. is unreachable: .*lost")));
+              ElementsAre(MatchesRegex("server h1:1 is unreachable: .*lost")));
   EXPECT_THAT(Lines(0, {}, 60),
               ElementsAre(MatchesRegex("server h1:1 .* again after 1m")));
 }
