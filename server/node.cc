@@ -17,11 +17,12 @@
 #include "kv/cluster/cluster_map.h"
 #include "kv/store/engine.h"
 #include "kv739/version.h"
+#include "server/auth/access_setup.h"
 #include "server/auth/token_expiry.h"
 #include "server/base/clock.h"
 #include "server/base/identity_file.h"
 #include "server/base/notification.h"
-#include "server/config/write_buffer_limit.h"
+#include "server/config/store_sizes.h"
 #include "server/frontend/http/gateway.h"
 #include "server/frontend/rpc_server.h"
 #include "server/host/client_sockets.h"
@@ -31,6 +32,7 @@
 #include "server/join/data_directory.h"
 #include "server/join/joining.h"
 #include "server/join/node_questions.h"
+#include "server/join/storage.h"
 #include "server/log/logging.h"
 #include "server/membership/map_file.h"
 #include "server/membership/map_seeker.h"
@@ -46,7 +48,6 @@
 #include "server/os/process_end.h"
 #include "server/os/space_reclaimer.h"
 #include "server/os/usable_memory.h"
-#include "server/replica/replica_store.h"
 #include "server/request/forwarder.h"
 #include "server/rpc/snapshot_fetcher.h"
 #include "server/wal/wal.h"
@@ -81,12 +82,6 @@ class DeviceRandom : public raft::Random {
   std::random_device device_;
 };
 
-// Up to a quarter less. Members of a group get the same writes: with the same
-// thresholds all would write out at once, and leave no majority that is quick.
-uint64_t Staggered(uint64_t threshold) {
-  return threshold - std::random_device()() % 256 * threshold / 1024;
-}
-
 class NodeImpl : public Node {
  public:
   explicit NodeImpl(const NodeConfig& config)
@@ -115,12 +110,6 @@ class NodeImpl : public Node {
   absl::Status JoinCluster(const NodeConfig& config);
   void KeepMaps();
   absl::Status OpenStorage();
-  absl::Status ReadStorage();
-  absl::Status OpenEngine();
-  absl::Status OpenLog();
-  absl::Status SetStoreAside(const absl::Status& damage);
-  absl::Status BeginAnew();
-  void EndDamagedStore();
   absl::Status Listen();
   absl::Status StartHost();
   void MakeGateway();
@@ -255,25 +244,13 @@ absl::Status NodeImpl::OpenProbes(const kv::ServerLine& self) {
 }
 
 absl::Status NodeImpl::SetUpAccess() {
-  if (settings_.tls_mode == "off") {
-    credentials_ = Credentials(access_);
-    security_ = std::make_unique<SecurityMonitor>(access_, reload_);
-    return absl::OkStatus();
-  }
-  if (settings_.tls_certificate.empty()) {
-    return WithExit(absl::InvalidArgumentError(absl::StrCat(
-                        "tls.mode is ", settings_.tls_mode,
-                        ", which needs tls.certificate and tls.key")),
-                    kExitUsage);
-  }
-  auto tls = TlsContext::Make({settings_.tls_ca, settings_.tls_certificate,
-                               settings_.tls_key, settings_.tls_revoked},
-                              TlsSide::kServer);
-  if (!tls.ok()) return WithExit(tls.status(), kExitUsage);
-  access_ = std::make_shared<Access>(
-      settings_.tls_mode == "allow" ? TlsMode::kAllow : TlsMode::kRequire,
-      *std::move(tls), [this] { return maps_.Get(); },
-      settings_.tls_kernel ? Encrypter::kKernel : Encrypter::kOpenSsl);
+  auto access =
+      MakeAccess(settings_.tls_mode,
+                 {settings_.tls_ca, settings_.tls_certificate,
+                  settings_.tls_key, settings_.tls_revoked},
+                 settings_.tls_kernel, [this] { return maps_.Get(); });
+  if (!access.ok()) return access.status();
+  access_ = *std::move(access);
   credentials_ = Credentials(access_);
   security_ = std::make_unique<SecurityMonitor>(access_, reload_);
   return absl::OkStatus();
@@ -363,137 +340,13 @@ void NodeImpl::OnNewMap() {
 }
 
 absl::Status NodeImpl::OpenStorage() {
-  if (directory_->setting_aside()) {
-    absl::Status status = BeginAnew();
-    if (!status.ok()) return status;
-  }
-  const std::string damage = directory_->damage();
-  absl::Status status = damage.empty()
-                            ? ReadStorage()
-                            : MarkStoreDamage(absl::DataLossError(damage));
-  // Of a first start there is nothing that others could have.
-  if (!IsStoreDamage(status) || !directory_->initialized()) return status;
-  status = SetStoreAside(status);
-  return status.ok() ? ReadStorage() : status;
-}
-
-// Gives up a store that cannot be read. Others have what it had.
-absl::Status NodeImpl::SetStoreAside(const absl::Status& damage) {
-  engine_.reset();
-  if (wal_ == nullptr) {
-    absl::Status status = OpenLog();
-    if (!status.ok()) {
-      LogError("cannot read the WAL either: ", status.ToString());
-      return damage;
-    }
-  }
-  const LostLogs lost =
-      RememberLogs(wal_->recovered(), directory_->lost_logs());
-  wal_.reset();
-  absl::Status status = directory_->SetAside(lost);
-  if (!status.ok()) {
-    return WithExit(absl::DataLossError(absl::StrCat(
-                        damage.message(),
-                        ". Cannot quarantine the store to rebuild it from the "
-                        "other servers: ",
-                        status.message(),
-                        ". Alternatively, move the whole data directory away "
-                        "and start this server with an empty one")),
-                    kExitDirectory);
-  }
-  LogError("the store is corrupt: ", damage.message(),
-           ". The store and its WAL were quarantined in ",
-           directory_->DamagedPath(),
-           ", and this server is being rebuilt from the other servers. That "
-           "directory holds all of this server's previous data: keep it until "
-           "`kv739 status` no longer reports the corruption");
-  return BeginAnew();
-}
-
-// The votes are durable, and the new store is there, before anything goes on.
-absl::Status NodeImpl::BeginAnew() {
-  absl::Status status = OpenLog();
-  if (status.ok()) status = CarryVotes(directory_->lost_logs(), wal_.get());
-  wal_.reset();
-  if (status.ok()) status = OpenEngine();
-  if (status.ok()) status = directory_->FinishSetAside();
-  return status.ok() ? status : WithExit(status, kExitDirectory);
-}
-
-absl::Status NodeImpl::OpenEngine() {
-  const uint64_t buffer_bytes = EffectiveWriteBufferBytes(settings_);
-  if (buffer_bytes < settings_.write_buffer_bytes) {
-    LogWarn("using write buffers of ", buffer_bytes >> 20,
-            " MiB, less than storage.write_buffer_bytes, so that they can be "
-            "flushed to a full disk; to use the full size, set "
-            "storage.disk_reserve_bytes to four times that size");
-  }
-  kv::EngineOptions engine_options;
-  engine_options.write_buffer_bytes = buffer_bytes;
-  engine_options.block_cache_bytes = settings_.block_cache_bytes;
-  // The log begins a segment and fills the next one.
-  engine_options.room_to_open_bytes = 2 * settings_.wal_segment_bytes;
-  auto engine = kv::OpenRocksEngine(directory_->db_path(), engine_options);
-  if (!engine.ok()) {
-    return WithExit(MarkStoreDamage(engine.status()), kExitDirectory);
-  }
-  // A generation goes to RocksDB past its write buffers. The larger it is, the
-  // more of what was written again in it is written out once.
-  kv::BufferOptions buffer;
-  buffer.write_out_bytes = Staggered(buffer_bytes);
-  buffer.max_dirty_bytes = 2 * buffer_bytes;
-  buffer.cache_bytes = buffer_bytes;
-  const uint64_t memory = memory_.bytes;
-  // No further than to a thirty-second of the memory.
-  buffer.max_run_factor =
-      std::clamp<uint64_t>(memory / 32 / buffer.max_dirty_bytes, 1, 4);
-  buffer.value_cache_bytes = memory / 100 * settings_.value_cache_percent;
-  engine_ = kv::NewBufferedEngine(*std::move(engine), buffer);
-  return absl::OkStatus();
-}
-
-absl::Status NodeImpl::OpenLog() {
-  wal::WalOptions wal_options;
-  wal_options.segment_bytes = settings_.wal_segment_bytes;
-  wal_options.spare_segments = settings_.wal_spare_segments;
-  wal_options.cache_bytes = settings_.wal_cache_bytes;
-  wal_options.direct = settings_.wal_direct_io;
-  auto wal =
-      wal::Wal::Open(file_system_.get(), directory_->wal_path(), wal_options);
-  if (!wal.ok()) return WithExit(wal.status(), kExitDirectory);
-  wal_ = *std::move(wal);
-  return absl::OkStatus();
-}
-
-absl::Status NodeImpl::ReadStorage() {
-  absl::Status opened;
-  if (engine_ == nullptr) opened = OpenEngine();
-  if (opened.ok()) opened = OpenLog();
-  if (!opened.ok()) return opened;
-  if (!directory_->initialized()) {
-    absl::Status status =
-        CreateReplicas(engine_.get(), wal_.get(), membership_.first, self_.id);
-    if (status.ok()) status = directory_->MarkInitialized();
-    if (!status.ok()) return WithExit(status, kExitDirectory);
-    LogInfo("new data directory, cluster ",
-            FormatId(directory_->identity().cluster_id), ", node ",
-            FormatId(self_.id.value()));
-  }
-  auto replicas =
-      LoadReplicas(engine_.get(), wal_.get(), directory_->install_path());
-  if (!replicas.ok()) return WithExit(replicas.status(), kExitDirectory);
-  replicas_ = *std::move(replicas);
-  if (!SetLostEnds(directory_->lost_logs(), &replicas_)) {
-    absl::Status status = directory_->ForgetLostLogs();
-    if (!status.ok()) return status;
-    const std::string damaged = directory_->DamagedPath();
-    if (!damaged.empty()) {
-      LogWarn(
-          "this server has been rebuilt after its store was corrupt; check the "
-          "disk, then delete the quarantined data in ",
-          damaged);
-    }
-  }
+  auto storage =
+      OpenServerStorage({settings_, memory_.bytes, directory_.get(),
+                         file_system_.get(), membership_.first, self_.id});
+  if (!storage.ok()) return storage.status();
+  engine_ = std::move(storage->engine);
+  wal_ = std::move(storage->wal);
+  replicas_ = std::move(storage->replicas);
   return absl::OkStatus();
 }
 
@@ -608,16 +461,6 @@ absl::Status NodeImpl::Listen() {
   return absl::OkStatus();
 }
 
-// Files that cannot be read stop the store sooner or later, at each start anew.
-// The others have what was in them.
-void NodeImpl::EndDamagedStore() {
-  const absl::Status error = engine_->background_error();
-  if (!absl::IsDataLoss(error)) return;
-  const absl::Status marked = directory_->MarkDamage(error.message());
-  if (marked.ok()) StartAfresh(error);
-  LogError("cannot quarantine the corrupt store: ", marked.message());
-}
-
 absl::Status NodeImpl::StartHost() {
   for (const HostedReplica& replica : replicas_) {
     LogInfo(replica.group, ": last index ", replica.state.last_index.value(),
@@ -675,7 +518,7 @@ absl::Status NodeImpl::StartHost() {
   parts.random = &random_;
   parts.on_failure = [this](const absl::Status& status) {
     if (absl::IsAborted(status)) StartAfresh(status);
-    EndDamagedStore();
+    EndDamagedStore(engine_.get(), directory_.get());
     DieOf(status);
   };
   HostOptions options = MakeHostOptions(settings_, self_.id);

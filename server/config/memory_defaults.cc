@@ -6,7 +6,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "kv/cluster/supervisor_protocol.h"
-#include "server/config/write_buffer_limit.h"
+#include "server/config/store_sizes.h"
 #include "server/os/local_address.h"
 
 namespace kv739::server {

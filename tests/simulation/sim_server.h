@@ -116,9 +116,9 @@ class SimServer {
   void Resume();
   // Loses the disk; while it is down.
   void Wipe();
-  // Its store cannot be read any more: as server/node.cc gives up store and log
-  // and keeps the votes. While it is down. Nothing when its log cannot be read
-  // either.
+  // Its store cannot be read any more: as server/join/storage.cc gives up store
+  // and log and keeps the votes. While it is down. Nothing when its log cannot
+  // be read either.
   void SetStoreAside();
   // Gets an empty disk in place of its own, and that one back; while it is
   // down.

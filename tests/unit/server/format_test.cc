@@ -62,7 +62,7 @@ raft::GroupId GroupOf(const kv::ClusterMap& map) {
   return map.groups.back().id;
 }
 
-// What a server has on its disk, opened as server/node.cc does it.
+// What a server has on its disk, opened as server/join/storage.cc does it.
 struct Disk {
   std::unique_ptr<DataDirectory> directory;
   std::unique_ptr<kv::Engine> engine;

@@ -9,7 +9,7 @@
 
 #include "absl/strings/str_replace.h"
 #include "server/config/memory_defaults.h"
-#include "server/config/write_buffer_limit.h"
+#include "server/config/store_sizes.h"
 #include "tests/unit/server/outer_temp_dir.h"
 
 namespace kv739::server {
