@@ -1,59 +1,109 @@
 #!/usr/bin/env bash
-# check_includes.sh [ROOT]: which folder may include which. Prints every line
-# that breaks a rule and exits 1; exits 2 when there is nothing to check.
-#
-#   raft  <-  kv  <-  server        client: proto and the ring's headers of kv
-#
-# server/gateway and server/forward are clients of the cluster that run in the
-# server.
+# check_includes.sh [--graph] [ROOT]: enforces the table of source directories in
+# docs/internals/design.md, which also explains its columns. Prints every line that
+# breaks a rule and exits with status 1, or with 2 if there is nothing to check.
+# --graph also prints which directory includes which, and how often.
 set -euo pipefail
+graph=0
+if [[ ${1:-} == --graph ]]; then
+  graph=1
+  shift
+fi
 cd "${1:-.}"
-shopt -s globstar nullglob
+readonly TABLE=docs/internals/design.md
 
-# Folders of ours and generated headers, as they begin an include.
-readonly ours='^(raft|kv|server|client|tests|kv739|lib739kv)(/|[._])'
-broken=0
+mapfile -t sources < <(find proto raft kv server client -not -path '*/examples/*' \
+  \( -name '*.h' -o -name '*.hpp' -o -name '*.cc' -o -name '*.c' \) 2>/dev/null | sort)
+((${#sources[@]})) || { printf 'no sources in %s\n' "$PWD" >&2; exit 2; }
 
-# check FOLDER ALLOWED FORBIDDEN [EXCEPT]: in FOLDER's sources, includes of ours
-# must match ALLOWED, and none at all may match FORBIDDEN. Those below EXCEPT have
-# a rule of their own.
-check() {
-  local folder=$1 allowed=$2 forbidden=$3 except=${4:-none} files number path file
-  files=("$folder"/**/*.h "$folder"/**/*.cc "$folder"/**/*.c)
-  ((${#files[@]})) || { printf 'no sources in %s/%s\n' "$PWD" "$folder" >&2; exit 2; }
-  while IFS=: read -r file number path; do
-    [[ $file != "$except"/* ]] || continue
-    [[ $file == server/forward/* && $path == client/* ]] && continue
-    if [[ $path =~ $ours && ! $path =~ $allowed ]] || [[ $path =~ $forbidden ]]; then
-      printf '%s:%s: %s must not include %s\n' "$file" "$number" "$folder" "$path"
-      broken=1
-    fi
-  done < <(grep -HnE '^[[:space:]]*#[[:space:]]*include' "${files[@]}" |
-    sed -E 's/^([^:]*:[0-9]+:)[[:space:]]*#[[:space:]]*include[[:space:]]*["<]([^">]*)[">].*/\1\2/')
-}
+awk -v table="$TABLE" -v graph="$graph" '
+  function directory(path) { sub(/[^\/]*$/, "", path); return path }
+  # A file has a row of its own, or that of its directory; 0 if it has neither.
+  function row_of(path) {
+    if (path in row) return row[path]
+    return directory(path) in row ? row[directory(path)] : 0
+  }
+  function report(text) { printf "%s:%d: %s\n", FILENAME, FNR, text; broken = 1 }
 
-readonly rpc='^(grpc|grpcpp|google/protobuf)/|\.pb\.h$'
-readonly clock_or_thread='^(thread|chrono|mutex|shared_mutex|condition_variable|future|ctime|time\.h|pthread\.h)$'
-check raft '^raft/[^v]' "$rpc|^rocksdb/|$clock_or_thread|^(fstream|filesystem|unistd\.h|fcntl\.h|sys/.*)\$|^raft/v1/"
-# Who builds the client alone has no Boost.
-check kv '^(raft/[^v]|kv/)' "$rpc|^raft/v1/|^boost/"
-check server '^(raft|kv|server)/|^kv739/' '^rocksdb/utilities/transaction' server/gateway
-if [[ -d server/gateway ]]; then
-  check server/gateway \
-    '^server/(base|http|metrics|replica|gateway)/|^kv/(base|cluster|net)/|^client/(lib739kv\.h|api/(embedded|on_behalf)\.h|command/report/)' \
-    "$rpc|^rocksdb/"
-fi
-check client '^(client|kv739)/|^lib739kv|^kv739\.hpp$|^kv/(cluster|net)/|^kv/base/(types|edit_distance|help_layout|thread)\.h$|^raft/(types|planted)\.h$' '^rocksdb/|^raft/v1/|^boost/'
+  # The third-party library that a header belongs to, if the table restricts it.
+  function library_of(path) {
+    if (path ~ /^(grpc|grpcpp|google\/protobuf|proto)\/|\.pb\.h$/) return "gRPC"
+    if (path ~ /^rocksdb\/utilities\/transaction/) return "RocksDB transactions"
+    if (path ~ /^rocksdb\//) return "RocksDB"
+    if (path ~ /^boost\//) return "Boost"
+    if (path ~ /^(spdlog|absl\/log)\//) return "spdlog"
+    return ""
+  }
+  function is_system(path) {
+    return path ~ /^(thread|mutex|shared_mutex|condition_variable|future|pthread\.h)$/ ||
+           path ~ /^(chrono|ctime|time\.h|fstream|filesystem|unistd\.h|fcntl\.h|sys\/.*)$/
+  }
 
-# Whoever logs past the logger writes lines without its level, format and node.
-if grep -rnE '^[[:space:]]*#[[:space:]]*include[[:space:]]*[<"](spdlog|absl/log)/' \
-  --include='*.h' --include='*.cc' raft kv server client | grep -v '^server/log/logging\.cc:'; then
-  printf 'only server/log/logging.cc may include this\n'
-  broken=1
-fi
-# A channel that is opened in another way needs DNS for names in /etc/hosts.
-if grep -rnE 'Create(Custom)?Channel\(' --include='*.h' --include='*.cc' server client; then
-  printf 'open gRPC channels with OpenChannel of proto/grpc_channel.h\n'
-  broken=1
-fi
-exit "$broken"
+  # "only", "not" or "also" for the longest path in the limits of row `from` that
+  # `path` starts with. "not" too if the row has an "only" list and nothing matches.
+  function limit_of(from, path,    parts, count, i, word, found, longest) {
+    count = split(limits[from], parts, "`")
+    for (i = 1; i < count; i += 2) {
+      if (match(parts[i], /only|not|also|as/)) word = substr(parts[i], RSTART, RLENGTH)
+      if (word == "as") return limit_of(row[parts[i + 1]], path)
+      if (word == "only" && !longest) found = "not"
+      if (index(path, parts[i + 1]) == 1 && length(parts[i + 1]) > longest) {
+        longest = length(parts[i + 1])
+        found = word
+      }
+    }
+    return found
+  }
+
+  # Why row `from` must not include `path`; empty if it may.
+  function objection(from, path,    library, limit, to) {
+    if (path ~ /(^|\/)\.\.?\//) return "write the path from the top directory"
+    library = library_of(path)
+    if (library != "" && !index(libraries[from], library)) return "its row does not list " library
+    if (libraries[from] ~ /no system/ && is_system(path)) return "its row allows no system headers"
+    if (path ~ /^(lib739kv[a-z_]*\.h|kv739\.hpp)$/) path = "client/" path
+    if (path == "kv739/version.h") path = "cmake/include/" path
+    if (path !~ /^(proto|raft|kv|server|client|cmake|tests)\//) return ""
+    to = row_of(path)
+    if (to == from) return ""
+    limit = limit_of(from, path)
+    if (limit == "not") return "the limits in its row exclude it"
+    if (path ~ /\.pb\.h$/) return ""
+    if (!to) return "that directory is not in the table"
+    ++arrows[from, to]
+    return to > from && limit != "also" ? "that directory is lower in the table" : ""
+  }
+
+  FILENAME == table {
+    if (/^#/) inside = $0 == "## Source directories"
+    if (!inside || !/^\| `/) next
+    split($0, cells, "|")
+    count = split(cells[2], paths, "`")
+    name[++rows] = paths[2]
+    for (i = 2; i < count; i += 2) {
+      if (paths[i] in row) report(paths[i] " is listed twice")
+      row[paths[i]] = rows
+    }
+    limits[rows] = cells[4]
+    libraries[rows] = cells[5]
+    next
+  }
+  FNR == 1 && !(own = row_of(FILENAME)) { report(directory(FILENAME) " is not in the table") }
+  own && /^[ \t]*#[ \t]*include[ \t]*["<]/ {
+    split($0, quoted, /["<>]/)
+    why = objection(own, quoted[2])
+    if (why != "") report("must not include " quoted[2] ": " why)
+  }
+  # A channel that is opened in another way needs DNS for names in /etc/hosts.
+  /Create(Custom)?Channel\(/ && FILENAME !~ /^proto\// {
+    report("open gRPC channels with OpenChannel of proto/grpc_channel.h")
+  }
+  END {
+    for (i = 1; graph && i <= rows; ++i) {
+      line = ""
+      for (j = 1; j <= rows; ++j) if ((i, j) in arrows) line = line " " name[j] " (" arrows[i, j] ")"
+      printf "%-26s%s\n", name[i], line == "" ? " -" : line
+    }
+    if (broken) printf "The rules are in %s, under \"Source directories\".\n", table
+    exit broken
+  }' "$TABLE" "${sources[@]}"
