@@ -11,6 +11,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
+#include "absl/time/time.h"
 
 namespace kv739::command {
 namespace {
@@ -59,6 +60,12 @@ void InitLocale() {
 }
 
 bool IsUtf8(absl::string_view text) {
+  // Skips leading ASCII eight bytes at a time.
+  for (uint64_t word = 0; text.size() >= sizeof word;) {
+    std::memcpy(&word, text.data(), sizeof word);
+    if ((word & 0x8080808080808080) != 0) break;
+    text.remove_prefix(sizeof word);
+  }
   while (!text.empty()) {
     if (NextCharacter(&text) == kBad) return false;
   }
@@ -67,11 +74,14 @@ bool IsUtf8(absl::string_view text) {
 
 std::string Escape(absl::string_view text) {
   std::string escaped;
+  const char* plain = text.data();  // the first byte that is not copied yet
   while (!text.empty()) {
-    const absl::string_view before = text;
+    const char* at = text.data();
     const uint32_t character = NextCharacter(&text);
-    const absl::string_view bytes =
-        before.substr(0, before.size() - text.size());
+    if (character != '\\' && character != kBad && !IsControl(character))
+      continue;
+    escaped.append(plain, at);
+    plain = text.data();
     if (character == '\\') {
       escaped += "\\\\";
     } else if (character == '\n') {
@@ -80,14 +90,14 @@ std::string Escape(absl::string_view text) {
       escaped += "\\r";
     } else if (character == '\t') {
       escaped += "\\t";
-    } else if (character == kBad || IsControl(character)) {
-      for (const char c : bytes) {
-        absl::StrAppendFormat(&escaped, "\\x%02x", static_cast<uint8_t>(c));
-      }
     } else {
-      absl::StrAppend(&escaped, bytes);
+      constexpr char kHex[] = "0123456789abcdef";
+      for (; at != plain; ++at) {
+        escaped += {'\\', 'x', kHex[(*at >> 4) & 15], kHex[*at & 15]};
+      }
     }
   }
+  escaped.append(plain, text.data());
   return escaped;
 }
 

@@ -23,9 +23,6 @@ struct Record {
   bool bad() const { return !problem.empty(); }
 };
 
-// As IsUtf8(), but fast for ASCII.
-bool IsValidUtf8(absl::string_view bytes);
-
 // In quotes, escaped and shortened, for messages.
 std::string Excerpt(absl::string_view bytes);
 

@@ -23,12 +23,17 @@ TEST(Text, Utf8) {
   EXPECT_FALSE(IsUtf8("\xed\xa0\x80"));      // surrogate
   EXPECT_FALSE(IsUtf8("\xf4\x90\x80\x80"));  // above U+10FFFF
   EXPECT_FALSE(IsUtf8("a\x80"));             // continuation alone
+  EXPECT_FALSE(IsUtf8("12345678\xff"));
+  EXPECT_FALSE(IsUtf8("1234567\xff"));
+  EXPECT_TRUE(IsUtf8("1234567ż"));
 }
 
 TEST(Text, EscapeShowsWhatATerminalWouldObey) {
   EXPECT_EQ(Escape("a\n\t\\\x1b[31m"), "a\\n\\t\\\\\\x1b[31m");
   EXPECT_EQ(Escape("\xff\xc3"), "\\xff\\xc3");
   EXPECT_EQ(Escape("ż漢"), "ż漢");
+  EXPECT_EQ(Escape("ab\rż\x80漢z"), "ab\\rż\\x80漢z");
+  EXPECT_EQ(Escape(absl::string_view()), "");
   EXPECT_EQ(Escape("\xc2\x9b"), "\\xc2\\x9b");  // C1 control
   EXPECT_EQ(Escape(absl::string_view("\0", 1)), "\\x00");
 }
