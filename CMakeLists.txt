@@ -9,6 +9,11 @@ else()
 endif()
 option(KV739_CLIENT_ONLY "Build lib739kv, with what it needs, and nothing else" ${part})
 option(KV739_INSTALL "Install with the project that this one is a part of" ${PROJECT_IS_TOP_LEVEL})
+option(KV739_PACKAGE "Install what the Debian packages hold: ./run package" OFF)
+option(KV739_PRODUCTION "Optimize everything and harden it, for installation" OFF)
+if(part OR KV739_CLIENT_ONLY OR KV739_PACKAGE)
+  set(KV739_PRODUCTION ON)
+endif()
 
 list(APPEND CMAKE_MODULE_PATH ${PROJECT_SOURCE_DIR}/cmake)
 include(GNUInstallDirs)
@@ -16,6 +21,9 @@ if(KV739_CLIENT_ONLY)
   include(ClientOnly)
 else()
   include(Toolchain)   # language level, warnings, sanitizers, ccache
+endif()
+if(KV739_PRODUCTION AND PROJECT_IS_TOP_LEVEL)
+  include(Production)  # hardening; inside another project, that project's flags apply
 endif()
 include(Dependencies)  # packages of Debian 12 and nothing else
 include(Version)       # kv739_version: version and git revision
@@ -34,7 +42,6 @@ if(KV739_PLANTED_BUGS)
   add_compile_definitions(KV739_PLANTED_BUGS)
 endif()
 
-option(KV739_PACKAGE "Install what the Debian packages hold: ./run package" OFF)
 if(KV739_PACKAGE)
   set(CMAKE_INSTALL_DEFAULT_COMPONENT_NAME kv739-server)
   set(CMAKE_SKIP_INSTALL_RPATH ON)  # the loader looks there anyway
@@ -45,6 +52,13 @@ add_subdirectory(raft)
 add_subdirectory(kv)
 add_subdirectory(server)
 add_subdirectory(client)
+kv739_order_objects(kv739d)
+kv739_order_objects(kv739)
+if(KV739_PRODUCTION AND PROJECT_IS_TOP_LEVEL)
+  add_custom_target(kv739_production_check ALL
+    COMMAND ${KV739_PRODUCTION_CHECK} $<TARGET_FILE:kv739d> $<TARGET_FILE:kv739> $<TARGET_FILE:739kv>
+    COMMENT "Checking optimization and hardening" VERBATIM)
+endif()
 install(FILES config/kv739d.yaml config/local.conf config/prometheus.yml config/alerts.yml
   DESTINATION ${CMAKE_INSTALL_DATADIR}/kv739)
 install(DIRECTORY config/grafana DESTINATION ${CMAKE_INSTALL_DATADIR}/kv739)

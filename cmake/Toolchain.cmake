@@ -109,36 +109,78 @@ function(kv739_unity target)
     $<$<CXX_COMPILER_ID:GNU>:-Wno-subobject-linkage;--param=large-unit-insns=1000000>)
 endfunction()
 
-# The builds in which the functions below save compile time. Under a sanitizer,
-# optimizing and exception handling cost the compiler most.
-if(KV739_SANITIZE AND NOT KV739_FUZZ)
+# The developers' builds, in which kv739_seldom() and the tests trade speed for
+# compile time. Under a sanitizer, optimizing costs the compiler most.
+if(KV739_PRODUCTION)
+  set(KV739_QUICK_BUILD 0)
+elseif(KV739_SANITIZE AND NOT KV739_FUZZ)
   set(KV739_QUICK_BUILD 1)
 else()
   set(KV739_QUICK_BUILD $<CONFIG:RelWithDebInfo>)
 endif()
 
-# kv739_seldom(target [ONCE]): for what runs for people, or once at the start.
-# Optimizing it takes the compiler longer than running it will ever take.
+# kv739_seldom(target [ONCE]): barely optimizes a target in developers' builds. Only
+# for code that runs once per start or command, never for a loop over keys.
 function(kv739_seldom target)
   set(level -Og)
   if("ONCE" IN_LIST ARGN)
     set(level -O0)
   endif()
   target_compile_options(${target} PRIVATE $<${KV739_QUICK_BUILD}:${level}>)
+  set_target_properties(${target} PROPERTIES KV739_SELDOM ON)
 endfunction()
 
-# kv739_no_exceptions(target): for what catches none, and is called by nothing that
-# does. Code that cleans up behind them takes 7 % of the compiler's time.
+# kv739_no_exceptions(target): for code that catches no exception and is called by
+# nothing that does. It applies to every build, so that tests run the code that ships.
 function(kv739_no_exceptions target)
-  target_compile_options(${target} PRIVATE $<${KV739_QUICK_BUILD}:-fno-exceptions>)
-  target_compile_definitions(${target} PRIVATE $<${KV739_QUICK_BUILD}:SPDLOG_NO_EXCEPTIONS>)
+  target_compile_options(${target} PRIVATE -fno-exceptions)
+  target_compile_definitions(${target} PRIVATE SPDLOG_NO_EXCEPTIONS)
+  set_target_properties(${target} PROPERTIES KV739_NO_EXCEPTIONS ON)
+endfunction()
+
+# kv739_order_objects(program): the linker keeps the first copy of a template. So the
+# program gets the objects of its static libraries in this order: those that can throw
+# (without exceptions, a library such as nlohmann::json aborts instead), then those
+# that cannot. kv739_seldom() libraries stay archives, which the linker reads last.
+# Call it when all libraries are defined.
+function(kv739_order_objects program)
+  set(pending ${program})
+  while(pending)
+    list(POP_FRONT pending target)
+    get_target_property(libraries ${target} LINK_LIBRARIES)
+    foreach(library ${libraries})
+      if(NOT TARGET ${library} OR library IN_LIST visited)
+        continue()
+      endif()
+      list(APPEND visited ${library})
+      foreach(property TYPE IMPORTED KV739_SELDOM KV739_NO_EXCEPTIONS)
+        get_target_property(its_${property} ${library} ${property})
+      endforeach()
+      if(its_IMPORTED OR NOT its_TYPE STREQUAL STATIC_LIBRARY)
+        continue()
+      endif()
+      list(APPEND pending ${library})
+      if(its_KV739_SELDOM)
+        continue()
+      elseif(its_KV739_NO_EXCEPTIONS)
+        list(APPEND last $<TARGET_OBJECTS:${library}>)
+      else()
+        list(APPEND first $<TARGET_OBJECTS:${library}>)
+      endif()
+    endforeach()
+  endwhile()
+  target_sources(${program} PRIVATE ${first} ${last})
 endfunction()
 
 # kv739_library(name sources...): a static library of ours under full warnings.
 # Sources include each other by path from the top, "raft/core.h".
 function(kv739_warnings target)
   target_compile_options(${target} PRIVATE -Wall -Wextra -Wpedantic -Wshadow -Wnon-virtual-dtor
-    -Woverloaded-virtual -Wunused -Wimplicit-fallthrough -Wno-missing-field-initializers -Werror)
+    -Woverloaded-virtual -Wunused -Wimplicit-fallthrough -Wno-missing-field-initializers)
+  # A new compiler's warning must not stop an installation.
+  if(NOT KV739_PRODUCTION)
+    target_compile_options(${target} PRIVATE -Werror)
+  endif()
   target_include_directories(${target} PUBLIC ${PROJECT_SOURCE_DIR})
 endfunction()
 

@@ -11,7 +11,7 @@ declare -Ar PACKAGES=(
     libgtest-dev libgmock-dev libbenchmark-dev'
   # And the tools that are unpacked below; haproxy needs the last two libraries.
   # Go's packages take longer than all of these.
-  [test]='curl nodejs mypy python3-grpcio python3-protobuf
+  [test]='curl nodejs dpkg-dev python3-grpcio python3-protobuf
     openjdk-17-jdk-headless protobuf-compiler-grpc-java-plugin libgrpc-java libprotobuf-java
     libnetty-java libperfmark-java libguava-java libgeronimo-annotation-1.3-spec-java
     liblua5.3-0 libopentracing-c-wrapper0'
@@ -20,9 +20,10 @@ declare -Ar PACKAGES=(
   [bench]='python3'
   [format]='clang-format'
   [tidy]='clang-tidy'
-  [lint]='shellcheck'
+  [lint]='shellcheck flake8 mypy eslint'
   [released]='python3 zstd'
   [abi]='abigail-tools'
+  [production]='dpkg-dev binutils'
   [package]='fakeroot lintian'
   [try_package]='debootstrap'
   [fuzz]='clang-14 libclang-rt-14-dev'

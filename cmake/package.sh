@@ -6,7 +6,7 @@ readonly PACKAGE_BUILD=build/package
 command_package() {
   local log=$STATE/log/package.log
   (($# == 0)) || usage_error "package takes no arguments"
-  install_packages build package
+  install_packages build production package
   rm -f "$PACKAGE_BUILD"/*.deb
   build package
   (cd "$PACKAGE_BUILD" && cpack) >"$log" 2>&1 ||

@@ -56,6 +56,7 @@ target_link_libraries(kv739_proto_lite PUBLIC gRPC::grpc++ protobuf::libprotobuf
 
 # For clients and servers: gRPC with a clock that is set, and with our TLS.
 kv739_library(kv739_grpc_clock grpc_channel.cc grpc_clock.cc grpc_tls.cc)
+kv739_unity(kv739_grpc_clock)
 set_target_properties(kv739_grpc_clock PROPERTIES CXX_VISIBILITY_PRESET hidden
   VISIBILITY_INLINES_HIDDEN ON)
 target_link_libraries(kv739_grpc_clock PUBLIC kv739_ring gRPC::grpc++)

@@ -61,10 +61,7 @@ kv739_unity(kv739_main)
 kv739_seldom(kv739_main)
 target_link_libraries(kv739_main PUBLIC kv739_server kv739_gateway)
 
-# Of a template's copies the linker keeps the first: optimized ones come first.
-add_executable(kv739d $<TARGET_OBJECTS:kv739_client_full> $<TARGET_OBJECTS:kv739_http>
-  $<TARGET_OBJECTS:kv739_server> $<TARGET_OBJECTS:kv739_kv> $<TARGET_OBJECTS:kv739_raft>
-  $<TARGET_OBJECTS:kv739_wal> $<TARGET_OBJECTS:kv739_gateway> $<TARGET_OBJECTS:kv739_ring>)
+add_executable(kv739d)  # kv739_order_objects() adds its objects
 target_link_libraries(kv739d PRIVATE kv739_main)
 if(TARGET PkgConfig::JEMALLOC)
   target_link_libraries(kv739d PRIVATE PkgConfig::JEMALLOC)

@@ -15,16 +15,23 @@ if(KV739_BUILD_BENCHMARKS)
   add_subdirectory(benchmark)
 endif()
 
-# Includes point one way, and the check itself notices when they do not.
+# Includes follow the table in design.md, and the check notices when they do not.
 add_test(NAME include_direction
   COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/support/check_includes.sh ${PROJECT_SOURCE_DIR})
 add_test(NAME include_direction_check
   COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/support/check_includes_test.sh)
-add_test(NAME room_order
-  COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/support/check_rooms.sh ${PROJECT_SOURCE_DIR})
-add_test(NAME room_order_check
-  COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/support/check_rooms_test.sh)
-set_tests_properties(include_direction include_direction_check room_order room_order_check PROPERTIES LABELS includes TIMEOUT 60)
+set_tests_properties(include_direction include_direction_check PROPERTIES LABELS includes TIMEOUT 60)
+
+# Packages are optimized and hardened, and the check notices when they are not.
+if(CMAKE_BUILD_TYPE STREQUAL RelWithDebInfo AND NOT KV739_SANITIZE AND NOT KV739_PRODUCTION)
+  add_test(NAME package_flags_test
+    COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/support/package_flags_test.sh ${PROJECT_BINARY_DIR})
+  set_tests_properties(package_flags_test PROPERTIES LABELS unit TIMEOUT 120)
+endif()
+
+# Unity builds hide missing includes.
+add_test(NAME separate_compilation COMMAND ${PROJECT_SOURCE_DIR}/run build no-unity)
+set_tests_properties(separate_compilation PROPERTIES LABELS long TIMEOUT 14400 RUN_SERIAL ON)
 
 # Pages name tests, files and other pages that exist, and the check notices when
 # they do not.

@@ -31,6 +31,7 @@ kv739_warnings(table_bench)
 target_link_libraries(table_bench PRIVATE kv739_kv absl::str_format)
 # Real servers: the log, snapshots, restarts and stops; run it by hand.
 add_executable(upkeep_bench upkeep_bench.cc upkeep_idle.cc)
+kv739_unity(upkeep_bench)
 kv739_warnings(upkeep_bench)
 target_link_libraries(upkeep_bench PRIVATE kv739_test_cluster CLI11::CLI11 absl::str_format)
 # `kv739 bench` for Redis and ZooKeeper: compare.sh runs it.

@@ -20,7 +20,8 @@ add_dependencies(kv739_cluster_tests kv739_fault)
 # A cluster that grows and shrinks; `growth_test` is a short form of it.
 add_executable(kv739_grow grow_run.cc report.cc)
 set_target_properties(kv739_grow PROPERTIES OUTPUT_NAME kv739-grow)
-kv739_warnings(kv739_grow)
+kv739_unity(kv739_grow)
+kv739_test_options(kv739_grow)
 target_link_libraries(kv739_grow PRIVATE kv739_test_cluster CLI11::CLI11)
 
 function(kv739_fault_test name lock)
