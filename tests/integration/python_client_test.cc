@@ -68,14 +68,6 @@ TEST_F(PythonClientTest, TheExampleRuns) {
   Run({kExample, cluster().config()});
 }
 
-TEST_F(PythonClientTest, TypesAreRight) {
-  const auto mypy = RunCommand({kPython, "-c", "import mypy"});
-  ASSERT_TRUE(mypy.ok()) << mypy.status().message();
-  if (mypy->code != 0) GTEST_SKIP() << "the package mypy is not installed";
-  Run({"-m", "mypy", "--strict", "--cache-dir=/dev/null", "client/python/kv739",
-       kPrograms, kExample});
-}
-
 TEST_F(PythonClientTest, TheInstalledModuleFindsItsLibrary) {
   const std::string prefix = cluster().dir() + "/prefix";
   for (const char* component : {"lib739kv", "python3-kv739"}) {

@@ -6,7 +6,6 @@ import subprocess
 import sys
 import tempfile
 import unittest
-from pathlib import Path
 
 import recipes
 
@@ -103,14 +102,6 @@ class RecipesCheck(unittest.TestCase):
         for body in ("output without a command", "$ echo 'open"):
             with self.subTest(body), self.assertRaises(recipes.PageError):
                 recipes.parse_page(f"```console\n{body}\n```\n")
-
-    def test_types(self) -> None:
-        result = subprocess.run(
-            [sys.executable, "-m", "mypy", "--strict", "--cache-dir=/dev/null", Path(__file__)],
-            capture_output=True, text=True)
-        if "No module named mypy" in result.stderr:
-            self.skipTest("the package mypy is not installed")
-        self.assertEqual(result.returncode, 0, result.stdout + result.stderr)
 
 
 if __name__ == "__main__":

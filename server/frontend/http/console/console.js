@@ -474,7 +474,7 @@ function setCurrent(key, version) {
   }
 }
 
-async function find(cursor) {
+async function findKeys(cursor) {
   const query = new URLSearchParams({prefix: $('prefix').value, keys_only: 'true', limit: '100'});
   if (cursor) query.set('cursor', cursor);
   try {
@@ -544,9 +544,9 @@ function wanted() {
 
 $('find').addEventListener('submit', (event) => {
   event.preventDefault();
-  find(null);
+  findKeys(null);
 });
-$('more').addEventListener('click', () => find(nextPage));
+$('more').addEventListener('click', () => findKeys(nextPage));
 $('read').addEventListener('click', () => {
   if ($('key').reportValidity()) read(wanted().key);
 });
@@ -591,14 +591,14 @@ async function deleteKey() {
     showValue('');
     $('download').hidden = true;
     say('Deleted.');
-    find(null);
+    findKeys(null);
   } catch (error) {
     say(error.message, true);
   }
 }
 
 refresh();
-find(null);
+findKeys(null);
 setInterval(refresh, REFRESH_MS);
 setInterval(showAge, 1000);
 document.addEventListener('visibilitychange', refresh);
