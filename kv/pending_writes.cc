@@ -8,7 +8,6 @@ namespace kv739::kv {
 
 void PendingWrites::Item::Reset() {
   wanted_ = known_ = found_ = changed_ = false;
-  version_ = 0;
   value_ = {};
   lent_ = LentValue();
   made_ = std::string();
@@ -35,8 +34,7 @@ PendingWrites::Item* PendingWrites::Name(absl::string_view key) {
 }
 
 bool PendingWrites::Item::Decode() {
-  known_ = found_ =
-      DecodeValueRecord(data_key_, lent_.bytes(), &version_, &value_);
+  known_ = found_ = DecodeValueRecord(data_key_, lent_.bytes(), &value_);
   return found_;
 }
 
@@ -82,8 +80,7 @@ void PendingWrites::WriteTo(Batch* batch) {
     const Item& item = items_[n];
     if (!item.changed_) continue;
     if (item.found_) {
-      SetValueRecord(item.data_key_, item.version_, item.value_,
-                     &record_buffer_);
+      EncodeValueRecord(item.data_key_, item.value_, &record_buffer_);
       batch->PutHashed(item.data_key(), record_buffer_);
     } else {
       batch->Delete(item.data_key_);

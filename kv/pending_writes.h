@@ -14,6 +14,7 @@
 #include "absl/status/status.h"
 #include "absl/strings/string_view.h"
 #include "kv/base/types.h"
+#include "kv/format/stored_value.h"
 #include "kv/store/engine.h"
 #include "raft/types.h"
 
@@ -26,8 +27,8 @@ class PendingWrites {
   class Item {
    public:
     bool found() const { return found_; }
-    Version version() const { return version_; }
-    absl::string_view value() const { return value_; }
+    Version version() const { return value_.version; }
+    absl::string_view value() const { return value_.bytes; }
     Slot slot() const;  // of the key
 
     // What comes before the batch matters to the command: see ReadTogether().
@@ -36,8 +37,7 @@ class PendingWrites {
     // `value` must live until Clear().
     void Set(Version version, absl::string_view value) {
       known_ = found_ = changed_ = true;
-      version_ = version;
-      value_ = value;
+      value_ = {version, value};
     }
     void SetOwned(Version version, std::string value) {
       made_ = std::move(value);
@@ -46,7 +46,6 @@ class PendingWrites {
     void Remove() {
       found_ = false;
       known_ = changed_ = true;
-      version_ = 0;
       value_ = {};
     }
 
@@ -64,10 +63,9 @@ class PendingWrites {
     bool known_ = false;  // by reading or by what the batch has made of it
     bool found_ = false;
     bool changed_ = false;
-    Version version_ = 0;
-    absl::string_view value_;  // into a command, into lent_ or made_
-    LentValue lent_;           // the record as the engine has it
-    std::string made_;         // a new value that no command holds
+    StoredValue value_;  // into a command, into lent_ or made_
+    LentValue lent_;     // the record as the engine has it
+    std::string made_;   // a new value that no command holds
   };
 
   explicit PendingWrites(raft::GroupId group) : group_(group) {}

@@ -6,8 +6,8 @@
 #include <utility>
 
 #include "absl/strings/match.h"
-#include "absl/strings/str_cat.h"
 #include "kv/format/records.h"
+#include "kv/format/stored_value.h"
 #include "kv/slots/slot_page.h"
 #include "kv/slots/slots.h"
 
@@ -43,7 +43,8 @@ class Pager {
     while (cursor_->Valid()) {
       uint32_t at = 0;
       absl::string_view key;
-      if (!ParseDataKey(cursor_->key(), &at, &key)) return Damaged("key");
+      if (!ParseDataKey(cursor_->key(), &at, &key))
+        return Damaged(group_, "key");
       if (at != slot && key < request_.prefix) {
         slot = at;
         if (!Seek(slot, request_.prefix)) break;
@@ -65,10 +66,6 @@ class Pager {
   }
 
  private:
-  absl::Status Damaged(absl::string_view what) const {
-    return absl::DataLossError(absl::StrCat("group ", group_.value(),
-                                            ": corrupt or malformed ", what));
-  }
   void EndAt(uint32_t slot, absl::string_view from) {
     page_->more = slot < kSlotCount;
     page_->next_slot = slot;
@@ -87,27 +84,27 @@ class Pager {
   }
   absl::Status Take(uint32_t slot, absl::string_view key, bool* full) {
     ScanPage::Entry entry;
-    absl::string_view value;
-    const absl::string_view record = cursor_->value();
-    if (!DecodeValueRecord(cursor_->key(), record, &entry.version, &value)) {
-      return Damaged("value");
+    StoredValue value;
+    if (!DecodeValueRecord(cursor_->key(), cursor_->value(), &value)) {
+      return Damaged(group_, "value");
     }
     const absl::string_view wanted =
-        request_.keys_only ? absl::string_view() : value;
+        request_.keys_only ? absl::string_view() : value.bytes;
     const uint64_t bytes = key.size() + wanted.size() + kScanEntryOverhead;
-    *full =
-        !page_->entries.empty() && (page_->entries.size() == max_keys_ ||
-                                    page_->bytes + bytes > max_bytes_ ||
-                                    read_ + value.size() > kMaxScanReadBytes);
+    *full = !page_->entries.empty() &&
+            (page_->entries.size() == max_keys_ ||
+             page_->bytes + bytes > max_bytes_ ||
+             read_ + value.bytes.size() > kMaxScanReadBytes);
     if (*full) {
       EndAt(slot, key);
       return absl::OkStatus();
     }
     entry.key = std::string(key);
+    entry.version = value.version;
     entry.value = std::string(wanted);
     page_->entries.push_back(std::move(entry));
     page_->bytes += bytes;
-    read_ += value.size();
+    read_ += value.bytes.size();
     return absl::OkStatus();
   }
 
@@ -139,21 +136,13 @@ absl::Status ScanGroup(const View& view, GroupId group,
   // The group may have been taken from this store meanwhile; that there are no
   // keys would not be true then.
   std::string record;
-  const absl::StatusOr<bool> found = view.Get(MetaKey(group), &record);
-  if (!found.ok()) return found.status();
-  if (!*found) {
-    return absl::NotFoundError(
-        absl::StrCat("group ", group.value(), " is not in this store"));
-  }
-  Meta meta;
-  if (!DecodeMeta(record, &meta)) {
-    return absl::DataLossError(absl::StrCat(
-        "group ", group.value(), ": corrupt or malformed meta record"));
-  }
+  const absl::StatusOr<Meta> meta =
+      ReadMeta(group, view.Get(MetaKey(group), &record), record);
+  if (!meta.ok()) return meta.status();
   const uint32_t end = std::min(request.end_slot, kSlotCount);
   std::optional<uint32_t> end_of_served;
   if (served != nullptr) {
-    end_of_served = served->EndOfServed(meta.applied.index, request.slot, end);
+    end_of_served = served->EndOfServed(meta->applied.index, request.slot, end);
   }
   if (!end_of_served) {
     const absl::StatusOr<uint32_t> stored =

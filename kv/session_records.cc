@@ -6,6 +6,7 @@
 #include "absl/strings/str_cat.h"
 #include "kv/base/coding.h"
 #include "kv/base/invariant.h"
+#include "kv/format/stored_value.h"
 #include "kv/session_table.h"
 
 namespace kv739::kv {
@@ -116,7 +117,7 @@ void SessionTable::WriteSession(const Session& session, Batch* batch) const {
         [](const Answer& a, Sequence s) { return a.sequence < s; });
     if (it != answers.end() && it->sequence == sequence) {
       const std::string key = OldValueKey(group_, session.id, sequence);
-      SetValueRecord(key, it->version, it->old_value, &old_value);
+      EncodeValueRecord(key, {it->version, it->old_value}, &old_value);
       batch->Put(key, old_value);
     }
   }

@@ -4,17 +4,17 @@
 #include <array>
 #include <utility>
 
-#include "absl/container/flat_hash_map.h"
 #include "absl/status/status.h"
 #include "absl/strings/str_cat.h"
 #include "kv/base/coding.h"
 #include "kv/base/invariant.h"
 #include "kv/directory/directory.h"
 #include "kv/format/records.h"
+#include "kv/format/stored_value.h"
 #include "kv/pending_writes.h"
 #include "kv/session_table.h"
 #include "kv/slots/slot_page.h"
-#include "kv/state_sum.h"
+#include "kv/slots/slot_writes.h"
 #include "raft/planted.h"
 
 namespace kv739::kv {
@@ -41,73 +41,6 @@ constexpr SessionLimits kLimits{kMaxSessions, kMaxSessionBytes,
 // Or the last write of a session might evict the session itself.
 static_assert(kMaxBytesOfSession + kMaxValueBytes + kAnswerCost <
               kMaxSessionBytes);
-
-absl::Status Damaged(GroupId group, absl::string_view what) {
-  return absl::DataLossError(
-      absl::StrCat("group ", group.value(), ": corrupt or malformed ", what));
-}
-
-absl::StatusOr<Meta> ReadMeta(GroupId group, absl::StatusOr<bool> found,
-                              absl::string_view record) {
-  if (!found.ok()) return found.status();
-  if (!*found) {
-    return absl::NotFoundError(
-        absl::StrCat("group ", group.value(), " is not in this store"));
-  }
-  Meta meta;
-  if (!DecodeMeta(record, &meta)) return Damaged(group, "meta record");
-  return meta;
-}
-
-// Everything of the group as it stands in the engine, which is the same bytes
-// on all replicas; the group's number, the same in every key, is left out.
-class ViewHash : public StateMachine::HashJob {
- public:
-  ViewHash(GroupId group, const View& view) : group_(group), view_(view) {}
-  ViewHash(GroupId group, std::unique_ptr<View> view)
-      : group_(group), view_(*view), owned_(std::move(view)) {}
-
-  // Each step has a cursor of its own: one that stayed would keep all files on
-  // the disk that are merged away meanwhile.
-  bool Step(uint64_t bytes) override {
-    if (done_) return false;
-    done_ = true;
-    uint64_t read = 0;
-    status_ = view_.Scan(std::string(next_), GroupBegin(group_ + 1),
-                         [&](absl::string_view key, absl::string_view value) {
-                           if (read >= bytes) {
-                             next_ = std::string(key);
-                             done_ = false;
-                             return false;
-                           }
-                           read += key.size() + value.size();
-                           sum_.Add(key.substr(prefix_.size()), value);
-                           return true;
-                         });
-    return !done_;
-  }
-
-  absl::StatusOr<StateMachine::StateHash> Run() override {
-    std::string record;
-    absl::StatusOr<bool> found = view_.Get(MetaKey(group_), &record);
-    absl::StatusOr<Meta> meta = ReadMeta(group_, found, record);
-    if (!meta.ok()) return meta.status();
-    Step(UINT64_MAX);
-    if (!status_.ok()) return status_;
-    return StateMachine::StateHash{meta->applied.index, sum_.witness().hash,
-                                   sum_.keys(), sum_.records(), sum_.shares()};
-  }
-
- private:
-  const GroupId group_;
-  const View& view_;
-  const std::unique_ptr<View> owned_;
-  const std::string prefix_ = GroupBegin(group_);
-  std::string next_ = prefix_;
-  bool done_ = false;
-  absl::Status status_;
-  StateSum sum_;
-};
 
 class StateMachineImpl : public StateMachine {
  public:
@@ -228,22 +161,20 @@ class StateMachineImpl : public StateMachine {
     }
     engine_->ReadTogether({reads.data(), keys.size()});
     for (size_t n = 0; n < keys.size(); ++n) {
-      Value value;
-      value.found = reads[n].found;
-      absl::string_view bytes;
+      StoredValue stored;
       const bool plain =
           reads[n].done &&
           (generation == 0 || served_.Has(SlotOf(function, keys[n]))) &&
           served_.generation() == generation &&
-          (!value.found || DecodeValueRecord(data_keys[n], records[n].bytes(),
-                                             &value.version, &bytes));
+          (!reads[n].found ||
+           DecodeValueRecord(data_keys[n], records[n].bytes(), &stored));
       // Get() knows what to say of moved slots and of damage.
       if (!plain) {
         take(Get(keys[n]));
         continue;
       }
-      value.value = std::string(bytes);
-      take(std::move(value));
+      take(Value{true, stored.exists(), stored.version,
+                 std::string(stored.bytes)});
     }
   }
 
@@ -275,7 +206,7 @@ class StateMachineImpl : public StateMachine {
 
   absl::StatusOr<StateHash> Hash() const override { return BeginHash()->Run(); }
   std::unique_ptr<HashJob> BeginHash() const override {
-    return std::make_unique<ViewHash>(group_, engine_->NewView());
+    return BeginHashOf(engine_->NewView(), group_);
   }
 
  private:
@@ -303,17 +234,12 @@ class StateMachineImpl : public StateMachine {
                                 absl::string_view key) const {
     std::string data_key;
     SetDataKey(group_, function, key, &data_key);
-    Value value;
-    absl::string_view bytes;
-    absl::StatusOr<bool> found = store.Get(data_key, &value.value);
-    if (!found.ok()) return found.status();
-    if (!*found) return Value();
-    if (!DecodeValueRecord(data_key, value.value, &value.version, &bytes)) {
-      return Damaged(group_, "value");
-    }
-    value.found = true;
-    value.value.erase(0, kValueHeaderBytes);
-    return value;
+    std::string record;
+    const absl::StatusOr<StoredValue> stored =
+        ReadValue(store, group_, data_key, &record);
+    if (!stored.ok()) return stored.status();
+    record.erase(0, record.size() - stored->bytes.size());
+    return Value{true, stored->exists(), stored->version, std::move(record)};
   }
 
   absl::Status ApplyAll(absl::Span<const raft::Entry> entries,
@@ -511,116 +437,13 @@ class StateMachineImpl : public StateMachine {
   }
 
   absl::Status ChangeSlots(absl::string_view bytes, ApplyResult* result) {
-    absl::StatusOr<SlotChange> change = DecodeSlotChange(bytes);
-    if (!change.ok()) {
-      Refuse(change.status(), result);
-      return absl::OkStatus();
-    }
-    SlotSum sum;
-    if (const auto* page = std::get_if<ImportPage>(&*change)) {
-      absl::Status status = SumWith(*page, &sum);
-      if (!status.ok()) return status;
-    }
-    absl::StatusOr<SlotTable> after =
-        ApplySlotChange(slots_.get(), *change, sum);
-    if (!after.ok()) Refuse(after.status(), result);
-    if (absl::IsDataLoss(after.status())) {
-      // What came is not what the other group has: this decides as well.
-      *change = Abandon{std::get<ImportPage>(*change).move, {}};
-      after = ApplySlotChange(slots_.get(), *change);
-    }
-    if (!after.ok() || (slots_ != nullptr && *after == *slots_)) {
-      return absl::OkStatus();
-    }
-    changed_slots_ = std::make_shared<const SlotTable>(*std::move(after));
-    std::visit([this](const auto& made) { ChangeSlotData(made); }, *change);
+    const absl::StatusOr<SlotOutcome> outcome =
+        WriteSlotChange(*engine_, group_, slots_.get(), bytes, batch_.get());
+    if (!outcome.ok()) return outcome.status();
+    if (!outcome->rejection.ok()) Refuse(outcome->rejection, result);
+    changed_slots_ = outcome->table;
+    meta_.last_version = std::max(meta_.last_version, outcome->last_version);
     return absl::OkStatus();
-  }
-
-  // What the keys come to that the move has brought, this page with them.
-  absl::Status SumWith(const ImportPage& page, SlotSum* sum) const {
-    const SlotImport* const move =
-        slots_ == nullptr ? nullptr : slots_->FindImport(page.move);
-    if (move == nullptr) return absl::OkStatus();
-    *sum = move->sum;
-    // A page may say more than once that a key is gone.
-    absl::flat_hash_map<absl::string_view, const SlotRecord*> newest;
-    for (const SlotRecord& record : page.records) {
-      if (move->changes) {
-        const auto [known, first] = newest.emplace(record.key, &record);
-        const SlotRecord* const before = std::exchange(known->second, &record);
-        if (first) {
-          const absl::StatusOr<Value> old =
-              GetFrom(*engine_, slots_->function, record.key);
-          if (!old.ok()) return old.status();
-          if (old->found) sum->Remove(record.key, old->version, old->value);
-        } else if (before->version != 0) {
-          sum->Remove(before->key, before->version, before->value);
-        }
-      }
-      if (record.version != 0) {
-        sum->Add(record.key, record.version, record.value);
-      }
-    }
-    return absl::OkStatus();
-  }
-
-  // What a change that has been made does to the data. slots_ is the table
-  // before it.
-  template <typename Change>
-  void ChangeSlotData(const Change& /*the table alone*/) {}
-  void ChangeSlotData(const EndExport& change) {
-    batch_->DeleteRange(ChangeKey(group_, change.move, 0),
-                        ChangeKey(group_, change.move + 1, 0));
-    if (change.taken) DeleteSlots(slots_->FindExport(change.move)->slots);
-  }
-  void ChangeSlotData(const BeginImport& change) {
-    if (!KV739_PLANTED(H3_leftovers_of_a_move_stay)) DeleteSlots(change.slots);
-  }
-  void ChangeSlotData(const Abandon& change) {
-    const SlotImport* const move = slots_->FindImport(change.move);
-    if (move != nullptr && !KV739_PLANTED(H3_leftovers_of_a_move_stay)) {
-      DeleteSlots(move->slots);
-    }
-  }
-  void ChangeSlotData(const ImportPage& page) {
-    std::string key;
-    std::string value;
-    for (const SlotRecord& record : page.records) {
-      if (page.take_over && KV739_PLANTED(H1_last_changes_left_out)) break;
-      SetDataKey(group_, changed_slots_->function, record.key, &key);
-      if (record.version == 0) {
-        batch_->Delete(key);
-      } else {
-        // The checksum of a value has the group in it.
-        SetValueRecord(key, record.version, record.value, &value);
-        batch_->Put(key, value);
-      }
-    }
-    if (page.take_over && !KV739_PLANTED(H1_versions_begin_anew)) {
-      meta_.last_version = std::max(meta_.last_version, page.last_version);
-    }
-  }
-
-  // `slots` is sorted and not empty. Those between that are not the group's go
-  // along, for every range costs the engine something. It is not asked whether
-  // there is anything to delete: a damaged store may overlook it.
-  void DeleteSlots(const std::vector<Slot>& slots) {
-    std::vector<bool> kept = changed_slots_->served;
-    for (const SlotExport& move : changed_slots_->exports) {
-      for (Slot slot : move.slots) kept[slot] = true;
-    }
-    for (const SlotImport& move : changed_slots_->imports) {
-      for (Slot slot : move.slots) kept[slot] = true;
-    }
-    for (Slot slot : slots) kept[slot] = false;
-    for (auto next = slots.begin(); next != slots.end();) {
-      uint32_t last = *next;
-      while (last < slots.back() && !kept[last + 1]) ++last;
-      batch_->DeleteRange(SlotBegin(group_, *next),
-                          SlotBegin(group_, last + 1));
-      next = std::upper_bound(next, slots.end(), last);
-    }
   }
 
   // So that a move that is under way hears of the write.
@@ -660,13 +483,12 @@ class StateMachineImpl : public StateMachine {
     std::string record;
     absl::StatusOr<bool> found = engine_->Get(key, &record);
     if (!found.ok()) return found.status();
-    Version version = 0;
-    absl::string_view value;
-    if (!*found || !DecodeValueRecord(key, record, &version, &value) ||
-        version != answer.version || value.size() != answer.old_size) {
+    StoredValue old;
+    if (!*found || !DecodeValueRecord(key, record, &old) ||
+        old.version != answer.version || old.bytes.size() != answer.old_size) {
       return Damaged(group_, "old value of a session");
     }
-    result->old_value = std::string(value);
+    result->old_value = std::string(old.bytes);
     return absl::OkStatus();
   }
 
@@ -743,11 +565,6 @@ class StateMachineImpl : public StateMachine {
 };
 
 }  // namespace
-
-std::unique_ptr<StateMachine::HashJob> BeginHashOf(const View& view,
-                                                   GroupId group) {
-  return std::make_unique<ViewHash>(group, view);
-}
 
 absl::Status StateMachine::Create(Engine* engine, GroupId group,
                                   const raft::Configuration& configuration,

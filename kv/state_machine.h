@@ -102,7 +102,7 @@ class StateMachine {
   // configurations get an empty one; null: nobody asks). RESOURCE_EXHAUSTED,
   // with nothing done, when the engine cannot take more now. An entry that does
   // not decode is a broken invariant and ends the process; so is a change of
-  // slots (IsSlotChange) that does not come alone.
+  // slots (Op::kSlots) that does not come alone.
   virtual absl::Status Apply(absl::Span<const raft::Entry> entries,
                              std::vector<ApplyResult>* results) = 0;
 
@@ -164,6 +164,9 @@ class StateMachine {
 
 // Of the group as the view has it, which must live longer.
 std::unique_ptr<StateMachine::HashJob> BeginHashOf(const View& view,
+                                                   raft::GroupId group);
+// The job owns the view.
+std::unique_ptr<StateMachine::HashJob> BeginHashOf(std::unique_ptr<View> view,
                                                    raft::GroupId group);
 
 }  // namespace kv739::kv

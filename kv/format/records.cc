@@ -4,6 +4,7 @@
 
 #include <limits>
 
+#include "absl/strings/str_cat.h"
 #include "kv/base/coding.h"
 
 namespace kv739::kv {
@@ -17,8 +18,6 @@ constexpr uint8_t kDirectoryName = 3;
 constexpr uint8_t kSlotTableName = 4;
 
 constexpr uint8_t kMetaFormat = 1;
-constexpr uint8_t kValueFormat = 2;
-constexpr uint8_t kNoFlags = 0;
 constexpr uint8_t kChangeRecordFormat = 1;
 
 constexpr uint8_t kExistedFlag = 0x80;  // beside the code of an answer
@@ -30,13 +29,6 @@ std::string SessionSpaceKey(GroupId group, SessionId session,
   AppendBigEndian64(&key, session);
   key.push_back(static_cast<char>(kind));
   return key;
-}
-
-uint32_t ValueChecksum(absl::string_view key, Version version,
-                       absl::string_view value) {
-  const uint64_t seed = XXH3_64bits_withSeed(key.data(), key.size(), version);
-  return static_cast<uint32_t>(
-      XXH3_64bits_withSeed(value.data(), value.size(), seed));
 }
 
 }  // namespace
@@ -207,28 +199,21 @@ bool DecodeMeta(absl::string_view bytes, Meta* out) {
   return true;
 }
 
-void SetValueRecord(absl::string_view key, Version version,
-                    absl::string_view value, std::string* out) {
-  out->clear();
-  out->push_back(static_cast<char>(kValueFormat));
-  out->push_back(static_cast<char>(kNoFlags));
-  AppendFixed64(out, version);
-  AppendFixed32(out, ValueChecksum(key, version, value));
-  out->append(value.data(), value.size());
+absl::Status Damaged(GroupId group, absl::string_view what) {
+  return absl::DataLossError(
+      absl::StrCat("group ", group.value(), ": corrupt or malformed ", what));
 }
 
-bool DecodeValueRecord(absl::string_view key, absl::string_view record,
-                       Version* version, absl::string_view* value) {
-  Reader in(record);
-  uint8_t format = 0;
-  uint8_t flags = 0;
-  uint32_t checksum = 0;
-  if (!in.Byte(&format) || format != kValueFormat || !in.Byte(&flags) ||
-      flags != kNoFlags || !in.Fixed64(version) || !in.Fixed32(&checksum)) {
-    return false;
+absl::StatusOr<Meta> ReadMeta(GroupId group, const absl::StatusOr<bool>& found,
+                              const std::string& record) {
+  if (!found.ok()) return found.status();
+  if (!*found) {
+    return absl::NotFoundError(
+        absl::StrCat("group ", group.value(), " is not in this store"));
   }
-  *value = in.rest();
-  return checksum == ValueChecksum(key, *version, *value);
+  Meta meta;
+  if (!DecodeMeta(record, &meta)) return Damaged(group, "meta record");
+  return meta;
 }
 
 uint64_t FingerprintOf(const Command& write) {

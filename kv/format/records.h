@@ -9,7 +9,7 @@
 //   group(8) | 2 | session(8) | 0           session and its newest answers
 //   group(8) | 2 | session(8) | 1 | block(8)    older answers
 //   group(8) | 2 | session(8) | 2 | sequence(8) one large old value
-//   group(8) | 3 | slot(2) | key            value of a key
+//   group(8) | 3 | slot(2) | key            value of a key: stored_value.h
 //   group(8) | 4 | move(8) | version(8)     key that was written to meanwhile
 //
 // Numbers in keys are big-endian, so that a group is one range, and a slot of
@@ -20,6 +20,7 @@
 #include <cstdint>
 #include <string>
 
+#include "absl/status/statusor.h"
 #include "absl/strings/string_view.h"
 #include "kv/base/types.h"
 #include "kv/format/command.h"
@@ -87,19 +88,12 @@ struct Meta {
 std::string EncodeMeta(const Meta& meta);
 bool DecodeMeta(absl::string_view bytes, Meta* out);
 
-// A value: header, then the bytes of the value. The header has a checksum over
-// version, value and the key that the record stands under: a value that was
-// damaged, or is another key's, is not taken for this one's. Large old values
-// of sessions have this form too.
-inline constexpr size_t kValueHeaderBytes = 14;
-// Puts the record into *out, whose memory is used again. `key` is the whole
-// key of the engine.
-void SetValueRecord(absl::string_view key, Version version,
-                    absl::string_view value, std::string* out);
-// False for a record of another form, one with a flag that we do not know (it
-// would change what the value means), or one that is damaged. Reads all of it.
-bool DecodeValueRecord(absl::string_view key, absl::string_view record,
-                       Version* version, absl::string_view* value);
+// DATA_LOSS for a record that does not decode.
+absl::Status Damaged(raft::GroupId group, absl::string_view what);
+// From the result of reading MetaKey(); NOT_FOUND if there is no such group.
+absl::StatusOr<Meta> ReadMeta(raft::GroupId group,
+                              const absl::StatusOr<bool>& found,
+                              const std::string& record);
 
 // The record of a change: a version byte and the user's key.
 std::string EncodeChangeRecord(absl::string_view key);

@@ -24,14 +24,9 @@ class SlotPageReader {
 
   absl::Status Run() {
     std::string record;
-    const absl::StatusOr<bool> found = view_.Get(MetaKey(group_), &record);
-    if (!found.ok()) return found.status();
-    if (!*found) {
-      return absl::NotFoundError(
-          absl::StrCat("group ", group_.value(), " is not in this store"));
-    }
-    Meta meta;
-    if (!DecodeMeta(record, &meta)) return Damaged("meta record");
+    const absl::StatusOr<Meta> meta =
+        ReadMeta(group_, view_.Get(MetaKey(group_), &record), record);
+    if (!meta.ok()) return meta.status();
     const absl::StatusOr<std::shared_ptr<const SlotTable>> table =
         ReadSlotTable(view_, group_);
     if (!table.ok()) return table.status();
@@ -43,8 +38,8 @@ class SlotPageReader {
                                               request_.move));
     }
     function_ = (*table)->function;
-    page_->applied = meta.applied.index;
-    page_->last_version = meta.last_version;
+    page_->applied = meta->applied.index;
+    page_->last_version = meta->last_version;
     page_->fenced = move->fenced;
     if (request_.changes) return ReadChanges();
     absl::Status status = ReadKeys(move->slots);
@@ -55,11 +50,6 @@ class SlotPageReader {
   }
 
  private:
-  absl::Status Damaged(absl::string_view what) const {
-    return absl::DataLossError(absl::StrCat("group ", group_.value(),
-                                            ": corrupt or malformed ", what));
-  }
-
   // Versions increase, so each key with this version or a later one has a
   // change record.
   absl::StatusOr<Version> FirstChange() const {
@@ -72,7 +62,7 @@ class SlotPageReader {
     uint64_t move = 0;
     Version version = 0;
     if (!ParseChangeKey(at->key(), &move, &version)) {
-      return Damaged("change record");
+      return Damaged(group_, "change record");
     }
     return version;
   }
@@ -103,27 +93,22 @@ class SlotPageReader {
       if (HasSkippedEnough()) return absl::OkStatus();
       uint32_t slot = 0;
       absl::string_view key;
-      if (!ParseDataKey(at->key(), &slot, &key)) return Damaged("key");
+      if (!ParseDataKey(at->key(), &slot, &key)) return Damaged(group_, "key");
       const auto next = std::lower_bound(slots.begin(), slots.end(), slot);
       if (next == slots.end()) break;
       if (*next != slot) {
         at->Seek(SlotBegin(group_, *next));
         continue;
       }
-      SlotRecord record;
-      absl::string_view value;
-      if (!DecodeValueRecord(at->key(), at->value(), &record.version, &value)) {
-        return Damaged("value");
+      StoredValue value;
+      if (!DecodeValueRecord(at->key(), at->value(), &value)) {
+        return Damaged(group_, "value");
       }
-      if (record.version >= *first_change &&
+      if (value.version >= *first_change &&
           !KV739_PLANTED(H9_initial_copy_chases_new_keys)) {
-        Skip(value.size());
-      } else if (IsFull(key, value)) {
+        Skip(value.bytes.size());
+      } else if (!Add(key, value)) {
         return absl::OkStatus();
-      } else {
-        record.key = std::string(key);
-        record.value = std::string(value);
-        page_->records.push_back(std::move(record));
       }
       page_->cursor.assign(at->key().data() + kBeforeSlot,
                            at->key().size() - kBeforeSlot);
@@ -166,7 +151,7 @@ class SlotPageReader {
       absl::string_view key;
       if (!ParseChangeKey(at->key(), &move, &version) ||
           !DecodeChangeRecord(at->value(), &key)) {
-        return Damaged("change record");
+        return Damaged(group_, "change record");
       }
       bool full = false;
       absl::Status status = TakeChanged(key, version, &full);
@@ -187,33 +172,26 @@ class SlotPageReader {
       return absl::OkStatus();
     }
     SetDataKey(group_, function_, key, &data_key_);
-    const absl::StatusOr<bool> found = view_.Get(data_key_, &value_record_);
-    if (!found.ok()) return found.status();
-    SlotRecord record;
-    absl::string_view value;
-    if (*found &&
-        !DecodeValueRecord(data_key_, value_record_, &record.version, &value)) {
-      return Damaged("value");
+    const absl::StatusOr<StoredValue> value =
+        ReadValue(view_, group_, data_key_, &value_record_);
+    if (!value.ok()) return value.status();
+    if (value->version > version) {
+      later_versions_.emplace(key, value->version);
+      Skip(value->bytes.size());
+    } else {
+      *full = !Add(key, *value);
     }
-    if (record.version > version) {
-      later_versions_.emplace(key, record.version);
-      Skip(value.size());
-      return absl::OkStatus();
-    }
-    *full = IsFull(key, value);
-    if (*full) return absl::OkStatus();
-    record.key = std::string(key);
-    record.value = std::string(value);
-    page_->records.push_back(std::move(record));
     return absl::OkStatus();
   }
 
-  // Counts the record, unless it does not fit.
-  bool IsFull(absl::string_view key, absl::string_view value) {
-    const uint64_t bytes = key.size() + value.size() + kSlotRecordOverhead;
-    if (!page_->records.empty() && bytes_ + bytes > max_bytes_) return true;
+  // False if the page is full.
+  bool Add(absl::string_view key, const StoredValue& value) {
+    const uint64_t bytes =
+        key.size() + value.bytes.size() + kSlotRecordOverhead;
+    if (!page_->records.empty() && bytes_ + bytes > max_bytes_) return false;
     bytes_ += bytes;
-    return false;
+    page_->records.emplace_back(key, value);
+    return true;
   }
 
   void Skip(uint64_t bytes_read) {

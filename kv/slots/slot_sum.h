@@ -7,7 +7,7 @@
 #include <cstdint>
 
 #include "absl/strings/string_view.h"
-#include "kv/base/types.h"
+#include "kv/format/stored_value.h"
 
 namespace kv739::kv {
 
@@ -16,8 +16,17 @@ struct SlotSum {
   uint64_t hash = 0;  // the sum of theirs
   bool operator==(const SlotSum&) const = default;
 
-  void Add(absl::string_view key, Version version, absl::string_view value);
-  void Remove(absl::string_view key, Version version, absl::string_view value);
+  // Both ignore a value that does not exist.
+  void Add(absl::string_view key, const StoredValue& value) {
+    if (!value.exists()) return;
+    ++keys;
+    hash += HashValue(key, value);
+  }
+  void Remove(absl::string_view key, const StoredValue& value) {
+    if (!value.exists()) return;
+    --keys;
+    hash -= HashValue(key, value);
+  }
 };
 
 }  // namespace kv739::kv

@@ -11,14 +11,9 @@
 namespace kv739::kv {
 
 absl::StatusOr<SlotCount> SlotTally::Follow(std::unique_ptr<View> view) {
-  absl::StatusOr<bool> found = view->Get(MetaKey(group_), &record_);
-  if (!found.ok()) return found.status();
-  if (!*found) {
-    return absl::NotFoundError(
-        absl::StrCat("group ", group_.value(), " is not in this store"));
-  }
-  Meta meta;
-  if (!DecodeMeta(record_, &meta)) return Damaged("meta record");
+  const absl::StatusOr<Meta> meta =
+      ReadMeta(group_, view->Get(MetaKey(group_), &record_), record_);
+  if (!meta.ok()) return meta.status();
   const auto table = ReadSlotTable(*view, group_);
   if (!table.ok()) return table.status();
   const SlotExport* const move =
@@ -30,7 +25,7 @@ absl::StatusOr<SlotCount> SlotTally::Follow(std::unique_ptr<View> view) {
   function_ = (*table)->function;
   // A state that was put in the place of the old one goes on from it too: it
   // has the records of changes.
-  const bool follows = view_ != nullptr && meta.applied.index >= applied_;
+  const bool follows = view_ != nullptr && meta->applied.index >= applied_;
   const absl::Status status =
       follows ? CountChanges(*view) : CountAll(*view, move->slots);
   if (!status.ok()) {
@@ -38,8 +33,8 @@ absl::StatusOr<SlotCount> SlotTally::Follow(std::unique_ptr<View> view) {
     return status;
   }
   view_ = std::move(view);
-  applied_ = meta.applied.index;
-  last_version_ = meta.last_version;
+  applied_ = meta->applied.index;
+  last_version_ = meta->last_version;
   return SlotCount{applied_, move->fenced, sum_};
 }
 
@@ -50,14 +45,13 @@ absl::Status SlotTally::CountAll(const View& view,
   const auto add = [&](absl::string_view whole, absl::string_view record) {
     uint32_t slot = 0;
     absl::string_view key;
-    absl::string_view value;
-    Version version = 0;
+    StoredValue value;
     if (!ParseDataKey(whole, &slot, &key) ||
-        !DecodeValueRecord(whole, record, &version, &value)) {
-      read = Damaged("value");
+        !DecodeValueRecord(whole, record, &value)) {
+      read = Damaged(group_, "value");
       return false;
     }
-    sum_.Add(key, version, value);
+    sum_.Add(key, value);
     return true;
   };
   // Neighbours are read in one go.
@@ -80,7 +74,7 @@ absl::Status SlotTally::CountChanges(const View& view) {
   const auto follow = [&](absl::string_view, absl::string_view record) {
     absl::string_view key;
     if (!DecodeChangeRecord(record, &key)) {
-      read = Damaged("change record");
+      read = Damaged(group_, "change record");
       return false;
     }
     if (!seen.emplace(key).second) return true;
@@ -97,25 +91,15 @@ absl::Status SlotTally::CountChanges(const View& view) {
 absl::Status SlotTally::Count(const View& view, absl::string_view key,
                               bool add) {
   SetDataKey(group_, function_, key, &data_key_);
-  const absl::StatusOr<bool> found = view.Get(data_key_, &record_);
-  if (!found.ok()) return found.status();
-  if (!*found) return absl::OkStatus();
-  Version version = 0;
-  absl::string_view value;
-  if (!DecodeValueRecord(data_key_, record_, &version, &value)) {
-    return Damaged("value");
-  }
+  const absl::StatusOr<StoredValue> value =
+      ReadValue(view, group_, data_key_, &record_);
+  if (!value.ok()) return value.status();
   if (add) {
-    sum_.Add(key, version, value);
+    sum_.Add(key, *value);
   } else {
-    sum_.Remove(key, version, value);
+    sum_.Remove(key, *value);
   }
   return absl::OkStatus();
-}
-
-absl::Status SlotTally::Damaged(absl::string_view what) const {
-  return absl::DataLossError(
-      absl::StrCat("group ", group_.value(), ": corrupt or malformed ", what));
 }
 
 }  // namespace kv739::kv

@@ -46,7 +46,6 @@ class SlotTally {
   absl::Status CountChanges(const View& view);
   // Adds the key as `view` has it, or takes it away.
   absl::Status Count(const View& view, absl::string_view key, bool add);
-  absl::Status Damaged(absl::string_view what) const;
 
   const raft::GroupId group_;
   const uint64_t move_;

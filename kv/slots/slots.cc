@@ -8,6 +8,7 @@
 #include "absl/status/status.h"
 #include "absl/strings/str_cat.h"
 #include "kv/base/coding.h"
+#include "kv/base/invariant.h"
 #include "kv/format/records.h"
 #include "raft/planted.h"
 
@@ -277,7 +278,7 @@ struct SlotChangeEncoder {
   void operator()(const ImportPage& page) const {
     size_t bytes = out->size() + page.cursor.size() + 64;
     for (const SlotRecord& record : page.records) {
-      bytes += record.key.size() + record.value.size() + 16;
+      bytes += record.size() + 16;
     }
     out->reserve(bytes);
     Begin(SlotChangeKind::kImportPage, page.move);
@@ -290,9 +291,8 @@ struct SlotChangeEncoder {
     if (page.take_over) AppendSum(out, page.sum);
     AppendVarint(out, page.records.size());
     for (const SlotRecord& record : page.records) {
-      AppendBytes(out, record.key);
-      AppendFixed64(out, record.version);
-      if (record.version != 0) AppendBytes(out, record.value);
+      AppendBytes(out, record.key());
+      AppendMovedValue(record.value(), out);
     }
   }
   void operator()(const Abandon& change) const {
@@ -300,18 +300,6 @@ struct SlotChangeEncoder {
     AppendSlotRuns(out, change.slots);
   }
 };
-
-bool ReadSlotRecord(Reader* in, SlotRecord* out) {
-  absl::string_view key;
-  absl::string_view value;
-  if (!in->Bytes(&key) || !in->Fixed64(&out->version) ||
-      (out->version != 0 && !in->Bytes(&value))) {
-    return false;
-  }
-  out->key = std::string(key);
-  out->value = std::string(value);
-  return true;
-}
 
 bool ReadImportPage(Reader* in, ImportPage* out) {
   uint8_t flags = 0;
@@ -328,7 +316,10 @@ bool ReadImportPage(Reader* in, ImportPage* out) {
   out->take_over = (flags & kTakeOverFlag) != 0;
   out->cursor = std::string(cursor);
   for (uint64_t n = 0; n < count; ++n) {
-    if (!ReadSlotRecord(in, &out->records.emplace_back())) return false;
+    absl::string_view key;
+    StoredValue value;
+    if (!in->Bytes(&key) || !ReadMovedValue(in, &value)) return false;
+    out->records.emplace_back(key, value);
   }
   return true;
 }
@@ -525,14 +516,14 @@ struct SlotChanger {
                      " exceeds the limits");
     }
     for (const SlotRecord& record : page.records) {
-      const Slot slot = SlotOf(table->function, record.key);
+      const Slot slot = SlotOf(table->function, record.key());
       if (!std::binary_search(move.slots.begin(), move.slots.end(), slot)) {
         return Refused("page ", page.number, " of move ", move.move,
                        " has a key of slot ", slot);
       }
-      if (record.key.size() > kMaxKeyBytes ||
-          record.value.size() > kMaxValueBytes ||
-          record.version > kMaxForeignVersion) {
+      if (record.key().size() > kMaxKeyBytes ||
+          record.value().bytes.size() > kMaxValueBytes ||
+          record.value().version > kMaxForeignVersion) {
         return Refused("page ", page.number, " of move ", move.move,
                        " has a key or value that exceeds the size limits");
       }
@@ -659,6 +650,10 @@ absl::StatusOr<SlotTable> ApplySlotChange(const SlotTable* table,
   }
   absl::Status status = std::visit(SlotChanger{&after, sum}, change);
   if (!status.ok()) return status;
+  // Other groups may lag, so only this group's own table can be checked.
+  KV739_KV_CHECK(
+      IsSound(after),
+      "a slot is in two moves, or is served against the state of its move");
   return after;
 }
 

@@ -38,6 +38,7 @@
 #include "absl/status/statusor.h"
 #include "absl/strings/string_view.h"
 #include "kv/base/types.h"
+#include "kv/format/stored_value.h"
 #include "kv/slots/slot_sum.h"
 #include "raft/types.h"
 
@@ -113,11 +114,26 @@ struct BeginImport {
   std::vector<Slot> slots;
 };
 // A key as S has it.
-struct SlotRecord {
-  std::string key;
-  Version version = 0;  // 0: it is not there (any more)
-  std::string value;
+class SlotRecord {
+ public:
+  // Copies both. The value does not exist if the key was deleted.
+  SlotRecord(absl::string_view key, const StoredValue& value)
+      : key_(key), bytes_(value.bytes), attributes_(value) {
+    attributes_.bytes = {};
+  }
+  const std::string& key() const { return key_; }
+  StoredValue value() const {
+    StoredValue value = attributes_;
+    value.bytes = bytes_;
+    return value;
+  }
+  size_t size() const { return key_.size() + bytes_.size(); }
   bool operator==(const SlotRecord&) const = default;
+
+ private:
+  std::string key_;
+  std::string bytes_;
+  StoredValue attributes_;
 };
 struct ImportPage {
   uint64_t move = 0;

@@ -2,6 +2,7 @@
 
 #include <utility>
 
+#include "kv/format/stored_value.h"
 #include "kv/session_table.h"
 #include "kv/state_machine.h"
 
@@ -82,13 +83,12 @@ bool SessionCheck::AddOldValue(Sequence sequence, absl::string_view key,
   if (!std::exchange(in_old_values_, true)) {
     large_.insert(large_.end(), newest_large_.begin(), newest_large_.end());
   }
-  Version version = 0;
-  absl::string_view bytes;
+  StoredValue old;
   if (large_seen_ == large_.size() ||
       large_[large_seen_].sequence != sequence ||
-      !DecodeValueRecord(key, value, &version, &bytes) ||
-      version != large_[large_seen_].version ||
-      bytes.size() != large_[large_seen_].size) {
+      !DecodeValueRecord(key, value, &old) ||
+      old.version != large_[large_seen_].version ||
+      old.bytes.size() != large_[large_seen_].size) {
     return false;
   }
   ++large_seen_;

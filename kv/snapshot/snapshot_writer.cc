@@ -5,6 +5,7 @@
 #include "absl/strings/str_cat.h"
 #include "kv/directory/directory.h"
 #include "kv/format/records.h"
+#include "kv/format/stored_value.h"
 #include "kv/session_table.h"
 #include "kv/slots/slots.h"
 #include "kv/snapshot/snapshot.h"
@@ -21,8 +22,6 @@ bool IsRecord(raft::GroupId group, absl::string_view key,
               SessionCheck* sessions) {
   constexpr size_t kSpace = 8;
   if (key.size() <= kSpace) return false;
-  Version version = 0;
-  absl::string_view bytes;
   switch (static_cast<Space>(key[kSpace])) {
     case Space::kMeta: {
       if (key == SlotTableKey(group)) {
@@ -41,8 +40,8 @@ bool IsRecord(raft::GroupId group, absl::string_view key,
       return sessions->Add(key, value);
     case Space::kData: {
       constexpr size_t kUserKey = kSpace + 3;
-      if (key.size() < kUserKey ||
-          !DecodeValueRecord(key, value, &version, &bytes)) {
+      StoredValue stored;
+      if (key.size() < kUserKey || !DecodeValueRecord(key, value, &stored)) {
         return false;
       }
       const uint32_t slot = SlotOf(*function, key.substr(kUserKey));
@@ -50,6 +49,8 @@ bool IsRecord(raft::GroupId group, absl::string_view key,
     }
     case Space::kChanges: {
       uint64_t move = 0;
+      Version version = 0;
+      absl::string_view bytes;
       return ParseChangeKey(key, &move, &version) &&
              DecodeChangeRecord(value, &bytes);
     }

@@ -28,6 +28,7 @@
 #include "absl/strings/str_format.h"
 #include "kv/base/coding.h"
 #include "kv/format/records.h"
+#include "kv/format/stored_value.h"
 #include "kv/store/engine.h"
 
 namespace kv739::kv {
@@ -159,7 +160,7 @@ class Store {
       value.clear();
       while (value.size() < value_bytes_) AppendFixed64(&value, random_());
       const std::string key = Key(number);
-      SetValueRecord(key, number << 16, value, &record);
+      EncodeValueRecord(key, {number << 16, value}, &record);
       Check(writer.Put(key, record));
     }
     Check(writer.Finish());

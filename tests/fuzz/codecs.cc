@@ -9,6 +9,7 @@
 #include "kv/directory/directory.h"
 #include "kv/format/command.h"
 #include "kv/format/records.h"
+#include "kv/format/stored_value.h"
 #include "raft/configuration.h"
 #include "server/frontend/grpc/operation_codec.h"
 #include "server/peer/message_codec.h"
@@ -60,8 +61,7 @@ void Records(Input* in) {
   const std::string key(in->Bytes(64));
   const absl::string_view bytes = in->rest();
   kv::Meta meta;
-  kv::Version version = 0;
-  absl::string_view value;
+  kv::StoredValue value;
   kv::SessionRecordKey name;
   raft::GroupId group;
   kv::Answer answer;
@@ -73,11 +73,11 @@ void Records(Input* in) {
       KV739_FUZZ_CHECK(kv::EncodeMeta(meta) == bytes, "another meta record");
       return;
     case 1:
-      kv::DecodeValueRecord(key, bytes, &version, &value);
+      kv::DecodeValueRecord(key, bytes, &value);
       // And one with a good checksum.
-      kv::SetValueRecord(key, meta.last_version, bytes, &again);
+      kv::EncodeValueRecord(key, {meta.last_version, bytes}, &again);
       KV739_FUZZ_CHECK(
-          kv::DecodeValueRecord(key, again, &version, &value) && value == bytes,
+          kv::DecodeValueRecord(key, again, &value) && value.bytes == bytes,
           "a value was lost");
       return;
     case 2:

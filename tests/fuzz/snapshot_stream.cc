@@ -9,6 +9,7 @@
 
 #include "kv/format/command.h"
 #include "kv/format/records.h"
+#include "kv/format/stored_value.h"
 #include "kv/snapshot/snapshot.h"
 #include "kv/state_machine.h"
 #include "kv/store/engine.h"
@@ -82,7 +83,7 @@ void Seal(const std::string& key, std::string* value) {
   const std::string full = kv::GroupBegin(kGroup) + key;
   if (value->size() < kv::kValueHeaderBytes) return;
   const std::string bytes = value->substr(kv::kValueHeaderBytes);
-  kv::SetValueRecord(full, 7, bytes, value);
+  kv::EncodeValueRecord(full, {7, bytes}, value);
 }
 
 void ChangeRecords(Input* in, Records* records) {

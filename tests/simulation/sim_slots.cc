@@ -5,6 +5,7 @@
 #include "absl/strings/str_cat.h"
 #include "kv/format/command.h"
 #include "kv/format/records.h"
+#include "kv/format/stored_value.h"
 
 namespace kv739::world {
 namespace {
@@ -245,17 +246,16 @@ SlotChecks::Content SlotChecks::ContentOf(GroupId group,
   const auto add = [&](absl::string_view whole, absl::string_view record) {
     uint32_t slot = 0;
     absl::string_view key;
-    absl::string_view value;
-    kv::Version version = 0;
+    kv::StoredValue value;
     if (!kv::ParseDataKey(whole, &slot, &key) ||
-        !kv::DecodeValueRecord(whole, record, &version, &value)) {
+        !kv::DecodeValueRecord(whole, record, &value)) {
       parts_.fail(absl::StrCat("P12 group ", group.value(),
                                " has a record that does not read"));
       return false;
     }
-    content.hash = Mix(Mix(content.hash ^ version, key), value);
+    content.hash = Mix(Mix(content.hash ^ value.version, key), value.bytes);
     ++content.keys;
-    content.newest = std::max(content.newest, version);
+    content.newest = std::max(content.newest, value.version);
     return true;
   };
   for (Slot slot : slots) {

@@ -14,7 +14,7 @@ constexpr uint64_t kStalledTimeouts = 4;
 uint64_t KeyAndValueBytes(const std::vector<kv::SlotRecord>& records) {
   uint64_t bytes = 0;
   for (const kv::SlotRecord& record : records) {
-    bytes += record.key.size() + record.value.size();
+    bytes += record.size();
   }
   return bytes;
 }

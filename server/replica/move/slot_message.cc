@@ -58,7 +58,7 @@ bool ReadString(kv::Reader* in, std::string* out) {
 void AppendPage(const kv::SlotPage& page, std::string* out) {
   size_t bytes = out->size() + page.cursor.size() + 64;
   for (const kv::SlotRecord& record : page.records) {
-    bytes += record.key.size() + record.value.size() + kv::kSlotRecordOverhead;
+    bytes += record.size() + kv::kSlotRecordOverhead;
   }
   out->reserve(bytes);
   kv::AppendVarint(out, page.applied.value());
@@ -69,9 +69,10 @@ void AppendPage(const kv::SlotPage& page, std::string* out) {
   kv::AppendVarint(out, page.left_bytes);
   kv::AppendBytes(out, page.cursor);
   for (const kv::SlotRecord& record : page.records) {
-    kv::AppendBytes(out, record.key);
-    kv::AppendFixed64(out, record.version);
-    kv::AppendBytes(out, record.value);
+    kv::AppendBytes(out, record.key());
+    kv::AppendMovedValue(record.value(), out);
+    // Unlike a log entry, a message has an empty string for a deleted key.
+    if (!record.value().exists()) out->push_back(0);
   }
 }
 
@@ -88,11 +89,14 @@ bool ReadPage(kv::Reader* in, kv::SlotPage* page) {
   page->done = (bits & kDone) != 0;
   page->fenced = (bits & kFenced) != 0;
   while (!in->done()) {
-    kv::SlotRecord& record = page->records.emplace_back();
-    if (!ReadString(in, &record.key) || record.key.empty() ||
-        !in->Fixed64(&record.version) || !ReadString(in, &record.value)) {
+    absl::string_view key;
+    kv::StoredValue value;
+    uint8_t size = 0;
+    if (!in->Bytes(&key) || key.empty() || !kv::ReadMovedValue(in, &value) ||
+        (!value.exists() && (!in->Byte(&size) || size != 0))) {
       return false;
     }
+    page->records.emplace_back(key, value);
   }
   return true;
 }

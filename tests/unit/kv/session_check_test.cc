@@ -11,6 +11,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "kv/base/coding.h"
+#include "kv/format/stored_value.h"
 #include "kv/session_table.h"
 #include "kv/state_machine.h"
 #include "tests/unit/kv/state_support.h"
@@ -55,7 +56,7 @@ std::string BlockRecord(const std::vector<Answer>& answers) {
 std::pair<std::string, std::string> OldValue(const Answer& answer) {
   std::string key = OldValueKey(kGroup, kFirst, answer.sequence);
   std::string record;
-  SetValueRecord(key, answer.version, answer.old_value, &record);
+  EncodeValueRecord(key, {answer.version, answer.old_value}, &record);
   return {std::move(key), std::move(record)};
 }
 
@@ -165,10 +166,10 @@ TEST(SessionCheck, RefusesOldValuesThatAreMissingOrNotTheAnswers) {
   EXPECT_FALSE(PassesWith([](Records& r) { r.insert(r.begin() + 4, r[3]); }));
   EXPECT_FALSE(PassesWith([](Records& r) { r.insert(r.begin() + 5, r[4]); }));
   EXPECT_FALSE(PassesWith([](Records& r) {  // another version
-    SetValueRecord(r[3].first, 1, std::string(2000, 'o'), &r[3].second);
+    EncodeValueRecord(r[3].first, {1, std::string(2000, 'o')}, &r[3].second);
   }));
   EXPECT_FALSE(PassesWith([](Records& r) {  // another size
-    SetValueRecord(r[3].first, 27, "short", &r[3].second);
+    EncodeValueRecord(r[3].first, {27, "short"}, &r[3].second);
   }));
   EXPECT_FALSE(PassesWith([](Records& r) {  // a block behind them
     r.insert(r.begin() + 5, r[2]);

@@ -14,6 +14,7 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
+#include "kv/format/stored_value.h"
 #include "tests/unit/kv/state_support.h"
 
 namespace kv739::kv {
@@ -203,11 +204,10 @@ class Driver {
       const std::string key = OldValueKey(kGroup, c.session, c.sequence);
       std::string record;
       ASSERT_TRUE(*engine_->Get(key, &record));
-      Version version = 0;
-      absl::string_view value;
-      ASSERT_TRUE(DecodeValueRecord(key, record, &version, &value));
-      EXPECT_EQ(version, expected.version);
-      old_value = std::string(value);
+      StoredValue value;
+      ASSERT_TRUE(DecodeValueRecord(key, record, &value));
+      EXPECT_EQ(value.version, expected.version);
+      old_value = std::string(value.bytes);
     }
     EXPECT_EQ(old_value, expected.old_value);
   }

@@ -86,11 +86,10 @@ class SlotMoveTest : public ::testing::TestWithParam<TestEngine::Kind> {
       const absl::Status status = view->Scan(
           SlotBegin(group->id(), slot), SlotBegin(group->id(), slot + 1u),
           [&](absl::string_view key, absl::string_view record) {
-            Version version = 0;
-            absl::string_view value;
-            EXPECT_TRUE(DecodeValueRecord(key, record, &version, &value));
-            absl::StrAppend(&out, key.substr(11), "@", version, "=", value,
-                            " ");
+            StoredValue value;
+            EXPECT_TRUE(DecodeValueRecord(key, record, &value));
+            absl::StrAppend(&out, key.substr(11), "@", value.version, "=",
+                            value.bytes, " ");
             return true;
           });
       EXPECT_TRUE(status.ok()) << status;
@@ -479,8 +478,8 @@ TEST_P(SlotMoveTest, ACopyThatLacksAKeyIsGivenUp) {
   while (true) {
     page = Read(&a_, &b_, 1);
     std::erase_if(page.records, [&](const SlotRecord& record) {
-      dropped = dropped || record.key == keys[2];
-      return record.key == keys[2];
+      dropped = dropped || record.key() == keys[2];
+      return record.key() == keys[2];
     });
     const raft::Index taken = b_.machine().slots()->FindImport(1)->source;
     if (page.take_over && page.source >= taken) break;
@@ -517,7 +516,7 @@ TEST_P(SlotMoveTest, TheInitialCopyLeavesChangedKeysToTheChanges) {
         ReadSlotPage(*view, a_.id(), {.move = 1, .changes = changes}, &page)
             .ok());
     ASSERT_EQ(page.records.size(), 1u);
-    EXPECT_EQ(page.records[0].value, changes ? "after" : "before");
+    EXPECT_EQ(page.records[0].value().bytes, changes ? "after" : "before");
   }
 }
 
@@ -534,7 +533,7 @@ TEST_P(SlotMoveTest, ABusyKeyIsSentOnce) {
                            {.move = 1, .changes = true}, &page)
                   .ok());
   ASSERT_EQ(page.records.size(), 1u);
-  EXPECT_EQ(page.records[0].value, "49");
+  EXPECT_EQ(page.records[0].value().bytes, "49");
   EXPECT_TRUE(page.done);
   EXPECT_FALSE(page.fenced);
   EXPECT_EQ(page.last_version, a_.machine().last_version());

@@ -179,6 +179,12 @@ TEST(Slots, AMoveCanBeGivenUpBeforeItBegins) {
   After(over, {BeginImport{5, kOther, {2, 3}}});
 }
 
+TEST(SlotsDeathTest, ASlotIsNeverServedWhileItIsImported) {
+  SlotTable table = After(Adopted({1}), {BeginImport{4, kOther, {2}}});
+  table.served[2] = true;
+  EXPECT_DEATH(After(table, {Page(4, 0, 9)}), "served against the state");
+}
+
 TEST(Slots, APageBringsWhatBelongsToTheMove) {
   const SlotTable coming = After(Adopted({}), {BeginImport{4, kOther, {2}}});
   const auto with = [](SlotRecord record) {
@@ -186,15 +192,16 @@ TEST(Slots, APageBringsWhatBelongsToTheMove) {
     page.records = {std::move(record)};
     return page;
   };
-  After(coming, {with({KeyOf(2), 5, "v"})});
-  After(coming, {with({KeyOf(2), 0, ""})});
-  EXPECT_THAT(Refusal(coming, with({KeyOf(3), 5, "v"})),
+  After(coming, {with({KeyOf(2), {5, "v"}})});
+  After(coming, {with({KeyOf(2), {0, ""}})});
+  EXPECT_THAT(Refusal(coming, with({KeyOf(3), {5, "v"}})),
               HasSubstr("a key of slot 3"));
-  EXPECT_THAT(Refusal(coming, with({KeyOf(2), kMaxForeignVersion + 1, ""})),
+  EXPECT_THAT(Refusal(coming, with({KeyOf(2), {kMaxForeignVersion + 1, ""}})),
               HasSubstr("exceeds the size limits"));
-  EXPECT_THAT(Refusal(coming, with({KeyOf(2), 5,
-                                    std::string(kMaxValueBytes + 1, 'x')})),
-              HasSubstr("exceeds the size limits"));
+  EXPECT_THAT(
+      Refusal(coming,
+              with({KeyOf(2), {5, std::string(kMaxValueBytes + 1, 'x')}})),
+      HasSubstr("exceeds the size limits"));
   ImportPage page = Page(4, 0, 9);
   page.last_version = kMaxForeignVersion + 1;
   EXPECT_THAT(Refusal(coming, page), HasSubstr("exceeds the limits"));
@@ -211,7 +218,7 @@ std::vector<SlotChange> SomeChanges() {
   page.take_over = true;
   page.last_version = 77;
   page.sum = {5, 88};
-  page.records = {{"a", 5, "1"}, {"gone", 0, ""}, {"", 6, ""}};
+  page.records = {{"a", {5, "1"}}, {"gone", {0, ""}}, {"", {6, ""}}};
   return {AdoptSlots{{}},
           AdoptSlots{{0, 1, 2, 9, 4095}, SlotFunction::kTag},
           BeginExport{1, GroupId(300), {7, 8}},
@@ -596,8 +603,8 @@ TEST_P(SlotStateTest, ReadersBesideMovesSeeTheKeyOrNoSlot) {
     group_.Do(BeginImport{back, kOther, {5}});
     group_.Do(Page(back, 0, 1, true));
     ImportPage last = LastPage(back, 1, 1);
-    last.records = {{five_, 3, "5"}};
-    last.sum.Add(five_, 3, "5");
+    last.records = {{five_, {3, "5"}}};
+    last.sum.Add(five_, {3, "5"});
     ASSERT_EQ(group_.Do(last).code, ApplyCode::kOk);
   }
   stop = true;
@@ -653,7 +660,7 @@ TEST_P(SlotStateTest, NothingGoesWithASlotThatTheGroupNeeds) {
   group_.Do(BeginImport{2, kOther, {8}});
   group_.Do(Page(2, 0, 1));
   ImportPage page = Page(2, 1, 1);
-  page.records = {{KeyOf(8), 3, "new"}};
+  page.records = {{KeyOf(8), {3, "new"}}};
   group_.Do(page);
   group_.Do(BeginExport{3, kOther, {3, 5, 9, 11}});
   group_.Do(Fence{3});

@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "kv/format/records.h"
+#include "kv/format/stored_value.h"
 #include "kv/session_table.h"
 #include "kv/slots/slots.h"
 #include "kv/snapshot/snapshot.h"
@@ -42,7 +43,7 @@ Content Good() {
   std::string key;
   std::string value;
   SetDataKey(kGroup, SlotFunction::kHash, "key", &key);
-  SetValueRecord(key, 40, "value", &value);
+  EncodeValueRecord(key, {40, "value"}, &value);
   content.records.emplace_back(key, value);
   return content;
 }

@@ -18,6 +18,7 @@
 #include "kv/cluster/cluster_file.h"
 #include "kv/directory/directory.h"
 #include "kv/format/records.h"
+#include "kv/format/stored_value.h"
 #include "tests/unit/kv/state_support.h"
 
 namespace kv739::kv {
@@ -425,7 +426,7 @@ TEST_P(SnapshotTest, MemoryIsBoundedHoweverLargeTheGroup) {
   std::string key, record;
   for (int i = 0; i < 200'000; ++i) {
     SetDataKey(kGroup, SlotFunction::kHash, absl::StrCat("key", i), &key);
-    SetValueRecord(key, i + 1, Noise(20, i), &record);
+    EncodeValueRecord(key, {i + 1, Noise(20, i)}, &record);
     batch->Put(key, record);
     if (i % 10'000 != 9999) continue;
     ASSERT_TRUE(source->Apply(batch.get()).ok());

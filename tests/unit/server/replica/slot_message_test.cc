@@ -49,8 +49,12 @@ TEST(SlotMessageTest, HasOneForm) {
   page.last_version = 9;
   page.left_bytes = 1000;
   page.cursor = "next";
-  page.records = {{"a", 1, "value"}, {"b", 0, ""}};
+  page.records = {{"a", {1, "value"}}, {"b", {0, ""}}};
   ExpectOneForm(push, raft::GroupId(2));
+  // As release 0.2.0 sends them.
+  constexpr char kRecords[] = "\1a\1\0\0\0\0\0\0\0\5value\1b\0\0\0\0\0\0\0\0\0";
+  EXPECT_TRUE(EncodeSlotMessage(push).ends_with(
+      std::string(kRecords, sizeof(kRecords) - 1)));
   decoded = DecodeSlotMessage(EncodeSlotMessage(push));
   ASSERT_TRUE(decoded.ok());
   EXPECT_EQ(std::get<SlotPush>(*decoded).page->records, page.records);

@@ -143,7 +143,7 @@ class SlotMoverTest : public ::testing::Test {
     ASSERT_EQ(destination.Look().ask.size(), 1u);
     kv::SlotPage page;
     page.applied = Index(20);
-    page.records = {{"a", 5, "1"}};
+    page.records = {{"a", {5, "1"}}};
     page.changes = true;
     Push(page);
     EXPECT_EQ(destination.Does<kv::ImportPage>().records.size(), 1u);
@@ -170,7 +170,7 @@ class SlotMoverTest : public ::testing::Test {
     kv::SlotPage page;
     page.applied = Index(20);
     page.cursor = std::move(cursor);
-    page.records = {{"a", 5, std::string(kPageBytes - 17, 'v')}};
+    page.records = {{"a", {5, std::string(kPageBytes - 17, 'v')}}};
     Push(page);
   }
   // The last page comes.
@@ -335,7 +335,7 @@ TEST_F(SlotMoverTest, ChecksumsRunBesideTheCopyUnlessClientsAreBusy) {
   kv::SlotPage page;
   page.applied = Index(20);
   page.cursor = "x";
-  page.records = {{"a", 5, "1"}};
+  page.records = {{"a", {5, "1"}}};
   page.left_bytes = 1000;
   Push(page);
   destination.busy = true;
@@ -384,7 +384,7 @@ TEST_F(SlotMoverTest, APageFromAnOlderStateIsNotTaken) {
   kv::SlotPage page;
   page.applied = Index(20);
   page.cursor = "x";
-  page.records = {{"a", 5, "1"}};
+  page.records = {{"a", {5, "1"}}};
   Push(page);
   destination.Does<kv::ImportPage>();
   EXPECT_EQ(destination.steps.ask.at(0).pull.least, Index(20));
@@ -423,7 +423,7 @@ TEST_F(SlotMoverTest, TheFenceWaitsForTheDestinationAndTheLastPageForTheFence) {
   EXPECT_FALSE(destination.Look().propose);
   page.fenced = true;
   page.last_version = 77;
-  page.records = {{"b", 6, "2"}};
+  page.records = {{"b", {6, "2"}}};
   destination.mover.OnPush(NodeId(1),
                            {kDestination, pull.move, pull.number, page});
   EXPECT_FALSE(destination.Look().propose);
@@ -617,7 +617,7 @@ TEST_F(SlotMoverTest, WaitingForTheRateLimitIsNotAStall) {
   const auto [source_node, pull] = slow.steps.ask[0];
   kv::SlotPage page;
   page.applied = Index(20);
-  page.records = {{"a", 5, std::string(256 << 10, 'v')}};
+  page.records = {{"a", {5, std::string(256 << 10, 'v')}}};
   slow.mover.OnPush(source_node, {kDestination, pull.move, pull.number, page});
   slow.Does<kv::ImportPage>();
   for (uint64_t tick = 0; tick < 6 * kAnswerTicks; ++tick) {
@@ -718,7 +718,7 @@ class SlotMoverWritersTest : public SlotMoverTest {
     page.applied = Index(20 + written);
     page.changes = true;
     while (copied < written && page.records.size() < 4) {
-      page.records.push_back({"a", ++copied, std::string(kValueBytes, 'v')});
+      page.records.push_back({"a", {++copied, std::string(kValueBytes, 'v')}});
     }
     kv::AppendBigEndian64(&page.cursor, copied);
     page.last_version = written;
