@@ -48,6 +48,7 @@
 #include "server/os/process_end.h"
 #include "server/os/space_reclaimer.h"
 #include "server/os/usable_memory.h"
+#include "server/replica/audit/audit_task.h"
 #include "server/request/forwarder.h"
 #include "server/rpc/snapshot_fetcher.h"
 #include "server/wal/wal.h"
@@ -426,13 +427,13 @@ absl::Status NodeImpl::Listen() {
   options.admin.check =
       [this](raft::GroupId group,
              absl::AnyInvocable<void(absl::StatusOr<AuditResult>)> done) {
-        host_->Check(group, std::move(done));
+        host_->Call(RequestAudit(group, std::move(done)));
       };
   options.admin.hurry_check = [this](raft::GroupId group,
                                      absl::Duration within) {
-    host_->HurryCheck(
+    host_->Call(HurryAudit(
         group,
-        static_cast<uint64_t>(within / absl::Milliseconds(settings_.tick_ms)));
+        static_cast<uint64_t>(within / absl::Milliseconds(settings_.tick_ms))));
   };
   options.admin.compact = [this](CompactDone done) {
     reclaimer_->Compact(std::move(done));

@@ -24,10 +24,6 @@ constexpr uint8_t kRestrictedFlag = 4;
 
 bool HasValue(Op op) { return IsWrite(op) && !Removes(op); }
 bool IsChange(Op op) { return op == Op::kDirectory || op == Op::kSlots; }
-bool IsCommandOf(Op op, absl::string_view bytes) {
-  return bytes.size() > 1 && bytes[0] == static_cast<char>(kFormat) &&
-         bytes[1] == static_cast<char>(op);
-}
 
 size_t EncodedBytes(const Command& c) {
   size_t bytes = 2 + 8 + (c.caller ? 1 + 8 : 0);
@@ -165,10 +161,9 @@ absl::StatusOr<Command> DecodeCommand(absl::string_view bytes) {
   return command;
 }
 
-bool IsAudit(absl::string_view bytes) { return IsCommandOf(Op::kAudit, bytes); }
-
-bool IsSlotChange(absl::string_view bytes) {
-  return IsCommandOf(Op::kSlots, bytes);
+bool IsCommandOf(Op op, absl::string_view bytes) {
+  return bytes.size() > 1 && bytes[0] == static_cast<char>(kFormat) &&
+         bytes[1] == static_cast<char>(op);
 }
 
 }  // namespace kv739::kv

@@ -91,10 +91,9 @@ inline bool IsWrite(Op op) {
 // Encode does not make, and its views point into `bytes`.
 std::string EncodeCommand(const Command& command);
 absl::StatusOr<Command> DecodeCommand(absl::string_view bytes);
-// Of what EncodeCommand makes, without decoding it.
-bool IsAudit(absl::string_view bytes);
-// A change of the group's slots, which is applied in a batch of its own.
-bool IsSlotChange(absl::string_view bytes);
+// Without decoding it. Not for operations that may name a caller or carry an
+// old value.
+bool IsCommandOf(Op op, absl::string_view bytes);
 
 // How a command ended, the same on all replicas.
 enum class ApplyCode : uint8_t {

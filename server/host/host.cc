@@ -22,6 +22,7 @@
 #include "server/replica/snapshot/snapshot_replica.h"
 #include "server/replica/snapshot/snapshot_space.h"
 #include "server/replica/snapshot/snapshot_store.h"
+#include "server/replica/task_table.h"
 
 namespace kv739::server {
 namespace {
@@ -89,8 +90,12 @@ class Host::Impl {
     for (int i = 0; i < options_.loops; ++i) {
       loops_.push_back(std::make_unique<Loop>(
           options_, parts_, &conditions_, &pulse_, &directory_, &local_slots_,
-          parts_.random->Next(), snapshots, [this](SlotMessage message) {
-            OnSlotMessage(options_.self, std::move(message));
+          parts_.random->Next(), snapshots,
+          [this](raft::NodeId to, NodeMessage message) {
+            if (to == options_.self) {
+              return OnTaskMessage(to, std::move(message));
+            }
+            parts_.transport->SendToNode(to, std::move(message));
           }));
     }
   }
@@ -109,15 +114,11 @@ class Host::Impl {
     directory_.levels().Said(peer, level);
   }
   void OnPeerGone(raft::NodeId peer);
-  void OnAuditMessage(raft::NodeId from, const std::string& payload);
-  void OnSlotMessage(raft::NodeId from, SlotMessage message);
-  void Check(raft::GroupId group, Replica::AuditDone done);
-  void HurryCheck(raft::GroupId group, uint64_t ticks) {
-    LoopOf(group).Post([this, group, ticks](Turn&) {
-      Replica* replica = LoopOf(group).Find(group);
-      if (replica != nullptr) replica->HurryCheck(ticks);
-    });
+  void OnTaskMessage(raft::NodeId from, NodeMessage message) {
+    std::optional<TaskCall> call = RouteToTask(from, std::move(message));
+    if (call) Call(*std::move(call));
   }
+  void Call(TaskCall call) { LoopOf(call.group).PostCall(std::move(call)); }
   void ProposeDirectoryChange(const kv::DirectoryChange& change,
                               DirectoryDone done) {
     directory_.Propose(change, std::move(done));
@@ -271,14 +272,6 @@ void Host::Impl::OnNodeMessage(raft::NodeId from, NodeMessage message) {
     case NodeMessage::Kind::kDiskLow:
       conditions_.PeerIsLow(from);
       return;
-    case NodeMessage::Kind::kAudit:
-      OnAuditMessage(from, message.payload);
-      return;
-    case NodeMessage::Kind::kSlots: {
-      auto slots = DecodeSlotMessage(message.payload);
-      if (slots.ok()) OnSlotMessage(from, *std::move(slots));
-      return;
-    }
     case NodeMessage::Kind::kRoom: {
       auto report = DecodeRoomReport(message.payload);
       if (report.ok()) directory_.rooms().Said(from, *std::move(report));
@@ -299,32 +292,9 @@ void Host::Impl::OnNodeMessage(raft::NodeId from, NodeMessage message) {
         pulse_.Heard(from);
       }
       return;
+    default:
+      OnTaskMessage(from, std::move(message));
   }
-}
-
-void Host::Impl::OnSlotMessage(raft::NodeId from, SlotMessage message) {
-  const raft::GroupId group = AddresseeOf(message);
-  LoopOf(group).Post(
-      [this, from, group, message = std::move(message)](Turn& turn) mutable {
-        Replica* replica = LoopOf(group).Find(group);
-        if (replica == nullptr) return;
-        replica->OnSlotMessage(from, std::move(message), turn);
-        if (replica->Touch()) turn.touched.push_back(replica);
-      });
-}
-
-void Host::Impl::OnAuditMessage(raft::NodeId from, const std::string& payload) {
-  auto message = DecodeAuditMessage(payload);
-  if (!message.ok()) return;
-  const raft::GroupId group =
-      std::visit([](const auto& m) { return m.group; }, *message);
-  LoopOf(group).Post(
-      [this, from, group, message = *std::move(message)](Turn& turn) {
-        Replica* replica = LoopOf(group).Find(group);
-        if (replica == nullptr) return;
-        replica->OnAuditMessage(from, message, turn);
-        if (replica->Touch()) turn.touched.push_back(replica);
-      });
 }
 
 void Host::Impl::WatchDisk() {
@@ -432,19 +402,6 @@ void Host::Impl::TransferLeadership(raft::GroupId group, raft::NodeId target,
         replica->Transfer(target, std::move(done));
         if (replica->Touch()) turn.touched.push_back(replica);
       });
-}
-
-void Host::Impl::Check(raft::GroupId group, Replica::AuditDone done) {
-  LoopOf(group).Post([this, group, done = std::move(done)](Turn& turn) mutable {
-    Replica* replica = LoopOf(group).Find(group);
-    if (replica == nullptr) {
-      done(absl::NotFoundError(
-          absl::StrCat("group ", group.value(), " is not on this server")));
-      return;
-    }
-    replica->Check(std::move(done));
-    if (replica->Touch()) turn.touched.push_back(replica);
-  });
 }
 
 void Host::Impl::BeginStop(absl::AnyInvocable<void(int)> done) {
@@ -556,13 +513,7 @@ void Host::TransferLeadership(
     absl::AnyInvocable<void(absl::StatusOr<raft::NodeId>)> done) {
   impl_->TransferLeadership(group, target, std::move(done));
 }
-void Host::Check(raft::GroupId group,
-                 absl::AnyInvocable<void(absl::StatusOr<AuditResult>)> done) {
-  impl_->Check(group, std::move(done));
-}
-void Host::HurryCheck(raft::GroupId group, uint64_t ticks) {
-  impl_->HurryCheck(group, ticks);
-}
+void Host::Call(TaskCall call) { impl_->Call(std::move(call)); }
 void Host::BeginStop(absl::AnyInvocable<void(int still_led)> done) {
   impl_->BeginStop(std::move(done));
 }

@@ -35,8 +35,8 @@
 #include "server/membership/map_holder.h"
 #include "server/os/disk_monitor.h"
 #include "server/peer/transport.h"
-#include "server/replica/audit/audit.h"
 #include "server/replica/replica_options.h"
+#include "server/replica/replica_task.h"
 #include "server/replica/snapshot/snapshot_exchange.h"
 #include "server/replica/stats.h"
 #include "server/wal/wal_thread.h"
@@ -106,15 +106,8 @@ class Host : public RequestHandler {
       raft::GroupId group, raft::NodeId target,
       absl::AnyInvocable<void(absl::StatusOr<raft::NodeId>)> done) override;
 
-  // Compares the replicas of a group that this node leads, in an audit that
-  // begins now. `done` gets what was found once all have reported or the time
-  // is up; FAILED_PRECONDITION when not leader, NOT_FOUND for a group that is
-  // not here, UNAVAILABLE when leadership changes meanwhile. It must not block.
-  void Check(raft::GroupId group,
-             absl::AnyInvocable<void(absl::StatusOr<AuditResult>)> done);
-  // Whoever asked for it waits for so many ticks more: who has not reported by
-  // then is left out.
-  void HurryCheck(raft::GroupId group, uint64_t ticks);
+  // Calls a task of one replica, for example with RequestAudit().
+  void Call(TaskCall call);
 
   // From now on new requests are refused as kUnavailable; leaderships are
   // handed over; `done` is called with the number of groups still led once

@@ -46,42 +46,25 @@ size_t KeysEach(size_t turn_keys, const Turn& turn) {
   return std::max(all / turn.touched.size(), least);
 }
 
-// A large state takes minutes. Flushes, snapshots, moves and the end of the
-// process have their turn between the steps.
-void HashInSteps(const SnapshotContext& context, uint64_t step_bytes,
-                 HashRequest request) {
-  context.background->Run(
-      [context, step_bytes, request = std::move(request)]() mutable {
-        AuditDuty::Work& work = request.work;
-        if (work.job->Step(step_bytes)) {
-          return HashInSteps(context, step_bytes, std::move(request));
-        }
-        auto hash = work.job->Run();
-        work.job.reset();  // its view holds on to old data
-        context.post(request.group, [at = work.at, hash = std::move(hash)](
-                                        Replica& replica, Turn& next) {
-          replica.Hashed(at, hash, next);
-        });
-      });
-}
-
 }  // namespace
 
 Loop::Loop(const HostOptions& options, const HostParts& parts,
            const NodeConditions* conditions, const NodePulse* nodes,
            DirectoryClient* directory, LocalSlots* local_slots, uint64_t seed,
-           SnapshotContext snapshots, std::function<void(SlotMessage)> to_self)
+           SnapshotContext snapshots,
+           std::function<void(raft::NodeId, NodeMessage)> send)
     : options_(options),
       parts_(parts),
       conditions_(conditions),
       nodes_(nodes),
-      directory_(directory),
       local_slots_(local_slots),
       random_(std::make_unique<SeededRandom>(seed)),
       snapshots_(std::move(snapshots)),
-      to_self_(std::move(to_self)),
       balance_(options.balance, options.self, random_.get()),
       scans_(parts.engine, parts.clock) {
+  context_.snapshots = &snapshots_;
+  context_.directory = directory;
+  context_.send = std::move(send);
   snapshots_.options = &options_.snapshot;
   snapshots_.post = [this, gate = snapshots_.gate](raft::GroupId group,
                                                    ReplicaCall call) {
@@ -133,6 +116,15 @@ void Loop::PostTo(raft::GroupId group, ReplicaCall call) {
       true);
 }
 
+void Loop::PostCall(TaskCall call) {
+  Post([this, call = std::move(call)](Turn& turn) mutable {
+    Replica* replica = Find(call.group);
+    if (replica == nullptr) return call.run(nullptr);
+    call.run(&replica->task(call.type));
+    Touch(replica, turn);
+  });
+}
+
 void Loop::PostFrom(InboxEvent event, bool on_log_thread) {
   const uint64_t weight = Weight(event);
   bool refused = false;
@@ -168,8 +160,10 @@ void Loop::PostFrom(InboxEvent event, bool on_log_thread) {
 bool Loop::TakeInbox(std::vector<InboxEvent>* events) {
   events->clear();
   const std::lock_guard lock(inbox_mutex_);
-  if (inbox_.empty() || owned_) return false;
-  owned_ = true;
+  if (inbox_.empty() ||
+      context_.owner.load(std::memory_order_relaxed) != std::thread::id())
+    return false;
+  context_.owner.store(std::this_thread::get_id(), std::memory_order_relaxed);
   events->swap(inbox_);
   inbox_weight_ = 0;
   return true;
@@ -177,13 +171,15 @@ bool Loop::TakeInbox(std::vector<InboxEvent>* events) {
 
 void Loop::GiveUp() {
   const std::lock_guard lock(inbox_mutex_);
-  owned_ = false;
+  context_.current_turn = nullptr;
+  context_.owner.store(std::thread::id(), std::memory_order_relaxed);
 }
 
 void Loop::Run(bool on_log_thread) {
   std::vector<InboxEvent> events;
   while (TakeInbox(&events)) {
     Turn turn;
+    context_.current_turn = &turn;
     turn.stats = &stats_;
     turn.now_nanos = parts_.clock->MonotonicNanos();
     // Asked before the events: when it is busy now, its end is not among them,
@@ -199,7 +195,6 @@ void Loop::Run(bool on_log_thread) {
     SendMessages(turn);
     SetTimer(turn);
     StartFetches(turn);
-    StartHashes(turn);
     GiveUp();
     CarryOut(turn);
     // This thread looks after its sockets, or its log, before the work goes on.
@@ -295,7 +290,6 @@ void Loop::HandleTick(Turn& turn) {
   ChooseActive();
   for (Replica* replica : active_) {
     replica->Tick(turn.now_nanos, ticks_, *nodes_);
-    replica->KeepAudits(turn);
     Touch(replica, turn);
   }
   if (ticks_ % kKeeperTicks == 0 && !stopping_) Keep(turn);
@@ -329,7 +323,7 @@ void Loop::Keep(Turn& turn) {
   }
   for (Replica* replica : active_) {
     if (!replica->IsLeader()) continue;
-    replica->Keep(*map, spares, ticks_, directory_);
+    replica->Keep(*map, spares, ticks_, context_.directory);
     Touch(replica, turn);
   }
 }
@@ -445,9 +439,6 @@ void Loop::SendMessages(Turn& turn) {
     stats_.peer_messages_sent += messages.size();
     parts_.transport->Send(to, std::move(messages));
   }
-  for (auto& [to, message] : turn.node_messages) {
-    parts_.transport->SendToNode(to, std::move(message));
-  }
 }
 
 // ---- the log ----
@@ -523,12 +514,6 @@ void Loop::StartFetches(Turn& turn) {
           if (entries.ok()) event.entries = *std::move(entries);
           Post(std::move(event));
         });
-  }
-}
-
-void Loop::StartHashes(Turn& turn) {
-  for (HashRequest& request : turn.hashes) {
-    HashInSteps(snapshots_, options_.audit.step_bytes, std::move(request));
   }
 }
 

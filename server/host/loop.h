@@ -16,6 +16,7 @@
 #include "absl/container/flat_hash_set.h"
 #include "absl/functional/any_invocable.h"
 #include "server/base/operation.h"
+#include "server/host/client_load.h"
 #include "server/host/host.h"
 #include "server/host/local_slots.h"
 #include "server/host/scan_queue.h"
@@ -24,7 +25,6 @@
 #include "server/membership/node_pulse.h"
 #include "server/peer/transport.h"
 #include "server/replica/load_sample.h"
-#include "server/replica/move/client_load.h"
 #include "server/replica/replica.h"
 #include "server/replica/stats.h"
 #include "server/wal/wal_thread.h"
@@ -61,7 +61,7 @@ class Loop {
        const NodeConditions* conditions, const NodePulse* nodes,
        DirectoryClient* directory, LocalSlots* local_slots, uint64_t seed,
        SnapshotContext snapshots,  // its options and `post` are filled in
-       std::function<void(SlotMessage)> to_self);
+       std::function<void(raft::NodeId, NodeMessage)> send);
   ~Loop();
 
   // Before the first Post.
@@ -73,6 +73,7 @@ class Loop {
   // For threads that have other things to do than to run a loop under load:
   // one turn, as the log thread does it.
   void PostTo(raft::GroupId group, ReplicaCall call);
+  void PostCall(TaskCall call);
 
   // With the loop owned (from a CallEvent): removes the replicas of groups that
   // the newest map does not give to this node. One whose own log says later
@@ -97,7 +98,10 @@ class Loop {
   // For the end of the process: no scan waits for another turn.
   void CloseScans(Turn& turn) { scans_.Close(turn); }
   // Refuses requests from now on; the replicas hand over.
-  void BeginStop() { stopping_ = true; }
+  void BeginStop() {
+    context_.CheckOwner();
+    stopping_ = true;
+  }
   bool stopping() const { return stopping_; }
 
   // Any thread.
@@ -153,19 +157,13 @@ class Loop {
   void SendMessages(Turn& turn);
   void SubmitLog(Turn& turn);
   void StartFetches(Turn& turn);
-  void StartHashes(Turn& turn);
   void StartLogWrite(std::vector<wal::GroupWrite> writes,
                      std::vector<DurableGroup> durable);
   void OnLogDone(std::vector<DurableGroup> durable);
   // Without the loop: reads the state for confirmed reads, sends answers.
   void CarryOut(Turn& turn);
   void ServeReads(Turn& turn);
-  void MoveSlots(Turn& turn);
   void ObserveClients(const Turn& turn);
-  // Reads it, and sends it.
-  void GivePage(const SlotRead& read);
-  void CountSlots(SlotTallies::Work work);
-  void SendSlots(raft::NodeId to, SlotMessage message);
   // Sees to it that there is another turn.
   void TakeTurnLater();
 
@@ -173,20 +171,18 @@ class Loop {
   const HostParts parts_;
   const NodeConditions* const conditions_;
   const NodePulse* const nodes_;
-  DirectoryClient* const directory_;
   LocalSlots* const local_slots_;
   std::unique_ptr<raft::Random> random_;
   SnapshotContext snapshots_;
-  const std::function<void(SlotMessage)> to_self_;  // any group of this node
-  LeaderBalance balance_;                           // the owner's
+  LoopContext context_;
+  LeaderBalance balance_;  // the owner's
 
   // std::mutex throughout: Debian's abseil is not built for the thread
   // sanitizer, which would not see its locks.
-  mutable std::mutex inbox_mutex_;  // guards the inbox and owned_
+  mutable std::mutex inbox_mutex_;  // guards the inbox and changes of owner
   std::vector<InboxEvent> inbox_;
   uint64_t inbox_weight_ = 0;
   uint64_t inbox_refused_ = 0;
-  bool owned_ = false;
 
   // Log writes of this loop: one task is under way at most, and what comes
   // meanwhile is gathered for the next, so that one sync serves it all.
@@ -200,9 +196,6 @@ class Loop {
   LoopStats read_stats_;
   ScanQueue scans_;
   std::atomic<bool> wake_coming_{false};
-  // Pages for other groups that wait for the background.
-  static constexpr int kMaxSlotReads = 8;
-  std::atomic<int> slot_reads_{0};
   std::unique_ptr<WakeTimer> timer_;  // null: nothing waits for long
 
   // The owner's.

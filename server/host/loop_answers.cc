@@ -65,13 +65,32 @@ void SendReplies(Turn& turn) {
   }
 }
 
+void AddClientTotals(const LoopStats& stats, ClientLoad::Totals* totals) {
+  // The later kinds are the server's own.
+  for (int kind = 0; kind < static_cast<int>(OpKind::kDirectory); ++kind) {
+    const DoublingHistogram& latency = stats.latency_us[kind];
+    totals->latency_micros += latency.sum();
+    for (uint64_t count : latency.counts()) totals->requests += count;
+  }
+}
+
 }  // namespace
+
+void Loop::ObserveClients(const Turn& turn) {
+  ClientLoad::Totals totals;
+  AddClientTotals(stats_, &totals);
+  {
+    const std::lock_guard lock(read_stats_mutex_);
+    AddClientTotals(read_stats_, &totals);
+  }
+  client_load_.Observe(totals, turn.now_nanos);
+}
 
 // Answers leave by this thread: handed to gRPC's own, 64 unary puts at a time
 // are a fifth slower.
 void Loop::CarryOut(Turn& turn) {
   if (!turn.reads.empty() || scans_.waiting()) ServeReads(turn);
-  MoveSlots(turn);
+  for (auto& call : turn.afterwards) call();
   // Answers of one stream come one after the other mostly, and leave together
   // anyway; a second Flush of it does nothing.
   size_t messages = 0;
@@ -153,6 +172,7 @@ void Loop::Sample(const Operation& operation, const Turn& turn) {
 }
 
 void Loop::AddStats(HostStats* stats) const {
+  context_.CheckOwner();
   const MapHolder::Map map = parts_.maps->Get();
   const uint64_t now = parts_.clock->MonotonicNanos();
   for (const auto& replica : replicas_) {

@@ -32,6 +32,7 @@ absl::StatusOr<std::unique_ptr<kv::StateMachine>> NewMachine(
 }  // namespace
 
 void Loop::MakeGroup(raft::GroupId group) {
+  context_.CheckOwner();
   if (stopping_ || Find(group) != nullptr || retired_.contains(group) ||
       hard_states_.contains(group) || !being_made_.insert(group).second) {
     return;

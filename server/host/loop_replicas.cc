@@ -20,7 +20,7 @@ namespace kv739::server {
 
 absl::Status Loop::Insert(HostedReplica hosted) {
   auto replica = Replica::Create(options_, std::move(hosted), parts_.maps,
-                                 random_.get(), parts_.clock, &snapshots_);
+                                 random_.get(), parts_.clock, &context_);
   if (!replica.ok()) return replica.status();
   by_group_[(*replica)->group()] = replica->get();
   Activate(replica->get());
@@ -53,6 +53,7 @@ Replica* Loop::MakeVacant(raft::GroupId group) {
 }
 
 void Loop::TakeMap(Turn& turn) {
+  context_.CheckOwner();
   const MapHolder::Map map = parts_.maps->Get();
   std::vector<Replica*> gone;
   for (const auto& replica : replicas_) {
@@ -82,7 +83,7 @@ void Loop::TakeMap(Turn& turn) {
   }
   for (const auto& replica : replicas_) {
     if (!replica->IsLeader()) continue;
-    replica->SlotsMayMove();
+    replica->WakeTasks();
     if (replica->Touch()) turn.touched.push_back(replica.get());
   }
 }

@@ -1,9 +1,11 @@
 #include "server/replica/replica.h"
 
+#include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
 #include "raft/planted.h"
 #include "server/log/logging.h"
 #include "server/replica/snapshot/snapshot_replica.h"
+#include "server/replica/task_table.h"
 
 namespace kv739::server {
 namespace {
@@ -50,18 +52,18 @@ kv::Command CommandOf(const Operation& operation, kv::Version stamp) {
 }  // namespace
 
 Replica::Replica(const HostOptions& options, HostedReplica hosted,
-                 MapHolder* maps, raft::Random* random, Clock* clock)
+                 MapHolder* maps, raft::Random* random, Clock* clock,
+                 LoopContext* loop)
     : options_(options),
       group_(hosted.group),
       maps_(maps),
       random_(random),
       clock_(clock),
+      loop_(loop),
       machine_(std::move(hosted.machine)),
       keeper_(options.keeper),
       planner_(options.planner),
       gathered_(options.gather_from),
-      audits_(options.audit, hosted.group, 0),
-      mover_(options.mover, hosted.group),
       lost_end_(hosted.lost_end) {
   versions_.Observe(machine_->last_version());
   if (machine_->directory() != nullptr) TellDirectory();
@@ -69,20 +71,37 @@ Replica::Replica(const HostOptions& options, HostedReplica hosted,
 
 absl::StatusOr<std::unique_ptr<Replica>> Replica::Create(
     const HostOptions& options, HostedReplica hosted, MapHolder* maps,
-    raft::Random* random, Clock* clock, const SnapshotContext* snapshots) {
+    raft::Random* random, Clock* clock, LoopContext* loop) {
   raft::Options raft_options = options.raft;
   raft_options.self = options.self;
   auto core = raft::Core::Create(raft_options, std::move(hosted.state), random);
   if (!core.ok()) return core.status();
   std::unique_ptr<Replica> replica(
-      new Replica(options, std::move(hosted), maps, random, clock));
+      new Replica(options, std::move(hosted), maps, random, clock, loop));
   replica->core_ = *std::move(core);
   replica->snapshots_ =
-      std::make_unique<ReplicaSnapshots>(snapshots, replica.get());
+      std::make_unique<ReplicaSnapshots>(loop->snapshots, replica.get());
+  for (const TaskType* type : TaskTypes()) {
+    replica->tasks_.push_back(type->create(TaskContext(replica.get())));
+  }
   return replica;
 }
 
 Replica::~Replica() = default;
+
+ReplicaTask& Replica::task(const TaskType* type) {
+  const auto types = TaskTypes();
+  return *tasks_.at(absl::c_find(types, type) - types.begin());
+}
+
+void Replica::WakeTasks() {
+  for (const auto& task : tasks_) task->Wake();
+}
+
+void Replica::ReleaseHeldWrites(bool all) {
+  std::erase_if(interceptors_,
+                [all](ReplicaTask* task) { return !task->ReleaseWrites(all); });
+}
 
 // ---- inputs ----
 
@@ -137,9 +156,8 @@ void Replica::Request(Operation operation, Turn& turn) {
     first_sessions_.push_back(std::move(operation));
     return;
   }
-  if (throttle_.active() &&
-      throttle_.Delay(machine_->slots().get(), &operation, turn.now_nanos)) {
-    return;
+  for (ReplicaTask* task : interceptors_) {
+    if (task->HoldWrite(&operation)) return;
   }
   requested_writes_.Add(std::move(operation));
 }
@@ -152,7 +170,7 @@ bool Replica::SessionsHaveOwners() const {
 
 bool Replica::HoldsFirstSession() const {
   return core_->IsLeader() && machine_->last_session_number() == 0 &&
-         audit_ticks_ - leads_since_ < options_.first_session_wait_ticks &&
+         ticks_ - leads_since_ < options_.first_session_wait_ticks &&
          !SessionsHaveOwners();
 }
 
@@ -273,7 +291,7 @@ void Replica::HandOverTo(absl::FunctionRef<bool(raft::NodeId)> suits) {
 
 void Replica::Tick(uint64_t now_nanos, uint64_t now, const NodePulse& nodes) {
   core_->SetTime(now_nanos);
-  audit_ticks_ += ticked_at_ == 0 ? 1 : now - ticked_at_;
+  ticks_ += ticked_at_ == 0 ? 1 : now - ticked_at_;
   ticked_at_ = now;
   if (core_->quiet()) {
     WatchNodes(nodes);
@@ -286,7 +304,7 @@ void Replica::Tick(uint64_t now_nanos, uint64_t now, const NodePulse& nodes) {
   TickStall();
   snapshots_->Tick();
   snapshots_->receiver().WatchSender(nodes, now_nanos);
-  if (mover_.busy()) look_at_slots_ = true;
+  for (const auto& task : tasks_) task->Tick();
   if (transfer_done_) ++transfer_ticks_;
 }
 
@@ -303,16 +321,14 @@ bool Replica::HasNoDuties() const {
   const bool requests =
       !requested_writes_.empty() || !requested_reads_.empty() ||
       !pending_.empty() || !unconfirmed_.empty() || !confirmed_.empty() ||
-      !readable_.empty() || !first_sessions_.empty() || throttle_.active();
-  // A report that is sent again has time.
-  const bool audits = audits_.open() || audit_duty_.running() ||
-                      !audit_waiters_.empty() || !next_audit_waiters_.empty();
-  if (requests || audits || !unapplied_.empty() || transfer_done_ ||
+      !readable_.empty() || !first_sessions_.empty() || !interceptors_.empty();
+  const bool tasks = absl::c_any_of(
+      tasks_, [](const auto& task) { return task->awake() || task->Busy(); });
+  if (requests || tasks || !unapplied_.empty() || transfer_done_ ||
       !snapshots_->HasNoDuties()) {
     return false;
   }
   if (!core_->IsLeader()) return true;
-  if (look_at_slots_ || mover_.busy()) return false;
   const bool bootstrapped =
       group_ != kv::kDirectoryGroup || machine_->directory() != nullptr;
   return bootstrapped && keeper_.status().state == KeeperState::kSettled;
@@ -331,13 +347,13 @@ void Replica::Retire(Turn& turn) {
 }
 
 void Replica::AbandonAll(Turn& turn) {
-  ReleaseThrottled(/*all=*/true, turn);
+  ReleaseHeldWrites(/*all=*/true);
   RefuseAll(requested_writes_.Take(), "the server is stopping", turn);
   RefuseAll(std::exchange(first_sessions_, {}), "the server is stopping", turn);
   RefuseAll(readable_.Take(), "the server is stopping", turn);
   RefuseReads("the server is stopping", turn);
   FailPending(turn);
-  StopAudits("the server is stopping");
+  for (const auto& task : tasks_) task->Stop();
   if (transfer_done_) {
     std::exchange(transfer_done_,
                   nullptr)(absl::UnavailableError("the server is stopping"));
@@ -350,7 +366,7 @@ absl::Status Replica::Finish(Turn& turn) {
   // The requests of this turn came before this moment.
   core_->SetTime(turn.now_nanos);
   ReleaseFirstSessions(turn);
-  if (throttle_.active()) ReleaseThrottled(!core_->IsLeader(), turn);
+  if (!interceptors_.empty()) ReleaseHeldWrites(!core_->IsLeader());
   ProposeRequested(turn);
   StartReads(turn);
   absl::Status advanced = snapshots_->Advance(turn);
@@ -362,7 +378,7 @@ absl::Status Replica::Finish(Turn& turn) {
     TakeReady(turn);
     absl::Status status = ApplyCommitted(&allowed, turn);
     if (!status.ok()) return status;
-    LookAtSlots(turn);
+    for (const auto& task : tasks_) task->AdvanceIfAwake();
   } while (core_->HasReady());
   if (!apply_behind_) behind_ticks_ = 0;
   ReleaseReads(turn);
@@ -545,7 +561,7 @@ void Replica::OnSoftState(const raft::SoftState& soft, Turn& turn) {
   const bool leads = soft.role == raft::Role::kLeader;
   if (leads && !led) {
     ++elections_won_;
-    leads_since_ = audit_ticks_;
+    leads_since_ = ticks_;
     versions_.Observe(machine_->last_version());
   }
   // Another leader, or this one again in a later term, decides what becomes
@@ -553,11 +569,11 @@ void Replica::OnSoftState(const raft::SoftState& soft, Turn& turn) {
   if (led && (!leads || soft.term != soft_.term)) {
     FailPending(turn);
     gathered_.Reset();
-    mover_.StepDown();
-    absent_partners_ = {};
-    StopAudits("leadership changed during the consistency check");
+    for (const auto& task : tasks_) task->OnRoleChanged(/*leads=*/false);
   }
-  look_at_slots_ = look_at_slots_ || leads;
+  if (leads && (!led || soft.term != soft_.term)) {
+    for (const auto& task : tasks_) task->OnRoleChanged(/*leads=*/true);
+  }
   soft_ = soft;
 }
 
@@ -614,17 +630,11 @@ ReplicaStats Replica::Stats() const {
         "corrupt, "
         "keep the directory `damaged` until the rebuild is complete";
   }
-  stats.audits = audit_count_;
-  stats.audit_mismatches = audit_mismatches_;
   if (core_->IsLeader()) {
     stats.keeper = keeper_.status();
     if (group_ == kv::kDirectoryGroup) stats.planner = planner_.status();
-    stats.move = mover_.progress();
   }
-  stats.slots = CountSlots();
-  stats.moves = mover_.moves();
-  stats.moves_differed = mover_.differed();
-  stats.move_bytes = mover_.bytes();
+  for (const auto& task : tasks_) task->AddStats(&stats);
   stats.resting = Rests();
   return stats;
 }

@@ -27,15 +27,12 @@
 #include "server/membership/leader_balance.h"
 #include "server/membership/node_pulse.h"
 #include "server/peer/transport.h"
-#include "server/replica/audit/audit.h"
-#include "server/replica/move/slot_mover.h"
-#include "server/replica/move/slot_tallies.h"
-#include "server/replica/move/write_throttle.h"
+#include "server/replica/loop_context.h"
 #include "server/replica/old_values.h"
 #include "server/replica/operation_queue.h"
 #include "server/replica/replica_options.h"
+#include "server/replica/replica_task.h"
 #include "server/replica/session_numbers.h"
-#include "server/replica/snapshot/snapshot_context.h"
 #include "server/replica/stats.h"
 #include "server/replica/turn.h"
 #include "server/replica/write_gathering.h"
@@ -49,10 +46,12 @@ class Replica {
  public:
   static absl::StatusOr<std::unique_ptr<Replica>> Create(
       const HostOptions& options, HostedReplica hosted, MapHolder* maps,
-      raft::Random* random, Clock* clock, const SnapshotContext* snapshots);
+      raft::Random* random, Clock* clock, LoopContext* loop);
   ~Replica();
 
   raft::GroupId group() const { return group_; }
+  // Tells it from earlier and later replicas of the group on this server.
+  uint64_t id() const { return id_; }
   const raft::Core& core() const { return *core_; }
   const kv::StateMachine& machine() const { return *machine_; }
   raft::Index applied() const { return core_->applied(); }
@@ -84,30 +83,9 @@ class Replica {
   // servers, with equal numbers of slots.
   void Plan(const kv::ClusterMap& map, uint64_t now_ticks,
             DirectoryClient* directory);
-  // ---- audits: replica_audit.cc ----
-  using AuditDone = absl::AnyInvocable<void(absl::StatusOr<AuditResult>)>;
-  // An audit that begins after this; `done` is called with the loop owned.
-  // FAILED_PRECONDITION when not leader, UNAVAILABLE when leadership changes.
-  void Check(AuditDone done);
-  // It is to end within so many ticks, whoever has not reported by then.
-  void HurryCheck(uint64_t ticks) {
-    audits_.Hurry(audit_ticks_, audit_ticks_ + ticks);
-  }
-  void OnAuditMessage(raft::NodeId from, const AuditMessage& message,
-                      Turn& turn);
-  void Hashed(raft::LogPosition at,
-              const absl::StatusOr<kv::StateMachine::StateHash>& hash,
-              Turn& turn);
-  // After each Tick().
-  void KeepAudits(Turn& turn);
 
-  // ---- moves of slots: replica_slots.cc ----
-  // There may be something to do about them: the map is another one.
-  void SlotsMayMove() { look_at_slots_ = true; }
-  void OnSlotMessage(raft::NodeId from, SlotMessage message, Turn& turn);
-  // Whoever was given a tally is done with it.
-  void SlotsCounted(uint64_t move, std::unique_ptr<kv::SlotTally> tally,
-                    Turn& turn);
+  ReplicaTask& task(const TaskType* type);
+  void WakeTasks();
 
   // This node has the replica no more: answers everything that waits; nothing
   // but the destructor is called afterwards.
@@ -150,6 +128,7 @@ class Replica {
 
  private:
   friend class ReplicaSnapshots;
+  friend class TaskContext;
   // More writes than this are worth a message and a log write of their own.
   static constexpr size_t kMaxGathered = 256;
   static constexpr uint64_t kMaxGatheredBytes = 256 << 10;
@@ -173,7 +152,7 @@ class Replica {
   };
 
   Replica(const HostOptions& options, HostedReplica hosted, MapHolder* maps,
-          raft::Random* random, Clock* clock);
+          raft::Random* random, Clock* clock, LoopContext* loop);
 
   // What a replica that has lost its log does not listen to, or hears
   // otherwise.
@@ -218,25 +197,8 @@ class Replica {
   // Tells the node of a map that the directory has got.
   void TellDirectory();
   void CheckTransfer();
-  void BeginHash(Turn& turn);
-  void SendReport(Turn& turn);
-  void ProposeAudit();
-  void EndAudit(const AuditResult& result, Turn& turn);
-  void OnVerdict(raft::NodeId from, const AuditVerdict& verdict, Turn& turn);
-  void SendAudit(raft::NodeId to, const AuditMessage& message, Turn& turn);
-  void StopAudits(absl::string_view why);
-  // Of a leader: the next steps of moves, when there may be any.
-  void LookAtSlots(Turn& turn);
-  void ProposeSlots(const kv::SlotChange& change);
-  uint64_t CountSlots() const;
-  void OnPaceRequest(raft::NodeId from, const PaceRequest& request, Turn& turn);
-  // Moves delayed writes that may proceed, or `all`, to requested_writes_.
-  void ReleaseThrottled(bool all, Turn& turn);
-  void AppliedSlots(raft::Index at, const kv::ApplyResult& result, Turn& turn);
-  // Begins to count slots that go away, where somebody has asked.
-  void CountSlotsAway(Turn& turn);
-  void TellPosition(Turn& turn);
-  void OnPosition(raft::NodeId from, const AuditPosition& position, Turn& turn);
+  // Takes back the writes that tasks hold and that may proceed, or `all`.
+  void ReleaseHeldWrites(bool all);
   Reply Refusal(const Operation& operation, ReplyCode code,
                 std::string message) const;
   Reply NotLeader(const Operation& operation) const;
@@ -246,6 +208,8 @@ class Replica {
   MapHolder* const maps_;
   raft::Random* const random_;
   Clock* const clock_;
+  LoopContext* const loop_;
+  const uint64_t id_ = NewId();
   std::shared_ptr<kv::StateMachine> machine_;
   std::shared_ptr<const kv::ClusterMap> directory_;  // as it was last told of
   std::unique_ptr<raft::Core> core_;
@@ -257,6 +221,7 @@ class Replica {
   ClusterPlanner planner_;  // of group 0
   bool touched_ = false;
   bool active_ = false;
+  uint64_t ticks_ = 0;  // the clock: also counts the ticks that it rested for
   uint64_t ticked_at_ = 0;
   bool retired_ = false;
 
@@ -266,7 +231,7 @@ class Replica {
   OldValues old_values_;
   SessionNumbers session_numbers_;
   std::vector<Operation> first_sessions_;  // while HoldsFirstSession()
-  uint64_t leads_since_ = 0;               // as audit_ticks_
+  uint64_t leads_since_ = 0;               // as ticks_
   bool waits_ = false;  // the loop has it among those in which something waits
   std::vector<Operation> requested_reads_;  // of this turn
   std::deque<Pending> pending_;             // by index
@@ -285,42 +250,8 @@ class Replica {
   std::deque<std::pair<raft::Index, std::vector<Operation>>> confirmed_;
   OperationQueue readable_;  // waiting for nothing but a turn
 
-  AuditLeader audits_;
-  AuditDuty audit_duty_;
-  uint64_t audit_ticks_ = 0;    // that have passed, ticked or not
-  raft::LogPosition reported_;  // the state that was last reported
-  uint64_t reported_keys_ = 0;
-  uint64_t called_until_ = 0;  // an audit is due if it leads by then
-  // What the leader of this term was told of our state, thrice at most.
-  static constexpr uint64_t kTellTicks = 100;
-  static constexpr uint32_t kTellTimes = 3;
-  raft::LogPosition told_;
-  uint32_t told_times_ = 0;
-  uint64_t next_tell_ = 0;
-  // The report itself while it may be sent again: after half a second, then
-  // after twice as long each time.
-  static constexpr uint64_t kReportTicks = 25;
-  static constexpr uint32_t kReportRepeats = 6;
-  std::optional<AuditReport> report_;
-  uint64_t next_report_ = 0;
-  uint32_t report_repeats_ = 0;
-  // Those who wait for the audit under way, and for the one after it.
-  std::vector<AuditDone> audit_waiters_;
-  std::vector<AuditDone> next_audit_waiters_;
-  SlotMover mover_;
-  AbsentPartners absent_partners_;  // as of the last Keep()
-  SlotTallies tallies_;
-  WriteThrottle throttle_;
-  // The table that CountSlots() saw last, and what it found.
-  mutable std::pair<std::shared_ptr<const kv::SlotTable>, uint64_t>
-      counted_slots_;
-  bool look_at_slots_ = false;
-  std::string slot_step_;  // that was proposed last, for the log
-  // When the fence of a move to here was asked for; 0: not yet.
-  uint64_t unserved_since_ = 0;
-
-  uint64_t audit_count_ = 0;       // that this replica led to an end
-  uint64_t audit_mismatches_ = 0;  // replicas that they found wrong
+  std::vector<std::unique_ptr<ReplicaTask>> tasks_;  // as in TaskTypes()
+  std::vector<ReplicaTask*> interceptors_;           // of writes; normally none
 
   TransferDone transfer_done_;
   uint32_t transfer_ticks_ = 0;  // since it was asked for

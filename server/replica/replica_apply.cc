@@ -9,6 +9,7 @@
 #include "raft/planted.h"
 #include "server/replica/replica.h"
 #include "server/replica/snapshot/snapshot_replica.h"
+#include "server/replica/task_table.h"
 
 namespace kv739::server {
 namespace {
@@ -16,7 +17,8 @@ namespace {
 // Beyond it the old values of a turn are handed to their connections, which
 // bound them, before more entries are applied.
 constexpr size_t kMaxOldValueBytes = 4 << 20;
-// A page of a slot move counts as many entries against the limit of a turn.
+// A large entry of a task, such as a page of a slot move, counts as many
+// entries against the limit of a turn.
 constexpr size_t kPageBytesPerEntry = 512;
 
 }  // namespace
@@ -50,10 +52,9 @@ absl::Status Replica::ApplyCommitted(size_t* allowed, Turn& turn) {
       turn.cut_short = apply_behind_ = true;
       break;
     }
-    // One batch of what is there; the core bounds it too (max_apply_bytes). It
-    // ends where the state is to be hashed.
-    const AuditBatch batch =
-        NextAuditBatch(unapplied_, std::min(*allowed, kMaxApplied));
+    // One batch of what is there; the core bounds it too (max_apply_bytes).
+    const ApplyBatch batch =
+        NextBatch(unapplied_, std::min(*allowed, kMaxApplied));
     const auto end = unapplied_.begin() + static_cast<ptrdiff_t>(batch.count);
     std::vector<raft::Entry> entries(
         std::make_move_iterator(unapplied_.begin()),
@@ -61,8 +62,8 @@ absl::Status Replica::ApplyCommitted(size_t* allowed, Turn& turn) {
     const bool asked = !pending_.empty();
     std::vector<kv::ApplyResult> results;
     if (asked) results.reserve(entries.size());
-    absl::Status status =
-        machine_->Apply(entries, asked || batch.slots ? &results : nullptr);
+    absl::Status status = machine_->Apply(
+        entries, asked || batch.task != nullptr ? &results : nullptr);
     if (!status.ok()) {
       std::move(entries.begin(), entries.end(), unapplied_.begin());
       return OnApplyFailed(status, turn);
@@ -71,20 +72,19 @@ absl::Status Replica::ApplyCommitted(size_t* allowed, Turn& turn) {
     *allowed -= entries.size();
     turn.stats->entries_per_apply.Observe(entries.size());
     turn.now_nanos = clock_->MonotonicNanos();
-    if (batch.slots) {
+    core_->Applied(entries.back().index);
+    if (batch.task != nullptr) {
       *allowed -=
           std::min(*allowed, entries.back().data->size() / kPageBytesPerEntry);
-      AppliedSlots(entries.back().index, results.back(), turn);
+      task(batch.task).OnApplied(results.back());
     }
     for (size_t i = 0; i < results.size(); ++i) {
       old_value_bytes += results[i].old_value.size();
       AnswerApplied(entries[i], std::move(results[i]), turn);
     }
     if (old_value_bytes > kMaxOldValueBytes && turn.may_wait) *allowed = 0;
-    core_->Applied(entries.back().index);
     if (asked) gathered_.Answered(turn.now_nanos);
     TellDirectory();
-    if (batch.audit) BeginHash(turn);
   }
   return absl::OkStatus();
 }

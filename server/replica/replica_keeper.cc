@@ -29,21 +29,6 @@ void Replica::Keep(const kv::ClusterMap& map,
   }
   const kv::GroupInfo* group = map.FindGroup(group_);
   if (group == nullptr) return;
-  const bool was_short = static_cast<bool>(absent_partners_.short_member);
-  absent_partners_ = FindAbsentPartners(
-      map, group_,
-      [directory](raft::NodeId node) { return directory->IsThere(node); },
-      directory->waits(), options_.planner.lost_ticks);
-  const RoomReports& rooms = directory->rooms();
-  const bool receives = std::any_of(
-      map.moves.begin(), map.moves.end(),
-      [this](const kv::SlotMove& move) { return move.to == group_; });
-  if (receives) absent_partners_.short_member = rooms.ShortMember(*group);
-  if (const kv::NodeInfo* node = map.FindNode(absent_partners_.short_member);
-      node != nullptr && !was_short) {
-    LogWarn(group_, ": aborting the moves to this group: ", node->id,
-            " is short of disk space");
-  }
   raft::CoreStatus core = core_->Status();
   // The core counts a peer's silence from the election.
   for (raft::PeerProgress& peer : core.peers) {
@@ -62,7 +47,7 @@ void Replica::Keep(const kv::ClusterMap& map,
   const KeeperStatus before = keeper_.status();
   std::optional<SpaceBudget> budget;  // rarely needed
   const auto has_space = [&](raft::NodeId spare) {
-    if (!budget) budget.emplace(map, rooms.Space(map));
+    if (!budget) budget.emplace(map, directory->rooms().Space(map));
     return budget->ReplicaFits(group_, spare);
   };
   KeeperAction action =

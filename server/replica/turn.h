@@ -11,15 +11,12 @@
 #include <vector>
 
 #include "absl/container/flat_hash_map.h"
-#include "kv/directory/directory.h"
+#include "absl/functional/any_invocable.h"
 #include "kv/state_machine.h"
 #include "raft/ready.h"
 #include "raft/types.h"
 #include "server/base/operation.h"
 #include "server/peer/transport.h"
-#include "server/replica/audit/audit.h"
-#include "server/replica/move/slot_message.h"
-#include "server/replica/move/slot_tallies.h"
 #include "server/replica/stats.h"
 #include "server/wal/wal.h"
 
@@ -40,19 +37,6 @@ struct ReadyReads {
   // Shared: a replica may go meanwhile.
   std::shared_ptr<const kv::StateMachine> machine;
   std::vector<Operation> reads;
-};
-
-// A state to be hashed for an audit, in the background.
-struct HashRequest {
-  raft::GroupId group;
-  AuditDuty::Work work;
-};
-
-// A page of slots that move to another group, whose leader has asked for it.
-struct SlotRead {
-  raft::NodeId to;
-  SlotPull pull;
-  bool at_once = false;  // clients wait for it; else in the background
 };
 
 struct FetchRequest {
@@ -87,12 +71,8 @@ struct Turn {
   std::vector<wal::GroupWrite> writes;
   std::vector<DurableGroup> durable;
   std::vector<FetchRequest> fetches;
-  std::vector<HashRequest> hashes;
-  std::vector<std::pair<raft::NodeId, NodeMessage>> node_messages;
-  std::vector<std::pair<raft::NodeId, SlotMessage>> slot_messages;
-  std::vector<SlotRead> slot_reads;
-  std::vector<SlotTallies::Work> slot_tallies;
-  std::vector<kv::DirectoryChange> directory_changes;  // for its leader
+  // Of replica tasks; called in order once the loop is released.
+  std::vector<absl::AnyInvocable<void()>> afterwards;
   std::vector<ReadyReads> reads;
   std::vector<std::pair<std::shared_ptr<ReplySink>, Reply>> replies;
   // Found by reads that were served without the loop.

@@ -40,11 +40,11 @@ class AdminService {
     // For changes of members and moves of slots; without it they are
     // UNIMPLEMENTED.
     DirectoryParts directory;
-    // See Host::Check(); without it Check is UNIMPLEMENTED.
+    // See RequestAudit(); without it Check is UNIMPLEMENTED.
     std::function<void(raft::GroupId,
                        absl::AnyInvocable<void(absl::StatusOr<AuditResult>)>)>
         check;
-    // See Host::HurryCheck(); without it audits take the time that they take.
+    // See HurryAudit(); without it audits take the time that they take.
     std::function<void(raft::GroupId, absl::Duration within)> hurry_check;
     // See SpaceReclaimer::Compact(); without it Compact is UNIMPLEMENTED.
     std::function<void(CompactDone)> compact;

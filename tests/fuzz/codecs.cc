@@ -22,7 +22,7 @@ namespace {
 
 void Commands(absl::string_view bytes) {
   const auto command = kv::DecodeCommand(bytes);
-  kv::IsAudit(bytes);
+  kv::IsCommandOf(kv::Op::kAudit, bytes);
   if (!command.ok()) return;
   KV739_FUZZ_CHECK(kv::EncodeCommand(*command) == bytes, "another command");
 }

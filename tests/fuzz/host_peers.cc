@@ -22,6 +22,7 @@
 #include "server/membership/map_holder.h"
 #include "server/peer/message_codec.h"
 #include "server/replica/audit/audit.h"
+#include "server/replica/audit/audit_task.h"
 #include "server/replica/replica_store.h"
 #include "server/rpc/snapshot_codec.h"
 #include "server/wal/wal.h"
@@ -611,7 +612,7 @@ class Node {
           case 1:
             return host_->TransferLeadership(Group(), Peer(), [](auto) {});
           case 2:
-            return host_->Check(Group(), [](auto) {});
+            return host_->Call(server::RequestAudit(Group(), [](auto) {}));
           case 3:
             return host_->RebuildReplica(Group(), "a test says so");
           default: {

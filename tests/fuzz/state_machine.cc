@@ -142,8 +142,8 @@ KV739_FUZZ_TARGET(state_machine, 800) {
       // As a replica does: a change of slots comes alone.
       count = 1;
       while (count < step && at + count < entries.size() &&
-             !kv::IsSlotChange(*entries[at].data) &&
-             !kv::IsSlotChange(*entries[at + count].data)) {
+             !kv::IsCommandOf(kv::Op::kSlots, *entries[at].data) &&
+             !kv::IsCommandOf(kv::Op::kSlots, *entries[at + count].data)) {
         ++count;
       }
       const auto part = absl::MakeConstSpan(entries).subspan(at, count);

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "server/replica/audit/audit_task.h"
 #include "server/rpc/member_changes.h"
 #include "tests/simulation/sim_clients.h"
 #include "tests/simulation/sim_net.h"
@@ -373,7 +374,8 @@ void FaultMaker::Check() {
   SimServer* const leader = world_->LeaderOf(group.id);
   if (leader == nullptr) return;
   leader->Deliver([leader, id = group.id] {
-    leader->host()->Check(id, [](absl::StatusOr<server::AuditResult>) {});
+    leader->host()->Call(
+        server::RequestAudit(id, [](absl::StatusOr<server::AuditResult>) {}));
   });
 }
 

@@ -198,15 +198,6 @@ absl::StatusOr<AuditMessage> DecodeAuditMessage(absl::string_view bytes) {
 
 // ---- replica ----
 
-bool IsAuditEntry(const raft::Entry& entry) {
-  return entry.kind == raft::EntryKind::kCommand && kv::IsAudit(*entry.data);
-}
-
-bool IsSlotsEntry(const raft::Entry& entry) {
-  return entry.kind == raft::EntryKind::kCommand &&
-         kv::IsSlotChange(*entry.data);
-}
-
 std::optional<AuditDuty::Work> AuditDuty::Add(Work work) {
   if (running_) {
     waiting_ = std::move(work);

@@ -36,7 +36,6 @@
 #ifndef KV739_SERVER_AUDIT_H_
 #define KV739_SERVER_AUDIT_H_
 
-#include <algorithm>
 #include <cstdint>
 #include <map>
 #include <memory>
@@ -115,28 +114,6 @@ std::string EncodeAuditMessage(const AuditMessage& message);
 absl::StatusOr<AuditMessage> DecodeAuditMessage(absl::string_view bytes);
 
 // ---- replica ----
-
-// How many entries may be applied together: as many as allowed, or up to the
-// first audit entry and with it, so that the state can be hashed right there. A
-// change of the group's slots is alone.
-struct AuditBatch {
-  size_t count = 0;
-  bool audit = false;  // the last of them is an audit entry
-  bool slots = false;  // it is a change of slots
-};
-bool IsAuditEntry(const raft::Entry& entry);
-bool IsSlotsEntry(const raft::Entry& entry);
-template <typename Entries>  // a span, a vector, a deque
-AuditBatch NextAuditBatch(const Entries& entries, size_t most) {
-  const size_t end = std::min(entries.size(), most);
-  for (size_t i = 0; i < end; ++i) {
-    if (IsAuditEntry(entries[i])) return {i + 1, true, false};
-    if (IsSlotsEntry(entries[i])) {
-      return i == 0 ? AuditBatch{1, false, true} : AuditBatch{i, false, false};
-    }
-  }
-  return {end, false, false};
-}
 
 // The states that a replica has still to hash: one at a time, and of those that
 // wait only the newest, for each holds a view of the store. (A replica that

@@ -155,23 +155,6 @@ bool ReadPaceReport(kv::Reader* in, PaceReport* report) {
          ReadBit(in, &report->slows_writers);
 }
 
-struct AddresseeFinder {
-  raft::GroupId operator()(const PaceRequest& request) const {
-    return request.group;
-  }
-  raft::GroupId operator()(const PaceReport& report) const {
-    return report.destination;
-  }
-  raft::GroupId operator()(const SlotPull& pull) const { return pull.source; }
-  raft::GroupId operator()(const TallyPull& pull) const { return pull.source; }
-  raft::GroupId operator()(const SlotPush& push) const {
-    return push.destination;
-  }
-  raft::GroupId operator()(const TallyPush& push) const {
-    return push.destination;
-  }
-};
-
 }  // namespace
 
 uint64_t PullNumber(uint64_t page, bool changes, absl::string_view cursor) {
@@ -183,10 +166,6 @@ uint64_t PullNumber(uint64_t page, bool changes, absl::string_view cursor) {
 
 bool WantsEstimate(const SlotPull& pull) {
   return pull.number % kPagesPerEstimate == 0;
-}
-
-raft::GroupId AddresseeOf(const SlotMessage& message) {
-  return std::visit(AddresseeFinder(), message);
 }
 
 std::string EncodeSlotMessage(const SlotMessage& message) {

@@ -94,9 +94,6 @@ struct PaceReport {
 using SlotMessage = std::variant<SlotPull, SlotPush, TallyPull, TallyPush,
                                  PaceRequest, PaceReport>;
 
-// Whose replica gets it.
-raft::GroupId AddresseeOf(const SlotMessage& message);
-
 // Begins with a version byte. Decode is INVALID_ARGUMENT for anything that
 // Encode does not make.
 std::string EncodeSlotMessage(const SlotMessage& message);

@@ -221,8 +221,7 @@ void ReplicaSnapshots::ReturnToService() {
 
 void ReplicaSnapshots::AskSomebodyToLead() {
   raft::Core* core = replica_->core_.get();
-  const raft::NodeId next =
-      retreat_.Next(core->Status(), replica_->audit_ticks_);
+  const raft::NodeId next = retreat_.Next(core->Status(), replica_->ticks_);
   if (next) core->TransferLeadership(next).IgnoreError();
 }
 

@@ -62,7 +62,7 @@ void ReplicaSnapshots::Tick(Turn& turn) {
   if (discarding_) return;
   if (!fault_.out) compaction_.Tick(now, *core, turn.disk_low);
   if (offers_.Tick(now, replica_->options_.raft.heartbeat_ticks, core, turn)) {
-    replica_->audits_.Ask();
+    audit_wanted_ = true;
   }
   receiver_.Tick(now);
   if (now - expired_at_ >= kExpireNanos) {

@@ -9,6 +9,7 @@
 #include <cstdint>
 #include <memory>
 #include <string>
+#include <utility>
 
 #include "absl/status/status.h"
 #include "absl/strings/string_view.h"
@@ -73,6 +74,9 @@ class ReplicaSnapshots {
     return state_ != State::kNormal || fault_.out;
   }
 
+  // True once for each audit that a snapshot offer has asked for.
+  bool TakeAuditRequest() { return std::exchange(audit_wanted_, false); }
+
   Compaction& compaction() { return compaction_; }
   SnapshotOffers& offers() { return offers_; }
   SnapshotReceiver& receiver() { return receiver_; }
@@ -131,6 +135,7 @@ class ReplicaSnapshots {
   SnapshotOffers offers_;
   SnapshotReceiver receiver_;
   bool ticked_ = false;
+  bool audit_wanted_ = false;
   uint64_t expired_at_ = 0;
   raft::SoftState soft_;  // as the offers know it
 

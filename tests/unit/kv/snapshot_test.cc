@@ -426,7 +426,8 @@ TEST_P(SnapshotTest, MemoryIsBoundedHoweverLargeTheGroup) {
   std::string key, record;
   for (int i = 0; i < 200'000; ++i) {
     SetDataKey(kGroup, SlotFunction::kHash, absl::StrCat("key", i), &key);
-    EncodeValueRecord(key, {i + 1, Noise(20, i)}, &record);
+    EncodeValueRecord(key, {static_cast<Version>(i) + 1, Noise(20, i)},
+                      &record);
     batch->Put(key, record);
     if (i % 10'000 != 9999) continue;
     ASSERT_TRUE(source->Apply(batch.get()).ok());

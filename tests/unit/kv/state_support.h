@@ -288,8 +288,8 @@ class TestGroup {
               .subspan(TestLog::Applied(*machine_));
       if (rest.empty()) break;
       size_t count = 1;
-      while (count < rest.size() && !IsSlotChange(*rest[0].data) &&
-             !IsSlotChange(*rest[count].data)) {
+      while (count < rest.size() && !IsCommandOf(Op::kSlots, *rest[0].data) &&
+             !IsCommandOf(Op::kSlots, *rest[count].data)) {
         ++count;
       }
       status = machine_->Apply(rest.subspan(0, count), &results);

@@ -4,12 +4,15 @@
 #include <memory>
 #include <optional>
 #include <string>
+#include <thread>
 #include <utility>
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "kv/format/records.h"
 #include "server/host/host.h"
+#include "server/replica/audit/audit_task.h"
+#include "server/replica/replica.h"
 #include "tests/support/host_cluster.h"
 
 namespace kv739::server {
@@ -52,8 +55,8 @@ class HostAuditTest : public ::testing::Test {
   using Found = std::shared_ptr<std::optional<absl::StatusOr<AuditResult>>>;
   Found Ask(int node) {
     auto found = std::make_shared<Found::element_type>();
-    cluster.host(node)->Check(kGroup,
-                              [found](auto r) { *found = std::move(r); });
+    cluster.host(node)->Call(
+        RequestAudit(kGroup, [found](auto r) { *found = std::move(r); }));
     return found;
   }
   // Followers of an idle group hear of a commit with the next heartbeat.
@@ -234,10 +237,38 @@ TEST_F(HostAuditTest, WhoIsAwayIsNotWaitedForLong) {
   EXPECT_TRUE(absl::StrContains(result->Describe(), "4 of 5"));
 }
 
+TEST_F(HostAuditTest, AGroupThatIsNotHereIsNotFound) {
+  absl::Status status;
+  cluster.host(leader)->Call(RequestAudit(
+      raft::GroupId(9), [&](const absl::StatusOr<AuditResult>& result) {
+        status = result.status();
+      }));
+  EXPECT_TRUE(absl::IsNotFound(status)) << status;
+}
+
+using TaskDeathTest = HostAuditTest;
+
+TEST_F(TaskDeathTest, OnlyTheOwnerOfTheLoopActsForATask) {
+  std::optional<TaskContext> context;
+  cluster.host(leader)->ForEachReplica([&](const Replica& replica) {
+    context.emplace(const_cast<Replica*>(&replica));
+  });
+  const auto propose = [&] {
+    context->Propose(kv::Op::kAudit, "").IgnoreError();
+  };
+  EXPECT_DEATH(propose(), "does not own it");
+  const auto from_another_thread = [&](ReplicaTask*) {
+    std::thread(propose).join();
+  };
+  EXPECT_DEATH(
+      cluster.host(leader)->Call({&kAuditTask, kGroup, from_another_thread}),
+      "does not own it");
+}
+
 TEST_F(HostAuditTest, WhoHasLittleTimeGetsWhatThereIsByThen) {
   cluster.Isolate((leader + 1) % 5, true);
   const Found found = Ask(leader);
-  cluster.host(leader)->HurryCheck(kGroup, 30);
+  cluster.host(leader)->Call(HurryAudit(kGroup, 30));
   cluster.Tick(30);
   ASSERT_TRUE(found->has_value() && (*found)->ok());
   EXPECT_TRUE(absl::StrContains((**found)->Describe(), "4 of 5"))

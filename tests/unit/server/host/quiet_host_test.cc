@@ -6,6 +6,7 @@
 
 #include "kv/directory/directory.h"
 #include "server/host/host.h"
+#include "server/replica/audit/audit_task.h"
 #include "tests/support/host_cluster.h"
 
 namespace kv739::server {
@@ -226,7 +227,8 @@ TEST_F(QuietHostTest, AMapWithOtherMembersWakesTheGroup) {
 
 TEST_F(QuietHostTest, AnAuditIsDoneAndTheGroupRestsAgain) {
   absl::StatusOr<AuditResult> result = absl::UnknownError("no answer");
-  cluster_.host(leader_)->Check(kGroup, [&](auto r) { result = std::move(r); });
+  cluster_.host(leader_)->Call(
+      RequestAudit(kGroup, [&](auto r) { result = std::move(r); }));
   cluster_.Tick(20);
   ASSERT_TRUE(result.ok()) << result.status();
   EXPECT_TRUE(result->Clean());

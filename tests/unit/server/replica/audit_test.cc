@@ -11,6 +11,8 @@
 #include "absl/types/span.h"
 #include "kv/format/command.h"
 #include "kv/store/engine.h"
+#include "server/replica/audit/audit_task.h"
+#include "server/replica/task_table.h"
 
 namespace kv739::server {
 namespace {
@@ -601,29 +603,28 @@ raft::Entry Audit(uint64_t index) {
   return Entry(index, command);
 }
 
-TEST(AuditBatchTest, EndsAtTheFirstAuditEntry) {
+TEST(ApplyBatchTest, AnEntryOfATaskIsAlone) {
   const raft::Entry noop{Term(1), Index(2), raft::EntryKind::kNoop,
                          raft::MakePayload("")};
-  const std::vector<raft::Entry> entries = {noop,     Put(3, "a", "1"),
-                                            Audit(4), Put(5, "b", "2"),
-                                            Audit(6), Put(7, "c", "3")};
-  const auto rest = absl::MakeConstSpan(entries);
-  EXPECT_EQ(NextAuditBatch(rest, 6).count, 3u);
-  EXPECT_TRUE(NextAuditBatch(rest, 6).audit);
-  EXPECT_EQ(NextAuditBatch(rest.subspan(3), 6).count, 2u);
-  EXPECT_TRUE(NextAuditBatch(rest.subspan(3), 6).audit);
-  EXPECT_EQ(NextAuditBatch(rest.subspan(5), 6).count, 1u);
-  EXPECT_FALSE(NextAuditBatch(rest.subspan(5), 6).audit);
-  EXPECT_EQ(NextAuditBatch(rest.subspan(6), 6).count, 0u);
-  // No more than are allowed.
-  EXPECT_EQ(NextAuditBatch(rest, 2).count, 2u);
-  EXPECT_FALSE(NextAuditBatch(rest, 2).audit);
-  EXPECT_EQ(NextAuditBatch(rest, 3).count, 3u);
-  EXPECT_TRUE(NextAuditBatch(rest, 3).audit);
+  std::deque<raft::Entry> rest = {noop, Put(3, "a", "1"), Audit(4), Audit(5),
+                                  Put(6, "b", "2")};
+  EXPECT_EQ(NextBatch(rest, 1).count, 1u);
+  using Batches = std::vector<std::pair<size_t, const TaskType*>>;
+  Batches batches;
+  while (!rest.empty()) {
+    const ApplyBatch batch = NextBatch(rest, 6);
+    batches.emplace_back(batch.count, batch.task);
+    rest.erase(rest.begin(),
+               rest.begin() + static_cast<ptrdiff_t>(batch.count));
+  }
+  EXPECT_EQ(
+      batches,
+      (Batches{
+          {2, nullptr}, {1, &kAuditTask}, {1, &kAuditTask}, {1, nullptr}}));
 }
 
 // One replica, and what it reports while it applies entries in batches that end
-// where NextAuditBatch says, or are cut elsewhere too.
+// where NextBatch says, or are cut elsewhere too.
 class AuditedMachine {
  public:
   AuditedMachine() : engine_(kv::NewMemoryEngine()) {
@@ -636,11 +637,11 @@ class AuditedMachine {
   void Apply(const std::vector<raft::Entry>& entries, size_t at_most) {
     auto rest = absl::MakeConstSpan(entries);
     while (!rest.empty()) {
-      const AuditBatch batch = NextAuditBatch(rest, at_most);
+      const ApplyBatch batch = NextBatch({rest.begin(), rest.end()}, at_most);
       std::vector<kv::ApplyResult> results;
       ASSERT_TRUE(machine_->Apply(rest.subspan(0, batch.count), &results).ok());
       rest.remove_prefix(batch.count);
-      if (!batch.audit) continue;
+      if (batch.task != &kAuditTask) continue;
       if (auto work = duty_.Add({machine_->applied(), machine_->BeginHash()})) {
         under_way_ = std::move(work);
       }

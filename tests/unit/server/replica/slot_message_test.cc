@@ -6,6 +6,8 @@
 #include <string>
 
 #include "absl/strings/str_cat.h"
+#include "server/replica/move/move_task.h"
+#include "server/replica/task_table.h"
 
 namespace kv739::server {
 namespace {
@@ -15,7 +17,13 @@ void ExpectOneForm(const SlotMessage& message, raft::GroupId addressee) {
   const std::string bytes = EncodeSlotMessage(message);
   auto decoded = DecodeSlotMessage(bytes);
   ASSERT_TRUE(decoded.ok()) << decoded.status();
-  EXPECT_EQ(AddresseeOf(*decoded), addressee);
+  const TaskCall call =
+      RouteToTask(raft::NodeId(1), {NodeMessage::Kind::kSlots, bytes})
+          .value_or(TaskCall());
+  EXPECT_EQ(call.type, &kMoveTask);
+  EXPECT_EQ(call.group, addressee);
+  EXPECT_FALSE(RouteToTask(raft::NodeId(1),
+                           {NodeMessage::Kind::kSlots, bytes.substr(0, 9)}));
   EXPECT_EQ(EncodeSlotMessage(*decoded), bytes);
   EXPECT_FALSE(DecodeSlotMessage(absl::StrCat(bytes, "x")).ok());
   for (size_t size = 0; size < bytes.size(); ++size) {

@@ -11,7 +11,7 @@
 #include <vector>
 
 #include "kv/base/coding.h"
-#include "server/replica/move/client_load.h"
+#include "server/host/client_load.h"
 #include "server/replica/move/slot_tallies.h"
 #include "server/replica/move/write_throttle.h"
 

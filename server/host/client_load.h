@@ -4,8 +4,8 @@
 // own work and other programs do not count, unless they make clients wait.
 //
 // A pure computation. Threads: one caller at a time.
-#ifndef KV739_SERVER_BASE_CLIENT_LOAD_H_
-#define KV739_SERVER_BASE_CLIENT_LOAD_H_
+#ifndef KV739_SERVER_HOST_CLIENT_LOAD_H_
+#define KV739_SERVER_HOST_CLIENT_LOAD_H_
 
 #include <cstdint>
 
@@ -47,4 +47,4 @@ class ClientLoad {
 
 }  // namespace kv739::server
 
-#endif  // KV739_SERVER_BASE_CLIENT_LOAD_H_
+#endif  // KV739_SERVER_HOST_CLIENT_LOAD_H_

@@ -1,0 +1,152 @@
+// How a feature plugs into a replica (docs/internals/hacking.md, "Add a replica
+// task"). Each replica has one task of every type in task_table.cc.
+//
+// Threads: hooks and TaskContext belong to the owner of the replica's loop, and
+// must not block. Work that reads the store is a job, which gets a TaskPort.
+#ifndef KV739_SERVER_REPLICA_REPLICA_TASK_H_
+#define KV739_SERVER_REPLICA_REPLICA_TASK_H_
+
+#include <cstdint>
+#include <memory>
+#include <optional>
+#include <string>
+#include <utility>
+
+#include "absl/functional/any_invocable.h"
+#include "absl/status/statusor.h"
+#include "server/membership/map_holder.h"
+#include "server/replica/replica_options.h"
+#include "server/replica/turn.h"
+
+namespace kv739::server {
+
+class DirectoryClient;
+class ReplicaSnapshots;
+class ReplicaTask;
+struct LoopContext;
+
+// What a job may use, on any thread. A job may outlive its task, so it touches
+// the task only through Post().
+class TaskPort {
+ public:
+  using Job = absl::AnyInvocable<void(const TaskPort&)>;
+  enum class Priority : uint8_t {
+    kUrgent,      // on this thread: clients wait, and there is little to read
+    kBackground,  // the task bounds the number of these
+    kOptional,    // in the background; dropped if too many are queued
+  };
+
+  void Run(Priority priority, Job job) const;
+  std::unique_ptr<kv::View> NewView() const;
+  // To any server, including this one. The message may be lost.
+  void Send(raft::NodeId to, NodeMessage message) const;
+  // Calls back with the loop owned, unless the replica is gone by then.
+  void Post(absl::AnyInvocable<void()> call) const;
+
+ private:
+  friend class TaskContext;
+  TaskPort(LoopContext* loop, raft::GroupId group, uint64_t replica_id)
+      : loop_(loop), group_(group), replica_id_(replica_id) {}
+
+  LoopContext* loop_;
+  raft::GroupId group_;
+  uint64_t replica_id_;
+};
+
+// What a task may use of its replica.
+class TaskContext {
+ public:
+  explicit TaskContext(Replica* replica) : replica_(*replica) {}
+
+  raft::GroupId group() const;
+  const HostOptions& options() const;
+  uint64_t ticks() const;  // the replica's clock
+  const raft::Core& core() const;
+  const kv::StateMachine& machine() const;
+  MapHolder::Map map() const;
+  DirectoryClient& directory() const;
+  ReplicaSnapshots& snapshots() const;
+  const Turn& turn() const;  // its time and conditions; not in const hooks
+
+  absl::StatusOr<raft::LogPosition> Propose(kv::Op op, absl::string_view value);
+  void TransferLeadership(raft::NodeId to);
+  // Both take effect when the turn has ended, in the order of the calls.
+  void Run(TaskPort::Priority priority, TaskPort::Job job);
+  void Send(raft::NodeId to, NodeMessage message);
+
+  // See ReplicaSnapshots.
+  void OnDamage(absl::string_view what);
+  void Rebuild(std::string why, bool only_from_leader);
+  void GoAstray();
+
+  // From now on the task gets HoldWrite() and ReleaseWrites().
+  void InterceptWrites(ReplicaTask* task);
+  // Each write that was held gets one of these.
+  void AdmitWrite(Operation write);
+  void RejectWrite(Operation write, std::string why);  // as overloaded
+
+ private:
+  Replica& replica_;
+};
+
+class ReplicaTask {
+ public:
+  virtual ~ReplicaTask() = default;
+
+  // At every tick; only now and then while the replica rests.
+  virtual void Tick() {}
+  // A term as the leader begins or ends.
+  virtual void OnRoleChanged(bool /*leads*/) {}
+  // An entry of TaskType::op was applied, and no later entry yet.
+  virtual void OnApplied(const kv::ApplyResult& /*result*/) {}
+  // A message of TaskType::message. The payload has not been validated.
+  virtual void OnMessage(raft::NodeId /*from*/, absl::string_view /*payload*/) {
+  }
+  // Once after Wake(), when the turn has applied its entries. A leader's tasks
+  // are also woken by each new cluster map.
+  virtual void Advance() {}
+  // The replica is removed or the server stops: answer everything that waits.
+  virtual void Stop() {}
+  // True keeps the replica from resting.
+  virtual bool Busy() const { return false; }
+  virtual void AddStats(ReplicaStats* /*stats*/) const {}
+
+  // Only after InterceptWrites(). True: the task has taken the write.
+  virtual bool HoldWrite(Operation* /*write*/) { return false; }
+  // Before each turn proposes. False ends the interception; `all` demands that.
+  virtual bool ReleaseWrites(bool /*all*/) { return false; }
+
+  void Wake() { awake_ = true; }
+  bool awake() const { return awake_; }
+  void AdvanceIfAwake() {
+    if (std::exchange(awake_, false)) Advance();
+  }
+
+ private:
+  bool awake_ = false;
+};
+
+struct TaskType {
+  std::unique_ptr<ReplicaTask> (*create)(TaskContext context);
+  // Its entries, each applied in a batch of its own.
+  std::optional<kv::Op> op;
+  // Its messages. Bytes 2 to 9 of a payload name the receiving group (fixed64).
+  std::optional<NodeMessage::Kind> message;
+};
+
+template <typename Task>
+std::unique_ptr<ReplicaTask> NewTask(TaskContext context) {
+  return std::make_unique<Task>(context);
+}
+
+// A call from outside the loop, for Host::Call().
+struct TaskCall {
+  const TaskType* type = nullptr;
+  raft::GroupId group;
+  // With the loop owned. The task is null if the group is not on this server.
+  absl::AnyInvocable<void(ReplicaTask*)> run;
+};
+
+}  // namespace kv739::server
+
+#endif  // KV739_SERVER_REPLICA_REPLICA_TASK_H_

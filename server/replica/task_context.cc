@@ -1,0 +1,120 @@
+// TaskContext and TaskPort: the only code between a task and its replica.
+#include <utility>
+#include <vector>
+
+#include "absl/algorithm/container.h"
+#include "server/replica/replica.h"
+#include "server/replica/snapshot/snapshot_replica.h"
+
+namespace kv739::server {
+
+void TaskPort::Run(Priority priority, Job job) const {
+  constexpr int kMaxOptionalJobs = 8;  // of one loop
+  if (priority == Priority::kUrgent) return job(*this);
+  const bool optional = priority == Priority::kOptional;
+  if (optional && loop_->optional_jobs.fetch_add(1) >= kMaxOptionalJobs) {
+    loop_->optional_jobs.fetch_sub(1);
+    return;
+  }
+  loop_->snapshots->background->Run([port = *this,
+                                     gate = loop_->snapshots->gate, optional,
+                                     job = std::move(job)]() mutable {
+    if (!gate->Enter()) return;
+    if (optional) port.loop_->optional_jobs.fetch_sub(1);
+    job(port);
+    gate->Leave();
+  });
+}
+
+std::unique_ptr<kv::View> TaskPort::NewView() const {
+  return loop_->snapshots->engine->NewView();
+}
+
+void TaskPort::Send(raft::NodeId to, NodeMessage message) const {
+  loop_->send(to, std::move(message));
+}
+
+void TaskPort::Post(absl::AnyInvocable<void()> call) const {
+  loop_->snapshots->post(group_, [id = replica_id_, call = std::move(call)](
+                                     Replica& replica, Turn&) mutable {
+    if (replica.id() == id) call();
+  });
+}
+
+raft::GroupId TaskContext::group() const { return replica_.group_; }
+const HostOptions& TaskContext::options() const { return replica_.options_; }
+uint64_t TaskContext::ticks() const { return replica_.ticks_; }
+const raft::Core& TaskContext::core() const { return *replica_.core_; }
+const kv::StateMachine& TaskContext::machine() const {
+  return *replica_.machine_;
+}
+MapHolder::Map TaskContext::map() const { return replica_.maps_->Get(); }
+DirectoryClient& TaskContext::directory() const {
+  return *replica_.loop_->directory;
+}
+ReplicaSnapshots& TaskContext::snapshots() const {
+  return *replica_.snapshots_;
+}
+const Turn& TaskContext::turn() const { return replica_.loop_->turn(); }
+
+absl::StatusOr<raft::LogPosition> TaskContext::Propose(
+    kv::Op op, absl::string_view value) {
+  replica_.loop_->CheckOwner();
+  kv::Command command;
+  command.op = op;
+  command.stamp = replica_.versions_.Next(replica_.clock_->WallMillis());
+  command.value = value;
+  std::vector<raft::Payload> commands;
+  commands.push_back(raft::MakePayload(kv::EncodeCommand(command)));
+  return replica_.core_->Propose(std::move(commands));
+}
+
+void TaskContext::TransferLeadership(raft::NodeId to) {
+  replica_.loop_->CheckOwner();
+  replica_.core_->TransferLeadership(to).IgnoreError();
+}
+
+void TaskContext::Run(TaskPort::Priority priority, TaskPort::Job job) {
+  replica_.loop_->turn().afterwards.emplace_back(
+      [port = TaskPort(replica_.loop_, group(), replica_.id()), priority,
+       job = std::move(job)]() mutable { port.Run(priority, std::move(job)); });
+}
+
+void TaskContext::Send(raft::NodeId to, NodeMessage message) {
+  Run(TaskPort::Priority::kUrgent,
+      [to, message = std::move(message)](const TaskPort& port) mutable {
+        port.Send(to, std::move(message));
+      });
+}
+
+void TaskContext::OnDamage(absl::string_view what) {
+  snapshots().OnDamage(what, replica_.loop_->turn());
+}
+
+void TaskContext::Rebuild(std::string why, bool only_from_leader) {
+  Turn& turn = replica_.loop_->turn();
+  if (only_from_leader)
+    return snapshots().RebuildFromLeader(std::move(why), turn);
+  snapshots().Rebuild(std::move(why), turn);
+}
+
+void TaskContext::GoAstray() { snapshots().GoAstray(replica_.loop_->turn()); }
+
+void TaskContext::InterceptWrites(ReplicaTask* task) {
+  replica_.loop_->CheckOwner();
+  if (!absl::c_linear_search(replica_.interceptors_, task)) {
+    replica_.interceptors_.push_back(task);
+  }
+}
+
+void TaskContext::AdmitWrite(Operation write) {
+  if (replica_.loop_->turn().RefuseIfLate(write)) return;
+  replica_.requested_writes_.Add(std::move(write));
+}
+
+void TaskContext::RejectWrite(Operation write, std::string why) {
+  Reply reply = replica_.Refusal(write, ReplyCode::kOverloaded, std::move(why));
+  replica_.loop_->turn().Answer(write, std::move(reply));
+}
+
+}  // namespace kv739::server

@@ -1,0 +1,49 @@
+#include "server/replica/task_table.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "kv/base/coding.h"
+#include "server/replica/audit/audit_task.h"
+#include "server/replica/move/move_task.h"
+
+namespace kv739::server {
+
+absl::Span<const TaskType* const> TaskTypes() {
+  static constexpr const TaskType* kTypes[] = {
+      &kAuditTask,
+      &kMoveTask,
+  };
+  return kTypes;
+}
+
+ApplyBatch NextBatch(const std::deque<raft::Entry>& entries, size_t limit) {
+  const size_t end = std::min(entries.size(), limit);
+  for (size_t i = 0; i < end; ++i) {
+    const raft::Entry& entry = entries[i];
+    if (entry.kind != raft::EntryKind::kCommand) continue;
+    for (const TaskType* type : TaskTypes()) {
+      if (type->op && kv::IsCommandOf(*type->op, *entry.data)) {
+        return i == 0 ? ApplyBatch{1, type} : ApplyBatch{i, nullptr};
+      }
+    }
+  }
+  return {end, nullptr};
+}
+
+std::optional<TaskCall> RouteToTask(raft::NodeId from, NodeMessage message) {
+  kv::Reader in(absl::ClippedSubstr(message.payload, 2));
+  uint64_t group = 0;
+  if (!in.Fixed64(&group)) return std::nullopt;
+  for (const TaskType* type : TaskTypes()) {
+    if (type->message != message.kind) continue;
+    return TaskCall{
+        type, raft::GroupId(group),
+        [from, payload = std::move(message.payload)](ReplicaTask* task) {
+          if (task != nullptr) task->OnMessage(from, payload);
+        }};
+  }
+  return std::nullopt;
+}
+
+}  // namespace kv739::server
