@@ -246,9 +246,9 @@ class AuditTask final : public ReplicaTask {
     context_.snapshots().store().Compared(group_, result.at,
                                           !result.IsWrong(self_));
     if (result.Clean()) {
-      LogInfo(result.Describe());
+      LogInfo(result.Describe(), LogField("group", group_.value()));
     } else {
-      LogError(result.Describe());
+      LogError(result.Describe(), LogField("group", group_.value()));
       mismatches_ += std::max<size_t>(1, result.Convicted().size());
     }
     for (const AuditedReplica& replica : result.replicas) {
