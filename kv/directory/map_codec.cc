@@ -1,16 +1,15 @@
-// The forms of the directory's changes and of the cluster map.
+// Encodes, decodes and validates the cluster map.
 #include <xxhash.h>
 
 #include <algorithm>
-#include <limits>
 #include <string>
-#include <utility>
 #include <vector>
 
 #include "absl/container/flat_hash_set.h"
 #include "absl/strings/str_cat.h"
 #include "kv/base/coding.h"
 #include "kv/directory/directory.h"
+#include "kv/directory/field_codec.h"
 #include "kv/format/records.h"
 
 namespace kv739::kv {
@@ -29,88 +28,7 @@ constexpr uint8_t kWithdrawnMapFormat = 3;
 constexpr uint8_t kMovesMapFormat = 4;
 constexpr uint8_t kGenerationMapFormat = 5;
 constexpr uint8_t kPlannedMapFormat = 6;
-constexpr uint8_t kChangeFormat = 1;
 constexpr size_t kChecksumBytes = 8;
-constexpr uint64_t kMaxPort = std::numeric_limits<uint16_t>::max();
-
-// The numbers are on disk and on the wire.
-enum class ChangeKind : uint8_t {
-  kBootstrap = 1,
-  kAddNode = 2,
-  kRemoveNode = 3,
-  kSetTarget = 4,
-  kGroupSettled = 5,
-  kGroupReleased = 6,  // also GroupSettled: one that releases
-  kRaiseLevel = 7,
-  kStartMove = 8,
-  kCancelMove = 9,
-  kMoveEnded = 10,
-  kRemoveAndDrain = 11,  // also RemoveNode: one that drains groups
-  kFormGroup = 12,
-  kFormInstead = 13,  // also FormGroup: one in the place of another
-  kDrainGroup = 14,
-  kCloseGroup = 15,
-  kSetBalancing = 16,
-  kSetToken = 17,
-  kRemoveToken = 18,
-  kAddSiblings = 19,
-  kRaiseWithGeneration = 20,  // also RaiseLevel: one that has a generation
-  kRemoveNodes = 21,
-};
-
-absl::Status Malformed(absl::string_view what) {
-  return absl::InvalidArgumentError(absl::StrCat("malformed ", what));
-}
-
-void AppendNodeIds(std::string* out, const std::vector<raft::NodeId>& ids) {
-  AppendVarint(out, ids.size());
-  for (raft::NodeId id : ids) AppendFixed64(out, id.value());
-}
-
-bool ReadNodeIds(Reader* in, std::vector<raft::NodeId>* out) {
-  uint64_t count = 0;
-  if (!in->Varint(&count) || count > in->rest().size() / 8) return false;
-  out->clear();
-  out->reserve(count);
-  for (uint64_t i = 0; i < count; ++i) {
-    uint64_t id = 0;
-    if (!in->Fixed64(&id)) return false;
-    out->emplace_back(id);
-  }
-  return true;
-}
-
-void AppendNode(std::string* out, const NodeInfo& node) {
-  AppendFixed64(out, node.id.value());
-  AppendBytes(out, node.address.host);
-  AppendVarint(out, node.address.port);
-  AppendVarint(out, node.metrics_port);
-  AppendVarint(out, node.http_port);
-  out->push_back(static_cast<char>(node.state));
-}
-
-bool ReadPort(Reader* in, uint16_t* out) {
-  uint64_t port = 0;
-  if (!in->Varint(&port) || port > kMaxPort) return false;
-  *out = static_cast<uint16_t>(port);
-  return true;
-}
-
-bool ReadNode(Reader* in, NodeInfo* out) {
-  uint64_t id = 0;
-  absl::string_view host;
-  uint8_t state = 0;
-  if (!in->Fixed64(&id) || !in->Bytes(&host) ||
-      !ReadPort(in, &out->address.port) || !ReadPort(in, &out->metrics_port) ||
-      !ReadPort(in, &out->http_port) || !in->Byte(&state) ||
-      state > static_cast<uint8_t>(NodeState::kLeft)) {
-    return false;
-  }
-  out->id = raft::NodeId(id);
-  out->address.host = std::string(host);
-  out->state = static_cast<NodeState>(state);
-  return true;
-}
 
 void AppendGroup(std::string* out, uint8_t format, const GroupInfo& group) {
   AppendVarint(out, group.id.value());
@@ -124,21 +42,6 @@ void AppendGroup(std::string* out, uint8_t format, const GroupInfo& group) {
   if (format < kMovesMapFormat) return;
   out->push_back(static_cast<char>(group.state));
   if (format >= kPlannedMapFormat) AppendNodeIds(out, group.planned);
-}
-
-bool ReadBool(Reader* in, bool* out) {
-  uint8_t byte = 0;
-  if (!in->Byte(&byte) || byte > 1) return false;
-  *out = byte == 1;
-  return true;
-}
-
-template <typename Enum>
-bool ReadEnum(Reader* in, Enum last, Enum* out) {
-  uint8_t byte = 0;
-  if (!in->Byte(&byte) || byte > static_cast<uint8_t>(last)) return false;
-  *out = static_cast<Enum>(byte);
-  return true;
 }
 
 bool ReadGroup(Reader* in, uint8_t format, GroupInfo* out) {
@@ -200,24 +103,6 @@ bool ReadSlots(Reader* in, std::vector<raft::GroupId>* out) {
   return true;
 }
 
-void AppendSlotList(std::string* out, const std::vector<Slot>& slots) {
-  AppendVarint(out, slots.size());
-  for (Slot slot : slots) AppendVarint(out, slot);
-}
-
-bool ReadSlotList(Reader* in, std::vector<Slot>* out) {
-  uint64_t count = 0;
-  if (!in->Varint(&count) || count > kSlotCount) return false;
-  out->clear();
-  out->reserve(count);
-  for (uint64_t i = 0; i < count; ++i) {
-    uint64_t slot = 0;
-    if (!in->Varint(&slot) || slot >= kSlotCount) return false;
-    out->push_back(static_cast<Slot>(slot));
-  }
-  return true;
-}
-
 // Few were: the places of these in the map.
 void AppendSetFree(std::string* out, const std::vector<NodeInfo>& nodes) {
   uint64_t count = 0;
@@ -256,40 +141,6 @@ bool ReadBalance(Reader* in, ClusterMap* out) {
   return in->Varint(&out->next_group) &&
          ReadEnum(in, Balancing::kHeld, &out->balancing) &&
          ReadSetFree(in, &out->nodes);
-}
-
-void AppendToken(std::string* out, const AccessToken& token) {
-  AppendBytes(out, token.name);
-  AppendBytes(out, token.hash);
-  AppendVarint(out, static_cast<uint64_t>(token.expires_unix));
-  AppendVarint(out, token.grants.size());
-  for (const Grant& grant : token.grants) {
-    out->push_back(static_cast<char>(grant.role));
-    AppendBytes(out, grant.prefix);
-  }
-}
-
-bool ReadToken(Reader* in, AccessToken* out) {
-  absl::string_view name;
-  absl::string_view hash;
-  uint64_t expires = 0;
-  uint64_t grants = 0;
-  if (!in->Bytes(&name) || !in->Bytes(&hash) || !in->Varint(&expires) ||
-      !in->Varint(&grants) || grants > kMaxTokenGrants) {
-    return false;
-  }
-  out->name = std::string(name);
-  out->hash = std::string(hash);
-  out->expires_unix = static_cast<int64_t>(expires);
-  for (uint64_t i = 0; i < grants; ++i) {
-    Grant& grant = out->grants.emplace_back();
-    absl::string_view prefix;
-    if (!ReadEnum(in, Role::kNode, &grant.role) || !in->Bytes(&prefix)) {
-      return false;
-    }
-    grant.prefix = std::string(prefix);
-  }
-  return true;
 }
 
 // At the end of a map, if there are any.
@@ -394,285 +245,6 @@ bool ReadMap(Reader* in, uint8_t format, ClusterMap* out) {
     return false;
   }
   return in->done() && FormatOf(*out) == format;
-}
-
-void AppendTarget(std::string* out, const GroupTarget& target) {
-  AppendVarint(out, target.group.value());
-  AppendNodeIds(out, target.expected);
-  AppendNodeIds(out, target.target);
-}
-
-bool ReadTarget(Reader* in, GroupTarget* out) {
-  uint64_t group = 0;
-  if (!in->Varint(&group) || !ReadNodeIds(in, &out->expected) ||
-      !ReadNodeIds(in, &out->target)) {
-    return false;
-  }
-  out->group = raft::GroupId(group);
-  return true;
-}
-
-struct ChangeEncoder {
-  std::string* out;
-
-  void Kind(ChangeKind kind) const { out->push_back(static_cast<char>(kind)); }
-  void operator()(const Bootstrap& change) const {
-    Kind(ChangeKind::kBootstrap);
-    *out += EncodeClusterMap(change.map);
-  }
-  void operator()(const AddNode& change) const {
-    Kind(ChangeKind::kAddNode);
-    AppendNode(out, change.node);
-  }
-  void operator()(const RemoveNode& change) const {
-    Kind(change.drained.empty() ? ChangeKind::kRemoveNode
-                                : ChangeKind::kRemoveAndDrain);
-    AppendFixed64(out, change.node.value());
-    AppendVarint(out, change.targets.size());
-    for (const GroupTarget& target : change.targets) AppendTarget(out, target);
-    if (change.drained.empty()) return;
-    AppendVarint(out, change.drained.size());
-    for (raft::GroupId group : change.drained) AppendVarint(out, group.value());
-  }
-  void operator()(const RemoveNodes& change) const {
-    Kind(ChangeKind::kRemoveNodes);
-    AppendNodeIds(out, change.leaving);
-    AppendNodeIds(out, change.staying);
-    AppendVarint(out, change.targets.size());
-    for (const GroupTarget& target : change.targets) AppendTarget(out, target);
-    for (const auto* groups : {&change.drained, &change.kept}) {
-      AppendVarint(out, groups->size());
-      for (raft::GroupId group : *groups) AppendVarint(out, group.value());
-    }
-    out->push_back(change.overlap ? 1 : 0);
-  }
-  void operator()(const SetTarget& change) const {
-    Kind(ChangeKind::kSetTarget);
-    AppendTarget(out, change.group);
-    out->push_back(change.automatic ? 1 : 0);
-  }
-  void operator()(const GroupSettled& change) const {
-    Kind(change.released == 0 ? ChangeKind::kGroupSettled
-                              : ChangeKind::kGroupReleased);
-    AppendVarint(out, change.group.value());
-    AppendVarint(out, change.index.value());
-    AppendNodeIds(out, change.members);
-    if (change.released != 0) AppendVarint(out, change.released);
-  }
-  void operator()(const RaiseLevel& change) const {
-    Kind(change.generation == 0 ? ChangeKind::kRaiseLevel
-                                : ChangeKind::kRaiseWithGeneration);
-    AppendVarint(out, change.level);
-    AppendVarint(out, change.epoch);
-    if (change.generation != 0) AppendFixed64(out, change.generation);
-  }
-  void operator()(const StartMove& change) const {
-    Kind(ChangeKind::kStartMove);
-    AppendVarint(out, change.to.value());
-    AppendVarint(out, change.first);
-    AppendSlotList(out, change.slots);
-  }
-  void operator()(const CancelMove& change) const {
-    Kind(ChangeKind::kCancelMove);
-    AppendVarint(out, change.id);
-  }
-  void operator()(const MoveEnded& change) const {
-    Kind(ChangeKind::kMoveEnded);
-    AppendVarint(out, change.id);
-    out->push_back(change.taken ? 1 : 0);
-  }
-  void operator()(const FormGroup& change) const {
-    Kind(change.instead ? ChangeKind::kFormInstead : ChangeKind::kFormGroup);
-    AppendVarint(out, change.id.value());
-    AppendFixed64(out, change.seed.value());
-    AppendNodeIds(out, change.target);
-    if (change.instead) AppendVarint(out, change.instead->value());
-  }
-  void operator()(const DrainGroup& change) const {
-    Kind(ChangeKind::kDrainGroup);
-    AppendVarint(out, change.group.value());
-    out->push_back(change.undo ? 1 : 0);
-  }
-  void operator()(const CloseGroup& change) const {
-    Kind(ChangeKind::kCloseGroup);
-    AppendVarint(out, change.group.value());
-  }
-  void operator()(const SetBalancing& change) const {
-    Kind(ChangeKind::kSetBalancing);
-    out->push_back(static_cast<char>(change.balancing));
-    out->push_back(change.if_held ? 1 : 0);
-  }
-  void operator()(const AddSiblings& /*change*/) const {
-    Kind(ChangeKind::kAddSiblings);
-  }
-  void operator()(const SetToken& change) const {
-    Kind(ChangeKind::kSetToken);
-    AppendToken(out, change.token);
-  }
-  void operator()(const RemoveToken& change) const {
-    Kind(ChangeKind::kRemoveToken);
-    AppendBytes(out, change.name);
-  }
-};
-
-bool ReadTargets(Reader* in, std::vector<GroupTarget>* out) {
-  uint64_t count = 0;
-  if (!in->Varint(&count) || count > kSlotCount) return false;
-  for (uint64_t i = 0; i < count; ++i) {
-    if (!ReadTarget(in, &out->emplace_back())) return false;
-  }
-  return true;
-}
-
-bool ReadRemoveNode(Reader* in, RemoveNode* out) {
-  uint64_t node = 0;
-  if (!in->Fixed64(&node)) return false;
-  out->node = raft::NodeId(node);
-  return ReadTargets(in, &out->targets);
-}
-
-bool ReadGroupOf(Reader* in, raft::GroupId* out) {
-  uint64_t group = 0;
-  if (!in->Varint(&group)) return false;
-  *out = raft::GroupId(group);
-  return true;
-}
-
-bool ReadGroupIds(Reader* in, std::vector<raft::GroupId>* out) {
-  uint64_t count = 0;
-  if (!in->Varint(&count) || count > kSlotCount) return false;
-  for (uint64_t i = 0; i < count; ++i) {
-    if (!ReadGroupOf(in, &out->emplace_back())) return false;
-  }
-  return true;
-}
-
-bool ReadFormGroup(Reader* in, FormGroup* out) {
-  uint64_t seed = 0;
-  if (!ReadGroupOf(in, &out->id) || !in->Fixed64(&seed) ||
-      !ReadNodeIds(in, &out->target)) {
-    return false;
-  }
-  out->seed = raft::NodeId(seed);
-  return true;
-}
-
-bool ReadGroupSettled(Reader* in, GroupSettled* out) {
-  uint64_t group = 0;
-  uint64_t index = 0;
-  if (!in->Varint(&group) || !in->Varint(&index) ||
-      !ReadNodeIds(in, &out->members)) {
-    return false;
-  }
-  out->group = raft::GroupId(group);
-  out->index = raft::Index(index);
-  return true;
-}
-
-bool ReadLevel(Reader* in, uint32_t* out) {
-  uint64_t level = 0;
-  if (!in->Varint(&level) || level > std::numeric_limits<uint32_t>::max()) {
-    return false;
-  }
-  *out = static_cast<uint32_t>(level);
-  return true;
-}
-
-bool ReadChange(Reader* in, DirectoryChange* out) {
-  uint8_t kind = 0;
-  if (!in->Byte(&kind)) return false;
-  switch (static_cast<ChangeKind>(kind)) {
-    case ChangeKind::kBootstrap: {
-      absl::StatusOr<ClusterMap> map = DecodeClusterMap(in->rest());
-      if (!map.ok()) return false;
-      *out = Bootstrap{*std::move(map)};
-      *in = Reader("");
-      return true;
-    }
-    case ChangeKind::kAddNode:
-      return ReadNode(in, &out->emplace<AddNode>().node);
-    case ChangeKind::kRemoveNode:
-      return ReadRemoveNode(in, &out->emplace<RemoveNode>());
-    case ChangeKind::kSetTarget: {
-      SetTarget& change = out->emplace<SetTarget>();
-      return ReadTarget(in, &change.group) && ReadBool(in, &change.automatic);
-    }
-    case ChangeKind::kGroupSettled:
-      return ReadGroupSettled(in, &out->emplace<GroupSettled>());
-    case ChangeKind::kGroupReleased: {
-      GroupSettled& change = out->emplace<GroupSettled>();
-      return ReadGroupSettled(in, &change) && in->Varint(&change.released) &&
-             change.released != 0;
-    }
-    case ChangeKind::kRaiseLevel: {
-      RaiseLevel& change = out->emplace<RaiseLevel>();
-      return ReadLevel(in, &change.level) && in->Varint(&change.epoch);
-    }
-    case ChangeKind::kRaiseWithGeneration: {
-      RaiseLevel& change = out->emplace<RaiseLevel>();
-      return ReadLevel(in, &change.level) && in->Varint(&change.epoch) &&
-             in->Fixed64(&change.generation) && change.generation != 0;
-    }
-    case ChangeKind::kStartMove: {
-      StartMove& change = out->emplace<StartMove>();
-      uint64_t to = 0;
-      if (!in->Varint(&to) || !in->Varint(&change.first) ||
-          !ReadSlotList(in, &change.slots)) {
-        return false;
-      }
-      change.to = raft::GroupId(to);
-      return true;
-    }
-    case ChangeKind::kCancelMove:
-      return in->Varint(&out->emplace<CancelMove>().id);
-    case ChangeKind::kMoveEnded: {
-      MoveEnded& change = out->emplace<MoveEnded>();
-      return in->Varint(&change.id) && ReadBool(in, &change.taken);
-    }
-    case ChangeKind::kRemoveAndDrain: {
-      RemoveNode& change = out->emplace<RemoveNode>();
-      return ReadRemoveNode(in, &change) && ReadGroupIds(in, &change.drained) &&
-             !change.drained.empty();
-    }
-    case ChangeKind::kRemoveNodes: {
-      RemoveNodes& change = out->emplace<RemoveNodes>();
-      return ReadNodeIds(in, &change.leaving) &&
-             ReadNodeIds(in, &change.staying) &&
-             ReadTargets(in, &change.targets) &&
-             ReadGroupIds(in, &change.drained) &&
-             ReadGroupIds(in, &change.kept) && ReadBool(in, &change.overlap);
-    }
-    case ChangeKind::kFormGroup:
-      return ReadFormGroup(in, &out->emplace<FormGroup>());
-    case ChangeKind::kFormInstead: {
-      FormGroup& change = out->emplace<FormGroup>();
-      return ReadFormGroup(in, &change) &&
-             ReadGroupOf(in, &change.instead.emplace());
-    }
-    case ChangeKind::kDrainGroup: {
-      DrainGroup& change = out->emplace<DrainGroup>();
-      return ReadGroupOf(in, &change.group) && ReadBool(in, &change.undo);
-    }
-    case ChangeKind::kCloseGroup:
-      return ReadGroupOf(in, &out->emplace<CloseGroup>().group);
-    case ChangeKind::kSetBalancing: {
-      SetBalancing& change = out->emplace<SetBalancing>();
-      return ReadEnum(in, Balancing::kHeld, &change.balancing) &&
-             ReadBool(in, &change.if_held);
-    }
-    case ChangeKind::kAddSiblings:
-      out->emplace<AddSiblings>();
-      return true;
-    case ChangeKind::kSetToken:
-      return ReadToken(in, &out->emplace<SetToken>().token);
-    case ChangeKind::kRemoveToken: {
-      absl::string_view name;
-      if (!in->Bytes(&name)) return false;
-      out->emplace<RemoveToken>().name = std::string(name);
-      return true;
-    }
-  }
-  return false;
 }
 
 bool StrictlyRising(const std::vector<raft::NodeId>& ids) {
@@ -927,27 +499,6 @@ absl::StatusOr<ClusterMap> DecodeClusterMap(absl::string_view bytes) {
   absl::Status status = CheckClusterMap(map);
   if (!status.ok()) return status;
   return map;
-}
-
-std::string EncodeDirectoryChange(const DirectoryChange& change) {
-  std::string out;
-  out.push_back(static_cast<char>(kChangeFormat));
-  std::visit(ChangeEncoder{&out}, change);
-  return out;
-}
-
-absl::StatusOr<DirectoryChange> DecodeDirectoryChange(absl::string_view bytes) {
-  Reader in(bytes);
-  uint8_t format = 0;
-  if (!in.Byte(&format) || format != kChangeFormat) {
-    return absl::InvalidArgumentError(
-        "cluster metadata change has an unknown format");
-  }
-  DirectoryChange change;
-  if (!ReadChange(&in, &change) || !in.done()) {
-    return Malformed("cluster metadata change");
-  }
-  return change;
 }
 
 }  // namespace kv739::kv
