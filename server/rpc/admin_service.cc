@@ -8,9 +8,9 @@
 #include "absl/strings/str_replace.h"
 #include "absl/strings/strip.h"
 #include "proto/grpc_tls.h"
+#include "server/membership/group_changes.h"
 #include "server/os/local_address.h"
 #include "server/rpc/admin_answer.h"
-#include "server/rpc/group_changes.h"
 
 namespace kv739::server {
 namespace {

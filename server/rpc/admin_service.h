@@ -13,7 +13,7 @@
 #include "server/auth/host_trust.h"
 #include "server/os/space_reclaimer.h"
 #include "server/replica/audit/audit.h"
-#include "server/rpc/member_changes.h"
+#include "server/rpc/propose_change.h"
 #include "server/rpc/rpc_loop.h"
 #include "server/rpc/supervisor_client.h"
 #include "server/rpc/unary_call.h"

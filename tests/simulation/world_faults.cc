@@ -2,8 +2,8 @@
 
 #include <algorithm>
 
+#include "server/membership/member_changes.h"
 #include "server/replica/audit/audit_task.h"
-#include "server/rpc/member_changes.h"
 #include "tests/simulation/sim_clients.h"
 #include "tests/simulation/sim_net.h"
 #include "tests/simulation/world.h"

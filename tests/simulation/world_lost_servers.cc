@@ -6,7 +6,7 @@
 #include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
 #include "server/membership/forced_cancel.h"
-#include "server/rpc/group_changes.h"
+#include "server/membership/group_changes.h"
 #include "tests/simulation/sim_server.h"
 #include "tests/simulation/world.h"
 #include "tests/simulation/world_removals.h"

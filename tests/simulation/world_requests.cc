@@ -3,6 +3,7 @@
 #include <memory>
 #include <utility>
 
+#include "server/rpc/propose_change.h"
 #include "tests/simulation/sim_net.h"
 #include "tests/simulation/sim_server.h"
 #include "tests/simulation/world.h"

@@ -12,7 +12,7 @@
 #include "absl/strings/string_view.h"
 #include "kv/cluster/cluster_map.h"
 #include "kv/directory/directory.h"
-#include "server/rpc/member_changes.h"
+#include "server/membership/member_changes.h"
 
 namespace kv739::world {
 

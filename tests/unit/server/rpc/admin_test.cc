@@ -11,7 +11,7 @@
 #include "absl/strings/str_cat.h"
 #include "kv/cluster/ring.h"
 #include "kv739/v1/admin.grpc.pb.h"
-#include "server/rpc/member_changes.h"
+#include "server/membership/member_changes.h"
 #include "tests/unit/server/rpc/rpc_fakes.h"
 
 namespace kv739::server {

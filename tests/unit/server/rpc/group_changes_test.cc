@@ -1,5 +1,5 @@
 // Plans for groups that come and go, and for servers that take theirs along.
-#include "server/rpc/group_changes.h"
+#include "server/membership/group_changes.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>

@@ -10,7 +10,7 @@
 #include "kv/cluster/cluster_map.h"
 #include "kv/directory/directory.h"
 #include "raft/types.h"
-#include "server/rpc/member_changes.h"
+#include "server/membership/member_changes.h"
 
 namespace kv739::server {
 

@@ -9,14 +9,12 @@
 #include <string>
 #include <vector>
 
-#include "absl/functional/any_invocable.h"
 #include "absl/status/statusor.h"
 #include "absl/strings/string_view.h"
 #include "absl/types/span.h"
 #include "kv/cluster/cluster_map.h"
 #include "kv/directory/directory.h"
 #include "raft/types.h"
-#include "server/host/request_handler.h"
 #include "server/membership/directory_client.h"
 #include "server/membership/disk_space.h"
 #include "server/membership/live_majority.h"
@@ -69,28 +67,12 @@ struct DirectoryParts {
   // The estimated size of one replica of a group; may be left out.
   std::function<uint64_t(raft::GroupId)> group_bytes;
 };
-using MemberPlan = absl::AnyInvocable<absl::StatusOr<kv::DirectoryChange>(
-    const kv::ClusterMap&)>;
 
 // OK, or why the data that the change sends does not fit: that of drained
 // groups, moved slots or new replicas.
 absl::Status CheckDrained(const kv::ClusterMap& map,
                           const kv::DirectoryChange& change,
                           const DirectoryParts& parts);
-
-// Makes the plan and proposes it if this node leads the directory; otherwise
-// UNAVAILABLE with the `leader` to ask, or one who should know. Any thread;
-// `done` is called once, on some thread.
-void ChangeMembers(RequestHandler* handler, const DirectoryParts& parts,
-                   MemberPlan plan, DirectoryDone done);
-// The same for a plan of several changes, which the plan itself must have
-// checked. Each is proposed when the one before has been accepted. Without any,
-// the answer has the current epoch.
-using MemberSteps =
-    absl::AnyInvocable<absl::StatusOr<std::vector<kv::DirectoryChange>>(
-        const kv::ClusterMap&)>;
-void ChangeMembersInSteps(RequestHandler* handler, const DirectoryParts& parts,
-                          MemberSteps plan, DirectoryDone done);
 
 }  // namespace kv739::server
 

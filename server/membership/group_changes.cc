@@ -1,4 +1,4 @@
-#include "server/rpc/group_changes.h"
+#include "server/membership/group_changes.h"
 
 #include <algorithm>
 
