@@ -11,17 +11,18 @@ kv739_unity(kv739_client_core MERGE client admin)
 set_target_properties(kv739_client_core PROPERTIES CXX_VISIBILITY_PRESET hidden
   VISIBILITY_INLINES_HIDDEN ON)
 target_link_libraries(kv739_client_core PUBLIC kv739_ring kv739_proto_lite kv739_grpc_clock kv739_version
-  absl::flat_hash_map absl::inlined_vector absl::strings
+  absl::flat_hash_map absl::inlined_vector absl::strings absl::time
   Threads::Threads)
 
 file(GLOB api_sources CONFIGURE_DEPENDS api/*.cc)
 
 # All of it for programs with the full protobuf runtime, which take it in: the
 # server runs without lib739kv beside it.
+list(FILTER client_sources EXCLUDE REGEX "/cluster_client\\.cc$")  # in kv739_admin
 kv739_library(kv739_client_full ${client_sources} ${api_sources})
 kv739_unity(kv739_client_full MERGE client admin api)
 target_include_directories(kv739_client_full PUBLIC ${CMAKE_CURRENT_SOURCE_DIR})
-target_link_libraries(kv739_client_full PUBLIC kv739_ring kv739_proto kv739_grpc_clock
+target_link_libraries(kv739_client_full PUBLIC kv739_admin
   kv739_version absl::flat_hash_map absl::inlined_vector absl::strings
   Threads::Threads)
 set_target_properties(kv739_client_full PROPERTIES EXCLUDE_FROM_ALL ${KV739_CLIENT_ONLY})
@@ -102,5 +103,6 @@ target_link_libraries(example_c PRIVATE 739kv)
 target_link_libraries(example_cc PRIVATE 739kv)
 
 # ---- the kv739 command ----
+add_subdirectory(admin)
 add_subdirectory(command)
 add_subdirectory(python)

@@ -10,7 +10,6 @@
 #include "client/fork.h"
 #include "client/now.h"
 #include "kv/base/thread.h"
-#include "proto/grpc_channel.h"
 
 namespace kv739::client {
 namespace {
@@ -105,8 +104,9 @@ Client::Client(kv::ClusterMap map, const Options& options)
     : file_map_(std::move(map)),
       options_(options),
       fork_count_(ForkCount()),
-      grpc_security_(options.security.tls, options.security.prefer,
-                     options.security.token),
+      grpc_security_(std::make_shared<GrpcSecurity>(options.security.tls,
+                                                    options.security.prefer,
+                                                    options.security.token)),
       engine_(file_map_, EngineOptions(options)) {
   thread_ = StartThread([this] { Run(); });
   watch_ = StartThread([this] { Watch(); });
@@ -319,9 +319,9 @@ GrpcQueue* Client::Grpc() {
   return grpc_.get();
 }
 
-std::shared_ptr<grpc::Channel> Client::ChannelTo(const std::string& address) {
+std::shared_ptr<GrpcSecurity> Client::StartGrpc() {
   Grpc();  // whose clock is looked at from now on
-  return OpenChannel(address, grpc_security_.For(address), ChannelSettings());
+  return grpc_security_;
 }
 
 // ---- the thread ----

@@ -137,9 +137,9 @@ class Client : private ServerLink::Owner {
   bool PauseFor(std::chrono::milliseconds time);
 
   // For what operators ask; not after the client's end.
-  std::shared_ptr<grpc::Channel> ChannelTo(const std::string& address);
+  std::shared_ptr<GrpcSecurity> StartGrpc();
   // Reloads changed TLS files; see GrpcSecurity::Generation().
-  uint64_t TlsGeneration() { return grpc_security_.Generation(); }
+  uint64_t TlsGeneration() { return grpc_security_->Generation(); }
 
   // The calling thread is in a callback of some client.
   static bool InCallback();
@@ -210,7 +210,7 @@ class Client : private ServerLink::Owner {
   const uint64_t fork_count_;
   SocketLoop loop_;
   AddressResolver resolver_;
-  GrpcSecurity grpc_security_;
+  const std::shared_ptr<GrpcSecurity> grpc_security_;
   std::mutex grpc_mutex_;  // of no other is taken while it is held
   std::unique_ptr<GrpcQueue> grpc_ ABSL_GUARDED_BY(grpc_mutex_);
   bool grpc_ends_ ABSL_GUARDED_BY(grpc_mutex_) = false;

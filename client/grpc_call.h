@@ -16,9 +16,6 @@ namespace kv739::client {
 inline constexpr char kStream[] = "/kv739.v1.KeyValue/Stream";
 inline constexpr char kGetMap[] = "/kv739.v1.Cluster/GetMap";
 inline constexpr char kGetStatus[] = "/kv739.v1.Cluster/GetStatus";
-inline constexpr char kDie[] = "/kv739.v1.Admin/Die";
-inline constexpr char kRemoveServer[] = "/kv739.v1.Admin/RemoveServer";
-inline constexpr char kStartServer[] = "/kv739.v1.Admin/StartServer";
 
 // The call has begun; its Finish() is to be called.
 template <typename Response, typename Request>
@@ -31,21 +28,6 @@ std::unique_ptr<grpc::ClientAsyncResponseReader<Response>> Begin(
           context, method, request, queue);
   call->StartCall();
   return call;
-}
-
-// Waits for the answer.
-template <typename Response, typename Request>
-grpc::Status Call(const std::shared_ptr<grpc::Channel>& channel,
-                  const std::string& method, grpc::ClientContext* context,
-                  const Request& request, Response* response) {
-  grpc::CompletionQueue queue;
-  grpc::Status status;
-  const auto call = Begin<Response>(channel, method, context, request, &queue);
-  call->Finish(response, &status, &queue);
-  void* tag = nullptr;
-  bool ok = false;
-  queue.Next(&tag, &ok);
-  return status;
 }
 
 }  // namespace kv739::client

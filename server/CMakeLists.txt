@@ -53,7 +53,7 @@ file(GLOB gateway_sources CONFIGURE_DEPENDS frontend/http/*.cc)
 kv739_library(kv739_gateway ${gateway_sources})
 kv739_unity(kv739_gateway)
 target_sources(kv739_gateway PRIVATE ${assets})
-target_link_libraries(kv739_gateway PUBLIC kv739_client_full kv739_report kv739_server
+target_link_libraries(kv739_gateway PUBLIC kv739_client_full kv739_admin_report kv739_server
   nlohmann_json::nlohmann_json)
 
 kv739_library(kv739_main main.cc node.cc)

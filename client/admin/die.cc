@@ -8,9 +8,7 @@
 #include "absl/strings/str_cat.h"
 #include "client/admin/servers.h"
 #include "client/client.h"
-#include "client/grpc_call.h"
 #include "kv/cluster/supervisor_protocol.h"
-#include "kv739/v1/admin.pb.h"
 #include "proto/grpc_clock.h"
 
 namespace kv739::client {
@@ -78,30 +76,36 @@ int Client::Die(const std::string& server, bool clean, int timeout_ms,
   const Clock::time_point deadline =
       Clock::now() + std::chrono::milliseconds(
                          timeout_ms == 0 ? options_.timeout_ms : timeout_ms);
-  const auto channel = ChannelTo(name);
-  const std::optional<bool> connected = Connects(channel.get(), deadline);
-  if (!connected.value_or(false)) {
-    if (connected.has_value() && rejected()) return KV739_E_DENIED;
+  auto channel = servers.cluster().ChannelTo(name);
+  std::optional<bool> connected = Connects(channel.get(), deadline);
+  if (connected == false) {
+    if (rejected()) return KV739_E_DENIED;
+    // Where TLS is only preferred, that may have found the way that works.
+    channel = servers.cluster().ChannelTo(name);
+    connected = Connects(channel.get(), deadline);
+  }
+  if (connected != true) {
     *message = absl::StrCat("server ", name,
                             " cannot be reached; it may already be stopped");
     return KV739_E_UNAVAILABLE;
   }
-  grpc::ClientContext context;
-  context.set_deadline(At(deadline));
   v1::DieRequest request;
   request.set_clean(clean);
-  v1::DieResponse response;
-  const grpc::Status status = Call(channel, kDie, &context, request, &response);
+  const absl::Status status =
+      servers.cluster()
+          .Call<v1::DieResponse>(name, request,
+                                 {absl::FromChrono(deadline - Clock::now())})
+          .status();
   // It may be gone before its answer is out.
-  if (!status.ok() && status.error_code() != grpc::StatusCode::UNAVAILABLE) {
-    *message = absl::StrCat("server ", name, ": ", status.error_message());
-    switch (status.error_code()) {
-      case grpc::StatusCode::UNAUTHENTICATED:
+  if (!status.ok() && status.code() != absl::StatusCode::kUnavailable) {
+    *message = absl::StrCat("server ", name, ": ", status.message());
+    switch (status.code()) {
+      case absl::StatusCode::kUnauthenticated:
         rejected();  // for the message that every other call gives
         return KV739_E_DENIED;
-      case grpc::StatusCode::PERMISSION_DENIED:
+      case absl::StatusCode::kPermissionDenied:
         return KV739_E_DENIED;
-      case grpc::StatusCode::DEADLINE_EXCEEDED:
+      case absl::StatusCode::kDeadlineExceeded:
         return KV739_E_TIMEOUT;
       default:
         return KV739_E_INTERNAL;
@@ -121,7 +125,7 @@ int Client::Die(const std::string& server, bool clean, int timeout_ms,
                  ? absl::StrCat(
                        "server ", name,
                        " is shutting down but did not exit before the deadline")
-                 : absl::StrCat("server ", name, ": ", status.error_message());
+                 : absl::StrCat("server ", name, ": ", status.message());
   return status.ok() ? KV739_E_TIMEOUT : KV739_E_UNAVAILABLE;
 }
 

@@ -3,23 +3,17 @@
 // Asking again for what is under way changes nothing, so every doubt is
 // answered by asking again.
 #include <algorithm>
-#include <optional>
-#include <utility>
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "client/admin/servers.h"
 #include "client/client.h"
-#include "client/grpc_call.h"
 #include "kv/cluster/supervisor_protocol.h"
-#include "kv739/v1/admin.pb.h"
 
 namespace kv739::client {
 namespace {
 
 constexpr raft::GroupId kDirectory{0};
-// Leaders that are followed at once, one naming the next.
-constexpr int kMaxHops = 3;
 constexpr size_t kNamedGroups = 8;  // in a message
 
 // Who may lead the directory: its members first.
@@ -43,53 +37,28 @@ std::vector<std::string> DirectoryServers(const kv::ClusterMap& map,
 // OK once the directory has recorded it.
 int RequestRemoval(Servers* servers, const kv::ClusterMap& file_map,
                    const std::string& name, std::string* message) {
-  const std::vector<std::string> all =
-      DirectoryServers(servers->map(), file_map);
-  std::string named;
+  v1::RemoveServerRequest request;
+  request.set_server(name);
+  int code = KV739_OK;
   std::string last = "no server responds";
-  int hops = 0;
-  size_t denied = 0;  // one after the other
-  for (size_t turn = 0;;) {
-    const bool leads = !named.empty();
-    const std::string at =
-        leads ? std::exchange(named, "") : all[turn++ % all.size()];
-    grpc::ClientContext context;
-    servers->Limit(kChangeTimeout, &context);
-    v1::RemoveServerRequest request;
-    request.set_server(name);
-    v1::RemoveServerResponse response;
-    const grpc::Status status =
-        Call(servers->To(at), kRemoveServer, &context, request, &response);
-    if (status.ok() && response.epoch() != 0) return KV739_OK;
-    // Servers take this from their own host only, unless they are told
-    // otherwise. Another one may be on ours.
-    if (status.error_code() == grpc::StatusCode::PERMISSION_DENIED && !leads &&
-        ++denied < all.size()) {
-      continue;
+  const auto retry = [&](const std::string& at, const absl::Status& status) {
+    if (!admin::IsTransient(status) && !absl::IsCancelled(status) &&
+        !absl::IsResourceExhausted(status)) {
+      code = Refusal(at, status, message);
+      return false;
     }
-    if (status.ok()) denied = 0;
-    if (!status.ok() && !IsPassing(status)) {
-      return Refusal(at, status, message);
-    }
-    if (servers->Late()) {
-      // The last word is of before.
-    } else if (!status.ok()) {
-      last = absl::StrCat(at, ": ", status.error_message());
-    } else if (!response.leader().empty() && response.leader() != at) {
-      named = response.leader();
-      last = absl::StrCat(at, " reports ", named, " as the leader of group 0");
-      if (++hops <= kMaxHops) continue;
-    } else {
-      last = "group 0 has no leader";
-    }
-    hops = 0;
-    if (!servers->Pause()) {
-      return servers->GiveUp(
-          absl::StrCat("no server accepted the request to remove ", name, "; ",
-                       last),
-          message);
-    }
-  }
+    if (!servers->Late()) last = absl::StrCat(at, ": ", status.message());
+    if (servers->Pause()) return true;
+    code = servers->GiveUp(
+        absl::StrCat("no server accepted the request to remove ", name, "; ",
+                     last),
+        message);
+    return false;
+  };
+  const auto recorded = servers->cluster().Change<v1::RemoveServerResponse>(
+      DirectoryServers(servers->map(), file_map), request,
+      servers->Within(admin::kPerChange), retry);
+  return recorded.ok() ? KV739_OK : code;
 }
 
 // The groups that still have it or are to have it.
@@ -122,14 +91,14 @@ bool WaitsForBalancing(const kv::ClusterMap& map, raft::NodeId node) {
 // Its process has ended: nobody answers there, or another server does, and a
 // supervisor of this host knows of no such process.
 bool IsGone(Servers* servers, const kv::NodeInfo& node) {
-  const std::string name = node.address.ToString();
-  const auto statuses = servers->Statuses({name});
-  if (!statuses.empty()) {
-    return statuses.begin()->second.node() != node.id.value();
-  }
+  const v1::GetStatusRequest request;
+  v1::GetStatusResponse status;
+  std::vector<admin::Rpc> calls = {
+      {node.address.ToString(), &request, &status}};
+  servers->cluster().CallAll(&calls, servers->Within(admin::kPerServer));
+  if (calls.front().status.ok()) return status.node() != node.id.value();
   // A connection that is refused, not one that is slow.
-  grpc::Channel* channel = servers->To(name).get();
-  if (channel->GetState(true) != GRPC_CHANNEL_TRANSIENT_FAILURE) return false;
+  if (calls.front().state != GRPC_CHANNEL_TRANSIENT_FAILURE) return false;
   const auto process = kv::AskSupervisorAt(
       kv::SupervisorSocketPath(servers->map().cluster_id),
       {kv::SupervisorRequest::Verb::kStatus, node.address, false});

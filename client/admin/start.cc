@@ -9,9 +9,7 @@
 #include "absl/strings/str_cat.h"
 #include "client/admin/servers.h"
 #include "client/client.h"
-#include "client/grpc_call.h"
 #include "kv/cluster/supervisor_protocol.h"
-#include "kv739/v1/admin.pb.h"
 
 namespace kv739::client {
 namespace {
@@ -92,6 +90,11 @@ class Start {
   const std::string& hopeless() const { return hopeless_; }
 
  private:
+  absl::StatusOr<v1::StartServerResponse> AskRelay(
+      const std::string& relay, const v1::StartServerRequest& request) {
+    return servers_->cluster().Call<v1::StartServerResponse>(
+        relay, request, servers_->Within(admin::kPerChange));
+  }
   bool Look(std::string* waiting);
   int LaunchHere(bool* found, std::string* message);
   int LaunchThere(bool* found, std::string* message);
@@ -150,31 +153,27 @@ int Start::LaunchThere(bool* found, std::string* message) {
       continue;
     }
     const std::string relay = node.address.ToString();
-    grpc::ClientContext context;
-    servers_->Limit(kChangeTimeout, &context);
     v1::StartServerRequest request;
     request.set_server(name_);
     request.set_is_new(is_new_);
-    v1::StartServerResponse response;
-    const grpc::Status status = client::Call(servers_->To(relay), kStartServer,
-                                             &context, request, &response);
+    const absl::Status status = AskRelay(relay, request).status();
     if (status.ok()) {
       *found = true;
       starter_.relay = relay;
       return KV739_OK;
     }
-    switch (status.error_code()) {
-      case grpc::StatusCode::UNAVAILABLE:
-      case grpc::StatusCode::FAILED_PRECONDITION:
-      case grpc::StatusCode::INVALID_ARGUMENT:
-      case grpc::StatusCode::UNIMPLEMENTED:
+    switch (status.code()) {
+      case absl::StatusCode::kUnavailable:
+      case absl::StatusCode::kFailedPrecondition:
+      case absl::StatusCode::kInvalidArgument:
+      case absl::StatusCode::kUnimplemented:
         continue;
-      case grpc::StatusCode::PERMISSION_DENIED:
+      case absl::StatusCode::kPermissionDenied:
         code = Refusal(relay, status, message);
         continue;
       default:
         *found = true;
-        runs_ = status.error_code() == grpc::StatusCode::ALREADY_EXISTS;
+        runs_ = status.code() == absl::StatusCode::kAlreadyExists;
         return Refusal(relay, status, message);
     }
   }
@@ -194,16 +193,12 @@ std::optional<std::string> Start::Ended() {
     }
     return process->how;
   }
-  grpc::ClientContext context;
-  servers_->Limit(kChangeTimeout, &context);
   v1::StartServerRequest request;
   request.set_server(name_);
   request.set_only_ask(true);
-  v1::StartServerResponse response;
-  const grpc::Status status = client::Call(
-      servers_->To(starter_.relay), kStartServer, &context, request, &response);
-  if (!status.ok() || response.ended().empty()) return std::nullopt;
-  return response.ended();
+  const auto response = AskRelay(starter_.relay, request);
+  if (!response.ok() || response->ended().empty()) return std::nullopt;
+  return response->ended();
 }
 
 bool Start::Look(std::string* waiting) {

@@ -16,28 +16,13 @@ set_source_files_properties(${etcd_dir}/etcd.pb.cc  # as our own
 target_include_directories(kv739_etcd_proto SYSTEM PUBLIC ${etcd_dir})
 target_link_libraries(kv739_etcd_proto PUBLIC gRPC::grpc++ protobuf::libprotobuf)
 
-# Escaping and UTF-8 checks, which run for each key.
-set(text_source ${PROJECT_SOURCE_DIR}/client/command/report/text.cc)
-kv739_library(kv739_text ${text_source})
-target_link_libraries(kv739_text PUBLIC absl::strings absl::str_format absl::time)
-
-# What the servers say of the cluster, as text and as JSON; the servers' HTTP
-# gives it too.
-file(GLOB report_sources CONFIGURE_DEPENDS report/*.cc)
-list(REMOVE_ITEM report_sources ${text_source})
-kv739_library(kv739_report ${report_sources})
-kv739_unity(kv739_report)
-kv739_seldom(kv739_report)
-target_link_libraries(kv739_report PUBLIC kv739_proto kv739_ring kv739_grpc_clock absl::synchronization absl::time
-  kv739_text nlohmann_json::nlohmann_json)
-
 # The part of `kv739 bench` that runs for each operation.
 file(GLOB load_sources CONFIGURE_DEPENDS bench/*.cc)
 list(FILTER load_sources EXCLUDE REGEX "/bench(_options|_report|_verdict)?\\.cc$")
 kv739_library(kv739_load ${load_sources})
 kv739_unity(kv739_load)
 kv739_no_exceptions(kv739_load)
-target_link_libraries(kv739_load PUBLIC 739kv kv739_report kv739_etcd_proto)
+target_link_libraries(kv739_load PUBLIC 739kv kv739_admin kv739_etcd_proto)
 
 # `kv739 scan`, `export` and `import` loop over keys, so they are optimized in every
 # build. kv739_records is their file formats, which need no cluster.
@@ -53,13 +38,13 @@ kv739_library(kv739_bulk ${bulk_sources})
 kv739_unity(kv739_bulk MERGE ALL)
 target_link_libraries(kv739_bulk PUBLIC kv739_command kv739_records absl::node_hash_map)
 
-file(GLOB sources CONFIGURE_DEPENDS *.cc base/*.cc bench/*.cc)
-list(REMOVE_ITEM sources ${load_sources} ${bulk_sources} ${text_source})
+file(GLOB sources CONFIGURE_DEPENDS *.cc base/*.cc bench/*.cc report/*.cc)
+list(REMOVE_ITEM sources ${load_sources} ${bulk_sources})
 list(FILTER sources EXCLUDE REGEX "/main\\.cc$")
 kv739_library(kv739_command ${sources})
-kv739_unity(kv739_command MERGE command base bench)
+kv739_unity(kv739_command MERGE command base bench report)
 kv739_seldom(kv739_command ONCE)
-target_link_libraries(kv739_command PUBLIC 739kv kv739_report kv739_load kv739_ring kv739_version
+target_link_libraries(kv739_command PUBLIC 739kv kv739_admin_report kv739_load kv739_ring kv739_version
   kv739_bulk
   absl::synchronization absl::time CLI11::CLI11 nlohmann_json::nlohmann_json OpenSSL::Crypto PkgConfig::LIBEDIT)
 

@@ -13,7 +13,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
-#include "client/command/report/text.h"
+#include "client/admin/report/text.h"
 
 namespace kv739::command {
 namespace {
@@ -173,8 +173,9 @@ absl::StatusOr<std::string> CaDirectory::Issue(const CertificateWish& wish) {
   if (!pair.ok()) return pair.status();
   if (wish.name.find('/') != std::string::npos || wish.name == "ca" ||
       wish.name + ".key" == kOldKeyName) {
-    return absl::InvalidArgumentError(absl::StrCat(
-        "\"", Escape(wish.name), "\" cannot name a certificate's files"));
+    return absl::InvalidArgumentError(
+        absl::StrCat("\"", admin::Escape(wish.name),
+                     "\" cannot name a certificate's files"));
   }
   const std::string stem = PathOf(
       wish.name.size() <= kMaxStemBytes ? wish.name : CommonNameOf(wish.name));

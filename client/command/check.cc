@@ -3,22 +3,63 @@
 #include <string>
 
 #include "absl/strings/str_cat.h"
-#include "client/command/report/check_cluster.h"
+#include "client/admin/report/check_cluster.h"
+#include "client/command/report/table.h"
 #include "client/command/verbs.h"
 
 namespace kv739::command {
 namespace {
 
+using admin::CheckedGroupView;
+using admin::CheckView;
+
 // Each replica reads all that it has.
 constexpr absl::Duration kCheck = absl::Minutes(1);
+
+std::string CheckText(const CheckView& view, bool use_color) {
+  using Align = Table::Align;
+  Table table({{"GROUP", Align::kRight},
+               {"SERVER"},
+               {"INDEX", Align::kRight},
+               {"HASH"},
+               {"KEYS", Align::kRight},
+               {"FINDING"}});
+  size_t replicas = 0;
+  size_t findings = 0;
+  for (const CheckedGroupView& group : view.groups) {
+    const std::string id = absl::StrCat(group.id);
+    if (!group.problem.empty()) {
+      ++findings;
+      table.Add({id, group.leader.empty() ? "-" : group.leader, "-", "-", "-",
+                 group.problem},
+                Color::kRed);
+    }
+    for (const admin::CheckedReplicaView& replica : group.replicas) {
+      ++replicas;
+      findings += !replica.finding.empty();
+      // A replica of which nothing is known has no state to show.
+      const bool known = replica.index != 0;
+      table.Add({id, replica.server, known ? absl::StrCat(replica.index) : "-",
+                 known ? admin::HexId(replica.hash) : "-",
+                 known ? absl::StrCat(replica.keys) : "-",
+                 replica.finding.empty() ? "ok" : replica.finding},
+                replica.finding.empty() ? Color::kNone : Color::kRed);
+    }
+  }
+  const std::string sum = absl::StrCat(
+      Count(view.groups.size(), "group"), ", ", Count(replicas, "replica"),
+      ": ",
+      findings == 0 ? Paint("all equal", Color::kGreen, use_color)
+                    : Paint(Count(findings, "finding"), Color::kRed, use_color),
+      "\n");
+  return absl::StrCat(sum, "\n", table.Format(use_color));
+}
 
 }  // namespace
 
 int Check(Context& context, std::optional<uint64_t> group) {
   absl::StatusOr<ClusterClient*> client = context.Cluster();
-  if (!client.ok()) {
-    return context.Fail(kUsage, std::string(client.status().message()));
-  }
+  if (!client.ok()) return context.FailUsage(client.status());
   const absl::StatusOr<CheckView> view =
       CheckCluster(*client, group, context.Timeout(kCheck));
   if (!view.ok()) {

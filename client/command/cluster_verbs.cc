@@ -6,14 +6,13 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "absl/time/clock.h"
+#include "client/admin/report/status_json.h"
 #include "client/command/base/interrupt.h"
 #include "client/command/base/progress.h"
 #include "client/command/report/status_view.h"
-#include "client/command/report/steady_time.h"
 #include "client/command/report/table.h"
-#include "client/command/report/text.h"
-#include "client/command/report/value_json.h"
 #include "client/command/report/wait_view.h"
+#include "client/command/survey.h"
 #include "client/command/verbs.h"
 #include "kv/base/types.h"
 
@@ -34,24 +33,6 @@ constexpr absl::Duration kStandstill = absl::Seconds(2);
 constexpr absl::Duration kLongestPause = absl::Milliseconds(500);
 constexpr absl::Duration kBetweenMoveLooks = absl::Milliseconds(300);
 
-int BadConfig(const Context& context, const absl::Status& status) {
-  return context.Fail(kUsage, std::string(status.message()));
-}
-
-// Why there is nothing to go on with, for verbs that need the map.
-std::string NoMap(const ClusterView& view) {
-  return view.problems.empty() ? "no server returned the cluster map"
-                               : view.problems.back();
-}
-
-void Show(const Context& context, const std::string& text, const Json& json) {
-  if (context.options.json) {
-    context.Print(json);
-  } else {
-    context.io.out << text << std::flush;
-  }
-}
-
 // Looks until every member has moved since `first`, or long enough to say that
 // one does not. An interrupt leaves it at the first look.
 ClusterView LookAgain(ClusterClient* client, absl::Duration each,
@@ -65,7 +46,7 @@ ClusterView LookAgain(ClusterClient* client, absl::Duration each,
     } else if ((*interrupt)->Wait(pause)) {
       return first;
     }
-    ClusterView view = BuildView(client->Ask(each), client->file(), &first);
+    ClusterView view = FetchView(client, each, &first);
     if (!view.NeedsAnotherLook() || SteadyNow() >= end) return view;
   }
 }
@@ -98,11 +79,10 @@ int Status(Context& context, bool wait) {
   std::optional<Interrupt> interrupt;
   if (wait) interrupt.emplace();
   absl::StatusOr<ClusterClient*> client = context.Cluster();
-  if (!client.ok()) return BadConfig(context, client.status());
+  if (!client.ok()) return context.FailUsage(client.status());
   // With --wait the timeout is for the whole; each server is still asked
   // briefly.
-  const absl::Duration each =
-      wait ? kPerServer : std::min(kPerServer, context.Timeout(kPerServer));
+  const absl::Duration each = wait ? kPerServer : context.QuickTimeout();
   const absl::Time end = SteadyNow() + context.Timeout(kWaitForLeaders);
   ClusterView view;
   ProgressLine progress(context, wait);
@@ -132,7 +112,7 @@ int Status(Context& context, bool wait) {
       })) {
     // It takes two looks to see how fast they are.
     absl::SleepFor(kBetweenMoveLooks);
-    view = BuildView((*client)->Ask(each), (*client)->file());
+    view = FetchView(*client, each);
   }
   if (view.NeedsAnotherLook()) {
     view = LookAgain(*client, each, view, &interrupt);
@@ -141,7 +121,7 @@ int Status(Context& context, bool wait) {
   if (std::string warning = context.ExpiryWarning(); !warning.empty()) {
     view.notices.push_back(std::move(warning));
   }
-  Show(context, StatusText(view, context.UseColor()), StatusJson(view));
+  context.Show(StatusText(view, context.UseColor()), StatusJson(view));
   if (!wait) return StatusExit(view);
   if (view.AllGroupsLed() && view.outages.empty()) return kOk;
   if (!context.options.json) {
@@ -151,21 +131,22 @@ int Status(Context& context, bool wait) {
 }
 
 int ServerList(Context& context) {
-  absl::StatusOr<ClusterClient*> client = context.Cluster();
-  if (!client.ok()) return BadConfig(context, client.status());
-  const ClusterAnswers answers = (*client)->Ask(context.Timeout(kPerServer));
-  if (const std::string rejection = context.Rejection(answers.servers);
+  Survey cluster;
+  if (const int code =
+          AskCluster(context, &cluster, context.Timeout(kPerServer)))
+    return code;
+  if (const std::string rejection = context.Rejection(cluster.answers.servers);
       !rejection.empty()) {
     return context.Fail(kNo, rejection);
   }
-  const ClusterView view = BuildView(answers, (*client)->file());
-  Show(context, ServersText(view, context.UseColor()), ServersJson(view));
+  const ClusterView& view = cluster.view;
+  context.Show(ServersText(view, context.UseColor()), ServersJson(view));
   return view.verdict == Verdict::kUnreachable ? kUnreachable : kOk;
 }
 
 int ServerDie(Context& context, const std::string& address, bool now) {
   absl::StatusOr<kv739_client*> client = context.Data();
-  if (!client.ok()) return BadConfig(context, client.status());
+  if (!client.ok()) return context.FailUsage(client.status());
   const int code = kv739_client_die(*client, address.c_str(), now ? 0 : 1,
                                     context.options.timeout_ms);
   if (code != KV739_OK) {
@@ -183,12 +164,9 @@ int ServerDie(Context& context, const std::string& address, bool now) {
 }
 
 int LeaderMove(Context& context, uint64_t group, const std::string& to) {
-  absl::StatusOr<ClusterClient*> client = context.Cluster();
-  if (!client.ok()) return BadConfig(context, client.status());
-  const ClusterAnswers answers = (*client)->Ask(kPerServer);
-  const ClusterView view = BuildView(answers, (*client)->file());
-  if (view.groups.empty()) return context.FailUnanswered(answers, NoMap(view));
-  const GroupView* found = view.FindGroup(group);
+  Survey cluster;
+  if (const int code = FetchMap(context, &cluster)) return code;
+  const GroupView* found = cluster.view.FindGroup(group);
   if (found == nullptr) {
     return context.Fail(kUsage, absl::StrCat("no such group: ", group));
   }
@@ -196,37 +174,29 @@ int LeaderMove(Context& context, uint64_t group, const std::string& to) {
     return context.Fail(kUnreachable,
                         absl::StrCat("group ", group, " has no leader"));
   }
-  const std::string target = to.empty() ? to : (*client)->MappedName(to);
+  const std::string target = to.empty() ? to : cluster.client->MappedName(to);
   if (target == found->leader) {
-    if (context.options.json) {
-      context.Print({{"group", group}, {"from", target}, {"leader", target}});
-    } else {
-      context.io.out << "group " << group << ": " << target
-                     << " is already the leader" << std::endl;
-    }
+    context.Show(
+        absl::StrCat("group ", group, ": ", target, " is already the leader\n"),
+        {{"group", group}, {"from", target}, {"leader", target}});
     return kOk;
   }
-  const absl::StatusOr<std::string> leader = (*client)->TransferLeader(
-      found->leader, group, target, context.Timeout(kTransfer));
-  if (!leader.ok()) {
-    const bool unreachable = absl::IsUnavailable(leader.status()) ||
-                             absl::IsDeadlineExceeded(leader.status());
-    const bool usage = absl::IsInvalidArgument(leader.status());
-    return context.Fail(
-        unreachable ? kUnreachable
-        : usage     ? kUsage
-                    : kNo,
-        absl::StrCat("cannot transfer the leadership of group ", group,
-                     " from ", found->leader, ": ", leader.status().message()));
+  v1::TransferLeaderRequest request;
+  request.set_group(group);
+  request.set_target(target);
+  const auto moved = cluster.client->Call<v1::TransferLeaderResponse>(
+      found->leader, request, {context.Timeout(kTransfer)});
+  if (!moved.ok()) {
+    return FailChange(context,
+                      absl::StrCat("cannot transfer the leadership of group ",
+                                   group, " from ", found->leader),
+                      moved.status());
   }
   context.changed = true;
-  if (context.options.json) {
-    context.Print(
-        {{"group", group}, {"from", found->leader}, {"leader", *leader}});
-  } else {
-    context.io.out << "group " << group << ": leadership moved from "
-                   << found->leader << " to " << *leader << std::endl;
-  }
+  context.Show(
+      absl::StrCat("group ", group, ": leadership moved from ", found->leader,
+                   " to ", moved->leader(), "\n"),
+      {{"group", group}, {"from", found->leader}, {"leader", moved->leader()}});
   return kOk;
 }
 
@@ -267,14 +237,11 @@ int RingOfKey(const Context& context, const ClusterAnswers& answers,
 }  // namespace
 
 int Ring(Context& context, const std::optional<std::string>& key) {
-  absl::StatusOr<ClusterClient*> client = context.Cluster();
-  if (!client.ok()) return BadConfig(context, client.status());
-  const ClusterAnswers answers =
-      (*client)->Ask(std::min(kPerServer, context.Timeout(kPerServer)));
-  const ClusterView view = BuildView(answers, (*client)->file());
-  if (!answers.map.has_value()) {
-    return context.FailUnanswered(answers, NoMap(view));
-  }
+  Survey cluster;
+  if (const int code = FetchMap(context, &cluster, context.QuickTimeout()))
+    return code;
+  const ClusterAnswers& answers = cluster.answers;
+  const ClusterView& view = cluster.view;
   if (key.has_value()) return RingOfKey(context, answers, view, *key);
 
   std::map<uint64_t, int> ranges;
@@ -302,7 +269,7 @@ int Ring(Context& context, const std::optional<std::string>& key) {
          {"leader",
           group.leader.empty() ? Json(nullptr) : Json(group.leader)}});
   }
-  Show(context, table.Format(context.UseColor()), json);
+  context.Show(table.Format(context.UseColor()), json);
   return kOk;
 }
 

@@ -6,7 +6,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "client/command/base/interrupt.h"
-#include "client/command/report/text.h"
+#include "client/command/survey.h"
 #include "client/command/verbs.h"
 
 namespace kv739::command {
@@ -69,25 +69,21 @@ absl::StatusOr<std::vector<const ServerAnswer*>> ServersToCompact(
 
 int Compact(Context& context, const std::vector<std::string>& servers) {
   Interrupt interrupt;
-  absl::StatusOr<ClusterClient*> client = context.Cluster();
-  if (!client.ok()) {
-    return context.Fail(kUsage, std::string(client.status().message()));
-  }
-  const ClusterAnswers answers = (*client)->Ask(kPerServer);
-  if (!answers.map)
-    return context.FailUnanswered(answers, "no server responds");
-  const auto chosen = ServersToCompact(*client, answers, servers);
-  if (!chosen.ok()) {
-    return context.Fail(kUsage, std::string(chosen.status().message()));
-  }
+  Survey cluster;
+  if (const int code = FetchMap(context, &cluster)) return code;
+  const auto chosen =
+      ServersToCompact(cluster.client, cluster.answers, servers);
+  if (!chosen.ok()) return context.FailUsage(chosen.status());
+  const admin::CallOptions options = {
+      .timeout = context.Timeout(kCompactTimeout),
+      .interrupted = [&] { return interrupt.Wait(absl::ZeroDuration()); }};
   ExitCode exit = kOk;
   nlohmann::ordered_json rows = nlohmann::ordered_json::array();
   for (const ServerAnswer* server : *chosen) {
     const absl::StatusOr<v1::CompactResponse> sizes =
         server->status.ok()
-            ? (*client)->Compact(
-                  server->address, context.Timeout(kCompactTimeout),
-                  [&] { return interrupt.Wait(absl::ZeroDuration()); })
+            ? cluster.client->Call<v1::CompactResponse>(
+                  server->address, v1::CompactRequest(), options)
             : server->status;
     if (!sizes.ok()) {
       rows.push_back({{"server", server->address},

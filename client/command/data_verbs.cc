@@ -5,8 +5,8 @@
 
 #include "absl/functional/function_ref.h"
 #include "absl/strings/str_cat.h"
-#include "client/command/report/text.h"
-#include "client/command/report/value_json.h"
+#include "client/admin/report/text.h"
+#include "client/admin/report/value_json.h"
 #include "client/command/verbs.h"
 
 namespace kv739::command {

@@ -8,8 +8,8 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_join.h"
+#include "client/admin/report/text.h"
 #include "client/command/base/progress.h"
-#include "client/command/report/text.h"
 #include "client/command/transfer/encoder.h"
 #include "client/command/transfer_verbs.h"
 #include "client/command/verbs.h"
@@ -162,9 +162,10 @@ void Exporter::ScanServer(Context& connection, ClusterClient* client,
   request.set_consistency(v1::STALE);
   while (request.slot() < kv::kSlotCount) {
     v1::ScanResponse page;
-    v1::Error error;
-    const absl::Status status = client->Scan(
-        address, request, context_.Timeout(kTransferTimeout), &page, &error);
+    std::vector<admin::Rpc> scan = {{address, &request, &page}};
+    client->CallAll(&scan, {context_.Timeout(kTransferTimeout)});
+    const absl::Status& status = scan.front().status;
+    const v1::Error error = scan.front().error.value_or(v1::Error());
     if (error.code() == v1::WRONG_GROUP || error.code() == v1::UNAVAILABLE) {
       // Another group has the slot, or this replica has no usable state.
       NoteMissing(request.slot(), error.message());

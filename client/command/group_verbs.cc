@@ -6,14 +6,11 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_join.h"
-#include "client/command/base/interrupt.h"
 #include "client/command/base/progress.h"
-#include "client/command/directory_leader.h"
 #include "client/command/removal_wait.h"
-#include "client/command/report/steady_time.h"
 #include "client/command/report/table.h"
-#include "client/command/report/text.h"
 #include "client/command/report/wait_view.h"
+#include "client/command/survey.h"
 #include "client/command/verbs.h"
 #include "kv/cluster/slot_plan.h"
 
@@ -22,32 +19,24 @@ namespace {
 
 using Json = nlohmann::ordered_json;
 
-constexpr absl::Duration kPerLook = absl::Seconds(1);
-constexpr absl::Duration kBetweenGroupLooks = absl::Milliseconds(200);
-// Without --timeout a verb waits for as long as something is new.
-constexpr absl::Duration kNoNews = absl::Seconds(120);
-
 // Until `done` says so. False when nothing was new for too long, or the user
 // does not want to wait; then it goes on without us.
 bool AwaitMap(const Context& context, ClusterClient* client,
               const std::function<bool(const ClusterView&)>& done) {
-  const bool limited = context.options.timeout_ms > 0;
-  absl::Time end = SteadyNow() + context.Timeout(kNoNews);
   uint64_t epoch = 0;
-  Interrupt interrupt;
-  while (true) {
-    const ClusterView view = BuildView(client->Ask(kPerLook), client->file());
-    if (view.epoch > 0 && done(view)) return true;
-    if (view.epoch > epoch && !limited) end = SteadyNow() + kNoNews;
-    epoch = std::max(epoch, view.epoch);
-    if (SteadyNow() >= end || interrupt.Wait(kBetweenGroupLooks)) return false;
-  }
+  return Await(context, [&] {
+    const ClusterView view = FetchView(client);
+    if (view.epoch > 0 && done(view)) return Poll::kDone;
+    if (view.epoch <= epoch) return Poll::kWaiting;
+    epoch = view.epoch;
+    return Poll::kProgress;
+  });
 }
 
 // As FindDirectoryLeader(); and the cluster can do what is asked for.
-int FindLeaderOfLevel(Context& context, DirectoryLeader* leader) {
-  const int code = FindDirectoryLeader(context, leader);
-  if (code != kOk || leader->answers.map->feature_level() > 0) return code;
+int FindLeaderOfLevel(Context& context, Survey* cluster) {
+  const int code = FindDirectoryLeader(context, cluster);
+  if (code != kOk || cluster->answers.map->feature_level() > 0) return code;
   return context.Fail(kNo,
                       "changing groups or slots requires feature level 1: "
                       "upgrade all servers (see docs/operating/upgrading.md)");
@@ -63,7 +52,7 @@ kv::ClusterMap MapOf(const v1::GetMapResponse& message) {
                  : group.state() == v1::DRAINING ? kv::GroupState::kDraining
                                                  : kv::GroupState::kServing;
   }
-  for (const uint64_t owner : OwnersOf(message)) {
+  for (const uint64_t owner : admin::OwnersOf(message)) {
     map.slots.emplace_back(owner);
   }
   for (const v1::Move& move : message.moves()) {
@@ -172,20 +161,16 @@ std::vector<raft::GroupId> GroupsWithFewSlots(const ClusterAnswers& answers) {
 
 int GroupAdd(Context& context, const std::vector<std::string>& servers,
              bool wait) {
-  DirectoryLeader leader;
-  if (const int code = FindLeaderOfLevel(context, &leader); code != kOk) {
-    return code;
-  }
+  Survey cluster;
+  if (const int code = FindLeaderOfLevel(context, &cluster)) return code;
   v1::AddGroupRequest request;
   for (const std::string& server : servers) {
-    request.add_servers(leader.client->MappedName(server));
+    request.add_servers(cluster.client->MappedName(server));
   }
-  const absl::StatusOr<v1::AddGroupResponse> added = leader.client->AddGroup(
-      leader.address, request, context.Timeout(kDirectoryEntry));
+  const auto added =
+      SendChange<v1::AddGroupResponse>(context, cluster, request);
   if (!added.ok()) {
-    return context.Fail(
-        ExitOfRefusal(added.status()),
-        absl::StrCat("cannot create a group: ", added.status().message()));
+    return FailChange(context, "cannot create a group", added.status());
   }
   context.changed = true;
   const std::vector<uint64_t> groups(added->groups().begin(),
@@ -193,8 +178,7 @@ int GroupAdd(Context& context, const std::vector<std::string>& servers,
   const std::string names = absl::StrCat(
       groups.size() == 1 ? "group " : "groups ", absl::StrJoin(groups, ", "));
   const auto why = [&] {
-    return WhyChanging(
-        BuildView(leader.client->Ask(kPerLook), leader.client->file()), groups);
+    return WhyChanging(FetchView(cluster.client), groups);
   };
   const auto serving = [&](const ClusterView& view) {
     return std::all_of(groups.begin(), groups.end(), [&](uint64_t id) {
@@ -203,7 +187,7 @@ int GroupAdd(Context& context, const std::vector<std::string>& servers,
     });
   };
   const auto await = [&] {
-    return AwaitMap(context, leader.client, serving) ? kOk : kUnknown;
+    return AwaitMap(context, cluster.client, serving) ? kOk : kUnknown;
   };
   const bool formed = wait && WithProgress(context, await, why) == kOk;
   if (wait && !formed) {
@@ -221,26 +205,23 @@ int GroupAdd(Context& context, const std::vector<std::string>& servers,
 }
 
 int GroupRemove(Context& context, uint64_t group, bool undo, bool wait) {
-  DirectoryLeader leader;
-  if (const int code = FindLeaderOfLevel(context, &leader); code != kOk) {
-    return code;
-  }
+  Survey cluster;
+  if (const int code = FindLeaderOfLevel(context, &cluster)) return code;
   v1::RemoveGroupRequest request;
   request.set_group(group);
   request.set_undo(undo);
-  const absl::Status status = leader.client->RemoveGroup(
-      leader.address, request, context.Timeout(kDirectoryEntry));
+  const absl::Status status =
+      SendChange<v1::RemoveGroupResponse>(context, cluster, request).status();
   if (!status.ok()) {
-    return context.Fail(
-        ExitOfRefusal(status),
-        absl::StrCat("cannot change group ", group, ": ", status.message()));
+    return FailChange(context, absl::StrCat("cannot change group ", group),
+                      status);
   }
   context.changed = true;
   WaitReport report(context);
   std::string reason = "no server responds";
   const bool drained =
       !undo && wait &&
-      AwaitMap(context, leader.client, [&](const ClusterView& view) {
+      AwaitMap(context, cluster.client, [&](const ClusterView& view) {
         const GroupView* found = view.FindGroup(group);
         if (found == nullptr || found->slots == 0) return true;
         reason = RemovalWaitsFor(view, {group});
@@ -264,7 +245,7 @@ int GroupRemove(Context& context, uint64_t group, bool undo, bool wait) {
             : drained
                 ? " has no slots left; its servers become spares when it closes"
                 : " will close after its slots have moved to other groups")
-        << (!undo && !drained && leader.view.balancing != "on"
+        << (!undo && !drained && cluster.view.balancing != "on"
                 ? "; no slots move until `kv739 rebalance resume`"
                 : "")
         << std::endl;
@@ -273,41 +254,44 @@ int GroupRemove(Context& context, uint64_t group, bool undo, bool wait) {
 }
 
 int Rebalance(Context& context, const std::string& what, bool dry_run) {
-  DirectoryLeader leader;
+  Survey cluster;
   const bool looks = dry_run || what == "status";
-  if (const int code = looks ? FindDirectoryLeader(context, &leader)
-                             : FindLeaderOfLevel(context, &leader);
+  if (const int code = looks ? FindDirectoryLeader(context, &cluster)
+                             : FindLeaderOfLevel(context, &cluster);
       code != kOk) {
     return code;
   }
   if (dry_run) {
-    const std::vector<raft::GroupId> few = GroupsWithFewSlots(leader.answers);
-    ShowPlan(context, kv::PlanSlots(MapOf(*leader.answers.map), few),
-             few.empty() ? "" : leader.view.balancing_note);
+    const std::vector<raft::GroupId> few = GroupsWithFewSlots(cluster.answers);
+    ShowPlan(context, kv::PlanSlots(MapOf(*cluster.answers.map), few),
+             few.empty() ? "" : cluster.view.balancing_note);
     return kOk;
   }
   if (what == "status") {
-    ShowBalance(context, leader.view);
+    ShowBalance(context, cluster.view);
     return kOk;
   }
   v1::SetBalancingRequest request;
   request.set_paused(what == "pause");
-  const absl::Status status = leader.client->SetBalancing(
-      leader.address, request, context.Timeout(kDirectoryEntry));
+  const absl::Status status =
+      SendChange<v1::SetBalancingResponse>(context, cluster, request).status();
   if (!status.ok()) {
-    return context.Fail(
-        ExitOfRefusal(status),
-        absl::StrCat("cannot ", what, " balancing: ", status.message()));
+    return FailChange(context, absl::StrCat("cannot ", what, " balancing"),
+                      status);
   }
   context.changed = true;
   const bool paused = request.paused();
+  const bool resumed = !paused && cluster.view.balancing != "on";
   if (context.options.json) {
-    context.Print({{"state", paused ? "paused" : "on"}});
-  } else {
-    context.io.err << (paused ? "balancing is paused; moves in progress will "
-                                "finish unless you run `kv739 move cancel all`"
-                              : "balancing is on; see `kv739 rebalance status`")
+    context.Print({{"state", paused ? "paused" : "on"}, {"resumed", resumed}});
+  } else if (paused) {
+    context.io.err << "balancing is paused; moves in progress will finish "
+                      "unless you run `kv739 move cancel all`"
                    << std::endl;
+  } else {
+    context.io.err << (resumed ? "balancing has resumed"
+                               : "balancing is already on")
+                   << "; see `kv739 rebalance status`" << std::endl;
   }
   return kOk;
 }

@@ -11,8 +11,8 @@
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "client/admin/report/text.h"
 #include "client/command/base/progress.h"
-#include "client/command/report/text.h"
 #include "client/command/transfer/bulk_writer.h"
 #include "client/command/transfer/encoder.h"
 #include "client/command/transfer/record_reader.h"

@@ -1,5 +1,6 @@
 #include "client/command/leave_verb.h"
 
+#include <algorithm>
 #include <set>
 #include <string>
 #include <utility>
@@ -9,16 +10,13 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "client/command/base/interrupt.h"
-#include "client/command/directory_leader.h"
 #include "client/command/removal_wait.h"
-#include "client/command/report/steady_time.h"
 #include "client/command/report/table.h"
-#include "client/command/report/text.h"
+#include "client/command/survey.h"
 
 namespace kv739::command {
 namespace {
 
-constexpr absl::Duration kLook = absl::Seconds(1);
 constexpr absl::Duration kBetweenLooks = absl::Milliseconds(500);
 
 using AddressList = google::protobuf::RepeatedPtrField<std::string>;
@@ -86,20 +84,18 @@ void AddRemovalPlan(const v1::RemoveServersResponse& plan,
 // One run of the command.
 class Leaving {
  public:
-  Leaving(Context& context, const DirectoryLeader& leader,
+  Leaving(Context& context, const Survey& cluster,
           const LeaveArguments& arguments)
       : context_(context),
-        client_(leader.client),
+        client_(cluster.client),
         arguments_(arguments),
-        leader_(leader.address),
         end_(context.options.timeout_ms > 0
-                 ? SteadyNow() + context.Timeout(kLook)
+                 ? SteadyNow() + context.Timeout(kPerServer)
                  : absl::InfiniteFuture()) {}
 
-  int Run(const v1::GetMapResponse& map,
-          const std::vector<std::string>& servers) {
-    int code = FindServers(map, servers);
-    if (code == kOk) code = Request();
+  int Run(const Survey& cluster, const std::vector<std::string>& servers) {
+    int code = FindServers(*cluster.answers.map, servers);
+    if (code == kOk) code = Request(cluster);
     if (code != kOk) return code;
     if (arguments_.dry_run) return ShowDryRun();
     context_.changed = true;
@@ -138,49 +134,43 @@ class Leaving {
   }
 
   // Until the leader of group 0 has accepted or rejected the plan.
-  int Request() {
+  int Request(const Survey& cluster) {
     v1::RemoveServersRequest request;
     for (const std::string& name : names_) request.add_servers(name);
     request.set_dry_run(arguments_.dry_run);
     request.set_undo(arguments_.undo);
-    while (true) {
-      auto plan = client_->RemoveServers(leader_, request,
-                                         context_.Timeout(kDirectoryEntry));
-      if (plan.ok()) {
-        plan_ = *std::move(plan);
-        report_.Clear();
-        return kOk;
-      }
-      const absl::Status& status = plan.status();
-      if (!absl::IsUnavailable(status) && !absl::IsDeadlineExceeded(status) &&
-          !absl::IsAborted(status) && !absl::IsUnknown(status)) {
-        return Rejected(status);
-      }
-      if (!Pause(std::string(status.message()))) {
-        return context_.Fail(
-            kUnknown,
-            absl::StrCat("the cluster has not confirmed the request: ",
-                         status.message(), "; run the same command again"));
-      }
-      const ClusterView view = BuildView(client_->Ask(kLook), client_->file());
-      const GroupView* metadata = view.FindGroup(0);
-      if (metadata != nullptr && !metadata->leader.empty()) {
-        leader_ = metadata->leader;
-      }
+    std::vector<std::string> servers = {cluster.leader};
+    for (const MemberView& member : cluster.view.FindGroup(0)->members) {
+      if (member.server != cluster.leader) servers.push_back(member.server);
     }
-  }
-
-  int Rejected(const absl::Status& status) {
+    auto plan = client_->Change<v1::RemoveServersResponse>(
+        servers, request,
+        {std::min(admin::kPerChange, context_.Timeout(admin::kPerChange))},
+        [this](const std::string& /*server*/, const absl::Status& status) {
+          return admin::IsTransient(status) &&
+                 Pause(std::string(status.message()));
+        });
     report_.Clear();
-    return context_.Fail(
-        ExitOfRefusal(status),
-        absl::StrCat(
-            arguments_.undo ? "cannot undo the removal: "
-                            : "the removal was rejected: ",
-            absl::IsUnimplemented(status)
-                ? "the leader of group 0 runs a release without removal plans; "
-                  "upgrade it, or remove one server at a time"
-                : status.message()));
+    const absl::Status& status = plan.status();
+    if (status.ok()) {
+      plan_ = *std::move(plan);
+      return kOk;
+    }
+    if (admin::IsTransient(status)) {
+      return context_.Fail(
+          kUnknown,
+          absl::StrCat("the cluster has not confirmed the request: ",
+                       status.message(), "; run the same command again"));
+    }
+    return FailRequest(
+        context_,
+        arguments_.undo ? "cannot undo the removal"
+                        : "the removal was rejected",
+        absl::IsUnimplemented(status)
+            ? absl::UnimplementedError(
+                  "the leader of group 0 runs a release without removal plans; "
+                  "upgrade it, or remove one server at a time")
+            : status);
   }
 
   int Follow() {
@@ -190,7 +180,7 @@ class Leaving {
     }
     size_t remaining = ids_.size();
     while (true) {
-      const ClusterAnswers answers = client_->Ask(kLook);
+      const ClusterAnswers answers = client_->Ask(kPerServer);
       const ClusterView view = BuildView(answers, client_->file());
       std::string reason = RemovalWaitsFor(view, groups);
       if (answers.map.has_value() && answers.map->epoch() >= plan_.epoch()) {
@@ -259,7 +249,7 @@ class Leaving {
   }
 
   int ShowUndone() {
-    const ClusterAnswers answers = client_->Ask(kLook);
+    const ClusterAnswers answers = client_->Ask(kPerServer);
     if (!answers.map.has_value()) {
       return context_.FailUnanswered(
           answers, "the undo is recorded, but no server returned the result");
@@ -288,7 +278,6 @@ class Leaving {
   Context& context_;
   ClusterClient* const client_;
   const LeaveArguments arguments_;
-  std::string leader_;  // of group 0
   const absl::Time end_;
   std::set<std::string> names_;
   std::set<uint64_t> ids_;  // of those that had not left at the start
@@ -300,16 +289,16 @@ class Leaving {
 }  // namespace
 
 bool LeavesWithoutDraining(Context& context, const std::string& server) {
-  const absl::StatusOr<ClusterClient*> client = context.Cluster();
-  if (!client.ok()) return true;
-  const ClusterView view = BuildView((*client)->Ask(kLook), (*client)->file());
-  const GroupView* metadata = view.FindGroup(0);
-  if (metadata == nullptr || metadata->leader.empty()) return true;
+  Survey cluster;
+  if (!context.Cluster().ok() ||
+      AskCluster(context, &cluster, kPerServer) != kOk) {
+    return true;
+  }
   v1::RemoveServersRequest request;
-  request.add_servers((*client)->MappedName(server));
+  request.add_servers(cluster.client->MappedName(server));
   request.set_dry_run(true);
-  const auto plan = (*client)->RemoveServers(metadata->leader, request,
-                                             context.Timeout(kDirectoryEntry));
+  const auto plan =
+      SendChange<v1::RemoveServersResponse>(context, cluster, request);
   if (!plan.ok()) return !absl::IsFailedPrecondition(plan.status());
   if (absl::c_any_of(plan->groups(), [](const v1::GroupPlan& group) {
         return group.after().empty();
@@ -324,11 +313,9 @@ bool LeavesWithoutDraining(Context& context, const std::string& server) {
 
 int ServersLeave(Context& context, const std::vector<std::string>& servers,
                  const LeaveArguments& arguments) {
-  DirectoryLeader leader;
-  if (const int code = FindDirectoryLeader(context, &leader); code != kOk) {
-    return code;
-  }
-  return Leaving(context, leader, arguments).Run(*leader.answers.map, servers);
+  Survey cluster;
+  if (const int code = FindDirectoryLeader(context, &cluster)) return code;
+  return Leaving(context, cluster, arguments).Run(cluster, servers);
 }
 
 }  // namespace kv739::command

@@ -7,9 +7,9 @@
 #include <vector>
 
 #include "absl/synchronization/mutex.h"
+#include "client/admin/report/text.h"
 #include "client/command/base/io.h"
 #include "client/command/base/output.h"
-#include "client/command/report/text.h"
 
 int main(int argc, char** argv) {
   kv739::command::HoldStandardDescriptors();
@@ -22,7 +22,7 @@ int main(int argc, char** argv) {
   setenv("GRPC_VERBOSITY", "NONE", /*overwrite=*/0);
   // Debian's abseil looks for deadlocks at every lock of gRPC's otherwise.
   absl::SetMutexDeadlockDetectionMode(absl::OnDeadlockCycle::kIgnore);
-  kv739::command::InitLocale();
+  kv739::admin::InitLocale();
   const kv739::command::Io io{std::cin,
                               out,
                               std::cerr,

@@ -3,42 +3,27 @@
 #include <set>
 
 #include "absl/strings/str_cat.h"
-#include "absl/strings/str_format.h"
 #include "absl/strings/str_join.h"
-#include "client/command/base/interrupt.h"
 #include "client/command/base/progress.h"
-#include "client/command/directory_leader.h"
 #include "client/command/leave_verb.h"
 #include "client/command/member_view.h"
 #include "client/command/removal_wait.h"
-#include "client/command/report/status_model.h"
-#include "client/command/report/steady_time.h"
-#include "client/command/report/text.h"
 #include "client/command/report/wait_view.h"
+#include "client/command/survey.h"
 #include "client/command/verbs.h"
 #include "kv/base/edit_distance.h"
 
 namespace kv739::command {
 namespace {
 
-constexpr absl::Duration kBetweenMemberLooks = absl::Milliseconds(200);
-constexpr absl::Duration kChange =
-    absl::Milliseconds(KV739_MEMBERSHIP_TIMEOUT_MS);
-// What the log of group 0 must carry.
-constexpr absl::Duration kRecord = absl::Seconds(5);
-
 // A call of the library that takes long, with what it does on the terminal.
 int Run(Context& context, const std::string& address, const char* done,
         const std::function<int(kv739_client*)>& call,
-        const std::function<std::string(ClusterClient*)>& tell = ChangesText) {
+        const std::function<std::string(ClusterClient*)>& tell) {
   absl::StatusOr<kv739_client*> data = context.Data();
-  if (!data.ok()) {
-    return context.Fail(kUsage, std::string(data.status().message()));
-  }
+  if (!data.ok()) return context.FailUsage(data.status());
   absl::StatusOr<ClusterClient*> cluster = context.Cluster();
-  if (!cluster.ok()) {
-    return context.Fail(kUsage, std::string(cluster.status().message()));
-  }
+  if (!cluster.ok()) return context.FailUsage(cluster.status());
   const int code = WithProgress(
       context, [&] { return call(*data); }, [&] { return tell(*cluster); });
   if (code != KV739_OK) {
@@ -82,103 +67,69 @@ bool IsTarget(const GroupView& group, const std::vector<std::string>& servers) {
          std::set<std::string>(servers.begin(), servers.end());
 }
 
-int ExitOf(const absl::Status& status) {
-  if (absl::IsUnavailable(status) || absl::IsDeadlineExceeded(status)) {
-    return kUnreachable;
-  }
-  return absl::IsInvalidArgument(status) || absl::IsNotFound(status) ? kUsage
-                                                                     : kNo;
-}
-
 // Until the group has these voters and no others. kNo when it is to have
 // others now.
 int AwaitMembers(const Context& context, ClusterClient* client, uint64_t group,
                  const std::vector<std::string>& servers) {
-  const absl::Time end = SteadyNow() + context.Timeout(kChange);
   // Who has recorded it may be gone, and the others may not know of it yet.
-  const absl::Time known = SteadyNow() + kRecord;
+  const absl::Time known = SteadyNow() + admin::kPerChange;
   bool seen = false;
-  Interrupt interrupt;
-  while (true) {
-    const ClusterView view = BuildView(client->Ask(kPerServer), client->file());
+  int code = kUnknown;
+  Await(context, [&] {
+    const ClusterView view = FetchView(client);
     if (const GroupView* found = view.FindGroup(group)) {
       const bool wanted = IsTarget(*found, servers);
-      if (wanted && !found->changing) return kOk;
-      if (!wanted && (seen || SteadyNow() >= known)) return kNo;
+      if (wanted && !found->changing) code = kOk;
+      if (!wanted && (seen || SteadyNow() >= known)) code = kNo;
       seen = seen || wanted;
     }
-    if (SteadyNow() >= end || interrupt.Wait(kBetweenMemberLooks)) break;
-  }
-  return kUnknown;
+    return code == kUnknown ? Poll::kWaiting : Poll::kDone;
+  });
+  return code;
 }
 
 }  // namespace
 
 int MemberList(Context& context) {
-  absl::StatusOr<ClusterClient*> client = context.Cluster();
-  if (!client.ok()) {
-    return context.Fail(kUsage, std::string(client.status().message()));
-  }
-  const ClusterAnswers answers =
-      (*client)->Ask(std::min(kPerServer, context.Timeout(kPerServer)));
-  if (!answers.map.has_value()) {
-    return context.FailUnanswered(answers,
-                                  "no server returned the cluster map");
-  }
-  const MembersView view =
-      BuildMembers(answers, BuildView(answers, (*client)->file()));
-  if (context.options.json) {
-    context.Print(MembersJson(view));
-  } else {
-    context.io.out << MembersText(view, context.UseColor()) << std::flush;
-  }
+  Survey cluster;
+  if (const int code = FetchMap(context, &cluster, context.QuickTimeout()))
+    return code;
+  const MembersView view = BuildMembers(cluster.answers, cluster.view);
+  context.Show(MembersText(view, context.UseColor()), MembersJson(view));
   return kOk;
 }
 
 int MemberSet(Context& context, uint64_t group,
               std::vector<std::string> servers, bool wait) {
-  absl::StatusOr<ClusterClient*> client = context.Cluster();
-  if (!client.ok()) {
-    return context.Fail(kUsage, std::string(client.status().message()));
-  }
-  const ClusterAnswers answers = (*client)->Ask(kPerServer);
-  const ClusterView view = BuildView(answers, (*client)->file());
-  if (!answers.map.has_value()) {
-    return context.FailUnanswered(answers,
-                                  "no server returned the cluster map");
-  }
-  const GroupView* found = view.FindGroup(group);
+  Survey cluster;
+  if (const int code = FetchMap(context, &cluster)) return code;
+  const GroupView* found = cluster.view.FindGroup(group);
   if (found == nullptr) {
     return context.Fail(kUsage, absl::StrCat("no such group: ", group));
   }
-  for (std::string& server : servers) server = (*client)->MappedName(server);
-  if (absl::Status s = CheckNames(*answers.map, servers); !s.ok()) {
-    return context.Fail(kUsage, std::string(s.message()));
-  }
-  const GroupView* directory = view.FindGroup(0);
-  if (directory == nullptr || directory->leader.empty()) {
-    return context.Fail(kUnreachable,
-                        "the metadata group (group 0) has no leader");
+  for (std::string& server : servers)
+    server = cluster.client->MappedName(server);
+  if (absl::Status s = CheckNames(*cluster.answers.map, servers); !s.ok()) {
+    return context.FailUsage(s);
   }
   v1::SetMembersRequest request;
   request.set_group(group);
   request.mutable_servers()->Add(servers.begin(), servers.end());
   // Two operators at once: the second hears of it.
   request.mutable_expected()->Add(found->target.begin(), found->target.end());
-  if (absl::Status s = (*client)->SetMembers(directory->leader, request,
-                                             context.Timeout(kRecord));
-      !s.ok()) {
-    return context.Fail(
-        static_cast<ExitCode>(ExitOf(s)),
-        absl::StrCat("cannot change group ", group, ": ", s.message()));
+  const auto set =
+      SendChange<v1::SetMembersResponse>(context, cluster, request);
+  if (!set.ok()) {
+    return FailChange(context, absl::StrCat("cannot change group ", group),
+                      set.status());
   }
   if (wait) {
     const auto why = [&] {
-      return WhyChanging(
-          BuildView((*client)->Ask(kPerServer), (*client)->file()), {group});
+      return WhyChanging(FetchView(cluster.client), {group});
     };
     const int code = WithProgress(
-        context, [&] { return AwaitMembers(context, *client, group, servers); },
+        context,
+        [&] { return AwaitMembers(context, cluster.client, group, servers); },
         why);
     if (code == kNo) {
       return context.Fail(
@@ -212,9 +163,7 @@ int ServerStart(Context& context, const std::string& address, bool is_new) {
                                   context.options.timeout_ms);
       },
       [&](ClusterClient* cluster) {
-        const ClusterView view =
-            BuildView(cluster->Ask(kPerServer), cluster->file());
-        return WhyNotJoined(view, cluster->MappedName(address));
+        return WhyNotJoined(FetchView(cluster), cluster->MappedName(address));
       });
 }
 
@@ -233,8 +182,7 @@ int ServerLeave(Context& context, const std::vector<std::string>& servers,
                                   context.options.timeout_ms);
       },
       [](ClusterClient* cluster) {
-        const ClusterView view =
-            BuildView(cluster->Ask(kPerServer), cluster->file());
+        const ClusterView view = FetchView(cluster);
         std::vector<uint64_t> changing;
         for (const GroupView& group : view.groups) {
           if (group.changing) changing.push_back(group.id);

@@ -6,14 +6,10 @@
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
-#include "client/command/base/interrupt.h"
+#include "client/admin/report/move_view.h"
+#include "client/admin/report/outages.h"
 #include "client/command/base/progress.h"
-#include "client/command/directory_leader.h"
-#include "client/command/report/move_view.h"
-#include "client/command/report/outages.h"
-#include "client/command/report/status_model.h"
-#include "client/command/report/steady_time.h"
-#include "client/command/report/text.h"
+#include "client/command/survey.h"
 #include "client/command/verbs.h"
 #include "kv/base/types.h"
 
@@ -21,11 +17,6 @@ namespace kv739::command {
 namespace {
 
 using Json = nlohmann::ordered_json;
-
-constexpr absl::Duration kOneServer = absl::Seconds(1);
-constexpr absl::Duration kBetweenSteps = absl::Milliseconds(200);
-// Without --timeout moves are waited for as long as they get on.
-constexpr absl::Duration kNothingNew = absl::Seconds(120);
 
 // Why the cluster cannot move slots yet; "" when it can.
 std::string LacksFeature(const ClusterAnswers& answers) {
@@ -79,7 +70,7 @@ class Follower {
     for (MoveView& move : view.moves) {
       open[move.id] = std::move(move);
     }
-    const std::vector<uint64_t> owners = OwnersOf(*answers.map);
+    const std::vector<uint64_t> owners = admin::OwnersOf(*answers.map);
     bool news = false;
     for (Followed& followed : moves_) {
       if (followed.ending != Ending::kOpen) continue;
@@ -124,15 +115,11 @@ class Follower {
 
 void AwaitEndings(const Context& context, ClusterClient* client,
                   Follower* follower) {
-  const bool limited = context.options.timeout_ms > 0;
-  absl::Time end = SteadyNow() + context.Timeout(kNothingNew);
-  Interrupt interrupt;
-  while (true) {
-    const bool news = follower->Look(client->Ask(kOneServer), client->file());
-    if (follower->Count(Ending::kOpen) == 0) return;
-    if (news && !limited) end = SteadyNow() + kNothingNew;
-    if (SteadyNow() >= end || interrupt.Wait(kBetweenSteps)) return;
-  }
+  Await(context, [&] {
+    const bool news = follower->Look(client->Ask(kPerServer), client->file());
+    if (follower->Count(Ending::kOpen) == 0) return Poll::kDone;
+    return news ? Poll::kProgress : Poll::kWaiting;
+  });
 }
 
 // The moves that get on, in one line; called again and again.
@@ -140,7 +127,7 @@ class Teller {
  public:
   explicit Teller(ClusterClient* client) : client_(client) {}
   std::string operator()() {
-    ClusterView view = BuildView(client_->Ask(kOneServer), client_->file());
+    ClusterView view = FetchView(client_);
     std::vector<MoveView>& moves = view.moves;
     const absl::Time now = SteadyNow();
     AddRates(before_, absl::ToDoubleSeconds(now - at_), &moves);
@@ -236,34 +223,27 @@ void ShowCancelWaits(const Context& context, const ClusterView& view,
 
 int MoveSlots(Context& context, const std::string& slots,
               const std::string& group, bool wait) {
-  const absl::StatusOr<std::vector<uint32_t>> wanted = ParseSlots(slots);
-  if (!wanted.ok()) {
-    return context.Fail(kUsage, std::string(wanted.status().message()));
-  }
+  const absl::StatusOr<std::vector<uint32_t>> wanted = admin::ParseSlots(slots);
+  if (!wanted.ok()) return context.FailUsage(wanted.status());
   uint64_t to = 0;
   if (!absl::SimpleAtoi(group, &to)) {
     return context.Fail(kUsage, "invalid group ID: " + Escape(group));
   }
-  DirectoryLeader directory;
-  if (const int code = FindDirectoryLeader(context, &directory); code != kOk) {
-    return code;
-  }
-  if (directory.view.FindGroup(to) == nullptr) {
+  Survey cluster;
+  if (const int code = FindDirectoryLeader(context, &cluster)) return code;
+  if (cluster.view.FindGroup(to) == nullptr) {
     return context.Fail(kUsage, absl::StrCat("no such group: ", to));
   }
-  if (const std::string why = LacksFeature(directory.answers); !why.empty()) {
+  if (const std::string why = LacksFeature(cluster.answers); !why.empty()) {
     return context.Fail(kNo, why);
   }
   v1::MoveSlotsRequest request;
   request.mutable_slots()->Add(wanted->begin(), wanted->end());
   request.set_group(to);
-  const absl::StatusOr<v1::MoveSlotsResponse> begun =
-      directory.client->MoveSlots(directory.address, request,
-                                  context.Timeout(kDirectoryEntry));
+  const auto begun =
+      SendChange<v1::MoveSlotsResponse>(context, cluster, request);
   if (!begun.ok()) {
-    return context.Fail(
-        ExitOfRefusal(begun.status()),
-        absl::StrCat("cannot move the slots: ", begun.status().message()));
+    return FailChange(context, "cannot move the slots", begun.status());
   }
   if (begun->moves().empty() && !context.options.json) {
     context.io.err << "group " << to << " already has "
@@ -272,16 +252,17 @@ int MoveSlots(Context& context, const std::string& slots,
     return kOk;
   }
   context.changed = !begun->moves().empty();
-  Follower follower(*begun,
-                    PlanMoves(OwnersOf(*directory.answers.map), *wanted, to));
+  Follower follower(
+      *begun,
+      admin::PlanMoves(admin::OwnersOf(*cluster.answers.map), *wanted, to));
   if (wait && !begun->moves().empty()) {
     WithProgress(
         context,
         [&] {
-          AwaitEndings(context, directory.client, &follower);
+          AwaitEndings(context, cluster.client, &follower);
           return kOk;
         },
-        Teller(directory.client));
+        Teller(cluster.client));
   }
   ShowEndings(context, to, follower);
   const size_t open = follower.Count(Ending::kOpen);
@@ -302,27 +283,24 @@ int CancelMove(Context& context, const std::string& move) {
         kUsage,
         absl::StrCat("expected a move ID or `all`, but got: ", Escape(move)));
   }
-  DirectoryLeader directory;
-  if (const int code = FindDirectoryLeader(context, &directory); code != kOk) {
-    return code;
-  }
+  Survey cluster;
+  if (const int code = FindDirectoryLeader(context, &cluster)) return code;
   std::vector<uint64_t> ids;
   if (!all) ids.push_back(id);
-  for (const MoveView& open : directory.view.moves) {
+  for (const MoveView& open : cluster.view.moves) {
     if (all) ids.push_back(open.id);
   }
   std::vector<uint64_t> cancelled;
   for (const uint64_t one : ids) {
     v1::CancelMoveRequest request;
     request.set_move(one);
-    const absl::Status status = directory.client->CancelMove(
-        directory.address, request, context.Timeout(kDirectoryEntry));
+    const absl::Status status =
+        SendChange<v1::CancelMoveResponse>(context, cluster, request).status();
     // It has ended by itself meanwhile.
     if (all && absl::IsNotFound(status)) continue;
     if (!status.ok()) {
-      return context.Fail(
-          ExitOfRefusal(status),
-          absl::StrCat("cannot cancel move ", one, ": ", status.message()));
+      return FailChange(context, absl::StrCat("cannot cancel move ", one),
+                        status);
     }
     cancelled.push_back(one);
     context.changed = true;
@@ -337,7 +315,7 @@ int CancelMove(Context& context, const std::string& move) {
                    << absl::StrJoin(cancelled, ", ")
                    << "; slots that have already moved stay in the new group"
                    << std::endl;
-    ShowCancelWaits(context, directory.view, cancelled);
+    ShowCancelWaits(context, cluster.view, cancelled);
   }
   return kOk;
 }
@@ -351,13 +329,11 @@ int ForceCancelMove(Context& context, const std::string& move) {
                      "but got: ",
                      Escape(move)));
   }
-  DirectoryLeader directory;
-  if (const int code = FindDirectoryLeader(context, &directory); code != kOk) {
-    return code;
-  }
+  Survey cluster;
+  if (const int code = FindDirectoryLeader(context, &cluster)) return code;
   // An older server would ignore the field and report success.
-  for (const ServerView& server : directory.view.servers) {
-    if (server.address != directory.address ||
+  for (const ServerView& server : cluster.view.servers) {
+    if (server.address != cluster.leader ||
         server.feature_level >= kv::kPlanLevel) {
       continue;
     }
@@ -368,12 +344,10 @@ int ForceCancelMove(Context& context, const std::string& move) {
   v1::CancelMoveRequest request;
   request.set_move(id);
   request.set_force(true);
-  const absl::Status status = directory.client->CancelMove(
-      directory.address, request, context.Timeout(kDirectoryEntry));
+  const absl::Status status =
+      SendChange<v1::CancelMoveResponse>(context, cluster, request).status();
   if (!status.ok()) {
-    return context.Fail(
-        ExitOfRefusal(status),
-        absl::StrCat("cannot cancel move ", id, ": ", status.message()));
+    return FailChange(context, absl::StrCat("cannot cancel move ", id), status);
   }
   context.changed = true;
   if (context.options.json) {

@@ -10,8 +10,6 @@
 #include "client/command/base/interrupt.h"
 #include "client/command/base/options.h"
 #include "client/command/ping_stats.h"
-#include "client/command/report/steady_time.h"
-#include "client/command/report/text.h"
 #include "client/command/verbs.h"
 #include "client/rejection.h"
 
@@ -95,13 +93,9 @@ int Ping(Context& context, const PingArguments& arguments) {
   std::optional<Context> lone;
   const absl::StatusOr<Context*> servers =
       FindServers(context, arguments.address, &lone);
-  if (!servers.ok()) {
-    return context.Fail(kUsage, std::string(servers.status().message()));
-  }
+  if (!servers.ok()) return context.FailUsage(servers.status());
   absl::StatusOr<ClusterClient*> client = (*servers)->Cluster();
-  if (!client.ok()) {
-    return context.Fail(kUsage, std::string(client.status().message()));
-  }
+  if (!client.ok()) return context.FailUsage(client.status());
   std::vector<std::string> addresses = {arguments.address};
   if (arguments.address.empty()) {
     addresses.clear();
@@ -122,7 +116,11 @@ int Ping(Context& context, const PingArguments& arguments) {
     if (interrupt.Wait(pause ? delay : absl::ZeroDuration())) break;
     const std::string& address = addresses[i % int64_t(addresses.size())];
     const absl::Time start = SteadyNow();
-    const absl::Status status = (*client)->Ping(address, timeout);
+    const absl::Status status =
+        (*client)
+            ->Call<v1::GetStatusResponse>(address, v1::GetStatusRequest(),
+                                          {timeout})
+            .status();
     const absl::Duration time = SteadyNow() - start;
     if (status.ok()) {
       stats.Answered(time);

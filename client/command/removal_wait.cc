@@ -6,14 +6,12 @@
 #include "absl/strings/ascii.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
-#include "client/command/directory_leader.h"
-#include "client/command/report/steady_time.h"
-#include "client/command/report/text.h"
 #include "client/command/report/wait_view.h"
 
 namespace kv739::command {
 namespace {
 
+constexpr size_t kListedChanges = 3;
 // Between two lines in a file or pipe.
 constexpr absl::Duration kBetweenNewReasons = absl::Seconds(2);
 constexpr absl::Duration kBetweenSameReasons = absl::Seconds(60);
@@ -57,7 +55,12 @@ std::string RemovalWaitsFor(const ClusterView& view,
                   [&](uint64_t id) { return view.FindGroup(id) == nullptr; });
     return WhyChanging(view, open);
   }
-  if (draining == nullptr) return ChangesTextOf(view);
+  if (draining == nullptr) {
+    if (!view.changes.empty())
+      return admin::JoinSome(view.changes, kListedChanges);
+    return view.balancing_note.empty() ? "a change is in progress"
+                                       : view.balancing_note;
+  }
   if (draining->slots == 0) {
     const std::string empty =
         absl::StrCat("group ", draining->id, " has no slots left");

@@ -9,7 +9,6 @@
 #include "absl/time/time.h"
 #include "client/command/base/context.h"
 #include "client/command/base/progress.h"
-#include "client/command/report/status_model.h"
 
 namespace kv739::command {
 

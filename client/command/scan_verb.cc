@@ -5,7 +5,6 @@
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
-#include "client/command/report/text.h"
 #include "client/command/transfer/encoder.h"
 #include "client/command/verbs.h"
 

@@ -14,10 +14,10 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
+#include "client/admin/steady_time.h"
 #include "client/command/arguments.h"
 #include "client/command/base/interrupt.h"
 #include "client/command/base/line.h"
-#include "client/command/report/steady_time.h"
 #include "client/command/verbs.h"
 
 namespace kv739::command {

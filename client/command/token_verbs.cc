@@ -9,9 +9,8 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "absl/time/clock.h"
-#include "client/command/directory_leader.h"
 #include "client/command/report/table.h"
-#include "client/command/report/text.h"
+#include "client/command/survey.h"
 #include "client/command/verbs.h"
 #include "kv/net/tls.h"
 
@@ -27,6 +26,13 @@ std::vector<std::string> RolesOf(const v1::Token& token) {
         {ParseRole(grant.role()).value_or(Role::kReader), grant.prefix()});
   }
   return RoleTexts(grants);
+}
+
+absl::StatusOr<v1::ListTokensResponse> ListTokens(const Context& context,
+                                                  const Survey& cluster) {
+  return cluster.client->Call<v1::ListTokensResponse>(
+      cluster.leader, v1::ListTokensRequest(),
+      {context.Timeout(admin::kPerChange)});
 }
 
 }  // namespace
@@ -56,26 +62,19 @@ int TokenAdd(Context& context, const CertArguments& arguments) {
     grant->set_role(arguments.role);
     grant->set_prefix(prefix);
   }
-  DirectoryLeader leader;
-  if (const int code = FindDirectoryLeader(context, &leader); code != kOk) {
-    return code;
-  }
-  const auto before = leader.client->ListTokens(
-      leader.address, context.Timeout(kDirectoryEntry));
+  Survey cluster;
+  if (const int code = FindDirectoryLeader(context, &cluster)) return code;
+  const auto before = ListTokens(context, cluster);
   if (!before.ok()) {
-    return context.Fail(
-        ExitOfRefusal(before.status()),
-        absl::StrCat("cannot add the token: ", before.status().message()));
+    return FailRequest(context, "cannot add the token", before.status());
   }
   const bool replaces = std::any_of(
       before->tokens().begin(), before->tokens().end(),
       [&](const v1::Token& old) { return old.name() == token->name(); });
-  const absl::Status status = leader.client->SetToken(
-      leader.address, request, context.Timeout(kDirectoryEntry));
+  const absl::Status status =
+      SendChange<v1::SetTokenResponse>(context, cluster, request).status();
   if (!status.ok()) {
-    return context.Fail(
-        ExitOfRefusal(status),
-        absl::StrCat("cannot add the token: ", status.message()));
+    return FailChange(context, "cannot add the token", status);
   }
   context.changed = true;
   if (context.options.json) {
@@ -100,33 +99,25 @@ int TokenAdd(Context& context, const CertArguments& arguments) {
 }
 
 int TokenRemove(Context& context, const CertArguments& arguments) {
-  DirectoryLeader leader;
-  if (const int code = FindDirectoryLeader(context, &leader); code != kOk) {
-    return code;
-  }
+  Survey cluster;
+  if (const int code = FindDirectoryLeader(context, &cluster)) return code;
   v1::RemoveTokenRequest request;
   request.set_name(arguments.names.front());
-  const absl::Status status = leader.client->RemoveToken(
-      leader.address, request, context.Timeout(kDirectoryEntry));
+  const absl::Status status =
+      SendChange<v1::RemoveTokenResponse>(context, cluster, request).status();
   if (!status.ok()) {
-    return context.Fail(
-        ExitOfRefusal(status),
-        absl::StrCat("cannot remove the token: ", status.message()));
+    return FailChange(context, "cannot remove the token", status);
   }
   context.changed = true;
   return kOk;
 }
 
 int TokenList(Context& context) {
-  DirectoryLeader leader;
-  if (const int code = FindDirectoryLeader(context, &leader); code != kOk) {
-    return code;
-  }
-  const auto tokens = leader.client->ListTokens(
-      leader.address, context.Timeout(kDirectoryEntry));
+  Survey cluster;
+  if (const int code = FindDirectoryLeader(context, &cluster)) return code;
+  const auto tokens = ListTokens(context, cluster);
   if (!tokens.ok()) {
-    return context.Fail(ExitOfRefusal(tokens.status()),
-                        std::string(tokens.status().message()));
+    return FailRequest(context, "cannot list the tokens", tokens.status());
   }
   Table table({{"NAME"}, {"ROLES"}, {"UNTIL"}});
   Json all = Json::array();
@@ -141,11 +132,7 @@ int TokenList(Context& context) {
                    {"roles", RolesOf(token)},
                    {"until", DayOf(token.expires_unix())}});
   }
-  if (context.options.json) {
-    context.Print({{"tokens", all}});
-  } else {
-    context.io.out << table.Format(context.UseColor());
-  }
+  context.Show(table.Format(context.UseColor()), {{"tokens", all}});
   return kOk;
 }
 

@@ -153,7 +153,7 @@ std::vector<Setting> MakeTable() {
      "to 2 KiB. The cache grows on demand. Each entry uses the size of its key\n"
      "and value plus about 50 bytes."},
     {"storage", "storage_threads", Number(&S::storage_threads, Unit::kNone, 1, 64),
-     "Has no effect. The store always uses one thread for flushes and one for\n"
+     "Ignored. The store always uses one thread for flushes and one for\n"
      "compactions, because this version of RocksDB can hang with more."},
     {"storage", "disk_reserve_bytes", Number(&S::disk_reserve_bytes, Unit::kBytes, 0, kTiB),
      "With less free disk space than this, the server rejects writes other than\n"

@@ -4,11 +4,9 @@
 #include <utility>
 
 #include "absl/status/status.h"
-#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/time/clock.h"
 #include "client/command/base/output.h"
-#include "client/command/report/security_fields.h"
 #include "client/rejection.h"
 
 namespace kv739::command {
@@ -45,7 +43,15 @@ absl::StatusOr<kv739_client*> Context::Data() {
   kv739_options chosen = {};
   chosen.struct_size = sizeof chosen;
   chosen.connect_timeout_ms = options.connect_timeout_ms;
-  const kv739_security security = FieldsOf(security_);
+  // Without a CA there is no TLS, whatever the environment says.
+  const kv739_security security = {
+      sizeof(kv739_security),
+      security_.files.ca.c_str(),
+      security_.files.certificate.c_str(),
+      security_.files.key.c_str(),
+      security_.files.revoked.c_str(),
+      security_.token.c_str(),
+      security_.files.ca.empty() ? "off" : security_.mode.c_str()};
   if (kv739_open_secure(config_.c_str(), &chosen, &security, &data_) !=
       KV739_OK) {
     return absl::InvalidArgumentError(kv739_last_error());
@@ -80,31 +86,20 @@ std::string Context::ExpiryWarning() const {
 }
 
 std::string Context::Rejection(const std::vector<ServerAnswer>& servers) {
-  bool suspected = false;
-  std::string denial;
-  for (const ServerAnswer& server : servers) {
-    if (server.status.ok()) return "";
-    suspected = suspected || client::MayBeRejection(server.status);
-    if (denial.empty() && IsDenial(server.status)) {
-      denial = absl::StrCat(server.address, ": ", server.status.message());
-    }
-  }
-  if (!suspected) return denial;
-  const absl::StatusOr<kv739_client*> data = Data();
-  if (!data.ok()) return denial;
-  const int timeout_ms =
-      options.timeout_ms > 0
-          ? std::min(options.timeout_ms, client::kProbeTimeoutMs)
-          : client::kProbeTimeoutMs;
-  kv739_result* result = nullptr;
-  const int code =
-      kv739_client_get(*data, client::kProbeKey.data(),
-                       client::kProbeKey.size(), timeout_ms, &result);
-  kv739_result_free(result);
-  return code == KV739_E_DENIED &&
-                 absl::StartsWith(kv739_last_error(), client::kRejected)
-             ? kv739_last_error()
-             : denial;
+  return admin::RejectionOf(servers, [this]() -> std::string {
+    const absl::StatusOr<kv739_client*> data = Data();
+    if (!data.ok()) return "";
+    const int timeout_ms =
+        options.timeout_ms > 0
+            ? std::min(options.timeout_ms, client::kProbeTimeoutMs)
+            : client::kProbeTimeoutMs;
+    kv739_result* result = nullptr;
+    const int code =
+        kv739_client_get(*data, client::kProbeKey.data(),
+                         client::kProbeKey.size(), timeout_ms, &result);
+    kv739_result_free(result);
+    return code == KV739_E_DENIED ? kv739_last_error() : "";
+  });
 }
 
 int Context::FailUnanswered(const ClusterAnswers& answers,
@@ -125,6 +120,12 @@ int Context::Finish(int exit) {
   io.out.clear();
   return ExitUnwritten(io.err, io.out_error ? io.out_error() : 0, has_changed,
                        exit);
+}
+
+void Context::Show(const std::string& text,
+                   const nlohmann::ordered_json& json) const {
+  if (options.json) return Print(json);
+  io.out << text << std::flush;
 }
 
 void Context::Print(const nlohmann::ordered_json& json) const {

@@ -3,6 +3,7 @@
 #ifndef KV739_CLIENT_COMMAND_CONTEXT_H_
 #define KV739_CLIENT_COMMAND_CONTEXT_H_
 
+#include <algorithm>
 #include <memory>
 #include <nlohmann/json.hpp>
 #include <ostream>
@@ -11,10 +12,10 @@
 
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
+#include "client/command/base/admin_names.h"
 #include "client/command/base/exit_code.h"
 #include "client/command/base/io.h"
 #include "client/command/base/options.h"
-#include "client/command/report/cluster_client.h"
 #include "client/lib739kv.h"
 
 namespace kv739::command {
@@ -36,6 +37,10 @@ class Context {
   bool UseColor() const;
   // The option --timeout, else `otherwise`.
   absl::Duration Timeout(absl::Duration otherwise) const;
+  // For one server's status: kPerServer, or --timeout if that is shorter.
+  absl::Duration QuickTimeout() const {
+    return std::min(kPerServer, Timeout(kPerServer));
+  }
 
   // The errors of both are about the cluster file. Owned by the context.
   absl::StatusOr<kv739_client*> Data();
@@ -55,6 +60,11 @@ class Context {
 
   // "kv739: what" on err; returns `code`.
   int Fail(ExitCode code, const std::string& what) const;
+  int FailUsage(const absl::Status& status) const {
+    return Fail(kUsage, std::string(status.message()));
+  }
+  // Prints `json` with --json, otherwise `text`.
+  void Show(const std::string& text, const nlohmann::ordered_json& json) const;
   // One line of JSON on out.
   void Print(const nlohmann::ordered_json& json) const;
   // Ends a verb that came to `exit`: writes out what it printed, and returns

@@ -9,7 +9,7 @@
 #include <algorithm>
 
 #include "absl/time/time.h"
-#include "client/command/report/steady_time.h"
+#include "client/admin/steady_time.h"
 
 namespace kv739::command {
 
@@ -29,10 +29,10 @@ class Interrupt {
 
   // True as soon as one arrives, false when none does in this time.
   bool Wait(absl::Duration time) {
-    const absl::Time end = SteadyNow() + time;
+    const absl::Time end = admin::SteadyNow() + time;
     while (true) {
       const absl::Duration left =
-          std::max(end - SteadyNow(), absl::ZeroDuration());
+          std::max(end - admin::SteadyNow(), absl::ZeroDuration());
       const timespec span = absl::ToTimespec(left);
       if (sigtimedwait(&signals_, nullptr, &span) > 0) return true;
       if (errno != EINTR) return false;

@@ -6,7 +6,7 @@
 #include <thread>
 #include <utility>
 
-#include "client/command/report/steady_time.h"
+#include "client/admin/steady_time.h"
 
 namespace kv739::command {
 namespace {

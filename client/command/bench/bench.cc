@@ -11,10 +11,10 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "absl/time/clock.h"
+#include "client/admin/report/text.h"
 #include "client/command/base/interrupt.h"
 #include "client/command/bench/bench_driver.h"
 #include "client/command/bench/bench_report.h"
-#include "client/command/report/text.h"
 
 namespace kv739::bench {
 namespace {
@@ -86,7 +86,7 @@ class Run {
     }
     if (absl::Status status = Open(); !status.ok()) {
       return context_.Fail(absl::IsUnavailable(status) ? command::kUnreachable
-                           : command::IsDenial(status) ? command::kNo
+                           : admin::IsDenial(status)   ? command::kNo
                                                        : command::kUsage,
                            std::string(status.message()));
     }
@@ -172,14 +172,14 @@ absl::Status Run::Open() {
     return absl::OkStatus();
   }
   if (arguments_.mode == "unary") {
-    absl::StatusOr<command::ClusterClient*> cluster = context_.Cluster();
+    absl::StatusOr<admin::ClusterClient*> cluster = context_.Cluster();
     if (!cluster.ok()) return cluster.status();
     absl::StatusOr<std::unique_ptr<AsyncTarget>> unary =
         NewUnaryTarget(*cluster, arguments_.endpoints, context_.tls(),
                        context_.token(), timeout_, places);
     if (!unary.ok()) {
       const std::string rejection =
-          context_.Rejection((*cluster)->Ask(command::kPerServer).servers);
+          context_.Rejection((*cluster)->Ask(admin::kPerServer).servers);
       return rejection.empty() ? unary.status()
                                : absl::PermissionDeniedError(rejection);
     }
@@ -225,14 +225,14 @@ bool Run::Load() {
     report_.stats = stats;
     context_.io.err << absl::StrFormat("loaded only %d of %s",
                                        AllOf(stats).count(),
-                                       command::Count(arguments_.keys, "key"))
+                                       admin::Count(arguments_.keys, "key"))
                     << std::endl;
     return false;
   }
   context_.io.err << absl::StrFormat(
                          "loaded %s in %.1f s, %s retried",
-                         command::Count(arguments_.keys, "key"), seconds,
-                         command::Count(stats.failures.count(), "failed write"))
+                         admin::Count(arguments_.keys, "key"), seconds,
+                         admin::Count(stats.failures.count(), "failed write"))
                   << std::endl;
   return true;
 }

@@ -88,13 +88,8 @@ absl::StatusOr<EtcdTarget> NewEtcdTarget(
         etcdserverpb::Maintenance::NewStub(channel)->Status(&context, {},
                                                             &response);
     if (!status.ok()) {
-      absl::StrAppend(
-          &why, "; ", endpoint, ": ",
-          command::Shorten(
-              absl::Status(static_cast<absl::StatusCode>(status.error_code()),
-                           status.error_message()),
-              timeout)
-              .message());
+      absl::StrAppend(&why, "; ", endpoint, ": ",
+                      admin::Shorten(status, timeout).message());
       continue;
     }
     const bool leads = response.leader() == response.header().member_id();

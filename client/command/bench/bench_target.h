@@ -9,8 +9,8 @@
 
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
+#include "client/admin/cluster_client.h"
 #include "client/command/bench/bench_workload.h"
-#include "client/command/report/cluster_client.h"
 #include "client/lib739kv.h"
 #include "kv/net/tls.h"
 
@@ -59,7 +59,7 @@ absl::Status AskLibrary(kv739_client* client, int timeout_ms);
 // servers first; with `endpoints` to these in turn. UNAVAILABLE: no server, or
 // no leader of a group. `tls` is null for plaintext, and `token` may be empty.
 absl::StatusOr<std::unique_ptr<AsyncTarget>> NewUnaryTarget(
-    command::ClusterClient* cluster, const std::vector<std::string>& endpoints,
+    admin::ClusterClient* cluster, const std::vector<std::string>& endpoints,
     const TlsContext* tls, const std::string& token, absl::Duration timeout,
     int in_flight);
 

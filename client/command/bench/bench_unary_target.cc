@@ -38,7 +38,7 @@ class Kv739Api {
 
   // The leaders as the servers see them.
   static absl::StatusOr<std::unique_ptr<Kv739Api>> Create(
-      const command::ClusterAnswers& answers, const Credentials& credentials);
+      const admin::ClusterAnswers& answers, const Credentials& credentials);
   // These in turn, whoever leads.
   Kv739Api(const std::vector<std::string>& endpoints,
            const Credentials& credentials) {
@@ -143,10 +143,10 @@ class Kv739Api {
 };
 
 // Who leads which group, by the highest term.
-std::map<uint64_t, uint64_t> LeadersOf(const command::ClusterAnswers& answers) {
+std::map<uint64_t, uint64_t> LeadersOf(const admin::ClusterAnswers& answers) {
   std::map<uint64_t, uint64_t> leaders;
   std::map<uint64_t, uint64_t> terms;
-  for (const command::ServerAnswer& answer : answers.servers) {
+  for (const admin::ServerAnswer& answer : answers.servers) {
     if (!answer.status.ok()) continue;
     for (const v1::ReplicaStatus& replica : answer.response.replicas()) {
       if (replica.role() != v1::LEADER) continue;
@@ -159,10 +159,10 @@ std::map<uint64_t, uint64_t> LeadersOf(const command::ClusterAnswers& answers) {
 }
 
 absl::StatusOr<std::unique_ptr<Kv739Api>> Kv739Api::Create(
-    const command::ClusterAnswers& answers, const Credentials& credentials) {
+    const admin::ClusterAnswers& answers, const Credentials& credentials) {
   if (!answers.map.has_value()) {
     std::string why = "no server responded";
-    for (const command::ServerAnswer& answer : answers.servers) {
+    for (const admin::ServerAnswer& answer : answers.servers) {
       absl::StrAppend(&why, "; ", answer.address, ": ",
                       answer.status.message());
     }
@@ -218,7 +218,7 @@ Credentials CredentialsOf(const TlsContext* tls, const std::string& token) {
 }  // namespace
 
 absl::StatusOr<std::unique_ptr<AsyncTarget>> NewUnaryTarget(
-    command::ClusterClient* cluster, const std::vector<std::string>& endpoints,
+    admin::ClusterClient* cluster, const std::vector<std::string>& endpoints,
     const TlsContext* tls, const std::string& token, absl::Duration timeout,
     int in_flight) {
   const Credentials credentials = CredentialsOf(tls, token);

@@ -4,9 +4,9 @@
 #include "absl/status/status.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
+#include "client/admin/report/text.h"
 #include "client/command/bench/bench_report.h"
 #include "client/command/report/table.h"
-#include "client/command/report/text.h"
 
 namespace kv739::bench {
 namespace {
@@ -49,7 +49,7 @@ absl::StatusOr<Bound> ParseBound(const std::string& name, const Json& json) {
   bound.name = name;
   if (!IsKnown(name)) {
     return absl::InvalidArgumentError(
-        absl::StrCat("unknown measurement ", command::Escape(name),
+        absl::StrCat("unknown measurement ", admin::Escape(name),
                      "; `kv739 bench --help` lists the names"));
   }
   if (!json.is_object()) {
@@ -59,7 +59,7 @@ absl::StatusOr<Bound> ParseBound(const std::string& name, const Json& json) {
   for (const auto& [key, value] : json.items()) {
     if (key != "min" && key != "max") {
       return absl::InvalidArgumentError(
-          absl::StrCat(name, " has the unknown field ", command::Escape(key),
+          absl::StrCat(name, " has the unknown field ", admin::Escape(key),
                        "; use min or max"));
     }
   }

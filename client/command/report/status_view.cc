@@ -3,32 +3,15 @@
 #include <algorithm>
 
 #include "absl/strings/str_cat.h"
-#include "absl/strings/str_format.h"
 #include "absl/strings/str_join.h"
 #include "absl/time/time.h"
-#include "client/command/report/outages.h"
+#include "client/admin/report/outages.h"
+#include "client/admin/report/status_json.h"
+#include "client/admin/report/text.h"
 #include "client/command/report/table.h"
-#include "client/command/report/text.h"
 
 namespace kv739::command {
 namespace {
-
-using Json = nlohmann::ordered_json;
-using Align = Table::Align;
-
-std::string Id(uint64_t id) { return absl::StrFormat("%016x", id); }
-
-std::string VerdictName(Verdict verdict) {
-  switch (verdict) {
-    case Verdict::kOk:
-      return "ok";
-    case Verdict::kDegraded:
-      return "degraded";
-    case Verdict::kUnreachable:
-      return "unreachable";
-  }
-  return "";
-}
 
 // A thousand groups say the same thing a thousand times; --json has it all.
 constexpr size_t kShownProblems = 8;
@@ -55,7 +38,7 @@ std::string VerdictLine(const ClusterView& view, bool use_color) {
       std::count_if(view.servers.begin(), view.servers.end(),
                     [](const ServerView& server) { return server.spare; });
   std::string line = absl::StrCat(
-      "cluster ", Id(view.cluster_id), " · epoch ", view.epoch, " · ",
+      "cluster ", admin::HexId(view.cluster_id), " · epoch ", view.epoch, " · ",
       Count(view.servers.size(), "server"), " · ",
       Count(view.groups.size(), "group"),
       spares == 0 ? "" : absl::StrCat(", ", Count(spares, "spare")), " · ");
@@ -63,14 +46,8 @@ std::string VerdictLine(const ClusterView& view, bool use_color) {
     return absl::StrCat(line, Paint("OK", Color::kGreen, use_color), ": ",
                         Margin(view));
   }
-  const size_t shown = std::min(view.problems.size(), kShownProblems);
-  absl::StrAppend(&line, Paint("DEGRADED", Color::kRed, use_color), ": ",
-                  absl::StrJoin(view.problems.begin(),
-                                view.problems.begin() + shown, "; "));
-  if (shown < view.problems.size()) {
-    absl::StrAppend(&line, "; and ", view.problems.size() - shown, " more");
-  }
-  return line;
+  return absl::StrCat(line, Paint("DEGRADED", Color::kRed, use_color), ": ",
+                      admin::JoinSome(view.problems, kShownProblems));
 }
 
 std::string OutagesText(const std::vector<Outage>& outages, bool use_color) {
@@ -87,15 +64,8 @@ std::string OutagesText(const std::vector<Outage>& outages, bool use_color) {
   return text;
 }
 
-Json OutageJson(const Outage& outage) {
-  return {{"slots", outage.slots},
-          {"group", outage.group},
-          {"move", outage.move == 0 ? Json(nullptr) : Json(outage.move)},
-          {"reason", outage.reason},
-          {"advice", outage.advice}};
-}
-
 std::string GroupsText(const ClusterView& view, bool use_color) {
+  using Align = Table::Align;
   Table table({{"GROUP", Align::kRight},
                {"LEADER"},
                {"TERM", Align::kRight},
@@ -126,7 +96,7 @@ std::string NoteOf(const MemberView& member) {
   if (member.place == "joining") notes.push_back("joining");
   if (member.place == "leaving") notes.push_back("leaving");
   if (member.receiving.has_value()) {
-    const TransferView& t = *member.receiving;
+    const admin::TransferView& t = *member.receiving;
     notes.push_back(absl::StrCat("receiving a snapshot: ", t.percent, " %, ",
                                  Bytes(t.bytes)));
   } else if (member.needs_snapshot) {
@@ -154,6 +124,7 @@ bool IsWhole(const GroupView& group) {
 }
 
 std::string MembersText(const ClusterView& view, bool use_color) {
+  using Align = Table::Align;
   Table table({{"GROUP", Align::kRight},
                {"MEMBER"},
                {"STATE"},
@@ -190,73 +161,6 @@ std::string MembersText(const ClusterView& view, bool use_color) {
                     " not shown (--json lists them)\n");
   }
   return text;
-}
-
-Json TransferJson(const TransferView& transfer) {
-  return {{"peer", transfer.peer},
-          {"bytes", transfer.bytes},
-          {"keys", transfer.keys},
-          {"percent", transfer.percent},
-          {"seconds", transfer.seconds}};
-}
-
-Json MemberJson(const MemberView& member) {
-  Json json = {{"server", member.server}, {"reachable", member.reachable}};
-  if (!member.reason.empty()) json["reason"] = member.reason;
-  json["state"] = member.state;
-  if (member.reachable && member.state != "missing") {
-    json["term"] = member.term;
-    json["commit"] = member.commit;
-    json["applied"] = member.applied;
-    json["last_index"] = member.last_index;
-  }
-  json["lag"] = member.lag.has_value() ? Json(*member.lag) : Json(nullptr);
-  json["place"] = member.place;
-  json["learner"] = member.learner;
-  json["needs_snapshot"] = member.needs_snapshot;
-  json["silent_ms"] = member.silent_ms;
-  if (member.receiving.has_value()) {
-    json["receiving"] = TransferJson(*member.receiving);
-  }
-  if (!member.fault.empty()) json["fault"] = member.fault;
-  if (!member.behind.empty()) json["behind"] = member.behind;
-  return json;
-}
-
-Json GroupJson(const GroupView& group) {
-  Json json = {
-      {"id", group.id},
-      {"leader", group.leader.empty() ? Json(nullptr) : Json(group.leader)},
-      {"term", group.term},
-      {"commit", group.commit},
-      {"applied", group.applied},
-      {"log_entries", group.log_entries},
-      {"log_bytes", group.log_bytes},
-      {"slots", group.slots},
-      {"state", group.state},
-      {"can_lose", group.can_lose},
-      {"changing", group.changing},
-      {"automatic", group.automatic},
-      {"joint", group.joint},
-      {"target", group.target},
-      {"sending", Json::array()},
-      {"members", Json::array()}};
-  for (const TransferView& transfer : group.sending) {
-    json["sending"].push_back(TransferJson(transfer));
-  }
-  for (const MemberView& member : group.members) {
-    json["members"].push_back(MemberJson(member));
-  }
-  return json;
-}
-
-std::string StateOf(const ServerView& server) {
-  if (server.membership == "left") return "left";
-  if (!server.reachable) return "unreachable";
-  if (server.stopping) return "stopping";
-  if (!server.healthy) return "unhealthy";
-  if (server.membership == "leaving") return "leaving";
-  return server.spare ? "spare" : "up";
 }
 
 }  // namespace
@@ -315,37 +219,8 @@ std::string StatusText(const ClusterView& view, bool use_color) {
   return text;
 }
 
-Json StatusJson(const ClusterView& view) {
-  Json json = {{"verdict", VerdictName(view.verdict)},
-               {"problems", view.problems},
-               {"changes", view.changes},
-               {"notices", view.notices},
-               {"cluster_id", Id(view.cluster_id)},
-               {"generation", Id(view.generation)},
-               {"epoch", view.epoch},
-               {"feature_level", view.feature_level},
-               {"servers", ServersJson(view)},
-               {"groups", Json::array()}};
-  for (const GroupView& group : view.groups) {
-    json["groups"].push_back(GroupJson(group));
-  }
-  json["balancing"] = {{"state", view.balancing},
-                       {"note", view.balancing_note}};
-  // Without a map, it is unknown.
-  json["unserved_slots"] =
-      view.groups.empty() ? Json(nullptr) : Json(view.UnservedSlots());
-  json["outages"] = Json::array();
-  for (const Outage& outage : view.outages) {
-    json["outages"].push_back(OutageJson(outage));
-  }
-  json["moves"] = Json::array();
-  for (const MoveView& move : view.moves) {
-    json["moves"].push_back(MoveJson(move));
-  }
-  return json;
-}
-
 std::string ServersText(const ClusterView& view, bool use_color) {
+  using Align = Table::Align;
   Table table({{"SERVER"},
                {"STATE"},
                {"VERSION"},
@@ -365,33 +240,6 @@ std::string ServersText(const ClusterView& view, bool use_color) {
               up && server.problems.empty() ? Color::kNone : Color::kRed);
   }
   return table.Format(use_color);
-}
-
-Json ServersJson(const ClusterView& view) {
-  Json json = Json::array();
-  for (const ServerView& server : view.servers) {
-    Json row = {{"server", server.address},
-                {"id", server.id == 0 ? Json(nullptr) : Json(Id(server.id))},
-                {"reachable", server.reachable}};
-    if (!server.reason.empty()) row["reason"] = server.reason;
-    row["state"] = StateOf(server);
-    row["spare"] = server.spare;
-    row["membership"] =
-        server.membership.empty() ? Json(nullptr) : Json(server.membership);
-    row["metrics"] = server.metrics_url;
-    if (server.reachable) {
-      row["version"] = server.version;
-      row["pid"] = server.pid;
-      row["uptime_seconds"] = server.uptime_seconds;
-      row["map_epoch"] = server.map_epoch;
-      row["feature_level"] = server.feature_level;
-      row["healthy"] = server.healthy;
-      row["stopping"] = server.stopping;
-      row["problems"] = server.problems;
-    }
-    json.push_back(std::move(row));
-  }
-  return json;
 }
 
 }  // namespace kv739::command

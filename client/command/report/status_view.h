@@ -1,23 +1,19 @@
-// A ClusterView for people and for programs. Both say the same.
+// A ClusterView as text. It says the same as client/admin/report/status_json.h.
 #ifndef KV739_CLIENT_COMMAND_STATUS_VIEW_H_
 #define KV739_CLIENT_COMMAND_STATUS_VIEW_H_
 
-#include <nlohmann/json.hpp>
 #include <string>
 
-#include "client/command/report/status_model.h"
+#include "client/command/base/admin_names.h"
 
 namespace kv739::command {
 
 // The verdict in the first line, then groups, members, and servers that are in
 // no group or not reachable.
 std::string StatusText(const ClusterView& view, bool use_color);
-// Ids are strings of 16 hexadecimal digits.
-nlohmann::ordered_json StatusJson(const ClusterView& view);
 
 // SERVER, STATE, VERSION, PID, UPTIME, METRICS: one row a server.
 std::string ServersText(const ClusterView& view, bool use_color);
-nlohmann::ordered_json ServersJson(const ClusterView& view);
 
 }  // namespace kv739::command
 

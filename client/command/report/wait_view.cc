@@ -3,24 +3,13 @@
 #include <algorithm>
 
 #include "absl/strings/str_cat.h"
-#include "absl/strings/str_join.h"
-#include "client/command/report/outages.h"
+#include "client/admin/report/outages.h"
 
 namespace kv739::command {
 namespace {
 
 constexpr size_t kShownWaits = 2;
 constexpr char kNoMapYet[] = "no server has returned the cluster map";
-
-std::string JoinWaits(const std::vector<std::string>& waits) {
-  const size_t shown = std::min(waits.size(), kShownWaits);
-  std::string text = absl::StrJoin(
-      waits.begin(), waits.begin() + static_cast<ptrdiff_t>(shown), "; ");
-  if (shown < waits.size()) {
-    absl::StrAppend(&text, "; and ", waits.size() - shown, " more");
-  }
-  return text;
-}
 
 std::string WaitOfGroup(const ClusterView& view, const GroupView& group) {
   if (group.leader.empty()) return WhyLeaderless(view, group.id);
@@ -49,13 +38,13 @@ std::string WhyUnsettled(const ClusterView& view) {
   for (const GroupView& group : view.groups) {
     if (group.leader.empty()) waits.push_back(WhyLeaderless(view, group.id));
   }
-  if (!waits.empty()) return JoinWaits(waits);
+  if (!waits.empty()) return admin::JoinSome(waits, kShownWaits);
   for (const Outage& outage : view.outages) waits.push_back(outage.reason);
   for (const ServerView& server : view.servers) {
     if (!server.reachable || server.healthy) continue;
     waits.push_back(server.address + " is not ready");
   }
-  return JoinWaits(waits);
+  return admin::JoinSome(waits, kShownWaits);
 }
 
 std::string WhyChanging(const ClusterView& view,
@@ -73,7 +62,7 @@ std::string WhyChanging(const ClusterView& view,
     }
   }
   return waits.empty() ? "the cluster map does not show the change yet"
-                       : JoinWaits(waits);
+                       : admin::JoinSome(waits, kShownWaits);
 }
 
 std::string WhyNotJoined(const ClusterView& view, const std::string& address) {

@@ -7,7 +7,7 @@
 #include <string>
 #include <vector>
 
-#include "client/command/report/status_model.h"
+#include "client/command/base/admin_names.h"
 
 namespace kv739::command {
 

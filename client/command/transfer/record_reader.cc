@@ -6,7 +6,7 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/strip.h"
-#include "client/command/report/text.h"
+#include "client/admin/report/text.h"
 #include "client/lib739kv.h"
 
 namespace kv739::command::transfer {
@@ -44,7 +44,7 @@ absl::string_view TextProblem(absl::string_view text) {
     return "found a NUL byte; the input must be UTF-8 text, or UTF-16 with a "
            "byte order mark";
   }
-  if (IsUtf8(text)) return "";
+  if (admin::IsUtf8(text)) return "";
   return "found bytes that are not valid Unicode; save the file as UTF-8, and "
          "use base64 for binary data";
 }

@@ -7,7 +7,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/time/time.h"
-#include "client/command/report/value_json.h"
+#include "client/admin/report/value_json.h"
 #include "server/base/clock.h"
 #include "server/frontend/http/answer.h"
 #include "server/frontend/http/batch_schedule.h"
@@ -43,7 +43,7 @@ std::string ResultOf(BatchOp op, const KeyAnswer& answer) {
   Json json = {{"code", differs ? "version_differs" : "ok"}};
   if (op == BatchOp::kGet) {
     if (!found) return JsonText({{"code", "no_such_key"}});
-    json["value"] = command::ValueJson(ValueRead(op, answer));
+    json["value"] = admin::ValueJson(ValueRead(op, answer));
   } else if (op != BatchOp::kSet && !differs) {
     json["existed"] = found;
   }

@@ -3,10 +3,10 @@
 #include <string>
 #include <utility>
 
-#include "absl/strings/str_format.h"
-#include "client/command/report/event_view.h"
-#include "client/command/report/load_view.h"
-#include "client/command/report/status_view.h"
+#include "client/admin/report/event_view.h"
+#include "client/admin/report/load_view.h"
+#include "client/admin/report/status_json.h"
+#include "client/admin/report/text.h"
 #include "server/base/clock.h"
 #include "server/frontend/http/answer.h"
 #include "server/http/exceptions.h"
@@ -14,8 +14,9 @@
 namespace kv739::gateway {
 namespace {
 
-// How long one server may take to say how it is.
-constexpr absl::Duration kPerServer = absl::Seconds(1);
+using admin::HexId;
+using admin::kPerServer;
+
 // A member that has not moved for so long stands still.
 constexpr absl::Duration kStandstill = absl::Seconds(2);
 constexpr absl::Duration kTooOld = absl::Minutes(1);
@@ -23,21 +24,19 @@ constexpr absl::Duration kTooOld = absl::Minutes(1);
 constexpr size_t kBusiestSlots = 256;
 constexpr size_t kEvents = 100;
 
-std::string Id(uint64_t id) { return absl::StrFormat("%016x", id); }
-
 }  // namespace
 
 Json MapJson(const kv::ClusterMap& map) {
-  Json json = {{"cluster_id", Id(map.cluster_id)}, {"epoch", map.epoch}};
+  Json json = {{"cluster_id", HexId(map.cluster_id)}, {"epoch", map.epoch}};
   const auto address_of = [&map](raft::NodeId id) {
     const kv::NodeInfo* const node = map.FindNode(id);
-    return node == nullptr ? Id(id.value()) : node->address.ToString();
+    return node == nullptr ? HexId(id.value()) : node->address.ToString();
   };
   json["servers"] = Json::array();
   for (const kv::NodeInfo& node : map.nodes) {
     json["servers"].push_back(
         {{"server", node.address.ToString()},
-         {"id", Id(node.id.value())},
+         {"id", HexId(node.id.value())},
          {"metrics", node.metrics_port},
          {"http", node.http_port},
          {"membership", node.state == kv::NodeState::kActive    ? "active"
@@ -123,7 +122,7 @@ void ClusterState::Stop() {
   events_.Stop();
 }
 
-std::shared_ptr<command::ClusterClient> ClusterState::Client() {
+std::shared_ptr<admin::ClusterClient> ClusterState::Client() {
   const Map map = map_();
   const std::lock_guard lock(mutex_);
   if (stopped_) return nullptr;
@@ -134,8 +133,7 @@ std::shared_ptr<command::ClusterClient> ClusterState::Client() {
     file.servers.push_back({node.address, node.metrics_port, node.http_port});
   }
   epoch_ = map->epoch;
-  client_ =
-      std::make_shared<command::ClusterClient>(std::move(file), security_);
+  client_ = std::make_shared<admin::ClusterClient>(std::move(file), security_);
   return client_;
 }
 
@@ -145,10 +143,9 @@ http::Response ClusterState::AskStatus() {
   const absl::Time now = server::MonotonicTime();
   if (earlier_ && now - earlier_->at > kTooOld) earlier_.reset();
   const bool compare = earlier_ && now - earlier_->at >= kStandstill;
-  command::ClusterView view =
-      command::BuildView(client->Ask(kPerServer), client->file(),
-                         compare ? &earlier_->view : nullptr);
-  http::Response response = JsonAnswer(command::StatusJson(view));
+  admin::ClusterView view = admin::FetchView(
+      client.get(), kPerServer, compare ? &earlier_->view : nullptr);
+  http::Response response = JsonAnswer(admin::StatusJson(view));
   if (!earlier_ || compare) earlier_ = Look{now, std::move(view)};
   return response;
 }
@@ -158,8 +155,8 @@ http::Response ClusterState::AskTop() {
   if (client == nullptr) return Stopping();
   v1::GetStatusRequest question;
   question.set_load(true);
-  return JsonAnswer(command::LoadJson(
-      command::BuildLoad(client->Ask(kPerServer, question), kBusiestSlots)));
+  return JsonAnswer(admin::LoadJson(
+      admin::BuildLoad(client->Ask(kPerServer, question), kBusiestSlots)));
 }
 
 http::Response ClusterState::AskEvents() {
@@ -167,8 +164,8 @@ http::Response ClusterState::AskEvents() {
   if (client == nullptr) return Stopping();
   v1::GetStatusRequest question;
   question.set_log_lines(kEvents);
-  return JsonAnswer(command::EventJson(
-      command::BuildEvents(client->Ask(kPerServer, question), kEvents)));
+  return JsonAnswer(admin::EventJson(
+      admin::BuildEvents(client->Ask(kPerServer, question), kEvents)));
 }
 
 }  // namespace kv739::gateway

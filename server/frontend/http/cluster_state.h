@@ -13,8 +13,8 @@
 #include <vector>
 
 #include "absl/time/time.h"
-#include "client/command/report/cluster_client.h"
-#include "client/command/report/status_model.h"
+#include "client/admin/cluster_client.h"
+#include "client/admin/report/status_model.h"
 #include "kv/cluster/cluster_map.h"
 #include "kv/cluster/find_security.h"
 #include "server/base/background.h"
@@ -62,7 +62,7 @@ class ClusterState {
   void GetEvents(http::Reply reply) { events_.Ask(std::move(reply)); }
   void GetMap(http::Reply reply) const;
   // For the servers of the newest map; null when stopped.
-  std::shared_ptr<command::ClusterClient> Client();
+  std::shared_ptr<admin::ClusterClient> Client();
   // Ends what is being asked.
   void Stop();
 
@@ -76,13 +76,13 @@ class ClusterState {
   std::mutex mutex_;  // guards what follows
   bool stopped_ = false;
   uint64_t epoch_ = 0;
-  std::shared_ptr<command::ClusterClient> client_;
+  std::shared_ptr<admin::ClusterClient> client_;
 
   // Of the thread of status_: an earlier look tells a member that stands still
   // from one that lags.
   struct Look {
     absl::Time at;
-    command::ClusterView view;
+    admin::ClusterView view;
   };
   std::optional<Look> earlier_;
 

@@ -6,7 +6,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
-#include "client/command/report/value_json.h"
+#include "client/admin/report/value_json.h"
 #include "server/frontend/http/answer.h"
 #include "server/frontend/http/key_write.h"
 #include "server/frontend/http/request.h"
@@ -52,7 +52,7 @@ std::string Stored(const Placement& placement) {
 }
 
 http::Response SetResponse(absl::string_view key, const kv739_result* result) {
-  Json json = {{"key", command::ValueJson(key)}};
+  Json json = {{"key", admin::ValueJson(key)}};
   AddVersion(kv739_result_version(result), &json);
   json["existed"] = kv739_result_found(result) != 0;
   return JsonAnswer(json);
@@ -149,8 +149,8 @@ void OlderRoutes::Get(const http::Request& request, http::Reply reply) const {
                                      const KeyAnswer& answer) mutable {
     if (answer.code < 0) return reply(Failure(answer.code, answer.problem));
     if (answer.code == 1) return reply(NoSuchKey());
-    Json json = {{"key", command::ValueJson(key)},
-                 {"value", command::ValueJson(ValueOf(answer))}};
+    Json json = {{"key", admin::ValueJson(key)},
+                 {"value", admin::ValueJson(ValueOf(answer))}};
     AddVersion(kv739_result_version(answer.result), &json);
     reply(JsonAnswer(json));
   });

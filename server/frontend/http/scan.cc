@@ -5,7 +5,7 @@
 
 #include "absl/time/clock.h"
 #include "absl/time/time.h"
-#include "client/command/report/value_json.h"
+#include "client/admin/report/value_json.h"
 #include "kv/base/types.h"
 #include "server/base/clock.h"
 #include "server/frontend/http/answer.h"
@@ -76,11 +76,11 @@ class Gathering : public std::enable_shared_from_this<Gathering> {
     const char* const text = kv739_scan_result_key(page, i, &length);
     const absl::string_view key(text, length);
     if (!Wants(kv::SlotOf(request_.function, key))) return;
-    Json entry = {{"key", command::ValueJson(key)}};
+    Json entry = {{"key", admin::ValueJson(key)}};
     bytes_ += length;
     if (!request_.keys_only) {
       const char* const value = kv739_scan_result_value(page, i, &length);
-      entry["value"] = command::ValueJson({value, length});
+      entry["value"] = admin::ValueJson({value, length});
       bytes_ += length;
     }
     AddVersion(kv739_scan_result_version(page, i), &entry);

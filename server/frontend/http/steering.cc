@@ -5,8 +5,8 @@
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/strip.h"
-#include "client/command/report/check_cluster.h"
-#include "client/command/report/check_view.h"
+#include "client/admin/report/check_cluster.h"
+#include "client/admin/report/check_view.h"
 #include "server/auth/asker.h"
 #include "server/base/clock.h"
 #include "server/frontend/http/answer.h"
@@ -17,8 +17,6 @@
 namespace kv739::gateway {
 namespace {
 
-// What the log of group 0 must carry.
-constexpr absl::Duration kDirectoryEntry = absl::Seconds(5);
 // With the wait in the queue; shorter than http::Limits::answer_time.
 constexpr absl::Duration kCheckTime = absl::Seconds(12);
 constexpr absl::Duration kLeastCheckTime = absl::Seconds(1);
@@ -41,6 +39,16 @@ http::Response AnswerOf(const absl::Status& status) {
   }
   // The change is the same however often it is made.
   return http::Error(503, "unavailable", status.message(), "retry the request");
+}
+
+template <typename Response>
+http::Response ChangeMetadata(admin::ClusterClient* client,
+                              const std::string& server,
+                              const admin::Message& change,
+                              const std::string* asker) {
+  const admin::CallOptions options = {.timeout = admin::kPerChange,
+                                      .asker = asker};
+  return AnswerOf(client->Change<Response>({server}, change, options).status());
 }
 
 }  // namespace
@@ -81,12 +89,12 @@ void Steering::SetBalancing(const http::Request& request, http::Reply reply) {
   }
   Run(
       request,
-      [server = server_, on](command::ClusterClient* client,
+      [server = server_, on](admin::ClusterClient* client,
                              const std::string* asker) {
         v1::SetBalancingRequest change;
         change.set_paused(!on);
-        return AnswerOf(
-            client->SetBalancing(server, change, kDirectoryEntry, asker));
+        return ChangeMetadata<v1::SetBalancingResponse>(client, server, change,
+                                                        asker);
       },
       std::move(reply));
 }
@@ -100,12 +108,12 @@ void Steering::CancelMove(const http::Request& request, http::Reply reply) {
   }
   Run(
       request,
-      [server = server_, move](command::ClusterClient* client,
+      [server = server_, move](admin::ClusterClient* client,
                                const std::string* asker) {
         v1::CancelMoveRequest change;
         change.set_move(move);
-        return AnswerOf(
-            client->CancelMove(server, change, kDirectoryEntry, asker));
+        return ChangeMetadata<v1::CancelMoveResponse>(client, server, change,
+                                                      asker);
       },
       std::move(reply));
 }
@@ -113,13 +121,13 @@ void Steering::CancelMove(const http::Request& request, http::Reply reply) {
 void Steering::Check(const http::Request& request, http::Reply reply) {
   Run(
       request,
-      [end = server::MonotonicTime() + kCheckTime](
-          command::ClusterClient* client, const std::string* asker) {
+      [end = server::MonotonicTime() + kCheckTime](admin::ClusterClient* client,
+                                                   const std::string* asker) {
         const absl::Duration left = end - server::MonotonicTime();
         if (left < kLeastCheckTime) return TooManyAdminCalls();
         const auto view =
-            command::CheckCluster(client, std::nullopt, left, asker);
-        return view.ok() ? JsonAnswer(command::CheckJson(*view))
+            admin::CheckCluster(client, std::nullopt, left, asker);
+        return view.ok() ? JsonAnswer(admin::CheckJson(*view))
                          : AnswerOf(view.status());
       },
       std::move(reply));

@@ -10,7 +10,7 @@
 #include <mutex>
 #include <string>
 
-#include "client/command/report/cluster_client.h"
+#include "client/admin/cluster_client.h"
 #include "server/base/background.h"
 #include "server/frontend/http/cluster_state.h"
 #include "server/http/message.h"
@@ -35,7 +35,7 @@ class Steering {
  private:
   static constexpr int kMaxCalls = 16;
 
-  using Call = std::function<http::Response(command::ClusterClient*,
+  using Call = std::function<http::Response(admin::ClusterClient*,
                                             const std::string* asker)>;
   // On a thread of its own: one after the other.
   void Run(const http::Request& request, Call call, http::Reply reply);

@@ -239,7 +239,7 @@ TEST_F(LeaveTest, AtTheDeadlineItGoesOn) {
 TEST_F(LeaveTest, WithoutALeaderNothingIsRecorded) {
   cluster_->SetLeader(kGroup, -1);
   EXPECT_EQ(Leave(1, 0, 300), KV739_E_UNKNOWN);
-  EXPECT_THAT(kv739_last_error(), HasSubstr("group 0 has no leader"));
+  EXPECT_THAT(kv739_last_error(), HasSubstr("(group 0) has no leader"));
   EXPECT_EQ(cluster_->map().nodes[1].state, kv::NodeState::kActive);
 }
 

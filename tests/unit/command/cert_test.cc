@@ -10,8 +10,8 @@
 #include <string>
 #include <vector>
 
+#include "client/admin/report/text.h"
 #include "client/command/certificates.h"
-#include "client/command/report/text.h"
 #include "kv/net/tls.h"
 #include "tests/unit/command/harness.h"
 

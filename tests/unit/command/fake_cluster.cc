@@ -136,6 +136,27 @@ struct FakeCluster::Server final : v1::Cluster::CallbackService,
     return Answer(context, grpc::Status::OK);
   }
 
+  grpc::ServerUnaryReactor* SetBalancing(
+      grpc::CallbackServerContext* context,
+      const v1::SetBalancingRequest* request,
+      v1::SetBalancingResponse* answer) override {
+    absl::MutexLock lock(&transfer_mutex);
+    answer->set_leader(OtherLeader());
+    if (!answer->leader().empty()) return Answer(context, grpc::Status::OK);
+    map->set_balancing(request->paused() ? v1::PAUSED : v1::Balancing());
+    answer->set_epoch(map->epoch());
+    return Answer(context, grpc::Status::OK);
+  }
+
+  grpc::ServerUnaryReactor* RemoveGroup(
+      grpc::CallbackServerContext* context,
+      const v1::RemoveGroupRequest* request,
+      v1::RemoveGroupResponse* /*answer*/) override {
+    if (request->group() == 0) return new Hanging;
+    return Answer(context,
+                  {static_cast<grpc::StatusCode>(request->group()), "failed"});
+  }
+
   grpc::ServerUnaryReactor* Check(grpc::CallbackServerContext* context,
                                   const v1::CheckRequest* request,
                                   v1::CheckResponse* answer) override {

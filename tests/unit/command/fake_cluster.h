@@ -41,6 +41,8 @@ class FakeCluster {
   // it. It gives the group these voters at once, unless they are not what is
   // expected: ABORTED then.
   // RemoveServer: likewise; the node has left at once.
+  // SetBalancing: likewise.
+  // RemoveGroup: hangs for group 0; any other id is the gRPC code it returns.
 
  private:
   struct Server;

@@ -209,6 +209,53 @@ TEST_F(MemberTest, RemoveAsksTheLeaderAndTellsItsWords) {
   EXPECT_THAT(ran.err, HasSubstr("group 0 would be left with 2 voters"));
 }
 
+TEST_F(MemberTest, RebalanceReportsWhetherItResumed) {
+  Start({kUp, kUp, kUp});
+  cluster_->map()->set_feature_level(1);
+  EXPECT_THAT(Kv739({"rebalance"}).err, HasSubstr("balancing is already on"));
+  EXPECT_EQ(Json({"rebalance", "pause"}, kOk)["resumed"], false);
+  EXPECT_THAT(Kv739({"rebalance"}).err, HasSubstr("balancing has resumed"));
+  EXPECT_EQ(Json({"rebalance", "pause"}, kOk)["state"], "paused");
+  EXPECT_EQ(Json({"rebalance"}, kOk)["resumed"], true);
+}
+
+TEST_F(MemberTest, AChangeFollowsTheRedirectToTheLeader) {
+  Start({kUp, kUp, kUp});
+  cluster_->map()->set_feature_level(1);
+  cluster_->status(0)->mutable_replicas(0)->set_role(v1::FOLLOWER);
+  cluster_->status(1)->mutable_replicas(0)->set_role(v1::LEADER);
+  EXPECT_EQ(Kv739({"rebalance", "pause"}).exit, kOk);
+  EXPECT_EQ(cluster_->map()->balancing(), v1::PAUSED);
+}
+
+TEST_F(MemberTest, AChangeThatMayHaveBeenRecordedHasAnUnknownOutcome) {
+  Start({kUp, kUp, kUp});
+  cluster_->map()->set_feature_level(1);
+  const Ran ran = Kv739({"group", "remove", "0", "--timeout", "50"});
+  EXPECT_EQ(ran.exit, kUnknown);
+  EXPECT_THAT(ran.err, HasSubstr("may still take effect"));
+  const auto exit_of = [&](absl::StatusCode code) {
+    return Kv739({"group", "remove", absl::StrCat(static_cast<int>(code))})
+        .exit;
+  };
+  EXPECT_EQ(exit_of(absl::StatusCode::kUnknown), kUnknown);
+  EXPECT_EQ(exit_of(absl::StatusCode::kUnavailable), kUnreachable);
+  EXPECT_EQ(exit_of(absl::StatusCode::kFailedPrecondition), kNo);
+  EXPECT_EQ(exit_of(absl::StatusCode::kNotFound), kUsage);
+}
+
+TEST_F(MemberTest, PreferredTlsFallsBackToPlaintext) {
+  Start({kUp, kUp, kUp});
+  ASSERT_EQ(RunCommand({"cert", "ca", "--dir", dir_.path() + "/ca"}).exit, kOk);
+  const std::map<std::string, std::string> env = {
+      {"KV739_CONFIG", config_},
+      {"KV739_TLS", "prefer"},
+      {"KV739_CA", dir_.path() + "/ca/ca.crt"}};
+  EXPECT_EQ(RunCommand({"ping"}, "", env).exit, kOk);
+  EXPECT_THAT(RunCommand({"server", "start", At(0)}, "", env).err,
+              HasSubstr("already running"));
+}
+
 TEST_F(MemberTest, StartOfOneThatRunsOrThatNobodyCanStart) {
   Start({kUp, kUp, kDown});
   Ran ran = Kv739({"server", "start", At(0)});

@@ -9,7 +9,7 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
-#include "client/command/report/move_view.h"
+#include "client/admin/report/move_view.h"
 #include "client/command/report/wait_view.h"
 #include "tests/support/fake_kv_server.h"
 #include "tests/unit/command/fake_cluster.h"
@@ -25,15 +25,15 @@ using ::testing::IsEmpty;
 using ::testing::SizeIs;
 
 TEST(MoveViewTest, SlotsAreNumbersAndRanges) {
-  EXPECT_THAT(*ParseSlots("17"), ElementsAre(17));
-  EXPECT_THAT(*ParseSlots("3-5,4,0"), ElementsAre(0, 3, 4, 5));
-  EXPECT_THAT(*ParseSlots("0-4095"), SizeIs(4096));
+  EXPECT_THAT(*admin::ParseSlots("17"), ElementsAre(17));
+  EXPECT_THAT(*admin::ParseSlots("3-5,4,0"), ElementsAre(0, 3, 4, 5));
+  EXPECT_THAT(*admin::ParseSlots("0-4095"), SizeIs(4096));
   for (const char* wrong : {"", "x", "1,", "1-", "-1", "1-2-3", "1 2", "5-3"}) {
-    EXPECT_THAT(ParseSlots(wrong).status().message(),
+    EXPECT_THAT(admin::ParseSlots(wrong).status().message(),
                 HasSubstr("invalid slots: "))
         << wrong;
   }
-  EXPECT_EQ(ParseSlots("0,5000").status().message(),
+  EXPECT_EQ(admin::ParseSlots("0,5000").status().message(),
             "no such slot: 5000; slots are numbered 0 to 4095");
 }
 

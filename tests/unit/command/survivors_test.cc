@@ -1,6 +1,6 @@
 // Whom a group can count on, from two looks at it: who lags under load moves,
 // who does not follow stands still.
-#include "client/command/report/survivors.h"
+#include "client/admin/report/survivors.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>

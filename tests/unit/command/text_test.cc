@@ -1,16 +1,20 @@
 // Characters, tables, JSON of values, percentiles.
-#include "client/command/report/text.h"
+#include "client/admin/report/text.h"
 
 #include <gtest/gtest.h>
 
+#include "client/admin/report/value_json.h"
+#include "client/command/base/admin_names.h"
 #include "client/command/ping_stats.h"
 #include "client/command/report/table.h"
-#include "client/command/report/value_json.h"
 
 namespace kv739::command {
 namespace {
 
-const bool kLocale = (InitLocale(), true);
+using admin::DisplayWidth;
+using admin::IsUtf8;
+
+const bool kLocale = (admin::InitLocale(), true);
 
 TEST(Text, Utf8) {
   EXPECT_TRUE(IsUtf8(""));

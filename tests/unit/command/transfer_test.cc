@@ -10,7 +10,7 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
-#include "client/command/report/steady_time.h"
+#include "client/admin/steady_time.h"
 #include "tests/support/fake_kv_server.h"
 #include "tests/unit/command/harness.h"
 

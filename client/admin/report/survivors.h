@@ -1,15 +1,15 @@
 // Which members a group could go on with when others fail. A member that lags
 // under load looks like one that stands still for ever, until there is another
 // look to compare with. Pure.
-#ifndef KV739_CLIENT_COMMAND_SURVIVORS_H_
-#define KV739_CLIENT_COMMAND_SURVIVORS_H_
+#ifndef KV739_CLIENT_ADMIN_REPORT_SURVIVORS_H_
+#define KV739_CLIENT_ADMIN_REPORT_SURVIVORS_H_
 
 #include <string>
 #include <vector>
 
-#include "client/command/report/status_model.h"
+#include "client/admin/report/status_model.h"
 
-namespace kv739::command {
+namespace kv739::admin {
 
 // Sets `behind` of the members. `earlier` is the same group some time before,
 // or nullptr.
@@ -26,6 +26,6 @@ int CanLose(const GroupView& group, bool looked_again);
 void AddLackOfMargin(const std::vector<GroupView>& groups,
                      std::vector<std::string>* problems);
 
-}  // namespace kv739::command
+}  // namespace kv739::admin
 
-#endif  // KV739_CLIENT_COMMAND_SURVIVORS_H_
+#endif  // KV739_CLIENT_ADMIN_REPORT_SURVIVORS_H_

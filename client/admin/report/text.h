@@ -1,7 +1,7 @@
 // Small questions about text: is it UTF-8, how wide is it, how does it look
 // escaped, which word did they mean. Pure functions.
-#ifndef KV739_CLIENT_COMMAND_TEXT_H_
-#define KV739_CLIENT_COMMAND_TEXT_H_
+#ifndef KV739_CLIENT_ADMIN_REPORT_TEXT_H_
+#define KV739_CLIENT_ADMIN_REPORT_TEXT_H_
 
 #include <cstdint>
 #include <string>
@@ -9,7 +9,7 @@
 
 #include "absl/strings/string_view.h"
 
-namespace kv739::command {
+namespace kv739::admin {
 
 // Makes wcwidth() know all characters whatever the user's locale. Once, before
 // other threads start.
@@ -30,9 +30,14 @@ std::string Count(size_t n, absl::string_view noun);
 // 512 B, 1.5 KiB, 64.0 MiB.
 std::string Bytes(double n);
 
+// 16 hexadecimal digits.
+std::string HexId(uint64_t id);
+// "a; b; and 3 more": the first `most` of the sentences.
+std::string JoinSome(const std::vector<std::string>& sentences, size_t most);
+
 // "2027-12-21" in UTC; 0: "for ever".
 std::string DayOf(int64_t unix_seconds);
 
-}  // namespace kv739::command
+}  // namespace kv739::admin
 
-#endif  // KV739_CLIENT_COMMAND_TEXT_H_
+#endif  // KV739_CLIENT_ADMIN_REPORT_TEXT_H_

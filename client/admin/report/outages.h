@@ -1,17 +1,17 @@
 // Which slots no group serves, why, and what the operator can do. Pure
 // functions.
-#ifndef KV739_CLIENT_COMMAND_REPORT_OUTAGES_H_
-#define KV739_CLIENT_COMMAND_REPORT_OUTAGES_H_
+#ifndef KV739_CLIENT_ADMIN_REPORT_OUTAGES_H_
+#define KV739_CLIENT_ADMIN_REPORT_OUTAGES_H_
 
 #include <cstdint>
 #include <string>
 #include <vector>
 
-#include "client/command/report/cluster_client.h"
-#include "client/command/report/move_view.h"
-#include "client/command/report/status_model.h"
+#include "client/admin/cluster_client.h"
+#include "client/admin/report/move_view.h"
+#include "client/admin/report/status_model.h"
 
-namespace kv739::command {
+namespace kv739::admin {
 
 // "group 2 has no majority (2 of 5 voters reachable)", "group 2 has no leader";
 // "" if it has a leader, or is not in the map.
@@ -29,6 +29,6 @@ std::string UnservedText(uint32_t slots);
 // That, the reason and the advice.
 std::string OutageText(const Outage& outage);
 
-}  // namespace kv739::command
+}  // namespace kv739::admin
 
-#endif  // KV739_CLIENT_COMMAND_REPORT_OUTAGES_H_
+#endif  // KV739_CLIENT_ADMIN_REPORT_OUTAGES_H_

@@ -1,4 +1,4 @@
-#include "client/command/report/status_model.h"
+#include "client/admin/report/status_model.h"
 
 #include <algorithm>
 #include <map>
@@ -7,11 +7,11 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_join.h"
-#include "client/command/report/outages.h"
-#include "client/command/report/survivors.h"
-#include "client/command/report/text.h"
+#include "client/admin/report/outages.h"
+#include "client/admin/report/survivors.h"
+#include "client/admin/report/text.h"
 
-namespace kv739::command {
+namespace kv739::admin {
 namespace {
 
 // A move that has got nothing for so long needs somebody.
@@ -556,4 +556,4 @@ ClusterView BuildView(const ClusterAnswers& answers,
   return view;
 }
 
-}  // namespace kv739::command
+}  // namespace kv739::admin

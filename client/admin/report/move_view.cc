@@ -1,4 +1,4 @@
-#include "client/command/report/move_view.h"
+#include "client/admin/report/move_view.h"
 
 #include <algorithm>
 #include <map>
@@ -9,12 +9,12 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
 #include "absl/time/time.h"
-#include "client/command/report/text.h"
+#include "client/admin/report/text.h"
 #include "kv/base/types.h"
 #include "kv/cluster/cluster_map.h"
 #include "raft/planted.h"
 
-namespace kv739::command {
+namespace kv739::admin {
 namespace {
 
 // A leader that changes takes a second or two.
@@ -295,4 +295,4 @@ std::vector<MoveView> PlanMoves(const std::vector<uint64_t>& owners,
   return moves;
 }
 
-}  // namespace kv739::command
+}  // namespace kv739::admin

@@ -1,17 +1,17 @@
 // From what the servers said to what is true of the cluster: groups, their
-// leaders, who lags, what is wrong. Pure; shown by status_view.h.
-#ifndef KV739_CLIENT_COMMAND_STATUS_MODEL_H_
-#define KV739_CLIENT_COMMAND_STATUS_MODEL_H_
+// leaders, who lags, what is wrong. Pure; see also status_json.h.
+#ifndef KV739_CLIENT_ADMIN_REPORT_STATUS_MODEL_H_
+#define KV739_CLIENT_ADMIN_REPORT_STATUS_MODEL_H_
 
 #include <cstdint>
 #include <optional>
 #include <string>
 #include <vector>
 
-#include "client/command/report/cluster_client.h"
-#include "client/command/report/move_view.h"
+#include "client/admin/cluster_client.h"
+#include "client/admin/report/move_view.h"
 
-namespace kv739::command {
+namespace kv739::admin {
 
 enum class Verdict { kOk, kDegraded, kUnreachable };
 
@@ -152,7 +152,13 @@ struct ClusterView {
 ClusterView BuildView(const ClusterAnswers& answers,
                       const kv::ClusterFile& file,
                       const ClusterView* earlier = nullptr);
+// Asks the servers first.
+inline ClusterView FetchView(ClusterClient* client,
+                             absl::Duration each = kPerServer,
+                             const ClusterView* earlier = nullptr) {
+  return BuildView(client->Ask(each), client->file(), earlier);
+}
 
-}  // namespace kv739::command
+}  // namespace kv739::admin
 
-#endif  // KV739_CLIENT_COMMAND_STATUS_MODEL_H_
+#endif  // KV739_CLIENT_ADMIN_REPORT_STATUS_MODEL_H_

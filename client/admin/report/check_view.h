@@ -1,7 +1,7 @@
 // What `kv739 check` found: of each group, the state of each replica at one
 // index. A value, for people and for programs.
-#ifndef KV739_CLIENT_COMMAND_CHECK_VIEW_H_
-#define KV739_CLIENT_COMMAND_CHECK_VIEW_H_
+#ifndef KV739_CLIENT_ADMIN_REPORT_CHECK_VIEW_H_
+#define KV739_CLIENT_ADMIN_REPORT_CHECK_VIEW_H_
 
 #include <cstdint>
 #include <nlohmann/json.hpp>
@@ -11,7 +11,7 @@
 #include "kv739/v1/admin.pb.h"
 #include "kv739/v1/cluster.pb.h"
 
-namespace kv739::command {
+namespace kv739::admin {
 
 struct CheckedReplicaView {
   std::string server;
@@ -41,9 +41,8 @@ CheckedGroupView BuildCheckedGroup(uint64_t group, const std::string& leader,
                                    const v1::CheckResponse& response,
                                    const v1::GetMapResponse& map);
 
-std::string CheckText(const CheckView& view, bool use_color);
 nlohmann::ordered_json CheckJson(const CheckView& view);
 
-}  // namespace kv739::command
+}  // namespace kv739::admin
 
-#endif  // KV739_CLIENT_COMMAND_CHECK_VIEW_H_
+#endif  // KV739_CLIENT_ADMIN_REPORT_CHECK_VIEW_H_

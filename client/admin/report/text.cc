@@ -1,4 +1,4 @@
-#include "client/command/report/text.h"
+#include "client/admin/report/text.h"
 
 #include <langinfo.h>
 #include <wchar.h>
@@ -11,9 +11,10 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
+#include "absl/strings/str_join.h"
 #include "absl/time/time.h"
 
-namespace kv739::command {
+namespace kv739::admin {
 namespace {
 
 constexpr uint32_t kBad = 0xffffffff;
@@ -126,6 +127,15 @@ std::string Bytes(double n) {
   return absl::StrFormat("%.*f %s", unit == 0 ? 0 : 1, n, kUnits[unit]);
 }
 
+std::string HexId(uint64_t id) { return absl::StrFormat("%016x", id); }
+
+std::string JoinSome(const std::vector<std::string>& sentences, size_t most) {
+  if (sentences.size() <= most) return absl::StrJoin(sentences, "; ");
+  return absl::StrCat(
+      absl::StrJoin(sentences.begin(), sentences.begin() + most, "; "),
+      "; and ", sentences.size() - most, " more");
+}
+
 std::string DayOf(int64_t unix_seconds) {
   return unix_seconds == 0
              ? "for ever"
@@ -133,4 +143,4 @@ std::string DayOf(int64_t unix_seconds) {
                                 absl::UTCTimeZone());
 }
 
-}  // namespace kv739::command
+}  // namespace kv739::admin

@@ -1,7 +1,7 @@
 // Slots on their way from one group to another, for people and for programs.
 // Values and pure functions.
-#ifndef KV739_CLIENT_COMMAND_MOVE_VIEW_H_
-#define KV739_CLIENT_COMMAND_MOVE_VIEW_H_
+#ifndef KV739_CLIENT_ADMIN_REPORT_MOVE_VIEW_H_
+#define KV739_CLIENT_ADMIN_REPORT_MOVE_VIEW_H_
 
 #include <cstdint>
 #include <nlohmann/json.hpp>
@@ -11,9 +11,9 @@
 
 #include "absl/status/statusor.h"
 #include "absl/strings/string_view.h"
-#include "client/command/report/cluster_client.h"
+#include "client/admin/cluster_client.h"
 
-namespace kv739::command {
+namespace kv739::admin {
 
 struct MoveView {
   uint64_t id = 0;
@@ -71,6 +71,6 @@ std::vector<MoveView> PlanMoves(const std::vector<uint64_t>& owners,
                                 const std::vector<uint32_t>& slots,
                                 uint64_t to);
 
-}  // namespace kv739::command
+}  // namespace kv739::admin
 
-#endif  // KV739_CLIENT_COMMAND_MOVE_VIEW_H_
+#endif  // KV739_CLIENT_ADMIN_REPORT_MOVE_VIEW_H_

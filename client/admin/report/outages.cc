@@ -1,4 +1,4 @@
-#include "client/command/report/outages.h"
+#include "client/admin/report/outages.h"
 
 #include <algorithm>
 #include <map>
@@ -6,10 +6,10 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
-#include "client/command/report/text.h"
+#include "client/admin/report/text.h"
 #include "kv/base/types.h"
 
-namespace kv739::command {
+namespace kv739::admin {
 namespace {
 
 std::string RestoreAdvice(uint64_t group) {
@@ -148,4 +148,4 @@ std::string OutageText(const Outage& outage) {
                       outage.advice);
 }
 
-}  // namespace kv739::command
+}  // namespace kv739::admin

@@ -1,4 +1,4 @@
-#include "client/command/report/check_cluster.h"
+#include "client/admin/report/check_cluster.h"
 
 #include <algorithm>
 #include <map>
@@ -6,24 +6,17 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
-#include "client/command/report/status_model.h"
-#include "client/command/report/steady_time.h"
+#include "client/admin/report/status_model.h"
+#include "client/admin/steady_time.h"
 
-namespace kv739::command {
-namespace {
-
-// How long one server may take to say which groups it leads.
-constexpr absl::Duration kToSayWhoLeads = absl::Seconds(1);
-
-}  // namespace
+namespace kv739::admin {
 
 absl::StatusOr<CheckView> CheckCluster(ClusterClient* client,
                                        std::optional<uint64_t> group,
                                        absl::Duration timeout,
                                        const std::string* asker) {
   const absl::Time end = SteadyNow() + timeout;
-  const ClusterAnswers answers =
-      client->Ask(std::min(kToSayWhoLeads, timeout / 4));
+  const ClusterAnswers answers = client->Ask(std::min(kPerServer, timeout / 4));
   const ClusterView cluster = BuildView(answers, client->file());
   if (cluster.groups.empty()) {
     return absl::UnavailableError(cluster.problems.empty()
@@ -48,19 +41,26 @@ absl::StatusOr<CheckView> CheckCluster(ClusterClient* client,
       led[g.leader].add_groups(g.id);
     }
   }
-  const auto responses = client->Check(
-      led, absl::Ceil(end - SteadyNow(), absl::Milliseconds(100)), asker);
+  std::map<std::string, v1::CheckResponse> responses;
+  std::vector<Rpc> calls;
+  calls.reserve(led.size());
   for (const auto& [leader, request] : led) {
-    const absl::StatusOr<v1::CheckResponse>& response = responses.at(leader);
-    for (const uint64_t id : request.groups()) {
+    calls.push_back({leader, &request, &responses[leader]});
+  }
+  client->CallAll(&calls, {.timeout = absl::Ceil(end - SteadyNow(),
+                                                 absl::Milliseconds(100)),
+                           .asker = asker});
+  for (const Rpc& call : calls) {
+    for (const uint64_t id : led[call.address].groups()) {
       view.groups.push_back(
-          response.ok()
-              ? BuildCheckedGroup(id, leader, *response, *answers.map)
+          call.status.ok()
+              ? BuildCheckedGroup(id, call.address, responses[call.address],
+                                  *answers.map)
               : CheckedGroupView{id,
-                                 leader,
-                                 std::string(response.status().message()),
+                                 call.address,
+                                 std::string(call.status.message()),
                                  {},
-                                 IsDenial(response.status())});
+                                 IsDenial(call.status)});
     }
   }
   std::sort(view.groups.begin(), view.groups.end(),
@@ -70,4 +70,4 @@ absl::StatusOr<CheckView> CheckCluster(ClusterClient* client,
   return view;
 }
 
-}  // namespace kv739::command
+}  // namespace kv739::admin

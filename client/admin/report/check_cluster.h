@@ -1,6 +1,6 @@
 // Has the leaders of a cluster compare the replicas of their groups.
-#ifndef KV739_CLIENT_COMMAND_CHECK_CLUSTER_H_
-#define KV739_CLIENT_COMMAND_CHECK_CLUSTER_H_
+#ifndef KV739_CLIENT_ADMIN_REPORT_CHECK_CLUSTER_H_
+#define KV739_CLIENT_ADMIN_REPORT_CHECK_CLUSTER_H_
 
 #include <cstdint>
 #include <optional>
@@ -8,10 +8,10 @@
 
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
-#include "client/command/report/check_view.h"
-#include "client/command/report/cluster_client.h"
+#include "client/admin/cluster_client.h"
+#include "client/admin/report/check_view.h"
 
-namespace kv739::command {
+namespace kv739::admin {
 
 // Blocks for `timeout` at most. Of one group, or of all; a group that could not
 // be compared says why. `asker`: the caller on whose behalf a server asks.
@@ -22,6 +22,6 @@ absl::StatusOr<CheckView> CheckCluster(ClusterClient* client,
                                        absl::Duration timeout,
                                        const std::string* asker = nullptr);
 
-}  // namespace kv739::command
+}  // namespace kv739::admin
 
-#endif  // KV739_CLIENT_COMMAND_CHECK_CLUSTER_H_
+#endif  // KV739_CLIENT_ADMIN_REPORT_CHECK_CLUSTER_H_

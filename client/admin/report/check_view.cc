@@ -1,13 +1,11 @@
-#include "client/command/report/check_view.h"
+#include "client/admin/report/check_view.h"
 
 #include <algorithm>
 
-#include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
-#include "client/command/report/table.h"
-#include "client/command/report/text.h"
+#include "client/admin/report/text.h"
 
-namespace kv739::command {
+namespace kv739::admin {
 namespace {
 
 using Json = nlohmann::ordered_json;
@@ -49,45 +47,6 @@ CheckedGroupView BuildCheckedGroup(uint64_t group, const std::string& leader,
   return view;
 }
 
-std::string CheckText(const CheckView& view, bool use_color) {
-  using Align = Table::Align;
-  Table table({{"GROUP", Align::kRight},
-               {"SERVER"},
-               {"INDEX", Align::kRight},
-               {"HASH"},
-               {"KEYS", Align::kRight},
-               {"FINDING"}});
-  size_t replicas = 0;
-  size_t findings = 0;
-  for (const CheckedGroupView& group : view.groups) {
-    const std::string id = absl::StrCat(group.id);
-    if (!group.problem.empty()) {
-      ++findings;
-      table.Add({id, group.leader.empty() ? "-" : group.leader, "-", "-", "-",
-                 group.problem},
-                Color::kRed);
-    }
-    for (const CheckedReplicaView& replica : group.replicas) {
-      ++replicas;
-      findings += !replica.finding.empty();
-      // A replica of which nothing is known has no state to show.
-      const bool known = replica.index != 0;
-      table.Add({id, replica.server, known ? absl::StrCat(replica.index) : "-",
-                 known ? absl::StrFormat("%016x", replica.hash) : "-",
-                 known ? absl::StrCat(replica.keys) : "-",
-                 replica.finding.empty() ? "ok" : replica.finding},
-                replica.finding.empty() ? Color::kNone : Color::kRed);
-    }
-  }
-  const std::string sum = absl::StrCat(
-      Count(view.groups.size(), "group"), ", ", Count(replicas, "replica"),
-      ": ",
-      findings == 0 ? Paint("all equal", Color::kGreen, use_color)
-                    : Paint(Count(findings, "finding"), Color::kRed, use_color),
-      "\n");
-  return absl::StrCat(sum, "\n", table.Format(use_color));
-}
-
 Json CheckJson(const CheckView& view) {
   Json json = {{"ok", !view.Finds()}, {"groups", Json::array()}};
   for (const CheckedGroupView& group : view.groups) {
@@ -99,7 +58,7 @@ Json CheckJson(const CheckView& view) {
     for (const CheckedReplicaView& replica : group.replicas) {
       g["replicas"].push_back({{"server", replica.server},
                                {"index", replica.index},
-                               {"hash", absl::StrFormat("%016x", replica.hash)},
+                               {"hash", HexId(replica.hash)},
                                {"keys", replica.keys},
                                {"finding", replica.finding}});
     }
@@ -108,4 +67,4 @@ Json CheckJson(const CheckView& view) {
   return json;
 }
 
-}  // namespace kv739::command
+}  // namespace kv739::admin

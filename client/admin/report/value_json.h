@@ -1,20 +1,20 @@
 // Keys and values in JSON: text when they are UTF-8, else {"base64": "..."}.
-#ifndef KV739_CLIENT_COMMAND_VALUE_JSON_H_
-#define KV739_CLIENT_COMMAND_VALUE_JSON_H_
+#ifndef KV739_CLIENT_ADMIN_REPORT_VALUE_JSON_H_
+#define KV739_CLIENT_ADMIN_REPORT_VALUE_JSON_H_
 
 #include <nlohmann/json.hpp>
 
 #include "absl/strings/escaping.h"
 #include "absl/strings/string_view.h"
-#include "client/command/report/text.h"
+#include "client/admin/report/text.h"
 
-namespace kv739::command {
+namespace kv739::admin {
 
 inline nlohmann::ordered_json ValueJson(absl::string_view bytes) {
   if (IsUtf8(bytes)) return std::string(bytes);
   return {{"base64", absl::Base64Escape(bytes)}};
 }
 
-}  // namespace kv739::command
+}  // namespace kv739::admin
 
-#endif  // KV739_CLIENT_COMMAND_VALUE_JSON_H_
+#endif  // KV739_CLIENT_ADMIN_REPORT_VALUE_JSON_H_

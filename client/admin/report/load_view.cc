@@ -1,32 +1,14 @@
-#include "client/command/report/load_view.h"
+#include "client/admin/report/load_view.h"
 
 #include <algorithm>
 #include <utility>
 
-#include "absl/strings/str_cat.h"
-#include "absl/strings/str_format.h"
-#include "client/command/report/table.h"
-#include "client/command/report/text.h"
-#include "client/command/report/value_json.h"
+#include "client/admin/report/value_json.h"
 
-namespace kv739::command {
+namespace kv739::admin {
 namespace {
 
 using Json = nlohmann::ordered_json;
-
-// One key that is more of its group's work than this is worth a word.
-constexpr double kHotKey = 0.25;
-
-double All(const v1::Rates& rates) { return rates.reads() + rates.writes(); }
-
-std::string Rate(double rate) {
-  return rate > 0 && rate < 10 ? absl::StrFormat("%.1f", rate)
-                               : absl::StrFormat("%.0f", rate);
-}
-
-std::string Share(double part, double whole) {
-  return absl::StrFormat("%.0f %%", whole > 0 ? 100 * part / whole : 0);
-}
 
 Json RatesJson(const v1::Rates& rates, Json json) {
   json["reads_per_second"] = rates.reads();
@@ -55,8 +37,8 @@ std::vector<GroupRow> RowsOf(const ClusterAnswers& answers) {
   }
   std::stable_sort(rows.begin(), rows.end(),
                    [](const GroupRow& a, const GroupRow& b) {
-                     const double x = All(a.load.rates());
-                     const double y = All(b.load.rates());
+                     const double x = Total(a.load.rates());
+                     const double y = Total(b.load.rates());
                      return x != y ? x > y : a.group < b.group;
                    });
   return rows;
@@ -72,7 +54,7 @@ std::vector<SlotRow> BusiestSlots(const std::vector<GroupRow>& groups,
   }
   std::stable_sort(slots.begin(), slots.end(),
                    [](const SlotRow& a, const SlotRow& b) {
-                     return All(a.load.rates()) > All(b.load.rates());
+                     return Total(a.load.rates()) > Total(b.load.rates());
                    });
   if (slots.size() > most) slots.resize(most);
   return slots;
@@ -99,50 +81,6 @@ LoadView BuildLoad(const ClusterAnswers& answers, size_t most_slots) {
   return view;
 }
 
-std::string LoadText(const LoadView& view, bool use_color) {
-  const std::vector<GroupRow>& groups = view.groups;
-  const std::vector<SlotRow>& slots = view.slots;
-  double all = 0;
-  for (const GroupRow& group : groups) all += All(group.load.rates());
-  using Align = Table::Align;
-  Table of_groups({{"GROUP", Align::kRight},
-                   {"READS/S", Align::kRight},
-                   {"WRITES/S", Align::kRight},
-                   {"SHARE", Align::kRight},
-                   {"LEADER"}});
-  for (const GroupRow& group : groups) {
-    const v1::Rates& rates = group.load.rates();
-    of_groups.Add({absl::StrCat(group.group), Rate(rates.reads()),
-                   Rate(rates.writes()), Share(All(rates), all), group.leader});
-  }
-  std::string text = of_groups.Format(use_color);
-  if (slots.empty()) return text;
-  Table of_slots({{"SLOT", Align::kRight},
-                  {"READS/S", Align::kRight},
-                  {"WRITES/S", Align::kRight},
-                  {"SHARE", Align::kRight},
-                  {"GROUP", Align::kRight}});
-  for (const SlotRow& slot : slots) {
-    const v1::Rates& rates = slot.load.rates();
-    of_slots.Add({absl::StrCat(slot.load.slot()), Rate(rates.reads()),
-                  Rate(rates.writes()), Share(All(rates), all),
-                  absl::StrCat(slot.group)});
-  }
-  absl::StrAppend(&text, "\n", of_slots.Format(use_color));
-  for (const GroupRow& group : groups) {
-    const double whole = All(group.load.rates());
-    for (const v1::KeyLoad& key : group.load.keys()) {
-      if (All(key.rates()) < kHotKey * whole) continue;
-      absl::StrAppend(&text, "\nHot key: ", Escape(key.key()), " (slot ",
-                      key.slot(), ") causes ", Share(All(key.rates()), whole),
-                      " of the load on group ", group.group,
-                      ". Moving slots cannot spread this load; split the data "
-                      "over several keys.\n");
-    }
-  }
-  return text;
-}
-
 Json LoadJson(const LoadView& view) {
   Json json = {{"groups", Json::array()},
                {"slots", Json::array()},
@@ -167,4 +105,4 @@ Json LoadJson(const LoadView& view) {
   return json;
 }
 
-}  // namespace kv739::command
+}  // namespace kv739::admin

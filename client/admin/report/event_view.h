@@ -1,6 +1,6 @@
 // What has happened lately, from the logs of all servers in one order.
-#ifndef KV739_CLIENT_COMMAND_EVENT_VIEW_H_
-#define KV739_CLIENT_COMMAND_EVENT_VIEW_H_
+#ifndef KV739_CLIENT_ADMIN_REPORT_EVENT_VIEW_H_
+#define KV739_CLIENT_ADMIN_REPORT_EVENT_VIEW_H_
 
 #include <cstddef>
 #include <cstdint>
@@ -8,9 +8,9 @@
 #include <string>
 #include <vector>
 
-#include "client/command/report/cluster_client.h"
+#include "client/admin/cluster_client.h"
 
-namespace kv739::command {
+namespace kv739::admin {
 
 // That a server can be asked for.
 inline constexpr size_t kMostEvents = 200;
@@ -31,6 +31,6 @@ EventView BuildEvents(const ClusterAnswers& answers, size_t most);
 std::string EventText(const EventView& view);
 nlohmann::ordered_json EventJson(const EventView& view);
 
-}  // namespace kv739::command
+}  // namespace kv739::admin
 
-#endif  // KV739_CLIENT_COMMAND_EVENT_VIEW_H_
+#endif  // KV739_CLIENT_ADMIN_REPORT_EVENT_VIEW_H_

@@ -1,13 +1,13 @@
-#include "client/command/report/event_view.h"
+#include "client/admin/report/event_view.h"
 
 #include <algorithm>
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "absl/time/time.h"
-#include "client/command/report/text.h"
+#include "client/admin/report/text.h"
 
-namespace kv739::command {
+namespace kv739::admin {
 namespace {
 
 std::string TimeText(int64_t unix_ms) {
@@ -58,4 +58,4 @@ nlohmann::ordered_json EventJson(const EventView& view) {
   return {{"events", std::move(events)}};
 }
 
-}  // namespace kv739::command
+}  // namespace kv739::admin

@@ -1,7 +1,7 @@
 // What the groups have to do, for people and for programs: which groups, slots
 // and keys are busiest, and how long operations take.
-#ifndef KV739_CLIENT_COMMAND_LOAD_VIEW_H_
-#define KV739_CLIENT_COMMAND_LOAD_VIEW_H_
+#ifndef KV739_CLIENT_ADMIN_REPORT_LOAD_VIEW_H_
+#define KV739_CLIENT_ADMIN_REPORT_LOAD_VIEW_H_
 
 #include <cstddef>
 #include <cstdint>
@@ -9,10 +9,10 @@
 #include <string>
 #include <vector>
 
-#include "client/command/report/cluster_client.h"
+#include "client/admin/cluster_client.h"
 #include "kv739/v1/cluster.pb.h"
 
-namespace kv739::command {
+namespace kv739::admin {
 
 // As the leader of a group says; the busiest first.
 struct GroupRow {
@@ -33,12 +33,15 @@ struct LoadView {
   std::vector<uint64_t> write_latency;
 };
 
+inline double Total(const v1::Rates& rates) {
+  return rates.reads() + rates.writes();
+}
+
 // From answers to a question with `load`. No groups: none has a leader that
 // answers.
 LoadView BuildLoad(const ClusterAnswers& answers, size_t most_slots);
-std::string LoadText(const LoadView& view, bool use_color);
 nlohmann::ordered_json LoadJson(const LoadView& view);
 
-}  // namespace kv739::command
+}  // namespace kv739::admin
 
-#endif  // KV739_CLIENT_COMMAND_LOAD_VIEW_H_
+#endif  // KV739_CLIENT_ADMIN_REPORT_LOAD_VIEW_H_

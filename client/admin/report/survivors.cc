@@ -1,10 +1,10 @@
-#include "client/command/report/survivors.h"
+#include "client/admin/report/survivors.h"
 
 #include <algorithm>
 
 #include "absl/strings/str_cat.h"
 
-namespace kv739::command {
+namespace kv739::admin {
 namespace {
 
 const MemberView* FindMember(const GroupView& group, uint64_t node) {
@@ -111,4 +111,4 @@ void AddLackOfMargin(const std::vector<GroupView>& groups,
   }
 }
 
-}  // namespace kv739::command
+}  // namespace kv739::admin

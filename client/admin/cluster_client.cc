@@ -1,0 +1,381 @@
+#include "client/admin/cluster_client.h"
+
+#include <grpc/grpc_security_constants.h>
+
+#include <algorithm>
+#include <chrono>
+
+#include "absl/strings/ascii.h"
+#include "absl/strings/match.h"
+#include "absl/strings/str_cat.h"
+#include "absl/strings/strip.h"
+#include "client/admin/steady_time.h"
+#include "client/grpc_call.h"
+#include "client/rejection.h"
+#include "proto/grpc_channel.h"
+#include "proto/grpc_clock.h"
+
+namespace kv739::admin {
+namespace {
+
+// Redirects that are followed in a row.
+constexpr int kMaxRedirects = 3;
+constexpr std::chrono::milliseconds kInterruptPoll{100};
+
+// The calls outside the Admin service only read.
+absl::string_view ServiceOf(const Message& request) {
+  const std::string type = request.GetTypeName();
+  if (type == "kv739.v1.ScanRequest") return "KeyValue";
+  return absl::StartsWith(type, "kv739.v1.Get") ? "Cluster" : "Admin";
+}
+
+// The lite runtime has no service descriptors.
+std::string MethodOf(const Message& request) {
+  const std::string type = request.GetTypeName();
+  return absl::StrCat(
+      "/kv739.v1.", ServiceOf(request), "/",
+      absl::StripSuffix(absl::StripPrefix(type, "kv739.v1."), "Request"));
+}
+
+grpc::ChannelArguments UnpolledArguments() {
+  grpc::ChannelArguments arguments;
+  // A server that comes back is seen at once, not after a long back-off.
+  arguments.SetInt(GRPC_ARG_INITIAL_RECONNECT_BACKOFF_MS, 100);
+  // Also how long one attempt to connect may take: longer than any question
+  // here, so that it is the question's deadline that ends the wait.
+  arguments.SetInt(GRPC_ARG_MIN_RECONNECT_BACKOFF_MS, 10'000);
+  arguments.SetInt(GRPC_ARG_MAX_RECONNECT_BACKOFF_MS, 500);
+  return arguments;
+}
+
+// Of a call that has been answered.
+bool UsedTls(const grpc::ClientContext& context) {
+  const auto peer = context.auth_context();
+  return peer != nullptr &&
+         !peer->FindPropertyValues(GRPC_X509_PEM_CERT_PROPERTY_NAME).empty();
+}
+
+struct InFlight {
+  std::shared_ptr<grpc::Channel> channel;
+  grpc::ClientContext context;
+  std::unique_ptr<grpc::ClientAsyncResponseReader<Message>> reader;
+  grpc::Status status;
+};
+
+void CopyResult(const InFlight& call, absl::Duration timeout, Rpc* rpc) {
+  rpc->status = Shorten(call.status, timeout);
+  rpc->tls = call.status.ok() && UsedTls(call.context);
+  rpc->state = call.channel->GetState(false);
+  const auto& trailers = call.context.GetServerTrailingMetadata();
+  const auto found = trailers.find("kv739-error-bin");
+  if (found != trailers.end() &&
+      !rpc->error.emplace().ParseFromArray(
+          found->second.data(), static_cast<int>(found->second.size()))) {
+    rpc->error.reset();
+  }
+}
+
+// A server that is down cannot say that the file calls it otherwise. A line
+// that the map does not know and that does not answer either is taken for it
+// when the port is the same.
+void DropAlias(const std::set<std::string>& mapped, const std::string& address,
+               ClusterAnswers* answers) {
+  const std::string port = address.substr(address.rfind(':'));
+  const auto alias = std::find_if(
+      answers->servers.begin(), answers->servers.end(),
+      [&](const ServerAnswer& answer) {
+        return !answer.status.ok() && !mapped.contains(answer.address) &&
+               absl::EndsWith(answer.address, port);
+      });
+  if (alias != answers->servers.end()) answers->servers.erase(alias);
+}
+
+}  // namespace
+
+absl::Status Shorten(const grpc::Status& status, absl::Duration timeout) {
+  const auto code = static_cast<absl::StatusCode>(status.error_code());
+  std::string words = status.error_message();
+  if (code == absl::StatusCode::kDeadlineExceeded) {
+    words = absl::StrCat("no response within ", absl::FormatDuration(timeout));
+  } else if (code == absl::StatusCode::kUnavailable) {
+    // gRPC strings its layers together with colons, the cause comes last.
+    const size_t colon = words.rfind(": ");
+    if (colon != std::string::npos) words.erase(0, colon + 2);
+    if (words.size() > 1 && absl::ascii_isupper(words[0]) &&
+        absl::ascii_islower(words[1])) {
+      words[0] = absl::ascii_tolower(words[0]);
+    }
+  }
+  return absl::Status(code, words);
+}
+
+std::string RejectionOf(const std::vector<ServerAnswer>& servers,
+                        absl::FunctionRef<std::string()> probe) {
+  bool suspected = false;
+  std::string denial;
+  for (const ServerAnswer& server : servers) {
+    if (server.status.ok()) return "";
+    suspected = suspected || client::MayBeRejection(server.status);
+    if (denial.empty() && IsDenial(server.status)) {
+      denial = absl::StrCat(server.address, ": ", server.status.message());
+    }
+  }
+  if (!suspected) return denial;
+  std::string reason = probe();
+  return absl::StartsWith(reason, client::kRejected) ? reason : denial;
+}
+
+const std::string& ClusterClient::ReachedAs(const std::string& address) const {
+  const auto name = reached_as_.find(address);
+  return name == reached_as_.end() ? address : name->second;
+}
+
+std::string ClusterClient::MappedName(const std::string& address) {
+  const absl::StatusOr<kv::Address> parsed = kv::Address::Parse(address);
+  const std::string written = parsed.ok() ? parsed->ToString() : address;
+  const std::lock_guard lock(mutex_);
+  for (const auto& [mapped, name] : reached_as_) {
+    if (name == written) return mapped;
+  }
+  return written;
+}
+
+std::shared_ptr<grpc::Channel> ClusterClient::ChannelTo(
+    const std::string& address) {
+  const uint64_t generation = security_->Generation();
+  const std::lock_guard lock(mutex_);
+  // Calls in flight keep their channel.
+  if (std::exchange(tls_generation_, generation) != generation) {
+    channels_.clear();
+  }
+  const std::string& name = ReachedAs(address);
+  std::shared_ptr<grpc::Channel>& channel = channels_[name];
+  if (channel == nullptr) {
+    channel = OpenChannel(name, security_->For(name),
+                          polled_.value_or(UnpolledArguments()));
+  } else if (channel->GetState(false) == GRPC_CHANNEL_TRANSIENT_FAILURE) {
+    // gRPC's own pause does not end while its timers rest (proto/grpc_clock.h).
+    grpc::experimental::ChannelResetConnectionBackoff(channel.get());
+  }
+  return channel;
+}
+
+void ClusterClient::Attempt(const std::vector<Rpc*>& calls,
+                            const CallOptions& options) {
+  using Clock = std::chrono::steady_clock;
+  const absl::Duration timeout =
+      std::min(options.timeout, options.deadline - SteadyNow());
+  // Not the callback API: it would leave threads behind that go on polling, and
+  // would take turns with those of a benchmark in this process.
+  grpc::CompletionQueue queue;
+  std::vector<InFlight> flights(calls.size());
+  for (size_t i = 0; i < calls.size(); ++i) {
+    const Rpc& rpc = *calls[i];
+    InFlight& call = flights[i];
+    call.channel = ChannelTo(rpc.address);
+    call.context.set_deadline(
+        At(Clock::now() + absl::ToChronoNanoseconds(timeout)));
+    call.context.AddMetadata("kv739-forward", "false");
+    if (options.asker != nullptr) {
+      call.context.AddMetadata(kAskerMetadata, *options.asker);
+    }
+    call.reader = client::Begin<Message>(call.channel, MethodOf(*rpc.request),
+                                         &call.context, *rpc.request, &queue);
+    call.reader->Finish(rpc.response, &call.status, &call);
+    const std::lock_guard lock(mutex_);
+    open_.insert(&call.context);
+    if (cancelled_) call.context.TryCancel();
+  }
+  for (size_t open = flights.size(); open > 0;) {
+    void* tag = nullptr;
+    bool ok = false;
+    const gpr_timespec until = options.interrupted
+                                   ? At(Clock::now() + kInterruptPoll)
+                                   : gpr_inf_future(GPR_CLOCK_MONOTONIC);
+    if (queue.AsyncNext(&tag, &ok, until) != grpc::CompletionQueue::TIMEOUT) {
+      --open;
+    } else if (options.interrupted && options.interrupted()) {
+      for (InFlight& call : flights) call.context.TryCancel();
+    }
+  }
+  const std::lock_guard lock(mutex_);
+  for (size_t i = 0; i < calls.size(); ++i) {
+    open_.erase(&flights[i].context);
+    CopyResult(flights[i], options.timeout, calls[i]);
+  }
+}
+
+std::vector<Rpc*> ClusterClient::HandleConnectionFailures(
+    const std::vector<Rpc*>& calls) {
+  std::vector<Rpc*> again;
+  std::map<std::string, bool> switched;  // once for each server
+  const std::lock_guard lock(mutex_);
+  for (Rpc* rpc : calls) {
+    if (!absl::IsUnavailable(rpc->status) || rpc->state == GRPC_CHANNEL_READY) {
+      continue;
+    }
+    const std::string& name = ReachedAs(rpc->address);
+    const auto [server, first] = switched.emplace(name, false);
+    if (first) {
+      server->second =
+          ServiceOf(*rpc->request) != "Admin" && security_->Failed(name);
+    }
+    if (server->second) again.push_back(rpc);
+    if (server->second || !polled_.has_value()) channels_.erase(name);
+  }
+  return again;
+}
+
+void ClusterClient::CallAll(std::vector<Rpc>* calls,
+                            const CallOptions& options) {
+  std::vector<Rpc*> open;
+  open.reserve(calls->size());
+  for (Rpc& rpc : *calls) open.push_back(&rpc);
+  for (int attempt = 0; attempt < 2 && !open.empty(); ++attempt) {
+    Attempt(open, options);
+    open = HandleConnectionFailures(open);
+  }
+}
+
+absl::Status ClusterClient::SendChange(
+    const std::vector<std::string>& servers, const Message& request,
+    Message* response, absl::FunctionRef<const std::string*()> redirect,
+    const CallOptions& options, const Retry& retry) {
+  std::string at = servers.front();
+  int redirects = 0;
+  size_t denials = 0;  // in a row
+  for (size_t turn = 1;;) {
+    std::vector<Rpc> calls = {{at, &request, response}};
+    CallAll(&calls, options);
+    absl::Status status = calls.front().status;
+    if (status.ok()) {
+      const std::string* leader = redirect();
+      if (leader == nullptr) return status;
+      denials = 0;
+      if (!leader->empty() && *leader != at && ++redirects <= kMaxRedirects) {
+        at = *leader;
+        continue;
+      }
+      status = absl::UnavailableError(kNoMetadataLeader);
+    } else if (absl::IsUnavailable(status) &&
+               calls.front().state == GRPC_CHANNEL_IDLE) {
+      status = absl::UnknownError(
+          absl::StrCat("the connection was lost (", status.message(), ")"));
+    }
+    // By default a server admits only callers on its own host, so another
+    // server may admit this one.
+    const bool skip = absl::IsPermissionDenied(status) && redirects == 0 &&
+                      ++denials < servers.size();
+    if (!skip && !(retry && retry(at, status))) return status;
+    redirects = 0;
+    at = servers[turn++ % servers.size()];
+  }
+}
+
+void ClusterClient::AskServers(absl::Duration each,
+                               const v1::GetStatusRequest& question,
+                               std::vector<ServerAnswer>* servers,
+                               std::optional<v1::GetMapResponse>* map) {
+  const v1::GetMapRequest map_request;
+  std::vector<v1::GetMapResponse> maps(servers->size());
+  std::vector<Rpc> calls;
+  for (size_t i = 0; i < maps.size(); ++i) {
+    ServerAnswer& server = (*servers)[i];
+    calls.push_back({server.address, &question, &server.response});
+    calls.push_back({server.address, &map_request, &maps[i]});
+  }
+  CallAll(&calls, {each});
+  for (size_t i = 0; i < maps.size(); ++i) {
+    ServerAnswer& server = (*servers)[i];
+    server.status = calls[2 * i].status;
+    server.tls = calls[2 * i].tls;
+    server.moves.assign(maps[i].moves().begin(), maps[i].moves().end());
+    if (calls[2 * i + 1].status.ok() &&
+        (!map->has_value() || maps[i].epoch() > (*map)->epoch())) {
+      *map = std::move(maps[i]);
+    }
+  }
+}
+
+void ClusterClient::NameAsMapped(const v1::GetMapResponse& map,
+                                 std::vector<ServerAnswer>* servers) {
+  std::map<uint64_t, std::string> names;
+  for (const v1::Node& node : map.nodes()) {
+    if (node.state() != v1::LEFT) names[node.id()] = node.address();
+  }
+  std::vector<ServerAnswer> named;
+  std::map<std::string, size_t> places;
+  const std::lock_guard lock(mutex_);
+  for (ServerAnswer& answer : *servers) {
+    const auto name = names.find(answer.response.node());
+    if (answer.status.ok() && name != names.end() &&
+        answer.response.cluster_id() == map.cluster_id() &&
+        name->second != answer.address) {
+      reached_as_[name->second] = answer.address;
+      answer.address = name->second;
+    }
+    const auto [place, fresh] = places.emplace(answer.address, named.size());
+    if (fresh) {
+      named.push_back(std::move(answer));
+    } else if (answer.status.ok()) {
+      named[place->second] = std::move(answer);
+    }
+  }
+  *servers = std::move(named);
+}
+
+ClusterAnswers ClusterClient::Ask(absl::Duration each,
+                                  const v1::GetStatusRequest& question) {
+  ClusterAnswers answers;
+  for (const kv::ServerLine& line : file_.servers) {
+    answers.servers.push_back({line.address.ToString(), absl::OkStatus(), {}});
+  }
+  AskServers(each, question, &answers.servers, &answers.map);
+  if (!answers.map.has_value()) {
+    // All servers of the cluster file may have been replaced meanwhile.
+    std::vector<ServerAnswer> others;
+    {
+      const std::lock_guard lock(mutex_);
+      for (const std::string& address : unlisted_) {
+        others.push_back({address, absl::OkStatus(), {}});
+      }
+    }
+    if (!others.empty()) AskServers(each, question, &others, &answers.map);
+  }
+  if (!answers.map.has_value()) return answers;
+  NameAsMapped(*answers.map, &answers.servers);
+
+  std::set<std::string> asked;
+  for (const ServerAnswer& answer : answers.servers) {
+    asked.insert(answer.address);
+  }
+  std::set<std::string> mapped;
+  std::vector<ServerAnswer> more;
+  for (const v1::Node& node : answers.map->nodes()) {
+    mapped.insert(node.address());
+    if (node.state() == v1::LEFT) continue;
+    if (asked.insert(node.address()).second) {
+      more.push_back({node.address(), absl::OkStatus(), {}});
+    }
+  }
+  {
+    const std::lock_guard lock(mutex_);
+    unlisted_.clear();
+    for (const ServerAnswer& answer : more) unlisted_.push_back(answer.address);
+  }
+  if (more.empty()) return answers;
+  AskServers(each, question, &more, &answers.map);
+  for (ServerAnswer& answer : more) {
+    if (!answer.status.ok()) DropAlias(mapped, answer.address, &answers);
+    answers.servers.push_back(std::move(answer));
+  }
+  return answers;
+}
+
+void ClusterClient::Cancel() {
+  const std::lock_guard lock(mutex_);
+  cancelled_ = true;
+  for (grpc::ClientContext* context : open_) context->TryCancel();
+}
+
+}  // namespace kv739::admin

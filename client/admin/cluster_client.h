@@ -1,0 +1,209 @@
+// The admin client of the command, the C calls and the HTTP API: blocking gRPC
+// calls to servers, and changes of the cluster metadata. Works with the lite
+// protobuf runtime. Thread-safe.
+#ifndef KV739_CLIENT_ADMIN_CLUSTER_CLIENT_H_
+#define KV739_CLIENT_ADMIN_CLUSTER_CLIENT_H_
+
+#include <grpcpp/channel.h>
+#include <grpcpp/client_context.h>
+#include <grpcpp/support/channel_arguments.h>
+
+#include <functional>
+#include <map>
+#include <memory>
+#include <mutex>
+#include <optional>
+#include <set>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "absl/base/thread_annotations.h"
+#include "absl/functional/function_ref.h"
+#include "absl/status/status.h"
+#include "absl/status/statusor.h"
+#include "absl/time/time.h"
+#include "kv/cluster/cluster_file.h"
+#include "kv739/v1/admin.pb.h"
+#include "kv739/v1/cluster.pb.h"
+#include "kv739/v1/kv.pb.h"
+#include "proto/grpc_tls.h"
+
+namespace kv739::admin {
+
+// What one server said, or why it said nothing.
+struct ServerAnswer {
+  std::string address;
+  absl::Status status;  // short enough for a table
+  v1::GetStatusResponse response;
+  bool tls = false;  // it has answered over TLS
+  // In its own map, which may be older than the newest.
+  std::vector<v1::Move> moves = {};
+};
+
+// The server runs, and does not accept the caller's credentials or role.
+inline bool IsDenial(const absl::Status& status) {
+  return absl::IsUnauthenticated(status) || absl::IsPermissionDenied(status);
+}
+
+// What all servers said: those of the cluster file, in its order, then those
+// that only the map names.
+struct ClusterAnswers {
+  std::optional<v1::GetMapResponse> map;  // the newest; none when none answered
+  // By the map's name where the file calls a server otherwise.
+  std::vector<ServerAnswer> servers;
+};
+
+// How long one server may take to say how it is.
+inline constexpr absl::Duration kPerServer = absl::Seconds(1);
+// How long group 0 may take to commit a change.
+inline constexpr absl::Duration kPerChange = absl::Seconds(5);
+inline constexpr char kNoMetadataLeader[] =
+    "the metadata group (group 0) has no leader";
+
+using Message = google::protobuf::MessageLite;
+
+// One call. The request's type selects the method: v1::XRequest calls X.
+struct Rpc {
+  std::string address;
+  const Message* request = nullptr;
+  Message* response = nullptr;
+  // Results.
+  absl::Status status = {};  // see Shorten()
+  bool tls = false;          // the response came over TLS
+  // Of the connection when the call ended.
+  grpc_connectivity_state state = GRPC_CHANNEL_IDLE;
+  std::optional<v1::Error> error = {};  // why the server rejected a scan
+};
+
+struct CallOptions {
+  absl::Duration timeout = kPerServer;           // of each attempt
+  absl::Time deadline = absl::InfiniteFuture();  // of all, by SteadyNow()
+  const std::string* asker = nullptr;  // the original caller, if forwarded
+  std::function<bool()> interrupted = nullptr;  // polled; true cancels
+};
+
+class ClusterClient {
+ public:
+  // A process that always polls gRPC passes the arguments of its channels as
+  // `polled`. Its channels can reconnect; others are replaced when they fail.
+  explicit ClusterClient(
+      kv::ClusterFile file,
+      std::shared_ptr<GrpcSecurity> security = std::make_shared<GrpcSecurity>(),
+      std::optional<grpc::ChannelArguments> polled = std::nullopt)
+      : file_(std::move(file)),
+        security_(std::move(security)),
+        polled_(std::move(polled)) {}
+
+  // Makes the calls concurrently; none is forwarded. Where TLS is only
+  // preferred, a status, map or scan request that cannot connect is retried
+  // once with the other choice.
+  void CallAll(std::vector<Rpc>* calls, const CallOptions& options);
+  template <typename Response>
+  absl::StatusOr<Response> Call(const std::string& address,
+                                const Message& request,
+                                const CallOptions& options) {
+    Response response;
+    std::vector<Rpc> calls = {{address, &request, &response}};
+    CallAll(&calls, options);
+    if (!calls.front().status.ok()) return calls.front().status;
+    return response;
+  }
+
+  // Gets each failure of a change. True sends the change to the next server;
+  // the callback pauses before that, and bounds the retries.
+  using Retry =
+      std::function<bool(const std::string& server, const absl::Status&)>;
+  // Sends a change of the cluster metadata to the first of `servers` (not
+  // empty) that admits the caller, and follows redirects to the leader of
+  // group 0. OK: the change is recorded. See also MayBeApplied().
+  template <typename Response>
+  absl::StatusOr<Response> Change(const std::vector<std::string>& servers,
+                                  const Message& request,
+                                  const CallOptions& options,
+                                  const Retry& retry = nullptr) {
+    Response response;
+    const auto redirect = [&] {
+      return response.epoch() == 0 ? &response.leader() : nullptr;
+    };
+    absl::Status status =
+        SendChange(servers, request, &response, redirect, options, retry);
+    if (!status.ok()) return status;
+    return response;
+  }
+
+  // Takes at most twice `each`: servers that only the map names are asked
+  // after the map is known. `question`: what else they are to say.
+  ClusterAnswers Ask(absl::Duration each,
+                     const v1::GetStatusRequest& question = {});
+
+  // Ends the calls in flight, and later ones at once.
+  void Cancel();
+
+  const kv::ClusterFile& file() const { return file_; }
+  // What the map calls a server that somebody names, once Ask() has found it:
+  // the file may call it otherwise.
+  std::string MappedName(const std::string& address);
+  // For watching the connection to a server.
+  std::shared_ptr<grpc::Channel> ChannelTo(const std::string& address);
+
+ private:
+  void Attempt(const std::vector<Rpc*>& calls, const CallOptions& options);
+  // Forgets failed connections. Returns the calls that can be retried with the
+  // other choice about TLS.
+  std::vector<Rpc*> HandleConnectionFailures(const std::vector<Rpc*>& calls);
+  // `redirect`: null if `response` confirms the change, else the next server.
+  absl::Status SendChange(const std::vector<std::string>& servers,
+                          const Message& request, Message* response,
+                          absl::FunctionRef<const std::string*()> redirect,
+                          const CallOptions& options, const Retry& retry);
+  const std::string& ReachedAs(const std::string& address) const
+      ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  // Gives servers that have answered the map's name, and each one place.
+  void NameAsMapped(const v1::GetMapResponse& map,
+                    std::vector<ServerAnswer>* servers);
+  // Fills the status and response of every one of `servers`, and `map` with
+  // the newest map of theirs.
+  void AskServers(absl::Duration each, const v1::GetStatusRequest& question,
+                  std::vector<ServerAnswer>* servers,
+                  std::optional<v1::GetMapResponse>* map);
+
+  const kv::ClusterFile file_;
+  const std::shared_ptr<GrpcSecurity> security_;
+  const std::optional<grpc::ChannelArguments> polled_;
+  std::mutex mutex_;
+  std::map<std::string, std::shared_ptr<grpc::Channel>> channels_
+      ABSL_GUARDED_BY(mutex_);
+  uint64_t tls_generation_ ABSL_GUARDED_BY(mutex_) = 0;  // of channels_
+  // Servers that have answered under another name than the map's: by that,
+  // the name in the file.
+  std::map<std::string, std::string> reached_as_ ABSL_GUARDED_BY(mutex_);
+  // Servers of the last map that the cluster file does not list.
+  std::vector<std::string> unlisted_ ABSL_GUARDED_BY(mutex_);
+  std::set<grpc::ClientContext*> open_ ABSL_GUARDED_BY(mutex_);
+  bool cancelled_ ABSL_GUARDED_BY(mutex_) = false;
+};
+
+// A connection's failure in a few words: "connection refused", "no response
+// within 1s".
+absl::Status Shorten(const grpc::Status& status, absl::Duration timeout);
+
+// The change that failed with this status may still have taken effect.
+inline bool MayBeApplied(const absl::Status& status) {
+  return absl::IsDeadlineExceeded(status) || absl::IsUnknown(status);
+}
+// An idempotent change that failed with this status is worth retrying.
+inline bool IsTransient(const absl::Status& status) {
+  return MayBeApplied(status) || absl::IsUnavailable(status) ||
+         absl::IsAborted(status);
+}
+
+// If no server responded because the cluster rejects this client, the reason;
+// otherwise "". gRPC does not say why a connection failed, so `probe` may be
+// called: it gets kProbeKey through lib739kv and returns the error message.
+std::string RejectionOf(const std::vector<ServerAnswer>& servers,
+                        absl::FunctionRef<std::string()> probe);
+
+}  // namespace kv739::admin
+
+#endif  // KV739_CLIENT_ADMIN_CLUSTER_CLIENT_H_

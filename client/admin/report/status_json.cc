@@ -1,0 +1,156 @@
+#include "client/admin/report/status_json.h"
+
+#include "client/admin/report/text.h"
+
+namespace kv739::admin {
+namespace {
+
+using Json = nlohmann::ordered_json;
+
+std::string VerdictName(Verdict verdict) {
+  switch (verdict) {
+    case Verdict::kOk:
+      return "ok";
+    case Verdict::kDegraded:
+      return "degraded";
+    case Verdict::kUnreachable:
+      return "unreachable";
+  }
+  return "";
+}
+
+Json OutageJson(const Outage& outage) {
+  return {{"slots", outage.slots},
+          {"group", outage.group},
+          {"move", outage.move == 0 ? Json(nullptr) : Json(outage.move)},
+          {"reason", outage.reason},
+          {"advice", outage.advice}};
+}
+
+Json TransferJson(const TransferView& transfer) {
+  return {{"peer", transfer.peer},
+          {"bytes", transfer.bytes},
+          {"keys", transfer.keys},
+          {"percent", transfer.percent},
+          {"seconds", transfer.seconds}};
+}
+
+Json MemberJson(const MemberView& member) {
+  Json json = {{"server", member.server}, {"reachable", member.reachable}};
+  if (!member.reason.empty()) json["reason"] = member.reason;
+  json["state"] = member.state;
+  if (member.reachable && member.state != "missing") {
+    json["term"] = member.term;
+    json["commit"] = member.commit;
+    json["applied"] = member.applied;
+    json["last_index"] = member.last_index;
+  }
+  json["lag"] = member.lag.has_value() ? Json(*member.lag) : Json(nullptr);
+  json["place"] = member.place;
+  json["learner"] = member.learner;
+  json["needs_snapshot"] = member.needs_snapshot;
+  json["silent_ms"] = member.silent_ms;
+  if (member.receiving.has_value()) {
+    json["receiving"] = TransferJson(*member.receiving);
+  }
+  if (!member.fault.empty()) json["fault"] = member.fault;
+  if (!member.behind.empty()) json["behind"] = member.behind;
+  return json;
+}
+
+Json GroupJson(const GroupView& group) {
+  Json json = {
+      {"id", group.id},
+      {"leader", group.leader.empty() ? Json(nullptr) : Json(group.leader)},
+      {"term", group.term},
+      {"commit", group.commit},
+      {"applied", group.applied},
+      {"log_entries", group.log_entries},
+      {"log_bytes", group.log_bytes},
+      {"slots", group.slots},
+      {"state", group.state},
+      {"can_lose", group.can_lose},
+      {"changing", group.changing},
+      {"automatic", group.automatic},
+      {"joint", group.joint},
+      {"target", group.target},
+      {"sending", Json::array()},
+      {"members", Json::array()}};
+  for (const TransferView& transfer : group.sending) {
+    json["sending"].push_back(TransferJson(transfer));
+  }
+  for (const MemberView& member : group.members) {
+    json["members"].push_back(MemberJson(member));
+  }
+  return json;
+}
+
+}  // namespace
+
+std::string StateOf(const ServerView& server) {
+  if (server.membership == "left") return "left";
+  if (!server.reachable) return "unreachable";
+  if (server.stopping) return "stopping";
+  if (!server.healthy) return "unhealthy";
+  if (server.membership == "leaving") return "leaving";
+  return server.spare ? "spare" : "up";
+}
+
+Json StatusJson(const ClusterView& view) {
+  Json json = {{"verdict", VerdictName(view.verdict)},
+               {"problems", view.problems},
+               {"changes", view.changes},
+               {"notices", view.notices},
+               {"cluster_id", HexId(view.cluster_id)},
+               {"generation", HexId(view.generation)},
+               {"epoch", view.epoch},
+               {"feature_level", view.feature_level},
+               {"servers", ServersJson(view)},
+               {"groups", Json::array()}};
+  for (const GroupView& group : view.groups) {
+    json["groups"].push_back(GroupJson(group));
+  }
+  json["balancing"] = {{"state", view.balancing},
+                       {"note", view.balancing_note}};
+  // Without a map, it is unknown.
+  json["unserved_slots"] =
+      view.groups.empty() ? Json(nullptr) : Json(view.UnservedSlots());
+  json["outages"] = Json::array();
+  for (const Outage& outage : view.outages) {
+    json["outages"].push_back(OutageJson(outage));
+  }
+  json["moves"] = Json::array();
+  for (const MoveView& move : view.moves) {
+    json["moves"].push_back(MoveJson(move));
+  }
+  return json;
+}
+
+Json ServersJson(const ClusterView& view) {
+  Json json = Json::array();
+  for (const ServerView& server : view.servers) {
+    Json row = {{"server", server.address},
+                {"id", server.id == 0 ? Json(nullptr) : Json(HexId(server.id))},
+                {"reachable", server.reachable}};
+    if (!server.reason.empty()) row["reason"] = server.reason;
+    row["state"] = StateOf(server);
+    row["spare"] = server.spare;
+    row["membership"] =
+        server.membership.empty() ? Json(nullptr) : Json(server.membership);
+    row["metrics"] = server.metrics_url;
+    if (server.reachable) {
+      row["version"] = server.version;
+      row["pid"] = server.pid;
+      row["uptime_seconds"] = server.uptime_seconds;
+      row["map_epoch"] = server.map_epoch;
+      row["feature_level"] = server.feature_level;
+      row["healthy"] = server.healthy;
+      row["stopping"] = server.stopping;
+      row["problems"] = server.problems;
+    }
+    json.push_back(std::move(row));
+  }
+  return json;
+}
+
+}  // namespace kv739::admin
