@@ -19,8 +19,8 @@ file(GLOB api_sources CONFIGURE_DEPENDS api/*.cc)
 # All of it for programs with the full protobuf runtime, which take it in: the
 # server runs without lib739kv beside it.
 list(FILTER client_sources EXCLUDE REGEX "/cluster_client\\.cc$")  # in kv739_admin
-kv739_library(kv739_client_full ${client_sources} ${api_sources})
-kv739_unity(kv739_client_full MERGE client admin api)
+kv739_library(kv739_client_full ${client_sources})
+kv739_unity(kv739_client_full MERGE client admin)
 target_include_directories(kv739_client_full PUBLIC ${CMAKE_CURRENT_SOURCE_DIR})
 target_link_libraries(kv739_client_full PUBLIC kv739_admin
   kv739_version absl::flat_hash_map absl::inlined_vector absl::strings

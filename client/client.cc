@@ -51,7 +51,7 @@ Engine::Options EngineOptions(const Client::Options& options) {
 
 }  // namespace
 
-SyncOperation::SyncOperation(Request r) : Operation(std::move(r)) {}
+SyncOperation::SyncOperation(kv::Request r) : Operation(std::move(r)) {}
 
 void SyncOperation::Finished() {
   done_.Give();
@@ -83,7 +83,7 @@ void SyncOperation::Wait(Instant until) noexcept {
 // A line on its way to the program, which takes the way of all callbacks.
 struct Client::LogCall : Operation {
   LogCall(LogLine l, const LogSink& s, std::shared_ptr<std::atomic<int>> w)
-      : Operation(Request()),
+      : Operation(kv::Request()),
         line(std::move(l)),
         sink(s),
         waiting(std::move(w)) {
@@ -143,6 +143,7 @@ int Client::Submit(const std::shared_ptr<Operation>& operation,
   const int code = engine_.Submit(operation, Now());
   if (code != KV739_OK) return code;
   if (!operation->IsWaitedFor()) operation->call = open_calls_.Begin();
+  if (held_) WakeIfAsleep();                  // the next tick ends the wait
   if (delivering_ || held_) return KV739_OK;  // sent at the end of that
   Effects effects = engine_.TakeEffects();
   WakeIfAsleep();
@@ -300,16 +301,19 @@ void Client::SendGathered() {
   for (NodeIndex node : send) LinkTo(node)->Pump();
 }
 
-ServerLink* Client::LinkTo(NodeIndex node) {
+Link* Client::LinkTo(NodeIndex node) {
   const std::lock_guard lock(mutex_);
   if (node >= links_.size()) links_.resize(node + 1);
-  std::unique_ptr<ServerLink>& link = links_[node];
+  std::unique_ptr<Link>& link = links_[node];
+  if (link != nullptr) return link.get();
+  const std::string address = engine_.router().AddressOf(node);
+  Link::Owner* const owner = this;
+  if (options_.local_link) link = options_.local_link(node, address, owner);
   if (link == nullptr) {
-    link = std::make_unique<ServerLink>(node, engine_.router().AddressOf(node),
-                                        static_cast<ServerLink::Owner*>(this),
-                                        &loop_, &resolver_, &options_.security);
-    if (closing_) link->Stop();
+    link = std::make_unique<ServerLink>(node, address, owner, &loop_,
+                                        &resolver_, &options_.security);
   }
+  if (closing_) link->Stop();
   return link.get();
 }
 
@@ -371,7 +375,7 @@ void Client::Tick() {
     effects = TakeEffects();
   }
   Perform(std::move(effects));
-  for (ServerLink* link : Links()) link->Tick(Now());
+  for (Link* link : Links()) link->Tick(Now());
 }
 
 // ---- its stand-in ----
@@ -419,8 +423,8 @@ void Client::StandIn() {
   Tick();
 }
 
-std::vector<ServerLink*> Client::Links() {
-  std::vector<ServerLink*> links;
+std::vector<Link*> Client::Links() {
+  std::vector<Link*> links;
   const std::lock_guard lock(mutex_);
   for (const auto& link : links_) {
     if (link != nullptr) links.push_back(link.get());
@@ -448,7 +452,7 @@ void Client::Finish() {
   }
   Perform(std::move(effects));
   resolver_.Stop();
-  for (ServerLink* link : Links()) link->Stop();
+  for (Link* link : Links()) link->Stop();
   // A thread may be about to send, and gRPC owes answers.
   while (!Quiet()) loop_.Wait(kTickMs);
   GrpcQueue* grpc = nullptr;
@@ -467,9 +471,9 @@ void Client::Finish() {
 }
 
 bool Client::Quiet() {
-  const std::vector<ServerLink*> links = Links();
+  const std::vector<Link*> links = Links();
   return std::none_of(links.begin(), links.end(),
-                      [](ServerLink* link) { return link->IsOpen(); });
+                      [](Link* link) { return link->IsOpen(); });
 }
 
 void Client::Close() {
@@ -513,7 +517,7 @@ void Client::OnConnected(NodeIndex node) {
   Perform(std::move(effects));
 }
 
-void Client::OnAnswers(NodeIndex node, std::vector<Answer> answers,
+void Client::OnAnswers(NodeIndex node, std::vector<kv::Result> answers,
                        uint64_t map_epoch) {
   Effects effects;
   {
@@ -574,7 +578,7 @@ void Client::OnMap(std::unique_ptr<kv::ClusterMap> map,
     effects = TakeEffects();
   }
   if (left != 0) {
-    for (ServerLink* link : Links()) link->LeaveGeneration(left);
+    for (Link* link : Links()) link->LeaveGeneration(left);
   }
   Perform(std::move(effects));
 }

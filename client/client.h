@@ -25,6 +25,7 @@
 #include <chrono>
 #include <condition_variable>
 #include <cstdint>
+#include <functional>
 #include <memory>
 #include <mutex>
 #include <string>
@@ -55,7 +56,7 @@ inline constexpr int kDefaultMembershipTimeoutMs = 120'000;
 // Where a finished operation is waited for.
 class SyncOperation : public Operation {
  public:
-  explicit SyncOperation(Request r);
+  explicit SyncOperation(kv::Request r);
 
   void Finished() override;
   bool IsWaitedFor() const override { return true; }
@@ -74,7 +75,7 @@ class SyncOperation : public Operation {
   WakeUp done_;
 };
 
-class Client : private ServerLink::Owner {
+class Client : private Link::Owner {
  public:
   struct Options {
     int timeout_ms = kDefaultTimeoutMs;
@@ -82,6 +83,11 @@ class Client : private ServerLink::Owner {
     // How long a call waits for the first server; -1: until its deadline.
     int connect_timeout_ms = -1;
     ServerLink::Security security;
+    // For a client inside a server: makes the link to that server, and returns
+    // null for other addresses. It must not call the client.
+    std::function<std::unique_ptr<Link>(NodeIndex, const std::string& address,
+                                        Link::Owner*)>
+        local_link;
   };
 
   static std::unique_ptr<Client> Make(kv::ClusterMap map,
@@ -97,7 +103,7 @@ class Client : private ServerLink::Owner {
   // timeout_ms from now; 0: the default.
   Instant DeadlineIn(int timeout_ms) const;
   // Takes the operation, whose deadline is set: KV739_OK, and Finished() is
-  // called once; or an error, with outcome.message set, and it is not.
+  // called once; or an error, with its result set, and it is not.
   int Submit(const std::shared_ptr<Operation>& operation);
   // The same, and waits until it has finished, but not beyond `until`.
   int SubmitAndWait(const std::shared_ptr<SyncOperation>& operation,
@@ -105,7 +111,7 @@ class Client : private ServerLink::Owner {
   // What is submitted from now on is sent at the end of this, or with the next
   // tick.
   void Hold(bool hold);
-  // Calls Finished() of an operation that has its outcome already, where
+  // Calls Finished() of an operation that has its result already, where
   // callbacks run.
   void Deliver(std::shared_ptr<Operation> operation);
   // An asynchronous call that consists of several operations is open from here
@@ -188,15 +194,15 @@ class Client : private ServerLink::Owner {
   void EndCalls(const std::vector<std::shared_ptr<Operation>>& done)
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   void WakeIfAsleep() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
-  ServerLink* LinkTo(NodeIndex node) ABSL_LOCKS_EXCLUDED(mutex_);
-  std::vector<ServerLink*> Links() ABSL_LOCKS_EXCLUDED(mutex_);
+  Link* LinkTo(NodeIndex node) ABSL_LOCKS_EXCLUDED(mutex_);
+  std::vector<Link*> Links() ABSL_LOCKS_EXCLUDED(mutex_);
 
-  // ServerLink::Owner.
+  // Link::Owner.
   GrpcQueue* Grpc() override ABSL_LOCKS_EXCLUDED(grpc_mutex_);
   size_t Waiting(NodeIndex node) override;
   std::vector<Outgoing> TakeBatch(NodeIndex node) override;
   void OnConnected(NodeIndex node) override;
-  void OnAnswers(NodeIndex node, std::vector<Answer> answers,
+  void OnAnswers(NodeIndex node, std::vector<kv::Result> answers,
                  uint64_t map_epoch) override;
   void OnBroken(NodeIndex node, const std::string& why) override;
   void OnRejected(NodeIndex node, const std::string& why) override;
@@ -218,7 +224,7 @@ class Client : private ServerLink::Owner {
   // std::mutex: Debian's abseil is not built for the thread sanitizer.
   std::mutex mutex_;
   Engine engine_ ABSL_GUARDED_BY(mutex_);
-  std::vector<std::unique_ptr<ServerLink>> links_ ABSL_GUARDED_BY(mutex_);
+  std::vector<std::unique_ptr<Link>> links_ ABSL_GUARDED_BY(mutex_);
   // Operations that ended on a thread that is not the library's.
   std::vector<std::shared_ptr<Operation>> late_ ABSL_GUARDED_BY(mutex_);
   OpenCalls open_calls_ ABSL_GUARDED_BY(mutex_);

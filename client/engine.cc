@@ -12,11 +12,12 @@ namespace kv739::client {
 namespace {
 
 // Bytes of an operation on the wire, roughly; bounds messages.
-size_t WireSize(const Request& request) {
+size_t WireSize(const Operation& operation) {
+  const kv::Request& request = operation.request;
   const size_t scan = request.scan == nullptr ? 0
                                               : request.scan->from.size() +
                                                     request.scan->prefix.size();
-  const size_t asker = request.asker == nullptr ? 0 : request.asker->size();
+  const size_t asker = operation.asker == nullptr ? 0 : operation.asker->size();
   return request.key.size() + request.value.size() + scan + asker + 64;
 }
 
@@ -31,15 +32,17 @@ Engine::Engine(kv::ClusterMap map, const Options& options)
 int Engine::Submit(OperationPtr operation, Instant now) {
   now_ = now;
   if (closed_) {
-    operation->outcome.message = "the client is closed";
-    return KV739_E_CLOSED;
+    operation->result = kv::Failure(kv::Code::kClosed, "the client is closed");
+    return operation->code();
   }
   if (pending_ >= options_.max_pending) {
-    operation->outcome.message = absl::StrCat(
-        pending_,
-        " operations are already pending, the limit (max_pending) is ",
-        options_.max_pending);
-    return KV739_E_OVERLOADED;
+    operation->result = kv::Failure(
+        kv::Code::kOverloaded,
+        absl::StrCat(
+            pending_,
+            " operations are already pending, the limit (max_pending) is ",
+            options_.max_pending));
+    return operation->code();
   }
   ++pending_;
   if (options_.connect_timeout != kNever) {
@@ -51,11 +54,11 @@ int Engine::Submit(OperationPtr operation, Instant now) {
 }
 
 void Engine::FindSlot(Operation* operation) const {
-  const Request& request = operation->request;
+  const kv::Request& request = operation->request;
   const kv::SlotFunction function = router_.map().slot_function;
   operation->function = function;
   operation->slot =
-      request.kind != OpKind::kScan
+      !request.IsScan()
           ? kv::SlotOf(function, request.key)
           : kv::FirstSlotOfScan(router_.map(),
                                 static_cast<kv::Slot>(request.scan->slot),
@@ -65,9 +68,8 @@ void Engine::FindSlot(Operation* operation) const {
 // ---- the course of one operation ----
 
 void Engine::Begin(const OperationPtr& operation) {
-  const Request& request = operation->request;
-  const bool bound =
-      request.kind == OpKind::kOpenSession || request.given != nullptr;
+  const kv::Request& request = operation->request;
+  const bool bound = operation->for_engine || operation->IsCallersSession();
   operation->group = bound ? request.group : router_.GroupOf(operation->slot);
   operation->free_tries =
       static_cast<uint32_t>(router_.MemberCount(operation->group));
@@ -90,12 +92,12 @@ bool Engine::Settle(const OperationPtr& operation) {
     // Nobody else can say what became of it.
     operation->group = before;
     if (router_.map().FindGroup(before) != nullptr) return true;
-    FinishFailed(operation, KV739_E_UNKNOWN,
+    FinishFailed(operation, kv::Code::kUnknown,
                  "the group that received the write no longer exists, and the "
                  "write may have taken effect");
     return false;
   }
-  if (operation->request.given != nullptr) return true;
+  if (operation->IsCallersSession()) return true;
   if (operation->function != router_.map().slot_function) [[unlikely]] {
     FindSlot(operation.get());
   }
@@ -111,8 +113,8 @@ bool Engine::Settle(const OperationPtr& operation) {
 
 // Sends to the member that is believed to lead.
 void Engine::Send(const OperationPtr& operation) {
-  if (operation->request.kind == OpKind::kOpenSession) {
-    if (operation->request.IsForEngine() && AbandonOpening(operation)) return;
+  if (operation->request.action == kv::Action::kOpenSession) {
+    if (operation->for_engine && AbandonOpening(operation)) return;
   } else if (!Settle(operation)) {
     return;
   }
@@ -129,8 +131,7 @@ void Engine::Send(const OperationPtr& operation) {
   while (operation->attempts.size() >= kMaxAttempts) {
     DropAttempt(operation->attempts.front(), false);
   }
-  if (std::exchange(operation->tried, true) &&
-      !operation->request.IsForEngine()) {
+  if (std::exchange(operation->tried, true) && !operation->for_engine) {
     ++stats_.retries;
   }
   const uint64_t tag = next_tag_++;
@@ -215,37 +216,37 @@ void Engine::OnTimer(const OperationPtr& operation) {
   Send(operation);
 }
 
-void Engine::Finish(const OperationPtr& operation, Outcome outcome) {
+void Engine::Finish(const OperationPtr& operation, kv::Result result) {
   if (operation->phase == Phase::kDone) return;
   StopWaiting(operation);
   DropAttempts(operation);
   timers_.Disarm(operation.get());
   operation->phase = Phase::kDone;
-  operation->outcome = std::move(outcome);
-  if (operation->request.IsForEngine()) return;
+  operation->result = std::move(result);
+  if (operation->for_engine) return;
   --pending_;
   Count(*operation);
   effects_.done.push_back(operation);
   const raft::GroupId group = operation->identity.group;
-  if (operation->identity.session != 0 && operation->request.given == nullptr) {
+  if (operation->identity.session != 0 && !operation->IsCallersSession()) {
     ReleaseIdentity(operation);
     PumpWaiting(group);
   }
 }
 
-void Engine::FinishFailed(const OperationPtr& operation, int code,
+void Engine::FinishFailed(const OperationPtr& operation, kv::Code code,
                           std::string message) {
-  Outcome outcome;
-  outcome.code = code;
-  outcome.message = std::move(message);
-  outcome.refusal = operation->refusal;
-  Finish(operation, std::move(outcome));
+  kv::Result result = kv::Failure(code, std::move(message));
+  result.cause = operation->refusal;
+  // The engine retries every other kWrongGroup.
+  result.settled = code == kv::Code::kWrongGroup;
+  Finish(operation, std::move(result));
 }
 
 bool Engine::FinishIfAbandoned(const OperationPtr& operation) {
   if (!operation->IsAbandoned()) return false;
   FinishFailed(operation,
-               InDoubt(*operation) ? KV739_E_UNKNOWN : KV739_E_TIMEOUT,
+               InDoubt(*operation) ? kv::Code::kUnknown : kv::Code::kTimeout,
                "the original caller is no longer waiting");
   return true;
 }
@@ -306,7 +307,7 @@ void Engine::FinishAtDeadline(const OperationPtr& operation) {
   }
   const std::string why = Problems(*tried);
   if (InDoubt(*operation)) {
-    FinishFailed(operation, KV739_E_UNKNOWN,
+    FinishFailed(operation, kv::Code::kUnknown,
                  absl::StrCat("deadline exceeded and the outcome of the write "
                               "is unknown: it may take effect",
                               why));
@@ -314,24 +315,24 @@ void Engine::FinishAtDeadline(const OperationPtr& operation) {
   }
   // To the caller of a server that forwards, that server's rejection is an
   // outage.
-  if (operation->request.asker == nullptr) {
-    if (std::string rejection = Rejection(
-            operation->group, tried->refusal == AnswerCode::kNotLeader);
+  if (operation->asker == nullptr) {
+    if (std::string rejection =
+            Rejection(operation->group, tried->refusal == kv::Code::kNotLeader);
         !rejection.empty()) {
-      FinishFailed(operation, KV739_E_DENIED, std::move(rejection));
+      FinishFailed(operation, kv::Code::kDenied, std::move(rejection));
       return;
     }
   }
   if (now_ < operation->deadline) {
     FinishFailed(
-        operation, KV739_E_UNAVAILABLE,
+        operation, kv::Code::kUnavailable,
         absl::StrCat("cannot connect to any server within ",
                      options_.connect_timeout / kMillisecond, " ms", why));
     return;
   }
   const bool reached = tried->answered || tried->doubt > 0;
   FinishFailed(
-      operation, reached ? KV739_E_TIMEOUT : KV739_E_UNAVAILABLE,
+      operation, reached ? kv::Code::kTimeout : kv::Code::kUnavailable,
       absl::StrCat(reached ? "deadline exceeded, nothing took effect"
                            : "no server could be reached before the deadline",
                    why));
@@ -353,7 +354,7 @@ void Engine::Close() {
   std::vector<OperationPtr> open = timers_.TakeAll();
   for (const OperationPtr& operation : open) {
     const bool doubt = InDoubt(*operation);
-    FinishFailed(operation, doubt ? KV739_E_UNKNOWN : KV739_E_CLOSED,
+    FinishFailed(operation, doubt ? kv::Code::kUnknown : kv::Code::kClosed,
                  doubt ? "the client was closed and the outcome of the write "
                          "is unknown: it may take effect"
                        : "the client was closed");
@@ -431,7 +432,7 @@ std::vector<Outgoing> Engine::TakeBatch(NodeIndex node) {
       continue;
     }
     Attempt& attempt = it->second;
-    bytes += WireSize(attempt.operation->request);
+    bytes += WireSize(*attempt.operation);
     if (!batch.empty() && bytes > options_.max_batch_bytes) break;
     queue.tags.pop_front();
     --queue.alive;
@@ -444,8 +445,8 @@ std::vector<Outgoing> Engine::TakeBatch(NodeIndex node) {
     out.operation = attempt.operation;
     out.identity = attempt.identity;
     out.deadline = attempt.operation->deadline;
-    if (const auto& given = attempt.operation->request.given) {
-      out.floor = given->floor;
+    if (attempt.operation->IsCallersSession()) {
+      out.floor = attempt.operation->request.floor;
     } else if (attempt.identity.session != 0) {
       // In a session that was closed here, 1 promises nothing.
       const SessionTracker& tracker =

@@ -12,7 +12,7 @@
 //
 // Slots move between groups, doubts do not: only the group of its identity can
 // say what became of a write. It answers, or says that it has not done the
-// write and never will (Answer::settled). Then the write goes to the slot's
+// write and never will (kv::Result::settled). Then the write goes to the slot's
 // owner under a new identity.
 //
 // What a group refuses since it does not serve the slot goes where the slot is
@@ -88,22 +88,6 @@ struct Outgoing {
   Instant deadline = kNever;
 };
 
-// One result of a message.
-struct Answer {
-  uint64_t tag = 0;
-  AnswerCode code = AnswerCode::kOk;
-  std::string message;
-  std::string leader;
-  uint64_t map_epoch = 0;
-  bool settled = false;  // see proto Error
-  bool found = false;    // get: found; write: existed
-  bool swapped = false;
-  kv::Version version = 0;
-  std::string value;
-  kv::SessionId session = 0;  // open session
-  std::shared_ptr<ScanPage> page;
-};
-
 // A sentence for the program's log; `level` as of lib739kv.h.
 struct LogLine {
   int level = 0;
@@ -130,7 +114,7 @@ class Engine {
   Engine(kv::ClusterMap map, const Options& options);
 
   // Takes the operation: KV739_OK, and it ends in some later effect; or
-  // KV739_E_OVERLOADED or KV739_E_CLOSED with outcome.message set.
+  // KV739_E_OVERLOADED or KV739_E_CLOSED with its result set.
   int Submit(std::shared_ptr<Operation> operation, Instant now);
   // What is queued for `node`, up to the byte bound or one operation; it
   // counts as sent. Empty when nothing is.
@@ -143,7 +127,7 @@ class Engine {
   // There is a connection to the node.
   void OnConnected(NodeIndex node);
   // Results from a node, with the newest epoch that it knows.
-  void OnAnswers(NodeIndex node, std::vector<Answer> answers,
+  void OnAnswers(NodeIndex node, std::vector<kv::Result> answers,
                  uint64_t map_epoch, Instant now);
   // The stream to a node broke or could not be opened: what was sent on it
   // has no answer, what was queued was not sent.
@@ -214,7 +198,7 @@ class Engine {
   }
   void Send(const OperationPtr& operation);
   void Retry(const OperationPtr& operation, bool hop);
-  void Finish(const OperationPtr& operation, Outcome outcome);
+  void Finish(const OperationPtr& operation, kv::Result result);
   void FinishAtDeadline(const OperationPtr& operation);
   // Notes what `node` did to it, for messages.
   static void Note(Operation* operation, NodeIndex node, std::string problem);
@@ -223,7 +207,7 @@ class Engine {
   // The message for an operation whose group does not let this client in, or
   // "". `redirected`: the members that do let it in do not lead.
   std::string Rejection(raft::GroupId group, bool redirected);
-  void FinishFailed(const OperationPtr& operation, int code,
+  void FinishFailed(const OperationPtr& operation, kv::Code code,
                     std::string message);
   bool FinishIfAbandoned(const OperationPtr& operation);
   void ArmNext(const OperationPtr& operation);
@@ -246,7 +230,8 @@ class Engine {
   void OpenSession(raft::GroupId group);
   bool AbandonOpening(const OperationPtr& operation);
   void SessionOpened(raft::GroupId group, kv::SessionId id);
-  void SessionFailed(raft::GroupId group, int code, const std::string& message);
+  void SessionFailed(raft::GroupId group, kv::Code code,
+                     const std::string& message);
   void SessionLost(const WriteIdentity& identity);
   void DropSessions();
   void ReleaseIdentity(const OperationPtr& operation);
@@ -255,10 +240,10 @@ class Engine {
   void StopWaiting(const OperationPtr& operation);
 
   // Answers (engine_answers.cc).
-  void OnAnswer(NodeIndex node, Answer answer);
-  void OnDone(const OperationPtr& operation, NodeIndex node, Answer answer);
+  void OnAnswer(NodeIndex node, kv::Result answer);
+  void OnDone(const OperationPtr& operation, NodeIndex node, kv::Result answer);
   void OnRefused(const OperationPtr& operation, NodeIndex node,
-                 const WriteIdentity& identity, Answer answer);
+                 const WriteIdentity& identity, kv::Result answer);
   void OnIdentityRefused(const OperationPtr& operation,
                          const WriteIdentity& identity);
   void OnWrongGroup(const OperationPtr& operation, NodeIndex node,

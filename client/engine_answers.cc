@@ -56,14 +56,14 @@ void Engine::OnConnected(NodeIndex node) {
                                                 : " is connected"));
 }
 
-void Engine::OnAnswers(NodeIndex node, std::vector<Answer> answers,
+void Engine::OnAnswers(NodeIndex node, std::vector<kv::Result> answers,
                        uint64_t map_epoch, Instant now) {
   now_ = now;
   if (map_epoch > router_.epoch()) WantMap(map_epoch, node);
-  for (Answer& answer : answers) OnAnswer(node, std::move(answer));
+  for (kv::Result& answer : answers) OnAnswer(node, std::move(answer));
 }
 
-void Engine::OnAnswer(NodeIndex node, Answer answer) {
+void Engine::OnAnswer(NodeIndex node, kv::Result answer) {
   auto it = attempts_.find(answer.tag);
   // Of an operation that has ended, or nonsense.
   if (it == attempts_.end() || it->second.node != node || !it->second.sent) {
@@ -72,7 +72,7 @@ void Engine::OnAnswer(NodeIndex node, Answer answer) {
   const OperationPtr operation = it->second.operation;
   const WriteIdentity identity = it->second.identity;
   operation->answered = true;
-  if (answer.code == AnswerCode::kOk) {
+  if (answer.code == kv::Code::kOk) {
     // Any replica answers a stale read.
     if (!operation->request.stale) router_.Succeeded(operation->group, node);
     OnDone(operation, node, std::move(answer));
@@ -82,14 +82,14 @@ void Engine::OnAnswer(NodeIndex node, Answer answer) {
   if (operation->request.stale) Shun(node);
   const bool newest = operation->attempts.back() == answer.tag;
   // After UNKNOWN this attempt may still take effect.
-  DropAttempt(answer.tag, answer.code != AnswerCode::kUnknown);
-  if (answer.settled && answer.code == AnswerCode::kWrongGroup &&
+  DropAttempt(answer.tag, answer.code != kv::Code::kUnknown);
+  if (answer.settled && answer.code == kv::Code::kWrongGroup &&
       identity.session != 0) {
     // Nor have the tries that were never answered, and their answers would say
     // the same.
     DropAttempts(operation);
     operation->doubt = 0;
-    const bool given = operation->request.given != nullptr;
+    const bool given = operation->IsCallersSession();
     if (!given) ReleaseIdentity(operation);
     OnRefused(operation, node, identity, std::move(answer));
     if (!given) PumpWaiting(identity.group);
@@ -102,61 +102,40 @@ void Engine::OnAnswer(NodeIndex node, Answer answer) {
 }
 
 void Engine::OnDone(const OperationPtr& operation, NodeIndex node,
-                    Answer answer) {
-  const Request& request = operation->request;
-  if (request.IsForEngine()) {
-    Finish(operation, Outcome{});
+                    kv::Result answer) {
+  const kv::Request& request = operation->request;
+  if (operation->for_engine) {
+    Finish(operation, {});
     if (answer.session != 0) {
       SessionOpened(request.group, answer.session);
     } else {
-      SessionFailed(request.group, KV739_E_INTERNAL,
+      SessionFailed(request.group, kv::Code::kInternal,
                     "the server's response contains no session");
     }
     return;
   }
-  stats_.bytes_received += answer.value.size();
-  if (answer.page != nullptr) {
-    for (const ScanPage::Entry& entry : answer.page->entries) {
-      stats_.bytes_received += entry.key.size() + entry.value.size();
-    }
+  if (request.IsScan() &&
+      (answer.page == nullptr || !answer.page->HasValidNext())) {
+    FinishFailed(operation, kv::Code::kInternal,
+                 "the server's response contains no scan page");
+    return;
   }
-  Outcome outcome;
-  outcome.found = answer.found;
-  outcome.version = answer.version;
-  outcome.value = std::move(answer.value);
-  outcome.server = router_.SharedAddressOf(node);
-  const bool conditional =
-      request.kind == OpKind::kCas || request.kind == OpKind::kDeleteIf;
-  const bool yes = conditional ? answer.swapped : answer.found;
-  outcome.code = yes ? 0 : 1;
-  if (request.blind) {
+  stats_.bytes_received += answer.data_bytes();
+  if (request.IsBlind()) {
     // Servers of the first release tell all the same.
-    outcome.code = 0;
-    outcome.found = false;
-    outcome.value.clear();
+    answer.found = false;
+    answer.value.clear();
   }
-  if (request.kind == OpKind::kOpenSession) {
-    outcome.code = 0;
-    outcome.session = answer.session;
-  }
-  if (request.kind == OpKind::kScan) {
-    if (answer.page == nullptr) {
-      FinishFailed(operation, KV739_E_INTERNAL,
-                   "the server's response contains no scan page");
-      return;
-    }
-    outcome.code = 0;
-    outcome.page = std::move(answer.page);
-  }
-  Finish(operation, std::move(outcome));
+  operation->server = router_.SharedAddressOf(node);
+  Finish(operation, std::move(answer));
 }
 
 void Engine::OnRefused(const OperationPtr& operation, NodeIndex node,
-                       const WriteIdentity& identity, Answer answer) {
+                       const WriteIdentity& identity, kv::Result answer) {
   Note(operation.get(), node,
        absl::StrCat(router_.AddressOf(node), ": ", answer.message));
   switch (answer.code) {
-    case AnswerCode::kNotLeader: {
+    case kv::Code::kNotLeader: {
       const bool named =
           router_.NotLeader(operation->group, node, answer.leader);
       if (named) {
@@ -169,47 +148,40 @@ void Engine::OnRefused(const OperationPtr& operation, NodeIndex node,
       Retry(operation, named);
       return;
     }
-    case AnswerCode::kWrongGroup:
+    case kv::Code::kWrongGroup:
       // Only the caller can give it another identity.
-      if (answer.settled && operation->request.given != nullptr) break;
+      if (answer.settled && operation->IsCallersSession()) break;
       OnWrongGroup(operation, node, answer.map_epoch);
       return;
-    case AnswerCode::kUnavailable:
+    case kv::Code::kUnavailable:
       router_.Failed(operation->group, node);
       Retry(operation, false);
       return;
-    case AnswerCode::kOverloaded:
-    case AnswerCode::kUnknown:
+    case kv::Code::kOverloaded:
+    case kv::Code::kUnknown:
       operation->free_tries = 0;
       operation->free_hops = 0;
       Retry(operation, false);
       return;
-    case AnswerCode::kSessionUnknown:
-    case AnswerCode::kSequenceRefused:
+    case kv::Code::kSessionUnknown:
+    case kv::Code::kSequenceRefused:
       // Given ones are the caller's to put right.
-      if (operation->request.given != nullptr) break;
+      if (operation->IsCallersSession()) break;
       OnIdentityRefused(operation, identity);
       return;
     default:
       break;
   }
-  int code = KV739_E_INTERNAL;
-  if (answer.code == AnswerCode::kInvalidArgument ||
-      answer.code == AnswerCode::kValueTooLarge ||
-      answer.code == AnswerCode::kWrongGroup ||
-      answer.code == AnswerCode::kSessionUnknown ||
-      answer.code == AnswerCode::kSequenceRefused) {
-    code = KV739_E_INVALID;
-  } else if (answer.code == AnswerCode::kPermissionDenied) {
-    code = KV739_E_DENIED;
-  }
-  if (operation->request.IsForEngine()) {
-    Finish(operation, Outcome{});
+  kv::Code code = answer.code;
+  if (operation->for_engine) {
+    Finish(operation, {});
     SessionFailed(operation->request.group, code, operation->last_problem);
     return;
   }
-  if (InDoubt(*operation) && !KV739_PLANTED(K4_client_calls_doubt_a_failure)) {
-    code = KV739_E_UNKNOWN;
+  // A rejection by the stored value is the session's answer to all attempts.
+  if (InDoubt(*operation) && kv::Describe(code).rejection == nullptr &&
+      !KV739_PLANTED(K4_client_calls_doubt_a_failure)) {
+    code = kv::Code::kUnknown;
     operation->last_problem +=
         "; an earlier attempt of the write may have taken effect";
   }
@@ -229,7 +201,7 @@ void Engine::OnIdentityRefused(const OperationPtr& operation,
   DoubtMap();
   if (operation->doubt > 0 && !KV739_PLANTED(K1_blind_retry)) {
     FinishFailed(
-        operation, KV739_E_UNKNOWN,
+        operation, kv::Code::kUnknown,
         absl::StrCat(
             operation->last_problem,
             "; an earlier attempt of the write may have taken effect"));
@@ -248,7 +220,7 @@ void Engine::OnWrongGroup(const OperationPtr& operation, NodeIndex node,
                           uint64_t map_epoch) {
   const uint64_t newer = std::max(map_epoch, router_.epoch() + 1);
   const bool given =
-      operation->request.IsWrite() && operation->request.given != nullptr;
+      operation->request.IsWrite() && operation->IsCallersSession();
   if (InDoubt(*operation) || given) {
     // Only the second: the group would have settled it.
     WantMap(newer);
@@ -256,7 +228,7 @@ void Engine::OnWrongGroup(const OperationPtr& operation, NodeIndex node,
     Retry(operation, false);
     return;
   }
-  const bool is_open = operation->request.kind == OpKind::kOpenSession;
+  const bool is_open = operation->request.action == kv::Action::kOpenSession;
   if (!is_open && router_.map().OwnerOf(operation->slot) != operation->group &&
       !router_.IsMoving(operation->slot)) {
     // The map has changed since it was sent, or a doubt kept it there.

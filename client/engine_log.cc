@@ -6,34 +6,24 @@
 namespace kv739::client {
 namespace {
 
-kv739_outcomes* OutcomesOf(OpKind kind, kv739_stats* stats) {
-  switch (kind) {
-    case OpKind::kGet:
-      return &stats->get;
-    case OpKind::kPut:
-      return &stats->put;
-    case OpKind::kDelete:
-      return &stats->del;
-    case OpKind::kAppend:
-      return &stats->append;
-    case OpKind::kCas:
-      return &stats->cas;
-    case OpKind::kDeleteIf:
-      return &stats->delete_if;
-    case OpKind::kScan:
-      return &stats->scan;
-    case OpKind::kOpenSession:
-      break;
+kv739_outcomes* OutcomesOf(const kv::Request& request, kv739_stats* stats) {
+  const kv::Action action = request.action;
+  const bool conditional = request.IsConditional();
+  if (action == kv::Action::kGet) return &stats->get;
+  if (action == kv::Action::kPut)
+    return conditional ? &stats->cas : &stats->put;
+  if (action == kv::Action::kDelete) {
+    return conditional ? &stats->delete_if : &stats->del;
   }
-  return nullptr;
+  if (action == kv::Action::kAppend) return &stats->append;
+  return request.IsScan() ? &stats->scan : &stats->other;
 }
 
 }  // namespace
 
 void Engine::Count(const Operation& operation) {
-  kv739_outcomes* const all = OutcomesOf(operation.request.kind, &stats_);
-  if (all == nullptr) return;
-  const int code = operation.outcome.code;
+  kv739_outcomes* const all = OutcomesOf(operation.request, &stats_);
+  const int code = operation.code();
   ++(code >= 0                 ? all->done
      : code == KV739_E_UNKNOWN ? all->unknown
                                : all->failed);

@@ -11,8 +11,9 @@
 namespace kv739::client {
 
 void Engine::BeginWrite(const OperationPtr& operation) {
-  if (const auto& given = operation->request.given) {
-    operation->identity = {operation->group, given->session, given->sequence};
+  if (operation->IsCallersSession()) {
+    operation->identity = {operation->group, operation->request.session,
+                           operation->request.sequence};
     Send(operation);
     return;
   }
@@ -45,10 +46,11 @@ void Engine::StopWaiting(const OperationPtr& operation) {
 void Engine::OpenSession(raft::GroupId group) {
   Session& session = *sessions_.at(group);
   if (session.opening != nullptr) return;
-  Request request;
-  request.kind = OpKind::kOpenSession;
+  kv::Request request;
+  request.action = kv::Action::kOpenSession;
   request.group = group;
   session.opening = std::make_shared<Operation>(std::move(request));
+  session.opening->for_engine = true;
   // Begin() may end it at once.
   const OperationPtr opening = session.opening;
   Begin(opening);
@@ -59,7 +61,7 @@ bool Engine::AbandonOpening(const OperationPtr& operation) {
   Session& session = *sessions_.at(operation->request.group);
   if (!session.waiting.empty()) return false;
   session.opening = nullptr;
-  Finish(operation, Outcome{});
+  Finish(operation, {});
   return true;
 }
 
@@ -71,7 +73,7 @@ void Engine::SessionOpened(raft::GroupId group, kv::SessionId id) {
 }
 
 // The group refuses to open one: whoever waits for it learns why.
-void Engine::SessionFailed(raft::GroupId group, int code,
+void Engine::SessionFailed(raft::GroupId group, kv::Code code,
                            const std::string& message) {
   Session& session = *sessions_.at(group);
   session.opening = nullptr;
@@ -101,7 +103,7 @@ void Engine::DropSessions() {
 // The write will not be sent again under its identity.
 void Engine::ReleaseIdentity(const OperationPtr& operation) {
   const WriteIdentity identity = std::exchange(operation->identity, {});
-  if (operation->request.given != nullptr) return;
+  if (operation->IsCallersSession()) return;
   auto it = sessions_.find(identity.group);
   if (identity.session == 0 || it == sessions_.end()) return;
   it->second->tracker.End(identity.session, identity.sequence);

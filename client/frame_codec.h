@@ -1,5 +1,5 @@
-// Between the engine's values and the payloads of frames
-// (kv/net/operation_frames.h).
+// Between the engine's batches and the payloads of frames
+// (kv/request/frames.h).
 #ifndef KV739_CLIENT_FRAME_CODEC_H_
 #define KV739_CLIENT_FRAME_CODEC_H_
 
@@ -8,16 +8,20 @@
 
 #include "absl/strings/string_view.h"
 #include "client/engine.h"
+#include "kv/net/frame.h"
 
 namespace kv739::client {
 
-// Replaces what is in `payload`, and reuses its memory. `server_level`: the
-// feature level of the server's hello.
-void EncodeOperations(const std::vector<Outgoing>& batch, Instant now,
-                      std::string* payload, uint32_t server_level = 0);
+// Removes the operations that a server cannot be sent, and returns their
+// results. `server_level` is the feature level in the server's hello.
+std::vector<kv::Result> RemoveUnsupported(uint32_t server_level,
+                                          std::vector<Outgoing>* batch);
+// Replaces what is in `payload`, reusing its memory, and returns its type.
+FrameType EncodeOperations(const std::vector<Outgoing>& batch, Instant now,
+                           std::string* payload, uint32_t server_level = 0);
 // Adds to `answers`. False, and nothing is added, when the payload is
 // malformed.
-bool DecodeAnswers(absl::string_view payload, std::vector<Answer>* answers);
+bool DecodeAnswers(absl::string_view payload, std::vector<kv::Result>* answers);
 
 }  // namespace kv739::client
 

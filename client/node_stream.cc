@@ -3,6 +3,7 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "client/frame_codec.h"
 #include "client/grpc_call.h"
 #include "client/wire.h"
 #include "kv/cluster/cluster_file.h"
@@ -133,7 +134,10 @@ void NodeStream::Pump(bool hold) {
       Release(call);
       return;
     }
-    const std::vector<Outgoing> batch = owner_->TakeBatch(node_);
+    std::vector<Outgoing> batch = owner_->TakeBatch(node_);
+    std::vector<kv::Result> unsupported = RemoveUnsupported(0, &batch);
+    const bool removed_any = !unsupported.empty();
+    if (removed_any) owner_->OnAnswers(node_, std::move(unsupported), 0);
     if (!batch.empty()) {
       {
         const std::lock_guard lock(mutex_);
@@ -149,7 +153,7 @@ void NodeStream::Pump(bool hold) {
     {
       const std::lock_guard lock(mutex_);
       call->writing = false;
-      again = std::exchange(call->more, false);
+      again = std::exchange(call->more, false) || removed_any;
     }
     Release(call);
     Release(call);
@@ -199,7 +203,7 @@ void NodeStream::OnRead(Call* call, bool ok) {
     Break(call);
     return;
   }
-  std::vector<Answer> answers = TakeAnswers(&call->in);
+  std::vector<kv::Result> answers = TakeAnswers(&call->in);
   const uint64_t epoch = call->in.map_epoch();
   bool held = false;
   {

@@ -46,7 +46,7 @@ class StreamOwner {
   // Operations that the next batch would have.
   virtual size_t Waiting(NodeIndex node) = 0;
   virtual void OnConnected(NodeIndex node) = 0;
-  virtual void OnAnswers(NodeIndex node, std::vector<Answer> answers,
+  virtual void OnAnswers(NodeIndex node, std::vector<kv::Result> answers,
                          uint64_t map_epoch) = 0;
   virtual void OnBroken(NodeIndex node, const std::string& why) = 0;
 };

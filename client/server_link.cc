@@ -118,7 +118,7 @@ struct ServerLink::Arrived {
   bool greeted = false;
   uint64_t generation = 0;
   bool has_results = false;
-  std::vector<Answer> answers;
+  std::vector<kv::Result> answers;
   uint64_t map_epoch = 0;
   bool has_map = false;
   std::unique_ptr<kv::ClusterMap> map;
@@ -198,16 +198,22 @@ bool ServerLink::SendBatch(Connection* connection) {
     ask_map = std::exchange(connection->wants_map, false);
   }
   bool sent = !ask_map || Send(connection, FrameType::kAskMap, "");
-  const std::vector<Outgoing> batch =
+  std::vector<Outgoing> batch =
       sent ? owner_->TakeBatch(node_) : std::vector<Outgoing>();
+  const bool took_any = !batch.empty();
+  if (std::vector<kv::Result> unsupported =
+          RemoveUnsupported(connection->server_level, &batch);
+      !unsupported.empty()) {
+    owner_->OnAnswers(node_, std::move(unsupported), 0);
+  }
   if (!batch.empty()) {
     {
       const std::lock_guard lock(mutex_);
       connection->OnSent(batch);
     }
-    EncodeOperations(batch, Now(), &connection->payload,
-                     connection->server_level);
-    sent = Send(connection, FrameType::kOperations, connection->payload);
+    const FrameType type = EncodeOperations(batch, Now(), &connection->payload,
+                                            connection->server_level);
+    sent = Send(connection, type, connection->payload);
     if (connection->payload.capacity() > kMaxKeptBytes) {
       std::string().swap(connection->payload);
     }
@@ -215,7 +221,7 @@ bool ServerLink::SendBatch(Connection* connection) {
   if (!sent) return false;  // whoever sends the rest goes on
   const std::lock_guard lock(mutex_);
   connection->writing = false;
-  return std::exchange(connection->more, false) || !batch.empty();
+  return std::exchange(connection->more, false) || took_any;
 }
 
 bool ServerLink::Send(Connection* connection, FrameType type,

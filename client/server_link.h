@@ -24,6 +24,7 @@
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "client/engine.h"
+#include "client/link.h"
 #include "client/map_fetch.h"
 #include "client/node_stream.h"
 #include "client/rejection.h"
@@ -35,23 +36,8 @@
 
 namespace kv739::client {
 
-class ServerLink : private SocketLoop::Watcher {
+class ServerLink final : public Link, private SocketLoop::Watcher {
  public:
-  class Owner : public StreamOwner {
-   public:
-    // Made at the first call. Lives until the client has ended.
-    virtual GrpcQueue* Grpc() = 0;
-    // nullptr: the server did not give one. `name`: what it calls itself, where
-    // the map does not have the address that it is reached at.
-    virtual void OnMap(std::unique_ptr<kv::ClusterMap> map,
-                       const std::string& name) = 0;
-    // As Engine::OnGeneration().
-    virtual bool OnGeneration(uint64_t generation) = 0;
-    // In place of OnBroken(): the server runs, but it does not accept this
-    // client's credentials, or this client does not trust it.
-    virtual void OnRejected(NodeIndex node, const std::string& why) = 0;
-  };
-
   // Who the client is, and how it makes sure of the servers.
   struct Security {
     std::shared_ptr<TlsContext> tls;  // null: no TLS
@@ -67,19 +53,12 @@ class ServerLink : private SocketLoop::Watcher {
   // Nothing may be open.
   ~ServerLink() override;
 
-  // Something may be there to take: sends it, now or when there is a
-  // connection.
-  void Pump() { Pump(true); }
-  // Sends what was held back, and ends what takes too long. To be called every
-  // few milliseconds while the client has work.
-  void Tick(Instant now);
-  // Asks for the cluster map; the answer is OnMap().
-  void AskMap(Instant now);
-  // Ends the connection if its server has this generation.
-  void LeaveGeneration(uint64_t generation);
-  // Ends the connection; none is opened any more.
-  void Stop();
-  bool IsOpen();
+  void Pump() override { Pump(true); }
+  void Tick(Instant now) override;
+  void AskMap(Instant now) override;
+  void LeaveGeneration(uint64_t generation) override;
+  void Stop() override;
+  bool IsOpen() override;
 
  private:
   struct Connection;

@@ -4,6 +4,9 @@
 #include <string>
 #include <utility>
 
+#include "kv/base/invariant.h"
+#include "kv/request/frames.h"
+
 namespace kv739::client {
 namespace {
 
@@ -14,63 +17,43 @@ void FillId(const Outgoing& out, v1::WriteId* id) {
 }
 
 void FillOperation(const Outgoing& out, v1::Operation* message) {
-  const Request& request = out.operation->request;
+  const kv::Request& request = out.operation->request;
+  KV739_KV_CHECK(kv::FitsOperationsFrame(request),
+                 "a new action for an old server");
   message->set_tag(out.tag);
-  switch (request.kind) {
-    case OpKind::kGet:
-      message->mutable_get()->set_key(request.key);
-      if (request.stale) message->mutable_get()->set_consistency(v1::STALE);
-      return;
-    case OpKind::kPut: {
-      v1::PutRequest* put = message->mutable_put();
-      put->set_key(request.key);
-      put->set_value(request.value);
-      put->set_blind(request.blind);
-      FillId(out, put->mutable_id());
-      return;
-    }
-    case OpKind::kDelete: {
-      v1::DeleteRequest* del = message->mutable_delete_();
-      del->set_key(request.key);
-      FillId(out, del->mutable_id());
-      return;
-    }
-    case OpKind::kAppend: {
-      v1::AppendRequest* append = message->mutable_append();
-      append->set_key(request.key);
-      append->set_value(request.value);
-      FillId(out, append->mutable_id());
-      return;
-    }
-    case OpKind::kCas: {
-      v1::CompareAndSwapRequest* cas = message->mutable_compare_and_swap();
-      cas->set_key(request.key);
-      cas->set_value(request.value);
-      cas->set_expected_version(request.expected);
-      FillId(out, cas->mutable_id());
-      return;
-    }
-    case OpKind::kDeleteIf: {
-      v1::CompareAndDeleteRequest* del = message->mutable_compare_and_delete();
-      del->set_key(request.key);
-      del->set_expected_version(request.expected);
-      FillId(out, del->mutable_id());
-      return;
-    }
-    case OpKind::kScan: {
-      v1::ScanRequest* scan = message->mutable_scan();
-      scan->set_slot(request.scan->slot);
-      scan->set_from(request.scan->from);
-      scan->set_prefix(request.scan->prefix);
-      scan->set_max_keys(request.scan->max_keys);
-      scan->set_max_bytes(request.scan->max_bytes);
-      scan->set_keys_only(request.scan->keys_only);
-      if (request.stale) scan->set_consistency(v1::STALE);
-      return;
-    }
-    case OpKind::kOpenSession:
-      message->mutable_open_session()->set_group(request.group.value());
-      return;
+  const auto fill_write = [&](auto* write) {
+    write->set_key(request.key);
+    FillId(out, write->mutable_id());
+    return write;
+  };
+  const kv::Version expected = request.options.Get(kv::Option::kIfVersion);
+  if (request.action == kv::Action::kGet) {
+    message->mutable_get()->set_key(request.key);
+    if (request.stale) message->mutable_get()->set_consistency(v1::STALE);
+  } else if (request.action == kv::Action::kOpenSession) {
+    message->mutable_open_session()->set_group(request.group.value());
+  } else if (request.IsScan()) {
+    v1::ScanRequest* scan = message->mutable_scan();
+    scan->set_slot(request.scan->slot);
+    scan->set_from(request.scan->from);
+    scan->set_prefix(request.scan->prefix);
+    scan->set_max_keys(request.scan->max_keys);
+    scan->set_max_bytes(request.scan->max_bytes);
+    scan->set_keys_only(request.scan->keys_only);
+    if (request.stale) scan->set_consistency(v1::STALE);
+  } else if (request.action == kv::Action::kAppend) {
+    fill_write(message->mutable_append())->set_value(request.value);
+  } else if (request.action == kv::Action::kDelete && request.IsConditional()) {
+    fill_write(message->mutable_compare_and_delete())
+        ->set_expected_version(expected);
+  } else if (request.action == kv::Action::kDelete) {
+    fill_write(message->mutable_delete_());
+  } else if (request.IsConditional()) {
+    fill_write(message->mutable_compare_and_swap())->set_value(request.value);
+    message->mutable_compare_and_swap()->set_expected_version(expected);
+  } else {
+    fill_write(message->mutable_put())->set_value(request.value);
+    message->mutable_put()->set_blind(request.IsBlind());
   }
 }
 
@@ -86,11 +69,11 @@ kv::NodeState StateOf(v1::NodeState state) {
   }
 }
 
-// nullptr when the next page would begin at no place that there is.
-std::shared_ptr<ScanPage> TakePage(v1::ScanResponse* scan) {
-  auto page = std::make_shared<ScanPage>();
+std::shared_ptr<kv::ScanPage> TakePage(v1::ScanResponse* scan) {
+  auto page = std::make_shared<kv::ScanPage>();
   page->entries.reserve(scan->entries_size());
   for (v1::ScanResponse::Entry& entry : *scan->mutable_entries()) {
+    page->bytes += entry.key().size() + entry.value().size();
     page->entries.push_back({std::move(*entry.mutable_key()),
                              std::move(*entry.mutable_value()),
                              entry.version()});
@@ -99,11 +82,11 @@ std::shared_ptr<ScanPage> TakePage(v1::ScanResponse* scan) {
   if (!page->more) return page;
   page->next_slot = scan->next_slot();
   page->next_from = std::move(*scan->mutable_next_from());
-  return page->NextCanBegin() ? page : nullptr;
+  return page;
 }
 
-void TakeError(v1::Error* error, Answer* answer) {
-  answer->code = RefusalCode(error->code());
+void TakeError(v1::Error* error, kv::Result* answer) {
+  answer->code = kv::CodeFromWire(error->code());
   answer->message = std::move(*error->mutable_message());
   if (answer->message.empty()) {
     answer->message = "error " + std::to_string(error->code());
@@ -124,11 +107,11 @@ void FillBatch(const std::vector<Outgoing>& batch,
   }
 }
 
-std::vector<Answer> TakeAnswers(v1::ResultBatch* message) {
-  std::vector<Answer> answers;
+std::vector<kv::Result> TakeAnswers(v1::ResultBatch* message) {
+  std::vector<kv::Result> answers;
   answers.reserve(message->results_size());
   for (v1::OperationResult& result : *message->mutable_results()) {
-    Answer& answer = answers.emplace_back();
+    kv::Result& answer = answers.emplace_back();
     answer.tag = result.tag();
     if (result.has_error() && result.error().code() != v1::OK) {
       TakeError(result.mutable_error(), &answer);
@@ -156,8 +139,9 @@ std::vector<Answer> TakeAnswers(v1::ResultBatch* message) {
       case v1::OperationResult::kScan:
         answer.page = TakePage(result.mutable_scan());
         break;
+      case v1::OperationResult::kExecute:  // never asked for
       case v1::OperationResult::KIND_NOT_SET:
-        answer.code = AnswerCode::kUnknown;
+        answer.code = kv::Code::kUnknown;
         answer.message = "the response contains no result";
         break;
     }

@@ -16,7 +16,7 @@ namespace kv739::client {
 // Replaces what is in `message`, and reuses its memory.
 void FillBatch(const std::vector<Outgoing>& batch, v1::OperationBatch* message);
 // Takes the values out of `message`.
-std::vector<Answer> TakeAnswers(v1::ResultBatch* message);
+std::vector<kv::Result> TakeAnswers(v1::ResultBatch* message);
 // nullptr when the message is no whole map.
 std::unique_ptr<kv::ClusterMap> ReadMap(const v1::GetMapResponse& message);
 

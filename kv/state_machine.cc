@@ -11,6 +11,7 @@
 #include "kv/directory/directory.h"
 #include "kv/format/records.h"
 #include "kv/format/stored_value.h"
+#include "kv/mutation.h"
 #include "kv/pending_writes.h"
 #include "kv/session_table.h"
 #include "kv/slots/slot_page.h"
@@ -35,6 +36,9 @@ constexpr size_t kMinPrefetched = 4;
 // Of a payload; the processor itself goes on behind it.
 constexpr size_t kPrefetchedPayloadBytes = 512;
 constexpr size_t kCacheLine = 64;
+
+// How much of a stored value the rejection of a write quotes.
+constexpr size_t kRejectedBytes = 64;
 
 constexpr SessionLimits kLimits{kMaxSessions, kMaxSessionBytes,
                                 kMaxBytesOfSession, kSessionWindow};
@@ -510,33 +514,41 @@ class StateMachineImpl : public StateMachine {
     const OldValue old =
         command.old.value_or(OldValue{item.found(), item.value()});
     result->existed = tells && old.existed;
-    if (IsConditional(command.op) && item.version() != command.expected &&
-        !(KV739_PLANTED(C6_stale_compare) &&
-          item.version() > command.expected)) {
+    const std::optional<Version> expected = ExpectedVersion(command);
+    if (expected && item.version() != *expected &&
+        !(KV739_PLANTED(C6_stale_compare) && item.version() > *expected)) {
       result->code = ApplyCode::kCompareFailed;
       result->version = item.version();
       result->old_value = std::string(item.value());
       return absl::OkStatus();
     }
-    const uint64_t appended_to =
-        command.op == Op::kAppend ? item.value().size() : 0;
-    if (command.value.size() + appended_to > kMaxValueBytes) {
-      result->code = ApplyCode::kValueTooLarge;
+    const Action action = ActionOf(command);
+    Mutation mutation =
+        Mutate(action, command.options, command.value,
+               item.found() ? std::optional(item.value()) : std::nullopt);
+    if (mutation.effect == Mutation::Effect::kReject) {
+      result->code = ToApplyCode(mutation.rejection);
+      if (RejectionOf(result->code)) {
+        result->old_value = std::string(item.value().substr(0, kRejectedBytes));
+      }
       return absl::OkStatus();
     }
     if (tells && (wants_old_values_ || command.session != 0)) {
-      result->old_value = std::string(old.bytes);
+      result->old_value = RowOf(action).returns_new_value
+                              ? mutation.computed
+                              : std::string(old.bytes);
     }
     result->version = meta_.last_version =
         std::max(std::min(command.stamp, kMaxStamp), meta_.last_version + 1);
+    const bool removes = mutation.effect == Mutation::Effect::kRemove;
     if (slots_ != nullptr && !slots_->exports.empty() &&
-        !(Removes(command.op) && KV739_PLANTED(H1_deletes_not_in_changes))) {
+        !(removes && KV739_PLANTED(H1_deletes_not_in_changes))) {
       NoteChange(command, item.slot(), result->version);
     }
-    if (Removes(command.op)) {
+    if (removes) {
       if (!KV739_PLANTED(C7_delete_not_done)) item.Remove();
-    } else if (command.op == Op::kAppend) {
-      item.SetOwned(result->version, absl::StrCat(item.value(), command.value));
+    } else if (mutation.effect == Mutation::Effect::kStoreComputed) {
+      item.SetOwned(result->version, std::move(mutation.computed));
     } else {
       item.Set(result->version, command.value);
     }

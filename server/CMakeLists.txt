@@ -38,7 +38,7 @@ target_link_libraries(kv739_server PUBLIC kv739_kv kv739_wal kv739_http kv739_pr
   absl::time gRPC::grpc++ PkgConfig::PROMETHEUS
   spdlog::spdlog yaml-cpp CLI11::CLI11 ZLIB::ZLIB)
 
-# HTTP for keys. A client of the cluster, by the calls of lib739kv.
+# The HTTP front end.
 set(gateway ${CMAKE_CURRENT_SOURCE_DIR}/frontend/http)
 set(embedded kOpenApi=${gateway}/openapi.json kConsolePage=${gateway}/console/index.html
   kConsoleStyle=${gateway}/console/console.css kConsoleScript=${gateway}/console/console.js)

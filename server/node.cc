@@ -49,7 +49,7 @@
 #include "server/os/space_reclaimer.h"
 #include "server/os/usable_memory.h"
 #include "server/replica/audit/audit_task.h"
-#include "server/request/forwarder.h"
+#include "server/request/embedded_client.h"
 #include "server/rpc/snapshot_fetcher.h"
 #include "server/wal/wal.h"
 #include "server/wal/wal_thread.h"
@@ -189,7 +189,7 @@ class NodeImpl : public Node {
   std::unique_ptr<wal::WalThread> wal_thread_;
   ClientSockets client_sockets_;
   // Answers of the host may still go to it.
-  std::unique_ptr<Forwarder> forwarder_;
+  std::unique_ptr<EmbeddedClient> forwarder_;
   std::unique_ptr<RpcServer> rpc_;
   std::unique_ptr<BackgroundThread> background_;
   std::unique_ptr<MapSaver> map_saver_;
@@ -393,7 +393,8 @@ absl::Status NodeImpl::Listen() {
   ForwardLimits forward;
   forward.bytes = memory_.Scale(forward.bytes, 16 << 20);
   forward.group_bytes = memory_.Scale(forward.group_bytes, 8 << 20);
-  forwarder_ = Forwarder::Make(&maps_, forward, *credentials_.access);
+  forwarder_ = EmbeddedClient::Make(
+      &maps_, {address_, forward, credentials_.access, options.counts});
   options.forwarder = forwarder_.get();
   options.forward_by_default = settings_.forward_grpc;
   options.admin.trust = {settings_.trust_local, settings_.allow_remote_admin};
@@ -607,6 +608,7 @@ void NodeImpl::MakeGateway() {
   }
   gateway::GatewayParts parts;
   parts.access = credentials_.access;
+  parts.dispatcher = rpc_->dispatcher();
   parts.map = [this] { return maps_.Get(); };
   parts.health.condition = [this] { return ReadCondition(); };
   parts.health.host = [this](absl::AnyInvocable<void(HostStats)> done) {
@@ -649,7 +651,7 @@ absl::Status NodeImpl::StartMetrics() {
   parts.peers = [this] { return PeerStats(); };
   parts.condition = [this] { return ReadCondition(); };
   parts.refused_clients = [this] { return rpc_->RefusedClients(); };
-  parts.forwarded = [this] { return forwarder_->Stats(); };
+  parts.requests = rpc_->dispatcher()->counts();
   parts.syncs = &sync_monitor_;
   parts.more_routes = [this](http::Server* server) {
     gateway_->AddRoutes(server);
@@ -768,6 +770,7 @@ void NodeImpl::Release() {
   seeker_.reset();
   http_.reset();
   if (gateway_ != nullptr) gateway_->Stop();
+  if (forwarder_ != nullptr) forwarder_->Stop();
   metrics_.reset();
   gateway_.reset();
   if (rpc_ != nullptr) rpc_->Shutdown(absl::Now());

@@ -60,14 +60,13 @@ bool Servers::Refresh() {
 
 bool Servers::RejectsClient(std::string* message) {
   std::string rejection = admin::RejectionOf(failures_, [this] {
-    Request request;
-    request.kind = OpKind::kGet;
+    kv::Request request;
     request.key = std::string(kProbeKey);
     const auto probe = std::make_shared<SyncOperation>(std::move(request));
     probe->deadline =
         client_->DeadlineIn(std::min(timeout_ms_, kProbeTimeoutMs));
     client_->SubmitAndWait(probe);
-    return probe->outcome.message;
+    return probe->result.message;
   });
   if (rejection.empty()) return false;
   *message = std::move(rejection);

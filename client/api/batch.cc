@@ -12,20 +12,85 @@
 #include "client/api/errors.h"
 #include "client/api/handle.h"
 #include "client/api/key_order.h"
+#include "client/api/requests.h"
 #include "client/wake_up.h"
 
 namespace kv739::client {
 namespace {
 
+// What is kept of an item that has ended.
+struct ItemEnd {
+  ItemEnd() = default;
+  explicit ItemEnd(Operation* item)
+      : code(item->code()),
+        reason(item->result.code),
+        message(std::move(item->result.message)),
+        result(code < 0 ? nullptr : MakeResult(item)) {}
+
+  int code = KV739_OK;
+  kv::Code reason = kv::Code::kOk;
+  std::string message;
+  std::unique_ptr<kv739_result> result;
+};
+
 // The batch's code: that of the first item that failed, which it names.
-int Conclude(const std::vector<Outcome>& outcomes) {
-  for (size_t i = 0; i < outcomes.size(); ++i) {
-    if (outcomes[i].code < 0) {
-      return Fail(outcomes[i].code,
-                  absl::StrCat("item ", i, ": ", outcomes[i].message));
+int Conclude(const std::vector<ItemEnd>& ends) {
+  for (size_t i = 0; i < ends.size(); ++i) {
+    if (ends[i].code < 0) {
+      return Fail(ends[i].code,
+                  absl::StrCat("item ", i, ": ", ends[i].message));
     }
   }
   return KV739_OK;
+}
+
+// Returns the request that is number i of a batch.
+using Items = absl::FunctionRef<kv739_request(size_t)>;
+
+// Starts an item, unless it is `invalid` or KeyOrder cancels it. False: it has
+// its result already.
+bool SubmitItem(Client* client, const std::shared_ptr<Operation>& item,
+                std::string invalid, std::optional<kv::Result> cancelled) {
+  if (!invalid.empty()) {
+    item->result = kv::Failure(kv::Code::kInvalidArgument, std::move(invalid));
+  } else if (cancelled) {
+    item->result = *std::move(cancelled);
+  } else {
+    return client->Submit(item) == KV739_OK;
+  }
+  return false;
+}
+
+// Returns why `from` is invalid, or "".
+std::string MakeItem(const kv739_request& from, kv::Request* request) {
+  return MakeRequest(from, request) == KV739_OK ? "" : kv739_last_error();
+}
+
+// The array of a program, whose structs may be of another header.
+int CheckRequests(const kv739_request* requests, size_t count) {
+  const auto* next = reinterpret_cast<const char*>(requests);
+  for (size_t i = 0; requests != nullptr && i < count; ++i) {
+    const auto* request = reinterpret_cast<const kv739_request*>(next);
+    if (request->struct_size != requests->struct_size) {
+      return Fail(KV739_E_INVALID,
+                  absl::StrCat("item ", i,
+                               ": struct_size differs from that of item 0"));
+    }
+    kv739_request copy;
+    if (const int code = CopyRequest(request, &copy)) return code;
+    next += requests->struct_size;
+  }
+  return KV739_OK;
+}
+
+// After CheckRequests().
+kv739_request RequestAt(const kv739_request* requests, size_t i) {
+  kv739_request copy = {};
+  CopyRequest(
+      reinterpret_cast<const kv739_request*>(
+          reinterpret_cast<const char*>(requests) + i * requests->struct_size),
+      &copy);
+  return copy;
 }
 
 // ---- for callers that wait ----
@@ -61,7 +126,7 @@ class EndedItems {
     return taken;
   }
 
-  std::vector<Outcome> outcomes;
+  std::vector<ItemEnd> outcomes;
 
  private:
   std::mutex mutex_;
@@ -70,10 +135,10 @@ class EndedItems {
 };
 
 struct AwaitedItem : Operation {
-  AwaitedItem(Request r, std::shared_ptr<EndedItems> e, size_t i)
+  AwaitedItem(kv::Request r, std::shared_ptr<EndedItems> e, size_t i)
       : Operation(std::move(r)), ended(std::move(e)), index(i) {}
   void Finished() override {
-    ended->outcomes[index] = std::move(outcome);
+    ended->outcomes[index] = ItemEnd(this);
     ended->Add(index);
   }
   bool IsWaitedFor() const override { return true; }
@@ -82,30 +147,7 @@ struct AwaitedItem : Operation {
   const size_t index;
 };
 
-// Starts item `i` of a batch, which then comes to `ended` in any case.
-void StartItem(Client* client, const kv739_operation& from, size_t i,
-               Instant deadline, const KeyOrder& order,
-               const std::shared_ptr<EndedItems>& ended) {
-  Request request;
-  int code = MakeItem(from, &request);
-  const auto item = std::make_shared<AwaitedItem>(std::move(request), ended, i);
-  item->deadline = deadline;
-  if (code != KV739_OK) {
-    item->outcome.message = kv739_last_error();
-  } else if (std::optional<Outcome> cancelled = order.Cancellation(i)) {
-    item->outcome = *std::move(cancelled);
-    code = item->outcome.code;
-  } else {
-    code = client->Submit(item);
-    if (code == KV739_OK) return;
-  }
-  item->outcome.code = code;
-  item->Finished();
-}
-
-// `item(i)` is the operation number i.
-template <typename Item>
-int RunBatch(kv739_client* handle, Item item, bool complete, size_t count,
+int RunBatch(kv739_client* handle, Items items, bool complete, size_t count,
              int timeout_ms, int* codes, kv739_result** results) {
   return Guarded([&] {
     std::shared_ptr<Client> client;
@@ -116,24 +158,27 @@ int RunBatch(kv739_client* handle, Item item, bool complete, size_t count,
     }
     if (results != nullptr) std::fill_n(results, count, nullptr);
     const auto ended = std::make_shared<EndedItems>(count);
-    KeyOrder order(count, item);
+    KeyOrder order(count, items);
     const Instant deadline = client->DeadlineIn(timeout_ms);
-    const auto collect = [&](size_t i) {
-      Outcome& outcome = ended->outcomes[i];
-      order.End(i, outcome.code);
-      codes[i] = outcome.code;
-      if (outcome.code < 0) return;
-      if (results != nullptr) {
-        results[i] = MakeResult(std::move(outcome)).release();
-      }
-      outcome = Outcome();  // many values are much memory
-      outcome.code = KV739_OK;
-    };
     while (!order.done()) {
       while (const std::optional<size_t> i = order.Next()) {
-        StartItem(client.get(), item(*i), *i, deadline, order, ended);
+        kv::Request request;
+        std::string invalid = MakeItem(items(*i), &request);
+        const auto item =
+            std::make_shared<AwaitedItem>(std::move(request), ended, *i);
+        item->deadline = deadline;
+        if (!SubmitItem(client.get(), item, std::move(invalid),
+                        order.Cancellation(*i))) {
+          item->Finished();
+        }
       }
-      for (const size_t i : ended->Take()) collect(i);
+      for (const size_t i : ended->Take()) {
+        ItemEnd& end = ended->outcomes[i];
+        order.End(i, end.reason);
+        codes[i] = end.code;
+        if (results != nullptr) results[i] = end.result.release();
+        end.result = nullptr;  // many values are much memory
+      }
     }
     return Conclude(ended->outcomes);
   });
@@ -145,20 +190,17 @@ int RunBatch(kv739_client* handle, Item item, bool complete, size_t count,
 class AsyncBatch : public std::enable_shared_from_this<AsyncBatch> {
  public:
   // Copies the operations. What is wrong with one is the outcome of that one.
-  AsyncBatch(Client* client, const kv739_operation* operations, size_t count,
-             Instant deadline, kv739_batch_callback done, void* context)
+  AsyncBatch(Client* client, Items items, size_t count, Instant deadline,
+             kv739_batch_callback done, void* context)
       : client_(client),
         deadline_(deadline),
         done_(done),
         context_(context),
         requests_(count),
         outcomes_(count),
-        order_(count, [operations](size_t i) { return operations[i]; }) {
+        order_(count, items) {
     for (size_t i = 0; i < count; ++i) {
-      outcomes_[i].code = MakeItem(operations[i], &requests_[i]);
-      if (outcomes_[i].code != KV739_OK) {
-        outcomes_[i].message = kv739_last_error();
-      }
+      outcomes_[i].message = MakeItem(items(i), &requests_[i]);
     }
   }
 
@@ -167,58 +209,46 @@ class AsyncBatch : public std::enable_shared_from_this<AsyncBatch> {
     std::vector<size_t> first;
     while (const std::optional<size_t> i = order_.Next()) first.push_back(*i);
     call_ = client_->BeginCall();
-    for (const size_t i : first) Start(i);
+    for (const size_t i : first) Start(i, std::nullopt);
   }
 
  private:
   struct Item : Operation {
-    Item(Request r, std::shared_ptr<AsyncBatch> b, size_t i)
+    Item(kv::Request r, std::shared_ptr<AsyncBatch> b, size_t i)
         : Operation(std::move(r)), batch(std::move(b)), index(i) {}
-    void Finished() noexcept override { batch->Ended(index, &outcome); }
+    void Finished() noexcept override { batch->Ended(index, this); }
 
     const std::shared_ptr<AsyncBatch> batch;
     const size_t index;
   };
 
-  void Start(size_t i) {
+  void Start(size_t i, std::optional<kv::Result> cancelled) {
     const auto item =
         std::make_shared<Item>(std::move(requests_[i]), shared_from_this(), i);
     item->deadline = deadline_;
-    int code = outcomes_[i].code;
-    if (code == KV739_OK) {
-      code = client_->Submit(item);
-      if (code == KV739_OK) return;
-    } else {
-      item->outcome.message = std::move(outcomes_[i].message);
+    if (!SubmitItem(client_, item, std::move(outcomes_[i].message),
+                    std::move(cancelled))) {
+      client_->Deliver(item);
     }
-    item->outcome.code = code;
-    client_->Deliver(item);
   }
 
   // Where callbacks run, so one after the other.
-  void Ended(size_t i, Outcome* outcome) {
-    outcomes_[i] = std::move(*outcome);
-    order_.End(i, outcomes_[i].code);
+  void Ended(size_t i, Operation* item) {
+    outcomes_[i] = ItemEnd(item);
+    order_.End(i, outcomes_[i].reason);
     while (const std::optional<size_t> next = order_.Next()) {
-      std::optional<Outcome> cancelled = order_.Cancellation(*next);
-      if (cancelled && outcomes_[*next].code == KV739_OK) {
-        outcomes_[*next] = *std::move(cancelled);
-      }
-      Start(*next);
+      Start(*next, order_.Cancellation(*next));
     }
     if (order_.done()) CallBack();
   }
 
   void CallBack() {
     std::vector<int> codes;
-    std::vector<std::unique_ptr<kv739_result>> results;
     std::vector<const kv739_result*> pointers;
     const int code = Conclude(outcomes_);
-    for (Outcome& outcome : outcomes_) {
-      codes.push_back(outcome.code);
-      results.push_back(outcome.code < 0 ? nullptr
-                                         : MakeResult(std::move(outcome)));
-      pointers.push_back(results.back().get());
+    for (const ItemEnd& end : outcomes_) {
+      codes.push_back(end.code);
+      pointers.push_back(end.result.get());
     }
     done_(context_, code, codes.size(), codes.data(), pointers.data());
     client_->EndCall(call_);
@@ -229,10 +259,26 @@ class AsyncBatch : public std::enable_shared_from_this<AsyncBatch> {
   const kv739_batch_callback done_;
   void* const context_;
   OpenCalls::Round call_ = 0;
-  std::vector<Request> requests_;
-  std::vector<Outcome> outcomes_;
+  std::vector<kv::Request> requests_;
+  std::vector<ItemEnd> outcomes_;
   KeyOrder order_;
 };
+
+int StartBatch(kv739_client* handle, Items items, bool complete, size_t count,
+               int timeout_ms, kv739_batch_callback done, void* context) {
+  return Guarded([&] {
+    std::shared_ptr<Client> own;
+    if (const int code = Enter(handle, timeout_ms, false, &own)) return code;
+    if (done == nullptr) return Fail(KV739_E_INVALID, "the callback is NULL");
+    if (!complete || count == 0) {
+      return Fail(KV739_E_INVALID, "the batch is empty");
+    }
+    std::make_shared<AsyncBatch>(own.get(), items, count,
+                                 own->DeadlineIn(timeout_ms), done, context)
+        ->Run();
+    return KV739_OK;
+  });
+}
 
 }  // namespace
 }  // namespace kv739::client
@@ -244,7 +290,7 @@ extern "C" {
 int kv739_client_batch(kv739_client* client, const kv739_operation* operations,
                        size_t count, int timeout_ms, int* codes,
                        kv739_result** results) {
-  const auto item = [&](size_t i) { return operations[i]; };
+  const auto item = [&](size_t i) { return RequestOf(operations[i]); };
   return RunBatch(client, item, operations != nullptr, count, timeout_ms, codes,
                   results);
 }
@@ -253,7 +299,7 @@ int kv739_client_batch_get(kv739_client* client, const kv739_slice* keys,
                            size_t count, int timeout_ms, int* codes,
                            kv739_result** results) {
   const auto item = [&](size_t i) {
-    return kv739_operation{KV739_GET, keys[i], {}, 0};
+    return RequestOf({KV739_GET, keys[i], {}, 0});
   };
   return RunBatch(client, item, keys != nullptr, count, timeout_ms, codes,
                   results);
@@ -263,7 +309,7 @@ int kv739_client_batch_put(kv739_client* client, const kv739_slice* keys,
                            const kv739_slice* values, size_t count,
                            int timeout_ms, int* codes, kv739_result** results) {
   const auto item = [&](size_t i) {
-    return kv739_operation{KV739_PUT, keys[i], values[i], 0};
+    return RequestOf({KV739_PUT, keys[i], values[i], 0});
   };
   return RunBatch(client, item, keys != nullptr && values != nullptr, count,
                   timeout_ms, codes, results);
@@ -273,19 +319,37 @@ int kv739_client_batch_async(kv739_client* client,
                              const kv739_operation* operations, size_t count,
                              int timeout_ms, kv739_batch_callback done,
                              void* context) {
-  return Guarded([&] {
-    std::shared_ptr<Client> own;
-    if (const int code = Enter(client, timeout_ms, false, &own)) return code;
-    if (done == nullptr) return Fail(KV739_E_INVALID, "the callback is NULL");
-    if (operations == nullptr || count == 0) {
-      return Fail(KV739_E_INVALID, "the batch is empty");
-    }
-    const auto batch = std::make_shared<AsyncBatch>(
-        own.get(), operations, count, own->DeadlineIn(timeout_ms), done,
-        context);
-    batch->Run();
-    return KV739_OK;
-  });
+  const auto item = [&](size_t i) { return RequestOf(operations[i]); };
+  return StartBatch(client, item, operations != nullptr, count, timeout_ms,
+                    done, context);
+}
+
+int kv739_client_execute_batch(kv739_client* client,
+                               const kv739_request* requests, size_t count,
+                               int timeout_ms, int* codes,
+                               kv739_result** results) {
+  if (results != nullptr) std::fill_n(results, count, nullptr);
+  if (const int code =
+          Guarded([&] { return CheckRequests(requests, count); })) {
+    if (codes != nullptr) std::fill_n(codes, count, code);
+    return code;
+  }
+  const auto item = [&](size_t i) { return RequestAt(requests, i); };
+  return RunBatch(client, item, requests != nullptr, count, timeout_ms, codes,
+                  results);
+}
+
+int kv739_client_execute_batch_async(kv739_client* client,
+                                     const kv739_request* requests,
+                                     size_t count, int timeout_ms,
+                                     kv739_batch_callback done, void* context) {
+  if (const int code =
+          Guarded([&] { return CheckRequests(requests, count); })) {
+    return code;
+  }
+  const auto item = [&](size_t i) { return RequestAt(requests, i); };
+  return StartBatch(client, item, requests != nullptr, count, timeout_ms, done,
+                    context);
 }
 
 }  // extern "C"

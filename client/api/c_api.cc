@@ -7,99 +7,12 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
-#include "client/api/embedded.h"
 #include "client/api/errors.h"
 #include "client/api/handle.h"
 #include "client/fork.h"
 
 namespace kv739::client {
 namespace {
-
-// No header will ever have a larger struct: a larger size is no size.
-constexpr size_t kMaxStructBytes = 4096;
-
-class AsyncOperation : public Operation {
- public:
-  AsyncOperation(Request r, kv739_callback done, void* context)
-      : Operation(std::move(r)), done_(done), context_(context) {}
-
-  // noexcept: what leaves the callback ends the program, on any thread.
-  void Finished() noexcept override {
-    const int code = outcome.code;
-    if (code < 0) {
-      Fail(code, std::move(outcome.message));
-      done_(context_, code, nullptr);
-      return;
-    }
-    const std::unique_ptr<kv739_result> result = MakeResult(std::move(outcome));
-    done_(context_, code, result.get());
-  }
-
- private:
-  const kv739_callback done_;
-  void* const context_;
-};
-
-struct Arguments {
-  OpKind kind;
-  const void* key;
-  size_t key_length;
-  bool has_value = false;
-  const void* value = nullptr;
-  size_t value_length = 0;
-  uint64_t expected = 0;
-  bool stale = false;
-  bool blind = false;
-
-  int Make(Request* request) const {
-    request->stale = stale;
-    request->blind = blind;
-    return MakeRequest(kind, key, key_length, has_value, value, value_length,
-                       expected, request);
-  }
-};
-
-Arguments Set(const void* key, size_t key_length, const void* value,
-              size_t value_length) {
-  Arguments set = {OpKind::kPut, key, key_length, true, value, value_length};
-  set.blind = true;
-  return set;
-}
-
-int Call(kv739_client* handle, const Arguments& arguments, int timeout_ms,
-         kv739_result** result) {
-  return Guarded([&] {
-    if (result != nullptr) *result = nullptr;
-    std::shared_ptr<Client> client;
-    Request request;
-    if (const int code = Enter(handle, timeout_ms, true, &client)) return code;
-    if (const int code = arguments.Make(&request)) return code;
-    Outcome outcome;
-    const int code =
-        RunSync(client.get(), std::move(request), timeout_ms, &outcome);
-    if (code >= 0 && result != nullptr) {
-      *result = MakeResult(std::move(outcome)).release();
-    }
-    return code;
-  });
-}
-
-int CallAsync(kv739_client* handle, const Arguments& arguments, int timeout_ms,
-              kv739_callback done, void* context) {
-  return Guarded([&] {
-    std::shared_ptr<Client> client;
-    Request request;
-    if (const int code = Enter(handle, timeout_ms, false, &client)) return code;
-    if (done == nullptr) return Fail(KV739_E_INVALID, "the callback is NULL");
-    if (const int code = arguments.Make(&request)) return code;
-    const auto operation =
-        std::make_shared<AsyncOperation>(std::move(request), done, context);
-    operation->deadline = client->DeadlineIn(timeout_ms);
-    const int code = client->Submit(operation);
-    if (code != KV739_OK) Fail(code, std::move(operation->outcome.message));
-    return code;
-  });
-}
 
 int OnServer(kv739_client* handle, ServerCall call, const char* server,
              int flag, int timeout_ms) {
@@ -118,18 +31,9 @@ int ReadOptions(const kv739_options* from, kv739_options* given) {
   *given = {};
   if (from == nullptr) return KV739_OK;
   const size_t size = from->struct_size;
-  const auto* bytes = reinterpret_cast<const unsigned char*>(from);
-  if (size < sizeof size || size > kMaxStructBytes) {
-    return Fail(KV739_E_INVALID,
-                absl::StrCat("struct_size is ", size,
-                             ", it must be sizeof(kv739_options)"));
-  }
-  if (size > sizeof *given &&
-      std::any_of(bytes + sizeof *given, bytes + size,
-                  [](unsigned char byte) { return byte != 0; })) {
-    return Fail(KV739_E_INVALID,
-                absl::StrCat("an option is set that version ", kv739_version(),
-                             " of the library does not support"));
+  if (const int code = CheckStructSize(from, size, sizeof size, sizeof *given,
+                                       "kv739_options")) {
+    return code;
   }
   const auto has = [size](size_t offset, size_t length) {
     return offset + length <= size;
@@ -193,21 +97,6 @@ int UseOptions(const kv739_options* from, Client::Options* options) {
 }
 
 }  // namespace
-
-int OpenHandle(const char* config, const kv739_options* options,
-               const kv::ClientSecurity& security, kv739_client** client) {
-  return Guarded([&] {
-    Client::Options own;
-    if (const int code = UseOptions(options, &own)) return code;
-    auto handle = std::make_unique<kv739_client>();
-    if (const int code = OpenClient(config, own, security, &handle->client)) {
-      return code;
-    }
-    *client = handle.release();
-    return KV739_OK;
-  });
-}
-
 }  // namespace kv739::client
 
 using namespace kv739::client;  // NOLINT: the names of this file
@@ -225,7 +114,14 @@ int kv739_open_secure(const char* config, const kv739_options* options,
     if (client == nullptr) return Fail(KV739_E_INVALID, "client is NULL");
     kv739::kv::ClientSecurity given;
     if (const int code = UseSecurity(security, &given)) return code;
-    return OpenHandle(config, options, given, client);
+    Client::Options own;
+    if (const int code = UseOptions(options, &own)) return code;
+    auto handle = std::make_unique<kv739_client>();
+    if (const int code = OpenClient(config, own, given, &handle->client)) {
+      return code;
+    }
+    *client = handle.release();
+    return KV739_OK;
   });
 }
 
@@ -268,139 +164,6 @@ const char* kv739_result_server(const kv739_result* result) {
   return result == nullptr || result->server == nullptr
              ? ""
              : result->server->c_str();
-}
-
-int kv739_client_get(kv739_client* client, const void* key, size_t key_length,
-                     int timeout_ms, kv739_result** result) {
-  return Call(client, {OpKind::kGet, key, key_length}, timeout_ms, result);
-}
-
-int kv739_client_get_stale(kv739_client* client, const void* key,
-                           size_t key_length, int timeout_ms,
-                           kv739_result** result) {
-  return Call(client,
-              {.kind = OpKind::kGet,
-               .key = key,
-               .key_length = key_length,
-               .stale = true},
-              timeout_ms, result);
-}
-
-int kv739_client_put(kv739_client* client, const void* key, size_t key_length,
-                     const void* value, size_t value_length, int timeout_ms,
-                     kv739_result** result) {
-  return Call(client,
-              {OpKind::kPut, key, key_length, true, value, value_length},
-              timeout_ms, result);
-}
-
-int kv739_client_set(kv739_client* client, const void* key, size_t key_length,
-                     const void* value, size_t value_length, int timeout_ms,
-                     kv739_result** result) {
-  return Call(client, Set(key, key_length, value, value_length), timeout_ms,
-              result);
-}
-
-int kv739_client_delete(kv739_client* client, const void* key,
-                        size_t key_length, int timeout_ms,
-                        kv739_result** result) {
-  return Call(client, {OpKind::kDelete, key, key_length}, timeout_ms, result);
-}
-
-int kv739_client_append(kv739_client* client, const void* key,
-                        size_t key_length, const void* value,
-                        size_t value_length, int timeout_ms,
-                        kv739_result** result) {
-  return Call(client,
-              {OpKind::kAppend, key, key_length, true, value, value_length},
-              timeout_ms, result);
-}
-
-int kv739_client_cas(kv739_client* client, const void* key, size_t key_length,
-                     uint64_t expected, const void* value, size_t value_length,
-                     int timeout_ms, kv739_result** result) {
-  return Call(
-      client,
-      {OpKind::kCas, key, key_length, true, value, value_length, expected},
-      timeout_ms, result);
-}
-
-int kv739_client_delete_if(kv739_client* client, const void* key,
-                           size_t key_length, uint64_t expected, int timeout_ms,
-                           kv739_result** result) {
-  return Call(client,
-              {OpKind::kDeleteIf, key, key_length, false, nullptr, 0, expected},
-              timeout_ms, result);
-}
-
-int kv739_client_get_async(kv739_client* client, const void* key,
-                           size_t key_length, int timeout_ms,
-                           kv739_callback done, void* context) {
-  return CallAsync(client, {OpKind::kGet, key, key_length}, timeout_ms, done,
-                   context);
-}
-
-int kv739_client_get_stale_async(kv739_client* client, const void* key,
-                                 size_t key_length, int timeout_ms,
-                                 kv739_callback done, void* context) {
-  return CallAsync(client,
-                   {.kind = OpKind::kGet,
-                    .key = key,
-                    .key_length = key_length,
-                    .stale = true},
-                   timeout_ms, done, context);
-}
-
-int kv739_client_put_async(kv739_client* client, const void* key,
-                           size_t key_length, const void* value,
-                           size_t value_length, int timeout_ms,
-                           kv739_callback done, void* context) {
-  return CallAsync(client,
-                   {OpKind::kPut, key, key_length, true, value, value_length},
-                   timeout_ms, done, context);
-}
-
-int kv739_client_set_async(kv739_client* client, const void* key,
-                           size_t key_length, const void* value,
-                           size_t value_length, int timeout_ms,
-                           kv739_callback done, void* context) {
-  return CallAsync(client, Set(key, key_length, value, value_length),
-                   timeout_ms, done, context);
-}
-
-int kv739_client_delete_async(kv739_client* client, const void* key,
-                              size_t key_length, int timeout_ms,
-                              kv739_callback done, void* context) {
-  return CallAsync(client, {OpKind::kDelete, key, key_length}, timeout_ms, done,
-                   context);
-}
-
-int kv739_client_append_async(kv739_client* client, const void* key,
-                              size_t key_length, const void* value,
-                              size_t value_length, int timeout_ms,
-                              kv739_callback done, void* context) {
-  return CallAsync(
-      client, {OpKind::kAppend, key, key_length, true, value, value_length},
-      timeout_ms, done, context);
-}
-
-int kv739_client_cas_async(kv739_client* client, const void* key,
-                           size_t key_length, uint64_t expected,
-                           const void* value, size_t value_length,
-                           int timeout_ms, kv739_callback done, void* context) {
-  return CallAsync(
-      client,
-      {OpKind::kCas, key, key_length, true, value, value_length, expected},
-      timeout_ms, done, context);
-}
-
-int kv739_client_delete_if_async(kv739_client* client, const void* key,
-                                 size_t key_length, uint64_t expected,
-                                 int timeout_ms, kv739_callback done,
-                                 void* context) {
-  return CallAsync(
-      client, {OpKind::kDeleteIf, key, key_length, false, nullptr, 0, expected},
-      timeout_ms, done, context);
 }
 
 int kv739_ping(const char* config, int timeout_ms) {

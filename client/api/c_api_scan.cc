@@ -9,7 +9,7 @@
 #include "absl/strings/str_cat.h"
 #include "client/api/errors.h"
 #include "client/api/handle.h"
-#include "client/api/on_behalf.h"
+#include "client/api/requests.h"
 #include "kv/base/types.h"
 
 namespace kv739::client {
@@ -37,10 +37,10 @@ struct ScanArguments {
   int flags;
   const kv739_scan_cursor* cursor;
 
-  int Make(Request* request) const;
+  int Make(kv::Request* request) const;
 };
 
-int ScanArguments::Make(Request* request) const {
+int ScanArguments::Make(kv::Request* request) const {
   if (cursor == nullptr) return Fail(KV739_E_INVALID, "the cursor is NULL");
   if (cursor->slot > kv::kSlotCount || cursor->from_length > KV739_MAX_KEY) {
     return Fail(KV739_E_INVALID,
@@ -57,7 +57,7 @@ int ScanArguments::Make(Request* request) const {
   if ((flags & ~(KV739_SCAN_KEYS_ONLY | KV739_SCAN_STALE)) != 0) {
     return Fail(KV739_E_INVALID, absl::StrCat("unknown scan flags in ", flags));
   }
-  auto scan = std::make_shared<ScanRequest>();
+  auto scan = std::make_shared<kv::ScanRequest>();
   scan->slot = cursor->slot;
   scan->from.assign(cursor->from, cursor->from_length);
   if (prefix_length > 0) {
@@ -65,14 +65,14 @@ int ScanArguments::Make(Request* request) const {
   }
   scan->max_keys = static_cast<uint32_t>(std::min(max_keys, kMaxPageKeys));
   scan->keys_only = (flags & KV739_SCAN_KEYS_ONLY) != 0;
-  request->kind = OpKind::kScan;
-  request->asker = OnBehalf::Current();
+  request->action = kv::Action::kScan;
   request->stale = (flags & KV739_SCAN_STALE) != 0;
   request->scan = std::move(scan);
   return KV739_OK;
 }
 
-std::unique_ptr<kv739_scan_result> MakePage(std::shared_ptr<ScanPage> page) {
+std::unique_ptr<kv739_scan_result> MakePage(
+    std::shared_ptr<kv::ScanPage> page) {
   auto result = std::make_unique<kv739_scan_result>();
   result->page = std::move(page);
   return result;
@@ -80,19 +80,12 @@ std::unique_ptr<kv739_scan_result> MakePage(std::shared_ptr<ScanPage> page) {
 
 class AsyncScan : public Operation {
  public:
-  AsyncScan(Request r, kv739_scan_callback done, void* context)
+  AsyncScan(kv::Request r, kv739_scan_callback done, void* context)
       : Operation(std::move(r)), done_(done), context_(context) {}
 
   void Finished() noexcept override {
-    const int code = outcome.code;
-    if (code < 0) {
-      Fail(code, std::move(outcome.message));
-      done_(context_, code, nullptr);
-      return;
-    }
-    const std::unique_ptr<kv739_scan_result> page =
-        MakePage(std::move(outcome.page));
-    done_(context_, code, page.get());
+    if (!result.ok()) return done_(context_, Collect(this, nullptr), nullptr);
+    done_(context_, KV739_OK, MakePage(std::move(result.page)).get());
   }
 
  private:
@@ -111,9 +104,9 @@ int kv739_scan_cursor_set(kv739_scan_cursor* cursor, const void* key,
                           size_t key_length) {
   return Guarded([&] {
     if (cursor == nullptr) return Fail(KV739_E_INVALID, "the cursor is NULL");
-    Request request;
-    if (const int code = MakeRequest(OpKind::kGet, key, key_length, false,
-                                     nullptr, 0, 0, &request)) {
+    kv739::kv::Request request;
+    if (const int code =
+            MakeRequest(RequestOf({KV739_GET, {key, key_length}}), &request)) {
       return code;
     }
     // Clusters with another slot function go by the key alone.
@@ -170,20 +163,17 @@ int kv739_client_scan(kv739_client* client, const void* prefix,
   return Guarded([&] {
     if (result != nullptr) *result = nullptr;
     std::shared_ptr<Client> own;
-    Request request;
+    kv739::kv::Request request;
     if (const int code = Enter(client, timeout_ms, true, &own)) return code;
     const ScanArguments arguments{prefix, prefix_length, max_keys, flags,
                                   cursor};
     if (const int code = arguments.Make(&request)) return code;
-    Outcome outcome;
-    if (AtEnd(*cursor)) {
-      outcome.page = std::make_shared<ScanPage>();
-    } else if (const int code =
-                   RunSync(own.get(), std::move(request), timeout_ms, &outcome);
-               code != KV739_OK) {
-      return code;
+    auto page = MakePage(std::make_shared<kv739::kv::ScanPage>());
+    if (!AtEnd(*cursor)) {
+      const auto done = RunSync(own.get(), std::move(request), timeout_ms);
+      if (const int code = Collect(done.get(), nullptr)) return code;
+      page->page = std::move(done->result.page);
     }
-    auto page = MakePage(std::move(outcome.page));
     kv739_scan_result_cursor(page.get(), cursor);
     if (result != nullptr) *result = page.release();
     return KV739_OK;
@@ -196,7 +186,7 @@ int kv739_client_scan_async(kv739_client* client, const void* prefix,
                             kv739_scan_callback done, void* context) {
   return Guarded([&] {
     std::shared_ptr<Client> own;
-    Request request;
+    kv739::kv::Request request;
     if (const int code = Enter(client, timeout_ms, false, &own)) return code;
     if (done == nullptr) return Fail(KV739_E_INVALID, "the callback is NULL");
     const ScanArguments arguments{prefix, prefix_length, max_keys, flags,
@@ -205,12 +195,9 @@ int kv739_client_scan_async(kv739_client* client, const void* prefix,
     if (AtEnd(*cursor)) {
       return Fail(KV739_E_INVALID, "the cursor is at the end");
     }
-    const auto operation =
-        std::make_shared<AsyncScan>(std::move(request), done, context);
-    operation->deadline = own->DeadlineIn(timeout_ms);
-    const int code = own->Submit(operation);
-    if (code != KV739_OK) Fail(code, std::move(operation->outcome.message));
-    return code;
+    return Start(own.get(),
+                 std::make_shared<AsyncScan>(std::move(request), done, context),
+                 timeout_ms);
   });
 }
 

@@ -16,6 +16,7 @@
 #include "absl/strings/str_cat.h"
 #include "client/api/errors.h"
 #include "client/api/handle.h"
+#include "client/api/requests.h"
 
 namespace kv739::client {
 namespace {
@@ -71,24 +72,18 @@ std::shared_ptr<Client> Current() {
 }
 
 // One operation on the process's client: 0, 1 or -1.
-int Run(OpKind kind, const void* key, size_t key_length, const void* value,
-        size_t value_length, Outcome* outcome) {
-  const std::shared_ptr<Client> client = Current();
-  if (client == nullptr) {
+int RunSized(const kv739_operation& operation, kv739_result** result) {
+  if (result != nullptr) *result = nullptr;
+  kv739_client handle{Current()};
+  if (handle.client == nullptr) {
     return FailClassic(KV739_E_CLOSED, "not initialized; call kv739_init");
   }
-  Request request;
-  if (CheckUse(client.get(), 0, true) != KV739_OK ||
-      MakeRequest(kind, key, key_length, kind == OpKind::kPut, value,
-                  value_length, 0, &request) != KV739_OK) {
-    return -1;
-  }
-  const int code = RunSync(client.get(), std::move(request), 0, outcome);
-  return code < 0 ? -1 : code;
+  const kv739_request request = RequestOf(operation);
+  return std::max(kv739_client_execute(&handle, &request, 0, result), -1);
 }
 
 // Copies a value into a classic buffer.
-int CopyOut(const Outcome& outcome, const char* what, char* buffer) {
+int CopyOut(const kv739_result& outcome, const char* what, char* buffer) {
   if (outcome.value.size() > KV739_MAX_CLASSIC_VALUE) {
     return FailClassic(
         KV739_E_TOO_SMALL,
@@ -109,15 +104,14 @@ int CopyOut(const Outcome& outcome, const char* what, char* buffer) {
   return 0;
 }
 
-int RunSized(OpKind kind, const void* key, size_t key_length, const void* value,
-             size_t value_length, kv739_result** result) {
-  if (result != nullptr) *result = nullptr;
-  Outcome outcome;
-  const int code = Run(kind, key, key_length, value, value_length, &outcome);
-  if (code >= 0 && result != nullptr) {
-    *result = MakeResult(std::move(outcome)).release();
-  }
-  return code;
+// Copies the result to `buffer` unless that is null.
+int RunOnText(int kind, const char* key, kv739_slice value, const char* what,
+              char* buffer) {
+  kv739_result* made = nullptr;
+  const int code =
+      RunSized({kind, {key, key == nullptr ? 0 : strlen(key)}, value}, &made);
+  const std::unique_ptr<kv739_result> result(made);
+  return code == 0 && buffer != nullptr ? CopyOut(*result, what, buffer) : code;
 }
 
 int Init(const char* config) {
@@ -202,10 +196,7 @@ int kv739_get(const char* key, char* value) {
       return Fail(KV739_E_INVALID, "the buffer for the value is NULL");
     }
     value[0] = '\0';
-    Outcome outcome;
-    const int code = Run(OpKind::kGet, key, key == nullptr ? 0 : strlen(key),
-                         nullptr, 0, &outcome);
-    return code == 0 ? CopyOut(outcome, "the value", value) : code;
+    return RunOnText(KV739_GET, key, {}, "the value", value);
   });
 }
 
@@ -220,25 +211,22 @@ int kv739_put(const char* key, const char* value, char* old_value) {
                                " bytes, the limit of the classic calls is ",
                                KV739_MAX_CLASSIC_VALUE));
     }
-    Outcome outcome;
-    const int code = Run(OpKind::kPut, key, key == nullptr ? 0 : strlen(key),
-                         value, length, &outcome);
-    if (code != 0 || old_value == nullptr) return code;
-    return CopyOut(outcome, "the write was applied, but the old value",
-                   old_value);
+    return RunOnText(KV739_PUT, key, {value, length},
+                     "the write was applied, but the old value", old_value);
   });
 }
 
 int kv739_get_sized(const void* key, size_t key_length, kv739_result** result) {
   return GuardedClassic([&] {
-    return RunSized(OpKind::kGet, key, key_length, nullptr, 0, result);
+    return RunSized({KV739_GET, {key, key_length}}, result);
   });
 }
 
 int kv739_put_sized(const void* key, size_t key_length, const void* value,
                     size_t value_length, kv739_result** result) {
   return GuardedClassic([&] {
-    return RunSized(OpKind::kPut, key, key_length, value, value_length, result);
+    return RunSized({KV739_PUT, {key, key_length}, {value, value_length}},
+                    result);
   });
 }
 

@@ -2,11 +2,11 @@
 
 #include <stdlib.h>
 
+#include <algorithm>
 #include <utility>
 
 #include "absl/strings/str_cat.h"
 #include "client/api/errors.h"
-#include "client/api/on_behalf.h"
 #include "client/fork.h"
 #include "kv/cluster/find_cluster.h"
 
@@ -48,68 +48,24 @@ int OpenClient(const char* config, const Client::Options& options,
   return KV739_OK;
 }
 
-int MakeRequest(OpKind kind, const void* key, size_t key_length, bool has_value,
-                const void* value, size_t value_length, uint64_t expected,
-                Request* request) {
-  if (key == nullptr) return Fail(KV739_E_INVALID, "the key is NULL");
-  if (key_length == 0) return Fail(KV739_E_INVALID, "the key is empty");
-  if (key_length > KV739_MAX_KEY) {
+int CheckStructSize(const void* from, size_t size, size_t least_size,
+                    size_t known_size, const char* name) {
+  // No header will ever have a larger struct.
+  constexpr size_t kMaxStructBytes = 4096;
+  if (size < least_size || size > kMaxStructBytes) {
     return Fail(KV739_E_INVALID,
-                absl::StrCat("the key has ", key_length,
-                             " bytes, the limit is ", KV739_MAX_KEY));
+                absl::StrCat("struct_size is ", size, ", it must be sizeof(",
+                             name, ")"));
   }
-  if (kind == OpKind::kDeleteIf && expected == 0) {
-    return Fail(KV739_E_INVALID, "the expected version must be greater than 0");
+  const auto* bytes = static_cast<const unsigned char*>(from);
+  if (size > known_size &&
+      std::any_of(bytes + known_size, bytes + size,
+                  [](unsigned char byte) { return byte != 0; })) {
+    return Fail(KV739_E_INVALID,
+                absl::StrCat("an option is set that version ", kv739_version(),
+                             " of the library does not support"));
   }
-  if (has_value) {
-    if (value == nullptr && value_length > 0) {
-      return Fail(KV739_E_INVALID, "the value is NULL");
-    }
-    if (value_length > KV739_MAX_VALUE) {
-      return Fail(KV739_E_INVALID,
-                  absl::StrCat("the value has ", value_length,
-                               " bytes, the limit is ", KV739_MAX_VALUE));
-    }
-    if (value_length > 0) {
-      request->value.assign(static_cast<const char*>(value), value_length);
-    }
-  }
-  request->kind = kind;
-  request->asker = OnBehalf::Current();
-  request->key.assign(static_cast<const char*>(key), key_length);
-  request->expected = expected;
   return KV739_OK;
-}
-
-int MakeItem(const kv739_operation& from, Request* request) {
-  const auto make = [&](OpKind kind, bool has_value) {
-    return MakeRequest(kind, from.key.data, from.key.length, has_value,
-                       from.value.data, from.value.length, from.expected,
-                       request);
-  };
-  switch (from.kind) {
-    case KV739_GET_STALE:
-      request->stale = true;
-      return make(OpKind::kGet, false);
-    case KV739_GET:
-      return make(OpKind::kGet, false);
-    case KV739_SET:
-      request->blind = true;
-      return make(OpKind::kPut, true);
-    case KV739_PUT:
-      return make(OpKind::kPut, true);
-    case KV739_DELETE:
-      return make(OpKind::kDelete, false);
-    case KV739_APPEND:
-      return make(OpKind::kAppend, true);
-    case KV739_CAS:
-      return make(OpKind::kCas, true);
-    case KV739_DELETE_IF:
-      return make(OpKind::kDeleteIf, false);
-    default:
-      return Fail(KV739_E_INVALID,
-                  absl::StrCat("unknown operation kind ", from.kind));
-  }
 }
 
 int CheckUse(const Client* client, int timeout_ms, bool synchronous) {
@@ -140,27 +96,36 @@ int Enter(kv739_client* handle, int timeout_ms, bool synchronous,
   return CheckUse(client->get(), timeout_ms, synchronous);
 }
 
-std::unique_ptr<kv739_result> MakeResult(Outcome outcome) {
+std::unique_ptr<kv739_result> MakeResult(Operation* operation) {
   auto result = std::make_unique<kv739_result>();
-  result->found = outcome.found;
-  result->version = outcome.version;
-  result->value = std::move(outcome.value);
-  result->server = std::move(outcome.server);
+  result->found = operation->result.found;
+  result->version = operation->result.version;
+  result->value = std::move(operation->result.value);
+  result->server = std::move(operation->server);
   return result;
 }
 
-int RunSync(Client* client, Request request, int timeout_ms, Outcome* outcome) {
-  const auto operation = std::make_shared<SyncOperation>(std::move(request));
+int Collect(Operation* operation, kv739_result** result) {
+  const int code = operation->code();
+  if (code < 0) return Fail(code, std::move(operation->result.message));
+  if (result != nullptr) *result = MakeResult(operation).release();
+  return code;
+}
+
+int Start(Client* client, const std::shared_ptr<Operation>& operation,
+          int timeout_ms) {
   operation->deadline = client->DeadlineIn(timeout_ms);
-  const int code = client->SubmitAndWait(operation);
-  if (code != KV739_OK) {
-    return Fail(code, std::move(operation->outcome.message));
-  }
-  if (operation->outcome.code < 0) {
-    return Fail(operation->outcome.code, std::move(operation->outcome.message));
-  }
-  *outcome = std::move(operation->outcome);
-  return outcome->code;
+  return client->Submit(operation) == KV739_OK
+             ? KV739_OK
+             : Collect(operation.get(), nullptr);
+}
+
+std::shared_ptr<Operation> RunSync(Client* client, kv::Request request,
+                                   int timeout_ms) {
+  auto operation = std::make_shared<SyncOperation>(std::move(request));
+  operation->deadline = client->DeadlineIn(timeout_ms);
+  client->SubmitAndWait(operation);  // an error is in its result
+  return operation;
 }
 
 int RunOnServer(Client* client, ServerCall call, const char* server, int flag,

@@ -28,7 +28,7 @@ struct kv739_result {
 };
 
 struct kv739_scan_result {
-  std::shared_ptr<kv739::client::ScanPage> page;
+  std::shared_ptr<kv739::kv::ScanPage> page;
 };
 
 namespace kv739::client {
@@ -42,22 +42,25 @@ int OpenClient(const char* config, const Client::Options& options,
                const kv::ClientSecurity& security,
                std::shared_ptr<Client>* client);
 
-// The request in `*request`, or the error. `value` is for writes that have
-// one; `has_value` says whether this one does.
-int MakeRequest(OpKind kind, const void* key, size_t key_length, bool has_value,
-                const void* value, size_t value_length, uint64_t expected,
-                Request* request);
-// The same for an operation of any kind.
-int MakeItem(const kv739_operation& from, Request* request);
+// Rejects a struct of a later header that uses fields beyond `known_size`.
+// `name` is for the message.
+int CheckStructSize(const void* from, size_t size, size_t least_size,
+                    size_t known_size, const char* name);
 // KV739_OK when the client may be used here with this timeout.
 int CheckUse(const Client* client, int timeout_ms, bool synchronous);
 
 // What a program gets of an operation that was done.
-std::unique_ptr<kv739_result> MakeResult(Outcome outcome);
+std::unique_ptr<kv739_result> MakeResult(Operation* operation);
+// The code of an operation that has ended. Notes an error with Fail();
+// otherwise sets *result unless that is null.
+int Collect(Operation* operation, kv739_result** result);
 
-// Runs one operation to its end. 0, 1 or an error; *result is set on 0 and 1
-// alone and may be nullptr.
-int RunSync(Client* client, Request request, int timeout_ms, Outcome* outcome);
+// Submits the operation: KV739_OK, or an error and it is never finished.
+int Start(Client* client, const std::shared_ptr<Operation>& operation,
+          int timeout_ms);
+// Runs a request to its end, which may be an error.
+std::shared_ptr<Operation> RunSync(Client* client, kv::Request request,
+                                   int timeout_ms);
 
 // Die, Start or Leave of a client.
 using ServerCall = int (Client::*)(const std::string& server, bool flag,

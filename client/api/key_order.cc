@@ -13,16 +13,17 @@ constexpr size_t kBatchWindow = 4096;
 }  // namespace
 
 KeyOrder::KeyOrder(size_t count,
-                   absl::FunctionRef<kv739_operation(size_t)> operation)
+                   absl::FunctionRef<kv739_request(size_t)> operation)
     : items_(count) {
   absl::flat_hash_map<absl::string_view, size_t> index;
   index.reserve(count);
   keys_.reserve(count);
   released_.reserve(count);
   for (size_t i = 0; i < count; ++i) {
-    const kv739_operation from = operation(i);
+    const kv739_request from = operation(i);
     Item& item = items_[i];
-    item.is_read = from.kind == KV739_GET || from.kind == KV739_GET_STALE;
+    const std::optional<kv::Action> action = kv::ActionFromWire(from.action);
+    item.is_read = action && kv::Label{*action}.IsRead();
     item.key = keys_.size();
     // An invalid key is not read; its operation is rejected when it starts.
     if (from.key.data != nullptr && from.key.length <= KV739_MAX_KEY) {
@@ -47,22 +48,20 @@ std::optional<size_t> KeyOrder::Next() {
   return released_[started_++];
 }
 
-std::optional<Outcome> KeyOrder::Cancellation(size_t i) const {
+std::optional<kv::Result> KeyOrder::Cancellation(size_t i) const {
   const Key& key = keys_[items_[i].key];
   if (!key.cancelled) return std::nullopt;
-  const bool unknown = key.error == KV739_E_UNKNOWN;
-  Outcome outcome;
-  outcome.code = unknown ? KV739_E_TIMEOUT : key.error;
-  outcome.message =
+  const bool unknown = key.error == kv::Code::kUnknown;
+  return kv::Failure(
+      unknown ? kv::Code::kTimeout : key.error,
       absl::StrCat("not sent, because item ", key.failed, " on the same key ",
-                   unknown ? "has an unknown outcome" : "failed");
-  return outcome;
+                   unknown ? "has an unknown outcome" : "failed"));
 }
 
-void KeyOrder::End(size_t i, int code) {
+void KeyOrder::End(size_t i, kv::Code code) {
   ++ended_;
   Key& key = keys_[items_[i].key];
-  if (key.failed == kNone && kv739_is_retryable(code) != 0) {
+  if (key.failed == kNone && kv739_is_retryable(ErrorOf(code)) != 0) {
     key.failed = i;
     key.error = code;
   }

@@ -23,14 +23,14 @@ namespace kv739::client {
 class KeyOrder {
  public:
   // `operation(i)` is number i of the batch; keys are not kept.
-  KeyOrder(size_t count, absl::FunctionRef<kv739_operation(size_t)> operation);
+  KeyOrder(size_t count, absl::FunctionRef<kv739_request(size_t)> operation);
 
   // An operation that may start now, if there is one and the window has room.
   std::optional<size_t> Next();
   // Of an operation that Next() has returned: its outcome if it must not be
   // sent. It has to be ended all the same.
-  std::optional<Outcome> Cancellation(size_t i) const;
-  void End(size_t i, int code);
+  std::optional<kv::Result> Cancellation(size_t i) const;
+  void End(size_t i, kv::Code code);
   bool done() const { return ended_ == items_.size(); }
 
  private:
@@ -46,7 +46,7 @@ class KeyOrder {
     size_t last = kNone;
     size_t open = 0;        // items that are released and have not ended
     size_t failed = kNone;  // the first item with a retryable error
-    int error = KV739_OK;   // its code
+    kv::Code error = kv::Code::kOk;  // its code
     bool cancelled = false;
   };
 

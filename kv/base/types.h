@@ -40,9 +40,11 @@ Slot TagSlotOf(absl::string_view key);
 //   2  the cluster has a generation, and sessions have owners
 //   3  a removal of servers is one plan; servers report the size of their disks
 //      and how long they have waited
-inline constexpr uint32_t kFeatureLevel = 3;
+//   4  requests and log commands in the general form of kv/request/
+inline constexpr uint32_t kFeatureLevel = 4;
 inline constexpr uint32_t kGenerationLevel = 2;
 inline constexpr uint32_t kPlanLevel = 3;
+inline constexpr uint32_t kRequestLevel = 4;
 
 // Stamp of a write: hybrid logical clock, milliseconds since 1970 in the
 // upper 48 bits and a counter in the lower 16. Rises with every write of a

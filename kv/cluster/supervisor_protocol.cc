@@ -24,7 +24,7 @@ namespace {
 
 using Clock = std::chrono::steady_clock;
 
-constexpr absl::StatusCode kCodes[] = {
+constexpr absl::StatusCode kCodeWords[] = {
     absl::StatusCode::kAlreadyExists, absl::StatusCode::kNotFound,
     absl::StatusCode::kInvalidArgument, absl::StatusCode::kUnavailable,
     absl::StatusCode::kInternal};
@@ -164,7 +164,7 @@ absl::StatusOr<ServerProcess> ParseAnswer(const SupervisorRequest& request,
   const std::vector<absl::string_view> words =
       absl::StrSplit(line, absl::MaxSplits(' ', 2));
   if (words.size() == 3 && words[0] == "error") {
-    for (const absl::StatusCode code : kCodes) {
+    for (const absl::StatusCode code : kCodeWords) {
       if (words[1] == absl::StatusCodeToString(code)) {
         return absl::Status(code, words[2]);
       }

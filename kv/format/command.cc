@@ -2,6 +2,7 @@
 
 #include "absl/status/status.h"
 #include "kv/base/coding.h"
+#include "kv/base/invariant.h"
 
 namespace kv739::kv {
 namespace {
@@ -9,6 +10,7 @@ namespace {
 // version | op | stamp, then by operation:
 //   writes        session [sequence floor, unless session is 0]
 //                 [expected, if conditional] key [value, unless it removes]
+//                 [action options, of kStep]
 //   kCloseSession session
 //   kDirectory    value
 //   kSlots        value
@@ -21,6 +23,24 @@ constexpr uint8_t kFormatWithCaller = 3;
 constexpr uint8_t kOldValueFlag = 1;
 constexpr uint8_t kCallerIdFlag = 2;
 constexpr uint8_t kRestrictedFlag = 4;
+
+// The operations that came before kStep, and the requests that they stand for.
+struct ShortForm {
+  Op op;
+  Action action;
+  OptionMask options = 0;
+};
+constexpr ShortForm kShortForms[] = {
+    {Op::kPut, Action::kPut},
+    {Op::kSet, Action::kPut, MaskOf(Option::kBlind)},
+    {Op::kDelete, Action::kDelete},
+    {Op::kAppend, Action::kAppend},
+    {Op::kCompareAndSwap, Action::kPut, MaskOf(Option::kIfVersion)},
+    {Op::kCompareAndDelete, Action::kDelete, MaskOf(Option::kIfVersion)},
+    {Op::kOpenSession, Action::kOpenSession},
+    {Op::kDirectory, Action::kDirectory},
+    {Op::kAudit, Action::kAudit},
+};
 
 bool HasValue(Op op) { return IsWrite(op) && !Removes(op); }
 bool IsChange(Op op) { return op == Op::kDirectory || op == Op::kSlots; }
@@ -49,7 +69,14 @@ bool DecodeWrite(Reader* in, Command* c) {
   }
   if (IsConditional(c->op) && !in->Varint(&c->expected)) return false;
   if (!in->Bytes(&c->key)) return false;
-  return !HasValue(c->op) || in->Bytes(&c->value);
+  if (HasValue(c->op) && !in->Bytes(&c->value)) return false;
+  if (c->op != Op::kStep) return true;
+  uint8_t number = 0;
+  const std::optional<Action> action =
+      in->Byte(&number) ? ActionFromWire(number) : std::nullopt;
+  if (!action || RowOf(*action).kind != ActionRow::Kind::kWrite) return false;
+  c->action = *action;
+  return c->options.ReadFrom(in);
 }
 
 bool DecodeOldValue(Reader* in, Command* c) {
@@ -100,6 +127,7 @@ bool DecodeFields(Reader* in, Command* c) {
     case Op::kAppend:
     case Op::kCompareAndSwap:
     case Op::kCompareAndDelete:
+    case Op::kStep:
       return DecodeWrite(in, c);
     case Op::kOpenSession:
       return true;
@@ -115,6 +143,55 @@ bool DecodeFields(Reader* in, Command* c) {
 }
 
 }  // namespace
+
+Command CommandOf(const Request& request, Version stamp) {
+  Command command;
+  command.stamp = stamp;
+  command.session = request.session;
+  command.sequence = request.sequence;
+  command.floor = request.floor;
+  command.key = request.key;
+  command.value = request.value;
+  for (const ShortForm& form : kShortForms) {
+    if (form.action != request.action) continue;
+    if (form.options != request.options.mask()) continue;
+    command.op = form.op;
+    command.expected = request.options.Get(Option::kIfVersion);
+    return command;
+  }
+  KV739_KV_CHECK(request.IsWrite(), "a request without a command is proposed");
+  command.op = Op::kStep;
+  command.action = request.action;
+  command.options = request.options;
+  return command;
+}
+
+Action ActionOf(const Command& write) {
+  for (const ShortForm& form : kShortForms) {
+    if (form.op == write.op) return form.action;
+  }
+  return write.action;
+}
+
+std::optional<Version> ExpectedVersion(const Command& write) {
+  if (IsConditional(write.op)) return write.expected;
+  if (!write.options.Has(Option::kIfVersion)) return std::nullopt;
+  return write.options.Get(Option::kIfVersion);
+}
+
+ApplyCode ToApplyCode(Code rejection) {
+  if (rejection == Code::kValueTooLarge) return ApplyCode::kValueTooLarge;
+  return static_cast<ApplyCode>(static_cast<int>(ApplyCode::kFirstRejection) +
+                                Describe(rejection).wire);
+}
+
+std::optional<Code> RejectionOf(ApplyCode code) {
+  if (code < ApplyCode::kFirstRejection) return std::nullopt;
+  const Code rejection = CodeFromWire(
+      static_cast<int>(code) - static_cast<int>(ApplyCode::kFirstRejection));
+  if (Describe(rejection).rejection == nullptr) return std::nullopt;
+  return rejection;
+}
 
 std::string EncodeCommand(const Command& c) {
   std::string out;
@@ -134,6 +211,10 @@ std::string EncodeCommand(const Command& c) {
   if (IsConditional(c.op)) AppendVarint(&out, c.expected);
   AppendBytes(&out, c.key);
   if (HasValue(c.op)) AppendBytes(&out, c.value);
+  if (c.op == Op::kStep) {
+    out.push_back(static_cast<char>(c.action));
+    c.options.AppendTo(&out);
+  }
   if (c.caller) AppendCaller(c, &out);
   if (c.old) {
     out.push_back(c.old->existed ? 1 : 0);

@@ -13,6 +13,7 @@
 #include "absl/status/statusor.h"
 #include "absl/strings/string_view.h"
 #include "kv/base/types.h"
+#include "kv/request/request.h"
 
 namespace kv739::kv {
 
@@ -31,6 +32,9 @@ enum class Op : uint8_t {
   kCompareAndDelete = 10,  // deletes when the version is `expected`
   // From feature level 1 on: puts `value`, and does not look at what was there.
   kSet = 11,
+  // From feature level 4 on: `action` with `options`, for every write that the
+  // operations above cannot express.
+  kStep = 12,
 };
 
 // What a key holds before a command.
@@ -69,7 +73,17 @@ struct Command {
   std::optional<SessionCaller> caller;
   // Of kOpenSession with a `caller`: the session's number is above this one.
   uint64_t sessions_from = 0;
+  // Of kStep.
+  Action action = Action::kPut;
+  Options options;
 };
+
+// Of a request that is not a read; the views point into it. Uses the oldest
+// operation that can express the request.
+Command CommandOf(const Request& request, Version stamp);
+// The inverse, for a command that writes a key.
+Action ActionOf(const Command& write);
+std::optional<Version> ExpectedVersion(const Command& write);
 
 // What these leave does not depend on the old value, only what they answer.
 inline bool MayCarryOldValue(Op op) {
@@ -84,7 +98,7 @@ inline bool Removes(Op op) {
 // Of those that write `key`.
 inline bool IsWrite(Op op) {
   return op == Op::kPut || op == Op::kSet || op == Op::kAppend || Removes(op) ||
-         IsConditional(op);
+         IsConditional(op) || op == Op::kStep;
 }
 
 // Begins with a version byte. Decode is INVALID_ARGUMENT for anything that
@@ -112,7 +126,14 @@ enum class ApplyCode : uint8_t {
   kNotOwned = 7,
   // The sequence was used for another key or kind of write; nothing changed.
   kSequenceReused = 8,
+  // This plus CodeRow::wire: the stored value does not allow the write, and
+  // `old_value` is its start. Sessions store codes up to 63.
+  kFirstRejection = 16,
 };
+// For the codes that Mutate() returns.
+ApplyCode ToApplyCode(Code rejection);
+// None unless `code` stands for a Code with CodeRow::rejection.
+std::optional<Code> RejectionOf(ApplyCode code);
 
 struct ApplyResult {
   ApplyCode code = ApplyCode::kOk;
@@ -121,7 +142,9 @@ struct ApplyResult {
   // Of the write; of the value there on kCompareFailed; kDirectory: the epoch.
   Version version = 0;
   SessionId session = 0;  // kOpenSession
-  std::string old_value;  // value before; value there on kCompareFailed
+  // The value before, or as ActionRow::returns_new_value says; the value there
+  // on kCompareFailed.
+  std::string old_value;
 };
 
 }  // namespace kv739::kv

@@ -217,10 +217,9 @@ absl::StatusOr<Meta> ReadMeta(GroupId group, const absl::StatusOr<bool>& found,
 }
 
 uint64_t FingerprintOf(const Command& write) {
-  const Op kind = write.op == Op::kSet ? Op::kPut : write.op;
-  return (XXH3_64bits(write.key.data(), write.key.size()) +
-          2 * static_cast<uint64_t>(kind)) |
-         1;
+  auto kind = static_cast<uint64_t>(write.op == Op::kSet ? Op::kPut : write.op);
+  if (write.op == Op::kStep) kind += static_cast<uint64_t>(write.action) << 8;
+  return (XXH3_64bits(write.key.data(), write.key.size()) + 2 * kind) | 1;
 }
 
 void AppendAnswer(const Answer& answer, std::string* out) {

@@ -42,7 +42,7 @@ bool IsType(uint8_t type) {
   return (type >= static_cast<uint8_t>(FrameType::kHello) &&
           type <= static_cast<uint8_t>(FrameType::kRefusal)) ||
          (type >= static_cast<uint8_t>(FrameType::kOperations) &&
-          type <= static_cast<uint8_t>(FrameType::kMap));
+          type <= static_cast<uint8_t>(FrameType::kRequests));
 }
 
 }  // namespace

@@ -67,7 +67,8 @@ bool SessionCheck::AddBlock(uint64_t number, absl::string_view value) {
 bool SessionCheck::TakeAnswers(const std::vector<Answer>& answers,
                                Sequence after) {
   for (const Answer& answer : answers) {
-    if (answer.sequence <= after || answer.code > ApplyCode::kNotOwned) {
+    if (answer.sequence <= after ||
+        (answer.code > ApplyCode::kNotOwned && !RejectionOf(answer.code))) {
       return false;
     }
     after = answer.sequence;

@@ -38,20 +38,28 @@ absl::Status CheckRole(const Principal& principal, Role role,
 }  // namespace
 
 absl::Status CheckRoles(const Principal& principal,
-                        const Operation& operation) {
-  if (IsScan(operation.kind)) {
-    return CheckRole(principal, Role::kReader, operation.scan->prefix);
+                        const kv::Request& request) {
+  absl::Status may;
+  for (const kv::Step& step : request.steps()) {
+    const Role role = step.row().role;
+    switch (step.row().kind) {
+      case kv::ActionRow::Kind::kRead:
+      case kv::ActionRow::Kind::kWrite:
+      case kv::ActionRow::Kind::kInternal:
+        may.Update(CheckRole(principal, role, step.key));
+        break;
+      case kv::ActionRow::Kind::kScan:
+        may.Update(CheckRole(principal, role, request.scan->prefix));
+        break;
+      case kv::ActionRow::Kind::kSession:  // the role for any prefix is enough
+        if (std::none_of(principal.grants.begin(), principal.grants.end(),
+                         [role](const Grant& g) { return g.role >= role; })) {
+          may.Update(Lacks(principal, role, ""));
+        }
+        break;
+    }
   }
-  if (operation.kind == OpKind::kOpenSession) {
-    // For writes to whichever keys he may write.
-    return std::any_of(principal.grants.begin(), principal.grants.end(),
-                       [](const Grant& g) { return g.role >= Role::kWriter; })
-               ? absl::OkStatus()
-               : Lacks(principal, Role::kWriter, "");
-  }
-  return CheckRole(principal,
-                   IsRead(operation.kind) ? Role::kReader : Role::kWriter,
-                   operation.key);
+  return may;
 }
 
 absl::StatusOr<Caller> Access::OfToken(absl::string_view text) const {
@@ -116,13 +124,6 @@ absl::Status Access::Check(const Caller& caller, Role role,
   absl::Status known = CheckKnown(caller);
   if (!known.ok() || IsFree(caller)) return known;
   return CheckRole(*caller, role, prefix);
-}
-
-absl::Status Access::Check(const Caller& caller,
-                           const Operation& operation) const {
-  absl::Status known = CheckKnown(caller);
-  if (!known.ok() || IsFree(caller)) return known;
-  return CheckRoles(*caller, operation);
 }
 
 std::shared_ptr<const std::string> Access::PassOn(const Asker& asker) const {

@@ -22,9 +22,9 @@
 #include "kv/net/principal.h"
 #include "kv/net/stream.h"
 #include "kv/net/tls.h"
+#include "kv/request/request.h"
 #include "server/auth/access_log.h"
 #include "server/auth/asker.h"
-#include "server/base/operation.h"
 
 namespace kv739::server {
 
@@ -36,7 +36,7 @@ enum class TlsMode : uint8_t {
 
 // By his roles alone, whether he is still known or not. PERMISSION_DENIED names
 // the one that is missing.
-absl::Status CheckRoles(const Principal& principal, const Operation& operation);
+absl::Status CheckRoles(const Principal& principal, const kv::Request& request);
 
 class Access {
  public:
@@ -77,7 +77,6 @@ class Access {
   // not said who he is, or his certificate has ended.
   absl::Status Check(const Caller& caller, Role role,
                      absl::string_view prefix = "") const;
-  absl::Status Check(const Caller& caller, const Operation& operation) const;
   // Any role is enough; PERMISSION_DENIED for a caller that has none.
   absl::Status CheckKnown(const Caller& caller) const;
 

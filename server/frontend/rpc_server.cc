@@ -73,7 +73,9 @@ absl::StatusOr<std::unique_ptr<RpcServer>> RpcServer::Create(
   return server;
 }
 
-RpcServer::RpcServer(RpcServerOptions options) : options_(std::move(options)) {}
+RpcServer::RpcServer(RpcServerOptions options)
+    : options_(std::move(options)),
+      dispatcher_(options_.access, options_.forwarder, options_.counts) {}
 
 absl::Status RpcServer::Listen() {
   absl::StatusOr<Listening> listening = ListenOn(options_.listen);
@@ -92,14 +94,14 @@ absl::Status RpcServer::Listen() {
   SetArguments(options_, &builder);
   grpc_clients_ = std::make_unique<GrpcDoor>(options_.access, &builder);
   options_.transport.access = options_.access;
-  loop_ = std::make_unique<RpcLoop>(builder.AddCompletionQueue(),
-                                    std::make_shared<RpcShared>(),
-                                    options_.clock, options_.access);
+  loop_ = std::make_unique<RpcLoop>(
+      builder.AddCompletionQueue(), std::make_shared<RpcShared>(),
+      options_.clock, options_.access, &dispatcher_);
+  loop_->shared()->counts = options_.counts;
   loop_->callers()->certificates()->SetConnections(
       grpc_clients_->connections());
   key_value_ = std::make_unique<KeyValueService>(
-      loop_.get(), options_.key_value,
-      Forwarding{options_.forwarder, options_.forward_by_default});
+      loop_.get(), options_.key_value, options_.forward_by_default);
   cluster_ = std::make_unique<ClusterService>(
       loop_.get(), ClusterService::Node{
                        options_.transport.cluster_id, options_.transport.self,
@@ -124,10 +126,10 @@ absl::Status RpcServer::Listen() {
       },
       options_.snapshots);
   clients_ = std::make_unique<ClientPort>(
-      loop_->shared(), options_.clock,
-      ClientPort::Options{
-          options_.key_value.stream, options_.transport.cluster_id,
-          options_.transport.self, options_.address, options_.access});
+      loop_->shared(), options_.clock, &dispatcher_,
+      ClientPort::Options{options_.key_value.stream,
+                          options_.transport.cluster_id,
+                          options_.transport.self, options_.address});
   options_.node.cluster_id = options_.transport.cluster_id;
   node_ =
       std::make_unique<NodeService>(loop_.get(), &raft_service_, options_.node);
@@ -195,6 +197,9 @@ RpcServer::~RpcServer() { Shutdown(absl::Now()); }
 
 void RpcServer::Start(RequestHandler* handler, SnapshotProvider* snapshots) {
   handler_ = handler;
+  dispatcher_.Start([handler](std::vector<Operation> operations) {
+    handler->Submit(std::move(operations));
+  });
   const std::shared_ptr<const kv::ClusterMap> map = handler->map();
   transport_->SetMapEpoch(map->epoch);
   for (const char* name : kOtherNames) health_->SetStatus(name, true);

@@ -73,9 +73,10 @@ struct RpcServerOptions {
   // Gets the sockets of clients; null: nobody needs them. Must outlive the
   // server.
   ClientSockets* client_sockets = nullptr;
-  // For unary calls that another server has to answer; null: their callers are
-  // told which. Must outlive the server.
+  // Null: callers of unary calls are told which server has to answer, and HTTP
+  // cannot be served. Must outlive the server.
   CallForwarder* forwarder = nullptr;
+  std::shared_ptr<RequestCounts> counts = std::make_shared<RequestCounts>();
   bool forward_by_default = false;  // also calls that do not ask for it
   std::shared_ptr<const Access> access = std::make_shared<Access>();
   Clock* clock = Clock::Real();
@@ -91,6 +92,7 @@ class RpcServer {
   RpcServer(const RpcServer&) = delete;
   RpcServer& operator=(const RpcServer&) = delete;
 
+  const Dispatcher* dispatcher() const { return &dispatcher_; }
   int port() const { return port_; }
   // What it listens on: "10.0.0.1:4711", ...
   const std::vector<std::string>& listening() const { return listening_; }
@@ -146,6 +148,7 @@ class RpcServer {
   void UpdatePeers(std::shared_ptr<const kv::ClusterMap> map);
 
   RpcServerOptions options_;
+  Dispatcher dispatcher_;
   std::atomic<bool> draining_{false};
   RequestHandler* handler_ = nullptr;
   int port_ = 0;

@@ -207,11 +207,9 @@ void Host::Impl::Submit(std::vector<Operation> operations) {
   const std::shared_ptr<const kv::ClusterMap> map = parts_.maps->Get();
   std::vector<std::vector<Operation>> by_loop(loops_.size());
   for (Operation& operation : operations) {
-    Reply refusal;
-    if (!CheckOperation(options_, *map, local_slots_, operation, &refusal)) {
-      refusal.tag = operation.tag;
-      refusal.kind = operation.kind;
-      operation.sink->Deliver(std::move(refusal));
+    if (std::optional<kv::Result> rejection = CheckOperation(
+            options_, *map, local_slots_, directory_.levels(), operation)) {
+      operation.sink->Deliver(*std::move(rejection));
       operation.sink->Flush();
       continue;
     }

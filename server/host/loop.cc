@@ -29,12 +29,6 @@ uint64_t Weight(const InboxEvent& event) {
   return 0;
 }
 
-// A write that makes the store larger.
-bool NeedsRoom(OpKind kind) {
-  return kind == OpKind::kPut || kind == OpKind::kAppend ||
-         kind == OpKind::kCompareAndSwap;
-}
-
 void Touch(Replica* replica, Turn& turn) {
   if (replica->Touch()) turn.touched.push_back(replica);
 }
@@ -146,13 +140,10 @@ void Loop::PostFrom(InboxEvent event, bool on_log_thread) {
   auto* operations = std::get_if<std::vector<Operation>>(&event);
   if (operations == nullptr) return;  // Raft sends lost messages again
   for (Operation& operation : *operations) {
-    Reply reply;
-    reply.tag = operation.tag;
-    reply.kind = operation.kind;
-    reply.code = ReplyCode::kOverloaded;
-    reply.message = absl::StrCat("more than ", options_.max_inbox_events,
-                                 " requests are queued in this server");
-    operation.sink->Deliver(std::move(reply));
+    operation.sink->Deliver(operation.Rejection(
+        kv::Code::kOverloaded,
+        absl::StrCat("more than ", options_.max_inbox_events,
+                     " requests are queued in this server")));
   }
   for (Operation& operation : *operations) operation.sink->Flush();
 }
@@ -362,14 +353,14 @@ void Loop::HandleOperations(std::vector<Operation> operations, Turn& turn) {
     if (turn.RefuseIfLate(operation)) continue;
     Replica* replica = Find(operation.group);
     if (replica == nullptr || stopping_) {
-      Reply reply;
+      kv::Result reply;
       reply.group = operation.group;
       reply.map_epoch = parts_.maps->epoch();
       if (stopping_) {
-        reply.code = ReplyCode::kUnavailable;
+        reply.code = kv::Code::kUnavailable;
         reply.message = "the server is stopping";
       } else {
-        reply.code = ReplyCode::kWrongGroup;
+        reply.code = kv::Code::kWrongGroup;
         reply.message = absl::StrCat("group ", operation.group.value(),
                                      " is not on this server");
       }
@@ -377,16 +368,16 @@ void Loop::HandleOperations(std::vector<Operation> operations, Turn& turn) {
       continue;
     }
     // Others say who leads.
-    if (low && NeedsRoom(operation.kind) && replica->IsLeader()) {
-      Reply reply;
-      reply.code = ReplyCode::kOverloaded;
+    if (low && operation.row().needs_disk_space && replica->IsLeader()) {
+      kv::Result reply;
+      reply.code = kv::Code::kOverloaded;
       reply.group = operation.group;
       reply.message = conditions_->why();
       turn.Answer(operation, std::move(reply));
       continue;
     }
     // Others send it on to the leader.
-    if (replica->IsLeader() && operation.kind != OpKind::kOpenSession &&
+    if (replica->IsLeader() && operation.action != kv::Action::kOpenSession &&
         load_.Due()) {
       Sample(operation, turn);
     }

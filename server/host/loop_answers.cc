@@ -21,9 +21,9 @@ constexpr size_t kMaxCollectedBytes = 4 << 20;
 
 void AnswerGet(Operation& operation, absl::StatusOr<kv::Value>& value,
                Turn& turn) {
-  Reply reply;
+  kv::Result reply;
   if (value.ok() && !value->served) {
-    reply.code = ReplyCode::kWrongGroup;
+    reply.code = kv::Code::kWrongGroup;
     reply.message = kSlotNotHere;
   } else if (value.ok()) {
     reply.found = value->found;
@@ -35,7 +35,7 @@ void AnswerGet(Operation& operation, absl::StatusOr<kv::Value>& value,
     if (damaged) {
       turn.damage.emplace_back(operation.group, value.status().message());
     }
-    reply.code = damaged ? ReplyCode::kUnavailable : ReplyCode::kInternal;
+    reply.code = damaged ? kv::Code::kUnavailable : kv::Code::kInternal;
     reply.message = std::string(value.status().message());
   }
   reply.group = operation.group;
@@ -66,9 +66,9 @@ void SendReplies(Turn& turn) {
 }
 
 void AddClientTotals(const LoopStats& stats, ClientLoad::Totals* totals) {
-  // The later kinds are the server's own.
-  for (int kind = 0; kind < static_cast<int>(OpKind::kDirectory); ++kind) {
-    const DoublingHistogram& latency = stats.latency_us[kind];
+  for (const kv::Label label : kv::AllLabels()) {
+    if (label.IsInternal()) continue;
+    const DoublingHistogram& latency = stats.latency_us[label.index()];
     totals->latency_micros += latency.sum();
     for (uint64_t count : latency.counts()) totals->requests += count;
   }
@@ -124,7 +124,7 @@ void Loop::ServeReads(Turn& turn) {
     };
     for (Operation& operation : ready.reads) {
       if (turn.RefuseIfLate(operation)) continue;
-      if (IsScan(operation.kind)) {
+      if (operation.IsScan()) {
         scans_.Add(ready.machine, std::move(operation), turn);
         continue;
       }
@@ -162,7 +162,7 @@ void Loop::TakeTurnLater() {
 void Loop::Sample(const Operation& operation, const Turn& turn) {
   SampledOperation sampled;
   sampled.group = operation.group;
-  sampled.write = !IsRead(operation.kind);
+  sampled.write = !operation.IsRead();
   sampled.at_nanos = turn.now_nanos;
   sampled.slot = operation.scan != nullptr
                      ? static_cast<kv::Slot>(operation.scan->slot)

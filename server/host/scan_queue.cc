@@ -11,16 +11,16 @@ namespace {
 
 constexpr char kStopping[] = "the server is stopping";
 
-Reply ServeOne(const kv::StateMachine& machine, const kv::View& view,
-               const Operation& scan, std::function<bool()> out_of_time,
-               Turn& turn) {
+kv::Result ServeOne(const kv::StateMachine& machine, const kv::View& view,
+                    const Operation& scan, std::function<bool()> out_of_time,
+                    Turn& turn) {
   kv::ScanRequest request = *scan.scan;
   request.out_of_time = std::move(out_of_time);
-  Reply reply;
+  kv::Result reply;
   auto page = std::make_shared<kv::ScanPage>();
   const absl::Status status = machine.Scan(view, request, page.get());
   if (status.ok() && !page->served) {
-    reply.code = ReplyCode::kWrongGroup;
+    reply.code = kv::Code::kWrongGroup;
     reply.message = kSlotNotHere;
   } else if (status.ok()) {
     reply.page = std::move(page);
@@ -29,8 +29,8 @@ Reply ServeOne(const kv::StateMachine& machine, const kv::View& view,
     // replica has whole what is damaged here.
     const bool damaged = absl::IsDataLoss(status);
     if (damaged) turn.damage.emplace_back(scan.group, status.message());
-    reply.code = damaged || absl::IsNotFound(status) ? ReplyCode::kUnavailable
-                                                     : ReplyCode::kInternal;
+    reply.code = damaged || absl::IsNotFound(status) ? kv::Code::kUnavailable
+                                                     : kv::Code::kInternal;
     reply.message = std::string(status.message());
   }
   reply.group = scan.group;
@@ -39,9 +39,9 @@ Reply ServeOne(const kv::StateMachine& machine, const kv::View& view,
 
 }  // namespace
 
-void ScanQueue::Refuse(Operation& scan, ReplyCode code, std::string why,
+void ScanQueue::Refuse(Operation& scan, kv::Code code, std::string why,
                        Turn& turn) {
-  Reply reply;
+  kv::Result reply;
   reply.code = code;
   reply.message = std::move(why);
   reply.group = scan.group;
@@ -52,9 +52,9 @@ void ScanQueue::Add(std::shared_ptr<const kv::StateMachine> machine,
                     Operation scan, Turn& turn) {
   const std::lock_guard lock(mutex_);
   if (closed_) {
-    Refuse(scan, ReplyCode::kUnavailable, kStopping, turn);
+    Refuse(scan, kv::Code::kUnavailable, kStopping, turn);
   } else if (waiting_.size() >= kMaxWaiting) {
-    Refuse(scan, ReplyCode::kOverloaded,
+    Refuse(scan, kv::Code::kOverloaded,
            absl::StrCat("more than ", kMaxWaiting, " scans are queued"), turn);
   } else {
     waiting_.push_back({std::move(machine), std::move(scan)});
@@ -80,7 +80,8 @@ bool ScanQueue::Serve(Turn& turn) {
   };
   for (uint64_t work = 0; !taken.empty() && work < kTurnWork;) {
     Waiting& next = taken.front();
-    Reply reply = ServeOne(*next.machine, *view, next.scan, out_of_time, turn);
+    kv::Result reply =
+        ServeOne(*next.machine, *view, next.scan, out_of_time, turn);
     work += reply.page != nullptr ? reply.page->work() : 1;
     turn.Answer(next.scan, std::move(reply));
     taken.pop_front();
@@ -92,7 +93,7 @@ bool ScanQueue::Serve(Turn& turn) {
   const std::lock_guard lock(mutex_);
   if (closed_) {
     for (Waiting& left : taken) {
-      Refuse(left.scan, ReplyCode::kUnavailable, kStopping, turn);
+      Refuse(left.scan, kv::Code::kUnavailable, kStopping, turn);
     }
     return false;
   }
@@ -106,7 +107,7 @@ void ScanQueue::Close(Turn& turn) {
   const std::lock_guard lock(mutex_);
   closed_ = true;
   for (Waiting& left : waiting_) {
-    Refuse(left.scan, ReplyCode::kUnavailable, kStopping, turn);
+    Refuse(left.scan, kv::Code::kUnavailable, kStopping, turn);
   }
   waiting_.clear();
 }

@@ -46,7 +46,7 @@ class ScanQueue {
     std::shared_ptr<const kv::StateMachine> machine;
     Operation scan;
   };
-  static void Refuse(Operation& scan, ReplyCode code, std::string why,
+  static void Refuse(Operation& scan, kv::Code code, std::string why,
                      Turn& turn);
 
   const kv::Engine* const engine_;

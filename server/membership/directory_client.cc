@@ -13,7 +13,7 @@ constexpr uint64_t kObserveTicks = 10;
 constexpr uint64_t kAskForWaitsTicks = 5 * kObserveTicks;
 
 // The directory's own code travels as the version.
-absl::Status RefusalOf(const Reply& reply) {
+absl::Status RefusalOf(const kv::Result& reply) {
   const auto code = static_cast<absl::StatusCode>(reply.version);
   switch (code) {
     case absl::StatusCode::kAborted:
@@ -26,17 +26,17 @@ absl::Status RefusalOf(const Reply& reply) {
   }
 }
 
-DirectoryAnswer ToAnswer(Reply reply) {
+DirectoryAnswer ToAnswer(kv::Result reply) {
   DirectoryAnswer answer;
   answer.leader = std::move(reply.leader);
   answer.epoch = reply.version;
   switch (reply.code) {
-    case ReplyCode::kOk:
+    case kv::Code::kOk:
       break;
-    case ReplyCode::kRefused:
+    case kv::Code::kRefused:
       answer.status = RefusalOf(reply);
       break;
-    case ReplyCode::kUnknown:
+    case kv::Code::kUnknown:
       answer.status = absl::UnknownError(reply.message);
       break;
     default:
@@ -49,7 +49,7 @@ DirectoryAnswer ToAnswer(Reply reply) {
 class Sink : public ReplySink {
  public:
   explicit Sink(DirectoryDone done) : done_(std::move(done)) {}
-  void Deliver(Reply reply) override { done_(ToAnswer(std::move(reply))); }
+  void Deliver(kv::Result reply) override { done_(ToAnswer(std::move(reply))); }
   void Flush() override {}
 
  private:
@@ -60,7 +60,7 @@ class Sink : public ReplySink {
 
 void DirectoryClient::ProposeEncoded(std::string encoded, DirectoryDone done) {
   Operation operation;
-  operation.kind = OpKind::kDirectory;
+  operation.action = kv::Action::kDirectory;
   operation.group = kv::kDirectoryGroup;
   operation.value = std::move(encoded);
   operation.start_nanos = clock_->MonotonicNanos();

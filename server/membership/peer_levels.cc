@@ -35,4 +35,18 @@ std::optional<kv::RaiseLevel> PeerLevels::Decide(
   return kv::RaiseLevel{common, map.epoch};
 }
 
+std::vector<std::string> PeerLevels::Below(const kv::ClusterMap& map,
+                                           uint32_t level) const {
+  std::vector<std::string> addresses;
+  const std::lock_guard lock(mutex_);
+  for (const kv::NodeInfo& node : map.nodes) {
+    const auto it = levels_.find(node.id);
+    if (node.state != kv::NodeState::kLeft && it != levels_.end() &&
+        it->second < level) {
+      addresses.push_back(node.address.ToString());
+    }
+  }
+  return addresses;
+}
+
 }  // namespace kv739::server

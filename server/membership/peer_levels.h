@@ -11,6 +11,8 @@
 #include <cstdint>
 #include <mutex>
 #include <optional>
+#include <string>
+#include <vector>
 
 #include "absl/container/flat_hash_map.h"
 #include "kv/cluster/cluster_map.h"
@@ -29,6 +31,9 @@ class PeerLevels {
   void Said(raft::NodeId peer, uint32_t level);
   // What the directory is to record, if anything; for the leader of group 0.
   std::optional<kv::RaiseLevel> Decide(const kv::ClusterMap& map) const;
+  // The addresses of the servers that have announced a lower level.
+  std::vector<std::string> Below(const kv::ClusterMap& map,
+                                 uint32_t level) const;
 
  private:
   const raft::NodeId self_;

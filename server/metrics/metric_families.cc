@@ -125,7 +125,7 @@ class Builder {
               "Client connections rejected because too many files were open.",
               *source.refused_clients);
     }
-    if (source.forwarded) Forwarded(*source.forwarded);
+    if (source.requests != nullptr) FrontEnds(*source.requests);
     Counter("kv739_log_lines_dropped_total",
             "Server log lines dropped because the output was not being read.",
             source.log_lines_dropped);
@@ -144,15 +144,17 @@ class Builder {
     Family(&out_, MetricType::Counter, name, help)
         .Add({}, static_cast<double>(value));
   }
-  // `counts` by OpKind and ReplyCode.
+  // `counts` by kv::Label::index() and kv::Code.
   template <typename T>
   void ByOutcome(const char* name, const char* help, const T& counts) {
     Family family(&out_, MetricType::Counter, name, help);
-    for (int op = 0; op < kOpKinds; ++op) {
-      for (int code = 0; code < kReplyCodes; ++code) {
-        family.Add({{"op", OpName(static_cast<OpKind>(op))},
-                    {"code", ReplyCodeName(static_cast<ReplyCode>(code))}},
-                   static_cast<double>(counts[op][code]));
+    for (const kv::Label label : kv::AllLabels()) {
+      for (const kv::Code code : kv::kCodes) {
+        const uint64_t count = counts[label.index()][static_cast<size_t>(code)];
+        // The later codes are rare here, and appear with their first use.
+        if (count == 0 && code > kv::Code::kDenied) continue;
+        family.Add({{"op", label.name()}, {"code", kv::Describe(code).name}},
+                   static_cast<double>(count));
       }
     }
   }
@@ -190,7 +192,7 @@ class Builder {
   void Replicas(const std::vector<ReplicaStats>& replicas);
   void Snapshots(const std::vector<ReplicaStats>& replicas);
   void Requests(const HostStats& host);
-  void Forwarded(const ForwardStats& forwarded);
+  void FrontEnds(const RequestCounts& counts);
   void Host(const HostStats& host);
   void Wal(const wal::WalStats& wal);
   void Syncs(const SyncMonitor::Snapshot& syncs);
@@ -377,9 +379,9 @@ void Builder::Requests(const HostStats& host) {
   {
     Family latency(&out_, MetricType::Histogram, "raft_request_latency_seconds",
                    "Time from the arrival of a request to its response.");
-    for (int op = 0; op < kOpKinds; ++op) {
-      latency.AddHistogram({{"op", OpName(static_cast<OpKind>(op))}},
-                           host.latency_us[op].counts(),
+    for (const kv::Label label : kv::AllLabels()) {
+      const size_t op = label.index();
+      latency.AddHistogram({{"op", label.name()}}, host.latency_us[op].counts(),
                            host.latency_us[op].sum(), kMicrosecond);
     }
   }
@@ -387,12 +389,34 @@ void Builder::Requests(const HostStats& host) {
             "Completed requests, by operation and outcome.", host.replies);
 }
 
-void Builder::Forwarded(const ForwardStats& forwarded) {
+void Builder::FrontEnds(const RequestCounts& counts) {
+  {
+    Family family(&out_, MetricType::Counter, "kv739_frontend_requests_total",
+                  "Requests for keys, by front end and status.");
+    for (size_t front_end = 0; front_end < kFrontEndNames.size(); ++front_end) {
+      for (const kv::Code code : kv::kCodes) {
+        family.Add({{"frontend", kFrontEndNames[front_end]},
+                    {"status", kv::Describe(code).name}},
+                   static_cast<double>(
+                       counts.answered[front_end][static_cast<size_t>(code)]));
+      }
+    }
+  }
+  {
+    Family family(&out_, MetricType::Counter, "kv739_http_responses_total",
+                  "Responses of the HTTP API, by HTTP status.");
+    for (size_t status = 0; status < counts.http_statuses.size(); ++status) {
+      const uint64_t count = counts.http_statuses[status];
+      if (count == 0 && status != 200) continue;
+      family.Add({{"status", std::to_string(status)}},
+                 static_cast<double>(count));
+    }
+  }
   ByOutcome("kv739_forwarded_calls_total",
             "Unary calls forwarded to other servers, by operation and outcome.",
-            forwarded.answered);
+            counts.forwarded);
   Gauge("kv739_forwarded_calls", "Forwarded calls in flight.",
-        forwarded.under_way);
+        counts.forwarding.load());
 }
 
 void Builder::Host(const HostStats& host) {

@@ -11,10 +11,10 @@
 #include <vector>
 
 #include "server/metrics/condition.h"
-#include "server/metrics/forward_stats.h"
 #include "server/metrics/process_stats.h"
 #include "server/metrics/sync_monitor.h"
 #include "server/replica/stats.h"
+#include "server/request/request_counts.h"
 #include "server/wal/wal.h"
 
 namespace kv739::server {
@@ -38,7 +38,7 @@ struct MetricsSource {
   std::vector<PeerConnectionStats> peers;
   Condition condition;
   std::optional<uint64_t> refused_clients;
-  std::optional<ForwardStats> forwarded;
+  const RequestCounts* requests = nullptr;
   uint64_t log_lines_dropped = 0;
   std::optional<ProcessStats> process;
 };

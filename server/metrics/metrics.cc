@@ -136,7 +136,7 @@ class Scraper : public std::enable_shared_from_this<Scraper> {
     if (parts_.refused_clients) {
       source.refused_clients = parts_.refused_clients();
     }
-    if (parts_.forwarded) source.forwarded = parts_.forwarded();
+    source.requests = parts_.requests.get();
     source.log_lines_dropped = LogLinesDropped();
     if (parts_.syncs != nullptr) source.syncs = parts_.syncs->Read();
     if (auto process = ReadProcessStats(); process.ok()) {

@@ -49,7 +49,7 @@ struct MetricsParts {
   std::function<std::vector<PeerConnectionStats>()> peers;
   std::function<Condition()> condition;
   std::function<uint64_t()> refused_clients;
-  std::function<ForwardStats()> forwarded;
+  std::shared_ptr<const RequestCounts> requests;
   const SyncMonitor* syncs = nullptr;
   // Adds what the same port carries besides; may be left out.
   std::function<void(http::Server*)> more_routes;

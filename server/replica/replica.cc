@@ -8,48 +8,6 @@
 #include "server/replica/task_table.h"
 
 namespace kv739::server {
-namespace {
-
-kv::Op CommandOp(OpKind kind) {
-  switch (kind) {
-    case OpKind::kDelete:
-      return kv::Op::kDelete;
-    case OpKind::kAppend:
-      return kv::Op::kAppend;
-    case OpKind::kCompareAndSwap:
-      return kv::Op::kCompareAndSwap;
-    case OpKind::kCompareAndDelete:
-      return kv::Op::kCompareAndDelete;
-    case OpKind::kOpenSession:
-      return kv::Op::kOpenSession;
-    case OpKind::kDirectory:
-      return kv::Op::kDirectory;
-    case OpKind::kAudit:
-      return kv::Op::kAudit;
-    case OpKind::kPut:
-    case OpKind::kGet:
-    case OpKind::kGetStale:
-    case OpKind::kScan:
-    case OpKind::kScanStale:
-      break;
-  }
-  return kv::Op::kPut;
-}
-
-kv::Command CommandOf(const Operation& operation, kv::Version stamp) {
-  kv::Command command;
-  command.op = operation.blind ? kv::Op::kSet : CommandOp(operation.kind);
-  command.stamp = stamp;
-  command.session = operation.session;
-  command.sequence = operation.sequence;
-  command.floor = operation.floor;
-  command.expected = operation.expected;
-  command.key = operation.key;
-  command.value = operation.value;
-  return command;
-}
-
-}  // namespace
 
 Replica::Replica(const HostOptions& options, HostedReplica hosted,
                  MapHolder* maps, raft::Random* random, Clock* clock,
@@ -108,43 +66,43 @@ void Replica::ReleaseHeldWrites(bool all) {
 void Replica::Request(Operation operation, Turn& turn) {
   if (vacant() || snapshots_->out_of_service()) {
     const bool away = core_->leader() && !core_->IsLeader();
-    Reply reply =
-        away && !IsStale(operation.kind)
+    kv::Result reply =
+        away && !operation.stale
             ? NotLeader(operation)
-            : Refusal(operation, ReplyCode::kUnavailable,
+            : Refusal(operation, kv::Code::kUnavailable,
                       vacant()
                           ? "this replica is waiting for its first snapshot"
                           : snapshots_->fault());
     turn.Answer(operation, std::move(reply));
     return;
   }
-  if (!core_->IsLeader() && !IsStale(operation.kind)) {
-    Reply reply = NotLeader(operation);
+  if (!core_->IsLeader() && !operation.stale) {
+    kv::Result reply = NotLeader(operation);
     turn.Answer(operation, std::move(reply));
     return;
   }
-  if (Stuck() && !IsStale(operation.kind)) {
-    Reply reply =
-        Refusal(operation, ReplyCode::kUnavailable, snapshots_->fault());
+  if (Stuck() && !operation.stale) {
+    kv::Result reply =
+        Refusal(operation, kv::Code::kUnavailable, snapshots_->fault());
     turn.Answer(operation, std::move(reply));
     return;
   }
-  if (KV739_PLANTED(R1_scan_not_confirmed) && operation.kind == OpKind::kScan) {
-    operation.kind = OpKind::kScanStale;
+  if (KV739_PLANTED(R1_scan_not_confirmed) && operation.IsScan()) {
+    operation.stale = true;
   }
-  if (IsRead(operation.kind)) return RequestRead(std::move(operation), turn);
+  if (operation.IsRead()) return RequestRead(std::move(operation), turn);
   // It would take the key for its own.
   if (operation.by_session && machine_->slots() == nullptr) {
-    Reply reply = Refusal(operation, ReplyCode::kUnavailable,
-                          "the group does not know its slots yet");
+    kv::Result reply = Refusal(operation, kv::Code::kUnavailable,
+                               "the group does not know its slots yet");
     turn.Answer(operation, std::move(reply));
     return;
   }
   if (apply_stalled_ ||
       pending_.size() + requested_writes_.size() + first_sessions_.size() >=
           options_.max_pending_proposals) {
-    Reply reply =
-        Refusal(operation, ReplyCode::kOverloaded,
+    kv::Result reply =
+        Refusal(operation, kv::Code::kOverloaded,
                 apply_stalled_
                     ? "the store must flush data first"
                     : absl::StrCat("more than ", options_.max_pending_proposals,
@@ -152,7 +110,7 @@ void Replica::Request(Operation operation, Turn& turn) {
     turn.Answer(operation, std::move(reply));
     return;
   }
-  if (operation.kind == OpKind::kOpenSession && HoldsFirstSession()) {
+  if (operation.action == kv::Action::kOpenSession && HoldsFirstSession()) {
     first_sessions_.push_back(std::move(operation));
     return;
   }
@@ -183,12 +141,12 @@ void Replica::ReleaseFirstSessions(Turn& turn) {
 
 void Replica::RequestRead(Operation&& read, Turn& turn) {
   if (readable_.size() >= options_.raft.max_pending_reads) {
-    Reply reply =
-        Refusal(read, ReplyCode::kOverloaded,
+    kv::Result reply =
+        Refusal(read, kv::Code::kOverloaded,
                 absl::StrCat("more than ", options_.raft.max_pending_reads,
                              " reads are queued in this group"));
     turn.Answer(read, std::move(reply));
-  } else if (IsStale(read.kind)) {
+  } else if (read.stale) {
     readable_.Add(std::move(read));
   } else {
     requested_reads_.push_back(std::move(read));
@@ -414,7 +372,7 @@ absl::StatusOr<raft::LogPosition> Replica::ProposeWrites(
   const bool owners = SessionsHaveOwners();
   for (const Operation& operation : writes) {
     kv::Command& command =
-        commands.emplace_back(CommandOf(operation, versions_.Next(wall)));
+        commands.emplace_back(kv::CommandOf(operation, versions_.Next(wall)));
     if (!owners) continue;
     if (command.op == kv::Op::kOpenSession) {
       command.caller = operation.session_caller;
@@ -461,20 +419,21 @@ void Replica::ProposeRequested(Turn& turn) {
   const auto position = ProposeWrites(writes, reads_for_all);
   if (!position.ok()) {
     for (Operation& operation : writes) {
-      Reply reply = absl::IsFailedPrecondition(position.status())
-                        ? NotLeader(operation)
-                        : Refusal(operation,
-                                  absl::IsResourceExhausted(position.status())
-                                      ? ReplyCode::kOverloaded
-                                      : ReplyCode::kUnavailable,
-                                  std::string(position.status().message()));
+      kv::Result reply =
+          absl::IsFailedPrecondition(position.status())
+              ? NotLeader(operation)
+              : Refusal(operation,
+                        absl::IsResourceExhausted(position.status())
+                            ? kv::Code::kOverloaded
+                            : kv::Code::kUnavailable,
+                        std::string(position.status().message()));
       turn.Answer(operation, std::move(reply));
     }
     return;
   }
   raft::LogPosition at = *position;
   for (Operation& operation : writes) {
-    pending_.push_back(Pending{at, operation.kind, operation.tag,
+    pending_.push_back(Pending{at, kv::Label::Of(operation), operation.tag,
                                operation.start_nanos, operation.session != 0,
                                std::move(operation.sink)});
     ++at.index;
@@ -533,7 +492,7 @@ void Replica::TakeReady(Turn& turn) {
     auto it = unconfirmed_.find(id);
     if (it == unconfirmed_.end()) continue;
     for (Operation& operation : it->second) {
-      Reply reply = NotLeader(operation);
+      kv::Result reply = NotLeader(operation);
       turn.Answer(operation, std::move(reply));
     }
     unconfirmed_.erase(it);

@@ -144,7 +144,7 @@ class Replica {
 
   struct Pending {
     raft::LogPosition position;
-    OpKind kind;
+    kv::Label label;
     uint64_t tag;
     uint64_t start_nanos;
     bool of_session;
@@ -199,9 +199,9 @@ class Replica {
   void CheckTransfer();
   // Takes back the writes that tasks hold and that may proceed, or `all`.
   void ReleaseHeldWrites(bool all);
-  Reply Refusal(const Operation& operation, ReplyCode code,
-                std::string message) const;
-  Reply NotLeader(const Operation& operation) const;
+  kv::Result Refusal(const Operation& operation, kv::Code code,
+                     std::string message) const;
+  kv::Result NotLeader(const Operation& operation) const;
 
   const HostOptions& options_;
   const raft::GroupId group_;

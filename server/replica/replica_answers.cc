@@ -4,59 +4,71 @@
 #include <utility>
 #include <vector>
 
+#include "absl/strings/escaping.h"
 #include "absl/strings/str_cat.h"
+#include "kv/base/invariant.h"
 #include "raft/planted.h"
 #include "server/replica/replica.h"
 
 namespace kv739::server {
 namespace {
 
-Reply ReplyOf(kv::ApplyResult result, OpKind kind, bool of_session) {
-  Reply reply;
+kv::Result ReplyOf(kv::ApplyResult result, bool conditional, bool of_session) {
+  kv::Result reply;
   reply.found = result.existed;
   reply.version = result.version;
   reply.session = result.session;
   reply.value = std::move(result.old_value);
+  if (const std::optional<kv::Code> code = kv::RejectionOf(result.code)) {
+    return kv::Failure(
+        *code,
+        absl::StrCat(kv::Describe(*code).rejection,
+                     reply.found
+                         ? absl::StrCat("; the key holds \"",
+                                        absl::CHexEscape(reply.value), "\"")
+                         : "; the key does not exist"));
+  }
   switch (result.code) {
     case kv::ApplyCode::kOk:
-      reply.swapped = IsConditional(kind);
+      reply.swapped = conditional;
       break;
     case kv::ApplyCode::kCompareFailed:
+    case kv::ApplyCode::kFirstRejection:  // not a code itself
       break;
     case kv::ApplyCode::kValueTooLarge:
-      reply.code = ReplyCode::kValueTooLarge;
+      reply.code = kv::Code::kValueTooLarge;
       reply.message = absl::StrCat("the value would be longer than ",
                                    kv::kMaxValueBytes, " bytes");
       break;
     case kv::ApplyCode::kSessionUnknown:
-      reply.code = ReplyCode::kSessionUnknown;
+      reply.code = kv::Code::kSessionUnknown;
       reply.message =
           "the session has expired, was never opened, or belongs to another "
           "caller; open a new one";
       break;
     case kv::ApplyCode::kSequenceStale:
-      reply.code = ReplyCode::kSequenceRefused;
+      reply.code = kv::Code::kSequenceRefused;
       reply.message = "the sequence is below the session's floor";
       break;
     case kv::ApplyCode::kSequenceReused:
-      reply.code = ReplyCode::kSequenceRefused;
+      reply.code = kv::Code::kSequenceRefused;
       reply.message =
           "the sequence was used for another write; a retry must name the same "
           "key, and a new write needs a new sequence";
       break;
     case kv::ApplyCode::kRefused:
-      reply.code = ReplyCode::kRefused;
+      reply.code = kv::Code::kRefused;
       reply.message = std::exchange(reply.value, "");
       break;
     case kv::ApplyCode::kSessionWindow:
-      reply.code = ReplyCode::kSequenceRefused;
+      reply.code = kv::Code::kSequenceRefused;
       reply.message = absl::StrCat(
           "the session is full: the sequence is more than ", kv::kSessionWindow,
           " above the floor, or its unacknowledged answers hold ",
           kv::kMaxBytesOfSession >> 20, " MiB of old values; raise the floor");
       break;
     case kv::ApplyCode::kNotOwned:
-      reply.code = ReplyCode::kWrongGroup;
+      reply.code = kv::Code::kWrongGroup;
       reply.message = kSlotNotHere;
       reply.settled = of_session;
       break;
@@ -66,13 +78,14 @@ Reply ReplyOf(kv::ApplyResult result, OpKind kind, bool of_session) {
 
 }  // namespace
 
-void Turn::Answer(Operation& operation, Reply reply) {
+void Turn::Answer(Operation& operation, kv::Result reply) {
+  KV739_KV_CHECK(operation.sink != nullptr, "a request is answered twice");
   reply.tag = operation.tag;
-  reply.kind = operation.kind;
-  if (reply.code == ReplyCode::kWrongGroup && reply.map_epoch == 0) {
+  reply.label = kv::Label::Of(operation);
+  if (reply.code == kv::Code::kWrongGroup && reply.map_epoch == 0) {
     reply.map_epoch = map_epoch;
   }
-  const int kind = static_cast<int>(operation.kind);
+  const size_t kind = reply.label.index();
   ++stats->replies[kind][static_cast<int>(reply.code)];
   if (now_nanos > operation.start_nanos) {
     stats->latency_us[kind].Observe((now_nanos - operation.start_nanos) / 1000);
@@ -85,7 +98,8 @@ Operation Replica::TakePending() {
   Pending pending = std::move(pending_.front());
   pending_.pop_front();
   Operation operation;
-  operation.kind = pending.kind;
+  operation.action = pending.label.action;
+  if (pending.label.variant) operation.options.Set(kv::Option::kIfVersion);
   operation.tag = pending.tag;
   operation.start_nanos = pending.start_nanos;
   operation.session = pending.of_session ? 1 : 0;  // which one is forgotten
@@ -102,12 +116,12 @@ void Replica::AnswerApplied(const raft::Entry& entry, kv::ApplyResult result,
   Operation operation = TakePending();
   if (proposed != raft::LogPosition{entry.term, entry.index}) {
     // Replaced by another leader's entry: it has not and will not happen.
-    Reply reply = NotLeader(operation);
+    kv::Result reply = NotLeader(operation);
     turn.Answer(operation, std::move(reply));
     return;
   }
-  Reply reply =
-      ReplyOf(std::move(result), operation.kind, operation.session != 0);
+  kv::Result reply = ReplyOf(std::move(result), operation.IsConditional(),
+                             operation.session != 0);
   reply.group = group_;
   reply.map_epoch = maps_->epoch();
   turn.Answer(operation, std::move(reply));
@@ -120,11 +134,11 @@ void Replica::FailPending(Turn& turn) {
 void Replica::FailPendingTo(raft::Index index, Turn& turn) {
   while (!pending_.empty() && pending_.front().position.index <= index) {
     Operation operation = TakePending();
-    Reply reply = Refusal(operation,
-                          KV739_PLANTED(K4_failed_but_perhaps_done)
-                              ? ReplyCode::kUnavailable
-                              : ReplyCode::kUnknown,
-                          "leadership changed while the write was in flight");
+    kv::Result reply = Refusal(
+        operation,
+        KV739_PLANTED(K4_failed_but_perhaps_done) ? kv::Code::kUnavailable
+                                                  : kv::Code::kUnknown,
+        "leadership changed while the write was in flight");
     turn.Answer(operation, std::move(reply));
   }
 }
@@ -132,7 +146,7 @@ void Replica::FailPendingTo(raft::Index index, Turn& turn) {
 void Replica::RefuseAll(std::vector<Operation> operations,
                         const std::string& why, Turn& turn) {
   for (Operation& operation : operations) {
-    Reply reply = Refusal(operation, ReplyCode::kUnavailable, why);
+    kv::Result reply = Refusal(operation, kv::Code::kUnavailable, why);
     turn.Answer(operation, std::move(reply));
   }
 }
@@ -147,29 +161,26 @@ void Replica::RefuseReads(const std::string& why, Turn& turn) {
   confirmed_.clear();
 }
 
-Reply Replica::Refusal(const Operation& operation, ReplyCode code,
-                       std::string message) const {
-  Reply reply;
-  reply.kind = operation.kind;
-  reply.code = code;
-  reply.message = std::move(message);
+kv::Result Replica::Refusal(const Operation& operation, kv::Code code,
+                            std::string message) const {
+  kv::Result reply = operation.Rejection(code, std::move(message));
   reply.group = group_;
   reply.map_epoch = maps_->epoch();
   return reply;
 }
 
-Reply Replica::NotLeader(const Operation& operation) const {
+kv::Result Replica::NotLeader(const Operation& operation) const {
   const std::shared_ptr<const kv::ClusterMap> map = maps_->Get();
   const kv::NodeInfo* leader =
       core_->IsLeader() ? nullptr : map->FindNode(core_->leader());
   if (leader == nullptr) {
     return Refusal(
-        operation, ReplyCode::kNotLeader,
+        operation, kv::Code::kNotLeader,
         absl::StrCat("group ", group_.value(), " has no known leader"));
   }
   std::string address = leader->address.ToString();
-  Reply reply = Refusal(
-      operation, ReplyCode::kNotLeader,
+  kv::Result reply = Refusal(
+      operation, kv::Code::kNotLeader,
       absl::StrCat("the leader of group ", group_.value(), " is ", address));
   reply.leader = std::move(address);
   return reply;

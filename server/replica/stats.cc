@@ -3,9 +3,9 @@
 namespace kv739::server {
 
 void LoopStats::Merge(const LoopStats& other) {
-  for (int kind = 0; kind < kOpKinds; ++kind) {
+  for (size_t kind = 0; kind < kv::Label::kCount; ++kind) {
     latency_us[kind].Merge(other.latency_us[kind]);
-    for (int code = 0; code < kReplyCodes; ++code) {
+    for (size_t code = 0; code < kv::kCodes.size(); ++code) {
       replies[kind][code] += other.replies[kind][code];
     }
   }

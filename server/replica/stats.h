@@ -107,8 +107,9 @@ struct ReplicaStats {
 // What the owner of a loop counts.
 struct LoopStats {
   // Latency in microseconds from arrival to answer, answered requests only.
-  std::array<DoublingHistogram, kOpKinds> latency_us;
-  std::array<std::array<uint64_t, kReplyCodes>, kOpKinds> replies{};
+  std::array<DoublingHistogram, kv::Label::kCount> latency_us;
+  std::array<std::array<uint64_t, kv::kCodes.size()>, kv::Label::kCount>
+      replies{};
   DoublingHistogram proposals_per_turn;
   DoublingHistogram entries_per_apply;
   DoublingHistogram reads_per_round;

@@ -113,7 +113,8 @@ void TaskContext::AdmitWrite(Operation write) {
 }
 
 void TaskContext::RejectWrite(Operation write, std::string why) {
-  Reply reply = replica_.Refusal(write, ReplyCode::kOverloaded, std::move(why));
+  kv::Result reply =
+      replica_.Refusal(write, kv::Code::kOverloaded, std::move(why));
   replica_.loop_->turn().Answer(write, std::move(reply));
 }
 

@@ -74,17 +74,17 @@ struct Turn {
   // Of replica tasks; called in order once the loop is released.
   std::vector<absl::AnyInvocable<void()>> afterwards;
   std::vector<ReadyReads> reads;
-  std::vector<std::pair<std::shared_ptr<ReplySink>, Reply>> replies;
+  std::vector<std::pair<std::shared_ptr<ReplySink>, kv::Result>> replies;
   // Found by reads that were served without the loop.
   std::vector<std::pair<raft::GroupId, std::string>> damage;
 
-  void Answer(Operation& operation, Reply reply);
+  void Answer(Operation& operation, kv::Result reply);
   // True: its caller has given up, and it is answered. A server that is behind
   // so catches up with those who still wait.
   bool RefuseIfLate(Operation& operation) {
     if (now_nanos < operation.deadline_nanos) return false;
-    Reply reply;
-    reply.code = ReplyCode::kOverloaded;
+    kv::Result reply;
+    reply.code = kv::Code::kOverloaded;
     reply.group = operation.group;
     reply.message =
         "the deadline passed while the request was queued in this server";

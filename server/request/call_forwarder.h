@@ -1,37 +1,52 @@
-// Has operations done that this server cannot do itself. An interface, since
-// what does it is a client of the cluster (server/forward), and the services do
-// not know clients.
+// Executes requests wherever their group's leader is. EmbeddedClient implements
+// it; tests of the front ends use a fake. Threads: any; nothing waits.
 #ifndef KV739_SERVER_CALL_FORWARDER_H_
 #define KV739_SERVER_CALL_FORWARDER_H_
 
+#include <functional>
 #include <memory>
 #include <string>
+#include <vector>
 
 #include "absl/time/time.h"
-#include "raft/types.h"
 #include "server/base/operation.h"
+#include "server/request/request_counts.h"
 
 namespace kv739::server {
 
-// Who waits for the answer to a forwarded call. Any thread.
+// Hands operations to the replicas of this server.
+using SubmitLocally = std::function<void(std::vector<Operation>)>;
+
+// Who waits for the result. A successful one names the server that executed the
+// request in `leader`.
 class ForwardedCaller : public ReplySink {
  public:
   // False: it has gone, and what is not done yet need not be.
-  virtual bool IsAwaited() const = 0;
-  // Access::PassOn() of him.
-  virtual std::shared_ptr<const std::string> PassOn() { return nullptr; }
+  virtual bool IsAwaited() const { return true; }
+  // False: Deliver() takes too long for a thread that also serves Raft.
+  virtual bool IsQuick() const { return true; }
+};
+
+struct ForwardedCall {
+  FrontEnd front_end = FrontEnd::kGrpc;
+  // For gRPC, `group` is the one that this server has routed it to.
+  Operation operation;
+  std::shared_ptr<const std::string> asker;  // Access::PassOn()
+  std::shared_ptr<ForwardedCaller> caller;
+  absl::Duration time_left = absl::InfiniteDuration();
 };
 
 class CallForwarder {
  public:
   virtual ~CallForwarder() = default;
 
-  // Answers `caller`, not the operation's sink, once: now, from the calling
-  // thread, or later from another. `group` is the one that the operation is
-  // for; `time_left` what the caller waits. Any thread; never waits.
-  virtual void Forward(Operation operation,
-                       std::shared_ptr<ForwardedCaller> caller,
-                       raft::GroupId group, absl::Duration time_left) = 0;
+  // From now on the replicas of this server take operations.
+  virtual void Start(SubmitLocally /*submit*/) {}
+  // Answers `call.caller` once: now, from the calling thread, or later from
+  // another.
+  virtual void Forward(ForwardedCall call) = 0;
+  // While true, calls are collected and then sent together.
+  virtual void Hold(bool /*hold*/) {}
 };
 
 }  // namespace kv739::server

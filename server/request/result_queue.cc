@@ -4,6 +4,8 @@
 #include <string>
 #include <utility>
 
+#include "kv/base/invariant.h"
+
 namespace kv739::server {
 namespace {
 
@@ -17,25 +19,26 @@ constexpr uint64_t kExemptBytes = 256 << 10;
 
 uint64_t CountedOf(uint64_t bytes) { return bytes < kExemptBytes ? 0 : bytes; }
 
-bool ChangedNothing(const Reply& reply) {
-  return IsRead(reply.kind) || (IsConditional(reply.kind) && !reply.swapped);
+bool ChangedNothing(const kv::Result& reply) {
+  return reply.label.IsRead() ||
+         (reply.label.IsConditional() && !reply.swapped);
 }
 
-uint64_t RoomFactor(const Reply& reply) {
+uint64_t RoomFactor(const kv::Result& reply) {
   return ChangedNothing(reply) ? 1 : kWriteRoom;
 }
 
 }  // namespace
 
-bool TotalHasRoomFor(const StreamLimits& limits, const Reply& reply) {
+bool TotalHasRoomFor(const StreamLimits& limits, const kv::Result& reply) {
   return limits.total_bytes->load(std::memory_order_relaxed) +
              reply.data_bytes() <=
          limits.max_total_bytes * RoomFactor(reply);
 }
 
-void DropResult(Reply* reply) {
+void DropResult(kv::Result* reply) {
   reply->code =
-      ChangedNothing(*reply) ? ReplyCode::kOverloaded : ReplyCode::kUnknown;
+      ChangedNothing(*reply) ? kv::Code::kOverloaded : kv::Code::kUnknown;
   reply->message =
       "too many results wait for their clients to read them; read faster, or "
       "send fewer large requests at once";
@@ -52,12 +55,13 @@ uint32_t ResultQueue::Admit(uint32_t count) {
   return admitted;
 }
 
-void ResultQueue::Answer(Reply* reply) {
+void ResultQueue::Answer(kv::Result* reply) {
+  KV739_KV_CHECK(unanswered_ > 0, "more results than requests");
   --unanswered_;
   Add(reply);
 }
 
-bool ResultQueue::HasRoomFor(const Reply& reply) const {
+bool ResultQueue::HasRoomFor(const kv::Result& reply) const {
   const uint64_t data = reply.data_bytes();
   if (data == 0) return true;
   if (waiting_bytes_ + data > limits_.max_waiting_bytes * RoomFactor(reply))
@@ -74,9 +78,9 @@ void ResultQueue::SetWaitingBytes(uint64_t bytes) {
   waiting_bytes_ = bytes;
 }
 
-void ResultQueue::Add(Reply* reply) {
+void ResultQueue::Add(kv::Result* reply) {
   if (broken_) return;
-  if (reply->code == ReplyCode::kOk && !HasRoomFor(*reply)) {
+  if (reply->code == kv::Code::kOk && !HasRoomFor(*reply)) {
     DropResult(reply);
   }
   const uint64_t bytes =
@@ -99,6 +103,14 @@ std::unique_ptr<ResultQueue::Batch> ResultQueue::Take() {
   waiting_.pop_front();
   SetWaitingBytes(waiting_bytes_ - batch->bytes);
   waiting_results_ -= static_cast<uint32_t>(batch->replies.size());
+  // One atomic operation for all that succeeded.
+  uint64_t succeeded = batch->replies.size();
+  for (const kv::Result& reply : batch->replies) {
+    if (reply.ok()) continue;
+    --succeeded;
+    counts_->Add(front_end_, reply.code);
+  }
+  counts_->Add(front_end_, kv::Code::kOk, succeeded);
   return batch;
 }
 

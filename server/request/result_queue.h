@@ -13,6 +13,7 @@
 #include <vector>
 
 #include "server/base/operation.h"
+#include "server/request/request_counts.h"
 
 namespace kv739::server {
 
@@ -39,9 +40,9 @@ struct StreamLimits {
 };
 
 // Whether the results that wait at all connections leave room for this one.
-bool TotalHasRoomFor(const StreamLimits& limits, const Reply& reply);
+bool TotalHasRoomFor(const StreamLimits& limits, const kv::Result& reply);
 // Replaces a result for which there is no room by an error.
-void DropResult(Reply* reply);
+void DropResult(kv::Result* reply);
 
 // A message that held more is not kept for reuse.
 inline constexpr int kMaxKeptOperations = 1024;
@@ -49,11 +50,14 @@ inline constexpr int kMaxKeptOperations = 1024;
 class ResultQueue {
  public:
   struct Batch {
-    std::vector<Reply> replies;
+    std::vector<kv::Result> replies;
     uint64_t bytes = 0;
   };
 
-  explicit ResultQueue(const StreamLimits& limits) : limits_(limits) {}
+  // `counts` outlives it.
+  ResultQueue(const StreamLimits& limits, RequestCounts* counts,
+              FrontEnd front_end)
+      : limits_(limits), counts_(counts), front_end_(front_end) {}
   ~ResultQueue() { SetWaitingBytes(0); }
   ResultQueue(const ResultQueue&) = delete;
   ResultQueue& operator=(const ResultQueue&) = delete;
@@ -61,9 +65,9 @@ class ResultQueue {
   // So many of `count` more operations may be under way, and are from now on.
   uint32_t Admit(uint32_t count);
   // Of one that was admitted.
-  void Answer(Reply* reply);
+  void Answer(kv::Result* reply);
   // Of one that was not.
-  void Refuse(Reply* reply) { Add(reply); }
+  void Refuse(kv::Result* reply) { Add(reply); }
 
   // The next message, or none.
   std::unique_ptr<Batch> Take();
@@ -78,11 +82,13 @@ class ResultQueue {
   bool idle() const { return unanswered_ == 0 && waiting_.empty(); }
 
  private:
-  void Add(Reply* reply);
-  bool HasRoomFor(const Reply& reply) const;
+  void Add(kv::Result* reply);
+  bool HasRoomFor(const kv::Result& reply) const;
   void SetWaitingBytes(uint64_t bytes);
 
   const StreamLimits limits_;
+  RequestCounts* const counts_;
+  const FrontEnd front_end_;
   bool broken_ = false;
   uint32_t unanswered_ = 0;
   uint32_t waiting_results_ = 0;

@@ -184,9 +184,9 @@ void EncodeLoad(const GroupLoad& load, v1::GroupLoad* out) {
 void EncodeLatencies(const LoopStats& stats, v1::Latencies* out) {
   DoublingHistogram reads;
   DoublingHistogram writes;
-  for (int kind = 0; kind < static_cast<int>(OpKind::kDirectory); ++kind) {
-    const bool read = IsRead(static_cast<OpKind>(kind));
-    (read ? reads : writes).Merge(stats.latency_us[kind]);
+  for (const kv::Label label : kv::AllLabels()) {
+    if (label.IsInternal()) continue;
+    (label.IsRead() ? reads : writes).Merge(stats.latency_us[label.index()]);
   }
   out->mutable_reads()->Assign(reads.counts().begin(), reads.counts().end());
   out->mutable_writes()->Assign(writes.counts().begin(), writes.counts().end());

@@ -57,11 +57,13 @@ bool RpcShared::WaitForCalls(absl::Time deadline) {
 
 RpcLoop::RpcLoop(std::unique_ptr<grpc::ServerCompletionQueue> queue,
                  std::shared_ptr<RpcShared> shared, Clock* clock,
-                 std::shared_ptr<const Access> access)
+                 std::shared_ptr<const Access> access,
+                 const Dispatcher* dispatcher)
     : queue_(std::move(queue)),
       shared_(std::move(shared)),
       clock_(clock),
-      callers_(std::move(access)) {}
+      callers_(std::move(access)),
+      dispatcher_(dispatcher) {}
 
 RpcLoop::~RpcLoop() {
   if (thread_.joinable()) Shutdown();
@@ -138,13 +140,10 @@ void RpcLoop::EndTurn() {
     handler_->Tick();
     on_tick_();
   }
-  if (!operations_.empty()) {
-    // The next turn is likely to be as large as this one.
-    std::vector<Operation> operations;
-    operations.reserve(operations_.size());
-    operations.swap(operations_);
-    handler_->Submit(std::move(operations));
-  }
+  // The next turn is likely to be as large as this one.
+  const size_t size = batch_.size();
+  dispatcher_->Submit(&batch_);
+  batch_.Reserve(size);
 }
 
 }  // namespace kv739::server

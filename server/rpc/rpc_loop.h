@@ -27,6 +27,7 @@
 #include "absl/time/time.h"
 #include "server/base/clock.h"
 #include "server/host/request_handler.h"
+#include "server/request/dispatcher.h"
 #include "server/rpc/callers.h"
 
 namespace kv739::server {
@@ -88,6 +89,8 @@ struct RpcShared {
   std::atomic<uint64_t> map_epoch{0};  // newest known here
   std::atomic<bool> stopping{false};   // new requests are refused
 
+  std::shared_ptr<RequestCounts> counts = std::make_shared<RequestCounts>();
+
   // Calls whose end an orderly stop waits for.
   void CallBegins();
   void CallEnds();
@@ -106,7 +109,7 @@ class RpcLoop {
 
   RpcLoop(std::unique_ptr<grpc::ServerCompletionQueue> queue,
           std::shared_ptr<RpcShared> shared, Clock* clock,
-          std::shared_ptr<const Access> access = std::make_shared<Access>());
+          std::shared_ptr<const Access> access, const Dispatcher* dispatcher);
   // Shut down by then, or never started.
   ~RpcLoop();
   RpcLoop(const RpcLoop&) = delete;
@@ -132,10 +135,9 @@ class RpcLoop {
   RequestHandler* handler() { return handler_; }
   Callers* callers() { return &callers_; }
   uint64_t now_nanos() const { return clock_->MonotonicNanos(); }
-  // Handed over at the end of the turn, in order.
-  void AddOperation(Operation operation) {
-    operations_.push_back(std::move(operation));
-  }
+  const Dispatcher* dispatcher() const { return dispatcher_; }
+  // Submitted at the end of the turn.
+  Dispatcher::Batch* batch() { return &batch_; }
 
  private:
   void Run();
@@ -146,13 +148,14 @@ class RpcLoop {
   const std::shared_ptr<RpcShared> shared_;
   Clock* const clock_;
   Callers callers_;
+  const Dispatcher* const dispatcher_;
   RequestHandler* handler_ = nullptr;
   uint32_t tick_ms_ = 0;
   absl::AnyInvocable<void()> on_tick_;
   std::thread thread_;
 
   // Loop thread.
-  std::vector<Operation> operations_;
+  Dispatcher::Batch batch_;
   gpr_timespec tick_due_at_{};
   bool tick_due_ = false;
 };

@@ -14,6 +14,7 @@
 #include "client/routing.h"
 #include "kv/cluster/cluster_file.h"
 #include "kv/cluster/ring.h"
+#include "tests/support/requests.h"
 
 namespace kv739::client {
 namespace {
@@ -63,7 +64,7 @@ void BM_RingReassign(benchmark::State& state) {
 BENCHMARK(BM_RingReassign)->Arg(4)->Arg(64);
 
 // `batch` operations are submitted, taken, answered.
-void RunEngine(benchmark::State& state, OpKind kind) {
+void RunEngine(benchmark::State& state, kv::Label kind) {
   Engine engine(MapOf(5), {.seed = 1});
   const std::vector<std::string> keys = Keys();
   const std::string value(256, 'v');
@@ -77,12 +78,12 @@ void RunEngine(benchmark::State& state, OpKind kind) {
       finished += effects.done.size();
       if (effects.send.empty()) return;
       for (const NodeIndex node : effects.send) {
-        std::vector<Answer> answers;
+        std::vector<kv::Result> answers;
         for (const Outgoing& out : engine.TakeBatch(node)) {
-          Answer& answer = answers.emplace_back();
+          kv::Result& answer = answers.emplace_back();
           answer.tag = out.tag;
           answer.found = true;
-          if (out.operation->request.kind == OpKind::kOpenSession) {
+          if (kv::Label::Of(out.operation->request) == label::kOpenSession) {
             answer.session = 7;
           }
         }
@@ -93,8 +94,8 @@ void RunEngine(benchmark::State& state, OpKind kind) {
   size_t submitted = 0;
   for (auto _ : state) {
     for (int64_t i = 0; i < state.range(0); ++i) {
-      Request request;
-      request.kind = kind;
+      kv::Request request;
+      label::Set(&request, kind);
       request.key = keys[at++ % kKeys];
       if (request.IsWrite()) request.value = value;
       auto operation = std::make_shared<Operation>(std::move(request));
@@ -107,8 +108,8 @@ void RunEngine(benchmark::State& state, OpKind kind) {
   if (finished != submitted) std::abort();
   state.SetItemsProcessed(static_cast<int64_t>(submitted));
 }
-void BM_ClientGet(benchmark::State& state) { RunEngine(state, OpKind::kGet); }
-void BM_ClientPut(benchmark::State& state) { RunEngine(state, OpKind::kPut); }
+void BM_ClientGet(benchmark::State& state) { RunEngine(state, label::kGet); }
+void BM_ClientPut(benchmark::State& state) { RunEngine(state, label::kPut); }
 BENCHMARK(BM_ClientGet)->Arg(1)->Arg(64);
 BENCHMARK(BM_ClientPut)->Arg(1)->Arg(64);
 

@@ -108,7 +108,7 @@ void BM_DecodeOperations(benchmark::State& state) {
     if (!in.ParseFromString(bytes)) std::abort();
     for (v1::Operation& one : *in.mutable_operations()) {
       Operation operation;
-      if (!DecodeOperation(&one, &operation)) std::abort();
+      if (!DecodeRequest(&one, &operation).ok()) std::abort();
       benchmark::DoNotOptimize(operation);
     }
   }
@@ -122,7 +122,7 @@ void BM_EncodeResults(benchmark::State& state) {
   for (auto _ : state) {
     v1::ResultBatch batch;
     for (int64_t i = 0; i < state.range(0); ++i) {
-      Reply reply;
+      kv::Result reply;
       reply.tag = static_cast<uint64_t>(i);
       reply.found = true;
       reply.version = 1;

@@ -10,7 +10,7 @@
 
 #include "client/frame_codec.h"
 #include "kv/net/frame.h"
-#include "kv/net/operation_frames.h"
+#include "kv/request/frames.h"
 #include "server/frontend/native/client_connection.h"
 #include "tests/fuzz/fuzz.h"
 
@@ -19,21 +19,28 @@ namespace {
 
 class Port : public server::ClientConnection::Owner {
  public:
+  Port() {
+    dispatcher_.Start([this](std::vector<server::Operation> operations) {
+      operations_ = std::move(operations);
+    });
+  }
+
   server::Poller* poller() override { return &poller_; }
   uint64_t now_nanos() const override { return 1; }
   std::string Hello() const override { return "hello"; }
   std::string Map() const override { return "map"; }
-  std::vector<server::Operation>* operations() override { return &operations_; }
+  server::Dispatcher::Batch* batch() override { return &batch_; }
   void OnEnded(server::ClientConnection*, const absl::Status&) override {
     ended = true;
   }
 
   // Answers what has come.
   void Answer() {
+    dispatcher_.Submit(&batch_);
     for (server::Operation& operation : std::exchange(operations_, {})) {
-      server::Reply reply;
+      kv::Result reply;
       reply.tag = operation.tag;
-      reply.kind = operation.kind;
+      reply.label = kv::Label::Of(operation);
       reply.value = operation.value;
       operation.sink->Deliver(std::move(reply));
       operation.sink->Flush();
@@ -45,24 +52,26 @@ class Port : public server::ClientConnection::Owner {
   size_t answered = 0;
 
  private:
-  const server::Access& access() const override { return access_; }
+  const server::Dispatcher* dispatcher() const override { return &dispatcher_; }
 
-  const server::Access access_{};
+  server::Dispatcher dispatcher_{std::make_shared<server::Access>()};
+  server::Dispatcher::Batch batch_;
   server::Poller poller_;  // its thread never runs
   std::vector<server::Operation> operations_;
 };
 
-std::string Batch(Input* in, uint64_t count) {
+std::string Batch(FrameType type, Input* in, uint64_t count) {
   std::string payload;
   kv::AppendVarint(&payload, count);
   for (; count > 0; --count) {
-    FramedOperation operation;
-    operation.tag = in->Number();
-    // Some of them are none.
-    operation.kind = static_cast<FramedOperation::Kind>(1 + in->Below(9));
-    operation.key = in->Bytes(20);
-    operation.value = in->Bytes(100);
-    AppendFramed(operation, &payload);
+    const kv::Attempt attempt{.tag = in->Number()};
+    kv::Request request;
+    // Some of them are not for clients.
+    request.action = kv::kActions[in->Below(kv::kActions.size())];
+    if (request.IsScan()) request.scan = std::make_shared<kv::ScanRequest>();
+    request.key = std::string(in->Bytes(20));
+    request.value = std::string(in->Bytes(100));
+    kv::AppendRequest(type, request, attempt, &payload);
   }
   return payload;
 }
@@ -75,7 +84,7 @@ size_t Results(int fd, FrameParser* parser) {
     KV739_FUZZ_CHECK(frame.ok(), "the server sends no frame");
     if (frame->has_value()) {
       if ((*frame)->type != FrameType::kResults) continue;
-      std::vector<client::Answer> answers;
+      std::vector<kv::Result> answers;
       KV739_FUZZ_CHECK(client::DecodeAnswers((*frame)->payload, &answers),
                        "results that are none");
       results += answers.size();
@@ -98,8 +107,9 @@ KV739_FUZZ_TARGET(client_frames, 4000) {
   bool sound = in.Below(8) != 0;
   for (uint64_t i = in.Below(6); i > 0; --i) {
     const uint64_t count = in.Below(5);
-    std::string frame =
-        EncodeFrame({FrameType::kOperations, 0, Batch(&in, count)});
+    const FrameType type =
+        in.Bool() ? FrameType::kRequests : FrameType::kOperations;
+    std::string frame = EncodeFrame({type, 0, Batch(type, &in, count)});
     if (in.Below(8) == 0) {
       const size_t at = in.Below(frame.size());
       frame[at] = static_cast<char>(frame[at] ^ (1 + in.Below(255)));

@@ -4,39 +4,47 @@
 #include <vector>
 
 #include "client/frame_codec.h"
-#include "kv/net/operation_frames.h"
+#include "kv/request/frames.h"
 #include "server/auth/asker.h"
-#include "server/frontend/native/frame_codec.h"
 #include "tests/fuzz/fuzz.h"
 
 namespace kv739::fuzz {
 namespace {
 
-template <typename Framed>
-bool ReadTwice(absl::string_view bytes, Framed* first) {
+// Returns what is written of the request at the start of `bytes`, or "".
+std::string RewriteRequest(FrameType type, absl::string_view bytes) {
   kv::Reader in(bytes);
-  if (!ReadFramed(&in, first)) return false;
+  kv::Request request;
+  kv::Attempt attempt;
+  if (!kv::ReadRequest(type, &in, &request, &attempt)) return "";
+  KV739_FUZZ_CHECK(!kv::Label::Of(request).IsInternal(),
+                   "a client asks for what only servers may");
+  kv::Validate(request).IgnoreError();
   std::string written;
-  AppendFramed(*first, &written);
-  kv::Reader again(written);
-  Framed second;
-  KV739_FUZZ_CHECK(
-      ReadFramed(&again, &second) && again.done() && second == *first,
-      "it is another one the second time");
-  return true;
+  kv::AppendRequest(type, request, attempt, &written);
+  return written;
+}
+
+std::string RewriteResult(absl::string_view bytes) {
+  kv::Reader in(bytes);
+  kv::Result result;
+  std::string written;
+  if (kv::ReadResult(&in, &result)) kv::AppendResult(result, &written);
+  return written;
 }
 
 }  // namespace
 
 KV739_FUZZ_TARGET(client_payloads, 20000) {
-  if (FramedOperation operation; ReadTwice(bytes, &operation)) {
-    KV739_FUZZ_CHECK(
-        server::OperationOf(operation, 0).kind < server::OpKind::kDirectory,
-        "a client asks for what only servers may");
+  for (const FrameType type : {FrameType::kOperations, FrameType::kRequests}) {
+    const std::string request = RewriteRequest(type, bytes);
+    KV739_FUZZ_CHECK(RewriteRequest(type, request) == request,
+                     "a request differs the second time");
   }
-  FramedResult result;
-  ReadTwice(bytes, &result);
-  std::vector<client::Answer> answers;
+  const std::string result = RewriteResult(bytes);
+  KV739_FUZZ_CHECK(RewriteResult(result) == result,
+                   "a result differs the second time");
+  std::vector<kv::Result> answers;
   KV739_FUZZ_CHECK(client::DecodeAnswers(bytes, &answers) || answers.empty(),
                    "answers of a malformed payload");
   if (const auto asker = server::DecodeAsker(bytes)) {

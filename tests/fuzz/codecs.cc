@@ -165,10 +165,9 @@ void Operations(absl::string_view bytes) {
   }
   for (v1::Operation& wire : *batch.mutable_operations()) {
     server::Operation operation;
-    server::DecodeOperation(&wire, &operation);
-    server::OpName(operation.kind);
-    for (auto code : {server::ReplyCode::kOk, server::ReplyCode::kRefused}) {
-      server::Reply reply = server::RefusedReply(operation, code, "why");
+    server::DecodeRequest(&wire, &operation).IgnoreError();
+    for (auto code : {kv::Code::kOk, kv::Code::kRefused}) {
+      kv::Result reply = operation.Rejection(code, "why");
       server::ToStatus(reply);
       if (operation.scan != nullptr) {
         const kv::ScanRequest& scan = *operation.scan;
@@ -180,7 +179,7 @@ void Operations(absl::string_view bytes) {
       }
       v1::OperationResult result;
       server::EncodeResult(&reply, &result);
-      if (code == server::ReplyCode::kOk && operation.scan != nullptr) {
+      if (code == kv::Code::kOk && operation.scan != nullptr) {
         const v1::ScanResponse& page = result.scan();
         KV739_FUZZ_CHECK(page.entries_size() == 1 &&
                              page.entries(0).key() == operation.scan->prefix &&

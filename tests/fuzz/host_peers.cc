@@ -58,7 +58,7 @@ class Counter : public raft::Random {
 
 class Answers : public server::ReplySink {
  public:
-  void Deliver(server::Reply reply) override {
+  void Deliver(kv::Result reply) override {
     KV739_FUZZ_CHECK(++answers_[reply.tag] == 1, "two answers to a request");
   }
   void Flush() override {}
@@ -504,7 +504,7 @@ class Node {
       }
     }
     server::Operation operation;
-    if (!server::DecodeOperation(&wire, &operation)) return;
+    if (!server::DecodeRequest(&wire, &operation).ok()) return;
     operation.tag = ++asked_;
     operation.sink = answers_;
     operation.start_nanos = clock_.MonotonicNanos();

@@ -17,8 +17,8 @@
 #include "absl/synchronization/notification.h"
 #include "kv/base/coding.h"
 #include "kv/net/frame.h"
-#include "kv/net/operation_frames.h"
 #include "kv/net/socket.h"
+#include "kv/request/frames.h"
 #include "tests/integration/cluster_test.h"
 #include "tests/support/tcp.h"
 
@@ -165,8 +165,9 @@ class LimitsTest : public ClusterTest {
     std::string payload;
     kv::AppendVarint(&payload, count);
     for (uint64_t tag = 0; tag < count; ++tag) {
-      AppendFramed(FramedOperation{.stale = true, .tag = tag, .key = key},
-                   &payload);
+      kv::AppendRequest(FrameType::kOperations,
+                        {{.key = std::string(key)}, /*stale=*/true},
+                        {.tag = tag}, &payload);
     }
     return EncodeFrame({FrameType::kOperations, 0, payload});
   }

@@ -8,6 +8,7 @@
 #include "tests/simulation/sim_server.h"
 #include "tests/simulation/world.h"
 #include "tests/simulation/world_requests.h"
+#include "tests/support/requests.h"
 
 namespace kv739::world {
 namespace {
@@ -20,72 +21,22 @@ constexpr size_t kKnown = 4;
 // One put in so many does not ask what was there before.
 constexpr uint64_t kBlindPuts = 8;
 
-server::OpKind KindOf(client::OpKind kind) {
-  switch (kind) {
-    case client::OpKind::kGet:
-      return server::OpKind::kGet;
-    case client::OpKind::kPut:
-      return server::OpKind::kPut;
-    case client::OpKind::kDelete:
-      return server::OpKind::kDelete;
-    case client::OpKind::kAppend:
-      return server::OpKind::kAppend;
-    case client::OpKind::kDeleteIf:
-      return server::OpKind::kCompareAndDelete;
-    case client::OpKind::kCas:
-      return server::OpKind::kCompareAndSwap;
-    case client::OpKind::kOpenSession:
-      return server::OpKind::kOpenSession;
-    case client::OpKind::kScan:
-      return server::OpKind::kScan;
-  }
-  return server::OpKind::kGet;
-}
-
-client::OpKind RequestKindOf(test::Kind kind) {
+kv::Label RequestKindOf(test::Kind kind) {
   switch (kind) {
     case test::Kind::kGet:
-      return client::OpKind::kGet;
+      return label::kGet;
     case test::Kind::kPut:
-      return client::OpKind::kPut;
+      return label::kPut;
     case test::Kind::kDelete:
-      return client::OpKind::kDelete;
+      return label::kDelete;
     case test::Kind::kAppend:
-      return client::OpKind::kAppend;
+      return label::kAppend;
     case test::Kind::kDeleteIf:
-      return client::OpKind::kDeleteIf;
+      return label::kCompareAndDelete;
     case test::Kind::kCas:
-      return client::OpKind::kCas;
+      return label::kCompareAndSwap;
   }
-  return client::OpKind::kGet;
-}
-
-// As server/frontend/grpc/operation_codec.cc and client/wire.cc together.
-client::Answer AnswerOf(server::Reply reply) {
-  client::Answer answer;
-  answer.tag = reply.tag;
-  answer.code = reply.code == server::ReplyCode::kRefused
-                    ? client::AnswerCode::kInternal
-                    : static_cast<client::AnswerCode>(reply.code);
-  answer.message = std::move(reply.message);
-  answer.leader = std::move(reply.leader);
-  answer.map_epoch = reply.map_epoch;
-  answer.settled = reply.settled;
-  answer.found = reply.found;
-  answer.swapped = reply.swapped;
-  answer.version = reply.version;
-  answer.value = std::move(reply.value);
-  answer.session = reply.session;
-  if (reply.page == nullptr) return answer;
-  answer.page = std::make_shared<client::ScanPage>();
-  for (kv::ScanPage::Entry& entry : reply.page->entries) {
-    answer.page->entries.push_back(
-        {std::move(entry.key), std::move(entry.value), entry.version});
-  }
-  answer.page->more = reply.page->more;
-  answer.page->next_slot = reply.page->next_slot;
-  answer.page->next_from = std::move(reply.page->next_from);
-  return answer;
+  return label::kGet;
 }
 
 }  // namespace
@@ -95,7 +46,7 @@ std::string AppendKey(int number) { return absl::StrCat("append", number); }
 
 class SimClient::Call : public client::Operation {
  public:
-  Call(client::Request asked, SimClient* owner, int worker)
+  Call(kv::Request asked, SimClient* owner, int worker)
       : Operation(std::move(asked)), owner_(owner), worker_(worker) {}
   void Finished() override { owner_->Finished(worker_, this); }
 
@@ -107,8 +58,8 @@ class SimClient::Call : public client::Operation {
 class SimClient::Sink : public server::ReplySink {
  public:
   Sink(SimServer* server, const AnswerTo& to) : server_(server), to_(to) {}
-  void Deliver(server::Reply reply) override {
-    server_->Answer(to_, AnswerOf(std::move(reply)));
+  void Deliver(kv::Result reply) override {
+    server_->Answer(to_, std::move(reply));
   }
   void Flush() override {}
 
@@ -181,13 +132,13 @@ void SimClient::Next(int worker) {
   if (in_period > busy) after += period - in_period;
   After(after, [this, worker] {
     if (stopping_) return;
-    client::Request request;
+    kv::Request request;
     test::Operation operation = Draw(&request);
     Submit(worker, std::move(request), std::move(operation));
   });
 }
 
-test::Operation SimClient::Draw(client::Request* request) {
+test::Operation SimClient::Draw(kv::Request* request) {
   const Profile& p = world_->profile();
   test::Operation operation;
   const auto all = static_cast<uint64_t>(p.keys + p.append_keys);
@@ -206,7 +157,7 @@ test::Operation SimClient::Draw(client::Request* request) {
     }
   }
   request->key = operation.key;
-  request->kind = RequestKindOf(operation.kind);
+  label::Set(request, RequestKindOf(operation.kind));
   if (request->IsWrite()) DrawWrite(&operation, request);
   if (p.scans && operation.kind == test::Kind::kGet && random_.Chance(1, 3)) {
     DrawScan(operation, request);
@@ -215,27 +166,26 @@ test::Operation SimClient::Draw(client::Request* request) {
 }
 
 void SimClient::DrawScan(const test::Operation& operation,
-                         client::Request* request) {
-  auto scan = std::make_shared<client::ScanRequest>();
+                         kv::Request* request) {
+  auto scan = std::make_shared<kv::ScanRequest>();
   scan->slot = random_.Chance(1, 4) ? 0 : world_->SlotOf(operation.key);
   scan->from = operation.key;
   if (random_.Chance(1, 4)) scan->prefix = "put1";
   scan->max_keys = static_cast<uint32_t>(random_.Between(1, 10));
-  request->kind = client::OpKind::kScan;
+  request->action = kv::Action::kScan;
   request->key.clear();
   request->scan = std::move(scan);
 }
 
-void SimClient::TakePage(const client::ScanRequest& asked,
-                         const client::ScanPage& page,
+void SimClient::TakePage(const kv::ScanRequest& asked, const kv::ScanPage& page,
                          const test::Operation& scan) {
   ++world_->result().pages;
   const Profile& p = world_->profile();
   using Place = std::pair<uint32_t, std::string>;
   const Place begin(asked.slot, asked.from);
   const Place end(page.next_slot, page.next_from);
-  std::map<std::string, const client::ScanPage::Entry*> left;
-  for (const client::ScanPage::Entry& entry : page.entries) {
+  std::map<std::string, const kv::ScanPage::Entry*> left;
+  for (const kv::ScanPage::Entry& entry : page.entries) {
     left[entry.key] = &entry;
   }
   const bool twice = left.size() != page.entries.size();
@@ -266,8 +216,7 @@ void SimClient::TakePage(const client::ScanRequest& asked,
   history_.push_back(std::move(wrong));
 }
 
-void SimClient::DrawWrite(test::Operation* operation,
-                          client::Request* request) {
+void SimClient::DrawWrite(test::Operation* operation, kv::Request* request) {
   const Profile& p = world_->profile();
   if (operation->kind == test::Kind::kCas) {
     // Mostly the newest version that it knows, else one that has most likely
@@ -277,13 +226,13 @@ void SimClient::DrawWrite(test::Operation* operation,
     if (!known.empty() && lot < 9) {
       const size_t at =
           lot < 7 ? known.size() - 1 : random_.Below(known.size());
-      request->expected = known[at].version;
+      request->options.Set(kv::Option::kIfVersion, known[at].version);
       operation->expected = known[at].value;
     }
-    if (request->expected != 0 && p.delete_percent > 0 &&
-        random_.Chance(1, 4)) {
+    if (request->options.Get(kv::Option::kIfVersion) != 0 &&
+        p.delete_percent > 0 && random_.Chance(1, 4)) {
       operation->kind = test::Kind::kDeleteIf;
-      request->kind = client::OpKind::kDeleteIf;
+      request->action = kv::Action::kDelete;
     }
   }
   if (test::Removes(operation->kind)) return;
@@ -296,8 +245,9 @@ void SimClient::DrawWrite(test::Operation* operation,
     value.resize(p.value_bytes, 'x');
   }
   request->value = value;
-  request->blind =
-      operation->kind == test::Kind::kPut && next_value_ % kBlindPuts == 0;
+  if (operation->kind == test::Kind::kPut && next_value_ % kBlindPuts == 0) {
+    request->options.Set(kv::Option::kBlind);
+  }
 }
 
 // What is stored under the key as far as this answer tells.
@@ -315,7 +265,7 @@ void SimClient::Remember(const test::Operation& operation) {
   if (known.size() > kKnown) known.pop_front();
 }
 
-void SimClient::Submit(int worker, client::Request request,
+void SimClient::Submit(int worker, kv::Request request,
                        test::Operation operation) {
   operation.client = number_ * 100 + worker;
   operation.start = static_cast<test::Nanos>(world_->now());
@@ -331,23 +281,23 @@ void SimClient::Finished(int worker, Call* call) {
   Worker& at = workers_[worker];
   if (at.call.get() != call) return;
   test::Operation operation = std::move(at.operation);
-  const client::Outcome& outcome = call->outcome;
+  const kv::Result& outcome = call->result;
   operation.end = static_cast<test::Nanos>(world_->now());
-  const bool scan = call->request.kind == client::OpKind::kScan;
-  if (outcome.code == KV739_OK || outcome.code == 1) {
+  const bool scan = kv::Label::Of(call->request) == label::kScan;
+  if (call->code() == KV739_OK || call->code() == 1) {
     operation.outcome = test::Outcome::kDone;
     operation.seen = outcome.found ? test::Stored(outcome.value)
                                    : test::Stored(std::nullopt);
     operation.version = outcome.version;
     operation.swapped =
-        test::Compares(operation.kind) && outcome.code == KV739_OK;
+        test::Compares(operation.kind) && call->code() == KV739_OK;
     if (operation.kind != test::Kind::kAppend && !scan) Remember(operation);
-    if (call->request.blind) operation.seen.reset();
+    if (call->request.IsBlind()) operation.seen.reset();
     ++world_->result().done;
     world_->result().swapped += operation.swapped ? 1 : 0;
     world_->result().deleted +=
         test::Removes(operation.kind) && outcome.found ? 1 : 0;
-  } else if (outcome.code == KV739_E_UNKNOWN) {
+  } else if (call->code() == KV739_E_UNKNOWN) {
     operation.outcome = test::Outcome::kUnknown;
     ++world_->result().unknown;
   } else {
@@ -355,7 +305,7 @@ void SimClient::Finished(int worker, Call* call) {
     ++world_->result().refused;
   }
   world_->journal().Note("done", number_, worker,
-                         static_cast<uint64_t>(outcome.code + 100),
+                         static_cast<uint64_t>(call->code() + 100),
                          outcome.version);
   --under_way_;
   if (scan) {
@@ -383,8 +333,8 @@ void SimClient::ReadAll() {
 
 void SimClient::ReadNext() {
   if (!idle() || to_read_.empty()) return;
-  client::Request request;
-  request.kind = client::OpKind::kGet;
+  kv::Request request;
+  request.action = kv::Action::kGet;
   request.key = to_read_.back();
   test::Operation operation;
   operation.key = request.key;
@@ -440,24 +390,14 @@ void SimClient::SendTo(client::NodeIndex node) {
     std::vector<server::Operation> operations;
     uint64_t bytes = 0;
     for (const client::Outgoing& out : batch) {
-      const client::Request& request = out.operation->request;
-      server::Operation operation;
-      operation.kind = KindOf(request.kind);
+      const kv::Request& request = out.operation->request;
+      server::Operation operation{request};
       operation.tag = out.tag;
-      operation.key = request.key;
-      operation.value = request.value;
-      operation.expected = request.expected;
-      operation.blind = request.blind;
       operation.session = out.identity.session;
       operation.sequence = out.identity.sequence;
       operation.floor = out.floor;
-      operation.group = request.group;
       if (request.scan != nullptr) {
-        operation.scan = std::make_shared<kv::ScanRequest>();
-        operation.scan->slot = request.scan->slot;
-        operation.scan->from = request.scan->from;
-        operation.scan->prefix = request.scan->prefix;
-        operation.scan->max_keys = request.scan->max_keys;
+        operation.scan = std::make_shared<kv::ScanRequest>(*request.scan);
       }
       bytes += 40 + request.key.size() + request.value.size();
       operations.push_back(std::move(operation));
@@ -495,13 +435,13 @@ void SimClient::SendTo(client::NodeIndex node) {
 }
 
 void SimClient::Answered(int server, const AnswerTo& to,
-                         std::vector<client::Answer> answers, uint64_t epoch) {
+                         std::vector<kv::Result> answers, uint64_t epoch) {
   if (to.life != life_) return;
   if (!world_->calm() && random_.Chance(world_->profile().client_loss, 1000)) {
     return;
   }
   uint64_t bytes = 0;
-  for (const client::Answer& answer : answers) {
+  for (const kv::Result& answer : answers) {
     bytes += answer.value.size();
     if (answer.page == nullptr) continue;
     for (const auto& entry : answer.page->entries) bytes += entry.value.size();

@@ -39,8 +39,8 @@ class SimClient {
   }
 
   // ---- from servers ----
-  void Answered(int server, const AnswerTo& to,
-                std::vector<client::Answer> answers, uint64_t epoch);
+  void Answered(int server, const AnswerTo& to, std::vector<kv::Result> answers,
+                uint64_t epoch);
   void ServerDown(int server, bool silent);
 
   const std::vector<test::Operation>& history() const { return history_; }
@@ -62,16 +62,16 @@ class SimClient {
   void After(uint64_t delay, Task task);
   void Begin();
   void Next(int worker);
-  void Submit(int worker, client::Request request, test::Operation operation);
+  void Submit(int worker, kv::Request request, test::Operation operation);
   void Finished(int worker, Call* call);
   // A page that begins at the operation's key.
-  void DrawScan(const test::Operation& operation, client::Request* request);
+  void DrawScan(const test::Operation& operation, kv::Request* request);
   // What the page says is a read of every key that has its place there, those
   // that are not in it too.
-  void TakePage(const client::ScanRequest& asked, const client::ScanPage& page,
+  void TakePage(const kv::ScanRequest& asked, const kv::ScanPage& page,
                 const test::Operation& scan);
-  test::Operation Draw(client::Request* request);
-  void DrawWrite(test::Operation* operation, client::Request* request);
+  test::Operation Draw(kv::Request* request);
+  void DrawWrite(test::Operation* operation, kv::Request* request);
   void Remember(const test::Operation& operation);
   void Pump();
   void SendTo(client::NodeIndex node);

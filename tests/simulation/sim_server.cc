@@ -169,7 +169,7 @@ void SimServer::Send() {
   const uint64_t epoch = process_->maps->epoch();
   for (size_t i = 0; i < replies.size();) {
     const AnswerTo to = replies[i].to;
-    std::vector<client::Answer> answers;
+    std::vector<kv::Result> answers;
     for (; i < replies.size() && replies[i].to == to; ++i) {
       answers.push_back(std::move(replies[i].answer));
     }
@@ -178,7 +178,7 @@ void SimServer::Send() {
   }
 }
 
-void SimServer::Answer(const AnswerTo& to, client::Answer answer) {
+void SimServer::Answer(const AnswerTo& to, kv::Result answer) {
   replies_.push_back({to, std::move(answer)});
 }
 

@@ -166,7 +166,7 @@ class SimServer {
   // In the process that runs now, if any.
   void Deliver(Task task, bool of_client = false);
   // Within a step: an answer for a client leaves at its end.
-  void Answer(const AnswerTo& to, client::Answer answer);
+  void Answer(const AnswerTo& to, kv::Result answer);
 
  private:
   friend class Joining;
@@ -202,7 +202,7 @@ class SimServer {
   };
   struct Reply {
     AnswerTo to;
-    client::Answer answer;
+    kv::Result answer;
   };
 
   void Run(uint64_t life, Task task, bool of_client = false);

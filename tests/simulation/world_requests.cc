@@ -7,6 +7,7 @@
 #include "tests/simulation/sim_net.h"
 #include "tests/simulation/sim_server.h"
 #include "tests/simulation/world.h"
+#include "tests/support/requests.h"
 
 namespace kv739::world {
 namespace {
@@ -16,7 +17,7 @@ class KeySink : public server::ReplySink {
   KeySink(std::vector<std::string> keys,
           std::function<void(const std::string&)> done)
       : keys_(std::move(keys)), done_(std::move(done)) {}
-  void Deliver(server::Reply reply) override {
+  void Deliver(kv::Result reply) override {
     if (done_) done_(keys_[reply.tag]);
   }
   void Flush() override {}
@@ -93,7 +94,7 @@ void PutDirectly(SimServer* server, std::vector<std::string> keys,
     const auto sink = std::make_shared<KeySink>(keys, done);
     std::vector<server::Operation> puts(keys.size());
     for (size_t i = 0; i < keys.size(); ++i) {
-      puts[i].kind = server::OpKind::kPut;
+      label::Set(&puts[i], label::kPut);
       puts[i].tag = i;
       puts[i].key = keys[i];
       puts[i].value = value;

@@ -8,6 +8,7 @@
 #include "absl/strings/str_cat.h"
 #include "kv/directory/directory.h"
 #include "kv/state_machine.h"
+#include "tests/support/requests.h"
 
 namespace kv739::testing {
 namespace {
@@ -36,19 +37,19 @@ HostCluster::Disks DisksOf(const CrashWorld::Options& options) {
 
 class CrashWorld::Inbox : public server::ReplySink {
  public:
-  void Deliver(server::Reply reply) override {
+  void Deliver(kv::Result reply) override {
     EXPECT_TRUE(replies_.emplace(reply.tag, reply).second)
         << "operation " << reply.tag << " has two answers";
   }
   void Flush() override {}
-  std::optional<server::Reply> Take(uint64_t tag) {
+  std::optional<kv::Result> Take(uint64_t tag) {
     auto found = replies_.find(tag);
     if (found == replies_.end()) return std::nullopt;
     return found->second;
   }
 
  private:
-  std::map<uint64_t, server::Reply> replies_;
+  std::map<uint64_t, kv::Result> replies_;
 };
 
 CrashWorld::CrashWorld(const Options& options, const Crash& crash)
@@ -324,9 +325,9 @@ uint64_t CrashWorld::Installs(int node) {
 
 // ---- clients ----
 
-std::optional<server::Reply> CrashWorld::Try(server::Operation operation) {
+std::optional<kv::Result> CrashWorld::Try(server::Operation operation) {
   const int leader = ElectLeader();
-  if (failed()) return server::Reply();
+  if (failed()) return kv::Result();
   operation.tag = next_tag_++;
   operation.sink = inbox_;
   const uint64_t tag = operation.tag;
@@ -339,19 +340,19 @@ std::optional<server::Reply> CrashWorld::Try(server::Operation operation) {
   return std::nullopt;
 }
 
-server::Reply CrashWorld::Ask(server::Operation operation) {
+kv::Result CrashWorld::Ask(server::Operation operation) {
   for (int i = 0; i < kPatienceTicks / 10; ++i) {
-    std::optional<server::Reply> reply = Try(operation);
-    if (failed()) return server::Reply();
+    std::optional<kv::Result> reply = Try(operation);
+    if (failed()) return kv::Result();
     if (reply.has_value()) {
       switch (reply->code) {
-        case server::ReplyCode::kNotLeader:
-        case server::ReplyCode::kUnavailable:
-        case server::ReplyCode::kUnknown:
-        case server::ReplyCode::kWrongGroup:
+        case kv::Code::kNotLeader:
+        case kv::Code::kUnavailable:
+        case kv::Code::kUnknown:
+        case kv::Code::kWrongGroup:
           break;
         default:
-          EXPECT_EQ(reply->code, server::ReplyCode::kOk) << reply->message;
+          EXPECT_EQ(reply->code, kv::Code::kOk) << reply->message;
           return *reply;
       }
     }
@@ -359,25 +360,25 @@ server::Reply CrashWorld::Ask(server::Operation operation) {
   }
   stuck_ = true;
   ADD_FAILURE() << "an operation is never answered";
-  return server::Reply();
+  return kv::Result();
 }
 
 void CrashWorld::Write(const std::string& key, const std::string& text) {
   if (failed()) return;
   if (session_ == 0) {
     server::Operation open;
-    open.kind = server::OpKind::kOpenSession;
+    label::Set(&open, label::kOpenSession);
     open.group = kGroup;
     session_ = Ask(open).session;
   }
   server::Operation write;
-  write.kind = server::OpKind::kAppend;
+  label::Set(&write, label::kAppend);
   write.key = key;
   write.value = text;
   write.session = session_;
   write.sequence = ++sequence_;
   write.floor = sequence_;
-  const server::Reply reply = Ask(write);
+  const kv::Result reply = Ask(write);
   if (failed()) return;
   EXPECT_GT(reply.version, last_version_);
   EXPECT_EQ(reply.found, expected_.contains(key)) << key;
@@ -390,7 +391,7 @@ void CrashWorld::WriteInVain(int node, int count) {
   if (failed() || !cluster_.running(node)) return;
   for (int i = 0; i < count && cluster_.running(node); ++i) {
     server::Operation put;
-    put.kind = server::OpKind::kPut;
+    label::Set(&put, label::kPut);
     put.key = kInVain;
     put.value = "x";
     put.tag = next_tag_++;
@@ -499,18 +500,18 @@ void CrashWorld::CheckAll() {
   EXPECT_TRUE(session_ == 0 || sessions > 0);
   for (const auto& [key, value] : expected_) {
     server::Operation get;
-    get.kind = server::OpKind::kGet;
+    label::Set(&get, label::kGet);
     get.key = key;
-    const server::Reply reply = Ask(get);
+    const kv::Result reply = Ask(get);
     if (failed()) return;
     EXPECT_EQ(reply.value, value) << key;
   }
   server::Operation get;
-  get.kind = server::OpKind::kGet;
+  label::Set(&get, label::kGet);
   get.key = kInVain;
   EXPECT_FALSE(Ask(get).found);
   if (sequence_ == 0 || failed()) return;
-  const server::Reply reply = Ask(last_write_);
+  const kv::Result reply = Ask(last_write_);
   EXPECT_EQ(reply.version, last_version_) << "a repeated write was done again";
 }
 

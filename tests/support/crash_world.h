@@ -106,8 +106,8 @@ class CrashWorld {
   void CheckRestarted(int node);
   void Observe();
   const server::ReplicaStats* StatsOf(int node);
-  std::optional<server::Reply> Try(server::Operation operation);
-  server::Reply Ask(server::Operation operation);
+  std::optional<kv::Result> Try(server::Operation operation);
+  kv::Result Ask(server::Operation operation);
   std::string Describe();
   bool Settled();
   void CheckAll();

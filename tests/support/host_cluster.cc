@@ -9,6 +9,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "server/replica/replica_store.h"
+#include "tests/support/requests.h"
 
 namespace kv739::testing {
 namespace {
@@ -33,8 +34,8 @@ std::string MakeRoot() {
 
 }  // namespace
 
-const server::Reply& Answers::Of(uint64_t tag) const {
-  static const server::Reply none;
+const kv::Result& Answers::Of(uint64_t tag) const {
+  static const kv::Result none;
   auto it = replies_.find(tag);
   if (it == replies_.end() || it->second.size() != 1) {
     ADD_FAILURE() << "operation " << tag << " has "
@@ -174,7 +175,7 @@ class HostCluster::NodeSink : public server::ReplySink {
  public:
   NodeSink(const Node* node, std::shared_ptr<server::ReplySink> sink)
       : node_(node), sink_(std::move(sink)) {}
-  void Deliver(server::Reply reply) override {
+  void Deliver(kv::Result reply) override {
     if (!node_->down()) sink_->Deliver(std::move(reply));
   }
   void Flush() override {
@@ -631,9 +632,9 @@ void HostCluster::Submit(int node, server::Operation operation) {
   Settle();
 }
 
-server::Reply HostCluster::Call(server::Operation operation) {
+kv::Result HostCluster::Call(server::Operation operation) {
   const raft::GroupId group =
-      operation.kind == server::OpKind::kOpenSession
+      kv::Label::Of(operation) == label::kOpenSession
           ? operation.group
           : newest_map()->OwnerOf(
                 operation.scan != nullptr
@@ -646,7 +647,7 @@ server::Reply HostCluster::Call(server::Operation operation) {
   return answers_->Of(tag);
 }
 
-std::vector<server::Reply> HostCluster::CallAll(
+std::vector<kv::Result> HostCluster::CallAll(
     std::vector<server::Operation> operations) {
   const int leader = ElectLeader(
       newest_map()->OwnerOf(kv::HashSlotOf(operations.front().key)));
@@ -658,7 +659,7 @@ std::vector<server::Reply> HostCluster::CallAll(
   }
   nodes_[leader]->host->Submit(std::move(operations));
   Settle();
-  std::vector<server::Reply> replies;
+  std::vector<kv::Result> replies;
   for (uint64_t tag = first; tag < next_tag_; ++tag) {
     replies.push_back(answers_->Of(tag));
   }

@@ -25,25 +25,26 @@
 #include "server/wal/wal.h"
 #include "server/wal/wal_thread.h"
 #include "tests/support/fake_file_system.h"
+#include "tests/support/requests.h"
 #include "tests/support/storage_steps.h"
 
 namespace kv739::testing {
 
 // The group of a cluster that has one, and what tests ask of it.
 inline constexpr raft::GroupId kGroup{0};
-inline server::Operation Make(server::OpKind kind, std::string key,
+inline server::Operation Make(kv::Label kind, std::string key,
                               std::string value = "") {
   server::Operation operation;
-  operation.kind = kind;
+  label::Set(&operation, kind);
   operation.key = std::move(key);
   operation.value = std::move(value);
   return operation;
 }
 inline server::Operation Put(std::string key, std::string value) {
-  return Make(server::OpKind::kPut, std::move(key), std::move(value));
+  return Make(label::kPut, std::move(key), std::move(value));
 }
 inline server::Operation Get(std::string key) {
-  return Make(server::OpKind::kGet, std::move(key));
+  return Make(label::kGet, std::move(key));
 }
 
 class ManualClock : public server::Clock {
@@ -61,16 +62,16 @@ class ManualClock : public server::Clock {
 // Keeps every answer.
 class Answers : public server::ReplySink {
  public:
-  void Deliver(server::Reply reply) override {
+  void Deliver(kv::Result reply) override {
     replies_[reply.tag].push_back(std::move(reply));
   }
   void Flush() override {}
   bool Has(uint64_t tag) const { return replies_.count(tag) > 0; }
   // The one answer; fails the test when there is none or more than one.
-  const server::Reply& Of(uint64_t tag) const;
+  const kv::Result& Of(uint64_t tag) const;
 
  private:
-  std::map<uint64_t, std::vector<server::Reply>> replies_;
+  std::map<uint64_t, std::vector<kv::Result>> replies_;
 };
 
 class HostCluster {
@@ -106,9 +107,9 @@ class HostCluster {
   // Submits one operation and settles; `answers` gets the reply by tag.
   void Submit(int node, server::Operation operation);
   // Submits to the leader of the key's group and returns the answer.
-  server::Reply Call(server::Operation operation);
+  kv::Result Call(server::Operation operation);
   // The same for several of one group, which travel together.
-  std::vector<server::Reply> CallAll(std::vector<server::Operation> operations);
+  std::vector<kv::Result> CallAll(std::vector<server::Operation> operations);
 
   void Isolate(int node, bool isolated) { nodes_[node]->isolated = isolated; }
   // Log writes of this node wait until it is turned off.

@@ -7,7 +7,6 @@
 
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
-#include "server/auth/session_caller.h"
 #include "server/frontend/grpc/operation_codec.h"
 #include "server/rpc/grpc_status.h"
 
@@ -34,10 +33,10 @@ std::optional<bool> WantsForwarding(const grpc::ServerContext& context,
 
 // Another server may do what this one cannot. All three promise that nothing
 // was done.
-bool IsForOthers(const Reply& reply) {
-  return reply.code == ReplyCode::kNotLeader ||
-         (reply.code == ReplyCode::kWrongGroup && !reply.settled) ||
-         reply.code == ReplyCode::kUnavailable;
+bool IsForOthers(const kv::Result& reply) {
+  return reply.code == kv::Code::kNotLeader ||
+         (reply.code == kv::Code::kWrongGroup && !reply.settled) ||
+         reply.code == kv::Code::kUnavailable;
 }
 
 // Whom to ask for a group that is not here, since its leader is not known here
@@ -59,57 +58,57 @@ class KeyValueCall final : public UnaryCall<Request, Response>,
                            public ForwardedCaller {
  public:
   using Base = UnaryCall<Request, Response>;
-  KeyValueCall(AnyUnaryPool* pool, Forwarding forwarding, StreamLimits limits)
-      : Base(pool), forwarding_(forwarding), limits_(std::move(limits)) {}
+  KeyValueCall(AnyUnaryPool* pool, bool forward_by_default, StreamLimits limits)
+      : Base(pool),
+        forward_by_default_(forward_by_default),
+        limits_(std::move(limits)) {}
 
   void Start() {
+    const Dispatcher* const dispatcher = this->loop()->dispatcher();
     const std::optional<bool> wanted =
         this->request().forward()
             ? true
-            : WantsForwarding(this->context(), forwarding_.by_default);
+            : WantsForwarding(this->context(), forward_by_default_);
     wants_forward_ = wanted.value_or(false);
-    may_forward_ = forwarding_.forwarder != nullptr && wants_forward_;
+    may_forward_ = dispatcher->can_forward() && wants_forward_;
     Operation operation;
+    absl::Status valid;
     if (may_forward_) {
       // The request stays whole for whoever can answer it.
       Request copy = this->request();
-      DecodeRequest(&copy, &operation);
+      valid = DecodeRequest(&copy, &operation);
     } else {
-      DecodeRequest(&this->request(), &operation);
+      valid = DecodeRequest(&this->request(), &operation);
     }
     if (!wanted) {
-      Deliver(RefusedReply(operation, ReplyCode::kInvalidArgument,
-                           "the metadata kv739-forward must be true or false"));
-      return;
+      valid = absl::InvalidArgumentError(
+          "the metadata kv739-forward must be true or false");
+    }
+    if (!valid.ok()) {
+      return Fail(operation.Rejection(kv::Code::kInvalidArgument,
+                                      std::string(valid.message())));
     }
     if (this->shared()->stopping.load()) {
-      may_forward_ = false;
-      Deliver(RefusedReply(operation, ReplyCode::kUnavailable,
-                           "server is stopping"));
-      return;
+      return Fail(
+          operation.Rejection(kv::Code::kUnavailable, "server is stopping"));
     }
     if (this->overloaded()) {
-      Deliver(RefusedReply(operation, ReplyCode::kOverloaded,
-                           "too many calls are in progress"));
-      return;
+      return Fail(operation.Rejection(kv::Code::kOverloaded,
+                                      "too many calls are in progress"));
     }
-    if (const absl::Status may = Permitted(operation); !may.ok()) {
-      may_forward_ = false;
-      Fail(RefusedReply(operation, ReplyCode::kDenied,
-                        std::string(may.message())),
-           ToGrpcStatus(may));
-      return;
-    }
-    operation.session_caller = SessionCallerOf(caller_);
+    Identify();
     operation.sink =
         std::static_pointer_cast<KeyValueCall>(this->shared_from_this());
     operation.start_nanos = this->loop()->now_nanos();
-    this->loop()->AddOperation(std::move(operation));
+    const std::optional<kv::Result> rejection =
+        dispatcher->Add(sender_, std::move(operation), this->loop()->batch());
+    if (rejection) Fail(*rejection);
   }
 
-  void Deliver(Reply reply) override {
+  void Deliver(kv::Result reply) override {
     if (reply.data_bytes() >= kCountedResponseBytes) CountUntilSent(&reply);
-    if (reply.code == ReplyCode::kOk) {
+    if (reply.code == kv::Code::kOk) {
+      this->shared()->counts->Add(FrontEnd::kGrpc, reply.code);
       EncodeResponse(&reply, &this->response());
       this->Finish(grpc::Status::OK);
       return;
@@ -121,27 +120,22 @@ class KeyValueCall final : public UnaryCall<Request, Response>,
       Forward(reply.group);
       return;
     }
-    if (reply.code == ReplyCode::kWrongGroup && reply.leader.empty() &&
+    if (reply.code == kv::Code::kWrongGroup && reply.leader.empty() &&
         !reply.settled) {
       reply.leader = SomeMember(*this->loop()->handler()->map(), reply.group);
     }
-    if (forwarding_.forwarder != nullptr && !wants_forward_ &&
+    if (this->loop()->dispatcher()->can_forward() && !wants_forward_ &&
         !reply.leader.empty() && IsForOthers(reply)) {
       absl::StrAppend(&reply.message, kForwardHint);
     }
-    Fail(reply, ToStatus(reply));
+    Fail(reply);
   }
   void Flush() override {}
   bool IsAwaited() const override { return !this->cancelled(); }
-  std::shared_ptr<const std::string> PassOn() override {
-    const Access& access = this->loop()->callers()->access();
-    if (access.tls() == nullptr) return nullptr;  // peer() takes time
-    return access.PassOn({caller_, this->context().peer()});
-  }
 
  private:
   // gRPC would queue any amount for a client that does not read.
-  void CountUntilSent(Reply* reply) {
+  void CountUntilSent(kv::Result* reply) {
     if (!TotalHasRoomFor(limits_, *reply)) return DropResult(reply);
     const uint64_t bytes = reply->data_bytes();
     limits_.total_bytes->fetch_add(bytes, std::memory_order_relaxed);
@@ -149,99 +143,87 @@ class KeyValueCall final : public UnaryCall<Request, Response>,
       total->fetch_sub(bytes, std::memory_order_relaxed);
     });
   }
-  void Fail(const Reply& reply, const grpc::Status& status) {
+  void Fail(const kv::Result& reply) {
+    this->shared()->counts->Add(FrontEnd::kGrpc, reply.code);
     v1::Error error;
     EncodeError(reply, &error);
     this->AddTrailer(kErrorTrailer, error.SerializeAsString());
-    this->Finish(status);
+    this->Finish(ToStatus(reply));
   }
-  absl::Status Permitted(const Operation& operation) {
+  void Identify() {
     Callers* const callers = this->loop()->callers();
-    if (callers->access().tls() == nullptr) return absl::OkStatus();
-    const absl::StatusOr<Caller> caller = callers->Of(this->context());
-    absl::Status may = caller.ok() ? callers->access().Check(*caller, operation)
-                                   : caller.status();
-    caller_ = caller.value_or(nullptr);
-    if (!may.ok()) {
-      callers->access().Note(caller_, this->context().peer(),
-                             OpName(operation.kind), operation.key, may);
+    absl::Status identified;
+    if (callers->access().tls() != nullptr) {
+      const absl::StatusOr<Caller> caller = callers->Of(this->context());
+      identified = caller.status();
+      sender_.asker = {caller.value_or(nullptr), this->context().peer()};
     }
-    return may;
+    this->loop()->dispatcher()->Authenticate(&sender_);
+    if (identified.ok()) return;
+    sender_.known = identified;
+    sender_.free = false;
   }
   // Once: the answer to it is the caller's.
   void Forward(raft::GroupId group) {
     may_forward_ = false;
     Operation operation;
-    DecodeRequest(&this->request(), &operation);
-    forwarding_.forwarder->Forward(
-        std::move(operation),
-        std::static_pointer_cast<KeyValueCall>(this->shared_from_this()), group,
+    DecodeRequest(&this->request(), &operation).IgnoreError();  // as in Start()
+    // That of the session, if it has one, whoever has the key.
+    operation.group = group;
+    this->loop()->dispatcher()->Execute(
+        sender_, std::move(operation),
+        std::static_pointer_cast<KeyValueCall>(this->shared_from_this()),
         this->TimeLeft());
   }
 
-  const Forwarding forwarding_;
+  const bool forward_by_default_;
   const StreamLimits limits_;
   // Of whoever has the operation.
   bool wants_forward_ = false;
   bool may_forward_ = false;
-  Caller caller_;
+  Sender sender_{FrontEnd::kGrpc};
 };
-
-template <typename Request, typename Response>
-UnaryPool<Request, Response> MakePool(RpcLoop* loop, int armed,
-                                      const KeyValueLimits& limits,
-                                      Forwarding forwarding,
-                                      UnaryMethods* methods,
-                                      absl::string_view method) {
-  using Call = KeyValueCall<Request, Response>;
-  return UnaryPool<Request, Response>(
-      loop, armed, limits.max_calls, methods, method,
-      [](UnaryCall<Request, Response>* call) {
-        static_cast<Call*>(call)->Start();
-      },
-      [forwarding, stream = limits.stream](AnyUnaryPool* pool) {
-        return std::make_shared<Call>(pool, forwarding, stream);
-      });
-}
 
 }  // namespace
 
+template <typename Request, typename Response>
+void KeyValueService::AddMethod(absl::string_view name, int armed,
+                                bool forward_by_default) {
+  using Call = KeyValueCall<Request, Response>;
+  pools_.push_back(std::make_shared<UnaryPool<Request, Response>>(
+      loop_, armed, limits_.max_calls, &service_, name,
+      [](UnaryCall<Request, Response>* call) {
+        static_cast<Call*>(call)->Start();
+      },
+      [forward_by_default, stream = limits_.stream](AnyUnaryPool* pool) {
+        return std::make_shared<Call>(pool, forward_by_default, stream);
+      }));
+}
+
 KeyValueService::KeyValueService(RpcLoop* loop, const KeyValueLimits& limits,
-                                 Forwarding forwarding)
-    : loop_(loop),
-      limits_(limits),
-      get_(MakePool<v1::GetRequest, v1::GetResponse>(
-          loop, limits.armed_calls, limits, forwarding, &service_, "Get")),
-      put_(MakePool<v1::PutRequest, v1::WriteResponse>(
-          loop, limits.armed_calls, limits, forwarding, &service_, "Put")),
-      delete_(MakePool<v1::DeleteRequest, v1::WriteResponse>(
-          loop, kOtherArmedCalls, limits, forwarding, &service_, "Delete")),
-      append_(MakePool<v1::AppendRequest, v1::WriteResponse>(
-          loop, kOtherArmedCalls, limits, forwarding, &service_, "Append")),
-      compare_and_swap_(MakePool<v1::CompareAndSwapRequest, v1::WriteResponse>(
-          loop, kOtherArmedCalls, limits, forwarding, &service_,
-          "CompareAndSwap")),
-      compare_and_delete_(
-          MakePool<v1::CompareAndDeleteRequest, v1::WriteResponse>(
-              loop, kOtherArmedCalls, limits, forwarding, &service_,
-              "CompareAndDelete")),
-      open_session_(MakePool<v1::OpenSessionRequest, v1::OpenSessionResponse>(
-          loop, kOtherArmedCalls, limits, forwarding, &service_,
-          "OpenSession")),
-      scan_(MakePool<v1::ScanRequest, v1::ScanResponse>(
-          loop, kOtherArmedCalls, limits, forwarding, &service_, "Scan")) {}
+                                 bool forward_by_default)
+    : loop_(loop), limits_(limits) {
+  const bool forward = forward_by_default;
+  const int many = limits.armed_calls;
+  const int few = kOtherArmedCalls;
+  AddMethod<v1::GetRequest, v1::GetResponse>("Get", many, forward);
+  AddMethod<v1::PutRequest, v1::WriteResponse>("Put", many, forward);
+  AddMethod<v1::ExecuteRequest, v1::ExecuteResponse>("Execute", many, forward);
+  AddMethod<v1::DeleteRequest, v1::WriteResponse>("Delete", few, forward);
+  AddMethod<v1::AppendRequest, v1::WriteResponse>("Append", few, forward);
+  AddMethod<v1::CompareAndSwapRequest, v1::WriteResponse>("CompareAndSwap", few,
+                                                          forward);
+  AddMethod<v1::CompareAndDeleteRequest, v1::WriteResponse>("CompareAndDelete",
+                                                            few, forward);
+  AddMethod<v1::OpenSessionRequest, v1::OpenSessionResponse>("OpenSession", few,
+                                                             forward);
+  AddMethod<v1::ScanRequest, v1::ScanResponse>("Scan", few, forward);
+}
 
 KeyValueService::~KeyValueService() = default;
 
 void KeyValueService::Start() {
-  get_.Start();
-  put_.Start();
-  delete_.Start();
-  append_.Start();
-  compare_and_swap_.Start();
-  compare_and_delete_.Start();
-  open_session_.Start();
-  scan_.Start();
+  for (const auto& pool : pools_) pool->Start();
   for (int i = 0; i < kArmedStreams; ++i) ArmStream();
 }
 
@@ -265,14 +247,7 @@ void KeyValueService::BeginStop() {
 }
 
 void KeyValueService::Release() {
-  get_.Release();
-  put_.Release();
-  delete_.Release();
-  append_.Release();
-  compare_and_swap_.Release();
-  compare_and_delete_.Release();
-  open_session_.Release();
-  scan_.Release();
+  for (const auto& pool : pools_) pool->Release();
   for (const std::shared_ptr<OperationStream>& stream : streams_) {
     stream->Release();
   }

@@ -1,62 +1,97 @@
 #include "server/frontend/grpc/operation_codec.h"
 
+#include <array>
+#include <optional>
 #include <string>
 #include <utility>
+
+#include "absl/strings/str_cat.h"
+#include "kv/base/invariant.h"
 
 namespace kv739::server {
 namespace {
 
-void SetId(const v1::WriteId& id, Operation* out) {
-  out->session = id.session();
-  out->sequence = id.sequence();
-  out->floor = id.floor();
+template <typename Write>
+absl::Status DecodeWrite(kv::Action action, Write* in, kv::Request* out) {
+  out->action = action;
+  out->key = std::move(*in->mutable_key());
+  if constexpr (requires { in->value(); }) {
+    out->value = std::move(*in->mutable_value());
+  }
+  if constexpr (requires { in->expected_version(); }) {
+    out->options.Set(kv::Option::kIfVersion, in->expected_version());
+  }
+  out->session = in->id().session();
+  out->sequence = in->id().sequence();
+  out->floor = in->id().floor();
+  return absl::OkStatus();
+}
+
+// Each option is the field of the same name.
+void DecodeOptions(const v1::ExecuteRequest& in, kv::Options* out) {
+  static const auto fields = [] {
+    std::array<const google::protobuf::FieldDescriptor*, kv::kOptions.size()>
+        all{};
+    for (const kv::Option option : kv::kOptions) {
+      const auto* field = v1::ExecuteRequest::descriptor()->FindFieldByName(
+          kv::Describe(option).name);
+      KV739_KV_CHECK(field != nullptr, "ExecuteRequest lacks an option");
+      all[static_cast<size_t>(option)] = field;
+    }
+    return all;
+  }();
+  const google::protobuf::Reflection* const reflection =
+      v1::ExecuteRequest::GetReflection();
+  for (const kv::Option option : kv::kOptions) {
+    const auto* field = fields[static_cast<size_t>(option)];
+    if (!reflection->HasField(in, field)) continue;
+    switch (kv::Describe(option).type) {
+      case kv::OptionRow::Type::kFlag:
+        out->Set(option);
+        break;
+      case kv::OptionRow::Type::kUnsigned:
+        out->Set(option, reflection->GetUInt64(in, field));
+        break;
+      case kv::OptionRow::Type::kSigned:
+        out->Set(option, reflection->GetInt64(in, field));
+        break;
+    }
+  }
 }
 
 }  // namespace
 
-void DecodeRequest(v1::GetRequest* in, Operation* out) {
-  out->kind = in->consistency() == v1::STALE ? OpKind::kGetStale : OpKind::kGet;
+absl::Status DecodeRequest(v1::GetRequest* in, kv::Request* out) {
+  out->action = kv::Action::kGet;
+  out->stale = in->consistency() == v1::STALE;
   out->key = std::move(*in->mutable_key());
+  return absl::OkStatus();
 }
-void DecodeRequest(v1::PutRequest* in, Operation* out) {
-  out->kind = OpKind::kPut;
-  out->blind = in->blind();
-  out->key = std::move(*in->mutable_key());
-  out->value = std::move(*in->mutable_value());
-  SetId(in->id(), out);
+absl::Status DecodeRequest(v1::PutRequest* in, kv::Request* out) {
+  if (in->blind()) out->options.Set(kv::Option::kBlind);
+  return DecodeWrite(kv::Action::kPut, in, out);
 }
-void DecodeRequest(v1::DeleteRequest* in, Operation* out) {
-  out->kind = OpKind::kDelete;
-  out->key = std::move(*in->mutable_key());
-  SetId(in->id(), out);
+absl::Status DecodeRequest(v1::DeleteRequest* in, kv::Request* out) {
+  return DecodeWrite(kv::Action::kDelete, in, out);
 }
-void DecodeRequest(v1::AppendRequest* in, Operation* out) {
-  out->kind = OpKind::kAppend;
-  out->key = std::move(*in->mutable_key());
-  out->value = std::move(*in->mutable_value());
-  SetId(in->id(), out);
+absl::Status DecodeRequest(v1::AppendRequest* in, kv::Request* out) {
+  return DecodeWrite(kv::Action::kAppend, in, out);
 }
-void DecodeRequest(v1::CompareAndSwapRequest* in, Operation* out) {
-  out->kind = OpKind::kCompareAndSwap;
-  out->key = std::move(*in->mutable_key());
-  out->value = std::move(*in->mutable_value());
-  out->expected = in->expected_version();
-  SetId(in->id(), out);
+absl::Status DecodeRequest(v1::CompareAndSwapRequest* in, kv::Request* out) {
+  return DecodeWrite(kv::Action::kPut, in, out);
 }
-void DecodeRequest(v1::CompareAndDeleteRequest* in, Operation* out) {
-  out->kind = OpKind::kCompareAndDelete;
-  out->key = std::move(*in->mutable_key());
-  out->expected = in->expected_version();
-  SetId(in->id(), out);
+absl::Status DecodeRequest(v1::CompareAndDeleteRequest* in, kv::Request* out) {
+  return DecodeWrite(kv::Action::kDelete, in, out);
 }
-void DecodeRequest(v1::OpenSessionRequest* in, Operation* out) {
-  out->kind = OpKind::kOpenSession;
+absl::Status DecodeRequest(v1::OpenSessionRequest* in, kv::Request* out) {
+  out->action = kv::Action::kOpenSession;
   out->group = raft::GroupId(in->group());
+  return absl::OkStatus();
 }
 
-void DecodeRequest(v1::ScanRequest* in, Operation* out) {
-  out->kind =
-      in->consistency() == v1::STALE ? OpKind::kScanStale : OpKind::kScan;
+absl::Status DecodeRequest(v1::ScanRequest* in, kv::Request* out) {
+  out->action = kv::Action::kScan;
+  out->stale = in->consistency() == v1::STALE;
   out->scan = std::make_shared<kv::ScanRequest>();
   out->scan->slot = in->slot();
   out->scan->from = std::move(*in->mutable_from());
@@ -64,57 +99,80 @@ void DecodeRequest(v1::ScanRequest* in, Operation* out) {
   out->scan->max_keys = in->max_keys();
   out->scan->max_bytes = in->max_bytes();
   out->scan->keys_only = in->keys_only();
+  return absl::OkStatus();
 }
 
-bool DecodeOperation(v1::Operation* in, Operation* out) {
-  out->tag = in->tag();
+absl::Status DecodeRequest(v1::ExecuteRequest* in, kv::Request* out) {
+  const std::optional<kv::Action> action = kv::ActionFromWire(in->action());
+  if (!action || !kv::Step{*action}.HasKey()) {
+    return absl::InvalidArgumentError(
+        absl::StrCat("this server does not know the action ",
+                     static_cast<int>(in->action())));
+  }
+  const auto& unknown =
+      v1::ExecuteRequest::GetReflection()->GetUnknownFields(*in);
+  if (!unknown.empty()) {
+    return absl::InvalidArgumentError(
+        absl::StrCat("this server does not know field ",
+                     unknown.field(0).number(), " of ExecuteRequest"));
+  }
+  DecodeWrite(*action, in, out).IgnoreError();
+  if (!out->IsWrite() && out->session != 0) {
+    return absl::InvalidArgumentError("only writes take a WriteId");
+  }
+  out->stale = in->consistency() == v1::STALE;
+  DecodeOptions(*in, &out->options);
+  return kv::Validate(*out);
+}
+
+absl::Status DecodeRequest(v1::Operation* in, kv::Request* out) {
   switch (in->kind_case()) {
     case v1::Operation::kGet:
-      DecodeRequest(in->mutable_get(), out);
-      return true;
+      return DecodeRequest(in->mutable_get(), out);
     case v1::Operation::kPut:
-      DecodeRequest(in->mutable_put(), out);
-      return true;
+      return DecodeRequest(in->mutable_put(), out);
     case v1::Operation::kDelete:
-      DecodeRequest(in->mutable_delete_(), out);
-      return true;
+      return DecodeRequest(in->mutable_delete_(), out);
     case v1::Operation::kAppend:
-      DecodeRequest(in->mutable_append(), out);
-      return true;
+      return DecodeRequest(in->mutable_append(), out);
     case v1::Operation::kCompareAndSwap:
-      DecodeRequest(in->mutable_compare_and_swap(), out);
-      return true;
+      return DecodeRequest(in->mutable_compare_and_swap(), out);
     case v1::Operation::kCompareAndDelete:
-      DecodeRequest(in->mutable_compare_and_delete(), out);
-      return true;
+      return DecodeRequest(in->mutable_compare_and_delete(), out);
     case v1::Operation::kOpenSession:
-      DecodeRequest(in->mutable_open_session(), out);
-      return true;
+      return DecodeRequest(in->mutable_open_session(), out);
     case v1::Operation::kScan:
-      DecodeRequest(in->mutable_scan(), out);
-      return true;
+      return DecodeRequest(in->mutable_scan(), out);
+    case v1::Operation::kExecute:
+      return DecodeRequest(in->mutable_execute(), out);
     case v1::Operation::KIND_NOT_SET:
-      return false;
+      break;
   }
-  return false;
+  return absl::InvalidArgumentError("the operation has no type");
 }
 
-void EncodeResponse(Reply* in, v1::GetResponse* out) {
+void EncodeResponse(kv::Result* in, v1::ExecuteResponse* out) {
+  out->set_found(in->found);
+  out->set_value(std::move(in->value));
+  out->set_version(in->version);
+  out->set_version_differs(in->label.IsConditional() && !in->swapped);
+}
+void EncodeResponse(kv::Result* in, v1::GetResponse* out) {
   out->set_found(in->found);
   out->set_value(std::move(in->value));
   out->set_version(in->version);
 }
-void EncodeResponse(Reply* in, v1::WriteResponse* out) {
+void EncodeResponse(kv::Result* in, v1::WriteResponse* out) {
   out->set_existed(in->found);
   out->set_old_value(std::move(in->value));
   out->set_version(in->version);
   out->set_swapped(in->swapped);
 }
-void EncodeResponse(Reply* in, v1::OpenSessionResponse* out) {
+void EncodeResponse(kv::Result* in, v1::OpenSessionResponse* out) {
   out->set_session(in->session);
 }
 
-void EncodeResponse(Reply* in, v1::ScanResponse* out) {
+void EncodeResponse(kv::Result* in, v1::ScanResponse* out) {
   if (in->page == nullptr) return;
   kv::ScanPage& page = *in->page;
   out->mutable_entries()->Reserve(static_cast<int>(page.entries.size()));
@@ -130,8 +188,8 @@ void EncodeResponse(Reply* in, v1::ScanResponse* out) {
   out->set_next_from(std::move(page.next_from));
 }
 
-void EncodeError(const Reply& in, v1::Error* out) {
-  out->set_code(ToErrorCode(in.code));
+void EncodeError(const kv::Result& in, v1::Error* out) {
+  out->set_code(static_cast<v1::ErrorCode>(kv::Describe(in.code).wire));
   out->set_message(in.message);
   out->set_leader(in.leader);
   out->set_map_epoch(in.map_epoch);
@@ -139,91 +197,26 @@ void EncodeError(const Reply& in, v1::Error* out) {
   out->set_settled(in.settled);
 }
 
-void EncodeResult(Reply* in, v1::OperationResult* out) {
+void EncodeResult(kv::Result* in, v1::OperationResult* out) {
   out->set_tag(in->tag);
-  if (in->code != ReplyCode::kOk) {
+  if (!in->ok()) {
     EncodeError(*in, out->mutable_error());
-  } else if (IsScan(in->kind)) {
+  } else if (in->general) {
+    EncodeResponse(in, out->mutable_execute());
+  } else if (in->label.action == kv::Action::kScan) {
     EncodeResponse(in, out->mutable_scan());
-  } else if (IsRead(in->kind)) {
+  } else if (in->label.IsRead()) {
     EncodeResponse(in, out->mutable_get());
-  } else if (in->kind == OpKind::kOpenSession) {
+  } else if (in->label.action == kv::Action::kOpenSession) {
     EncodeResponse(in, out->mutable_open_session());
   } else {
     EncodeResponse(in, out->mutable_write());
   }
 }
 
-v1::ErrorCode ToErrorCode(ReplyCode code) {
-  switch (code) {
-    case ReplyCode::kOk:
-      return v1::OK;
-    case ReplyCode::kInvalidArgument:
-      return v1::INVALID_ARGUMENT;
-    case ReplyCode::kNotLeader:
-      return v1::NOT_LEADER;
-    case ReplyCode::kWrongGroup:
-      return v1::WRONG_GROUP;
-    case ReplyCode::kOverloaded:
-      return v1::OVERLOADED;
-    case ReplyCode::kUnavailable:
-      return v1::UNAVAILABLE;
-    case ReplyCode::kUnknown:
-      return v1::UNKNOWN;
-    case ReplyCode::kSessionUnknown:
-      return v1::SESSION_UNKNOWN;
-    case ReplyCode::kSequenceRefused:
-      return v1::SEQUENCE_REFUSED;
-    case ReplyCode::kValueTooLarge:
-      return v1::VALUE_TOO_LARGE;
-    case ReplyCode::kDenied:
-      return v1::PERMISSION_DENIED;
-    case ReplyCode::kInternal:
-    case ReplyCode::kRefused:  // clients cannot ask for what it answers
-      return v1::INTERNAL;
-  }
-  return v1::INTERNAL;
-}
-
-grpc::StatusCode ToStatusCode(ReplyCode code) {
-  switch (code) {
-    case ReplyCode::kOk:
-      return grpc::StatusCode::OK;
-    case ReplyCode::kInvalidArgument:
-    case ReplyCode::kValueTooLarge:
-      return grpc::StatusCode::INVALID_ARGUMENT;
-    case ReplyCode::kNotLeader:
-    case ReplyCode::kUnavailable:
-      return grpc::StatusCode::UNAVAILABLE;
-    case ReplyCode::kWrongGroup:
-    case ReplyCode::kSessionUnknown:
-    case ReplyCode::kSequenceRefused:
-      return grpc::StatusCode::FAILED_PRECONDITION;
-    case ReplyCode::kOverloaded:
-      return grpc::StatusCode::RESOURCE_EXHAUSTED;
-    case ReplyCode::kUnknown:
-      return grpc::StatusCode::UNKNOWN;
-    case ReplyCode::kDenied:
-      return grpc::StatusCode::PERMISSION_DENIED;
-    case ReplyCode::kInternal:
-    case ReplyCode::kRefused:
-      return grpc::StatusCode::INTERNAL;
-  }
-  return grpc::StatusCode::INTERNAL;
-}
-
-grpc::Status ToStatus(const Reply& reply) {
-  return grpc::Status(ToStatusCode(reply.code), reply.message);
-}
-
-Reply RefusedReply(const Operation& operation, ReplyCode code,
-                   std::string message) {
-  Reply reply;
-  reply.tag = operation.tag;
-  reply.kind = operation.kind;
-  reply.code = code;
-  reply.message = std::move(message);
-  return reply;
+grpc::Status ToStatus(const kv::Result& reply) {
+  return {static_cast<grpc::StatusCode>(kv::Describe(reply.code).status),
+          reply.message};
 }
 
 }  // namespace kv739::server

@@ -19,7 +19,7 @@ OperationStream::OperationStream(RpcLoop* loop, const StreamLimits& limits,
       read_tag_(this, &OperationStream::OnRead),
       written_tag_(this, &OperationStream::OnWritten),
       finished_tag_(this, &OperationStream::OnFinished),
-      results_(limits) {}
+      results_(limits, shared_->counts.get(), FrontEnd::kGrpc) {}
 
 void OperationStream::Arm(UnaryMethods* service) {
   OpPass pass(&shared_->gate);
@@ -49,7 +49,7 @@ void OperationStream::OnAccepted(bool ok) {
   refusal_ = caller.ok() ? loop_->callers()->access().CheckKnown(*caller)
                          : caller.status();
   if (refusal_.ok()) {
-    sender_ = {*std::move(caller), loop_->callers()->From(*context_)};
+    sender_.asker = {*std::move(caller), loop_->callers()->From(*context_)};
     Read();
     return;
   }
@@ -107,28 +107,33 @@ void OperationStream::TakeOperations() {
     const std::lock_guard lock(mutex_);
     room = results_.Admit(static_cast<uint32_t>(request_.operations_size()));
   }
-  OperationIntake intake(&loop_->callers()->access(), &sender_, &limits_, room);
-  if (!intake.sender_known().ok()) {
-    loop_->callers()->CloseIfStale(*context_, sender_.caller);
+  OperationIntake intake(loop_->dispatcher(), loop_->batch(), &limits_, room);
+  loop_->dispatcher()->Authenticate(&sender_);
+  if (!sender_.known.ok()) {
+    loop_->callers()->CloseIfStale(*context_, sender_.asker.caller);
   }
   for (v1::Operation& message : *request_.mutable_operations()) {
     Operation operation;
-    if (!DecodeOperation(&message, &operation)) {
-      intake.Refuse(operation, ReplyCode::kInvalidArgument,
-                    "the operation has no type");
-    } else if (intake.Takes(operation)) {
-      operation.sink = shared_from_this();
-      operation.start_nanos = loop_->now_nanos();
-      operation.finds_slot_by_hash = !request_.follows_slot_function();
-      loop_->AddOperation(std::move(operation));
+    operation.tag = message.tag();
+    if (const absl::Status decoded = DecodeRequest(&message, &operation);
+        !decoded.ok()) {
+      intake.Refuse(operation.Rejection(kv::Code::kInvalidArgument,
+                                        std::string(decoded.message())));
+      continue;
     }
+    operation.sink = {shared_from_this(), message.has_execute()
+                                              ? &execute_sink_
+                                              : static_cast<ReplySink*>(this)};
+    operation.start_nanos = loop_->now_nanos();
+    operation.finds_slot_by_hash = !request_.follows_slot_function();
+    intake.Take(sender_, std::move(operation));
   }
   if (!intake.has_refused()) return;
   const std::lock_guard lock(mutex_);
   intake.AnswerRefused(&results_);
 }
 
-void OperationStream::Deliver(Reply reply) {
+void OperationStream::Deliver(kv::Result reply) {
   const std::lock_guard lock(mutex_);
   results_.Answer(&reply);
 }
@@ -145,7 +150,7 @@ void OperationStream::Flush() {
   // Write() has serialized it when it returns.
   v1::ResultBatch message;
   message.set_map_epoch(shared_->map_epoch.load());
-  for (Reply& reply : writing_->replies) {
+  for (kv::Result& reply : writing_->replies) {
     EncodeResult(&reply, message.add_results());
   }
   call_->Write(message, &written_tag_);

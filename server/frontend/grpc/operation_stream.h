@@ -55,7 +55,7 @@ class OperationStream final
   void Release();
 
   // Any thread.
-  void Deliver(Reply reply) override;
+  void Deliver(kv::Result reply) override;
   void Flush() override;
 
  private:
@@ -69,6 +69,20 @@ class OperationStream final
    private:
     OperationStream* const stream_;
     const Method method_;
+  };
+
+  // Marks the results that need an ExecuteResponse.
+  class ExecuteSink final : public ReplySink {
+   public:
+    explicit ExecuteSink(OperationStream* stream) : stream_(stream) {}
+    void Deliver(kv::Result reply) override {
+      reply.general = true;
+      stream_->Deliver(std::move(reply));
+    }
+    void Flush() override { stream_->Flush(); }
+
+   private:
+    OperationStream* const stream_;
   };
 
   void OnAccepted(bool ok);
@@ -94,7 +108,8 @@ class OperationStream final
       call_;
   v1::OperationBatch request_;
   BoundedRequest bounded_{&request_};
-  Asker sender_;
+  Sender sender_{FrontEnd::kGrpc};
+  ExecuteSink execute_sink_{this};
 
   // Loop thread.
   bool open_ = false;  // accepted and not finished

@@ -3,41 +3,50 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
-#include "client/lib739kv.h"
 #include "server/http/error.h"
 
 namespace kv739::gateway {
 namespace {
 
 struct FailureKind {
-  int code;
   int status;
   absl::string_view word;
   absl::string_view next;
 };
-constexpr FailureKind kFailures[] = {
-    {KV739_E_INVALID, 400, "bad_request", "correct the request"},
-    {KV739_E_TIMEOUT, 503, "no_answer_in_time",
-     "the request had no effect; retry later"},
-    {KV739_E_UNKNOWN, 504, "outcome_unknown",
-     "the write may still take effect, at most once; read the key to find out"},
-    {KV739_E_UNAVAILABLE, 503, "unavailable",
-     "the request had no effect; retry later"},
-    {KV739_E_CLOSED, 503, "stopping", "use another server"},
-    {KV739_E_DENIED, 403, "denied",
-     "check the security settings of the servers"},
-    {KV739_E_OVERLOADED, 503, "overloaded",
-     "too many operations are queued in this server; retry later"},
-    {KV739_E_REFUSED, 503, "refused", "see /v1/status"},
-};
-constexpr FailureKind kInternal = {KV739_E_INTERNAL, 500, "internal",
-                                   "see the server log"};
 
-const FailureKind& KindOf(int code) {
-  for (const FailureKind& kind : kFailures) {
-    if (kind.code == code) return kind;
+FailureKind KindOf(kv::Code code) {
+  using enum absl::StatusCode;
+  constexpr absl::string_view kRetry = "the request had no effect; retry later";
+  const kv::CodeRow row = kv::Describe(code);
+  switch (row.status) {
+    case kInvalidArgument:
+    case kFailedPrecondition:
+      return {400, "bad_request", "correct the request"};
+    case kUnauthenticated:
+    case kPermissionDenied:
+      return {
+          row.status == kUnauthenticated ? 401 : 403, "denied",
+          "send a client certificate or a token that has the required role"};
+    case kOutOfRange:
+      return {409, row.name, "nothing was written; check the key's value"};
+    case kUnimplemented:
+      return {501, row.name, "nothing was written; see /v1/status"};
+    case kDeadlineExceeded:
+      return {503, "no_answer_in_time", kRetry};
+    case kUnavailable:
+      return {503, "unavailable", kRetry};
+    case kCancelled:
+      return {503, "stopping", "use another server"};
+    case kResourceExhausted:
+      return {503, "overloaded",
+              "too many operations are queued in this server; retry later"};
+    case kUnknown:
+      return {504, "outcome_unknown",
+              "the write may still take effect, at most once; read the key to "
+              "find out"};
+    default:
+      return {500, "internal", "see the server log"};
   }
-  return kInternal;
 }
 
 }  // namespace
@@ -107,15 +116,15 @@ http::Response VersionDiffers(int status, uint64_t version) {
 http::Response ValueTooLong(size_t bytes) {
   return http::Error(413, "value_too_long",
                      absl::StrCat("the value has ", bytes,
-                                  " bytes, the limit is ", KV739_MAX_VALUE),
+                                  " bytes, the limit is ", kv::kMaxValueBytes),
                      "split it across several keys");
 }
 
-absl::string_view FailureWord(int code) { return KindOf(code).word; }
+absl::string_view FailureWord(kv::Code code) { return KindOf(code).word; }
 
-http::Response Failure(int code, absl::string_view problem) {
-  const FailureKind& kind = KindOf(code);
-  return http::Error(kind.status, kind.word, problem, kind.next);
+http::Response Failure(const kv::Result& result) {
+  const FailureKind kind = KindOf(result.code);
+  return http::Error(kind.status, kind.word, result.message, kind.next);
 }
 
 }  // namespace kv739::gateway

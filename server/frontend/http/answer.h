@@ -35,10 +35,10 @@ http::Response VersionDiffers(int status, uint64_t version);
 // 413, with the limit.
 http::Response ValueTooLong(size_t bytes);
 
-// An error of lib739kv (KV739_E_...): its word for programs, and the answer.
-// 503 says that nothing took effect, 504 that a write may have.
-absl::string_view FailureWord(int code);
-http::Response Failure(int code, absl::string_view problem);
+// A failed request: its word for programs, and the answer. 503 says that
+// nothing took effect, 504 that a write may have.
+absl::string_view FailureWord(kv::Code code);
+http::Response Failure(const kv::Result& result);
 
 }  // namespace kv739::gateway
 

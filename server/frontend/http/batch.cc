@@ -9,49 +9,56 @@
 namespace kv739::gateway {
 namespace {
 
-absl::Status ParseItem(const Json& json, BatchItem* item) {
-  if (absl::Status s = CheckFields(json, {"op", "key", "value", "if_version"});
-      !s.ok()) {
-    return s;
+absl::Status ParseVerb(absl::string_view op, kv::Request* item) {
+  if (op == "set") {
+    item->options.Set(kv::Option::kBlind);
+    op = "put";
   }
-  const std::string op =
-      json.contains("op") && json["op"].is_string() ? json["op"] : "";
+  std::string verbs;
+  for (const kv::Action action : kv::kActions) {
+    item->action = action;
+    if (item->HasKey() && op == item->row().verb) return absl::OkStatus();
+  }
+  for (const kv::Action action : kv::kActions) {
+    const kv::Step step{action};
+    if (step.HasKey()) absl::StrAppend(&verbs, step.row().verb, ", ");
+  }
+  return absl::InvalidArgumentError(
+      absl::StrCat("op must be ", verbs, "or set"));
+}
+
+absl::Status ParseItem(const Json& json, kv::Request* item) {
+  static const auto* const fields = [] {
+    auto* all = new std::vector(NamesOf(NumberOptions(~kv::OptionMask{0})));
+    all->insert(all->begin(), {"op", "key", "value"});
+    return all;
+  }();
+  absl::Status status = CheckFields(json, *fields);
+  if (!status.ok()) return status;
+  const bool named = json.contains("op") && json["op"].is_string();
+  status = ParseVerb(named ? json["op"].get<std::string>() : "", item);
+  if (!status.ok()) return status;
   auto key = BytesOf(json, "key");
   if (!key.ok()) return key.status();
-  if (absl::Status s = CheckKey(*key); !s.ok()) return s;
   item->key = *std::move(key);
-  const bool conditional = json.contains("if_version");
-  const bool removes = op == "delete";
-  if (op == "get" || removes) {
-    item->op = removes ? conditional ? BatchOp::kDeleteIf : BatchOp::kDelete
-                       : BatchOp::kGet;
-    if (json.contains("value") || (conditional && !removes)) {
-      return absl::InvalidArgumentError(absl::StrCat(
-          op, " accepts only a key", removes ? " and if_version" : ""));
-    }
-  } else if (op != "put" && ((op != "append" && op != "set") || conditional)) {
-    return absl::InvalidArgumentError(
-        conditional ? "if_version is valid only with put and delete"
-                    : "op must be get, put, set, delete or append");
-  } else {
+  if (item->row().takes_value) {
     auto value = BytesOf(json, "value");
     if (!value.ok()) return value.status();
     item->value = *std::move(value);
-    item->op = op == "append" ? BatchOp::kAppend
-               : op == "set"  ? BatchOp::kSet
-               : conditional  ? BatchOp::kCas
-                              : BatchOp::kPut;
+  } else if (json.contains("value")) {
+    return absl::InvalidArgumentError(
+        absl::StrCat(item->row().name, " does not take a value"));
   }
-  if (!conditional) return absl::OkStatus();
-  const auto expected = VersionOf(json, "if_version");
-  if (!expected.ok()) return expected.status();
-  item->expected = *expected;
-  return absl::OkStatus();
+  // A value that is too long fails only its own operation.
+  status = kv::ValidateSizes(item->key.size(), 0);
+  status.Update(ReadOptions(json, &item->options));
+  status.Update(kv::ValidateFields(*item));
+  return status;
 }
 
 }  // namespace
 
-absl::StatusOr<std::vector<BatchItem>> ParseBatch(absl::string_view body) {
+absl::StatusOr<std::vector<kv::Request>> ParseBatch(absl::string_view body) {
   const auto batch = ParseObject(body, {"operations"});
   if (!batch.ok()) return batch.status();
   const auto operations = batch->find("operations");
@@ -60,7 +67,7 @@ absl::StatusOr<std::vector<BatchItem>> ParseBatch(absl::string_view body) {
     return absl::InvalidArgumentError(absl::StrCat(
         "'operations' must be a list of 1 to ", kMaxBatch, " operations"));
   }
-  std::vector<BatchItem> items(operations->size());
+  std::vector<kv::Request> items(operations->size());
   for (size_t i = 0; i < items.size(); ++i) {
     const absl::Status status = ParseItem((*operations)[i], &items[i]);
     if (status.ok()) continue;

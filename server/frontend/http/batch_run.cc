@@ -26,29 +26,22 @@ std::string FailedResult(absl::string_view code, absl::string_view message) {
       {{"code", std::string(code)}, {"message", std::string(message)}});
 }
 
-absl::string_view ValueRead(BatchOp op, const KeyAnswer& answer) {
-  if (op != BatchOp::kGet || answer.code != 0) return {};
-  size_t length = 0;
-  const char* const value = kv739_result_value(answer.result, &length);
-  return {value, length};
-}
-
-std::string ResultOf(BatchOp op, const KeyAnswer& answer) {
-  if (answer.code < 0) {
-    return FailedResult(FailureWord(answer.code), answer.problem);
+std::string ResultOf(const kv::Request& item, const kv::Result& result) {
+  if (!result.ok()) {
+    return FailedResult(FailureWord(result.code), result.message);
   }
-  const bool found = kv739_result_found(answer.result) != 0;
-  const bool differs =
-      (op == BatchOp::kCas || op == BatchOp::kDeleteIf) && answer.code == 1;
+  if (item.IsRead() && !result.found)
+    return JsonText({{"code", "no_such_key"}});
+  const bool differs = item.IsConditional() && !result.swapped;
   Json json = {{"code", differs ? "version_differs" : "ok"}};
-  if (op == BatchOp::kGet) {
-    if (!found) return JsonText({{"code", "no_such_key"}});
-    json["value"] = admin::ValueJson(ValueRead(op, answer));
-  } else if (op != BatchOp::kSet && !differs) {
-    json["existed"] = found;
+  if (item.IsRead() || (item.row().returns_new_value && !differs)) {
+    json["value"] = admin::ValueJson(result.value);
   }
-  if (differs || (op != BatchOp::kDelete && op != BatchOp::kDeleteIf)) {
-    AddVersion(kv739_result_version(answer.result), &json);
+  if (item.IsWrite() && !item.IsBlind() && !differs) {
+    json["existed"] = result.found;
+  }
+  if (differs || item.action != kv::Action::kDelete) {
+    AddVersion(result.version, &json);
   }
   return JsonText(json);
 }
@@ -57,7 +50,7 @@ std::string ResultOf(BatchOp op, const KeyAnswer& answer) {
 // back at once.
 class BatchRun : public std::enable_shared_from_this<BatchRun> {
  public:
-  BatchRun(KeyClient client, std::vector<BatchItem> items,
+  BatchRun(KeyClient client, std::vector<kv::Request> items,
            std::shared_ptr<http::MemoryBudget> memory, http::Reply reply)
       : client_(std::move(client)),
         items_(std::move(items)),
@@ -93,45 +86,28 @@ class BatchRun : public std::enable_shared_from_this<BatchRun> {
   // The result of an operation that must not start, or "". mutex_ is held.
   std::string WhyNotStarted(size_t i) const {
     if (uncertain_[schedule_.KeyOf(i)]) {
-      return FailedResult(FailureWord(KV739_E_UNAVAILABLE),
+      return FailedResult(FailureWord(kv::Code::kUnavailable),
                           "not started, because the outcome of an earlier "
                           "write to this key is unknown");
     }
-    if (items_[i].op == BatchOp::kGet && !full_.empty()) return full_;
+    if (items_[i].IsRead() && !full_.empty()) return full_;
     if (server::MonotonicTime() < start_by_) return "";
-    return FailedResult(FailureWord(KV739_E_TIMEOUT),
+    return FailedResult(FailureWord(kv::Code::kTimeout),
                         "not started, because the batch took too long");
   }
 
   void Start(size_t i) {
-    const BatchItem& item = items_[i];
-    KeyClient::Done done = [self = shared_from_this(),
-                            i](const KeyAnswer& answer) {
-      self->Record(i, answer);
-      self->Advance();
-    };
-    switch (item.op) {
-      case BatchOp::kGet:
-        return client_.Get(item.key, std::move(done));
-      case BatchOp::kPut:
-        return client_.Put(item.key, item.value, std::move(done));
-      case BatchOp::kSet:
-        return client_.Set(item.key, item.value, std::move(done));
-      case BatchOp::kCas:
-        return client_.Cas(item.key, item.expected, item.value,
-                           std::move(done));
-      case BatchOp::kDelete:
-        return client_.Delete(item.key, std::move(done));
-      case BatchOp::kDeleteIf:
-        return client_.DeleteIf(item.key, item.expected, std::move(done));
-      case BatchOp::kAppend:
-        return client_.Append(item.key, item.value, std::move(done));
-    }
+    client_.Execute(
+        items_[i],
+        [self = shared_from_this(), i](kv::Result& answer) {
+          self->Record(i, answer);
+          self->Advance();
+        },
+        KeyClient::Callback::kSlow);
   }
 
-  void Record(size_t i, const KeyAnswer& answer) {
-    const BatchOp op = items_[i].op;
-    const size_t length = ValueRead(op, answer).size();
+  void Record(size_t i, const kv::Result& answer) {
+    const size_t length = items_[i].IsRead() ? answer.value.size() : 0;
     const std::lock_guard lock(mutex_);
     value_bytes_ += length;
     if (value_bytes_ > kMaxAnswerBytes && full_.empty()) {
@@ -141,11 +117,12 @@ class BatchRun : public std::enable_shared_from_this<BatchRun> {
                        kMaxAnswerBytes, " bytes"));
     }
     std::string result;
-    if (length == 0 || full_.empty()) result = ResultOf(op, answer);
+    if (length == 0 || full_.empty()) result = ResultOf(items_[i], answer);
     if (length > 0 && full_.empty()) Charge(result.size());
     results_[i] = length > 0 && !full_.empty() ? full_ : std::move(result);
     // It could take effect after a later operation on its key.
-    if (answer.code == KV739_E_UNKNOWN) uncertain_[schedule_.KeyOf(i)] = true;
+    if (answer.code == kv::Code::kUnknown)
+      uncertain_[schedule_.KeyOf(i)] = true;
     schedule_.Finish(i);
   }
 
@@ -154,7 +131,7 @@ class BatchRun : public std::enable_shared_from_this<BatchRun> {
     charged_bytes_ += bytes;
     if (charged_bytes_ > http::kUncountedBytes &&
         !memory_->TryGrow(&lease_, charged_bytes_)) {
-      full_ = FailedResult(FailureWord(KV739_E_OVERLOADED),
+      full_ = FailedResult(FailureWord(kv::Code::kOverloaded),
                            "too many large responses are waiting to be sent");
     }
   }
@@ -176,7 +153,7 @@ class BatchRun : public std::enable_shared_from_this<BatchRun> {
   }
 
   const KeyClient client_;
-  const std::vector<BatchItem> items_;
+  const std::vector<kv::Request> items_;
   const std::shared_ptr<http::MemoryBudget> memory_;
   const absl::Time start_by_;
   http::Reply reply_;
@@ -194,7 +171,7 @@ class BatchRun : public std::enable_shared_from_this<BatchRun> {
 
 }  // namespace
 
-void RunBatch(const KeyClient& client, std::vector<BatchItem> items,
+void RunBatch(const KeyClient& client, std::vector<kv::Request> items,
               std::shared_ptr<http::MemoryBudget> memory, http::Reply reply) {
   std::make_shared<BatchRun>(client, std::move(items), std::move(memory),
                              std::move(reply))

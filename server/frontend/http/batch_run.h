@@ -19,7 +19,7 @@ namespace kv739::gateway {
 
 // Answers {"results": [...]}, in the order of `items`. The results are charged
 // to `memory` while they are collected.
-void RunBatch(const KeyClient& client, std::vector<BatchItem> items,
+void RunBatch(const KeyClient& client, std::vector<kv::Request> items,
               std::shared_ptr<http::MemoryBudget> memory, http::Reply reply);
 
 }  // namespace kv739::gateway

@@ -10,25 +10,25 @@ constexpr size_t kGetLane = 0;
 constexpr size_t kWriteLane = 1;
 constexpr size_t kBlindLane = 2;  // sets, which return no value
 
-size_t LaneOf(BatchOp op) {
-  if (op == BatchOp::kGet) return kGetLane;
-  return op == BatchOp::kSet ? kBlindLane : kWriteLane;
+size_t LaneOf(const kv::Request& item) {
+  if (item.IsRead()) return kGetLane;
+  return item.IsBlind() ? kBlindLane : kWriteLane;
 }
 
 }  // namespace
 
-BatchSchedule::BatchSchedule(const std::vector<BatchItem>& items)
+BatchSchedule::BatchSchedule(const std::vector<kv::Request>& items)
     : unfinished_(items.size()) {
   lanes_[kGetLane].room = kMaxGets;
   lanes_[kWriteLane].room = kMaxWrites;
   lanes_[kBlindLane].room = items.size();
   absl::flat_hash_map<absl::string_view, size_t> known;
   operations_.reserve(items.size());
-  for (const BatchItem& item : items) {
+  for (const kv::Request& item : items) {
     const auto [entry, is_new] = known.try_emplace(item.key, keys_.size());
     if (is_new) keys_.emplace_back();
     keys_[entry->second].operations.push_back(operations_.size());
-    operations_.push_back({entry->second, LaneOf(item.op)});
+    operations_.push_back({entry->second, LaneOf(item)});
   }
   for (Key& key : keys_) ReleaseNext(&key);
 }

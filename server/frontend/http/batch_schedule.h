@@ -21,7 +21,7 @@ class BatchSchedule {
   static constexpr size_t kMaxGets = 32;
   static constexpr size_t kMaxWrites = 128;
 
-  explicit BatchSchedule(const std::vector<BatchItem>& items);
+  explicit BatchSchedule(const std::vector<kv::Request>& items);
 
   // The index of an operation that may start, and is in flight from now on.
   std::optional<size_t> Next();

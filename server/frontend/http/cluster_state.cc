@@ -75,7 +75,8 @@ void SharedQuestion::Ask(http::Reply reply) {
 }
 
 void SharedQuestion::Answer() {
-  http::Response response = Failure(KV739_E_INTERNAL, "internal error");
+  http::Response response =
+      Failure(kv::Failure(kv::Code::kInternal, "internal error"));
   http::RunCatching([&] { response = ask_(); });
   std::vector<http::Reply> waiting;
   {

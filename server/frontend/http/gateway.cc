@@ -3,8 +3,9 @@
 #include <optional>
 #include <utility>
 
+#include "absl/algorithm/container.h"
 #include "absl/strings/match.h"
-#include "absl/strings/str_split.h"
+#include "server/frontend/http/actions.h"
 #include "server/frontend/http/answer.h"
 #include "server/frontend/http/assets.h"
 #include "server/frontend/http/batch.h"
@@ -45,28 +46,6 @@ GuardRules Rules(const GatewayOptions& options, const GatewayParts& parts) {
   return rules;
 }
 
-// The key that a request is about, or what its keys begin with; "" when it may
-// be about any.
-std::string ScopeOf(const http::Request& request, absl::string_view route) {
-  if (const size_t key = route.find("{key}"); key != route.npos) {
-    return KeyInPath(request.path, route.substr(0, key)).value_or("");
-  }
-  if (route == "/set") {
-    const auto body = ParseObject(request.body, {"key", "value", "if_version"});
-    return body.ok() ? BytesOf(*body, "key").value_or("") : "";
-  }
-  const bool is_scan = route == "/v1/scan";
-  if (!is_scan && route != "/get" && route != "/delete") return "";
-  for (const absl::string_view part : absl::StrSplit(request.query, '&')) {
-    const std::pair<absl::string_view, absl::string_view> pair =
-        absl::StrSplit(part, absl::MaxSplits('=', 1));
-    if (pair.first == (is_scan ? "prefix" : "key")) {
-      return PercentDecode(pair.second, Part::kQuery).value_or("");
-    }
-  }
-  return "";
-}
-
 http::Response Asset(absl::string_view text, const char* type) {
   http::Response response;
   response.content_type = type;
@@ -88,8 +67,9 @@ constexpr ConsoleFile kConsole[] = {
 };
 
 // Users' bytes are no page and no script, whatever they look like.
-http::Reply WithHeaders(http::Reply reply) {
-  return [reply = std::move(reply)](http::Response response) mutable {
+http::Reply WithHeaders(http::Reply reply, server::RequestCounts* counts) {
+  return [reply = std::move(reply), counts](http::Response response) mutable {
+    ++counts->http_statuses.at(response.status);
     response.headers.emplace_back("X-Content-Type-Options", "nosniff");
     response.headers.emplace_back("Cache-Control", "no-cache");
     reply(std::move(response));
@@ -110,7 +90,6 @@ class Gateway::Impl {
 
   Impl(const GatewayOptions& options, GatewayParts parts)
       : guard_(Rules(options, parts)),
-        client_(options.server, options.security),
         state_(parts.map, options.security),
         steering_(options.server, &state_),
         checks_(options.server, &state_),
@@ -121,19 +100,19 @@ class Gateway::Impl {
 
   void AddRoutes(http::Server* server);
   void Stop() {
-    client_.Close();
     state_.Stop();
     steering_.Stop();
     checks_.Stop();
   }
 
  private:
-  std::shared_ptr<const std::string> PassOn(
-      const http::Request& request) const {
-    return parts_.access->PassOn({request.caller, request.client});
-  }
-  KeyClient ClientFor(const http::Request& request) {
-    return {&client_, PassOn(request)};
+  // Registers a route. Requests that `access` does not admit are rejected.
+  void AddRoute(http::Server* server, const char* method, std::string path,
+                Access access, http::Handler handler);
+  // The requests of one turn of the HTTP server travel together.
+  KeyClient ClientFor(const http::Request& request) const {
+    parts_.dispatcher->Hold(true);
+    return {parts_.dispatcher, request};
   }
 
   void GetKey(const http::Request& request, http::Reply reply) {
@@ -152,16 +131,15 @@ class Gateway::Impl {
   void Batch(const http::Request& request, http::Reply reply) {
     auto items = ParseBatch(request.body);
     if (!items.ok()) return reply(BadRequest(items.status()));
-    const bool by_key = !parts_.access->IsFree(request.caller);
-    for (const BatchItem& item : *items) {
-      const bool writes = item.op != BatchOp::kGet;
-      if (!writes && !by_key) continue;
-      auto refusal = guard_.Refuse(
-          request, writes ? Access::kWrite : Access::kRead, item.key);
+    if (!absl::c_all_of(*items, std::mem_fn(&kv::Request::IsRead))) {
+      auto refusal = guard_.Refuse(request, Access::kWrite);
       if (refusal) return reply(*std::move(refusal));
-      if (!by_key) break;
     }
-    RunBatch(ClientFor(request), *std::move(items), request.response_memory,
+    const KeyClient client = ClientFor(request);
+    for (const kv::Request& item : *items) {
+      if (auto denial = client.Deny(item)) return reply(*std::move(denial));
+    }
+    RunBatch(client, *std::move(items), request.response_memory,
              std::move(reply));
   }
   void Status(const http::Request&, http::Reply reply) {
@@ -186,7 +164,7 @@ class Gateway::Impl {
     state_.GetMap(std::move(reply));
   }
   void OpenApi(const http::Request&, http::Reply reply) {
-    reply(Asset(kOpenApi, "application/json"));
+    reply(Asset(OpenApiText(), "application/json"));
   }
 
   void GetText(const http::Request& request, http::Reply reply) {
@@ -215,7 +193,6 @@ class Gateway::Impl {
   }
 
   const Guard guard_;
-  SharedClient client_;
   ClusterState state_;
   Steering steering_;
   Steering checks_;  // they take long, and must not delay the other calls
@@ -225,10 +202,10 @@ class Gateway::Impl {
 
 const std::vector<Gateway::Impl::Route>& Gateway::Impl::Table() {
   static const auto* const table = new std::vector<Route>{
-      {"GET", "/v1/kv/{key}", Access::kRead, &Impl::GetKey},
+      {"GET", "/v1/kv/{key}", Access::kKnown, &Impl::GetKey},
       {"PUT", "/v1/kv/{key}", Access::kWrite, &Impl::PutKey},
       {"DELETE", "/v1/kv/{key}", Access::kWrite, &Impl::DeleteKey},
-      {"GET", "/v1/scan", Access::kRead, &Impl::Scan},
+      {"GET", "/v1/scan", Access::kKnown, &Impl::Scan},
       {"POST", "/v1/batch", Access::kKnown, &Impl::Batch},
       {"GET", "/v1/status", Access::kKnown, &Impl::Status},
       {"GET", "/v1/check", Access::kAdmin, &Impl::Check},
@@ -238,59 +215,67 @@ const std::vector<Gateway::Impl::Route>& Gateway::Impl::Table() {
       {"DELETE", "/v1/moves/{id}", Access::kAdmin, &Impl::CancelMove},
       {"GET", "/v1/map", Access::kKnown, &Impl::Map},
       {"GET", "/openapi.json", Access::kAnybody, &Impl::OpenApi},
-      {"GET", "/api/kv/{key}", Access::kRead, &Impl::GetText},
+      {"GET", "/api/kv/{key}", Access::kKnown, &Impl::GetText},
       {"POST", "/api/kv/{key}", Access::kWrite, &Impl::PutText},
       {"PUT", "/api/kv/{key}", Access::kWrite, &Impl::PutText},
       {"DELETE", "/api/kv/{key}", Access::kWrite, &Impl::DeleteText},
       {"GET", "/api/kv/workers", Access::kRead, &Impl::Workers},
       {"GET", "/api/kv/worker/{id}", Access::kRead, &Impl::WorkerKeys},
-      {"GET", "/get", Access::kRead, &Impl::OlderGet},
+      {"GET", "/get", Access::kKnown, &Impl::OlderGet},
       {"POST", "/set", Access::kWrite, &Impl::OlderSet},
       {"DELETE", "/delete", Access::kWrite, &Impl::OlderDelete},
   };
   return *table;
 }
 
+void Gateway::Impl::AddRoute(http::Server* server, const char* method,
+                             std::string path, Access access,
+                             http::Handler handler) {
+  if (const size_t key = path.find('{'); key != path.npos) {
+    path.replace(key, path.npos, "*");
+  }
+  server->Route(
+      method, path,
+      [this, access, handler = std::move(handler)](const http::Request& request,
+                                                   http::Reply reply) {
+        reply =
+            WithHeaders(std::move(reply), parts_.dispatcher->counts().get());
+        auto refusal = guard_.Refuse(request, access);
+        if (refusal) return reply(*std::move(refusal));
+        if (access == Access::kAdmin) {
+          reply = [log = parts_.access, request,
+                   reply = std::move(reply)](http::Response response) mutable {
+            NoteAnswer(*log, request, request.body, response);
+            reply(std::move(response));
+          };
+        }
+        handler(request, std::move(reply));
+      });
+}
+
 void Gateway::Impl::AddRoutes(http::Server* server) {
-  server->SetTurnEnd([this] { client_.EndTurn(); });
+  server->SetTurnEnd([this] { parts_.dispatcher->Hold(false); });
   for (const Route& route : Table()) {
-    std::string path = route.path;
-    if (const size_t key = path.find('{'); key != path.npos) {
-      path.replace(key, path.npos, "*");
-    }
-    server->Route(
-        route.method, path,
-        [this, &route](const http::Request& request, http::Reply reply) {
-          reply = WithHeaders(std::move(reply));
-          const std::string scope =
-              request.caller == nullptr ? "" : ScopeOf(request, route.path);
-          auto refusal = guard_.Refuse(request, route.access, scope);
-          if (refusal) return reply(*std::move(refusal));
-          if (route.access == Access::kAdmin) {
-            reply = [access = parts_.access, request, reply = std::move(reply)](
-                        http::Response response) mutable {
-              NoteAnswer(*access, request, request.body, response);
-              reply(std::move(response));
-            };
-          }
-          (this->*route.handler)(request, std::move(reply));
-        });
+    AddRoute(server, route.method, route.path, route.access,
+             std::bind_front(route.handler, this));
+  }
+  for (const kv::Action action : ActionsWithRoutes()) {
+    AddRoute(server, "POST", PathBeforeKey(action) + "{key}", Access::kWrite,
+             [this, action](const http::Request& request, http::Reply reply) {
+               RunAction(action, ClientFor(request), request, std::move(reply));
+             });
   }
   for (const ConsoleFile& file : kConsole) {
-    server->Route(
-        "GET", file.path,
-        [this, &file](const http::Request& request, http::Reply reply) {
-          reply = WithHeaders(std::move(reply));
-          auto refusal = guard_.Refuse(request, Access::kAnybody);
-          if (refusal) return reply(*std::move(refusal));
-          http::Response response = Asset(*file.text, file.type);
-          // Nothing of other sites, and in no page of theirs.
-          response.headers.emplace_back(
-              "Content-Security-Policy",
-              "default-src 'self'; img-src 'self' data:; "
-              "frame-ancestors 'none'");
-          reply(std::move(response));
-        });
+    AddRoute(server, "GET", file.path, Access::kAnybody,
+             [&file](const http::Request&, http::Reply reply) {
+               http::Response response = Asset(*file.text, file.type);
+               // Nothing of other sites, and in no page of theirs.
+               response.headers.emplace_back(
+                   "Content-Security-Policy",
+                   "default-src 'self'; img-src 'self' data:; "
+                   "frame-ancestors 'none'");
+               reply(std::move(response));
+             });
   }
   // Whoever probes may call us as he likes.
   server->Route("GET", "/livez",
@@ -328,6 +313,9 @@ std::vector<RouteName> Gateway::Routes() {
   std::vector<RouteName> routes = {{"GET", "/livez"}, {"GET", "/readyz"}};
   for (const Impl::Route& route : Impl::Table()) {
     routes.push_back({route.method, route.path});
+  }
+  for (const kv::Action action : ActionsWithRoutes()) {
+    routes.push_back({"POST", PathBeforeKey(action) + "{key}"});
   }
   return routes;
 }

@@ -1,7 +1,7 @@
 // HTTP for keys and for the state of the cluster: docs/guides/http.md.
 //
-// It is a client of the cluster like any other, whose answers it turns into
-// HTTP. Several HTTP servers may carry its routes.
+// It parses requests for the dispatcher and prints their results.
+// Several HTTP servers may carry its routes.
 #ifndef KV739_SERVER_GATEWAY_GATEWAY_H_
 #define KV739_SERVER_GATEWAY_GATEWAY_H_
 
@@ -19,11 +19,12 @@
 #include "server/http/message.h"
 #include "server/http/server.h"
 #include "server/os/listen_address.h"
+#include "server/request/dispatcher.h"
 
 namespace kv739::gateway {
 
 struct GatewayOptions {
-  // host:port at which this process reaches its own server.
+  // host:port at which the admin routes reach this server.
   std::string server;
   kv::ClientSecurity security;  // with which it reaches the servers
   bool remote_writes = false;   // take writes of other hosts
@@ -36,6 +37,7 @@ struct GatewayOptions {
 struct GatewayParts {
   std::shared_ptr<const server::Access> access =
       std::make_shared<server::Access>();
+  const server::Dispatcher* dispatcher = nullptr;
   std::function<std::shared_ptr<const kv::ClusterMap>()> map;
   HealthSources health;
 };
@@ -61,7 +63,7 @@ class Gateway {
   // Before Start() of `server`.
   void AddRoutes(http::Server* server) const;
   static std::vector<RouteName> Routes();
-  // Requests for keys that wait are ended, and later ones are refused.
+  // Ends the admin requests that wait, and rejects later ones.
   void Stop();
 
  private:

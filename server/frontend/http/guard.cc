@@ -84,16 +84,14 @@ bool Guard::IsFromOtherSite(const http::Request& request) const {
 }
 
 std::optional<http::Response> Guard::Refuse(const http::Request& request,
-                                            Access access,
-                                            absl::string_view scope) const {
-  std::optional<http::Response> refusal = Judge(request, access, scope);
+                                            Access access) const {
+  std::optional<http::Response> refusal = Judge(request, access);
   if (refusal) NoteAnswer(*rules_.access, request, "", *refusal);
   return refusal;
 }
 
 std::optional<http::Response> Guard::Judge(const http::Request& request,
-                                           Access access,
-                                           absl::string_view scope) const {
+                                           Access access) const {
   if (!rules_.addresses.Contains(request.local)) {
     return http::Error(
         403, "metrics_only",
@@ -110,13 +108,12 @@ std::optional<http::Response> Guard::Judge(const http::Request& request,
         "name to http.name");
   }
   if (access == Access::kAnybody) return std::nullopt;
-  const Role role = access == Access::kRead    ? Role::kReader
-                    : access == Access::kWrite ? Role::kWriter
-                                               : Role::kAdmin;
   const absl::Status has_role =
-      access == Access::kKnown
+      access == Access::kKnown || access == Access::kWrite
           ? rules_.access->CheckKnown(request.caller)
-          : rules_.access->Check(request.caller, role, scope);
+          : rules_.access->Check(request.caller, access == Access::kRead
+                                                     ? Role::kReader
+                                                     : Role::kAdmin);
   if (!has_role.ok()) {
     const bool known = !absl::IsUnauthenticated(has_role);
     return http::Error(

@@ -36,7 +36,9 @@ class Guard {
   enum class Access {
     kAnybody,  // what is no secret
     kKnown,    // whoever has any role
-    kRead,
+    kRead,     // of all keys
+    // A write of keys. The dispatcher checks the role, as it does for reads of
+    // keys, whose routes need kKnown.
     kWrite,
     kAdmin,  // also a write, unless the method is GET
   };
@@ -48,16 +50,14 @@ class Guard {
   //        here (DNS rebinding) could read everything otherwise
   //   401  the caller has to say who he is
   //   403  a write that another site's page makes, or another host; a role that
-  //        the caller lacks, for keys that begin with `scope`; a request to an
+  //        the caller lacks; a request to an
   //        address that is only for metrics and probes
   std::optional<http::Response> Refuse(const http::Request& request,
-                                       Access access,
-                                       absl::string_view scope = "") const;
+                                       Access access) const;
 
  private:
   std::optional<http::Response> Judge(const http::Request& request,
-                                      Access access,
-                                      absl::string_view scope) const;
+                                      Access access) const;
   // For writes and admin calls without credentials.
   std::optional<http::Response> JudgeByHost(const http::Request& request,
                                             Access access) const;

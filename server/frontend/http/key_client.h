@@ -1,62 +1,39 @@
-// The cluster as any client sees it: the asynchronous calls of lib739kv, made
-// for one caller. A value; a request that takes several calls keeps a copy.
+// The dispatcher as the routes for keys use it, for one caller. A value; a
+// request that takes several steps keeps a copy.
 //
-// Threads: any. An answer comes on a thread of the library, which it must not
-// hold up, or at once when the operation was not taken.
+// Threads: any. A result comes on another thread, which must not be held up, or
+// at once if the request is rejected.
 #ifndef KV739_SERVER_GATEWAY_KEY_CLIENT_H_
 #define KV739_SERVER_GATEWAY_KEY_CLIENT_H_
 
 #include <cstdint>
 #include <memory>
-#include <string>
-#include <utility>
+#include <optional>
 
 #include "absl/functional/any_invocable.h"
-#include "absl/strings/string_view.h"
-#include "client/lib739kv.h"
-#include "server/frontend/http/shared_client.h"
+#include "kv/request/request.h"
+#include "server/http/message.h"
+#include "server/request/dispatcher.h"
 
 namespace kv739::gateway {
 
-// How a call of lib739kv ended. Valid while it is being told.
-struct KeyAnswer {
-  int code = KV739_OK;
-  absl::string_view problem;             // of an error: what went wrong
-  const kv739_result* result = nullptr;  // null for errors
-};
-struct PageAnswer {
-  int code = KV739_OK;
-  absl::string_view problem;
-  const kv739_scan_result* page = nullptr;
-};
-
 class KeyClient {
  public:
-  using Done = absl::AnyInvocable<void(const KeyAnswer&)>;
-  using PageDone = absl::AnyInvocable<void(const PageAnswer&)>;
+  using Done = absl::AnyInvocable<void(kv::Result&)>;
+  // kSlow: the callback builds JSON from values of any size.
+  enum class Callback : uint8_t { kQuick, kSlow };
 
-  // `asker`: what server::Access::PassOn() says of the caller.
-  KeyClient(SharedClient* shared, std::shared_ptr<const std::string> asker)
-      : shared_(shared), asker_(std::move(asker)) {}
+  KeyClient(const server::Dispatcher* dispatcher, const http::Request& request);
 
-  void Get(absl::string_view key, Done done) const;
-  void Put(absl::string_view key, absl::string_view value, Done done) const;
-  // Put() that does not ask what was there.
-  void Set(absl::string_view key, absl::string_view value, Done done) const;
-  void Delete(absl::string_view key, Done done) const;
-  void Append(absl::string_view key, absl::string_view value, Done done) const;
-  void Cas(absl::string_view key, uint64_t expected, absl::string_view value,
-           Done done) const;
-  void DeleteIf(absl::string_view key, uint64_t expected, Done done) const;
-  void Scan(absl::string_view prefix, size_t max_keys, int flags,
-            const kv739_scan_cursor& cursor, PageDone done) const;
+  void Execute(kv::Request request, Done done,
+               Callback callback = Callback::kQuick) const;
+  // The response if the caller lacks the permission. For requests that take
+  // several steps, before the first.
+  std::optional<http::Response> Deny(const kv::Request& request) const;
 
  private:
-  template <typename Answer, typename Call>
-  void Run(absl::AnyInvocable<void(const Answer&)> done, Call call) const;
-
-  SharedClient* shared_;
-  std::shared_ptr<const std::string> asker_;
+  const server::Dispatcher* dispatcher_;
+  std::shared_ptr<server::Sender> sender_;
 };
 
 }  // namespace kv739::gateway

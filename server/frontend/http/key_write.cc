@@ -16,8 +16,7 @@ struct ConditionalWrite {
   static constexpr int kTries = 20;
 
   KeyClient client;
-  std::string key;
-  std::optional<std::string> value;
+  kv::Request request;
   Conditions conditions;
   WriteResponse respond;
   http::Reply reply;
@@ -29,26 +28,21 @@ void WriteFor(uint64_t version,
   if (!write->conditions.Allow(version)) {
     return write->reply(VersionDiffers(412, version));
   }
-  if (version == 0 && !write->value) {
-    return write->reply(write->respond(nullptr));
+  if (version == 0 && write->request.action == kv::Action::kDelete) {
+    kv::Result absent;
+    return write->reply(write->respond(absent));
   }
   if (write->tries++ == ConditionalWrite::kTries) {
     return write->reply(http::Error(
         503, "busy_key", "the key keeps being changed by other clients",
         "retry, or send If-Match with a single version"));
   }
-  KeyClient::Done done = [write](const KeyAnswer& answer) {
-    if (answer.code < 0) {
-      return write->reply(Failure(answer.code, answer.problem));
-    }
-    if (answer.code == 0) return write->reply(write->respond(answer.result));
-    WriteFor(kv739_result_version(answer.result), write);
-  };
-  if (write->value) {
-    write->client.Cas(write->key, version, *write->value, std::move(done));
-  } else {
-    write->client.DeleteIf(write->key, version, std::move(done));
-  }
+  write->request.options.Set(kv::Option::kIfVersion, version);
+  write->client.Execute(write->request, [write](kv::Result& result) {
+    if (!result.ok()) return write->reply(Failure(result));
+    if (result.swapped) return write->reply(write->respond(result));
+    WriteFor(result.version, write);
+  });
 }
 
 void WriteIfAllowed(const std::shared_ptr<ConditionalWrite>& write) {
@@ -58,42 +52,37 @@ void WriteIfAllowed(const std::shared_ptr<ConditionalWrite>& write) {
   if (named.size() == 1 && conditions.Allow(named.front())) {
     return WriteFor(named.front(), write);
   }
-  if (conditions.none_match.any && conditions.Allow(0) && write->value) {
+  if (conditions.none_match.any && conditions.Allow(0) &&
+      write->request.action == kv::Action::kPut) {
     return WriteFor(0, write);
   }
-  write->client.Get(write->key, [write](const KeyAnswer& answer) {
-    if (answer.code < 0) {
-      return write->reply(Failure(answer.code, answer.problem));
-    }
-    WriteFor(answer.code == 0 ? kv739_result_version(answer.result) : 0, write);
-  });
+  write->client.Execute(KeyRequest(kv::Action::kGet, write->request.key),
+                        [write](kv::Result& result) {
+                          if (!result.ok())
+                            return write->reply(Failure(result));
+                          WriteFor(result.version, write);
+                        });
 }
 
 }  // namespace
 
 void WriteKey(const KeyClient& client, const http::Request& request,
-              const KeyWrite& write, WriteResponse respond, http::Reply reply) {
-  if (write.value && write.value->size() > KV739_MAX_VALUE) {
-    return reply(ValueTooLong(write.value->size()));
+              kv::Request write, WriteResponse respond, http::Reply reply) {
+  if (write.value.size() > kv::kMaxValueBytes) {
+    return reply(ValueTooLong(write.value.size()));
   }
   if (Conditions conditions = ConditionsOf(request); conditions.given()) {
-    return WriteIfAllowed(std::make_shared<ConditionalWrite>(ConditionalWrite{
-        client, std::string(write.key), std::optional<std::string>(write.value),
-        std::move(conditions), std::move(respond), std::move(reply)}));
+    if (auto denial = client.Deny(write)) return reply(*std::move(denial));
+    write.options.Clear(kv::Option::kBlind);
+    return WriteIfAllowed(std::make_shared<ConditionalWrite>(
+        ConditionalWrite{client, std::move(write), std::move(conditions),
+                         std::move(respond), std::move(reply)}));
   }
-  KeyClient::Done done =
-      [respond = std::move(respond), reply = std::move(reply),
-       deletes = !write.value](const KeyAnswer& answer) mutable {
-        if (answer.code < 0) return reply(Failure(answer.code, answer.problem));
-        reply(respond(deletes && answer.code == 1 ? nullptr : answer.result));
-      };
-  if (!write.value) {
-    client.Delete(write.key, std::move(done));
-  } else if (write.blind) {
-    client.Set(write.key, *write.value, std::move(done));
-  } else {
-    client.Put(write.key, *write.value, std::move(done));
-  }
+  client.Execute(std::move(write),
+                 [respond = std::move(respond),
+                  reply = std::move(reply)](kv::Result& result) mutable {
+                   reply(result.ok() ? respond(result) : Failure(result));
+                 });
 }
 
 }  // namespace kv739::gateway

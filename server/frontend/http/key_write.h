@@ -3,31 +3,18 @@
 #ifndef KV739_SERVER_GATEWAY_KEY_WRITE_H_
 #define KV739_SERVER_GATEWAY_KEY_WRITE_H_
 
-#include <cstdint>
-#include <optional>
-
 #include "absl/functional/any_invocable.h"
-#include "absl/strings/string_view.h"
-#include "client/lib739kv.h"
 #include "server/frontend/http/key_client.h"
 #include "server/http/message.h"
 
 namespace kv739::gateway {
 
-struct KeyWrite {
-  absl::string_view key;
-  std::optional<absl::string_view> value;  // none: the key is deleted
-  bool blind = false;  // a put need not find out what was there before
-};
+// Makes the response to a write that was not rejected.
+using WriteResponse = absl::AnyInvocable<http::Response(kv::Result& result)>;
 
-// Makes the response to a write that was not rejected. `result` is null if
-// there was no key to delete.
-using WriteResponse =
-    absl::AnyInvocable<http::Response(const kv739_result* result)>;
-
-// Key and value are copied.
+// `write` is a put or a delete. It is not blind if there are conditions.
 void WriteKey(const KeyClient& client, const http::Request& request,
-              const KeyWrite& write, WriteResponse respond, http::Reply reply);
+              kv::Request write, WriteResponse respond, http::Reply reply);
 
 }  // namespace kv739::gateway
 

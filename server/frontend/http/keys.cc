@@ -12,12 +12,12 @@ namespace {
 
 constexpr absl::string_view kPath = "/v1/kv/";
 
-struct KeyRequest {
+struct KeyInRoute {
   std::string key;
   bool old = false;  // the old value is wanted
 };
 
-absl::StatusOr<KeyRequest> ParseKeyRequest(
+absl::StatusOr<KeyInRoute> ParseKeyInRoute(
     const http::Request& request, const std::vector<absl::string_view>& known) {
   auto key = KeyInPath(request.path, kPath);
   if (!key.ok()) return key.status();
@@ -25,15 +25,13 @@ absl::StatusOr<KeyRequest> ParseKeyRequest(
   if (!parameters.ok()) return parameters.status();
   const auto old = parameters->Flag("old");
   if (!old.ok()) return old.status();
-  return KeyRequest{*std::move(key), *old};
+  return KeyInRoute{*std::move(key), *old};
 }
 
-http::Response Bytes(const kv739_result* result) {
+http::Response Bytes(kv::Result* result) {
   http::Response response;
   response.content_type = "application/octet-stream";
-  size_t length = 0;
-  const char* const value = kv739_result_value(result, &length);
-  response.body.assign(value, length);
+  response.body = std::move(result->value);
   return response;
 }
 
@@ -41,28 +39,25 @@ void SetVersion(uint64_t version, http::Response* response) {
   if (version != 0) response->headers.emplace_back("ETag", ETag(version));
 }
 
-http::Response AnswerGet(const KeyAnswer& answer,
-                         const Conditions& conditions) {
-  if (answer.code < 0) return Failure(answer.code, answer.problem);
-  const uint64_t version =
-      answer.code == 0 ? kv739_result_version(answer.result) : 0;
+http::Response AnswerGet(kv::Result* result, const Conditions& conditions) {
+  if (!result->ok()) return Failure(*result);
+  const uint64_t version = result->version;
   if (conditions.match.given && !conditions.match.Matches(version)) {
     return VersionDiffers(412, version);
   }
   if (version == 0) return NoSuchKey();
-  http::Response response = conditions.none_match.Matches(version)
-                                ? EmptyAnswer(304)
-                                : Bytes(answer.result);
+  http::Response response =
+      conditions.none_match.Matches(version) ? EmptyAnswer(304) : Bytes(result);
   SetVersion(version, &response);
   return response;
 }
 
 // Of a write that was done.
-http::Response Written(const kv739_result* result, bool old, int status) {
-  const bool found = kv739_result_found(result) != 0;
+http::Response Written(kv::Result* result, bool old, int status) {
+  const bool found = result->found;
   http::Response response =
       old && found ? Bytes(result) : EmptyAnswer(found ? 204 : status);
-  SetVersion(kv739_result_version(result), &response);
+  SetVersion(result->version, &response);
   return response;
 }
 
@@ -70,39 +65,41 @@ http::Response Written(const kv739_result* result, bool old, int status) {
 
 void GetKey(const KeyClient& client, const http::Request& request,
             http::Reply reply) {
-  const auto key = ParseKeyRequest(request, {});
+  const auto key = ParseKeyInRoute(request, {});
   if (!key.ok()) return reply(BadRequest(key.status()));
-  client.Get(key->key,
-             [reply = std::move(reply), conditions = ConditionsOf(request)](
-                 const KeyAnswer& answer) mutable {
-               reply(AnswerGet(answer, conditions));
-             });
+  client.Execute(KeyRequest(kv::Action::kGet, key->key),
+                 [reply = std::move(reply), conditions = ConditionsOf(request)](
+                     kv::Result& result) mutable {
+                   reply(AnswerGet(&result, conditions));
+                 });
 }
 
 void PutKey(const KeyClient& client, const http::Request& request,
             http::Reply reply) {
-  const auto key = ParseKeyRequest(request, {"old"});
+  const auto key = ParseKeyInRoute(request, {"old"});
   if (!key.ok()) return reply(BadRequest(key.status()));
   const bool blind = !key->old &&
                      request.Header("prefer") == "return=minimal" &&
                      !ConditionsOf(request).given();
+  kv::Request put = KeyRequest(kv::Action::kPut, key->key, request.body);
+  if (blind) put.options.Set(kv::Option::kBlind);
   WriteKey(
-      client, request, {key->key, request.body, blind},
-      [old = key->old, blind](const kv739_result* result) {
-        return Written(result, old, blind ? 204 : 201);
+      client, request, std::move(put),
+      [old = key->old, blind](kv::Result& result) {
+        return Written(&result, old, blind ? 204 : 201);
       },
       std::move(reply));
 }
 
 void DeleteKey(const KeyClient& client, const http::Request& request,
                http::Reply reply) {
-  const auto key = ParseKeyRequest(request, {"old"});
+  const auto key = ParseKeyInRoute(request, {"old"});
   if (!key.ok()) return reply(BadRequest(key.status()));
   WriteKey(
-      client, request, {.key = key->key},
-      [old = key->old](const kv739_result* result) {
-        if (result == nullptr) return NoSuchKey();
-        return old ? Bytes(result) : EmptyAnswer(204);
+      client, request, KeyRequest(kv::Action::kDelete, key->key),
+      [old = key->old](kv::Result& result) {
+        if (!result.found) return NoSuchKey();
+        return old ? Bytes(&result) : EmptyAnswer(204);
       },
       std::move(reply));
 }

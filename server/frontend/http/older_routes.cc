@@ -20,12 +20,6 @@ namespace {
 constexpr absl::string_view kTextPath = "/api/kv/";
 constexpr absl::string_view kWorkerPath = "/api/kv/worker/";
 
-std::string ValueOf(const KeyAnswer& answer) {
-  size_t length = 0;
-  const char* const value = kv739_result_value(answer.result, &length);
-  return {value, length};
-}
-
 absl::StatusOr<std::string> TextKey(const http::Request& request) {
   const auto parameters = Parameters::Parse(request.query, {});
   if (!parameters.ok()) return parameters.status();
@@ -40,7 +34,6 @@ absl::StatusOr<std::string> QueryKey(const http::Request& request) {
   if (key == nullptr) {
     return absl::InvalidArgumentError("the parameter 'key' is missing");
   }
-  if (absl::Status status = CheckKey(*key); !status.ok()) return status;
   return *key;
 }
 
@@ -51,10 +44,10 @@ std::string Stored(const Placement& placement) {
                       absl::StrJoin(placement.asynchronous, ", "), "}");
 }
 
-http::Response SetResponse(absl::string_view key, const kv739_result* result) {
+http::Response SetResponse(absl::string_view key, const kv::Result& result) {
   Json json = {{"key", admin::ValueJson(key)}};
-  AddVersion(kv739_result_version(result), &json);
-  json["existed"] = kv739_result_found(result) != 0;
+  AddVersion(result.version, &json);
+  json["existed"] = result.found;
   return JsonAnswer(json);
 }
 
@@ -64,13 +57,13 @@ void OlderRoutes::GetText(const http::Request& request,
                           http::Reply reply) const {
   const auto key = TextKey(request);
   if (!key.ok()) return reply(BadRequest(key.status()));
-  client_for_(request).Get(
-      *key, [this, reply = std::move(reply)](const KeyAnswer& answer) mutable {
-        if (answer.code < 0) return reply(Failure(answer.code, answer.problem));
-        if (answer.code == 1) return reply(NoSuchKey());
-        reply(TextAnswer(absl::StrCat(
-            "Value: ", ValueOf(answer), " (Source: ",
-            WorkerAt(*map_(), kv739_result_server(answer.result)), ")")));
+  client_for_(request).Execute(
+      KeyRequest(kv::Action::kGet, *key),
+      [this, reply = std::move(reply)](kv::Result& result) mutable {
+        if (!result.ok()) return reply(Failure(result));
+        if (!result.found) return reply(NoSuchKey());
+        reply(TextAnswer(absl::StrCat("Value: ", result.value, " (Source: ",
+                                      WorkerAt(*map_(), result.leader), ")")));
       });
 }
 
@@ -78,11 +71,12 @@ void OlderRoutes::PutText(const http::Request& request,
                           http::Reply reply) const {
   auto key = TextKey(request);
   if (!key.ok()) return reply(BadRequest(key.status()));
+  kv::Request set = KeyRequest(kv::Action::kPut, *key, request.body);
+  set.options.Set(kv::Option::kBlind);
   WriteKey(
-      client_for_(request), request, {*key, request.body, /*blind=*/true},
-      [this, key = *key](const kv739_result* result) {
-        return TextAnswer(
-            Stored(PlacementOf(*map_(), key, kv739_result_server(result))));
+      client_for_(request), request, std::move(set),
+      [this, key = *key](const kv::Result& result) {
+        return TextAnswer(Stored(PlacementOf(*map_(), key, result.leader)));
       },
       std::move(reply));
 }
@@ -92,10 +86,10 @@ void OlderRoutes::DeleteText(const http::Request& request,
   const auto key = TextKey(request);
   if (!key.ok()) return reply(BadRequest(key.status()));
   WriteKey(
-      client_for_(request), request, {.key = *key},
-      [](const kv739_result* result) {
-        return result == nullptr ? NoSuchKey()
-                                 : TextAnswer("Deleted successfully.");
+      client_for_(request), request, KeyRequest(kv::Action::kDelete, *key),
+      [](const kv::Result& result) {
+        return !result.found ? NoSuchKey()
+                             : TextAnswer("Deleted successfully.");
       },
       std::move(reply));
 }
@@ -120,16 +114,16 @@ void OlderRoutes::WorkerKeys(const http::Request& request,
   const auto limit = parameters->Count("limit", kDefaultPage, kLargestPage);
   if (!limit.ok()) return reply(BadRequest(limit.status()));
   const std::string* const after = parameters->Find("after");
-  const auto cursor = ParseCursor(after == nullptr ? "" : *after);
-  if (!cursor.ok()) return reply(BadRequest(cursor.status()));
+  PageRequest page;
+  const absl::Status cursor =
+      ParseCursor(after == nullptr ? "" : *after, &page.scan);
+  if (!cursor.ok()) return reply(BadRequest(cursor));
   const absl::string_view name =
       absl::string_view(request.path).substr(kWorkerPath.size());
   const Map map = map_();
   for (const Worker& worker : WorkersOf(*map)) {
     if (worker.name != name) continue;
-    PageRequest page;
     page.limit = *limit;
-    page.cursor = *cursor;
     page.slots = SlotsOf(*map, worker);
     page.function = map->slot_function;
     page.begin = {{"worker", worker.name},
@@ -145,15 +139,17 @@ void OlderRoutes::WorkerKeys(const http::Request& request,
 void OlderRoutes::Get(const http::Request& request, http::Reply reply) const {
   const auto key = QueryKey(request);
   if (!key.ok()) return reply(BadRequest(key.status()));
-  client_for_(request).Get(*key, [key = *key, reply = std::move(reply)](
-                                     const KeyAnswer& answer) mutable {
-    if (answer.code < 0) return reply(Failure(answer.code, answer.problem));
-    if (answer.code == 1) return reply(NoSuchKey());
-    Json json = {{"key", admin::ValueJson(key)},
-                 {"value", admin::ValueJson(ValueOf(answer))}};
-    AddVersion(kv739_result_version(answer.result), &json);
-    reply(JsonAnswer(json));
-  });
+  client_for_(request).Execute(
+      KeyRequest(kv::Action::kGet, *key),
+      [key = *key, reply = std::move(reply)](kv::Result& result) mutable {
+        if (!result.ok()) return reply(Failure(result));
+        if (!result.found) return reply(NoSuchKey());
+        Json json = {{"key", admin::ValueJson(key)},
+                     {"value", admin::ValueJson(result.value)}};
+        AddVersion(result.version, &json);
+        reply(JsonAnswer(json));
+      },
+      KeyClient::Callback::kSlow);
 }
 
 void OlderRoutes::Set(const http::Request& request, http::Reply reply) const {
@@ -161,16 +157,19 @@ void OlderRoutes::Set(const http::Request& request, http::Reply reply) const {
   if (!body.ok()) return reply(BadRequest(body.status()));
   const auto key = BytesOf(*body, "key");
   if (!key.ok()) return reply(BadRequest(key.status()));
-  if (absl::Status s = CheckKey(*key); !s.ok()) return reply(BadRequest(s));
   const auto value = BytesOf(*body, "value");
   if (!value.ok()) return reply(BadRequest(value.status()));
-  if (value->size() > KV739_MAX_VALUE) {
+  if (value->size() > kv::kMaxValueBytes) {
     return reply(ValueTooLong(value->size()));
   }
-  if (!body->contains("if_version")) {
+  kv::Request put = KeyRequest(kv::Action::kPut, *key, *value);
+  if (const absl::Status s = ReadOptions(*body, &put.options); !s.ok()) {
+    return reply(BadRequest(s));
+  }
+  if (!put.IsConditional()) {
     return WriteKey(
-        client_for_(request), request, {*key, *value},
-        [key = *key](const kv739_result* result) {
+        client_for_(request), request, std::move(put),
+        [key = *key](const kv::Result& result) {
           return SetResponse(key, result);
         },
         std::move(reply));
@@ -179,15 +178,12 @@ void OlderRoutes::Set(const http::Request& request, http::Reply reply) const {
     return reply(BadRequest(absl::InvalidArgumentError(
         "if_version cannot be combined with If-Match or If-None-Match")));
   }
-  const auto expected = VersionOf(*body, "if_version");
-  if (!expected.ok()) return reply(BadRequest(expected.status()));
-  client_for_(request).Cas(
-      *key, *expected, *value,
-      [key = *key, reply = std::move(reply)](const KeyAnswer& answer) mutable {
-        if (answer.code < 0) return reply(Failure(answer.code, answer.problem));
-        reply(answer.code == 1
-                  ? VersionDiffers(409, kv739_result_version(answer.result))
-                  : SetResponse(key, answer.result));
+  client_for_(request).Execute(
+      std::move(put),
+      [key = *key, reply = std::move(reply)](kv::Result& result) mutable {
+        if (!result.ok()) return reply(Failure(result));
+        reply(result.swapped ? SetResponse(key, result)
+                             : VersionDiffers(409, result.version));
       });
 }
 
@@ -196,9 +192,9 @@ void OlderRoutes::Delete(const http::Request& request,
   const auto key = QueryKey(request);
   if (!key.ok()) return reply(BadRequest(key.status()));
   WriteKey(
-      client_for_(request), request, {.key = *key},
-      [](const kv739_result* result) {
-        return JsonAnswer({{"existed", result != nullptr}});
+      client_for_(request), request, KeyRequest(kv::Action::kDelete, *key),
+      [](const kv::Result& result) {
+        return JsonAnswer({{"existed", result.found}});
       },
       std::move(reply));
 }

@@ -110,19 +110,52 @@ absl::StatusOr<std::string> PercentDecode(absl::string_view text, Part part) {
   return out;
 }
 
-absl::Status CheckKey(absl::string_view key) {
-  if (!key.empty() && key.size() <= KV739_MAX_KEY) return absl::OkStatus();
-  return Wrong(absl::StrCat("a key must have 1 to ", KV739_MAX_KEY,
-                            " bytes; this one has ", key.size()));
-}
-
 absl::StatusOr<std::string> KeyInPath(absl::string_view path,
                                       absl::string_view beginning) {
   path.remove_prefix(std::min(beginning.size(), path.size()));
-  absl::StatusOr<std::string> key = PercentDecode(path, Part::kPath);
-  if (!key.ok()) return key;
-  if (absl::Status status = CheckKey(*key); !status.ok()) return status;
-  return key;
+  return PercentDecode(path, Part::kPath);
+}
+
+kv::Request KeyRequest(kv::Action action, std::string key, std::string value) {
+  return {{action, std::move(key), std::move(value)}};
+}
+
+std::vector<kv::Option> NumberOptions(kv::OptionMask mask) {
+  std::vector<kv::Option> options;
+  for (const kv::Option option : kv::kOptions) {
+    if ((mask & kv::MaskOf(option)) != 0 &&
+        kv::Describe(option).type != kv::OptionRow::Type::kFlag) {
+      options.push_back(option);
+    }
+  }
+  return options;
+}
+
+std::vector<absl::string_view> NamesOf(const std::vector<kv::Option>& options) {
+  std::vector<absl::string_view> names;
+  names.reserve(options.size());
+  for (const kv::Option option : options) {
+    names.emplace_back(kv::Describe(option).name);
+  }
+  return names;
+}
+
+absl::Status SetOption(kv::Option option, absl::string_view digits,
+                       kv::Options* options) {
+  const kv::OptionRow row = kv::Describe(option);
+  const bool is_signed = row.type == kv::OptionRow::Type::kSigned;
+  const bool negative = is_signed && absl::ConsumePrefix(&digits, "-");
+  const uint64_t largest =
+      is_signed ? uint64_t{INT64_MAX} + (negative ? 1 : 0) : UINT64_MAX;
+  uint64_t number = 0;
+  if (!ParseDigits(digits, &number) || number > largest) {
+    return Wrong(absl::StrCat(
+        "'", row.name, "' must be ",
+        is_signed ? "an integer of 64 bits"
+                  : "a version, or 0 for a key that does not exist"));
+  }
+  options->Set(option, negative ? 0 - number : number);
+  return absl::OkStatus();
 }
 
 absl::StatusOr<Parameters> Parameters::Parse(
@@ -189,31 +222,27 @@ Conditions ConditionsOf(const http::Request& request) {
 
 std::string ETag(uint64_t version) { return absl::StrCat("\"", version, "\""); }
 
-std::string CursorWord(const kv739_scan_cursor& cursor) {
-  return absl::StrCat(
-      cursor.slot, "-",
-      absl::BytesToHexString({cursor.from, cursor.from_length}));
+std::string CursorWord(const kv::ScanRequest& position) {
+  return absl::StrCat(position.slot, "-",
+                      absl::BytesToHexString(position.from));
 }
 
-absl::StatusOr<kv739_scan_cursor> ParseCursor(absl::string_view word) {
-  kv739_scan_cursor cursor = {};
-  if (word.empty()) return cursor;
+absl::Status ParseCursor(absl::string_view word, kv::ScanRequest* position) {
+  if (word.empty()) return absl::OkStatus();
   const std::pair<absl::string_view, absl::string_view> halves =
       absl::StrSplit(word, absl::MaxSplits('-', 1));
   uint64_t slot = 0;
   const absl::string_view from = halves.second;
   if (!ParseDigits(halves.first, &slot) || slot >= kv::kSlotCount ||
       !absl::StrContains(word, '-') || from.size() % 2 != 0 ||
-      from.size() > 2 * KV739_MAX_KEY ||
+      from.size() > 2 * kv::kMaxKeyBytes ||
       !std::all_of(from.begin(), from.end(), absl::ascii_isxdigit)) {
     return Wrong(
         "invalid cursor; use the cursor that the previous page returned");
   }
-  const std::string bytes = absl::HexStringToBytes(from);
-  cursor.slot = static_cast<unsigned>(slot);
-  cursor.from_length = static_cast<unsigned>(bytes.size());
-  std::copy(bytes.begin(), bytes.end(), cursor.from);
-  return cursor;
+  position->slot = static_cast<uint32_t>(slot);
+  position->from = absl::HexStringToBytes(from);
+  return absl::OkStatus();
 }
 
 absl::Status CheckFields(const Json& object,
@@ -261,19 +290,16 @@ absl::StatusOr<std::string> BytesOf(const Json& object, const char* field) {
                             "' must be a string or {\"base64\": \"...\"}"));
 }
 
-absl::StatusOr<uint64_t> VersionOf(const Json& object, const char* field) {
-  const auto found = object.find(field);
-  uint64_t version = 0;
-  if (found != object.end() && found->is_number_unsigned()) {
-    return found->get<uint64_t>();
+absl::Status ReadOptions(const Json& object, kv::Options* options) {
+  absl::Status status;
+  for (const kv::Option option : kv::kOptions) {
+    const auto found = object.find(kv::Describe(option).name);
+    if (found == object.end()) continue;
+    status.Update(SetOption(
+        option, found->is_string() ? found->get<std::string>() : found->dump(),
+        options));
   }
-  if (found != object.end() && found->is_string() &&
-      ParseDigits(found->get_ref<const std::string&>(), &version)) {
-    return version;
-  }
-  return Wrong(absl::StrCat("the field '", field,
-                            "' must be a version, or 0 for a key that does "
-                            "not exist"));
+  return status;
 }
 
 }  // namespace kv739::gateway

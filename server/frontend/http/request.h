@@ -12,7 +12,7 @@
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "absl/strings/string_view.h"
-#include "client/lib739kv.h"
+#include "kv/request/request.h"
 #include "server/http/message.h"
 
 namespace kv739::gateway {
@@ -23,11 +23,17 @@ using Json = nlohmann::ordered_json;
 enum class Part { kPath, kQuery };
 absl::StatusOr<std::string> PercentDecode(absl::string_view text, Part part);
 
-// What stands behind `beginning` in the path, decoded: 1 to KV739_MAX_KEY
-// bytes, slashes among them.
+// What stands behind `beginning` in the path, decoded; it may have slashes.
 absl::StatusOr<std::string> KeyInPath(absl::string_view path,
                                       absl::string_view beginning);
-absl::Status CheckKey(absl::string_view key);
+kv::Request KeyRequest(kv::Action action, std::string key,
+                       std::string value = "");
+
+// The options in `mask` that have a number. HTTP has other ways to say flags.
+std::vector<kv::Option> NumberOptions(kv::OptionMask mask);
+std::vector<absl::string_view> NamesOf(const std::vector<kv::Option>& options);
+absl::Status SetOption(kv::Option option, absl::string_view digits,
+                       kv::Options* options);
 
 // The parameters of a query. One that is not among `known`, or stands there
 // twice, is an error: nothing that was asked for is left out silently.
@@ -71,8 +77,9 @@ Conditions ConditionsOf(const http::Request& request);
 std::string ETag(uint64_t version);
 
 // Where a page begins, as one word for URLs. "" is the beginning.
-std::string CursorWord(const kv739_scan_cursor& cursor);
-absl::StatusOr<kv739_scan_cursor> ParseCursor(absl::string_view word);
+std::string CursorWord(const kv::ScanRequest& position);
+// Sets only `slot` and `from`.
+absl::Status ParseCursor(absl::string_view word, kv::ScanRequest* position);
 
 // An object with no other fields than `known`. JSON that is deeper or wider
 // than any valid request is rejected before it is parsed.
@@ -82,8 +89,9 @@ absl::Status CheckFields(const Json& object,
                          const std::vector<absl::string_view>& known);
 // A field that is a text, or {"base64": ...} for other bytes.
 absl::StatusOr<std::string> BytesOf(const Json& object, const char* field);
-// As a number or in digits: JavaScript has no such large numbers.
-absl::StatusOr<uint64_t> VersionOf(const Json& object, const char* field);
+// Sets each option that is a field of `object`: a number, or digits in a
+// string, since JavaScript has no such large numbers.
+absl::Status ReadOptions(const Json& object, kv::Options* options);
 
 }  // namespace kv739::gateway
 

@@ -30,12 +30,18 @@ class Gathering : public std::enable_shared_from_this<Gathering> {
 
   void Next() {
     SkipSlots();
-    if (request_.cursor.slot >= kv::kSlotCount) return Finish(/*more=*/false);
-    client_.Scan(request_.prefix, request_.limit - entries_.size(),
-                 request_.keys_only ? KV739_SCAN_KEYS_ONLY : 0, request_.cursor,
-                 [self = shared_from_this()](const PageAnswer& answer) {
-                   self->OnPage(answer);
-                 });
+    if (request_.scan.slot >= kv::kSlotCount) return Finish(/*more=*/false);
+    kv::Request next;
+    next.action = kv::Action::kScan;
+    next.scan = std::make_shared<kv::ScanRequest>(request_.scan);
+    next.scan->max_keys =
+        static_cast<uint32_t>(request_.limit - entries_.size());
+    client_.Execute(
+        std::move(next),
+        [self = shared_from_this()](kv::Result& result) {
+          self->OnPage(result);
+        },
+        KeyClient::Callback::kSlow);
   }
 
  private:
@@ -44,24 +50,23 @@ class Gathering : public std::enable_shared_from_this<Gathering> {
   }
 
   void SkipSlots() {
-    kv739_scan_cursor& cursor = request_.cursor;
+    kv::ScanRequest& cursor = request_.scan;
     while (cursor.slot < kv::kSlotCount && !Wants(cursor.slot)) {
       ++cursor.slot;
-      cursor.from_length = 0;
+      cursor.from.clear();
     }
   }
 
-  void OnPage(const PageAnswer& answer) {
-    if (answer.code < 0) {
+  void OnPage(const kv::Result& result) {
+    if (!result.ok()) {
       // What there is goes out, and the next page says what is wrong.
       if (!entries_.empty()) return Finish(/*more=*/true);
-      return reply_(Failure(answer.code, answer.problem));
+      return reply_(Failure(result));
     }
-    for (size_t i = 0; i < kv739_scan_result_count(answer.page); ++i) {
-      Take(answer.page, i);
-    }
-    kv739_scan_result_cursor(answer.page, &request_.cursor);
-    const bool more = kv739_scan_result_more(answer.page) != 0;
+    for (const kv::ScanPage::Entry& entry : result.page->entries) Take(entry);
+    request_.scan.slot = result.page->next_slot;
+    request_.scan.from = result.page->next_from;
+    const bool more = result.page->more;
     if (!more || entries_.size() >= request_.limit || bytes_ >= kMaxBytes ||
         server::MonotonicTime() >= until_ ||
         (bytes_ > http::kUncountedBytes &&
@@ -71,26 +76,19 @@ class Gathering : public std::enable_shared_from_this<Gathering> {
     Next();
   }
 
-  void Take(const kv739_scan_result* page, size_t i) {
-    size_t length = 0;
-    const char* const text = kv739_scan_result_key(page, i, &length);
-    const absl::string_view key(text, length);
-    if (!Wants(kv::SlotOf(request_.function, key))) return;
-    Json entry = {{"key", admin::ValueJson(key)}};
-    bytes_ += length;
-    if (!request_.keys_only) {
-      const char* const value = kv739_scan_result_value(page, i, &length);
-      entry["value"] = admin::ValueJson({value, length});
-      bytes_ += length;
-    }
-    AddVersion(kv739_scan_result_version(page, i), &entry);
+  void Take(const kv::ScanPage::Entry& from) {
+    if (!Wants(kv::SlotOf(request_.function, from.key))) return;
+    Json entry = {{"key", admin::ValueJson(from.key)}};
+    if (!request_.scan.keys_only) entry["value"] = admin::ValueJson(from.value);
+    bytes_ += from.key.size() + from.value.size();
+    AddVersion(from.version, &entry);
     entries_.push_back(std::move(entry));
   }
 
   void Finish(bool more) {
     Json json = std::move(request_.begin);
     json["entries"] = std::move(entries_);
-    json["cursor"] = more ? Json(CursorWord(request_.cursor)) : Json(nullptr);
+    json["cursor"] = more ? Json(CursorWord(request_.scan)) : Json(nullptr);
     lease_ = {};
     reply_(JsonAnswer(json));
   }
@@ -111,18 +109,17 @@ absl::StatusOr<PageRequest> ParsePageRequest(const http::Request& request) {
   if (!parameters.ok()) return parameters.status();
   PageRequest page;
   if (const std::string* prefix = parameters->Find("prefix")) {
-    page.prefix = *prefix;
+    page.scan.prefix = *prefix;
   }
   const auto limit = parameters->Count("limit", kDefaultPage, kLargestPage);
   if (!limit.ok()) return limit.status();
   page.limit = *limit;
   const auto keys_only = parameters->Flag("keys_only");
   if (!keys_only.ok()) return keys_only.status();
-  page.keys_only = *keys_only;
+  page.scan.keys_only = *keys_only;
   if (const std::string* word = parameters->Find("cursor")) {
-    const auto cursor = ParseCursor(*word);
-    if (!cursor.ok()) return cursor.status();
-    page.cursor = *cursor;
+    const absl::Status cursor = ParseCursor(*word, &page.scan);
+    if (!cursor.ok()) return cursor;
   }
   return page;
 }

@@ -17,10 +17,8 @@ inline constexpr size_t kDefaultPage = 100;
 inline constexpr size_t kLargestPage = 1000;
 
 struct PageRequest {
-  std::string prefix;
+  kv::ScanRequest scan;
   size_t limit = kDefaultPage;
-  bool keys_only = false;
-  kv739_scan_cursor cursor = {};
   std::vector<bool> slots;  // only keys of these; empty: of all
   kv::SlotFunction function = kv::SlotFunction::kHash;  // with `slots`
   Json begin = Json::object();                          // of the answer

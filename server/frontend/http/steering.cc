@@ -35,7 +35,8 @@ http::Response AnswerOf(const absl::Status& status) {
     return http::Error(409, "refused", status.message(), "see /v1/status");
   }
   if (absl::IsPermissionDenied(status) || absl::IsUnauthenticated(status)) {
-    return Failure(KV739_E_DENIED, status.message());
+    return http::Error(403, "denied", status.message(),
+                       "check the security settings of the servers");
   }
   // The change is the same however often it is made.
   return http::Error(503, "unavailable", status.message(), "retry the request");
@@ -71,7 +72,8 @@ void Steering::Run(const http::Request& request, Call call, http::Reply reply) {
                 asker = server::EncodeAsker({request.caller, request.client})] {
     const auto client = state_->Client();
     if (client == nullptr) return;
-    http::Response response = Failure(KV739_E_INTERNAL, "internal error");
+    http::Response response =
+        Failure(kv::Failure(kv::Code::kInternal, "internal error"));
     http::RunCatching([&] { response = call(client.get(), &asker); });
     std::exchange(*owner, nullptr)(std::move(response));
     --calls_;

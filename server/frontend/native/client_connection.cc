@@ -8,7 +8,7 @@
 #include <cstring>
 
 #include "absl/strings/str_cat.h"
-#include "server/frontend/native/frame_codec.h"
+#include "kv/request/frames.h"
 #include "server/request/operation_intake.h"
 
 namespace kv739::server {
@@ -27,9 +27,10 @@ ClientConnection::ClientConnection(Owner* owner, Stream stream,
     : owner_(owner),
       shared_(std::move(shared)),
       limits_(limits),
-      sender_{stream.principal(), PeerAddress(stream.fd())},
+      sender_{FrontEnd::kNative,
+              {stream.principal(), PeerAddress(stream.fd())}},
       stream_(std::make_shared<Stream>(std::move(stream))),
-      results_(limits) {}
+      results_(limits, shared_->counts.get(), FrontEnd::kNative) {}
 
 ClientConnection::~ClientConnection() = default;
 
@@ -150,14 +151,17 @@ absl::Status ClientConnection::OnFrame(const Frame& frame) {
     }
     absl::Status known;
     if (!hello.token().empty()) {
-      absl::StatusOr<Caller> caller = owner_->access().OfToken(hello.token());
+      absl::StatusOr<Caller> caller =
+          owner_->dispatcher()->access().OfToken(hello.token());
       known = caller.status();
-      if (caller.ok()) sender_.caller = *std::move(caller);
+      if (caller.ok()) sender_.asker.caller = *std::move(caller);
     }
-    if (known.ok()) known = owner_->access().CheckKnown(sender_.caller);
+    if (known.ok())
+      known = owner_->dispatcher()->access().CheckKnown(sender_.asker.caller);
     // He learns why, and nothing else.
     if (!known.ok()) {
-      owner_->access().Note(sender_.caller, sender_.from, "connect", "", known);
+      owner_->dispatcher()->access().Note(
+          sender_.asker.caller, sender_.asker.from, "connect", "", known);
       return known;
     }
     greeted_ = true;
@@ -167,7 +171,8 @@ absl::Status ClientConnection::OnFrame(const Frame& frame) {
   }
   switch (frame.type) {
     case FrameType::kOperations:
-      return OnOperations(frame.payload);
+    case FrameType::kRequests:
+      return OnOperations(frame);
     case FrameType::kAskMap:
       ++maps_asked_;
       return absl::OkStatus();
@@ -178,9 +183,9 @@ absl::Status ClientConnection::OnFrame(const Frame& frame) {
   }
 }
 
-absl::Status ClientConnection::OnOperations(absl::string_view payload) {
+absl::Status ClientConnection::OnOperations(const Frame& frame) {
   constexpr absl::string_view kMalformed = "malformed batch of operations";
-  kv::Reader in(payload);
+  kv::Reader in(frame.payload);
   uint64_t count = 0;
   if (!in.Varint(&count)) return absl::InvalidArgumentError(kMalformed);
   if (count > limits_.max_message_operations) {
@@ -195,36 +200,45 @@ absl::Status ClientConnection::OnOperations(absl::string_view payload) {
     stopping = stopping_;
     room = results_.Admit(static_cast<uint32_t>(count));
   }
-  OperationIntake intake(&owner_->access(), &sender_, &limits_, room);
+  const Dispatcher* const dispatcher = owner_->dispatcher();
+  Dispatcher::Batch* const batch = owner_->batch();
+  OperationIntake intake(dispatcher, batch, &limits_, room);
+  dispatcher->Authenticate(&sender_);
   // The client retries on a new connection, with its current certificate.
   const bool stale =
-      !intake.sender_known().ok() && owner_->access().IsStale(sender_.caller);
+      !sender_.known.ok() && dispatcher->access().IsStale(sender_.asker.caller);
   if (stale) {
     const std::lock_guard lock(mutex_);
     stopping_ = true;
   }
-  std::vector<Operation>* const operations = owner_->operations();
-  const size_t before = operations->size();
-  if (before == 0) operations->reserve(room);
+  const size_t before = batch->size();
+  if (before == 0) batch->Reserve(room);
   const std::shared_ptr<ReplySink> self = shared_from_this();
   const uint64_t now = owner_->now_nanos();
   for (; count > 0; --count) {
-    FramedOperation framed;
-    if (!ReadFramed(&in, &framed)) break;
-    Operation operation = OperationOf(framed, now);
-    if (stale) {
-      intake.Refuse(operation, ReplyCode::kUnavailable,
-                    std::string(intake.sender_known().message()));
-    } else if (stopping) {
-      intake.Refuse(operation, ReplyCode::kUnavailable, "server is stopping");
-    } else if (intake.Takes(operation, framed.asker, framed.askers_session)) {
-      operation.sink = self;
-      operation.start_nanos = now;
-      operations->push_back(std::move(operation));
+    Operation operation;
+    kv::Attempt attempt;
+    if (!kv::ReadRequest(frame.type, &in, &operation, &attempt)) break;
+    operation.tag = attempt.tag;
+    operation.sink = self;
+    operation.start_nanos = now;
+    if (attempt.timeout_ms != 0) {
+      operation.deadline_nanos = now + uint64_t{attempt.timeout_ms} * 1'000'000;
+    }
+    if (stale || stopping) {
+      intake.Refuse(operation.Rejection(
+          kv::Code::kUnavailable,
+          std::string(stale ? sender_.known.message() : "server is stopping")));
+    } else if (attempt.asker.empty() || sender_.free) {
+      intake.Take(sender_, std::move(operation));
+    } else {
+      intake.Take(dispatcher->OriginalSender(sender_, attempt.asker,
+                                             attempt.askers_session),
+                  std::move(operation));
     }
   }
   if (count > 0 || !in.done()) {
-    operations->resize(before);
+    batch->Truncate(before);
     return absl::InvalidArgumentError(kMalformed);
   }
   if (!intake.has_refused()) return absl::OkStatus();
@@ -238,7 +252,7 @@ absl::Status ClientConnection::OnOperations(absl::string_view payload) {
 
 // ---- sending ----
 
-void ClientConnection::Deliver(Reply reply) {
+void ClientConnection::Deliver(kv::Result reply) {
   const std::lock_guard lock(mutex_);
   results_.Answer(&reply);
 }
@@ -289,7 +303,12 @@ void ClientConnection::Flush() {
       stream = stream_;
       sending_ = true;
     }
-    if (batch != nullptr) EncodeResults(batch->replies, &payload_);
+    if (batch != nullptr) {
+      payload_.clear();
+      kv::AppendVarint(&payload_, batch->replies.size());
+      for (const kv::Result& reply : batch->replies)
+        kv::AppendResult(reply, &payload_);
+    }
     const FrameWriter::Sent sent =
         writer_.Send(stream.get(), type, map_epoch, payload_);
     if (payload_.capacity() > kMaxKeptBytes) std::string().swap(payload_);

@@ -25,9 +25,9 @@
 #include "kv/net/frame_writer.h"
 #include "kv/net/stream.h"
 #include "kv739/v1/kv.pb.h"
-#include "server/auth/access.h"
 #include "server/base/operation.h"
 #include "server/peer/poller.h"
+#include "server/request/dispatcher.h"
 #include "server/request/result_queue.h"
 #include "server/rpc/rpc_loop.h"
 
@@ -43,13 +43,13 @@ class ClientConnection final
     virtual ~Owner() = default;
     virtual Poller* poller() = 0;
     virtual uint64_t now_nanos() const = 0;
-    virtual const Access& access() const = 0;
+    virtual const Dispatcher* dispatcher() const = 0;
     // The answer to a client's hello, encoded.
     virtual std::string Hello() const = 0;
     // The newest map, encoded; "" while there is none.
     virtual std::string Map() const = 0;
     // For the end of the turn.
-    virtual std::vector<Operation>* operations() = 0;
+    virtual Dispatcher::Batch* batch() = 0;
     // The connection now holds `bytes` for a large frame that is incomplete.
     // The owner may end any connection, including this one.
     virtual void OnUnfinished(ClientConnection* /*connection*/,
@@ -73,14 +73,14 @@ class ClientConnection final
   void End(const absl::Status& why);
 
   void OnReady(uint32_t events) override;
-  void Deliver(Reply reply) override;
+  void Deliver(kv::Result reply) override;
   void Flush() override;
 
  private:
   void Read();
   absl::Status TakeFrames();
   absl::Status OnFrame(const Frame& frame);
-  absl::Status OnOperations(absl::string_view payload);
+  absl::Status OnOperations(const Frame& frame);
   // The hello, or the refusal that ends the connection.
   void Say(FrameType type, std::string payload);
   // Queues a response to each of `count` requests for the map.
@@ -97,7 +97,7 @@ class ClientConnection final
   const std::shared_ptr<RpcShared> shared_;
   const StreamLimits limits_;
   // Poller's thread.
-  Asker sender_;
+  Sender sender_;
   FrameParser parser_{kMaxFirstPayload};
   size_t magic_left_ = kClientMagic.size();
   uint64_t maps_asked_ = 0;  // in the frames that are being taken

@@ -8,8 +8,11 @@
 namespace kv739::server {
 
 ClientPort::ClientPort(std::shared_ptr<RpcShared> shared, Clock* clock,
-                       Options options)
-    : shared_(std::move(shared)), clock_(clock), options_(std::move(options)) {
+                       const Dispatcher* dispatcher, Options options)
+    : shared_(std::move(shared)),
+      clock_(clock),
+      dispatcher_(dispatcher),
+      options_(std::move(options)) {
   poller_.SetTurnEnd([this] { EndTurn(); });
   poller_.Start();
 }
@@ -44,12 +47,11 @@ void ClientPort::Stop() {
   for (const auto& connection : connections) {
     connection->End(absl::CancelledError("the server is stopping"));
   }
-  operations_.clear();
+  batch_.Truncate(0);
 }
 
 void ClientPort::EndTurn() {
-  if (operations_.empty() || handler_ == nullptr) return;
-  handler_->Submit(std::exchange(operations_, {}));
+  if (handler_ != nullptr) dispatcher_->Submit(&batch_);
 }
 
 void ClientPort::OnEnded(ClientConnection* connection,

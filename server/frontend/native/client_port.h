@@ -26,10 +26,10 @@ class ClientPort final : public ClientConnection::Owner {
     uint64_t cluster_id = 0;
     raft::NodeId node;
     std::string address;  // host:port by which clients know the server
-    std::shared_ptr<const Access> access = std::make_shared<Access>();
   };
 
-  ClientPort(std::shared_ptr<RpcShared> shared, Clock* clock, Options options);
+  ClientPort(std::shared_ptr<RpcShared> shared, Clock* clock,
+             const Dispatcher* dispatcher, Options options);
   ~ClientPort() override;
 
   // Nothing was read from it. Greeted at once; operations wait for Start().
@@ -42,23 +42,24 @@ class ClientPort final : public ClientConnection::Owner {
  private:
   Poller* poller() override { return &poller_; }
   uint64_t now_nanos() const override { return clock_->MonotonicNanos(); }
-  const Access& access() const override { return *options_.access; }
+  const Dispatcher* dispatcher() const override { return dispatcher_; }
   std::string Hello() const override;
   std::string Map() const override;
-  std::vector<Operation>* operations() override { return &operations_; }
+  Dispatcher::Batch* batch() override { return &batch_; }
   void OnEnded(ClientConnection* connection, const absl::Status& why) override;
   void OnUnfinished(ClientConnection* connection, size_t bytes) override;
   void EndTurn();
 
   const std::shared_ptr<RpcShared> shared_;
   Clock* const clock_;
+  const Dispatcher* const dispatcher_;
   const Options options_;
   Poller poller_;
 
   // Its thread.
   RequestHandler* handler_ = nullptr;
   bool stopping_ = false;
-  std::vector<Operation> operations_;
+  Dispatcher::Batch batch_;
   absl::flat_hash_set<std::shared_ptr<ClientConnection>> connections_;
   // Connections that hold a large incomplete frame, the oldest first.
   std::vector<std::pair<ClientConnection*, size_t>> unfinished_;

@@ -13,11 +13,6 @@ namespace {
 constexpr double kBurstSeconds = 0.05;
 constexpr double kMaxDebtSeconds = 1;
 
-bool ChangesAKey(OpKind kind) {
-  return kind == OpKind::kPut || kind == OpKind::kDelete ||
-         kind == OpKind::kAppend || IsConditional(kind);
-}
-
 // Null unless the group exports the move and still serves its slots.
 const kv::SlotExport* FindUnfenced(const kv::SlotTable* table, uint64_t move) {
   const kv::SlotExport* found =
@@ -41,7 +36,8 @@ void WriteThrottle::Move::Refill(uint64_t now) {
 }
 
 void WriteThrottle::Move::Charge(const Operation& write) {
-  const uint64_t least = write.kind == OpKind::kAppend ? limit.append_bytes : 0;
+  const uint64_t least =
+      write.action == kv::Action::kAppend ? limit.append_bytes : 0;
   tokens -= static_cast<double>(std::max(RecordBytes(write), least));
 }
 
@@ -73,7 +69,7 @@ void WriteThrottle::Limit(const kv::SlotTable* table,
 
 bool WriteThrottle::Delay(const kv::SlotTable* table, Operation* write,
                           uint64_t now) {
-  if (table == nullptr || !ChangesAKey(write->kind)) return false;
+  if (table == nullptr || !write->IsWrite()) return false;
   const kv::Slot slot = kv::SlotOf(table->function, write->key);
   for (Move& move : moves_) {
     const kv::SlotExport* exported = table->FindExport(move.id);

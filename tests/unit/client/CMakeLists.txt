@@ -14,7 +14,7 @@ kv739_seldom(client_parts_tests)  # models that compute much
 # The C interface.
 kv739_tests(client_api_tests PREFIX client_
   TESTS classic_test.cc handle_test.cc callbacks_test.cc scan_test.cc membership_test.cc fork_test.cc
-    coexistence_test.cc connect_test.cc batch_test.cc observe_test.cc
+    coexistence_test.cc connect_test.cc batch_test.cc execute_test.cc observe_test.cc
   LIBS kv739_fake_server 739kv LABELS unit)
 
 add_executable(client_header_test header_test.c header_extern_c.cc)

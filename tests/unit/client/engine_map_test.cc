@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "client/engine.h"
+#include "tests/support/requests.h"
 #include "tests/unit/client/maps.h"
 
 namespace kv739::client {
@@ -15,14 +16,14 @@ namespace {
 // The same epoch says nothing while the map is the file's.
 TEST(EngineMapTest, TheFirstAnswerFetchesTheMap) {
   Engine engine(MapOf(5), {.seed = 1});
-  Request request;
+  kv::Request request;
   request.key = "k";
   for (int round = 0; round < 2; ++round) {
     auto get = std::make_shared<Operation>(request);
     get->deadline = kSecond;
     ASSERT_EQ(engine.Submit(get, round), KV739_OK);
     const NodeIndex node = engine.TakeEffects().send.at(0);
-    std::vector<Answer> answers(1);
+    std::vector<kv::Result> answers(1);
     answers[0].tag = engine.TakeBatch(node).at(0).tag;
     engine.OnAnswers(node, std::move(answers), 1, round);
     const std::optional<NodeIndex> asked = engine.TakeEffects().fetch_map;
@@ -100,19 +101,19 @@ TEST(EngineMapTest, ANewGenerationGetsANewSession) {
   // What a put sends first, which is answered with session 7.
   const auto first_sent = [&engine] {
     auto put =
-        std::make_shared<Operation>(Request{.kind = OpKind::kPut, .key = "k"});
+        std::make_shared<Operation>(kv::Request{{kv::Action::kPut, "k"}});
     EXPECT_EQ(engine.Submit(put, 0), KV739_OK);
     const NodeIndex node = engine.TakeEffects().send.at(0);
     const Outgoing sent = engine.TakeBatch(node).back();
-    engine.OnAnswers(node, {Answer{.tag = sent.tag, .session = 7}}, 2, 0);
-    return sent.operation->request.kind;
+    engine.OnAnswers(node, {kv::Result{.tag = sent.tag, .session = 7}}, 2, 0);
+    return kv::Label::Of(sent.operation->request);
   };
-  EXPECT_EQ(first_sent(), OpKind::kOpenSession);
-  EXPECT_EQ(first_sent(), OpKind::kPut);
+  EXPECT_EQ(first_sent(), label::kOpenSession);
+  EXPECT_EQ(first_sent(), label::kPut);
   for (NodeIndex node = 0; node < 3; ++node) {
     engine.LearnMap(GenerationMap(22, 2), engine.router().AddressOf(node));
   }
-  EXPECT_EQ(first_sent(), OpKind::kOpenSession);
+  EXPECT_EQ(first_sent(), label::kOpenSession);
 }
 
 }  // namespace

@@ -15,6 +15,7 @@
 #include <vector>
 
 #include "client/engine.h"
+#include "tests/support/requests.h"
 #include "tests/unit/client/maps.h"
 
 namespace kv739::client {
@@ -25,27 +26,27 @@ constexpr NodeIndex kServers = 10;
 // The replicated state: how often each write was done.
 class Group {
  public:
-  Answer Do(const Outgoing& out) {
-    Answer answer;
+  kv::Result Do(const Outgoing& out) {
+    kv::Result answer;
     answer.tag = out.tag;
-    const Request& request = out.operation->request;
-    if (request.kind == OpKind::kOpenSession) {
+    const kv::Request& request = out.operation->request;
+    if (kv::Label::Of(request) == label::kOpenSession) {
       answer.session = next_session_++;
       sessions_[answer.session];
       return answer;
     }
     const bool served = served_[kv::HashSlotOf(request.key)];
-    if (request.kind == OpKind::kGet) {
-      return served ? answer : Refused(answer, AnswerCode::kWrongGroup);
+    if (kv::Label::Of(request) == label::kGet) {
+      return served ? answer : Refused(answer, kv::Code::kWrongGroup);
     }
     auto it = sessions_.find(out.identity.session);
     if (it == sessions_.end())
-      return Refused(answer, AnswerCode::kSessionUnknown);
+      return Refused(answer, kv::Code::kSessionUnknown);
     Session& session = it->second;
     session.floor = std::max(session.floor, out.floor);
     if (out.identity.sequence < session.floor ||
         out.identity.sequence > session.floor + 8192) {
-      return Refused(answer, AnswerCode::kSequenceRefused);
+      return Refused(answer, kv::Code::kSequenceRefused);
     }
     // A repeated write must be the same write, and gets the same answer.
     const auto [first, fresh] = session.done.emplace(
@@ -53,7 +54,7 @@ class Group {
     EXPECT_EQ(first->second.first, request.key);
     if (!first->second.second) {
       answer.settled = true;
-      return Refused(answer, AnswerCode::kWrongGroup);
+      return Refused(answer, kv::Code::kWrongGroup);
     }
     if (fresh) ++done_[request.key];
     return answer;
@@ -74,7 +75,7 @@ class Group {
     std::map<kv::Sequence, std::pair<std::string, bool>> done;
   };
 
-  static Answer Refused(Answer answer, AnswerCode code) {
+  static kv::Result Refused(kv::Result answer, kv::Code code) {
     answer.code = code;
     return answer;
   }
@@ -129,7 +130,7 @@ class World {
       ASSERT_EQ(op->times, 1) << op->request.key;
       const int done =
           groups_[0].done(op->request.key) + groups_[1].done(op->request.key);
-      const int code = op->outcome.code;
+      const int code = op->code();
       if (code >= 0) {
         EXPECT_EQ(done, 1) << op->request.key;
       } else if (code == KV739_E_UNKNOWN) {
@@ -137,7 +138,7 @@ class World {
         ++*unknown;
       } else {
         EXPECT_EQ(done, 0) << op->request.key << ": told " << code << " "
-                           << op->outcome.message;
+                           << op->result.message;
         ++*failed;
       }
     }
@@ -161,7 +162,7 @@ class World {
     Instant at;
     NodeIndex node;
     uint64_t stream;
-    Answer answer;
+    kv::Result answer;
   };
 
   bool Chance(int percent) {
@@ -172,8 +173,8 @@ class World {
   }
 
   void Submit(int i) {
-    Request request;
-    request.kind = OpKind::kPut;
+    kv::Request request;
+    label::Set(&request, label::kPut);
     request.key = "write" + std::to_string(i);
     auto op = std::make_shared<Told>(std::move(request));
     op->deadline = now_ + Up(4000);
@@ -313,17 +314,17 @@ class World {
   void Arrive(const Message& message) {
     const NodeIndex group = message.node / 5;
     const NodeIndex leader = leaders_[group];
-    Answer answer;
+    kv::Result answer;
     answer.tag = message.out.tag;
     if (faults_ && random_() % 300 == 0) {
       // Has other limits than the rest; the next one may do the same write.
-      answer.code = AnswerCode::kInvalidArgument;
+      answer.code = kv::Code::kInvalidArgument;
     } else if (message.node % 5 == leader) {
       answer = groups_[group].Do(message.out);
-      if (faults_ && Chance(2)) answer.code = AnswerCode::kUnknown;
+      if (faults_ && Chance(2)) answer.code = kv::Code::kUnknown;
     } else {
-      answer.code = !faults_ || Chance(90) ? AnswerCode::kNotLeader
-                                           : AnswerCode::kUnavailable;
+      answer.code = !faults_ || Chance(90) ? kv::Code::kNotLeader
+                                           : kv::Code::kUnavailable;
       if (leader < 5 && (!faults_ || Chance(80))) {
         answer.leader = engine_.router().AddressOf(group * 5 + leader);
       }

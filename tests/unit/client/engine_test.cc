@@ -9,6 +9,7 @@
 #include <string>
 #include <vector>
 
+#include "tests/support/requests.h"
 #include "tests/unit/client/maps.h"
 
 namespace kv739::client {
@@ -32,10 +33,10 @@ class EngineTest : public ::testing::Test {
     engine_.LearnMap(MapOf(servers));
   }
 
-  std::shared_ptr<Operation> Submit(OpKind kind, const std::string& key,
+  std::shared_ptr<Operation> Submit(kv::Label kind, const std::string& key,
                                     Instant timeout = 5 * kSecond) {
-    Request request;
-    request.kind = kind;
+    kv::Request request;
+    label::Set(&request, kind);
     request.key = key;
     auto operation = std::make_shared<Operation>(std::move(request));
     operation->deadline = now_ + timeout;
@@ -44,7 +45,7 @@ class EngineTest : public ::testing::Test {
   }
   std::shared_ptr<Operation> Put(const std::string& key = "k",
                                  Instant timeout = 5 * kSecond) {
-    return Submit(OpKind::kPut, key, timeout);
+    return Submit(label::kPut, key, timeout);
   }
 
   // What the engine sends now, oldest first.
@@ -77,23 +78,23 @@ class EngineTest : public ::testing::Test {
     }
   }
 
-  static Answer Ok(const Sent& sent, bool found = false) {
-    Answer answer;
+  static kv::Result Ok(const Sent& sent, bool found = false) {
+    kv::Result answer;
     answer.tag = sent.out.tag;
     answer.found = found;
     return answer;
   }
-  static Answer Refuse(const Sent& sent, AnswerCode code,
-                       const std::string& leader = "") {
-    Answer answer;
+  static kv::Result Refuse(const Sent& sent, kv::Code code,
+                           const std::string& leader = "") {
+    kv::Result answer;
     answer.tag = sent.out.tag;
     answer.code = code;
     answer.message = "refused";
     answer.leader = leader;
     return answer;
   }
-  void Deliver(const Sent& sent, Answer answer, uint64_t epoch = 1) {
-    std::vector<Answer> answers;
+  void Deliver(const Sent& sent, kv::Result answer, uint64_t epoch = 1) {
+    std::vector<kv::Result> answers;
     answers.push_back(std::move(answer));
     engine_.OnAnswers(sent.node, std::move(answers), epoch, now_);
   }
@@ -101,8 +102,8 @@ class EngineTest : public ::testing::Test {
   // Opens the session of the group that the next thing sent asks for.
   void OpenSession(kv::SessionId id = 100) {
     const Sent sent = TakeOne();
-    ASSERT_EQ(sent.out.operation->request.kind, OpKind::kOpenSession);
-    Answer answer = Ok(sent);
+    ASSERT_EQ(kv::Label::Of(sent.out.operation->request), label::kOpenSession);
+    kv::Result answer = Ok(sent);
     answer.session = id;
     Deliver(sent, answer);
   }
@@ -122,7 +123,7 @@ class EngineTest : public ::testing::Test {
   }
   int CodeOf(const std::shared_ptr<Operation>& operation) {
     EXPECT_TRUE(IsDone(operation));
-    return operation->outcome.code;
+    return operation->code();
   }
 
   Instant now_ = 1000 * kSecond;
@@ -133,16 +134,16 @@ class EngineTest : public ::testing::Test {
 };
 
 TEST_F(EngineTest, AReadIsSentAtOnceAndEnds) {
-  auto get = Submit(OpKind::kGet, "k");
+  auto get = Submit(label::kGet, "k");
   const Sent sent = TakeOne();
   EXPECT_EQ(sent.out.identity.session, 0u);
-  Answer answer = Ok(sent, true);
+  kv::Result answer = Ok(sent, true);
   answer.value = "v";
   answer.version = 9;
   Deliver(sent, answer);
   EXPECT_EQ(CodeOf(get), 0);
-  EXPECT_EQ(get->outcome.value, "v");
-  EXPECT_EQ(get->outcome.version, 9u);
+  EXPECT_EQ(get->result.value, "v");
+  EXPECT_EQ(get->result.version, 9u);
   EXPECT_EQ(engine_.pending(), 0u);
   EXPECT_FALSE(engine_.HasTimers());
 }
@@ -165,23 +166,23 @@ TEST_F(EngineTest, WritesWaitForOneSessionAndKeepTheirOrder) {
 }
 
 TEST_F(EngineTest, FollowsTheNamedLeaderAtOnceAndRemembersIt) {
-  auto get = Submit(OpKind::kGet, "k");
+  auto get = Submit(label::kGet, "k");
   const Sent first = TakeOne();
   const NodeIndex leader = (first.node + 2) % 5;
-  Deliver(first, Refuse(first, AnswerCode::kNotLeader,
+  Deliver(first, Refuse(first, kv::Code::kNotLeader,
                         engine_.router().AddressOf(leader)));
   const Sent second = TakeOne();
   EXPECT_EQ(second.node, leader);
   Deliver(second, Ok(second));
   EXPECT_EQ(CodeOf(get), 1);
-  Submit(OpKind::kGet, "other");
+  Submit(label::kGet, "other");
   EXPECT_EQ(TakeOne().node, leader);
 }
 
 TEST_F(EngineTest, AScanGoesToTheGroupOfItsSlotAndIsRepeated) {
-  Request request;
-  request.kind = OpKind::kScan;
-  auto page = std::make_shared<ScanRequest>();
+  kv::Request request;
+  label::Set(&request, label::kScan);
+  auto page = std::make_shared<kv::ScanRequest>();
   page->slot = 4000;
   request.scan = page;
   auto scan = std::make_shared<Operation>(std::move(request));
@@ -190,15 +191,14 @@ TEST_F(EngineTest, AScanGoesToTheGroupOfItsSlotAndIsRepeated) {
   const Sent first = TakeOne();
   EXPECT_EQ(first.out.identity.session, 0u);
   const NodeIndex leader = (first.node + 2) % 5;
-  Deliver(first, Refuse(first, AnswerCode::kNotLeader,
+  Deliver(first, Refuse(first, kv::Code::kNotLeader,
                         engine_.router().AddressOf(leader)));
   Sent sent = TakeOne();
   EXPECT_EQ(sent.node, leader);
   // Neither a broken stream nor a server that has lost it ends a read.
   engine_.OnBroken(sent.node, "broken", now_);
-  for (const AnswerCode code :
-       {AnswerCode::kUnknown, AnswerCode::kOverloaded, AnswerCode::kUnavailable,
-        AnswerCode::kWrongGroup}) {
+  for (const kv::Code code : {kv::Code::kUnknown, kv::Code::kOverloaded,
+                              kv::Code::kUnavailable, kv::Code::kWrongGroup}) {
     std::vector<Sent> next = Take();
     while (next.empty()) {
       Advance(kMillisecond);
@@ -213,18 +213,18 @@ TEST_F(EngineTest, AScanGoesToTheGroupOfItsSlotAndIsRepeated) {
     Advance(kMillisecond);
     next = Take();
   }
-  Answer answer = Ok(next.back());
-  answer.page = std::make_shared<ScanPage>();
+  kv::Result answer = Ok(next.back());
+  answer.page = std::make_shared<kv::ScanPage>();
   answer.page->entries.push_back({"k", "v", 9});
   Deliver(next.back(), answer);
   EXPECT_EQ(CodeOf(scan), KV739_OK);
-  EXPECT_EQ(scan->outcome.page->entries[0].value, "v");
+  EXPECT_EQ(scan->result.page->entries[0].value, "v");
 }
 
 TEST_F(EngineTest, AScanWithoutAPageIsAnError) {
-  Request request;
-  request.kind = OpKind::kScan;
-  request.scan = std::make_shared<ScanRequest>();
+  kv::Request request;
+  label::Set(&request, label::kScan);
+  request.scan = std::make_shared<kv::ScanRequest>();
   auto scan = std::make_shared<Operation>(std::move(request));
   scan->deadline = now_ + kSecond;
   ASSERT_EQ(engine_.Submit(scan, now_), KV739_OK);
@@ -234,19 +234,19 @@ TEST_F(EngineTest, AScanWithoutAPageIsAnError) {
 }
 
 TEST_F(EngineTest, WithoutANameEveryMemberIsAskedAndThenAfterPauses) {
-  Submit(OpKind::kGet, "k");
+  Submit(label::kGet, "k");
   std::set<NodeIndex> asked;
   Sent sent = TakeOne();
   for (int i = 0; i < 5; ++i) {
     asked.insert(sent.node);
-    Deliver(sent, Refuse(sent, AnswerCode::kNotLeader));
+    Deliver(sent, Refuse(sent, kv::Code::kNotLeader));
     sent = TakeOne();
   }
   EXPECT_EQ(asked.size(), 5u);
   Instant before = now_;
   std::vector<Instant> pauses;
   for (int i = 0; i < 12; ++i) {
-    Deliver(sent, Refuse(sent, AnswerCode::kNotLeader));
+    Deliver(sent, Refuse(sent, kv::Code::kNotLeader));
     std::vector<Sent> next;
     while (next.empty()) {
       Advance(kMillisecond);
@@ -263,13 +263,13 @@ TEST_F(EngineTest, WithoutANameEveryMemberIsAskedAndThenAfterPauses) {
 }
 
 TEST_F(EngineTest, TwoThatNameEachOtherDoNotMakeAStorm) {
-  Submit(OpKind::kGet, "k", 3 * kSecond);
+  Submit(label::kGet, "k", 3 * kSecond);
   int sends = 0;
   const Instant end = now_ + 3 * kSecond;
   while (now_ < end) {
     for (const Sent& sent : Take()) {
       ++sends;
-      Deliver(sent, Refuse(sent, AnswerCode::kNotLeader,
+      Deliver(sent, Refuse(sent, kv::Code::kNotLeader,
                            engine_.router().AddressOf((sent.node + 1) % 2)));
     }
     Advance(kMillisecond);
@@ -305,7 +305,7 @@ TEST_F(EngineTest, ARefusalTakesAwayOnlyItsOwnDoubt) {
   const Instant end = now_ + 6 * kSecond;
   while (now_ < end) {
     for (const Sent& sent : Take()) {
-      Deliver(sent, Refuse(sent, AnswerCode::kNotLeader));
+      Deliver(sent, Refuse(sent, kv::Code::kNotLeader));
     }
     Advance(10 * kMillisecond);
   }
@@ -319,7 +319,7 @@ TEST_F(EngineTest, AWriteWhoseEveryTryWasRefusedTookNoEffect) {
   const Instant end = now_ + 6 * kSecond;
   while (now_ < end) {
     for (const Sent& sent : Take()) {
-      Deliver(sent, Refuse(sent, AnswerCode::kUnavailable));
+      Deliver(sent, Refuse(sent, kv::Code::kUnavailable));
     }
     Advance(10 * kMillisecond);
   }
@@ -328,7 +328,7 @@ TEST_F(EngineTest, AWriteWhoseEveryTryWasRefusedTookNoEffect) {
 
 TEST_F(EngineTest, WhatNobodyTookIsUnavailable) {
   auto put = Put();
-  auto get = Submit(OpKind::kGet, "k");
+  auto get = Submit(label::kGet, "k");
   const Instant end = now_ + 6 * kSecond;
   while (now_ < end) {
     Effects effects = engine_.TakeEffects();
@@ -340,9 +340,9 @@ TEST_F(EngineTest, WhatNobodyTookIsUnavailable) {
   }
   EXPECT_EQ(CodeOf(put), KV739_E_UNAVAILABLE);
   EXPECT_EQ(CodeOf(get), KV739_E_UNAVAILABLE);
-  EXPECT_THAT(get->outcome.message, HasSubstr("connection refused"));
-  EXPECT_THAT(put->outcome.message, HasSubstr("connection refused"));
-  EXPECT_THAT(get->outcome.message, HasSubstr("10.0.0.1:500"));
+  EXPECT_THAT(get->result.message, HasSubstr("connection refused"));
+  EXPECT_THAT(put->result.message, HasSubstr("connection refused"));
+  EXPECT_THAT(get->result.message, HasSubstr("10.0.0.1:500"));
 }
 
 TEST_F(EngineTest, ARejectedClientIsDeniedAndNotToldOfAnOutage) {
@@ -362,23 +362,23 @@ TEST_F(EngineTest, ARejectedClientIsDeniedAndNotToldOfAnOutage) {
     }
   };
   const auto put = Put("k", kSecond);
-  const auto get = Submit(OpKind::kGet, "k", kSecond);
-  Request request;
-  request.kind = OpKind::kGet;
+  const auto get = Submit(label::kGet, "k", kSecond);
+  kv::Request request;
+  label::Set(&request, label::kGet);
   request.key = "k";
-  request.asker = std::make_shared<const std::string>("a caller");
   const auto forwarded = std::make_shared<Operation>(std::move(request));
+  forwarded->asker = std::make_shared<const std::string>("a caller");
   forwarded->deadline = now_ + kSecond;
   ASSERT_EQ(engine_.Submit(forwarded, now_), KV739_OK);
   run(/*reject=*/true);
   EXPECT_EQ(CodeOf(put), KV739_E_DENIED);
   EXPECT_EQ(CodeOf(get), KV739_E_DENIED);
-  EXPECT_THAT(put->outcome.message,
+  EXPECT_THAT(put->result.message,
               ::testing::StartsWith("connection rejected: unknown token"));
-  EXPECT_EQ(get->outcome.message, put->outcome.message);
+  EXPECT_EQ(get->result.message, put->result.message);
   EXPECT_EQ(CodeOf(forwarded), KV739_E_UNAVAILABLE);
 
-  const auto later = Submit(OpKind::kGet, "k", kSecond);
+  const auto later = Submit(label::kGet, "k", kSecond);
   run(/*reject=*/false);
   EXPECT_EQ(CodeOf(later), KV739_E_UNAVAILABLE);
 }
@@ -394,11 +394,11 @@ TEST_F(EngineTest, ASilentMemberIsLeftButItsLateAnswerCounts) {
   EXPECT_EQ(CodeOf(put), 0);
   // The other answer comes as well, and finds nobody.
   Deliver(second, Ok(second, false));
-  EXPECT_EQ(put->outcome.code, 0);
+  EXPECT_EQ(put->code(), 0);
 }
 
 TEST_F(EngineTest, WhatIsStillQueuedAfterATryIsNotSentAndNoDoubt) {
-  auto get = Submit(OpKind::kGet, "a");  // opens nothing, marks the node
+  auto get = Submit(label::kGet, "a");  // opens nothing, marks the node
   const Sent marked = TakeOne();
   auto put = Put();
   // The session's opening is queued for a node that takes nothing.
@@ -406,7 +406,7 @@ TEST_F(EngineTest, WhatIsStillQueuedAfterATryIsNotSentAndNoDoubt) {
   EXPECT_EQ(CodeOf(put), KV739_E_UNAVAILABLE);
   for (NodeIndex node = 0; node < 5; ++node) {
     for (const Outgoing& out : engine_.TakeBatch(node)) {
-      EXPECT_NE(out.operation->request.kind, OpKind::kPut);
+      EXPECT_NE(kv::Label::Of(out.operation->request), label::kPut);
     }
   }
   EXPECT_EQ(CodeOf(get), KV739_E_TIMEOUT);
@@ -416,11 +416,11 @@ TEST_F(EngineTest, WhatIsStillQueuedAfterATryIsNotSentAndNoDoubt) {
 TEST_F(EngineTest, AnUnknownOutcomeIsAskedForAgain) {
   Sent first;
   auto put = SentPut(&first);
-  Deliver(first, Refuse(first, AnswerCode::kUnknown));
+  Deliver(first, Refuse(first, kv::Code::kUnknown));
   Advance(10 * kMillisecond);
   const Sent second = TakeOne();
   EXPECT_EQ(second.out.identity.sequence, first.out.identity.sequence);
-  Deliver(second, Refuse(second, AnswerCode::kNotLeader));
+  Deliver(second, Refuse(second, kv::Code::kNotLeader));
   Advance(6 * kSecond);
   EXPECT_EQ(CodeOf(put), KV739_E_UNKNOWN);
 }
@@ -430,8 +430,8 @@ TEST_F(EngineTest, AForgottenSessionIsReplacedForAWriteWithoutDoubt) {
   auto put = SentPut(&first);
   auto other = Put("other");
   const Sent second = TakeOne();
-  Deliver(first, Refuse(first, AnswerCode::kSessionUnknown));
-  Deliver(second, Refuse(second, AnswerCode::kSessionUnknown));
+  Deliver(first, Refuse(first, kv::Code::kSessionUnknown));
+  Deliver(second, Refuse(second, kv::Code::kSessionUnknown));
   Advance(10 * kMillisecond);
   OpenSession(200);
   const std::vector<Sent> again = Take();
@@ -445,7 +445,7 @@ TEST_F(EngineTest, AForgottenSessionIsReplacedForAWriteWithoutDoubt) {
 }
 
 class RefusedIdentityTest : public EngineTest,
-                            public ::testing::WithParamInterface<AnswerCode> {};
+                            public ::testing::WithParamInterface<kv::Code> {};
 
 // The group may not know the session since the key is not its own.
 TEST_P(RefusedIdentityTest, MakesTheMapDoubtful) {
@@ -457,16 +457,17 @@ TEST_P(RefusedIdentityTest, MakesTheMapDoubtful) {
   EXPECT_THAT(map_fetches_, SizeIs(1));
 }
 INSTANTIATE_TEST_SUITE_P(Codes, RefusedIdentityTest,
-                         ::testing::Values(AnswerCode::kSessionUnknown,
-                                           AnswerCode::kSequenceRefused));
+                         ::testing::Values(kv::Code::kSessionUnknown,
+                                           kv::Code::kSequenceRefused));
 
 TEST_F(EngineTest, AForgottenSessionLeavesAWriteInDoubtUnknown) {
-  for (AnswerCode code :
-       {AnswerCode::kSessionUnknown, AnswerCode::kSequenceRefused}) {
+  for (kv::Code code :
+       {kv::Code::kSessionUnknown, kv::Code::kSequenceRefused}) {
     auto put = Put();
     std::vector<Sent> sent = Take();
-    if (sent.front().out.operation->request.kind == OpKind::kOpenSession) {
-      Answer answer = Ok(sent.front());
+    if (kv::Label::Of(sent.front().out.operation->request) ==
+        label::kOpenSession) {
+      kv::Result answer = Ok(sent.front());
       answer.session = 300;
       Deliver(sent.front(), answer);
       sent = Take();
@@ -481,21 +482,21 @@ TEST_F(EngineTest, AForgottenSessionLeavesAWriteInDoubtUnknown) {
 TEST_F(EngineTest, ARefusedArgumentEndsAtOnceAndHonestly) {
   Sent first;
   auto put = SentPut(&first);
-  Deliver(first, Refuse(first, AnswerCode::kValueTooLarge));
+  Deliver(first, Refuse(first, kv::Code::kValueTooLarge));
   EXPECT_EQ(CodeOf(put), KV739_E_INVALID);
 
   auto doubtful = Put();
   const Sent lost = TakeOne();
   engine_.OnBroken(lost.node, "reset", now_);
   const Sent again = TakeOne();
-  Deliver(again, Refuse(again, AnswerCode::kInvalidArgument));
+  Deliver(again, Refuse(again, kv::Code::kInvalidArgument));
   EXPECT_EQ(CodeOf(doubtful), KV739_E_UNKNOWN);
 }
 
 TEST_F(EngineTest, ARefusedSessionIsToldToAllThatWait) {
   auto a = Put("a"), b = Put("b");
   const Sent open = TakeOne();
-  Deliver(open, Refuse(open, AnswerCode::kPermissionDenied));
+  Deliver(open, Refuse(open, kv::Code::kDenied));
   EXPECT_EQ(CodeOf(a), KV739_E_DENIED);
   EXPECT_EQ(CodeOf(b), KV739_E_DENIED);
   Put("c");
@@ -530,12 +531,11 @@ TEST_F(EngineTest, AWriteThatWasGivenUpFallsBelowTheFloor) {
 }
 
 TEST_F(EngineTest, TooManyAreRefused) {
-  for (int i = 0; i < 10'000; ++i) Submit(OpKind::kGet, "k");
-  auto more =
-      std::make_shared<Operation>(Request{OpKind::kGet, "k", "", 0, {}});
+  for (int i = 0; i < 10'000; ++i) Submit(label::kGet, "k");
+  auto more = std::make_shared<Operation>(kv::Request{{kv::Action::kGet, "k"}});
   more->deadline = now_ + kSecond;
   EXPECT_EQ(engine_.Submit(more, now_), KV739_E_OVERLOADED);
-  EXPECT_THAT(more->outcome.message, HasSubstr("10000"));
+  EXPECT_THAT(more->result.message, HasSubstr("10000"));
   const std::vector<Sent> sent = Take();
   Deliver(sent[0], Ok(sent[0]));
   EXPECT_EQ(engine_.Submit(more, now_), KV739_OK);
@@ -543,7 +543,7 @@ TEST_F(EngineTest, TooManyAreRefused) {
 
 TEST_F(EngineTest, MessagesAreBoundedByBytes) {
   for (int i = 0; i < 4; ++i) {
-    Request request{OpKind::kAppend, "k", std::string(600'000, 'v'), 0, {}};
+    kv::Request request{{kv::Action::kAppend, "k", std::string(600'000, 'v')}};
     auto operation = std::make_shared<Operation>(std::move(request));
     operation->deadline = now_ + kSecond;
     ASSERT_EQ(engine_.Submit(operation, now_), KV739_OK);
@@ -563,7 +563,7 @@ TEST_F(EngineTest, MessagesAreBoundedByBytes) {
 
 // What is gathered can be sent before the rest of the effects is carried out.
 TEST_F(EngineTest, SendsAreTakenByThemselves) {
-  for (int i = 0; i < 3; ++i) Submit(OpKind::kGet, "k");
+  for (int i = 0; i < 3; ++i) Submit(label::kGet, "k");
   const std::vector<NodeIndex> send = engine_.TakeSends();
   ASSERT_EQ(send.size(), 1u);
   EXPECT_EQ(engine_.Waiting(send[0]), 3u);
@@ -572,7 +572,7 @@ TEST_F(EngineTest, SendsAreTakenByThemselves) {
   EXPECT_EQ(engine_.TakeBatch(send[0]).size(), 3u);
   EXPECT_EQ(engine_.Waiting(send[0]), 0u);
   // Told of again.
-  Submit(OpKind::kGet, "k");
+  Submit(label::kGet, "k");
   EXPECT_EQ(engine_.TakeSends(), send);
   EXPECT_EQ(engine_.Waiting(send[0]), 1u);
 }
@@ -581,19 +581,18 @@ TEST_F(EngineTest, ClosingEndsAllAndTellsApartWhatWasSent) {
   Sent sent;
   auto put = SentPut(&sent);
   auto queued = Put();
-  auto get = Submit(OpKind::kGet, "k");
+  auto get = Submit(label::kGet, "k");
   engine_.Close();
   EXPECT_EQ(CodeOf(put), KV739_E_UNKNOWN);
   EXPECT_EQ(CodeOf(queued), KV739_E_CLOSED);
   EXPECT_EQ(CodeOf(get), KV739_E_CLOSED);
   EXPECT_EQ(engine_.pending(), 0u);
-  auto late =
-      std::make_shared<Operation>(Request{OpKind::kGet, "k", "", 0, {}});
+  auto late = std::make_shared<Operation>(kv::Request{{kv::Action::kGet, "k"}});
   EXPECT_EQ(engine_.Submit(late, now_), KV739_E_CLOSED);
 }
 
 TEST_F(EngineTest, NonsenseAnswersAreIgnored) {
-  auto get = Submit(OpKind::kGet, "k");
+  auto get = Submit(label::kGet, "k");
   const Sent sent = TakeOne();
   Sent elsewhere = sent;
   elsewhere.node = (sent.node + 1) % 5;
@@ -611,8 +610,8 @@ class TwoGroupsTest : public EngineTest {
   TwoGroupsTest() : EngineTest(10) {}
 
   // The group does not have the slot, and has decided so of this identity.
-  static Answer Settled(const Sent& sent) {
-    Answer answer = Refuse(sent, AnswerCode::kWrongGroup);
+  static kv::Result Settled(const Sent& sent) {
+    kv::Result answer = Refuse(sent, kv::Code::kWrongGroup);
     answer.settled = true;
     return answer;
   }
@@ -631,7 +630,7 @@ class TwoGroupsTest : public EngineTest {
 TEST_F(TwoGroupsTest, AWrongGroupFetchesTheMapAndGoesThere) {
   Sent first;
   auto put = SentPut(&first);
-  Answer refusal = Refuse(first, AnswerCode::kWrongGroup);
+  kv::Result refusal = Refuse(first, kv::Code::kWrongGroup);
   refusal.map_epoch = 2;
   Deliver(first, refusal);
   Take();
@@ -673,7 +672,7 @@ TEST_F(TwoGroupsTest, ASettledRefusalTakesAllDoubtAway) {
   // It would be the same answer.
   Deliver(lost, Ok(lost));
   EXPECT_FALSE(IsDone(put));
-  Deliver(third, Refuse(third, AnswerCode::kValueTooLarge));
+  Deliver(third, Refuse(third, kv::Code::kValueTooLarge));
   EXPECT_EQ(CodeOf(put), KV739_E_INVALID) << "nothing is in doubt";
 }
 
@@ -705,7 +704,7 @@ TEST_F(TwoGroupsTest, AWrongGroupThatSettlesNothingLeavesTheDoubt) {
     for (const Sent& sent : Take()) {
       EXPECT_EQ(sent.out.identity.session, first.out.identity.session);
       asked.insert(sent.node);
-      Deliver(sent, Refuse(sent, AnswerCode::kWrongGroup));
+      Deliver(sent, Refuse(sent, kv::Code::kWrongGroup));
     }
     Advance(10 * kMillisecond);
   }
@@ -752,7 +751,7 @@ TEST_F(TwoGroupsTest, AFullSessionThatMovedMakesRoom) {
   for (std::vector<Sent> next = Take(); !next.empty(); next = Take()) {
     for (const Sent& one : next) {
       EXPECT_NE(one.node / 5, before);
-      Answer answer = Ok(one);
+      kv::Result answer = Ok(one);
       answer.session = 500;
       Deliver(one, answer);
       done += one.out.identity.session != 0;
@@ -788,31 +787,31 @@ class OpenMoveTest : public TwoGroupsTest {
 };
 
 TEST_F(OpenMoveTest, TheNewOwnerIsAskedWithoutAnotherMap) {
-  auto get = Submit(OpKind::kGet, "k");
+  auto get = Submit(label::kGet, "k");
   const Sent first = TakeOne();
   EXPECT_EQ(GroupAt(first.node), from_);
-  Deliver(first, Refuse(first, AnswerCode::kWrongGroup), 2);
+  Deliver(first, Refuse(first, kv::Code::kWrongGroup), 2);
   const Sent second = TakeOne();
   EXPECT_EQ(GroupAt(second.node), to_);
   // A redirect there costs no pause either.
   const NodeIndex leader = second.node / 5 * 5 + (second.node + 2) % 5;
-  Deliver(second,
-          Refuse(second, AnswerCode::kNotLeader,
-                 engine_.router().AddressOf(leader)),
-          2);
+  Deliver(
+      second,
+      Refuse(second, kv::Code::kNotLeader, engine_.router().AddressOf(leader)),
+      2);
   const Sent third = TakeOne();
   EXPECT_EQ(third.node, leader);
   Deliver(third, Ok(third), 2);
   EXPECT_EQ(CodeOf(get), 1);
   // Others go there at once, and what stays is still asked of its leader.
-  Submit(OpKind::kGet, "k");
+  Submit(label::kGet, "k");
   EXPECT_EQ(TakeOne().node, leader);
-  Submit(OpKind::kGet, other_);
+  Submit(label::kGet, other_);
   EXPECT_EQ(TakeOne().node, first.node);
 }
 
 TEST_F(OpenMoveTest, WhileBothRefuseNobodyIsStormed) {
-  Submit(OpKind::kGet, "k", 3 * kSecond);
+  Submit(label::kGet, "k", 3 * kSecond);
   int sends = 0;
   size_t fetches = 0;
   std::set<raft::GroupId> late;
@@ -821,7 +820,7 @@ TEST_F(OpenMoveTest, WhileBothRefuseNobodyIsStormed) {
     for (const Sent& sent : Take()) {
       ++sends;
       if (now_ > end - kSecond) late.insert(GroupAt(sent.node));
-      Deliver(sent, Refuse(sent, AnswerCode::kWrongGroup), 2);
+      Deliver(sent, Refuse(sent, kv::Code::kWrongGroup), 2);
     }
     for (size_t i = map_fetches_.size(); i > 0; --i) {
       engine_.OnMap(std::make_unique<kv::ClusterMap>(engine_.router().map()),
@@ -837,14 +836,14 @@ TEST_F(OpenMoveTest, WhileBothRefuseNobodyIsStormed) {
 }
 
 TEST_F(OpenMoveTest, ANewerMapEndsThePause) {
-  auto get = Submit(OpKind::kGet, "k");
+  auto get = Submit(label::kGet, "k");
   for (int i = 0; i < 6; ++i) {
     std::vector<Sent> sent = Take();
     while (sent.empty()) {
       Advance(kMillisecond);
       sent = Take();
     }
-    Deliver(sent[0], Refuse(sent[0], AnswerCode::kWrongGroup), 2);
+    Deliver(sent[0], Refuse(sent[0], kv::Code::kWrongGroup), 2);
   }
   ASSERT_THAT(Take(), IsEmpty());
   auto map = std::make_unique<kv::ClusterMap>(engine_.router().map());
@@ -860,7 +859,7 @@ TEST_F(OpenMoveTest, ANewerMapEndsThePause) {
 
 TEST_F(TwoGroupsTest, ANewerEpochInAnAnswerFetchesTheMapOnce) {
   for (int i = 0; i < 3; ++i) {
-    Submit(OpKind::kGet, "k");
+    Submit(label::kGet, "k");
     const Sent sent = TakeOne();
     Deliver(sent, Ok(sent), 2);
   }
@@ -880,11 +879,13 @@ TEST_F(TwoGroupsTest, ANewerEpochInAnAnswerFetchesTheMapOnce) {
 
 // A caller that keeps its sessions itself.
 TEST_F(EngineTest, AGivenIdentityIsNeverReplaced) {
-  Request request;
-  request.kind = OpKind::kPut;
+  kv::Request request;
+  label::Set(&request, label::kPut);
   request.key = "k";
-  request.given =
-      std::make_shared<const GivenIdentity>(GivenIdentity{100, 7, 5});
+  request.group = raft::GroupId(0);
+  request.session = 100;
+  request.sequence = 7;
+  request.floor = 5;
   auto put = std::make_shared<Operation>(std::move(request));
   put->deadline = now_ + 5 * kSecond;
   ASSERT_EQ(engine_.Submit(put, now_), KV739_OK);
@@ -896,7 +897,7 @@ TEST_F(EngineTest, AGivenIdentityIsNeverReplaced) {
   engine_.OnBroken(sent.node, "broken", now_);
   sent = TakeOne();
   EXPECT_EQ(sent.out.identity.sequence, 7u);
-  Deliver(sent, Refuse(sent, AnswerCode::kSessionUnknown));
+  Deliver(sent, Refuse(sent, kv::Code::kSessionUnknown));
   EXPECT_EQ(CodeOf(put), KV739_E_UNKNOWN) << "the first try may have been done";
 
   // The engine's own sequences are not touched, though the session is the same.
@@ -907,21 +908,22 @@ TEST_F(EngineTest, AGivenIdentityIsNeverReplaced) {
   again->deadline = now_ + 5 * kSecond;
   ASSERT_EQ(engine_.Submit(again, now_), KV739_OK);
   sent = TakeOne();
-  Deliver(sent, Refuse(sent, AnswerCode::kSequenceRefused));
+  Deliver(sent, Refuse(sent, kv::Code::kSequenceRefused));
   EXPECT_EQ(CodeOf(again), KV739_E_INVALID);
-  EXPECT_EQ(again->outcome.refusal, AnswerCode::kSequenceRefused);
+  EXPECT_EQ(again->result.cause, kv::Code::kSequenceRefused);
   Deliver(own, Ok(own));
   EXPECT_EQ(CodeOf(mine), 1);
 }
 
 // Whoever has the key: only the group of the session can answer.
 TEST_F(TwoGroupsTest, AGivenIdentityStaysWithItsGroup) {
-  Request request;
-  request.kind = OpKind::kPut;
+  kv::Request request;
+  label::Set(&request, label::kPut);
   request.key = "k";
   request.group = engine_.router().GroupOf(kv::HashSlotOf("k"));
-  request.given =
-      std::make_shared<const GivenIdentity>(GivenIdentity{100, 7, 5});
+  request.session = 100;
+  request.sequence = 7;
+  request.floor = 5;
   const raft::GroupId group = request.group;
   engine_.OnMap(Moved("k"), now_);
   auto put = std::make_shared<Operation>(std::move(request));
@@ -930,39 +932,39 @@ TEST_F(TwoGroupsTest, AGivenIdentityStaysWithItsGroup) {
   Sent sent = TakeOne();
   EXPECT_EQ(sent.out.identity.group, group);
   // A server that is no member says nothing of the write.
-  Deliver(sent, Refuse(sent, AnswerCode::kWrongGroup));
+  Deliver(sent, Refuse(sent, kv::Code::kWrongGroup));
   sent = TakeOne();
   EXPECT_EQ(sent.out.identity.group, group);
   EXPECT_EQ(sent.out.identity.session, 100u);
   Deliver(sent, Settled(sent));
   EXPECT_EQ(CodeOf(put), KV739_E_INVALID);
-  EXPECT_EQ(put->outcome.refusal, AnswerCode::kWrongGroup);
+  EXPECT_EQ(put->result.cause, kv::Code::kWrongGroup);
   EXPECT_EQ(engine_.pending(), 0u);
 }
 
 TEST_F(EngineTest, ASessionForTheCallerIsItsAnswer) {
-  Request request;
-  request.kind = OpKind::kOpenSession;
-  request.given = std::make_shared<const GivenIdentity>();
+  kv::Request request;
+  label::Set(&request, label::kOpenSession);
+  request.group = raft::GroupId(0);
   auto open = std::make_shared<Operation>(std::move(request));
   open->deadline = now_ + 5 * kSecond;
   ASSERT_EQ(engine_.Submit(open, now_), KV739_OK);
   const Sent sent = TakeOne();
-  Answer answer = Ok(sent);
+  kv::Result answer = Ok(sent);
   answer.session = 55;
   Deliver(sent, answer);
   EXPECT_EQ(CodeOf(open), 0);
-  EXPECT_EQ(open->outcome.session, 55u);
+  EXPECT_EQ(open->result.session, 55u);
   EXPECT_EQ(engine_.pending(), 0u);
   Put();
   OpenSession(100);
 }
 
 TEST_F(EngineTest, AStaleReadSaysNothingOfTheLeader) {
-  auto get = Submit(OpKind::kGet, "k");
+  auto get = Submit(label::kGet, "k");
   Sent sent = TakeOne();
   const NodeIndex leader = sent.node;
-  Request request;
+  kv::Request request;
   request.key = "k";
   request.stale = true;
   auto stale = std::make_shared<Operation>(std::move(request));
@@ -972,14 +974,14 @@ TEST_F(EngineTest, AStaleReadSaysNothingOfTheLeader) {
   EXPECT_EQ(old.node, leader);
   // Meanwhile another one leads.
   const NodeIndex next = (leader + 1) % 5;
-  Deliver(sent, Refuse(sent, AnswerCode::kNotLeader,
-                       engine_.router().AddressOf(next)));
+  Deliver(sent,
+          Refuse(sent, kv::Code::kNotLeader, engine_.router().AddressOf(next)));
   sent = TakeOne();
   EXPECT_EQ(sent.node, next);
   Deliver(sent, Ok(sent));
   Deliver(old, Ok(old));
   EXPECT_EQ(CodeOf(stale), 1);
-  Submit(OpKind::kGet, "k");
+  Submit(label::kGet, "k");
   EXPECT_EQ(TakeOne().node, next);
 }
 
@@ -991,16 +993,16 @@ class LeavingOperation : public Operation {
 };
 
 TEST_F(EngineTest, WhatNobodyWaitsForIsNotTriedAgain) {
-  Request request;
+  kv::Request request;
   request.key = "k";
   auto get = std::make_shared<LeavingOperation>(std::move(request));
   get->deadline = now_ + 500 * kSecond;
   ASSERT_EQ(engine_.Submit(get, now_), KV739_OK);
   Sent sent = TakeOne();
-  Deliver(sent, Refuse(sent, AnswerCode::kNotLeader));
+  Deliver(sent, Refuse(sent, kv::Code::kNotLeader));
   sent = TakeOne();
   get->left = true;
-  Deliver(sent, Refuse(sent, AnswerCode::kNotLeader));
+  Deliver(sent, Refuse(sent, kv::Code::kNotLeader));
   EXPECT_EQ(CodeOf(get), KV739_E_TIMEOUT);
   EXPECT_THAT(Take(), IsEmpty());
 }
@@ -1014,23 +1016,23 @@ class FirstConnectionTest : public EngineTest {
 
 TEST_F(FirstConnectionTest, AllServersShareTheTimeForIt) {
   const Instant start = now_;
-  auto get = Submit(OpKind::kGet, "k", 60 * kSecond);
+  auto get = Submit(label::kGet, "k", 60 * kSecond);
   auto put = Put("k", 60 * kSecond);
   while (!IsDone(get)) Advance(kMillisecond);
   EXPECT_GE(now_ - start, kSecond);
   EXPECT_LE(now_ - start, kSecond + 5 * kMillisecond);
   EXPECT_THAT(std::set<NodeIndex>(again_.begin(), again_.end()), SizeIs(5));
-  EXPECT_EQ(get->outcome.code, KV739_E_UNAVAILABLE);
-  EXPECT_THAT(get->outcome.message, HasSubstr("within 1000 ms"));
+  EXPECT_EQ(get->code(), KV739_E_UNAVAILABLE);
+  EXPECT_THAT(get->result.message, HasSubstr("within 1000 ms"));
   for (NodeIndex node = 0; node < 5; ++node) {
-    EXPECT_THAT(get->outcome.message,
+    EXPECT_THAT(get->result.message,
                 HasSubstr(engine_.router().AddressOf(node)));
   }
   EXPECT_EQ(CodeOf(put), KV739_E_UNAVAILABLE);
 }
 
 TEST_F(FirstConnectionTest, AfterItServersAreWaitedFor) {
-  auto get = Submit(OpKind::kGet, "k", 5 * kSecond);
+  auto get = Submit(label::kGet, "k", 5 * kSecond);
   Advance(900 * kMillisecond);
   engine_.OnConnected(2);
   engine_.OnBroken(2, "gone", now_);
@@ -1044,8 +1046,8 @@ TEST_F(FirstConnectionTest, AfterItServersAreWaitedFor) {
 
 TEST_F(EngineTest, StaleReadsLeaveOutWhoHasFailed) {
   const auto read = [this] {
-    Request request;
-    request.kind = OpKind::kGet;
+    kv::Request request;
+    label::Set(&request, label::kGet);
     request.key = "k";
     request.stale = true;
     auto operation = std::make_shared<Operation>(std::move(request));

@@ -9,7 +9,9 @@
 
 #include "absl/status/status.h"
 #include "server/auth/token_expiry.h"
+#include "server/request/dispatcher.h"
 #include "tests/support/certificates.h"
+#include "tests/support/requests.h"
 
 namespace kv739::server {
 namespace {
@@ -25,15 +27,26 @@ class AccessTest : public ::testing::Test {
     return std::make_shared<const Principal>(
         Principal{.name = name, .grants = std::move(grants)});
   }
-  static Operation Ask(OpKind kind, const std::string& key) {
+  static Operation Ask(kv::Label kind, const std::string& key) {
     Operation operation;
-    operation.kind = kind;
+    label::Set(&operation, kind);
     operation.key = key;
-    if (IsScan(kind)) {
+    if (operation.IsScan()) {
       operation.scan = std::make_shared<kv::ScanRequest>();
       operation.scan->prefix = key;
     }
     return operation;
+  }
+
+  // As the dispatcher decides it.
+  static absl::Status May(const Access& access, const Caller& caller,
+                          const Operation& operation) {
+    const Dispatcher dispatcher({std::shared_ptr<void>(), &access});
+    Sender sender{.asker = {caller}};
+    dispatcher.Authenticate(&sender);
+    const auto rejection = dispatcher.Authorize(sender, operation);
+    if (!rejection) return absl::OkStatus();
+    return {kv::Describe(rejection->code).status, rejection->message};
   }
 
   const test::TestCa ca_;
@@ -53,11 +66,11 @@ TEST_F(AccessTest, WhoHasNotSaidMayDoAllUntilItIsRequired) {
     const Access& free = access != nullptr ? *access : off;
     EXPECT_TRUE(free.IsFree(nullptr));
     EXPECT_TRUE(free.Check(nullptr, Role::kNode).ok());
-    EXPECT_TRUE(free.Check(nullptr, Ask(OpKind::kPut, "k")).ok());
+    EXPECT_TRUE(May(free, nullptr, Ask(label::kPut, "k")).ok());
   }
   EXPECT_TRUE(absl::IsUnauthenticated(require.CheckKnown(nullptr)));
   EXPECT_TRUE(absl::IsUnauthenticated(require.Check(nullptr, Role::kReader)));
-  EXPECT_THAT(require.Check(nullptr, Ask(OpKind::kGet, "k")).message(),
+  EXPECT_THAT(May(require, nullptr, Ask(label::kGet, "k")).message(),
               HasSubstr("authentication required"));
   // Who has said has no more than his roles, whatever the mode.
   for (const Access* access : {&allow, &require}) {
@@ -73,32 +86,32 @@ TEST_F(AccessTest, WhoHasNotSaidMayDoAllUntilItIsRequired) {
 TEST_F(AccessTest, OperationsOfCallersWithRoles) {
   const Access access = Of(TlsMode::kRequire);
   struct Row {
-    OpKind kind;
+    kv::Label kind;
     const char* key;
     bool reader, writer, orders, mixed;
   };
   for (const Row& row : std::vector<Row>{
-           {OpKind::kGet, "k", true, true, false, true},
-           {OpKind::kGetStale, "k", true, true, false, true},
-           {OpKind::kGet, "o/1", true, true, true, true},
-           {OpKind::kPut, "k", false, true, false, false},
-           {OpKind::kPut, "o/1", false, true, true, true},
-           {OpKind::kDelete, "o", false, true, false, false},
-           {OpKind::kCompareAndSwap, "o/1", false, true, true, true},
-           {OpKind::kScan, "", true, true, false, true},
-           {OpKind::kScanStale, "o", true, true, false, true},
-           {OpKind::kScan, "o/", true, true, true, true},
-           {OpKind::kScan, "o/1", true, true, true, true},
-           {OpKind::kOpenSession, "", false, true, true, true}}) {
-    SCOPED_TRACE(testing::Message() << OpName(row.kind) << " " << row.key);
+           {label::kGet, "k", true, true, false, true},
+           {label::kGetStale, "k", true, true, false, true},
+           {label::kGet, "o/1", true, true, true, true},
+           {label::kPut, "k", false, true, false, false},
+           {label::kPut, "o/1", false, true, true, true},
+           {label::kDelete, "o", false, true, false, false},
+           {label::kCompareAndSwap, "o/1", false, true, true, true},
+           {label::kScan, "", true, true, false, true},
+           {label::kScanStale, "o", true, true, false, true},
+           {label::kScan, "o/", true, true, true, true},
+           {label::kScan, "o/1", true, true, true, true},
+           {label::kOpenSession, "", false, true, true, true}}) {
+    SCOPED_TRACE(testing::Message() << row.kind.name() << " " << row.key);
     const Operation operation = Ask(row.kind, row.key);
-    EXPECT_EQ(access.Check(reader_, operation).ok(), row.reader);
-    EXPECT_EQ(access.Check(writer_, operation).ok(), row.writer);
-    EXPECT_EQ(access.Check(orders_, operation).ok(), row.orders);
-    EXPECT_EQ(access.Check(mixed_, operation).ok(), row.mixed);
-    EXPECT_TRUE(absl::IsPermissionDenied(access.Check(none_, operation)));
+    EXPECT_EQ(May(access, reader_, operation).ok(), row.reader);
+    EXPECT_EQ(May(access, writer_, operation).ok(), row.writer);
+    EXPECT_EQ(May(access, orders_, operation).ok(), row.orders);
+    EXPECT_EQ(May(access, mixed_, operation).ok(), row.mixed);
+    EXPECT_TRUE(absl::IsPermissionDenied(May(access, none_, operation)));
   }
-  EXPECT_EQ(access.Check(orders_, Ask(OpKind::kPut, "k")).message(),
+  EXPECT_EQ(May(access, orders_, Ask(label::kPut, "k")).message(),
             "\"orders\" does not have the role writer for this key; use a "
             "certificate or token made with --role writer");
 }
@@ -109,7 +122,7 @@ TEST_F(AccessTest, ACertificateThatHasEnded) {
       .name = "late", .grants = {{Role::kAdmin, ""}}, .expires_unix = 1});
   EXPECT_TRUE(absl::IsUnauthenticated(access.Check(late, Role::kReader)));
   EXPECT_TRUE(
-      absl::IsUnauthenticated(access.Check(late, Ask(OpKind::kGet, "k"))));
+      absl::IsUnauthenticated(May(access, late, Ask(label::kGet, "k"))));
 }
 
 TEST_F(AccessTest, ATokenStandsForItsOwnerUntilItIsTakenBack) {
@@ -122,8 +135,8 @@ TEST_F(AccessTest, ATokenStandsForItsOwnerUntilItIsTakenBack) {
        {"Bearer secret", "bearer secret ", "Basic YW55OnNlY3JldA=="}) {
     const absl::StatusOr<Caller> caller = access.OfHeader(header);
     ASSERT_TRUE(caller.ok()) << header;
-    EXPECT_TRUE(access.Check(*caller, Ask(OpKind::kPut, "o/1")).ok());
-    EXPECT_FALSE(access.Check(*caller, Ask(OpKind::kPut, "k")).ok());
+    EXPECT_TRUE(May(access, *caller, Ask(label::kPut, "o/1")).ok());
+    EXPECT_FALSE(May(access, *caller, Ask(label::kPut, "k")).ok());
   }
   for (const char* header : {"Bearer other", "Basic %", "Digest secret", ""}) {
     EXPECT_TRUE(absl::IsUnauthenticated(access.OfHeader(header).status()))

@@ -1,6 +1,4 @@
 // Forwarded calls against servers in this process.
-#include "server/request/forwarder.h"
-
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
@@ -12,7 +10,9 @@
 #include <vector>
 
 #include "absl/time/clock.h"
+#include "server/request/embedded_client.h"
 #include "tests/support/fake_kv_server.h"
+#include "tests/support/requests.h"
 
 namespace kv739::server {
 namespace {
@@ -28,7 +28,7 @@ constexpr absl::Duration kLong = absl::Seconds(60);
 
 class Caller : public ForwardedCaller {
  public:
-  void Deliver(Reply reply) override {
+  void Deliver(kv::Result reply) override {
     const std::lock_guard lock(mutex_);
     EXPECT_EQ(++answers_, 1);
     reply_ = std::move(reply);
@@ -37,7 +37,7 @@ class Caller : public ForwardedCaller {
   void Flush() override {}
   bool IsAwaited() const override { return awaited_; }
 
-  const Reply& Wait() {
+  const kv::Result& Wait() {
     std::unique_lock lock(mutex_);
     answered_.wait(lock, [this] { return answers_ > 0; });
     return reply_;
@@ -53,7 +53,7 @@ class Caller : public ForwardedCaller {
   std::mutex mutex_;  // guards what follows
   std::condition_variable answered_;
   int answers_ = 0;
-  Reply reply_;
+  kv::Result reply_;
 };
 
 class ForwarderTest : public ::testing::Test {
@@ -61,12 +61,13 @@ class ForwarderTest : public ::testing::Test {
   explicit ForwarderTest(const ForwardLimits& limits = {})
       : cluster_(5),
         maps_(std::make_shared<const kv::ClusterMap>(cluster_.map())),
-        forwarder_(Forwarder::Make(&maps_, limits)) {}
+        forwarder_(EmbeddedClient::Make(
+            &maps_, {.limits = limits, .counts = counts_})) {}
 
-  static Operation Make(OpKind kind, const std::string& key,
+  static Operation Make(kv::Label kind, const std::string& key,
                         const std::string& value = "") {
     Operation operation;
-    operation.kind = kind;
+    label::Set(&operation, kind);
     operation.key = key;
     operation.value = value;
     return operation;
@@ -74,7 +75,10 @@ class ForwarderTest : public ::testing::Test {
   std::shared_ptr<Caller> Forward(Operation operation,
                                   absl::Duration time_left = kLong) {
     auto caller = std::make_shared<Caller>();
-    forwarder_->Forward(std::move(operation), caller, kGroup, time_left);
+    operation.group = kGroup;
+    forwarder_->Forward({.operation = std::move(operation),
+                         .caller = caller,
+                         .time_left = time_left});
     return caller;
   }
   static bool IsAppend(const Seen& seen) {
@@ -91,40 +95,42 @@ class ForwarderTest : public ::testing::Test {
 
   FakeCluster cluster_;
   MapHolder maps_;
-  std::unique_ptr<Forwarder> forwarder_;
+  const std::shared_ptr<RequestCounts> counts_ =
+      std::make_shared<RequestCounts>();
+  std::unique_ptr<EmbeddedClient> forwarder_;
 };
 
 TEST_F(ForwarderTest, AWriteWhoseAnswerIsLostIsDoneOnce) {
   cluster_.SetValue("k", "a");
   Once({Reaction::kApplyAndDrop, {}});
-  const Reply reply = Forward(Make(OpKind::kAppend, "k", "b"))->Wait();
-  EXPECT_EQ(reply.code, ReplyCode::kOk) << reply.message;
+  const kv::Result reply = Forward(Make(label::kAppend, "k", "b"))->Wait();
+  EXPECT_EQ(reply.code, kv::Code::kOk) << reply.message;
   EXPECT_EQ(reply.value, "a");
   EXPECT_EQ(cluster_.value("k"), "ab");
   EXPECT_EQ(cluster_.violation(), "");
-  EXPECT_EQ(forwarder_->Stats().answered[static_cast<int>(OpKind::kAppend)]
-                                        [static_cast<int>(ReplyCode::kOk)],
+  EXPECT_EQ(counts_->forwarded[label::kAppend.index()]
+                              [static_cast<int>(kv::Code::kOk)],
             1u);
-  EXPECT_EQ(forwarder_->Stats().under_way, 0u);
+  EXPECT_EQ(counts_->forwarding, 0u);
 }
 
 TEST_F(ForwarderTest, FollowsTheLeader) {
   cluster_.SetLeader(kGroup, 3);
-  EXPECT_EQ(Forward(Make(OpKind::kPut, "k", "v"))->Wait().code, ReplyCode::kOk);
+  EXPECT_EQ(Forward(Make(label::kPut, "k", "v"))->Wait().code, kv::Code::kOk);
   cluster_.SetLeader(kGroup, 1);
-  const Reply get = Forward(Make(OpKind::kGet, "k"))->Wait();
+  const kv::Result get = Forward(Make(label::kGet, "k"))->Wait();
   EXPECT_TRUE(get.found);
   EXPECT_EQ(get.value, "v");
-  const Reply none = Forward(Make(OpKind::kGet, "none"))->Wait();
-  EXPECT_EQ(none.code, ReplyCode::kOk);
+  const kv::Result none = Forward(Make(label::kGet, "none"))->Wait();
+  EXPECT_EQ(none.code, kv::Code::kOk);
   EXPECT_FALSE(none.found);
 }
 
 TEST_F(ForwarderTest, SwapsSayWhetherTheyWereDone) {
-  Operation swap = Make(OpKind::kCompareAndSwap, "k", "v");
-  const Reply first = Forward(swap)->Wait();
+  Operation swap = Make(label::kCompareAndSwap, "k", "v");
+  const kv::Result first = Forward(swap)->Wait();
   EXPECT_TRUE(first.swapped);
-  const Reply second = Forward(swap)->Wait();
+  const kv::Result second = Forward(swap)->Wait();
   EXPECT_FALSE(second.swapped);
   EXPECT_EQ(second.value, "v");
   EXPECT_EQ(second.version, first.version);
@@ -133,26 +139,26 @@ TEST_F(ForwarderTest, SwapsSayWhetherTheyWereDone) {
 // The caller keeps its sessions itself.
 TEST_F(ForwarderTest, AGivenIdentityTravelsAsItIs) {
   Operation open;
-  open.kind = OpKind::kOpenSession;
+  label::Set(&open, label::kOpenSession);
   open.group = kGroup;
   const uint64_t session = Forward(open)->Wait().session;
   ASSERT_NE(session, 0u);
-  Operation append = Make(OpKind::kAppend, "k", "x");
+  Operation append = Make(label::kAppend, "k", "x");
   append.session = session;
   append.sequence = 7;
   append.floor = 5;
-  EXPECT_EQ(Forward(append)->Wait().code, ReplyCode::kOk);
+  EXPECT_EQ(Forward(append)->Wait().code, kv::Code::kOk);
   const Seen seen = cluster_.seen().back();
   EXPECT_EQ(seen.session, session);
   EXPECT_EQ(seen.sequence, 7u);
   EXPECT_EQ(seen.floor, 5u);
-  EXPECT_EQ(Forward(append)->Wait().code, ReplyCode::kOk);
+  EXPECT_EQ(Forward(append)->Wait().code, kv::Code::kOk);
   EXPECT_EQ(cluster_.value("k"), "x") << "a repetition";
 
   cluster_.ForgetSessions();
   append.sequence = 8;
-  const Reply refused = Forward(append)->Wait();
-  EXPECT_EQ(refused.code, ReplyCode::kSessionUnknown) << refused.message;
+  const kv::Result refused = Forward(append)->Wait();
+  EXPECT_EQ(refused.code, kv::Code::kSessionUnknown) << refused.message;
   EXPECT_EQ(cluster_.value("k"), "x");
 }
 
@@ -163,26 +169,26 @@ TEST_F(ForwarderTest, ASettledRefusalOfAGivenIdentityIsTheCallers) {
     reaction.error.set_settled(true);
     return reaction;
   });
-  Operation append = Make(OpKind::kAppend, "k", "x");
+  Operation append = Make(label::kAppend, "k", "x");
   append.session = 100;
   append.sequence = 7;
   append.floor = 5;
-  const Reply reply = Forward(append)->Wait();
-  EXPECT_EQ(reply.code, ReplyCode::kWrongGroup);
+  const kv::Result reply = Forward(append)->Wait();
+  EXPECT_EQ(reply.code, kv::Code::kWrongGroup);
   EXPECT_TRUE(reply.settled);
   EXPECT_THAT(reply.message, HasSubstr("scripted"));
   EXPECT_EQ(cluster_.seen().size(), 1u);
 }
 
 TEST_F(ForwarderTest, OutcomesAtTheDeadline) {
-  EXPECT_EQ(Forward(Make(OpKind::kAppend, "k", "1"))->Wait().code,
-            ReplyCode::kOk);
+  EXPECT_EQ(Forward(Make(label::kAppend, "k", "1"))->Wait().code,
+            kv::Code::kOk);
   cluster_.SetScript([](const Seen&) { return ErrorReaction(v1::NOT_LEADER); });
   const absl::Time start = absl::Now();
-  const Reply nobody =
-      Forward(Make(OpKind::kAppend, "k", "2"), absl::Milliseconds(400))->Wait();
+  const kv::Result nobody =
+      Forward(Make(label::kAppend, "k", "2"), absl::Milliseconds(400))->Wait();
   EXPECT_GE(absl::Now() - start, absl::Milliseconds(300)) << "not tried again";
-  EXPECT_EQ(nobody.code, ReplyCode::kUnavailable);
+  EXPECT_EQ(nobody.code, kv::Code::kUnavailable);
   EXPECT_THAT(nobody.message, HasSubstr("nothing took effect"));
 
   cluster_.SetScript([](const Seen& seen) {
@@ -190,39 +196,39 @@ TEST_F(ForwarderTest, OutcomesAtTheDeadline) {
     return Reaction{at_leader ? Reaction::kApplySilently : Reaction::kHonest,
                     {}};
   });
-  const Reply silent =
-      Forward(Make(OpKind::kAppend, "k", "3"), absl::Milliseconds(400))->Wait();
-  EXPECT_EQ(silent.code, ReplyCode::kUnknown);
+  const kv::Result silent =
+      Forward(Make(label::kAppend, "k", "3"), absl::Milliseconds(400))->Wait();
+  EXPECT_EQ(silent.code, kv::Code::kUnknown);
   EXPECT_THAT(silent.message, HasSubstr("may take effect"));
   EXPECT_EQ(cluster_.value("k"), "13");
 
   cluster_.SetScript([](const Seen&) { return ErrorReaction(v1::OVERLOADED); });
   EXPECT_EQ(
-      Forward(Make(OpKind::kGet, "k"), absl::Milliseconds(400))->Wait().code,
-      ReplyCode::kOverloaded);
+      Forward(Make(label::kGet, "k"), absl::Milliseconds(400))->Wait().code,
+      kv::Code::kOverloaded);
 }
 
 // Without this its group would be asked for a minute.
 TEST_F(ForwarderTest, ACallerThatHasGoneIsNotServedAnyMore) {
   cluster_.SetScript([](const Seen&) { return ErrorReaction(v1::NOT_LEADER); });
-  const auto caller = Forward(Make(OpKind::kGet, "k"));
+  const auto caller = Forward(Make(label::kGet, "k"));
   cluster_.AwaitSeen(6);
   EXPECT_FALSE(caller->answered());
   caller->Leave();
-  EXPECT_EQ(caller->Wait().code, ReplyCode::kUnavailable);
-  EXPECT_EQ(forwarder_->Stats().under_way, 0u);
+  EXPECT_EQ(caller->Wait().code, kv::Code::kUnavailable);
+  EXPECT_EQ(counts_->forwarding, 0u);
 }
 
 TEST_F(ForwarderTest, TheEndAnswersEverybody) {
   cluster_.SetScript([](const Seen&) {
     return Reaction{Reaction::kSilent, {}};
   });
-  const auto get = Forward(Make(OpKind::kGet, "k"));
+  const auto get = Forward(Make(label::kGet, "k"));
   cluster_.AwaitSeen(1);
   forwarder_->Stop();
-  EXPECT_EQ(get->Wait().code, ReplyCode::kUnavailable);
-  EXPECT_EQ(Forward(Make(OpKind::kGet, "k"))->Wait().code,
-            ReplyCode::kUnavailable);
+  EXPECT_EQ(get->Wait().code, kv::Code::kUnavailable);
+  EXPECT_EQ(Forward(Make(label::kGet, "k"))->Wait().code,
+            kv::Code::kUnavailable);
 }
 
 class FullForwarderTest : public ForwarderTest {
@@ -232,27 +238,27 @@ class FullForwarderTest : public ForwarderTest {
 };
 
 TEST_F(FullForwarderTest, RefusesAtOnceWhatIsTooMuch) {
-  const Reply large =
-      Forward(Make(OpKind::kPut, "k", std::string(10'000, 'x')))->Wait();
-  EXPECT_EQ(large.code, ReplyCode::kOverloaded);
+  const kv::Result large =
+      Forward(Make(label::kPut, "k", std::string(10'000, 'x')))->Wait();
+  EXPECT_EQ(large.code, kv::Code::kOverloaded);
   EXPECT_THAT(large.message, HasSubstr("10000"));
 
   cluster_.SetScript([](const Seen&) { return Reaction{Reaction::kHold, {}}; });
   std::vector<std::shared_ptr<Caller>> callers;
   callers.reserve(3);
   for (int i = 0; i < 3; ++i) {
-    callers.push_back(Forward(Make(OpKind::kGet, "k")));
+    callers.push_back(Forward(Make(label::kGet, "k")));
   }
-  const Reply fourth = Forward(Make(OpKind::kGet, "k"))->Wait();
-  EXPECT_EQ(fourth.code, ReplyCode::kOverloaded);
+  const kv::Result fourth = Forward(Make(label::kGet, "k"))->Wait();
+  EXPECT_EQ(fourth.code, kv::Code::kOverloaded);
   EXPECT_THAT(fourth.message, HasSubstr("limits are 3"));
   cluster_.AwaitSeen(3);
   cluster_.SetScript(nullptr);
   cluster_.Release();
   for (const auto& caller : callers) {
-    EXPECT_EQ(caller->Wait().code, ReplyCode::kOk);
+    EXPECT_EQ(caller->Wait().code, kv::Code::kOk);
   }
-  EXPECT_EQ(Forward(Make(OpKind::kGet, "k"))->Wait().code, ReplyCode::kOk);
+  EXPECT_EQ(Forward(Make(label::kGet, "k"))->Wait().code, kv::Code::kOk);
 }
 
 }  // namespace

@@ -20,13 +20,19 @@ std::vector<size_t> StartAll(BatchSchedule* schedule) {
   return started;
 }
 
+kv::Step StepOf(kv::Action action, const char* key, bool blind = false) {
+  kv::Step step{action, key};
+  if (blind) step.options.Set(kv::Option::kBlind);
+  return step;
+}
+
 TEST(BatchSchedule, KeepsTheOrderOnEachKey) {
-  BatchSchedule schedule({{BatchOp::kPut, "a"},
-                          {BatchOp::kGet, "a"},
-                          {BatchOp::kGet, "a"},
-                          {BatchOp::kSet, "a"},
-                          {BatchOp::kDelete, "a"},
-                          {BatchOp::kGet, "b"}});
+  BatchSchedule schedule({{StepOf(kv::Action::kPut, "a")},
+                          {StepOf(kv::Action::kGet, "a")},
+                          {StepOf(kv::Action::kGet, "a")},
+                          {StepOf(kv::Action::kPut, "a", true)},
+                          {StepOf(kv::Action::kDelete, "a")},
+                          {StepOf(kv::Action::kGet, "b")}});
   EXPECT_THAT(StartAll(&schedule), UnorderedElementsAre(0, 5));
   schedule.Finish(5);
   EXPECT_THAT(StartAll(&schedule), IsEmpty());
@@ -45,11 +51,11 @@ TEST(BatchSchedule, KeepsTheOrderOnEachKey) {
 
 TEST(BatchSchedule, BoundsOperationsThatReturnValues) {
   for (const auto& [op, at_once] :
-       {std::pair(BatchOp::kGet, BatchSchedule::kMaxGets),
-        std::pair(BatchOp::kAppend, BatchSchedule::kMaxWrites),
-        std::pair(BatchOp::kCas, BatchSchedule::kMaxWrites),
-        std::pair(BatchOp::kSet, kMaxBatch)}) {
-    std::vector<BatchItem> items(kMaxBatch, {op});
+       {std::pair(StepOf(kv::Action::kGet, ""), BatchSchedule::kMaxGets),
+        std::pair(StepOf(kv::Action::kAppend, ""), BatchSchedule::kMaxWrites),
+        std::pair(StepOf(kv::Action::kPut, ""), BatchSchedule::kMaxWrites),
+        std::pair(StepOf(kv::Action::kPut, "", true), kMaxBatch)}) {
+    std::vector<kv::Request> items(kMaxBatch, {op});
     for (size_t i = 0; i < items.size(); ++i) items[i].key = std::to_string(i);
     BatchSchedule schedule(items);
     EXPECT_THAT(StartAll(&schedule), SizeIs(at_once));

@@ -37,9 +37,6 @@ TEST(KeyInPath, SaysWhatIsWrong) {
   const auto problem = [](const std::string& path) {
     return ProblemOf(KeyInPath("/v1/kv/" + path, "/v1/kv/").status());
   };
-  EXPECT_THAT(problem(""), HasSubstr("has 0"));
-  EXPECT_THAT(problem(std::string(257, 'k')),
-              HasSubstr("1 to 256 bytes; this one has 257"));
   for (const char* path : {"%", "a%2", "%zz", "%2"}) {
     EXPECT_THAT(problem(path), HasSubstr("%25")) << path;
   }
@@ -90,23 +87,18 @@ TEST(Conditions, ReadETags) {
 }
 
 TEST(Cursor, ComesBackAsItWas) {
-  kv739_scan_cursor cursor = {};
-  cursor.slot = 4095;
-  cursor.from_length = 3;
-  cursor.from[0] = '\0';
-  cursor.from[1] = '/';
-  cursor.from[2] = '\xff';
-  const auto parsed = ParseCursor(CursorWord(cursor));
-  ASSERT_TRUE(parsed.ok()) << parsed.status();
-  EXPECT_EQ(parsed->slot, 4095u);
-  EXPECT_EQ(std::string(parsed->from, parsed->from_length),
-            std::string("\0/\xff", 3));
-  EXPECT_EQ(ParseCursor("")->slot, 0u);
+  const kv::ScanRequest cursor{4095, std::string("\0/\xff", 3)};
+  kv::ScanRequest parsed;
+  ASSERT_TRUE(ParseCursor("", &parsed).ok());
+  EXPECT_EQ(parsed.slot, 0u);
+  ASSERT_TRUE(ParseCursor(CursorWord(cursor), &parsed).ok());
+  EXPECT_EQ(parsed.slot, cursor.slot);
+  EXPECT_EQ(parsed.from, cursor.from);
   for (const std::string& word :
        {std::string("x"), std::string("4096-"), std::string("1"),
         std::string("1-a"), std::string("1-zz"), std::string("-"),
         "1-" + std::string(514, 'a')}) {
-    EXPECT_FALSE(ParseCursor(word).ok()) << word;
+    EXPECT_FALSE(ParseCursor(word, &parsed).ok()) << word;
   }
 }
 
@@ -117,10 +109,14 @@ TEST(Body, IsAnObjectWithKnownFields) {
   ASSERT_TRUE(body.ok()) << body.status();
   EXPECT_EQ(BytesOf(*body, "key").value(), "\xc3\xa9");
   EXPECT_EQ(BytesOf(*body, "value").value(), std::string("\0\xff", 2));
-  EXPECT_EQ(VersionOf(*body, "version").value(), 7u);
+  kv::Options options;
+  EXPECT_TRUE(ReadOptions({{"if_version", "7"}}, &options).ok());
+  EXPECT_EQ(options.Get(kv::Option::kIfVersion), 7u);
   EXPECT_THAT(ProblemOf(BytesOf(*body, "other").status()),
               HasSubstr("'other' is missing"));
-  EXPECT_FALSE(VersionOf(*body, "key").ok());
+  for (const Json& bad : {Json("x"), Json(-1), Json(1.5), Json(nullptr)}) {
+    EXPECT_FALSE(ReadOptions({{"if_version", bad}}, &options).ok()) << bad;
+  }
   EXPECT_THAT(ProblemOf(ParseObject("{\"ttl\":1}", {"key"}).status()),
               HasSubstr("unknown field 'ttl'"));
   for (const std::string& text :

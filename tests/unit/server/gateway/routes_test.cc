@@ -9,7 +9,7 @@
 
 #include "absl/strings/ascii.h"
 #include "absl/strings/str_cat.h"
-#include "server/frontend/http/assets.h"
+#include "server/frontend/http/actions.h"
 #include "server/frontend/http/cluster_state.h"
 #include "server/frontend/http/gateway.h"
 #include "server/frontend/http/health.h"
@@ -51,7 +51,7 @@ TEST(ReadinessTest, DependsOnGroupsThatHaveSlots) {
 }
 
 TEST(OpenApi, DescribesEveryRouteAndNoOther) {
-  const auto json = nlohmann::json::parse(kOpenApi.begin(), kOpenApi.end());
+  const auto json = nlohmann::json::parse(OpenApiText());
   std::set<RouteName> described;
   for (const auto& [path, operations] : json["paths"].items()) {
     for (const auto& [method, operation] : operations.items()) {
@@ -66,7 +66,7 @@ TEST(OpenApi, DescribesEveryRouteAndNoOther) {
 }
 
 TEST(OpenApi, SaysWhichRoutesNeedCredentials) {
-  const auto json = nlohmann::json::parse(kOpenApi.begin(), kOpenApi.end());
+  const auto json = nlohmann::json::parse(OpenApiText());
   EXPECT_EQ(json["components"]["securitySchemes"]["bearer"]["scheme"],
             "bearer");
   const std::set<std::string> open = {"/livez", "/readyz", "/openapi.json"};

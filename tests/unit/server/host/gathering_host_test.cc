@@ -7,6 +7,7 @@
 #include "absl/strings/str_cat.h"
 #include "server/host/host.h"
 #include "tests/support/host_cluster.h"
+#include "tests/support/requests.h"
 
 namespace kv739::server {
 namespace {
@@ -32,7 +33,7 @@ class GatheringHost : public ::testing::Test {
     std::vector<Operation> puts;
     for (int i = 0; i < count; ++i) {
       Operation operation;
-      operation.kind = OpKind::kPut;
+      label::Set(&operation, label::kPut);
       operation.key = absl::StrCat("key", next_tag_);
       operation.value = "v";
       operation.tag = next_tag_++;
@@ -110,7 +111,7 @@ TEST_F(GatheringHost, ReadsDoNotWait) {
   Load();
   Submit(1);
   Operation get;
-  get.kind = OpKind::kGet;
+  label::Set(&get, label::kGet);
   get.key = "key1000";
   get.tag = next_tag_++;
   get.sink = cluster_.answers();

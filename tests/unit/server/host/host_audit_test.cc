@@ -14,6 +14,7 @@
 #include "server/replica/audit/audit_task.h"
 #include "server/replica/replica.h"
 #include "tests/support/host_cluster.h"
+#include "tests/support/requests.h"
 
 namespace kv739::server {
 namespace {
@@ -34,8 +35,8 @@ class HostAuditTest : public ::testing::Test {
       : cluster(5, options) {
     for (int i = 0; i < 20; ++i) {
       EXPECT_EQ(
-          cluster.Call(Make(OpKind::kPut, absl::StrCat("key", i), "v")).code,
-          ReplyCode::kOk);
+          cluster.Call(Make(label::kPut, absl::StrCat("key", i), "v")).code,
+          kv::Code::kOk);
     }
     leader = cluster.ElectLeader(kGroup);
     cluster.Tick(10);
@@ -67,7 +68,7 @@ class HostAuditTest : public ::testing::Test {
     return found->value_or(absl::UnknownError("no answer"));
   }
   std::string ReadStale(int node) {
-    Operation read = Make(OpKind::kGetStale, "key7");
+    Operation read = Make(label::kGetStale, "key7");
     const uint64_t tag = read.tag = ++tag_;
     cluster.Submit(node, std::move(read));
     return cluster.answers()->Of(tag).value;
@@ -121,7 +122,7 @@ TEST_F(HostAuditTest, ADamagedLeaderGivesUpItsLeadershipAndIsRebuilt) {
   cluster.Tick(100);
   const int next = cluster.ElectLeader(kGroup);
   EXPECT_NE(next, leader);
-  EXPECT_EQ(cluster.Call(Make(OpKind::kGet, "key7")).value, "v");
+  EXPECT_EQ(cluster.Call(Make(label::kGet, "key7")).value, "v");
   EXPECT_EQ(ReadStale(leader), "v");
   const auto again = Check(next);
   ASSERT_TRUE(again.ok()) << again.status();
@@ -132,11 +133,11 @@ TEST_F(HostAuditTest, ADamagedLeaderGivesUpItsLeadershipAndIsRebuilt) {
 // A read that meets the damage is reason enough, without any audit.
 TEST_F(HostAuditTest, ALeaderThatCannotReadAValueHandsOverAndIsRebuilt) {
   Damage(leader);
-  const Reply reply = cluster.Call(Make(OpKind::kGet, "key7"));
-  EXPECT_EQ(reply.code, ReplyCode::kUnavailable) << "others have it";
+  const kv::Result reply = cluster.Call(Make(label::kGet, "key7"));
+  EXPECT_EQ(reply.code, kv::Code::kUnavailable) << "others have it";
   cluster.Tick(50);
   EXPECT_NE(cluster.ElectLeader(kGroup), leader);
-  EXPECT_EQ(cluster.Call(Make(OpKind::kGet, "key7")).value, "v");
+  EXPECT_EQ(cluster.Call(Make(label::kGet, "key7")).value, "v");
   cluster.Tick(100);
   EXPECT_EQ(Stats(leader).received.done, 1u);
   EXPECT_EQ(Stats(leader).fault, "");
@@ -146,14 +147,14 @@ TEST_F(HostAuditTest, ALeaderThatCannotReadAValueHandsOverAndIsRebuilt) {
 // The put is committed, and whoever leads next has done it.
 TEST_F(HostAuditTest, APutThatNeedsTheDamagedValueEndsNoServer) {
   Damage(leader);
-  Operation put = Make(OpKind::kPut, "key7", "new");
+  Operation put = Make(label::kPut, "key7", "new");
   put.tag = 7;
   cluster.Submit(leader, std::move(put));
   cluster.Tick(100);
   ASSERT_TRUE(cluster.answers()->Has(7));
-  EXPECT_EQ(cluster.answers()->Of(7).code, ReplyCode::kUnknown);
+  EXPECT_EQ(cluster.answers()->Of(7).code, kv::Code::kUnknown);
   EXPECT_TRUE(cluster.running(leader));
-  EXPECT_EQ(cluster.Call(Make(OpKind::kGet, "key7")).value, "new");
+  EXPECT_EQ(cluster.Call(Make(label::kGet, "key7")).value, "new");
   cluster.Tick(100);
   EXPECT_EQ(ReadStale(leader), "new");
 }
@@ -165,12 +166,12 @@ TEST_F(HostAuditTest, WithoutAnybodyElseWhatCanBeReadIsServed) {
   Damage(leader);
   // One after the other finds it out.
   for (int i = 0; i < 20; ++i) {
-    EXPECT_NE(cluster.Call(Make(OpKind::kGet, "key7")).code, ReplyCode::kOk);
+    EXPECT_NE(cluster.Call(Make(label::kGet, "key7")).code, kv::Code::kOk);
     cluster.Tick(20);
   }
   bool served = false;
   for (int i = 0; i < 100 && !served; ++i) {
-    served = cluster.Call(Make(OpKind::kGet, "key8")).value == "v";
+    served = cluster.Call(Make(label::kGet, "key8")).value == "v";
     cluster.Tick(20);
   }
   EXPECT_TRUE(served);
@@ -303,7 +304,7 @@ TEST_F(HostAuditTest, ALongAuditWaitsForWhoWasSilentAndIsBack) {
 TEST_F(HostAuditTest, WritesMeanwhileChangeNothing) {
   const Found found = Ask(leader);
   for (int i = 0; i < 50; ++i) {
-    Operation put = Make(OpKind::kPut, "key7", absl::StrCat(i));
+    Operation put = Make(label::kPut, "key7", absl::StrCat(i));
     put.tag = 100 + i;
     cluster.Submit(leader, std::move(put));
     if (i % 10 == 0) cluster.Tick();

@@ -29,7 +29,7 @@ class HostFaultTest : public ::testing::Test {
  protected:
   HostFaultTest() : cluster(3, HostOptions(), HostCluster::Disks()) {
     for (int i = 0; i < 3; ++i) EXPECT_TRUE(cluster.PowerOn(i));
-    EXPECT_EQ(cluster.Call(Put("a", "1")).code, ReplyCode::kOk);
+    EXPECT_EQ(cluster.Call(Put("a", "1")).code, kv::Code::kOk);
   }
 
   std::string Fault(int node) {
@@ -48,8 +48,8 @@ class HostFaultTest : public ::testing::Test {
         cluster.Tick();
       }
       if (!cluster.answers()->Has(tag)) continue;
-      const Reply reply = cluster.answers()->Of(tag);
-      if (reply.code == ReplyCode::kOk) return reply.value;
+      const kv::Result reply = cluster.answers()->Of(tag);
+      if (reply.code == kv::Code::kOk) return reply.value;
     }
     ADD_FAILURE() << "never done: " << operation.key;
     return "";
@@ -79,7 +79,7 @@ TEST_F(HostFaultTest, WhoseStoreTakesNothingHandsOver) {
   EXPECT_TRUE(absl::StrContains(Fault(leader), "cannot apply entries"))
       << Fault(leader);
   ASSERT_TRUE(cluster.answers()->Has(put));
-  EXPECT_EQ(cluster.answers()->Of(put).code, ReplyCode::kUnknown);
+  EXPECT_EQ(cluster.answers()->Of(put).code, kv::Code::kUnknown);
   EXPECT_EQ(Do(Get("a")), "2") << "it was committed";
   cluster.steps(leader).SetFull(false);
   cluster.Tick(10);
@@ -92,8 +92,8 @@ TEST_F(HostFaultTest, WhereNoStoreTakesAnythingCallersAreToldAndAllGoesOn) {
   const int leader = cluster.ElectLeader(kGroup);
   SubmitTo(leader, Put("a", "2"));
   cluster.Tick(kLong);
-  const Reply reply = cluster.Call(Get("a"));
-  EXPECT_EQ(reply.code, ReplyCode::kUnavailable) << reply.value;
+  const kv::Result reply = cluster.Call(Get("a"));
+  EXPECT_EQ(reply.code, kv::Code::kUnavailable) << reply.value;
   for (int i = 0; i < 3; ++i) cluster.steps(i).SetFull(false);
   cluster.Tick(kLong);
   EXPECT_EQ(Do(Get("a")), "2");

@@ -8,6 +8,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "tests/support/host_cluster.h"
+#include "tests/support/requests.h"
 
 namespace kv739::server {
 namespace {
@@ -27,18 +28,18 @@ Operation With(Operation operation, kv::SessionId session,
 
 kv::SessionId OpenSession(HostCluster& cluster) {
   Operation operation;
-  operation.kind = OpKind::kOpenSession;
+  label::Set(&operation, label::kOpenSession);
   operation.group = kGroup;
-  Reply reply = cluster.Call(std::move(operation));
-  EXPECT_EQ(reply.code, ReplyCode::kOk) << reply.message;
+  kv::Result reply = cluster.Call(std::move(operation));
+  EXPECT_EQ(reply.code, kv::Code::kOk) << reply.message;
   EXPECT_NE(reply.session, 0u);
   return reply.session;
 }
 
 TEST(HostTest, PutAnswersTheOldValueAndGetTheNewOne) {
   HostCluster cluster(5);
-  Reply reply = cluster.Call(Put("a", "1"));
-  EXPECT_EQ(reply.code, ReplyCode::kOk) << reply.message;
+  kv::Result reply = cluster.Call(Put("a", "1"));
+  EXPECT_EQ(reply.code, kv::Code::kOk) << reply.message;
   EXPECT_FALSE(reply.found);
   const kv::Version first = reply.version;
   reply = cluster.Call(Put("a", "2"));
@@ -67,14 +68,14 @@ TEST(HostTest, NothingIsAnsweredBeforeAMajorityIsDurable) {
   EXPECT_FALSE(cluster.answers()->Has(7));
   for (int i = 0; i < 5; ++i) cluster.StallLog(i, false);
   cluster.Settle();
-  EXPECT_EQ(cluster.answers()->Of(7).code, ReplyCode::kOk);
+  EXPECT_EQ(cluster.answers()->Of(7).code, kv::Code::kOk);
 }
 
 // A read waits for what was committed before it, however long the store takes.
 TEST(HostTest, AReadWaitsUntilWhatItMustSeeIsApplied) {
   HostCluster cluster(3, HostOptions(), HostCluster::Disks());
   for (int i = 0; i < 3; ++i) ASSERT_TRUE(cluster.PowerOn(i));
-  ASSERT_EQ(cluster.Call(Put("a", "1")).code, ReplyCode::kOk);
+  ASSERT_EQ(cluster.Call(Put("a", "1")).code, kv::Code::kOk);
   const int leader = cluster.ElectLeader(kGroup);
   cluster.steps(leader).SetFull(true);
   Operation put = Put("a", "2");
@@ -89,7 +90,7 @@ TEST(HostTest, AReadWaitsUntilWhatItMustSeeIsApplied) {
   EXPECT_FALSE(cluster.answers()->Has(8));
   cluster.steps(leader).SetFull(false);
   cluster.Tick(10);
-  EXPECT_EQ(cluster.answers()->Of(7).code, ReplyCode::kOk);
+  EXPECT_EQ(cluster.answers()->Of(7).code, kv::Code::kOk);
   EXPECT_EQ(cluster.answers()->Of(8).value, "2");
 }
 
@@ -101,8 +102,8 @@ TEST(HostTest, FollowersNameTheLeader) {
   Operation operation = Put("a", "1");
   operation.tag = 8;
   cluster.Submit(other, std::move(operation));
-  const Reply& reply = cluster.answers()->Of(8);
-  EXPECT_EQ(reply.code, ReplyCode::kNotLeader);
+  const kv::Result& reply = cluster.answers()->Of(8);
+  EXPECT_EQ(reply.code, kv::Code::kNotLeader);
   EXPECT_EQ(reply.leader, cluster.map().nodes[leader].address.ToString());
 }
 
@@ -117,16 +118,16 @@ TEST(HostTest, SlotsOfOtherGroupsAreRefusedWithTheEpoch) {
   Operation operation = Get(key);
   operation.tag = 9;
   cluster.Submit(0, std::move(operation));  // a member of group 0
-  const Reply& reply = cluster.answers()->Of(9);
-  EXPECT_EQ(reply.code, ReplyCode::kWrongGroup);
+  const kv::Result& reply = cluster.answers()->Of(9);
+  EXPECT_EQ(reply.code, kv::Code::kWrongGroup);
   EXPECT_EQ(reply.map_epoch, 1u);
   EXPECT_EQ(reply.group, raft::GroupId(1));
 }
 
 TEST(HostTest, LimitsAreNamedAndNothingIsWritten) {
   HostCluster cluster(5);
-  Reply reply = cluster.Call(Put(std::string(257, 'k'), "v"));
-  EXPECT_EQ(reply.code, ReplyCode::kInvalidArgument);
+  kv::Result reply = cluster.Call(Put(std::string(257, 'k'), "v"));
+  EXPECT_EQ(reply.code, kv::Code::kInvalidArgument);
   EXPECT_EQ(reply.message, "the key has 257 bytes; the limit is 256");
   reply = cluster.Call(Put("a", std::string(1'024'001, 'v')));
   EXPECT_EQ(reply.message, "the value has 1024001 bytes; the limit is 1024000");
@@ -137,20 +138,20 @@ TEST(HostTest, LimitsAreNamedAndNothingIsWritten) {
 TEST(HostTest, WhatOldServersLackIsNotRefusedForGood) {
   HostCluster cluster(5);
   const kv::Version version = cluster.Call(Put("a", "1")).version;
-  Operation operation = testing::Make(OpKind::kCompareAndDelete, "a");
-  operation.expected = version;
-  const Reply early = cluster.Call(operation);
-  EXPECT_EQ(early.code, ReplyCode::kUnavailable) << early.message;
+  Operation operation = testing::Make(label::kCompareAndDelete, "a");
+  operation.options.Set(kv::Option::kIfVersion, version);
+  const kv::Result early = cluster.Call(operation);
+  EXPECT_EQ(early.code, kv::Code::kUnavailable) << early.message;
   ASSERT_TRUE(cluster.Change(kv::RaiseLevel{1}).ok());
-  const Reply done = cluster.Call(operation);
-  EXPECT_EQ(done.code, ReplyCode::kOk) << done.message;
+  const kv::Result done = cluster.Call(operation);
+  EXPECT_EQ(done.code, kv::Code::kOk) << done.message;
   EXPECT_TRUE(done.swapped);
 }
 
 // Submits a request for a session to the leader, without waiting.
 void AskForSession(HostCluster& cluster, uint64_t tag) {
   Operation operation;
-  operation.kind = OpKind::kOpenSession;
+  label::Set(&operation, label::kOpenSession);
   operation.group = kGroup;
   operation.tag = tag;
   cluster.Submit(cluster.ElectLeader(kGroup), std::move(operation));
@@ -183,12 +184,12 @@ TEST(HostTest, WhoPutsBlindlyIsNotToldWhatWasThere) {
   HostCluster cluster(5);
   cluster.Call(Put("a", "1"));
   Operation operation = Put("a", "2");
-  operation.blind = true;
+  operation.options.Set(kv::Option::kBlind);
   EXPECT_EQ(cluster.Call(operation).value, "1");
   ASSERT_TRUE(cluster.Change(kv::RaiseLevel{1}).ok());
   const kv::SessionId session = OpenSession(cluster);
-  const Reply first = cluster.Call(With(operation, session, 1));
-  EXPECT_EQ(first.code, ReplyCode::kOk) << first.message;
+  const kv::Result first = cluster.Call(With(operation, session, 1));
+  EXPECT_EQ(first.code, kv::Code::kOk) << first.message;
   EXPECT_FALSE(first.found);
   EXPECT_EQ(first.value, "");
   EXPECT_EQ(cluster.Call(Get("a")).version, first.version);
@@ -198,11 +199,11 @@ TEST(HostTest, WhoPutsBlindlyIsNotToldWhatWasThere) {
 TEST(HostTest, ARepeatedWriteGetsItsFirstAnswer) {
   HostCluster cluster(5);
   const kv::SessionId session = OpenSession(cluster);
-  const Reply first = cluster.Call(With(Put("a", "1"), session, 1));
+  const kv::Result first = cluster.Call(With(Put("a", "1"), session, 1));
   EXPECT_FALSE(first.found);
   // Not "1": that would be the write seeing itself.
-  const Reply again = cluster.Call(With(Put("a", "1"), session, 1));
-  EXPECT_EQ(again.code, ReplyCode::kOk);
+  const kv::Result again = cluster.Call(With(Put("a", "1"), session, 1));
+  EXPECT_EQ(again.code, kv::Code::kOk);
   EXPECT_FALSE(again.found);
   EXPECT_EQ(again.version, first.version);
 }
@@ -210,10 +211,10 @@ TEST(HostTest, ARepeatedWriteGetsItsFirstAnswer) {
 TEST(HostTest, ARepetitionAtTheNextLeaderGetsTheFirstAnswerToo) {
   HostCluster cluster(5);
   const kv::SessionId session = OpenSession(cluster);
-  const Reply first = cluster.Call(With(Put("a", "1"), session, 1));
+  const kv::Result first = cluster.Call(With(Put("a", "1"), session, 1));
   cluster.Crash(cluster.ElectLeader(kGroup));
-  const Reply again = cluster.Call(With(Put("a", "1"), session, 1));
-  EXPECT_EQ(again.code, ReplyCode::kOk) << again.message;
+  const kv::Result again = cluster.Call(With(Put("a", "1"), session, 1));
+  EXPECT_EQ(again.code, kv::Code::kOk) << again.message;
   EXPECT_FALSE(again.found);
   EXPECT_EQ(again.version, first.version);
 }
@@ -229,7 +230,7 @@ TEST(HostTest, WritesUnderWayAreUnknownWhenLeadershipIsLost) {
   EXPECT_FALSE(cluster.answers()->Has(11));
   // The quorum check makes it step down.
   cluster.Tick(100);
-  EXPECT_EQ(cluster.answers()->Of(11).code, ReplyCode::kUnknown);
+  EXPECT_EQ(cluster.answers()->Of(11).code, kv::Code::kUnknown);
 }
 
 // Turns that proposed something, and what they proposed.
@@ -267,7 +268,7 @@ TEST(HostTest, WritesThatWaitForTheLogAreProposedTogether) {
   EXPECT_EQ(Proposals(cluster, leader).first, before.first + 2);
   EXPECT_EQ(Proposals(cluster, leader).second, before.second + 5);
   for (uint64_t tag = 1; tag <= 5; ++tag) {
-    EXPECT_EQ(cluster.answers()->Of(tag).code, ReplyCode::kOk);
+    EXPECT_EQ(cluster.answers()->Of(tag).code, kv::Code::kOk);
     EXPECT_EQ(cluster.answers()->Of(tag).value,
               tag == 1 ? "" : std::to_string(tag - 1));
   }
@@ -287,7 +288,7 @@ TEST(HostTest, ALargeBatchDoesNotWaitForTheLog) {
   cluster.StallLog(leader, false);
   cluster.Settle();
   EXPECT_EQ(Proposals(cluster, leader).second, before.second + 600);
-  EXPECT_EQ(cluster.answers()->Of(600).code, ReplyCode::kOk);
+  EXPECT_EQ(cluster.answers()->Of(600).code, kv::Code::kOk);
 }
 
 // What was never proposed is known not to have happened.
@@ -299,29 +300,29 @@ TEST(HostTest, WritesThatWaitForTheLogAreRefusedWhenLeadershipIsLost) {
   cluster.Isolate(leader, true);
   SubmitPuts(cluster, leader, 1, 3);
   cluster.Tick(100);
-  EXPECT_EQ(cluster.answers()->Of(1).code, ReplyCode::kUnknown);
-  EXPECT_EQ(cluster.answers()->Of(2).code, ReplyCode::kNotLeader);
-  EXPECT_EQ(cluster.answers()->Of(3).code, ReplyCode::kNotLeader);
+  EXPECT_EQ(cluster.answers()->Of(1).code, kv::Code::kUnknown);
+  EXPECT_EQ(cluster.answers()->Of(2).code, kv::Code::kNotLeader);
+  EXPECT_EQ(cluster.answers()->Of(3).code, kv::Code::kNotLeader);
 }
 
 TEST(HostTest, AReadAtADeposedLeaderIsNotAnsweredFromOldState) {
   HostCluster cluster(5);
-  EXPECT_EQ(cluster.Call(Put("a", "old")).code, ReplyCode::kOk);
+  EXPECT_EQ(cluster.Call(Put("a", "old")).code, kv::Code::kOk);
   const int leader = cluster.ElectLeader(kGroup);
   cluster.Isolate(leader, true);
-  EXPECT_EQ(cluster.Call(Put("a", "new")).code, ReplyCode::kOk);
+  EXPECT_EQ(cluster.Call(Put("a", "new")).code, kv::Code::kOk);
   Operation operation = Get("a");
   operation.tag = 12;
   cluster.Submit(leader, std::move(operation));
   cluster.Tick(100);
-  EXPECT_EQ(cluster.answers()->Of(12).code, ReplyCode::kNotLeader);
+  EXPECT_EQ(cluster.answers()->Of(12).code, kv::Code::kNotLeader);
 }
 
 TEST(HostTest, EverythingAcknowledgedSurvivesACrashOfAll) {
   HostCluster cluster(5);
   for (int i = 0; i < 50; ++i) {
     ASSERT_EQ(cluster.Call(Put(absl::StrCat("k", i), absl::StrCat(i))).code,
-              ReplyCode::kOk);
+              kv::Code::kOk);
   }
   const auto terms = [&] {
     raft::Term highest;
@@ -382,7 +383,7 @@ TEST(HostTest, ATransferThatNobodyTakesIsAborted) {
       [&](absl::StatusOr<raft::NodeId> r) { result = r; });
   cluster.Tick(60);
   EXPECT_TRUE(absl::IsAborted(result.status())) << result.status();
-  EXPECT_EQ(cluster.Call(Put("a", "1")).code, ReplyCode::kOk);
+  EXPECT_EQ(cluster.Call(Put("a", "1")).code, kv::Code::kOk);
 }
 
 TEST(HostTest, AStoppingHostHandsOverAndRefuses) {
@@ -396,7 +397,7 @@ TEST(HostTest, AStoppingHostHandsOverAndRefuses) {
   Operation operation = Get("a");
   operation.tag = 13;
   cluster.Submit(leader, std::move(operation));
-  EXPECT_EQ(cluster.answers()->Of(13).code, ReplyCode::kUnavailable);
+  EXPECT_EQ(cluster.answers()->Of(13).code, kv::Code::kUnavailable);
   EXPECT_NE(cluster.ElectLeader(kGroup), leader);
 }
 
@@ -435,8 +436,8 @@ TEST(HostTest, StopAnswersEverythingThatWaits) {
   get.tag = 15;
   cluster.Submit(leader, std::move(get));
   cluster.host(leader)->Stop();
-  EXPECT_EQ(cluster.answers()->Of(14).code, ReplyCode::kUnknown);
-  EXPECT_EQ(cluster.answers()->Of(15).code, ReplyCode::kUnavailable);
+  EXPECT_EQ(cluster.answers()->Of(14).code, kv::Code::kUnknown);
+  EXPECT_EQ(cluster.answers()->Of(15).code, kv::Code::kUnavailable);
 }
 
 TEST(HostTest, AFollowerThatWasAwayCatchesUpFromTheLog) {
@@ -447,8 +448,7 @@ TEST(HostTest, AFollowerThatWasAwayCatchesUpFromTheLog) {
   const int away = (leader + 1) % 5;
   cluster.Isolate(away, true);
   for (int i = 0; i < 60; ++i) {
-    ASSERT_EQ(cluster.Call(Put(absl::StrCat("k", i), "v")).code,
-              ReplyCode::kOk);
+    ASSERT_EQ(cluster.Call(Put(absl::StrCat("k", i), "v")).code, kv::Code::kOk);
   }
   cluster.Isolate(away, false);
   cluster.Tick(50);
@@ -545,7 +545,7 @@ TEST(HostTest, MessagesOfAGroupThatItIsNotInMakeNoReplica) {
   cluster.Tick(10);
   expect_nothing(5);  // was a member until just now
   Operation put = Put("a", "1");
-  EXPECT_EQ(cluster.Call(put).code, ReplyCode::kOk);
+  EXPECT_EQ(cluster.Call(put).code, kv::Code::kOk);
 }
 
 // Who has been idle for how long is told by indexes: clocks that jump by days,
@@ -555,25 +555,26 @@ TEST(HostTest, NoClockEndsASession) {
   const uint64_t now = cluster.clock().WallMillis();
   constexpr uint64_t kDay = 86'400'000;
   const kv::SessionId session = OpenSession(cluster);
-  const Reply first = cluster.Call(With(Put("a", "1"), session, 1));
+  const kv::Result first = cluster.Call(With(Put("a", "1"), session, 1));
   kv::Sequence sequence = 1;
   for (const uint64_t wall :
        {now + kDay, now - kDay, now + 400 * kDay, uint64_t{1}, now}) {
     cluster.clock().SetWall(wall);
     cluster.Tick(20);
     // Others write and open sessions at that time.
-    ASSERT_EQ(cluster.Call(Put("b", "x")).code, ReplyCode::kOk);
+    ASSERT_EQ(cluster.Call(Put("b", "x")).code, kv::Code::kOk);
     OpenSession(cluster);
     cluster.Crash(cluster.ElectLeader(kGroup));
     for (int n = 0; n < 5; ++n) {
       if (!cluster.running(n)) cluster.Restart(n);
     }
-    const Reply again = cluster.Call(With(Put("a", "1"), session, 1));
-    EXPECT_EQ(again.code, ReplyCode::kOk) << again.message;
+    const kv::Result again = cluster.Call(With(Put("a", "1"), session, 1));
+    EXPECT_EQ(again.code, kv::Code::kOk) << again.message;
     EXPECT_EQ(again.version, first.version);
     EXPECT_FALSE(again.found);
-    const Reply next = cluster.Call(With(Put("a", "2"), session, ++sequence));
-    EXPECT_EQ(next.code, ReplyCode::kOk) << next.message;
+    const kv::Result next =
+        cluster.Call(With(Put("a", "2"), session, ++sequence));
+    EXPECT_EQ(next.code, kv::Code::kOk) << next.message;
     EXPECT_GT(next.version, first.version);
   }
 }
@@ -582,7 +583,7 @@ TEST(HostTest, NoClockEndsASession) {
 // soon as that one leads, however short ago it was confirmed (R3).
 TEST(HostTest, ALeaderThatHasHandedOverAnswersNoReadAlone) {
   HostCluster cluster(5);
-  ASSERT_EQ(cluster.Call(Put("a", "old")).code, ReplyCode::kOk);
+  ASSERT_EQ(cluster.Call(Put("a", "old")).code, kv::Code::kOk);
   const int old = cluster.ElectLeader(kGroup);
   cluster.Tick(10);
   const int next = (old + 2) % 5;
@@ -600,14 +601,14 @@ TEST(HostTest, ALeaderThatHasHandedOverAnswersNoReadAlone) {
   write.tag = 21;
   cluster.Submit(next, std::move(write));
   ASSERT_TRUE(cluster.answers()->Has(21));
-  ASSERT_EQ(cluster.answers()->Of(21).code, ReplyCode::kOk);
+  ASSERT_EQ(cluster.answers()->Of(21).code, kv::Code::kOk);
   ASSERT_EQ(cluster.Stats(old).replicas[0].core.soft.role, raft::Role::kLeader);
   Operation read = Get("a");
   read.tag = 22;
   cluster.Submit(old, std::move(read));
   EXPECT_FALSE(cluster.answers()->Has(22));
   cluster.Tick(100);
-  EXPECT_EQ(cluster.answers()->Of(22).code, ReplyCode::kNotLeader);
+  EXPECT_EQ(cluster.answers()->Of(22).code, kv::Code::kNotLeader);
 }
 
 TEST(HostTest, WhatNobodyWaitsForAnyMoreIsNotDone) {
@@ -617,7 +618,7 @@ TEST(HostTest, WhatNobodyWaitsForAnyMoreIsNotDone) {
   put.tag = 7;
   put.deadline_nanos = 1;
   cluster.Submit(leader, std::move(put));
-  EXPECT_EQ(cluster.answers()->Of(7).code, ReplyCode::kOverloaded);
+  EXPECT_EQ(cluster.answers()->Of(7).code, kv::Code::kOverloaded);
   EXPECT_FALSE(cluster.Call(Get("a")).found);
 }
 

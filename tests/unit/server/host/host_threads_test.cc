@@ -17,6 +17,7 @@
 #include "server/host/host.h"
 #include "server/replica/replica_store.h"
 #include "server/wal/wal_thread.h"
+#include "tests/support/requests.h"
 
 namespace kv739::server {
 namespace {
@@ -39,14 +40,14 @@ class FixedRandom : public raft::Random {
 // Waits for one answer.
 class OneAnswer : public ReplySink {
  public:
-  void Deliver(Reply reply) override {
+  void Deliver(kv::Result reply) override {
     const std::lock_guard lock(mutex_);
     reply_ = std::move(reply);
     done_ = true;
     changed_.notify_all();
   }
   void Flush() override {}
-  Reply Wait() {
+  kv::Result Wait() {
     std::unique_lock lock(mutex_);
     changed_.wait(lock, [this] { return done_; });
     return std::move(reply_);
@@ -56,7 +57,7 @@ class OneAnswer : public ReplySink {
   std::mutex mutex_;
   std::condition_variable changed_;
   bool done_ = false;
-  Reply reply_;
+  kv::Result reply_;
 };
 
 class Nodes {
@@ -98,16 +99,16 @@ class Nodes {
   }
 
   // Tries every node until one leads.
-  Reply Call(const Operation& operation) {
+  kv::Result Call(const Operation& operation) {
     for (int node = 0;; node = (node + 1) % kNodes) {
       auto answer = std::make_shared<OneAnswer>();
       std::vector<Operation> operations(1, operation);
       operations[0].sink = answer;
       nodes_[node]->host->Submit(std::move(operations));
-      Reply reply = answer->Wait();
-      if (reply.code != ReplyCode::kNotLeader &&
-          reply.code != ReplyCode::kUnknown &&
-          reply.code != ReplyCode::kUnavailable) {
+      kv::Result reply = answer->Wait();
+      if (reply.code != kv::Code::kNotLeader &&
+          reply.code != kv::Code::kUnknown &&
+          reply.code != kv::Code::kUnavailable) {
         return reply;
       }
       std::this_thread::yield();
@@ -214,23 +215,23 @@ TEST(HostThreadsTest, ClientsOnManyThreadsWriteOneChain) {
   for (int client = 0; client < kClients; ++client) {
     clients.emplace_back([&, client] {
       Operation open;
-      open.kind = OpKind::kOpenSession;
+      label::Set(&open, label::kOpenSession);
       open.group = raft::GroupId(0);
       const kv::SessionId session = nodes.Call(open).session;
       for (int i = 1; i <= kWrites; ++i) {
         Operation put;
-        put.kind = OpKind::kPut;
+        label::Set(&put, label::kPut);
         put.key = "k";
         put.value = absl::StrCat(client, "-", i);
         put.session = session;
         put.sequence = i;
         put.floor = i;
-        Reply reply = nodes.Call(put);
-        ASSERT_EQ(reply.code, ReplyCode::kOk) << reply.message;
+        kv::Result reply = nodes.Call(put);
+        ASSERT_EQ(reply.code, kv::Code::kOk) << reply.message;
         Operation get;
-        get.kind = i % 2 == 0 ? OpKind::kGet : OpKind::kGetStale;
+        label::Set(&get, i % 2 == 0 ? label::kGet : label::kGetStale);
         get.key = "k";
-        EXPECT_EQ(nodes.Call(get).code, ReplyCode::kOk);
+        EXPECT_EQ(nodes.Call(get).code, kv::Code::kOk);
         const std::lock_guard lock(mutex);
         old_of[put.value] = reply.found ? reply.value : "";
       }

@@ -34,7 +34,7 @@ class QuietHostTest : public ::testing::Test {
     cluster_.SetSendHook([this](int, int, const GroupMessage&) { ++sent_; });
     leader_ = cluster_.ElectLeader(kGroup);
     // The servers' files become the directory, and the keeper settles.
-    EXPECT_EQ(cluster_.Call(Put("a", "1")).code, ReplyCode::kOk);
+    EXPECT_EQ(cluster_.Call(Put("a", "1")).code, kv::Code::kOk);
     cluster_.Tick(20);
     Rest();
   }
@@ -80,7 +80,7 @@ TEST_F(QuietHostTest, WritesAndReadsAreServedAtOnce) {
   put.tag = 1;
   cluster_.Submit(leader_, put);
   ASSERT_TRUE(cluster_.answers()->Has(1));
-  EXPECT_EQ(cluster_.answers()->Of(1).code, ReplyCode::kOk);
+  EXPECT_EQ(cluster_.answers()->Of(1).code, kv::Code::kOk);
   cluster_.Tick(3);
   EXPECT_FALSE(Quiet(leader_));
   Rest();
@@ -98,7 +98,7 @@ TEST_F(QuietHostTest, AFollowerNamesTheLeaderAndGoesOnResting) {
   Operation put = Put("b", "2");
   put.tag = 1;
   cluster_.Submit(follower, put);
-  EXPECT_EQ(cluster_.answers()->Of(1).code, ReplyCode::kNotLeader);
+  EXPECT_EQ(cluster_.answers()->Of(1).code, kv::Code::kNotLeader);
   EXPECT_FALSE(cluster_.answers()->Of(1).leader.empty());
   cluster_.Tick(5);
   EXPECT_TRUE(AllQuiet());
@@ -111,7 +111,7 @@ TEST_F(QuietHostTest, ALeaderThatFallsSilentIsReplaced) {
   // An election timeout until it counts as silent, and a short one then.
   cluster_.Tick(kElection + 10);
   EXPECT_NE(cluster_.ElectLeader(kGroup), old);
-  EXPECT_EQ(cluster_.Call(Put("b", "2")).code, ReplyCode::kOk);
+  EXPECT_EQ(cluster_.Call(Put("b", "2")).code, kv::Code::kOk);
   // It is led by the other one when it is back.
   cluster_.Isolate(old, false);
   Rest();
@@ -133,7 +133,7 @@ TEST_F(QuietHostTest, ALeaderWhoseConnectionEndsIsReplacedSooner) {
         cluster_.Stats(i).replicas[0].core.soft.role == raft::Role::kLeader;
   }
   EXPECT_EQ(leaders, 1);
-  EXPECT_EQ(cluster_.Call(Put("b", "2")).code, ReplyCode::kOk);
+  EXPECT_EQ(cluster_.Call(Put("b", "2")).code, kv::Code::kOk);
 }
 
 TEST_F(QuietHostTest, AGroupWithADeadMemberIsAwake) {
@@ -174,14 +174,14 @@ TEST_F(QuietHostTest, ALeaderThatRestartsDoesNotLeaveTheOthersAsleep) {
   cluster_.Crash(old);
   cluster_.Restart(old);
   cluster_.Tick(2 * kElection);
-  EXPECT_EQ(cluster_.Call(Put("b", "2")).code, ReplyCode::kOk);
+  EXPECT_EQ(cluster_.Call(Put("b", "2")).code, kv::Code::kOk);
   Rest();
 }
 
 TEST_F(QuietHostTest, AllThatRestartFindALeader) {
   for (int i = 0; i < 5; ++i) cluster_.Crash(i);
   for (int i = 0; i < 5; ++i) cluster_.Restart(i);
-  EXPECT_EQ(cluster_.Call(Put("b", "2")).code, ReplyCode::kOk);
+  EXPECT_EQ(cluster_.Call(Put("b", "2")).code, kv::Code::kOk);
   Rest();
 }
 

@@ -12,6 +12,7 @@
 #include "server/host/host.h"
 #include "server/host/scan_queue.h"
 #include "tests/support/host_cluster.h"
+#include "tests/support/requests.h"
 
 namespace kv739::server {
 namespace {
@@ -23,7 +24,7 @@ using testing::Put;
 Operation Scan(uint32_t slot, const std::string& from = "",
                uint32_t max_keys = 0) {
   Operation operation;
-  operation.kind = OpKind::kScan;
+  label::Set(&operation, label::kScan);
   operation.scan = std::make_shared<kv::ScanRequest>();
   operation.scan->slot = slot;
   operation.scan->from = from;
@@ -33,15 +34,15 @@ Operation Scan(uint32_t slot, const std::string& from = "",
 
 void Fill(HostCluster& cluster, int keys) {
   for (int i = 0; i < keys; ++i) {
-    const Reply reply =
+    const kv::Result reply =
         cluster.Call(Put(absl::StrCat("key", i), absl::StrCat(i)));
-    ASSERT_EQ(reply.code, ReplyCode::kOk) << reply.message;
+    ASSERT_EQ(reply.code, kv::Code::kOk) << reply.message;
   }
 }
 
-uint64_t Answered(HostCluster& cluster, int node, OpKind kind, ReplyCode code) {
-  return cluster.Stats(node)
-      .replies[static_cast<int>(kind)][static_cast<int>(code)];
+uint64_t Answered(HostCluster& cluster, int node, kv::Label kind,
+                  kv::Code code) {
+  return cluster.Stats(node).replies[kind.index()][static_cast<int>(code)];
 }
 
 TEST(ScanHost, PagesLeadToTheEndThroughAllGroups) {
@@ -55,8 +56,8 @@ TEST(ScanHost, PagesLeadToTheEndThroughAllGroups) {
   for (bool more = true; more;) {
     const raft::GroupId owner =
         cluster.map().OwnerOf(static_cast<kv::Slot>(slot));
-    const Reply reply = cluster.Call(Scan(slot, from, 50));
-    ASSERT_EQ(reply.code, ReplyCode::kOk) << reply.message;
+    const kv::Result reply = cluster.Call(Scan(slot, from, 50));
+    ASSERT_EQ(reply.code, kv::Code::kOk) << reply.message;
     ASSERT_NE(reply.page, nullptr);
     EXPECT_LE(reply.page->entries.size(), 50u);
     for (const kv::ScanPage::Entry& entry : reply.page->entries) {
@@ -79,18 +80,18 @@ TEST(ScanHost, PagesLeadToTheEndThroughAllGroups) {
 TEST(ScanHost, LimitsAreNamed) {
   HostCluster cluster(5);
   Operation scan = Scan(4095);
-  EXPECT_EQ(cluster.Call(scan).code, ReplyCode::kOk);
+  EXPECT_EQ(cluster.Call(scan).code, kv::Code::kOk);
   // The group of slot 0 is asked, as there is no other.
   scan.scan->slot = 4096;
   const int leader = cluster.ElectLeader(kGroup);
   scan.tag = 7;
   cluster.Submit(leader, scan);
-  EXPECT_EQ(cluster.answers()->Of(7).code, ReplyCode::kInvalidArgument);
+  EXPECT_EQ(cluster.answers()->Of(7).code, kv::Code::kInvalidArgument);
   EXPECT_EQ(cluster.answers()->Of(7).message,
             "slot 4096 does not exist; the last slot is 4095");
   EXPECT_EQ(cluster.answers()->Of(7).page, nullptr);
-  Reply reply = cluster.Call(Scan(0, std::string(257, 'k')));
-  EXPECT_EQ(reply.code, ReplyCode::kInvalidArgument);
+  kv::Result reply = cluster.Call(Scan(0, std::string(257, 'k')));
+  EXPECT_EQ(reply.code, kv::Code::kInvalidArgument);
   EXPECT_EQ(reply.message, "`from` has 257 bytes; the key size limit is 256");
   scan = Scan(0);
   scan.scan->prefix = std::string(257, 'k');
@@ -107,14 +108,14 @@ TEST(ScanHost, FollowersNameTheLeaderAndServeWhatMayBeStale) {
   Operation scan = Scan(0);
   scan.tag = 7;
   cluster.Submit(other, scan);
-  EXPECT_EQ(cluster.answers()->Of(7).code, ReplyCode::kNotLeader);
+  EXPECT_EQ(cluster.answers()->Of(7).code, kv::Code::kNotLeader);
   EXPECT_EQ(cluster.answers()->Of(7).leader,
             cluster.map().nodes[leader].address.ToString());
   scan = Scan(0);
-  scan.kind = OpKind::kScanStale;
+  label::Set(&scan, label::kScanStale);
   scan.tag = 8;
   cluster.Submit(other, scan);
-  ASSERT_EQ(cluster.answers()->Of(8).code, ReplyCode::kOk);
+  ASSERT_EQ(cluster.answers()->Of(8).code, kv::Code::kOk);
   EXPECT_EQ(cluster.answers()->Of(8).page->entries.size(), 3u);
 }
 
@@ -125,7 +126,7 @@ TEST(ScanHost, SlotsOfOtherGroupsAreRefused) {
   Operation scan = Scan(slot);
   scan.tag = 7;
   cluster.Submit(0, scan);  // a member of group 0
-  EXPECT_EQ(cluster.answers()->Of(7).code, ReplyCode::kWrongGroup);
+  EXPECT_EQ(cluster.answers()->Of(7).code, kv::Code::kWrongGroup);
 }
 
 // As a get: a leader that nobody follows any more must not answer.
@@ -140,7 +141,7 @@ TEST(ScanHost, ALeaderAloneDoesNotAnswer) {
   EXPECT_FALSE(cluster.answers()->Has(7));
   // The others go on; what they wrote is not in an answer of the old one.
   cluster.Tick(100);
-  EXPECT_NE(cluster.answers()->Of(7).code, ReplyCode::kOk);
+  EXPECT_NE(cluster.answers()->Of(7).code, kv::Code::kOk);
   cluster.Isolate(old, false);
   cluster.Tick(50);
   EXPECT_EQ(cluster.Call(Scan(0)).page->entries.size(), 1u);
@@ -149,10 +150,10 @@ TEST(ScanHost, ALeaderAloneDoesNotAnswer) {
 TEST(ScanHost, WhatWasAnsweredBeforeIsSeen) {
   HostCluster cluster(5);
   for (int i = 0; i < 20; ++i) {
-    ASSERT_EQ(cluster.Call(Put("a", absl::StrCat(i))).code, ReplyCode::kOk);
+    ASSERT_EQ(cluster.Call(Put("a", absl::StrCat(i))).code, kv::Code::kOk);
     if (i % 5 == 4) cluster.Crash(cluster.ElectLeader(kGroup));
-    const Reply reply = cluster.Call(Scan(0));
-    ASSERT_EQ(reply.code, ReplyCode::kOk) << reply.message;
+    const kv::Result reply = cluster.Call(Scan(0));
+    ASSERT_EQ(reply.code, kv::Code::kOk) << reply.message;
     ASSERT_EQ(reply.page->entries.size(), 1u);
     EXPECT_EQ(reply.page->entries[0].value, absl::StrCat(i));
     for (int n = 0; n < 5; ++n) {
@@ -179,11 +180,11 @@ TEST(ScanHost, AFloodIsServedInSeveralTurns) {
     scans.push_back(scan);
   }
   const uint64_t before =
-      Answered(cluster, leader, OpKind::kScan, ReplyCode::kOk);
+      Answered(cluster, leader, label::kScan, kv::Code::kOk);
   cluster.host(leader)->Submit(scans);
   cluster.Settle();
   const uint64_t at_once =
-      Answered(cluster, leader, OpKind::kScan, ReplyCode::kOk) - before;
+      Answered(cluster, leader, label::kScan, kv::Code::kOk) - before;
   EXPECT_GE(at_once * 300, ScanQueue::kTurnWork);
   EXPECT_LT(at_once, kScans) << "the first turn has served all of them";
   cluster.StallBackground(leader, false);
@@ -215,10 +216,10 @@ TEST(ScanHost, TooManyThatWaitAreRefused) {
   cluster.Tick(300);
   uint64_t refused = 0;
   for (uint64_t i = 0; i < count; ++i) {
-    const Reply& reply = cluster.answers()->Of(kFirst + i);
-    if (reply.code == ReplyCode::kOk) continue;
+    const kv::Result& reply = cluster.answers()->Of(kFirst + i);
+    if (reply.code == kv::Code::kOk) continue;
     ++refused;
-    EXPECT_EQ(reply.code, ReplyCode::kOverloaded);
+    EXPECT_EQ(reply.code, kv::Code::kOverloaded);
     EXPECT_EQ(reply.message, "more than 1024 scans are queued");
   }
   EXPECT_EQ(refused, 10u);
@@ -244,7 +245,7 @@ TEST(ScanHost, TheEndOfTheServerAnswersWhatWaits) {
   for (uint64_t i = 0; i < 40; ++i) {
     ASSERT_TRUE(cluster.answers()->Has(9'000'000 + i)) << i;
     refused +=
-        cluster.answers()->Of(9'000'000 + i).code == ReplyCode::kUnavailable;
+        cluster.answers()->Of(9'000'000 + i).code == kv::Code::kUnavailable;
   }
   EXPECT_GT(refused, 0u);
 }

@@ -15,6 +15,7 @@
 #include "kv/format/records.h"
 #include "server/replica/move/slot_message.h"
 #include "tests/support/host_cluster.h"
+#include "tests/support/requests.h"
 
 namespace kv739::server {
 namespace {
@@ -53,19 +54,19 @@ class Client {
   bool Try(Append* append, bool answered = true) {
     if (append->session == 0) Identify(append);
     Operation operation;
-    operation.kind = OpKind::kAppend;
+    label::Set(&operation, label::kAppend);
     operation.key = append->key;
     operation.value = append->what;
     operation.session = append->session;
     operation.sequence = append->sequence;
     operation.floor = 1;
-    const Reply reply = Send(append->group, std::move(operation));
+    const kv::Result reply = Send(append->group, std::move(operation));
     if (!answered) return false;
-    if (reply.code == ReplyCode::kOk) {
+    if (reply.code == kv::Code::kOk) {
       Saw(append->key, reply.version);
       return true;
     }
-    if (reply.code == ReplyCode::kWrongGroup && reply.settled) {
+    if (reply.code == kv::Code::kWrongGroup && reply.settled) {
       append->session = 0;
       ++settled_;
     }
@@ -81,10 +82,10 @@ class Client {
   std::string Read(const std::string& key) {
     for (int i = 0; i < 2000; ++i) {
       Operation operation;
-      operation.kind = OpKind::kGet;
+      label::Set(&operation, label::kGet);
       operation.key = key;
-      Reply reply = Send(Owner(key), std::move(operation));
-      if (reply.code == ReplyCode::kOk) {
+      kv::Result reply = Send(Owner(key), std::move(operation));
+      if (reply.code == kv::Code::kOk) {
         Saw(key, reply.version);
         return reply.value;
       }
@@ -105,7 +106,7 @@ class Client {
     kv::SessionId& session = sessions_[append->group];
     for (int i = 0; i < 2000 && session == 0; ++i) {
       Operation operation;
-      operation.kind = OpKind::kOpenSession;
+      label::Set(&operation, label::kOpenSession);
       operation.group = append->group;
       session = Send(append->group, std::move(operation)).session;
       if (session == 0) cluster_->Tick();
@@ -113,15 +114,15 @@ class Client {
     append->session = session;
     append->sequence = ++sequences_[append->group];
   }
-  Reply Send(GroupId group, Operation operation) {
+  kv::Result Send(GroupId group, Operation operation) {
     operation.tag = ++tag_;
     cluster_->Submit(cluster_->ElectLeader(group), std::move(operation));
     for (int i = 0; i < 200 && !cluster_->answers()->Has(tag_); ++i) {
       cluster_->Tick();
     }
     if (!cluster_->answers()->Has(tag_)) {  // it has died with its server
-      Reply lost;
-      lost.code = ReplyCode::kUnknown;
+      kv::Result lost;
+      lost.code = kv::Code::kUnknown;
       return lost;
     }
     return cluster_->answers()->Of(tag_);
@@ -306,7 +307,7 @@ TEST_F(SlotsHostTest, OnlyWritesToMovingSlotsAreDelayedAndOnlyForAWhile) {
   uint64_t tag = 1'000'000;
   const auto put = [&](const std::string& key) {
     Operation operation;
-    operation.kind = OpKind::kPut;
+    label::Set(&operation, label::kPut);
     operation.key = key;
     operation.tag = ++tag;
     cluster_->Submit(leader, std::move(operation));
@@ -314,14 +315,14 @@ TEST_F(SlotsHostTest, OnlyWritesToMovingSlotsAreDelayedAndOnlyForAWhile) {
   };
   const auto await = [&](uint64_t of) {
     for (int i = 0; i < 200 && !answers->Has(of); ++i) cluster_->Tick();
-    return answers->Has(of) ? answers->Of(of).code : ReplyCode::kUnknown;
+    return answers->Has(of) ? answers->Of(of).code : kv::Code::kUnknown;
   };
   EXPECT_TRUE(answers->Has(put(keys_[1])));
   const uint64_t delayed = put(keys_[1]);
   EXPECT_TRUE(answers->Has(put(keys_[0])));
   EXPECT_FALSE(answers->Has(delayed));
-  EXPECT_EQ(await(delayed), ReplyCode::kOverloaded);
-  EXPECT_EQ(await(put(keys_[1])), ReplyCode::kOk);  // when the limit expires
+  EXPECT_EQ(await(delayed), kv::Code::kOverloaded);
+  EXPECT_EQ(await(put(keys_[1])), kv::Code::kOk);  // when the limit expires
   EXPECT_TRUE(answers->Has(put(keys_[1])));
 }
 
@@ -383,7 +384,7 @@ TEST_F(SlotsHostTest, ACancelledMoveLeavesNothing) {
 class CutoverWithoutTheMapTest : public SlotsHostTest,
                                  public ::testing::WithParamInterface<int> {
  protected:
-  Reply AskLeader(GroupId group, Operation operation) {
+  kv::Result AskLeader(GroupId group, Operation operation) {
     operation.tag = ++tag_;
     cluster_->Submit(cluster_->ElectLeader(group), std::move(operation));
     for (int i = 0; i < 200 && !cluster_->answers()->Has(tag_); ++i) {
@@ -422,11 +423,11 @@ TEST_P(CutoverWithoutTheMapTest, GetsAndScansReachTheDestination) {
   for (const std::string& key : keys_) {
     EXPECT_EQ(AskLeader(kDestination, testing::Get(key)).value, expected_[key]);
     Operation scan;
-    scan.kind = OpKind::kScan;
+    label::Set(&scan, label::kScan);
     scan.scan = std::make_shared<kv::ScanRequest>();
     scan.scan->slot = kv::HashSlotOf(key);
-    const Reply reply = AskLeader(kDestination, std::move(scan));
-    ASSERT_EQ(reply.code, ReplyCode::kOk) << reply.message;
+    const kv::Result reply = AskLeader(kDestination, std::move(scan));
+    ASSERT_EQ(reply.code, kv::Code::kOk) << reply.message;
     ASSERT_FALSE(reply.page->entries.empty());
     EXPECT_EQ(reply.page->entries[0].key, key);
   }

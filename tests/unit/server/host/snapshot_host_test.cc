@@ -18,6 +18,7 @@
 #include "server/replica/snapshot/snapshot_receiver.h"
 #include "server/replica/snapshot/snapshot_store.h"
 #include "tests/support/host_cluster.h"
+#include "tests/support/requests.h"
 
 namespace kv739::server {
 namespace {
@@ -41,8 +42,8 @@ void PutMany(HostCluster& cluster, int first, int count, size_t bytes = 10) {
     puts.push_back(Put(absl::StrCat("k", i),
                        absl::StrCat(i, ":", std::string(bytes, 'v'))));
     if (puts.size() < 10 && i + 1 < first + count) continue;
-    for (const Reply& reply : cluster.CallAll(std::exchange(puts, {}))) {
-      ASSERT_EQ(reply.code, ReplyCode::kOk) << reply.message;
+    for (const kv::Result& reply : cluster.CallAll(std::exchange(puts, {}))) {
+      ASSERT_EQ(reply.code, kv::Code::kOk) << reply.message;
     }
   }
 }
@@ -238,7 +239,7 @@ using Fault = HostCluster::Fault;
 
 Operation Delete(const std::string& key) {
   Operation operation;
-  operation.kind = OpKind::kDelete;
+  label::Set(&operation, label::kDelete);
   operation.key = key;
   return operation;
 }
@@ -266,8 +267,8 @@ class InstallTest : public ::testing::Test {
     std::vector<Operation> deletes;
     for (int i = 0; i < 20; ++i)
       deletes.push_back(Delete(absl::StrCat("k", i)));
-    for (const Reply& reply : cluster_.CallAll(std::move(deletes))) {
-      ASSERT_EQ(reply.code, ReplyCode::kOk);
+    for (const kv::Result& reply : cluster_.CallAll(std::move(deletes))) {
+      ASSERT_EQ(reply.code, kv::Code::kOk);
     }
     cluster_.Tick(10);
     leader_ = cluster_.ElectLeader(kGroup);
@@ -307,8 +308,8 @@ class InstallTest : public ::testing::Test {
         kGroup, cluster_.map().nodes[down_].id, [](auto) {});
     cluster_.Tick(20);
     for (int i = 0; i < 100; ++i) {
-      const Reply reply = cluster_.Call(Get(absl::StrCat("k", i)));
-      EXPECT_EQ(reply.code, ReplyCode::kOk);
+      const kv::Result reply = cluster_.Call(Get(absl::StrCat("k", i)));
+      EXPECT_EQ(reply.code, kv::Code::kOk);
       EXPECT_EQ(reply.found, i >= 20) << i;
       if (i >= 20) {
         EXPECT_EQ(reply.value,
@@ -384,8 +385,8 @@ TEST_F(InstallTest, WritesGoOnMeanwhileAndOneSnapshotIsEnough) {
     for (int j = 0; j < 10; ++j) {
       puts.push_back(Put(absl::StrCat("later", written++), "x"));
     }
-    for (const Reply& reply : cluster_.CallAll(std::move(puts))) {
-      ASSERT_EQ(reply.code, ReplyCode::kOk);
+    for (const kv::Result& reply : cluster_.CallAll(std::move(puts))) {
+      ASSERT_EQ(reply.code, kv::Code::kOk);
     }
     cluster_.Tick();
   }
@@ -756,10 +757,10 @@ TEST_F(InstallTest, ADoubtfulReplicaIsRebuilt) {
   cluster_.Tick(5);
   EXPECT_EQ(StatsOf(cluster_, bad).fault, "it differs");
   Operation stale = Get("k50");
-  stale.kind = OpKind::kGetStale;
+  label::Set(&stale, label::kGetStale);
   stale.tag = 77;
   cluster_.Submit(bad, std::move(stale));
-  EXPECT_EQ(cluster_.answers()->Of(77).code, ReplyCode::kUnavailable);
+  EXPECT_EQ(cluster_.answers()->Of(77).code, kv::Code::kUnavailable);
   PutMany(cluster_, 40, 5, kValueBytes);
   hold = false;
   down_ = bad;
@@ -790,7 +791,7 @@ TEST(SnapshotStoreTest, TwoGroupsAtOnce) {
       ASSERT_EQ(
           cluster.Call(Put(absl::StrCat("k", i), std::string(50'000, 'v')))
               .code,
-          ReplyCode::kOk);
+          kv::Code::kOk);
       if (i % 20 == 0) cluster.Tick();
     }
   };
@@ -821,12 +822,12 @@ TEST(SnapshotStoreTest, TwoGroupsAtOnce) {
 TEST_F(InstallTest, ARepetitionAfterASnapshotGetsItsFirstAnswer) {
   leader_ = cluster_.ElectLeader(kGroup);
   Operation open;
-  open.kind = OpKind::kOpenSession;
+  label::Set(&open, label::kOpenSession);
   open.group = kGroup;
   const kv::SessionId session = cluster_.Call(std::move(open)).session;
   const auto append = [&](kv::Sequence sequence) {
     Operation operation;
-    operation.kind = OpKind::kAppend;
+    label::Set(&operation, label::kAppend);
     operation.key = "once";
     operation.value = absl::StrCat("<", sequence, ">");
     operation.session = session;
@@ -835,10 +836,10 @@ TEST_F(InstallTest, ARepetitionAfterASnapshotGetsItsFirstAnswer) {
     return operation;
   };
   LeaveBehind();  // `down_` has not seen the writes that follow
-  std::vector<Reply> first;
+  std::vector<kv::Result> first;
   for (kv::Sequence n = 1; n <= 3; ++n) {
     first.push_back(cluster_.Call(append(n)));
-    ASSERT_EQ(first.back().code, ReplyCode::kOk);
+    ASSERT_EQ(first.back().code, kv::Code::kOk);
   }
   PutMany(cluster_, 40, 60, kValueBytes);
   cluster_.Tick(10);
@@ -847,8 +848,8 @@ TEST_F(InstallTest, ARepetitionAfterASnapshotGetsItsFirstAnswer) {
   ASSERT_EQ(StatsOf(cluster_, down_).received.done, 1u);
   ASSERT_EQ(cluster_.ElectLeader(kGroup), down_);
   for (kv::Sequence n = 1; n <= 3; ++n) {
-    const Reply again = cluster_.Call(append(n));
-    EXPECT_EQ(again.code, ReplyCode::kOk) << again.message;
+    const kv::Result again = cluster_.Call(append(n));
+    EXPECT_EQ(again.code, kv::Code::kOk) << again.message;
     EXPECT_EQ(again.version, first[n - 1].version);
   }
   EXPECT_EQ(cluster_.Call(Get("once")).value, "<1><2><3>");
@@ -872,10 +873,10 @@ TEST_F(InstallTest, AVacantReplicaGetsItsFirstSnapshot) {
   cluster_.Restart(down_);
   EXPECT_EQ(StatsOf(cluster_, down_).core.applied, raft::Index());
   Operation stale = Get("k50");
-  stale.kind = OpKind::kGetStale;
+  label::Set(&stale, label::kGetStale);
   stale.tag = 78;
   cluster_.Submit(down_, std::move(stale));
-  EXPECT_EQ(cluster_.answers()->Of(78).code, ReplyCode::kUnavailable);
+  EXPECT_EQ(cluster_.answers()->Of(78).code, kv::Code::kUnavailable);
   // Nobody sends entries from the very beginning; whoever does is not heard.
   raft::AppendEntries forged;
   forged.term = StatsOf(cluster_, leader_).core.soft.term;

@@ -8,6 +8,7 @@
 #include "absl/strings/str_cat.h"
 #include "server/host/host.h"
 #include "tests/support/host_cluster.h"
+#include "tests/support/requests.h"
 
 namespace kv739::server {
 namespace {
@@ -27,7 +28,7 @@ class TurnHost : public ::testing::Test {
     options.raft.max_pending_reads = kMostReads;
     return options;
   }
-  void Submit(OpKind kind, uint32_t count) {
+  void Submit(kv::Label kind, uint32_t count) {
     std::vector<Operation> operations;
     for (uint32_t i = 0; i < count; ++i) {
       operations.push_back(testing::Make(kind, absl::StrCat("key", i)));
@@ -37,7 +38,7 @@ class TurnHost : public ::testing::Test {
     cluster_.host(leader_)->Submit(std::move(operations));
     cluster_.Settle();
   }
-  uint32_t Answered(ReplyCode code = ReplyCode::kOk) {
+  uint32_t Answered(kv::Code code = kv::Code::kOk) {
     const auto answers = cluster_.answers();
     uint32_t count = 0;
     for (uint64_t tag = 1; tag <= tags_; ++tag) {
@@ -59,7 +60,7 @@ class TurnHost : public ::testing::Test {
 };
 
 TEST_F(TurnHost, ManyGetsTakeSeveralTurns) {
-  Submit(OpKind::kGet, 90);
+  Submit(label::kGet, 90);
   EXPECT_GE(Answered(), kTurnKeys);
   EXPECT_LE(Answered(), 3 * kTurnKeys);
   RingTimers();
@@ -67,7 +68,7 @@ TEST_F(TurnHost, ManyGetsTakeSeveralTurns) {
 }
 
 TEST_F(TurnHost, ManyEntriesTakeSeveralTurns) {
-  Submit(OpKind::kPut, 90);
+  Submit(label::kPut, 90);
   EXPECT_GE(Answered(), kTurnKeys);
   EXPECT_LE(Answered(), 4 * kTurnKeys);
   RingTimers();
@@ -75,9 +76,9 @@ TEST_F(TurnHost, ManyEntriesTakeSeveralTurns) {
 }
 
 TEST_F(TurnHost, TooManyReadsThatWaitAreRefused) {
-  Submit(OpKind::kGetStale, kMostReads + 7);
+  Submit(label::kGetStale, kMostReads + 7);
   EXPECT_EQ(Answered(), kTurnKeys);
-  EXPECT_EQ(Answered(ReplyCode::kOverloaded), 7U);
+  EXPECT_EQ(Answered(kv::Code::kOverloaded), 7U);
   EXPECT_EQ(cluster_.answers()->Of(tags_).message,
             "more than 100 reads are queued in this group");
   RingTimers();
@@ -85,18 +86,18 @@ TEST_F(TurnHost, TooManyReadsThatWaitAreRefused) {
 }
 
 TEST_F(TurnHost, TheEndOfTheServerAnswersReadsThatWait) {
-  Submit(OpKind::kGetStale, 90);
+  Submit(label::kGetStale, 90);
   cluster_.host(leader_)->Stop();
-  EXPECT_GT(Answered(ReplyCode::kUnavailable), 0U);
-  EXPECT_EQ(Answered() + Answered(ReplyCode::kUnavailable), 90U);
+  EXPECT_GT(Answered(kv::Code::kUnavailable), 0U);
+  EXPECT_EQ(Answered() + Answered(kv::Code::kUnavailable), 90U);
 }
 
 TEST_F(TurnHost, WhoIsLongBehindKeepsItsLeaderAndTakesNoMoreEntries) {
   const int follower = (leader_ + 1) % 3;
-  Submit(OpKind::kPut, 2000);
+  Submit(label::kPut, 2000);
   cluster_.Tick(20);
   const raft::CoreStatus before = CoreOf(follower);
-  Submit(OpKind::kPut, 10);
+  Submit(label::kPut, 10);
   cluster_.Tick(80);  // longer than any election timeout
   EXPECT_LT(CoreOf(follower).applied, before.last_index);
   EXPECT_EQ(CoreOf(follower).last_index, before.last_index);

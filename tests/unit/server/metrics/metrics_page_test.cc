@@ -69,7 +69,7 @@ std::string FullScrape() {
                      .token_expires_unix = 1};
   };
   parts.refused_clients = [] { return uint64_t{0}; };
-  parts.forwarded = [] { return ForwardStats(); };
+  parts.requests = std::make_shared<RequestCounts>();
   parts.syncs = &syncs;
   MetricsOptions options;
   options.host = "127.0.0.1";

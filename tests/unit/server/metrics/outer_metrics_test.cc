@@ -23,6 +23,7 @@
 #include "absl/synchronization/notification.h"
 #include "server/metrics/metrics.h"
 #include "server/metrics/timed_file_system.h"
+#include "tests/support/requests.h"
 #include "tests/unit/server/outer_temp_dir.h"
 
 namespace kv739::server {
@@ -133,12 +134,10 @@ HostStats FullStats() {
   follower.core.hard.term = raft::Term(9);
   follower.out_of_service = true;
   stats.replicas = {leader, follower};
-  auto& put = stats.latency_us[static_cast<int>(OpKind::kPut)];
+  auto& put = stats.latency_us[label::kPut.index()];
   for (const uint64_t us : {1, 1000, 1024, 1025, 3'000'000}) put.Observe(us);
-  stats.replies[static_cast<int>(OpKind::kPut)]
-               [static_cast<int>(ReplyCode::kOk)] = 4;
-  stats.replies[static_cast<int>(OpKind::kPut)]
-               [static_cast<int>(ReplyCode::kUnknown)] = 1;
+  stats.replies[label::kPut.index()][static_cast<int>(kv::Code::kOk)] = 4;
+  stats.replies[label::kPut.index()][static_cast<int>(kv::Code::kUnknown)] = 1;
   stats.proposals_per_turn.Observe(3);
   stats.inbox_events = 8;
   stats.map_epoch = 42;
@@ -182,13 +181,11 @@ struct FakeNode {
     };
     parts.condition = [this] { return condition; };
     parts.refused_clients = [] { return uint64_t{9}; };
-    parts.forwarded = [] {
-      ForwardStats forwarded;
-      forwarded.answered[static_cast<int>(OpKind::kAppend)]
-                        [static_cast<int>(ReplyCode::kOk)] = 6;
-      forwarded.under_way = 2;
-      return forwarded;
-    };
+    const auto counts = std::make_shared<RequestCounts>();
+    counts->forwarded[label::kAppend.index()][static_cast<int>(kv::Code::kOk)] =
+        6;
+    counts->forwarding = 2;
+    parts.requests = counts;
     parts.syncs = &syncs;
     auto server = MetricsServer::Start(options, std::move(parts));
     EXPECT_TRUE(server.ok()) << server.status();

@@ -401,7 +401,7 @@ TEST_F(RpcRawPeerTest, ASlowReaderGetsEverythingThatHadRoom) {
 
 // Clients of gRPC and peers come to one port, also while strangers sit there.
 TEST_F(RpcRawPeerTest, ClientsAndPeersShareThePort) {
-  handler(2).SetAnswer([](const Operation&) { return Reply(); });
+  handler(2).SetAnswer([](const Operation&) { return kv::Result(); });
   std::vector<std::unique_ptr<RawPeer>> strangers;
   for (int i = 0; i < 200; ++i) {
     strangers.push_back(std::make_unique<RawPeer>(port()));

@@ -14,6 +14,7 @@
 #include "server/host/client_load.h"
 #include "server/replica/move/slot_tallies.h"
 #include "server/replica/move/write_throttle.h"
+#include "tests/support/requests.h"
 
 namespace kv739::server {
 namespace {
@@ -657,9 +658,9 @@ TEST(ClientLoadTest, CountsTheTimeThatRequestsAreInProgress) {
   EXPECT_FALSE(load.busy());
 }
 
-Operation WriteOf(std::string key, size_t bytes, OpKind kind = OpKind::kPut) {
+Operation WriteOf(std::string key, size_t bytes, kv::Label kind = label::kPut) {
   Operation write;
-  write.kind = kind;
+  label::Set(&write, kind);
   write.key = std::move(key);
   write.value.assign(bytes, 'v');
   return write;
@@ -675,7 +676,7 @@ class SlotMoverWritersTest : public SlotMoverTest {
     CopyKeys();
   }
   // True when the destination requests the fence.
-  bool Run(uint64_t writers, OpKind kind) {
+  bool Run(uint64_t writers, kv::Label kind) {
     for (int tick = 0; tick < 1000; ++tick) {
       destination.Look(1);
       if (destination.asked && destination.asked->pull.ready) return true;
@@ -696,7 +697,7 @@ class SlotMoverWritersTest : public SlotMoverTest {
 
  private:
   // Each writer has one write in flight, and starts one per tick at most.
-  void Write(uint64_t writers, OpKind kind) {
+  void Write(uint64_t writers, kv::Label kind) {
     const kv::SlotTable* table = &*source.table;
     const uint64_t now = destination.nanos();
     throttle_.Limit(table, destination.pace, now);
@@ -706,7 +707,7 @@ class SlotMoverWritersTest : public SlotMoverTest {
     waiting_ -= released.admitted.size();
     for (uint64_t n = waiting_; n < writers; ++n) {
       Operation write =
-          WriteOf("a", kind == OpKind::kAppend ? 1 : kValueBytes, kind);
+          WriteOf("a", kind == label::kAppend ? 1 : kValueBytes, kind);
       ++(throttle_.Delay(table, &write, now) ? waiting_ : written);
     }
     delayed = delayed || waiting_ > 0;
@@ -734,13 +735,13 @@ class SlotMoverWritersTest : public SlotMoverTest {
 };
 
 TEST_F(SlotMoverWritersTest, WritersThatTheCopyOutrunsAreNotSlowed) {
-  EXPECT_TRUE(Run(2, OpKind::kPut));
+  EXPECT_TRUE(Run(2, label::kPut));
   EXPECT_FALSE(delayed);
   EXPECT_EQ(problem, "");
 }
 
 TEST_F(SlotMoverWritersTest, FasterWritersAreSlowedUntilTheFence) {
-  EXPECT_TRUE(Run(12, OpKind::kPut));
+  EXPECT_TRUE(Run(12, label::kPut));
   EXPECT_TRUE(delayed);
   EXPECT_LE(written - copied, 4u);
   EXPECT_EQ(problem,
@@ -748,7 +749,7 @@ TEST_F(SlotMoverWritersTest, FasterWritersAreSlowedUntilTheFence) {
 }
 
 TEST_F(SlotMoverWritersTest, SmallAppendsToLargeValuesAreSlowedToo) {
-  EXPECT_TRUE(Run(12, OpKind::kAppend));
+  EXPECT_TRUE(Run(12, label::kAppend));
   EXPECT_TRUE(delayed);
 }
 

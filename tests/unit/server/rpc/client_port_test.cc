@@ -14,8 +14,9 @@
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
 #include "kv/net/frame.h"
-#include "kv/net/operation_frames.h"
 #include "kv/net/socket.h"
+#include "kv/request/frames.h"
+#include "tests/support/requests.h"
 #include "tests/unit/server/rpc/rpc_fakes.h"
 
 namespace kv739::server {
@@ -71,15 +72,15 @@ class RawClient {
     }
   }
   // Results of `count` operations, by tag.
-  std::map<uint64_t, client::Answer> Results(size_t count) {
-    std::map<uint64_t, client::Answer> results;
+  std::map<uint64_t, kv::Result> Results(size_t count) {
+    std::map<uint64_t, kv::Result> results;
     while (results.size() < count) {
       const auto heard = Hear();
       if (!heard.has_value()) break;
       EXPECT_EQ(heard->first, FrameType::kResults);
-      std::vector<client::Answer> batch;
+      std::vector<kv::Result> batch;
       EXPECT_TRUE(client::DecodeAnswers(heard->second, &batch));
-      for (client::Answer& result : batch) {
+      for (kv::Result& result : batch) {
         const uint64_t tag = result.tag;
         EXPECT_TRUE(results.emplace(tag, std::move(result)).second) << tag;
       }
@@ -97,14 +98,14 @@ std::string Gets(uint64_t first, uint64_t count) {
   std::string payload;
   kv::AppendVarint(&payload, count);
   for (uint64_t tag = first; tag < first + count; ++tag) {
-    AppendFramed(FramedOperation{.tag = tag, .timeout_ms = 7, .key = "k"},
-                 &payload);
+    kv::AppendRequest(FrameType::kOperations, {{.key = "k"}},
+                      {.tag = tag, .timeout_ms = 7}, &payload);
   }
   return payload;
 }
 
-Reply Found(std::string value) {
-  Reply reply;
+kv::Result Found(std::string value) {
+  kv::Result reply;
   reply.found = true;
   reply.value = std::move(value);
   return reply;
@@ -115,7 +116,7 @@ class ClientPortTest : public RpcFixture {};
 TEST_F(ClientPortTest, AnswersOperations) {
   Start();
   handler_.SetAnswer([](const Operation& operation) {
-    EXPECT_EQ(operation.kind, OpKind::kGet);
+    EXPECT_EQ(kv::Label::Of(operation), label::kGet);
     EXPECT_FALSE(operation.finds_slot_by_hash);
     EXPECT_EQ(operation.deadline_nanos - operation.start_nanos, 7'000'000u);
     return Found("v" + std::to_string(operation.tag));
@@ -167,20 +168,22 @@ TEST(ResultQueue, QueuesShareABoundThatSparesClientsThatKeepUp) {
   const auto kept = [](ResultQueue* queue, uint32_t results) {
     EXPECT_EQ(queue->Admit(results), results);
     for (uint32_t i = 0; i < results; ++i) {
-      Reply reply = Found(std::string(1'000'000, 'x'));
+      kv::Result reply = Found(std::string(1'000'000, 'x'));
       queue->Answer(&reply);
     }
     int values = 0;
     while (const auto batch = queue->Take()) {
-      for (const Reply& reply : batch->replies) values += !reply.value.empty();
+      for (const kv::Result& reply : batch->replies)
+        values += !reply.value.empty();
     }
     return values;
   };
-  ResultQueue queue(limits);
+  RequestCounts counts;
+  ResultQueue queue(limits, &counts, FrontEnd::kNative);
   {
-    ResultQueue stalled(limits);
+    ResultQueue stalled(limits, &counts, FrontEnd::kNative);
     stalled.Admit(1);
-    Reply reply = Found(std::string(3'400'000, 'x'));
+    kv::Result reply = Found(std::string(3'400'000, 'x'));
     stalled.Answer(&reply);
     EXPECT_EQ(kept(&queue, 5), 1);
   }
@@ -259,7 +262,7 @@ TEST_F(ClientPortTest, TooManyOperationsUnderWayAreRefused) {
   client.Greet();
   client.Say(FrameType::kOperations, Gets(1, 12));
   for (const auto& [tag, result] : client.Results(2)) {
-    EXPECT_EQ(result.code, client::AnswerCode::kOverloaded) << tag;
+    EXPECT_EQ(result.code, kv::Code::kOverloaded) << tag;
   }
   EXPECT_EQ(handler_.Take(10).size(), 10u);
 }
@@ -277,8 +280,8 @@ TEST_F(ClientPortTest, AStopWaitsForAnswers) {
   std::thread stop([this] { server_->Shutdown(absl::Now() + kPatience); });
   EXPECT_FALSE(idle.Hear().has_value());
   client.Say(FrameType::kOperations, Gets(2, 1));
-  EXPECT_EQ(client.Results(1).at(2).code, client::AnswerCode::kUnavailable);
-  Reply reply = Found("late");
+  EXPECT_EQ(client.Results(1).at(2).code, kv::Code::kUnavailable);
+  kv::Result reply = Found("late");
   reply.tag = 1;
   operations[0].sink->Deliver(std::move(reply));
   operations[0].sink->Flush();
@@ -293,7 +296,7 @@ class Waited : public client::SyncOperation {
 };
 
 std::shared_ptr<Waited> Get(client::Client* client) {
-  client::Request request;
+  kv::Request request;
   request.key = "k";
   auto operation = std::make_shared<Waited>(std::move(request));
   operation->deadline = client->DeadlineIn(60'000);
@@ -310,13 +313,13 @@ TEST_F(ClientPortTest, TheLibraryComesBackAfterABreak) {
   handler_.SetMap(std::make_shared<const kv::ClusterMap>(map));
   handler_.SetAnswer([](const Operation&) { return Found("v"); });
   const auto client = client::Client::Make(map, {});
-  EXPECT_EQ(Get(client.get())->outcome.value, "v");
+  EXPECT_EQ(Get(client.get())->result.value, "v");
   server_->Shutdown(absl::Now() + kPatience);
   server_.reset();
   RpcServerOptions options = TestOptions();
   options.listen = "127.0.0.1:" + std::to_string(port);
   Start(std::move(options));
-  EXPECT_EQ(Get(client.get())->outcome.value, "v");
+  EXPECT_EQ(Get(client.get())->result.value, "v");
   client->Close();
 }
 

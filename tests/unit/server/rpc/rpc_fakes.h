@@ -29,7 +29,7 @@ class FakeHandler : public RequestHandler {
   explicit FakeHandler(std::shared_ptr<const kv::ClusterMap> map)
       : map_(std::move(map)) {}
 
-  using Answer = std::function<Reply(const Operation&)>;
+  using Answer = std::function<kv::Result(const Operation&)>;
   using Transfer =
       std::function<absl::StatusOr<raft::NodeId>(raft::GroupId, raft::NodeId)>;
 
@@ -48,7 +48,7 @@ class FakeHandler : public RequestHandler {
   HostStats stats;  // set before Start()
 
   void Submit(std::vector<Operation> operations) override {
-    std::vector<std::pair<std::shared_ptr<ReplySink>, Reply>> replies;
+    std::vector<std::pair<std::shared_ptr<ReplySink>, kv::Result>> replies;
     {
       const std::lock_guard lock(mutex_);
       largest_submit_ = std::max(largest_submit_, operations.size());
@@ -57,9 +57,9 @@ class FakeHandler : public RequestHandler {
           operations_.push_back(std::move(operation));
           continue;
         }
-        Reply reply = answer_(operation);
+        kv::Result reply = answer_(operation);
         reply.tag = operation.tag;
-        reply.kind = operation.kind;
+        reply.label = kv::Label::Of(operation);
         replies.emplace_back(std::move(operation.sink), std::move(reply));
       }
     }

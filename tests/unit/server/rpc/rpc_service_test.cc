@@ -20,6 +20,7 @@
 #include "kv739/v1/kv.grpc.pb.h"
 #include "server/frontend/grpc/operation_codec.h"
 #include "server/os/listen_address.h"
+#include "tests/support/requests.h"
 #include "tests/unit/server/rpc/rpc_fakes.h"
 
 namespace kv739::server {
@@ -39,10 +40,10 @@ class RpcServiceTest : public RpcFixture {
 
 TEST_F(RpcServiceTest, GetCarriesKeyAndValue) {
   handler_.SetAnswer([](const Operation& operation) {
-    EXPECT_EQ(operation.kind, OpKind::kGet);
+    EXPECT_EQ(kv::Label::Of(operation), label::kGet);
     EXPECT_EQ(operation.key, "k");
     EXPECT_GT(operation.start_nanos, 0u);
-    Reply reply;
+    kv::Result reply;
     reply.found = true;
     reply.value = std::string("v\0w", 3);
     reply.version = 77;
@@ -63,8 +64,8 @@ TEST_F(RpcServiceTest, GetCarriesKeyAndValue) {
 
 TEST_F(RpcServiceTest, StaleGetIsAKindOfItsOwn) {
   handler_.SetAnswer([](const Operation& operation) {
-    EXPECT_EQ(operation.kind, OpKind::kGetStale);
-    return Reply();
+    EXPECT_EQ(kv::Label::Of(operation), label::kGetStale);
+    return kv::Result();
   });
   Start();
   grpc::ClientContext context;
@@ -78,11 +79,11 @@ TEST_F(RpcServiceTest, StaleGetIsAKindOfItsOwn) {
 
 TEST_F(RpcServiceTest, ScansCarryAllTheirFields) {
   kv::ScanRequest seen;
-  OpKind kind = OpKind::kGet;
+  kv::Label kind = label::kGet;
   handler_.SetAnswer([&](const Operation& operation) {
     seen = *operation.scan;
-    kind = operation.kind;
-    Reply reply;
+    kind = kv::Label::Of(operation);
+    kv::Result reply;
     reply.page = std::make_shared<kv::ScanPage>();
     reply.page->entries = {{"a", "1", 7}, {"b", "", 9}};
     reply.page->more = true;
@@ -107,7 +108,7 @@ TEST_F(RpcServiceTest, ScansCarryAllTheirFields) {
     handler_.Sync();
     ASSERT_TRUE(status.ok()) << status.error_message();
     EXPECT_EQ(kind,
-              consistency == v1::STALE ? OpKind::kScanStale : OpKind::kScan);
+              consistency == v1::STALE ? label::kScanStale : label::kScan);
     EXPECT_EQ(seen.slot, 11u);
     EXPECT_EQ(seen.from, "from");
     EXPECT_EQ(seen.prefix, "prefix");
@@ -127,18 +128,12 @@ TEST_F(RpcServiceTest, ScansCarryAllTheirFields) {
 TEST_F(RpcServiceTest, WritesCarryAllTheirFields) {
   Operation seen;
   handler_.SetAnswer([&](const Operation& operation) {
-    seen.kind = operation.kind;
-    seen.key = operation.key;
-    seen.value = operation.value;
-    seen.expected = operation.expected;
-    seen.session = operation.session;
-    seen.sequence = operation.sequence;
-    seen.floor = operation.floor;
-    Reply reply;
+    static_cast<kv::Request&>(seen) = operation;
+    kv::Result reply;
     reply.found = true;
     reply.value = "old";
     reply.version = 9;
-    reply.swapped = operation.kind == OpKind::kCompareAndSwap;
+    reply.swapped = kv::Label::Of(operation) == label::kCompareAndSwap;
     return reply;
   });
   Start();
@@ -148,12 +143,12 @@ TEST_F(RpcServiceTest, WritesCarryAllTheirFields) {
     request->mutable_id()->set_sequence(12);
     request->mutable_id()->set_floor(10);
   };
-  auto check = [&](OpKind kind, const std::string& value,
+  auto check = [&](kv::Label kind, const std::string& value,
                    const grpc::Status& status,
                    const v1::WriteResponse& response) {
     handler_.Sync();
     EXPECT_TRUE(status.ok()) << status.error_message();
-    EXPECT_EQ(seen.kind, kind);
+    EXPECT_EQ(kv::Label::Of(seen), kind);
     EXPECT_EQ(seen.key, "key");
     EXPECT_EQ(seen.value, value);
     EXPECT_EQ(seen.session, 11u);
@@ -162,7 +157,7 @@ TEST_F(RpcServiceTest, WritesCarryAllTheirFields) {
     EXPECT_TRUE(response.existed());
     EXPECT_EQ(response.old_value(), "old");
     EXPECT_EQ(response.version(), 9u);
-    EXPECT_EQ(response.swapped(), kind == OpKind::kCompareAndSwap);
+    EXPECT_EQ(response.swapped(), kind == label::kCompareAndSwap);
     handler_.Sync();
   };
   {
@@ -172,7 +167,7 @@ TEST_F(RpcServiceTest, WritesCarryAllTheirFields) {
     fill(&request);
     request.set_value("put");
     v1::WriteResponse response;
-    check(OpKind::kPut, "put", stub_->Put(&context, request, &response),
+    check(label::kPut, "put", stub_->Put(&context, request, &response),
           response);
   }
   {
@@ -181,7 +176,7 @@ TEST_F(RpcServiceTest, WritesCarryAllTheirFields) {
     v1::DeleteRequest request;
     fill(&request);
     v1::WriteResponse response;
-    check(OpKind::kDelete, "", stub_->Delete(&context, request, &response),
+    check(label::kDelete, "", stub_->Delete(&context, request, &response),
           response);
   }
   {
@@ -191,8 +186,8 @@ TEST_F(RpcServiceTest, WritesCarryAllTheirFields) {
     fill(&request);
     request.set_value("append");
     v1::WriteResponse response;
-    check(OpKind::kAppend, "append",
-          stub_->Append(&context, request, &response), response);
+    check(label::kAppend, "append", stub_->Append(&context, request, &response),
+          response);
   }
   {
     grpc::ClientContext context;
@@ -202,17 +197,17 @@ TEST_F(RpcServiceTest, WritesCarryAllTheirFields) {
     request.set_value("cas");
     request.set_expected_version(8);
     v1::WriteResponse response;
-    check(OpKind::kCompareAndSwap, "cas",
+    check(label::kCompareAndSwap, "cas",
           stub_->CompareAndSwap(&context, request, &response), response);
-    EXPECT_EQ(seen.expected, 8u);
+    EXPECT_EQ(seen.options.Get(kv::Option::kIfVersion), 8u);
   }
 }
 
 TEST_F(RpcServiceTest, OpenSessionNamesTheGroup) {
   handler_.SetAnswer([](const Operation& operation) {
-    EXPECT_EQ(operation.kind, OpKind::kOpenSession);
+    EXPECT_EQ(kv::Label::Of(operation), label::kOpenSession);
     EXPECT_EQ(operation.group, raft::GroupId(3));
-    Reply reply;
+    kv::Result reply;
     reply.session = 99;
     return reply;
   });
@@ -227,9 +222,9 @@ TEST_F(RpcServiceTest, OpenSessionNamesTheGroup) {
 }
 
 TEST_F(RpcServiceTest, ErrorsAreStatusesWithTheErrorInTheTrailer) {
-  ReplyCode code = ReplyCode::kOk;
+  kv::Code code = kv::Code::kOk;
   handler_.SetAnswer([&](const Operation&) {
-    Reply reply;
+    kv::Result reply;
     reply.code = code;
     reply.message = "because";
     reply.leader = "localhost:50052";
@@ -239,23 +234,23 @@ TEST_F(RpcServiceTest, ErrorsAreStatusesWithTheErrorInTheTrailer) {
   });
   Start();
   const struct {
-    ReplyCode reply;
+    kv::Code reply;
     grpc::StatusCode status;
     v1::ErrorCode error;
   } kCases[] = {
-      {ReplyCode::kInvalidArgument, grpc::INVALID_ARGUMENT,
+      {kv::Code::kInvalidArgument, grpc::INVALID_ARGUMENT,
        v1::INVALID_ARGUMENT},
-      {ReplyCode::kNotLeader, grpc::UNAVAILABLE, v1::NOT_LEADER},
-      {ReplyCode::kWrongGroup, grpc::FAILED_PRECONDITION, v1::WRONG_GROUP},
-      {ReplyCode::kOverloaded, grpc::RESOURCE_EXHAUSTED, v1::OVERLOADED},
-      {ReplyCode::kUnavailable, grpc::UNAVAILABLE, v1::UNAVAILABLE},
-      {ReplyCode::kUnknown, grpc::UNKNOWN, v1::UNKNOWN},
-      {ReplyCode::kSessionUnknown, grpc::FAILED_PRECONDITION,
+      {kv::Code::kNotLeader, grpc::UNAVAILABLE, v1::NOT_LEADER},
+      {kv::Code::kWrongGroup, grpc::FAILED_PRECONDITION, v1::WRONG_GROUP},
+      {kv::Code::kOverloaded, grpc::RESOURCE_EXHAUSTED, v1::OVERLOADED},
+      {kv::Code::kUnavailable, grpc::UNAVAILABLE, v1::UNAVAILABLE},
+      {kv::Code::kUnknown, grpc::UNKNOWN, v1::UNKNOWN},
+      {kv::Code::kSessionUnknown, grpc::FAILED_PRECONDITION,
        v1::SESSION_UNKNOWN},
-      {ReplyCode::kSequenceRefused, grpc::FAILED_PRECONDITION,
+      {kv::Code::kSequenceRefused, grpc::FAILED_PRECONDITION,
        v1::SEQUENCE_REFUSED},
-      {ReplyCode::kValueTooLarge, grpc::INVALID_ARGUMENT, v1::VALUE_TOO_LARGE},
-      {ReplyCode::kInternal, grpc::INTERNAL, v1::INTERNAL},
+      {kv::Code::kValueTooLarge, grpc::INVALID_ARGUMENT, v1::VALUE_TOO_LARGE},
+      {kv::Code::kInternal, grpc::INTERNAL, v1::INTERNAL},
   };
   for (const auto& c : kCases) {
     code = c.reply;
@@ -311,7 +306,7 @@ TEST_F(RpcServiceTest, ManyCallsAtOnceGrowThePoolAndBeyondItAreRefused) {
               grpc::RESOURCE_EXHAUSTED);
   }
   for (Operation& operation : operations) {
-    operation.sink->Deliver(Reply{.kind = OpKind::kPut});
+    operation.sink->Deliver(kv::Result{.label = label::kPut});
     operation.sink->Flush();
   }
   for (std::thread& thread : threads) thread.join();
@@ -320,7 +315,7 @@ TEST_F(RpcServiceTest, ManyCallsAtOnceGrowThePoolAndBeyondItAreRefused) {
 
 TEST_F(RpcServiceTest, CallObjectsDoNotMixUpValues) {
   handler_.SetAnswer([](const Operation& operation) {
-    Reply reply;
+    kv::Result reply;
     reply.found = !operation.key.empty();
     reply.value = operation.key;
     return reply;
@@ -344,7 +339,7 @@ TEST_F(RpcServiceTest, CallObjectsDoNotMixUpValues) {
 }
 
 TEST_F(RpcServiceTest, ATooLargeMessageFailsItsCallAlone) {
-  handler_.SetAnswer([](const Operation&) { return Reply(); });
+  handler_.SetAnswer([](const Operation&) { return kv::Result(); });
   Start();
   v1::PutRequest request;
   request.set_value(std::string(18 << 20, 'x'));
@@ -371,14 +366,14 @@ TEST_F(RpcServiceTest, AClientThatGoesAwayLeavesItsOperationUnharmed) {
     std::thread canceller([&] {
       std::vector<Operation> operations = handler_.Take(1);
       context.TryCancel();
-      operations[0].sink->Deliver(Reply());
+      operations[0].sink->Deliver(kv::Result());
       operations[0].sink->Flush();
     });
     v1::GetResponse response;
     stub_->Get(&context, v1::GetRequest(), &response);
     canceller.join();
   }
-  handler_.SetAnswer([](const Operation&) { return Reply(); });
+  handler_.SetAnswer([](const Operation&) { return kv::Result(); });
   grpc::ClientContext context;
   SetPatience(&context);
   v1::GetResponse response;
@@ -745,7 +740,7 @@ TEST(ListenAddressTest, NonsenseIsRefused) {
 }
 
 TEST_F(RpcServiceTest, GarbageOnThePortDoesNoHarm) {
-  handler_.SetAnswer([](const Operation&) { return Reply(); });
+  handler_.SetAnswer([](const Operation&) { return kv::Result(); });
   Start();
   uint32_t random = 12345;
   for (int i = 0; i < 20; ++i) {
@@ -788,7 +783,7 @@ TEST_F(RpcServiceTest, StopWaitsForCallsUnderWay) {
   std::thread answerer([&] {
     handler_.AwaitTicks(5);
     answered.Notify();
-    operations[0].sink->Deliver(Reply{.kind = OpKind::kPut});
+    operations[0].sink->Deliver(kv::Result{.label = label::kPut});
     operations[0].sink->Flush();
   });
   server_->Shutdown(absl::Now() + kPatience);
@@ -812,7 +807,7 @@ TEST_F(RpcServiceTest, StopCancelsWhatIsNeverAnswered) {
   caller.join();
   EXPECT_FALSE(status.ok());
   // The answer comes when the server is gone.
-  operations[0].sink->Deliver(Reply{.kind = OpKind::kPut});
+  operations[0].sink->Deliver(kv::Result{.label = label::kPut});
   operations[0].sink->Flush();
 }
 
@@ -825,26 +820,17 @@ TEST(RpcServerTest, ItMayGoBeforeItServes) {
 
 // ---- forwarding ----
 
-struct Forwarded {
-  Operation operation;
-  std::shared_ptr<ForwardedCaller> caller;
-  raft::GroupId group;
-  absl::Duration time_left;
-};
-
 class FakeForwarder : public CallForwarder {
  public:
-  void Forward(Operation operation, std::shared_ptr<ForwardedCaller> caller,
-               raft::GroupId group, absl::Duration time_left) override {
+  void Forward(ForwardedCall call) override {
     const std::lock_guard lock(mutex_);
-    calls_.push_back(
-        {std::move(operation), std::move(caller), group, time_left});
+    calls_.push_back(std::move(call));
     came_.notify_all();
   }
-  Forwarded Take() {
+  ForwardedCall Take() {
     std::unique_lock lock(mutex_);
     came_.wait(lock, [this] { return !calls_.empty(); });
-    Forwarded call = std::move(calls_.front());
+    ForwardedCall call = std::move(calls_.front());
     calls_.erase(calls_.begin());
     return call;
   }
@@ -856,14 +842,14 @@ class FakeForwarder : public CallForwarder {
  private:
   std::mutex mutex_;  // guards calls_
   std::condition_variable came_;
-  std::vector<Forwarded> calls_;
+  std::vector<ForwardedCall> calls_;
 };
 
 class RpcForwardTest : public RpcServiceTest {
  protected:
   void SetUp() override {
     handler_.SetAnswer([this](const Operation&) {
-      Reply reply;
+      kv::Result reply;
       reply.code = refusal_;
       reply.group = raft::GroupId(3);
       reply.leader = "there:1";
@@ -889,37 +875,37 @@ class RpcForwardTest : public RpcServiceTest {
   }
   void ExpectForwarded(const char* metadata) {
     std::thread answerer([&] {
-      const Forwarded call = forwarder_.Take();
+      const ForwardedCall call = forwarder_.Take();
       EXPECT_EQ(call.operation.value, "v");
-      call.caller->Deliver(Reply());
+      call.caller->Deliver(kv::Result());
     });
     EXPECT_TRUE(PutWith(metadata).ok());
     answerer.join();
   }
 
   bool by_default_ = false;
-  ReplyCode refusal_ = ReplyCode::kNotLeader;
+  kv::Code refusal_ = kv::Code::kNotLeader;
   FakeForwarder forwarder_;
   v1::PutRequest request_;
   v1::WriteResponse response_;
 };
 
 TEST_F(RpcForwardTest, WhatOthersHaveToAnswerIsForwardedWhole) {
-  for (const ReplyCode refusal : {ReplyCode::kNotLeader, ReplyCode::kWrongGroup,
-                                  ReplyCode::kUnavailable}) {
+  for (const kv::Code refusal :
+       {kv::Code::kNotLeader, kv::Code::kWrongGroup, kv::Code::kUnavailable}) {
     refusal_ = refusal;
     handler_.Sync();
     std::thread answerer([&] {
-      const Forwarded call = forwarder_.Take();
-      EXPECT_EQ(call.operation.kind, OpKind::kPut);
+      const ForwardedCall call = forwarder_.Take();
+      EXPECT_EQ(kv::Label::Of(call.operation), label::kPut);
       EXPECT_EQ(call.operation.key, "k");
       EXPECT_EQ(call.operation.value, "v");
       EXPECT_EQ(call.operation.session, 9u);
-      EXPECT_EQ(call.group, raft::GroupId(3));
+      EXPECT_EQ(call.operation.group, raft::GroupId(3));
       EXPECT_GT(call.time_left, kPatience / 2);
       EXPECT_LE(call.time_left, kPatience + absl::Seconds(1));  // gRPC rounds
-      Reply reply;
-      reply.kind = OpKind::kPut;
+      kv::Result reply;
+      reply.label = label::kPut;
       reply.version = 12;
       call.caller->Deliver(std::move(reply));
     });
@@ -934,8 +920,8 @@ TEST_F(RpcForwardTest, WhatOthersHaveToAnswerIsForwardedWhole) {
 
 TEST_F(RpcForwardTest, ARefusalFromThereIsTheAnswer) {
   std::thread answerer([&] {
-    Reply reply;
-    reply.code = ReplyCode::kNotLeader;
+    kv::Result reply;
+    reply.code = kv::Code::kNotLeader;
     reply.message = "from there";
     forwarder_.Take().caller->Deliver(std::move(reply));
   });
@@ -971,7 +957,7 @@ TEST_F(RpcForwardByDefaultTest, UnlessMetadataTurnsItOff) {
 }
 
 TEST_F(RpcForwardTest, OtherRefusalsAreTheAnswer) {
-  refusal_ = ReplyCode::kOverloaded;
+  refusal_ = kv::Code::kOverloaded;
   handler_.Sync();
   grpc::ClientContext context;
   SetPatience(&context);
@@ -986,7 +972,7 @@ TEST_F(RpcForwardTest, IsToldThatTheCallerHasGone) {
     EXPECT_EQ(stub_->Put(&context, request_, &response_).error_code(),
               grpc::StatusCode::CANCELLED);
   });
-  const Forwarded call = forwarder_.Take();
+  const ForwardedCall call = forwarder_.Take();
   EXPECT_TRUE(call.caller->IsAwaited());
   EXPECT_EQ(call.time_left, absl::InfiniteDuration());
   context.TryCancel();
@@ -996,7 +982,7 @@ TEST_F(RpcForwardTest, IsToldThatTheCallerHasGone) {
     absl::SleepFor(absl::Milliseconds(1));
   }
   EXPECT_FALSE(call.caller->IsAwaited());
-  call.caller->Deliver(Reply());
+  call.caller->Deliver(kv::Result());
 }
 
 }  // namespace

@@ -55,9 +55,9 @@ class RpcStreamTest : public RpcFixture {
   }
   static void Answer(std::vector<Operation>* operations) {
     for (Operation& operation : *operations) {
-      Reply reply;
+      kv::Result reply;
       reply.tag = operation.tag;
-      reply.kind = operation.kind;
+      reply.label = kv::Label::Of(operation);
       reply.found = true;
       reply.value = "v" + std::to_string(operation.tag);
       operation.sink->Deliver(std::move(reply));
@@ -111,9 +111,9 @@ TEST_F(RpcStreamTest, AThousandInFlightAnsweredInAnyOrder) {
 
 TEST_F(RpcStreamTest, EachKindGetsItsAnswer) {
   handler_.SetAnswer([](const Operation& operation) {
-    Reply reply;
+    kv::Result reply;
     if (operation.key == "bad") {
-      reply.code = ReplyCode::kNotLeader;
+      reply.code = kv::Code::kNotLeader;
       reply.leader = "there:1";
     }
     reply.session = 5;
@@ -185,7 +185,7 @@ TEST_F(RpcStreamTest, AMessageOfTooManyOperationsEndsTheStream) {
 
 TEST_F(RpcStreamTest, ResultsAreCutIntoMessages) {
   handler_.SetAnswer([](const Operation&) {
-    Reply reply;
+    kv::Result reply;
     reply.found = true;
     reply.value.assign(1'000'000, 'x');
     return reply;
@@ -205,7 +205,7 @@ TEST_F(RpcStreamTest, AClientThatReadsNothingIsNotReadFrom) {
   ASSERT_TRUE(call_->Write(Gets(0, 20)));
   std::vector<Operation> operations = TakeExactly(20);
   for (Operation& operation : operations) {
-    Reply reply;
+    kv::Result reply;
     reply.tag = operation.tag;
     reply.value.assign(1'000'000, 'x');
     operation.sink->Deliver(std::move(reply));
@@ -236,9 +236,9 @@ TEST_F(RpcStreamTest, ValuesBeyondTheBoundAreNotKept) {
   ASSERT_TRUE(call_->Write(batch));
   std::vector<Operation> operations = TakeExactly(40);
   for (Operation& operation : operations) {
-    Reply reply;
+    kv::Result reply;
     reply.tag = operation.tag;
-    reply.kind = operation.kind;
+    reply.label = kv::Label::Of(operation);
     reply.value.assign(1'000'000, 'x');
     operation.sink->Deliver(std::move(reply));
   }
@@ -271,9 +271,9 @@ TEST_F(RpcStreamTest, PagesShareMessagesAsFarAsTheyFit) {
   ASSERT_TRUE(call_->Write(batch));
   std::vector<Operation> operations = TakeExactly(kPages);
   for (Operation& operation : operations) {
-    Reply reply;
+    kv::Result reply;
     reply.tag = operation.tag;
-    reply.kind = operation.kind;
+    reply.label = kv::Label::Of(operation);
     reply.page = std::make_shared<kv::ScanPage>();
     reply.page->entries = {{"key", std::string(kv::kMaxScanBytes, 'x'), 1}};
     reply.page->bytes = kv::kMaxScanBytes + 3;
@@ -297,7 +297,7 @@ TEST_F(RpcStreamTest, ABrokenStreamDropsItsResults) {
   Answer(&operations);
   // The server goes on, and nothing of the old stream is kept.
   Open();
-  handler_.SetAnswer([](const Operation&) { return Reply(); });
+  handler_.SetAnswer([](const Operation&) { return kv::Result(); });
   ASSERT_TRUE(call_->Write(Gets(0, 1)));
   Read(1);
   const absl::Time end = absl::Now() + kPatience;
@@ -314,7 +314,7 @@ TEST_F(RpcStreamTest, ManyStreamsBreakWhileAnswersCome) {
     std::vector<Operation> operations = TakeExactly(50);
     std::thread answerer([&] {
       for (Operation& operation : operations) {
-        Reply reply;
+        kv::Result reply;
         reply.tag = operation.tag;
         reply.value = "some value";
         operation.sink->Deliver(std::move(reply));
@@ -370,7 +370,7 @@ TEST_F(RpcStreamTest, StopBreaksAStreamThatIsNeverAnswered) {
 
 TEST_F(RpcStreamTest, AnIdleStreamDoesNotHoldUpTheStop) {
   Start();
-  handler_.SetAnswer([](const Operation&) { return Reply(); });
+  handler_.SetAnswer([](const Operation&) { return kv::Result(); });
   ASSERT_TRUE(call_->Write(Gets(0, 1)));
   Read(1);
   const absl::Time start = absl::Now();

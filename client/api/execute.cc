@@ -1,0 +1,123 @@
+// The general call of lib739kv.h: blocking, asynchronous and interruptible.
+#include <cstdint>
+#include <memory>
+#include <utility>
+
+#include "client/api/errors.h"
+#include "client/api/handle.h"
+#include "client/api/requests.h"
+#include "client/fork.h"
+#include "client/now.h"
+
+struct kv739_call {
+  // Null once the outcome was returned.
+  std::shared_ptr<kv739::client::SyncOperation> operation;
+  uint64_t fork_count = kv739::client::ForkCount();
+};
+
+namespace kv739::client {
+namespace {
+
+int CheckWait(int wait_ms) {
+  return wait_ms < 0 ? Fail(KV739_E_INVALID, "wait_ms is negative") : KV739_OK;
+}
+
+class AsyncOperation : public Operation {
+ public:
+  AsyncOperation(kv::Request r, kv739_callback done, void* context)
+      : Operation(std::move(r)), done_(done), context_(context) {}
+
+  // noexcept: what leaves the callback ends the program, on any thread.
+  void Finished() noexcept override {
+    kv739_result* made = nullptr;
+    const int returned = Collect(this, &made);
+    const std::unique_ptr<kv739_result> owned(made);
+    done_(context_, returned, made);
+  }
+
+ private:
+  const kv739_callback done_;
+  void* const context_;
+};
+
+}  // namespace
+}  // namespace kv739::client
+
+using namespace kv739::client;  // NOLINT: the names of this file
+
+extern "C" {
+
+int kv739_client_execute(kv739_client* client, const kv739_request* request,
+                         int timeout_ms, kv739_result** result) {
+  return Guarded([&] {
+    if (result != nullptr) *result = nullptr;
+    std::shared_ptr<Client> own;
+    kv739::kv::Request made;
+    if (const int code = Enter(client, timeout_ms, true, &own)) return code;
+    if (const int code = ReadRequest(request, &made)) return code;
+    return Collect(RunSync(own.get(), std::move(made), timeout_ms).get(),
+                   result);
+  });
+}
+
+int kv739_client_execute_async(kv739_client* client,
+                               const kv739_request* request, int timeout_ms,
+                               kv739_callback done, void* context) {
+  return Guarded([&] {
+    std::shared_ptr<Client> own;
+    kv739::kv::Request made;
+    if (const int code = Enter(client, timeout_ms, false, &own)) return code;
+    if (done == nullptr) return Fail(KV739_E_INVALID, "the callback is NULL");
+    if (const int code = ReadRequest(request, &made)) return code;
+    return Start(
+        own.get(),
+        std::make_shared<AsyncOperation>(std::move(made), done, context),
+        timeout_ms);
+  });
+}
+
+int kv739_client_execute_begin(kv739_client* client,
+                               const kv739_request* request, int timeout_ms,
+                               int wait_ms, kv739_result** result,
+                               kv739_call** call) {
+  return Guarded([&] {
+    if (result != nullptr) *result = nullptr;
+    if (call != nullptr) *call = nullptr;
+    std::shared_ptr<Client> own;
+    if (const int code = Enter(client, timeout_ms, true, &own)) return code;
+    if (request == nullptr || call == nullptr) {
+      return Fail(KV739_E_INVALID, "the operation or the call is NULL");
+    }
+    if (const int code = CheckWait(wait_ms)) return code;
+    kv739::kv::Request made;
+    if (const int code = ReadRequest(request, &made)) return code;
+    auto begun = std::make_shared<SyncOperation>(std::move(made));
+    begun->deadline = own->DeadlineIn(timeout_ms);
+    if (own->SubmitAndWait(begun, Now() + wait_ms * kMillisecond) != KV739_OK ||
+        begun->finished()) {
+      return Collect(begun.get(), result);
+    }
+    *call = new kv739_call{std::move(begun)};
+    return KV739_PENDING;
+  });
+}
+
+int kv739_call_wait(kv739_call* call, int wait_ms, kv739_result** result) {
+  return Guarded([&] {
+    if (result != nullptr) *result = nullptr;
+    if (call == nullptr || call->operation == nullptr) {
+      return Fail(KV739_E_INVALID, "the call is NULL or has already completed");
+    }
+    if (call->fork_count != ForkCount()) {
+      return Fail(KV739_E_FORKED, "the call belongs to the parent process");
+    }
+    if (const int code = CheckWait(wait_ms)) return code;
+    call->operation->WaitAgain(Now() + wait_ms * kMillisecond);
+    if (!call->operation->finished()) return KV739_PENDING;
+    return Collect(std::exchange(call->operation, nullptr).get(), result);
+  });
+}
+
+void kv739_call_free(kv739_call* call) { delete call; }
+
+}  // extern "C"

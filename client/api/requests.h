@@ -1,0 +1,22 @@
+// From the structs of lib739kv.h to kv::Request. Errors are noted with Fail().
+#ifndef KV739_CLIENT_API_REQUESTS_H_
+#define KV739_CLIENT_API_REQUESTS_H_
+
+#include "client/lib739kv.h"
+#include "kv/request/request.h"
+
+namespace kv739::client {
+
+// The general form of a call that was released before kv739_request. An unknown
+// kind becomes an unknown action.
+kv739_request RequestOf(const kv739_operation& operation);
+// Copies a program's struct, which may come from an earlier or a later header.
+int CopyRequest(const kv739_request* from, kv739_request* to);
+// Validates `from`, and copies its key and value.
+int MakeRequest(const kv739_request& from, kv::Request* request);
+// CopyRequest(), then MakeRequest().
+int ReadRequest(const kv739_request* from, kv::Request* request);
+
+}  // namespace kv739::client
+
+#endif  // KV739_CLIENT_API_REQUESTS_H_

@@ -1,0 +1,52 @@
+// How a client reaches one server: by a socket (server_link.h), or directly if
+// the client runs inside that server. Threads: any.
+#ifndef KV739_CLIENT_LINK_H_
+#define KV739_CLIENT_LINK_H_
+
+#include <cstdint>
+#include <memory>
+#include <string>
+
+#include "client/node_stream.h"
+#include "kv/cluster/cluster_map.h"
+
+namespace kv739::client {
+
+class Link {
+ public:
+  class Owner : public StreamOwner {
+   public:
+    // Made at the first call. Lives until the client has ended.
+    virtual GrpcQueue* Grpc() = 0;
+    // nullptr: the server did not give one. `name`: what it calls itself, where
+    // the map does not have the address that it is reached at.
+    virtual void OnMap(std::unique_ptr<kv::ClusterMap> map,
+                       const std::string& name) = 0;
+    // As Engine::OnGeneration().
+    virtual bool OnGeneration(uint64_t generation) = 0;
+    // In place of OnBroken(): the server runs, but it does not accept this
+    // client's credentials, or this client does not trust it.
+    virtual void OnRejected(NodeIndex node, const std::string& why) = 0;
+  };
+
+  // Nothing may be open.
+  virtual ~Link() = default;
+
+  // Something may be there to take: sends it, now or when there is a
+  // connection.
+  virtual void Pump() = 0;
+  // Sends what was held back, and ends what takes too long. To be called every
+  // few milliseconds while the client has work.
+  virtual void Tick(Instant /*now*/) {}
+  // Asks for the cluster map; the answer is OnMap().
+  virtual void AskMap(Instant now) = 0;
+  // Ends the connection if its server has this generation.
+  virtual void LeaveGeneration(uint64_t /*generation*/) {}
+  // Ends the connection; none is opened any more.
+  virtual void Stop() = 0;
+  virtual bool IsOpen() { return false; }
+};
+
+}  // namespace kv739::client
+
+#endif  // KV739_CLIENT_LINK_H_

@@ -1,0 +1,37 @@
+// What each writing action does to the value of a key. A pure function that
+// every replica computes; conditions, versions and sessions are handled by the
+// state machine.
+#ifndef KV739_KV_MUTATION_H_
+#define KV739_KV_MUTATION_H_
+
+#include <cstdint>
+#include <optional>
+#include <string>
+
+#include "absl/strings/string_view.h"
+#include "kv/request/options.h"
+#include "kv/request/table.h"
+
+namespace kv739::kv {
+
+struct Mutation {
+  enum class Effect : uint8_t {
+    kStoreOperand,  // the value of the request, without a copy
+    kStoreComputed,
+    kRemove,
+    kReject,  // nothing changes
+  };
+  Effect effect = Effect::kStoreOperand;
+  std::string computed;
+  Code rejection = Code::kOk;
+};
+
+// `current` is none for a key that does not exist. Put and delete must ignore
+// it, because followers do not always read it.
+Mutation Mutate(Action action, const Options& options,
+                absl::string_view operand,
+                std::optional<absl::string_view> current);
+
+}  // namespace kv739::kv
+
+#endif  // KV739_KV_MUTATION_H_

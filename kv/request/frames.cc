@@ -1,0 +1,258 @@
+#include "kv/request/frames.h"
+
+#include <iterator>
+#include <memory>
+#include <optional>
+
+namespace kv739::kv {
+namespace {
+
+// Flags of a request.
+constexpr uint8_t kStaleFlag = 1;
+constexpr uint8_t kWithoutValuesFlag = 2;  // a scan of keys, or a blind put
+constexpr uint8_t kAskersSessionFlag = 4;
+// Flags of a result.
+constexpr uint8_t kFoundFlag = 1;
+constexpr uint8_t kSwappedFlag = 2;
+constexpr uint8_t kPageFlag = 4;
+constexpr uint8_t kSettledFlag = 8;
+
+// The kinds of FrameType::kOperations, numbered from 1.
+struct OperationKind {
+  Action action;
+  bool conditional = false;
+};
+constexpr OperationKind kOperationKinds[] = {
+    {Action::kGet},         {Action::kPut},       {Action::kDelete},
+    {Action::kAppend},      {Action::kPut, true}, {Action::kDelete, true},
+    {Action::kOpenSession}, {Action::kScan},
+};
+
+// 0 if there is none.
+uint8_t OperationKindOf(const Request& request) {
+  if ((request.options.mask() & ~MaskOf(Option::kIfVersion, Option::kBlind)) !=
+      0) {
+    return 0;
+  }
+  uint8_t number = 0;
+  for (const OperationKind& kind : kOperationKinds) {
+    ++number;
+    if (kind.action == request.action &&
+        kind.conditional == request.IsConditional()) {
+      return number;
+    }
+  }
+  return 0;
+}
+
+bool ReadVarint32(Reader* in, uint32_t* out) {
+  uint64_t number = 0;
+  if (!in->Varint(&number) || number > UINT32_MAX) return false;
+  *out = static_cast<uint32_t>(number);
+  return true;
+}
+
+bool ReadString(Reader* in, std::string* out) {
+  absl::string_view bytes;
+  if (!in->Bytes(&bytes)) return false;
+  out->assign(bytes.data(), bytes.size());
+  return true;
+}
+
+// The first byte of an item: the number of steps, or the kind.
+bool ReadAction(bool general, uint8_t first, Reader* in, Request* request) {
+  if (general) {
+    uint8_t number = 0;
+    const std::optional<Action> action =
+        first == 1 && in->Byte(&number) ? ActionFromWire(number) : std::nullopt;
+    if (action) request->action = *action;
+    return action && request->options.ReadFrom(in);
+  }
+  if (first == 0 || first > std::size(kOperationKinds)) return false;
+  const OperationKind& kind = kOperationKinds[first - 1];
+  request->action = kind.action;
+  if (kind.conditional) request->options.Set(Option::kIfVersion);
+  return true;
+}
+
+bool ReadScan(uint8_t flags, Reader* in, Request* request) {
+  ScanRequest& scan = *(request->scan = std::make_shared<ScanRequest>());
+  scan.from.swap(request->key);
+  scan.keys_only = (flags & kWithoutValuesFlag) != 0;
+  return ReadString(in, &scan.prefix) && ReadVarint32(in, &scan.slot) &&
+         ReadVarint32(in, &scan.max_keys) && ReadVarint32(in, &scan.max_bytes);
+}
+
+// FrameType::kOperations ignores the fields that a kind does not take.
+bool ReadEndOfOperation(uint8_t flags, Reader* in, Request* request) {
+  uint64_t expected = 0;
+  if (!in->Varint(&expected)) return false;
+  if (!request->row().takes_value) request->value.clear();
+  request->stale = false;
+  if (request->IsConditional()) {
+    request->options.Set(Option::kIfVersion, expected);
+  } else if (request->action == Action::kPut &&
+             (flags & kWithoutValuesFlag) != 0) {
+    request->options.Set(Option::kBlind);
+  }
+  return true;
+}
+
+void AppendPage(const ScanPage& page, std::string* out) {
+  AppendVarint(out, page.entries.size());
+  for (const ScanPage::Entry& entry : page.entries) {
+    AppendBytes(out, entry.key);
+    AppendBytes(out, entry.value);
+    AppendFixed64(out, entry.version);
+  }
+  out->push_back(page.more ? 1 : 0);
+  AppendVarint(out, page.next_slot);
+  AppendBytes(out, page.next_from);
+}
+
+bool ReadPage(Reader* in, ScanPage* page) {
+  constexpr size_t kSmallestEntry = 10;
+  uint64_t count = 0;
+  if (!in->Varint(&count) || count > in->rest().size() / kSmallestEntry) {
+    return false;
+  }
+  page->entries.resize(count);
+  for (ScanPage::Entry& entry : page->entries) {
+    if (!ReadString(in, &entry.key) || !ReadString(in, &entry.value) ||
+        !in->Fixed64(&entry.version)) {
+      return false;
+    }
+    page->bytes += entry.key.size() + entry.value.size();
+  }
+  uint8_t more = 0;
+  if (!in->Byte(&more) || more > 1 || !ReadVarint32(in, &page->next_slot) ||
+      !ReadString(in, &page->next_from)) {
+    return false;
+  }
+  page->more = more == 1;
+  if (!page->more) {
+    page->next_slot = kSlotCount;
+    page->next_from.clear();
+  }
+  return true;
+}
+
+}  // namespace
+
+bool FitsOperationsFrame(const Request& request) {
+  return OperationKindOf(request) != 0;
+}
+
+void AppendRequest(FrameType type, const Request& request,
+                   const Attempt& attempt, std::string* out) {
+  const bool general = type == FrameType::kRequests;
+  const ScanRequest* const scan = request.scan.get();
+  if (general) {
+    out->push_back(1);  // the number of steps
+    out->push_back(static_cast<char>(request.action));
+    request.options.AppendTo(out);
+  } else {
+    out->push_back(static_cast<char>(OperationKindOf(request)));
+  }
+  const bool without_values =
+      scan != nullptr ? scan->keys_only : !general && request.IsBlind();
+  out->push_back(
+      static_cast<char>((request.stale ? kStaleFlag : 0) |
+                        (without_values ? kWithoutValuesFlag : 0) |
+                        (attempt.askers_session ? kAskersSessionFlag : 0)));
+  AppendVarint(out, attempt.tag);
+  AppendVarint(out, attempt.timeout_ms);
+  AppendBytes(out, attempt.asker);
+  AppendBytes(out, scan != nullptr ? scan->from : request.key);
+  if (request.action == Action::kOpenSession) {
+    AppendVarint(out, request.group.value());
+  } else if (scan != nullptr) {
+    AppendBytes(out, scan->prefix);
+    AppendVarint(out, scan->slot);
+    AppendVarint(out, scan->max_keys);
+    AppendVarint(out, scan->max_bytes);
+  } else if (request.IsWrite()) {
+    AppendBytes(out, request.value);
+    AppendVarint(out, attempt.session);
+    AppendVarint(out, attempt.sequence);
+    AppendVarint(out, attempt.floor);
+    if (!general) AppendVarint(out, request.options.Get(Option::kIfVersion));
+  }
+}
+
+bool ReadRequest(FrameType type, Reader* in, Request* request,
+                 Attempt* attempt) {
+  const bool general = type == FrameType::kRequests;
+  uint8_t first = 0;
+  uint8_t flags = 0;
+  if (!in->Byte(&first) || !ReadAction(general, first, in, request) ||
+      !in->Byte(&flags) ||
+      flags > (kStaleFlag | kWithoutValuesFlag | kAskersSessionFlag) ||
+      !in->Varint(&attempt->tag) || !ReadVarint32(in, &attempt->timeout_ms) ||
+      !in->Bytes(&attempt->asker) || !ReadString(in, &request->key)) {
+    return false;
+  }
+  attempt->askers_session = (flags & kAskersSessionFlag) != 0;
+  if (request->action == Action::kOpenSession) {
+    uint64_t group = 0;
+    if (!in->Varint(&group)) return false;
+    request->key.clear();
+    request->group = raft::GroupId(group);
+    return true;
+  }
+  request->stale = (flags & kStaleFlag) != 0;
+  if (request->IsScan()) return ReadScan(flags, in, request);
+  if (!request->IsWrite()) return true;
+  if (!ReadString(in, &request->value) || !in->Varint(&attempt->session) ||
+      !in->Varint(&attempt->sequence) || !in->Varint(&attempt->floor)) {
+    return false;
+  }
+  request->session = attempt->session;
+  request->sequence = attempt->sequence;
+  request->floor = attempt->floor;
+  return general || ReadEndOfOperation(flags, in, request);
+}
+
+void AppendResult(const Result& result, std::string* out) {
+  out->push_back(
+      static_cast<char>(result.ok() ? 0 : Describe(result.code).wire));
+  out->push_back(static_cast<char>(
+      (result.found ? kFoundFlag : 0) | (result.swapped ? kSwappedFlag : 0) |
+      (result.page ? kPageFlag : 0) | (result.settled ? kSettledFlag : 0)));
+  AppendVarint(out, result.tag);
+  if (!result.ok()) {
+    AppendBytes(out, result.message);
+    AppendBytes(out, result.leader);
+    AppendVarint(out, result.map_epoch);
+  } else if (result.page) {
+    AppendPage(*result.page, out);
+  } else {
+    AppendFixed64(out, result.version);
+    AppendVarint(out, result.session);
+    AppendBytes(out, result.value);
+  }
+}
+
+bool ReadResult(Reader* in, Result* result) {
+  uint8_t code = 0;
+  uint8_t flags = 0;
+  if (!in->Byte(&code) || !in->Byte(&flags) || !in->Varint(&result->tag)) {
+    return false;
+  }
+  if (code != 0) {
+    result->code = CodeFromWire(code);
+    result->settled = (flags & kSettledFlag) != 0;
+    return ReadString(in, &result->message) &&
+           ReadString(in, &result->leader) && in->Varint(&result->map_epoch);
+  }
+  result->found = (flags & kFoundFlag) != 0;
+  result->swapped = (flags & kSwappedFlag) != 0;
+  if ((flags & kPageFlag) != 0) {
+    result->page = std::make_shared<ScanPage>();
+    return ReadPage(in, result->page.get());
+  }
+  return in->Fixed64(&result->version) && in->Varint(&result->session) &&
+         ReadString(in, &result->value);
+}
+
+}  // namespace kv739::kv

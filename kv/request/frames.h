@@ -1,0 +1,50 @@
+// Requests and results in the frames of lib739kv
+// (docs/internals/client_protocol.md). A payload is a varint count followed by
+// that many items.
+#ifndef KV739_KV_REQUEST_FRAMES_H_
+#define KV739_KV_REQUEST_FRAMES_H_
+
+#include <cstdint>
+#include <string>
+
+#include "absl/strings/string_view.h"
+#include "kv/base/coding.h"
+#include "kv/net/frame.h"
+#include "kv/request/request.h"
+
+namespace kv739::kv {
+
+// What belongs to one attempt of a request.
+struct Attempt {
+  uint64_t tag = 0;
+  uint32_t timeout_ms = 0;  // how long the caller still waits; 0: no limit
+  // These replace the fields of the request, which a client never changes.
+  SessionId session = 0;
+  Sequence sequence = 0;
+  Sequence floor = 0;
+  absl::string_view asker;  // for whom a server forwards it; "": for nobody
+  // The session belongs to `asker`, not to the server that forwards the write.
+  // Only for servers that know feature level 2.
+  bool askers_session = false;
+
+  bool operator==(const Attempt&) const = default;
+};
+
+// FrameType::kOperations has a fixed list of kinds and gets no new ones. They
+// are also all that the gRPC stream of the first release can carry.
+bool FitsOperationsFrame(const Request& request);
+
+// `type` is FrameType::kRequests, or kOperations for a request that fits it.
+void AppendRequest(FrameType type, const Request& request,
+                   const Attempt& attempt, std::string* out);
+void AppendResult(const Result& result, std::string* out);
+
+// These fill new objects, and return false for malformed bytes.
+// `attempt->asker` points into the input.
+bool ReadRequest(FrameType type, Reader* in, Request* request,
+                 Attempt* attempt);
+bool ReadResult(Reader* in, Result* result);
+
+}  // namespace kv739::kv
+
+#endif  // KV739_KV_REQUEST_FRAMES_H_

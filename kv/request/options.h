@@ -1,0 +1,66 @@
+// The options of one step, and their encoding in frames and in the Raft log: a
+// varint mask, then a varint for each option in it that is not a flag.
+#ifndef KV739_KV_REQUEST_OPTIONS_H_
+#define KV739_KV_REQUEST_OPTIONS_H_
+
+#include <array>
+#include <cstdint>
+#include <string>
+
+#include "kv/base/coding.h"
+#include "kv/request/table.h"
+
+namespace kv739::kv {
+
+class Options {
+ public:
+  OptionMask mask() const { return mask_; }
+  bool Has(Option option) const { return (mask_ & MaskOf(option)) != 0; }
+  // 0 if it is not set.
+  uint64_t Get(Option option) const {
+    return numbers_[static_cast<size_t>(option)];
+  }
+  int64_t GetSigned(Option option, int64_t if_absent) const {
+    return Has(option) ? static_cast<int64_t>(Get(option)) : if_absent;
+  }
+  // Signed numbers are passed in two's complement.
+  void Set(Option option, uint64_t number = 0) {
+    mask_ |= MaskOf(option);
+    numbers_[static_cast<size_t>(option)] = number;
+  }
+  void Clear(Option option) {
+    mask_ &= ~MaskOf(option);
+    numbers_[static_cast<size_t>(option)] = 0;
+  }
+  bool operator==(const Options&) const = default;
+
+  void AppendTo(std::string* out) const {
+    AppendVarint(out, mask_);
+    for (const Option option : kOptions) {
+      if (HasNumber(option)) AppendVarint(out, Get(option));
+    }
+  }
+  // False for malformed bytes and unknown options.
+  bool ReadFrom(Reader* in) {
+    uint64_t mask = 0;
+    if (!in->Varint(&mask) || mask >> kOptions.size() != 0) return false;
+    mask_ = static_cast<OptionMask>(mask);
+    for (const Option option : kOptions) {
+      uint64_t* const number = &numbers_[static_cast<size_t>(option)];
+      if (HasNumber(option) && !in->Varint(number)) return false;
+    }
+    return true;
+  }
+
+ private:
+  bool HasNumber(Option option) const {
+    return Has(option) && Describe(option).type != OptionRow::Type::kFlag;
+  }
+
+  OptionMask mask_ = 0;
+  std::array<uint64_t, kOptions.size()> numbers_{};
+};
+
+}  // namespace kv739::kv
+
+#endif  // KV739_KV_REQUEST_OPTIONS_H_

@@ -1,0 +1,150 @@
+// A request and its result, as the client, every front end and the replicas see
+// them. Conditions and options are fields: compare-and-swap is a put with
+// Option::kIfVersion, and `set` is a put with Option::kBlind.
+#ifndef KV739_KV_REQUEST_REQUEST_H_
+#define KV739_KV_REQUEST_REQUEST_H_
+
+#include <array>
+#include <cstdint>
+#include <memory>
+#include <optional>
+#include <string>
+
+#include "absl/status/status.h"
+#include "absl/strings/string_view.h"
+#include "absl/types/span.h"
+#include "kv/base/types.h"
+#include "kv/request/options.h"
+#include "kv/request/scan_page.h"
+#include "kv/request/table.h"
+#include "raft/types.h"
+
+namespace kv739::kv {
+
+// One action on one key.
+struct Step {
+  Action action = Action::kGet;
+  std::string key;
+  std::string value;
+  Options options;
+
+  const ActionRow& row() const { return RowOf(action); }
+  bool IsWrite() const { return row().kind == ActionRow::Kind::kWrite; }
+  bool IsScan() const { return row().kind == ActionRow::Kind::kScan; }
+  bool IsRead() const {
+    return row().kind == ActionRow::Kind::kRead || IsScan();
+  }
+  bool HasKey() const {
+    return row().kind == ActionRow::Kind::kRead || IsWrite();
+  }
+  bool IsConditional() const { return options.Has(Option::kIfVersion); }
+  bool IsBlind() const { return options.Has(Option::kBlind); }
+  // The lowest feature level at which a cluster can execute it.
+  uint32_t level() const {
+    return IsConditional() ? row().conditional_level : row().level;
+  }
+};
+
+// Its step is inline, so a put needs no further allocation. Code that must hold
+// for every step, such as validation and roles, iterates over steps().
+struct Request : Step {
+  bool stale = false;  // a read that any replica may answer
+  // Makes a write take effect once; session 0: none. All writes of the session
+  // below `floor` have been answered.
+  SessionId session = 0;
+  Sequence sequence = 0;
+  Sequence floor = 0;
+  // The group of the session, or of kOpenSession. Routing sets it for others.
+  raft::GroupId group = raft::kNoGroup;
+  std::shared_ptr<ScanRequest> scan;  // of kScan
+
+  absl::Span<const Step> steps() const {
+    return {static_cast<const Step*>(this), 1};
+  }
+};
+
+// Names a request in metrics and in the audit log: its action, and whether it
+// is the action's stale or conditional variant.
+struct Label {
+  Action action = Action::kGet;
+  bool variant = false;
+
+  static constexpr size_t kCount = 2 * kActions.size();
+  static Label Of(const Request& request) {
+    return {request.action, request.stale || request.IsConditional()};
+  }
+  bool operator==(const Label&) const = default;
+  constexpr size_t index() const {
+    return 2 * (static_cast<size_t>(action) - 1) + (variant ? 1 : 0);
+  }
+  const char* name() const {
+    const ActionRow& row = RowOf(action);
+    return variant && row.variant_name != nullptr ? row.variant_name : row.name;
+  }
+  bool IsRead() const { return RowOf(action).role == Role::kReader; }
+  bool IsConditional() const { return variant && !IsRead(); }
+  bool IsInternal() const {
+    return RowOf(action).kind == ActionRow::Kind::kInternal;
+  }
+};
+// The labels that valid requests can have.
+absl::Span<const Label> AllLabels();
+
+struct Result {
+  uint64_t tag = 0;      // tells the requests of one connection apart
+  Label label;           // set by servers
+  bool general = false;  // on a gRPC stream: it answers an ExecuteRequest
+  Code code = Code::kOk;
+
+  bool found = false;    // the key exists; for a write: it existed before
+  bool swapped = false;  // the write had a condition, which held
+  // What was read or written. If a condition failed, what the key holds.
+  Version version = 0;
+  // What was read or replaced, or as ActionRow::returns_new_value says. If a
+  // condition failed, what the key holds.
+  std::string value;
+  SessionId session = 0;           // of kOpenSession
+  std::shared_ptr<ScanPage> page;  // of kScan
+
+  // Errors.
+  std::string message;
+  std::string leader;  // host:port, with kNotLeader, if it is known
+  raft::GroupId group = raft::kNoGroup;
+  uint64_t map_epoch = 0;
+  bool settled = false;    // with kWrongGroup: see kv739.v1.Error
+  Code cause = Code::kOk;  // of a client's error: what a server said last
+
+  bool ok() const { return code == Code::kOk; }
+  uint64_t data_bytes() const {
+    return value.size() + (page != nullptr ? page->bytes : 0);
+  }
+};
+
+Result Failure(Code code, std::string message);
+// kUnknown for an error that only a newer server knows.
+Code CodeFromWire(int number);
+// None for a number that is no action of a client.
+std::optional<Action> ActionFromWire(uint64_t number);
+
+// A server's settings may lower the sizes.
+struct RequestLimits {
+  uint32_t max_key_bytes = kMaxKeyBytes;
+  uint32_t max_value_bytes = kMaxValueBytes;
+  bool portable_keys = false;  // only letters, digits and - _ . /
+  // The CompareAndDelete call of gRPC was released with this.
+  bool allows_delete_if_absent = false;
+};
+
+// All return INVALID_ARGUMENT with the reason.
+absl::Status ValidateSizes(size_t key_bytes, size_t value_bytes,
+                           const RequestLimits& limits = {});
+// Whether the action takes these fields.
+absl::Status ValidateFields(const Step& step);
+absl::Status Validate(const Request& request, const RequestLimits& limits = {});
+
+// The start of the message for a step that the cluster cannot execute yet.
+std::string NeedsLevel(const Request& request);
+
+}  // namespace kv739::kv
+
+#endif  // KV739_KV_REQUEST_REQUEST_H_

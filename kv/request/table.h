@@ -1,0 +1,241 @@
+// The actions, options and result codes that exist. Validation, roles, feature
+// levels, codecs, metric labels, the audit log and the front ends all read
+// these tables. Each table is a switch without a default, so an enumerator
+// without a row does not compile.
+//
+// Actions and options are numbered without gaps. Their numbers are stored in
+// the Raft log and sent in frames.
+#ifndef KV739_KV_REQUEST_TABLE_H_
+#define KV739_KV_REQUEST_TABLE_H_
+
+#include <array>
+#include <cstddef>
+#include <cstdint>
+
+#include "absl/status/status.h"
+#include "kv/base/types.h"
+#include "kv/net/principal.h"
+
+namespace kv739::kv {
+
+// ---- options ----
+
+enum class Option : uint8_t {
+  kIfVersion,  // write only if the key has this version; 0: if it is absent
+  kBlind,      // do not read or return the old value
+};
+
+struct OptionRow {
+  enum class Type : uint8_t { kFlag, kUnsigned, kSigned };
+  const char* name = nullptr;  // in gRPC, HTTP and messages
+  Type type = Type::kFlag;
+};
+
+constexpr OptionRow Describe(Option option) {
+  using enum OptionRow::Type;
+  switch (option) {
+    case Option::kIfVersion:
+      return {"if_version", kUnsigned};
+    case Option::kBlind:
+      return {"blind", kFlag};
+  }
+  return {};
+}
+
+// A set of options, one bit each.
+using OptionMask = uint32_t;
+template <typename... Each>
+constexpr OptionMask MaskOf(Each... options) {
+  return (OptionMask{0} | ... | (OptionMask{1} << static_cast<int>(options)));
+}
+
+// ---- actions ----
+
+enum class Action : uint8_t {
+  kGet = 1,
+  kPut = 2,
+  kDelete = 3,
+  kAppend = 4,
+  kOpenSession = 5,
+  kScan = 6,
+  kDirectory = 7,
+  kAudit = 8,
+};
+
+struct ActionRow {
+  enum class Kind : uint8_t {
+    kRead,      // of one key
+    kWrite,     // of one key; kv/mutation.cc says what it does
+    kScan,      // of the keys with a prefix
+    kSession,   // opens a session in a group
+    kInternal,  // made by servers only; no front end accepts it
+  };
+
+  const char* name = nullptr;  // in metrics, the audit log and messages
+  const char* verb = name;     // in HTTP paths and batches
+  const char* summary = "";    // for /openapi.json
+  Kind kind = Kind::kWrite;
+  Role role = Role::kWriter;
+  bool takes_value = false;
+  OptionMask options = 0;
+  bool needs_disk_space = false;   // rejected while the disk is nearly full
+  bool returns_new_value = false;  // instead of the old one
+  // The feature levels that the action needs, without and with kIfVersion.
+  uint32_t level = 0;
+  uint32_t conditional_level = level;
+  // The name of a stale read, or of a write with kIfVersion.
+  const char* variant_name = nullptr;
+};
+
+constexpr ActionRow Describe(Action action) {
+  using enum ActionRow::Kind;
+  using enum Option;
+  switch (action) {
+    case Action::kGet:
+      return {.name = "get",
+              .kind = kRead,
+              .role = Role::kReader,
+              .variant_name = "get_stale"};
+    case Action::kPut:
+      return {.name = "put",
+              .takes_value = true,
+              .options = MaskOf(kIfVersion, kBlind),
+              .needs_disk_space = true,
+              .variant_name = "compare_and_swap"};
+    case Action::kDelete:
+      return {.name = "delete",
+              .options = MaskOf(kIfVersion),
+              .conditional_level = 1,
+              .variant_name = "compare_and_delete"};
+    case Action::kAppend:
+      return {.name = "append", .takes_value = true, .needs_disk_space = true};
+    case Action::kOpenSession:
+      return {.name = "open_session", .kind = kSession};
+    case Action::kScan:
+      return {.name = "scan",
+              .kind = kScan,
+              .role = Role::kReader,
+              .variant_name = "scan_stale"};
+    case Action::kDirectory:  // the value is a change of the cluster metadata
+      return {.name = "directory",
+              .kind = kInternal,
+              .role = Role::kNode,
+              .takes_value = true};
+    case Action::kAudit:
+      return {.name = "audit", .kind = kInternal, .role = Role::kNode};
+  }
+  return {};
+}
+
+// ---- result codes ----
+
+// Only kUnknown leaves open whether a write took effect.
+enum class Code : uint8_t {
+  kOk,
+  kInvalidArgument,
+  kNotLeader,
+  kWrongGroup,
+  kOverloaded,
+  kUnavailable,
+  kUnknown,
+  kSessionUnknown,
+  kSequenceRefused,
+  kValueTooLarge,
+  kInternal,
+  kRefused,  // a change of the cluster metadata
+  kDenied,
+  kUnauthenticated,
+  kTimeout,      // the client retried until the deadline
+  kClosed,       // the client was closed first
+  kUnsupported,  // some servers are too old
+};
+
+struct CodeRow {
+  const char* name = nullptr;  // in metrics
+  // The number in kv739.v1.ErrorCode and in frames. Of the codes that share a
+  // number, the first is decoded.
+  uint8_t wire = 0;
+  // Each front end derives its own status from this.
+  absl::StatusCode status = absl::StatusCode::kOk;
+  // Set if kv/mutation.cc returns the code: why the stored value does not allow
+  // the write.
+  const char* rejection = nullptr;
+};
+
+constexpr CodeRow Describe(Code code) {
+  using Status = absl::StatusCode;
+  switch (code) {
+    case Code::kOk:
+      return {"ok", 0, Status::kOk};
+    case Code::kInvalidArgument:
+      return {"invalid_argument", 1, Status::kInvalidArgument};
+    case Code::kNotLeader:
+      return {"not_leader", 2, Status::kUnavailable};
+    case Code::kWrongGroup:
+      return {"wrong_group", 3, Status::kFailedPrecondition};
+    case Code::kOverloaded:
+      return {"overloaded", 4, Status::kResourceExhausted};
+    case Code::kUnavailable:
+      return {"unavailable", 5, Status::kUnavailable};
+    case Code::kUnknown:
+      return {"unknown", 6, Status::kUnknown};
+    case Code::kSessionUnknown:
+      return {"session_unknown", 7, Status::kFailedPrecondition};
+    case Code::kSequenceRefused:
+      return {"sequence_refused", 8, Status::kFailedPrecondition};
+    case Code::kValueTooLarge:
+      return {"value_too_large", 9, Status::kInvalidArgument};
+    case Code::kInternal:
+      return {"internal", 10, Status::kInternal};
+    case Code::kRefused:
+      return {"refused", 10, Status::kInternal};
+    case Code::kDenied:
+      return {"denied", 11, Status::kPermissionDenied};
+    case Code::kUnauthenticated:
+      return {"unauthenticated", 11, Status::kUnauthenticated};
+    case Code::kTimeout:
+      return {"timeout", 5, Status::kDeadlineExceeded};
+    case Code::kClosed:
+      return {"closed", 5, Status::kCancelled};
+    case Code::kUnsupported:
+      return {"unsupported", 13, Status::kUnimplemented};
+  }
+  return {};
+}
+
+// ---- walking the tables ----
+
+// All enumerators from `kFirst` on that have a row.
+template <auto kFirst>
+constexpr auto Enumerate() {
+  constexpr auto kAt = [](size_t n) {
+    return static_cast<decltype(kFirst)>(static_cast<size_t>(kFirst) + n);
+  };
+  constexpr size_t kCount = [](auto at) {
+    size_t count = 0;
+    while (Describe(at(count)).name != nullptr) ++count;
+    return count;
+  }(kAt);
+  std::array<decltype(kFirst), kCount> all{};
+  for (size_t n = 0; n < kCount; ++n) all[n] = kAt(n);
+  return all;
+}
+inline constexpr auto kOptions = Enumerate<Option::kIfVersion>();
+inline constexpr auto kActions = Enumerate<Action::kGet>();
+inline constexpr auto kCodes = Enumerate<Code::kOk>();
+
+// Describe(action) without the switch, for the request path.
+inline const ActionRow& RowOf(Action action) {
+  static constexpr auto kRows = [] {
+    std::array<ActionRow, kActions.size() + 1> rows{};
+    for (const Action each : kActions) {
+      rows[static_cast<size_t>(each)] = Describe(each);
+    }
+    return rows;
+  }();
+  return kRows[static_cast<size_t>(action)];
+}
+
+}  // namespace kv739::kv
+
+#endif  // KV739_KV_REQUEST_TABLE_H_

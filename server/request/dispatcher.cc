@@ -1,0 +1,95 @@
+#include "server/request/dispatcher.h"
+
+#include <utility>
+
+#include "server/auth/session_caller.h"
+
+namespace kv739::server {
+
+void Dispatcher::Start(SubmitLocally submit) {
+  submit_ = std::move(submit);
+  if (forwarder_ != nullptr) forwarder_->Start(submit_);
+}
+
+void Dispatcher::Authenticate(Sender* sender) const {
+  const Caller& caller = sender->asker.caller;
+  sender->free = access_->IsFree(caller);
+  sender->known = access_->CheckKnown(caller);
+  sender->in_sessions = SessionCallerOf(caller);
+}
+
+Sender Dispatcher::OriginalSender(const Sender& server, absl::string_view asker,
+                                  bool askers_session) const {
+  Sender sender = server;
+  absl::StatusOr<Asker> original = access_->PassedOn(server.asker, asker);
+  if (!original.ok()) {
+    sender.known = original.status();
+    return sender;
+  }
+  sender.asker = *std::move(original);
+  Authenticate(&sender);
+  if (!askers_session) sender.in_sessions = server.in_sessions;
+  return sender;
+}
+
+std::optional<kv::Result> Dispatcher::Authorize(
+    const Sender& sender, const kv::Request& request) const {
+  if (sender.free) return std::nullopt;
+  const absl::Status may = sender.known.ok()
+                               ? CheckRoles(*sender.asker.caller, request)
+                               : sender.known;
+  if (may.ok()) return std::nullopt;
+  const kv::Label label = kv::Label::Of(request);
+  access_->Note(
+      sender.asker.caller, sender.asker.from,
+      sender.route.empty() ? absl::string_view(label.name()) : sender.route,
+      request.key, may);
+  kv::Result rejection =
+      kv::Failure(absl::IsUnauthenticated(may) ? kv::Code::kUnauthenticated
+                                               : kv::Code::kDenied,
+                  std::string(may.message()));
+  rejection.label = label;
+  return rejection;
+}
+
+std::optional<kv::Result> Dispatcher::Add(const Sender& sender,
+                                          Operation&& operation,
+                                          Batch* batch) const {
+  std::optional<kv::Result> rejection = Authorize(sender, operation);
+  if (rejection) {
+    rejection->tag = operation.tag;
+  } else {
+    operation.session_caller = sender.in_sessions;
+    batch->operations_.push_back(std::move(operation));
+  }
+  return rejection;
+}
+
+void Dispatcher::Submit(Batch* batch) const {
+  if (batch->size() > 0) submit_(std::exchange(batch->operations_, {}));
+}
+
+void Dispatcher::Execute(const Sender& sender, Operation operation,
+                         std::shared_ptr<ForwardedCaller> caller,
+                         absl::Duration time_left) const {
+  std::optional<kv::Result> rejection = Authorize(sender, operation);
+  // The leader checks again, with its settings. A gRPC call has already been
+  // checked by the local replica that did not take it.
+  if (!rejection && sender.front_end != FrontEnd::kGrpc) {
+    if (const absl::Status valid = kv::Validate(operation); !valid.ok()) {
+      rejection = operation.Rejection(kv::Code::kInvalidArgument,
+                                      std::string(valid.message()));
+    }
+  }
+  if (rejection) {
+    caller->Deliver(*std::move(rejection));
+    caller->Flush();
+    return;
+  }
+  operation.session_caller = sender.in_sessions;
+  forwarder_->Forward({sender.front_end, std::move(operation),
+                       access_->PassOn(sender.asker), std::move(caller),
+                       time_left});
+}
+
+}  // namespace kv739::server

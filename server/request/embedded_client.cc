@@ -1,0 +1,307 @@
+#include "server/request/embedded_client.h"
+
+#include <algorithm>
+#include <atomic>
+#include <mutex>
+#include <string>
+#include <utility>
+
+#include "absl/base/thread_annotations.h"
+#include "absl/container/flat_hash_map.h"
+#include "absl/strings/str_cat.h"
+#include "client/client.h"
+#include "kv/base/invariant.h"
+#include "server/auth/session_caller.h"
+#include "server/request/local_link.h"
+
+namespace kv739::server {
+namespace {
+
+// What a call takes beside its key and value.
+constexpr uint64_t kCallBytes = 512;
+// The answer is on its way so long before the caller gives up, or a tenth of
+// the time that it waits.
+constexpr absl::Duration kMargin = absl::Milliseconds(50);
+
+absl::Duration PatienceFor(absl::Duration time_left) {
+  if (time_left == absl::InfiniteDuration()) return kDefaultPatience;
+  return std::min(time_left - std::min(time_left / 10, kMargin),
+                  kLongestPatience);
+}
+
+// Calls under way and what they hold.
+struct Load {
+  uint32_t calls = 0;
+  uint64_t bytes = 0;
+
+  void Add(uint64_t b) {
+    ++calls;
+    bytes += b;
+  }
+  void Remove(uint64_t b) {
+    --calls;
+    bytes -= b;
+  }
+};
+
+// gRPC has no codes for the client's own errors. Nothing was done, and the last
+// reason is the one to act on.
+void UseServerCode(kv::Result* result) {
+  if (result->code != kv::Code::kTimeout && result->code != kv::Code::kClosed &&
+      result->code != kv::Code::kUnavailable) {
+    return;
+  }
+  result->code = result->cause == kv::Code::kOverloaded
+                     ? kv::Code::kOverloaded
+                     : kv::Code::kUnavailable;
+}
+
+class EmbeddedClientImpl : public EmbeddedClient {
+ public:
+  EmbeddedClientImpl(const MapHolder* maps, Options options)
+      : maps_(maps), options_(std::move(options)) {}
+  ~EmbeddedClientImpl() override { EmbeddedClientImpl::Stop(); }
+
+  void Start(SubmitLocally submit) override;
+  void Forward(ForwardedCall forwarded) override;
+  void Hold(bool hold) override;
+  void OnNewMap() override;
+  void Stop() override;
+
+ private:
+  class Call;
+
+  // Counts the call as in flight and returns the client, or sets its result.
+  client::Client* Admit(Call* call) ABSL_LOCKS_EXCLUDED(mutex_);
+  // Why there is no room for the call, or "".
+  std::string TakeRoom(const Call& call) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  void LeaveRoom(const Call& call) ABSL_LOCKS_EXCLUDED(mutex_);
+  void MakeClient() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  void Submit(std::vector<Operation> operations);
+  kv::SessionCaller SessionCallerFor(const client::Operation& operation) const;
+
+  const MapHolder* const maps_;
+  const Options options_;
+  Poller local_thread_;
+  SubmitLocally submit_;  // set before started_
+  std::atomic<bool> started_{false};
+  std::atomic<bool> held_{false};
+
+  mutable std::mutex mutex_;
+  bool stopped_ ABSL_GUARDED_BY(mutex_) = false;
+  uint32_t http_calls_ ABSL_GUARDED_BY(mutex_) = 0;
+  Load load_ ABSL_GUARDED_BY(mutex_);
+  absl::flat_hash_map<raft::GroupId, Load> group_loads_ ABSL_GUARDED_BY(mutex_);
+  // Made with the first call: many servers never have one.
+  std::unique_ptr<client::Client> client_ ABSL_GUARDED_BY(mutex_);
+};
+
+class EmbeddedClientImpl::Call : public client::Operation {
+ public:
+  Call(EmbeddedClientImpl* owner, ForwardedCall* from)
+      : client::Operation(std::move(from->operation)),
+        of_grpc(from->front_end == FrontEnd::kGrpc),
+        session_caller(from->operation.session_caller),
+        owner_(owner),
+        caller_(std::move(from->caller)),
+        quick_(caller_->IsQuick()) {
+    asker = std::move(from->asker);
+  }
+
+  uint64_t bytes() const {
+    return kCallBytes + request.key.size() + request.value.size();
+  }
+  void Finished() override {
+    owner_->LeaveRoom(*this);
+    Answer();
+  }
+  void Answer() {
+    KV739_KV_CHECK(!std::exchange(answered_, true), "a call is answered twice");
+    result.label = kv::Label::Of(request);
+    result.group = request.group;
+    result.map_epoch = owner_->maps_->epoch();
+    if (result.ok()) result.leader = *server;
+    if (of_grpc) {
+      UseServerCode(&result);
+      ++owner_->options_.counts
+            ->forwarded[result.label.index()][static_cast<size_t>(result.code)];
+    }
+    caller_->Deliver(std::move(result));
+    caller_->Flush();
+  }
+  // Otherwise Finished() is called on the client's own thread.
+  bool IsWaitedFor() const override { return quick_; }
+  bool IsAbandoned() const override { return !caller_->IsAwaited(); }
+
+  const bool of_grpc;
+  const kv::SessionCaller session_caller;
+
+ private:
+  EmbeddedClientImpl* const owner_;
+  const std::shared_ptr<ForwardedCaller> caller_;
+  const bool quick_;
+  bool answered_ = false;
+};
+
+void EmbeddedClientImpl::Start(SubmitLocally submit) {
+  submit_ = std::move(submit);
+  started_ = true;
+}
+
+void EmbeddedClientImpl::Submit(std::vector<Operation> operations) {
+  if (started_) return submit_(std::move(operations));
+  for (const Operation& operation : operations) {
+    operation.sink->Deliver(
+        operation.Rejection(kv::Code::kUnavailable, "the server is starting"));
+    operation.sink->Flush();
+  }
+}
+
+// The client's own sessions belong to this server's certificate, as they do
+// when another server opens them.
+kv::SessionCaller EmbeddedClientImpl::SessionCallerFor(
+    const client::Operation& operation) const {
+  if (operation.IsCallersSession()) {
+    return static_cast<const Call&>(operation).session_caller;
+  }
+  const std::shared_ptr<TlsContext>& tls = options_.access->tls();
+  if (operation.request.action != kv::Action::kOpenSession || tls == nullptr) {
+    return {};
+  }
+  absl::StatusOr<Principal> self = ReadPrincipal(tls->texts().certificate);
+  if (!self.ok()) return {};
+  return SessionCallerOf(std::make_shared<const Principal>(*std::move(self)));
+}
+
+void EmbeddedClientImpl::MakeClient() {
+  const MapHolder::Map map = maps_->Get();
+  client::Client::Options options;
+  options.max_pending = options_.limits.calls + options_.limits.http_calls;
+  options.security.tls = options_.access->tls();
+  options.security.prefer = options_.access->mode() == TlsMode::kAllow;
+  options.local_link =
+      [this](client::NodeIndex node, const std::string& address,
+             client::Link::Owner* owner) -> std::unique_ptr<client::Link> {
+    if (address != options_.self) return nullptr;
+    return MakeLocalLink(
+        {&local_thread_, maps_,
+         [this](std::vector<Operation> batch) { Submit(std::move(batch)); },
+         [this](const client::Operation& of) { return SessionCallerFor(of); }},
+        node, owner);
+  };
+  local_thread_.Start();
+  client_ = client::Client::Make(*map, options);
+  // It takes the first one for a guess.
+  client_->LearnMap(*map, "");
+}
+
+client::Client* EmbeddedClientImpl::Admit(Call* call) {
+  const raft::GroupId group = call->request.group;
+  if (call->of_grpc && maps_->Get()->FindGroup(group) == nullptr) {
+    call->result =
+        kv::Failure(kv::Code::kWrongGroup,
+                    absl::StrCat("there is no group ", group.value()));
+    return nullptr;
+  }
+  const std::lock_guard lock(mutex_);
+  if (stopped_) {
+    call->result = kv::Failure(kv::Code::kClosed, "the server is stopping");
+    return nullptr;
+  }
+  if (std::string why = TakeRoom(*call); !why.empty()) {
+    call->result = kv::Failure(kv::Code::kOverloaded, std::move(why));
+    return nullptr;
+  }
+  if (client_ == nullptr) MakeClient();
+  return client_.get();
+}
+
+std::string EmbeddedClientImpl::TakeRoom(const Call& call) {
+  const ForwardLimits& limits = options_.limits;
+  if (!call.of_grpc) {
+    if (http_calls_ >= limits.http_calls) {
+      return absl::StrCat(http_calls_,
+                          " HTTP operations are already pending, "
+                          "which is the limit");
+    }
+    ++http_calls_;
+    return "";
+  }
+  const uint64_t bytes = call.bytes();
+  const auto full = [bytes](const Load& load, uint32_t calls, uint64_t most,
+                            absl::string_view whose) -> std::string {
+    if (load.calls < calls && load.bytes + bytes <= most) return "";
+    return absl::StrCat("this server is already forwarding ", load.calls,
+                        " calls with ", load.bytes, " bytes ", whose,
+                        "; the limits are ", calls, " and ", most);
+  };
+  Load& of_group = group_loads_[call.request.group];
+  std::string why = full(of_group, limits.group_calls, limits.group_bytes,
+                         absl::StrCat("to group ", call.request.group.value()));
+  if (why.empty()) why = full(load_, limits.calls, limits.bytes, "in total");
+  if (!why.empty()) return why;
+  of_group.Add(bytes);
+  load_.Add(bytes);
+  ++options_.counts->forwarding;
+  return "";
+}
+
+void EmbeddedClientImpl::LeaveRoom(const Call& call) {
+  const std::lock_guard lock(mutex_);
+  if (!call.of_grpc) {
+    --http_calls_;
+    return;
+  }
+  load_.Remove(call.bytes());
+  group_loads_[call.request.group].Remove(call.bytes());
+  --options_.counts->forwarding;
+}
+
+void EmbeddedClientImpl::Forward(ForwardedCall forwarded) {
+  const auto call = std::make_shared<Call>(this, &forwarded);
+  client::Client* const client = Admit(call.get());
+  if (client == nullptr) return call->Answer();
+  // 0 would be the client's default.
+  call->deadline = client->DeadlineIn(static_cast<int>(std::max<int64_t>(
+      absl::ToInt64Milliseconds(PatienceFor(forwarded.time_left)), 1)));
+  if (client->Submit(call) != KV739_OK) call->Finished();
+}
+
+void EmbeddedClientImpl::Hold(bool hold) {
+  if (held_.exchange(hold) == hold) return;
+  client::Client* client = nullptr;
+  {
+    const std::lock_guard lock(mutex_);
+    if (!stopped_) client = client_.get();
+  }
+  if (client == nullptr) return;
+  client->Hold(hold);
+  // Another thread may have ended the hold just before this one began it.
+  if (hold && !held_) client->Hold(false);
+}
+
+void EmbeddedClientImpl::OnNewMap() {
+  const std::lock_guard lock(mutex_);
+  if (client_ != nullptr) client_->LearnMap(*maps_->Get(), "");
+}
+
+void EmbeddedClientImpl::Stop() {
+  client::Client* client = nullptr;
+  {
+    const std::lock_guard lock(mutex_);
+    stopped_ = true;
+    client = client_.get();
+  }
+  // Calls end meanwhile, and leave their room.
+  if (client != nullptr) client->Close();
+  local_thread_.Stop();
+}
+
+}  // namespace
+
+std::unique_ptr<EmbeddedClient> EmbeddedClient::Make(const MapHolder* maps,
+                                                     Options options) {
+  return std::make_unique<EmbeddedClientImpl>(maps, std::move(options));
+}
+
+}  // namespace kv739::server

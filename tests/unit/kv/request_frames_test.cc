@@ -1,0 +1,126 @@
+#include <gtest/gtest.h>
+
+#include <memory>
+#include <string>
+
+#include "absl/strings/escaping.h"
+#include "kv/request/frames.h"
+#include "tests/support/requests.h"
+
+namespace kv739::kv {
+namespace {
+
+// It has these bytes, is read from them, and from no part of them.
+void ExpectRequestBytes(FrameType type, const Request& request,
+                        const Attempt& attempt, const std::string& hex) {
+  std::string bytes;
+  AppendRequest(type, request, attempt, &bytes);
+  EXPECT_EQ(absl::BytesToHexString(bytes), hex);
+  for (size_t size = 0; size <= bytes.size(); ++size) {
+    Reader in({bytes.data(), size});
+    Request read;
+    Attempt read_attempt;
+    ASSERT_EQ(ReadRequest(type, &in, &read, &read_attempt),
+              size == bytes.size())
+        << hex;
+    if (size < bytes.size()) continue;
+    EXPECT_EQ(read_attempt, attempt);
+    EXPECT_EQ(read.options, request.options);
+    std::string again;
+    AppendRequest(type, read, read_attempt, &again);
+    EXPECT_EQ(again, bytes);
+  }
+}
+
+void ExpectResultBytes(const Result& result, const std::string& hex) {
+  std::string bytes;
+  AppendResult(result, &bytes);
+  EXPECT_EQ(absl::BytesToHexString(bytes), hex);
+  for (size_t size = 0; size <= bytes.size(); ++size) {
+    Reader in({bytes.data(), size});
+    Result read;
+    ASSERT_EQ(ReadResult(&in, &read), size == bytes.size()) << hex;
+    std::string again;
+    AppendResult(read, &again);
+    EXPECT_TRUE(size < bytes.size() || again == bytes) << hex;
+  }
+}
+
+TEST(RequestFrames, BothFormsAreAsDocumented) {
+  const auto expect = [](const Request& request, const Attempt& attempt,
+                         const char* released, const char* general) {
+    ASSERT_TRUE(FitsOperationsFrame(request));
+    ExpectRequestBytes(FrameType::kOperations, request, attempt, released);
+    ExpectRequestBytes(FrameType::kRequests, request, attempt, general);
+  };
+  expect({{.key = "k"}, /*stale=*/true},
+         {.tag = 9, .timeout_ms = 300, .asker = "a"}, "010109ac020161016b",
+         "0101000109ac020161016b");
+  Request put{{Action::kPut, "k", "v"}};
+  put.options.Set(Option::kIfVersion, 4);
+  expect(put, {.session = 1, .sequence = 2, .floor = 3},
+         "0500000000016b017601020304", "0102010400000000016b0176010203");
+  put.options = {};
+  put.options.Set(Option::kBlind);
+  expect(put, {}, "0202000000016b017600000000", "01020200000000016b0176000000");
+  Request open{{Action::kOpenSession}};
+  open.group = raft::GroupId(5);
+  expect(open, {}, "07000000000005", "010500000000000005");
+  Request scan{{Action::kScan}};
+  scan.scan = std::make_shared<ScanRequest>(ScanRequest{.slot = 1,
+                                                        .prefix = "p",
+                                                        .max_keys = 2,
+                                                        .max_bytes = 3,
+                                                        .keys_only = true});
+  expect(scan, {}, "0802000000000170010203", "01060002000000000170010203");
+}
+
+TEST(RequestFrames, ClientsCannotSendInternalOrUnknownActions) {
+  for (int number = 0; number < 256; ++number) {
+    const std::string bytes =
+        std::string{1, static_cast<char>(number)} + std::string(16, '\0');
+    Reader in(bytes);
+    Request request;
+    Attempt attempt;
+    const bool known = number >= 1 && number <= std::ssize(kActions);
+    EXPECT_EQ(ReadRequest(FrameType::kRequests, &in, &request, &attempt),
+              known && !Label{static_cast<Action>(number)}.IsInternal())
+        << number;
+  }
+}
+
+TEST(RequestFrames, UnknownOptionsAndSeveralStepsAreMalformed) {
+  for (const char* start : {"0102808001", "020200"}) {
+    const std::string bytes =
+        absl::HexStringToBytes(start) + std::string(16, '\0');
+    Reader in(bytes);
+    Request request;
+    Attempt attempt;
+    EXPECT_FALSE(ReadRequest(FrameType::kRequests, &in, &request, &attempt));
+  }
+}
+
+TEST(RequestFrames, ResultsAreAsDocumented) {
+  ExpectResultBytes({.tag = 9,
+                     .found = true,
+                     .swapped = true,
+                     .version = 1,
+                     .value = "v",
+                     .session = 2},
+                    "0003090100000000000000020176");
+  ExpectResultBytes({.code = Code::kWrongGroup,
+                     .message = "m",
+                     .leader = "l",
+                     .map_epoch = 4,
+                     .settled = true},
+                    "030800016d016c04");
+  ExpectResultBytes(
+      {.page = std::make_shared<ScanPage>(ScanPage{.entries = {{"k", "v", 1}},
+                                                   .more = true,
+                                                   .next_slot = 2,
+                                                   .next_from = "n"})},
+      "00040001016b017601000000000000000102016e");
+}
+
+}  // namespace
+}  // namespace kv739::kv
