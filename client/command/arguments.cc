@@ -6,13 +6,13 @@
 #include <optional>
 
 #include "absl/strings/match.h"
-#include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "client/admin/report/text.h"
 #include "client/command/base/candidates.h"
 #include "client/command/bench/bench.h"
 #include "client/command/help.h"
+#include "client/command/key_verbs.h"
 #include "client/command/transfer_verbs.h"
 #include "client/command/verbs.h"
 #include "kv/base/edit_distance.h"
@@ -31,13 +31,11 @@ struct Words {
   std::string address;
   std::vector<std::string> addresses;
   std::string output = "text";
-  uint64_t number = 0;  // a version or a group
-  std::optional<uint64_t> if_version;
+  uint64_t number = 0;  // a group
   uint64_t rows = 10;
   uint64_t lines = 50;
   bool flag = false;
   bool force = false;
-  GetArguments get;
   ScanArguments scan;
   PingArguments ping;
   LeaveArguments leave;
@@ -46,18 +44,6 @@ struct Words {
 };
 
 using Action = std::function<int(Context&)>;
-
-// The parser would take -1 for a very large number.
-CLI::Validator WholeNumber() {
-  return CLI::Validator(
-      [](const std::string& word) {
-        uint64_t number = 0;
-        return absl::SimpleAtoi(word, &number) && word.front() != '-'
-                   ? std::string()
-                   : "not a whole number: " + Escape(word);
-      },
-      "UINT");
-}
 
 // Adds a verb whose parsing sets *chosen.
 CLI::App* AddVerb(CLI::App* app, const char* name, const char* what,
@@ -74,34 +60,8 @@ constexpr char kScanHelp[] =
     "are added or deleted while it runs.";
 
 // The words outlive the parser: verbs run after it is gone.
-void AddDataVerbs(CLI::App* app, const std::shared_ptr<Words>& w,
-                  Action* chosen) {
-  const char* value_help = "Value, or - to read standard input";
-  CLI::App* get =
-      AddVerb(app, "get", "Print the value of a key", chosen, [w](Context& c) {
-        w->get.key = w->key;
-        w->get.raw = w->output == "raw";
-        return Get(c, w->get);
-      });
-  get->add_option("KEY", w->key, "Key name")->required();
-  get->add_option("-o,--output", w->output,
-                  "Output format; raw omits the final newline")
-      ->check(CLI::IsMember({"text", "raw"}));
-  get->add_flag("-v,--verbose", w->get.verbose,
-                "Also print the version, to standard error");
-
-  CLI::App* put =
-      AddVerb(app, "put", "Store a value and show the previous one", chosen,
-              [w](Context& c) { return Put(c, w->key, w->value); });
-  put->add_option("KEY", w->key, "Key name")->required();
-  put->add_option("VALUE", w->value, value_help)->required();
-
-  CLI::App* set =
-      AddVerb(app, "set", "Store a value without reading the previous one",
-              chosen, [w](Context& c) { return Set(c, w->key, w->value); });
-  set->add_option("KEY", w->key, "Key name")->required();
-  set->add_option("VALUE", w->value, value_help)->required();
-
+void AddScanVerb(CLI::App* app, const std::shared_ptr<Words>& w,
+                 Action* chosen) {
   CLI::App* scan = AddVerb(app, "scan", "List keys and their values", chosen,
                            [w](Context& c) { return Scan(c, w->scan); });
   scan->add_option("PREFIX", w->scan.prefix, "Key prefix (default: all keys)");
@@ -112,35 +72,6 @@ void AddDataVerbs(CLI::App* app, const std::shared_ptr<Words>& w,
   scan->add_flag("-0,--null", w->scan.nul,
                  "Print raw bytes, with a NUL after each key and value");
   scan->footer(kScanHelp);
-
-  CLI::App* del = AddVerb(
-      app, "del", "Delete a key (exit status 1 if it is missing)", chosen,
-      [w](Context& c) { return Delete(c, w->key, w->if_version); });
-  del->add_option("KEY", w->key, "Key name")->required();
-  del->add_option("--if-version", w->if_version,
-                  "Delete only if the key has this version")
-      ->check(WholeNumber());
-
-  CLI::App* append =
-      AddVerb(app, "append", "Append to a value, creating the key if needed",
-              chosen, [w](Context& c) { return Append(c, w->key, w->value); });
-  append->add_option("KEY", w->key, "Key name")->required();
-  append
-      ->add_option("VALUE", w->value,
-                   "Text to append, or - to read standard input")
-      ->required();
-
-  CLI::App* cas =
-      AddVerb(app, "cas", "Store a value only if the key's version matches",
-              chosen, [w](Context& c) {
-                return CompareAndSwap(c, w->key, w->number, w->value);
-              });
-  cas->add_option("KEY", w->key, "Key name")->required();
-  cas->add_option("EXPECTED_VERSION", w->number,
-                  "Version from `get -v`, or 0 if the key must not exist")
-      ->required()
-      ->check(WholeNumber());
-  cas->add_option("VALUE", w->value, value_help)->required();
 }
 
 constexpr char kMoveHelp[] =
@@ -559,7 +490,8 @@ std::unique_ptr<CLI::App> BuildParser(bool in_shell, Options* options,
   const auto words = std::make_shared<Words>();
   // Subcommands take this over: `kv739 status --json` is `kv739 --json status`.
   app->fallthrough();
-  AddDataVerbs(app.get(), words, chosen);
+  AddKeyVerbs(app.get(), chosen);
+  AddScanVerb(app.get(), words, chosen);
   AddTransferVerbs(app.get(), chosen);
   AddClusterVerbs(app.get(), words, chosen);
   app->add_flag("--json", options->json,

@@ -2,6 +2,7 @@
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "client/command/key_verbs.h"
 
 namespace kv739::command {
 namespace {
@@ -16,14 +17,6 @@ constexpr HelpExample kHelpExamples[] = {
     {"kv739", "kv739 put greeting hello"},
     {"kv739", "kv739 get greeting"},
     {"kv739", "kv739 status"},
-    {"kv739 get", "kv739 get greeting"},
-    {"kv739 get", "kv739 get -o raw logo > logo.png"},
-    {"kv739 put", "kv739 put greeting hello"},
-    {"kv739 put", "kv739 put logo - < logo.png"},
-    {"kv739 set", "kv739 set greeting hello"},
-    {"kv739 append", "kv739 append greeting ', world'"},
-    {"kv739 cas", "kv739 cas lock 0 worker-1"},
-    {"kv739 del", "kv739 del greeting"},
     {"kv739 scan", "kv739 scan users/ --limit 10"},
     {"kv739 status", "kv739 status --wait"},
     {"kv739 top", "kv739 top -n 5"},
@@ -78,7 +71,7 @@ constexpr HelpExample kHelpExamples[] = {
 }  // namespace
 
 std::vector<absl::string_view> ExamplesOf(absl::string_view command) {
-  std::vector<absl::string_view> own;
+  std::vector<absl::string_view> own = KeyVerbExamples(command);
   std::vector<absl::string_view> of_subcommands;
   absl::string_view previous;
   for (const HelpExample& example : kHelpExamples) {

@@ -21,11 +21,11 @@ using kv::WrapAfter;
 
 struct CommandGroup {
   const char* title;
-  const char* commands;
+  const char* commands;  // after those whose CLI11 group is `title`
 };
 
 constexpr CommandGroup kCommandGroups[] = {
-    {"Keys", "get put set append cas del scan"},
+    {"Keys", "scan"},
     {"Status", "status top events ring check ping"},
     {"Membership", "server member group leader move rebalance"},
     {"Security", "cert token"},
@@ -84,6 +84,10 @@ std::string CommandSections(const CLI::App& app) {
   std::string text;
   for (const CommandGroup& group : kCommandGroups) {
     std::string rows;
+    for (const CLI::App* command : app.get_subcommands({})) {
+      if (command->get_group() != group.title) continue;
+      rows += HelpRow(command->get_name(), command->get_description());
+    }
     for (absl::string_view name : absl::StrSplit(group.commands, ' ')) {
       rows += CommandRows(app, name);
     }

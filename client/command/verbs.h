@@ -13,22 +13,8 @@
 
 namespace kv739::command {
 
-// ---- data_verbs.cc ----
+// ---- key_verbs.cc ----
 
-struct GetArguments {
-  std::string key;
-  bool raw = false;      // no newline behind the value
-  bool verbose = false;  // the version on err
-};
-int Get(Context& context, const GetArguments& arguments);
-int Put(Context& context, const std::string& key, const std::string& value);
-// `expected`: only if that is the key's version.
-int Delete(Context& context, const std::string& key,
-           std::optional<uint64_t> expected);
-int Set(Context& context, const std::string& key, const std::string& value);
-int Append(Context& context, const std::string& key, const std::string& value);
-int CompareAndSwap(Context& context, const std::string& key, uint64_t expected,
-                   const std::string& value);
 // Of a lib739kv error code.
 ExitCode ExitOf(int code);
 

@@ -79,6 +79,18 @@ TEST_F(CppClientTest, ASwapSaysWhatIsThere) {
   EXPECT_EQ(client_.Get("swapped"), std::nullopt);
 }
 
+TEST_F(CppClientTest, RunsAGeneralRequest) {
+  kv739_request request = {};
+  request.action = KV739_ACTION_PUT;
+  request.key = request.value = {"general", 7};
+  EXPECT_TRUE(client_.Try(Op(request)).value().done);
+  EXPECT_EQ(client_.Get("general"), "general");
+  request.action = 99;
+  const auto unknown = client_.Try(Op(request));
+  ASSERT_FALSE(unknown.ok());
+  EXPECT_EQ(unknown.error().code(), KV739_E_INVALID);
+}
+
 TEST_F(CppClientTest, ALoopGoesOverAllPages) {
   constexpr int kKeys = 2500;  // of which a page has 1000
   std::map<std::string, std::string> expected;

@@ -33,7 +33,8 @@ from ._errors import (
     Timeout,
     Unavailable,
 )
-from ._values import Answer, Operation, Outcomes, Stats
+from ._requests import Operation
+from ._values import Answer, Outcomes, Stats
 
 __all__ = [
     "Answer",

@@ -26,16 +26,15 @@ from typing import (
     Set,
     Tuple,
     Type,
-    TypeVar,
 )
 
 from . import _library as lib
 from ._errors import Closed
 from ._library import FileName, Page, milliseconds, quick
+from ._requests import AsyncCalls, Convert, Operation, T, answers_of, request_of, requests_of
 from ._thread_state import ThreadState
-from ._values import Answer, Bytes, Operation, Stats, to_bytes
+from ._values import Answer, Bytes, Stats, to_bytes
 
-T = TypeVar("T")
 # Makes what a call gives of what the library calls back with.
 Take = Callable[..., T]
 
@@ -61,7 +60,7 @@ def connect_async(
     return AsyncClient(handle, loop)
 
 
-class AsyncClient:
+class AsyncClient(AsyncCalls):
     """A connection to a cluster for one event loop. Its methods mirror those of Client.
 
     It is closed by close(), at the end of an `async with` block, or by garbage
@@ -96,57 +95,6 @@ class AsyncClient:
         """Closes the client. Pending calls raise Closed, or OutcomeUnknown for sent writes."""
         self._connection.close()
 
-    async def get(
-        self, key: Bytes, *, stale: bool = False, timeout: Optional[float] = None
-    ) -> Optional[bytes]:
-        get, get_stale = quick.kv739_client_get_async, quick.kv739_client_get_stale_async
-        return await self._call(get_stale if stale else get, _value, key, timeout)
-
-    async def read(self, key: Bytes, *, timeout: Optional[float] = None) -> Answer:
-        return await self._call(quick.kv739_client_get_async, _answer, key, timeout)
-
-    async def put(
-        self, key: Bytes, value: Bytes, *, timeout: Optional[float] = None
-    ) -> Answer:
-        value = to_bytes(value)
-        return await self._call(
-            quick.kv739_client_put_async, _written, key, timeout, value, len(value)
-        )
-
-    async def set(
-        self, key: Bytes, value: Bytes, *, timeout: Optional[float] = None
-    ) -> Answer:
-        value = to_bytes(value)
-        return await self._call(
-            quick.kv739_client_set_async, _answer, key, timeout, value, len(value)
-        )
-
-    async def append(
-        self, key: Bytes, value: Bytes, *, timeout: Optional[float] = None
-    ) -> Answer:
-        value = to_bytes(value)
-        return await self._call(
-            quick.kv739_client_append_async, _written, key, timeout, value, len(value)
-        )
-
-    async def delete(self, key: Bytes, *, timeout: Optional[float] = None) -> Answer:
-        return await self._call(quick.kv739_client_delete_async, _answer, key, timeout)
-
-    async def compare_and_swap(
-        self, key: Bytes, expected: int, value: Bytes, *, timeout: Optional[float] = None
-    ) -> Answer:
-        value = to_bytes(value)
-        return await self._call(
-            quick.kv739_client_cas_async, _answer, key, timeout, expected, value, len(value)
-        )
-
-    async def delete_if(
-        self, key: Bytes, expected: int, *, timeout: Optional[float] = None
-    ) -> Answer:
-        return await self._call(
-            quick.kv739_client_delete_if_async, _answer, key, timeout, expected
-        )
-
     async def batch(
         self, operations: Sequence[Operation], *, timeout: Optional[float] = None
     ) -> List[Answer]:
@@ -154,12 +102,12 @@ class AsyncClient:
             return []
 
         def take(code: int, _: int, codes: Any, results: Any) -> List[Answer]:
-            return lib.answers_of(operations, code, codes, results)
+            return answers_of(operations, code, codes, results)
 
-        items, count = lib.items_of(operations), len(operations)
         return await self._start(
-            quick.kv739_client_batch_async, take, items, count, milliseconds(timeout), _on_batch
-        )
+            quick.kv739_client_execute_batch_async, take, requests_of(operations),
+            len(operations), milliseconds(timeout), _on_batch,
+        )  # fmt: skip
 
     async def flush(self) -> None:
         """Waits until all earlier calls have completed."""
@@ -190,27 +138,28 @@ class AsyncClient:
     async def _pages(
         self, prefix: Bytes, flags: int, timeout: Optional[float]
     ) -> AsyncIterator[Page]:
+        start = to_bytes(prefix)
         cursor = lib.Cursor()
         more = True
         while more:
-            page, cursor = await self._call(
-                quick.kv739_client_scan_async, _page, prefix, timeout, 0, flags, byref(cursor)
-            )
+            page, cursor = await self._start(
+                quick.kv739_client_scan_async, _page, start, len(start), 0, flags,
+                byref(cursor), milliseconds(timeout), _on_answer,
+            )  # fmt: skip
             more = page.more
             yield page
 
-    def _call(
-        self,
-        function: Any,
-        take: "Take[T]",
-        key: Bytes,
-        timeout: Optional[float],
-        *arguments: Any,
+    def _run(
+        self, operation: Operation, timeout: Optional[float], convert: Convert[T]
     ) -> "asyncio.Future[T]":
-        key = to_bytes(key)
+        def take(code: int, result: int) -> T:
+            lib.check(code)
+            return convert(operation, code, result)
+
         return self._start(
-            function, take, key, len(key), *arguments, milliseconds(timeout), _on_answer
-        )
+            quick.kv739_client_execute_async, take, request_of(operation),
+            milliseconds(timeout), _on_answer,
+        )  # fmt: skip
 
     def _start(self, function: Any, take: "Take[T]", *arguments: Any) -> "asyncio.Future[T]":
         loop = self._connection.loop
@@ -283,21 +232,6 @@ class _Connection:
                 future.set_exception(outcome)
             else:
                 future.set_result(outcome)
-
-
-def _value(code: int, result: int) -> Optional[bytes]:
-    lib.check(code)
-    return lib.value_of(result) if code == 0 else None
-
-
-def _answer(code: int, result: int) -> Answer:
-    lib.check(code)
-    return lib.answer_of(code == 0, result)
-
-
-def _written(code: int, result: int) -> Answer:
-    lib.check(code)
-    return lib.answer_of(True, result)
 
 
 def _page(code: int, result: int) -> Tuple[Page, lib.Cursor]:

@@ -9,8 +9,8 @@ from . import _library as lib
 from ._errors import Closed, Error, InvalidArgument
 from ._interruptible import STEP_MS, interruptible
 from ._library import FileName, Page, milliseconds, waiting
-from ._values import APPEND, CAS, DELETE, DELETE_IF, GET, GET_STALE, PUT, SET
-from ._values import Answer, Bytes, Operation, Stats, to_bytes
+from ._requests import BlockingCalls, Convert, Operation, T, answers_of, request_of, requests_of
+from ._values import Answer, Bytes, Stats, to_bytes
 
 
 def connect(
@@ -56,7 +56,7 @@ def ping(
     interruptible(lambda: lib.check(waiting.kv739_ping(name, timeout_ms)))
 
 
-class Client:
+class Client(BlockingCalls):
     """A thread-safe connection to a cluster.
 
     It is closed by close(), at the end of a `with` block, or by garbage collection.
@@ -84,54 +84,6 @@ class Client:
     def close(self) -> None:
         """Closes the client. Calls in progress in other threads run to completion."""
         self._handle = None
-
-    # ---- one key ----
-
-    def get(
-        self, key: Bytes, *, stale: bool = False, timeout: Optional[float] = None
-    ) -> Optional[bytes]:
-        """Returns the value, or None if the key does not exist.
-
-        With stale=True, any voter of the key's group may respond, so the value may be
-        out of date.
-        """
-        return self._call(GET_STALE if stale else GET, key, timeout).value
-
-    def read(self, key: Bytes, *, timeout: Optional[float] = None) -> Answer:
-        """Returns the value and its version."""
-        return self._call(GET, key, timeout)
-
-    def put(self, key: Bytes, value: Bytes, *, timeout: Optional[float] = None) -> Answer:
-        """Writes the value. The Answer has the old value and the new version."""
-        return self._call(PUT, key, timeout, value)
-
-    def set(self, key: Bytes, value: Bytes, *, timeout: Optional[float] = None) -> Answer:
-        """A faster put() that does not read the old value."""
-        return self._call(SET, key, timeout, value)
-
-    def append(self, key: Bytes, value: Bytes, *, timeout: Optional[float] = None) -> Answer:
-        """Appends to the value, creating the key if necessary."""
-        return self._call(APPEND, key, timeout, value)
-
-    def delete(self, key: Bytes, *, timeout: Optional[float] = None) -> Answer:
-        """Deletes the key. The Answer is false if the key did not exist."""
-        return self._call(DELETE, key, timeout)
-
-    def compare_and_swap(
-        self, key: Bytes, expected: int, value: Bytes, *, timeout: Optional[float] = None
-    ) -> Answer:
-        """Writes the value only if the key's version is `expected`.
-
-        0 means that the key must not exist. If the version differs, the Answer is false
-        and has the current value and version.
-        """
-        return self._call(CAS, key, timeout, value, expected)
-
-    def delete_if(
-        self, key: Bytes, expected: int, *, timeout: Optional[float] = None
-    ) -> Answer:
-        """Deletes the key only if its version is `expected`, which must not be 0."""
-        return self._call(DELETE_IF, key, timeout, b"", expected)
 
     # ---- many keys ----
 
@@ -191,27 +143,18 @@ class Client:
 
     # The handle must not stay in a variable: a traceback would keep it open.
 
-    def _call(
-        self,
-        kind: int,
-        key: Bytes,
-        timeout: Optional[float],
-        value: Bytes = b"",
-        expected: int = 0,
-    ) -> Answer:
-        key, value = to_bytes(key), to_bytes(value)
-        item = lib.Item(kind, (key, len(key)), (value, len(value)), expected)
+    def _run(self, operation: Operation, timeout: Optional[float], convert: Convert[T]) -> T:
         result, call = c_void_p(), c_void_p()
         handle = self._handle  # stays open until the call has ended
         try:
-            code = waiting.kv739_client_begin(
-                handle, item, milliseconds(timeout), STEP_MS, result, call
+            code = waiting.kv739_client_execute_begin(
+                handle, request_of(operation), milliseconds(timeout), STEP_MS, result, call
             )
             while code == lib.PENDING:  # signal handlers run between the steps
                 code = waiting.kv739_call_wait(call, STEP_MS, result)
             if code < 0:
                 raise self._failure(code)
-            return lib.answer_of(code == 0 or kind in (PUT, APPEND), result)
+            return convert(operation, code, result)
         finally:
             del handle
             lib.quick.kv739_result_free(result)
@@ -223,13 +166,13 @@ class Client:
         codes = (c_int * count)()
         results = (c_void_p * count)()
         try:
-            code = waiting.kv739_client_batch(
-                self._handle, lib.items_of(operations), count, milliseconds(timeout),
+            code = waiting.kv739_client_execute_batch(
+                self._handle, requests_of(operations), count, milliseconds(timeout),
                 codes, results,
             )  # fmt: skip
             if code < 0 and not any(codes):
                 raise self._failure(code)  # of the call, before any began
-            return lib.answers_of(operations, code, codes, results)
+            return answers_of(operations, code, codes, results)
         finally:
             for result in results:
                 lib.quick.kv739_result_free(result)

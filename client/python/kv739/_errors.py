@@ -86,7 +86,10 @@ class InternalError(Error):
 
 
 class Refused(Error):
-    """The cluster rejected the request. The message says why."""
+    """The cluster rejected the request, and nothing changed. The message says why.
+
+    For a call on a key, the stored value does not allow it, or some servers are too old.
+    """
 
     code = -13
 

@@ -9,10 +9,10 @@ import math
 import os
 from ctypes import POINTER, byref, c_char_p, c_int, c_size_t, c_uint64, c_void_p
 from pathlib import Path
-from typing import Any, Dict, List, NamedTuple, Optional, Sequence, Tuple, Union
+from typing import Any, List, NamedTuple, Optional, Tuple, Union
 
-from ._errors import CLASSES, BatchError, Error
-from ._values import Answer, Operation, Outcomes, Stats
+from ._errors import CLASSES, Error
+from ._values import Outcomes, Stats
 
 KEYS_ONLY = 1
 STALE = 2
@@ -65,16 +65,6 @@ class Security(ctypes.Structure):
     ]
 
 
-class Slice(ctypes.Structure):
-    _fields_ = [("data", c_char_p), ("length", c_size_t)]
-
-
-class Item(ctypes.Structure):
-    """A kv739_operation."""
-
-    _fields_ = [("kind", c_int), ("key", Slice), ("value", Slice), ("expected", c_uint64)]
-
-
 class Cursor(ctypes.Structure):
     _fields_ = [
         ("slot", ctypes.c_uint),
@@ -89,58 +79,39 @@ BatchCallback = ctypes.CFUNCTYPE(
 )
 
 
-def _declare(library: ctypes.CDLL, name: str, result: Any, *arguments: Any) -> None:
+def declare(library: ctypes.CDLL, name: str, result: Any, *arguments: Any) -> None:
     function = getattr(library, "kv739_" + name)
     function.restype = result
     function.argtypes = arguments
 
 
-_declare(waiting, "open", c_int, c_char_p, POINTER(Options), c_void_p)
-_declare(quick, "allow_open_after_fork", None)
-_declare(waiting, "close", None, c_void_p)
-# What they take between the key and the timeout.
-_calls: Dict[str, List[Any]] = {
-    "get": [],
-    "get_stale": [],
-    "put": [c_char_p, c_size_t],
-    "set": [c_char_p, c_size_t],
-    "append": [c_char_p, c_size_t],
-    "delete": [],
-    "cas": [c_uint64, c_char_p, c_size_t],
-    "delete_if": [c_uint64],
-    "scan": [c_size_t, c_int, POINTER(Cursor)],
-}
-for _name, _own in _calls.items():
-    _all = [c_void_p, c_char_p, c_size_t, *_own, c_int]
-    _declare(quick, f"client_{_name}_async", c_int, *_all, Callback, c_void_p)
+declare(waiting, "open", c_int, c_char_p, POINTER(Options), c_void_p)
+declare(quick, "allow_open_after_fork", None)
+declare(waiting, "close", None, c_void_p)
 _out = POINTER(c_void_p)
-_declare(
-    waiting, "client_scan", c_int, c_void_p, c_char_p, c_size_t, *_calls["scan"], c_int, _out
-)
-_declare(waiting, "client_begin", c_int, c_void_p, POINTER(Item), c_int, c_int, _out, _out)
-_declare(waiting, "call_wait", c_int, c_void_p, c_int, _out)
-_declare(quick, "call_free", None, c_void_p)
-_batch = [c_void_p, POINTER(Item), c_size_t, c_int]
-_declare(waiting, "client_batch", c_int, *_batch, POINTER(c_int), POINTER(c_void_p))
-_declare(quick, "client_batch_async", c_int, *_batch, BatchCallback, c_void_p)
-_declare(quick, "client_stats", c_int, c_void_p, POINTER(c_uint64), c_size_t)
-_declare(waiting, "ping", c_int, c_char_p, c_int)
+_scan = [c_void_p, c_char_p, c_size_t, c_size_t, c_int, POINTER(Cursor), c_int]
+declare(waiting, "client_scan", c_int, *_scan, _out)
+declare(quick, "client_scan_async", c_int, *_scan, Callback, c_void_p)
+declare(waiting, "call_wait", c_int, c_void_p, c_int, _out)
+declare(quick, "call_free", None, c_void_p)
+declare(quick, "client_stats", c_int, c_void_p, POINTER(c_uint64), c_size_t)
+declare(waiting, "ping", c_int, c_char_p, c_int)
 for _name in ("die", "start", "leave"):
-    _declare(waiting, "client_" + _name, c_int, c_void_p, c_char_p, c_int, c_int)
-_declare(quick, "last_error", c_char_p)
-_declare(quick, "strerror", c_char_p, c_int)
-_declare(quick, "maybe_applied", c_int, c_int)
-_declare(quick, "is_retryable", c_int, c_int)
-_declare(quick, "result_free", None, c_void_p)
-_declare(quick, "result_found", c_int, c_void_p)
-_declare(quick, "result_value", c_void_p, c_void_p, POINTER(c_size_t))
-_declare(quick, "result_version", c_uint64, c_void_p)
-_declare(quick, "scan_result_free", None, c_void_p)
-_declare(quick, "scan_result_count", c_size_t, c_void_p)
-_declare(quick, "scan_result_more", c_int, c_void_p)
-_declare(quick, "scan_result_key", c_void_p, c_void_p, c_size_t, POINTER(c_size_t))
-_declare(quick, "scan_result_value", c_void_p, c_void_p, c_size_t, POINTER(c_size_t))
-_declare(quick, "scan_result_cursor", None, c_void_p, POINTER(Cursor))
+    declare(waiting, "client_" + _name, c_int, c_void_p, c_char_p, c_int, c_int)
+declare(quick, "last_error", c_char_p)
+declare(quick, "strerror", c_char_p, c_int)
+declare(quick, "maybe_applied", c_int, c_int)
+declare(quick, "is_retryable", c_int, c_int)
+declare(quick, "result_free", None, c_void_p)
+declare(quick, "result_found", c_int, c_void_p)
+declare(quick, "result_value", c_void_p, c_void_p, POINTER(c_size_t))
+declare(quick, "result_version", c_uint64, c_void_p)
+declare(quick, "scan_result_free", None, c_void_p)
+declare(quick, "scan_result_count", c_size_t, c_void_p)
+declare(quick, "scan_result_more", c_int, c_void_p)
+declare(quick, "scan_result_key", c_void_p, c_void_p, c_size_t, POINTER(c_size_t))
+declare(quick, "scan_result_value", c_void_p, c_void_p, c_size_t, POINTER(c_size_t))
+declare(quick, "scan_result_cursor", None, c_void_p, POINTER(Cursor))
 
 quick.kv739_allow_open_after_fork()
 
@@ -229,13 +200,6 @@ def value_of(result: Any) -> bytes:
     return ctypes.string_at(value, length.value)
 
 
-def answer_of(done: bool, result: Any) -> Answer:
-    found = quick.kv739_result_found(result)
-    return Answer(
-        done, value_of(result) if found else None, quick.kv739_result_version(result)
-    )
-
-
 def page_of(page: Any) -> Page:
     length = c_size_t()
     out = byref(length)
@@ -247,44 +211,11 @@ def page_of(page: Any) -> Page:
     return Page(entries, quick.kv739_scan_result_more(page) != 0)
 
 
-def items_of(operations: Sequence[Operation]) -> "ctypes.Array[Item]":
-    items: List[Any] = [
-        (kind, (key, len(key)), (value, len(value)), expected)
-        for kind, key, value, expected in operations
-    ]
-    return (Item * len(items))(*items)
-
-
-def answers_of(
-    operations: Sequence[Operation], first: int, codes: Any, results: Any
-) -> List[Answer]:
-    """Converts the results of a batch. `first` is the code of the first failure."""
-    why = quick.kv739_last_error() if first < 0 else b""
-    outcomes: List[Union[Answer, Error]] = []
-    for operation, code, result in zip(operations, codes, results):
-        if code < 0:
-            outcomes.append(error_of(code, why or quick.kv739_strerror(code)))
-            why = b""
-        else:
-            outcomes.append(answer_of(code == 0 or operation.writes_always, result))
-    answers = [outcome for outcome in outcomes if isinstance(outcome, Answer)]
-    if len(answers) == len(outcomes):
-        return answers
-    errors = [outcome for outcome in outcomes if isinstance(outcome, Error)]
-    error = BatchError(f"{len(errors)} of {len(outcomes)} operations failed: {errors[0]}")
-    error.code = first
-    error.outcomes = outcomes
-    error.maybe_applied = any(
-        operation.writes and (isinstance(outcome, Answer) or outcome.maybe_applied)
-        for operation, outcome in zip(operations, outcomes)
-    )
-    raise error
-
-
 def stats_of(handle: Optional[Handle]) -> Stats:
     kinds = 7
-    counters = (c_uint64 * (3 * kinds + 7))()
+    counters = (c_uint64 * (3 * kinds + 7 + 3))()
     check(quick.kv739_client_stats(handle, counters, ctypes.sizeof(counters)))
     values: List[Any] = list(counters)
-    outcomes: List[Any] = [Outcomes(*values[3 * i : 3 * i + 3]) for i in range(kinds)]
-    return Stats(*outcomes, *values[3 * kinds :])
+    fields: List[Any] = [Outcomes(*values[3 * i : 3 * i + 3]) for i in range(kinds)]
+    fields += [*values[3 * kinds : -3], Outcomes(*values[-3:])]
+    return Stats(*fields)

@@ -110,6 +110,8 @@ class ClientTest(unittest.TestCase):
         with self.assertRaises(kv739.BatchError) as caught:
             self.client.batch([do.get("batch/1"), do.get("")])
         self.assertFalse(caught.exception.maybe_applied)
+        with self.assertRaisesRegex(kv739.BatchError, "unknown action"):
+            self.client.batch([do(99, b"batch/1")])
         with self.assertRaises(kv739.InvalidArgument):
             self.client.batch([do.get("a")], timeout=1e9)
 
@@ -121,6 +123,7 @@ class ClientTest(unittest.TestCase):
         self.assertEqual(stats.put, (10, 0, 0))
         self.assertEqual(stats.get.done, 1)
         self.assertEqual(stats.in_flight, 0)
+        self.assertEqual(stats.other, (0, 0, 0))
         self.assertGreaterEqual(stats.bytes_sent, 140)
         self.assertGreaterEqual(stats.connects, 1)
 

@@ -123,7 +123,8 @@ TEST(Data, LibraryErrorsBecomeExitCodes) {
                                     {KV739_E_INVALID, kUsage},
                                     {KV739_E_UNAVAILABLE, kUnreachable},
                                     {KV739_E_TIMEOUT, kUnreachable},
-                                    {KV739_E_DENIED, kNo}};
+                                    {KV739_E_DENIED, kNo},
+                                    {KV739_E_REFUSED, kNo}};
   for (const auto& [code, exit] : codes) {
     const Ran ran =
         RunCommand({"-c", "any", "put", "error" + std::to_string(code), "v"});

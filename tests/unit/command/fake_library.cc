@@ -47,14 +47,6 @@ kv739_result* Find(kv739_client* client, const Slice& key) {
   return new kv739_result{true, found->second.first, found->second.second};
 }
 
-int Write(kv739_client* client, const Slice& key, std::string value,
-          kv739_result** result) {
-  *result = Find(client, key);
-  (*result)->version = ++client->version;
-  client->values[key.text] = {std::move(value), client->version};
-  return (*result)->found ? 0 : 1;
-}
-
 }  // namespace
 
 extern "C" {
@@ -76,55 +68,30 @@ uint64_t kv739_result_version(const kv739_result* result) {
   return result->version;
 }
 
+int kv739_client_execute(kv739_client* client, const kv739_request* request,
+                         int, kv739_result** result) {
+  const Slice key(request->key.data, request->key.length);
+  if (const int code = Failure(key); code != 0) return code;
+  kv739_result* const old = *result = Find(client, key);
+  const int existed = old->found ? 0 : 1;
+  const bool conditional = (request->options & KV739_OPTION_IF_VERSION) != 0;
+  if (request->action == KV739_ACTION_GET) return existed;
+  if (conditional && old->version != request->if_version) return 1;
+  if (request->action == KV739_ACTION_DELETE) {
+    if (client->values.erase(key.text) == 1) old->version = ++client->version;
+    return existed;
+  }
+  std::string value = request->action == KV739_ACTION_APPEND ? old->value : "";
+  value += Slice(request->value.data, request->value.length).text;
+  old->version = ++client->version;
+  client->values[key.text] = {std::move(value), old->version};
+  return conditional ? 0 : existed;
+}
+
 int kv739_client_get(kv739_client* client, const void* key, size_t key_length,
                      int, kv739_result** result) {
-  const Slice k(key, key_length);
-  if (const int code = Failure(k); code != 0) return code;
-  *result = Find(client, k);
+  *result = Find(client, Slice(key, key_length));
   return (*result)->found ? 0 : 1;
-}
-int kv739_client_put(kv739_client* client, const void* key, size_t key_length,
-                     const void* value, size_t value_length, int,
-                     kv739_result** result) {
-  const Slice k(key, key_length);
-  if (const int code = Failure(k); code != 0) return code;
-  return Write(client, k, Slice(value, value_length).text, result);
-}
-int kv739_client_append(kv739_client* client, const void* key,
-                        size_t key_length, const void* value,
-                        size_t value_length, int, kv739_result** result) {
-  const Slice k(key, key_length);
-  const auto found = client->values.find(k.text);
-  const std::string before =
-      found == client->values.end() ? "" : found->second.first;
-  return Write(client, k, before + Slice(value, value_length).text, result);
-}
-int kv739_client_delete(kv739_client* client, const void* key,
-                        size_t key_length, int, kv739_result** result) {
-  const Slice k(key, key_length);
-  *result = Find(client, k);
-  if ((*result)->found) (*result)->version = ++client->version;
-  return client->values.erase(k.text) == 1 ? 0 : 1;
-}
-int kv739_client_delete_if(kv739_client* client, const void* key,
-                           size_t key_length, uint64_t expected, int,
-                           kv739_result** result) {
-  const Slice k(key, key_length);
-  *result = Find(client, k);
-  if ((*result)->version != expected) return 1;
-  (*result)->version = ++client->version;
-  client->values.erase(k.text);
-  return 0;
-}
-int kv739_client_cas(kv739_client* client, const void* key, size_t key_length,
-                     uint64_t expected, const void* value, size_t value_length,
-                     int, kv739_result** result) {
-  const Slice k(key, key_length);
-  *result = Find(client, k);
-  if ((*result)->version != expected) return 1;
-  kv739_result_free(*result);
-  Write(client, k, Slice(value, value_length).text, result);
-  return 0;
 }
 
 int kv739_client_scan(kv739_client* client, const void* prefix,

@@ -1,0 +1,285 @@
+#include "client/command/key_verbs.h"
+
+#include <memory>
+#include <optional>
+#include <string>
+
+#include "absl/strings/numbers.h"
+#include "absl/strings/str_cat.h"
+#include "absl/strings/str_split.h"
+#include "client/admin/report/text.h"
+#include "client/admin/report/value_json.h"
+#include "client/command/verbs.h"
+
+namespace kv739::command {
+namespace {
+
+using Json = nlohmann::ordered_json;
+
+// What the parser read.
+struct KeyArguments {
+  kv739_request request = {};  // without the key and the value
+  std::string key;
+  std::string value;
+  std::string output;
+  bool verbose = false;
+};
+
+// The result of a request that did not fail.
+struct KeyResult {
+  int code = 0;                            // of kv739_client_execute
+  std::optional<absl::string_view> value;  // if the key existed
+  std::string version;                     // text, because JSON readers round
+};
+
+// ---- arguments after KEY ----
+
+void TakeValue(CLI::App* verb, KeyArguments* a) {
+  verb->add_option("VALUE", a->value,
+                   a->request.action == KV739_ACTION_APPEND
+                       ? "Text to append, or - to read standard input"
+                       : "Value, or - to read standard input")
+      ->required();
+}
+
+CLI::Option* TakeVersion(CLI::App* verb, KeyArguments* a, const char* name,
+                         const char* help) {
+  const auto set = [a](const uint64_t& version) {
+    a->request.options |= KV739_OPTION_IF_VERSION;
+    a->request.if_version = version;
+  };
+  return verb->add_option_function<uint64_t>(name, set, help)
+      ->check(WholeNumber());
+}
+
+void TakeGet(CLI::App* verb, KeyArguments* a) {
+  verb->add_option("-o,--output", a->output,
+                   "Output format; raw omits the final newline")
+      ->check(CLI::IsMember({"text", "raw"}));
+  verb->add_flag("-v,--verbose", a->verbose,
+                 "Also print the version, to standard error");
+}
+
+void TakeCas(CLI::App* verb, KeyArguments* a) {
+  TakeVersion(verb, a, "EXPECTED_VERSION",
+              "Version from `get -v`, or 0 if the key must not exist")
+      ->required();
+  TakeValue(verb, a);
+}
+
+void TakeDelete(CLI::App* verb, KeyArguments* a) {
+  TakeVersion(verb, a, "--if-version",
+              "Delete only if the key has this version");
+}
+
+// ---- output; each function returns the exit status ----
+
+// Prints `json` with --json, otherwise `why` as an error.
+int ReportNo(Context& context, const Json& json, const std::string& why) {
+  if (!context.options.json) return context.Fail(kNo, why);
+  context.Print(json);
+  return kNo;
+}
+
+// Prints `json` with --json, otherwise `text` on standard error.
+int ReportChange(Context& context, const Json& json, const std::string& text) {
+  context.changed = true;
+  if (context.options.json) {
+    context.Print(json);
+  } else {
+    context.io.err << text << std::endl;
+  }
+  return kOk;
+}
+
+// "stored, version 7, new key"
+std::string WriteText(const char* done, const KeyResult& r) {
+  constexpr size_t kShown = 60;
+  const std::string text = absl::StrCat(done, ", version ", r.version);
+  if (!r.value) return text + ", new key";
+  // Cutting in the middle of a character shows its bytes escaped.
+  return absl::StrCat(text, ", old value of ", Count(r.value->size(), "byte"),
+                      ": ", Escape(r.value->substr(0, kShown)),
+                      r.value->size() > kShown ? "..." : "");
+}
+
+Json WriteJson(const KeyArguments& a, const KeyResult& r, const char* flag) {
+  Json json = {{"key", ValueJson(a.key)}, {flag, r.code == 0}};
+  if (r.value) json["old_value"] = ValueJson(*r.value);
+  json["version"] = r.version;
+  return json;
+}
+
+int ReportGet(Context& context, const KeyArguments& a, const KeyResult& r) {
+  Json json = {{"key", ValueJson(a.key)}, {"found", r.code == 0}};
+  if (!r.value) return ReportNo(context, json, "no such key: " + Escape(a.key));
+  if (context.options.json) {
+    json["value"] = ValueJson(*r.value);
+    json["version"] = r.version;
+    context.Print(json);
+    return kOk;
+  }
+  context.io.out << *r.value << (a.output == "raw" ? "" : "\n") << std::flush;
+  if (a.verbose) context.io.err << "version " << r.version << std::endl;
+  return kOk;
+}
+
+int ReportPut(Context& context, const KeyArguments& a, const KeyResult& r) {
+  const bool append = a.request.action == KV739_ACTION_APPEND;
+  return ReportChange(context, WriteJson(a, r, "existed"),
+                      WriteText(append ? "appended" : "stored", r));
+}
+
+int ReportSet(Context& context, const KeyArguments& a, const KeyResult& r) {
+  return ReportChange(context,
+                      {{"key", ValueJson(a.key)}, {"version", r.version}},
+                      "stored, version " + r.version);
+}
+
+int ReportCas(Context& context, const KeyArguments& a, const KeyResult& r) {
+  const Json json = WriteJson(a, r, "swapped");
+  if (r.code == 0) return ReportChange(context, json, WriteText("stored", r));
+  return ReportNo(context, json,
+                  r.value ? "not stored: the key has version " + r.version
+                          : "not stored: no such key: " + Escape(a.key));
+}
+
+int ReportDelete(Context& context, const KeyArguments& a, const KeyResult& r) {
+  if (r.code == 0) {
+    return ReportChange(context, WriteJson(a, r, "existed"),
+                        WriteText("deleted", r));
+  }
+  const Json key = ValueJson(a.key);
+  if (!r.value) {
+    return ReportNo(context, {{"key", key}, {"existed", false}},
+                    "no such key: " + Escape(a.key));
+  }
+  return ReportNo(context,
+                  {{"key", key}, {"deleted", false}, {"version", r.version}},
+                  absl::StrCat("not deleted: the key has version ", r.version,
+                               ", not ", a.request.if_version));
+}
+
+// ---- the commands, in the order of --help ----
+
+struct KeyVerb {
+  const char* name;
+  const char* help;
+  const char* examples;  // one per line
+  int action;
+  void (*take)(CLI::App*, KeyArguments*);
+  int (*report)(Context&, const KeyArguments&, const KeyResult&);
+  uint64_t options = 0;
+};
+
+constexpr KeyVerb kKeyVerbs[] = {
+    {"get", "Print the value of a key",
+     "kv739 get greeting\nkv739 get -o raw logo > logo.png", KV739_ACTION_GET,
+     TakeGet, ReportGet},
+    {"put", "Store a value and show the previous one",
+     "kv739 put greeting hello\nkv739 put logo - < logo.png", KV739_ACTION_PUT,
+     TakeValue, ReportPut},
+    {"set", "Store a value without reading the previous one",
+     "kv739 set greeting hello", KV739_ACTION_PUT, TakeValue, ReportSet,
+     KV739_OPTION_BLIND},
+    {"append", "Append to a value, creating the key if needed",
+     "kv739 append greeting ', world'", KV739_ACTION_APPEND, TakeValue,
+     ReportPut},
+    {"cas", "Store a value only if the key's version matches",
+     "kv739 cas lock 0 worker-1", KV739_ACTION_PUT, TakeCas, ReportCas},
+    {"del", "Delete a key (exit status 1 if it is missing)",
+     "kv739 del greeting", KV739_ACTION_DELETE, TakeDelete, ReportDelete},
+};
+
+// The value argument: "-" is standard input, to its end.
+absl::StatusOr<std::string> ReadValue(const Context& context,
+                                      const std::string& argument) {
+  if (argument != "-" || context.in_shell) return argument;
+  // One byte over the limit is enough to be refused for its size.
+  std::string value(KV739_MAX_VALUE + 1, '\0');
+  context.io.in.read(value.data(), static_cast<std::streamsize>(value.size()));
+  if (context.io.in.bad())
+    return absl::DataLossError("cannot read standard input");
+  value.resize(context.io.in.gcount());
+  if (value.size() > KV739_MAX_VALUE) {
+    return absl::InvalidArgumentError(
+        absl::StrCat("the value on standard input exceeds the limit of ",
+                     KV739_MAX_VALUE, " bytes"));
+  }
+  return value;
+}
+
+int RunKeyVerb(Context& context, const KeyVerb& verb, const KeyArguments& a) {
+  const absl::StatusOr<std::string> value = ReadValue(context, a.value);
+  if (!value.ok()) return context.FailUsage(value.status());
+  const absl::StatusOr<kv739_client*> client = context.Data();
+  if (!client.ok()) return context.FailUsage(client.status());
+  kv739_request request = a.request;
+  request.key = {a.key.data(), a.key.size()};
+  request.value = {value->data(), value->size()};
+  kv739_result* raw = nullptr;
+  const int code =
+      kv739_client_execute(*client, &request, context.options.timeout_ms, &raw);
+  if (code < 0) return context.Fail(ExitOf(code), kv739_last_error());
+  const std::unique_ptr<kv739_result, void (*)(kv739_result*)> owned(
+      raw, kv739_result_free);
+  KeyResult result = {code, {}, absl::StrCat(kv739_result_version(raw))};
+  size_t length = 0;
+  const char* bytes = kv739_result_value(raw, &length);
+  if (kv739_result_found(raw) != 0) result.value.emplace(bytes, length);
+  return verb.report(context, a, result);
+}
+
+}  // namespace
+
+void AddKeyVerbs(CLI::App* app, std::function<int(Context&)>* chosen) {
+  for (const KeyVerb& verb : kKeyVerbs) {
+    // Shared, because the command runs after the parser is destroyed.
+    const auto a = std::make_shared<KeyArguments>();
+    a->request.struct_size = sizeof a->request;
+    a->request.action = verb.action;
+    a->request.options = verb.options;
+    CLI::App* added = app->add_subcommand(verb.name, verb.help)->group("Keys");
+    added->add_option("KEY", a->key, "Key name")->required();
+    verb.take(added, a.get());
+    added->callback([chosen, &verb, a] {
+      *chosen = [&verb, a](Context& c) { return RunKeyVerb(c, verb, *a); };
+    });
+  }
+}
+
+std::vector<absl::string_view> KeyVerbExamples(absl::string_view command) {
+  for (const KeyVerb& verb : kKeyVerbs) {
+    if (command == absl::StrCat("kv739 ", verb.name)) {
+      return absl::StrSplit(absl::string_view(verb.examples), '\n');
+    }
+  }
+  return {};
+}
+
+CLI::Validator WholeNumber() {
+  return CLI::Validator(
+      [](const std::string& word) {
+        uint64_t number = 0;
+        return absl::SimpleAtoi(word, &number) && word.front() != '-'
+                   ? std::string()
+                   : "not a whole number: " + Escape(word);
+      },
+      "UINT");
+}
+
+ExitCode ExitOf(int code) {
+  if (kv739_maybe_applied(code) != 0) return kUnknown;
+  switch (code) {
+    case KV739_E_INVALID:
+    case KV739_E_CONFIG:
+      return kUsage;
+    case KV739_E_DENIED:
+    case KV739_E_REFUSED:
+      return kNo;
+    default:
+      return kUnreachable;
+  }
+}
+
+}  // namespace kv739::command

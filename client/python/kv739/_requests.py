@@ -1,0 +1,237 @@
+"""The operations on one key, for batches, the blocking client and the asyncio client.
+
+All of them use the general call of lib739kv.h. A new action changes only this module.
+"""
+
+import ctypes
+from ctypes import POINTER, c_char_p, c_int, c_size_t, c_uint64, c_void_p
+from typing import Any, Awaitable, Callable, List, NamedTuple, Optional, Sequence, TypeVar, Union
+
+from . import _library as lib
+from ._errors import BatchError, Error
+from ._library import declare, quick, waiting
+from ._values import Answer, Bytes, to_bytes
+
+T = TypeVar("T")
+Seconds = Optional[float]
+# Converts the return code and the kv739_result of an operation that succeeded.
+Convert = Callable[["Operation", int, Any], T]
+
+# KV739_ACTION_* and KV739_OPTION_*.
+_GET, _PUT, _DELETE, _APPEND = 1, 2, 3, 4
+_IF_VERSION, _BLIND = 0x1, 0x2
+
+# The values of Operation.kind, and the action, `stale` and options of each.
+GET, GET_STALE, PUT, DELETE, APPEND, CAS, DELETE_IF, SET = range(1, 9)
+_KINDS = {
+    GET: (_GET, 0, 0),
+    GET_STALE: (_GET, 1, 0),
+    PUT: (_PUT, 0, 0),
+    DELETE: (_DELETE, 0, 0),
+    APPEND: (_APPEND, 0, 0),
+    CAS: (_PUT, 0, _IF_VERSION),
+    DELETE_IF: (_DELETE, 0, _IF_VERSION),
+    SET: (_PUT, 0, _BLIND),
+}
+_WRITE_ALWAYS = {PUT, APPEND}
+
+
+class Request(ctypes.Structure):
+    """A kv739_request. Its slices are flattened, which makes it faster to fill."""
+
+    _fields_ = [
+        ("struct_size", c_size_t),
+        ("action", c_int),
+        ("stale", c_int),
+        ("options", c_uint64),
+        ("key", c_char_p),
+        ("key_length", c_size_t),
+        ("value", c_char_p),
+        ("value_length", c_size_t),
+        ("if_version", c_uint64),
+    ]
+
+
+_SIZE = ctypes.sizeof(Request)
+_out = POINTER(c_void_p)
+_one = [c_void_p, POINTER(Request), c_int]
+_many = [c_void_p, POINTER(Request), c_size_t, c_int]
+declare(waiting, "client_execute_begin", c_int, *_one, c_int, _out, _out)
+declare(quick, "client_execute_async", c_int, *_one, lib.Callback, c_void_p)
+declare(waiting, "client_execute_batch", c_int, *_many, POINTER(c_int), _out)
+declare(quick, "client_execute_batch_async", c_int, *_many, lib.BatchCallback, c_void_p)
+
+
+class Operation(NamedTuple):
+    """One operation of a batch. See the Client methods with the same names."""
+
+    kind: int
+    key: bytes
+    value: bytes = b""
+    expected: int = 0
+
+    @staticmethod
+    def get(key: Bytes, *, stale: bool = False) -> "Operation":
+        return Operation(GET_STALE if stale else GET, to_bytes(key))
+
+    @staticmethod
+    def put(key: Bytes, value: Bytes) -> "Operation":
+        return Operation(PUT, to_bytes(key), to_bytes(value))
+
+    @staticmethod
+    def set(key: Bytes, value: Bytes) -> "Operation":
+        return Operation(SET, to_bytes(key), to_bytes(value))
+
+    @staticmethod
+    def delete(key: Bytes) -> "Operation":
+        return Operation(DELETE, to_bytes(key))
+
+    @staticmethod
+    def append(key: Bytes, value: Bytes) -> "Operation":
+        return Operation(APPEND, to_bytes(key), to_bytes(value))
+
+    @staticmethod
+    def compare_and_swap(key: Bytes, expected: int, value: Bytes) -> "Operation":
+        return Operation(CAS, to_bytes(key), to_bytes(value), expected)
+
+    @staticmethod
+    def delete_if(key: Bytes, expected: int) -> "Operation":
+        return Operation(DELETE_IF, to_bytes(key), b"", expected)
+
+    @property
+    def writes(self) -> bool:
+        return self.kind not in (GET, GET_STALE)
+
+    @property
+    def writes_always(self) -> bool:
+        """True if the operation is done whether or not the key exists."""
+        return self.kind in _WRITE_ALWAYS
+
+
+class BlockingCalls:
+    """The methods of Client on one key."""
+
+    def _run(self, operation: Operation, timeout: Seconds, convert: Convert[T]) -> T:
+        raise NotImplementedError
+
+    def get(self, key: Bytes, *, stale: bool = False, timeout: Seconds = None) -> Optional[bytes]:
+        """Returns the value, or None if the key does not exist.
+
+        With stale=True, any voter of the key's group may respond, so the value may be
+        out of date.
+        """
+        return self._run(Operation.get(key, stale=stale), timeout, _value)
+
+    def read(self, key: Bytes, *, timeout: Seconds = None) -> Answer:
+        """Returns the value and its version."""
+        return self._run(Operation.get(key), timeout, _answer)
+
+    def put(self, key: Bytes, value: Bytes, *, timeout: Seconds = None) -> Answer:
+        """Writes the value. The Answer has the old value and the new version."""
+        return self._run(Operation.put(key, value), timeout, _answer)
+
+    def set(self, key: Bytes, value: Bytes, *, timeout: Seconds = None) -> Answer:
+        """A faster put() that does not read the old value."""
+        return self._run(Operation.set(key, value), timeout, _answer)
+
+    def append(self, key: Bytes, value: Bytes, *, timeout: Seconds = None) -> Answer:
+        """Appends to the value, creating the key if necessary."""
+        return self._run(Operation.append(key, value), timeout, _answer)
+
+    def delete(self, key: Bytes, *, timeout: Seconds = None) -> Answer:
+        """Deletes the key. The Answer is false if the key did not exist."""
+        return self._run(Operation.delete(key), timeout, _answer)
+
+    def compare_and_swap(
+        self, key: Bytes, expected: int, value: Bytes, *, timeout: Seconds = None
+    ) -> Answer:
+        """Writes the value only if the key's version is `expected`.
+
+        0 means that the key must not exist. If the version differs, the Answer is false
+        and has the current value and version.
+        """
+        return self._run(Operation.compare_and_swap(key, expected, value), timeout, _answer)
+
+    def delete_if(self, key: Bytes, expected: int, *, timeout: Seconds = None) -> Answer:
+        """Deletes the key only if its version is `expected`, which must not be 0."""
+        return self._run(Operation.delete_if(key, expected), timeout, _answer)
+
+
+class AsyncCalls:
+    """The methods of AsyncClient on one key."""
+
+    def _run(self, operation: Operation, timeout: Seconds, convert: Convert[T]) -> Awaitable[T]:
+        raise NotImplementedError
+
+    async def get(
+        self, key: Bytes, *, stale: bool = False, timeout: Seconds = None
+    ) -> Optional[bytes]:
+        return await self._run(Operation.get(key, stale=stale), timeout, _value)
+
+    async def read(self, key: Bytes, *, timeout: Seconds = None) -> Answer:
+        return await self._run(Operation.get(key), timeout, _answer)
+
+    async def put(self, key: Bytes, value: Bytes, *, timeout: Seconds = None) -> Answer:
+        return await self._run(Operation.put(key, value), timeout, _answer)
+
+    async def set(self, key: Bytes, value: Bytes, *, timeout: Seconds = None) -> Answer:
+        return await self._run(Operation.set(key, value), timeout, _answer)
+
+    async def append(self, key: Bytes, value: Bytes, *, timeout: Seconds = None) -> Answer:
+        return await self._run(Operation.append(key, value), timeout, _answer)
+
+    async def delete(self, key: Bytes, *, timeout: Seconds = None) -> Answer:
+        return await self._run(Operation.delete(key), timeout, _answer)
+
+    async def compare_and_swap(
+        self, key: Bytes, expected: int, value: Bytes, *, timeout: Seconds = None
+    ) -> Answer:
+        return await self._run(Operation.compare_and_swap(key, expected, value), timeout, _answer)
+
+    async def delete_if(self, key: Bytes, expected: int, *, timeout: Seconds = None) -> Answer:
+        return await self._run(Operation.delete_if(key, expected), timeout, _answer)
+
+
+def request_of(operation: Operation) -> Request:
+    kind, key, value, expected = operation
+    action, stale, options = _KINDS.get(kind, (0, 0, 0))  # the library rejects action 0
+    return Request(_SIZE, action, stale, options, key, len(key), value, len(value), expected)
+
+
+def requests_of(operations: Sequence[Operation]) -> "ctypes.Array[Request]":
+    return (Request * len(operations))(*map(request_of, operations))
+
+
+def _value(operation: Operation, code: int, result: Any) -> Optional[bytes]:
+    return lib.value_of(result) if code == 0 else None
+
+
+def _answer(operation: Operation, code: int, result: Any) -> Answer:
+    value = lib.value_of(result) if quick.kv739_result_found(result) else None
+    return Answer(code == 0 or operation.writes_always, value, quick.kv739_result_version(result))
+
+
+def answers_of(
+    operations: Sequence[Operation], first: int, codes: Any, results: Any
+) -> List[Answer]:
+    """Converts the results of a batch. `first` is the code of the first failure."""
+    why = quick.kv739_last_error() if first < 0 else b""
+    outcomes: List[Union[Answer, Error]] = []
+    for operation, code, result in zip(operations, codes, results):
+        if code < 0:
+            outcomes.append(lib.error_of(code, why or quick.kv739_strerror(code)))
+            why = b""
+        else:
+            outcomes.append(_answer(operation, code, result))
+    answers = [outcome for outcome in outcomes if isinstance(outcome, Answer)]
+    if len(answers) == len(outcomes):
+        return answers
+    errors = [outcome for outcome in outcomes if isinstance(outcome, Error)]
+    error = BatchError(f"{len(errors)} of {len(outcomes)} operations failed: {errors[0]}")
+    error.code = first
+    error.outcomes = outcomes
+    error.maybe_applied = any(
+        operation.writes and (isinstance(outcome, Answer) or outcome.maybe_applied)
+        for operation, outcome in zip(operations, outcomes)
+    )
+    raise error
