@@ -106,16 +106,13 @@ int ReportWritten(Context& context, const CaDirectory& directory,
   context.changed = true;
   const auto summary = SummaryOf(directory, certificate);
   if (!summary.ok()) return CertFailure(context, summary.status());
-  if (context.options.json) {
-    nlohmann::ordered_json json = {{"certificate", certificate}};
-    if (!key.empty()) json["key"] = key;
-    json["roles"] = summary->roles;
-    json["until"] = DayOf(summary->until);
-    context.Print(json);
-  } else {
-    context.io.out << certificate << (key.empty() ? "" : " and " + key)
-                   << " for " << summary->Text() << std::endl;
-  }
+  nlohmann::ordered_json json = {{"certificate", certificate}};
+  if (!key.empty()) json["key"] = key;
+  json["roles"] = summary->roles;
+  json["until"] = DayOf(summary->until);
+  context.Show(absl::StrCat(certificate, key.empty() ? "" : " and " + key,
+                            " for ", summary->Text(), "\n"),
+               json);
   return kOk;
 }
 
@@ -262,14 +259,10 @@ int CertShow(Context& context, const CertArguments& arguments) {
   const CertificateLocation at = Locate(arguments, arguments.names.front());
   const auto summary = SummaryOf(CaDirectory(at.directory), at.file);
   if (!summary.ok()) return CertFailure(context, summary.status());
-  if (context.options.json) {
-    context.Print({{"name", summary->name},
-                   {"roles", summary->roles},
-                   {"until", DayOf(summary->until)},
-                   {"revoked", summary->revoked}});
-  } else {
-    context.io.out << summary->Text() << std::endl;
-  }
+  context.Show(summary->Text() + "\n", {{"name", summary->name},
+                                        {"roles", summary->roles},
+                                        {"until", DayOf(summary->until)},
+                                        {"revoked", summary->revoked}});
   return kOk;
 }
 

@@ -72,6 +72,34 @@ ExitCode StatusExit(const ClusterView& view) {
   return kUnreachable;
 }
 
+int RingOfKey(const Context& context, const ClusterAnswers& answers,
+              const ClusterView& view, const std::string& key) {
+  if (key.empty() || key.size() > kv::kMaxKeyBytes) {
+    return context.Fail(kUsage,
+                        absl::StrCat("a key must have 1 to ", kv::kMaxKeyBytes,
+                                     " bytes, but this key has ", key.size()));
+  }
+  const uint32_t slot =
+      kv::SlotOf(answers.map->hash_tags() ? kv::SlotFunction::kTag
+                                          : kv::SlotFunction::kHash,
+                 key);
+  for (const v1::SlotRange& range : answers.map->slots()) {
+    if (slot < range.first() || slot > range.last()) continue;
+    const GroupView* group = view.FindGroup(range.group());
+    const std::string leader = group == nullptr ? "" : group->leader;
+    context.Show(
+        absl::StrCat("slot ", slot, ", group ", range.group(), ", leader ",
+                     leader.empty() ? "none" : leader, "\n"),
+        {{"key", ValueJson(key)},
+         {"slot", slot},
+         {"group", range.group()},
+         {"leader", leader.empty() ? Json(nullptr) : Json(leader)}});
+    return kOk;
+  }
+  return context.Fail(kDegraded, absl::StrCat("the cluster map assigns slot ",
+                                              slot, " to no group"));
+}
+
 }  // namespace
 
 int Status(Context& context, bool wait) {
@@ -153,13 +181,9 @@ int ServerDie(Context& context, const std::string& address, bool now) {
     return context.Fail(ExitOf(code), kv739_last_error());
   }
   context.changed = true;
-  if (context.options.json) {
-    context.Print({{"server", address}, {"stopped", true}});
-  } else {
-    context.io.err << address
-                   << (now ? " was told to exit immediately" : " stopped")
-                   << std::endl;
-  }
+  context.Confirm(
+      address + (now ? " was told to exit immediately" : " stopped"),
+      {{"server", address}, {"stopped", true}});
   return kOk;
 }
 
@@ -199,42 +223,6 @@ int LeaderMove(Context& context, uint64_t group, const std::string& to) {
       {{"group", group}, {"from", found->leader}, {"leader", moved->leader()}});
   return kOk;
 }
-
-namespace {
-
-int RingOfKey(const Context& context, const ClusterAnswers& answers,
-              const ClusterView& view, const std::string& key) {
-  if (key.empty() || key.size() > kv::kMaxKeyBytes) {
-    return context.Fail(kUsage,
-                        absl::StrCat("a key must have 1 to ", kv::kMaxKeyBytes,
-                                     " bytes, but this key has ", key.size()));
-  }
-  const uint32_t slot =
-      kv::SlotOf(answers.map->hash_tags() ? kv::SlotFunction::kTag
-                                          : kv::SlotFunction::kHash,
-                 key);
-  for (const v1::SlotRange& range : answers.map->slots()) {
-    if (slot < range.first() || slot > range.last()) continue;
-    const GroupView* group = view.FindGroup(range.group());
-    const std::string leader = group == nullptr ? "" : group->leader;
-    if (context.options.json) {
-      context.Print(
-          {{"key", ValueJson(key)},
-           {"slot", slot},
-           {"group", range.group()},
-           {"leader", leader.empty() ? Json(nullptr) : Json(leader)}});
-    } else {
-      context.io.out << "slot " << slot << ", group " << range.group()
-                     << ", leader " << (leader.empty() ? "none" : leader)
-                     << std::endl;
-    }
-    return kOk;
-  }
-  return context.Fail(kDegraded, absl::StrCat("the cluster map assigns slot ",
-                                              slot, " to no group"));
-}
-
-}  // namespace
 
 int Ring(Context& context, const std::optional<std::string>& key) {
   Survey cluster;

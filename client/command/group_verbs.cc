@@ -167,14 +167,12 @@ int GroupAdd(Context& context, const std::vector<std::string>& servers,
   for (const std::string& server : servers) {
     request.add_servers(cluster.client->MappedName(server));
   }
-  const auto added =
-      SendChange<v1::AddGroupResponse>(context, cluster, request);
-  if (!added.ok()) {
-    return FailChange(context, "cannot create a group", added.status());
-  }
-  context.changed = true;
-  const std::vector<uint64_t> groups(added->groups().begin(),
-                                     added->groups().end());
+  v1::AddGroupResponse added;
+  if (const int code = MakeChange(context, cluster, "cannot create a group",
+                                  request, &added))
+    return code;
+  const std::vector<uint64_t> groups(added.groups().begin(),
+                                     added.groups().end());
   const std::string names = absl::StrCat(
       groups.size() == 1 ? "group " : "groups ", absl::StrJoin(groups, ", "));
   const auto why = [&] {
@@ -195,12 +193,9 @@ int GroupAdd(Context& context, const std::vector<std::string>& servers,
         kUnknown, absl::StrCat("still creating ", names, " in the background (",
                                why(), "); see `kv739 status`"));
   }
-  if (context.options.json) {
-    context.Print({{"groups", groups}, {"formed", formed}});
-  } else {
-    context.io.err << (formed ? "created " : "creating ") << names
-                   << (formed ? ", with no slots yet" : "") << std::endl;
-  }
+  context.Confirm(
+      formed ? "created " + names + ", with no slots yet" : "creating " + names,
+      {{"groups", groups}, {"formed", formed}});
   return kOk;
 }
 
@@ -210,13 +205,10 @@ int GroupRemove(Context& context, uint64_t group, bool undo, bool wait) {
   v1::RemoveGroupRequest request;
   request.set_group(group);
   request.set_undo(undo);
-  const absl::Status status =
-      SendChange<v1::RemoveGroupResponse>(context, cluster, request).status();
-  if (!status.ok()) {
-    return FailChange(context, absl::StrCat("cannot change group ", group),
-                      status);
-  }
-  context.changed = true;
+  if (const int code = MakeChange<v1::RemoveGroupResponse>(
+          context, cluster, absl::StrCat("cannot change group ", group),
+          request))
+    return code;
   WaitReport report(context);
   std::string reason = "no server responds";
   const bool drained =
@@ -236,20 +228,16 @@ int GroupRemove(Context& context, uint64_t group, bool undo, bool wait) {
                                "keep ",
                                group, "` cancels it"));
   }
-  if (context.options.json) {
-    context.Print({{"group", group}, {"stays", undo}, {"drained", drained}});
-  } else {
-    context.io.err
-        << "group " << group
-        << (undo ? " will not be removed"
-            : drained
-                ? " has no slots left; its servers become spares when it closes"
-                : " will close after its slots have moved to other groups")
-        << (!undo && !drained && cluster.view.balancing != "on"
-                ? "; no slots move until `kv739 rebalance resume`"
-                : "")
-        << std::endl;
-  }
+  const char* result =
+      undo      ? " will not be removed"
+      : drained ? " has no slots left; its servers become spares when it closes"
+                : " will close after its slots have moved to other groups";
+  const bool paused = !undo && !drained && cluster.view.balancing != "on";
+  context.Confirm(
+      absl::StrCat(
+          "group ", group, result,
+          paused ? "; no slots move until `kv739 rebalance resume`" : ""),
+      {{"group", group}, {"stays", undo}, {"drained", drained}});
   return kOk;
 }
 
@@ -273,26 +261,18 @@ int Rebalance(Context& context, const std::string& what, bool dry_run) {
   }
   v1::SetBalancingRequest request;
   request.set_paused(what == "pause");
-  const absl::Status status =
-      SendChange<v1::SetBalancingResponse>(context, cluster, request).status();
-  if (!status.ok()) {
-    return FailChange(context, absl::StrCat("cannot ", what, " balancing"),
-                      status);
-  }
-  context.changed = true;
+  if (const int code = MakeChange<v1::SetBalancingResponse>(
+          context, cluster, absl::StrCat("cannot ", what, " balancing"),
+          request))
+    return code;
   const bool paused = request.paused();
   const bool resumed = !paused && cluster.view.balancing != "on";
-  if (context.options.json) {
-    context.Print({{"state", paused ? "paused" : "on"}, {"resumed", resumed}});
-  } else if (paused) {
-    context.io.err << "balancing is paused; moves in progress will finish "
-                      "unless you run `kv739 move cancel all`"
-                   << std::endl;
-  } else {
-    context.io.err << (resumed ? "balancing has resumed"
-                               : "balancing is already on")
-                   << "; see `kv739 rebalance status`" << std::endl;
-  }
+  context.Confirm(paused ? "balancing is paused; moves in progress will finish "
+                           "unless you run `kv739 move cancel all`"
+                  : resumed
+                      ? "balancing has resumed; see `kv739 rebalance status`"
+                      : "balancing is already on; see `kv739 rebalance status`",
+                  {{"state", paused ? "paused" : "on"}, {"resumed", resumed}});
   return kOk;
 }
 

@@ -93,7 +93,7 @@ class Importer {
 
 int Importer::Run() {
   if (const absl::Status status = Open(); !status.ok()) {
-    return context_.Fail(kUsage, std::string(status.message()));
+    return context_.FailUsage(status);
   }
   const absl::Status input = CheckAndWrite();
   transfer::WriteFailure failure;
@@ -104,7 +104,7 @@ int Importer::Run() {
   progress_.Clear();
   context_.changed = written_.written > 0;
   int exit = kOk;
-  if (!input.ok()) exit = context_.Fail(kUsage, std::string(input.message()));
+  if (!input.ok()) exit = context_.FailUsage(input);
   if (failure.code != KV739_OK) {
     exit = context_.Fail(written_.unknown > 0 ? kUnknown : ExitOf(failure.code),
                          absl::StrCat(name_, ": line ", failure.line,

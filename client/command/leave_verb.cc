@@ -1,5 +1,5 @@
-#include "client/command/leave_verb.h"
-
+// member remove: the cluster plans and records the removal; the command shows
+// the plan and follows it.
 #include <algorithm>
 #include <set>
 #include <string>
@@ -13,12 +13,14 @@
 #include "client/command/removal_wait.h"
 #include "client/command/report/table.h"
 #include "client/command/survey.h"
+#include "client/command/verbs.h"
 
 namespace kv739::command {
 namespace {
 
 constexpr absl::Duration kBetweenLooks = absl::Milliseconds(500);
 
+using Json = nlohmann::ordered_json;
 using AddressList = google::protobuf::RepeatedPtrField<std::string>;
 
 // "remove a, b": those of `list` that `other` lacks. Nothing if there are none.
@@ -65,22 +67,6 @@ std::string RemovalPlanText(const v1::RemoveServersResponse& plan,
   return text;
 }
 
-void AddRemovalPlan(const v1::RemoveServersResponse& plan,
-                    nlohmann::ordered_json* json) {
-  const auto list = [](const AddressList& addresses) {
-    return std::vector<std::string>(addresses.begin(), addresses.end());
-  };
-  (*json)["groups"] = nlohmann::ordered_json::array();
-  for (const v1::GroupPlan& group : plan.groups()) {
-    (*json)["groups"].push_back({{"group", group.group()},
-                                 {"before", list(group.before())},
-                                 {"after", list(group.after())},
-                                 {"slots", group.slots()},
-                                 {"bytes", group.bytes()}});
-  }
-  (*json)["spares"] = list(plan.spares());
-}
-
 // One run of the command.
 class Leaving {
  public:
@@ -97,7 +83,11 @@ class Leaving {
     int code = FindServers(*cluster.answers.map, servers);
     if (code == kOk) code = Request(cluster);
     if (code != kOk) return code;
-    if (arguments_.dry_run) return ShowDryRun();
+    if (arguments_.dry_run) {
+      context_.Show(RemovalPlanText(plan_, context_.UseColor()),
+                    WithPlan({{"servers", names_}, {"dry_run", true}}));
+      return kOk;
+    }
     context_.changed = true;
     if (!context_.options.json) {
       context_.io.err << RemovalPlanText(plan_, /*use_color=*/false)
@@ -107,12 +97,8 @@ class Leaving {
     code = Follow();
     if (code != kOk) return code;
     const char* done = arguments_.no_wait_stop ? "left" : "left and stopped";
-    if (context_.options.json) {
-      PrintJson({{"servers", names_}, {"done", done}});
-    } else {
-      context_.io.err << absl::StrJoin(names_, ", ") << " " << done
-                      << std::endl;
-    }
+    context_.Confirm(absl::StrCat(absl::StrJoin(names_, ", "), " ", done),
+                     WithPlan({{"servers", names_}, {"done", done}}));
     return kOk;
   }
 
@@ -238,16 +224,6 @@ class Leaving {
     });
   }
 
-  int ShowDryRun() {
-    if (context_.options.json) {
-      PrintJson({{"servers", names_}, {"dry_run", true}});
-    } else {
-      context_.io.out << RemovalPlanText(plan_, context_.UseColor())
-                      << std::flush;
-    }
-    return kOk;
-  }
-
   int ShowUndone() {
     const ClusterAnswers answers = client_->Ask(kPerServer);
     if (!answers.map.has_value()) {
@@ -259,20 +235,30 @@ class Leaving {
     kept.merge(InState(*answers.map, v1::LEAVING));
     std::set<std::string> left = names_;
     for (const std::string& name : kept) left.erase(name);
-    if (context_.options.json) {
-      PrintJson({{"servers", names_}, {"kept", kept}, {"left", left}});
-      return kOk;
-    }
-    context_.io.err << absl::StrJoin(kept, ", ") << " will stay in the cluster"
-                    << (left.empty() ? "" : "; already left: ")
-                    << absl::StrJoin(left, ", ") << std::endl;
+    context_.Confirm(
+        absl::StrCat(
+            absl::StrJoin(kept, ", "), " will stay in the cluster",
+            left.empty() ? "" : "; already left: ", absl::StrJoin(left, ", ")),
+        WithPlan({{"servers", names_}, {"kept", kept}, {"left", left}}));
     return kOk;
   }
 
-  void PrintJson(nlohmann::ordered_json json) const {
+  // `json` with the plan added.
+  Json WithPlan(Json json) const {
+    const auto list = [](const AddressList& addresses) {
+      return std::vector<std::string>(addresses.begin(), addresses.end());
+    };
     if (names_.size() == 1) json["server"] = *names_.begin();
-    AddRemovalPlan(plan_, &json);
-    context_.Print(json);
+    json["groups"] = Json::array();
+    for (const v1::GroupPlan& group : plan_.groups()) {
+      json["groups"].push_back({{"group", group.group()},
+                                {"before", list(group.before())},
+                                {"after", list(group.after())},
+                                {"slots", group.slots()},
+                                {"bytes", group.bytes()}});
+    }
+    json["spares"] = list(plan_.spares());
+    return json;
   }
 
   Context& context_;
@@ -286,8 +272,8 @@ class Leaving {
   WaitReport report_{context_};
 };
 
-}  // namespace
-
+// Whether the library's leave call is enough for this server: no group closes
+// for it, or the cluster returns no plan. Shows the plan if so.
 bool LeavesWithoutDraining(Context& context, const std::string& server) {
   Survey cluster;
   if (!context.Cluster().ok() ||
@@ -311,11 +297,32 @@ bool LeavesWithoutDraining(Context& context, const std::string& server) {
   return true;
 }
 
-int ServersLeave(Context& context, const std::vector<std::string>& servers,
-                 const LeaveArguments& arguments) {
-  Survey cluster;
-  if (const int code = FindDirectoryLeader(context, &cluster)) return code;
-  return Leaving(context, cluster, arguments).Run(cluster, servers);
+}  // namespace
+
+int ServerLeave(Context& context, const std::vector<std::string>& servers,
+                const LeaveArguments& arguments) {
+  if (servers.size() > 1 || arguments.dry_run || arguments.undo ||
+      !LeavesWithoutDraining(context, servers.front())) {
+    Survey cluster;
+    if (const int code = FindDirectoryLeader(context, &cluster)) return code;
+    return Leaving(context, cluster, arguments).Run(cluster, servers);
+  }
+  const bool wait = !arguments.no_wait_stop;
+  const std::string& address = servers.front();
+  return ChangeServer(
+      context, address, wait ? "left and stopped" : "left",
+      [&](kv739_client* client) {
+        return kv739_client_leave(client, address.c_str(), wait ? 1 : 0,
+                                  context.options.timeout_ms);
+      },
+      [](ClusterClient* cluster) {
+        const ClusterView view = FetchView(cluster);
+        std::vector<uint64_t> changing;
+        for (const GroupView& group : view.groups) {
+          if (group.changing) changing.push_back(group.id);
+        }
+        return RemovalWaitsFor(view, changing);
+      });
 }
 
 }  // namespace kv739::command

@@ -1,13 +1,13 @@
-// member, and the parts of server that start servers and take them out.
+// member list, member set and server start.
 #include <algorithm>
+#include <map>
 #include <set>
+#include <utility>
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "client/command/base/progress.h"
-#include "client/command/leave_verb.h"
-#include "client/command/member_view.h"
-#include "client/command/removal_wait.h"
+#include "client/command/report/table.h"
 #include "client/command/report/wait_view.h"
 #include "client/command/survey.h"
 #include "client/command/verbs.h"
@@ -16,26 +16,45 @@
 namespace kv739::command {
 namespace {
 
-// A call of the library that takes long, with what it does on the terminal.
-int Run(Context& context, const std::string& address, const char* done,
-        const std::function<int(kv739_client*)>& call,
-        const std::function<std::string(ClusterClient*)>& tell) {
-  absl::StatusOr<kv739_client*> data = context.Data();
-  if (!data.ok()) return context.FailUsage(data.status());
-  absl::StatusOr<ClusterClient*> cluster = context.Cluster();
-  if (!cluster.ok()) return context.FailUsage(cluster.status());
-  const int code = WithProgress(
-      context, [&] { return call(*data); }, [&] { return tell(*cluster); });
-  if (code != KV739_OK) {
-    return context.Fail(ExitOf(code), kv739_last_error());
+using Json = nlohmann::ordered_json;
+
+constexpr size_t kNamedPlaces = 8;
+
+struct GroupRole {
+  uint64_t group = 0;
+  std::string role;  // "leader", "voter", "learner", "joining", "leaving"
+};
+
+std::vector<GroupRole> PlacesOf(const ClusterView& view, const v1::Node& node) {
+  std::vector<GroupRole> places;
+  if (node.state() == v1::LEFT) return places;
+  for (const GroupView& group : view.groups) {
+    for (const MemberView& member : group.members) {
+      if (member.node != node.id()) continue;
+      const bool leads = group.leader == member.server && member.reachable;
+      places.push_back({group.id, leads            ? "leader"
+                                  : member.learner ? "learner"
+                                                   : member.place});
+    }
   }
-  context.changed = true;
-  if (context.options.json) {
-    context.Print({{"server", address}, {"done", done}});
-  } else {
-    context.io.err << address << " " << done << std::endl;
+  return places;
+}
+
+// Each, or how many of which kind when they are many.
+std::string PlacesText(const std::vector<GroupRole>& places) {
+  if (places.size() <= kNamedPlaces) {
+    return absl::StrJoin(places, ", ",
+                         [](std::string* out, const GroupRole& place) {
+                           absl::StrAppend(out, place.group, " ", place.role);
+                         });
   }
-  return kOk;
+  std::map<std::string, int> roles;
+  for (const GroupRole& place : places) ++roles[place.role];
+  return absl::StrCat(
+      places.size(), " groups: ",
+      absl::StrJoin(roles, ", ", [](std::string* out, const auto& role) {
+        absl::StrAppend(out, role.second, " ", role.first);
+      }));
 }
 
 // The id of each name, or what is wrong with one.
@@ -94,8 +113,37 @@ int MemberList(Context& context) {
   Survey cluster;
   if (const int code = FetchMap(context, &cluster, context.QuickTimeout()))
     return code;
-  const MembersView view = BuildMembers(cluster.answers, cluster.view);
-  context.Show(MembersText(view, context.UseColor()), MembersJson(view));
+  Table table({{"SERVER"}, {"ID"}, {"STATE"}, {"ALIVE"}, {"GROUPS"}, {"NOTE"}});
+  Json json = {{"epoch", cluster.view.epoch}, {"members", Json::array()}};
+  for (const v1::Node& node : cluster.answers.map->nodes()) {
+    bool alive = false;
+    std::string reason;  // why not
+    for (const ServerAnswer& answer : cluster.answers.servers) {
+      if (answer.address != node.address()) continue;
+      // Another node may have the address of one that has left.
+      alive = answer.status.ok() && answer.response.node() == node.id();
+      if (!answer.status.ok()) reason = std::string(answer.status.message());
+    }
+    const std::string id = admin::HexId(node.id());
+    const std::string state = admin::NodeStateName(node.state());
+    const std::vector<GroupRole> places = PlacesOf(cluster.view, node);
+    const bool spare = node.state() == v1::ACTIVE && places.empty();
+    const bool left = node.state() == v1::LEFT;
+    table.Add({node.address(), id, state, alive ? "yes" : "no",
+               spare ? "spare" : PlacesText(places), left ? "" : reason},
+              !alive && !left     ? Color::kRed
+              : state != "active" ? Color::kYellow
+                                  : Color::kNone);
+    Json row = {{"server", node.address()}, {"id", id},
+                {"state", state},           {"alive", alive},
+                {"spare", spare},           {"groups", Json::array()}};
+    if (!reason.empty()) row["reason"] = reason;
+    for (const GroupRole& place : places) {
+      row["groups"].push_back({{"group", place.group}, {"role", place.role}});
+    }
+    json["members"].push_back(std::move(row));
+  }
+  context.Show(table.Format(context.UseColor()), json);
   return kOk;
 }
 
@@ -117,12 +165,10 @@ int MemberSet(Context& context, uint64_t group,
   request.mutable_servers()->Add(servers.begin(), servers.end());
   // Two operators at once: the second hears of it.
   request.mutable_expected()->Add(found->target.begin(), found->target.end());
-  const auto set =
-      SendChange<v1::SetMembersResponse>(context, cluster, request);
-  if (!set.ok()) {
-    return FailChange(context, absl::StrCat("cannot change group ", group),
-                      set.status());
-  }
+  if (const int code = MakeChange<v1::SetMembersResponse>(
+          context, cluster, absl::StrCat("cannot change group ", group),
+          request))
+    return code;
   if (wait) {
     const auto why = [&] {
       return WhyChanging(FetchView(cluster.client), {group});
@@ -144,19 +190,15 @@ int MemberSet(Context& context, uint64_t group,
                                        why(), "); see `kv739 status`"));
     }
   }
-  context.changed = true;
-  if (context.options.json) {
-    context.Print({{"group", group}, {"servers", servers}, {"settled", wait}});
-  } else {
-    context.io.err << "the voters of group " << group
-                   << (wait ? " are now " : " will be ")
-                   << absl::StrJoin(servers, ", ") << std::endl;
-  }
+  context.Confirm(absl::StrCat("the voters of group ", group,
+                               wait ? " are now " : " will be ",
+                               absl::StrJoin(servers, ", ")),
+                  {{"group", group}, {"servers", servers}, {"settled", wait}});
   return kOk;
 }
 
 int ServerStart(Context& context, const std::string& address, bool is_new) {
-  return Run(
+  return ChangeServer(
       context, address, is_new ? "started and joined" : "started and caught up",
       [&](kv739_client* client) {
         return kv739_client_start(client, address.c_str(), is_new ? 1 : 0,
@@ -164,30 +206,6 @@ int ServerStart(Context& context, const std::string& address, bool is_new) {
       },
       [&](ClusterClient* cluster) {
         return WhyNotJoined(FetchView(cluster), cluster->MappedName(address));
-      });
-}
-
-int ServerLeave(Context& context, const std::vector<std::string>& servers,
-                const LeaveArguments& arguments) {
-  if (servers.size() > 1 || arguments.dry_run || arguments.undo ||
-      !LeavesWithoutDraining(context, servers.front())) {
-    return ServersLeave(context, servers, arguments);
-  }
-  const bool wait = !arguments.no_wait_stop;
-  const std::string& address = servers.front();
-  return Run(
-      context, address, wait ? "left and stopped" : "left",
-      [&](kv739_client* client) {
-        return kv739_client_leave(client, address.c_str(), wait ? 1 : 0,
-                                  context.options.timeout_ms);
-      },
-      [](ClusterClient* cluster) {
-        const ClusterView view = FetchView(cluster);
-        std::vector<uint64_t> changing;
-        for (const GroupView& group : view.groups) {
-          if (group.changing) changing.push_back(group.id);
-        }
-        return RemovalWaitsFor(view, changing);
       });
 }
 

@@ -344,21 +344,15 @@ int ForceCancelMove(Context& context, const std::string& move) {
   v1::CancelMoveRequest request;
   request.set_move(id);
   request.set_force(true);
-  const absl::Status status =
-      SendChange<v1::CancelMoveResponse>(context, cluster, request).status();
-  if (!status.ok()) {
-    return FailChange(context, absl::StrCat("cannot cancel move ", id), status);
-  }
-  context.changed = true;
-  if (context.options.json) {
-    context.Print({{"cancelled", Json::array({id})}, {"forced", true}});
-  } else {
-    context.io.err << "cancelled move " << id
-                   << " and removed its destination group; the slots return to "
-                      "the source, without any writes that the destination "
-                      "accepted"
-                   << std::endl;
-  }
+  if (const int code = MakeChange<v1::CancelMoveResponse>(
+          context, cluster, absl::StrCat("cannot cancel move ", id), request))
+    return code;
+  context.Confirm(
+      absl::StrCat("cancelled move ", id,
+                   " and removed its destination group; the slots return to "
+                   "the source, without any writes that the destination "
+                   "accepted"),
+      {{"cancelled", Json::array({id})}, {"forced", true}});
   return kOk;
 }
 

@@ -57,9 +57,7 @@ void PrintScanPage(const Context& context, const ScanArguments& arguments,
 
 int Scan(Context& context, const ScanArguments& arguments) {
   absl::StatusOr<kv739_client*> client = context.Data();
-  if (!client.ok()) {
-    return context.Fail(kUsage, std::string(client.status().message()));
-  }
+  if (!client.ok()) return context.FailUsage(client.status());
   const std::string& prefix = arguments.prefix;
   const int flags = arguments.keys_only ? KV739_SCAN_KEYS_ONLY : 0;
   uint64_t left = arguments.limit;

@@ -5,6 +5,8 @@
 #include "absl/strings/str_cat.h"
 #include "absl/time/clock.h"
 #include "client/command/base/interrupt.h"
+#include "client/command/base/progress.h"
+#include "client/command/verbs.h"
 
 namespace kv739::command {
 namespace {
@@ -72,6 +74,24 @@ int FailChange(const Context& context, const std::string& what,
       kUnknown, absl::StrCat(what, ": ", status.message(),
                              "; the change may still take effect, so check "
                              "before you retry"));
+}
+
+int ChangeServer(Context& context, const std::string& address, const char* done,
+                 const std::function<int(kv739_client*)>& call,
+                 const std::function<std::string(ClusterClient*)>& tell) {
+  absl::StatusOr<kv739_client*> data = context.Data();
+  if (!data.ok()) return context.FailUsage(data.status());
+  absl::StatusOr<ClusterClient*> cluster = context.Cluster();
+  if (!cluster.ok()) return context.FailUsage(cluster.status());
+  const int code = WithProgress(
+      context, [&] { return call(*data); }, [&] { return tell(*cluster); });
+  if (code != KV739_OK) {
+    return context.Fail(ExitOf(code), kv739_last_error());
+  }
+  context.changed = true;
+  context.Confirm(absl::StrCat(address, " ", done),
+                  {{"server", address}, {"done", done}});
+  return kOk;
 }
 
 bool Await(const Context& context, absl::FunctionRef<Poll()> poll) {

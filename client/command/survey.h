@@ -4,6 +4,7 @@
 #ifndef KV739_CLIENT_COMMAND_SURVEY_H_
 #define KV739_CLIENT_COMMAND_SURVEY_H_
 
+#include <functional>
 #include <string>
 
 #include "absl/functional/function_ref.h"
@@ -43,6 +44,23 @@ absl::StatusOr<Response> SendChange(const Context& context,
   return cluster.client->Change<Response>({cluster.leader}, request,
                                           {context.Timeout(admin::kPerChange)});
 }
+
+// SendChange() for a command that fails if the change does.
+template <typename Response>
+int MakeChange(Context& context, const Survey& cluster, const std::string& what,
+               const admin::Message& request, Response* response = nullptr) {
+  const auto sent = SendChange<Response>(context, cluster, request);
+  if (!sent.ok()) return FailChange(context, what, sent.status());
+  context.changed = true;
+  if (response != nullptr) *response = *sent;
+  return kOk;
+}
+
+// Makes a long `call` of lib739kv about a server, shows what `tell` says in the
+// meantime, and prints "`address` `done`".
+int ChangeServer(Context& context, const std::string& address, const char* done,
+                 const std::function<int(kv739_client*)>& call,
+                 const std::function<std::string(ClusterClient*)>& tell);
 
 enum class Poll { kDone, kProgress, kWaiting };
 // Polls until kDone. False after Ctrl-C or --timeout, or without that option

@@ -71,12 +71,9 @@ int TokenAdd(Context& context, const CertArguments& arguments) {
   const bool replaces = std::any_of(
       before->tokens().begin(), before->tokens().end(),
       [&](const v1::Token& old) { return old.name() == token->name(); });
-  const absl::Status status =
-      SendChange<v1::SetTokenResponse>(context, cluster, request).status();
-  if (!status.ok()) {
-    return FailChange(context, "cannot add the token", status);
-  }
-  context.changed = true;
+  if (const int code = MakeChange<v1::SetTokenResponse>(
+          context, cluster, "cannot add the token", request))
+    return code;
   if (context.options.json) {
     context.Print({{"name", token->name()},
                    {"token", text},
@@ -103,13 +100,8 @@ int TokenRemove(Context& context, const CertArguments& arguments) {
   if (const int code = FindDirectoryLeader(context, &cluster)) return code;
   v1::RemoveTokenRequest request;
   request.set_name(arguments.names.front());
-  const absl::Status status =
-      SendChange<v1::RemoveTokenResponse>(context, cluster, request).status();
-  if (!status.ok()) {
-    return FailChange(context, "cannot remove the token", status);
-  }
-  context.changed = true;
-  return kOk;
+  return MakeChange<v1::RemoveTokenResponse>(
+      context, cluster, "cannot remove the token", request);
 }
 
 int TokenList(Context& context) {

@@ -45,6 +45,9 @@ int MemberList(Context& context);
 int MemberSet(Context& context, uint64_t group,
               std::vector<std::string> servers, bool wait);
 int ServerStart(Context& context, const std::string& address, bool is_new);
+
+// ---- leave_verb.cc ----
+
 struct LeaveArguments {
   bool no_wait_stop = false;  // return before the processes have exited
   bool dry_run = false;

@@ -375,15 +375,13 @@ void AddServers(const ClusterAnswers& answers, const kv::ClusterFile& file,
   for (const kv::ServerLine& line : file.servers) {
     metrics[line.address.ToString()] = line.metrics_port;
   }
-  std::map<std::string, uint64_t> mapped;
-  std::map<std::string, v1::NodeState> states;
+  std::map<std::string, const v1::Node*> mapped;
   std::set<uint64_t> busy;
   if (answers.map.has_value()) {
     for (const v1::Node& node : answers.map->nodes()) {
       // A node that has left gives its address up.
       if (node.state() == v1::LEFT && mapped.contains(node.address())) continue;
-      mapped[node.address()] = node.id();
-      states[node.address()] = node.state();
+      mapped[node.address()] = &node;
       if (node.metrics_port() != 0) {
         metrics[node.address()] = node.metrics_port();
       }
@@ -401,12 +399,10 @@ void AddServers(const ClusterAnswers& answers, const kv::ClusterFile& file,
   for (const ServerAnswer& answer : answers.servers) {
     ServerView server = BuildServer(answer);
     if (const auto found = mapped.find(answer.address); found != mapped.end()) {
-      server.id = found->second;
-      const v1::NodeState state = states[answer.address];
-      server.membership = state == v1::LEFT      ? "left"
-                          : state == v1::LEAVING ? "leaving"
-                                                 : "active";
-      server.spare = state == v1::ACTIVE && !busy.contains(server.id);
+      const v1::Node& node = *found->second;
+      server.id = node.id();
+      server.membership = NodeStateName(node.state());
+      server.spare = node.state() == v1::ACTIVE && !busy.contains(server.id);
     }
     if (const auto port = metrics.find(answer.address);
         port != metrics.end() && port->second != 0) {
@@ -465,6 +461,11 @@ void AddServerProblems(const ClusterAnswers& answers, ClusterView* view) {
 }
 
 }  // namespace
+
+std::string NodeStateName(v1::NodeState state) {
+  if (state == v1::LEFT) return "left";
+  return state == v1::LEAVING ? "leaving" : "active";
+}
 
 const GroupView* ClusterView::FindGroup(uint64_t id) const {
   for (const GroupView& group : groups) {

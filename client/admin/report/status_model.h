@@ -146,6 +146,9 @@ struct ClusterView {
   bool NeedsAnotherLook() const;
 };
 
+// "active", "leaving" or "left".
+std::string NodeStateName(v1::NodeState state);
+
 // `file` gives the ports of servers that no map names. With `earlier`, a view
 // of some time before, members that stand still are problems and do not count
 // as survivors.

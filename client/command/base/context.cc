@@ -128,6 +128,12 @@ void Context::Show(const std::string& text,
   io.out << text << std::flush;
 }
 
+void Context::Confirm(const std::string& line,
+                      const nlohmann::ordered_json& json) const {
+  if (options.json) return Print(json);
+  io.err << line << std::endl;
+}
+
 void Context::Print(const nlohmann::ordered_json& json) const {
   using Json = nlohmann::ordered_json;
   io.out << json.dump(-1, ' ', false, Json::error_handler_t::replace)

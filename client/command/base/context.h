@@ -65,6 +65,9 @@ class Context {
   }
   // Prints `json` with --json, otherwise `text`.
   void Show(const std::string& text, const nlohmann::ordered_json& json) const;
+  // The same for a result that is no data: `line` goes to err.
+  void Confirm(const std::string& line,
+               const nlohmann::ordered_json& json) const;
   // One line of JSON on out.
   void Print(const nlohmann::ordered_json& json) const;
   // Ends a verb that came to `exit`: writes out what it printed, and returns

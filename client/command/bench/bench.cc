@@ -82,7 +82,7 @@ class Run {
 
   int Execute() {
     if (absl::Status status = ReadBounds(); !status.ok()) {
-      return context_.Fail(command::kUsage, std::string(status.message()));
+      return context_.FailUsage(status);
     }
     if (absl::Status status = Open(); !status.ok()) {
       return context_.Fail(absl::IsUnavailable(status) ? command::kUnreachable
@@ -396,8 +396,7 @@ int Bench(Context& context, const bench::BenchArguments& arguments,
           std::unique_ptr<bench::AsyncTarget> target) {
   bench::BenchArguments checked = arguments;
   const absl::StatusOr<bench::Mix> mix = bench::CheckBenchArguments(&checked);
-  if (!mix.ok())
-    return context.Fail(kUsage, std::string(mix.status().message()));
+  if (!mix.ok()) return context.FailUsage(mix.status());
   return bench::Run(context, std::move(checked), *mix, std::move(target))
       .Execute();
 }
