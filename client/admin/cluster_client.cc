@@ -66,13 +66,7 @@ void CopyResult(const InFlight& call, absl::Duration timeout, Rpc* rpc) {
   rpc->status = Shorten(call.status, timeout);
   rpc->tls = call.status.ok() && UsedTls(call.context);
   rpc->state = call.channel->GetState(false);
-  const auto& trailers = call.context.GetServerTrailingMetadata();
-  const auto found = trailers.find("kv739-error-bin");
-  if (found != trailers.end() &&
-      !rpc->error.emplace().ParseFromArray(
-          found->second.data(), static_cast<int>(found->second.size()))) {
-    rpc->error.reset();
-  }
+  rpc->error = ErrorOf(call.context);
 }
 
 // A server that is down cannot say that the file calls it otherwise. A line
@@ -107,6 +101,33 @@ absl::Status Shorten(const grpc::Status& status, absl::Duration timeout) {
     }
   }
   return absl::Status(code, words);
+}
+
+std::optional<v1::Error> ErrorOf(const grpc::ClientContext& context) {
+  const auto& trailers = context.GetServerTrailingMetadata();
+  const auto found = trailers.find("kv739-error-bin");
+  v1::Error error;
+  if (found == trailers.end() ||
+      !error.ParseFromArray(found->second.data(),
+                            static_cast<int>(found->second.size()))) {
+    return std::nullopt;
+  }
+  return error;
+}
+
+std::map<uint64_t, Leader> LeadersOf(const ClusterAnswers& answers) {
+  std::map<uint64_t, Leader> leaders;
+  for (const ServerAnswer& server : answers.servers) {
+    if (!server.status.ok()) continue;
+    for (const v1::ReplicaStatus& replica : server.response.replicas()) {
+      if (replica.role() != v1::LEADER) continue;
+      Leader& known = leaders[replica.group()];
+      if (known.replica == nullptr || replica.term() > known.replica->term()) {
+        known = {&server, &replica};
+      }
+    }
+  }
+  return leaders;
 }
 
 std::string RejectionOf(const std::vector<ServerAnswer>& servers,

@@ -54,6 +54,14 @@ struct ClusterAnswers {
   std::vector<ServerAnswer> servers;
 };
 
+struct Leader {
+  const ServerAnswer* server = nullptr;
+  const v1::ReplicaStatus* replica = nullptr;
+};
+// By group, the replica that claims to lead in the highest term. Points into
+// `answers`.
+std::map<uint64_t, Leader> LeadersOf(const ClusterAnswers& answers);
+
 // How long one server may take to say how it is.
 inline constexpr absl::Duration kPerServer = absl::Seconds(1);
 // How long group 0 may take to commit a change.
@@ -187,6 +195,9 @@ class ClusterClient {
 // A connection's failure in a few words: "connection refused", "no response
 // within 1s".
 absl::Status Shorten(const grpc::Status& status, absl::Duration timeout);
+
+// The error in the trailer of a call that has ended, if the server sent one.
+std::optional<v1::Error> ErrorOf(const grpc::ClientContext& context);
 
 // The change that failed with this status may still have taken effect.
 inline bool MayBeApplied(const absl::Status& status) {

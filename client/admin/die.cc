@@ -3,12 +3,10 @@
 // yet; where a supervisor of this host runs it, that is waited for too.
 #include <algorithm>
 #include <chrono>
-#include <initializer_list>
 
 #include "absl/strings/str_cat.h"
 #include "client/admin/servers.h"
 #include "client/client.h"
-#include "kv/cluster/supervisor_protocol.h"
 #include "proto/grpc_clock.h"
 
 namespace kv739::client {
@@ -40,20 +38,6 @@ bool WaitUntilGone(grpc::Channel* channel, Clock::time_point deadline) {
   }
 }
 
-// The process has ended, or nobody here knows of it.
-bool HasEnded(const kv::Address& server,
-              std::initializer_list<uint64_t> names) {
-  for (const uint64_t cluster : names) {
-    const auto process = kv::AskSupervisorAt(
-        kv::SupervisorSocketPath(cluster),
-        {kv::SupervisorRequest::Verb::kStatus, server, false});
-    if (process.ok() && process->state == kv::ServerProcess::State::kRunning) {
-      return false;
-    }
-  }
-  return true;
-}
-
 }  // namespace
 
 int Client::Die(const std::string& server, bool clean, int timeout_ms,
@@ -63,7 +47,8 @@ int Client::Die(const std::string& server, bool clean, int timeout_ms,
   // one that a server has.
   bool known = address.ok() && (file_map_.FindNode(*address) != nullptr ||
                                 KnownMap().FindNode(*address) != nullptr);
-  Servers servers(this, timeout_ms == 0 ? options_.timeout_ms : timeout_ms);
+  if (timeout_ms == 0) timeout_ms = options_.timeout_ms;
+  Servers servers(this, timeout_ms);
   const auto rejected = [&] {
     return !servers.Refresh() && servers.RejectsClient(message);
   };
@@ -74,8 +59,7 @@ int Client::Die(const std::string& server, bool clean, int timeout_ms,
   }
   const std::string name = address->ToString();
   const Clock::time_point deadline =
-      Clock::now() + std::chrono::milliseconds(
-                         timeout_ms == 0 ? options_.timeout_ms : timeout_ms);
+      Clock::now() + std::chrono::milliseconds(timeout_ms);
   auto channel = servers.cluster().ChannelTo(name);
   std::optional<bool> connected = Connects(channel.get(), deadline);
   if (connected == false) {
@@ -116,7 +100,8 @@ int Client::Die(const std::string& server, bool clean, int timeout_ms,
     const auto left =
         std::chrono::ceil<std::chrono::milliseconds>(deadline - Clock::now());
     Servers pauses(this, std::max<int>(1, static_cast<int>(left.count())));
-    while (!HasEnded(*address, {KnownMap().cluster_id, file_map_.cluster_id}) &&
+    while ((RunsUnderSupervisor(KnownMap().cluster_id, *address) ||
+            RunsUnderSupervisor(file_map_.cluster_id, *address)) &&
            (gone = pauses.Pause())) {
     }
   }

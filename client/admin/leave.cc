@@ -8,7 +8,6 @@
 #include "absl/strings/str_join.h"
 #include "client/admin/servers.h"
 #include "client/client.h"
-#include "kv/cluster/supervisor_protocol.h"
 
 namespace kv739::client {
 namespace {
@@ -99,10 +98,7 @@ bool IsGone(Servers* servers, const kv::NodeInfo& node) {
   if (calls.front().status.ok()) return status.node() != node.id.value();
   // A connection that is refused, not one that is slow.
   if (calls.front().state != GRPC_CHANNEL_TRANSIENT_FAILURE) return false;
-  const auto process = kv::AskSupervisorAt(
-      kv::SupervisorSocketPath(servers->map().cluster_id),
-      {kv::SupervisorRequest::Verb::kStatus, node.address, false});
-  return !process.ok() || process->state != kv::ServerProcess::State::kRunning;
+  return !RunsUnderSupervisor(servers->map().cluster_id, node.address);
 }
 
 }  // namespace

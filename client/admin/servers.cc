@@ -8,6 +8,7 @@
 #include "client/node_stream.h"
 #include "client/rejection.h"
 #include "client/wire.h"
+#include "kv/cluster/supervisor_protocol.h"
 
 namespace kv739::client {
 namespace {
@@ -107,6 +108,13 @@ int Servers::GiveUp(const std::string& waiting, std::string* message) const {
   *message =
       absl::StrCat("not completed within ", timeout_ms_, " ms: ", waiting);
   return KV739_E_UNKNOWN;
+}
+
+bool RunsUnderSupervisor(uint64_t cluster, const kv::Address& server) {
+  const auto process = kv::AskSupervisorAt(
+      kv::SupervisorSocketPath(cluster),
+      {kv::SupervisorRequest::Verb::kStatus, server, false});
+  return process.ok() && process->state == kv::ServerProcess::State::kRunning;
 }
 
 int UnknownServer(const std::string& server, const kv::ClusterMap& map,

@@ -57,6 +57,8 @@ class Servers {
   std::vector<admin::ServerAnswer> failures_;  // of the last Refresh()
 };
 
+// Whether this host's supervisor of the cluster has a process of the server.
+bool RunsUnderSupervisor(uint64_t cluster, const kv::Address& server);
 // KV739_E_INVALID for a name that neither the map nor the file has; `message`
 // lists those that there are.
 int UnknownServer(const std::string& server, const kv::ClusterMap& map,

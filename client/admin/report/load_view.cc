@@ -19,21 +19,8 @@ Json RatesJson(const v1::Rates& rates, Json json) {
 // Of each group, what the leader of the highest term says.
 std::vector<GroupRow> RowsOf(const ClusterAnswers& answers) {
   std::vector<GroupRow> rows;
-  for (const ServerAnswer& answer : answers.servers) {
-    if (!answer.status.ok()) continue;
-    for (const v1::ReplicaStatus& replica : answer.response.replicas()) {
-      if (replica.role() != v1::LEADER) continue;
-      GroupRow row{replica.group(), answer.address, replica.term(),
-                   replica.load()};
-      const auto known = std::find_if(
-          rows.begin(), rows.end(),
-          [&](const GroupRow& other) { return other.group == row.group; });
-      if (known == rows.end()) {
-        rows.push_back(std::move(row));
-      } else if (known->term < row.term) {
-        *known = std::move(row);
-      }
-    }
+  for (const auto& [group, leader] : LeadersOf(answers)) {
+    rows.push_back({group, leader.server->address, leader.replica->load()});
   }
   std::stable_sort(rows.begin(), rows.end(),
                    [](const GroupRow& a, const GroupRow& b) {

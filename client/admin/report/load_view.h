@@ -18,7 +18,6 @@ namespace kv739::admin {
 struct GroupRow {
   uint64_t group = 0;
   std::string leader;
-  uint64_t term = 0;
   v1::GroupLoad load;
 };
 struct SlotRow {

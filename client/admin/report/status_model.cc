@@ -4,6 +4,7 @@
 #include <map>
 #include <set>
 
+#include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_join.h"
@@ -89,14 +90,10 @@ std::string RoleName(v1::Role role) {
   }
 }
 
-bool Has(const google::protobuf::RepeatedField<uint64_t>& nodes,
-         uint64_t node) {
-  return std::find(nodes.begin(), nodes.end(), node) != nodes.end();
-}
-
 // A map of before there were targets has none.
 bool IsTarget(const v1::Group& group, uint64_t node) {
-  return Has(group.target().empty() ? group.members() : group.target(), node);
+  return absl::c_linear_search(
+      group.target().empty() ? group.members() : group.target(), node);
 }
 
 TransferView BuildTransfer(const Index& index,
@@ -121,9 +118,9 @@ MemberView BuildMember(const Index& index, const v1::Group& map_group,
   const uint64_t group = map_group.id();
   MemberView member;
   member.node = node;
-  member.place = !Has(map_group.members(), node) ? "joining"
-                 : IsTarget(map_group, node)     ? "voter"
-                                                 : "leaving";
+  member.place = !absl::c_linear_search(map_group.members(), node) ? "joining"
+                 : IsTarget(map_group, node)                       ? "voter"
+                                                                   : "leaving";
   member.server = index.Address(node);
   const ServerAnswer* answer = index.Answer(node);
   member.reachable = answer != nullptr && answer->status.ok();
@@ -220,13 +217,10 @@ void AddLeadersKnowledge(const Index& index, const v1::Group& group,
   for (const v1::SnapshotTransfer& transfer : leader.sending()) {
     view->sending.push_back(BuildTransfer(index, transfer));
   }
-  for (const uint64_t voter :
-       leader.voters().empty() ? group.members() : leader.voters()) {
-    view->voters.push_back(voter);
-  }
-  for (const uint64_t voter : leader.outgoing()) {
-    view->outgoing.push_back(voter);
-  }
+  const auto& voters =
+      leader.voters().empty() ? group.members() : leader.voters();
+  view->voters.assign(voters.begin(), voters.end());
+  view->outgoing.assign(leader.outgoing().begin(), leader.outgoing().end());
 }
 
 std::string GroupStateName(v1::GroupState state) {
@@ -253,14 +247,7 @@ std::string BalancingName(v1::Balancing state) {
 
 // What the leader of group 0 says; "" without one.
 std::string BalancingNote(const ClusterAnswers& answers) {
-  const v1::ReplicaStatus* leader = nullptr;
-  for (const ServerAnswer& answer : answers.servers) {
-    const v1::ReplicaStatus* replica = FindReplica(&answer, 0);
-    if (replica != nullptr && replica->role() == v1::LEADER &&
-        (leader == nullptr || replica->term() > leader->term())) {
-      leader = replica;
-    }
-  }
+  const v1::ReplicaStatus* leader = LeadersOf(answers)[0].replica;
   return leader == nullptr ? "" : leader->balancing();
 }
 

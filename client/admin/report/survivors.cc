@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
 
 namespace kv739::admin {
@@ -12,10 +13,6 @@ const MemberView* FindMember(const GroupView& group, uint64_t node) {
     if (member.node == node) return &member;
   }
   return nullptr;
-}
-
-bool Has(const std::vector<uint64_t>& nodes, uint64_t node) {
-  return std::find(nodes.begin(), nodes.end(), node) != nodes.end();
 }
 
 // What the member lacks of what had been committed at the earlier look, if it
@@ -69,7 +66,8 @@ void FindWhoIsBehind(const GroupView* earlier, GroupView* group) {
   for (MemberView& member : group->members) {
     // Of the others it is known already that they are not to be counted on.
     if (!member.sound || !member.heard || !member.fault.empty() ||
-        member.state == "missing" || !Has(group->voters, member.node)) {
+        member.state == "missing" ||
+        !absl::c_linear_search(group->voters, member.node)) {
       continue;
     }
     const MemberView* before =

@@ -12,21 +12,6 @@
 namespace kv739::bench {
 namespace {
 
-// Trailer of unary calls that failed: a serialized v1::Error.
-constexpr char kErrorTrailer[] = "kv739-error-bin";
-
-std::optional<v1::Error> ErrorOf(const grpc::ClientContext& context) {
-  const auto& trailers = context.GetServerTrailingMetadata();
-  const auto found = trailers.find(kErrorTrailer);
-  v1::Error error;
-  if (found == trailers.end() ||
-      !error.ParseFromArray(found->second.data(),
-                            static_cast<int>(found->second.size()))) {
-    return std::nullopt;
-  }
-  return error;
-}
-
 class Kv739Api {
  public:
   using PutRequest = v1::PutRequest;
@@ -94,7 +79,7 @@ class Kv739Api {
   // the connection is none.
   static bool MaybeApplied(const grpc::Status&,
                            const grpc::ClientContext& context) {
-    const std::optional<v1::Error> error = ErrorOf(context);
+    const std::optional<v1::Error> error = admin::ErrorOf(context);
     return !error.has_value() || error->code() == v1::UNKNOWN;
   }
   // The group's next operations go to the leader that the answer names, else
@@ -103,7 +88,7 @@ class Kv739Api {
               const grpc::ClientContext& context) {
     if (in_turn_) return;
     if (status.error_code() != grpc::StatusCode::UNAVAILABLE) return;
-    const std::optional<v1::Error> error = ErrorOf(context);
+    const std::optional<v1::Error> error = admin::ErrorOf(context);
     Group& group = *groups_[group_of_slot_[SlotOf(o)]];
     size_t at = 0;
     while (at < group.members.size() && group.members[at] != route) ++at;
@@ -142,22 +127,6 @@ class Kv739Api {
   std::vector<int> group_of_slot_ = std::vector<int>(kv::kSlotCount, -1);
 };
 
-// Who leads which group, by the highest term.
-std::map<uint64_t, uint64_t> LeadersOf(const admin::ClusterAnswers& answers) {
-  std::map<uint64_t, uint64_t> leaders;
-  std::map<uint64_t, uint64_t> terms;
-  for (const admin::ServerAnswer& answer : answers.servers) {
-    if (!answer.status.ok()) continue;
-    for (const v1::ReplicaStatus& replica : answer.response.replicas()) {
-      if (replica.role() != v1::LEADER) continue;
-      if (replica.term() < terms[replica.group()]) continue;
-      terms[replica.group()] = replica.term();
-      leaders[replica.group()] = answer.response.node();
-    }
-  }
-  return leaders;
-}
-
 absl::StatusOr<std::unique_ptr<Kv739Api>> Kv739Api::Create(
     const admin::ClusterAnswers& answers, const Credentials& credentials) {
   if (!answers.map.has_value()) {
@@ -177,11 +146,12 @@ absl::StatusOr<std::unique_ptr<Kv739Api>> Kv739Api::Create(
         {node.address(),
          v1::KeyValue::NewStub(ConnectTo(node.address(), credentials))});
   }
-  const std::map<uint64_t, uint64_t> leaders = LeadersOf(answers);
+  const std::map<uint64_t, admin::Leader> leaders = admin::LeadersOf(answers);
   std::map<uint64_t, int> group_of;
   for (const v1::Group& group : answers.map->groups()) {
     const auto leader = leaders.find(group.id());
-    if (leader == leaders.end() || server_of.count(leader->second) == 0) {
+    if (leader == leaders.end() ||
+        !server_of.contains(leader->second.server->response.node())) {
       return absl::UnavailableError(
           absl::StrCat("group ", group.id(), " has no leader"));
     }
@@ -189,7 +159,7 @@ absl::StatusOr<std::unique_ptr<Kv739Api>> Kv739Api::Create(
     for (const uint64_t id : group.members()) {
       if (server_of.count(id) > 0) members->members.push_back(server_of[id]);
     }
-    members->leader = server_of[leader->second];
+    members->leader = server_of[leader->second.server->response.node()];
     if (members->members.empty()) members->members = {members->leader};
     group_of[group.id()] = static_cast<int>(api->groups_.size());
     api->groups_.push_back(std::move(members));
