@@ -50,20 +50,6 @@ std::string VerdictLine(const ClusterView& view, bool use_color) {
                       admin::JoinSome(view.problems, kShownProblems));
 }
 
-std::string OutagesText(const std::vector<Outage>& outages, bool use_color) {
-  std::string text;
-  const size_t shown = std::min(outages.size(), kShownProblems);
-  for (size_t i = 0; i < shown; ++i) {
-    absl::StrAppend(
-        &text, Paint(OutageText(outages[i]), Color::kRed, use_color), "\n");
-  }
-  if (shown < outages.size()) {
-    absl::StrAppend(&text, "and ", Count(outages.size() - shown, "more outage"),
-                    "\n");
-  }
-  return text;
-}
-
 std::string GroupsText(const ClusterView& view, bool use_color) {
   using Align = Table::Align;
   Table table({{"GROUP", Align::kRight},
@@ -167,28 +153,27 @@ std::string MembersText(const ClusterView& view, bool use_color) {
 
 std::string StatusText(const ClusterView& view, bool use_color) {
   std::string text = VerdictLine(view, use_color) + "\n";
-  text += OutagesText(view.outages, use_color);
-  const size_t shown = std::min(view.changes.size(), kShownChanges);
-  for (size_t i = 0; i < shown; ++i) {
-    absl::StrAppend(&text, Paint(view.changes[i], Color::kYellow, use_color),
-                    "\n");
-  }
-  if (shown < view.changes.size()) {
-    absl::StrAppend(&text, "and ",
-                    Count(view.changes.size() - shown, "more change"), "\n");
-  }
-  for (const std::string& notice : view.notices) {
-    absl::StrAppend(&text, Paint(notice, Color::kYellow, use_color), "\n");
-  }
-  if (!view.balancing_note.empty()) {
-    absl::StrAppend(
-        &text, Paint(view.balancing_note, Color::kYellow, use_color), "\n");
-  }
+  const auto add = [&](const std::string& line, Color color) {
+    absl::StrAppend(&text, Paint(line, color, use_color), "\n");
+  };
+  const auto add_some = [&](const std::vector<std::string>& lines, size_t most,
+                            const char* more, Color color) {
+    for (size_t i = 0; i < std::min(lines.size(), most); ++i)
+      add(lines[i], color);
+    if (lines.size() > most)
+      add("and " + Count(lines.size() - most, more), Color::kNone);
+  };
+  std::vector<std::string> outages;
+  outages.reserve(view.outages.size());
+  for (const Outage& one : view.outages) outages.push_back(OutageText(one));
+  add_some(outages, kShownProblems, "more outage", Color::kRed);
+  add_some(view.changes, kShownChanges, "more change", Color::kYellow);
+  for (const std::string& notice : view.notices) add(notice, Color::kYellow);
+  if (!view.balancing_note.empty()) add(view.balancing_note, Color::kYellow);
   for (const MoveView& move : view.moves) {
     const bool stuck =
         StandsStill(move) || IsUnserved(move) || !move.blocked_by.empty();
-    const Color color = stuck ? Color::kRed : Color::kYellow;
-    absl::StrAppend(&text, Paint(MoveText(move), color, use_color), "\n");
+    add(MoveText(move), stuck ? Color::kRed : Color::kYellow);
   }
   if (!view.groups.empty()) {
     absl::StrAppend(&text, "\n", GroupsText(view, use_color), "\n",

@@ -11,24 +11,7 @@ namespace kv739::command {
 
 std::string Paint(const std::string& text, Color color, bool use) {
   if (!use || color == Color::kNone || text.empty()) return text;
-  const char* code = "";
-  switch (color) {
-    case Color::kNone:
-      break;
-    case Color::kRed:
-      code = "31";
-      break;
-    case Color::kGreen:
-      code = "32";
-      break;
-    case Color::kYellow:
-      code = "33";
-      break;
-    case Color::kBold:
-      code = "1";
-      break;
-  }
-  return absl::StrCat("\x1b[", code, "m", text, "\x1b[0m");
+  return absl::StrCat("\x1b[", static_cast<int>(color), "m", text, "\x1b[0m");
 }
 
 Table::Table(std::vector<Column> columns) : columns_(std::move(columns)) {}

@@ -8,7 +8,8 @@
 
 namespace kv739::command {
 
-enum class Color { kNone, kRed, kGreen, kYellow, kBold };
+// The values are the ANSI SGR codes.
+enum class Color { kNone = 0, kBold = 1, kRed = 31, kGreen = 32, kYellow = 33 };
 
 // `text` in colour when `use` is true.
 std::string Paint(const std::string& text, Color color, bool use);
