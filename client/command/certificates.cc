@@ -30,8 +30,6 @@ constexpr long kBefore = -60L * 60;
 struct Freer {
   void operator()(BIO* bio) const { BIO_free_all(bio); }
   void operator()(ASN1_STRING* string) const { ASN1_STRING_free(string); }
-  void operator()(X509* certificate) const { X509_free(certificate); }
-  void operator()(EVP_PKEY* key) const { EVP_PKEY_free(key); }
 };
 template <typename T>
 using Owned = std::unique_ptr<T, Freer>;
@@ -71,34 +69,27 @@ absl::StatusOr<RevocationLists> ReadLists(const std::string& pem) {
   return std::move(lists.items);
 }
 
-std::string PemOf(X509* certificate) {
-  return TextOf([&](BIO* bio) { PEM_write_bio_X509(bio, certificate); });
-}
-
 std::string PemOf(const RevocationLists& lists) {
   return TextOf([&](BIO* bio) {
     for (const auto& list : lists) PEM_write_bio_X509_CRL(bio, list.get());
   });
 }
 
-int64_t UnixTimeOf(const ASN1_TIME* time) {
-  tm parts = {};
-  return ASN1_TIME_to_tm(time, &parts) == 1 ? timegm(&parts) : 0;
-}
-
-CertificateInfo InfoOf(X509* certificate) {
-  CertificateInfo info;
-  info.pem = PemOf(certificate);
-  info.public_key = TextOf([&](BIO* bio) {
-    i2d_X509_PUBKEY_bio(bio, X509_get_X509_PUBKEY(certificate));
-  });
-  info.is_ca = X509_check_ca(certificate) != 0;
-  info.expires_unix = UnixTimeOf(X509_get0_notAfter(certificate));
-  const int64_t seconds =
-      info.expires_unix - UnixTimeOf(X509_get0_notBefore(certificate));
-  info.days =
-      static_cast<int>(std::max<int64_t>(1, (seconds + kDay / 2) / kDay));
-  return info;
+std::vector<CertificateInfo> InfosOf(const Certificates& certificates) {
+  std::vector<CertificateInfo> all;
+  for (const x509::Certificate& one : certificates) {
+    CertificateInfo& info = all.emplace_back();
+    info.pem = x509::ToPem(Certificates{one});
+    info.public_key = TextOf([&](BIO* bio) {
+      i2d_X509_PUBKEY_bio(bio, X509_get_X509_PUBKEY(one.get()));
+    });
+    info.is_ca = X509_check_ca(one.get()) != 0;
+    info.expires_unix = x509::NotAfter(one);
+    const int64_t seconds = info.expires_unix - x509::NotBefore(one);
+    info.days =
+        static_cast<int>(std::max<int64_t>(1, (seconds + kDay / 2) / kDay));
+  }
+  return all;
 }
 
 // Two CAs may have the same name, so the signature decides.
@@ -135,14 +126,14 @@ bool Contains(X509_CRL* list, X509* certificate) {
 
 struct Signer {
   Certificates chain;  // its own certificate first
-  Owned<EVP_PKEY> key;
+  x509::Key key;
 
   X509* certificate() const { return chain.front().get(); }
   // Peers have only the root.
   std::string Intermediates() const {
     std::string pem;
     for (const x509::Certificate& ca : chain) {
-      if (!HasSigned(ca.get(), ca.get())) pem += PemOf(ca.get());
+      if (!HasSigned(ca.get(), ca.get())) pem += x509::ToPem(Certificates{ca});
     }
     return pem;
   }
@@ -151,7 +142,8 @@ struct Signer {
 absl::StatusOr<Signer> ReadSigner(const KeyPair& ca) {
   Signer signer;
   signer.key.reset(
-      PEM_read_bio_PrivateKey(Reader(ca.key).get(), nullptr, nullptr, nullptr));
+      PEM_read_bio_PrivateKey(Reader(ca.key).get(), nullptr, nullptr, nullptr),
+      EVP_PKEY_free);
   Certificates bundle = ReadCertificates(ca.certificate);
   if (signer.key == nullptr) {
     return absl::InvalidArgumentError("the CA's key is not a PEM private key");
@@ -187,8 +179,8 @@ bool AddExtension(X509* certificate, const X509* issuer, int kind,
 }
 
 // A certificate without subject, extensions and signature.
-absl::StatusOr<Owned<X509>> Begin(int days, EVP_PKEY* key) {
-  Owned<X509> certificate(X509_new());
+absl::StatusOr<x509::Certificate> Begin(int days, EVP_PKEY* key) {
+  x509::Certificate certificate(X509_new(), X509_free);
   std::array<unsigned char, 16> serial;
   if (RAND_bytes(serial.data(), serial.size()) != 1) return Failed();
   serial[0] = static_cast<unsigned char>((serial[0] & 0x7f) | 0x40);
@@ -202,9 +194,9 @@ absl::StatusOr<Owned<X509>> Begin(int days, EVP_PKEY* key) {
   return certificate;
 }
 
-absl::StatusOr<Owned<X509>> Begin(const std::string& name, int days,
-                                  EVP_PKEY* key) {
-  absl::StatusOr<Owned<X509>> certificate = Begin(days, key);
+absl::StatusOr<x509::Certificate> Begin(const std::string& name, int days,
+                                        EVP_PKEY* key) {
+  absl::StatusOr<x509::Certificate> certificate = Begin(days, key);
   if (!certificate.ok()) return certificate;
   const std::string common = CommonNameOf(name);
   if (X509_NAME_add_entry_by_txt(
@@ -217,13 +209,11 @@ absl::StatusOr<Owned<X509>> Begin(const std::string& name, int days,
   return certificate;
 }
 
-absl::StatusOr<KeyPair> Finish(X509* certificate, EVP_PKEY* own,
-                               EVP_PKEY* signer) {
-  if (X509_sign(certificate, signer, EVP_sha256()) == 0) return Failed();
-  return KeyPair{PemOf(certificate), TextOf([&](BIO* bio) {
-                   PEM_write_bio_PKCS8PrivateKey(bio, own, nullptr, nullptr, 0,
-                                                 nullptr, nullptr);
-                 })};
+absl::StatusOr<KeyPair> Finish(const x509::Certificate& certificate,
+                               const x509::Key& own, const x509::Key& signer) {
+  if (X509_sign(certificate.get(), signer.get(), EVP_sha256()) == 0)
+    return Failed();
+  return KeyPair{x509::ToPem(Certificates{certificate}), x509::ToPem(own)};
 }
 
 // "DNS:db1" or "IP:10.0.0.1"; "" when it is neither.
@@ -252,7 +242,7 @@ bool SignList(const Signer& signer, X509_CRL* list) {
   const Owned<ASN1_STRING> this_update(ASN1_TIME_set(nullptr, now));
   const Owned<ASN1_STRING> next_update(ASN1_TIME_set(
       nullptr,
-      std::max<time_t>(now + kDay, UnixTimeOf(X509_get0_notAfter(ca)))));
+      std::max<time_t>(now + kDay, x509::NotAfter(signer.chain.front()))));
   Owned<ASN1_STRING> number(static_cast<ASN1_INTEGER*>(
       X509_CRL_get_ext_d2i(list, NID_crl_number, nullptr, nullptr)));
   if (number == nullptr) number.reset(ASN1_INTEGER_new());
@@ -278,23 +268,14 @@ bool SignList(const Signer& signer, X509_CRL* list) {
 }  // namespace
 
 std::vector<CertificateInfo> ParseCertificates(const std::string& pem) {
-  std::vector<CertificateInfo> all;
-  for (const x509::Certificate& one : ReadCertificates(pem)) {
-    all.push_back(InfoOf(one.get()));
-  }
-  return all;
+  return InfosOf(ReadCertificates(pem));
 }
 
 std::vector<CertificateInfo> IssuersOf(const std::string& certificate,
                                        const std::string& bundle) {
   const Certificates own = ReadCertificates(certificate);
-  std::vector<CertificateInfo> issuers;
-  if (own.empty()) return issuers;
-  for (const x509::Certificate& ca :
-       TakeIssuers(own.front().get(), ReadCertificates(bundle))) {
-    issuers.push_back(InfoOf(ca.get()));
-  }
-  return issuers;
+  if (own.empty()) return {};
+  return InfosOf(TakeIssuers(own.front().get(), ReadCertificates(bundle)));
 }
 
 std::string CommonNameOf(const std::string& name) {
@@ -313,15 +294,11 @@ std::string CommonNameOf(const std::string& name) {
 absl::StatusOr<std::vector<CertificateInfo>> SigningChain(const KeyPair& ca) {
   const absl::StatusOr<Signer> signer = ReadSigner(ca);
   if (!signer.ok()) return signer.status();
-  std::vector<CertificateInfo> chain;
-  for (const x509::Certificate& one : signer->chain) {
-    chain.push_back(InfoOf(one.get()));
-  }
-  return chain;
+  return InfosOf(signer->chain);
 }
 
 absl::StatusOr<KeyPair> MakeCa(const std::string& name, int days) {
-  const Owned<EVP_PKEY> key(EVP_EC_gen("P-256"));
+  const x509::Key key(EVP_EC_gen("P-256"), EVP_PKEY_free);
   if (key == nullptr) return Failed();
   auto certificate = Begin(name, days, key.get());
   if (!certificate.ok()) return certificate.status();
@@ -332,14 +309,14 @@ absl::StatusOr<KeyPair> MakeCa(const std::string& name, int days) {
       !AddExtension(ca, ca, NID_subject_key_identifier, "hash")) {
     return Failed();
   }
-  return Finish(ca, key.get(), key.get());
+  return Finish(*certificate, key, key);
 }
 
 absl::StatusOr<KeyPair> MakeCertificate(const KeyPair& ca,
                                         const CertificateWish& wish) {
   const absl::StatusOr<Signer> signer = ReadSigner(ca);
   if (!signer.ok()) return signer.status();
-  const Owned<EVP_PKEY> key(EVP_EC_gen("P-256"));
+  const x509::Key key(EVP_EC_gen("P-256"), EVP_PKEY_free);
   if (key == nullptr) return Failed();
   auto certificate = Begin(wish.name, wish.days, key.get());
   if (!certificate.ok()) return certificate.status();
@@ -368,7 +345,7 @@ absl::StatusOr<KeyPair> MakeCertificate(const KeyPair& ca,
                     absl::StrJoin(names, ","))) {
     return Failed();
   }
-  absl::StatusOr<KeyPair> pair = Finish(made, key.get(), signer->key.get());
+  absl::StatusOr<KeyPair> pair = Finish(*certificate, key, signer->key);
   if (pair.ok()) pair->certificate += signer->Intermediates();
   return pair;
 }
@@ -398,7 +375,7 @@ absl::StatusOr<std::string> Renew(const KeyPair& ca,
       X509_sign(made, signer->key.get(), EVP_sha256()) == 0) {
     return Failed();
   }
-  return PemOf(made) + signer->Intermediates();
+  return x509::ToPem(Certificates{*renewed}) + signer->Intermediates();
 }
 
 absl::StatusOr<std::string> Revoke(const KeyPair& ca, const std::string& lists,

@@ -108,11 +108,7 @@ absl::Status WritePemFile(const std::string& path, const std::string& text,
 
 DirectoryLock::DirectoryLock(const std::string& directory)
     : fd_(open(directory.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC)) {
-  if (fd_ >= 0) flock(fd_, LOCK_EX);
-}
-
-DirectoryLock::~DirectoryLock() {
-  if (fd_ >= 0) close(fd_);
+  if (fd_.get() >= 0) flock(fd_.get(), LOCK_EX);
 }
 
 }  // namespace kv739::command

@@ -8,6 +8,7 @@
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
+#include "kv/base/descriptor.h"
 
 namespace kv739::command {
 
@@ -26,12 +27,9 @@ absl::Status WritePemFile(const std::string& path, const std::string& text,
 class DirectoryLock {
  public:
   explicit DirectoryLock(const std::string& directory);
-  ~DirectoryLock();
-  DirectoryLock(const DirectoryLock&) = delete;
-  DirectoryLock& operator=(const DirectoryLock&) = delete;
 
  private:
-  const int fd_;
+  const kv::Descriptor fd_;
 };
 
 }  // namespace kv739::command
