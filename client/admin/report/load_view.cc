@@ -1,7 +1,6 @@
 #include "client/admin/report/load_view.h"
 
 #include <algorithm>
-#include <utility>
 
 #include "client/admin/report/value_json.h"
 

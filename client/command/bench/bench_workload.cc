@@ -1,7 +1,6 @@
 #include "client/command/bench/bench_workload.h"
 
 #include <cmath>
-#include <cstring>
 
 #include "absl/status/status.h"
 #include "absl/strings/str_cat.h"
