@@ -267,14 +267,6 @@ std::unique_ptr<Engine> NewBufferedEngine(std::unique_ptr<Engine> engine,
 // then.
 absl::Status RemoveIngestionFiles(const std::string& dir);
 
-// In memory; a crash (`Crash()`) loses what was not flushed. For tests and
-// the simulator.
-class MemoryEngine : public Engine {
- public:
-  virtual void Crash() = 0;
-};
-std::unique_ptr<MemoryEngine> NewMemoryEngine();
-
 }  // namespace kv739::kv
 
 #endif  // KV739_KV_ENGINE_H_

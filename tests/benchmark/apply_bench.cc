@@ -20,6 +20,7 @@
 #include "absl/strings/str_format.h"
 #include "kv/state_machine.h"
 #include "kv/store/engine.h"
+#include "tests/support/memory_engine.h"
 
 namespace kv739::kv {
 namespace {

@@ -6,7 +6,7 @@ set(fuzz_targets c_api client_frames client_payloads codecs directory host_peers
 set(core_targets ${fuzz_targets})
 list(REMOVE_ITEM core_targets c_api)
 set(core_libs kv739_server kv739_wal_test_support kv739_test_certificates Boost::headers)
-list(APPEND core_libs kv739_records)
+list(APPEND core_libs kv739_memory_engine kv739_raft_describe kv739_records)
 set(c_api_libs kv739_fake_server 739kv)
 
 set(sources ${core_targets})

@@ -28,6 +28,7 @@
 #include "server/wal/wal.h"
 #include "tests/fuzz/fuzz.h"
 #include "tests/support/fake_file_system.h"
+#include "tests/support/memory_engine.h"
 
 namespace kv739::fuzz {
 namespace {

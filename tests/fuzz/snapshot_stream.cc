@@ -15,6 +15,7 @@
 #include "kv/store/engine.h"
 #include "server/replica/snapshot/snapshot_receiver.h"
 #include "tests/fuzz/fuzz.h"
+#include "tests/support/memory_engine.h"
 
 namespace kv739::fuzz {
 namespace {

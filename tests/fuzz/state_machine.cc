@@ -13,6 +13,7 @@
 #include "kv/snapshot/snapshot.h"
 #include "kv/store/engine.h"
 #include "tests/fuzz/fuzz.h"
+#include "tests/support/memory_engine.h"
 
 namespace kv739::fuzz {
 namespace {

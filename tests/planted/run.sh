@@ -32,7 +32,7 @@ field() { grep "^$1 |" "$TABLE" | cut -d'|' -f"$2" | sed 's/^ *//;s/ *$//'; }
 
 check_table() {
   local in_code
-  in_code=$(grep -rhoE 'KV739_PLANTED\([A-Z][A-Za-z0-9_]+\)' raft kv server client |
+  in_code=$(grep -rhoE 'KV739_PLANTED\([A-Z][A-Za-z0-9_]+\)' raft kv server client tests/support |
     sed -E 's/.*\((.*)\)/\1/' | sort -u)
   diff <(names | sort) <(printf '%s\n' "$in_code") >&2 || die "$TABLE and the code name different bugs"
 }

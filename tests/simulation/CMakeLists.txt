@@ -8,7 +8,7 @@ add_library(kv739_sim STATIC
 kv739_warnings(kv739_sim)
 kv739_unity(kv739_sim)
 kv739_no_exceptions(kv739_sim)
-target_link_libraries(kv739_sim PUBLIC kv739_raft)
+target_link_libraries(kv739_sim PUBLIC kv739_raft_describe)
 
 # The whole server and client in one thread, from seeds: see world.h.
 add_library(kv739_world STATIC
@@ -22,7 +22,7 @@ kv739_warnings(kv739_world)
 kv739_unity(kv739_world)
 kv739_no_exceptions(kv739_world)
 target_link_libraries(kv739_world PUBLIC kv739_server kv739_client_full
-  kv739_wal_test_support kv739_test_history)
+  kv739_memory_engine kv739_raft_describe kv739_wal_test_support kv739_test_history)
 add_executable(kv739-sim kv739_sim.cc)
 kv739_warnings(kv739-sim)
 add_dependencies(kv739_all_tests kv739-sim)

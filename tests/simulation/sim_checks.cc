@@ -4,7 +4,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "kv/directory/directory.h"
-#include "raft/describe.h"
+#include "tests/support/raft_describe.h"
 
 namespace kv739::world {
 namespace {

@@ -17,6 +17,7 @@
 #include <utility>
 
 #include "kv/store/engine.h"
+#include "tests/support/memory_engine.h"
 
 namespace kv739::world {
 

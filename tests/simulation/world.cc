@@ -6,7 +6,6 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
-#include "raft/describe.h"
 #include "server/replica/replica.h"
 #include "tests/simulation/sim_clients.h"
 #include "tests/simulation/sim_net.h"
@@ -16,6 +15,7 @@
 #include "tests/simulation/world_faults.h"
 #include "tests/simulation/world_losses.h"
 #include "tests/support/history.h"
+#include "tests/support/raft_describe.h"
 
 namespace kv739::world {
 namespace {

@@ -29,6 +29,16 @@ kv739_library(kv739_fake_disk fake_file_system.cc)
 kv739_no_exceptions(kv739_fake_disk)
 target_link_libraries(kv739_fake_disk PUBLIC kv739_wal)
 
+# A store in memory.
+kv739_library(kv739_memory_engine memory_engine.cc)
+kv739_no_exceptions(kv739_memory_engine)
+target_link_libraries(kv739_memory_engine PUBLIC kv739_kv)
+
+# Raft's messages and state as text.
+kv739_library(kv739_raft_describe raft_describe.cc)
+kv739_no_exceptions(kv739_raft_describe)
+target_link_libraries(kv739_raft_describe PUBLIC kv739_raft)
+
 kv739_library(kv739_test_cluster client.cc cluster.cc scrape.cc workload.cc)
 kv739_unity(kv739_test_cluster)
 kv739_seldom(kv739_test_cluster)

@@ -25,6 +25,7 @@
 #include "server/wal/wal.h"
 #include "server/wal/wal_thread.h"
 #include "tests/support/fake_file_system.h"
+#include "tests/support/memory_engine.h"
 #include "tests/support/requests.h"
 #include "tests/support/storage_steps.h"
 

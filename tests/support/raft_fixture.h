@@ -11,7 +11,7 @@
 #include <vector>
 
 #include "raft/core.h"
-#include "raft/describe.h"
+#include "tests/support/raft_describe.h"
 
 namespace kv739::raft {
 

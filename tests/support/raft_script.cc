@@ -8,7 +8,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
 #include "absl/strings/strip.h"
-#include "raft/describe.h"
+#include "tests/support/raft_describe.h"
 
 namespace kv739::sim {
 

@@ -3,7 +3,7 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
-#include "raft/describe.h"
+#include "tests/support/raft_describe.h"
 
 namespace kv739::sim {
 

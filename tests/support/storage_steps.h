@@ -20,6 +20,7 @@
 
 #include "kv/store/engine.h"
 #include "tests/support/fake_file_system.h"
+#include "tests/support/memory_engine.h"
 
 namespace kv739::testing {
 

@@ -4,7 +4,7 @@ kv739_tests(kv_tests PREFIX kv_
     session_table_test.cc replay_test.cc snapshot_test.cc session_check_test.cc session_owner_test.cc
     snapshot_content_test.cc directory_groups_test.cc slots_test.cc slot_move_test.cc
   SECOND session_table_test.cc snapshot_content_test.cc directory_groups_test.cc
-  LIBS kv739_kv LABELS unit TIMEOUT 300)
+  LIBS kv739_memory_engine LABELS unit TIMEOUT 300)
 kv739_seldom(kv_tests)  # models that compute much
 kv739_tests(kv_cluster_tests PREFIX kv_
   TESTS cluster/cluster_file_test.cc cluster/find_cluster_test.cc cluster/cluster_map_test.cc
@@ -18,7 +18,7 @@ kv739_tests(kv_store_tests PREFIX kv_
     store/engine_full_disk_test.cc store/value_cache_test.cc store/rocks_disk_test.cc
   SECOND store/direct_write_test.cc store/engine_full_disk_test.cc
   APART store/buffered_engine_test.cc
-  LIBS kv739_kv kv739_test_process LABELS unit)
+  LIBS kv739_memory_engine kv739_test_process LABELS unit)
 
 # Long ones, with which ctest begins.
 set_tests_properties(kv_snapshot_test kv_store_faults_test kv_store_damage_test PROPERTIES COST 40)

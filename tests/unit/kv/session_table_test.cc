@@ -15,6 +15,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "kv/format/stored_value.h"
+#include "tests/support/memory_engine.h"
 #include "tests/unit/kv/state_support.h"
 
 namespace kv739::kv {

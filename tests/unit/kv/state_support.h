@@ -17,6 +17,7 @@
 
 #include "kv/state_machine.h"
 #include "kv/store/engine.h"
+#include "tests/support/memory_engine.h"
 
 namespace kv739::kv {
 

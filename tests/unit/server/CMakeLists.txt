@@ -8,7 +8,8 @@ kv739_warnings(kv739_host_cluster)
 kv739_seldom(kv739_host_cluster)
 kv739_unity(kv739_host_cluster)
 kv739_no_exceptions(kv739_host_cluster)
-target_link_libraries(kv739_host_cluster PUBLIC kv739_server kv739_fake_disk GTest::gtest)
+target_link_libraries(kv739_host_cluster PUBLIC kv739_server kv739_fake_disk kv739_memory_engine
+  GTest::gtest)
 
 set(replica_tests replica/old_values_test.cc
   replica/write_gathering_test.cc replica/retreat_test.cc replica/audit_test.cc

@@ -17,6 +17,7 @@
 #include "server/host/host.h"
 #include "server/replica/replica_store.h"
 #include "server/wal/wal_thread.h"
+#include "tests/support/memory_engine.h"
 #include "tests/support/requests.h"
 
 namespace kv739::server {

@@ -18,6 +18,7 @@
 #include "server/replica/snapshot/snapshot_receiver.h"
 #include "server/replica/snapshot/snapshot_store.h"
 #include "tests/support/host_cluster.h"
+#include "tests/support/memory_engine.h"
 #include "tests/support/requests.h"
 
 namespace kv739::server {

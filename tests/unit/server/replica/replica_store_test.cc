@@ -11,6 +11,7 @@
 
 #include "kv/cluster/cluster_map.h"
 #include "tests/support/fake_file_system.h"
+#include "tests/support/memory_engine.h"
 
 namespace kv739::server {
 namespace {

@@ -1,7 +1,7 @@
-// Text for logs and tests. One line per value, except Ready and CoreStatus,
+// Text for tests. One line per value, except Ready and CoreStatus,
 // whose lines end with a newline each.
-#ifndef KV739_RAFT_DESCRIBE_H_
-#define KV739_RAFT_DESCRIBE_H_
+#ifndef KV739_TESTS_SUPPORT_RAFT_DESCRIBE_H_
+#define KV739_TESTS_SUPPORT_RAFT_DESCRIBE_H_
 
 #include <string>
 
@@ -30,4 +30,4 @@ std::string Describe(const CoreStatus& status);
 
 }  // namespace kv739::raft
 
-#endif  // KV739_RAFT_DESCRIBE_H_
+#endif  // KV739_TESTS_SUPPORT_RAFT_DESCRIBE_H_

@@ -1,4 +1,4 @@
-#include "raft/describe.h"
+#include "tests/support/raft_describe.h"
 
 #include <vector>
 

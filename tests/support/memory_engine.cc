@@ -1,5 +1,7 @@
 // Engine in memory: an ordered map that views and flushes share until the next
 // change copies it. Deterministic; meant for small states.
+#include "tests/support/memory_engine.h"
+
 #include <algorithm>
 #include <map>
 #include <memory>
