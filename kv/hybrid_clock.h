@@ -24,10 +24,6 @@ class HybridClock {
   Version last_ = 0;
 };
 
-inline uint64_t VersionMilliseconds(Version version) {
-  return version >> kVersionCounterBits;
-}
-
 }  // namespace kv739::kv
 
 #endif  // KV739_KV_HYBRID_CLOCK_H_

@@ -110,7 +110,6 @@ class Progress {
   void Pause() { paused_ = true; }
   // True when a snapshot has to be asked for, false when one is on its way.
   bool BecomeSnapshot();
-  bool snapshot_under_way() const { return snapshot_under_way_; }
   // The snapshot reached it up to `index`, or not at all (0).
   void SnapshotDone(Index index);
 

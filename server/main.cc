@@ -231,11 +231,11 @@ int RunNode(const CommandLine& line, const Configuration& found,
   }
   if (absl::IsCancelled(started.status())) {
     LogInfo("server stopped gracefully during startup");
-    return Node::ExitCodeFor(started.status());
+    return ExitCodeOf(started.status());
   }
   if (!started.ok()) {
     LogError("Cannot start: ", started.status().message());
-    return Node::ExitCodeFor(started.status());
+    return ExitCodeOf(started.status());
   }
   node = *std::move(started);
   stop.Attach(node.get());

@@ -813,8 +813,4 @@ absl::StatusOr<std::unique_ptr<Node>> Node::Start(const NodeConfig& config) {
   return node;
 }
 
-ExitCode Node::ExitCodeFor(const absl::Status& status) {
-  return ExitCodeOf(status);
-}
-
 }  // namespace kv739::server

@@ -42,9 +42,8 @@ struct NodeConfig {
 class Node {
  public:
   // Serves when it returns OK (a leader may not be known yet). On error
-  // nothing is left running; ExitCodeFor() tells the kind.
+  // nothing is left running; ExitCodeOf() tells the kind.
   static absl::StatusOr<std::unique_ptr<Node>> Start(const NodeConfig& config);
-  static ExitCode ExitCodeFor(const absl::Status& status);
 
   virtual ~Node() = default;
 

@@ -5,7 +5,6 @@
 #include <spdlog/sinks/base_sink.h>
 #include <spdlog/spdlog.h>
 #include <unistd.h>
-#include <xxhash.h>
 
 #include <algorithm>
 #include <array>
@@ -342,12 +341,6 @@ void LogRecord::Write(LogLevel level, uint64_t suppressed) {
   RecentLog().Add(
       {UnixMillis(now), std::string(kLevelNames[static_cast<size_t>(level)]),
        ToUtf8(text_.substr(0, LogMemory::kLineBytes)), Has("role")});
-}
-
-std::string LoggableKey(absl::string_view key) {
-  return absl::StrCat(
-      "key of ", key.size(), " bytes #",
-      absl::Hex(XXH3_64bits(key.data(), key.size()), absl::kZeroPad16));
 }
 
 bool LogLimit::Admit(uint64_t* left_out) {

@@ -7,8 +7,7 @@
 //
 // A line is written with one call and holds no control characters, so that
 // lines of several processes or hostile input do not mix. Keys and values of
-// users are never logged at info or above, and below it only as
-// LoggableKey().
+// users are never logged.
 //
 // Any thread. Before StartLogging(), lines go to standard error as text at
 // info.
@@ -136,9 +135,6 @@ template <typename... Pieces>
 void LogError(const Pieces&... pieces) {
   Log(LogLevel::kError, pieces...);
 }
-
-// A key as it may appear in a debug line: its length and hash, not itself.
-std::string LoggableKey(absl::string_view key);
 
 // For an event that may come very often: lets `burst` lines through at once,
 // then one per interval, and counts the others, of which the next line tells.

@@ -94,30 +94,6 @@ NodeIds TakenBySiblings(const GroupKeeper::View& view, NodeId out) {
 
 }  // namespace
 
-absl::string_view KeeperStateName(KeeperState state) {
-  switch (state) {
-    case KeeperState::kSettled:
-      return "settled";
-    case KeeperState::kNoSpare:
-      return "no spare";
-    case KeeperState::kReporting:
-      return "reporting";
-    case KeeperState::kAskingForTarget:
-      return "asking";
-    case KeeperState::kChangingLearners:
-      return "changing learners";
-    case KeeperState::kCatchingUp:
-      return "catching up";
-    case KeeperState::kWaitingForMajority:
-      return "waiting for a majority";
-    case KeeperState::kChangingVoters:
-      return "changing voters";
-    case KeeperState::kHeldUp:
-      return "held up";
-  }
-  return "?";
-}
-
 std::string KeeperStatus::Describe() const {
   const std::string who =
       name.empty() ? absl::StrCat("node ", FormatId(node.value())) : name;

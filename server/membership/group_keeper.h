@@ -102,7 +102,6 @@ enum class KeeperState : uint8_t {
   kChangingVoters,      // proposed, or a change is under way
   kHeldUp,              // leadership is going elsewhere
 };
-absl::string_view KeeperStateName(KeeperState state);
 
 struct KeeperStatus {
   KeeperState state = KeeperState::kSettled;

@@ -428,19 +428,13 @@ std::shared_ptr<PeerLink> TcpTransport::Find(raft::NodeId id) const {
 
 void TcpTransport::Send(raft::NodeId to, std::vector<GroupMessage> messages) {
   const std::shared_ptr<PeerLink> link = Find(to);
-  if (link == nullptr) {
-    dropped_unknown_ += messages.size();
-    return;
-  }
+  if (link == nullptr) return;
   link->Send(std::move(messages));
 }
 
 void TcpTransport::SendToNode(raft::NodeId to, NodeMessage message) {
   const std::shared_ptr<PeerLink> link = Find(to);
-  if (link == nullptr) {
-    ++dropped_unknown_;
-    return;
-  }
+  if (link == nullptr) return;
   link->SendToNode(std::move(message));
 }
 

@@ -111,8 +111,6 @@ class TcpTransport final : public Transport, public PeerConnection::Owner {
   // FAILED_PRECONDITION as for a connection, UNAVAILABLE for a node that is not
   // known (yet).
   absl::Status CheckCaller(const PeerIdentity& identity);
-  // For nodes that are not known here.
-  uint64_t dropped_unknown() const { return dropped_unknown_.load(); }
 
  private:
   // Opens the connection to one peer again and again.
@@ -164,7 +162,6 @@ class TcpTransport final : public Transport, public PeerConnection::Owner {
   absl::flat_hash_map<raft::NodeId, Known> peers_;
   std::optional<std::vector<Peer>> next_peers_;
   std::atomic<bool> started_{false};
-  std::atomic<uint64_t> dropped_unknown_{0};
   std::array<std::atomic<uint64_t>, kRefusalReasons> refusals_{};
   std::mutex log_mutex_;  // guards it
   std::array<absl::Time, kRefusalReasons> last_logged_;

@@ -19,16 +19,6 @@ absl::StatusOr<kv::ServerProcess> AskOurs(
 
 }  // namespace
 
-absl::StatusOr<kv::ServerProcess> AskSupervisor(const kv::Address& server,
-                                                bool is_new) {
-  return AskOurs({kv::SupervisorRequest::Verb::kStart, server, is_new});
-}
-
-absl::StatusOr<kv::ServerProcess> AskSupervisorStatus(
-    const kv::Address& server) {
-  return AskOurs({kv::SupervisorRequest::Verb::kStatus, server, false});
-}
-
 SupervisorRelay::~SupervisorRelay() {
   std::thread thread;
   {

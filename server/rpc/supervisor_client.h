@@ -16,16 +16,11 @@
 
 namespace kv739::server {
 
-// Both ask the supervisor of this process, named by kSupervisorVariable in the
-// environment, and wait for kv::kSupervisorTimeout at most. FAILED_PRECONDITION
-// when there is none; other errors are the supervisor's.
-absl::StatusOr<kv::ServerProcess> AskSupervisor(const kv::Address& server,
-                                                bool is_new);
-absl::StatusOr<kv::ServerProcess> AskSupervisorStatus(
-    const kv::Address& server);
-
-// The same for threads that must not wait: a thread of its own, made at the
-// first question, asks one after the other.
+// Asks the supervisor of this process, named by kSupervisorVariable in the
+// environment, and waits for kv::kSupervisorTimeout at most.
+// FAILED_PRECONDITION when there is none; other errors are the supervisor's.
+// Callers do not wait: a thread, started by the first question, asks one
+// question after the other.
 class SupervisorRelay {
  public:
   using Done = std::function<void(absl::StatusOr<kv::ServerProcess>)>;

@@ -271,13 +271,13 @@ TEST_P(StateMachineTest, VersionsNeverGoBackWhateverTheClocksDo) {
 TEST(HybridClock, FollowsTheWallAndNeverGoesBack) {
   HybridClock clock;
   const Version a = clock.Next(1000);
-  EXPECT_EQ(VersionMilliseconds(a), 1000u);
+  EXPECT_EQ(a >> kVersionCounterBits, 1000u);
   EXPECT_EQ(clock.Next(1000), a + 1);
   EXPECT_EQ(clock.Next(1), a + 2);
   clock.Observe(Version{5000} << kVersionCounterBits);
   EXPECT_GT(clock.Next(2000), Version{5000} << kVersionCounterBits);
   clock.Observe(3);
-  EXPECT_EQ(VersionMilliseconds(clock.Next(6000)), 6000u);
+  EXPECT_EQ(clock.Next(6000) >> kVersionCounterBits, 6000u);
 }
 
 TEST_P(StateMachineTest, NoopsAndConfigurationsMoveTheIndexAlone) {

@@ -8,9 +8,9 @@
 #include <sys/un.h>
 #include <unistd.h>
 
-#include <condition_variable>
 #include <cstring>
 #include <filesystem>
+#include <future>
 #include <mutex>
 #include <optional>
 #include <string>
@@ -242,26 +242,22 @@ TEST_F(SupervisorSocketTest, ADirectoryOpenToOthersIsNotUsed) {
 
 TEST_F(SupervisorSocketTest, ARelayAsksOnItsOwnThread) {
   StartBoth(Config());
-  setenv(kv::kSupervisorVariable, socket_.c_str(), 1);
-  std::mutex mutex;
-  std::condition_variable changed;
-  std::optional<absl::StatusOr<ServerProcess>> answer;
-  {
+  const auto ask = [&] {
+    std::promise<absl::StatusOr<ServerProcess>> answer;
+    auto future = answer.get_future();
     SupervisorRelay relay;
     relay.Ask({SupervisorRequest::Verb::kStatus, Parse(kOne), false},
               [&](absl::StatusOr<ServerProcess> state) {
-                const std::lock_guard lock(mutex);
-                answer = std::move(state);
-                changed.notify_one();
+                answer.set_value(std::move(state));
               });
-    std::unique_lock lock(mutex);
-    changed.wait(lock, [&] { return answer.has_value(); });
-  }
+    return future.get();
+  };
+  setenv(kv::kSupervisorVariable, socket_.c_str(), 1);
+  const absl::StatusOr<ServerProcess> answer = ask();
   unsetenv(kv::kSupervisorVariable);
-  ASSERT_TRUE(answer->ok()) << answer->status();
-  EXPECT_EQ((*answer)->state, State::kRunning);
-  EXPECT_TRUE(
-      absl::IsFailedPrecondition(AskSupervisorStatus(Parse(kOne)).status()));
+  ASSERT_TRUE(answer.ok()) << answer.status();
+  EXPECT_EQ(answer->state, State::kRunning);
+  EXPECT_TRUE(absl::IsFailedPrecondition(ask().status()));
 }
 
 TEST(SupervisorProtocolTest, WhatIsFormattedIsRead) {

@@ -148,13 +148,6 @@ TEST_F(LoggingTest, ServersHaveTheirIdOnlyWhereItIsNeeded) {
   EXPECT_EQ(ServerNameAndId(raft::NodeId(26)), "node 000000000000001a");
 }
 
-TEST_F(LoggingTest, KeysAreShownByHashOnly) {
-  EXPECT_THAT(LoggableKey("secret-name"), Not(HasSubstr("secret")));
-  EXPECT_THAT(LoggableKey("secret-name"), HasSubstr("11 bytes"));
-  EXPECT_EQ(LoggableKey("a"), LoggableKey("a"));
-  EXPECT_NE(LoggableKey("a"), LoggableKey("b"));
-}
-
 TEST_F(LoggingTest, LimitLetsOneLineThroughAndCountsTheRest) {
   FakeClock clock;
   LogLimit limit(10, &clock);

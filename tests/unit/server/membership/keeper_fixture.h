@@ -85,7 +85,7 @@ class KeeperTest : public ::testing::Test {
   void ExpectNothing(KeeperState state) {
     const KeeperAction action = Decide();
     EXPECT_TRUE(std::holds_alternative<std::monostate>(action));
-    EXPECT_EQ(KeeperStateName(keeper.status().state), KeeperStateName(state));
+    EXPECT_EQ(keeper.status().state, state);
   }
   void ExpectProposal(const Configuration& expected) {
     const KeeperAction action = Decide();
