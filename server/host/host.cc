@@ -53,7 +53,7 @@ struct Gather {
 
 }  // namespace
 
-class Host::Impl {
+class Host::Impl final : public Host {
  public:
   Impl(const HostOptions& options, const HostParts& parts)
       : options_(options),
@@ -100,36 +100,39 @@ class Host::Impl {
     }
   }
   // No other thread comes back to the loops from then on.
-  ~Impl() { gate_->Close(); }
+  ~Impl() override { gate_->Close(); }
 
   absl::Status Add(HostedReplica replica) {
     return LoopOf(replica.group).AddReplica(std::move(replica));
   }
 
-  void Submit(std::vector<Operation> operations);
-  void OnPeerMessages(raft::NodeId from, std::vector<GroupMessage> messages);
-  void OnNodeMessage(raft::NodeId from, NodeMessage message);
-  void OnPeerEpoch(raft::NodeId peer, uint64_t map_epoch);
-  void OnPeerLevel(raft::NodeId peer, uint32_t level) {
+  void Submit(std::vector<Operation> operations) override;
+  void OnPeerMessages(raft::NodeId from,
+                      std::vector<GroupMessage> messages) override;
+  void OnNodeMessage(raft::NodeId from, NodeMessage message) override;
+  void OnPeerEpoch(raft::NodeId peer, uint64_t map_epoch) override;
+  void OnPeerLevel(raft::NodeId peer, uint32_t level) override {
     directory_.levels().Said(peer, level);
   }
-  void OnPeerGone(raft::NodeId peer);
+  void OnPeerGone(raft::NodeId peer) override;
   void OnTaskMessage(raft::NodeId from, NodeMessage message) {
     std::optional<TaskCall> call = RouteToTask(from, std::move(message));
     if (call) Call(*std::move(call));
   }
-  void Call(TaskCall call) { LoopOf(call.group).PostCall(std::move(call)); }
+  void Call(TaskCall call) override {
+    LoopOf(call.group).PostCall(std::move(call));
+  }
   void ProposeDirectoryChange(const kv::DirectoryChange& change,
-                              DirectoryDone done) {
+                              DirectoryDone done) override {
     directory_.Propose(change, std::move(done));
   }
-  const RoomReports& rooms() { return directory_.rooms(); }
+  const RoomReports& rooms() override { return directory_.rooms(); }
   // Once all replicas are there.
   void Begin() {
     parts_.maps->Listen([this] { OnNewMap(); });
     OnNewMap();
   }
-  void Tick() {
+  void Tick() override {
     spreader_.Tick();
     directory_.Tick();
     if (conditions_.Tick()) TellDiskLow();
@@ -143,11 +146,11 @@ class Host::Impl {
     }
     for (auto& loop : loops_) loop->Post(TickEvent{});
   }
-  void CollectStats(absl::AnyInvocable<void(HostStats)> done);
+  void CollectStats(absl::AnyInvocable<void(HostStats)> done) override;
   void TransferLeadership(raft::GroupId group, raft::NodeId target,
-                          Replica::TransferDone done);
-  SnapshotProvider* snapshots() { return &store_; }
-  void RebuildReplica(raft::GroupId group, std::string why) {
+                          Replica::TransferDone done) override;
+  SnapshotProvider* snapshots() override { return &store_; }
+  void RebuildReplica(raft::GroupId group, std::string why) override {
     LoopOf(group).PostTo(group,
                          [why = std::move(why)](Replica& replica, Turn& turn) {
                            replica.snapshots().Rebuild(why, turn);
@@ -159,17 +162,18 @@ class Host::Impl {
       replica.snapshots().OnDamage(what, turn);
     });
   }
-  void BeginStop(absl::AnyInvocable<void(int)> done);
-  void Stop();
-  std::shared_ptr<const kv::ClusterMap> map() const {
+  void BeginStop(absl::AnyInvocable<void(int)> done) override;
+  void Stop() override;
+  std::shared_ptr<const kv::ClusterMap> map() const override {
     return parts_.maps->Get();
   }
-  void ForEachReplica(absl::FunctionRef<void(const Replica&)> visit) const {
+  void ForEachReplica(
+      absl::FunctionRef<void(const Replica&)> visit) const override {
     for (const auto& loop : loops_) {
       for (const auto& replica : loop->replicas()) visit(*replica);
     }
   }
-  bool AllGroupsHaveLeader() const {
+  bool AllGroupsHaveLeader() override {
     return std::all_of(loops_.begin(), loops_.end(), [](const auto& loop) {
       return loop->AllGroupsHaveLeader();
     });
@@ -462,9 +466,6 @@ void Host::Impl::Stop() {
   for (auto& loop : loops_) loop->Post(WakeEvent{});
 }
 
-Host::Host(std::unique_ptr<Impl> impl) : impl_(std::move(impl)) {}
-Host::~Host() = default;
-
 absl::StatusOr<std::unique_ptr<Host>> Host::Create(
     const HostOptions& options, const HostParts& parts,
     std::vector<HostedReplica> replicas) {
@@ -478,54 +479,7 @@ absl::StatusOr<std::unique_ptr<Host>> Host::Create(
     if (!status.ok()) return status;
   }
   impl->Begin();
-  return std::unique_ptr<Host>(new Host(std::move(impl)));
-}
-
-void Host::Submit(std::vector<Operation> operations) {
-  impl_->Submit(std::move(operations));
-}
-void Host::OnPeerMessages(raft::NodeId from,
-                          std::vector<GroupMessage> messages) {
-  impl_->OnPeerMessages(from, std::move(messages));
-}
-void Host::ProposeDirectoryChange(const kv::DirectoryChange& change,
-                                  DirectoryDone done) {
-  impl_->ProposeDirectoryChange(change, std::move(done));
-}
-void Host::OnNodeMessage(raft::NodeId from, NodeMessage message) {
-  impl_->OnNodeMessage(from, std::move(message));
-}
-void Host::OnPeerEpoch(raft::NodeId peer, uint64_t map_epoch) {
-  impl_->OnPeerEpoch(peer, map_epoch);
-}
-void Host::OnPeerLevel(raft::NodeId peer, uint32_t level) {
-  impl_->OnPeerLevel(peer, level);
-}
-void Host::OnPeerGone(raft::NodeId peer) { impl_->OnPeerGone(peer); }
-void Host::Tick() { impl_->Tick(); }
-void Host::CollectStats(absl::AnyInvocable<void(HostStats)> done) {
-  impl_->CollectStats(std::move(done));
-}
-void Host::TransferLeadership(
-    raft::GroupId group, raft::NodeId target,
-    absl::AnyInvocable<void(absl::StatusOr<raft::NodeId>)> done) {
-  impl_->TransferLeadership(group, target, std::move(done));
-}
-void Host::Call(TaskCall call) { impl_->Call(std::move(call)); }
-void Host::BeginStop(absl::AnyInvocable<void(int still_led)> done) {
-  impl_->BeginStop(std::move(done));
-}
-void Host::Stop() { impl_->Stop(); }
-const RoomReports& Host::rooms() { return impl_->rooms(); }
-SnapshotProvider* Host::snapshots() { return impl_->snapshots(); }
-void Host::RebuildReplica(raft::GroupId group, std::string why) {
-  impl_->RebuildReplica(group, std::move(why));
-}
-std::shared_ptr<const kv::ClusterMap> Host::map() const { return impl_->map(); }
-bool Host::AllGroupsHaveLeader() { return impl_->AllGroupsHaveLeader(); }
-
-void Host::ForEachReplica(absl::FunctionRef<void(const Replica&)> visit) const {
-  impl_->ForEachReplica(visit);
+  return std::unique_ptr<Host>(std::move(impl));
 }
 
 }  // namespace kv739::server

@@ -78,69 +78,44 @@ struct HostParts {
 
 class Replica;
 
+// Any thread, all methods. Submit() checks limits and slot ownership.
 class Host : public RequestHandler {
  public:
   static absl::StatusOr<std::unique_ptr<Host>> Create(
       const HostOptions& options, const HostParts& parts,
       std::vector<HostedReplica> replicas);
-  ~Host() override;
-
-  // Any thread, all of these. Each operation is answered once through its
-  // sink. Limits and slot ownership are checked here.
-  void Submit(std::vector<Operation> operations) override;
-  void OnPeerMessages(raft::NodeId from,
-                      std::vector<GroupMessage> messages) override;
-  void OnNodeMessage(raft::NodeId from, NodeMessage message) override;
-  void OnPeerEpoch(raft::NodeId peer, uint64_t map_epoch) override;
-  void OnPeerLevel(raft::NodeId peer, uint32_t level) override;
-  void OnPeerGone(raft::NodeId peer) override;
-  void Tick() override;
-
-  // Calls back with a consistent copy, on some thread.
-  void CollectStats(absl::AnyInvocable<void(HostStats)> done) override;
-
-  // Hands over the leadership of one group; target none: the member that has
-  // caught up most. `done` gets the new leader, FAILED_PRECONDITION when not
-  // leader, NOT_FOUND for no voter, ABORTED when it did not happen.
-  void TransferLeadership(
-      raft::GroupId group, raft::NodeId target,
-      absl::AnyInvocable<void(absl::StatusOr<raft::NodeId>)> done) override;
 
   // Calls a task of one replica, for example with RequestAudit().
-  void Call(TaskCall call);
+  virtual void Call(TaskCall call) = 0;
 
   // From now on new requests are refused as kUnavailable; leaderships are
   // handed over; `done` is called with the number of groups still led once
   // none is left or all transfers have ended.
-  void BeginStop(absl::AnyInvocable<void(int still_led)> done);
+  virtual void BeginStop(absl::AnyInvocable<void(int still_led)> done) = 0;
   // Answers everything that waits (kUnknown for writes under way,
   // kUnavailable for reads) and refuses all input from then on.
-  void Stop();
+  virtual void Stop() = 0;
 
   // Changes the directory, if this node leads it; see DirectoryAnswer.
-  void ProposeDirectoryChange(const kv::DirectoryChange& change,
-                              DirectoryDone done);
+  virtual void ProposeDirectoryChange(const kv::DirectoryChange& change,
+                                      DirectoryDone done) = 0;
 
   // The disk space that servers have reported to this one.
-  const RoomReports& rooms();
+  virtual const RoomReports& rooms() = 0;
 
   // What peers fetch snapshots from; ends with the host.
-  SnapshotProvider* snapshots();
+  virtual SnapshotProvider* snapshots() = 0;
   // Takes a replica whose state is in doubt out of service and has it rebuilt
   // from its leader's newest snapshot. Any thread.
-  void RebuildReplica(raft::GroupId group, std::string why);
+  virtual void RebuildReplica(raft::GroupId group, std::string why) = 0;
 
-  std::shared_ptr<const kv::ClusterMap> map() const override;
-  // True when every group here knows a leader.
-  bool AllGroupsHaveLeader() override;
   // Shows every replica as it is. Only for an owner that makes all its calls
   // from one thread, between two of them: a simulator looks on with it.
-  void ForEachReplica(absl::FunctionRef<void(const Replica&)> visit) const;
+  virtual void ForEachReplica(
+      absl::FunctionRef<void(const Replica&)> visit) const = 0;
 
  private:
   class Impl;
-  explicit Host(std::unique_ptr<Impl> impl);
-  std::unique_ptr<Impl> impl_;
 };
 
 }  // namespace kv739::server

@@ -24,7 +24,9 @@ class RequestHandler : public PeerHandler {
   virtual void Tick() = 0;
   // Calls back with a consistent copy, on some thread.
   virtual void CollectStats(absl::AnyInvocable<void(HostStats)> done) = 0;
-  // See Host::TransferLeadership.
+  // Hands over the leadership of one group; target none: the member that has
+  // caught up most. `done` gets the new leader, FAILED_PRECONDITION when not
+  // leader, NOT_FOUND for no voter, ABORTED when it did not happen.
   virtual void TransferLeadership(
       raft::GroupId group, raft::NodeId target,
       absl::AnyInvocable<void(absl::StatusOr<raft::NodeId>)> done) = 0;
