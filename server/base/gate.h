@@ -4,36 +4,41 @@
 #ifndef KV739_SERVER_GATE_H_
 #define KV739_SERVER_GATE_H_
 
-#include <condition_variable>
-#include <mutex>
+#include <atomic>
+#include <cstdint>
 
 namespace kv739::server {
 
 class Gate {
  public:
-  // False once closed.
+  // False once closed. True: call Leave() afterwards.
   bool Enter() {
-    const std::lock_guard lock(mutex_);
-    if (closed_) return false;
-    ++inside_;
-    return true;
+    inside_.fetch_add(1);
+    if (!closed_.load()) return true;
+    Leave();
+    return false;
   }
+  // Close() may return before this does, so the caller must keep the gate
+  // alive.
   void Leave() {
-    const std::lock_guard lock(mutex_);
-    if (--inside_ == 0) left_.notify_all();
+    if (inside_.fetch_sub(1) == 1 && closed_.load()) inside_.notify_all();
   }
+  // What was written before an Enter() is seen after this, once the event of
+  // the operation has come.
+  void Observe() const { (void)inside_.load(); }
   // Not from inside.
   void Close() {
-    std::unique_lock lock(mutex_);
-    closed_ = true;
-    left_.wait(lock, [this] { return inside_ == 0; });
+    closed_.store(true);
+    for (int64_t inside = inside_.load(); inside != 0;
+         inside = inside_.load()) {
+      inside_.wait(inside);
+    }
   }
+  bool closed() const { return closed_.load(); }
 
  private:
-  std::mutex mutex_;
-  std::condition_variable left_;
-  bool closed_ = false;
-  int inside_ = 0;
+  std::atomic<int64_t> inside_{0};
+  std::atomic<bool> closed_{false};
 };
 
 }  // namespace kv739::server

@@ -369,11 +369,7 @@ void Loop::HandleOperations(std::vector<Operation> operations, Turn& turn) {
     }
     // Others say who leads.
     if (low && operation.row().needs_disk_space && replica->IsLeader()) {
-      kv::Result reply;
-      reply.code = kv::Code::kOverloaded;
-      reply.group = operation.group;
-      reply.message = conditions_->why();
-      turn.Answer(operation, std::move(reply));
+      turn.Reject(operation, kv::Code::kOverloaded, conditions_->why());
       continue;
     }
     // Others send it on to the leader.

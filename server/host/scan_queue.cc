@@ -39,23 +39,14 @@ kv::Result ServeOne(const kv::StateMachine& machine, const kv::View& view,
 
 }  // namespace
 
-void ScanQueue::Refuse(Operation& scan, kv::Code code, std::string why,
-                       Turn& turn) {
-  kv::Result reply;
-  reply.code = code;
-  reply.message = std::move(why);
-  reply.group = scan.group;
-  turn.Answer(scan, std::move(reply));
-}
-
 void ScanQueue::Add(std::shared_ptr<const kv::StateMachine> machine,
                     Operation scan, Turn& turn) {
   const std::lock_guard lock(mutex_);
   if (closed_) {
-    Refuse(scan, kv::Code::kUnavailable, kStopping, turn);
+    turn.Reject(scan, kv::Code::kUnavailable, kStopping);
   } else if (waiting_.size() >= kMaxWaiting) {
-    Refuse(scan, kv::Code::kOverloaded,
-           absl::StrCat("more than ", kMaxWaiting, " scans are queued"), turn);
+    turn.Reject(scan, kv::Code::kOverloaded,
+                absl::StrCat("more than ", kMaxWaiting, " scans are queued"));
   } else {
     waiting_.push_back({std::move(machine), std::move(scan)});
   }
@@ -93,7 +84,7 @@ bool ScanQueue::Serve(Turn& turn) {
   const std::lock_guard lock(mutex_);
   if (closed_) {
     for (Waiting& left : taken) {
-      Refuse(left.scan, kv::Code::kUnavailable, kStopping, turn);
+      turn.Reject(left.scan, kv::Code::kUnavailable, kStopping);
     }
     return false;
   }
@@ -107,7 +98,7 @@ void ScanQueue::Close(Turn& turn) {
   const std::lock_guard lock(mutex_);
   closed_ = true;
   for (Waiting& left : waiting_) {
-    Refuse(left.scan, kv::Code::kUnavailable, kStopping, turn);
+    turn.Reject(left.scan, kv::Code::kUnavailable, kStopping);
   }
   waiting_.clear();
 }

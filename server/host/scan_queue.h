@@ -46,8 +46,6 @@ class ScanQueue {
     std::shared_ptr<const kv::StateMachine> machine;
     Operation scan;
   };
-  static void Refuse(Operation& scan, kv::Code code, std::string why,
-                     Turn& turn);
 
   const kv::Engine* const engine_;
   const Clock* const clock_;

@@ -79,16 +79,17 @@ struct Turn {
   std::vector<std::pair<raft::GroupId, std::string>> damage;
 
   void Answer(Operation& operation, kv::Result reply);
+  void Reject(Operation& operation, kv::Code code, std::string message) {
+    kv::Result reply = kv::Failure(code, std::move(message));
+    reply.group = operation.group;
+    Answer(operation, std::move(reply));
+  }
   // True: its caller has given up, and it is answered. A server that is behind
   // so catches up with those who still wait.
   bool RefuseIfLate(Operation& operation) {
     if (now_nanos < operation.deadline_nanos) return false;
-    kv::Result reply;
-    reply.code = kv::Code::kOverloaded;
-    reply.group = operation.group;
-    reply.message =
-        "the deadline passed while the request was queued in this server";
-    Answer(operation, std::move(reply));
+    Reject(operation, kv::Code::kOverloaded,
+           "the deadline passed while the request was queued in this server");
     return true;
   }
 };

@@ -29,13 +29,6 @@ class PostedTask : public Event {
 
 }  // namespace
 
-void OpGate::Close() {
-  closed_.store(true);
-  for (int64_t inside = inside_.load(); inside != 0; inside = inside_.load()) {
-    inside_.wait(inside);
-  }
-}
-
 void RpcShared::CallBegins() {
   const std::lock_guard lock(mutex_);
   ++calls_;

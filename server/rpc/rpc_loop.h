@@ -6,7 +6,7 @@
 // batches without ever waiting for one.
 //
 // Threads: the methods of Turn and everything marked "loop thread" belong to
-// the loop's thread. Answers start gRPC operations from any thread; OpGate
+// the loop's thread. Answers start gRPC operations from any thread; a Gate
 // keeps them from touching a queue that is shut down.
 #ifndef KV739_SERVER_RPC_LOOP_H_
 #define KV739_SERVER_RPC_LOOP_H_
@@ -26,6 +26,7 @@
 #include "absl/functional/any_invocable.h"
 #include "absl/time/time.h"
 #include "server/base/clock.h"
+#include "server/base/gate.h"
 #include "server/host/request_handler.h"
 #include "server/request/dispatcher.h"
 #include "server/rpc/callers.h"
@@ -41,36 +42,12 @@ class Event {
 };
 
 // Starting a gRPC operation on a queue that was shut down aborts the process,
-// and answers come from threads that know nothing of it. So whoever starts an
-// operation enters here first, and the queue is shut down after Close().
-class OpGate {
- public:
-  // False: closed, start nothing. True: call Leave() after the start.
-  bool Enter() {
-    inside_.fetch_add(1);
-    if (!closed_.load()) return true;
-    Leave();
-    return false;
-  }
-  void Leave() {
-    if (inside_.fetch_sub(1) == 1 && closed_.load()) inside_.notify_all();
-  }
-  // What was written before an Enter() is seen after this, once the event of
-  // the operation has come.
-  void Observe() const { (void)inside_.load(); }
-  // Returns once nobody is inside; nobody gets in any more.
-  void Close();
-  bool closed() const { return closed_.load(); }
-
- private:
-  std::atomic<int64_t> inside_{0};
-  std::atomic<bool> closed_{false};
-};
-
-// Enters for the length of a scope.
+// and answers come from threads that know nothing of it. So an operation is
+// started inside a gate, and the queue is shut down after Gate::Close().
+// OpPass enters the gate for the length of a scope.
 class OpPass {
  public:
-  explicit OpPass(OpGate* gate) : gate_(gate->Enter() ? gate : nullptr) {}
+  explicit OpPass(Gate* gate) : gate_(gate->Enter() ? gate : nullptr) {}
   ~OpPass() {
     if (gate_ != nullptr) gate_->Leave();
   }
@@ -79,13 +56,13 @@ class OpPass {
   explicit operator bool() const { return gate_ != nullptr; }
 
  private:
-  OpGate* gate_;
+  Gate* gate_;
 };
 
 // Shared by the loop and by every call, which may outlive it: an answer may
 // come when all is gone.
 struct RpcShared {
-  OpGate gate;
+  Gate gate;
   std::atomic<uint64_t> map_epoch{0};  // newest known here
   std::atomic<bool> stopping{false};   // new requests are refused
 
@@ -128,7 +105,7 @@ class RpcLoop {
 
   grpc::ServerCompletionQueue* queue() { return queue_.get(); }
   const std::shared_ptr<RpcShared>& shared() { return shared_; }
-  OpGate* gate() { return &shared_->gate; }
+  Gate* gate() { return &shared_->gate; }
 
   // ---- loop thread ----
 
