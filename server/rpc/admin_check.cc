@@ -69,21 +69,12 @@ class Checks {
 
 }  // namespace
 
-void AdminService::Check(CheckPool::Call* call) {
-  grpc::Status may = Permitted(call->context(), HttpRoute::kYes);
-  if (may.ok() && call->overloaded()) {
-    may = grpc::Status(grpc::StatusCode::RESOURCE_EXHAUSTED,
-                       "too many calls are in progress");
-  }
-  if (may.ok() && !rules_.check) {
-    may = grpc::Status(grpc::StatusCode::UNIMPLEMENTED,
-                       "this server does not support consistency checks");
-  }
-  if (!may.ok()) {
-    call->Finish(may);
+void AdminService::Check(UnaryCall<v1::CheckRequest, v1::CheckResponse>* call) {
+  if (Refuses(call, HttpRoute::kYes, rules_.check != nullptr,
+              "consistency checks")) {
     return;
   }
-  using Call = CheckPool::Call;
+  using Call = UnaryCall<v1::CheckRequest, v1::CheckResponse>;
   auto run = [this](std::shared_ptr<Call> running,
                     const std::vector<raft::GroupId>& groups) {
     if (groups.empty()) {

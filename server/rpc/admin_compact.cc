@@ -4,18 +4,10 @@
 
 namespace kv739::server {
 
-void AdminService::Compact(CompactPool::Call* call) {
-  grpc::Status may = Permitted(call->context());
-  if (may.ok() && call->overloaded()) {
-    may = grpc::Status(grpc::StatusCode::RESOURCE_EXHAUSTED,
-                       "too many calls are in progress");
-  }
-  if (may.ok() && !rules_.compact) {
-    may = grpc::Status(grpc::StatusCode::UNIMPLEMENTED,
-                       "this server does not support compaction on request");
-  }
-  if (!may.ok()) {
-    call->Finish(may);
+void AdminService::Compact(
+    UnaryCall<v1::CompactRequest, v1::CompactResponse>* call) {
+  if (Refuses(call, HttpRoute::kNo, rules_.compact != nullptr,
+              "compaction on request")) {
     return;
   }
   rules_.compact(

@@ -5,7 +5,8 @@
 
 namespace kv739::server {
 
-void AdminService::ForceCancel(CancelPool::Call* call) {
+void AdminService::ForceCancel(
+    UnaryCall<v1::CancelMoveRequest, v1::CancelMoveResponse>* call) {
   if (RefusesChange(call)) return;
   ChangeMembersInSteps(
       loop_->handler(), rules_.directory,

@@ -131,7 +131,8 @@ absl::StatusOr<RemovalSteps> PlanRequestedRemoval(
 
 }  // namespace
 
-void AdminService::RemoveServer(RemovePool::Call* call) {
+void AdminService::RemoveServer(
+    UnaryCall<v1::RemoveServerRequest, v1::RemoveServerResponse>* call) {
   if (RefusesChange(call)) return;
   ChangeMembers(
       loop_->handler(), rules_.directory,
@@ -143,7 +144,8 @@ void AdminService::RemoveServer(RemovePool::Call* call) {
       FinishWith(call->shared_from_this()));
 }
 
-void AdminService::RemoveServers(RemoveSeveralPool::Call* call) {
+void AdminService::RemoveServers(
+    UnaryCall<v1::RemoveServersRequest, v1::RemoveServersResponse>* call) {
   if (RefusesChange(call)) return;
   ChangeMembersInSteps(
       loop_->handler(), rules_.directory,

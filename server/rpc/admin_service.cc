@@ -38,80 +38,42 @@ bool IsPeerOfThisHost(absl::string_view peer) {
   return absl::StartsWith(peer, "unix:") || IsLocalAddress(HostOfPeer(peer));
 }
 
+template <typename Request, typename Response>
+void AdminService::AddMethod(absl::string_view name,
+                             Method<Request, Response> method) {
+  pools_.push_back(std::make_shared<UnaryPool<Request, Response>>(
+      loop_, kArmedCalls, kMaxCalls, &service_, name,
+      [this, method](UnaryCall<Request, Response>* call) {
+        (this->*method)(call);
+      }));
+}
+
 AdminService::AdminService(RpcLoop* loop, Rules rules)
-    : loop_(loop),
-      rules_(std::move(rules)),
-      die_(loop, kArmedCalls, kMaxCalls, &service_, "Die",
-           [this](DiePool::Call* call) { Die(call); }),
-      transfer_leader_(
-          loop, kArmedCalls, kMaxCalls, &service_, "TransferLeader",
-          [this](TransferPool::Call* call) { TransferLeader(call); }),
-      remove_server_(loop, kArmedCalls, kMaxCalls, &service_, "RemoveServer",
-                     [this](RemovePool::Call* call) { RemoveServer(call); }),
-      remove_servers_(
-          loop, kArmedCalls, kMaxCalls, &service_, "RemoveServers",
-          [this](RemoveSeveralPool::Call* call) { RemoveServers(call); }),
-      set_members_(loop, kArmedCalls, kMaxCalls, &service_, "SetMembers",
-                   [this](MembersPool::Call* call) { SetMembers(call); }),
-      move_slots_(loop, kArmedCalls, kMaxCalls, &service_, "MoveSlots",
-                  [this](MovePool::Call* call) { MoveSlots(call); }),
-      cancel_move_(loop, kArmedCalls, kMaxCalls, &service_, "CancelMove",
-                   [this](CancelPool::Call* call) { CancelMove(call); }),
-      add_group_(loop, kArmedCalls, kMaxCalls, &service_, "AddGroup",
-                 [this](AddGroupPool::Call* call) { AddGroup(call); }),
-      remove_group_(loop, kArmedCalls, kMaxCalls, &service_, "RemoveGroup",
-                    [this](RemoveGroupPool::Call* call) { RemoveGroup(call); }),
-      set_balancing_(loop, kArmedCalls, kMaxCalls, &service_, "SetBalancing",
-                     [this](BalancingPool::Call* call) { SetBalancing(call); }),
-      set_token_(loop, kArmedCalls, kMaxCalls, &service_, "SetToken",
-                 [this](SetTokenPool::Call* call) { SetToken(call); }),
-      remove_token_(loop, kArmedCalls, kMaxCalls, &service_, "RemoveToken",
-                    [this](RemoveTokenPool::Call* call) { RemoveToken(call); }),
-      list_tokens_(loop, kArmedCalls, kMaxCalls, &service_, "ListTokens",
-                   [this](ListTokensPool::Call* call) { ListTokens(call); }),
-      start_server_(loop, kArmedCalls, kMaxCalls, &service_, "StartServer",
-                    [this](StartPool::Call* call) { StartServer(call); }),
-      check_(loop, kArmedCalls, kMaxCalls, &service_, "Check",
-             [this](CheckPool::Call* call) { Check(call); }),
-      compact_(loop, kArmedCalls, kMaxCalls, &service_, "Compact",
-               [this](CompactPool::Call* call) { Compact(call); }) {}
+    : loop_(loop), rules_(std::move(rules)) {
+  AddMethod("Die", &AdminService::Die);
+  AddMethod("TransferLeader", &AdminService::TransferLeader);
+  AddMethod("RemoveServer", &AdminService::RemoveServer);
+  AddMethod("RemoveServers", &AdminService::RemoveServers);
+  AddMethod("SetMembers", &AdminService::SetMembers);
+  AddMethod("MoveSlots", &AdminService::MoveSlots);
+  AddMethod("CancelMove", &AdminService::CancelMove);
+  AddMethod("AddGroup", &AdminService::AddGroup);
+  AddMethod("RemoveGroup", &AdminService::RemoveGroup);
+  AddMethod("SetBalancing", &AdminService::SetBalancing);
+  AddMethod("SetToken", &AdminService::SetToken);
+  AddMethod("RemoveToken", &AdminService::RemoveToken);
+  AddMethod("ListTokens", &AdminService::ListTokens);
+  AddMethod("StartServer", &AdminService::StartServer);
+  AddMethod("Check", &AdminService::Check);
+  AddMethod("Compact", &AdminService::Compact);
+}
 
 void AdminService::Start() {
-  die_.Start();
-  transfer_leader_.Start();
-  remove_server_.Start();
-  remove_servers_.Start();
-  set_members_.Start();
-  move_slots_.Start();
-  cancel_move_.Start();
-  add_group_.Start();
-  remove_group_.Start();
-  set_balancing_.Start();
-  set_token_.Start();
-  remove_token_.Start();
-  list_tokens_.Start();
-  start_server_.Start();
-  check_.Start();
-  compact_.Start();
+  for (const auto& pool : pools_) pool->Start();
 }
 
 void AdminService::Release() {
-  die_.Release();
-  transfer_leader_.Release();
-  remove_server_.Release();
-  remove_servers_.Release();
-  set_members_.Release();
-  move_slots_.Release();
-  cancel_move_.Release();
-  add_group_.Release();
-  remove_group_.Release();
-  set_balancing_.Release();
-  set_token_.Release();
-  remove_token_.Release();
-  list_tokens_.Release();
-  start_server_.Release();
-  check_.Release();
-  compact_.Release();
+  for (const auto& pool : pools_) pool->Release();
 }
 
 grpc::Status AdminService::Permitted(const grpc::ServerContext& context,
@@ -130,7 +92,7 @@ grpc::Status AdminService::Permitted(const grpc::ServerContext& context,
       rules_.trust.CheckAdmin(forwarded || IsPeerOfThisHost(peer), peer));
 }
 
-void AdminService::Die(DiePool::Call* call) {
+void AdminService::Die(UnaryCall<v1::DieRequest, v1::DieResponse>* call) {
   grpc::Status permitted = Permitted(call->context());
   if (permitted.ok() && !rules_.allow_die) {
     permitted = grpc::Status(grpc::StatusCode::PERMISSION_DENIED,
@@ -149,17 +111,9 @@ void AdminService::Die(DiePool::Call* call) {
   call->Finish(grpc::Status::OK);
 }
 
-void AdminService::TransferLeader(TransferPool::Call* call) {
-  const grpc::Status permitted = Permitted(call->context());
-  if (!permitted.ok()) {
-    call->Finish(permitted);
-    return;
-  }
-  if (call->overloaded()) {
-    call->Finish(grpc::Status(grpc::StatusCode::RESOURCE_EXHAUSTED,
-                              "too many calls are in progress"));
-    return;
-  }
+void AdminService::TransferLeader(
+    UnaryCall<v1::TransferLeaderRequest, v1::TransferLeaderResponse>* call) {
+  if (Refuses(call)) return;
   raft::NodeId target;
   const std::shared_ptr<const kv::ClusterMap> map = loop_->handler()->map();
   if (!call->request().target().empty()) {
@@ -189,31 +143,28 @@ void AdminService::TransferLeader(TransferPool::Call* call) {
       });
 }
 
-grpc::Status AdminService::MayChangeMembers(const grpc::ServerContext& context,
-                                            bool overloaded,
-                                            HttpRoute route) const {
-  grpc::Status permitted = Permitted(context, route);
-  if (!permitted.ok()) return permitted;
-  if (overloaded) {
-    return grpc::Status(grpc::StatusCode::RESOURCE_EXHAUSTED,
-                        "too many calls are in progress");
+bool AdminService::Refuses(AnyUnaryCall* call, HttpRoute route, bool supported,
+                           absl::string_view feature) const {
+  grpc::Status may = Permitted(call->context(), route);
+  if (may.ok() && call->overloaded()) {
+    may = grpc::Status(grpc::StatusCode::RESOURCE_EXHAUSTED,
+                       "too many calls are in progress");
   }
-  if (!rules_.directory.propose) {
-    return grpc::Status(
-        grpc::StatusCode::UNIMPLEMENTED,
-        "this server does not support cluster metadata changes");
+  if (may.ok() && !supported) {
+    may = grpc::Status(grpc::StatusCode::UNIMPLEMENTED,
+                       absl::StrCat("this server does not support ", feature));
   }
-  return grpc::Status::OK;
-}
-
-bool AdminService::RefusesChange(AnyUnaryCall* call, HttpRoute route) const {
-  const grpc::Status may =
-      MayChangeMembers(call->context(), call->overloaded(), route);
   if (!may.ok()) call->Finish(may);
   return !may.ok();
 }
 
-void AdminService::SetMembers(MembersPool::Call* call) {
+bool AdminService::RefusesChange(AnyUnaryCall* call, HttpRoute route) const {
+  return Refuses(call, route, rules_.directory.propose != nullptr,
+                 "cluster metadata changes");
+}
+
+void AdminService::SetMembers(
+    UnaryCall<v1::SetMembersRequest, v1::SetMembersResponse>* call) {
   if (RefusesChange(call)) return;
   ChangeMembers(
       loop_->handler(), rules_.directory,
@@ -227,7 +178,8 @@ void AdminService::SetMembers(MembersPool::Call* call) {
       FinishWith(call->shared_from_this()));
 }
 
-void AdminService::MoveSlots(MovePool::Call* call) {
+void AdminService::MoveSlots(
+    UnaryCall<v1::MoveSlotsRequest, v1::MoveSlotsResponse>* call) {
   if (RefusesChange(call)) return;
   const auto moves = std::make_shared<std::vector<uint64_t>>();
   ChangeMembers(
@@ -248,7 +200,8 @@ void AdminService::MoveSlots(MovePool::Call* call) {
       });
 }
 
-void AdminService::CancelMove(CancelPool::Call* call) {
+void AdminService::CancelMove(
+    UnaryCall<v1::CancelMoveRequest, v1::CancelMoveResponse>* call) {
   if (call->request().force()) {
     ForceCancel(call);
     return;
@@ -263,7 +216,8 @@ void AdminService::CancelMove(CancelPool::Call* call) {
       FinishWith(call->shared_from_this()));
 }
 
-void AdminService::AddGroup(AddGroupPool::Call* call) {
+void AdminService::AddGroup(
+    UnaryCall<v1::AddGroupRequest, v1::AddGroupResponse>* call) {
   if (RefusesChange(call)) return;
   // The response belongs to the call, and nobody else has it before the end.
   ChangeMembers(
@@ -284,7 +238,8 @@ void AdminService::AddGroup(AddGroupPool::Call* call) {
       });
 }
 
-void AdminService::RemoveGroup(RemoveGroupPool::Call* call) {
+void AdminService::RemoveGroup(
+    UnaryCall<v1::RemoveGroupRequest, v1::RemoveGroupResponse>* call) {
   if (RefusesChange(call)) return;
   ChangeMembers(
       loop_->handler(), rules_.directory,
@@ -296,7 +251,8 @@ void AdminService::RemoveGroup(RemoveGroupPool::Call* call) {
       FinishWith(call->shared_from_this()));
 }
 
-void AdminService::SetBalancing(BalancingPool::Call* call) {
+void AdminService::SetBalancing(
+    UnaryCall<v1::SetBalancingRequest, v1::SetBalancingResponse>* call) {
   if (RefusesChange(call, HttpRoute::kYes)) return;
   ChangeMembers(
       loop_->handler(), rules_.directory,
@@ -308,17 +264,9 @@ void AdminService::SetBalancing(BalancingPool::Call* call) {
       FinishWith(call->shared_from_this()));
 }
 
-void AdminService::StartServer(StartPool::Call* call) {
-  const grpc::Status permitted = Permitted(call->context());
-  if (!permitted.ok()) {
-    call->Finish(permitted);
-    return;
-  }
-  if (call->overloaded()) {
-    call->Finish(grpc::Status(grpc::StatusCode::RESOURCE_EXHAUSTED,
-                              "too many calls are in progress"));
-    return;
-  }
+void AdminService::StartServer(
+    UnaryCall<v1::StartServerRequest, v1::StartServerResponse>* call) {
+  if (Refuses(call)) return;
   const v1::StartServerRequest& request = call->request();
   auto server = kv::Address::Parse(request.server());
   if (!server.ok()) {

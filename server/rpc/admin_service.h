@@ -3,7 +3,9 @@
 #define KV739_SERVER_ADMIN_SERVICE_H_
 
 #include <functional>
+#include <memory>
 #include <string>
+#include <vector>
 
 #include "absl/functional/any_invocable.h"
 #include "absl/status/statusor.h"
@@ -60,79 +62,58 @@ class AdminService {
   static constexpr int kArmedCalls = 2;
   static constexpr int kMaxCalls = 64;
 
-  using DiePool = UnaryPool<v1::DieRequest, v1::DieResponse>;
-  using TransferPool =
-      UnaryPool<v1::TransferLeaderRequest, v1::TransferLeaderResponse>;
-  using RemovePool =
-      UnaryPool<v1::RemoveServerRequest, v1::RemoveServerResponse>;
-  using RemoveSeveralPool =
-      UnaryPool<v1::RemoveServersRequest, v1::RemoveServersResponse>;
-  using MembersPool = UnaryPool<v1::SetMembersRequest, v1::SetMembersResponse>;
-  using MovePool = UnaryPool<v1::MoveSlotsRequest, v1::MoveSlotsResponse>;
-  using CancelPool = UnaryPool<v1::CancelMoveRequest, v1::CancelMoveResponse>;
-  using AddGroupPool = UnaryPool<v1::AddGroupRequest, v1::AddGroupResponse>;
-  using RemoveGroupPool =
-      UnaryPool<v1::RemoveGroupRequest, v1::RemoveGroupResponse>;
-  using BalancingPool =
-      UnaryPool<v1::SetBalancingRequest, v1::SetBalancingResponse>;
-  using SetTokenPool = UnaryPool<v1::SetTokenRequest, v1::SetTokenResponse>;
-  using RemoveTokenPool =
-      UnaryPool<v1::RemoveTokenRequest, v1::RemoveTokenResponse>;
-  using ListTokensPool =
-      UnaryPool<v1::ListTokensRequest, v1::ListTokensResponse>;
-  using StartPool = UnaryPool<v1::StartServerRequest, v1::StartServerResponse>;
-  using CheckPool = UnaryPool<v1::CheckRequest, v1::CheckResponse>;
-  using CompactPool = UnaryPool<v1::CompactRequest, v1::CompactResponse>;
+  template <typename Request, typename Response>
+  using Method = void (AdminService::*)(UnaryCall<Request, Response>*);
 
   // Whether a call has an HTTP route, so that the server that got the request
   // may have forwarded it to this one.
   enum class HttpRoute : uint8_t { kNo, kYes };
 
+  template <typename Request, typename Response>
+  void AddMethod(absl::string_view name, Method<Request, Response> method);
   // OK, or why this caller may not.
   grpc::Status Permitted(const grpc::ServerContext& context,
                          HttpRoute route = HttpRoute::kNo) const;
-  grpc::Status MayChangeMembers(const grpc::ServerContext& context,
-                                bool overloaded, HttpRoute route) const;
-  // Ends the call if so.
+  // Ends the call, and returns true, if the caller may not make it, if too many
+  // calls are in progress, or if this server does not support `feature`.
+  bool Refuses(AnyUnaryCall* call, HttpRoute route = HttpRoute::kNo,
+               bool supported = true, absl::string_view feature = "") const;
+  // The same for a change of the cluster metadata.
   bool RefusesChange(AnyUnaryCall* call,
                      HttpRoute route = HttpRoute::kNo) const;
-  void Die(DiePool::Call* call);
-  void TransferLeader(TransferPool::Call* call);
-  void RemoveServer(RemovePool::Call* call);
-  void RemoveServers(RemoveSeveralPool::Call* call);
-  void SetMembers(MembersPool::Call* call);
-  void MoveSlots(MovePool::Call* call);
-  void CancelMove(CancelPool::Call* call);
-  void ForceCancel(CancelPool::Call* call);
-  void AddGroup(AddGroupPool::Call* call);
-  void RemoveGroup(RemoveGroupPool::Call* call);
-  void SetBalancing(BalancingPool::Call* call);
-  void SetToken(SetTokenPool::Call* call);
-  void RemoveToken(RemoveTokenPool::Call* call);
-  void ListTokens(ListTokensPool::Call* call);
-  void StartServer(StartPool::Call* call);
-  void Check(CheckPool::Call* call);
-  void Compact(CompactPool::Call* call);
+  void Die(UnaryCall<v1::DieRequest, v1::DieResponse>* call);
+  void TransferLeader(
+      UnaryCall<v1::TransferLeaderRequest, v1::TransferLeaderResponse>* call);
+  void RemoveServer(
+      UnaryCall<v1::RemoveServerRequest, v1::RemoveServerResponse>* call);
+  void RemoveServers(
+      UnaryCall<v1::RemoveServersRequest, v1::RemoveServersResponse>* call);
+  void SetMembers(
+      UnaryCall<v1::SetMembersRequest, v1::SetMembersResponse>* call);
+  void MoveSlots(UnaryCall<v1::MoveSlotsRequest, v1::MoveSlotsResponse>* call);
+  void CancelMove(
+      UnaryCall<v1::CancelMoveRequest, v1::CancelMoveResponse>* call);
+  void ForceCancel(
+      UnaryCall<v1::CancelMoveRequest, v1::CancelMoveResponse>* call);
+  void AddGroup(UnaryCall<v1::AddGroupRequest, v1::AddGroupResponse>* call);
+  void RemoveGroup(
+      UnaryCall<v1::RemoveGroupRequest, v1::RemoveGroupResponse>* call);
+  void SetBalancing(
+      UnaryCall<v1::SetBalancingRequest, v1::SetBalancingResponse>* call);
+  void SetToken(UnaryCall<v1::SetTokenRequest, v1::SetTokenResponse>* call);
+  void RemoveToken(
+      UnaryCall<v1::RemoveTokenRequest, v1::RemoveTokenResponse>* call);
+  void ListTokens(
+      UnaryCall<v1::ListTokensRequest, v1::ListTokensResponse>* call);
+  void StartServer(
+      UnaryCall<v1::StartServerRequest, v1::StartServerResponse>* call);
+  void Check(UnaryCall<v1::CheckRequest, v1::CheckResponse>* call);
+  void Compact(UnaryCall<v1::CompactRequest, v1::CompactResponse>* call);
 
   RpcLoop* const loop_;
   const Rules rules_;
   UnaryService<v1::Admin> service_{CallerMust::kBeOperator};
-  DiePool die_;
-  TransferPool transfer_leader_;
-  RemovePool remove_server_;
-  RemoveSeveralPool remove_servers_;
-  MembersPool set_members_;
-  MovePool move_slots_;
-  CancelPool cancel_move_;
-  AddGroupPool add_group_;
-  RemoveGroupPool remove_group_;
-  BalancingPool set_balancing_;
-  SetTokenPool set_token_;
-  RemoveTokenPool remove_token_;
-  ListTokensPool list_tokens_;
-  StartPool start_server_;
-  CheckPool check_;
-  CompactPool compact_;
+  std::vector<std::shared_ptr<AnyUnaryPool>> pools_;  // one for each method
   SupervisorRelay supervisor_;  // its thread ends calls: it goes first
 };
 

@@ -27,7 +27,8 @@ absl::StatusOr<kv::AccessToken> TokenOf(const v1::Token& in) {
 
 }  // namespace
 
-void AdminService::SetToken(SetTokenPool::Call* call) {
+void AdminService::SetToken(
+    UnaryCall<v1::SetTokenRequest, v1::SetTokenResponse>* call) {
   if (RefusesChange(call)) return;
   ChangeMembers(
       loop_->handler(), rules_.directory,
@@ -39,7 +40,8 @@ void AdminService::SetToken(SetTokenPool::Call* call) {
       FinishWith(call->shared_from_this()));
 }
 
-void AdminService::RemoveToken(RemoveTokenPool::Call* call) {
+void AdminService::RemoveToken(
+    UnaryCall<v1::RemoveTokenRequest, v1::RemoveTokenResponse>* call) {
   if (RefusesChange(call)) return;
   ChangeMembers(
       loop_->handler(), rules_.directory,
@@ -55,7 +57,8 @@ void AdminService::RemoveToken(RemoveTokenPool::Call* call) {
       FinishWith(call->shared_from_this()));
 }
 
-void AdminService::ListTokens(ListTokensPool::Call* call) {
+void AdminService::ListTokens(
+    UnaryCall<v1::ListTokensRequest, v1::ListTokensResponse>* call) {
   const grpc::Status permitted = Permitted(call->context());
   if (!permitted.ok()) {
     call->Finish(permitted);
