@@ -191,8 +191,9 @@ void Loop::Run(bool on_log_thread) {
     // This thread looks after its sockets, or its log, before the work goes on.
     // Once the host has stopped, no timer is heard.
     if (turn.cut_short && snapshots_.gate->Enter()) {
+      const std::shared_ptr<Gate> gate = snapshots_.gate;  // outlives the loop
       timer_->Set(turn.now_nanos);
-      snapshots_.gate->Leave();
+      gate->Leave();
       return;
     }
     // The log thread leaves what came meanwhile to the turn after its next
