@@ -93,7 +93,10 @@ std::optional<Action> ActionFromWire(uint64_t number) {
 
 absl::Status ValidateSizes(size_t key_bytes, size_t value_bytes,
                            const RequestLimits& limits) {
-  if (key_bytes == 0) return InvalidRequest("the key is empty");
+  if (key_bytes == 0) {
+    return InvalidRequest("the key is empty; it must have 1 to ",
+                          limits.max_key_bytes, " bytes");
+  }
   if (key_bytes > limits.max_key_bytes) {
     return CheckSize("the key", key_bytes, limits.max_key_bytes);
   }

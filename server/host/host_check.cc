@@ -77,17 +77,20 @@ std::optional<kv::Result> CheckOperation(const HostOptions& options,
     return operation.Rejection(kv::Code::kInvalidArgument,
                                std::string(valid.message()));
   }
-  if (map.feature_level < operation.level()) {
-    return BelowLevel(map, levels, operation);
-  }
   if (operation.IsScan()) RouteScan(map, slots, operation);
-  if (!operation.HasKey()) return std::nullopt;
+  if (operation.HasKey()) {
+    operation.group = slots.Route(map, map.SlotOf(operation.key));
+    if (operation.session != 0 && map.feature_level > 0) {
+      GoToSession(map, operation);
+    }
+  }
+  if (map.feature_level < operation.level()) {
+    kv::Result rejection = BelowLevel(map, levels, operation);
+    rejection.group = operation.group;  // a forwarded call is retried there
+    return rejection;
+  }
   // Servers of the first release would not know the command.
   if (map.feature_level < 1) operation.options.Clear(kv::Option::kBlind);
-  operation.group = slots.Route(map, map.SlotOf(operation.key));
-  if (operation.session != 0 && map.feature_level > 0) {
-    GoToSession(map, operation);
-  }
   return std::nullopt;
 }
 

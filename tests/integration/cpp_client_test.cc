@@ -148,7 +148,8 @@ TEST_F(CppClientTest, ABatchHasAnOutcomeForEach) {
   EXPECT_TRUE(written[0].value().done);
   ASSERT_FALSE(written[1].ok());
   EXPECT_EQ(written[1].error().code(), KV739_E_INVALID);
-  EXPECT_STREQ(written[1].error().what(), "item 1: the key is empty");
+  EXPECT_STREQ(written[1].error().what(),
+               "item 1: the key is empty; it must have 1 to 256 bytes");
   EXPECT_TRUE(written[2].value().done);
   EXPECT_FALSE(written[3].value().done);
   EXPECT_EQ(client_.Batch({Op::Get("batch/2")})[0].value().value, "2");

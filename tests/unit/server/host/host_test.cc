@@ -131,7 +131,8 @@ TEST(HostTest, LimitsAreNamedAndNothingIsWritten) {
   EXPECT_EQ(reply.message, "the key has 257 bytes; the limit is 256");
   reply = cluster.Call(Put("a", std::string(1'024'001, 'v')));
   EXPECT_EQ(reply.message, "the value has 1024001 bytes; the limit is 1024000");
-  EXPECT_EQ(cluster.Call(Put("", "v")).message, "the key is empty");
+  EXPECT_EQ(cluster.Call(Put("", "v")).message,
+            "the key is empty; it must have 1 to 256 bytes");
   EXPECT_FALSE(cluster.Call(Get("a")).found);
 }
 

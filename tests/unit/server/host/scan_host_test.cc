@@ -92,11 +92,11 @@ TEST(ScanHost, LimitsAreNamed) {
   EXPECT_EQ(cluster.answers()->Of(7).page, nullptr);
   kv::Result reply = cluster.Call(Scan(0, std::string(257, 'k')));
   EXPECT_EQ(reply.code, kv::Code::kInvalidArgument);
-  EXPECT_EQ(reply.message, "`from` has 257 bytes; the key size limit is 256");
+  EXPECT_EQ(reply.message, "`from` has 257 bytes; the limit is 256");
   scan = Scan(0);
   scan.scan->prefix = std::string(257, 'k');
   EXPECT_EQ(cluster.Call(scan).message,
-            "the prefix has 257 bytes; the key size limit is 256");
+            "the prefix has 257 bytes; the limit is 256");
 }
 
 TEST(ScanHost, FollowersNameTheLeaderAndServeWhatMayBeStale) {
