@@ -1,5 +1,5 @@
 // Batches of lib739kv.h: many operations in one call, each with its own
-// outcome. KeyOrder decides when each of them starts.
+// outcome.
 #include <algorithm>
 #include <memory>
 #include <mutex>
@@ -8,12 +8,13 @@
 #include <utility>
 #include <vector>
 
+#include "absl/container/flat_hash_map.h"
 #include "absl/strings/str_cat.h"
 #include "client/api/errors.h"
 #include "client/api/handle.h"
-#include "client/api/key_order.h"
 #include "client/api/requests.h"
 #include "client/wake_up.h"
+#include "kv/request/key_order.h"
 
 namespace kv739::client {
 namespace {
@@ -47,7 +48,52 @@ int Conclude(const std::vector<ItemEnd>& ends) {
 // Returns the request that is number i of a batch.
 using Items = absl::FunctionRef<kv739_request(size_t)>;
 
-// Starts an item, unless it is `invalid` or KeyOrder cancels it. False: it has
+// If an item ends with an error that is worth a retry, the later ones on its
+// key are not sent. A write with an unknown outcome could otherwise take effect
+// after them, and so would an item that the caller retries.
+class ItemOrder {
+ public:
+  ItemOrder(size_t count, Items items)
+      : order_(count, [items](size_t i) { return UseOf(items(i)); },
+               {kInFlight, kInFlight, 0}) {}
+
+  std::optional<size_t> Next() { return order_.Next(); }
+  bool done() const { return order_.done(); }
+  void End(size_t i, kv::Code code) {
+    order_.End(i);
+    if (kv739_is_retryable(ErrorOf(code)) == 0) return;
+    const bool unknown = code == kv::Code::kUnknown;
+    cancelled_.try_emplace(
+        order_.KeyOf(i),
+        kv::Failure(
+            unknown ? kv::Code::kTimeout : code,
+            absl::StrCat("not sent, because item ", i, " on the same key ",
+                         unknown ? "has an unknown outcome" : "failed")));
+  }
+  // The result of an item that must not be sent.
+  std::optional<kv::Result> Cancellation(size_t i) const {
+    const auto found = cancelled_.find(order_.KeyOf(i));
+    if (found == cancelled_.end()) return std::nullopt;
+    return found->second;
+  }
+
+ private:
+  static constexpr size_t kInFlight = 4096;  // reads, and as many writes
+
+  // An invalid key is not read; its item is rejected when it starts.
+  static kv::KeyOrder::Use UseOf(const kv739_request& item) {
+    if (item.key.data == nullptr || item.key.length > KV739_MAX_KEY) return {};
+    const std::optional<kv::Action> action = kv::ActionFromWire(item.action);
+    return {{static_cast<const char*>(item.key.data), item.key.length},
+            action && kv::Label{*action}.IsRead() ? kv::KeyOrder::kReads
+                                                  : kv::KeyOrder::kWrites};
+  }
+
+  kv::KeyOrder order_;
+  absl::flat_hash_map<size_t, kv::Result> cancelled_;  // by key
+};
+
+// Starts an item, unless it is `invalid` or `cancelled`. False: it has
 // its result already.
 bool SubmitItem(Client* client, const std::shared_ptr<Operation>& item,
                 std::string invalid, std::optional<kv::Result> cancelled) {
@@ -158,7 +204,7 @@ int RunBatch(kv739_client* handle, Items items, bool complete, size_t count,
     }
     if (results != nullptr) std::fill_n(results, count, nullptr);
     const auto ended = std::make_shared<EndedItems>(count);
-    KeyOrder order(count, items);
+    ItemOrder order(count, items);
     const Instant deadline = client->DeadlineIn(timeout_ms);
     while (!order.done()) {
       while (const std::optional<size_t> i = order.Next()) {
@@ -261,7 +307,7 @@ class AsyncBatch : public std::enable_shared_from_this<AsyncBatch> {
   OpenCalls::Round call_ = 0;
   std::vector<kv::Request> requests_;
   std::vector<ItemEnd> outcomes_;
-  KeyOrder order_;
+  ItemOrder order_;
 };
 
 int StartBatch(kv739_client* handle, Items items, bool complete, size_t count,

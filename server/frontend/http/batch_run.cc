@@ -8,9 +8,9 @@
 #include "absl/strings/str_cat.h"
 #include "absl/time/time.h"
 #include "client/admin/report/value_json.h"
+#include "kv/request/key_order.h"
 #include "server/base/clock.h"
 #include "server/frontend/http/answer.h"
-#include "server/frontend/http/batch_schedule.h"
 
 namespace kv739::gateway {
 namespace {
@@ -20,6 +20,17 @@ constexpr size_t kMaxAnswerBytes = 8 << 20;
 // No operation starts later. With the timeout of the last one it is shorter
 // than http::Limits::answer_time.
 constexpr absl::Duration kStartWithin = absl::Seconds(9);
+
+// In flight at a time. Each may return a value of a megabyte: a get, or the old
+// value of a write. Writes get more, since a round of them takes a sync.
+constexpr size_t kMaxGets = 32;
+constexpr size_t kMaxWrites = 128;
+
+kv::KeyOrder::Use UseOf(const kv::Request& item) {
+  if (item.IsRead()) return {item.key, kv::KeyOrder::kReads};
+  return {item.key,
+          item.IsBlind() ? kv::KeyOrder::kBlindWrites : kv::KeyOrder::kWrites};
+}
 
 std::string FailedResult(absl::string_view code, absl::string_view message) {
   return JsonText(
@@ -57,7 +68,8 @@ class BatchRun : public std::enable_shared_from_this<BatchRun> {
         memory_(std::move(memory)),
         start_by_(server::MonotonicTime() + kStartWithin),
         reply_(std::move(reply)),
-        schedule_(items_),
+        schedule_(items_.size(), [this](size_t i) { return UseOf(items_[i]); },
+                  {kMaxGets, kMaxWrites, kMaxBatch}),
         results_(items_.size()),
         uncertain_(items_.size()) {}
 
@@ -69,7 +81,7 @@ class BatchRun : public std::enable_shared_from_this<BatchRun> {
     while (const std::optional<size_t> next = schedule_.Next()) {
       results_[*next] = WhyNotStarted(*next);
       if (!results_[*next].empty()) {
-        schedule_.Finish(*next);
+        schedule_.End(*next);
         continue;
       }
       lock.unlock();
@@ -123,7 +135,7 @@ class BatchRun : public std::enable_shared_from_this<BatchRun> {
     // It could take effect after a later operation on its key.
     if (answer.code == kv::Code::kUnknown)
       uncertain_[schedule_.KeyOf(i)] = true;
-    schedule_.Finish(i);
+    schedule_.End(i);
   }
 
   // mutex_ is held.
@@ -159,7 +171,7 @@ class BatchRun : public std::enable_shared_from_this<BatchRun> {
   http::Reply reply_;
 
   std::mutex mutex_;  // guards what follows
-  BatchSchedule schedule_;
+  kv::KeyOrder schedule_;
   bool advancing_ = false;
   std::vector<std::string> results_;  // as JSON
   std::vector<bool> uncertain_;       // by key: a write's outcome is unknown

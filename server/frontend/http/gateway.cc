@@ -1,5 +1,6 @@
 #include "server/frontend/http/gateway.h"
 
+#include <functional>
 #include <optional>
 #include <utility>
 
@@ -82,11 +83,11 @@ class Gateway::Impl {
  public:
   struct Route {
     const char* method;
-    const char* path;
+    std::string path;
     Access access;
-    void (Impl::*handler)(const http::Request& request, http::Reply reply);
+    http::Handler handler;
   };
-  static const std::vector<Route>& Table();
+  std::vector<Route> Table();
 
   Impl(const GatewayOptions& options, GatewayParts parts)
       : guard_(Rules(options, parts)),
@@ -107,26 +108,13 @@ class Gateway::Impl {
 
  private:
   // Registers a route. Requests that `access` does not admit are rejected.
-  void AddRoute(http::Server* server, const char* method, std::string path,
-                Access access, http::Handler handler);
+  void AddRoute(http::Server* server, Route route);
   // The requests of one turn of the HTTP server travel together.
   KeyClient ClientFor(const http::Request& request) const {
     parts_.dispatcher->Hold(true);
     return {parts_.dispatcher, request};
   }
 
-  void GetKey(const http::Request& request, http::Reply reply) {
-    gateway::GetKey(ClientFor(request), request, std::move(reply));
-  }
-  void PutKey(const http::Request& request, http::Reply reply) {
-    gateway::PutKey(ClientFor(request), request, std::move(reply));
-  }
-  void DeleteKey(const http::Request& request, http::Reply reply) {
-    gateway::DeleteKey(ClientFor(request), request, std::move(reply));
-  }
-  void Scan(const http::Request& request, http::Reply reply) {
-    gateway::Scan(ClientFor(request), request, std::move(reply));
-  }
   // Whether it writes, and which keys it names, stands in the body.
   void Batch(const http::Request& request, http::Reply reply) {
     auto items = ParseBatch(request.body);
@@ -142,55 +130,6 @@ class Gateway::Impl {
     RunBatch(client, *std::move(items), request.response_memory,
              std::move(reply));
   }
-  void Status(const http::Request&, http::Reply reply) {
-    state_.GetStatus(std::move(reply));
-  }
-  void Check(const http::Request& request, http::Reply reply) {
-    checks_.Check(request, std::move(reply));
-  }
-  void Top(const http::Request&, http::Reply reply) {
-    state_.GetTop(std::move(reply));
-  }
-  void Events(const http::Request&, http::Reply reply) {
-    state_.GetEvents(std::move(reply));
-  }
-  void SetBalancing(const http::Request& request, http::Reply reply) {
-    steering_.SetBalancing(request, std::move(reply));
-  }
-  void CancelMove(const http::Request& request, http::Reply reply) {
-    steering_.CancelMove(request, std::move(reply));
-  }
-  void Map(const http::Request&, http::Reply reply) {
-    state_.GetMap(std::move(reply));
-  }
-  void OpenApi(const http::Request&, http::Reply reply) {
-    reply(Asset(OpenApiText(), "application/json"));
-  }
-
-  void GetText(const http::Request& request, http::Reply reply) {
-    older_.GetText(request, std::move(reply));
-  }
-  void PutText(const http::Request& request, http::Reply reply) {
-    older_.PutText(request, std::move(reply));
-  }
-  void DeleteText(const http::Request& request, http::Reply reply) {
-    older_.DeleteText(request, std::move(reply));
-  }
-  void Workers(const http::Request& request, http::Reply reply) {
-    older_.Workers(request, std::move(reply));
-  }
-  void WorkerKeys(const http::Request& request, http::Reply reply) {
-    older_.WorkerKeys(request, std::move(reply));
-  }
-  void OlderGet(const http::Request& request, http::Reply reply) {
-    older_.Get(request, std::move(reply));
-  }
-  void OlderSet(const http::Request& request, http::Reply reply) {
-    older_.Set(request, std::move(reply));
-  }
-  void OlderDelete(const http::Request& request, http::Reply reply) {
-    older_.Delete(request, std::move(reply));
-  }
 
   const Guard guard_;
   ClusterState state_;
@@ -200,44 +139,68 @@ class Gateway::Impl {
   const GatewayParts parts_;
 };
 
-const std::vector<Gateway::Impl::Route>& Gateway::Impl::Table() {
-  static const auto* const table = new std::vector<Route>{
-      {"GET", "/v1/kv/{key}", Access::kKnown, &Impl::GetKey},
-      {"PUT", "/v1/kv/{key}", Access::kWrite, &Impl::PutKey},
-      {"DELETE", "/v1/kv/{key}", Access::kWrite, &Impl::DeleteKey},
-      {"GET", "/v1/scan", Access::kKnown, &Impl::Scan},
-      {"POST", "/v1/batch", Access::kKnown, &Impl::Batch},
-      {"GET", "/v1/status", Access::kKnown, &Impl::Status},
-      {"GET", "/v1/check", Access::kAdmin, &Impl::Check},
-      {"GET", "/v1/top", Access::kRead, &Impl::Top},
-      {"GET", "/v1/events", Access::kRead, &Impl::Events},
-      {"PUT", "/v1/balancing", Access::kAdmin, &Impl::SetBalancing},
-      {"DELETE", "/v1/moves/{id}", Access::kAdmin, &Impl::CancelMove},
-      {"GET", "/v1/map", Access::kKnown, &Impl::Map},
-      {"GET", "/openapi.json", Access::kAnybody, &Impl::OpenApi},
-      {"GET", "/api/kv/{key}", Access::kKnown, &Impl::GetText},
-      {"POST", "/api/kv/{key}", Access::kWrite, &Impl::PutText},
-      {"PUT", "/api/kv/{key}", Access::kWrite, &Impl::PutText},
-      {"DELETE", "/api/kv/{key}", Access::kWrite, &Impl::DeleteText},
-      {"GET", "/api/kv/workers", Access::kRead, &Impl::Workers},
-      {"GET", "/api/kv/worker/{id}", Access::kRead, &Impl::WorkerKeys},
-      {"GET", "/get", Access::kKnown, &Impl::OlderGet},
-      {"POST", "/set", Access::kWrite, &Impl::OlderSet},
-      {"DELETE", "/delete", Access::kWrite, &Impl::OlderDelete},
+std::vector<Gateway::Impl::Route> Gateway::Impl::Table() {
+  const auto keys = [this](auto route) -> http::Handler {
+    return [this, route](const http::Request& request, http::Reply reply) {
+      route(ClientFor(request), request, std::move(reply));
+    };
   };
-  return *table;
+  const auto state = [this](auto route) -> http::Handler {
+    return [this, route](const http::Request&, http::Reply reply) {
+      (state_.*route)(std::move(reply));
+    };
+  };
+  const auto older = [this](auto route) -> http::Handler {
+    return std::bind_front(route, &older_);
+  };
+  std::vector<Route> table = {
+      {"GET", "/v1/kv/{key}", Access::kKnown, keys(GetKey)},
+      {"PUT", "/v1/kv/{key}", Access::kWrite, keys(PutKey)},
+      {"DELETE", "/v1/kv/{key}", Access::kWrite, keys(DeleteKey)},
+      {"GET", "/v1/scan", Access::kKnown, keys(Scan)},
+      {"POST", "/v1/batch", Access::kKnown,
+       std::bind_front(&Impl::Batch, this)},
+      {"GET", "/v1/status", Access::kKnown, state(&ClusterState::GetStatus)},
+      {"GET", "/v1/check", Access::kAdmin,
+       std::bind_front(&Steering::Check, &checks_)},
+      {"GET", "/v1/top", Access::kRead, state(&ClusterState::GetTop)},
+      {"GET", "/v1/events", Access::kRead, state(&ClusterState::GetEvents)},
+      {"PUT", "/v1/balancing", Access::kAdmin,
+       std::bind_front(&Steering::SetBalancing, &steering_)},
+      {"DELETE", "/v1/moves/{id}", Access::kAdmin,
+       std::bind_front(&Steering::CancelMove, &steering_)},
+      {"GET", "/v1/map", Access::kKnown, state(&ClusterState::GetMap)},
+      {"GET", "/openapi.json", Access::kAnybody,
+       [](const http::Request&, http::Reply reply) {
+         reply(Asset(OpenApiText(), "application/json"));
+       }},
+      {"GET", "/api/kv/{key}", Access::kKnown, older(&OlderRoutes::GetText)},
+      {"POST", "/api/kv/{key}", Access::kWrite, older(&OlderRoutes::PutText)},
+      {"PUT", "/api/kv/{key}", Access::kWrite, older(&OlderRoutes::PutText)},
+      {"DELETE", "/api/kv/{key}", Access::kWrite,
+       older(&OlderRoutes::DeleteText)},
+      {"GET", "/api/kv/workers", Access::kRead, older(&OlderRoutes::Workers)},
+      {"GET", "/api/kv/worker/{id}", Access::kRead,
+       older(&OlderRoutes::WorkerKeys)},
+      {"GET", "/get", Access::kKnown, older(&OlderRoutes::Get)},
+      {"POST", "/set", Access::kWrite, older(&OlderRoutes::Set)},
+      {"DELETE", "/delete", Access::kWrite, older(&OlderRoutes::Delete)},
+  };
+  for (const kv::Action action : ActionsWithRoutes()) {
+    table.push_back({"POST", PathBeforeKey(action) + "{key}", Access::kWrite,
+                     keys(std::bind_front(RunAction, action))});
+  }
+  return table;
 }
 
-void Gateway::Impl::AddRoute(http::Server* server, const char* method,
-                             std::string path, Access access,
-                             http::Handler handler) {
-  if (const size_t key = path.find('{'); key != path.npos) {
-    path.replace(key, path.npos, "*");
+void Gateway::Impl::AddRoute(http::Server* server, Route route) {
+  if (const size_t key = route.path.find('{'); key != std::string::npos) {
+    route.path.replace(key, std::string::npos, "*");
   }
   server->Route(
-      method, path,
-      [this, access, handler = std::move(handler)](const http::Request& request,
-                                                   http::Reply reply) {
+      route.method, route.path,
+      [this, access = route.access, handler = std::move(route.handler)](
+          const http::Request& request, http::Reply reply) {
         reply =
             WithHeaders(std::move(reply), parts_.dispatcher->counts().get());
         auto refusal = guard_.Refuse(request, access);
@@ -255,27 +218,18 @@ void Gateway::Impl::AddRoute(http::Server* server, const char* method,
 
 void Gateway::Impl::AddRoutes(http::Server* server) {
   server->SetTurnEnd([this] { parts_.dispatcher->Hold(false); });
-  for (const Route& route : Table()) {
-    AddRoute(server, route.method, route.path, route.access,
-             std::bind_front(route.handler, this));
-  }
-  for (const kv::Action action : ActionsWithRoutes()) {
-    AddRoute(server, "POST", PathBeforeKey(action) + "{key}", Access::kWrite,
-             [this, action](const http::Request& request, http::Reply reply) {
-               RunAction(action, ClientFor(request), request, std::move(reply));
-             });
-  }
+  for (Route& route : Table()) AddRoute(server, std::move(route));
   for (const ConsoleFile& file : kConsole) {
-    AddRoute(server, "GET", file.path, Access::kAnybody,
-             [&file](const http::Request&, http::Reply reply) {
-               http::Response response = Asset(*file.text, file.type);
-               // Nothing of other sites, and in no page of theirs.
-               response.headers.emplace_back(
-                   "Content-Security-Policy",
-                   "default-src 'self'; img-src 'self' data:; "
-                   "frame-ancestors 'none'");
-               reply(std::move(response));
-             });
+    AddRoute(server, {"GET", file.path, Access::kAnybody,
+                      [&file](const http::Request&, http::Reply reply) {
+                        http::Response response = Asset(*file.text, file.type);
+                        // Nothing of other sites, and in no page of theirs.
+                        response.headers.emplace_back(
+                            "Content-Security-Policy",
+                            "default-src 'self'; img-src 'self' data:; "
+                            "frame-ancestors 'none'");
+                        reply(std::move(response));
+                      }});
   }
   // Whoever probes may call us as he likes.
   server->Route("GET", "/livez",
@@ -309,13 +263,10 @@ void Gateway::AddRoutes(http::Server* server) const {
 }
 void Gateway::Stop() { impl_->Stop(); }
 
-std::vector<RouteName> Gateway::Routes() {
+std::vector<RouteName> Gateway::Routes() const {
   std::vector<RouteName> routes = {{"GET", "/livez"}, {"GET", "/readyz"}};
-  for (const Impl::Route& route : Impl::Table()) {
+  for (const Impl::Route& route : impl_->Table()) {
     routes.push_back({route.method, route.path});
-  }
-  for (const kv::Action action : ActionsWithRoutes()) {
-    routes.push_back({"POST", PathBeforeKey(action) + "{key}"});
   }
   return routes;
 }

@@ -62,7 +62,7 @@ class Gateway {
 
   // Before Start() of `server`.
   void AddRoutes(http::Server* server) const;
-  static std::vector<RouteName> Routes();
+  std::vector<RouteName> Routes() const;
   // Ends the admin requests that wait, and rejects later ones.
   void Stop();
 

@@ -9,7 +9,7 @@ kv739_seldom(kv_tests)  # models that compute much
 kv739_tests(kv_cluster_tests PREFIX kv_
   TESTS cluster/cluster_file_test.cc cluster/find_cluster_test.cc cluster/cluster_map_test.cc
     cluster/ring_test.cc cluster/find_security_test.cc net/principal_test.cc net/stream_test.cc
-    request_frames_test.cc net/tls_reload_test.cc
+    request_frames_test.cc key_order_test.cc net/tls_reload_test.cc
     net/tls_context_test.cc cluster/supervisor_protocol_test.cc cluster/slot_plan_test.cc cluster/work_plan_test.cc
   LIBS kv739_memory_engine kv739_test_certificates LABELS unit)
 kv739_tests(kv_store_tests PREFIX kv_

@@ -60,7 +60,7 @@ TEST(OpenApi, DescribesEveryRouteAndNoOther) {
       EXPECT_FALSE(operation["responses"].empty()) << path;
     }
   }
-  const std::vector<RouteName> routes = Gateway::Routes();
+  const std::vector<RouteName> routes = Gateway({}, {}).Routes();
   EXPECT_THAT(described, ElementsAreArray(std::set<RouteName>(routes.begin(),
                                                               routes.end())));
 }
