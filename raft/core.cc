@@ -6,7 +6,6 @@
 #include "absl/status/status.h"
 #include "absl/strings/str_cat.h"
 #include "raft/check.h"
-#include "raft/core_impl.h"
 #include "raft/planted.h"
 
 namespace kv739::raft {
@@ -52,78 +51,17 @@ absl::Status ValidateState(const InitialState& state) {
 
 }  // namespace
 
-// ---- the public face ----
-
 absl::StatusOr<std::unique_ptr<Core>> Core::Create(const Options& options,
                                                    InitialState state,
                                                    Random* random) {
   if (absl::Status s = options.Validate(); !s.ok()) return s;
   if (absl::Status s = ValidateState(state); !s.ok()) return s;
-  return std::unique_ptr<Core>(
-      new Core(std::make_unique<Impl>(options, std::move(state), random)));
+  return std::unique_ptr<Core>(new Core(options, std::move(state), random));
 }
-
-Core::Core(std::unique_ptr<Impl> impl) : impl_(std::move(impl)) {}
-Core::~Core() = default;
-void Core::Tick() { impl_->Tick(); }
-void Core::SetTime(uint64_t nanos) { impl_->SetTime(nanos); }
-void Core::Step(const Envelope& envelope) { impl_->Step(envelope); }
-void Core::PeerGone(NodeId peer) { impl_->PeerGone(peer); }
-absl::StatusOr<LogPosition> Core::Propose(std::vector<Payload> commands) {
-  return impl_->Propose(std::move(commands));
-}
-absl::StatusOr<LogPosition> Core::ProposeConfiguration(Configuration target) {
-  return impl_->ProposeConfiguration(std::move(target));
-}
-void Core::ReadIndex(ReadId id) { impl_->ReadIndex(id); }
-void Core::Persisted(const PersistedPosition& position) {
-  impl_->Persisted(position);
-}
-void Core::Applied(Index index) { impl_->Applied(index); }
-Index Core::cold_to() const { return impl_->cold_to(); }
-void Core::Fetched(NodeId peer, std::vector<Entry> entries) {
-  impl_->Fetched(peer, std::move(entries));
-}
-void Core::SnapshotSent(NodeId peer, Index index) {
-  impl_->SnapshotSent(peer, index);
-}
-void Core::SnapshotInstalled(const SnapshotMeta& meta) {
-  impl_->SnapshotInstalled(meta);
-}
-void Core::SetFit(bool fit) { impl_->SetFit(fit); }
-void Core::Compact(Index index) { impl_->Compact(index); }
-absl::Status Core::TransferLeadership(NodeId target) {
-  return impl_->TransferLeadership(target);
-}
-NodeId Core::BestTransferTarget() const { return impl_->BestTransferTarget(); }
-bool Core::CanBeQuiet() const { return impl_->CanBeQuiet(); }
-void Core::BecomeQuiet() { impl_->BecomeQuiet(); }
-bool Core::quiet() const { return impl_->quiet(); }
-void Core::Wake() { impl_->Wake(); }
-bool Core::AllPeers(absl::FunctionRef<bool(NodeId)> holds) const {
-  return impl_->AllPeers(holds);
-}
-uint64_t Core::HeldBackUntil() const { return impl_->HeldBackUntil(); }
-bool Core::HasReady() const { return impl_->HasReady(); }
-Ready Core::TakeReady() { return impl_->TakeReady(); }
-bool Core::IsLeader() const { return impl_->is_leader(); }
-bool Core::transferring() const { return impl_->transferring(); }
-Term Core::term() const { return impl_->term(); }
-NodeId Core::leader() const { return impl_->leader(); }
-Index Core::applied() const { return impl_->log().applied(); }
-Index Core::commit() const { return impl_->log().committed(); }
-Index Core::last_index() const { return impl_->log().last(); }
-LogPosition Core::log_start() const { return impl_->log().snapshot(); }
-Index Core::MemberSince(NodeId peer) const { return impl_->MemberSince(peer); }
-uint64_t Core::dropped() const { return impl_->dropped(); }
-std::optional<Contradiction> Core::contradiction() const {
-  return impl_->contradiction();
-}
-CoreStatus Core::Status() const { return impl_->Status(); }
 
 // ---- inputs ----
 
-Core::Impl::Impl(const Options& options, InitialState state, Random* random)
+Core::Core(const Options& options, InitialState state, Random* random)
     : options_(options),
       random_(random),
       term_(state.hard_state.term),
@@ -145,21 +83,21 @@ Core::Impl::Impl(const Options& options, InitialState state, Random* random)
   ResetElectionTimer();
 }
 
-void Core::Impl::Tick() {
+void Core::Tick() {
   if (quiet_) return;
   ++now_;
-  if (is_leader()) {
+  if (IsLeader()) {
     TickLeader();
   } else {
     TickElection();
   }
 }
 
-void Core::Impl::Step(const Envelope& envelope) {
+void Core::Step(const Envelope& envelope) {
   const NodeId from = envelope.from;
   if (envelope.to != self() || from == self() || !from) return Drop();
   struct Dispatch {
-    Impl* core;
+    Core* core;
     NodeId from;
     void operator()(const RequestVote& m) { core->OnRequestVote(from, m); }
     void operator()(const RequestVoteResponse& m) {
@@ -188,7 +126,7 @@ void Core::Impl::Step(const Envelope& envelope) {
   std::visit(Dispatch{this, from}, envelope.message);
 }
 
-absl::StatusOr<LogPosition> Core::Impl::Propose(std::vector<Payload> commands) {
+absl::StatusOr<LogPosition> Core::Propose(std::vector<Payload> commands) {
   Leader* leader = std::get_if<Leader>(&role_);
   if (leader == nullptr) return absl::FailedPreconditionError("not the leader");
   if (leader->transfer) {
@@ -214,7 +152,7 @@ absl::StatusOr<LogPosition> Core::Impl::Propose(std::vector<Payload> commands) {
   return LogPosition{term_, first};
 }
 
-void Core::Impl::Persisted(const PersistedPosition& position) {
+void Core::Persisted(const PersistedPosition& position) {
   // A write that was asked for in an earlier term proves nothing now: it may
   // have been overwritten since, and what overwrote it overwritten by its like
   // (the ABA race). Whoever moves to a new term persists that, so another
@@ -224,7 +162,7 @@ void Core::Impl::Persisted(const PersistedPosition& position) {
     return;
   }
   log_.PersistedTo(position.last);
-  if (is_leader()) {
+  if (IsLeader()) {
     AdvanceCommit();
   } else if (auto* candidate = std::get_if<Candidate>(&role_)) {
     // Our own vote counts now that it cannot be forgotten (section 5.2).
@@ -237,7 +175,7 @@ void Core::Impl::Persisted(const PersistedPosition& position) {
 
 // ---- output ----
 
-bool Core::Impl::HasReady() const {
+bool Core::HasReady() const {
   if (log_.HasUnpersisted() || log_.HasUnapplied() || MustPersistHardState() ||
       !ready_.empty() || soft_state() != reported_soft_state_) {
     return true;
@@ -251,10 +189,10 @@ bool Core::Impl::HasReady() const {
   return false;
 }
 
-Ready Core::Impl::TakeReady() {
+Ready Core::TakeReady() {
   // Left to this moment so that all proposals of one turn share a message per
   // follower, and all reads a round.
-  if (is_leader()) {
+  if (IsLeader()) {
     StartReads();
     SendToPeers();
   }
@@ -287,13 +225,13 @@ Ready Core::Impl::TakeReady() {
 
 // ---- what is known ----
 
-NodeId Core::Impl::leader() const {
-  if (is_leader()) return self();
+NodeId Core::leader() const {
+  if (IsLeader()) return self();
   const auto* follower = std::get_if<Follower>(&role_);
   return follower != nullptr ? follower->leader : NodeId();
 }
 
-std::optional<Contradiction> Core::Impl::contradiction() const {
+std::optional<Contradiction> Core::contradiction() const {
   if (!contradiction_ || contradiction_->term != term_ ||
       contradiction_->leader != leader()) {
     return std::nullopt;
@@ -301,15 +239,15 @@ std::optional<Contradiction> Core::Impl::contradiction() const {
   return contradiction_;
 }
 
-SoftState Core::Impl::soft_state() const {
-  const Role role = is_leader() ? Role::kLeader
+SoftState Core::soft_state() const {
+  const Role role = IsLeader() ? Role::kLeader
                     : std::holds_alternative<Candidate>(role_)
                         ? Role::kCandidate
                         : Role::kFollower;
   return {role, term_, leader()};
 }
 
-CoreStatus Core::Impl::Status() const {
+CoreStatus Core::Status() const {
   CoreStatus status;
   status.soft = soft_state();
   status.hard = hard_state();

@@ -15,12 +15,28 @@
 //   ... send, persist, apply ...
 //   core.Persisted(ready.persist.position);   // later, once durable
 //   core.Applied(index);                      // later, once applied
+//
+// The sources:
+//   core.cc         inputs of the owner, ticks, dispatch of messages, Ready
+//   election.cc     pre-votes, votes, changes of role
+//   replication.cc  AppendEntries both ways, commit, heartbeats, fetches
+//   holding_back.cc entries that wait for those whom no majority needs
+//   snapshot.cc     InstallSnapshot both ways, compaction
+//   membership.cc   configurations: in force, cut off, changes under way
+//   reads.cc        ReadIndex
+//   lease.cc        reads by lease
+//   transfer.cc     leadership transfer
+//   quiescence.cc  idle groups, whose timers rest
+//   fitness.cc      replicas that must not lead
+//   disk_stall.cc   leaders whose disk hangs
 #ifndef KV739_RAFT_CORE_H_
 #define KV739_RAFT_CORE_H_
 
+#include <algorithm>
 #include <cstdint>
 #include <memory>
 #include <optional>
+#include <utility>
 #include <vector>
 
 #include "absl/functional/function_ref.h"
@@ -31,6 +47,7 @@
 #include "raft/message.h"
 #include "raft/options.h"
 #include "raft/ready.h"
+#include "raft/roles.h"
 #include "raft/types.h"
 
 namespace kv739::raft {
@@ -111,7 +128,6 @@ class Core {
   static absl::StatusOr<std::unique_ptr<Core>> Create(const Options& options,
                                                       InitialState state,
                                                       Random* random);
-  ~Core();
   Core(const Core&) = delete;
   Core& operator=(const Core&) = delete;
 
@@ -120,7 +136,7 @@ class Core {
   void Tick();
   // The owner's monotonic clock before the inputs that follow, for leases, and
   // for entries that are held back. What falls back is ignored.
-  void SetTime(uint64_t nanos);
+  void SetTime(uint64_t nanos) { nanos_ = std::max(nanos_, nanos); }
   void Step(const Envelope& envelope);
   // The connection to the peer has ended, as when its process dies. If it was
   // our leader, pre-votes are asked for after a time drawn from
@@ -164,7 +180,7 @@ class Core {
   // The state machine has applied everything up to `index`.
   void Applied(Index index);
   // Entries up to here are unlikely to be sent again: not worth caching.
-  Index cold_to() const;
+  Index cold_to() const { return log_.cold_to(); }
   // Entries for a follower as Ready::fetch asked; empty when they could not
   // be read (asked again later).
   void Fetched(NodeId peer, std::vector<Entry> entries);
@@ -200,9 +216,9 @@ class Core {
   // owner watches the nodes meanwhile and calls PeerGone(). Does nothing unless
   // CanBeQuiet(). Followers become quiet by what their leader says.
   void BecomeQuiet();
-  bool quiet() const;
+  bool quiet() const { return quiet_; }
   // For an owner that has a reason of its own.
-  void Wake();
+  void Wake() { Wake(NodeId()); }
   // Whether it holds for each other member, of a leader; of another one for its
   // leader, if it knows one. Those are the nodes to watch.
   bool AllPeers(absl::FunctionRef<bool(NodeId)> holds) const;
@@ -222,28 +238,198 @@ class Core {
 
   // ---- what is known ----
 
-  bool IsLeader() const;
-  bool transferring() const;  // a leader that hands over
-  Term term() const;
+  bool IsLeader() const { return std::holds_alternative<Leader>(role_); }
+  // A leader that hands over.
+  bool transferring() const {
+    const auto* leader = std::get_if<Leader>(&role_);
+    return leader != nullptr && leader->transfer.has_value();
+  }
+  Term term() const { return term_; }
   NodeId leader() const;
-  Index applied() const;
-  Index commit() const;
-  Index last_index() const;
-  LogPosition log_start() const;  // the log begins behind it
+  Index applied() const { return log_.applied(); }
+  Index commit() const { return log_.committed(); }
+  Index last_index() const { return log_.last(); }
+  // The log begins behind it.
+  LogPosition log_start() const { return log_.snapshot(); }
   // The entry since which `peer` has been a member without a break, or the
   // oldest configuration that is known. A snapshot for it must reach this: one
   // that went and came back has forgotten what it acknowledged, and with this
   // entry it has all again that was ever committed by its word.
   Index MemberSince(NodeId peer) const;
-  uint64_t dropped() const;  // messages that made no sense
+  uint64_t dropped() const { return dropped_; }  // messages that made no sense
   // Of the present leader.
   std::optional<Contradiction> contradiction() const;
   CoreStatus Status() const;
 
  private:
-  class Impl;
-  explicit Core(std::unique_ptr<Impl> impl);
-  std::unique_ptr<Impl> impl_;
+  // A configuration and the index from which on it is in force.
+  struct ConfigurationAt {
+    Index index;
+    Configuration configuration;
+  };
+
+  // ---- core.cc ----
+  Core(const Options& options, InitialState state, Random* random);
+  void Send(NodeId to, Message message) {
+    ready_.send_now.push_back({self(), to, std::move(message)});
+  }
+  // Says something about our durable state.
+  void SendAfterPersist(NodeId to, Message message) {
+    ready_.send_after_persist.push_back({self(), to, std::move(message)});
+  }
+  void Drop() { ++dropped_; }
+  // The position, which the present leader has, contradicts what is committed.
+  bool Contradicts(const LogPosition& position) const;
+  void NoteContradiction(Index index);
+  NodeId self() const { return options_.self; }
+  HardState hard_state() const { return {term_, vote_, log_.committed()}; }
+  bool MustPersistHardState() const {
+    return persisted_hard_state_.term != term_ ||
+           persisted_hard_state_.vote != vote_;
+  }
+  SoftState soft_state() const;
+  const Configuration& configuration() const {
+    return configurations_.back().configuration;
+  }
+
+  // ---- membership.cc ----
+  bool IsAlone() const;
+  bool ConfigurationCommitted() const {
+    return configurations_.back().index <= log_.committed();
+  }
+  // Joint, or in force but not known to be committed.
+  bool Changing() const {
+    return configuration().joint() || !ConfigurationCommitted();
+  }
+  // A committed configuration leaves us out.
+  bool Removed() const {
+    return ConfigurationCommitted() && !configuration().IsVoter(self());
+  }
+  bool MayCampaign() const;
+  // Appends to the log; a configuration takes effect (section 6).
+  void AppendToLog(Entry entry);
+  void TruncateLog(Index from);
+  LogPosition AppendConfiguration(const Configuration& configuration);
+  void OnConfigurationChanged();
+  // The commit index of a leader has moved: the next step of a change.
+  void ContinueChange();
+  void HandOver();
+
+  // ---- election.cc ----
+  void OnRequestVote(NodeId from, const RequestVote& message);
+  void OnRequestVoteResponse(NodeId from, const RequestVoteResponse& message);
+  void TickElection();
+  void ResetElectionTimer();
+  bool HasLiveLeader() const;
+  void Campaign(RoleReason reason);
+  void StartPreVote();
+  void StartElection(bool transfer);
+  void EnterTerm(Term term);  // a later one
+  void AskForVotes(bool pre_vote, bool transfer);
+  void CountCandidateVotes();
+  void BecomeFollower(Term term, NodeId leader, RoleReason reason,
+                      NodeId peer = NodeId());
+  // Becomes a follower without a leader, in the same term or in `from`'s.
+  void StepDown(RoleReason reason) { BecomeFollower(term_, NodeId(), reason); }
+  void OnHigherTerm(NodeId from, Term term) {
+    BecomeFollower(term, NodeId(), RoleReason::kHigherTerm, from);
+  }
+  void BecomeLeader();
+  // For messages that only a leader of `term` sends. False: go no further.
+  bool AcceptLeader(NodeId from, Term term);
+  bool QuorumHeardWithin(uint64_t ticks) const;
+
+  // ---- replication.cc ----
+  void OnAppendEntries(NodeId from, const AppendEntries& message);
+  void OnAppendEntriesResponse(NodeId from,
+                               const AppendEntriesResponse& message);
+  void OnHeartbeat(NodeId from, const Heartbeat& message);
+  void OnHeartbeatResponse(NodeId from, const HeartbeatResponse& message);
+  void Acknowledge(NodeId to, Index index);
+  void TickLeader();
+  void SendHeartbeat(const Progress& peer);
+  void SendHeartbeats();
+  void SendAppends(Progress* peer);
+  void SendAppend(Progress* peer, std::vector<Entry> entries, uint64_t bytes);
+  void AskForFetch(Progress* peer);
+  void AdvanceCommit();
+  bool CommittedInOwnTerm() const {
+    return log_.TermAt(log_.committed()) == term_;
+  }
+
+  // ---- holding_back.cc ----
+  void SendToPeers();
+  void ObservePace();
+  void ChoosePrompt();
+  bool MayHoldBack(const Progress& peer) const;
+  bool IsHeldBack(const Progress& peer) const;
+  // Begins or ends to hold back what the peer is to get; false: send now.
+  bool GoesOnHolding(Progress* peer);
+  void TickHoldingBack();
+
+  // ---- snapshot.cc ----
+  void OnInstallSnapshot(NodeId from, const InstallSnapshot& message);
+  void AskForSnapshot(Progress* peer);
+
+  // ---- reads.cc ----
+  bool CanStartRead() const;
+  void StartReads();
+  void SendReadRound();
+  void TickReads();
+  void ConfirmReads();
+
+  // ---- lease.cc ----
+  bool LeasesKept() const { return options_.lease_nanos > 0; }
+  void StartLeaseRound();
+  void RenewLease();
+  bool HoldsLease() const;
+  bool CanReadByLease() const;
+  // To the leader of a time before this process.
+  bool MayHavePromised() const;
+
+  // ---- disk_stall.cc ----
+  void TickDiskStall();
+
+  // ---- quiescence.cc ----
+  void Wake(NodeId by);
+  bool AllIsDone() const;
+  bool AgreesToBeQuiet(const Heartbeat& message) const;
+  bool RepeatsQuiescence(const Envelope& envelope) const;
+
+  // ---- fitness.cc ----
+  void TickUnfit();
+
+  // ---- transfer.cc ----
+  void OnTimeoutNow(NodeId from, const TimeoutNow& message);
+  void TickTransfer();
+  void ContinueTransfer();
+  RoleReason TransferReason() const;
+
+  const Options options_;
+  Random* const random_;
+
+  Term term_;
+  NodeId vote_;
+  HardState persisted_hard_state_;  // last handed out in a Persist
+  SoftState reported_soft_state_;   // last handed out
+  Log log_;
+  std::vector<ConfigurationAt> configurations_;  // oldest first, never empty
+  RoleState role_;
+
+  uint64_t now_ = 0;               // ticks, but for those of quiet times
+  uint64_t nanos_ = 0;             // the owner's clock
+  uint64_t active_at_ = 0;         // when more than heartbeats last happened
+  bool quiet_ = false;             // time stands still
+  uint64_t election_elapsed_ = 0;  // ticks
+  uint64_t election_timeout_ = 0;  // drawn anew for each wait
+  uint64_t hurry_until_ = 0;       // a leader went: shorter timeouts till then
+  Index stalled_at_;               // durable when last looked at, by a leader
+  uint64_t stalled_ticks_ = 0;     // since then, with a write under way
+  bool fit_ = true;
+  uint64_t dropped_ = 0;
+  std::optional<Contradiction> contradiction_;
+  uint64_t contradicted_at_ = 0;  // first
+  Ready ready_;                   // being collected
 };
 
 }  // namespace kv739::raft

@@ -1,12 +1,12 @@
 // A leader whose own disk hangs. Its heartbeats go on, so nobody would replace
 // it, and what it commits it cannot apply: after an election timeout without
 // anything becoming durable it hands over, and after two it steps down.
-#include "raft/core_impl.h"
+#include "raft/core.h"
 #include "raft/planted.h"
 
 namespace kv739::raft {
 
-void Core::Impl::TickDiskStall() {
+void Core::TickDiskStall() {
   if (!log_.persisting() || log_.durable() != stalled_at_) {
     stalled_at_ = log_.durable();
     stalled_ticks_ = 0;

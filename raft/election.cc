@@ -5,13 +5,13 @@
 #include <utility>
 
 #include "raft/check.h"
-#include "raft/core_impl.h"
+#include "raft/core.h"
 #include "raft/planted.h"
 #include "raft/quorum.h"
 
 namespace kv739::raft {
 
-void Core::Impl::ResetElectionTimer() {
+void Core::ResetElectionTimer() {
   election_elapsed_ = 0;
   // Section 5.2: timeouts differ, so that votes are rarely split.
   const uint64_t shortest = now_ < hurry_until_
@@ -21,7 +21,7 @@ void Core::Impl::ResetElectionTimer() {
   election_timeout_ = shortest + random_->Next() % shortest;
 }
 
-void Core::Impl::TickElection() {
+void Core::TickElection() {
   ++election_elapsed_;
   if (election_elapsed_ < election_timeout_) return;
   const auto* follower = std::get_if<Follower>(&role_);
@@ -33,7 +33,7 @@ void Core::Impl::TickElection() {
   BecomeFollower(term_, NodeId(), reason, leader());
 }
 
-void Core::Impl::Campaign(RoleReason reason) {
+void Core::Campaign(RoleReason reason) {
   const bool transfer = reason == RoleReason::kTransfer;
   const bool pre_vote =
       !transfer && options_.pre_vote && !KV739_PLANTED(E2_no_pre_vote);
@@ -49,7 +49,7 @@ void Core::Impl::Campaign(RoleReason reason) {
   }
 }
 
-void Core::Impl::PeerGone(NodeId peer) {
+void Core::PeerGone(NodeId peer) {
   const bool watched = !AllPeers([&](NodeId id) { return id != peer; });
   if (quiet_ && watched && !KV739_PLANTED(Q1_quiet_and_deaf)) Wake(peer);
   auto* follower = std::get_if<Follower>(&role_);
@@ -69,14 +69,14 @@ void Core::Impl::PeerGone(NodeId peer) {
   election_timeout_ = std::min(election_timeout_, election_elapsed_ + drawn);
 }
 
-bool Core::Impl::HasLiveLeader() const {
-  if (is_leader()) return true;
+bool Core::HasLiveLeader() const {
+  if (IsLeader()) return true;
   const auto* follower = std::get_if<Follower>(&role_);
   return follower != nullptr && follower->leader && !follower->gone &&
          election_elapsed_ < options_.election_timeout_ticks;
 }
 
-void Core::Impl::StartPreVote() {
+void Core::StartPreVote() {
   Candidate candidate;
   candidate.pre_vote = true;
   // A pre-vote promises nothing and need not be durable.
@@ -87,7 +87,7 @@ void Core::Impl::StartPreVote() {
   CountCandidateVotes();
 }
 
-void Core::Impl::EnterTerm(Term term) {
+void Core::EnterTerm(Term term) {
   term_ = term;
   vote_ = NodeId();
   // What was to be acknowledged to an earlier leader may be cut off before it
@@ -97,7 +97,7 @@ void Core::Impl::EnterTerm(Term term) {
   });
 }
 
-void Core::Impl::StartElection(bool transfer) {
+void Core::StartElection(bool transfer) {
   EnterTerm(term_ + 1);
   vote_ = self();
   role_ = Candidate{};
@@ -105,7 +105,7 @@ void Core::Impl::StartElection(bool transfer) {
   AskForVotes(/*pre_vote=*/false, transfer);
 }
 
-void Core::Impl::AskForVotes(bool pre_vote, bool transfer) {
+void Core::AskForVotes(bool pre_vote, bool transfer) {
   for (NodeId id : configuration().Members()) {
     if (id == self() || !configuration().IsVoter(id)) continue;
     if (pre_vote) {
@@ -118,7 +118,7 @@ void Core::Impl::AskForVotes(bool pre_vote, bool transfer) {
   }
 }
 
-void Core::Impl::CountCandidateVotes() {
+void Core::CountCandidateVotes() {
   const auto& candidate = std::get<Candidate>(role_);
   const VoteOutcome outcome = CountVotes(
       configuration(), [&](NodeId node) { return candidate.VoteOf(node); });
@@ -132,7 +132,7 @@ void Core::Impl::CountCandidateVotes() {
   }
 }
 
-void Core::Impl::OnRequestVote(NodeId from, const RequestVote& m) {
+void Core::OnRequestVote(NodeId from, const RequestVote& m) {
   // Thesis sections 4.2.3 and 6.2: who hears from a leader does not help to
   // depose it, unless that leader itself asked for it (section 3.10). Not even
   // the term is taken over.
@@ -174,8 +174,7 @@ void Core::Impl::OnRequestVote(NodeId from, const RequestVote& m) {
   SendAfterPersist(from, RequestVoteResponse{term_, false, granted});
 }
 
-void Core::Impl::OnRequestVoteResponse(NodeId from,
-                                       const RequestVoteResponse& m) {
+void Core::OnRequestVoteResponse(NodeId from, const RequestVoteResponse& m) {
   const bool future = m.pre_vote && m.granted;
   if (!future && m.term > term_) return OnHigherTerm(from, m.term);
   auto* candidate = std::get_if<Candidate>(&role_);
@@ -192,8 +191,8 @@ void Core::Impl::OnRequestVoteResponse(NodeId from,
   CountCandidateVotes();
 }
 
-void Core::Impl::BecomeFollower(Term term, NodeId leader, RoleReason reason,
-                                NodeId peer) {
+void Core::BecomeFollower(Term term, NodeId leader, RoleReason reason,
+                          NodeId peer) {
   KV739_RAFT_CHECK(term >= term_, "terms do not fall");
   const SoftState before = soft_state();
   if (term > term_) EnterTerm(term);
@@ -211,7 +210,7 @@ void Core::Impl::BecomeFollower(Term term, NodeId leader, RoleReason reason,
   ResetElectionTimer();
 }
 
-void Core::Impl::BecomeLeader() {
+void Core::BecomeLeader() {
   Leader leader(options_.max_read_rounds, options_.max_pending_reads);
   // Section 5.3: begin by supposing that all logs are like ours.
   for (NodeId id : configuration().Members()) {
@@ -242,10 +241,10 @@ void Core::Impl::BecomeLeader() {
   // Followers learn of us from the first AppendEntries.
 }
 
-bool Core::Impl::AcceptLeader(NodeId from, Term term) {
+bool Core::AcceptLeader(NodeId from, Term term) {
   KV739_RAFT_CHECK(term >= term_, "older terms are answered before");
   const bool rival =
-      term == term_ && (is_leader() || (leader() && leader() != from));
+      term == term_ && (IsLeader() || (leader() && leader() != from));
   if (rival) {  // section 5.2: two leaders in one term cannot be
     Drop();
     return false;
@@ -262,7 +261,7 @@ bool Core::Impl::AcceptLeader(NodeId from, Term term) {
   return true;
 }
 
-bool Core::Impl::QuorumHeardWithin(uint64_t ticks) const {
+bool Core::QuorumHeardWithin(uint64_t ticks) const {
   const auto& leader = std::get<Leader>(role_);
   const uint64_t heard = QuorumValue(configuration(), [&](NodeId node) {
     if (node == self()) return now_;

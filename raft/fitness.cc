@@ -7,11 +7,11 @@
 // fit find a leader among themselves.
 #include <variant>
 
-#include "raft/core_impl.h"
+#include "raft/core.h"
 
 namespace kv739::raft {
 
-void Core::Impl::SetFit(bool fit) {
+void Core::SetFit(bool fit) {
   if (fit_ == fit) return;
   fit_ = fit;
   Wake();
@@ -25,7 +25,7 @@ void Core::Impl::SetFit(bool fit) {
   }
 }
 
-void Core::Impl::TickUnfit() {
+void Core::TickUnfit() {
   if (fit_ || IsAlone()) return;
   auto& leader = std::get<Leader>(role_);
   if (++leader.unfit_ticks >= 2 * options_.election_timeout_ticks) {

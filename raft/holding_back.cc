@@ -20,7 +20,7 @@
 #include <limits>
 
 #include "absl/container/inlined_vector.h"
-#include "raft/core_impl.h"
+#include "raft/core.h"
 #include "raft/planted.h"
 
 namespace kv739::raft {
@@ -36,7 +36,7 @@ constexpr uint64_t kClearlySlowerNanos = 1'000'000;
 
 }  // namespace
 
-void Core::Impl::SendToPeers() {
+void Core::SendToPeers() {
   auto& leader = std::get<Leader>(role_);
   if (options_.hold_back_nanos > 0) ObservePace();
   for (Progress& peer : leader.peers) {
@@ -47,7 +47,7 @@ void Core::Impl::SendToPeers() {
   }
 }
 
-void Core::Impl::ObservePace() {
+void Core::ObservePace() {
   auto& leader = std::get<Leader>(role_);
   leader.thrift.Committed(log_.committed(), nanos_);
   leader.thrift.Proposed(log_.last(), nanos_);
@@ -59,7 +59,7 @@ void Core::Impl::ObservePace() {
   if (sends && leader.thrift.asks_few()) ChoosePrompt();
 }
 
-void Core::Impl::ChoosePrompt() {
+void Core::ChoosePrompt() {
   auto& leader = std::get<Leader>(role_);
   const Configuration& members = configuration();
   size_t missing = members.voters.size() / 2 + 1;
@@ -88,7 +88,7 @@ void Core::Impl::ChoosePrompt() {
   }
 }
 
-bool Core::Impl::MayHoldBack(const Progress& peer) const {
+bool Core::MayHoldBack(const Progress& peer) const {
   const auto& leader = std::get<Leader>(role_);
   if (options_.hold_back_nanos == 0 || peer.pace().prompt) return false;
   if (!leader.thrift.asks_few() || leader.transfer || Changing()) return false;
@@ -96,13 +96,13 @@ bool Core::Impl::MayHoldBack(const Progress& peer) const {
          peer.next() + kMaxHeldBack > log_.last();
 }
 
-bool Core::Impl::IsHeldBack(const Progress& peer) const {
+bool Core::IsHeldBack(const Progress& peer) const {
   const std::optional<uint64_t>& until = peer.pace().held_until;
   if (!until || !MayHoldBack(peer)) return false;
   return nanos_ < *until || KV739_PLANTED(L5_held_back_for_ever);
 }
 
-bool Core::Impl::GoesOnHolding(Progress* peer) {
+bool Core::GoesOnHolding(Progress* peer) {
   std::optional<uint64_t>& until = peer->pace().held_until;
   if (!until && MayHoldBack(*peer) && peer->CanSend(log_.last())) {
     until = nanos_ + options_.hold_back_nanos;
@@ -113,13 +113,13 @@ bool Core::Impl::GoesOnHolding(Progress* peer) {
 }
 
 // For owners whose clock stands still, or who do not heed HeldBackUntil().
-void Core::Impl::TickHoldingBack() {
+void Core::TickHoldingBack() {
   for (Progress& peer : std::get<Leader>(role_).peers) {
     if (peer.pace().held_until) peer.pace().held_until = 0;
   }
 }
 
-uint64_t Core::Impl::HeldBackUntil() const {
+uint64_t Core::HeldBackUntil() const {
   const auto* leader = std::get_if<Leader>(&role_);
   if (leader == nullptr) return 0;
   uint64_t first = 0;

@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "raft/core_impl.h"
+#include "raft/core.h"
 #include "raft/planted.h"
 #include "raft/quorum.h"
 
@@ -26,7 +26,7 @@ void Lease::Promised(uint64_t round) {
 
 // Plain heartbeats belong to a round as well, or there would be no lease where
 // there were no reads.
-void Core::Impl::StartLeaseRound() {
+void Core::StartLeaseRound() {
   auto& leader = std::get<Leader>(role_);
   // Reads that wait go into the round, so it is not to begin before theirs may.
   if (!LeasesKept() || !CommittedInOwnTerm() || leader.reads.HasRounds()) {
@@ -36,7 +36,7 @@ void Core::Impl::StartLeaseRound() {
   leader.lease.Sent(leader.reads.newest(), nanos_);
 }
 
-void Core::Impl::RenewLease() {
+void Core::RenewLease() {
   auto& leader = std::get<Leader>(role_);
   if (!LeasesKept()) return;
   const uint64_t round = QuorumValue(configuration(), [&](NodeId node) {
@@ -48,20 +48,20 @@ void Core::Impl::RenewLease() {
   leader.lease.Promised(round);
 }
 
-bool Core::Impl::HoldsLease() const {
+bool Core::HoldsLease() const {
   const auto& leader = std::get<Leader>(role_);
   return LeasesKept() && CommittedInOwnTerm() &&
          leader.lease.HoldsAt(nanos_, options_.lease_nanos);
 }
 
-bool Core::Impl::CanReadByLease() const {
+bool Core::CanReadByLease() const {
   const auto* leader = std::get_if<Leader>(&role_);
   return leader != nullptr && leader->reads.HasWaiting() && HoldsLease();
 }
 
 // ---- a follower's side ----
 
-bool Core::Impl::MayHavePromised() const {
+bool Core::MayHavePromised() const {
   return LeasesKept() && now_ < options_.election_timeout_ticks &&
          !KV739_PLANTED(R4_vote_right_after_the_start);
 }

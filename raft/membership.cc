@@ -12,12 +12,12 @@
 #include "absl/algorithm/container.h"
 #include "absl/status/status.h"
 #include "raft/check.h"
-#include "raft/core_impl.h"
+#include "raft/core.h"
 #include "raft/planted.h"
 
 namespace kv739::raft {
 
-Index Core::Impl::MemberSince(NodeId peer) const {
+Index Core::MemberSince(NodeId peer) const {
   Index since = configurations_.back().index;
   for (auto at = configurations_.rbegin(); at != configurations_.rend(); ++at) {
     if (!at->configuration.Contains(peer)) break;
@@ -26,12 +26,12 @@ Index Core::Impl::MemberSince(NodeId peer) const {
   return since;
 }
 
-bool Core::Impl::IsAlone() const {
+bool Core::IsAlone() const {
   const Configuration& c = configuration();
   return !c.joint() && c.voters.size() == 1 && c.voters.front() == self();
 }
 
-bool Core::Impl::MayCampaign() const {
+bool Core::MayCampaign() const {
   // A group of one would stand still otherwise.
   if (!fit_ && !IsAlone()) return false;
   if (configuration().IsVoter(self())) return true;
@@ -44,7 +44,7 @@ bool Core::Impl::MayCampaign() const {
 
 // ---- the log ----
 
-void Core::Impl::AppendToLog(Entry entry) {
+void Core::AppendToLog(Entry entry) {
   const bool changes = entry.kind == EntryKind::kConfiguration;
   if (changes) {
     auto decoded = DecodeConfiguration(*entry.data);
@@ -55,7 +55,7 @@ void Core::Impl::AppendToLog(Entry entry) {
   if (changes) OnConfigurationChanged();
 }
 
-void Core::Impl::TruncateLog(Index from) {
+void Core::TruncateLog(Index from) {
   log_.TruncateFrom(from);
   // Section 6: what is cut off no longer counts.
   bool changed = false;
@@ -67,7 +67,7 @@ void Core::Impl::TruncateLog(Index from) {
   if (changed) OnConfigurationChanged();
 }
 
-void Core::Impl::OnConfigurationChanged() {
+void Core::OnConfigurationChanged() {
   auto* leader = std::get_if<Leader>(&role_);
   if (leader == nullptr) return;
   std::vector<Progress> peers;
@@ -89,8 +89,7 @@ void Core::Impl::OnConfigurationChanged() {
 
 // ---- changes ----
 
-absl::StatusOr<LogPosition> Core::Impl::ProposeConfiguration(
-    Configuration target) {
+absl::StatusOr<LogPosition> Core::ProposeConfiguration(Configuration target) {
   auto* leader = std::get_if<Leader>(&role_);
   if (leader == nullptr) return absl::FailedPreconditionError("not the leader");
   if (target.joint()) {
@@ -119,8 +118,7 @@ absl::StatusOr<LogPosition> Core::Impl::ProposeConfiguration(
   return AppendConfiguration(target);
 }
 
-LogPosition Core::Impl::AppendConfiguration(
-    const Configuration& configuration) {
+LogPosition Core::AppendConfiguration(const Configuration& configuration) {
   Wake();
   const LogPosition position{term_, log_.last() + 1};
   Entry entry{position.term, position.index, EntryKind::kConfiguration,
@@ -132,7 +130,7 @@ LogPosition Core::Impl::AppendConfiguration(
   return position;
 }
 
-void Core::Impl::ContinueChange() {
+void Core::ContinueChange() {
   if (!ConfigurationCommitted()) return;
   if (configuration().joint()) {
     if (KV739_PLANTED(M4_stuck_in_the_joint_state) &&
@@ -147,7 +145,7 @@ void Core::Impl::ContinueChange() {
   }
 }
 
-void Core::Impl::HandOver() {
+void Core::HandOver() {
   if (std::get<Leader>(role_).transfer) return;
   // Where this fails, TickTransfer() goes on.
   if (const NodeId target = BestTransferTarget()) {

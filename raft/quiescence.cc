@@ -22,12 +22,12 @@
 // answers: while a replica is quiet it watches the nodes themselves, and calls
 // PeerGone() when one is not heard of. A leader is not to rest while a member's
 // node is silent, so a group with a dead member never does.
-#include "raft/core_impl.h"
+#include "raft/core.h"
 #include "raft/planted.h"
 
 namespace kv739::raft {
 
-bool Core::Impl::CanBeQuiet() const {
+bool Core::CanBeQuiet() const {
   if (options_.quiesce_after_ticks == 0 || quiet_ ||
       now_ - active_at_ < options_.quiesce_after_ticks) {
     return false;
@@ -56,13 +56,13 @@ bool Core::Impl::CanBeQuiet() const {
 }
 
 // Of our own log: durable, committed and applied to its end.
-bool Core::Impl::AllIsDone() const {
+bool Core::AllIsDone() const {
   return !log_.HasUnpersisted() && !log_.persisting() &&
          log_.committed() == log_.last() && log_.applied() == log_.last() &&
          !MustPersistHardState();
 }
 
-void Core::Impl::BecomeQuiet() {
+void Core::BecomeQuiet() {
   if (!CanBeQuiet()) return;
   const auto& leader = std::get<Leader>(role_);
   for (const Progress& peer : leader.peers) {
@@ -73,19 +73,19 @@ void Core::Impl::BecomeQuiet() {
 }
 
 // After the heartbeat was taken in.
-bool Core::Impl::AgreesToBeQuiet(const Heartbeat& m) const {
+bool Core::AgreesToBeQuiet(const Heartbeat& m) const {
   if (!m.quiesce || options_.quiesce_after_ticks == 0) return false;
   if (KV739_PLANTED(Q2_quiet_though_one_lags)) return true;
   return fit_ && log_.last() && log_.last() == m.commit && AllIsDone();
 }
 
-bool Core::Impl::RepeatsQuiescence(const Envelope& envelope) const {
+bool Core::RepeatsQuiescence(const Envelope& envelope) const {
   const auto* m = std::get_if<Heartbeat>(&envelope.message);
-  return m != nullptr && m->quiesce && m->term == term_ && !is_leader() &&
+  return m != nullptr && m->quiesce && m->term == term_ && !IsLeader() &&
          envelope.from == leader() && m->commit == log_.last();
 }
 
-void Core::Impl::Wake(NodeId by) {
+void Core::Wake(NodeId by) {
   active_at_ = now_;
   if (!quiet_) return;
   quiet_ = false;
@@ -100,7 +100,7 @@ void Core::Impl::Wake(NodeId by) {
   leader->heartbeat_elapsed = options_.heartbeat_ticks;  // at the next tick
 }
 
-bool Core::Impl::AllPeers(absl::FunctionRef<bool(NodeId)> holds) const {
+bool Core::AllPeers(absl::FunctionRef<bool(NodeId)> holds) const {
   if (const auto* leader = std::get_if<Leader>(&role_)) {
     for (const Progress& peer : leader->peers) {
       if (!holds(peer.id())) return false;

@@ -1,11 +1,11 @@
 // Linearizable reads by ReadIndex: thesis section 6.4.
-#include "raft/core_impl.h"
+#include "raft/core.h"
 #include "raft/planted.h"
 #include "raft/quorum.h"
 
 namespace kv739::raft {
 
-void Core::Impl::ReadIndex(ReadId id) {
+void Core::ReadIndex(ReadId id) {
   auto* leader = std::get_if<Leader>(&role_);
   if (leader != nullptr) Wake();
   if (leader == nullptr || !leader->reads.Add(id)) {
@@ -13,7 +13,7 @@ void Core::Impl::ReadIndex(ReadId id) {
   }
 }
 
-bool Core::Impl::CanStartRead() const {
+bool Core::CanStartRead() const {
   // Thesis 6.4, step 1: before an entry of its own term is committed, a leader
   // does not know which entries are committed.
   const auto* leader = std::get_if<Leader>(&role_);
@@ -21,7 +21,7 @@ bool Core::Impl::CanStartRead() const {
          (CommittedInOwnTerm() || KV739_PLANTED(R2_read_before_own_commit));
 }
 
-void Core::Impl::StartReads() {
+void Core::StartReads() {
   if (CanReadByLease()) {
     std::get<Leader>(role_).reads.AnswerWaiting(log_.committed(),
                                                 &ready_.reads);
@@ -41,7 +41,7 @@ void Core::Impl::StartReads() {
 // Step 3 asks for the answers of a majority only, and every message costs a
 // wake-up there and here. Those who have answered the round before are asked,
 // so whoever is slow or gone is not among them for long.
-void Core::Impl::SendReadRound() {
+void Core::SendReadRound() {
   auto& leader = std::get<Leader>(role_);
   leader.partial_round = false;
   const Configuration& members = configuration();
@@ -63,14 +63,14 @@ void Core::Impl::SendReadRound() {
   for (const Progress* peer : asked) SendHeartbeat(*peer);
 }
 
-void Core::Impl::TickReads() {
+void Core::TickReads() {
   auto& leader = std::get<Leader>(role_);
   if (!leader.partial_round || !leader.reads.HasRounds()) return;
   leader.partial_round = false;
   SendHeartbeats();
 }
 
-void Core::Impl::ConfirmReads() {
+void Core::ConfirmReads() {
   auto& leader = std::get<Leader>(role_);
   const uint64_t round = QuorumValue(configuration(), [&](NodeId node) {
     if (node == self()) return leader.reads.newest();

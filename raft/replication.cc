@@ -3,7 +3,7 @@
 #include <utility>
 
 #include "raft/check.h"
-#include "raft/core_impl.h"
+#include "raft/core.h"
 #include "raft/planted.h"
 #include "raft/quorum.h"
 
@@ -42,7 +42,7 @@ bool MakesSense(const AppendEntries& m) {
 
 // ---- follower ----
 
-void Core::Impl::OnAppendEntries(NodeId from, const AppendEntries& m) {
+void Core::OnAppendEntries(NodeId from, const AppendEntries& m) {
   if (!MakesSense(m)) return Drop();
   if (m.term < term_) {
     // Section 5.1; the term in the answer makes an old leader step down.
@@ -91,14 +91,14 @@ void Core::Impl::OnAppendEntries(NodeId from, const AppendEntries& m) {
 
 // What is behind the start of the log has no term here but a bound: terms never
 // fall.
-bool Core::Impl::Contradicts(const LogPosition& position) const {
+bool Core::Contradicts(const LogPosition& position) const {
   if (position.index > log_.committed()) return false;
   const LogPosition start = log_.snapshot();
   return position.index < start.index ? position.term > start.term
                                       : !log_.Matches(position);
 }
 
-void Core::Impl::NoteContradiction(Index index) {
+void Core::NoteContradiction(Index index) {
   Drop();
   if (!contradiction()) {
     contradiction_ = Contradiction{term_, leader(), index, 0};
@@ -108,7 +108,7 @@ void Core::Impl::NoteContradiction(Index index) {
   contradiction_->ticks = now_ - contradicted_at_;
 }
 
-void Core::Impl::Acknowledge(NodeId to, Index index) {
+void Core::Acknowledge(NodeId to, Index index) {
   // All that arrived in one turn is answered at once.
   if (!ready_.send_after_persist.empty()) {
     Envelope& last = ready_.send_after_persist.back();
@@ -124,7 +124,7 @@ void Core::Impl::Acknowledge(NodeId to, Index index) {
   SendAfterPersist(to, AppendEntriesResponse{term_, true, index, {}});
 }
 
-void Core::Impl::OnHeartbeat(NodeId from, const Heartbeat& m) {
+void Core::OnHeartbeat(NodeId from, const Heartbeat& m) {
   if (m.term < term_) {
     Send(from, HeartbeatResponse{term_, m.round, false});
     return;
@@ -144,8 +144,8 @@ void Core::Impl::OnHeartbeat(NodeId from, const Heartbeat& m) {
 
 // ---- leader: answers ----
 
-void Core::Impl::OnAppendEntriesResponse(NodeId from,
-                                         const AppendEntriesResponse& m) {
+void Core::OnAppendEntriesResponse(NodeId from,
+                                   const AppendEntriesResponse& m) {
   if (m.term > term_) return OnHigherTerm(from, m.term);
   auto* leader = std::get_if<Leader>(&role_);
   if (m.term < term_ || leader == nullptr) return;
@@ -176,7 +176,7 @@ void Core::Impl::OnAppendEntriesResponse(NodeId from,
   peer->Refused(m.index, next);
 }
 
-void Core::Impl::OnHeartbeatResponse(NodeId from, const HeartbeatResponse& m) {
+void Core::OnHeartbeatResponse(NodeId from, const HeartbeatResponse& m) {
   if (m.term > term_) return OnHigherTerm(from, m.term);
   auto* leader = std::get_if<Leader>(&role_);
   if (m.term < term_ || leader == nullptr) return;
@@ -193,7 +193,7 @@ void Core::Impl::OnHeartbeatResponse(NodeId from, const HeartbeatResponse& m) {
   }
 }
 
-void Core::Impl::AdvanceCommit() {
+void Core::AdvanceCommit() {
   auto& leader = std::get<Leader>(role_);
   const Index index = QuorumIndex(configuration(), [&](NodeId node) {
     // Our own copy counts once it is durable, like any other.
@@ -216,18 +216,18 @@ void Core::Impl::AdvanceCommit() {
 
 // ---- leader: sending ----
 
-void Core::Impl::TickLeader() {
+void Core::TickLeader() {
   // Thesis section 6.2: a leader that hears from no quorum is none.
   if (options_.check_quorum && !KV739_PLANTED(E5_no_quorum_check) &&
       !QuorumHeardWithin(options_.election_timeout_ticks)) {
     return StepDown(RoleReason::kQuorumLost);
   }
   TickTransfer();
-  if (!is_leader()) return;
+  if (!IsLeader()) return;
   TickDiskStall();
-  if (!is_leader()) return;
+  if (!IsLeader()) return;
   TickUnfit();
-  if (!is_leader()) return;
+  if (!IsLeader()) return;
   TickReads();
   TickHoldingBack();
   auto& leader = std::get<Leader>(role_);
@@ -254,7 +254,7 @@ void Core::Impl::TickLeader() {
   ContinueTransfer();
 }
 
-void Core::Impl::SendHeartbeat(const Progress& peer) {
+void Core::SendHeartbeat(const Progress& peer) {
   const auto& leader = std::get<Leader>(role_);
   const Index known = KV739_PLANTED(L3_heartbeat_commits_unmatched)
                           ? log_.committed()
@@ -262,12 +262,12 @@ void Core::Impl::SendHeartbeat(const Progress& peer) {
   Send(peer.id(), Heartbeat{term_, known, leader.reads.newest()});
 }
 
-void Core::Impl::SendHeartbeats() {
+void Core::SendHeartbeats() {
   const auto& leader = std::get<Leader>(role_);
   for (const Progress& peer : leader.peers) SendHeartbeat(peer);
 }
 
-void Core::Impl::SendAppends(Progress* peer) {
+void Core::SendAppends(Progress* peer) {
   while (peer->CanSend(log_.last())) {
     if (peer->next() < log_.first()) {
       return AskForSnapshot(peer);
@@ -289,8 +289,8 @@ void Core::Impl::SendAppends(Progress* peer) {
   }
 }
 
-void Core::Impl::SendAppend(Progress* peer, std::vector<Entry> entries,
-                            uint64_t bytes) {
+void Core::SendAppend(Progress* peer, std::vector<Entry> entries,
+                      uint64_t bytes) {
   const Index previous = peer->next() - 1;
   const std::optional<Term> term = log_.TermAt(previous);
   if (!term) return;  // compacted away: see TickLeader()
@@ -305,7 +305,7 @@ void Core::Impl::SendAppend(Progress* peer, std::vector<Entry> entries,
 
 // Memory that is freed soon is used again while the processor still caches it.
 // A tail stays, for the followers that the next leader finds a little behind.
-void Core::Impl::Applied(Index index) {
+void Core::Applied(Index index) {
   Index everywhere = index;
   if (const auto* leader = std::get_if<Leader>(&role_)) {
     for (const Progress& peer : leader->peers) {
@@ -316,7 +316,7 @@ void Core::Impl::Applied(Index index) {
   log_.AppliedTo(index);
 }
 
-void Core::Impl::AskForFetch(Progress* peer) {
+void Core::AskForFetch(Progress* peer) {
   const Index last = std::min(peer->next() + (options_.max_append_entries - 1),
                               log_.first_in_memory() - 1);
   peer->FetchStarted();
@@ -325,7 +325,7 @@ void Core::Impl::AskForFetch(Progress* peer) {
        std::min(options_.max_append_bytes, peer->inflights().free_bytes())});
 }
 
-void Core::Impl::Fetched(NodeId id, std::vector<Entry> entries) {
+void Core::Fetched(NodeId id, std::vector<Entry> entries) {
   auto* leader = std::get_if<Leader>(&role_);
   if (leader == nullptr) return;
   Progress* peer = leader->Find(id);

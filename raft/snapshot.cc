@@ -3,14 +3,14 @@
 #include <utility>
 
 #include "raft/check.h"
-#include "raft/core_impl.h"
+#include "raft/core.h"
 #include "raft/planted.h"
 
 namespace kv739::raft {
 
 // ---- follower ----
 
-void Core::Impl::OnInstallSnapshot(NodeId from, const InstallSnapshot& m) {
+void Core::OnInstallSnapshot(NodeId from, const InstallSnapshot& m) {
   const LogPosition position = m.meta.position;
   if (!position.index || position.index.value() >= kNumberLimit ||
       !position.term || position.term > m.term ||
@@ -36,7 +36,7 @@ void Core::Impl::OnInstallSnapshot(NodeId from, const InstallSnapshot& m) {
   ready_.wants_snapshot = m.meta;
 }
 
-void Core::Impl::SnapshotInstalled(const SnapshotMeta& meta) {
+void Core::SnapshotInstalled(const SnapshotMeta& meta) {
   const LogPosition position = meta.position;
   if (position.index <= log_.applied()) return;
   KV739_RAFT_CHECK(position.term && position.term <= term_ &&
@@ -46,7 +46,7 @@ void Core::Impl::SnapshotInstalled(const SnapshotMeta& meta) {
   if (!kept) {
     // A leader has everything that is committed, and who lacks some of it
     // cannot win.
-    KV739_RAFT_CHECK(!is_leader(), "leader completeness");
+    KV739_RAFT_CHECK(!IsLeader(), "leader completeness");
     if (std::holds_alternative<Candidate>(role_)) {
       StepDown(RoleReason::kLogReplaced);
     }
@@ -66,10 +66,10 @@ void Core::Impl::SnapshotInstalled(const SnapshotMeta& meta) {
     leader->uncommitted.CommittedTo(log_.committed());
   }
   ready_.persist.snapshot = position;
-  if (leader() && !is_leader()) Acknowledge(leader(), position.index);
+  if (leader() && !IsLeader()) Acknowledge(leader(), position.index);
 }
 
-void Core::Impl::Compact(Index index) {
+void Core::Compact(Index index) {
   log_.Compact(index);
   // Keep the one in force at the start of the log, and what follows it.
   size_t gone = 0;
@@ -83,7 +83,7 @@ void Core::Impl::Compact(Index index) {
 
 // ---- leader ----
 
-void Core::Impl::AskForSnapshot(Progress* peer) {
+void Core::AskForSnapshot(Progress* peer) {
   // Who is down gets one when it is back.
   if (now_ - peer->last_heard() >= options_.election_timeout_ticks) {
     return peer->Pause();
@@ -97,7 +97,7 @@ void Core::Impl::AskForSnapshot(Progress* peer) {
   if (peer->BecomeSnapshot()) ready_.needs_snapshot.push_back(peer->id());
 }
 
-void Core::Impl::SnapshotSent(NodeId id, Index index) {
+void Core::SnapshotSent(NodeId id, Index index) {
   auto* leader = std::get_if<Leader>(&role_);
   if (leader == nullptr) return;
   if (Progress* peer = leader->Find(id)) peer->SnapshotDone(index);

@@ -1,12 +1,12 @@
 // Handing leadership over: thesis section 3.10.
 #include "absl/algorithm/container.h"
 #include "absl/status/status.h"
-#include "raft/core_impl.h"
+#include "raft/core.h"
 #include "raft/planted.h"
 
 namespace kv739::raft {
 
-absl::Status Core::Impl::TransferLeadership(NodeId target) {
+absl::Status Core::TransferLeadership(NodeId target) {
   auto* leader = std::get_if<Leader>(&role_);
   if (leader == nullptr) return absl::FailedPreconditionError("not the leader");
   if (!configuration().IsVoter(target)) {
@@ -28,7 +28,7 @@ absl::Status Core::Impl::TransferLeadership(NodeId target) {
   return absl::OkStatus();
 }
 
-void Core::Impl::ContinueTransfer() {
+void Core::ContinueTransfer() {
   auto& leader = std::get<Leader>(role_);
   if (!leader.transfer) return;
   const Progress* peer = leader.Find(leader.transfer->target);
@@ -43,7 +43,7 @@ void Core::Impl::ContinueTransfer() {
   }
 }
 
-void Core::Impl::TickTransfer() {
+void Core::TickTransfer() {
   auto& leader = std::get<Leader>(role_);
   // After an election timeout the target is not going to do it; being led by
   // nobody would be worse than staying.
@@ -62,7 +62,7 @@ void Core::Impl::TickTransfer() {
 }
 
 // The core starts some transfers itself; their cause is the better reason.
-RoleReason Core::Impl::TransferReason() const {
+RoleReason Core::TransferReason() const {
   if (Removed()) return RoleReason::kRemoved;
   if (!fit_) return RoleReason::kUnfit;
   return stalled_ticks_ >= options_.election_timeout_ticks
@@ -70,19 +70,19 @@ RoleReason Core::Impl::TransferReason() const {
              : RoleReason::kTransfer;
 }
 
-void Core::Impl::OnTimeoutNow(NodeId from, const TimeoutNow& m) {
+void Core::OnTimeoutNow(NodeId from, const TimeoutNow& m) {
   if (m.term < term_) return;
   if (m.term > term_) {
     BecomeFollower(m.term, from, RoleReason::kHigherTerm, from);
   }
-  if (leader() != from || is_leader()) return Drop();
+  if (leader() != from || IsLeader()) return Drop();
   // The leader cannot know that we must not lead; it will ask another.
   if (!fit_ && !IsAlone()) return;
   if (!MayCampaign()) return Drop();
   Campaign(RoleReason::kTransfer);
 }
 
-NodeId Core::Impl::BestTransferTarget() const {
+NodeId Core::BestTransferTarget() const {
   const auto* leader = std::get_if<Leader>(&role_);
   if (leader == nullptr) return NodeId();
   const Progress* best = nullptr;
