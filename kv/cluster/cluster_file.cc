@@ -214,36 +214,28 @@ class Parser {
   absl::Status ParseSetting(absl::string_view word) {
     const size_t equals = word.find('=');
     const absl::string_view key = word.substr(0, equals);
-    if (key == kKeepSpares) {
-      setting_ = kKeepSpares;
-      return ParseCount(word, equals, 0, kMaxKeptSpares, &spares_line_,
-                        &file_.keep_spares);
-    }
-    if (key == kHashTags) {
-      setting_ = kHashTags;
-      return ParseSwitch(word, equals, &tags_line_, &file_.hash_tags);
-    }
-    setting_ = kGroupsPerFive;
-    if (key != kGroupsPerFive) {
+    if (key != kKeepSpares && key != kHashTags && key != kGroupsPerFive) {
       return Error(absl::StrCat("expected host:port or ", kGroupsPerFive,
                                 "=N, found ", Quote(word)));
     }
-    absl::Status status = ParseCount(word, equals, 1, kMaxGroupsPerFive,
-                                     &groups_line_, &file_.groups_per_five);
+    setting_ = std::string(key);
+    const auto [it, fresh] = setting_lines_.emplace(setting_, line_);
+    if (!fresh) {
+      return Error(
+          absl::StrCat(setting_, " is set twice, first on line ", it->second));
+    }
+    column_ += equals + 1;
+    const absl::string_view text = word.substr(equals + 1);
+    if (key == kHashTags) return ParseSwitch(text, &file_.hash_tags);
+    if (key == kKeepSpares) {
+      return ParseCount(text, 0, kMaxKeptSpares, &file_.keep_spares);
+    }
     groups_column_ = column_;
-    return status;
+    return ParseCount(text, 1, kMaxGroupsPerFive, &file_.groups_per_five);
   }
 
   // What stands behind the = of `setting_`.
-  absl::Status ParseSwitch(absl::string_view word, size_t equals, int* line,
-                           bool* out) {
-    if (*line != 0) {
-      return Error(
-          absl::StrCat(setting_, " is set twice, first on line ", *line));
-    }
-    *line = line_;
-    column_ += equals + 1;
-    const absl::string_view text = word.substr(equals + 1);
+  absl::Status ParseSwitch(absl::string_view text, bool* out) const {
     *out = absl::EqualsIgnoreCase(text, "on");
     if (*out || absl::EqualsIgnoreCase(text, "off")) return absl::OkStatus();
     return Error(
@@ -251,15 +243,8 @@ class Parser {
   }
 
   // The number behind the = of `setting_`.
-  absl::Status ParseCount(absl::string_view word, size_t equals, uint32_t least,
-                          uint32_t most, int* line, uint32_t* out) {
-    if (*line != 0) {
-      return Error(
-          absl::StrCat(setting_, " is set twice, first on line ", *line));
-    }
-    *line = line_;
-    column_ += equals + 1;
-    const absl::string_view text = word.substr(equals + 1);
+  absl::Status ParseCount(absl::string_view text, uint32_t least, uint32_t most,
+                          uint32_t* out) const {
     uint32_t count = 0;
     const bool digits =
         !text.empty() && text.size() <= 4 &&
@@ -281,7 +266,7 @@ class Parser {
       return absl::OkStatus();
     }
     return ErrorAt(
-        groups_line_, groups_column_,
+        setting_lines_.at(kGroupsPerFive), groups_column_,
         absl::StrCat(file_.servers.size(), " servers with ", kGroupsPerFive,
                      "=", file_.groups_per_five, " make ", groups,
                      " groups; the limit is ", kSlotCount));
@@ -401,10 +386,8 @@ class Parser {
   int line_ = 0;
   size_t column_ = 1;
   bool of_cluster_ = false;  // the line at hand is no server's
-  absl::string_view setting_ = kGroupsPerFive;  // of that line
-  int groups_line_ = 0;                         // of groups_per_five; 0: none
-  int spares_line_ = 0;                         // of keep_spares
-  int tags_line_ = 0;                           // of hash_tags
+  std::string setting_;      // of that line
+  absl::flat_hash_map<std::string, int> setting_lines_;
   size_t groups_column_ = 1;
   ClusterFile file_;
   std::vector<Columns> columns_;  // of file_.servers

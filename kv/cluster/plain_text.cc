@@ -18,10 +18,6 @@ struct Encoding {
   size_t mark = 0;  // bytes of the byte order mark
 };
 
-bool HasPrefix(absl::string_view bytes, absl::string_view prefix) {
-  return absl::StartsWith(bytes, prefix);
-}
-
 // Without a mark UTF-16 shows by its zero bytes: text for us is nearly all
 // ASCII, and has no zero of its own.
 Encoding GuessEncoding(absl::string_view bytes) {
@@ -39,16 +35,16 @@ Encoding GuessEncoding(absl::string_view bytes) {
 }
 
 Encoding FindEncoding(absl::string_view bytes) {
-  if (HasPrefix(bytes, "\xef\xbb\xbf")) return {1, false, 3};
+  if (absl::StartsWith(bytes, "\xef\xbb\xbf")) return {1, false, 3};
   // Before UTF-16, whose mark it begins with.
-  if (HasPrefix(bytes, absl::string_view("\xff\xfe\0\0", 4))) {
+  if (absl::StartsWith(bytes, absl::string_view("\xff\xfe\0\0", 4))) {
     return {4, false, 4};
   }
-  if (HasPrefix(bytes, absl::string_view("\0\0\xfe\xff", 4))) {
+  if (absl::StartsWith(bytes, absl::string_view("\0\0\xfe\xff", 4))) {
     return {4, true, 4};
   }
-  if (HasPrefix(bytes, "\xff\xfe")) return {2, false, 2};
-  if (HasPrefix(bytes, "\xfe\xff")) return {2, true, 2};
+  if (absl::StartsWith(bytes, "\xff\xfe")) return {2, false, 2};
+  if (absl::StartsWith(bytes, "\xfe\xff")) return {2, true, 2};
   return GuessEncoding(bytes);
 }
 
