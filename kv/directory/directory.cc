@@ -20,6 +20,14 @@ std::string NodeText(raft::NodeId id) {
   return absl::StrCat("node ", absl::Hex(id.value(), absl::kZeroPad16));
 }
 
+absl::Status NoSuchNode(raft::NodeId id) {
+  return absl::NotFoundError(absl::StrCat("there is no ", NodeText(id)));
+}
+
+absl::Status NoSuchGroup(raft::GroupId id) {
+  return absl::NotFoundError(absl::StrCat("there is no group ", id.value()));
+}
+
 using NodeIds = std::vector<raft::NodeId>;
 
 bool Has(const NodeIds& sorted, raft::NodeId node) {
@@ -244,10 +252,7 @@ absl::Status Applier::CheckWithdrawn() const {
 
 absl::Status Applier::operator()(const RemoveNode& change) {
   NodeInfo* node = Node(change.node);
-  if (node == nullptr) {
-    return absl::NotFoundError(
-        absl::StrCat("there is no ", NodeText(change.node)));
-  }
+  if (node == nullptr) return NoSuchNode(change.node);
   if (node->state != NodeState::kActive) return absl::OkStatus();
   const std::string name = node->address.ToString();
   node->state = NodeState::kLeaving;
@@ -290,10 +295,7 @@ absl::Status Applier::operator()(const RemoveNode& change) {
     group.automatic = false;
   }
   for (const GroupTarget& target : change.targets) {
-    if (Group(target.group) == nullptr) {
-      return absl::NotFoundError(
-          absl::StrCat("there is no group ", target.group.value()));
-    }
+    if (Group(target.group) == nullptr) return NoSuchGroup(target.group);
   }
   return absl::OkStatus();
 }
@@ -304,9 +306,7 @@ absl::Status Applier::SetNodeStates(const RemoveNodes& change, bool* changed) {
         list == &change.leaving ? NodeState::kLeaving : NodeState::kActive;
     for (raft::NodeId id : *list) {
       NodeInfo* node = Node(id);
-      if (node == nullptr) {
-        return absl::NotFoundError(absl::StrCat("there is no ", NodeText(id)));
-      }
+      if (node == nullptr) return NoSuchNode(id);
       if (node->state == NodeState::kLeft) {
         if (state == NodeState::kLeaving) continue;
         return absl::FailedPreconditionError(
@@ -436,10 +436,7 @@ void Applier::AdvancePlans() {
 
 absl::Status Applier::operator()(const SetTarget& change) {
   GroupInfo* group = Group(change.group.group);
-  if (group == nullptr) {
-    return absl::NotFoundError(
-        absl::StrCat("there is no group ", change.group.group.value()));
-  }
+  if (group == nullptr) return NoSuchGroup(change.group.group);
   if (group->target == change.group.target) {
     // Asked for again. What an operator asks for is not taken back.
     if (!change.automatic) group->automatic = false;
@@ -501,9 +498,7 @@ absl::Status Applier::CheckTarget(const GroupTarget& change,
 absl::Status Applier::CheckPlace(raft::NodeId id, const GroupInfo& group) {
   const std::string name = absl::StrCat("group ", group.id.value());
   const NodeInfo* node = map_.FindNode(id);
-  if (node == nullptr) {
-    return absl::NotFoundError(absl::StrCat("there is no ", NodeText(id)));
-  }
+  if (node == nullptr) return NoSuchNode(id);
   // A leaving node stays in a drained group until that is closed, and in a
   // waiting group until its replacement is free.
   const bool stays = node->state == NodeState::kLeaving &&
@@ -539,10 +534,7 @@ absl::Status Applier::CheckPlace(raft::NodeId id, const GroupInfo& group) {
 
 absl::Status Applier::operator()(const GroupSettled& change) {
   GroupInfo* group = Group(change.group);
-  if (group == nullptr) {
-    return absl::NotFoundError(
-        absl::StrCat("there is no group ", change.group.value()));
-  }
+  if (group == nullptr) return NoSuchGroup(change.group);
   if (change.index <= group->settled) return absl::OkStatus();
   const NodeIds& members = change.members;
   if (members.empty() ||
@@ -551,9 +543,7 @@ absl::Status Applier::operator()(const GroupSettled& change) {
     return absl::InvalidArgumentError("the member list is empty or not sorted");
   }
   for (raft::NodeId id : members) {
-    if (Node(id) == nullptr) {
-      return absl::NotFoundError(absl::StrCat("there is no ", NodeText(id)));
-    }
+    if (Node(id) == nullptr) return NoSuchNode(id);
   }
   group->members = members;
   group->settled = change.index;
@@ -594,10 +584,7 @@ absl::Status Applier::CheckSlots(const StartMove& change) {
   absl::Status known = CheckLevel("moving slots");
   if (!known.ok()) return known;
   const GroupInfo* to = Group(change.to);
-  if (to == nullptr) {
-    return absl::NotFoundError(
-        absl::StrCat("there is no group ", change.to.value()));
-  }
+  if (to == nullptr) return NoSuchGroup(change.to);
   if (to->state != GroupState::kServing) {
     return absl::FailedPreconditionError(absl::StrCat(
         "group ", change.to.value(),
@@ -777,9 +764,7 @@ absl::Status Applier::Drain(raft::GroupId id) {
   absl::Status status = CheckLevel("removing groups");
   if (!status.ok()) return status;
   GroupInfo* group = Group(id);
-  if (group == nullptr) {
-    return absl::NotFoundError(absl::StrCat("there is no group ", id.value()));
-  }
+  if (group == nullptr) return NoSuchGroup(id);
   if (group->state == GroupState::kDraining) return absl::OkStatus();
   if (id == kDirectoryGroup) {
     return absl::FailedPreconditionError(
@@ -801,10 +786,7 @@ absl::Status Applier::Drain(raft::GroupId id) {
 absl::Status Applier::operator()(const DrainGroup& change) {
   if (!change.undo) return Drain(change.group);
   GroupInfo* group = Group(change.group);
-  if (group == nullptr) {
-    return absl::NotFoundError(
-        absl::StrCat("there is no group ", change.group.value()));
-  }
+  if (group == nullptr) return NoSuchGroup(change.group);
   if (group->state != GroupState::kDraining) return absl::OkStatus();
   for (raft::NodeId id : group->target) {
     const NodeInfo* node = map_.FindNode(id);
