@@ -54,14 +54,12 @@ bool DecodeSessionRecord(absl::string_view record, SessionHeader* header,
                          std::vector<Answer>* newest) {
   Reader in(record);
   uint8_t format = 0;
-  uint64_t last_active = 0;
   if (!in.Byte(&format) ||
       (format != kSessionFormat && format != kOwnedSessionFormat) ||
-      !in.Varint(&header->floor) || !in.Varint(&last_active) ||
+      !in.Varint(&header->floor) || !in.Varint(&header->last_active) ||
       (format == kOwnedSessionFormat && !in.Varint(&header->owner))) {
     return false;
   }
-  header->last_active = raft::Index(last_active);
   return ReadAnswers(&in, newest);
 }
 

@@ -10,6 +10,7 @@
 #include <string>
 
 #include "absl/strings/string_view.h"
+#include "raft/types.h"
 
 namespace kv739::kv {
 
@@ -129,6 +130,41 @@ class Reader {
     rest_.remove_prefix(size);
     return true;
   }
+
+  // The same fields, read into other types.
+  template <typename Tag>
+  bool Fixed64(raft::StrongInt<Tag>* out) {
+    uint64_t value = 0;
+    if (!Fixed64(&value)) return false;
+    *out = raft::StrongInt<Tag>(value);
+    return true;
+  }
+
+  template <typename Tag>
+  bool Varint(raft::StrongInt<Tag>* out) {
+    uint64_t value = 0;
+    if (!Varint(&value)) return false;
+    *out = raft::StrongInt<Tag>(value);
+    return true;
+  }
+
+  bool Bytes(std::string* out) {
+    absl::string_view bytes;
+    if (!Bytes(&bytes)) return false;
+    out->assign(bytes.data(), bytes.size());
+    return true;
+  }
+
+  // One byte from 0 to `last`.
+  template <typename T>
+  bool Enum(T last, T* out) {
+    uint8_t byte = 0;
+    if (!Byte(&byte) || byte > static_cast<uint8_t>(last)) return false;
+    *out = static_cast<T>(byte);
+    return true;
+  }
+
+  bool Bool(bool* out) { return Enum(true, out); }
 
   absl::string_view rest() const { return rest_; }
   bool done() const { return rest_.empty(); }

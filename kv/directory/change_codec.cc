@@ -44,13 +44,8 @@ void AppendTarget(std::string* out, const GroupTarget& target) {
 }
 
 bool ReadTarget(Reader* in, GroupTarget* out) {
-  uint64_t group = 0;
-  if (!in->Varint(&group) || !ReadNodeIds(in, &out->expected) ||
-      !ReadNodeIds(in, &out->target)) {
-    return false;
-  }
-  out->group = raft::GroupId(group);
-  return true;
+  return in->Varint(&out->group) && ReadNodeIds(in, &out->expected) &&
+         ReadNodeIds(in, &out->target);
 }
 
 struct ChangeEncoder {
@@ -166,48 +161,26 @@ bool ReadTargets(Reader* in, std::vector<GroupTarget>* out) {
 }
 
 bool ReadRemoveNode(Reader* in, RemoveNode* out) {
-  uint64_t node = 0;
-  if (!in->Fixed64(&node)) return false;
-  out->node = raft::NodeId(node);
-  return ReadTargets(in, &out->targets);
-}
-
-bool ReadGroupOf(Reader* in, raft::GroupId* out) {
-  uint64_t group = 0;
-  if (!in->Varint(&group)) return false;
-  *out = raft::GroupId(group);
-  return true;
+  return in->Fixed64(&out->node) && ReadTargets(in, &out->targets);
 }
 
 bool ReadGroupIds(Reader* in, std::vector<raft::GroupId>* out) {
   uint64_t count = 0;
   if (!in->Varint(&count) || count > kSlotCount) return false;
   for (uint64_t i = 0; i < count; ++i) {
-    if (!ReadGroupOf(in, &out->emplace_back())) return false;
+    if (!in->Varint(&out->emplace_back())) return false;
   }
   return true;
 }
 
 bool ReadFormGroup(Reader* in, FormGroup* out) {
-  uint64_t seed = 0;
-  if (!ReadGroupOf(in, &out->id) || !in->Fixed64(&seed) ||
-      !ReadNodeIds(in, &out->target)) {
-    return false;
-  }
-  out->seed = raft::NodeId(seed);
-  return true;
+  return in->Varint(&out->id) && in->Fixed64(&out->seed) &&
+         ReadNodeIds(in, &out->target);
 }
 
 bool ReadGroupSettled(Reader* in, GroupSettled* out) {
-  uint64_t group = 0;
-  uint64_t index = 0;
-  if (!in->Varint(&group) || !in->Varint(&index) ||
-      !ReadNodeIds(in, &out->members)) {
-    return false;
-  }
-  out->group = raft::GroupId(group);
-  out->index = raft::Index(index);
-  return true;
+  return in->Varint(&out->group) && in->Varint(&out->index) &&
+         ReadNodeIds(in, &out->members);
 }
 
 bool ReadChange(Reader* in, DirectoryChange* out) {
@@ -227,7 +200,7 @@ bool ReadChange(Reader* in, DirectoryChange* out) {
       return ReadRemoveNode(in, &out->emplace<RemoveNode>());
     case ChangeKind::kSetTarget: {
       SetTarget& change = out->emplace<SetTarget>();
-      return ReadTarget(in, &change.group) && ReadBool(in, &change.automatic);
+      return ReadTarget(in, &change.group) && in->Bool(&change.automatic);
     }
     case ChangeKind::kGroupSettled:
       return ReadGroupSettled(in, &out->emplace<GroupSettled>());
@@ -247,19 +220,14 @@ bool ReadChange(Reader* in, DirectoryChange* out) {
     }
     case ChangeKind::kStartMove: {
       StartMove& change = out->emplace<StartMove>();
-      uint64_t to = 0;
-      if (!in->Varint(&to) || !in->Varint(&change.first) ||
-          !ReadSlotList(in, &change.slots)) {
-        return false;
-      }
-      change.to = raft::GroupId(to);
-      return true;
+      return in->Varint(&change.to) && in->Varint(&change.first) &&
+             ReadSlotList(in, &change.slots);
     }
     case ChangeKind::kCancelMove:
       return in->Varint(&out->emplace<CancelMove>().id);
     case ChangeKind::kMoveEnded: {
       MoveEnded& change = out->emplace<MoveEnded>();
-      return in->Varint(&change.id) && ReadBool(in, &change.taken);
+      return in->Varint(&change.id) && in->Bool(&change.taken);
     }
     case ChangeKind::kRemoveAndDrain: {
       RemoveNode& change = out->emplace<RemoveNode>();
@@ -272,37 +240,33 @@ bool ReadChange(Reader* in, DirectoryChange* out) {
              ReadNodeIds(in, &change.staying) &&
              ReadTargets(in, &change.targets) &&
              ReadGroupIds(in, &change.drained) &&
-             ReadGroupIds(in, &change.kept) && ReadBool(in, &change.overlap);
+             ReadGroupIds(in, &change.kept) && in->Bool(&change.overlap);
     }
     case ChangeKind::kFormGroup:
       return ReadFormGroup(in, &out->emplace<FormGroup>());
     case ChangeKind::kFormInstead: {
       FormGroup& change = out->emplace<FormGroup>();
       return ReadFormGroup(in, &change) &&
-             ReadGroupOf(in, &change.instead.emplace());
+             in->Varint(&change.instead.emplace());
     }
     case ChangeKind::kDrainGroup: {
       DrainGroup& change = out->emplace<DrainGroup>();
-      return ReadGroupOf(in, &change.group) && ReadBool(in, &change.undo);
+      return in->Varint(&change.group) && in->Bool(&change.undo);
     }
     case ChangeKind::kCloseGroup:
-      return ReadGroupOf(in, &out->emplace<CloseGroup>().group);
+      return in->Varint(&out->emplace<CloseGroup>().group);
     case ChangeKind::kSetBalancing: {
       SetBalancing& change = out->emplace<SetBalancing>();
-      return ReadEnum(in, Balancing::kHeld, &change.balancing) &&
-             ReadBool(in, &change.if_held);
+      return in->Enum(Balancing::kHeld, &change.balancing) &&
+             in->Bool(&change.if_held);
     }
     case ChangeKind::kAddSiblings:
       out->emplace<AddSiblings>();
       return true;
     case ChangeKind::kSetToken:
       return ReadToken(in, &out->emplace<SetToken>().token);
-    case ChangeKind::kRemoveToken: {
-      absl::string_view name;
-      if (!in->Bytes(&name)) return false;
-      out->emplace<RemoveToken>().name = std::string(name);
-      return true;
-    }
+    case ChangeKind::kRemoveToken:
+      return in->Bytes(&out->emplace<RemoveToken>().name);
   }
   return false;
 }

@@ -27,12 +27,9 @@ inline void AppendNodeIds(std::string* out,
 inline bool ReadNodeIds(Reader* in, std::vector<raft::NodeId>* out) {
   uint64_t count = 0;
   if (!in->Varint(&count) || count > in->rest().size() / 8) return false;
-  out->clear();
-  out->reserve(count);
-  for (uint64_t i = 0; i < count; ++i) {
-    uint64_t id = 0;
+  out->resize(count);
+  for (raft::NodeId& id : *out) {
     if (!in->Fixed64(&id)) return false;
-    out->emplace_back(id);
   }
   return true;
 }
@@ -54,34 +51,10 @@ inline bool ReadPort(Reader* in, uint16_t* out) {
 }
 
 inline bool ReadNode(Reader* in, NodeInfo* out) {
-  uint64_t id = 0;
-  absl::string_view host;
-  uint8_t state = 0;
-  if (!in->Fixed64(&id) || !in->Bytes(&host) ||
-      !ReadPort(in, &out->address.port) || !ReadPort(in, &out->metrics_port) ||
-      !ReadPort(in, &out->http_port) || !in->Byte(&state) ||
-      state > static_cast<uint8_t>(NodeState::kLeft)) {
-    return false;
-  }
-  out->id = raft::NodeId(id);
-  out->address.host = std::string(host);
-  out->state = static_cast<NodeState>(state);
-  return true;
-}
-
-inline bool ReadBool(Reader* in, bool* out) {
-  uint8_t byte = 0;
-  if (!in->Byte(&byte) || byte > 1) return false;
-  *out = byte == 1;
-  return true;
-}
-
-template <typename Enum>
-bool ReadEnum(Reader* in, Enum last, Enum* out) {
-  uint8_t byte = 0;
-  if (!in->Byte(&byte) || byte > static_cast<uint8_t>(last)) return false;
-  *out = static_cast<Enum>(byte);
-  return true;
+  return in->Fixed64(&out->id) && in->Bytes(&out->address.host) &&
+         ReadPort(in, &out->address.port) && ReadPort(in, &out->metrics_port) &&
+         ReadPort(in, &out->http_port) &&
+         in->Enum(NodeState::kLeft, &out->state);
 }
 
 inline void AppendSlotList(std::string* out, const std::vector<Slot>& slots) {
@@ -114,24 +87,19 @@ inline void AppendToken(std::string* out, const AccessToken& token) {
 }
 
 inline bool ReadToken(Reader* in, AccessToken* out) {
-  absl::string_view name;
-  absl::string_view hash;
   uint64_t expires = 0;
   uint64_t grants = 0;
-  if (!in->Bytes(&name) || !in->Bytes(&hash) || !in->Varint(&expires) ||
-      !in->Varint(&grants) || grants > kMaxTokenGrants) {
+  if (!in->Bytes(&out->name) || !in->Bytes(&out->hash) ||
+      !in->Varint(&expires) || !in->Varint(&grants) ||
+      grants > kMaxTokenGrants) {
     return false;
   }
-  out->name = std::string(name);
-  out->hash = std::string(hash);
   out->expires_unix = static_cast<int64_t>(expires);
   for (uint64_t i = 0; i < grants; ++i) {
     Grant& grant = out->grants.emplace_back();
-    absl::string_view prefix;
-    if (!ReadEnum(in, Role::kNode, &grant.role) || !in->Bytes(&prefix)) {
+    if (!in->Enum(Role::kNode, &grant.role) || !in->Bytes(&grant.prefix)) {
       return false;
     }
-    grant.prefix = std::string(prefix);
   }
   return true;
 }

@@ -45,11 +45,9 @@ void AppendGroup(std::string* out, uint8_t format, const GroupInfo& group) {
 }
 
 bool ReadGroup(Reader* in, uint8_t format, GroupInfo* out) {
-  uint64_t id = 0;
-  uint64_t settled = 0;
-  if (!in->Varint(&id) || !ReadNodeIds(in, &out->members) ||
-      !ReadNodeIds(in, &out->target) || !in->Varint(&settled) ||
-      !ReadBool(in, &out->automatic)) {
+  if (!in->Varint(&out->id) || !ReadNodeIds(in, &out->members) ||
+      !ReadNodeIds(in, &out->target) || !in->Varint(&out->settled) ||
+      !in->Bool(&out->automatic)) {
     return false;
   }
   if (format >= kWithdrawnMapFormat &&
@@ -57,15 +55,10 @@ bool ReadGroup(Reader* in, uint8_t format, GroupInfo* out) {
     return false;
   }
   if (format >= kMovesMapFormat &&
-      !ReadEnum(in, GroupState::kDraining, &out->state)) {
+      !in->Enum(GroupState::kDraining, &out->state)) {
     return false;
   }
-  if (format >= kPlannedMapFormat && !ReadNodeIds(in, &out->planned)) {
-    return false;
-  }
-  out->id = raft::GroupId(id);
-  out->settled = raft::Index(settled);
-  return true;
+  return format < kPlannedMapFormat || ReadNodeIds(in, &out->planned);
 }
 
 // As runs of slots with one owner.
@@ -139,7 +132,7 @@ void AppendBalance(std::string* out, const ClusterMap& map) {
 
 bool ReadBalance(Reader* in, ClusterMap* out) {
   return in->Varint(&out->next_group) &&
-         ReadEnum(in, Balancing::kHeld, &out->balancing) &&
+         in->Enum(Balancing::kHeld, &out->balancing) &&
          ReadSetFree(in, &out->nodes);
 }
 
@@ -179,14 +172,11 @@ bool ReadMoves(Reader* in, ClusterMap* out) {
   }
   for (uint64_t i = 0; i < count; ++i) {
     SlotMove& move = out->moves.emplace_back();
-    uint64_t from = 0;
-    uint64_t to = 0;
-    if (!in->Varint(&move.id) || !in->Varint(&from) || !in->Varint(&to) ||
-        !ReadSlotList(in, &move.slots) || !ReadBool(in, &move.cancelled)) {
+    if (!in->Varint(&move.id) || !in->Varint(&move.from) ||
+        !in->Varint(&move.to) || !ReadSlotList(in, &move.slots) ||
+        !in->Bool(&move.cancelled)) {
       return false;
     }
-    move.from = raft::GroupId(from);
-    move.to = raft::GroupId(to);
   }
   return true;
 }
@@ -217,13 +207,9 @@ bool ReadMap(Reader* in, uint8_t format, ClusterMap* out) {
     if (!in->Varint(&per_five) || per_five > kMaxGroupsPerFive) return false;
     out->groups_per_five = static_cast<uint32_t>(per_five);
   }
-  if (format >= kMovesMapFormat) {
-    uint8_t function = 0;
-    if (!in->Byte(&function) ||
-        function > static_cast<uint8_t>(kLastSlotFunction)) {
-      return false;
-    }
-    out->slot_function = static_cast<SlotFunction>(function);
+  if (format >= kMovesMapFormat &&
+      !in->Enum(kLastSlotFunction, &out->slot_function)) {
+    return false;
   }
   if (!in->Fixed64(&out->cluster_id) ||
       (format >= kGenerationMapFormat && !in->Fixed64(&out->generation)) ||

@@ -23,6 +23,12 @@ constexpr uint8_t kChangeRecordFormat = 1;
 constexpr uint8_t kExistedFlag = 0x80;  // beside the code of an answer
 constexpr uint8_t kFingerprintFlag = 0x40;
 
+std::string MetaSpaceKey(GroupId group, uint8_t name) {
+  std::string key = SpaceBegin(group, Space::kMeta);
+  key.push_back(static_cast<char>(name));
+  return key;
+}
+
 std::string SessionSpaceKey(GroupId group, SessionId session,
                             SessionRecordKey::Kind kind) {
   std::string key = SpaceBegin(group, Space::kSession);
@@ -52,28 +58,18 @@ std::string SlotBegin(GroupId group, uint32_t slot) {
   return key;
 }
 
-std::string MetaKey(GroupId group) {
-  std::string key = SpaceBegin(group, Space::kMeta);
-  key.push_back(static_cast<char>(kMetaName));
-  return key;
-}
+std::string MetaKey(GroupId group) { return MetaSpaceKey(group, kMetaName); }
 
 std::string ConfigurationKey(GroupId group) {
-  std::string key = SpaceBegin(group, Space::kMeta);
-  key.push_back(static_cast<char>(kConfigurationName));
-  return key;
+  return MetaSpaceKey(group, kConfigurationName);
 }
 
 std::string DirectoryKey(GroupId group) {
-  std::string key = SpaceBegin(group, Space::kMeta);
-  key.push_back(static_cast<char>(kDirectoryName));
-  return key;
+  return MetaSpaceKey(group, kDirectoryName);
 }
 
 std::string SlotTableKey(GroupId group) {
-  std::string key = SpaceBegin(group, Space::kMeta);
-  key.push_back(static_cast<char>(kSlotTableName));
-  return key;
+  return MetaSpaceKey(group, kSlotTableName);
 }
 
 std::string SessionKey(GroupId group, SessionId session) {
@@ -188,15 +184,10 @@ std::string EncodeMeta(const Meta& meta) {
 bool DecodeMeta(absl::string_view bytes, Meta* out) {
   Reader in(bytes);
   uint8_t format = 0;
-  uint64_t term = 0;
-  uint64_t index = 0;
-  if (!in.Byte(&format) || format != kMetaFormat || !in.Fixed64(&term) ||
-      !in.Fixed64(&index) || !in.Fixed64(&out->last_version) ||
-      !in.Fixed64(&out->sessions_opened) || !in.done()) {
-    return false;
-  }
-  out->applied = {raft::Term(term), raft::Index(index)};
-  return true;
+  return in.Byte(&format) && format == kMetaFormat &&
+         in.Fixed64(&out->applied.term) && in.Fixed64(&out->applied.index) &&
+         in.Fixed64(&out->last_version) && in.Fixed64(&out->sessions_opened) &&
+         in.done();
 }
 
 absl::Status Damaged(GroupId group, absl::string_view what) {

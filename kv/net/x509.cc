@@ -326,8 +326,7 @@ Certificate FindRevoked(const Certificates& chain,
 std::vector<std::string> EntriesOf(const Crl& crl) {
   // The first lookup sorts the entries, under a lock. After this one no other
   // thread reorders them.
-  const std::unique_ptr<ASN1_INTEGER, void (*)(ASN1_INTEGER*)> zero(
-      ASN1_INTEGER_new(), ASN1_INTEGER_free);
+  const Owned<ASN1_INTEGER> zero(ASN1_INTEGER_new());
   ASN1_INTEGER_set(zero.get(), 0);
   X509_CRL_get0_by_serial(crl.get(), nullptr, zero.get());
   std::vector<std::string> ids;

@@ -70,27 +70,6 @@ bool ReadSlotRuns(Reader* in, std::vector<Slot>* out) {
   return true;
 }
 
-bool ReadFlag(Reader* in, bool* out) {
-  uint8_t byte = 0;
-  if (!in->Byte(&byte) || byte > 1) return false;
-  *out = byte == 1;
-  return true;
-}
-
-bool ReadGroupId(Reader* in, raft::GroupId* out) {
-  uint64_t group = 0;
-  if (!in->Varint(&group)) return false;
-  *out = raft::GroupId(group);
-  return true;
-}
-
-bool ReadSource(Reader* in, raft::Index* out) {
-  uint64_t index = 0;
-  if (!in->Varint(&index)) return false;
-  *out = raft::Index(index);
-  return true;
-}
-
 // ---- the table ----
 
 void AppendServed(std::string* out, const std::vector<bool>& served) {
@@ -135,8 +114,8 @@ bool ReadEnded(Reader* in, std::vector<uint64_t>* ended) {
 }
 
 bool ReadExport(Reader* in, SlotExport* out) {
-  return in->Varint(&out->move) && ReadGroupId(in, &out->to) &&
-         ReadFlag(in, &out->fenced) && ReadSlotRuns(in, &out->slots);
+  return in->Varint(&out->move) && in->Varint(&out->to) &&
+         in->Bool(&out->fenced) && ReadSlotRuns(in, &out->slots);
 }
 
 void AppendSum(std::string* out, const SlotSum& sum) {
@@ -149,15 +128,10 @@ bool ReadSum(Reader* in, SlotSum* out) {
 }
 
 bool ReadImport(Reader* in, SlotImport* out) {
-  absl::string_view cursor;
-  if (!in->Varint(&out->move) || !ReadGroupId(in, &out->from) ||
-      !in->Varint(&out->pages) || !ReadFlag(in, &out->changes) ||
-      !in->Bytes(&cursor) || !ReadSource(in, &out->source) ||
-      !ReadSum(in, &out->sum)) {
-    return false;
-  }
-  out->cursor = std::string(cursor);
-  return ReadSlotRuns(in, &out->slots);
+  return in->Varint(&out->move) && in->Varint(&out->from) &&
+         in->Varint(&out->pages) && in->Bool(&out->changes) &&
+         in->Bytes(&out->cursor) && in->Varint(&out->source) &&
+         ReadSum(in, &out->sum) && ReadSlotRuns(in, &out->slots);
 }
 
 // What ApplySlotChange keeps: moves by their ids, each slot in one of them at
@@ -190,24 +164,14 @@ bool IsSound(const SlotTable& table) {
   return true;
 }
 
-bool ReadFunction(Reader* in, SlotFunction* out) {
-  uint8_t function = 0;
-  if (!in->Byte(&function) ||
-      function > static_cast<uint8_t>(kLastSlotFunction)) {
-    return false;
-  }
-  *out = static_cast<SlotFunction>(function);
-  return true;
-}
-
 bool ReadTable(Reader* in, SlotTable* out) {
   uint8_t format = 0;
   uint64_t exports = 0;
   uint64_t imports = 0;
   if (!in->Byte(&format) || format != kTableFormat ||
-      !ReadFunction(in, &out->function) || !ReadServed(in, &out->served) ||
-      !ReadEnded(in, &out->ended) || !in->Varint(&exports) ||
-      exports > kSlotCount) {
+      !in->Enum(kLastSlotFunction, &out->function) ||
+      !ReadServed(in, &out->served) || !ReadEnded(in, &out->ended) ||
+      !in->Varint(&exports) || exports > kSlotCount) {
     return false;
   }
   out->exports.resize(exports);
@@ -303,18 +267,16 @@ struct SlotChangeEncoder {
 
 bool ReadImportPage(Reader* in, ImportPage* out) {
   uint8_t flags = 0;
-  absl::string_view cursor;
   uint64_t count = 0;
-  if (!in->Varint(&out->number) || !ReadSource(in, &out->source) ||
+  if (!in->Varint(&out->number) || !in->Varint(&out->source) ||
       !in->Byte(&flags) || flags > (kChangesFlag | kTakeOverFlag) ||
-      !in->Bytes(&cursor) || !in->Fixed64(&out->last_version) ||
+      !in->Bytes(&out->cursor) || !in->Fixed64(&out->last_version) ||
       ((flags & kTakeOverFlag) != 0 && !ReadSum(in, &out->sum)) ||
       !in->Varint(&count) || count > in->rest().size()) {
     return false;
   }
   out->changes = (flags & kChangesFlag) != 0;
   out->take_over = (flags & kTakeOverFlag) != 0;
-  out->cursor = std::string(cursor);
   for (uint64_t n = 0; n < count; ++n) {
     absl::string_view key;
     StoredValue value;
@@ -330,23 +292,23 @@ bool ReadSlotChange(Reader* in, SlotChange* out) {
   switch (static_cast<SlotChangeKind>(kind)) {
     case SlotChangeKind::kAdopt: {
       AdoptSlots& change = out->emplace<AdoptSlots>();
-      return ReadFunction(in, &change.function) &&
+      return in->Enum(kLastSlotFunction, &change.function) &&
              ReadSlotRuns(in, &change.slots);
     }
     case SlotChangeKind::kBeginExport: {
       BeginExport& change = out->emplace<BeginExport>();
-      return in->Varint(&change.move) && ReadGroupId(in, &change.to) &&
+      return in->Varint(&change.move) && in->Varint(&change.to) &&
              ReadSlotRuns(in, &change.slots);
     }
     case SlotChangeKind::kFence:
       return in->Varint(&out->emplace<Fence>().move);
     case SlotChangeKind::kEndExport: {
       EndExport& change = out->emplace<EndExport>();
-      return in->Varint(&change.move) && ReadFlag(in, &change.taken);
+      return in->Varint(&change.move) && in->Bool(&change.taken);
     }
     case SlotChangeKind::kBeginImport: {
       BeginImport& change = out->emplace<BeginImport>();
-      return in->Varint(&change.move) && ReadGroupId(in, &change.from) &&
+      return in->Varint(&change.move) && in->Varint(&change.from) &&
              ReadSlotRuns(in, &change.slots);
     }
     case SlotChangeKind::kImportPage: {

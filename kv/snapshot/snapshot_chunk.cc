@@ -95,9 +95,6 @@ absl::StatusOr<ChunkHeader> ChunkDecoder::DecodeHeader(
   Reader in(body);
   uint8_t format = 0;
   uint8_t flags = 0;
-  uint64_t term = 0;
-  uint64_t index = 0;
-  absl::string_view after;
   ChunkHeader header;
   if (!in.Byte(&format)) return NoChunk("empty");
   if (format != kChunkFormat) {
@@ -105,13 +102,12 @@ absl::StatusOr<ChunkHeader> ChunkDecoder::DecodeHeader(
         absl::StrCat("snapshot chunk has the unknown version ", format));
   }
   if (!in.Byte(&flags) || flags > kLastFlag ||
-      !in.Fixed64(&header.snapshot_id) || !in.Varint(&term) ||
-      !in.Varint(&index) || !in.Varint(&header.number) || !in.Bytes(&after) ||
-      !in.Varint(&header.records) || !in.Varint(&raw_bytes_)) {
+      !in.Fixed64(&header.snapshot_id) || !in.Varint(&header.position.term) ||
+      !in.Varint(&header.position.index) || !in.Varint(&header.number) ||
+      !in.Bytes(&header.after) || !in.Varint(&header.records) ||
+      !in.Varint(&raw_bytes_)) {
     return NoChunk("malformed header");
   }
-  header.position = {raft::Term(term), raft::Index(index)};
-  header.after = std::string(after);
   header.last = flags == kLastFlag;
   if (header.last &&
       (!in.Varint(&header.totals.records) || !in.Varint(&header.totals.bytes) ||
