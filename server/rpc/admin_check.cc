@@ -40,9 +40,10 @@ absl::Duration TimeFor(const grpc::ServerContext& context) {
 }
 
 // Ends the call when the last group has been compared.
-template <typename Call>
 class Checks {
  public:
+  using Call = UnaryCall<v1::CheckRequest, v1::CheckResponse>;
+
   Checks(std::shared_ptr<Call> call, size_t groups)
       : call_(std::move(call)), missing_(groups) {}
 
@@ -74,16 +75,14 @@ void AdminService::Check(UnaryCall<v1::CheckRequest, v1::CheckResponse>* call) {
               "consistency checks")) {
     return;
   }
-  using Call = UnaryCall<v1::CheckRequest, v1::CheckResponse>;
-  auto run = [this](std::shared_ptr<Call> running,
+  auto run = [this](std::shared_ptr<Checks::Call> running,
                     const std::vector<raft::GroupId>& groups) {
     if (groups.empty()) {
       running->Finish(grpc::Status::OK);
       return;
     }
     const absl::Duration within = TimeFor(running->context());
-    auto checks =
-        std::make_shared<Checks<Call>>(std::move(running), groups.size());
+    auto checks = std::make_shared<Checks>(std::move(running), groups.size());
     for (raft::GroupId group : groups) {
       rules_.check(group, [checks](absl::StatusOr<AuditResult> result) {
         checks->Done(result);

@@ -133,15 +133,12 @@ absl::StatusOr<RemovalSteps> PlanRequestedRemoval(
 
 void AdminService::RemoveServer(
     UnaryCall<v1::RemoveServerRequest, v1::RemoveServerResponse>* call) {
-  if (RefusesChange(call)) return;
-  ChangeMembers(
-      loop_->handler(), rules_.directory,
-      [server = call->request().server(), parts = rules_.directory](
-          const kv::ClusterMap& map) -> absl::StatusOr<kv::DirectoryChange> {
-        return PlanRemoval(map, server, parts.is_there,
-                           WithinDiskSpace(map, parts));
-      },
-      FinishWith(call->shared_from_this()));
+  Change(call, HttpRoute::kNo,
+         [server = call->request().server(), parts = rules_.directory](
+             const kv::ClusterMap& map) -> absl::StatusOr<kv::DirectoryChange> {
+           return PlanRemoval(map, server, parts.is_there,
+                              WithinDiskSpace(map, parts));
+         });
 }
 
 void AdminService::RemoveServers(
@@ -154,10 +151,7 @@ void AdminService::RemoveServers(
         return PlanRequestedRemoval(map, call->request(), parts,
                                     &call->response());
       },
-      [call = call->shared_from_this()](DirectoryAnswer answer) {
-        if (!answer.status.ok()) call->response().Clear();
-        FinishWith(call)(std::move(answer));
-      });
+      FinishWith(call->shared_from_this()));
 }
 
 }  // namespace kv739::server

@@ -8,6 +8,7 @@
 #include "absl/strings/str_replace.h"
 #include "absl/strings/strip.h"
 #include "proto/grpc_tls.h"
+#include "server/membership/forced_cancel.h"
 #include "server/membership/group_changes.h"
 #include "server/os/local_address.h"
 #include "server/rpc/admin_answer.h"
@@ -165,38 +166,30 @@ bool AdminService::RefusesChange(AnyUnaryCall* call, HttpRoute route) const {
 
 void AdminService::SetMembers(
     UnaryCall<v1::SetMembersRequest, v1::SetMembersResponse>* call) {
-  if (RefusesChange(call)) return;
-  ChangeMembers(
-      loop_->handler(), rules_.directory,
-      [request = call->request(), is_there = rules_.directory.is_there](
-          const kv::ClusterMap& map) -> absl::StatusOr<kv::DirectoryChange> {
-        return PlanMembers(
-            map, raft::GroupId(request.group()),
-            {request.servers().begin(), request.servers().end()},
-            {request.expected().begin(), request.expected().end()}, is_there);
-      },
-      FinishWith(call->shared_from_this()));
+  Change(call, HttpRoute::kNo,
+         [request = call->request(), is_there = rules_.directory.is_there](
+             const kv::ClusterMap& map) -> absl::StatusOr<kv::DirectoryChange> {
+           return PlanMembers(
+               map, raft::GroupId(request.group()),
+               {request.servers().begin(), request.servers().end()},
+               {request.expected().begin(), request.expected().end()},
+               is_there);
+         });
 }
 
 void AdminService::MoveSlots(
     UnaryCall<v1::MoveSlotsRequest, v1::MoveSlotsResponse>* call) {
-  if (RefusesChange(call)) return;
-  const auto moves = std::make_shared<std::vector<uint64_t>>();
-  ChangeMembers(
-      loop_->handler(), rules_.directory,
-      [request = call->request(), is_there = rules_.directory.is_there, moves](
+  Change(
+      call, HttpRoute::kNo,
+      [call = call->shared_from_this(), is_there = rules_.directory.is_there](
           const kv::ClusterMap& map) -> absl::StatusOr<kv::DirectoryChange> {
+        const v1::MoveSlotsRequest& request = call->request();
         auto plan = PlanMoves(map, request.slots(),
                               raft::GroupId(request.group()), is_there);
         if (!plan.ok()) return plan.status();
-        *moves = std::move(plan->ids);
+        call->response().mutable_moves()->Add(plan->ids.begin(),
+                                              plan->ids.end());
         return std::move(plan->change);
-      },
-      [call = call->shared_from_this(), moves](DirectoryAnswer answer) {
-        if (answer.status.ok()) {
-          call->response().mutable_moves()->Add(moves->begin(), moves->end());
-        }
-        FinishWith(call)(std::move(answer));
       });
 }
 
@@ -206,22 +199,30 @@ void AdminService::CancelMove(
     ForceCancel(call);
     return;
   }
-  if (RefusesChange(call, HttpRoute::kYes)) return;
-  ChangeMembers(
+  Change(call, HttpRoute::kYes,
+         [move = call->request().move()](
+             const kv::ClusterMap&) -> absl::StatusOr<kv::DirectoryChange> {
+           return kv::CancelMove{move};
+         });
+}
+
+void AdminService::ForceCancel(
+    UnaryCall<v1::CancelMoveRequest, v1::CancelMoveResponse>* call) {
+  if (RefusesChange(call)) return;
+  ChangeMembersInSteps(
       loop_->handler(), rules_.directory,
-      [move = call->request().move()](
-          const kv::ClusterMap&) -> absl::StatusOr<kv::DirectoryChange> {
-        return kv::CancelMove{move};
+      [move = call->request().move(),
+       is_there = rules_.directory.is_there](const kv::ClusterMap& map) {
+        return PlanForcedCancel(map, move, is_there);
       },
       FinishWith(call->shared_from_this()));
 }
 
 void AdminService::AddGroup(
     UnaryCall<v1::AddGroupRequest, v1::AddGroupResponse>* call) {
-  if (RefusesChange(call)) return;
   // The response belongs to the call, and nobody else has it before the end.
-  ChangeMembers(
-      loop_->handler(), rules_.directory,
+  Change(
+      call, HttpRoute::kNo,
       [call = call->shared_from_this(), is_there = rules_.directory.is_there](
           const kv::ClusterMap& map) -> absl::StatusOr<kv::DirectoryChange> {
         const auto& servers = call->request().servers();
@@ -231,37 +232,43 @@ void AdminService::AddGroup(
           call->response().add_groups(plan->id.value() + i);
         }
         return *std::move(plan);
-      },
-      [call = call->shared_from_this()](DirectoryAnswer answer) {
-        if (!answer.status.ok()) call->response().clear_groups();
-        FinishWith(call)(std::move(answer));
       });
 }
 
 void AdminService::RemoveGroup(
     UnaryCall<v1::RemoveGroupRequest, v1::RemoveGroupResponse>* call) {
-  if (RefusesChange(call)) return;
-  ChangeMembers(
-      loop_->handler(), rules_.directory,
-      [request = call->request(), is_there = rules_.directory.is_there](
-          const kv::ClusterMap& map) -> absl::StatusOr<kv::DirectoryChange> {
-        return PlanDrain(map, raft::GroupId(request.group()), request.undo(),
-                         is_there);
-      },
-      FinishWith(call->shared_from_this()));
+  Change(call, HttpRoute::kNo,
+         [request = call->request(), is_there = rules_.directory.is_there](
+             const kv::ClusterMap& map) -> absl::StatusOr<kv::DirectoryChange> {
+           return PlanDrain(map, raft::GroupId(request.group()), request.undo(),
+                            is_there);
+         });
 }
 
 void AdminService::SetBalancing(
     UnaryCall<v1::SetBalancingRequest, v1::SetBalancingResponse>* call) {
-  if (RefusesChange(call, HttpRoute::kYes)) return;
-  ChangeMembers(
-      loop_->handler(), rules_.directory,
-      [paused = call->request().paused()](
-          const kv::ClusterMap&) -> absl::StatusOr<kv::DirectoryChange> {
-        return kv::SetBalancing{paused ? kv::Balancing::kPaused
-                                       : kv::Balancing::kOn};
-      },
-      FinishWith(call->shared_from_this()));
+  Change(call, HttpRoute::kYes,
+         [paused = call->request().paused()](
+             const kv::ClusterMap&) -> absl::StatusOr<kv::DirectoryChange> {
+           return kv::SetBalancing{paused ? kv::Balancing::kPaused
+                                          : kv::Balancing::kOn};
+         });
+}
+
+void AdminService::Compact(
+    UnaryCall<v1::CompactRequest, v1::CompactResponse>* call) {
+  if (Refuses(call, HttpRoute::kNo, rules_.compact != nullptr,
+              "compaction on request")) {
+    return;
+  }
+  rules_.compact(
+      [call = call->shared_from_this()](absl::StatusOr<CompactedSizes> sizes) {
+        if (sizes.ok()) {
+          call->response().set_bytes_before(sizes->bytes_before);
+          call->response().set_bytes_after(sizes->bytes_after);
+        }
+        call->Finish(ToGrpcStatus(sizes.status()));
+      });
 }
 
 void AdminService::StartServer(
@@ -282,8 +289,7 @@ void AdminService::StartServer(
                       call->response().set_pid(known->pid);
                       call->response().set_ended(known->how);
                     }
-                    call->Finish(known.ok() ? grpc::Status::OK
-                                            : ToGrpcStatus(known.status()));
+                    call->Finish(ToGrpcStatus(known.status()));
                   });
 }
 

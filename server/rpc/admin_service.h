@@ -4,7 +4,6 @@
 
 #include <functional>
 #include <memory>
-#include <string>
 #include <vector>
 
 #include "absl/functional/any_invocable.h"
@@ -81,6 +80,10 @@ class AdminService {
   // The same for a change of the cluster metadata.
   bool RefusesChange(AnyUnaryCall* call,
                      HttpRoute route = HttpRoute::kNo) const;
+  // Unless RefusesChange(), proposes the plan's change and ends the call with
+  // the outcome. Defined in admin_answer.h.
+  template <typename Call>
+  void Change(Call* call, HttpRoute route, MemberPlan plan);
   void Die(UnaryCall<v1::DieRequest, v1::DieResponse>* call);
   void TransferLeader(
       UnaryCall<v1::TransferLeaderRequest, v1::TransferLeaderResponse>* call);

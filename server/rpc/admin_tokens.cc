@@ -1,7 +1,5 @@
 // Admin.SetToken, RemoveToken and ListTokens.
 #include <algorithm>
-#include <string>
-#include <utility>
 
 #include "kv/directory/directory.h"
 #include "server/rpc/admin_answer.h"
@@ -29,32 +27,28 @@ absl::StatusOr<kv::AccessToken> TokenOf(const v1::Token& in) {
 
 void AdminService::SetToken(
     UnaryCall<v1::SetTokenRequest, v1::SetTokenResponse>* call) {
-  if (RefusesChange(call)) return;
-  ChangeMembers(
-      loop_->handler(), rules_.directory,
-      [token = TokenOf(call->request().token())](
-          const kv::ClusterMap&) -> absl::StatusOr<kv::DirectoryChange> {
-        if (!token.ok()) return token.status();
-        return kv::SetToken{*token};
-      },
-      FinishWith(call->shared_from_this()));
+  Change(call, HttpRoute::kNo,
+         [requested = call->request().token()](
+             const kv::ClusterMap&) -> absl::StatusOr<kv::DirectoryChange> {
+           const absl::StatusOr<kv::AccessToken> token = TokenOf(requested);
+           if (!token.ok()) return token.status();
+           return kv::SetToken{*token};
+         });
 }
 
 void AdminService::RemoveToken(
     UnaryCall<v1::RemoveTokenRequest, v1::RemoveTokenResponse>* call) {
-  if (RefusesChange(call)) return;
-  ChangeMembers(
-      loop_->handler(), rules_.directory,
-      [name = call->request().name()](
-          const kv::ClusterMap& map) -> absl::StatusOr<kv::DirectoryChange> {
-        const bool there = std::any_of(
-            map.tokens.begin(), map.tokens.end(),
-            [&](const kv::AccessToken& token) { return token.name == name; });
-        if (!there)
-          return absl::NotFoundError("there is no token with that name");
-        return kv::RemoveToken{name};
-      },
-      FinishWith(call->shared_from_this()));
+  Change(call, HttpRoute::kNo,
+         [name = call->request().name()](
+             const kv::ClusterMap& map) -> absl::StatusOr<kv::DirectoryChange> {
+           const bool there = std::any_of(map.tokens.begin(), map.tokens.end(),
+                                          [&](const kv::AccessToken& token) {
+                                            return token.name == name;
+                                          });
+           if (!there)
+             return absl::NotFoundError("there is no token with that name");
+           return kv::RemoveToken{name};
+         });
 }
 
 void AdminService::ListTokens(

@@ -68,17 +68,6 @@ class HealthService::Watch {
   }
 
  private:
-  class Tag : public Event {
-   public:
-    Tag(Watch* watch, void (Watch::*method)(bool))
-        : watch_(watch), method_(method) {}
-    void Complete(bool ok) override { (watch_->*method_)(ok); }
-
-   private:
-    Watch* const watch_;
-    void (Watch::*const method_)(bool);
-  };
-
   void OnArrived(bool ok) {
     if (!ok) {
       // Never arrived: OnDone() does not come.
@@ -123,7 +112,7 @@ class HealthService::Watch {
   }
 
   HealthService* const health_;
-  Tag arrived_, written_, finished_, done_;
+  MethodEvent<Watch> arrived_, written_, finished_, done_;
   std::optional<grpc::ServerContext> context_;
   std::optional<grpc::ServerAsyncWriter<Response>> writer_;
   HealthCheckRequest request_;

@@ -21,7 +21,6 @@
 #include <memory>
 #include <mutex>
 #include <thread>
-#include <vector>
 
 #include "absl/functional/any_invocable.h"
 #include "absl/time/time.h"
@@ -39,6 +38,19 @@ class Event {
   virtual ~Event() = default;
   // Loop thread.
   virtual void Complete(bool ok) = 0;
+};
+
+// An event that calls a method of its owner.
+template <typename Owner>
+class MethodEvent : public Event {
+ public:
+  using Method = void (Owner::*)(bool ok);
+  MethodEvent(Owner* owner, Method method) : owner_(owner), method_(method) {}
+  void Complete(bool ok) override { (owner_->*method_)(ok); }
+
+ private:
+  Owner* const owner_;
+  const Method method_;
 };
 
 // Starting a gRPC operation on a queue that was shut down aborts the process,

@@ -82,17 +82,6 @@ class SnapshotService::Send : public std::enable_shared_from_this<Send> {
   }
 
  private:
-  class Tag : public Event {
-   public:
-    using Method = void (Send::*)(bool ok);
-    Tag(Send* send, Method method) : send_(send), method_(method) {}
-    void Complete(bool ok) override { (send_->*method_)(ok); }
-
-   private:
-    Send* const send_;
-    const Method method_;
-  };
-
   void OnAccepted(bool ok) {
     if (!ok) {  // no call ever came, so nothing else will
       service_->sends_.erase(shared_from_this());
@@ -249,7 +238,7 @@ class SnapshotService::Send : public std::enable_shared_from_this<Send> {
 
   SnapshotService* const service_;  // outlives all events and threads
   const std::shared_ptr<RpcShared> shared_;
-  Tag accepted_tag_, over_tag_, written_tag_, finished_tag_;
+  MethodEvent<Send> accepted_tag_, over_tag_, written_tag_, finished_tag_;
   std::optional<grpc::ServerContext> context_;
   std::optional<grpc::ServerAsyncWriter<wire::SnapshotPart>> writer_;
   wire::FetchSnapshotRequest request_;
