@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <atomic>
+#include <functional>
 #include <mutex>
 #include <utility>
 
@@ -44,11 +45,25 @@ NodePulse::Options PulseOptions(const HostOptions& options,
 
 // Calls `done` with the sum once every loop has given its part.
 template <typename T>
-struct Gather {
-  std::mutex mutex;  // guards value and missing
-  T value{};
-  size_t missing = 0;
-  absl::AnyInvocable<void(T)> done;
+class Gather {
+ public:
+  Gather(size_t loops, T value, absl::AnyInvocable<void(T)> done)
+      : value_(std::move(value)), missing_(loops), done_(std::move(done)) {}
+
+  void Add(absl::FunctionRef<void(T&)> add_part) {
+    {
+      const std::lock_guard lock(mutex_);
+      add_part(value_);
+      if (--missing_ > 0) return;
+    }
+    done_(std::move(value_));
+  }
+
+ private:
+  std::mutex mutex_;  // guards value_ and missing_
+  T value_;
+  size_t missing_;
+  absl::AnyInvocable<void(T)> done_;
 };
 
 }  // namespace
@@ -110,7 +125,9 @@ class Host::Impl final : public Host {
   void OnPeerMessages(raft::NodeId from,
                       std::vector<GroupMessage> messages) override;
   void OnNodeMessage(raft::NodeId from, NodeMessage message) override;
-  void OnPeerEpoch(raft::NodeId peer, uint64_t map_epoch) override;
+  void OnPeerEpoch(raft::NodeId peer, uint64_t map_epoch) override {
+    spreader_.OnPeerEpoch(peer, map_epoch);
+  }
   void OnPeerLevel(raft::NodeId peer, uint32_t level) override {
     directory_.levels().Said(peer, level);
   }
@@ -138,11 +155,8 @@ class Host::Impl final : public Host {
     if (conditions_.Tick()) TellDiskLow();
     WatchDisk();
     for (raft::NodeId node : pulse_.Tick()) {
-      for (auto& loop : loops_) {
-        loop->Post([loop = loop.get(), node](Turn& turn) {
-          loop->PeerSilent(node, turn);
-        });
-      }
+      PostToLoops(
+          [node](Loop& loop, Turn& turn) { loop.PeerSilent(node, turn); });
     }
     for (auto& loop : loops_) loop->Post(TickEvent{});
   }
@@ -182,6 +196,13 @@ class Host::Impl final : public Host {
  private:
   Loop& LoopOf(raft::GroupId group) {
     return *loops_[group.value() % loops_.size()];
+  }
+  // Runs a copy of `call` in a turn of every loop.
+  template <typename Function>
+  void PostToLoops(const Function& call) {
+    for (auto& loop : loops_) {
+      loop->Post([call, loop = loop.get()](Turn& turn) { call(*loop, turn); });
+    }
   }
   // Asks for the free space in the background.
   void WatchDisk();
@@ -244,16 +265,9 @@ void Host::Impl::OnPeerMessages(raft::NodeId from,
   }
 }
 
-void Host::Impl::OnPeerEpoch(raft::NodeId peer, uint64_t map_epoch) {
-  spreader_.OnPeerEpoch(peer, map_epoch);
-}
-
 void Host::Impl::OnPeerGone(raft::NodeId peer) {
   pulse_.Gone(peer);
-  for (auto& loop : loops_) {
-    loop->Post(
-        [loop = loop.get(), peer](Turn& turn) { loop->PeerGone(peer, turn); });
-  }
+  PostToLoops([peer](Loop& loop, Turn& turn) { loop.PeerGone(peer, turn); });
 }
 
 void Host::Impl::OnNodeMessage(raft::NodeId from, NodeMessage message) {
@@ -353,9 +367,7 @@ void Host::Impl::OnNewMap() {
   if (directory != nullptr && directory->Concerns(options_.self)) {
     spreader_.SendToAll();
   }
-  for (auto& loop : loops_) {
-    loop->Post([loop = loop.get()](Turn& turn) { loop->TakeMap(turn); });
-  }
+  PostToLoops([](Loop& loop, Turn& turn) { loop.TakeMap(turn); });
   for (const kv::GroupInfo& group : map->groups) {
     if (!group.unborn() || group.members.front() != options_.self) continue;
     LoopOf(group.id).Post([loop = &LoopOf(group.id), id = group.id](Turn&) {
@@ -365,30 +377,18 @@ void Host::Impl::OnNewMap() {
 }
 
 void Host::Impl::CollectStats(absl::AnyInvocable<void(HostStats)> done) {
-  auto gather = std::make_shared<Gather<HostStats>>();
-  gather->done = std::move(done);
-  {
-    const std::lock_guard lock(gather->mutex);
-    gather->missing = loops_.size();
-    gather->value.map_epoch = parts_.maps->Get()->epoch;
-    gather->value.store_flushes = flusher_.flushes();
-  }
-  for (auto& loop : loops_) {
-    loop->Post([gather, loop = loop.get()](Turn&) {
-      HostStats all;
-      {
-        const std::lock_guard lock(gather->mutex);
-        loop->AddStats(&gather->value);
-        if (--gather->missing > 0) return;
-        all = std::move(gather->value);
-      }
-      std::sort(all.replicas.begin(), all.replicas.end(),
-                [](const ReplicaStats& a, const ReplicaStats& b) {
-                  return a.group < b.group;
-                });
-      gather->done(std::move(all));
-    });
-  }
+  HostStats stats;
+  stats.map_epoch = parts_.maps->Get()->epoch;
+  stats.store_flushes = flusher_.flushes();
+  auto gather = std::make_shared<Gather<HostStats>>(
+      loops_.size(), std::move(stats),
+      [done = std::move(done)](HostStats all) mutable {
+        std::ranges::sort(all.replicas, std::less(), &ReplicaStats::group);
+        done(std::move(all));
+      });
+  PostToLoops([gather](Loop& loop, Turn&) {
+    gather->Add([&loop](HostStats& all) { loop.AddStats(&all); });
+  });
 }
 
 void Host::Impl::TransferLeadership(raft::GroupId group, raft::NodeId target,
@@ -402,65 +402,48 @@ void Host::Impl::TransferLeadership(raft::GroupId group, raft::NodeId target,
           return;
         }
         replica->Transfer(target, std::move(done));
-        if (replica->Touch()) turn.touched.push_back(replica);
+        replica->Touch(turn);
       });
 }
 
 void Host::Impl::BeginStop(absl::AnyInvocable<void(int)> done) {
-  auto gather = std::make_shared<Gather<int>>();
-  gather->done = std::move(done);
-  {
-    const std::lock_guard lock(gather->mutex);
-    gather->missing = loops_.size();
-  }
-  // A loop is finished when each transfer of its groups has ended.
-  auto finished = [gather](int still_led) {
-    int all = 0;
-    {
-      const std::lock_guard lock(gather->mutex);
-      gather->value += still_led;
-      if (--gather->missing > 0) return;
-      all = gather->value;
+  auto gather =
+      std::make_shared<Gather<int>>(loops_.size(), 0, std::move(done));
+  PostToLoops([gather](Loop& loop, Turn& turn) {
+    loop.BeginStop();
+    // A loop is finished when each transfer of its groups has ended.
+    struct Count {
+      int open = 1;
+      int still_led = 0;
+    };
+    auto count = std::make_shared<Count>();
+    auto ended = [count, gather](bool still_led) {
+      count->still_led += still_led;
+      if (--count->open > 0) return;
+      gather->Add([&count](int& all) { all += count->still_led; });
+    };
+    for (const auto& replica : loop.replicas()) {
+      if (!replica->IsLeader()) continue;
+      ++count->open;
+      replica->Transfer(raft::NodeId(),
+                        [ended](absl::StatusOr<raft::NodeId> leader) {
+                          ended(!leader.ok());
+                        });
+      replica->Touch(turn);
     }
-    gather->done(all);
-  };
-  for (auto& loop : loops_) {
-    loop->Post([finished, loop = loop.get()](Turn& turn) {
-      loop->BeginStop();
-      struct Count {
-        int open = 1;
-        int still_led = 0;
-      };
-      auto count = std::make_shared<Count>();
-      auto ended = [count, finished](bool still_led) {
-        count->still_led += still_led;
-        if (--count->open == 0) finished(count->still_led);
-      };
-      for (const auto& replica : loop->replicas()) {
-        if (!replica->IsLeader()) continue;
-        ++count->open;
-        replica->Transfer(raft::NodeId(),
-                          [ended](absl::StatusOr<raft::NodeId> leader) {
-                            ended(!leader.ok());
-                          });
-        if (replica->Touch()) turn.touched.push_back(replica.get());
-      }
-      ended(false);
-    });
-  }
+    ended(false);
+  });
 }
 
 void Host::Impl::Stop() {
-  for (auto& loop : loops_) {
-    loop->Post([loop = loop.get()](Turn& turn) {
-      loop->BeginStop();
-      for (const auto& replica : loop->replicas()) {
-        replica->AbandonAll(turn);
-        replica->snapshots().Stop();
-      }
-      loop->CloseScans(turn);
-    });
-  }
+  PostToLoops([](Loop& loop, Turn& turn) {
+    loop.BeginStop();
+    for (const auto& replica : loop.replicas()) {
+      replica->AbandonAll(turn);
+      replica->snapshots().Stop();
+    }
+    loop.CloseScans(turn);
+  });
   gate_->Close();
   // A turn that was cut short just now has left the above to its timer.
   for (auto& loop : loops_) loop->Post(WakeEvent{});

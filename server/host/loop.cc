@@ -29,10 +29,6 @@ uint64_t Weight(const InboxEvent& event) {
   return 0;
 }
 
-void Touch(Replica* replica, Turn& turn) {
-  if (replica->Touch()) turn.touched.push_back(replica);
-}
-
 size_t KeysEach(size_t turn_keys, const Turn& turn) {
   const size_t all = turn.reads_go_to_files ? (turn_keys + 3) / 4 : turn_keys;
   // So many wait for the disk together: fewer would take no less time.
@@ -105,7 +101,7 @@ void Loop::PostTo(raft::GroupId group, ReplicaCall call) {
         Replica* replica = Find(group);
         if (replica == nullptr) return;
         std::move(call)(*replica, turn);
-        Touch(replica, turn);
+        replica->Touch(turn);
       },
       true);
 }
@@ -115,7 +111,7 @@ void Loop::PostCall(TaskCall call) {
     Replica* replica = Find(call.group);
     if (replica == nullptr) return call.run(nullptr);
     call.run(&replica->task(call.type));
-    Touch(replica, turn);
+    replica->Touch(turn);
   });
 }
 
@@ -220,7 +216,7 @@ void Loop::Handle(InboxEvent event, Turn& turn) {
   } else if (auto* fetched = std::get_if<FetchedEvent>(&event)) {
     if (Replica* replica = Find(fetched->group)) {
       replica->Fetched(fetched->peer, std::move(fetched->entries));
-      Touch(replica, turn);
+      replica->Touch(turn);
     }
   } else if (std::holds_alternative<WaitEndsEvent>(event)) {
     timer_set_ = 0;
@@ -242,7 +238,7 @@ void Loop::SetTimer(const Turn& turn) {
 void Loop::PeerGone(raft::NodeId peer, Turn& turn) {
   for (const auto& replica : replicas_) {
     replica->PeerGone(peer);
-    Touch(replica.get(), turn);
+    replica->Touch(turn);
   }
 }
 
@@ -250,7 +246,7 @@ void Loop::PeerSilent(raft::NodeId peer, Turn& turn) {
   for (const auto& replica : replicas_) {
     if (!replica->core().quiet()) continue;
     replica->PeerGone(peer);
-    if (!replica->core().quiet()) Touch(replica.get(), turn);
+    if (!replica->core().quiet()) replica->Touch(turn);
   }
 }
 
@@ -282,7 +278,7 @@ void Loop::HandleTick(Turn& turn) {
   ChooseActive();
   for (Replica* replica : active_) {
     replica->Tick(turn.now_nanos, ticks_, *nodes_);
-    Touch(replica, turn);
+    replica->Touch(turn);
   }
   if (ticks_ % kKeeperTicks == 0 && !stopping_) Keep(turn);
   if (!stopping_ && replicas_.size() > 1 && balance_.Due(ticks_)) {
@@ -316,7 +312,7 @@ void Loop::Keep(Turn& turn) {
   for (Replica* replica : active_) {
     if (!replica->IsLeader()) continue;
     replica->Keep(*map, spares, ticks_, context_.directory);
-    Touch(replica, turn);
+    replica->Touch(turn);
   }
 }
 
@@ -335,14 +331,14 @@ void Loop::BalanceLeaders(Turn& turn) {
     ++stats_.leader_moves;
     Replica* replica = Find(move.group);
     replica->HandOverTo([&](raft::NodeId peer) { return peer == move.to; });
-    Touch(replica, turn);
+    replica->Touch(turn);
   }
 }
 
 void Loop::HandOverForSpace(Turn& turn) {
   for (const auto& replica : replicas_) {
     if (!replica->IsLeader()) continue;
-    Touch(replica.get(), turn);
+    replica->Touch(turn);
     replica->HandOverTo(
         [this](raft::NodeId peer) { return !conditions_->IsLow(peer); });
   }
@@ -354,17 +350,14 @@ void Loop::HandleOperations(std::vector<Operation> operations, Turn& turn) {
     if (turn.RefuseIfLate(operation)) continue;
     Replica* replica = Find(operation.group);
     if (replica == nullptr || stopping_) {
-      kv::Result reply;
+      kv::Result reply =
+          stopping_
+              ? kv::Failure(kv::Code::kUnavailable, "the server is stopping")
+              : kv::Failure(kv::Code::kWrongGroup,
+                            absl::StrCat("group ", operation.group.value(),
+                                         " is not on this server"));
       reply.group = operation.group;
       reply.map_epoch = parts_.maps->epoch();
-      if (stopping_) {
-        reply.code = kv::Code::kUnavailable;
-        reply.message = "the server is stopping";
-      } else {
-        reply.code = kv::Code::kWrongGroup;
-        reply.message = absl::StrCat("group ", operation.group.value(),
-                                     " is not on this server");
-      }
       turn.Answer(operation, std::move(reply));
       continue;
     }
@@ -379,7 +372,7 @@ void Loop::HandleOperations(std::vector<Operation> operations, Turn& turn) {
       Sample(operation, turn);
     }
     replica->Request(std::move(operation), turn);
-    Touch(replica, turn);
+    replica->Touch(turn);
   }
 }
 
@@ -393,7 +386,7 @@ void Loop::HandlePeer(PeerEvent event, Turn& turn) {
       continue;
     }
     replica->Step(event.from, std::move(message.message));
-    Touch(replica, turn);
+    replica->Touch(turn);
   }
 }
 

@@ -1,6 +1,5 @@
 // What a turn ends with, without the loop: reads, scans and answers to clients;
 // and what is counted of them.
-#include <memory>
 #include <mutex>
 #include <string>
 #include <utility>

@@ -84,7 +84,7 @@ void Loop::TakeMap(Turn& turn) {
   for (const auto& replica : replicas_) {
     if (!replica->IsLeader()) continue;
     replica->WakeTasks();
-    if (replica->Touch()) turn.touched.push_back(replica.get());
+    replica->Touch(turn);
   }
 }
 
@@ -136,7 +136,7 @@ void Loop::HandleDurable(DurableEvent event, Turn& turn) {
       RemoveData(group.replica);
     } else if (!group.replica->retired()) {
       group.replica->Persisted(group.position);
-      if (group.replica->Touch()) turn.touched.push_back(group.replica);
+      group.replica->Touch(turn);
     }
   }
 }
@@ -146,7 +146,7 @@ void Loop::TouchWaiting(Turn& turn) {
     Replica* replica = Find(group);
     if (replica == nullptr) continue;
     replica->LookAgain();
-    if (replica->Touch()) turn.touched.push_back(replica);
+    replica->Touch(turn);
   }
   waiting_.clear();
 }

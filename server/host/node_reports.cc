@@ -204,23 +204,13 @@ void NodeReports::TellLoad(const HostStats& stats) {
     }
   }
   if (report.groups.empty()) return;
-  SendToDirectory(*map, NodeMessage::Kind::kLoad, EncodeLoadReport(report));
-  if (IsOfDirectory(*map)) directory_->loads().Said(*map, report);
-}
-
-void NodeReports::SendToDirectory(const kv::ClusterMap& map,
-                                  NodeMessage::Kind kind,
-                                  const std::string& payload) {
-  const kv::GroupInfo* directory = map.FindGroup(kv::kDirectoryGroup);
+  const kv::GroupInfo* directory = map->FindGroup(kv::kDirectoryGroup);
   if (directory == nullptr) return;
+  const NodeMessage message{NodeMessage::Kind::kLoad, EncodeLoadReport(report)};
   for (raft::NodeId member : directory->members) {
-    if (member != self_) parts_.transport->SendToNode(member, {kind, payload});
+    if (member != self_) parts_.transport->SendToNode(member, message);
   }
-}
-
-bool NodeReports::IsOfDirectory(const kv::ClusterMap& map) const {
-  const kv::GroupInfo* directory = map.FindGroup(kv::kDirectoryGroup);
-  return directory != nullptr && directory->Concerns(self_);
+  if (directory->Concerns(self_)) directory_->loads().Said(*map, report);
 }
 
 uint64_t NodeReports::ProcessorPermille() {

@@ -45,10 +45,6 @@ class NodeReports {
   bool SlotsAreDue(const kv::ClusterMap& map, uint64_t held, uint64_t now);
   // The connected servers that need our disk space, sorted.
   std::vector<raft::NodeId> Audience(const kv::ClusterMap& map);
-  // All members of group 0 but this node, which hears it from the caller.
-  void SendToDirectory(const kv::ClusterMap& map, NodeMessage::Kind kind,
-                       const std::string& payload);
-  bool IsOfDirectory(const kv::ClusterMap& map) const;
   // Since the last call.
   uint64_t ProcessorPermille();
 

@@ -66,25 +66,22 @@ void Replica::ReleaseHeldWrites(bool all) {
 void Replica::Request(Operation operation, Turn& turn) {
   if (vacant() || snapshots_->out_of_service()) {
     const bool away = core_->leader() && !core_->IsLeader();
-    kv::Result reply =
-        away && !operation.stale
-            ? NotLeader(operation)
-            : Refusal(operation, kv::Code::kUnavailable,
-                      vacant()
-                          ? "this replica is waiting for its first snapshot"
-                          : snapshots_->fault());
-    turn.Answer(operation, std::move(reply));
+    if (away && !operation.stale) {
+      turn.Answer(operation, NotLeader(operation));
+    } else {
+      Refuse(operation, kv::Code::kUnavailable,
+             vacant() ? "this replica is waiting for its first snapshot"
+                      : snapshots_->fault(),
+             turn);
+    }
     return;
   }
   if (!core_->IsLeader() && !operation.stale) {
-    kv::Result reply = NotLeader(operation);
-    turn.Answer(operation, std::move(reply));
+    turn.Answer(operation, NotLeader(operation));
     return;
   }
   if (Stuck() && !operation.stale) {
-    kv::Result reply =
-        Refusal(operation, kv::Code::kUnavailable, snapshots_->fault());
-    turn.Answer(operation, std::move(reply));
+    Refuse(operation, kv::Code::kUnavailable, snapshots_->fault(), turn);
     return;
   }
   if (KV739_PLANTED(R1_scan_not_confirmed) && operation.IsScan()) {
@@ -93,21 +90,19 @@ void Replica::Request(Operation operation, Turn& turn) {
   if (operation.IsRead()) return RequestRead(std::move(operation), turn);
   // It would take the key for its own.
   if (operation.by_session && machine_->slots() == nullptr) {
-    kv::Result reply = Refusal(operation, kv::Code::kUnavailable,
-                               "the group does not know its slots yet");
-    turn.Answer(operation, std::move(reply));
+    Refuse(operation, kv::Code::kUnavailable,
+           "the group does not know its slots yet", turn);
     return;
   }
   if (apply_stalled_ ||
       pending_.size() + requested_writes_.size() + first_sessions_.size() >=
           options_.max_pending_proposals) {
-    kv::Result reply =
-        Refusal(operation, kv::Code::kOverloaded,
-                apply_stalled_
-                    ? "the store must flush data first"
-                    : absl::StrCat("more than ", options_.max_pending_proposals,
-                                   " writes are queued in this group"));
-    turn.Answer(operation, std::move(reply));
+    Refuse(operation, kv::Code::kOverloaded,
+           apply_stalled_
+               ? "the store must flush data first"
+               : absl::StrCat("more than ", options_.max_pending_proposals,
+                              " writes are queued in this group"),
+           turn);
     return;
   }
   if (operation.action == kv::Action::kOpenSession && HoldsFirstSession()) {
@@ -141,11 +136,10 @@ void Replica::ReleaseFirstSessions(Turn& turn) {
 
 void Replica::RequestRead(Operation&& read, Turn& turn) {
   if (readable_.size() >= options_.raft.max_pending_reads) {
-    kv::Result reply =
-        Refusal(read, kv::Code::kOverloaded,
-                absl::StrCat("more than ", options_.raft.max_pending_reads,
-                             " reads are queued in this group"));
-    turn.Answer(read, std::move(reply));
+    Refuse(read, kv::Code::kOverloaded,
+           absl::StrCat("more than ", options_.raft.max_pending_reads,
+                        " reads are queued in this group"),
+           turn);
   } else if (read.stale) {
     readable_.Add(std::move(read));
   } else {
@@ -418,16 +412,15 @@ void Replica::ProposeRequested(Turn& turn) {
   turn.stats->proposals_per_turn.Observe(writes.size());
   const auto position = ProposeWrites(writes, reads_for_all);
   if (!position.ok()) {
+    const absl::Status& status = position.status();
+    const kv::Code code = absl::IsResourceExhausted(status)
+                              ? kv::Code::kOverloaded
+                              : kv::Code::kUnavailable;
     for (Operation& operation : writes) {
-      kv::Result reply =
-          absl::IsFailedPrecondition(position.status())
-              ? NotLeader(operation)
-              : Refusal(operation,
-                        absl::IsResourceExhausted(position.status())
-                            ? kv::Code::kOverloaded
-                            : kv::Code::kUnavailable,
-                        std::string(position.status().message()));
-      turn.Answer(operation, std::move(reply));
+      turn.Answer(operation, absl::IsFailedPrecondition(status)
+                                 ? NotLeader(operation)
+                                 : Refusal(operation, code,
+                                           std::string(status.message())));
     }
     return;
   }
@@ -492,8 +485,7 @@ void Replica::TakeReady(Turn& turn) {
     auto it = unconfirmed_.find(id);
     if (it == unconfirmed_.end()) continue;
     for (Operation& operation : it->second) {
-      kv::Result reply = NotLeader(operation);
-      turn.Answer(operation, std::move(reply));
+      turn.Answer(operation, NotLeader(operation));
     }
     unconfirmed_.erase(it);
   }

@@ -111,8 +111,10 @@ class Replica {
   }
   void LookAgain() { waits_ = false; }
 
-  // Marks the replica as touched by the turn; true for the first time.
-  bool Touch() { return !std::exchange(touched_, true); }
+  // Adds the replica to `turn.touched`, unless it is there already.
+  void Touch(Turn& turn) {
+    if (!std::exchange(touched_, true)) turn.touched.push_back(this);
+  }
   void Untouch() { touched_ = false; }
 
   // Its group is quiet, and it has nothing to do of its own: it need not be
@@ -201,6 +203,10 @@ class Replica {
   void ReleaseHeldWrites(bool all);
   kv::Result Refusal(const Operation& operation, kv::Code code,
                      std::string message) const;
+  void Refuse(Operation& operation, kv::Code code, std::string message,
+              Turn& turn) const {
+    turn.Answer(operation, Refusal(operation, code, std::move(message)));
+  }
   kv::Result NotLeader(const Operation& operation) const;
 
   const HostOptions& options_;

@@ -116,8 +116,7 @@ void Replica::AnswerApplied(const raft::Entry& entry, kv::ApplyResult result,
   Operation operation = TakePending();
   if (proposed != raft::LogPosition{entry.term, entry.index}) {
     // Replaced by another leader's entry: it has not and will not happen.
-    kv::Result reply = NotLeader(operation);
-    turn.Answer(operation, std::move(reply));
+    turn.Answer(operation, NotLeader(operation));
     return;
   }
   kv::Result reply = ReplyOf(std::move(result), operation.IsConditional(),
@@ -134,20 +133,17 @@ void Replica::FailPending(Turn& turn) {
 void Replica::FailPendingTo(raft::Index index, Turn& turn) {
   while (!pending_.empty() && pending_.front().position.index <= index) {
     Operation operation = TakePending();
-    kv::Result reply = Refusal(
-        operation,
-        KV739_PLANTED(K4_failed_but_perhaps_done) ? kv::Code::kUnavailable
-                                                  : kv::Code::kUnknown,
-        "leadership changed while the write was in flight");
-    turn.Answer(operation, std::move(reply));
+    Refuse(operation,
+           KV739_PLANTED(K4_failed_but_perhaps_done) ? kv::Code::kUnavailable
+                                                     : kv::Code::kUnknown,
+           "leadership changed while the write was in flight", turn);
   }
 }
 
 void Replica::RefuseAll(std::vector<Operation> operations,
                         const std::string& why, Turn& turn) {
   for (Operation& operation : operations) {
-    kv::Result reply = Refusal(operation, kv::Code::kUnavailable, why);
-    turn.Answer(operation, std::move(reply));
+    Refuse(operation, kv::Code::kUnavailable, why, turn);
   }
 }
 

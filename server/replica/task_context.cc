@@ -113,9 +113,8 @@ void TaskContext::AdmitWrite(Operation write) {
 }
 
 void TaskContext::RejectWrite(Operation write, std::string why) {
-  kv::Result reply =
-      replica_.Refusal(write, kv::Code::kOverloaded, std::move(why));
-  replica_.loop_->turn().Answer(write, std::move(reply));
+  replica_.Refuse(write, kv::Code::kOverloaded, std::move(why),
+                  replica_.loop_->turn());
 }
 
 }  // namespace kv739::server

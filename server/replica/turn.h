@@ -3,7 +3,6 @@
 #ifndef KV739_SERVER_REPLICA_TURN_H_
 #define KV739_SERVER_REPLICA_TURN_H_
 
-#include <array>
 #include <cstdint>
 #include <memory>
 #include <string>

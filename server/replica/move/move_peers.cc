@@ -1,6 +1,5 @@
 #include "server/replica/move/move_peers.h"
 
-#include <algorithm>
 #include <cstddef>
 
 #include "absl/algorithm/container.h"

@@ -2,8 +2,6 @@
 
 #include <xxhash.h>
 
-#include <utility>
-
 #include "absl/status/status.h"
 #include "kv/base/coding.h"
 #include "raft/planted.h"

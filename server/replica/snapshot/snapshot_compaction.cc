@@ -1,7 +1,6 @@
 #include "server/replica/snapshot/snapshot_compaction.h"
 
 #include <algorithm>
-#include <atomic>
 #include <utility>
 
 #include "raft/planted.h"

@@ -1,7 +1,6 @@
 #include "server/replica/snapshot/snapshot_offers.h"
 
 #include <algorithm>
-#include <atomic>
 #include <iterator>
 #include <utility>
 #include <vector>

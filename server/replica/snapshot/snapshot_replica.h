@@ -7,7 +7,6 @@
 #define KV739_SERVER_SNAPSHOT_REPLICA_H_
 
 #include <cstdint>
-#include <memory>
 #include <string>
 #include <utility>
 
