@@ -1,6 +1,7 @@
 #include "server/metrics/metric_families.h"
 
 #include <algorithm>
+#include <functional>
 #include <map>
 #include <utility>
 
@@ -171,7 +172,7 @@ class Builder {
     Family family(&out_, type, name, help);
     for (const ReplicaStats& replica : replicas) {
       family.Add(GroupLabel(replica.group),
-                 static_cast<double>(value(replica)));
+                 static_cast<double>(std::invoke(value, replica)));
     }
   }
 
@@ -229,8 +230,7 @@ void Builder::Replicas(const std::vector<ReplicaStats>& replicas) {
   PerGroup(replicas, kGauge, "raft_state", "0 follower, 1 candidate, 2 leader.",
            [](const R& r) { return static_cast<int>(r.core.soft.role); });
   PerGroup(replicas, kGauge, "raft_log_size",
-           "Entries in the Raft log after the snapshot.",
-           [](const R& r) { return r.log_entries; });
+           "Entries in the Raft log after the snapshot.", &R::log_entries);
   PerGroup(replicas, kGauge, "raft_committed_index",
            "Highest index that this replica knows to be committed.",
            [](const R& r) { return r.core.commit.value(); });
@@ -248,39 +248,34 @@ void Builder::Replicas(const std::vector<ReplicaStats>& replicas) {
            "1 if this replica knows the leader of its term.",
            [](const R& r) { return r.core.soft.leader ? 1 : 0; });
   PerGroup(replicas, kGauge, "kv739_sessions", "Open client sessions.",
-           [](const R& r) { return r.sessions; });
+           &R::sessions);
   PerGroup(replicas, kGauge, "kv739_pending_proposals",
-           "Writes waiting for a response.",
-           [](const R& r) { return r.pending_proposals; });
+           "Writes waiting for a response.", &R::pending_proposals);
   PerGroup(replicas, kGauge, "kv739_pending_reads",
-           "Reads waiting for a response.",
-           [](const R& r) { return r.pending_reads; });
+           "Reads waiting for a response.", &R::pending_reads);
   PerGroup(replicas, kCounter, "kv739_elections_started_total",
-           "Elections that this replica has started.",
-           [](const R& r) { return r.elections_started; });
+           "Elections that this replica has started.", &R::elections_started);
   PerGroup(replicas, kCounter, "kv739_elections_won_total",
-           "Elections that this replica has won.",
-           [](const R& r) { return r.elections_won; });
+           "Elections that this replica has won.", &R::elections_won);
   PerGroup(replicas, kCounter, "kv739_audits_total",
            "Consistency checks that this replica completed as leader.",
-           [](const R& r) { return r.audits; });
+           &R::audits);
   PerGroup(replicas, kCounter, "kv739_audit_mismatches_total",
            "Replicas found inconsistent or unreadable by consistency checks "
            "that this replica led.",
-           [](const R& r) { return r.audit_mismatches; });
+           &R::audit_mismatches);
   PerGroup(replicas, kGauge, "kv739_slots", "Slots that the group serves.",
-           [](const R& r) { return r.slots; });
+           &R::slots);
   PerGroup(replicas, kCounter, "kv739_moves_total",
            "Slot moves into the group that completed while this replica was "
            "its leader.",
-           [](const R& r) { return r.moves; });
+           &R::moves);
   PerGroup(replicas, kCounter, "kv739_move_bytes_total",
-           "Bytes of keys and values received in slot moves.",
-           [](const R& r) { return r.move_bytes; });
+           "Bytes of keys and values received in slot moves.", &R::move_bytes);
   PerGroup(replicas, kCounter, "kv739_moves_differed_total",
            "Slot moves into the group that were aborted because the copy did "
            "not match the source.",
-           [](const R& r) { return r.moves_differed; });
+           &R::moves_differed);
   PerGroup(replicas, kGauge, "kv739_move_stalled_seconds",
            "Time since the incoming slot move last made progress.",
            [](const R& r) {
@@ -327,7 +322,7 @@ void Builder::Snapshots(const std::vector<ReplicaStats>& replicas) {
              return first == 0 ? 0 : first - 1;
            });
   PerGroup(replicas, kCounter, "kv739_log_compactions_total",
-           "Raft log truncations.", [](const R& r) { return r.compactions; });
+           "Raft log truncations.", &R::compactions);
   PerGroup(replicas, kGauge, "kv739_replica_fault",
            "1 while this replica has a fault: its state is suspect, corrupt or "
            "being rebuilt, or it cannot apply entries.",
@@ -519,7 +514,8 @@ void Builder::Peers(const std::vector<PeerConnectionStats>& peers) {
                             auto value) {
     Family family(&out_, type, name, help);
     for (const auto& [address, peer] : newest) {
-      family.Add({{"peer", address}}, static_cast<double>(value(*peer)));
+      family.Add({{"peer", address}},
+                 static_cast<double>(std::invoke(value, *peer)));
     }
   };
   using P = PeerConnectionStats;
@@ -527,15 +523,13 @@ void Builder::Peers(const std::vector<PeerConnectionStats>& peers) {
            "1 while this server is connected to the peer.",
            [](const P& p) { return p.connected ? 1 : 0; });
   per_peer(MetricType::Gauge, "kv739_peer_queue_bytes",
-           "Bytes of messages queued for the peer.",
-           [](const P& p) { return p.queued_bytes; });
+           "Bytes of messages queued for the peer.", &P::queued_bytes);
   per_peer(MetricType::Counter, "kv739_peer_connects_total",
-           "Connections established to the peer.",
-           [](const P& p) { return p.connects; });
+           "Connections established to the peer.", &P::connects);
   per_peer(MetricType::Counter, "kv739_peer_messages_dropped_total",
            "Messages dropped because the peer was not connected or its queue "
            "was full.",
-           [](const P& p) { return p.dropped_messages; });
+           &P::dropped_messages);
 }
 
 void Builder::Disk(const Condition::Disk& disk) {

@@ -222,45 +222,34 @@ absl::StatusOr<SlotMessage> DecodeSlotMessage(absl::string_view bytes) {
       !in.Fixed64(&group) || !in.Varint(&move) || !in.Varint(&number)) {
     return malformed;
   }
+  const raft::GroupId id(group);
+  SlotMessage message;
+  bool ok = false;
   if (kind == kPull) {
-    SlotPull pull;
-    pull.source = raft::GroupId(group);
+    auto& pull = message.emplace<SlotPull>();
+    pull.source = id;
     pull.move = move;
     pull.number = number;
-    if (!ReadPull(&in, &pull) || !in.done()) return malformed;
-    return pull;
+    ok = ReadPull(&in, &pull);
+  } else if (kind == kPage || kind == kRefusal) {
+    auto& push =
+        message.emplace<SlotPush>(SlotPush{id, move, number, std::nullopt});
+    ok = kind == kRefusal || ReadPage(&in, &push.page.emplace());
+  } else if (number != 0) {
+    return malformed;
+  } else if (kind == kTallyPull) {
+    ok = ReadTallyPull(&in, &message.emplace<TallyPull>(TallyPull{id, move}));
+  } else if (kind == kTallyPush) {
+    ok = ReadTallyPush(&in, &message.emplace<TallyPush>(TallyPush{id, move}));
+  } else if (kind == kPaceRequest) {
+    ok = ReadPaceRequest(&in, &message.emplace<PaceRequest>(
+                                  PaceRequest{id, move, raft::GroupId()}));
+  } else if (kind == kPaceReport) {
+    ok =
+        ReadPaceReport(&in, &message.emplace<PaceReport>(PaceReport{id, move}));
   }
-  if (kind == kTallyPull || kind == kTallyPush) {
-    if (number != 0) return malformed;
-    TallyPull pull{raft::GroupId(group), move};
-    TallyPush push{raft::GroupId(group), move};
-    if (!(kind == kTallyPull ? ReadTallyPull(&in, &pull)
-                             : ReadTallyPush(&in, &push)) ||
-        !in.done()) {
-      return malformed;
-    }
-    if (kind == kTallyPull) return pull;
-    return push;
-  }
-  if (kind == kPaceRequest) {
-    PaceRequest request{raft::GroupId(group), move, raft::GroupId()};
-    if (number != 0 || !ReadPaceRequest(&in, &request) || !in.done()) {
-      return malformed;
-    }
-    return request;
-  }
-  if (kind == kPaceReport) {
-    PaceReport report{raft::GroupId(group), move};
-    if (number != 0 || !ReadPaceReport(&in, &report) || !in.done()) {
-      return malformed;
-    }
-    return report;
-  }
-  SlotPush push{raft::GroupId(group), move, number, std::nullopt};
-  const bool ok =
-      kind == kPage ? ReadPage(&in, &push.page.emplace()) : kind == kRefusal;
   if (!ok || !in.done()) return malformed;
-  return push;
+  return message;
 }
 
 }  // namespace kv739::server

@@ -37,10 +37,7 @@ constexpr uint64_t kLeaderlessTimeouts = 6;
 void ReplicaSnapshots::Rebuild(std::string why, Turn& turn) {
   // That is being seen to.
   if (fault_.kind == Fault::Kind::kUnreadable) return;
-  Fault fault;
-  fault.kind = Fault::Kind::kWrong;
-  fault.what = std::move(why);
-  LeaveService(std::move(fault), turn);
+  LeaveService({.kind = Fault::Kind::kWrong, .what = std::move(why)}, turn);
 }
 
 void ReplicaSnapshots::RebuildFromLeader(std::string why, Turn& turn) {
@@ -170,13 +167,11 @@ void ReplicaSnapshots::OnDamage(absl::string_view what, Turn& turn) {
       KV739_PLANTED(O5_damage_is_lived_with)) {
     return;
   }
-  Fault fault;
-  fault.kind = Fault::Kind::kUnreadable;
-  fault.what =
-      absl::StrCat("the state of this replica of group ",
-                   replica_->group_.value(), " cannot be read: ", what);
-  LogError(replica_->group_, ": ", fault.what);
-  fault_ = std::move(fault);
+  fault_ = {.kind = Fault::Kind::kUnreadable,
+            .what = absl::StrCat("the state of this replica of group ",
+                                 replica_->group_.value(),
+                                 " cannot be read: ", what)};
+  LogError(replica_->group_, ": ", fault_.what);
   retreat_.End();
   TickFault(turn);
 }
