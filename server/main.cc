@@ -191,43 +191,38 @@ int RunNode(const CommandLine& line, const Configuration& found,
   StopSwitch stop(absl::Milliseconds(settings.stop_timeout_ms) +
                   absl::Seconds(50));
   gateway::StartupProbes probes;
-  const auto reload = std::make_shared<ReloadTrigger>();
-  const auto start = [&]() -> absl::StatusOr<std::unique_ptr<Node>> {
-    NodeConfig config;
-    config.cluster = *found.cluster;
-    config.listen = *found.self;
-    config.also_listen = found.also_listen.text;
-    config.data_dir = data;
-    config.settings = settings;
-    config.memory = memory;
-    config.reload = reload;
-    config.join = line.join;
-    config.new_cluster = line.new_cluster;
-    config.metrics_port = line.metrics_port;
-    config.http_port = line.http_port;
-    config.cancel = stop.asked();
-    config.probes = &probes;
-    return Node::Start(config);
-  };
+  NodeConfig config;
+  config.membership.cluster = *found.cluster;
+  config.membership.listen = *found.self;
+  config.membership.data_dir = data;
+  config.membership.join = line.join;
+  config.membership.new_cluster = line.new_cluster;
+  config.membership.metrics_port = line.metrics_port;
+  config.membership.http_port = line.http_port;
+  config.membership.cancel = stop.asked();
+  config.also_listen = found.also_listen.text;
+  config.settings = settings;
+  config.memory = memory;
+  config.probes = &probes;
   // Declared before the watcher, so that it outlives the watcher's calls.
   std::unique_ptr<Node> node;
   const auto watcher = SignalWatcher::Start(
       [&](int signal, StopSignals::Meaning meaning) {
         stop.OnSignal(signal, meaning);
       },
-      [reload] {
+      [reload = config.reload] {
         LogInfo("Received SIGHUP, reloading the TLS files");
         reload->Request();
       });
   if (!watcher.ok()) return Complain(watcher.status(), kExitFailure);
-  auto started = start();
+  auto started = Node::Start(config);
   while (absl::IsResourceExhausted(started.status()) &&
          DataDirectory::HasIdentity(data).value_or(false)) {
     if (!WaitForRoom(data, settings, started.status(), stop.asked(), &probes)) {
       LogInfo("server stopped gracefully during startup");
       return kExitStopped;
     }
-    started = start();
+    started = Node::Start(config);
   }
   if (absl::IsCancelled(started.status())) {
     LogInfo("server stopped gracefully during startup");
@@ -291,16 +286,14 @@ int Supervise(const CommandLine& line, const kv::ClusterFile& cluster,
   auto servers = ServersOfThisHost(cluster, line.cluster, line.data_root,
                                    line.settings, program);
   if (!servers.ok()) return Complain(servers.status(), kExitUsage);
-  if (line.new_cluster) {
-    for (SupervisedServer& server : *servers) {
-      server.command.push_back("--new-cluster");
-    }
-  }
   const auto add_bind = [&line](SupervisedServer* server) {
     if (line.bind.empty()) return;
     server->command.insert(server->command.end(), {"--bind", line.bind});
   };
-  for (SupervisedServer& server : *servers) add_bind(&server);
+  for (SupervisedServer& server : *servers) {
+    if (line.new_cluster) server.command.push_back("--new-cluster");
+    add_bind(&server);
+  }
   SupervisorConfig config;
   config.servers = *std::move(servers);
   config.socket =

@@ -88,13 +88,13 @@ class NodeImpl : public Node {
   explicit NodeImpl(const NodeConfig& config)
       : settings_(config.settings),
         memory_(config.memory),
-        file_(config.cluster),
-        data_dir_(config.data_dir),
+        file_(config.membership.cluster),
+        data_dir_(config.membership.data_dir),
         also_listen_(config.also_listen),
         probes_(config.probes),
         reload_(config.reload),
         maps_(std::make_shared<const kv::ClusterMap>(
-            kv::InitialClusterMap(config.cluster))),
+            kv::InitialClusterMap(file_))),
         file_system_(
             MakeTimedFileSystem(wal::FileSystem::Posix(), &sync_monitor_)) {
     SetServerAddresses([this](raft::NodeId id) { return KnownAddress(id); });
@@ -107,8 +107,8 @@ class NodeImpl : public Node {
 
   // The steps of a start, in order.
   absl::Status SetUpAccess();
-  absl::Status FindSelf(const NodeConfig& config);
-  absl::Status JoinCluster(const NodeConfig& config);
+  absl::Status FindSelf(MembershipConfig config);
+  absl::Status JoinCluster(MembershipConfig config);
   void KeepMaps();
   absl::Status OpenStorage();
   absl::Status Listen();
@@ -206,22 +206,6 @@ class NodeImpl : public Node {
   bool stop_requested_ ABSL_GUARDED_BY(stop_mutex_) = false;
 };
 
-MembershipConfig ToMembershipConfig(const NodeConfig& config) {
-  MembershipConfig membership;
-  membership.cluster = config.cluster;
-  membership.listen = config.listen;
-  membership.data_dir = config.data_dir;
-  membership.join = config.join;
-  membership.new_cluster = config.new_cluster;
-  membership.metrics_port = config.metrics_port;
-  membership.http_port = config.http_port;
-  membership.cancel = config.cancel;
-  membership.on_wait = [probes = config.probes](absl::string_view why) {
-    probes->SetReason(why);
-  };
-  return membership;
-}
-
 ServerQuestions NodeImpl::Questions(const kv::Address& self) {
   return OverTheNetwork([this, self] { return BindAddress(self); },
                         credentials_);
@@ -257,7 +241,7 @@ absl::Status NodeImpl::SetUpAccess() {
   return absl::OkStatus();
 }
 
-absl::Status NodeImpl::FindSelf(const NodeConfig& config) {
+absl::Status NodeImpl::FindSelf(MembershipConfig config) {
   const bool has_begun =
       DataDirectory::HasIdentity(config.data_dir).value_or(true);
   kv::ServerLine expected = {config.listen, config.metrics_port,
@@ -271,14 +255,13 @@ absl::Status NodeImpl::FindSelf(const NodeConfig& config) {
         MetricsAt(config.listen.ToString(), line.metrics_port));
     if (!free.ok()) return free;
   }
-  MembershipConfig begin = ToMembershipConfig(config);
   bool waited = false;
-  begin.on_wait = [&](absl::string_view why) {
+  config.on_wait = [&](absl::string_view why) {
     probes_->SetReason(why);
     // An address that is of no use ends the start further on.
     if (!std::exchange(waited, true)) OpenProbes(expected).IgnoreError();
   };
-  auto membership = BeginMembership(begin, Questions(config.listen));
+  auto membership = BeginMembership(config, Questions(config.listen));
   if (!membership.ok()) return membership.status();
   membership_ = *std::move(membership);
   directory_ = std::move(membership_.directory);
@@ -292,11 +275,11 @@ absl::Status NodeImpl::FindSelf(const NodeConfig& config) {
   return OpenProbes({self_.address, self_.metrics_port, self_.http_port});
 }
 
-absl::Status NodeImpl::JoinCluster(const NodeConfig& config) {
+absl::Status NodeImpl::JoinCluster(MembershipConfig config) {
   if (!membership_.joining) return absl::OkStatus();
+  config.on_wait = [this](absl::string_view why) { probes_->SetReason(why); };
   absl::Status status =
-      Join(ToMembershipConfig(config), Questions(self_.address),
-           directory_.get(), &membership_);
+      Join(config, Questions(self_.address), directory_.get(), &membership_);
   if (status.ok()) maps_.Begin(membership_.map);
   probes_->SetReason(kOpeningStore);
   return status;
@@ -797,10 +780,10 @@ void NodeImpl::Release() {
 absl::StatusOr<std::unique_ptr<Node>> Node::Start(const NodeConfig& config) {
   auto node = std::make_unique<NodeImpl>(config);
   absl::Status status = node->SetUpAccess();
-  if (status.ok()) status = node->FindSelf(config);
+  if (status.ok()) status = node->FindSelf(config.membership);
   // The port before the data, and before anybody is told, which joining sees
   // to: a second server on it must not touch anything.
-  if (status.ok()) status = node->JoinCluster(config);
+  if (status.ok()) status = node->JoinCluster(config.membership);
   if (status.ok()) status = node->Listen();
   if (status.ok()) node->KeepMaps();
   if (status.ok()) status = node->OpenStorage();

@@ -7,33 +7,22 @@
 #include <string>
 
 #include "absl/status/statusor.h"
-#include "kv/cluster/cluster_file.h"
 #include "server/auth/reload_trigger.h"
-#include "server/base/notification.h"
 #include "server/config/settings.h"
 #include "server/frontend/http/startup_probes.h"
+#include "server/join/joining.h"
 #include "server/os/exit_code.h"
 #include "server/os/usable_memory.h"
 
 namespace kv739::server {
 
 struct NodeConfig {
-  kv::ClusterFile cluster;
-  kv::Address listen;
-  std::string also_listen;  // a further [host]:port; empty: none
-  std::string data_dir;
+  MembershipConfig membership;  // the start sets its own `on_wait`
+  std::string also_listen;      // a further [host]:port; empty: none
   Settings settings;
   MemoryBudget memory;
   // Requests to reload the TLS files, also while the start waits.
   std::shared_ptr<ReloadTrigger> reload = std::make_shared<ReloadTrigger>();
-  // Become a server of a cluster that runs already, see joining.h.
-  bool join = false;
-  // Begin without servers of the file that do not answer.
-  bool new_cluster = false;
-  uint16_t metrics_port = 0;  // of one that the file does not have; 0: default
-  uint16_t http_port = 0;
-  // Ends a start that waits for other servers.
-  const Notification* cancel = nullptr;
   // Required. Open while the start takes its time, and still when it has
   // failed.
   gateway::StartupProbes* probes = nullptr;

@@ -18,6 +18,7 @@
 #include <system_error>
 #include <utility>
 
+#include "absl/algorithm/container.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
@@ -114,8 +115,8 @@ class Supervisor {
   };
 
   size_t Running() const {
-    return std::count_if(children_.begin(), children_.end(),
-                         [](const Child& c) { return c.pid != 0; });
+    return absl::c_count_if(children_,
+                            [](const Child& c) { return c.pid != 0; });
   }
 
   // False: another supervisor runs these servers.
@@ -199,9 +200,8 @@ class Supervisor {
   }
 
   Child* Find(absl::string_view address) {
-    const auto child = std::find_if(
-        children_.begin(), children_.end(),
-        [&](const Child& c) { return c.server.address == address; });
+    const auto child = absl::c_find_if(
+        children_, [&](const Child& c) { return c.server.address == address; });
     return child == children_.end() ? nullptr : &*child;
   }
 
@@ -238,12 +238,11 @@ class Supervisor {
     if (child == nullptr) {
       auto added = MakeAdded(request);
       if (!added.ok()) return added.status();
-      if (absl::Status s = CheckStart(request, *added, true); !s.ok()) return s;
+      if (absl::Status s = CheckAdded(request, *added); !s.ok()) return s;
       children_.push_back({*std::move(added)});
       child = &children_.back();
-    } else if (absl::Status s = CheckStart(request, child->server, false);
-               !s.ok()) {
-      return s;
+    } else if (request.is_new) {
+      if (absl::Status s = CheckEmpty(child->server.data); !s.ok()) return s;
     }
     if (absl::Status s = Start(child, request.is_new); !s.ok()) return s;
     return StateOf(name);
@@ -268,11 +267,11 @@ class Supervisor {
     return config_.make(request.server);
   }
 
-  absl::Status CheckStart(const kv::SupervisorRequest& request,
-                          const SupervisedServer& server, bool added) {
+  absl::Status CheckAdded(const kv::SupervisorRequest& request,
+                          const SupervisedServer& server) {
     if (request.is_new) return CheckEmpty(server.data);
     std::error_code error;
-    if (added && !std::filesystem::is_directory(server.data, error)) {
+    if (!std::filesystem::is_directory(server.data, error)) {
       return absl::NotFoundError(absl::StrCat(
           "server ", server.address, " is not in the cluster file and has no ",
           "data directory ", server.data, "; start it as a new server"));
@@ -285,9 +284,8 @@ class Supervisor {
   void Reap() {
     int status = 0;
     for (pid_t pid; (pid = ::waitpid(-1, &status, WNOHANG)) > 0;) {
-      const auto child =
-          std::find_if(children_.begin(), children_.end(),
-                       [&](const Child& c) { return c.pid == pid; });
+      const auto child = absl::c_find_if(
+          children_, [&](const Child& c) { return c.pid == pid; });
       if (child == children_.end()) continue;
       child->pid = 0;
       child->wait_status = status;
@@ -342,8 +340,8 @@ class Supervisor {
                           : static_cast<int>(kExitFailure));
     }
     if (codes.empty()) return kExitStopped;
-    const bool same = std::all_of(codes.begin(), codes.end(),
-                                  [&](int c) { return c == codes.front(); });
+    const bool same =
+        absl::c_all_of(codes, [&](int c) { return c == codes.front(); });
     if (same && codes.front() <= kExitDirectory) return codes.front();
     return kExitFailure;
   }
