@@ -5,6 +5,7 @@
 #include <utility>
 #include <vector>
 
+#include "absl/algorithm/container.h"
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
@@ -36,10 +37,10 @@ class Loader {
     found_.places = settings_.places();
     if (!line_.bind.empty()) {
       if (!bind_.empty() && bind_ != line_.bind) {
-        return Wrong("--bind",
-                     absl::StrCat("is ", ShownText(line_.bind), ", but ",
-                                  file_.self.addr.place, " sets ",
-                                  ShownText(file_.self.addr.text)));
+        return InvalidAt("--bind",
+                         absl::StrCat("is ", ShownText(line_.bind), ", but ",
+                                      file_.self.addr.place, " sets ",
+                                      ShownText(file_.self.addr.text)));
       }
       found_.settings.bind = line_.bind;
       found_.places["server.bind"] = "--bind";
@@ -48,10 +49,6 @@ class Loader {
   }
 
  private:
-  static absl::Status Wrong(absl::string_view place, absl::string_view what) {
-    return absl::InvalidArgumentError(absl::StrCat(place, ": ", what));
-  }
-
   absl::Status ReadSettings() {
     if (!line_.settings.empty()) {
       const auto text = ReadYamlFile(line_.settings, "settings file");
@@ -73,9 +70,9 @@ class Loader {
                             Said* said) {
     if (text.empty()) return absl::OkStatus();
     if (*said && said->text != text) {
-      return Wrong(flag,
-                   absl::StrCat("is ", ShownText(text), ", but ", said->place,
-                                " sets ", ShownText(said->text)));
+      return InvalidAt(
+          flag, absl::StrCat("is ", ShownText(text), ", but ", said->place,
+                             " sets ", ShownText(said->text)));
     }
     *said = {text, flag};
     return absl::OkStatus();
@@ -161,7 +158,7 @@ class Loader {
     }
     if (here.empty()) return NoneOnThisHost(file_.peers.place, all);
     if (here.size() > 1) {
-      return Wrong(
+      return InvalidAt(
           self.name.place,
           absl::StrCat("several servers of ", file_.peers.place,
                        " are on this host: ", absl::StrJoin(here, ", "),
@@ -173,7 +170,7 @@ class Loader {
 
   absl::Status NoneOnThisHost(const std::string& list,
                               const std::vector<std::string>& all) const {
-    return Wrong(
+    return InvalidAt(
         file_.self.name.place,
         absl::StrCat(
             "no server of ", list, " has an address of ",
@@ -207,7 +204,7 @@ class Loader {
       if (rpc->port != addr->port) {
         found_.also_listen = also;
       } else if (!addr->host.empty() && addr->host != rpc->host) {
-        return Wrong(
+        return InvalidAt(
             file_.rpc.place,
             absl::StrCat("port ", rpc->port,
                          " has a different host here than in ", self.addr.place,
@@ -236,9 +233,8 @@ class Loader {
         peers, by_file ? line_.cluster : file_.peers.place, said, IsLocalHost);
     if (!self.ok()) return self.status();
     found_.self = *self;
-    const bool listed =
-        std::any_of(peers.begin(), peers.end(),
-                    [&](const Peer& peer) { return peer.address == *self; });
+    const bool listed = absl::c_any_of(
+        peers, [&](const Peer& peer) { return peer.address == *self; });
     found_.self_place = said.name           ? said.name.place
                         : listed && said.id ? said.id.place
                                             : said.addr.place;
@@ -266,21 +262,21 @@ class Loader {
     if (!found_.cluster) return absl::OkStatus();
     const auto lacks = [](const kv::ClusterFile& file,
                           const kv::ServerLine& server) {
-      return std::none_of(
-          file.servers.begin(), file.servers.end(),
-          [&](const kv::ServerLine& s) { return s.address == server.address; });
+      return absl::c_none_of(file.servers, [&](const kv::ServerLine& s) {
+        return s.address == server.address;
+      });
     };
     for (const kv::ServerLine& server : peers.servers) {
       if (!lacks(*found_.cluster, server)) continue;
-      return Wrong(file_.peers.place,
-                   absl::StrCat(server.address.ToString(), " is not in ",
-                                line_.cluster));
+      return InvalidAt(file_.peers.place,
+                       absl::StrCat(server.address.ToString(), " is not in ",
+                                    line_.cluster));
     }
     for (const kv::ServerLine& server : found_.cluster->servers) {
       if (!lacks(peers, server)) continue;
-      return Wrong(absl::StrCat(line_.cluster, ":", server.line),
-                   absl::StrCat(server.address.ToString(), " is not in ",
-                                file_.peers.place));
+      return InvalidAt(absl::StrCat(line_.cluster, ":", server.line),
+                       absl::StrCat(server.address.ToString(), " is not in ",
+                                    file_.peers.place));
     }
     return absl::OkStatus();
   }
@@ -308,7 +304,7 @@ class Loader {
         time < absl::Hours(24 * 365)) {
       return time;
     }
-    return Wrong(
+    return InvalidAt(
         flag, absl::StrCat(
                   ShownText(text),
                   " is not a valid duration; use a value such as 1s or 100ms"));
@@ -347,7 +343,8 @@ class Loader {
   absl::Status CheckReplicationFactor() const {
     if (line_.replication_factor.empty()) return absl::OkStatus();
     constexpr const char* kFlag = "--replication-factor";
-    if (!found_.cluster) return Wrong(kFlag, "requires --peers or --cluster");
+    if (!found_.cluster)
+      return InvalidAt(kFlag, "requires --peers or --cluster");
     const size_t servers = found_.cluster->servers.size();
     const size_t copies = servers < kv::kFive ? kv::kFew : kv::kFive;
     size_t wanted = 0;
@@ -355,7 +352,7 @@ class Loader {
         wanted == copies) {
       return absl::OkStatus();
     }
-    return Wrong(
+    return InvalidAt(
         kFlag,
         absl::StrCat("a new cluster of ", servers, " servers keeps ", copies,
                      " replicas of each key, not ",

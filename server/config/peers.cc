@@ -8,6 +8,7 @@
 #include <tuple>
 #include <utility>
 
+#include "absl/algorithm/container.h"
 #include "absl/strings/match.h"
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
@@ -23,10 +24,6 @@ namespace {
 constexpr uint32_t kFirstPeerMetricsPort = 9090;
 constexpr uint32_t kFirstPeerHttpPort = 8080;
 
-absl::Status Refused(absl::string_view place, absl::string_view what) {
-  return absl::InvalidArgumentError(absl::StrCat(place, ": ", what));
-}
-
 // "--id n1", or "c.yaml:5:3 (n1)" for what stands in a file.
 std::string Cite(const Said& said) {
   const std::string text = ShownText(said.text);
@@ -36,9 +33,8 @@ std::string Cite(const Said& said) {
 }
 
 const Peer* FindPeer(const std::vector<Peer>& peers, const kv::Address& at) {
-  const auto found =
-      std::find_if(peers.begin(), peers.end(),
-                   [&](const Peer& peer) { return peer.address == at; });
+  const auto found = absl::c_find_if(
+      peers, [&](const Peer& peer) { return peer.address == at; });
   return found == peers.end() ? nullptr : &*found;
 }
 
@@ -54,8 +50,7 @@ const Peer* FindPeer(const std::vector<Peer>& peers, const std::string& id) {
     return counted ? &peers[position - 1] : nullptr;
   }
   const auto found =
-      std::find_if(peers.begin(), peers.end(),
-                   [&](const Peer& peer) { return peer.id == id; });
+      absl::c_find_if(peers, [&](const Peer& peer) { return peer.id == id; });
   return found == peers.end() ? nullptr : &*found;
 }
 
@@ -83,12 +78,13 @@ absl::StatusOr<kv::Address> GuessName(
   if (hosts.size() == 1) return kv::Address{*hosts.begin(), port};
   const auto by_id = kv::Address::Parse(absl::StrCat(said.id.text, ":", port));
   if (hosts.empty() && by_id.ok() && is_here(by_id->host)) return *by_id;
-  return Refused(said.addr.place,
-                 absl::StrCat(ShownText(said.addr.text),
-                              " has no host name that other servers can use to "
-                              "reach this server: use HOST:",
-                              port, ", or list this server in ", where,
-                              " and select it with --id"));
+  return InvalidAt(
+      said.addr.place,
+      absl::StrCat(ShownText(said.addr.text),
+                   " has no host name that other servers can use to "
+                   "reach this server: use HOST:",
+                   port, ", or list this server in ", where,
+                   " and select it with --id"));
 }
 
 }  // namespace
@@ -103,32 +99,34 @@ absl::StatusOr<std::vector<Peer>> ParsePeers(const Said& peers) {
       peer.id = std::string(entry.substr(0, at));
       entry.remove_prefix(at + 1);
       if (peer.id.empty()) {
-        return Refused(peers.place, absl::StrCat("an id is missing before '@",
-                                                 ShownText(entry), "'"));
+        return InvalidAt(peers.place, absl::StrCat("an id is missing before '@",
+                                                   ShownText(entry), "'"));
       }
     }
     auto address = kv::Address::Parse(entry);
-    if (!address.ok()) return Refused(peers.place, address.status().message());
+    if (!address.ok())
+      return InvalidAt(peers.place, address.status().message());
     peer.address = *std::move(address);
     if (FindPeer(all, peer.address) != nullptr) {
-      return Refused(peers.place,
-                     absl::StrCat(peer.address.ToString(), " is listed twice"));
+      return InvalidAt(peers.place, absl::StrCat(peer.address.ToString(),
+                                                 " is listed twice"));
     }
     if (!all.empty() && HaveIds(all) != !peer.id.empty()) {
-      return Refused(peers.place,
-                     "give an id (ID@HOST:PORT) to all servers or to none");
+      return InvalidAt(peers.place,
+                       "give an id (ID@HOST:PORT) to all servers or to none");
     }
     if (!peer.id.empty() && FindPeer(all, peer.id) != nullptr) {
-      return Refused(peers.place, absl::StrCat("two servers have the id ",
-                                               ShownText(peer.id)));
+      return InvalidAt(peers.place, absl::StrCat("two servers have the id ",
+                                                 ShownText(peer.id)));
     }
     all.push_back(std::move(peer));
     if (all.size() > kv::kMaxNodes) {
-      return Refused(peers.place,
-                     absl::StrCat("more than ", kv::kMaxNodes, " servers"));
+      return InvalidAt(peers.place,
+                       absl::StrCat("more than ", kv::kMaxNodes, " servers"));
     }
   }
-  if (all.empty()) return Refused(peers.place, "the list of servers is empty");
+  if (all.empty())
+    return InvalidAt(peers.place, "the list of servers is empty");
   return all;
 }
 
@@ -138,9 +136,9 @@ absl::StatusOr<kv::Address> FindSelf(
   const Peer* by_id = said.id ? FindPeer(peers, said.id.text) : nullptr;
   if (said.name) {
     const auto name = kv::Address::Parse(said.name.text);
-    if (!name.ok()) return Refused(said.name.place, name.status().message());
+    if (!name.ok()) return InvalidAt(said.name.place, name.status().message());
     if (by_id != nullptr && !(by_id->address == *name)) {
-      return Refused(
+      return InvalidAt(
           said.name.place,
           absl::StrCat("this server is ", name->ToString(), " here, but ",
                        by_id->address.ToString(), " according to ",
@@ -156,7 +154,7 @@ absl::StatusOr<kv::Address> FindSelf(
   }
   if (by_id != nullptr) {
     if (listen && listen->port != by_id->address.port) {
-      return Refused(
+      return InvalidAt(
           said.addr.place,
           absl::StrCat("this server has port ", listen->port, " here, but is ",
                        by_id->address.ToString(), " according to ",
@@ -171,11 +169,12 @@ absl::StatusOr<kv::Address> FindSelf(
           where,
           " does not identify this server: add --id or --addr HOST:PORT"));
     }
-    return Refused(said.id.place,
-                   absl::StrCat(ShownText(said.id.text), " is not a server in ",
-                                where, ": ", HowToSay(peers),
-                                ". Alternatively, give this server's address "
-                                "with --addr HOST:PORT"));
+    return InvalidAt(
+        said.id.place,
+        absl::StrCat(ShownText(said.id.text), " is not a server in ", where,
+                     ": ", HowToSay(peers),
+                     ". Alternatively, give this server's address "
+                     "with --addr HOST:PORT"));
   }
   if (!listen->host.empty()) return kv::Address{listen->host, listen->port};
   return GuessName(peers, where, said, listen->port, is_here);
@@ -186,7 +185,7 @@ absl::StatusOr<ListenAddress> ParseListenAddress(const Said& said) {
   const bool no_host = absl::StartsWith(said.text, ":");
   auto address =
       kv::Address::Parse(absl::StrCat(no_host ? "0.0.0.0" : "", said.text));
-  if (!address.ok()) return Refused(said.place, address.status().message());
+  if (!address.ok()) return InvalidAt(said.place, address.status().message());
   const bool every = address->host == "0.0.0.0" || address->host == "::";
   return ListenAddress{every ? "" : address->host, address->port};
 }
@@ -216,7 +215,7 @@ absl::StatusOr<kv::ClusterFile> ToClusterFile(const std::vector<Peer>& peers,
   }
   if (servers.size() < kv::kMinClusterServers ||
       servers.size() > kv::kMaxNodes) {
-    return Refused(
+    return InvalidAt(
         where, absl::StrCat(
                    servers.size(), servers.size() == 1 ? " server" : " servers",
                    added ? " including this one" : "", "; a cluster needs ",

@@ -1,6 +1,5 @@
 #include "server/config/server_file.h"
 
-#include <algorithm>
 #include <cstdint>
 #include <functional>
 #include <map>
@@ -71,8 +70,7 @@ class ServerFileReader {
   }
 
   static absl::Status Bad(const YamlValue& value, absl::string_view what) {
-    return absl::InvalidArgumentError(
-        absl::StrCat(value.text_place, ": ", value.name, " ", what));
+    return InvalidAt(value.text_place, absl::StrCat(value.name, " ", what));
   }
 
   // ":8080" or "localhost:8080".

@@ -181,10 +181,6 @@ absl::Status Assign(const Setting& setting, const FileSetting& kind,
   return absl::OkStatus();
 }
 
-absl::Status At(absl::string_view place, absl::string_view what) {
-  return absl::InvalidArgumentError(absl::StrCat(place, ": ", what));
-}
-
 }  // namespace
 
 const Setting& FindSetting(absl::string_view full_name) {
@@ -202,15 +198,15 @@ absl::Status SettingsLayers::Set(const Setting& setting, absl::string_view text,
       [&](const auto& kind) { return Assign(setting, kind, text, &with); },
       setting.kind);
   if (!status.ok()) {
-    return At(text_place.empty() ? place : text_place, status.message());
+    return InvalidAt(text_place.empty() ? place : text_place, status.message());
   }
   const std::string name = setting.FullName();
   const auto [first, added] = places_.emplace(name, place);
   const std::string value = FormatValue(with, setting);
   const std::string before = FormatValue(settings_, setting);
   if (!added && value != before) {
-    return At(place, absl::StrCat(name, " is ", value, " here but ", before,
-                                  " at ", first->second));
+    return InvalidAt(place, absl::StrCat(name, " is ", value, " here but ",
+                                         before, " at ", first->second));
   }
   settings_ = std::move(with);
   return absl::OkStatus();
@@ -247,9 +243,10 @@ absl::Status SettingsLayers::Check() const {
                          s.max_append_bytes);
   }
   if (s.wal_segment_bytes % 4096 != 0) {
-    return At(places_.at("storage.wal_segment_bytes"),
-              absl::StrCat("storage.wal_segment_bytes (", s.wal_segment_bytes,
-                           ") must be a multiple of 4096"));
+    return InvalidAt(
+        places_.at("storage.wal_segment_bytes"),
+        absl::StrCat("storage.wal_segment_bytes (", s.wal_segment_bytes,
+                     ") must be a multiple of 4096"));
   }
   return absl::OkStatus();
 }
@@ -260,9 +257,9 @@ absl::Status SettingsLayers::Contradiction(const std::string& a,
                                            const std::string& b,
                                            uint64_t value_b) const {
   const auto given = places_.find(a);
-  return At(given == places_.end() ? places_.at(b) : given->second,
-            absl::StrCat(a, " (", value_a, ") must be ", must_be, " ", b, " (",
-                         value_b, ")"));
+  return InvalidAt(given == places_.end() ? places_.at(b) : given->second,
+                   absl::StrCat(a, " (", value_a, ") must be ", must_be, " ", b,
+                                " (", value_b, ")"));
 }
 
 std::vector<YamlName> SettingNames() {

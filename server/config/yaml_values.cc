@@ -3,7 +3,6 @@
 #include <yaml-cpp/eventhandler.h>
 #include <yaml-cpp/yaml.h>
 
-#include <algorithm>
 #include <cerrno>
 #include <cstdio>
 #include <cstring>
@@ -12,6 +11,7 @@
 #include <sstream>
 #include <utility>
 
+#include "absl/algorithm/container.h"
 #include "absl/strings/ascii.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
@@ -110,7 +110,7 @@ class YamlReader {
   }
 
   absl::Status Error(const YAML::Mark& mark, absl::string_view what) const {
-    return absl::InvalidArgumentError(absl::StrCat(Place(mark), ": ", what));
+    return InvalidAt(Place(mark), what);
   }
 
   // YAML::LoadAll would read for ever where what follows a document begins with
@@ -172,11 +172,6 @@ class YamlReader {
     return "";
   }
 
-  static bool IsIn(const std::vector<std::string>& all,
-                   const std::string& name) {
-    return std::find(all.begin(), all.end(), name) != all.end();
-  }
-
   absl::Status Twice(const YAML::Mark& mark, absl::string_view what,
                      absl::string_view name, const YAML::Mark& first) const {
     return Error(
@@ -200,11 +195,12 @@ class YamlReader {
         if (!status.ok()) return status;
         continue;
       }
-      if (!IsIn(top_, name)) return Unknown(key.Mark(), "section", name);
+      if (!absl::c_linear_search(top_, name))
+        return Unknown(key.Mark(), "section", name);
       if (auto [it, added] = seen.emplace(name, key.Mark()); !added) {
         return Twice(key.Mark(), "section", name, it->second);
       }
-      absl::Status status = IsIn(names_, name)
+      absl::Status status = absl::c_linear_search(names_, name)
                                 ? ReadValue(name, key, item.second)
                                 : ReadSection(name, item.second);
       if (!status.ok()) return status;
@@ -235,7 +231,8 @@ class YamlReader {
   // `full` is "section.name", whether the file nests it or writes it so.
   absl::Status ReadSetting(const std::string& full, const YAML::Node& key,
                            const YAML::Node& node) {
-    if (!IsIn(names_, full)) return Unknown(key.Mark(), "setting", full);
+    if (!absl::c_linear_search(names_, full))
+      return Unknown(key.Mark(), "setting", full);
     if (auto [it, added] = settings_seen_.emplace(full, key.Mark()); !added) {
       return Twice(key.Mark(), "setting", full, it->second);
     }
@@ -248,7 +245,7 @@ class YamlReader {
       return Error(key.Mark(), absl::StrCat(name, " has no value"));
     }
     YamlValue value{name, "", Place(key.Mark()), Place(node.Mark())};
-    if (node.IsSequence() && IsIn(lists_, name)) {
+    if (node.IsSequence() && absl::c_linear_search(lists_, name)) {
       for (const auto& item : node) {
         if (!item.IsScalar()) {
           return Error(item.Mark(),
@@ -298,6 +295,10 @@ absl::StatusOr<std::string> ReadYamlFile(const std::string& path,
   text.resize(std::fread(text.data(), 1, text.size(), file.get()));
   if (std::ferror(file.get()) != 0) return failed();
   return text;
+}
+
+absl::Status InvalidAt(absl::string_view place, absl::string_view what) {
+  return absl::InvalidArgumentError(absl::StrCat(place, ": ", what));
 }
 
 std::string ShownText(absl::string_view text, size_t most) {

@@ -45,6 +45,9 @@ absl::StatusOr<std::string> ReadYamlFile(const std::string& path,
 // `most`.
 std::string ShownText(absl::string_view text, size_t most = 60);
 
+// INVALID_ARGUMENT, as "place: what".
+absl::Status InvalidAt(absl::string_view place, absl::string_view what);
+
 }  // namespace kv739::server
 
 #endif  // KV739_SERVER_YAML_VALUES_H_
