@@ -7,13 +7,12 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include <algorithm>
 #include <array>
 #include <cerrno>
 #include <cstring>
 #include <utility>
-#include <vector>
 
+#include "absl/algorithm/container.h"
 #include "absl/strings/ascii.h"
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
@@ -114,11 +113,6 @@ absl::StatusOr<bool> Exists(const std::string& path) {
 constexpr std::array<absl::string_view, 6> kOfTheFileSystem = {
     "lost+found", ".snapshot", ".snapshots", ".snap", ".zfs", ".ckpt"};
 
-bool IsOfTheFileSystem(absl::string_view name) {
-  return std::find(kOfTheFileSystem.begin(), kOfTheFileSystem.end(), name) !=
-         kOfTheFileSystem.end();
-}
-
 // The first name in `dir`, by the alphabet, for which `counts` is true and that
 // is not the file system's; empty when there is none.
 template <typename F>
@@ -129,7 +123,8 @@ absl::StatusOr<std::string> FirstName(const std::string& dir, F counts) {
   std::string first;
   while (const dirent* entry = ::readdir(entries.get())) {
     const std::string name = entry->d_name;
-    if (name == "." || name == ".." || IsOfTheFileSystem(name)) continue;
+    if (name == "." || name == "..") continue;
+    if (absl::c_linear_search(kOfTheFileSystem, name)) continue;
     if ((first.empty() || name < first) && counts(name)) first = name;
   }
   return first;

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "raft/planted.h"
@@ -56,18 +57,15 @@ bool IsRunning(const Asked& asked) {
 // decided nothing with the help of one that none of them has met.
 bool GoesOnWithout(const kv::ClusterMap& map, raft::NodeId id,
                    absl::Span<const Asked> asked) {
-  return std::all_of(
-      map.groups.begin(), map.groups.end(), [&](const kv::GroupInfo& group) {
-        if (!group.Concerns(id)) return true;
-        const auto running =
-            std::count_if(asked.begin(), asked.end(), [&](const Asked& other) {
-              const kv::NodeInfo* node = map.FindNode(other.server);
-              return IsRunning(other) && node != nullptr &&
-                     std::binary_search(group.members.begin(),
-                                        group.members.end(), node->id);
-            });
-        return 2 * static_cast<size_t>(running) > group.members.size();
-      });
+  return absl::c_all_of(map.groups, [&](const kv::GroupInfo& group) {
+    if (!group.Concerns(id)) return true;
+    const auto running = absl::c_count_if(asked, [&](const Asked& other) {
+      const kv::NodeInfo* node = map.FindNode(other.server);
+      return IsRunning(other) && node != nullptr &&
+             absl::c_binary_search(group.members, node->id);
+    });
+    return 2 * static_cast<size_t>(running) > group.members.size();
+  });
 }
 
 std::vector<std::string> Silent(absl::Span<const Asked> asked) {
@@ -109,10 +107,10 @@ FirstStart Wait(std::vector<std::string> silent,
 
 bool IsSpare(const kv::ClusterMap& map, const kv::Address& server) {
   const kv::NodeInfo* node = map.FindNode(server);
-  return node != nullptr && std::none_of(map.groups.begin(), map.groups.end(),
-                                         [&](const kv::GroupInfo& group) {
-                                           return group.Concerns(node->id);
-                                         });
+  return node != nullptr &&
+         absl::c_none_of(map.groups, [&](const kv::GroupInfo& group) {
+           return group.Concerns(node->id);
+         });
 }
 
 std::string DescribeDifference(const kv::ClusterMap& own,
@@ -179,10 +177,9 @@ absl::StatusOr<FirstStart> DecideFirstStart(const kv::ClusterMap& own,
     if (known == nullptr || known->state == kv::NodeState::kLeft) {
       return Stranger(listen, *start.map);
     }
-    const bool met =
-        std::any_of(asked.begin(), asked.end(), [](const Asked& other) {
-          return IsRunning(other) && other.reply->met;
-        });
+    const bool met = absl::c_any_of(asked, [](const Asked& other) {
+      return IsRunning(other) && other.reply->met;
+    });
     if (met || in_file == nullptr || known->id != in_file->id) {
       start.kind = FirstStart::Kind::kJoin;
       return start;

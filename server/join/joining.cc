@@ -6,6 +6,7 @@
 #include <thread>
 #include <utility>
 
+#include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
 #include "server/base/clock.h"
 #include "server/base/identity_file.h"
@@ -29,10 +30,6 @@ absl::Status Usage(std::string text) {
 }
 absl::Status WrongDirectory(std::string text) {
   return WithExit(absl::InvalidArgumentError(text), kExitDirectory);
-}
-
-bool IsCancelled(const MembershipConfig& config) {
-  return config.cancel != nullptr && config.cancel->HasBeenNotified();
 }
 
 // All servers of the file but this one, at once.
@@ -106,7 +103,7 @@ uint16_t FurtherPort(const kv::ClusterMap& map, const kv::Address& own,
     }
   }
   auto next = static_cast<uint16_t>(base + used.size());
-  while (std::find(used.begin(), used.end(), next) != used.end()) ++next;
+  while (absl::c_linear_search(used, next)) ++next;
   return next;
 }
 
@@ -228,12 +225,11 @@ class Beginner {
   }
 
   bool FileNamesAnother(const kv::ClusterMap& map) const {
-    return std::any_of(config_.cluster.servers.begin(),
-                       config_.cluster.servers.end(),
-                       [&](const kv::ServerLine& line) {
-                         return !(line.address == config_.listen) &&
-                                map.FindNode(line.address) != nullptr;
-                       });
+    return absl::c_any_of(config_.cluster.servers,
+                          [&](const kv::ServerLine& line) {
+                            return !(line.address == config_.listen) &&
+                                   map.FindNode(line.address) != nullptr;
+                          });
   }
 
   // No map here has the node: its joining was cut off, or the saved map is
@@ -287,7 +283,9 @@ class Beginner {
       const std::vector<Asked> asked = InquireOnce(config_, questions_);
       absl::Status known = CheckLevel(asked);
       if (!known.ok()) return known;
-      if (IsCancelled(config_)) return StartCancelled();
+      if (config_.cancel != nullptr && config_.cancel->HasBeenNotified()) {
+        return StartCancelled();
+      }
       const Map names = WhoseNames(*file_map_, config_.listen, asked);
       if (names != nullptr && TakeNames(*names)) {
         presence.reset();  // it says what the file says
@@ -304,8 +302,8 @@ class Beginner {
       if (start->kind != FirstStart::Kind::kWait) {
         presence.reset();  // its port is needed
         if (config_.new_cluster &&
-            std::any_of(asked.begin(), asked.end(),
-                        [](const Asked& other) { return !other.reply.ok(); })) {
+            absl::c_any_of(
+                asked, [](const Asked& other) { return !other.reply.ok(); })) {
           LogWarn(
               "starting without the servers that did not respond, because of "
               "--new-cluster; omit that flag from now on");
@@ -401,15 +399,10 @@ class Beginner {
     } else if (result_.map->epoch == 1) {
       result_.first = *result_.map;
     }
-    auto& groups = result_.first.groups;
-    groups.erase(std::remove_if(groups.begin(), groups.end(),
-                                [&](const kv::GroupInfo& group) {
-                                  const kv::GroupInfo* now =
-                                      result_.map->FindGroup(group.id);
-                                  return now == nullptr ||
-                                         !now->Concerns(self.id);
-                                }),
-                 groups.end());
+    std::erase_if(result_.first.groups, [&](const kv::GroupInfo& group) {
+      const kv::GroupInfo* now = result_.map->FindGroup(group.id);
+      return now == nullptr || !now->Concerns(self.id);
+    });
   }
 
   MembershipConfig config_;

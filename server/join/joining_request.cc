@@ -4,6 +4,7 @@
 #include <optional>
 #include <utility>
 
+#include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "kv/directory/directory.h"
@@ -42,10 +43,7 @@ class Candidates {
 
  private:
   void Add(const kv::Address& own, const kv::Address& address) {
-    if (address == own || std::find(addresses_.begin(), addresses_.end(),
-                                    address) != addresses_.end()) {
-      return;
-    }
+    if (address == own || absl::c_linear_search(addresses_, address)) return;
     addresses_.push_back(address);
   }
 

@@ -56,16 +56,13 @@ class Inquiries : public wire::Raft::CallbackService {
                                     wire::InquireResponse* response) override {
     const absl::Status may =
         Callers(access_).Check(*context, CallerMust::kBeNode);
-    if (!may.ok()) {
-      grpc::ServerUnaryReactor* const refusal = context->DefaultReactor();
-      refusal->Finish(ToGrpcStatus(may));
-      return refusal;
+    if (may.ok()) {
+      response->set_cluster_id(cluster_id_);
+      response->set_map(map_);
+      response->set_is_new(true);
     }
-    response->set_cluster_id(cluster_id_);
-    response->set_map(map_);
-    response->set_is_new(true);
     grpc::ServerUnaryReactor* reactor = context->DefaultReactor();
-    reactor->Finish(grpc::Status::OK);
+    reactor->Finish(may.ok() ? grpc::Status::OK : ToGrpcStatus(may));
     return reactor;
   }
 

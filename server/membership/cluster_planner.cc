@@ -27,6 +27,11 @@ size_t SlotsOf(const std::vector<kv::SlotSet>& plan) {
   return slots;
 }
 
+bool IsDraining(const kv::ClusterMap& map, raft::GroupId id) {
+  const kv::GroupInfo* group = map.FindGroup(id);
+  return group != nullptr && group->state == kv::GroupState::kDraining;
+}
+
 // The group and its siblings own no slots.
 bool ServersHoldNothing(const kv::ClusterMap& map, const kv::GroupInfo& group) {
   return absl::c_none_of(map.groups, [&](const kv::GroupInfo& other) {
@@ -151,17 +156,14 @@ void ClusterPlanner::LookAtWork(const View& view) {
     inherits_ = false;
   }
   few_ = kv::BusyWithFew(map, works, std::move(few_), space_.limited());
-  const auto has = [](const std::vector<raft::GroupId>& groups,
-                      raft::GroupId group) {
-    return std::find(groups.begin(), groups.end(), group) != groups.end();
-  };
-  std::erase_if(few_, [&](raft::GroupId id) { return !has(gave_, id); });
+  std::erase_if(few_, [&](raft::GroupId id) {
+    return !absl::c_linear_search(gave_, id);
+  });
   // Those that are calm get slots again, to the end.
   const size_t least = kv::BoundsOf(map.groups.size()).least;
   std::erase_if(gave_, [&](raft::GroupId id) {
-    const auto slots =
-        static_cast<size_t>(std::count(map.slots.begin(), map.slots.end(), id));
-    return slots < least && !has(few_, id);
+    const auto slots = static_cast<size_t>(absl::c_count(map.slots, id));
+    return slots < least && !absl::c_linear_search(few_, id);
   });
 }
 
@@ -334,9 +336,7 @@ ClusterPlanner::Change ClusterPlanner::Move(const View& view) {
                             ? view.now - elected_at_
                             : view.waits.SameServers();
   // Groups that are to go come first, and an operator is waiting for them.
-  const kv::GroupInfo* source = view.map.FindGroup(plan_.front().from);
-  const bool drains =
-      source != nullptr && source->state == kv::GroupState::kDraining;
+  const bool drains = IsDraining(view.map, plan_.front().from);
   if (!drains && calm < options_.calm_ticks) {
     Say(PlannerState::kCalming,
         absl::StrCat(all,
@@ -429,7 +429,7 @@ std::optional<kv::SlotSet> ClusterPlanner::Spread(
   for (kv::Slot slot : plan.set->slots) after.slots[slot] = plan.set->to;
   if (kv::PlanSizes(after, sizes, kLeastDifference, space_.limited()))
     return std::nullopt;
-  if (std::find(gave_.begin(), gave_.end(), plan.set->from) == gave_.end()) {
+  if (!absl::c_linear_search(gave_, plan.set->from)) {
     gave_.push_back(plan.set->from);
   }
   return std::move(plan.set);
@@ -459,9 +459,7 @@ void ClusterPlanner::SayWhatDoesNotFit(const View& view) {
 
 std::string ClusterPlanner::Obstacle(const View& view,
                                      const kv::SlotSet& set) const {
-  const kv::GroupInfo* source = view.map.FindGroup(set.from);
-  const bool drains =
-      source != nullptr && source->state == kv::GroupState::kDraining;
+  const bool drains = IsDraining(view.map, set.from);
   const uint64_t patience =
       drains ? options_.lost_ticks : options_.give_up_ticks;
   std::string obstacle = ObstacleOf(view, set.from, patience);

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
 
 namespace kv739::server {
@@ -48,9 +49,7 @@ absl::StatusOr<kv::DrainGroup> PlanDrain(const kv::ClusterMap& map,
   const auto after = kv::ApplyDirectoryChange(&map, change);
   if (!after.ok()) return after.status();
   const kv::GroupInfo& info = *map.FindGroup(group);
-  const bool has_slots =
-      std::find(map.slots.begin(), map.slots.end(), group) != map.slots.end();
-  if (undo || !has_slots) return change;
+  if (undo || !absl::c_linear_search(map.slots, group)) return change;
   absl::Status status =
       CheckMajority(map, group, info.members, "is currently", is_there);
   if (!status.ok()) return status;

@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <tuple>
 
+#include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
 #include "raft/planted.h"
 #include "server/base/identity_file.h"
@@ -149,8 +150,8 @@ KeeperAction GroupKeeper::Decide(const View& view) {
   watch_.Look(core, view.snapshots, view.now);
   if (core.changing) {
     // Whoever may be missing for it.
-    const auto away = std::max_element(
-        core.peers.begin(), core.peers.end(), [](const auto& a, const auto& b) {
+    const auto away =
+        absl::c_max_element(core.peers, [](const auto& a, const auto& b) {
           return std::pair(!a.learner, a.silent_ticks) <
                  std::pair(!b.learner, b.silent_ticks);
         });
@@ -210,9 +211,9 @@ KeeperAction GroupKeeper::Report(const View& view) {
 }
 
 bool GroupKeeper::WithoutWithdrawn(const View& view) {
-  return std::none_of(
-      view.group.withdrawn.begin(), view.group.withdrawn.end(),
-      [&](NodeId id) { return view.core.configuration.Contains(id); });
+  return absl::c_none_of(view.group.withdrawn, [&](NodeId id) {
+    return view.core.configuration.Contains(id);
+  });
 }
 
 KeeperAction GroupKeeper::TowardsTarget(const View& view) {
@@ -239,9 +240,8 @@ KeeperAction GroupKeeper::TowardsTarget(const View& view) {
   if (no_spare) {
     SayOf(KeeperState::kNoSpare, view, no_spare);
   } else if (!joining.empty()) {
-    const auto stuck = std::find_if(
-        joining.begin(), joining.end(),
-        [&](NodeId node) { return watch_.Stuck(view.core, node); });
+    const auto stuck = absl::c_find_if(
+        joining, [&](NodeId node) { return watch_.Stuck(view.core, node); });
     SayOf(KeeperState::kNoSpare, view, *stuck);
     status_.passed_over = true;
   } else {
@@ -249,12 +249,11 @@ KeeperAction GroupKeeper::TowardsTarget(const View& view) {
     return {};
   }
   status_.small_spare =
-      view.has_space && std::any_of(view.spares.begin(), view.spares.end(),
-                                    [&view](const SpareNode& spare) {
-                                      return spare.connected &&
-                                             !view.group.Concerns(spare.id) &&
-                                             !view.has_space(spare.id);
-                                    });
+      view.has_space &&
+      absl::c_any_of(view.spares, [&view](const SpareNode& spare) {
+        return spare.connected && !view.group.Concerns(spare.id) &&
+               !view.has_space(spare.id);
+      });
   return {};
 }
 
@@ -274,13 +273,13 @@ NodeIds GroupKeeper::WithoutStuck(const View& view) const {
     return std::pair(!IsActive(view, node),
                      peer == nullptr ? 0 : peer->silent_ticks);
   };
-  std::stable_sort(leaving.begin(), leaving.end(),
-                   [&](NodeId a, NodeId b) { return rank(a) < rank(b); });
+  absl::c_stable_sort(leaving,
+                      [&](NodeId a, NodeId b) { return rank(a) < rank(b); });
   // If the removal cannot finish anyway, the group keeps its redundancy.
   const bool can_finish =
-      next.size() + static_cast<size_t>(std::count_if(
-                        leaving.begin(), leaving.end(),
-                        [&](NodeId node) { return IsActive(view, node); })) >=
+      next.size() +
+          static_cast<size_t>(absl::c_count_if(
+              leaving, [&](NodeId node) { return IsActive(view, node); })) >=
       kv::kSmallestGroup;
   for (NodeId node : leaving) {
     const size_t enough = IsActive(view, node) || !can_finish
@@ -321,9 +320,9 @@ std::optional<KeeperAction> GroupKeeper::TakeBack(const View& view) {
   const NodeIds leaving = Minus(voters, target);
   // Ours are one for one; more than that is somebody else's as well.
   if (joining.size() != leaving.size()) return std::nullopt;
-  const auto back = std::find_if(
-      leaving.begin(), leaving.end(),
-      [&](NodeId node) { return Alive(view, node) && IsActive(view, node); });
+  const auto back = absl::c_find_if(leaving, [&](NodeId node) {
+    return Alive(view, node) && IsActive(view, node);
+  });
   if (back == leaving.end()) return std::nullopt;
   // In the place of the one that would take longest.
   const auto has = [&](NodeId node) {
@@ -331,9 +330,8 @@ std::optional<KeeperAction> GroupKeeper::TakeBack(const View& view) {
     return peer == nullptr || watch_.Stuck(view.core, node) ? raft::Index()
                                                             : peer->match;
   };
-  const NodeId out =
-      *std::min_element(joining.begin(), joining.end(),
-                        [&](NodeId a, NodeId b) { return has(a) < has(b); });
+  const NodeId out = *absl::c_min_element(
+      joining, [&](NodeId a, NodeId b) { return has(a) < has(b); });
   SayOf(KeeperState::kAskingForTarget, view, out);
   return AskForTarget(view, With(target, out, *back),
                       /*automatic=*/joining.size() > 1);
@@ -344,11 +342,8 @@ std::optional<KeeperAction> GroupKeeper::GiveUp(const View& view) {
     if (!watch_.Stuck(view.core, node)) continue;
     const NodeId spare = ChooseSpare(view, node);
     if (!spare) continue;
-    if (std::none_of(given_up_.begin(), given_up_.end(),
-                     [&](const auto& entry) { return entry.first == node; })) {
-      given_up_.emplace_back(
-          node, view.now + kGivenUpFactor * options_.candidate_timeout_ticks);
-    }
+    given_up_.try_emplace(
+        node, view.now + kGivenUpFactor * options_.candidate_timeout_ticks);
     SayOf(KeeperState::kAskingForTarget, view, node);
     return AskForTarget(view, With(view.group.target, node, spare),
                         view.group.automatic);
@@ -386,9 +381,7 @@ NodeId GroupKeeper::ChooseSpare(const View& view, NodeId out) const {
   std::vector<SpareNode> open;
   for (const SpareNode& spare : view.spares) {
     if (spare.connected && !view.group.Concerns(spare.id) &&
-        std::none_of(
-            given_up_.begin(), given_up_.end(),
-            [&](const auto& entry) { return entry.first == spare.id; }) &&
+        !given_up_.contains(spare.id) &&
         (!view.has_space || view.has_space(spare.id))) {
       open.push_back(spare);
     }
@@ -400,10 +393,10 @@ NodeId GroupKeeper::ChooseSpare(const View& view, NodeId out) const {
     return std::tuple(!Has(taken, spare.id), spare.places,
                       Preference(first, spare.id));
   };
-  return std::min_element(open.begin(), open.end(),
-                          [&](const SpareNode& a, const SpareNode& b) {
-                            return rank(a) < rank(b);
-                          })
+  return absl::c_min_element(open,
+                             [&](const SpareNode& a, const SpareNode& b) {
+                               return rank(a) < rank(b);
+                             })
       ->id;
 }
 

@@ -54,6 +54,7 @@
 
 #include <cstdint>
 #include <functional>
+#include <map>
 #include <optional>
 #include <string>
 #include <utility>
@@ -210,7 +211,7 @@ class GroupKeeper {
   Sent sent_;
   uint64_t sent_at_ = 0;
   // Nodes that were given up, and until when.
-  std::vector<std::pair<raft::NodeId, uint64_t>> given_up_;
+  std::map<raft::NodeId, uint64_t> given_up_;
 };
 
 }  // namespace kv739::server

@@ -6,6 +6,7 @@
 #include "absl/strings/str_cat.h"
 
 namespace kv739::server {
+
 absl::StatusOr<const kv::NodeInfo*> FindServer(const kv::ClusterMap& map,
                                                absl::string_view server) {
   const auto address = kv::Address::Parse(server);
@@ -15,20 +16,6 @@ absl::StatusOr<const kv::NodeInfo*> FindServer(const kv::ClusterMap& map,
   return absl::NotFoundError(
       absl::StrCat("no server ", address->ToString(), " in the cluster"));
 }
-
-namespace {
-
-using NodeIds = std::vector<raft::NodeId>;
-
-absl::Status CheckChange(const kv::ClusterMap& map, const kv::GroupInfo& group,
-                         const NodeIds& target, const IsThere& is_there) {
-  absl::Status status =
-      CheckMajority(map, group.id, group.members, "is currently", is_there);
-  if (!status.ok()) return status;
-  return CheckMajority(map, group.id, target, "would be left", is_there);
-}
-
-}  // namespace
 
 absl::StatusOr<kv::DirectoryChange> PlanRemoval(const kv::ClusterMap& map,
                                                 absl::string_view server,
@@ -54,7 +41,7 @@ absl::StatusOr<kv::SetTarget> PlanMembers(
     return absl::NotFoundError(absl::StrCat("no group ", group.value()));
   }
   const auto ids = [&](const std::vector<std::string>& names,
-                       NodeIds* out) -> absl::Status {
+                       std::vector<raft::NodeId>* out) -> absl::Status {
     for (const std::string& name : names) {
       const auto node = FindServer(map, name);
       if (!node.ok()) return node.status();
@@ -72,7 +59,10 @@ absl::StatusOr<kv::SetTarget> PlanMembers(
   // What the directory would say goes first.
   const auto after = kv::ApplyDirectoryChange(&map, change);
   if (!after.ok()) return after.status();
-  status = CheckChange(map, *info, change.group.target, is_there);
+  status = CheckMajority(map, group, info->members, "is currently", is_there);
+  if (!status.ok()) return status;
+  status =
+      CheckMajority(map, group, change.group.target, "would be left", is_there);
   if (!status.ok()) return status;
   return change;
 }

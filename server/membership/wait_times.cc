@@ -6,6 +6,7 @@
 #include <cstddef>
 #include <vector>
 
+#include "absl/algorithm/container.h"
 #include "kv/base/coding.h"
 #include "kv/directory/directory.h"
 #include "raft/planted.h"
@@ -31,18 +32,16 @@ uint64_t HashOfActiveServers(const kv::ClusterMap& map) {
 
 bool IsDrained(const kv::ClusterMap& map, const kv::GroupInfo& group) {
   return group.state == kv::GroupState::kDraining &&
-         std::find(map.slots.begin(), map.slots.end(), group.id) ==
-             map.slots.end() &&
-         std::none_of(map.moves.begin(), map.moves.end(),
-                      [&](const kv::SlotMove& move) {
-                        return move.from == group.id || move.to == group.id;
-                      });
+         !absl::c_linear_search(map.slots, group.id) &&
+         absl::c_none_of(map.moves, [&](const kv::SlotMove& move) {
+           return move.from == group.id || move.to == group.id;
+         });
 }
 
 bool HasReachableMajority(const kv::GroupInfo& group,
                           absl::FunctionRef<bool(raft::NodeId)> is_there) {
-  const auto there = static_cast<size_t>(
-      std::count_if(group.members.begin(), group.members.end(), is_there));
+  const auto there =
+      static_cast<size_t>(absl::c_count_if(group.members, is_there));
   return 2 * there > group.members.size();
 }
 
