@@ -134,7 +134,6 @@ endfunction()
 # nothing that does. It applies to every build, so that tests run the code that ships.
 function(kv739_no_exceptions target)
   target_compile_options(${target} PRIVATE -fno-exceptions)
-  target_compile_definitions(${target} PRIVATE SPDLOG_NO_EXCEPTIONS)
   set_target_properties(${target} PROPERTIES KV739_NO_EXCEPTIONS ON)
 endfunction()
 

@@ -6,7 +6,7 @@
 declare -Ar PACKAGES=(
   [build]='cmake ninja-build g++ ccache git pkg-config lld
     libssl-dev libgrpc++-dev protobuf-compiler-grpc protobuf-compiler libprotobuf-dev libabsl-dev
-    librocksdb-dev libboost-dev zlib1g-dev prometheus-cpp-dev libspdlog-dev libcli11-dev libyaml-cpp-dev
+    librocksdb-dev libboost-dev zlib1g-dev prometheus-cpp-dev libcli11-dev libyaml-cpp-dev
     nlohmann-json3-dev libxxhash-dev libzstd-dev libedit-dev libjemalloc-dev
     libgtest-dev libgmock-dev libbenchmark-dev'
   # And the tools that are unpacked below; haproxy needs the last two libraries.

@@ -36,7 +36,7 @@ target_link_libraries(kv739_server PUBLIC kv739_kv kv739_wal kv739_http kv739_pr
   kv739_client_full
   absl::any_invocable absl::btree absl::flat_hash_set absl::random_random absl::synchronization
   absl::time gRPC::grpc++ PkgConfig::PROMETHEUS
-  spdlog::spdlog yaml-cpp CLI11::CLI11 ZLIB::ZLIB)
+  yaml-cpp CLI11::CLI11 ZLIB::ZLIB)
 
 # The HTTP front end.
 set(gateway ${CMAKE_CURRENT_SOURCE_DIR}/frontend/http)

@@ -4,9 +4,6 @@
 // counted.
 //
 //   serving threads -> Write() -> queue of kMaxBytes -> one thread -> write(2)
-//
-// spdlog's asynchronous logger holds its messages by number, not by size, says
-// nothing of those that it lost, and waits for its thread at the end.
 #ifndef KV739_SERVER_LOG_WRITER_H_
 #define KV739_SERVER_LOG_WRITER_H_
 

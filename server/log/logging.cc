@@ -1,9 +1,6 @@
 #include "server/log/logging.h"
 
 #include <grpc/support/log.h>
-#include <spdlog/formatter.h>
-#include <spdlog/sinks/base_sink.h>
-#include <spdlog/spdlog.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -12,12 +9,10 @@
 #include <chrono>
 #include <cstdio>
 #include <cstdlib>
-#include <ctime>
-#include <memory>
 #include <mutex>
 #include <utility>
 
-#include "absl/strings/ascii.h"
+#include "absl/time/time.h"
 #include "server/log/log_memory.h"
 #include "server/log/log_writer.h"
 #include "server/log/standard_streams.h"
@@ -27,31 +22,6 @@ namespace {
 
 constexpr std::array<absl::string_view, 5> kLevelNames = {
     "trace", "debug", "info", "warn", "error"};
-
-spdlog::level::level_enum ToSpdlog(LogLevel level) {
-  static_assert(static_cast<int>(LogLevel::kTrace) == spdlog::level::trace &&
-                static_cast<int>(LogLevel::kError) == spdlog::level::err);
-  return static_cast<spdlog::level::level_enum>(level);
-}
-
-int64_t UnixMillis(spdlog::log_clock::time_point time) {
-  return std::chrono::duration_cast<std::chrono::milliseconds>(
-             time.time_since_epoch())
-      .count();
-}
-
-// "2026-01-31T12:00:00.123Z"
-std::string FormatTime(spdlog::log_clock::time_point time) {
-  const int64_t millis = UnixMillis(time);
-  const std::time_t seconds = millis / 1000;
-  std::tm parts;
-  ::gmtime_r(&seconds, &parts);
-  char text[40];
-  const size_t n =
-      std::strftime(text, sizeof(text), "%Y-%m-%dT%H:%M:%S", &parts);
-  return absl::StrCat(absl::string_view(text, n), ".",
-                      absl::Dec(millis % 1000, absl::kZeroPad3), "Z");
-}
 
 // With \n, \xNN and so on for control characters; `json` also \" and the
 // \u00NN that JSON wants. Bytes from 0x80 on are kept: UTF-8.
@@ -119,40 +89,10 @@ std::string JsonString(absl::string_view text) {
   return absl::StrCat("\"", ToUtf8(Escape(text, true)), "\"");
 }
 
-// Puts time, level and node before a payload that LogRecord has escaped.
-class LineFormatter : public spdlog::formatter {
- public:
-  LineFormatter(bool json, std::string node)
-      : json_(json), node_(std::move(node)) {}
-
-  void format(const spdlog::details::log_msg& msg,
-              spdlog::memory_buf_t& out) override {
-    const absl::string_view payload(msg.payload.data(), msg.payload.size());
-    const absl::string_view level = kLevelNames[static_cast<size_t>(msg.level)];
-    const std::string time = FormatTime(msg.time);
-    const std::string line =
-        json_ ? absl::StrCat(
-                    "{\"time\":\"", time, "\",\"level\":\"", level, "\",",
-                    node_.empty() ? "" : "\"node\":" + JsonString(node_) + ",",
-                    payload, "}\n")
-              : absl::StrCat(time, " ", level, level.size() < 5 ? "  " : " ",
-                             Escape(node_, false), node_.empty() ? "" : " ",
-                             payload, "\n");
-    out.append(line.data(), line.data() + line.size());
-  }
-
-  std::unique_ptr<spdlog::formatter> clone() const override {
-    return std::make_unique<LineFormatter>(json_, node_);
-  }
-
- private:
-  const bool json_;
-  const std::string node_;
-};
-
+std::atomic<LogLevel> lowest_level{LogLevel::kInfo};
 std::atomic<bool> json_lines{false};
 
-// Never destroyed, like the logger.
+// Never destroyed: other threads may log until the very end.
 struct ServerAddresses {
   static ServerAddresses& Get() {
     static auto* const addresses = new ServerAddresses;
@@ -182,29 +122,37 @@ void WriteError(std::string text, bool urgent) {
   }
 }
 
-class ErrorSink : public spdlog::sinks::base_sink<std::mutex> {
- protected:
-  void sink_it_(const spdlog::details::log_msg& msg) override {
-    spdlog::memory_buf_t line;
-    formatter_->format(msg, line);
-    WriteError(std::string(line.data(), line.size()),
-               msg.level >= spdlog::level::err);
+// Never destroyed either.
+struct LineOutput {
+  static LineOutput& Get() {
+    static auto* const output = new LineOutput;
+    return *output;
   }
-  void flush_() override {}
+  void SetNode(std::string address) {
+    const std::lock_guard lock(mutex);
+    node = std::move(address);
+  }
+  // Puts time, level and node before a payload that LogRecord has escaped.
+  void Write(absl::Time now, LogLevel level, bool json,
+             absl::string_view payload) {
+    const absl::string_view name = kLevelNames[static_cast<size_t>(level)];
+    const std::string time =
+        absl::FormatTime("%Y-%m-%dT%H:%M:%E3SZ", now, absl::UTCTimeZone());
+    const std::lock_guard lock(mutex);
+    std::string line =
+        json ? absl::StrCat(
+                   "{\"time\":\"", time, "\",\"level\":\"", name, "\",",
+                   node.empty() ? "" : "\"node\":" + JsonString(node) + ",",
+                   payload, "}\n")
+             : absl::StrCat(time, " ", name, name.size() < 5 ? "  " : " ",
+                            Escape(node, false), node.empty() ? "" : " ",
+                            payload, "\n");
+    WriteError(std::move(line), level == LogLevel::kError);
+  }
+
+  std::mutex mutex;
+  std::string node;
 };
-
-// Never destroyed: other threads may log until the very end.
-spdlog::logger* MakeLogger() {
-  auto* logger = new spdlog::logger("kv739d", std::make_shared<ErrorSink>());
-  logger->set_formatter(std::make_unique<LineFormatter>(false, ""));
-  logger->set_level(spdlog::level::info);
-  return logger;
-}
-
-spdlog::logger* Logger() {
-  static spdlog::logger* const logger = MakeLogger();
-  return logger;
-}
 
 void LogForGrpc(gpr_log_func_args* args) {
   const LogLevel level = args->severity == GPR_LOG_SEVERITY_ERROR
@@ -233,10 +181,9 @@ absl::Status StartLogging(const LogOptions& options) {
     return absl::InvalidArgumentError(
         absl::StrCat("unknown log format '", options.format, "'"));
   }
-  const bool json = options.format == "json";
-  json_lines.store(json);
-  Logger()->set_formatter(std::make_unique<LineFormatter>(json, options.node));
-  Logger()->set_level(ToSpdlog(static_cast<LogLevel>(level)));
+  json_lines.store(options.format == "json");
+  LineOutput::Get().SetNode(options.node);
+  lowest_level.store(static_cast<LogLevel>(level));
   gpr_set_log_function(LogForGrpc);
   return absl::OkStatus();
 }
@@ -272,7 +219,7 @@ void ExitAtOnce(int code) {
 }
 
 bool LogEnabled(LogLevel level) {
-  return Logger()->should_log(ToSpdlog(level));
+  return level >= lowest_level.load(std::memory_order_relaxed);
 }
 
 void SetServerAddresses(std::function<std::string(raft::NodeId)> address_of) {
@@ -324,8 +271,9 @@ void LogRecord::Write(LogLevel level, uint64_t suppressed) {
     Add(" (", suppressed, " similar suppressed)",
         LogField("suppressed", suppressed));
   }
+  const bool json = json_lines.load();
   std::string payload;
-  if (json_lines.load()) {
+  if (json) {
     payload = "\"message\":" + JsonString(text_);
     for (const LogField& field : fields_) {
       absl::StrAppend(&payload, ",\"", field.name, "\":",
@@ -334,13 +282,13 @@ void LogRecord::Write(LogLevel level, uint64_t suppressed) {
   } else {
     payload = Escape(text_, false);
   }
-  const spdlog::log_clock::time_point now = spdlog::log_clock::now();
-  Logger()->log(now, spdlog::source_loc(), ToSpdlog(level),
-                spdlog::string_view_t(payload.data(), payload.size()));
+  const absl::Time now = absl::FromChrono(std::chrono::system_clock::now());
+  LineOutput::Get().Write(now, level, json, payload);
   if (level < LogLevel::kInfo) return;
-  RecentLog().Add(
-      {UnixMillis(now), std::string(kLevelNames[static_cast<size_t>(level)]),
-       ToUtf8(text_.substr(0, LogMemory::kLineBytes)), Has("role")});
+  RecentLog().Add({absl::ToUnixMillis(now),
+                   std::string(kLevelNames[static_cast<size_t>(level)]),
+                   ToUtf8(text_.substr(0, LogMemory::kLineBytes)),
+                   Has("role")});
 }
 
 bool LogLimit::Admit(uint64_t* left_out) {

@@ -31,7 +31,7 @@ awk -v table="$TABLE" -v graph="$graph" '
     if (path ~ /^rocksdb\/utilities\/transaction/) return "RocksDB transactions"
     if (path ~ /^rocksdb\//) return "RocksDB"
     if (path ~ /^boost\//) return "Boost"
-    if (path ~ /^(spdlog|absl\/log)\//) return "spdlog"
+    if (path ~ /^absl\/log\//) return "Abseil logging"
     return ""
   }
   function is_system(path) {

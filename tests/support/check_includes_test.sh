@@ -75,11 +75,11 @@ fails kv/net/a.cc '<boost/asio.hpp>'
 fails kv/store/a.cc '"rocksdb/utilities/transaction.h"'
 fails client/a.cc '"rocksdb/db.h"'
 fails server/frontend/http/a.cc '<google/protobuf/message.h>'
-fails server/log/a.h '<spdlog/spdlog.h>'
+fails server/log/a.h '"absl/log/log.h"'
 passes raft/a.cc '"absl/status/status.h"'
 passes kv/store/a.cc '"rocksdb/db.h"'
 passes server/rpc/a.h '"raft/v1/raft.grpc.pb.h"'
-passes server/log/logging.cc '<spdlog/spdlog.h>'
+passes server/log/logging.cc '<grpc/support/log.h>'
 rejects client/a.cc 'grpc::CreateChannel(a, b);' 'client/a.cc:2: open gRPC channels with'
 
 [[ $(check server/host/a.cc '#include "server/peer/b.h"' --graph) == *'server/peer/ (1)'* ]] ||

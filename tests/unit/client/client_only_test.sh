@@ -12,7 +12,7 @@ cat > "$dir/CMakeLists.txt" << END
 cmake_minimum_required(VERSION 3.20)
 project(user C)
 file(WRITE \${CMAKE_BINARY_DIR}/main.c "int main(void) { return 0; }")
-foreach(package RocksDB Boost spdlog yaml-cpp CLI11 nlohmann_json GTest benchmark)
+foreach(package RocksDB Boost yaml-cpp CLI11 nlohmann_json GTest benchmark)
   set(CMAKE_DISABLE_FIND_PACKAGE_\${package} ON)
 endforeach()
 include(FetchContent)
