@@ -270,7 +270,6 @@ void Client::Perform(Effects effects) {
         return;
       }
       delivering_ = true;
-      in_callbacks_ = true;
     }
     const bool outer = std::exchange(in_callback, true);
     size_t told = 0;
@@ -285,7 +284,6 @@ void Client::Perform(Effects effects) {
     const std::lock_guard lock(mutex_);
     EndCalls(effects.done);
     delivering_ = false;
-    in_callbacks_ = false;
     effects = TakeEffects();
   }
 }
@@ -507,45 +505,34 @@ std::vector<Outgoing> Client::TakeBatch(NodeIndex node) {
   return engine_.TakeBatch(node);
 }
 
-void Client::OnConnected(NodeIndex node) {
+template <typename Event>
+void Client::TellEngine(Event event) {
   Effects effects;
   {
     const std::lock_guard lock(mutex_);
-    engine_.OnConnected(node);
+    event(engine_);
     effects = TakeEffects();
   }
   Perform(std::move(effects));
+}
+
+void Client::OnConnected(NodeIndex node) {
+  TellEngine([&](Engine& engine) { engine.OnConnected(node); });
 }
 
 void Client::OnAnswers(NodeIndex node, std::vector<kv::Result> answers,
                        uint64_t map_epoch) {
-  Effects effects;
-  {
-    const std::lock_guard lock(mutex_);
-    engine_.OnAnswers(node, std::move(answers), map_epoch, Now());
-    effects = TakeEffects();
-  }
-  Perform(std::move(effects));
+  TellEngine([&](Engine& engine) {
+    engine.OnAnswers(node, std::move(answers), map_epoch, Now());
+  });
 }
 
 void Client::OnBroken(NodeIndex node, const std::string& why) {
-  Effects effects;
-  {
-    const std::lock_guard lock(mutex_);
-    engine_.OnBroken(node, why, Now());
-    effects = TakeEffects();
-  }
-  Perform(std::move(effects));
+  TellEngine([&](Engine& engine) { engine.OnBroken(node, why, Now()); });
 }
 
 void Client::OnRejected(NodeIndex node, const std::string& why) {
-  Effects effects;
-  {
-    const std::lock_guard lock(mutex_);
-    engine_.OnRejected(node, why, Now());
-    effects = TakeEffects();
-  }
-  Perform(std::move(effects));
+  TellEngine([&](Engine& engine) { engine.OnRejected(node, why, Now()); });
 }
 
 // ---- the map ----

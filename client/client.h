@@ -186,6 +186,9 @@ class Client : private Link::Owner {
   void LookAtClock() ABSL_LOCKS_EXCLUDED(grpc_mutex_);
 
   void SendGathered() ABSL_LOCKS_EXCLUDED(mutex_);
+  // Calls `event` with the engine under `mutex_`, then performs the effects.
+  template <typename Event>
+  void TellEngine(Event event) ABSL_LOCKS_EXCLUDED(mutex_);
   // Does the engine's outputs.
   void Perform(Effects effects) ABSL_LOCKS_EXCLUDED(mutex_);
   Effects TakeEffects() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
@@ -233,9 +236,8 @@ class Client : private Link::Owner {
   // Lines that nobody has been told yet.
   const std::shared_ptr<std::atomic<int>> log_lines_ =
       std::make_shared<std::atomic<int>>(0);
-  // Finished() of some operations is being called.
-  bool in_callbacks_ ABSL_GUARDED_BY(mutex_) = false;
-  // And what is submitted meanwhile is sent at the end of that.
+  // Finished() of some operations is being called, and what is submitted
+  // meanwhile is sent at the end of that.
   bool delivering_ ABSL_GUARDED_BY(mutex_) = false;
   bool held_ ABSL_GUARDED_BY(mutex_) = false;
   bool closing_ ABSL_GUARDED_BY(mutex_) = false;

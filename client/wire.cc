@@ -69,6 +69,13 @@ kv::NodeState StateOf(v1::NodeState state) {
   }
 }
 
+std::vector<raft::NodeId> SortedNodeIds(
+    const google::protobuf::RepeatedField<uint64_t>& ids) {
+  std::vector<raft::NodeId> nodes(ids.begin(), ids.end());
+  std::sort(nodes.begin(), nodes.end());
+  return nodes;
+}
+
 std::shared_ptr<kv::ScanPage> TakePage(v1::ScanResponse* scan) {
   auto page = std::make_shared<kv::ScanPage>();
   page->entries.reserve(scan->entries_size());
@@ -169,20 +176,11 @@ std::unique_ptr<kv::ClusterMap> ReadMap(const v1::GetMapResponse& message) {
   for (const v1::Group& group : message.groups()) {
     kv::GroupInfo info;
     info.id = raft::GroupId(group.id());
-    for (uint64_t member : group.members()) {
-      info.members.push_back(raft::NodeId(member));
-    }
-    for (uint64_t member : group.target()) {
-      info.target.push_back(raft::NodeId(member));
-    }
+    info.members = SortedNodeIds(group.members());
+    info.target = SortedNodeIds(group.target());
     // Servers of before there were targets.
     if (info.target.empty()) info.target = info.members;
-    for (uint64_t node : group.withdrawn()) {
-      info.withdrawn.push_back(raft::NodeId(node));
-    }
-    std::sort(info.withdrawn.begin(), info.withdrawn.end());
-    std::sort(info.members.begin(), info.members.end());
-    std::sort(info.target.begin(), info.target.end());
+    info.withdrawn = SortedNodeIds(group.withdrawn());
     info.automatic = group.automatic();
     if (group.state() == v1::DRAINING) info.state = kv::GroupState::kDraining;
     map->groups.push_back(std::move(info));
