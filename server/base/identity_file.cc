@@ -5,8 +5,6 @@
 #include <utility>
 #include <vector>
 
-#include "absl/strings/ascii.h"
-#include "absl/strings/match.h"
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
@@ -34,16 +32,9 @@ absl::Status Damaged(absl::string_view path, absl::string_view what) {
                    "its groups and add it again with an empty data directory"));
 }
 
-// False for anything but 16 hexadecimal digits.
+// False for anything but 16 lowercase hexadecimal digits.
 bool ParseId(absl::string_view text, uint64_t* id) {
-  if (text.size() != 16) return false;
-  *id = 0;
-  for (const char c : text) {
-    if (!absl::ascii_isxdigit(c) || absl::ascii_isupper(c)) return false;
-    *id = *id << 4 | static_cast<uint64_t>(
-                         absl::ascii_isdigit(c) ? c - '0' : c - 'a' + 10);
-  }
-  return true;
+  return absl::SimpleHexAtoi(text, id) && FormatId(*id) == text;
 }
 
 // The lines between the title and the checksum, once both have been checked.

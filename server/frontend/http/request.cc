@@ -20,12 +20,6 @@ absl::Status Wrong(absl::string_view what) {
   return absl::InvalidArgumentError(what);
 }
 
-int HexDigit(char c) {
-  if (c >= '0' && c <= '9') return c - '0';
-  c = absl::ascii_tolower(c);
-  return c >= 'a' && c <= 'f' ? c - 'a' + 10 : -1;
-}
-
 // Digits alone: no sign, no blanks.
 bool ParseDigits(absl::string_view text, uint64_t* number) {
   return !text.empty() &&
@@ -95,16 +89,14 @@ absl::StatusOr<std::string> PercentDecode(absl::string_view text, Part part) {
       out += ' ';
     } else if (text[i] != '%') {
       out += text[i];
-    } else {
-      const int high = i + 2 < text.size() ? HexDigit(text[i + 1]) : -1;
-      const int low = i + 2 < text.size() ? HexDigit(text[i + 2]) : -1;
-      if (high < 0 || low < 0) {
-        return Wrong(
-            "a % in the URL is not followed by two hexadecimal digits; write a "
-            "literal % as %25");
-      }
-      out += static_cast<char>(high * 16 + low);
+    } else if (i + 2 < text.size() && absl::ascii_isxdigit(text[i + 1]) &&
+               absl::ascii_isxdigit(text[i + 2])) {
+      out += absl::HexStringToBytes(text.substr(i + 1, 2));
       i += 2;
+    } else {
+      return Wrong(
+          "a % in the URL is not followed by two hexadecimal digits; write a "
+          "literal % as %25");
     }
   }
   return out;
