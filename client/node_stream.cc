@@ -2,7 +2,6 @@
 
 #include <utility>
 
-#include "absl/strings/str_cat.h"
 #include "client/frame_codec.h"
 #include "client/grpc_call.h"
 #include "client/wire.h"

@@ -10,7 +10,6 @@
 #include <utility>
 
 #include "absl/container/flat_hash_set.h"
-#include "absl/strings/str_cat.h"
 #include "server/log/logging.h"
 #include "server/os/listen_address.h"
 #include "server/os/local_address.h"

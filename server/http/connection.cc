@@ -19,7 +19,6 @@
 #include <boost/beast/core/flat_buffer.hpp>
 
 #include "absl/strings/match.h"
-#include "absl/strings/str_cat.h"
 #include "absl/strings/string_view.h"
 #include "absl/time/clock.h"
 #include "kv/net/stream.h"

@@ -9,7 +9,6 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
-#include "absl/time/clock.h"
 #include "server/base/identity_file.h"
 #include "server/log/logging.h"
 #include "server/os/local_address.h"

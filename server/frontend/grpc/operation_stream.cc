@@ -2,7 +2,6 @@
 
 #include <string>
 #include <utility>
-#include <vector>
 
 #include "server/frontend/grpc/operation_codec.h"
 #include "server/request/operation_intake.h"

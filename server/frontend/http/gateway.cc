@@ -1,7 +1,5 @@
 #include "server/frontend/http/gateway.h"
 
-#include <functional>
-#include <optional>
 #include <utility>
 
 #include "absl/algorithm/container.h"
