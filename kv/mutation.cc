@@ -1,5 +1,7 @@
 #include "kv/mutation.h"
 
+#include <charconv>
+#include <cstdint>
 #include <utility>
 
 #include "absl/strings/str_cat.h"
@@ -16,9 +18,34 @@ Mutation RejectWrite(Code code) {
   return {.effect = Mutation::Effect::kReject, .rejection = code};
 }
 
+// Only the text that Increment() writes: no spaces, "+" or leading zeros. The
+// replicas must agree, so this must never accept more or less.
+std::optional<int64_t> ParseCounter(absl::string_view text) {
+  int64_t number = 0;
+  const auto parsed =
+      std::from_chars(text.data(), text.data() + text.size(), number);
+  if (parsed.ec != std::errc() || absl::StrCat(number) != text) {
+    return std::nullopt;
+  }
+  return number;
+}
+
+Mutation Increment(const Options& options, absl::string_view current) {
+  const std::optional<int64_t> before = ParseCounter(current);
+  if (!before) return RejectWrite(Code::kNotANumber);
+  int64_t after = 0;
+  if (__builtin_add_overflow(*before, options.GetSigned(Option::kDelta, 1),
+                             &after) ||
+      after < options.GetSigned(Option::kMin, INT64_MIN) ||
+      after > options.GetSigned(Option::kMax, INT64_MAX)) {
+    return RejectWrite(Code::kOutOfRange);
+  }
+  return StoreComputed(absl::StrCat(after));
+}
+
 }  // namespace
 
-Mutation Mutate(Action action, const Options& /*options*/,
+Mutation Mutate(Action action, const Options& options,
                 absl::string_view operand,
                 std::optional<absl::string_view> current) {
   switch (action) {
@@ -34,6 +61,8 @@ Mutation Mutate(Action action, const Options& /*options*/,
         return RejectWrite(Code::kValueTooLarge);
       }
       return StoreComputed(absl::StrCat(current.value_or(""), operand));
+    case Action::kIncrement:
+      return Increment(options, current.value_or("0"));
     case Action::kGet:
     case Action::kOpenSession:
     case Action::kScan:

@@ -1,6 +1,7 @@
 // The short forms of kv739_client_execute.
 #include <cstddef>
 #include <cstdint>
+#include <cstdlib>
 
 #include "client/api/requests.h"
 #include "client/lib739kv.h"
@@ -76,6 +77,22 @@ int kv739_client_delete_if(kv739_client* client, const void* key,
                            kv739_result** result) {
   return Call(client, {KV739_DELETE_IF, {key, key_length}, {}, expected},
               timeout_ms, result);
+}
+
+int kv739_client_incr(kv739_client* client, const void* key, size_t key_length,
+                      int64_t delta, int timeout_ms, int64_t* value) {
+  const kv739_request request = {.struct_size = sizeof request,
+                                 .action = KV739_ACTION_INCREMENT,
+                                 .options = KV739_OPTION_DELTA,
+                                 .key = {key, key_length},
+                                 .delta = delta};
+  kv739_result* result = nullptr;
+  const int code = kv739_client_execute(client, &request, timeout_ms, &result);
+  if (code >= 0 && value != nullptr) {
+    *value = std::strtoll(kv739_result_value(result, nullptr), nullptr, 10);
+  }
+  kv739_result_free(result);
+  return code;
 }
 
 int kv739_client_get_async(kv739_client* client, const void* key,

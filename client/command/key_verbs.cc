@@ -28,7 +28,7 @@ struct KeyArguments {
 // The result of a request that did not fail.
 struct KeyResult {
   int code = 0;                            // of kv739_client_execute
-  std::optional<absl::string_view> value;  // if the key existed
+  std::optional<absl::string_view> value;  // if the result has one
   std::string version;                     // text, because JSON readers round
 };
 
@@ -70,6 +70,31 @@ void TakeCas(CLI::App* verb, KeyArguments* a) {
 void TakeDelete(CLI::App* verb, KeyArguments* a) {
   TakeVersion(verb, a, "--if-version",
               "Delete only if the key has this version");
+}
+
+void TakeIncrement(CLI::App* verb, KeyArguments* a) {
+  const auto add = [&](const char* name, uint64_t option, int64_t* number,
+                       const char* help) {
+    // The parser's own conversion reads 010 as octal and ignores overflow.
+    const auto set = [=](const std::string& word) {
+      if (!absl::SimpleAtoi(word, number)) {
+        throw CLI::ValidationError(name,
+                                   "not a 64-bit integer: " + Escape(word));
+      }
+      a->request.options |= option;
+    };
+    verb->add_option_function<std::string>(name, set, help)->type_name("N");
+  };
+  add("N", KV739_OPTION_DELTA, &a->request.delta,
+      "Amount to add, which may be negative (default: 1)");
+  add("--min", KV739_OPTION_MIN, &a->request.min,
+      "Fail if the new value would be less than this");
+  add("--max", KV739_OPTION_MAX, &a->request.max,
+      "Fail if the new value would be greater than this");
+  verb->footer(
+      "A counter is a 64-bit decimal integer; a missing key counts as 0. If "
+      "the value is not a counter, or the new value would be out of range, "
+      "nothing is written and the exit status is 1.");
 }
 
 // ---- output; each function returns the exit status ----
@@ -160,6 +185,17 @@ int ReportDelete(Context& context, const KeyArguments& a, const KeyResult& r) {
                                ", not ", a.request.if_version));
 }
 
+int ReportIncrement(Context& context, const KeyArguments& a,
+                    const KeyResult& r) {
+  context.changed = true;
+  const std::string value(r.value.value_or(""));
+  context.Show(value + "\n", {{"key", ValueJson(a.key)},
+                              {"existed", r.code == 0},
+                              {"value", value},
+                              {"version", r.version}});
+  return kOk;
+}
+
 // ---- the commands, in the order of --help ----
 
 struct KeyVerb {
@@ -185,6 +221,9 @@ constexpr KeyVerb kKeyVerbs[] = {
     {"append", "Append to a value, creating the key if needed",
      "kv739 append greeting ', world'", KV739_ACTION_APPEND, TakeValue,
      ReportPut},
+    {"incr", "Add to a counter and print the new value",
+     "kv739 incr visits\nkv739 incr stock -5 --min 0", KV739_ACTION_INCREMENT,
+     TakeIncrement, ReportIncrement},
     {"cas", "Store a value only if the key's version matches",
      "kv739 cas lock 0 worker-1", KV739_ACTION_PUT, TakeCas, ReportCas},
     {"del", "Delete a key (exit status 1 if it is missing)",
@@ -226,7 +265,10 @@ int RunKeyVerb(Context& context, const KeyVerb& verb, const KeyArguments& a) {
   KeyResult result = {code, {}, absl::StrCat(kv739_result_version(raw))};
   size_t length = 0;
   const char* bytes = kv739_result_value(raw, &length);
-  if (kv739_result_found(raw) != 0) result.value.emplace(bytes, length);
+  // A new counter was not found, but has a value.
+  if (length > 0 || kv739_result_found(raw) != 0) {
+    result.value.emplace(bytes, length);
+  }
   return verb.report(context, a, result);
 }
 

@@ -23,6 +23,9 @@ namespace kv739::kv {
 enum class Option : uint8_t {
   kIfVersion,  // write only if the key has this version; 0: if it is absent
   kBlind,      // do not read or return the old value
+  kDelta,      // what to add; 1 if absent
+  kMin,        // the bounds of a counter's new value
+  kMax,
 };
 
 struct OptionRow {
@@ -38,6 +41,12 @@ constexpr OptionRow Describe(Option option) {
       return {"if_version", kUnsigned};
     case Option::kBlind:
       return {"blind", kFlag};
+    case Option::kDelta:
+      return {"delta", kSigned};
+    case Option::kMin:
+      return {"min", kSigned};
+    case Option::kMax:
+      return {"max", kSigned};
   }
   return {};
 }
@@ -60,6 +69,7 @@ enum class Action : uint8_t {
   kScan = 6,
   kDirectory = 7,
   kAudit = 8,
+  kIncrement = 9,
 };
 
 struct ActionRow {
@@ -123,6 +133,15 @@ constexpr ActionRow Describe(Action action) {
               .takes_value = true};
     case Action::kAudit:
       return {.name = "audit", .kind = kInternal, .role = Role::kNode};
+    case Action::kIncrement:
+      return {
+          .name = "increment",
+          .verb = "incr",
+          .summary = "Add delta (default 1) to a counter, within min and max",
+          .options = MaskOf(kDelta, kMin, kMax),
+          .needs_disk_space = true,
+          .returns_new_value = true,
+          .level = kRequestLevel};
   }
   return {};
 }
@@ -148,6 +167,8 @@ enum class Code : uint8_t {
   kTimeout,      // the client retried until the deadline
   kClosed,       // the client was closed first
   kUnsupported,  // some servers are too old
+  kNotANumber,
+  kOutOfRange,
 };
 
 struct CodeRow {
@@ -199,6 +220,12 @@ constexpr CodeRow Describe(Code code) {
       return {"closed", 5, Status::kCancelled};
     case Code::kUnsupported:
       return {"unsupported", 13, Status::kUnimplemented};
+    case Code::kNotANumber:
+      return {"not_a_number", 14, Status::kOutOfRange,
+              "the value is not a decimal integer of 64 bits"};
+    case Code::kOutOfRange:
+      return {"out_of_range", 15, Status::kOutOfRange,
+              "the new value would be below min, above max, or beyond 64 bits"};
   }
   return {};
 }

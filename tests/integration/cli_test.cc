@@ -75,6 +75,20 @@ class CliTest : public ClusterTest {
     EXPECT_EQ(RunJson({"get", "none"}, kNo)["found"], false);
     EXPECT_EQ(RunJson({"del", "j"}, kOk)["old_value"], "two");
   }
+  void CheckIncrement() {
+    ASSERT_TRUE(Eventually([&] { return Run({"incr", "level"}).code == kOk; }));
+    Expect({"incr", "n"}, kOk, "1\n");
+    Expect({"incr", "n", "-6", "--min", "-5"}, kOk, "-5\n");
+    Expect({"incr", "n", "--min", "0"}, kNo, "");
+    Expect({"incr", "n", "6", "--max", "0"}, kNo, "");
+    Expect({"incr", "file"}, kNo, "");
+    Expect({"incr", "n", "9223372036854775808"}, kUsage, "");
+    Expect({"incr", "n", "1.5"}, kUsage, "");
+    Json json = RunJson({"incr", "n", "010"}, kOk);
+    EXPECT_EQ(json["value"], "5");
+    EXPECT_TRUE(json["version"].is_string());
+    EXPECT_EQ(Run({"shell"}, "incr n -2\nincr n\n").output, "3\n4\n");
+  }
   void CheckUsage() {
     EXPECT_EQ(Run({"put", "k"}).code, kUsage);
     EXPECT_EQ(Run({"nonsense"}).code, kUsage);
@@ -111,6 +125,7 @@ TEST_F(CliTest, EveryVerbAndEveryExitCode) {
   ASSERT_NO_FATAL_FAILURE(StartCluster());
   CheckData();
   CheckJson();
+  CheckIncrement();
   CheckUsage();
   CheckShell();
 

@@ -79,6 +79,27 @@ TEST_F(CppClientTest, ASwapSaysWhatIsThere) {
   EXPECT_EQ(client_.Get("swapped"), std::nullopt);
 }
 
+TEST_F(CppClientTest, IncrementsWithinBounds) {
+  // A new cluster rejects increments until it has raised its feature level.
+  ASSERT_TRUE(
+      Eventually([&] { return client_.Try(Op::Increment("level")).ok(); }));
+  EXPECT_EQ(client_.Increment("count"), 1);
+  EXPECT_EQ(client_.Increment("count", -6, {.min = -5}), -5);
+  EXPECT_EQ(client_.Future(Op::Increment("count", 0)).get().value, "-5");
+  client_.Set("text", "five");
+  const auto all = client_.Batch(
+      {Op::Increment("new", INT64_MAX), Op::Increment("new"),
+       Op::Increment("count", 1, {.min = 0}),
+       Op::Increment("count", 6, {.max = 0}), Op::Increment("text")});
+  EXPECT_TRUE(all[0].value().done);
+  EXPECT_EQ(all[0].value().value, "9223372036854775807");
+  for (size_t i = 1; i < all.size(); ++i) {
+    ASSERT_FALSE(all[i].ok()) << i;
+    EXPECT_EQ(all[i].error().code(), KV739_E_REFUSED) << i;
+  }
+  EXPECT_EQ(client_.Get("count"), "-5");
+}
+
 TEST_F(CppClientTest, RunsAGeneralRequest) {
   kv739_request request = {};
   request.action = KV739_ACTION_PUT;

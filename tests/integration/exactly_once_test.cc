@@ -1,7 +1,12 @@
 // A write that is sent again is done once.
+#include <algorithm>
+#include <atomic>
 #include <string>
+#include <thread>
+#include <vector>
 
 #include "absl/strings/str_cat.h"
+#include "client/lib739kv.h"
 #include "tests/integration/cluster_test.h"
 
 namespace kv739::test {
@@ -54,6 +59,42 @@ class ExactlyOnceTest : public ClusterTest {
     });
   }
 };
+
+TEST_F(ExactlyOnceTest, IncrementsUnderALeaderKillCountEachOnce) {
+  ASSERT_NO_FATAL_FAILURE(StartCluster());
+  kv739_client* client = nullptr;
+  ASSERT_EQ(kv739_open(cluster().config().c_str(), nullptr, &client), KV739_OK);
+  std::atomic<bool> stop{false};
+  std::atomic<int64_t> done{0};
+  std::vector<std::vector<int64_t>> seen(8);
+  std::vector<std::thread> threads;
+  threads.reserve(seen.size());
+  for (std::vector<int64_t>& values : seen) {
+    threads.emplace_back([&, mine = &values] {
+      for (; !stop; ++done) {
+        ASSERT_GE(
+            kv739_client_incr(client, "n", 1, 1, 60'000, &mine->emplace_back()),
+            0)
+            << kv739_last_error();
+      }
+    });
+  }
+  EXPECT_TRUE(Eventually([&] { return done > 200; }));
+  cluster().KillHard(cluster().WaitForLeader(cluster().only_group()));
+  const int64_t before = done;
+  EXPECT_TRUE(Eventually([&] { return done > before + 200; }));
+  stop = true;
+  for (std::thread& thread : threads) thread.join();
+  kv739_close(client);
+  std::vector<int64_t> all;
+  for (const auto& values : seen) {
+    all.insert(all.end(), values.begin(), values.end());
+  }
+  std::sort(all.begin(), all.end());
+  for (size_t i = 0; i < all.size(); ++i)
+    ASSERT_EQ(all[i], static_cast<int64_t>(i) + 1);
+  EXPECT_EQ(OpenClient()->Get("n").seen, absl::StrCat(all.size()));
+}
 
 TEST_F(ExactlyOnceTest, ARetryGetsItsFirstAnswerFromTheNextLeaderToo) {
   ASSERT_NO_FATAL_FAILURE(StartCluster());

@@ -11,6 +11,7 @@
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
+#include "kv/base/types.h"
 #include "tests/integration/cluster_test.h"
 #include "tests/support/tcp.h"
 
@@ -65,7 +66,7 @@ class HttpTest : public SharedClusterTest {
     // What the release did not have works once all servers know it.
     ASSERT_TRUE(Eventually([] {
       const auto map = cluster().NewestMap();
-      return map.ok() && map->feature_level() > 0;
+      return map.ok() && map->feature_level() == kv::kFeatureLevel;
     }));
     // Word for word, answers name the leader.
     ASSERT_TRUE(cluster().TransferLeader(cluster().only_group(), 0).ok());
@@ -123,6 +124,33 @@ TEST_F(HttpTest, RawBytesWithVersions) {
   EXPECT_EQ(gone.status, 404);
   EXPECT_EQ(gone.json()["code"], "no_such_key");
   EXPECT_EQ(Ask("HEAD", "/v1/kv/raw/%00").status, 404);
+}
+
+TEST_F(HttpTest, Counters) {
+  const HttpAnswer first = Ask("POST", "/v1/incr/visits");
+  EXPECT_EQ(first.json()["value"], "1") << first.body;
+  EXPECT_EQ(first.json()["existed"], false);
+  EXPECT_TRUE(first.json()["version"].is_string());
+  EXPECT_EQ(Ask("POST", "/v1/incr/visits?delta=-3").json()["value"], "-2");
+  const HttpAnswer bounded = Ask("POST", "/v1/incr/visits?delta=-1&min=-2");
+  EXPECT_EQ(bounded.status, 409);
+  EXPECT_EQ(bounded.json()["code"], "out_of_range");
+  EXPECT_THAT(bounded.json()["message"].get<std::string>(),
+              ::testing::HasSubstr(R"(holds "-2")"));
+  for (const char* query : {"delta=", "delta=1.5", "delta=9223372036854775808",
+                            "by=1", "if_version=1"}) {
+    EXPECT_EQ(Ask("POST", absl::StrCat("/v1/incr/visits?", query)).status, 400)
+        << query;
+  }
+  EXPECT_EQ(Ask("POST", "/v1/incr/visits", "5").status, 400);
+  EXPECT_EQ(Ask("POST", "/v1/incr/visits", "", {"If-Match: *"}).status, 400);
+  const nlohmann::json results = Ask("POST", "/v1/batch", R"({"operations": [
+      {"op": "incr", "key": "visits", "delta": "-9223372036854775806"},
+      {"op": "append", "key": "visits", "value": "x"},
+      {"op": "incr", "key": "visits"}]})")
+                                     .json()["results"];
+  EXPECT_EQ(results[0]["value"], "-9223372036854775808") << results;
+  EXPECT_EQ(results[2]["code"], "not_a_number") << results;
 }
 
 TEST_F(HttpTest, OperatorsSteerAndSeeWhatHasHappened) {

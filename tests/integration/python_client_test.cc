@@ -41,6 +41,14 @@ class PythonClientTest : public SharedClusterTest {
     return {"CLUSTER=" + cluster().config(), "PYTHONPATH=client/python",
             "LD_LIBRARY_PATH=" LIB739KV_DIR, "PYTHONDONTWRITEBYTECODE=1"};
   }
+  // A new cluster rejects increments until it has raised its feature level.
+  static void WaitForFeatureLevel() {
+    EXPECT_TRUE(Eventually([] {
+      const auto ran = RunCommand(
+          {CommandProgram(), "-c", cluster().config(), "incr", "level"});
+      return ran.ok() && ran->code == 0;
+    }));
+  }
   static void Run(std::vector<std::string> arguments,
                   const std::string& python = kPython) {
     SCOPED_TRACE(python);
@@ -53,12 +61,14 @@ class PythonClientTest : public SharedClusterTest {
 };
 
 TEST_F(PythonClientTest, CallsThatWait) {
+  WaitForFeatureLevel();
   for (const std::string& python : Interpreters()) {
     Run({"-X", "dev", std::string(kPrograms) + "client.py"}, python);
   }
 }
 
 TEST_F(PythonClientTest, CallsOfAsyncio) {
+  WaitForFeatureLevel();
   for (const std::string& python : Interpreters()) {
     Run({"-X", "dev", std::string(kPrograms) + "asynchronous.py"}, python);
   }

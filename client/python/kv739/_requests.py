@@ -4,11 +4,12 @@ All of them use the general call of lib739kv.h. A new action changes only this m
 """
 
 import ctypes
-from ctypes import POINTER, c_char_p, c_int, c_size_t, c_uint64, c_void_p
+import struct
+from ctypes import POINTER, c_char_p, c_int, c_int64, c_size_t, c_uint64, c_void_p
 from typing import Any, Awaitable, Callable, List, NamedTuple, Optional, Sequence, TypeVar, Union
 
 from . import _library as lib
-from ._errors import BatchError, Error
+from ._errors import BatchError, Error, InvalidArgument
 from ._library import declare, quick, waiting
 from ._values import Answer, Bytes, to_bytes
 
@@ -18,11 +19,13 @@ Seconds = Optional[float]
 Convert = Callable[["Operation", int, Any], T]
 
 # KV739_ACTION_* and KV739_OPTION_*.
-_GET, _PUT, _DELETE, _APPEND = 1, 2, 3, 4
+_GET, _PUT, _DELETE, _APPEND, _INCREMENT = 1, 2, 3, 4, 9
 _IF_VERSION, _BLIND = 0x1, 0x2
+_DELTA, _MIN, _MAX = 0x4, 0x8, 0x10
+_NUMBERS = struct.Struct("3q")  # delta, min, max
 
 # The values of Operation.kind, and the action, `stale` and options of each.
-GET, GET_STALE, PUT, DELETE, APPEND, CAS, DELETE_IF, SET = range(1, 9)
+GET, GET_STALE, PUT, DELETE, APPEND, CAS, DELETE_IF, SET, INCR = range(1, 10)
 _KINDS = {
     GET: (_GET, 0, 0),
     GET_STALE: (_GET, 1, 0),
@@ -32,8 +35,9 @@ _KINDS = {
     CAS: (_PUT, 0, _IF_VERSION),
     DELETE_IF: (_DELETE, 0, _IF_VERSION),
     SET: (_PUT, 0, _BLIND),
+    INCR: (_INCREMENT, 0, 0),
 }
-_WRITE_ALWAYS = {PUT, APPEND}
+_WRITE_ALWAYS = {PUT, APPEND, INCR}
 
 
 class Request(ctypes.Structure):
@@ -49,6 +53,9 @@ class Request(ctypes.Structure):
         ("value", c_char_p),
         ("value_length", c_size_t),
         ("if_version", c_uint64),
+        ("delta", c_int64),
+        ("min", c_int64),
+        ("max", c_int64),
     ]
 
 
@@ -97,6 +104,21 @@ class Operation(NamedTuple):
     @staticmethod
     def delete_if(key: Bytes, expected: int) -> "Operation":
         return Operation(DELETE_IF, to_bytes(key), b"", expected)
+
+    @staticmethod
+    def incr(
+        key: Bytes, delta: int = 1, *, min: Optional[int] = None, max: Optional[int] = None
+    ) -> "Operation":
+        """The Answer has the new value as decimal text."""
+        numbers = (delta, 0 if min is None else min, 0 if max is None else max)
+        for name, number in zip(("delta", "min", "max"), numbers):
+            if isinstance(number, bool) or not isinstance(number, int):
+                raise TypeError(f"{name} must be an int, not {type(number).__name__}")
+            if not -(2**63) <= number < 2**63:
+                raise InvalidArgument(f"{name} must be between -2**63 and 2**63 - 1")
+        # The tuple was released with four fields, so these two carry the options.
+        options = _DELTA | (0 if min is None else _MIN) | (0 if max is None else _MAX)
+        return Operation(INCR, to_bytes(key), _NUMBERS.pack(*numbers), options)
 
     @property
     def writes(self) -> bool:
@@ -156,6 +178,22 @@ class BlockingCalls:
         """Deletes the key only if its version is `expected`, which must not be 0."""
         return self._run(Operation.delete_if(key, expected), timeout, _answer)
 
+    def incr(
+        self,
+        key: Bytes,
+        delta: int = 1,
+        *,
+        min: Optional[int] = None,
+        max: Optional[int] = None,
+        timeout: Seconds = None,
+    ) -> int:
+        """Adds `delta` to a counter and returns the new value. A missing key counts as 0.
+
+        Raises Refused, and writes nothing, if the stored value is not a 64-bit decimal
+        integer, or if the new one would overflow or be below `min` or above `max`.
+        """
+        return self._run(Operation.incr(key, delta, min=min, max=max), timeout, _number)
+
 
 class AsyncCalls:
     """The methods of AsyncClient on one key."""
@@ -191,11 +229,28 @@ class AsyncCalls:
     async def delete_if(self, key: Bytes, expected: int, *, timeout: Seconds = None) -> Answer:
         return await self._run(Operation.delete_if(key, expected), timeout, _answer)
 
+    async def incr(
+        self,
+        key: Bytes,
+        delta: int = 1,
+        *,
+        min: Optional[int] = None,
+        max: Optional[int] = None,
+        timeout: Seconds = None,
+    ) -> int:
+        return await self._run(Operation.incr(key, delta, min=min, max=max), timeout, _number)
+
 
 def request_of(operation: Operation) -> Request:
     kind, key, value, expected = operation
     action, stale, options = _KINDS.get(kind, (0, 0, 0))  # the library rejects action 0
-    return Request(_SIZE, action, stale, options, key, len(key), value, len(value), expected)
+    if kind == INCR:
+        numbers = _NUMBERS.unpack(value)
+        return Request(_SIZE, action, 0, expected, key, len(key), None, 0, 0, *numbers)
+    # Fields that the kind does not take are ignored.
+    length = len(value) if action in (_PUT, _APPEND) else 0
+    version = expected if options == _IF_VERSION else 0
+    return Request(_SIZE, action, stale, options, key, len(key), value, length, version)
 
 
 def requests_of(operations: Sequence[Operation]) -> "ctypes.Array[Request]":
@@ -206,8 +261,13 @@ def _value(operation: Operation, code: int, result: Any) -> Optional[bytes]:
     return lib.value_of(result) if code == 0 else None
 
 
+def _number(operation: Operation, code: int, result: Any) -> int:
+    return int(lib.value_of(result))
+
+
 def _answer(operation: Operation, code: int, result: Any) -> Answer:
-    value = lib.value_of(result) if quick.kv739_result_found(result) else None
+    has_value = quick.kv739_result_found(result) or operation.kind == INCR
+    value = lib.value_of(result) if has_value else None
     return Answer(code == 0 or operation.writes_always, value, quick.kv739_result_version(result))
 
 

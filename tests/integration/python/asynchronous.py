@@ -34,6 +34,13 @@ class AsyncClientTest(unittest.IsolatedAsyncioTestCase):
         self.assertTrue(await client.delete_if("async", refused.version))
         self.assertFalse(await client.delete("async"))
 
+    async def test_concurrent_increments_all_count(self) -> None:
+        await self.client.delete("async/n")
+        values = await asyncio.gather(*(self.client.incr("async/n") for _ in range(50)))
+        self.assertEqual(sorted(values), list(range(1, 51)))
+        with self.assertRaises(kv739.Refused):
+            await self.client.incr("async/n", max=50)
+
     async def test_a_thousand_at_once(self) -> None:
         expected = {b"many/%d" % i: b"%d" % i for i in range(1000)}
         await asyncio.gather(*(self.client.put(*item) for item in expected.items()))

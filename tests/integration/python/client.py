@@ -79,6 +79,24 @@ class ClientTest(unittest.TestCase):
         self.assertTrue(client.delete_if("swapped", kept.version))
         self.assertIsNone(client.get("swapped"))
 
+    def test_incr_stays_within_its_bounds(self) -> None:
+        client = self.client
+        self.assertEqual(client.incr("n"), 1)
+        self.assertEqual(client.incr("n", -6, min=-5), -5)
+        with self.assertRaisesRegex(kv739.Refused, "-5"):
+            client.incr("n", 6, max=0)
+        with self.assertRaises(kv739.Refused):
+            client.incr("n", min=0)
+        for name in ("delta", "min", "max"):
+            for wrong in (2**63, -(2**63) - 1):
+                self.assertRaises(kv739.InvalidArgument, client.incr, "n", **{name: wrong})
+            for other in (True, 1.0, "1"):
+                self.assertRaises(TypeError, client.incr, "n", **{name: other})
+        self.assertEqual(client.incr("n", 0), -5)
+        lowest = client.batch([kv739.Operation.incr("lowest", -(2**63))])[0]
+        self.assertEqual(lowest[:2], (True, b"-9223372036854775808"))
+        self.assertRaises(kv739.Refused, client.incr, "lowest", -1)
+
     def test_iterators_go_over_all_pages(self) -> None:
         expected = {b"scan/%d" % i: b"%d" % i for i in range(1500)}
         self.client.batch([kv739.Operation.put(*item) for item in expected.items()])

@@ -86,5 +86,17 @@ TEST_F(HandleTest, ExecuteTakesLaterStructsThatAskForNothingNew) {
   EXPECT_EQ(cluster_.value("b"), "v");
 }
 
+// These servers speak only the gRPC stream of the first release.
+TEST_F(HandleTest, ANewActionIsNeverSentToAnOldServer) {
+  EXPECT_EQ(kv739_client_incr(client_, "k", 1, 1, 0, nullptr), KV739_E_REFUSED);
+  EXPECT_THAT(kv739_last_error(),
+              ::testing::AllOf(::testing::HasSubstr(cluster_.address(0)),
+                               ::testing::HasSubstr("feature level 4")));
+  EXPECT_EQ(Get("k"), 1);
+  kv739_stats stats;
+  ASSERT_EQ(kv739_client_stats(client_, &stats, sizeof stats), KV739_OK);
+  EXPECT_EQ(stats.other.failed, 1u);
+}
+
 }  // namespace
 }  // namespace kv739

@@ -8,6 +8,8 @@
 #include <string>
 #include <vector>
 
+#include "absl/strings/escaping.h"
+
 namespace kv739::kv {
 namespace {
 
@@ -182,6 +184,32 @@ TEST(CommandWithOldValue, HasOneForm) {
   EXPECT_FALSE(DecodeCommand(front + '\0')->old->existed);
   put.op = Op::kAppend;
   EXPECT_FALSE(DecodeCommand(EncodeCommand(put)).ok());
+}
+
+// Servers below feature level 4 must never meet operation 12.
+TEST(Command, OnlyActionsOfLevelFourUseTheGeneralOperation) {
+  for (const Label label : AllLabels()) {
+    if (label.IsRead()) continue;
+    Request request{{label.action}};
+    if (label.variant) request.options.Set(Option::kIfVersion, 1);
+    const Command command = CommandOf(request, 1);
+    EXPECT_EQ(command.op == Op::kStep, request.level() >= kRequestLevel)
+        << label.name();
+    EXPECT_EQ(ActionOf(command), label.action);
+  }
+}
+
+TEST(Command, TheGeneralOperationHasTheDocumentedBytes) {
+  Request request{{Action::kIncrement, "k"}};
+  request.options.Set(Option::kDelta, 5);
+  request.options.Set(Option::kMax, 300);
+  const std::string bytes = EncodeCommand(CommandOf(request, 1));
+  EXPECT_EQ(absl::BytesToHexString(bytes),
+            "010c010000000000000000016b00091405ac02");
+  const absl::StatusOr<Command> decoded = DecodeCommand(bytes);
+  ASSERT_TRUE(decoded.ok());
+  EXPECT_EQ(decoded->action, request.action);
+  EXPECT_EQ(decoded->options, request.options);
 }
 
 }  // namespace

@@ -101,6 +101,70 @@ TEST_P(ExactlyOnce, RepetitionsGetTheFirstAnswer) {
   }
 }
 
+Command IncrementBy(int64_t delta, int64_t min = INT64_MIN,
+                    int64_t max = INT64_MAX) {
+  Command c = Make(Op::kStep, "", 0, 0, 0);
+  c.action = Action::kIncrement;
+  c.options.Set(Option::kDelta, delta);
+  c.options.Set(Option::kMin, min);
+  c.options.Set(Option::kMax, max);
+  return c;
+}
+
+TEST_P(ExactlyOnce, CountersAreDecimalIntegersWithinBounds) {
+  // The new value, or the name of the rejection, which must change nothing.
+  const auto add = [&](const std::string& before, const Command& increment) {
+    const Version version = group_.Do(Op::kPut, "k", before).version;
+    const ApplyResult result = group_.Do(increment);
+    if (const std::optional<Code> rejection = RejectionOf(result.code)) {
+      EXPECT_EQ(result.old_value, before.substr(0, 64));
+      EXPECT_EQ(group_.Get("k"), before);
+      EXPECT_EQ(group_.machine().last_version(), version);
+      return std::string(Describe(*rejection).name);
+    }
+    EXPECT_EQ(group_.Get("k"), result.old_value);
+    return result.old_value;
+  };
+  const ApplyResult first = group_.Do(IncrementBy(5));
+  EXPECT_FALSE(first.existed);
+  EXPECT_EQ(first.old_value, "5");
+  EXPECT_EQ(add("5", IncrementBy(-7)), "-2");
+  EXPECT_EQ(add("5", IncrementBy(0)), "5");
+  EXPECT_EQ(add("9223372036854775806", IncrementBy(1)), "9223372036854775807");
+  EXPECT_EQ(add("0", IncrementBy(INT64_MIN)), "-9223372036854775808");
+  EXPECT_EQ(add("9223372036854775807", IncrementBy(1)), "out_of_range");
+  EXPECT_EQ(add("-1", IncrementBy(INT64_MIN)), "out_of_range");
+  EXPECT_EQ(add("9", IncrementBy(1, 0, 10)), "10");
+  EXPECT_EQ(add("10", IncrementBy(1, 0, 10)), "out_of_range");
+  EXPECT_EQ(add("0", IncrementBy(-1, 0, 10)), "out_of_range");
+  for (const std::string& text : std::vector<std::string>{
+           "", " 1", "1\n", "+1", "01", "-0", "1.0", "x", "9223372036854775808",
+           std::string(5000, '1')}) {
+    EXPECT_EQ(add(text, IncrementBy(1)), "not_a_number") << text;
+  }
+}
+
+TEST_P(ExactlyOnce, ARepeatedIncrementGetsItsFirstResultOrRejection) {
+  const SessionId s = group_.OpenSession();
+  std::vector<Command> commands = {IncrementBy(2), IncrementBy(1, 0, 2)};
+  std::vector<ApplyResult> first;
+  for (Command& c : commands) {
+    c.session = s;
+    c.sequence = first.size() + 1;
+    c.floor = 1;
+    first.push_back(group_.Do(c));
+    first.back().duplicate = true;
+  }
+  EXPECT_EQ(RejectionOf(first[1].code), Code::kOutOfRange);
+  group_.Do(Op::kPut, "k", "0");  // both would succeed now
+  ASSERT_TRUE(group_.engine().Flush().ok());
+  group_.CrashAndReplay();
+  for (size_t i = 0; i < commands.size(); ++i) {
+    ExpectSame(group_.Do(commands[i]), first[i]);
+  }
+  EXPECT_EQ(group_.Get("k"), "0");
+}
+
 TEST_P(ExactlyOnce, RepetitionInTheSameBatch) {
   const SessionId s = group_.OpenSession();
   const std::string large(5000, 'L');

@@ -149,6 +149,21 @@ TEST(HostTest, WhatOldServersLackIsNotRefusedForGood) {
   EXPECT_TRUE(done.swapped);
 }
 
+TEST(HostTest, ANewActionNamesTheServersThatAreTooOld) {
+  HostCluster cluster(5);
+  ASSERT_TRUE(cluster.Change(kv::RaiseLevel{1}).ok());
+  const Operation increment = testing::Make({kv::Action::kIncrement}, "a");
+  // The level may still be about to rise.
+  EXPECT_EQ(cluster.Call(increment).code, kv::Code::kUnavailable);
+  const int leader = cluster.ElectLeader(kGroup);
+  const kv::NodeInfo& old = cluster.map().nodes[(leader + 1) % 5];
+  cluster.host(leader)->OnPeerLevel(old.id, 1);
+  const kv::Result rejected = cluster.Call(increment);
+  EXPECT_EQ(rejected.code, kv::Code::kUnsupported);
+  EXPECT_EQ(rejected.message, "increment needs feature level 4: upgrade " +
+                                  old.address.ToString());
+}
+
 // Submits a request for a session to the leader, without waiting.
 void AskForSession(HostCluster& cluster, uint64_t tag) {
   Operation operation;
