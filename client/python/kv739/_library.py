@@ -213,9 +213,8 @@ def page_of(page: Any) -> Page:
 
 def stats_of(handle: Optional[Handle]) -> Stats:
     kinds = 7
-    counters = (c_uint64 * (3 * kinds + 7 + 3))()
+    counters = (c_uint64 * (3 * kinds + 7))()
     check(quick.kv739_client_stats(handle, counters, ctypes.sizeof(counters)))
     values: List[Any] = list(counters)
     fields: List[Any] = [Outcomes(*values[3 * i : 3 * i + 3]) for i in range(kinds)]
-    fields += [*values[3 * kinds : -3], Outcomes(*values[-3:])]
-    return Stats(*fields)
+    return Stats(*fields, *values[3 * kinds :])

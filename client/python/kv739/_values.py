@@ -55,4 +55,3 @@ class Stats(NamedTuple):
     disconnects: int
     bytes_sent: int
     bytes_received: int
-    other: Outcomes = Outcomes(0, 0, 0)  # operations that have no field above

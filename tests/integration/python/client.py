@@ -141,7 +141,7 @@ class ClientTest(unittest.TestCase):
         self.assertEqual(stats.put, (10, 0, 0))
         self.assertEqual(stats.get.done, 1)
         self.assertEqual(stats.in_flight, 0)
-        self.assertEqual(stats.other, (0, 0, 0))
+        self.assertEqual(len(stats), 14)  # programs may unpack it
         self.assertGreaterEqual(stats.bytes_sent, 140)
         self.assertGreaterEqual(stats.connects, 1)
 
