@@ -16,13 +16,10 @@
 
 #include <memory>
 #include <mutex>
-#include <optional>
 #include <string>
-#include <vector>
 
 #include "absl/base/thread_annotations.h"
 #include "absl/status/status.h"
-#include "absl/status/statusor.h"
 #include "client/engine.h"
 #include "client/link.h"
 #include "client/map_fetch.h"

@@ -1,6 +1,5 @@
 #include "client/command/help.h"
 
-#include <memory>
 #include <string>
 #include <vector>
 

@@ -8,7 +8,6 @@
 #include <string>
 
 #include "absl/status/statusor.h"
-#include "absl/strings/string_view.h"
 #include "kv/cluster/cluster_file.h"
 
 namespace kv739::kv {

@@ -4,14 +4,12 @@
 #ifndef KV739_KV_REQUEST_REQUEST_H_
 #define KV739_KV_REQUEST_REQUEST_H_
 
-#include <array>
 #include <cstdint>
 #include <memory>
 #include <optional>
 #include <string>
 
 #include "absl/status/status.h"
-#include "absl/strings/string_view.h"
 #include "absl/types/span.h"
 #include "kv/base/types.h"
 #include "kv/request/options.h"

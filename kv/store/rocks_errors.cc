@@ -3,7 +3,6 @@
 #include <rocksdb/db.h>
 
 #include <chrono>
-#include <string>
 #include <utility>
 
 #include "kv/store/rocks_support.h"

@@ -6,7 +6,6 @@
 #include <utility>
 
 #include "absl/strings/match.h"
-#include "absl/strings/string_view.h"
 #include "kv/store/rocks_multi_get.h"
 #include "kv/store/rocks_read_watch.h"
 

@@ -5,7 +5,6 @@
 #define KV739_SERVER_NOTIFICATION_H_
 
 #include <algorithm>
-#include <chrono>
 #include <condition_variable>
 #include <mutex>
 

@@ -3,7 +3,6 @@
 #include <cstdint>
 #include <functional>
 #include <map>
-#include <utility>
 
 #include "absl/status/statusor.h"
 #include "absl/strings/match.h"

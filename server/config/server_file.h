@@ -3,8 +3,6 @@
 #ifndef KV739_SERVER_SERVER_FILE_H_
 #define KV739_SERVER_SERVER_FILE_H_
 
-#include <string>
-
 #include "absl/status/status.h"
 #include "absl/strings/string_view.h"
 #include "server/config/peers.h"

@@ -1,6 +1,4 @@
 // What a server answers to one that starts, and to one that joins.
-#include <memory>
-#include <string>
 #include <utility>
 
 #include "absl/strings/str_cat.h"

@@ -9,7 +9,6 @@
 #include <set>
 #include <utility>
 
-#include "absl/strings/str_cat.h"
 #include "server/os/listen_address.h"
 #include "server/os/local_address.h"
 

@@ -10,7 +10,6 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
-#include "absl/time/clock.h"
 #include "server/http/error.h"
 #include "server/http/gzip.h"
 #include "server/http/server.h"

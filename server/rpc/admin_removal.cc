@@ -1,6 +1,5 @@
 // Admin.RemoveServer and Admin.RemoveServers.
 #include <memory>
-#include <utility>
 #include <vector>
 
 #include "absl/algorithm/container.h"

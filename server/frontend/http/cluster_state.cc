@@ -1,6 +1,5 @@
 #include "server/frontend/http/cluster_state.h"
 
-#include <string>
 #include <utility>
 
 #include "client/admin/report/event_view.h"

@@ -1,7 +1,6 @@
 #include "server/frontend/http/key_write.h"
 
 #include <memory>
-#include <string>
 #include <utility>
 
 #include "server/frontend/http/answer.h"

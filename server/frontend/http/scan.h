@@ -3,7 +3,6 @@
 #define KV739_SERVER_GATEWAY_SCAN_H_
 
 #include <memory>
-#include <string>
 #include <vector>
 
 #include "kv/base/types.h"

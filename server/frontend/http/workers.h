@@ -4,7 +4,6 @@
 #ifndef KV739_SERVER_GATEWAY_WORKERS_H_
 #define KV739_SERVER_GATEWAY_WORKERS_H_
 
-#include <optional>
 #include <string>
 #include <vector>
 

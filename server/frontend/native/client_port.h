@@ -6,7 +6,6 @@
 #ifndef KV739_SERVER_CLIENT_PORT_H_
 #define KV739_SERVER_CLIENT_PORT_H_
 
-#include <functional>
 #include <memory>
 #include <string>
 #include <utility>
