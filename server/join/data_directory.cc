@@ -149,23 +149,6 @@ absl::Status CheckNew(const std::string& dir) {
   return absl::OkStatus();
 }
 
-absl::Status CheckSame(const std::string& dir, const Identity& found,
-                       const Identity& wanted) {
-  if (found.cluster_id != wanted.cluster_id) {
-    return absl::InvalidArgumentError(
-        absl::StrCat("the data directory ", dir, " belongs to server ",
-                     found.address, " of cluster ", FormatId(found.cluster_id),
-                     ", not to cluster ", FormatId(wanted.cluster_id)));
-  }
-  if (found.node != wanted.node) {
-    return absl::InvalidArgumentError(absl::StrCat(
-        "the data directory ", dir, " belongs to server ", found.address,
-        " (node ", FormatId(found.node.value()), "), not to ", wanted.address,
-        " (node ", FormatId(wanted.node.value()), ")"));
-  }
-  return absl::OkStatus();
-}
-
 class PosixDataDirectory : public DataDirectory {
  public:
   explicit PosixDataDirectory(std::string path) : path_(std::move(path)) {}
@@ -567,30 +550,6 @@ absl::StatusOr<std::string> DataDirectory::FirstObstacle(
 
 absl::StatusOr<bool> DataDirectory::HasIdentity(const std::string& path) {
   return Exists(absl::StrCat(path, "/", kIdentity));
-}
-
-absl::StatusOr<std::unique_ptr<DataDirectory>> DataDirectory::Open(
-    const std::string& path, uint64_t cluster_id, raft::NodeId node,
-    const std::string& address) {
-  if (path.empty() || !node || address.empty() ||
-      address.find_first_of(" \n") != std::string::npos) {
-    return absl::InvalidArgumentError(
-        "a data directory needs a path, a node id and an address");
-  }
-  auto directory = Open(path);
-  if (!directory.ok()) return directory;
-  if (!(*directory)->has_identity()) {
-    absl::Status s = (*directory)->MakeIdentity(cluster_id, node, address);
-    if (!s.ok()) return s;
-    return directory;
-  }
-  Identity wanted;
-  wanted.cluster_id = cluster_id;
-  wanted.node = node;
-  wanted.address = address;
-  absl::Status s = CheckSame(path, (*directory)->identity(), wanted);
-  if (!s.ok()) return s;
-  return directory;
 }
 
 }  // namespace kv739::server

@@ -31,11 +31,6 @@ class DataDirectory {
   // when it holds files but no identity.
   static absl::StatusOr<std::unique_ptr<DataDirectory>> Open(
       const std::string& path);
-  // The same, and gives it this identity when it has none. INVALID_ARGUMENT
-  // also when it is another cluster's or node's, naming both.
-  static absl::StatusOr<std::unique_ptr<DataDirectory>> Open(
-      const std::string& path, uint64_t cluster_id, raft::NodeId node,
-      const std::string& address);
   // What keeps a new server from starting on `path`: the first name there that
   // is no part of an empty directory. Empty when nothing does, also when there
   // is no such directory. Empty `wal` and `db`, which may be disks of their

@@ -59,18 +59,6 @@ class OperationStream final
   void Flush() override;
 
  private:
-  class Tag : public Event {
-   public:
-    using Method = void (OperationStream::*)(bool ok);
-    Tag(OperationStream* stream, Method method)
-        : stream_(stream), method_(method) {}
-    void Complete(bool ok) override { (stream_->*method_)(ok); }
-
-   private:
-    OperationStream* const stream_;
-    const Method method_;
-  };
-
   // Marks the results that need an ExecuteResponse.
   class ExecuteSink final : public ReplySink {
    public:
@@ -101,7 +89,8 @@ class OperationStream final
   const std::shared_ptr<RpcShared> shared_;
   const StreamLimits limits_;
   Hooks hooks_;
-  Tag accepted_tag_, read_tag_, written_tag_, finished_tag_;
+  MethodEvent<OperationStream> accepted_tag_, read_tag_, written_tag_,
+      finished_tag_;
 
   std::optional<grpc::ServerContext> context_;
   std::optional<grpc::ServerAsyncReaderWriter<v1::ResultBatch, BoundedRequest>>

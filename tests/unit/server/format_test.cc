@@ -71,10 +71,16 @@ struct Disk {
 
   absl::Status Open(const std::string& path, uint32_t format) {
     const kv::ClusterMap map = FirstMap();
-    auto opened = DataDirectory::Open(path, kCluster, map.nodes[0].id,
-                                      map.nodes[0].address.ToString());
+    auto opened = DataDirectory::Open(path);
     if (!opened.ok()) return opened.status();
     directory = *std::move(opened);
+    if (!directory->has_identity()) {
+      absl::Status made = directory->MakeIdentity(
+          kCluster, map.nodes[0].id, map.nodes[0].address.ToString());
+      if (!made.ok()) return made;
+    }
+    EXPECT_EQ(directory->identity().cluster_id, kCluster);
+    EXPECT_EQ(directory->identity().node, map.nodes[0].id);
     wal::WalOptions options;
     options.segment_bytes = kSegmentBytes;
     options.spare_segments = 0;

@@ -29,7 +29,11 @@ constexpr raft::NodeId kNode{17};
 constexpr char kAddress[] = "localhost:50051";
 
 absl::StatusOr<std::unique_ptr<DataDirectory>> Open(const std::string& path) {
-  return DataDirectory::Open(path, kCluster, kNode, kAddress);
+  auto directory = DataDirectory::Open(path);
+  if (!directory.ok() || (*directory)->has_identity()) return directory;
+  absl::Status made = (*directory)->MakeIdentity(kCluster, kNode, kAddress);
+  if (!made.ok()) return made;
+  return directory;
 }
 
 std::string Message(const absl::Status& status) {
@@ -116,23 +120,6 @@ TEST(DataDirectory, HasOneOwnerAmongProcessesAndSurvivesAKill) {
   close(ready[1]);
   dir = Open(temp.path());
   EXPECT_TRUE(dir.ok()) << dir.status();
-}
-
-TEST(DataDirectory, RefusesAnotherClusterAndAnotherNode) {
-  const OuterTempDir temp;
-  ASSERT_TRUE(Open(temp.path()).ok());
-  const std::string before = ReadText(temp.Sub("identity"));
-
-  auto dir = DataDirectory::Open(temp.path(), 0xbeef, kNode, kAddress);
-  EXPECT_EQ(dir.status().code(), absl::StatusCode::kInvalidArgument);
-  EXPECT_THAT(Message(dir.status()), HasSubstr("0000000000c0ffee"));
-  EXPECT_THAT(Message(dir.status()), HasSubstr("000000000000beef"));
-
-  dir = DataDirectory::Open(temp.path(), kCluster, raft::NodeId(18), "h:2");
-  EXPECT_EQ(dir.status().code(), absl::StatusCode::kInvalidArgument);
-  EXPECT_THAT(Message(dir.status()), HasSubstr("localhost:50051"));
-  EXPECT_THAT(Message(dir.status()), HasSubstr("h:2"));
-  EXPECT_EQ(ReadText(temp.Sub("identity")), before);
 }
 
 TEST(DataDirectory, RefusesADamagedIdentityAtEveryByte) {
