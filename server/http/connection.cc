@@ -483,6 +483,7 @@ class BeastConnection final
   }
 
   void Send(Response response, MemoryBudget::Lease lease = {}) {
+    if (parts_.on_response) parts_.on_response(response.status);
     Enter(State::kSending, parts_.limits->send_time);
     DropRequest();
     response_lease_ = std::move(lease);

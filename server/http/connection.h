@@ -33,6 +33,7 @@ struct ConnectionParts {
   std::shared_ptr<MemoryBudget> response_memory;
   std::shared_ptr<const server::Access> access =
       std::make_shared<server::Access>();
+  std::function<void(int status)> on_response;  // may be empty
 };
 
 class Connection {

@@ -109,7 +109,7 @@ class Server::Impl {
   }
 
   const std::shared_ptr<ContextWorker>& worker() const { return worker_; }
-  void SetTurnEnd(std::function<void()> end) { turn_end_ = std::move(end); }
+  void SetHooks(Hooks hooks) { hooks_ = std::move(hooks); }
   Router* router() { return &router_; }
   uint16_t port() const { return port_; }
 
@@ -157,7 +157,7 @@ class Server::Impl {
     while (context_.run_one() > 0) {
       for (int i = 0; i < kHandlersOfTurn && context_.poll_one() > 0; ++i) {
       }
-      if (turn_end_) turn_end_();
+      if (hooks_.turn_end) hooks_.turn_end();
     }
   }
 
@@ -195,9 +195,9 @@ class Server::Impl {
     while (connections_.size() >= limits_.connections && MakeRoom()) {
     }
     const bool room = connections_.size() < limits_.connections;
-    const auto connection =
-        Connection::Make(fd, {&context_, worker_, &router_, &limits_,
-                              request_memory_, response_memory_, access_});
+    const auto connection = Connection::Make(
+        fd, {&context_, worker_, &router_, &limits_, request_memory_,
+             response_memory_, access_, hooks_.response});
     connections_.insert(connection);
     const auto on_closed = [this](Connection* closed) { OnClosed(closed); };
     if (room) return connection->Start(on_closed);
@@ -276,7 +276,7 @@ class Server::Impl {
   // Before all that it runs; its own tasks go last.
   asio::io_context context_{1};
   const std::shared_ptr<ContextWorker> worker_;
-  std::function<void()> turn_end_;
+  Hooks hooks_;
   std::vector<tcp::acceptor> acceptors_;
   uint16_t port_ = 0;
   absl::flat_hash_set<std::shared_ptr<Connection>> connections_;
@@ -291,9 +291,7 @@ Server::Server(const Limits& limits,
     : impl_(std::make_unique<Impl>(limits, std::move(access))) {}
 Server::~Server() = default;
 std::shared_ptr<Worker> Server::worker() const { return impl_->worker(); }
-void Server::SetTurnEnd(std::function<void()> end) {
-  impl_->SetTurnEnd(std::move(end));
-}
+void Server::SetHooks(Hooks hooks) { impl_->SetHooks(std::move(hooks)); }
 void Server::Route(const std::string& method, const std::string& path,
                    Handler handler) {
   impl_->router()->Add(method, path, std::move(handler));

@@ -32,9 +32,14 @@ class Server {
 
   // For handlers; what it is given runs once Start() has returned OK.
   std::shared_ptr<Worker> worker() const;
-  // Before Start(), these three. `end` is called after each turn, in which all
-  // requests that have come are handled.
-  void SetTurnEnd(std::function<void()> end);
+  struct Hooks {
+    // After each turn, in which all requests that have come are handled.
+    std::function<void()> turn_end;
+    // For every response, including rejections before any handler.
+    std::function<void(int status)> response;
+  };
+  // Before Start(), these three.
+  void SetHooks(Hooks hooks);
   void Route(const std::string& method, const std::string& path,
              Handler handler);
   void SetPathOptions(const std::string& path, const PathOptions& options);

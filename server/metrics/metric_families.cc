@@ -399,7 +399,7 @@ void Builder::FrontEnds(const RequestCounts& counts) {
   }
   {
     Family family(&out_, MetricType::Counter, "kv739_http_responses_total",
-                  "Responses of the HTTP API, by HTTP status.");
+                  "HTTP responses on both ports, by status.");
     for (size_t status = 0; status < counts.http_statuses.size(); ++status) {
       const uint64_t count = counts.http_statuses[status];
       if (count == 0 && status != 200) continue;

@@ -126,6 +126,13 @@ TEST_F(HttpTest, RawBytesWithVersions) {
   EXPECT_EQ(Ask("HEAD", "/v1/kv/raw/%00").status, 404);
 }
 
+TEST_F(HttpTest, RejectionsBeforeAnyRouteAreCounted) {
+  EXPECT_EQ(Ask("GET", "/livez", "", {"X: " + std::string(20'000, 'x')}).status,
+            431);
+  EXPECT_THAT(Ask("GET", "/metrics").body,
+              HasSubstr(R"(kv739_http_responses_total{status="431"} )"));
+}
+
 TEST_F(HttpTest, Counters) {
   const HttpAnswer first = Ask("POST", "/v1/incr/visits");
   EXPECT_EQ(first.json()["value"], "1") << first.body;

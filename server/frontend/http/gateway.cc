@@ -66,9 +66,8 @@ constexpr ConsoleFile kConsole[] = {
 };
 
 // Users' bytes are no page and no script, whatever they look like.
-http::Reply WithHeaders(http::Reply reply, server::RequestCounts* counts) {
-  return [reply = std::move(reply), counts](http::Response response) mutable {
-    ++counts->http_statuses.at(response.status);
+http::Reply WithHeaders(http::Reply reply) {
+  return [reply = std::move(reply)](http::Response response) mutable {
     response.headers.emplace_back("X-Content-Type-Options", "nosniff");
     response.headers.emplace_back("Cache-Control", "no-cache");
     reply(std::move(response));
@@ -199,8 +198,7 @@ void Gateway::Impl::AddRoute(http::Server* server, Route route) {
       route.method, route.path,
       [this, access = route.access, handler = std::move(route.handler)](
           const http::Request& request, http::Reply reply) {
-        reply =
-            WithHeaders(std::move(reply), parts_.dispatcher->counts().get());
+        reply = WithHeaders(std::move(reply));
         auto refusal = guard_.Refuse(request, access);
         if (refusal) return reply(*std::move(refusal));
         if (access == Access::kAdmin) {
@@ -215,7 +213,10 @@ void Gateway::Impl::AddRoute(http::Server* server, Route route) {
 }
 
 void Gateway::Impl::AddRoutes(http::Server* server) {
-  server->SetTurnEnd([this] { parts_.dispatcher->Hold(false); });
+  server->SetHooks({[this] { parts_.dispatcher->Hold(false); },
+                    [counts = parts_.dispatcher->counts()](int status) {
+                      ++counts->http_statuses.at(status);
+                    }});
   for (Route& route : Table()) AddRoute(server, std::move(route));
   for (const ConsoleFile& file : kConsole) {
     AddRoute(server, {"GET", file.path, Access::kAnybody,
