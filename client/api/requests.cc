@@ -56,14 +56,19 @@ int CopyOptions(const kv739_request& from, kv::Options* options) {
                 absl::StrCat("an option is set that version ", kv739_version(),
                              " of the library does not support"));
   }
-  const char* field = reinterpret_cast<const char*>(&from) + kFirstNumber;
+  size_t end = kFirstNumber;  // of the fields that were read
   for (const kv::Option option : kv::kOptions) {
     uint64_t number = 0;
     if (IsNumber(option)) {
-      std::memcpy(&number, field, sizeof number);
-      field += sizeof number;
+      std::memcpy(&number, reinterpret_cast<const char*>(&from) + end,
+                  sizeof number);
+      end += sizeof number;
     }
     if ((from.options & kv::MaskOf(option)) != 0) {
+      if (IsNumber(option) && end > from.struct_size) {
+        return Fail(KV739_E_INVALID, absl::StrCat("struct_size does not cover ",
+                                                  kv::Describe(option).name));
+      }
       options->Set(option, number);
     } else if (number != 0) {
       return Fail(KV739_E_INVALID,

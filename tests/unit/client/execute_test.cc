@@ -3,6 +3,7 @@
 #include <gtest/gtest.h>
 
 #include <array>
+#include <cstddef>
 #include <cstdint>
 #include <future>
 
@@ -59,6 +60,12 @@ TEST_F(HandleTest, ExecuteIgnoresNothingThatIsAskedFor) {
         r.options = KV739_OPTION_BLIND;
       },
       "append does not take blind");
+  expect_invalid(
+      [](auto& r) {
+        r.struct_size = offsetof(kv739_request, delta) + 4;
+        r.options = KV739_OPTION_DELTA;
+      },
+      "struct_size does not cover delta");
   for (const int action : {-1, 0, 5, 6, 7, 8, 99, 258}) {
     expect_invalid([&](auto& r) { r.action = action; }, "unknown action");
   }
