@@ -37,9 +37,6 @@ constexpr size_t kMinPrefetched = 4;
 constexpr size_t kPrefetchedPayloadBytes = 512;
 constexpr size_t kCacheLine = 64;
 
-// How much of a stored value the rejection of a write quotes.
-constexpr size_t kRejectedBytes = 64;
-
 constexpr SessionLimits kLimits{kMaxSessions, kMaxSessionBytes,
                                 kMaxBytesOfSession, kSessionWindow};
 // Or the last write of a session might evict the session itself.

@@ -130,6 +130,8 @@ enum class ApplyCode : uint8_t {
   // `old_value` is its start. Sessions store codes up to 63.
   kFirstRejection = 16,
 };
+// How much of a stored value the rejection of a write quotes.
+inline constexpr size_t kRejectedBytes = 64;
 // For the codes that Mutate() returns.
 ApplyCode ToApplyCode(Code rejection);
 // None unless `code` stands for a Code with CodeRow::rejection.

@@ -114,6 +114,10 @@ absl::Status ValidateFields(const Step& step) {
       return InvalidRequest(row.name, " does not take ", Describe(option).name);
     }
   }
+  if (step.options.GetSigned(Option::kMin, INT64_MIN) >
+      step.options.GetSigned(Option::kMax, INT64_MAX)) {
+    return InvalidRequest("min is greater than max");
+  }
   if (step.IsBlind() && step.IsConditional()) {
     return InvalidRequest("a blind put (set) does not take if_version");
   }

@@ -84,8 +84,9 @@ std::optional<Response> Apply(const HeaderRule& rule, absl::string_view value,
   switch (rule.meaning) {
     case Meaning::kVersionCondition:
       if (!options.obeys_conditions) {
-        return reject("this route does not write a single key",
-                      "remove the header; in a batch, use if_version");
+        return reject(
+            "this route does not take conditions in headers",
+            "remove the header; in a batch, put and delete take if_version");
       }
       // An unset variable or wrong quotes would allow every write, whereas a
       // malformed If-Match allows none.

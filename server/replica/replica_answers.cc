@@ -20,13 +20,14 @@ kv::Result ReplyOf(kv::ApplyResult result, bool conditional, bool of_session) {
   reply.session = result.session;
   reply.value = std::move(result.old_value);
   if (const std::optional<kv::Code> code = kv::RejectionOf(result.code)) {
-    return kv::Failure(
-        *code,
-        absl::StrCat(kv::Describe(*code).rejection,
-                     reply.found
-                         ? absl::StrCat("; the key holds \"",
-                                        absl::CHexEscape(reply.value), "\"")
-                         : "; the key does not exist"));
+    const bool cut = reply.value.size() == kv::kRejectedBytes;
+    const std::string state =
+        reply.found
+            ? absl::StrCat(cut ? "holds a value that starts with" : "holds",
+                           " \"", absl::CHexEscape(reply.value), "\"")
+            : "does not exist";
+    return kv::Failure(*code, absl::StrCat(kv::Describe(*code).rejection,
+                                           "; the key ", state));
   }
   switch (result.code) {
     case kv::ApplyCode::kOk:

@@ -145,7 +145,7 @@ TEST_F(HttpTest, Counters) {
   EXPECT_THAT(bounded.json()["message"].get<std::string>(),
               ::testing::HasSubstr(R"(holds "-2")"));
   for (const char* query : {"delta=", "delta=1.5", "delta=9223372036854775808",
-                            "by=1", "if_version=1"}) {
+                            "by=1", "min=2&max=1", "if_version=1"}) {
     EXPECT_EQ(Ask("POST", absl::StrCat("/v1/incr/visits?", query)).status, 400)
         << query;
   }
