@@ -153,7 +153,7 @@ const std::string& ClusterClient::ReachedAs(const std::string& address) const {
 
 std::string ClusterClient::MappedName(const std::string& address) {
   const absl::StatusOr<kv::Address> parsed = kv::Address::Parse(address);
-  const std::string written = parsed.ok() ? parsed->ToString() : address;
+  std::string written = parsed.ok() ? parsed->ToString() : address;
   const std::lock_guard lock(mutex_);
   for (const auto& [mapped, name] : reached_as_) {
     if (name == written) return mapped;

@@ -11,6 +11,7 @@
 #include <array>
 #include <cstddef>
 #include <cstdint>
+#include <utility>
 
 #include "absl/status/status.h"
 #include "kv/base/types.h"
@@ -252,15 +253,15 @@ inline constexpr auto kActions = Enumerate<Action::kGet>();
 inline constexpr auto kCodes = Enumerate<Code::kOk>();
 
 // Describe(action) without the switch, for the request path.
+template <size_t... kIndex>
+constexpr std::array<ActionRow, sizeof...(kIndex)> DescribeActions(
+    std::index_sequence<kIndex...> /*all*/) {
+  return {Describe(kActions[kIndex])...};
+}
 inline const ActionRow& RowOf(Action action) {
-  static constexpr auto kRows = [] {
-    std::array<ActionRow, kActions.size() + 1> rows{};
-    for (const Action each : kActions) {
-      rows[static_cast<size_t>(each)] = Describe(each);
-    }
-    return rows;
-  }();
-  return kRows[static_cast<size_t>(action)];
+  static constexpr auto kRows =
+      DescribeActions(std::make_index_sequence<kActions.size()>());
+  return kRows[static_cast<size_t>(action) - 1];
 }
 
 }  // namespace kv739::kv

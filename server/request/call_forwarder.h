@@ -41,7 +41,7 @@ class CallForwarder {
   virtual ~CallForwarder() = default;
 
   // From now on the replicas of this server take operations.
-  virtual void Start(SubmitLocally /*submit*/) {}
+  virtual void Start(const SubmitLocally& /*submit*/) {}
   // Answers `call.caller` once: now, from the calling thread, or later from
   // another.
   virtual void Forward(ForwardedCall call) = 0;

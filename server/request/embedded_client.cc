@@ -62,7 +62,7 @@ class EmbeddedClientImpl : public EmbeddedClient {
       : maps_(maps), options_(std::move(options)) {}
   ~EmbeddedClientImpl() override { EmbeddedClientImpl::Stop(); }
 
-  void Start(SubmitLocally submit) override;
+  void Start(const SubmitLocally& submit) override;
   void Forward(ForwardedCall forwarded) override;
   void Hold(bool hold) override;
   void OnNewMap() override;
@@ -143,8 +143,8 @@ class EmbeddedClientImpl::Call : public client::Operation {
   bool answered_ = false;
 };
 
-void EmbeddedClientImpl::Start(SubmitLocally submit) {
-  submit_ = std::move(submit);
+void EmbeddedClientImpl::Start(const SubmitLocally& submit) {
+  submit_ = submit;
   started_ = true;
 }
 

@@ -70,7 +70,8 @@ void ChangeMembers(RequestHandler* handler, const DirectoryParts& parts,
 void ChangeMembersInSteps(RequestHandler* handler, const DirectoryParts& parts,
                           MemberSteps plan, DirectoryDone done) {
   handler->CollectStats([handler, parts, plan = std::move(plan),
-                         done = std::move(done)](HostStats stats) mutable {
+                         done =
+                             std::move(done)](const HostStats& stats) mutable {
     const std::shared_ptr<const kv::ClusterMap> map = handler->map();
     DirectoryAnswer answer;
     if (!Leads(stats)) {
