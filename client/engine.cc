@@ -69,7 +69,8 @@ void Engine::FindSlot(Operation* operation) const {
 
 void Engine::Begin(const OperationPtr& operation) {
   const kv::Request& request = operation->request;
-  const bool bound = operation->for_engine || operation->IsCallersSession();
+  const bool bound = operation->for_engine || operation->IsCallersSession() ||
+                     request.to_group;
   operation->group = bound ? request.group : router_.GroupOf(operation->slot);
   operation->free_tries =
       static_cast<uint32_t>(router_.MemberCount(operation->group));
@@ -98,6 +99,16 @@ bool Engine::Settle(const OperationPtr& operation) {
     return false;
   }
   if (operation->IsCallersSession()) return true;
+  if (operation->request.to_group) {
+    const raft::GroupId group = operation->group;
+    if (router_.epoch() == 0 || router_.map().FindGroup(group) != nullptr ||
+        group >= router_.map().NextGroup()) {
+      return true;
+    }
+    FinishFailed(operation, kv::Code::kWrongGroup,
+                 absl::StrCat("group ", group.value(), " was closed"));
+    return false;
+  }
   if (operation->function != router_.map().slot_function) [[unlikely]] {
     FindSlot(operation.get());
   }
@@ -171,7 +182,9 @@ void Engine::Retry(const OperationPtr& operation, bool hop) {
 }
 
 Instant Engine::Patience(const Operation& operation) const {
-  if (connected_) return operation.try_timeout;
+  if (connected_) {
+    return operation.try_timeout + operation.request.wait_ms * kMillisecond;
+  }
   const auto servers =
       static_cast<Instant>(router_.MemberCount(operation.group));
   return std::min(operation.try_timeout,

@@ -221,7 +221,7 @@ void Engine::OnWrongGroup(const OperationPtr& operation, NodeIndex node,
   const uint64_t newer = std::max(map_epoch, router_.epoch() + 1);
   const bool given =
       operation->request.IsWrite() && operation->IsCallersSession();
-  if (InDoubt(*operation) || given) {
+  if (InDoubt(*operation) || given || operation->request.to_group) {
     // Only the second: the group would have settled it.
     WantMap(newer);
     router_.Failed(operation->group, node);

@@ -23,6 +23,8 @@ int ErrorOf(kv::Code code) {
     case absl::StatusCode::kOutOfRange:
     case absl::StatusCode::kUnimplemented:
       return KV739_E_REFUSED;
+    case absl::StatusCode::kDataLoss:
+      return KV739_E_GONE;
     default:
       return KV739_E_INTERNAL;
   }
@@ -30,6 +32,7 @@ int ErrorOf(kv::Code code) {
 
 int Operation::code() const {
   if (!result.ok()) return ErrorOf(result.code);
+  if (request.IsTransaction()) return result.swapped ? 0 : 1;
   if (!request.HasKey() || request.IsBlind()) return 0;
   return (request.IsConditional() ? result.swapped : result.found) ? 0 : 1;
 }

@@ -39,11 +39,14 @@ struct SendGate {
             (out_operations >= kCrowd || out_reads >= kCrowdOfReads));
   }
   void OnSent(const std::vector<Outgoing>& batch) {
-    ++unanswered;
-    out_operations += batch.size();
+    const size_t before = out_operations;
     for (const Outgoing& out : batch) {
+      // A long poll is not answered soon, so nothing may wait for it.
+      if (out.operation->request.wait_ms > 0) continue;
+      ++out_operations;
       if (!out.operation->request.IsWrite()) ++out_reads;
     }
+    if (out_operations > before) ++unanswered;
   }
   // True: what was held may go.
   bool OnAnswers(size_t answers) {

@@ -68,6 +68,7 @@ int ErrorOf(int fd) {
 std::string Opening(const std::string& token) {
   v1::ClientHello hello;
   if (!token.empty()) hello.set_token(token);
+  hello.set_feature_level(kv::kFeatureLevel);
   hello.set_program(absl::StrCat("lib739kv ", kVersion));
   const std::string payload = hello.SerializeAsString();
   return absl::StrCat(kClientMagic,

@@ -1,5 +1,6 @@
 # What a group replicates. kv739_ring is the part that clients share.
-file(GLOB ring_sources CONFIGURE_DEPENDS base/*.cc net/*.cc cluster/*.cc request/*.cc)
+file(GLOB ring_sources CONFIGURE_DEPENDS base/*.cc net/*.cc cluster/*.cc request/*.cc
+  watch/*.cc)
 kv739_library(kv739_ring ${ring_sources})
 target_link_libraries(kv739_ring PUBLIC absl::status absl::statusor absl::strings
   absl::any_invocable absl::cleanup absl::flat_hash_map absl::flat_hash_set absl::span PkgConfig::XXHASH OpenSSL::SSL Threads::Threads)
@@ -9,9 +10,10 @@ if(KV739_CLIENT_ONLY)
 endif()
 
 file(GLOB sources CONFIGURE_DEPENDS *.cc store/*.cc format/*.cc directory/*.cc slots/*.cc
-  snapshot/*.cc)
+  expiry/*.cc feed/*.cc transaction/*.cc snapshot/*.cc)
 kv739_library(kv739_kv ${sources})
-kv739_unity(kv739_kv MERGE kv format directory slots snapshot APART snapshot/snapshot_chunk.cc)
+kv739_unity(kv739_kv MERGE kv format directory slots expiry feed transaction snapshot
+  APART snapshot/snapshot_chunk.cc)
 kv739_no_exceptions(kv739_kv)
 target_link_libraries(kv739_kv PUBLIC kv739_raft kv739_ring absl::function_ref absl::span
   absl::inlined_vector RocksDB::rocksdb-shared PkgConfig::ZSTD)

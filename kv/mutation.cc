@@ -45,6 +45,13 @@ Mutation Increment(const Options& options, absl::string_view current) {
 
 }  // namespace
 
+Millis ExpiryAfter(Action action, const Options& options,
+                   std::optional<Millis> current, Millis now) {
+  if (action == Action::kIncrement && current) return *current;
+  if (options.Has(Option::kTtl)) return now + options.Get(Option::kTtl);
+  return action == Action::kAppend ? current.value_or(0) : 0;
+}
+
 Mutation Mutate(Action action, const Options& options,
                 absl::string_view operand,
                 std::optional<absl::string_view> current) {
@@ -63,7 +70,14 @@ Mutation Mutate(Action action, const Options& options,
       return StoreComputed(absl::StrCat(current.value_or(""), operand));
     case Action::kIncrement:
       return Increment(options, current.value_or("0"));
+    case Action::kTouch:
+      return {current ? Mutation::Effect::kTouch : Mutation::Effect::kNone};
     case Action::kGet:
+    case Action::kTransaction:
+    case Action::kReadTransaction:
+    case Action::kWatch:
+    case Action::kControl:
+    case Action::kDecide:
     case Action::kOpenSession:
     case Action::kScan:
     case Action::kDirectory:

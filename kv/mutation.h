@@ -19,12 +19,19 @@ struct Mutation {
     kStoreOperand,  // the value of the request, without a copy
     kStoreComputed,
     kRemove,
+    kTouch,   // only the expiry changes
+    kNone,    // nothing changes, and that is no error
     kReject,  // nothing changes
   };
   Effect effect = Effect::kStoreOperand;
   std::string computed;
   Code rejection = Code::kOk;
 };
+
+// The expiry after a write. `current` is none for a key that does not exist,
+// and `now` is the clock of the key's slot.
+Millis ExpiryAfter(Action action, const Options& options,
+                   std::optional<Millis> current, Millis now);
 
 // `current` is none for a key that does not exist. Put and delete must ignore
 // it, because followers do not always read it.

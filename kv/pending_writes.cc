@@ -20,6 +20,13 @@ Slot PendingWrites::Item::slot() const {
   return static_cast<Slot>(slot);
 }
 
+absl::string_view PendingWrites::Item::key() const {
+  uint32_t slot = 0;
+  absl::string_view key;
+  ParseDataKey(data_key_, &slot, &key);
+  return key;
+}
+
 PendingWrites::Item* PendingWrites::Name(absl::string_view key) {
   SetDataKey(group_, function_, key, &key_buffer_);
   const HashedKey data_key{key_buffer_, HashKey(key_buffer_)};

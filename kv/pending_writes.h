@@ -29,19 +29,23 @@ class PendingWrites {
     bool found() const { return found_; }
     Version version() const { return value_.version; }
     absl::string_view value() const { return value_.bytes; }
+    const StoredValue& stored() const { return value_; }
     Slot slot() const;  // of the key
+    absl::string_view key() const;
 
     // What comes before the batch matters to the command: see ReadTogether().
     void Want() { wanted_ = true; }
 
-    // `value` must live until Clear().
-    void Set(Version version, absl::string_view value) {
+    // The bytes must live until Clear().
+    void Set(const StoredValue& value) {
       known_ = found_ = changed_ = true;
-      value_ = {version, value};
+      value_ = value;
     }
-    void SetOwned(Version version, std::string value) {
-      made_ = std::move(value);
-      Set(version, made_);
+    // Takes `bytes` in the place of those of `value`.
+    void SetOwned(StoredValue value, std::string bytes) {
+      made_ = std::move(bytes);
+      value.bytes = made_;
+      Set(value);
     }
     void Remove() {
       found_ = false;

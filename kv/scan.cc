@@ -6,25 +6,93 @@
 #include <utility>
 
 #include "absl/strings/match.h"
+#include "kv/expiry/expiry_index.h"
 #include "kv/format/records.h"
 #include "kv/format/stored_value.h"
 #include "kv/slots/slot_page.h"
 #include "kv/slots/slots.h"
+#include "kv/transaction/open_transactions.h"
+#include "kv/transaction/part_read.h"
 
 namespace kv739::kv {
 namespace {
 
 using raft::GroupId;
 
+using Place = std::pair<uint32_t, absl::string_view>;  // slot and key
+
+// Expired keys that one page may pass over.
+constexpr uint32_t kMaxExpiredKeysOfPage = 4096;
+
 uint32_t Bound(uint32_t wanted, uint32_t limit) {
   return wanted == 0 ? limit : std::min(wanted, limit);
 }
+
+// What a page must know of expiry and intents, from the state that it reads.
+class PageRules {
+ public:
+  absl::Status Read(const View& view, GroupId group,
+                    const ScanRequest& request) {
+    const absl::StatusOr<ClockState> clock =
+        ReadClock(view, group, raft::Index(1));
+    if (!clock.ok() || !clock->set_at) return clock.status();
+    clock_ = clock->now;
+    time_ = {std::max(request.now, clock_), request.passes_intents};
+    absl::Status status = open_.emplace(group).Restore(view);
+    if (!status.ok() || (!clock->has_expiries && open_->intents().empty())) {
+      return status;
+    }
+    auto table = ReadSlotTable(view, group);
+    if (!table.ok()) return table.status();
+    table_ = *std::move(table);
+    if (!time_.passes_intents) FindFirstIntent(request);
+    return status;
+  }
+
+  // The page must end before it, even if the key does not exist yet.
+  const std::optional<Place>& first_intent() const { return first_intent_; }
+  Millis ClockOf(uint32_t slot) const {
+    return SlotClock(table_.get(), static_cast<Slot>(slot), time_.now);
+  }
+  Visibility Of(uint32_t slot, absl::string_view key,
+                const StoredValue& value) const {
+    if (value.expiry == 0 || !open_) return Visibility::kVisible;
+    return VisibilityOf(
+        key, value, open_->intents(),
+        SlotClock(table_.get(), static_cast<Slot>(slot), clock_),
+        {ClockOf(slot), time_.passes_intents});
+  }
+
+ private:
+  void FindFirstIntent(const ScanRequest& request) {
+    const SlotFunction function =
+        table_ != nullptr ? table_->function : SlotFunction::kHash;
+    const Place start(request.slot, request.from);
+    for (const auto& [index, part] : open_->prepared()) {
+      for (const KeyUse& use : part->keys) {
+        const Place place(SlotOf(function, use.key), use.key);
+        if (use.exclusive && absl::StartsWith(use.key, request.prefix) &&
+            place >= start && place.first < request.end_slot &&
+            (!first_intent_ || place < *first_intent_)) {
+          first_intent_ = place;
+        }
+      }
+    }
+  }
+
+  Millis clock_ = 0;
+  ReadTime time_;
+  std::optional<OpenTransactions> open_;
+  std::shared_ptr<const SlotTable> table_;
+  std::optional<Place> first_intent_;
+};
 
 class Pager {
  public:
   Pager(const View& view, GroupId group, const ScanRequest& request,
         ScanPage* page)
-      : group_(group),
+      : view_(view),
+        group_(group),
         request_(request),
         page_(page),
         max_keys_(Bound(request.max_keys, kMaxScanKeys)),
@@ -34,6 +102,18 @@ class Pager {
                                CacheUse::kFill)) {}
 
   absl::Status Run() {
+    absl::Status status = rules_.Read(view_, group_, request_);
+    if (status.ok()) status = Collect();
+    const std::optional<Place>& intent = rules_.first_intent();
+    if (status.ok() && intent &&
+        *intent < Place(page_->next_slot, page_->next_from)) {
+      EndBefore(*intent);
+    }
+    return status;
+  }
+
+ private:
+  absl::Status Collect() {
     // What ends the page sooner says where.
     EndAt(request_.end_slot, "");
     if (!Seek(request_.slot, std::max(request_.from, request_.prefix))) {
@@ -56,6 +136,8 @@ class Pager {
         if (++slot >= request_.end_slot || !Seek(slot, request_.prefix)) break;
         continue;
       }
+      const std::optional<Place>& intent = rules_.first_intent();
+      if (intent && *intent <= Place(slot, key)) return absl::OkStatus();
       bool full = false;
       absl::Status status = Take(slot, key, &full);
       if (!status.ok()) return status;
@@ -65,7 +147,13 @@ class Pager {
     return cursor_->status();
   }
 
- private:
+  // At a key that the page must wait for.
+  void EndBefore(const Place& place) {
+    EndAt(place.first, place.second);
+    if (page_->entries.empty() && expired_ == 0) {
+      page_->blocked_by = std::string(place.second);
+    }
+  }
   void EndAt(uint32_t slot, absl::string_view from) {
     page_->more = slot < kSlotCount;
     page_->next_slot = slot;
@@ -88,6 +176,19 @@ class Pager {
     if (!DecodeValueRecord(cursor_->key(), cursor_->value(), &value)) {
       return Damaged(group_, "value");
     }
+    const Visibility visibility = rules_.Of(slot, key, value);
+    if (visibility == Visibility::kExpired) {
+      read_ += value.bytes.size();
+      *full = ++expired_ > 1 &&
+              (expired_ > kMaxExpiredKeysOfPage || read_ > kMaxScanReadBytes);
+      if (*full) EndAt(slot, key);
+      return absl::OkStatus();
+    }
+    if (visibility != Visibility::kVisible) {
+      *full = true;
+      EndBefore({slot, key});
+      return absl::OkStatus();
+    }
     const absl::string_view wanted =
         request_.keys_only ? absl::string_view() : value.bytes;
     const uint64_t bytes = key.size() + wanted.size() + kScanEntryOverhead;
@@ -102,18 +203,23 @@ class Pager {
     entry.key = std::string(key);
     entry.version = value.version;
     entry.value = std::string(wanted);
+    entry.expiry = value.expiry;
+    entry.ttl_ms = value.TimeLeft(rules_.ClockOf(slot));
     page_->entries.push_back(std::move(entry));
     page_->bytes += bytes;
     read_ += value.bytes.size();
     return absl::OkStatus();
   }
 
+  const View& view_;
   const GroupId group_;
   const ScanRequest& request_;
   ScanPage* const page_;
   const uint64_t max_keys_;
   const uint64_t max_bytes_;
   uint64_t read_ = 0;
+  uint32_t expired_ = 0;
+  PageRules rules_;
   const std::unique_ptr<Cursor> cursor_;
 };
 
@@ -139,6 +245,8 @@ absl::Status ScanGroup(const View& view, GroupId group,
   const absl::StatusOr<Meta> meta =
       ReadMeta(group, view.Get(MetaKey(group), &record), record);
   if (!meta.ok()) return meta.status();
+  page->group = group;
+  page->serial = meta->last_version;
   const uint32_t end = std::min(request.end_slot, kSlotCount);
   std::optional<uint32_t> end_of_served;
   if (served != nullptr) {

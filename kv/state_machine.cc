@@ -2,7 +2,10 @@
 
 #include <algorithm>
 #include <array>
+#include <deque>
+#include <optional>
 #include <utility>
+#include <variant>
 
 #include "absl/status/status.h"
 #include "absl/strings/str_cat.h"
@@ -14,8 +17,9 @@
 #include "kv/mutation.h"
 #include "kv/pending_writes.h"
 #include "kv/session_table.h"
+#include "kv/slot_applier.h"
 #include "kv/slots/slot_page.h"
-#include "kv/slots/slot_writes.h"
+#include "kv/transaction_applier.h"
 #include "raft/planted.h"
 
 namespace kv739::kv {
@@ -23,10 +27,6 @@ namespace {
 
 using raft::GroupId;
 using raft::LogPosition;
-
-// Stamps above it (the year 6429) count as it, so that no stamp, however
-// wrong, leaves no room for the versions that follow.
-constexpr Version kMaxStamp = Version{1} << 63;
 
 // Entries that are decoded, and whose keys are looked for, before the first of
 // them is applied: their cache misses then overlap.
@@ -50,7 +50,8 @@ class StateMachineImpl : public StateMachine {
         group_(group),
         meta_key_(MetaKey(group)),
         batch_(engine->NewBatch()),
-        pending_(group),
+        keys_(engine, group, batch_.get(), &meta_, &slots_),
+        transactions_(std::make_unique<OpenTransactions>(group)),
         sessions_(std::make_unique<SessionTable>(group, kLimits)) {}
 
   absl::Status Reload() override {
@@ -77,6 +78,11 @@ class StateMachineImpl : public StateMachine {
     absl::StatusOr<std::shared_ptr<const SlotTable>> slots =
         ReadSlotTable(*view, group_);
     if (!slots.ok()) return slots.status();
+    auto transactions = std::make_unique<OpenTransactions>(group_);
+    status = transactions->Restore(*view);
+    if (status.ok()) status = keys_.Restore(*view, meta->applied.index);
+    if (!status.ok()) return status;
+    transactions_ = std::move(transactions);
     meta_ = *meta;
     if (KV739_PLANTED(C3_version_not_restored)) meta_.last_version = 0;
     configuration_ = *std::move(configuration);
@@ -101,6 +107,8 @@ class StateMachineImpl : public StateMachine {
     absl::Status status = ApplyAll(entries, results);
     if (status.ok()) {
       sessions_->Commit();
+      keys_.Commit();
+      transactions_->Commit();
       if (new_configuration_)
         configuration_ = std::move(changed_configuration_);
       if (changed_directory_ != nullptr) directory_ = changed_directory_;
@@ -117,13 +125,15 @@ class StateMachineImpl : public StateMachine {
       }
     } else {
       sessions_->Rollback();
+      keys_.Rollback();
+      transactions_->Rollback();
       meta_ = meta_before;
       if (results != nullptr) results->resize(results_before);
     }
     new_configuration_ = false;
     changed_directory_ = nullptr;
     changed_slots_ = nullptr;
-    pending_.Clear();
+    applied_transactions_.clear();
     batch_->Clear();
     return status;
   }
@@ -175,7 +185,7 @@ class StateMachineImpl : public StateMachine {
         continue;
       }
       take(Value{true, stored.exists(), stored.version,
-                 std::string(stored.bytes)});
+                 std::string(stored.bytes), stored.expiry});
     }
   }
 
@@ -196,6 +206,24 @@ class StateMachineImpl : public StateMachine {
     return directory_;
   }
   std::shared_ptr<const SlotTable> slots() const override { return slots_; }
+
+  const ClockState& clock() const override { return keys_.clock(); }
+  const OpenTransactions& transactions() const override {
+    return *transactions_;
+  }
+  const FeedWriter& feed() const override { return keys_.feed(); }
+  uint64_t expired_keys() const override { return keys_.expired_keys(); }
+  absl::StatusOr<PartRead> Read(const Transaction& part,
+                                const ReadTime& time) const override {
+    return ReadPart({*engine_, group_, slots_.get(), transactions_->intents(),
+                     clock().now, meta_.last_version},
+                    part, time);
+  }
+  NewExpiries TakeNewExpiries() override { return keys_.TakeNewExpiries(); }
+  void KeepEvents(bool keep) override { keys_.feed().KeepEvents(keep); }
+  std::vector<StoredEvent> TakeEvents() override {
+    return keys_.feed().TakeEvents();
+  }
 
   absl::StatusOr<LogPosition> durable() const override {
     std::string record;
@@ -240,7 +268,8 @@ class StateMachineImpl : public StateMachine {
         ReadValue(store, group_, data_key, &record);
     if (!stored.ok()) return stored.status();
     record.erase(0, record.size() - stored->bytes.size());
-    return Value{true, stored->exists(), stored->version, std::move(record)};
+    return Value{true, stored->exists(), stored->version, std::move(record),
+                 stored->expiry};
   }
 
   absl::Status ApplyAll(absl::Span<const raft::Entry> entries,
@@ -253,7 +282,8 @@ class StateMachineImpl : public StateMachine {
       absl::Status status = ApplyChunk(entries.subspan(0, kChunk), results);
       if (!status.ok()) return status;
     }
-    pending_.WriteTo(batch_.get());
+    keys_.WriteTo();
+    transactions_->WriteTo(batch_.get());
     if (!KV739_PLANTED(K2_sessions_not_stored)) {
       sessions_->WriteTo(batch_.get());
     }
@@ -335,6 +365,12 @@ class StateMachineImpl : public StateMachine {
            !MayCarryOldValue(command.op);
   }
 
+  // Whether the records that the write leaves may depend on the old value.
+  bool AllReplicasRead(const Command& command) const {
+    return (command.op != Op::kSet && !MayCarryOldValue(command.op)) ||
+           keys_.EventNeedsOldValue(command.key, command.op == Op::kDelete);
+  }
+
   absl::Status ApplyEntry(const raft::Entry& entry, const Decoded& decoded,
                           ApplyResult* result) {
     switch (entry.kind) {
@@ -349,14 +385,18 @@ class StateMachineImpl : public StateMachine {
         return absl::OkStatus();
       }
       case raft::EntryKind::kCommand:
-        return ApplyCommand(decoded.command, decoded.item, entry.index, result);
+        return ApplyCommand(decoded.command, decoded.item,
+                            {entry.term, entry.index}, result);
     }
     KV739_KV_CHECK(false, "an entry of an unknown kind");
     return absl::OkStatus();
   }
 
   absl::Status ApplyCommand(const Command& command, PendingWrites::Item* item,
-                            raft::Index index, ApplyResult* result) {
+                            LogPosition entry, ApplyResult* result) {
+    const raft::Index index = entry.index;
+    if (IsTimed(command.op)) keys_.SetClock(command.now, index);
+    if (command.op == Op::kControl) return ApplyControl(command, entry, result);
     if (command.op == Op::kOpenSession) {
       result->session =
           sessions_->Open(index, command.caller.value_or(SessionCaller()).id,
@@ -375,9 +415,9 @@ class StateMachineImpl : public StateMachine {
       return absl::OkStatus();
     }
     if (command.op == Op::kSlots) {
-      return ChangeSlots(command.value, result);
+      return ChangeSlots(command.value, index, result);
     }
-    if (command.session == 0) return Execute(command, item, result);
+    if (command.session == 0) return Execute(command, item, entry, result);
 
     const SessionTable::Admission admission = sessions_->Admit(command, index);
     if (admission.duplicate != nullptr &&
@@ -386,8 +426,8 @@ class StateMachineImpl : public StateMachine {
     }
     result->code = admission.code;
     if (admission.code != ApplyCode::kOk) return absl::OkStatus();
-    absl::Status status = Execute(command, item, result);
-    if (!status.ok()) return status;
+    absl::Status status = Execute(command, item, entry, result);
+    if (!status.ok() || result->code == ApplyCode::kBusy) return status;
     Answer answer;
     answer.sequence = command.sequence;
     answer.code = result->code;
@@ -437,26 +477,55 @@ class StateMachineImpl : public StateMachine {
     result->old_value = std::string(why.message());
   }
 
-  absl::Status ChangeSlots(absl::string_view bytes, ApplyResult* result) {
-    const absl::StatusOr<SlotOutcome> outcome =
-        WriteSlotChange(*engine_, group_, slots_.get(), bytes, batch_.get());
+  absl::Status ChangeSlots(absl::string_view bytes, raft::Index index,
+                           ApplyResult* result) {
+    const absl::StatusOr<SlotOutcome> outcome = ApplyEncodedSlotChange(
+        bytes, group_, index, *transactions_, &keys_, batch_.get());
     if (!outcome.ok()) return outcome.status();
     if (!outcome->rejection.ok()) Refuse(outcome->rejection, result);
     changed_slots_ = outcome->table;
-    meta_.last_version = std::max(meta_.last_version, outcome->last_version);
     return absl::OkStatus();
   }
 
-  // So that a move that is under way hears of the write.
-  void NoteChange(const Command& command, Slot slot, Version version) {
-    for (const SlotExport& move : slots_->exports) {
-      if (!std::binary_search(move.slots.begin(), move.slots.end(), slot)) {
-        continue;
-      }
-      batch_->Put(ChangeKey(group_, move.move, version),
-                  EncodeChangeRecord(command.key));
-      return;
+  TransactionApplier Transactions(const Command& command, LogPosition entry,
+                                  ApplyResult* result) {
+    return {&keys_, transactions_.get(), batch_.get(), &applied_transactions_,
+            entry,  command.stamp,       result};
+  }
+
+  absl::Status ApplyControl(const Command& command, LogPosition entry,
+                            ApplyResult* result) {
+    std::optional<Control> control = DecodeControl(command.value);
+    KV739_KV_CHECK(control.has_value(), "a control entry does not decode");
+    if (auto* prepare = std::get_if<Prepare>(&*control)) {
+      return Transactions(command, entry, result).Apply(std::move(*prepare));
     }
+    if (const auto* finish = std::get_if<Finish>(&*control)) {
+      return Transactions(command, entry, result).Apply(*finish);
+    }
+    if (const auto* expire = std::get_if<Expire>(&*control)) {
+      return ExpireKeys(*expire, command.stamp);
+    }
+    if (const auto* forget = std::get_if<Forget>(&*control)) {
+      for (const raft::Index index : forget->decisions) {
+        transactions_->RemoveDecision(index, batch_.get());
+      }
+    } else if (auto* subscribe = std::get_if<Subscribe>(&*control)) {
+      keys_.feed().Subscribe({std::move(subscribe->prefix), meta_.last_version,
+                              clock().now + subscribe->lifetime_ms});
+    } else if (const auto* trim = std::get_if<Trim>(&*control)) {
+      keys_.feed().Apply(*trim, clock().now, batch_.get());
+    }
+    return absl::OkStatus();
+  }
+
+  absl::Status ExpireKeys(const Expire& expire, Version stamp) {
+    for (const Expire::Key& due : expire.keys) {
+      absl::Status status = keys_.Expire(
+          due, transactions_->intents().Blocks({due.key, true}), stamp);
+      if (!status.ok()) return status;
+    }
+    return absl::OkStatus();
   }
 
   absl::StatusOr<ClusterMap> ChangedDirectory(const ClusterMap* before,
@@ -493,23 +562,47 @@ class StateMachineImpl : public StateMachine {
     return absl::OkStatus();
   }
 
-  // The write itself.
-  absl::Status Execute(const Command& command, PendingWrites::Item* key_item,
-                       ApplyResult* result) {
-    if (slots_ != nullptr && !slots_->served[key_item->slot()] &&
+  // What a session protects. `item` is null for a transaction.
+  absl::Status Execute(const Command& command, PendingWrites::Item* item,
+                       LogPosition entry, ApplyResult* result) {
+    if (item != nullptr) return WriteKey(command, *item, result);
+    if (command.op == Op::kDecide) {
+      std::optional<Decide> decide = DecodeDecide(command.value);
+      KV739_KV_CHECK(decide.has_value(), "a decision does not decode");
+      return Transactions(command, entry, result).Apply(*std::move(decide));
+    }
+    std::optional<Transaction> whole = DecodeTransaction(command.value);
+    KV739_KV_CHECK(whole.has_value(), "a transaction does not decode");
+    return Transactions(command, entry, result).Apply(*std::move(whole));
+  }
+
+  absl::Status WriteKey(const Command& command, PendingWrites::Item& item,
+                        ApplyResult* result) {
+    if (!keys_.Serves(item) &&
         !KV739_PLANTED(H1_ownership_checked_at_the_door_only)) {
       result->code = ApplyCode::kNotOwned;
       return absl::OkStatus();
     }
-    if (AsksForOldValue(command)) {
-      absl::Status status = pending_.Read(*engine_, key_item);
+    const Intents& intents = transactions_->intents();
+    if (!intents.empty() && intents.Blocks({command.key, true})) {
+      result->code = ApplyCode::kBusy;
+      return absl::OkStatus();
+    }
+    const bool all_read = AllReplicasRead(command);
+    if (all_read || AsksForOldValue(command)) {
+      absl::Status status = keys_.Read(&item);
       if (!status.ok()) return status;
     }
-    PendingWrites::Item& item = *key_item;
     // A replica may know from the same batch what another would have to read.
-    const bool tells = command.op != Op::kSet;
-    const OldValue old =
-        command.old.value_or(OldValue{item.found(), item.value()});
+    OldValue old{item.found(), item.value()};
+    if (keys_.IsDue(item)) [[unlikely]] {
+      old = {};
+      if (all_read) keys_.RemoveExpired(&item, command.stamp);
+    }
+    old = command.old.value_or(old);
+    const Action action = ActionOf(command);
+    const bool tells =
+        command.op != Op::kSet && !command.options.Has(Option::kBlind);
     result->existed = tells && old.existed;
     const std::optional<Version> expected = ExpectedVersion(command);
     if (expected && item.version() != *expected &&
@@ -519,10 +612,10 @@ class StateMachineImpl : public StateMachine {
       result->old_value = std::string(item.value());
       return absl::OkStatus();
     }
-    const Action action = ActionOf(command);
     Mutation mutation =
         Mutate(action, command.options, command.value,
                item.found() ? std::optional(item.value()) : std::nullopt);
+    if (mutation.effect == Mutation::Effect::kNone) return absl::OkStatus();
     if (mutation.effect == Mutation::Effect::kReject) {
       result->code = ToApplyCode(mutation.rejection);
       if (RejectionOf(result->code)) {
@@ -530,25 +623,17 @@ class StateMachineImpl : public StateMachine {
       }
       return absl::OkStatus();
     }
-    if (tells && (wants_old_values_ || command.session != 0)) {
+    const bool touches = mutation.effect == Mutation::Effect::kTouch;
+    if (tells && !touches && (wants_old_values_ || command.session != 0)) {
       result->old_value = RowOf(action).returns_new_value
                               ? mutation.computed
                               : std::string(old.bytes);
     }
-    result->version = meta_.last_version =
-        std::max(std::min(command.stamp, kMaxStamp), meta_.last_version + 1);
-    const bool removes = mutation.effect == Mutation::Effect::kRemove;
-    if (slots_ != nullptr && !slots_->exports.empty() &&
-        !(removes && KV739_PLANTED(H1_deletes_not_in_changes))) {
-      NoteChange(command, item.slot(), result->version);
-    }
-    if (removes) {
-      if (!KV739_PLANTED(C7_delete_not_done)) item.Remove();
-    } else if (mutation.effect == Mutation::Effect::kStoreComputed) {
-      item.SetOwned(result->version, std::move(mutation.computed));
-    } else {
-      item.Set(result->version, command.value);
-    }
+    const Version serial = keys_.TakeVersions(command.stamp);
+    result->version = touches ? item.version() : serial;
+    keys_.Store(&item, all_read,
+                {action, command.options, command.value, serial, serial},
+                std::move(mutation));
     return absl::OkStatus();
   }
 
@@ -563,8 +648,11 @@ class StateMachineImpl : public StateMachine {
 
   // The batch under way; empty between calls of Apply, kept for its memory.
   const std::unique_ptr<Batch> batch_;
-  PendingWrites pending_;
-  std::unique_ptr<SessionTable> sessions_;  // never null
+  KeyWriter keys_;
+  PendingWrites& pending_ = keys_.pending();
+  std::unique_ptr<OpenTransactions> transactions_;  // never null
+  std::deque<Transaction> applied_transactions_;    // values point into them
+  std::unique_ptr<SessionTable> sessions_;          // never null
   raft::Configuration changed_configuration_;
   bool new_configuration_ = false;
   std::shared_ptr<const ClusterMap> changed_directory_;

@@ -32,9 +32,12 @@
 #include "absl/types/span.h"
 #include "kv/cluster/cluster_map.h"
 #include "kv/format/command.h"
+#include "kv/key_writer.h"
 #include "kv/scan.h"
 #include "kv/slots/slots.h"
 #include "kv/store/engine.h"
+#include "kv/transaction/open_transactions.h"
+#include "kv/transaction/part_read.h"
 #include "raft/configuration.h"
 #include "raft/types.h"
 
@@ -60,6 +63,8 @@ struct Value {
   bool found = false;
   Version version = 0;
   std::string value;
+  // If it is not 0, the reader must check that the key's time is not up.
+  Millis expiry = 0;
 };
 
 class StateMachine {
@@ -136,6 +141,18 @@ class StateMachine {
   // it is asked for. By the thread that applies. Another pointer means another
   // table.
   virtual std::shared_ptr<const SlotTable> slots() const = 0;
+
+  // The state of feature level 5 at applied(); by the thread that applies.
+  virtual const ClockState& clock() const = 0;
+  virtual const OpenTransactions& transactions() const = 0;
+  virtual const FeedWriter& feed() const = 0;
+  virtual uint64_t expired_keys() const = 0;  // since the process started
+  virtual absl::StatusOr<PartRead> Read(const Transaction& part,
+                                        const ReadTime& time) const = 0;
+  // What was applied since the last call. See FeedWriter::KeepEvents().
+  virtual NewExpiries TakeNewExpiries() = 0;
+  virtual void KeepEvents(bool keep) = 0;
+  virtual std::vector<StoredEvent> TakeEvents() = 0;
 
   // XXH3 of everything replicated (data, sessions, versions) in key order,
   // with the index it is for: equal on replicas at equal indexes.

@@ -8,6 +8,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <string>
+#include <variant>
 
 #include "absl/strings/string_view.h"
 #include "raft/types.h"
@@ -165,6 +166,15 @@ class Reader {
   }
 
   bool Bool(bool* out) { return Enum(true, out); }
+
+  // One byte that selects an alternative, which is default-constructed.
+  template <typename... T>
+  bool Alternative(std::variant<T...>* out) {
+    uint8_t wanted = 0;
+    uint8_t index = 0;
+    return Byte(&wanted) &&
+           ((index++ == wanted && (out->template emplace<T>(), true)) || ...);
+  }
 
   absl::string_view rest() const { return rest_; }
   bool done() const { return rest_.empty(); }

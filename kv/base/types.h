@@ -41,16 +41,23 @@ Slot TagSlotOf(absl::string_view key);
 //   3  a removal of servers is one plan; servers report the size of their disks
 //      and how long they have waited
 //   4  requests and log commands in the general form of kv/request/
-inline constexpr uint32_t kFeatureLevel = 4;
+//   5  time to live, transactions and watch
+inline constexpr uint32_t kFeatureLevel = 5;
 inline constexpr uint32_t kGenerationLevel = 2;
 inline constexpr uint32_t kPlanLevel = 3;
 inline constexpr uint32_t kRequestLevel = 4;
+inline constexpr uint32_t kDataModelLevel = 5;
 
 // Stamp of a write: hybrid logical clock, milliseconds since 1970 in the
 // upper 48 bits and a counter in the lower 16. Rises with every write of a
 // group. 0: no version, "not there".
 using Version = uint64_t;
 inline constexpr int kVersionCounterBits = 16;
+
+// A duration, or a time on the clock of a group or a slot, in milliseconds.
+// These clocks are not dates (docs/internals/data_model.md).
+using Millis = uint64_t;
+inline constexpr Millis kMaxTtl = Millis{3653} * 24 * 3600 * 1000;  // 10 years
 
 // A client's identity in one group: given by the group when it is opened,
 // never given twice. 0: none, the write is not protected against repetition.

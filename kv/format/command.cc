@@ -1,5 +1,7 @@
 #include "kv/format/command.h"
 
+#include <algorithm>
+
 #include "absl/status/status.h"
 #include "kv/base/coding.h"
 #include "kv/base/invariant.h"
@@ -14,6 +16,10 @@ namespace {
 //   kCloseSession session
 //   kDirectory    value
 //   kSlots        value
+// Timed operations have weight and now after the stamp, then:
+//   kTimedStep    as kStep
+//   kTransaction, kDecide   as a write
+//   kControl      value
 constexpr uint8_t kFormat = 1;
 // A write as above, then: 1 if the key existed, else 0 [old value, if it did]
 constexpr uint8_t kFormatWithOldValue = 2;
@@ -24,7 +30,7 @@ constexpr uint8_t kOldValueFlag = 1;
 constexpr uint8_t kCallerIdFlag = 2;
 constexpr uint8_t kRestrictedFlag = 4;
 
-// The operations that came before kStep, and the requests that they stand for.
+// The operations that do not name an action, and the requests they stand for.
 struct ShortForm {
   Op op;
   Action action;
@@ -40,18 +46,25 @@ constexpr ShortForm kShortForms[] = {
     {Op::kOpenSession, Action::kOpenSession},
     {Op::kDirectory, Action::kDirectory},
     {Op::kAudit, Action::kAudit},
+    {Op::kTransaction, Action::kTransaction},
+    {Op::kDecide, Action::kDecide},
+    {Op::kControl, Action::kControl},
 };
 
-bool HasValue(Op op) { return IsWrite(op) && !Removes(op); }
-bool IsChange(Op op) { return op == Op::kDirectory || op == Op::kSlots; }
+bool HasValue(Op op) { return TakesSession(op) && !Removes(op); }
+bool IsChange(Op op) {
+  return op == Op::kDirectory || op == Op::kSlots || op == Op::kControl;
+}
+bool NamesAction(Op op) { return op == Op::kStep || op == Op::kTimedStep; }
 
 size_t EncodedBytes(const Command& c) {
   size_t bytes = 2 + 8 + (c.caller ? 1 + 8 : 0);
+  if (c.op >= Op::kStep) bytes += 4 * kMaxVarintBytes;
   if (c.op == Op::kCloseSession) return bytes + VarintBytes(c.session);
   if (IsChange(c.op)) {
     return bytes + VarintBytes(c.value.size()) + c.value.size();
   }
-  if (!IsWrite(c.op)) return bytes;
+  if (!TakesSession(c.op)) return bytes;
   bytes += VarintBytes(c.session);
   if (c.session != 0) bytes += VarintBytes(c.sequence) + VarintBytes(c.floor);
   if (IsConditional(c.op)) bytes += VarintBytes(c.expected);
@@ -70,13 +83,17 @@ bool DecodeWrite(Reader* in, Command* c) {
   if (IsConditional(c->op) && !in->Varint(&c->expected)) return false;
   if (!in->Bytes(&c->key)) return false;
   if (HasValue(c->op) && !in->Bytes(&c->value)) return false;
-  if (c->op != Op::kStep) return true;
+  if (!NamesAction(c->op)) return true;
   uint8_t number = 0;
   const std::optional<Action> action =
       in->Byte(&number) ? ActionFromWire(number) : std::nullopt;
   if (!action || RowOf(*action).kind != ActionRow::Kind::kWrite) return false;
   c->action = *action;
-  return c->options.ReadFrom(in);
+  // Only a timed step has the time that a time to live starts from.
+  return c->options.ReadFrom(in) &&
+         (c->op == Op::kTimedStep) ==
+             (std::max(RowOf(*action).level, c->options.level()) >=
+              kDataModelLevel);
 }
 
 bool DecodeOldValue(Reader* in, Command* c) {
@@ -90,7 +107,8 @@ bool DecodeOldValue(Reader* in, Command* c) {
 bool DecodeCaller(Reader* in, Command* c) {
   const bool opens = c->op == Op::kOpenSession;
   uint8_t flags = 0;
-  if (!(opens || (IsWrite(c->op) && c->session != 0)) || !in->Byte(&flags) ||
+  if (!(opens || (TakesSession(c->op) && c->session != 0)) ||
+      !in->Byte(&flags) ||
       flags > (kOldValueFlag | kCallerIdFlag | kRestrictedFlag)) {
     return false;
   }
@@ -120,6 +138,9 @@ uint8_t CommandFormat(const Command& c) {
 
 bool DecodeFields(Reader* in, Command* c) {
   if (!in->Fixed64(&c->stamp)) return false;
+  if (IsTimed(c->op) && !(in->Varint(&c->weight) && in->Varint(&c->now))) {
+    return false;
+  }
   switch (c->op) {
     case Op::kPut:
     case Op::kSet:
@@ -128,6 +149,9 @@ bool DecodeFields(Reader* in, Command* c) {
     case Op::kCompareAndSwap:
     case Op::kCompareAndDelete:
     case Op::kStep:
+    case Op::kTimedStep:
+    case Op::kTransaction:
+    case Op::kDecide:
       return DecodeWrite(in, c);
     case Op::kOpenSession:
       return true;
@@ -135,6 +159,7 @@ bool DecodeFields(Reader* in, Command* c) {
       return in->Varint(&c->session);
     case Op::kDirectory:
     case Op::kSlots:
+    case Op::kControl:
       return in->Bytes(&c->value);
     case Op::kAudit:
       return true;
@@ -160,7 +185,7 @@ Command CommandOf(const Request& request, Version stamp) {
     return command;
   }
   KV739_KV_CHECK(request.IsWrite(), "a request without a command is proposed");
-  command.op = Op::kStep;
+  command.op = request.level() >= kDataModelLevel ? Op::kTimedStep : Op::kStep;
   command.action = request.action;
   command.options = request.options;
   return command;
@@ -171,6 +196,27 @@ Action ActionOf(const Command& write) {
     if (form.op == write.op) return form.action;
   }
   return write.action;
+}
+
+Request RequestOf(const Command& write) {
+  Request request;
+  request.action = write.action;
+  request.options = write.options;
+  for (const ShortForm& form : kShortForms) {
+    if (form.op != write.op) continue;
+    request.action = form.action;
+    if (form.options == MaskOf(Option::kBlind))
+      request.options.Set(Option::kBlind);
+    if (IsConditional(write.op)) {
+      request.options.Set(Option::kIfVersion, write.expected);
+    }
+  }
+  request.key = std::string(write.key);
+  request.value = std::string(write.value);
+  request.session = write.session;
+  request.sequence = write.sequence;
+  request.floor = write.floor;
+  return request;
 }
 
 std::optional<Version> ExpectedVersion(const Command& write) {
@@ -199,10 +245,14 @@ std::string EncodeCommand(const Command& c) {
   out.push_back(static_cast<char>(CommandFormat(c)));
   out.push_back(static_cast<char>(c.op));
   AppendFixed64(&out, c.stamp);
+  if (IsTimed(c.op)) {
+    AppendVarint(&out, c.weight);
+    AppendVarint(&out, c.now);
+  }
   if (c.op == Op::kCloseSession) AppendVarint(&out, c.session);
   if (IsChange(c.op)) AppendBytes(&out, c.value);
   if (c.op == Op::kOpenSession && c.caller) AppendCaller(c, &out);
-  if (!IsWrite(c.op)) return out;
+  if (!TakesSession(c.op)) return out;
   AppendVarint(&out, c.session);
   if (c.session != 0) {
     AppendVarint(&out, c.sequence);
@@ -211,7 +261,7 @@ std::string EncodeCommand(const Command& c) {
   if (IsConditional(c.op)) AppendVarint(&out, c.expected);
   AppendBytes(&out, c.key);
   if (HasValue(c.op)) AppendBytes(&out, c.value);
-  if (c.op == Op::kStep) {
+  if (NamesAction(c.op)) {
     out.push_back(static_cast<char>(c.action));
     c.options.AppendTo(&out);
   }
@@ -240,6 +290,15 @@ absl::StatusOr<Command> DecodeCommand(absl::string_view bytes) {
     return absl::InvalidArgumentError("malformed command");
   }
   return command;
+}
+
+uint64_t WeightOfCommand(absl::string_view bytes) {
+  constexpr size_t kBeforeWeight = 2 + 8;
+  uint64_t weight = 1;
+  if (bytes.size() > kBeforeWeight && IsTimed(static_cast<Op>(bytes[1]))) {
+    Reader(bytes.substr(kBeforeWeight)).Varint(&weight);
+  }
+  return std::max<uint64_t>(weight, 1);
 }
 
 bool IsCommandOf(Op op, absl::string_view bytes) {

@@ -35,6 +35,11 @@ enum class Op : uint8_t {
   // From feature level 4 on: `action` with `options`, for every write that the
   // operations above cannot express.
   kStep = 12,
+  // From feature level 5 on. These carry `now`.
+  kTimedStep = 13,    // as kStep, for the actions and options of this level
+  kTransaction = 14,  // `value` is a Transaction whose keys are all here
+  kDecide = 15,       // `value` is a Decide, kv/format/control.h
+  kControl = 16,      // `value` is a Control
 };
 
 // What a key holds before a command.
@@ -73,9 +78,13 @@ struct Command {
   std::optional<SessionCaller> caller;
   // Of kOpenSession with a `caller`: the session's number is above this one.
   uint64_t sessions_from = 0;
-  // Of kStep.
+  // Of kStep and kTimedStep.
   Action action = Action::kPut;
   Options options;
+  // Of IsTimed(): the group's clock at the proposal, and about how many keys
+  // the command touches.
+  Millis now = 0;
+  uint64_t weight = 1;
 };
 
 // Of a request that is not a read; the views point into it. Uses the oldest
@@ -83,6 +92,8 @@ struct Command {
 Command CommandOf(const Request& request, Version stamp);
 // The inverse, for a command that writes a key.
 Action ActionOf(const Command& write);
+// The same for a client's write or transaction; the result owns its bytes.
+Request RequestOf(const Command& write);
 std::optional<Version> ExpectedVersion(const Command& write);
 
 // What these leave does not depend on the old value, only what they answer.
@@ -98,7 +109,11 @@ inline bool Removes(Op op) {
 // Of those that write `key`.
 inline bool IsWrite(Op op) {
   return op == Op::kPut || op == Op::kSet || op == Op::kAppend || Removes(op) ||
-         IsConditional(op) || op == Op::kStep;
+         IsConditional(op) || op == Op::kStep || op == Op::kTimedStep;
+}
+inline bool IsTimed(Op op) { return op >= Op::kTimedStep; }
+inline bool TakesSession(Op op) {
+  return IsWrite(op) || op == Op::kTransaction || op == Op::kDecide;
 }
 
 // Begins with a version byte. Decode is INVALID_ARGUMENT for anything that
@@ -108,6 +123,8 @@ absl::StatusOr<Command> DecodeCommand(absl::string_view bytes);
 // Without decoding it. Not for operations that may name a caller or carry an
 // old value.
 bool IsCommandOf(Op op, absl::string_view bytes);
+// Command::weight, also without decoding.
+uint64_t WeightOfCommand(absl::string_view bytes);
 
 // How a command ended, the same on all replicas.
 enum class ApplyCode : uint8_t {
@@ -126,12 +143,12 @@ enum class ApplyCode : uint8_t {
   kNotOwned = 7,
   // The sequence was used for another key or kind of write; nothing changed.
   kSequenceReused = 8,
+  // A key has an intent; nothing changed, and no session remembers this answer.
+  kBusy = 9,
   // This plus CodeRow::wire: the stored value does not allow the write, and
   // `old_value` is its start. Sessions store codes up to 63.
   kFirstRejection = 16,
 };
-// How much of a stored value the rejection of a write quotes.
-inline constexpr size_t kRejectedBytes = 64;
 // For the codes that Mutate() returns.
 ApplyCode ToApplyCode(Code rejection);
 // None unless `code` stands for a Code with CodeRow::rejection.
@@ -145,7 +162,8 @@ struct ApplyResult {
   Version version = 0;
   SessionId session = 0;  // kOpenSession
   // The value before, or as ActionRow::returns_new_value says; the value there
-  // on kCompareFailed.
+  // on kCompareFailed. Of a transaction: EncodeTransactionAnswer(). Of a
+  // Prepare: its PartOutcome, and `version` is the entry's index.
   std::string old_value;
 };
 

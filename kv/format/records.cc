@@ -6,6 +6,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "kv/base/coding.h"
+#include "kv/format/control.h"
 
 namespace kv739::kv {
 namespace {
@@ -70,6 +71,22 @@ std::string DirectoryKey(GroupId group) {
 
 std::string SlotTableKey(GroupId group) {
   return MetaSpaceKey(group, kSlotTableName);
+}
+
+std::string MetaRecordKey(GroupId group, MetaRecord record) {
+  return MetaSpaceKey(group, static_cast<uint8_t>(record));
+}
+
+std::string NumberedKey(GroupId group, Space space, uint64_t number) {
+  std::string key = SpaceBegin(group, space);
+  AppendBigEndian64(&key, number);
+  return key;
+}
+
+bool ParseNumberedKey(absl::string_view whole, uint64_t* number) {
+  constexpr size_t kBefore = 8 + 1;  // group, space
+  Reader in(absl::ClippedSubstr(whole, kBefore));
+  return in.BigEndian64(number) && in.done();
 }
 
 std::string SessionKey(GroupId group, SessionId session) {
@@ -190,6 +207,20 @@ bool DecodeMeta(absl::string_view bytes, Meta* out) {
          in.done();
 }
 
+std::string EncodeNumberPair(NumberPair numbers) {
+  std::string out(1, static_cast<char>(kMetaFormat));
+  AppendFixed64(&out, numbers.first);
+  AppendFixed64(&out, numbers.second);
+  return out;
+}
+
+bool DecodeNumberPair(absl::string_view bytes, NumberPair* out) {
+  Reader in(bytes);
+  uint8_t format = 0;
+  return in.Byte(&format) && format == kMetaFormat && in.Fixed64(&out->first) &&
+         in.Fixed64(&out->second) && in.done();
+}
+
 absl::Status Damaged(GroupId group, absl::string_view what) {
   return absl::DataLossError(
       absl::StrCat("group ", group.value(), ": corrupt or malformed ", what));
@@ -208,8 +239,13 @@ absl::StatusOr<Meta> ReadMeta(GroupId group, const absl::StatusOr<bool>& found,
 }
 
 uint64_t FingerprintOf(const Command& write) {
+  // A retry may take either path, depending on where the slots are by then.
+  if (write.op == Op::kTransaction) return DigestOfTransaction(write.value);
+  if (write.op == Op::kDecide) return DigestInDecide(write.value);
   auto kind = static_cast<uint64_t>(write.op == Op::kSet ? Op::kPut : write.op);
-  if (write.op == Op::kStep) kind += static_cast<uint64_t>(write.action) << 8;
+  if (write.op == Op::kStep || write.op == Op::kTimedStep) {
+    kind += static_cast<uint64_t>(write.action) << 8;
+  }
   return (XXH3_64bits(write.key.data(), write.key.size()) + 2 * kind) | 1;
 }
 

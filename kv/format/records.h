@@ -6,11 +6,16 @@
 //   group(8) | 1 | 2                        meta: applied configuration
 //   group(8) | 1 | 3                        meta: cluster map, group 0 alone
 //   group(8) | 1 | 4                        meta: slots, once it has a table
+//   group(8) | 1 | 5 and above              meta: see MetaRecord
 //   group(8) | 2 | session(8) | 0           session and its newest answers
 //   group(8) | 2 | session(8) | 1 | block(8)    older answers
 //   group(8) | 2 | session(8) | 2 | sequence(8) one large old value
 //   group(8) | 3 | slot(2) | key            value of a key: stored_value.h
 //   group(8) | 4 | move(8) | version(8)     key that was written to meanwhile
+//   group(8) | 5 | slot(2) | expiry(8) | key    expiry index; empty record
+//   group(8) | 6 | serial(8)                event of the feed
+//   group(8) | 8 | index(8)                 prepared part of a transaction
+//   group(8) | 9 | index(8)                 decision on a transaction
 //
 // Numbers in keys are big-endian, so that a group is one range, and a slot of
 // a group is one range. Every record begins with a version byte.
@@ -18,7 +23,9 @@
 #define KV739_KV_RECORDS_H_
 
 #include <cstdint>
+#include <optional>
 #include <string>
+#include <utility>
 
 #include "absl/status/statusor.h"
 #include "absl/strings/string_view.h"
@@ -33,6 +40,19 @@ enum class Space : uint8_t {
   kSession = 2,
   kData = 3,
   kChanges = 4,
+  kExpiries = 5,
+  kFeed = 6,
+  // 7 is reserved for an index of keys in order.
+  kPrepared = 8,
+  kDecisions = 9,
+};
+
+// The meta records of feature level 5. A group has each from its first use on.
+enum class MetaRecord : uint8_t {
+  kClock = 5,
+  kFeedTable = 6,
+  kFeedSize = 7,
+  kOpenTransactions = 8,
 };
 
 // Ids of sessions hold 24 bits of the group.
@@ -47,6 +67,10 @@ std::string ConfigurationKey(raft::GroupId group);
 std::string DirectoryKey(raft::GroupId group);
 // The record is kv::EncodeSlotTable.
 std::string SlotTableKey(raft::GroupId group);
+std::string MetaRecordKey(raft::GroupId group, MetaRecord record);
+// Of the spaces whose records are numbered by a serial or a log index.
+std::string NumberedKey(raft::GroupId group, Space space, uint64_t number);
+bool ParseNumberedKey(absl::string_view whole, uint64_t* number);
 std::string SessionKey(raft::GroupId group, SessionId session);
 std::string BlockKey(raft::GroupId group, SessionId session, uint64_t block);
 std::string OldValueKey(raft::GroupId group, SessionId session,
@@ -88,12 +112,32 @@ struct Meta {
 std::string EncodeMeta(const Meta& meta);
 bool DecodeMeta(absl::string_view bytes, Meta* out);
 
+// A meta record that is a format byte and two numbers.
+using NumberPair = std::pair<uint64_t, uint64_t>;
+std::string EncodeNumberPair(NumberPair numbers);
+bool DecodeNumberPair(absl::string_view bytes, NumberPair* out);
+
 // DATA_LOSS for a record that does not decode.
 absl::Status Damaged(raft::GroupId group, absl::string_view what);
 // From the result of reading MetaKey(); NOT_FOUND if there is no such group.
 absl::StatusOr<Meta> ReadMeta(raft::GroupId group,
                               const absl::StatusOr<bool>& found,
                               const std::string& record);
+
+// None if the group does not have the record. `store` is an Engine or a View.
+template <typename Store>
+absl::StatusOr<std::optional<NumberPair>> ReadNumberPair(const Store& store,
+                                                         raft::GroupId group,
+                                                         MetaRecord name) {
+  std::string record;
+  const absl::StatusOr<bool> found =
+      store.Get(MetaRecordKey(group, name), &record);
+  if (!found.ok()) return found.status();
+  if (!*found) return std::nullopt;
+  NumberPair numbers;
+  if (!DecodeNumberPair(record, &numbers)) return Damaged(group, "meta record");
+  return numbers;
+}
 
 // The record of a change: a version byte and the user's key.
 std::string EncodeChangeRecord(absl::string_view key);

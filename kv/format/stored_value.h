@@ -22,6 +22,13 @@ namespace kv739::kv {
 struct StoredValue {
   Version version = 0;      // 0: the key does not exist
   absl::string_view bytes;  // not owned
+  Millis expiry = 0;        // on the clock of the key's slot; 0: never
+  // Its time is up at `now`, on the same clock.
+  bool IsDue(Millis now) const { return expiry != 0 && expiry < now; }
+  Millis TimeLeft(Millis now) const {
+    if (expiry == 0) return 0;
+    return expiry > now ? expiry - now : 1;
+  }
   bool exists() const { return version != 0; }
   bool operator==(const StoredValue&) const = default;
 };
@@ -33,7 +40,7 @@ uint64_t HashValue(absl::string_view key, const StoredValue& value);
 // The record in the store: a header with a checksum, then the bytes. `key` is
 // the engine's whole key, so a record under the wrong key is detected. Large
 // old values of sessions have this form too.
-inline constexpr size_t kValueHeaderBytes = 14;
+inline constexpr size_t kValueHeaderBytes = 14;  // without an expiry
 // Replaces *out, and reuses its memory.
 void EncodeValueRecord(absl::string_view key, const StoredValue& value,
                        std::string* out);
@@ -57,9 +64,15 @@ absl::StatusOr<StoredValue> ReadValue(const Store& store, raft::GroupId group,
   return value;
 }
 
-// The form in the pages of a slot move, in messages and in the Raft log.
-void AppendMovedValue(const StoredValue& value, std::string* out);
-bool ReadMovedValue(Reader* in, StoredValue* out);
+// The form in the pages of a slot move, in messages and in the Raft log. A page
+// has attributes only if one of its values needs them, so that servers below
+// feature level 5 can read all others.
+inline bool NeedsAttributes(const StoredValue& value) {
+  return value.expiry != 0;
+}
+void AppendMovedValue(const StoredValue& value, bool attributes,
+                      std::string* out);
+bool ReadMovedValue(Reader* in, bool attributes, StoredValue* out);
 
 }  // namespace kv739::kv
 

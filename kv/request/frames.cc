@@ -11,11 +11,14 @@ namespace {
 constexpr uint8_t kStaleFlag = 1;
 constexpr uint8_t kWithoutValuesFlag = 2;  // a scan of keys, or a blind put
 constexpr uint8_t kAskersSessionFlag = 4;
+constexpr uint8_t kNarrowFlag =
+    8;  // a scan of one slot, or a watch of one group
 // Flags of a result.
 constexpr uint8_t kFoundFlag = 1;
 constexpr uint8_t kSwappedFlag = 2;
 constexpr uint8_t kPageFlag = 4;
 constexpr uint8_t kSettledFlag = 8;
+constexpr uint8_t kDetailsFlag = 16;  // only for clients of feature level 5
 
 // The kinds of FrameType::kOperations, numbered from 1.
 struct OperationKind {
@@ -79,8 +82,16 @@ bool ReadScan(uint8_t flags, Reader* in, Request* request) {
   ScanRequest& scan = *(request->scan = std::make_shared<ScanRequest>());
   scan.from.swap(request->key);
   scan.keys_only = (flags & kWithoutValuesFlag) != 0;
+  scan.one_slot = (flags & kNarrowFlag) != 0;
   return ReadString(in, &scan.prefix) && ReadVarint32(in, &scan.slot) &&
          ReadVarint32(in, &scan.max_keys) && ReadVarint32(in, &scan.max_bytes);
+}
+
+bool ReadWatch(uint8_t flags, Reader* in, Request* request) {
+  request->to_group = (flags & kNarrowFlag) != 0;
+  return ReadString(in, &request->value) &&
+         ReadVarint32(in, &request->wait_ms) &&
+         (!request->to_group || in->Varint(&request->group));
 }
 
 // FrameType::kOperations ignores the fields that a kind does not take.
@@ -108,6 +119,24 @@ void AppendPage(const ScanPage& page, std::string* out) {
   out->push_back(page.more ? 1 : 0);
   AppendVarint(out, page.next_slot);
   AppendBytes(out, page.next_from);
+}
+
+void AppendPageDetails(const ScanPage& page, std::string* out) {
+  AppendVarint(out, page.group.value());
+  AppendFixed64(out, page.serial);
+  for (const ScanPage::Entry& entry : page.entries) {
+    AppendVarint(out, entry.expiry);
+    if (entry.expiry != 0) AppendVarint(out, entry.ttl_ms);
+  }
+}
+
+bool ReadPageDetails(Reader* in, ScanPage* page) {
+  if (!in->Varint(&page->group) || !in->Fixed64(&page->serial)) return false;
+  for (ScanPage::Entry& entry : page->entries) {
+    if (!in->Varint(&entry.expiry)) return false;
+    if (entry.expiry != 0 && !in->Varint(&entry.ttl_ms)) return false;
+  }
+  return true;
 }
 
 bool ReadPage(Reader* in, ScanPage* page) {
@@ -156,10 +185,11 @@ void AppendRequest(FrameType type, const Request& request,
   }
   const bool without_values =
       scan != nullptr ? scan->keys_only : !general && request.IsBlind();
-  out->push_back(
-      static_cast<char>((request.stale ? kStaleFlag : 0) |
-                        (without_values ? kWithoutValuesFlag : 0) |
-                        (attempt.askers_session ? kAskersSessionFlag : 0)));
+  const bool narrow = scan != nullptr ? scan->one_slot : request.to_group;
+  out->push_back(static_cast<char>(
+      (request.stale ? kStaleFlag : 0) | (narrow ? kNarrowFlag : 0) |
+      (without_values ? kWithoutValuesFlag : 0) |
+      (attempt.askers_session ? kAskersSessionFlag : 0)));
   AppendVarint(out, attempt.tag);
   AppendVarint(out, attempt.timeout_ms);
   AppendBytes(out, attempt.asker);
@@ -177,6 +207,11 @@ void AppendRequest(FrameType type, const Request& request,
     AppendVarint(out, attempt.sequence);
     AppendVarint(out, attempt.floor);
     if (!general) AppendVarint(out, request.options.Get(Option::kIfVersion));
+  } else if (request.row().takes_value) {
+    AppendBytes(out, request.value);
+    if (request.action != Action::kWatch) return;
+    AppendVarint(out, request.wait_ms);
+    if (request.to_group) AppendVarint(out, request.group.value());
   }
 }
 
@@ -187,7 +222,8 @@ bool ReadRequest(FrameType type, Reader* in, Request* request,
   uint8_t flags = 0;
   if (!in->Byte(&first) || !ReadAction(general, first, in, request) ||
       !in->Byte(&flags) ||
-      flags > (kStaleFlag | kWithoutValuesFlag | kAskersSessionFlag) ||
+      flags > (kStaleFlag | kWithoutValuesFlag | kAskersSessionFlag |
+               (general ? kNarrowFlag : 0)) ||
       !in->Varint(&attempt->tag) || !ReadVarint32(in, &attempt->timeout_ms) ||
       !in->Bytes(&attempt->asker) || !ReadString(in, &request->key)) {
     return false;
@@ -202,7 +238,10 @@ bool ReadRequest(FrameType type, Reader* in, Request* request,
   }
   request->stale = (flags & kStaleFlag) != 0;
   if (request->IsScan()) return ReadScan(flags, in, request);
-  if (!request->IsWrite()) return true;
+  if (request->action == Action::kWatch) return ReadWatch(flags, in, request);
+  if (!request->IsWrite()) {
+    return !request->row().takes_value || ReadString(in, &request->value);
+  }
   if (!ReadString(in, &request->value) || !in->Varint(&attempt->session) ||
       !in->Varint(&attempt->sequence) || !in->Varint(&attempt->floor)) {
     return false;
@@ -213,12 +252,16 @@ bool ReadRequest(FrameType type, Reader* in, Request* request,
   return general || ReadEndOfOperation(flags, in, request);
 }
 
-void AppendResult(const Result& result, std::string* out) {
+void AppendResult(const Result& result, std::string* out,
+                  uint32_t client_level) {
+  const bool details = client_level >= kDataModelLevel && result.ok() &&
+                       (result.page || result.expiry != 0);
   out->push_back(
       static_cast<char>(result.ok() ? 0 : Describe(result.code).wire));
   out->push_back(static_cast<char>(
       (result.found ? kFoundFlag : 0) | (result.swapped ? kSwappedFlag : 0) |
-      (result.page ? kPageFlag : 0) | (result.settled ? kSettledFlag : 0)));
+      (result.page ? kPageFlag : 0) | (result.settled ? kSettledFlag : 0) |
+      (details ? kDetailsFlag : 0)));
   AppendVarint(out, result.tag);
   if (!result.ok()) {
     AppendBytes(out, result.message);
@@ -226,10 +269,14 @@ void AppendResult(const Result& result, std::string* out) {
     AppendVarint(out, result.map_epoch);
   } else if (result.page) {
     AppendPage(*result.page, out);
+    if (details) AppendPageDetails(*result.page, out);
   } else {
     AppendFixed64(out, result.version);
     AppendVarint(out, result.session);
     AppendBytes(out, result.value);
+    if (!details) return;
+    AppendVarint(out, result.expiry);
+    AppendVarint(out, result.ttl_ms);
   }
 }
 
@@ -247,12 +294,16 @@ bool ReadResult(Reader* in, Result* result) {
   }
   result->found = (flags & kFoundFlag) != 0;
   result->swapped = (flags & kSwappedFlag) != 0;
+  const bool details = (flags & kDetailsFlag) != 0;
   if ((flags & kPageFlag) != 0) {
     result->page = std::make_shared<ScanPage>();
-    return ReadPage(in, result->page.get());
+    return ReadPage(in, result->page.get()) &&
+           (!details || ReadPageDetails(in, result->page.get()));
   }
   return in->Fixed64(&result->version) && in->Varint(&result->session) &&
-         ReadString(in, &result->value);
+         ReadString(in, &result->value) &&
+         (!details ||
+          (in->Varint(&result->expiry) && in->Varint(&result->ttl_ms)));
 }
 
 }  // namespace kv739::kv

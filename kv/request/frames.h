@@ -37,7 +37,9 @@ bool FitsOperationsFrame(const Request& request);
 // `type` is FrameType::kRequests, or kOperations for a request that fits it.
 void AppendRequest(FrameType type, const Request& request,
                    const Attempt& attempt, std::string* out);
-void AppendResult(const Result& result, std::string* out);
+// `client_level` is the feature level in the client's hello.
+void AppendResult(const Result& result, std::string* out,
+                  uint32_t client_level = kFeatureLevel);
 
 // These fill new objects, and return false for malformed bytes.
 // `attempt->asker` points into the input.

@@ -3,6 +3,7 @@
 #ifndef KV739_KV_REQUEST_OPTIONS_H_
 #define KV739_KV_REQUEST_OPTIONS_H_
 
+#include <algorithm>
 #include <array>
 #include <cstdint>
 #include <string>
@@ -33,6 +34,15 @@ class Options {
     numbers_[static_cast<size_t>(option)] = 0;
   }
   bool operator==(const Options&) const = default;
+  // The feature level that they need.
+  uint32_t level() const {
+    uint32_t level = 0;
+    if (mask_ == 0) return level;
+    for (const Option option : kOptions) {
+      if (Has(option)) level = std::max(level, Describe(option).level);
+    }
+    return level;
+  }
 
   void AppendTo(std::string* out) const {
     AppendVarint(out, mask_);

@@ -5,7 +5,10 @@
 #include <vector>
 
 #include "absl/strings/ascii.h"
+#include "absl/strings/escaping.h"
 #include "absl/strings/str_cat.h"
+#include "kv/request/feed.h"
+#include "kv/request/transaction.h"
 
 namespace kv739::kv {
 namespace {
@@ -35,25 +38,6 @@ absl::Status ValidateScan(const ScanRequest& scan,
   status.Update(
       CheckSize("the prefix", scan.prefix.size(), limits.max_key_bytes));
   return status;
-}
-
-absl::Status ValidateStep(const Step& step, const RequestLimits& limits) {
-  absl::Status status = ValidateFields(step);
-  if (!status.ok() || !step.HasKey()) return status;
-  status = ValidateSizes(step.key.size(), step.value.size(), limits);
-  if (!status.ok()) return status;
-  if (step.action == Action::kDelete && step.IsConditional() &&
-      step.options.Get(Option::kIfVersion) == 0 &&
-      !limits.allows_delete_if_absent) {
-    return InvalidRequest("the expected version must be greater than 0");
-  }
-  if (!limits.portable_keys) return status;
-  const auto bad =
-      std::find_if_not(step.key.begin(), step.key.end(), IsPortableByte);
-  if (bad == step.key.end()) return status;
-  return InvalidRequest(
-      "the key has a byte other than letters, digits and - _ . / at offset ",
-      bad - step.key.begin());
 }
 
 }  // namespace
@@ -108,6 +92,11 @@ absl::Status ValidateFields(const Step& step) {
   if (!row.takes_value && !step.value.empty()) {
     return InvalidRequest(row.name, " does not take a value");
   }
+  if (step.action == Action::kTouch &&
+      step.options.Has(Option::kTtl) == step.options.Has(Option::kPersist)) {
+    return InvalidRequest(
+        "touch needs either a time to live, or persist to remove it");
+  }
   if (step.options.mask() == 0) return absl::OkStatus();
   for (const Option option : kOptions) {
     if (step.options.Has(option) && (row.options & MaskOf(option)) == 0) {
@@ -118,28 +107,74 @@ absl::Status ValidateFields(const Step& step) {
       step.options.GetSigned(Option::kMax, INT64_MAX)) {
     return InvalidRequest("min is greater than max");
   }
+  const Millis ttl = step.options.Get(Option::kTtl);
+  if (step.options.Has(Option::kTtl) && (ttl == 0 || ttl > kMaxTtl)) {
+    return InvalidRequest("the time to live is ", static_cast<int64_t>(ttl),
+                          " ms; it must be between 1 ms and 10 years");
+  }
   if (step.IsBlind() && step.IsConditional()) {
     return InvalidRequest("a blind put (set) does not take if_version");
   }
   return absl::OkStatus();
 }
 
+absl::Status ValidateStep(const Step& step, const RequestLimits& limits) {
+  absl::Status status = ValidateFields(step);
+  if (!status.ok() || !step.HasKey()) return status;
+  status = ValidateSizes(step.key.size(), step.value.size(), limits);
+  if (!status.ok()) return status;
+  const bool needs_key =
+      step.action == Action::kTouch ||
+      (step.action == Action::kDelete && !limits.allows_delete_if_absent);
+  if (needs_key && step.IsConditional() &&
+      step.options.Get(Option::kIfVersion) == 0) {
+    return InvalidRequest("the expected version must be greater than 0");
+  }
+  if (!limits.portable_keys) return status;
+  const auto bad =
+      std::find_if_not(step.key.begin(), step.key.end(), IsPortableByte);
+  if (bad == step.key.end()) return status;
+  return InvalidRequest(
+      "the key has a byte other than letters, digits and - _ . / at offset ",
+      bad - step.key.begin());
+}
+
 absl::Status Validate(const Request& request, const RequestLimits& limits) {
   if (request.stale && !request.IsRead()) {
     return InvalidRequest("only reads can be stale, not ", request.row().name);
   }
-  for (const Step& step : request.steps()) {
-    absl::Status status = ValidateStep(step, limits);
-    if (!status.ok()) return status;
+  absl::Status status = ValidateStep(request, limits);
+  if (!status.ok() || request.HasKey()) return status;
+  if (request.IsScan()) return ValidateScan(*request.scan, limits);
+  if (request.IsTransaction())
+    return ValidateEncodedTransaction(request, limits);
+  if (request.action != Action::kWatch) return status;
+  if (!DecodeFeedRequest(request.value) || request.wait_ms > kMaxFeedWaitMs) {
+    return InvalidRequest("malformed watch request");
   }
-  return request.IsScan() ? ValidateScan(*request.scan, limits)
-                          : absl::OkStatus();
+  return CheckSize("the prefix", request.key.size(), limits.max_key_bytes);
+}
+
+std::string DescribeRejection(Code code,
+                              std::optional<absl::string_view> start) {
+  if (code == Code::kValueTooLarge) {
+    return absl::StrCat("the value would be longer than ", kMaxValueBytes,
+                        " bytes");
+  }
+  const absl::string_view why = Describe(code).rejection;
+  if (!start) return absl::StrCat(why, "; the key does not exist");
+  return absl::StrCat(
+      why, "; the key holds ",
+      start->size() == kRejectedBytes ? "a value that starts with " : "", "\"",
+      absl::CHexEscape(*start), "\"");
 }
 
 std::string NeedsLevel(const Request& request) {
+  const bool by_option = request.options.level() > request.row().level;
   return absl::StrCat(request.IsConditional() ? "conditional " : "",
-                      request.row().name, " needs feature level ",
-                      request.level());
+                      request.row().name,
+                      by_option ? " with a time to live" : "",
+                      " needs feature level ", request.level());
 }
 
 }  // namespace kv739::kv

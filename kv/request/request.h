@@ -4,12 +4,14 @@
 #ifndef KV739_KV_REQUEST_REQUEST_H_
 #define KV739_KV_REQUEST_REQUEST_H_
 
+#include <algorithm>
 #include <cstdint>
 #include <memory>
 #include <optional>
 #include <string>
 
 #include "absl/status/status.h"
+#include "absl/strings/string_view.h"
 #include "absl/types/span.h"
 #include "kv/base/types.h"
 #include "kv/request/options.h"
@@ -27,26 +29,39 @@ struct Step {
   Options options;
 
   const ActionRow& row() const { return RowOf(action); }
-  bool IsWrite() const { return row().kind == ActionRow::Kind::kWrite; }
+  // It takes a session.
+  bool IsWrite() const {
+    return row().kind == ActionRow::Kind::kWrite ||
+           action == Action::kTransaction;
+  }
+  bool IsTransaction() const {
+    return row().kind == ActionRow::Kind::kTransaction;
+  }
   bool IsScan() const { return row().kind == ActionRow::Kind::kScan; }
   bool IsRead() const {
     return row().kind == ActionRow::Kind::kRead || IsScan();
   }
+  // It is about exactly one key.
   bool HasKey() const {
-    return row().kind == ActionRow::Kind::kRead || IsWrite();
+    return row().kind == ActionRow::Kind::kRead ||
+           row().kind == ActionRow::Kind::kWrite;
   }
   bool IsConditional() const { return options.Has(Option::kIfVersion); }
   bool IsBlind() const { return options.Has(Option::kBlind); }
   // The lowest feature level at which a cluster can execute it.
   uint32_t level() const {
-    return IsConditional() ? row().conditional_level : row().level;
+    return std::max(IsConditional() ? row().conditional_level : row().level,
+                    options.level());
   }
+  bool operator==(const Step&) const = default;
 };
 
-// Its step is inline, so a put needs no further allocation. Code that must hold
-// for every step, such as validation and roles, iterates over steps().
+// Transactions and watches travel encoded in `value`; see
+// kv/request/transaction.h and kv/request/feed.h.
 struct Request : Step {
-  bool stale = false;  // a read that any replica may answer
+  bool stale = false;     // a read that any replica may answer
+  bool to_group = false;  // a watch request for `group`, not for its key
+  uint32_t wait_ms = 0;   // how long a server may hold a watch request
   // Makes a write take effect once; session 0: none. All writes of the session
   // below `floor` have been answered.
   SessionId session = 0;
@@ -55,10 +70,6 @@ struct Request : Step {
   // The group of the session, or of kOpenSession. Routing sets it for others.
   raft::GroupId group = raft::kNoGroup;
   std::shared_ptr<ScanRequest> scan;  // of kScan
-
-  absl::Span<const Step> steps() const {
-    return {static_cast<const Step*>(this), 1};
-  }
 };
 
 // Names a request in metrics and in the audit log: its action, and whether it
@@ -81,6 +92,8 @@ struct Label {
   }
   bool IsRead() const { return RowOf(action).role == Role::kReader; }
   bool IsConditional() const { return variant && !IsRead(); }
+  // Its latency is mostly time without work.
+  bool IsLongPoll() const { return action == Action::kWatch; }
   bool IsInternal() const {
     return RowOf(action).kind == ActionRow::Kind::kInternal;
   }
@@ -95,12 +108,16 @@ struct Result {
   Code code = Code::kOk;
 
   bool found = false;    // the key exists; for a write: it existed before
-  bool swapped = false;  // the write had a condition, which held
+  bool swapped = false;  // the request had conditions, which held
   // What was read or written. If a condition failed, what the key holds.
   Version version = 0;
   // What was read or replaced, or as ActionRow::returns_new_value says. If a
   // condition failed, what the key holds.
   std::string value;
+  // Of a get; both are 0 if the key does not expire. `expiry` is not a date: it
+  // is only good for comparisons in transactions.
+  Millis ttl_ms = 0;
+  Millis expiry = 0;
   SessionId session = 0;           // of kOpenSession
   std::shared_ptr<ScanPage> page;  // of kScan
 
@@ -138,7 +155,14 @@ absl::Status ValidateSizes(size_t key_bytes, size_t value_bytes,
                            const RequestLimits& limits = {});
 // Whether the action takes these fields.
 absl::Status ValidateFields(const Step& step);
+absl::Status ValidateStep(const Step& step, const RequestLimits& limits = {});
 absl::Status Validate(const Request& request, const RequestLimits& limits = {});
+
+// Explains a write that the stored value does not allow. `start` is the start
+// of that value, or none if the key does not exist.
+inline constexpr size_t kRejectedBytes = 64;
+std::string DescribeRejection(Code code,
+                              std::optional<absl::string_view> start);
 
 // The start of the message for a step that the cluster cannot execute yet.
 std::string NeedsLevel(const Request& request);

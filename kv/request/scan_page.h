@@ -20,9 +20,12 @@ struct ScanRequest {
   uint32_t max_keys = 0;
   uint32_t max_bytes = 0;
   bool keys_only = false;
+  bool one_slot = false;  // the page ends with `slot`; from feature level 5
   // The server sets the rest.
   // The first slot behind `slot` that is not the group's.
   uint32_t end_slot = kSlotCount;
+  Millis now = 0;  // the group's clock, as far as this replica knows
+  bool passes_intents = false;
   // If set, asked before each seek but the first: one may read a block of every
   // file from the disk. True ends the page.
   std::function<bool()> out_of_time;
@@ -33,6 +36,8 @@ struct ScanPage {
     std::string key;
     std::string value;
     Version version = 0;
+    Millis ttl_ms = 0;  // as in Result
+    Millis expiry = 0;
   };
   std::vector<Entry> entries;
   uint64_t bytes = 0;  // of the entries
@@ -40,6 +45,11 @@ struct ScanPage {
   // False: the group does not serve the first slot, and the page is empty. One
   // whose later slots are not served ends before them.
   bool served = true;
+  // Set if the page is empty because its first key has an intent or is due.
+  std::string blocked_by;
+  // The group that was read, and its last serial at that instant.
+  raft::GroupId group = raft::kNoGroup;
+  Version serial = 0;
   // False: the last slot is done.
   bool more = false;
   uint32_t next_slot = kSlotCount;

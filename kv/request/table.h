@@ -27,12 +27,15 @@ enum class Option : uint8_t {
   kDelta,      // what to add; 1 if absent
   kMin,        // the bounds of a counter's new value
   kMax,
+  kTtl,      // the time to live; for increment, only if the key is new
+  kPersist,  // remove the time to live
 };
 
 struct OptionRow {
   enum class Type : uint8_t { kFlag, kUnsigned, kSigned };
   const char* name = nullptr;  // in gRPC, HTTP and messages
   Type type = Type::kFlag;
+  uint32_t level = 0;  // the feature level that it needs
 };
 
 constexpr OptionRow Describe(Option option) {
@@ -48,6 +51,10 @@ constexpr OptionRow Describe(Option option) {
       return {"min", kSigned};
     case Option::kMax:
       return {"max", kSigned};
+    case Option::kTtl:
+      return {"ttl_ms", kUnsigned, kDataModelLevel};
+    case Option::kPersist:
+      return {"persist", kFlag, kDataModelLevel};
   }
   return {};
 }
@@ -71,15 +78,23 @@ enum class Action : uint8_t {
   kDirectory = 7,
   kAudit = 8,
   kIncrement = 9,
+  kTouch = 10,
+  kTransaction = 11,
+  kReadTransaction = 12,
+  kWatch = 13,
+  kControl = 14,
+  kDecide = 15,
 };
 
 struct ActionRow {
   enum class Kind : uint8_t {
-    kRead,      // of one key
-    kWrite,     // of one key; kv/mutation.cc says what it does
-    kScan,      // of the keys with a prefix
-    kSession,   // opens a session in a group
-    kInternal,  // made by servers only; no front end accepts it
+    kRead,         // of one key
+    kWrite,        // of one key; kv/mutation.cc says what it does
+    kScan,         // of the keys with a prefix
+    kSession,      // opens a session in a group
+    kTransaction,  // the value is a Transaction, and the key its first key
+    kWatch,        // the value is a FeedRequest, and the key its prefix
+    kInternal,     // made by servers only; no front end accepts it
   };
 
   const char* name = nullptr;  // in metrics, the audit log and messages
@@ -110,7 +125,7 @@ constexpr ActionRow Describe(Action action) {
     case Action::kPut:
       return {.name = "put",
               .takes_value = true,
-              .options = MaskOf(kIfVersion, kBlind),
+              .options = MaskOf(kIfVersion, kBlind, kTtl),
               .needs_disk_space = true,
               .variant_name = "compare_and_swap"};
     case Action::kDelete:
@@ -119,7 +134,10 @@ constexpr ActionRow Describe(Action action) {
               .conditional_level = 1,
               .variant_name = "compare_and_delete"};
     case Action::kAppend:
-      return {.name = "append", .takes_value = true, .needs_disk_space = true};
+      return {.name = "append",
+              .takes_value = true,
+              .options = MaskOf(kTtl),
+              .needs_disk_space = true};
     case Action::kOpenSession:
       return {.name = "open_session", .kind = kSession};
     case Action::kScan:
@@ -139,10 +157,45 @@ constexpr ActionRow Describe(Action action) {
           .name = "increment",
           .verb = "incr",
           .summary = "Add delta (default 1) to a counter, within min and max",
-          .options = MaskOf(kDelta, kMin, kMax),
+          .options = MaskOf(kDelta, kMin, kMax, kTtl),
           .needs_disk_space = true,
           .returns_new_value = true,
           .level = kRequestLevel};
+    case Action::kTouch:
+      return {.name = "touch",
+              .summary = "Set or remove the time to live, and keep the version",
+              .options = MaskOf(kIfVersion, kTtl, kPersist),
+              .level = kDataModelLevel,
+              .variant_name = "compare_and_touch"};
+    case Action::kTransaction:
+      return {.name = "transaction",
+              .kind = ActionRow::Kind::kTransaction,
+              .takes_value = true,
+              .level = kDataModelLevel};
+    case Action::kReadTransaction:
+      return {.name = "read_transaction",
+              .kind = ActionRow::Kind::kTransaction,
+              .role = Role::kReader,
+              .takes_value = true,
+              .level = kDataModelLevel};
+    case Action::kWatch:
+      return {.name = "watch",
+              .kind = ActionRow::Kind::kWatch,
+              .role = Role::kReader,
+              .takes_value = true,
+              .level = kDataModelLevel};
+    case Action::kControl:  // the value is a kv::Control
+      return {.name = "control",
+              .kind = kInternal,
+              .role = Role::kNode,
+              .takes_value = true,
+              .level = kDataModelLevel};
+    case Action::kDecide:  // the value is a kv::Decide
+      return {.name = "decide",
+              .kind = kInternal,
+              .role = Role::kNode,
+              .takes_value = true,
+              .level = kDataModelLevel};
   }
   return {};
 }
@@ -170,6 +223,7 @@ enum class Code : uint8_t {
   kUnsupported,  // some servers are too old
   kNotANumber,
   kOutOfRange,
+  kGone,  // the events after a watch's cursor are no longer stored
 };
 
 struct CodeRow {
@@ -227,6 +281,8 @@ constexpr CodeRow Describe(Code code) {
     case Code::kOutOfRange:
       return {"out_of_range", 15, Status::kOutOfRange,
               "the new value would be below min, above max, or beyond 64 bits"};
+    case Code::kGone:
+      return {"gone", 16, Status::kDataLoss};
   }
   return {};
 }

@@ -6,6 +6,7 @@
 #include "absl/container/flat_hash_map.h"
 #include "absl/strings/str_cat.h"
 #include "kv/base/coding.h"
+#include "kv/feed/feed_writer.h"
 #include "kv/format/records.h"
 #include "raft/planted.h"
 
@@ -41,7 +42,11 @@ class SlotPageReader {
     page_->applied = meta->applied.index;
     page_->last_version = meta->last_version;
     page_->fenced = move->fenced;
-    if (request_.changes) return ReadChanges();
+    if (request_.changes) {
+      absl::Status status = ReadChanges();
+      if (!status.ok() || !page_->done || !move->fence_point) return status;
+      return AddHandover(**table, *move);
+    }
     absl::Status status = ReadKeys(move->slots);
     if (status.ok() && !page_->changes && request_.estimate) {
       EstimateRest(move->slots);
@@ -50,6 +55,22 @@ class SlotPageReader {
   }
 
  private:
+  absl::Status AddHandover(const SlotTable& table, const SlotExport& move) {
+    const absl::StatusOr<FeedTable> feed = ReadFeedTable(view_, group_);
+    if (!feed.ok()) return feed.status();
+    const FencePoint& point = *move.fence_point;
+    Handover& handover = page_->handover.emplace();
+    handover.fence_serial = point.serial;
+    for (const Slot slot : move.slots) {
+      handover.clocks.push_back(SlotClock(&table, slot, point.clock));
+    }
+    for (const Subscription& one : feed->subscriptions()) {
+      handover.subscriptions.push_back(
+          {one.prefix, one.until - std::min(one.until, point.clock)});
+    }
+    return absl::OkStatus();
+  }
+
   // Versions increase, so each key with this version or a later one has a
   // change record.
   absl::StatusOr<Version> FirstChange() const {

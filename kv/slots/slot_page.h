@@ -5,6 +5,7 @@
 
 #include <cstdint>
 #include <memory>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -50,7 +51,8 @@ struct SlotPage {
   bool done = false;    // of changes: there are no more in this view
   bool fenced = false;  // and there will be none
   Version last_version = 0;
-  uint64_t left_bytes = 0;  // of keys behind this page, about
+  std::optional<Handover> handover;  // with `done` and `fenced`
+  uint64_t left_bytes = 0;           // of keys behind this page, about
 };
 
 // NOT_FOUND when the view has no such group or the group exports no such move,

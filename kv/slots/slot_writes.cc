@@ -1,9 +1,11 @@
 #include "kv/slots/slot_writes.h"
 
 #include <algorithm>
+#include <optional>
 #include <utility>
 
 #include "absl/container/flat_hash_map.h"
+#include "kv/expiry/expiry_index.h"
 #include "kv/format/records.h"
 #include "raft/planted.h"
 
@@ -43,6 +45,7 @@ struct SlotDataWriter {
   raft::GroupId group;
   const SlotTable* before;  // null only for AdoptSlots
   const SlotTable& after;
+  bool has_expiries;
   Batch* batch;
 
   template <typename Change>
@@ -71,6 +74,10 @@ struct SlotDataWriter {
         // The checksum of a value has the group in it.
         EncodeValueRecord(key, record.value(), &stored);
         batch->Put(key, stored);
+        if (const Millis expiry = record.value().expiry; expiry != 0) {
+          const Slot slot = SlotOf(after.function, record.key());
+          batch->Put(ExpiryKey(group, slot, expiry, record.key()), "");
+        }
       } else {
         batch->Delete(key);
       }
@@ -93,6 +100,9 @@ struct SlotDataWriter {
       uint32_t last = *next;
       while (last < slots.back() && !kept[last + 1]) ++last;
       batch->DeleteRange(SlotBegin(group, *next), SlotBegin(group, last + 1));
+      if (has_expiries) {
+        batch->DeleteRange(ExpiryKey(group, *next), ExpiryKey(group, last + 1));
+      }
       next = std::upper_bound(next, slots.end(), last);
     }
   }
@@ -103,26 +113,28 @@ struct SlotDataWriter {
 absl::StatusOr<SlotOutcome> WriteSlotChange(const Engine& engine,
                                             raft::GroupId group,
                                             const SlotTable* before,
-                                            absl::string_view encoded,
-                                            Batch* batch) {
-  absl::StatusOr<SlotChange> change = DecodeSlotChange(encoded);
+                                            const SlotChange& change,
+                                            const FencePoint& point,
+                                            bool has_expiries, Batch* batch) {
   SlotOutcome outcome;
-  outcome.rejection = change.status();
-  if (!change.ok()) return outcome;
-  const auto* page = std::get_if<ImportPage>(&*change);
+  const auto* page = std::get_if<ImportPage>(&change);
   const absl::StatusOr<SlotSum> sum =
       page == nullptr ? SlotSum() : SumWith(engine, group, before, *page);
   if (!sum.ok()) return sum.status();
-  absl::StatusOr<SlotTable> after = ApplySlotChange(before, *change, *sum);
+  absl::StatusOr<SlotTable> after =
+      ApplySlotChange(before, change, *sum, point);
   outcome.rejection = after.status();
+  std::optional<SlotChange> abandon;
   if (absl::IsDataLoss(after.status())) {
     // The copy differs from the source, which aborts the move.
-    *change = Abandon{std::get<ImportPage>(*change).move, {}};
+    abandon = Abandon{std::get<ImportPage>(change).move, {}};
     page = nullptr;
-    after = ApplySlotChange(before, *change);
+    after = ApplySlotChange(before, *abandon);
   }
   if (!after.ok() || (before != nullptr && *after == *before)) return outcome;
-  std::visit(SlotDataWriter{group, before, *after, batch}, *change);
+  std::visit(SlotDataWriter{group, before, *after, has_expiries, batch},
+             abandon ? *abandon : change);
+  outcome.adds_expiries = page != nullptr && NeedAttributes(page->records);
   outcome.table = std::make_shared<const SlotTable>(*std::move(after));
   if (page != nullptr && page->take_over &&
       !KV739_PLANTED(H1_versions_begin_anew)) {

@@ -14,16 +14,18 @@ struct SlotOutcome {
   absl::Status rejection;                  // the same on all replicas
   std::shared_ptr<const SlotTable> table;  // null: unchanged
   Version last_version = 0;  // the group's next versions must be higher
+  bool adds_expiries = false;
 };
 
-// Adds the data writes of an encoded SlotChange to `batch`. The caller stores
-// the new table. `before` is null if the group has none. An error means that
-// the store cannot be read.
+// Adds the data writes of a change to `batch`, with their expiry index. The
+// caller stores the new table. `before` is null if the group has none. An error
+// means that the store cannot be read.
 absl::StatusOr<SlotOutcome> WriteSlotChange(const Engine& engine,
                                             raft::GroupId group,
                                             const SlotTable* before,
-                                            absl::string_view encoded,
-                                            Batch* batch);
+                                            const SlotChange& change,
+                                            const FencePoint& point,
+                                            bool has_expiries, Batch* batch);
 
 }  // namespace kv739::kv
 

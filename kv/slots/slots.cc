@@ -16,6 +16,9 @@ namespace kv739::kv {
 namespace {
 
 constexpr uint8_t kTableFormat = 1;
+// Format 1, then the clock offsets and the fence point of each export. Only a
+// table that has any of these uses it.
+constexpr uint8_t kTableFormatWithClocks = 2;
 constexpr size_t kTableChecksumBytes = 8;
 constexpr uint8_t kSlotChangeFormat = 1;
 
@@ -28,10 +31,13 @@ enum class SlotChangeKind : uint8_t {
   kBeginImport = 5,
   kImportPage = 6,
   kAbandon = 7,
+  kTimedFence = 8,
 };
 // Of a page.
 constexpr uint8_t kChangesFlag = 1;
 constexpr uint8_t kTakeOverFlag = 2;
+constexpr uint8_t kAttributesFlag = 4;
+constexpr uint8_t kHandoverFlag = 8;
 
 // ---- parts of both forms ----
 
@@ -164,11 +170,47 @@ bool IsSound(const SlotTable& table) {
   return true;
 }
 
+bool HasClocks(const SlotTable& table) {
+  return !table.clock_offsets.empty() ||
+         std::ranges::any_of(table.exports, [](const SlotExport& move) {
+           return move.fence_point.has_value();
+         });
+}
+
+void AppendClocks(const SlotTable& table, std::string* out) {
+  out->push_back(table.clock_offsets.empty() ? 0 : 1);
+  AppendEnded(out, table.clock_offsets);
+  for (const SlotExport& move : table.exports) {
+    out->push_back(move.fence_point ? 1 : 0);
+    if (!move.fence_point) continue;
+    AppendVarint(out, move.fence_point->clock);
+    AppendFixed64(out, move.fence_point->serial);
+  }
+}
+
+bool ReadClocks(Reader* in, SlotTable* out) {
+  bool present = false;
+  if (!in->Bool(&present) || (present && !ReadEnded(in, &out->clock_offsets))) {
+    return false;
+  }
+  for (SlotExport& move : out->exports) {
+    if (!in->Bool(&present)) return false;
+    if (!present) continue;
+    FencePoint& point = move.fence_point.emplace();
+    if (!move.fenced || !in->Varint(&point.clock) ||
+        !in->Fixed64(&point.serial)) {
+      return false;
+    }
+  }
+  return HasClocks(*out);
+}
+
 bool ReadTable(Reader* in, SlotTable* out) {
   uint8_t format = 0;
   uint64_t exports = 0;
   uint64_t imports = 0;
-  if (!in->Byte(&format) || format != kTableFormat ||
+  if (!in->Byte(&format) || format < kTableFormat ||
+      format > kTableFormatWithClocks ||
       !in->Enum(kLastSlotFunction, &out->function) ||
       !ReadServed(in, &out->served) || !ReadEnded(in, &out->ended) ||
       !in->Varint(&exports) || exports > kSlotCount) {
@@ -183,6 +225,7 @@ bool ReadTable(Reader* in, SlotTable* out) {
   for (SlotImport& move : out->imports) {
     if (!ReadImport(in, &move)) return false;
   }
+  if (format == kTableFormatWithClocks && !ReadClocks(in, out)) return false;
   return in->done() && IsSound(*out);
 }
 
@@ -228,7 +271,9 @@ struct SlotChangeEncoder {
     AppendSlotRuns(out, change.slots);
   }
   void operator()(const Fence& change) const {
-    Begin(SlotChangeKind::kFence, change.move);
+    Begin(change.now ? SlotChangeKind::kTimedFence : SlotChangeKind::kFence,
+          change.move);
+    if (change.now) AppendVarint(out, *change.now);
   }
   void operator()(const EndExport& change) const {
     Begin(SlotChangeKind::kEndExport, change.move);
@@ -248,15 +293,22 @@ struct SlotChangeEncoder {
     Begin(SlotChangeKind::kImportPage, page.move);
     AppendVarint(out, page.number);
     AppendVarint(out, page.source.value());
+    const bool attributes = NeedAttributes(page.records);
     out->push_back(static_cast<char>((page.changes ? kChangesFlag : 0) |
-                                     (page.take_over ? kTakeOverFlag : 0)));
+                                     (page.take_over ? kTakeOverFlag : 0) |
+                                     (attributes ? kAttributesFlag : 0) |
+                                     (page.handover ? kHandoverFlag : 0)));
     AppendBytes(out, page.cursor);
     AppendFixed64(out, page.last_version);
     if (page.take_over) AppendSum(out, page.sum);
+    if (page.handover) {
+      AppendHandover(*page.handover, out);
+      AppendVarint(out, page.now);
+    }
     AppendVarint(out, page.records.size());
     for (const SlotRecord& record : page.records) {
       AppendBytes(out, record.key());
-      AppendMovedValue(record.value(), out);
+      AppendMovedValue(record.value(), attributes, out);
     }
   }
   void operator()(const Abandon& change) const {
@@ -269,21 +321,27 @@ bool ReadImportPage(Reader* in, ImportPage* out) {
   uint8_t flags = 0;
   uint64_t count = 0;
   if (!in->Varint(&out->number) || !in->Varint(&out->source) ||
-      !in->Byte(&flags) || flags > (kChangesFlag | kTakeOverFlag) ||
+      !in->Byte(&flags) || flags >= 2 * kHandoverFlag ||
       !in->Bytes(&out->cursor) || !in->Fixed64(&out->last_version) ||
       ((flags & kTakeOverFlag) != 0 && !ReadSum(in, &out->sum)) ||
+      ((flags & kHandoverFlag) != 0 &&
+       !(ReadHandover(in, &out->handover.emplace()) &&
+         in->Varint(&out->now))) ||
       !in->Varint(&count) || count > in->rest().size()) {
     return false;
   }
   out->changes = (flags & kChangesFlag) != 0;
   out->take_over = (flags & kTakeOverFlag) != 0;
+  const bool attributes = (flags & kAttributesFlag) != 0;
   for (uint64_t n = 0; n < count; ++n) {
     absl::string_view key;
     StoredValue value;
-    if (!in->Bytes(&key) || !ReadMovedValue(in, &value)) return false;
+    if (!in->Bytes(&key) || !ReadMovedValue(in, attributes, &value))
+      return false;
     out->records.emplace_back(key, value);
   }
-  return true;
+  return attributes == NeedAttributes(out->records) &&
+         (out->take_over || !out->handover);
 }
 
 bool ReadSlotChange(Reader* in, SlotChange* out) {
@@ -302,6 +360,10 @@ bool ReadSlotChange(Reader* in, SlotChange* out) {
     }
     case SlotChangeKind::kFence:
       return in->Varint(&out->emplace<Fence>().move);
+    case SlotChangeKind::kTimedFence: {
+      Fence& change = out->emplace<Fence>();
+      return in->Varint(&change.move) && in->Varint(&change.now.emplace());
+    }
     case SlotChangeKind::kEndExport: {
       EndExport& change = out->emplace<EndExport>();
       return in->Varint(&change.move) && in->Bool(&change.taken);
@@ -334,6 +396,7 @@ absl::Status Refused(const Parts&... parts) {
 struct SlotChanger {
   SlotTable* table;
   const SlotSum& sum;  // with an ImportPage
+  const FencePoint& point;
 
   absl::Status operator()(const AdoptSlots&) const { return absl::OkStatus(); }
 
@@ -349,6 +412,7 @@ struct SlotChanger {
   absl::Status operator()(const Fence& change) const {
     for (SlotExport& move : table->exports) {
       if (move.move != change.move) continue;
+      if (!move.fenced && change.now) move.fence_point = point;
       move.fenced = true;
       Serve(move.slots, false);
       return absl::OkStatus();
@@ -367,6 +431,7 @@ struct SlotChanger {
                      " are still served by this group");
     }
     Serve(move->slots, !change.taken);
+    if (change.taken) SetClocks(move->slots, {}, 0);
     End(change.move, move->slots);
     EraseMove(&table->exports, change.move);
     return absl::OkStatus();
@@ -396,6 +461,9 @@ struct SlotChanger {
       if (page.take_over ||
           (page.changes && KV739_PLANTED(H2_serves_before_the_fence))) {
         Serve(move.slots, true);
+        if (page.handover && !KV739_PLANTED(T4_offset_left_behind)) {
+          SetClocks(move.slots, page.handover->clocks, point.clock);
+        }
         End(move.move, move.slots);
         EraseMove(&table->imports, page.move);
         return absl::OkStatus();
@@ -473,7 +541,8 @@ struct SlotChanger {
                      " is out of sequence with the end of the initial copy");
     }
     if (page.cursor.size() > sizeof(Slot) + kMaxKeyBytes ||
-        page.last_version > kMaxForeignVersion) {
+        page.last_version > kMaxForeignVersion ||
+        (page.handover && page.handover->clocks.size() != move.slots.size())) {
       return Refused("page ", page.number, " of move ", move.move,
                      " exceeds the limits");
     }
@@ -507,6 +576,16 @@ struct SlotChanger {
   void Serve(const std::vector<Slot>& slots, bool served) const {
     for (Slot slot : slots) table->served[slot] = served;
   }
+  // The slots' clocks go on from `clocks`; without any, they are the group's.
+  void SetClocks(const std::vector<Slot>& slots,
+                 const std::vector<Millis>& clocks, Millis now) const {
+    std::vector<uint64_t>& offsets = table->clock_offsets;
+    offsets.resize(kSlotCount);
+    for (size_t n = 0; n < slots.size(); ++n) {
+      offsets[slots[n]] = clocks.empty() ? 0 : clocks[n] - now;
+    }
+    if (std::ranges::count(offsets, 0) == kSlotCount) offsets.clear();
+  }
   void End(uint64_t id, const std::vector<Slot>& slots) const {
     for (Slot slot : slots) table->ended[slot] = id;
   }
@@ -526,6 +605,40 @@ const SlotImport* SlotTable::FindImport(uint64_t move) const {
   return FindMoveIn(imports, move);
 }
 
+void AppendHandover(const Handover& handover, std::string* out) {
+  AppendFixed64(out, handover.fence_serial);
+  AppendVarint(out, handover.clocks.size());
+  for (const Millis clock : handover.clocks) AppendVarint(out, clock);
+  AppendVarint(out, handover.subscriptions.size());
+  for (const Subscribe& subscription : handover.subscriptions) {
+    AppendBytes(out, subscription.prefix);
+    AppendVarint(out, subscription.lifetime_ms);
+  }
+}
+
+bool ReadHandover(Reader* in, Handover* out) {
+  uint64_t count = 0;
+  if (!in->Fixed64(&out->fence_serial) || !in->Varint(&count) ||
+      count > kSlotCount) {
+    return false;
+  }
+  out->clocks.resize(count);
+  for (Millis& clock : out->clocks) {
+    if (!in->Varint(&clock)) return false;
+  }
+  if (!in->Varint(&count) || count > in->rest().size()) return false;
+  out->subscriptions.resize(count);
+  return std::ranges::all_of(out->subscriptions, [in](Subscribe& one) {
+    return in->Bytes(&one.prefix) && in->Varint(&one.lifetime_ms);
+  });
+}
+
+bool NeedAttributes(const std::vector<SlotRecord>& records) {
+  return std::ranges::any_of(records, [](const SlotRecord& record) {
+    return NeedsAttributes(record.value());
+  });
+}
+
 SlotTable NewSlotTable(const AdoptSlots& adopted) {
   SlotTable table;
   table.function = adopted.function;
@@ -537,7 +650,9 @@ SlotTable NewSlotTable(const AdoptSlots& adopted) {
 
 std::string EncodeSlotTable(const SlotTable& table) {
   std::string out;
-  out.push_back(static_cast<char>(kTableFormat));
+  const bool clocks = HasClocks(table);
+  out.push_back(
+      static_cast<char>(clocks ? kTableFormatWithClocks : kTableFormat));
   out.push_back(static_cast<char>(table.function));
   AppendServed(&out, table.served);
   AppendEnded(&out, table.ended);
@@ -559,6 +674,7 @@ std::string EncodeSlotTable(const SlotTable& table) {
     AppendSum(&out, move.sum);
     AppendSlotRuns(&out, move.slots);
   }
+  if (clocks) AppendClocks(table, &out);
   AppendFixed64(&out, XXH3_64bits(out.data(), out.size()));
   return out;
 }
@@ -601,7 +717,8 @@ absl::StatusOr<SlotChange> DecodeSlotChange(absl::string_view bytes) {
 
 absl::StatusOr<SlotTable> ApplySlotChange(const SlotTable* table,
                                           const SlotChange& change,
-                                          const SlotSum& sum) {
+                                          const SlotSum& sum,
+                                          const FencePoint& point) {
   SlotTable after;
   if (table != nullptr) {
     after = *table;
@@ -610,7 +727,7 @@ absl::StatusOr<SlotTable> ApplySlotChange(const SlotTable* table,
   } else {
     return Refused("the group has no slot table");
   }
-  absl::Status status = std::visit(SlotChanger{&after, sum}, change);
+  absl::Status status = std::visit(SlotChanger{&after, sum, point}, change);
   if (!status.ok()) return status;
   // Other groups may lag, so only this group's own table can be checked.
   KV739_KV_CHECK(

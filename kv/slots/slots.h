@@ -38,6 +38,7 @@
 #include "absl/status/statusor.h"
 #include "absl/strings/string_view.h"
 #include "kv/base/types.h"
+#include "kv/format/control.h"
 #include "kv/format/stored_value.h"
 #include "kv/slots/slot_sum.h"
 #include "raft/types.h"
@@ -46,11 +47,18 @@ namespace kv739::kv {
 
 // ---- what a group knows ----
 
+// The source at its fence; from feature level 5 on.
+struct FencePoint {
+  Millis clock = 0;    // the group's
+  Version serial = 0;  // above that of every write to the slots
+  bool operator==(const FencePoint&) const = default;
+};
 struct SlotExport {
   uint64_t move = 0;
   raft::GroupId to;
   std::vector<Slot> slots;  // sorted
   bool fenced = false;
+  std::optional<FencePoint> fence_point = {};
   bool operator==(const SlotExport&) const = default;
 };
 struct SlotImport {
@@ -75,11 +83,20 @@ struct SlotTable {
   std::vector<uint64_t> ended;      // kSlotCount
   std::vector<SlotExport> exports;  // by move
   std::vector<SlotImport> imports;  // by move
+  // A slot's clock is the group's plus its offset, modulo 2^64. Empty if all
+  // are 0, otherwise kSlotCount.
+  std::vector<uint64_t> clock_offsets = {};
   bool operator==(const SlotTable&) const = default;
 
   const SlotExport* FindExport(uint64_t move) const;
   const SlotImport* FindImport(uint64_t move) const;
 };
+
+// `table` may be null.
+inline Millis SlotClock(const SlotTable* table, Slot slot, Millis group_clock) {
+  if (table == nullptr || table->clock_offsets.empty()) return group_clock;
+  return group_clock + table->clock_offsets[slot];
+}
 
 // The record in the group's meta space. DATA_LOSS for anything that Encode does
 // not make.
@@ -103,6 +120,7 @@ struct BeginExport {
 };
 struct Fence {
   uint64_t move = 0;
+  std::optional<Millis> now = {};  // from feature level 5 on
 };
 struct EndExport {
   uint64_t move = 0;
@@ -135,6 +153,16 @@ class SlotRecord {
   std::string bytes_;
   StoredValue attributes_;
 };
+// What goes along with the slots of a source that has a FencePoint.
+struct Handover {
+  Version fence_serial = 0;
+  std::vector<Millis> clocks;  // of the move's slots, at the fence
+  std::vector<Subscribe> subscriptions;
+};
+void AppendHandover(const Handover& handover, std::string* out);
+bool ReadHandover(Reader* in, Handover* out);
+bool NeedAttributes(const std::vector<SlotRecord>& records);
+
 struct ImportPage {
   uint64_t move = 0;
   uint64_t number = 0;
@@ -148,6 +176,8 @@ struct ImportPage {
   bool take_over = false;
   Version last_version = 0;
   SlotSum sum;
+  std::optional<Handover> handover = {};
+  Millis now = 0;  // the destination's clock, with a handover
 };
 struct Abandon {
   uint64_t move = 0;
@@ -172,10 +202,12 @@ absl::StatusOr<SlotChange> DecodeSlotChange(absl::string_view bytes);
 // one; one with keys of other slots or beyond the limits; take_over before all
 // keys are there. DATA_LOSS for a take_over that would leave out keys, or add
 // some. `table` null: there is none. `sum`: of the keys that came by the move,
-// with an ImportPage. What happens to the data is the state machine's.
+// with an ImportPage. `point`: the group now, for a change with a time. What
+// happens to the data is the state machine's.
 absl::StatusOr<SlotTable> ApplySlotChange(const SlotTable* table,
                                           const SlotChange& change,
-                                          const SlotSum& sum = {});
+                                          const SlotSum& sum = {},
+                                          const FencePoint& point = {});
 
 // ---- for readers on other threads ----
 

@@ -24,7 +24,7 @@ namespace kv739::kv {
 
 // Records of a chunk before compression; a record that is larger is alone.
 inline constexpr size_t kMaxChunkRecordBytes = 1 << 20;
-// The largest record that is ever accepted; the store's own are below 1 MiB.
+// The largest record that is ever accepted; the store's own are below 5 MiB.
 inline constexpr size_t kMaxSnapshotRecordBytes = 8 << 20;
 // A key without the prefix of its group.
 inline constexpr size_t kMaxSnapshotKeyBytes = 4096;

@@ -4,15 +4,30 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "kv/directory/directory.h"
+#include "kv/expiry/expiry_index.h"
+#include "kv/feed/feed_table.h"
 #include "kv/format/records.h"
 #include "kv/format/stored_value.h"
 #include "kv/session_table.h"
 #include "kv/slots/slots.h"
 #include "kv/snapshot/snapshot.h"
+#include "kv/transaction/open_transactions.h"
 #include "raft/planted.h"
 
 namespace kv739::kv {
 namespace {
+
+bool IsDataModelMeta(raft::GroupId group, absl::string_view key,
+                     absl::string_view value) {
+  if (key == MetaRecordKey(group, MetaRecord::kFeedTable)) {
+    return FeedTable::Decode(value).has_value();
+  }
+  NumberPair numbers;
+  return (key == MetaRecordKey(group, MetaRecord::kClock) ||
+          key == MetaRecordKey(group, MetaRecord::kFeedSize) ||
+          key == MetaRecordKey(group, MetaRecord::kOpenTransactions)) &&
+         DecodeNumberPair(value, &numbers);
+}
 
 // Whether it is a record that the group may have at this place. `key` with the
 // prefix of the group. `function`: as the group's table says, which comes
@@ -22,6 +37,7 @@ bool IsRecord(raft::GroupId group, absl::string_view key,
               SessionCheck* sessions) {
   constexpr size_t kSpace = 8;
   if (key.size() <= kSpace) return false;
+  uint64_t number = 0;
   switch (static_cast<Space>(key[kSpace])) {
     case Space::kMeta: {
       if (key == SlotTableKey(group)) {
@@ -30,7 +46,8 @@ bool IsRecord(raft::GroupId group, absl::string_view key,
         return table.ok();
       }
       Meta meta;
-      return (key == MetaKey(group) && DecodeMeta(value, &meta)) ||
+      return IsDataModelMeta(group, key, value) ||
+             (key == MetaKey(group) && DecodeMeta(value, &meta)) ||
              (key == ConfigurationKey(group) &&
               raft::DecodeConfiguration(value).ok()) ||
              (group == kDirectoryGroup && key == DirectoryKey(group) &&
@@ -54,6 +71,22 @@ bool IsRecord(raft::GroupId group, absl::string_view key,
       return ParseChangeKey(key, &move, &version) &&
              DecodeChangeRecord(value, &bytes);
     }
+    case Space::kExpiries: {
+      Slot slot = 0;
+      absl::string_view user_key;
+      return ParseExpiryKey(key, &slot, &number, &user_key) && value.empty() &&
+             slot == SlotOf(*function, user_key);
+    }
+    case Space::kFeed: {
+      FeedEvent event;
+      return ParseNumberedKey(key, &number) && DecodeFeedEvent(value, &event);
+    }
+    case Space::kPrepared:
+      return ParseNumberedKey(key, &number) &&
+             DecodePrepared(raft::Index(number), value) != nullptr;
+    case Space::kDecisions:
+      return ParseNumberedKey(key, &number) &&
+             DecodeDecision(value).has_value();
   }
   return false;
 }

@@ -6,6 +6,7 @@
 #include "absl/strings/escaping.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "kv/request/transaction.h"
 #include "server/auth/token_expiry.h"
 
 namespace kv739::server {
@@ -37,29 +38,47 @@ absl::Status CheckRole(const Principal& principal, Role role,
 
 }  // namespace
 
-absl::Status CheckRoles(const Principal& principal,
-                        const kv::Request& request) {
+// Both branches count, whichever will run.
+static absl::Status CheckTransactionRoles(const Principal& principal,
+                                          const kv::Request& request) {
+  const std::optional<kv::Transaction> transaction =
+      kv::DecodeTransaction(request.value);
+  // kv::Validate() rejects it.
+  if (!transaction)
+    return CheckRole(principal, request.row().role, request.key);
   absl::Status may;
-  for (const kv::Step& step : request.steps()) {
-    const Role role = step.row().role;
-    switch (step.row().kind) {
-      case kv::ActionRow::Kind::kRead:
-      case kv::ActionRow::Kind::kWrite:
-      case kv::ActionRow::Kind::kInternal:
-        may.Update(CheckRole(principal, role, step.key));
-        break;
-      case kv::ActionRow::Kind::kScan:
-        may.Update(CheckRole(principal, role, request.scan->prefix));
-        break;
-      case kv::ActionRow::Kind::kSession:  // the role for any prefix is enough
-        if (std::none_of(principal.grants.begin(), principal.grants.end(),
-                         [role](const Grant& g) { return g.role >= role; })) {
-          may.Update(Lacks(principal, role, ""));
-        }
-        break;
+  for (const kv::Comparison& comparison : transaction->comparisons) {
+    may.Update(CheckRole(principal, Role::kReader, comparison.key));
+  }
+  for (const std::vector<kv::Step>& steps : transaction->branches) {
+    for (const kv::Step& step : steps) {
+      may.Update(CheckRole(principal, step.row().role, step.key));
     }
   }
   return may;
+}
+
+absl::Status CheckRoles(const Principal& principal,
+                        const kv::Request& request) {
+  const Role role = request.row().role;
+  switch (request.row().kind) {
+    case kv::ActionRow::Kind::kRead:
+    case kv::ActionRow::Kind::kWrite:
+    case kv::ActionRow::Kind::kWatch:
+    case kv::ActionRow::Kind::kInternal:
+      return CheckRole(principal, role, request.key);
+    case kv::ActionRow::Kind::kScan:
+      return CheckRole(principal, role, request.scan->prefix);
+    case kv::ActionRow::Kind::kTransaction:
+      return CheckTransactionRoles(principal, request);
+    case kv::ActionRow::Kind::kSession:  // the role for any prefix is enough
+      break;
+  }
+  if (std::none_of(principal.grants.begin(), principal.grants.end(),
+                   [role](const Grant& g) { return g.role >= role; })) {
+    return Lacks(principal, role, "");
+  }
+  return absl::OkStatus();
 }
 
 absl::StatusOr<Caller> Access::OfToken(absl::string_view text) const {

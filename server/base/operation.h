@@ -5,6 +5,7 @@
 
 #include <cstdint>
 #include <memory>
+#include <optional>
 #include <string>
 #include <utility>
 
@@ -35,9 +36,18 @@ struct Operation : kv::Request {
   bool finds_slot_by_hash = false;
   // `group` is that of the session, and the map gives the key to another one.
   bool by_session = false;
+  // Of transactions and of the entries that replica tasks request.
+  bool sets_expiry = false;
+  uint32_t weight = 1;  // kv::Command::weight
+  // Of a read that had to wait: the group's clock at its first attempt.
+  std::optional<kv::Millis> read_at;
   uint64_t start_nanos = 0;  // Clock::MonotonicNanos() when it arrived
   uint64_t deadline_nanos = UINT64_MAX;  // from then on nobody waits for it
 
+  // A replica task made it, and gets its result (OwnRequests).
+  bool IsOwn() const {
+    return action == kv::Action::kControl || action == kv::Action::kDecide;
+  }
   // The result if it is rejected before it reaches a group.
   kv::Result Rejection(kv::Code code, std::string message) const {
     kv::Result result = kv::Failure(code, std::move(message));

@@ -23,7 +23,8 @@ void RouteScan(const kv::ClusterMap& map, const LocalSlots& slots,
                         ? map.OwnerOf(slot)
                         : slots.Route(map, slot);
   scan.slot = slot;
-  scan.end_slot = kv::EndOfRoute(map, slot, operation.group);
+  scan.end_slot =
+      scan.one_slot ? slot + 1u : kv::EndOfRoute(map, slot, operation.group);
 }
 
 // What became of a write is known where its session is, whoever has the key.
@@ -78,7 +79,8 @@ std::optional<kv::Result> CheckOperation(const HostOptions& options,
                                std::string(valid.message()));
   }
   if (operation.IsScan()) RouteScan(map, slots, operation);
-  if (operation.HasKey()) {
+  if (operation.HasKey() || operation.IsTransaction() ||
+      (operation.action == kv::Action::kWatch && !operation.to_group)) {
     operation.group = slots.Route(map, map.SlotOf(operation.key));
     if (operation.session != 0 && map.feature_level > 0) {
       GoToSession(map, operation);

@@ -162,6 +162,7 @@ class Loop {
   // Without the loop: reads the state for confirmed reads, sends answers.
   void CarryOut(Turn& turn);
   void ServeReads(Turn& turn);
+  void ReturnBlocked(std::vector<Operation> reads);
   void ObserveClients(const Turn& turn);
   // Sees to it that there is another turn.
   void TakeTurnLater();

@@ -18,9 +18,26 @@ using Gets = absl::InlinedVector<Operation*, kv::kMaxReadTogether>;
 // the turn reads more.
 constexpr size_t kMaxCollectedBytes = 4 << 20;
 
-void AnswerGet(Operation& operation, absl::StatusOr<kv::Value>& value,
-               Turn& turn) {
+// Sets the time that is left. False: only the replica can say what to answer.
+bool IsAlive(const ReadyReads& ready, absl::string_view key, kv::Millis expiry,
+             kv::Result* reply) {
+  if (!ready.now || ready.slots == nullptr) return false;
+  const kv::Slot slot = kv::SlotOf(ready.slots->function, key);
+  const kv::Millis now = kv::SlotClock(ready.slots.get(), slot, *ready.now);
+  const kv::StoredValue value{.expiry = expiry};
+  reply->expiry = expiry;
+  reply->ttl_ms = value.TimeLeft(now);
+  return ready.slots->served[slot] && !value.IsDue(now);
+}
+
+void AnswerGet(const ReadyReads& ready, Operation& operation,
+               absl::StatusOr<kv::Value>& value, Turn& turn) {
   kv::Result reply;
+  if (value.ok() && value->expiry != 0 &&
+      !IsAlive(ready, operation.key, value->expiry, &reply)) {
+    turn.blocked.push_back(std::move(operation));
+    return;
+  }
   if (value.ok() && !value->served) {
     reply.code = kv::Code::kWrongGroup;
     reply.message = kSlotNotHere;
@@ -42,15 +59,14 @@ void AnswerGet(Operation& operation, absl::StatusOr<kv::Value>& value,
 }
 
 // Returns the bytes of the values.
-size_t ServeGets(const kv::StateMachine& machine, const Gets& gets,
-                 Turn& turn) {
+size_t ServeGets(const ReadyReads& ready, const Gets& gets, Turn& turn) {
   absl::InlinedVector<absl::string_view, kv::kMaxReadTogether> keys;
   for (const Operation* get : gets) keys.emplace_back(get->key);
   size_t next = 0;
   size_t bytes = 0;
-  machine.GetTogether(keys, [&](absl::StatusOr<kv::Value> value) {
+  ready.machine->GetTogether(keys, [&](absl::StatusOr<kv::Value> value) {
     if (value.ok()) bytes += value->value.size();
-    AnswerGet(*gets[next++], value, turn);
+    AnswerGet(ready, *gets[next++], value, turn);
   });
   return bytes;
 }
@@ -66,7 +82,7 @@ void SendReplies(Turn& turn) {
 
 void AddClientTotals(const LoopStats& stats, ClientLoad::Totals* totals) {
   for (const kv::Label label : kv::AllLabels()) {
-    if (label.IsInternal()) continue;
+    if (label.IsInternal() || label.IsLongPoll()) continue;
     const DoublingHistogram& latency = stats.latency_us[label.index()];
     totals->latency_micros += latency.sum();
     for (uint64_t count : latency.counts()) totals->requests += count;
@@ -114,7 +130,7 @@ void Loop::ServeReads(Turn& turn) {
   for (ReadyReads& ready : turn.reads) {
     Gets gets;
     const auto serve = [&] {
-      collected += ServeGets(*ready.machine, gets, turn);
+      collected += ServeGets(ready, gets, turn);
       gets.clear();
       if (collected <= kMaxCollectedBytes) return;
       SendReplies(turn);
@@ -124,6 +140,8 @@ void Loop::ServeReads(Turn& turn) {
     for (Operation& operation : ready.reads) {
       if (turn.RefuseIfLate(operation)) continue;
       if (operation.IsScan()) {
+        operation.scan->now = operation.read_at.value_or(ready.now.value_or(0));
+        operation.scan->passes_intents = operation.stale;
         scans_.Add(ready.machine, std::move(operation), turn);
         continue;
       }
@@ -141,9 +159,25 @@ void Loop::ServeReads(Turn& turn) {
   }
   {
     const std::lock_guard lock(read_stats_mutex_);
-    read_stats_.Merge(stats);
+    read_stats_.Merge(stats, kv::Action::kGet);
+    read_stats_.Merge(stats, kv::Action::kScan);
   }
+  if (!turn.blocked.empty()) ReturnBlocked(std::move(turn.blocked));
   if (left) TakeTurnLater();
+}
+
+void Loop::ReturnBlocked(std::vector<Operation> reads) {
+  Post([this, reads = std::move(reads)](Turn& turn) mutable {
+    for (Operation& read : reads) {
+      Replica* replica = Find(read.group);
+      if (replica == nullptr || stopping_) {
+        turn.Reject(read, kv::Code::kUnavailable, "the replica is stopping");
+        continue;
+      }
+      replica->Blocked(std::move(read));
+      replica->Touch(turn);
+    }
+  });
 }
 
 // Not by this thread, which has requests to take in first; the first event that
@@ -161,7 +195,7 @@ void Loop::TakeTurnLater() {
 void Loop::Sample(const Operation& operation, const Turn& turn) {
   SampledOperation sampled;
   sampled.group = operation.group;
-  sampled.write = !operation.IsRead();
+  sampled.write = operation.row().role != Role::kReader;
   sampled.at_nanos = turn.now_nanos;
   sampled.slot = operation.scan != nullptr
                      ? static_cast<kv::Slot>(operation.scan->slot)

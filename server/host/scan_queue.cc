@@ -74,7 +74,12 @@ bool ScanQueue::Serve(Turn& turn) {
     kv::Result reply =
         ServeOne(*next.machine, *view, next.scan, out_of_time, turn);
     work += reply.page != nullptr ? reply.page->work() : 1;
-    turn.Answer(next.scan, std::move(reply));
+    if (reply.page != nullptr && !reply.page->blocked_by.empty()) {
+      next.scan.key = std::move(reply.page->blocked_by);
+      turn.blocked.push_back(std::move(next.scan));
+    } else {
+      turn.Answer(next.scan, std::move(reply));
+    }
     taken.pop_front();
     if (out_of_time()) {
       turn.cut_short = turn.may_wait;

@@ -31,12 +31,14 @@ struct NodeMessage {
     kLoad = 8,   // server/membership/load_reports.h: who has how much to do
     kWaits =
         9,  // server/membership/wait_times.h: how long conditions have held
+    kTransaction = 10,  // server/replica/transaction/transaction_message.h
   };
   Kind kind = Kind::kMap;
   std::string payload;
 };
 // Larger ones are dropped by the sender and end the stream at the receiver.
-inline constexpr uint64_t kMaxNodeMessageBytes = 1 << 20;
+// Below feature level 5 it is 1 MiB, which only transactions exceed.
+inline constexpr uint64_t kMaxNodeMessageBytes = 8 << 20;
 
 class Transport {
  public:

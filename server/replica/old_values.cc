@@ -23,7 +23,14 @@ std::vector<kv::Command*> OldValues::Choose(raft::Index applied,
   raft::Index index = end.index;
   for (kv::Command& command : commands) {
     ++index;
-    if (!kv::IsWrite(command.op)) continue;
+    if (!kv::IsWrite(command.op)) {
+      // Transactions and expiry write keys that the command does not name.
+      if (kv::IsTimed(command.op) &&
+          !KV739_PLANTED(G2_old_value_misses_expire)) {
+        unknown_to_ = index;
+      }
+      continue;
+    }
     raft::Index before =
         std::exchange(written_at_[kv::HashKey(command.key)], index);
     if (KV739_PLANTED(C6_old_value_overtaken)) before = {};
@@ -53,7 +60,9 @@ std::vector<kv::Value> OldValues::Attach(const kv::StateMachine& machine,
         [&](absl::StatusOr<kv::Value> read) {
           const size_t n = next++;
           // Applying meets the same error, and knows what to do about it.
-          if (!read.ok() || !read->served || read->value.size() > kMaxBytes) {
+          if (!read.ok() || !read->served || read->value.size() > kMaxBytes ||
+              (read->expiry != 0 &&
+               !KV739_PLANTED(G2_old_value_misses_expire))) {
             return;
           }
           values[n] = *std::move(read);

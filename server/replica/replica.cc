@@ -6,6 +6,7 @@
 #include "server/log/logging.h"
 #include "server/replica/snapshot/snapshot_replica.h"
 #include "server/replica/task_table.h"
+#include "server/replica/transaction/transaction_task.h"
 
 namespace kv739::server {
 
@@ -19,6 +20,7 @@ Replica::Replica(const HostOptions& options, HostedReplica hosted,
       clock_(clock),
       loop_(loop),
       machine_(std::move(hosted.machine)),
+      group_clock_(machine_->clock(), clock->MonotonicNanos()),
       keeper_(options.keeper),
       planner_(options.planner),
       gathered_(options.gather_from),
@@ -88,6 +90,9 @@ void Replica::Request(Operation operation, Turn& turn) {
     operation.stale = true;
   }
   if (operation.IsRead()) return RequestRead(std::move(operation), turn);
+  if (operation.row().role == Role::kReader) {
+    return TaskFor(operation).OnRequest(std::move(operation));
+  }
   // It would take the key for its own.
   if (operation.by_session && machine_->slots() == nullptr) {
     Refuse(operation, kv::Code::kUnavailable,
@@ -109,10 +114,35 @@ void Replica::Request(Operation operation, Turn& turn) {
     first_sessions_.push_back(std::move(operation));
     return;
   }
+  if (expiry_overloaded_ && operation.options.Has(kv::Option::kTtl) &&
+      operation.action != kv::Action::kTouch) {
+    return Refuse(operation, kv::Code::kOverloaded, kExpiryBacklog, turn);
+  }
   for (ReplicaTask* task : interceptors_) {
     if (task->HoldWrite(&operation)) return;
   }
-  requested_writes_.Add(std::move(operation));
+  Admit(std::move(operation));
+}
+
+ReplicaTask& Replica::TaskFor(const Operation& request) {
+  const auto types = TaskTypes();
+  return task(*absl::c_find_if(types, [&request](const TaskType* type) {
+    return type->kind == request.row().kind;
+  }));
+}
+
+void Replica::Admit(Operation&& write) {
+  if (write.IsTransaction()) return TaskFor(write).OnRequest(std::move(write));
+  Enqueue(std::move(write));
+}
+
+void Replica::Enqueue(Operation&& write) {
+  if (write.level() >= kv::kDataModelLevel) timed_writes_wait_ = true;
+  requested_writes_.Add(std::move(write));
+}
+
+void Replica::Blocked(Operation request) {
+  task(&kTransactionTask).OnBlocked(std::move(request));
 }
 
 // The state may know of the level before this node's map does.
@@ -270,10 +300,11 @@ void Replica::WatchNodes(const NodePulse& nodes) {
 }
 
 bool Replica::HasNoDuties() const {
-  const bool requests =
-      !requested_writes_.empty() || !requested_reads_.empty() ||
-      !pending_.empty() || !unconfirmed_.empty() || !confirmed_.empty() ||
-      !readable_.empty() || !first_sessions_.empty() || !interceptors_.empty();
+  const bool requests = own_->has_results() || !requested_writes_.empty() ||
+                        !requested_reads_.empty() || !pending_.empty() ||
+                        !unconfirmed_.empty() || !confirmed_.empty() ||
+                        !readable_.empty() || !first_sessions_.empty() ||
+                        !interceptors_.empty();
   const bool tasks = absl::c_any_of(
       tasks_, [](const auto& task) { return task->awake() || task->Busy(); });
   if (requests || tasks || !unapplied_.empty() || transfer_done_ ||
@@ -300,12 +331,13 @@ void Replica::Retire(Turn& turn) {
 
 void Replica::AbandonAll(Turn& turn) {
   ReleaseHeldWrites(/*all=*/true);
+  for (const auto& task : tasks_) task->Stop();
   RefuseAll(requested_writes_.Take(), "the server is stopping", turn);
   RefuseAll(std::exchange(first_sessions_, {}), "the server is stopping", turn);
   RefuseAll(readable_.Take(), "the server is stopping", turn);
   RefuseReads("the server is stopping", turn);
   FailPending(turn);
-  for (const auto& task : tasks_) task->Stop();
+  while (own_->has_results()) own_->RunCallbacks();
   if (transfer_done_) {
     std::exchange(transfer_done_,
                   nullptr)(absl::UnavailableError("the server is stopping"));
@@ -317,6 +349,7 @@ void Replica::AbandonAll(Turn& turn) {
 absl::Status Replica::Finish(Turn& turn) {
   // The requests of this turn came before this moment.
   core_->SetTime(turn.now_nanos);
+  tasks_requested_ = task_yielded_ = false;
   ReleaseFirstSessions(turn);
   if (!interceptors_.empty()) ReleaseHeldWrites(!core_->IsLeader());
   ProposeRequested(turn);
@@ -330,14 +363,56 @@ absl::Status Replica::Finish(Turn& turn) {
     TakeReady(turn);
     absl::Status status = ApplyCommitted(&allowed, turn);
     if (!status.ok()) return status;
-    for (const auto& task : tasks_) task->AdvanceIfAwake();
-  } while (core_->HasReady());
+    UpdateClock(turn);
+    ConfirmReads(turn);
+    RunTasks();
+    if (std::exchange(tasks_requested_, false)) {
+      ProposeRequested(turn);
+      StartReads(turn);
+    }
+  } while (core_->HasReady() || own_->has_results());
   if (!apply_behind_) behind_ticks_ = 0;
   ReleaseReads(turn);
   CheckTransfer();
   const uint64_t held_back_until = core_->HeldBackUntil();
   if (held_back_until > 0) turn.WakeAt(held_back_until);
   return absl::OkStatus();
+}
+
+void Replica::RunTasks() {
+  own_->RunCallbacks();
+  if (machine_->clock().set_at &&
+      std::exchange(tasks_saw_, core_->applied()) != core_->applied()) {
+    for (const auto& task : tasks_) task->OnProgress();
+  }
+  for (const auto& task : tasks_) task->AdvanceIfAwake();
+}
+
+kv::Millis Replica::Now(uint64_t now_nanos) const {
+  if (KV739_PLANTED(T2_wall_clock)) return clock_->WallMillis();
+  return group_clock_.Now(now_nanos);
+}
+
+void Replica::UpdateClock(Turn& turn) {
+  group_clock_.Observe(machine_->clock(), turn.now_nanos,
+                       Ready() && !KV739_PLANTED(T2_clock_set_at_every_entry));
+  if (Ready() || !core_->IsLeader() ||
+      (machine_->applied().term != core_->term() &&
+       !KV739_PLANTED(T2_clock_set_before_the_log_is_applied))) {
+    return;
+  }
+  ready_in_ = core_->term();
+  next_expiry_ = last_stamped_ = 0;
+  tasks_requested_ = true;  // writes may have waited for this
+}
+
+// A write decides by the state's clock whether its key has expired.
+bool Replica::NeedsTick(const Operation& first, kv::Millis now) const {
+  const bool may_be_due =
+      core_->applied() < expiry_proposed_at_ ||
+      (machine_->clock().has_expiries && next_expiry_ < now);
+  return may_be_due && Ready() && now > last_stamped_ &&
+         first.level() < kv::kDataModelLevel;
 }
 
 bool Replica::MayGather(Turn& turn) {
@@ -359,7 +434,7 @@ bool Replica::MayGather(Turn& turn) {
 }
 
 absl::StatusOr<raft::LogPosition> Replica::ProposeWrites(
-    const std::vector<Operation>& writes, bool reads_for_all) {
+    const std::vector<Operation>& writes, bool reads_for_all, kv::Millis now) {
   std::vector<kv::Command> commands;
   commands.reserve(writes.size());
   const uint64_t wall = clock_->WallMillis();
@@ -367,12 +442,19 @@ absl::StatusOr<raft::LogPosition> Replica::ProposeWrites(
   for (const Operation& operation : writes) {
     kv::Command& command =
         commands.emplace_back(kv::CommandOf(operation, versions_.Next(wall)));
+    if (kv::IsTimed(command.op)) [[unlikely]] {
+      command.now = now;
+      command.weight = operation.weight;
+      if (operation.sets_expiry || operation.options.Has(kv::Option::kTtl)) {
+        expiry_proposed_at_ = core_->last_index() + commands.size();
+      }
+    }
     if (!owners) continue;
     if (command.op == kv::Op::kOpenSession) {
       command.caller = operation.session_caller;
       command.sessions_from = session_numbers_.From(
           core_->term(), machine_->last_session_number(), random_);
-    } else if (kv::IsWrite(command.op) && command.session != 0) {
+    } else if (kv::TakesSession(command.op) && command.session != 0) {
       command.caller = operation.session_caller;
     }
   }
@@ -389,6 +471,7 @@ absl::StatusOr<raft::LogPosition> Replica::ProposeWrites(
     payloads.push_back(raft::MakePayload(kv::EncodeCommand(command)));
   }
   auto position = core_->Propose(std::move(payloads));
+  if (position.ok() && kv::IsTimed(commands.front().op)) last_stamped_ = now;
   if (reads_for_all && position.ok()) old_values_.Proposed(end());
   return position;
 }
@@ -399,6 +482,9 @@ absl::StatusOr<raft::LogPosition> Replica::ProposeWrites(
 // a batch waits to be worth its while.
 void Replica::ProposeRequested(Turn& turn) {
   if (requested_writes_.empty() || MayGather(turn)) return;
+  const bool timed = timed_writes_wait_ || machine_->clock().has_expiries ||
+                     core_->applied() < expiry_proposed_at_;
+  if (timed && core_->IsLeader() && !Ready()) return;
   const bool reads_for_all = turn.reads_go_to_files && core_->IsLeader() &&
                              maps_->Get()->feature_level >= 1;
   std::vector<Operation> writes =
@@ -409,8 +495,16 @@ void Replica::ProposeRequested(Turn& turn) {
                   [&](Operation& write) { return turn.RefuseIfLate(write); });
     if (writes.empty()) return;
   }
+  timed_writes_wait_ = timed_writes_wait_ && !requested_writes_.empty();
+  const kv::Millis now = timed ? Now(clock_->MonotonicNanos()) : 0;
+  if (timed && NeedsTick(writes.front(), now)) {
+    Operation& tick = *writes.emplace(writes.begin());
+    tick.action = kv::Action::kControl;
+    tick.value = kv::EncodeControl(kv::Tick());
+    own_->Adopt(&tick, nullptr);
+  }
   turn.stats->proposals_per_turn.Observe(writes.size());
-  const auto position = ProposeWrites(writes, reads_for_all);
+  const auto position = ProposeWrites(writes, reads_for_all, now);
   if (!position.ok()) {
     const absl::Status& status = position.status();
     const kv::Code code = absl::IsResourceExhausted(status)
@@ -427,7 +521,8 @@ void Replica::ProposeRequested(Turn& turn) {
   raft::LogPosition at = *position;
   for (Operation& operation : writes) {
     pending_.push_back(Pending{at, kv::Label::Of(operation), operation.tag,
-                               operation.start_nanos, operation.session != 0,
+                               operation.start_nanos, operation.deadline_nanos,
+                               operation.session != 0,
                                std::move(operation.sink)});
     ++at.index;
   }
@@ -520,6 +615,7 @@ void Replica::OnSoftState(const raft::SoftState& soft, Turn& turn) {
   if (led && (!leads || soft.term != soft_.term)) {
     FailPending(turn);
     gathered_.Reset();
+    expiry_proposed_at_ = {};
     for (const auto& task : tasks_) task->OnRoleChanged(/*leads=*/false);
   }
   if (leads && (!led || soft.term != soft_.term)) {
@@ -528,15 +624,38 @@ void Replica::OnSoftState(const raft::SoftState& soft, Turn& turn) {
   soft_ = soft;
 }
 
-void Replica::ReleaseReads(Turn& turn) {
+// A get that finds no intent now may read any later state: its value was then
+// the current one at some moment in between.
+void Replica::ConfirmReads(Turn& turn) {
   const raft::Index applied = core_->applied();
   while (!confirmed_.empty() && (confirmed_.front().first <= applied ||
                                  KV739_PLANTED(R5_read_before_it_is_applied))) {
-    readable_.Add(std::move(confirmed_.front().second));
+    std::vector<Operation> reads = std::move(confirmed_.front().second);
     confirmed_.pop_front();
+    const kv::Intents& intents = machine_->transactions().intents();
+    std::erase_if(reads, [&](Operation& read) {
+      if (read.IsOwn()) {
+        turn.Answer(read, {});
+        return true;
+      }
+      if (intents.empty() || read.IsScan() || !intents.Blocks({read.key})) {
+        return false;
+      }
+      Blocked(std::move(read));
+      return true;
+    });
+    readable_.Add(std::move(reads));
   }
+}
+
+void Replica::ReleaseReads(Turn& turn) {
   if (readable_.empty()) return;
-  turn.reads.push_back(ReadyReads{machine_, readable_.Take(turn.keys_each)});
+  ReadyReads& ready = turn.reads.emplace_back(
+      ReadyReads{machine_, readable_.Take(turn.keys_each)});
+  if (machine_->clock().has_expiries) {
+    ready.now = Now(turn.now_nanos);
+    ready.slots = machine_->slots();
+  }
   if (!readable_.empty()) turn.cut_short = true;
 }
 

@@ -27,6 +27,7 @@
 #include "server/membership/leader_balance.h"
 #include "server/membership/node_pulse.h"
 #include "server/peer/transport.h"
+#include "server/replica/group_clock.h"
 #include "server/replica/loop_context.h"
 #include "server/replica/old_values.h"
 #include "server/replica/operation_queue.h"
@@ -63,6 +64,8 @@ class Replica {
 
   // ---- inputs; Finish() carries out what follows from them ----
   void Request(Operation operation, Turn& turn);
+  // The request met an intent, or a key whose time is up.
+  void Blocked(Operation request);
   void Step(raft::NodeId from, raft::Message message);
   void PeerGone(raft::NodeId peer) { core_->PeerGone(peer); }
   // At every tick, or for one that rests now and then; `now` counts all ticks.
@@ -106,7 +109,7 @@ class Replica {
   // Finish() must come then, after LookAgain().
   bool BeganToWait() {
     return (!requested_writes_.empty() || !readable_.empty() || apply_behind_ ||
-            core_->HeldBackUntil() > 0) &&
+            task_yielded_ || core_->HeldBackUntil() > 0) &&
            !std::exchange(waits_, true);
   }
   void LookAgain() { waits_ = false; }
@@ -144,11 +147,15 @@ class Replica {
   // processor's caches before it is done, and costs more per entry.
   static constexpr size_t kMaxApplied = 64;
 
+  static constexpr char kExpiryBacklog[] =
+      "keys expire faster than the group can remove them; retry later";
+
   struct Pending {
     raft::LogPosition position;
     kv::Label label;
     uint64_t tag;
     uint64_t start_nanos;
+    uint64_t deadline_nanos;
     bool of_session;
     std::shared_ptr<ReplySink> sink;
   };
@@ -169,9 +176,20 @@ class Replica {
   // A new cluster opens no session until they do, if that is soon.
   bool HoldsFirstSession() const;
   void ReleaseFirstSessions(Turn& turn);
+  // Passes a write to the task that takes its kind, or to Enqueue().
+  void Admit(Operation&& write);
+  void Enqueue(Operation&& write);
+  ReplicaTask& TaskFor(const Operation& request);
+  // It leads and has applied all entries of earlier terms, so its clock counts.
+  bool Ready() const { return core_->IsLeader() && ready_in_ == core_->term(); }
+  kv::Millis Now(uint64_t now_nanos) const;
+  void UpdateClock(Turn& turn);
+  bool NeedsTick(const Operation& first, kv::Millis now) const;
+  void RunTasks();
+  void ConfirmReads(Turn& turn);
   void ProposeRequested(Turn& turn);
   absl::StatusOr<raft::LogPosition> ProposeWrites(
-      const std::vector<Operation>& writes, bool reads_for_all);
+      const std::vector<Operation>& writes, bool reads_for_all, kv::Millis now);
   bool MayGather(Turn& turn);
   void StartReads(Turn& turn);
   void TakeReady(Turn& turn);
@@ -223,6 +241,8 @@ class Replica {
   raft::SoftState soft_;
   RoleLog role_log_{group_};
   kv::HybridClock versions_;
+  GroupClock group_clock_;
+  raft::Term ready_in_;
   GroupKeeper keeper_;
   ClusterPlanner planner_;  // of group 0
   bool touched_ = false;
@@ -258,6 +278,19 @@ class Replica {
 
   std::vector<std::unique_ptr<ReplicaTask>> tasks_;  // as in TaskTypes()
   std::vector<ReplicaTask*> interceptors_;           // of writes; normally none
+
+  const std::shared_ptr<OwnRequests> own_ = std::make_shared<OwnRequests>();
+  bool tasks_requested_ = false;  // entries or reads, since the last proposal
+  bool task_yielded_ = false;
+  raft::Index tasks_saw_;  // applied at the last OnProgress()
+
+  // Of a leader: when a write needs the state's clock to be current.
+  bool timed_writes_wait_ = false;  // among requested_writes_
+  bool tick_requested_ = false;
+  kv::Millis next_expiry_ = 0;
+  bool expiry_overloaded_ = false;
+  raft::Index expiry_proposed_at_;  // next_expiry_ may not know of this entry
+  kv::Millis last_stamped_ = 0;
 
   TransferDone transfer_done_;
   uint32_t transfer_ticks_ = 0;  // since it was asked for

@@ -4,7 +4,6 @@
 #include <utility>
 #include <vector>
 
-#include "absl/strings/escaping.h"
 #include "absl/strings/str_cat.h"
 #include "kv/base/invariant.h"
 #include "raft/planted.h"
@@ -20,14 +19,11 @@ kv::Result ReplyOf(kv::ApplyResult result, bool conditional, bool of_session) {
   reply.session = result.session;
   reply.value = std::move(result.old_value);
   if (const std::optional<kv::Code> code = kv::RejectionOf(result.code)) {
-    const bool cut = reply.value.size() == kv::kRejectedBytes;
-    const std::string state =
-        reply.found
-            ? absl::StrCat(cut ? "holds a value that starts with" : "holds",
-                           " \"", absl::CHexEscape(reply.value), "\"")
-            : "does not exist";
-    return kv::Failure(*code, absl::StrCat(kv::Describe(*code).rejection,
-                                           "; the key ", state));
+    return kv::Failure(
+        *code,
+        kv::DescribeRejection(
+            *code, reply.found ? std::optional<absl::string_view>(reply.value)
+                               : std::nullopt));
   }
   switch (result.code) {
     case kv::ApplyCode::kOk:
@@ -38,8 +34,7 @@ kv::Result ReplyOf(kv::ApplyResult result, bool conditional, bool of_session) {
       break;
     case kv::ApplyCode::kValueTooLarge:
       reply.code = kv::Code::kValueTooLarge;
-      reply.message = absl::StrCat("the value would be longer than ",
-                                   kv::kMaxValueBytes, " bytes");
+      reply.message = kv::DescribeRejection(reply.code, std::nullopt);
       break;
     case kv::ApplyCode::kSessionUnknown:
       reply.code = kv::Code::kSessionUnknown;
@@ -68,6 +63,10 @@ kv::Result ReplyOf(kv::ApplyResult result, bool conditional, bool of_session) {
           " above the floor, or its unacknowledged answers hold ",
           kv::kMaxBytesOfSession >> 20, " MiB of old values; raise the floor");
       break;
+    case kv::ApplyCode::kBusy:
+      reply.code = kv::Code::kRefused;
+      reply.message = "a key has an intent";
+      break;
     case kv::ApplyCode::kNotOwned:
       reply.code = kv::Code::kWrongGroup;
       reply.message = kSlotNotHere;
@@ -82,6 +81,9 @@ kv::Result ReplyOf(kv::ApplyResult result, bool conditional, bool of_session) {
 void Turn::Answer(Operation& operation, kv::Result reply) {
   KV739_KV_CHECK(operation.sink != nullptr, "a request is answered twice");
   reply.tag = operation.tag;
+  if (operation.IsOwn()) [[unlikely]] {
+    return std::exchange(operation.sink, nullptr)->Deliver(std::move(reply));
+  }
   reply.label = kv::Label::Of(operation);
   if (reply.code == kv::Code::kWrongGroup && reply.map_epoch == 0) {
     reply.map_epoch = map_epoch;
@@ -103,6 +105,7 @@ Operation Replica::TakePending() {
   if (pending.label.variant) operation.options.Set(kv::Option::kIfVersion);
   operation.tag = pending.tag;
   operation.start_nanos = pending.start_nanos;
+  operation.deadline_nanos = pending.deadline_nanos;
   operation.session = pending.of_session ? 1 : 0;  // which one is forgotten
   operation.sink = std::move(pending.sink);
   return operation;
@@ -120,8 +123,20 @@ void Replica::AnswerApplied(const raft::Entry& entry, kv::ApplyResult result,
     turn.Answer(operation, NotLeader(operation));
     return;
   }
-  kv::Result reply = ReplyOf(std::move(result), operation.IsConditional(),
-                             operation.session != 0);
+  if (result.code == kv::ApplyCode::kBusy && !operation.IsOwn()) {
+    // The request itself was not kept, but the entry has all of it.
+    const kv::Command command = *kv::DecodeCommand(*entry.data);
+    static_cast<kv::Request&>(operation) = kv::RequestOf(command);
+    operation.group = group_;
+    operation.session_caller = command.caller.value_or(kv::SessionCaller());
+    return Blocked(std::move(operation));
+  }
+  const bool is_transaction = operation.action == kv::Action::kTransaction ||
+                              operation.action == kv::Action::kDecide;
+  kv::Result reply = is_transaction && result.code == kv::ApplyCode::kOk
+                         ? kv::ResultOfTransaction(std::move(result.old_value))
+                         : ReplyOf(std::move(result), operation.IsConditional(),
+                                   operation.session != 0);
   reply.group = group_;
   reply.map_epoch = maps_->epoch();
   turn.Answer(operation, std::move(reply));

@@ -69,7 +69,7 @@ absl::Status Replica::ApplyCommitted(size_t* allowed, Turn& turn) {
       return OnApplyFailed(status, turn);
     }
     unapplied_.erase(unapplied_.begin(), end);
-    *allowed -= entries.size();
+    *allowed -= std::min(*allowed, batch.weight);
     turn.stats->entries_per_apply.Observe(entries.size());
     turn.now_nanos = clock_->MonotonicNanos();
     core_->Applied(entries.back().index);

@@ -20,6 +20,22 @@
 
 namespace kv739::server {
 
+struct FeedOptions {
+  // A group keeps its events until either bound is reached.
+  kv::Millis keep_ms = 600'000;
+  uint64_t keep_bytes = 256 << 20;
+  // The newest events, in the memory of a leader that has watchers.
+  uint64_t memory_bytes = 8 << 20;
+
+  kv::Millis trim_every_ms() const { return keep_ms / 10; }
+  uint64_t trim_every_bytes() const { return keep_bytes / 4; }
+  // A subscription outlasts its last request by at least `keep_ms`.
+  kv::Millis renew_after_ms() const { return keep_ms / 3; }
+  kv::Millis lifetime_ms() const {
+    return keep_ms + renew_after_ms() + kv::kMaxFeedWaitMs;
+  }
+};
+
 struct HostOptions {
   raft::NodeId self;
   raft::Options raft;  // `self` is filled in
@@ -37,6 +53,7 @@ struct HostOptions {
   AuditOptions audit;
   MoverOptions mover;
   PlannerOptions planner;
+  FeedOptions feed;
   // Writes of a group in flight from which on they wait for others
   // (WriteGathering); 0: never.
   uint32_t gather_from = 16;

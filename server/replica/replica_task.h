@@ -11,10 +11,12 @@
 #include <optional>
 #include <string>
 #include <utility>
+#include <vector>
 
 #include "absl/functional/any_invocable.h"
 #include "absl/status/statusor.h"
 #include "server/membership/map_holder.h"
+#include "server/replica/own_requests.h"
 #include "server/replica/replica_options.h"
 #include "server/replica/turn.h"
 
@@ -70,6 +72,41 @@ class TaskContext {
 
   absl::StatusOr<raft::LogPosition> Propose(kv::Op op, absl::string_view value);
   void TransferLeadership(raft::NodeId to);
+
+  // These are batched with clients' requests. `done` is called once, later,
+  // with the loop owned. After a failure it must not try again before the next
+  // tick. Code::kRefused means that a key has an intent.
+  using Done = OwnRequests::Done;
+  void Propose(const kv::Control& control, uint32_t weight, Done done);
+  void Propose(Operation decide, Done done);
+  // Succeeds once everything that was committed before the call is applied.
+  void ConfirmLeadership(Done done);
+  // Only passes `result` to `done`, later.
+  void Defer(kv::Result result, Done done);
+
+  // For the clients' requests that the task has taken.
+  void Answer(Operation& request, kv::Result result);
+  kv::Result NotLeader(const Operation& request) const;
+  void Enqueue(Operation write);   // to be proposed, without further checks
+  void ScanAgain(Operation scan);  // it need not be confirmed again
+  // Why a write may not use more disk space or set an expiry now, or "".
+  std::string WhyNoRoom(bool needs_disk_space, bool sets_expiry) const;
+  // Ends the turn soon; the task gets Advance() in the next one.
+  void Yield(ReplicaTask* task);
+
+  // The replica leads, and has applied all entries of earlier terms.
+  bool ready() const;
+  kv::Millis now() const;  // the group's clock
+  uint64_t WallMillis() const;
+  void RequestTick();  // an entry that brings the state's clock up to now()
+  // No key expires before `next`. Writes after it are preceded by a tick.
+  void SetExpiry(kv::Millis next, bool overloaded);
+  kv::NewExpiries TakeNewExpiries();
+  void KeepEvents(bool keep);
+  std::vector<kv::StoredEvent> TakeEvents();
+  // Asks all tasks.
+  bool MayFence(const kv::SlotExport& move);
+
   // Both take effect when the turn has ended, in the order of the calls.
   void Run(TaskPort::Priority priority, TaskPort::Job job);
   void Send(raft::NodeId to, NodeMessage message);
@@ -99,6 +136,14 @@ class ReplicaTask {
   virtual void OnRoleChanged(bool /*leads*/) {}
   // An entry of TaskType::op was applied, and no later entry yet.
   virtual void OnApplied(const kv::ApplyResult& /*result*/) {}
+  // Entries were applied in a group that has used feature level 5.
+  virtual void OnProgress() {}
+  // A client's request of TaskType::kind. The task must answer it.
+  virtual void OnRequest(Operation /*request*/) {}
+  // Only for kTransactionTask: the request met an intent, or a key that is due.
+  virtual void OnBlocked(Operation /*request*/) {}
+  // The destination is ready. False postpones the fence; it is asked again.
+  virtual bool MayFence(const kv::SlotExport& /*move*/) { return true; }
   // A message of TaskType::message. The payload has not been validated.
   virtual void OnMessage(raft::NodeId /*from*/, absl::string_view /*payload*/) {
   }
@@ -132,6 +177,8 @@ struct TaskType {
   std::optional<kv::Op> op;
   // Its messages. Bytes 2 to 9 of a payload name the receiving group (fixed64).
   std::optional<NodeMessage::Kind> message;
+  // Its requests, which only a leader passes on.
+  std::optional<kv::ActionRow::Kind> kind = {};
 };
 
 template <typename Task>

@@ -69,6 +69,30 @@ struct FenceStats {
   uint64_t nanos = 0;  // since this replica applied the fence, or started
 };
 
+// The prepared transaction that a leader has seen for the longest time.
+struct OldestIntent {
+  uint64_t ms = 0;
+  raft::GroupId home;
+  std::string key;  // one of those that it holds
+  uint64_t keys = 0;
+};
+
+// Expiry, transactions and watch. Counters start with the process.
+struct DataModelStats {
+  uint64_t expired_keys = 0;
+  uint64_t prepared = 0;   // parts of transactions that hold intents
+  uint64_t decisions = 0;  // that participants have not all confirmed
+  uint64_t subscriptions = 0;
+  uint64_t feed_bytes = 0;
+  // Of a leader.
+  uint64_t expiry_backlog_ms = 0;
+  uint64_t transactions_across_groups = 0;
+  uint64_t transaction_retries = 0;
+  uint64_t lock_waiters = 0;
+  std::optional<OldestIntent> oldest_intent;
+  uint64_t watch_waiters = 0;
+};
+
 struct ReplicaStats {
   raft::GroupId group;
   raft::CoreStatus core;
@@ -101,6 +125,7 @@ struct ReplicaStats {
   std::vector<FenceStats> fenced;
   // Incoming moves that are cut over, and that the cluster map still lists.
   std::vector<uint64_t> taken_moves;
+  DataModelStats data_model;
   bool resting = false;  // quiet, and without duties: no work per tick
 };
 
@@ -121,6 +146,8 @@ struct LoopStats {
   DoublingHistogram move_unserved_us;  // from the fence to the take-over
 
   void Merge(const LoopStats& other);
+  // Only the requests of one action.
+  void Merge(const LoopStats& other, kv::Action action);
 };
 
 // Of all loops together.

@@ -3,6 +3,7 @@
 #include <vector>
 
 #include "absl/algorithm/container.h"
+#include "absl/strings/str_cat.h"
 #include "server/replica/replica.h"
 #include "server/replica/snapshot/snapshot_replica.h"
 
@@ -69,6 +70,103 @@ absl::StatusOr<raft::LogPosition> TaskContext::Propose(
   return replica_.core_->Propose(std::move(commands));
 }
 
+void TaskContext::Propose(const kv::Control& control, uint32_t weight,
+                          Done done) {
+  Operation operation;
+  operation.action = kv::Action::kControl;
+  operation.value = kv::EncodeControl(control);
+  operation.weight = weight;
+  Propose(std::move(operation), std::move(done));
+}
+
+void TaskContext::Propose(Operation decide, Done done) {
+  replica_.own_->Adopt(&decide, std::move(done));
+  Enqueue(std::move(decide));
+}
+
+void TaskContext::ConfirmLeadership(Done done) {
+  Operation operation;
+  operation.action = kv::Action::kControl;
+  replica_.own_->Adopt(&operation, std::move(done));
+  replica_.requested_reads_.push_back(std::move(operation));
+  replica_.tasks_requested_ = true;
+}
+
+void TaskContext::Defer(kv::Result result, Done done) {
+  Operation operation;
+  operation.action = kv::Action::kControl;
+  replica_.own_->Adopt(&operation, std::move(done));
+  replica_.loop_->turn().Answer(operation, std::move(result));
+}
+
+void TaskContext::Answer(Operation& request, kv::Result result) {
+  result.group = group();
+  result.map_epoch = replica_.maps_->epoch();
+  replica_.loop_->turn().Answer(request, std::move(result));
+}
+
+kv::Result TaskContext::NotLeader(const Operation& request) const {
+  return replica_.NotLeader(request);
+}
+
+void TaskContext::Enqueue(Operation write) {
+  replica_.loop_->CheckOwner();
+  replica_.Enqueue(std::move(write));
+  replica_.tasks_requested_ = true;
+}
+
+void TaskContext::ScanAgain(Operation scan) {
+  replica_.readable_.Add(std::move(scan));
+}
+
+std::string TaskContext::WhyNoRoom(bool needs_disk_space,
+                                   bool sets_expiry) const {
+  if (needs_disk_space && turn().disk_low) {
+    return absl::StrCat("the disk of the leader of group ", group().value(),
+                        " is nearly full; delete keys or add space");
+  }
+  return sets_expiry && replica_.expiry_overloaded_ ? Replica::kExpiryBacklog
+                                                    : "";
+}
+
+void TaskContext::Yield(ReplicaTask* task) {
+  task->Wake();
+  replica_.loop_->turn().cut_short = replica_.task_yielded_ = true;
+}
+
+bool TaskContext::ready() const { return replica_.Ready(); }
+kv::Millis TaskContext::now() const { return replica_.Now(turn().now_nanos); }
+uint64_t TaskContext::WallMillis() const {
+  return replica_.clock_->WallMillis();
+}
+
+void TaskContext::RequestTick() {
+  if (!core().IsLeader() || std::exchange(replica_.tick_requested_, true))
+    return;
+  Propose(kv::Tick(), 1, [replica = &replica_](const kv::Result& /*any*/) {
+    replica->tick_requested_ = false;
+  });
+}
+
+void TaskContext::SetExpiry(kv::Millis next, bool overloaded) {
+  replica_.next_expiry_ = next;
+  replica_.expiry_overloaded_ = overloaded;
+}
+
+kv::NewExpiries TaskContext::TakeNewExpiries() {
+  return replica_.machine_->TakeNewExpiries();
+}
+void TaskContext::KeepEvents(bool keep) { replica_.machine_->KeepEvents(keep); }
+std::vector<kv::StoredEvent> TaskContext::TakeEvents() {
+  return replica_.machine_->TakeEvents();
+}
+
+bool TaskContext::MayFence(const kv::SlotExport& move) {
+  return absl::c_all_of(replica_.tasks_, [&move](const auto& task) {
+    return task->MayFence(move);
+  });
+}
+
 void TaskContext::TransferLeadership(raft::NodeId to) {
   replica_.loop_->CheckOwner();
   replica_.core_->TransferLeadership(to).IgnoreError();
@@ -109,7 +207,7 @@ void TaskContext::InterceptWrites(ReplicaTask* task) {
 
 void TaskContext::AdmitWrite(Operation write) {
   if (replica_.loop_->turn().RefuseIfLate(write)) return;
-  replica_.requested_writes_.Add(std::move(write));
+  replica_.Admit(std::move(write));
 }
 
 void TaskContext::RejectWrite(Operation write, std::string why) {

@@ -5,30 +5,37 @@
 
 #include "kv/base/coding.h"
 #include "server/replica/audit/audit_task.h"
+#include "server/replica/expiry/expiry_task.h"
+#include "server/replica/feed/feed_task.h"
 #include "server/replica/move/move_task.h"
+#include "server/replica/transaction/transaction_task.h"
 
 namespace kv739::server {
 
 absl::Span<const TaskType* const> TaskTypes() {
   static constexpr const TaskType* kTypes[] = {
-      &kAuditTask,
-      &kMoveTask,
+      &kAuditTask, &kMoveTask, &kExpiryTask, &kTransactionTask, &kFeedTask,
   };
   return kTypes;
 }
 
 ApplyBatch NextBatch(const std::deque<raft::Entry>& entries, size_t limit) {
-  const size_t end = std::min(entries.size(), limit);
-  for (size_t i = 0; i < end; ++i) {
-    const raft::Entry& entry = entries[i];
-    if (entry.kind != raft::EntryKind::kCommand) continue;
+  ApplyBatch batch;
+  for (; batch.count < entries.size() && batch.weight < limit; ++batch.count) {
+    const raft::Entry& entry = entries[batch.count];
+    if (entry.kind != raft::EntryKind::kCommand) {
+      ++batch.weight;
+      continue;
+    }
     for (const TaskType* type : TaskTypes()) {
       if (type->op && kv::IsCommandOf(*type->op, *entry.data)) {
-        return i == 0 ? ApplyBatch{1, type} : ApplyBatch{i, nullptr};
+        return batch.count == 0 ? ApplyBatch{1, type, 1} : batch;
       }
     }
+    batch.weight +=
+        std::min<uint64_t>(kv::WeightOfCommand(*entry.data), UINT32_MAX);
   }
-  return {end, nullptr};
+  return batch;
 }
 
 std::optional<TaskCall> RouteToTask(raft::NodeId from, NodeMessage message) {

@@ -17,6 +17,7 @@ absl::Span<const TaskType* const> TaskTypes();
 struct ApplyBatch {
   size_t count = 0;
   const TaskType* task = nullptr;  // owns the only entry
+  size_t weight = 0;  // about how many keys; only the last entry passes `limit`
 };
 ApplyBatch NextBatch(const std::deque<raft::Entry>& entries, size_t limit);
 

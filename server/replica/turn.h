@@ -5,6 +5,7 @@
 
 #include <cstdint>
 #include <memory>
+#include <optional>
 #include <string>
 #include <utility>
 #include <vector>
@@ -36,6 +37,9 @@ struct ReadyReads {
   // Shared: a replica may go meanwhile.
   std::shared_ptr<const kv::StateMachine> machine;
   std::vector<Operation> reads;
+  // The group's clock and its slots, if it has keys that expire.
+  std::optional<kv::Millis> now;
+  std::shared_ptr<const kv::SlotTable> slots;
 };
 
 struct FetchRequest {
@@ -74,6 +78,8 @@ struct Turn {
   std::vector<absl::AnyInvocable<void()>> afterwards;
   std::vector<ReadyReads> reads;
   std::vector<std::pair<std::shared_ptr<ReplySink>, kv::Result>> replies;
+  // Reads that met an intent or a key whose time is up, for Replica::Blocked().
+  std::vector<Operation> blocked;
   // Found by reads that were served without the loop.
   std::vector<std::pair<raft::GroupId, std::string>> damage;
 

@@ -186,6 +186,7 @@ void EncodeLatencies(const LoopStats& stats, v1::Latencies* out) {
   DoublingHistogram writes;
   for (const kv::Label label : kv::AllLabels()) {
     if (label.IsInternal()) continue;
+    if (label.IsLongPoll()) continue;
     (label.IsRead() ? reads : writes).Merge(stats.latency_us[label.index()]);
   }
   out->mutable_reads()->Assign(reads.counts().begin(), reads.counts().end());

@@ -165,6 +165,7 @@ absl::Status ClientConnection::OnFrame(const Frame& frame) {
       return known;
     }
     greeted_ = true;
+    client_level_ = hello.feature_level();
     parser_.set_max_payload(kMaxFramePayload);
     Say(FrameType::kHello, owner_->Hello());
     return absl::OkStatus();
@@ -307,7 +308,7 @@ void ClientConnection::Flush() {
       payload_.clear();
       kv::AppendVarint(&payload_, batch->replies.size());
       for (const kv::Result& reply : batch->replies)
-        kv::AppendResult(reply, &payload_);
+        kv::AppendResult(reply, &payload_, client_level_);
     }
     const FrameWriter::Sent sent =
         writer_.Send(stream.get(), type, map_epoch, payload_);

@@ -43,13 +43,16 @@ class MoveTask final : public ReplicaTask {
   void Advance() override {
     if (!leads()) return;
     // What earlier leaders have done may not be applied yet.
-    if (context_.machine().applied().term != context_.core().term())
+    if (context_.machine().applied().term != context_.core().term()) {
       return Wake();
+    }
     const Turn& turn = context_.turn();
     const MapHolder::Map map = context_.map();
-    SlotMover::Steps steps =
-        mover_.Decide({*map, table(), context_.ticks(), turn.disk_low,
-                       turn.clients_busy, absent_partners_, turn.now_nanos});
+    SlotMover::Steps steps = mover_.Decide(
+        {*map, table(), context_.ticks(), turn.disk_low, turn.clients_busy,
+         absent_partners_, turn.now_nanos, [this](const kv::SlotExport& move) {
+           return context_.MayFence(move);
+         }});
     if (table() == nullptr || table()->imports.empty()) unserved_since_ = 0;
     for (kv::DirectoryChange& change : steps.tell) {
       context_.Run(
@@ -68,7 +71,7 @@ class MoveTask final : public ReplicaTask {
     for (const SlotMover::Question& question : steps.answer) {
       SendPage(question.node, question.pull, Priority::kUrgent);
     }
-    if (steps.propose) Propose(*steps.propose);
+    if (steps.propose) Propose(*std::move(steps.propose));
   }
 
   void OnApplied(const kv::ApplyResult& result) override {
@@ -177,7 +180,21 @@ class MoveTask final : public ReplicaTask {
     }
   }
 
-  void Propose(const kv::SlotChange& change) {
+  // The state may know of the feature level before this server's map does.
+  void SetTime(kv::SlotChange* change) const {
+    if (auto* page = std::get_if<kv::ImportPage>(change)) {
+      if (page->handover) page->now = context_.now();
+    }
+    auto* fence = std::get_if<kv::Fence>(change);
+    if (fence != nullptr &&
+        (context_.map()->feature_level >= kv::kDataModelLevel ||
+         context_.machine().clock().set_at)) {
+      fence->now = context_.now();
+    }
+  }
+
+  void Propose(kv::SlotChange change) {
+    SetTime(&change);
     const auto at =
         context_.Propose(kv::Op::kSlots, kv::EncodeSlotChange(change));
     if (!at.ok()) return;  // tried again at the next tick

@@ -216,6 +216,7 @@ uint64_t SlotImporter::OnPush(raft::NodeId from, SlotPush push) {
   if (last) {
     taken.take_over = true;
     taken.last_version = page.last_version;
+    taken.handover = std::move(page.handover);
     last_page_ = std::move(taken);
     last_page_at_ = now_;
   } else {

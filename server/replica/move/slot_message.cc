@@ -12,7 +12,7 @@ namespace {
 // version | kind | group | move | number | then
 //   pull   destination, changes and ready as bits, least, cursor
 //   push   nothing: no page; or applied, bits, last version, bytes that are
-//          left, cursor, records
+//          left, cursor, [handover,] records
 // and of tallies, whose number is 0,
 //   pull   destination, fenced
 //   push   applied, fenced, keys, hash
@@ -36,6 +36,8 @@ constexpr uint8_t kChanges = 1;
 constexpr uint8_t kReady = 2;
 constexpr uint8_t kDone = 2;
 constexpr uint8_t kFenced = 4;
+constexpr uint8_t kAttributes = 8;
+constexpr uint8_t kHandover = 16;
 
 void AppendSlotHead(std::string* out, uint8_t kind, raft::GroupId group,
                     uint64_t move, uint64_t number) {
@@ -60,15 +62,18 @@ void AppendPage(const kv::SlotPage& page, std::string* out) {
   }
   out->reserve(bytes);
   kv::AppendVarint(out, page.applied.value());
-  out->push_back(static_cast<char>((page.changes ? kChanges : 0) |
-                                   (page.done ? kDone : 0) |
-                                   (page.fenced ? kFenced : 0)));
+  const bool attributes = kv::NeedAttributes(page.records);
+  out->push_back(static_cast<char>(
+      (page.changes ? kChanges : 0) | (attributes ? kAttributes : 0) |
+      (page.handover ? kHandover : 0) | (page.done ? kDone : 0) |
+      (page.fenced ? kFenced : 0)));
   kv::AppendFixed64(out, page.last_version);
   kv::AppendVarint(out, page.left_bytes);
   kv::AppendBytes(out, page.cursor);
+  if (page.handover) kv::AppendHandover(*page.handover, out);
   for (const kv::SlotRecord& record : page.records) {
     kv::AppendBytes(out, record.key());
-    kv::AppendMovedValue(record.value(), out);
+    kv::AppendMovedValue(record.value(), attributes, out);
     // Unlike a log entry, a message has an empty string for a deleted key.
     if (!record.value().exists()) out->push_back(0);
   }
@@ -77,11 +82,14 @@ void AppendPage(const kv::SlotPage& page, std::string* out) {
 bool ReadPage(kv::Reader* in, kv::SlotPage* page) {
   uint64_t applied = 0;
   uint8_t bits = 0;
-  if (!in->Varint(&applied) || !in->Byte(&bits) || bits > 7 ||
+  if (!in->Varint(&applied) || !in->Byte(&bits) || bits >= 2 * kHandover ||
       !in->Fixed64(&page->last_version) || !in->Varint(&page->left_bytes) ||
-      !ReadString(in, &page->cursor)) {
+      !ReadString(in, &page->cursor) ||
+      ((bits & kHandover) != 0 &&
+       !kv::ReadHandover(in, &page->handover.emplace()))) {
     return false;
   }
+  const bool attributes = (bits & kAttributes) != 0;
   page->applied = raft::Index(applied);
   page->changes = (bits & kChanges) != 0;
   page->done = (bits & kDone) != 0;
@@ -90,13 +98,14 @@ bool ReadPage(kv::Reader* in, kv::SlotPage* page) {
     absl::string_view key;
     kv::StoredValue value;
     uint8_t size = 0;
-    if (!in->Bytes(&key) || key.empty() || !kv::ReadMovedValue(in, &value) ||
+    if (!in->Bytes(&key) || key.empty() ||
+        !kv::ReadMovedValue(in, attributes, &value) ||
         (!value.exists() && (!in->Byte(&size) || size != 0))) {
       return false;
     }
     page->records.emplace_back(key, value);
   }
-  return true;
+  return attributes == kv::NeedAttributes(page->records);
 }
 
 bool ReadPull(kv::Reader* in, SlotPull* pull) {

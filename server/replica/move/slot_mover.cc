@@ -195,7 +195,9 @@ std::optional<kv::SlotChange> SlotMover::NextChange(const View& view) const {
   for (const Question& question : waiting_) {
     const kv::SlotMove* move = map.FindMove(question.pull.move);
     const kv::Fence fence{question.pull.move};
-    if (move != nullptr && !move->cancelled && may(fence)) return fence;
+    const kv::SlotExport* given = table.FindExport(fence.move);
+    if (move == nullptr || move->cancelled || given == nullptr) continue;
+    if ((!view.may_fence || view.may_fence(*given)) && may(fence)) return fence;
   }
   for (const kv::SlotMove& move : map.moves) {
     if (move.to != group_ || !move.cancelled || HasEnded(table, move)) continue;

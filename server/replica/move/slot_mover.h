@@ -36,6 +36,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <functional>
 #include <optional>
 #include <string>
 #include <vector>
@@ -64,6 +65,8 @@ class SlotMover {
     bool busy = false;           // with clients, see ClientLoad
     AbsentPartners absent = {};
     uint64_t now_nanos = 0;  // monotonic; for the pace
+    // Asked when the destination is ready; null: always.
+    std::function<bool(const kv::SlotExport&)> may_fence = nullptr;
   };
   using Question = SlotImporter::Question;
   // All of it is to be done at once.

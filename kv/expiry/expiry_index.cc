@@ -1,0 +1,65 @@
+#include "kv/expiry/expiry_index.h"
+
+#include <memory>
+
+#include "kv/format/records.h"
+
+namespace kv739::kv {
+
+absl::StatusOr<ClockState> ReadClock(const View& view, raft::GroupId group,
+                                     raft::Index applied) {
+  const auto record = ReadNumberPair(view, group, MetaRecord::kClock);
+  if (!record.ok()) return record.status();
+  if (!*record) return ClockState();
+  return ClockState{(*record)->first, (*record)->second != 0, applied};
+}
+
+void WriteClock(raft::GroupId group, const ClockState& clock, Batch* batch) {
+  batch->Put(MetaRecordKey(group, MetaRecord::kClock),
+             EncodeNumberPair({clock.now, clock.has_expiries ? 1 : 0}));
+}
+
+std::string ExpiryKey(raft::GroupId group, uint32_t slot, Millis expiry,
+                      absl::string_view key) {
+  std::string whole = SpaceBegin(group, Space::kExpiries);
+  AppendBigEndian16(&whole, static_cast<uint16_t>(slot));
+  AppendBigEndian64(&whole, expiry);
+  whole.append(key.data(), key.size());
+  return whole;
+}
+
+bool ParseExpiryKey(absl::string_view whole, Slot* slot, Millis* expiry,
+                    absl::string_view* key) {
+  constexpr size_t kBefore = 8 + 1;  // group, space
+  Reader in(absl::ClippedSubstr(whole, kBefore));
+  uint8_t high = 0;
+  uint8_t low = 0;
+  if (!in.Byte(&high) || !in.Byte(&low) || !in.BigEndian64(expiry))
+    return false;
+  *slot = static_cast<Slot>(high << 8 | low);
+  *key = in.rest();
+  return true;
+}
+
+absl::StatusOr<Millis> FindDueKeys(const View& view, raft::GroupId group,
+                                   const DueSearch& search, size_t limit,
+                                   std::vector<Expire::Key>* keys) {
+  // Both bounds keep the cursor away from the tombstones of expired keys.
+  const std::string begin = ExpiryKey(group, search.slot, search.from);
+  const std::unique_ptr<Cursor> at = view.NewCursor(
+      begin, ExpiryKey(group, search.slot + 1u), CacheUse::kFill);
+  for (at->Seek(begin); at->Valid(); at->Next()) {
+    Slot slot = 0;
+    Millis expiry = 0;
+    absl::string_view key;
+    if (!ParseExpiryKey(at->key(), &slot, &expiry, &key)) {
+      return Damaged(group, "expiry index");
+    }
+    if (expiry >= search.now || keys->size() >= limit) return expiry;
+    keys->push_back({std::string(key), expiry});
+  }
+  if (!at->status().ok()) return at->status();
+  return kNoExpiry;
+}
+
+}  // namespace kv739::kv

@@ -1,0 +1,50 @@
+// The group's clock and the index of expiries in the store. The index may name
+// keys that have another expiry by now, or none; the value decides.
+#ifndef KV739_KV_EXPIRY_EXPIRY_INDEX_H_
+#define KV739_KV_EXPIRY_EXPIRY_INDEX_H_
+
+#include <cstddef>
+#include <string>
+#include <vector>
+
+#include "absl/status/statusor.h"
+#include "kv/format/control.h"
+#include "kv/store/engine.h"
+
+namespace kv739::kv {
+
+inline constexpr Millis kNoExpiry = ~Millis{0};
+
+struct ClockState {
+  Millis now = 0;             // the highest time that an entry has carried
+  bool has_expiries = false;  // a key has had an expiry at some time
+  // Not stored: changes with each entry that carries a time. Zero if the group
+  // has never had one.
+  raft::Index set_at;
+};
+// `applied` becomes ClockState::set_at.
+absl::StatusOr<ClockState> ReadClock(const View& view, raft::GroupId group,
+                                     raft::Index applied);
+void WriteClock(raft::GroupId group, const ClockState& clock, Batch* batch);
+
+// With only a slot, the start of its range.
+std::string ExpiryKey(raft::GroupId group, uint32_t slot, Millis expiry = 0,
+                      absl::string_view key = "");
+bool ParseExpiryKey(absl::string_view whole, Slot* slot, Millis* expiry,
+                    absl::string_view* key);
+
+// A search in one slot. Times are on the slot's clock.
+struct DueSearch {
+  Slot slot = 0;
+  Millis from = 0;  // the index has nothing earlier
+  Millis now = 0;
+};
+// Adds index records that are due, until `keys` has `limit`. Returns the expiry
+// of the first record that it leaves, or kNoExpiry.
+absl::StatusOr<Millis> FindDueKeys(const View& view, raft::GroupId group,
+                                   const DueSearch& search, size_t limit,
+                                   std::vector<Expire::Key>* keys);
+
+}  // namespace kv739::kv
+
+#endif  // KV739_KV_EXPIRY_EXPIRY_INDEX_H_

@@ -1,0 +1,61 @@
+// Collects the events for one watch request, from memory or from the store.
+#ifndef KV739_KV_FEED_FEED_PAGE_H_
+#define KV739_KV_FEED_FEED_PAGE_H_
+
+#include <algorithm>
+#include <cstddef>
+#include <cstdint>
+#include <optional>
+#include <string>
+
+#include "absl/status/status.h"
+#include "kv/request/feed.h"
+#include "kv/store/engine.h"
+
+namespace kv739::kv {
+
+struct FeedFilter {
+  std::string prefix;
+  bool exact = false;
+  std::optional<Slot> slot;  // OnlySlotOf()
+  uint64_t arrival = 0;      // as in FeedRequest
+
+  bool Matches(const FeedEvent& event) const;
+};
+
+class FeedPage {
+ public:
+  // A page ends at these, but not within a transaction,
+  static constexpr size_t kBytes = 256 << 10;
+  static constexpr size_t kExaminedBytes = 2 << 20;
+  // unless it reaches this.
+  static constexpr size_t kMostBytes = 5 << 20;
+
+  // `filter` must outlive it.
+  FeedPage(const FeedFilter* filter, Version after)
+      : filter_(*filter), serial_(after) {}
+
+  // Events in their order. False: the page is complete without this one.
+  bool Add(Version serial, const FeedEvent& event, absl::string_view record);
+  // There are no further events up to `serial`.
+  void EndAt(Version serial) { serial_ = std::max(serial_, serial); }
+
+  // DATA_LOSS for a corrupt event, OUT_OF_RANGE if events were trimmed.
+  absl::Status ReadFrom(const View& view, raft::GroupId group);
+
+  const std::string& events() const { return events_; }  // as they are answered
+  Version serial() const { return serial_; }
+  bool complete() const { return complete_; }  // the feed has more
+  size_t examined_bytes() const { return examined_; }
+
+ private:
+  const FeedFilter& filter_;
+  Version serial_;
+  std::string events_;
+  size_t examined_ = 0;
+  bool complete_ = false;
+};
+
+}  // namespace kv739::kv
+
+#endif  // KV739_KV_FEED_FEED_PAGE_H_

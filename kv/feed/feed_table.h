@@ -1,0 +1,76 @@
+// A group's subscriptions and the extent of its feed. A value, changed only by
+// log entries.
+#ifndef KV739_KV_FEED_FEED_TABLE_H_
+#define KV739_KV_FEED_FEED_TABLE_H_
+
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "absl/strings/string_view.h"
+#include "kv/base/types.h"
+#include "kv/format/control.h"
+
+namespace kv739::kv {
+
+inline constexpr size_t kMaxSubscriptions = 1024;
+
+struct Subscription {
+  std::string prefix;
+  Version since = 0;  // all later changes of its keys have events
+  Millis until = 0;   // on the group's clock
+};
+
+// What the feed has received so far.
+struct FeedSize {
+  Version last_event = 0;
+  uint64_t bytes = 0;
+};
+
+class FeedTable {
+ public:
+  const std::vector<Subscription>& subscriptions() const {
+    return subscriptions_;
+  }
+  // Events up to this serial were deleted.
+  Version trimmed() const { return trimmed_.last_event; }
+  uint64_t StoredBytes(const FeedSize& size) const {
+    return size.bytes - trimmed_.bytes;
+  }
+  uint64_t BytesSinceTrim(const FeedSize& size) const {
+    return size.bytes - (marks_.empty() ? trimmed_ : marks_.back().size).bytes;
+  }
+
+  // Whether a change of the key needs an event.
+  bool Covers(absl::string_view key) const;
+  // The subscriptions that cover all keys with `prefix`, taken together.
+  std::optional<Subscription> Covering(absl::string_view prefix) const;
+
+  // Adds or extends one. Beyond kMaxSubscriptions it takes the empty prefix.
+  void Add(Subscription subscription);
+  // Returns whether trimmed() has risen.
+  bool Apply(const Trim& trim, Millis now, const FeedSize& size);
+
+  std::string Encode() const;
+  static std::optional<FeedTable> Decode(absl::string_view bytes);
+
+ private:
+  // The feed at one Trim. Later ones cut it at such marks.
+  struct Mark {
+    FeedSize size;
+    Millis at = 0;
+  };
+
+  size_t LowerBound(absl::string_view prefix) const;
+  void FindOutermost();
+
+  std::vector<Subscription> subscriptions_;  // by prefix
+  std::vector<uint32_t> outermost_;          // those that no other one covers
+  FeedSize trimmed_;
+  std::vector<Mark> marks_;  // oldest first
+};
+
+}  // namespace kv739::kv
+
+#endif  // KV739_KV_FEED_FEED_TABLE_H_

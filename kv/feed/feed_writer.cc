@@ -1,0 +1,85 @@
+#include "kv/feed/feed_writer.h"
+
+#include "kv/format/records.h"
+
+namespace kv739::kv {
+
+absl::StatusOr<FeedTable> ReadFeedTable(const View& view, raft::GroupId group) {
+  std::string record;
+  const absl::StatusOr<bool> found =
+      view.Get(MetaRecordKey(group, MetaRecord::kFeedTable), &record);
+  if (!found.ok()) return found.status();
+  if (!*found) return FeedTable();
+  std::optional<FeedTable> table = FeedTable::Decode(record);
+  if (!table) return Damaged(group, "subscription table");
+  return *std::move(table);
+}
+
+absl::Status FeedWriter::Restore(const View& view) {
+  absl::StatusOr<FeedTable> table = ReadFeedTable(view, group_);
+  if (!table.ok()) return table.status();
+  const auto size = ReadNumberPair(view, group_, MetaRecord::kFeedSize);
+  if (!size.ok()) return size.status();
+  table_ = *std::move(table);
+  const NumberPair numbers = size->value_or(NumberPair());
+  size_ = size_before_ = {numbers.first, numbers.second};
+  KeepEvents(false);
+  return absl::OkStatus();
+}
+
+void FeedWriter::Add(Version serial, const FeedEvent& event, Batch* batch) {
+  key_.clear();
+  AppendBigEndian64(&key_, group_.value());
+  key_.push_back(static_cast<char>(Space::kFeed));
+  AppendBigEndian64(&key_, serial);
+  record_.clear();
+  AppendFeedEvent(event, &record_);
+  batch->Put(key_, record_);
+  size_ = {serial, size_.bytes + key_.size() + record_.size()};
+  if (keeps_events_) events_.push_back({serial, record_});
+}
+
+FeedTable& FeedWriter::ChangeTable() {
+  if (!table_before_) table_before_ = table_;
+  return table_;
+}
+
+void FeedWriter::Subscribe(Subscription subscription) {
+  ChangeTable().Add(std::move(subscription));
+}
+
+void FeedWriter::Apply(const Trim& trim, Millis now, Batch* batch) {
+  const Version before = table_.trimmed();
+  if (!ChangeTable().Apply(trim, now, size_)) return;
+  batch->DeleteRange(NumberedKey(group_, Space::kFeed, before),
+                     NumberedKey(group_, Space::kFeed, table_.trimmed() + 1));
+}
+
+void FeedWriter::WriteTo(Batch* batch) const {
+  if (table_before_) {
+    batch->Put(MetaRecordKey(group_, MetaRecord::kFeedTable), table_.Encode());
+  }
+  if (size_.bytes != size_before_.bytes) {
+    batch->Put(MetaRecordKey(group_, MetaRecord::kFeedSize),
+               EncodeNumberPair({size_.last_event, size_.bytes}));
+  }
+}
+
+void FeedWriter::Commit() {
+  table_before_.reset();
+  size_before_ = size_;
+  committed_events_ = events_.size();
+}
+
+void FeedWriter::Rollback() {
+  if (table_before_) table_ = *std::exchange(table_before_, std::nullopt);
+  size_ = size_before_;
+  events_.resize(committed_events_);
+}
+
+void FeedWriter::KeepEvents(bool keep) {
+  keeps_events_ = keep;
+  if (!keep) TakeEvents();
+}
+
+}  // namespace kv739::kv

@@ -1,0 +1,129 @@
+// The log entries that leaders make for expiry, transactions and the feed: the
+// values of Op::kControl and Op::kDecide (docs/internals/data_model.md).
+#ifndef KV739_KV_FORMAT_CONTROL_H_
+#define KV739_KV_FORMAT_CONTROL_H_
+
+#include <array>
+#include <compare>
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <variant>
+#include <vector>
+
+#include "absl/strings/string_view.h"
+#include "kv/base/coding.h"
+#include "kv/request/transaction.h"
+#include "raft/types.h"
+
+namespace kv739::kv {
+
+// ---- expiry ----
+
+// Only advances the clock, as every timed entry does.
+struct Tick {};
+
+struct Expire {
+  struct Key {
+    std::string key;
+    Millis expiry = 0;
+  };
+  std::vector<Key> keys;
+};
+inline constexpr size_t kMaxExpiredKeys = 256;  // of one entry
+
+// ---- transactions across groups ----
+
+// One attempt of a transaction.
+struct TransactionId {
+  raft::GroupId home;
+  raft::Term term;
+  uint64_t counter = 0;
+  auto operator<=>(const TransactionId&) const = default;
+};
+void AppendTransactionId(const TransactionId& id, std::string* out);
+bool ReadTransactionId(Reader* in, TransactionId* out);
+
+// Orders transactions when they conflict; the smaller one is older. It is the
+// same for all attempts. A wrong date only affects fairness.
+struct Age {
+  uint64_t wall_ms = 0;
+  TransactionId first;
+  auto operator<=>(const Age&) const = default;
+};
+
+struct Prepare {
+  TransactionId id;
+  Age age;
+  Transaction part;  // the comparisons and steps on this group's keys
+};
+void AppendPrepare(const Prepare& prepare, std::string* out);
+bool ReadPrepare(Reader* in, Prepare* out);
+
+// What the comparisons and both branches of a part come to.
+struct PartOutcome {
+  bool holds = true;
+  std::array<BranchOutcome, 2> branches;
+};
+void AppendPartOutcome(const PartOutcome& outcome, std::string* out);
+bool ReadPartOutcome(Reader* in, PartOutcome* out);
+
+// The Prepare entry that counts in another group.
+struct Participant {
+  raft::GroupId group;
+  raft::Index prepared;
+};
+void AppendParticipants(const std::vector<Participant>& participants,
+                        std::string* out);
+bool ReadParticipants(Reader* in, std::vector<Participant>* out);
+
+struct Decide {
+  uint64_t digest = 0;  // DigestOfTransaction() of the whole transaction
+  TransactionId id;
+  Transaction own;
+  // Where the steps of `own` stand in the whole branches; ascending.
+  std::array<std::vector<uint32_t>, 2> positions;
+  PartOutcome others;  // of all other parts together
+  std::array<std::vector<Participant>, 2> writers;  // by branch
+};
+std::string EncodeDecide(const Decide& decide);
+std::optional<Decide> DecodeDecide(absl::string_view bytes);
+// Identifies an encoded transaction in a session; never 0.
+uint64_t DigestOfTransaction(absl::string_view encoded);
+uint64_t DigestInDecide(absl::string_view encoded);
+
+struct Finish {
+  TransactionId id;
+  raft::Index prepared;
+  std::optional<Branch> branch;  // none: write nothing
+};
+void AppendFinish(const Finish& finish, std::string* out);
+bool ReadFinish(Reader* in, Finish* out);
+
+// All participants have finished these decisions, named by their entries.
+struct Forget {
+  std::vector<raft::Index> decisions;
+};
+
+// ---- the feed ----
+
+struct Subscribe {
+  std::string prefix;
+  Millis lifetime_ms = 0;
+};
+
+// Ends expired subscriptions, and deletes the events beyond either bound.
+struct Trim {
+  Millis keep_ms = 0;
+  uint64_t keep_bytes = 0;
+};
+
+// The position of each alternative is on disk.
+using Control =
+    std::variant<Tick, Expire, Prepare, Finish, Forget, Subscribe, Trim>;
+std::string EncodeControl(const Control& control);
+std::optional<Control> DecodeControl(absl::string_view bytes);
+
+}  // namespace kv739::kv
+
+#endif  // KV739_KV_FORMAT_CONTROL_H_

@@ -1,0 +1,165 @@
+#include "kv/key_writer.h"
+
+#include <algorithm>
+#include <optional>
+
+#include "raft/planted.h"
+
+namespace kv739::kv {
+namespace {
+
+// Stamps above it (the year 6429) count as it, so that no stamp, however
+// wrong, leaves no room for the versions that follow.
+constexpr Version kMaxStamp = Version{1} << 63;
+
+}  // namespace
+
+absl::Status KeyWriter::Restore(const View& view, raft::Index applied) {
+  const absl::StatusOr<ClockState> clock = ReadClock(view, group_, applied);
+  if (!clock.ok()) return clock.status();
+  absl::Status status = feed_.Restore(view);
+  if (status.ok()) clock_ = clock_before_ = *clock;
+  return status;
+}
+
+void KeyWriter::WriteTo() {
+  pending_.WriteTo(batch_);
+  feed_.WriteTo(batch_);
+  if (clock_.set_at != clock_before_.set_at ||
+      clock_.has_expiries != clock_before_.has_expiries) {
+    WriteClock(group_, clock_, batch_);
+  }
+}
+
+void KeyWriter::Commit() {
+  pending_.Clear();
+  feed_.Commit();
+  clock_before_ = clock_;
+  expired_keys_before_ = expired_keys_;
+}
+
+void KeyWriter::Rollback() {
+  pending_.Clear();
+  feed_.Rollback();
+  clock_ = clock_before_;
+  expired_keys_ = expired_keys_before_;
+}
+
+void KeyWriter::SetClock(Millis now, raft::Index index) {
+  clock_.now = std::max(clock_.now, now);
+  clock_.set_at = index;
+}
+
+Version KeyWriter::NextVersion(Version stamp) const {
+  return std::max(std::min(stamp, kMaxStamp), meta_.last_version + 1);
+}
+
+Version KeyWriter::TakeVersions(Version stamp, uint64_t count) {
+  const Version first = NextVersion(stamp);
+  if (count > 0) meta_.last_version = first + count - 1;
+  return first;
+}
+
+void KeyWriter::Store(Item* item, bool read, const Write& write,
+                      Mutation mutation) {
+  using Effect = Mutation::Effect;
+  const StoredValue old = read ? item->stored() : StoredValue();
+  if (mutation.effect == Effect::kRemove) {
+    if (!KV739_PLANTED(C7_delete_not_done)) item->Remove();
+    if (KV739_PLANTED(H1_deletes_not_in_changes)) return;
+    return Record(*item, write.serial,
+                  {.kind = FeedEvent::Kind::kDelete,
+                   .continues = write.continues,
+                   .version = write.version},
+                  old.exists());
+  }
+  const bool touches = mutation.effect == Effect::kTouch;
+  const bool sets_expiry = touches || write.options.Has(Option::kTtl);
+  StoredValue value{write.version, write.operand};
+  Millis now = 0;
+  if (sets_expiry || old.expiry != 0) [[unlikely]] {
+    now = ClockOf(*item);
+    value.expiry = ExpiryAfter(
+        write.action, write.options,
+        old.exists() ? std::optional(old.expiry) : std::nullopt, now);
+  }
+  // Other writes leave the old index record until it is due.
+  const Millis indexed = KV739_PLANTED(G3_index_cleaned_where_read)
+                             ? item->stored().expiry
+                         : sets_expiry ? old.expiry
+                                       : 0;
+  if (indexed != 0 && indexed != value.expiry) {
+    batch_->Delete(ExpiryKey(group_, item->slot(), indexed, item->key()));
+  }
+  if (value.expiry != 0 && value.expiry != old.expiry) {
+    batch_->Put(ExpiryKey(group_, item->slot(), value.expiry, item->key()), "");
+    clock_.has_expiries = true;
+    NoteExpiry(item->slot(), value.expiry);
+  }
+  if (touches) value = {old.version, old.bytes, value.expiry};
+  if (mutation.effect == Effect::kStoreComputed) {
+    item->SetOwned(value, std::move(mutation.computed));
+  } else {
+    item->Set(value);
+  }
+  if (!feed_.subscribed() && (slots_ == nullptr || slots_->exports.empty())) {
+    return;
+  }
+  Record(*item, write.serial,
+         {.kind = touches ? FeedEvent::Kind::kTouched : FeedEvent::Kind::kPut,
+          .continues = write.continues,
+          .value = item->value(),
+          .version = value.version,
+          .expiry = value.expiry,
+          .ttl_ms = value.TimeLeft(now)},
+         true);
+}
+
+void KeyWriter::RemoveExpired(Item* item, Version stamp) {
+  const Version serial = TakeVersions(stamp);
+  item->Remove();
+  ++expired_keys_;
+  Record(*item, serial, {.kind = FeedEvent::Kind::kExpired, .version = serial},
+         !KV739_PLANTED(W2_expiry_without_event));
+}
+
+absl::Status KeyWriter::Expire(const Expire::Key& due, bool has_intent,
+                               Version stamp) {
+  Item* const item = pending_.Name(due.key);
+  if (!Serves(*item)) return absl::OkStatus();
+  if (has_intent || due.expiry >= ClockOf(*item)) {
+    NoteExpiry(item->slot(), due.expiry);  // the leader must find it again
+    return absl::OkStatus();
+  }
+  absl::Status status = Read(item);
+  if (!status.ok()) return status;
+  batch_->Delete(ExpiryKey(group_, item->slot(), due.expiry, due.key));
+  if (item->found() && (item->stored().expiry == due.expiry ||
+                        KV739_PLANTED(T1_expire_ignores_renewal))) {
+    RemoveExpired(item, stamp);
+  }
+  return status;
+}
+
+void KeyWriter::Record(const Item& item, Version serial, FeedEvent event,
+                       bool has_event) {
+  event.key = item.key();
+  if (has_event && feed_.table().Covers(event.key)) {
+    feed_.Add(serial, event, batch_);
+  }
+  if (slots_ == nullptr) return;
+  for (const SlotExport& move : slots_->exports) {
+    if (std::binary_search(move.slots.begin(), move.slots.end(), item.slot())) {
+      batch_->Put(ChangeKey(group_, move.move, serial),
+                  EncodeChangeRecord(event.key));
+      return;
+    }
+  }
+}
+
+void KeyWriter::NoteExpiry(Slot slot, Millis expiry) {
+  Millis& earliest = new_expiries_.try_emplace(slot, expiry).first->second;
+  earliest = std::min(earliest, expiry);
+}
+
+}  // namespace kv739::kv

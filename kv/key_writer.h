@@ -1,0 +1,124 @@
+// The one place where a group's log changes a key, together with all that goes
+// with it: the expiry index, the event, and the change record of a move. It
+// owns the group's clock and feed.
+//
+// The changes of a batch end with Commit() or Rollback(). Not thread-safe.
+#ifndef KV739_KV_KEY_WRITER_H_
+#define KV739_KV_KEY_WRITER_H_
+
+#include <algorithm>
+#include <cstdint>
+#include <memory>
+#include <string>
+#include <utility>
+
+#include "absl/container/flat_hash_map.h"
+#include "absl/status/status.h"
+#include "kv/expiry/expiry_index.h"
+#include "kv/feed/feed_writer.h"
+#include "kv/format/records.h"
+#include "kv/mutation.h"
+#include "kv/pending_writes.h"
+#include "kv/slots/slots.h"
+
+namespace kv739::kv {
+
+// The earliest expiry that each slot's index has got, on the slot's clock.
+using NewExpiries = absl::flat_hash_map<Slot, Millis>;
+
+class KeyWriter {
+ public:
+  using Item = PendingWrites::Item;
+
+  // One write of a request or of a transaction.
+  struct Write {
+    Action action = Action::kPut;
+    const Options& options;
+    absl::string_view operand;  // must live until the batch ends
+    Version serial = 0;
+    Version version = 0;     // of the new value
+    bool continues = false;  // as in FeedEvent
+  };
+
+  // The state machine owns what the pointers refer to.
+  KeyWriter(const Engine* engine, raft::GroupId group, Batch* batch, Meta* meta,
+            const std::shared_ptr<const SlotTable>* slots)
+      : engine_(*engine),
+        group_(group),
+        batch_(batch),
+        meta_(*meta),
+        slots_(*slots),
+        pending_(group),
+        feed_(group) {}
+
+  absl::Status Restore(const View& view, raft::Index applied);
+  void WriteTo();
+  void Commit();
+  void Rollback();
+
+  PendingWrites& pending() { return pending_; }
+  FeedWriter& feed() { return feed_; }
+  const FeedWriter& feed() const { return feed_; }
+  const ClockState& clock() const { return clock_; }
+  const Engine& engine() const { return engine_; }
+  const SlotTable* slots() const { return slots_.get(); }
+  Version last_version() const { return meta_.last_version; }
+  uint64_t expired_keys() const { return expired_keys_; }
+  NewExpiries TakeNewExpiries() { return std::exchange(new_expiries_, {}); }
+
+  void SetClock(Millis now, raft::Index index);
+  void NoteImportedExpiries() { clock_.has_expiries = true; }
+  void RaiseLastVersion(Version least) {
+    meta_.last_version = std::max(meta_.last_version, least);
+  }
+  // Returns the first of `count` new versions.
+  Version TakeVersions(Version stamp, uint64_t count = 1);
+  Version NextVersion(Version stamp) const;
+
+  bool Serves(const Item& item) const {
+    return slots_ == nullptr || slots_->served[item.slot()];
+  }
+  absl::Status Read(Item* item) { return pending_.Read(engine_, item); }
+  // The item was read.
+  bool IsDue(const Item& item) const {
+    return item.stored().expiry != 0 && item.stored().IsDue(ClockOf(item));
+  }
+  Millis ClockOf(const Item& item) const {
+    return SlotClock(slots_.get(), item.slot(), clock_.now);
+  }
+  // Whether the events of a put or delete depend on the key's old value.
+  bool EventNeedsOldValue(absl::string_view key, bool deletes) const {
+    return feed_.subscribed() && (deletes || clock_.has_expiries) &&
+           feed_.table().Covers(key);
+  }
+
+  // `read`: every replica has read the item. What is written must not depend on
+  // it otherwise. The mutation changes something.
+  void Store(Item* item, bool read, const Write& write, Mutation mutation);
+  // Removes a key that is due.
+  void RemoveExpired(Item* item, Version stamp);
+  // One key of an Expire entry. `has_intent` postpones it.
+  absl::Status Expire(const Expire::Key& due, bool has_intent, Version stamp);
+
+ private:
+  void Record(const Item& item, Version serial, FeedEvent event,
+              bool has_event);
+  void NoteExpiry(Slot slot, Millis expiry);
+
+  const Engine& engine_;
+  const raft::GroupId group_;
+  Batch* const batch_;
+  Meta& meta_;
+  const std::shared_ptr<const SlotTable>& slots_;
+  PendingWrites pending_;
+  FeedWriter feed_;
+  ClockState clock_;
+  ClockState clock_before_;
+  NewExpiries new_expiries_;
+  uint64_t expired_keys_ = 0;  // since the process started
+  uint64_t expired_keys_before_ = 0;
+};
+
+}  // namespace kv739::kv
+
+#endif  // KV739_KV_KEY_WRITER_H_

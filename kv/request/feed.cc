@@ -1,0 +1,155 @@
+#include "kv/request/feed.h"
+
+#include <algorithm>
+
+#include "absl/algorithm/container.h"
+
+namespace kv739::kv {
+namespace {
+
+constexpr uint8_t kEventFormat = 1;
+
+void AppendTopology(const Topology& topology, std::string* out) {
+  AppendFixed64(out, topology.generation);
+  out->push_back(static_cast<char>(topology.function));
+  AppendVarint(out, topology.next_group.value());
+  AppendVarint(out, topology.groups.size());
+  for (const Topology::Group& group : topology.groups) {
+    AppendVarint(out, group.id.value());
+    out->push_back(group.forming ? 1 : 0);
+  }
+}
+
+bool ReadTopology(Reader* in, Topology* out) {
+  uint64_t count = 0;
+  if (!in->Fixed64(&out->generation) ||
+      !in->Enum(kLastSlotFunction, &out->function) ||
+      !in->Varint(&out->next_group) || !in->Varint(&count) ||
+      count > in->rest().size()) {
+    return false;
+  }
+  out->groups.resize(count);
+  return std::ranges::all_of(out->groups, [in](Topology::Group& group) {
+    return in->Varint(&group.id) && in->Bool(&group.forming);
+  });
+}
+
+}  // namespace
+
+bool FeedEvent::HasSlot(Slot slot) const {
+  for (size_t at = 0; at + 1 < slots.size(); at += 2) {
+    const auto high = static_cast<uint8_t>(slots[at]);
+    if ((high << 8 | static_cast<uint8_t>(slots[at + 1])) == slot) return true;
+  }
+  return false;
+}
+
+void AppendFeedEvent(const FeedEvent& event, std::string* out) {
+  out->push_back(static_cast<char>(kEventFormat));
+  out->push_back(static_cast<char>(event.kind));
+  out->push_back(event.continues ? 1 : 0);
+  if (event.IsMark()) {
+    AppendVarint(out, event.move);
+    AppendVarint(out, event.peer.value());
+    AppendFixed64(out, event.fence_serial);
+    out->append(event.slots.data(), event.slots.size());
+    return;
+  }
+  AppendBytes(out, event.key);
+  AppendFixed64(out, event.version);
+  AppendVarint(out, event.expiry);
+  AppendVarint(out, event.ttl_ms);
+  out->append(event.value.data(), event.value.size());
+}
+
+bool DecodeFeedEvent(absl::string_view record, FeedEvent* out) {
+  *out = {};
+  Reader in(record);
+  uint8_t format = 0;
+  if (!in.Byte(&format) || format != kEventFormat ||
+      !in.Enum(FeedEvent::Kind::kLeft, &out->kind) ||
+      !in.Bool(&out->continues)) {
+    return false;
+  }
+  const bool read =
+      out->IsMark() ? in.Varint(&out->move) && in.Varint(&out->peer) &&
+                          in.Fixed64(&out->fence_serial)
+                    : in.Bytes(&out->key) && in.Fixed64(&out->version) &&
+                          in.Varint(&out->expiry) && in.Varint(&out->ttl_ms);
+  (out->IsMark() ? out->slots : out->value) = in.rest();
+  return read;
+}
+
+std::string EncodeFeedRequest(const FeedRequest& request) {
+  std::string out;
+  out.push_back(static_cast<char>(request.mode));
+  out.push_back(request.exact ? 1 : 0);
+  AppendFixed64(&out, request.generation);
+  AppendVarint(&out, request.map_epoch);
+  AppendFixed64(&out, request.after);
+  AppendVarint(&out, request.arrival);
+  return out;
+}
+
+std::optional<FeedRequest> DecodeFeedRequest(absl::string_view bytes) {
+  Reader in(bytes);
+  FeedRequest request;
+  if (in.Enum(FeedRequest::Mode::kChanges, &request.mode) &&
+      in.Bool(&request.exact) && in.Fixed64(&request.generation) &&
+      in.Varint(&request.map_epoch) && in.Fixed64(&request.after) &&
+      in.Varint(&request.arrival) && in.done()) {
+    return request;
+  }
+  return std::nullopt;
+}
+
+std::optional<Slot> OnlySlotOf(SlotFunction function, absl::string_view prefix,
+                               bool exact) {
+  if (exact) return SlotOf(function, prefix);
+  if (function != SlotFunction::kTag) return std::nullopt;
+  const size_t open = prefix.find('{');
+  if (open == absl::string_view::npos) return std::nullopt;
+  const size_t close = prefix.find('}', open);
+  if (close == absl::string_view::npos || close == open + 1)
+    return std::nullopt;
+  return SlotOf(function, prefix);
+}
+
+bool Topology::IsClosed(raft::GroupId id) const {
+  return id < next_group && absl::c_none_of(groups, [id](const Group& group) {
+           return group.id == id;
+         });
+}
+
+void AppendFeedAnswer(const FeedAnswer& answer, std::string* out) {
+  AppendVarint(out, answer.group.value());
+  AppendVarint(out, answer.map_epoch);
+  out->push_back(answer.topology ? 1 : 0);
+  if (answer.topology) AppendTopology(*answer.topology, out);
+  AppendFixed64(out, answer.serial);
+  AppendBytes(out, answer.served);
+  AppendVarint(out, answer.slots_stamp);
+}
+
+bool ReadFeedAnswer(Reader* in, FeedAnswer* out) {
+  bool has_topology = false;
+  return in->Varint(&out->group) && in->Varint(&out->map_epoch) &&
+         in->Bool(&has_topology) &&
+         (!has_topology || ReadTopology(in, &out->topology.emplace())) &&
+         in->Fixed64(&out->serial) && in->Bytes(&out->served) &&
+         in->Varint(&out->slots_stamp);
+}
+
+void AppendAnsweredEvent(Version serial, absl::string_view record,
+                         std::string* out) {
+  AppendFixed64(out, serial);
+  AppendBytes(out, record);
+}
+
+bool ReadAnsweredEvent(Reader* in, Version* serial, FeedEvent* out) {
+  absl::string_view record;
+  return in->Fixed64(serial) && in->Bytes(&record) &&
+         DecodeFeedEvent(record, out);
+}
+
+}  // namespace kv739::kv

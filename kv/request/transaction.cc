@@ -1,0 +1,343 @@
+#include "kv/request/transaction.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "absl/algorithm/container.h"
+#include "absl/container/flat_hash_map.h"
+#include "absl/strings/str_cat.h"
+
+namespace kv739::kv {
+namespace {
+
+bool TakesNumber(Comparison::Kind kind) {
+  return kind == Comparison::Kind::kVersion ||
+         kind == Comparison::Kind::kExpiry;
+}
+
+template <typename Predicate>
+bool AnyStep(const Transaction& transaction, Predicate holds) {
+  return absl::c_any_of(transaction.branches[kThen], holds) ||
+         absl::c_any_of(transaction.branches[kElse], holds);
+}
+
+std::string StepName(Branch branch, size_t position) {
+  return absl::StrCat(NameOf(branch), "[", position, "]");
+}
+
+absl::Status InvalidPart(absl::string_view name, absl::string_view why) {
+  return absl::InvalidArgumentError(absl::StrCat(name, ": ", why));
+}
+
+absl::Status ValidateComparison(const Comparison& comparison,
+                                const RequestLimits& limits) {
+  if ((!TakesNumber(comparison.kind) && comparison.number != 0) ||
+      (comparison.kind != Comparison::Kind::kValue &&
+       !comparison.value.empty())) {
+    return absl::InvalidArgumentError("a comparison takes one condition");
+  }
+  return ValidateSizes(comparison.key.size(), comparison.value.size(), limits);
+}
+
+absl::Status ValidateBranch(Branch branch, const std::vector<Step>& steps,
+                            const RequestLimits& limits) {
+  absl::flat_hash_map<absl::string_view, size_t> written;
+  for (size_t n = 0; n < steps.size(); ++n) {
+    const Step& step = steps[n];
+    const auto invalid = [&](absl::string_view why) {
+      return InvalidPart(StepName(branch, n), why);
+    };
+    if (!step.HasKey()) {
+      return invalid(
+          absl::StrCat(step.row().name, " cannot be part of a transaction"));
+    }
+    if (step.IsConditional()) {
+      return invalid(
+          "an operation in a transaction does not take a version; compare it "
+          "in the `if` list");
+    }
+    if (const absl::Status status = ValidateStep(step, limits); !status.ok()) {
+      return invalid(status.message());
+    }
+    if (!step.IsWrite() || steps.size() == 1) continue;
+    if (const auto [first, added] = written.emplace(step.key, n); !added) {
+      return invalid(absl::StrCat(StepName(branch, first->second),
+                                  " already writes this key; a list may write "
+                                  "a key only once"));
+    }
+  }
+  return absl::OkStatus();
+}
+
+absl::Status ValidateTotals(const Transaction& transaction) {
+  const size_t comparisons = transaction.comparisons.size();
+  const size_t steps = transaction.size() - comparisons;
+  if (transaction.size() == 0) {
+    return absl::InvalidArgumentError(
+        "the transaction is empty; it needs a comparison or an operation");
+  }
+  if (std::max(comparisons, steps) > kMaxTransactionSteps) {
+    return absl::InvalidArgumentError(
+        absl::StrCat("the transaction has ", std::max(comparisons, steps),
+                     comparisons > steps ? " comparisons" : " operations",
+                     "; the limit is ", kMaxTransactionSteps));
+  }
+  size_t bytes = 0;
+  const auto exceeds = [&bytes](const auto& part) {
+    bytes += part.key.size() + part.value.size();
+    return bytes > kMaxTransactionBytes;
+  };
+  const auto too_large = [](absl::string_view name) {
+    return InvalidPart(name, absl::StrCat("the keys and values of the "
+                                          "transaction exceed the limit of ",
+                                          kMaxTransactionBytes, " bytes"));
+  };
+  for (size_t n = 0; n < comparisons; ++n) {
+    if (exceeds(transaction.comparisons[n])) {
+      return too_large(absl::StrCat("if[", n, "]"));
+    }
+  }
+  for (const Branch branch : kBranches) {
+    for (size_t n = 0; n < transaction.branches[branch].size(); ++n) {
+      if (exceeds(transaction.branches[branch][n])) {
+        return too_large(StepName(branch, n));
+      }
+    }
+  }
+  return absl::OkStatus();
+}
+
+// Sizes a list by the count in front of it.
+template <typename T>
+bool ReadListSize(Reader* in, std::vector<T>* list) {
+  uint64_t count = 0;
+  if (!in->Varint(&count) || count > kMaxTransactionSteps ||
+      count > in->rest().size()) {
+    return false;
+  }
+  list->resize(count);
+  return true;
+}
+
+bool ReadComparison(Reader* in, Comparison* out) {
+  return in->Enum(Comparison::Kind::kPresent, &out->kind) &&
+         in->Bytes(&out->key) &&
+         (!TakesNumber(out->kind) || in->Varint(&out->number)) &&
+         (out->kind != Comparison::Kind::kValue || in->Bytes(&out->value));
+}
+
+bool ReadTransactionStep(Reader* in, Step* out) {
+  uint8_t number = 0;
+  const std::optional<Action> action =
+      in->Byte(&number) ? ActionFromWire(number) : std::nullopt;
+  if (!action) return false;
+  out->action = *action;
+  return out->HasKey() && out->options.ReadFrom(in) && in->Bytes(&out->key) &&
+         in->Bytes(&out->value);
+}
+
+bool ReadStepRejection(Reader* in, StepRejection* out) {
+  uint8_t wire = 0;
+  bool exists = false;
+  if (!in->Enum(StepRejection::Reason::kTooMuchData, &out->reason) ||
+      !in->Varint(&out->position) || !in->Byte(&wire) || !in->Bool(&exists)) {
+    return false;
+  }
+  out->code = CodeFromWire(wire);
+  return (out->code == Code::kValueTooLarge ||
+          Describe(out->code).rejection != nullptr) &&
+         (!exists || in->Bytes(&out->start.emplace()));
+}
+
+std::string Explain(Branch branch, const StepRejection& rejection) {
+  const std::string step = StepName(branch, rejection.position);
+  switch (rejection.reason) {
+    case StepRejection::Reason::kValue:
+      return absl::StrCat(step, ": ",
+                          DescribeRejection(rejection.code, rejection.start));
+    case StepRejection::Reason::kResultTooLarge:
+      return absl::StrCat(
+          step, ": the values in the result exceed the limit of ",
+          kMaxTransactionResultBytes, " bytes; read fewer keys at once");
+    case StepRejection::Reason::kTooMuchData:
+      break;
+  }
+  return absl::StrCat("the keys of the transaction hold more than ",
+                      kMaxTransactionDataBytes >> 20,
+                      " MiB in one group; use fewer keys at once");
+}
+
+}  // namespace
+
+const std::string& Transaction::first_key() const {
+  if (!comparisons.empty()) return comparisons.front().key;
+  return branches[branches[kThen].empty() ? kElse : kThen].front().key;
+}
+
+size_t Transaction::WritesIn(Branch branch) const {
+  return absl::c_count_if(branches[branch],
+                          [](const Step& step) { return step.IsWrite(); });
+}
+
+bool Transaction::NeedsDiskSpace() const {
+  return AnyStep(*this,
+                 [](const Step& step) { return step.row().needs_disk_space; });
+}
+
+bool Transaction::SetsExpiry() const {
+  return AnyStep(
+      *this, [](const Step& step) { return step.options.Has(Option::kTtl); });
+}
+
+absl::Status ValidateTransaction(const Transaction& transaction,
+                                 const RequestLimits& limits) {
+  absl::Status status = ValidateTotals(transaction);
+  if (!status.ok()) return status;
+  for (size_t n = 0; n < transaction.comparisons.size(); ++n) {
+    status = ValidateComparison(transaction.comparisons[n], limits);
+    if (!status.ok()) {
+      return InvalidPart(absl::StrCat("if[", n, "]"), status.message());
+    }
+  }
+  for (const Branch branch : kBranches) {
+    status.Update(ValidateBranch(branch, transaction.branches[branch], limits));
+  }
+  return status;
+}
+
+absl::StatusOr<Request> TransactionRequest(const Transaction& transaction) {
+  const absl::Status status = ValidateTransaction(transaction);
+  if (!status.ok()) return status;
+  Request request;
+  request.action =
+      transaction.Writes() ? Action::kTransaction : Action::kReadTransaction;
+  request.key = transaction.first_key();
+  AppendTransaction(transaction, &request.value);
+  return request;
+}
+
+absl::Status ValidateEncodedTransaction(const Request& request,
+                                        const RequestLimits& limits) {
+  const std::optional<Transaction> transaction =
+      DecodeTransaction(request.value);
+  if (!transaction || transaction->size() == 0 ||
+      transaction->first_key() != request.key ||
+      transaction->Writes() != request.IsWrite()) {
+    return absl::InvalidArgumentError("malformed transaction");
+  }
+  return ValidateTransaction(*transaction, limits);
+}
+
+void AppendTransaction(const Transaction& transaction, std::string* out) {
+  AppendVarint(out, transaction.comparisons.size());
+  for (const Comparison& comparison : transaction.comparisons) {
+    out->push_back(static_cast<char>(comparison.kind));
+    AppendBytes(out, comparison.key);
+    if (TakesNumber(comparison.kind)) AppendVarint(out, comparison.number);
+    if (comparison.kind == Comparison::Kind::kValue) {
+      AppendBytes(out, comparison.value);
+    }
+  }
+  for (const std::vector<Step>& steps : transaction.branches) {
+    AppendVarint(out, steps.size());
+    for (const Step& step : steps) {
+      out->push_back(static_cast<char>(step.action));
+      step.options.AppendTo(out);
+      AppendBytes(out, step.key);
+      AppendBytes(out, step.value);
+    }
+  }
+}
+
+bool ReadTransaction(Reader* in, Transaction* out) {
+  if (!ReadListSize(in, &out->comparisons)) return false;
+  for (Comparison& comparison : out->comparisons) {
+    if (!ReadComparison(in, &comparison)) return false;
+  }
+  for (std::vector<Step>& steps : out->branches) {
+    if (!ReadListSize(in, &steps)) return false;
+    for (Step& step : steps) {
+      if (!ReadTransactionStep(in, &step)) return false;
+    }
+  }
+  return true;
+}
+
+std::optional<Transaction> DecodeTransaction(absl::string_view bytes) {
+  Reader in(bytes);
+  Transaction transaction;
+  if (!ReadTransaction(&in, &transaction) || !in.done()) return std::nullopt;
+  return transaction;
+}
+
+void AppendBranchOutcome(const BranchOutcome& outcome, std::string* out) {
+  out->push_back(outcome.rejection ? 1 : 0);
+  if (const auto& rejection = outcome.rejection) {
+    out->push_back(static_cast<char>(rejection->reason));
+    AppendVarint(out, rejection->position);
+    out->push_back(static_cast<char>(Describe(rejection->code).wire));
+    out->push_back(rejection->start ? 1 : 0);
+    if (rejection->start) AppendBytes(out, *rejection->start);
+    return;
+  }
+  AppendVarint(out, outcome.results.size());
+  for (const StepResult& result : outcome.results) {
+    out->push_back(result.found ? 1 : 0);
+    AppendFixed64(out, result.version);
+    AppendVarint(out, result.expiry);
+    AppendVarint(out, result.ttl_ms);
+    AppendBytes(out, result.value);
+  }
+}
+
+bool ReadBranchOutcome(Reader* in, BranchOutcome* out) {
+  bool rejected = false;
+  if (!in->Bool(&rejected)) return false;
+  if (rejected) return ReadStepRejection(in, &out->rejection.emplace());
+  return ReadListSize(in, &out->results) &&
+         std::ranges::all_of(out->results, [in](StepResult& result) {
+           return in->Bool(&result.found) && in->Fixed64(&result.version) &&
+                  in->Varint(&result.expiry) && in->Varint(&result.ttl_ms) &&
+                  in->Bytes(&result.value);
+         });
+}
+
+std::string EncodeTransactionAnswer(Branch chosen,
+                                    const BranchOutcome& outcome) {
+  std::string out(1, static_cast<char>(chosen));
+  AppendBranchOutcome(outcome, &out);
+  return out;
+}
+
+Result ResultOfTransaction(std::string answer) {
+  Reader in(answer);
+  Branch chosen = kThen;
+  bool rejected = false;
+  StepRejection rejection;
+  if (!in.Enum(kElse, &chosen) || !in.Bool(&rejected) ||
+      (rejected && !ReadStepRejection(&in, &rejection))) {
+    return Failure(Code::kInternal, "the stored answer is malformed");
+  }
+  if (rejected) {
+    return Failure(rejection.code, absl::StrCat(Explain(chosen, rejection),
+                                                "; nothing was written"));
+  }
+  Result result;
+  result.swapped = chosen == kThen;
+  result.value = std::move(answer);
+  return result;
+}
+
+absl::StatusOr<TransactionResult> DecodeTransactionResult(
+    absl::string_view value) {
+  Reader in(value);
+  Branch chosen = kThen;
+  BranchOutcome outcome;
+  if (!in.Enum(kElse, &chosen) || !ReadBranchOutcome(&in, &outcome) ||
+      outcome.rejection || !in.done()) {
+    return absl::InternalError("the result of the transaction is malformed");
+  }
+  return TransactionResult{chosen == kThen, std::move(outcome.results)};
+}
+
+}  // namespace kv739::kv

@@ -1,0 +1,130 @@
+// A transaction and its result: if all comparisons hold, the `then` steps take
+// effect, otherwise the `else` steps. Gets see the state before the
+// transaction.
+#ifndef KV739_KV_REQUEST_TRANSACTION_H_
+#define KV739_KV_REQUEST_TRANSACTION_H_
+
+#include <array>
+#include <cstddef>
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "absl/status/statusor.h"
+#include "absl/strings/string_view.h"
+#include "kv/base/coding.h"
+#include "kv/request/request.h"
+
+namespace kv739::kv {
+
+// Of the steps of both branches together; comparisons have the same limit.
+inline constexpr size_t kMaxTransactionSteps = 1000;
+inline constexpr size_t kMaxTransactionBytes = 4 << 20;  // keys and values
+inline constexpr size_t kMaxTransactionResultBytes = kMaxValueBytes;  // values
+// The stored values that a transaction may touch in one group.
+inline constexpr size_t kMaxTransactionDataBytes = 64 << 20;
+
+struct Comparison {
+  // The numbers are on disk and on the wire.
+  enum class Kind : uint8_t {
+    kVersion = 0,  // equals `number`; a missing key has version 0
+    kValue = 1,    // the key exists and holds `value`
+    kExpiry = 2,   // Result::expiry equals `number`; 0: the key does not expire
+    kAbsent = 3,
+    kPresent = 4,
+  };
+  Kind kind = Kind::kPresent;
+  std::string key;
+  uint64_t number = 0;
+  std::string value;
+  bool operator==(const Comparison&) const = default;
+};
+
+// An index into Transaction::branches.
+enum Branch : uint8_t { kThen = 0, kElse = 1 };
+inline constexpr std::array<Branch, 2> kBranches = {kThen, kElse};
+inline const char* NameOf(Branch branch) {
+  return branch == kThen ? "then" : "else";
+}
+
+struct Transaction {
+  std::vector<Comparison> comparisons;
+  // Gets and writes of one key, without Option::kIfVersion.
+  std::array<std::vector<Step>, 2> branches;
+  bool operator==(const Transaction&) const = default;
+
+  size_t size() const {
+    return comparisons.size() + branches[kThen].size() + branches[kElse].size();
+  }
+  // Its group is the transaction's home. The transaction is not empty.
+  const std::string& first_key() const;
+  size_t WritesIn(Branch branch) const;
+  bool Writes() const { return WritesIn(kThen) + WritesIn(kElse) > 0; }
+  bool NeedsDiskSpace() const;
+  bool SetsExpiry() const;
+};
+
+struct StepResult {
+  bool found = false;   // the key existed before the transaction
+  Version version = 0;  // that was read or written
+  // Of a get, or as ActionRow::returns_new_value says. Never an old value.
+  std::string value;
+  Millis ttl_ms = 0;  // of a get, as in Result
+  Millis expiry = 0;
+  bool operator==(const StepResult&) const = default;
+};
+
+struct TransactionResult {
+  bool succeeded = false;           // all comparisons held
+  std::vector<StepResult> results;  // one for each step of the branch that ran
+  bool operator==(const TransactionResult&) const = default;
+};
+
+// ---- for clients and front ends ----
+
+// INVALID_ARGUMENT, naming the comparison or step.
+absl::Status ValidateTransaction(const Transaction& transaction,
+                                 const RequestLimits& limits = {});
+// Validates and encodes it. One without writes needs no session.
+absl::StatusOr<Request> TransactionRequest(const Transaction& transaction);
+// From the value of a successful Result; INTERNAL if it is malformed.
+absl::StatusOr<TransactionResult> DecodeTransactionResult(
+    absl::string_view value);
+
+// ---- for servers ----
+
+void AppendTransaction(const Transaction& transaction, std::string* out);
+bool ReadTransaction(Reader* in, Transaction* out);
+std::optional<Transaction> DecodeTransaction(absl::string_view bytes);
+absl::Status ValidateEncodedTransaction(const Request& request,
+                                        const RequestLimits& limits);
+
+// Why a branch cannot run.
+struct StepRejection {
+  enum class Reason : uint8_t { kValue, kResultTooLarge, kTooMuchData };
+  Reason reason = Reason::kValue;
+  uint64_t position = 0;  // in the branch
+  // Of kValue, as for DescribeRejection().
+  Code code = Code::kValueTooLarge;
+  std::optional<std::string> start;
+  bool operator==(const StepRejection&) const = default;
+};
+
+// What a branch returns if it is chosen.
+struct BranchOutcome {
+  std::optional<StepRejection> rejection;
+  std::vector<StepResult> results;  // empty with a rejection
+  bool operator==(const BranchOutcome&) const = default;
+};
+void AppendBranchOutcome(const BranchOutcome& outcome, std::string* out);
+bool ReadBranchOutcome(Reader* in, BranchOutcome* out);
+
+// The answer to a transaction, as sessions store it, and the Result for it.
+std::string EncodeTransactionAnswer(Branch chosen,
+                                    const BranchOutcome& outcome);
+Result ResultOfTransaction(std::string answer);
+
+}  // namespace kv739::kv
+
+#endif  // KV739_KV_REQUEST_TRANSACTION_H_

@@ -1,0 +1,154 @@
+#include "kv/transaction_applier.h"
+
+#include <algorithm>
+#include <memory>
+#include <optional>
+#include <utility>
+
+#include "absl/algorithm/container.h"
+#include "raft/planted.h"
+
+namespace kv739::kv {
+
+absl::StatusOr<TransactionApplier::Loaded> TransactionApplier::Load(
+    const std::vector<KeyUse>& keys) {
+  const auto reject = [this](ApplyCode code) {
+    result_.code = code;
+    return Loaded::kRejected;
+  };
+  std::vector<KeyWriter::Item*> items;
+  items.reserve(keys.size());
+  for (const KeyUse& use : keys) {
+    items.push_back(keys_.pending().Name(use.key));
+    if (!keys_.Serves(*items.back())) return reject(ApplyCode::kNotOwned);
+  }
+  for (const KeyUse& use : keys) {
+    if (open_.intents().Blocks(use)) return reject(ApplyCode::kBusy);
+  }
+  size_t bytes = 0;
+  for (KeyWriter::Item* item : items) {
+    const absl::Status status = keys_.Read(item);
+    if (!status.ok()) return status;
+    bytes += item->value().size();
+    if (bytes > kMaxTransactionDataBytes) return Loaded::kTooMuchData;
+    if (!keys_.IsDue(*item)) continue;
+    // An open transaction has seen the key, so it cannot expire yet.
+    if (open_.intents().Blocks({item->key(), true})) {
+      return reject(ApplyCode::kBusy);
+    }
+    keys_.RemoveExpired(item, stamp_);
+  }
+  return Loaded::kReady;
+}
+
+KeyState TransactionApplier::StateOf(absl::string_view key) {
+  const KeyWriter::Item& item = *keys_.pending().Name(key);
+  return {item.stored(), keys_.ClockOf(item)};
+}
+
+void TransactionApplier::Write(const std::vector<Step>& steps,
+                               Version versions) {
+  const Version events_before = keys_.feed().size().last_event;
+  for (const Step& step : steps) {
+    if (!step.IsWrite()) continue;
+    KeyWriter::Item* const item = keys_.pending().Name(step.key);
+    Mutation mutation =
+        Mutate(step.action, step.options, step.value,
+               item->found() ? std::optional(item->value()) : std::nullopt);
+    const Version serial = keys_.TakeVersions(stamp_);
+    const Version version = versions == 0 ? serial : versions++;
+    if (mutation.effect == Mutation::Effect::kNone ||
+        mutation.effect == Mutation::Effect::kReject) {
+      continue;
+    }
+    keys_.Store(item, /*read=*/true,
+                {step.action, step.options, step.value, serial, version,
+                 keys_.feed().size().last_event != events_before},
+                std::move(mutation));
+  }
+}
+
+absl::Status TransactionApplier::Apply(Transaction transaction) {
+  Decide decide;
+  decide.id.term = entry_.term;
+  decide.own = std::move(transaction);
+  return Apply(std::move(decide));
+}
+
+absl::Status TransactionApplier::Apply(Decide decide) {
+  // A leader of a later term may have told a participant that it was aborted.
+  if (decide.id.term != entry_.term &&
+      !KV739_PLANTED(X3_decide_in_a_later_term)) {
+    result_.code = ApplyCode::kBusy;
+    return absl::OkStatus();
+  }
+  const Transaction& own = kept_.emplace_back(std::move(decide.own));
+  const absl::StatusOr<Loaded> loaded = Load(KeysOf(own));
+  if (!loaded.ok() || *loaded == Loaded::kRejected) return loaded.status();
+  if (*loaded == Loaded::kTooMuchData) {
+    result_.old_value =
+        EncodeTransactionAnswer(kThen, TooMuchData().branches[kThen]);
+    return absl::OkStatus();
+  }
+  const auto states = [this](absl::string_view key) { return StateOf(key); };
+  const Branch branch =
+      decide.others.holds && ComparisonsHold(own, states) ? kThen : kElse;
+  BranchOutcome outcome =
+      EvaluateBranch(own.branches[branch], states, keys_.NextVersion(stamp_));
+  if (decide.id.counter != 0) {
+    outcome = MergeWithOthers(std::move(outcome), decide.positions[branch],
+                              std::move(decide.others.branches[branch]));
+  }
+  result_.old_value = EncodeTransactionAnswer(branch, outcome);
+  if (outcome.rejection) return absl::OkStatus();
+  Write(own.branches[branch], 0);
+  if (!decide.writers[branch].empty()) {
+    open_.Add(entry_.index,
+              {decide.id, branch, std::move(decide.writers[branch])}, batch_);
+  }
+  return absl::OkStatus();
+}
+
+absl::Status TransactionApplier::Apply(Prepare prepare) {
+  auto prepared = std::make_shared<Prepared>(std::move(prepare));
+  const absl::StatusOr<Loaded> loaded = Load(prepared->keys);
+  if (!loaded.ok() || *loaded == Loaded::kRejected) return loaded.status();
+  const Transaction& part = prepared->part;
+  prepared->index = entry_.index;
+  prepared->first_version = keys_.TakeVersions(
+      stamp_, std::max(part.WritesIn(kThen), part.WritesIn(kElse)));
+  const auto states = [this](absl::string_view key) { return StateOf(key); };
+  AppendPartOutcome(*loaded == Loaded::kTooMuchData
+                        ? TooMuchData()
+                        : EvaluatePart(part, states, prepared->first_version),
+                    &result_.old_value);
+  result_.version = entry_.index.value();
+  open_.Add(std::move(prepared), batch_);
+  return absl::OkStatus();
+}
+
+absl::Status TransactionApplier::Apply(const Finish& finish) {
+  const OpenTransactions::PreparedByIndex& all = open_.prepared();
+  auto found = all.find(finish.prepared);
+  if (KV739_PLANTED(X5_late_prepare_finished_again)) {
+    found = absl::c_find_if(
+        all, [&](const auto& one) { return one.second->id == finish.id; });
+  }
+  if (found == all.end() || found->second->id != finish.id) {
+    return absl::OkStatus();
+  }
+  const Prepared& prepared = *found->second;
+  if (finish.branch) {
+    const std::vector<Step>& steps = prepared.part.branches[*finish.branch];
+    for (const Step& step : steps) {
+      if (!step.IsWrite()) continue;
+      absl::Status status = keys_.Read(keys_.pending().Name(step.key));
+      if (!status.ok()) return status;
+    }
+    Write(steps, prepared.first_version);
+  }
+  open_.RemovePrepared(prepared.index, batch_);
+  return absl::OkStatus();
+}
+
+}  // namespace kv739::kv

@@ -1,0 +1,60 @@
+// Applies the log entries of transactions (docs/internals/data_model.md). It
+// never waits: an entry that meets an intent ends with ApplyCode::kBusy.
+//
+// An error means that the store cannot be read. Not thread-safe.
+#ifndef KV739_KV_TRANSACTION_APPLIER_H_
+#define KV739_KV_TRANSACTION_APPLIER_H_
+
+#include <deque>
+#include <vector>
+
+#include "absl/status/statusor.h"
+#include "kv/format/command.h"
+#include "kv/format/control.h"
+#include "kv/key_writer.h"
+#include "kv/transaction/evaluation.h"
+#include "kv/transaction/open_transactions.h"
+
+namespace kv739::kv {
+
+class TransactionApplier {
+ public:
+  // For one entry. Values point into `kept`, which lives until the batch ends.
+  TransactionApplier(KeyWriter* keys, OpenTransactions* open, Batch* batch,
+                     std::deque<Transaction>* kept, raft::LogPosition entry,
+                     Version stamp, ApplyResult* result)
+      : keys_(*keys),
+        open_(*open),
+        batch_(batch),
+        kept_(*kept),
+        entry_(entry),
+        stamp_(stamp),
+        result_(*result) {}
+
+  absl::Status Apply(Transaction transaction);
+  absl::Status Apply(Decide decide);
+  absl::Status Apply(Prepare prepare);
+  absl::Status Apply(const Finish& finish);
+
+ private:
+  enum class Loaded { kReady, kRejected, kTooMuchData };
+
+  // Reads the keys and removes those that are due. kRejected: the result is
+  // set.
+  absl::StatusOr<Loaded> Load(const std::vector<KeyUse>& keys);
+  KeyState StateOf(absl::string_view key);
+  // `versions` 0: each write has its serial as its version.
+  void Write(const std::vector<Step>& steps, Version versions);
+
+  KeyWriter& keys_;
+  OpenTransactions& open_;
+  Batch* const batch_;
+  std::deque<Transaction>& kept_;
+  const raft::LogPosition entry_;
+  const Version stamp_;
+  ApplyResult& result_;
+};
+
+}  // namespace kv739::kv
+
+#endif  // KV739_KV_TRANSACTION_APPLIER_H_

@@ -1,0 +1,51 @@
+#include "kv/watch/listing.h"
+
+#include <algorithm>
+#include <iterator>
+#include <memory>
+
+#include "kv/request/feed.h"
+
+namespace kv739::kv {
+
+Listing::Listing(std::string prefix, bool exact, SlotFunction function)
+    : prefix_(std::move(prefix)),
+      exact_(exact),
+      function_(function),
+      slot_(OnlySlotOf(function, prefix_, exact)),
+      next_(slot_.value_or(0), "") {}
+
+Request Listing::NextRequest() const {
+  Request request;
+  request.action = Action::kScan;
+  request.scan = std::make_shared<ScanRequest>();
+  request.scan->slot = next_.first;
+  request.scan->from = next_.second;
+  request.scan->prefix = prefix_;
+  request.scan->one_slot = slot_.has_value();
+  // A key is the first of those that have it as their prefix.
+  if (exact_) request.scan->max_keys = 1;
+  return request;
+}
+
+void Listing::Add(const ScanPage& page) {
+  pages_[next_] = page.serial;
+  Version& newest = newest_[page.group];
+  newest = std::max(newest, page.serial);
+  next_ = {page.next_slot, page.next_from};
+  scanned_ = !page.more || (slot_ && page.next_slot != *slot_) ||
+             (exact_ && page.next_from > prefix_);
+}
+
+bool Listing::Reflects(absl::string_view key, Version serial) const {
+  const auto after =
+      pages_.upper_bound({SlotOf(function_, key), std::string(key)});
+  return after != pages_.begin() && serial <= std::prev(after)->second;
+}
+
+void Listing::Passed(raft::GroupId group, Version serial) {
+  const auto found = newest_.find(group);
+  if (found != newest_.end() && serial >= found->second) newest_.erase(found);
+}
+
+}  // namespace kv739::kv

@@ -1,0 +1,415 @@
+#include "kv/watch/watcher.h"
+
+#include <algorithm>
+
+#include "absl/algorithm/container.h"
+#include "absl/strings/str_cat.h"
+#include "raft/planted.h"
+
+namespace kv739::kv {
+namespace {
+
+using raft::GroupId;
+using raft::kNoGroup;
+
+WatchEvent WatchEventOf(const FeedEvent& event) {
+  static_assert(static_cast<int>(WatchEvent::Kind::kTouched) ==
+                static_cast<int>(FeedEvent::Kind::kTouched));
+  return {.kind = static_cast<WatchEvent::Kind>(event.kind),
+          .key = std::string(event.key),
+          .value = std::string(event.value),
+          .version = event.version,
+          .ttl_ms = event.ttl_ms,
+          .expiry = event.expiry};
+}
+
+Result MalformedAnswer() {
+  return Failure(Code::kInternal, "a server sent a malformed watch response");
+}
+
+std::string ClosedGroup(GroupId group) {
+  return absl::StrCat("group ", group.value(),
+                      " was closed before the watch had read its events");
+}
+
+}  // namespace
+
+const char* NameOf(WatchEvent::Kind kind) {
+  constexpr const char* kNames[] = {"put",     "delete", "expired",
+                                    "touched", "synced", "reset"};
+  return kNames[static_cast<size_t>(kind)];
+}
+
+absl::StatusOr<std::unique_ptr<Watcher>> Watcher::Create(WatchOptions options) {
+  if (options.exact || !options.prefix.empty()) {
+    const absl::Status valid = ValidateSizes(options.prefix.size(), 0);
+    if (!valid.ok()) return valid;
+  }
+  options.wait_ms = std::min(options.wait_ms, kMaxFeedWaitMs);
+  std::unique_ptr<Watcher> watcher(new Watcher(std::move(options)));
+  const WatchOptions& own = watcher->options_;
+  watcher->lists_ = own.list && own.cursor.empty();
+  if (own.cursor.empty()) return watcher;
+  absl::StatusOr<WatchPosition> position =
+      DecodeCursor(own.cursor, own.prefix, own.exact);
+  if (!position.ok()) return position.status();
+  watcher->position_ = *std::move(position);
+  return watcher;
+}
+
+std::string Watcher::Cursor() const {
+  if (position_.serials.empty() || listing_ || !queued_.empty()) return "";
+  return EncodeCursor(position_, options_.prefix, options_.exact);
+}
+
+// ---- requests ----
+
+std::vector<Watcher::Call> Watcher::TakeCalls() {
+  std::vector<Call> calls;
+  HasEvent();  // marks may change what is needed
+  if (error_) return calls;
+  switch (phase_) {
+    case Phase::kLocating: {
+      if (!calls_.empty()) break;
+      const FeedRequest first{position_.serials.empty()
+                                  ? FeedRequest::Mode::kSubscribe
+                                  : FeedRequest::Mode::kDescribe};
+      AddCall(kNoGroup, FeedCall(first, kNoGroup, 0), &calls);
+      break;
+    }
+    case Phase::kSubscribing:
+      Subscribe(&calls);
+      break;
+    case Phase::kListing:
+      if (calls_.empty() && queued_.empty()) {
+        AddCall(kNoGroup, listing_->NextRequest(), &calls);
+      }
+      break;
+    case Phase::kFollowing:
+      for (const auto& [group, feed] : feeds_) Poll(group, &calls);
+      if (calls_.empty() && map_epoch_ == 0) {  // all known groups are closed
+        AddCall(kNoGroup, FeedCall({}, kNoGroup, 0), &calls);
+      }
+      break;
+  }
+  return calls;
+}
+
+void Watcher::AddCall(GroupId group, Request request,
+                      std::vector<Call>* calls) {
+  calls_[next_call_] = group;
+  calls->push_back({next_call_++, std::move(request)});
+}
+
+Request Watcher::FeedCall(FeedRequest feed, GroupId group,
+                          uint32_t wait_ms) const {
+  feed.exact = options_.exact;
+  feed.generation = position_.generation;
+  feed.map_epoch = map_epoch_;
+  Request request;
+  request.action = Action::kWatch;
+  request.key = options_.prefix;
+  request.value = EncodeFeedRequest(feed);
+  request.to_group = group != kNoGroup;
+  request.group = group;
+  request.wait_ms = wait_ms;
+  return request;
+}
+
+// Asks the groups that have not answered in this round.
+void Watcher::Subscribe(std::vector<Call>* calls) {
+  if (!calls_.empty()) return;
+  for (const Topology::Group& group : topology_.groups) {
+    if (group.forming || start_.Has(group.id) || IsClosed(group.id)) continue;
+    AddCall(
+        group.id,
+        FeedCall({FeedRequest::Mode::kSubscribe}, group.id, start_.pause_ms()),
+        calls);
+  }
+}
+
+void Watcher::Poll(GroupId group, std::vector<Call>* calls) {
+  Feed& feed = feeds_[group];
+  const bool urgent = feed.needed || (listing_ && listing_->Awaits(group));
+  if (feed.until || (feed.call != 0 && (feed.urgent || !urgent)) ||
+      IsClosed(group)) {
+    return;
+  }
+  calls_.erase(feed.call);  // it may wait too long
+  feed.call = next_call_;
+  feed.urgent = urgent;
+  const FeedRequest changes{.mode = FeedRequest::Mode::kChanges,
+                            .after = position_.serials[group],
+                            .arrival = position_.arrival};
+  AddCall(group, FeedCall(changes, group, urgent ? 0 : options_.wait_ms),
+          calls);
+}
+
+// ---- results ----
+
+void Watcher::OnResult(uint64_t id, Result result) {
+  const auto call = calls_.find(id);
+  if (call == calls_.end()) return;
+  const GroupId group = call->second;
+  calls_.erase(call);
+  if (const auto feed = feeds_.find(group); feed != feeds_.end()) {
+    feed->second.call = 0;
+  }
+  if (!result.ok()) {
+    OnFailure(group, std::move(result));
+  } else if (phase_ != Phase::kListing) {
+    OnAnswer(group, std::move(result.value));
+  } else if (result.page != nullptr) {
+    OnPage(*result.page);
+  } else {
+    Fail(MalformedAnswer(), /*ends=*/true);
+  }
+}
+
+void Watcher::OnFailure(GroupId group, Result result) {
+  if (result.code == Code::kGone) return OnGone(std::move(result.message));
+  if (group != kNoGroup && result.code == Code::kWrongGroup) {
+    // The client's cluster map says that the group was closed. The groups that
+    // have its slots may be new, so ask for the list again.
+    map_epoch_ = 0;
+    closed_.insert(group);
+    if (phase_ != Phase::kSubscribing) return;
+    phase_ = Phase::kLocating;
+    calls_.clear();
+    return;
+  }
+  if (group != kNoGroup && IsClosed(group)) return;
+  const absl::StatusCode status = Describe(result.code).status;
+  const bool transient = status == absl::StatusCode::kUnavailable ||
+                         status == absl::StatusCode::kDeadlineExceeded ||
+                         status == absl::StatusCode::kResourceExhausted ||
+                         status == absl::StatusCode::kUnknown;
+  Fail(std::move(result), /*ends=*/!transient);
+}
+
+void Watcher::OnAnswer(GroupId asked, std::string bytes) {
+  Reader in(bytes);
+  FeedAnswer answer;
+  if (!ReadFeedAnswer(&in, &answer)) return Fail(MalformedAnswer(), true);
+  if (answer.topology && answer.map_epoch > map_epoch_ &&
+      answer.topology->next_group >= topology_.next_group) {
+    map_epoch_ = answer.map_epoch;
+    topology_ = *std::move(answer.topology);
+    AddFeeds();
+  }
+  if (phase_ == Phase::kFollowing) {
+    if (asked == kNoGroup) return;
+    Feed& feed = feeds_[asked];
+    feed.offset = bytes.size() - in.rest().size();
+    feed.answer = std::move(bytes);
+    feed.until = answer.serial;
+    return;
+  }
+  if (phase_ == Phase::kLocating) OnLocated(answer);
+  if (phase_ != Phase::kSubscribing) return;
+  start_.Add(std::move(answer));
+  const bool all_answered =
+      absl::c_all_of(topology_.groups, [this](const Topology::Group& group) {
+        return group.forming || start_.Has(group.id) || IsClosed(group.id);
+      });
+  if (!all_answered || !calls_.empty()) return;
+  if (auto serials = start_.EndRound()) Begin(*std::move(serials));
+}
+
+void Watcher::OnLocated(const FeedAnswer& answer) {
+  slot_ = OnlySlotOf(topology_.function, options_.prefix, options_.exact);
+  if (!position_.serials.empty()) {
+    phase_ = Phase::kFollowing;
+    AddFeeds();
+  } else if (slot_) {
+    // The server has rejected the request unless it serves the slot.
+    Begin({{answer.group, answer.serial}});
+  } else {
+    phase_ = Phase::kSubscribing;
+    start_ = {};
+  }
+}
+
+void Watcher::Begin(std::map<GroupId, Version> serials) {
+  position_ = {topology_.generation, std::move(serials)};
+  start_ = {};
+  phase_ = lists_ ? Phase::kListing : Phase::kFollowing;
+  if (lists_) {
+    listing_.emplace(options_.prefix, options_.exact, topology_.function);
+  }
+  AddFeeds();
+}
+
+void Watcher::AddFeeds() {
+  if (phase_ != Phase::kFollowing) return;
+  for (const auto& [group, serial] : position_.serials) feeds_[group];
+  if (slot_) return;
+  for (const Topology::Group& group : topology_.groups) {
+    if (!group.forming) feeds_[group.id];
+  }
+}
+
+void Watcher::OnPage(const ScanPage& page) {
+  for (const ScanPage::Entry& entry : page.entries) {
+    if (options_.exact && entry.key != options_.prefix) continue;
+    queued_.push_back({WatchEvent::Kind::kPut, true, entry.key, entry.value,
+                       entry.version, entry.ttl_ms, entry.expiry});
+  }
+  listing_->Add(page);
+  if (!listing_->scanned()) return;
+  phase_ = Phase::kFollowing;
+  if (KV739_PLANTED(W6_list_before_subscribe)) {
+    for (auto& [group, serial] : position_.serials) {
+      if (group == page.group) serial = page.serial;
+    }
+  }
+  for (const auto& [group, serial] : position_.serials) {
+    listing_->Passed(group, serial);
+  }
+  AddFeeds();
+}
+
+void Watcher::OnGone(std::string why) {
+  if (!options_.relist) {
+    return Fail(Failure(Code::kGone,
+                        absl::StrCat(
+                            why, "; list the keys again and watch from there")),
+                /*ends=*/true);
+  }
+  phase_ = Phase::kLocating;
+  map_epoch_ = 0;
+  topology_ = {};
+  closed_.clear();
+  listing_.reset();
+  lists_ = true;
+  position_ = {};
+  left_.reset();
+  feeds_.clear();
+  calls_.clear();
+  queued_.assign(1, {WatchEvent::Kind::kReset});
+}
+
+void Watcher::Fail(Result error, bool ends) {
+  if (ended_) return;
+  error_ = std::move(error);
+  ended_ = ends;
+  if (ends) calls_.clear();
+}
+
+std::optional<Result> Watcher::TakeError() {
+  return ended_ ? error_ : std::exchange(error_, std::nullopt);
+}
+
+// ---- events ----
+
+bool Watcher::IsClosed(GroupId group) const {
+  return topology_.IsClosed(group) || closed_.contains(group);
+}
+
+bool Watcher::HasEvent() {
+  while (queued_.empty() && phase_ == Phase::kFollowing && !ended_) {
+    if (listing_ && listing_->complete()) {
+      listing_.reset();
+      queued_.push_back({WatchEvent::Kind::kSynced});
+      break;
+    }
+    progressed_ = false;
+    // The current feed first, so that a transaction's events stay together.
+    auto feed = feeds_.lower_bound(current_);
+    for (size_t left = feeds_.size(); left > 0; --left, ++feed) {
+      if (feed == feeds_.end()) feed = feeds_.begin();
+      if (!Advance(feed->first, &feed->second)) continue;
+      current_ = feed->first;
+      return true;
+    }
+    if (left_) {
+      // The slot has moved: its next events are in the destination's feed.
+      position_ = *std::exchange(left_, std::nullopt);
+      feeds_.clear();
+      calls_.clear();
+      AddFeeds();
+    } else if (slot_ && IsClosed(feeds_.begin()->first)) {
+      lost_ = ClosedGroup(feeds_.begin()->first);
+    }
+    if (!lost_.empty()) OnGone(std::exchange(lost_, ""));
+    if (!progressed_) break;
+  }
+  return !queued_.empty();
+}
+
+bool Watcher::Advance(GroupId group, Feed* feed) {
+  while (feed->until) {
+    if (feed->offset == feed->answer.size()) {
+      Reached(group, *std::exchange(feed->until, std::nullopt));
+      std::string().swap(feed->answer);
+      current_ = group + 1;  // so that no group is starved
+      break;
+    }
+    Reader in(absl::string_view(feed->answer).substr(feed->offset));
+    Version serial = 0;
+    FeedEvent event;
+    if (!ReadAnsweredEvent(&in, &serial, &event)) {
+      Fail(MalformedAnswer(), /*ends=*/true);
+      break;
+    }
+    if (!event.IsMark() &&
+        !(listing_ && listing_->Reflects(event.key, serial))) {
+      return true;
+    }
+    if (event.IsMark() && !PassMark(event)) break;
+    feed->offset = feed->answer.size() - in.rest().size();
+    Reached(group, serial);
+    if (left_) break;
+  }
+  return false;
+}
+
+// False: the feed must wait.
+bool Watcher::PassMark(const FeedEvent& mark) {
+  const bool arrived = mark.kind == FeedEvent::Kind::kArrived;
+  if (slot_) {
+    if (arrived && mark.move == position_.arrival) position_.arrival = 0;
+    if (!arrived && mark.HasSlot(*slot_)) {
+      left_ = {
+          position_.generation, {{mark.peer, mark.fence_serial}}, mark.move};
+    }
+    return true;
+  }
+  const auto source = position_.serials.find(mark.peer);
+  if (!arrived || KV739_PLANTED(W4_arrived_not_waited_for) ||
+      (source != position_.serials.end() &&
+       source->second >= mark.fence_serial)) {
+    return true;
+  }
+  // The source may have earlier events of the keys that follow here.
+  Feed& needed = feeds_[mark.peer];
+  needed.needed = true;
+  if (IsClosed(mark.peer) && !needed.until) lost_ = ClosedGroup(mark.peer);
+  return false;
+}
+
+void Watcher::Reached(GroupId group, Version serial) {
+  position_.serials[group] = serial;
+  feeds_[group].needed = false;  // PassMark() sets it again
+  progressed_ = true;
+  if (listing_ && position_.arrival == 0) listing_->Passed(group, serial);
+}
+
+std::optional<WatchEvent> Watcher::Next() {
+  if (!HasEvent()) return std::nullopt;
+  if (!queued_.empty()) {
+    WatchEvent event = std::move(queued_.front());
+    queued_.pop_front();
+    return event;
+  }
+  Feed& feed = feeds_[current_];
+  Reader in(absl::string_view(feed.answer).substr(feed.offset));
+  Version serial = 0;
+  FeedEvent event;
+  ReadAnsweredEvent(&in, &serial, &event);
+  feed.offset = feed.answer.size() - in.rest().size();
+  Reached(current_, serial);
+  return WatchEventOf(event);
+}
+
+}  // namespace kv739::kv

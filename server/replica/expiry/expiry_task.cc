@@ -1,0 +1,185 @@
+#include "server/replica/expiry/expiry_task.h"
+
+#include <algorithm>
+#include <memory>
+#include <optional>
+#include <utility>
+#include <vector>
+
+#include "server/replica/expiry/expiry_schedule.h"
+
+namespace kv739::server {
+namespace {
+
+// One round searches in the background, then proposes what it has found.
+constexpr size_t kSlotsOfRound = 1024;
+constexpr size_t kKeysOfRound = 16 * kv::kMaxExpiredKeys;
+// Between ticks of the log. A server that starts and leads loses so much time.
+constexpr kv::Millis kTickSoonMs = 1000;
+constexpr kv::Millis kTickLaterMs = 10'000;
+constexpr kv::Millis kSoonMs = 60'000;
+constexpr kv::Millis kMaxBacklogMs = 10'000;
+
+struct ExpiryRound {
+  std::vector<kv::DueSearch> searches;
+  std::vector<kv::Millis> next;  // for each search that was made
+  std::vector<kv::Expire::Key> keys;
+  absl::Status status;
+  size_t entries = 0;  // in flight
+  bool failed = false;
+
+  bool IsFull() const {
+    return searches.size() == kSlotsOfRound || keys.size() == kKeysOfRound;
+  }
+  void Search(const kv::View& view, raft::GroupId group) {
+    for (const kv::DueSearch& search : searches) {
+      if (keys.size() == kKeysOfRound) return;
+      const auto left =
+          kv::FindDueKeys(view, group, search, kKeysOfRound, &keys);
+      status = left.status();
+      if (!left.ok()) return;
+      next.push_back(*left);
+    }
+  }
+};
+
+class ExpiryTask final : public ReplicaTask {
+ public:
+  explicit ExpiryTask(TaskContext context) : context_(context) {}
+
+  void Tick() override {
+    if (!Update()) return;
+    const kv::Millis now = context_.now();
+    const kv::Millis next = schedule_->next();
+    if (next < now) StartRound();
+    const kv::Millis interval =
+        next < now + kSoonMs ? kTickSoonMs : kTickLaterMs;
+    if (next != kv::kNoExpiry &&
+        now >= context_.machine().clock().now + interval) {
+      context_.RequestTick();
+    }
+  }
+  void OnProgress() override { Update(); }
+  void OnRoleChanged(bool /*leads*/) override { Reset(); }
+  void Stop() override {
+    stopped_ = true;
+    Reset();
+  }
+
+  bool Busy() const override {
+    return schedule_ != nullptr && schedule_->next() != kv::kNoExpiry;
+  }
+  void AddStats(ReplicaStats* stats) const override {
+    stats->data_model.expired_keys = context_.machine().expired_keys();
+    stats->data_model.expiry_backlog_ms = backlog_ms_;
+  }
+
+ private:
+  using Round = std::shared_ptr<ExpiryRound>;
+
+  void Reset() {
+    schedule_ = nullptr;
+    round_ = nullptr;
+    behind_since_.reset();
+    backlog_ms_ = 0;
+    context_.SetExpiry(0, false);
+  }
+
+  // Takes in what was applied. False if there is nothing for a leader to do.
+  bool Update() {
+    const kv::StateMachine& machine = context_.machine();
+    if (!machine.clock().has_expiries || stopped_ || !context_.ready())
+      return false;
+    std::shared_ptr<const kv::SlotTable> table = machine.slots();
+    if (table == nullptr) return false;
+    if (schedule_ == nullptr) schedule_ = std::make_unique<ExpirySchedule>();
+    schedule_->SetTable(std::move(table));
+    const kv::Millis now = context_.now();
+    for (const auto& [slot, expiry] : context_.TakeNewExpiries()) {
+      schedule_->Note(slot, expiry, now);
+    }
+    // A key that an intent holds is overdue, but is no sign of overload.
+    backlog_ms_ =
+        behind_since_
+            ? now - std::min(now, std::max(*behind_since_, schedule_->next()))
+            : 0;
+    context_.SetExpiry(schedule_->next(), backlog_ms_ >= kMaxBacklogMs);
+    return true;
+  }
+
+  void StartRound() {
+    if (round_ != nullptr) return;
+    round_ = std::make_shared<ExpiryRound>();
+    round_->searches = schedule_->TakeDue(context_.now(), kSlotsOfRound);
+    if (round_->searches.empty()) return EndRound();
+    context_.Run(
+        TaskPort::Priority::kBackground,
+        [this, round = round_, group = context_.group()](const TaskPort& port) {
+          round->Search(*port.NewView(), group);
+          port.Post([this, round] { OnFound(round); });
+        });
+  }
+
+  void OnFound(const Round& round) {
+    if (absl::IsDataLoss(round->status))
+      context_.OnDamage(round->status.message());
+    if (round != round_ || !Update()) return;
+    round->failed = !round->status.ok();
+    const kv::Intents& intents = context_.machine().transactions().intents();
+    kv::Expire expire;
+    for (kv::Expire::Key& due : round->keys) {
+      if (intents.Blocks({due.key, true})) {
+        schedule_->Note(schedule_->SlotOf(due.key), due.expiry, context_.now());
+        continue;
+      }
+      expire.keys.push_back(std::move(due));
+      if (expire.keys.size() == kv::kMaxExpiredKeys)
+        Propose(std::exchange(expire, {}));
+    }
+    if (!expire.keys.empty()) Propose(std::move(expire));
+    if (round->entries == 0) EndRound();
+  }
+
+  void Propose(kv::Expire expire) {
+    ++round_->entries;
+    const auto weight = static_cast<uint32_t>(expire.keys.size());
+    context_.Propose(std::move(expire), weight,
+                     [this, round = round_](const kv::Result& result) {
+                       round->failed = round->failed || !result.ok();
+                       if (--round->entries == 0 && round == round_ && Update())
+                         EndRound();
+                     });
+  }
+
+  void EndRound() {
+    const Round round = std::exchange(round_, nullptr);
+    const kv::Millis now = context_.now();
+    for (size_t n = 0; n < round->searches.size(); ++n) {
+      const kv::DueSearch& search = round->searches[n];
+      const bool done = !round->failed && n < round->next.size();
+      schedule_->Note(search.slot, done ? round->next[n] : search.from, now);
+    }
+    schedule_->Recompute(now);
+    if (!round->IsFull()) {
+      behind_since_.reset();
+    } else if (!behind_since_) {
+      behind_since_ = now;
+    }
+    Update();
+    if (round->IsFull() && !round->failed) StartRound();
+  }
+
+  TaskContext context_;
+  bool stopped_ = false;
+  // Of a leader whose group has had an expiry.
+  std::unique_ptr<ExpirySchedule> schedule_;
+  Round round_;
+  std::optional<kv::Millis> behind_since_;  // every round since then was full
+  kv::Millis backlog_ms_ = 0;
+};
+
+}  // namespace
+
+const TaskType kExpiryTask{NewTask<ExpiryTask>, std::nullopt, std::nullopt};
+
+}  // namespace kv739::server

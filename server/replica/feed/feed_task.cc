@@ -1,0 +1,433 @@
+#include "server/replica/feed/feed_task.h"
+
+#include <xxhash.h>
+
+#include <algorithm>
+#include <map>
+#include <memory>
+#include <optional>
+#include <string>
+#include <utility>
+
+#include "absl/container/flat_hash_set.h"
+#include "absl/strings/str_cat.h"
+#include "raft/planted.h"
+#include "server/replica/feed/recent_events.h"
+#include "server/replica/feed/watch_waiters.h"
+
+namespace kv739::server {
+namespace {
+
+constexpr size_t kMaxWatchRequests = 65536;
+// Events that one turn examines for watchers.
+constexpr size_t kWatchBytesOfTurn = 4 << 20;
+constexpr size_t kBytesOfWatchRequest = 1024;
+constexpr size_t kMaxFeedReads = 2;  // from the store, in the background
+// Events stay in memory for this long after the last request.
+constexpr uint64_t kKeepEventsNanos = 30'000'000'000;
+
+kv::Topology TopologyOf(const kv::ClusterMap& map) {
+  kv::Topology topology{map.generation, map.slot_function, map.NextGroup()};
+  for (const kv::GroupInfo& group : map.groups) {
+    topology.groups.push_back(
+        {group.id, group.state == kv::GroupState::kForming});
+  }
+  return topology;
+}
+
+void DescribeSlots(const kv::SlotTable& table, kv::FeedAnswer* answer) {
+  answer->served.assign(kv::kSlotCount / 8, 0);
+  for (uint32_t slot = 0; slot < kv::kSlotCount; ++slot) {
+    if (table.served[slot])
+      answer->served[slot / 8] |= static_cast<char>(1 << slot % 8);
+  }
+  // A slot that has left and come back has a later move.
+  answer->slots_stamp = XXH3_64bits_withSeed(
+      table.ended.data(), table.ended.size() * sizeof table.ended[0],
+      XXH3_64bits(answer->served.data(), answer->served.size()));
+}
+
+class FeedTask final : public ReplicaTask {
+ public:
+  explicit FeedTask(TaskContext context) : context_(context) {}
+
+  void OnRequest(Operation operation) override {
+    if (requests_ >= kMaxWatchRequests) {
+      return context_.Answer(
+          operation,
+          kv::Failure(kv::Code::kOverloaded,
+                      absl::StrCat("more than ", kMaxWatchRequests,
+                                   " watch requests wait in this group")));
+    }
+    auto request = std::make_unique<WatchRequest>();
+    const kv::FeedRequest feed = *kv::DecodeFeedRequest(operation.value);
+    request->feed = feed;
+    request->filter = {operation.key, feed.exact,
+                       kv::OnlySlotOf(context_.map()->slot_function,
+                                      operation.key, feed.exact),
+                       feed.arrival};
+    request->searched = feed.after;
+    last_request_nanos_ = context_.turn().now_nanos;
+    request->until_nanos =
+        last_request_nanos_ + uint64_t{operation.wait_ms} * 1'000'000;
+    request->operation = std::move(operation);
+    ++requests_;
+    runnable_.push_back(std::move(request));
+    Wake();
+  }
+
+  void Tick() override {
+    if (requests_ > 0) {
+      TakeInEvents();
+      waiters_.TakeUntil(context_.turn().now_nanos, last_version(), &runnable_);
+      if (!runnable_.empty()) Wake();
+    } else if (feed().keeps_events() &&
+               context_.turn().now_nanos - last_request_nanos_ >
+                   kKeepEventsNanos) {
+      DropEvents();
+    }
+    if (Serves()) TrimIfDue();
+  }
+
+  void OnProgress() override {
+    if (requests_ == 0 && !feed().keeps_events()) return;
+    TakeInEvents();
+    if (!runnable_.empty()) Wake();
+  }
+
+  void Advance() override {
+    if (requests_ == 0) return;
+    TakeInEvents();
+    UpdateTopology();
+    // A new leader answers when it has applied what its predecessors did.
+    if (!stopped_ && context_.core().IsLeader() && !context_.ready())
+      return Wake();
+    size_t bytes = 0;
+    while (!runnable_.empty()) {
+      if (bytes >= kWatchBytesOfTurn && context_.turn().may_wait) {
+        return context_.Yield(this);
+      }
+      Request request = std::move(runnable_.front());
+      runnable_.pop_front();
+      bytes += kBytesOfWatchRequest + Serve(std::move(request));
+    }
+    recent_.Shrink(context_.options().feed.memory_bytes);
+  }
+
+  void OnRoleChanged(bool leads) override {
+    if (!leads) RejectAll();
+  }
+  void Stop() override {
+    stopped_ = true;
+    RejectAll();
+  }
+  bool Busy() const override { return requests_ > 0; }
+
+  void AddStats(ReplicaStats* stats) const override {
+    stats->data_model.subscriptions = feed().table().subscriptions().size();
+    stats->data_model.feed_bytes = feed().table().StoredBytes(feed().size());
+    stats->data_model.watch_waiters = requests_;
+  }
+
+ private:
+  using Request = std::unique_ptr<WatchRequest>;
+  using Mode = kv::FeedRequest::Mode;
+
+  const kv::FeedWriter& feed() const { return context_.machine().feed(); }
+  kv::Version last_version() const { return context_.machine().last_version(); }
+  bool Serves() const { return !stopped_ && context_.ready(); }
+
+  // ---- events and the cluster map ----
+
+  void TakeInEvents() {
+    if (!feed().keeps_events()) {
+      // The first request, or the state was replaced.
+      context_.KeepEvents(true);
+      recent_.Restart(last_version());
+      return waiters_.TakeUntil(UINT64_MAX, 0, &runnable_);
+    }
+    // Requests that are runnable may still need the oldest events.
+    const uint64_t limit = context_.options().feed.memory_bytes;
+    recent_.Shrink(runnable_.empty() ? limit : 2 * limit);
+    for (kv::StoredEvent& stored : context_.TakeEvents()) {
+      const kv::Version serial = stored.serial;
+      waiters_.OnEvent(serial, recent_.Add(std::move(stored)), &runnable_);
+    }
+  }
+
+  void DropEvents() {
+    context_.KeepEvents(false);
+    recent_.Restart(0);
+  }
+
+  void UpdateTopology() {
+    const MapHolder::Map map = context_.map();
+    if (std::exchange(map_epoch_, map->epoch) == map->epoch) return;
+    kv::Topology topology = TopologyOf(*map);
+    if (topology == topology_) return;
+    topology_ = std::move(topology);
+    topology_epoch_ = map_epoch_;
+    waiters_.TakeUntil(UINT64_MAX, last_version(), &runnable_);
+  }
+
+  void TrimIfDue() {
+    const FeedOptions& options = context_.options().feed;
+    const kv::FeedTable& table = feed().table();
+    if (trimming_ ||
+        (!feed().subscribed() && table.StoredBytes(feed().size()) == 0) ||
+        (context_.now() < trimmed_at_ + options.trim_every_ms() &&
+         table.BytesSinceTrim(feed().size()) < options.trim_every_bytes())) {
+      return;
+    }
+    trimming_ = true;
+    trimmed_at_ = context_.now();
+    context_.Propose(kv::Trim{options.keep_ms, options.keep_bytes}, 1,
+                     [this](const kv::Result& /*any*/) { trimming_ = false; });
+  }
+
+  // ---- requests ----
+
+  // Returns the bytes of events that it examined.
+  size_t Serve(Request request) {
+    const kv::FeedRequest& asked = request->feed;
+    if (!Serves()) {
+      Reject(std::move(request));
+    } else if (kv::GenerationsDiffer(asked.generation, topology_.generation)) {
+      Gone(std::move(request), "the cursor is from an earlier cluster");
+    } else if (asked.mode == Mode::kDescribe) {
+      Answer(std::move(request), {});
+    } else if (asked.mode == Mode::kChanges) {
+      return ServeChanges(std::move(request));
+    } else if (context_.turn().now_nanos < request->until_nanos) {
+      waiters_.Add(std::move(request));
+    } else {
+      Subscribe(std::move(request));
+    }
+    return 0;
+  }
+
+  bool IsFresh(const std::optional<kv::Subscription>& covering) const {
+    const FeedOptions& options = context_.options().feed;
+    return covering && covering->until + options.renew_after_ms() >
+                           context_.now() + options.lifetime_ms();
+  }
+  kv::Subscribe SubscriptionFor(const WatchRequest& request) const {
+    return {request.filter.prefix, context_.options().feed.lifetime_ms()};
+  }
+
+  void Subscribe(Request request) {
+    const bool fresh = IsFresh(feed().table().Covering(request->filter.prefix));
+    const kv::Subscribe entry = SubscriptionFor(*request);
+    auto done = [this,
+                 request = std::move(request)](kv::Result result) mutable {
+      if (result.ok()) return AnswerSubscribed(std::move(request));
+      // Subscribing again does no harm.
+      if (result.code == kv::Code::kUnknown)
+        result.code = kv::Code::kUnavailable;
+      End(std::move(request), std::move(result));
+    };
+    if (fresh) return context_.ConfirmLeadership(std::move(done));
+    context_.Propose(entry, 1, std::move(done));
+  }
+
+  void AnswerSubscribed(Request request) {
+    const std::shared_ptr<const kv::SlotTable> table =
+        context_.machine().slots();
+    const std::optional<kv::Slot>& slot = request->filter.slot;
+    if (table == nullptr || !feed().table().Covering(request->filter.prefix)) {
+      return End(std::move(request),
+                 kv::Failure(kv::Code::kUnavailable,
+                             "the group is not ready for watches yet"));
+    }
+    if (slot && !table->served[*slot]) {
+      return End(std::move(request),
+                 kv::Failure(kv::Code::kWrongGroup, kSlotNotHere));
+    }
+    kv::FeedAnswer answer{.serial = last_version()};
+    if (!slot) DescribeSlots(*table, &answer);
+    Answer(std::move(request), std::move(answer));
+  }
+
+  // Whether every change after the request's serial has had an event. Renews
+  // the subscription.
+  bool IsUnbroken(const WatchRequest& request) {
+    // The request after the arrival is checked instead.
+    if (request.feed.arrival != 0) return true;
+    const auto covering = feed().table().Covering(request.filter.prefix);
+    if (request.feed.after < (covering ? covering->since : last_version()))
+      return false;
+    if (!IsFresh(covering) && renewing_.insert(request.filter.prefix).second) {
+      context_.Propose(
+          SubscriptionFor(request), 1,
+          [this, prefix = request.filter.prefix](const kv::Result& /*any*/) {
+            renewing_.erase(prefix);
+          });
+    }
+    return true;
+  }
+
+  size_t ServeChanges(Request request) {
+    if (request->feed.after > last_version()) {
+      if (KV739_PLANTED(W3_lagging_replica_rewinds)) {
+        Answer(std::move(request), {.serial = last_version()});
+        return 0;
+      }
+      End(std::move(request),
+          kv::Failure(kv::Code::kUnavailable,
+                      "this replica is behind the watch's cursor"));
+      return 0;
+    }
+    if (!IsUnbroken(*request)) {
+      Gone(std::move(request), kSubscriptionEnded);
+      return 0;
+    }
+    if (request->searched < recent_.floor()) {
+      store_reads_.push_back(std::move(request));
+      StartStoreReads();
+      return 0;
+    }
+    kv::FeedPage page(&request->filter, request->searched);
+    recent_.Fill(&page, last_version());
+    const size_t examined = page.examined_bytes();
+    if (page.events().empty() && !page.complete() &&
+        request->feed.arrival == 0 &&
+        request->feed.map_epoch >= topology_epoch_ &&
+        context_.turn().now_nanos < request->until_nanos) {
+      request->searched = page.serial();
+      waiters_.Add(std::move(request));
+    } else {
+      AnswerPage(std::move(request), page);
+    }
+    return examined;
+  }
+
+  void StartStoreReads() {
+    while (reading_.size() < kMaxFeedReads && !store_reads_.empty()) {
+      const uint64_t id = ++reads_started_;
+      const WatchRequest& request =
+          *(reading_[id] = std::move(store_reads_.front()));
+      store_reads_.pop_front();
+      context_.Run(
+          TaskPort::Priority::kBackground,
+          [this, id, group = context_.group(), after = request.searched,
+           filter = std::make_unique<kv::FeedFilter>(request.filter)](
+              const TaskPort& port) mutable {
+            kv::FeedPage page(filter.get(), after);
+            const absl::Status status = page.ReadFrom(*port.NewView(), group);
+            port.Post([this, id, status, page = std::move(page),
+                       filter = std::move(filter)] {
+              OnStoreRead(id, status, page);
+            });
+          });
+    }
+  }
+
+  void OnStoreRead(uint64_t id, const absl::Status& status,
+                   const kv::FeedPage& page) {
+    if (absl::IsDataLoss(status)) context_.OnDamage(status.message());
+    auto node = reading_.extract(id);
+    if (node.empty()) return;
+    Request request = std::move(node.mapped());
+    if (!Serves()) {
+      Reject(std::move(request));
+    } else if (absl::IsOutOfRange(status)) {
+      Gone(std::move(request), kEventsTrimmed);
+    } else if (!status.ok()) {
+      End(std::move(request),
+          kv::Failure(kv::Code::kUnavailable, std::string(status.message())));
+    } else if (!IsUnbroken(*request)) {
+      Gone(std::move(request), kSubscriptionEnded);
+    } else {
+      AnswerPage(std::move(request), page);
+    }
+    StartStoreReads();
+  }
+
+  // ---- answers ----
+
+  void AnswerPage(Request request, const kv::FeedPage& page) {
+    const kv::FeedFilter& filter = request->filter;
+    if (filter.arrival == 0 || page.complete()) {
+      return Answer(std::move(request), {.serial = page.serial()},
+                    page.events());
+    }
+    const std::shared_ptr<const kv::SlotTable> table =
+        context_.machine().slots();
+    if (table != nullptr && filter.slot &&
+        table->ended[*filter.slot] >= filter.arrival &&
+        page.serial() >= last_version()) {
+      return Gone(std::move(request), kEventsTrimmed);
+    }
+    if (page.serial() > request->feed.after) {
+      return Answer(std::move(request), {.serial = page.serial()});
+    }
+    End(std::move(request), kv::Failure(kv::Code::kUnavailable,
+                                        "the slot has not arrived here yet"));
+  }
+
+  void Answer(Request request, kv::FeedAnswer answer,
+              absl::string_view events = "") {
+    answer.group = context_.group();
+    answer.map_epoch = map_epoch_;
+    if (request->feed.map_epoch < topology_epoch_) answer.topology = topology_;
+    kv::Result result;
+    kv::AppendFeedAnswer(answer, &result.value);
+    result.value.append(events.data(), events.size());
+    End(std::move(request), std::move(result));
+  }
+  void Gone(Request request, absl::string_view why) {
+    End(std::move(request), kv::Failure(kv::Code::kGone, std::string(why)));
+  }
+  void Reject(Request request) {
+    kv::Result result =
+        stopped_ ? kv::Failure(kv::Code::kUnavailable, "the server is stopping")
+                 : context_.NotLeader(request->operation);
+    End(std::move(request), std::move(result));
+  }
+  void End(Request request, kv::Result result) {
+    --requests_;
+    context_.Answer(request->operation, std::move(result));
+  }
+
+  void RejectAll() {
+    waiters_.TakeUntil(UINT64_MAX, 0, &runnable_);
+    for (Request& request : std::exchange(runnable_, {}))
+      Reject(std::move(request));
+    for (Request& request : std::exchange(store_reads_, {}))
+      Reject(std::move(request));
+    for (auto& [id, request] : std::exchange(reading_, {}))
+      Reject(std::move(request));
+    DropEvents();
+  }
+
+  static constexpr char kEventsTrimmed[] =
+      "the events after the cursor are no longer stored";
+  static constexpr char kSubscriptionEnded[] =
+      "the watch was away for too long, and changes were not recorded";
+
+  TaskContext context_;
+  bool stopped_ = false;
+  RecentEvents recent_;
+  uint64_t last_request_nanos_ = 0;
+
+  size_t requests_ = 0;  // not answered yet
+  WatchQueue runnable_;
+  WatchWaiters waiters_;
+  WatchQueue store_reads_;
+  std::map<uint64_t, Request> reading_;
+  uint64_t reads_started_ = 0;
+  absl::flat_hash_set<std::string> renewing_;
+
+  kv::Topology topology_;
+  uint64_t topology_epoch_ = 0;  // it has been the same since this one
+  uint64_t map_epoch_ = 0;
+  bool trimming_ = false;
+  kv::Millis trimmed_at_ = 0;
+};
+
+}  // namespace
+
+const TaskType kFeedTask{NewTask<FeedTask>, std::nullopt, std::nullopt,
+                         kv::ActionRow::Kind::kWatch};
+
+}  // namespace kv739::server

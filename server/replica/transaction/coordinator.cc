@@ -1,0 +1,465 @@
+#include "server/replica/transaction/coordinator.h"
+
+#include <algorithm>
+#include <optional>
+#include <utility>
+
+#include "absl/algorithm/container.h"
+#include "absl/strings/str_cat.h"
+#include "raft/planted.h"
+#include "server/replica/transaction/transaction_plan.h"
+
+namespace kv739::server {
+namespace {
+
+// A participant reports ten times per second while a part waits.
+constexpr uint64_t kPartSilenceNanos = 400'000'000;
+constexpr int kMaxRedirects = 2;
+
+kv::Result AnswerOf(const kv::PartOutcome& outcome) {
+  const kv::Branch branch = outcome.holds ? kv::kThen : kv::kElse;
+  return kv::ResultOfTransaction(
+      kv::EncodeTransactionAnswer(branch, outcome.branches[branch]));
+}
+
+}  // namespace
+
+// One part of the current attempt.
+struct TransactionCoordinator::Call : TransactionPart {
+  raft::NodeId node;  // that was asked; none: not sent
+  uint64_t heard_nanos = 0;
+  int redirects = 0;
+  bool answered = false;
+  raft::Index prepared;
+  uint64_t witness = 0;
+};
+
+struct TransactionCoordinator::Run {
+  Operation request;
+  kv::Transaction whole;
+  size_t bytes = 0;
+  uint64_t since_nanos = 0;
+  uint64_t deadline_nanos = 0;
+  std::optional<kv::Age> age;  // from the first attempt on
+  // It reads all groups twice before it takes intents.
+  bool only_reads = false;
+  std::optional<uint64_t> first_witness;
+  // What earlier attempts have met.
+  bool after_conflict = false;
+  raft::GroupId contended = raft::kNoGroup;  // is prepared first, and alone
+  bool prefers_destinations = false;
+
+  kv::TransactionId id;
+  std::vector<Call> calls;  // home's part first
+  bool collecting = false;  // replies count
+};
+
+void TransactionCoordinator::Start(Operation request, bool after_conflict) {
+  const auto run = std::make_shared<Run>();
+  run->whole = *kv::DecodeTransaction(request.value);
+  run->bytes = request.value.size();
+  run->since_nanos = context_.SinceOf(request);
+  run->deadline_nanos = context_.DeadlineOf(request);
+  run->only_reads = !request.IsWrite();
+  run->after_conflict = after_conflict;
+  request.sets_expiry = run->whole.SetsExpiry();
+  request.weight = static_cast<uint32_t>(run->whole.size());
+  run->request = std::move(request);
+  std::string why =
+      context_.WhyNoRoom(run->whole.NeedsDiskSpace(), run->request.sets_expiry);
+  if (runs_ + context_.open().decisions().size() >= kv::kMaxOpenTransactions ||
+      run_bytes_ >= kv::kMaxOpenTransactionBytes) {
+    why = absl::StrCat("group ", context_.group().value(),
+                       " has too many open transactions");
+  }
+  ++runs_;
+  run_bytes_ += run->bytes;
+  if (!why.empty())
+    return End(run, kv::Failure(kv::Code::kOverloaded, std::move(why)));
+  Attempt(run);
+}
+
+void TransactionCoordinator::Attempt(const RunPointer& run) {
+  if (!context_.leads()) return End(run, context_.Deposed(run->request));
+  const std::shared_ptr<const kv::SlotTable> table = context_.machine().slots();
+  if (table == nullptr)
+    return RetryLater(run, "the group does not know its slots yet");
+  const MapHolder::Map map = context_.map();
+  const TransactionRoutes routes{context_.group(), *table, *map,
+                                 run->prefers_destinations};
+  // If home has lost the first key, its entry says so for the session.
+  if (!routes.IsLocal(run->request.key) ||
+      absl::c_all_of(kv::KeysOf(run->whole), [&](const kv::KeyUse& use) {
+        return routes.IsLocal(use.key);
+      })) {
+    return RunLocally(run);
+  }
+  std::optional<std::vector<TransactionPart>> parts =
+      SplitTransaction(run->whole, routes);
+  if (!parts || context_.fences().Drain())
+    return RetryLater(run, "a key's slot is moving");
+  run->calls.clear();
+  for (TransactionPart& part : *parts) run->calls.push_back({std::move(part)});
+  if (run->only_reads) return Begin(run);
+  // Intents would be taken in vain while home's own keys are held.
+  ClaimOwnKeys(run, run->calls.front().part, false,
+               &TransactionCoordinator::Begin);
+}
+
+// ---- in one group ----
+
+void TransactionCoordinator::RunLocally(const RunPointer& run) {
+  if (run->request.IsWrite()) {
+    return ClaimOwnKeys(run, run->whole, false,
+                        &TransactionCoordinator::EnqueueWhole);
+  }
+  reader_.Start(
+      {.part = std::move(run->whole),
+       .since_nanos = run->since_nanos,
+       .deadline_nanos = run->deadline_nanos,
+       .done = [this, run](kv::Result result, const kv::PartRead& read) {
+         End(run, result.ok() ? AnswerOf(read.outcome) : std::move(result));
+       }});
+}
+
+void TransactionCoordinator::EnqueueWhole(const RunPointer& run) {
+  Forget(*run);
+  context_.Enqueue(std::move(run->request));
+}
+
+void TransactionCoordinator::ClaimOwnKeys(
+    const RunPointer& run, const kv::Transaction& own, bool holds_intents,
+    void (TransactionCoordinator::*granted)(const RunPointer&)) {
+  if (context_.locks().idle()) return (this->*granted)(run);
+  context_.Claim(
+      {.keys = ClaimedKeys(own, run->after_conflict),
+       .age = holds_intents ? run->age : std::nullopt,
+       .since_nanos = run->since_nanos,
+       .deadline_nanos = run->deadline_nanos,
+       .bytes = run->bytes,
+       .done = [this, run, granted](LockQueue::Outcome outcome,
+                                    std::string why) {
+         if (outcome == LockQueue::Outcome::kCancelled || !context_.leads()) {
+           End(run, context_.Deposed(run->request));
+         } else if (outcome == LockQueue::Outcome::kGranted) {
+           (this->*granted)(run);
+         } else if (outcome == LockQueue::Outcome::kConflict) {
+           RetryNow(run);
+         } else {
+           End(run, kv::Failure(kv::Code::kOverloaded, std::move(why)));
+         }
+       }});
+}
+
+// ---- across groups ----
+
+void TransactionCoordinator::Begin(const RunPointer& run) {
+  run->id = {context_.group(), context_.core().term(), ++counter_};
+  if (!run->age) {
+    run->age = {context_.WallMillis(), run->id};
+    ++across_groups_;
+  }
+  attempts_[run->id] = run;
+  run->collecting = true;
+  run->calls.front().answered = !run->only_reads;
+  SendParts(run);
+  if (run->only_reads) ReadOwnPart(run);
+}
+
+void TransactionCoordinator::ReadOwnPart(const RunPointer& run) {
+  reader_.Start(
+      {.part = run->calls.front().part,
+       .since_nanos = run->since_nanos,
+       .deadline_nanos = run->deadline_nanos,
+       .done = [this, run, id = run->id](kv::Result result, kv::PartRead read) {
+         if (run->id != id || !run->collecting) return;
+         if (!result.ok()) return End(run, std::move(result));
+         Call& own = run->calls.front();
+         own.answered = true;
+         own.outcome = std::move(read.outcome);
+         own.witness = read.witness;
+         SendParts(run);
+       }});
+}
+
+// Also goes on when all have answered.
+void TransactionCoordinator::SendParts(const RunPointer& run) {
+  const auto first = absl::c_find_if(run->calls, [&run](const Call& call) {
+    return call.group == run->contended && !call.answered;
+  });
+  bool all_answered = true;
+  for (Call& call : run->calls) {
+    all_answered = all_answered && call.answered;
+    const bool waits = first != run->calls.end() && &call != &*first;
+    if (!call.answered && !call.node && !waits &&
+        call.group != context_.group()) {
+      Send(run, &call);
+    }
+  }
+  if (all_answered) OnAllAnswered(run);
+}
+
+void TransactionCoordinator::Send(const RunPointer& run, Call* call) {
+  constexpr uint64_t kMilli = 1'000'000;
+  const uint64_t now = context_.nanos();
+  TransactionItem item = PartRequest{
+      .prepare = {run->id, *run->age, std::move(call->part)},
+      .only_reads = run->only_reads,
+      .holds_intents = run->calls.size() > 2 && call->group != run->contended,
+      .after_conflict = run->after_conflict,
+      .waited_ms = (now - std::min(now, run->since_nanos)) / kMilli,
+      .timeout_ms =
+          (run->deadline_nanos - std::min(now, run->deadline_nanos)) / kMilli};
+  call->node = context_.mail().Ask(call->group, item);
+  call->part = std::move(std::get<PartRequest>(item).prepare.part);
+  call->heard_nanos = now;
+}
+
+void TransactionCoordinator::OnReply(raft::NodeId from, raft::GroupId group,
+                                     PartReply reply) {
+  using Status = PartReply::Status;
+  const auto found = attempts_.find(reply.id);
+  if (found == attempts_.end()) {
+    // Its intents need not wait for the participant to ask.
+    if (reply.prepared) OnInquiry(from, group, {reply.id, reply.prepared});
+    return;
+  }
+  const RunPointer run = found->second;
+  if (run == nullptr || !run->collecting) return;
+  const auto call = absl::c_find_if(
+      run->calls, [group](const Call& one) { return one.group == group; });
+  if (call == run->calls.end() || call->answered || call->node != from) return;
+  call->heard_nanos = context_.nanos();
+  switch (reply.status) {
+    case Status::kDone: {
+      kv::Reader in(reply.detail);
+      if (!kv::ReadPartOutcome(&in, &call->outcome) ||
+          !Fits(call->outcome, call->part)) {
+        return RetryLater(run, "a participant sent a malformed reply");
+      }
+      call->answered = true;
+      call->prepared = reply.prepared;
+      call->witness = reply.witness;
+      return SendParts(run);
+    }
+    case Status::kWaiting:
+      return;
+    case Status::kConflict:
+      run->after_conflict = true;
+      run->contended = group;
+      return RetryNow(run);
+    case Status::kNotLeader:
+      if (++call->redirects <= kMaxRedirects) return Send(run, &*call);
+      return RetryLater(
+          run, absl::StrCat("group ", group.value(), " has no known leader"));
+    case Status::kNotOwned:
+      run->prefers_destinations = !run->prefers_destinations;
+      return RetryLater(run, "a key's slot is moving");
+    case Status::kRetry:
+      return RetryLater(
+          run, absl::StrCat("group ", group.value(), ": ", reply.detail));
+    case Status::kRejected:
+      return End(run,
+                 kv::Failure(kv::Code::kOverloaded, std::move(reply.detail)));
+  }
+}
+
+void TransactionCoordinator::OnAllAnswered(const RunPointer& run) {
+  run->collecting = false;
+  if (run->only_reads) return EndRound(run);
+  ClaimOwnKeys(run, run->calls.front().part, true,
+               &TransactionCoordinator::Decide);
+}
+
+// If two rounds of reads agree, the values were all current between them.
+void TransactionCoordinator::EndRound(const RunPointer& run) {
+  uint64_t witness = 0;
+  std::vector<TransactionPart*> parts;
+  for (Call& call : run->calls) {
+    witness = witness * 31 + call.witness + call.group.value();
+    parts.push_back(&call);
+  }
+  if (run->first_witness == witness)
+    return End(run, AnswerOf(MergeOutcomes(parts)));
+  run->only_reads = !run->first_witness;
+  run->first_witness = witness;
+  Release(run.get());
+  Attempt(run);
+}
+
+void TransactionCoordinator::Decide(const RunPointer& run) {
+  const Operation& request = run->request;
+  Call& own = run->calls.front();
+  kv::Decide decide{kv::DigestOfTransaction(request.value), run->id};
+  std::vector<TransactionPart*> others;
+  for (Call& call : run->calls) {
+    if (&call == &own) continue;
+    others.push_back(&call);
+    for (const kv::Branch branch : kv::kBranches) {
+      if (call.part.WritesIn(branch) == 0) continue;
+      decide.writers[branch].push_back({call.group, call.prepared});
+    }
+  }
+  decide.others = MergeOutcomes(others);
+  decide.own = std::move(own.part);
+  decide.positions = std::move(own.positions);
+  Operation entry;
+  entry.action = kv::Action::kDecide;
+  entry.value = kv::EncodeDecide(decide);
+  entry.session = request.session;
+  entry.sequence = request.sequence;
+  entry.floor = request.floor;
+  entry.session_caller = request.session_caller;
+  entry.sets_expiry = request.sets_expiry;
+  entry.weight = static_cast<uint32_t>(decide.own.size());
+  if (KV739_PLANTED(X3_forgotten_while_proposed)) attempts_.erase(run->id);
+  context_.Propose(std::move(entry), [this, run](kv::Result result) {
+    OnDecided(run, std::move(result));
+  });
+}
+
+void TransactionCoordinator::OnDecided(const RunPointer& run,
+                                       kv::Result result) {
+  if (result.code == kv::Code::kRefused) {
+    run->after_conflict = true;
+    return RetryNow(run);
+  }
+  if (result.code == kv::Code::kUnknown) {
+    // The entry may still be committed, so nobody may hear that it was aborted.
+    const auto found = attempts_.find(run->id);
+    if (found != attempts_.end()) found->second = nullptr;
+    run->id = {};
+    if (!run->request.IsWrite()) result.code = kv::Code::kUnavailable;
+  }
+  End(run, std::move(result));
+}
+
+void TransactionCoordinator::Release(Run* run) {
+  const kv::TransactionId id = std::exchange(run->id, {});
+  run->collecting = false;
+  if (id.counter == 0) return;
+  attempts_.erase(id);
+  const kv::Decision* const decision = context_.open().FindDecision(id);
+  for (const Call& call : run->calls) {
+    const bool only_read = call.answered && !call.prepared;
+    const bool writes =
+        decision != nullptr &&
+        absl::c_any_of(decision->writers, [&call](const kv::Participant& one) {
+          return one.group == call.group;
+        });
+    if (call.node && !only_read && !writes) {
+      context_.mail().Tell(call.node, call.group,
+                           kv::Finish{id, call.prepared});
+    }
+  }
+}
+
+void TransactionCoordinator::RetryNow(const RunPointer& run) {
+  if (context_.nanos() >= run->deadline_nanos) {
+    return End(run,
+               kv::Failure(kv::Code::kOverloaded,
+                           "too many transactions compete for the same key"));
+  }
+  ++retries_;
+  Release(run.get());
+  Attempt(run);
+}
+
+void TransactionCoordinator::RetryLater(const RunPointer& run,
+                                        std::string why) {
+  if (!context_.leads()) return End(run, context_.Deposed(run->request));
+  if (context_.nanos() >=
+      std::min(run->deadline_nanos,
+               run->since_nanos + LockQueue::kPatienceNanos)) {
+    return End(run, kv::Failure(kv::Code::kUnavailable, std::move(why)));
+  }
+  ++retries_;
+  Release(run.get());
+  run->first_witness.reset();
+  paused_.push_back(run);
+}
+
+void TransactionCoordinator::End(const RunPointer& run, kv::Result result) {
+  Release(run.get());
+  Forget(*run);
+  if (result.code == kv::Code::kNotLeader)
+    result = context_.Deposed(run->request);
+  context_.Answer(run->request, std::move(result));
+}
+
+void TransactionCoordinator::Forget(const Run& run) {
+  --runs_;
+  run_bytes_ -= run.bytes;
+}
+
+void TransactionCoordinator::OnInquiry(raft::NodeId from, raft::GroupId group,
+                                       const Inquiry& inquiry) {
+  if (attempts_.contains(inquiry.id) || inquiry.id.home != context_.group() ||
+      inquiries_ >= context_.options().raft.max_pending_reads) {
+    return;
+  }
+  if (KV739_PLANTED(X4_answer_without_read_index))
+    return AnswerInquiry(from, group, inquiry);
+  ++inquiries_;
+  context_.ConfirmLeadership(
+      [this, from, group, inquiry](const kv::Result& result) {
+        --inquiries_;
+        if (result.ok()) AnswerInquiry(from, group, inquiry);
+      });
+}
+
+// No Decide of the attempt can follow the applied state any more.
+void TransactionCoordinator::AnswerInquiry(raft::NodeId from,
+                                           raft::GroupId group,
+                                           const Inquiry& inquiry) {
+  // A term that ended before the read index may have left a Decide in the log.
+  if (!context_.leads() ||
+      (!context_.ready() && !KV739_PLANTED(X4_answer_without_read_index))) {
+    return;
+  }
+  kv::Finish finish{inquiry.id, inquiry.prepared};
+  if (const kv::Decision* decision = context_.open().FindDecision(inquiry.id)) {
+    for (const kv::Participant& writer : decision->writers) {
+      if (writer.group == group &&
+          (writer.prepared == inquiry.prepared ||
+           KV739_PLANTED(X5_late_prepare_finished_again))) {
+        finish.branch = decision->branch;
+      }
+    }
+  }
+  context_.mail().Tell(from, group, finish);
+}
+
+void TransactionCoordinator::Tick() {
+  std::vector<std::pair<RunPointer, raft::GroupId>> silent;
+  for (const auto& [id, run] : attempts_) {
+    if (run == nullptr || !run->collecting) continue;
+    for (const Call& call : run->calls) {
+      if (call.answered || call.heard_nanos == 0) continue;
+      if (context_.nanos() - call.heard_nanos > kPartSilenceNanos ||
+          !context_.mail().IsReachable(call.node)) {
+        silent.emplace_back(run, call.group);
+        break;
+      }
+    }
+  }
+  for (const auto& [run, group] : silent) {
+    RetryLater(
+        run,
+        absl::StrCat("group ", group.value(),
+                     ", which has keys of the transaction, is not responding"));
+  }
+  for (const RunPointer& run : std::exchange(paused_, {})) Attempt(run);
+}
+
+void TransactionCoordinator::Reset() {
+  for (const auto& [id, run] : std::exchange(attempts_, {})) {
+    if (run != nullptr && run->collecting)
+      End(run, context_.Deposed(run->request));
+  }
+  for (const RunPointer& run : std::exchange(paused_, {})) {
+    End(run, context_.Deposed(run->request));
+  }
+}
+
+}  // namespace kv739::server

@@ -1,0 +1,75 @@
+#include "server/replica/transaction/decision_sender.h"
+
+#include <iterator>
+#include <utility>
+
+#include "raft/planted.h"
+
+namespace kv739::server {
+namespace {
+
+constexpr uint64_t kResendDecisionNanos = 100'000'000;
+
+}  // namespace
+
+void DecisionSender::SendNew() {
+  const auto& decisions = context_.open().decisions();
+  for (auto next = decisions.upper_bound(newest_); next != decisions.end();
+       ++next) {
+    const auto& [index, decision] = *next;
+    newest_ = index;
+    Unconfirmed& sent =
+        unconfirmed_[decision.id] = {index, decision.branch, decision.writers};
+    Send(decision.id, &sent);
+    if (KV739_PLANTED(X4_decision_forgotten_early)) sent.writers.clear();
+  }
+}
+
+void DecisionSender::Send(const kv::TransactionId& id, Unconfirmed* decision) {
+  decision->sent_nanos = context_.nanos();
+  for (const kv::Participant& writer : decision->writers) {
+    context_.mail().Ask(writer.group,
+                        kv::Finish{id, writer.prepared, decision->branch});
+  }
+}
+
+void DecisionSender::OnFinished(raft::GroupId from,
+                                const kv::TransactionId& id) {
+  const auto found = unconfirmed_.find(id);
+  if (found == unconfirmed_.end()) return;
+  std::erase_if(found->second.writers, [from](const kv::Participant& writer) {
+    return writer.group == from;
+  });
+}
+
+void DecisionSender::Tick() {
+  SendNew();
+  for (auto next = unconfirmed_.begin(); next != unconfirmed_.end();) {
+    auto& [id, decision] = *next;
+    if (context_.nanos() - decision.sent_nanos >= kResendDecisionNanos) {
+      // A group gives up its slots only when they have no intents.
+      std::erase_if(decision.writers, [this](const kv::Participant& writer) {
+        return context_.mail().IsClosed(writer.group);
+      });
+      Send(id, &decision);
+    }
+    if (decision.writers.empty()) confirmed_.push_back(decision.decided_at);
+    next =
+        decision.writers.empty() ? unconfirmed_.erase(next) : std::next(next);
+  }
+  if (confirmed_.empty()) return;
+  const kv::Forget forget{std::exchange(confirmed_, {})};
+  context_.Propose(forget, 1, [this, forget](const kv::Result& result) {
+    if (result.ok()) return;
+    confirmed_.insert(confirmed_.end(), forget.decisions.begin(),
+                      forget.decisions.end());
+  });
+}
+
+void DecisionSender::Reset() {
+  newest_ = {};
+  unconfirmed_.clear();
+  confirmed_.clear();
+}
+
+}  // namespace kv739::server

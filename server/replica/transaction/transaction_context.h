@@ -1,0 +1,69 @@
+// What the parts of the transaction task share. It outlives them.
+#ifndef KV739_SERVER_REPLICA_TRANSACTION_TRANSACTION_CONTEXT_H_
+#define KV739_SERVER_REPLICA_TRANSACTION_TRANSACTION_CONTEXT_H_
+
+#include <algorithm>
+#include <cstdint>
+#include <string>
+#include <utility>
+
+#include "server/replica/replica_task.h"
+#include "server/replica/transaction/fence_requests.h"
+#include "server/replica/transaction/group_mail.h"
+#include "server/replica/transaction/lock_queue.h"
+
+namespace kv739::server {
+
+class TransactionContext : public TaskContext {
+ public:
+  // No request waits longer, whatever its deadline.
+  static constexpr uint64_t kLongestWaitNanos = 10'000'000'000;
+
+  TransactionContext(TaskContext context, ReplicaTask* task)
+      : TaskContext(context),
+        task_(task),
+        mail_(context, task),
+        locks_([this]() -> const kv::Intents& { return open().intents(); }) {}
+
+  ReplicaTask* task() const { return task_; }
+  GroupMail& mail() { return mail_; }
+  FenceRequests& fences() { return fences_; }
+  LockQueue& locks() { return locks_; }
+  const LockQueue& locks() const { return locks_; }
+  const kv::OpenTransactions& open() const { return machine().transactions(); }
+  uint64_t nanos() const { return turn().now_nanos; }
+
+  bool stopped() const { return stopped_; }
+  void Stop() { stopped_ = true; }
+  // New work may begin.
+  bool leads() const { return !stopped_ && core().IsLeader(); }
+  // For a request that finds that it does not.
+  kv::Result Deposed(const Operation& request) const {
+    return stopped_
+               ? kv::Failure(kv::Code::kUnavailable, "the server is stopping")
+               : NotLeader(request);
+  }
+
+  void Claim(LockQueue::Claim claim) {
+    InterceptWrites(task_);
+    locks_.Add(std::move(claim));
+  }
+  uint64_t DeadlineOf(const Operation& request) const {
+    return std::min(request.deadline_nanos,
+                    SinceOf(request) + kLongestWaitNanos);
+  }
+  uint64_t SinceOf(const Operation& request) const {
+    return request.start_nanos != 0 ? request.start_nanos : nanos();
+  }
+
+ private:
+  ReplicaTask* const task_;
+  GroupMail mail_;
+  LockQueue locks_;
+  FenceRequests fences_;
+  bool stopped_ = false;
+};
+
+}  // namespace kv739::server
+
+#endif  // KV739_SERVER_REPLICA_TRANSACTION_TRANSACTION_CONTEXT_H_
