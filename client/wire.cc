@@ -147,6 +147,7 @@ std::vector<kv::Result> TakeAnswers(v1::ResultBatch* message) {
         answer.page = TakePage(result.mutable_scan());
         break;
       case v1::OperationResult::kExecute:  // never asked for
+      case v1::OperationResult::kTxn:
       case v1::OperationResult::KIND_NOT_SET:
         answer.code = kv::Code::kUnknown;
         answer.message = "the response contains no result";

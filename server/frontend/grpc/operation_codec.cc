@@ -144,6 +144,7 @@ absl::Status DecodeRequest(v1::Operation* in, kv::Request* out) {
       return DecodeRequest(in->mutable_scan(), out);
     case v1::Operation::kExecute:
       return DecodeRequest(in->mutable_execute(), out);
+    case v1::Operation::kTxn:
     case v1::Operation::KIND_NOT_SET:
       break;
   }
