@@ -42,6 +42,10 @@ struct Settings {
   uint32_t more_leaders_at_percent = 90;
   uint64_t retire_after_s = 600;
   uint64_t move_bytes_per_second = 128 << 20;
+  // watch:
+  uint64_t watch_keep_s = 600;
+  uint64_t watch_keep_bytes = 256 << 20;
+  uint64_t watch_cache_bytes = 8 << 20;
   // limits:
   uint32_t max_key_bytes = 256;
   uint32_t max_value_bytes = 1'024'000;

@@ -114,6 +114,16 @@ std::vector<Setting> MakeTable() {
      "group. Checks run less often if they would take over 1% of the time. 0:\n"
      "only on request."},
 
+    {"watch", "keep_s", Number(&S::watch_keep_s, Unit::kSeconds, 1, 2'592'000),
+     "How long a group keeps the events of watched keys. A watcher that is away\n"
+     "or behind for longer must list the keys again."},
+    {"watch", "keep_bytes", Number(&S::watch_keep_bytes, Unit::kBytes, 4 * kKiB, kTiB),
+     "Disk space per group for events. Above this size, the oldest events are\n"
+     "deleted even if they are younger than keep_s."},
+    {"watch", "cache_bytes", Number(&S::watch_cache_bytes, Unit::kBytes, 64 * kKiB, 16 * kGiB),
+     "Memory for the newest events of each watched group that this server leads.\n"
+     "Older events are read from disk."},
+
     {"limits", "max_key_bytes", Number(&S::max_key_bytes, Unit::kBytes, 1, kv::kMaxKeyBytes),
      "Maximum size of a key."},
     {"limits", "max_value_bytes", Number(&S::max_value_bytes, Unit::kBytes, 1, kv::kMaxValueBytes),
@@ -285,6 +295,7 @@ absl::string_view SectionDescription(absl::string_view section) {
   if (section == "membership") {
     return "Server replacement, rebalancing and consistency checks.";
   }
+  if (section == "watch") return "The events that groups keep for watchers.";
   if (section == "limits") return "Limits on requests and queues.";
   if (section == "storage")
     return "The write-ahead log (WAL) and the key-value store.";

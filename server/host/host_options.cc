@@ -81,6 +81,9 @@ HostOptions MakeHostOptions(const Settings& settings, raft::NodeId self) {
   options.planner.report_ticks = ticks(12);
   options.planner.leader_processors = settings.more_leaders_at_percent / 100.0;
   options.planner.tick_ms = settings.tick_ms;
+  options.feed.keep_ms = settings.watch_keep_s * 1000;
+  options.feed.keep_bytes = settings.watch_keep_bytes;
+  options.feed.memory_bytes = settings.watch_cache_bytes;
   options.max_pending_proposals =
       static_cast<uint32_t>(settings.max_pending_proposals);
   options.snapshot.entries = settings.snapshot_entries;
