@@ -34,6 +34,7 @@ struct ForwardedCall {
   std::shared_ptr<const std::string> asker;  // Access::PassOn()
   std::shared_ptr<ForwardedCaller> caller;
   absl::Duration time_left = absl::InfiniteDuration();
+  bool of_watch = false;  // a long poll, or a page of its listing; not routed
 };
 
 class CallForwarder {

@@ -89,7 +89,7 @@ void Dispatcher::Execute(const Sender& sender, Operation operation,
   operation.session_caller = sender.in_sessions;
   forwarder_->Forward({sender.front_end, std::move(operation),
                        access_->PassOn(sender.asker), std::move(caller),
-                       time_left});
+                       time_left, sender.watches});
 }
 
 }  // namespace kv739::server

@@ -26,7 +26,8 @@
 
 namespace kv739::server {
 
-// The caller of requests. Dispatcher::Authenticate() fills in the last three.
+// The caller of requests. Dispatcher::Authenticate() fills in the second
+// block.
 struct Sender {
   FrontEnd front_end = FrontEnd::kNative;
   Asker asker;
@@ -35,6 +36,8 @@ struct Sender {
   absl::Status known = absl::UnauthenticatedError("not authenticated");
   bool free = false;  // may do everything
   kv::SessionCaller in_sessions;
+
+  bool watches = false;  // set by watch_opener.h
 };
 
 class Dispatcher {

@@ -1,6 +1,7 @@
 #include "server/request/embedded_client.h"
 
 #include <algorithm>
+#include <array>
 #include <atomic>
 #include <mutex>
 #include <string>
@@ -76,7 +77,8 @@ class EmbeddedClientImpl : public EmbeddedClient {
   // Why there is no room for the call, or "".
   std::string TakeRoom(const Call& call) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   void LeaveRoom(const Call& call) ABSL_LOCKS_EXCLUDED(mutex_);
-  void MakeClient() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  std::unique_ptr<client::Client> MakeClient(size_t max_pending)
+      ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   void Submit(std::vector<Operation> operations);
   kv::SessionCaller SessionCallerFor(const client::Operation& operation) const;
 
@@ -90,17 +92,20 @@ class EmbeddedClientImpl : public EmbeddedClient {
   mutable std::mutex mutex_;
   bool stopped_ ABSL_GUARDED_BY(mutex_) = false;
   uint32_t http_calls_ ABSL_GUARDED_BY(mutex_) = 0;
+  uint32_t watch_calls_ ABSL_GUARDED_BY(mutex_) = 0;
   Load load_ ABSL_GUARDED_BY(mutex_);
   absl::flat_hash_map<raft::GroupId, Load> group_loads_ ABSL_GUARDED_BY(mutex_);
   // Made with the first call: many servers never have one.
   std::unique_ptr<client::Client> client_ ABSL_GUARDED_BY(mutex_);
+  std::unique_ptr<client::Client> watch_client_ ABSL_GUARDED_BY(mutex_);
 };
 
 class EmbeddedClientImpl::Call : public client::Operation {
  public:
   Call(EmbeddedClientImpl* owner, ForwardedCall* from)
       : client::Operation(std::move(from->operation)),
-        of_grpc(from->front_end == FrontEnd::kGrpc),
+        of_watch(from->of_watch),
+        of_grpc(from->front_end == FrontEnd::kGrpc && !of_watch),
         session_caller(from->operation.session_caller),
         owner_(owner),
         caller_(std::move(from->caller)),
@@ -133,6 +138,7 @@ class EmbeddedClientImpl::Call : public client::Operation {
   bool IsWaitedFor() const override { return quick_; }
   bool IsAbandoned() const override { return !caller_->IsAwaited(); }
 
+  const bool of_watch;
   const bool of_grpc;
   const kv::SessionCaller session_caller;
 
@@ -173,10 +179,11 @@ kv::SessionCaller EmbeddedClientImpl::SessionCallerFor(
   return SessionCallerOf(std::make_shared<const Principal>(*std::move(self)));
 }
 
-void EmbeddedClientImpl::MakeClient() {
+std::unique_ptr<client::Client> EmbeddedClientImpl::MakeClient(
+    size_t max_pending) {
   const MapHolder::Map map = maps_->Get();
   client::Client::Options options;
-  options.max_pending = options_.limits.calls + options_.limits.http_calls;
+  options.max_pending = max_pending;
   options.security.tls = options_.access->tls();
   options.security.prefer = options_.access->mode() == TlsMode::kAllow;
   options.local_link =
@@ -189,10 +196,11 @@ void EmbeddedClientImpl::MakeClient() {
          [this](const client::Operation& of) { return SessionCallerFor(of); }},
         node, owner);
   };
-  local_thread_.Start();
-  client_ = client::Client::Make(*map, options);
+  if (client_ == nullptr && watch_client_ == nullptr) local_thread_.Start();
+  std::unique_ptr<client::Client> client = client::Client::Make(*map, options);
   // It takes the first one for a guess.
-  client_->LearnMap(*map, "");
+  client->LearnMap(*map, "");
+  return client;
 }
 
 client::Client* EmbeddedClientImpl::Admit(Call* call) {
@@ -212,12 +220,27 @@ client::Client* EmbeddedClientImpl::Admit(Call* call) {
     call->result = kv::Failure(kv::Code::kOverloaded, std::move(why));
     return nullptr;
   }
-  if (client_ == nullptr) MakeClient();
-  return client_.get();
+  const ForwardLimits& limits = options_.limits;
+  std::unique_ptr<client::Client>& client =
+      call->of_watch ? watch_client_ : client_;
+  if (client == nullptr) {
+    client = MakeClient(call->of_watch ? limits.watch_calls
+                                       : limits.calls + limits.http_calls);
+  }
+  return client.get();
 }
 
 std::string EmbeddedClientImpl::TakeRoom(const Call& call) {
   const ForwardLimits& limits = options_.limits;
+  if (call.of_watch) {
+    if (watch_calls_ >= limits.watch_calls) {
+      return absl::StrCat(watch_calls_,
+                          " watch requests are already pending in this server, "
+                          "which is the limit");
+    }
+    ++watch_calls_;
+    return "";
+  }
   if (!call.of_grpc) {
     if (http_calls_ >= limits.http_calls) {
       return absl::StrCat(http_calls_,
@@ -249,7 +272,7 @@ std::string EmbeddedClientImpl::TakeRoom(const Call& call) {
 void EmbeddedClientImpl::LeaveRoom(const Call& call) {
   const std::lock_guard lock(mutex_);
   if (!call.of_grpc) {
-    --http_calls_;
+    --(call.of_watch ? watch_calls_ : http_calls_);
     return;
   }
   load_.Remove(call.bytes());
@@ -283,17 +306,20 @@ void EmbeddedClientImpl::Hold(bool hold) {
 void EmbeddedClientImpl::OnNewMap() {
   const std::lock_guard lock(mutex_);
   if (client_ != nullptr) client_->LearnMap(*maps_->Get(), "");
+  if (watch_client_ != nullptr) watch_client_->LearnMap(*maps_->Get(), "");
 }
 
 void EmbeddedClientImpl::Stop() {
-  client::Client* client = nullptr;
+  std::array<client::Client*, 2> clients = {};
   {
     const std::lock_guard lock(mutex_);
     stopped_ = true;
-    client = client_.get();
+    clients = {watch_client_.get(), client_.get()};
   }
   // Calls end meanwhile, and leave their room.
-  if (client != nullptr) client->Close();
+  for (client::Client* const client : clients) {
+    if (client != nullptr) client->Close();
+  }
   local_thread_.Stop();
 }
 

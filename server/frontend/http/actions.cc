@@ -3,6 +3,7 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "client/admin/report/operation_json.h"
 #include "client/admin/report/value_json.h"
 #include "server/frontend/http/answer.h"
 #include "server/frontend/http/assets.h"
@@ -16,14 +17,16 @@ absl::StatusOr<kv::Request> ParseAction(kv::Action action,
   auto key = KeyInPath(request.path, PathBeforeKey(action));
   if (!key.ok()) return key.status();
   const std::vector<kv::Option> options =
-      NumberOptions(kv::RowOf(action).options);
-  const auto parameters = Parameters::Parse(request.query, NamesOf(options));
+      admin::NumberOptions(kv::RowOf(action).options);
+  const auto parameters =
+      Parameters::Parse(request.query, admin::NamesOf(options));
   if (!parameters.ok()) return parameters.status();
   kv::Request parsed = KeyRequest(action, *std::move(key), request.body);
   for (const kv::Option option : options) {
     const std::string* const text = parameters->Find(kv::Describe(option).name);
     if (text == nullptr) continue;
-    const absl::Status status = SetOption(option, *text, &parsed.options);
+    const absl::Status status =
+        admin::SetOption(option, *text, &parsed.options);
     if (!status.ok()) return status;
   }
   return parsed;
@@ -59,7 +62,7 @@ void DescribeAction(kv::Action action, Json route, Json* api) {
   if (!row.takes_value) post.erase("requestBody");
   Json& item = (*api)["components"]["schemas"]["Batch"]["properties"]
                      ["operations"]["items"]["properties"];
-  for (const kv::Option option : NumberOptions(row.options)) {
+  for (const kv::Option option : admin::NumberOptions(row.options)) {
     const char* const name = kv::Describe(option).name;
     post["parameters"].push_back(
         {{"name", name}, {"in", "query"}, {"schema", SchemaOf(option)}});

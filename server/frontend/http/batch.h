@@ -13,8 +13,8 @@ namespace kv739::gateway {
 
 inline constexpr size_t kMaxBatch = 1000;
 
-// {"operations": [{"op": ..., "key": ..., "value": ..., OPTION: ...}]}. `op` is
-// the verb of an action on a key, or "set" for a blind put.
+// {"operations": [...]}, as admin::ParseOperation() reads them. A value that is
+// too long fails only its own operation.
 absl::StatusOr<std::vector<kv::Request>> ParseBatch(absl::string_view body);
 
 }  // namespace kv739::gateway

@@ -7,7 +7,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/time/time.h"
-#include "client/admin/report/value_json.h"
+#include "client/admin/report/operation_json.h"
 #include "kv/request/key_order.h"
 #include "server/base/clock.h"
 #include "server/frontend/http/answer.h"
@@ -41,20 +41,17 @@ std::string ResultOf(const kv::Request& item, const kv::Result& result) {
   if (!result.ok()) {
     return FailedResult(FailureWord(result.code), result.message);
   }
-  if (item.IsRead() && !result.found)
-    return JsonText({{"code", "no_such_key"}});
-  const bool differs = item.IsConditional() && !result.swapped;
-  Json json = {{"code", differs ? "version_differs" : "ok"}};
-  if (item.IsRead() || (item.row().returns_new_value && !differs)) {
-    json["value"] = admin::ValueJson(result.value);
-  }
-  if (item.IsWrite() && !item.IsBlind() && !differs) {
-    json["existed"] = result.found;
-  }
-  if (differs || item.action != kv::Action::kDelete) {
+  if (item.IsConditional() && !result.swapped) {
+    Json json = {{"code", "version_differs"}};
     AddVersion(result.version, &json);
+    return JsonText(json);
   }
-  return JsonText(json);
+  const bool shows_value = item.IsRead() || item.row().returns_new_value;
+  return JsonText(admin::OperationResultJson(
+      item,
+      {result.found, result.version, shows_value ? result.value : "",
+       result.ttl_ms, result.expiry},
+      admin::VersionAs::kNumber));
 }
 
 // Threads: any. No lock is held during a call of the client, which may call

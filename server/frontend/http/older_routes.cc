@@ -5,6 +5,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
+#include "client/admin/report/operation_json.h"
 #include "client/admin/report/value_json.h"
 #include "server/frontend/http/answer.h"
 #include "server/frontend/http/key_write.h"
@@ -162,7 +163,7 @@ void OlderRoutes::Set(const http::Request& request, http::Reply reply) const {
     return reply(ValueTooLong(value->size()));
   }
   kv::Request put = KeyRequest(kv::Action::kPut, *key, *value);
-  if (const absl::Status s = ReadOptions(*body, &put.options); !s.ok()) {
+  if (const absl::Status s = admin::ReadOptions(*body, &put); !s.ok()) {
     return reply(BadRequest(s));
   }
   if (!put.IsConditional()) {

@@ -12,6 +12,7 @@
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "absl/strings/string_view.h"
+#include "client/admin/report/json_fields.h"
 #include "kv/request/request.h"
 #include "server/http/message.h"
 
@@ -28,12 +29,6 @@ absl::StatusOr<std::string> KeyInPath(absl::string_view path,
                                       absl::string_view beginning);
 kv::Request KeyRequest(kv::Action action, std::string key,
                        std::string value = "");
-
-// The options in `mask` that have a number. HTTP has other ways to say flags.
-std::vector<kv::Option> NumberOptions(kv::OptionMask mask);
-std::vector<absl::string_view> NamesOf(const std::vector<kv::Option>& options);
-absl::Status SetOption(kv::Option option, absl::string_view digits,
-                       kv::Options* options);
 
 // The parameters of a query. One that is not among `known`, or stands there
 // twice, is an error: nothing that was asked for is left out silently.
@@ -81,17 +76,8 @@ std::string CursorWord(const kv::ScanRequest& position);
 // Sets only `slot` and `from`.
 absl::Status ParseCursor(absl::string_view word, kv::ScanRequest* position);
 
-// An object with no other fields than `known`. JSON that is deeper or wider
-// than any valid request is rejected before it is parsed.
-absl::StatusOr<Json> ParseObject(absl::string_view text,
-                                 const std::vector<absl::string_view>& known);
-absl::Status CheckFields(const Json& object,
-                         const std::vector<absl::string_view>& known);
-// A field that is a text, or {"base64": ...} for other bytes.
-absl::StatusOr<std::string> BytesOf(const Json& object, const char* field);
-// Sets each option that is a field of `object`: a number, or digits in a
-// string, since JavaScript has no such large numbers.
-absl::Status ReadOptions(const Json& object, kv::Options* options);
+using admin::BytesOf;
+using admin::ParseObject;
 
 }  // namespace kv739::gateway
 
