@@ -477,6 +477,11 @@ class StateMachineImpl : public StateMachine {
     result->old_value = std::string(why.message());
   }
 
+  static absl::Status RefuseMalformed(ApplyResult* result) {
+    Refuse(absl::InvalidArgumentError("malformed log entry"), result);
+    return absl::OkStatus();
+  }
+
   absl::Status ChangeSlots(absl::string_view bytes, raft::Index index,
                            ApplyResult* result) {
     const absl::StatusOr<SlotOutcome> outcome = ApplyEncodedSlotChange(
@@ -496,7 +501,7 @@ class StateMachineImpl : public StateMachine {
   absl::Status ApplyControl(const Command& command, LogPosition entry,
                             ApplyResult* result) {
     std::optional<Control> control = DecodeControl(command.value);
-    KV739_KV_CHECK(control.has_value(), "a control entry does not decode");
+    if (!control) return RefuseMalformed(result);
     if (auto* prepare = std::get_if<Prepare>(&*control)) {
       return Transactions(command, entry, result).Apply(std::move(*prepare));
     }
@@ -568,11 +573,11 @@ class StateMachineImpl : public StateMachine {
     if (item != nullptr) return WriteKey(command, *item, result);
     if (command.op == Op::kDecide) {
       std::optional<Decide> decide = DecodeDecide(command.value);
-      KV739_KV_CHECK(decide.has_value(), "a decision does not decode");
+      if (!decide) return RefuseMalformed(result);
       return Transactions(command, entry, result).Apply(*std::move(decide));
     }
     std::optional<Transaction> whole = DecodeTransaction(command.value);
-    KV739_KV_CHECK(whole.has_value(), "a transaction does not decode");
+    if (!whole) return RefuseMalformed(result);
     return Transactions(command, entry, result).Apply(*std::move(whole));
   }
 

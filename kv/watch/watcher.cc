@@ -356,7 +356,11 @@ bool Watcher::Advance(GroupId group, Feed* feed) {
         !(listing_ && listing_->Reflects(event.key, serial))) {
       return true;
     }
-    if (event.IsMark() && !PassMark(event)) break;
+    if (event.IsMark() && !PassMark(event)) {
+      // The source may in turn wait for what lies before the mark.
+      if (position_.serials[group] < serial - 1) Reached(group, serial - 1);
+      break;
+    }
     feed->offset = feed->answer.size() - in.rest().size();
     Reached(group, serial);
     if (left_) break;
