@@ -195,10 +195,39 @@ void Client::Hold(bool hold) {
   Perform(std::move(effects));
 }
 
-void Client::Deliver(std::shared_ptr<Operation> operation) {
+bool Client::Deliver(std::shared_ptr<Operation> operation) {
   const std::lock_guard lock(mutex_);
+  if (ended_) return false;
+  if (late_.empty() && client_of_thread != this) loop_.Wake();
   late_.push_back(std::move(operation));
   WakeIfAsleep();
+  return true;
+}
+
+bool Client::StartTimer(std::shared_ptr<Operation> timer) {
+  const std::lock_guard lock(mutex_);
+  if (closing_) return false;
+  const Instant when = timer->deadline;
+  timers_.emplace(when, std::move(timer));
+  WakeIfAsleep();
+  return true;
+}
+
+void Client::CancelTimer(const std::shared_ptr<Operation>& timer) {
+  const std::lock_guard lock(mutex_);
+  timers_.erase({timer->deadline, timer});
+}
+
+int Client::MillisecondsToTimer(Instant now) const {
+  if (timers_.empty() || timers_.begin()->first == kNever) return -1;
+  return static_cast<int>(std::clamp<Instant>(
+      (timers_.begin()->first - now) / kMillisecond, kTickMs, kMaxTimeoutMs));
+}
+
+void Client::FireTimers(Instant until) {
+  while (!timers_.empty() && timers_.begin()->first <= until) {
+    late_.push_back(std::move(timers_.extract(timers_.begin()).value().second));
+  }
 }
 
 OpenCalls::Round Client::BeginCall() {
@@ -332,7 +361,7 @@ void Client::Run() {
   client_of_thread = this;
   Instant busy = Now();
   while (true) {
-    bool sleep = false;
+    int wait_ms = kTickMs;
     bool rest = false;
     {
       const Instant now = Now();
@@ -340,7 +369,8 @@ void Client::Run() {
       if (closing_) break;
       if (engine_.HasTimers() || !late_.empty()) busy = now;
       last_tick_ = now;
-      sleep = now - busy > kIdleBeforeSleep;
+      const bool sleep = now - busy > kIdleBeforeSleep;
+      if (sleep) wait_ms = MillisecondsToTimer(now);
       asleep_ = sleep;
       rest = !sleep && CallersRead();
       if (!sleep && std::exchange(watch_asleep_, false)) {
@@ -351,7 +381,7 @@ void Client::Run() {
       loop_.Rest(kTickMs);
       if (!caller_reads_) loop_.Look();  // for what comes between two calls
     } else {
-      loop_.Wait(sleep ? -1 : kTickMs);
+      loop_.Wait(wait_ms);
     }
     if (IsTickDue()) Tick();
   }
@@ -370,6 +400,7 @@ void Client::Tick() {
     const std::lock_guard lock(mutex_);
     ticked_ = Now();
     engine_.Tick(Now());
+    FireTimers(ticked_);
     effects = TakeEffects();
   }
   Perform(std::move(effects));
@@ -482,6 +513,7 @@ void Client::Close() {
     const std::lock_guard lock(mutex_);
     closing_ = true;
     engine_.Close();
+    FireTimers(kNever);
     effects = TakeEffects();
     loop_.Wake();
   }
@@ -549,8 +581,7 @@ void Client::LearnMap(kv::ClusterMap map, const std::string& from) {
 
 bool Client::PauseFor(std::chrono::milliseconds time) {
   std::unique_lock lock(mutex_);
-  return !closes_.wait_for(
-      lock, time, [this]() ABSL_NO_THREAD_SAFETY_ANALYSIS { return closing_; });
+  return !closes_.wait_for(lock, time, [this] { return closed(); });
 }
 
 void Client::OnMap(std::unique_ptr<kv::ClusterMap> map,

@@ -28,8 +28,10 @@
 #include <functional>
 #include <memory>
 #include <mutex>
+#include <set>
 #include <string>
 #include <thread>
+#include <utility>
 #include <vector>
 
 #include "absl/base/thread_annotations.h"
@@ -112,8 +114,13 @@ class Client : private Link::Owner {
   // tick.
   void Hold(bool hold);
   // Calls Finished() of an operation that has its result already, where
-  // callbacks run.
-  void Deliver(std::shared_ptr<Operation> operation);
+  // callbacks run. False, and it is not called, after the client's end.
+  bool Deliver(std::shared_ptr<Operation> operation);
+  // Calls Finished() of an operation that is not sent at its deadline, or
+  // earlier when the client is closed. False if the client is already closed.
+  bool StartTimer(std::shared_ptr<Operation> timer);
+  // Does nothing if the timer is already due.
+  void CancelTimer(const std::shared_ptr<Operation>& timer);
   // An asynchronous call that consists of several operations is open from here
   // to there.
   OpenCalls::Round BeginCall();
@@ -154,6 +161,8 @@ class Client : private Link::Owner {
   // The process was forked since the client was made: nothing can be done
   // with it but leave it alone.
   bool Forked() const;
+  // Close() was called.
+  bool closed() const { return closing_; }
 
   const kv::ClusterMap& file_map() const { return file_map_; }
   int timeout_ms() const { return options_.timeout_ms; }
@@ -178,6 +187,10 @@ class Client : private Link::Owner {
   void Run();
   bool IsTickDue();
   void Tick();
+  // How long the thread may sleep at `now`; -1: without a limit.
+  int MillisecondsToTimer(Instant now) const
+      ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  void FireTimers(Instant until) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   void Finish();
   bool Quiet();
   // Its stand-in.
@@ -230,6 +243,8 @@ class Client : private Link::Owner {
   std::vector<std::unique_ptr<Link>> links_ ABSL_GUARDED_BY(mutex_);
   // Operations that ended on a thread that is not the library's.
   std::vector<std::shared_ptr<Operation>> late_ ABSL_GUARDED_BY(mutex_);
+  std::set<std::pair<Instant, std::shared_ptr<Operation>>> timers_
+      ABSL_GUARDED_BY(mutex_);
   OpenCalls open_calls_ ABSL_GUARDED_BY(mutex_);
   std::condition_variable call_ended_;
   LogSink log_ ABSL_GUARDED_BY(mutex_);
@@ -240,10 +255,10 @@ class Client : private Link::Owner {
   // meanwhile is sent at the end of that.
   bool delivering_ ABSL_GUARDED_BY(mutex_) = false;
   bool held_ ABSL_GUARDED_BY(mutex_) = false;
-  bool closing_ ABSL_GUARDED_BY(mutex_) = false;
+  std::atomic<bool> closing_ = false;  // set with `mutex_`
   std::condition_variable closes_;
   bool ended_ ABSL_GUARDED_BY(mutex_) = false;  // the thread is at its end
-  // The thread waits without an end: whoever has something for it wakes it.
+  // The thread waits for the next timer at most: new work must wake it.
   bool asleep_ ABSL_GUARDED_BY(mutex_) = false;
   // Calls in a row that found nothing else under way.
   uint64_t calls_alone_ ABSL_GUARDED_BY(mutex_) = 0;

@@ -35,11 +35,20 @@ int Engine::Submit(OperationPtr operation, Instant now) {
     operation->result = kv::Failure(kv::Code::kClosed, "the client is closed");
     return operation->code();
   }
-  if (pending_ >= options_.max_pending) {
+  if (operation->background) {
+    if (background_ >= kMaxBackgroundOperations) {
+      operation->result = kv::Failure(
+          kv::Code::kOverloaded,
+          absl::StrCat("the watches, leases and locks of this client have ",
+                       background_, " requests in flight, which is the limit"));
+      return operation->code();
+    }
+    ++background_;
+  } else if (pending_ - background_ >= options_.max_pending) {
     operation->result = kv::Failure(
         kv::Code::kOverloaded,
         absl::StrCat(
-            pending_,
+            pending_ - background_,
             " operations are already pending, the limit (max_pending) is ",
             options_.max_pending));
     return operation->code();
@@ -238,7 +247,11 @@ void Engine::Finish(const OperationPtr& operation, kv::Result result) {
   operation->result = std::move(result);
   if (operation->for_engine) return;
   --pending_;
-  Count(*operation);
+  if (operation->background) {
+    --background_;
+  } else {
+    Count(*operation);
+  }
   effects_.done.push_back(operation);
   const raft::GroupId group = operation->identity.group;
   if (operation->identity.session != 0 && !operation->IsCallersSession()) {

@@ -76,6 +76,8 @@ inline constexpr Instant kShun = 5000 * kMillisecond;
 inline constexpr size_t kMaxAttempts = 4;
 // Servers that the message of a failure names at most.
 inline constexpr size_t kMaxNamed = 5;
+// Pending operations with Operation::background.
+inline constexpr size_t kMaxBackgroundOperations = 1 << 20;
 // Operations of one message.
 inline constexpr size_t kMaxBatchOperations = 4096;
 
@@ -272,6 +274,7 @@ class Engine {
   bool closed_ = false;
   bool connected_ = false;  // to any server, at any time
   size_t pending_ = 0;      // operations of callers
+  size_t background_ = 0;   // of those, with Operation::background
   uint64_t next_tag_ = 1;
   absl::flat_hash_map<uint64_t, Attempt> attempts_;
   std::vector<NodeQueue> queues_;

@@ -31,7 +31,7 @@ void Engine::Count(const Operation& operation) {
 
 kv739_stats Engine::Stats() const {
   kv739_stats stats = stats_;
-  stats.in_flight = pending_;
+  stats.in_flight = pending_ - background_;
   return stats;
 }
 

@@ -30,6 +30,11 @@ struct WriteIdentity {
 
 // The KV739_E_ code of an error.
 int ErrorOf(kv::Code code);
+// As kv739_is_retryable says.
+inline bool IsRetryable(int code) {
+  return code == KV739_E_TIMEOUT || code == KV739_E_UNKNOWN ||
+         code == KV739_E_UNAVAILABLE || code == KV739_E_OVERLOADED;
+}
 
 using NodeIndex = uint32_t;  // of the router's table of addresses
 
@@ -42,7 +47,7 @@ class Operation {
 
   // Called once, without any lock, after `result` was set.
   virtual void Finished() {}
-  // Finished() only wakes somebody and runs none of the program's code.
+  // Finished() runs none of the program's code, so any thread may call it.
   virtual bool IsWaitedFor() const { return false; }
   // The caller has gone: what has no answer is not tried again.
   virtual bool IsAbandoned() const { return false; }
@@ -61,6 +66,9 @@ class Operation {
   // For whom a server forwards it, in that server's encoding; or null.
   std::shared_ptr<const std::string> asker;
   Instant deadline = kNever;
+  // The library's own request, for a watch, lease or lock. It counts neither
+  // for max_pending nor in the statistics.
+  bool background = false;
   kv::Result result;
   std::shared_ptr<const std::string> server;  // the address that answered
   // Of an asynchronous call, while it is open: the client's.

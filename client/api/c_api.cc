@@ -160,6 +160,22 @@ uint64_t kv739_result_version(const kv739_result* result) {
   return result == nullptr ? 0 : result->version;
 }
 
+int64_t kv739_result_ttl_ms(const kv739_result* result) {
+  return result == nullptr ? 0 : static_cast<int64_t>(result->ttl_ms);
+}
+
+uint64_t kv739_result_expiry(const kv739_result* result) {
+  return result == nullptr ? 0 : result->expiry;
+}
+
+size_t kv739_result_count(const kv739_result* result) {
+  return result == nullptr ? 0 : result->steps.size();
+}
+
+const kv739_result* kv739_result_at(const kv739_result* result, size_t index) {
+  return index < kv739_result_count(result) ? &result->steps[index] : nullptr;
+}
+
 const char* kv739_result_server(const kv739_result* result) {
   return result == nullptr || result->server == nullptr
              ? ""

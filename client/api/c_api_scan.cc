@@ -143,6 +143,20 @@ const char* kv739_scan_result_value(const kv739_scan_result* result,
   return there ? result->page->entries[index].value.c_str() : "";
 }
 
+int64_t kv739_scan_result_ttl_ms(const kv739_scan_result* result,
+                                 size_t index) {
+  return index < kv739_scan_result_count(result)
+             ? static_cast<int64_t>(result->page->entries[index].ttl_ms)
+             : 0;
+}
+
+uint64_t kv739_scan_result_expiry(const kv739_scan_result* result,
+                                  size_t index) {
+  return index < kv739_scan_result_count(result)
+             ? result->page->entries[index].expiry
+             : 0;
+}
+
 uint64_t kv739_scan_result_version(const kv739_scan_result* result,
                                    size_t index) {
   return index < kv739_scan_result_count(result)

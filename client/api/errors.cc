@@ -2,6 +2,7 @@
 
 #include <utility>
 
+#include "client/operation.h"
 #include "kv739/version.h"
 
 namespace {
@@ -53,6 +54,8 @@ const char* kv739_strerror(int code) {
       return "internal error";
     case KV739_E_REFUSED:
       return "request rejected by the cluster";
+    case KV739_E_GONE:
+      return "the events of the watch are no longer stored";
     default:
       return "unknown error code";
   }
@@ -64,8 +67,7 @@ int kv739_maybe_applied(int code) {
 }
 
 int kv739_is_retryable(int code) {
-  return code == KV739_E_TIMEOUT || code == KV739_E_UNKNOWN ||
-         code == KV739_E_UNAVAILABLE || code == KV739_E_OVERLOADED;
+  return kv739::client::IsRetryable(code) ? 1 : 0;
 }
 
 const char* kv739_last_error(void) { return last_message.c_str(); }

@@ -1,4 +1,5 @@
-// The general call of lib739kv.h: blocking, asynchronous and interruptible.
+// The general call and the commit of lib739kv.h: blocking, asynchronous and
+// interruptible.
 #include <cstdint>
 #include <memory>
 #include <utility>
@@ -40,19 +41,15 @@ class AsyncOperation : public Operation {
   void* const context_;
 };
 
-}  // namespace
-}  // namespace kv739::client
+// These take a kv739_request or a kv739_txn.
 
-using namespace kv739::client;  // NOLINT: the names of this file
-
-extern "C" {
-
-int kv739_client_execute(kv739_client* client, const kv739_request* request,
-                         int timeout_ms, kv739_result** result) {
+template <typename From>
+int ExecuteAndWait(kv739_client* client, const From* request, int timeout_ms,
+                   kv739_result** result) {
   return Guarded([&] {
     if (result != nullptr) *result = nullptr;
     std::shared_ptr<Client> own;
-    kv739::kv::Request made;
+    kv::Request made;
     if (const int code = Enter(client, timeout_ms, true, &own)) return code;
     if (const int code = ReadRequest(request, &made)) return code;
     return Collect(RunSync(own.get(), std::move(made), timeout_ms).get(),
@@ -60,12 +57,12 @@ int kv739_client_execute(kv739_client* client, const kv739_request* request,
   });
 }
 
-int kv739_client_execute_async(kv739_client* client,
-                               const kv739_request* request, int timeout_ms,
-                               kv739_callback done, void* context) {
+template <typename From>
+int ExecuteAsync(kv739_client* client, const From* request, int timeout_ms,
+                 kv739_callback done, void* context) {
   return Guarded([&] {
     std::shared_ptr<Client> own;
-    kv739::kv::Request made;
+    kv::Request made;
     if (const int code = Enter(client, timeout_ms, false, &own)) return code;
     if (done == nullptr) return Fail(KV739_E_INVALID, "the callback is NULL");
     if (const int code = ReadRequest(request, &made)) return code;
@@ -76,10 +73,9 @@ int kv739_client_execute_async(kv739_client* client,
   });
 }
 
-int kv739_client_execute_begin(kv739_client* client,
-                               const kv739_request* request, int timeout_ms,
-                               int wait_ms, kv739_result** result,
-                               kv739_call** call) {
+template <typename From>
+int ExecuteInSteps(kv739_client* client, const From* request, int timeout_ms,
+                   int wait_ms, kv739_result** result, kv739_call** call) {
   return Guarded([&] {
     if (result != nullptr) *result = nullptr;
     if (call != nullptr) *call = nullptr;
@@ -89,7 +85,7 @@ int kv739_client_execute_begin(kv739_client* client,
       return Fail(KV739_E_INVALID, "the operation or the call is NULL");
     }
     if (const int code = CheckWait(wait_ms)) return code;
-    kv739::kv::Request made;
+    kv::Request made;
     if (const int code = ReadRequest(request, &made)) return code;
     auto begun = std::make_shared<SyncOperation>(std::move(made));
     begun->deadline = own->DeadlineIn(timeout_ms);
@@ -100,6 +96,48 @@ int kv739_client_execute_begin(kv739_client* client,
     *call = new kv739_call{std::move(begun)};
     return KV739_PENDING;
   });
+}
+
+}  // namespace
+}  // namespace kv739::client
+
+using namespace kv739::client;  // NOLINT: the names of this file
+
+extern "C" {
+
+int kv739_client_execute(kv739_client* client, const kv739_request* request,
+                         int timeout_ms, kv739_result** result) {
+  return ExecuteAndWait(client, request, timeout_ms, result);
+}
+
+int kv739_client_execute_async(kv739_client* client,
+                               const kv739_request* request, int timeout_ms,
+                               kv739_callback done, void* context) {
+  return ExecuteAsync(client, request, timeout_ms, done, context);
+}
+
+int kv739_client_execute_begin(kv739_client* client,
+                               const kv739_request* request, int timeout_ms,
+                               int wait_ms, kv739_result** result,
+                               kv739_call** call) {
+  return ExecuteInSteps(client, request, timeout_ms, wait_ms, result, call);
+}
+
+int kv739_client_commit(kv739_client* client, const kv739_txn* txn,
+                        int timeout_ms, kv739_result** result) {
+  return ExecuteAndWait(client, txn, timeout_ms, result);
+}
+
+int kv739_client_commit_async(kv739_client* client, const kv739_txn* txn,
+                              int timeout_ms, kv739_callback done,
+                              void* context) {
+  return ExecuteAsync(client, txn, timeout_ms, done, context);
+}
+
+int kv739_client_commit_begin(kv739_client* client, const kv739_txn* txn,
+                              int timeout_ms, int wait_ms,
+                              kv739_result** result, kv739_call** call) {
+  return ExecuteInSteps(client, txn, timeout_ms, wait_ms, result, call);
 }
 
 int kv739_call_wait(kv739_call* call, int wait_ms, kv739_result** result) {

@@ -96,19 +96,68 @@ int Enter(kv739_client* handle, int timeout_ms, bool synchronous,
   return CheckUse(client->get(), timeout_ms, synchronous);
 }
 
+int CheckWaitUse(const Client* client, int wait_ms, Instant* until) {
+  if (const int code = CheckUse(client, 0, wait_ms != 0)) return code;
+  return Report(EndOfWait(wait_ms, until));
+}
+
+int CopyBytes(const void* data, size_t length, size_t limit, const char* name,
+              std::string* to) {
+  if (length == 0) return KV739_OK;
+  if (data == nullptr) {
+    return Fail(KV739_E_INVALID, absl::StrCat("the ", name, " is NULL"));
+  }
+  if (length > limit) {
+    return Fail(KV739_E_INVALID, absl::StrCat("the ", name, " has ", length,
+                                              " bytes; the limit is ", limit));
+  }
+  to->assign(static_cast<const char*>(data), length);
+  return KV739_OK;
+}
+
+int Report(Outcome outcome) {
+  return outcome.code < 0 ? Fail(outcome.code, std::move(outcome.message))
+                          : outcome.code;
+}
+
 std::unique_ptr<kv739_result> MakeResult(Operation* operation) {
   auto result = std::make_unique<kv739_result>();
   result->found = operation->result.found;
   result->version = operation->result.version;
   result->value = std::move(operation->result.value);
   result->server = std::move(operation->server);
+  result->ttl_ms = operation->result.ttl_ms;
+  result->expiry = operation->result.expiry;
   return result;
+}
+
+void AddSteps(std::vector<kv::StepResult> steps, kv739_result* result) {
+  result->steps.reserve(steps.size());
+  for (kv::StepResult& step : steps) {
+    result->steps.push_back({.found = step.found,
+                             .version = step.version,
+                             .value = std::move(step.value),
+                             .server = result->server,
+                             .ttl_ms = step.ttl_ms,
+                             .expiry = step.expiry});
+  }
 }
 
 int Collect(Operation* operation, kv739_result** result) {
   const int code = operation->code();
   if (code < 0) return Fail(code, std::move(operation->result.message));
-  if (result != nullptr) *result = MakeResult(operation).release();
+  if (result == nullptr) return code;
+  std::unique_ptr<kv739_result> made = MakeResult(operation);
+  if (operation->request.IsTransaction()) {
+    auto decoded = kv::DecodeTransactionResult(std::exchange(made->value, ""));
+    if (!decoded.ok()) {
+      return Fail(
+          operation->request.IsWrite() ? KV739_E_UNKNOWN : KV739_E_INTERNAL,
+          std::string(decoded.status().message()));
+    }
+    AddSteps(std::move(decoded->results), made.get());
+  }
+  *result = made.release();
   return code;
 }
 

@@ -8,11 +8,14 @@
 #include <cstdint>
 #include <memory>
 #include <string>
+#include <vector>
 
+#include "client/background.h"
 #include "client/client.h"
 #include "client/lib739kv.h"
 #include "client/operation.h"
 #include "kv/cluster/find_security.h"
+#include "kv/request/transaction.h"
 
 // Every call takes its own reference, so that a close beside it frees nothing
 // that it still uses.
@@ -25,6 +28,9 @@ struct kv739_result {
   uint64_t version = 0;
   std::string value;
   std::shared_ptr<const std::string> server;
+  uint64_t ttl_ms = 0;
+  uint64_t expiry = 0;
+  std::vector<kv739_result> steps;  // of a transaction
 };
 
 struct kv739_scan_result {
@@ -48,9 +54,18 @@ int CheckStructSize(const void* from, size_t size, size_t least_size,
                     size_t known_size, const char* name);
 // KV739_OK when the client may be used here with this timeout.
 int CheckUse(const Client* client, int timeout_ms, bool synchronous);
+// The same for a call of a watch or lock that waits up to `wait_ms`, and sets
+// *until to the end of that time.
+int CheckWaitUse(const Client* client, int wait_ms, Instant* until);
+// Copies bytes of the program. `name` is for the message.
+int CopyBytes(const void* data, size_t length, size_t limit, const char* name,
+              std::string* to);
+// Returns the code, and notes an error with Fail().
+int Report(Outcome outcome);
 
 // What a program gets of an operation that was done.
 std::unique_ptr<kv739_result> MakeResult(Operation* operation);
+void AddSteps(std::vector<kv::StepResult> steps, kv739_result* result);
 // The code of an operation that has ended. Notes an error with Fail();
 // otherwise sets *result unless that is null.
 int Collect(Operation* operation, kv739_result** result);

@@ -16,6 +16,8 @@ int CopyRequest(const kv739_request* from, kv739_request* to);
 int MakeRequest(const kv739_request& from, kv::Request* request);
 // CopyRequest(), then MakeRequest().
 int ReadRequest(const kv739_request* from, kv::Request* request);
+// Validates and encodes a transaction (c_api_txn.cc).
+int ReadRequest(const kv739_txn* from, kv::Request* request);
 
 }  // namespace kv739::client
 

@@ -14,6 +14,14 @@ int Call(kv739_client* client, const kv739_operation& operation, int timeout_ms,
   return kv739_client_execute(client, &request, timeout_ms, result);
 }
 
+int CallWithTtl(kv739_client* client, const kv739_operation& operation,
+                int64_t ttl_ms, int timeout_ms, kv739_result** result) {
+  kv739_request request = kv739::client::RequestOf(operation);
+  request.options |= KV739_OPTION_TTL;
+  request.ttl_ms = ttl_ms;
+  return kv739_client_execute(client, &request, timeout_ms, result);
+}
+
 int CallAsync(kv739_client* client, const kv739_operation& operation,
               int timeout_ms, kv739_callback done, void* context) {
   const kv739_request request = kv739::client::RequestOf(operation);
@@ -93,6 +101,44 @@ int kv739_client_incr(kv739_client* client, const void* key, size_t key_length,
   }
   kv739_result_free(result);
   return code;
+}
+
+int kv739_client_set_ttl(kv739_client* client, const void* key,
+                         size_t key_length, const void* value,
+                         size_t value_length, int64_t ttl_ms, int timeout_ms,
+                         kv739_result** result) {
+  return CallWithTtl(client,
+                     {KV739_SET, {key, key_length}, {value, value_length}},
+                     ttl_ms, timeout_ms, result);
+}
+
+int kv739_client_cas_ttl(kv739_client* client, const void* key,
+                         size_t key_length, uint64_t expected,
+                         const void* value, size_t value_length, int64_t ttl_ms,
+                         int timeout_ms, kv739_result** result) {
+  return CallWithTtl(
+      client, {KV739_CAS, {key, key_length}, {value, value_length}, expected},
+      ttl_ms, timeout_ms, result);
+}
+
+int kv739_client_touch(kv739_client* client, const void* key, size_t key_length,
+                       int64_t ttl_ms, int timeout_ms, kv739_result** result) {
+  const kv739_request request = {.struct_size = sizeof request,
+                                 .action = KV739_ACTION_TOUCH,
+                                 .options = KV739_OPTION_TTL,
+                                 .key = {key, key_length},
+                                 .ttl_ms = ttl_ms};
+  return kv739_client_execute(client, &request, timeout_ms, result);
+}
+
+int kv739_client_persist(kv739_client* client, const void* key,
+                         size_t key_length, int timeout_ms,
+                         kv739_result** result) {
+  const kv739_request request = {.struct_size = sizeof request,
+                                 .action = KV739_ACTION_TOUCH,
+                                 .options = KV739_OPTION_PERSIST,
+                                 .key = {key, key_length}};
+  return kv739_client_execute(client, &request, timeout_ms, result);
 }
 
 int kv739_client_get_async(kv739_client* client, const void* key,

@@ -1,0 +1,194 @@
+// The calls of lib739kv.h that build transactions, and the loop around them.
+#include <memory>
+#include <new>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "absl/strings/str_cat.h"
+#include "client/api/errors.h"
+#include "client/api/handle.h"
+#include "client/api/requests.h"
+#include "client/transact.h"
+#include "kv/request/transaction.h"
+
+struct kv739_txn {
+  kv739::kv::Transaction transaction;
+  kv739::client::Outcome error;  // the first one
+};
+
+namespace kv739::client {
+namespace {
+
+// Each key needs two comparisons.
+static_assert(2 * size_t{KV739_MAX_TRANSACT_KEYS} == kv::kMaxTransactionSteps);
+
+int NoTransaction() { return Fail(KV739_E_INVALID, "the transaction is NULL"); }
+
+// Remembers the error of the call that has just tried to add to `list`.
+int NoteAddition(kv739_txn* txn, int code, const char* list, size_t position) {
+  if (code == KV739_OK) return code;
+  if (txn->error.code == KV739_OK) txn->error.code = code;
+  return Guarded([&] {
+    std::string message =
+        absl::StrCat(list, "[", position, "]: ", kv739_last_error());
+    if (txn->error.message.empty()) txn->error.message = message;
+    return Fail(code, std::move(message));
+  });
+}
+
+int AddComparison(kv739_txn* txn, kv::Comparison::Kind kind, kv739_slice key,
+                  uint64_t number = 0, kv739_slice value = {}) {
+  if (txn == nullptr) return NoTransaction();
+  std::vector<kv::Comparison>& list = txn->transaction.comparisons;
+  const int added = Guarded([&] {
+    kv::Comparison comparison = {.kind = kind, .number = number};
+    if (const int code = CopyBytes(key.data, key.length, kv::kMaxKeyBytes,
+                                   "key", &comparison.key)) {
+      return code;
+    }
+    if (const int code = CopyBytes(value.data, value.length, kv::kMaxValueBytes,
+                                   "value", &comparison.value)) {
+      return code;
+    }
+    list.push_back(std::move(comparison));
+    return KV739_OK;
+  });
+  return NoteAddition(txn, added, "if", list.size());
+}
+
+int AddStep(kv739_txn* txn, kv::Branch branch, const kv739_request* request) {
+  if (txn == nullptr) return NoTransaction();
+  std::vector<kv::Step>& list = txn->transaction.branches[branch];
+  const int added = Guarded([&] {
+    kv::Request made;
+    if (const int code = ReadRequest(request, &made)) return code;
+    if (made.stale) {
+      return Fail(KV739_E_INVALID, "a get in a transaction cannot be stale");
+    }
+    list.push_back(std::move(static_cast<kv::Step&>(made)));
+    return KV739_OK;
+  });
+  return NoteAddition(txn, added, kv::NameOf(branch), list.size());
+}
+
+int CopyKeysToRead(const kv739_slice* keys, size_t count,
+                   std::vector<std::string>* to) {
+  if (count == 0 || count > KV739_MAX_TRANSACT_KEYS) {
+    return Fail(KV739_E_INVALID,
+                absl::StrCat("there are ", count, " keys to read; there must ",
+                             "be 1 to ", KV739_MAX_TRANSACT_KEYS));
+  }
+  if (keys == nullptr) return Fail(KV739_E_INVALID, "the keys are NULL");
+  for (size_t n = 0; n < count; ++n) {
+    if (const int code =
+            CopyBytes(keys[n].data, keys[n].length, kv::kMaxKeyBytes, "key",
+                      &to->emplace_back())) {
+      return code;
+    }
+  }
+  return KV739_OK;
+}
+
+Outcome CallCompute(kv739_compute_callback compute, void* context,
+                    std::vector<kv::StepResult> values,
+                    std::vector<kv::Step>* steps) {
+  kv739_result read;
+  AddSteps(std::move(values), &read);
+  kv739_txn txn;
+  if (compute(context, &read, &txn) != 0) return {1};
+  if (txn.error.code != KV739_OK) return txn.error;
+  std::vector<kv::Step>& then = txn.transaction.branches[kv::kThen];
+  if (txn.transaction.size() != then.size()) {
+    return {KV739_E_INVALID,
+            "the compute callback may add only `then` operations; to depend "
+            "on a key, add it to the keys to read"};
+  }
+  *steps = std::move(then);
+  return {};
+}
+
+}  // namespace
+
+int ReadRequest(const kv739_txn* from, kv::Request* request) {
+  if (from == nullptr) return NoTransaction();
+  if (from->error.code != KV739_OK) return Report(from->error);
+  absl::StatusOr<kv::Request> made = kv::TransactionRequest(from->transaction);
+  if (!made.ok()) {
+    return Fail(KV739_E_INVALID, std::string(made.status().message()));
+  }
+  *request = *std::move(made);
+  return KV739_OK;
+}
+
+}  // namespace kv739::client
+
+using namespace kv739::client;  // NOLINT: the names of this file
+using ComparisonKind = kv739::kv::Comparison::Kind;
+
+extern "C" {
+
+kv739_txn* kv739_txn_new(void) { return new (std::nothrow) kv739_txn; }
+
+void kv739_txn_free(kv739_txn* txn) { delete txn; }
+
+int kv739_txn_if_version(kv739_txn* txn, const void* key, size_t key_length,
+                         uint64_t version) {
+  return AddComparison(txn, ComparisonKind::kVersion, {key, key_length},
+                       version);
+}
+
+int kv739_txn_if_value(kv739_txn* txn, const void* key, size_t key_length,
+                       const void* value, size_t value_length) {
+  return AddComparison(txn, ComparisonKind::kValue, {key, key_length}, 0,
+                       {value, value_length});
+}
+
+int kv739_txn_if_expiry(kv739_txn* txn, const void* key, size_t key_length,
+                        uint64_t expiry) {
+  return AddComparison(txn, ComparisonKind::kExpiry, {key, key_length}, expiry);
+}
+
+int kv739_txn_if_absent(kv739_txn* txn, const void* key, size_t key_length) {
+  return AddComparison(txn, ComparisonKind::kAbsent, {key, key_length});
+}
+
+int kv739_txn_if_present(kv739_txn* txn, const void* key, size_t key_length) {
+  return AddComparison(txn, ComparisonKind::kPresent, {key, key_length});
+}
+
+int kv739_txn_then(kv739_txn* txn, const kv739_request* request) {
+  return AddStep(txn, kv739::kv::kThen, request);
+}
+
+int kv739_txn_else(kv739_txn* txn, const kv739_request* request) {
+  return AddStep(txn, kv739::kv::kElse, request);
+}
+
+int kv739_client_transact(kv739_client* client, const kv739_slice* keys,
+                          size_t count, kv739_compute_callback compute,
+                          void* context, int timeout_ms,
+                          kv739_result** result) {
+  return Guarded([&] {
+    if (result != nullptr) *result = nullptr;
+    std::shared_ptr<Client> own;
+    std::vector<std::string> names;
+    if (const int code = Enter(client, timeout_ms, true, &own)) return code;
+    if (compute == nullptr) {
+      return Fail(KV739_E_INVALID, "the callback is NULL");
+    }
+    if (const int code = CopyKeysToRead(keys, count, &names)) return code;
+    std::shared_ptr<Operation> commit;
+    const int code = Report(Transact(
+        own.get(), names,
+        [&](auto values, auto* steps) {
+          return CallCompute(compute, context, std::move(values), steps);
+        },
+        own->DeadlineIn(timeout_ms), &commit));
+    if (commit != nullptr) return Collect(commit.get(), result);
+    if (code == KV739_OK && result != nullptr) *result = new kv739_result;
+    return code;
+  });
+}
+
+}  // extern "C"
