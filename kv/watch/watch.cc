@@ -51,7 +51,8 @@ Watch::Batch Watch::Take(const Limits& limits) {
   }
   if (batch.events.empty()) batch.error = watcher_->TakeError();
   batch.ended = batch.error && watcher_->ended();
-  batch.started = watcher_->started();
+  // The only event before the start is a reset, and a listing follows that.
+  batch.started = watcher_->started() || watcher_->HasEvent();
   if (limits.cursor) batch.cursor = watcher_->Cursor();
   Proceed(std::move(lock));
   return batch;
