@@ -41,11 +41,14 @@ class PythonClientTest : public SharedClusterTest {
     return {"CLUSTER=" + cluster().config(), "PYTHONPATH=client/python",
             "LD_LIBRARY_PATH=" LIB739KV_DIR, "PYTHONDONTWRITEBYTECODE=1"};
   }
-  // A new cluster rejects increments until it has raised its feature level.
+  // A new cluster rejects a time to live until it has raised its feature level.
   static void WaitForFeatureLevel() {
     EXPECT_TRUE(Eventually([] {
       const auto ran = RunCommand(
-          {CommandProgram(), "-c", cluster().config(), "incr", "level"});
+          {kPython, "-c",
+           "import kv739, sys; kv739.connect(sys.argv[1]).touch('level', 1)",
+           cluster().config()},
+          absl::Seconds(60), "", Environment());
       return ran.ok() && ran->code == 0;
     }));
   }
@@ -74,6 +77,15 @@ TEST_F(PythonClientTest, CallsOfAsyncio) {
   }
 }
 
+TEST_F(PythonClientTest, ExpiryTransactionsWatchesAndLocks) {
+  WaitForFeatureLevel();
+  for (const std::string& python : Interpreters()) {
+    for (const char* program : {"data_model.py", "data_model_async.py"}) {
+      Run({"-X", "dev", absl::StrCat(kPrograms, program)}, python);
+    }
+  }
+}
+
 TEST_F(PythonClientTest, TheExampleRuns) {
   Run({kExample, cluster().config()});
 }
@@ -99,6 +111,7 @@ TEST_F(PythonClientTest, TheInstalledModuleFindsItsLibrary) {
 }
 
 TEST_F(PythonClientTest, AWriteWithoutAnAnswerIsUnknown) {
+  WaitForFeatureLevel();
   const std::string output = cluster().dir() + "/outage.out";
   const std::string error = cluster().dir() + "/outage.err";
   auto started = Process::Start(

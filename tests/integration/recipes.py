@@ -14,6 +14,7 @@ kv739 is on PATH, KV739_CONFIG is set, and pkg-config and Python find the client
   "..." stands for any text within a line or, on a line of its own, for any lines. Numbers,
   sizes, hexadecimal IDs and spacing may differ, but not exit statuses ("echo $?") or HTTP status
   lines. A command with no text under it must succeed, unless the next command reads "$?".
+- A ```python block after the line "`NAME.py`:" is saved as that file, for later commands to run.
 - A block after the line "<!-- not run: REASON -->" is skipped.
 
 The exit status is 0 if all pages pass, 1 if one fails, and 77 if there is no private network.
@@ -49,6 +50,7 @@ TIMEOUT_S = 90  # for one command, or for the start of the cluster, on a busy ma
 
 BLOCK = re.compile(r"^( *)```(\S*)[^\n]*\n(.*?)^ *```$", re.MULTILINE | re.DOTALL)
 NOT_RUN = re.compile(r"<!-- not run: \S[^\n]*-->\s*\Z")
+FILE_NAME = re.compile(r"^`(\w+\.py)`:\s*\Z", re.MULTILINE)
 NUMBER = re.compile(r"\b[0-9a-f]{8,}\b|\d+(?:[.,]\d+)*(?:e[-+]\d+)?(?: (?:[KMG]i)?B\b)?")
 
 
@@ -117,6 +119,8 @@ def parse_page(text: str) -> list[Step]:
             steps += parse_transcript(line, body)
         elif block[2] in ("sh", "bash", "shell"):
             steps.append(Step(line, body.rstrip(), is_script=True))
+        elif block[2] == "python" and (name := FILE_NAME.search(text, 0, block.start())):
+            steps.append(Step(line, f"printf %s {shlex.quote(body)} >{name[1]}", is_script=True))
     return steps
 
 

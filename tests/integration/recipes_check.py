@@ -35,6 +35,17 @@ END
 one
 ```
 
+`saved.py`:
+
+```python
+print('it is "$saved"')
+```
+
+```console
+$ python3 saved.py
+it is "$saved"
+```
+
 1. In a list:
 
    ```sh

@@ -10,12 +10,13 @@ Keys and values are bytes. Arguments may also be bytearray, memoryview or str (e
 as UTF-8); results are always bytes.
 
 Timeouts are in seconds. The default is the timeout passed to connect(), or 5 s.
-math.inf means the maximum, 24 hours.
+math.inf means the maximum, 24 hours. A time to live (`ttl`) is in seconds or a timedelta.
 
 A failed call raises Error. Its maybe_applied attribute tells whether a write may still
 have taken effect.
 """
 
+from ._async_lease import AsyncLease, AsyncLock
 from ._asynchronous import AsyncClient, connect_async
 from ._client import Client, connect, ping
 from ._errors import (
@@ -25,6 +26,7 @@ from ._errors import (
     Denied,
     Error,
     Forked,
+    GoneError,
     InternalError,
     InvalidArgument,
     OutcomeUnknown,
@@ -33,21 +35,33 @@ from ._errors import (
     Timeout,
     Unavailable,
 )
+from ._lease import Lease, Lock
 from ._requests import Operation
+from ._transaction import Compare, TransactionResult
 from ._values import Answer, Outcomes, Stats
+from ._watch import AsyncWatch, Event, EventType, Watch
 
 __all__ = [
     "Answer",
     "AsyncClient",
+    "AsyncLease",
+    "AsyncLock",
+    "AsyncWatch",
     "BatchError",
     "Client",
     "Closed",
+    "Compare",
     "ConfigError",
     "Denied",
     "Error",
+    "Event",
+    "EventType",
     "Forked",
+    "GoneError",
     "InternalError",
     "InvalidArgument",
+    "Lease",
+    "Lock",
     "Operation",
     "OutcomeUnknown",
     "Outcomes",
@@ -55,7 +69,9 @@ __all__ = [
     "Refused",
     "Stats",
     "Timeout",
+    "TransactionResult",
     "Unavailable",
+    "Watch",
     "connect",
     "connect_async",
     "ping",

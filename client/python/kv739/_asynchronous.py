@@ -8,6 +8,8 @@ result.
 import _thread
 import asyncio
 import atexit
+import functools
+import inspect
 import itertools
 import os
 import threading
@@ -17,23 +19,31 @@ from types import TracebackType
 from typing import (
     Any,
     AsyncIterator,
+    Awaitable,
     Callable,
     Deque,
     Dict,
+    Iterable,
     List,
     Optional,
     Sequence,
     Set,
     Tuple,
     Type,
+    Union,
+    cast,
 )
 
 from . import _library as lib
-from ._errors import Closed
+from ._async_lease import AsyncLease, AsyncLock
+from ._errors import Closed, Error
 from ._library import FileName, Page, milliseconds, quick
 from ._requests import AsyncCalls, Convert, Operation, T, answers_of, request_of, requests_of
 from ._thread_state import ThreadState
-from ._values import Answer, Bytes, Stats, to_bytes
+from ._transaction import Compare, Transaction, TransactionResult
+from ._update import Changes, Key, Update, Values
+from ._values import Answer, Bytes, Duration, Stats, to_bytes
+from ._watch import AsyncWatch
 
 # Makes what a call gives of what the library calls back with.
 Take = Callable[..., T]
@@ -71,6 +81,7 @@ class AsyncClient(AsyncCalls):
     def __init__(self, handle: lib.Handle, loop: asyncio.AbstractEventLoop) -> None:
         """Internal. Use connect_async()."""
         self._connection = _Connection(handle, loop)
+        self._timeout_ms = handle.timeout_ms
 
     def __del__(self) -> None:
         # The garbage collector may run in a callback, which cannot close its client.
@@ -92,7 +103,10 @@ class AsyncClient(AsyncCalls):
         self.close()
 
     def close(self) -> None:
-        """Closes the client. Pending calls raise Closed, or OutcomeUnknown for sent writes."""
+        """Closes the client. Pending calls raise Closed, or OutcomeUnknown for sent writes.
+
+        Its watches raise Closed. Its locks and leases are lost, and their keys expire.
+        """
         self._connection.close()
 
     async def batch(
@@ -135,15 +149,85 @@ class AsyncClient(AsyncCalls):
             for item in page.entries:
                 yield item
 
+    async def entries(
+        self, prefix: Bytes = b"", *, stale: bool = False, timeout: Optional[float] = None
+    ) -> AsyncIterator[Tuple[bytes, Answer]]:
+        async for page in self._pages(prefix, lib.STALE if stale else 0, timeout, answers=True):
+            for entry in page.entries:
+                yield entry
+
+    async def transaction(
+        self,
+        if_: Iterable[Compare] = (),
+        then: Iterable[Operation] = (),
+        else_: Iterable[Operation] = (),
+        *,
+        timeout: Optional[float] = None,
+    ) -> TransactionResult:
+        transaction = Transaction(if_, then, else_)
+
+        def take(code: int, result: int) -> TransactionResult:
+            lib.check(code)
+            return transaction.result_of(code, result)
+
+        return await self._start(
+            quick.kv739_client_commit_async, take, transaction, milliseconds(timeout), _on_answer
+        )
+
+    async def update(
+        self,
+        keys: Iterable[Key],
+        function: Callable[[Values[Key]], Union[Awaitable[Changes], Changes]],
+        *,
+        timeout: Optional[float] = None,
+    ) -> Changes:
+        """`function` may be a coroutine function."""
+        update = Update(keys, milliseconds(timeout) or self._timeout_ms)
+        while True:
+            read = await self.transaction(then=update.reads, timeout=timeout)
+            returned = function(update.values(read))
+            changes = cast(Changes, await returned if inspect.isawaitable(returned) else returned)
+            writes = update.writes(changes)
+            if not writes or await self.transaction(update.unchanged, writes, timeout=timeout):
+                return changes
+            await asyncio.sleep(update.backoff())
+
+    def watch(
+        self,
+        key: Optional[Bytes] = None,
+        *,
+        prefix: Optional[Bytes] = None,
+        cursor: Optional[str] = None,
+        list: bool = False,
+        relist: bool = False,
+        timeout: Optional[float] = None,
+    ) -> AsyncWatch:
+        """Use `async with` or `await` on the result to wait until the watch has started."""
+        return AsyncWatch(self, key, prefix, cursor, list, relist, timeout)
+
+    def lock(
+        self, key: Bytes, ttl: Duration, *, value: Bytes = b"", wait: Optional[Duration] = None
+    ) -> AsyncLock:
+        return AsyncLock(self, key, value, ttl, wait)
+
+    def elect(
+        self, key: Bytes, name: Bytes, ttl: Duration, *, wait: Optional[Duration] = None
+    ) -> AsyncLock:
+        return AsyncLock(self, key, name, ttl, wait)
+
+    def lease(self, ttl: Duration) -> AsyncLease:
+        return AsyncLease(self, ttl)
+
     async def _pages(
-        self, prefix: Bytes, flags: int, timeout: Optional[float]
+        self, prefix: Bytes, flags: int, timeout: Optional[float], answers: bool = False
     ) -> AsyncIterator[Page]:
         start = to_bytes(prefix)
         cursor = lib.Cursor()
+        take = functools.partial(_page, answers)
         more = True
         while more:
             page, cursor = await self._start(
-                quick.kv739_client_scan_async, _page, start, len(start), 0, flags,
+                quick.kv739_client_scan_async, take, start, len(start), 0, flags,
                 byref(cursor), milliseconds(timeout), _on_answer,
             )  # fmt: skip
             more = page.more
@@ -161,11 +245,26 @@ class AsyncClient(AsyncCalls):
             milliseconds(timeout), _on_answer,
         )  # fmt: skip
 
-    def _start(self, function: Any, take: "Take[T]", *arguments: Any) -> "asyncio.Future[T]":
-        loop = self._connection.loop
-        if asyncio.get_running_loop() is not loop:
+    @property
+    def _handle(self) -> Optional[lib.Handle]:
+        return self._connection.handle
+
+    def _loop(self) -> asyncio.AbstractEventLoop:
+        if asyncio.get_running_loop() is not self._connection.loop:
             raise RuntimeError("the client belongs to another event loop")
-        future: "asyncio.Future[T]" = loop.create_future()
+        return self._connection.loop
+
+    def _failure(self, code: int) -> Error:
+        return Closed("the client is closed") if self._handle is None else lib.failure(code)
+
+    def _start_on(
+        self, target: Any, function: Any, take: "Take[T]", *arguments: Any
+    ) -> "asyncio.Future[T]":
+        """Like _start(), for a call on a lease or lock."""
+        return self._start(lambda _, *rest: function(target, *rest), take, *arguments, _on_answer)
+
+    def _start(self, function: Any, take: "Take[T]", *arguments: Any) -> "asyncio.Future[T]":
+        future: "asyncio.Future[T]" = self._loop().create_future()
         number = next(_numbers)
         _waiting[number] = self._connection, future, take
         code = -1
@@ -175,8 +274,7 @@ class AsyncClient(AsyncCalls):
             if code < 0:
                 del _waiting[number]
         if code < 0:
-            closed = self._connection.handle is None
-            raise Closed("the client is closed") if closed else lib.failure(code)
+            raise self._failure(code)
         self._connection.started += 1
         return future
 
@@ -234,11 +332,11 @@ class _Connection:
                 future.set_result(outcome)
 
 
-def _page(code: int, result: int) -> Tuple[Page, lib.Cursor]:
+def _page(answers: bool, code: int, result: int) -> Tuple[Page, lib.Cursor]:
     lib.check(code)
     cursor = lib.Cursor()
     quick.kv739_scan_result_cursor(result, byref(cursor))
-    return lib.page_of(result), cursor
+    return lib.page_of(result, answers), cursor
 
 
 def _end(number: int, *arguments: Any) -> None:

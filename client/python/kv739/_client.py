@@ -1,16 +1,21 @@
 """The blocking client."""
 
 import os
+import time
 from ctypes import byref, c_int, c_void_p
 from types import TracebackType
-from typing import Any, Iterator, List, Optional, Sequence, Tuple, Type
+from typing import Any, Callable, Iterable, Iterator, List, Optional, Sequence, Tuple, Type
 
 from . import _library as lib
 from ._errors import Closed, Error, InvalidArgument
 from ._interruptible import STEP_MS, interruptible
+from ._lease import Lease, Lock
 from ._library import FileName, Page, milliseconds, waiting
 from ._requests import BlockingCalls, Convert, Operation, T, answers_of, request_of, requests_of
-from ._values import Answer, Bytes, Stats, to_bytes
+from ._transaction import Compare, Transaction, TransactionResult
+from ._update import Changes, Key, Update, Values
+from ._values import Answer, Bytes, Duration, Stats, to_bytes
+from ._watch import Watch
 
 
 def connect(
@@ -69,6 +74,7 @@ class Client(BlockingCalls):
     def __init__(self, handle: lib.Handle) -> None:
         """Internal. Use connect()."""
         self._handle: Optional[lib.Handle] = handle
+        self._timeout_ms = handle.timeout_ms
 
     def __enter__(self) -> "Client":
         return self
@@ -82,7 +88,10 @@ class Client(BlockingCalls):
         self.close()
 
     def close(self) -> None:
-        """Closes the client. Calls in progress in other threads run to completion."""
+        """Closes the client. Calls in progress in other threads run to completion.
+
+        Its watches then raise Closed. Its locks and leases are lost, and their keys expire.
+        """
         self._handle = None
 
     # ---- many keys ----
@@ -119,11 +128,102 @@ class Client(BlockingCalls):
         for page in self._pages(prefix, lib.STALE if stale else 0, timeout):
             yield from page.entries
 
+    def entries(
+        self, prefix: Bytes = b"", *, stale: bool = False, timeout: Optional[float] = None
+    ) -> Iterator[Tuple[bytes, Answer]]:
+        """Like keys(), but yields each key with what read() would return."""
+        for page in self._pages(prefix, lib.STALE if stale else 0, timeout, answers=True):
+            yield from page.entries
+
     def stats(self) -> Stats:
         """Returns counters since the client was opened."""
         if self._handle is None:
             raise Closed("the client is closed")
         return lib.stats_of(self._handle)
+
+    # ---- transactions, watches and locks ----
+
+    def transaction(
+        self,
+        if_: Iterable[Compare] = (),
+        then: Iterable[Operation] = (),
+        else_: Iterable[Operation] = (),
+        *,
+        timeout: Optional[float] = None,
+    ) -> TransactionResult:
+        """Atomically runs `then` if all comparisons hold, and otherwise `else_`.
+
+        Gets see the state before the transaction. A branch may write a key only once, and
+        its writes return no old values. If an operation of the chosen branch is impossible,
+        Refused is raised and nothing is written.
+        """
+        transaction = Transaction(if_, then, else_)
+        begin = waiting.kv739_client_commit_begin
+        return self._call(begin, transaction, transaction, timeout, Transaction.result_of)
+
+    def update(
+        self,
+        keys: Iterable[Key],
+        function: Callable[[Values[Key]], Changes],
+        *,
+        timeout: Optional[float] = None,
+    ) -> Changes:
+        """Reads `keys`, calls `function`, and commits its changes if no key was written since.
+
+        `function` gets a dict from each key to its value or None. It returns a dict of new
+        values (None deletes a key), a list of Operations, or None to change nothing. A new
+        value removes the key's time to live, as set() does. To give up, raise an exception.
+
+        After a conflict `function` is called again, so it should have no side effects. No
+        attempt starts after `timeout`; Timeout is raised instead. Returns the last result
+        of `function`.
+        """
+        update = Update(keys, milliseconds(timeout) or self._timeout_ms)
+        while True:
+            changes = function(update.values(self.transaction(then=update.reads, timeout=timeout)))
+            writes = update.writes(changes)
+            if not writes or self.transaction(update.unchanged, writes, timeout=timeout):
+                return changes
+            time.sleep(update.backoff())
+
+    def watch(
+        self,
+        key: Optional[Bytes] = None,
+        *,
+        prefix: Optional[Bytes] = None,
+        cursor: Optional[str] = None,
+        list: bool = False,
+        relist: bool = False,
+        timeout: Optional[float] = None,
+    ) -> Watch:
+        """Watches one `key`, or all keys with a `prefix`. No later write is missed.
+
+        `cursor` resumes an earlier watch of the same keys. Without a cursor, list=True
+        first delivers the current keys as PUT events, and then SYNCED. With relist=True, a
+        watch that would raise GoneError delivers RESET and lists the keys again. `timeout`
+        applies to each request of the watch, not to the time between events.
+        """
+        return Watch(self, key, prefix, cursor, list, relist, timeout)
+
+    def lock(
+        self, key: Bytes, ttl: Duration, *, value: Bytes = b"", wait: Optional[Duration] = None
+    ) -> Lock:
+        """Returns a Lock, which a `with` statement or acquire() acquires.
+
+        If the holder dies, the lock is free after `ttl`. `wait` limits the wait for another
+        holder: 0 tries once, and None waits without a limit.
+        """
+        return Lock(self, key, value, ttl, wait)
+
+    def elect(
+        self, key: Bytes, name: Bytes, ttl: Duration, *, wait: Optional[Duration] = None
+    ) -> Lock:
+        """Like lock(). The holder is the leader, and get(key) returns its `name`."""
+        return Lock(self, key, name, ttl, wait)
+
+    def lease(self, ttl: Duration) -> Lease:
+        """Returns a Lease, whose keys expire within `ttl` after the program has died."""
+        return Lease(self, ttl)
 
     # ---- servers ----
 
@@ -144,17 +244,26 @@ class Client(BlockingCalls):
     # The handle must not stay in a variable: a traceback would keep it open.
 
     def _run(self, operation: Operation, timeout: Optional[float], convert: Convert[T]) -> T:
+        begin = waiting.kv739_client_execute_begin
+        return self._call(begin, request_of(operation), operation, timeout, convert)
+
+    def _call(
+        self,
+        begin: Any,
+        request: Any,
+        subject: Any,
+        timeout: Optional[float],
+        convert: Callable[[Any, int, Any], T],
+    ) -> T:
         result, call = c_void_p(), c_void_p()
         handle = self._handle  # stays open until the call has ended
         try:
-            code = waiting.kv739_client_execute_begin(
-                handle, request_of(operation), milliseconds(timeout), STEP_MS, result, call
-            )
+            code = begin(handle, request, milliseconds(timeout), STEP_MS, result, call)
             while code == lib.PENDING:  # signal handlers run between the steps
                 code = waiting.kv739_call_wait(call, STEP_MS, result)
             if code < 0:
                 raise self._failure(code)
-            return convert(operation, code, result)
+            return convert(subject, code, result)
         finally:
             del handle
             lib.quick.kv739_result_free(result)
@@ -177,17 +286,19 @@ class Client(BlockingCalls):
             for result in results:
                 lib.quick.kv739_result_free(result)
 
-    def _pages(self, prefix: Bytes, flags: int, timeout: Optional[float]) -> Iterator[Page]:
+    def _pages(
+        self, prefix: Bytes, flags: int, timeout: Optional[float], answers: bool = False
+    ) -> Iterator[Page]:
         start = to_bytes(prefix)
         cursor = lib.Cursor()
         more = True
         while more:
-            page = interruptible(lambda: self._page(start, flags, cursor, timeout))
+            page = interruptible(lambda: self._page(start, flags, cursor, timeout, answers))
             more = page.more
             yield page
 
     def _page(
-        self, prefix: bytes, flags: int, cursor: lib.Cursor, timeout: Optional[float]
+        self, prefix: bytes, flags: int, cursor: lib.Cursor, timeout: Optional[float], answers: bool
     ) -> Page:
         result = c_void_p()
         try:
@@ -197,7 +308,7 @@ class Client(BlockingCalls):
             )  # fmt: skip
             if code < 0:
                 raise self._failure(code)
-            return lib.page_of(result)
+            return lib.page_of(result, answers)
         finally:
             lib.quick.kv739_scan_result_free(result)
 

@@ -94,6 +94,12 @@ class Refused(Error):
     code = -13
 
 
+class GoneError(Error):
+    """The events that a watch needs are no longer stored. List the keys and watch again."""
+
+    code = -14
+
+
 # By code.
 CLASSES: Dict[int, Type[Error]] = {kind.code: kind for kind in Error.__subclasses__()}
 

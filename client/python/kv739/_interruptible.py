@@ -4,13 +4,25 @@ Python runs signal handlers in the main thread, and only between C calls.
 """
 
 import _thread
+import math
 import threading
-from typing import Callable, List, TypeVar
+import time
+from typing import Callable, Iterator, List, TypeVar
 
 T = TypeVar("T")
 
 # The longest time that a signal handler has to wait.
 STEP_MS = 50
+
+
+def steps(seconds: float) -> Iterator[int]:
+    """Divides a wait, which may be infinite, into at least one step, in milliseconds."""
+    deadline = time.monotonic() + seconds
+    while True:
+        yield math.ceil(min(seconds * 1000, STEP_MS))
+        seconds = deadline - time.monotonic()
+        if seconds <= 0:
+            return
 
 
 def interruptible(work: Callable[[], T]) -> T:

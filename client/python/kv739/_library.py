@@ -7,17 +7,18 @@ than a thread switch and go through `quick`, which keeps it.
 import ctypes
 import math
 import os
-from ctypes import POINTER, byref, c_char_p, c_int, c_size_t, c_uint64, c_void_p
+from ctypes import POINTER, byref, c_char_p, c_int, c_int64, c_size_t, c_uint64, c_void_p
 from pathlib import Path
 from typing import Any, List, NamedTuple, Optional, Tuple, Union
 
 from ._errors import CLASSES, Error
-from ._values import Outcomes, Stats
+from ._values import Answer, Outcomes, Stats
 
 KEYS_ONLY = 1
 STALE = 2
 MAX_KEY = 256
 PENDING = 2
+DEFAULT_TIMEOUT_MS = 5000
 LONGEST_TIMEOUT_MS = 24 * 3600 * 1000
 
 _NAME = "lib739kv.so.1"
@@ -106,11 +107,16 @@ declare(quick, "result_free", None, c_void_p)
 declare(quick, "result_found", c_int, c_void_p)
 declare(quick, "result_value", c_void_p, c_void_p, POINTER(c_size_t))
 declare(quick, "result_version", c_uint64, c_void_p)
+declare(quick, "result_ttl_ms", c_int64, c_void_p)
+declare(quick, "result_expiry", c_uint64, c_void_p)
 declare(quick, "scan_result_free", None, c_void_p)
 declare(quick, "scan_result_count", c_size_t, c_void_p)
 declare(quick, "scan_result_more", c_int, c_void_p)
 declare(quick, "scan_result_key", c_void_p, c_void_p, c_size_t, POINTER(c_size_t))
 declare(quick, "scan_result_value", c_void_p, c_void_p, c_size_t, POINTER(c_size_t))
+declare(quick, "scan_result_version", c_uint64, c_void_p, c_size_t)
+declare(quick, "scan_result_ttl_ms", c_int64, c_void_p, c_size_t)
+declare(quick, "scan_result_expiry", c_uint64, c_void_p, c_size_t)
 declare(quick, "scan_result_cursor", None, c_void_p, POINTER(Cursor))
 
 quick.kv739_allow_open_after_fork()
@@ -123,6 +129,8 @@ class Handle(c_void_p):
     Client in the meantime.
     """
 
+    timeout_ms = DEFAULT_TIMEOUT_MS
+
     def close(self, _close: Any = waiting.kv739_close) -> None:
         """Closes the handle. No call may be in progress."""
         pointer, self.value = self.value, None
@@ -132,7 +140,7 @@ class Handle(c_void_p):
 
 
 class Page(NamedTuple):
-    entries: List[Tuple[bytes, bytes]]
+    entries: List[Tuple[bytes, Any]]  # with a value, or with an Answer
     more: bool
 
 
@@ -156,6 +164,7 @@ def open_handle(
     )
     secure = Security(ctypes.sizeof(Security), ca, certificate, key, None, token, tls)
     handle = Handle()
+    handle.timeout_ms = options.timeout_ms or DEFAULT_TIMEOUT_MS
     check(
         waiting.kv739_open_secure(
             os.fsencode(config), byref(options), byref(secure), byref(handle)
@@ -200,15 +209,23 @@ def value_of(result: Any) -> bytes:
     return ctypes.string_at(value, length.value)
 
 
-def page_of(page: Any) -> Page:
+def page_of(page: Any, answers: bool) -> Page:
     length = c_size_t()
     out = byref(length)
     entries = []
     for i in range(quick.kv739_scan_result_count(page)):
         key = ctypes.string_at(quick.kv739_scan_result_key(page, i, out), length.value)
         value = ctypes.string_at(quick.kv739_scan_result_value(page, i, out), length.value)
-        entries.append((key, value))
+        entries.append((key, _answer_at(page, i, value) if answers else value))
     return Page(entries, quick.kv739_scan_result_more(page) != 0)
+
+
+def _answer_at(page: Any, index: int, value: bytes) -> Answer:
+    answer = Answer(True, value, quick.kv739_scan_result_version(page, index))
+    expiry = quick.kv739_scan_result_expiry(page, index)
+    if expiry:
+        answer.ttl, answer.expiry = quick.kv739_scan_result_ttl_ms(page, index) / 1000, expiry
+    return answer
 
 
 def stats_of(handle: Optional[Handle]) -> Stats:

@@ -9,23 +9,27 @@ from ctypes import POINTER, c_char_p, c_int, c_int64, c_size_t, c_uint64, c_void
 from typing import Any, Awaitable, Callable, List, NamedTuple, Optional, Sequence, TypeVar, Union
 
 from . import _library as lib
+from ._arguments import ttl_ms, unsigned
 from ._errors import BatchError, Error, InvalidArgument
 from ._library import declare, quick, waiting
-from ._values import Answer, Bytes, to_bytes
+from ._values import Answer, Bytes, Duration, to_bytes
 
 T = TypeVar("T")
 Seconds = Optional[float]
+Ttl = Optional[Duration]
 # Converts the return code and the kv739_result of an operation that succeeded.
 Convert = Callable[["Operation", int, Any], T]
 
 # KV739_ACTION_* and KV739_OPTION_*.
-_GET, _PUT, _DELETE, _APPEND, _INCREMENT = 1, 2, 3, 4, 9
+_GET, _PUT, _DELETE, _APPEND, _INCREMENT, _TOUCH = 1, 2, 3, 4, 9, 10
 _IF_VERSION, _BLIND = 0x1, 0x2
 _DELTA, _MIN, _MAX = 0x4, 0x8, 0x10
+_TTL, _PERSIST = 0x20, 0x40
 _NUMBERS = struct.Struct("3q")  # delta, min, max
 
 # The values of Operation.kind, and the action, `stale` and options of each.
 GET, GET_STALE, PUT, DELETE, APPEND, CAS, DELETE_IF, SET, INCR = range(1, 10)
+TOUCH, TOUCH_IF, PERSIST, PERSIST_IF = range(10, 14)
 _KINDS = {
     GET: (_GET, 0, 0),
     GET_STALE: (_GET, 1, 0),
@@ -36,8 +40,16 @@ _KINDS = {
     DELETE_IF: (_DELETE, 0, _IF_VERSION),
     SET: (_PUT, 0, _BLIND),
     INCR: (_INCREMENT, 0, 0),
+    TOUCH: (_TOUCH, 0, 0),
+    TOUCH_IF: (_TOUCH, 0, _IF_VERSION),
+    PERSIST: (_TOUCH, 0, _PERSIST),
+    PERSIST_IF: (_TOUCH, 0, _PERSIST | _IF_VERSION),
 }
-_WRITE_ALWAYS = {PUT, APPEND, INCR}
+# Operation was released with four fields, so the bits of `kind` above these carry the time
+# to live in milliseconds. That way it survives copying, comparing and pickling the tuple.
+_KIND_BITS = 8
+_KIND_MASK = (1 << _KIND_BITS) - 1
+_WRITE_ALWAYS = {PUT, SET, APPEND, INCR}
 
 
 class Request(ctypes.Structure):
@@ -56,6 +68,7 @@ class Request(ctypes.Structure):
         ("delta", c_int64),
         ("min", c_int64),
         ("max", c_int64),
+        ("ttl_ms", c_int64),
     ]
 
 
@@ -70,7 +83,7 @@ declare(quick, "client_execute_batch_async", c_int, *_many, lib.BatchCallback, c
 
 
 class Operation(NamedTuple):
-    """One operation of a batch. See the Client methods with the same names."""
+    """One operation of a batch or transaction. See the Client methods with the same names."""
 
     kind: int
     key: bytes
@@ -82,24 +95,26 @@ class Operation(NamedTuple):
         return Operation(GET_STALE if stale else GET, to_bytes(key))
 
     @staticmethod
-    def put(key: Bytes, value: Bytes) -> "Operation":
-        return Operation(PUT, to_bytes(key), to_bytes(value))
+    def put(key: Bytes, value: Bytes, *, ttl: Ttl = None) -> "Operation":
+        return Operation(_with_ttl(PUT, ttl), to_bytes(key), to_bytes(value))
 
     @staticmethod
-    def set(key: Bytes, value: Bytes) -> "Operation":
-        return Operation(SET, to_bytes(key), to_bytes(value))
+    def set(key: Bytes, value: Bytes, *, ttl: Ttl = None) -> "Operation":
+        return Operation(_with_ttl(SET, ttl), to_bytes(key), to_bytes(value))
 
     @staticmethod
     def delete(key: Bytes) -> "Operation":
         return Operation(DELETE, to_bytes(key))
 
     @staticmethod
-    def append(key: Bytes, value: Bytes) -> "Operation":
-        return Operation(APPEND, to_bytes(key), to_bytes(value))
+    def append(key: Bytes, value: Bytes, *, ttl: Ttl = None) -> "Operation":
+        return Operation(_with_ttl(APPEND, ttl), to_bytes(key), to_bytes(value))
 
     @staticmethod
-    def compare_and_swap(key: Bytes, expected: int, value: Bytes) -> "Operation":
-        return Operation(CAS, to_bytes(key), to_bytes(value), expected)
+    def compare_and_swap(
+        key: Bytes, expected: int, value: Bytes, *, ttl: Ttl = None
+    ) -> "Operation":
+        return Operation(_with_ttl(CAS, ttl), to_bytes(key), to_bytes(value), expected)
 
     @staticmethod
     def delete_if(key: Bytes, expected: int) -> "Operation":
@@ -107,7 +122,12 @@ class Operation(NamedTuple):
 
     @staticmethod
     def incr(
-        key: Bytes, delta: int = 1, *, min: Optional[int] = None, max: Optional[int] = None
+        key: Bytes,
+        delta: int = 1,
+        *,
+        min: Optional[int] = None,
+        max: Optional[int] = None,
+        ttl: Ttl = None,
     ) -> "Operation":
         """The Answer has the new value as decimal text."""
         numbers = (delta, 0 if min is None else min, 0 if max is None else max)
@@ -118,7 +138,17 @@ class Operation(NamedTuple):
                 raise InvalidArgument(f"{name} must be between -2**63 and 2**63 - 1")
         # The tuple was released with four fields, so these two carry the options.
         options = _DELTA | (0 if min is None else _MIN) | (0 if max is None else _MAX)
-        return Operation(INCR, to_bytes(key), _NUMBERS.pack(*numbers), options)
+        return Operation(_with_ttl(INCR, ttl), to_bytes(key), _NUMBERS.pack(*numbers), options)
+
+    @staticmethod
+    def touch(key: Bytes, ttl: Duration, *, expected: Optional[int] = None) -> "Operation":
+        kind = (TOUCH if expected is None else TOUCH_IF) | ttl_ms(ttl) << _KIND_BITS
+        return Operation(kind, to_bytes(key), b"", unsigned("expected", expected or 0))
+
+    @staticmethod
+    def persist(key: Bytes, *, expected: Optional[int] = None) -> "Operation":
+        kind = PERSIST if expected is None else PERSIST_IF
+        return Operation(kind, to_bytes(key), b"", unsigned("expected", expected or 0))
 
     @property
     def writes(self) -> bool:
@@ -127,7 +157,7 @@ class Operation(NamedTuple):
     @property
     def writes_always(self) -> bool:
         """True if the operation is done whether or not the key exists."""
-        return self.kind in _WRITE_ALWAYS
+        return self.kind & _KIND_MASK in _WRITE_ALWAYS
 
 
 class BlockingCalls:
@@ -144,35 +174,48 @@ class BlockingCalls:
         """
         return self._run(Operation.get(key, stale=stale), timeout, _value)
 
-    def read(self, key: Bytes, *, timeout: Seconds = None) -> Answer:
-        """Returns the value and its version."""
-        return self._run(Operation.get(key), timeout, _answer)
+    def read(self, key: Bytes, *, stale: bool = False, timeout: Seconds = None) -> Answer:
+        """Like get(), but returns the value with its version and time to live."""
+        return self._run(Operation.get(key, stale=stale), timeout, _answer)
 
-    def put(self, key: Bytes, value: Bytes, *, timeout: Seconds = None) -> Answer:
-        """Writes the value. The Answer has the old value and the new version."""
-        return self._run(Operation.put(key, value), timeout, _answer)
+    def put(
+        self, key: Bytes, value: Bytes, *, ttl: Ttl = None, timeout: Seconds = None
+    ) -> Answer:
+        """Writes the value. The Answer has the old value and the new version.
 
-    def set(self, key: Bytes, value: Bytes, *, timeout: Seconds = None) -> Answer:
+        The key expires after `ttl`. Without `ttl`, it loses any time to live that it had.
+        """
+        return self._run(Operation.put(key, value, ttl=ttl), timeout, _answer)
+
+    def set(
+        self, key: Bytes, value: Bytes, *, ttl: Ttl = None, timeout: Seconds = None
+    ) -> Answer:
         """A faster put() that does not read the old value."""
-        return self._run(Operation.set(key, value), timeout, _answer)
+        return self._run(Operation.set(key, value, ttl=ttl), timeout, _answer)
 
-    def append(self, key: Bytes, value: Bytes, *, timeout: Seconds = None) -> Answer:
-        """Appends to the value, creating the key if necessary."""
-        return self._run(Operation.append(key, value), timeout, _answer)
+    def append(
+        self, key: Bytes, value: Bytes, *, ttl: Ttl = None, timeout: Seconds = None
+    ) -> Answer:
+        """Appends to the value, creating the key if necessary.
+
+        Without `ttl`, the key keeps its time to live.
+        """
+        return self._run(Operation.append(key, value, ttl=ttl), timeout, _answer)
 
     def delete(self, key: Bytes, *, timeout: Seconds = None) -> Answer:
         """Deletes the key. The Answer is false if the key did not exist."""
         return self._run(Operation.delete(key), timeout, _answer)
 
     def compare_and_swap(
-        self, key: Bytes, expected: int, value: Bytes, *, timeout: Seconds = None
+        self, key: Bytes, expected: int, value: Bytes, *, ttl: Ttl = None, timeout: Seconds = None
     ) -> Answer:
         """Writes the value only if the key's version is `expected`.
 
         0 means that the key must not exist. If the version differs, the Answer is false
         and has the current value and version.
         """
-        return self._run(Operation.compare_and_swap(key, expected, value), timeout, _answer)
+        operation = Operation.compare_and_swap(key, expected, value, ttl=ttl)
+        return self._run(operation, timeout, _answer)
 
     def delete_if(self, key: Bytes, expected: int, *, timeout: Seconds = None) -> Answer:
         """Deletes the key only if its version is `expected`, which must not be 0."""
@@ -185,14 +228,32 @@ class BlockingCalls:
         *,
         min: Optional[int] = None,
         max: Optional[int] = None,
+        ttl: Ttl = None,
         timeout: Seconds = None,
     ) -> int:
         """Adds `delta` to a counter and returns the new value. A missing key counts as 0.
 
         Raises Refused, and writes nothing, if the stored value is not a 64-bit decimal
         integer, or if the new one would overflow or be below `min` or above `max`.
+        `ttl` applies only if the key is new.
         """
-        return self._run(Operation.incr(key, delta, min=min, max=max), timeout, _number)
+        operation = Operation.incr(key, delta, min=min, max=max, ttl=ttl)
+        return self._run(operation, timeout, _number)
+
+    def touch(
+        self, key: Bytes, ttl: Duration, *, expected: Optional[int] = None, timeout: Seconds = None
+    ) -> Answer:
+        """Sets the time to live, and keeps the value and the version.
+
+        The Answer is false if the key does not exist, or if its version is not `expected`.
+        """
+        return self._run(Operation.touch(key, ttl, expected=expected), timeout, _answer)
+
+    def persist(
+        self, key: Bytes, *, expected: Optional[int] = None, timeout: Seconds = None
+    ) -> Answer:
+        """Like touch(), but removes the time to live."""
+        return self._run(Operation.persist(key, expected=expected), timeout, _answer)
 
 
 class AsyncCalls:
@@ -206,25 +267,32 @@ class AsyncCalls:
     ) -> Optional[bytes]:
         return await self._run(Operation.get(key, stale=stale), timeout, _value)
 
-    async def read(self, key: Bytes, *, timeout: Seconds = None) -> Answer:
-        return await self._run(Operation.get(key), timeout, _answer)
+    async def read(self, key: Bytes, *, stale: bool = False, timeout: Seconds = None) -> Answer:
+        return await self._run(Operation.get(key, stale=stale), timeout, _answer)
 
-    async def put(self, key: Bytes, value: Bytes, *, timeout: Seconds = None) -> Answer:
-        return await self._run(Operation.put(key, value), timeout, _answer)
+    async def put(
+        self, key: Bytes, value: Bytes, *, ttl: Ttl = None, timeout: Seconds = None
+    ) -> Answer:
+        return await self._run(Operation.put(key, value, ttl=ttl), timeout, _answer)
 
-    async def set(self, key: Bytes, value: Bytes, *, timeout: Seconds = None) -> Answer:
-        return await self._run(Operation.set(key, value), timeout, _answer)
+    async def set(
+        self, key: Bytes, value: Bytes, *, ttl: Ttl = None, timeout: Seconds = None
+    ) -> Answer:
+        return await self._run(Operation.set(key, value, ttl=ttl), timeout, _answer)
 
-    async def append(self, key: Bytes, value: Bytes, *, timeout: Seconds = None) -> Answer:
-        return await self._run(Operation.append(key, value), timeout, _answer)
+    async def append(
+        self, key: Bytes, value: Bytes, *, ttl: Ttl = None, timeout: Seconds = None
+    ) -> Answer:
+        return await self._run(Operation.append(key, value, ttl=ttl), timeout, _answer)
 
     async def delete(self, key: Bytes, *, timeout: Seconds = None) -> Answer:
         return await self._run(Operation.delete(key), timeout, _answer)
 
     async def compare_and_swap(
-        self, key: Bytes, expected: int, value: Bytes, *, timeout: Seconds = None
+        self, key: Bytes, expected: int, value: Bytes, *, ttl: Ttl = None, timeout: Seconds = None
     ) -> Answer:
-        return await self._run(Operation.compare_and_swap(key, expected, value), timeout, _answer)
+        operation = Operation.compare_and_swap(key, expected, value, ttl=ttl)
+        return await self._run(operation, timeout, _answer)
 
     async def delete_if(self, key: Bytes, expected: int, *, timeout: Seconds = None) -> Answer:
         return await self._run(Operation.delete_if(key, expected), timeout, _answer)
@@ -236,20 +304,41 @@ class AsyncCalls:
         *,
         min: Optional[int] = None,
         max: Optional[int] = None,
+        ttl: Ttl = None,
         timeout: Seconds = None,
     ) -> int:
-        return await self._run(Operation.incr(key, delta, min=min, max=max), timeout, _number)
+        operation = Operation.incr(key, delta, min=min, max=max, ttl=ttl)
+        return await self._run(operation, timeout, _number)
+
+    async def touch(
+        self, key: Bytes, ttl: Duration, *, expected: Optional[int] = None, timeout: Seconds = None
+    ) -> Answer:
+        return await self._run(Operation.touch(key, ttl, expected=expected), timeout, _answer)
+
+    async def persist(
+        self, key: Bytes, *, expected: Optional[int] = None, timeout: Seconds = None
+    ) -> Answer:
+        return await self._run(Operation.persist(key, expected=expected), timeout, _answer)
+
+
+def _with_ttl(kind: int, ttl: Ttl) -> int:
+    return kind if ttl is None else kind | ttl_ms(ttl) << _KIND_BITS
 
 
 def request_of(operation: Operation) -> Request:
     kind, key, value, expected = operation
+    if kind > _KIND_MASK:
+        request = request_of(Operation(kind & _KIND_MASK, key, value, expected))
+        request.options |= _TTL
+        request.ttl_ms = kind >> _KIND_BITS
+        return request
     action, stale, options = _KINDS.get(kind, (0, 0, 0))  # the library rejects action 0
     if kind == INCR:
         numbers = _NUMBERS.unpack(value)
         return Request(_SIZE, action, 0, expected, key, len(key), None, 0, 0, *numbers)
     # Fields that the kind does not take are ignored.
     length = len(value) if action in (_PUT, _APPEND) else 0
-    version = expected if options == _IF_VERSION else 0
+    version = expected if options & _IF_VERSION else 0
     return Request(_SIZE, action, stale, options, key, len(key), value, length, version)
 
 
@@ -266,9 +355,22 @@ def _number(operation: Operation, code: int, result: Any) -> int:
 
 
 def _answer(operation: Operation, code: int, result: Any) -> Answer:
-    has_value = quick.kv739_result_found(result) or operation.kind == INCR
+    kind = operation.kind & _KIND_MASK
+    has_value = kind == INCR or (kind < TOUCH and quick.kv739_result_found(result))
     value = lib.value_of(result) if has_value else None
-    return Answer(code == 0 or operation.writes_always, value, quick.kv739_result_version(result))
+    answer = Answer(code == 0 or kind in _WRITE_ALWAYS, value, quick.kv739_result_version(result))
+    expiry = kind in (GET, GET_STALE) and quick.kv739_result_expiry(result)
+    if expiry:
+        answer.ttl, answer.expiry = quick.kv739_result_ttl_ms(result) / 1000, expiry
+    return answer
+
+
+def answer_of_step(operation: Operation, result: Any) -> Answer:
+    """Converts a result within a transaction, where writes return no old values."""
+    found = quick.kv739_result_found(result)
+    if not operation.writes or operation.kind & _KIND_MASK == INCR:
+        return _answer(operation, 0 if found else 1, result)
+    return Answer(bool(found) or operation.writes_always, None, quick.kv739_result_version(result))
 
 
 def answers_of(

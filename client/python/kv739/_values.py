@@ -1,8 +1,11 @@
 """Argument and result types."""
 
+from datetime import timedelta
 from typing import NamedTuple, Optional, Union
 
 Bytes = Union[bytes, bytearray, memoryview, str]
+# A number is in seconds.
+Duration = Union[float, timedelta]
 
 
 def to_bytes(text: Bytes) -> bytes:
@@ -15,9 +18,7 @@ def to_bytes(text: Bytes) -> bytes:
     raise TypeError(f"keys and values are bytes or str, not {type(text).__name__}")
 
 
-class Answer(NamedTuple):
-    """The result of an operation. Its truth value is `done`."""
-
+class _AnswerFields(NamedTuple):
     # False if the key to read or delete did not exist, or if its version did not match.
     # `value` and `version` are then the key's current ones.
     done: bool
@@ -25,6 +26,18 @@ class Answer(NamedTuple):
     value: Optional[bytes]
     # The version that was read or written; 0 if the key does not exist.
     version: int
+
+
+class Answer(_AnswerFields):
+    """The result of an operation: (done, value, version). Its truth value is `done`.
+
+    The result of a get also has `ttl` and `expiry`, which are not part of the tuple.
+    """
+
+    # The seconds until the key expires; None if it does not.
+    ttl: Optional[float] = None
+    # A number for Compare.expiry(), not a date; 0 if the key does not expire.
+    expiry: int = 0
 
     def __bool__(self) -> bool:
         return self.done

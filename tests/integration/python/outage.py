@@ -20,6 +20,9 @@ def failure(call: Callable[[], object]) -> kv739.Error:
 
 
 client.put("outage", "")
+lock = client.lock("outage/lock", 2)
+assert lock.acquire()
+watch = client.watch("outage/quiet", timeout=1)
 print("ready", flush=True)
 unknown = failure(lambda: client.put("outage", "", timeout=1))
 assert isinstance(unknown, kv739.OutcomeUnknown), unknown
@@ -27,6 +30,10 @@ assert unknown.maybe_applied and unknown.retryable
 late = failure(lambda: client.get("outage", timeout=0.2))
 assert isinstance(late, kv739.Timeout), late
 assert late.retryable and not late.maybe_applied
+
+# A holder notices the loss without a server, and a dead watch does not look like a quiet one.
+assert lock.wait_lost(60)
+assert failure(lambda: next(watch)).retryable
 
 # Closing the client beside a call does not hide what became of it.
 ended: List[kv739.Error] = []
