@@ -3,13 +3,14 @@ kv739_tests(kv_tests PREFIX kv_
   TESTS command_test.cc directory_test.cc state_machine_test.cc scan_test.cc exactly_once_test.cc
     session_table_test.cc replay_test.cc snapshot_test.cc session_check_test.cc session_owner_test.cc
     snapshot_content_test.cc directory_groups_test.cc slots_test.cc slot_move_test.cc
+    data_model_replay_test.cc
   SECOND session_table_test.cc snapshot_content_test.cc directory_groups_test.cc
   LIBS kv739_memory_engine LABELS unit TIMEOUT 300)
 kv739_seldom(kv_tests)  # models that compute much
 kv739_tests(kv_cluster_tests PREFIX kv_
   TESTS cluster/cluster_file_test.cc cluster/find_cluster_test.cc cluster/cluster_map_test.cc
     cluster/ring_test.cc cluster/find_security_test.cc net/principal_test.cc net/stream_test.cc
-    request_frames_test.cc key_order_test.cc net/tls_reload_test.cc
+    request_frames_test.cc transaction_request_test.cc key_order_test.cc net/tls_reload_test.cc
     net/tls_context_test.cc cluster/supervisor_protocol_test.cc cluster/slot_plan_test.cc cluster/work_plan_test.cc
   LIBS kv739_memory_engine kv739_test_certificates LABELS unit)
 kv739_tests(kv_store_tests PREFIX kv_

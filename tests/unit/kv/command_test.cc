@@ -193,7 +193,7 @@ TEST(Command, OnlyActionsOfLevelFourUseTheGeneralOperation) {
     Request request{{label.action}};
     if (label.variant) request.options.Set(Option::kIfVersion, 1);
     const Command command = CommandOf(request, 1);
-    EXPECT_EQ(command.op == Op::kStep, request.level() >= kRequestLevel)
+    EXPECT_EQ(command.op >= Op::kStep, request.level() >= kRequestLevel)
         << label.name();
     EXPECT_EQ(ActionOf(command), label.action);
   }

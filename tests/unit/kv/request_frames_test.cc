@@ -34,14 +34,14 @@ void ExpectRequestBytes(FrameType type, const Request& request,
 
 void ExpectResultBytes(const Result& result, const std::string& hex) {
   std::string bytes;
-  AppendResult(result, &bytes);
+  AppendResult(result, &bytes, /*client_level=*/0);
   EXPECT_EQ(absl::BytesToHexString(bytes), hex);
   for (size_t size = 0; size <= bytes.size(); ++size) {
     Reader in({bytes.data(), size});
     Result read;
     ASSERT_EQ(ReadResult(&in, &read), size == bytes.size()) << hex;
     std::string again;
-    AppendResult(read, &again);
+    AppendResult(read, &again, /*client_level=*/0);
     EXPECT_TRUE(size < bytes.size() || again == bytes) << hex;
   }
 }
@@ -86,6 +86,21 @@ TEST(RequestFrames, ClientsCannotSendInternalOrUnknownActions) {
     EXPECT_EQ(ReadRequest(FrameType::kRequests, &in, &request, &attempt),
               known && !Label{static_cast<Action>(number)}.IsInternal())
         << number;
+  }
+}
+
+TEST(RequestFrames, OnlyNewClientsAreToldTheTimeToLive) {
+  Result sent;
+  sent.ttl_ms = 5;
+  sent.expiry = 300;
+  for (const uint32_t level : {0u, kDataModelLevel}) {
+    std::string bytes;
+    AppendResult(sent, &bytes, level);
+    EXPECT_EQ(bytes.size(), level == 0 ? 13u : 16u);
+    Reader in(bytes);
+    Result received;
+    ASSERT_TRUE(ReadResult(&in, &received) && in.done());
+    EXPECT_EQ(received.ttl_ms, level == 0 ? 0u : 5u);
   }
 }
 

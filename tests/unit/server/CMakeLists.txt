@@ -14,11 +14,13 @@ target_link_libraries(kv739_host_cluster PUBLIC kv739_server kv739_fake_disk kv7
 set(replica_tests replica/old_values_test.cc
   replica/write_gathering_test.cc replica/retreat_test.cc replica/audit_test.cc
   replica/replica_store_test.cc replica/slot_mover_test.cc replica/slot_message_test.cc
+  replica/lock_queue_test.cc
   base/disk_monitor_test.cc base/reclaim_policy_test.cc)
 kv739_tests(server_host_tests
   TESTS host/host_test.cc host/scan_host_test.cc host/quiet_host_test.cc host/host_threads_test.cc
     host/host_fault_test.cc host/host_audit_test.cc host/turn_host_test.cc ${replica_tests}
   SUPPORT host/gathering_host_test.cc host/snapshot_host_test.cc host/slots_host_test.cc
+    host/data_model_host_test.cc
   SECOND ${replica_tests}
   LIBS kv739_host_cluster LABELS unit host)
 kv739_seldom(server_host_tests)  # models that compute much
@@ -27,6 +29,8 @@ kv739_add_test(gathering_host_test server_host_tests ARGS gathering_host_test.cc
 kv739_add_test(host_snapshot_test server_host_tests ARGS snapshot_host_test.cc
   LABELS unit host TIMEOUT 300)
 kv739_add_test(slots_host_test server_host_tests ARGS slots_host_test.cc
+  LABELS unit host TIMEOUT 300)
+kv739_add_test(data_model_host_test server_host_tests ARGS data_model_host_test.cc
   LABELS unit host TIMEOUT 300)
 
 # gRPC services and the connections between nodes.

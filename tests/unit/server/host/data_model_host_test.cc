@@ -1,0 +1,447 @@
+// Expiry, transactions and watch on real hosts with three groups, while leaders
+// change and slots move.
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
+#include <algorithm>
+#include <map>
+#include <memory>
+#include <optional>
+#include <string>
+#include <utility>
+#include <variant>
+#include <vector>
+
+#include "absl/strings/str_cat.h"
+#include "kv/directory/directory.h"
+#include "kv/request/transaction.h"
+#include "kv/watch/watcher.h"
+#include "server/replica/transaction/transaction_message.h"
+#include "tests/support/host_cluster.h"
+#include "tests/support/requests.h"
+
+namespace kv739::server {
+namespace {
+
+class DataModelHostTest : public ::testing::Test {
+ protected:
+  using Action = kv::Action;
+  using Group = raft::GroupId;
+  static constexpr uint64_t kTickMs = 20;
+
+  void Start(const HostOptions& options = {},
+             uint32_t level = kv::kDataModelLevel) {
+    cluster_ = std::make_unique<testing::HostCluster>(5, options, 3);
+    for (uint64_t group = 0; group < 3; ++group)
+      cluster_->ElectLeader(Group(group));
+    ASSERT_TRUE(cluster_->Change(kv::RaiseLevel{level, 0, 77}).ok());
+    cluster_->Tick(20);
+  }
+  // A key that the group owns at the start.
+  std::string KeyIn(uint64_t group, absl::string_view prefix = "k") const {
+    for (int n = 0;; ++n) {
+      std::string key = absl::StrCat(prefix, n);
+      if (cluster_->map().OwnerOf(kv::HashSlotOf(key)) == Group(group))
+        return key;
+    }
+  }
+
+  uint64_t Send(kv::Request request) {
+    const kv::Slot slot =
+        request.IsScan() ? request.scan->slot : kv::HashSlotOf(request.key);
+    const bool named =
+        request.to_group || request.action == Action::kOpenSession;
+    const Group group =
+        named ? request.group : cluster_->newest_map()->OwnerOf(slot);
+    Operation operation{std::move(request)};
+    operation.tag = ++tag_;
+    cluster_->Submit(cluster_->ElectLeader(group), std::move(operation));
+    return tag_;
+  }
+  bool Answered(uint64_t tag) { return cluster_->answers()->Has(tag); }
+  kv::Result Await(uint64_t tag) {
+    for (int n = 0; n < 1000 && !Answered(tag); ++n) cluster_->Tick();
+    return Answered(tag) ? cluster_->answers()->Of(tag)
+                         : kv::Failure(kv::Code::kTimeout, "");
+  }
+  kv::Result Do(kv::Request request) { return Await(Send(std::move(request))); }
+
+  static kv::Step Write(Action action, std::string key, std::string value = "",
+                        kv::Millis ttl = 0) {
+    kv::Step step{action, std::move(key), std::move(value)};
+    if (ttl != 0) step.options.Set(kv::Option::kTtl, ttl);
+    return step;
+  }
+  kv::Result Put(const std::string& key, std::string value,
+                 kv::Millis ttl = 0) {
+    return Do({Write(Action::kPut, key, std::move(value), ttl)});
+  }
+  kv::Result Get(const std::string& key) { return Do({{Action::kGet, key}}); }
+  static kv::Request Steps(std::vector<kv::Step> then,
+                           std::vector<kv::Comparison> comparisons = {},
+                           std::vector<kv::Step> otherwise = {}) {
+    return *kv::TransactionRequest(
+        {std::move(comparisons), {std::move(then), std::move(otherwise)}});
+  }
+
+  void Move(const std::string& key, uint64_t to) {
+    ASSERT_TRUE(
+        cluster_->Change(kv::StartMove{{kv::HashSlotOf(key)}, Group(to)}).ok());
+  }
+  void AwaitMoves() {
+    for (int n = 0; n < 500 && !cluster_->newest_map()->moves.empty(); ++n)
+      cluster_->Tick();
+    ASSERT_TRUE(cluster_->newest_map()->moves.empty());
+    cluster_->Tick(5);
+  }
+  void ReplaceLeader(uint64_t group) {
+    const int leader = cluster_->ElectLeader(Group(group));
+    cluster_->Crash(leader);
+    for (uint64_t each = 0; each < 3; ++each)
+      cluster_->ElectLeader(Group(each));
+    cluster_->Restart(leader);
+    cluster_->Tick(3);
+  }
+  DataModelStats StatsOf(uint64_t group) {
+    return cluster_->Stats(cluster_->ElectLeader(Group(group)))
+        .replicas.at(group)
+        .data_model;
+  }
+  void ExpectNothingOpen() {
+    cluster_->Tick(50);
+    for (uint64_t group = 0; group < 3; ++group) {
+      EXPECT_EQ(StatsOf(group).prepared + StatsOf(group).decisions, 0u)
+          << group;
+    }
+  }
+  // Loses the messages that have such an item. Only those between servers are
+  // seen, so the first two groups get different leaders.
+  template <typename Item>
+  void Lose() {
+    const int first = cluster_->ElectLeader(Group(0));
+    if (cluster_->ElectLeader(Group(1)) == first) {
+      cluster_->host(first)->TransferLeadership(Group(1), {},
+                                                [](auto /*leader*/) {});
+      cluster_->Tick(5);
+    }
+    // Home learns who leads the other group.
+    Do(Steps({{Action::kGet, KeyIn(0)}, {Action::kGet, KeyIn(1)}}));
+    cluster_->SetArrivalHook([](const NodeMessage& message) {
+      if (message.kind != NodeMessage::Kind::kTransaction) return true;
+      return std::ranges::none_of(
+          DecodeTransactionMessage(message.payload)->items,
+          [](const auto& item) { return std::holds_alternative<Item>(item); });
+    });
+  }
+  void LoseNothing() { cluster_->SetArrivalHook(nullptr); }
+
+  // A watcher whose events are collected as text.
+  struct Watching {
+    std::unique_ptr<kv::Watcher> watcher;
+    std::map<uint64_t, uint64_t> calls;  // by tag
+    std::optional<kv::Result> error;
+  };
+  Watching Watch(kv::WatchOptions options) {
+    Watching watching{*kv::Watcher::Create(std::move(options))};
+    for (int n = 0;
+         n < 50 && !watching.watcher->started() && !watching.watcher->ended();
+         ++n) {
+      Exchange(&watching);
+    }
+    return watching;
+  }
+  void Exchange(Watching* watching) {
+    for (kv::Watcher::Call& call : watching->watcher->TakeCalls()) {
+      watching->calls[Send(std::move(call.request))] = call.id;
+    }
+    std::erase_if(watching->calls, [&](const auto& call) {
+      if (!Answered(call.first)) return false;
+      watching->watcher->OnResult(call.second,
+                                  cluster_->answers()->Of(call.first));
+      return true;
+    });
+  }
+  std::vector<std::string> Events(Watching* watching) {
+    std::vector<std::string> events;
+    for (uint64_t sent = 0; std::exchange(sent, tag_) != tag_;) {
+      Exchange(watching);
+      while (const auto event = watching->watcher->Next()) {
+        events.push_back(absl::StrCat(kv::NameOf(event->kind), " ", event->key,
+                                      "=", event->value));
+      }
+      Exchange(watching);
+      if (watching->watcher->HasError())
+        watching->error = watching->watcher->TakeError();
+    }
+    return events;
+  }
+
+  std::unique_ptr<testing::HostCluster> cluster_;
+  uint64_t tag_ = 1'000'000;
+};
+
+TEST_F(DataModelHostTest, AKeyIsThereUntilItsTimeIsUpWhateverTheDate) {
+  Start();
+  ASSERT_TRUE(Put("k", "v", 1000).ok());
+  cluster_->clock().SetWall(4'000'000'000'000);
+  cluster_->Tick(1000 / kTickMs - 1);
+  EXPECT_EQ(Get("k").ttl_ms, kTickMs);
+  // No tick follows, so no Expire entry has removed it.
+  cluster_->clock().Advance(30'000'000);
+  EXPECT_FALSE(Get("k").found);
+  ASSERT_TRUE(Put("k", "v", 5).ok());
+  cluster_->clock().Advance(10'000'000);
+  EXPECT_FALSE(Put("k", "w").found);
+  cluster_->Tick(10);
+  EXPECT_EQ(Get("k").value, "w");
+}
+
+TEST_F(DataModelHostTest, WhichWritesKeepTheExpiry) {
+  Start();
+  const kv::Version version = Put("k", "1", 5000).version;
+  EXPECT_EQ(Do({Write(Action::kTouch, "k", "", 9000)}).version, version);
+  EXPECT_EQ(Do({Write(Action::kIncrement, "k", "", 1)}).value, "2");
+  ASSERT_TRUE(Do({Write(Action::kAppend, "k", "0")}).ok());
+  EXPECT_GT(Get("k").ttl_ms, 8000u);
+  ASSERT_TRUE(Put("k", "1").ok());
+  EXPECT_EQ(Get("k").ttl_ms, 0u);
+  EXPECT_FALSE(Do({Write(Action::kTouch, "missing", "", 1)}).found);
+  EXPECT_FALSE(Get("missing").found);
+}
+
+TEST_F(DataModelHostTest, ElectionsAndMovesDoNotRenewAKey) {
+  Start();
+  const std::string key = KeyIn(0);
+  const uint64_t begun = cluster_->clock().MonotonicNanos();
+  ASSERT_TRUE(Put(key, "v", 8000).ok());
+  const kv::Millis expiry = Get(key).expiry;
+  cluster_->Tick(100);
+  ReplaceLeader(0);
+  Move(key, 1);
+  AwaitMoves();
+  EXPECT_EQ(Get(key).expiry, expiry);
+  while (StatsOf(1).expired_keys == 0) {
+    ASSERT_LT(cluster_->clock().MonotonicNanos() - begun, 9'200'000'000u);
+    cluster_->Tick();
+  }
+  EXPECT_GE(cluster_->clock().MonotonicNanos() - begun, 8'000'000'000u);
+  EXPECT_FALSE(Get(key).found);
+}
+
+TEST_F(DataModelHostTest, AScanOmitsKeysWhoseTimeIsUp) {
+  Start();
+  ASSERT_TRUE(Put("k", "v", 5).ok());
+  cluster_->clock().Advance(10'000'000);
+  kv::Request scan{{Action::kScan}};
+  scan.scan = std::make_shared<kv::ScanRequest>();
+  scan.scan->slot = kv::HashSlotOf("k");
+  const kv::Result result = Do(scan);
+  ASSERT_TRUE(result.ok()) << result.message;
+  EXPECT_TRUE(result.page->entries.empty());
+}
+
+TEST_F(DataModelHostTest, BelowTheFeatureLevelNothingIsWritten) {
+  Start({}, kv::kRequestLevel);
+  EXPECT_THAT(Put("k", "v", 5).message,
+              ::testing::HasSubstr("feature level 5"));
+  EXPECT_FALSE(Do(Steps({Write(Action::kPut, "k")})).ok());
+  EXPECT_FALSE(Get("k").found);
+}
+
+TEST_F(DataModelHostTest, ATransactionSpansThreeGroups) {
+  Start();
+  const std::string a = KeyIn(0), b = KeyIn(1), c = KeyIn(2);
+  const kv::Version version = Put(b, "7").version;
+  const kv::Request request =
+      Steps({Write(Action::kIncrement, b),
+             {Action::kGet, b},
+             Write(Action::kPut, a, "x"),
+             Write(Action::kPut, c, "y", 9000)},
+            {{kv::Comparison::Kind::kAbsent, a},
+             {kv::Comparison::Kind::kVersion, b, version}},
+            {{Action::kGet, c}, {Action::kGet, a}});
+  const kv::TransactionResult first =
+      *kv::DecodeTransactionResult(Do(request).value);
+  ASSERT_TRUE(first.succeeded);
+  EXPECT_EQ(first.results.at(0).value, "8");
+  EXPECT_EQ(first.results.at(0).version, Get(b).version);
+  EXPECT_EQ(first.results.at(1).value, "7");
+  EXPECT_EQ(first.results.at(2).version, Get(a).version);
+  const kv::TransactionResult second =
+      *kv::DecodeTransactionResult(Do(request).value);
+  ASSERT_FALSE(second.succeeded);
+  EXPECT_EQ(second.results.at(0).value, "y");
+  EXPECT_GT(second.results.at(0).ttl_ms, 0u);
+  EXPECT_EQ(second.results.at(1).value, "x");
+  ExpectNothingOpen();
+}
+
+TEST_F(DataModelHostTest, OneRejectedStepRejectsAll) {
+  Start();
+  const std::string a = KeyIn(0), b = KeyIn(1);
+  ASSERT_TRUE(Put(b, "text").ok());
+  const kv::Result result =
+      Do(Steps({Write(Action::kPut, a, "x"), Write(Action::kIncrement, b)}));
+  EXPECT_EQ(result.code, kv::Code::kNotANumber);
+  EXPECT_THAT(result.message, ::testing::HasSubstr("then[1]"));
+  EXPECT_FALSE(Get(a).found);
+  ASSERT_TRUE(Put(a, std::string(600'000, 'a')).ok());
+  ASSERT_TRUE(Put(b, std::string(600'000, 'b')).ok());
+  EXPECT_EQ(Do(Steps({{Action::kGet, a}, {Action::kGet, b}})).code,
+            kv::Code::kValueTooLarge);
+  ExpectNothingOpen();
+}
+
+TEST_F(DataModelHostTest,
+       ARetryGetsTheFirstAnswerEvenWhenTheKeysHaveMovedTogether) {
+  Start();
+  const std::string a = KeyIn(0), b = KeyIn(1);
+  kv::Request open{{Action::kOpenSession}};
+  open.group = Group(0);
+  kv::Request request =
+      Steps({Write(Action::kIncrement, a), Write(Action::kIncrement, b)});
+  request.session = Do(open).session;
+  request.sequence = request.floor = 1;
+  const kv::Result first = Do(request);
+  ASSERT_TRUE(first.ok()) << first.message;
+  EXPECT_EQ(Do(request).value, first.value);
+  Move(b, 0);
+  AwaitMoves();
+  EXPECT_EQ(Do(request).value, first.value);
+  EXPECT_EQ(Get(b).value, "1");
+  ExpectNothingOpen();
+}
+
+TEST_F(DataModelHostTest, ReadingAcrossGroupsNeedsNoEntry) {
+  Start();
+  const std::string a = KeyIn(0), b = KeyIn(1);
+  ASSERT_TRUE(Put(b, "v").ok());
+  cluster_->Tick(5);
+  const auto before = cluster_->Hash(0, Group(1)).index;
+  const kv::Result result = Do(Steps({{Action::kGet, a}, {Action::kGet, b}}));
+  EXPECT_EQ(kv::DecodeTransactionResult(result.value)->results.at(1).value,
+            "v");
+  cluster_->Tick(5);
+  EXPECT_EQ(cluster_->Hash(0, Group(1)).index, before);
+}
+
+TEST_F(DataModelHostTest, ReadsWritesAndFencesWaitForAnIntent) {
+  Start();
+  const std::string a = KeyIn(0), b = KeyIn(1);
+  Lose<kv::Finish>();
+  ASSERT_TRUE(
+      Do(Steps({Write(Action::kPut, a, "x"), Write(Action::kPut, b, "x")}))
+          .swapped);
+  const uint64_t get = Send({{Action::kGet, b}});
+  const uint64_t append = Send({Write(Action::kAppend, b, "y")});
+  kv::Request scan{{Action::kScan}};
+  scan.scan = std::make_shared<kv::ScanRequest>();
+  scan.scan->slot = kv::HashSlotOf(b);
+  const uint64_t page = Send(scan);
+  cluster_->Tick(5);
+  EXPECT_FALSE(Answered(get) || Answered(append) || Answered(page));
+  LoseNothing();
+  EXPECT_EQ(Await(get).value, "x");
+  EXPECT_EQ(Await(append).value, "x");
+  EXPECT_EQ(Await(page).page->entries.at(0).key, b);
+
+  Lose<kv::Finish>();
+  ASSERT_TRUE(
+      Do(Steps({Write(Action::kPut, a, "z"), Write(Action::kPut, b, "z")}))
+          .swapped);
+  Move(b, 2);
+  cluster_->Tick(60);
+  EXPECT_FALSE(cluster_->newest_map()->moves.empty());
+  EXPECT_THAT(Get(b).message, ::testing::HasSubstr("waits for group 0"));
+  EXPECT_EQ(StatsOf(1).oldest_intent.value_or(OldestIntent()).key, b);
+  LoseNothing();
+  AwaitMoves();
+  EXPECT_EQ(Get(b).value, "z");
+}
+
+TEST_F(DataModelHostTest, TheNextLeadersFinishADecidedTransaction) {
+  Start();
+  const std::string a = KeyIn(0), b = KeyIn(1);
+  Lose<kv::Finish>();
+  ASSERT_TRUE(
+      Do(Steps({Write(Action::kPut, a, "x"), Write(Action::kPut, b, "x")}))
+          .swapped);
+  ReplaceLeader(0);
+  ReplaceLeader(1);
+  LoseNothing();
+  ExpectNothingOpen();
+  EXPECT_EQ(Get(b).value, "x");
+}
+
+TEST_F(DataModelHostTest, AnUndecidedTransactionIsDroppedWhenHomesLeaderDies) {
+  Start();
+  const std::string a = KeyIn(0), b = KeyIn(1);
+  Lose<PartReply>();
+  Send(Steps({Write(Action::kPut, a, "x"), Write(Action::kPut, b, "x")}));
+  cluster_->Tick(3);
+  ASSERT_EQ(StatsOf(1).prepared, 1u);
+  ReplaceLeader(0);
+  LoseNothing();
+  ExpectNothingOpen();
+  EXPECT_FALSE(Get(a).found || Get(b).found);
+}
+
+TEST_F(DataModelHostTest, AWatchFollowsAKeyThatLeavesAndReturns) {
+  Start();
+  const std::string key = KeyIn(0);
+  Watching all = Watch({.prefix = "k"});
+  Watching one = Watch({.prefix = key, .exact = true});
+  std::vector<std::string> expected;
+  for (const uint64_t to : {2, 1, 0}) {
+    ASSERT_TRUE(Put(key, absl::StrCat(to)).ok());
+    expected.push_back(absl::StrCat("put ", key, "=", to));
+    Move(key, to);
+    AwaitMoves();
+  }
+  ASSERT_TRUE(Put("other", "v").ok());
+  ASSERT_TRUE(Do({Write(Action::kTouch, key, "", 5)}).found);
+  cluster_->Tick(5);
+  expected.push_back(absl::StrCat("touched ", key, "=0"));
+  expected.push_back(absl::StrCat("expired ", key, "="));
+  EXPECT_EQ(Events(&all), expected);
+  EXPECT_EQ(Events(&one), expected);
+}
+
+TEST_F(DataModelHostTest, AListingIsFollowedByItsChangesAlsoFromACursor) {
+  using ::testing::ElementsAre;
+  Start();
+  ASSERT_TRUE(Put("ka", "1").ok());
+  Watching watching = Watch({.prefix = "k", .list = true});
+  ASSERT_TRUE(Put("ka", "2").ok());
+  EXPECT_THAT(Events(&watching), ElementsAre("put ka=2", "synced ="));
+  ASSERT_TRUE(Do({{Action::kDelete, "kb"}}).ok());
+  ASSERT_TRUE(Do({{Action::kDelete, "ka"}}).found);
+  ReplaceLeader(cluster_->map().OwnerOf(kv::HashSlotOf("ka")).value());
+  Watching resumed =
+      Watch({.prefix = "k", .cursor = watching.watcher->Cursor()});
+  EXPECT_THAT(Events(&resumed), ElementsAre("delete ka="));
+}
+
+TEST_F(DataModelHostTest, AWatchThatWasAwayTooLongIsToldSoOrListsAgain) {
+  HostOptions options;
+  options.feed.keep_ms = 300;
+  options.feed.memory_bytes = 0;
+  Start(options);
+  const std::string cursor = Watch({.prefix = "k"}).watcher->Cursor();
+  ASSERT_TRUE(Put("k", "1").ok());
+  cluster_->Tick(40);
+  Watching late = Watch({.prefix = "k", .cursor = cursor});
+  EXPECT_THAT(Events(&late), ::testing::IsEmpty());
+  EXPECT_EQ(late.error.value_or(kv::Result()).code, kv::Code::kGone);
+  Watching again = Watch({.prefix = "k", .relist = true, .cursor = cursor});
+  EXPECT_THAT(Events(&again),
+              ::testing::ElementsAre("reset =", "put k=1", "synced ="));
+  cluster_->clock().Advance(uint64_t{kv::kMaxFeedWaitMs} * 1'000'000);
+  cluster_->Tick(20);
+  cluster_->clock().Advance(options.feed.lifetime_ms() * 1'000'000);
+  cluster_->Tick(60);
+  EXPECT_EQ(StatsOf(0).subscriptions + StatsOf(0).feed_bytes, 0u);
+}
+
+}  // namespace
+}  // namespace kv739::server
