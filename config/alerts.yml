@@ -133,3 +133,20 @@ groups:
         annotations:
           summary: "follower {{ $labels.peer }} of group {{ $labels.group }} is stalled, {{ $value }} entries behind"
           runbook: docs/operating/runbooks.md#kv739followerstandsstill
+
+      # Normally a transaction across groups holds its keys for milliseconds.
+      - alert: Kv739TransactionStuck
+        expr: max by (job, group) (kv739_transaction_oldest_intent_seconds) >= 10
+        labels: {severity: critical}
+        annotations:
+          summary: "a transaction has blocked keys of group {{ $labels.group }} for {{ $value | humanizeDuration }}; run kv739 status"
+          runbook: docs/operating/runbooks.md#kv739transactionstuck
+
+      # At 10 s the leader rejects writes with a time to live.
+      - alert: Kv739ExpiryBacklog
+        expr: max by (job, group) (kv739_expiry_backlog_seconds) >= 5
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "group {{ $labels.group }} is {{ $value | humanizeDuration }} behind in removing expired keys"
+          runbook: docs/operating/runbooks.md#kv739expirybacklog

@@ -22,6 +22,12 @@ Labels GroupLabel(raft::GroupId group) {
   return {{"group", absl::StrCat(group.value())}};
 }
 
+// The entries that replicas propose for themselves are not requests.
+bool IsRequestLabel(kv::Label label) {
+  return label.action != kv::Action::kControl &&
+         label.action != kv::Action::kDecide;
+}
+
 // Adds samples to one family.
 class Family {
  public:
@@ -92,6 +98,7 @@ class Builder {
             source.host_timeouts);
     if (source.host) {
       Replicas(source.host->replicas);
+      DataModel(source.host->replicas);
       Requests(*source.host);
       Host(*source.host);
     }
@@ -150,6 +157,7 @@ class Builder {
   void ByOutcome(const char* name, const char* help, const T& counts) {
     Family family(&out_, MetricType::Counter, name, help);
     for (const kv::Label label : kv::AllLabels()) {
+      if (!IsRequestLabel(label)) continue;
       for (const kv::Code code : kv::kCodes) {
         const uint64_t count = counts[label.index()][static_cast<size_t>(code)];
         // The later codes are rare here, and appear with their first use.
@@ -192,6 +200,7 @@ class Builder {
 
   void Replicas(const std::vector<ReplicaStats>& replicas);
   void Snapshots(const std::vector<ReplicaStats>& replicas);
+  void DataModel(const std::vector<ReplicaStats>& replicas);
   void Requests(const HostStats& host);
   void FrontEnds(const RequestCounts& counts);
   void Host(const HostStats& host);
@@ -370,11 +379,63 @@ void Builder::Snapshots(const std::vector<ReplicaStats>& replicas) {
       [](const R& r) { return r.receiving ? 1 : 0; });
 }
 
+void Builder::DataModel(const std::vector<ReplicaStats>& replicas) {
+  using D = DataModelStats;
+  constexpr auto kGauge = MetricType::Gauge;
+  constexpr auto kCounter = MetricType::Counter;
+  const auto add = [&](MetricType type, const char* name, const char* help,
+                       auto value) {
+    PerGroup(replicas, type, name, help, [value](const ReplicaStats& r) {
+      return std::invoke(value, r.data_model);
+    });
+  };
+  const auto seconds = [](uint64_t ms) {
+    return static_cast<double>(ms) / 1000;
+  };
+  add(kCounter, "kv739_expired_keys_total",
+      "Keys that this replica removed because their time to live had ended.",
+      &D::expired_keys);
+  add(kGauge, "kv739_expiry_backlog_seconds",
+      "How far the leader is behind in removing expired keys.",
+      [&](const D& d) { return seconds(d.expiry_backlog_ms); });
+  add(kCounter, "kv739_transactions_across_groups_total",
+      "Transactions across groups that this replica coordinated as leader.",
+      &D::transactions_across_groups);
+  add(kCounter, "kv739_transaction_retries_total",
+      "Attempts that this replica repeated for transactions across groups.",
+      &D::transaction_retries);
+  add(kGauge, "kv739_transactions_prepared",
+      "Transactions that hold keys of this group until their home group "
+      "reports the outcome.",
+      &D::prepared);
+  add(kGauge, "kv739_transaction_decisions",
+      "Outcomes that this group keeps until the other groups confirm them.",
+      &D::decisions);
+  add(kGauge, "kv739_transaction_lock_waiters",
+      "Requests that wait at the leader for keys that a transaction holds.",
+      &D::lock_waiters);
+  add(kGauge, "kv739_transaction_oldest_intent_seconds",
+      "How long the leader has seen the oldest prepared transaction hold its "
+      "keys.",
+      [&](const D& d) {
+        return seconds(d.oldest_intent ? d.oldest_intent->ms : 0);
+      });
+  add(kGauge, "kv739_watch_subscriptions",
+      "Keys and prefixes for which the group records events.",
+      &D::subscriptions);
+  add(kGauge, "kv739_watch_feed_bytes",
+      "Size of the events that the group keeps for watchers.", &D::feed_bytes);
+  add(kGauge, "kv739_watch_waiting_requests",
+      "Watch requests that wait at the leader for an event.",
+      &D::watch_waiters);
+}
+
 void Builder::Requests(const HostStats& host) {
   {
     Family latency(&out_, MetricType::Histogram, "raft_request_latency_seconds",
                    "Time from the arrival of a request to its response.");
     for (const kv::Label label : kv::AllLabels()) {
+      if (!IsRequestLabel(label) || label.IsLongPoll()) continue;
       const size_t op = label.index();
       latency.AddHistogram({{"op", label.name()}}, host.latency_us[op].counts(),
                            host.latency_us[op].sum(), kMicrosecond);

@@ -243,3 +243,33 @@ tests:
         alertname: Kv739SlotsFenced
       - eval_time: 5m
         alertname: Kv739GroupWithoutLeader
+
+  # In group 1, a transaction holds its keys from the second minute on. Group 0
+  # has a short burst of expiries, and later a lasting backlog.
+  - interval: 15s
+    input_series:
+      - series: kv739_transaction_oldest_intent_seconds{job="kv739", instance="A", group="1"}
+        values: 0.2x7 15+15x12
+      - series: kv739_transaction_oldest_intent_seconds{job="kv739", instance="B", group="1"}
+        values: 0x20
+      - series: kv739_expiry_backlog_seconds{job="kv739", instance="A", group="0"}
+        values: 0 8 8 0x5 12x11
+    alert_rule_test:
+      - eval_time: 1m
+        alertname: Kv739TransactionStuck
+      - eval_time: 2m
+        alertname: Kv739TransactionStuck
+        exp_alerts:
+          - exp_labels: {severity: critical, job: kv739, group: "1"}
+            exp_annotations:
+              summary: a transaction has blocked keys of group 1 for 15s; run kv739 status
+              runbook: docs/operating/runbooks.md#kv739transactionstuck
+      - eval_time: 30s
+        alertname: Kv739ExpiryBacklog
+      - eval_time: 4m
+        alertname: Kv739ExpiryBacklog
+        exp_alerts:
+          - exp_labels: {severity: warning, job: kv739, group: "0"}
+            exp_annotations:
+              summary: group 0 is 12s behind in removing expired keys
+              runbook: docs/operating/runbooks.md#kv739expirybacklog

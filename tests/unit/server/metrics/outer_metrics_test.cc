@@ -128,7 +128,19 @@ HostStats FullStats() {
   leader.pending_reads = 6;
   leader.elections_started = 3;
   leader.elections_won = 2;
+  leader.data_model = {.expired_keys = 21,
+                       .prepared = 22,
+                       .decisions = 23,
+                       .subscriptions = 24,
+                       .feed_bytes = 25,
+                       .expiry_backlog_ms = 2600,
+                       .transactions_across_groups = 27,
+                       .transaction_retries = 28,
+                       .lock_waiters = 29,
+                       .oldest_intent = OldestIntent{.ms = 3500},
+                       .watch_waiters = 31};
   ReplicaStats follower = leader;
+  follower.data_model = {};
   follower.group = raft::GroupId(12);
   follower.core.soft = {raft::Role::kFollower, raft::Term(9), raft::NodeId()};
   follower.core.hard.term = raft::Term(9);
@@ -274,6 +286,36 @@ TEST(Metrics, TellEverythingUnderItsName) {
                      samples["process_start_time_seconds"];
   EXPECT_GE(age, -2);
   EXPECT_LE(age, 120);
+}
+
+TEST(Metrics, CoverExpiryTransactionsAndWatches) {
+  FakeNode node;
+  const auto server = node.Start();
+  const std::string body = BodyOf(Get(server->port()));
+  const auto samples = Samples(body);
+  for (const auto& [name, value] : std::map<std::string, double>{
+           {"kv739_expired_keys_total", 21},
+           {"kv739_transactions_prepared", 22},
+           {"kv739_transaction_decisions", 23},
+           {"kv739_watch_subscriptions", 24},
+           {"kv739_watch_feed_bytes", 25},
+           {"kv739_expiry_backlog_seconds", 2.6},
+           {"kv739_transactions_across_groups_total", 27},
+           {"kv739_transaction_retries_total", 28},
+           {"kv739_transaction_lock_waiters", 29},
+           {"kv739_transaction_oldest_intent_seconds", 3.5},
+           {"kv739_watch_waiting_requests", 31}}) {
+    EXPECT_DOUBLE_EQ(samples.at(name + R"({group="0"})"), value) << name;
+    EXPECT_EQ(samples.at(name + R"({group="12"})"), 0) << name;
+  }
+  EXPECT_THAT(body, Not(HasSubstr(R"(op="control")")));
+  EXPECT_THAT(body, Not(HasSubstr(R"(op="decide")")));
+  // A long poll is counted, but its time is not latency.
+  EXPECT_TRUE(
+      samples.contains(R"(kv739_requests_total{op="watch",code="ok"})"));
+  const std::string latency = "raft_request_latency_seconds_count";
+  EXPECT_FALSE(samples.contains(latency + R"({op="watch"})"));
+  EXPECT_TRUE(samples.contains(latency + R"({op="transaction"})"));
 }
 
 TEST(Metrics, PassPrometheusOwnLinter) {
