@@ -149,7 +149,8 @@ int Status(Context& context, bool wait) {
   if (std::string warning = context.ExpiryWarning(); !warning.empty()) {
     view.notices.push_back(std::move(warning));
   }
-  context.Show(StatusText(view, context.UseColor()), StatusJson(view));
+  context.Show(StatusText(view, context.UseColor()),
+               StatusJson(view, /*with_keys=*/true));
   if (!wait) return StatusExit(view);
   if (view.AllGroupsLed() && view.outages.empty()) return kOk;
   if (!context.options.json) {

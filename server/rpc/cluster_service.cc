@@ -42,6 +42,18 @@ void EncodeTransfer(const SnapshotTransferStats& stats,
   out->set_seconds(static_cast<double>(stats.nanos) * 1e-9);
 }
 
+void EncodeDataModel(const DataModelStats& stats, v1::ReplicaStatus* out) {
+  out->set_expiry_backlog_seconds(static_cast<double>(stats.expiry_backlog_ms) /
+                                  1000);
+  if (!stats.oldest_intent) return;
+  v1::OpenTransaction* const oldest = out->mutable_oldest_transaction();
+  oldest->set_home(stats.oldest_intent->home.value());
+  oldest->set_seconds(static_cast<double>(stats.oldest_intent->ms) / 1000);
+  oldest->set_keys(stats.oldest_intent->keys);
+  oldest->set_key(stats.oldest_intent->key);
+  oldest->set_others(stats.prepared - 1);
+}
+
 }  // namespace
 
 void EncodeMap(const kv::ClusterMap& map, v1::GetMapResponse* out) {
@@ -153,6 +165,7 @@ void EncodeReplica(const ReplicaStats& stats, uint32_t tick_ms,
   out->set_sessions(stats.sessions);
   out->set_snapshot_index(stats.snapshot_index.value());
   out->set_fault(stats.fault);
+  EncodeDataModel(stats.data_model, out);
   if (stats.receiving) {
     EncodeTransfer(*stats.receiving, out->mutable_receiving());
   }
@@ -221,15 +234,14 @@ void ClusterService::GetStatus(StatusPool::Call* call) {
                               "too many calls are in progress"));
     return;
   }
+  const absl::Status may =
+      loop_->callers()->Check(call->context(), CallerMust::kRead);
   // Both name keys.
-  if (call->request().load() || call->request().log_lines() > 0) {
-    const absl::Status may =
-        loop_->callers()->Check(call->context(), CallerMust::kRead);
-    if (!may.ok()) {
-      loop_->callers()->NoteRefused(call->context(), "Cluster.GetStatus", may);
-      call->Finish(ToGrpcStatus(may));
-      return;
-    }
+  if (!may.ok() &&
+      (call->request().load() || call->request().log_lines() > 0)) {
+    loop_->callers()->NoteRefused(call->context(), "Cluster.GetStatus", may);
+    call->Finish(ToGrpcStatus(may));
+    return;
   }
   // The handler answers on a thread of its choice, maybe when this service is
   // gone: the answer is made of copies.
@@ -245,7 +257,7 @@ void ClusterService::GetStatus(StatusPool::Call* call) {
        id = node_.id, address = node_.address, healthy, uptime,
        tick_ms = node_.tick_ms, load = call->request().load(),
        log_lines = call->request().log_lines(), now = loop_->now_nanos(),
-       problems = std::move(problems),
+       names_keys = may.ok(), problems = std::move(problems),
        notices = std::move(notices)](HostStats stats) {
         v1::GetStatusResponse& out = call->response();
         out.set_cluster_id(cluster);
@@ -271,6 +283,8 @@ void ClusterService::GetStatus(StatusPool::Call* call) {
         for (const ReplicaStats& replica : stats.replicas) {
           v1::ReplicaStatus* const status = out.add_replicas();
           EncodeReplica(replica, tick_ms, status);
+          if (!names_keys && status->has_oldest_transaction())
+            status->mutable_oldest_transaction()->clear_key();
           if (load && status->role() == v1::LEADER) {
             EncodeLoad(LoadOf(stats.sample, replica.group, now),
                        status->mutable_load());

@@ -12,11 +12,6 @@
 namespace kv739::admin {
 namespace {
 
-std::string RestoreAdvice(uint64_t group) {
-  return absl::StrCat("start a majority of the servers of group ", group,
-                      ", and check the network between them");
-}
-
 std::string DestinationAdvice(const ClusterView& view, const MoveView& move) {
   std::string advice = RestoreAdvice(move.to);
   const GroupView* destination = view.FindGroup(move.to);
@@ -46,8 +41,7 @@ std::optional<Outage> OutageOfMove(const ClusterView& view,
   if (!destination.empty()) {
     outage.advice = DestinationAdvice(view, move);
   } else if (move.blocked_by.empty()) {
-    outage.advice = absl::StrCat("check the network between the servers of ",
-                                 "groups ", move.from, " and ", move.to);
+    outage.advice = NetworkAdvice(move.from, move.to);
   } else {
     outage.advice =
         RestoreAdvice(WhyLeaderless(view, move.from).empty() ? 0 : move.from);
@@ -81,6 +75,16 @@ void AddAbortedFences(const ClusterAnswers& answers, const ServerAnswer& server,
 }
 
 }  // namespace
+
+std::string RestoreAdvice(uint64_t group) {
+  return absl::StrCat("start a majority of the servers of group ", group,
+                      ", and check the network between them");
+}
+
+std::string NetworkAdvice(uint64_t group, uint64_t other) {
+  return absl::StrCat("check the network between the servers of groups ", group,
+                      " and ", other);
+}
 
 std::string WhyLeaderless(const ClusterView& view, uint64_t group) {
   const GroupView* found = view.FindGroup(group);

@@ -13,6 +13,11 @@
 
 namespace kv739::admin {
 
+// What to do for a group without a leader, and for two groups that have leaders
+// but do not hear each other.
+std::string RestoreAdvice(uint64_t group);
+std::string NetworkAdvice(uint64_t group, uint64_t other);
+
 // "group 2 has no majority (2 of 5 voters reachable)", "group 2 has no leader";
 // "" if it has a leader, or is not in the map.
 std::string WhyLeaderless(const ClusterView& view, uint64_t group);

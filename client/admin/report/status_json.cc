@@ -1,6 +1,7 @@
 #include "client/admin/report/status_json.h"
 
 #include "client/admin/report/text.h"
+#include "client/admin/report/value_json.h"
 
 namespace kv739::admin {
 namespace {
@@ -25,6 +26,18 @@ Json OutageJson(const Outage& outage) {
           {"move", outage.move == 0 ? Json(nullptr) : Json(outage.move)},
           {"reason", outage.reason},
           {"advice", outage.advice}};
+}
+
+Json StuckJson(const StuckTransaction& stuck, bool with_keys) {
+  const bool named = with_keys && !stuck.key.empty();
+  return {{"group", stuck.group},
+          {"home", stuck.home},
+          {"seconds", stuck.seconds},
+          {"keys", stuck.keys},
+          {"key", named ? ValueJson(stuck.key) : Json(nullptr)},
+          {"other_transactions", stuck.others},
+          {"reason", stuck.reason},
+          {"advice", stuck.advice}};
 }
 
 Json TransferJson(const TransferView& transfer) {
@@ -96,7 +109,7 @@ std::string StateOf(const ServerView& server) {
   return server.spare ? "spare" : "up";
 }
 
-Json StatusJson(const ClusterView& view) {
+Json StatusJson(const ClusterView& view, bool with_keys) {
   Json json = {{"verdict", VerdictName(view.verdict)},
                {"problems", view.problems},
                {"changes", view.changes},
@@ -118,6 +131,10 @@ Json StatusJson(const ClusterView& view) {
   json["outages"] = Json::array();
   for (const Outage& outage : view.outages) {
     json["outages"].push_back(OutageJson(outage));
+  }
+  json["stuck_transactions"] = Json::array();
+  for (const StuckTransaction& stuck : view.stuck_transactions) {
+    json["stuck_transactions"].push_back(StuckJson(stuck, with_keys));
   }
   json["moves"] = Json::array();
   for (const MoveView& move : view.moves) {

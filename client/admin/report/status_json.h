@@ -9,7 +9,9 @@
 
 namespace kv739::admin {
 
-nlohmann::ordered_json StatusJson(const ClusterView& view);
+// `with_keys` is for a view that was fetched with the reader's own credentials.
+nlohmann::ordered_json StatusJson(const ClusterView& view,
+                                  bool with_keys = false);
 nlohmann::ordered_json ServersJson(const ClusterView& view);
 // One word: "up", "spare", "unreachable", ...
 std::string StateOf(const ServerView& server);

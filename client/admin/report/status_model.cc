@@ -9,6 +9,7 @@
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_join.h"
 #include "client/admin/report/outages.h"
+#include "client/admin/report/stuck_transactions.h"
 #include "client/admin/report/survivors.h"
 #include "client/admin/report/text.h"
 
@@ -17,6 +18,8 @@ namespace {
 
 // A move that has got nothing for so long needs somebody.
 constexpr double kStuckSeconds = 600;
+// With this backlog, a leader rejects writes with a time to live.
+constexpr double kMaxExpiryBacklogSeconds = 10;
 
 // Looks up answers by node id for the time of one BuildView.
 class Index {
@@ -447,6 +450,22 @@ void AddServerProblems(const ClusterAnswers& answers, ClusterView* view) {
   }
 }
 
+// Requests can fail although every group has a leader.
+void AddKeyProblems(const ClusterAnswers& answers, ClusterView* view) {
+  view->stuck_transactions = FindStuckTransactions(answers, *view);
+  for (const StuckTransaction& stuck : view->stuck_transactions) {
+    view->problems.push_back(StuckSummary(stuck));
+  }
+  for (const auto& [group, leader] : LeadersOf(answers)) {
+    const double backlog = leader.replica->expiry_backlog_seconds();
+    if (backlog < kMaxExpiryBacklogSeconds) continue;
+    view->problems.push_back(absl::StrFormat(
+        "group %d is %.0f s behind in removing expired keys, and rejects "
+        "writes with a time to live",
+        group, backlog));
+  }
+}
+
 }  // namespace
 
 std::string NodeStateName(v1::NodeState state) {
@@ -527,6 +546,7 @@ ClusterView BuildView(const ClusterAnswers& answers,
       if (move.stalled_seconds < kStuckSeconds) continue;
       view.problems.push_back(MoveText(move));
     }
+    AddKeyProblems(answers, &view);
     view.outages = FindOutages(answers, view);
     if (!view.outages.empty()) {
       view.problems.insert(view.problems.begin(),

@@ -116,6 +116,18 @@ struct Outage {
   std::string advice;
 };
 
+// A group's oldest open transaction, if its keys have waited for seconds.
+struct StuckTransaction {
+  uint64_t group = 0;  // of the keys
+  uint64_t home = 0;   // the group that decides the outcome
+  double seconds = 0;
+  uint64_t keys = 0;
+  std::string key;      // one of them; empty unless the caller may read all
+  uint64_t others = 0;  // further open transactions in the group
+  std::string reason;
+  std::string advice;
+};
+
 struct ClusterView {
   uint64_t cluster_id = 0;
   uint64_t epoch = 0;
@@ -125,6 +137,7 @@ struct ClusterView {
   std::vector<GroupView> groups;
   std::vector<MoveView> moves;  // that are open
   std::vector<Outage> outages;  // no slot is in two of them
+  std::vector<StuckTransaction> stuck_transactions;
   // "on", "paused" or "held"; and what is done about groups and slots, or what
   // that waits for, as the leader of group 0 says.
   std::string balancing;

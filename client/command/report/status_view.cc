@@ -7,6 +7,7 @@
 #include "absl/time/time.h"
 #include "client/admin/report/outages.h"
 #include "client/admin/report/status_json.h"
+#include "client/admin/report/stuck_transactions.h"
 #include "client/admin/report/text.h"
 #include "client/command/report/table.h"
 
@@ -167,6 +168,11 @@ std::string StatusText(const ClusterView& view, bool use_color) {
   outages.reserve(view.outages.size());
   for (const Outage& one : view.outages) outages.push_back(OutageText(one));
   add_some(outages, kShownProblems, "more outage", Color::kRed);
+  std::vector<std::string> waiting;
+  waiting.reserve(view.stuck_transactions.size());
+  for (const admin::StuckTransaction& one : view.stuck_transactions)
+    waiting.push_back(StuckText(one));
+  add_some(waiting, kShownProblems, "more stuck transaction", Color::kRed);
   add_some(view.changes, kShownChanges, "more change", Color::kYellow);
   for (const std::string& notice : view.notices) add(notice, Color::kYellow);
   if (!view.balancing_note.empty()) add(view.balancing_note, Color::kYellow);

@@ -93,6 +93,43 @@ TEST_F(StatusTest, ADeadServerIsARowAndTheClusterDegraded) {
   EXPECT_EQ(status["servers"][2]["reachable"], false);
 }
 
+TEST_F(StatusTest, KeysThatWaitForATransactionDegradeTheCluster) {
+  Start({kUp, kUp, kUp});
+  v1::OpenTransaction* const open =
+      cluster_->status(0)->mutable_replicas(0)->mutable_oldest_transaction();
+  open->set_home(2);
+  open->set_keys(3);
+  open->set_key("a\nb");
+  open->set_others(4);
+  open->set_seconds(1);
+  EXPECT_EQ(StatusJson(kOk)["stuck_transactions"], json::array());
+
+  open->set_seconds(12);
+  const Ran ran = Kv739({"status"});
+  EXPECT_EQ(ran.exit, kDegraded);
+  EXPECT_THAT(
+      ran.out,
+      HasSubstr("DEGRADED: 3 keys of group 0 wait for a transaction of group "
+                "2\n3 keys of group 0 wait for a transaction of group 2 (for "
+                "12 s; first key \"a\\nb\"; 4 more open transactions): group 2 "
+                "has not reported the outcome; check the network between the "
+                "servers of groups 0 and 2\n"));
+  const json stuck = StatusJson(kDegraded)["stuck_transactions"][0];
+  EXPECT_EQ(stuck["home"], 2);
+  EXPECT_EQ(stuck["keys"], 3);
+  EXPECT_EQ(stuck["key"], "a\nb");
+}
+
+TEST_F(StatusTest, AnExpiryBacklogThatRejectsWritesDegradesTheCluster) {
+  Start({kUp, kUp, kUp});
+  v1::ReplicaStatus* const leader = cluster_->status(0)->mutable_replicas(0);
+  leader->set_expiry_backlog_seconds(2);
+  EXPECT_EQ(Kv739({"status"}).exit, kOk);
+  leader->set_expiry_backlog_seconds(11);
+  EXPECT_THAT(Kv739({"status"}).out,
+              HasSubstr("DEGRADED: group 0 is 11 s behind in removing"));
+}
+
 TEST_F(StatusTest, TheLagOfADeadFormerLeaderIsUnknown) {
   Start({kDown, kUp, kUp});
   cluster_->status(1)->mutable_replicas(0)->mutable_peers(0)->set_match(0);

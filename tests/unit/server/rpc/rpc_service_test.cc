@@ -427,6 +427,9 @@ TEST_F(RpcServiceTest, StatusShowsReplicas) {
                                 .recently_active = true,
                                 .silent_ticks = 3});
   replica.fault = "its state cannot be read";
+  replica.data_model.prepared = 3;
+  replica.data_model.oldest_intent = {4500, raft::GroupId(2), "k", 6};
+  replica.data_model.expiry_backlog_ms = 1500;
   handler_.stats.replicas.push_back(replica);
   handler_.stats.map_epoch = 5;
   RpcServerOptions options = TestOptions();
@@ -452,6 +455,13 @@ TEST_F(RpcServiceTest, StatusShowsReplicas) {
   EXPECT_EQ(response.replicas(0).peers(0).match(), 19u);
   EXPECT_EQ(response.replicas(0).peers(0).silent_ms(), 21u);
   EXPECT_EQ(response.replicas(0).fault(), "its state cannot be read");
+  const v1::OpenTransaction& oldest = response.replicas(0).oldest_transaction();
+  EXPECT_EQ(oldest.home(), 2u);
+  EXPECT_EQ(oldest.seconds(), 4.5);
+  EXPECT_EQ(oldest.key(), "k");
+  EXPECT_EQ(oldest.keys(), 6u);
+  EXPECT_EQ(oldest.others(), 2u);
+  EXPECT_EQ(response.replicas(0).expiry_backlog_seconds(), 1.5);
   ASSERT_EQ(response.problems_size(), 1);
   EXPECT_EQ(response.problems(0), "the disk is full");
 }
