@@ -260,6 +260,7 @@ std::vector<TcpTransport::Peer> RpcServer::PeersOf(const kv::ClusterMap& map) {
 
 void RpcServer::OnTick() {
   ++ticks_;
+  key_value_->Tick();
   UpdatePeers(handler_->map());
   const bool time_is_up =
       std::any_of(left_until_.begin(), left_until_.end(),

@@ -16,6 +16,7 @@
 #include "client/lib739kv.h"
 #include "kv/request/request.h"
 #include "tests/integration/tls_cluster.h"
+#include "tests/support/grpc_requests.h"
 #include "tests/support/requests.h"
 
 namespace kv739::test {
@@ -30,18 +31,31 @@ struct Reaction {
   std::string text;
 };
 
-// One request. Scans take the key as their prefix.
+constexpr int kWalkTtlMs = 600'000;
+
+// One request. Scans and watches take the key as their prefix. A transaction
+// reads or writes it.
 struct Ask {
   kv::Label label;
   std::string user;
   std::string key;
   int timeout_ms = 30'000;
+  bool with_ttl = false;
 
   const kv::ActionRow& row() const { return kv::RowOf(label.action); }
   bool has_key() const { return kv::Step{label.action}.HasKey(); }
   bool is_scan() const { return label.action == kv::Action::kScan; }
+  bool is_transaction() const { return kv::Step{label.action}.IsTransaction(); }
+  bool is_watch() const { return label.action == kv::Action::kWatch; }
+  bool has_ttl() const {
+    return with_ttl || label.action == kv::Action::kTouch;
+  }
   bool stale() const { return label.variant && label.IsRead(); }
 };
+
+bool TakesTtl(kv::Label label) {
+  return (kv::RowOf(label.action).options & kv::MaskOf(kv::Option::kTtl)) != 0;
+}
 
 Reaction ReactionToStatus(grpc::StatusCode code, const std::string& message) {
   if (code == grpc::OK) return {Verdict::kDone};
@@ -107,6 +121,10 @@ class ActionTableTest : public ClusterTest {
       request.options = KV739_OPTION_IF_VERSION;
       request.if_version = 1;
     }
+    if (ask.has_ttl()) {
+      request.options |= KV739_OPTION_TTL;
+      request.ttl_ms = kWalkTtlMs;
+    }
     kv739_scan_cursor cursor = {};
     const int code =
         ask.is_scan()
@@ -131,6 +149,12 @@ class ActionTableTest : public ClusterTest {
       message.mutable_scan()->set_prefix(ask.key);
       message.mutable_scan()->set_consistency(consistency);
       message.mutable_scan()->set_forward(forward);
+    } else if (ask.is_transaction()) {
+      *message.mutable_txn() =
+          TxnOf({}, {ExecuteOf(ask.label.IsRead() ? v1::ExecuteRequest::GET
+                                                  : v1::ExecuteRequest::PUT,
+                               ask.key)});
+      message.mutable_txn()->set_forward(forward);
     } else if (!ask.has_key()) {
       message.mutable_open_session()->set_group(cluster().only_group());
       message.mutable_open_session()->set_forward(forward);
@@ -141,16 +165,26 @@ class ActionTableTest : public ClusterTest {
       request->set_key(ask.key);
       if (ask.row().takes_value) request->set_value("1");
       if (ask.label.IsConditional()) request->set_if_version(1);
+      if (ask.has_ttl()) request->set_ttl_ms(kWalkTtlMs);
       request->set_consistency(consistency);
       request->set_forward(forward);
     }
     return message;
   }
+  std::shared_ptr<grpc::Channel> ChannelOf(const Ask& ask, int server) {
+    return grpc::CreateChannel(cluster().address(server),
+                               CredentialsOf(certificates_.Of(ask.user)));
+  }
   std::unique_ptr<v1::KeyValue::Stub> StubOf(const Ask& ask, int server) {
-    return v1::KeyValue::NewStub(grpc::CreateChannel(
-        cluster().address(server), CredentialsOf(certificates_.Of(ask.user))));
+    return v1::KeyValue::NewStub(ChannelOf(ask, server));
+  }
+  Reaction WatchAt(const Ask& ask, int server) {
+    const GrpcWatch watch(ChannelOf(ask, server), WatchOfPrefix(ask.key));
+    return ReactionToStatus(watch.status().error_code(),
+                            watch.status().error_message());
   }
   std::optional<Reaction> ForwardedGrpc(const Ask& ask) {
+    if (ask.is_watch()) return WatchAt(ask, follower_);
     const v1::Operation message = MessageOf(ask, /*forward=*/true);
     const auto stub = StubOf(ask, follower_);
     grpc::ClientContext context;
@@ -160,6 +194,8 @@ class ActionTableTest : public ClusterTest {
     const grpc::Status status =
         message.has_scan()
             ? stub->Scan(&context, message.scan(), result.mutable_scan())
+        : message.has_txn()
+            ? stub->Txn(&context, message.txn(), result.mutable_txn())
         : message.has_execute()
             ? stub->Execute(&context, message.execute(),
                             result.mutable_execute())
@@ -168,6 +204,7 @@ class ActionTableTest : public ClusterTest {
     return ReactionToStatus(status.error_code(), status.error_message());
   }
   std::optional<Reaction> GrpcStream(const Ask& ask) {
+    if (ask.is_watch()) return WatchAt(ask, leader_);
     const auto stub = StubOf(ask, leader_);
     grpc::ClientContext context;
     SetDeadline(context);
@@ -181,6 +218,7 @@ class ActionTableTest : public ClusterTest {
     if (!answered) return Reaction{Verdict::kOther, end.error_message()};
     const v1::OperationResult& result = results.results(0);
     EXPECT_EQ(result.has_execute(), ask.has_key() && !result.has_error());
+    EXPECT_EQ(result.has_txn(), ask.is_transaction() && !result.has_error());
     const kv::Code code = kv::CodeFromWire(result.error().code());
     return ReactionToStatus(
         static_cast<grpc::StatusCode>(kv::Describe(code).status),
@@ -207,8 +245,10 @@ class ActionTableTest : public ClusterTest {
         : action == kv::Action::kDelete
             ? "DELETE /v1/kv/"
             : absl::StrCat("POST /v1/", ask.row().verb, "/");
+    const std::string query =
+        ask.has_ttl() ? absl::StrCat("?ttl=", kWalkTtlMs, "ms") : "";
     return ReactionToHttp(
-        Https(ask.user, leader_, start + ask.key,
+        Https(ask.user, leader_, start + ask.key + query,
               ask.label.IsConditional() ? "If-Match: \"1\"\r\n" : "",
               ask.row().takes_value ? "1" : ""));
   }
@@ -217,6 +257,7 @@ class ActionTableTest : public ClusterTest {
     nlohmann::json item = {{"op", ask.row().verb}, {"key", ask.key}};
     if (ask.row().takes_value) item["value"] = "1";
     if (ask.label.IsConditional()) item["if_version"] = 1;
+    if (ask.has_ttl()) item["ttl_ms"] = kWalkTtlMs;
     return ReactionToHttp(
         Https(ask.user, follower_, "POST /v1/batch", "",
               absl::StrCat(R"({"operations":[)", item.dump(), "]}")));
@@ -239,6 +280,7 @@ class ActionTableTest : public ClusterTest {
       for (const auto& [name, front_end] : front_ends) {
         Ask ask = how;
         ask.label = label;
+        ask.with_ttl = how.with_ttl && TakesTtl(label);
         absl::StrAppend(&ask.key, name, label.index());
         calls.emplace_back(
             absl::StrCat(label.name(), " by ", name, " as ", ask.user),
@@ -290,6 +332,8 @@ TEST_F(ActionTableTest, EveryActionObeysTheSameRulesOnEveryFrontEnd) {
     return label.action != kv::Action::kOpenSession;
   };
   Expect(all, {.user = "writer", .key = "app/"}, Verdict::kDone);
+  Expect(TakesTtl, {.user = "writer", .key = "app/ttl/", .with_ttl = true},
+         Verdict::kDone);
   Expect(reads, {.user = "reader", .key = "app/"}, Verdict::kDone);
   Expect(writes, {.user = "reader", .key = "app/"}, Verdict::kDenied,
          "does not have the role writer");
@@ -331,8 +375,10 @@ TEST_F(ActionTableTest, EveryActionObeysTheSameRulesOnEveryFrontEnd) {
          {.user = "writer"}, Verdict::kDone);
   Expect([&](kv::Label label) { return !needs_level(label); },
          {.user = "writer", .key = "app/"}, Verdict::kDone);
-  Expect(needs_level, {.user = "writer", .key = "app/", .timeout_ms = 5'000},
-         Verdict::kNotNow, "needs feature level");
+  Expect(
+      [&](kv::Label label) { return needs_level(label) || TakesTtl(label); },
+      {.user = "writer", .key = "app/", .timeout_ms = 5'000, .with_ttl = true},
+      Verdict::kNotNow, "needs feature level");
 }
 
 }  // namespace

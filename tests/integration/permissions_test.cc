@@ -9,7 +9,9 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_replace.h"
 #include "client/command/certificates.h"
+#include "kv/base/types.h"
 #include "tests/integration/tls_cluster.h"
+#include "tests/support/grpc_requests.h"
 
 namespace kv739::test {
 namespace {
@@ -140,6 +142,98 @@ TEST_F(PermissionsTest, WithTls) {
     ASSERT_TRUE(cluster().WaitExit(server).has_value());
     EXPECT_THAT(AuditLog(server), HasSubstr("Admin.Die"));
   }
+}
+
+TEST_F(PermissionsTest, TransactionsAndWatchesNeedARoleForEveryKey) {
+  ASSERT_NO_FATAL_FAILURE(StartWithTls());
+  ASSERT_TRUE(Eventually([&] {
+    const auto map = cluster().NewestMap();
+    return map.ok() && map->feature_level() == kv::kFeatureLevel;
+  }));
+  // The token "app" may write under w/ and read under r/.
+  const std::string secret = "a secret";
+  v1::SetTokenRequest token;
+  token.mutable_token()->set_name("app");
+  token.mutable_token()->set_hash(HashToken(secret));
+  for (const char* role : {"writer", "reader"}) {
+    v1::Grant* const grant = token.mutable_token()->add_grants();
+    grant->set_role(role);
+    grant->set_prefix(std::string{role[0], '/'});
+  }
+  const auto admin = cluster().AdminStub(cluster().WaitForLeader(0));
+  grpc::ClientContext set;
+  SetDeadline(set);
+  v1::SetTokenResponse added;
+  ASSERT_TRUE(admin->SetToken(&set, token, &added).ok());
+  const auto with_token = [&](const std::string& text) {
+    return grpc::CreateChannel(
+        cluster().address((cluster().WaitForLeader(0) + 1) % 3),
+        grpc::CompositeChannelCredentials(CredentialsOf(certificates_.Of("")),
+                                          grpc::AccessTokenCredentials(text)));
+  };
+  const auto app = with_token(secret);
+  const auto run = [](const std::shared_ptr<grpc::Channel>& channel,
+                      const v1::TxnRequest& request) {
+    grpc::ClientContext context;
+    SetDeadline(context);
+    v1::TxnResponse response;
+    return v1::KeyValue::NewStub(channel)
+        ->Txn(&context, request, &response)
+        .error_code();
+  };
+  const auto get = [](const char* key) {
+    return ExecuteOf(v1::ExecuteRequest::GET, key);
+  };
+  const auto put = [](const char* key) {
+    return ExecuteOf(v1::ExecuteRequest::PUT, key);
+  };
+  ASSERT_TRUE(Eventually(
+      [&] { return run(app, TxnOf({"r/a"}, {get("r/b")})) == grpc::OK; }));
+  GrpcWatch watch(app, WatchOfPrefix("w/"));
+
+  // Both lists count, although all comparisons hold.
+  for (const v1::TxnRequest& denied :
+       {TxnOf({"r/a", "x/a"}, {put("w/no")}),
+        TxnOf({"r/a"}, {put("w/no"), put("r/b")}),
+        TxnOf({"r/a"}, {put("w/no"), get("x/a")}),
+        TxnOf({"r/a"}, {put("w/no")}, {put("r/b")}),
+        TxnOf({"r/a"}, {put("w/no")}, {get("x/a")})}) {
+    EXPECT_EQ(run(app, denied), grpc::PERMISSION_DENIED)
+        << denied.ShortDebugString();
+  }
+  EXPECT_EQ(run(app, TxnOf({"r/a"}, {get("r/b"), put("w/yes")}, {put("w/b")})),
+            grpc::OK);
+  const std::vector<v1::WatchEvent> events = watch.Take(1);
+  ASSERT_EQ(events.size(), 1u) << watch.status().error_message();
+  EXPECT_EQ(events[0].key(), "w/yes");
+
+  const auto ann = ChannelOf("ann");
+  EXPECT_EQ(run(ann, TxnOf({"a"}, {get("b")}, {get("c")})), grpc::OK);
+  EXPECT_EQ(run(ann, TxnOf({"a"}, {get("b")}, {put("c")})),
+            grpc::PERMISSION_DENIED);
+  const auto start = [](const std::shared_ptr<grpc::Channel>& channel,
+                        const char* prefix) {
+    return GrpcWatch(channel, WatchOfPrefix(prefix)).status().error_code();
+  };
+  EXPECT_EQ(start(ann, ""), grpc::OK);
+  EXPECT_EQ(start(app, "r/deeper/"), grpc::OK);
+  EXPECT_EQ(start(app, "r"), grpc::PERMISSION_DENIED);
+  EXPECT_EQ(start(app, ""), grpc::PERMISSION_DENIED);
+  EXPECT_EQ(start(ChannelOf(""), "r/"), grpc::UNAUTHENTICATED);
+  EXPECT_EQ(start(with_token("mistyped"), "r/"), grpc::UNAUTHENTICATED);
+
+  // A watch ends with its token.
+  grpc::ClientContext remove;
+  SetDeadline(remove);
+  v1::RemoveTokenRequest name;
+  name.set_name("app");
+  v1::RemoveTokenResponse removed;
+  ASSERT_TRUE(admin->RemoveToken(&remove, name, &removed).ok());
+  ASSERT_TRUE(
+      Eventually([&] { return start(app, "w/") == grpc::UNAUTHENTICATED; }));
+  EXPECT_EQ(run(ChannelOf("op"), TxnOf({}, {put("w/later")})), grpc::OK);
+  EXPECT_THAT(watch.Take(1), ::testing::IsEmpty());
+  EXPECT_EQ(watch.status().error_code(), grpc::UNAUTHENTICATED);
 }
 
 TEST_F(PermissionsTest, TheAuditLogAndTheHealthCheckOfTheImageWithoutTls) {

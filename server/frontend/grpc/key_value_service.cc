@@ -7,6 +7,7 @@
 
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
+#include "server/frontend/grpc/call_sender.h"
 #include "server/frontend/grpc/operation_codec.h"
 #include "server/rpc/grpc_status.h"
 
@@ -96,7 +97,7 @@ class KeyValueCall final : public UnaryCall<Request, Response>,
       return Fail(operation.Rejection(kv::Code::kOverloaded,
                                       "too many calls are in progress"));
     }
-    Identify();
+    IdentifySender(this->loop(), this->context(), &sender_);
     operation.sink =
         std::static_pointer_cast<KeyValueCall>(this->shared_from_this());
     operation.start_nanos = this->loop()->now_nanos();
@@ -107,9 +108,9 @@ class KeyValueCall final : public UnaryCall<Request, Response>,
 
   void Deliver(kv::Result reply) override {
     if (reply.data_bytes() >= kCountedResponseBytes) CountUntilSent(&reply);
-    if (reply.code == kv::Code::kOk) {
+    if (reply.ok()) EncodeResponse(&reply, &this->response());
+    if (reply.ok()) {
       this->shared()->counts->Add(FrontEnd::kGrpc, reply.code);
-      EncodeResponse(&reply, &this->response());
       this->Finish(grpc::Status::OK);
       return;
     }
@@ -150,19 +151,6 @@ class KeyValueCall final : public UnaryCall<Request, Response>,
     this->AddTrailer(kErrorTrailer, error.SerializeAsString());
     this->Finish(ToStatus(reply));
   }
-  void Identify() {
-    Callers* const callers = this->loop()->callers();
-    absl::Status identified;
-    if (callers->access().tls() != nullptr) {
-      const absl::StatusOr<Caller> caller = callers->Of(this->context());
-      identified = caller.status();
-      sender_.asker = {caller.value_or(nullptr), this->context().peer()};
-    }
-    this->loop()->dispatcher()->Authenticate(&sender_);
-    if (identified.ok()) return;
-    sender_.known = identified;
-    sender_.free = false;
-  }
   // Once: the answer to it is the caller's.
   void Forward(raft::GroupId group) {
     may_forward_ = false;
@@ -202,13 +190,14 @@ void KeyValueService::AddMethod(absl::string_view name, int armed,
 
 KeyValueService::KeyValueService(RpcLoop* loop, const KeyValueLimits& limits,
                                  bool forward_by_default)
-    : loop_(loop), limits_(limits) {
+    : loop_(loop), limits_(limits), watches_(loop, &service_, limits.watch) {
   const bool forward = forward_by_default;
   const int many = limits.armed_calls;
   const int few = kOtherArmedCalls;
   AddMethod<v1::GetRequest, v1::GetResponse>("Get", many, forward);
   AddMethod<v1::PutRequest, v1::WriteResponse>("Put", many, forward);
   AddMethod<v1::ExecuteRequest, v1::ExecuteResponse>("Execute", many, forward);
+  AddMethod<v1::TxnRequest, v1::TxnResponse>("Txn", many, forward);
   AddMethod<v1::DeleteRequest, v1::WriteResponse>("Delete", few, forward);
   AddMethod<v1::AppendRequest, v1::WriteResponse>("Append", few, forward);
   AddMethod<v1::CompareAndSwapRequest, v1::WriteResponse>("CompareAndSwap", few,
@@ -225,6 +214,7 @@ KeyValueService::~KeyValueService() = default;
 void KeyValueService::Start() {
   for (const auto& pool : pools_) pool->Start();
   for (int i = 0; i < kArmedStreams; ++i) ArmStream();
+  watches_.Start();
 }
 
 void KeyValueService::ArmStream() {
@@ -244,6 +234,7 @@ void KeyValueService::BeginStop() {
   for (const std::shared_ptr<OperationStream>& stream : streams_) {
     stream->BeginStop();
   }
+  watches_.BeginStop();
 }
 
 void KeyValueService::Release() {
@@ -251,6 +242,7 @@ void KeyValueService::Release() {
   for (const std::shared_ptr<OperationStream>& stream : streams_) {
     stream->Release();
   }
+  watches_.Release();
 }
 
 }  // namespace kv739::server

@@ -16,18 +16,20 @@
 #include "absl/container/flat_hash_set.h"
 #include "kv739/v1/kv.grpc.pb.h"
 #include "server/frontend/grpc/operation_stream.h"
+#include "server/frontend/grpc/watch_streams.h"
 #include "server/rpc/rpc_loop.h"
 #include "server/rpc/unary_call.h"
 
 namespace kv739::server {
 
 struct KeyValueLimits {
-  // Calls of Get, of Put and of Execute that wait for a request at any time;
-  // the other methods have kOtherArmedCalls.
+  // Calls of Get, Put, Execute and Txn that each wait for a request at any
+  // time; the other methods have kOtherArmedCalls.
   int armed_calls = 256;
   // Of each method, running; beyond it OVERLOADED.
   int max_calls = 16384;
   StreamLimits stream;
+  WatchLimits watch;
 };
 
 // Metadata of a call: "true" forwards it as `forward` in its request does, and
@@ -42,6 +44,7 @@ class KeyValueService {
 
   grpc::Service* service() { return &service_; }
   void Start();
+  void Tick() { watches_.Tick(); }
   // Streams end when what is under way is answered.
   void BeginStop();
   void Release();
@@ -59,6 +62,7 @@ class KeyValueService {
   UnaryService<v1::KeyValue> service_{CallerMust::kNothing};
   std::vector<std::shared_ptr<AnyUnaryPool>> pools_;  // one for each method
   absl::flat_hash_set<std::shared_ptr<OperationStream>> streams_;
+  WatchStreams watches_;
 };
 
 }  // namespace kv739::server

@@ -2,13 +2,22 @@
 
 #include <array>
 #include <optional>
+#include <string>
 #include <utility>
+#include <vector>
 
 #include "absl/strings/str_cat.h"
 #include "kv/base/invariant.h"
+#include "kv/request/transaction.h"
 
 namespace kv739::server {
 namespace {
+
+void DecodeWriteId(const v1::WriteId& in, kv::Request* out) {
+  out->session = in.session();
+  out->sequence = in.sequence();
+  out->floor = in.floor();
+}
 
 template <typename Write>
 absl::Status DecodeWrite(kv::Action action, Write* in, kv::Request* out) {
@@ -20,9 +29,7 @@ absl::Status DecodeWrite(kv::Action action, Write* in, kv::Request* out) {
   if constexpr (requires { in->expected_version(); }) {
     out->options.Set(kv::Option::kIfVersion, in->expected_version());
   }
-  out->session = in->id().session();
-  out->sequence = in->id().sequence();
-  out->floor = in->id().floor();
+  DecodeWriteId(in->id(), out);
   return absl::OkStatus();
 }
 
@@ -56,6 +63,135 @@ void DecodeOptions(const v1::ExecuteRequest& in, kv::Options* out) {
         break;
     }
   }
+}
+
+template <typename Message>
+absl::Status CheckKnownFields(const Message& message) {
+  const auto& unknown = Message::GetReflection()->GetUnknownFields(message);
+  if (unknown.empty()) return absl::OkStatus();
+  return absl::InvalidArgumentError(absl::StrCat(
+      "this server does not know field ", unknown.field(0).number(), " of ",
+      Message::descriptor()->name()));
+}
+
+absl::Status DecodeStep(v1::ExecuteRequest* in, kv::Step* out) {
+  const std::optional<kv::Action> action = kv::ActionFromWire(in->action());
+  if (!action || !kv::Step{*action}.HasKey()) {
+    return absl::InvalidArgumentError(
+        absl::StrCat("this server does not know the action ",
+                     static_cast<int>(in->action())));
+  }
+  out->action = *action;
+  out->key = std::move(*in->mutable_key());
+  out->value = std::move(*in->mutable_value());
+  DecodeOptions(*in, &out->options);
+  return CheckKnownFields(*in);
+}
+
+// `out` has its action.
+absl::Status DecodeIdIfWrite(const v1::WriteId& id, kv::Request* out) {
+  if (!out->IsWrite() && id.session() != 0) {
+    return absl::InvalidArgumentError("only writes take a WriteId");
+  }
+  DecodeWriteId(id, out);
+  return CheckKnownFields(id);
+}
+
+absl::Status DecodePart(v1::ExecuteRequest* in, kv::Step* out) {
+  if (in->has_id() || in->forward() || in->consistency() != v1::LINEARIZABLE) {
+    return absl::InvalidArgumentError(
+        "an operation in a transaction does not take id, forward or "
+        "consistency; set id and forward in the TxnRequest");
+  }
+  return DecodeStep(in, out);
+}
+
+absl::Status DecodePart(v1::Comparison* in, kv::Comparison* out) {
+  using Kind = kv::Comparison::Kind;
+  if (absl::Status known = CheckKnownFields(*in); !known.ok()) return known;
+  out->key = std::move(*in->mutable_key());
+  switch (in->condition_case()) {
+    case v1::Comparison::kVersion:
+      out->kind = Kind::kVersion;
+      out->number = in->version();
+      break;
+    case v1::Comparison::kValue:
+      out->kind = Kind::kValue;
+      out->value = std::move(*in->mutable_value());
+      break;
+    case v1::Comparison::kExpiry:
+      out->kind = Kind::kExpiry;
+      out->number = in->expiry();
+      break;
+    case v1::Comparison::kExists:
+      out->kind = in->exists() ? Kind::kPresent : Kind::kAbsent;
+      break;
+    case v1::Comparison::CONDITION_NOT_SET:
+      return absl::InvalidArgumentError(
+          "a comparison needs one of version, value, expiry and exists");
+  }
+  return absl::OkStatus();
+}
+
+// Errors name the part as kv::ValidateTransaction() does: "then[2]: ...".
+template <typename Message, typename Part>
+absl::Status DecodeParts(absl::string_view list,
+                         google::protobuf::RepeatedPtrField<Message>* in,
+                         std::vector<Part>* out) {
+  for (Message& message : *in) {
+    const absl::Status status = DecodePart(&message, &out->emplace_back());
+    if (status.ok()) continue;
+    return absl::InvalidArgumentError(
+        absl::StrCat(list, "[", out->size() - 1, "]: ", status.message()));
+  }
+  return absl::OkStatus();
+}
+
+// Of a kv::Result or a kv::StepResult.
+template <typename Outcome, typename Response>
+void EncodeValue(Outcome* in, Response* out) {
+  out->set_found(in->found);
+  out->set_value(std::move(in->value));
+  out->set_version(in->version);
+  out->set_ttl_ms(in->ttl_ms);
+  out->set_expiry(in->expiry);
+}
+
+void EncodeSuccess(kv::Result* in, v1::OperationResult* out) {
+  using Kind = kv::ActionRow::Kind;
+  const Kind kind = kv::RowOf(in->label.action).kind;
+  if (in->general) {
+    EncodeResponse(in, out->mutable_execute());
+  } else if (kind == Kind::kScan) {
+    EncodeResponse(in, out->mutable_scan());
+  } else if (kind == Kind::kTransaction) {
+    EncodeResponse(in, out->mutable_txn());
+  } else if (kind == Kind::kRead) {
+    EncodeResponse(in, out->mutable_get());
+  } else if (kind == Kind::kSession) {
+    EncodeResponse(in, out->mutable_open_session());
+  } else {
+    EncodeResponse(in, out->mutable_write());
+  }
+}
+
+v1::WatchEvent::Kind EncodeKind(kv::WatchEvent::Kind kind) {
+  using Kind = kv::WatchEvent::Kind;
+  switch (kind) {
+    case Kind::kPut:
+      return v1::WatchEvent::PUT;
+    case Kind::kDelete:
+      return v1::WatchEvent::DELETE;
+    case Kind::kExpired:
+      return v1::WatchEvent::EXPIRED;
+    case Kind::kTouched:
+      return v1::WatchEvent::TOUCHED;
+    case Kind::kSynced:
+      return v1::WatchEvent::SYNCED;
+    case Kind::kReset:
+      return v1::WatchEvent::RESET;
+  }
+  return v1::WatchEvent::KIND_UNSPECIFIED;
 }
 
 }  // namespace
@@ -102,26 +238,42 @@ absl::Status DecodeRequest(v1::ScanRequest* in, kv::Request* out) {
 }
 
 absl::Status DecodeRequest(v1::ExecuteRequest* in, kv::Request* out) {
-  const std::optional<kv::Action> action = kv::ActionFromWire(in->action());
-  if (!action || !kv::Step{*action}.HasKey()) {
-    return absl::InvalidArgumentError(
-        absl::StrCat("this server does not know the action ",
-                     static_cast<int>(in->action())));
-  }
-  const auto& unknown =
-      v1::ExecuteRequest::GetReflection()->GetUnknownFields(*in);
-  if (!unknown.empty()) {
-    return absl::InvalidArgumentError(
-        absl::StrCat("this server does not know field ",
-                     unknown.field(0).number(), " of ExecuteRequest"));
-  }
-  DecodeWrite(*action, in, out).IgnoreError();
-  if (!out->IsWrite() && out->session != 0) {
-    return absl::InvalidArgumentError("only writes take a WriteId");
-  }
+  absl::Status status = DecodeStep(in, out);
+  if (status.ok()) status = DecodeIdIfWrite(in->id(), out);
+  if (!status.ok()) return status;
   out->stale = in->consistency() == v1::STALE;
-  DecodeOptions(*in, &out->options);
   return kv::Validate(*out);
+}
+
+absl::Status DecodeRequest(v1::TxnRequest* in, kv::Request* out) {
+  kv::Transaction transaction;
+  absl::Status status = CheckKnownFields(*in);
+  status.Update(
+      DecodeParts("if", in->mutable_comparisons(), &transaction.comparisons));
+  status.Update(DecodeParts("then", in->mutable_then_operations(),
+                            &transaction.branches[kv::kThen]));
+  status.Update(DecodeParts("else", in->mutable_else_operations(),
+                            &transaction.branches[kv::kElse]));
+  if (!status.ok()) return status;
+  absl::StatusOr<kv::Request> request = kv::TransactionRequest(transaction);
+  if (!request.ok()) return request.status();
+  *out = *std::move(request);
+  return DecodeIdIfWrite(in->id(), out);
+}
+
+absl::Status DecodeRequest(v1::WatchRequest* in, kv::WatchOptions* out) {
+  if (absl::Status known = CheckKnownFields(*in); !known.ok()) return known;
+  if (in->keys_case() == v1::WatchRequest::KEYS_NOT_SET) {
+    return absl::InvalidArgumentError(
+        "a watch needs a key or a prefix; an empty prefix means all keys");
+  }
+  out->exact = in->has_key();
+  out->prefix =
+      std::move(out->exact ? *in->mutable_key() : *in->mutable_prefix());
+  out->list = in->list();
+  out->relist = in->relist();
+  out->cursor = std::move(*in->mutable_cursor());
+  return absl::OkStatus();
 }
 
 absl::Status DecodeRequest(v1::Operation* in, kv::Request* out) {
@@ -145,6 +297,7 @@ absl::Status DecodeRequest(v1::Operation* in, kv::Request* out) {
     case v1::Operation::kExecute:
       return DecodeRequest(in->mutable_execute(), out);
     case v1::Operation::kTxn:
+      return DecodeRequest(in->mutable_txn(), out);
     case v1::Operation::KIND_NOT_SET:
       break;
   }
@@ -152,15 +305,24 @@ absl::Status DecodeRequest(v1::Operation* in, kv::Request* out) {
 }
 
 void EncodeResponse(kv::Result* in, v1::ExecuteResponse* out) {
-  out->set_found(in->found);
-  out->set_value(std::move(in->value));
-  out->set_version(in->version);
+  EncodeValue(in, out);
   out->set_version_differs(in->label.IsConditional() && !in->swapped);
 }
 void EncodeResponse(kv::Result* in, v1::GetResponse* out) {
-  out->set_found(in->found);
-  out->set_value(std::move(in->value));
-  out->set_version(in->version);
+  EncodeValue(in, out);
+}
+void EncodeResponse(kv::Result* in, v1::TxnResponse* out) {
+  absl::StatusOr<kv::TransactionResult> result =
+      kv::DecodeTransactionResult(in->value);
+  if (!result.ok()) {
+    in->code = kv::Code::kUnknown;  // it may have taken effect
+    in->message = std::string(result.status().message());
+    return;
+  }
+  out->set_succeeded(result->succeeded);
+  for (kv::StepResult& step : result->results) {
+    EncodeValue(&step, out->add_results());
+  }
 }
 void EncodeResponse(kv::Result* in, v1::WriteResponse* out) {
   out->set_existed(in->found);
@@ -181,6 +343,8 @@ void EncodeResponse(kv::Result* in, v1::ScanResponse* out) {
     to->set_key(std::move(entry.key));
     to->set_value(std::move(entry.value));
     to->set_version(entry.version);
+    to->set_ttl_ms(entry.ttl_ms);
+    to->set_expiry(entry.expiry);
   }
   out->set_more(page.more);
   if (!page.more) return;
@@ -199,22 +363,26 @@ void EncodeError(const kv::Result& in, v1::Error* out) {
 
 void EncodeResult(kv::Result* in, v1::OperationResult* out) {
   out->set_tag(in->tag);
-  if (!in->ok()) {
-    EncodeError(*in, out->mutable_error());
-  } else if (in->general) {
-    EncodeResponse(in, out->mutable_execute());
-  } else if (in->label.action == kv::Action::kScan) {
-    EncodeResponse(in, out->mutable_scan());
-  } else if (in->label.IsRead()) {
-    EncodeResponse(in, out->mutable_get());
-  } else if (in->label.action == kv::Action::kOpenSession) {
-    EncodeResponse(in, out->mutable_open_session());
-  } else {
-    EncodeResponse(in, out->mutable_write());
-  }
+  if (in->ok()) EncodeSuccess(in, out);
+  if (in->ok()) return;
+  out->clear_kind();
+  EncodeError(*in, out->mutable_error());
+}
+
+void EncodeEvent(kv::WatchEvent* in, v1::WatchEvent* out) {
+  out->set_kind(EncodeKind(in->kind));
+  out->set_key(std::move(in->key));
+  out->set_value(std::move(in->value));
+  out->set_version(in->version);
+  out->set_ttl_ms(in->ttl_ms);
+  out->set_expiry(in->expiry);
+  out->set_listed(in->listed);
 }
 
 grpc::Status ToStatus(const kv::Result& reply) {
+  // To gRPC users DATA_LOSS means corruption, not a cursor that is too old.
+  if (reply.code == kv::Code::kGone)
+    return {grpc::StatusCode::OUT_OF_RANGE, reply.message};
   return {static_cast<grpc::StatusCode>(kv::Describe(reply.code).status),
           reply.message};
 }

@@ -5,16 +5,17 @@
 
 #include <grpcpp/support/status.h>
 
+#include "kv/watch/watcher.h"
 #include "kv739/v1/kv.pb.h"
 #include "server/base/operation.h"
 
 namespace kv739::server {
 
-// Trailer of unary calls that failed: a serialized kv739.v1.Error.
+// Trailer of unary calls and watches that failed: a serialized kv739.v1.Error.
 inline constexpr char kErrorTrailer[] = "kv739-error-bin";
 
 // `in` loses its key and value. INVALID_ARGUMENT is only for what the request
-// cannot express, or for an ExecuteRequest that is not valid.
+// cannot express, or for an ExecuteRequest or TxnRequest that is not valid.
 absl::Status DecodeRequest(v1::GetRequest* in, kv::Request* out);
 absl::Status DecodeRequest(v1::PutRequest* in, kv::Request* out);
 absl::Status DecodeRequest(v1::DeleteRequest* in, kv::Request* out);
@@ -24,7 +25,9 @@ absl::Status DecodeRequest(v1::CompareAndDeleteRequest* in, kv::Request* out);
 absl::Status DecodeRequest(v1::OpenSessionRequest* in, kv::Request* out);
 absl::Status DecodeRequest(v1::ScanRequest* in, kv::Request* out);
 absl::Status DecodeRequest(v1::ExecuteRequest* in, kv::Request* out);
+absl::Status DecodeRequest(v1::TxnRequest* in, kv::Request* out);
 absl::Status DecodeRequest(v1::Operation* in, kv::Request* out);
+absl::Status DecodeRequest(v1::WatchRequest* in, kv::WatchOptions* out);
 
 // Of replies that are kOk; `in` loses its value.
 void EncodeResponse(kv::Result* in, v1::GetResponse* out);
@@ -32,11 +35,16 @@ void EncodeResponse(kv::Result* in, v1::WriteResponse* out);
 void EncodeResponse(kv::Result* in, v1::OpenSessionResponse* out);
 void EncodeResponse(kv::Result* in, v1::ScanResponse* out);
 void EncodeResponse(kv::Result* in, v1::ExecuteResponse* out);
+// Turns `in` into a failure if its value is malformed.
+void EncodeResponse(kv::Result* in, v1::TxnResponse* out);
 void EncodeError(const kv::Result& in, v1::Error* out);
 // Either of them, with the tag. `out` is empty before.
 void EncodeResult(kv::Result* in, v1::OperationResult* out);
 
-// The status of a unary call that failed.
+// `in` loses its key and value.
+void EncodeEvent(kv::WatchEvent* in, v1::WatchEvent* out);
+
+// The status of a call that failed.
 grpc::Status ToStatus(const kv::Result& reply);
 
 }  // namespace kv739::server

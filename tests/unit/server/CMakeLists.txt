@@ -45,6 +45,7 @@ kv739_tests(server_rpc_tests
   TESTS rpc/rpc_service_test.cc rpc/rpc_stream_test.cc rpc/client_port_test.cc rpc/rpc_peers_test.cc rpc/rpc_join_test.cc
     rpc/snapshot_stream_test.cc rpc/admin_test.cc rpc/group_changes_test.cc peer/rpc_message_codec_test.cc
     peer/rpc_transport_test.cc peer/acceptor_test.cc peer/tcp_options_test.cc forward/forwarder_test.cc
+    rpc/watch_stream_test.cc
   LIBS kv739_server kv739_fake_server LABELS unit rpc)
 kv739_tests(gateway_tests
   TESTS gateway/request_test.cc gateway/guard_test.cc gateway/routes_test.cc base/access_test.cc

@@ -1,0 +1,32 @@
+// The caller of a gRPC call that carries one request. Loop thread.
+#ifndef KV739_SERVER_FRONTEND_GRPC_CALL_SENDER_H_
+#define KV739_SERVER_FRONTEND_GRPC_CALL_SENDER_H_
+
+#include <grpcpp/server_context.h>
+
+#include "absl/status/status.h"
+#include "absl/status/statusor.h"
+#include "server/request/dispatcher.h"
+#include "server/rpc/rpc_loop.h"
+
+namespace kv739::server {
+
+// If the credentials are bad, the dispatcher rejects the sender's requests.
+inline void IdentifySender(RpcLoop* loop, const grpc::ServerContext& context,
+                           Sender* sender) {
+  Callers* const callers = loop->callers();
+  absl::Status identified;
+  if (callers->access().tls() != nullptr) {
+    const absl::StatusOr<Caller> caller = callers->Of(context);
+    identified = caller.status();
+    sender->asker = {caller.value_or(nullptr), context.peer()};
+  }
+  loop->dispatcher()->Authenticate(sender);
+  if (identified.ok()) return;
+  sender->known = identified;
+  sender->free = false;
+}
+
+}  // namespace kv739::server
+
+#endif  // KV739_SERVER_FRONTEND_GRPC_CALL_SENDER_H_

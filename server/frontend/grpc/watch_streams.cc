@@ -1,0 +1,263 @@
+#include "server/frontend/grpc/watch_streams.h"
+
+#include <grpcpp/server_context.h>
+#include <grpcpp/support/async_stream.h>
+
+#include <optional>
+#include <string>
+#include <utility>
+
+#include "absl/strings/str_cat.h"
+#include "kv/watch/watch.h"
+#include "server/frontend/grpc/call_sender.h"
+#include "server/frontend/grpc/operation_codec.h"
+#include "server/request/watch_opener.h"
+
+namespace kv739::server {
+namespace {
+
+constexpr size_t kArmedWatchStreams = 16;
+constexpr size_t kMaxWatchRequestBytes = 1 << 20;
+constexpr uint64_t kSweepsPerProgress = 5;
+// With one value on top, it stays below gRPC's default limit of 4 MiB.
+constexpr kv::Watch::Limits kWatchResponseLimits = {
+    .events = 1024, .bytes = 256 << 10, .cursor = true};
+
+kv::Result StoppingFailure() {
+  return kv::Failure(kv::Code::kUnavailable, "server is stopping");
+}
+
+// A watch that cannot reach a group must not look like a quiet one. So every
+// error ends the stream, and the status says whether to call again.
+kv::Result FailureOfBatch(kv::Watch::Batch batch) {
+  kv::Result error = *std::move(batch.error);
+  if (error.code == kv::Code::kClosed) return StoppingFailure();
+  if (!batch.ended && error.code != kv::Code::kOverloaded)
+    error.code = kv::Code::kUnavailable;
+  return error;
+}
+
+}  // namespace
+
+class WatchStreams::Stream : public std::enable_shared_from_this<Stream> {
+ public:
+  explicit Stream(WatchStreams* owner) : owner_(owner), loop_(owner->loop_) {}
+
+  // Inside the gate.
+  void Arm() {
+    context_.emplace();
+    context_->AsyncNotifyWhenDone(&done_tag_);
+    writer_.emplace(&*context_);
+    UnaryMethods* const service = owner_->service_;
+    service->RequestStreaming(
+        service->IndexOf("Watch", request_, v1::WatchResponse()), &*context_,
+        &bounded_, &*writer_, loop_->queue(), &arrived_tag_);
+  }
+
+  // Nothing has been sent since `nanos`, or the client has not read it.
+  bool IsSilentSince(uint64_t nanos) const {
+    return responded_ && !finishing_ && responded_nanos_ <= nanos;
+  }
+  bool writing() const { return writing_; }
+
+  // Sends the events that there are, or waits for some. With `even_if_empty`,
+  // the cursor is sent in any case.
+  void Pump(bool even_if_empty = false) {
+    if (watch_ == nullptr || writing_) return;
+    kv::Watch::Batch batch = watch_->Take(kWatchResponseLimits);
+    if (batch.error) return End(FailureOfBatch(std::move(batch)));
+    if (!batch.events.empty() ||
+        (batch.started && (even_if_empty || !responded_))) {
+      return Write(&batch);
+    }
+    watch_->Notify(Waker(), /*or_started=*/!responded_);
+  }
+
+  // The status follows the response that is being written.
+  void End(kv::Result failure) {
+    if (!open_ || failure_) return;
+    failure_ = std::move(failure);
+    CloseWatch();
+    if (!writing_) Finish();
+  }
+  // Does not wait for the client to read.
+  void Cancel() { context_->TryCancel(); }
+
+  void Release() {
+    CloseWatch();
+    writer_.reset();
+    context_.reset();
+  }
+
+ private:
+  void OnArrived(bool ok) {
+    if (!ok) return Remove();  // OnDone() does not come
+    open_ = true;
+    owner_->Arm();
+    if (std::optional<kv::Result> rejection = Open())
+      return End(*std::move(rejection));
+    Pump();
+  }
+
+  std::optional<kv::Result> Open() {
+    kv::WatchOptions options;
+    absl::Status valid = bounded_.status;
+    if (valid.ok()) valid = DecodeRequest(&request_, &options);
+    if (!valid.ok()) return Invalid(valid);
+    if (loop_->shared()->stopping.load()) return StoppingFailure();
+    if (!loop_->dispatcher()->can_forward()) {
+      return kv::Failure(kv::Code::kUnsupported,
+                         "this server does not serve watches");
+    }
+    const size_t limit = owner_->limits_.max_streams;
+    if (owner_->streams_.size() > limit + kArmedWatchStreams) {
+      return kv::Failure(
+          kv::Code::kOverloaded,
+          absl::StrCat("this server already has ", limit,
+                       " watch streams, which is the limit; use another "
+                       "server, or watch a prefix instead of many keys"));
+    }
+    Sender sender{FrontEnd::kGrpc};
+    IdentifySender(loop_, *context_, &sender);
+    // OpenWatch() would take a caller with a bad token for an anonymous one.
+    const kv::Request first{{kv::Action::kWatch, options.prefix}};
+    if (auto rejection = loop_->dispatcher()->Authorize(sender, first))
+      return rejection;
+    auto watch =
+        OpenWatch(loop_->dispatcher(), std::move(sender), std::move(options));
+    if (!watch.ok()) return Invalid(watch.status());
+    watch_ = *std::move(watch);
+    return std::nullopt;
+  }
+  static kv::Result Invalid(const absl::Status& why) {
+    return kv::Failure(kv::Code::kInvalidArgument, std::string(why.message()));
+  }
+
+  // Runs on any thread, possibly after the loop has ended.
+  kv::Watch::Callback Waker() {
+    return [shared = loop_->shared(), loop = loop_, weak = weak_from_this()] {
+      const OpPass pass(&shared->gate);
+      if (!pass) return;
+      loop->Post([weak] {
+        if (const std::shared_ptr<Stream> self = weak.lock()) self->Pump();
+      });
+    };
+  }
+
+  void Write(kv::Watch::Batch* batch) {
+    const OpPass pass(loop_->gate());
+    if (!pass) return;
+    if (!std::exchange(responded_, true)) Count(kv::Code::kOk);
+    responded_nanos_ = loop_->now_nanos();
+    v1::WatchResponse response;
+    for (kv::WatchEvent& event : batch->events) {
+      EncodeEvent(&event, response.add_events());
+    }
+    response.set_cursor(std::move(batch->cursor));
+    writing_ = true;
+    writer_->Write(response, &written_tag_);
+  }
+  void OnWritten(bool ok) {
+    writing_ = false;
+    if (failure_) return Finish();
+    if (!ok) return EndWithoutClient();
+    Pump();
+  }
+
+  void EndWithoutClient() {
+    End(kv::Failure(kv::Code::kClosed, "the client has cancelled the watch"));
+  }
+  void Finish() {
+    const OpPass pass(loop_->gate());
+    if (!pass) return;
+    if (!responded_) Count(failure_->code);
+    v1::Error error;
+    EncodeError(*failure_, &error);
+    context_->AddTrailingMetadata(kErrorTrailer, error.SerializeAsString());
+    finishing_ = true;
+    writer_->Finish(ToStatus(*failure_), &finished_tag_);
+  }
+  void OnFinished(bool /*ok*/) {
+    finished_ = true;
+    if (done_) Remove();
+  }
+  void OnDone(bool /*ok*/) {
+    done_ = true;
+    EndWithoutClient();
+    if (finished_) Remove();
+  }
+
+  void Count(kv::Code code) {
+    loop_->shared()->counts->Add(FrontEnd::kGrpc, code);
+  }
+  void CloseWatch() {
+    if (watch_ != nullptr) std::exchange(watch_, nullptr)->Close();
+  }
+  void Remove() {
+    const std::shared_ptr<Stream> self = shared_from_this();
+    Release();
+    owner_->streams_.erase(self);
+  }
+
+  WatchStreams* const owner_;
+  RpcLoop* const loop_;
+  MethodEvent<Stream> arrived_tag_{this, &Stream::OnArrived};
+  MethodEvent<Stream> written_tag_{this, &Stream::OnWritten};
+  MethodEvent<Stream> finished_tag_{this, &Stream::OnFinished};
+  MethodEvent<Stream> done_tag_{this, &Stream::OnDone};
+  std::optional<grpc::ServerContext> context_;
+  std::optional<grpc::ServerAsyncWriter<v1::WatchResponse>> writer_;
+  v1::WatchRequest request_;
+  BoundedRequest bounded_{.message = &request_,
+                          .max_bytes = kMaxWatchRequestBytes,
+                          .owner_rejects = true};
+
+  std::shared_ptr<kv::Watch> watch_;   // null once the stream ends
+  std::optional<kv::Result> failure_;  // why it ends
+  uint64_t responded_nanos_ = 0;
+  bool open_ = false;
+  bool responded_ = false;
+  bool writing_ = false;
+  bool finishing_ = false;
+  bool finished_ = false;
+  bool done_ = false;
+};
+
+void WatchStreams::Start() {
+  for (size_t n = 0; n < kArmedWatchStreams; ++n) Arm();
+}
+
+void WatchStreams::Arm() {
+  const OpPass pass(loop_->gate());
+  if (!pass) return;
+  const auto stream = std::make_shared<Stream>(this);
+  streams_.insert(stream);
+  stream->Arm();
+}
+
+void WatchStreams::Tick() {
+  const uint64_t now = loop_->now_nanos();
+  if (now < next_sweep_nanos_ || now < limits_.progress_nanos) return;
+  next_sweep_nanos_ = now + limits_.progress_nanos / kSweepsPerProgress;
+  size_t stalled = 0;
+  for (const std::shared_ptr<Stream>& stream : streams_) {
+    if (!stream->IsSilentSince(now - limits_.progress_nanos)) continue;
+    if (!stream->writing()) {
+      stream->Pump(/*even_if_empty=*/true);
+    } else if (++stalled > limits_.max_stalled) {
+      stream->Cancel();
+    }
+  }
+}
+
+void WatchStreams::BeginStop() {
+  for (const std::shared_ptr<Stream>& stream : streams_) {
+    stream->End(StoppingFailure());
+  }
+}
+
+void WatchStreams::Release() {
+  for (const std::shared_ptr<Stream>& stream : streams_) stream->Release();
+}
+
+}  // namespace kv739::server
