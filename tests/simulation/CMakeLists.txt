@@ -13,11 +13,12 @@ target_link_libraries(kv739_sim PUBLIC kv739_raft_describe)
 # The whole server and client in one thread, from seeds: see world.h.
 add_library(kv739_world STATIC
   sim_checks.cc sim_clients.cc sim_damage.cc sim_damaged_store.cc sim_disk_copy.cc
-  sim_joining.cc sim_log.cc sim_net.cc sim_process.cc
-  sim_server.cc sim_shadow.cc sim_slots.cc sim_store.cc sim_streams.cc world.cc
+  sim_joining.cc sim_keys.cc sim_log.cc sim_log_follower.cc sim_model.cc sim_net.cc sim_process.cc
+  sim_server.cc sim_shadow.cc sim_slots.cc sim_store.cc sim_streams.cc sim_watch_trace.cc
+  world.cc world_applications.cc
   world_elections.cc world_endings.cc world_faults.cc world_growth.cc world_heavy_writer.cc
   world_losses.cc world_lost_servers.cc world_moves.cc world_profile.cc world_queue.cc
-  world_removals.cc world_requests.cc world_small_disks.cc)
+  world_removals.cc world_requests.cc world_small_disks.cc world_strikes.cc world_watcher.cc)
 kv739_warnings(kv739_world)
 kv739_unity(kv739_world)
 kv739_no_exceptions(kv739_world)

@@ -65,6 +65,14 @@ constexpr RareEvent kRareEvents[] = {
     {"removals", &Result::removals},
     {"removals undone", &Result::removals_undone},
     {"leaders of group 0 deposed", &Result::deposed},
+    {"application requests", &Result::answered},
+    {"unanswered", &Result::unanswered},
+    {"transactions in one group", &Result::local_transactions},
+    {"across groups", &Result::decisions},
+    {"keys expired", &Result::expired},
+    {"watch events", &Result::watched},
+    {"watches resumed", &Result::resumed},
+    {"watches gone", &Result::gone},
 };
 
 // Of one worker; in memory that it shares with the process that started it.

@@ -86,6 +86,9 @@ class Checks {
   // ---- what is known ----
   raft::Index committed(raft::GroupId group) const;
   raft::LogPosition committed_position(raft::GroupId group) const;
+  raft::Term committed_term(raft::GroupId group, raft::Index index) const {
+    return groups_.at(group).committed[index.value() - 1];
+  }
   // In force where the newest commit was seen.
   const raft::Configuration* configuration(raft::GroupId group) const;
   uint64_t leaders() const { return leaders_; }

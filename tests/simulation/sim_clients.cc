@@ -1,9 +1,11 @@
 #include "tests/simulation/sim_clients.h"
 
+#include <algorithm>
 #include <utility>
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "tests/simulation/sim_keys.h"
 #include "tests/simulation/sim_net.h"
 #include "tests/simulation/sim_server.h"
 #include "tests/simulation/world.h"
@@ -53,6 +55,36 @@ class SimClient::Call : public client::Operation {
  private:
   SimClient* const owner_;
   const int worker_;
+};
+
+class SimClient::ForeignCall : public client::Operation {
+ public:
+  ForeignCall(kv::Request asked, SimClient* owner, Sent sent, Done done)
+      : Operation(std::move(asked)),
+        owner_(owner),
+        number_(++owner->foreign_calls_),
+        sent_(std::move(sent)),
+        done_(std::move(done)) {}
+
+  uint64_t number() const { return number_; }
+  void OnSent(const client::WriteIdentity& sent_as) const {
+    if (sent_ && sent_as.session != 0) sent_(sent_as);
+  }
+  void Finished() override { End(result, 0); }
+  void End(kv::Result outcome, uint64_t delay) {
+    World& world = *owner_->world_;
+    world.queue().Add(world.now() + delay,
+                      [done = std::move(done_), outcome = std::move(outcome)] {
+                        done(outcome);
+                      });
+    owner_->foreign_.erase(number_);
+  }
+
+ private:
+  SimClient* const owner_;
+  const uint64_t number_;
+  const Sent sent_;
+  Done done_;
 };
 
 class SimClient::Sink : public server::ReplySink {
@@ -114,6 +146,9 @@ void SimClient::Crash() {
     if (worker.operation.kind != test::Kind::kGet) {
       history_.push_back(worker.operation);
     }
+  }
+  for (const auto& [number, call] : std::exchange(foreign_, {})) {
+    call->End(kv::Failure(kv::Code::kUnknown, "the client has crashed"), 0);
   }
   workers_.clear();
   open_.clear();
@@ -190,7 +225,8 @@ void SimClient::TakePage(const kv::ScanRequest& asked, const kv::ScanPage& page,
   }
   const bool twice = left.size() != page.entries.size();
   std::erase_if(left, [](const auto& entry) {
-    return absl::StartsWith(entry.first, kFillerPrefix);
+    return absl::StartsWith(entry.first, kFillerPrefix) ||
+           absl::StartsWith(entry.first, kApplicationPrefix);
   });
   for (int i = 0; i < p.keys + p.append_keys; ++i) {
     test::Operation get = scan;
@@ -323,6 +359,21 @@ void SimClient::Finished(int worker, Call* call) {
   if (reading_) After(0, [this] { ReadNext(); });
 }
 
+void SimClient::Execute(kv::Request request, Sent sent, Done done) {
+  const auto call = std::make_shared<ForeignCall>(
+      std::move(request), this, std::move(sent), std::move(done));
+  if (engine_ == nullptr) {
+    return call->End(kv::Failure(kv::Code::kUnavailable, "the client is down"),
+                     200 * kMillisecond);
+  }
+  call->deadline =
+      Now() + static_cast<client::Instant>(
+                  (kTimeout + call->request.wait_ms * kMillisecond) / 1000);
+  foreign_[call->number()] = call;
+  if (engine_->Submit(call, Now()) != KV739_OK) call->Finished();
+  Pump();
+}
+
 void SimClient::ReadAll() {
   const Profile& p = world_->profile();
   reading_ = true;
@@ -396,6 +447,15 @@ void SimClient::SendTo(client::NodeIndex node) {
       operation.session = out.identity.session;
       operation.sequence = out.identity.sequence;
       operation.floor = out.floor;
+      for (const auto& [number, call] : foreign_) {
+        if (call != out.operation) continue;
+        call->OnSent(out.identity);
+        const uint64_t left = static_cast<uint64_t>(std::max<client::Instant>(
+                                  0, call->deadline - Now())) *
+                              kMicrosecond;
+        if (server != nullptr)
+          operation.deadline_nanos = server->clock().MonotonicNanos() + left;
+      }
       if (request.scan != nullptr) {
         operation.scan = std::make_shared<kv::ScanRequest>(*request.scan);
       }

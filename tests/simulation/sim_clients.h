@@ -5,6 +5,7 @@
 
 #include <cstdint>
 #include <deque>
+#include <functional>
 #include <map>
 #include <memory>
 #include <set>
@@ -38,6 +39,12 @@ class SimClient {
     return reading_ && to_read_.empty() && under_way_ == 0;
   }
 
+  // For a request that is in no history. `sent`, which may be null, is told
+  // each identity of a write. `done` is called once, later.
+  using Sent = std::function<void(const client::WriteIdentity&)>;
+  using Done = std::function<void(kv::Result)>;
+  void Execute(kv::Request request, Sent sent, Done done);
+
   // ---- from servers ----
   void Answered(int server, const AnswerTo& to, std::vector<kv::Result> answers,
                 uint64_t epoch);
@@ -47,6 +54,7 @@ class SimClient {
 
  private:
   class Call;
+  class ForeignCall;
   class Sink;
   // A version of a key that this client was told of.
   struct Known {
@@ -87,7 +95,9 @@ class SimClient {
   uint64_t rate_ = 1000;
   std::unique_ptr<client::Engine> engine_;
   std::vector<Worker> workers_;
-  std::set<client::NodeIndex> open_;  // streams
+  std::set<client::NodeIndex> open_;                          // streams
+  std::map<uint64_t, std::shared_ptr<ForeignCall>> foreign_;  // in flight
+  uint64_t foreign_calls_ = 0;
   uint64_t life_ = 0;
   uint64_t fetch_ = 0;  // number of the map's fetch
   uint64_t next_value_ = 0;

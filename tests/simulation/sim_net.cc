@@ -82,6 +82,7 @@ void SimNet::Send(int from, raft::NodeId to, PeerBatch batch) {
   const raft::NodeId self = world_->servers()[from]->id();
   const uint64_t bytes = batch.bytes();
   batch.level = world_->servers()[from]->feature_level();
+  if (p.has(Fault::kLateMail) && !calm_) RepeatLate(from, other, batch);
   for (int i = 0; i < copies; ++i) {
     auto at = Arrival(from, other, bytes);
     if (!at) return;
@@ -95,6 +96,27 @@ void SimNet::Send(int from, raft::NodeId to, PeerBatch batch) {
           Arrive(from, other, self, to, number, std::move(copy));
         });
   }
+}
+
+void SimNet::RepeatLate(int from, int to, const PeerBatch& batch) {
+  if (!batch.of_node ||
+      batch.of_node->kind != server::NodeMessage::Kind::kTransaction)
+    return;
+  if (world_->now() >= repeat_period_ends_) {
+    repeat_period_ends_ = world_->now() + 100 * kMillisecond;
+    const uint64_t longest_ms = random_.Chance(1, 2) ? 50 : 10'000;
+    repeat_after_ =
+        random_.Chance(1, 3) ? random_.Below(longest_ms) * kMillisecond : 0;
+  }
+  if (repeat_after_ == 0) return;
+  SimServer* const receiver = world_->servers()[to].get();
+  world_->queue().Add(world_->now() + repeat_after_,
+                      [receiver, sender = world_->servers()[from]->id(),
+                       message = *batch.of_node] {
+                        receiver->Deliver([receiver, sender, message] {
+                          receiver->host()->OnNodeMessage(sender, message);
+                        });
+                      });
 }
 
 void SimNet::Arrive(int from, int to, raft::NodeId sender,

@@ -87,6 +87,8 @@ class SimNet {
   std::optional<uint64_t> Arrival(int from, int to, uint64_t bytes);
   void Arrive(int from, int to, raft::NodeId sender, raft::NodeId receiver,
               uint64_t number, PeerBatch batch);
+  // Sends a copy of a message about transactions much later, at times.
+  void RepeatLate(int from, int to, const PeerBatch& batch);
   void TryLater(int a, int b);
   void Try(int a, int b);
   void Lose(int a, int b);
@@ -98,6 +100,9 @@ class SimNet {
   std::vector<Link> links_;
   std::vector<Connection> connections_;  // by lower, then higher server
   bool calm_ = false;
+  // Messages of one period are repeated after the same delay; 0: not at all.
+  uint64_t repeat_period_ends_ = 0;
+  uint64_t repeat_after_ = 0;
 };
 
 }  // namespace kv739::world

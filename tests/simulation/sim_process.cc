@@ -4,6 +4,7 @@
 #include "absl/strings/str_cat.h"
 #include "server/replica/replica.h"
 #include "server/replica/replica_store.h"
+#include "tests/simulation/world_applications.h"
 #include "tests/simulation/world_growth.h"
 
 namespace kv739::world {
@@ -188,6 +189,10 @@ void SimServer::StartLog() {
   parts.on_submit = [this](const wal::GroupWrite& write) {
     if (!write.remove_group) {
       world_->checks().OnWrite(id(), written_[write.group], write);
+      if (Applications* applications = world_->applications()) {
+        applications->model().OnWrite(write);
+        applications->strikes().OnWrite(write);
+      }
       if (world_->profile().has(Fault::kMoves) ||
           world_->profile().changes_groups()) {
         world_->slots().OnWrite(write);
@@ -225,6 +230,7 @@ absl::Status SimServer::StartHost(std::vector<server::HostedReplica> replicas) {
   // So few that the few clients of a run leave work for other turns.
   if (p.gather_from == 2) options.turn_keys = 4;
   options.raft.cached_tail = 16;
+  options.feed = {p.feed_keep_ms, p.feed_keep_bytes, p.feed_memory_bytes};
   options.mover.page_bytes = p.move_page_bytes;
   options.mover.bytes_per_second = p.move_bytes_per_s;
   if (p.changes_groups()) options.planner = Growth::Planner(p);

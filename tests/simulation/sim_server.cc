@@ -9,6 +9,7 @@
 #include "tests/simulation/sim_process.h"
 #include "tests/simulation/sim_streams.h"
 #include "tests/simulation/world.h"
+#include "tests/simulation/world_applications.h"
 
 namespace kv739::world {
 
@@ -130,6 +131,9 @@ void SimServer::Look() {
     if (applied) Note("applied", group.value(), replica.applied().value());
     world_->checks().Look(id(), group, replica.core(), replica.machine(),
                           written_[group], !process_->log->busy(), &seen);
+    if (Applications* applications = world_->applications()) {
+      applications->model().Look(replica, clock_.rate());
+    }
     if (applied && !world_->checks().past_is_lost()) {
       world_->slots().OnApplied(group, replica.machine(), disk_->store);
     }

@@ -52,6 +52,7 @@ class SimClock : public server::Clock {
   }
   void SetRate(uint64_t rate) { rate_ = rate; }  // before anybody looks
   uint64_t rate() const { return rate_; }
+  void SetWallOffset(int64_t ms) { wall_offset_ = static_cast<uint64_t>(ms); }
   void StepWall(int64_t ms) { wall_offset_ += static_cast<uint64_t>(ms); }
 
  private:

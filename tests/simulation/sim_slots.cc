@@ -2,7 +2,9 @@
 
 #include <algorithm>
 
+#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "kv/expiry/expiry_index.h"
 #include "kv/format/command.h"
 #include "kv/format/records.h"
 #include "kv/format/stored_value.h"
@@ -350,8 +352,19 @@ std::string SlotChecks::Leftovers(const kv::ClusterMap& map, GroupId group,
       if (map.slots[slot] == group) return true;
       found = absl::StrCat("holds a key of slot ", slot, ", which group ",
                            map.slots[slot].value(), " has");
+    } else if (absl::StartsWith(whole,
+                                kv::SpaceBegin(group, kv::Space::kExpiries))) {
+      kv::Slot indexed = 0;
+      kv::Millis expiry = 0;
+      if (kv::ParseExpiryKey(whole, &indexed, &expiry, &key) &&
+          map.slots[indexed] == group)
+        return true;
+      found = absl::StrCat("holds an expiry of slot ", indexed);
+    } else if (absl::StartsWith(whole,
+                                kv::SpaceBegin(group, kv::Space::kFeed))) {
+      return true;
     } else {
-      found = "holds records of a move";
+      found = "holds records of a move or a transaction";
     }
     return false;
   };

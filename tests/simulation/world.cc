@@ -11,6 +11,7 @@
 #include "tests/simulation/sim_net.h"
 #include "tests/simulation/sim_server.h"
 #include "tests/simulation/sim_streams.h"
+#include "tests/simulation/world_applications.h"
 #include "tests/simulation/world_endings.h"
 #include "tests/simulation/world_faults.h"
 #include "tests/simulation/world_losses.h"
@@ -100,6 +101,9 @@ World::World(const Options& options)
     clients_.push_back(std::make_unique<SimClient>(this, i));
   }
   faults_ = std::make_unique<FaultMaker>(this, random_.Next());
+  if (profile_.has(Fault::kApplications)) {
+    applications_ = std::make_unique<Applications>(this, random_.Next());
+  }
 }
 
 World::~World() {
@@ -222,6 +226,7 @@ Result World::Run() {
     if (!server->later()) server->Start();
   }
   for (const auto& client : clients_) client->Start();
+  if (applications_ != nullptr) applications_->Start();
   // So that the cluster forms as a new one.
   RunUntil(3 * kSecond);
   CheckIdentities();
@@ -359,6 +364,7 @@ void World::Calm() {
   calm_ = true;
   faults_->Stop();
   net_->EndFaults();
+  if (applications_ != nullptr) applications_->BeginCalm();
   BurySome();
   for (const auto& server : servers_) {
     server->EndFaults();
@@ -378,6 +384,7 @@ void World::Calm() {
   }
   RunUntil(uint64_t{options_.seconds} * kSecond);
   for (const auto& client : clients_) client->Stop();
+  if (applications_ != nullptr) applications_->Stop();
   auto all = [this](auto&& is) {
     return std::all_of(clients_.begin(), clients_.end(), is);
   };
@@ -393,6 +400,7 @@ void World::Calm() {
     return checks_.Fail("P9 a read has no answer in the calm");
   }
   AwaitEndings();
+  if (applications_ != nullptr) AwaitApplications();
   std::string why;
   if (!RunUntilTrue(kEqualNanos, [&] { return AllEqual(&why); })) {
     return checks_.Fail(
@@ -414,6 +422,16 @@ void World::AwaitEndings() {
   });
   if (!ended) checks_.Fail(absl::StrCat("P15 ", what, DescribeMap()));
   faults_->elections().Stop();
+}
+
+void World::AwaitApplications() {
+  std::string what;
+  const bool ended = RunUntilTrue(2 * kAnswerNanos, [&] {
+    what = applications_->Unfinished();
+    return what.empty();
+  });
+  if (!ended) checks_.Fail(absl::StrCat("P21 ", what, DescribeMap()));
+  applications_->CloseWatches();
 }
 
 bool World::AllLed() {

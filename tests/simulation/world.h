@@ -32,6 +32,7 @@
 
 namespace kv739::world {
 
+class Applications;
 class SimClient;
 class SimNet;
 class SimServer;
@@ -74,6 +75,15 @@ struct Result {
   uint64_t deposed = 0;          // leaders of group 0
   uint64_t removals = 0;         // of sets of servers, accepted
   uint64_t removals_undone = 0;
+  // Of the applications.
+  uint64_t answered = 0;
+  uint64_t unanswered = 0;
+  uint64_t local_transactions = 0;
+  uint64_t decisions = 0;
+  uint64_t expired = 0;
+  uint64_t watched = 0;  // events
+  uint64_t resumed = 0;  // watches
+  uint64_t gone = 0;
 };
 
 class World {
@@ -91,6 +101,8 @@ class World {
   Journal& journal() { return journal_; }
   Checks& checks() { return checks_; }
   SlotChecks& slots() { return slots_; }
+  // Null in a world without them.
+  Applications* applications() { return applications_.get(); }
   const Profile& profile() const { return profile_; }
   sim::SimRandom& random() { return random_; }
   SimNet& net() { return *net_; }
@@ -142,6 +154,7 @@ class World {
   bool AllLed();
   // Fails the run unless every operation ends in time; see world_endings.h.
   void AwaitEndings();
+  void AwaitApplications();
   bool AllEqual(std::string* why);
   void CheckHistories();
   void Finish();
@@ -162,6 +175,7 @@ class World {
   std::vector<std::unique_ptr<SimServer>> servers_;
   std::vector<std::unique_ptr<SimClient>> clients_;
   std::unique_ptr<FaultMaker> faults_;
+  std::unique_ptr<Applications> applications_;
 };
 
 // One run of one world.

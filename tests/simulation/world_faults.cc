@@ -7,6 +7,7 @@
 #include "tests/simulation/sim_clients.h"
 #include "tests/simulation/sim_net.h"
 #include "tests/simulation/world.h"
+#include "tests/simulation/world_applications.h"
 #include "tests/simulation/world_endings.h"
 #include "tests/simulation/world_requests.h"
 
@@ -114,6 +115,12 @@ void FaultMaker::Make(Fault fault) {
     case Fault::kRemovals:
       if (!small_disks_.loading()) removals_.Act();
       return;
+    case Fault::kStrikes:
+      return world_->applications()->strikes().Arm();
+    case Fault::kShuttle:
+      return world_->applications()->strikes().Shuttle();
+    case Fault::kYears:
+      return world_->applications()->strikes().JumpYears();
     case Fault::kClientCrash:
       return world_->clients()[random_.Below(world_->clients().size())]
           ->Crash();

@@ -6,6 +6,7 @@
 #include "tests/simulation/sim_clients.h"
 #include "tests/simulation/sim_server.h"
 #include "tests/simulation/world.h"
+#include "tests/simulation/world_applications.h"
 #include "tests/simulation/world_requests.h"
 
 namespace kv739::world {
@@ -20,6 +21,11 @@ std::vector<kv::Slot> Moves::DrawSlots() {
   }
   for (int i = 0; i < p.append_keys; ++i) {
     of_keys.push_back(world_->SlotOf(AppendKey(i)));
+  }
+  if (const Applications* applications = world_->applications()) {
+    for (const std::string& key : applications->keys()) {
+      of_keys.push_back(world_->SlotOf(key));
+    }
   }
   std::vector<kv::Slot> slots;
   if (random_.Chance(1, 4)) {

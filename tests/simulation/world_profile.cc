@@ -69,6 +69,14 @@ constexpr std::array<Kind, kFaults> kKinds = {{
     {"elections", 30, 0},
     {"heavy-writes", 12, 10'000},
     {"removals", 7, 5'000},
+    {"applications", 45, 0},
+    {"transactions", 100, 0},
+    {"expiry", 100, 0},
+    {"watch", 100, 0},
+    {"late-mail", 60, 0},
+    {"strikes", 70, 2'000},
+    {"shuttle", 60, 200},
+    {"years", 40, 3'000},
 }};
 // Those from here on are drawn by themselves, so that worlds without them stay
 // what they were.
@@ -77,6 +85,8 @@ constexpr auto kLateKinds = static_cast<size_t>(Fault::kBadBlock);
 constexpr uint64_t kStream = 0x9f0f11e5;
 constexpr uint64_t kLateStream = 0x5107e5;
 constexpr uint64_t kGrowthStream = 0x960bb;
+constexpr uint64_t kApplicationStream = 0xa991;
+constexpr auto kApplicationKinds = static_cast<size_t>(Fault::kApplications);
 
 void Drop(std::initializer_list<Fault> faults, Profile* p) {
   for (Fault fault : faults) p->faults.reset(static_cast<size_t>(fault));
@@ -85,17 +95,18 @@ void Drop(std::initializer_list<Fault> faults, Profile* p) {
 // What Raft cannot bear, or what leaves one good copy: worlds of their own, in
 // which nothing else takes a replica's data away or holds it up for long.
 void KeepGentle(Profile* p) {
-  Drop({Fault::kPartition,  Fault::kOneWay,    Fault::kShape,
-        Fault::kCapacity,   Fault::kKill,      Fault::kPowerLoss,
-        Fault::kStep,       Fault::kKillAll,   Fault::kPause,
-        Fault::kRestart,    Fault::kWipe,      Fault::kFlip,
-        Fault::kMisdirect,  Fault::kReadError, Fault::kSyncFailure,
-        Fault::kFullDisk,   Fault::kStall,     Fault::kStoreStall,
-        Fault::kMembers,    Fault::kReplace,   Fault::kSnapshots,
-        Fault::kBadBlock,   Fault::kShortWalk, Fault::kNoRoom,
-        Fault::kOldFormat,  Fault::kNewDisks,  Fault::kMoves,
-        Fault::kGrowth,     Fault::kRemovals,  Fault::kLostServers,
-        Fault::kSmallDisks, Fault::kElections, Fault::kHeavyWrites},
+  Drop({Fault::kPartition,   Fault::kOneWay,    Fault::kShape,
+        Fault::kCapacity,    Fault::kKill,      Fault::kPowerLoss,
+        Fault::kStep,        Fault::kKillAll,   Fault::kPause,
+        Fault::kRestart,     Fault::kWipe,      Fault::kFlip,
+        Fault::kMisdirect,   Fault::kReadError, Fault::kSyncFailure,
+        Fault::kFullDisk,    Fault::kStall,     Fault::kStoreStall,
+        Fault::kMembers,     Fault::kReplace,   Fault::kSnapshots,
+        Fault::kBadBlock,    Fault::kShortWalk, Fault::kNoRoom,
+        Fault::kOldFormat,   Fault::kNewDisks,  Fault::kMoves,
+        Fault::kGrowth,      Fault::kRemovals,  Fault::kLostServers,
+        Fault::kSmallDisks,  Fault::kElections, Fault::kHeavyWrites,
+        Fault::kApplications},
        p);
 }
 
@@ -116,6 +127,10 @@ void Reconcile(const Options& options, Profile* p) {
   if (!p->has(Fault::kRemovals)) needs(Fault::kSmallDisks, Fault::kGrowth);
   needs(Fault::kElections, Fault::kGrowth);
   needs(Fault::kHeavyWrites, Fault::kMoves);
+  needs(Fault::kShuttle, Fault::kMoves);
+  for (size_t i = kApplicationKinds + 1; i < kFaults; ++i) {
+    if (options.with[i]) p->faults.set(kApplicationKinds);
+  }
   if (p->has(Fault::kGrowth)) Drop({Fault::kRemovals, Fault::kHeavyWrites}, p);
   if (p->has(Fault::kHeavyWrites)) {
     // With pages of one key, a slow network would copy less than the lowest
@@ -133,6 +148,24 @@ void Resize(int servers, int later, Profile* p) {
        p);
   p->old_server = -1;
   p->replace_after_ticks = 0;
+}
+
+void DrawApplications(sim::SimRandom* random, Profile* p) {
+  // These worlds count on the pace of their moves.
+  if (p->has(Fault::kSmallDisks) || p->has(Fault::kHeavyWrites))
+    Drop({Fault::kApplications}, p);
+  if (!p->has(Fault::kApplications)) {
+    for (size_t i = kApplicationKinds; i < kFaults; ++i) p->faults.reset(i);
+    return;
+  }
+  if (p->servers < 10 && p->groups_per_five == 1 && !p->changes_groups() &&
+      random->Chance(7, 8)) {
+    p->groups_per_five = static_cast<int>(random->Between(2, 4));
+  }
+  p->move_bytes_per_s = std::max<uint64_t>(p->move_bytes_per_s, 2'000);
+  if (random->Chance(1, 2)) p->feed_keep_ms = random->Between(1'500, 8'000);
+  if (random->Chance(1, 6)) p->feed_keep_bytes = random->Between(1'000, 10'000);
+  if (random->Chance(1, 2)) p->feed_memory_bytes = random->Between(1, 4'000);
 }
 
 void DrawSmallDisks(sim::SimRandom* random, Profile* p) {
@@ -177,6 +210,10 @@ std::string Profile::Describe() const {
   for (const auto& [server, bytes] : small_disks) {
     absl::StrAppend(&text, " disk ", server, " has ", bytes >> 20, " MiB,");
   }
+  if (has(Fault::kWatch)) {
+    absl::StrAppend(&text, " feed of ", feed_keep_ms, " ms and ",
+                    feed_keep_bytes, " bytes,");
+  }
   if (quiesce_after_ticks > 0) {
     absl::StrAppend(&text, " quiet after ", quiesce_after_ticks, ",");
   }
@@ -196,10 +233,13 @@ Profile DrawProfile(const Options& options) {
   sim::SimRandom late(options.seed * 0x9e3779b97f4a7c15ULL + kLateStream);
   // Seeds that differ by the generator's increment would give shifted streams.
   sim::SimRandom growth(sim::SimRandom(options.seed + kGrowthStream).Next());
+  sim::SimRandom applications(
+      sim::SimRandom(options.seed + kApplicationStream).Next());
   for (size_t i = 0; i < kFaults; ++i) {
-    sim::SimRandom& source = i >= static_cast<size_t>(Fault::kGrowth) ? growth
-                             : i < kLateKinds                         ? random
-                                                                      : late;
+    sim::SimRandom& source = i >= kApplicationKinds ? applications
+                             : i >= static_cast<size_t>(Fault::kGrowth) ? growth
+                             : i < kLateKinds                           ? random
+                                                                        : late;
     const bool drawn = source.Below(10'000) < kKinds[i].percent * share;
     p.faults[i] = (drawn && !calm && !options.without[i]) || options.with[i];
     p.every_ms[i] =
@@ -304,6 +344,7 @@ Profile DrawProfile(const Options& options) {
   p.hash_tags = late.Chance(1, 3) && !p.has(Fault::kOldServer);
   // Pages would show the key that is lost and found.
   if (p.has(Fault::kPoorMajority)) p.scans = false;
+  DrawApplications(&applications, &p);
   return p;
 }
 

@@ -73,6 +73,15 @@ enum class Fault : uint8_t {
   kElections,     // during growth, group 0 keeps changing its leader
   kHeavyWrites,   // to a slot that moves
   kRemovals,      // of random sets of servers
+  // applications, see world_applications.h
+  kApplications,  // single-key requests; all kinds below need it
+  kTransactions,
+  kExpiry,
+  kWatch,
+  kLateMail,  // messages about transactions are repeated much later
+  kStrikes,   // a leader fails at an entry of these features
+  kShuttle,   // slots of busy keys go back and forth
+  kYears,     // dates jump by years
   kCount,
 };
 inline constexpr size_t kFaults = static_cast<size_t>(Fault::kCount);
@@ -127,6 +136,9 @@ struct Profile {
   bool direct = true;  // writes are durable when they return
   uint32_t gather_from = 0;
   uint32_t hold_back_ms = 0;
+  uint64_t feed_keep_ms = 600'000;
+  uint64_t feed_keep_bytes = 256 << 20;
+  uint64_t feed_memory_bytes = 8 << 20;
 
   bool has(Fault fault) const { return faults[static_cast<size_t>(fault)]; }
   // Groups are formed or closed, so the planner has short waits.

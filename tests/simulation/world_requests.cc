@@ -27,6 +27,17 @@ class KeySink : public server::ReplySink {
   const std::function<void(const std::string&)> done_;
 };
 
+class ResultSink : public server::ReplySink {
+ public:
+  explicit ResultSink(std::function<void(kv::Result)> done)
+      : done_(std::move(done)) {}
+  void Deliver(kv::Result reply) override { done_(std::move(reply)); }
+  void Flush() override {}
+
+ private:
+  const std::function<void(kv::Result)> done_;
+};
+
 void NoteAnswer(World* world, const server::DirectoryAnswer& answer) {
   world->journal().Note("change answered",
                         static_cast<uint64_t>(answer.status.code()));
@@ -84,6 +95,19 @@ void RequestChanges(World* world, AdminPlan plan,
           }
         });
   });
+}
+
+void SubmitDirectly(SimServer* server, kv::Request request,
+                    std::function<void(kv::Result)> done) {
+  server->Deliver(
+      [server, request = std::move(request), done = std::move(done)] {
+        std::vector<server::Operation> operations;
+        operations.push_back({request});
+        operations.back().sink = std::make_shared<ResultSink>(done);
+        operations.back().start_nanos = server->clock().MonotonicNanos();
+        server->host()->Submit(std::move(operations));
+      },
+      /*of_client=*/true);
 }
 
 void PutDirectly(SimServer* server, std::vector<std::string> keys,

@@ -12,6 +12,7 @@
 #include "absl/strings/string_view.h"
 #include "kv/cluster/cluster_map.h"
 #include "kv/directory/directory.h"
+#include "kv/request/request.h"
 #include "server/membership/member_changes.h"
 
 namespace kv739::world {
@@ -36,6 +37,10 @@ Changes AsChanges(absl::StatusOr<Change> change) {
   if (!change.ok()) return change.status();
   return std::vector<kv::DirectoryChange>{*std::move(change)};
 }
+
+// `done` is called within a step of the server, if it answers.
+void SubmitDirectly(SimServer* server, kv::Request request,
+                    std::function<void(kv::Result)> done);
 
 // Keys with this prefix only provide data or load. Clients ignore them.
 inline constexpr absl::string_view kFillerPrefix = "filler/";
