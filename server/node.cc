@@ -606,6 +606,8 @@ void NodeImpl::StartHttp() {
   http::Limits limits = HttpLimitsWithin(memory_);
   limits.connections =
       std::clamp<uint64_t>(CurrentOpenFiles().for_clients / 4, 16, 1024);
+  limits.followers =
+      std::clamp<uint64_t>(CurrentOpenFiles().for_clients / 4, 16, 16384);
   auto server = std::make_unique<http::Server>(limits, credentials_.access);
   gateway_->AddRoutes(server.get());
   server->Route("GET", "/metrics", metrics_->handler());

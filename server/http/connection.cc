@@ -19,6 +19,7 @@
 #include <boost/beast/core/flat_buffer.hpp>
 
 #include "absl/strings/match.h"
+#include "absl/strings/str_cat.h"
 #include "absl/strings/string_view.h"
 #include "absl/time/clock.h"
 #include "kv/net/stream.h"
@@ -27,6 +28,7 @@
 #include "server/http/gzip.h"
 #include "server/http/head.h"
 #include "server/http/header_rules.h"
+#include "server/http/producer.h"
 #include "server/http/request_parser.h"
 #include "server/os/local_address.h"
 
@@ -122,15 +124,19 @@ class BeastConnection final
     socket_.close(ignored);
     DropRequest();
     response_lease_ = {};
+    producer_ = nullptr;
+    SetFollower(false);
     if (auto on_closed = std::exchange(on_closed_, nullptr)) on_closed(this);
   }
 
   void Finish() override {
     finishing_ = true;
     if (state_ == State::kIdle || state_ == State::kReceiving) Close();
+    Guarded([this] { OnWake(); });
   }
 
   State state() const override { return state_; }
+  bool is_follower() const override { return follower_; }
   absl::Duration in_state() const override {
     return absl::FromChrono(SteadyClock::now() - since_);
   }
@@ -213,6 +219,7 @@ class BeastConnection final
                            absl::ToChronoNanoseconds(kCancelAgain));
       }
       case State::kAnswering: {
+        if (producer_ != nullptr) return Produce();
         return Send(NoResponse(is_read_, "no_answer",
                                "timed out waiting for a response"));
       }
@@ -387,6 +394,11 @@ class BeastConnection final
     // A body that nobody reads would be taken for the next request.
     keep_ = parser_->keep_alive() && parser_->done();
     Router::Match match = parts_.router->Find(request_.method, request_.path);
+    const uint64_t body_bytes = match.options.body_bytes;
+    if (auto error = parser_->LimitBody(
+            body_bytes != 0 ? body_bytes : parts_.limits->body_bytes)) {
+      return Reject(*std::move(error));
+    }
     if (match.handler == nullptr) return Send(std::move(match.refusal));
     handler_ = match.handler;
     accepts_gzip_ = AcceptsGzip(request_.Header("accept-encoding"));
@@ -441,9 +453,127 @@ class BeastConnection final
         const auto self = weak.lock();
         if (self == nullptr || self->turn_ != turn) return;  // late
         self->Guarded(
-            [&] { self->Send(std::move(response), std::move(lease)); });
+            [&] { self->OnReply(std::move(response), std::move(lease)); });
       });
     };
+  }
+
+  void OnReply(Response response, MemoryBudget::Lease lease) {
+    const size_t limit = parts_.limits->followers;
+    SetFollower(response.producer != nullptr &&
+                (follower_ || *parts_.followers < limit));
+    if (follower_) return Follow(std::move(response));
+    if (response.producer != nullptr) {
+      response = Error(503, "overloaded",
+                       absl::StrCat(limit,
+                                    " long polls and streams are already "
+                                    "open on this port, which is the limit"),
+                       "retry later, or use another server");
+    }
+    Send(std::move(response), std::move(lease));
+  }
+
+  void SetFollower(bool follower) {
+    if (std::exchange(follower_, follower) == follower) return;
+    follower ? ++*parts_.followers : --*parts_.followers;
+  }
+
+  void Follow(Response response) {
+    DropRequest();
+    producer_ = std::move(response.producer);
+    added_headers_ = std::move(response.headers);
+    give_up_at_ = SteadyClock::time_point::max();
+    producer_->Start([weak = weak_from_this(), worker = parts_.worker] {
+      worker->Post([weak] {
+        if (const auto self = weak.lock()) {
+          self->Guarded([&] { self->OnWake(); });
+        }
+      });
+    });
+    AwaitHangUp();
+    Produce();
+  }
+
+  void OnWake() {
+    if (producer_ != nullptr && state_ == State::kAnswering) Produce();
+  }
+
+  void Produce() {
+    Producer::Step step =
+        producer_->Next(finishing_ || SteadyClock::now() >= give_up_at_);
+    if (step.response) {
+      Headers& headers = step.response->headers;
+      headers.insert(headers.end(), added_headers_.begin(),
+                     added_headers_.end());
+      if (!step.response->streams || head_only_) {
+        DropProducer();
+        MemoryBudget::Lease lease =
+            Charge(parts_.response_memory.get(), is_read_, &*step.response);
+        return Send(*std::move(step.response), std::move(lease));
+      }
+    }
+    if (step.response || step.ends || !step.chunk.empty()) {
+      return SendChunk(std::move(step));
+    }
+    Enter(State::kAnswering, step.wait);
+    SetDeadline(std::min(deadline_, give_up_at_));
+  }
+
+  void DropProducer() {
+    producer_ = nullptr;
+    streaming_ = false;
+    ErrorCode ignored;
+    socket_.cancel(ignored);  // AwaitHangUp()
+  }
+
+  void SendChunk(Producer::Step step) {
+    Enter(State::kSending, parts_.limits->send_time);
+    if (step.chunk.size() > kUncountedBytes) {
+      if (!parts_.response_memory->TryGrow(&response_lease_, step.chunk.size(),
+                                           MemoryBudget::Priority::kHigh)) {
+        return Close();
+      }
+      WatchForStall(*parts_.response_memory);
+    }
+    head_.clear();
+    if (step.response) {
+      if (parts_.on_response) parts_.on_response(step.response->status);
+      streaming_ = true;
+      keep_ = false;
+      head_ = HeadOf(*step.response, {.http_1_0 = http_1_0_});
+    }
+    body_ = std::move(step.chunk);
+    if (!http_1_0_ && !body_.empty()) {
+      absl::StrAppend(&head_, absl::Hex(body_.size()), "\r\n");
+      body_ += "\r\n";
+    }
+    if (!http_1_0_ && step.ends) body_ += "0\r\n\r\n";
+    if (step.ends) DropProducer();
+    sent_ = 0;
+    SendRest();
+  }
+
+  // Only a read tells that the client of a quiet producer has gone.
+  void AwaitHangUp() {
+    socket_.async_wait(asio::socket_base::wait_read,
+                       Then(&BeastConnection::OnFollowerReadable));
+  }
+
+  void OnFollowerReadable(ErrorCode error) {
+    if (error || producer_ == nullptr) return;
+    if (buffer_.size() >= kHeadRead) return;  // of the next request
+    const auto room = buffer_.prepare(kHeadRead);
+    const ssize_t size =
+        stream_.Read({static_cast<char*>(room.data()), room.size()});
+    if (size > 0) buffer_.commit(static_cast<size_t>(size));
+    if (size > 0 || (size < 0 && (errno == EAGAIN || errno == EINTR))) {
+      return AwaitHangUp();
+    }
+    if (size < 0 || streaming_) return Close();
+    // Some clients end their side after the request, and still read.
+    give_up_at_ = SteadyClock::now() +
+                  absl::ToChronoNanoseconds(parts_.limits->answer_time);
+    OnWake();
   }
 
   // A request could not be read to its end.
@@ -530,6 +660,11 @@ class BeastConnection final
     std::string().swap(body_);  // an assignment would keep the memory
     response_lease_ = {};
     if (error) return Close();
+    if (producer_ != nullptr) {
+      Enter(State::kAnswering, parts_.limits->answer_time);
+      // Not here: other connections get their turn.
+      return asio::post(*parts_.context, Then(&BeastConnection::OnWake));
+    }
     if (keep_ && !finishing_) return AwaitRequest();
     stream_.EndWrites();
     Enter(State::kLeaving, kLeaveTime);
@@ -576,6 +711,12 @@ class BeastConnection final
   std::string body_;
   size_t sent_ = 0;  // of both
   std::array<char, 4096> scrap_;
+
+  bool follower_ = false;
+  std::shared_ptr<Producer> producer_;
+  Headers added_headers_;   // for the producer's response
+  bool streaming_ = false;  // its head has been sent
+  SteadyClock::time_point give_up_at_;
 
   MemoryBudget::Lease request_lease_;  // until the handler has replied
   MemoryBudget::Lease response_lease_;

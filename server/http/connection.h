@@ -34,6 +34,8 @@ struct ConnectionParts {
   std::shared_ptr<const server::Access> access =
       std::make_shared<server::Access>();
   std::function<void(int status)> on_response;  // may be empty
+  // How many connections of the server are followers.
+  std::shared_ptr<size_t> followers = std::make_shared<size_t>(0);
 };
 
 class Connection {
@@ -41,7 +43,7 @@ class Connection {
   enum class State {
     kIdle,       // between requests
     kReceiving,  // part of a request is there
-    kAnswering,  // waits for a handler
+    kAnswering,  // waits for a handler or a producer
     kSending,
     kLeaving,  // all is said; the client has not ended its side
     kClosed,
@@ -61,6 +63,8 @@ class Connection {
   // Closes at once if no answer is due, and else behind it.
   virtual void Finish() = 0;
   virtual State state() const = 0;
+  // Its latest response has a Producer. It stays a follower between long polls.
+  virtual bool is_follower() const = 0;
   virtual absl::Duration in_state() const = 0;  // since when
 };
 

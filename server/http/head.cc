@@ -49,7 +49,9 @@ std::string HeadOf(const Response& response, const HeadOptions& options) {
   if (options.keep == options.http_1_0) {
     add("Connection", options.keep ? "keep-alive" : "close");
   }
-  if (response.status != 204 && response.status != 304) {
+  if (response.streams) {
+    if (!options.http_1_0) add("Transfer-Encoding", "chunked");
+  } else if (response.status != 204 && response.status != 304) {
     add("Content-Length", absl::StrCat(response.body.size()));
   }
   head += "\r\n";

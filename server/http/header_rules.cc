@@ -21,6 +21,7 @@ enum class Meaning : uint8_t {
   kCompressedBody,
   kOtherMethod,
   kAtMostOnce,
+  kTimeToLive,
 };
 
 struct HeaderRule {
@@ -42,6 +43,7 @@ constexpr HeaderRule kHeaderRules[] = {
     {"x-http-method", Meaning::kOtherMethod},
     {"x-method-override", Meaning::kOtherMethod},
     {"idempotency-key", Meaning::kAtMostOnce},
+    {"kv739-ttl", Meaning::kTimeToLive},
 };
 
 const HeaderRule* RuleFor(absl::string_view name) {
@@ -119,6 +121,10 @@ std::optional<Response> Apply(const HeaderRule& rule, absl::string_view value,
     case Meaning::kAtMostOnce:
       return reject("a retried request would be applied as a second write",
                     kUseVersions);
+    case Meaning::kTimeToLive:
+      if (options.obeys_ttl) break;
+      return reject("this route does not take a time to live in a header",
+                    "use PUT /v1/kv/{key}, or the field ttl of an operation");
   }
   return std::nullopt;
 }

@@ -12,10 +12,12 @@ namespace kv739::http {
 struct Limits {
   // A further client takes the place of the one that has been idle longest.
   size_t connections = 128;
+  // Further connections, whose latest response has a Producer; beyond them 503.
+  size_t followers = 128;
   // Request line and headers, a chunk line, or a trailer; beyond them 431.
   uint32_t head_bytes = 16 << 10;
   size_t head_fields = 200;
-  uint64_t body_bytes = 1 << 20;                    // beyond it 413
+  uint64_t body_bytes = 1 << 20;  // unless PathOptions differ; 413
   absl::Duration head_time = absl::Seconds(5);      // beyond it 408
   absl::Duration request_time = absl::Seconds(30);  // with the body; 408
   absl::Duration answer_time = absl::Seconds(15);   // of a handler; 503, 504

@@ -48,6 +48,8 @@ struct Request {
   }
 };
 
+class Producer;
+
 struct Response {
   int status = 200;
   std::string content_type = "text/plain; charset=utf-8";
@@ -56,6 +58,9 @@ struct Response {
   bool compressible = false;
   Headers headers;  // further ones
   std::string body;
+  // If set, the response comes from there, with `headers` added to its own.
+  std::shared_ptr<Producer> producer;
+  bool streams = false;  // only from a producer: the body follows in chunks
 };
 
 // Answers one request: once, from any thread, soon or late. What comes when the

@@ -43,9 +43,10 @@ Response Malformed(absl::string_view why) {
                "send a valid HTTP/1.1 request");
 }
 
-RequestParser::RequestParser(const Limits* limits) : limits_(limits) {
+RequestParser::RequestParser(const Limits* limits)
+    : limits_(limits), body_bytes_(limits->body_bytes) {
   parser_.header_limit(limits->head_bytes);
-  parser_.body_limit(limits->body_bytes);
+  parser_.body_limit(UINT64_MAX);  // until LimitBody()
 }
 
 RequestParser::Step RequestParser::Parse(absl::string_view input) {
@@ -67,7 +68,7 @@ RequestParser::Step RequestParser::Parse(absl::string_view input) {
       ((!in_body || in_chunks) && CountFields() > limits_->head_fields)) {
     step.error = HeadTooLong();
   } else if (error == wire::error::body_limit ||
-             consumed_ > kWireBytesPerBodyByte * limits_->body_bytes +
+             consumed_ > kWireBytesPerBodyByte * body_bytes_ +
                              2 * uint64_t{limits_->head_bytes}) {
     step.error = BodyTooLong();
   } else if (error && !step.needs_more) {
@@ -101,6 +102,13 @@ void RequestParser::ReadHead(Request* request) {
   if (parser_.chunked()) head.clear();
 }
 
+std::optional<Response> RequestParser::LimitBody(uint64_t bytes) {
+  body_bytes_ = bytes;
+  parser_.body_limit(bytes);
+  if (parser_.content_length().value_or(0) > bytes) return BodyTooLong();
+  return std::nullopt;
+}
+
 bool RequestParser::is_head_request() const {
   return parser_.get().method() == wire::verb::head;
 }
@@ -109,8 +117,7 @@ size_t RequestParser::BytesToReserve() const {
   if (const auto length = parser_.content_length()) {
     return *length > kUncountedBytes ? *length : 0;
   }
-  return parser_.get().body().size() > kUncountedBytes ? limits_->body_bytes
-                                                       : 0;
+  return parser_.get().body().size() > kUncountedBytes ? body_bytes_ : 0;
 }
 
 size_t RequestParser::CountFields() const {
@@ -155,10 +162,9 @@ Response RequestParser::HeadTooLong() const {
 }
 
 Response RequestParser::BodyTooLong() const {
-  return Error(
-      413, "body_too_long",
-      absl::StrCat("the body is longer than ", limits_->body_bytes, " bytes"),
-      "split it into several requests");
+  return Error(413, "body_too_long",
+               absl::StrCat("the body is longer than ", body_bytes_, " bytes"),
+               "split it into several requests");
 }
 
 }  // namespace kv739::http

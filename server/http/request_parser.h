@@ -45,6 +45,9 @@ class RequestParser {
   // Fills in method, path, query and headers; HEAD becomes GET. Call it once,
   // before the body is parsed.
   void ReadHead(Request* request);
+  // Also once, before the body is parsed. The error if it is already known that
+  // the body is longer.
+  std::optional<Response> LimitBody(uint64_t bytes);
   bool is_head_request() const;
   bool http_1_0() const { return parser_.get().version() < 11; }
   bool keep_alive() const { return parser_.keep_alive(); }
@@ -63,6 +66,7 @@ class RequestParser {
 
   const Limits* const limits_;
   boost::beast::http::request_parser<boost::beast::http::string_body> parser_;
+  uint64_t body_bytes_;
   uint64_t consumed_ = 0;
 };
 

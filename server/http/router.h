@@ -2,6 +2,7 @@
 #ifndef KV739_SERVER_HTTP_ROUTER_H_
 #define KV739_SERVER_HTTP_ROUTER_H_
 
+#include <cstdint>
 #include <functional>
 #include <map>
 #include <string>
@@ -16,6 +17,9 @@ struct PathOptions {
   bool is_public = false;
   // Writes obey If-Match and If-None-Match. Elsewhere they are rejected.
   bool obeys_conditions = false;
+  // Writes obey or reject KV739-TTL themselves. Elsewhere it is rejected.
+  bool obeys_ttl = false;
+  uint64_t body_bytes = 0;  // 0: Limits::body_bytes
 };
 
 class Router {

@@ -6,7 +6,6 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include <algorithm>
 #include <cerrno>
 #include <mutex>
 #include <set>
@@ -189,15 +188,19 @@ class Server::Impl {
     AwaitClients(acceptor);
   }
 
+  bool IsFull() const {
+    return connections_.size() - *followers_ >= limits_.connections;
+  }
+
   void Serve(int fd) {
     const int on = 1;
     setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &on, sizeof on);
-    while (connections_.size() >= limits_.connections && MakeRoom()) {
+    while (IsFull() && MakeRoom()) {
     }
-    const bool room = connections_.size() < limits_.connections;
+    const bool room = !IsFull();
     const auto connection = Connection::Make(
         fd, {&context_, worker_, &router_, &limits_, request_memory_,
-             response_memory_, access_, hooks_.response});
+             response_memory_, access_, hooks_.response, followers_});
     connections_.insert(connection);
     const auto on_closed = [this](Connection* closed) { OnClosed(closed); };
     if (room) return connection->Start(on_closed);
@@ -220,7 +223,10 @@ class Server::Impl {
       return std::make_pair(idle, connection.in_state());
     };
     for (const auto& connection : connections_) {
-      if (connection->state() == Connection::State::kAnswering) continue;
+      if (connection->state() == Connection::State::kAnswering ||
+          connection->is_follower()) {
+        continue;
+      }
       if (least == nullptr || rank(*connection) > rank(*least)) {
         least = connection;
       }
@@ -233,10 +239,7 @@ class Server::Impl {
   }
 
   void OnClosed(Connection* connection) {
-    const auto found =
-        std::find_if(connections_.begin(), connections_.end(),
-                     [&](const auto& c) { return c.get() == connection; });
-    if (found != connections_.end()) connections_.erase(found);
+    connections_.erase(connection);
     if (!making_room_) TakeSpares();
     if (finishing_ && connections_.empty()) context_.stop();
   }
@@ -280,6 +283,7 @@ class Server::Impl {
   std::vector<tcp::acceptor> acceptors_;
   uint16_t port_ = 0;
   absl::flat_hash_set<std::shared_ptr<Connection>> connections_;
+  const std::shared_ptr<size_t> followers_ = std::make_shared<size_t>(0);
   std::vector<int> spares_;
   bool making_room_ = false;  // what a connection leaves is for the next
   bool finishing_ = false;

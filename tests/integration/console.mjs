@@ -1,6 +1,6 @@
 // console.mjs HOST:PORT STEP [DIR]: uses the console of a server as a person
-// does, in Debian's Chromium. STEP: `keys` finds, changes and deletes keys,
-// `steer` pauses balancing, `look TEXT` waits until the page says so, `faults`
+// does, in Debian's Chromium. STEP: `keys` finds, changes, watches and deletes
+// keys, `steer` pauses balancing, `look TEXT` waits until the page says so, `faults`
 // gives the page rejections and a server that hangs. With DIR a picture of the
 // page is left there. Exit code 77 without ChromeDriver.
 import {spawn} from 'node:child_process';
@@ -111,6 +111,39 @@ async function keys() {
   await says('outcome', 'Deleted.');
   must(await get(key) === null, 'the key is still there');
   must(await run('return window.stolen === undefined'), 'a key was taken for a part of the page');
+  await timeToLive();
+}
+
+async function timeToLive() {
+  const key = 'live/<b>a</b>';
+  const ttl = async () => (await fetch(kv(key))).headers.get('KV739-TTL');
+  await fetch(`${kv(key)}?ttl=3h`, {method: 'PUT', body: 'one'});
+  await put('live/config', '{"retries": 3}');
+  await type('#live-prefix', 'live/');
+  await click('#live-start');
+  await says('live-state', 'Watching 2 keys');
+  await says('live-keys', `${key}one3 h`);
+
+  await type('#key', key);
+  await click('#read');
+  await says('expires', '3 h left');
+  await type('#value', 'two');
+  await click('#write');
+  await says('live-keys', `${key}two3 h`);
+  await says('outcome', 'Written.');
+  await click('#remove-ttl');
+  await says('expires', 'none');
+  must(await ttl() === null, 'the time to live was not removed');
+  await type('#ttl', 'soon');
+  await click('#set-ttl');
+  await says('outcome', 'such as 500ms');
+  await type('#ttl', '7d');
+  await click('#set-ttl');
+  await says('expires', '7 d left');
+
+  await fetch(`${kv('live/session')}?ttl=50ms`, {method: 'PUT', body: 'x'});
+  await says('live-keys', 'expired');
+  await says('live-state', 'Watching 2 keys');
 }
 
 async function steer() {

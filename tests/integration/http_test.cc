@@ -1,6 +1,7 @@
 // HTTP for keys, as curl speaks it, at real servers.
 #include <algorithm>
 #include <array>
+#include <future>
 #include <map>
 #include <nlohmann/json.hpp>
 #include <string>
@@ -12,6 +13,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
 #include "kv/base/types.h"
+#include "kv/watch/cursor.h"
 #include "tests/integration/cluster_test.h"
 #include "tests/support/tcp.h"
 
@@ -94,6 +96,34 @@ class HttpTest : public SharedClusterTest {
                         const std::vector<std::string>& headers = {}) {
     return AskAt(cluster().http_port(0), method, target, body, headers);
   }
+  static HttpAnswer Commit(const std::string& transaction) {
+    return Ask("POST", "/v1/txn", transaction);
+  }
+  static Json Poll(const std::string& query, const std::string& cursor = "") {
+    const HttpAnswer answer =
+        Ask("GET", absl::StrCat("/v1/watch?", query, "&cursor=", cursor));
+    EXPECT_EQ(answer.status, 200) << answer.body;
+    return answer.json();
+  }
+  // The `id` and `data` fields of server-sent events, until `limit` ends them.
+  static std::map<std::string, std::vector<std::string>> Listen(
+      const std::string& query, const std::string& last_id) {
+    const auto curl = RunCommand(
+        {"/usr/bin/env", "curl", "-fsSN", "--noproxy", "*", "-H",
+         "Accept: text/event-stream", "-H", "Last-Event-ID: " + last_id,
+         absl::StrCat("http://127.0.0.1:", cluster().http_port(1), "/v1/watch?",
+                      query)},
+        kPatience);
+    std::map<std::string, std::vector<std::string>> fields;
+    EXPECT_TRUE(curl.ok() && curl->code == 0) << curl.status();
+    if (!curl.ok()) return fields;
+    for (const absl::string_view line : absl::StrSplit(curl->output, '\n')) {
+      const std::pair<std::string, std::string> field =
+          absl::StrSplit(line, absl::MaxSplits(": ", 1));
+      fields[field.first].push_back(field.second);
+    }
+    return fields;
+  }
 };
 
 TEST_F(HttpTest, RawBytesWithVersions) {
@@ -158,6 +188,179 @@ TEST_F(HttpTest, Counters) {
                                      .json()["results"];
   EXPECT_EQ(results[0]["value"], "-9223372036854775808") << results;
   EXPECT_EQ(results[2]["code"], "not_a_number") << results;
+}
+
+TEST_F(HttpTest, ALockIsRenewedWithItsTokenAndExpires) {
+  const std::string target = "/v1/kv/ttl/lock";
+  const std::string token =
+      Ask("PUT", target + "?ttl=1h", "me", {"If-None-Match: *"}).header("etag");
+  const HttpAnswer head = Ask("HEAD", target);
+  EXPECT_THAT(head.header("kv739-ttl"), ::testing::MatchesRegex("3[0-9]{6}ms"));
+  const Json entry =
+      Ask("GET", "/v1/scan?prefix=ttl/lock").json()["entries"][0];
+  EXPECT_EQ(entry.at("expiry"), head.header("kv739-expiry"));
+  EXPECT_GT(Ask("GET", "/get?key=ttl/lock").json().at("ttl_ms"), 3'000'000);
+
+  const std::string touch = "/v1/touch/ttl/lock?ttl=";
+  EXPECT_EQ(Ask("POST", touch + "1ms", "", {"If-Match: \"1\""}).status, 412);
+  EXPECT_EQ(Ask("POST", touch + "1ms&if_version=1").status, 409);
+  EXPECT_EQ(
+      Ask("POST", touch + "off", "", {"If-Match: " + token}).header("etag"),
+      token);
+  EXPECT_EQ(Ask("GET", target).header("kv739-ttl"), "");
+  EXPECT_FALSE(Ask("GET", "/get?key=ttl/lock").json().contains("ttl_ms"));
+  EXPECT_EQ(Ask("POST", touch + "1ms").status, 200);
+  EXPECT_TRUE(Eventually([&] { return Ask("GET", target).status == 404; }));
+  EXPECT_EQ(Ask("POST", touch + "1s").status, 404);
+  EXPECT_EQ(Ask("POST", touch + "1s&if_version=1").status, 404);
+  EXPECT_EQ(Ask("POST", touch + "1s", "", {"If-Match: " + token}).status, 412);
+}
+
+TEST_F(HttpTest, EveryWriteObeysOrRejectsATimeToLive) {
+  const std::string key = "ttl/any";
+  const auto expires = [&] {
+    const bool has_ttl =
+        !Ask("GET", "/v1/kv/" + key).header("kv739-ttl").empty();
+    Ask("DELETE", "/v1/kv/" + key);
+    return has_ttl;
+  };
+  for (const auto& [method, path] :
+       {std::pair("PUT", "/v1/kv/"), std::pair("POST", "/v1/append/"),
+        std::pair("POST", "/v1/incr/")}) {
+    const std::string target = path + key;
+    Ask(method, target + "?ttl=1h");
+    EXPECT_TRUE(expires()) << target;
+    Ask(method, target, "", {"KV739-TTL: 1h"});
+    EXPECT_TRUE(expires()) << target;
+    for (const char* bad : {"?ttl=", "?ttl=0s", "?ttl=30", "?ttl=off",
+                            "?ttl_ms=0", "?ttl=1s&ttl_ms=5"}) {
+      EXPECT_EQ(Ask(method, target + bad).status, 400) << target << bad;
+    }
+  }
+  const std::string set = R"({"op": "set", "key": "ttl/any", "value": "")";
+  const std::vector<std::array<std::string, 3>> others = {
+      {"DELETE", "/v1/kv/" + key, ""},
+      {"PUT", "/api/kv/" + key, ""},
+      {"POST", "/set", R"({"key": "ttl/any", "value": ""})"},
+      {"POST", "/v1/batch", R"({"operations": [)" + set + "}]}"},
+      {"POST", "/v1/txn", R"({"then": [)" + set + "}]}"}};
+  for (const auto& [method, target, body] : others) {
+    EXPECT_EQ(Ask(method, target + "?ttl=1h", body).status, 400) << target;
+    EXPECT_EQ(Ask(method, target, body, {"KV739-TTL: 1h"}).status, 400)
+        << target;
+  }
+  EXPECT_EQ(Ask("GET", "/v1/kv/" + key).status, 404);
+  const Json results =
+      Ask("POST", "/v1/batch", R"({"operations": [)" + set + R"(, "ttl": "1h"},
+      {"op": "get", "key": "ttl/any"},
+      {"op": "touch", "key": "ttl/none", "ttl": "off"}]})")
+          .json()["results"];
+  EXPECT_GT(results.at(1).at("ttl_ms"), 3'000'000);
+  EXPECT_EQ(results.at(2).at("code"), "no_such_key");
+}
+
+TEST_F(HttpTest, TransactionsRunOneListOrNothing) {
+  const std::string create = R"({"if": [{"key": "txn/a", "version": "0"}],
+      "then": [{"op": "set", "key": "txn/a", "value": "x", "ttl": "1h"},
+               {"op": "incr", "key": "txn/n", "delta": 5}],
+      "else": [{"op": "get", "key": "txn/a"}, {"op": "get", "key": "txn/b"}]})";
+  Json first = Commit(create).json();
+  ASSERT_EQ(first["succeeded"], true) << first;
+  EXPECT_TRUE(first["results"][0]["version"].is_string());
+  EXPECT_EQ(first["results"][1]["value"], "5");
+  Json second = Commit(create).json();
+  EXPECT_EQ(second["succeeded"], false);
+  EXPECT_EQ(second["results"][0]["version"], first["results"][0]["version"]);
+  EXPECT_EQ(second["results"][1]["code"], "no_such_key");
+  const Json same_expiry = {{"key", "txn/a"},
+                            {"expiry", second["results"][0]["expiry"]}};
+  const std::string reads = Json{{"if", Json::array({same_expiry})}}.dump();
+  const std::vector<std::string> remote = {"X-Forwarded-For: 192.0.2.1"};
+  EXPECT_EQ(Ask("POST", "/v1/txn", reads, remote).json()["succeeded"], true);
+  EXPECT_EQ(Ask("POST", "/v1/txn", create, remote).status, 403);
+
+  const HttpAnswer rejected = Commit(R"({"then": [
+      {"op": "incr", "key": "txn/n"}, {"op": "incr", "key": "txn/a"}]})");
+  EXPECT_EQ(rejected.status, 409);
+  EXPECT_THAT(rejected.body, HasSubstr("then[1]"));
+  EXPECT_EQ(Ask("GET", "/v1/kv/txn/n").body, "5");
+  EXPECT_EQ(Commit("{}").status, 400);
+}
+
+TEST_F(HttpTest, ATransactionTakesFourMebibytes) {
+  const auto sets = [](size_t value_bytes) {
+    Json steps = Json::array();
+    for (int i = 0; i < 1000; ++i) {
+      steps.push_back({{"op", "set"},
+                       {"key", absl::StrCat("large/", i)},
+                       {"value", std::string(value_bytes, 'v')}});
+    }
+    return Json{{"then", steps}}.dump();
+  };
+  EXPECT_EQ(Commit(sets(4180)).json()["results"].size(), 1000u);
+  EXPECT_THAT(Commit(sets(4200)).body, HasSubstr("the limit of 4194304 bytes"));
+  EXPECT_EQ(Commit(std::string((8 << 20) + 1, ' ')).status, 413);
+  Json deletes = Json::parse(sets(0));
+  for (Json& step : deletes["then"]) {
+    step = {{"op", "delete"}, {"key", step["key"]}};
+  }
+  EXPECT_EQ(Commit(deletes.dump()).json()["results"][999]["existed"], true);
+}
+
+TEST_F(HttpTest, LongPollsDeliverEveryChangeOnce) {
+  Ask("PUT", "/v1/kv/poll/old", "0");
+  Json page = Poll("prefix=poll/&list=true&limit=1");
+  ASSERT_EQ(page["events"].size(), 2u) << page;
+  EXPECT_EQ(page["events"][0]["listed"], true);
+  EXPECT_EQ(page["events"][1]["type"], "synced");
+  page = Poll("prefix=poll/&wait=0", page["cursor"]);
+  EXPECT_THAT(page["events"], IsEmpty());
+
+  auto waiting = std::async(std::launch::async, Poll, "prefix=poll/&limit=1",
+                            page["cursor"].get<std::string>());
+  Ask("PUT", "/v1/kv/other", "x");
+  Ask("PUT", "/v1/kv/poll/a", "1");
+  Ask("DELETE", "/v1/kv/poll/old");
+  Ask("POST", "/v1/touch/poll/a?ttl=1ms");
+  page = waiting.get();
+  EXPECT_EQ(page["events"][0]["value"], "1") << page;
+  for (const char* type : {"delete", "touched", "expired"}) {
+    page = Poll("prefix=poll/&limit=1", page["cursor"]);
+    EXPECT_EQ(page["events"][0]["type"], type) << page;
+  }
+}
+
+TEST_F(HttpTest, ServerSentEventsResumeAfterAnyEvent) {
+  const std::string start = Poll("key=sse")["cursor"];
+  for (const char* value : {"1", "2\n\ndata: x", "3"})
+    Ask("PUT", "/v1/kv/sse", value);
+  auto all = Listen("key=sse&limit=3", start);
+  ASSERT_EQ(all["data"].size(), 3u);
+  EXPECT_EQ(Listen("key=sse&limit=1", all["id"].end()[-3])["data"],
+            std::vector{all["data"][1]});
+  EXPECT_THAT(Listen("key=sse&list=true&limit=2", "listing")["data"],
+              ::testing::ElementsAre(HasSubstr("reset"), HasSubstr("listed"),
+                                     HasSubstr("synced")));
+}
+
+TEST_F(HttpTest, WatchesRejectBadCursors) {
+  const std::string cursor = Poll("prefix=w/")["cursor"];
+  kv::WatchPosition position = kv::DecodeCursor(cursor, "w/", false).value();
+  ++position.generation;
+  const std::string gone = kv::EncodeCursor(position, "w/", false);
+  for (const char* accept : {"Accept: */*", "Accept: text/event-stream"}) {
+    const auto status = [accept](const std::string& query) {
+      return Ask("GET", "/v1/watch?" + query, "", {accept}).status;
+    };
+    EXPECT_EQ(status("prefix=w/&cursor=" + gone), 410);
+    EXPECT_EQ(status("prefix=x/&cursor=" + cursor), 400);
+    for (const char* query : {"cursor=junk", "key=", "key=a&prefix=a", "wait=5",
+                              "wait=1h", "limit=0"}) {
+      EXPECT_EQ(status(query), 400) << query;
+    }
+  }
+  EXPECT_EQ(Poll("prefix=w/&list=true", gone)["events"],
+            Json::parse(R"([{"type": "reset"}, {"type": "synced"}])"));
 }
 
 TEST_F(HttpTest, OperatorsSteerAndSeeWhatHasHappened) {

@@ -1,5 +1,6 @@
 #include "server/frontend/http/actions.h"
 
+#include <functional>
 #include <utility>
 
 #include "absl/strings/str_cat.h"
@@ -7,38 +8,44 @@
 #include "client/admin/report/value_json.h"
 #include "server/frontend/http/answer.h"
 #include "server/frontend/http/assets.h"
+#include "server/frontend/http/key_write.h"
 #include "server/frontend/http/request.h"
 
 namespace kv739::gateway {
 namespace {
 
+constexpr kv::OptionMask kTtlMask = kv::MaskOf(kv::Option::kTtl);
+
 absl::StatusOr<kv::Request> ParseAction(kv::Action action,
                                         const http::Request& request) {
   auto key = KeyInPath(request.path, PathBeforeKey(action));
   if (!key.ok()) return key.status();
-  const std::vector<kv::Option> options =
-      admin::NumberOptions(kv::RowOf(action).options);
-  const auto parameters =
-      Parameters::Parse(request.query, admin::NamesOf(options));
+  const kv::OptionMask mask = kv::RowOf(action).options;
+  std::vector<absl::string_view> names =
+      admin::NamesOf(admin::NumberOptions(mask));
+  if ((mask & kTtlMask) != 0) names.emplace_back("ttl");
+  const auto parameters = Parameters::Parse(request.query, names);
   if (!parameters.ok()) return parameters.status();
   kv::Request parsed = KeyRequest(action, *std::move(key), request.body);
-  for (const kv::Option option : options) {
+  for (const kv::Option option : admin::NumberOptions(mask & ~kTtlMask)) {
     const std::string* const text = parameters->Find(kv::Describe(option).name);
     if (text == nullptr) continue;
     const absl::Status status =
         admin::SetOption(option, *text, &parsed.options);
     if (!status.ok()) return status;
   }
+  const absl::Status ttl = ReadTtl(request, *parameters, &parsed);
+  if (!ttl.ok()) return ttl;
   return parsed;
 }
 
-http::Response AnswerAction(const kv::Result& result) {
-  if (!result.ok()) return Failure(result);
+http::Response AnswerAction(kv::Action action, const kv::Result& result) {
+  if (action == kv::Action::kTouch && result.version == 0) return NoSuchKey();
   if (result.label.IsConditional() && !result.swapped) {
     return VersionDiffers(409, result.version);
   }
   Json json = Json::object();
-  if (kv::RowOf(result.label.action).returns_new_value) {
+  if (kv::RowOf(action).returns_new_value) {
     json["value"] = admin::ValueJson(result.value);
   }
   json["existed"] = result.found;
@@ -54,22 +61,30 @@ Json SchemaOf(kv::Option option) {
   return {{"type", "integer"}, {"format", is_signed ? "int64" : "uint64"}};
 }
 
-// The template is the route of append, which takes a value and no options.
-void DescribeAction(kv::Action action, Json route, Json* api) {
+// The template is the route of append, which takes a value and a time to live.
+Json DescribeAction(kv::Action action, Json route) {
   const kv::ActionRow& row = kv::RowOf(action);
   Json& post = route["post"];
   post["summary"] = row.summary;
   if (!row.takes_value) post.erase("requestBody");
-  Json& item = (*api)["components"]["schemas"]["Batch"]["properties"]
-                     ["operations"]["items"]["properties"];
+  if ((row.options & kTtlMask) == 0) {
+    post["parameters"] = Json::array({post["parameters"].front()});  // the key
+  }
+  for (const kv::Option option :
+       admin::NumberOptions(row.options & ~kTtlMask)) {
+    post["parameters"].push_back({{"name", kv::Describe(option).name},
+                                  {"in", "query"},
+                                  {"schema", SchemaOf(option)}});
+  }
+  return route;
+}
+
+void DescribeOperation(const kv::ActionRow& row, Json* fields) {
   for (const kv::Option option : admin::NumberOptions(row.options)) {
     const char* const name = kv::Describe(option).name;
-    post["parameters"].push_back(
-        {{"name", name}, {"in", "query"}, {"schema", SchemaOf(option)}});
-    if (!item.contains(name)) item[name] = SchemaOf(option);
+    if (!fields->contains(name)) (*fields)[name] = SchemaOf(option);
   }
-  item["op"]["enum"].push_back(row.verb);
-  (*api)["paths"][PathBeforeKey(action) + "{key}"] = std::move(route);
+  (*fields)["op"]["enum"].push_back(row.verb);
 }
 
 }  // namespace
@@ -96,10 +111,8 @@ void RunAction(kv::Action action, const KeyClient& client,
   }
   auto parsed = ParseAction(action, request);
   if (!parsed.ok()) return reply(BadRequest(parsed.status()));
-  client.Execute(*std::move(parsed),
-                 [reply = std::move(reply)](kv::Result& result) mutable {
-                   reply(AnswerAction(result));
-                 });
+  WriteKey(client, request, *std::move(parsed),
+           std::bind_front(AnswerAction, action), std::move(reply));
 }
 
 const std::string& OpenApiText() {
@@ -107,7 +120,11 @@ const std::string& OpenApiText() {
     Json api = Json::parse(kOpenApi.begin(), kOpenApi.end());
     const Json append = api["paths"]["/v1/append/{key}"];
     for (const kv::Action action : ActionsWithRoutes()) {
-      if (action != kv::Action::kAppend) DescribeAction(action, append, &api);
+      Json& route = api["paths"][PathBeforeKey(action) + "{key}"];
+      if (route.is_null()) route = DescribeAction(action, append);
+      DescribeOperation(
+          kv::RowOf(action),
+          &api["components"]["schemas"]["Operation"]["properties"]);
     }
     return new std::string(api.dump(2) + "\n");
   }();

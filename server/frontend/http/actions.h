@@ -17,7 +17,7 @@ std::vector<kv::Action> ActionsWithRoutes();
 // "/v1/append/"
 std::string PathBeforeKey(kv::Action action);
 // Answers {"existed", "version"}, and "value" if the action returns the new
-// one.
+// one. An action that takes a version also obeys If-Match.
 void RunAction(kv::Action action, const KeyClient& client,
                const http::Request& request, http::Reply reply);
 

@@ -29,6 +29,9 @@ FailureKind KindOf(kv::Code code) {
           "send a client certificate or a token that has the required role"};
     case kOutOfRange:
       return {409, row.name, "nothing was written; check the key's value"};
+    case kDataLoss:
+      return {410, row.name,
+              "start a new watch without the cursor and with list=true"};
     case kUnimplemented:
       return {501, row.name, "nothing was written; see /v1/status"};
     case kDeadlineExceeded:

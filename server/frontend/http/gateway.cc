@@ -4,6 +4,7 @@
 
 #include "absl/algorithm/container.h"
 #include "absl/strings/match.h"
+#include "client/admin/report/transaction_json.h"
 #include "server/frontend/http/actions.h"
 #include "server/frontend/http/answer.h"
 #include "server/frontend/http/assets.h"
@@ -19,6 +20,8 @@
 #include "server/frontend/http/request.h"
 #include "server/frontend/http/scan.h"
 #include "server/frontend/http/steering.h"
+#include "server/frontend/http/transaction.h"
+#include "server/frontend/http/watch.h"
 
 namespace kv739::gateway {
 namespace {
@@ -114,6 +117,9 @@ class Gateway::Impl {
 
   // Whether it writes, and which keys it names, stands in the body.
   void Batch(const http::Request& request, http::Reply reply) {
+    if (const absl::Status s = RejectTtlParameter(request.query); !s.ok()) {
+      return reply(BadRequest(s));
+    }
     auto items = ParseBatch(request.body);
     if (!items.ok()) return reply(BadRequest(items.status()));
     if (!absl::c_all_of(*items, std::mem_fn(&kv::Request::IsRead))) {
@@ -126,6 +132,17 @@ class Gateway::Impl {
     }
     RunBatch(client, *std::move(items), request.response_memory,
              std::move(reply));
+  }
+
+  void Transaction(const http::Request& request, http::Reply reply) {
+    auto transaction = ParseTransactionRequest(request);
+    if (!transaction.ok()) return reply(BadRequest(transaction.status()));
+    if (transaction->Writes()) {
+      auto refusal = guard_.Refuse(request, Access::kWrite);
+      if (refusal) return reply(*std::move(refusal));
+    }
+    RunTransaction(ClientFor(request), *std::move(transaction),
+                   std::move(reply));
   }
 
   const Guard guard_;
@@ -157,6 +174,9 @@ std::vector<Gateway::Impl::Route> Gateway::Impl::Table() {
       {"GET", "/v1/scan", Access::kKnown, keys(Scan)},
       {"POST", "/v1/batch", Access::kKnown,
        std::bind_front(&Impl::Batch, this)},
+      {"POST", "/v1/txn", Access::kKnown,
+       std::bind_front(&Impl::Transaction, this)},
+      {"GET", "/v1/watch", Access::kKnown, keys(WatchKeys)},
       {"GET", "/v1/status", Access::kKnown, state(&ClusterState::GetStatus)},
       {"GET", "/v1/check", Access::kAdmin,
        std::bind_front(&Steering::Check, &checks_)},
@@ -256,9 +276,20 @@ void Gateway::AddRoutes(http::Server* server) const {
     server->SetPathOptions(file.path, {.is_public = true});
   }
   // Their writes go through WriteKey().
-  for (const char* path : {"/v1/kv/*", "/api/kv/*", "/set", "/delete"}) {
+  for (const char* path : {"/api/kv/*", "/set", "/delete"}) {
     server->SetPathOptions(path, {.obeys_conditions = true});
   }
+  server->SetPathOptions("/v1/kv/*",
+                         {.obeys_conditions = true, .obeys_ttl = true});
+  for (const kv::Action action : ActionsWithRoutes()) {
+    const bool takes_version =
+        (kv::RowOf(action).options & kv::MaskOf(kv::Option::kIfVersion)) != 0;
+    server->SetPathOptions(
+        PathBeforeKey(action) + "*",
+        {.obeys_conditions = takes_version, .obeys_ttl = true});
+  }
+  server->SetPathOptions("/v1/txn",
+                         {.body_bytes = admin::kMaxTransactionJsonBytes});
 }
 void Gateway::Stop() { impl_->Stop(); }
 

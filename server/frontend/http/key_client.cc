@@ -6,6 +6,7 @@
 #include "absl/strings/str_cat.h"
 #include "server/frontend/http/answer.h"
 #include "server/http/exceptions.h"
+#include "server/request/watch_opener.h"
 
 namespace kv739::gateway {
 namespace {
@@ -48,6 +49,18 @@ void KeyClient::Execute(kv::Request request, Done done,
                        std::make_shared<WaitingRoute>(
                            std::move(done), callback == Callback::kQuick,
                            dispatcher_->counts().get()));
+}
+
+kv::Watch::Execute KeyClient::WatchExecutor() const {
+  return [execute = server::WatchExecutor(dispatcher_, *sender_),
+          counts = dispatcher_->counts().get()](
+             kv::Request request, absl::AnyInvocable<void(kv::Result)> done) {
+    execute(std::move(request),
+            [counts, done = std::move(done)](kv::Result result) mutable {
+              counts->Add(server::FrontEnd::kHttp, result.code);
+              done(std::move(result));
+            });
+  };
 }
 
 std::optional<http::Response> KeyClient::Deny(

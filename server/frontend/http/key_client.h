@@ -12,6 +12,7 @@
 
 #include "absl/functional/any_invocable.h"
 #include "kv/request/request.h"
+#include "kv/watch/watch.h"
 #include "server/http/message.h"
 #include "server/request/dispatcher.h"
 
@@ -27,6 +28,8 @@ class KeyClient {
 
   void Execute(kv::Request request, Done done,
                Callback callback = Callback::kQuick) const;
+  // For kv::Watch::Open().
+  kv::Watch::Execute WatchExecutor() const;
   // The response if the caller lacks the permission. For requests that take
   // several steps, before the first.
   std::optional<http::Response> Deny(const kv::Request& request) const;

@@ -27,7 +27,7 @@ void WriteFor(uint64_t version,
   if (!write->conditions.Allow(version)) {
     return write->reply(VersionDiffers(412, version));
   }
-  if (version == 0 && write->request.action == kv::Action::kDelete) {
+  if (version == 0 && write->request.action != kv::Action::kPut) {
     kv::Result absent;
     return write->reply(write->respond(absent));
   }
@@ -71,6 +71,10 @@ void WriteKey(const KeyClient& client, const http::Request& request,
     return reply(ValueTooLong(write.value.size()));
   }
   if (Conditions conditions = ConditionsOf(request); conditions.given()) {
+    if (write.IsConditional()) {
+      return reply(BadRequest(absl::InvalidArgumentError(
+          "if_version cannot be combined with If-Match or If-None-Match")));
+    }
     if (auto denial = client.Deny(write)) return reply(*std::move(denial));
     write.options.Clear(kv::Option::kBlind);
     return WriteIfAllowed(std::make_shared<ConditionalWrite>(

@@ -12,7 +12,7 @@ namespace kv739::gateway {
 // Makes the response to a write that was not rejected.
 using WriteResponse = absl::AnyInvocable<http::Response(kv::Result& result)>;
 
-// `write` is a put or a delete. It is not blind if there are conditions.
+// `write` is not blind if there are conditions.
 void WriteKey(const KeyClient& client, const http::Request& request,
               kv::Request write, WriteResponse respond, http::Reply reply);
 

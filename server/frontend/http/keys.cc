@@ -3,6 +3,7 @@
 #include <string>
 #include <utility>
 
+#include "absl/strings/str_cat.h"
 #include "server/frontend/http/answer.h"
 #include "server/frontend/http/key_write.h"
 #include "server/frontend/http/request.h"
@@ -13,19 +14,24 @@ namespace {
 constexpr absl::string_view kPath = "/v1/kv/";
 
 struct KeyInRoute {
-  std::string key;
+  kv::Request request;
   bool old = false;  // the old value is wanted
 };
 
 absl::StatusOr<KeyInRoute> ParseKeyInRoute(
-    const http::Request& request, const std::vector<absl::string_view>& known) {
+    kv::Action action, const http::Request& request,
+    const std::vector<absl::string_view>& known) {
   auto key = KeyInPath(request.path, kPath);
   if (!key.ok()) return key.status();
   const auto parameters = Parameters::Parse(request.query, known);
   if (!parameters.ok()) return parameters.status();
   const auto old = parameters->Flag("old");
   if (!old.ok()) return old.status();
-  return KeyInRoute{*std::move(key), *old};
+  KeyInRoute parsed{KeyRequest(action, *std::move(key)), *old};
+  if (!parsed.request.IsWrite()) return parsed;
+  const absl::Status ttl = ReadTtl(request, *parameters, &parsed.request);
+  if (!ttl.ok()) return ttl;
+  return parsed;
 }
 
 http::Response Bytes(kv::Result* result) {
@@ -49,6 +55,11 @@ http::Response AnswerGet(kv::Result* result, const Conditions& conditions) {
   http::Response response =
       conditions.none_match.Matches(version) ? EmptyAnswer(304) : Bytes(result);
   SetVersion(version, &response);
+  if (result->expiry != 0) {
+    response.headers.emplace_back("KV739-TTL",
+                                  absl::StrCat(result->ttl_ms, "ms"));
+    response.headers.emplace_back("KV739-Expiry", absl::StrCat(result->expiry));
+  }
   return response;
 }
 
@@ -65,9 +76,9 @@ http::Response Written(kv::Result* result, bool old, int status) {
 
 void GetKey(const KeyClient& client, const http::Request& request,
             http::Reply reply) {
-  const auto key = ParseKeyInRoute(request, {});
+  auto key = ParseKeyInRoute(kv::Action::kGet, request, {});
   if (!key.ok()) return reply(BadRequest(key.status()));
-  client.Execute(KeyRequest(kv::Action::kGet, key->key),
+  client.Execute(std::move(key->request),
                  [reply = std::move(reply), conditions = ConditionsOf(request)](
                      kv::Result& result) mutable {
                    reply(AnswerGet(&result, conditions));
@@ -76,12 +87,14 @@ void GetKey(const KeyClient& client, const http::Request& request,
 
 void PutKey(const KeyClient& client, const http::Request& request,
             http::Reply reply) {
-  const auto key = ParseKeyInRoute(request, {"old"});
+  auto key =
+      ParseKeyInRoute(kv::Action::kPut, request, {"old", "ttl", "ttl_ms"});
   if (!key.ok()) return reply(BadRequest(key.status()));
   const bool blind = !key->old &&
                      request.Header("prefer") == "return=minimal" &&
                      !ConditionsOf(request).given();
-  kv::Request put = KeyRequest(kv::Action::kPut, key->key, request.body);
+  kv::Request put = std::move(key->request);
+  put.value = request.body;
   if (blind) put.options.Set(kv::Option::kBlind);
   WriteKey(
       client, request, std::move(put),
@@ -93,10 +106,10 @@ void PutKey(const KeyClient& client, const http::Request& request,
 
 void DeleteKey(const KeyClient& client, const http::Request& request,
                http::Reply reply) {
-  const auto key = ParseKeyInRoute(request, {"old"});
+  auto key = ParseKeyInRoute(kv::Action::kDelete, request, {"old"});
   if (!key.ok()) return reply(BadRequest(key.status()));
   WriteKey(
-      client, request, KeyRequest(kv::Action::kDelete, key->key),
+      client, request, std::move(key->request),
       [old = key->old](kv::Result& result) {
         if (!result.found) return NoSuchKey();
         return old ? Bytes(&result) : EmptyAnswer(204);

@@ -147,12 +147,16 @@ void OlderRoutes::Get(const http::Request& request, http::Reply reply) const {
         Json json = {{"key", admin::ValueJson(key)},
                      {"value", admin::ValueJson(result.value)}};
         AddVersion(result.version, &json);
+        admin::AddExpiry(result.ttl_ms, result.expiry, &json);
         reply(JsonAnswer(json));
       },
       KeyClient::Callback::kSlow);
 }
 
 void OlderRoutes::Set(const http::Request& request, http::Reply reply) const {
+  if (const absl::Status s = RejectTtlParameter(request.query); !s.ok()) {
+    return reply(BadRequest(s));
+  }
   const auto body = ParseObject(request.body, {"key", "value", "if_version"});
   if (!body.ok()) return reply(BadRequest(body.status()));
   const auto key = BytesOf(*body, "key");
@@ -166,25 +170,15 @@ void OlderRoutes::Set(const http::Request& request, http::Reply reply) const {
   if (const absl::Status s = admin::ReadOptions(*body, &put); !s.ok()) {
     return reply(BadRequest(s));
   }
-  if (!put.IsConditional()) {
-    return WriteKey(
-        client_for_(request), request, std::move(put),
-        [key = *key](const kv::Result& result) {
-          return SetResponse(key, result);
-        },
-        std::move(reply));
-  }
-  if (ConditionsOf(request).given()) {
-    return reply(BadRequest(absl::InvalidArgumentError(
-        "if_version cannot be combined with If-Match or If-None-Match")));
-  }
-  client_for_(request).Execute(
-      std::move(put),
-      [key = *key, reply = std::move(reply)](kv::Result& result) mutable {
-        if (!result.ok()) return reply(Failure(result));
-        reply(result.swapped ? SetResponse(key, result)
-                             : VersionDiffers(409, result.version));
-      });
+  const bool conditional = put.IsConditional();
+  WriteKey(
+      client_for_(request), request, std::move(put),
+      [key = *key, conditional](const kv::Result& result) {
+        return conditional && !result.swapped
+                   ? VersionDiffers(409, result.version)
+                   : SetResponse(key, result);
+      },
+      std::move(reply));
 }
 
 void OlderRoutes::Delete(const http::Request& request,

@@ -9,6 +9,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_split.h"
+#include "client/admin/report/operation_json.h"
 #include "kv/base/types.h"
 
 namespace kv739::gateway {
@@ -115,6 +116,35 @@ absl::StatusOr<size_t> Parameters::Count(const std::string& name,
   }
   return Wrong(
       absl::StrCat(name, " is '", *value, "'; it must be between 1 and ", max));
+}
+
+absl::Status ReadTtl(const http::Request& request, const Parameters& parameters,
+                     kv::Step* write) {
+  absl::Status status;
+  if (const std::string* const digits = parameters.Find("ttl_ms")) {
+    status = admin::SetOption(kv::Option::kTtl, *digits, &write->options);
+  }
+  for (const std::string* const text :
+       {parameters.Find("ttl"), request.FindHeader("kv739-ttl")}) {
+    if (text != nullptr) status.Update(admin::SetTtl(*text, write));
+  }
+  if (status.ok() && write->action == kv::Action::kTouch &&
+      !write->options.Has(kv::Option::kTtl) &&
+      !write->options.Has(kv::Option::kPersist)) {
+    return Wrong("touch needs a time to live such as ?ttl=30s, or ?ttl=off");
+  }
+  return status;
+}
+
+absl::Status RejectTtlParameter(absl::string_view query) {
+  for (const absl::string_view pair : absl::StrSplit(query, '&')) {
+    const absl::string_view name = pair.substr(0, pair.find('='));
+    if (name != "ttl" && name != "ttl_ms") continue;
+    return Wrong(
+        "this route does not take a time to live in the URL; use "
+        "PUT /v1/kv/{key}, or the field ttl of an operation in a batch");
+  }
+  return absl::OkStatus();
 }
 
 bool VersionMatch::Matches(uint64_t version) const {

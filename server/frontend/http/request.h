@@ -48,6 +48,13 @@ class Parameters {
   std::map<std::string, std::string> values_;
 };
 
+// Sets the time to live that the parameter `ttl` or `ttl_ms`, or the header
+// KV739-TTL, gives to a write.
+absl::Status ReadTtl(const http::Request& request, const Parameters& parameters,
+                     kv::Step* write);
+// For the routes that ignore their query.
+absl::Status RejectTtlParameter(absl::string_view query);
+
 // Of If-Match or If-None-Match.
 struct VersionMatch {
   bool given = false;

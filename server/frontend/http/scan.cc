@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "absl/time/time.h"
+#include "client/admin/report/operation_json.h"
 #include "client/admin/report/value_json.h"
 #include "kv/base/types.h"
 #include "server/base/clock.h"
@@ -81,6 +82,7 @@ class Gathering : public std::enable_shared_from_this<Gathering> {
     if (!request_.scan.keys_only) entry["value"] = admin::ValueJson(from.value);
     bytes_ += from.key.size() + from.value.size();
     AddVersion(from.version, &entry);
+    admin::AddExpiry(from.ttl_ms, from.expiry, &entry);
     entries_.push_back(std::move(entry));
   }
 

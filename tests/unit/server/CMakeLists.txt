@@ -49,7 +49,8 @@ kv739_tests(server_rpc_tests
   LIBS kv739_server kv739_fake_server LABELS unit rpc)
 kv739_tests(gateway_tests
   TESTS gateway/request_test.cc gateway/guard_test.cc gateway/routes_test.cc base/access_test.cc
-    base/usable_memory_test.cc base/access_log_test.cc
+    base/usable_memory_test.cc base/access_log_test.cc gateway/transaction_json_test.cc
+    gateway/watch_test.cc
   LIBS kv739_gateway kv739_test_certificates kv739_test_process LABELS unit)
 
 # The write-ahead log.

@@ -1,6 +1,6 @@
-// The console: the state of the cluster, and one key at a time. All text of
-// users gets into the page as text. Paths are relative, because a proxy may serve
-// the page below a path of its own.
+// The console: the state of the cluster, one key at a time, and a live view of a
+// prefix. All text of users gets into the page as text. Paths are relative, because
+// a proxy may serve the page below a path of its own.
 'use strict';
 
 const $ = (id) => document.getElementById(id);
@@ -447,18 +447,18 @@ $('check').addEventListener('click', async () => {
 const isBytes = (key) => typeof key === 'object';
 const nameOf = (key) => isBytes(key) ? `base64 ${key.base64}` : key;
 
-function pathOf(key) {
+function pathOf(key, route = 'kv') {
   if (isBytes(key)) {
     const bytes = Array.from(atob(key.base64), (c) => c.charCodeAt(0));
-    return 'v1/kv/' + bytes.map((b) => '%' + b.toString(16).padStart(2, '0')).join('');
+    return `v1/${route}/` + bytes.map((b) => '%' + b.toString(16).padStart(2, '0')).join('');
   }
   if (key === '.' || key === '..') throw new Error('a browser cannot request this key; use the kv739 command');
-  return 'v1/kv/' + encodeURIComponent(key);
+  return `v1/${route}/` + encodeURIComponent(key);
 }
 
 // What is in the form: the key as the server has it, and the version that was
 // read. No version: the key did not exist then.
-let current = {key: null, version: null};
+let current = {key: null, version: null, expiresAt: null};
 let nextPage = null;
 
 function say(text, isError = false) {
@@ -466,9 +466,29 @@ function say(text, isError = false) {
   $('outcome').classList.toggle('error', isError);
 }
 
-function setCurrent(key, version) {
-  current = {key, version};
+// `ms` is undefined for a key that does not expire.
+const deadlineOf = (ms) => ms === undefined ? null : Date.now() + ms;
+const expiryOf = (response) => deadlineOf(response.headers.has('KV739-TTL') ? parseInt(response.headers.get('KV739-TTL'), 10) : undefined);
+
+function timeLeft(deadline) {
+  const seconds = Math.max(0, Math.ceil((deadline - Date.now()) / 1000));
+  const [size, unit] = [[86_400, 'd'], [3600, 'h'], [60, 'min']].find(([n]) => seconds >= 2 * n) ?? [1, 's'];
+  return `${Math.round(seconds / size)} ${unit}`;
+}
+
+function showExpiry() {
+  const {version, expiresAt} = wanted();
+  let text = version === null ? '' : '(none)';
+  if (expiresAt !== null) text = expiresAt > Date.now() ? `(${timeLeft(expiresAt)} left)` : '(expired, unless renewed)';
+  $('expires').textContent = text;
+  $('set-ttl').disabled = version === null;
+  $('remove-ttl').disabled = expiresAt === null;
+}
+
+function setCurrent(key, version, expiresAt = null) {
+  current = {key, version, expiresAt};
   $('delete').disabled = version === null;
+  showExpiry();
   for (const button of $('list').querySelectorAll('button')) {
     button.toggleAttribute('aria-current', button.textContent === nameOf(key));
   }
@@ -515,6 +535,7 @@ function showValue(text) {
 async function read(key) {
   $('key').value = nameOf(key);
   $('download').hidden = true;
+  $('ttl').value = '';
   try {
     const response = await request(pathOf(key));
     if (response.status === 404) {
@@ -525,7 +546,7 @@ async function read(key) {
     if (!response.ok) throw new Error(await problemOf(response));
     const bytes = await response.arrayBuffer();
     const text = editableText(bytes);
-    setCurrent(key, response.headers.get('ETag'));
+    setCurrent(key, response.headers.get('ETag'), expiryOf(response));
     showValue(text);
     $('download').href = pathOf(key);
     $('download').hidden = false;
@@ -539,7 +560,7 @@ async function read(key) {
 // The key of the form, with its version if it was read.
 function wanted() {
   const name = $('key').value;
-  return current.key !== null && name === nameOf(current.key) ? current : {key: name, version: null};
+  return current.key !== null && name === nameOf(current.key) ? current : {key: name, version: null, expiresAt: null};
 }
 
 $('find').addEventListener('submit', (event) => {
@@ -554,13 +575,54 @@ $('key').addEventListener('input', () => {
   showValue($('value').disabled ? '' : $('value').value);
   $('delete').disabled = wanted().version === null;
   $('download').hidden = true;
+  showExpiry();
 });
+
+// The query that gives a write the time to live of the form. A put without one
+// would remove it, so an empty field stands for the time that is left now.
+async function ttlQuery(key, version) {
+  let ttl = $('ttl').value.trim();
+  if (ttl === '' && version !== null) {
+    const response = await request(pathOf(key));
+    if (!response.ok && response.status !== 404) throw new Error(await problemOf(response));
+    ttl = response.headers.get('KV739-TTL') ?? '';
+  }
+  return ttl === '' || ttl === 'off' ? '' : '?' + new URLSearchParams({ttl});
+}
+
+// After a write: the server has parsed the time to live, so it reports what is left.
+async function showWritten(key, version, expires) {
+  const response = expires ? await request(pathOf(key)).catch(() => null) : null;
+  $('ttl').value = '';
+  if (response?.status === 404) setCurrent(key, null);
+  else setCurrent(key, version, response && expiryOf(response));
+}
+
+async function touch(ttl) {
+  const {key, version} = wanted();
+  if (ttl === '') return say('Enter a time to live, such as 30s.', true);
+  try {
+    const response = await request(`${pathOf(key, 'touch')}?${new URLSearchParams({ttl})}`,
+                                   {method: 'POST', headers: {'If-Match': version}});
+    if (response.status === 412) {
+      return say('The key has changed or expired since you read it. Read it again first.', true);
+    }
+    if (!response.ok) throw new Error(await problemOf(response));
+    await showWritten(key, version, ttl !== 'off');
+    say(ttl === 'off' ? 'The time to live was removed.' : 'The time to live was set.');
+  } catch (error) {
+    say(error.message, true);
+  }
+}
+$('set-ttl').addEventListener('click', () => touch($('ttl').value.trim()));
+$('remove-ttl').addEventListener('click', () => touch('off'));
 
 $('edit').addEventListener('submit', async (event) => {
   event.preventDefault();
   const {key, version} = wanted();
   try {
-    const response = await request(pathOf(key), {
+    const query = await ttlQuery(key, version);
+    const response = await request(pathOf(key) + query, {
       method: 'PUT',
       headers: version === null ? {'If-None-Match': '*'} : {'If-Match': version},
       body: $('value').value,
@@ -569,7 +631,7 @@ $('edit').addEventListener('submit', async (event) => {
       return say('The key already exists or has changed since you read it. Read it again before you write.', true);
     }
     if (!response.ok) throw new Error(await problemOf(response));
-    setCurrent(key, response.headers.get('ETag'));
+    await showWritten(key, response.headers.get('ETag'), query !== '');
     say('Written.');
   } catch (error) {
     say(error.message, true);
@@ -597,8 +659,124 @@ async function deleteKey() {
   }
 }
 
+// ---- live view ----
+
+const LIVE_KEYS = 1000;
+const LIVE_REMOVED = 20;  // deleted and expired keys that stay in the table
+const PREVIEW = 200;  // characters of a value
+// The server repeats a warning sooner while its cause lasts.
+const WARNING_MS = 15000;
+let stream = null;
+let warningTimer = null;
+let liveSynced = false;
+const liveKeys = new Map();  // by the key's JSON: {row, expiresAt}
+const removedRows = new Map();
+
+function showLive(text, isCurrent) {
+  if ($('live-state').textContent !== text) $('live-state').textContent = text;
+  $('live-table').classList.toggle('outdated', !isCurrent);
+}
+
+const showLiveCount = () => showLive(liveSynced ? `Watching ${count(liveKeys.size, 'key')}.` : 'Listing the keys.', liveSynced);
+
+function stopLive(text) {
+  clearTimeout(warningTimer);
+  stream?.close();
+  stream = null;
+  $('live-stop').disabled = true;
+  showLive(text, false);
+}
+
+function clearLive() {
+  liveSynced = false;
+  liveKeys.clear();
+  removedRows.clear();
+  $('live-keys').replaceChildren();
+}
+
+function liveRow(event, expiresAt) {
+  const value = nameOf(event.value ?? '');
+  const row = element('tr', undefined, event.value === undefined ? {class: 'removed'} : {});
+  row.append(element('td', nameOf(event.key)),
+             element('td', value.length > PREVIEW ? `${value.slice(0, PREVIEW)}…` : value),
+             element('td', expiresAt === null ? '' : timeLeft(expiresAt)),
+             element('td', event.listed ? '' : `${event.type}, ${new Date().toLocaleTimeString()}`));
+  return row;
+}
+
+// The latest change is at the top.
+function showChange(event) {
+  const id = JSON.stringify(event.key);
+  (liveKeys.get(id)?.row ?? removedRows.get(id))?.remove();
+  liveKeys.delete(id);
+  removedRows.delete(id);
+  const expiresAt = deadlineOf(event.ttl_ms);
+  const row = liveRow(event, expiresAt);
+  $('live-keys').prepend(row);
+  if (event.value !== undefined) liveKeys.set(id, {row, expiresAt});
+  else removedRows.set(id, row);
+  if (removedRows.size > LIVE_REMOVED) {
+    const [[oldest, oldestRow]] = removedRows;
+    oldestRow.remove();
+    removedRows.delete(oldest);
+  }
+}
+
+function onLiveEvent(event) {
+  if (event.type === 'reset') clearLive();
+  else if (event.type === 'synced') liveSynced = true;
+  else showChange(event);
+  if (liveKeys.size > LIVE_KEYS) stopLive(`Stopped: more than ${LIVE_KEYS} keys have this prefix. Enter a longer one.`);
+  else showLiveCount();
+}
+
+// EventSource does not tell why the server rejected it, but a long poll does.
+async function explainLiveFailure(prefix) {
+  stopLive('Stopped: the connection failed. Click Watch to retry.');
+  try {
+    await getJson('v1/watch?' + new URLSearchParams({prefix}));
+  } catch (error) {
+    if (stream === null) stopLive(`Stopped: ${error.message}`);
+  }
+}
+
+function startLive(prefix) {
+  stopLive('Connecting.');
+  clearLive();
+  $('live-table').hidden = false;
+  $('live-stop').disabled = false;
+  stream = new EventSource('v1/watch?' + new URLSearchParams({prefix, list: 'true'}));
+  stream.addEventListener('open', showLiveCount);
+  stream.addEventListener('message', ({data}) => onLiveEvent(JSON.parse(data)));
+  stream.addEventListener('warning', ({data}) => {
+    showLive(`Delayed: ${JSON.parse(data).message}`, false);
+    clearTimeout(warningTimer);
+    warningTimer = setTimeout(showLiveCount, WARNING_MS);
+  });
+  stream.addEventListener('error', ({data}) => {
+    clearTimeout(warningTimer);
+    if (data) stopLive(`Stopped: ${JSON.parse(data).message}`);
+    else if (stream.readyState === EventSource.CLOSED) explainLiveFailure(prefix);
+    else showLive('The connection was lost; reconnecting.', false);
+  });
+}
+
+function showCountdowns() {
+  showExpiry();
+  for (const {row, expiresAt} of liveKeys.values()) {
+    if (expiresAt !== null) row.cells[2].textContent = timeLeft(expiresAt);
+  }
+}
+
+$('watch').addEventListener('submit', (event) => {
+  event.preventDefault();
+  startLive($('live-prefix').value);
+});
+$('live-stop').addEventListener('click', () => stopLive('Stopped.'));
+
 refresh();
 findKeys(null);
+setInterval(showCountdowns, 1000);
 setInterval(refresh, REFRESH_MS);
 setInterval(showAge, 1000);
 document.addEventListener('visibilitychange', refresh);

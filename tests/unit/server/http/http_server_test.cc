@@ -19,6 +19,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/synchronization/notification.h"
 #include "server/http/gzip.h"
+#include "server/http/producer.h"
 #include "server/http/server.h"
 #include "tests/support/certificates.h"
 
@@ -138,6 +139,29 @@ class Client {
   std::string read_;
 };
 
+// Streams `chunk` as fast as it is sent; an empty one makes a quiet stream.
+class RepeatingProducer : public Producer {
+ public:
+  RepeatingProducer(std::string chunk, absl::Notification* gone)
+      : chunk_(std::move(chunk)), gone_(gone) {}
+  ~RepeatingProducer() override {
+    if (!gone_->HasBeenNotified()) gone_->Notify();
+  }
+
+  void Start(std::function<void()> /*wake*/) override {}
+  Step Next(bool last) override {
+    Step step{
+        .chunk = last ? "bye" : chunk_, .ends = last, .wait = absl::Hours(1)};
+    if (!std::exchange(begun_, true)) step.response = Response{.streams = true};
+    return step;
+  }
+
+ private:
+  const std::string chunk_;
+  absl::Notification* const gone_;
+  bool begun_ = false;
+};
+
 // Says at GET /hello what was asked, echoes POST /echo, and keeps the replies
 // of GET /later.
 class HttpServerTest : public ::testing::Test {
@@ -161,6 +185,10 @@ class HttpServerTest : public ::testing::Test {
         if (later_.size() == awaited_) all_here_.Notify();
       });
     }
+    server_->Route("GET", "/stream", [this](Request request, Reply reply) {
+      reply({.producer = std::make_shared<RepeatingProducer>(
+                 std::move(request.query), &stream_gone_)});
+    });
     server_->Route("GET", "/throw", [](const Request&, Reply) {
       throw std::length_error("too long");
     });
@@ -208,6 +236,7 @@ class HttpServerTest : public ::testing::Test {
   std::vector<Reply> later_;
   size_t awaited_ = 1;
   absl::Notification all_here_;
+  absl::Notification stream_gone_;
   std::unique_ptr<Server> server_;  // goes first
 };
 
@@ -228,6 +257,43 @@ TEST_F(HttpServerTest, AnswersManyRequestsOnOneConnection) {
   for (int i = 0; i < 100; ++i) {
     EXPECT_THAT(client.Answer(), EndsWith(absl::StrCat("\r\n\r\nhello ", i)));
   }
+}
+
+TEST_F(HttpServerTest, StreamsHaveTheirOwnLimitAndEndWithTheServer) {
+  limits_.connections = 1;
+  limits_.followers = 1;
+  Start();
+  Client follower = Connected();
+  follower.Send(Get("/stream"));
+  EXPECT_THAT(follower.Answer(), HasSubstr("Transfer-Encoding: chunked\r\n"));
+  EXPECT_THAT(AskOnce(Get("/stream")), StartsWith("HTTP/1.1 503"));
+  ExpectAlive();
+  follower.Send("more");
+  std::thread stop([this] { server_.reset(); });
+  EXPECT_EQ(follower.Rest(), "3\r\nbye\r\n0\r\n\r\n");
+  follower.EndSending();
+  stop.join();
+}
+
+TEST_F(HttpServerTest, AQuietStreamEndsWhenItsClientGoes) {
+  Start();
+  {
+    Client follower = Connected();
+    follower.Send(Get("/stream"));
+    EXPECT_THAT(follower.Answer(), StartsWith("HTTP/1.1 200"));
+  }
+  EXPECT_TRUE(
+      stream_gone_.WaitForNotificationWithTimeout(absl::Seconds(kPatienceS)));
+}
+
+TEST_F(HttpServerTest, AStreamEndsWhenItsClientStopsReading) {
+  limits_.send_time = absl::Milliseconds(200);
+  Start();
+  const Client follower = Connected();
+  follower.Send(Get("/stream?" + std::string(8000, 'x')));
+  ExpectAlive();
+  EXPECT_TRUE(
+      stream_gone_.WaitForNotificationWithTimeout(absl::Seconds(kPatienceS)));
 }
 
 TEST_F(HttpServerTest, TakesARequestInPieces) {

@@ -1,0 +1,39 @@
+// The source of a response that may take any time: a long poll, or a stream.
+// The connection asks for more only when the previous part has been sent, and
+// destroys the producer when the client has gone.
+//
+// Threads: the one that carries HTTP.
+#ifndef KV739_SERVER_HTTP_PRODUCER_H_
+#define KV739_SERVER_HTTP_PRODUCER_H_
+
+#include <functional>
+#include <optional>
+#include <string>
+
+#include "absl/time/time.h"
+#include "server/http/message.h"
+
+namespace kv739::http {
+
+class Producer {
+ public:
+  struct Step {
+    // Once, before any chunk. It is complete unless Response::streams is set.
+    std::optional<Response> response;
+    std::string chunk;  // more of a stream's body
+    bool ends = false;  // the stream
+    // If there is nothing to send: when to call Next() again at the latest.
+    absl::Duration wait = absl::Seconds(1);
+  };
+
+  virtual ~Producer() = default;
+  // `wake` makes the connection call Next() soon; any thread may call it, also
+  // after the producer's end.
+  virtual void Start(std::function<void()> wake) = 0;
+  // With `last`, it must return a complete response or end its stream.
+  virtual Step Next(bool last) = 0;
+};
+
+}  // namespace kv739::http
+
+#endif  // KV739_SERVER_HTTP_PRODUCER_H_

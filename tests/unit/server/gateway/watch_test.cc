@@ -1,0 +1,126 @@
+// Watches inside a server, against a cluster that the test plays.
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
+#include <deque>
+#include <memory>
+#include <string>
+#include <utility>
+
+#include "kv/watch/cursor.h"
+#include "server/frontend/http/event_stream.h"
+#include "server/frontend/http/long_poll.h"
+#include "server/request/watch_opener.h"
+#include "tests/support/certificates.h"
+
+namespace kv739::gateway {
+namespace {
+
+class ServerWatchTest : public ::testing::Test, public server::CallForwarder {
+ protected:
+  ServerWatchTest() {
+    map_->tokens = {{"ann", HashToken("secret"), {{Role::kReader, "a/"}}, 0}};
+  }
+
+  void Forward(server::ForwardedCall call) override {
+    calls_.push_back(std::move(call));
+  }
+  // Opens a watch of one key, with a cursor.
+  std::shared_ptr<http::Producer> Open(WatchQuery query,
+                                       const std::string& key = "a/k") {
+    query.options = {.prefix = key,
+                     .exact = true,
+                     .cursor = kv::EncodeCursor({1, {{kGroup, 5}}}, key, true)};
+    auto execute = server::WatchExecutor(
+        &dispatcher_, {.asker = {access_->OfToken("secret").value()}});
+    auto producer = query.streams ? MakeEventStream(query, execute)
+                                  : MakeLongPoll(query, execute, nullptr);
+    producer->Start([] {});
+    return producer;
+  }
+  // Answers the oldest request.
+  void Answer(kv::Result result) {
+    ASSERT_FALSE(calls_.empty());
+    const server::ForwardedCall call = std::move(calls_.front());
+    calls_.pop_front();
+    EXPECT_TRUE(call.of_watch);
+    call.caller->Deliver(std::move(result));
+  }
+  void AnswerWithoutEvents() {
+    kv::Result result;
+    kv::AppendFeedAnswer(
+        {.group = kGroup,
+         .map_epoch = 1,
+         .topology =
+             kv::Topology{1, kv::SlotFunction::kHash, kGroup + 1, {{kGroup}}},
+         .serial = 9},
+        &result.value);
+    Answer(std::move(result));
+  }
+  std::shared_ptr<http::Producer> OpenQuietStream() {
+    auto stream = Open({.streams = true});
+    AnswerWithoutEvents();
+    EXPECT_FALSE(stream->Next(false).response) << "the cursor is not confirmed";
+    AnswerWithoutEvents();
+    EXPECT_TRUE(stream->Next(false).response.value().streams);
+    return stream;
+  }
+
+  static constexpr raft::GroupId kGroup{0};
+  const test::TestCa ca_;
+  std::shared_ptr<kv::ClusterMap> map_ = std::make_shared<kv::ClusterMap>();
+  const std::shared_ptr<server::Access> access_ =
+      std::make_shared<server::Access>(
+          server::TlsMode::kRequire,
+          TlsContext::Make(ca_.Make("server")).value(),
+          [this] { return map_; });
+  const server::Dispatcher dispatcher_{access_, this};
+  std::deque<server::ForwardedCall> calls_;
+};
+
+TEST_F(ServerWatchTest, NeedsTheRoleForItsKeys) {
+  EXPECT_EQ(Open({}, "b/k")->Next(false).response.value().status, 403);
+  EXPECT_EQ(Open({.streams = true}, "b/k")->Next(false).response.value().status,
+            403);
+  EXPECT_TRUE(calls_.empty());
+}
+
+TEST_F(ServerWatchTest, ALongPollIsQuietOnlyAfterItsGroupsHaveResponded) {
+  const auto poll = Open({.wait = absl::ZeroDuration()});
+  AnswerWithoutEvents();
+  EXPECT_FALSE(poll->Next(false).response);
+  AnswerWithoutEvents();
+  EXPECT_THAT(
+      poll->Next(false).response.value().body,
+      ::testing::HasSubstr(kv::EncodeCursor({1, {{kGroup, 9}}}, "a/k", true)));
+}
+
+TEST_F(ServerWatchTest, AStreamWarnsOfAnOutageAndContinues) {
+  const auto stream = OpenQuietStream();
+  Answer(kv::Failure(kv::Code::kUnavailable, "no leader"));
+  const http::Producer::Step step = stream->Next(false);
+  EXPECT_THAT(step.chunk, ::testing::StartsWith("event: warning\ndata: {"));
+  EXPECT_FALSE(step.ends);
+  EXPECT_EQ(calls_.size(), 1u);
+}
+
+TEST_F(ServerWatchTest, ARemovedTokenEndsAStream) {
+  const auto stream = OpenQuietStream();
+  map_->tokens.clear();
+  AnswerWithoutEvents();
+  const http::Producer::Step step = stream->Next(false);
+  EXPECT_THAT(step.chunk, ::testing::StartsWith(
+                              "event: error\ndata: {\"code\":\"denied\""));
+  EXPECT_TRUE(step.ends);
+  EXPECT_TRUE(calls_.empty());
+}
+
+TEST_F(ServerWatchTest, RequestsOfAnEndedWatchAreAbandoned) {
+  auto stream = OpenQuietStream();
+  EXPECT_TRUE(calls_.at(0).caller->IsAwaited());
+  stream = nullptr;
+  EXPECT_FALSE(calls_.at(0).caller->IsAwaited());
+}
+
+}  // namespace
+}  // namespace kv739::gateway
