@@ -11,6 +11,7 @@
 #include "client/admin/report/text.h"
 #include "client/command/base/candidates.h"
 #include "client/command/bench/bench.h"
+#include "client/command/coordination_verbs.h"
 #include "client/command/help.h"
 #include "client/command/key_verbs.h"
 #include "client/command/transfer_verbs.h"
@@ -492,6 +493,7 @@ std::unique_ptr<CLI::App> BuildParser(bool in_shell, Options* options,
   app->fallthrough();
   AddKeyVerbs(app.get(), chosen);
   AddScanVerb(app.get(), words, chosen);
+  AddCoordinationVerbs(app.get(), chosen);
   AddTransferVerbs(app.get(), chosen);
   AddClusterVerbs(app.get(), words, chosen);
   app->add_flag("--json", options->json,
@@ -583,19 +585,25 @@ std::string MissingVerb(const CLI::App& app) {
   return "";
 }
 
+// The index of the first word after the global options, or words.size().
+size_t VerbPosition(const CLI::App& app,
+                    const std::vector<std::string>& words) {
+  size_t at = 0;
+  while (at < words.size() && absl::StartsWith(words[at], "-")) {
+    const CLI::Option* option = app.get_option_no_throw(words[at]);
+    const bool has_value =
+        option != nullptr && option->get_items_expected_max() > 0;
+    at += has_value ? 2 : 1;
+  }
+  return std::min(at, words.size());
+}
+
 // `help VERB` is `VERB --help`, also behind options.
 void TakeHelp(std::vector<std::string>* words) {
   Options options;
   Action chosen;
   const std::unique_ptr<CLI::App> app = BuildParser(false, &options, &chosen);
-  auto word = words->begin();
-  while (word != words->end() && absl::StartsWith(*word, "-")) {
-    const CLI::Option* option = app->get_option_no_throw(*word);
-    ++word;
-    const bool has_value =
-        option != nullptr && option->get_items_expected_max() > 0;
-    if (has_value && word != words->end()) ++word;
-  }
+  const auto word = words->begin() + VerbPosition(*app, *words);
   if (word == words->end() || *word != "help") return;
   words->erase(word);
   words->push_back("--help");
@@ -637,6 +645,7 @@ bool Parse(std::vector<std::string> words, const Options& options,
   parsed->verb = nullptr;
   const std::unique_ptr<CLI::App> app =
       BuildParser(in_shell, &parsed->options, &parsed->verb);
+  ProtectCommand(absl::MakeSpan(words).subspan(VerbPosition(*app, words)));
   std::string wrong;
   try {
     std::reverse(words.begin(), words.end());  // as the parser wants them

@@ -1,5 +1,4 @@
 // export: scans the cluster, or one server, page by page into standard output.
-#include <memory>
 #include <optional>
 #include <string>
 #include <utility>
@@ -9,6 +8,7 @@
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_join.h"
 #include "client/admin/report/text.h"
+#include "client/command/base/handles.h"
 #include "client/command/base/progress.h"
 #include "client/command/transfer/encoder.h"
 #include "client/command/transfer_verbs.h"
@@ -43,7 +43,8 @@ class Exporter {
                   const std::string& address);
   void ConnectAndScanServer();
   // Both return false if the export cannot continue.
-  bool Add(absl::string_view key, absl::string_view value, uint64_t version);
+  bool Add(absl::string_view key, absl::string_view value, uint64_t version,
+           uint64_t ttl_ms);
   bool WritePage(uint32_t next_slot);
   void NoteMissing(uint32_t slot, const std::string& why);
   std::string MissingSlots() const;
@@ -55,6 +56,7 @@ class Exporter {
   ProgressLine progress_;
   std::string page_;  // encoded, and not written yet
   uint64_t keys_ = 0;
+  uint64_t ttls_lost_ = 0;  // keys whose time to live the format omits
   std::optional<Failure> failure_;
   // Slots that the one server does not serve: first and last of each range.
   std::vector<std::pair<uint32_t, uint32_t>> missing_;
@@ -81,13 +83,15 @@ int Exporter::Run() {
 }
 
 bool Exporter::Add(absl::string_view key, absl::string_view value,
-                   uint64_t version) {
-  const absl::Status status = encoder_.Append(key, value, version, &page_);
+                   uint64_t version, uint64_t ttl_ms) {
+  const absl::Status status =
+      encoder_.Append(key, value, version, ttl_ms, &page_);
   if (!status.ok()) {
     failure_ = {kUsage, std::string(status.message())};
     return false;
   }
   ++keys_;
+  if (ttl_ms > 0 && encoder_.format == transfer::Format::kCsv) ++ttls_lost_;
   return true;
 }
 
@@ -119,15 +123,15 @@ void Exporter::ScanCluster() {
       failure_ = {ExitOf(code), kv739_last_error()};
       return;
     }
-    const std::unique_ptr<kv739_scan_result, void (*)(kv739_scan_result*)> own(
-        page, kv739_scan_result_free);
+    const Handle<kv739_scan_result> own(page);
     for (size_t n = 0; n < kv739_scan_result_count(page); ++n) {
       size_t key_size = 0;
       size_t value_size = 0;
       const char* key = kv739_scan_result_key(page, n, &key_size);
       const char* value = kv739_scan_result_value(page, n, &value_size);
       if (!Add({key, key_size}, {value, value_size},
-               kv739_scan_result_version(page, n))) {
+               kv739_scan_result_version(page, n),
+               kv739_scan_result_ttl_ms(page, n))) {
         return;
       }
     }
@@ -183,7 +187,8 @@ void Exporter::ScanServer(Context& connection, ClusterClient* client,
       return;
     }
     for (const v1::ScanResponse::Entry& entry : page.entries()) {
-      if (!Add(entry.key(), entry.value(), entry.version())) return;
+      if (!Add(entry.key(), entry.value(), entry.version(), entry.ttl_ms()))
+        return;
     }
     if (!WritePage(page.next_slot()) || !page.more()) return;
     request.set_slot(page.next_slot());
@@ -211,11 +216,18 @@ std::string Exporter::MissingSlots() const {
 void Exporter::Summarize() const {
   std::ostream& err = context_.io.err;
   if (context_.options.json) {
-    err << nlohmann::ordered_json{{"exported", keys_},
-                                  {"stale", arguments_.stale},
-                                  {"missing_slots", MissingSlots()}}
-        << std::endl;
+    nlohmann::ordered_json json = {{"exported", keys_},
+                                   {"stale", arguments_.stale},
+                                   {"missing_slots", MissingSlots()}};
+    if (ttls_lost_ > 0) json["ttls_omitted"] = ttls_lost_;
+    err << json << std::endl;
     return;
+  }
+  if (ttls_lost_ > 0) {
+    err << "kv739: warning: CSV omits the time to live of "
+        << Count(ttls_lost_, "key")
+        << ", which would never expire after an import; use --format jsonl"
+        << std::endl;
   }
   err << "exported " << Count(keys_, "key")
       << (arguments_.stale

@@ -25,6 +25,7 @@ struct CommandGroup {
 
 constexpr CommandGroup kCommandGroups[] = {
     {"Keys", "scan"},
+    {"Coordination", ""},
     {"Status", "status top events ring check ping"},
     {"Membership", "server member group leader move rebalance"},
     {"Security", "cert token"},
@@ -87,7 +88,8 @@ std::string CommandSections(const CLI::App& app) {
       if (command->get_group() != group.title) continue;
       rows += HelpRow(command->get_name(), command->get_description());
     }
-    for (absl::string_view name : absl::StrSplit(group.commands, ' ')) {
+    for (absl::string_view name :
+         absl::StrSplit(group.commands, ' ', absl::SkipEmpty())) {
       rows += CommandRows(app, name);
     }
     text += HelpSection(group.title, rows);
@@ -120,6 +122,7 @@ std::string HelpText(const CLI::App* app, const std::string& path,
   for (const CLI::Option* option : app->get_options()) {
     if (option == app->get_help_ptr() && !is_top) continue;
     if (option->get_positional()) {
+      if (option->get_name(/*positional=*/true) == "COMMAND") usage += " --";
       absl::StrAppend(&usage, " ", ArgumentSynopsis(*option));
       arguments += HelpRow(option->get_name(/*positional=*/true),
                            option->get_description());

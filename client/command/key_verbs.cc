@@ -8,7 +8,9 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
 #include "client/admin/report/text.h"
+#include "client/admin/report/transaction_json.h"
 #include "client/admin/report/value_json.h"
+#include "client/command/base/handles.h"
 #include "client/command/verbs.h"
 
 namespace kv739::command {
@@ -23,6 +25,9 @@ struct KeyArguments {
   std::string value;
   std::string output;
   bool verbose = false;
+  // Of `del --prefix` and `del --all`.
+  bool many = false;
+  DeletePrefixArguments deletion;
 };
 
 // The result of a request that did not fail.
@@ -30,16 +35,30 @@ struct KeyResult {
   int code = 0;                            // of kv739_client_execute
   std::optional<absl::string_view> value;  // if the result has one
   std::string version;                     // text, because JSON readers round
+  int64_t ttl_ms = 0;  // of a get; 0: the key does not expire
 };
 
 // ---- arguments after KEY ----
 
+void SetTtl(KeyArguments* a, const char* name, const std::string& word) {
+  a->request.options |= KV739_OPTION_TTL;
+  a->request.ttl_ms = TtlArgument(name, word);
+}
+
+void TakeTtl(CLI::App* verb, KeyArguments* a, const char* help) {
+  const auto set = [a](const std::string& word) { SetTtl(a, "--ttl", word); };
+  verb->add_option_function<std::string>("--ttl", set, help)->type_name("TIME");
+}
+
 void TakeValue(CLI::App* verb, KeyArguments* a) {
+  const bool append = a->request.action == KV739_ACTION_APPEND;
   verb->add_option("VALUE", a->value,
-                   a->request.action == KV739_ACTION_APPEND
-                       ? "Text to append, or - to read standard input"
-                       : "Value, or - to read standard input")
+                   append ? "Text to append, or - to read standard input"
+                          : "Value, or - to read standard input")
       ->required();
+  TakeTtl(verb, a,
+          append ? "Time to live, such as 30s (default: unchanged)"
+                 : "Time to live, such as 30s (default: none)");
 }
 
 CLI::Option* TakeVersion(CLI::App* verb, KeyArguments* a, const char* name,
@@ -68,8 +87,48 @@ void TakeCas(CLI::App* verb, KeyArguments* a) {
 }
 
 void TakeDelete(CLI::App* verb, KeyArguments* a) {
+  CLI::Option* key = verb->get_option("KEY")->required(false);
+  CLI::Option* version = TakeVersion(verb, a, "--if-version",
+                                     "Delete only if the key has this version");
+  const auto set_prefix = [a](const std::string& prefix) {
+    if (prefix.empty()) {  // "$UNSET" would be all keys
+      throw CLI::ValidationError(
+          "--prefix", "must not be empty; use --all to delete every key");
+    }
+    a->many = true;
+    a->deletion.prefix = prefix;
+  };
+  CLI::Option* prefix = verb->add_option_function<std::string>(
+      "--prefix", set_prefix, "Delete all keys with this prefix");
+  CLI::Option* all = verb->add_flag_callback(
+      "--all", [a] { a->many = true; }, "Delete all keys in the cluster");
+  prefix->type_name("PREFIX")->excludes(key, version, all);
+  all->excludes(key, version);
+  verb->add_flag("-y,--yes", a->deletion.yes, "Do not ask for confirmation");
+  verb->add_flag("--dry-run", a->deletion.dry_run, "Only count the keys")
+      ->excludes(key);
+  verb->footer(
+      "--prefix and --all count the keys and ask for confirmation; without a "
+      "terminal they need --yes. They succeed even if there is no key. They "
+      "are not atomic, and may miss keys that are created meanwhile. "
+      "--timeout applies to each page of keys (default: 30 s).");
+}
+
+void TakeTouch(CLI::App* verb, KeyArguments* a) {
+  const auto set = [a](const std::string& word) {
+    a->request.action = KV739_ACTION_TOUCH;
+    if (word != "off") return SetTtl(a, "TIME", word);
+    a->request.options |= KV739_OPTION_PERSIST;
+  };
+  CLI::Option* time = verb->add_option_function<std::string>(
+      "TIME", set, "New time to live, such as 30s, or off to remove it");
   TakeVersion(verb, a, "--if-version",
-              "Delete only if the key has this version");
+              "Change it only if the key has this version")
+      ->needs(time);
+  verb->footer(
+      "Without TIME, prints the time that is left, or off if the key does not "
+      "expire. The key's value and version do not change. A time to live is "
+      "between 1ms and 10 years.");
 }
 
 void TakeIncrement(CLI::App* verb, KeyArguments* a) {
@@ -91,6 +150,7 @@ void TakeIncrement(CLI::App* verb, KeyArguments* a) {
       "Fail if the new value would be less than this");
   add("--max", KV739_OPTION_MAX, &a->request.max,
       "Fail if the new value would be greater than this");
+  TakeTtl(verb, a, "Time to live if the key is new, such as 30s");
   verb->footer(
       "A counter is a 64-bit decimal integer; a missing key counts as 0. If "
       "the value is not a counter, or the new value would be out of range, "
@@ -141,11 +201,16 @@ int ReportGet(Context& context, const KeyArguments& a, const KeyResult& r) {
   if (context.options.json) {
     json["value"] = ValueJson(*r.value);
     json["version"] = r.version;
+    if (r.ttl_ms > 0) json["ttl_ms"] = r.ttl_ms;
     context.Print(json);
     return kOk;
   }
   context.io.out << *r.value << (a.output == "raw" ? "" : "\n") << std::flush;
-  if (a.verbose) context.io.err << "version " << r.version << std::endl;
+  if (!a.verbose) return kOk;
+  context.io.err << "version " << r.version << std::endl;
+  if (r.ttl_ms > 0) {
+    context.io.err << "expires in " << TtlText(r.ttl_ms) << std::endl;
+  }
   return kOk;
 }
 
@@ -196,6 +261,27 @@ int ReportIncrement(Context& context, const KeyArguments& a,
   return kOk;
 }
 
+int ReportTtl(Context& context, const KeyArguments& a, const KeyResult& r) {
+  Json json = {{"key", ValueJson(a.key)}, {"found", r.value.has_value()}};
+  if (!r.value) return ReportNo(context, json, "no such key: " + Escape(a.key));
+  json["version"] = r.version;
+  if (a.request.action == KV739_ACTION_GET) {
+    if (r.ttl_ms > 0) json["ttl_ms"] = r.ttl_ms;
+    context.Show(TtlText(r.ttl_ms) + "\n", json);
+    return kOk;
+  }
+  json["touched"] = r.code == 0;
+  if (r.code != 0) {
+    return ReportNo(context, json,
+                    absl::StrCat("not changed: the key has version ", r.version,
+                                 ", not ", a.request.if_version));
+  }
+  const int64_t ttl_ms = a.request.ttl_ms;
+  if (ttl_ms == 0) return ReportChange(context, json, "does not expire");
+  json["ttl_ms"] = ttl_ms;
+  return ReportChange(context, json, "expires in " + TtlText(ttl_ms));
+}
+
 // ---- the commands, in the order of --help ----
 
 struct KeyVerb {
@@ -216,8 +302,8 @@ constexpr KeyVerb kKeyVerbs[] = {
      "kv739 put greeting hello\nkv739 put logo - < logo.png", KV739_ACTION_PUT,
      TakeValue, ReportPut},
     {"set", "Store a value without reading the previous one",
-     "kv739 set greeting hello", KV739_ACTION_PUT, TakeValue, ReportSet,
-     KV739_OPTION_BLIND},
+     "kv739 set greeting hello\nkv739 set sessions/7 ann --ttl 30m",
+     KV739_ACTION_PUT, TakeValue, ReportSet, KV739_OPTION_BLIND},
     {"append", "Append to a value, creating the key if needed",
      "kv739 append greeting ', world'", KV739_ACTION_APPEND, TakeValue,
      ReportPut},
@@ -227,7 +313,11 @@ constexpr KeyVerb kKeyVerbs[] = {
     {"cas", "Store a value only if the key's version matches",
      "kv739 cas lock 0 worker-1", KV739_ACTION_PUT, TakeCas, ReportCas},
     {"del", "Delete a key (exit status 1 if it is missing)",
-     "kv739 del greeting", KV739_ACTION_DELETE, TakeDelete, ReportDelete},
+     "kv739 del greeting\nkv739 del --prefix sessions/ --yes",
+     KV739_ACTION_DELETE, TakeDelete, ReportDelete},
+    {"ttl", "Show, set or remove a key's time to live",
+     "kv739 ttl sessions/7\nkv739 ttl sessions/7 30m\nkv739 ttl sessions/7 off",
+     KV739_ACTION_GET, TakeTouch, ReportTtl},
 };
 
 // The value argument: "-" is standard input, to its end.
@@ -249,6 +339,7 @@ absl::StatusOr<std::string> ReadValue(const Context& context,
 }
 
 int RunKeyVerb(Context& context, const KeyVerb& verb, const KeyArguments& a) {
+  if (a.many) return DeletePrefix(context, a.deletion);
   const absl::StatusOr<std::string> value = ReadValue(context, a.value);
   if (!value.ok()) return context.FailUsage(value.status());
   const absl::StatusOr<kv739_client*> client = context.Data();
@@ -260,9 +351,11 @@ int RunKeyVerb(Context& context, const KeyVerb& verb, const KeyArguments& a) {
   const int code =
       kv739_client_execute(*client, &request, context.options.timeout_ms, &raw);
   if (code < 0) return context.Fail(ExitOf(code), kv739_last_error());
-  const std::unique_ptr<kv739_result, void (*)(kv739_result*)> owned(
-      raw, kv739_result_free);
-  KeyResult result = {code, {}, absl::StrCat(kv739_result_version(raw))};
+  const Handle<kv739_result> owned(raw);
+  KeyResult result = {code,
+                      {},
+                      absl::StrCat(kv739_result_version(raw)),
+                      kv739_result_ttl_ms(raw)};
   size_t length = 0;
   const char* bytes = kv739_result_value(raw, &length);
   // A new counter was not found, but has a value.
@@ -282,9 +375,11 @@ void AddKeyVerbs(CLI::App* app, std::function<int(Context&)>* chosen) {
     a->request.action = verb.action;
     a->request.options = verb.options;
     CLI::App* added = app->add_subcommand(verb.name, verb.help)->group("Keys");
-    added->add_option("KEY", a->key, "Key name")->required();
+    const CLI::Option* key =
+        added->add_option("KEY", a->key, "Key name")->required();
     verb.take(added, a.get());
-    added->callback([chosen, &verb, a] {
+    added->callback([chosen, &verb, a, key] {
+      if (key->count() == 0 && !a->many) throw CLI::RequiredError("KEY");
       *chosen = [&verb, a](Context& c) { return RunKeyVerb(c, verb, *a); };
     });
   }
@@ -310,6 +405,16 @@ CLI::Validator WholeNumber() {
       "UINT");
 }
 
+int64_t TtlArgument(const char* name, const std::string& word) {
+  const absl::StatusOr<kv::Millis> ttl = admin::ParseTtl(word);
+  if (ttl.ok()) return static_cast<int64_t>(*ttl);
+  throw CLI::ValidationError(name, std::string(ttl.status().message()));
+}
+
+std::string TtlText(int64_t ttl_ms) {
+  return ttl_ms == 0 ? "off" : absl::FormatDuration(absl::Milliseconds(ttl_ms));
+}
+
 ExitCode ExitOf(int code) {
   if (kv739_maybe_applied(code) != 0) return kUnknown;
   switch (code) {
@@ -319,6 +424,8 @@ ExitCode ExitOf(int code) {
     case KV739_E_DENIED:
     case KV739_E_REFUSED:
       return kNo;
+    case KV739_E_GONE:
+      return kGone;
     default:
       return kUnreachable;
   }

@@ -4,7 +4,9 @@
 #define KV739_CLIENT_COMMAND_KEY_VERBS_H_
 
 #include <CLI/CLI.hpp>
+#include <cstdint>
 #include <functional>
+#include <string>
 #include <vector>
 
 #include "absl/strings/string_view.h"
@@ -20,6 +22,13 @@ std::vector<absl::string_view> KeyVerbExamples(absl::string_view command);
 
 // Rejects -1, which the parser would read as a very large number.
 CLI::Validator WholeNumber();
+
+// The milliseconds of a time to live such as "30s". Throws the parser's error
+// for the argument `name`.
+int64_t TtlArgument(const char* name, const std::string& word);
+
+// "1m29.5s", or "off" for 0.
+std::string TtlText(int64_t ttl_ms);
 
 }  // namespace kv739::command
 

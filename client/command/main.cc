@@ -30,7 +30,8 @@ int main(int argc, char** argv) {
                               isatty(STDOUT_FILENO) == 1,
                               [](const char* name) { return getenv(name); },
                               isatty(STDERR_FILENO) == 1,
-                              [&buffer] { return buffer.error(); }};
+                              [&buffer] { return buffer.error(); },
+                              STDOUT_FILENO};
   const int exit =
       kv739::command::Run(std::vector<std::string>(argv + 1, argv + argc), io);
   std::cerr.tie(nullptr);

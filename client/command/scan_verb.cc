@@ -4,7 +4,6 @@
 #include <string>
 
 #include "absl/strings/match.h"
-#include "absl/strings/str_cat.h"
 #include "client/command/transfer/encoder.h"
 #include "client/command/verbs.h"
 
@@ -30,8 +29,8 @@ void PrintScanPage(const Context& context, const ScanArguments& arguments,
         line += R"(,"value":)";
         transfer::AppendJsonBytes(value, &line);
       }
-      absl::StrAppend(&line, R"(,"version":")",
-                      kv739_scan_result_version(page, n), "\"}\n");
+      transfer::EndJsonLine(kv739_scan_result_version(page, n),
+                            kv739_scan_result_ttl_ms(page, n), &line);
       context.io.out << line;
     } else if (arguments.nul) {
       if (!*warned && (absl::StrContains(key, '\0') ||

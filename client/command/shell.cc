@@ -2,6 +2,7 @@
 // runs the lines of its input, one command each.
 #include <fcntl.h>
 #include <histedit.h>
+#include <signal.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -239,6 +240,15 @@ bool Editor::ReadLine(std::string* line) {
   return true;
 }
 
+// A Ctrl-C that an earlier command did not take is not meant for the next.
+void DropPendingCtrlC() {
+  sigset_t signals;
+  sigemptyset(&signals);
+  sigaddset(&signals, SIGINT);
+  const timespec no_wait = {};
+  sigtimedwait(&signals, nullptr, &no_wait);
+}
+
 int RunTerminal(Context& context) {
   Interpreter interpreter(&context);
   Editor editor(&context);
@@ -246,6 +256,7 @@ int RunTerminal(Context& context) {
                  << std::flush;
   std::string line;
   while (!interpreter.ended() && editor.ReadLine(&line)) {
+    DropPendingCtrlC();
     interpreter.RunLine(line);
   }
   if (!interpreter.ended()) context.io.out << std::endl;
@@ -258,7 +269,7 @@ int Shell(Context& context) {
   context.in_shell = true;
   if (!context.io.in_terminal) return RunBatch(context);
   // Threads that connections start must not take the Ctrl-C that ends a
-  // `ping`; every other verb ends by its timeout.
+  // `ping`, `watch` or `lock`; every other verb ends by its timeout.
   Interrupt interrupt;
   return RunTerminal(context);
 }

@@ -11,7 +11,9 @@ namespace {
 constexpr char kExportHelp[] =
     "Writes the data to standard output and the count to standard error. An "
     "export is not a snapshot: a key that changes during it may have its old "
-    "or new value. The output is complete only if the exit status is 0. With "
+    "or new value. JSON lines include the time to live that is left; CSV omits "
+    "it, with a warning. "
+    "The output is complete only if the exit status is 0. With "
     "--stale, the status is 4 if the server lacks some slots. --timeout "
     "applies to each page of keys (default: 30 s).";
 
@@ -19,7 +21,8 @@ constexpr char kImportHelp[] =
     "Reads the output of `kv739 export` or `kv739 --json scan`, or CSV with "
     "the columns key and value. A file is validated before the first write. A "
     "pipe is imported up to its first bad line. Lines with the same key are "
-    "written in order, and keys get new versions. An import is not atomic, but "
+    "written in order, and keys get new versions. A time to live (ttl_ms) "
+    "counts from the import. An import is not atomic, but "
     "you can run it again after a failure. --timeout applies to each write "
     "(default: 30 s).";
 

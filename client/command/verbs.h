@@ -29,6 +29,16 @@ struct ScanArguments {
 // Page by page, in the store's order; none is no failure.
 int Scan(Context& context, const ScanArguments& arguments);
 
+// ---- delete_prefix.cc ----
+
+struct DeletePrefixArguments {
+  std::string prefix;  // empty: all keys
+  bool yes = false;    // do not ask
+  bool dry_run = false;
+};
+// Not atomic. Finding no key is no failure.
+int DeletePrefix(Context& context, const DeletePrefixArguments& arguments);
+
 // ---- cluster_verbs.cc ----
 
 int Status(Context& context, bool wait);

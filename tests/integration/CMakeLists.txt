@@ -12,7 +12,7 @@ set(tests
 # Compiled together, apart from those above: names at namespace scope must differ
 # within one of the two.
 set(second
-  transfer_test cli_test snapshot_test sibling_groups_test multi_group_test many_groups_test membership_test
+  transfer_test cli_test cli_coordination_test snapshot_test sibling_groups_test multi_group_test many_groups_test membership_test
   membership_first_start_test clock_test classic_api_test restart_test host_names_test
   permissions_test action_table_test session_test grpc_data_model_test
   moving_slots_test disk_full_test hash_tags_test no_cluster_file_test connecting_test

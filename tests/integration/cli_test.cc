@@ -131,14 +131,14 @@ TEST_F(CliTest, EveryVerbAndEveryExitCode) {
 
   EXPECT_EQ(Run({"rebalance", "resume"}).code, kOk);  // waits for the level
   const CommandResult status = Run({"status"});
-  EXPECT_THAT(status.output, HasSubstr("\nfeature level 4\n"));
+  EXPECT_THAT(status.output, HasSubstr("\nfeature level 5\n"));
   EXPECT_EQ(status.code, kOk) << status.output << status.error;
   Json json = RunJson({"status"}, kOk);
   ASSERT_EQ(json["groups"].size(), 1u);
   EXPECT_EQ(json["groups"][0]["members"].size(), 5u);
   EXPECT_EQ(json["servers"].size(), 5u);
-  EXPECT_EQ(json["feature_level"], 4);
-  EXPECT_EQ(json["servers"][0]["feature_level"], 4);
+  EXPECT_EQ(json["feature_level"], 5);
+  EXPECT_EQ(json["servers"][0]["feature_level"], 5);
   const int leader = cluster().WaitForLeader(cluster().only_group());
   ASSERT_GE(leader, 0);
   EXPECT_EQ(Run({"ping"}).code, kOk);
@@ -175,6 +175,39 @@ TEST_F(CliTest, EveryVerbAndEveryExitCode) {
   EXPECT_EQ(Run({"put", "k", "v", "--timeout", "500"}).code, kUnreachable);
   EXPECT_EQ(Run({"status", "--timeout", "500"}).code, kUnreachable);
   EXPECT_EQ(Run({"ping", "--timeout", "500"}).code, kNo);
+}
+
+TEST_F(CliTest, AWatchSaysWhenItsEventsAreGone) {
+  constexpr int kGone = 7;
+  ASSERT_NO_FATAL_FAILURE(StartCluster(
+      3, absl::StrCat(kTestSettings, "watch:\n  keep_bytes: 4KiB\n")));
+  ASSERT_TRUE(Eventually([&] {
+    return Run({"set", "k", "v", "--ttl", "1h"}).code == kOk;
+  }));
+  const std::string path = cluster().dir() + "/cursor";
+  std::vector<std::string> watch = {"watch", "k", "--cursor-file", path};
+  {
+    std::vector<std::string> line = {CommandProgram(), "-c",
+                                     cluster().config()};
+    line.insert(line.end(), watch.begin(), watch.end());
+    const auto first = Process::Start(
+        {.arguments = line, .output = path + ".out", .error = path + ".out"});
+    ASSERT_TRUE(Eventually([&] { return !ReadFile(path).empty(); }));
+  }
+  const std::string cursor = ReadFile(path);
+  watch.insert(watch.end(), {"--count", "1"});
+  CommandResult resumed;
+  ASSERT_TRUE(Eventually([&] {
+    Run({"set", "k", std::string(8192, 'v')});
+    WriteFile(path, cursor);
+    resumed = Run(watch);
+    return resumed.code == kGone;
+  })) << resumed.error;
+  EXPECT_THAT(resumed.error, HasSubstr("--relist"));
+  EXPECT_EQ(ReadFile(path), cursor);
+  Run({"set", "k", "last"});
+  watch.emplace_back("--relist");
+  Expect(watch, kOk, "reset\nput\tk\tlast\n");
 }
 
 }  // namespace

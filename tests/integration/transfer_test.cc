@@ -86,6 +86,35 @@ TEST_F(TransferTest, AnExportIsImportedByteForByte) {
   for (const std::string& file : files) ExpectImported(file, data);
 }
 
+TEST_F(TransferTest, JsonLinesKeepTheTimeToLiveAndCsvWarns) {
+  ASSERT_NO_FATAL_FAILURE(StartCluster(3));
+  const std::string config = cluster().config();
+  ASSERT_TRUE(Eventually([&] {
+    return Kv739(config, {"set", "brief", "1", "--ttl", "1h"}).code == kOk;
+  }));
+  ASSERT_EQ(Kv739(config, {"set", "lasting", "2"}).code, kOk);
+  ASSERT_TRUE(cluster().WaitForEqualReplicas(cluster().only_group()).ok());
+  const CommandResult csv = Kv739(config, {"export", "--format", "csv"});
+  EXPECT_EQ(csv.code, kOk);
+  EXPECT_THAT(csv.error, ::testing::HasSubstr("time to live of 1 key"));
+
+  const std::string path = cluster().dir() + "/import";
+  for (const std::vector<std::string>& words :
+       {std::vector<std::string>{"export"},
+        {"export", "--stale", "--server",
+         cluster().address(cluster().WaitForLeader(cluster().only_group()))},
+        {"--json", "scan"}}) {
+    WriteFile(path, Kv739(config, words).output);
+    ASSERT_EQ(Kv739(config, {"del", "--all", "--yes"}).code, kOk);
+    std::vector<std::string> load = {"import", path};
+    if (words.size() == 1) load.emplace_back("--if-absent");
+    EXPECT_EQ(Kv739(config, load).error, "imported 2 keys\n");
+    EXPECT_THAT(Kv739(config, {"ttl", "brief"}).output,
+                ::testing::MatchesRegex("(1h|5[0-9]m.*)\n"));
+    EXPECT_EQ(Kv739(config, {"ttl", "lasting"}).output, "off\n");
+  }
+}
+
 // The steps of docs/operating/runbooks.md, "Lost majority".
 TEST_F(TransferTest, ASurvivorWithTlsRefillsANewCluster) {
   const Certificates certificates;

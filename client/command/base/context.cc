@@ -42,6 +42,8 @@ absl::StatusOr<kv739_client*> Context::Data() {
   if (absl::Status status = FindConfigOnce(); !status.ok()) return status;
   kv739_options chosen = {};
   chosen.struct_size = sizeof chosen;
+  // For locks. In the shell, --timeout is for one line only.
+  if (!in_shell) chosen.timeout_ms = options.timeout_ms;
   chosen.connect_timeout_ms = options.connect_timeout_ms;
   // Without a CA there is no TLS, whatever the environment says.
   const kv739_security security = {

@@ -13,17 +13,25 @@ enum ExitCode : int {
   kDegraded = 4,     // it answers, and something is wrong
   kUnknown = 5,      // nobody can say whether the write took effect
   kUnwritten = 6,    // done, and its output could not be written
+  kGone = 7,         // a watch's events are no longer stored
+  kLockLost = 8,
+  // As in a shell.
+  kCannotRun = 126,
+  kNotFound = 127,
+  kSignaled = 128,  // plus the number of the signal
 };
 
 inline constexpr char kExitCodeHelp[] =
     "Exit status:\n"
     "  0  Success\n"
-    "  1  Key not found, version mismatch, or request rejected\n"
+    "  1  Key not found, condition not met, lock busy, or request rejected\n"
     "  2  Invalid arguments, key, value or cluster file\n"
     "  3  No server or no leader responded in time\n"
     "  4  The cluster is degraded\n"
     "  5  The write or change may or may not have taken effect\n"
-    "  6  The command succeeded, but its output could not be written";
+    "  6  The command succeeded, but its output could not be written\n"
+    "  7  The events after a watch's cursor are no longer stored\n"
+    "  8  A lock or leadership was lost";
 
 }  // namespace kv739::command
 

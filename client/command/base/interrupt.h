@@ -34,14 +34,21 @@ class Interrupt {
       const absl::Duration left =
           std::max(end - admin::SteadyNow(), absl::ZeroDuration());
       const timespec span = absl::ToTimespec(left);
-      if (sigtimedwait(&signals_, nullptr, &span) > 0) return true;
+      if (const int got = sigtimedwait(&signals_, nullptr, &span); got > 0) {
+        signal_ = got;
+        return true;
+      }
       if (errno != EINTR) return false;
     }
   }
+  // Whether one has arrived so far; does not wait.
+  bool Arrived() { return Wait(absl::ZeroDuration()) || signal_ != 0; }
+  int signal() const { return signal_; }  // the last one, or 0
 
  private:
   sigset_t signals_;
   sigset_t before_;
+  int signal_ = 0;
 };
 
 }  // namespace kv739::command

@@ -25,6 +25,7 @@ struct Io {
   bool err_terminal = false;
   // The errno for which writing to `out` failed, 0 when that is not known.
   std::function<int()> out_error;
+  int out_descriptor = -1;  // behind `out`; -1: none
 };
 
 // Parses, runs, returns the exit code.

@@ -92,16 +92,18 @@ void BulkWriter::Send(Queue* queue, const Record& record) {
     auto* own = static_cast<Queue*>(context);
     own->writer->Complete(own, code);
   };
-  const std::string& key = record.key;
-  const std::string& value = record.value;
-  const int code =
-      options_.if_absent
-          ? kv739_client_cas_async(client_, key.data(), key.size(),
-                                   /*expected=*/0, value.data(), value.size(),
-                                   options_.timeout_ms, done, queue)
-          : kv739_client_set_async(client_, key.data(), key.size(),
-                                   value.data(), value.size(),
-                                   options_.timeout_ms, done, queue);
+  kv739_request request = {};
+  request.struct_size = sizeof request;
+  request.action = KV739_ACTION_PUT;
+  // Version 0 means that the key is absent.
+  request.options =
+      options_.if_absent ? KV739_OPTION_IF_VERSION : KV739_OPTION_BLIND;
+  if (record.ttl_ms > 0) request.options |= KV739_OPTION_TTL;
+  request.key = {record.key.data(), record.key.size()};
+  request.value = {record.value.data(), record.value.size()};
+  request.ttl_ms = static_cast<int64_t>(record.ttl_ms);
+  const int code = kv739_client_execute_async(client_, &request,
+                                              options_.timeout_ms, done, queue);
   if (code != KV739_OK) Complete(queue, code);
 }
 

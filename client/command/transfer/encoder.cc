@@ -58,20 +58,27 @@ void AppendJsonBytes(absl::string_view bytes, std::string* out) {
   out->append(bytes.data() + plain, bytes.size() - plain).push_back('"');
 }
 
+void EndJsonLine(uint64_t version, uint64_t ttl_ms, std::string* out) {
+  absl::StrAppend(out, R"(,"version":")", version, "\"");
+  if (ttl_ms > 0) absl::StrAppend(out, R"(,"ttl_ms":)", ttl_ms);
+  out->append("}\n");
+}
+
 absl::string_view Encoder::Header() const {
   if (format != Format::kCsv) return "";
   return base64 ? "key_base64,value_base64\r\n" : "key,value\r\n";
 }
 
 absl::Status Encoder::Append(absl::string_view key, absl::string_view value,
-                             uint64_t version, std::string* out) const {
+                             uint64_t version, uint64_t ttl_ms,
+                             std::string* out) const {
   if (format == Format::kJsonLines) {
     const auto append = base64 ? AppendJsonBase64 : AppendJsonBytes;
     out->append(R"({"key":)");
     append(key, out);
     out->append(R"(,"value":)");
     append(value, out);
-    absl::StrAppend(out, R"(,"version":")", version, "\"}\n");
+    EndJsonLine(version, ttl_ms, out);
   } else if (base64) {
     absl::StrAppend(out, "\"", absl::Base64Escape(key), "\",\"",
                     absl::Base64Escape(value), "\"\r\n");

@@ -1,5 +1,5 @@
 // JSON lines: one object a line, with `key` and `value`. Each of the two is a
-// string or {"base64": "..."}.
+// string or {"base64": "..."}. A key that expires also has `ttl_ms`.
 #include <bitset>
 #include <memory>
 #include <nlohmann/json.hpp>
@@ -9,8 +9,10 @@
 #include "absl/strings/ascii.h"
 #include "absl/strings/escaping.h"
 #include "absl/strings/match.h"
+#include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "client/command/transfer/parser.h"
+#include "kv/base/types.h"
 
 namespace kv739::command::transfer {
 namespace {
@@ -30,8 +32,8 @@ class ObjectHandler final : public nlohmann::json::json_sax_t {
   }
   bool boolean(bool /*value*/) override { return Unexpected(); }
   bool number_integer(number_integer_t /*value*/) override { return Number(); }
-  bool number_unsigned(number_unsigned_t /*value*/) override {
-    return Number();
+  bool number_unsigned(number_unsigned_t value) override {
+    return field_ == kTimeToLive ? TimeToLive(value) : Number();
   }
   bool number_float(number_float_t /*value*/,
                     const string_t& /*text*/) override {
@@ -42,6 +44,9 @@ class ObjectHandler final : public nlohmann::json::json_sax_t {
   bool end_array() override { return Unexpected(); }
 
   bool string(string_t& text) override {
+    if (uint64_t ms = 0; field_ == kTimeToLive && absl::SimpleAtoi(text, &ms)) {
+      return TimeToLive(ms);
+    }
     std::string* bytes = Bytes();
     if (bytes == nullptr) return Number();
     if (depth_ == 1) {
@@ -72,8 +77,9 @@ class ObjectHandler final : public nlohmann::json::json_sax_t {
       field_ = field;
       return true;
     }
-    return Reject(absl::StrCat("unknown field ", Excerpt(name),
-                               "; expected 'key', 'value' and 'version'"));
+    return Reject(
+        absl::StrCat("unknown field ", Excerpt(name),
+                     "; expected 'key', 'value', 'version' and 'ttl_ms'"));
   }
 
   bool end_object() override {
@@ -115,9 +121,16 @@ class ObjectHandler final : public nlohmann::json::json_sax_t {
     return field_ == kVersion || field_ == kVersionString;
   }
   bool Number() { return (depth_ == 1 && IsVersion()) || Unexpected(); }
+  bool TimeToLive(uint64_t ms) {
+    record_->ttl_ms = ms;
+    return (ms > 0 && ms <= kv::kMaxTtl) || Unexpected();
+  }
   bool Unexpected() {
     if (depth_ == 0) return Reject(kOneObjectPerLine);
-    if (field_ == kTimeToLive) return Reject(kHasTimeToLive);
+    if (field_ == kTimeToLive) {
+      return Reject(absl::StrCat("'ttl_ms' must be a whole number from 1 to ",
+                                 kv::kMaxTtl, " (10 years), or null"));
+    }
     return Reject(absl::StrCat(
         "'", kNames[field_], "' must be a string",
         IsVersion() ? " or a number" : R"( or {"base64": "..."})"));

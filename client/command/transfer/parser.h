@@ -38,8 +38,9 @@ absl::StatusOr<std::unique_ptr<Parser>> NewCsvParser(
     std::vector<std::string>* notes);
 
 inline constexpr char kHasTimeToLive[] =
-    "the key has a time to live, which kv739 does not support; remove it to "
-    "import the key without expiry";
+    "the key has a time to live, which is not imported from CSV; use JSON "
+    "lines "
+    "with 'ttl_ms', or remove the column to import the key without expiry";
 
 // Why this is not text; empty if it is.
 absl::string_view TextProblem(absl::string_view text);

@@ -16,6 +16,7 @@ struct Record {
   uint64_t line = 0;  // where it begins, from 1
   std::string key;
   std::string value;
+  uint64_t ttl_ms = 0;  // 0: the key does not expire
   // Of a record that cannot be imported: the reason, and its text in the file.
   std::string problem;
   std::string text;

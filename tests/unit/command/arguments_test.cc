@@ -100,6 +100,77 @@ TEST(Arguments, KeysAndValuesAreTakenAsTheyAre) {
   }
 }
 
+TEST(Arguments, TimeToLive) {
+  for (const char* time : {"0s", "-1s", "30", "soon", "", "inf", "4000d"}) {
+    ExpectUsage({"put", "k", "v", "--ttl", time}, "between 1 ms and 10 years");
+    ExpectUsage({"ttl", "k", "--", time}, "between 1 ms and 10 years");
+  }
+  ExpectUsage({"incr", "k", "--ttl", "1h30m"}, kAccepted);
+  ExpectUsage({"ttl", "k", "off", "--if-version", "7"}, kAccepted);
+  ExpectUsage({"ttl", "k", "--if-version", "7"}, "--if-version requires TIME");
+  ExpectUsage({"get", "k", "--ttl", "1s"}, "unknown option --ttl");
+}
+
+TEST(Arguments, DeleteByPrefix) {
+  ExpectUsage({"del"}, "KEY is required");
+  ExpectUsage({"del", "--yes"}, "KEY is required");
+  ExpectUsage({"del", "--prefix", "", "--yes"}, "use --all");
+  ExpectUsage({"del", "k", "--prefix", "p"}, "excludes");
+  ExpectUsage({"del", "k", "--all"}, "excludes");
+  ExpectUsage({"del", "k", "--dry-run"}, "excludes");
+  ExpectUsage({"del", "--prefix", "p", "--if-version", "7"}, "excludes");
+  ExpectUsage({"del", "--", "--all"}, kAccepted);
+}
+
+TEST(Arguments, Watch) {
+  ExpectUsage({"watch"}, "KEY or --prefix is required");
+  ExpectUsage({"watch", "k", "--prefix", "p"}, "either KEY or --prefix");
+  ExpectUsage({"watch", "k", "-n", "0"}, "not a positive number: 0");
+  ExpectUsage({"watch", "k", "--cursor-file", ""}, "must not be empty");
+  ExpectUsage({"watch", "k", "--cursor-file", "/"}, "not a regular file");
+  ExpectUsage({"watch", "--prefix", ""}, kAccepted);
+  ExpectUsage({"watch", "--prefix", "status"}, kAccepted);
+  ExpectUsage({"watch", "p", "--prefix", "--list"}, kAccepted);
+}
+
+TEST(Arguments, LockAndElect) {
+  ExpectUsage({"lock", "k"}, "COMMAND is required");
+  ExpectUsage({"lock", "k", "--"}, "COMMAND is required");
+  ExpectUsage({"lock", "k", "ls", "--json"}, "put -- before the command");
+  ExpectUsage({"lock", "k", "--wait", "5", "--", "ls"}, "such as 30s");
+  ExpectUsage({"lock", "k", "--wait", "5s", "--no-wait", "--", "ls"},
+              "excludes");
+  ExpectUsage({"lock", "--", "ls", "-l"}, "give the KEY before --");
+  ExpectUsage({"lock", "k", "--", "ls", "--help"}, kAccepted);
+  ExpectUsage({"lock", "--", "-k", "--", "ls"}, kAccepted);
+  ExpectUsage({"elect", "k"}, "give a NAME");
+  ExpectUsage({"elect", "k", "--", "ls", "-l"}, "give a NAME");
+  ExpectUsage({"elect", "k", "me", "--observe"}, "excludes");
+  ExpectUsage({"elect", "k", "me"}, kAccepted);
+  ExpectUsage({"elect", "k", "--observe", "-n", "1"}, kAccepted);
+}
+
+TEST(Arguments, TransactionsAreCheckedBeforeConnecting) {
+  const TempDir dir;
+  const auto expect = [&dir](const std::string& text, const std::string& why) {
+    ExpectUsage({"txn", dir.Write("txn.json", text)}, why);
+    EXPECT_THAT(RunCommand({"txn"}, text).err, HasSubstr(why));
+  };
+  const std::string get = R"({"then": [{"op": "get", "key": "a"}]})";
+  std::string utf16 = "\xff\xfe";
+  for (const char c : get) utf16 += {c, '\0'};
+  expect("\ufeff\r\n" + get + "\r\n", kAccepted);
+  expect(utf16, kAccepted);
+  expect("", "the input is empty");
+  expect("\ufeff\r\n", "the input is empty");
+  expect(get + std::string(8 << 20, ' '), "larger than 8.0 MiB");
+  expect(get.substr(0, 20), "JSON");
+  expect(R"({"then": [{"op": "get", "key": ""}]})", "then[0]");
+  ExpectUsage({"txn", dir.path() + "/none"}, "/none: No such file");
+  ExpectUsage({"txn", dir.path()}, "Is a directory");
+  EXPECT_THAT(RunCommand({"shell"}, "txn\n").err, HasSubstr("name a file"));
+}
+
 TEST(Arguments, BadClusterFileIsAUsageError) {
   const TempDir dir;
   const std::string bad = dir.Write("bad.conf", "localhost:50051\nlocalhost\n");
@@ -130,6 +201,7 @@ TEST(Arguments, ExitCodesOfTheLibrarysErrors) {
   EXPECT_EQ(ExitOf(KV739_E_INVALID), kUsage);
   EXPECT_EQ(ExitOf(KV739_E_CONFIG), kUsage);
   EXPECT_EQ(ExitOf(KV739_E_DENIED), kNo);
+  EXPECT_EQ(ExitOf(KV739_E_GONE), kGone);
   EXPECT_EQ(ExitOf(KV739_E_TIMEOUT), kUnreachable);
   EXPECT_EQ(ExitOf(KV739_E_UNAVAILABLE), kUnreachable);
   EXPECT_EQ(ExitOf(KV739_E_OVERLOADED), kUnreachable);

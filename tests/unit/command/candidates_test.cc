@@ -40,6 +40,9 @@ TEST(Candidates, Options) {
               AllOf(HasSubstr("--output\t"), HasSubstr("--json\t"),
                     HasSubstr("--config\t"), Not(HasSubstr("--limit"))));
   EXPECT_THAT(After({"get", "--", "-"}), IsEmpty());
+  EXPECT_THAT(After({"watch", "--prefix", "p", "--cur"}),
+              StartsWith("--cursor-file\t"));
+  EXPECT_THAT(After({"lock", "k", "--", "ls", "-"}), IsEmpty());
 }
 
 TEST(Candidates, Values) {

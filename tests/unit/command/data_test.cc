@@ -178,5 +178,65 @@ TEST(Data, AScanThatFailsSaysWhy) {
   EXPECT_EQ(ran.err, "kv739: the library says why\n");
 }
 
+TEST(Data, DeleteByPrefixNeedsYesWithoutATerminal) {
+  const auto run = [](const std::string& line) {
+    return Batch(kFill + line + "\nscan -k\n");
+  };
+  const Ran refused = run("del --prefix a");
+  EXPECT_EQ(refused.exit, kUsage);
+  EXPECT_THAT(refused.err, HasSubstr("add --yes to delete 3 keys"));
+  EXPECT_EQ(refused.out, "a1\na2\na3\nb\n");
+  const Ran dry = run("del --prefix a --yes --dry-run");
+  EXPECT_THAT(dry.err, HasSubstr("would delete 3 keys"));
+  EXPECT_EQ(dry.out, refused.out);
+  const Ran done = run("del --prefix a --yes");
+  EXPECT_EQ(done.exit, kOk);
+  EXPECT_THAT(done.err, HasSubstr("deleted 3 keys with the prefix 'a'\n"));
+  EXPECT_EQ(done.out, "b\n");
+  EXPECT_EQ(run("del --all -y --json").out,
+            "{\"complete\":true,\"deleted\":4,\"unknown\":0}\n");
+  EXPECT_EQ(run("del --prefix none -y").exit, kOk);
+}
+
+TEST(Data, DeleteByPrefixReportsHowFarItCame) {
+  const Ran ran = Batch(
+      "put k/a 1\nput k/unknown 1\nput k/z 1\ndel --prefix k/ -y\nscan -k\n");
+  EXPECT_EQ(ran.exit, kUnknown);
+  EXPECT_THAT(ran.err, HasSubstr("deleted 1 key with the prefix 'k/', and "
+                                 "possibly 1 more; run the command again"));
+  EXPECT_EQ(ran.out, "k/z\n");
+}
+
+// Stores two keys, runs `del` on a terminal, and returns the keys that remain.
+std::string KeysAfterAnswer(const std::string& option,
+                            const std::string& answer) {
+  std::istringstream in(answer);
+  std::ostringstream out;
+  std::ostringstream err;
+  const Io io{in,   out,   err,
+              true, false, [](const char*) -> const char* { return nullptr; }};
+  Context context({.config = "any"}, io);
+  for (const auto& words : {std::vector<std::string>{"put", "a", "1"},
+                            {"put", "b", "1"},
+                            {"del", option},
+                            {"scan", "-k"}}) {
+    Parsed parsed;
+    int exit = kOk;
+    if (Parse(words, Options(), false, io, &parsed, &exit))
+      parsed.verb(context);
+  }
+  EXPECT_THAT(err.str(), HasSubstr("Delete "));
+  return out.str();
+}
+
+TEST(Data, DeleteByPrefixAsksOnATerminal) {
+  EXPECT_EQ(KeysAfterAnswer("--prefix=a", "Y\n"), "b\n");
+  for (const char* answer : {"", "\n", "n\n", "yellow\n"}) {
+    EXPECT_EQ(KeysAfterAnswer("--prefix=a", answer), "a\nb\n");
+  }
+  EXPECT_EQ(KeysAfterAnswer("--all", "y\n"), "a\nb\n");
+  EXPECT_EQ(KeysAfterAnswer("--all", "all\n"), "");
+}
+
 }  // namespace
 }  // namespace kv739::command

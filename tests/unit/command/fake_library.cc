@@ -68,6 +68,8 @@ uint64_t kv739_result_version(const kv739_result* result) {
   return result->version;
 }
 
+int64_t kv739_result_ttl_ms(const kv739_result*) { return 0; }
+
 int kv739_client_execute(kv739_client* client, const kv739_request* request,
                          int, kv739_result** result) {
   const Slice key(request->key.data, request->key.length);
@@ -92,6 +94,18 @@ int kv739_client_get(kv739_client* client, const void* key, size_t key_length,
                      int, kv739_result** result) {
   *result = Find(client, Slice(key, key_length));
   return (*result)->found ? 0 : 1;
+}
+
+// Only deletes. The key "k/unknown" has an unknown outcome.
+int kv739_client_batch(kv739_client* client, const kv739_operation* operations,
+                       size_t count, int, int* codes, kv739_result**) {
+  int first_error = KV739_OK;
+  for (size_t n = 0; n < count; ++n) {
+    const Slice key(operations[n].key.data, operations[n].key.length);
+    codes[n] = client->values.erase(key.text) == 1 ? 0 : 1;
+    if (key.text == "k/unknown") first_error = codes[n] = KV739_E_UNKNOWN;
+  }
+  return first_error;
 }
 
 int kv739_client_scan(kv739_client* client, const void* prefix,
@@ -139,5 +153,6 @@ uint64_t kv739_scan_result_version(const kv739_scan_result* page,
                                    size_t index) {
   return page->entries[index].second.second;
 }
+int64_t kv739_scan_result_ttl_ms(const kv739_scan_result*, size_t) { return 0; }
 
 }  // extern "C"

@@ -64,7 +64,7 @@ void ExpectProblem(const std::string& text, const std::string& problem,
 std::string Encoded(const Encoder& encoder, const KeyValues& pairs) {
   std::string text(encoder.Header());
   for (const auto& [key, value] : pairs) {
-    EXPECT_TRUE(encoder.Append(key, value, 7, &text).ok()) << Excerpt(key);
+    EXPECT_TRUE(encoder.Append(key, value, 7, 0, &text).ok()) << Excerpt(key);
   }
   return text;
 }
@@ -122,8 +122,9 @@ TEST(Records, TheEncodingIsStable) {
             "key,value\r\n\"a\",\"\"\"\"\r\n");
   for (const std::string& binary : {"\xff"s, "a\0"s}) {
     std::string text;
-    EXPECT_THAT(Encoder{Format::kCsv}.Append("k", binary, 1, &text).ToString(),
-                HasSubstr("--base64"));
+    EXPECT_THAT(
+        Encoder{Format::kCsv}.Append("k", binary, 1, 0, &text).ToString(),
+        HasSubstr("--base64"));
     EXPECT_EQ(text, "");
   }
 }
@@ -233,8 +234,12 @@ TEST(Records, ABadJsonLineDoesNotHideTheNext) {
            {R"({"key":{"base64":"?"},"value":""})",
             "'key' is not valid base64"},
            {R"({"key":"a","key":"b","value":""})", "the field 'key' appears"},
-           {R"({"key":"a","value":"","ttl_ms":5})", "the key has a time to"},
-           {R"({"key":"a","value":"","ttl_ms":"5"})", "the key has a time to"},
+           {R"({"key":"a","value":"","ttl_ms":0})", "'ttl_ms' must be"},
+           {R"({"key":"a","value":"","ttl_ms":-1})", "'ttl_ms' must be"},
+           {R"({"key":"a","value":"","ttl_ms":1.5})", "'ttl_ms' must be"},
+           {R"({"key":"a","value":"","ttl_ms":999999999999})",
+            "'ttl_ms' must be"},
+           {R"({"key":"a","value":"","ttl_ms":"5s"})", "'ttl_ms' must be"},
            {R"({"key":"a","value":"","ttl":5})", "unknown field 'ttl'"},
            {R"({"key":"a","value":"x)", "the JSON object is incomplete"},
            {R"({"key":"a","value":""},)", "invalid JSON at byte 23"},
@@ -246,6 +251,20 @@ TEST(Records, ABadJsonLineDoesNotHideTheNext) {
                 ElementsAre(HasSubstr("line 2: " + problem)));
     EXPECT_EQ(contents.pairs.size(), 2u) << problem;
   }
+}
+
+TEST(Records, JsonLinesCarryTheTimeToLive) {
+  std::string text;
+  ASSERT_TRUE(Encoder().Append("a", "1", 7, 1500, &text).ok());
+  ASSERT_TRUE(Encoder().Append("b", "2", 8, 0, &text).ok());
+  EXPECT_EQ(text, R"({"key":"a","value":"1","version":"7","ttl_ms":1500}
+{"key":"b","value":"2","version":"8"}
+)");
+  std::istringstream in(text + R"({"ttl_ms":"9","key":"c","value":"3"})");
+  RecordReader reader(&in, {});
+  std::vector<uint64_t> ttls;
+  for (Record record; reader.Next(&record);) ttls.push_back(record.ttl_ms);
+  EXPECT_THAT(ttls, ElementsAre(1500, 0, 9));
 }
 
 }  // namespace

@@ -1,0 +1,19 @@
+// The file in which `kv739 watch` keeps its cursor, as one line.
+#ifndef KV739_CLIENT_COMMAND_CURSOR_FILE_H_
+#define KV739_CLIENT_COMMAND_CURSOR_FILE_H_
+
+#include <string>
+
+#include "absl/status/status.h"
+#include "absl/status/statusor.h"
+
+namespace kv739::command {
+
+// "" if the file is missing or empty.
+absl::StatusOr<std::string> LoadCursor(const std::string& path);
+// Replaces the file atomically and durably. A symbolic link stays a link.
+absl::Status SaveCursor(const std::string& path, const std::string& cursor);
+
+}  // namespace kv739::command
+
+#endif  // KV739_CLIENT_COMMAND_CURSOR_FILE_H_

@@ -1,0 +1,14 @@
+// Signals for all processes below this one, whatever their process group. It
+// does not allocate, so the child of a multithreaded process may use it.
+#ifndef KV739_CLIENT_COMMAND_DESCENDANTS_H_
+#define KV739_CLIENT_COMMAND_DESCENDANTS_H_
+
+namespace kv739::command {
+
+// False if /proc is missing, or belongs to another PID namespace. A process
+// that starts meanwhile may be missed.
+bool SignalDescendants(int signal);
+
+}  // namespace kv739::command
+
+#endif  // KV739_CLIENT_COMMAND_DESCENDANTS_H_

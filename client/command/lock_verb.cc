@@ -1,0 +1,320 @@
+// lock and elect: acquire a lock, run a command or wait, and release the lock.
+#include <poll.h>
+#include <signal.h>
+#include <sys/eventfd.h>
+#include <sys/signalfd.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <climits>
+#include <mutex>
+#include <optional>
+#include <string>
+#include <utility>
+
+#include "absl/strings/str_cat.h"
+#include "client/command/coordination_verbs.h"
+#include "client/command/guarded_command.h"
+#include "client/command/verbs.h"
+#include "kv/base/descriptor.h"
+
+namespace kv739::command {
+namespace {
+
+sigset_t ForwardedSignals() {
+  sigset_t signals;
+  sigemptyset(&signals);
+  for (const int signal :
+       {SIGHUP, SIGINT, SIGQUIT, SIGTERM, SIGUSR1, SIGUSR2}) {
+    struct sigaction action = {};
+    sigaction(signal, nullptr, &action);
+    // What nohup ignores stays ignored.
+    if (action.sa_handler != SIG_IGN) sigaddset(&signals, signal);
+  }
+  return signals;
+}
+
+// While it lives, these signals are read from a
+// descriptor. Create it before the first connection, whose threads inherit the
+// signal mask.
+class SignalQueue {
+ public:
+  SignalQueue() { pthread_sigmask(SIG_BLOCK, &signals_, &before_); }
+  ~SignalQueue() { pthread_sigmask(SIG_SETMASK, &before_, nullptr); }
+  SignalQueue(const SignalQueue&) = delete;
+  SignalQueue& operator=(const SignalQueue&) = delete;
+
+  int descriptor() const { return fd_.get(); }
+  std::optional<GuardOrder> Take() const {
+    signalfd_siginfo info;
+    if (read(fd_.get(), &info, sizeof info) <= 0) return std::nullopt;
+    const auto signal = static_cast<int>(info.ssi_signo);
+    // A hangup may reach only the session leader.
+    const bool typed = info.ssi_code == SI_KERNEL && signal != SIGHUP;
+    return GuardOrder{typed ? GuardOrder::kTerminalSignal : GuardOrder::kSignal,
+                      signal};
+  }
+
+ private:
+  const sigset_t signals_ = ForwardedSignals();
+  const kv::Descriptor fd_{signalfd(-1, &signals_, SFD_CLOEXEC | SFD_NONBLOCK)};
+  sigset_t before_;
+};
+
+// "db1:4711"
+std::string HostAndPid() {
+  char host[HOST_NAME_MAX + 1] = {};
+  gethostname(host, sizeof host - 1);
+  return absl::StrCat(host, ":", getpid());
+}
+
+class LockHolder {
+ public:
+  LockHolder(Context* context, const LockArguments& arguments)
+      : context_(*context),
+        arguments_(arguments),
+        ttl_(absl::Milliseconds(arguments.ttl_ms)),
+        name_(absl::StrCat(
+            arguments.candidate ? "the leadership of " : "the lock ",
+            Escape(arguments.key))) {}
+
+  int Run();
+  // The signal that kv739 received last, or 0.
+  int last_signal() const { return last_signal_; }
+
+ private:
+  // Returns kOk if the lock is held.
+  int Acquire(kv739_client* client);
+  // Returns the library's code, or KV739_PENDING after a signal.
+  int Attempt(kv739_client* client, int wait_ms);
+  int Lead();
+  int RunCommand();
+  GuardReport Supervise(GuardedCommand* command);
+  // Returns `exit`, unless the lock turns out to be lost.
+  int Release(int exit);
+  int FailLost(const std::string& why, absl::string_view consequence);
+  std::string LossReason();
+
+  // Waits for a signal, the library, or `other`; true if that is readable.
+  bool Wait(int other = -1, absl::Duration time = absl::Seconds(1)) const;
+  std::optional<GuardOrder> TakeSignal();
+  // Strings, because JSON readers round large numbers.
+  std::string token() const { return absl::StrCat(kv739_lock_token(lock_)); }
+
+  // Called by the library's threads.
+  static void OnDone(void* self, int code, const kv739_result* result);
+  static void OnLost(void* self, const char* reason);
+
+  Context& context_;
+  const LockArguments& arguments_;
+  const absl::Duration ttl_;
+  const std::string name_;  // for messages
+  SignalQueue signals_;
+  const kv::Descriptor wake_{eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK)};
+  kv739_lock* lock_ = nullptr;
+  std::string error_;  // of the last attempt
+  int last_signal_ = 0;
+
+  std::mutex mutex_;  // guards `loss_`
+  std::string loss_;
+};
+
+int LockHolder::Run() {
+  if (signals_.descriptor() < 0 || wake_.get() < 0) {
+    return context_.Fail(kCannotRun, "too many open files");
+  }
+  const absl::StatusOr<kv739_client*> client = context_.Data();
+  if (!client.ok()) return context_.FailUsage(client.status());
+  if (const int exit = Acquire(*client); exit != kOk) return exit;
+  return arguments_.command.empty() ? Lead() : RunCommand();
+}
+
+int LockHolder::Acquire(kv739_client* client) {
+  const int limit_ms = arguments_.wait_ms;
+  // An unlimited wait would hide that the cluster is unreachable.
+  int code = Attempt(client, std::max(limit_ms, 0));
+  if (code == 1 && limit_ms == KV739_FOREVER) {
+    if (context_.io.err_terminal) {
+      context_.io.err << "waiting for " << name_ << std::endl;
+    }
+    code = Attempt(client, KV739_FOREVER);
+  }
+  if (code == 0) return kOk;
+  if (code == KV739_PENDING) return kSignaled + last_signal_;
+  const std::string failed = absl::StrCat("cannot acquire ", name_, ": ");
+  if (code != 1) return context_.Fail(ExitOf(code), failed + error_);
+  return context_.Fail(
+      kNo, failed + "it is taken; `kv739 get` of the key shows the holder");
+}
+
+int LockHolder::Attempt(kv739_client* client, int wait_ms) {
+  const std::string& key = arguments_.key;
+  const std::string value = arguments_.candidate.value_or(HostAndPid());
+  int code = kv739_lock_begin(client, key.data(), key.size(), value.data(),
+                              value.size(), arguments_.ttl_ms, wait_ms, OnDone,
+                              OnLost, this, &lock_);
+  if (code == KV739_OK) {
+    code = KV739_PENDING;
+    while (code == KV739_PENDING) {
+      Wait();
+      if (TakeSignal()) break;
+      code = kv739_lock_wait(lock_, 0);
+    }
+  }
+  if (code < 0) error_ = kv739_last_error();
+  if (code != 0 && lock_ != nullptr) {
+    kv739_lock_release(std::exchange(lock_, nullptr),
+                       context_.options.timeout_ms);
+  }
+  return code;
+}
+
+int LockHolder::Lead() {
+  context_.Show(absl::StrCat("elected, fencing token ", token(), "\n"),
+                {{"key", ValueJson(arguments_.key)},
+                 {"leader", ValueJson(arguments_.candidate.value_or(""))},
+                 {"token", token()}});
+  while (context_.io.out.good() && !TakeSignal()) {
+    if (kv739_lock_lost(lock_) != 0) return FailLost(LossReason(), "");
+    Wait();
+  }
+  return Release(kOk);
+}
+
+int LockHolder::RunCommand() {
+  if (kv739_lock_lost(lock_) != 0) {
+    return FailLost(LossReason(), "; the command was not started");
+  }
+  context_.io.out.flush();
+  // The library reports a loss with a fifth of the time to live left. When
+  // kv739 is suspended, normally two thirds are left.
+  GuardedCommand command;
+  const absl::Status started =
+      command.Start({.words = arguments_.command,
+                     .variables = {"KV739_LOCK_KEY=" + arguments_.key,
+                                   "KV739_LOCK_TOKEN=" + token()},
+                     .max_silence = ttl_ / 2,
+                     .grace = ttl_ / 10});
+  if (!started.ok()) {
+    return Release(context_.Fail(kCannotRun, std::string(started.message())));
+  }
+  const GuardReport report = Supervise(&command);
+  const char* stopped =
+      report.survivors != 0
+          ? "; some processes of the command are still running"
+          : "; the command was stopped";
+  if (report.ending == GuardReport::kStopped) {
+    return FailLost(LossReason(), stopped);
+  }
+  if (report.ending == GuardReport::kSilence) {
+    return FailLost("kv739 was suspended for half of the time to live",
+                    stopped);
+  }
+  if (report.ending != GuardReport::kEnded) {
+    return Release(context_.Fail(
+        kCannotRun,
+        "the process kv739-guard, which runs the command, failed or was "
+        "killed; child processes of the command may still be running"));
+  }
+  const int status = report.wait_status;
+  return Release(WIFSIGNALED(status) ? kSignaled + WTERMSIG(status)
+                                     : WEXITSTATUS(status));
+}
+
+GuardReport LockHolder::Supervise(GuardedCommand* command) {
+  const absl::Duration heartbeat = std::min(ttl_ / 20, absl::Seconds(1));
+  while (!Wait(command->descriptor(), heartbeat)) {
+    if (kv739_lock_lost(lock_) != 0) {
+      command->Send({GuardOrder::kStop});
+      break;
+    }
+    command->Send(TakeSignal().value_or(GuardOrder()));
+  }
+  const GuardReport report = command->Wait();
+  // Ctrl-C may have ended the command first. It must not prevent the release.
+  while (TakeSignal()) {
+  }
+  return report;
+}
+
+int LockHolder::Release(int exit) {
+  const std::string outcome =
+      arguments_.command.empty()
+          ? ""
+          : absl::StrCat("; the command exited with status ", exit);
+  if (kv739_lock_lost(lock_) != 0) return FailLost(LossReason(), outcome);
+  const int code = kv739_lock_release(std::exchange(lock_, nullptr),
+                                      context_.options.timeout_ms);
+  if (code == 1) return FailLost("its key was changed or deleted", outcome);
+  if (code < 0) {
+    context_.io.err << "kv739: warning: cannot release " << name_ << " ("
+                    << kv739_last_error() << "); it expires within " << ttl_
+                    << std::endl;
+  }
+  return exit;
+}
+
+int LockHolder::FailLost(const std::string& why,
+                         absl::string_view consequence) {
+  context_.Fail(kLockLost,
+                absl::StrCat("lost ", name_, ": ", why, consequence));
+  // The cluster may be unreachable, and the key is about to expire.
+  constexpr int kBriefTimeoutMs = 500;
+  if (lock_ != nullptr) {
+    kv739_lock_release(std::exchange(lock_, nullptr), kBriefTimeoutMs);
+  }
+  return kLockLost;
+}
+
+std::string LockHolder::LossReason() {
+  const std::lock_guard lock(mutex_);
+  return loss_.empty() ? "it was not renewed in time" : loss_;
+}
+
+bool LockHolder::Wait(int other, absl::Duration time) const {
+  pollfd fds[] = {{other, POLLIN, 0},
+                  {signals_.descriptor(), POLLIN, 0},
+                  {wake_.get(), POLLIN, 0}};
+  const timespec span = absl::ToTimespec(time);
+  ppoll(fds, std::size(fds), &span, nullptr);
+  eventfd_t ignored = 0;
+  eventfd_read(wake_.get(), &ignored);
+  return fds[0].revents != 0;
+}
+
+std::optional<GuardOrder> LockHolder::TakeSignal() {
+  const std::optional<GuardOrder> order = signals_.Take();
+  if (order) last_signal_ = order->signal;
+  return order;
+}
+
+void LockHolder::OnDone(void* self, int /*code*/,
+                        const kv739_result* /*result*/) {
+  eventfd_write(static_cast<LockHolder*>(self)->wake_.get(), 1);
+}
+
+void LockHolder::OnLost(void* self, const char* reason) {
+  auto* holder = static_cast<LockHolder*>(self);
+  {
+    const std::lock_guard lock(holder->mutex_);
+    holder->loss_ = reason;
+  }
+  eventfd_write(holder->wake_.get(), 1);
+}
+
+}  // namespace
+
+int HoldLock(Context& context, const LockArguments& arguments) {
+  LockHolder holder(&context, arguments);
+  const int exit = holder.Run();
+  // A shell script stops at Ctrl-C only if its child dies of the signal, which
+  // is delivered when the holder unblocks it.
+  if (exit == kSignaled + SIGINT && holder.last_signal() == SIGINT &&
+      !context.in_shell) {
+    raise(SIGINT);
+  }
+  return exit;
+}
+
+}  // namespace kv739::command
