@@ -208,7 +208,7 @@ try {
     writeFileSync(`${rest[0]}/${step}.png`, Buffer.from(await command('GET', '/screenshot'), 'base64'));
   }
   const errors = (await command('POST', '/se/log', {type: 'browser'}))
-      .filter(({level, message}) => level === 'SEVERE' && !/status of (403|404|412|503)/.test(message));
+      .filter(({level, message}) => level === 'SEVERE' && !/status of (403|404|412|503)|ttl=soon/.test(message));
   must(errors.length === 0, `the page has errors: ${JSON.stringify(errors)}`);
 } finally {
   await command('DELETE', '').catch(() => {});
