@@ -7,20 +7,44 @@
 #include "kv/cluster/cluster_map.h"
 #include "kv/cluster/supervisor_protocol.h"
 #include "kv/directory/directory.h"
+#include "kv/feed/feed_table.h"
 #include "kv/format/command.h"
+#include "kv/format/control.h"
 #include "kv/format/records.h"
 #include "kv/format/stored_value.h"
 #include "raft/configuration.h"
 #include "server/frontend/grpc/operation_codec.h"
 #include "server/peer/message_codec.h"
 #include "server/replica/audit/audit.h"
+#include "server/replica/transaction/transaction_message.h"
 #include "server/rpc/snapshot_codec.h"
 #include "tests/fuzz/fuzz.h"
 
 namespace kv739::fuzz {
 namespace {
 
+// What travels as the value of a request or a command.
+void Values(absl::string_view bytes) {
+  if (const auto transaction = kv::DecodeTransaction(bytes)) {
+    kv::ValidateTransaction(*transaction).IgnoreError();
+    std::string again;
+    kv::AppendTransaction(*transaction, &again);
+    KV739_FUZZ_CHECK(again == bytes, "another transaction");
+  }
+  if (const auto control = kv::DecodeControl(bytes)) {
+    KV739_FUZZ_CHECK(kv::EncodeControl(*control) == bytes, "another entry");
+  }
+  if (const auto decide = kv::DecodeDecide(bytes)) {
+    KV739_FUZZ_CHECK(kv::EncodeDecide(*decide) == bytes, "another decision");
+  }
+  kv::ResultOfTransaction(std::string(bytes));
+  kv::DecodeFeedRequest(bytes);
+  kv::FeedTable::Decode(bytes);
+  server::DecodeTransactionMessage(bytes);
+}
+
 void Commands(absl::string_view bytes) {
+  Values(bytes);
   const auto command = kv::DecodeCommand(bytes);
   kv::IsCommandOf(kv::Op::kAudit, bytes);
   if (!command.ok()) return;
