@@ -61,8 +61,9 @@ std::string OptionSynopsis(const CLI::Option& option) {
 
 // "[SERVER...]"
 std::string ArgumentSynopsis(const CLI::Option& option) {
+  const std::string word = option.get_name(/*positional=*/true);
   const std::string name =
-      absl::StrCat(option.get_name(/*positional=*/true),
+      absl::StrCat(word == "COMMAND" ? "-- " : "", word,
                    option.get_expected_max() > 1 ? "..." : "");
   return option.get_required() ? name : absl::StrCat("[", name, "]");
 }
@@ -122,7 +123,6 @@ std::string HelpText(const CLI::App* app, const std::string& path,
   for (const CLI::Option* option : app->get_options()) {
     if (option == app->get_help_ptr() && !is_top) continue;
     if (option->get_positional()) {
-      if (option->get_name(/*positional=*/true) == "COMMAND") usage += " --";
       absl::StrAppend(&usage, " ", ArgumentSynopsis(*option));
       arguments += HelpRow(option->get_name(/*positional=*/true),
                            option->get_description());

@@ -1,4 +1,5 @@
 // txn: reads a transaction as JSON, commits it, and prints the result as JSON.
+#include <algorithm>
 #include <cerrno>
 #include <cstring>
 #include <fstream>
@@ -12,6 +13,7 @@
 #include "client/command/base/json_line.h"
 #include "client/command/coordination_verbs.h"
 #include "client/command/transfer/line_reader.h"
+#include "client/command/transfer/record.h"
 #include "client/command/verbs.h"
 
 namespace kv739::command {
@@ -40,6 +42,27 @@ absl::StatusOr<std::string> ReadTransactionText(std::istream& in) {
   return text;
 }
 
+// Names the line of a syntax error. It builds no tree.
+absl::Status CheckJsonSyntax(const std::string& text) {
+  struct Locator : nlohmann::detail::json_sax_acceptor<nlohmann::json> {
+    bool parse_error(size_t position, const std::string& /*token*/,
+                     const nlohmann::json::exception& /*error*/) {
+      byte = position;
+      return false;
+    }
+    size_t byte = 0;  // from 1
+  } locator;
+  if (nlohmann::json::sax_parse(text, &locator)) return absl::OkStatus();
+  if (locator.byte > text.size()) {
+    return absl::InvalidArgumentError(
+        "the JSON is incomplete; is the file truncated?");
+  }
+  const absl::string_view before(text.data(), locator.byte - 1);
+  return absl::InvalidArgumentError(absl::StrCat(
+      "line ", std::count(before.begin(), before.end(), '\n') + 1,
+      ": invalid JSON at ", transfer::Excerpt(text.substr(before.size()))));
+}
+
 absl::StatusOr<kv::Transaction> LoadTransaction(const Context& context,
                                                 const std::string& path) {
   std::ifstream file;
@@ -55,7 +78,10 @@ absl::StatusOr<kv::Transaction> LoadTransaction(const Context& context,
   const absl::StatusOr<std::string> text =
       ReadTransactionText(path == "-" ? context.io.in : file);
   if (!text.ok()) return text.status();
-  return admin::ParseTransaction(*text);
+  absl::StatusOr<kv::Transaction> parsed = admin::ParseTransaction(*text);
+  if (parsed.ok()) return parsed;
+  const absl::Status syntax = CheckJsonSyntax(*text);
+  return syntax.ok() ? parsed.status() : syntax;
 }
 
 void AddComparison(const kv::Comparison& comparison, kv739_txn* txn) {

@@ -180,7 +180,8 @@ TEST_F(CliTest, EveryVerbAndEveryExitCode) {
 TEST_F(CliTest, AWatchSaysWhenItsEventsAreGone) {
   constexpr int kGone = 7;
   ASSERT_NO_FATAL_FAILURE(StartCluster(
-      3, absl::StrCat(kTestSettings, "watch:\n  keep_bytes: 4KiB\n")));
+      3, absl::StrCat(kTestSettings,
+                      "watch:\n  keep_bytes: 4KiB\n  cache_bytes: 64KiB\n")));
   ASSERT_TRUE(Eventually([&] {
     return Run({"set", "k", "v", "--ttl", "1h"}).code == kOk;
   }));
@@ -198,7 +199,7 @@ TEST_F(CliTest, AWatchSaysWhenItsEventsAreGone) {
   watch.insert(watch.end(), {"--count", "1"});
   CommandResult resumed;
   ASSERT_TRUE(Eventually([&] {
-    Run({"set", "k", std::string(8192, 'v')});
+    Run({"set", "k", std::string(100'000, 'v')});
     WriteFile(path, cursor);
     resumed = Run(watch);
     return resumed.code == kGone;

@@ -164,7 +164,8 @@ TEST(Arguments, TransactionsAreCheckedBeforeConnecting) {
   expect("", "the input is empty");
   expect("\ufeff\r\n", "the input is empty");
   expect(get + std::string(8 << 20, ' '), "larger than 8.0 MiB");
-  expect(get.substr(0, 20), "JSON");
+  expect(get.substr(0, 20), "the JSON is incomplete");
+  expect("{\r\n\"then\": [,]}", "line 2: invalid JSON at ',]}'");
   expect(R"({"then": [{"op": "get", "key": ""}]})", "then[0]");
   ExpectUsage({"txn", dir.path() + "/none"}, "/none: No such file");
   ExpectUsage({"txn", dir.path()}, "Is a directory");
