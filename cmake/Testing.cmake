@@ -22,7 +22,7 @@ add_custom_target(kv739_cluster_tests)
 add_dependencies(kv739_all_tests kv739_cluster_tests)
 
 # Programs through which exceptions of libraries fly (JSON, YAML, CLI11, Boost).
-set(KV739_THROWING_TESTS "^(command|gateway|outer|integration|binding|fuzz_regression|server_peer)_|^kv739_(fault|grow)$")
+set(KV739_THROWING_TESTS "^(command|gateway|outer|integration|binding|fuzz_regression|server_peer)_|^kv739_(fault|grow|model|scale)$")
 
 # Sources of tests are not optimized: compiling them takes longer than running
 # them. What they test is compiled as for users. Programs that compute much ask

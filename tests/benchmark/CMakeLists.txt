@@ -38,3 +38,10 @@ target_link_libraries(upkeep_bench PRIVATE kv739_test_cluster CLI11::CLI11 absl:
 add_executable(rival_bench rival_bench.cc rival_protocols.cc $<TARGET_OBJECTS:kv739_load>)
 kv739_warnings(rival_bench)
 target_link_libraries(rival_bench PRIVATE kv739_command)
+# Transactions and watches, side by side with etcd; run it by hand.
+add_executable(model_bench model/etcd_store.cc model/kv739_store.cc model/measurements.cc
+  model/model_bench.cc)
+kv739_unity(model_bench)
+kv739_warnings(model_bench)
+target_link_libraries(model_bench PRIVATE kv739_model_harness kv739_etcd_proto CLI11::CLI11
+  absl::str_format)

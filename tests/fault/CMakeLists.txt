@@ -51,3 +51,5 @@ add_test(NAME grow_despite_restarts COMMAND kv739_grow --servers 10 --default-se
   --grow-only --kill-group 0 --kill-every 16 --minutes 3)
 set_tests_properties(grow_and_shrink grow_despite_restarts PROPERTIES LABELS long TIMEOUT 1800
   FIXTURES_REQUIRED grow RESOURCE_LOCK cluster_a)
+
+add_subdirectory(model)
