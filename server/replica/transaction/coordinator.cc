@@ -15,6 +15,11 @@ namespace {
 // A participant reports ten times per second while a part waits.
 constexpr uint64_t kPartSilenceNanos = 400'000'000;
 constexpr int kMaxRedirects = 2;
+constexpr size_t kMaxCopies = 8;
+
+std::pair<uint64_t, uint64_t> WriteOf(const Operation& request) {
+  return {request.session, request.sequence};
+}
 
 kv::Result AnswerOf(const kv::PartOutcome& outcome) {
   const kv::Branch branch = outcome.holds ? kv::kThen : kv::kElse;
@@ -36,6 +41,7 @@ struct TransactionCoordinator::Call : TransactionPart {
 
 struct TransactionCoordinator::Run {
   Operation request;
+  std::vector<Operation> copies;  // that the client has sent meanwhile
   kv::Transaction whole;
   size_t bytes = 0;
   uint64_t since_nanos = 0;
@@ -55,6 +61,7 @@ struct TransactionCoordinator::Run {
 };
 
 void TransactionCoordinator::Start(Operation request, bool after_conflict) {
+  if (JoinRun(&request)) return;
   const auto run = std::make_shared<Run>();
   run->whole = *kv::DecodeTransaction(request.value);
   run->bytes = request.value.size();
@@ -76,7 +83,26 @@ void TransactionCoordinator::Start(Operation request, bool after_conflict) {
   run_bytes_ += run->bytes;
   if (!why.empty())
     return End(run, kv::Failure(kv::Code::kOverloaded, std::move(why)));
+  if (run->request.IsWrite() && run->request.session != 0)
+    writes_.try_emplace(WriteOf(run->request), run);
   Attempt(run);
+}
+
+// A client resends a write that takes long. If each copy queued for the keys,
+// the queue would grow just when it is slow.
+bool TransactionCoordinator::JoinRun(Operation* request) {
+  const auto found = writes_.find(WriteOf(*request));
+  if (found == writes_.end()) return false;
+  Run& run = *found->second;
+  if (run.copies.size() >= kMaxCopies ||
+      run_bytes_ >= kv::kMaxOpenTransactionBytes ||
+      request->session_caller != run.request.session_caller ||
+      request->value != run.request.value) {
+    return false;
+  }
+  run_bytes_ += run.bytes;
+  run.copies.push_back(std::move(*request));
+  return true;
 }
 
 void TransactionCoordinator::Attempt(const RunPointer& run) {
@@ -125,6 +151,11 @@ void TransactionCoordinator::RunLocally(const RunPointer& run) {
 void TransactionCoordinator::EnqueueWhole(const RunPointer& run) {
   Forget(*run);
   context_.Enqueue(std::move(run->request));
+  for (Operation& copy : run->copies) {
+    copy.sets_expiry = run->whole.SetsExpiry();
+    copy.weight = static_cast<uint32_t>(run->whole.size());
+    context_.Enqueue(std::move(copy));
+  }
 }
 
 void TransactionCoordinator::ClaimOwnKeys(
@@ -384,12 +415,16 @@ void TransactionCoordinator::End(const RunPointer& run, kv::Result result) {
   Forget(*run);
   if (result.code == kv::Code::kNotLeader)
     result = context_.Deposed(run->request);
+  for (Operation& copy : run->copies) context_.Answer(copy, result);
   context_.Answer(run->request, std::move(result));
 }
 
 void TransactionCoordinator::Forget(const Run& run) {
   --runs_;
-  run_bytes_ -= run.bytes;
+  run_bytes_ -= run.bytes * (1 + run.copies.size());
+  const auto found = writes_.find(WriteOf(run.request));
+  if (found != writes_.end() && found->second.get() == &run)
+    writes_.erase(found);
 }
 
 void TransactionCoordinator::OnInquiry(raft::NodeId from, raft::GroupId group,

@@ -10,6 +10,7 @@
 #include <map>
 #include <memory>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "server/replica/transaction/part_reader.h"
@@ -41,6 +42,8 @@ class TransactionCoordinator {
   struct Run;
   using RunPointer = std::shared_ptr<Run>;
 
+  // Takes the request if it repeats one that is running.
+  bool JoinRun(Operation* request);
   void Attempt(const RunPointer& run);
   void RunLocally(const RunPointer& run);
   // Calls `granted` when home's keys are free.
@@ -73,6 +76,8 @@ class TransactionCoordinator {
   uint64_t run_bytes_ = 0;
   std::map<kv::TransactionId, RunPointer> attempts_;  // null: outcome unknown
   std::vector<RunPointer> paused_;                    // until the next tick
+  // By session and sequence number.
+  std::map<std::pair<uint64_t, uint64_t>, RunPointer> writes_;
   size_t inquiries_ = 0;  // that wait for a read index
   uint64_t across_groups_ = 0;
   uint64_t retries_ = 0;
