@@ -73,6 +73,7 @@ struct NodeStream::Call : SendGate {
   int holders = 0;  // tags that are out, and threads that are inside
   bool open = false;
   bool broken = false;
+  bool rechecked = false;  // see Recheck()
 };
 
 void NodeStream::Event::Done(bool ok) {
@@ -112,6 +113,7 @@ void NodeStream::Pump(bool hold) {
       if (call_ == nullptr) {
         call_ = std::make_unique<Call>(this);
         call_->holders = 2;  // this thread, and the tag of the start
+        call_->rechecked = std::exchange(rechecking_, false);
         start = true;
       } else if (call_->writing) {
         call_->more = true;
@@ -136,7 +138,10 @@ void NodeStream::Pump(bool hold) {
     std::vector<Outgoing> batch = owner_->TakeBatch(node_);
     std::vector<kv::Result> unsupported = RemoveUnsupported(0, &batch);
     const bool removed_any = !unsupported.empty();
-    if (removed_any) owner_->OnAnswers(node_, std::move(unsupported), 0);
+    if (removed_any) {
+      Recheck(call, &unsupported);
+      owner_->OnAnswers(node_, std::move(unsupported), 0);
+    }
     if (!batch.empty()) {
       {
         const std::lock_guard lock(mutex_);
@@ -158,6 +163,24 @@ void NodeStream::Pump(bool hold) {
     Release(call);
     if (!again) return;
   }
+}
+
+// A server that dies before its greeting looks like one without frames, and
+// may be back when the stream starts. So the first request that needs frames
+// ends the stream and is retried, which tries frames once more.
+void NodeStream::Recheck(Call* call, std::vector<kv::Result>* unsupported) {
+  {
+    const std::lock_guard lock(mutex_);
+    if (call->rechecked) return;
+    rechecking_ = true;
+  }
+  call->context.TryCancel();
+  for (kv::Result& result : *unsupported) result.code = kv::Code::kUnavailable;
+}
+
+void NodeStream::OnFramesWork() {
+  const std::lock_guard lock(mutex_);
+  rechecking_ = false;
 }
 
 // gRPC pauses between its attempts to connect, by a timer that does not go on

@@ -66,6 +66,8 @@ class NodeStream {
   // Ends the call; none is opened any more.
   void Stop();
   bool HasCall();
+  // The server has greeted a connection with frames.
+  void OnFramesWork();
 
   const std::shared_ptr<grpc::Channel>& channel() const { return channel_; }
 
@@ -75,6 +77,7 @@ class NodeStream {
 
   void Pump(bool hold);
   void Start(Call* call);
+  void Recheck(Call* call, std::vector<kv::Result>* unsupported);
   void ConnectAnew();
   void OnStarted(Call* call, bool ok);
   void OnRead(Call* call, bool ok);
@@ -92,6 +95,8 @@ class NodeStream {
   std::mutex mutex_;
   std::unique_ptr<Call> call_ ABSL_GUARDED_BY(mutex_);
   bool stopped_ ABSL_GUARDED_BY(mutex_) = false;
+  // The last call was ended by Recheck().
+  bool rechecking_ ABSL_GUARDED_BY(mutex_) = false;
   // The last call found no connection.
   bool unconnected_ ABSL_GUARDED_BY(mutex_) = false;
   std::chrono::steady_clock::time_point next_connect_ ABSL_GUARDED_BY(mutex_);

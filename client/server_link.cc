@@ -659,6 +659,7 @@ void ServerLink::Tell(Connection* connection, Arrived arrived) {
       connection->give_up_at = kNever;
       next_connect_ = 0;
       rejection_.clear();
+      if (grpc_ != nullptr) grpc_->OnFramesWork();
     }
     Pump();
     owner_->OnConnected(node_);
