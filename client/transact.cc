@@ -11,14 +11,14 @@
 namespace kv739::client {
 namespace {
 
-constexpr Instant kMaxConflictPause = 500 * kMillisecond;
-constexpr int kMaxCommitsInARound = 4;
+// The longest pause after a conflict, in latencies of the failed commit. It
+// doubles twice.
+constexpr int kConflictPauseFactor = 32;
 
-// A round reads the keys and tries to commit a few times in a row, each time
-// with the values that the failed commit has returned. That takes one round
-// trip, while the last winner needs two, so callers that have lost are
-// preferred. Later rounds have more commits, and pauses between rounds shrink
-// towards the deadline, so that old callers are preferred to young ones.
+// Across groups, a commit that fails holds the keys as long as one that
+// succeeds, so retries must be rare. The latency of a commit grows with the
+// queue for its keys, and the pause grows with the latency. Pauses shrink
+// towards the deadline, which gives old callers more attempts than young ones.
 class TransactLoop {
  public:
   TransactLoop(Client* client, const std::vector<std::string>& keys,
@@ -28,47 +28,46 @@ class TransactLoop {
   }
 
   Outcome Run(std::shared_ptr<Operation>* commit) {
-    for (int round = 0;; ++round) {
-      Outcome outcome = Read();
+    while (true) {
+      std::vector<kv::StepResult> values;
+      Outcome outcome = Read(&values);
       if (outcome.code < 0) return outcome;
-      for (int left = std::min(round + 2, kMaxCommitsInARound); left > 0;
-           --left) {
-        std::vector<kv::Step> steps;
-        outcome = compute_(values_, &steps);
-        if (outcome.code != 0 || steps.empty()) return outcome;
-        const bool rereads =
-            left > 1 && steps.size() + gets_.size() <= kv::kMaxTransactionSteps;
-        outcome = Send(CommitOf(std::move(steps), rereads));
-        if (outcome.code == 0) *commit = last_;
-        if (outcome.code <= 0) return outcome;
-        ++conflicts_;
-        if (!rereads) break;
-        outcome = TakeValues();
-        if (outcome.code < 0) return outcome;
-      }
-      if (!Pause(round)) return ClientClosed();
+      std::vector<kv::Step> steps;
+      outcome = compute_(values, &steps);
+      if (outcome.code != 0 || steps.empty()) return outcome;
+      outcome = Send(CommitOf(values, std::move(steps)));
+      if (outcome.code == 0) *commit = last_;
+      if (outcome.code <= 0) return outcome;
+      if (!Pause()) return ClientClosed();
+      ++conflicts_;
     }
   }
 
  private:
-  Outcome Read() {
+  Outcome Read(std::vector<kv::StepResult>* values) {
     kv::Transaction read;
     read.branches[kv::kThen] = gets_;
-    const Outcome outcome = Send(read);
-    return outcome.code < 0 ? outcome : TakeValues();
+    Outcome outcome = Send(read);
+    if (outcome.code < 0) return outcome;
+    auto decoded = kv::DecodeTransactionResult(last_->result.value);
+    if (!decoded.ok() || decoded->results.size() != gets_.size()) {
+      return {KV739_E_INTERNAL, "a server sent a malformed transaction result"};
+    }
+    *values = std::move(decoded->results);
+    return {};
   }
 
-  kv::Transaction CommitOf(std::vector<kv::Step> steps, bool rereads) const {
+  kv::Transaction CommitOf(const std::vector<kv::StepResult>& values,
+                           std::vector<kv::Step> steps) const {
     using Kind = kv::Comparison::Kind;
     kv::Transaction commit;
     for (size_t n = 0; n < gets_.size(); ++n) {
       const std::string& key = gets_[n].key;
-      commit.comparisons.push_back({Kind::kVersion, key, values_[n].version});
-      if (!values_[n].found) continue;
-      commit.comparisons.push_back({Kind::kExpiry, key, values_[n].expiry});
+      commit.comparisons.push_back({Kind::kVersion, key, values[n].version});
+      if (!values[n].found) continue;
+      commit.comparisons.push_back({Kind::kExpiry, key, values[n].expiry});
     }
     commit.branches[kv::kThen] = std::move(steps);
-    if (rereads) commit.branches[kv::kElse] = gets_;
     return commit;
   }
 
@@ -93,21 +92,13 @@ class TransactLoop {
     return OutcomeOf(*last_);
   }
 
-  Outcome TakeValues() {
-    auto decoded = kv::DecodeTransactionResult(last_->result.value);
-    if (!decoded.ok() || decoded->results.size() != gets_.size()) {
-      return {KV739_E_INTERNAL, "a server sent a malformed transaction result"};
-    }
-    values_ = std::move(decoded->results);
-    return {};
-  }
-
   // False if the client was closed.
-  bool Pause(int round) {
+  bool Pause() {
     thread_local std::minstd_rand random{std::random_device()()};
+    window_ = std::max(window_, (kConflictPauseFactor * latency_)
+                                    << std::min(conflicts_, 2));
     const Instant longest =
-        std::min({latency_ << std::min(round + 2, 16), kMaxConflictPause,
-                  std::max<Instant>(deadline_ - Now(), 0) / 8});
+        std::clamp<Instant>((deadline_ - Now()) / 3, 0, window_);
     const Instant pause =
         std::uniform_int_distribution<Instant>(0, longest)(random);
     return client_->PauseFor(std::chrono::milliseconds(pause / kMillisecond));
@@ -117,9 +108,9 @@ class TransactLoop {
   const Compute compute_;
   const Instant deadline_;
   std::vector<kv::Step> gets_;
-  std::vector<kv::StepResult> values_;
   std::shared_ptr<Operation> last_;
   Instant latency_ = 0;  // of `last_`
+  Instant window_ = 0;   // the longest pause
   int conflicts_ = 0;
 };
 
