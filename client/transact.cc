@@ -14,6 +14,8 @@ namespace {
 // The longest pause after a conflict, in latencies of the failed commit. It
 // doubles twice.
 constexpr int kConflictPauseFactor = 32;
+// Beyond this, the factor is 4, so that the keys are not idle after a burst.
+constexpr Instant kLongConflictPause = 2000 * kMillisecond;
 
 // Across groups, a commit that fails holds the keys as long as one that
 // succeeds, so retries must be rare. The latency of a commit grows with the
@@ -95,8 +97,10 @@ class TransactLoop {
   // False if the client was closed.
   bool Pause() {
     thread_local std::minstd_rand random{std::random_device()()};
-    window_ = std::max(window_, (kConflictPauseFactor * latency_)
-                                    << std::min(conflicts_, 2));
+    const Instant scaled = (kConflictPauseFactor * latency_)
+                           << std::min(conflicts_, 2);
+    window_ =
+        std::max({window_, std::min(scaled, kLongConflictPause), 4 * latency_});
     const Instant longest =
         std::clamp<Instant>((deadline_ - Now()) / 3, 0, window_);
     const Instant pause =
