@@ -277,10 +277,13 @@ TEST_F(CppClientTest, AClientMovesAndEndsWhatWaits) {
 }
 
 TEST_F(CppClientTest, TheExampleRuns) {
+  ASSERT_TRUE(
+      Eventually([&] { return client_.Try(Op::Persist("level")).ok(); }));
   const auto ran = RunCommand({EXAMPLE_HPP, cluster().config()});
   ASSERT_TRUE(ran.ok()) << ran.status().message();
   EXPECT_EQ(ran->code, 0) << ran->error;
-  EXPECT_EQ(ran->output, "visitor 1\n1000 pages of 100000 bytes\n");
+  EXPECT_EQ(ran->output,
+            "visitor 1\n1000 pages of 100000 bytes\nbob has 110\nwritten\n");
 }
 
 TEST_F(CppClientTest, AWriteWithoutAnAnswerIsUnknown) {

@@ -20,7 +20,11 @@ int main() {
   if (!client.ok()) return client.error().code();
   const auto done = [](const kv739::Result<kv739::Answer>&) {};
   kv739_scan_cursor cursor = {};
-  return client.value().Try(kv739::Operation::Get("a")).ok() &&
+  const auto compute = [](const auto&, kv739::Transaction&) {};
+  return client.value().TryTransact({"a"}, compute).ok() &&
+         client.value().Submit(kv739::Transaction(), [](const auto&) {}).ok() &&
+         kv739::Lock::TryAcquire(client.value(), "a").ok() &&
+         client.value().Try(kv739::Operation::Get("a")).ok() &&
          client.value().Submit(kv739::Operation::Get("a"), done).ok() &&
          client.value().ScanPage("a", cursor).ok();
 }

@@ -66,7 +66,7 @@ TEST_F(HandleTest, ExecuteIgnoresNothingThatIsAskedFor) {
         r.options = KV739_OPTION_DELTA;
       },
       "struct_size does not cover delta");
-  for (const int action : {-1, 0, 5, 6, 7, 8, 99, 258}) {
+  for (const int action : {-1, 0, 5, 6, 7, 8, 11, 12, 13, 14, 15, 99, 258}) {
     expect_invalid([&](auto& r) { r.action = action; }, "unknown action");
   }
   EXPECT_EQ(kv739_client_execute(client_, nullptr, 0, nullptr),

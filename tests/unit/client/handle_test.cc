@@ -478,7 +478,7 @@ TEST_F(HandleTest, DieWaitsUntilTheServerIsGone) {
 }
 
 TEST(ErrorsTest, EveryCodeHasATextAndItsProperties) {
-  for (int code = KV739_E_REFUSED; code <= KV739_E_INVALID; ++code) {
+  for (int code = KV739_E_GONE; code <= KV739_E_INVALID; ++code) {
     EXPECT_STRNE(kv739_strerror(code), kv739_strerror(-1000)) << code;
   }
   EXPECT_EQ(kv739_maybe_applied(KV739_E_TIMEOUT), 0);
