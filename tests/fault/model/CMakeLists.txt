@@ -22,11 +22,16 @@ kv739_model_program(model contention_check.cc list_check.cc lock_check.cc model_
   slot_mover.cc transfer_check.cc watch_check.cc)
 target_link_libraries(kv739_model PRIVATE kv739_list_history)
 add_dependencies(kv739_cluster_tests kv739_model)
-add_test(NAME fault_data_model COMMAND kv739_model --seconds 12)
-set_tests_properties(fault_data_model PROPERTIES LABELS fault TIMEOUT 600 RESOURCE_LOCK cluster_b)
+add_test(NAME fault_data_model COMMAND kv739_model --seconds 12
+  --checks transfers,lists,locks,watches)
+# Separately: a transaction loses its place in a queue when a leader dies or a commit
+# takes half a second, so on a busy machine fairness would be a matter of luck.
+add_test(NAME fault_contention COMMAND kv739_model --seconds 3 --checks contention --kill-every 0)
+set_tests_properties(fault_data_model fault_contention PROPERTIES LABELS fault TIMEOUT 600
+  RESOURCE_LOCK cluster_b)
 add_test(NAME fault_data_model_long COMMAND kv739_model --seconds 300)
 set_tests_properties(fault_data_model_long PROPERTIES LABELS "fault;long" TIMEOUT 1200
-  RESOURCE_LOCK cluster_b)
+  RUN_SERIAL ON)
 
 # kv739-scale is built only when it runs.
 kv739_model_program(scale scale_run.cc)
