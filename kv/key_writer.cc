@@ -96,7 +96,11 @@ void KeyWriter::Store(Item* item, bool read, const Write& write,
     clock_.has_expiries = true;
     NoteExpiry(item->slot(), value.expiry);
   }
-  if (touches) value = {old.version, old.bytes, value.expiry};
+  if (touches) {
+    value = {old.version, old.bytes, value.expiry};
+    if (value.expiry != 0 && (old.expiry == 0 || value.expiry < old.expiry))
+      last_shortened_ = write.serial;
+  }
   if (mutation.effect == Effect::kStoreComputed) {
     item->SetOwned(value, std::move(mutation.computed));
   } else {

@@ -64,9 +64,13 @@ class KeyWriter {
   const SlotTable* slots() const { return slots_.get(); }
   Version last_version() const { return meta_.last_version; }
   uint64_t expired_keys() const { return expired_keys_; }
+  // No touch after this serial has made a key expire sooner.
+  Version last_shortened() const { return last_shortened_; }
   NewExpiries TakeNewExpiries() { return std::exchange(new_expiries_, {}); }
 
   void SetClock(Millis now, raft::Index index);
+  // The state was replaced, or a batch was rolled back.
+  void ForgetTouches() { last_shortened_ = meta_.last_version; }
   void NoteImportedExpiries() { clock_.has_expiries = true; }
   void RaiseLastVersion(Version least) {
     meta_.last_version = std::max(meta_.last_version, least);
@@ -117,6 +121,7 @@ class KeyWriter {
   NewExpiries new_expiries_;
   uint64_t expired_keys_ = 0;  // since the process started
   uint64_t expired_keys_before_ = 0;
+  Version last_shortened_ = 0;
 };
 
 }  // namespace kv739::kv

@@ -84,6 +84,7 @@ class StateMachineImpl : public StateMachine {
     if (!status.ok()) return status;
     transactions_ = std::move(transactions);
     meta_ = *meta;
+    keys_.ForgetTouches();
     if (KV739_PLANTED(C3_version_not_restored)) meta_.last_version = 0;
     configuration_ = *std::move(configuration);
     sessions_ = std::move(sessions);
@@ -128,6 +129,7 @@ class StateMachineImpl : public StateMachine {
       keys_.Rollback();
       transactions_->Rollback();
       meta_ = meta_before;
+      keys_.ForgetTouches();
       if (results != nullptr) results->resize(results_before);
     }
     new_configuration_ = false;
@@ -215,9 +217,13 @@ class StateMachineImpl : public StateMachine {
   uint64_t expired_keys() const override { return keys_.expired_keys(); }
   absl::StatusOr<PartRead> Read(const Transaction& part,
                                 const ReadTime& time) const override {
-    return ReadPart({*engine_, group_, slots_.get(), transactions_->intents(),
-                     clock().now, meta_.last_version},
-                    part, time);
+    absl::StatusOr<PartRead> read =
+        ReadPart({*engine_, group_, slots_.get(), transactions_->intents(),
+                  clock().now, meta_.last_version},
+                 part, time);
+    // Two touches can restore an expiry, and they keep the version.
+    if (read.ok()) read->witness += keys_.last_shortened();
+    return read;
   }
   NewExpiries TakeNewExpiries() override { return keys_.TakeNewExpiries(); }
   void KeepEvents(bool keep) override { keys_.feed().KeepEvents(keep); }
