@@ -13,6 +13,7 @@
 #include "kv/slots/slots.h"
 #include "kv/transaction/open_transactions.h"
 #include "kv/transaction/part_read.h"
+#include "raft/planted.h"
 
 namespace kv739::kv {
 namespace {
@@ -45,7 +46,9 @@ class PageRules {
     auto table = ReadSlotTable(view, group);
     if (!table.ok()) return table.status();
     table_ = *std::move(table);
-    if (!time_.passes_intents) FindFirstIntent(request);
+    if (!time_.passes_intents && !KV739_PLANTED(X6_get_passes_intent)) {
+      FindFirstIntent(request);
+    }
     return status;
   }
 

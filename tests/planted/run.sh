@@ -25,7 +25,7 @@ die() { printf 'run.sh: %s\n' "$*" >&2; exit 1; }
 # Of PROGRAMS and the table, each once.
 programs() {
   { printf '%s\n' "${PROGRAMS[@]}"; grep -v '^#' "$TABLE" | cut -d'|' -f2 | tr -s ' ' '\n'; } |
-    awk -v simulator="$SIMULATOR" 'NF && $1 != simulator && !seen[$1]++'
+    awk -v simulator="$SIMULATOR" -F: 'NF && $1 != simulator && !seen[$1]++'
 }
 names() { grep -v '^#' "$TABLE" | cut -d'|' -f1 | tr -d ' '; }
 field() { grep "^$1 |" "$TABLE" | cut -d'|' -f"$2" | sed 's/^ *//;s/ *$//'; }
@@ -53,10 +53,12 @@ read_commands() {
 # finds nothing.
 run() {
   local words
-  read -ra words <<<"${command[$1]:-}"
+  read -ra words <<<"${command[${1%%:*}]:-}"
   [[ -x ${words[0]:-} ]] || die "$1 is not built"
   if [[ $1 == "$SIMULATOR" ]]; then
     words+=(--seeds "1-$SEEDS")
+  elif [[ $1 == "$SIMULATOR":* ]]; then
+    words+=(--seeds "1-$SEEDS" --only "${1#*:}")
   else
     words+=(--gtest_fail_fast)
   fi

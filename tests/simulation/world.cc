@@ -426,7 +426,7 @@ void World::AwaitEndings() {
 
 void World::AwaitApplications() {
   std::string what;
-  const bool ended = RunUntilTrue(2 * kAnswerNanos, [&] {
+  const bool ended = RunUntilTrue(2 * kEndingNanos, [&] {
     what = applications_->Unfinished();
     return what.empty();
   });

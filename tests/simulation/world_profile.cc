@@ -164,8 +164,8 @@ void DrawApplications(sim::SimRandom* random, Profile* p) {
   }
   p->move_bytes_per_s = std::max<uint64_t>(p->move_bytes_per_s, 2'000);
   if (random->Chance(1, 2)) p->feed_keep_ms = random->Between(1'500, 8'000);
-  // A listing takes a hundred round trips, and must end before its events do.
-  if (p->has(Fault::kDelay)) p->feed_keep_ms += p->delay_us;
+  // A listing takes hundreds of round trips, and must end before its events do.
+  if (p->has(Fault::kDelay)) p->feed_keep_ms += 10 * uint64_t{p->delay_us};
   if (random->Chance(1, 6)) p->feed_keep_bytes = random->Between(1'000, 10'000);
   if (random->Chance(1, 2)) p->feed_memory_bytes = random->Between(1, 4'000);
 }

@@ -1,6 +1,7 @@
 // Worlds that always run; `./run simulate` runs as many as one likes.
 #include <gtest/gtest.h>
 
+#include <initializer_list>
 #include <string>
 
 #include "server/log/logging.h"
@@ -122,6 +123,51 @@ TEST_F(WorldTest, NothingMovesWhileAServerIsOld) {
   options.with.set(static_cast<size_t>(Fault::kMoves));
   options.with.set(static_cast<size_t>(Fault::kOldServer));
   EXPECT_EQ(Run(options).moves, 0u);
+}
+
+// Transactions, times to live and watches, checked against the model.
+class ApplicationTest : public WorldTest {
+ protected:
+  static Result RunWith(std::initializer_list<Fault> faults, uint64_t seed) {
+    Options options;
+    options.seed = seed;
+    options.seconds = 16;
+    options.clients = 2;
+    options.without.set();
+    for (const Fault fault :
+         {Fault::kTransactions, Fault::kExpiry, Fault::kWatch}) {
+      options.with.set(static_cast<size_t>(fault));
+    }
+    for (const Fault fault : faults)
+      options.with.set(static_cast<size_t>(fault));
+    const Result result = Run(options);
+    EXPECT_GT(result.decisions, 0u);
+    EXPECT_GT(result.expired, 0u);
+    EXPECT_GT(result.watched, 0u);
+    return result;
+  }
+};
+
+TEST_F(ApplicationTest, Calm) {
+  const Result result = RunWith({}, 1);
+  EXPECT_GT(result.local_transactions, 0u);
+  EXPECT_GT(result.resumed, 0u);
+  // Only before the clients have started.
+  EXPECT_LT(result.unanswered, result.answered / 10);
+}
+
+TEST_F(ApplicationTest, LeadersFailAtTheirEntries) {
+  EXPECT_GT(
+      RunWith({Fault::kStrikes, Fault::kLateMail, Fault::kYears}, 2).crashes,
+      0u);
+}
+
+TEST_F(ApplicationTest, SlotsMoveAndReturn) {
+  EXPECT_GT(RunWith({Fault::kShuttle}, 3).moves_taken, 4u);
+}
+
+TEST_F(ApplicationTest, GroupsAreFormed) {
+  EXPECT_GT(RunWith({Fault::kGrowth}, 4).joins, 0u);
 }
 
 // Each of these worlds also checks that all its operations end.

@@ -96,6 +96,8 @@ void Strikes::Isolate(const SimServer& server, uint64_t nanos) {
 }
 
 void Strikes::Shuttle() {
+  // In bursts, since moves take long to simulate.
+  if (world_->now() / (4 * kSecond) % 4 != 1) return;
   const auto map = world_->NewestMap();
   if (map == nullptr) return;
   kv::StartMove start;
