@@ -29,7 +29,8 @@ class GrpcDataModelTest : public ::testing::Test {
   static void SetUpTestSuite() {
     cluster_ = new Cluster(
         {.groups_per_five = kGroups,
-         .settings = absl::StrCat(kTestSettings, "watch.keep_bytes: 64KiB\n"),
+         .settings = absl::StrCat(
+             kTestSettings, "watch: {keep_bytes: 64KiB, cache_bytes: 64KiB}\n"),
          .failed = ProgramFailed});
     const absl::Status started = cluster_->Start();
     ASSERT_TRUE(started.ok()) << started.message();
