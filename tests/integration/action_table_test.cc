@@ -1,9 +1,9 @@
 // Walks kv/request/table.h: every action, through every front end, obeys the
 // same rules. A new row is tested without a change here.
-#include <chrono>
 #include <filesystem>
 #include <functional>
 #include <future>
+#include <map>
 #include <memory>
 #include <nlohmann/json.hpp>
 #include <optional>
@@ -32,6 +32,7 @@ struct Reaction {
 };
 
 constexpr int kWalkTtlMs = 600'000;
+constexpr int kWalkGiveUpMs = 5'000;
 
 // One request. Scans and watches take the key as their prefix. A transaction
 // reads or writes it.
@@ -90,29 +91,30 @@ class ActionTableTest : public ClusterTest {
     for (const char* role : {"reader", "writer"}) {
       certificates_.Make({"user", role, "--role", role, "--prefix", "app/"});
     }
-    // The sixth is a spare.
+    // The sixth is a spare. The leader must outlast a burst of TLS handshakes.
     StartClusterWith(
         {.servers = 6,
          .settings = absl::StrCat(certificates_.Settings("require"),
+                                  "raft:\n  election_timeout_ticks: 125\n",
                                   "limits:\n  max_key_bytes: ", kWalkKeyLimit),
          .credentials = CredentialsOf(certificates_.Of("op")),
          .failed = ProgramFailed});
   }
-  void FindLeader() {
+  void Connect() {
     leader_ = cluster().WaitForLeader(cluster().only_group());
     ASSERT_GE(leader_, 0);
     follower_ = (leader_ + 1) % 5;
+    for (const char* user : {"reader", "writer"}) {
+      auto client =
+          Client::Open(WithTls(cluster().config(), certificates_.Of(user)));
+      ASSERT_TRUE(client.ok()) << client.status();
+      clients_[user] = *std::move(client);
+    }
   }
 
   std::optional<Reaction> Library(const Ask& ask) {
     if (!ask.has_key() && !ask.is_scan()) return std::nullopt;
-    kv739_client* client = nullptr;
-    const kv739_options options = {sizeof options, ask.timeout_ms, 0, -1};
-    const std::string config =
-        WithTls(cluster().config(), certificates_.Of(ask.user));
-    if (kv739_open(config.c_str(), &options, &client) != KV739_OK) {
-      return Reaction{Verdict::kOther, kv739_last_error()};
-    }
+    kv739_client* const client = clients_.at(ask.user)->handle();
     kv739_request request = {sizeof request, static_cast<int>(ask.label.action),
                              ask.stale() ? 1 : 0};
     request.key = {ask.key.data(), ask.key.size()};
@@ -129,11 +131,10 @@ class ActionTableTest : public ClusterTest {
     const int code =
         ask.is_scan()
             ? kv739_client_scan(client, ask.key.data(), ask.key.size(), 0,
-                                ask.stale() ? KV739_SCAN_STALE : 0, &cursor, 0,
-                                nullptr)
-            : kv739_client_execute(client, &request, 0, nullptr);
+                                ask.stale() ? KV739_SCAN_STALE : 0, &cursor,
+                                ask.timeout_ms, nullptr)
+            : kv739_client_execute(client, &request, ask.timeout_ms, nullptr);
     Reaction reaction{Verdict::kOther, kv739_last_error()};
-    kv739_close(client);
     if (code >= 0) reaction.verdict = Verdict::kDone;
     if (code == KV739_E_INVALID) reaction.verdict = Verdict::kInvalid;
     if (code == KV739_E_DENIED) reaction.verdict = Verdict::kDenied;
@@ -188,8 +189,10 @@ class ActionTableTest : public ClusterTest {
     const v1::Operation message = MessageOf(ask, /*forward=*/true);
     const auto stub = StubOf(ask, follower_);
     grpc::ClientContext context;
-    context.set_deadline(std::chrono::system_clock::now() +
-                         std::chrono::milliseconds(ask.timeout_ms));
+    // Without a deadline the server gives up after this time, and its reason
+    // cannot arrive too late.
+    if (ask.timeout_ms != kWalkGiveUpMs)
+      SetDeadline(context, absl::Milliseconds(ask.timeout_ms));
     v1::OperationResult result;
     const grpc::Status status =
         message.has_scan()
@@ -264,7 +267,7 @@ class ActionTableTest : public ClusterTest {
   }
 
   // Sends the requests whose label is `wanted`, each with a key of its own,
-  // through all front ends at once, since some wait for a deadline.
+  // through all front ends. Those that wait for a deadline run at once.
   void Expect(const std::function<bool(kv::Label)>& wanted, const Ask& how,
               Verdict verdict, const std::string& text = "") {
     const std::pair<const char*, FrontEnd> front_ends[] = {
@@ -275,6 +278,9 @@ class ActionTableTest : public ClusterTest {
         {"batch", &ActionTableTest::HttpBatch}};
     std::vector<std::pair<std::string, std::future<std::optional<Reaction>>>>
         calls;
+    const std::launch launch = verdict == Verdict::kNotNow
+                                   ? std::launch::async
+                                   : std::launch::deferred;
     for (const kv::Label label : kv::AllLabels()) {
       if (label.IsInternal() || !wanted(label)) continue;
       for (const auto& [name, front_end] : front_ends) {
@@ -284,7 +290,7 @@ class ActionTableTest : public ClusterTest {
         absl::StrAppend(&ask.key, name, label.index());
         calls.emplace_back(
             absl::StrCat(label.name(), " by ", name, " as ", ask.user),
-            std::async(std::launch::async, front_end, this, ask));
+            std::async(launch, front_end, this, ask));
       }
     }
     ASSERT_FALSE(calls.empty());
@@ -308,6 +314,7 @@ class ActionTableTest : public ClusterTest {
   }
 
   const Certificates certificates_;
+  std::map<std::string, std::unique_ptr<Client>> clients_;  // by user
   int leader_ = 0;
   int follower_ = 0;
 };
@@ -317,7 +324,7 @@ TEST_F(ActionTableTest, EveryActionObeysTheSameRulesOnEveryFrontEnd) {
     const auto map = cluster().NewestMap();
     return map.ok() && map->feature_level() == kv::kFeatureLevel;
   }));
-  ASSERT_NO_FATAL_FAILURE(FindLeader());
+  ASSERT_NO_FATAL_FAILURE(Connect());
 
   // The leader executes its own HTTP requests without a connection to itself.
   EXPECT_THAT(Https("writer", leader_, "PUT /v1/kv/app/first", "", "1"),
@@ -364,7 +371,7 @@ TEST_F(ActionTableTest, EveryActionObeysTheSameRulesOnEveryFrontEnd) {
     std::filesystem::remove_all(cluster().data_dir(i));
   }
   for (int i = 0; i < 5; ++i) ASSERT_TRUE(cluster().Restart(i).ok());
-  ASSERT_NO_FATAL_FAILURE(FindLeader());
+  ASSERT_NO_FATAL_FAILURE(Connect());
   const auto needs_level = [](kv::Label label) {
     kv::Request request;
     label::Set(&request, label);
@@ -375,10 +382,12 @@ TEST_F(ActionTableTest, EveryActionObeysTheSameRulesOnEveryFrontEnd) {
          {.user = "writer"}, Verdict::kDone);
   Expect([&](kv::Label label) { return !needs_level(label); },
          {.user = "writer", .key = "app/"}, Verdict::kDone);
-  Expect(
-      [&](kv::Label label) { return needs_level(label) || TakesTtl(label); },
-      {.user = "writer", .key = "app/", .timeout_ms = 5'000, .with_ttl = true},
-      Verdict::kNotNow, "needs feature level");
+  Expect([&](kv::Label label) { return needs_level(label) || TakesTtl(label); },
+         {.user = "writer",
+          .key = "app/",
+          .timeout_ms = kWalkGiveUpMs,
+          .with_ttl = true},
+         Verdict::kNotNow, "needs feature level");
 }
 
 }  // namespace
