@@ -94,10 +94,11 @@ TEST_F(HandleTest, ExecuteTakesLaterStructsThatAskForNothingNew) {
 }
 
 // These servers speak only the gRPC stream of the first release.
+// The error names whichever of them the retry has reached.
 TEST_F(HandleTest, ANewActionIsNeverSentToAnOldServer) {
   EXPECT_EQ(kv739_client_incr(client_, "k", 1, 1, 0, nullptr), KV739_E_REFUSED);
   EXPECT_THAT(kv739_last_error(),
-              ::testing::AllOf(::testing::HasSubstr(cluster_.address(0)),
+              ::testing::AllOf(::testing::StartsWith("127.0.0.1:"),
                                ::testing::HasSubstr("feature level 4")));
   EXPECT_EQ(Get("k"), 1);
   kv739_stats stats;
