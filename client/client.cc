@@ -31,7 +31,8 @@ constexpr int kMaxLogLines = 256;
 // would otherwise pass the sockets to and fro.
 constexpr uint64_t kCallsAlone = 16;
 
-thread_local bool in_callback = false;
+// The client whose callbacks this thread is running.
+thread_local const void* in_callback_of = nullptr;
 thread_local const void* client_of_thread = nullptr;
 
 uint64_t Seed() {
@@ -119,10 +120,10 @@ std::unique_ptr<Client> Client::Make(kv::ClusterMap map,
   return std::unique_ptr<Client>(new Client(std::move(map), options));
 }
 
-bool Client::InCallback() { return in_callback; }
+bool Client::InCallback() { return in_callback_of != nullptr; }
 
 bool Client::InOwnCallback() const {
-  return in_callback && client_of_thread == this;
+  return InCallback() && client_of_thread == this;
 }
 
 bool Client::Forked() const { return fork_count_ != ForkCount(); }
@@ -197,7 +198,8 @@ void Client::Hold(bool hold) {
 
 bool Client::Deliver(std::shared_ptr<Operation> operation) {
   const std::lock_guard lock(mutex_);
-  if (ended_) return false;
+  // Perform() goes on until its callbacks leave nothing to deliver.
+  if (ended_ && in_callback_of != this) return false;
   if (late_.empty() && client_of_thread != this) loop_.Wake();
   late_.push_back(std::move(operation));
   WakeIfAsleep();
@@ -300,7 +302,7 @@ void Client::Perform(Effects effects) {
       }
       delivering_ = true;
     }
-    const bool outer = std::exchange(in_callback, true);
+    const void* const outer = std::exchange(in_callback_of, this);
     size_t told = 0;
     // Who waits is told before the callbacks, which may take long.
     TellThoseThatWait(&effects);
@@ -308,7 +310,7 @@ void Client::Perform(Effects effects) {
       operation->Finished();
       if (++told % kLargeMessage == 0) SendGathered();
     }
-    in_callback = outer;
+    in_callback_of = outer;
     // What those that were woken have submitted meanwhile travels together.
     const std::lock_guard lock(mutex_);
     EndCalls(effects.done);
