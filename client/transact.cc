@@ -17,8 +17,8 @@ constexpr int kConflictPauseFactor = 32;
 // Beyond this, the factor is 4, so that the keys are not idle after a burst.
 constexpr Instant kLongConflictPause = 2000 * kMillisecond;
 
-// Across groups, a commit that fails holds the keys as long as one that
-// succeeds, so retries must be rare. The latency of a commit grows with the
+// Of the commits that compete for a key only one succeeds, so retries must be
+// rare. The latency of a commit grows with the
 // queue for its keys, and the pause grows with the latency. Pauses shrink
 // towards the deadline, which gives old callers more attempts than young ones.
 class TransactLoop {

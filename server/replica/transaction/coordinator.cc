@@ -54,6 +54,7 @@ struct TransactionCoordinator::Run {
   bool after_conflict = false;
   raft::GroupId contended = raft::kNoGroup;  // is prepared first, and alone
   bool prefers_destinations = false;
+  bool outdated = false;  // only the `else` branch is left of `whole`
 
   kv::TransactionId id;
   std::vector<Call> calls;  // home's part first
@@ -115,9 +116,10 @@ void TransactionCoordinator::Attempt(const RunPointer& run) {
                                  run->prefers_destinations};
   // If home has lost the first key, its entry says so for the session.
   if (!routes.IsLocal(run->request.key) ||
-      absl::c_all_of(kv::KeysOf(run->whole), [&](const kv::KeyUse& use) {
-        return routes.IsLocal(use.key);
-      })) {
+      (!run->outdated &&
+       absl::c_all_of(kv::KeysOf(run->whole), [&](const kv::KeyUse& use) {
+         return routes.IsLocal(use.key);
+       }))) {
     return RunLocally(run);
   }
   std::optional<std::vector<TransactionPart>> parts =
@@ -184,7 +186,20 @@ void TransactionCoordinator::ClaimOwnKeys(
 
 // ---- across groups ----
 
+// Among many writers of one key, most attempts are outdated. If each took the
+// intents, the one that can succeed would wait for all of them.
+void TransactionCoordinator::ContinueWithElse(const RunPointer& run) {
+  Release(run.get());
+  run->outdated = true;
+  run->whole.comparisons.clear();
+  run->whole.branches[kv::kThen].clear();
+  Attempt(run);
+}
+
 void TransactionCoordinator::Begin(const RunPointer& run) {
+  if (run->request.IsWrite() && context_.IsOutdated(run->calls.front().part)) {
+    return ContinueWithElse(run);
+  }
   run->id = {context_.group(), context_.core().term(), ++counter_};
   if (!run->age) {
     run->age = {context_.WallMillis(), run->id};
@@ -273,6 +288,8 @@ void TransactionCoordinator::OnReply(raft::NodeId from, raft::GroupId group,
       call->witness = reply.witness;
       return SendParts(run);
     }
+    case Status::kOutdated:
+      return ContinueWithElse(run);
     case Status::kWaiting:
       return;
     case Status::kConflict:
@@ -332,6 +349,7 @@ void TransactionCoordinator::Decide(const RunPointer& run) {
     }
   }
   decide.others = MergeOutcomes(others);
+  decide.others.holds = decide.others.holds && !run->outdated;
   decide.own = std::move(own.part);
   decide.positions = std::move(own.positions);
   Operation entry;

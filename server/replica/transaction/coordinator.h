@@ -51,6 +51,7 @@ class TransactionCoordinator {
                     bool holds_intents,
                     void (TransactionCoordinator::*granted)(const RunPointer&));
   void EnqueueWhole(const RunPointer& run);
+  void ContinueWithElse(const RunPointer& run);
   void Begin(const RunPointer& run);
   void ReadOwnPart(const RunPointer& run);
   void SendParts(const RunPointer& run);

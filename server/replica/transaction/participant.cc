@@ -121,6 +121,12 @@ void TransactionParticipant::OnClaimed(const CallPointer& call,
     Reply(call, std::move(reply));
     context_.locks().Unreserve(call->part.get());
   };
+  if (context_.IsOutdated(part.part)) {
+    return context_.Defer({}, [this, call](const kv::Result& /*empty*/) {
+      Reply(call, {call->part->id, ReplyStatus::kOutdated});
+      context_.locks().Unreserve(call->part.get());
+    });
+  }
   if (call->aborted || !context_.leads() ||
       context_.fences().Concern(part.keys)) {
     return context_.Defer(

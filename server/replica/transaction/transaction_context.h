@@ -7,6 +7,7 @@
 #include <string>
 #include <utility>
 
+#include "absl/algorithm/container.h"
 #include "server/replica/replica_task.h"
 #include "server/replica/transaction/fence_requests.h"
 #include "server/replica/transaction/group_mail.h"
@@ -42,6 +43,17 @@ class TransactionContext : public TaskContext {
     return stopped_
                ? kv::Failure(kv::Code::kUnavailable, "the server is stopping")
                : NotLeader(request);
+  }
+
+  // A key has a later version than a comparison expects. Versions only rise, so
+  // this needs neither a read index nor an intent.
+  bool IsOutdated(const kv::Transaction& part) const {
+    return absl::c_any_of(part.comparisons, [this](const kv::Comparison& one) {
+      if (one.kind != kv::Comparison::Kind::kVersion || one.number == 0)
+        return false;
+      const absl::StatusOr<kv::Value> value = machine().Get(one.key);
+      return value.ok() && value->version > one.number;
+    });
   }
 
   void Claim(LockQueue::Claim claim) {

@@ -50,7 +50,7 @@ struct ItemReader {
   }
   bool operator()(PartReply& reply) const {
     return kv::ReadTransactionId(in, &reply.id) &&
-           in->Enum(PartReply::Status::kRejected, &reply.status) &&
+           in->Enum(PartReply::Status::kOutdated, &reply.status) &&
            in->Varint(&reply.prepared) && in->Varint(&reply.witness) &&
            in->Bytes(&reply.detail);
   }

@@ -33,6 +33,7 @@ struct PartReply {
     kNotLeader,  // a LeaderHint precedes it
     kRetry,      // in a moment
     kRejected,   // for now; tell the client
+    kOutdated,   // a comparison can never hold again
   };
   kv::TransactionId id;
   Status status = Status::kDone;

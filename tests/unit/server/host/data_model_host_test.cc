@@ -276,6 +276,45 @@ TEST_F(DataModelHostTest, ATransactionSpansThreeGroups) {
   ExpectNothingOpen();
 }
 
+TEST_F(DataModelHostTest, AnOutdatedTransactionTakesNoIntentsForItsThenBranch) {
+  Start();
+  const std::string a = KeyIn(0), b = KeyIn(1), c = KeyIn(2);
+  const kv::Version old = Put(b, "1").version;
+  ASSERT_TRUE(Put(b, "2").ok());
+  cluster_->Tick(5);
+  const auto before = cluster_->Hash(0, Group(1)).index;
+  const kv::Result result =
+      Do(Steps({Write(Action::kPut, a, "x"), Write(Action::kPut, b, "x")},
+               {{kv::Comparison::Kind::kAbsent, a},
+                {kv::Comparison::Kind::kVersion, b, old}},
+               {Write(Action::kIncrement, c)}));
+  ASSERT_TRUE(result.ok()) << result.message;
+  EXPECT_FALSE(result.swapped);
+  EXPECT_EQ(Get(c).value, "1");
+  ExpectNothingOpen();
+  EXPECT_EQ(cluster_->Hash(0, Group(1)).index, before);
+}
+
+TEST_F(DataModelHostTest, ACopyOfAWaitingTransactionJoinsIt) {
+  Start();
+  const std::string a = KeyIn(0), b = KeyIn(1);
+  kv::Request open{{Action::kOpenSession}};
+  open.group = Group(0);
+  kv::Request request =
+      Steps({Write(Action::kIncrement, a), Write(Action::kIncrement, b)});
+  request.session = Do(open).session;
+  request.floor = request.sequence = 1;
+  Lose<kv::Finish>();
+  ASSERT_TRUE(Do(request).ok());
+  request.sequence = 2;
+  const uint64_t first = Send(request);
+  const uint64_t copy = Send(request);
+  EXPECT_EQ(StatsOf(1).lock_waiters, 1u);
+  LoseNothing();
+  EXPECT_EQ(Await(first).value, Await(copy).value);
+  EXPECT_EQ(Get(b).value, "2");
+}
+
 TEST_F(DataModelHostTest, OneRejectedStepRejectsAll) {
   Start();
   const std::string a = KeyIn(0), b = KeyIn(1);
