@@ -167,7 +167,7 @@ TEST_F(ApplicationTest, SlotsMoveAndReturn) {
 }
 
 TEST_F(ApplicationTest, GroupsAreFormed) {
-  EXPECT_GT(RunWith({Fault::kGrowth}, 4).joins, 0u);
+  EXPECT_GT(RunWith({Fault::kGrowth}, 6).joins, 0u);
 }
 
 // Each of these worlds also checks that all its operations end.
