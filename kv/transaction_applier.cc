@@ -82,6 +82,12 @@ absl::Status TransactionApplier::Apply(Decide decide) {
     result_.code = ApplyCode::kBusy;
     return absl::OkStatus();
   }
+  // A group without slots may be closed at any time, so it decides nothing.
+  if (decide.own.size() == 0 && keys_.slots() != nullptr &&
+      !absl::c_linear_search(keys_.slots()->served, true)) {
+    result_.code = ApplyCode::kNotOwned;
+    return absl::OkStatus();
+  }
   const Transaction& own = kept_.emplace_back(std::move(decide.own));
   const absl::StatusOr<Loaded> loaded = Load(KeysOf(own));
   if (!loaded.ok() || *loaded == Loaded::kRejected) return loaded.status();

@@ -137,6 +137,8 @@ void TransactionCoordinator::Attempt(const RunPointer& run) {
 // ---- in one group ----
 
 void TransactionCoordinator::RunLocally(const RunPointer& run) {
+  // What is left of it would count as a success.
+  if (run->outdated) run->whole = *kv::DecodeTransaction(run->request.value);
   if (run->request.IsWrite()) {
     return ClaimOwnKeys(run, run->whole, false,
                         &TransactionCoordinator::EnqueueWhole);

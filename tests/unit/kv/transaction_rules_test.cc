@@ -65,6 +65,18 @@ TEST_F(TransactionRulesTest, ADecisionCountsOnlyInTheTermOfItsAttempt) {
   EXPECT_EQ(machine_->transactions().decisions().size(), 1u);
 }
 
+// Home has no part in the `else` branch of a transaction that is outdated.
+TEST_F(TransactionRulesTest, AGroupWithoutSlotsDecidesNothing) {
+  const std::string no_slots = EncodeSlotChange(AdoptSlots());
+  ASSERT_EQ(Apply({.op = Op::kSlots, .value = no_slots}).code, ApplyCode::kOk);
+  Decide decide{1, {kGroup, raft::Term(1), 1}};
+  decide.others.holds = false;
+  decide.writers[kElse] = {{kGroup + 1, raft::Index(7)}};
+  const Request request{{Action::kDecide, "", EncodeDecide(decide)}};
+  EXPECT_EQ(Apply(CommandOf(request, 0)).code, ApplyCode::kNotOwned);
+  EXPECT_TRUE(machine_->transactions().decisions().empty());
+}
+
 TEST_F(TransactionRulesTest, TwoReadsDifferIfAnExpiryChangedAndCameBack) {
   const Request put{{Action::kPut, "k", "v"}};
   Apply(CommandOf(put, 0));
