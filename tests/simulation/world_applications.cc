@@ -210,7 +210,9 @@ kv::Comparison Applications::DrawComparison(const std::string& key) {
     case 2:
       return {value.exists() ? Kind::kPresent : Kind::kAbsent, key};
     default:
-      return {Kind::kVersion, key, value.version};
+      // Or as if another program had written it since.
+      return {Kind::kVersion, key,
+              value.version - (value.exists() && random_.Chance(1, 5) ? 1 : 0)};
   }
 }
 
