@@ -135,7 +135,8 @@ int PrefixDeleter::DeleteKeys() {
   std::string text = absl::StrCat("deleted ", Count(deleted_, "key"), scope_);
   if (unknown_ > 0)
     absl::StrAppend(&text, ", and possibly ", unknown_, " more");
-  if (exit != kOk) text += "; run the command again to delete the rest";
+  if (exit != kOk && deleted_ + unknown_ > 0)
+    text += "; run the command again to delete the rest";
   context_.Confirm(text, {{"complete", exit == kOk},
                           {"deleted", deleted_},
                           {"unknown", unknown_}});

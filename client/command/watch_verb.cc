@@ -81,6 +81,12 @@ int WatchPrinter::Run() {
          (OutputState(0) & (POLLERR | POLLHUP)) == 0) {
     exit = Turn();
   }
+  if (exit == kOk && !arguments_.cursor_file.empty() && saved_.empty()) {
+    context_.io.err
+        << "kv739: warning: no cursor was saved, because the listing "
+           "was not complete; the next run lists all keys again"
+        << std::endl;
+  }
   return exit;
 }
 

@@ -75,11 +75,39 @@ absl::Status ParseTransactionList(
   return absl::OkStatus();
 }
 
+size_t FieldsInText(absl::string_view json) {
+  size_t colons = 0;
+  bool in_string = false;
+  for (size_t at = 0; at < json.size(); ++at) {
+    if (json[at] == '\\') {
+      ++at;
+    } else if (json[at] == '"') {
+      in_string = !in_string;
+    } else if (json[at] == ':' && !in_string) {
+      ++colons;
+    }
+  }
+  return colons;
+}
+
+// ParseObject() has bounded the depth.
+size_t FieldsKept(const nlohmann::ordered_json& json) {
+  if (!json.is_structured()) return 0;
+  size_t fields = json.is_object() ? json.size() : 0;
+  for (const nlohmann::ordered_json& part : json) fields += FieldsKept(part);
+  return fields;
+}
+
 }  // namespace
 
 absl::StatusOr<kv::Transaction> ParseTransaction(absl::string_view text) {
   const auto json = ParseObject(text, {"if", "then", "else"});
   if (!json.ok()) return json.status();
+  // The parser keeps the last of two, which could drop a condition.
+  if (FieldsKept(*json) != FieldsInText(text)) {
+    return absl::InvalidArgumentError(
+        "an object has the same field twice; give each field once");
+  }
   kv::Transaction transaction;
   absl::Status status = ParseTransactionList(*json, "if", ParseComparison,
                                              &transaction.comparisons);

@@ -8,6 +8,7 @@
 #include <optional>
 #include <string>
 #include <utility>
+#include <vector>
 
 #include "absl/container/flat_hash_set.h"
 #include "absl/strings/str_cat.h"
@@ -23,6 +24,7 @@ constexpr size_t kMaxWatchRequests = 65536;
 constexpr size_t kWatchBytesOfTurn = 4 << 20;
 constexpr size_t kBytesOfWatchRequest = 1024;
 constexpr size_t kMaxFeedReads = 2;  // from the store, in the background
+constexpr uint64_t kSettleNanos = 600'000'000;
 // Events stay in memory for this long after the last request.
 constexpr uint64_t kKeepEventsNanos = 30'000'000'000;
 
@@ -78,6 +80,7 @@ class FeedTask final : public ReplicaTask {
 
   void Tick() override {
     if (requests_ > 0) {
+      SettleAll();
       TakeInEvents();
       waiters_.TakeUntil(context_.turn().now_nanos, last_version(), &runnable_);
       if (!runnable_.empty()) Wake();
@@ -91,6 +94,7 @@ class FeedTask final : public ReplicaTask {
 
   void OnProgress() override {
     if (requests_ == 0 && !feed().keeps_events()) return;
+    SettleAll();
     TakeInEvents();
     if (!runnable_.empty()) Wake();
   }
@@ -132,6 +136,12 @@ class FeedTask final : public ReplicaTask {
  private:
   using Request = std::unique_ptr<WatchRequest>;
   using Mode = kv::FeedRequest::Mode;
+  // A subscription that waits for the transactions prepared up to `applied`.
+  struct Starting {
+    Request request;
+    raft::Index applied;
+    uint64_t since_nanos = 0;
+  };
 
   const kv::FeedWriter& feed() const { return context_.machine().feed(); }
   kv::Version last_version() const { return context_.machine().last_version(); }
@@ -220,7 +230,11 @@ class FeedTask final : public ReplicaTask {
     const kv::Subscribe entry = SubscriptionFor(*request);
     auto done = [this,
                  request = std::move(request)](kv::Result result) mutable {
-      if (result.ok()) return AnswerSubscribed(std::move(request));
+      if (result.ok() && !Serves()) return Reject(std::move(request));
+      if (result.ok()) {
+        return Settle({std::move(request), context_.machine().applied().index,
+                       context_.turn().now_nanos});
+      }
       // Subscribing again does no harm.
       if (result.code == kv::Code::kUnknown)
         result.code = kv::Code::kUnavailable;
@@ -228,6 +242,38 @@ class FeedTask final : public ReplicaTask {
     };
     if (fresh) return context_.ConfirmLeadership(std::move(done));
     context_.Propose(entry, 1, std::move(done));
+  }
+
+  // A transaction is acknowledged before its participants write. Like a read, a
+  // new watch waits for that, or it would get events from before its start.
+  void Settle(Starting starting) {
+    const kv::Prepared* const open = FindWriter(starting);
+    if (open == nullptr) return AnswerSubscribed(std::move(starting.request));
+    if (context_.turn().now_nanos < starting.since_nanos + kSettleNanos) {
+      return starting_.push_back(std::move(starting));
+    }
+    End(std::move(starting.request),
+        kv::Failure(
+            kv::Code::kOverloaded,
+            absl::StrCat("a key is held by a transaction that waits for group ",
+                         open->id.home.value())));
+  }
+  void SettleAll() {
+    for (Starting& starting : std::exchange(starting_, {}))
+      Settle(std::move(starting));
+  }
+  const kv::Prepared* FindWriter(const Starting& starting) const {
+    for (const auto& [index, part] :
+         context_.machine().transactions().prepared()) {
+      if (index > starting.applied) break;
+      for (const kv::KeyUse& use : part->keys) {
+        if (use.exclusive &&
+            starting.request->filter.Matches({.key = use.key})) {
+          return part.get();
+        }
+      }
+    }
+    return nullptr;
   }
 
   void AnswerSubscribed(Request request) {
@@ -390,6 +436,8 @@ class FeedTask final : public ReplicaTask {
   }
 
   void RejectAll() {
+    for (Starting& starting : std::exchange(starting_, {}))
+      Reject(std::move(starting.request));
     waiters_.TakeUntil(UINT64_MAX, 0, &runnable_);
     for (Request& request : std::exchange(runnable_, {}))
       Reject(std::move(request));
@@ -413,6 +461,7 @@ class FeedTask final : public ReplicaTask {
   size_t requests_ = 0;  // not answered yet
   WatchQueue runnable_;
   WatchWaiters waiters_;
+  std::vector<Starting> starting_;
   WatchQueue store_reads_;
   std::map<uint64_t, Request> reading_;
   uint64_t reads_started_ = 0;

@@ -143,7 +143,6 @@ void TransactionCoordinator::RunLocally(const RunPointer& run) {
     return ClaimOwnKeys(run, run->whole, false,
                         &TransactionCoordinator::EnqueueWhole);
   }
-  if (run->outdated) run->whole = *kv::DecodeTransaction(run->request.value);
   reader_.Start(
       {.part = std::move(run->whole),
        .since_nanos = run->since_nanos,

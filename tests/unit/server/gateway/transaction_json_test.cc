@@ -51,6 +51,7 @@ TEST(TransactionJson, HasEveryKindOfComparison) {
 
 TEST(TransactionJson, ErrorsNameThePart) {
   const std::vector<std::pair<const char*, const char*>> cases = {
+      {R"({"if": [{"key": "a:", "exists": true}], "if": []})", "field twice"},
       {R"({"when": []})", "unknown field 'when'"},
       {R"({"then": {}})", "'then' must be a list"},
       {R"({"if": [{"key": "a"}]})", "if[0]: a comparison needs exactly one"},

@@ -446,6 +446,18 @@ TEST_F(DataModelHostTest, AWatchFollowsAKeyThatLeavesAndReturns) {
   EXPECT_EQ(Events(&one), expected);
 }
 
+TEST_F(DataModelHostTest, AWatchGetsNothingOfAnEarlierTransaction) {
+  Start();
+  const std::string a = KeyIn(0), b = KeyIn(1);
+  Lose<kv::Finish>();
+  ASSERT_TRUE(Do(Steps({Write(Action::kPut, a), Write(Action::kPut, b)})).ok());
+  Watching watching = Watch({.prefix = "k"});
+  LoseNothing();
+  cluster_->Tick(15);
+  EXPECT_THAT(Events(&watching), ::testing::IsEmpty());
+  EXPECT_TRUE(watching.watcher->started());
+}
+
 TEST_F(DataModelHostTest, AListingIsFollowedByItsChangesAlsoFromACursor) {
   using ::testing::ElementsAre;
   Start();
