@@ -205,8 +205,8 @@ TEST(DataModelReplay, EntriesAndRecordsKeepTheirFormat) {
   DrawnLog log(1);
   std::string bytes;
   for (const raft::Entry& entry : log.entries()) bytes += *entry.data;
-  EXPECT_EQ(XXH3_64bits(bytes.data(), bytes.size()), 1u);
-  EXPECT_EQ(log.machine().Hash()->hash, 2u);
+  EXPECT_EQ(XXH3_64bits(bytes.data(), bytes.size()), 12772189128685373u);
+  EXPECT_EQ(log.machine().Hash()->hash, 16731864229188271580u);
 }
 
 TEST(DataModelReplay, ASnapshotCarriesAllRecords) {
