@@ -142,8 +142,8 @@ int EndAndWait(Handle* handle, int timeout_ms) {
   const auto awaited = std::make_shared<Awaited>();
   const Instant deadline = ClientOf(*handle)->DeadlineIn(timeout_ms);
   if (const int code =
-          EndAndFree(handle, timeout_ms, [awaited](Outcome outcome) {
-            awaited->outcome = std::move(outcome);
+          EndAndFree(handle, timeout_ms, [awaited](const Outcome& outcome) {
+            awaited->outcome = outcome;
             awaited->ended.Give();
           })) {
     return code;

@@ -271,10 +271,8 @@ void Watcher::OnPage(const ScanPage& page) {
 
 void Watcher::OnGone(std::string why) {
   if (!options_.relist) {
-    return Fail(Failure(Code::kGone,
-                        absl::StrCat(
-                            why, "; list the keys again and watch from there")),
-                /*ends=*/true);
+    why += "; list the keys again and watch from there";
+    return Fail(Failure(Code::kGone, std::move(why)), /*ends=*/true);
   }
   phase_ = Phase::kLocating;
   map_epoch_ = 0;

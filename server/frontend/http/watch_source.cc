@@ -80,8 +80,9 @@ absl::Status WatchSource::Open(kv::WatchOptions options,
         }
         execute(std::move(request), std::move(done));
       });
-  if (watch.ok()) watch_ = *std::move(watch);
-  return watch.status();
+  if (!watch.ok()) return watch.status();
+  watch_ = *std::move(watch);
+  return absl::OkStatus();
 }
 
 bool WatchSource::confirmed() const { return polls_->confirmed(); }

@@ -14,6 +14,7 @@
 #include "absl/strings/str_cat.h"
 #include "raft/planted.h"
 #include "server/replica/feed/recent_events.h"
+#include "server/replica/feed/watch_interests.h"
 #include "server/replica/feed/watch_waiters.h"
 
 namespace kv739::server {
@@ -89,6 +90,18 @@ class FeedTask final : public ReplicaTask {
                    kKeepEventsNanos) {
       DropEvents();
     }
+    const uint64_t now = context_.turn().now_nanos;
+    if (now > swept_nanos_ + kKeepEventsNanos) {
+      interests_.DropUnusedSince(std::exchange(swept_nanos_, now));
+    }
+    // Otherwise their clients would send them again.
+    while (!store_reads_.empty() &&
+           now > store_reads_.front()->until_nanos + kSettleNanos) {
+      End(std::move(store_reads_.front()),
+          kv::Failure(kv::Code::kOverloaded,
+                      "too many watches are catching up in this group"));
+      store_reads_.pop_front();
+    }
     if (Serves()) TrimIfDue();
   }
 
@@ -154,6 +167,7 @@ class FeedTask final : public ReplicaTask {
       // The first request, or the state was replaced.
       context_.KeepEvents(true);
       recent_.Restart(last_version());
+      interests_.Restart(last_version());
       return waiters_.TakeUntil(UINT64_MAX, 0, &runnable_);
     }
     // Requests that are runnable may still need the oldest events.
@@ -161,13 +175,16 @@ class FeedTask final : public ReplicaTask {
     recent_.Shrink(runnable_.empty() ? limit : 2 * limit);
     for (kv::StoredEvent& stored : context_.TakeEvents()) {
       const kv::Version serial = stored.serial;
-      waiters_.OnEvent(serial, recent_.Add(std::move(stored)), &runnable_);
+      const kv::FeedEvent& event = recent_.Add(std::move(stored));
+      interests_.OnEvent(serial, event);
+      waiters_.OnEvent(serial, event, &runnable_);
     }
   }
 
   void DropEvents() {
     context_.KeepEvents(false);
     recent_.Restart(0);
+    interests_.Restart(0);
   }
 
   void UpdateTopology() {
@@ -289,6 +306,7 @@ class FeedTask final : public ReplicaTask {
       return End(std::move(request),
                  kv::Failure(kv::Code::kWrongGroup, kSlotNotHere));
     }
+    Narrow(*request, last_version());  // for its first request
     kv::FeedAnswer answer{.serial = last_version()};
     if (!slot) DescribeSlots(*table, &answer);
     Answer(std::move(request), std::move(answer));
@@ -312,6 +330,12 @@ class FeedTask final : public ReplicaTask {
     return true;
   }
 
+  WatchInterests::Range Narrow(const WatchRequest& request, kv::Version after) {
+    TakeInEvents();
+    return interests_.Narrow(request.filter, after, last_version(),
+                             context_.turn().now_nanos);
+  }
+
   size_t ServeChanges(Request request) {
     if (request->feed.after > last_version()) {
       if (KV739_PLANTED(W3_lagging_replica_rewinds)) {
@@ -327,13 +351,15 @@ class FeedTask final : public ReplicaTask {
       Gone(std::move(request), kSubscriptionEnded);
       return 0;
     }
+    const WatchInterests::Range range = Narrow(*request, request->searched);
+    request->searched = range.after;
     if (request->searched < recent_.floor()) {
       store_reads_.push_back(std::move(request));
       StartStoreReads();
       return 0;
     }
     kv::FeedPage page(&request->filter, request->searched);
-    recent_.Fill(&page, last_version());
+    recent_.Fill(&page, range.until, last_version());
     const size_t examined = page.examined_bytes();
     if (page.events().empty() && !page.complete() &&
         request->feed.arrival == 0 &&
@@ -456,6 +482,8 @@ class FeedTask final : public ReplicaTask {
   TaskContext context_;
   bool stopped_ = false;
   RecentEvents recent_;
+  WatchInterests interests_;
+  uint64_t swept_nanos_ = 0;
   uint64_t last_request_nanos_ = 0;
 
   size_t requests_ = 0;  // not answered yet

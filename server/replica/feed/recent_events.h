@@ -38,14 +38,15 @@ class RecentEvents {
     }
   }
 
-  // The page begins at floor() or later. `last`: the group's last serial.
-  void Fill(kv::FeedPage* page, kv::Version last) const {
+  // The page begins at floor() or later. No event after `until` matches it.
+  // `last`: the group's last serial.
+  void Fill(kv::FeedPage* page, kv::Version until, kv::Version last) const {
     auto at =
         std::partition_point(events_.begin(), events_.end(),
                              [after = page->serial()](const Event& event) {
                                return event.stored.serial <= after;
                              });
-    for (; at != events_.end(); ++at) {
+    for (; at != events_.end() && at->stored.serial <= until; ++at) {
       if (!page->Add(at->stored.serial, at->decoded, at->stored.record)) return;
     }
     page->EndAt(last);

@@ -213,8 +213,9 @@ class EtcdStore : public Store {
         "--listen-client-urls=" + Url(member)};
     options.output = options.error = directory_.path() + "/log";
     auto process = Process::Start(options);
-    if (process.ok()) members_.push_back(*std::move(process));
-    return process.status();
+    if (!process.ok()) return process.status();
+    members_.push_back(*std::move(process));
+    return absl::OkStatus();
   }
 
   bool FindLeader() {

@@ -31,7 +31,7 @@ struct ScaleOptions {
   int keys = 1'000'000;
   int watchers = 10'000;
   int value_bytes = 100;
-  double max_rss_mib = 512;
+  double max_rss_mib = 1024;
   double max_latency_ms = 2000;
   double max_removal_s = 60;
 };

@@ -51,8 +51,9 @@ class Follower {
     auto watch =
         WatchHandle::Open(clients_[resumes_ % clients_.size()]->handle(),
                           prefix_, flags_, cursor);
-    if (watch.ok()) watch_ = *std::move(watch);
-    return watch.status();
+    if (!watch.ok()) return watch.status();
+    watch_ = *std::move(watch);
+    return absl::OkStatus();
   }
 
   absl::Status Step() {

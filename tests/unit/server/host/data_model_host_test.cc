@@ -458,6 +458,23 @@ TEST_F(DataModelHostTest, AWatchGetsNothingOfAnEarlierTransaction) {
   EXPECT_TRUE(watching.watcher->started());
 }
 
+TEST_F(DataModelHostTest, AQuietWatchDoesNotReadTheEventsOfOthers) {
+  HostOptions options;
+  options.feed.memory_bytes = 0;
+  Start(options);
+  const std::string key = KeyIn(0, "quiet");
+  Watching quiet = Watch({.prefix = key, .exact = true});
+  Watch({.prefix = "busy"});
+  for (int n = 0; n < 3; ++n) ASSERT_TRUE(Put(KeyIn(0, "busy"), "v").ok());
+  cluster_->StallBackground(cluster_->ElectLeader(Group(0)), true);
+  Watching resumed = Watch({.prefix = key,
+                            .exact = true,
+                            .cursor = quiet.watcher->Cursor(),
+                            .wait_ms = 0});
+  Exchange(&resumed);
+  EXPECT_TRUE(resumed.calls.empty());
+}
+
 TEST_F(DataModelHostTest, AListingIsFollowedByItsChangesAlsoFromACursor) {
   using ::testing::ElementsAre;
   Start();
