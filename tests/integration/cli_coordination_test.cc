@@ -67,10 +67,10 @@ class CliCoordinationTest : public SharedClusterTest {
 
   // Holds `key` for a command whose child ignores SIGTERM, in another session.
   Job StartStubborn(const std::string& key) {
-    Job job = Start({"lock", key, "--ttl", "3s", "--", "sh", "-c",
-                     "trap 'echo terminated; exit' TERM; "
-                     "setsid sh -c 'trap \"\" TERM; echo $$; exec sleep 100' & "
-                     "wait"});
+    const std::string script =
+        "trap 'echo terminated; exit' TERM; "
+        "setsid sh -c 'trap \"\" TERM; echo $$; exec sleep 100' & wait";
+    Job job = Start({"lock", key, "--ttl", "3s", "--", "sh", "-c", script});
     EXPECT_TRUE(Shows(job.output, "\n"));
     stubborn_ = std::stoi(ReadFile(job.output));
     return job;

@@ -37,10 +37,15 @@ struct ScaleOptions {
 };
 
 // Counts a put and an expiry for each key.
-absl::Status AwaitExpiries(WatchHandle& watch, int keys) {
+absl::Status AwaitExpiries(WatchHandle& watch, int keys,
+                           bool was_stopped = false) {
   std::vector<int> last(keys);
   for (int expired = 0; expired < keys;) {
     const auto change = watch.Await();
+    // The request that was in flight during the pause has timed out.
+    if (absl::IsUnavailable(change.status()) &&
+        std::exchange(was_stopped, false))
+      continue;
     if (!change.ok()) return change.status();
     int& before =
         last.at(std::atoi(change->key.c_str() + sizeof kExpiringPrefix - 1));
@@ -61,7 +66,7 @@ absl::Status WatchAndStop(const std::string& config, int keys) {
   auto watch = WatchHandle::Open(clients[0]->handle(), kExpiringPrefix);
   if (!watch.ok()) return watch.status();
   raise(SIGSTOP);
-  absl::Status status = AwaitExpiries(*watch, keys);
+  absl::Status status = AwaitExpiries(*watch, keys, /*was_stopped=*/true);
   if (!status.ok() && !absl::IsOutOfRange(status)) return status;
   std::printf("%s\n", status.ok() ? "got every event" : "was told: gone");
   return absl::OkStatus();

@@ -356,7 +356,7 @@ TEST_F(RpcRawNodeMessageTest, OfWaitingMapsTheNewestIsKept) {
   Await(2, [&] { return StateOf(2, 1).connected; });
   // More than the connection itself takes.
   for (int i = 0; i < 32; ++i) Send(2, 1, {Append(1'000'000)});
-  const std::string body(kMaxNodeMessageBytes - 8, 'x');
+  const std::string body((1 << 20) - 8, 'x');
   const uint64_t before = StateOf(2, 1).queue_bytes;
   EXPECT_GT(before, 1u << 20);
   for (int i = 0; i < 100; ++i) {
