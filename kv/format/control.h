@@ -39,6 +39,7 @@ struct TransactionId {
   raft::GroupId home;
   raft::Term term;
   uint64_t counter = 0;
+  // NOLINTNEXTLINE(modernize-use-nullptr): a false finding of clang-tidy 14
   auto operator<=>(const TransactionId&) const = default;
 };
 void AppendTransactionId(const TransactionId& id, std::string* out);
@@ -49,6 +50,7 @@ bool ReadTransactionId(Reader* in, TransactionId* out);
 struct Age {
   uint64_t wall_ms = 0;
   TransactionId first;
+  // NOLINTNEXTLINE(modernize-use-nullptr)
   auto operator<=>(const Age&) const = default;
 };
 

@@ -139,8 +139,10 @@ class ReplicaTask {
   // Entries were applied in a group that has used feature level 5.
   virtual void OnProgress() {}
   // A client's request of TaskType::kind. The task must answer it.
+  // NOLINTNEXTLINE(performance-unnecessary-value-param): overrides keep it
   virtual void OnRequest(Operation /*request*/) {}
   // Only for kTransactionTask: the request met an intent, or a key that is due.
+  // NOLINTNEXTLINE(performance-unnecessary-value-param)
   virtual void OnBlocked(Operation /*request*/) {}
   // The destination is ready. False postpones the fence; it is asked again.
   virtual bool MayFence(const kv::SlotExport& /*move*/) { return true; }
