@@ -61,7 +61,7 @@ absl::StatusOr<std::string> LoadCursor(const std::string& path) {
   if (!file.read(bytes.data(), about.st_size)) {
     return CursorFileError("read", path, std::strerror(errno));
   }
-  // The library would see only the text before it, and might start anew.
+  // The library would see only the text before it, and might start again.
   if (absl::StrContains(bytes, '\0')) {
     return CursorFileError("use", path, "it is not a text file");
   }

@@ -23,7 +23,7 @@ class GrpcDataModelTest : public ::testing::Test {
   using Step = v1::ExecuteRequest;
   using Stub = v1::KeyValue::Stub;
   static constexpr int kGroups = 3;
-  // So many keys lie in more than one group.
+  // Enough keys to span several groups.
   static constexpr int kSpread = 16;
 
   static void SetUpTestSuite() {

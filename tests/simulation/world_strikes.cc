@@ -66,7 +66,7 @@ void Strikes::Strike(raft::GroupId group) {
     case 2:
       return leader->StallStore(nanos / 2);
     case 3:
-      // The group's majority, and with it whoever leads next.
+      // The group's majority, including its next leader.
       for (const auto& server : world_->servers()) {
         if (server.get() != leader && server->Seen(group) != nullptr)
           server->StallStore(nanos);

@@ -1,6 +1,6 @@
 """Leases and locks of the asyncio client.
 
-The library carries out a release by itself once it has begun, and each release begins
+The library completes a release automatically once it has begun, and each release begins
 before the first `await`. So cancelling a task never leaves a lock held.
 """
 

@@ -154,7 +154,7 @@ class ModelRun {
     next_kill_ = Elapsed() + absl::Seconds(options_.kill_every);
   }
 
-  // Also notices a server that has ended by itself.
+  // Also notices a server that has exited unexpectedly.
   absl::Status RestartKilled() {
     for (const int server : killed_) {
       KV739_RETURN_IF_FAILED(cluster_.Restart(server));
