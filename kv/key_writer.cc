@@ -17,8 +17,12 @@ constexpr Version kMaxStamp = Version{1} << 63;
 absl::Status KeyWriter::Restore(const View& view, raft::Index applied) {
   const absl::StatusOr<ClockState> clock = ReadClock(view, group_, applied);
   if (!clock.ok()) return clock.status();
+  const auto floor = ReadNumberPair(view, group_, MetaRecord::kMapFloor);
+  if (!floor.ok()) return floor.status();
   absl::Status status = feed_.Restore(view);
-  if (status.ok()) clock_ = clock_before_ = *clock;
+  if (!status.ok()) return status;
+  clock_ = clock_before_ = *clock;
+  map_floor_ = map_floor_before_ = floor->value_or(NumberPair()).first;
   return status;
 }
 
@@ -35,6 +39,7 @@ void KeyWriter::Commit() {
   pending_.Clear();
   feed_.Commit();
   clock_before_ = clock_;
+  map_floor_before_ = map_floor_;
   expired_keys_before_ = expired_keys_;
 }
 
@@ -42,12 +47,21 @@ void KeyWriter::Rollback() {
   pending_.Clear();
   feed_.Rollback();
   clock_ = clock_before_;
+  map_floor_ = map_floor_before_;
   expired_keys_ = expired_keys_before_;
 }
 
 void KeyWriter::SetClock(Millis now, raft::Index index) {
   clock_.now = std::max(clock_.now, now);
   clock_.set_at = index;
+}
+
+void KeyWriter::Apply(const RaiseFloor& floor) {
+  RaiseLastVersion(std::min(floor.version, kMaxStamp));
+  if (floor.map_epoch <= map_floor_) return;
+  map_floor_ = floor.map_epoch;
+  batch_->Put(MetaRecordKey(group_, MetaRecord::kMapFloor),
+              EncodeNumberPair({map_floor_, 0}));
 }
 
 Version KeyWriter::NextVersion(Version stamp) const {

@@ -63,6 +63,7 @@ class KeyWriter {
   const Engine& engine() const { return engine_; }
   const SlotTable* slots() const { return slots_.get(); }
   Version last_version() const { return meta_.last_version; }
+  uint64_t map_floor() const { return map_floor_; }
   uint64_t expired_keys() const { return expired_keys_; }
   // No touch after this serial has made a key expire sooner.
   Version last_shortened() const { return last_shortened_; }
@@ -75,6 +76,7 @@ class KeyWriter {
   void RaiseLastVersion(Version least) {
     meta_.last_version = std::max(meta_.last_version, least);
   }
+  void Apply(const RaiseFloor& floor);
   // Returns the first of `count` new versions.
   Version TakeVersions(Version stamp, uint64_t count = 1);
   Version NextVersion(Version stamp) const;
@@ -122,6 +124,8 @@ class KeyWriter {
   uint64_t expired_keys_ = 0;  // since the process started
   uint64_t expired_keys_before_ = 0;
   Version last_shortened_ = 0;
+  uint64_t map_floor_ = 0;
+  uint64_t map_floor_before_ = 0;
 };
 
 }  // namespace kv739::kv

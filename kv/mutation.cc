@@ -78,6 +78,7 @@ Mutation Mutate(Action action, const Options& options,
     case Action::kWatch:
     case Action::kControl:
     case Action::kDecide:
+    case Action::kBackup:
     case Action::kOpenSession:
     case Action::kScan:
     case Action::kDirectory:

@@ -50,6 +50,13 @@ void Arrive(const ImportPage& page, const SlotImport& move,
     keys->feed().Subscribe({one.prefix, keys->last_version(),
                             keys->clock().now + one.lifetime_ms});
   }
+  // A group that knows the name has heard from the backup itself.
+  for (const HoldFeed& hold : page.handover->named) {
+    if (keys->feed().table().FindNamed(hold.info.name) != nullptr) continue;
+    keys->feed()
+        .Apply(hold, keys->clock().now, keys->last_version())
+        .IgnoreError();
+  }
   keys->RaiseLastVersion(last_version);
   AddMark({.kind = FeedEvent::Kind::kArrived,
            .move = move.move,

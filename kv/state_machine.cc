@@ -201,6 +201,8 @@ class StateMachineImpl : public StateMachine {
     return configuration_;
   }
   Version last_version() const override { return meta_.last_version; }
+  uint64_t map_floor() const override { return keys_.map_floor(); }
+  std::unique_ptr<View> NewView() const override { return engine_->NewView(); }
   uint64_t session_count() const override { return sessions_->size(); }
   uint64_t last_session_number() const override { return sessions_->opened(); }
 
@@ -416,6 +418,10 @@ class StateMachineImpl : public StateMachine {
       return absl::OkStatus();
     }
     if (command.op == Op::kAudit) return absl::OkStatus();
+    if (command.op == Op::kCountKeys) {
+      result->old_value = std::string(command.value);
+      return absl::OkStatus();
+    }
     if (command.op == Op::kDirectory) {
       ChangeDirectory(command.value, result);
       return absl::OkStatus();
@@ -526,6 +532,12 @@ class StateMachineImpl : public StateMachine {
                               clock().now + subscribe->lifetime_ms});
     } else if (const auto* trim = std::get_if<Trim>(&*control)) {
       keys_.feed().Apply(*trim, clock().now, batch_.get());
+    } else if (const auto* hold = std::get_if<HoldFeed>(&*control)) {
+      const absl::Status held =
+          keys_.feed().Apply(*hold, clock().now, meta_.last_version);
+      if (!held.ok()) Refuse(held, result);
+    } else if (const auto* floor = std::get_if<RaiseFloor>(&*control)) {
+      keys_.Apply(*floor);
     }
     return absl::OkStatus();
   }

@@ -126,6 +126,10 @@ class StateMachine {
   virtual raft::LogPosition applied() const = 0;
   virtual const raft::Configuration& configuration() const = 0;
   virtual Version last_version() const = 0;
+  // The highest RaiseFloor::map_epoch; 0: none.
+  virtual uint64_t map_floor() const = 0;
+  // The store at applied(). By the thread that applies.
+  virtual std::unique_ptr<View> NewView() const = 0;
   // Applied position that a crash now would leave behind. NOT_FOUND when it
   // would leave nothing: Create() has not been flushed.
   virtual absl::StatusOr<raft::LogPosition> durable() const = 0;

@@ -23,8 +23,9 @@ enum class SlotFunction : uint8_t {
   // As Redis Cluster has it: keys with the same {tag} are in one slot, and each
   // slot is four neighbouring ones of its 16384.
   kTag = 1,
+  kLast = kTag,
 };
-inline constexpr SlotFunction kLastSlotFunction = SlotFunction::kTag;
+inline constexpr SlotFunction kLastSlotFunction = SlotFunction::kLast;
 Slot SlotOf(SlotFunction function, absl::string_view key);
 
 // XXH3_64(key) >> 52.
@@ -42,11 +43,13 @@ Slot TagSlotOf(absl::string_view key);
 //      and how long they have waited
 //   4  requests and log commands in the general form of kv/request/
 //   5  time to live, transactions and watch
-inline constexpr uint32_t kFeatureLevel = 5;
+//   6  backup, restore, and recovery from a lost majority
+inline constexpr uint32_t kFeatureLevel = 6;
 inline constexpr uint32_t kGenerationLevel = 2;
 inline constexpr uint32_t kPlanLevel = 3;
 inline constexpr uint32_t kRequestLevel = 4;
 inline constexpr uint32_t kDataModelLevel = 5;
+inline constexpr uint32_t kBackupLevel = 6;
 
 // Stamp of a write: hybrid logical clock, milliseconds since 1970 in the
 // upper 48 bits and a counter in the lower 16. Rises with every write of a

@@ -13,6 +13,7 @@
 #include "absl/strings/string_view.h"
 #include "kv/base/types.h"
 #include "kv/cluster/cluster_file.h"
+#include "kv/cluster/restore_state.h"
 #include "kv/net/principal.h"
 #include "raft/types.h"
 
@@ -148,6 +149,7 @@ struct ClusterMap {
   uint64_t next_group = 0;
   Balancing balancing = Balancing::kOn;
   std::vector<AccessToken> tokens;  // by hash
+  RestoreState restore;
 
   bool operator==(const ClusterMap&) const = default;
 

@@ -4,6 +4,7 @@
 #include <vector>
 
 #include "kv/base/coding.h"
+#include "kv/base/fields.h"
 #include "kv/directory/directory.h"
 #include "kv/directory/field_codec.h"
 
@@ -35,6 +36,8 @@ enum class ChangeKind : uint8_t {
   kAddSiblings = 19,
   kRaiseWithGeneration = 20,  // also RaiseLevel: one that has a generation
   kRemoveNodes = 21,
+  kChangeRestore = 22,
+  kRaiseAndAwaitRestore = 23,  // also RaiseLevel
 };
 
 void AppendTarget(std::string* out, const GroupTarget& target) {
@@ -97,6 +100,7 @@ struct ChangeEncoder {
   }
   void operator()(const RaiseLevel& change) const {
     Kind(change.generation == 0 ? ChangeKind::kRaiseLevel
+         : change.await_restore ? ChangeKind::kRaiseAndAwaitRestore
                                 : ChangeKind::kRaiseWithGeneration);
     AppendVarint(out, change.level);
     AppendVarint(out, change.epoch);
@@ -148,6 +152,10 @@ struct ChangeEncoder {
   void operator()(const RemoveToken& change) const {
     Kind(ChangeKind::kRemoveToken);
     AppendBytes(out, change.name);
+  }
+  void operator()(const ChangeRestore& change) const {
+    Kind(ChangeKind::kChangeRestore);
+    AppendFields(change, out);
   }
 };
 
@@ -213,8 +221,11 @@ bool ReadChange(Reader* in, DirectoryChange* out) {
       RaiseLevel& change = out->emplace<RaiseLevel>();
       return ReadLevel(in, &change.level) && in->Varint(&change.epoch);
     }
-    case ChangeKind::kRaiseWithGeneration: {
+    case ChangeKind::kRaiseWithGeneration:
+    case ChangeKind::kRaiseAndAwaitRestore: {
       RaiseLevel& change = out->emplace<RaiseLevel>();
+      change.await_restore =
+          static_cast<ChangeKind>(kind) == ChangeKind::kRaiseAndAwaitRestore;
       return ReadLevel(in, &change.level) && in->Varint(&change.epoch) &&
              in->Fixed64(&change.generation) && change.generation != 0;
     }
@@ -267,6 +278,8 @@ bool ReadChange(Reader* in, DirectoryChange* out) {
       return ReadToken(in, &out->emplace<SetToken>().token);
     case ChangeKind::kRemoveToken:
       return in->Bytes(&out->emplace<RemoveToken>().name);
+    case ChangeKind::kChangeRestore:
+      return ReadFields(in, &out->emplace<ChangeRestore>());
   }
   return false;
 }

@@ -60,6 +60,13 @@ class Applier {
   absl::Status operator()(const SetBalancing& change);
   absl::Status operator()(const SetToken& change);
   absl::Status operator()(const RemoveToken& change);
+  absl::Status operator()(const ChangeRestore& change) {
+    if (map_.feature_level < kBackupLevel) {
+      return absl::FailedPreconditionError(
+          absl::StrCat("a restore needs feature level ", kBackupLevel));
+    }
+    return ApplyRestoreChange(change, &map_.restore);
+  }
 
   ClusterMap Finish() && {
     AdvancePlans();
@@ -564,6 +571,9 @@ absl::Status Applier::operator()(const RaiseLevel& change) {
   if (change.epoch != 0 && change.epoch != map_.epoch) {
     return absl::AbortedError(absl::StrCat("the cluster map of epoch ",
                                            change.epoch, " is out of date"));
+  }
+  if (map_.feature_level == 0 && change.level >= kBackupLevel) {
+    map_.restore.awaited = change.await_restore;
   }
   map_.feature_level = change.level;
   if (change.level >= kGenerationLevel && map_.generation == 0) {

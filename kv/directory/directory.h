@@ -137,6 +137,8 @@ struct RaiseLevel {
   uint64_t epoch = 0;  // of that map; 0: of no matter which
   // From level 2 on: becomes the cluster's, unless it has one.
   uint64_t generation = 0;
+  // From level 6 on, if the map has level 0: sets RestoreState::awaited.
+  bool await_restore = false;
 };
 // Begins to move slots, in moves of at most kMaxSlotsOfMove, one after the
 // other in the order of the slots. Slots that `to` owns already are left out;
@@ -220,7 +222,7 @@ using DirectoryChange =
     std::variant<Bootstrap, AddNode, RemoveNode, SetTarget, GroupSettled,
                  RaiseLevel, StartMove, CancelMove, MoveEnded, FormGroup,
                  DrainGroup, CloseGroup, SetBalancing, SetToken, RemoveToken,
-                 AddSiblings, RemoveNodes>;
+                 AddSiblings, RemoveNodes, ChangeRestore>;
 
 // The voters that the group has when all recorded changes are complete, unless
 // it is draining.

@@ -8,6 +8,7 @@
 #include "absl/container/flat_hash_set.h"
 #include "absl/strings/str_cat.h"
 #include "kv/base/coding.h"
+#include "kv/base/fields.h"
 #include "kv/directory/directory.h"
 #include "kv/directory/field_codec.h"
 #include "kv/format/records.h"
@@ -20,14 +21,16 @@ namespace {
 // behind the format as in all later ones, of every node whether it was set
 // free, the states of groups, and at the end open moves and what balancing
 // needs. 5 has the generation after the id of the cluster. 6 has the planned
-// voters of every group. A map is of the first of them that can say all of it,
-// so that older servers read what they can.
+// voters of every group. 7 has the state of restores, before the tokens. A map
+// is of the first of them that can say all of it, so that older servers read
+// what they can.
 constexpr uint8_t kMapFormat = 1;
 constexpr uint8_t kSiblingsMapFormat = 2;
 constexpr uint8_t kWithdrawnMapFormat = 3;
 constexpr uint8_t kMovesMapFormat = 4;
 constexpr uint8_t kGenerationMapFormat = 5;
 constexpr uint8_t kPlannedMapFormat = 6;
+constexpr uint8_t kRestoreMapFormat = 7;
 constexpr size_t kChecksumBytes = 8;
 
 void AppendGroup(std::string* out, uint8_t format, const GroupInfo& group) {
@@ -192,6 +195,7 @@ bool AnyPlanned(const ClusterMap& map) {
 }
 
 uint8_t FormatOf(const ClusterMap& map) {
+  if (map.restore != RestoreState()) return kRestoreMapFormat;
   if (AnyPlanned(map)) return kPlannedMapFormat;
   if (map.generation != 0) return kGenerationMapFormat;
   if (map.feature_level > 0) return kMovesMapFormat;
@@ -227,6 +231,7 @@ bool ReadMap(Reader* in, uint8_t format, ClusterMap* out) {
   if (!ReadSlots(in, &out->slots)) return false;
   if (format >= kMovesMapFormat &&
       (!ReadMoves(in, out) || !ReadBalance(in, out) ||
+       (format >= kRestoreMapFormat && !ReadFields(in, &out->restore)) ||
        !ReadTokens(in, &out->tokens))) {
     return false;
   }
@@ -396,6 +401,11 @@ absl::Status CheckClusterMap(const ClusterMap& map) {
   if (map.feature_level < kPlanLevel && AnyPlanned(map)) {
     return Malformed("map: planned voters without their feature level");
   }
+  if (map.feature_level < kBackupLevel && map.restore != RestoreState()) {
+    return Malformed("map: a restore without its feature level");
+  }
+  status = CheckRestoreState(map.restore);
+  if (!status.ok()) return status;
   if (map.nodes.size() > kMaxNodes) return Malformed("map: too many nodes");
   if (map.groups_per_five < 1 || map.groups_per_five > kMaxGroupsPerFive) {
     return Malformed("map: invalid groups_per_five");
@@ -452,6 +462,7 @@ std::string EncodeClusterMap(const ClusterMap& map) {
   if (format >= kMovesMapFormat) {
     AppendMoves(&out, map);
     AppendBalance(&out, map);
+    if (format >= kRestoreMapFormat) AppendFields(map.restore, &out);
     AppendTokens(&out, map.tokens);
   }
   AppendFixed64(&out, XXH3_64bits(out.data(), out.size()));
@@ -478,7 +489,7 @@ absl::StatusOr<ClusterMap> DecodeClusterMap(absl::string_view bytes) {
     absl::Status known = CheckLevel(map.feature_level);
     if (!known.ok()) return known;
   }
-  if (format > kPlannedMapFormat) {
+  if (format > kRestoreMapFormat) {
     return absl::InvalidArgumentError("cluster map has an unknown format");
   }
   if (!ReadMap(&in, format, &map)) return Malformed("map");

@@ -4,13 +4,19 @@
 #include <iterator>
 #include <utility>
 
+#include "absl/algorithm/container.h"
 #include "absl/strings/match.h"
+#include "absl/strings/str_cat.h"
 #include "kv/base/coding.h"
+#include "kv/base/fields.h"
+#include "raft/planted.h"
 
 namespace kv739::kv {
 namespace {
 
 constexpr uint8_t kFeedTableFormat = 1;
+constexpr uint8_t kNamedFeedTableFormat = 2;  // begins with the names
+constexpr size_t kMaxFeedMarks = 256;
 
 void AppendFeedSize(const FeedSize& size, std::string* out) {
   AppendFixed64(out, size.last_event);
@@ -69,16 +75,19 @@ std::optional<Subscription> FeedTable::Covering(
 }
 
 void FeedTable::Add(Subscription subscription) {
-  size_t n = LowerBound(subscription.prefix);
-  const auto is_known = [&] {
-    return n < subscriptions_.size() &&
-           subscriptions_[n].prefix == subscription.prefix;
-  };
-  if (!is_known() && subscriptions_.size() >= kMaxSubscriptions) {
+  const size_t n = LowerBound(subscription.prefix);
+  if (subscriptions_.size() >= kMaxSubscriptions &&
+      (n == subscriptions_.size() ||
+       subscriptions_[n].prefix != subscription.prefix)) {
     subscription.prefix.clear();
-    n = 0;
   }
-  if (is_known()) {
+  Insert(std::move(subscription));
+}
+
+void FeedTable::Insert(Subscription subscription) {
+  const size_t n = LowerBound(subscription.prefix);
+  if (n < subscriptions_.size() &&
+      subscriptions_[n].prefix == subscription.prefix) {
     subscriptions_[n].until =
         std::max(subscriptions_[n].until, subscription.until);
     return;
@@ -92,15 +101,112 @@ void FeedTable::Add(Subscription subscription) {
   FindOutermost();
 }
 
-bool FeedTable::Apply(const Trim& trim, Millis now, const FeedSize& size) {
-  std::erase_if(subscriptions_,
-                [now](const Subscription& s) { return s.until < now; });
+const NamedSubscription* FeedTable::FindNamed(absl::string_view name) const {
+  const auto found = absl::c_find_if(
+      named_, [name](const auto& one) { return one.info.name == name; });
+  return found == named_.end() ? nullptr : &*found;
+}
+
+bool FeedTable::MakeRoomForName() {
+  if (named_.size() < kMaxBackupNames) return true;
+  const auto oldest = absl::c_find_if(
+      named_, [](const NamedSubscription& one) { return !one.keeps_events; });
+  if (oldest == named_.end()) return false;
+  named_.erase(oldest);
+  return true;
+}
+
+absl::Status FeedTable::Apply(const HoldFeed& hold, Millis now, Version last) {
+  NamedSubscription before{.info = hold.info};
+  if (const NamedSubscription* const known = FindNamed(hold.info.name)) {
+    const bool own = known->holder_id == hold.holder_id;
+    if (own && hold.sequence <= known->sequence) return absl::OkStatus();
+    if (!own && hold.exclusive && known->lease_until > now) {
+      return absl::FailedPreconditionError(absl::StrCat(
+          "the name ", hold.info.name, " is held by ", known->info.holder));
+    }
+    if (known->info.prefix == hold.info.prefix) before = *known;
+    named_.erase(named_.begin() + (known - named_.data()));
+  }
+  if (!hold.forget) {
+    if (!MakeRoomForName()) {
+      return absl::FailedPreconditionError(absl::StrCat(
+          kMaxBackupNames,
+          " backups keep events already; end one with `kv739 backup forget`"));
+    }
+    NamedSubscription& named = named_.emplace_back(NamedSubscription{
+        hold.info, hold.holder_id, hold.sequence, now + hold.lease_ms,
+        /*keeps_events=*/hold.lifetime_ms != 0,
+        hold.saved.value_or(before.keeps_events ? before.saved : last),
+        now + hold.lifetime_ms});
+    named.info.began_unix_ms = before.info.began_unix_ms;
+    if (hold.info.point_unix_ms <= before.info.point_unix_ms) {
+      named.info.point_unix_ms = before.info.point_unix_ms;
+      named.info.chain_lost = hold.info.chain_lost || before.info.chain_lost;
+    }
+    // It has no time of its own, which watchers would rely on.
+    if (named.keeps_events) Insert({hold.info.prefix, last, 0});
+  }
+  DropExpiredSubscriptions(now);
+  return absl::OkStatus();
+}
+
+void FeedTable::DropExpiredSubscriptions(Millis now) {
+  std::erase_if(subscriptions_, [&](const Subscription& subscription) {
+    return subscription.until < now &&
+           absl::c_none_of(named_, [&](const NamedSubscription& one) {
+             return one.keeps_events && one.info.prefix == subscription.prefix;
+           });
+  });
   FindOutermost();
+}
+
+Version FeedTable::ExpireNamed(const Trim& trim, Millis now,
+                               const FeedSize& size) {
+  Version lowest = UINT64_MAX;
+  for (NamedSubscription& one : named_) {
+    if (!one.keeps_events) continue;
+    const auto unsaved = absl::c_partition_point(marks_, [&](const Mark& mark) {
+      return mark.size.last_event <= one.saved;
+    });
+    const FeedSize& saved =
+        unsaved == marks_.begin() ? trimmed_ : std::prev(unsaved)->size;
+    const bool too_large = trim.named_bytes != 0 &&
+                           size.bytes - saved.bytes > trim.named_bytes &&
+                           !KV739_PLANTED(B4_feed_has_no_bound);
+    if (too_large || one.until < now) {
+      one.keeps_events = false;
+      one.info.chain_lost = one.info.mode != BackupInfo::Mode::kOnce;
+    } else {
+      lowest = std::min(lowest, one.saved);
+    }
+  }
+  return lowest;
+}
+
+// Drops the older mark with the fewest bytes between its neighbours.
+void FeedTable::ThinOutMarks() {
+  if (marks_.size() <= kMaxFeedMarks || named_.empty()) return;
+  const auto span = [this](size_t n) {
+    return marks_[n + 1].size.bytes - marks_[n - 1].size.bytes;
+  };
+  size_t least = 1;
+  for (size_t n = 2; n < kMaxFeedMarks * 3 / 4; ++n) {
+    if (span(n) < span(least)) least = n;
+  }
+  marks_.erase(marks_.begin() + static_cast<ptrdiff_t>(least));
+}
+
+bool FeedTable::Apply(const Trim& trim, Millis now, const FeedSize& size) {
   if (BytesSinceTrim(size) > 0) marks_.push_back({size, now});
+  ThinOutMarks();
+  const Version saved = ExpireNamed(trim, now, size);
+  DropExpiredSubscriptions(now);
   const auto kept =
       std::find_if(marks_.begin(), marks_.end(), [&](const Mark& mark) {
-        return now - mark.at < trim.keep_ms &&
-               size.bytes - mark.size.bytes < trim.keep_bytes;
+        return mark.size.last_event > saved ||
+               (now - mark.at < trim.keep_ms &&
+                size.bytes - mark.size.bytes < trim.keep_bytes);
       });
   if (kept == marks_.begin()) return false;
   trimmed_ = std::prev(kept)->size;
@@ -109,7 +215,9 @@ bool FeedTable::Apply(const Trim& trim, Millis now, const FeedSize& size) {
 }
 
 std::string FeedTable::Encode() const {
-  std::string out(1, static_cast<char>(kFeedTableFormat));
+  std::string out(1, static_cast<char>(named_.empty() ? kFeedTableFormat
+                                                      : kNamedFeedTableFormat));
+  if (!named_.empty()) AppendFields(named_, &out);
   AppendFeedSize(trimmed_, &out);
   AppendVarint(&out, marks_.size());
   for (const Mark& mark : marks_) {
@@ -129,7 +237,10 @@ std::optional<FeedTable> FeedTable::Decode(absl::string_view bytes) {
   FeedTable table;
   uint8_t format = 0;
   uint64_t marks = 0;
-  if (!in.Byte(&format) || format != kFeedTableFormat ||
+  if (!in.Byte(&format) ||
+      (format == kNamedFeedTableFormat
+           ? !ReadFields(&in, &table.named_) || table.named_.empty()
+           : format != kFeedTableFormat) ||
       !ReadFeedSize(&in, &table.trimmed_) || !in.Varint(&marks) ||
       marks > in.rest().size()) {
     return std::nullopt;

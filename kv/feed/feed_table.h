@@ -8,6 +8,7 @@
 #include <string>
 #include <vector>
 
+#include "absl/status/status.h"
 #include "absl/strings/string_view.h"
 #include "kv/base/types.h"
 #include "kv/format/control.h"
@@ -33,6 +34,8 @@ class FeedTable {
   const std::vector<Subscription>& subscriptions() const {
     return subscriptions_;
   }
+  const std::vector<NamedSubscription>& named() const { return named_; }
+  const NamedSubscription* FindNamed(absl::string_view name) const;
   // Events up to this serial were deleted.
   Version trimmed() const { return trimmed_.last_event; }
   uint64_t StoredBytes(const FeedSize& size) const {
@@ -49,6 +52,9 @@ class FeedTable {
 
   // Adds or extends one. Beyond kMaxSubscriptions it takes the empty prefix.
   void Add(Subscription subscription);
+  // FAILED_PRECONDITION if another program holds the name, or there are too
+  // many. `last` is the group's last serial.
+  absl::Status Apply(const HoldFeed& hold, Millis now, Version last);
   // Returns whether trimmed() has risen.
   bool Apply(const Trim& trim, Millis now, const FeedSize& size);
 
@@ -64,9 +70,16 @@ class FeedTable {
 
   size_t LowerBound(absl::string_view prefix) const;
   void FindOutermost();
+  void Insert(Subscription subscription);
+  bool MakeRoomForName();
+  void DropExpiredSubscriptions(Millis now);
+  // Returns the lowest serial whose later events are still to be kept.
+  Version ExpireNamed(const Trim& trim, Millis now, const FeedSize& size);
+  void ThinOutMarks();
 
   std::vector<Subscription> subscriptions_;  // by prefix
   std::vector<uint32_t> outermost_;          // those that no other one covers
+  std::vector<NamedSubscription> named_;     // least recently used first
   FeedSize trimmed_;
   std::vector<Mark> marks_;  // oldest first
 };

@@ -36,6 +36,9 @@ class FeedWriter {
 
   void Add(Version serial, const FeedEvent& event, Batch* batch);
   void Subscribe(Subscription subscription);
+  absl::Status Apply(const HoldFeed& hold, Millis now, Version last) {
+    return ChangeTable().Apply(hold, now, last);
+  }
   void Apply(const Trim& trim, Millis now, Batch* batch);
 
   void WriteTo(Batch* batch) const;

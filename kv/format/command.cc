@@ -19,7 +19,7 @@ namespace {
 // Timed operations have weight and now after the stamp, then:
 //   kTimedStep    as kStep
 //   kTransaction, kDecide   as a write
-//   kControl      value
+//   kControl, kCountKeys    value
 constexpr uint8_t kFormat = 1;
 // A write as above, then: 1 if the key existed, else 0 [old value, if it did]
 constexpr uint8_t kFormatWithOldValue = 2;
@@ -53,7 +53,8 @@ constexpr ShortForm kShortForms[] = {
 
 bool HasValue(Op op) { return TakesSession(op) && !Removes(op); }
 bool IsChange(Op op) {
-  return op == Op::kDirectory || op == Op::kSlots || op == Op::kControl;
+  return op == Op::kDirectory || op == Op::kSlots || op == Op::kControl ||
+         op == Op::kCountKeys;
 }
 bool NamesAction(Op op) { return op == Op::kStep || op == Op::kTimedStep; }
 
@@ -136,7 +137,7 @@ uint8_t CommandFormat(const Command& c) {
   return c.old ? kFormatWithOldValue : kFormat;
 }
 
-bool DecodeFields(Reader* in, Command* c) {
+bool DecodeCommandFields(Reader* in, Command* c) {
   if (!in->Fixed64(&c->stamp)) return false;
   if (IsTimed(c->op) && !(in->Varint(&c->weight) && in->Varint(&c->now))) {
     return false;
@@ -160,6 +161,7 @@ bool DecodeFields(Reader* in, Command* c) {
     case Op::kDirectory:
     case Op::kSlots:
     case Op::kControl:
+    case Op::kCountKeys:
       return in->Bytes(&c->value);
     case Op::kAudit:
       return true;
@@ -283,7 +285,7 @@ absl::StatusOr<Command> DecodeCommand(absl::string_view bytes) {
   if (!in.Byte(&op)) return absl::InvalidArgumentError("truncated command");
   Command command;
   command.op = static_cast<Op>(op);
-  if (!DecodeFields(&in, &command) ||
+  if (!DecodeCommandFields(&in, &command) ||
       (format == kFormatWithOldValue && !DecodeOldValue(&in, &command)) ||
       (format == kFormatWithCaller && !DecodeCaller(&in, &command)) ||
       !in.done()) {

@@ -40,6 +40,8 @@ enum class Op : uint8_t {
   kTransaction = 14,  // `value` is a Transaction whose keys are all here
   kDecide = 15,       // `value` is a Decide, kv/format/control.h
   kControl = 16,      // `value` is a Control
+  // From feature level 6 on. `value` is a CountKeys; it changes no key.
+  kCountKeys = 17,
 };
 
 // What a key holds before a command.
@@ -163,7 +165,8 @@ struct ApplyResult {
   SessionId session = 0;  // kOpenSession
   // The value before, or as ActionRow::returns_new_value says; the value there
   // on kCompareFailed. Of a transaction: EncodeTransactionAnswer(). Of a
-  // Prepare: its PartOutcome, and `version` is the entry's index.
+  // Prepare: its PartOutcome, and `version` is the entry's index. Of
+  // kCountKeys: the command's value.
   std::string old_value;
 };
 

@@ -4,6 +4,8 @@
 
 #include <algorithm>
 
+#include "kv/base/fields.h"
+
 namespace kv739::kv {
 namespace {
 
@@ -46,6 +48,10 @@ struct ControlWriter {
   void operator()(const Trim& trim) const {
     AppendVarint(out, trim.keep_ms);
     AppendVarint(out, trim.keep_bytes);
+    if (trim.named_bytes != 0) AppendVarint(out, trim.named_bytes);
+  }
+  void operator()(const HasFields auto& entry) const {
+    AppendFields(entry, out);
   }
 };
 
@@ -71,7 +77,12 @@ struct ControlReader {
     return in->Bytes(&subscribe.prefix) && in->Varint(&subscribe.lifetime_ms);
   }
   bool operator()(Trim& trim) const {
-    return in->Varint(&trim.keep_ms) && in->Varint(&trim.keep_bytes);
+    return in->Varint(&trim.keep_ms) && in->Varint(&trim.keep_bytes) &&
+           (in->done() ||
+            (in->Varint(&trim.named_bytes) && trim.named_bytes != 0));
+  }
+  bool operator()(HasFields auto& entry) const {
+    return ReadFields(in, &entry);
   }
 };
 
@@ -215,6 +226,11 @@ std::string EncodeControl(const Control& control) {
   out.push_back(static_cast<char>(control.index()));
   std::visit(ControlWriter{&out}, control);
   return out;
+}
+
+bool IsEncodedFinish(absl::string_view control) {
+  return control.size() > 1 &&
+         static_cast<size_t>(control[1]) == Control(Finish()).index();
 }
 
 std::optional<Control> DecodeControl(absl::string_view bytes) {

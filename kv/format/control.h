@@ -13,6 +13,7 @@
 
 #include "absl/strings/string_view.h"
 #include "kv/base/coding.h"
+#include "kv/request/backup.h"
 #include "kv/request/transaction.h"
 #include "raft/types.h"
 
@@ -118,13 +119,31 @@ struct Subscribe {
 struct Trim {
   Millis keep_ms = 0;
   uint64_t keep_bytes = 0;
+  // From feature level 6 on: a named subscription that needs more than this
+  // loses its events. 0: no bound.
+  uint64_t named_bytes = 0;
+};
+
+// ---- backups ----
+
+// The value of Op::kCountKeys: these replicas count their keys as they are
+// after this entry.
+struct CountKeys {
+  ChecksumScope scope;
+  Millis now = 0;  // keys that are due by then do not count
+  std::vector<raft::NodeId> replicas;
+
+  static auto Fields(auto& self) {
+    return std::tie(self.scope, self.now, self.replicas);
+  }
 };
 
 // The position of each alternative is on disk.
-using Control =
-    std::variant<Tick, Expire, Prepare, Finish, Forget, Subscribe, Trim>;
+using Control = std::variant<Tick, Expire, Prepare, Finish, Forget, Subscribe,
+                             Trim, HoldFeed, RaiseFloor>;
 std::string EncodeControl(const Control& control);
 std::optional<Control> DecodeControl(absl::string_view bytes);
+bool IsEncodedFinish(absl::string_view control);
 
 }  // namespace kv739::kv
 

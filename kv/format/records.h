@@ -53,6 +53,7 @@ enum class MetaRecord : uint8_t {
   kFeedTable = 6,
   kFeedSize = 7,
   kOpenTransactions = 8,
+  kMapFloor = 9,  // from feature level 6 on
 };
 
 // Ids of sessions hold 24 bits of the group.

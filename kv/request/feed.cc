@@ -8,6 +8,10 @@ namespace kv739::kv {
 namespace {
 
 constexpr uint8_t kEventFormat = 1;
+// Flags of an answer.
+constexpr uint8_t kHasTopology = 1;
+constexpr uint8_t kHasMoreEvents = 2;
+constexpr uint8_t kClientsAreBusy = 4;
 
 void AppendTopology(const Topology& topology, std::string* out) {
   AppendFixed64(out, topology.generation);
@@ -88,6 +92,7 @@ std::string EncodeFeedRequest(const FeedRequest& request) {
   AppendVarint(&out, request.map_epoch);
   AppendFixed64(&out, request.after);
   AppendVarint(&out, request.arrival);
+  if (request.for_backup) out.push_back(1);
   return out;
 }
 
@@ -97,7 +102,9 @@ std::optional<FeedRequest> DecodeFeedRequest(absl::string_view bytes) {
   if (in.Enum(FeedRequest::Mode::kChanges, &request.mode) &&
       in.Bool(&request.exact) && in.Fixed64(&request.generation) &&
       in.Varint(&request.map_epoch) && in.Fixed64(&request.after) &&
-      in.Varint(&request.arrival) && in.done()) {
+      in.Varint(&request.arrival) &&
+      (in.done() || (in.Bool(&request.for_backup) && request.for_backup)) &&
+      in.done()) {
     return request;
   }
   return std::nullopt;
@@ -124,7 +131,10 @@ bool Topology::IsClosed(raft::GroupId id) const {
 void AppendFeedAnswer(const FeedAnswer& answer, std::string* out) {
   AppendVarint(out, answer.group.value());
   AppendVarint(out, answer.map_epoch);
-  out->push_back(answer.topology ? 1 : 0);
+  out->push_back(
+      static_cast<char>((answer.topology ? kHasTopology : 0) |
+                        (answer.more ? kHasMoreEvents : 0) |
+                        (answer.clients_busy ? kClientsAreBusy : 0)));
   if (answer.topology) AppendTopology(*answer.topology, out);
   AppendFixed64(out, answer.serial);
   AppendBytes(out, answer.served);
@@ -132,10 +142,15 @@ void AppendFeedAnswer(const FeedAnswer& answer, std::string* out) {
 }
 
 bool ReadFeedAnswer(Reader* in, FeedAnswer* out) {
-  bool has_topology = false;
-  return in->Varint(&out->group) && in->Varint(&out->map_epoch) &&
-         in->Bool(&has_topology) &&
-         (!has_topology || ReadTopology(in, &out->topology.emplace())) &&
+  uint8_t flags = 0;
+  if (!in->Varint(&out->group) || !in->Varint(&out->map_epoch) ||
+      !in->Byte(&flags) || flags >= 2 * kClientsAreBusy) {
+    return false;
+  }
+  out->more = (flags & kHasMoreEvents) != 0;
+  out->clients_busy = (flags & kClientsAreBusy) != 0;
+  return ((flags & kHasTopology) == 0 ||
+          ReadTopology(in, &out->topology.emplace())) &&
          in->Fixed64(&out->serial) && in->Bytes(&out->served) &&
          in->Varint(&out->slots_stamp);
 }

@@ -64,6 +64,9 @@ struct FeedRequest {
   Version after = 0;
   // Unless 0, the only event wanted is the kArrived of this move.
   uint64_t arrival = 0;
+  // Of a backup, from feature level 6 on. It has a subscription of its own, and
+  // reads all groups whatever the prefix is.
+  bool for_backup = false;
 };
 std::string EncodeFeedRequest(const FeedRequest& request);
 std::optional<FeedRequest> DecodeFeedRequest(absl::string_view bytes);
@@ -98,6 +101,9 @@ struct FeedAnswer {
   // changes when a slot leaves or arrives.
   std::string served;
   uint64_t slots_stamp = 0;
+  // Only for a backup.
+  bool more = false;          // the feed has further events
+  bool clients_busy = false;  // on the leader
 
   bool Serves(Slot slot) const {
     return slot / 8u < served.size() && (served[slot / 8] >> slot % 8 & 1) != 0;

@@ -12,7 +12,8 @@ constexpr uint8_t kStaleFlag = 1;
 constexpr uint8_t kWithoutValuesFlag = 2;  // a scan of keys, or a blind put
 constexpr uint8_t kAskersSessionFlag = 4;
 constexpr uint8_t kNarrowFlag =
-    8;  // a scan of one slot, or a watch of one group
+    8;  // a scan of one slot, or a request for one group
+constexpr uint8_t kRestoreFlag = 16;  // from feature level 6 on
 // Flags of a result.
 constexpr uint8_t kFoundFlag = 1;
 constexpr uint8_t kSwappedFlag = 2;
@@ -87,7 +88,7 @@ bool ReadScan(uint8_t flags, Reader* in, Request* request) {
          ReadVarint32(in, &scan.max_keys) && ReadVarint32(in, &scan.max_bytes);
 }
 
-bool ReadWatch(uint8_t flags, Reader* in, Request* request) {
+bool ReadForGroup(uint8_t flags, Reader* in, Request* request) {
   request->to_group = (flags & kNarrowFlag) != 0;
   return ReadString(in, &request->value) &&
          ReadVarint32(in, &request->wait_ms) &&
@@ -189,7 +190,9 @@ void AppendRequest(FrameType type, const Request& request,
   out->push_back(static_cast<char>(
       (request.stale ? kStaleFlag : 0) | (narrow ? kNarrowFlag : 0) |
       (without_values ? kWithoutValuesFlag : 0) |
+      (general && request.restore != 0 ? kRestoreFlag : 0) |
       (attempt.askers_session ? kAskersSessionFlag : 0)));
+  if (general && request.restore != 0) AppendVarint(out, request.restore);
   AppendVarint(out, attempt.tag);
   AppendVarint(out, attempt.timeout_ms);
   AppendBytes(out, attempt.asker);
@@ -209,7 +212,7 @@ void AppendRequest(FrameType type, const Request& request,
     if (!general) AppendVarint(out, request.options.Get(Option::kIfVersion));
   } else if (request.row().takes_value) {
     AppendBytes(out, request.value);
-    if (request.action != Action::kWatch) return;
+    if (!request.IsForGroup()) return;
     AppendVarint(out, request.wait_ms);
     if (request.to_group) AppendVarint(out, request.group.value());
   }
@@ -223,7 +226,9 @@ bool ReadRequest(FrameType type, Reader* in, Request* request,
   if (!in->Byte(&first) || !ReadAction(general, first, in, request) ||
       !in->Byte(&flags) ||
       flags > (kStaleFlag | kWithoutValuesFlag | kAskersSessionFlag |
-               (general ? kNarrowFlag : 0)) ||
+               (general ? kNarrowFlag | kRestoreFlag : 0)) ||
+      ((flags & kRestoreFlag) != 0 &&
+       (!in->Varint(&request->restore) || request->restore == 0)) ||
       !in->Varint(&attempt->tag) || !ReadVarint32(in, &attempt->timeout_ms) ||
       !in->Bytes(&attempt->asker) || !ReadString(in, &request->key)) {
     return false;
@@ -238,7 +243,7 @@ bool ReadRequest(FrameType type, Reader* in, Request* request,
   }
   request->stale = (flags & kStaleFlag) != 0;
   if (request->IsScan()) return ReadScan(flags, in, request);
-  if (request->action == Action::kWatch) return ReadWatch(flags, in, request);
+  if (request->IsForGroup()) return ReadForGroup(flags, in, request);
   if (!request->IsWrite()) {
     return !request->row().takes_value || ReadString(in, &request->value);
   }

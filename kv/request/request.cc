@@ -7,6 +7,7 @@
 #include "absl/strings/ascii.h"
 #include "absl/strings/escaping.h"
 #include "absl/strings/str_cat.h"
+#include "kv/request/backup.h"
 #include "kv/request/feed.h"
 #include "kv/request/transaction.h"
 
@@ -143,11 +144,18 @@ absl::Status Validate(const Request& request, const RequestLimits& limits) {
   if (request.stale && !request.IsRead()) {
     return InvalidRequest("only reads can be stale, not ", request.row().name);
   }
+  if (request.restore != 0 && !request.IsScan() && !request.IsTransaction()) {
+    return InvalidRequest("a restore does not use ", request.row().name);
+  }
   absl::Status status = ValidateStep(request, limits);
   if (!status.ok() || request.HasKey()) return status;
   if (request.IsScan()) return ValidateScan(*request.scan, limits);
   if (request.IsTransaction())
     return ValidateEncodedTransaction(request, limits);
+  if (request.action == Action::kBackup &&
+      (!request.to_group || !DecodeBackupRequest(request.value))) {
+    return InvalidRequest("malformed backup request");
+  }
   if (request.action != Action::kWatch) return status;
   if (!DecodeFeedRequest(request.value) || request.wait_ms > kMaxFeedWaitMs) {
     return InvalidRequest("malformed watch request");

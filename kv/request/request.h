@@ -46,6 +46,10 @@ struct Step {
     return row().kind == ActionRow::Kind::kRead ||
            row().kind == ActionRow::Kind::kWrite;
   }
+  // It is about a group's feed or state as a whole.
+  bool IsForGroup() const {
+    return action == Action::kWatch || action == Action::kBackup;
+  }
   bool IsConditional() const { return options.Has(Option::kIfVersion); }
   bool IsBlind() const { return options.Has(Option::kBlind); }
   // The lowest feature level at which a cluster can execute it.
@@ -60,8 +64,10 @@ struct Step {
 // kv/request/transaction.h and kv/request/feed.h.
 struct Request : Step {
   bool stale = false;     // a read that any replica may answer
-  bool to_group = false;  // a watch request for `group`, not for its key
+  bool to_group = false;  // of IsForGroup(): for `group`, not for its key
   uint32_t wait_ms = 0;   // how long a server may hold a watch request
+  // Of a scan or a transaction: the restore that it is part of; 0: none.
+  uint64_t restore = 0;
   // Makes a write take effect once; session 0: none. All writes of the session
   // below `floor` have been answered.
   SessionId session = 0;
@@ -93,7 +99,9 @@ struct Label {
   bool IsRead() const { return RowOf(action).role == Role::kReader; }
   bool IsConditional() const { return variant && !IsRead(); }
   // Its latency is mostly time without work.
-  bool IsLongPoll() const { return action == Action::kWatch; }
+  bool IsLongPoll() const {
+    return action == Action::kWatch || action == Action::kBackup;
+  }
   bool IsInternal() const {
     return RowOf(action).kind == ActionRow::Kind::kInternal;
   }

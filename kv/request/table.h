@@ -84,6 +84,7 @@ enum class Action : uint8_t {
   kWatch = 13,
   kControl = 14,
   kDecide = 15,
+  kBackup = 16,
 };
 
 struct ActionRow {
@@ -94,6 +95,7 @@ struct ActionRow {
     kSession,      // opens a session in a group
     kTransaction,  // the value is a Transaction, and the key its first key
     kWatch,        // the value is a FeedRequest, and the key its prefix
+    kBackup,       // the value is a BackupRequest; only in frames
     kInternal,     // made by servers only; no front end accepts it
   };
 
@@ -196,6 +198,12 @@ constexpr ActionRow Describe(Action action) {
               .role = Role::kNode,
               .takes_value = true,
               .level = kDataModelLevel};
+    case Action::kBackup:
+      return {.name = "backup",
+              .kind = ActionRow::Kind::kBackup,
+              .role = Role::kAdmin,
+              .takes_value = true,
+              .level = kBackupLevel};
   }
   return {};
 }

@@ -68,6 +68,14 @@ class SlotPageReader {
       handover.subscriptions.push_back(
           {one.prefix, one.until - std::min(one.until, point.clock)});
     }
+    for (const NamedSubscription& one : feed->named()) {
+      if (!one.keeps_events) continue;
+      handover.named.push_back(
+          {.info = one.info,
+           .holder_id = one.holder_id,
+           .sequence = one.sequence,
+           .lifetime_ms = one.until - std::min(one.until - 1, point.clock)});
+    }
     return absl::OkStatus();
   }
 

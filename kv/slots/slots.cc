@@ -8,6 +8,7 @@
 #include "absl/status/status.h"
 #include "absl/strings/str_cat.h"
 #include "kv/base/coding.h"
+#include "kv/base/fields.h"
 #include "kv/base/invariant.h"
 #include "kv/format/records.h"
 #include "raft/planted.h"
@@ -38,6 +39,8 @@ constexpr uint8_t kChangesFlag = 1;
 constexpr uint8_t kTakeOverFlag = 2;
 constexpr uint8_t kAttributesFlag = 4;
 constexpr uint8_t kHandoverFlag = 8;
+// In front of a handover's number of clocks, which is never this high.
+constexpr uint64_t kNamedSubscriptionsMark = kSlotCount + 1;
 
 // ---- parts of both forms ----
 
@@ -607,6 +610,10 @@ const SlotImport* SlotTable::FindImport(uint64_t move) const {
 
 void AppendHandover(const Handover& handover, std::string* out) {
   AppendFixed64(out, handover.fence_serial);
+  if (!handover.named.empty()) {
+    AppendVarint(out, kNamedSubscriptionsMark);
+    AppendFields(handover.named, out);
+  }
   AppendVarint(out, handover.clocks.size());
   for (const Millis clock : handover.clocks) AppendVarint(out, clock);
   AppendVarint(out, handover.subscriptions.size());
@@ -618,10 +625,13 @@ void AppendHandover(const Handover& handover, std::string* out) {
 
 bool ReadHandover(Reader* in, Handover* out) {
   uint64_t count = 0;
-  if (!in->Fixed64(&out->fence_serial) || !in->Varint(&count) ||
-      count > kSlotCount) {
+  if (!in->Fixed64(&out->fence_serial) || !in->Varint(&count)) return false;
+  if (count == kNamedSubscriptionsMark &&
+      (!ReadFields(in, &out->named) || out->named.empty() ||
+       !in->Varint(&count))) {
     return false;
   }
+  if (count > kSlotCount) return false;
   out->clocks.resize(count);
   for (Millis& clock : out->clocks) {
     if (!in->Varint(&clock)) return false;

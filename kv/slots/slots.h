@@ -158,6 +158,7 @@ struct Handover {
   Version fence_serial = 0;
   std::vector<Millis> clocks;  // of the move's slots, at the fence
   std::vector<Subscribe> subscriptions;
+  std::vector<HoldFeed> named = {};  // from feature level 6 on
 };
 void AppendHandover(const Handover& handover, std::string* out);
 bool ReadHandover(Reader* in, Handover* out);

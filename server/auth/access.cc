@@ -61,10 +61,12 @@ static absl::Status CheckTransactionRoles(const Principal& principal,
 absl::Status CheckRoles(const Principal& principal,
                         const kv::Request& request) {
   const Role role = request.row().role;
+  if (request.restore != 0) return CheckRole(principal, Role::kAdmin, "");
   switch (request.row().kind) {
     case kv::ActionRow::Kind::kRead:
     case kv::ActionRow::Kind::kWrite:
     case kv::ActionRow::Kind::kWatch:
+    case kv::ActionRow::Kind::kBackup:
     case kv::ActionRow::Kind::kInternal:
       return CheckRole(principal, role, request.key);
     case kv::ActionRow::Kind::kScan:

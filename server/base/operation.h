@@ -41,7 +41,8 @@ struct Operation : kv::Request {
   uint32_t weight = 1;  // kv::Command::weight
   // Of a read that had to wait: the group's clock at its first attempt.
   std::optional<kv::Millis> read_at;
-  uint64_t start_nanos = 0;  // Clock::MonotonicNanos() when it arrived
+  uint64_t map_epoch = UINT64_MAX;  // of the map by which it was checked
+  uint64_t start_nanos = 0;         // Clock::MonotonicNanos() when it arrived
   uint64_t deadline_nanos = UINT64_MAX;  // from then on nobody waits for it
 
   // A replica task made it, and gets its result (OwnRequests).

@@ -9,6 +9,7 @@
 #include "kv/request/frames.h"
 #include "kv/session_table.h"
 #include "raft/planted.h"
+#include "server/host/closed_keys.h"
 
 namespace kv739::server {
 namespace {
@@ -90,6 +91,21 @@ std::optional<kv::Result> CheckOperation(const HostOptions& options,
     kv::Result rejection = BelowLevel(map, levels, operation);
     rejection.group = operation.group;  // a forwarded call is retried there
     return rejection;
+  }
+  operation.map_epoch = map.epoch;
+  // A new cluster's map cannot say that it waits before it has its level.
+  const bool will_wait = options.await_restore && map.feature_level == 0;
+  if (will_wait || map.restore.ClosesKeys() || operation.restore != 0)
+      [[unlikely]] {
+    std::string why = WhyClosed(
+        map, will_wait ? kv::RestoreState{.awaited = true} : map.restore,
+        &operation);
+    if (!why.empty()) {
+      kv::Result rejection =
+          operation.Rejection(kv::Code::kUnavailable, std::move(why));
+      rejection.group = operation.group;
+      return rejection;
+    }
   }
   // Servers of the first release would not know the command.
   if (map.feature_level < 1) operation.options.Clear(kv::Option::kBlind);

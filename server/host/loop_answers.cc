@@ -82,7 +82,11 @@ void SendReplies(Turn& turn) {
 
 void AddClientTotals(const LoopStats& stats, ClientLoad::Totals* totals) {
   for (const kv::Label label : kv::AllLabels()) {
-    if (label.IsInternal() || label.IsLongPoll()) continue;
+    // Stale scans are what a backup copies with; it must not yield to itself.
+    if (label.IsInternal() || label.IsLongPoll() ||
+        label == kv::Label{kv::Action::kScan, /*variant=*/true}) {
+      continue;
+    }
     const DoublingHistogram& latency = stats.latency_us[label.index()];
     totals->latency_micros += latency.sum();
     for (uint64_t count : latency.counts()) totals->requests += count;

@@ -32,6 +32,7 @@ struct NodeMessage {
     kWaits =
         9,  // server/membership/wait_times.h: how long conditions have held
     kTransaction = 10,  // server/replica/transaction/transaction_message.h
+    kBackup = 11,       // server/replica/backup/checksum_message.h
   };
   Kind kind = Kind::kMap;
   std::string payload;

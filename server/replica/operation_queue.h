@@ -33,6 +33,19 @@ class OperationQueue {
     std::ranges::move(operations, std::back_inserter(operations_));
   }
 
+  // The others keep their order.
+  template <typename Predicate>
+  std::vector<Operation> TakeIf(Predicate wanted) {
+    const auto first = operations_.begin() + static_cast<ptrdiff_t>(taken_);
+    const auto some = std::stable_partition(
+        std::find_if(first, operations_.end(), wanted), operations_.end(),
+        [&wanted](const Operation& operation) { return !wanted(operation); });
+    std::vector<Operation> taken(std::make_move_iterator(some),
+                                 std::make_move_iterator(operations_.end()));
+    operations_.erase(some, operations_.end());
+    return taken;
+  }
+
   std::vector<Operation> Take(size_t most = SIZE_MAX) {
     if (taken_ == 0 && most >= size()) return std::exchange(operations_, {});
     const auto first = operations_.begin() + static_cast<ptrdiff_t>(taken_);

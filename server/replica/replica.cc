@@ -26,7 +26,7 @@ Replica::Replica(const HostOptions& options, HostedReplica hosted,
       gathered_(options.gather_from),
       lost_end_(hosted.lost_end) {
   versions_.Observe(machine_->last_version());
-  if (machine_->directory() != nullptr) TellDirectory();
+  TellDirectory();
 }
 
 absl::StatusOr<std::unique_ptr<Replica>> Replica::Create(
@@ -86,11 +86,15 @@ void Replica::Request(Operation operation, Turn& turn) {
     Refuse(operation, kv::Code::kUnavailable, snapshots_->fault(), turn);
     return;
   }
+  if (operation.map_epoch < map_floor_) [[unlikely]] {
+    return Refuse(operation, kv::Code::kUnavailable,
+                  "this server has not yet learned of a restore", turn);
+  }
   if (KV739_PLANTED(R1_scan_not_confirmed) && operation.IsScan()) {
     operation.stale = true;
   }
   if (operation.IsRead()) return RequestRead(std::move(operation), turn);
-  if (operation.row().role == Role::kReader) {
+  if (operation.row().role == Role::kReader || operation.IsForGroup()) {
     return TaskFor(operation).OnRequest(std::move(operation));
   }
   // It would take the key for its own.
@@ -381,6 +385,7 @@ absl::Status Replica::Finish(Turn& turn) {
 
 void Replica::RunTasks() {
   own_->RunCallbacks();
+  if (paused_by_ != nullptr) paused_by_->Wake();
   if (machine_->clock().set_at &&
       std::exchange(tasks_saw_, core_->applied()) != core_->applied()) {
     for (const auto& task : tasks_) task->OnProgress();
@@ -433,6 +438,13 @@ bool Replica::MayGather(Turn& turn) {
   return true;
 }
 
+std::vector<Operation> Replica::TakeFinishes() {
+  return requested_writes_.TakeIf([](const Operation& write) {
+    return write.action == kv::Action::kControl &&
+           kv::IsEncodedFinish(write.value);
+  });
+}
+
 absl::StatusOr<raft::LogPosition> Replica::ProposeWrites(
     const std::vector<Operation>& writes, bool reads_for_all, kv::Millis now) {
   std::vector<kv::Command> commands;
@@ -481,15 +493,27 @@ absl::StatusOr<raft::LogPosition> Replica::ProposeWrites(
 // They would have had to wait for the log anyway. And while many are in flight
 // a batch waits to be worth its while.
 void Replica::ProposeRequested(Turn& turn) {
-  if (requested_writes_.empty() || MayGather(turn)) return;
+  if (requested_writes_.empty()) return;
+  const bool paused = paused_by_ != nullptr && core_->IsLeader() &&
+                      (turn.now_nanos < pause_ends_nanos_ ||
+                       KV739_PLANTED(B4_pause_never_ends));
+  if (!paused && MayGather(turn)) return;
   const bool timed = timed_writes_wait_ || machine_->clock().has_expiries ||
                      core_->applied() < expiry_proposed_at_;
   if (timed && core_->IsLeader() && !Ready()) return;
   const bool reads_for_all = turn.reads_go_to_files && core_->IsLeader() &&
                              maps_->Get()->feature_level >= 1;
   std::vector<Operation> writes =
-      requested_writes_.Take(reads_for_all ? turn.keys_each : SIZE_MAX);
-  if (!requested_writes_.empty()) {
+      paused
+          ? TakeFinishes()
+          : requested_writes_.Take(reads_for_all ? turn.keys_each : SIZE_MAX);
+  if (paused) [[unlikely]] {
+    if (!requested_writes_.empty()) turn.WakeAt(pause_ends_nanos_);
+    if (writes.empty()) return;
+  } else if (paused_by_ != nullptr) [[unlikely]] {
+    std::exchange(paused_by_, nullptr)->Wake();
+  }
+  if (!paused && !requested_writes_.empty()) {
     turn.cut_short = true;
     std::erase_if(writes,
                   [&](Operation& write) { return turn.RefuseIfLate(write); });

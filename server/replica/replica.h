@@ -191,6 +191,8 @@ class Replica {
   absl::StatusOr<raft::LogPosition> ProposeWrites(
       const std::vector<Operation>& writes, bool reads_for_all, kv::Millis now);
   bool MayGather(Turn& turn);
+  // The writes that a pause lets through.
+  std::vector<Operation> TakeFinishes();
   void StartReads(Turn& turn);
   void TakeReady(Turn& turn);
   void OnSoftState(const raft::SoftState& soft, Turn& turn);
@@ -214,7 +216,8 @@ class Replica {
   void RefuseAll(std::vector<Operation> operations, const std::string& why,
                  Turn& turn);
   void RequestRead(Operation&& read, Turn& turn);
-  // Tells the node of a map that the directory has got.
+  // Tells the node of a map that the directory has got, and notes the oldest
+  // map that the state allows.
   void TellDirectory();
   void CheckTransfer();
   // Takes back the writes that tasks hold and that may proceed, or `all`.
@@ -291,6 +294,11 @@ class Replica {
   bool expiry_overloaded_ = false;
   raft::Index expiry_proposed_at_;  // next_expiry_ may not know of this entry
   kv::Millis last_stamped_ = 0;
+
+  // Of a leader, during the cut of a backup.
+  ReplicaTask* paused_by_ = nullptr;
+  uint64_t pause_ends_nanos_ = 0;
+  uint64_t map_floor_ = 0;  // the machine's
 
   TransferDone transfer_done_;
   uint32_t transfer_ticks_ = 0;  // since it was asked for

@@ -90,6 +90,7 @@ absl::Status Replica::ApplyCommitted(size_t* allowed, Turn& turn) {
 }
 
 void Replica::TellDirectory() {
+  map_floor_ = machine_->map_floor();
   if (machine_->directory() == directory_) return;
   directory_ = machine_->directory();
   maps_->Offer(directory_);

@@ -74,6 +74,8 @@ void Replica::RaiseLevel(const kv::ClusterMap& map,
   if (!raise) return;
   if (raise->level >= kv::kGenerationLevel)
     raise->generation = random_->Next() | 1;
+  raise->await_restore =
+      options_.await_restore && raise->level >= kv::kBackupLevel;
   directory->Send(*raise);
 }
 

@@ -3,6 +3,7 @@
 #ifndef KV739_SERVER_REPLICA_REPLICA_OPTIONS_H_
 #define KV739_SERVER_REPLICA_REPLICA_OPTIONS_H_
 
+#include <algorithm>
 #include <cstdint>
 #include <memory>
 
@@ -26,9 +27,13 @@ struct FeedOptions {
   uint64_t keep_bytes = 256 << 20;
   // The newest events, in the memory of a leader that has watchers.
   uint64_t memory_bytes = 8 << 20;
+  // What a group keeps for a backup, if a quarter of the free disk is no less.
+  uint64_t backup_bytes = uint64_t{8} << 30;
 
   kv::Millis trim_every_ms() const { return keep_ms / 10; }
-  uint64_t trim_every_bytes() const { return keep_bytes / 4; }
+  uint64_t trim_every_bytes() const {
+    return std::min(keep_bytes, backup_bytes) / 4;
+  }
   // A subscription outlasts its last request by at least `keep_ms`.
   kv::Millis renew_after_ms() const { return keep_ms / 3; }
   kv::Millis lifetime_ms() const {
@@ -48,6 +53,8 @@ struct HostOptions {
   uint32_t max_value_bytes = kv::kMaxValueBytes;
   // Keys of letters, digits and - _ . / only.
   bool portable_keys = false;
+  // A new cluster serves no key until it has been restored.
+  bool await_restore = false;
   KeeperOptions keeper;
   BalanceOptions balance;
   AuditOptions audit;

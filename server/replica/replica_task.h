@@ -107,6 +107,15 @@ class TaskContext {
   // Asks all tasks.
   bool MayFence(const kv::SlotExport& move);
 
+  // Until then, or until Resume(), the leader proposes no write but kv::Finish,
+  // and `task` gets Advance() in every turn.
+  void PauseWrites(ReplicaTask* task, uint64_t until_nanos);
+  void Resume();
+  // No other write was proposed since PauseWrites(), even if its time is over.
+  bool paused() const;
+  // All that was proposed is applied, and no task has work in other groups.
+  bool IsDrained() const;
+
   // Both take effect when the turn has ended, in the order of the calls.
   void Run(TaskPort::Priority priority, TaskPort::Job job);
   void Send(raft::NodeId to, NodeMessage message);
@@ -146,6 +155,8 @@ class ReplicaTask {
   virtual void OnBlocked(Operation /*request*/) {}
   // The destination is ready. False postpones the fence; it is asked again.
   virtual bool MayFence(const kv::SlotExport& /*move*/) { return true; }
+  // Of a leader: other groups have done all that this one has decided.
+  virtual bool IsDrained() const { return true; }
   // A message of TaskType::message. The payload has not been validated.
   virtual void OnMessage(raft::NodeId /*from*/, absl::string_view /*payload*/) {
   }

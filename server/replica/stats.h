@@ -10,6 +10,7 @@
 #include <string>
 #include <vector>
 
+#include "kv/request/named_subscription.h"
 #include "raft/core.h"
 #include "raft/types.h"
 #include "server/base/operation.h"
@@ -93,6 +94,15 @@ struct DataModelStats {
   uint64_t watch_waiters = 0;
 };
 
+// Counters start with the process.
+struct BackupStats {
+  std::vector<kv::BackupInfo> named;  // as this replica has applied them
+  // Of a leader.
+  uint64_t pauses = 0;
+  uint64_t paused_micros = 0;
+  uint64_t broken_pauses = 0;  // that ended by themselves
+};
+
 struct ReplicaStats {
   raft::GroupId group;
   raft::CoreStatus core;
@@ -126,6 +136,7 @@ struct ReplicaStats {
   // Incoming moves that are cut over, and that the cluster map still lists.
   std::vector<uint64_t> taken_moves;
   DataModelStats data_model;
+  BackupStats backup;
   bool resting = false;  // quiet, and without duties: no work per tick
 };
 

@@ -167,6 +167,24 @@ bool TaskContext::MayFence(const kv::SlotExport& move) {
   });
 }
 
+void TaskContext::PauseWrites(ReplicaTask* task, uint64_t until_nanos) {
+  replica_.paused_by_ = task;
+  replica_.pause_ends_nanos_ = until_nanos;
+}
+
+void TaskContext::Resume() {
+  replica_.paused_by_ = nullptr;
+  replica_.tasks_requested_ = true;
+}
+
+bool TaskContext::paused() const { return replica_.paused_by_ != nullptr; }
+
+bool TaskContext::IsDrained() const {
+  return core().applied() == core().last_index() &&
+         absl::c_all_of(replica_.tasks_,
+                        [](const auto& task) { return task->IsDrained(); });
+}
+
 void TaskContext::TransferLeadership(raft::NodeId to) {
   replica_.loop_->CheckOwner();
   replica_.core_->TransferLeadership(to).IgnoreError();

@@ -5,6 +5,7 @@
 
 #include "kv/base/coding.h"
 #include "server/replica/audit/audit_task.h"
+#include "server/replica/backup/backup_task.h"
 #include "server/replica/expiry/expiry_task.h"
 #include "server/replica/feed/feed_task.h"
 #include "server/replica/move/move_task.h"
@@ -14,7 +15,8 @@ namespace kv739::server {
 
 absl::Span<const TaskType* const> TaskTypes() {
   static constexpr const TaskType* kTypes[] = {
-      &kAuditTask, &kMoveTask, &kExpiryTask, &kTransactionTask, &kFeedTask,
+      &kAuditTask,       &kMoveTask, &kExpiryTask,
+      &kTransactionTask, &kFeedTask, &kBackupTask,
   };
   return kTypes;
 }

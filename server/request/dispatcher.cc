@@ -2,9 +2,24 @@
 
 #include <utility>
 
+#include "absl/strings/str_cat.h"
+#include "kv/request/backup.h"
 #include "server/auth/session_caller.h"
 
 namespace kv739::server {
+namespace {
+
+void NoteBackupRequest(const Access& access, const Sender& sender,
+                       const kv::Request& request) {
+  const auto decoded = kv::DecodeBackupRequest(request.value);
+  const std::string what = decoded ? kv::DescribeForAudit(*decoded) : "";
+  if (what.empty()) return;
+  access.Note(sender.asker.caller, sender.asker.from, request.row().name,
+              absl::StrCat("group ", request.group.value(), ": ", what),
+              absl::OkStatus());
+}
+
+}  // namespace
 
 void Dispatcher::Start(SubmitLocally submit) {
   submit_ = std::move(submit);
@@ -59,6 +74,9 @@ std::optional<kv::Result> Dispatcher::Add(const Sender& sender,
   if (rejection) {
     rejection->tag = operation.tag;
   } else {
+    if (operation.action == kv::Action::kBackup) [[unlikely]] {
+      NoteBackupRequest(*access_, sender, operation);
+    }
     operation.session_caller = sender.in_sessions;
     batch->operations_.push_back(std::move(operation));
   }

@@ -13,6 +13,7 @@
 #include "absl/container/flat_hash_set.h"
 #include "absl/strings/str_cat.h"
 #include "raft/planted.h"
+#include "server/membership/directory_client.h"
 #include "server/replica/feed/recent_events.h"
 #include "server/replica/feed/watch_interests.h"
 #include "server/replica/feed/watch_waiters.h"
@@ -69,6 +70,7 @@ class FeedTask final : public ReplicaTask {
                        kv::OnlySlotOf(context_.map()->slot_function,
                                       operation.key, feed.exact),
                        feed.arrival};
+    if (feed.for_backup) request->filter.slot.reset();
     request->searched = feed.after;
     last_request_nanos_ = context_.turn().now_nanos;
     request->until_nanos =
@@ -208,8 +210,23 @@ class FeedTask final : public ReplicaTask {
     }
     trimming_ = true;
     trimmed_at_ = context_.now();
-    context_.Propose(kv::Trim{options.keep_ms, options.keep_bytes}, 1,
-                     [this](const kv::Result& /*any*/) { trimming_ = false; });
+    context_.Propose(
+        kv::Trim{options.keep_ms, options.keep_bytes, NamedBytes()}, 1,
+        [this](const kv::Result& /*any*/) { trimming_ = false; });
+  }
+
+  // A name proves that the cluster has the feature level for this bound.
+  uint64_t NamedBytes() const {
+    const kv::FeedTable& table = feed().table();
+    if (table.named().empty()) return 0;
+    const uint64_t most = context_.options().feed.backup_bytes;
+    const ServerSpace disk =
+        context_.directory().rooms().ServerOf(context_.options().self).disk;
+    if (disk.reserve == 0 && disk.free == 0) return most;  // unknown
+    const uint64_t room =
+        static_cast<uint64_t>(std::max<int64_t>(disk.free, 0)) +
+        table.StoredBytes(feed().size());
+    return std::clamp<uint64_t>(room / 4, 1, most);
   }
 
   // ---- requests ----
@@ -320,7 +337,8 @@ class FeedTask final : public ReplicaTask {
     const auto covering = feed().table().Covering(request.filter.prefix);
     if (request.feed.after < (covering ? covering->since : last_version()))
       return false;
-    if (!IsFresh(covering) && renewing_.insert(request.filter.prefix).second) {
+    if (!request.feed.for_backup && !IsFresh(covering) &&
+        renewing_.insert(request.filter.prefix).second) {
       context_.Propose(
           SubscriptionFor(request), 1,
           [this, prefix = request.filter.prefix](const kv::Result& /*any*/) {
@@ -420,7 +438,8 @@ class FeedTask final : public ReplicaTask {
   void AnswerPage(Request request, const kv::FeedPage& page) {
     const kv::FeedFilter& filter = request->filter;
     if (filter.arrival == 0 || page.complete()) {
-      return Answer(std::move(request), {.serial = page.serial()},
+      const bool more = request->feed.for_backup && page.complete();
+      return Answer(std::move(request), {.serial = page.serial(), .more = more},
                     page.events());
     }
     const std::shared_ptr<const kv::SlotTable> table =
@@ -441,6 +460,8 @@ class FeedTask final : public ReplicaTask {
               absl::string_view events = "") {
     answer.group = context_.group();
     answer.map_epoch = map_epoch_;
+    answer.clients_busy =
+        request->feed.for_backup && context_.turn().clients_busy;
     if (request->feed.map_epoch < topology_epoch_) answer.topology = topology_;
     kv::Result result;
     kv::AppendFeedAnswer(answer, &result.value);

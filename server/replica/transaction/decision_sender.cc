@@ -1,5 +1,6 @@
 #include "server/replica/transaction/decision_sender.h"
 
+#include <algorithm>
 #include <iterator>
 #include <utility>
 
@@ -40,6 +41,14 @@ void DecisionSender::OnFinished(raft::GroupId from,
   std::erase_if(found->second.writers, [from](const kv::Participant& writer) {
     return writer.group == from;
   });
+}
+
+bool DecisionSender::AllFinished() const {
+  const auto& decisions = context_.open().decisions();
+  return decisions.upper_bound(newest_) == decisions.end() &&
+         std::ranges::all_of(unconfirmed_, [](const auto& decision) {
+           return decision.second.writers.empty();
+         });
 }
 
 void DecisionSender::Tick() {

@@ -19,6 +19,8 @@ class DecisionSender {
   void SendNew();
   void OnFinished(raft::GroupId from, const kv::TransactionId& id);
   void Tick();
+  // All participants have confirmed every decision that is applied.
+  bool AllFinished() const;
   // The term has ended.
   void Reset();
 

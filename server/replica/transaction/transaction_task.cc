@@ -94,6 +94,10 @@ class TransactionTask final : public ReplicaTask {
            !(decides && kv::FencesLastSlots(table, move));
   }
 
+  bool IsDrained() const override {
+    return decisions_.AllFinished() || KV739_PLANTED(B1_decisions_not_finished);
+  }
+
   void OnRoleChanged(bool leads) override {
     if (leads) return;
     context_.locks().CancelAll();

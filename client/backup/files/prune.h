@@ -1,0 +1,35 @@
+// Removes old chains from a backup.
+#ifndef KV739_CLIENT_BACKUP_FILES_PRUNE_H_
+#define KV739_CLIENT_BACKUP_FILES_PRUNE_H_
+
+#include <cstdint>
+#include <string>
+#include <vector>
+
+#include "absl/status/statusor.h"
+#include "client/backup/files/repository.h"
+
+namespace kv739::backup {
+
+struct PruneOptions {
+  uint64_t now_unix_ms = 0;
+  uint64_t keep_ms = 0;  // every moment since then stays restorable
+  bool dry_run = false;
+};
+
+struct PruneResult {
+  std::vector<std::string> chains;  // that were removed
+  uint64_t files = 0;  // also leftovers of runs that crashed a day ago or more
+  uint64_t bytes = 0;
+  uint64_t kept_chains = 0;
+};
+
+// Removes whole chains, manifests first and the newest of them first. For each
+// name, it never removes the newest chain whose files matched the replicas, nor
+// a chain that is newer than that one and may still be written.
+absl::StatusOr<PruneResult> Prune(Repository* repository,
+                                  const PruneOptions& options);
+
+}  // namespace kv739::backup
+
+#endif  // KV739_CLIENT_BACKUP_FILES_PRUNE_H_

@@ -1,0 +1,49 @@
+// Where a backup's files are: a directory or a bucket. Files are written once.
+// Calls block. Not thread-safe.
+//
+// Names are relative, consist of a-z 0-9 . _ - and have at most one slash.
+// Errors name the file and say what to do. UNAVAILABLE: trying again later may
+// help. NOT_FOUND: no such file. RESOURCE_EXHAUSTED: the storage is full.
+// PERMISSION_DENIED: credentials or file modes.
+#ifndef KV739_CLIENT_BACKUP_STORAGE_H_
+#define KV739_CLIENT_BACKUP_STORAGE_H_
+
+#include <cstdint>
+#include <string>
+#include <vector>
+
+#include "absl/status/status.h"
+#include "absl/status/statusor.h"
+#include "absl/strings/string_view.h"
+
+namespace kv739::backup {
+
+inline constexpr uint64_t kMaxFileBytes = 64 << 20;
+
+struct StoredFile {
+  std::string name;
+  uint64_t bytes = 0;
+  bool operator==(const StoredFile&) const = default;
+};
+
+class Storage {
+ public:
+  virtual ~Storage() = default;
+
+  // Durable on return. After a crash the file is whole or absent.
+  virtual absl::Status Put(const std::string& name,
+                           absl::string_view bytes) = 0;
+  // DATA_LOSS if it is larger than kMaxFileBytes.
+  virtual absl::StatusOr<std::string> Get(const std::string& name) = 0;
+  // All files, sorted by name, also those that are no backup's. What a crashed
+  // Put() left ends in ".tmp". Empty if the directory does not exist.
+  virtual absl::StatusOr<std::vector<StoredFile>> List() = 0;
+  // OK if there is no such file.
+  virtual absl::Status Delete(const std::string& name) = 0;
+  // For messages. It has no credentials.
+  virtual std::string url() const = 0;
+};
+
+}  // namespace kv739::backup
+
+#endif  // KV739_CLIENT_BACKUP_STORAGE_H_

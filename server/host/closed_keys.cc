@@ -1,0 +1,93 @@
+#include "server/host/closed_keys.h"
+
+#include <algorithm>
+#include <optional>
+#include <vector>
+
+#include "absl/algorithm/container.h"
+#include "absl/strings/match.h"
+#include "absl/strings/str_cat.h"
+#include "kv/request/transaction.h"
+
+namespace kv739::server {
+namespace {
+
+constexpr char kAwaitsRestore[] =
+    "the cluster is waiting to be restored: run `kv739 restore URL`";
+constexpr char kBeingRestored[] =
+    "these keys are being restored; see `kv739 status`";
+
+std::string SlotWasLost(uint32_t slot) {
+  return absl::StrCat("the keys of slot ", slot,
+                      " were lost with their group: run `kv739 restore URL "
+                      "--slots lost` or `kv739 recover open`");
+}
+
+std::string WhyKeyIsClosed(const kv::ClusterMap& map,
+                           const kv::RestoreState& state,
+                           absl::string_view key) {
+  const kv::Slot slot = map.SlotOf(key);
+  if (state.running && absl::StartsWith(key, state.running->prefix) &&
+      (state.running->slots.empty() ||
+       absl::c_binary_search(state.running->slots, slot))) {
+    return kBeingRestored;
+  }
+  return absl::c_binary_search(state.lost_slots, slot) ? SlotWasLost(slot) : "";
+}
+
+// True if the scan's first slot is one of `slots`.
+bool StopBefore(const std::vector<kv::Slot>& slots, kv::ScanRequest* scan) {
+  const auto next = absl::c_lower_bound(slots, scan->slot);
+  if (next == slots.end()) return false;
+  scan->end_slot = std::min<uint32_t>(scan->end_slot, *next);
+  return *next == scan->slot;
+}
+
+std::string WhyScanIsClosed(const kv::RestoreState& state,
+                            kv::ScanRequest* scan) {
+  const std::optional<kv::Restore>& running = state.running;
+  if (running &&
+      (absl::StartsWith(scan->prefix, running->prefix) ||
+       absl::StartsWith(running->prefix, scan->prefix)) &&
+      (running->slots.empty() || StopBefore(running->slots, scan))) {
+    return kBeingRestored;
+  }
+  return StopBefore(state.lost_slots, scan) ? SlotWasLost(scan->slot) : "";
+}
+
+std::string WhyTransactionIsClosed(const kv::ClusterMap& map,
+                                   const kv::RestoreState& state,
+                                   const kv::Transaction& transaction) {
+  std::string why;
+  for (const kv::Comparison& comparison : transaction.comparisons) {
+    if (why.empty()) why = WhyKeyIsClosed(map, state, comparison.key);
+  }
+  for (const std::vector<kv::Step>& steps : transaction.branches) {
+    for (const kv::Step& step : steps) {
+      if (why.empty()) why = WhyKeyIsClosed(map, state, step.key);
+    }
+  }
+  return why;
+}
+
+}  // namespace
+
+std::string WhyClosed(const kv::ClusterMap& map, const kv::RestoreState& state,
+                      Operation* operation) {
+  if (operation->restore != 0) {
+    return state.running && state.running->id == operation->restore
+               ? ""
+               : "this restore is not in progress";
+  }
+  if (!operation->HasKey() && !operation->IsScan() &&
+      !operation->IsTransaction()) {
+    return "";
+  }
+  if (state.awaited) return state.running ? kBeingRestored : kAwaitsRestore;
+  if (operation->HasKey()) return WhyKeyIsClosed(map, state, operation->key);
+  if (operation->IsScan()) return WhyScanIsClosed(state, operation->scan.get());
+  return WhyTransactionIsClosed(map, state,
+                                *kv::DecodeTransaction(operation->value));
+}
+
+}  // namespace kv739::server

@@ -1,0 +1,258 @@
+#include "server/replica/backup/backup_task.h"
+
+#include <algorithm>
+#include <utility>
+#include <variant>
+
+#include "absl/algorithm/container.h"
+#include "absl/strings/str_cat.h"
+#include "kv/base/fields.h"
+#include "kv/directory/field_codec.h"
+#include "server/membership/directory_client.h"
+#include "server/replica/backup/backup_reply.h"
+#include "server/replica/backup/cut_leader.h"
+#include "server/replica/backup/key_counter.h"
+
+namespace kv739::server {
+namespace {
+
+constexpr size_t kMaxBackupEntries = 256;  // that wait to be applied
+
+std::vector<kv::ClusterFacts::Server> DescribeDisks(const kv::ClusterMap& map,
+                                                    const RoomReports& rooms) {
+  std::vector<kv::ClusterFacts::Server> servers;
+  for (const kv::NodeInfo& node : map.nodes) {
+    const ServerSpace disk = rooms.ServerOf(node.id).disk;
+    if (disk.free == 0 && disk.reserve == 0) continue;  // unknown
+    kv::ClusterFacts::Server& server = servers.emplace_back();
+    server.address = node.address.ToString();
+    server.free_bytes = std::max<int64_t>(SlotCapacity(disk), 0);
+    for (const kv::GroupInfo& group : map.groups) {
+      if (absl::c_binary_search(group.members, node.id)) {
+        server.groups.push_back(group.id);
+      }
+    }
+  }
+  return servers;
+}
+
+class BackupTask final : public ReplicaTask {
+ public:
+  explicit BackupTask(TaskContext context)
+      : context_(context), cuts_(context, this), counter_(context) {}
+
+  void OnRequest(Operation request) override {
+    if (stopped_ || !context_.ready()) {
+      return context_.Answer(
+          request, kv::Failure(kv::Code::kUnavailable,
+                               "the group's leader is not ready yet"));
+    }
+    if (entries_ >= kMaxBackupEntries) {
+      return context_.Answer(
+          request,
+          kv::Failure(kv::Code::kOverloaded, "too many backup requests wait"));
+    }
+    std::visit([&](const auto& asked) { Serve(std::move(request), asked); },
+               *kv::DecodeBackupRequest(request.value));
+  }
+
+  void OnApplied(const kv::ApplyResult& result) override {
+    auto entry = kv::DecodeFields<kv::CountKeys>(result.old_value);
+    if (!entry) return;
+    cuts_.OnCountApplied(*entry);
+    counter_.OnApplied(*std::move(entry));
+  }
+  void OnMessage(raft::NodeId from, absl::string_view payload) override {
+    if (const auto message = DecodeChecksumMessage(payload)) {
+      counter_.OnMessage(from, *message);
+    }
+  }
+
+  void Tick() override {
+    if (cuts_.busy()) Wake();
+    counter_.Tick();
+  }
+  void Advance() override { cuts_.Advance(); }
+  void OnRoleChanged(bool leads) override {
+    if (!leads) cuts_.Reset();
+  }
+  void Stop() override {
+    stopped_ = true;
+    cuts_.Reset();
+  }
+  bool Busy() const override { return cuts_.busy() || counter_.busy(); }
+
+  void AddStats(ReplicaStats* stats) const override {
+    stats->backup.named = Backups();
+    cuts_.AddStats(&stats->backup);
+  }
+
+ private:
+  using Then = absl::AnyInvocable<void(Operation&, const kv::Result&)>;
+
+  const kv::FeedTable& feed() const {
+    return context_.machine().feed().table();
+  }
+
+  std::vector<kv::BackupInfo> Backups() const {
+    std::vector<kv::BackupInfo> backups;
+    for (const kv::NamedSubscription& one : feed().named()) {
+      backups.push_back(one.info);
+    }
+    return backups;
+  }
+
+  // Calls `then` if the entry or the read index succeeds or is rejected.
+  TaskContext::Done Continue(Operation request, Then then) {
+    ++entries_;
+    return [this, request = std::move(request),
+            then = std::move(then)](kv::Result result) mutable {
+      --entries_;
+      if (result.ok() || result.code == kv::Code::kRefused) {
+        return then(request, result);
+      }
+      FailBackupRequest(context_, request, std::move(result));
+    };
+  }
+
+  void Serve(Operation request, const kv::CutRound& round) {
+    cuts_.OnRound(std::move(request), round);
+  }
+
+  void Serve(Operation request, const kv::AskChecksums& ask) {
+    const raft::Configuration& voters = context_.machine().configuration();
+    ReplyToBackup(context_, request,
+                  {.checksums = counter_.Collect(ask.at),
+                   .voters = static_cast<uint32_t>(voters.voters.size())});
+  }
+
+  void Serve(Operation request, const kv::HoldFeed& hold) {
+    auto then = [this, name = hold.info.name](Operation& asked,
+                                              const kv::Result& result) {
+      const kv::NamedSubscription* const held = feed().FindNamed(name);
+      ReplyToBackup(context_, asked,
+                    {.rejection = result.ok() ? "" : result.message,
+                     .holder_sequence = held != nullptr ? held->sequence : 0});
+    };
+    context_.Propose(hold, 1, Continue(std::move(request), std::move(then)));
+  }
+
+  void Serve(Operation request, const kv::RaiseFloor& floor) {
+    // An epoch that does not exist would close the group for good.
+    if (floor.map_epoch > context_.map()->epoch) {
+      return context_.Answer(
+          request, kv::Failure(kv::Code::kUnavailable,
+                               "the leader's cluster map is out of date"));
+    }
+    auto then = [this](Operation& asked, const kv::Result& /*result*/) {
+      ReplyToBackup(context_, asked, {});
+    };
+    context_.Propose(floor, 1, Continue(std::move(request), then));
+  }
+
+  // ---- group 0 ----
+
+  bool HasDirectory(Operation& request) {
+    if (context_.machine().directory() != nullptr) return true;
+    ReplyToBackup(context_, request, {"only group 0 has the cluster metadata"});
+    return false;
+  }
+
+  void Serve(Operation request, const kv::DescribeCluster& /*describe*/) {
+    if (!HasDirectory(request)) return;
+    context_.ConfirmLeadership(Continue(
+        std::move(request), [this](Operation& asked, const kv::Result& /*ok*/) {
+          ReplyToBackup(context_, asked, {.facts = Facts()});
+        }));
+  }
+
+  void Serve(Operation request, const kv::ChangeRestore& change) {
+    if (HasDirectory(request)) Change(std::move(request), change);
+  }
+
+  void Serve(Operation request, const kv::RestoreToken& restored) {
+    if (!HasDirectory(request)) return;
+    kv::SetToken change;
+    kv::Reader in(restored.encoded);
+    if (!kv::ReadToken(&in, &change.token) || !in.done()) {
+      return ReplyToBackup(context_, request, {"malformed token"});
+    }
+    for (const kv::AccessToken& token :
+         context_.machine().directory()->tokens) {
+      if (token.name != change.token.name || token == change.token) continue;
+      return ReplyToBackup(
+          context_, request,
+          {absl::StrCat("another token is named ", token.name)});
+    }
+    Change(std::move(request), change);
+  }
+
+  // Answers if the metadata has the change or rejects it.
+  bool AnswerIfSettled(Operation& request, const kv::DirectoryChange& change) {
+    const auto before = context_.machine().directory();
+    const absl::StatusOr<kv::ClusterMap> after =
+        kv::ApplyDirectoryChange(before.get(), change);
+    if (after.ok() && after->epoch != before->epoch) return false;
+    ReplyToBackup(
+        context_, request,
+        {.rejection = std::string(after.status().message()), .facts = Facts()});
+    return true;
+  }
+
+  void Change(Operation request, const kv::DirectoryChange& change) {
+    const auto at =
+        context_.Propose(kv::Op::kDirectory, kv::EncodeDirectoryChange(change));
+    auto then = [this, change](Operation& asked, const kv::Result& /*ok*/) {
+      if (AnswerIfSettled(asked, change)) return;
+      context_.Answer(asked, kv::Failure(kv::Code::kUnavailable,
+                                         "the change was not committed"));
+    };
+    if (!at.ok()) {
+      return context_.Answer(request,
+                             kv::Failure(kv::Code::kUnavailable,
+                                         std::string(at.status().message())));
+    }
+    // The tick is applied after the change.
+    context_.Propose(kv::Tick(), 1,
+                     Continue(std::move(request), std::move(then)));
+  }
+
+  kv::ClusterFacts Facts() const {
+    const auto map = context_.machine().directory();
+    const HostOptions& options = context_.options();
+    kv::ClusterFacts facts{
+        .map_epoch = map->epoch,
+        .generation = map->generation,
+        .function = map->slot_function,
+        .owners = map->slots,
+        .restore = map->restore,
+        .backups = Backups(),
+        .max_key_bytes = options.max_key_bytes,
+        .max_value_bytes = options.max_value_bytes,
+        .portable_keys = options.portable_keys,
+        .servers = DescribeDisks(*map, context_.directory().rooms())};
+    for (const kv::GroupInfo& group : map->groups) {
+      if (group.state != kv::GroupState::kForming) {
+        facts.groups.push_back(group.id);
+      }
+    }
+    for (const kv::AccessToken& token : map->tokens) {
+      kv::AppendToken(&facts.tokens.emplace_back(), token);
+    }
+    return facts;
+  }
+
+  TaskContext context_;
+  CutLeader cuts_;
+  KeyCounter counter_;
+  size_t entries_ = 0;
+  bool stopped_ = false;
+};
+
+}  // namespace
+
+const TaskType kBackupTask{NewTask<BackupTask>, kv::Op::kCountKeys,
+                           NodeMessage::Kind::kBackup,
+                           kv::ActionRow::Kind::kBackup};
+
+}  // namespace kv739::server
