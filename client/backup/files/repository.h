@@ -33,6 +33,8 @@ struct Catalog {
   uint64_t HighestNumber() const;  // 0 without files
   // The manifest with the highest number of each chain; newest chain first.
   std::vector<FileName> LastManifests() const;
+  // The restore points of all chains, by date; the oldest first.
+  std::vector<FileName> Points() const;
 };
 
 // A chain up to one of its manifests.
@@ -58,9 +60,11 @@ struct PointChoice {
   // The last manifest of the newest chain that has a point, even without a cut.
   bool loose = false;
 };
-// The newest point by default. NOT_FOUND gives the first and the last point and
-// the gaps. A date within a gap or after the last point is rejected too, unless
-// a point lies less than a minute before it.
+// The newest point by default. For a date, the last point not after it, however
+// much older that is: the caller should show its date. NOT_FOUND, with the
+// first and the last point and the gaps, for an unknown number, and for a date
+// before the first point or more than a minute after the last. DATA_LOSS if the
+// point that would be chosen has a notice, but its manifest is missing.
 absl::StatusOr<FileName> ChoosePoint(const Catalog& catalog,
                                      const PointChoice& choice);
 
