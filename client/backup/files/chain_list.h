@@ -29,6 +29,7 @@ struct ChainInfo {
   std::string name;  // of the named subscription
   std::string prefix;
   uint64_t generation = 0;
+  kv::SlotFunction function = kv::SlotFunction::kHash;
   // The date of the last cut at which the files matched the replicas.
   std::optional<uint64_t> verified_unix_ms;
 };

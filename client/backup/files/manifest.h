@@ -132,6 +132,9 @@ struct FileName {
 };
 // Such as 20261226t120000z-1a2b3c4d; they sort by date.
 std::string NewChainName(uint64_t unix_ms, uint32_t random);
+// When the chain began, to the second. None unless NewChainName() made the
+// name.
+std::optional<uint64_t> ChainDate(absl::string_view chain);
 // RFC 3339 in UTC, with milliseconds.
 std::string FormatDate(uint64_t unix_ms);
 

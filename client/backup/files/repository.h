@@ -7,8 +7,10 @@
 #define KV739_CLIENT_BACKUP_FILES_REPOSITORY_H_
 
 #include <cstdint>
+#include <functional>
 #include <optional>
 #include <string>
+#include <tuple>
 #include <utility>
 #include <vector>
 
@@ -20,6 +22,9 @@
 
 namespace kv739::backup {
 
+// Whether the error is one of the three above. Other files may be readable.
+bool IsFileProblem(const absl::Status& status);
+
 // One listing of the storage.
 struct Catalog {
   struct File {
@@ -29,12 +34,41 @@ struct Catalog {
   std::vector<File> files;             // by name
   std::vector<std::string> temporary;  // left by a crash
   std::vector<std::string> foreign;    // no backup's
+  // The files of chains that have a PruneMarker(). They are no backup anymore.
+  std::vector<StoredFile> pruned;
+
+  static Catalog FromListing(const std::vector<StoredFile>& listing);
 
   uint64_t HighestNumber() const;  // 0 without files
   // The manifest with the highest number of each chain; newest chain first.
   std::vector<FileName> LastManifests() const;
   // The restore points of all chains, by date; the oldest first.
   std::vector<FileName> Points() const;
+  // The notices that no manifest of their chain has followed.
+  std::vector<FileName> LoneNotices() const;
+  // Dates decide only between chains that were written at the same time, so a
+  // clock that was set back hides no point.
+  std::optional<FileName> Newest(const std::vector<FileName>& points) const;
+};
+
+absl::string_view FolderOf(absl::string_view name);  // empty if it has none
+// An empty file that says that the chain is being removed.
+std::string PruneMarker(absl::string_view chain);
+// Such as "point 17 (2026-12-26T12:00:00.000Z)".
+std::string DescribePoint(const FileName& point);
+// The DATA_LOSS for one of Catalog::LoneNotices().
+absl::Status MissingManifest(const FileName& notice);
+
+// What the file of a manifest holds.
+struct StoredManifest {
+  Manifest manifest;
+  // The date of the newest `counted` of the chain up to here.
+  std::optional<uint64_t> verified_unix_ms;
+  FileRef file;  // not stored
+
+  static auto Fields(auto& self) {
+    return std::tie(self.manifest, self.verified_unix_ms);
+  }
 };
 
 // A chain up to one of its manifests.
@@ -82,16 +116,24 @@ class Repository {
   // `read_back` also fetches the file and compares it.
   absl::StatusOr<FileRef> Write(const FileName& name, absl::string_view file,
                                 bool read_back);
-  // Both read the file back. The notice is `manifest` with another kind.
+  // Both read the file back. The notice is `manifest` with another kind. A
+  // manifest may also fail with the errors of reading the previous one.
   absl::StatusOr<FileRef> WriteNotice(const FileName& manifest);
   absl::StatusOr<FileRef> WriteManifest(const Manifest& manifest);
 
   // Checks the size and the SHA-256.
   absl::StatusOr<std::string> Read(const FileRef& file);
+  absl::StatusOr<StoredManifest> ReadManifest(const FileName& name);
+  absl::StatusOr<StoredManifest> ReadManifest(const FileRef& file);
+  // Visits `last` and the manifests before it. CANCELLED if `visit` is false.
+  absl::Status WalkBack(const FileName& last,
+                        const std::function<bool(StoredManifest)>& visit);
   // Follows `previous` back to the head. It reads no base and no events.
   absl::StatusOr<Chain> LoadChain(const FileName& last);
 
  private:
+  absl::StatusOr<std::string> Fetch(const std::string& name);
+
   Storage& storage_;
   const std::optional<EncryptionKey> key_;
 };

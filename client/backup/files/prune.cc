@@ -1,0 +1,294 @@
+#include "client/backup/files/prune.h"
+
+#include <algorithm>
+#include <map>
+#include <set>
+#include <utility>
+
+#include "absl/strings/str_cat.h"
+#include "client/backup/files/chain_list.h"
+#include "raft/planted.h"
+
+namespace kv739::backup {
+namespace {
+
+// No program takes this long from a file to its manifest.
+constexpr uint64_t kLeftoverMs = 86'400'000;
+
+class Pruner {
+ public:
+  Pruner(Repository* repository, const PruneOptions& options, Catalog catalog)
+      : repository_(*repository),
+        options_(options),
+        catalog_(std::move(catalog)) {
+    for (const Catalog::File& file : catalog_.files) {
+      folders_[file.name.chain].files.push_back(file);
+    }
+    for (const std::string& name : catalog_.temporary) {
+      const std::string chain(FolderOf(name));
+      if (ChainDate(chain)) folders_[chain].temporary.push_back(name);
+    }
+  }
+
+  absl::StatusOr<PruneResult> Run() {
+    absl::Status status = ChooseChains();
+    if (status.ok()) status = FinishEarlierPrunes();
+    for (const auto& [chain, folder] : folders_) {
+      if (!status.ok()) break;
+      if (folder.obsolete || IsAbandoned(chain, folder)) {
+        status = RemoveChain(chain, folder);
+      } else if (folder.has_manifest) {
+        ++result_.kept_chains;
+        status = RemoveLeftovers(folder);
+      }
+    }
+    if (!status.ok()) return status;
+    return std::move(result_);
+  }
+
+ private:
+  struct Folder {
+    std::vector<Catalog::File> files;  // by number
+    std::vector<std::string> temporary;
+    bool has_manifest = false;
+    bool obsolete = false;
+  };
+
+  uint64_t Ago(uint64_t ms) const {
+    return options_.now_unix_ms - std::min(ms, options_.now_unix_ms);
+  }
+
+  absl::Status ChooseChains() {
+    const absl::StatusOr<std::vector<ChainInfo>> chains =
+        ListChains(&repository_, catalog_);
+    if (!chains.ok()) return chains.status();
+    // A chain cannot stand in for one with other keys.
+    std::map<std::pair<std::string, std::string>, std::vector<ChainInfo>>
+        series;
+    for (const ChainInfo& chain : *chains) {
+      folders_[chain.folder].has_manifest = true;
+      if (chain.error.ok()) {
+        series[{chain.name, chain.prefix}].push_back(chain);
+      } else {
+        NoteUnreadable(chain.folder, chain.error);
+      }
+    }
+    if (series.empty() && !chains->empty()) return chains->back().error;
+    for (auto& [name, members] : series) {
+      absl::Status status = ChooseAmong(std::move(members));
+      if (!status.ok()) return status;
+    }
+    return absl::OkStatus();
+  }
+
+  // A chain becomes obsolete only by a newer one that is seen to be complete.
+  absl::Status ChooseAmong(std::vector<ChainInfo> oldest_first) {
+    while (true) {
+      while (!oldest_first.empty() && !oldest_first.back().verified_unix_ms) {
+        oldest_first.pop_back();
+      }
+      const std::vector<std::string> obsolete = FindObsolete(oldest_first);
+      if (obsolete.empty()) return absl::OkStatus();
+      absl::Status status = CheckComplete(oldest_first.back());
+      if (status.ok()) {
+        for (const std::string& chain : obsolete) {
+          folders_[chain].obsolete = true;
+        }
+      }
+      if (!IsFileProblem(status)) return status;
+      NoteUnreadable(oldest_first.back().folder, status);
+      oldest_first.pop_back();
+    }
+  }
+
+  // The last of `chains` stays in any case.
+  std::vector<std::string> FindObsolete(const std::vector<ChainInfo>& chains) {
+    // The oldest moment that must stay restorable needs the point before it.
+    const uint64_t horizon = Ago(options_.keep_ms);
+    uint64_t needed = 0;
+    for (const ChainInfo& chain : chains) {
+      for (const Catalog::File& file : folders_[chain.folder].files) {
+        if (file.name.kind == FileName::Kind::kPoint &&
+            file.name.unix_ms <= horizon) {
+          needed = std::max(needed, file.name.unix_ms);
+        }
+      }
+    }
+    std::vector<std::string> obsolete;
+    for (size_t n = 0; n + 1 < chains.size(); ++n) {
+      const std::optional<FileName>& point =
+          KV739_PLANTED(B2_prune_takes_a_needed_base) ? chains[n].first_point
+                                                      : chains[n].last_point;
+      if (!point || point->unix_ms < needed) {
+        obsolete.push_back(chains[n].folder);
+      }
+    }
+    return obsolete;
+  }
+
+  // By its manifests and the listing; it reads no keys.
+  absl::Status CheckComplete(const ChainInfo& info) {
+    if (!info.last_point) {
+      return absl::DataLossError("it has no restore point");
+    }
+    const absl::StatusOr<Chain> chain = repository_.LoadChain(*info.last_point);
+    if (!chain.ok()) return chain.status();
+    std::set<std::pair<std::string, uint64_t>> listed;
+    for (const Catalog::File& file : folders_[info.folder].files) {
+      listed.emplace(file.name.ToString(), file.bytes);
+    }
+    for (const std::vector<FileRef>* files : {&chain->base, &chain->events}) {
+      for (const FileRef& file : *files) {
+        if (listed.contains({file.name, file.bytes})) continue;
+        absl::Status status = repository_.Read(file).status();
+        if (!status.ok()) return status;
+      }
+    }
+    return absl::OkStatus();
+  }
+
+  void NoteUnreadable(const std::string& chain, const absl::Status& why) {
+    result_.warnings.push_back(
+        absl::StrCat("chain ", chain,
+                     " is kept, and replaces no older chain: ", why.message()));
+  }
+
+  // A run crashed before its first manifest, or the manifests were lost.
+  bool IsAbandoned(const std::string& chain, const Folder& folder) const {
+    if (folder.has_manifest) return false;
+    uint64_t last_written = ChainDate(chain).value_or(0);
+    uint64_t keep_ms = kLeftoverMs;
+    for (const Catalog::File& file : folder.files) {
+      last_written = std::max(last_written, file.name.unix_ms);
+      if (file.name.kind == FileName::Kind::kNotice) {
+        keep_ms = std::max(keep_ms, options_.keep_ms);
+      }
+    }
+    return last_written < Ago(keep_ms);
+  }
+
+  absl::Status FinishEarlierPrunes() {
+    std::set<std::string> chains;
+    for (const StoredFile& file : catalog_.pruned) {
+      const std::string chain(FolderOf(file.name));
+      chains.insert(chain);
+      if (file.name == PruneMarker(chain)) continue;
+      absl::Status status = Remove(file.name, file.bytes);
+      if (!status.ok()) return status;
+    }
+    for (const std::string& chain : chains) {
+      if (absl::Status status = Unmark(chain); !status.ok()) return status;
+      result_.chains.push_back(chain);
+    }
+    return absl::OkStatus();
+  }
+
+  absl::Status RemoveChain(const std::string& chain, const Folder& folder) {
+    absl::Status status = Mark(chain);
+    for (const bool manifests : {true, false}) {
+      for (auto file = folder.files.rbegin();
+           file != folder.files.rend() && status.ok(); ++file) {
+        if (file->name.IsManifest() != manifests) continue;
+        status = Remove(file->name.ToString(), file->bytes);
+      }
+    }
+    for (const std::string& name : folder.temporary) {
+      if (status.ok()) status = Remove(name, 0);
+    }
+    if (folder.has_manifest) result_.chains.push_back(chain);
+    return status.ok() ? Unmark(chain) : status;
+  }
+
+  // Files that no manifest names, from before a point that is a day old.
+  absl::Status RemoveLeftovers(const Folder& folder) {
+    std::map<std::string, uint64_t> unnamed = SuspectLeftovers(folder);
+    for (const Catalog::File& file : folder.files) {
+      if (unnamed.empty()) break;
+      if (!file.name.IsManifest()) continue;
+      const absl::StatusOr<StoredManifest> stored =
+          repository_.ReadManifest(file.name);
+      if (IsFileProblem(stored.status())) return absl::OkStatus();
+      if (!stored.ok()) return stored.status();
+      const Manifest& manifest = stored->manifest;
+      // A manifest that is missing may be put back, and then needs its files.
+      if (manifest.previous && !Has(folder, manifest.previous->name)) {
+        return absl::OkStatus();
+      }
+      for (const FileRef& named : manifest.base) unnamed.erase(named.name);
+      for (const FileRef& named : manifest.events) unnamed.erase(named.name);
+      if (manifest.notice) unnamed.erase(manifest.notice->name);
+    }
+    for (const auto& [name, bytes] : unnamed) {
+      if (absl::Status status = Remove(name, bytes); !status.ok())
+        return status;
+    }
+    return absl::OkStatus();
+  }
+
+  // By names, so that the manifests of most chains need not be read.
+  std::map<std::string, uint64_t> SuspectLeftovers(const Folder& folder) const {
+    uint64_t settled = 0;
+    std::set<std::pair<uint64_t, uint32_t>> manifests;
+    for (const auto& [name, bytes] : folder.files) {
+      if (name.IsManifest()) manifests.emplace(name.number, name.run);
+      if (name.kind == FileName::Kind::kPoint &&
+          name.unix_ms <= Ago(kLeftoverMs)) {
+        settled = name.number;
+      }
+    }
+    std::map<std::string, uint64_t> suspects;
+    for (const auto& [name, bytes] : folder.files) {
+      if (name.number < settled &&
+          !manifests.contains({name.number, name.run})) {
+        suspects[name.ToString()] = bytes;
+      }
+    }
+    for (const std::string& name : folder.temporary) {
+      const std::optional<FileName> meant =
+          FileName::Parse(name.substr(0, name.find('.', name.find('.') + 1)));
+      if (meant && meant->number < settled) suspects[name] = 0;
+    }
+    return suspects;
+  }
+
+  static bool Has(const Folder& folder, const std::string& name) {
+    const auto found = std::partition_point(
+        folder.files.begin(), folder.files.end(),
+        [&](const Catalog::File& file) { return file.name.ToString() < name; });
+    return found != folder.files.end() && found->name.ToString() == name;
+  }
+
+  absl::Status Mark(const std::string& chain) {
+    if (options_.dry_run) return absl::OkStatus();
+    absl::Status status = repository_.storage().Put(PruneMarker(chain), "");
+    // Pruning is the way out of a full storage.
+    return absl::IsResourceExhausted(status) ? absl::OkStatus() : status;
+  }
+  absl::Status Unmark(const std::string& chain) {
+    if (options_.dry_run) return absl::OkStatus();
+    return repository_.storage().Delete(PruneMarker(chain));
+  }
+  absl::Status Remove(const std::string& name, uint64_t bytes) {
+    ++result_.files;
+    result_.bytes += bytes;
+    if (options_.dry_run) return absl::OkStatus();
+    return repository_.storage().Delete(name);
+  }
+
+  Repository& repository_;
+  const PruneOptions options_;
+  const Catalog catalog_;
+  std::map<std::string, Folder> folders_;
+  PruneResult result_;
+};
+
+}  // namespace
+
+absl::StatusOr<PruneResult> Prune(Repository* repository,
+                                  const PruneOptions& options) {
+  absl::StatusOr<Catalog> catalog = repository->List();
+  if (!catalog.ok()) return catalog.status();
+  return Pruner(repository, options, *std::move(catalog)).Run();
+}
+
+}  // namespace kv739::backup

@@ -1,0 +1,59 @@
+#include "client/backup/files/state_reader.h"
+
+#include <limits>
+#include <utility>
+#include <vector>
+
+#include "client/backup/files/merge.h"
+
+namespace kv739::backup {
+namespace {
+
+class MergingStateReader final : public StateReader {
+ public:
+  MergingStateReader(Repository* repository, Storage* scratch, MergeInput input,
+                     std::vector<kv::Millis> clocks)
+      : merge_(repository, scratch, std::move(input)),
+        clocks_(std::move(clocks)) {}
+
+  absl::StatusOr<bool> Prepare() override { return merge_.Prepare(); }
+
+  absl::StatusOr<const Record*> Next() override {
+    while (true) {
+      const absl::StatusOr<const MergedRecord*> next = merge_.Next();
+      if (!next.ok()) return next.status();
+      if (*next == nullptr) return static_cast<const Record*>(nullptr);
+      const Record& record = (*next)->record;
+      if (IsAlive(record, clocks_[record.slot])) return &record;
+    }
+  }
+
+ private:
+  Merge merge_;
+  const std::vector<kv::Millis> clocks_;
+};
+
+}  // namespace
+
+std::unique_ptr<StateReader> StateReader::Create(Repository* repository,
+                                                 Storage* scratch,
+                                                 const Chain& chain,
+                                                 const Cut& cut,
+                                                 const StateOptions& options) {
+  MergeInput input;
+  input.function = chain.head.function;
+  input.base = chain.base;
+  for (const FileRef& file : chain.events) input.events.push_back({file, 0});
+  if (options.loose) {
+    input.cuts.emplace_back(kv::kSlotCount,
+                            std::numeric_limits<kv::Version>::max());
+  } else {
+    input.cuts.push_back(cut.SlotSerials());
+  }
+  input.first_slot = options.first_slot;
+  input.limits = options.limits;
+  return std::make_unique<MergingStateReader>(
+      repository, scratch, std::move(input), cut.SlotClocks());
+}
+
+}  // namespace kv739::backup
