@@ -24,6 +24,8 @@ find_package(nlohmann_json CONFIG REQUIRED)
 # Its CMake files would ask for the HTTP server too that comes with it.
 pkg_check_modules(PROMETHEUS REQUIRED IMPORTED_TARGET prometheus-cpp-core)
 pkg_check_modules(ZSTD REQUIRED IMPORTED_TARGET libzstd)
+# Older versions sign S3 requests without the x-amz-* headers.
+pkg_check_modules(CURL REQUIRED IMPORTED_TARGET libcurl>=7.87)
 pkg_check_modules(LIBEDIT REQUIRED IMPORTED_TARGET libedit)
 # The server's allocator; sanitizers bring their own.
 if(NOT KV739_SANITIZE)

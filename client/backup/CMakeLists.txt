@@ -13,3 +13,11 @@ if(backup_sources)
   kv739_unity(kv739_backup)
   target_link_libraries(kv739_backup PUBLIC kv739_backup_files)
 endif()
+
+# Only kv739-backup and tests link it: libcurl brings some thirty libraries along.
+file(GLOB storage_sources CONFIGURE_DEPENDS storages/*.cc)
+kv739_library(kv739_backup_storages ${storage_sources})
+kv739_unity(kv739_backup_storages)
+kv739_seldom(kv739_backup_storages)
+target_link_libraries(kv739_backup_storages PUBLIC absl::status absl::statusor absl::strings
+  PRIVATE absl::str_format Boost::headers OpenSSL::Crypto PkgConfig::CURL)
