@@ -292,6 +292,7 @@ int Supervise(const CommandLine& line, const kv::ClusterFile& cluster,
   };
   for (SupervisedServer& server : *servers) {
     if (line.new_cluster) server.command.push_back("--new-cluster");
+    if (line.await_restore) server.command.push_back("--await-restore");
     add_bind(&server);
   }
   SupervisorConfig config;

@@ -73,6 +73,16 @@ uint64_t ProcessorNanos() {
   return uint64_t(used.tv_sec) * 1'000'000'000 + uint64_t(used.tv_nsec);
 }
 
+void LogAwaitRestore(const kv::ClusterMap& map) {
+  if (map.feature_level == 0 || map.restore.awaited) {
+    LogInfo(
+        "--await-restore: a new cluster serves no keys until `kv739 restore "
+        "URL` has finished; all of its servers need this flag");
+  } else {
+    LogInfo("--await-restore has no effect, because the cluster is not new");
+  }
+}
+
 class DeviceRandom : public raft::Random {
  public:
   uint64_t Next() override {
@@ -506,6 +516,7 @@ absl::Status NodeImpl::StartHost() {
     EndDamagedStore(engine_.get(), directory_.get());
     DieOf(status);
   };
+  if (settings_.await_restore) LogAwaitRestore(*maps_.Get());
   HostOptions options = MakeHostOptions(settings_, self_.id);
   options.snapshot.min_gap_ms = Staggered(options.snapshot.min_gap_ms);
   options.planner.keep_spares = file_.keep_spares;

@@ -103,6 +103,10 @@ std::unique_ptr<CLI::App> MakeApp(Flags* flags) {
                 "With an empty data directory, start without waiting for "
                 "servers that do not respond. Use it only if they never ran or "
                 "are permanently lost: data that only they hold is lost.");
+  app->add_flag("--await-restore", flags->line.await_restore,
+                "Create the cluster closed: it serves no keys until `kv739 "
+                "restore` has finished. Pass it to all servers of the new "
+                "cluster. It has no effect on an existing cluster.");
   app->add_option(
          "--metrics-port", flags->line.metrics_port,
          "Serve metrics on this port. If the cluster file lists this server, "
@@ -236,6 +240,11 @@ absl::StatusOr<CommandLine> Interpret(const CLI::App& app, const Flags& flags) {
     return Bad(
         "--new-cluster and --join cannot be combined: use --new-cluster to "
         "create a cluster, or --join to join a running one");
+  }
+  if (line.await_restore && line.join) {
+    return Bad(
+        "--await-restore and --join cannot be combined: --await-restore "
+        "applies only to a new cluster");
   }
   if (!flags.supervised.empty()) {
     if (line.join)

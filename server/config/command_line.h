@@ -28,6 +28,7 @@ struct CommandLine {
   std::string data;
   bool join = false;
   bool new_cluster = false;
+  bool await_restore = false;
   // Of a server that joins and is not in the file; 0: as for a further server
   // of its host.
   uint16_t metrics_port = 0;

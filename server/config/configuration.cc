@@ -285,6 +285,10 @@ class Loader {
     absl::Status status = SetHeartbeat();
     if (status.ok()) status = SetSyncInterval();
     if (status.ok()) status = CheckReplicationFactor();
+    if (status.ok() && line_.await_restore) {
+      status = settings_.Set(FindSetting("backup.await_restore"), "true",
+                             "--await-restore");
+    }
     // A server that joins tells them to the others.
     if (!status.ok() || line_.join) return status;
     for (const auto& [port, flag, name] :

@@ -46,6 +46,9 @@ struct Settings {
   uint64_t watch_keep_s = 600;
   uint64_t watch_keep_bytes = 256 << 20;
   uint64_t watch_cache_bytes = 8 << 20;
+  // backup:
+  uint64_t backup_max_feed_bytes = uint64_t{8} << 30;
+  bool await_restore = false;
   // limits:
   uint32_t max_key_bytes = 256;
   uint32_t max_value_bytes = 1'024'000;

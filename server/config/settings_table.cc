@@ -124,6 +124,15 @@ std::vector<Setting> MakeTable() {
      "Memory for the newest events of each watched group that this server leads.\n"
      "Older events are read from disk."},
 
+    {"backup", "max_feed_bytes", Number(&S::backup_max_feed_bytes, Unit::kBytes, 4 * kKiB, kTiB),
+     "Disk space per group for events that a backup has not saved yet. Limited to\n"
+     "a quarter of the free disk space. Above this size, the backup loses its\n"
+     "chain and needs a new base; writes continue."},
+    {"backup", "await_restore", BoolSetting{&S::await_restore},
+     "A new cluster serves no keys until kv739 restore has finished. Set it on all\n"
+     "of its servers before their first start. It has no effect on a cluster that\n"
+     "exists, but do not set it during an upgrade from 0.1.0."},
+
     {"limits", "max_key_bytes", Number(&S::max_key_bytes, Unit::kBytes, 1, kv::kMaxKeyBytes),
      "Maximum size of a key."},
     {"limits", "max_value_bytes", Number(&S::max_value_bytes, Unit::kBytes, 1, kv::kMaxValueBytes),
@@ -296,6 +305,9 @@ absl::string_view SectionDescription(absl::string_view section) {
     return "Server replacement, rebalancing and consistency checks.";
   }
   if (section == "watch") return "The events that groups keep for watchers.";
+  if (section == "backup") {
+    return "Backups and restores. See docs/operating/backups.md.";
+  }
   if (section == "limits") return "Limits on requests and queues.";
   if (section == "storage")
     return "The write-ahead log (WAL) and the key-value store.";

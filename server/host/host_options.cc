@@ -84,6 +84,8 @@ HostOptions MakeHostOptions(const Settings& settings, raft::NodeId self) {
   options.feed.keep_ms = settings.watch_keep_s * 1000;
   options.feed.keep_bytes = settings.watch_keep_bytes;
   options.feed.memory_bytes = settings.watch_cache_bytes;
+  options.feed.backup_bytes = settings.backup_max_feed_bytes;
+  options.await_restore = settings.await_restore;
   options.max_pending_proposals =
       static_cast<uint32_t>(settings.max_pending_proposals);
   options.snapshot.entries = settings.snapshot_entries;
