@@ -26,6 +26,7 @@
 #include "server/frontend/http/gateway.h"
 #include "server/frontend/rpc_server.h"
 #include "server/host/client_sockets.h"
+#include "server/host/closed_keys.h"
 #include "server/host/host.h"
 #include "server/host/host_options.h"
 #include "server/http/server.h"
@@ -74,7 +75,7 @@ uint64_t ProcessorNanos() {
 }
 
 void LogAwaitRestore(const kv::ClusterMap& map) {
-  if (map.feature_level == 0 || map.restore.awaited) {
+  if (RestoreStateOf(map, /*await_restore=*/true).awaited) {
     LogInfo(
         "--await-restore: a new cluster serves no keys until `kv739 restore "
         "URL` has finished; all of its servers need this flag");
@@ -373,6 +374,7 @@ absl::Status NodeImpl::Listen() {
   options.also_listen = also_listen_;
   options.address = address_;
   options.tick_ms = settings_.tick_ms;
+  options.await_restore = settings_.await_restore;
   options.client_sockets = &client_sockets_;
   options.access = credentials_.access;
   options.tls_connection_age_s = settings_.tls_grpc_connection_age_s;
@@ -646,6 +648,9 @@ absl::Status NodeImpl::StartMetrics() {
   parts.wal = [this] { return wal_->stats(); };
   parts.peers = [this] { return PeerStats(); };
   parts.condition = [this] { return ReadCondition(); };
+  parts.restore = [this] {
+    return RestoreStateOf(*maps_.Get(), settings_.await_restore);
+  };
   parts.refused_clients = [this] { return rpc_->RefusedClients(); };
   parts.requests = rpc_->dispatcher()->counts();
   parts.syncs = &sync_monitor_;

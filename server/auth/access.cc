@@ -61,7 +61,7 @@ static absl::Status CheckTransactionRoles(const Principal& principal,
 absl::Status CheckRoles(const Principal& principal,
                         const kv::Request& request) {
   const Role role = request.row().role;
-  if (request.restore != 0) return CheckRole(principal, Role::kAdmin, "");
+  if (IsAdminRequest(request)) return CheckRole(principal, Role::kAdmin, "");
   switch (request.row().kind) {
     case kv::ActionRow::Kind::kRead:
     case kv::ActionRow::Kind::kWrite:

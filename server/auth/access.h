@@ -37,6 +37,10 @@ enum class TlsMode : uint8_t {
 // By his roles alone, whether he is still known or not. PERMISSION_DENIED names
 // the one that is missing.
 absl::Status CheckRoles(const Principal& principal, const kv::Request& request);
+// A step of a backup or a restore. The rules of admin calls apply to it.
+inline bool IsAdminRequest(const kv::Request& request) {
+  return request.action == kv::Action::kBackup || request.restore != 0;
+}
 
 class Access {
  public:

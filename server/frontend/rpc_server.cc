@@ -74,7 +74,8 @@ absl::StatusOr<std::unique_ptr<RpcServer>> RpcServer::Create(
 
 RpcServer::RpcServer(RpcServerOptions options)
     : options_(std::move(options)),
-      dispatcher_(options_.access, options_.forwarder, options_.counts) {}
+      dispatcher_(options_.access, options_.forwarder, options_.counts,
+                  options_.admin.trust) {}
 
 absl::Status RpcServer::Listen() {
   absl::StatusOr<Listening> listening = ListenOn(options_.listen);
@@ -102,10 +103,11 @@ absl::Status RpcServer::Listen() {
   key_value_ = std::make_unique<KeyValueService>(
       loop_.get(), options_.key_value, options_.forward_by_default);
   cluster_ = std::make_unique<ClusterService>(
-      loop_.get(), ClusterService::Node{
-                       options_.transport.cluster_id, options_.transport.self,
-                       options_.address, [this] { return healthy_; },
-                       options_.problems, options_.notices, options_.tick_ms});
+      loop_.get(),
+      ClusterService::Node{
+          options_.transport.cluster_id, options_.transport.self,
+          options_.address, [this] { return healthy_; }, options_.problems,
+          options_.notices, options_.tick_ms, options_.await_restore});
   options_.admin.is_server_host = [this](absl::string_view host) {
     const std::vector<PeerState> peers = Peers();
     return std::any_of(peers.begin(), peers.end(),

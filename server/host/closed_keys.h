@@ -10,6 +10,14 @@
 
 namespace kv739::server {
 
+// A new cluster's map cannot say that it waits before it has its level.
+inline kv::RestoreState RestoreStateOf(const kv::ClusterMap& map,
+                                       bool await_restore) {
+  return await_restore && map.feature_level == 0
+             ? kv::RestoreState{.awaited = true}
+             : map.restore;
+}
+
 // Why the request must wait, or "". It is valid and routed. A scan that runs
 // into closed slots is made to end before them.
 std::string WhyClosed(const kv::ClusterMap& map, const kv::RestoreState& state,

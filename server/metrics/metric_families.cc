@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "kv/request/backup_status.h"
 #include "kv739/version.h"
 
 namespace kv739::server {
@@ -26,6 +27,29 @@ Labels GroupLabel(raft::GroupId group) {
 bool IsRequestLabel(kv::Label label) {
   return label.action != kv::Action::kControl &&
          label.action != kv::Action::kDecide;
+}
+
+// By name. A backup that is not continuous counts from its first restore point
+// on, so that a run that fails does not look like a recent backup.
+std::map<std::string, kv::BackupInfo> MergeBackups(
+    const std::vector<ReplicaStats>& replicas) {
+  std::map<std::string, kv::BackupInfo> merged;
+  for (const ReplicaStats& replica : replicas) {
+    const bool up_to_date =
+        replica.core.soft.leader && !replica.receiving && replica.fault.empty();
+    for (kv::BackupInfo backup : replica.backup.named) {
+      if (backup.point_unix_ms == 0 &&
+          backup.mode != kv::BackupInfo::Mode::kContinuous) {
+        continue;
+      }
+      backup.chain_lost = backup.chain_lost && up_to_date;
+      const auto [known, is_new] = merged.try_emplace(backup.name, backup);
+      if (!is_new && kv::Supersedes(backup, known->second)) {
+        known->second = std::move(backup);
+      }
+    }
+  }
+  return merged;
 }
 
 // Adds samples to one family.
@@ -99,9 +123,11 @@ class Builder {
     if (source.host) {
       Replicas(source.host->replicas);
       DataModel(source.host->replicas);
+      Backups(source.host->replicas, source.now_unix_ms);
       Requests(*source.host);
       Host(*source.host);
     }
+    Restore(source.restore);
     if (source.wal) Wal(*source.wal);
     if (source.syncs) Syncs(*source.syncs);
     Peers(source.peers);
@@ -201,6 +227,8 @@ class Builder {
   void Replicas(const std::vector<ReplicaStats>& replicas);
   void Snapshots(const std::vector<ReplicaStats>& replicas);
   void DataModel(const std::vector<ReplicaStats>& replicas);
+  void Backups(const std::vector<ReplicaStats>& replicas, uint64_t now_unix_ms);
+  void Restore(const kv::RestoreState& state);
   void Requests(const HostStats& host);
   void FrontEnds(const RequestCounts& counts);
   void Host(const HostStats& host);
@@ -428,6 +456,58 @@ void Builder::DataModel(const std::vector<ReplicaStats>& replicas) {
   add(kGauge, "kv739_watch_waiting_requests",
       "Watch requests that wait at the leader for an event.",
       &D::watch_waiters);
+}
+
+void Builder::Backups(const std::vector<ReplicaStats>& replicas,
+                      uint64_t now_unix_ms) {
+  using B = kv::BackupInfo;
+  using R = ReplicaStats;
+  constexpr auto kCounter = MetricType::Counter;
+  const std::map<std::string, B> backups = MergeBackups(replicas);
+  const auto per_name = [&](const char* name, const char* help, auto value) {
+    Family family(&out_, MetricType::Gauge, name, help);
+    for (const auto& [backup_name, backup] : backups) {
+      family.Add({{"name", backup_name}}, value(backup));
+    }
+  };
+  per_name("kv739_backup_age_seconds",
+           "Age of the backup's newest restore point or, if a continuous "
+           "backup has none yet, the time since it began.",
+           [&](const B& b) { return kv::BackupAgeSeconds(b, now_unix_ms); });
+  per_name("kv739_backup_continuous",
+           "1 if kv739 backup follow writes the backup.",
+           [](const B& b) { return b.mode == B::Mode::kContinuous ? 1 : 0; });
+  per_name("kv739_backup_chain_lost",
+           "1 if a group on this server has deleted events that the backup had "
+           "not saved.",
+           [](const B& b) { return b.chain_lost ? 1 : 0; });
+  PerGroup(replicas, kCounter, "kv739_backup_pauses_total",
+           "Times that this replica, as leader, paused writes for a cut.",
+           [](const R& r) { return r.backup.pauses; });
+  PerGroup(replicas, kCounter, "kv739_backup_paused_seconds_total",
+           "Time for which this replica, as leader, paused writes for cuts.",
+           [](const R& r) {
+             return static_cast<double>(r.backup.paused_micros) * kMicrosecond;
+           });
+  PerGroup(replicas, kCounter, "kv739_backup_broken_pauses_total",
+           "Pauses that reached their time limit, so that the cut failed.",
+           [](const R& r) { return r.backup.broken_pauses; });
+}
+
+void Builder::Restore(const kv::RestoreState& state) {
+  Gauge("kv739_restore_in_progress",
+        "1 while an unfinished restore keeps keys closed.",
+        state.running ? 1 : 0);
+  Gauge("kv739_restore_written_slots",
+        "Slots of the backup, out of 4096, that the unfinished restore has "
+        "written.",
+        state.running ? state.running->next_slot : 0);
+  Gauge("kv739_restore_awaited",
+        "1 while a cluster created with --await-restore serves no keys.",
+        state.awaited ? 1 : 0);
+  Gauge("kv739_lost_slots",
+        "Slots that are closed because their data was lost with a group.",
+        state.lost_slots.size());
 }
 
 void Builder::Requests(const HostStats& host) {

@@ -10,6 +10,7 @@
 #include <string>
 #include <vector>
 
+#include "kv/cluster/restore_state.h"
 #include "server/metrics/condition.h"
 #include "server/metrics/process_stats.h"
 #include "server/metrics/sync_monitor.h"
@@ -37,6 +38,8 @@ struct MetricsSource {
   std::optional<SyncMonitor::Snapshot> syncs;
   std::vector<PeerConnectionStats> peers;
   Condition condition;
+  kv::RestoreState restore;
+  uint64_t now_unix_ms = 0;
   std::optional<uint64_t> refused_clients;
   const RequestCounts* requests = nullptr;
   uint64_t log_lines_dropped = 0;

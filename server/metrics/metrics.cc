@@ -10,6 +10,7 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "server/base/clock.h"
 #include "server/http/error.h"
 #include "server/http/gzip.h"
 #include "server/http/server.h"
@@ -132,6 +133,8 @@ class Scraper : public std::enable_shared_from_this<Scraper> {
     source.host_timeouts = timeouts_;
     if (parts_.wal) source.wal = parts_.wal();
     if (parts_.peers) source.peers = parts_.peers();
+    if (parts_.restore) source.restore = parts_.restore();
+    source.now_unix_ms = Clock::Real()->WallMillis();
     if (parts_.refused_clients) {
       source.refused_clients = parts_.refused_clients();
     }

@@ -48,6 +48,7 @@ struct MetricsParts {
   std::function<wal::WalStats()> wal;
   std::function<std::vector<PeerConnectionStats>()> peers;
   std::function<Condition()> condition;
+  std::function<kv::RestoreState()> restore;
   std::function<uint64_t()> refused_clients;
   std::shared_ptr<const RequestCounts> requests;
   const SyncMonitor* syncs = nullptr;

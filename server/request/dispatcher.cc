@@ -49,10 +49,11 @@ Sender Dispatcher::OriginalSender(const Sender& server, absl::string_view asker,
 
 std::optional<kv::Result> Dispatcher::Authorize(
     const Sender& sender, const kv::Request& request) const {
-  if (sender.free) return std::nullopt;
-  const absl::Status may = sender.known.ok()
-                               ? CheckRoles(*sender.asker.caller, request)
-                               : sender.known;
+  if (sender.free && !IsAdminRequest(request)) return std::nullopt;
+  const absl::Status may =
+      sender.free ? trust_.CheckAdmin(sender.on_this_host, sender.asker.from)
+      : sender.known.ok() ? CheckRoles(*sender.asker.caller, request)
+                          : sender.known;
   if (may.ok()) return std::nullopt;
   const kv::Label label = kv::Label::Of(request);
   access_->Note(

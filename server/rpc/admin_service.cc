@@ -67,6 +67,8 @@ AdminService::AdminService(RpcLoop* loop, Rules rules)
   AddMethod("StartServer", &AdminService::StartServer);
   AddMethod("Check", &AdminService::Check);
   AddMethod("Compact", &AdminService::Compact);
+  AddMethod("Cut", &AdminService::Cut);
+  AddMethod("RaiseVersionFloor", &AdminService::RaiseVersionFloor);
 }
 
 void AdminService::Start() {

@@ -112,6 +112,9 @@ class AdminService {
       UnaryCall<v1::StartServerRequest, v1::StartServerResponse>* call);
   void Check(UnaryCall<v1::CheckRequest, v1::CheckResponse>* call);
   void Compact(UnaryCall<v1::CompactRequest, v1::CompactResponse>* call);
+  void Cut(UnaryCall<v1::CutRequest, v1::CutResponse>* call);
+  void RaiseVersionFloor(UnaryCall<v1::RaiseVersionFloorRequest,
+                                   v1::RaiseVersionFloorResponse>* call);
 
   RpcLoop* const loop_;
   const Rules rules_;

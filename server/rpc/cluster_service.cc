@@ -5,7 +5,9 @@
 #include <memory>
 #include <utility>
 
+#include "kv/request/backup_status.h"
 #include "kv739/version.h"
+#include "server/host/closed_keys.h"
 #include "server/log/log_memory.h"
 #include "server/rpc/grpc_status.h"
 
@@ -30,6 +32,10 @@ static_assert(v1::FORMING == static_cast<int>(kv::GroupState::kForming));
 static_assert(v1::DRAINING == static_cast<int>(kv::GroupState::kDraining));
 static_assert(v1::PAUSED == static_cast<int>(kv::Balancing::kPaused));
 static_assert(v1::HELD == static_cast<int>(kv::Balancing::kHeld));
+static_assert(v1::BackupStatus::INCREMENTAL ==
+              static_cast<int>(kv::BackupInfo::Mode::kIncremental));
+static_assert(v1::BackupStatus::CONTINUOUS ==
+              static_cast<int>(kv::BackupInfo::Mode::kContinuous));
 
 void EncodeTransfer(const SnapshotTransferStats& stats,
                     v1::SnapshotTransfer* out) {
@@ -52,6 +58,40 @@ void EncodeDataModel(const DataModelStats& stats, v1::ReplicaStatus* out) {
   oldest->set_keys(stats.oldest_intent->keys);
   oldest->set_key(stats.oldest_intent->key);
   oldest->set_others(stats.prepared - 1);
+}
+
+void EncodeBackup(const kv::BackupInfo& backup, bool names_keys,
+                  v1::BackupStatus* out) {
+  out->set_name(backup.name);
+  out->set_mode(static_cast<v1::BackupStatus::Mode>(backup.mode));
+  out->set_began_unix_ms(backup.began_unix_ms);
+  out->set_point_unix_ms(backup.point_unix_ms);
+  out->set_age_seconds(
+      kv::BackupAgeSeconds(backup, Clock::Real()->WallMillis()));
+  out->set_chain_lost(backup.chain_lost);
+  out->set_redacted(!names_keys);
+  if (!names_keys) return;
+  out->set_prefix(backup.prefix);
+  out->set_holder(backup.holder);
+}
+
+void EncodeClosedKeys(const kv::RestoreState& state, bool names_keys,
+                      v1::ClosedKeys* out) {
+  out->set_awaits_restore(state.awaited);
+  out->mutable_lost_slots()->Add(state.lost_slots.begin(),
+                                 state.lost_slots.end());
+  if (!state.running) return;
+  const kv::Restore& running = *state.running;
+  v1::RunningRestore* const restore = out->mutable_restore();
+  restore->set_id(running.id);
+  restore->set_point(running.point);
+  restore->mutable_slots()->Add(running.slots.begin(), running.slots.end());
+  restore->set_replaces(running.replaces);
+  restore->set_next_slot(running.next_slot);
+  restore->set_redacted(!names_keys);
+  if (!names_keys) return;
+  restore->set_source(running.source);
+  restore->set_prefix(running.prefix);
 }
 
 }  // namespace
@@ -211,10 +251,7 @@ ClusterService::ClusterService(RpcLoop* loop, Node node)
       node_(std::move(node)),
       start_nanos_(loop->now_nanos()),
       get_map_(loop, kArmedCalls, kMaxCalls, &service_, "GetMap",
-               [this](MapPool::Call* call) {
-                 EncodeMap(*loop_->handler()->map(), &call->response());
-                 call->Finish(grpc::Status::OK);
-               }),
+               [this](MapPool::Call* call) { GetMap(call); }),
       get_status_(loop, kArmedCalls, kMaxCalls, &service_, "GetStatus",
                   [this](StatusPool::Call* call) { GetStatus(call); }) {}
 
@@ -226,6 +263,18 @@ void ClusterService::Start() {
 void ClusterService::Release() {
   get_map_.Release();
   get_status_.Release();
+}
+
+void ClusterService::GetMap(MapPool::Call* call) {
+  const std::shared_ptr<const kv::ClusterMap> map = loop_->handler()->map();
+  EncodeMap(*map, &call->response());
+  const kv::RestoreState restore = RestoreStateOf(*map, node_.await_restore);
+  if (restore.ClosesKeys()) {
+    const absl::Status may =
+        loop_->callers()->Check(call->context(), CallerMust::kRead);
+    EncodeClosedKeys(restore, may.ok(), call->response().mutable_closed());
+  }
+  call->Finish(grpc::Status::OK);
 }
 
 void ClusterService::GetStatus(StatusPool::Call* call) {
@@ -285,6 +334,9 @@ void ClusterService::GetStatus(StatusPool::Call* call) {
           EncodeReplica(replica, tick_ms, status);
           if (!names_keys && status->has_oldest_transaction())
             status->mutable_oldest_transaction()->clear_key();
+          for (const kv::BackupInfo& backup : replica.backup.named) {
+            EncodeBackup(backup, names_keys, status->add_backups());
+          }
           if (load && status->role() == v1::LEADER) {
             EncodeLoad(LoadOf(stats.sample, replica.group, now),
                        status->mutable_load());

@@ -29,6 +29,7 @@ class ClusterService {
     std::function<std::vector<std::string>()> problems;
     std::function<std::vector<std::string>()> notices;
     uint32_t tick_ms = 0;
+    bool await_restore = false;
   };
 
   ClusterService(RpcLoop* loop, Node node);
@@ -44,6 +45,7 @@ class ClusterService {
   using MapPool = UnaryPool<v1::GetMapRequest, v1::GetMapResponse>;
   using StatusPool = UnaryPool<v1::GetStatusRequest, v1::GetStatusResponse>;
 
+  void GetMap(MapPool::Call* call);
   void GetStatus(StatusPool::Call* call);
 
   RpcLoop* const loop_;

@@ -140,6 +140,10 @@ Json StatusJson(const ClusterView& view, bool with_keys) {
   for (const MoveView& move : view.moves) {
     json["moves"].push_back(MoveJson(move));
   }
+  if (!view.backups.empty()) {
+    json["backups"] = BackupsJson(view.backups, with_keys);
+  }
+  if (view.closed) json["closed"] = ClosedKeysJson(*view.closed, with_keys);
   return json;
 }
 

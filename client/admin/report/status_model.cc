@@ -466,6 +466,21 @@ void AddKeyProblems(const ClusterAnswers& answers, ClusterView* view) {
   }
 }
 
+// Closed keys come first, since requests fail for them.
+void AddBackups(const ClusterAnswers& answers, ClusterView* view) {
+  view->backups = BuildBackups(answers);
+  for (const BackupView& backup : view->backups) {
+    if (backup.problem.summary.empty()) continue;
+    view->problems.push_back(backup.problem.summary);
+  }
+  if (!answers.map->has_closed()) return;
+  view->closed = answers.map->closed();
+  auto place = view->problems.begin();
+  for (const BackupProblem& problem : ClosedKeyProblems(*view->closed)) {
+    place = view->problems.insert(place, problem.summary) + 1;
+  }
+}
+
 }  // namespace
 
 std::string NodeStateName(v1::NodeState state) {
@@ -547,6 +562,7 @@ ClusterView BuildView(const ClusterAnswers& answers,
       view.problems.push_back(MoveText(move));
     }
     AddKeyProblems(answers, &view);
+    AddBackups(answers, &view);
     view.outages = FindOutages(answers, view);
     if (!view.outages.empty()) {
       view.problems.insert(view.problems.begin(),

@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "client/admin/cluster_client.h"
+#include "client/admin/report/backup_view.h"
 #include "client/admin/report/move_view.h"
 
 namespace kv739::admin {
@@ -138,6 +139,8 @@ struct ClusterView {
   std::vector<MoveView> moves;  // that are open
   std::vector<Outage> outages;  // no slot is in two of them
   std::vector<StuckTransaction> stuck_transactions;
+  std::vector<BackupView> backups;
+  std::optional<v1::ClosedKeys> closed;  // none: all keys are open
   // "on", "paused" or "held"; and what is done about groups and slots, or what
   // that waits for, as the leader of group 0 says.
   std::string balancing;
@@ -152,7 +155,8 @@ struct ClusterView {
   bool AllGroupsLed() const;
   uint32_t UnservedSlots() const;
   // All groups have a leader, all slots are served, and every server that
-  // answers has heard of its leaders.
+  // answers has heard of its leaders. Keys may be closed: a restore needs no
+  // more than this.
   bool Settled() const;
   // A member may stand still: only another look can tell it from one that lags
   // under load.

@@ -20,6 +20,8 @@ constexpr size_t kShownChanges = 16;
 // With more groups than these the members of those with all in place are left
 // out.
 constexpr size_t kShownWholeGroups = 32;
+// Each `backup create` into a new directory leaves a name.
+constexpr size_t kShownSingleBackups = 3;
 
 // What the cluster can still stand, in the words of the verdict line.
 std::string Margin(const ClusterView& view) {
@@ -150,6 +152,65 @@ std::string MembersText(const ClusterView& view, bool use_color) {
   return text;
 }
 
+std::string NoteOf(const admin::BackupView& backup) {
+  if (backup.info.chain_lost) return "chain lost: needs a new base";
+  if (backup.info.point_unix_ms == 0) {
+    return "began " + admin::AgeText(backup.age_seconds) + " ago";
+  }
+  return backup.problem.summary.empty() ? "" : "behind";
+}
+
+std::string BackupsText(const ClusterView& view, bool use_color) {
+  Table table({{"BACKUP"},
+               {"MODE"},
+               {"KEYS"},
+               {"NEWEST POINT"},
+               {"AGE", Table::Align::kRight},
+               {"NOTE"}});
+  size_t single = 0;
+  for (const admin::BackupView& backup : view.backups) {
+    const kv::BackupInfo& info = backup.info;
+    if (info.mode == kv::BackupInfo::Mode::kOnce &&
+        ++single > kShownSingleBackups) {
+      continue;
+    }
+    const bool has_point = info.point_unix_ms != 0;
+    table.Add(
+        {info.name, admin::ModeName(info.mode),
+         backup.redacted       ? "-"
+         : info.prefix.empty() ? "all"
+                               : info.prefix + "*",
+         has_point ? admin::UtcText(info.point_unix_ms) : "none",
+         has_point ? admin::AgeText(backup.age_seconds) : "-", NoteOf(backup)},
+        backup.problem.summary.empty() ? Color::kNone : Color::kRed);
+  }
+  std::string text = table.Format(use_color);
+  if (single > kShownSingleBackups) {
+    absl::StrAppend(&text, Count(single - kShownSingleBackups, "more backup"),
+                    " not shown (--json lists them)\n");
+  }
+  return text;
+}
+
+// Closed keys and failing backups, each with what to do.
+std::vector<std::string> BackupAdviceLines(const ClusterView& view) {
+  std::vector<std::string> lines;
+  const auto add = [&lines](const admin::BackupProblem& problem) {
+    if (problem.summary.empty()) return;
+    lines.push_back(absl::StrCat(problem.summary, ": ", problem.advice));
+  };
+  if (view.closed) {
+    if (view.closed->has_restore()) {
+      lines.push_back(admin::RestoreText(view.closed->restore()));
+    }
+    for (const auto& problem : admin::ClosedKeyProblems(*view.closed)) {
+      add(problem);
+    }
+  }
+  for (const admin::BackupView& backup : view.backups) add(backup.problem);
+  return lines;
+}
+
 }  // namespace
 
 std::string StatusText(const ClusterView& view, bool use_color) {
@@ -173,6 +234,8 @@ std::string StatusText(const ClusterView& view, bool use_color) {
   for (const admin::StuckTransaction& one : view.stuck_transactions)
     waiting.push_back(StuckText(one));
   add_some(waiting, kShownProblems, "more stuck transaction", Color::kRed);
+  add_some(BackupAdviceLines(view), kShownProblems, "more failing backup",
+           Color::kRed);
   add_some(view.changes, kShownChanges, "more change", Color::kYellow);
   for (const std::string& notice : view.notices) add(notice, Color::kYellow);
   if (!view.balancing_note.empty()) add(view.balancing_note, Color::kYellow);
@@ -184,6 +247,9 @@ std::string StatusText(const ClusterView& view, bool use_color) {
   if (!view.groups.empty()) {
     absl::StrAppend(&text, "\n", GroupsText(view, use_color), "\n",
                     MembersText(view, use_color));
+  }
+  if (!view.backups.empty()) {
+    absl::StrAppend(&text, "\n", BackupsText(view, use_color));
   }
   const bool someone_apart = std::any_of(
       view.servers.begin(), view.servers.end(), [](const ServerView& s) {

@@ -105,7 +105,8 @@ ClusterState::ClusterState(std::function<Map()> map,
           kv::MakeTls(security).value_or(nullptr), security.prefers())),
       status_([this] { return AskStatus(); }),
       top_([this] { return AskTop(); }),
-      events_([this] { return AskEvents(); }) {}
+      events_([this] { return AskEvents(); }),
+      backups_([this] { return AskBackups(); }) {}
 
 void ClusterState::GetMap(http::Reply reply) const {
   reply(JsonAnswer(MapJson(*map_())));
@@ -120,6 +121,7 @@ void ClusterState::Stop() {
   status_.Stop();
   top_.Stop();
   events_.Stop();
+  backups_.Stop();
 }
 
 std::shared_ptr<admin::ClusterClient> ClusterState::Client() {
@@ -166,6 +168,21 @@ http::Response ClusterState::AskEvents() {
   question.set_log_lines(kEvents);
   return JsonAnswer(admin::EventJson(
       admin::BuildEvents(client->Ask(kPerServer, question), kEvents)));
+}
+
+http::Response ClusterState::AskBackups() {
+  const auto client = Client();
+  if (client == nullptr) return Stopping();
+  const admin::ClusterView view = admin::FetchView(client.get());
+  // An empty list would mean that there are no backups.
+  if (view.groups.empty()) {
+    return Failure(kv::Failure(kv::Code::kUnavailable, view.problems.back()));
+  }
+  return JsonAnswer(
+      {{"backups", admin::BackupsJson(view.backups, /*with_keys=*/true)},
+       {"closed", view.closed
+                      ? admin::ClosedKeysJson(*view.closed, /*with_keys=*/true)
+                      : Json(nullptr)}});
 }
 
 }  // namespace kv739::gateway

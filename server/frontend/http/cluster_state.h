@@ -1,5 +1,5 @@
-// /v1/status, /v1/top, /v1/events and /v1/map: the cluster as a
-// whole, in the JSON of the command's verbs of these names.
+// /v1/status, /v1/top, /v1/events, /v1/backups and /v1/map: the cluster as a
+// whole, in the JSON that the command prints.
 //
 // All but the map ask other servers and block, each on a thread of its own.
 // All who ask while an answer is being made get that one.
@@ -60,6 +60,7 @@ class ClusterState {
   void GetStatus(http::Reply reply) { status_.Ask(std::move(reply)); }
   void GetTop(http::Reply reply) { top_.Ask(std::move(reply)); }
   void GetEvents(http::Reply reply) { events_.Ask(std::move(reply)); }
+  void GetBackups(http::Reply reply) { backups_.Ask(std::move(reply)); }
   void GetMap(http::Reply reply) const;
   // For the servers of the newest map; null when stopped.
   std::shared_ptr<admin::ClusterClient> Client();
@@ -70,6 +71,7 @@ class ClusterState {
   http::Response AskStatus();
   http::Response AskTop();
   http::Response AskEvents();
+  http::Response AskBackups();
 
   const std::function<Map()> map_;
   const std::shared_ptr<GrpcSecurity> security_;
@@ -89,6 +91,7 @@ class ClusterState {
   SharedQuestion status_;
   SharedQuestion top_;
   SharedQuestion events_;
+  SharedQuestion backups_;
 };
 
 }  // namespace kv739::gateway

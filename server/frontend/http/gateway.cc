@@ -182,6 +182,7 @@ std::vector<Gateway::Impl::Route> Gateway::Impl::Table() {
        std::bind_front(&Steering::Check, &checks_)},
       {"GET", "/v1/top", Access::kRead, state(&ClusterState::GetTop)},
       {"GET", "/v1/events", Access::kRead, state(&ClusterState::GetEvents)},
+      {"GET", "/v1/backups", Access::kRead, state(&ClusterState::GetBackups)},
       {"PUT", "/v1/balancing", Access::kAdmin,
        std::bind_front(&Steering::SetBalancing, &steering_)},
       {"DELETE", "/v1/moves/{id}", Access::kAdmin,

@@ -9,6 +9,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "kv/request/frames.h"
+#include "server/os/local_address.h"
 #include "server/request/operation_intake.h"
 
 namespace kv739::server {
@@ -30,7 +31,9 @@ ClientConnection::ClientConnection(Owner* owner, Stream stream,
       sender_{FrontEnd::kNative,
               {stream.principal(), PeerAddress(stream.fd())}},
       stream_(std::make_shared<Stream>(std::move(stream))),
-      results_(limits, shared_->counts.get(), FrontEnd::kNative) {}
+      results_(limits, shared_->counts.get(), FrontEnd::kNative) {
+  sender_.on_this_host = ComesFromThisHost(stream_->fd());
+}
 
 ClientConnection::~ClientConnection() = default;
 

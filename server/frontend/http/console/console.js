@@ -59,8 +59,11 @@ const ADVICE = [
    () => 'It elects a leader when a majority of its servers are running and can reach each other.'],
 ];
 
-function problemItem(problem) {
+// `advised` has the problems that come with advice from the server.
+function problemItem(problem, advised) {
   const item = element('li', problem);
+  const given = advised.find((one) => one.problem === problem)?.advice;
+  if (given) item.append(element('small', `${given[0].toUpperCase()}${given.slice(1).replaceAll('`', '')}.`));
   for (const [kind, advice] of ADVICE) {
     const found = problem.match(kind);
     if (found) item.append(element('small', advice(found[1])));
@@ -68,21 +71,25 @@ function problemItem(problem) {
   return item;
 }
 
-function showVerdict(state, text, problems) {
+function showVerdict(state, text, problems, advised = []) {
   $('verdict').dataset.state = state;
   // Said aloud when it changes, not at every look.
   if ($('verdict-text').textContent !== text) $('verdict-text').textContent = text;
-  $('problems').replaceChildren(...problems.map(problemItem));
+  $('problems').replaceChildren(...problems.map((problem) => problemItem(problem, advised)));
 }
 
 function verdictText(status) {
   if (status.groups.length === 0) return 'The cluster cannot be reached';
   if (status.unserved_slots > 0) return `Outage: ${count(status.unserved_slots, 'slot')} not served`;
+  if (status.closed?.restore) return 'Keys are closed while a restore is in progress';
+  if (status.closed?.awaits_restore) return 'The cluster is waiting to be restored';
+  if (status.closed) return `Outage: the keys of ${count(status.closed.lost_slots.length, 'slot')} were lost`;
   const least = Math.min(...status.groups.map((group) => group.can_lose));
   const leaderless = status.groups.filter((group) => !group.leader).length;
   if (leaderless > 0) return `${count(leaderless, 'group')} without a leader; all slots are served`;
-  return least === 0 ? 'One more failure makes a group unavailable'
-                     : `Every group can lose ${count(least, 'server')}`;
+  if (least === 0) return 'One more failure makes a group unavailable';
+  const margin = `Every group can lose ${count(least, 'server')}`;
+  return status.backups?.some((backup) => backup.problem) ? `${margin}, but a backup is failing` : margin;
 }
 
 const outageText = (outage) => `${count(outage.slots, 'slot')}: ${outage.reason}; ${outage.advice}`;
@@ -127,6 +134,41 @@ function showGroups(status) {
   thead.append(head);
   tbody.append(...rows);
   $('groups').replaceChildren(thead, tbody);
+}
+
+// ---- backups ----
+
+// Each `backup create` into a new directory leaves a name.
+const SHOWN_SINGLE_BACKUPS = 3;
+
+const keysText = (prefix) => prefix === '' ? 'all keys' : `prefix ${nameOf(prefix)}`;
+
+function backupRow(backup) {
+  const point = element('td', backup.newest_point ? new Date(backup.newest_point).toLocaleString() : 'none');
+  if (!backup.newest_point) point.append(element('small', `began ${new Date(backup.began).toLocaleString()}`));
+  const age = element('td', backup.newest_point ? ageText(backup.age_seconds * 1000) : '–', backup.problem ? {class: 'wrong'} : {});
+  if (backup.chain_lost) age.append(element('small', 'chain lost: needs a new base'));
+  else if (backup.problem) age.append(element('small', 'behind'));
+  const row = element('tr');
+  row.append(element('th', backup.name, {scope: 'row'}), element('td', backup.mode), element('td', keysText(backup.prefix)), point, age);
+  return row;
+}
+
+function showBackups({backups, closed}) {
+  const restore = closed?.restore;
+  $('restore').hidden = !restore;
+  if (restore) {
+    const slots = restore.slots ? ` in ${count(restore.slots.length, 'slot')}` : '';
+    $('restore-text').textContent = `Restoring ${keysText(restore.prefix)}${slots} from restore point ${restore.point} ` +
+        `of ${nameOf(restore.source)}: ${restore.written_slots} of 4096 slots written.`;
+    $('restore-progress').value = restore.written_slots;
+  }
+  let single = 0;
+  const shown = backups.filter((backup) => backup.mode !== 'once' || ++single <= SHOWN_SINGLE_BACKUPS);
+  $('backup-table').hidden = shown.length === 0;
+  $('backup-rows').replaceChildren(...shown.map(backupRow));
+  const more = backups.length - shown.length;
+  $('more-backups').textContent = more === 0 ? '' : `${count(more, 'more backup')} not shown; v1/backups lists them.`;
 }
 
 // ---- a question before what cannot be taken back ----
@@ -358,7 +400,11 @@ let asking = false;
 let updatedAt = null;  // of the status that is shown
 let failure = null;  // of the latest request for the status
 
-const ageText = (ms) => ms < 120_000 ? `${Math.floor(ms / 1000)} s` : `${Math.floor(ms / 60_000)} min`;
+function ageText(ms) {
+  const units = [[86_400_000, 'd'], [3_600_000, 'h'], [60_000, 'min']];
+  const [length, unit] = units.find(([one]) => ms >= 2 * one) ?? [1000, 's'];
+  return `${Math.floor(ms / length)} ${unit}`;
+}
 
 function showAge() {
   const age = updatedAt === null ? 0 : Date.now() - updatedAt;
@@ -397,6 +443,7 @@ const refreshSlots = panel('slots-note', 'v1/map', (map) => {
 });
 const refreshLoad = panel('load-note', 'v1/top', showLoad);
 const refreshEvents = panel('events-note', 'v1/events', showEvents);
+const refreshBackups = panel('backups-note', 'v1/backups', showBackups);
 
 async function refresh() {
   showAge();
@@ -406,12 +453,15 @@ async function refresh() {
     const status = await getJson('v1/status', POLL_TIMEOUT_MS);
     $('cluster').textContent = `cluster ${status.cluster_id}, map epoch ${status.epoch}, ${count(status.servers.length, 'server')}`;
     showVerdict(status.verdict, verdictText(status),
-        [...status.outages.map(outageText), ...status.problems, ...status.changes, ...status.notices]);
+        [...status.outages.map(outageText), ...status.problems, ...status.changes, ...status.notices],
+        [...status.closed?.reasons ?? [], ...status.backups ?? []]);
     showGroups(status);
     showBalance(status);
     updatedAt = Date.now();
     failure = null;
     if (status.epoch !== epoch) refreshSlots();
+    $('backups').hidden = !status.backups && !status.closed?.restore;
+    if (!$('backups').hidden) refreshBackups();
     refreshLoad();
     refreshEvents();
   } catch (error) {

@@ -1,0 +1,31 @@
+// How the records that groups keep of a backup become what operators see, in
+// `kv739 status` and in the metrics.
+#ifndef KV739_KV_REQUEST_BACKUP_STATUS_H_
+#define KV739_KV_REQUEST_BACKUP_STATUS_H_
+
+#include <cstdint>
+#include <tuple>
+
+#include "kv/request/named_subscription.h"
+
+namespace kv739::kv {
+
+// For two records of one name. The newest restore point counts, and its chain
+// is lost if any group has lost events since then.
+inline bool Supersedes(const BackupInfo& record, const BackupInfo& other) {
+  return std::tie(record.point_unix_ms, record.chain_lost) >
+         std::tie(other.point_unix_ms, other.chain_lost);
+}
+
+// Since the newest restore point or, without one, since the backup began. The
+// backup program's clock may be ahead.
+inline double BackupAgeSeconds(const BackupInfo& backup, uint64_t now_unix_ms) {
+  const uint64_t since =
+      backup.point_unix_ms != 0 ? backup.point_unix_ms : backup.began_unix_ms;
+  return now_unix_ms > since ? static_cast<double>(now_unix_ms - since) / 1000
+                             : 0;
+}
+
+}  // namespace kv739::kv
+
+#endif  // KV739_KV_REQUEST_BACKUP_STATUS_H_
