@@ -150,3 +150,45 @@ groups:
         annotations:
           summary: "group {{ $labels.group }} is {{ $value | humanizeDuration }} behind in removing expired keys"
           runbook: docs/operating/runbooks.md#kv739expirybacklog
+
+      # A server that lags reports an older restore point, so the lowest age counts.
+      - alert: Kv739BackupBehind
+        expr: min by (job, name) (kv739_backup_age_seconds and kv739_backup_continuous == 1) >= 15 * 60
+        labels: {severity: warning}
+        annotations:
+          summary: "the continuous backup {{ $labels.name }} has had no restore point for {{ $value | humanizeDuration }}"
+          runbook: docs/operating/runbooks.md#kv739backupbehind
+
+      # An incremental backup writes a new base at its next run, and needs nobody.
+      - alert: Kv739BackupChainLost
+        expr: max by (job, name) (kv739_backup_chain_lost and kv739_backup_continuous == 1) == 1
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "the continuous backup {{ $labels.name }} has lost its chain, and has no new restore point until it has a new base"
+          runbook: docs/operating/runbooks.md#kv739backupchainlost
+
+      # For daily backups; adjust it to your schedule. It is silent until the first backup.
+      - alert: Kv739BackupOld
+        expr: min by (job) (kv739_backup_age_seconds) >= 2 * 86400
+        labels: {severity: warning}
+        annotations:
+          summary: "the newest restore point of any backup is {{ $value | humanizeDuration }} old"
+          runbook: docs/operating/runbooks.md#kv739backupold
+
+      - alert: Kv739RestoreStalled
+        expr: >
+          max by (job) (kv739_restore_in_progress + kv739_restore_awaited) > 0
+          unless max by (job) (changes(kv739_restore_written_slots[5m])) > 0
+        for: 10m
+        labels: {severity: critical}
+        annotations:
+          summary: "keys are closed for a restore that makes no progress; run kv739 status"
+          runbook: docs/operating/runbooks.md#kv739restorestalled
+
+      - alert: Kv739SlotsLost
+        expr: max by (job) (kv739_lost_slots) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "the keys of {{ $value }} slots were lost with their group, and are closed until they are restored"
+          runbook: docs/operating/runbooks.md#kv739slotslost

@@ -273,3 +273,82 @@ tests:
             exp_annotations:
               summary: group 0 is 12s behind in removing expired keys
               runbook: docs/operating/runbooks.md#kv739expirybacklog
+
+  # The continuous backup "main" stops after five minutes, and loses its chain
+  # after 25. Server B lags from the start. "weekly" is incremental. In the job
+  # "other", the only backup is old.
+  - interval: 1m
+    input_series:
+      - series: kv739_backup_age_seconds{job="kv739", instance="A", name="main"}
+        values: 0x5 60+60x30
+      - series: kv739_backup_age_seconds{job="kv739", instance="B", name="main"}
+        values: 3600+60x36
+      - series: kv739_backup_continuous{job="kv739", instance="A", name="main"}
+        values: 1x36
+      - series: kv739_backup_continuous{job="kv739", instance="B", name="main"}
+        values: 1x36
+      - series: kv739_backup_chain_lost{job="kv739", instance="A", name="main"}
+        values: 0x24 1x11
+      - series: kv739_backup_age_seconds{job="kv739", instance="A", name="weekly"}
+        values: 500000x36
+      - series: kv739_backup_continuous{job="kv739", instance="A", name="weekly"}
+        values: 0x36
+      - series: kv739_backup_chain_lost{job="kv739", instance="A", name="weekly"}
+        values: 1x36
+      - series: kv739_backup_age_seconds{job="other", instance="C", name="nightly"}
+        values: 259200x36
+    alert_rule_test:
+      - eval_time: 19m
+        alertname: Kv739BackupBehind
+      - eval_time: 20m
+        alertname: Kv739BackupBehind
+        exp_alerts:
+          - exp_labels: {severity: warning, job: kv739, name: main}
+            exp_annotations:
+              summary: the continuous backup main has had no restore point for 15m 0s
+              runbook: docs/operating/runbooks.md#kv739backupbehind
+      - eval_time: 20m
+        alertname: Kv739BackupChainLost
+      - eval_time: 27m
+        alertname: Kv739BackupChainLost
+        exp_alerts:
+          - exp_labels: {severity: warning, job: kv739, name: main}
+            exp_annotations:
+              summary: the continuous backup main has lost its chain, and has no new restore point until it has a new base
+              runbook: docs/operating/runbooks.md#kv739backupchainlost
+      - eval_time: 20m
+        alertname: Kv739BackupOld
+        exp_alerts:
+          - exp_labels: {severity: warning, job: other}
+            exp_annotations:
+              summary: the newest restore point of any backup is 3d 0h 0m 0s old
+              runbook: docs/operating/runbooks.md#kv739backupold
+
+  # A restore of lost slots makes progress for 20 minutes, and then stops.
+  - interval: 1m
+    input_series:
+      - series: kv739_restore_in_progress{job="kv739", instance="A"}
+        values: 1x40
+      - series: kv739_restore_awaited{job="kv739", instance="A"}
+        values: 0x40
+      - series: kv739_restore_written_slots{job="kv739", instance="A"}
+        values: 0+100x20 2000x19
+      - series: kv739_lost_slots{job="kv739", instance="A"}
+        values: 2048x40
+    alert_rule_test:
+      - eval_time: 25m
+        alertname: Kv739RestoreStalled
+      - eval_time: 36m
+        alertname: Kv739RestoreStalled
+        exp_alerts:
+          - exp_labels: {severity: critical, job: kv739}
+            exp_annotations:
+              summary: keys are closed for a restore that makes no progress; run kv739 status
+              runbook: docs/operating/runbooks.md#kv739restorestalled
+      - eval_time: 1m
+        alertname: Kv739SlotsLost
+        exp_alerts:
+          - exp_labels: {severity: critical, job: kv739}
+            exp_annotations:
+              summary: the keys of 2048 slots were lost with their group, and are closed until they are restored
+              runbook: docs/operating/runbooks.md#kv739slotslost
