@@ -1,0 +1,364 @@
+#include "client/backup/backup_run.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "absl/algorithm/container.h"
+#include "absl/strings/str_cat.h"
+#include "client/backup/files/prune.h"
+#include "raft/planted.h"
+
+namespace kv739::backup {
+namespace {
+
+constexpr uint64_t kLongestWaitMs = 1000;
+constexpr uint64_t kFirstWarningMs = 30'000;  // without progress
+constexpr uint64_t kWarnEveryMs = 300'000;
+
+// Also true if the clock was set back.
+bool IsOlderThan(uint64_t unix_ms, uint64_t age_ms, uint64_t now_unix_ms) {
+  return (now_unix_ms >= unix_ms ? now_unix_ms - unix_ms
+                                 : unix_ms - now_unix_ms) >= age_ms;
+}
+
+absl::Status Mismatch(const ChainCheck& check) {
+  const uint64_t files = check.of_files().all.keys;
+  const uint64_t replicas = check.of_replicas().all.keys;
+  return absl::DataLossError(absl::StrCat(
+      "the backup's files do not match the replicas: ",
+      files == replicas
+          ? absl::StrCat("both have ", files,
+                         " keys, but their checksums differ")
+          : absl::StrCat("they have ", files, " keys instead of ", replicas),
+      "; run `kv739 check` to find a damaged replica"));
+}
+
+}  // namespace
+
+BackupRun::ActiveChain::ActiveChain(BackupRun* run, std::string folder,
+                                    Chain chain)
+    : writer(&run->files_, std::move(folder), std::move(chain)),
+      base(&run->cluster_, &writer,
+           {run->options_.bytes_per_second, run->options_.page_keys,
+            run->job_.from_leaders}) {}
+
+BackupRun::BackupRun(BackupJob* job)
+    : job_(*job),
+      cluster_(*job->cluster),
+      environment_(cluster_.environment()),
+      options_(*job->options),
+      continuous_(job->holder->info().mode ==
+                  kv::BackupInfo::Mode::kContinuous),
+      files_{job->repository, options_.file_bytes,
+             static_cast<uint32_t>(environment_.Random())},
+      cuts_(job->cluster) {}
+
+absl::Status BackupRun::Run() {
+  absl::Status status = Start();
+  while (status.ok() && !done_) {
+    status = Step();
+    if (status.ok() && !done_) status = cluster_.Wait(WakeAt());
+  }
+  job_.result.stored_bytes += files_.stored_bytes;
+  return status;
+}
+
+// A wrong prefix or key must not disturb the subscription, so the files are
+// read first. The name's last holder may add more until it is acquired.
+absl::StatusOr<Resumption> BackupRun::PlanAndAcquire(
+    const kv::ClusterFacts& facts) {
+  absl::StatusOr<Resumption> plan =
+      PlanResumption(job_.repository, job_.holder->info(), facts);
+  if (!plan.ok()) return plan;
+  const absl::Status acquired = job_.holder->Acquire();
+  if (!acquired.ok()) return acquired;
+  const absl::StatusOr<Catalog> catalog = job_.repository->List();
+  if (!catalog.ok()) return catalog.status();
+  if (catalog->HighestNumber() + 1 == plan->next_number) return plan;
+  return PlanResumption(job_.repository, job_.holder->info(), facts);
+}
+
+absl::Status BackupRun::Start() {
+  const absl::StatusOr<kv::ClusterFacts> facts = cluster_.Describe();
+  if (!facts.ok()) return facts.status();
+  if (!std::exchange(job_.has_started, true)) {
+    job_.name_was_known =
+        absl::c_any_of(facts->backups, [this](const auto& one) {
+          return one.name == job_.holder->info().name;
+        });
+  }
+  absl::StatusOr<Resumption> plan = PlanAndAcquire(*facts);
+  if (!plan.ok()) return plan.status();
+  for (const std::string& line : plan->warnings) environment_.OnWarning(line);
+  files_.next_number = plan->next_number;
+  if (!job_.why_new_base.empty()) plan->chains.clear();
+  for (Resumption::Resumed& one : plan->chains) {
+    chains_.emplace_back(this, std::move(one.folder), std::move(one.chain));
+  }
+  job_.result.incremental = !chains_.empty() && chains_.back().has_point();
+  if (chains_.empty()) {
+    const std::string& why =
+        job_.why_new_base.empty() ? plan->why_new_base : job_.why_new_base;
+    if (!why.empty())
+      environment_.OnNote(absl::StrCat("copying all keys: ", why));
+    const absl::StatusOr<Cut> start = cuts_.Make(std::nullopt);
+    if (!start.ok()) return start.status();
+    BeginChain(*start);
+  } else if (!chains_.back().has_point()) {
+    environment_.OnNote("going on with the copy that was interrupted");
+  }
+  const Chain& newest = chains_.back().writer.chain();
+  feed_.emplace(&cluster_, newest.head, newest.position);
+  job_.holder->SetSaved(newest.position.saved);
+  commit_at_ = cluster_.After(options_.point_every_ms);
+  Progressed();
+  return absl::OkStatus();
+}
+
+// No event after `start` has been taken from the feed yet.
+void BackupRun::BeginChain(const Cut& start) {
+  Chain chain;
+  chain.head = {job_.holder->info().name, options_.prefix,
+                cuts_.facts().generation, cuts_.facts().function, start};
+  for (const auto& [group, at] : start.groups) {
+    chain.position.saved[group] = at.serial;
+  }
+  chains_.emplace_back(
+      this,
+      NewChainName(start.unix_ms, static_cast<uint32_t>(environment_.Random())),
+      std::move(chain));
+}
+
+absl::Status BackupRun::Step() {
+  absl::Status status = ReadsEvents() ? feed_->Advance() : absl::OkStatus();
+  if (KV739_PLANTED(B2_trim_before_durable))
+    job_.holder->SetSaved(feed_->read());
+  if (status.ok()) status = chains_.back().base.Advance(feed_->clients_busy());
+  if (status.ok() && cluster_.now() >= CutAt()) status = MakeCut();
+  if (status.ok()) status = CommitIfDue();
+  if (status.ok() && check_) status = AdvanceCheck();
+  if (status.ok() && !done_) status = job_.holder->Advance(feed_->groups());
+  return status.ok() && !done_ ? CheckPatience() : status;
+}
+
+uint64_t BackupRun::WakeAt() const {
+  return std::min({cluster_.After(kLongestWaitMs), CutAt(),
+                   ReadsEvents() ? feed_->wake_at() : kNever,
+                   chains_.back().base.wake_at(), job_.holder->wake_at(),
+                   check_ ? check_->wake_at() : kNever});
+}
+
+// ---- cuts ----
+
+bool BackupRun::NeedsCheck() const {
+  const ActiveChain& newest = chains_.back();
+  if (check_ ||
+      (!newest.writer.has_base() && !KV739_PLANTED(B1_cut_before_last_page))) {
+    return false;
+  }
+  const std::optional<CountedCut>& counted =
+      newest.writer.chain().newest_counted;
+  return !continuous_ || !counted ||
+         IsOlderThan(counted->cut.unix_ms, options_.verify_every_ms,
+                     environment_.WallMillis());
+}
+
+bool BackupRun::NeedsBase() const {
+  const ActiveChain& newest = chains_.back();
+  return continuous_ && !check_ && newest.has_point() &&
+         IsOlderThan(newest.writer.chain().head.start.unix_ms,
+                     options_.base_every_ms, environment_.WallMillis());
+}
+
+uint64_t BackupRun::CutAt() const {
+  if (point_) return kNever;
+  // A backup that has points checks and starts its chains at their cuts.
+  if (continuous_ && chains_.front().has_point()) {
+    return std::max(cuts_.next_attempt(), point_at_);
+  }
+  return NeedsCheck() ? cuts_.next_attempt() : kNever;
+}
+
+absl::Status BackupRun::MakeCut() {
+  const bool begins_chain = NeedsBase();
+  std::optional<kv::ChecksumScope> scope;
+  if (!begins_chain && NeedsCheck()) {
+    scope = {.prefix = options_.prefix, .all_replicas = all_replicas_count_};
+  }
+  const uint64_t next_point_at = cluster_.After(options_.point_every_ms);
+  absl::StatusOr<Cut> cut = cuts_.Try(scope);
+  if (absl::IsUnavailable(cut.status())) {
+    last_failure_ = cut.status();
+    return absl::OkStatus();
+  }
+  if (!cut.ok()) return cut.status();
+  if (cuts_.facts().generation !=
+      chains_.back().writer.chain().head.generation) {
+    return absl::DataLossError("the cluster was recovered or created again");
+  }
+  feed_->Hurry(*cut);
+  if (begins_chain) BeginChain(*cut);
+  if (scope) check_.emplace(&cluster_, *cut, all_replicas_count_);
+  if (continuous_ && chains_.front().has_point()) point_ = *std::move(cut);
+  point_at_ = next_point_at;
+  return absl::OkStatus();
+}
+
+// ---- files ----
+
+// `create` needs none after its cut.
+bool BackupRun::ReadsEvents() const {
+  return continuous_ || !check_ || !check_->reading();
+}
+
+absl::Status BackupRun::CommitIfDue() {
+  ActiveChain& newest = chains_.back();
+  const bool has_point = point_ && feed_->HasReached(*point_);
+  const bool can_check = check_ && !check_->reading() &&
+                         newest.writer.has_base() &&
+                         feed_->HasReached(check_->cut());
+  const uint64_t buffered =
+      std::max(feed_->buffered_bytes(), newest.writer.buffered_bytes());
+  // The next point saves them anyway, unless its cut is overdue.
+  const bool is_late = buffered > 0 && cluster_.now() >= commit_at_;
+  if (!has_point && !can_check && !is_late && buffered < options_.file_bytes) {
+    return absl::OkStatus();
+  }
+  Contents contents;
+  if (has_point) contents.point = std::exchange(point_, std::nullopt);
+  absl::Status status = Commit(&chains_.front(), std::move(contents));
+  if (status.ok() && can_check) {
+    check_->BeginReading(StateReader::Create(
+        job_.repository, job_.scratch, newest.writer.chain(), check_->cut(),
+        {.limits = options_.merge}));
+  }
+  return status;
+}
+
+absl::Status BackupRun::Commit(ActiveChain* chain, Contents contents) {
+  const EventBatch events = feed_->TakeEvents();
+  const uint64_t unix_ms = contents.unix_ms = environment_.WallMillis();
+  contents.tokens = cuts_.facts().tokens;
+  const bool verified = contents.counted.has_value();
+  std::optional<FileName> point;
+  for (ActiveChain& one : chains_) {
+    absl::StatusOr<FileName> name = one.writer.Commit(
+        events, *feed_,
+        &one == chain ? std::exchange(contents, {}) : Contents{unix_ms});
+    if (!name.ok()) return name.status();
+    if (name->kind == FileName::Kind::kPoint) point = *std::move(name);
+  }
+  job_.has_written = true;
+  job_.why_new_base.clear();
+  job_.result.events += events.events.size();
+  job_.holder->SetSaved(feed_->read());
+  commit_at_ = cluster_.After(options_.point_every_ms * 5 / 4);
+  if (!point) return absl::OkStatus();
+  job_.result.point = {point->number, point->unix_ms, point->ToString(),
+                       verified};
+  job_.holder->SetPoint(point->unix_ms);
+  environment_.OnPoint(job_.result.point);
+  if (continuous_)
+    environment_.OnProgress({.phase = Progress::Phase::kFollowing});
+  Progressed();
+  return absl::OkStatus();
+}
+
+absl::Status BackupRun::AdvanceCheck() {
+  absl::Status status = check_->Advance();
+  if (!status.ok()) return status;
+  if (!check_->count_failure().ok()) {
+    last_failure_ = check_->count_failure();
+    all_replicas_count_ = true;
+    check_.reset();
+    return absl::OkStatus();
+  }
+  if (!check_->done()) return absl::OkStatus();
+  status = EndCheck();
+  check_.reset();
+  return status;
+}
+
+absl::Status BackupRun::EndCheck() {
+  ActiveChain& newest = chains_.back();
+  const bool has_points = newest.has_point();
+  Contents contents{.counted = CountedCut{check_->cut(), check_->of_replicas()},
+                    .ends_run = !continuous_};
+  if (check_->of_files().all != check_->of_replicas().all) {
+    job_.from_leaders = !job_.from_leaders;
+    // Its latest points may be wrong too, and `verify` will now say so.
+    if (continuous_ && has_points) {
+      Commit(&newest, std::move(contents)).IgnoreError();
+    }
+    return Mismatch(*check_);
+  }
+  if (!continuous_ || !has_points) contents.point = check_->cut();
+  // The older chain ends here. Its last point is at least as new as this one.
+  const bool replaces = chains_.size() > 1;
+  if (replaces) chains_.pop_front();
+  absl::Status status = Commit(&newest, std::move(contents));
+  if (!status.ok()) return status;
+  job_.result.keys = check_->of_files().all.keys;
+  job_.result.bytes = check_->bytes();
+  all_replicas_count_ = job_.from_leaders = false;
+  done_ = !continuous_;
+  if (continuous_ && !has_points) PruneOldChains();
+  return absl::OkStatus();
+}
+
+void BackupRun::PruneOldChains() {
+  if (options_.keep_ms == 0) return;
+  const absl::StatusOr<PruneResult> pruned =
+      Prune(job_.repository, {environment_.WallMillis(), options_.keep_ms});
+  if (!pruned.ok()) {
+    environment_.OnWarning(absl::StrCat("old restore points were not removed: ",
+                                        pruned.status().message()));
+    return;
+  }
+  for (const std::string& chain : pruned->chains) {
+    environment_.OnNote(absl::StrCat("removed the old chain ", chain));
+  }
+}
+
+// ---- patience ----
+
+void BackupRun::Progressed() {
+  progressed_at_ = cluster_.now();
+  warn_at_ =
+      cluster_.After(std::max(kFirstWarningMs, 3 * options_.point_every_ms));
+  last_failure_ = absl::OkStatus();
+}
+
+absl::Status BackupRun::CheckPatience() {
+  const BaseCopier& base = chains_.back().base;
+  const bool awaits_points = continuous_ && chains_.front().has_point();
+  if (!awaits_points &&
+      (base.progressed_at() > progressed_at_ ||
+       (last_failure_.ok() && feed_->progressed_at() > progressed_at_))) {
+    Progressed();
+  }
+  // A check ends by itself, however long it takes.
+  const bool checks = check_ && check_->reading();
+  if (checks && !awaits_points) {
+    if (last_failure_.ok()) Progressed();
+    return absl::OkStatus();
+  }
+  const uint64_t now = cluster_.now();
+  const uint64_t ms = (now - progressed_at_) / kMicrosPerMilli;
+  if (continuous_ ? now < warn_at_ : ms < options_.patience_ms) {
+    return absl::OkStatus();
+  }
+  absl::Status why = last_failure_;
+  if (!chains_.back().writer.has_base()) why.Update(base.last_failure());
+  why.Update(feed_->last_failure());
+  const std::string message = absl::StrCat(
+      awaits_points ? "no new restore point" : "no progress", " for ",
+      ms / 1000, " s: ",
+      why.ok() ? "the events come faster than they are read" : why.message());
+  if (!continuous_) return absl::UnavailableError(message);
+  environment_.OnWarning(message);
+  warn_at_ = cluster_.After(kWarnEveryMs);
+  return absl::OkStatus();
+}
+
+}  // namespace kv739::backup

@@ -1,0 +1,244 @@
+#include "client/backup/restore.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "absl/strings/escaping.h"
+#include "absl/strings/str_cat.h"
+#include "client/backup/restore_source.h"
+#include "client/backup/restore_target.h"
+#include "client/backup/restore_writer.h"
+
+namespace kv739::backup {
+namespace {
+
+constexpr auto kFinishRestore = kv::ChangeRestore::Step::kFinish;
+constexpr auto kAbandonRestore = kv::ChangeRestore::Step::kAbandon;
+
+absl::Status OtherRestoreRuns(const kv::Restore& running) {
+  return absl::FailedPreconditionError(absl::StrCat(
+      "another restore is in progress, of point ", running.point, " from ",
+      absl::Utf8SafeCHexEscape(running.source),
+      "; run that command again to finish it, or `kv739 restore --abandon`"));
+}
+
+class RestoreRun {
+ public:
+  RestoreRun(Cluster* cluster, RestoreSource* source, RestoreTarget* target,
+             const RestoreOptions& options)
+      : cluster_(*cluster),
+        source_(*source),
+        target_(*target),
+        options_(options) {
+    result_.point = source->point();
+    result_.prefix = target->restore().prefix;
+    result_.resumed = target->restore().id != 0;
+  }
+
+  const RestoreResult& result() const { return result_; }
+  // The keys are closed, or may be.
+  bool has_closed() const { return target_.restore().id != 0 && !opened_; }
+
+  // Changes nothing.
+  absl::Status Check() {
+    absl::Status status = result_.resumed ? absl::OkStatus() : CheckEmpty();
+    if (!status.ok()) return status;
+    const absl::StatusOr<SourceSurvey> survey =
+        source_.Survey(target_.facts(), /*checks_room=*/!result_.resumed);
+    if (!survey.ok()) return survey.status();
+    expected_ = survey->persistent;
+    result_.keys = survey->keys;
+    result_.bytes = survey->bytes;
+    result_.expired = survey->expired;
+    result_.version_floor = source_.VersionFloor(target_.facts());
+    if (options_.with_tokens && options_.dry_run) {
+      result_.tokens = source_.chain().tokens.size();
+    }
+    return absl::OkStatus();
+  }
+
+  absl::Status Run() {
+    absl::Status status = Begin(/*anew=*/false);
+    if (status.ok()) status = Fill(/*deletes=*/options_.replace);
+    // A write that was waiting when the keys were closed may have slipped in.
+    if (mismatch_) {
+      cluster_.environment().OnWarning(
+          absl::StrCat(status.message(), "; writing all keys again"));
+      status = Begin(/*anew=*/true);
+      if (status.ok()) status = Fill(/*deletes=*/true);
+    }
+    if (status.ok() && options_.with_tokens) status = RestoreTokens();
+    if (status.ok()) status = target_.Open(kFinishRestore);
+    opened_ = opened_ || status.ok();
+    return status;
+  }
+
+ private:
+  absl::Status CheckEmpty() {
+    if (options_.replace) return absl::OkStatus();
+    const absl::StatusOr<std::optional<std::string>> key = target_.FindKey();
+    if (!key.ok() || !key->has_value()) return key.status();
+    return absl::FailedPreconditionError(absl::StrCat(
+        "the cluster has keys where the restore would write, such as \"",
+        absl::Utf8SafeCHexEscape(**key),
+        "\"; use --replace to replace them, or --prefix P --as Q to restore "
+        "beside them"));
+  }
+
+  // Closes the keys and raises the versions.
+  absl::Status Begin(bool anew) {
+    const absl::StatusOr<kv::Version> highest = target_.Close();
+    if (!highest.ok()) return highest.status();
+    const kv::Version noted = target_.restore().floor;
+    // Clients may have written while the files were read.
+    absl::Status status = noted == 0 ? CheckEmpty() : absl::OkStatus();
+    if (absl::IsFailedPrecondition(status)) {
+      opened_ = target_.Open(kAbandonRestore).ok();
+    }
+    if (status.ok() && (noted == 0 || anew || noted < options_.version_floor)) {
+      status = target_.Note(
+          std::max({*highest, noted + 1, result_.version_floor}), 0);
+    }
+    result_.version_floor = target_.restore().floor;
+    return status.ok() ? target_.RaiseVersions() : status;
+  }
+
+  absl::Status Fill(bool deletes) {
+    const kv::Version floor = target_.restore().floor;
+    absl::Status status = Write();
+    if (!status.ok()) return status;
+    // Whatever the point has was written again, with a higher version.
+    if (deletes) {
+      const absl::StatusOr<uint64_t> deleted =
+          target_.DeleteUpTo(floor, options_.batch_bytes);
+      if (!deleted.ok()) return deleted.status();
+      result_.deleted += *deleted;
+    }
+    const absl::StatusOr<kv::KeySum> counted = target_.Count();
+    if (!counted.ok()) return counted.status();
+    // An abandoning command would have changed the floor.
+    if (*counted == expected_) return target_.Note(floor, kv::kSlotCount);
+    mismatch_ = true;
+    return absl::DataLossError(absl::StrCat(
+        "the replicas have ", counted->keys, " keys without a time to live, ",
+        counted->keys == expected_.keys
+            ? "as the backup has, but their checksum differs"
+            : absl::StrCat("and the backup has ", expected_.keys)));
+  }
+
+  absl::Status Write() {
+    const kv::Restore& restore = target_.restore();
+    if (restore.next_slot == kv::kSlotCount) return absl::OkStatus();
+    RestoreWriter writer(&cluster_, restore.id, options_.batch_bytes);
+    writer.SetOwners(target_.facts().owners);
+    const auto note = [&](uint32_t next_slot) {
+      absl::Status status = writer.Drain();
+      if (status.ok()) status = target_.Note(restore.floor, next_slot);
+      writer.SetOwners(target_.facts().owners);
+      return status;
+    };
+    uint32_t slot = restore.next_slot;
+    uint64_t note_at = cluster_.After(options_.progress_every_ms);
+    absl::Status status = source_.ForEach(slot, [&](const RestoredKey& key) {
+      if (std::exchange(slot, key.source_slot) != key.source_slot &&
+          cluster_.now() >= note_at) {
+        absl::Status noted = note(slot);
+        if (!noted.ok()) return noted;
+        note_at = cluster_.After(options_.progress_every_ms);
+      }
+      return writer.Put(key);
+    });
+    return status.ok() ? note(kv::kSlotCount) : status;
+  }
+
+  absl::Status RestoreTokens() {
+    for (const std::string& token : source_.chain().tokens) {
+      const absl::StatusOr<kv::BackupAnswer> answer =
+          cluster_.Ask(kMetadataGroup, kv::RestoreToken{token});
+      if (!answer.ok()) return answer.status();
+      if (answer->rejection.empty()) {
+        ++result_.tokens;
+      } else {
+        cluster_.environment().OnWarning(
+            absl::StrCat("a token was left out: ",
+                         absl::Utf8SafeCHexEscape(answer->rejection)));
+      }
+    }
+    return absl::OkStatus();
+  }
+
+  Cluster& cluster_;
+  RestoreSource& source_;
+  RestoreTarget& target_;
+  const RestoreOptions& options_;
+  RestoreResult result_;
+  kv::KeySum expected_;
+  bool mismatch_ = false;
+  bool opened_ = false;
+};
+
+}  // namespace
+
+absl::StatusOr<RestoreResult> RestoreBackup(Environment* environment,
+                                            Repository* repository,
+                                            Storage* scratch,
+                                            const RestoreOptions& options) {
+  if (options.version_floor > kv::kMaxVersionFloor) {
+    return absl::InvalidArgumentError(absl::StrCat(
+        "the version floor must be at most ", kv::kMaxVersionFloor));
+  }
+  Cluster cluster(environment, options.patience_ms);
+  absl::StatusOr<kv::ClusterFacts> facts = cluster.Describe();
+  if (!facts.ok()) return facts.status();
+  absl::StatusOr<RestoreSource> source =
+      RestoreSource::Open(environment, repository, scratch, options, *facts);
+  if (!source.ok()) return source.status();
+  const kv::Restore restore =
+      facts->restore.running.value_or(source->description());
+  if (restore.arguments != source->description().arguments) {
+    return OtherRestoreRuns(restore);
+  }
+  RestoreTarget target(&cluster, *std::move(facts), restore);
+  RestoreRun run(&cluster, &*source, &target, options);
+  absl::Status status = run.Check();
+  if (status.ok() && !options.dry_run) status = run.Run();
+  if (status.ok()) return run.result();
+  return absl::Status(
+      status.code(),
+      absl::StrCat(status.message(),
+                   run.has_closed()
+                       ? "; the keys stay closed until this command is run "
+                         "again, or `kv739 restore --abandon`"
+                       : "; nothing was written"));
+}
+
+absl::StatusOr<AbandonResult> AbandonRestore(Environment* environment,
+                                             uint64_t patience_ms) {
+  Cluster cluster(environment, patience_ms);
+  absl::StatusOr<kv::ClusterFacts> facts = cluster.Describe();
+  if (!facts.ok()) return facts.status();
+  AbandonResult result{facts->restore.running};
+  if (!result.restore && !facts->restore.awaited) {
+    return absl::NotFoundError("no restore is in progress");
+  }
+  const kv::Restore restore = result.restore.value_or(kv::Restore());
+  RestoreTarget target(&cluster, *std::move(facts), restore);
+  if (restore.floor != 0 && !restore.replaces) {
+    // This stops the restore if it still runs, and makes it start anew if this
+    // command is interrupted.
+    const absl::Status noted = target.Note(restore.floor + 1, 0);
+    if (!noted.ok()) return noted;
+    for (uint64_t more = 1; more > 0; result.deleted += more) {
+      const absl::StatusOr<uint64_t> deleted =
+          target.DeleteUpTo(UINT64_MAX, RestoreOptions().batch_bytes);
+      if (!deleted.ok()) return deleted.status();
+      more = *deleted;
+    }
+  }
+  const absl::Status opened = target.Open(kAbandonRestore);
+  if (!opened.ok()) return opened;
+  result.still_awaited = target.facts().restore.awaited;
+  return result;
+}
+
+}  // namespace kv739::backup

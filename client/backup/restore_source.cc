@@ -1,0 +1,329 @@
+#include "client/backup/restore_source.h"
+
+#include <xxhash.h>
+
+#include <algorithm>
+#include <memory>
+#include <utility>
+
+#include "absl/algorithm/container.h"
+#include "absl/strings/escaping.h"
+#include "absl/strings/match.h"
+#include "absl/strings/str_cat.h"
+#include "absl/strings/str_format.h"
+#include "client/backup/cluster.h"
+#include "client/backup/files/verify.h"
+#include "kv/base/fields.h"
+#include "raft/planted.h"
+
+namespace kv739::backup {
+namespace {
+
+constexpr uint64_t kOneDayMs = 86'400'000;
+constexpr uint64_t kStoredKeyOverhead = 24;
+constexpr uint64_t kKeysBetweenReports = 1024;
+
+std::string InQuotes(absl::string_view key) {
+  return absl::StrCat("\"", absl::Utf8SafeCHexEscape(key), "\"");
+}
+
+std::string InMebibytes(double bytes) {
+  return absl::StrFormat("%.1f MiB", bytes / (1 << 20));
+}
+
+absl::Status CheckLimits(const RestoredKey& key,
+                         const kv::ClusterFacts& target) {
+  const kv::RequestLimits limits{target.max_key_bytes, target.max_value_bytes,
+                                 target.portable_keys};
+  absl::Status status =
+      kv::ValidateSizes(key.key.size(), key.value.size(), limits);
+  if (status.ok() && limits.portable_keys) {
+    status = kv::ValidateStep({.key = std::string(key.key)}, limits);
+  }
+  if (status.ok()) return status;
+  return absl::FailedPreconditionError(absl::StrCat(
+      "the cluster would reject ", InQuotes(key.key), ": ", status.message()));
+}
+
+// Where the versions of the chain's cluster stand now, in milliseconds, if they
+// have kept pace with the date.
+uint64_t VersionMillisNow(const Chain& chain, uint64_t now_unix_ms) {
+  const Cut& cut = chain.newest_point ? *chain.newest_point : chain.head.start;
+  kv::Version highest = cut.HighestSerial();
+  for (const auto& [group, serial] : chain.position.saved) {
+    highest = std::max(highest, serial);
+  }
+  return (highest >> kv::kVersionCounterBits) +
+         (now_unix_ms - std::min(now_unix_ms, cut.unix_ms));
+}
+
+}  // namespace
+
+absl::StatusOr<RestoreSource> RestoreSource::Open(
+    Environment* environment, Repository* repository, Storage* scratch,
+    const RestoreOptions& options, const kv::ClusterFacts& target) {
+  RestoreSource source(environment, repository, scratch, &options);
+  source.function_ = target.function;
+  kv::Restore& description = source.description_;
+  description.slots =
+      options.lost_slots ? target.restore.lost_slots : options.slots;
+  if (options.lost_slots && description.slots.empty()) {
+    return absl::FailedPreconditionError(
+        "no slots are lost; `kv739 recover apply` closes those of a lost "
+        "group");
+  }
+  absl::StatusOr<Catalog> catalog = repository->List();
+  if (!catalog.ok()) return catalog.status();
+  source.catalog_ = *std::move(catalog);
+  const absl::StatusOr<FileName> name = source.Choose(target);
+  if (!name.ok()) return name.status();
+  absl::StatusOr<Chain> chain = repository->LoadChain(*name);
+  if (!chain.ok()) return source.Advise(chain.status());
+  if (!chain->newest_point) {
+    return absl::NotFoundError(
+        absl::StrCat(name->ToString(), " is no restore point"));
+  }
+  source.chain_ = *std::move(chain);
+  const Cut& cut = *source.chain_.newest_point;
+  const std::optional<CountedCut>& counted = source.chain_.newest_counted;
+  source.point_ = {source.chain_.newest_number, cut.unix_ms, name->ToString(),
+                   !options.point.loose && counted && counted->cut == cut};
+  source.clocks_ = cut.SlotClocks();
+  description.source =
+      repository->storage().url().substr(0, kv::kMaxRestoreSourceBytes);
+  description.point = name->number;
+  description.arguments = source.HashArguments(*name);
+  description.replaces = options.replace;
+  const absl::Status mapped = source.MapPrefix();
+  if (!mapped.ok()) return mapped;
+  source.Announce();
+  return source;
+}
+
+absl::StatusOr<FileName> RestoreSource::Choose(
+    const kv::ClusterFacts& target) const {
+  // The newest point may be another one by now.
+  const std::optional<kv::Restore>& running = target.restore.running;
+  if (running && !options_->point.at_unix_ms && !options_->point.number) {
+    for (const Catalog::File& file : catalog_.files) {
+      if (file.name.IsManifest() && file.name.number == running->point &&
+          HashArguments(file.name) == running->arguments) {
+        return file.name;
+      }
+    }
+  }
+  return ChoosePoint(catalog_, options_->point);
+}
+
+uint64_t RestoreSource::HashArguments(const FileName& manifest) const {
+  std::string bytes = manifest.ToString();
+  kv::AppendFields(options_->prefix, &bytes);
+  kv::AppendFields(options_->as, &bytes);
+  kv::AppendFields(description_.slots, &bytes);
+  for (const bool flag :
+       {options_->replace, options_->ttl_as_then, options_->point.loose}) {
+    kv::AppendFields(flag, &bytes);
+  }
+  return XXH3_64bits(bytes.data(), bytes.size());
+}
+
+absl::Status RestoreSource::MapPrefix() {
+  const std::string& saved = chain_.head.prefix;
+  const std::string& named =
+      options_->prefix.empty() ? saved : options_->prefix;
+  if (!absl::StartsWith(named, saved) && !absl::StartsWith(saved, named)) {
+    return absl::FailedPreconditionError(absl::StrCat(
+        "the backup has only the keys with the prefix ", InQuotes(saved)));
+  }
+  // --replace must not delete keys that the backup never covered.
+  source_prefix_ = named.size() >= saved.size() ? named : saved;
+  description_.prefix =
+      options_->as.value_or(named) + source_prefix_.substr(named.size());
+  if (description_.prefix.size() <= kv::kMaxKeyBytes) return absl::OkStatus();
+  return absl::InvalidArgumentError(
+      absl::StrCat("the prefix has ", description_.prefix.size(),
+                   " bytes; the limit is ", kv::kMaxKeyBytes));
+}
+
+void RestoreSource::Announce() const {
+  constexpr uint64_t kMuchOlderMs = 60'000;
+  environment_->OnNote(absl::StrCat("restore point ", point_.number, " of ",
+                                    FormatDate(point_.unix_ms)));
+  if (options_->point.loose) {
+    environment_->OnWarning(
+        "--loose adds all later events that were saved: this is not one "
+        "instant, and transactions may be half done");
+  }
+  const uint64_t wanted = options_->point.at_unix_ms.value_or(0);
+  if (wanted > point_.unix_ms + kMuchOlderMs) {
+    environment_->OnWarning(absl::StrCat(
+        "this is ", (wanted - point_.unix_ms) / 1000, " s before ",
+        FormatDate(wanted), "; the backup has no restore point in between"));
+  }
+  if (chain_.newest_point->restoring()) {
+    environment_->OnWarning(
+        "at that time some keys were being restored or were lost, so the point "
+        "may have only a part of them");
+  }
+}
+
+absl::Status RestoreSource::Advise(const absl::Status& status) const {
+  if (!absl::IsDataLoss(status)) return status;
+  const std::optional<FileName> whole = NewestWholePoint(repository_, catalog_);
+  return absl::DataLossError(absl::StrCat(
+      status.message(), "; ",
+      whole ? absl::StrCat("the newest restore point that is whole is --cut ",
+                           whole->number, " of ", FormatDate(whole->unix_ms))
+            : "no restore point is whole"));
+}
+
+absl::Status RestoreSource::Read(
+    uint32_t first_slot, Progress::Phase phase,
+    absl::FunctionRef<absl::Status(const Record&)> visit) {
+  const std::unique_ptr<StateReader> state =
+      StateReader::Create(repository_, scratch_, chain_, *chain_.newest_point,
+                          {options_->point.loose, first_slot, options_->merge});
+  Progress progress{phase, first_slot, kv::kSlotCount};
+  for (bool prepared = false; !prepared;) {
+    if (environment_->stop_requested()) return Stopped();
+    environment_->OnProgress(progress);
+    const absl::StatusOr<bool> step = state->Prepare();
+    if (!step.ok()) return step.status();
+    prepared = *step;
+  }
+  for (;; ++progress.keys) {
+    const absl::StatusOr<const Record*> next = state->Next();
+    if (!next.ok()) return next.status();
+    progress.done = *next != nullptr ? (*next)->slot : kv::kSlotCount;
+    if (*next == nullptr || progress.keys % kKeysBetweenReports == 0) {
+      if (environment_->stop_requested()) return Stopped();
+      environment_->OnProgress(progress);
+      now_unix_ms_ = environment_->WallMillis();
+    }
+    if (*next == nullptr) return absl::OkStatus();
+    absl::Status status = visit(**next);
+    if (!status.ok()) return status;
+    progress.bytes += (*next)->key.size() + (*next)->value.size();
+  }
+}
+
+bool RestoreSource::Map(const Record& record, RestoredKey* out) {
+  if (!absl::StartsWith(record.key, source_prefix_)) return false;
+  key_ = description_.prefix;
+  absl::StrAppend(&key_, record.key.substr(source_prefix_.size()));
+  *out = {key_, record.value, kv::SlotOf(function_, key_), record.slot};
+  if (record.expiry != 0) {
+    const kv::Millis left =
+        std::min(record.expiry - clocks_[record.slot], kv::kMaxTtl);
+    out->expires_unix_ms =
+        (options_->ttl_as_then ? now_unix_ms_ : point_.unix_ms) + left;
+  }
+  return description_.slots.empty() ||
+         absl::c_binary_search(description_.slots, out->slot);
+}
+
+bool RestoreSource::HasExpired(const RestoredKey& key) const {
+  return key.expires_unix_ms != 0 && key.expires_unix_ms < now_unix_ms_;
+}
+
+absl::StatusOr<SourceSurvey> RestoreSource::Survey(
+    const kv::ClusterFacts& target, bool checks_room) {
+  for (const FileRef& notice : chain_.notices) {
+    const absl::Status status = repository_->Read(notice).status();
+    if (!status.ok()) return Advise(status);
+  }
+  SourceSurvey survey;
+  kv::StateChecksum of_point;
+  kv::StateChecksum of_target;
+  uint64_t all_bytes = 0;
+  std::vector<uint64_t> slot_bytes(kv::kSlotCount);
+  absl::Status status =
+      Read(0, Progress::Phase::kVerifying, [&](const Record& record) {
+        of_point.Add(record.key, record.value, record.version, record.expiry);
+        all_bytes += record.key.size() + record.value.size();
+        RestoredKey key;
+        if (!Map(record, &key)) return absl::OkStatus();
+        if (HasExpired(key)) {
+          ++survey.expired;
+          return absl::OkStatus();
+        }
+        const uint64_t bytes = key.key.size() + key.value.size();
+        ++survey.keys;
+        survey.bytes += bytes;
+        slot_bytes[key.slot] += bytes + kStoredKeyOverhead;
+        of_target.Add(key.key, key.value, 0, key.expires_unix_ms);
+        return CheckLimits(key, target);
+      });
+  if (!status.ok()) return Advise(status);
+  if (point_.verified && of_point.all != chain_.newest_counted->checksum.all) {
+    return absl::DataLossError(absl::StrCat(
+        "the files of ", point_.manifest,
+        " do not match what the replicas counted; run `kv739 backup verify`"));
+  }
+  survey.persistent = of_target.persistent;
+  std::map<raft::GroupId, uint64_t> group_bytes;
+  for (uint32_t slot = 0; slot < kv::kSlotCount; ++slot) {
+    group_bytes[target.owners[slot]] += slot_bytes[slot];
+  }
+  if (checks_room) status = CheckRoom(target, group_bytes, all_bytes);
+  if (!status.ok()) return status;
+  return survey;
+}
+
+absl::Status RestoreSource::CheckRoom(
+    const kv::ClusterFacts& target,
+    const std::map<raft::GroupId, uint64_t>& bytes, uint64_t all_bytes) const {
+  // A store compresses smaller blocks than a backup, and gains less.
+  double stored = 0;
+  for (const auto* files : {&chain_.base, &chain_.events}) {
+    for (const FileRef& file : *files)
+      stored += static_cast<double>(file.bytes);
+  }
+  const double on_disk =
+      std::clamp(2 * stored / static_cast<double>(all_bytes + 1), 0.25, 1.0);
+  for (const kv::ClusterFacts::Server& server : target.servers) {
+    double needed = 0;
+    for (const raft::GroupId group : server.groups) {
+      if (bytes.contains(group))
+        needed += static_cast<double>(bytes.at(group)) * on_disk;
+    }
+    const auto free = static_cast<double>(server.free_bytes);
+    if (needed <= free) continue;
+    return absl::FailedPreconditionError(
+        absl::StrCat("the keys need about ", InMebibytes(needed), " on ",
+                     server.address, ", which has room for ", InMebibytes(free),
+                     "; add disk space or servers"));
+  }
+  return absl::OkStatus();
+}
+
+absl::Status RestoreSource::ForEach(
+    uint32_t first_slot,
+    absl::FunctionRef<absl::Status(const RestoredKey&)> visit) {
+  return Read(first_slot, Progress::Phase::kWriting, [&](const Record& record) {
+    RestoredKey key;
+    return Map(record, &key) && !HasExpired(key) ? visit(key)
+                                                 : absl::OkStatus();
+  });
+}
+
+kv::Version RestoreSource::VersionFloor(const kv::ClusterFacts& target) {
+  if (KV739_PLANTED(B6_floor_left_out)) return 0;
+  // The cluster's own versions are above those of its past.
+  if (chain_.head.generation == target.generation)
+    return options_->version_floor;
+  const uint64_t now = environment_->WallMillis();
+  uint64_t ms = std::max(now, VersionMillisNow(chain_, now));
+  // Versions may have jumped after the point. A damaged later chain is no
+  // reason not to restore this one.
+  const std::vector<FileName> last = catalog_.LastManifests();
+  if (!last.empty() && last.front().ToString() != point_.manifest) {
+    const absl::StatusOr<Chain> newest = repository_->LoadChain(last.front());
+    if (newest.ok()) ms = std::max(ms, VersionMillisNow(*newest, now));
+  }
+  ms =
+      std::min(ms + kOneDayMs, kv::kMaxVersionFloor >> kv::kVersionCounterBits);
+  return std::max(ms << kv::kVersionCounterBits, options_->version_floor);
+}
+
+}  // namespace kv739::backup

@@ -1,0 +1,99 @@
+// The keys that a restore writes: those of one restore point, chosen by prefix
+// and slots, under their new names.
+#ifndef KV739_CLIENT_BACKUP_RESTORE_SOURCE_H_
+#define KV739_CLIENT_BACKUP_RESTORE_SOURCE_H_
+
+#include <cstdint>
+#include <map>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "absl/functional/function_ref.h"
+#include "absl/status/statusor.h"
+#include "client/backup/restore.h"
+
+namespace kv739::backup {
+
+struct RestoredKey {
+  absl::string_view key;  // in the target
+  absl::string_view value;
+  kv::Slot slot = 0;             // in the target
+  kv::Slot source_slot = 0;      // in the backup; these never fall
+  uint64_t expires_unix_ms = 0;  // 0: never
+};
+
+// What reading everything once has found.
+struct SourceSurvey {
+  uint64_t keys = 0;
+  uint64_t bytes = 0;
+  uint64_t expired = 0;
+  kv::KeySum persistent;  // what the target must come to
+};
+
+class RestoreSource {
+ public:
+  // Chooses the point, which is that of an unfinished restore if `options` fit.
+  static absl::StatusOr<RestoreSource> Open(Environment* environment,
+                                            Repository* repository,
+                                            Storage* scratch,
+                                            const RestoreOptions& options,
+                                            const kv::ClusterFacts& target);
+
+  const PointInfo& point() const { return point_; }
+  const Chain& chain() const { return chain_; }
+  // What the cluster map says while this is restored; without an id.
+  const kv::Restore& description() const { return description_; }
+
+  // Reads every file, and checks each key against the target's limits and all
+  // against its disks.
+  absl::StatusOr<SourceSurvey> Survey(const kv::ClusterFacts& target,
+                                      bool checks_room);
+  // Leaves out keys whose date has passed.
+  absl::Status ForEach(
+      uint32_t first_slot,
+      absl::FunctionRef<absl::Status(const RestoredKey&)> visit);
+  // Above all versions that the backup's cluster can have given.
+  kv::Version VersionFloor(const kv::ClusterFacts& target);
+
+ private:
+  RestoreSource(Environment* environment, Repository* repository,
+                Storage* scratch, const RestoreOptions* options)
+      : environment_(environment),
+        repository_(repository),
+        scratch_(scratch),
+        options_(options) {}
+
+  absl::StatusOr<FileName> Choose(const kv::ClusterFacts& target) const;
+  absl::Status MapPrefix();
+  void Announce() const;
+  uint64_t HashArguments(const FileName& manifest) const;
+  absl::Status Read(uint32_t first_slot, Progress::Phase phase,
+                    absl::FunctionRef<absl::Status(const Record&)> visit);
+  // False: the restore leaves the record out, whatever its date.
+  bool Map(const Record& record, RestoredKey* out);
+  bool HasExpired(const RestoredKey& key) const;
+  absl::Status CheckRoom(const kv::ClusterFacts& target,
+                         const std::map<raft::GroupId, uint64_t>& bytes,
+                         uint64_t all_bytes) const;
+  // Adds the newest point that is whole to DATA_LOSS.
+  absl::Status Advise(const absl::Status& status) const;
+
+  Environment* environment_;
+  Repository* repository_;
+  Storage* scratch_;
+  const RestoreOptions* options_;
+  Catalog catalog_;
+  Chain chain_;
+  PointInfo point_;
+  kv::SlotFunction function_ = kv::SlotFunction::kHash;  // of the target
+  kv::Restore description_;
+  std::string source_prefix_;
+  std::vector<kv::Millis> clocks_;  // of the backup's slots, at the cut
+  uint64_t now_unix_ms_ = 0;
+  std::string key_;  // of the last RestoredKey
+};
+
+}  // namespace kv739::backup
+
+#endif  // KV739_CLIENT_BACKUP_RESTORE_SOURCE_H_

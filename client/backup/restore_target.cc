@@ -1,0 +1,171 @@
+#include "client/backup/restore_target.h"
+
+#include <algorithm>
+#include <memory>
+
+#include "absl/algorithm/container.h"
+#include "client/backup/checksum_collector.h"
+#include "client/backup/cut_maker.h"
+#include "client/backup/restore_writer.h"
+
+namespace kv739::backup {
+namespace {
+
+using RestoreStep = kv::ChangeRestore::Step;
+
+absl::StatusOr<kv::KeySum> Collect(Cluster* cluster, const Cut& cut,
+                                   bool all_replicas) {
+  ChecksumCollector collector(cluster, cut, all_replicas);
+  while (true) {
+    cluster->environment().OnProgress({.phase = Progress::Phase::kCounting});
+    const absl::StatusOr<bool> done = collector.Advance();
+    if (!done.ok()) return done.status();
+    if (*done) return collector.total().persistent;
+    const absl::Status waited = cluster->Wait(
+        std::min(collector.wake_at(), cluster->After(Cluster::kTimeoutMs)));
+    if (!waited.ok()) return waited;
+  }
+}
+
+}  // namespace
+
+bool RestoreTarget::IsScanned(uint32_t slot) const {
+  if (restore_.id == 0 &&
+      absl::c_binary_search(facts_.restore.lost_slots, slot)) {
+    return false;
+  }
+  return restore_.slots.empty() || absl::c_binary_search(restore_.slots, slot);
+}
+
+absl::Status RestoreTarget::Scan(uint32_t page_keys, Visit visit) {
+  kv::ScanRequest scan{
+      .prefix = restore_.prefix, .max_keys = page_keys, .keys_only = true};
+  while (scan.slot < kv::kSlotCount) {
+    if (!IsScanned(scan.slot)) {
+      ++scan.slot;
+      scan.from.clear();
+      continue;
+    }
+    kv::Request request;
+    request.action = kv::Action::kScan;
+    request.restore = restore_.id;
+    request.scan = std::make_shared<kv::ScanRequest>(scan);
+    const absl::StatusOr<kv::Result> result = cluster_.Execute(request);
+    if (!result.ok()) return result.status();
+    if (result->page == nullptr || !result->page->HasValidNext()) {
+      return absl::InternalError("a server sent a malformed page");
+    }
+    kv::ScanPage& page = *result->page;
+    for (kv::ScanPage::Entry& entry : page.entries) {
+      const kv::Slot slot = kv::SlotOf(facts_.function, entry.key);
+      if (!IsScanned(slot)) continue;
+      const absl::StatusOr<bool> goes_on = visit(slot, entry);
+      if (!goes_on.ok() || !*goes_on) return goes_on.status();
+    }
+    scan.slot = page.more ? page.next_slot : kv::kSlotCount;
+    scan.from = std::move(page.next_from);
+  }
+  return absl::OkStatus();
+}
+
+absl::StatusOr<std::optional<std::string>> RestoreTarget::FindKey() {
+  std::optional<std::string> key;
+  if (restore_.id == 0 && facts_.restore.awaited) return key;
+  const absl::Status status =
+      Scan(1, [&key](kv::Slot, kv::ScanPage::Entry& entry) {
+        key = std::move(entry.key);
+        return false;
+      });
+  if (!status.ok()) return status;
+  return key;
+}
+
+absl::Status RestoreTarget::Change(RestoreStep step) {
+  absl::StatusOr<kv::BackupAnswer> answer =
+      cluster_.Ask(kMetadataGroup, kv::ChangeRestore{step, restore_});
+  if (!answer.ok()) return answer.status();
+  if (!answer->rejection.empty() || !answer->facts) {
+    return absl::FailedPreconditionError(answer->rejection);
+  }
+  facts_ = *std::move(answer->facts);
+  return absl::OkStatus();
+}
+
+absl::StatusOr<kv::Version> RestoreTarget::Close() {
+  if (restore_.id == 0) {
+    restore_.id = facts_.restore.begun + 1;
+    const absl::Status status = Change(RestoreStep::kBegin);
+    // Otherwise it may have begun.
+    if (absl::IsFailedPrecondition(status)) restore_.id = 0;
+    if (!status.ok()) return status;
+  }
+  return cluster_.AskAll([this](raft::GroupId) {
+    return kv::RaiseFloor{0, facts_.map_epoch};
+  });
+}
+
+absl::Status RestoreTarget::Note(kv::Version floor, uint32_t next_slot) {
+  restore_.floor = floor;
+  restore_.next_slot = next_slot;
+  absl::Status status = Change(RestoreStep::kProgress);
+  const std::optional<kv::Restore>& running = facts_.restore.running;
+  if (!status.ok() || (running && running->floor == floor)) return status;
+  return absl::FailedPreconditionError(
+      "another command has taken over or is abandoning this restore");
+}
+
+absl::Status RestoreTarget::RaiseVersions() {
+  return cluster_
+      .AskAll([this](raft::GroupId) {
+        return kv::RaiseFloor{restore_.floor, 0};
+      })
+      .status();
+}
+
+absl::StatusOr<uint64_t> RestoreTarget::DeleteUpTo(kv::Version version,
+                                                   uint64_t batch_bytes) {
+  RestoreWriter writer(&cluster_, restore_.id, batch_bytes);
+  writer.SetOwners(facts_.owners);
+  Progress progress{.phase = Progress::Phase::kDeleting,
+                    .total = kv::kSlotCount};
+  absl::Status status = Scan(
+      0,
+      [&](kv::Slot slot, kv::ScanPage::Entry& entry) -> absl::StatusOr<bool> {
+        if (std::exchange(progress.done, slot) != slot) {
+          cluster_.environment().OnProgress(progress);
+        }
+        if (entry.version > version) return true;
+        ++progress.keys;
+        const absl::Status deleted = writer.Delete(slot, std::move(entry.key));
+        if (!deleted.ok()) return deleted;
+        return true;
+      });
+  if (status.ok()) status = writer.Drain();
+  if (!status.ok()) return status;
+  return progress.keys;
+}
+
+absl::StatusOr<kv::KeySum> RestoreTarget::Count() {
+  constexpr int kMaxCounts = 8;
+  CutMaker cuts(&cluster_);
+  kv::ChecksumScope scope{restore_.prefix, restore_.slots};
+  for (int counts = 1;; ++counts, scope.all_replicas = true) {
+    const absl::StatusOr<Cut> cut = cuts.Make(scope);
+    if (!cut.ok()) return cut.status();
+    absl::StatusOr<kv::KeySum> sum =
+        Collect(&cluster_, *cut, scope.all_replicas);
+    if (!absl::IsUnavailable(sum.status()) || counts == kMaxCounts) return sum;
+  }
+}
+
+absl::Status RestoreTarget::Open(RestoreStep step) {
+  absl::Status status = Change(step);
+  if (!status.ok()) return status;
+  // The leaders then serve the keys, and reject late writes of the restore.
+  cluster_.TellAll(facts_.groups, [this](raft::GroupId) {
+    return kv::RaiseFloor{0, facts_.map_epoch};
+  });
+  return absl::OkStatus();
+}
+
+}  // namespace kv739::backup

@@ -1,0 +1,60 @@
+// The keys of a cluster that one restore closes, fills and opens again.
+#ifndef KV739_CLIENT_BACKUP_RESTORE_TARGET_H_
+#define KV739_CLIENT_BACKUP_RESTORE_TARGET_H_
+
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <utility>
+
+#include "absl/functional/function_ref.h"
+#include "absl/status/statusor.h"
+#include "client/backup/cluster.h"
+
+namespace kv739::backup {
+
+class RestoreTarget {
+ public:
+  // `restore` has no id unless it has begun.
+  RestoreTarget(Cluster* cluster, kv::ClusterFacts facts, kv::Restore restore)
+      : cluster_(*cluster),
+        facts_(std::move(facts)),
+        restore_(std::move(restore)) {}
+
+  const kv::ClusterFacts& facts() const { return facts_; }
+  const kv::Restore& restore() const { return restore_; }
+
+  // Any key that is there. Before Close() it does not see closed keys.
+  absl::StatusOr<std::optional<std::string>> FindKey();
+
+  // On return no replica that has the restore's writes serves clients. Returns
+  // the highest version that any group has given.
+  absl::StatusOr<kv::Version> Close();
+  // Notes the floor and how far the writes have come. FAILED_PRECONDITION if
+  // another command has ended the restore or started it anew.
+  absl::Status Note(kv::Version floor, uint32_t next_slot);
+  absl::Status RaiseVersions();
+  // Deletes the keys whose versions are at most this; returns their number.
+  absl::StatusOr<uint64_t> DeleteUpTo(kv::Version version,
+                                      uint64_t batch_bytes);
+  // What the replicas have of the keys that do not expire.
+  absl::StatusOr<kv::KeySum> Count();
+  // kFinish or kAbandon.
+  absl::Status Open(kv::ChangeRestore::Step step);
+
+ private:
+  // Until `visit` returns false.
+  using Visit =
+      absl::FunctionRef<absl::StatusOr<bool>(kv::Slot, kv::ScanPage::Entry&)>;
+  absl::Status Scan(uint32_t page_keys, Visit visit);
+  bool IsScanned(uint32_t slot) const;
+  absl::Status Change(kv::ChangeRestore::Step step);
+
+  Cluster& cluster_;
+  kv::ClusterFacts facts_;
+  kv::Restore restore_;
+};
+
+}  // namespace kv739::backup
+
+#endif  // KV739_CLIENT_BACKUP_RESTORE_TARGET_H_

@@ -1,0 +1,115 @@
+#include "client/backup/resumption.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "absl/algorithm/container.h"
+#include "absl/strings/escaping.h"
+#include "absl/strings/str_cat.h"
+
+namespace kv739::backup {
+namespace {
+
+using BackupMode = kv::BackupInfo::Mode;
+
+// Below it, a chain's events never call for a new base.
+constexpr uint64_t kSmallEventBytes = 256 << 20;
+
+uint64_t TotalBytes(const std::vector<FileRef>& files) {
+  uint64_t bytes = 0;
+  for (const FileRef& file : files) bytes += file.bytes;
+  return bytes;
+}
+
+absl::Status CheckForeignFiles(const Repository& repository,
+                               const Catalog& catalog, Resumption* plan) {
+  if (catalog.foreign.empty()) return absl::OkStatus();
+  const std::string what =
+      absl::StrCat(repository.storage().url(),
+                   " holds files that are no backup's, such as \"",
+                   absl::Utf8SafeCHexEscape(catalog.foreign.front()), "\"");
+  if (catalog.files.empty()) {
+    return absl::FailedPreconditionError(
+        absl::StrCat(what, "; name an empty or a new folder"));
+  }
+  plan->warnings.push_back(what);
+  return absl::OkStatus();
+}
+
+// Empty if the chain can go on, as far as the files and the facts tell.
+std::string WhyChainEnds(const Chain& chain, const kv::BackupInfo& info,
+                         const kv::ClusterFacts& facts) {
+  if (chain.head.generation != facts.generation) {
+    return "the earlier restore points are of another cluster, or from before "
+           "its recovery";
+  }
+  if (chain.head.name != info.name) {
+    return absl::StrCat("the last backup had the name ", chain.head.name);
+  }
+  if (!chain.position.has_point) return "";
+  const auto known = absl::c_find_if(facts.backups, [&info](const auto& one) {
+    return one.name == info.name;
+  });
+  if (known == facts.backups.end() || known->mode == BackupMode::kOnce) {
+    return "the cluster has not kept the events since the last backup; "
+           "--keep-feed makes it do so";
+  }
+  if (info.mode != BackupMode::kContinuous &&
+      TotalBytes(chain.events) >
+          std::max(TotalBytes(chain.base), kSmallEventBytes)) {
+    return "the saved events have outgrown the last base";
+  }
+  return "";
+}
+
+}  // namespace
+
+absl::StatusOr<Resumption> PlanResumption(Repository* repository,
+                                          const kv::BackupInfo& info,
+                                          const kv::ClusterFacts& facts) {
+  const absl::StatusOr<Catalog> catalog = repository->List();
+  if (!catalog.ok()) return catalog.status();
+  Resumption plan{.next_number = catalog->HighestNumber() + 1};
+  absl::Status status = CheckForeignFiles(*repository, *catalog, &plan);
+  if (!status.ok()) return status;
+  std::vector<FileName> last = catalog->LastManifests();
+  if (last.empty()) return plan;
+  // Numbers rise even if the date does not.
+  absl::c_stable_sort(last, [](const FileName& a, const FileName& b) {
+    return a.number > b.number;
+  });
+
+  absl::StatusOr<Chain> newest = repository->LoadChain(last[0]);
+  if (absl::IsDataLoss(newest.status())) {
+    plan.warnings.emplace_back(newest.status().message());
+    plan.why_new_base = "the last chain is damaged";
+    return plan;
+  }
+  if (!newest.ok()) return newest.status();
+  if (newest->head.prefix != info.prefix) {
+    return absl::FailedPreconditionError(absl::StrCat(
+        repository->storage().url(), " holds a backup of ",
+        newest->head.prefix.empty()
+            ? "all keys"
+            : absl::StrCat("the prefix \"",
+                           absl::Utf8SafeCHexEscape(newest->head.prefix), "\""),
+        "; use another folder for other keys"));
+  }
+  plan.why_new_base = WhyChainEnds(*newest, info, facts);
+  if (!plan.why_new_base.empty()) return plan;
+
+  // Chains that were written together have saved the same events.
+  if (info.mode == BackupMode::kContinuous && !newest->position.has_point &&
+      last.size() > 1 && last[1].number + 1 == last[0].number) {
+    absl::StatusOr<Chain> older = repository->LoadChain(last[1]);
+    if (older.ok() && older->position.has_point &&
+        older->position.saved == newest->position.saved &&
+        WhyChainEnds(*older, info, facts).empty()) {
+      plan.chains.push_back({last[1].chain, *std::move(older)});
+    }
+  }
+  plan.chains.push_back({last[0].chain, *std::move(newest)});
+  return plan;
+}
+
+}  // namespace kv739::backup
