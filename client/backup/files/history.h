@@ -21,8 +21,10 @@ struct HistoryOptions {
 };
 
 struct KeyChange {
-  std::string chain;     // the folder
-  bool in_base = false;  // no change: the key as the base of `chain` has it
+  std::string chain;  // the folder
+  // No change, but the key as the base of `chain` has it. kDelete: that base
+  // lacks the key, which the entry before has.
+  bool in_base = false;
   Record::Kind kind = Record::Kind::kPut;
   kv::Version version = 0;
   std::string value;                        // of kPut and kTouched

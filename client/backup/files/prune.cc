@@ -137,7 +137,8 @@ class Pruner {
     for (const Catalog::File& file : folders_[info.folder].files) {
       listed.emplace(file.name.ToString(), file.bytes);
     }
-    for (const std::vector<FileRef>* files : {&chain->base, &chain->events}) {
+    for (const std::vector<FileRef>* files :
+         {&chain->base, &chain->events, &chain->notices}) {
       for (const FileRef& file : *files) {
         if (listed.contains({file.name, file.bytes})) continue;
         absl::Status status = repository_.Read(file).status();

@@ -4,6 +4,7 @@
 #define KV739_CLIENT_BACKUP_FILES_VERIFY_H_
 
 #include <cstdint>
+#include <functional>
 #include <optional>
 #include <string>
 #include <vector>
@@ -19,6 +20,9 @@ namespace kv739::backup {
 struct VerifyOptions {
   ReadProgress progress;
   MergeLimits limits;
+  // Should sleep for about a second. It is called if a notice has no manifest,
+  // which a running backup program would write next.
+  std::function<void()> wait_for_writer;
 };
 
 struct VerifyResult {
@@ -49,7 +53,7 @@ absl::StatusOr<VerifyResult> VerifyBackup(Repository* repository,
                                           Storage* scratch,
                                           const VerifyOptions& options = {});
 
-// The newest point all of whose files can be read and have their SHA-256. For
+// The newest point all of whose files can be read and are intact. For
 // error messages: it reads these files, but merges nothing.
 std::optional<FileName> NewestWholePoint(Repository* repository,
                                          const Catalog& catalog);

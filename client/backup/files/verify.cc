@@ -1,0 +1,239 @@
+#include "client/backup/files/verify.h"
+
+#include <algorithm>
+#include <map>
+#include <set>
+#include <utility>
+
+#include "absl/strings/escaping.h"
+#include "absl/strings/str_cat.h"
+#include "client/backup/files/chain_verifier.h"
+
+namespace kv739::backup {
+namespace {
+
+using ManifestsByChain = std::map<std::string, std::vector<FileName>>;
+
+ManifestsByChain GroupManifests(const Catalog& catalog) {
+  ManifestsByChain chains;
+  for (const Catalog::File& file : catalog.files) {
+    std::vector<FileName>& manifests = chains[file.name.chain];
+    if (file.name.IsManifest()) manifests.push_back(file.name);
+  }
+  return chains;
+}
+
+void NoteFiles(absl::string_view what, const std::vector<std::string>& names,
+               VerifyResult* result) {
+  constexpr size_t kShown = 3;
+  if (names.empty()) return;
+  std::string note = absl::StrCat(what, ": ");
+  for (size_t n = 0; n < std::min(names.size(), kShown); ++n) {
+    absl::StrAppend(&note, n > 0 ? ", " : "", absl::CHexEscape(names[n]));
+  }
+  if (names.size() > kShown) {
+    absl::StrAppend(&note, " and ", names.size() - kShown, " more");
+  }
+  result->notes.push_back(std::move(note));
+}
+
+class Verifier {
+ public:
+  Verifier(Repository* repository, Storage* scratch,
+           const VerifyOptions* options, Catalog catalog)
+      : repository_(*repository),
+        scratch_(*scratch),
+        options_(*options),
+        catalog_(std::move(catalog)) {
+    for (const FileName& notice : catalog_.LoneNotices()) {
+      chains_[notice.chain].lone_notices.push_back(notice);
+    }
+    // Keys are read twice: file by file, and merged.
+    for (const Catalog::File& file : catalog_.files) {
+      total_ += file.bytes * (file.name.IsManifest() ? 1 : 2);
+    }
+  }
+
+  absl::StatusOr<VerifyResult> Run() {
+    for (const auto& [chain, manifests] : GroupManifests(catalog_)) {
+      absl::Status status = Check(manifests, &chains_[chain]);
+      if (!status.ok()) return status;
+    }
+    if (absl::Status status = CheckKey(); !status.ok()) return status;
+    if (absl::Status status = LookAgain(); !status.ok()) return status;
+    if (options_.progress) options_.progress(total_, total_);
+    Summarize();
+    NoteOtherFiles();
+    return std::move(result_);
+  }
+
+ private:
+  struct CheckedChain {
+    ChainFindings findings;
+    std::vector<FileName> lone_notices;
+    std::vector<FileName> whole_points;
+    uint64_t manifests = 0;
+    uint64_t points = 0;
+  };
+
+  absl::Status Check(const std::vector<FileName>& manifests,
+                     CheckedChain* chain) {
+    ChainVerifier check(&repository_, [this](uint64_t bytes) {
+      done_ = std::min(done_ + bytes, total_);
+      return !options_.progress || options_.progress(done_, total_);
+    });
+    absl::Status status = check.ReadFiles(manifests);
+    if (status.ok()) status = check.Compare(&scratch_, options_.limits);
+    chain->whole_points = check.WholePoints();
+    chain->findings = check.TakeFindings();
+    chain->manifests = manifests.size();
+    for (const FileName& name : manifests) {
+      if (name.kind == FileName::Kind::kPoint) ++chain->points;
+    }
+    chain->points =
+        std::max<uint64_t>(chain->points, chain->whole_points.size());
+    return status;
+  }
+
+  // A wrong key says nothing about the backup.
+  absl::Status CheckKey() const {
+    absl::Status denied;
+    for (const auto& [name, chain] : chains_) {
+      if (chain.findings.readable_manifests > 0) return absl::OkStatus();
+      for (const auto& [file, error] : chain.findings.problems) {
+        if (absl::IsPermissionDenied(error)) denied = error;
+      }
+    }
+    return denied;
+  }
+
+  // Meanwhile a notice may have got its manifest, or a chain been pruned.
+  absl::Status LookAgain() {
+    bool has_problem = false;
+    bool has_lone_notice = false;
+    for (const auto& [name, chain] : chains_) {
+      has_problem = has_problem || !chain.findings.problems.empty();
+      has_lone_notice = has_lone_notice || !chain.lone_notices.empty();
+    }
+    if (!has_problem && !has_lone_notice) return absl::OkStatus();
+    if (has_lone_notice && options_.wait_for_writer) options_.wait_for_writer();
+    const absl::StatusOr<Catalog> later = repository_.List();
+    if (!later.ok()) return later.status();
+    const ManifestsByChain remaining = GroupManifests(*later);
+    std::erase_if(chains_, [&](const auto& chain) {
+      if (remaining.contains(chain.first)) return false;
+      result_.notes.push_back(absl::StrCat(
+          "chain ", chain.first, " was removed during the verification"));
+      return true;
+    });
+    std::set<std::string> still_lone;
+    for (const FileName& notice : later->LoneNotices()) {
+      still_lone.insert(notice.ToString());
+    }
+    for (auto& [name, chain] : chains_) {
+      for (FileName notice : chain.lone_notices) {
+        chain.findings.named.insert(notice.ToString());
+        if (!still_lone.contains(notice.ToString())) continue;
+        absl::Status error = MissingManifest(notice);
+        notice.kind = FileName::Kind::kPoint;
+        chain.findings.problems[notice.ToString()] = std::move(error);
+      }
+    }
+    return absl::OkStatus();
+  }
+
+  void Summarize() {
+    std::vector<FileName> whole;
+    uint64_t compared_unix_ms = 0;
+    for (const auto& [name, chain] : chains_) {
+      const ChainFindings& findings = chain.findings;
+      for (const auto& [file, error] : findings.problems) {
+        result_.problems.push_back({file, error});
+      }
+      whole.insert(whole.end(), chain.whole_points.begin(),
+                   chain.whole_points.end());
+      if (chain.manifests > 0) ++result_.chains;
+      result_.points += chain.points;
+      result_.files += findings.files;
+      result_.bytes += findings.bytes;
+      result_.comparisons += findings.comparisons;
+      if (findings.comparisons > 0 &&
+          findings.compared_unix_ms >= compared_unix_ms) {
+        compared_unix_ms = findings.compared_unix_ms;
+        result_.keys = findings.keys;
+      }
+      if (chain.points == 0 && findings.problems.empty()) {
+        result_.notes.push_back(absl::StrCat(
+            "chain ", name,
+            " has no restore point: its base is being copied, or its program "
+            "ended early"));
+      }
+    }
+    result_.whole_points = whole.size();
+    result_.newest_whole_point = catalog_.Newest(whole);
+    if (result_.points > 0) return;
+    result_.problems.push_back(
+        {"", absl::NotFoundError(absl::StrCat(repository_.storage().url(),
+                                              " has no restore point"))});
+  }
+
+  void NoteOtherFiles() {
+    std::vector<std::string> unnamed = catalog_.temporary;
+    for (const Catalog::File& file : catalog_.files) {
+      const auto chain = chains_.find(file.name.chain);
+      // A manifest that cannot be read may well name the file.
+      if (chain == chains_.end() || !chain->second.findings.problems.empty()) {
+        continue;
+      }
+      std::string name = file.name.ToString();
+      if (!chain->second.findings.named.contains(name)) {
+        unnamed.push_back(std::move(name));
+      }
+    }
+    NoteFiles("named by no manifest (being written, or left by a crash)",
+              unnamed, &result_);
+    NoteFiles("not part of any backup", catalog_.foreign, &result_);
+    if (catalog_.pruned.empty()) return;
+    result_.notes.emplace_back(
+        "a chain is partly removed; the next prune removes the rest");
+  }
+
+  Repository& repository_;
+  Storage& scratch_;
+  const VerifyOptions& options_;
+  const Catalog catalog_;
+  std::map<std::string, CheckedChain> chains_;
+  uint64_t done_ = 0;
+  uint64_t total_ = 0;
+  VerifyResult result_;
+};
+
+}  // namespace
+
+absl::StatusOr<VerifyResult> VerifyBackup(Repository* repository,
+                                          Storage* scratch,
+                                          const VerifyOptions& options) {
+  absl::StatusOr<Catalog> catalog = repository->List();
+  if (!catalog.ok()) return catalog.status();
+  return Verifier(repository, scratch, &options, *std::move(catalog)).Run();
+}
+
+std::optional<FileName> NewestWholePoint(Repository* repository,
+                                         const Catalog& catalog) {
+  ManifestsByChain chains = GroupManifests(catalog);
+  std::optional<FileName> best;
+  for (const FileName& last : catalog.LastManifests()) {
+    if (best &&
+        catalog.Newest({*best, last}).value_or(last).chain != last.chain) {
+      continue;
+    }
+    ChainVerifier check(repository, [](uint64_t /*bytes*/) { return true; });
+    if (!check.ReadFiles(chains[last.chain]).ok()) break;
+    std::vector<FileName> points = check.WholePoints();
+    if (best) points.push_back(*best);
+    best = catalog.Newest(points);
+  }
+  return best;
+}
+
+}  // namespace kv739::backup
