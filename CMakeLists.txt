@@ -54,9 +54,11 @@ add_subdirectory(server)
 add_subdirectory(client)
 kv739_order_objects(kv739d)
 kv739_order_objects(kv739)
+kv739_order_objects(kv739-backup)
 if(KV739_PRODUCTION AND PROJECT_IS_TOP_LEVEL)
   add_custom_target(kv739_production_check ALL
     COMMAND ${KV739_PRODUCTION_CHECK} $<TARGET_FILE:kv739d> $<TARGET_FILE:kv739> $<TARGET_FILE:739kv>
+      $<TARGET_FILE:kv739-backup>
     COMMENT "Checking optimization and hardening" VERBATIM)
 endif()
 install(FILES config/kv739d.yaml config/local.conf config/prometheus.yml config/alerts.yml

@@ -4,6 +4,8 @@
 set(package ${PROJECT_SOURCE_DIR}/cmake/package)
 install(FILES ${PROJECT_SOURCE_DIR}/config/kv739d.service DESTINATION /lib/systemd/system)
 install(FILES ${package}/kv739d.yaml DESTINATION /etc/kv739)
+install(FILES ${PROJECT_SOURCE_DIR}/config/kv739-backup@.service DESTINATION /lib/systemd/system
+  COMPONENT kv739)
 
 # Every build is newer than the one of an older commit.
 execute_process(COMMAND git -C ${PROJECT_SOURCE_DIR} log -1 --date=format:%Y%m%d%H%M%S
@@ -56,8 +58,11 @@ kv739_deb(python3-kv739 python3-kv739 python "client of the kv739 key-value stor
   "python3:any, lib739kv1 (>= ${version})")
 set(CPACK_DEBIAN_PYTHON3-KV739_PACKAGE_ARCHITECTURE all)
 kv739_deb(kv739 kv739 database "command line client of the kv739 key-value store"
-  "${about}\n.\nThe command kv739 reads and writes keys and looks after a cluster."
-  "lib739kv1 (>= ${version})")
+  "${about}\n.\nThe command kv739 reads and writes keys and looks after a cluster.
+It also makes and restores backups, and has a service for continuous backup."
+  "adduser, lib739kv1 (>= ${version})")
+set(CPACK_DEBIAN_KV739_PACKAGE_RECOMMENDS ca-certificates)  # for S3
+set(CPACK_DEBIAN_KV739_PACKAGE_CONTROL_EXTRA ${package}/command/postinst ${package}/command/prerm)
 kv739_deb(kv739-server kv739-server database "sharded key-value server with Raft groups"
   "${about}\n.\nThe server kv739d and its service. Name the servers of the cluster in
 /etc/kv739/cluster.conf and start it."

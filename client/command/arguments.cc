@@ -9,6 +9,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "client/admin/report/text.h"
+#include "client/command/backup_verbs.h"
 #include "client/command/base/candidates.h"
 #include "client/command/bench/bench.h"
 #include "client/command/coordination_verbs.h"
@@ -495,6 +496,7 @@ std::unique_ptr<CLI::App> BuildParser(bool in_shell, Options* options,
   AddScanVerb(app.get(), words, chosen);
   AddCoordinationVerbs(app.get(), chosen);
   AddTransferVerbs(app.get(), chosen);
+  AddBackupVerbs(app.get(), chosen);
   AddClusterVerbs(app.get(), words, chosen);
   app->add_flag("--json", options->json,
                 "Print each result as one line of JSON");

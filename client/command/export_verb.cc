@@ -223,12 +223,7 @@ void Exporter::Summarize() const {
     err << json << std::endl;
     return;
   }
-  if (ttls_lost_ > 0) {
-    err << "kv739: warning: CSV omits the time to live of "
-        << Count(ttls_lost_, "key")
-        << ", which would never expire after an import; use --format jsonl"
-        << std::endl;
-  }
+  WarnOfOmittedTtls(context_, ttls_lost_);
   err << "exported " << Count(keys_, "key")
       << (arguments_.stale
               ? " from one server; the latest writes may be missing"
@@ -243,6 +238,14 @@ void Exporter::Summarize() const {
 }
 
 }  // namespace
+
+void WarnOfOmittedTtls(const Context& context, uint64_t keys) {
+  if (keys == 0) return;
+  context.io.err
+      << "kv739: warning: CSV omits the time to live of " << Count(keys, "key")
+      << ", which would never expire after an import; use --format jsonl"
+      << std::endl;
+}
 
 int Export(Context& context, const ExportArguments& arguments) {
   return Exporter(&context, arguments).Run();

@@ -29,6 +29,7 @@ constexpr CommandGroup kCommandGroups[] = {
     {"Status", "status top events ring check ping"},
     {"Membership", "server member group leader move rebalance"},
     {"Security", "cert token"},
+    {"Backups", "backup restore"},
     {"Tools", "export import compact bench shell"},
 };
 

@@ -1,41 +1,7 @@
 // kv739, the command: what it can do is in arguments.cc.
-#include <unistd.h>
-
-#include <cstdlib>
-#include <iostream>
-#include <string>
-#include <vector>
-
-#include "absl/synchronization/mutex.h"
-#include "client/admin/report/text.h"
 #include "client/command/base/io.h"
-#include "client/command/base/output.h"
 
 int main(int argc, char** argv) {
-  kv739::command::HoldStandardDescriptors();
-  // Without stdio in between, reading tells an error from the end.
-  std::ios::sync_with_stdio(false);
-  kv739::command::OutputBuffer buffer(STDOUT_FILENO);
-  std::ostream out(&buffer);
-  std::cerr.tie(&out);
-  // Errors of connections are told by us, in our words.
-  setenv("GRPC_VERBOSITY", "NONE", /*overwrite=*/0);
-  // Debian's abseil looks for deadlocks at every lock of gRPC's otherwise.
-  absl::SetMutexDeadlockDetectionMode(absl::OnDeadlockCycle::kIgnore);
-  kv739::admin::InitLocale();
-  const kv739::command::Io io{std::cin,
-                              out,
-                              std::cerr,
-                              isatty(STDIN_FILENO) == 1,
-                              isatty(STDOUT_FILENO) == 1,
-                              [](const char* name) { return getenv(name); },
-                              isatty(STDERR_FILENO) == 1,
-                              [&buffer] { return buffer.error(); },
-                              STDOUT_FILENO};
-  const int exit =
-      kv739::command::Run(std::vector<std::string>(argv + 1, argv + argc), io);
-  std::cerr.tie(nullptr);
-  if (buffer.Close()) return exit;
-  return kv739::command::ExitUnwritten(std::cerr, buffer.error(),
-                                       /*changed=*/false, exit);
+  return kv739::command::RunProcess(argc, argv,
+                                    kv739::command::ExecBackupProgram(argv));
 }

@@ -3,14 +3,17 @@
 #include <string>
 
 #include "absl/strings/ascii.h"
+#include "client/command/backup_verbs.h"
 #include "client/command/transfer_verbs.h"
 
 namespace kv739::command {
 namespace {
 
 constexpr char kExportHelp[] =
-    "Writes the data to standard output and the count to standard error. An "
-    "export is not a snapshot: a key that changes during it may have its old "
+    "Writes the data to standard output and the count to standard error. "
+    "Without "
+    "--from, an export is not a snapshot: a key that changes during it may "
+    "have its old "
     "or new value. JSON lines include the time to live that is left; CSV omits "
     "it, with a warning. "
     "The output is complete only if the exit status is 0. With "
@@ -88,10 +91,12 @@ void AddTransferVerbs(CLI::App* app, std::function<int(Context&)>* chosen) {
   const auto out = std::make_shared<ExportArguments>();
   CLI::App* verb = app->add_subcommand(
       "export", "Write keys and values as JSON lines or CSV");
-  verb->callback([chosen, out] {
+  AddExportOptions(verb, out.get());
+  verb->callback([chosen, out, from = AddExportFromOptions(verb)] {
+    *chosen = from(*out);
+    if (*chosen) return;
     *chosen = [out](Context& context) { return Export(context, *out); };
   });
-  AddExportOptions(verb, out.get());
 
   const auto in = std::make_shared<ImportArguments>();
   verb = app->add_subcommand("import",

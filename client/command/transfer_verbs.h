@@ -24,6 +24,8 @@ struct ExportArguments {
   std::string server;
 };
 int Export(Context& context, const ExportArguments& arguments);
+// Of the keys with a time to live in a CSV export, if there are any.
+void WarnOfOmittedTtls(const Context& context, uint64_t keys);
 
 struct ImportArguments {
   std::string file;       // "-": standard input

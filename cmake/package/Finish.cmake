@@ -43,7 +43,7 @@ kv739 (0.1.0-1) bookworm; urgency=medium
   endif()
   file(GLOB_RECURSE files ${top}/*)
   foreach(file ${files})
-    if(NOT file MATCHES "/bin/|\\.so" AND NOT IS_SYMLINK ${file})
+    if(NOT file MATCHES "/bin/|/libexec/|\\.so" AND NOT IS_SYMLINK ${file})
       file(CHMOD ${file} PERMISSIONS OWNER_READ OWNER_WRITE GROUP_READ WORLD_READ)
     endif()
   endforeach()

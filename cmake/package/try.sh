@@ -104,6 +104,15 @@ use() {
   run 'kv739 put greeting hello'
   run 'kv739 get greeting'
 
+  say "Back up as the service's user, and restore"
+  run 'install -d -o kv739-backup -g kv739-backup -m 700 /var/backups/kv739'
+  wait_for setpriv --reuid kv739-backup --regid kv739-backup --init-groups \
+    kv739 -c /etc/kv739/cluster.conf backup create /var/backups/kv739/main
+  run 'kv739 backup verify /var/backups/kv739/main'
+  run 'kv739 del greeting'
+  run 'kv739 restore /var/backups/kv739/main'
+  run 'kv739 get greeting'
+
   say "Programs in C, C++ and Python"
   cat >hello.c <<'PROGRAM'
 #include <lib739kv.h>
@@ -159,9 +168,11 @@ PROGRAM
 
 inside install_old
 if command -v systemd-analyze >/dev/null; then
-  say "Check the unit"
-  sed "s|=/usr/bin/|=$tree/usr/bin/|" "$tree/lib/systemd/system/kv739d.service" >"$scratch/kv739d.service"
-  run systemd-analyze verify --man=no "$scratch/kv739d.service"
+  say "Check the units"
+  for unit in kv739d.service kv739-backup@.service; do
+    sed "s|=/usr/bin/|=$tree/usr/bin/|" "$tree/lib/systemd/system/$unit" >"$scratch/$unit"
+    run systemd-analyze verify --man=no "$scratch/$unit"
+  done
 fi
 # Nobody from outside is asked from here on.
 inside --net use

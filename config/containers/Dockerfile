@@ -9,7 +9,7 @@ RUN cd /kv739 && ./run package
 FROM debian:12-slim
 RUN --mount=from=build,source=/kv739/build/package,target=/packages \
     apt-get update && \
-    apt-get install --no-install-recommends -y curl \
+    apt-get install --no-install-recommends -y ca-certificates curl \
       /packages/lib739kv1_*.deb /packages/kv739_*.deb /packages/kv739-server_*.deb && \
     rm -rf /var/lib/apt/lists/* && \
     install -d -o kv739 -g kv739 -m 750 /var/lib/kv739

@@ -88,6 +88,8 @@ add_test(NAME recipes_test
   WORKING_DIRECTORY ${PROJECT_SOURCE_DIR})
 add_test(NAME recipes_check
   COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/recipes_check.py --build ${PROJECT_BINARY_DIR})
-set_tests_properties(recipes_test recipes_check PROPERTIES LABELS integration TIMEOUT 300
-  RESOURCE_LOCK cluster_b SKIP_RETURN_CODE 77 ENVIRONMENT PYTHONDONTWRITEBYTECODE=1)
+add_test(NAME backup_page_test
+  COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/backup_page.py --build ${PROJECT_BINARY_DIR})
+set_tests_properties(recipes_test recipes_check backup_page_test PROPERTIES
+  LABELS integration TIMEOUT 300 RESOURCE_LOCK cluster_b SKIP_RETURN_CODE 77 ENVIRONMENT PYTHONDONTWRITEBYTECODE=1)
 add_dependencies(kv739_cluster_tests kv739 kv739d 739kv)

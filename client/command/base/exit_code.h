@@ -27,7 +27,7 @@ inline constexpr char kExitCodeHelp[] =
     "  1  Key not found, condition not met, lock busy, or request rejected\n"
     "  2  Invalid arguments, key, value or cluster file\n"
     "  3  No server or no leader responded in time\n"
-    "  4  The cluster is degraded\n"
+    "  4  The cluster is degraded, or a backup is corrupt\n"
     "  5  The write or change may or may not have taken effect\n"
     "  6  The command succeeded, but its output could not be written\n"
     "  7  The events after a watch's cursor are no longer stored\n"

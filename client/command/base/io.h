@@ -14,6 +14,11 @@ namespace kv739::command {
 // Reads a variable of the environment; nullptr when it is not set.
 using GetEnv = std::function<const char*(const char*)>;
 
+class Context;
+struct BackupArguments;
+// Runs a command of backup_verbs.h, and returns its exit code.
+using RunBackup = std::function<int(Context&, const BackupArguments&)>;
+
 // Data goes to `out`, everything else to `err`. Streams outlive the context.
 struct Io {
   std::istream& in;
@@ -26,10 +31,15 @@ struct Io {
   // The errno for which writing to `out` failed, 0 when that is not known.
   std::function<int()> out_error;
   int out_descriptor = -1;  // behind `out`; -1: none
+  RunBackup backup;
 };
 
 // Parses, runs, returns the exit code.
 int Run(std::vector<std::string> words, const Io& io);
+// The same with the arguments, streams and environment of this process.
+int RunProcess(int argc, char** argv, RunBackup backup);
+// The result replaces this process with kv739-backup, unless that fails.
+RunBackup ExecBackupProgram(char** argv);
 
 }  // namespace kv739::command
 

@@ -38,3 +38,24 @@ for program in kv739 kv739d distributed_keyvaluestore; do
   "$path" --help 2> "$dir/error" | head -n 1 > /dev/null
   [ ! -s "$dir/error" ] || fail "$program --help | head says: $(cat "$dir/error")"
 done
+
+# The backup commands run a program of their own, which alone links libcurl.
+usr="$dir/a b/usr"
+for file in "$usr"/bin/kv739 "$usr"/bin/kv739d "$build"/client/lib739kv.so; do
+  ! ldd "$file" | grep -q libcurl || fail "$file links libcurl"
+done
+# expect CODE TEXT PROGRAM: of listing a backup that does not exist.
+expect() {
+  code=0
+  "$3" backup list "$dir/none" 2> "$dir/error" || code=$?
+  if [ $code != "$1" ] || ! grep -q "$2" "$dir/error"; then
+    fail "$3 backup list: exit code $code: $(cat "$dir/error")"
+  fi
+}
+expect 1 'there is no backup at' "$usr/bin/kv739"
+ln -s "$usr/bin/kv739" "$dir/link"
+expect 1 'there is no backup at' "$dir/link"
+chmod a-x "$usr/libexec/kv739/kv739-backup"
+expect 126 'cannot run .*kv739-backup: Permission denied' "$usr/bin/kv739"
+rm "$usr/libexec/kv739/kv739-backup"
+expect 127 'needs the program kv739-backup' "$usr/bin/kv739"
