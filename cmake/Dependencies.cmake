@@ -27,6 +27,7 @@ pkg_check_modules(ZSTD REQUIRED IMPORTED_TARGET libzstd)
 # Older versions sign S3 requests without the x-amz-* headers.
 pkg_check_modules(CURL REQUIRED IMPORTED_TARGET libcurl>=7.87)
 pkg_check_modules(LIBEDIT REQUIRED IMPORTED_TARGET libedit)
+pkg_check_modules(HIREDIS REQUIRED IMPORTED_TARGET hiredis)
 # The server's allocator; sanitizers bring their own.
 if(NOT KV739_SANITIZE)
   pkg_check_modules(JEMALLOC IMPORTED_TARGET jemalloc)

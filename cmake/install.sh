@@ -7,11 +7,11 @@ declare -Ar PACKAGES=(
   [build]='cmake ninja-build g++ ccache git pkg-config lld
     libssl-dev libgrpc++-dev protobuf-compiler-grpc protobuf-compiler libprotobuf-dev libabsl-dev
     librocksdb-dev libboost-dev zlib1g-dev prometheus-cpp-dev libcli11-dev libyaml-cpp-dev
-    nlohmann-json3-dev libxxhash-dev libzstd-dev libedit-dev libjemalloc-dev
+    nlohmann-json3-dev libxxhash-dev libzstd-dev libedit-dev libjemalloc-dev libhiredis-dev
     libcurl4-openssl-dev libgtest-dev libgmock-dev libbenchmark-dev'
   # And the tools that are unpacked below; haproxy needs the last two libraries.
   # Go's packages take longer than all of these.
-  [test]='curl nodejs dpkg-dev python3-grpcio python3-protobuf
+  [test]='curl nodejs dpkg-dev python3-grpcio python3-protobuf etcd-client redis-tools
     openjdk-17-jdk-headless protobuf-compiler-grpc-java-plugin libgrpc-java libprotobuf-java
     libnetty-java libperfmark-java libguava-java libgeronimo-annotation-1.3-spec-java
     liblua5.3-0 libopentracing-c-wrapper0'
@@ -46,6 +46,10 @@ install_packages() {
     unpack_tool prometheus usr/bin/promtool
     unpack_tool nginx usr/sbin/nginx
     unpack_tool haproxy usr/sbin/haproxy
+    unpack_tool etcd-server usr/bin/etcd
+    # The package redis-server has only this link, and a service.
+    command -v redis-server >/dev/null ||
+      { mkdir -p "$STATE/tools" && ln -sf /usr/bin/redis-check-rdb "$STATE/tools/redis-server"; }
   fi
 }
 

@@ -557,7 +557,11 @@ std::unique_ptr<CLI::App> BuildParser(bool in_shell, Options* options,
 std::string CheckRest(const CLI::App& app) {
   const std::vector<std::string> rest = app.remaining();
   if (rest.empty()) return "";
-  const std::string shown = Escape(rest.front());
+  // A URL may contain a password.
+  const std::string& word = rest.front();
+  const size_t scheme = word.find("://");
+  const std::string shown = Escape(
+      scheme == std::string::npos ? word : word.substr(0, scheme) + "://...");
   if (absl::StartsWith(shown, "-") && shown != "--") {
     return absl::StrCat(
         "unknown option ", shown,

@@ -84,6 +84,8 @@ constexpr HelpExample kHelpExamples[] = {
     {"kv739 export", "kv739 export --from backups/main --cut 12 > old.jsonl"},
     {"kv739 import", "kv739 import keys.jsonl"},
     {"kv739 import", "kv739 import users.csv --if-absent --rate 5000"},
+    {"kv739 import", "kv739 import etcd.json --lease-ttl 1h"},
+    {"kv739 import", "kv739 import redis://localhost:6379 --dry-run"},
     {"kv739 import", "kv739 -c old:50051 export | kv739 -c new:50051 import -"},
     {"kv739 bench", "kv739 bench --load --workload a --seconds 30"},
     {"kv739 bench",

@@ -1,23 +1,29 @@
-// import: reads a file once to check it and again to write it. A pipe can be
-// read only once, so it is checked while it is written.
+// import: reads a file or a Redis once to check it and again to write it. A
+// pipe can be read only once, so it is checked while it is written.
 #include <cerrno>
 #include <cstring>
 #include <filesystem>
 #include <fstream>
+#include <memory>
 #include <optional>
 #include <string>
 #include <system_error>
 #include <utility>
+#include <vector>
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "absl/strings/str_join.h"
 #include "client/admin/report/text.h"
 #include "client/command/base/progress.h"
 #include "client/command/transfer/bulk_writer.h"
 #include "client/command/transfer/encoder.h"
+#include "client/command/transfer/omissions.h"
 #include "client/command/transfer/record_reader.h"
+#include "client/command/transfer/redis/redis_source.h"
 #include "client/command/transfer_verbs.h"
 #include "client/command/verbs.h"
+#include "kv/base/types.h"
 
 namespace kv739::command {
 namespace {
@@ -27,6 +33,8 @@ struct InputCounts {
   uint64_t valid = 0;
   uint64_t filtered = 0;  // without the prefix
   uint64_t bad = 0;
+  uint64_t expiring = 0;  // of the valid ones
+  transfer::Omissions omitted;
 
   bool operator==(const InputCounts&) const = default;
 };
@@ -38,7 +46,11 @@ transfer::ReadOptions ReadOptionsOf(const ImportArguments& arguments) {
     options.csv.delimiter =
         arguments.delimiter == "tab" ? '\t' : arguments.delimiter.front();
   }
-  if (arguments.format == "jsonl") {
+  options.etcd = {static_cast<uint64_t>(arguments.lease_ttl_ms),
+                  arguments.allow_empty};
+  if (arguments.format == "etcd") {
+    options.format = transfer::Format::kEtcd;
+  } else if (arguments.format == "jsonl") {
     options.format = transfer::Format::kJsonLines;
   } else if (arguments.format == "csv" || arguments.no_header ||
              options.csv.delimiter) {
@@ -53,34 +65,107 @@ absl::Status FileError(absl::string_view what, const std::string& path) {
       absl::StrCat("cannot ", what, " ", Escape(path), ": ", why));
 }
 
+absl::StatusOr<transfer::redis::Endpoint> RedisOf(
+    const Context& context, const ImportArguments& arguments) {
+  auto redis = transfer::redis::ParseUrl(arguments.file);
+  if (!redis.ok()) return redis;
+  if (ReadOptionsOf(arguments).format) {
+    return absl::InvalidArgumentError(
+        "--format, --delimiter and --no-header apply only to files");
+  }
+  if (!redis->tls && arguments.redis_tls != TlsFiles()) {
+    return absl::InvalidArgumentError(
+        "--redis-ca and --redis-cert need a URL that starts with rediss://");
+  }
+  if (!arguments.redis_password_file.empty()) {
+    auto password =
+        transfer::redis::ReadPassword(arguments.redis_password_file);
+    if (!password.ok()) return password.status();
+    redis->password = *std::move(password);
+  }
+  for (const char* name : {"REDISCLI_AUTH", "VALKEYCLI_AUTH"}) {
+    if (!redis->password.empty()) break;
+    redis->password = kv::ReadVariable(context.io.env, name);
+  }
+  redis->tls_files = arguments.redis_tls;
+  redis->timeout = context.Timeout(kTransferTimeout);
+  redis->connect_timeout =
+      context.options.connect_timeout_ms > 0
+          ? absl::Milliseconds(context.options.connect_timeout_ms)
+          : context.Timeout(absl::Seconds(10));
+  return redis;
+}
+
+// Fails only if a server is known to be too old. Otherwise the cluster is about
+// to reach the level, or the writes report what is wrong.
+absl::Status CheckTimeToLiveIsSupported(Context& context) {
+  const absl::StatusOr<ClusterClient*> client = context.Cluster();
+  if (!client.ok()) return client.status();
+  const ClusterAnswers answers = (*client)->Ask(kPerServer, {});
+  std::vector<std::string> old;
+  for (const ServerAnswer& server : answers.servers) {
+    if (server.status.ok() &&
+        server.response.feature_level() < kv::kDataModelLevel) {
+      old.push_back(server.address);
+    }
+  }
+  if (old.empty() ||
+      (answers.map && answers.map->feature_level() >= kv::kDataModelLevel)) {
+    return absl::OkStatus();
+  }
+  return absl::FailedPreconditionError(absl::StrCat(
+      "the input has keys with a time to live, which needs feature level ",
+      kv::kDataModelLevel, ": upgrade ", absl::StrJoin(old, ", ")));
+}
+
+ExitCode ExitOfInput(const absl::Status& status) {
+  if (absl::IsInvalidArgument(status)) return kUsage;
+  return absl::IsUnavailable(status) ? kUnreachable : kNo;
+}
+
 class Importer {
  public:
   Importer(Context* context, const ImportArguments& arguments)
       : context_(*context),
         arguments_(arguments),
-        name_(arguments.file == "-" ? "standard input"
-                                    : Escape(arguments.file)),
         progress_(*context, /*wanted=*/true) {}
 
   int Run();
 
  private:
   absl::Status Open();
+  absl::Status OpenRedis();
+  absl::Status OpenFile();
   absl::Status CheckAndWrite();
   // Reads the input up to its end or to the first failure. Without a writer
   // it only checks.
   absl::Status Pass(transfer::BulkWriter* writer);
+  std::unique_ptr<transfer::Source> NewSource(bool with_values);
+  void ShowNotes(const transfer::Source& source);
+  // Counts the record, and returns whether it is to be written.
+  absl::StatusOr<bool> Classify(const transfer::Record& record);
   absl::Status SkipBad(const transfer::Record& record);
+  // A Redis may change between the passes, so the last one counts. Of a file,
+  // the first one does.
+  bool PassCounts() const { return redis_ ? checked_ || !writer_ : !checked_; }
+  const InputCounts& counts() const {
+    return checked_ && !redis_ ? *checked_ : read_;
+  }
   absl::Status InputError(absl::string_view problem) const {
     return absl::InvalidArgumentError(absl::StrCat(name_, ": ", problem));
   }
   void ShowProgress(const transfer::BulkWriter* writer);
+  void PrintJson(bool complete) const;
   void Summarize(bool complete) const;
 
   Context& context_;
   const ImportArguments& arguments_;
-  const std::string name_;  // of the input, for messages
+  std::string name_;  // of the input, for messages
   ProgressLine progress_;
+  std::optional<transfer::redis::Endpoint> redis_;  // otherwise a file
+  bool is_etcd_ = false;
+  size_t notes_shown_ = 0;
+  bool ttl_supported_ = false;
   std::ifstream file_;
   std::istream* in_ = nullptr;
   std::ofstream bad_lines_;
@@ -104,27 +189,49 @@ int Importer::Run() {
   progress_.Clear();
   context_.changed = written_.written > 0;
   int exit = kOk;
-  if (!input.ok()) exit = context_.FailUsage(input);
+  if (!input.ok()) {
+    exit = context_.Fail(ExitOfInput(input), std::string(input.message()));
+  }
   if (failure.code != KV739_OK) {
     exit = context_.Fail(written_.unknown > 0 ? kUnknown : ExitOf(failure.code),
-                         absl::StrCat(name_, ": line ", failure.line,
+                         absl::StrCat(name_, ": ", failure.place,
                                       ": the write failed: ", failure.message));
   }
   Summarize(exit == kOk);
   return exit;
 }
 
-absl::Status Importer::Open() {
+absl::Status Importer::OpenRedis() {
+  auto redis = RedisOf(context_, arguments_);
+  if (!redis.ok()) return redis.status();
+  name_ = redis->Name();
+  redis_ = *std::move(redis);
+  return absl::OkStatus();
+}
+
+absl::Status Importer::OpenFile() {
+  if (!arguments_.redis_password_file.empty() ||
+      arguments_.redis_tls != TlsFiles()) {
+    return absl::InvalidArgumentError(
+        "the --redis options need a URL, such as redis://HOST:PORT");
+  }
   const bool is_stdin = arguments_.file == "-";
   if (is_stdin && context_.in_shell) {
     return absl::InvalidArgumentError(
         "the shell reads its commands from standard input; name a file");
   }
+  name_ = is_stdin ? "standard input" : Escape(arguments_.file);
   in_ = is_stdin ? &context_.io.in : &file_;
-  if (!is_stdin) {
-    file_.open(arguments_.file, std::ios::binary);
-    if (!file_.is_open()) return FileError("open", arguments_.file);
-  }
+  if (is_stdin) return absl::OkStatus();
+  file_.open(arguments_.file, std::ios::binary);
+  return file_.is_open() ? absl::OkStatus()
+                         : FileError("open", arguments_.file);
+}
+
+absl::Status Importer::Open() {
+  absl::Status status =
+      transfer::redis::IsUrl(arguments_.file) ? OpenRedis() : OpenFile();
+  if (!status.ok()) return status;
   if (!arguments_.dry_run) {
     const absl::StatusOr<kv739_client*> client = context_.Data();
     if (!client.ok()) return client.status();
@@ -150,60 +257,113 @@ absl::Status Importer::Open() {
 
 absl::Status Importer::CheckAndWrite() {
   if (!writer_) return Pass(nullptr);
-  const std::istream::pos_type start = in_->tellg();
-  if (start == std::istream::pos_type(-1)) return Pass(&*writer_);
-  if (absl::Status status = Pass(nullptr); !status.ok()) return status;
+  const std::streampos start = redis_ ? std::streampos(0) : in_->tellg();
+  if (start == std::streampos(-1)) return Pass(&*writer_);
+  absl::Status status = Pass(nullptr);
+  if (status.ok() && read_.expiring > 0) {
+    status = CheckTimeToLiveIsSupported(context_);
+    ttl_supported_ = status.ok();
+  }
+  if (!status.ok()) return status;
   checked_ = std::exchange(read_, {});
-  in_->clear();
-  checked_bytes_ = static_cast<uint64_t>(in_->tellg() - start);
-  if (!in_->seekg(start)) return InputError("cannot read it a second time");
+  if (!redis_) {
+    in_->clear();
+    checked_bytes_ = static_cast<uint64_t>(in_->tellg() - start);
+    if (!in_->seekg(start)) return InputError("cannot read it a second time");
+  }
   return Pass(&*writer_);
 }
 
-absl::Status Importer::Pass(transfer::BulkWriter* writer) {
+std::unique_ptr<transfer::Source> Importer::NewSource(bool with_values) {
+  if (redis_) {
+    return transfer::redis::NewSource(*redis_,
+                                      {arguments_.prefix, with_values});
+  }
   transfer::ReadOptions options = ReadOptionsOf(arguments_);
   options.bytes = checked_bytes_;
-  transfer::RecordReader reader(in_, options);
-  if (!checked_) {
-    for (const std::string& note : reader.notes()) {
-      context_.io.err << "kv739: " << name_ << ": " << note << std::endl;
-    }
+  auto reader = std::make_unique<transfer::RecordReader>(in_, options);
+  is_etcd_ = reader->is_etcd();
+  return reader;
+}
+
+absl::Status Importer::Pass(transfer::BulkWriter* writer) {
+  const std::unique_ptr<transfer::Source> source = NewSource(writer != nullptr);
+  ShowNotes(*source);
+  if (source->status().ok() && !is_etcd_ &&
+      (arguments_.lease_ttl_ms > 0 || arguments_.allow_empty)) {
+    return InputError(
+        "--lease-ttl and --allow-empty apply only to the output of etcdctl");
   }
-  transfer::Record record;
-  while (reader.Next(&record)) {
-    if (record.bad()) {
-      if (absl::Status status = SkipBad(record); !status.ok()) return status;
-    } else if (!absl::StartsWith(record.key, arguments_.prefix)) {
-      ++read_.filtered;
-    } else {
-      ++read_.valid;
-      // The writer reports its own failure.
-      if (writer != nullptr && !writer->Add(std::exchange(record, {}))) {
-        return absl::OkStatus();
+  for (transfer::Record record; source->Next(&record);) {
+    const absl::StatusOr<bool> valid = Classify(record);
+    if (!valid.ok()) return valid.status();
+    if (*valid && writer != nullptr) {
+      if (record.ttl_ms > 0 && !std::exchange(ttl_supported_, true)) {
+        absl::Status status = CheckTimeToLiveIsSupported(context_);
+        if (!status.ok()) return status;
       }
+      // The writer reports its own failure.
+      if (!writer->Add(std::exchange(record, {}))) return absl::OkStatus();
     }
     if (progress_.Due()) ShowProgress(writer);
   }
-  if (!reader.status().ok()) return InputError(reader.status().message());
-  if (checked_ && *checked_ != read_) {
+  ShowNotes(*source);
+  if (const absl::Status status = source->status(); !status.ok()) {
+    return {redis_ ? status.code() : absl::StatusCode::kInvalidArgument,
+            absl::StrCat(name_, ": ", status.message())};
+  }
+  if (checked_ && !redis_ && *checked_ != read_) {
     return InputError("the file has changed during the import");
   }
-  if (!bad_lines_.is_open()) return absl::OkStatus();
+  if (!bad_lines_.is_open() || !PassCounts()) return absl::OkStatus();
   bad_lines_.close();
   return bad_lines_ ? absl::OkStatus()
                     : FileError("write", arguments_.skip_bad);
 }
 
+void Importer::ShowNotes(const transfer::Source& source) {
+  for (; notes_shown_ < source.notes().size(); ++notes_shown_) {
+    progress_.Clear();
+    context_.io.err << "kv739: " << name_ << ": "
+                    << source.notes()[notes_shown_] << std::endl;
+  }
+}
+
+absl::StatusOr<bool> Importer::Classify(const transfer::Record& record) {
+  // The key of a bad line is not known.
+  if (!(record.bad() && record.line > 0) &&
+      !absl::StartsWith(record.key, arguments_.prefix)) {
+    ++read_.filtered;
+  } else if (record.omission != transfer::Omission::kNone) {
+    read_.omitted.Add(record);
+  } else if (record.bad()) {
+    if (absl::Status status = SkipBad(record); !status.ok()) return status;
+  } else {
+    ++read_.valid;
+    if (record.ttl_ms > 0) ++read_.expiring;
+    return true;
+  }
+  return false;
+}
+
 absl::Status Importer::SkipBad(const transfer::Record& record) {
   ++read_.bad;
+  const bool is_line = record.line > 0;
   if (arguments_.skip_bad.empty()) {
-    return InputError(absl::StrCat("line ", record.line, ": ", record.problem));
+    return InputError(absl::StrCat(
+        record.Place(), ": ", record.problem,
+        is_line ? "" : "; use --skip-bad FILE to import the other keys"));
   }
-  if (checked_) return absl::OkStatus();  // the first pass has saved it
-  std::string line = absl::StrCat(R"({"line":)", record.line, R"(,"reason":)");
+  if (!PassCounts()) return absl::OkStatus();
+  std::string line =
+      is_line ? absl::StrCat(R"({"line":)", record.line) : R"({"key":)";
+  if (!is_line) transfer::AppendJsonBytes(record.key, &line);
+  line += R"(,"reason":)";
   transfer::AppendJsonBytes(record.problem, &line);
-  line += R"(,"text":)";
-  transfer::AppendJsonBytes(record.text, &line);
+  if (is_line) {
+    line += R"(,"text":)";
+    transfer::AppendJsonBytes(record.text, &line);
+  }
   bad_lines_ << line << "}\n" << std::flush;
   return bad_lines_ ? absl::OkStatus()
                     : FileError("write", arguments_.skip_bad);
@@ -214,24 +374,37 @@ void Importer::ShowProgress(const transfer::BulkWriter* writer) {
     progress_.Show("checking: " + Count(read_.valid, "key"));
     return;
   }
-  const transfer::WriteCounts counts = writer->counts();
+  const transfer::WriteCounts done = writer->counts();
   progress_.Show(absl::StrCat(
-      "importing: ", counts.written + counts.existing,
+      "importing: ", done.written + done.existing,
       checked_ ? absl::StrCat(" of ", checked_->valid) : "", " keys"));
 }
 
+void Importer::PrintJson(bool complete) const {
+  nlohmann::ordered_json json = {
+      {"complete", complete},          {"dry_run", arguments_.dry_run},
+      {"valid", counts().valid},       {"filtered", counts().filtered},
+      {"bad", counts().bad},           {"written", written_.written},
+      {"existing", written_.existing}, {"failed", written_.failed},
+      {"unknown", written_.unknown}};
+  const transfer::Omissions& omitted = counts().omitted;
+  if (is_etcd_) json["leased"] = omitted.leased.count;
+  if (redis_) {
+    json["vanished"] = omitted.vanished;
+    json["other_types"] = nlohmann::ordered_json::object();
+    for (const auto& [type, keys] : omitted.other_types) {
+      json["other_types"][type] = keys.count;
+    }
+  }
+  context_.Print(json);
+}
+
 void Importer::Summarize(bool complete) const {
-  if (context_.options.json) {
-    context_.Print({{"complete", complete},
-                    {"dry_run", arguments_.dry_run},
-                    {"valid", checked_.value_or(read_).valid},
-                    {"filtered", checked_.value_or(read_).filtered},
-                    {"bad", checked_.value_or(read_).bad},
-                    {"written", written_.written},
-                    {"existing", written_.existing},
-                    {"failed", written_.failed},
-                    {"unknown", written_.unknown}});
-    return;
+  if (context_.options.json) return PrintJson(complete);
+  if (complete) {
+    for (const std::string& line : read_.omitted.Describe()) {
+      context_.io.err << "kv739: " << name_ << ": " << line << std::endl;
+    }
   }
   std::string text;
   if (!complete) {
@@ -249,10 +422,12 @@ void Importer::Summarize(bool complete) const {
   add(written_.failed, "failed");
   add(written_.unknown, "with an unknown outcome");
   if (complete) add(read_.filtered, "without the prefix");
-  if (const uint64_t bad = checked_.value_or(read_).bad;
-      bad > 0 && !arguments_.skip_bad.empty()) {
-    absl::StrAppend(&text, ", ", Count(bad, "bad line"), " skipped (see ",
-                    Escape(arguments_.skip_bad), ")");
+  if (complete) add(read_.omitted.total(), "left out");
+  if (const uint64_t bad = counts().bad;
+      bad > 0 && !arguments_.skip_bad.empty() && (checked_ || PassCounts())) {
+    absl::StrAppend(&text, ", ",
+                    Count(bad, redis_ || is_etcd_ ? "bad key" : "bad line"),
+                    " skipped (see ", Escape(arguments_.skip_bad), ")");
   }
   context_.io.err << text << std::endl;
 }

@@ -4,6 +4,7 @@
 
 #include "absl/strings/ascii.h"
 #include "client/command/backup_verbs.h"
+#include "client/command/key_verbs.h"
 #include "client/command/transfer_verbs.h"
 
 namespace kv739::command {
@@ -21,13 +22,15 @@ constexpr char kExportHelp[] =
     "applies to each page of keys (default: 30 s).";
 
 constexpr char kImportHelp[] =
-    "Reads the output of `kv739 export` or `kv739 --json scan`, or CSV with "
-    "the columns key and value. A file is validated before the first write. A "
-    "pipe is imported up to its first bad line. Lines with the same key are "
-    "written in order, and keys get new versions. A time to live (ttl_ms) "
-    "counts from the import. An import is not atomic, but "
-    "you can run it again after a failure. --timeout applies to each write "
-    "(default: 30 s).";
+    "Reads the output of `kv739 export`, `kv739 --json scan` or `etcdctl get "
+    "--prefix '' -w json`; CSV with the columns key and value; or the strings "
+    "of a running Redis or Valkey at redis://[USER@]HOST[:PORT][/DATABASE] "
+    "(rediss:// for TLS). A file or a Redis is validated before the first "
+    "write. A pipe is imported up to its first bad line. Lines with the same "
+    "key are written in order, and keys get new versions. A time to live "
+    "(ttl_ms) counts from the import. An import is not atomic, but you can run "
+    "it again after a failure. --timeout applies to each write and each reply "
+    "of Redis (default: 30 s).";
 
 // An unset variable of a script would otherwise turn the option off.
 std::string RejectEmpty(const std::string& word) {
@@ -58,11 +61,44 @@ void AddExportOptions(CLI::App* verb, ExportArguments* a) {
   verb->footer(kExportHelp);
 }
 
+void AddEtcdOptions(CLI::App* verb, ImportArguments* a) {
+  const auto set_ttl = [a](const std::string& word) {
+    a->lease_ttl_ms = TtlArgument("--lease-ttl", word);
+  };
+  verb->add_option_function<std::string>(
+          "--lease-ttl", set_ttl,
+          "etcd: time to live of keys with a lease, such as 1h (default: "
+          "leave them out)")
+      ->type_name("TIME");
+  verb->add_flag("--allow-empty", a->allow_empty,
+                 "etcd: accept an input whose values are all empty");
+}
+
+void AddRedisOptions(CLI::App* verb, ImportArguments* a) {
+  const auto add = [verb](const char* name, std::string* path,
+                          const char* help) {
+    return verb->add_option(name, *path, help)
+        ->type_name("FILE")
+        ->check(RejectEmpty);
+  };
+  add("--redis-password-file", &a->redis_password_file,
+      "File with the password (default: $REDISCLI_AUTH)");
+  add("--redis-ca", &a->redis_tls.ca,
+      "CA to trust for rediss:// (default: the system's)");
+  CLI::Option* certificate = add("--redis-cert", &a->redis_tls.certificate,
+                                 "Client certificate for rediss://");
+  CLI::Option* key =
+      add("--redis-key", &a->redis_tls.key, "Private key of that certificate");
+  certificate->needs(key);
+  key->needs(certificate);
+}
+
 void AddImportOptions(CLI::App* verb, ImportArguments* a) {
-  verb->add_option("FILE", a->file, "Input file, or - to read standard input")
+  verb->add_option("FILE", a->file,
+                   "Input file, - for standard input, or redis://HOST:PORT")
       ->required();
   verb->add_option("--format", a->format, "Input format (default: detected)")
-      ->check(CLI::IsMember({"jsonl", "csv"}));
+      ->check(CLI::IsMember({"jsonl", "csv", "etcd"}));
   verb->add_option("--delimiter", a->delimiter,
                    "CSV delimiter: a character or `tab` (default: detected)")
       ->type_name("CHAR")
@@ -78,9 +114,11 @@ void AddImportOptions(CLI::App* verb, ImportArguments* a) {
   verb->add_flag("--dry-run", a->dry_run,
                  "Only validate the input; needs no cluster");
   verb->add_option("--skip-bad", a->skip_bad,
-                   "Write bad lines to FILE and import the rest")
+                   "Write bad lines or keys to FILE and import the rest")
       ->type_name("FILE")
       ->check(RejectEmpty);
+  AddEtcdOptions(verb, a);
+  AddRedisOptions(verb, a);
   verb->footer(kImportHelp);
 }
 
@@ -100,7 +138,7 @@ void AddTransferVerbs(CLI::App* app, std::function<int(Context&)>* chosen) {
 
   const auto in = std::make_shared<ImportArguments>();
   verb = app->add_subcommand("import",
-                             "Load keys and values from JSON lines or CSV");
+                             "Load keys from JSON lines, CSV, etcd or Redis");
   verb->callback([chosen, in] {
     *chosen = [in](Context& context) { return Import(context, *in); };
   });

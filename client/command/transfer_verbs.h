@@ -9,6 +9,7 @@
 
 #include "absl/time/time.h"
 #include "client/command/base/context.h"
+#include "kv/net/tls.h"
 
 namespace kv739::command {
 
@@ -28,7 +29,7 @@ int Export(Context& context, const ExportArguments& arguments);
 void WarnOfOmittedTtls(const Context& context, uint64_t keys);
 
 struct ImportArguments {
-  std::string file;       // "-": standard input
+  std::string file;       // "-": standard input; or the URL of a Redis
   std::string format;     // empty: detected
   std::string delimiter;  // one character, or "tab"; empty: detected
   bool no_header = false;
@@ -36,7 +37,11 @@ struct ImportArguments {
   bool if_absent = false;
   int64_t rate = 0;  // 0: unlimited
   bool dry_run = false;
-  std::string skip_bad;  // the file for bad lines; empty: they are errors
+  std::string skip_bad;      // the file for bad lines; empty: they are errors
+  int64_t lease_ttl_ms = 0;  // 0: etcd's keys with a lease are left out
+  bool allow_empty = false;  // all values of etcd may be empty
+  std::string redis_password_file;
+  TlsFiles redis_tls;
 };
 int Import(Context& context, const ImportArguments& arguments);
 

@@ -4,6 +4,10 @@
 find_program(PROMTOOL promtool)
 find_program(NGINX nginx)
 find_program(HAPROXY haproxy)
+find_program(ETCD etcd)
+find_program(ETCDCTL etcdctl)
+find_program(REDIS_SERVER redis-server)
+find_program(REDIS_CLI redis-cli)
 
 set(tests
   basic_test damage_test quiet_test failover_test exactly_once_test http_test scan_test bench_test
@@ -27,11 +31,20 @@ if(NGINX AND HAPROXY)
 else()
   message(WARNING "nginx or haproxy is missing: no proxy_test")
 endif()
+if(ETCD AND ETCDCTL AND REDIS_SERVER AND REDIS_CLI)
+  list(APPEND tests migration_test)
+  foreach(tool ETCD ETCDCTL REDIS_SERVER REDIS_CLI)
+    set_property(SOURCE migration_test.cc APPEND PROPERTY COMPILE_DEFINITIONS ${tool}="${${tool}}")
+  endforeach()
+else()
+  message(WARNING "etcd, etcdctl, redis-server or redis-cli is missing: no migration_test")
+endif()
 list(TRANSFORM tests APPEND .cc OUTPUT_VARIABLE sources)
 list(TRANSFORM second APPEND .cc OUTPUT_VARIABLE second_sources)
 kv739_tests(integration_tests TESTS ${sources} ${second_sources}
   SUPPORT multi_group.cc ../fault/network.cc tls_cluster.cc
   SECOND ${second_sources} multi_group.cc tls_cluster.cc
+  APART migration_test.cc
   LIBS kv739_test_cluster kv739_test_certificates kv739_kv kv739_ring kv739_grpc_clock
     nlohmann_json::nlohmann_json PkgConfig::XXHASH
   LABELS integration TIMEOUT 300)

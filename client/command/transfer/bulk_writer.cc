@@ -115,7 +115,7 @@ void BulkWriter::Complete(Queue* queue, int code) {
     ++(code == 0 ? counts_.written : counts_.existing);
   } else {
     ++(kv739_maybe_applied(code) != 0 ? counts_.unknown : counts_.failed);
-    if (!failed()) failure_ = {code, record.line, kv739_last_error()};
+    if (!failed()) failure_ = {code, record.Place(), kv739_last_error()};
   }
   --open_records_;
   open_bytes_ -= BytesOf(record);

@@ -38,7 +38,7 @@ struct WriteCounts {
 // The first write that failed or whose outcome is unknown.
 struct WriteFailure {
   int code = KV739_OK;
-  uint64_t line = 0;
+  std::string place;  // Record::Place()
   std::string message;
 };
 

@@ -59,6 +59,11 @@ bool LineReader::Next() {
   return true;
 }
 
+absl::string_view LineReader::Peek() {
+  while (consumed_ == buffer_.size() && !exhausted_ && status_.ok()) Fill();
+  return status_.ok() ? absl::string_view(buffer_).substr(consumed_) : "";
+}
+
 bool LineReader::ReadLine() {
   size_t searched = 0;
   while (status_.ok()) {

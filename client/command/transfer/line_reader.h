@@ -31,6 +31,11 @@ class LineReader {
   // The next call of Next() stays on this line.
   void Unread() { unread_ = true; }
 
+  // For a format without lines: some of the bytes that come next, valid until
+  // the next call. Empty at the end of the input, or after an error.
+  absl::string_view Peek();
+  void Skip(size_t bytes) { consumed_ += bytes; }  // of those
+
   // Of the current line; valid until Next().
   absl::string_view text() const { return text_; }
   absl::string_view end() const { return end_; }  // empty if it has none

@@ -21,6 +21,11 @@ struct CsvOptions {
   bool header = true;             // false: two columns, key and value
 };
 
+struct EtcdOptions {
+  uint64_t lease_ttl_ms = 0;  // for keys with a lease; 0: they are omitted
+  bool allow_empty = false;   // accept an input in which no key has a value
+};
+
 class Parser {
  public:
   virtual ~Parser() = default;
@@ -36,6 +41,10 @@ std::unique_ptr<Parser> NewJsonLinesParser(LineReader* lines);
 absl::StatusOr<std::unique_ptr<Parser>> NewCsvParser(
     LineReader* lines, const CsvOptions& options,
     std::vector<std::string>* notes);
+
+bool LooksLikeEtcd(absl::string_view beginning);
+std::unique_ptr<Parser> NewEtcdParser(LineReader* input,
+                                      const EtcdOptions& options);
 
 inline constexpr char kHasTimeToLive[] =
     "the key has a time to live, which is not imported from CSV; use JSON "

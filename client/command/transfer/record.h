@@ -2,6 +2,7 @@
 #ifndef KV739_CLIENT_COMMAND_TRANSFER_RECORD_H_
 #define KV739_CLIENT_COMMAND_TRANSFER_RECORD_H_
 
+#include <cstddef>
 #include <cstdint>
 #include <string>
 
@@ -9,20 +10,30 @@
 
 namespace kv739::command::transfer {
 
-enum class Format { kJsonLines, kCsv };
+enum class Format { kJsonLines, kCsv, kEtcd };  // etcd's is only read
 
-// A line of JSON or a row of CSV.
+// Why a key of another store is left out, although it is not an error.
+enum class Omission { kNone, kLease, kOtherType, kVanished };
+
+// A line of JSON, a row of CSV, or a key of etcd or Redis.
 struct Record {
-  uint64_t line = 0;  // where it begins, from 1
+  uint64_t line = 0;  // where it begins, from 1; 0 for etcd and Redis
   std::string key;
   std::string value;
   uint64_t ttl_ms = 0;  // 0: the key does not expire
   // Of a record that cannot be imported: the reason, and its text in the file.
   std::string problem;
   std::string text;
+  Omission omission = Omission::kNone;
+  std::string type;  // with kOtherType
 
   bool bad() const { return !problem.empty(); }
+  // For messages: "line 3", or "key 'a'" if the input has no lines.
+  std::string Place() const;
 };
+
+// Why a key and a value of these sizes cannot be stored; empty if they can.
+std::string SizeProblem(size_t key_size, size_t value_size);
 
 // In quotes, escaped and shortened, for messages.
 std::string Excerpt(absl::string_view bytes);

@@ -4,10 +4,8 @@
 
 #include "absl/strings/ascii.h"
 #include "absl/strings/match.h"
-#include "absl/strings/str_cat.h"
 #include "absl/strings/strip.h"
 #include "client/admin/report/text.h"
-#include "client/lib739kv.h"
 
 namespace kv739::command::transfer {
 namespace {
@@ -24,19 +22,6 @@ Format DetectFormat(absl::string_view line) {
              : Format::kCsv;
 }
 
-std::string LimitProblem(const Record& record) {
-  if (record.key.empty()) return "the key is empty";
-  if (record.key.size() > KV739_MAX_KEY) {
-    return absl::StrCat("the key has ", record.key.size(),
-                        " bytes; the limit is ", KV739_MAX_KEY);
-  }
-  if (record.value.size() > KV739_MAX_VALUE) {
-    return absl::StrCat("the value has ", record.value.size(),
-                        " bytes; the limit is ", KV739_MAX_VALUE);
-  }
-  return "";
-}
-
 }  // namespace
 
 absl::string_view TextProblem(absl::string_view text) {
@@ -51,6 +36,12 @@ absl::string_view TextProblem(absl::string_view text) {
 
 RecordReader::RecordReader(std::istream* in, const ReadOptions& options)
     : lines_(in, options.bytes) {
+  is_etcd_ = options.format ? options.format == Format::kEtcd
+                            : LooksLikeEtcd(lines_.Peek());
+  if (is_etcd_) {
+    parser_ = NewEtcdParser(&lines_, options.etcd);
+    return;
+  }
   do {
     if (!lines_.Next()) {
       if (lines_.status().ok()) notes_.emplace_back("the input is empty");
@@ -78,7 +69,9 @@ bool RecordReader::Next(Record* record) {
     parser_ = nullptr;
     return false;
   }
-  if (!record->bad()) record->problem = LimitProblem(*record);
+  if (!record->bad()) {
+    record->problem = SizeProblem(record->key.size(), record->value.size());
+  }
   if (record->bad()) record->text = std::string(parser_->text());
   return true;
 }

@@ -1,5 +1,6 @@
-// Reads keys and values from JSON lines or CSV, in bounded memory. Input that
-// has more than one plausible meaning is rejected or noted, never guessed at.
+// Reads keys and values from JSON lines, CSV or etcd's JSON, in bounded memory.
+// Input that has more than one plausible meaning is rejected or noted, never
+// guessed at.
 #ifndef KV739_CLIENT_COMMAND_TRANSFER_RECORD_READER_H_
 #define KV739_CLIENT_COMMAND_TRANSFER_RECORD_READER_H_
 
@@ -13,6 +14,7 @@
 #include "client/command/transfer/line_reader.h"
 #include "client/command/transfer/parser.h"
 #include "client/command/transfer/record.h"
+#include "client/command/transfer/source.h"
 
 namespace kv739::command::transfer {
 
@@ -20,27 +22,27 @@ struct ReadOptions {
   std::optional<Format> format;  // detected from the first line if not given
   CsvOptions csv;
   std::optional<uint64_t> bytes;  // of the input, if an earlier pass found them
+  EtcdOptions etcd = {};
 };
 
-class RecordReader {
+class RecordReader final : public Source {
  public:
   // Reads up to the first record.
   RecordReader(std::istream* in, const ReadOptions& options);
   RecordReader(const RecordReader&) = delete;
   RecordReader& operator=(const RecordReader&) = delete;
 
-  // The next record, which is either bad or within the limits of keys and
-  // values. False at the end of the input, or after an error: see status().
-  bool Next(Record* record);
-  // Why the rest of the input cannot be read; names the line if there is one.
-  absl::Status status() const {
+  bool Next(Record* record) override;
+  // Names the line if there is one.
+  absl::Status status() const override {
     return lines_.status().ok() ? status_ : lines_.status();
   }
-  // Parts of the input that are ignored, such as a title or a column.
-  const std::vector<std::string>& notes() const { return notes_; }
+  const std::vector<std::string>& notes() const override { return notes_; }
+  bool is_etcd() const { return is_etcd_; }
 
  private:
   LineReader lines_;
+  bool is_etcd_ = false;
   std::unique_ptr<Parser> parser_;  // null if there are no records
   absl::Status status_;
   std::vector<std::string> notes_;

@@ -2,6 +2,7 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
+#include <nlohmann/json.hpp>
 #include <sstream>
 #include <string>
 #include <utility>
@@ -265,6 +266,53 @@ TEST(Records, JsonLinesCarryTheTimeToLive) {
   std::vector<uint64_t> ttls;
   for (Record record; reader.Next(&record);) ttls.push_back(record.ttl_ms);
   EXPECT_THAT(ttls, ElementsAre(1500, 0, 9));
+}
+
+constexpr char kEtcdOutput[] =
+    R"({"header":{"revision":4},"kvs":[{"key":"ZQ==","version":1},)"
+    R"({"key":"YQ==","value":"MQ=="}],"count":2})";
+
+TEST(EtcdRecords, AreRecognizedInAnyLayout) {
+  const KeyValues pairs = {{"e", ""}, {"a", "1"}};
+  ExpectRead(kEtcdOutput, pairs);
+  // Indented, and with the fields in alphabetical order.
+  const std::string indented = nlohmann::json::parse(kEtcdOutput).dump(2);
+  ExpectRead("\n" + indented + "\r\n", pairs);
+  ExpectRead(Utf16({indented.begin(), indented.end()}, false), pairs);
+  ExpectRead(R"({"header":{"revision":1}})", {});
+  ExpectRead(absl::StrCat(R"({"header":{},"kvs":null})", kEtcdOutput), pairs);
+}
+
+TEST(EtcdRecords, EveryTruncationIsAnError) {
+  const std::string whole = kEtcdOutput;
+  for (size_t size = 1; size < whole.size(); ++size) {
+    ExpectProblem(whole.substr(0, size), "truncated", {Format::kEtcd});
+  }
+  ExpectProblem("", "expected the output of", {Format::kEtcd});
+}
+
+TEST(EtcdRecords, OtherJsonIsRejected) {
+  ExpectProblem(R"({"key":"a","value":"1"})", "expected the output of",
+                {Format::kEtcd});
+  ExpectProblem(R"({"kvs":[{"key":"a/b!"}]})", "entry 1 must have a key");
+  ExpectProblem(R"({"kvs":[{"key":"YQ==","value":"MQ=="},]})", "invalid JSON");
+  ExpectProblem(R"({"header":{},"count":7})", "only 0 of 7 keys");
+  ExpectProblem(R"({"kvs":[)" + std::string(100'000, '['), "too large");
+}
+
+TEST(EtcdRecords, KeysWithoutAnyValueAreNotReturned) {
+  const std::string keys = R"({"kvs":[{"key":"YQ=="},{"key":"Yg=="}]})";
+  ExpectProblem(keys, "--keys-only");
+  EXPECT_THAT(ReadAll(keys).pairs, IsEmpty());
+  ExpectRead(keys, {{"a", ""}, {"b", ""}}, {.etcd = {.allow_empty = true}});
+}
+
+TEST(EtcdRecords, AHugeValueDoesNotHideTheNextKey) {
+  const Contents contents = ReadAll(absl::StrCat(
+      R"({"kvs":[{"key":"YQ==","value":")", std::string(size_t{16} << 20, 'A'),
+      R"("},{"key":"Yg==","value":"MQ=="}]})"));
+  EXPECT_THAT(contents.problems, ElementsAre(HasSubstr("value has more than")));
+  EXPECT_THAT(contents.pairs, ElementsAre(::testing::Pair("b", "1")));
 }
 
 }  // namespace

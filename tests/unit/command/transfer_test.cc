@@ -154,6 +154,27 @@ TEST_F(TransferVerbTest, AnUnknownWriteIsNotCountedAndNotOvertaken) {
               HasSubstr("0 keys written, 1 with an unknown outcome\n"));
 }
 
+TEST_F(TransferVerbTest, AnOldClusterIsNamedBeforeAKeyWithATimeToLive) {
+  const std::string text = R"({"key":"a","value":"1"}
+{"key":"b","value":"2","ttl_ms":1000})";
+  const Ran file = ImportFile(text);
+  EXPECT_EQ(file.exit, kNo);
+  EXPECT_THAT(file.err, HasSubstr("needs feature level 5: upgrade "));
+  EXPECT_EQ(cluster_.operations(), 0u);
+  EXPECT_THAT(ImportPipe(text).err,
+              HasSubstr("needs feature level 5: upgrade "));
+  EXPECT_EQ(cluster_.value("a"), "1");
+  EXPECT_EQ(cluster_.writes("b"), 0);
+}
+
+TEST_F(TransferVerbTest, OptionsOfOtherInputsAreRejected) {
+  EXPECT_THAT(ImportFile("key,value\na,1\n", {"--lease-ttl", "1h"}).err,
+              HasSubstr("only to the output of etcdctl"));
+  EXPECT_THAT(ImportFile("key,value\na,1\n", {"--redis-ca", "ca.crt"}).err,
+              HasSubstr("need a URL"));
+  EXPECT_EQ(cluster_.operations(), 0u);
+}
+
 TEST_F(TransferVerbTest, TheRateIsALimit) {
   const absl::Time start = SteadyNow();
   EXPECT_EQ(ImportFile("key,value\na,\nb,\nc,\nd,\n", {"--rate", "10"}).exit,

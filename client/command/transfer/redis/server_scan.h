@@ -1,0 +1,62 @@
+// Reads the keys of one Redis server, a page of SCAN at a time: first their
+// types, then the sizes of the strings, and then only the values that fit.
+#ifndef KV739_CLIENT_COMMAND_TRANSFER_REDIS_SERVER_SCAN_H_
+#define KV739_CLIENT_COMMAND_TRANSFER_REDIS_SERVER_SCAN_H_
+
+#include <cstddef>
+#include <deque>
+#include <string>
+
+#include "absl/container/flat_hash_set.h"
+#include "absl/functional/function_ref.h"
+#include "absl/status/statusor.h"
+#include "absl/time/time.h"
+#include "client/command/transfer/record.h"
+#include "client/command/transfer/redis/connection.h"
+#include "client/command/transfer/redis/redis_source.h"
+
+namespace kv739::command::transfer::redis {
+
+class ServerScan {
+ public:
+  // Both outlive the scan.
+  ServerScan(Connection* connection, const ScanOptions& options)
+      : connection_(*connection), options_(options) {}
+
+  // False after the last key.
+  absl::StatusOr<bool> Next(Record* record);
+
+ private:
+  struct Entry {
+    Record record;
+    size_t size = 0;     // of the value
+    bool wanted = true;  // more is to be read about it
+
+    void Omit(Omission why);
+    void CheckSize(size_t value_size);
+  };
+
+  absl::Status ReadPage();
+  bool IsRepeated(const std::string& key);
+  // Sends `command` for each wanted key. `take` is false for a wrong reply.
+  absl::Status AskAll(const char* command,
+                      absl::FunctionRef<bool(const redisReply&, Entry*)> take);
+  void RequestValues();
+  absl::Status ReceiveValue(Entry* entry);
+  absl::Status ReceiveTimeToLive(Entry* entry);
+
+  Connection& connection_;
+  const ScanOptions& options_;
+  std::string cursor_ = "0";
+  bool last_page_ = false;
+  std::deque<Entry> page_;
+  size_t requested_ = 0;  // first entries of the page; their replies are due
+  absl::Time requested_at_;
+  // The keys that SCAN returned last, and those before them.
+  absl::flat_hash_set<std::string> recent_;
+  absl::flat_hash_set<std::string> earlier_;
+};
+
+}  // namespace kv739::command::transfer::redis
+
+#endif  // KV739_CLIENT_COMMAND_TRANSFER_REDIS_SERVER_SCAN_H_
