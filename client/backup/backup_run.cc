@@ -288,6 +288,7 @@ absl::Status BackupRun::EndCheck() {
     job_.from_leaders = !job_.from_leaders;
     // Its latest points may be wrong too, and `verify` will now say so.
     if (continuous_ && has_points) {
+      contents.mismatch = true;
       Commit(&newest, std::move(contents)).IgnoreError();
     }
     return Mismatch(*check_);
@@ -315,6 +316,7 @@ void BackupRun::PruneOldChains() {
                                         pruned.status().message()));
     return;
   }
+  for (const std::string& line : pruned->warnings) environment_.OnWarning(line);
   for (const std::string& chain : pruned->chains) {
     environment_.OnNote(absl::StrCat("removed the old chain ", chain));
   }

@@ -89,6 +89,7 @@ absl::StatusOr<FileName> ChainWriter::Commit(const EventBatch& events,
   }
   manifest.point = std::move(contents.point);
   manifest.counted = std::move(contents.counted);
+  manifest.mismatch = contents.mismatch;
   if (contents.ends_run) {
     absl::StatusOr<FileRef> notice = files_.repository->WriteNotice(name);
     if (!notice.ok()) return notice.status();

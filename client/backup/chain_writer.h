@@ -33,6 +33,7 @@ class ChainWriter {
     std::optional<CountedCut> counted;
     std::vector<std::string> tokens;  // with a point
     bool ends_run = false;
+    bool mismatch = false;  // the files do not come to `counted`
   };
 
   // `chain` has only a head if it is new.

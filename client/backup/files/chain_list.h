@@ -30,7 +30,7 @@ struct ChainInfo {
   std::string prefix;
   uint64_t generation = 0;
   kv::SlotFunction function = kv::SlotFunction::kHash;
-  // The date of the last cut at which the files matched the replicas.
+  // The date of the last comparison with the replicas, if the files matched.
   std::optional<uint64_t> verified_unix_ms;
 };
 

@@ -105,6 +105,9 @@ struct Manifest {
   std::optional<CountedCut> counted;
   // kv::ClusterFacts::tokens, if they differ from the last ones in the chain.
   std::optional<std::vector<std::string>> tokens;
+  // The writer has found that the files do not come to `counted`. The chain is
+  // then stored as not verified; the field itself is not stored.
+  bool mismatch = false;
 
   static auto Fields(auto& self) {
     return std::tie(self.name, self.head, self.previous, self.base, self.events,

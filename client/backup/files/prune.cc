@@ -107,6 +107,7 @@ class Pruner {
     const uint64_t horizon = Ago(options_.keep_ms);
     uint64_t needed = 0;
     for (const ChainInfo& chain : chains) {
+      if (!chain.verified_unix_ms) continue;
       for (const Catalog::File& file : folders_[chain.folder].files) {
         if (file.name.kind == FileName::Kind::kPoint &&
             file.name.unix_ms <= horizon) {

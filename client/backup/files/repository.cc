@@ -152,7 +152,8 @@ absl::StatusOr<FileRef> Repository::WriteManifest(const Manifest& manifest) {
   StoredManifest stored;
   stored.manifest = manifest;
   if (manifest.counted) {
-    stored.verified_unix_ms = manifest.counted->cut.unix_ms;
+    if (!manifest.mismatch)
+      stored.verified_unix_ms = manifest.counted->cut.unix_ms;
   } else if (manifest.previous) {
     const absl::StatusOr<StoredManifest> previous =
         ReadManifest(*manifest.previous);

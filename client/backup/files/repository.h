@@ -62,7 +62,7 @@ absl::Status MissingManifest(const FileName& notice);
 // What the file of a manifest holds.
 struct StoredManifest {
   Manifest manifest;
-  // The date of the newest `counted` of the chain up to here.
+  // The date of the newest `counted` of the chain up to here, if it matched.
   std::optional<uint64_t> verified_unix_ms;
   FileRef file;  // not stored
 

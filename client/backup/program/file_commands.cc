@@ -171,7 +171,9 @@ Json VerifyJson(const VerifyResult& result) {
 // ---- history ----
 
 const char* ChangeName(const KeyChange& change) {
-  if (change.in_base) return "copied";
+  if (change.in_base) {
+    return change.kind == backup::Record::Kind::kDelete ? "absent" : "copied";
+  }
   switch (change.kind) {
     case backup::Record::Kind::kPut:
       return "put";
@@ -244,6 +246,7 @@ absl::Status RunList(const BackupJob& job) {
 absl::Status RunVerify(const BackupJob& job) {
   backup::VerifyOptions options;
   options.progress = job.reporter.ProgressOfReading("verifying");
+  options.wait_for_writer = [] { absl::SleepFor(absl::Seconds(1)); };
   const absl::StatusOr<VerifyResult> result =
       backup::VerifyBackup(&job.repository, &job.scratch, options);
   if (!result.ok()) return result.status();
@@ -269,6 +272,7 @@ absl::Status RunPrune(const BackupJob& job) {
       backup::Prune(&job.repository, options);
   if (!result.ok()) return result.status();
   if (result->kept_chains == 0 && result->files == 0) return NoBackupAt(job);
+  for (const std::string& line : result->warnings) job.reporter.Warn(line);
   job.reporter.context().changed = !options.dry_run && result->files > 0;
   const char* const did =
       options.dry_run ? "dry run: would remove " : "removed ";

@@ -757,6 +757,16 @@ TEST_F(BackupFiles, PruneKeepsTheLastGoodChainOfEachName) {
   EXPECT_THAT(result.warnings[0], testing::HasSubstr("is missing"));
 }
 
+TEST_F(BackupFiles, AChainThatDifferedFromTheReplicasReplacesNoOther) {
+  AddChain(kNoon);
+  ChainBuilder wrong = AddChain(kNoon + kHour);
+  wrong.next.mismatch = true;
+  wrong.Commit({.point = false, .counted = true});
+  wrong.Commit({});
+  EXPECT_FALSE(ListChains(&repository_, List())->back().verified_unix_ms);
+  EXPECT_EQ(Prune(&repository_, {kNoon + kDay})->files, 0);
+}
+
 TEST_F(BackupFiles, PruneRemovesLeftoversAfterADay) {
   ChainBuilder chain = AddChain(kNoon);
   // A file need not be named by the manifest whose number it has.
