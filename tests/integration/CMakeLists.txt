@@ -20,7 +20,7 @@ set(second
   membership_first_start_test clock_test classic_api_test restart_test host_names_test
   permissions_test action_table_test session_test grpc_data_model_test
   moving_slots_test disk_full_test hash_tags_test no_cluster_file_test connecting_test
-  tls_test tls_renewal_test)
+  tls_test tls_renewal_test backup_status_test)
 if(PROMTOOL)
   list(APPEND second metrics_test)
 else()
@@ -45,7 +45,7 @@ kv739_tests(integration_tests TESTS ${sources} ${second_sources}
   SUPPORT multi_group.cc ../fault/network.cc tls_cluster.cc
   SECOND ${second_sources} multi_group.cc tls_cluster.cc
   APART migration_test.cc
-  LIBS kv739_test_cluster kv739_test_certificates kv739_kv kv739_ring kv739_grpc_clock
+  LIBS kv739_test_cluster kv739_test_certificates kv739_kv kv739_ring kv739_grpc_clock kv739_client_full
     nlohmann_json::nlohmann_json PkgConfig::XXHASH
   LABELS integration TIMEOUT 300)
 # Those with lock a take as long together as all others. What takes longest has the

@@ -54,6 +54,11 @@ struct Ask {
   bool stale() const { return label.variant && label.IsRead(); }
 };
 
+// backup_status_test.cc has the action that only frames carry.
+bool IsForClients(kv::Label label) {
+  return !label.IsInternal() && label.action != kv::Action::kBackup;
+}
+
 bool TakesTtl(kv::Label label) {
   return (kv::RowOf(label.action).options & kv::MaskOf(kv::Option::kTtl)) != 0;
 }
@@ -282,7 +287,7 @@ class ActionTableTest : public ClusterTest {
                                    ? std::launch::async
                                    : std::launch::deferred;
     for (const kv::Label label : kv::AllLabels()) {
-      if (label.IsInternal() || !wanted(label)) continue;
+      if (!IsForClients(label) || !wanted(label)) continue;
       for (const auto& [name, front_end] : front_ends) {
         Ask ask = how;
         ask.label = label;
@@ -357,7 +362,7 @@ TEST_F(ActionTableTest, EveryActionObeysTheSameRulesOnEveryFrontEnd) {
     }
   }
   for (const kv::Label label : kv::AllLabels()) {
-    if (label.IsInternal()) continue;
+    if (!IsForClients(label)) continue;
     EXPECT_TRUE(Eventually([&] {
       return absl::StrContains(
           ReadFile(cluster().data_dir(leader_) + "/access.log"),

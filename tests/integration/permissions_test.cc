@@ -92,7 +92,8 @@ TEST_F(PermissionsTest, WithTls) {
       << AuditLog(follower);
 
   ASSERT_NO_FATAL_FAILURE(MakeUserWithoutRole("printer"));
-  for (const char* path : {"/v1/status", "/v1/map", "/metrics"}) {
+  for (const char* path :
+       {"/v1/status", "/v1/map", "/v1/backups", "/metrics"}) {
     EXPECT_THAT(HttpsGet("printer", 0, path), StartsWith("HTTP/1.1 403"))
         << path;
     EXPECT_THAT(HttpsGet("ann", 0, path), StartsWith("HTTP/1.1 200")) << path;

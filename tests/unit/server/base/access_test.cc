@@ -116,6 +116,33 @@ TEST_F(AccessTest, OperationsOfCallersWithRoles) {
             "certificate or token made with --role writer");
 }
 
+TEST_F(AccessTest, BackupAndRestoreFollowTheRulesOfAdminCalls) {
+  Operation backup;
+  backup.action = kv::Action::kBackup;
+  backup.key = "o/";
+  Operation restore = Ask(label::kScan, "o/");
+  restore.restore = 1;
+  const Access access = Of(TlsMode::kRequire);
+  for (const Operation& operation : {backup, restore}) {
+    EXPECT_TRUE(May(access, Make("op", {{Role::kAdmin, ""}}), operation).ok());
+    for (const Caller& caller :
+         {writer_, orders_, Make("partial", {{Role::kAdmin, "o/"}})}) {
+      EXPECT_TRUE(absl::IsPermissionDenied(May(access, caller, operation)));
+    }
+    const auto without_credentials = [&](HostTrust trust, bool on_this_host) {
+      const Dispatcher dispatcher(std::make_shared<Access>(), nullptr,
+                                  std::make_shared<RequestCounts>(), trust);
+      Sender sender{.on_this_host = on_this_host};
+      dispatcher.Authenticate(&sender);
+      return !dispatcher.Authorize(sender, operation);
+    };
+    EXPECT_TRUE(without_credentials({}, true));
+    EXPECT_FALSE(without_credentials({}, false));
+    EXPECT_FALSE(without_credentials({.local = false}, true));
+    EXPECT_TRUE(without_credentials({.remote_admin = true}, false));
+  }
+}
+
 TEST_F(AccessTest, ACertificateThatHasEnded) {
   const Access access = Of(TlsMode::kAllow);
   const auto late = std::make_shared<const Principal>(Principal{

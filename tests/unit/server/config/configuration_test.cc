@@ -10,6 +10,7 @@
 #include "absl/strings/str_replace.h"
 #include "server/config/memory_defaults.h"
 #include "server/config/store_sizes.h"
+#include "server/host/host_options.h"
 #include "tests/unit/server/outer_temp_dir.h"
 
 namespace kv739::server {
@@ -143,6 +144,23 @@ TEST_F(ConfigurationTest, OnePortOfTheFileDoesForCallsAndServers) {
   EXPECT_THAT(
       std::string(found.status().message()),
       HasSubstr("c.yaml:2:1: port 1 has a different host here than in "));
+}
+
+TEST_F(ConfigurationTest, ANewClusterMayAwaitARestore) {
+  const auto found = Load(
+      {"--id", "1", "--peers", kPeersOfThree, "--await-restore", "--settings",
+       Write("s.yaml", "backup:\n  max_feed_bytes: 3GiB\n")});
+  ASSERT_TRUE(found.ok()) << found.status();
+  const HostOptions options = MakeHostOptions(found->settings, raft::NodeId(1));
+  EXPECT_TRUE(options.await_restore);
+  EXPECT_EQ(options.feed.backup_bytes, uint64_t{3} << 30);
+  EXPECT_THAT(
+      ErrorOf({"--id", "1", "--peers", kPeersOfThree, "--await-restore",
+               "--settings", Write("s.yaml", "backup.await_restore: false\n")}),
+      HasSubstr("--await-restore"));
+  EXPECT_THAT(ErrorOf({"--join", "--await-restore", "--addr", "localhost:10004",
+                       "--peers", kPeersOfThree}),
+              HasSubstr("applies only to a new cluster"));
 }
 
 TEST_F(ConfigurationTest, AServerThatJoinsIsNotYetOfTheCluster) {

@@ -3,6 +3,7 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 #include <netinet/in.h>
+#include <prometheus/text_serializer.h>
 #include <sys/socket.h>
 #include <sys/wait.h>
 #include <unistd.h>
@@ -141,6 +142,7 @@ HostStats FullStats() {
                        .watch_waiters = 31};
   ReplicaStats follower = leader;
   follower.data_model = {};
+  leader.backup.named = {{.name = "main", .point_unix_ms = 1}};
   follower.group = raft::GroupId(12);
   follower.core.soft = {raft::Role::kFollower, raft::Term(9), raft::NodeId()};
   follower.core.hard.term = raft::Term(9);
@@ -316,6 +318,59 @@ TEST(Metrics, CoverExpiryTransactionsAndWatches) {
   const std::string latency = "raft_request_latency_seconds_count";
   EXPECT_FALSE(samples.contains(latency + R"({op="watch"})"));
   EXPECT_TRUE(samples.contains(latency + R"({op="transaction"})"));
+}
+
+TEST(Metrics, MergeTheBackupsOfAllGroups) {
+  using Mode = kv::BackupInfo::Mode;
+  const auto backup = [](const char* name, Mode mode, uint64_t point_s,
+                         bool chain_lost) {
+    return kv::BackupInfo{name,           "",        mode, "", 10'000,
+                          point_s * 1000, chain_lost};
+  };
+  std::vector<ReplicaStats> replicas(3);
+  replicas[0].core.soft.leader = replicas[1].core.soft.leader = raft::NodeId(1);
+  replicas[0].backup = {.named = {backup("lost", Mode::kContinuous, 70, false),
+                                  backup("mended", Mode::kContinuous, 50, true),
+                                  backup("new", Mode::kContinuous, 0, false),
+                                  backup("failed", Mode::kOnce, 0, false),
+                                  backup("ahead", Mode::kOnce, 200, false)},
+                        .pauses = 3,
+                        .paused_micros = 1500,
+                        .broken_pauses = 1};
+  replicas[1].backup.named = {backup("lost", Mode::kContinuous, 70, true),
+                              backup("mended", Mode::kContinuous, 90, false)};
+  // It knows no leader, and may be far behind.
+  replicas[2].backup.named = {backup("stale", Mode::kIncremental, 20, true)};
+  replicas[1].group = raft::GroupId(1);
+  replicas[2].group = raft::GroupId(2);
+  MetricsSource source;
+  source.host.emplace().replicas = replicas;
+  source.now_unix_ms = 100'000;
+  source.restore = {.running = kv::Restore{.next_slot = 512},
+                    .lost_slots = {4, 5}};
+  const auto samples = Samples(prometheus::TextSerializer().Serialize(
+      MakeMetricFamilies(source, [](raft::NodeId) { return ""; })));
+  for (const auto& [name, value] : std::map<std::string, double>{
+           {R"(kv739_backup_age_seconds{name="lost"})", 30},
+           {R"(kv739_backup_chain_lost{name="lost"})", 1},
+           {R"(kv739_backup_age_seconds{name="mended"})", 10},
+           {R"(kv739_backup_chain_lost{name="mended"})", 0},
+           {R"(kv739_backup_age_seconds{name="new"})", 90},
+           {R"(kv739_backup_continuous{name="new"})", 1},
+           {R"(kv739_backup_age_seconds{name="ahead"})", 0},
+           {R"(kv739_backup_chain_lost{name="stale"})", 0},
+           {R"(kv739_backup_continuous{name="stale"})", 0},
+           {R"(kv739_backup_pauses_total{group="0"})", 3},
+           {R"(kv739_backup_paused_seconds_total{group="0"})", 0.0015},
+           {R"(kv739_backup_broken_pauses_total{group="0"})", 1},
+           {"kv739_restore_in_progress", 1},
+           {"kv739_restore_written_slots", 512},
+           {"kv739_restore_awaited", 0},
+           {"kv739_lost_slots", 2}}) {
+    ASSERT_TRUE(samples.contains(name)) << name;
+    EXPECT_DOUBLE_EQ(samples.at(name), value) << name;
+  }
+  EXPECT_FALSE(samples.contains(R"(kv739_backup_age_seconds{name="failed"})"));
 }
 
 TEST(Metrics, PassPrometheusOwnLinter) {
