@@ -2,6 +2,7 @@
 
 #include <utility>
 
+#include "absl/algorithm/container.h"
 #include "client/admin/report/event_view.h"
 #include "client/admin/report/load_view.h"
 #include "client/admin/report/status_json.h"
@@ -22,6 +23,12 @@ constexpr absl::Duration kTooOld = absl::Minutes(1);
 // Servers name 16 of each group.
 constexpr size_t kBusiestSlots = 256;
 constexpr size_t kEvents = 100;
+
+bool HasResponded(const admin::GroupView& group) {
+  return absl::c_any_of(group.members, [](const admin::MemberView& member) {
+    return member.reachable;
+  });
+}
 
 }  // namespace
 
@@ -175,8 +182,9 @@ http::Response ClusterState::AskBackups() {
   if (client == nullptr) return Stopping();
   const admin::ClusterView view = admin::FetchView(client.get());
   // An empty list would mean that there are no backups.
-  if (view.groups.empty()) {
-    return Failure(kv::Failure(kv::Code::kUnavailable, view.problems.back()));
+  if (absl::c_none_of(view.groups, HasResponded)) {
+    return Failure(kv::Failure(kv::Code::kUnavailable,
+                               "no replica responded; see /v1/status"));
   }
   return JsonAnswer(
       {{"backups", admin::BackupsJson(view.backups, /*with_keys=*/true)},
