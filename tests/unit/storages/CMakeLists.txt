@@ -2,7 +2,8 @@
 kv739_tests(command_storage_tests PREFIX backup_
   TESTS storage_test.cc s3_test.cc
   SUPPORT mock_s3.cc seaweedfs_test.cc
-  LIBS kv739_backup_storages kv739_test_certificates OpenSSL::SSL Threads::Threads LABELS unit)
+  LIBS kv739_backup_storages kv739_test_certificates kv739_test_cluster OpenSSL::SSL
+  LABELS unit)
 # Skipped unless `weed` is on PATH.
 kv739_add_test(backup_seaweedfs_test command_storage_tests ARGS seaweedfs_test.cc
   TIMEOUT 600 LABELS long)

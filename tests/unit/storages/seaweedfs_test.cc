@@ -1,16 +1,18 @@
-// S3 storage against a real SeaweedFS, if `weed` is on PATH.
+// S3 storage and the backup commands against a real SeaweedFS, if `weed` is on
+// PATH.
 #include <unistd.h>
 
-#include <chrono>
+#include <csignal>
 #include <cstdlib>
-#include <functional>
 #include <memory>
+#include <set>
 #include <string>
-#include <thread>
+#include <utility>
 #include <vector>
 
 #include "absl/strings/str_split.h"
 #include "client/backup/storages/open_storage.h"
+#include "tests/support/cluster.h"
 #include "tests/support/ports.h"
 #include "tests/support/process.h"
 #include "tests/support/tcp.h"
@@ -31,15 +33,6 @@ std::string FindOnPath(const std::string& program) {
   return "";
 }
 
-bool WaitUntil(const std::function<bool()>& holds) {
-  const auto end = std::chrono::steady_clock::now() + std::chrono::minutes(2);
-  while (!holds()) {
-    if (std::chrono::steady_clock::now() > end) return false;
-    std::this_thread::sleep_for(std::chrono::milliseconds(200));
-  }
-  return true;
-}
-
 // One server with the bucket "bucket". The user "backup" cannot create buckets.
 class SeaweedFs {
  public:
@@ -55,7 +48,7 @@ class SeaweedFs {
   void Start(const std::string& program) {
     const std::string log = dir_.path() + "/log";
     process_ = test::Process::Start({Arguments(program), log, log}).value();
-    ASSERT_TRUE(WaitUntil([&] {
+    ASSERT_TRUE(test::Eventually([&] {
       return !process_->running() || (test::Accepts(ports_[0]) && MakeBucket());
     })) << test::ReadFile(log);
     ASSERT_TRUE(process_->running()) << test::ReadFile(log);
@@ -76,7 +69,9 @@ class SeaweedFs {
       {"name": "admin", "actions": ["Admin"],
        "credentials": [{"accessKey": "admin", "secretKey": "admin-secret"}]},
       {"name": "backup", "actions": ["Read", "Write", "List"],
-       "credentials": [{"accessKey": "user-id", "secretKey": "user/secret+"}]}
+       "credentials": [{"accessKey": "user-id", "secretKey": "user/secret+"}]},
+      {"name": "reader", "actions": ["Read", "List"],
+       "credentials": [{"accessKey": "reader-id", "secretKey": "read-only"}]}
     ]})");
     std::vector<std::string> arguments = {program,
                                           "server",
@@ -166,6 +161,119 @@ TEST_F(SeaweedFsTest, ExplainsAWrongBucketAndWrongCredentials) {
   const ScopedVariable key_id("AWS_ACCESS_KEY_ID", "nobody");
   EXPECT_TRUE(Fails(Open("s3://bucket/a")->List().status(),
                     StatusCode::kPermissionDenied, "check the access key ID"));
+}
+
+class SeaweedFsBackupTest : public SeaweedFsTest {
+ protected:
+  using Words = std::vector<std::string>;
+  static constexpr char kUrl[] = "s3://bucket/main";
+
+  static Words On(const test::Cluster& cluster, Words words) {
+    words.insert(words.begin(), {test::CommandProgram(), "-c", cluster.config(),
+                                 "--connect-timeout", "20000"});
+    return words;
+  }
+  // A command that uses the encrypted backup.
+  Words WithBackup(const test::Cluster& cluster, Words words) const {
+    words.insert(words.end(), {kUrl, "--s3-endpoint", server_.endpoint(),
+                               "--key-file", Path("key")});
+    return On(cluster, std::move(words));
+  }
+  // With the permissions that the manual lists for reading.
+  Words AsReader(const test::Cluster& cluster, Words words) const {
+    words.insert(words.end(), {"--s3-credentials", Path("reader")});
+    return WithBackup(cluster, std::move(words));
+  }
+  // Standard output, and standard error too if the exit status is not 0.
+  static std::string Output(const Words& words, int status = 0) {
+    const auto result = test::RunCommand(words, absl::Minutes(3));
+    EXPECT_TRUE(result.ok()) << result.status();
+    if (!result.ok()) return "";
+    EXPECT_EQ(result->code, status) << testing::PrintToString(words) << "\n"
+                                    << result->output << result->error;
+    return result->output + (status == 0 ? "" : result->error);
+  }
+  std::string Path(const std::string& name) const {
+    return dir_.path() + "/" + name;
+  }
+
+  void WriteFiles() const {
+    test::WriteFile(Path("key"), std::string(64, '7') + "\n");
+    test::WriteFile(Path("reader"),
+                    "[default]\naws_access_key_id = reader-id\n"
+                    "aws_secret_access_key = read-only\n");
+    std::string keys = "key,value\n";
+    for (int i = 0; i < 2000; ++i) {
+      absl::StrAppend(&keys, "k", i, ",", std::string(i, 'v'), "\n");
+    }
+    test::WriteFile(Path("keys.csv"), keys);
+  }
+
+  // Follows until a change is in a restore point.
+  void FollowAChange() {
+    const std::string log = Path("follow.log");
+    const auto follow =
+        test::Process::Start(
+            {WithBackup(source_, {"backup", "follow", "--point-every", "1s"}),
+             log, log})
+            .value();
+    Output(On(source_, {"del", "k7"}));
+    Output(On(source_, {"put", "later", "followed"}));
+    Words words = AsReader(source_, {"backup", "history"});
+    words.emplace_back("later");
+    ASSERT_TRUE(test::Eventually([&] {
+      const auto result = test::RunCommand(words);
+      return result.ok() && absl::StrContains(result->output, "followed");
+    })) << test::ReadFile(log);
+    follow->Signal(SIGTERM);
+    EXPECT_EQ(follow->Wait(test::kPatience), 0) << test::ReadFile(log);
+  }
+
+  const test::TempDir dir_;
+  test::Cluster source_{{.servers = 3, .groups_per_five = 2}};
+  test::Cluster target_{{.servers = 3, .groups_per_five = 3}};
+};
+
+TEST_F(SeaweedFsBackupTest, AnEncryptedBackupIsRestored) {
+  using testing::HasSubstr;
+  WriteFiles();
+  ASSERT_EQ(source_.Start(), absl::OkStatus());
+  Output(On(source_, {"import", "--format", "csv", Path("keys.csv")}));
+  Output(WithBackup(source_, {"backup", "create"}));
+  const auto storage = Open(kUrl);
+  const std::string first_file = storage->List().value().at(0).name;
+  Output(WithBackup(source_, {"backup", "create", "--keep-feed"}));
+  ASSERT_NO_FATAL_FAILURE(FollowAChange());
+  EXPECT_THAT(Output(AsReader(source_, {"backup", "verify"})),
+              HasSubstr("in 2 chains"));
+
+  const std::string first_chain = first_file.substr(0, first_file.find('/'));
+  const Words list = AsReader(source_, {"backup", "list"});
+  EXPECT_THAT(Output(list), HasSubstr(first_chain));
+  ASSERT_TRUE(test::Eventually([&] {
+    Output(WithBackup(source_, {"backup", "prune", "--keep", "1s"}));
+    return absl::IsNotFound(storage->Get(first_file).status());
+  }));
+  EXPECT_THAT(Output(list), testing::Not(HasSubstr(first_chain)));
+
+  ASSERT_EQ(target_.Start(), absl::OkStatus());
+  EXPECT_THAT(Output(On(target_,
+                        {"restore", kUrl, "--s3-endpoint", server_.endpoint()}),
+                     1),
+              HasSubstr("encrypted"));
+  Output(AsReader(target_, {"restore"}));
+  const auto contents = [](const test::Cluster& cluster) {
+    const Words lines = absl::StrSplit(
+        Output(On(cluster, {"export", "--format", "csv"})), '\n');
+    return std::set<std::string>(lines.begin(), lines.end());
+  };
+  EXPECT_TRUE(contents(target_) == contents(source_));
+  EXPECT_THAT(Output(On(target_, {"get", "later"})), HasSubstr("followed"));
+
+  const std::string lost = storage->List().value().at(0).name;
+  ASSERT_EQ(storage->Delete(lost), absl::OkStatus());
+  EXPECT_THAT(Output(AsReader(source_, {"backup", "verify"}), 4),
+              HasSubstr(lost));
 }
 
 }  // namespace
