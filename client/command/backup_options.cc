@@ -168,7 +168,7 @@ std::vector<CLI::Option*> AddStorageOptions(CLI::App* verb,
       AddTextOption(verb, "--s3-ca", "FILE", &s3.s3_ca_file,
                     "CA certificates that verify the S3 server"),
       verb->add_flag("--s3-virtual-host", s3.s3_virtual_host,
-                     "Address the bucket as BUCKET.HOST")};
+                     "Address the bucket as bucket.host")};
 }
 
 // Returns --at and --cut.
