@@ -1,0 +1,526 @@
+// Backups and restores on real hosts with three groups: the program's code
+// against the replicas', one situation at a time.
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
+#include <functional>
+#include <map>
+#include <memory>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "absl/strings/str_cat.h"
+#include "client/backup/backup.h"
+#include "client/backup/files/verify.h"
+#include "client/backup/restore.h"
+#include "kv/cluster/slot_route.h"
+#include "kv/directory/directory.h"
+#include "kv/format/records.h"
+#include "kv/request/transaction.h"
+#include "server/replica/backup/pause_budget.h"
+#include "tests/support/host_cluster.h"
+#include "tests/support/memory_storage.h"
+
+namespace kv739::server {
+namespace {
+
+using ::testing::HasSubstr;
+
+// A cluster at the level of backups, as a program sees it.
+class BackupSite : public backup::Environment {
+ public:
+  using Keys = std::map<std::string, std::string>;
+  static constexpr uint64_t kTickMs = 20;
+
+  explicit BackupSite(uint64_t generation, uint32_t groups = 3,
+                      const HostOptions& options = {})
+      : hosts(5, options, groups) {
+    for (uint64_t group = 0; group < groups; ++group) {
+      hosts.ElectLeader(raft::GroupId(group));
+    }
+    // The leader may have raised the level by itself.
+    hosts
+        .Change(kv::RaiseLevel{kv::kBackupLevel, 0, generation,
+                               options.await_restore})
+        .IgnoreError();
+    hosts.Tick(20);
+  }
+
+  testing::HostCluster hosts;
+  std::function<void()> on_wait;
+  std::vector<std::string> lines;
+  std::vector<backup::PointInfo> points;
+  bool stopped = false;
+
+  uint64_t NowMicros() override {
+    return hosts.clock().MonotonicNanos() / 1000;
+  }
+  uint64_t WallMillis() override { return date + NowMicros() / 1000; }
+  uint64_t Random() override {
+    return random_ = random_ * 0x5851f42d4c957f2d + 1;
+  }
+  void Send(uint64_t id, kv::Request request,
+            uint32_t /*timeout_ms*/) override {
+    open_[id] = Submit(std::move(request));
+  }
+  std::vector<Completion> Wait(uint64_t until_micros) override {
+    if (on_wait) on_wait();
+    std::vector<Completion> done;
+    while (true) {
+      std::erase_if(open_, [&](const auto& call) {
+        if (!hosts.answers()->Has(call.second)) return false;
+        done.push_back({call.first, hosts.answers()->Of(call.second)});
+        return true;
+      });
+      if (!done.empty() || stopped || NowMicros() >= until_micros) return done;
+      hosts.Tick();
+    }
+  }
+  bool stop_requested() override { return stopped; }
+  void OnPoint(const backup::PointInfo& point) override {
+    points.push_back(point);
+  }
+  void OnNote(const std::string& line) override { lines.push_back(line); }
+  void OnWarning(const std::string& line) override { lines.push_back(line); }
+
+  uint64_t Submit(kv::Request request) {
+    const auto map = hosts.newest_map();
+    const kv::Slot slot =
+        request.IsScan() ? request.scan->slot : map->SlotOf(request.key);
+    const int leader = hosts.ElectLeader(request.to_group ? request.group
+                                                          : map->OwnerOf(slot));
+    const int node = request.stale && stale_node ? *stale_node : leader;
+    Operation operation{std::move(request)};
+    operation.tag = ++tag_;
+    hosts.Submit(node, std::move(operation));
+    return tag_;
+  }
+  kv::Result Do(kv::Request request) {
+    const uint64_t tag = Submit(std::move(request));
+    for (int n = 0; n < 1000 && !hosts.answers()->Has(tag); ++n) hosts.Tick();
+    return hosts.answers()->Of(tag);
+  }
+  kv::BackupAnswer Ask(uint64_t group, const kv::BackupRequest& request) {
+    const kv::Result result =
+        Do(kv::BackupRequestFor(raft::GroupId(group), request));
+    EXPECT_TRUE(result.ok()) << result.message;
+    return kv::DecodeBackupAnswer(result.value).value_or(kv::BackupAnswer());
+  }
+
+  kv::Result Put(std::string key, std::string value, kv::Millis ttl = 0) {
+    kv::Step step{kv::Action::kPut, std::move(key), std::move(value)};
+    if (ttl != 0) step.options.Set(kv::Option::kTtl, ttl);
+    return Do({std::move(step)});
+  }
+  kv::Result Get(std::string key) {
+    return Do({{kv::Action::kGet, std::move(key)}});
+  }
+  void Delete(std::string key) {
+    EXPECT_TRUE(Do({{kv::Action::kDelete, std::move(key)}}).ok());
+  }
+  void Fill(absl::string_view prefix, int count,
+            const std::string& value = "v") {
+    for (int n = 0; n < count; ++n) {
+      ASSERT_TRUE(Put(absl::StrCat(prefix, n), absl::StrCat(value, n)).ok());
+    }
+  }
+  Keys All() {
+    Keys keys;
+    for (kv::ScanRequest scan; scan.slot < kv::kSlotCount;) {
+      kv::Request request{{kv::Action::kScan}};
+      request.scan = std::make_shared<kv::ScanRequest>(scan);
+      const kv::Result result = Do(std::move(request));
+      if (!result.ok()) return {{"error", result.message}};
+      for (const auto& entry : result.page->entries)
+        keys[entry.key] = entry.value;
+      scan.slot = result.page->next_slot;
+      scan.from = result.page->next_from;
+    }
+    return keys;
+  }
+  std::string KeyIn(uint64_t group) const {
+    for (int n = 0;; ++n) {
+      std::string key = absl::StrCat("in", n);
+      if (hosts.map().OwnerOf(kv::HashSlotOf(key)).value() == group) return key;
+    }
+  }
+  ReplicaStats StatsOf(uint64_t group) {
+    return hosts.Stats(hosts.ElectLeader(raft::GroupId(group)))
+        .replicas.at(group);
+  }
+
+  uint64_t date = 1'700'000'000'000;
+  std::optional<int> stale_node;  // answers all stale reads
+
+ private:
+  uint64_t random_ = 1;
+  uint64_t tag_ = 0;
+  std::map<uint64_t, uint64_t> open_;
+};
+
+class BackupHostTest : public ::testing::Test {
+ protected:
+  using Round = kv::CutRound::Round;
+
+  absl::StatusOr<backup::BackupResult> Create(BackupSite& site) {
+    return backup::CreateBackup(&site, &repository_, &scratch_, options_);
+  }
+  absl::StatusOr<backup::RestoreResult> Restore(
+      BackupSite& site, const backup::RestoreOptions& options = {}) {
+    return backup::RestoreBackup(&site, &repository_, &scratch_, options);
+  }
+  void ExpectRestoresTo(const BackupSite::Keys& keys,
+                        const backup::RestoreOptions& options = {}) {
+    BackupSite target(99, 1);
+    const auto restored = Restore(target, options);
+    ASSERT_TRUE(restored.ok()) << restored.status();
+    EXPECT_EQ(target.All(), keys);
+  }
+  // Runs `at_point` after each restore point, until it returns false.
+  absl::Status Follow(BackupSite& site,
+                      const std::function<bool(size_t)>& at_point) {
+    size_t seen = site.points.size();
+    site.on_wait = [&] {
+      if (std::exchange(seen, site.points.size()) != site.points.size()) {
+        site.stopped = site.stopped || !at_point(seen);
+      }
+    };
+    absl::Status status =
+        backup::FollowBackup(&site, &repository_, &scratch_, options_);
+    site.on_wait = nullptr;
+    site.stopped = false;
+    return status;
+  }
+
+  backup::MemoryStorage storage_;
+  backup::MemoryStorage scratch_;
+  backup::Repository repository_{&storage_, std::nullopt};
+  backup::BackupOptions options_{.name = "b", .holder = "the test"};
+};
+
+TEST_F(BackupHostTest, RestoresIntoAnotherShapeWithHigherVersions) {
+  BackupSite source(1);
+  source.Fill("k", 40);
+  ASSERT_TRUE(source.Put("short", "s", 30'000).ok());
+  ASSERT_TRUE(source.Put("long", "l", 3'600'000).ok());
+  const kv::Version old_version = source.Put("k1", "newer").version;
+  const auto made = Create(source);
+  ASSERT_TRUE(made.ok()) << made.status();
+  EXPECT_EQ(made->keys, 42u);
+  EXPECT_TRUE(made->point.verified);
+  // It leaves only its name behind.
+  EXPECT_EQ(source.StatsOf(1).data_model.subscriptions, 0u);
+  EXPECT_EQ(source.StatsOf(1).backup.named.at(0).point_unix_ms,
+            made->point.unix_ms);
+
+  BackupSite target(2, 1);
+  target.date += 600'000;
+  const auto restored = Restore(target);
+  ASSERT_TRUE(restored.ok()) << restored.status();
+  EXPECT_EQ(restored->expired, 1u);
+  BackupSite::Keys expected = source.All();
+  expected.erase("short");
+  EXPECT_EQ(target.All(), expected);
+  EXPECT_NEAR(target.Get("long").ttl_ms, 3'000'000, 10'000);
+  EXPECT_GT(target.Get("k1").version,
+            old_version + (uint64_t{86'000'000} << kv::kVersionCounterBits));
+}
+
+TEST_F(BackupHostTest, IncrementalBackupOutlastsTheRetentionAndAMove) {
+  HostOptions options;
+  options.feed.keep_ms = 1000;
+  BackupSite source(1, 3, options);
+  source.Fill("k", 20);
+  options_.keep_feed = true;
+  ASSERT_TRUE(Create(source).ok());
+  source.Delete("k1");
+  const std::string moved = source.KeyIn(1);
+  ASSERT_TRUE(source.Put(moved, "before").ok());
+  ASSERT_TRUE(
+      source.hosts
+          .Change(kv::StartMove{{kv::HashSlotOf(moved)}, raft::GroupId(2)})
+          .ok());
+  source.hosts.Tick(200);
+  ASSERT_TRUE(source.Put(moved, "after").ok());
+  source.hosts.Tick(200);
+  const auto second = Create(source);
+  ASSERT_TRUE(second.ok()) << second.status();
+  EXPECT_TRUE(second->incremental);
+  EXPECT_EQ(second->events, 3u);
+  ExpectRestoresTo(source.All());
+  // What is saved is trimmed.
+  source.hosts.Tick(300);
+  EXPECT_EQ(source.StatsOf(1).data_model.feed_bytes, 0u);
+}
+
+TEST_F(BackupHostTest, FeedBeyondItsBoundEndsTheChainAndNotTheWrites) {
+  HostOptions options;
+  options.feed.keep_ms = 1000;
+  options.feed.backup_bytes = 4096;
+  BackupSite source(1, 1, options);
+  options_.keep_feed = true;
+  ASSERT_TRUE(Create(source).ok());
+  source.Fill("k", 20, std::string(500, 'x'));
+  source.hosts.Tick(300);
+  EXPECT_TRUE(source.StatsOf(0).backup.named.at(0).chain_lost);
+  EXPECT_EQ(source.StatsOf(0).data_model.feed_bytes, 0u);
+
+  const auto second = Create(source);
+  ASSERT_TRUE(second.ok()) << second.status();
+  EXPECT_FALSE(second->incremental);
+  EXPECT_THAT(source.lines.back(), HasSubstr("no longer has the events"));
+  EXPECT_FALSE(source.StatsOf(0).backup.named.at(0).chain_lost);
+  ExpectRestoresTo(source.All());
+}
+
+TEST_F(BackupHostTest, WrongPrefixLeavesTheSubscriptionAlone) {
+  BackupSite source(1, 1);
+  options_.keep_feed = true;
+  ASSERT_TRUE(Create(source).ok());
+  options_.prefix = "typo";
+  EXPECT_TRUE(absl::IsFailedPrecondition(Create(source).status()));
+  source.Fill("k", 3);
+  options_.prefix = "";
+  EXPECT_TRUE(Create(source)->incremental);
+}
+
+TEST_F(BackupHostTest, BaseFromAReplicaThatLacksAKeyIsCopiedAgain) {
+  BackupSite source(1, 1);
+  source.Fill("k", 10);
+  source.stale_node = (source.hosts.ElectLeader(raft::GroupId(0)) + 1) % 5;
+  kv::Engine& engine = *source.hosts.engine(*source.stale_node);
+  const auto batch = engine.NewBatch();
+  std::string key;
+  kv::SetDataKey(raft::GroupId(0), kv::SlotFunction::kHash, "k3", &key);
+  batch->Delete(key);
+  ASSERT_TRUE(engine.Apply(batch.get()).ok());
+
+  const auto made = Create(source);
+  ASSERT_TRUE(made.ok()) << made.status();
+  EXPECT_THAT(source.lines.back(), HasSubstr("9 keys instead of 10"));
+  EXPECT_EQ(source.points.size(), 1u);
+  ExpectRestoresTo(source.All());
+}
+
+TEST_F(BackupHostTest, FollowGivesEachPointAcrossANewBase) {
+  BackupSite source(1);
+  options_.point_every_ms = 1200;
+  options_.verify_every_ms = 2000;
+  options_.base_every_ms = 5000;
+  ASSERT_TRUE(Follow(source, [&](size_t points) {
+                EXPECT_TRUE(source.Put("n", absl::StrCat(points)).ok());
+                return points < 8;
+              }).ok());
+  const auto verified = backup::VerifyBackup(&repository_, &scratch_);
+  ASSERT_TRUE(verified.ok());
+  EXPECT_TRUE(verified->problems.empty());
+  EXPECT_GE(verified->chains, 2u);
+  EXPECT_GE(verified->comparisons, 3u);
+  ExpectRestoresTo({}, {.point = {.number = source.points[0].number}});
+  ExpectRestoresTo({{"n", "2"}},
+                   {.point = {.at_unix_ms = source.points[3].unix_ms - 1}});
+}
+
+TEST_F(BackupHostTest, FollowOutlastsItsStorage) {
+  BackupSite source(1, 1);
+  options_.point_every_ms = 500;
+  int failures = 0;
+  storage_.before = [&](auto /*call*/, const std::string& /*name*/) {
+    return failures-- > 0 ? absl::UnavailableError("away") : absl::OkStatus();
+  };
+  ASSERT_TRUE(Follow(source, [&](size_t points) {
+                source.Fill(absl::StrCat("p", points, "-"), points < 3 ? 2 : 0);
+                if (points == 1) failures = 4;
+                return points < 3;
+              }).ok());
+  EXPECT_THAT(source.lines.back(), HasSubstr("away"));
+  EXPECT_EQ(repository_.List()->LastManifests().size(), 1u);
+  ExpectRestoresTo(source.All());
+}
+
+TEST_F(BackupHostTest, NameIsHeldByOneProgramAtATime) {
+  BackupSite source(1, 1);
+  kv::HoldFeed other{.info = {.name = "b", .holder = "the other"},
+                     .holder_id = 7,
+                     .sequence = 1,
+                     .lease_ms = 2000,
+                     .lifetime_ms = 60'000};
+  source.on_wait = [&] {
+    ++other.sequence;
+    source.Ask(0, other);
+  };
+  source.Ask(0, other);
+  EXPECT_THAT(Create(source).status().message(),
+              HasSubstr("held by the other"));
+  source.on_wait = nullptr;  // it dies
+  EXPECT_TRUE(Create(source).ok());
+  EXPECT_TRUE(backup::ForgetBackup(&source, "b", 1000).ok());
+  EXPECT_TRUE(source.StatsOf(0).backup.named.empty());
+  EXPECT_TRUE(absl::IsNotFound(backup::ForgetBackup(&source, "b", 1000)));
+}
+
+TEST_F(BackupHostTest, PauseHoldsWritesServesReadsAndEndsByItself) {
+  BackupSite site(1);
+  site.hosts.HoldTimers(true);
+  const std::string key = site.KeyIn(1);
+  ASSERT_EQ(site.Ask(1, kv::CutRound{Round::kPause, 5, 100}).rejection, "");
+  const uint64_t write = site.Submit({{kv::Action::kPut, key, "v"}});
+  EXPECT_FALSE(site.Get(key).found);
+  site.hosts.Tick(3);
+  EXPECT_FALSE(site.hosts.answers()->Has(write));
+  site.hosts.HoldTimers(false);
+  site.hosts.Tick(3);
+  EXPECT_TRUE(site.hosts.answers()->Has(write));
+  EXPECT_NE(site.Ask(1, kv::CutRound{Round::kRead, 5}).rejection, "");
+  EXPECT_EQ(site.StatsOf(1).backup.broken_pauses, 1u);
+  EXPECT_GT(site.Ask(1, kv::CutRound{Round::kPause, 6, 100}).retry_after_ms,
+            0u);
+}
+
+TEST(PauseBudgetTest, KeepsPausesToTheirShare) {
+  constexpr uint64_t kHour = 3600'000'000'000;
+  constexpr uint64_t kLongest = uint64_t{kv::kMaxPauseMs} * 1'000'000;
+  PauseBudget budget;
+  uint64_t paused = 0;
+  for (uint64_t now = 1; now < kHour; now += budget.NanosToWait(now)) {
+    budget.Spend(now, kLongest);
+    paused += kLongest;
+    ASSERT_GE(budget.NanosToWait(now), PauseBudget::kIntervalNanos);
+  }
+  EXPECT_GE(paused, kHour / 200);
+  EXPECT_LE(paused, kHour / 200 + PauseBudget::kCreditNanos + kLongest);
+}
+
+class InterruptedRestoreTest : public BackupHostTest {
+ protected:
+  // Stops a restore of "a/" when it has written some keys.
+  void SetUp() override {
+    source_.Fill("a/", 30);
+    ASSERT_TRUE(Create(source_).ok());
+    ASSERT_TRUE(target_.Put("b", "mine").ok());
+    target_.on_wait = [this] {
+      const auto& running = target_.hosts.newest_map()->restore.running;
+      target_.stopped = running && running->next_slot > 1000;
+    };
+    const absl::Status status = Restore(target_, restore_).status();
+    ASSERT_TRUE(absl::IsCancelled(status)) << status;
+    EXPECT_THAT(status.message(), HasSubstr("stay closed"));
+    target_.on_wait = nullptr;
+    target_.stopped = false;
+  }
+
+  BackupSite source_{1, 1};
+  BackupSite target_{2};
+  backup::RestoreOptions restore_{.prefix = "a/", .progress_every_ms = 0};
+};
+
+TEST_F(InterruptedRestoreTest, ClosesOnlyItsPrefixAndGoesOn) {
+  EXPECT_THAT(target_.Get("a/1").message, HasSubstr("being restored"));
+  EXPECT_EQ(target_.Put("a/x", "").code, kv::Code::kUnavailable);
+  EXPECT_TRUE(target_.All().contains("error"));
+  EXPECT_EQ(
+      target_
+          .Do(*kv::TransactionRequest({{{kv::Comparison::Kind::kAbsent, "a/1"}},
+                                       {{{{kv::Action::kPut, "b", "x"}}, {}}}}))
+          .code,
+      kv::Code::kUnavailable);
+  EXPECT_EQ(target_.Get("b").value, "mine");
+  EXPECT_THAT(Restore(target_, {.prefix = "c"}).status().message(),
+              HasSubstr("another restore is in progress"));
+
+  // A newer point does not change which one the same command restores.
+  BackupSite::Keys expected = source_.All();
+  expected["b"] = "mine";
+  source_.Delete("a/1");
+  ASSERT_TRUE(Create(source_).ok());
+  const auto restored = Restore(target_, restore_);
+  ASSERT_TRUE(restored.ok()) << restored.status();
+  EXPECT_TRUE(restored->resumed);
+  EXPECT_EQ(target_.All(), expected);
+}
+
+TEST_F(InterruptedRestoreTest, AbandonDeletesWhatItWrote) {
+  const auto abandoned = backup::AbandonRestore(&target_, 1000);
+  ASSERT_TRUE(abandoned.ok()) << abandoned.status();
+  EXPECT_GT(abandoned->deleted, 0u);
+  EXPECT_EQ(target_.All(), (BackupSite::Keys{{"b", "mine"}}));
+  EXPECT_TRUE(
+      absl::IsNotFound(backup::AbandonRestore(&target_, 1000).status()));
+}
+
+TEST_F(BackupHostTest, RestoresBesideAndInPlace) {
+  BackupSite site(1);
+  site.Fill("a/", 5);
+  site.Fill("b/", 1);
+  ASSERT_TRUE(Create(site).ok());
+  BackupSite::Keys expected = site.All();
+  site.Delete("a/1");
+  site.Fill("a/new", 3);
+  expected["b/0"] = "later";
+  const kv::Version latest = site.Put("b/0", "later").version;
+
+  EXPECT_THAT(Restore(site, {.prefix = "a/"}).status().message(),
+              HasSubstr("--replace"));
+  EXPECT_THAT(Restore(site, {.prefix = "a/", .as = std::string(256, 'q')})
+                  .status()
+                  .message(),
+              HasSubstr("257 bytes"));
+  EXPECT_EQ(
+      Restore(site, {.prefix = "a/", .replace = true, .dry_run = true})->keys,
+      5u);
+  EXPECT_FALSE(site.Get("a/1").found);
+  EXPECT_EQ(Restore(site, {.prefix = "a/", .replace = true})->deleted, 3u);
+  EXPECT_EQ(site.All(), expected);
+  EXPECT_GT(site.Get("a/0").version, latest);
+  ASSERT_TRUE(Restore(site, {.prefix = "b/", .as = "old/"}).ok());
+  EXPECT_EQ(site.Get("old/0").value, "v0");
+}
+
+TEST_F(BackupHostTest, ReplacesManyLargeValues) {
+  BackupSite site(1, 1);
+  site.Fill("k", 70);
+  ASSERT_TRUE(Create(site).ok());
+  const BackupSite::Keys expected = site.All();
+  site.Fill("k", 70, std::string(1'000'000, 'x'));
+  const auto restored = Restore(site, {.replace = true});
+  ASSERT_TRUE(restored.ok()) << restored.status();
+  EXPECT_EQ(site.All(), expected);
+}
+
+TEST_F(BackupHostTest, DamagedBackupWritesNothing) {
+  BackupSite source(1, 1);
+  source.Fill("k", 5);
+  ASSERT_TRUE(Create(source).ok());
+  BackupSite target(2, 1);
+  for (auto& [name, bytes] : storage_.files) {
+    bytes[bytes.size() / 2] ^= 1;
+    const absl::Status status = Restore(target).status();
+    EXPECT_THAT(status.message(), HasSubstr(name));
+    bytes[bytes.size() / 2] ^= 1;
+  }
+  EXPECT_EQ(target.hosts.newest_map()->restore.begun, 0u);
+}
+
+TEST_F(BackupHostTest, ClusterThatAwaitsARestoreServesNothingBeforeIt) {
+  BackupSite source(1, 1);
+  source.Fill("k", 5);
+  ASSERT_TRUE(Create(source).ok());
+  HostOptions options;
+  options.await_restore = true;
+  BackupSite target(2, 3, options);
+  EXPECT_THAT(target.Get("k1").message, HasSubstr("waiting to be restored"));
+  ASSERT_TRUE(Restore(target).ok());
+  EXPECT_EQ(target.All(), source.All());
+}
+
+TEST_F(BackupHostTest, FloorCannotNameAMapThatDoesNotExist) {
+  BackupSite site(1);
+  const kv::RaiseFloor floor{0, site.hosts.newest_map()->epoch + 1};
+  EXPECT_EQ(site.Do(kv::BackupRequestFor(raft::GroupId(1), floor)).code,
+            kv::Code::kUnavailable);
+  EXPECT_TRUE(site.Get(site.KeyIn(1)).ok());
+}
+
+}  // namespace
+}  // namespace kv739::server
