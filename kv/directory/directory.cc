@@ -572,7 +572,7 @@ absl::Status Applier::operator()(const RaiseLevel& change) {
     return absl::AbortedError(absl::StrCat("the cluster map of epoch ",
                                            change.epoch, " is out of date"));
   }
-  if (map_.feature_level == 0 && change.level >= kBackupLevel) {
+  if (map_.feature_level < kGenerationLevel && change.level >= kBackupLevel) {
     map_.restore.awaited = change.await_restore;
   }
   map_.feature_level = change.level;

@@ -131,7 +131,7 @@ std::vector<Setting> MakeTable() {
     {"backup", "await_restore", BoolSetting{&S::await_restore},
      "A new cluster serves no keys until kv739 restore has finished. Set it on all\n"
      "of its servers before their first start. It has no effect on a cluster that\n"
-     "exists, but do not set it during an upgrade from 0.1.0."},
+     "exists, but do not set it during an upgrade from 0.1.0 or 0.2.0."},
 
     {"limits", "max_key_bytes", Number(&S::max_key_bytes, Unit::kBytes, 1, kv::kMaxKeyBytes),
      "Maximum size of a key."},

@@ -10,10 +10,11 @@
 
 namespace kv739::server {
 
-// A new cluster's map cannot say that it waits before it has its level.
+// A new cluster's map cannot say that it waits before it has its level. With
+// hash tags it begins at level 1.
 inline kv::RestoreState RestoreStateOf(const kv::ClusterMap& map,
                                        bool await_restore) {
-  return await_restore && map.feature_level == 0
+  return await_restore && map.feature_level < kv::kGenerationLevel
              ? kv::RestoreState{.awaited = true}
              : map.restore;
 }

@@ -94,7 +94,8 @@ std::optional<kv::Result> CheckOperation(const HostOptions& options,
   }
   operation.map_epoch = map.epoch;
   // A new cluster's map cannot say that it waits before it has its level.
-  const bool will_wait = options.await_restore && map.feature_level == 0;
+  const bool will_wait =
+      options.await_restore && map.feature_level < kv::kGenerationLevel;
   if (will_wait || map.restore.ClosesKeys() || operation.restore != 0)
       [[unlikely]] {
     std::string why = WhyClosed(
