@@ -3,6 +3,7 @@
 // verification calls whole must be readable.
 #include <optional>
 #include <string>
+#include <vector>
 
 #include "client/backup/files/block_file.h"
 #include "client/backup/files/history.h"
@@ -16,19 +17,45 @@
 namespace kv739::fuzz {
 namespace {
 
+using backup::FileContent;
+
 constexpr uint64_t kBackupDate = 1'798'286'400'000;
+
+struct SampleFile {
+  std::string name;
+  FileContent kind;
+  std::string content;  // decompressed
+};
+
+const std::vector<SampleFile>& SampleBackup() {
+  static const std::vector<SampleFile> sample = [] {
+    backup::MemoryStorage storage;
+    backup::Repository repository(&storage, std::nullopt);
+    backup::ChainBuilder chain(&repository, kBackupDate);
+    backup::WriteSampleChain(&chain);
+    std::vector<SampleFile> files;
+    for (const auto& [name, file] : storage.files) {
+      const backup::FileName parsed = backup::FileName::Parse(name).value();
+      FileContent kind = FileContent::kRecords;
+      if (parsed.IsManifest()) kind = FileContent::kManifest;
+      if (parsed.kind == backup::FileName::Kind::kNotice)
+        kind = FileContent::kNotice;
+      files.push_back(
+          {name, kind, backup::DecodeSmallFile(name, file, kind, {}).value()});
+    }
+    return files;
+  }();
+  return sample;
+}
 
 class DamagedBackup {
  public:
   explicit DamagedBackup(Input* in)
       : in_(*in), repository_(&storage_, KeyOf(in->Bool())) {
-    backup::ChainBuilder chain(&repository_, kBackupDate);
-    backup::WriteSampleChain(&chain);
-    const backup::Catalog catalog = repository_.List().value();
     // Each manifest is given the hashes of the changed files before it.
     for (const bool manifests : {false, true}) {
-      for (const backup::Catalog::File& file : catalog.files) {
-        if (file.name.IsManifest() == manifests) Rewrite(file.name);
+      for (const SampleFile& file : SampleBackup()) {
+        if ((file.kind == FileContent::kManifest) == manifests) Write(file);
       }
     }
   }
@@ -42,20 +69,14 @@ class DamagedBackup {
     return backup::EncryptionKey{std::string(32, 'k')};
   }
 
-  void Rewrite(const backup::FileName& name) {
-    using backup::FileContent;
-    const FileContent kind = name.IsManifest() ? FileContent::kManifest
-                             : name.kind == backup::FileName::Kind::kNotice
-                                 ? FileContent::kNotice
-                                 : FileContent::kRecords;
-    std::string& file = storage_.files[name.ToString()];
-    std::string content =
-        backup::DecodeSmallFile("", file, kind, repository_.key()).value();
-    if (name.IsManifest()) content = WithNewHashes(content);
+  void Write(const SampleFile& sample) {
+    std::string content = sample.content;
+    if (sample.kind == FileContent::kManifest) content = WithNewHashes(content);
+    std::string& file = storage_.files[sample.name];
     const uint64_t layer = in_.Below(16);
     damaged_ = damaged_ || layer == 1 || layer == 2;
     if (layer == 1) Damage(&in_, &content);
-    file = backup::EncodeSmallFile(kind, content, repository_.key());
+    file = backup::EncodeSmallFile(sample.kind, content, repository_.key());
     if (layer != 2) return;
     file.resize(file.size() - 8);
     Damage(&in_, &file);
