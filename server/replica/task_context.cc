@@ -65,6 +65,7 @@ absl::StatusOr<raft::LogPosition> TaskContext::Propose(
   command.op = op;
   command.stamp = replica_.versions_.Next(replica_.clock_->WallMillis());
   command.value = value;
+  if (kv::IsTimed(op)) command.now = now();
   std::vector<raft::Payload> commands;
   commands.push_back(raft::MakePayload(kv::EncodeCommand(command)));
   return replica_.core_->Propose(std::move(commands));
