@@ -1,6 +1,7 @@
 #include "client/backup/resumption.h"
 
 #include <algorithm>
+#include <set>
 #include <utility>
 
 #include "absl/algorithm/container.h"
@@ -34,6 +35,29 @@ absl::Status CheckForeignFiles(const Repository& repository,
   }
   plan->warnings.push_back(what);
   return absl::OkStatus();
+}
+
+// Loads a chain whose files are all there. Only its notices are read: the other
+// files are when they are compared with the replicas.
+absl::StatusOr<Chain> LoadWholeChain(Repository* repository,
+                                     const Catalog& catalog,
+                                     const FileName& last) {
+  absl::StatusOr<Chain> chain = repository->LoadChain(last);
+  if (!chain.ok()) return chain;
+  std::set<std::pair<std::string, uint64_t>> listed;
+  for (const Catalog::File& file : catalog.files) {
+    if (file.name.chain != last.chain) continue;
+    if (file.name.kind == FileName::Kind::kNotice) continue;
+    listed.emplace(file.name.ToString(), file.bytes);
+  }
+  for (const auto* files : {&chain->base, &chain->events, &chain->notices}) {
+    for (const FileRef& file : *files) {
+      if (listed.contains({file.name, file.bytes})) continue;
+      const absl::Status status = repository->Read(file).status();
+      if (!status.ok()) return status;
+    }
+  }
+  return chain;
 }
 
 // Empty if the chain can go on, as far as the files and the facts tell.
@@ -79,7 +103,7 @@ absl::StatusOr<Resumption> PlanResumption(Repository* repository,
     return a.number > b.number;
   });
 
-  absl::StatusOr<Chain> newest = repository->LoadChain(last[0]);
+  absl::StatusOr<Chain> newest = LoadWholeChain(repository, *catalog, last[0]);
   if (absl::IsDataLoss(newest.status())) {
     plan.warnings.emplace_back(newest.status().message());
     plan.why_new_base = "the last chain is damaged";
@@ -101,7 +125,7 @@ absl::StatusOr<Resumption> PlanResumption(Repository* repository,
   // Chains that were written together have saved the same events.
   if (info.mode == BackupMode::kContinuous && !newest->position.has_point &&
       last.size() > 1 && last[1].number + 1 == last[0].number) {
-    absl::StatusOr<Chain> older = repository->LoadChain(last[1]);
+    absl::StatusOr<Chain> older = LoadWholeChain(repository, *catalog, last[1]);
     if (older.ok() && older->position.has_point &&
         older->position.saved == newest->position.saved &&
         WhyChainEnds(*older, info, facts).empty()) {

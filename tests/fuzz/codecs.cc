@@ -41,6 +41,12 @@ void Values(absl::string_view bytes) {
   kv::DecodeFeedRequest(bytes);
   kv::FeedTable::Decode(bytes);
   server::DecodeTransactionMessage(bytes);
+  if (const auto request = kv::DecodeBackupRequest(bytes)) {
+    KV739_FUZZ_CHECK(kv::EncodeFields(*request) == bytes, "another request");
+    kv::DescribeForAudit(*request);
+  }
+  kv::DecodeBackupAnswer(bytes);
+  server::DecodeChecksumMessage(bytes);
 }
 
 void Commands(absl::string_view bytes) {

@@ -274,6 +274,23 @@ TEST_F(BackupHostTest, FeedBeyondItsBoundEndsTheChainAndNotTheWrites) {
   ExpectRestoresTo(source.All());
 }
 
+TEST_F(BackupHostTest, DamagedChainIsNotContinued) {
+  BackupSite source(1, 1);
+  source.Fill("k", 3);
+  options_.keep_feed = true;
+  ASSERT_TRUE(Create(source).ok());
+  const auto whole = storage_.files;
+  for (const auto& [name, bytes] : whole) {
+    storage_.files = whole;
+    storage_.files[name][bytes.size() / 2] ^= 1;
+    const auto second = Create(source);
+    ASSERT_TRUE(second.ok()) << second.status();
+    EXPECT_FALSE(second->incremental) << name;
+    EXPECT_TRUE(Restore(source, {.replace = true, .dry_run = true}).ok())
+        << name;
+  }
+}
+
 TEST_F(BackupHostTest, WrongPrefixLeavesTheSubscriptionAlone) {
   BackupSite source(1, 1);
   options_.keep_feed = true;
@@ -514,12 +531,27 @@ TEST_F(BackupHostTest, ClusterThatAwaitsARestoreServesNothingBeforeIt) {
   EXPECT_EQ(target.All(), source.All());
 }
 
-TEST_F(BackupHostTest, FloorCannotNameAMapThatDoesNotExist) {
+TEST_F(BackupHostTest, ReplicaThatMissesTheClosingMapServesNothing) {
   BackupSite site(1);
-  const kv::RaiseFloor floor{0, site.hosts.newest_map()->epoch + 1};
-  EXPECT_EQ(site.Do(kv::BackupRequestFor(raft::GroupId(1), floor)).code,
+  const std::string key = site.KeyIn(1);
+  const uint64_t epoch = site.hosts.newest_map()->epoch;
+  // An epoch that does not exist would close the group for good.
+  EXPECT_EQ(site.Do(kv::BackupRequestFor(raft::GroupId(1),
+                                         kv::RaiseFloor{0, epoch + 1}))
+                .code,
             kv::Code::kUnavailable);
-  EXPECT_TRUE(site.Get(site.KeyIn(1)).ok());
+  EXPECT_TRUE(site.Get(key).ok());
+  // The entry itself, as a leader with a newer map would have made it.
+  kv::Request entry{{kv::Action::kControl, "",
+                     kv::EncodeControl(kv::RaiseFloor{0, epoch + 1})}};
+  entry.to_group = true;
+  entry.group = raft::GroupId(1);
+  site.Submit(std::move(entry));
+  site.hosts.Tick(2);
+  EXPECT_THAT(site.Get(key).message, HasSubstr("not yet learned of a restore"));
+  ASSERT_TRUE(site.hosts.Change(kv::SetBalancing{kv::Balancing::kPaused}).ok());
+  site.hosts.Tick(2);
+  EXPECT_TRUE(site.Get(key).ok());
 }
 
 }  // namespace

@@ -1,0 +1,150 @@
+// What groups and the cluster map store for backups and restores.
+#include <gtest/gtest.h>
+
+#include <string>
+
+#include "absl/strings/escaping.h"
+#include "absl/strings/str_cat.h"
+#include "kv/base/fields.h"
+#include "kv/directory/directory.h"
+#include "kv/feed/feed_table.h"
+#include "kv/slots/slots.h"
+
+namespace kv739::kv {
+namespace {
+
+HoldFeed HoldOf(std::string name, uint64_t holder, uint64_t sequence) {
+  return {
+      .info = {std::move(name), "p", BackupInfo::Mode::kContinuous, "h", 1, 2},
+      .holder_id = holder,
+      .sequence = sequence,
+      .exclusive = true,
+      .lease_ms = 10,
+      .lifetime_ms = 1000};
+}
+
+TEST(NamedSubscription, KeepsUnsavedEventsUntilItsTimeEnds) {
+  FeedTable table;
+  HoldFeed hold = HoldOf("a", 1, 1);
+  ASSERT_TRUE(table.Apply(hold, 1, 5).ok());
+  const Trim trim{.keep_ms = 1, .keep_bytes = 1};
+  EXPECT_FALSE(table.Apply(trim, 100, {7, 70}));
+  EXPECT_FALSE(table.Apply(trim, 200, {9, 90}));
+  hold.sequence = 2;
+  hold.saved = 8;
+  ASSERT_TRUE(table.Apply(hold, 200, 9).ok());
+  table.Apply(trim, 300, {9, 90});
+  EXPECT_EQ(table.trimmed(), 7u);
+  EXPECT_TRUE(table.Covers("p1"));
+
+  table.Apply(trim, 1201, {9, 90});
+  EXPECT_EQ(table.trimmed(), 9u);
+  EXPECT_FALSE(table.Covers("p1"));
+  EXPECT_TRUE(table.FindNamed("a")->info.chain_lost);
+}
+
+TEST(NamedSubscription, ItsEndLeavesWatchersTheirSubscription) {
+  FeedTable table;
+  HoldFeed hold = HoldOf("a", 1, 1);
+  ASSERT_TRUE(table.Apply(hold, 1, 5).ok());
+  // A watcher must not take the backup's time for its own.
+  EXPECT_EQ(table.Covering("p")->until, 0u);
+  table.Add({"p", 6, 500});
+  hold.sequence = 2;
+  hold.lifetime_ms = 0;
+  ASSERT_TRUE(table.Apply(hold, 2, 9).ok());
+  EXPECT_EQ(table.Covering("p")->since, 5u);
+  // A late copy of the first request does not revive it.
+  ASSERT_TRUE(table.Apply(HoldOf("a", 1, 1), 3, 9).ok());
+  EXPECT_FALSE(table.FindNamed("a")->keeps_events);
+}
+
+TEST(NamedSubscription, NamesAndMarksAreBounded) {
+  FeedTable table;
+  for (size_t n = 0; n < kMaxBackupNames; ++n) {
+    ASSERT_TRUE(table.Apply(HoldOf(absl::StrCat(n), 1, 1), 1, 0).ok());
+  }
+  EXPECT_FALSE(table.Apply(HoldOf("more", 1, 1), 1, 0).ok());
+  HoldFeed end = HoldOf("7", 1, 2);
+  end.lifetime_ms = 0;
+  ASSERT_TRUE(table.Apply(end, 1, 0).ok());
+  EXPECT_TRUE(table.Apply(HoldOf("more", 1, 1), 1, 0).ok());
+  EXPECT_EQ(table.FindNamed("7"), nullptr);
+
+  for (uint64_t n = 1; n < 5000; ++n) table.Apply(Trim{1, 1}, 2, {n, 100 * n});
+  EXPECT_EQ(table.trimmed(), 0u);
+  EXPECT_LT(table.Encode().size(), 8192u);
+}
+
+TEST(RestoreState, LateCopiesOfItsStepsDoNothing) {
+  using Step = ChangeRestore::Step;
+  RestoreState state{.lost_slots = {3, 4}};
+  const Restore first{.id = 1, .slots = {4}, .arguments = 9};
+  ASSERT_TRUE(ApplyRestoreChange({Step::kBegin, first}, &state).ok());
+  EXPECT_FALSE(
+      ApplyRestoreChange({Step::kBegin, {.id = 1, .arguments = 8}}, &state)
+          .ok());
+  ASSERT_TRUE(
+      ApplyRestoreChange({Step::kProgress, {.id = 1, .floor = 7}}, &state)
+          .ok());
+  ASSERT_TRUE(
+      ApplyRestoreChange(
+          {Step::kProgress, {.id = 1, .floor = 6, .next_slot = 99}}, &state)
+          .ok());
+  ASSERT_TRUE(ApplyRestoreChange({Step::kBegin, first}, &state).ok());
+  EXPECT_EQ(state.running->floor, 7u);
+  EXPECT_EQ(state.running->next_slot, 0u);
+  ASSERT_TRUE(ApplyRestoreChange({Step::kFinish, first}, &state).ok());
+  EXPECT_FALSE(ApplyRestoreChange({Step::kBegin, first}, &state).ok());
+  EXPECT_EQ(state, (RestoreState{.begun = 1, .lost_slots = {3}}));
+}
+
+// Servers of one feature level must agree on every byte, and backups store the
+// checksum.
+TEST(BackupFormats, KeepTheirBytes) {
+  const auto hex = [](const std::string& bytes) {
+    return absl::BytesToHexString(bytes);
+  };
+  EXPECT_EQ(hex(EncodeControl(HoldOf("a", 3, 4))),
+            "0107016101700201680102000304010ae8070000");
+  EXPECT_EQ(hex(EncodeControl(RaiseFloor{5, 6})), "01080506");
+  EXPECT_EQ(hex(EncodeControl(Trim{1, 2, 3})), "0106010203");
+  EXPECT_EQ(
+      hex(EncodeFields(CountKeys{{"p", {7}, true}, 8, {raft::NodeId(9)}})),
+      "0170010701080109");
+  EXPECT_EQ(hex(EncodeDirectoryChange(
+                ChangeRestore{ChangeRestore::Step::kProgress,
+                              {1, "p", {2}, "s", 3, 4, true, 5, 6}})),
+            "011601010170010201730304010506");
+  EXPECT_EQ(hex(EncodeFields(RestoreState{1, std::nullopt, true, {2}})),
+            "0100010102");
+
+  FeedTable table;
+  ASSERT_TRUE(table.Apply(HoldOf("a", 3, 4), 1, 5).ok());
+  EXPECT_EQ(hex(table.Encode()),
+            "0201016101700201680102000304"
+            "0b0105e907"
+            "00000000000000000000"
+            "0170050000000000000000");
+  EXPECT_EQ(FeedTable::Decode(table.Encode())->named(), table.named());
+
+  std::string bytes;
+  AppendHandover({1, {2}, {}, {HoldOf("a", 3, 4)}}, &bytes);
+  EXPECT_EQ(hex(bytes),
+            "0100000000000000812001"
+            "016101700201680102000304010ae8070000"
+            "010200");
+  Reader in(bytes);
+  Handover handover;
+  ASSERT_TRUE(ReadHandover(&in, &handover) && in.done());
+  EXPECT_EQ(handover.named.at(0).info.name, "a");
+
+  StateChecksum checksum;
+  checksum.Add("key", "value", 1, 0);
+  checksum.Add("other", "", 2, 3);
+  EXPECT_EQ(checksum, (StateChecksum{{2, 6934929029620035350u},
+                                     {1, 12799176785381101966u}}));
+}
+
+}  // namespace
+}  // namespace kv739::kv
