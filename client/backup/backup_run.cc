@@ -30,7 +30,7 @@ absl::Status Mismatch(const ChainCheck& check) {
           ? absl::StrCat("both have ", files,
                          " keys, but their checksums differ")
           : absl::StrCat("they have ", files, " keys instead of ", replicas),
-      "; run `kv739 check` to find a damaged replica"));
+      "; run `kv739 check` to find a corrupt replica"));
 }
 
 }  // namespace
@@ -59,6 +59,7 @@ absl::Status BackupRun::Run() {
     status = Step();
     if (status.ok() && !done_) status = cluster_.Wait(WakeAt());
   }
+  if (continuous_ && absl::IsCancelled(status)) CloseChain();
   job_.result.stored_bytes += files_.stored_bytes;
   return status;
 }
@@ -105,7 +106,7 @@ absl::Status BackupRun::Start() {
     if (!start.ok()) return start.status();
     BeginChain(*start);
   } else if (!chains_.back().has_point()) {
-    environment_.OnNote("going on with the copy that was interrupted");
+    environment_.OnNote("resuming the interrupted copy");
   }
   const Chain& newest = chains_.back().writer.chain();
   feed_.emplace(&cluster_, newest.head, newest.position);
@@ -240,6 +241,8 @@ absl::Status BackupRun::Commit(ActiveChain* chain, Contents contents) {
   const uint64_t unix_ms = contents.unix_ms = environment_.WallMillis();
   contents.tokens = cuts_.facts().tokens;
   const bool verified = contents.counted.has_value();
+  const bool repeats_point = continuous_ && contents.ends_run;
+  const bool had_point = std::exchange(can_close_, false);
   std::optional<FileName> point;
   for (ActiveChain& one : chains_) {
     absl::StatusOr<FileName> name = one.writer.Commit(
@@ -253,7 +256,8 @@ absl::Status BackupRun::Commit(ActiveChain* chain, Contents contents) {
   job_.result.events += events.events.size();
   job_.holder->SetSaved(feed_->read());
   commit_at_ = cluster_.After(options_.point_every_ms * 5 / 4);
-  if (!point) return absl::OkStatus();
+  can_close_ = had_point || point;
+  if (!point || repeats_point) return absl::OkStatus();
   job_.result.point = {point->number, point->unix_ms, point->ToString(),
                        verified};
   job_.holder->SetPoint(point->unix_ms);
@@ -262,6 +266,16 @@ absl::Status BackupRun::Commit(ActiveChain* chain, Contents contents) {
     environment_.OnProgress({.phase = Progress::Phase::kFollowing});
   Progressed();
   return absl::OkStatus();
+}
+
+// Saves the buffered events and repeats the last point, with a notice.
+// Otherwise nothing would reveal that the chain's last manifest was removed.
+void BackupRun::CloseChain() {
+  if (!can_close_) return;
+  ActiveChain& chain = chains_.front();
+  const absl::Status status = Commit(
+      &chain, {.point = chain.writer.chain().newest_point, .ends_run = true});
+  if (!status.ok()) environment_.OnWarning(std::string(status.message()));
 }
 
 absl::Status BackupRun::AdvanceCheck() {

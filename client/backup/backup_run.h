@@ -4,7 +4,7 @@
 //
 // One loop reads the events, copies a base, makes cuts, compares the files with
 // the replicas, and writes manifests. A continuous backup has two chains while
-// it copies its next base, so that its restore points go on.
+// it copies its next base, so that its restore points continue.
 #ifndef KV739_CLIENT_BACKUP_BACKUP_RUN_H_
 #define KV739_CLIENT_BACKUP_BACKUP_RUN_H_
 
@@ -33,7 +33,7 @@ struct BackupJob {
   const BackupOptions* options = nullptr;
   NameHolder* holder = nullptr;
 
-  std::string why_new_base;     // not empty: the newest chain cannot go on
+  std::string why_new_base;     // not empty: the newest chain cannot continue
   bool from_leaders = false;    // a base from other replicas was wrong
   bool name_was_known = false;  // to the cluster, before this program
   bool has_started = false;
@@ -45,7 +45,7 @@ class BackupRun {
  public:
   explicit BackupRun(BackupJob* job);
 
-  // OK: `create` is done. DATA_LOSS: the chain cannot go on.
+  // OK: `create` is done. DATA_LOSS: the chain cannot continue.
   absl::Status Run();
 
  private:
@@ -74,6 +74,7 @@ class BackupRun {
   absl::Status CommitIfDue();
   // `contents` go into the manifest of `chain`; the other one gets only files.
   absl::Status Commit(ActiveChain* chain, Contents contents);
+  void CloseChain();
   absl::Status AdvanceCheck();
   absl::Status EndCheck();
   void PruneOldChains();
@@ -93,6 +94,8 @@ class BackupRun {
   std::optional<Cut> point_;         // it waits for its events
   std::optional<ChainCheck> check_;  // of the newest chain
   bool all_replicas_count_ = false;
+  bool can_close_ =
+      false;  // this run has made a point, and no write has failed
   bool done_ = false;
 
   uint64_t point_at_ = 0;

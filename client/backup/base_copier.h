@@ -1,5 +1,5 @@
 // Copies the keys into a chain's base, one page at a time and from any replica
-// that has reached the chain's start. It gives way to clients.
+// that has reached the chain's start. It yields to clients.
 #ifndef KV739_CLIENT_BACKUP_BASE_COPIER_H_
 #define KV739_CLIENT_BACKUP_BASE_COPIER_H_
 

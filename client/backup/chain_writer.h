@@ -41,7 +41,7 @@ class ChainWriter {
 
   const Chain& chain() const { return chain_; }
 
-  // The base's next keys, and where it goes on.
+  // The base's next keys, and where it continues.
   void AddPage(const kv::ScanPage& page);
   uint32_t base_slot() const { return position_.base_slot; }
   const std::string& base_from() const { return position_.base_from; }

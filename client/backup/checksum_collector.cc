@@ -124,7 +124,7 @@ absl::StatusOr<std::optional<kv::StateChecksum>> ChecksumCollector::Judge(
   }
   if (tally.votes >= needed && !tally.tied) return tally.checksum;
   return absl::UnavailableError(
-      absl::StrCat("no two replicas of ", name, " have counted the same keys"));
+      absl::StrCat("no two replicas of ", name, " report the same checksum"));
 }
 
 }  // namespace kv739::backup

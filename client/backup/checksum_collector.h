@@ -1,5 +1,5 @@
-// Asks the groups what their replicas have counted at a cut. No replica is
-// believed alone.
+// Asks the groups what their replicas have counted at a cut. Two of them
+// must agree.
 #ifndef KV739_CLIENT_BACKUP_CHECKSUM_COLLECTOR_H_
 #define KV739_CLIENT_BACKUP_CHECKSUM_COLLECTOR_H_
 

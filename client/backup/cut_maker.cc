@@ -60,13 +60,12 @@ absl::StatusOr<Cut> CutMaker::Try(
                                 : CutAlone(round);
   if (cut.ok() && !cut->CoversAllSlots() &&
       !KV739_PLANTED(G5_cover_not_checked)) {
-    cut = absl::UnavailableError("a slot is between two groups");
+    cut = absl::UnavailableError("a slot is being moved");
   }
   if (cut.ok()) return cut;
   Postpone(kRetryCutMs);
   if (!absl::IsUnavailable(cut.status())) return cut;
-  return Annotate("the groups could not be brought to one instant",
-                  cut.status());
+  return Annotate("cannot take a consistent cut of all groups", cut.status());
 }
 
 absl::StatusOr<CutMaker::Groups> CutMaker::Probe() {

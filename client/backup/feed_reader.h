@@ -26,7 +26,7 @@ struct EventBatch {
 
 class FeedReader {
  public:
-  // Goes on after `position.saved`.
+  // Continues after `position.saved`.
   FeedReader(Cluster* cluster, const ChainHead& head,
              const ChainPosition& position);
 

@@ -58,13 +58,13 @@ class RestoreRun {
   }
 
   absl::Status Run() {
-    absl::Status status = Begin(/*anew=*/false);
+    absl::Status status = Begin(/*restarts=*/false);
     if (status.ok()) status = Fill(/*deletes=*/options_.replace);
     // A write that was waiting when the keys were closed may have slipped in.
     if (mismatch_) {
       cluster_.environment().OnWarning(
           absl::StrCat(status.message(), "; writing all keys again"));
-      status = Begin(/*anew=*/true);
+      status = Begin(/*restarts=*/true);
       if (status.ok()) status = Fill(/*deletes=*/true);
     }
     if (status.ok() && options_.with_tokens) status = RestoreTokens();
@@ -86,7 +86,7 @@ class RestoreRun {
   }
 
   // Closes the keys and raises the versions.
-  absl::Status Begin(bool anew) {
+  absl::Status Begin(bool restarts) {
     const absl::StatusOr<kv::Version> highest = target_.Close();
     if (!highest.ok()) return highest.status();
     const kv::Version noted = target_.restore().floor;
@@ -95,7 +95,8 @@ class RestoreRun {
     if (absl::IsFailedPrecondition(status)) {
       opened_ = target_.Open(kAbandonRestore).ok();
     }
-    if (status.ok() && (noted == 0 || anew || noted < options_.version_floor)) {
+    if (status.ok() &&
+        (noted == 0 || restarts || noted < options_.version_floor)) {
       status = target_.Note(
           std::max({*highest, noted + 1, result_.version_floor}), 0);
     }
@@ -224,7 +225,7 @@ absl::StatusOr<AbandonResult> AbandonRestore(Environment* environment,
   const kv::Restore restore = result.restore.value_or(kv::Restore());
   RestoreTarget target(&cluster, *std::move(facts), restore);
   if (restore.floor != 0 && !restore.replaces) {
-    // This stops the restore if it still runs, and makes it start anew if this
+    // This stops the restore if it still runs, and makes it start again if this
     // command is interrupted.
     const absl::Status noted = target.Note(restore.floor + 1, 0);
     if (!noted.ok()) return noted;

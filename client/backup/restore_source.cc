@@ -81,7 +81,7 @@ absl::StatusOr<RestoreSource> RestoreSource::Open(
   if (!chain.ok()) return source.Advise(chain.status());
   if (!chain->newest_point) {
     return absl::NotFoundError(
-        absl::StrCat(name->ToString(), " is no restore point"));
+        absl::StrCat(name->ToString(), " is not a restore point"));
   }
   source.chain_ = *std::move(chain);
   const Cut& cut = *source.chain_.newest_point;
@@ -172,9 +172,9 @@ absl::Status RestoreSource::Advise(const absl::Status& status) const {
   const std::optional<FileName> whole = NewestWholePoint(repository_, catalog_);
   return absl::DataLossError(absl::StrCat(
       status.message(), "; ",
-      whole ? absl::StrCat("the newest restore point that is whole is --cut ",
+      whole ? absl::StrCat("the newest intact restore point is --cut ",
                            whole->number, " of ", FormatDate(whole->unix_ms))
-            : "no restore point is whole"));
+            : "no restore point is intact"));
 }
 
 absl::Status RestoreSource::Read(
@@ -291,8 +291,8 @@ absl::Status RestoreSource::CheckRoom(
     if (needed <= free) continue;
     return absl::FailedPreconditionError(
         absl::StrCat("the keys need about ", InMebibytes(needed), " on ",
-                     server.address, ", which has room for ", InMebibytes(free),
-                     "; add disk space or servers"));
+                     server.address, ", which can take only ",
+                     InMebibytes(free), "; add disk space or servers"));
   }
   return absl::OkStatus();
 }
@@ -314,7 +314,7 @@ kv::Version RestoreSource::VersionFloor(const kv::ClusterFacts& target) {
     return options_->version_floor;
   const uint64_t now = environment_->WallMillis();
   uint64_t ms = std::max(now, VersionMillisNow(chain_, now));
-  // Versions may have jumped after the point. A damaged later chain is no
+  // Versions may have jumped after the point. A corrupt later chain is no
   // reason not to restore this one.
   const std::vector<FileName> last = catalog_.LastManifests();
   if (!last.empty() && last.front().ToString() != point_.manifest) {

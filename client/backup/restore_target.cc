@@ -59,8 +59,8 @@ absl::Status RestoreTarget::Scan(uint32_t page_keys, Visit visit) {
     for (kv::ScanPage::Entry& entry : page.entries) {
       const kv::Slot slot = kv::SlotOf(facts_.function, entry.key);
       if (!IsScanned(slot)) continue;
-      const absl::StatusOr<bool> goes_on = visit(slot, entry);
-      if (!goes_on.ok() || !*goes_on) return goes_on.status();
+      const absl::StatusOr<bool> continues = visit(slot, entry);
+      if (!continues.ok() || !*continues) return continues.status();
     }
     scan.slot = page.more ? page.next_slot : kv::kSlotCount;
     scan.from = std::move(page.next_from);

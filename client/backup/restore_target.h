@@ -31,7 +31,7 @@ class RestoreTarget {
   // the highest version that any group has given.
   absl::StatusOr<kv::Version> Close();
   // Notes the floor and how far the writes have come. FAILED_PRECONDITION if
-  // another command has ended the restore or started it anew.
+  // another command has ended the restore or restarted it.
   absl::Status Note(kv::Version floor, uint32_t next_slot);
   absl::Status RaiseVersions();
   // Deletes the keys whose versions are at most this; returns their number.

@@ -27,11 +27,11 @@ absl::Status CheckForeignFiles(const Repository& repository,
   if (catalog.foreign.empty()) return absl::OkStatus();
   const std::string what =
       absl::StrCat(repository.storage().url(),
-                   " holds files that are no backup's, such as \"",
+                   " holds files that are not part of a backup, such as \"",
                    absl::Utf8SafeCHexEscape(catalog.foreign.front()), "\"");
   if (catalog.files.empty()) {
     return absl::FailedPreconditionError(
-        absl::StrCat(what, "; name an empty or a new folder"));
+        absl::StrCat(what, "; use an empty or new directory"));
   }
   plan->warnings.push_back(what);
   return absl::OkStatus();
@@ -60,7 +60,7 @@ absl::StatusOr<Chain> LoadWholeChain(Repository* repository,
   return chain;
 }
 
-// Empty if the chain can go on, as far as the files and the facts tell.
+// Empty if the chain can continue, as far as the files and the facts tell.
 std::string WhyChainEnds(const Chain& chain, const kv::BackupInfo& info,
                          const kv::ClusterFacts& facts) {
   if (chain.head.generation != facts.generation) {
@@ -106,7 +106,7 @@ absl::StatusOr<Resumption> PlanResumption(Repository* repository,
   absl::StatusOr<Chain> newest = LoadWholeChain(repository, *catalog, last[0]);
   if (absl::IsDataLoss(newest.status())) {
     plan.warnings.emplace_back(newest.status().message());
-    plan.why_new_base = "the last chain is damaged";
+    plan.why_new_base = "the last chain is corrupt";
     return plan;
   }
   if (!newest.ok()) return newest.status();
@@ -117,7 +117,7 @@ absl::StatusOr<Resumption> PlanResumption(Repository* repository,
             ? "all keys"
             : absl::StrCat("the prefix \"",
                            absl::Utf8SafeCHexEscape(newest->head.prefix), "\""),
-        "; use another folder for other keys"));
+        "; use another directory for other keys"));
   }
   plan.why_new_base = WhyChainEnds(*newest, info, facts);
   if (!plan.why_new_base.empty()) return plan;

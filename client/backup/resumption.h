@@ -1,4 +1,4 @@
-// Decides which chains of a backup a run goes on with.
+// Decides which chains of a backup a run continues.
 #ifndef KV739_CLIENT_BACKUP_RESUMPTION_H_
 #define KV739_CLIENT_BACKUP_RESUMPTION_H_
 

@@ -16,6 +16,7 @@
 #include "server/frontend/grpc/operation_codec.h"
 #include "server/peer/message_codec.h"
 #include "server/replica/audit/audit.h"
+#include "server/replica/backup/checksum_message.h"
 #include "server/replica/transaction/transaction_message.h"
 #include "server/rpc/snapshot_codec.h"
 #include "tests/fuzz/fuzz.h"

@@ -1,5 +1,5 @@
-// A leader's side of a cut: it pauses its writes, tells its position, and goes
-// on. Not thread-safe.
+// A leader's side of a cut: it pauses its writes, tells its position, and
+// resumes. Not thread-safe.
 #ifndef KV739_SERVER_REPLICA_BACKUP_CUT_LEADER_H_
 #define KV739_SERVER_REPLICA_BACKUP_CUT_LEADER_H_
 

@@ -35,15 +35,16 @@ void KeyCounter::OnApplied(kv::CountKeys entry) {
       machine.NewView(), context_.group(), machine.slots(), std::move(entry));
 }
 
-bool KeyCounter::GivesWay(const Count& count) const {
+bool KeyCounter::YieldsToClients(const Count& count) const {
   return count.clients_busy || context_.turn().clients_busy;
 }
 
 void KeyCounter::StartStep(Count* count) {
   context_.Run(TaskPort::Priority::kBackground,
                [this, index = count->at.index, job = std::move(count->idle),
-                bytes = GivesWay(*count) ? kSmallCountStep : kLargeCountStep](
-                   const TaskPort& port) mutable {
+                bytes = YieldsToClients(*count)
+                            ? kSmallCountStep
+                            : kLargeCountStep](const TaskPort& port) mutable {
                  absl::StatusOr<bool> done = job->Step(bytes);
                  port.Post([this, index, job = std::move(job),
                             done = std::move(done)]() mutable {
@@ -66,7 +67,7 @@ void KeyCounter::OnStep(raft::Index index, std::unique_ptr<kv::KeyCount> job,
     return;
   }
   count.idle = std::move(job);
-  if (!GivesWay(count)) StartStep(&count);
+  if (!YieldsToClients(count)) StartStep(&count);
 }
 
 bool KeyCounter::busy() const {

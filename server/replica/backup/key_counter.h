@@ -51,7 +51,7 @@ class KeyCounter {
     uint64_t asked_nanos = 0;
   };
 
-  bool GivesWay(const Count& count) const;
+  bool YieldsToClients(const Count& count) const;
   void StartStep(Count* count);
   void OnStep(raft::Index index, std::unique_ptr<kv::KeyCount> job,
               const absl::StatusOr<bool>& done);

@@ -337,6 +337,11 @@ TEST_F(BackupHostTest, FollowGivesEachPointAcrossANewBase) {
   ExpectRestoresTo({}, {.point = {.number = source.points[0].number}});
   ExpectRestoresTo({{"n", "2"}},
                    {.point = {.at_unix_ms = source.points[3].unix_ms - 1}});
+
+  const std::string last = repository_.List()->Points().back().ToString();
+  storage_.files.erase(last);
+  EXPECT_THAT(Restore(source, {.replace = true}).status().message(),
+              HasSubstr(last));
 }
 
 TEST_F(BackupHostTest, FollowOutlastsItsStorage) {
