@@ -105,5 +105,6 @@ target_link_libraries(example_cc PRIVATE 739kv)
 # ---- the kv739 command ----
 add_subdirectory(admin)
 add_subdirectory(backup)
+add_subdirectory(recovery)
 add_subdirectory(command)
 add_subdirectory(python)

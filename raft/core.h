@@ -206,6 +206,10 @@ class Core {
   // it, and goes on as a follower that votes and stores. The only voter of a
   // group leads all the same. Replicas start fit.
   void SetFit(bool fit);
+  // Only for the recovery from a lost majority, because it breaks Raft's
+  // guarantees: follows nobody in `term`, and takes the whole log as committed.
+  void CommitWholeLog(Term term);
+
   // ---- quiet groups: raft/quiescence.cc ----
 
   // A leader whose group is idle for quiesce_after_ticks and could rest; at

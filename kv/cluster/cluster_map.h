@@ -13,6 +13,7 @@
 #include "absl/strings/string_view.h"
 #include "kv/base/types.h"
 #include "kv/cluster/cluster_file.h"
+#include "kv/cluster/recovery_state.h"
 #include "kv/cluster/restore_state.h"
 #include "kv/net/principal.h"
 #include "raft/types.h"
@@ -150,6 +151,7 @@ struct ClusterMap {
   Balancing balancing = Balancing::kOn;
   std::vector<AccessToken> tokens;  // by hash
   RestoreState restore;
+  RecoveryState recovery;
 
   bool operator==(const ClusterMap&) const = default;
 

@@ -222,7 +222,7 @@ using DirectoryChange =
     std::variant<Bootstrap, AddNode, RemoveNode, SetTarget, GroupSettled,
                  RaiseLevel, StartMove, CancelMove, MoveEnded, FormGroup,
                  DrainGroup, CloseGroup, SetBalancing, SetToken, RemoveToken,
-                 AddSiblings, RemoveNodes, ChangeRestore>;
+                 AddSiblings, RemoveNodes, ChangeRestore, ChangeRecovery>;
 
 // The voters that the group has when all recorded changes are complete, unless
 // it is draining.

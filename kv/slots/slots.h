@@ -186,8 +186,19 @@ struct Abandon {
   // that a late one finds that the move has ended.
   std::vector<Slot> slots;
 };
+// Ends a recovery, whatever the table said: the group serves exactly `slots`,
+// and all moves up to `move` have ended. A slot whose keys it does not have
+// begins empty. From feature level 6 on.
+struct SettleSlots {
+  uint64_t move = 0;
+  std::vector<Slot> slots;  // sorted
+  SlotFunction function = SlotFunction::kHash;
+};
+// The slots whose keys the group has: it serves them, or has fenced them.
+std::vector<bool> HeldSlots(const SlotTable& table);
+
 using SlotChange = std::variant<AdoptSlots, BeginExport, Fence, EndExport,
-                                BeginImport, ImportPage, Abandon>;
+                                BeginImport, ImportPage, Abandon, SettleSlots>;
 
 // Command::value of kSlots. Begins with a version byte. INVALID_ARGUMENT for
 // anything that Encode does not make.

@@ -71,6 +71,11 @@ struct HostParts {
   // Durably adds to the data directory's lost logs, before a replica is deleted
   // to make space for its snapshot. Called by the background; may be null.
   std::function<absl::Status(raft::GroupId, const LostLog&)> remember_lost_log;
+  // The data directory's file `recovery` at the start; empty: there is none.
+  std::string recovery_barrier;
+  // Replaces that file durably. Called by the background; null: this server
+  // takes no part in recoveries.
+  std::function<absl::Status(const std::string&)> save_recovery_barrier;
   // Called when a replica cannot go on (its store failed): the node must
   // stop. Any thread.
   std::function<void(const absl::Status&)> on_failure;
@@ -102,6 +107,13 @@ class Host : public RequestHandler {
 
   // The disk space that servers have reported to this one.
   virtual const RoomReports& rooms() = 0;
+
+  // One step of `kv739 recover`, for callers with the role admin. It needs no
+  // leader. The request is not trusted; kv::DescribeRecoveryRequest() gives its
+  // text for the audit log. `done` must not block. It is called at most once,
+  // on any thread, and is destroyed uncalled if the server stops meanwhile.
+  using RecoverDone = absl::AnyInvocable<void(absl::StatusOr<std::string>)>;
+  virtual void Recover(absl::string_view request, RecoverDone done) = 0;
 
   // What peers fetch snapshots from; ends with the host.
   virtual SnapshotProvider* snapshots() = 0;

@@ -58,7 +58,8 @@ class Loop {
  public:
   Loop(const HostOptions& options, const HostParts& parts,
        const NodeConditions* conditions, const NodePulse* nodes,
-       DirectoryClient* directory, LocalSlots* local_slots, uint64_t seed,
+       DirectoryClient* directory, const RecoveryGuard* recovery,
+       LocalSlots* local_slots, uint64_t seed,
        SnapshotContext snapshots,  // its options and `post` are filled in
        std::function<void(raft::NodeId, NodeMessage)> send);
   ~Loop();
@@ -87,6 +88,10 @@ class Loop {
   // With the loop owned (from a CallEvent): makes the replica of a new group
   // whose first voter this node is, if it has never had one.
   void MakeGroup(raft::GroupId group);
+
+  // With the loop owned (from a CallEvent): the same for a recovery, whatever
+  // the map says. Null while an old replica's data is being removed.
+  Replica* MakeVacantSeed(raft::GroupId group);
 
   // With the loop owned (from a CallEvent).
   Replica* Find(raft::GroupId group);

@@ -2,7 +2,8 @@
 //
 // Maps come from the cluster file or the data directory at the start, from the
 // directory's log where group 0 has a replica, and from other nodes. Only a
-// newer epoch of the same cluster and generation is taken.
+// newer epoch of the same cluster is taken, and another generation only if a
+// recovery has made it from this one.
 //
 // Threads: any.
 #ifndef KV739_SERVER_MAP_HOLDER_H_
@@ -49,7 +50,8 @@ class MapHolder {
     {
       const std::lock_guard lock(mutex_);
       if (map->cluster_id != map_->cluster_id ||
-          kv::GenerationsDiffer(map->generation, map_->generation) ||
+          (kv::GenerationsDiffer(map->generation, map_->generation) &&
+           !map->recovery.Succeeds(map_->generation)) ||
           map->epoch <= map_->epoch) {
         return false;
       }

@@ -8,6 +8,7 @@
 
 #include "kv/base/invariant.h"
 #include "server/membership/directory_client.h"
+#include "server/membership/recovery_guard.h"
 #include "server/replica/snapshot/snapshot_context.h"
 
 namespace kv739::server {
@@ -15,6 +16,7 @@ namespace kv739::server {
 struct LoopContext {
   const SnapshotContext* snapshots = nullptr;
   DirectoryClient* directory = nullptr;
+  const RecoveryGuard* recovery = nullptr;
   std::function<void(raft::NodeId, NodeMessage)> send;  // also to this server
   std::atomic<int> optional_jobs{0};  // see TaskPort::Priority
 

@@ -23,6 +23,7 @@
 namespace kv739::server {
 
 class DirectoryClient;
+class RecoveryGuard;
 class ReplicaSnapshots;
 class ReplicaTask;
 struct LoopContext;
@@ -67,6 +68,7 @@ class TaskContext {
   const kv::StateMachine& machine() const;
   MapHolder::Map map() const;
   DirectoryClient& directory() const;
+  const RecoveryGuard& recovery() const;
   ReplicaSnapshots& snapshots() const;
   const Turn& turn() const;  // its time and conditions; not in const hooks
 

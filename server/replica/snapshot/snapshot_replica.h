@@ -12,6 +12,7 @@
 
 #include "absl/status/status.h"
 #include "absl/strings/string_view.h"
+#include "kv/renewal.h"
 #include "raft/ready.h"
 #include "server/replica/retreat.h"
 #include "server/replica/snapshot/snapshot_compaction.h"
@@ -38,6 +39,13 @@ class ReplicaSnapshots {
   void OnPersisted() { ++persisted_; }
   // This node has the replica no more, or stops: nothing is fetched or sent.
   void Stop();
+
+  // ---- the seed of a recovery: snapshot_renewal.cc ----
+
+  // Both are called again until they return true. The first one applies the
+  // whole log; the second then switches to the renewed state as to a snapshot.
+  bool ApplyWholeLog(raft::Term term);
+  bool Renew(kv::Renewal renewal);
 
   // ---- what may be wrong with the state: snapshot_rebuild.cc ----
 
