@@ -422,6 +422,10 @@ absl::Status NodeImpl::Listen() {
   options.admin.compact = [this](CompactDone done) {
     reclaimer_->Compact(std::move(done));
   };
+  options.admin.recover = [this](absl::string_view step,
+                                 Host::RecoverDone done) {
+    host_->Recover(step, std::move(done));
+  };
   options.snapshots.bytes_per_second = settings_.snapshot_send_bytes_per_s;
   options.transport.cluster_id = directory_->identity().cluster_id;
   options.transport.self = self_.id;

@@ -12,6 +12,7 @@
 #include "client/admin/steady_time.h"
 #include "client/grpc_call.h"
 #include "client/rejection.h"
+#include "kv/request/recovery.h"
 #include "proto/grpc_channel.h"
 #include "proto/grpc_clock.h"
 
@@ -21,6 +22,8 @@ namespace {
 // Redirects that are followed in a row.
 constexpr int kMaxRedirects = 3;
 constexpr std::chrono::milliseconds kInterruptPoll{100};
+// The steps of a recovery have the largest responses.
+constexpr int kMaxAdminResponseBytes = kv::kMaxRecoveryMessageBytes + 1024;
 
 // The calls outside the Admin service only read.
 absl::string_view ServiceOf(const Message& request) {
@@ -45,6 +48,7 @@ grpc::ChannelArguments UnpolledArguments() {
   // here, so that it is the question's deadline that ends the wait.
   arguments.SetInt(GRPC_ARG_MIN_RECONNECT_BACKOFF_MS, 10'000);
   arguments.SetInt(GRPC_ARG_MAX_RECONNECT_BACKOFF_MS, 500);
+  arguments.SetMaxReceiveMessageSize(kMaxAdminResponseBytes);
   return arguments;
 }
 

@@ -65,6 +65,7 @@ AdminService::AdminService(RpcLoop* loop, Rules rules)
   AddMethod("RemoveToken", &AdminService::RemoveToken);
   AddMethod("ListTokens", &AdminService::ListTokens);
   AddMethod("StartServer", &AdminService::StartServer);
+  AddMethod("Recover", &AdminService::Recover);
   AddMethod("Check", &AdminService::Check);
   AddMethod("Compact", &AdminService::Compact);
 }

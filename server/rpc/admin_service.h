@@ -4,6 +4,7 @@
 
 #include <functional>
 #include <memory>
+#include <string>
 #include <vector>
 
 #include "absl/functional/any_invocable.h"
@@ -49,6 +50,10 @@ class AdminService {
     std::function<void(raft::GroupId, absl::Duration within)> hurry_check;
     // See SpaceReclaimer::Compact(); without it Compact is UNIMPLEMENTED.
     std::function<void(CompactDone)> compact;
+    // See Host::Recover(); without it Recover is UNIMPLEMENTED.
+    std::function<void(absl::string_view step,
+                       absl::AnyInvocable<void(absl::StatusOr<std::string>)>)>
+        recover;
   };
 
   AdminService(RpcLoop* loop, Rules rules);
@@ -110,6 +115,7 @@ class AdminService {
       UnaryCall<v1::ListTokensRequest, v1::ListTokensResponse>* call);
   void StartServer(
       UnaryCall<v1::StartServerRequest, v1::StartServerResponse>* call);
+  void Recover(UnaryCall<v1::RecoverRequest, v1::RecoverResponse>* call);
   void Check(UnaryCall<v1::CheckRequest, v1::CheckResponse>* call);
   void Compact(UnaryCall<v1::CompactRequest, v1::CompactResponse>* call);
 
