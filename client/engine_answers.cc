@@ -35,7 +35,7 @@ bool Engine::TakeMap(kv::ClusterMap map, std::optional<NodeIndex> from) {
   }
   if (other) {
     Log(KV739_LOG_WARNING,
-        "the cluster was recreated: its earlier data is gone, and "
+        "the cluster was recreated or recovered: earlier data may be gone, and "
         "unacknowledged writes have an unknown outcome");
     generation_polls_ = 0;
     wanted_epoch_ = 0;

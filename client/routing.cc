@@ -53,9 +53,13 @@ bool Router::MostServersHaveGeneration(const kv::ClusterMap& map) const {
     if (said.generation == map.generation) ++with;
     if (said.generation == map_.generation) ++ours;
   }
+  // After a recovery, only the survivors can be asked.
+  const bool recovered = map.cluster_id == map_.cluster_id &&
+                         map.epoch >= map_.epoch + kv::kRecoveryJump / 2;
   const auto servers = static_cast<size_t>(std::count_if(
-      map.nodes.begin(), map.nodes.end(), [](const kv::NodeInfo& node) {
-        return node.state != kv::NodeState::kLeft;
+      map.nodes.begin(), map.nodes.end(), [&](const kv::NodeInfo& node) {
+        return node.state != kv::NodeState::kLeft &&
+               (!recovered || map_.FindNode(node.id) != nullptr);
       }));
   return with > ours && with * 2 > std::min(servers, sources_.size());
 }
@@ -63,7 +67,9 @@ bool Router::MostServersHaveGeneration(const kv::ClusterMap& map) const {
 bool Router::Believes(const kv::ClusterMap& map) const {
   if (HasLeft(map.generation)) return false;
   if (kv::GenerationsDiffer(map.generation, map_.generation)) {
-    return MostServersHaveGeneration(map);
+    // Only a server's own client gets maps with this field.
+    return map.recovery.Succeeds(map_.generation) ||
+           MostServersHaveGeneration(map);
   }
   const bool same = map.cluster_id == map_.cluster_id;
   if (same && map.epoch > epoch()) return true;

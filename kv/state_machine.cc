@@ -501,7 +501,22 @@ class StateMachineImpl : public StateMachine {
     if (!outcome.ok()) return outcome.status();
     if (!outcome->rejection.ok()) Refuse(outcome->rejection, result);
     changed_slots_ = outcome->table;
+    if (outcome->settles) DropForeignIntents(*outcome->table);
     return absl::OkStatus();
+  }
+
+  void DropForeignIntents(const SlotTable& table) {
+    std::vector<raft::Index> foreign;
+    for (const auto& [index, part] : transactions_->prepared()) {
+      if (std::ranges::any_of(part->keys, [&table](const KeyUse& use) {
+            return !table.served[SlotOf(table.function, use.key)];
+          })) {
+        foreign.push_back(index);
+      }
+    }
+    for (const raft::Index index : foreign) {
+      transactions_->RemovePrepared(index, batch_.get());
+    }
   }
 
   TransactionApplier Transactions(const Command& command, LogPosition entry,

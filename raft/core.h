@@ -29,6 +29,7 @@
 //   quiescence.cc  idle groups, whose timers rest
 //   fitness.cc      replicas that must not lead
 //   disk_stall.cc   leaders whose disk hangs
+//   recovery.cc     the survivor of a lost majority
 #ifndef KV739_RAFT_CORE_H_
 #define KV739_RAFT_CORE_H_
 
@@ -253,6 +254,7 @@ class Core {
   Index applied() const { return log_.applied(); }
   Index commit() const { return log_.committed(); }
   Index last_index() const { return log_.last(); }
+  LogPosition log_end() const { return log_.end(); }
   // The log begins behind it.
   LogPosition log_start() const { return log_.snapshot(); }
   // The entry since which `peer` has been a member without a break, or the

@@ -15,11 +15,13 @@
 #include "absl/time/clock.h"
 #include "absl/time/time.h"
 #include "kv/cluster/cluster_map.h"
+#include "kv/request/recovery.h"
 #include "kv/store/engine.h"
 #include "kv739/version.h"
 #include "server/auth/access_setup.h"
 #include "server/auth/token_expiry.h"
 #include "server/base/clock.h"
+#include "server/base/durable_file.h"
 #include "server/base/identity_file.h"
 #include "server/base/notification.h"
 #include "server/config/store_sizes.h"
@@ -316,7 +318,12 @@ void NodeImpl::OnNewMap() {
   const MapHolder::Map map = maps_.Get();
   const kv::NodeInfo* self = map->FindNode(self_.id);
   if (self == nullptr || self->state != kv::NodeState::kLeft) return;
-  if (!left_.exchange(true)) {
+  if (left_.exchange(true)) return;
+  if (map->recovery.order.IsLost(self_.id)) {
+    LogError(
+        "a recovery has declared this server lost, so the cluster rejects it; "
+        "stopping. To add it again, start it with an empty data directory");
+  } else {
     LogInfo("this server has left the cluster (map epoch ", map->epoch,
             "); stopping");
   }
@@ -501,6 +508,16 @@ absl::Status NodeImpl::StartHost() {
       Log(event.lost ? LogLevel::kWarn : LogLevel::kInfo, "server ", event.peer,
           " ", event.text);
     }
+  };
+  const std::string barrier_path = data_dir_ + "/recovery";
+  const auto barrier =
+      ReadWholeFile(barrier_path, kv::kMaxRecoveryMessageBytes);
+  if (!barrier.ok() && !absl::IsNotFound(barrier.status())) {
+    return barrier.status();
+  }
+  parts.recovery_barrier = barrier.value_or("");
+  parts.save_recovery_barrier = [barrier_path](const std::string& content) {
+    return WriteFileDurably(barrier_path, content);
   };
   parts.processor_nanos = ProcessorNanos;
   parts.install_dir = directory_->install_path();

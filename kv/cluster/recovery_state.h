@@ -44,9 +44,9 @@ struct RecoveryOrder {
   bool IsLost(raft::NodeId node) const {
     return std::binary_search(lost.begin(), lost.end(), node);
   }
-  const BrokenGroup* Find(raft::GroupId id) const {
+  const BrokenGroup* Find(raft::GroupId wanted) const {
     for (const BrokenGroup& group : groups) {
-      if (group.id == id) return &group;
+      if (group.id == wanted) return &group;
     }
     return nullptr;
   }

@@ -38,6 +38,7 @@ enum class ChangeKind : uint8_t {
   kRemoveNodes = 21,
   kChangeRestore = 22,
   kRaiseAndAwaitRestore = 23,  // also RaiseLevel
+  kChangeRecovery = 24,
 };
 
 void AppendTarget(std::string* out, const GroupTarget& target) {
@@ -155,6 +156,10 @@ struct ChangeEncoder {
   }
   void operator()(const ChangeRestore& change) const {
     Kind(ChangeKind::kChangeRestore);
+    AppendFields(change, out);
+  }
+  void operator()(const ChangeRecovery& change) const {
+    Kind(ChangeKind::kChangeRecovery);
     AppendFields(change, out);
   }
 };
@@ -280,6 +285,8 @@ bool ReadChange(Reader* in, DirectoryChange* out) {
       return in->Bytes(&out->emplace<RemoveToken>().name);
     case ChangeKind::kChangeRestore:
       return ReadFields(in, &out->emplace<ChangeRestore>());
+    case ChangeKind::kChangeRecovery:
+      return ReadFields(in, &out->emplace<ChangeRecovery>());
   }
   return false;
 }

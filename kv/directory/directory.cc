@@ -10,6 +10,7 @@
 #include "absl/container/flat_hash_set.h"
 #include "absl/status/status.h"
 #include "absl/strings/str_cat.h"
+#include "kv/directory/recovery_change.h"
 #include "kv/format/records.h"
 #include "raft/planted.h"
 
@@ -36,6 +37,15 @@ bool Has(const NodeIds& sorted, raft::NodeId node) {
 
 void Insert(NodeIds* sorted, raft::NodeId node) {
   sorted->insert(std::lower_bound(sorted->begin(), sorted->end(), node), node);
+}
+
+// The owners in the map may be wrong until a recovery is done.
+bool WaitsForRecovery(const DirectoryChange& change) {
+  return std::holds_alternative<StartMove>(change) ||
+         std::holds_alternative<FormGroup>(change) ||
+         std::holds_alternative<AddSiblings>(change) ||
+         std::holds_alternative<CloseGroup>(change) ||
+         std::holds_alternative<ChangeRestore>(change);
 }
 
 // One change to one map; `map_` is thrown away when it is refused.
@@ -66,6 +76,9 @@ class Applier {
           absl::StrCat("a restore needs feature level ", kBackupLevel));
     }
     return ApplyRestoreChange(change, &map_.restore);
+  }
+  absl::Status operator()(const ChangeRecovery& change) {
+    return ApplyRecoveryChange(change, &map_);
   }
 
   ClusterMap Finish() && {
@@ -106,6 +119,7 @@ class Applier {
   // return the number of places.
   size_t TakePlaces(raft::NodeId lost, raft::NodeId fresh);
   void TakeFreePlaces(raft::NodeId fresh, size_t has);
+  void RelieveBorrowedServer(raft::NodeId fresh);
   absl::Status CheckTarget(const GroupTarget& change, const GroupInfo& group);
   // The part of CheckTarget() that does not depend on the nodes.
   static absl::Status CheckVoterList(const GroupTarget& change,
@@ -180,7 +194,22 @@ absl::Status Applier::operator()(const AddNode& change) {
     Leave(lost);
   }
   TakeFreePlaces(node.id, places);
+  RelieveBorrowedServer(node.id);
   return absl::OkStatus();
+}
+
+void Applier::RelieveBorrowedServer(raft::NodeId fresh) {
+  const raft::NodeId borrowed = FindBorrowedServer(map_);
+  GroupInfo* const group = Group(kDirectoryGroup);
+  if (!borrowed || group->Concerns(fresh) || !group->planned.empty() ||
+      map_.Places()[fresh] >= map_.groups_per_five) {
+    return;
+  }
+  NodeIds target = group->target;
+  std::erase(target, borrowed);
+  Insert(&target, fresh);
+  Retarget(group, target);
+  group->automatic = false;
 }
 
 size_t Applier::TakePlaces(raft::NodeId lost, raft::NodeId fresh) {
@@ -949,11 +978,15 @@ absl::StatusOr<ClusterMap> ApplyDirectoryChange(const ClusterMap* before,
     if (!status.ok()) return status;
     return first->map;
   }
+  if (before->recovery.running() && WaitsForRecovery(change)) {
+    return absl::FailedPreconditionError(
+        "a recovery is in progress; finish it with `kv739 recover apply`");
+  }
   Applier applier(*before);
   absl::Status status = std::visit(applier, change);
   if (!status.ok()) return status;
   ClusterMap after = std::move(applier).Finish();
-  if (!(after == *before)) after.epoch = before->epoch + 1;
+  if (!(after == *before)) ++after.epoch;
   return after;
 }
 

@@ -11,6 +11,7 @@
 #include "kv/base/fields.h"
 #include "kv/directory/directory.h"
 #include "kv/directory/field_codec.h"
+#include "kv/directory/recovery_change.h"
 #include "kv/format/records.h"
 
 namespace kv739::kv {
@@ -21,9 +22,9 @@ namespace {
 // behind the format as in all later ones, of every node whether it was set
 // free, the states of groups, and at the end open moves and what balancing
 // needs. 5 has the generation after the id of the cluster. 6 has the planned
-// voters of every group. 7 has the state of restores, before the tokens. A map
-// is of the first of them that can say all of it, so that older servers read
-// what they can.
+// voters of every group. 7 has restores and recoveries, before the tokens. A
+// map is of the first of them that can say all of it, so that older servers
+// read what they can.
 constexpr uint8_t kMapFormat = 1;
 constexpr uint8_t kSiblingsMapFormat = 2;
 constexpr uint8_t kWithdrawnMapFormat = 3;
@@ -195,7 +196,8 @@ bool AnyPlanned(const ClusterMap& map) {
 }
 
 uint8_t FormatOf(const ClusterMap& map) {
-  if (map.restore != RestoreState()) return kRestoreMapFormat;
+  if (map.restore != RestoreState() || map.recovery != RecoveryState())
+    return kRestoreMapFormat;
   if (AnyPlanned(map)) return kPlannedMapFormat;
   if (map.generation != 0) return kGenerationMapFormat;
   if (map.feature_level > 0) return kMovesMapFormat;
@@ -231,7 +233,8 @@ bool ReadMap(Reader* in, uint8_t format, ClusterMap* out) {
   if (!ReadSlots(in, &out->slots)) return false;
   if (format >= kMovesMapFormat &&
       (!ReadMoves(in, out) || !ReadBalance(in, out) ||
-       (format >= kRestoreMapFormat && !ReadFields(in, &out->restore)) ||
+       (format >= kRestoreMapFormat &&
+        (!ReadFields(in, &out->restore) || !ReadFields(in, &out->recovery))) ||
        !ReadTokens(in, &out->tokens))) {
     return false;
   }
@@ -405,6 +408,7 @@ absl::Status CheckClusterMap(const ClusterMap& map) {
     return Malformed("map: a restore without its feature level");
   }
   status = CheckRestoreState(map.restore);
+  if (status.ok()) status = CheckRecoveryState(map);
   if (!status.ok()) return status;
   if (map.nodes.size() > kMaxNodes) return Malformed("map: too many nodes");
   if (map.groups_per_five < 1 || map.groups_per_five > kMaxGroupsPerFive) {
@@ -462,7 +466,10 @@ std::string EncodeClusterMap(const ClusterMap& map) {
   if (format >= kMovesMapFormat) {
     AppendMoves(&out, map);
     AppendBalance(&out, map);
-    if (format >= kRestoreMapFormat) AppendFields(map.restore, &out);
+    if (format >= kRestoreMapFormat) {
+      AppendFields(map.restore, &out);
+      AppendFields(map.recovery, &out);
+    }
     AppendTokens(&out, map.tokens);
   }
   AppendFixed64(&out, XXH3_64bits(out.data(), out.size()));

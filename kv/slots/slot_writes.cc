@@ -43,7 +43,7 @@ absl::StatusOr<SlotSum> SumWith(const Engine& engine, raft::GroupId group,
 // What an accepted change does to the data.
 struct SlotDataWriter {
   raft::GroupId group;
-  const SlotTable* before;  // null only for AdoptSlots
+  const SlotTable* before;  // null only for AdoptSlots and SettleSlots
   const SlotTable& after;
   bool has_expiries;
   Batch* batch;
@@ -63,6 +63,17 @@ struct SlotDataWriter {
     if (move != nullptr && !KV739_PLANTED(H3_leftovers_of_a_move_stay)) {
       DeleteSlots(move->slots);
     }
+  }
+  void operator()(const SettleSlots& change) const {
+    batch->DeleteRange(ChangeKey(group, 0, 0),
+                       ChangeKey(group, change.move, 0));
+    const std::vector<bool> held =
+        before != nullptr ? HeldSlots(*before) : after.served;
+    std::vector<Slot> slots;
+    for (Slot slot = 0; slot < kSlotCount; ++slot) {
+      if (!held[slot] || !after.served[slot]) slots.push_back(slot);
+    }
+    if (!slots.empty()) DeleteSlots(slots);
   }
   void operator()(const ImportPage& page) const {
     if (page.take_over && KV739_PLANTED(H1_last_changes_left_out)) return;
@@ -134,6 +145,7 @@ absl::StatusOr<SlotOutcome> WriteSlotChange(const Engine& engine,
   if (!after.ok() || (before != nullptr && *after == *before)) return outcome;
   std::visit(SlotDataWriter{group, before, *after, has_expiries, batch},
              abandon ? *abandon : change);
+  outcome.settles = std::holds_alternative<SettleSlots>(change);
   outcome.adds_expiries = page != nullptr && NeedAttributes(page->records);
   outcome.table = std::make_shared<const SlotTable>(*std::move(after));
   if (page != nullptr && page->take_over &&

@@ -33,6 +33,7 @@ enum class SlotChangeKind : uint8_t {
   kImportPage = 6,
   kAbandon = 7,
   kTimedFence = 8,
+  kSettle = 9,
 };
 // Of a page.
 constexpr uint8_t kChangesFlag = 1;
@@ -318,6 +319,11 @@ struct SlotChangeEncoder {
     Begin(SlotChangeKind::kAbandon, change.move);
     AppendSlotRuns(out, change.slots);
   }
+  void operator()(const SettleSlots& change) const {
+    Begin(SlotChangeKind::kSettle, change.move);
+    out->push_back(static_cast<char>(change.function));
+    AppendSlotRuns(out, change.slots);
+  }
 };
 
 bool ReadImportPage(Reader* in, ImportPage* out) {
@@ -379,6 +385,12 @@ bool ReadSlotChange(Reader* in, SlotChange* out) {
     case SlotChangeKind::kImportPage: {
       ImportPage& page = out->emplace<ImportPage>();
       return in->Varint(&page.move) && ReadImportPage(in, &page);
+    }
+    case SlotChangeKind::kSettle: {
+      SettleSlots& change = out->emplace<SettleSlots>();
+      return in->Varint(&change.move) &&
+             in->Enum(kLastSlotFunction, &change.function) &&
+             ReadSlotRuns(in, &change.slots);
     }
     case SlotChangeKind::kAbandon: {
       Abandon& change = out->emplace<Abandon>();
@@ -493,6 +505,24 @@ struct SlotChanger {
     absl::Status status = CheckBegin(change.move, change.slots, false);
     if (status.ok()) End(change.move, change.slots);
     return status;
+  }
+
+  absl::Status operator()(const SettleSlots& change) const {
+    if (std::ranges::max(table->ended) >= change.move) return absl::OkStatus();
+    const std::vector<bool> held = HeldSlots(*table);
+    if (!KV739_PLANTED(M11_slot_with_two_owners)) {
+      table->served.assign(kSlotCount, false);
+    }
+    Serve(change.slots, true);
+    std::vector<Slot> without_keys;
+    for (Slot slot = 0; slot < kSlotCount; ++slot) {
+      if (!held[slot] || !table->served[slot]) without_keys.push_back(slot);
+    }
+    SetClocks(without_keys, {}, 0);
+    table->ended.assign(kSlotCount, change.move);
+    table->exports.clear();
+    table->imports.clear();
+    return absl::OkStatus();
   }
 
   absl::Status CheckBegin(uint64_t id, const std::vector<Slot>& slots,
@@ -649,6 +679,14 @@ bool NeedAttributes(const std::vector<SlotRecord>& records) {
   });
 }
 
+std::vector<bool> HeldSlots(const SlotTable& table) {
+  std::vector<bool> held = table.served;
+  for (const SlotExport& move : table.exports) {
+    for (const Slot slot : move.slots) held[slot] = true;
+  }
+  return held;
+}
+
 SlotTable NewSlotTable(const AdoptSlots& adopted) {
   SlotTable table;
   table.function = adopted.function;
@@ -734,6 +772,8 @@ absl::StatusOr<SlotTable> ApplySlotChange(const SlotTable* table,
     after = *table;
   } else if (const auto* const adopted = std::get_if<AdoptSlots>(&change)) {
     after = NewSlotTable(*adopted);
+  } else if (const auto* const settle = std::get_if<SettleSlots>(&change)) {
+    after = NewSlotTable({settle->slots, settle->function});
   } else {
     return Refused("the group has no slot table");
   }

@@ -13,6 +13,7 @@
 #include "server/host/host_check.h"
 #include "server/host/loop.h"
 #include "server/host/node_reports.h"
+#include "server/host/recovery_agent.h"
 #include "server/log/logging.h"
 #include "server/membership/map_file.h"
 #include "server/membership/map_spreader.h"
@@ -104,8 +105,8 @@ class Host::Impl final : public Host {
     snapshots.gate = gate_;
     for (int i = 0; i < options_.loops; ++i) {
       loops_.push_back(std::make_unique<Loop>(
-          options_, parts_, &conditions_, &pulse_, &directory_, &local_slots_,
-          parts_.random->Next(), snapshots,
+          options_, parts_, &conditions_, &pulse_, &directory_, &guard_,
+          &local_slots_, parts_.random->Next(), snapshots,
           [this](raft::NodeId to, NodeMessage message) {
             if (to == options_.self) {
               return OnTaskMessage(to, std::move(message));
@@ -143,6 +144,10 @@ class Host::Impl final : public Host {
                               DirectoryDone done) override {
     directory_.Propose(change, std::move(done));
   }
+  void Recover(absl::string_view request, RecoverDone done) override {
+    recovery_.Handle(request, std::move(done));
+  }
+  absl::Status StartRecovery() { return recovery_.Start(); }
   const RoomReports& rooms() override { return directory_.rooms(); }
   // Once all replicas are there.
   void Begin() {
@@ -215,6 +220,7 @@ class Host::Impl final : public Host {
   const HostParts parts_;
   NodeConditions conditions_;
   LocalSlots local_slots_;
+  RecoveryGuard guard_{parts_.maps};
   std::atomic<uint64_t> disk_ticks_{0};
   std::atomic<bool> disk_asked_{false};
   std::atomic<bool> receiving_{false};  // slots or a new replica
@@ -226,6 +232,8 @@ class Host::Impl final : public Host {
   Flusher flusher_;
   SnapshotStore store_;
   std::vector<std::unique_ptr<Loop>> loops_;
+  RecoveryAgent recovery_{options_.self, &parts_, &loops_,
+                          &directory_,   &guard_, gate_};
 };
 
 void Host::Impl::Submit(std::vector<Operation> operations) {
@@ -248,6 +256,7 @@ void Host::Impl::Submit(std::vector<Operation> operations) {
 
 void Host::Impl::OnPeerMessages(raft::NodeId from,
                                 std::vector<GroupMessage> messages) {
+  if (guard_.Rejects(from)) return;
   pulse_.Heard(from);
   if (loops_.size() == 1) {
     loops_[0]->Post(PeerEvent{from, std::move(messages)});
@@ -271,6 +280,7 @@ void Host::Impl::OnPeerGone(raft::NodeId peer) {
 }
 
 void Host::Impl::OnNodeMessage(raft::NodeId from, NodeMessage message) {
+  if (guard_.Rejects(from)) return;
   pulse_.Heard(from);
   switch (message.kind) {
     case NodeMessage::Kind::kMap: {
@@ -358,6 +368,7 @@ void Host::Impl::TellDiskLow() {
 }
 
 void Host::Impl::OnNewMap() {
+  guard_.OnNewMap();
   const MapHolder::Map map = parts_.maps->Get();
   directory_.rooms().Observe(*map);
   receiving_ = ReceivesData(*map, options_.self);
@@ -457,6 +468,7 @@ absl::StatusOr<std::unique_ptr<Host>> Host::Create(
     if (!status.ok()) return status;
   }
   auto impl = std::make_unique<Impl>(options, parts);
+  if (absl::Status status = impl->StartRecovery(); !status.ok()) return status;
   for (HostedReplica& replica : replicas) {
     absl::Status status = impl->Add(std::move(replica));
     if (!status.ok()) return status;

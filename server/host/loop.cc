@@ -29,6 +29,12 @@ uint64_t Weight(const InboxEvent& event) {
   return 0;
 }
 
+// A replica whose store was quarantined still has its term.
+raft::Term HistoryOf(const Replica& replica) {
+  return replica.vacant() ? replica.core().term()
+                          : replica.machine().applied().term;
+}
+
 size_t KeysEach(size_t turn_keys, const Turn& turn) {
   const size_t all = turn.reads_go_to_files ? (turn_keys + 3) / 4 : turn_keys;
   // So many wait for the disk together: fewer would take no less time.
@@ -40,8 +46,8 @@ size_t KeysEach(size_t turn_keys, const Turn& turn) {
 
 Loop::Loop(const HostOptions& options, const HostParts& parts,
            const NodeConditions* conditions, const NodePulse* nodes,
-           DirectoryClient* directory, LocalSlots* local_slots, uint64_t seed,
-           SnapshotContext snapshots,
+           DirectoryClient* directory, const RecoveryGuard* recovery,
+           LocalSlots* local_slots, uint64_t seed, SnapshotContext snapshots,
            std::function<void(raft::NodeId, NodeMessage)> send)
     : options_(options),
       parts_(parts),
@@ -54,6 +60,7 @@ Loop::Loop(const HostOptions& options, const HostParts& parts,
       scans_(parts.engine, parts.clock) {
   context_.snapshots = &snapshots_;
   context_.directory = directory;
+  context_.recovery = recovery;
   context_.send = std::move(send);
   snapshots_.options = &options_.snapshot;
   snapshots_.post = [this, gate = snapshots_.gate](raft::GroupId group,
@@ -346,6 +353,7 @@ void Loop::HandOverForSpace(Turn& turn) {
 
 void Loop::HandleOperations(std::vector<Operation> operations, Turn& turn) {
   const bool low = conditions_->disk_low();
+  const RecoveryGuard::Rules recovery = context_.recovery->Get();
   for (Operation& operation : operations) {
     if (turn.RefuseIfLate(operation)) continue;
     Replica* replica = Find(operation.group);
@@ -359,6 +367,13 @@ void Loop::HandleOperations(std::vector<Operation> operations, Turn& turn) {
       reply.group = operation.group;
       reply.map_epoch = parts_.maps->epoch();
       turn.Answer(operation, std::move(reply));
+      continue;
+    }
+    if (recovery != nullptr && recovery->IsClosed(operation.group) &&
+        !operation.stale && operation.action != kv::Action::kDirectory) {
+      turn.Reject(operation, kv::Code::kUnavailable,
+                  "the group is being recovered; it serves again when `kv739 "
+                  "recover apply` has finished");
       continue;
     }
     // Others say who leads.
@@ -378,10 +393,14 @@ void Loop::HandleOperations(std::vector<Operation> operations, Turn& turn) {
 
 void Loop::HandlePeer(PeerEvent event, Turn& turn) {
   stats_.peer_messages_received += event.messages.size();
+  const RecoveryGuard::Rules recovery = context_.recovery->Get();
   for (GroupMessage& message : event.messages) {
     Replica* replica = Find(message.group);
     if (replica == nullptr) replica = MakeVacant(message.group);
-    if (replica == nullptr) {
+    if (replica == nullptr ||
+        (recovery != nullptr &&
+         !recovery->Admits(message.group, HistoryOf(*replica),
+                           message.message))) {
       ++stats_.peer_messages_dropped;
       continue;
     }

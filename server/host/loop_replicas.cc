@@ -30,10 +30,14 @@ absl::Status Loop::Insert(HostedReplica hosted) {
 }
 
 Replica* Loop::MakeVacant(raft::GroupId group) {
-  if (stopping_ || retired_.contains(group)) return nullptr;
   const MapHolder::Map map = parts_.maps->Get();
   const kv::GroupInfo* info = map->FindGroup(group);
   if (info == nullptr || !info->Concerns(options_.self)) return nullptr;
+  return MakeVacantSeed(group);
+}
+
+Replica* Loop::MakeVacantSeed(raft::GroupId group) {
+  if (stopping_ || retired_.contains(group)) return nullptr;
   HostedReplica hosted;
   hosted.group = group;
   hosted.machine = kv::StateMachine::Vacant(parts_.engine, group);
@@ -55,10 +59,16 @@ Replica* Loop::MakeVacant(raft::GroupId group) {
 void Loop::TakeMap(Turn& turn) {
   context_.CheckOwner();
   const MapHolder::Map map = parts_.maps->Get();
+  const RecoveryGuard::Rules recovery = context_.recovery->Get();
   std::vector<Replica*> gone;
   for (const auto& replica : replicas_) {
     const kv::GroupInfo* group = map->FindGroup(replica->group());
     if (group != nullptr && group->Concerns(options_.self)) continue;
+    // The recovery that has not begun yet may choose it.
+    if (recovery != nullptr && recovery->order.id != map->recovery.order.id &&
+        recovery->order.Find(replica->group()) != nullptr) {
+      continue;
+    }
     // It was formed behind that map.
     if (group == nullptr && replica->group() >= map->NextGroup()) continue;
     if (group != nullptr && replica->VotesSince() > group->settled) {

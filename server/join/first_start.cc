@@ -174,6 +174,10 @@ absl::StatusOr<FirstStart> DecideFirstStart(const kv::ClusterMap& own,
   start.map = *running;
   if (start.map != nullptr) {
     const kv::NodeInfo* known = start.map->FindNode(listen);
+    if (known != nullptr && start.map->recovery.order.IsLost(known->id)) {
+      start.kind = FirstStart::Kind::kJoin;
+      return start;
+    }
     if (known == nullptr || known->state == kv::NodeState::kLeft) {
       return Stranger(listen, *start.map);
     }

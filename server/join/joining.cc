@@ -195,7 +195,7 @@ class Beginner {
       return BeginNew();
     }
     if (node == nullptr) return ResumeUnknown();
-    if (node->state == kv::NodeState::kLeft) return HasLeft();
+    if (node->state == kv::NodeState::kLeft) return HasLeft(*newest);
     if (config_.join && in_file_ != nullptr && in_file_->id == node->id) {
       return WrongDirectory(absl::StrCat(
           Directory(), " is not empty: it belongs to ", listen_,
@@ -248,7 +248,7 @@ class Beginner {
       return absl::OkStatus();
     }
     if (node == nullptr || node->state == kv::NodeState::kLeft) {
-      return HasLeft();
+      return HasLeft(**map);
     }
     return WriteMapFile(result_.directory->map_path(), *result_.map);
   }
@@ -261,7 +261,13 @@ class Beginner {
                      FormatId(theirs)));
   }
 
-  absl::Status HasLeft() const {
+  absl::Status HasLeft(const kv::ClusterMap& map) const {
+    if (map.recovery.order.IsLost(identity().node)) {
+      return Usage(absl::StrCat(
+          listen_,
+          " was declared lost by a recovery, and its data is outdated; to add "
+          "it again, start it with an empty data directory"));
+    }
     return Usage(absl::StrCat(listen_, " (node ",
                               FormatId(identity().node.value()),
                               ") has left the cluster; to add it again, start "

@@ -17,8 +17,34 @@ MapSeeker::~MapSeeker() {
 
 void MapSeeker::Start() {
   thread_ = std::thread([this] {
+    AskAtStart();
     while (!stop_.WaitForNotificationWithTimeout(kPause)) Round();
   });
+}
+
+// Servers that a recovery has declared lost may come back together, and have a
+// majority of their old map.
+void MapSeeker::AskAtStart() {
+  constexpr int kMostQuestions = 16;
+  const MapHolder::Map map = parts_.maps->Get();
+  if (map->feature_level < kv::kBackupLevel ||
+      stop_.WaitForNotificationWithTimeout(kPause / 4)) {
+    return;
+  }
+  int questions = 0;
+  for (const kv::NodeInfo& node : map->nodes) {
+    if (node.id == parts_.self || node.state == kv::NodeState::kLeft ||
+        parts_.connected(node.id)) {
+      continue;
+    }
+    if (++questions > kMostQuestions || stop_.HasBeenNotified()) return;
+    auto answer = parts_.inquire(node.address, kTimeout);
+    if (answer.ok() &&
+        parts_.maps->Offer(
+            std::make_shared<const kv::ClusterMap>(*std::move(answer)))) {
+      return;
+    }
+  }
 }
 
 // Whom to ask; nobody when a majority of the others is connected.

@@ -58,6 +58,7 @@ class MapSeeker {
   bool Round();
 
  private:
+  void AskAtStart();
   std::vector<kv::Address> Missing(const kv::ClusterMap& map) const;
 
   const Parts parts_;

@@ -12,14 +12,9 @@ bool RecoveryRules::IsClosed(raft::GroupId group) const {
   return absl::c_linear_search(closed, group);
 }
 
-bool RecoveryRules::IsOutdated(raft::GroupId group,
-                               raft::LogPosition applied) const {
-  return applied.term < order.start.term && order.Find(group) != nullptr;
-}
-
-bool RecoveryRules::Admits(raft::GroupId group, raft::LogPosition applied,
+bool RecoveryRules::Admits(raft::GroupId group, raft::Term state,
                            const raft::Message& message) const {
-  if (!IsOutdated(group, applied)) return true;
+  if (state >= order.start.term || order.Find(group) == nullptr) return true;
   return !std::holds_alternative<raft::RequestVote>(message) &&
          !std::holds_alternative<raft::RequestVoteResponse>(message) &&
          std::visit([](const auto& m) { return m.term; }, message) >

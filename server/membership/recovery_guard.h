@@ -24,11 +24,9 @@ struct RecoveryRules {
   std::vector<raft::GroupId> closed;
 
   bool IsClosed(raft::GroupId group) const;
-  // The replica's state is from before the recovery of its group.
-  bool IsOutdated(raft::GroupId group, raft::LogPosition applied) const;
-  // An outdated replica takes part in no election, and hears only the new
-  // leader.
-  bool Admits(raft::GroupId group, raft::LogPosition applied,
+  // A replica whose state is of a term before the recovery of its group takes
+  // part in no election, and hears only the new leader.
+  bool Admits(raft::GroupId group, raft::Term state,
               const raft::Message& message) const;
 };
 

@@ -25,7 +25,7 @@ void Replica::Keep(const kv::ClusterMap& map,
   }
   if (group_ == kv::kDirectoryGroup) {
     RaiseLevel(map, directory);
-    Plan(map, now_ticks, directory);
+    if (!map.recovery.running()) Plan(map, now_ticks, directory);
   }
   const kv::GroupInfo* group = map.FindGroup(group_);
   if (group == nullptr) return;

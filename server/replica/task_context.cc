@@ -53,6 +53,9 @@ MapHolder::Map TaskContext::map() const { return replica_.maps_->Get(); }
 DirectoryClient& TaskContext::directory() const {
   return *replica_.loop_->directory;
 }
+const RecoveryGuard& TaskContext::recovery() const {
+  return *replica_.loop_->recovery;
+}
 ReplicaSnapshots& TaskContext::snapshots() const {
   return *replica_.snapshots_;
 }

@@ -8,6 +8,7 @@
 #include "absl/algorithm/container.h"
 #include "server/log/logging.h"
 #include "server/membership/directory_client.h"
+#include "server/membership/recovery_guard.h"
 #include "server/replica/move/slot_mover.h"
 #include "server/replica/move/slot_tallies.h"
 #include "server/replica/move/write_throttle.h"
@@ -48,6 +49,7 @@ class MoveTask final : public ReplicaTask {
     }
     const Turn& turn = context_.turn();
     const MapHolder::Map map = context_.map();
+    if (map->recovery.running() || context_.recovery().HoldsMoves()) return;
     SlotMover::Steps steps = mover_.Decide(
         {*map, table(), context_.ticks(), turn.disk_low, turn.clients_busy,
          absent_partners_, turn.now_nanos, [this](const kv::SlotExport& move) {

@@ -42,10 +42,10 @@ class ReplicaSnapshots {
 
   // ---- the seed of a recovery: snapshot_renewal.cc ----
 
-  // Both are called again until they return true. The first one applies the
-  // whole log; the second then switches to the renewed state as to a snapshot.
+  // Call it again until it returns true.
   bool ApplyWholeLog(raft::Term term);
-  bool Renew(kv::Renewal renewal);
+  // Right after that. It ends in the background, and may fail.
+  void Renew(kv::Renewal renewal);
 
   // ---- what may be wrong with the state: snapshot_rebuild.cc ----
 

@@ -65,7 +65,9 @@ bool GroupMail::IsReachable(raft::NodeId node) const {
 
 bool GroupMail::IsClosed(raft::GroupId group) const {
   const MapHolder::Map map = context_.map();
-  return map->FindGroup(group) == nullptr && group < map->NextGroup();
+  // A recovery first lists the transactions with the groups that it removes.
+  return map->FindGroup(group) == nullptr && group < map->NextGroup() &&
+         !map->recovery.running();
 }
 
 }  // namespace kv739::server

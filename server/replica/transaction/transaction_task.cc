@@ -7,6 +7,7 @@
 #include <variant>
 
 #include "raft/planted.h"
+#include "server/membership/recovery_guard.h"
 #include "server/replica/transaction/coordinator.h"
 #include "server/replica/transaction/decision_sender.h"
 #include "server/replica/transaction/participant.h"
@@ -49,7 +50,8 @@ class TransactionTask final : public ReplicaTask {
     std::optional<TransactionMessage> message =
         DecodeTransactionMessage(payload);
     if (!message || context_.stopped() || message->from == context_.group() ||
-        context_.map()->feature_level < kv::kDataModelLevel) {
+        context_.map()->feature_level < kv::kDataModelLevel ||
+        context_.recovery().IsClosed(context_.group())) {
       return;
     }
     for (TransactionItem& item : message->items) {
