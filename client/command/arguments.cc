@@ -14,6 +14,7 @@
 #include "client/command/coordination_verbs.h"
 #include "client/command/help.h"
 #include "client/command/key_verbs.h"
+#include "client/command/recover_options.h"
 #include "client/command/transfer_verbs.h"
 #include "client/command/verbs.h"
 #include "kv/base/edit_distance.h"
@@ -395,6 +396,7 @@ void AddClusterVerbs(CLI::App* app, const std::shared_ptr<Words>& w,
   AddBalanceVerbs(app, w, chosen);
   AddCertVerbs(app, w, chosen);
   AddTokenVerbs(app, w, chosen);
+  AddRecoverVerbs(app, chosen);
 
   CLI::App* slots =
       AddVerb(app, "move", "Move slots to another group, or cancel a move",

@@ -27,7 +27,7 @@ constexpr CommandGroup kCommandGroups[] = {
     {"Keys", "scan"},
     {"Coordination", ""},
     {"Status", "status top events ring check ping"},
-    {"Membership", "server member group leader move rebalance"},
+    {"Membership", "server member group leader move rebalance recover"},
     {"Security", "cert token"},
     {"Tools", "export import compact bench shell"},
 };

@@ -115,7 +115,6 @@ TEST_F(TransferTest, JsonLinesKeepTheTimeToLiveAndCsvWarns) {
   }
 }
 
-// The steps of docs/operating/runbooks.md, "Lost majority".
 TEST_F(TransferTest, ASurvivorWithTlsRefillsANewCluster) {
   const Certificates certificates;
   certificates.Make({"server", "localhost", "127.0.0.1"});

@@ -12,6 +12,23 @@
 namespace kv739::admin {
 namespace {
 
+struct VoterCount {
+  size_t all = 0;
+  size_t reachable = 0;
+
+  bool has_majority() const { return 2 * reachable > all; }
+};
+
+VoterCount CountVoters(const GroupView& group) {
+  VoterCount voters;
+  for (const MemberView& member : group.members) {
+    if (member.place == "joining") continue;
+    ++voters.all;
+    if (member.reachable) ++voters.reachable;
+  }
+  return voters;
+}
+
 std::string DestinationAdvice(const ClusterView& view, const MoveView& move) {
   std::string advice = RestoreAdvice(move.to);
   const GroupView* destination = view.FindGroup(move.to);
@@ -21,6 +38,13 @@ std::string DestinationAdvice(const ClusterView& view, const MoveView& move) {
                     "that group ", move.to, " accepted for these slots");
   }
   return advice;
+}
+
+std::string LeaderlessAdvice(const GroupView& group) {
+  if (CountVoters(group).has_majority()) return RestoreAdvice(group.id);
+  return absl::StrCat(RestoreAdvice(group.id),
+                      "; if their data is permanently lost, run `kv739 "
+                      "recover plan` with their addresses");
 }
 
 // Of a move that is past its fence.
@@ -89,18 +113,12 @@ std::string NetworkAdvice(uint64_t group, uint64_t other) {
 std::string WhyLeaderless(const ClusterView& view, uint64_t group) {
   const GroupView* found = view.FindGroup(group);
   if (found == nullptr || !found->leader.empty()) return "";
-  size_t voters = 0;
-  size_t reachable = 0;
-  for (const MemberView& member : found->members) {
-    if (member.place == "joining") continue;
-    ++voters;
-    if (member.reachable) ++reachable;
-  }
-  if (2 * reachable > voters) {
+  const VoterCount voters = CountVoters(*found);
+  if (voters.has_majority()) {
     return absl::StrCat("group ", group, " has no leader");
   }
-  return absl::StrCat("group ", group, " has no majority (", reachable, " of ",
-                      Count(voters, "voter"), " reachable)");
+  return absl::StrCat("group ", group, " has no majority (", voters.reachable,
+                      " of ", Count(voters.all, "voter"), " reachable)");
 }
 
 std::string BlockerOf(const ClusterView& view, const MoveView& move) {
@@ -128,7 +146,7 @@ std::vector<Outage> FindOutages(const ClusterAnswers& answers,
     if (!group.leader.empty() || group.slots <= released[group.id]) continue;
     outages.push_back({static_cast<uint32_t>(group.slots - released[group.id]),
                        group.id, 0, WhyLeaderless(view, group.id),
-                       RestoreAdvice(group.id)});
+                       LeaderlessAdvice(group)});
   }
   for (const ServerAnswer& server : answers.servers) {
     for (const v1::ReplicaStatus& replica : server.response.replicas()) {
