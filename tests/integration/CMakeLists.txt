@@ -90,4 +90,13 @@ add_test(NAME recipes_check
   COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/recipes_check.py --build ${PROJECT_BINARY_DIR})
 set_tests_properties(recipes_test recipes_check PROPERTIES LABELS integration TIMEOUT 300
   RESOURCE_LOCK cluster_b SKIP_RETURN_CODE 77 ENVIRONMENT PYTHONDONTWRITEBYTECODE=1)
+
+# The runbooks for a lost majority, as printed.
+foreach(case three_disks group_0 other_group tls_and_bad_plans)
+  add_test(NAME runbook_${case}
+    COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/runbooks.py --build ${PROJECT_BINARY_DIR} ${case})
+  set_tests_properties(runbook_${case} PROPERTIES LABELS "integration;long" TIMEOUT 600
+    RESOURCE_LOCK cluster_a SKIP_RETURN_CODE 77 ENVIRONMENT PYTHONDONTWRITEBYTECODE=1)
+endforeach()
+set_tests_properties(runbook_three_disks PROPERTIES LABELS integration TIMEOUT 300)
 add_dependencies(kv739_cluster_tests kv739 kv739d 739kv)
