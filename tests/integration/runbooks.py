@@ -22,6 +22,7 @@ import recipes
 
 PAGE = recipes.ROOT / "docs/operating/runbooks.md"
 SERVERS = [f"localhost:{port}" for port in range(50051, 50061)]
+START = 'kv739d --cluster cluster.conf --listen "$SERVER" --data "$DATA" --settings kv739d.yaml'
 RECOVERY_GOAL_S = 60
 WAIT_S = 180  # five spares form a group after a minute
 
@@ -54,7 +55,8 @@ class Cluster:
             "KV739_CONFIG": str(directory / "cluster.conf"),
             "KV739_RUN_DIR": str(directory / "run"),
         }
-        self.server_environment = dict(self.environment)
+        self.settings = directory / "kv739d.yaml"
+        self.settings.write_text("log.level: info\n")
         self.servers: list[str] = []
         self.processes: dict[str, subprocess.Popen[bytes]] = {}
 
@@ -71,9 +73,8 @@ class Cluster:
             self.start(server)
         self.wait_until("the cluster is ready", lambda: recipes.is_ready(self.environment))
 
-    def start(self, server: str, script: str = "") -> None:
-        script = script or 'exec kv739d --cluster cluster.conf --listen "$SERVER" --data "$DATA"'
-        environment = self.server_environment | {"SERVER": server, "DATA": str(self.data(server))}
+    def start(self, server: str, script: str = START) -> None:
+        environment = self.environment | {"SERVER": server, "DATA": str(self.data(server))}
         with self.log(server).open("ab") as log:
             self.processes[server] = subprocess.Popen(
                 ["bash", "-ec", script], cwd=self.directory, env=environment,
@@ -159,7 +160,7 @@ def start_lost_servers(cluster: Cluster, lost: list[str], keys: dict[str, str]) 
 
     def is_complete() -> bool:
         status = cluster.status()
-        voters = [[member["address"] for member in group["members"] if member["place"] == "voter"]
+        voters = [[member["server"] for member in group["members"] if member["place"] == "voter"]
                   for group in status["groups"]]
         return (status["verdict"] == "ok" and all(len(group) == 5 for group in voters)
                 and all(any(server in group for group in voters) for server in lost))
@@ -239,9 +240,8 @@ def create_with_tls(cluster: Cluster, servers: list[str]) -> None:
     """Afterwards the operator has only a token."""
     cluster.run("kv739 cert ca && kv739 cert server localhost 127.0.0.1 ::1 && "
                 "kv739 cert user root --role admin")
-    cluster.server_environment |= {
-        "KV739D_TLS_MODE": "require", "KV739D_TLS_CA": "ca.crt",
-        "KV739D_TLS_CERTIFICATE": "localhost.crt", "KV739D_TLS_KEY": "localhost.key"}
+    cluster.settings.write_text(
+        "tls: {mode: require, ca: ca.crt, certificate: localhost.crt, key: localhost.key}\n")
     cluster.environment["KV739_CA"] = str(cluster.directory / "ca.crt")
     anonymous = dict(cluster.environment)
     cluster.environment |= {"KV739_CERT": str(cluster.directory / "root.crt"),
