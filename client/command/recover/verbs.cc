@@ -46,16 +46,16 @@ int CheckPlanCluster(const Context& context, const Survey& cluster,
                         admin::HexId(id), "; check the plan file and -c"));
 }
 
-int FailRecovery(const Context& context, const absl::Status& status) {
+// Unless it was rejected, the change may be half done.
+int FailRecovery(const Context& context, const std::string& what,
+                 const absl::Status& status) {
   if (absl::IsFailedPrecondition(status) || absl::IsAborted(status) ||
       absl::IsInvalidArgument(status) || admin::IsDenial(status)) {
-    return FailRequest(context, "cannot apply the plan",
-                       PrintableStatus(status));
+    return FailRequest(context, what, PrintableStatus(status));
   }
-  return context.Fail(
-      kUnknown,
-      absl::StrCat("the recovery has not finished: ", Escape(status.message()),
-                   "; run the same command again to continue"));
+  return context.Fail(kUnknown,
+                      absl::StrCat(what, ": ", Escape(status.message()),
+                                   "; run the same command again to continue"));
 }
 
 int ApplyRecoveryPlan(Context& context, GrpcEnvironment* environment,
@@ -77,7 +77,10 @@ int ApplyRecoveryPlan(Context& context, GrpcEnvironment* environment,
     context.io.out << JsonLine(
         RecoveryReportJson(plan, report.ok() ? *report : *early, report.ok()));
   }
-  if (!report.ok()) return FailRecovery(context, report.status());
+  if (!report.ok()) {
+    return FailRecovery(context, "cannot complete the recovery",
+                        report.status());
+  }
   context.changed = true;
   if (!context.options.json) {
     context.io.out << (early ? "" : HalfDoneText(*report))
@@ -153,10 +156,11 @@ int RecoverOpen(Context& context, const RecoverArguments& arguments) {
                         : recovery::OpenLostSlots(&environment, servers);
   environment.ClearProgress();
   if (!slots.ok()) {
-    const absl::Status status = PrintableStatus(slots.status());
     return arguments.dry_run
-               ? FailRequest(context, "cannot list the lost slots", status)
-               : FailChange(context, "cannot open the lost slots", status);
+               ? FailRequest(context, "cannot list the lost slots",
+                             PrintableStatus(slots.status()))
+               : FailRecovery(context, "cannot open the lost slots",
+                              slots.status());
   }
   const bool opened = !arguments.dry_run && !slots->empty();
   context.changed = opened;
