@@ -29,6 +29,7 @@
 //   quiescence.cc  idle groups, whose timers rest
 //   fitness.cc      replicas that must not lead
 //   disk_stall.cc   leaders whose disk hangs
+//   recovery.cc     the survivor of a lost majority
 #ifndef KV739_RAFT_CORE_H_
 #define KV739_RAFT_CORE_H_
 
@@ -206,6 +207,10 @@ class Core {
   // it, and goes on as a follower that votes and stores. The only voter of a
   // group leads all the same. Replicas start fit.
   void SetFit(bool fit);
+  // Only for the recovery from a lost majority, because it breaks Raft's
+  // guarantees: follows nobody in `term`, and takes the whole log as committed.
+  void CommitWholeLog(Term term);
+
   // ---- quiet groups: raft/quiescence.cc ----
 
   // A leader whose group is idle for quiesce_after_ticks and could rest; at
@@ -249,6 +254,7 @@ class Core {
   Index applied() const { return log_.applied(); }
   Index commit() const { return log_.committed(); }
   Index last_index() const { return log_.last(); }
+  LogPosition log_end() const { return log_.end(); }
   // The log begins behind it.
   LogPosition log_start() const { return log_.snapshot(); }
   // The entry since which `peer` has been a member without a break, or the

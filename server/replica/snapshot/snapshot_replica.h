@@ -12,6 +12,7 @@
 
 #include "absl/status/status.h"
 #include "absl/strings/string_view.h"
+#include "kv/renewal.h"
 #include "raft/ready.h"
 #include "server/replica/retreat.h"
 #include "server/replica/snapshot/snapshot_compaction.h"
@@ -38,6 +39,13 @@ class ReplicaSnapshots {
   void OnPersisted() { ++persisted_; }
   // This node has the replica no more, or stops: nothing is fetched or sent.
   void Stop();
+
+  // ---- the seed of a recovery: snapshot_renewal.cc ----
+
+  // Call it again until it returns true.
+  bool ApplyWholeLog(raft::Term term);
+  // Right after that. It ends in the background, and may fail.
+  void Renew(kv::Renewal renewal);
 
   // ---- what may be wrong with the state: snapshot_rebuild.cc ----
 
