@@ -85,18 +85,13 @@ def start(command: str, log: str) -> subprocess.Popen[bytes]:
     with open(log, "wb") as output:
         process = subprocess.Popen(["bash", "-c", "exec " + command], stdin=subprocess.DEVNULL,
                                    stdout=output, stderr=output, start_new_session=True)
-    background.callback(kill, process)
+    background.callback(stop, process)
     return process
-
-
-def kill(process: subprocess.Popen[bytes]) -> None:
-    if process.poll() is None:
-        os.killpg(process.pid, signal.SIGKILL)
-        process.wait()
 
 
 def stop(process: subprocess.Popen[bytes]) -> int:
     process.terminate()
+    process.send_signal(signal.SIGCONT)
     return process.wait(recipes.TIMEOUT_S)
 
 
@@ -209,6 +204,14 @@ def reject_bad_input() -> None:
     check(keys() == KEYS and not Path("backups/none").exists(), "a rejected command wrote")
 
 
+def end_by_a_second_signal() -> None:
+    os.mkfifo("silent.key")
+    verify = start(f"kv739 backup verify {MAIN} --key-file silent.key", "verify.log")
+    with open("silent.key", "w"):  # returns when the command waits for the key
+        wait_until("the end", lambda: verify.terminate() or verify.poll() is not None)
+    check(verify.returncode == -signal.SIGTERM, verify)
+
+
 def undo_a_delete(page: Page) -> None:
     old_version = version_of("orders/17")
     succeeds("del --prefix orders/ --yes")
@@ -270,7 +273,7 @@ def on_terminal(arguments: str) -> str:
     ours, theirs = pty.openpty()
     process = subprocess.Popen(["kv739", *shlex.split(arguments)], stdin=theirs, stdout=theirs,
                                stderr=theirs, start_new_session=True)
-    background.callback(kill, process)
+    background.callback(stop, process)
     os.close(theirs)
     shown = b""
     with open(ours, "rb", buffering=0) as terminal, contextlib.suppress(OSError):
@@ -342,6 +345,7 @@ def run_page(page: Page) -> None:
     run_service()
     prove(page)
     reject_bad_input()
+    end_by_a_second_signal()
     undo_a_delete(page)
     undo_a_deployment(page)
     lose_the_cluster(page, servers)

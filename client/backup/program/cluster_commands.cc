@@ -84,13 +84,15 @@ class PointLog {
     const bool is_news =
         !last_ || point.verified || point.unix_ms > last_->unix_ms + gap_ms_;
     last_ = point;
-    if (!is_news && !reporter_.context().options.json) return;
-    reporter_.Confirm(
+    const std::string line =
         absl::StrCat("saved ", PointText(point.number, point.unix_ms),
-                     point.verified ? ", verified" : ""),
-        {{"name", name_},
-         {"point", PointJson(point.number, point.unix_ms)},
-         {"verified", point.verified}});
+                     point.verified ? ", verified" : "");
+    if (!is_news && !reporter_.context().options.json) {
+      return reporter_.ShowState(line);
+    }
+    reporter_.Confirm(line, {{"name", name_},
+                             {"point", PointJson(point.number, point.unix_ms)},
+                             {"verified", point.verified}});
   }
   const std::optional<backup::PointInfo>& last() const { return last_; }
 

@@ -89,12 +89,14 @@ void Reporter::ShowProgress(const backup::Progress& progress) {
   std::string line =
       ActivityOf(progress.phase) + ProgressBar(progress.done, progress.total);
   if (progress.keys > 0) {
-    const bool changes = progress.phase == Phase::kFollowing;
-    absl::StrAppend(&line, "  ",
-                    Count(progress.keys, changes ? "change" : "key"), ", ",
+    absl::StrAppend(&line, "  ", Count(progress.keys, "key"), ", ",
                     Bytes(static_cast<double>(progress.bytes)));
   }
   line_.Show(line);
+}
+
+void Reporter::ShowState(const std::string& line) {
+  if (line_.Due()) line_.Show(line);
 }
 
 backup::ReadProgress Reporter::ProgressOfReading(const char* activity) {

@@ -36,6 +36,7 @@ class Reporter {
   int Fail(const absl::Status& error);
 
   void ShowProgress(const backup::Progress& progress);
+  void ShowState(const std::string& line);  // in place of the bar
   // Shows a bar, and cancels the work after a stop signal.
   backup::ReadProgress ProgressOfReading(const char* activity);
   void ClearProgress() { line_.Clear(); }
