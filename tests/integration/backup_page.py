@@ -250,22 +250,29 @@ def lose_the_cluster(page: Page, servers: subprocess.Popen[bytes]) -> None:
     check(keys() == KEYS and version_of("users/1") > old_version, keys())
 
 
-def interrupt(arguments: str, closed_key: str) -> None:
-    """Lets a restore run in short steps, and sends SIGINT once it has closed its keys."""
+def try_to_interrupt(arguments: str) -> int:
+    """Lets a restore run in short steps, and sends SIGINT once it has closed copy/."""
     restore = start("kv739 " + arguments, "restore.log")
 
     def has_closed() -> bool:
-        check(restore.poll() is None, Path("restore.log").read_text())
         restore.send_signal(signal.SIGCONT)
-        time.sleep(0.01)
+        time.sleep(0.03)
         restore.send_signal(signal.SIGSTOP)
-        return "restore" in run(f"get {closed_key} --timeout 300").stderr
+        return restore.poll() is not None or "restore" in run("get copy/1 --timeout 200").stderr
 
     wait_until("closed keys", has_closed)
     restore.send_signal(signal.SIGINT)
     restore.send_signal(signal.SIGCONT)
-    check(restore.wait(recipes.TIMEOUT_S) == 130, Path("restore.log").read_text())
-    check("--abandon" in Path("restore.log").read_text(), Path("restore.log").read_text())
+    return restore.wait(recipes.TIMEOUT_S)
+
+
+def interrupt(arguments: str) -> None:
+    for _ in range(5):
+        if status := try_to_interrupt(arguments):
+            break
+        succeeds("del --prefix copy/ --yes")  # it finished within one step
+    log = Path("restore.log").read_text()
+    check(status == 130 and "--abandon" in log, (status, log))
 
 
 def on_terminal(arguments: str) -> str:
@@ -293,12 +300,12 @@ def interrupt_a_restore(page: Page) -> None:
     check(3_000_000 < line["ttl_ms"] < 3_600_000, line)
 
     restore = "restore backups/large --prefix large/ --as copy/"
-    interrupt(restore, "copy/1")
+    interrupt(restore)
     check(succeeds("get users/1").strip() == "Ada", "other keys are closed")
     fails(f"restore {MAIN} --replace", 1, "another restore")
     page.run("kv739 restore --abandon")
     check(not keys("--prefix copy/"), "abandoned keys stayed")
-    interrupt(restore, "copy/1")
+    interrupt(restore)
     done = report(restore)
     check(done["resumed"] and done["keys"] == len(many) + 1, done)
     check(len(keys("--prefix copy/")) == len(many) + 1, "keys are missing")
