@@ -37,7 +37,7 @@ constexpr char kBackupFollowHelp[] =
 constexpr char kBackupVerifyHelp[] =
     "Reads every byte and compares the keys with the checksums that the "
     "replicas reported. It names each missing or corrupt file and the newest "
-    "restore point that is still complete. It needs no cluster.";
+    "restore point that is still intact. It needs no cluster.";
 
 constexpr char kBackupPruneHelp[] =
     "Removes only whole chains, and never the newest verified one. A chain is "

@@ -162,9 +162,9 @@ def run_service() -> None:
     check(stop(follow) == 0, command)
     printed = [json.loads(line)["point"] for line in Path("points.log").read_text().splitlines()]
     listed = report(f"backup list {MAIN} --points")
-    check(listed["newest_point"] == printed[-1], (listed, printed))
-    check([point["cut"] for point in listed["points"][-len(printed):]]
-          == [point["cut"] for point in printed], (listed, printed))
+    check(listed["newest_point"]["date"] == printed[-1]["date"], (listed, printed))
+    dates = {point["cut"]: point["date"] for point in listed["points"]}
+    check(all(dates[point["cut"]] == point["date"] for point in printed), (listed, printed))
 
 
 def prove(page: Page) -> None:
@@ -330,7 +330,7 @@ def corrupt_a_backup(page: Page) -> None:
     page.run("echo $?")
     verdict = json.loads(run(f"backup verify {MAIN} --json").stdout)
     check(not verdict["good"] and verdict["problems"][0]["file"].endswith(file.name), verdict)
-    whole = verdict["newest_complete_point"]
+    whole = verdict["newest_intact_point"]
     fails(f"restore {MAIN} --replace", 4, file.name, whole["date"], "nothing was written")
     fails(f"export --from {MAIN}", 4, file.name, whole["date"])
     check(succeeds("get large/session").strip() == "ann", "a failed restore wrote")

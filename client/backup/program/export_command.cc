@@ -171,9 +171,9 @@ absl::Status RunExport(const BackupJob& job) {
   if (exporter.has_written()) message += "; the export is incomplete";
   if (absl::IsDataLoss(status)) {
     const auto whole = backup::NewestWholePoint(&job.repository, *catalog);
-    message += whole ? "; the newest complete one is " +
+    message += whole ? "; the newest intact one is " +
                            PointText(whole->number, whole->unix_ms)
-                     : "; no restore point is complete";
+                     : "; no restore point is intact";
   }
   return {status.code(), message};
 }

@@ -140,10 +140,10 @@ std::string VerifyText(const VerifyResult& result) {
   absl::StrAppend(
       &text, "read ", Count(result.files, "file"), " (", SizeText(result.bytes),
       ") in ", Count(result.chains, "chain"),
-      "\ncomplete restore points: ", result.whole_points, " of ", result.points,
+      "\nintact restore points: ", result.whole_points, " of ", result.points,
       "\nmatching checksums of the replicas: ", result.comparisons, "\n");
   if (const auto& newest = result.newest_whole_point) {
-    absl::StrAppend(&text, "newest complete: ",
+    absl::StrAppend(&text, "newest intact: ",
                     PointText(newest->number, newest->unix_ms), "\n");
   }
   return result.problems.empty() ? text + "the backup is good\n" : text;
@@ -158,10 +158,10 @@ Json VerifyJson(const VerifyResult& result) {
   return {{"good", result.problems.empty()},
           {"problems", problems},
           {"notes", result.notes},
-          {"newest_complete_point", PointJson(result.newest_whole_point)},
+          {"newest_intact_point", PointJson(result.newest_whole_point)},
           {"chains", result.chains},
           {"points", result.points},
-          {"complete_points", result.whole_points},
+          {"intact_points", result.whole_points},
           {"files", result.files},
           {"bytes", result.bytes},
           {"checksums", result.comparisons},
