@@ -201,6 +201,12 @@ absl::Status BackupRun::MakeCut() {
   if (begins_chain) BeginChain(*cut);
   if (scope) check_.emplace(&cluster_, *cut, all_replicas_count_);
   if (continuous_ && chains_.front().has_point()) point_ = *std::move(cut);
+  if (KV739_PLANTED(B1_cut_by_version) && point_ && !scope) {
+    const kv::Version version = point_->groups.begin()->second.serial;
+    for (auto& [group, at] : point_->groups) {
+      at.serial = std::min(at.serial, version);
+    }
+  }
   point_at_ = next_point_at;
   return absl::OkStatus();
 }

@@ -8,6 +8,7 @@
 #include "client/backup/restore_source.h"
 #include "client/backup/restore_target.h"
 #include "client/backup/restore_writer.h"
+#include "raft/planted.h"
 
 namespace kv739::backup {
 namespace {
@@ -107,6 +108,9 @@ class RestoreRun {
   absl::Status Fill(bool deletes) {
     const kv::Version floor = target_.restore().floor;
     absl::Status status = Write();
+    if (KV739_PLANTED(B7_opened_before_the_end) && status.ok()) {
+      return target_.Open(kFinishRestore);
+    }
     if (!status.ok()) return status;
     // Whatever the point has was written again, with a higher version.
     if (deletes) {

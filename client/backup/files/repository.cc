@@ -6,6 +6,7 @@
 #include "absl/strings/str_cat.h"
 #include "client/backup/files/block_file.h"
 #include "kv/base/fields.h"
+#include "raft/planted.h"
 
 namespace kv739::backup {
 namespace {
@@ -122,7 +123,8 @@ absl::StatusOr<FileRef> Repository::Write(const FileName& name,
         "cannot write backup file ", written.name, " with ", file.size(),
         " bytes: its directory is not a chain's, or it is too large"));
   }
-  if (absl::Status status = storage_.Put(written.name, file); !status.ok()) {
+  if (absl::Status status = storage_.Put(written.name, file);
+      !status.ok() && !KV739_PLANTED(B2_manifest_before_files)) {
     return status;
   }
   if (!read_back) return written;
