@@ -11,7 +11,9 @@ kv739_no_exceptions(kv739_sim)
 target_link_libraries(kv739_sim PUBLIC kv739_raft_describe)
 
 # The whole server and client in one thread, from seeds: see world.h.
-add_library(kv739_world STATIC
+set(backup_sources sim_backup_checks.cc sim_backup_storage.cc sim_hiding_view.cc sim_program.cc
+  world_backups.cc world_cuts.cc world_new_cluster.cc world_restores.cc)
+add_library(kv739_world STATIC ${backup_sources}
   sim_checks.cc sim_clients.cc sim_damage.cc sim_damaged_store.cc sim_disk_copy.cc
   sim_joining.cc sim_keys.cc sim_log.cc sim_log_follower.cc sim_model.cc sim_net.cc sim_process.cc
   sim_server.cc sim_shadow.cc sim_slots.cc sim_store.cc sim_streams.cc sim_watch_trace.cc
@@ -20,9 +22,9 @@ add_library(kv739_world STATIC
   world_losses.cc world_lost_servers.cc world_moves.cc world_profile.cc world_queue.cc
   world_removals.cc world_requests.cc world_small_disks.cc world_strikes.cc world_watcher.cc)
 kv739_warnings(kv739_world)
-kv739_unity(kv739_world)
+kv739_unity(kv739_world SECOND ${backup_sources})
 kv739_no_exceptions(kv739_world)
-target_link_libraries(kv739_world PUBLIC kv739_server kv739_client_full
+target_link_libraries(kv739_world PUBLIC kv739_server kv739_client_full kv739_backup
   kv739_memory_engine kv739_raft_describe kv739_wal_test_support kv739_test_history)
 add_executable(kv739-sim kv739_sim.cc)
 kv739_warnings(kv739-sim)

@@ -73,6 +73,14 @@ constexpr RareEvent kRareEvents[] = {
     {"watch events", &Result::watched},
     {"watches resumed", &Result::resumed},
     {"watches gone", &Result::gone},
+    {"full backups", &Result::full_backups},
+    {"incremental backups", &Result::incremental_backups},
+    {"restore points", &Result::points},
+    {"pruned", &Result::pruned_points},
+    {"restores", &Result::restores},
+    {"abandoned", &Result::abandoned},
+    {"restores into new clusters", &Result::new_clusters},
+    {"crashes of backups and restores", &Result::program_crashes},
 };
 
 // Of one worker; in memory that it shares with the process that started it.

@@ -108,8 +108,8 @@ SimClient::SimClient(World* world, int number)
 }
 
 client::Instant SimClient::Now() const {
-  return static_cast<client::Instant>(1'000'000 + world_->now() / kMicrosecond *
-                                                      rate_ / 1000);
+  return began_ + static_cast<client::Instant>(world_->now() / kMicrosecond *
+                                               rate_ / 1000);
 }
 
 void SimClient::After(uint64_t delay, Task task) {
@@ -128,11 +128,25 @@ void SimClient::Start() {
 void SimClient::Begin() {
   client::Engine::Options options;
   options.seed = random_.Next();
-  engine_ = std::make_unique<client::Engine>(
-      kv::InitialClusterMap(world_->file()), options);
+  if (engine_ == nullptr) {
+    engine_ = std::make_unique<client::Engine>(
+        kv::InitialClusterMap(world_->file()), options);
+  }
   workers_.clear();
   workers_.resize(world_->profile().workers);
   for (size_t i = 0; i < workers_.size(); ++i) Next(static_cast<int>(i));
+}
+
+void SimClient::TakeOver(SimClient* earlier) {
+  if (earlier->engine_ == nullptr) return;
+  engine_ = std::move(earlier->engine_);
+  // What it had in flight has timed out since.
+  began_ = earlier->Now() + 120'000 * client::kMillisecond;
+  for (const client::NodeIndex node : earlier->open_) {
+    engine_->OnBroken(node, "connection lost", Now());
+  }
+  engine_->OnMap(nullptr, Now());
+  Tick();
 }
 
 void SimClient::Crash() {
@@ -359,16 +373,16 @@ void SimClient::Finished(int worker, Call* call) {
   if (reading_) After(0, [this] { ReadNext(); });
 }
 
-void SimClient::Execute(kv::Request request, Sent sent, Done done) {
+void SimClient::Execute(kv::Request request, Sent sent, Done done,
+                        uint64_t timeout) {
   const auto call = std::make_shared<ForeignCall>(
       std::move(request), this, std::move(sent), std::move(done));
   if (engine_ == nullptr) {
     return call->End(kv::Failure(kv::Code::kUnavailable, "the client is down"),
                      200 * kMillisecond);
   }
-  call->deadline =
-      Now() + static_cast<client::Instant>(
-                  (kTimeout + call->request.wait_ms * kMillisecond) / 1000);
+  if (timeout == 0) timeout = kTimeout + call->request.wait_ms * kMillisecond;
+  call->deadline = Now() + static_cast<client::Instant>(timeout / 1000);
   foreign_[call->number()] = call;
   if (engine_->Submit(call, Now()) != KV739_OK) call->Finished();
   Pump();
@@ -438,6 +452,9 @@ void SimClient::SendTo(client::NodeIndex node) {
     const std::vector<client::Outgoing> batch = engine_->TakeBatch(node);
     if (batch.empty()) return;
     open_.insert(node);
+    // The server's hello.
+    if (world_->earlier() != nullptr && server != nullptr && server->running())
+      engine_->OnGeneration(server->maps()->Get()->generation, Now());
     std::vector<server::Operation> operations;
     uint64_t bytes = 0;
     for (const client::Outgoing& out : batch) {

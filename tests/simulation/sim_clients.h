@@ -43,7 +43,11 @@ class SimClient {
   // each identity of a write. `done` is called once, later.
   using Sent = std::function<void(const client::WriteIdentity&)>;
   using Done = std::function<void(kv::Result)>;
-  void Execute(kv::Request request, Sent sent, Done done);
+  // `timeout` 0: as of the workers, plus the request's wait.
+  void Execute(kv::Request request, Sent sent, Done done, uint64_t timeout = 0);
+  // Before Start(): it is the process of a client of an earlier world, with
+  // that one's map and sessions.
+  void TakeOver(SimClient* earlier);
 
   // ---- from servers ----
   void Answered(int server, const AnswerTo& to, std::vector<kv::Result> answers,
@@ -93,6 +97,7 @@ class SimClient {
   const int number_;
   sim::SimRandom random_;
   uint64_t rate_ = 1000;
+  client::Instant began_ = 1'000'000;
   std::unique_ptr<client::Engine> engine_;
   std::vector<Worker> workers_;
   std::set<client::NodeIndex> open_;                          // streams

@@ -5,6 +5,7 @@
 #include <vector>
 
 #include "kv/format/records.h"
+#include "tests/simulation/sim_hiding_view.h"
 
 namespace kv739::world {
 namespace {
@@ -148,6 +149,9 @@ absl::StatusOr<bool> DamagedStore::Get(absl::string_view key,
 
 std::unique_ptr<kv::View> DamagedStore::NewView() const {
   std::unique_ptr<kv::View> view = store_->NewView();
+  if (!hidden_.empty() && !inspected_) {
+    view = NewHidingView(std::move(view), hidden_);
+  }
   if (!hole_ || inspected_) return view;
   return std::make_unique<DamagedView>(std::move(view), *hole_);
 }

@@ -14,6 +14,7 @@
 #include <memory>
 #include <optional>
 #include <string>
+#include <utility>
 
 #include "kv/store/engine.h"
 #include "tests/support/sim_random.h"
@@ -33,7 +34,9 @@ class DamagedStore : public kv::Engine {
 
   // Of some values, chosen at random; false when there are none.
   bool Damage(sim::SimRandom* random, bool silent);
-  bool marked() const { return hole_.has_value(); }
+  // All cursors skip the keys with this prefix; empty: none.
+  void Hide(std::string prefix) { hidden_ = std::move(prefix); }
+  bool marked() const { return hole_.has_value() || !hidden_.empty(); }
   // The same, but where all that it was about is gone.
   bool damaged() const;
   template <typename F>
@@ -66,6 +69,7 @@ class DamagedStore : public kv::Engine {
   class Ingestion;
   kv::Engine* const store_;
   std::optional<Hole> hole_;
+  std::string hidden_;
   mutable uint64_t asked_ = 0;
   bool inspected_ = false;
 };

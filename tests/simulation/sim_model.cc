@@ -11,6 +11,7 @@
 #include "kv/feed/feed_writer.h"
 #include "kv/transaction/open_transactions.h"
 #include "tests/simulation/world.h"
+#include "tests/simulation/world_backups.h"
 
 namespace kv739::world {
 namespace {
@@ -56,13 +57,22 @@ std::string DescribeAnswer(const kv::Result& result) {
 
 Model::Model(World* world, const std::vector<std::string>& keys)
     : world_(world),
+      first_map_(kv::InitialClusterMap(world->file())),
       fastest_rate_(world->profile().has(Fault::kClockRate) ? 1100 : 1000) {
-  const kv::ClusterMap first = kv::InitialClusterMap(world->file());
-  for (const std::string& name : keys) {
-    Key& key = keys_[name];
-    key.slot = world->SlotOf(name);
-    key.group = key.first_group = first.OwnerOf(key.slot);
-  }
+  for (const std::string& name : keys) AddKey(name);
+}
+
+void Model::AddKey(const std::string& name) {
+  Key& key = keys_[name];
+  key.slot = world_->SlotOf(name);
+  key.group = key.first_group = first_map_.OwnerOf(key.slot);
+}
+
+std::vector<std::string> Model::Keys() const {
+  std::vector<std::string> names;
+  names.reserve(keys_.size());
+  for (const auto& [name, key] : keys_) names.push_back(name);
+  return names;
 }
 
 void Model::Fail(const std::string& what) { world_->checks().Fail(what); }
@@ -132,8 +142,11 @@ void Model::Follow(LogFollower* log, const Committed& next) {
   if (!next.command) return;
   const kv::Command& command = *next.command;
   if (kv::IsWrite(command.op) &&
-      !absl::StartsWith(command.key, kApplicationPrefix))
+      !absl::StartsWith(command.key, kApplicationPrefix)) {
+    if (Backups* backups = world_->backups())
+      backups->checks().OnOtherWrite(command.key, machine, ++step_);
     return;
+  }
   world_->journal().Note(
       "committed", log->group().value(), next.entry.index.value(),
       static_cast<uint64_t>(command.op), static_cast<uint64_t>(applied->code));
@@ -156,6 +169,8 @@ void Model::Follow(LogFollower* log, const Committed& next) {
   for (auto& [name, key] : keys_) {
     if (Serves(*log, key)) CompareStored(*log, name, &key);
   }
+  if (Backups* backups = world_->backups())
+    backups->restores().OnCommitted(*log, command, *applied);
 }
 
 void Model::NoteEndedSubscriptions(const std::vector<kv::Subscription>& before,
@@ -252,6 +267,8 @@ void Model::Execute(const LogFollower& log, const Committed& next,
         "P17 ", call->refused ? "refused but done: " : "done twice: ",
         DescribeCall(request)));
   }
+  if (Backups* backups = world_->backups())
+    backups->restores().OnExecute(request);
   ++step_;
   if (request.IsTransaction()) {
     ++(command.op == kv::Op::kDecide ? world_->result().decisions
@@ -401,7 +418,8 @@ std::pair<kv::Transaction, kv::Result> Model::AsReads(
     for (const auto& [name, key] : keys_) {
       const Place place(key.slot, name);
       if (place < Place(request.scan->slot, request.scan->from) ||
-          place >= Place(page.next_slot, page.next_from))
+          place >= Place(page.next_slot, page.next_from) ||
+          !absl::StartsWith(name, request.scan->prefix))
         continue;
       reads.branches[kv::kThen].push_back({kv::Action::kGet, name});
       kv::StepResult& one = got.results.emplace_back();
@@ -425,6 +443,9 @@ void Model::EndRead(const Call& call, const kv::Result& result) {
   for (uint64_t step = step_ + 1; step-- > (stale ? 0 : call.start_step);) {
     const ModelOutcome outcome = EvaluateAt(reads, step);
     if (!Agrees(reads, outcome, answer)) continue;
+    if (Backups* backups = world_->backups();
+        backups != nullptr && backups->restores().Hides(reads, step, stale))
+      continue;
     for (size_t n = 0; n < outcome.results.size() && !stale; ++n) {
       const std::string& name = reads.branches[outcome.branch][n].key;
       if (WasDue(keys_.at(name), outcome.results[n].expiry, call.start)) {

@@ -41,6 +41,10 @@ class Model {
 
   Model(World* world, const std::vector<std::string>& keys);
 
+  // Before the first entry. Besides the applications, only restores write it.
+  void AddKey(const std::string& name);
+  std::vector<std::string> Keys() const;
+
   uint64_t step() const { return step_; }
   const KeyHistory& HistoryOf(const std::string& key) const {
     return keys_.at(key).history;
@@ -120,6 +124,7 @@ class Model {
   bool WasDue(const Key& key, kv::Millis expiry, uint64_t time) const;
 
   World* const world_;
+  const kv::ClusterMap first_map_;
   const uint64_t fastest_rate_;
   uint64_t step_ = 0;
   std::map<std::string, Key> keys_;

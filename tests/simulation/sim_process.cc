@@ -230,7 +230,9 @@ absl::Status SimServer::StartHost(std::vector<server::HostedReplica> replicas) {
   // So few that the few clients of a run leave work for other turns.
   if (p.gather_from == 2) options.turn_keys = 4;
   options.raft.cached_tail = 16;
-  options.feed = {p.feed_keep_ms, p.feed_keep_bytes, p.feed_memory_bytes};
+  options.feed = {p.feed_keep_ms, p.feed_keep_bytes, p.feed_memory_bytes,
+                  p.feed_backup_bytes};
+  options.await_restore = p.await_restore;
   options.mover.page_bytes = p.move_page_bytes;
   options.mover.bytes_per_second = p.move_bytes_per_s;
   if (p.changes_groups()) options.planner = Growth::Planner(p);

@@ -148,6 +148,7 @@ class SimServer {
   bool MisdirectWrite();
   // Some values of the store; see DamagedStore.
   bool DamageStore(bool silent);
+  void HideKeys(std::string prefix) { disk_->seen.Hide(std::move(prefix)); }
   // Its disk was damaged since it started last, or its store is.
   bool suspect() const { return suspect_ || disk_->seen.marked(); }
   bool damaged() const { return disk_->seen.damaged(); }

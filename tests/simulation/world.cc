@@ -12,9 +12,11 @@
 #include "tests/simulation/sim_server.h"
 #include "tests/simulation/sim_streams.h"
 #include "tests/simulation/world_applications.h"
+#include "tests/simulation/world_backups.h"
 #include "tests/simulation/world_endings.h"
 #include "tests/simulation/world_faults.h"
 #include "tests/simulation/world_losses.h"
+#include "tests/simulation/world_new_cluster.h"
 #include "tests/support/history.h"
 #include "tests/support/raft_describe.h"
 
@@ -103,6 +105,9 @@ World::World(const Options& options)
   faults_ = std::make_unique<FaultMaker>(this, random_.Next());
   if (profile_.has(Fault::kApplications)) {
     applications_ = std::make_unique<Applications>(this, random_.Next());
+  }
+  if (profile_.has(Fault::kBackups)) {
+    backups_ = std::make_unique<Backups>(this, random_.Next());
   }
 }
 
@@ -227,6 +232,7 @@ Result World::Run() {
   }
   for (const auto& client : clients_) client->Start();
   if (applications_ != nullptr) applications_->Start();
+  if (backups_ != nullptr) backups_->Start();
   // So that the cluster forms as a new one.
   RunUntil(3 * kSecond);
   CheckIdentities();
@@ -385,6 +391,7 @@ void World::Calm() {
   RunUntil(uint64_t{options_.seconds} * kSecond);
   for (const auto& client : clients_) client->Stop();
   if (applications_ != nullptr) applications_->Stop();
+  if (backups_ != nullptr) backups_->Stop();
   auto all = [this](auto&& is) {
     return std::all_of(clients_.begin(), clients_.end(), is);
   };
@@ -401,6 +408,7 @@ void World::Calm() {
   }
   AwaitEndings();
   if (applications_ != nullptr) AwaitApplications();
+  if (backups_ != nullptr) AwaitBackups();
   std::string why;
   if (!RunUntilTrue(kEqualNanos, [&] { return AllEqual(&why); })) {
     return checks_.Fail(
@@ -432,6 +440,15 @@ void World::AwaitApplications() {
   });
   if (!ended) checks_.Fail(absl::StrCat("P21 ", what, DescribeMap()));
   applications_->CloseWatches();
+}
+
+void World::AwaitBackups() {
+  std::string what;
+  const bool ended = RunUntilTrue(kEndingNanos, [&] {
+    what = backups_->Unfinished();
+    return what.empty();
+  });
+  if (!ended) checks_.Fail(absl::StrCat("P27 ", what, DescribeMap()));
 }
 
 bool World::AllLed() {
@@ -582,6 +599,13 @@ void World::Finish() {
   if (!result_.failure.empty()) result_.last = journal_.Last();
 }
 
-Result Simulate(const Options& options) { return World(options).Run(); }
+Result Simulate(const Options& options) {
+  World world(options);
+  Result result = world.Run();
+  if (result.failure.empty() && world.profile().has(Fault::kNewCluster)) {
+    RestoreIntoNewCluster(&world, options, &result);
+  }
+  return result;
+}
 
 }  // namespace kv739::world

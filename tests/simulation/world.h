@@ -33,6 +33,7 @@
 namespace kv739::world {
 
 class Applications;
+class Backups;
 class SimClient;
 class SimNet;
 class SimServer;
@@ -84,6 +85,15 @@ struct Result {
   uint64_t watched = 0;  // events
   uint64_t resumed = 0;  // watches
   uint64_t gone = 0;
+  // Of backups.
+  uint64_t full_backups = 0;  // by `create`
+  uint64_t incremental_backups = 0;
+  uint64_t points = 0;
+  uint64_t pruned_points = 0;
+  uint64_t restores = 0;  // in this cluster
+  uint64_t abandoned = 0;
+  uint64_t new_clusters = 0;
+  uint64_t program_crashes = 0;
 };
 
 class World {
@@ -103,6 +113,8 @@ class World {
   SlotChecks& slots() { return slots_; }
   // Null in a world without them.
   Applications* applications() { return applications_.get(); }
+  Backups* backups() { return backups_.get(); }
+  World* earlier() const { return options_.earlier; }
   const Profile& profile() const { return profile_; }
   sim::SimRandom& random() { return random_; }
   SimNet& net() { return *net_; }
@@ -155,6 +167,7 @@ class World {
   // Fails the run unless every operation ends in time; see world_endings.h.
   void AwaitEndings();
   void AwaitApplications();
+  void AwaitBackups();
   bool AllEqual(std::string* why);
   void CheckHistories();
   void Finish();
@@ -176,6 +189,7 @@ class World {
   std::vector<std::unique_ptr<SimClient>> clients_;
   std::unique_ptr<FaultMaker> faults_;
   std::unique_ptr<Applications> applications_;
+  std::unique_ptr<Backups> backups_;
 };
 
 // One run of one world.

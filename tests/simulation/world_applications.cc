@@ -36,7 +36,9 @@ kv::Request RequestFor(kv::Step step) {
 Applications::Applications(World* world, uint64_t seed)
     : world_(world),
       random_(seed),
-      keys_(ApplicationKeys(random_.Between(3, 12), seed % 1000)),
+      keys_(world->earlier() != nullptr
+                ? world->earlier()->applications()->keys()
+                : ApplicationKeys(random_.Between(3, 12), seed % 1000)),
       think_ms_(random_.Between(40, 250)),
       model_(world, keys_),
       strikes_(world, random_.Next()) {}

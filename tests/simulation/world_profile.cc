@@ -77,6 +77,12 @@ constexpr std::array<Kind, kFaults> kKinds = {{
     {"strikes", 70, 2'000},
     {"shuttle", 60, 200},
     {"years", 40, 3'000},
+    {"backups", 40, 0},
+    {"program-faults", 80, 0},
+    {"storage-faults", 60, 0},
+    {"hidden-keys", 20, 0},
+    {"restores", 60, 0},
+    {"new-cluster", 50, 0},
 }};
 // Those from here on are drawn by themselves, so that worlds without them stay
 // what they were.
@@ -87,6 +93,10 @@ constexpr uint64_t kLateStream = 0x5107e5;
 constexpr uint64_t kGrowthStream = 0x960bb;
 constexpr uint64_t kApplicationStream = 0xa991;
 constexpr auto kApplicationKinds = static_cast<size_t>(Fault::kApplications);
+constexpr uint64_t kBackupStream = 0xbac0;
+constexpr std::initializer_list<Fault> kBackupKinds = {
+    Fault::kBackups,    Fault::kProgramFaults, Fault::kStorageFaults,
+    Fault::kHiddenKeys, Fault::kRestores,      Fault::kNewCluster};
 
 void Drop(std::initializer_list<Fault> faults, Profile* p) {
   for (Fault fault : faults) p->faults.reset(static_cast<size_t>(fault));
@@ -128,6 +138,9 @@ void Reconcile(const Options& options, Profile* p) {
   needs(Fault::kElections, Fault::kGrowth);
   needs(Fault::kHeavyWrites, Fault::kMoves);
   needs(Fault::kShuttle, Fault::kMoves);
+  for (const Fault kind : kBackupKinds) {
+    if (requested(kind)) p->faults.set(static_cast<size_t>(Fault::kBackups));
+  }
   for (size_t i = kApplicationKinds + 1; i < kFaults; ++i) {
     if (options.with[i]) p->faults.set(kApplicationKinds);
   }
@@ -168,6 +181,27 @@ void DrawApplications(sim::SimRandom* random, Profile* p) {
   if (p->has(Fault::kDelay)) p->feed_keep_ms += 10 * uint64_t{p->delay_us};
   if (random->Chance(1, 6)) p->feed_keep_bytes = random->Between(1'000, 10'000);
   if (random->Chance(1, 2)) p->feed_memory_bytes = random->Between(1, 4'000);
+}
+
+void DrawBackups(const Options& options, sim::SimRandom* random, Profile* p) {
+  if (!p->has(Fault::kBackups) || p->old_server >= 0) {
+    return Drop(kBackupKinds, p);
+  }
+  // All rounds of a cut must fit into the longest pause.
+  if (p->delay_us > 8'000) {
+    p->delay_us /= 4;
+    p->jitter_us /= 4;
+  }
+  p->value_bytes = std::min(p->value_bytes, 200u);
+  if (random->Chance(1, 3)) {
+    p->feed_backup_bytes = random->Between(4'000, 60'000);
+    p->feed_keep_bytes = std::min(p->feed_keep_bytes, p->feed_backup_bytes);
+  }
+  if (options.earlier == nullptr) return;
+  // The restored keys are in no history, so only the applications run.
+  p->workers = p->keys = p->append_keys = 0;
+  p->clients = std::max(p->clients, 2);
+  p->await_restore = random->Chance(1, 2);
 }
 
 void DrawSmallDisks(sim::SimRandom* random, Profile* p) {
@@ -216,6 +250,10 @@ std::string Profile::Describe() const {
     absl::StrAppend(&text, " feed of ", feed_keep_ms, " ms and ",
                     feed_keep_bytes, " bytes,");
   }
+  if (feed_backup_bytes != Profile().feed_backup_bytes) {
+    absl::StrAppend(&text, " ", feed_backup_bytes, " bytes kept for backups,");
+  }
+  if (await_restore) absl::StrAppend(&text, " awaits a restore,");
   if (quiesce_after_ticks > 0) {
     absl::StrAppend(&text, " quiet after ", quiesce_after_ticks, ",");
   }
@@ -237,8 +275,10 @@ Profile DrawProfile(const Options& options) {
   sim::SimRandom growth(sim::SimRandom(options.seed + kGrowthStream).Next());
   sim::SimRandom applications(
       sim::SimRandom(options.seed + kApplicationStream).Next());
+  sim::SimRandom backups(sim::SimRandom(options.seed + kBackupStream).Next());
   for (size_t i = 0; i < kFaults; ++i) {
-    sim::SimRandom& source = i >= kApplicationKinds ? applications
+    sim::SimRandom& source = i >= static_cast<size_t>(Fault::kBackups) ? backups
+                             : i >= kApplicationKinds ? applications
                              : i >= static_cast<size_t>(Fault::kGrowth) ? growth
                              : i < kLateKinds                           ? random
                                                                         : late;
@@ -347,6 +387,7 @@ Profile DrawProfile(const Options& options) {
   // Pages would show the key that is lost and found.
   if (p.has(Fault::kPoorMajority)) p.scans = false;
   DrawApplications(&applications, &p);
+  DrawBackups(options, &backups, &p);
   return p;
 }
 

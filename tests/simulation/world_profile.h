@@ -13,6 +13,8 @@
 
 namespace kv739::world {
 
+class World;
+
 enum class Fault : uint8_t {
   // network
   kLoss,         // of single messages
@@ -82,6 +84,13 @@ enum class Fault : uint8_t {
   kStrikes,   // a leader fails at an entry of these features
   kShuttle,   // slots of busy keys go back and forth
   kYears,     // dates jump by years
+  // backups, see world_backups.h
+  kBackups,        // all kinds below need it
+  kProgramFaults,  // backups and restores crash, stall or are stopped
+  kStorageFaults,  // of the backup's storage
+  kHiddenKeys,     // one server's store skips some keys
+  kRestores,       // into the same cluster
+  kNewCluster,     // a restore into a second world
   kCount,
 };
 inline constexpr size_t kFaults = static_cast<size_t>(Fault::kCount);
@@ -139,6 +148,8 @@ struct Profile {
   uint64_t feed_keep_ms = 600'000;
   uint64_t feed_keep_bytes = 256 << 20;
   uint64_t feed_memory_bytes = 8 << 20;
+  uint64_t feed_backup_bytes = uint64_t{8} << 30;
+  bool await_restore = false;
 
   bool has(Fault fault) const { return faults[static_cast<size_t>(fault)]; }
   // Groups are formed or closed, so the planner has short waits.
@@ -155,6 +166,7 @@ struct Options {
   std::bitset<kFaults> with;     // kinds that it has in any case
   std::bitset<kFaults> without;  // kinds that are left out
   int clients = 0;               // at most; 0: as drawn
+  World* earlier = nullptr;      // see world_new_cluster.h
 };
 
 Profile DrawProfile(const Options& options);

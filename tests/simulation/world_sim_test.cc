@@ -170,6 +170,46 @@ TEST_F(ApplicationTest, GroupsAreFormed) {
   EXPECT_GT(RunWith({Fault::kGrowth}, 6).joins, 0u);
 }
 
+// The real code of backup and restore, checked against the model.
+class BackupWorldTest : public WorldTest {
+ protected:
+  static Result RunWith(std::initializer_list<Fault> faults, uint64_t seed) {
+    Options options;
+    options.seed = seed;
+    options.seconds = 20;
+    options.clients = 1;
+    options.without.set();
+    for (const Fault fault :
+         {Fault::kTransactions, Fault::kExpiry, Fault::kBackups}) {
+      options.with.set(static_cast<size_t>(fault));
+    }
+    for (const Fault fault : faults)
+      options.with.set(static_cast<size_t>(fault));
+    Result result = Run(options);
+    EXPECT_GT(result.points, 1u);
+    EXPECT_GT(result.decisions, 0u);
+    return result;
+  }
+};
+
+TEST_F(BackupWorldTest, SlotsMoveWhileAStoreHidesKeys) {
+  const Result result = RunWith({Fault::kShuttle, Fault::kHiddenKeys}, 1);
+  EXPECT_GT(result.moves_taken, 0u);
+}
+
+TEST_F(BackupWorldTest, TheProgramAndItsStorageFail) {
+  const Result result = RunWith(
+      {Fault::kProgramFaults, Fault::kStorageFaults, Fault::kRestores}, 2);
+  EXPECT_GT(result.program_crashes, 0u);
+  EXPECT_GT(result.restores, 0u);
+}
+
+TEST_F(BackupWorldTest, ANewClusterIsRestoredTheSameWayTwice) {
+  const Result result = RunWith({Fault::kNewCluster}, 9);
+  EXPECT_EQ(result.new_clusters, 1u);
+  EXPECT_EQ(result.digest, RunWith({Fault::kNewCluster}, 9).digest);
+}
+
 // Each of these worlds also checks that all its operations end.
 class EndingTest : public WorldTest {
  protected:

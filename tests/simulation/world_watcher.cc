@@ -204,9 +204,11 @@ bool SimWatcher::SendToDeposedLeader(const kv::Watcher::Call& call) {
     SubmitDirectly(server.get(), call.request,
                    [this, call, life = life_](kv::Result result) {
                      if (life != life_ || !result.ok()) return;
-                     After(0, [this, call, result = std::move(result)] {
-                       OnResult(call, result);
-                     });
+                     // Time must pass, since the watcher may ask again at once.
+                     After(kMillisecond,
+                           [this, call, result = std::move(result)] {
+                             OnResult(call, result);
+                           });
                    });
     After(500 * kMillisecond, [this, call] { SendThroughClient(call); });
     return true;

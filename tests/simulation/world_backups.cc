@@ -1,0 +1,231 @@
+#include "tests/simulation/world_backups.h"
+
+#include <iterator>
+#include <utility>
+
+#include "absl/strings/str_cat.h"
+#include "tests/simulation/sim_clients.h"
+#include "tests/simulation/world.h"
+
+namespace kv739::world {
+namespace {
+
+constexpr char kBackupName[] = "nightly";
+// These keys change so seldom that no later event covers up one that is lost.
+constexpr absl::string_view kColdPrefix = "filler/cold/";
+constexpr uint64_t kColdKeys = 40;
+
+std::string DrawPrefix(const World& world, sim::SimRandom* random) {
+  if (world.earlier() != nullptr) return world.earlier()->backups()->prefix();
+  if (world.profile().has(Fault::kHiddenKeys) || random->Chance(2, 3)) {
+    return "";
+  }
+  return std::string(random->Chance(1, 3) ? kTaggedPrefix : kApplicationPrefix);
+}
+
+std::optional<backup::EncryptionKey> DrawEncryptionKey(const World& world,
+                                                       sim::SimRandom* random) {
+  if (world.earlier() != nullptr) return world.earlier()->backups()->key();
+  if (random->Chance(3, 4)) return std::nullopt;
+  return backup::EncryptionKey{std::string(32, 'k')};
+}
+
+}  // namespace
+
+backup::MergeLimits DrawMergeLimits(sim::SimRandom* random) {
+  if (random->Chance(1, 2)) return {};
+  return {random->Between(1, 4'000),
+          static_cast<uint32_t>(random->Between(2, 6))};
+}
+
+Backups::Backups(World* world, uint64_t seed)
+    : world_(world),
+      random_(seed),
+      prefix_(DrawPrefix(*world, &random_)),
+      key_(DrawEncryptionKey(*world, &random_)),
+      checks_(world, &files_, key_),
+      program_(world, "backup", random_.Next(),
+               [this](kv::Request request, uint64_t timeout,
+                      SimProgram::Done done) {
+                 cuts_.Send(std::move(request), timeout, std::move(done));
+               }),
+      storage_(world, &program_, &files_, random_.Next(),
+               [this](const std::string& name) {
+                 checks_.OnFileChanged(name, program_.WallMillis() - kept_ms_);
+               }),
+      cuts_(world, &program_, &checks_, random_.Next()),
+      restores_(world, this, random_.Next()),
+      usual_(random_.Chance(1, 2) ? Command::kFollow
+                                  : static_cast<Command>(random_.Below(2))) {}
+
+void Backups::Fail(const std::string& what) { world_->checks().Fail(what); }
+
+// ---- its course ----
+
+void Backups::Start() {
+  const Profile& p = world_->profile();
+  if (world_->earlier() != nullptr) {
+    files_ = world_->earlier()->backups()->files();
+  } else {
+    WriteColdKey();
+    if (p.has(Fault::kHiddenKeys)) HideKeys();
+  }
+  program_.clock().SetWallOffset(static_cast<int64_t>(random_.Below(4'000)) -
+                                 2'000);
+  if (p.has(Fault::kProgramFaults)) program_.MakeFaults();
+  if (p.has(Fault::kStorageFaults)) storage_.MakeFaults();
+  cuts_.CheckFeeds();
+  restores_.Start();
+  RunLater();
+}
+
+void Backups::RunLater() {
+  const uint64_t most_ms = stopping_              ? 300
+                           : random_.Chance(1, 8) ? 15'000
+                                                  : 3'000;
+  world_->queue().Add(world_->now() + random_.Below(most_ms) * kMillisecond,
+                      [this] { Run(); });
+}
+
+backup::BackupOptions Backups::DrawOptions() {
+  backup::BackupOptions options;
+  options.name = kBackupName;
+  options.holder = "the simulator";
+  options.prefix = prefix_;
+  options.keep_feed = command_ == Command::kKeepFeed;
+  if (random_.Chance(1, 4)) {
+    options.bytes_per_second = random_.Between(2'000, 20'000);
+  }
+  if (!world_->calm() && random_.Chance(1, 3)) options.patience_ms = 5'000;
+  options.point_every_ms = random_.Between(200, 3'000);
+  options.verify_every_ms = random_.Between(2'000, 20'000);
+  options.base_every_ms = random_.Between(5'000, 40'000);
+  if (command_ == Command::kFollow && random_.Chance(2, 3)) {
+    options.keep_ms = random_.Between(1, 15'000);
+  }
+  options.file_bytes = random_.Between(300, 10'000);
+  options.page_keys = static_cast<uint32_t>(random_.Between(1, 12));
+  options.merge = DrawMergeLimits(&random_);
+  return options;
+}
+
+void Backups::Run() {
+  // Until the end, idle clusters have nothing new to save.
+  if (restores_.inheriting() || (stopping_ && !points_before_end_)) {
+    return RunLater();
+  }
+  began_after_end_ = points_before_end_.has_value();
+  command_ = began_after_end_ || random_.Chance(5, 6)
+                 ? usual_
+                 : static_cast<Command>(random_.Below(4));
+  const backup::BackupOptions options = DrawOptions();
+  kept_ms_ = options.keep_ms;
+  program_.Start([this, options] { return Execute(options); },
+                 [this](const SimProgram::Ending& ending) { OnEnded(ending); });
+  world_->journal().Note("backup command", static_cast<uint64_t>(command_));
+  if (command_ != Command::kFollow || usual_ == Command::kFollow) return;
+  world_->queue().Add(world_->now() + 5 * kSecond, [this] {
+    if (command_ == Command::kFollow) program_.RequestStop();
+  });
+}
+
+absl::Status Backups::Execute(const backup::BackupOptions& options) {
+  if (command_ == Command::kForget) {
+    return backup::ForgetBackup(&program_, options.name, options.patience_ms);
+  }
+  backup::MemoryStorage scratch;
+  backup::Repository repository(&storage_, key_);
+  if (command_ == Command::kFollow) {
+    return backup::FollowBackup(&program_, &repository, &scratch, options);
+  }
+  const absl::StatusOr<backup::BackupResult> result =
+      backup::CreateBackup(&program_, &repository, &scratch, options);
+  if (result.ok()) {
+    checks_.OnSuccess(result->point.manifest, result->keys);
+    ++(result->incremental ? world_->result().incremental_backups
+                           : world_->result().full_backups);
+  }
+  return result.status();
+}
+
+bool Backups::IsExcused(const absl::Status& status) const {
+  const Profile& p = world_->profile();
+  if (command_ == Command::kForget && absl::IsNotFound(status)) return true;
+  if (began_after_end_) return false;
+  // DATA_LOSS: it has lost several chains in a row.
+  return absl::IsUnavailable(status) || absl::IsDataLoss(status) ||
+         (absl::IsResourceExhausted(status) && p.has(Fault::kStorageFaults));
+}
+
+void Backups::OnEnded(const SimProgram::Ending& ending) {
+  const absl::Status& status = ending.status;
+  if (!ending.crashed && !status.ok()) {
+    last_failure_ = status.ToString();
+    if (!(ending.stopped && absl::IsCancelled(status)) && !IsExcused(status)) {
+      return Fail(absl::StrCat("P27 a backup fails: ", last_failure_));
+    }
+  }
+  if (points_before_end_ && checks_.points_made() > *points_before_end_) {
+    // Groups that keep events never come to rest.
+    ended_ = began_after_end_ && command_ == Command::kForget;
+    usual_ = Command::kForget;
+  }
+  if (!ended_) RunLater();
+}
+
+std::string Backups::Unfinished() {
+  if (restores_.busy()) return "a restore does not end";
+  if (!points_before_end_) {
+    points_before_end_ = checks_.points_made();
+    restores_.CheckVersions();
+  }
+  if (ended_) return "";
+  if (checks_.points_made() == *points_before_end_) {
+    return absl::StrCat(
+        "there is no new restore point: ",
+        program_.running() ? program_.last_warning() : last_failure_);
+  }
+  if (command_ == Command::kFollow) program_.RequestStop();
+  return "a backup does not end";
+}
+
+// ---- keys ----
+
+void Backups::WriteColdKey() {
+  if (stopping_) return;
+  const bool fills = cold_writes_ < kColdKeys;
+  kv::Request request;
+  request.key =
+      absl::StrCat(kColdPrefix, fills ? cold_writes_ : random_.Below(kColdKeys));
+  request.action =
+      !fills && random_.Chance(1, 4) ? kv::Action::kDelete : kv::Action::kPut;
+  if (request.action == kv::Action::kPut) {
+    request.value = absl::StrCat("cold ", cold_writes_);
+  }
+  const uint64_t pause = fills ? 0 : random_.Below(300) * kMillisecond;
+  world_->clients().back()->Execute(
+      std::move(request), nullptr, [this, pause](const kv::Result& result) {
+        cold_writes_ += result.ok() ? 1 : 0;
+        world_->queue().Add(world_->now() + pause, [this] { WriteColdKey(); });
+      });
+}
+
+void Backups::HideKeys() {
+  const auto& servers = world_->servers();
+  SimServer* const server = servers[random_.Below(servers.size())].get();
+  const bool hides = server->running() && world_->CanLoseDisk(*server);
+  if (hides) {
+    world_->journal().Note("hides keys", server->index());
+    server->HideKeys(absl::StrCat(kColdPrefix, random_.Between(1, 3)));
+  }
+  const uint64_t ms = random_.Between(500, hides ? 8'000 : 1'000);
+  world_->queue().Add(world_->now() + ms * kMillisecond, [this, server] {
+    server->HideKeys("");
+    // What it has handed on is repaired before another server begins.
+    world_->queue().Add(world_->now() + kSecond, [this] {
+      if (!world_->calm()) HideKeys();
+    });
+  });
+}
+
+}  // namespace kv739::world

@@ -1,0 +1,42 @@
+// Carries the backup program's requests, and aims faults at its cuts.
+//
+//   P26 no pause outlasts its bound, and no feed outgrows its bound
+#ifndef KV739_TESTS_SIMULATION_WORLD_CUTS_H_
+#define KV739_TESTS_SIMULATION_WORLD_CUTS_H_
+
+#include <cstdint>
+
+#include "kv/request/backup.h"
+#include "tests/simulation/sim_backup_checks.h"
+#include "tests/simulation/sim_program.h"
+#include "tests/support/sim_random.h"
+
+namespace kv739::world {
+
+class Cuts {
+ public:
+  Cuts(World* world, SimProgram* program, BackupChecks* checks, uint64_t seed)
+      : world_(world), program_(*program), checks_(*checks), random_(seed) {}
+
+  void Send(kv::Request request, uint64_t timeout, SimProgram::Done done);
+  // Repeats itself.
+  void CheckFeeds();
+
+ private:
+  void Strike(raft::GroupId group);
+  void Depose(SimServer* leader);
+  void SendRound(kv::Request request, const kv::CutRound& round,
+                 uint64_t timeout, const SimProgram::Done& done);
+  SimServer* DeposedLeaderOf(raft::GroupId group);
+  void CheckPauseEnds(raft::GroupId group);
+
+  World* const world_;
+  SimProgram& program_;
+  BackupChecks& checks_;
+  sim::SimRandom random_;
+  uint64_t held_until_ = 0;  // rounds leave no earlier
+};
+
+}  // namespace kv739::world
+
+#endif  // KV739_TESTS_SIMULATION_WORLD_CUTS_H_

@@ -1,0 +1,52 @@
+#include "tests/simulation/world_new_cluster.h"
+
+#include <algorithm>
+
+#include "absl/strings/str_cat.h"
+#include "tests/simulation/sim_clients.h"
+
+namespace kv739::world {
+namespace {
+
+bool HasOtherShape(const Profile& a, const Profile& b) {
+  const auto groups = [](const Profile& p) {
+    return std::max(p.servers / 5, 1) * p.groups_per_five;
+  };
+  return groups(a) != groups(b) || a.hash_tags != b.hash_tags;
+}
+
+}  // namespace
+
+void RestoreIntoNewCluster(World* earlier, Options options, Result* result) {
+  options.earlier = earlier;
+  options.seconds = std::min(options.seconds, 20u);
+  options.with.set(static_cast<size_t>(Fault::kBackups));
+  sim::SimRandom random(~options.seed);
+  Profile profile;
+  do {
+    options.seed = random.Next();
+    profile = DrawProfile(options);
+  } while (!profile.has(Fault::kBackups) ||
+           !HasOtherShape(profile, earlier->profile()));
+
+  World world(options);
+  world.journal().Note("new cluster");
+  // The first client is a new process, and runs the restore.
+  for (size_t n = 1;
+       n < std::min(world.clients().size(), earlier->clients().size() + 1);
+       ++n) {
+    world.clients()[n]->TakeOver(earlier->clients()[n - 1].get());
+  }
+  const Result later = world.Run();
+  result->digest ^= later.digest;
+  result->events += later.events;
+  result->program_crashes += later.program_crashes;
+  ++result->new_clusters;
+  if (later.failure.empty()) return;
+  result->failure = absl::StrCat(later.failure, " (in the new cluster)");
+  result->last = later.last;
+  result->nanos = later.nanos;
+  absl::StrAppend(&result->profile, "; then ", later.profile);
+}
+
+}  // namespace kv739::world
