@@ -99,9 +99,15 @@ absl::StatusOr<kv::Version> RestoreTarget::Close() {
     if (absl::IsFailedPrecondition(status)) restore_.id = 0;
     if (!status.ok()) return status;
   }
-  return cluster_.AskAll([this](raft::GroupId) {
+  const auto closing = [this](raft::GroupId) {
     return kv::RaiseFloor{0, facts_.map_epoch};
-  });
+  };
+  absl::Status status = cluster_.AskAll(closing).status();
+  // Writes that were proposed until then may have higher versions. A cut waits
+  // for those across groups, and a second entry follows the others.
+  if (status.ok()) status = CutMaker(&cluster_).Make(std::nullopt).status();
+  if (!status.ok()) return status;
+  return cluster_.AskAll(closing);
 }
 
 absl::Status RestoreTarget::Note(kv::Version floor, uint32_t next_slot) {

@@ -86,10 +86,7 @@ void Replica::Request(Operation operation, Turn& turn) {
     Refuse(operation, kv::Code::kUnavailable, snapshots_->fault(), turn);
     return;
   }
-  if (operation.map_epoch < map_floor_) [[unlikely]] {
-    return Refuse(operation, kv::Code::kUnavailable,
-                  "this server has not yet learned of a restore", turn);
-  }
+  if (RefuseIfOutdated(operation, turn)) return;
   if (KV739_PLANTED(R1_scan_not_confirmed) && operation.IsScan()) {
     operation.stale = true;
   }
@@ -126,6 +123,24 @@ void Replica::Request(Operation operation, Turn& turn) {
     if (task->HoldWrite(&operation)) return;
   }
   Admit(std::move(operation));
+}
+
+bool Replica::RefuseIfOutdated(Operation& operation, Turn& turn) const {
+  if (operation.map_epoch >= map_floor_) [[likely]] {
+    return false;
+  }
+  Refuse(operation, kv::Code::kUnavailable,
+         "the server had not yet learned of a restore when the request came",
+         turn);
+  return true;
+}
+
+void Replica::RefuseOutdated(std::vector<Operation>* operations,
+                             Turn& turn) const {
+  if (map_floor_ == 0) return;
+  std::erase_if(*operations, [&](Operation& operation) {
+    return RefuseIfOutdated(operation, turn);
+  });
 }
 
 ReplicaTask& Replica::TaskFor(const Operation& request) {
@@ -519,6 +534,8 @@ void Replica::ProposeRequested(Turn& turn) {
                   [&](Operation& write) { return turn.RefuseIfLate(write); });
     if (writes.empty()) return;
   }
+  RefuseOutdated(&writes, turn);
+  if (writes.empty()) return;
   timed_writes_wait_ = timed_writes_wait_ && !requested_writes_.empty();
   const kv::Millis now = timed ? Now(clock_->MonotonicNanos()) : 0;
   if (timed && NeedsTick(writes.front(), now)) {
@@ -674,8 +691,10 @@ void Replica::ConfirmReads(Turn& turn) {
 
 void Replica::ReleaseReads(Turn& turn) {
   if (readable_.empty()) return;
-  ReadyReads& ready = turn.reads.emplace_back(
-      ReadyReads{machine_, readable_.Take(turn.keys_each)});
+  std::vector<Operation> reads = readable_.Take(turn.keys_each);
+  RefuseOutdated(&reads, turn);
+  ReadyReads& ready =
+      turn.reads.emplace_back(ReadyReads{machine_, std::move(reads)});
   if (machine_->clock().has_expiries) {
     ready.now = Now(turn.now_nanos);
     ready.slots = machine_->slots();

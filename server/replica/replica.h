@@ -215,6 +215,10 @@ class Replica {
   void RefuseReads(const std::string& why, Turn& turn);
   void RefuseAll(std::vector<Operation> operations, const std::string& why,
                  Turn& turn);
+  // Of requests that were checked by a map from before a restore closed or
+  // opened its keys. That may happen while they wait.
+  bool RefuseIfOutdated(Operation& operation, Turn& turn) const;
+  void RefuseOutdated(std::vector<Operation>* operations, Turn& turn) const;
   void RequestRead(Operation&& read, Turn& turn);
   // Tells the node of a map that the directory has got, and notes the oldest
   // map that the state allows.

@@ -101,6 +101,12 @@ void TaskContext::Defer(kv::Result result, Done done) {
 }
 
 void TaskContext::Answer(Operation& request, kv::Result result) {
+  const bool has_read_keys =
+      result.ok() && !request.IsWrite() && !request.IsForGroup();
+  if (has_read_keys &&
+      replica_.RefuseIfOutdated(request, replica_.loop_->turn())) {
+    return;
+  }
   result.group = group();
   result.map_epoch = replica_.maps_->epoch();
   replica_.loop_->turn().Answer(request, std::move(result));

@@ -361,6 +361,7 @@ void TransactionCoordinator::Decide(const RunPointer& run) {
   entry.sequence = request.sequence;
   entry.floor = request.floor;
   entry.session_caller = request.session_caller;
+  entry.map_epoch = request.map_epoch;
   entry.sets_expiry = request.sets_expiry;
   entry.weight = static_cast<uint32_t>(decide.own.size());
   if (KV739_PLANTED(X3_forgotten_while_proposed)) attempts_.erase(run->id);
