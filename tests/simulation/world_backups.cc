@@ -44,11 +44,11 @@ Backups::Backups(World* world, uint64_t seed)
       prefix_(DrawPrefix(*world, &random_)),
       key_(DrawEncryptionKey(*world, &random_)),
       checks_(world, &files_, key_),
-      program_(world, "backup", random_.Next(),
-               [this](kv::Request request, uint64_t timeout,
-                      SimProgram::Done done) {
-                 cuts_.Send(std::move(request), timeout, std::move(done));
-               }),
+      program_(
+          world, "backup", random_.Next(),
+          [this](kv::Request request, uint64_t timeout, SimProgram::Done done) {
+            cuts_.Send(std::move(request), timeout, std::move(done));
+          }),
       storage_(world, &program_, &files_, random_.Next(),
                [this](const std::string& name) {
                  checks_.OnFileChanged(name, program_.WallMillis() - kept_ms_);
@@ -195,8 +195,8 @@ void Backups::WriteColdKey() {
   if (stopping_) return;
   const bool fills = cold_writes_ < kColdKeys;
   kv::Request request;
-  request.key =
-      absl::StrCat(kColdPrefix, fills ? cold_writes_ : random_.Below(kColdKeys));
+  request.key = absl::StrCat(kColdPrefix,
+                             fills ? cold_writes_ : random_.Below(kColdKeys));
   request.action =
       !fills && random_.Chance(1, 4) ? kv::Action::kDelete : kv::Action::kPut;
   if (request.action == kv::Action::kPut) {

@@ -49,11 +49,11 @@ Restores::Restores(World* world, Backups* backups, uint64_t seed)
     : world_(world),
       backups_(*backups),
       random_(seed),
-      program_(world, "restore", random_.Next(),
-               [this](kv::Request request, uint64_t timeout,
-                      SimProgram::Done done) {
-                 Send(std::move(request), timeout, std::move(done));
-               }),
+      program_(
+          world, "restore", random_.Next(),
+          [this](kv::Request request, uint64_t timeout, SimProgram::Done done) {
+            Send(std::move(request), timeout, std::move(done));
+          }),
       storage_(world, &program_, &files_, random_.Next(),
                [this](const std::string& name) {
                  Fail(absl::StrCat("P24 a restore changes ", name));
@@ -82,7 +82,7 @@ void Restores::Start() {
 }
 
 void Restores::ActLater() {
-  const uint64_t most_ms = inheriting_ ? 5'000 : busy() ? 1'500 : 10'000;
+  const uint64_t most_ms = !busy() ? 6'000 : world_->now() == 0 ? 5'000 : 1'000;
   world_->queue().Add(world_->now() + random_.Below(most_ms) * kMillisecond,
                       [this] { Act(); });
 }
@@ -129,8 +129,8 @@ void Restores::PlanInheritance() {
   if (world_->profile().await_restore) closures_.emplace_back();
   if (random_.Chance(1, 2)) return;
   for (const auto& server : world_->servers()) {
-    server->clock().SetWallOffset(
-        -static_cast<int64_t>(random_.Below(50'000)) * kHourMs);
+    server->clock().SetWallOffset(-static_cast<int64_t>(random_.Below(50'000)) *
+                                  kHourMs);
   }
 }
 
@@ -157,6 +157,10 @@ void Restores::PlanInPlace() {
 
 void Restores::RunRestore() {
   job_->opened = false;
+  if (world_->profile().has(Fault::kProgramFaults) && !world_->calm() &&
+      random_.Chance(1, 2)) {
+    program_.CrashAfter(random_.Between(1, 200));
+  }
   program_.Start(
       [this, options = job_->options] {
         backup::MemoryStorage scratch;
@@ -283,9 +287,9 @@ void Restores::OnCommitted(const LogFollower& log, const kv::Command& command,
   const kv::RestoreState before =
       std::exchange(state_, log.machine().directory()->restore);
   if (!before.running || state_.running) return;
-  OnOpened(*before.running,
-           std::get<kv::ChangeRestore>(*kv::DecodeDirectoryChange(command.value))
-                   .step == kv::ChangeRestore::Step::kFinish);
+  OnOpened(*before.running, std::get<kv::ChangeRestore>(
+                                *kv::DecodeDirectoryChange(command.value))
+                                    .step == kv::ChangeRestore::Step::kFinish);
 }
 
 void Restores::OnOpened(const kv::Restore& restore, bool finished) {
