@@ -56,8 +56,8 @@ void Cuts::Strike(raft::GroupId group) {
   if (p.has(Fault::kProgramFaults) && random_.Chance(1, 60)) {
     return program_.CrashAfter(random_.Between(1, 4));
   }
-  if (p.has(Fault::kProgramFaults) && random_.Chance(1, 30)) {
-    return program_.Stall(random_.Between(10, 400) * kMillisecond);
+  if (p.has(Fault::kProgramFaults) && random_.Chance(1, 10)) {
+    return program_.Stall(random_.Between(10, 600) * kMillisecond);
   }
   SimServer* const leader = world_->LeaderOf(group);
   if (p.has(Fault::kStrikes) && leader != nullptr && random_.Chance(1, 20)) {

@@ -123,8 +123,10 @@ absl::StatusOr<FileRef> Repository::Write(const FileName& name,
         "cannot write backup file ", written.name, " with ", file.size(),
         " bytes: its directory is not a chain's, or it is too large"));
   }
-  if (absl::Status status = storage_.Put(written.name, file);
-      !status.ok() && !KV739_PLANTED(B2_manifest_before_files)) {
+  if (absl::Status status = storage_.Put(written.name, file); !status.ok()) {
+    if (KV739_PLANTED(B2_manifest_before_files) && !name.IsManifest()) {
+      return written;
+    }
     return status;
   }
   if (!read_back) return written;
