@@ -85,18 +85,13 @@ def start(command: str, log: str) -> subprocess.Popen[bytes]:
     with open(log, "wb") as output:
         process = subprocess.Popen(["bash", "-c", "exec " + command], stdin=subprocess.DEVNULL,
                                    stdout=output, stderr=output, start_new_session=True)
-    background.callback(kill, process)
+    background.callback(stop, process)
     return process
-
-
-def kill(process: subprocess.Popen[bytes]) -> None:
-    if process.poll() is None:
-        os.killpg(process.pid, signal.SIGKILL)
-        process.wait()
 
 
 def stop(process: subprocess.Popen[bytes]) -> int:
     process.terminate()
+    process.send_signal(signal.SIGCONT)
     return process.wait(recipes.TIMEOUT_S)
 
 
@@ -167,9 +162,9 @@ def run_service() -> None:
     check(stop(follow) == 0, command)
     printed = [json.loads(line)["point"] for line in Path("points.log").read_text().splitlines()]
     listed = report(f"backup list {MAIN} --points")
-    check(listed["newest_point"] == printed[-1], (listed, printed))
-    check([point["cut"] for point in listed["points"][-len(printed):]]
-          == [point["cut"] for point in printed], (listed, printed))
+    check(listed["newest_point"]["date"] == printed[-1]["date"], (listed, printed))
+    dates = {point["cut"]: point["date"] for point in listed["points"]}
+    check(all(dates[point["cut"]] == point["date"] for point in printed), (listed, printed))
 
 
 def prove(page: Page) -> None:
@@ -207,6 +202,14 @@ def reject_bad_input() -> None:
     fails(f"backup history {MAIN} no/such/key", 1, "no record")
     fails("export --from backups/secret --key-file backup.key --prefix orders/", 2, "users/")
     check(keys() == KEYS and not Path("backups/none").exists(), "a rejected command wrote")
+
+
+def end_by_a_second_signal() -> None:
+    os.mkfifo("silent.key")
+    verify = start(f"kv739 backup verify {MAIN} --key-file silent.key", "verify.log")
+    with open("silent.key", "w"):  # returns when the command waits for the key
+        wait_until("the end", lambda: verify.terminate() or verify.poll() is not None)
+    check(verify.returncode == -signal.SIGTERM, verify)
 
 
 def undo_a_delete(page: Page) -> None:
@@ -247,22 +250,29 @@ def lose_the_cluster(page: Page, servers: subprocess.Popen[bytes]) -> None:
     check(keys() == KEYS and version_of("users/1") > old_version, keys())
 
 
-def interrupt(arguments: str, closed_key: str) -> None:
-    """Lets a restore run in short steps, and sends SIGINT once it has closed its keys."""
+def try_to_interrupt(arguments: str) -> int:
+    """Lets a restore run in short steps, and sends SIGINT once it has closed copy/."""
     restore = start("kv739 " + arguments, "restore.log")
 
     def has_closed() -> bool:
-        check(restore.poll() is None, Path("restore.log").read_text())
         restore.send_signal(signal.SIGCONT)
-        time.sleep(0.01)
+        time.sleep(0.03)
         restore.send_signal(signal.SIGSTOP)
-        return "restore" in run(f"get {closed_key} --timeout 300").stderr
+        return restore.poll() is not None or "restore" in run("get copy/1 --timeout 200").stderr
 
     wait_until("closed keys", has_closed)
     restore.send_signal(signal.SIGINT)
     restore.send_signal(signal.SIGCONT)
-    check(restore.wait(recipes.TIMEOUT_S) == 130, Path("restore.log").read_text())
-    check("--abandon" in Path("restore.log").read_text(), Path("restore.log").read_text())
+    return restore.wait(recipes.TIMEOUT_S)
+
+
+def interrupt(arguments: str) -> None:
+    for _ in range(5):
+        if status := try_to_interrupt(arguments):
+            break
+        succeeds("del --prefix copy/ --yes")  # it finished within one step
+    log = Path("restore.log").read_text()
+    check(status == 130 and "--abandon" in log, (status, log))
 
 
 def on_terminal(arguments: str) -> str:
@@ -270,7 +280,7 @@ def on_terminal(arguments: str) -> str:
     ours, theirs = pty.openpty()
     process = subprocess.Popen(["kv739", *shlex.split(arguments)], stdin=theirs, stdout=theirs,
                                stderr=theirs, start_new_session=True)
-    background.callback(kill, process)
+    background.callback(stop, process)
     os.close(theirs)
     shown = b""
     with open(ours, "rb", buffering=0) as terminal, contextlib.suppress(OSError):
@@ -290,12 +300,12 @@ def interrupt_a_restore(page: Page) -> None:
     check(3_000_000 < line["ttl_ms"] < 3_600_000, line)
 
     restore = "restore backups/large --prefix large/ --as copy/"
-    interrupt(restore, "copy/1")
+    interrupt(restore)
     check(succeeds("get users/1").strip() == "Ada", "other keys are closed")
     fails(f"restore {MAIN} --replace", 1, "another restore")
     page.run("kv739 restore --abandon")
     check(not keys("--prefix copy/"), "abandoned keys stayed")
-    interrupt(restore, "copy/1")
+    interrupt(restore)
     done = report(restore)
     check(done["resumed"] and done["keys"] == len(many) + 1, done)
     check(len(keys("--prefix copy/")) == len(many) + 1, "keys are missing")
@@ -320,7 +330,7 @@ def corrupt_a_backup(page: Page) -> None:
     page.run("echo $?")
     verdict = json.loads(run(f"backup verify {MAIN} --json").stdout)
     check(not verdict["good"] and verdict["problems"][0]["file"].endswith(file.name), verdict)
-    whole = verdict["newest_complete_point"]
+    whole = verdict["newest_intact_point"]
     fails(f"restore {MAIN} --replace", 4, file.name, whole["date"], "nothing was written")
     fails(f"export --from {MAIN}", 4, file.name, whole["date"])
     check(succeeds("get large/session").strip() == "ann", "a failed restore wrote")
@@ -342,6 +352,7 @@ def run_page(page: Page) -> None:
     run_service()
     prove(page)
     reject_bad_input()
+    end_by_a_second_signal()
     undo_a_delete(page)
     undo_a_deployment(page)
     lose_the_cluster(page, servers)

@@ -6,6 +6,7 @@
 #include "absl/strings/str_cat.h"
 #include "client/backup/files/block_file.h"
 #include "kv/base/fields.h"
+#include "raft/planted.h"
 
 namespace kv739::backup {
 namespace {
@@ -123,6 +124,9 @@ absl::StatusOr<FileRef> Repository::Write(const FileName& name,
         " bytes: its directory is not a chain's, or it is too large"));
   }
   if (absl::Status status = storage_.Put(written.name, file); !status.ok()) {
+    if (KV739_PLANTED(B2_manifest_before_files) && !name.IsManifest()) {
+      return written;
+    }
     return status;
   }
   if (!read_back) return written;
