@@ -442,7 +442,14 @@ absl::Status NodeImpl::Listen() {
     return directory->CheckPeer(peer, incarnation);
   };
   options.transport.max_queue_bytes = settings_.max_peer_queue_bytes;
-  options.problems = [this] { return ReadCondition().Problems(); };
+  options.problems = [this] {
+    std::vector<std::string> problems = ReadCondition().Problems();
+    if (maps_.Get()->recovery.running()) {
+      problems.emplace_back(
+          "a recovery is in progress; finish it with `kv739 recover apply`");
+    }
+    return problems;
+  };
   options.notices = [this] {
     std::vector<std::string> notices = security_->Read().notices;
     std::string tokens = TokenExpiryNotice(*maps_.Get(), absl::Now());

@@ -534,9 +534,10 @@ void SimClient::FetchMap(client::NodeIndex node) {
   auto fetched = [this, fetch](std::shared_ptr<const kv::ClusterMap> map) {
     if (fetch != fetch_ || engine_ == nullptr) return;
     ++fetch_;
-    engine_->OnMap(
-        map == nullptr ? nullptr : std::make_unique<kv::ClusterMap>(*map),
-        Now());
+    auto copy =
+        map == nullptr ? nullptr : std::make_unique<kv::ClusterMap>(*map);
+    if (copy != nullptr) copy->recovery = {};  // clients are not sent this
+    engine_->OnMap(std::move(copy), Now());
     Pump();
   };
   After(static_cast<uint64_t>(client::kMapTimeout) * kMicrosecond,

@@ -79,12 +79,17 @@ class SimDirectory : public server::DataDirectory {
   void SaveMap(std::shared_ptr<const kv::ClusterMap> map) {
     map_ = std::move(map);
   }
+  const std::string& recovery_barrier() const { return recovery_barrier_; }
+  void SaveRecoveryBarrier(std::string content) {
+    recovery_barrier_ = std::move(content);
+  }
 
  private:
   bool has_identity_ = false;
   bool initialized_ = false;
   server::Identity identity_;
   std::string damage_;
+  std::string recovery_barrier_;
   server::LostLogs lost_logs_;
   std::map<raft::NodeId, uint64_t> peers_;
   std::shared_ptr<const kv::ClusterMap> map_;

@@ -264,6 +264,11 @@ absl::Status SimServer::StartHost(std::vector<server::HostedReplica> replicas) {
     world_->checks().OnDiskLost(id(), disk_->durable);
     return disk_->directory.AddLostLog(group, log);
   };
+  parts.recovery_barrier = disk_->directory.recovery_barrier();
+  parts.save_recovery_barrier = [this](const std::string& content) {
+    disk_->directory.SaveRecoveryBarrier(content);
+    return absl::OkStatus();
+  };
   parts.on_failure = [this](const absl::Status& status) {
     Note("host failed", static_cast<uint64_t>(status.code()));
     if (!injected_ && !suspect_ && !doomed_ && !full_) {

@@ -114,7 +114,9 @@ void SimServer::Look() {
   if (map->epoch != process_->epoch) {
     Note("map", map->epoch);
     world_->checks().OnMap(id(), *map, &process_->epoch);
-    world_->slots().OnMap(*map, world_->Outdated(*map));
+    if (map->recovery.order.number == 0) {
+      world_->slots().OnMap(*map, world_->Outdated(*map));
+    }
   }
   size_t replicas = 0;
   const auto look = [&](const server::Replica& replica) {

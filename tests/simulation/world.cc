@@ -67,9 +67,11 @@ std::string FallingVersion(
 
 }  // namespace
 
-World::World(const Options& options)
+World::World(const Options& options) : World(options, DrawProfile(options)) {}
+
+World::World(const Options& options, Profile profile)
     : options_(options),
-      profile_(DrawProfile(options)),
+      profile_(std::move(profile)),
       journal_(&queue_, options.trace),
       random_(options.seed),
       checks_([this](raft::NodeId id, raft::GroupId group) -> const ShadowLog* {

@@ -89,6 +89,7 @@ struct Result {
 class World {
  public:
   explicit World(const Options& options);
+  World(const Options& options, Profile profile);
   ~World();
   World(const World&) = delete;
   World& operator=(const World&) = delete;
@@ -136,6 +137,8 @@ class World {
   void ExpectTheKey() { expects_key_ = true; }
 
  private:
+  friend class Disaster;  // has a course of its own
+
   void Step();
   void RunUntil(uint64_t time);
   // False when it has not become true in that time.
