@@ -122,6 +122,8 @@ void Loop::Retire(Replica* replica, Turn& turn) {
                    [&](const auto& other) { return other.get() == replica; });
   retired_[group] = std::move(*it);
   replicas_.erase(it);
+  // This server is about to stop, and may have the only copy of some writes.
+  if (parts_.maps->Get()->recovery.order.IsLost(options_.self)) return;
 
   // Whatever it has under way in the log is done before this.
   hard_states_[group] = replica->hard_state();
