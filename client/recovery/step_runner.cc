@@ -12,14 +12,14 @@ absl::Status StepRunner::Repeat(absl::FunctionRef<absl::Status()> attempt) {
   const uint64_t end = environment_.NowMillis() + timeout_ms_;
   for (uint64_t pause = 20;; pause = std::min(2 * pause, kLongestPauseMs)) {
     if (environment_.stop_requested()) {
-      return absl::CancelledError("interrupted; the same command continues");
+      return absl::CancelledError("interrupted");
     }
     absl::Status status = attempt();
     if (status.ok() || IsFinal(status)) return status;
     if (environment_.NowMillis() >= end) {
-      return absl::UnavailableError(
-          absl::StrCat("no progress for ", timeout_ms_ / 1000, " s (",
-                       status.message(), "); the same command continues"));
+      return absl::UnavailableError(absl::StrCat("no progress for ",
+                                                 timeout_ms_ / 1000, " s (",
+                                                 status.message(), ")"));
     }
     environment_.Sleep(pause);
   }

@@ -202,6 +202,15 @@ def three_disks(cluster: Cluster) -> None:
     lose_three_disks(cluster)
 
 
+def salvage(cluster: Cluster, server: str) -> str:
+    """Stops the cluster, and exports the old data directory of a server that was rejected."""
+    cluster.kill(cluster.processes)
+    cluster.start(server, f'DATA=$DATA.lost; rm "$DATA/cluster_map"; {START}')
+    export = f"kv739 export --stale --server {server}"
+    cluster.wait_until("the old server runs", lambda: cluster.shell(export).status != 3)
+    return cluster.run(export, 4)
+
+
 def lose_group(cluster: Cluster, heading: str, lost: list[str], with_backup: bool) -> None:
     cluster.create(SERVERS)
     keys = cluster.write_keys()
@@ -223,6 +232,8 @@ def lose_group(cluster: Cluster, heading: str, lost: list[str], with_backup: boo
     cluster.run("kv739 recover open", says="no slots are closed")
     cluster.run(f"kv739 put {gone} again")
     start_lost_servers(cluster, lost, expected | {gone: "again"})
+    expect(f'"{gone}"' in salvage(cluster, lost[0]),
+           "the rejected server has deleted its keys")
 
 
 def group_0(cluster: Cluster) -> None:
