@@ -52,6 +52,7 @@ DisasterShape DrawDisaster(uint64_t seed) {
       {7, 1, {1, 2, 3, 4}},     {7, 1, {0, 1, 2, 3, 4}},
       {3, 1, {0, 1}},           {10, 1, {0, 1, 2, 3, 4, 5, 6, 7}}};
   DisasterShape shape = shapes[seed % shapes.size()];
+  shape.lagging = seed % 7 == 3;
   shape.groups_per_five =
       static_cast<int>(1 + seed / shapes.size() % (shape.servers < 10 ? 3 : 2));
   return shape;
@@ -61,7 +62,11 @@ Disaster::Disaster(uint64_t seed, DisasterShape shape, bool trace)
     : shape_(std::move(shape)),
       world_(DisasterOptions(seed, trace), DisasterProfile(seed, shape_)),
       random_(sim::SimRandom(seed + 0xd15a).Next()),
-      operator_(&world_, [this](uint64_t nanos) { Pass(nanos); }),
+      operator_(&world_,
+                [this](uint64_t nanos) {
+                  Pass(nanos);
+                  CompareReplicas(/*only_renewed=*/true);
+                }),
       workload_(&world_) {}
 
 void Disaster::Fail(const std::string& what) {
@@ -168,8 +173,9 @@ void Disaster::RunUntilLoss() {
   // Some survivors fall behind, and miss writes with versions from the future.
   std::vector<int> isolated;
   const uint64_t lag_ms = random_.Chance(1, 3) ? 20 : 900;
+  const uint64_t least_ms = shape_.lagging ? 700 : 0;
   for (int server = 0; server < shape_.servers; ++server) {
-    if (IsLost(server) || random_.Chance(1, 4)) continue;
+    if (IsLost(server) || (random_.Chance(1, 4) && !shape_.lagging)) continue;
     const int first = server / 5 * 5;
     if (absl::c_none_of(shape_.lost, [first](int lost) {
           return lost >= first && lost < first + 5;
@@ -177,7 +183,7 @@ void Disaster::RunUntilLoss() {
       continue;
     }
     Isolate(isolated.emplace_back(server), true);
-    Pass(random_.Below(lag_ms) * kMillisecond);
+    Pass((least_ms + random_.Below(lag_ms)) * kMillisecond);
   }
   for (const int lost : shape_.lost) {
     world_.servers()[lost]->clock().StepWall(3'600'000);
@@ -315,11 +321,16 @@ void Disaster::CheckSessions(const recovery::Plan& plan) {
   });
 }
 
-void Disaster::CompareReplicas() {
-  const raft::Index start = world_.NewestMap()->recovery.order.start.index;
+void Disaster::CompareReplicas(bool only_renewed) {
+  const auto map = world_.NewestMap();
+  if (map == nullptr || map->recovery.order.number == 0) return;
+  const raft::Index start = map->recovery.order.start.index;
   ForEachReplica([&](SimServer& server, const server::Replica& replica) {
+    if (only_renewed ? replica.applied() != start : replica.applied() < start) {
+      return;
+    }
     const auto hash = replica.machine().Hash();
-    if (!hash.ok() || hash->index < start) return;
+    if (!hash.ok() || hash->index != replica.applied()) return;
     const auto [known, first] =
         hashes_.try_emplace({replica.group(), hash->index}, hash->hash);
     if (known->second == hash->hash) return;
@@ -342,9 +353,10 @@ void Disaster::CheckOwners() {
         owners[slot] += map->OwnerOf(slot) == replica.group() ? 1 : 2;
       }
     });
-    return absl::c_count(owners, 1) == kv::kSlotCount
-               ? ""
-               : "a slot does not have exactly one owner";
+    if (*absl::c_max_element(owners) > 1) {
+      Fail("a group serves a slot of another one");
+    }
+    return absl::c_linear_search(owners, 0) ? "a slot has no owner" : "";
   });
 }
 

@@ -28,6 +28,7 @@ struct DisasterShape {
   int servers = 5;
   int groups_per_five = 1;
   std::vector<int> lost;  // by their lines in the cluster file
+  bool lagging = false;   // all survivors miss moves, each at another time
 };
 // The seed chooses among all kinds.
 DisasterShape DrawDisaster(uint64_t seed);
@@ -69,7 +70,7 @@ class Disaster {
   void CheckOwners();
   void CheckKeys();
   void CheckSessions(const recovery::Plan& plan);
-  void CompareReplicas();
+  void CompareReplicas(bool only_renewed = false);
   void OpenLostSlots();
   void CheckLostAreIgnored();
   void BringBackLost();
