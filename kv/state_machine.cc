@@ -611,7 +611,9 @@ class StateMachineImpl : public StateMachine {
     }
     std::optional<Transaction> whole = DecodeTransaction(command.value);
     if (!whole) return RefuseMalformed(result);
-    return Transactions(command, entry, result).Apply(*std::move(whole));
+    TransactionApplier applier = Transactions(command, entry, result);
+    return command.op == Op::kRestoreKeys ? applier.Overwrite(*std::move(whole))
+                                          : applier.Apply(*std::move(whole));
   }
 
   absl::Status WriteKey(const Command& command, PendingWrites::Item& item,

@@ -75,6 +75,51 @@ absl::Status TransactionApplier::Apply(Transaction transaction) {
   return Apply(std::move(decide));
 }
 
+absl::Status TransactionApplier::Overwrite(Transaction transaction) {
+  const auto is_put = [](const Step& step) {
+    return step.action == Action::kPut;
+  };
+  if (!transaction.comparisons.empty() ||
+      !absl::c_all_of(transaction.branches[kThen], is_put)) {
+    return Apply(std::move(transaction));
+  }
+  const std::vector<Step>& steps =
+      kept_.emplace_back(std::move(transaction)).branches[kThen];
+  std::vector<KeyWriter::Item*> items;
+  items.reserve(steps.size());
+  for (const Step& step : steps) {
+    items.push_back(keys_.pending().Name(step.key));
+    if (!keys_.Serves(*items.back())) {
+      result_.code = ApplyCode::kNotOwned;
+      return absl::OkStatus();
+    }
+    if (open_.intents().Blocks({step.key, true}))
+      result_.code = ApplyCode::kBusy;
+  }
+  if (result_.code != ApplyCode::kOk) return absl::OkStatus();
+  // Watchers hear that a key expired before it is written again.
+  for (KeyWriter::Item* item : items) {
+    if (!keys_.EventNeedsOldValue(item->key(), /*deletes=*/false)) continue;
+    absl::Status status = keys_.Read(item);
+    if (!status.ok()) return status;
+    if (keys_.IsDue(*item)) keys_.RemoveExpired(item, stamp_);
+  }
+  const Version events_before = keys_.feed().size().last_event;
+  BranchOutcome outcome;
+  outcome.results.reserve(steps.size());
+  for (size_t n = 0; n < steps.size(); ++n) {
+    const Step& step = steps[n];
+    const Version version = keys_.TakeVersions(stamp_);
+    keys_.Store(items[n], /*read=*/false,
+                {step.action, step.options, step.value, version, version,
+                 keys_.feed().size().last_event != events_before},
+                Mutate(step.action, step.options, step.value, std::nullopt));
+    outcome.results.push_back({.version = version});
+  }
+  result_.old_value = EncodeTransactionAnswer(kThen, outcome);
+  return absl::OkStatus();
+}
+
 absl::Status TransactionApplier::Apply(Decide decide) {
   // A leader of a later term may have told a participant that it was aborted.
   if (decide.id.term != entry_.term &&

@@ -32,6 +32,7 @@ class TransactionApplier {
         result_(*result) {}
 
   absl::Status Apply(Transaction transaction);
+  absl::Status Overwrite(Transaction transaction);  // Op::kRestoreKeys
   absl::Status Apply(Decide decide);
   absl::Status Apply(Prepare prepare);
   absl::Status Apply(const Finish& finish);

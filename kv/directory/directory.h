@@ -137,7 +137,8 @@ struct RaiseLevel {
   uint64_t epoch = 0;  // of that map; 0: of no matter which
   // From level 2 on: becomes the cluster's, unless it has one.
   uint64_t generation = 0;
-  // From level 6 on, if the map has level 0: sets RestoreState::awaited.
+  // From level 6 on, if the map has no generation yet: sets
+  // RestoreState::awaited.
   bool await_restore = false;
 };
 // Begins to move slots, in moves of at most kMaxSlotsOfMove, one after the

@@ -18,7 +18,7 @@ namespace {
 //   kSlots        value
 // Timed operations have weight and now after the stamp, then:
 //   kTimedStep    as kStep
-//   kTransaction, kDecide   as a write
+//   kTransaction, kDecide, kRestoreKeys   as a write
 //   kControl, kCountKeys    value
 constexpr uint8_t kFormat = 1;
 // A write as above, then: 1 if the key existed, else 0 [old value, if it did]
@@ -47,6 +47,7 @@ constexpr ShortForm kShortForms[] = {
     {Op::kDirectory, Action::kDirectory},
     {Op::kAudit, Action::kAudit},
     {Op::kTransaction, Action::kTransaction},
+    {Op::kRestoreKeys, Action::kTransaction},
     {Op::kDecide, Action::kDecide},
     {Op::kControl, Action::kControl},
 };
@@ -153,6 +154,7 @@ bool DecodeCommandFields(Reader* in, Command* c) {
     case Op::kTimedStep:
     case Op::kTransaction:
     case Op::kDecide:
+    case Op::kRestoreKeys:
       return DecodeWrite(in, c);
     case Op::kOpenSession:
       return true;
@@ -182,7 +184,8 @@ Command CommandOf(const Request& request, Version stamp) {
   for (const ShortForm& form : kShortForms) {
     if (form.action != request.action) continue;
     if (form.options != request.options.mask()) continue;
-    command.op = form.op;
+    const bool restores = form.op == Op::kTransaction && request.restore != 0;
+    command.op = restores ? Op::kRestoreKeys : form.op;
     command.expected = request.options.Get(Option::kIfVersion);
     return command;
   }

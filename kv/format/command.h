@@ -42,6 +42,9 @@ enum class Op : uint8_t {
   kControl = 16,      // `value` is a Control
   // From feature level 6 on. `value` is a CountKeys; it changes no key.
   kCountKeys = 17,
+  // As kTransaction, of a restore. If it only puts, it reads no old values, and
+  // its results say that the keys did not exist.
+  kRestoreKeys = 18,
 };
 
 // What a key holds before a command.
@@ -115,7 +118,8 @@ inline bool IsWrite(Op op) {
 }
 inline bool IsTimed(Op op) { return op >= Op::kTimedStep; }
 inline bool TakesSession(Op op) {
-  return IsWrite(op) || op == Op::kTransaction || op == Op::kDecide;
+  return IsWrite(op) || op == Op::kTransaction || op == Op::kDecide ||
+         op == Op::kRestoreKeys;
 }
 
 // Begins with a version byte. Decode is INVALID_ARGUMENT for anything that

@@ -240,7 +240,9 @@ absl::StatusOr<Meta> ReadMeta(GroupId group, const absl::StatusOr<bool>& found,
 
 uint64_t FingerprintOf(const Command& write) {
   // A retry may take either path, depending on where the slots are by then.
-  if (write.op == Op::kTransaction) return DigestOfTransaction(write.value);
+  if (write.op == Op::kTransaction || write.op == Op::kRestoreKeys) {
+    return DigestOfTransaction(write.value);
+  }
   if (write.op == Op::kDecide) return DigestInDecide(write.value);
   auto kind = static_cast<uint64_t>(write.op == Op::kSet ? Op::kPut : write.op);
   if (write.op == Op::kStep || write.op == Op::kTimedStep) {

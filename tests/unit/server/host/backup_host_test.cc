@@ -499,9 +499,9 @@ TEST_F(BackupHostTest, RestoresBesideAndInPlace) {
   EXPECT_EQ(site.Get("old/0").value, "v0");
 }
 
-TEST_F(BackupHostTest, ReplacesManyLargeValues) {
+TEST_F(BackupHostTest, DeletesMoreThanATransactionMayTouch) {
   BackupSite site(1, 1);
-  site.Fill("k", 70);
+  site.Fill("k", 1);
   ASSERT_TRUE(Create(site).ok());
   const BackupSite::Keys expected = site.All();
   site.Fill("k", 70, std::string(1'000'000, 'x'));
