@@ -137,7 +137,8 @@ class Cluster:
 
 def recover(cluster: Cluster, heading: str, apply_status: int, key: str) -> None:
     """Runs the section, and then reads `key`, which must have survived."""
-    cluster.run("kv739 status", 4, "kv739 recover plan")
+    cluster.wait_until("the status advises a recovery",
+                       lambda: "kv739 recover plan" in cluster.shell("kv739 status").output)
     started = time.monotonic()
     for step in steps_of(heading):
         cluster.run_step(step, apply_status if "recover apply" in step.command else 0)

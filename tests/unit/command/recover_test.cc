@@ -84,24 +84,24 @@ TEST(RecoveryPlanFile, SaysWhatMayBeLost) {
 
 TEST(RecoveryPlanFile, SurvivesEditorsAndFormatters) {
   const std::string text = FormatPlanFile(TwoBrokenGroups(), false);
-  const std::string json = FormatPlanFile(TwoBrokenGroups(), true);
+  const std::string object = FormatPlanFile(TwoBrokenGroups(), true);
   for (const std::string& file :
-       {text, json, "\xef\xbb\xbf" + text, text.substr(0, text.size() - 1),
+       {text, object, "\xef\xbb\xbf" + text, text.substr(0, text.size() - 1),
         absl::StrReplaceAll(text, {{"\n", "\r\n"}}),
         absl::StrReplaceAll(text, {{"\n", " \n\n  "}}),
-        nlohmann::json::parse(json).dump(2)}) {
+        nlohmann::json::parse(object).dump(2)}) {
     EXPECT_EQ(PlanFileError(file), "") << file;
   }
 }
 
 TEST(RecoveryPlanFile, ATruncatedOrEditedFileIsRejected) {
   EXPECT_THAT(PlanFileError(""), HasSubstr("empty"));
-  for (const bool json : {false, true}) {
-    const std::string file = FormatPlanFile(TwoBrokenGroups(), json);
+  for (const bool as_json : {false, true}) {
+    const std::string file = FormatPlanFile(TwoBrokenGroups(), as_json);
     EXPECT_THAT(PlanFileError(file.substr(0, file.size() - 3)),
                 HasSubstr("truncated"));
     EXPECT_THAT(PlanFileError(absl::StrReplaceAll(file, {{"db5", "db6"}})),
-                HasSubstr(json ? "a field differs" : "line 5 differs"));
+                HasSubstr(as_json ? "a field differs" : "line 5 differs"));
     std::string flipped = file;
     char& encoded = flipped[file.size() - 100];
     encoded = encoded == 'B' ? 'C' : 'B';
@@ -130,9 +130,9 @@ TEST(RecoveryResult, ListsTheKeysOfHalfDoneTransactions) {
   EXPECT_THAT(HalfDoneText(report),
               HasSubstr("group 1 lost its outcome, and its writes in group 2 "
                         "were dropped\n    a\\nb\n    \\xff\n"));
-  const auto json = RecoveryReportJson(TwoBrokenGroups(), report, true);
-  EXPECT_EQ(json["version_floor"], "1152921504606846976");
-  EXPECT_EQ(json["half_done_transactions"][0]["keys"].dump(),
+  const auto result = RecoveryReportJson(TwoBrokenGroups(), report, true);
+  EXPECT_EQ(result["version_floor"], "1152921504606846976");
+  EXPECT_EQ(result["half_done_transactions"][0]["keys"].dump(),
             R"(["a\nb",{"base64":"/w=="}])");
 }
 
