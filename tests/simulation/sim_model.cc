@@ -273,8 +273,8 @@ void Model::Execute(const LogFollower& log, const Committed& next,
   if (request.IsTransaction()) {
     ++(command.op == kv::Op::kDecide ? world_->result().decisions
                                      : world_->result().local_transactions);
-    call->answer =
-        ExecuteTransaction(*kv::DecodeTransaction(request.value), applied);
+    call->answer = ExecuteTransaction(*kv::DecodeTransaction(request.value),
+                                      applied, command.op);
     return;
   }
   const kv::Millis expiry = ValueOf(request.key).expiry;
@@ -297,8 +297,15 @@ ModelOutcome Model::EvaluateAt(const kv::Transaction& transaction,
 }
 
 kv::Result Model::ExecuteTransaction(const kv::Transaction& transaction,
-                                     const kv::ApplyResult& applied) {
-  const ModelOutcome outcome = EvaluateAt(transaction, step_);
+                                     const kv::ApplyResult& applied,
+                                     kv::Op op) {
+  ModelOutcome outcome = EvaluateAt(transaction, step_);
+  for (size_t n = 0; op == kv::Op::kRestoreKeys && n < outcome.results.size();
+       ++n) {
+    if (transaction.branches[kv::kThen][n].action == kv::Action::kPut) {
+      outcome.results[n].found = false;  // it does not look
+    }
+  }
   kv::Result answer = kv::ResultOfTransaction(applied.old_value);
   if (!Agrees(transaction, outcome, answer)) {
     Fail(

@@ -109,7 +109,7 @@ class Model {
   void Execute(const LogFollower& log, const Committed& next,
                const kv::ApplyResult& applied);
   kv::Result ExecuteTransaction(const kv::Transaction& transaction,
-                                const kv::ApplyResult& applied);
+                                const kv::ApplyResult& applied, kv::Op op);
   kv::Result ExecuteWrite(const kv::Step& write, kv::Version version);
   ModelOutcome EvaluateAt(const kv::Transaction& transaction,
                           uint64_t step) const;
