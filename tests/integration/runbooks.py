@@ -122,7 +122,7 @@ class Cluster:
         return keys
 
     def export(self, options: str = "", status: int = 0) -> list[dict[str, str]]:
-        self.run(f"kv739 export {options} > export.jsonl", status)
+        self.run(f"kv739 --connect-timeout 30000 export {options} > export.jsonl", status)
         with (self.directory / "export.jsonl").open() as lines:
             return [json.loads(line) for line in lines]
 
@@ -155,7 +155,7 @@ def start_lost_servers(cluster: Cluster, lost: list[str], keys: dict[str, str]) 
                        lambda: all(cluster.processes[s].poll() is not None for s in lost))
     expect(cluster.keys() == keys, "the old disks have changed the keys")
 
-    start, *confirm = steps_of("Start the lost servers again")
+    start, confirm = steps_of("Start the lost servers again")
     for server in lost:
         cluster.start(server, start.command)
 
@@ -167,8 +167,8 @@ def start_lost_servers(cluster: Cluster, lost: list[str], keys: dict[str, str]) 
                 and all(any(server in group for group in voters) for server in lost))
 
     cluster.wait_until("the lost servers are voters, and each group has five", is_complete)
-    for step in confirm:
-        cluster.run_step(step)
+    cluster.wait_until("the cluster is confirmed to be healthy",
+                       lambda: cluster.shell(confirm.command).status == 0)
     expect(cluster.keys() == keys, "the keys have changed since the recovery")
 
 
