@@ -13,6 +13,11 @@ namespace {
 // long.
 constexpr uint64_t kPausePerPage = 9;
 constexpr uint64_t kLongestPagePauseMicros = 200'000;
+// A page ends where the next slot has another owner, so even few keys can take
+// thousands of pages. Pages this small cost the servers little and get no
+// pause.
+constexpr uint64_t kSmallPageKeys = 32;
+constexpr uint64_t kSmallPageBytes = 32 << 10;
 constexpr uint64_t kRetryPageMs = 100;
 constexpr uint32_t kPageTimeoutMs = 3000;
 constexpr uint64_t kPagesPerSecond = 10;  // at least, under a rate limit
@@ -74,13 +79,14 @@ absl::Status BaseCopier::OnResult(const kv::Result& result, bool clients_busy) {
   if (asks_leader_) return absl::OkStatus();
 
   progressed_at_ = send_at_ = cluster_.now();
-  if (clients_busy) {
-    send_at_ += std::min((progressed_at_ - sent_at_) * kPausePerPage,
-                         kLongestPagePauseMicros);
-  }
   uint64_t bytes = 0;
   for (const auto& entry : page.entries)
     bytes += entry.key.size() + entry.value.size();
+  if (clients_busy &&
+      (page.entries.size() >= kSmallPageKeys || bytes >= kSmallPageBytes)) {
+    send_at_ += std::min((progressed_at_ - sent_at_) * kPausePerPage,
+                         kLongestPagePauseMicros);
+  }
   if (options_.bytes_per_second != 0) {
     send_at_ = std::max(
         send_at_, sent_at_ + bytes * 1'000'000 / options_.bytes_per_second);
