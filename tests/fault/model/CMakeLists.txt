@@ -1,4 +1,4 @@
-# Time to live, transactions, locks and watches on real servers.
+# Time to live, transactions, locks, watches and backups on real servers.
 kv739_library(kv739_model_harness calls.cc harness.cc)
 kv739_unity(kv739_model_harness)
 kv739_seldom(kv739_model_harness)
@@ -19,7 +19,8 @@ function(kv739_model_program name)
 endfunction()
 
 kv739_model_program(model contention_check.cc list_check.cc lock_check.cc model_run.cc
-  slot_mover.cc transfer_check.cc watch_check.cc)
+  slot_mover.cc transfer_check.cc watch_check.cc backup/backup_run.cc backup/commands.cc
+  backup/restore_faults.cc backup/row.cc backup/source.cc)
 target_link_libraries(kv739_model PRIVATE kv739_list_history)
 add_dependencies(kv739_cluster_tests kv739_model)
 add_test(NAME fault_data_model COMMAND kv739_model --seconds 12
@@ -32,6 +33,10 @@ set_tests_properties(fault_data_model fault_contention PROPERTIES LABELS fault T
 add_test(NAME fault_data_model_long COMMAND kv739_model --seconds 300)
 set_tests_properties(fault_data_model_long PROPERTIES LABELS "fault;long" TIMEOUT 1200
   RUN_SERIAL ON)
+add_test(NAME fault_backup COMMAND kv739_model backup --short)
+set_tests_properties(fault_backup PROPERTIES LABELS fault TIMEOUT 600 RESOURCE_LOCK cluster_a)
+add_test(NAME fault_backup_long COMMAND kv739_model backup)
+set_tests_properties(fault_backup_long PROPERTIES LABELS "fault;long" TIMEOUT 1800 RUN_SERIAL ON)
 
 # kv739-scale is built only when it runs.
 kv739_model_program(scale scale_run.cc)

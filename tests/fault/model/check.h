@@ -9,6 +9,7 @@
 
 #include "absl/status/status.h"
 #include "absl/time/time.h"
+#include "client/lib739kv.h"
 
 namespace kv739::test {
 
@@ -39,6 +40,9 @@ std::unique_ptr<Check> NewListCheck(const CheckOptions& options);
 std::unique_ptr<Check> NewLockCheck(const CheckOptions& options);
 std::unique_ptr<Check> NewWatchCheck(const CheckOptions& options);
 std::unique_ptr<Check> NewContentionCheck(const CheckOptions& options);
+
+// The accounts of the transfer check hold what they held at its start.
+absl::Status CheckSumOfAccounts(kv739_client* client);
 
 // A child process of the lock check. Runs until the file `stop` exists.
 absl::Status HoldLocks(const std::string& config, const std::string& stop,

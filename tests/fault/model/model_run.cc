@@ -2,6 +2,7 @@
 // groups. Slots move all the time, a leader is killed every few seconds, and
 // all servers are killed once. No call may fail. The run lasts until every
 // check has seen enough, and then prints counts and PASS or FAIL.
+// `kv739-model backup` is in backup/backup_run.h.
 #include <CLI/CLI.hpp>
 #include <cstdio>
 #include <iterator>
@@ -13,6 +14,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/time/clock.h"
+#include "tests/fault/model/backup/backup_run.h"
 #include "tests/fault/model/calls.h"
 #include "tests/fault/model/check.h"
 #include "tests/fault/model/harness.h"
@@ -216,9 +218,14 @@ int ModelMain(int argc, char** argv) {
   hold->add_option("config", config)->required();
   hold->add_option("stop", stop)->required();
   hold->add_flag("--pauses", pauses);
+  bool brief = false;
+  CLI::App* backup =
+      app.add_subcommand("backup", "Backups and restores under faults instead");
+  backup->add_flag("--short", brief, "Five servers and three restore points");
   CLI11_PARSE(app, argc, argv);
   if (*hold) return ReportVerdict(HoldLocks(config, stop, pauses));
   std::setvbuf(stdout, nullptr, _IOLBF, 0);
+  if (*backup) return ReportVerdict(RunBackupTest(brief));
   ModelRun run(options);
   return ReportVerdict(run.Execute());
 }

@@ -10,6 +10,11 @@
 namespace kv739::test {
 namespace {
 
+constexpr int kAccounts = 16;
+constexpr int kBalance = 1000;
+
+std::string Account(int i) { return absl::StrCat("account/", i); }
+
 class TransferCheck : public Check {
  public:
   explicit TransferCheck(const CheckOptions& options) : options_(options) {}
@@ -40,15 +45,10 @@ class TransferCheck : public Check {
   }
 
  private:
-  static constexpr int kAccounts = 16;
-  static constexpr int kBalance = 1000;
-
   struct Attempt {
     TransferCheck* check;
     std::array<std::string, 2> accounts;
   };
-
-  static std::string Account(int i) { return absl::StrCat("account/", i); }
 
   // Writes whole balances, so that a missed conflict changes the sum.
   static int Compute(void* context, const kv739_result* values,
@@ -85,18 +85,7 @@ class TransferCheck : public Check {
   }
 
   absl::Status Audit() {
-    Txn read;
-    for (int i = 0; i < kAccounts; ++i) read.Get(Account(i));
-    const auto result = read.Commit(clients_[1]->handle());
-    if (!result.ok()) return result.status();
-    int64_t sum = 0;
-    for (const Committed::Step& step : result->steps) {
-      sum += std::atoll(step.value.c_str());
-    }
-    if (sum != kAccounts * kBalance) {
-      return absl::InternalError(absl::StrCat(
-          "the accounts hold ", sum, " instead of ", kAccounts * kBalance));
-    }
+    KV739_RETURN_IF_FAILED(CheckSumOfAccounts(clients_[1]->handle()));
     ++audits_;
     return absl::OkStatus();
   }
@@ -110,6 +99,22 @@ class TransferCheck : public Check {
 };
 
 }  // namespace
+
+absl::Status CheckSumOfAccounts(kv739_client* client) {
+  Txn read;
+  for (int i = 0; i < kAccounts; ++i) read.Get(Account(i));
+  const auto result = read.Commit(client);
+  if (!result.ok()) return result.status();
+  int64_t sum = 0;
+  for (const Committed::Step& step : result->steps) {
+    sum += std::atoll(step.value.c_str());
+  }
+  if (sum != kAccounts * kBalance) {
+    return absl::InternalError(absl::StrCat(
+        "the accounts hold ", sum, " instead of ", kAccounts * kBalance));
+  }
+  return absl::OkStatus();
+}
 
 std::unique_ptr<Check> NewTransferCheck(const CheckOptions& options) {
   return std::make_unique<TransferCheck>(options);
