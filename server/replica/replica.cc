@@ -523,7 +523,9 @@ void Replica::ProposeRequested(Turn& turn) {
           ? TakeFinishes()
           : requested_writes_.Take(reads_for_all ? turn.keys_each : SIZE_MAX);
   if (paused) [[unlikely]] {
-    if (!requested_writes_.empty()) turn.WakeAt(pause_ends_nanos_);
+    if (!requested_writes_.empty() && !KV739_PLANTED(B4_pause_never_ends)) {
+      turn.WakeAt(pause_ends_nanos_);
+    }
     if (writes.empty()) return;
   } else if (paused_by_ != nullptr) [[unlikely]] {
     std::exchange(paused_by_, nullptr)->Wake();

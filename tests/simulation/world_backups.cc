@@ -216,7 +216,8 @@ void Backups::HideKeys() {
   const bool hides = server->running() && world_->CanLoseDisk(*server);
   if (hides) {
     world_->journal().Note("hides keys", server->index());
-    server->HideKeys(absl::StrCat(kColdPrefix, random_.Between(1, 3)));
+    // Mostly one key, so that a page and a count can lack the same ones.
+    server->HideKeys(absl::StrCat(kColdPrefix, random_.Below(kColdKeys)));
   }
   const uint64_t ms = random_.Between(500, hides ? 8'000 : 1'000);
   world_->queue().Add(world_->now() + ms * kMillisecond, [this, server] {

@@ -45,8 +45,14 @@ void Cuts::Send(kv::Request request, uint64_t timeout, SimProgram::Done done) {
       world_->now() >= held_until_) {
     Strike(request.group);
   }
-  world_->queue().Add(held_until_, [this, request = std::move(request), round,
-                                    timeout, done = std::move(done)]() mutable {
+  uint64_t leaves = std::max(held_until_, world_->now());
+  // The program stalls between two requests of a round.
+  if (world_->profile().has(Fault::kProgramFaults) && !world_->calm() &&
+      random_.Chance(1, 40)) {
+    leaves += random_.Below(400) * kMillisecond;
+  }
+  world_->queue().Add(leaves, [this, request = std::move(request), round,
+                               timeout, done = std::move(done)]() mutable {
     SendRound(std::move(request), *round, timeout, done);
   });
 }
@@ -56,7 +62,7 @@ void Cuts::Strike(raft::GroupId group) {
   if (p.has(Fault::kProgramFaults) && random_.Chance(1, 60)) {
     return program_.CrashAfter(random_.Between(1, 4));
   }
-  if (p.has(Fault::kProgramFaults) && random_.Chance(1, 10)) {
+  if (p.has(Fault::kProgramFaults) && random_.Chance(1, 30)) {
     return program_.Stall(random_.Between(10, 600) * kMillisecond);
   }
   SimServer* const leader = world_->LeaderOf(group);
