@@ -127,11 +127,15 @@ class BackupTask final : public ReplicaTask {
   }
 
   void Serve(Operation request, const kv::HoldFeed& hold) {
-    auto then = [this, name = hold.info.name](Operation& asked,
-                                              const kv::Result& result) {
-      const kv::NamedSubscription* const held = feed().FindNamed(name);
+    auto then = [this, hold](Operation& asked, const kv::Result& result) {
+      const kv::NamedSubscription* const held =
+          feed().FindNamed(hold.info.name);
+      // A later copy of the request may have succeeded in the same batch.
+      const bool done =
+          result.ok() ||
+          (held != nullptr ? held->holder_id == hold.holder_id : hold.forget);
       ReplyToBackup(context_, asked,
-                    {.rejection = result.ok() ? "" : result.message,
+                    {.rejection = done ? "" : result.message,
                      .holder_sequence = held != nullptr ? held->sequence : 0});
     };
     context_.Propose(hold, 1, Continue(std::move(request), std::move(then)));
