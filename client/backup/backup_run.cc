@@ -75,6 +75,7 @@ absl::StatusOr<Resumption> BackupRun::PlanAndAcquire(
   if (!acquired.ok()) return acquired;
   const absl::StatusOr<Catalog> catalog = job_.repository->List();
   if (!catalog.ok()) return catalog.status();
+  lone_notices_ = catalog->LoneNotices();
   if (catalog->HighestNumber() + 1 == plan->next_number) return plan;
   return PlanResumption(job_.repository, job_.holder->info(), facts);
 }
@@ -323,8 +324,29 @@ absl::Status BackupRun::EndCheck() {
   job_.result.bytes = check_->bytes();
   all_replicas_count_ = job_.from_leaders = false;
   done_ = !continuous_;
+  RemoveLoneNotices();
   if (continuous_ && !has_points) PruneOldChains();
   return absl::OkStatus();
+}
+
+// A run that failed just before its last manifest would otherwise make `verify`
+// fail for good, although there is a newer point now.
+void BackupRun::RemoveLoneNotices() {
+  if (lone_notices_.empty()) return;
+  const absl::StatusOr<Catalog> catalog = job_.repository->List();
+  if (!catalog.ok()) return;
+  for (const FileName& notice : catalog->LoneNotices()) {
+    const std::string name = notice.ToString();
+    // Another program may be about to write the manifest of a new one.
+    const bool is_old = absl::c_any_of(
+        lone_notices_, [&](const FileName& x) { return x.ToString() == name; });
+    if (!is_old || !job_.repository->storage().Delete(name).ok()) continue;
+    environment_.OnWarning(absl::StrCat(
+        "the backup of ", FormatDate(notice.unix_ms),
+        " was interrupted, or its manifest was removed; deleted its notice ",
+        name));
+  }
+  lone_notices_.clear();
 }
 
 void BackupRun::PruneOldChains() {

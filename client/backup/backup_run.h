@@ -12,6 +12,7 @@
 #include <list>
 #include <optional>
 #include <string>
+#include <vector>
 
 #include "absl/status/status.h"
 #include "client/backup/backup.h"
@@ -77,6 +78,7 @@ class BackupRun {
   void CloseChain();
   absl::Status AdvanceCheck();
   absl::Status EndCheck();
+  void RemoveLoneNotices();
   void PruneOldChains();
 
   void Progressed();
@@ -90,9 +92,10 @@ class BackupRun {
   FileSequence files_;
   CutMaker cuts_;
   std::optional<FeedReader> feed_;
-  std::list<ActiveChain> chains_;    // one or two; the newest is the last
-  std::optional<Cut> point_;         // it waits for its events
-  std::optional<ChainCheck> check_;  // of the newest chain
+  std::list<ActiveChain> chains_;       // one or two; the newest is the last
+  std::optional<Cut> point_;            // it waits for its events
+  std::optional<ChainCheck> check_;     // of the newest chain
+  std::vector<FileName> lone_notices_;  // of earlier runs
   bool all_replicas_count_ = false;
   bool can_close_ =
       false;  // this run has made a point, and no write has failed
