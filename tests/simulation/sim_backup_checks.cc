@@ -129,7 +129,8 @@ void BackupChecks::OnDeleted(const backup::FileName& name,
   }
 }
 
-void BackupChecks::OnSuccess(const std::string& manifest, uint64_t keys) {
+void BackupChecks::OnSuccess(const std::string& manifest, uint64_t keys,
+                             bool may_leave_notices) {
   const auto point = points_.find(manifest);
   if (point == points_.end() || point->second.keys.size() != keys) {
     return Fail(absl::StrCat("P23 a backup reports ", keys, " keys at ",
@@ -138,9 +139,14 @@ void BackupChecks::OnSuccess(const std::string& manifest, uint64_t keys) {
   backup::MemoryStorage scratch;
   const absl::StatusOr<backup::VerifyResult> verified =
       backup::VerifyBackup(&repository_, &scratch);
-  if (verified.ok() && verified->problems.empty()) return;
-  const absl::Status& problem =
-      verified.ok() ? verified->problems.front().error : verified.status();
+  absl::Status problem = verified.status();
+  for (size_t n = 0; verified.ok() && n < verified->problems.size(); ++n) {
+    const absl::Status& error = verified->problems[n].error;
+    if (!may_leave_notices || !absl::StrContains(error.message(), "notice")) {
+      problem.Update(error);
+    }
+  }
+  if (problem.ok()) return;
   Fail(absl::StrCat("P23 a backup fails verification: ", problem.message()));
 }
 

@@ -54,7 +54,9 @@ class BackupChecks {
   // The file was stored or deleted. Points from `kept_since_unix_ms` on must
   // not be pruned.
   void OnFileChanged(const std::string& name, uint64_t kept_since_unix_ms);
-  void OnSuccess(const std::string& manifest, uint64_t keys);
+  // `may_leave_notices`: it could not delete those of interrupted runs.
+  void OnSuccess(const std::string& manifest, uint64_t keys,
+                 bool may_leave_notices);
 
  private:
   using State = std::map<std::string, ModelValue>;

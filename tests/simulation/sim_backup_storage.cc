@@ -38,9 +38,9 @@ absl::Status SimBackupStorage::Travel() {
                                          random_.Chance(failures_, 1000));
   const uint64_t nanos = random_.Between(
       50 * kMicrosecond, fails ? 500 * kMillisecond : longest_nanos_);
-  return program_.Sleep(nanos) && !fails
-             ? absl::OkStatus()
-             : absl::UnavailableError("the storage does not respond");
+  if (program_.Sleep(nanos) && !fails) return absl::OkStatus();
+  ++failed_calls_;
+  return absl::UnavailableError("the storage does not respond");
 }
 
 absl::Status SimBackupStorage::Put(const std::string& name,

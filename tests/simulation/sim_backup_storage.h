@@ -29,6 +29,7 @@ class SimBackupStorage : public backup::Storage {
 
   // Now and then it is away or full, until the calm.
   void MakeFaults();
+  uint64_t failed_calls() const { return failed_calls_; }
 
   absl::Status Put(const std::string& name, absl::string_view bytes) override;
   absl::StatusOr<std::string> Get(const std::string& name) override;
@@ -47,6 +48,7 @@ class SimBackupStorage : public backup::Storage {
   sim::SimRandom random_;
   const uint64_t longest_nanos_;
   uint64_t failures_ = 0;  // per mille
+  uint64_t failed_calls_ = 0;
   uint64_t away_until_ = 0;
   uint64_t full_until_ = 0;
 };

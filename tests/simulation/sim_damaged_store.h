@@ -34,7 +34,7 @@ class DamagedStore : public kv::Engine {
 
   // Of some values, chosen at random; false when there are none.
   bool Damage(sim::SimRandom* random, bool silent);
-  // All cursors skip the keys with this prefix; empty: none.
+  // See sim_hiding_view.h; empty: no keys.
   void Hide(std::string prefix) { hidden_ = std::move(prefix); }
   bool marked() const { return hole_.has_value() || !hidden_.empty(); }
   // The same, but where all that it was about is gone.

@@ -52,8 +52,9 @@ class HidingView : public kv::View {
   std::unique_ptr<kv::Cursor> NewCursor(absl::string_view begin,
                                         absl::string_view end,
                                         kv::CacheUse cache) const override {
-    return std::make_unique<HidingCursor>(view_->NewCursor(begin, end, cache),
-                                          prefix_);
+    std::unique_ptr<kv::Cursor> cursor = view_->NewCursor(begin, end, cache);
+    if (end.size() <= kv::GroupBegin(raft::GroupId(0)).size()) return cursor;
+    return std::make_unique<HidingCursor>(std::move(cursor), prefix_);
   }
   kv::RangeEstimate Estimate(absl::string_view begin,
                              absl::string_view end) const override {

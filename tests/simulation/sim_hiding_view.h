@@ -1,4 +1,6 @@
-// A view whose cursors skip some keys without an error.
+// A view whose cursors over slots skip some keys without an error: those of
+// scans, counts and moves. Snapshots are spared, since only their sender counts
+// their keys.
 #ifndef KV739_TESTS_SIMULATION_SIM_HIDING_VIEW_H_
 #define KV739_TESTS_SIMULATION_SIM_HIDING_VIEW_H_
 

@@ -138,10 +138,12 @@ absl::Status Backups::Execute(const backup::BackupOptions& options) {
   if (command_ == Command::kFollow) {
     return backup::FollowBackup(&program_, &repository, &scratch, options);
   }
+  const uint64_t failed_before = storage_.failed_calls();
   const absl::StatusOr<backup::BackupResult> result =
       backup::CreateBackup(&program_, &repository, &scratch, options);
   if (result.ok()) {
-    checks_.OnSuccess(result->point.manifest, result->keys);
+    checks_.OnSuccess(result->point.manifest, result->keys,
+                      storage_.failed_calls() > failed_before);
     ++(result->incremental ? world_->result().incremental_backups
                            : world_->result().full_backups);
   }
