@@ -60,6 +60,10 @@ absl::Status SimBackupStorage::Put(const std::string& name,
   }
   files_.Put(name, bytes).IgnoreError();
   changed_(name);
+  // A run's last step is too short for faults at random times.
+  if (name.ends_with(".notice") && failures_ > 0 && random_.Chance(1, 4)) {
+    away_until_ = world_->now() + 100 * kMillisecond;
+  }
   return Travel();
 }
 
