@@ -46,8 +46,10 @@ void DecisionSender::OnFinished(raft::GroupId from,
 bool DecisionSender::AllFinished() const {
   const auto& decisions = context_.open().decisions();
   return decisions.upper_bound(newest_) == decisions.end() &&
-         std::ranges::all_of(unconfirmed_, [](const auto& decision) {
-           return decision.second.writers.empty();
+         std::ranges::all_of(unconfirmed_, [this](const auto& decision) {
+           // An entry of the last leader may have forgotten it since.
+           return decision.second.writers.empty() ||
+                  context_.open().FindDecision(decision.first) == nullptr;
          });
 }
 
