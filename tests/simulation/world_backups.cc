@@ -178,6 +178,8 @@ void Backups::OnEnded(const SimProgram::Ending& ending) {
 }
 
 std::string Backups::Unfinished() {
+  const auto map = world_->NewestMap();
+  if (map != nullptr && map->feature_level < kv::kBackupLevel) return "";
   if (restores_.busy()) return "a restore does not end";
   if (!points_before_end_) {
     points_before_end_ = checks_.points_made();

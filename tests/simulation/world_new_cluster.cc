@@ -4,6 +4,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "tests/simulation/sim_clients.h"
+#include "tests/simulation/world_backups.h"
 
 namespace kv739::world {
 namespace {
@@ -18,6 +19,7 @@ bool HasOtherShape(const Profile& a, const Profile& b) {
 }  // namespace
 
 void RestoreIntoNewCluster(World* earlier, Options options, Result* result) {
+  if (earlier->backups()->checks().points().empty()) return;
   options.earlier = earlier;
   options.seconds = std::min(options.seconds, 20u);
   options.with.set(static_cast<size_t>(Fault::kBackups));
