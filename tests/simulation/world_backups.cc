@@ -138,10 +138,12 @@ absl::Status Backups::Execute(const backup::BackupOptions& options) {
   if (command_ == Command::kFollow) {
     return backup::FollowBackup(&program_, &repository, &scratch, options);
   }
+  const uint64_t failed_before = storage_.failed_calls();
   const absl::StatusOr<backup::BackupResult> result =
       backup::CreateBackup(&program_, &repository, &scratch, options);
   if (result.ok()) {
-    checks_.OnSuccess(result->point.manifest, result->keys);
+    checks_.OnSuccess(result->point.manifest, result->keys,
+                      storage_.failed_calls() > failed_before);
     ++(result->incremental ? world_->result().incremental_backups
                            : world_->result().full_backups);
   }
@@ -159,6 +161,8 @@ bool Backups::IsExcused(const absl::Status& status) const {
 
 void Backups::OnEnded(const SimProgram::Ending& ending) {
   const absl::Status& status = ending.status;
+  // A retry of its last request would make it seem alive to its successor.
+  if (ending.crashed) world_->clients().front()->Crash();
   if (!ending.crashed && !status.ok()) {
     last_failure_ = status.ToString();
     if (!(ending.stopped && absl::IsCancelled(status)) && !IsExcused(status)) {
@@ -174,6 +178,8 @@ void Backups::OnEnded(const SimProgram::Ending& ending) {
 }
 
 std::string Backups::Unfinished() {
+  const auto map = world_->NewestMap();
+  if (map != nullptr && map->feature_level < kv::kBackupLevel) return "";
   if (restores_.busy()) return "a restore does not end";
   if (!points_before_end_) {
     points_before_end_ = checks_.points_made();
@@ -216,7 +222,8 @@ void Backups::HideKeys() {
   const bool hides = server->running() && world_->CanLoseDisk(*server);
   if (hides) {
     world_->journal().Note("hides keys", server->index());
-    server->HideKeys(absl::StrCat(kColdPrefix, random_.Between(1, 3)));
+    // Mostly one key, so that a page and a count can lack the same ones.
+    server->HideKeys(absl::StrCat(kColdPrefix, random_.Below(kColdKeys)));
   }
   const uint64_t ms = random_.Between(500, hides ? 8'000 : 1'000);
   world_->queue().Add(world_->now() + ms * kMillisecond, [this, server] {
