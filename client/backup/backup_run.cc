@@ -398,7 +398,9 @@ absl::Status BackupRun::CheckPatience() {
   const std::string message = absl::StrCat(
       awaits_points ? "no new restore point" : "no progress", " for ",
       ms / 1000, " s: ",
-      why.ok() ? "the events come faster than they are read" : why.message());
+      why.ok()
+          ? "a server responds slowly, or keys are closed; see `kv739 status`"
+          : why.message());
   if (!continuous_) return absl::UnavailableError(message);
   environment_.OnWarning(message);
   warn_at_ = cluster_.After(kWarnEveryMs);

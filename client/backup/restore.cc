@@ -195,6 +195,13 @@ absl::StatusOr<RestoreResult> RestoreBackup(Environment* environment,
   Cluster cluster(environment, options.patience_ms);
   absl::StatusOr<kv::ClusterFacts> facts = cluster.Describe();
   if (!facts.ok()) return facts.status();
+  if (facts->restore.awaited &&
+      (!options.prefix.empty() || !options.slots.empty())) {
+    return absl::FailedPreconditionError(
+        "the cluster awaits a restore, and a partial one would open all other "
+        "keys empty; restore without --prefix and --slots, or first open the "
+        "cluster with `kv739 restore --abandon`");
+  }
   absl::StatusOr<RestoreSource> source =
       RestoreSource::Open(environment, repository, scratch, options, *facts);
   if (!source.ok()) return source.status();

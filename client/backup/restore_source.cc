@@ -97,6 +97,11 @@ absl::StatusOr<RestoreSource> RestoreSource::Open(
   const absl::Status mapped = source.MapPrefix();
   if (!mapped.ok()) return mapped;
   source.Announce();
+  if (options.replace && source.chain_.head.generation != target.generation) {
+    environment->OnWarning(
+        absl::StrCat("this point, of the backup ", source.chain_.head.name,
+                     ", is from another cluster or from before a recovery"));
+  }
   return source;
 }
 

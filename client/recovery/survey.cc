@@ -47,7 +47,9 @@ absl::Status NobodyResponds(const Survey& survey) {
     if (IsFinal(status)) return FailureAt(address, status);
   }
   return absl::UnavailableError(
-      "no server responds. If all servers are lost, start a new cluster and "
+      "none of the servers asked responds. If a plan is from an earlier "
+      "recovery, make a new one. If all servers are lost, start a new cluster "
+      "and "
       "run `kv739 restore`");
 }
 

@@ -127,21 +127,16 @@ class Pruner {
     return obsolete;
   }
 
-  // By its manifests and the listing; it reads no keys.
+  // Reads every file: a changed one has the same size in the listing.
   absl::Status CheckComplete(const ChainInfo& info) {
     if (!info.last_point) {
       return absl::DataLossError("it has no restore point");
     }
     const absl::StatusOr<Chain> chain = repository_.LoadChain(*info.last_point);
     if (!chain.ok()) return chain.status();
-    std::set<std::pair<std::string, uint64_t>> listed;
-    for (const Catalog::File& file : folders_[info.folder].files) {
-      listed.emplace(file.name.ToString(), file.bytes);
-    }
     for (const std::vector<FileRef>* files :
          {&chain->base, &chain->events, &chain->notices}) {
       for (const FileRef& file : *files) {
-        if (listed.contains({file.name, file.bytes})) continue;
         absl::Status status = repository_.Read(file).status();
         if (!status.ok()) return status;
       }

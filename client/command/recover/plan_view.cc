@@ -123,7 +123,9 @@ std::string PlanBackupLines(const Plan& plan, const GroupPlan& group) {
     lines += LabeledText("Backup", PlanBackupText(group, backup));
   }
   if (!lines.empty()) return lines;
-  return LabeledText("Backup", "The surviving servers know of none.");
+  return LabeledText("Backup",
+                     "The surviving servers know of none, but may have missed "
+                     "it. Check with `kv739 backup list`.");
 }
 
 std::string SurvivorTable(const GroupPlan& group) {

@@ -34,7 +34,7 @@ add_test(NAME fault_data_model_long COMMAND kv739_model --seconds 300)
 set_tests_properties(fault_data_model_long PROPERTIES LABELS "fault;long" TIMEOUT 1200
   RUN_SERIAL ON)
 add_test(NAME fault_backup COMMAND kv739_model backup --short)
-set_tests_properties(fault_backup PROPERTIES LABELS fault TIMEOUT 600 RESOURCE_LOCK cluster_a)
+set_tests_properties(fault_backup PROPERTIES LABELS "fault;long" TIMEOUT 600 RESOURCE_LOCK cluster_a)
 add_test(NAME fault_backup_long COMMAND kv739_model backup)
 set_tests_properties(fault_backup_long PROPERTIES LABELS "fault;long" TIMEOUT 1800 RUN_SERIAL ON)
 

@@ -77,25 +77,25 @@ TEST(NamedSubscription, NamesAndMarksAreBounded) {
 }
 
 TEST(RestoreState, LateCopiesOfItsStepsDoNothing) {
-  using Step = ChangeRestore::Step;
+  using Phase = ChangeRestore::Step;
   RestoreState state{.lost_slots = {3, 4}};
   const Restore first{.id = 1, .slots = {4}, .arguments = 9};
-  ASSERT_TRUE(ApplyRestoreChange({Step::kBegin, first}, &state).ok());
+  ASSERT_TRUE(ApplyRestoreChange({Phase::kBegin, first}, &state).ok());
   EXPECT_FALSE(
-      ApplyRestoreChange({Step::kBegin, {.id = 1, .arguments = 8}}, &state)
+      ApplyRestoreChange({Phase::kBegin, {.id = 1, .arguments = 8}}, &state)
           .ok());
   ASSERT_TRUE(
-      ApplyRestoreChange({Step::kProgress, {.id = 1, .floor = 7}}, &state)
+      ApplyRestoreChange({Phase::kProgress, {.id = 1, .floor = 7}}, &state)
           .ok());
   ASSERT_TRUE(
       ApplyRestoreChange(
-          {Step::kProgress, {.id = 1, .floor = 6, .next_slot = 99}}, &state)
+          {Phase::kProgress, {.id = 1, .floor = 6, .next_slot = 99}}, &state)
           .ok());
-  ASSERT_TRUE(ApplyRestoreChange({Step::kBegin, first}, &state).ok());
+  ASSERT_TRUE(ApplyRestoreChange({Phase::kBegin, first}, &state).ok());
   EXPECT_EQ(state.running->floor, 7u);
   EXPECT_EQ(state.running->next_slot, 0u);
-  ASSERT_TRUE(ApplyRestoreChange({Step::kFinish, first}, &state).ok());
-  EXPECT_FALSE(ApplyRestoreChange({Step::kBegin, first}, &state).ok());
+  ASSERT_TRUE(ApplyRestoreChange({Phase::kFinish, first}, &state).ok());
+  EXPECT_FALSE(ApplyRestoreChange({Phase::kBegin, first}, &state).ok());
   EXPECT_EQ(state, (RestoreState{.begun = 1, .lost_slots = {3}}));
 }
 

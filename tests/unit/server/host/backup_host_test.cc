@@ -12,6 +12,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "client/backup/backup.h"
+#include "client/backup/files/prune.h"
 #include "client/backup/files/verify.h"
 #include "client/backup/restore.h"
 #include "kv/cluster/slot_route.h"
@@ -291,6 +292,21 @@ TEST_F(BackupHostTest, DamagedChainIsNotContinued) {
   }
 }
 
+TEST_F(BackupHostTest, PruneKeepsTheOnlyIntactChain) {
+  BackupSite source(1, 1);
+  source.Fill("k", 3);
+  ASSERT_TRUE(Create(source).ok());
+  source.date += 60'000;
+  ASSERT_TRUE(Create(source).ok());
+  const auto newest =
+      repository_.LoadChain(repository_.List()->Points().back());
+  storage_.files[newest->base.at(0).name][30] ^= 1;
+  const auto pruned =
+      backup::Prune(&repository_, {source.WallMillis() + 60'000, 1});
+  ASSERT_TRUE(pruned.ok()) << pruned.status();
+  EXPECT_TRUE(pruned->chains.empty());
+}
+
 TEST_F(BackupHostTest, WrongPrefixLeavesTheSubscriptionAlone) {
   BackupSite source(1, 1);
   options_.keep_feed = true;
@@ -532,6 +548,8 @@ TEST_F(BackupHostTest, ClusterThatAwaitsARestoreServesNothingBeforeIt) {
   options.await_restore = true;
   BackupSite target(2, 3, options);
   EXPECT_THAT(target.Get("k1").message, HasSubstr("waiting to be restored"));
+  EXPECT_TRUE(
+      absl::IsFailedPrecondition(Restore(target, {.prefix = "typo"}).status()));
   ASSERT_TRUE(Restore(target).ok());
   EXPECT_EQ(target.All(), source.All());
 }
