@@ -20,8 +20,9 @@ void AdminService::Recover(
   }
   rules_.recover(step, [call = call->shared_from_this()](
                            absl::StatusOr<std::string> result) {
-    if (result.ok()) call->response().set_result(*std::move(result));
-    call->Finish(ToGrpcStatus(result.status()));
+    const absl::Status status = result.status();
+    if (status.ok()) call->response().set_result(*std::move(result));
+    call->Finish(ToGrpcStatus(status));
   });
 }
 

@@ -91,8 +91,9 @@ absl::Status BackupSource::StartFollow() {
       {"--json", "backup", "follow", PathOf("follow"), "--point-every",
        options_.point_every, "--verify-every", "20s"},
       PathOf("follow.log"));
-  if (follow.ok()) follow_ = *std::move(follow);
-  return follow.status();
+  if (!follow.ok()) return follow.status();
+  follow_ = *std::move(follow);
+  return absl::OkStatus();
 }
 
 // The dates of the points that `follow` has reported.
@@ -149,8 +150,9 @@ absl::Status BackupSource::RunFaults() {
   if (!followed.ok()) return followed.status();
   followed_ = *std::move(followed);
   auto created = ListPoints(cluster_, PathOf("create"));
-  if (created.ok()) created_ = *std::move(created);
-  return created.status();
+  if (!created.ok()) return created.status();
+  created_ = *std::move(created);
+  return absl::OkStatus();
 }
 
 std::string BackupSource::Lacking() const {
@@ -269,8 +271,9 @@ absl::Status BackupSource::KeepCreating() {
   Words words = {"backup", "create", PathOf("create")};
   if (creates_ % 2 == 0) words.emplace_back("--keep-feed");
   auto create = StartKv739(cluster_, words, PathOf("create.log"));
-  if (create.ok()) create_ = *std::move(create);
-  return create.status();
+  if (!create.ok()) return create.status();
+  create_ = *std::move(create);
+  return absl::OkStatus();
 }
 
 // ---- after the faults ----
