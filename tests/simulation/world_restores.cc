@@ -97,7 +97,7 @@ void Restores::Act() {
 
 void Restores::Plan(const Backups& source, const CheckedPoint& point) {
   files_ = source.files();
-  Job& job = job_.emplace();
+  Job& job = job_.emplace(Job());
   job.options.point.number = point.manifest.number;
   job.options.ttl_as_then = random_.Chance(1, 2);
   job.options.patience_ms = random_.Chance(1, 3) ? 4'000 : 60'000;
