@@ -6,6 +6,7 @@
 #include <utility>
 #include <vector>
 
+#include "absl/strings/str_cat.h"
 #include "client/backup/storages/open_storage.h"
 #include "client/backup/storages/s3_storage.h"
 #include "tests/support/ports.h"
@@ -103,9 +104,10 @@ TEST_F(S3StorageTest, ABadListingIsNeverAShortOne) {
   for (int i = 0; i < 500'000; ++i) deep += "<a>";
   for (const std::string& body :
        {std::string(), std::string("<html>Welcome</html>"), last, more + end,
-        last + "<Contents><Key>p/a</Key></Contents>" + end,
-        last + "<Contents><Key>q/a</Key><Size>1</Size></Contents>" + end, deep,
-        std::string(9 << 20, ' ')}) {
+        absl::StrCat(last, "<Contents><Key>p/a</Key></Contents>", end),
+        absl::StrCat(last, "<Contents><Key>q/a</Key><Size>1</Size></Contents>",
+                     end),
+        deep, std::string(9 << 20, ' ')}) {
     mock_.Script(MockS3::Http(200, body));
     EXPECT_TRUE(Fails(Open()->List().status(), StatusCode::kFailedPrecondition,
                       "--s3-endpoint"))
