@@ -196,6 +196,7 @@ void DrawBackups(const Options& options, sim::SimRandom* random, Profile* p) {
   if (random->Chance(1, 3)) {
     p->feed_backup_bytes = random->Between(4'000, 60'000);
     p->feed_keep_bytes = std::min(p->feed_keep_bytes, p->feed_backup_bytes);
+    p->append_keys = 0;  // one of their events may be larger than that
   }
   if (options.earlier == nullptr) return;
   // The restored keys are in no history, so only the applications run.

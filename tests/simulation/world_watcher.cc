@@ -175,6 +175,9 @@ void SimWatcher::OnError(const kv::Result& error) {
 }
 
 bool SimWatcher::AnyGroupClosed() const {
+  // The client may still have the map of the cluster before.
+  const World* const earlier = world_->earlier();
+  if (earlier != nullptr && earlier->profile().changes_groups()) return true;
   const auto map = world_->NewestMap();
   return map == nullptr || map->groups.size() < map->NextGroup().value();
 }
