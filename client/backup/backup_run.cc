@@ -381,7 +381,7 @@ absl::Status BackupRun::CheckPatience() {
        (last_failure_.ok() && feed_->progressed_at() > progressed_at_))) {
     Progressed();
   }
-  // A check ends by itself, however long it takes.
+  // A check has its own timeouts, and may take long.
   const bool checks = check_ && check_->reading();
   if (checks && !awaits_points) {
     if (last_failure_.ok()) Progressed();

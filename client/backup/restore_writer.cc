@@ -10,7 +10,7 @@ constexpr size_t kBatchesInFlight = 8;  // and two more for each group
 constexpr size_t kMaxBatchesInFlight = 64;
 constexpr uint32_t kBatchTimeoutMs = 10'000;
 constexpr uint64_t kRetryBatchMs = 100;
-// So many fit into a transaction even if all old values have the largest size.
+// Steps that fit into a transaction even if all old values are of maximum size.
 constexpr size_t kStepsOverOldValues =
     kv::kMaxTransactionDataBytes / (kv::kMaxValueBytes + kv::kMaxKeyBytes) - 2;
 

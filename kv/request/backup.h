@@ -83,7 +83,7 @@ struct CutRound {
   };
   Round round = Round::kProbe;
   uint64_t id = 0;        // random, of one attempt
-  uint32_t pause_ms = 0;  // of kPause: when the pause ends by itself
+  uint32_t pause_ms = 0;  // of kPause: the timeout of the pause
   // Of kRead and kAlone: replicas are to count their keys at the cut.
   std::optional<ChecksumScope> checksum;
 

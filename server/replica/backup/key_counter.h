@@ -1,7 +1,7 @@
 // Counts a replica's keys at the entries that ask for it, and on a leader
 // collects what the replicas have counted.
 //
-// Replicas keep their last results and tell them to whoever asks, so a count
+// Replicas keep their last results and report them to any leader, so a count
 // outlasts a change of leaders. One that nobody asks about is given up.
 // Not thread-safe.
 #ifndef KV739_SERVER_REPLICA_BACKUP_KEY_COUNTER_H_
@@ -26,7 +26,7 @@ class KeyCounter {
   void OnApplied(kv::CountKeys entry);
   void OnMessage(raft::NodeId from, const ChecksumMessage& message);
   void Tick();
-  // What the replicas have said lately; it also asks them again.
+  // Returns the recent reports of the replicas, and requests new ones.
   std::vector<kv::ReplicaChecksum> Collect(raft::LogPosition at);
 
   bool busy() const;

@@ -40,7 +40,7 @@ class BackupSite : public backup::Environment {
     for (uint64_t group = 0; group < groups; ++group) {
       hosts.ElectLeader(raft::GroupId(group));
     }
-    // The leader may have raised the level by itself.
+    // The leader may have raised the level automatically.
     hosts
         .Change(kv::RaiseLevel{kv::kBackupLevel, 0, generation,
                                options.await_restore})
