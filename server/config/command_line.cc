@@ -308,6 +308,7 @@ absl::StatusOr<CommandLine> ParseCommandLine(int argc,
   try {
     std::vector<std::string> words = WithTwoDashes(*app, argc, argv);
     std::vector<const char*> pointers;
+    pointers.reserve(words.size());
     for (const std::string& word : words) pointers.push_back(word.c_str());
     app->parse(argc, pointers.data());
     const std::vector<std::string> extras = app->remaining();
