@@ -44,12 +44,14 @@ Slot TagSlotOf(absl::string_view key);
 //   4  requests and log commands in the general form of kv/request/
 //   5  time to live, transactions and watch
 //   6  backup, restore, and recovery from a lost majority
-inline constexpr uint32_t kFeatureLevel = 6;
+//   7  zones; a single server can change its address
+inline constexpr uint32_t kFeatureLevel = 7;
 inline constexpr uint32_t kGenerationLevel = 2;
 inline constexpr uint32_t kPlanLevel = 3;
 inline constexpr uint32_t kRequestLevel = 4;
 inline constexpr uint32_t kDataModelLevel = 5;
 inline constexpr uint32_t kBackupLevel = 6;
+inline constexpr uint32_t kZoneLevel = 7;
 
 // Stamp of a write: hybrid logical clock, milliseconds since 1970 in the
 // upper 48 bits and a counter in the lower 16. Rises with every write of a

@@ -309,6 +309,7 @@ class Parser {
                                     : ""));
     }
     const absl::string_view key = word.substr(0, equals);
+    if (key == "zone") return ParseZone(word.substr(equals + 1));
     const bool metrics = key == "metrics";
     if (!metrics && key != "http") {
       return Error(absl::StrCat("unknown attribute ", Quote(key),
@@ -325,6 +326,17 @@ class Parser {
     if (!value.ok()) return Error(value.status().message());
     port = *value;
     (metrics ? columns_.back().metrics : columns_.back().http) = start;
+    return absl::OkStatus();
+  }
+
+  absl::Status ParseZone(absl::string_view name) {
+    std::string& zone = file_.servers.back().zone;
+    if (!zone.empty()) return Error("attribute \"zone\" is set twice");
+    column_ += sizeof "zone";
+    if (name.empty()) return Error("zone= needs a name, such as zone=rack1");
+    const absl::Status status = CheckZone(name);
+    if (!status.ok()) return Error(status.message());
+    zone = std::string(name);
     return absl::OkStatus();
   }
 
@@ -395,6 +407,18 @@ class Parser {
 };
 
 }  // namespace
+
+absl::Status CheckZone(absl::string_view zone) {
+  const auto allowed = [](char c) {
+    return absl::ascii_isalnum(c) || c == '.' || c == '_' || c == '-';
+  };
+  if (zone.size() <= kMaxZoneBytes &&
+      std::all_of(zone.begin(), zone.end(), allowed)) {
+    return absl::OkStatus();
+  }
+  return Bad(absl::StrCat("invalid zone ", Quote(zone), ": use up to ",
+                          kMaxZoneBytes, " letters, digits, '.', '_' and '-'"));
+}
 
 std::string Address::ToString() const {
   return host.find(':') == std::string::npos

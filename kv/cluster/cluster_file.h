@@ -52,7 +52,12 @@ struct ServerLine {
   uint16_t metrics_port = 0;
   uint16_t http_port = 0;
   int line = 0;
+  std::string zone = {};  // empty: none
 };
+
+inline constexpr size_t kMaxZoneBytes = 63;
+// OK for a name of letters, digits, `.`, `_` and `-`, and for the empty name.
+absl::Status CheckZone(absl::string_view zone);
 
 struct ClusterFile {
   std::vector<ServerLine> servers;  // in the file's order

@@ -38,6 +38,8 @@ struct NodeInfo {
   // Its group was dissolved because somebody wanted that: no new one is formed
   // of it until somebody asks. It is a spare like others else.
   bool set_free = false;
+  // The failure domain that the server has reported. Empty: none.
+  std::string zone = {};
   bool operator==(const NodeInfo&) const = default;
 };
 
@@ -152,6 +154,7 @@ struct ClusterMap {
   std::vector<AccessToken> tokens;  // by hash
   RestoreState restore;
   RecoveryState recovery;
+  std::string leader_zone;  // that leaders prefer; empty: none
 
   bool operator==(const ClusterMap&) const = default;
 
@@ -183,7 +186,8 @@ inline bool GenerationsDiffer(uint64_t a, uint64_t b) {
 
 // The map that a cluster starts with, epoch 1: with N groups per five,
 // consecutive fives of the file form groups 0 to N-1, N to 2N-1, ...; three or
-// four servers in all form groups of three; what is left over is spare. Node
+// four servers in all form groups of three; what is left over is spare. Zones
+// can select other fives (zone_layout.h), but enter the map only later. Node
 // ids are hashes of the addresses, the cluster id one of all addresses and of
 // what else the file has made of the cluster for ever, so that all servers and
 // clients of one file agree on them.

@@ -39,6 +39,11 @@ enum class ChangeKind : uint8_t {
   kChangeRestore = 22,
   kRaiseAndAwaitRestore = 23,  // also RaiseLevel
   kChangeRecovery = 24,
+  kAddNodeInZone = 25,  // also AddNode
+  kSetZone = 26,
+  kSetLeaderZone = 27,
+  kExchangeNodes = 28,
+  kSetAddress = 29,
 };
 
 void AppendTarget(std::string* out, const GroupTarget& target) {
@@ -61,8 +66,10 @@ struct ChangeEncoder {
     *out += EncodeClusterMap(change.map);
   }
   void operator()(const AddNode& change) const {
-    Kind(ChangeKind::kAddNode);
+    const bool has_zone = !change.node.zone.empty();
+    Kind(has_zone ? ChangeKind::kAddNodeInZone : ChangeKind::kAddNode);
     AppendNode(out, change.node);
+    if (has_zone) AppendBytes(out, change.node.zone);
   }
   void operator()(const RemoveNode& change) const {
     Kind(change.drained.empty() ? ChangeKind::kRemoveNode
@@ -161,6 +168,29 @@ struct ChangeEncoder {
   void operator()(const ChangeRecovery& change) const {
     Kind(ChangeKind::kChangeRecovery);
     AppendFields(change, out);
+  }
+  void operator()(const SetZone& change) const {
+    Kind(ChangeKind::kSetZone);
+    AppendFixed64(out, change.node.value());
+    AppendBytes(out, change.zone);
+  }
+  void operator()(const SetLeaderZone& change) const {
+    Kind(ChangeKind::kSetLeaderZone);
+    AppendBytes(out, change.zone);
+  }
+  void operator()(const ExchangeNodes& change) const {
+    Kind(ChangeKind::kExchangeNodes);
+    AppendFixed64(out, change.first.value());
+    AppendFixed64(out, change.second.value());
+    AppendVarint(out, change.epoch);
+  }
+  void operator()(const SetAddress& change) const {
+    Kind(ChangeKind::kSetAddress);
+    AppendFixed64(out, change.node.value());
+    AppendBytes(out, change.address.host);
+    AppendVarint(out, change.address.port);
+    AppendVarint(out, change.metrics_port);
+    AppendVarint(out, change.http_port);
   }
 };
 
@@ -287,6 +317,28 @@ bool ReadChange(Reader* in, DirectoryChange* out) {
       return ReadFields(in, &out->emplace<ChangeRestore>());
     case ChangeKind::kChangeRecovery:
       return ReadFields(in, &out->emplace<ChangeRecovery>());
+    case ChangeKind::kAddNodeInZone: {
+      NodeInfo& node = out->emplace<AddNode>().node;
+      return ReadNode(in, &node) && in->Bytes(&node.zone) && !node.zone.empty();
+    }
+    case ChangeKind::kSetZone: {
+      SetZone& change = out->emplace<SetZone>();
+      return in->Fixed64(&change.node) && in->Bytes(&change.zone);
+    }
+    case ChangeKind::kSetLeaderZone:
+      return in->Bytes(&out->emplace<SetLeaderZone>().zone);
+    case ChangeKind::kExchangeNodes: {
+      ExchangeNodes& change = out->emplace<ExchangeNodes>();
+      return in->Fixed64(&change.first) && in->Fixed64(&change.second) &&
+             in->Varint(&change.epoch);
+    }
+    case ChangeKind::kSetAddress: {
+      SetAddress& change = out->emplace<SetAddress>();
+      return in->Fixed64(&change.node) && in->Bytes(&change.address.host) &&
+             ReadPort(in, &change.address.port) &&
+             ReadPort(in, &change.metrics_port) &&
+             ReadPort(in, &change.http_port);
+    }
   }
   return false;
 }

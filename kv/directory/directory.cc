@@ -10,6 +10,7 @@
 #include "absl/container/flat_hash_set.h"
 #include "absl/status/status.h"
 #include "absl/strings/str_cat.h"
+#include "kv/directory/placement_change.h"
 #include "kv/directory/recovery_change.h"
 #include "kv/format/records.h"
 #include "raft/planted.h"
@@ -44,6 +45,7 @@ bool WaitsForRecovery(const DirectoryChange& change) {
   return std::holds_alternative<StartMove>(change) ||
          std::holds_alternative<FormGroup>(change) ||
          std::holds_alternative<AddSiblings>(change) ||
+         std::holds_alternative<ExchangeNodes>(change) ||
          std::holds_alternative<CloseGroup>(change) ||
          std::holds_alternative<ChangeRestore>(change);
 }
@@ -79,6 +81,10 @@ class Applier {
   }
   absl::Status operator()(const ChangeRecovery& change) {
     return ApplyRecoveryChange(change, &map_);
+  }
+  // All other changes.
+  absl::Status operator()(const auto& change) {
+    return ApplyPlacementChange(change, &map_);
   }
 
   ClusterMap Finish() && {
@@ -160,6 +166,9 @@ class Applier {
 absl::Status Applier::operator()(const AddNode& change) {
   const NodeInfo& node = change.node;
   absl::Status status = CheckNode(node);
+  if (status.ok() && !node.zone.empty()) {
+    status = CheckZoneAllowed(map_, node.zone);
+  }
   if (!status.ok()) return status;
   if (NodeInfo* known = Node(node.id); known != nullptr) {
     if (known->state == NodeState::kLeft) {

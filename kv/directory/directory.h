@@ -219,11 +219,41 @@ struct RemoveToken {
   std::string name;
 };
 
+// The next four are rejected below kZoneLevel, as is AddNode with a zone.
+//
+// Also rejected: an unknown node, or one that has left.
+struct SetZone {
+  raft::NodeId node;
+  std::string zone;  // empty: none
+};
+struct SetLeaderZone {
+  std::string zone;  // empty: none
+};
+// Two nodes trade their places in all targets. Each has too many places until
+// its former groups have released it.
+// Also rejected: a node that is unknown or not active; a group of either that
+// is changing or not serving; another map than that of `epoch` (ABORTED).
+struct ExchangeNodes {
+  raft::NodeId first;
+  raft::NodeId second;
+  uint64_t epoch = 0;
+};
+// Gives the only server of a cluster another address and other ports.
+// Also rejected: an unknown node; a cluster with another node that has not
+// left.
+struct SetAddress {
+  raft::NodeId node;
+  Address address;
+  uint16_t metrics_port = 0;
+  uint16_t http_port = 0;
+};
+
 using DirectoryChange =
     std::variant<Bootstrap, AddNode, RemoveNode, SetTarget, GroupSettled,
                  RaiseLevel, StartMove, CancelMove, MoveEnded, FormGroup,
                  DrainGroup, CloseGroup, SetBalancing, SetToken, RemoveToken,
-                 AddSiblings, RemoveNodes, ChangeRestore, ChangeRecovery>;
+                 AddSiblings, RemoveNodes, ChangeRestore, ChangeRecovery,
+                 SetZone, SetLeaderZone, ExchangeNodes, SetAddress>;
 
 // The voters that the group has when all recorded changes are complete, unless
 // it is draining.

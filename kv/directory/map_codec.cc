@@ -22,9 +22,9 @@ namespace {
 // behind the format as in all later ones, of every node whether it was set
 // free, the states of groups, and at the end open moves and what balancing
 // needs. 5 has the generation after the id of the cluster. 6 has the planned
-// voters of every group. 7 has restores and recoveries, before the tokens. A
-// map is of the first of them that can say all of it, so that older servers
-// read what they can.
+// voters of every group. 7 has restores and recoveries, before the tokens. 8
+// has zones after them. A map is of the first of them that can say all of it,
+// so that older servers read what they can.
 constexpr uint8_t kMapFormat = 1;
 constexpr uint8_t kSiblingsMapFormat = 2;
 constexpr uint8_t kWithdrawnMapFormat = 3;
@@ -32,6 +32,7 @@ constexpr uint8_t kMovesMapFormat = 4;
 constexpr uint8_t kGenerationMapFormat = 5;
 constexpr uint8_t kPlannedMapFormat = 6;
 constexpr uint8_t kRestoreMapFormat = 7;
+constexpr uint8_t kZoneMapFormat = 8;
 constexpr size_t kChecksumBytes = 8;
 
 void AppendGroup(std::string* out, uint8_t format, const GroupInfo& group) {
@@ -185,6 +186,24 @@ bool ReadMoves(Reader* in, ClusterMap* out) {
   return true;
 }
 
+void AppendZones(std::string* out, const ClusterMap& map) {
+  for (const NodeInfo& node : map.nodes) AppendBytes(out, node.zone);
+  AppendBytes(out, map.leader_zone);
+}
+
+bool ReadZones(Reader* in, ClusterMap* out) {
+  for (NodeInfo& node : out->nodes) {
+    if (!in->Bytes(&node.zone)) return false;
+  }
+  return in->Bytes(&out->leader_zone);
+}
+
+bool AnyZone(const ClusterMap& map) {
+  return !map.leader_zone.empty() ||
+         std::any_of(map.nodes.begin(), map.nodes.end(),
+                     [](const NodeInfo& node) { return !node.zone.empty(); });
+}
+
 bool AnyWithdrawn(const ClusterMap& map) {
   return std::any_of(map.groups.begin(), map.groups.end(),
                      [](const GroupInfo& g) { return !g.withdrawn.empty(); });
@@ -196,6 +215,7 @@ bool AnyPlanned(const ClusterMap& map) {
 }
 
 uint8_t FormatOf(const ClusterMap& map) {
+  if (AnyZone(map)) return kZoneMapFormat;
   if (map.restore != RestoreState() || map.recovery != RecoveryState())
     return kRestoreMapFormat;
   if (AnyPlanned(map)) return kPlannedMapFormat;
@@ -235,6 +255,7 @@ bool ReadMap(Reader* in, uint8_t format, ClusterMap* out) {
       (!ReadMoves(in, out) || !ReadBalance(in, out) ||
        (format >= kRestoreMapFormat &&
         (!ReadFields(in, &out->restore) || !ReadFields(in, &out->recovery))) ||
+       (format >= kZoneMapFormat && !ReadZones(in, out)) ||
        !ReadTokens(in, &out->tokens))) {
     return false;
   }
@@ -361,7 +382,7 @@ absl::Status CheckNode(const NodeInfo& node) {
   if (!(*address == node.address)) {
     return absl::InvalidArgumentError("an address is not in canonical form");
   }
-  return absl::OkStatus();
+  return CheckZone(node.zone);
 }
 
 absl::Status CheckToken(const AccessToken& token) {
@@ -407,7 +428,11 @@ absl::Status CheckClusterMap(const ClusterMap& map) {
   if (map.feature_level < kBackupLevel && map.restore != RestoreState()) {
     return Malformed("map: a restore without its feature level");
   }
-  status = CheckRestoreState(map.restore);
+  if (map.feature_level < kZoneLevel && AnyZone(map)) {
+    return Malformed("map: zones without their feature level");
+  }
+  status = CheckZone(map.leader_zone);
+  if (status.ok()) status = CheckRestoreState(map.restore);
   if (status.ok()) status = CheckRecoveryState(map);
   if (!status.ok()) return status;
   if (map.nodes.size() > kMaxNodes) return Malformed("map: too many nodes");
@@ -470,6 +495,7 @@ std::string EncodeClusterMap(const ClusterMap& map) {
       AppendFields(map.restore, &out);
       AppendFields(map.recovery, &out);
     }
+    if (format >= kZoneMapFormat) AppendZones(&out, map);
     AppendTokens(&out, map.tokens);
   }
   AppendFixed64(&out, XXH3_64bits(out.data(), out.size()));
@@ -496,7 +522,7 @@ absl::StatusOr<ClusterMap> DecodeClusterMap(absl::string_view bytes) {
     absl::Status known = CheckLevel(map.feature_level);
     if (!known.ok()) return known;
   }
-  if (format > kRestoreMapFormat) {
+  if (format > kZoneMapFormat) {
     return absl::InvalidArgumentError("cluster map has an unknown format");
   }
   if (!ReadMap(&in, format, &map)) return Malformed("map");

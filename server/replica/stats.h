@@ -103,6 +103,14 @@ struct BackupStats {
   uint64_t broken_pauses = 0;  // that ended by themselves
 };
 
+// The keys of one replica, and the bytes of its keys and values.
+struct SizeStats {
+  uint64_t keys = 0;
+  uint64_t bytes = 0;
+  bool exact = false;  // else estimated from a sample
+  uint64_t age_ms = 0;
+};
+
 struct ReplicaStats {
   raft::GroupId group;
   raft::CoreStatus core;
@@ -137,7 +145,8 @@ struct ReplicaStats {
   std::vector<uint64_t> taken_moves;
   DataModelStats data_model;
   BackupStats backup;
-  bool resting = false;  // quiet, and without duties: no work per tick
+  std::optional<SizeStats> size;  // none until it has been measured
+  bool resting = false;           // quiet, and without duties: no work per tick
 };
 
 // What the owner of a loop counts.

@@ -16,6 +16,12 @@ namespace kv739::admin {
 
 enum class Verdict { kOk, kDegraded, kUnreachable };
 
+struct SizeView {
+  uint64_t keys = 0;
+  uint64_t bytes = 0;  // of keys and values
+  bool exact = true;
+};
+
 struct ServerView {
   std::string address;
   uint64_t id = 0;  // 0: not known
@@ -34,6 +40,10 @@ struct ServerView {
   std::vector<std::string> problems;  // in its own words
   std::vector<std::string> notices;   // the same, though nothing is wrong
   std::string metrics_url;
+  std::string console_url;
+  std::string zone;                        // empty: none
+  std::optional<SizeView> size;            // of all its replicas
+  std::optional<v1::Resources> resources;  // none: not reported
 };
 
 // A snapshot under way.
@@ -88,6 +98,7 @@ struct GroupView {
   uint64_t log_entries = 0;  // of the leader, kept after compaction
   uint64_t log_bytes = 0;
   uint32_t slots = 0;
+  std::optional<SizeView> size;  // of one replica
   // "serving"; "forming", until it has all of its voters; "draining", when it
   // gives its slots away to be closed then.
   std::string state;
@@ -129,6 +140,21 @@ struct StuckTransaction {
   std::string advice;
 };
 
+// A group that would lose its majority with one zone.
+struct ZoneRisk {
+  uint64_t group = 0;
+  std::string zone;
+};
+
+// How the cluster is spread over failure domains.
+struct ZonesView {
+  std::vector<std::string> names;  // sorted; empty if no server has a zone
+  std::string leader_zone;
+  bool survives = false;  // the loss of any one zone
+  std::vector<ZoneRisk> at_risk;
+  std::string summary;  // a sentence; empty if no server has a zone
+};
+
 struct ClusterView {
   uint64_t cluster_id = 0;
   uint64_t epoch = 0;
@@ -148,6 +174,8 @@ struct ClusterView {
   std::vector<std::string> problems;  // sentences; empty when all is well
   std::vector<std::string> changes;   // sentences; of groups and servers
   std::vector<std::string> notices;   // of servers, each once
+  std::optional<SizeView> size;       // of all groups, counting one replica
+  ZonesView zones;
   Verdict verdict = Verdict::kUnreachable;
 
   const GroupView* FindGroup(uint64_t id) const;

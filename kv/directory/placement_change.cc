@@ -1,0 +1,103 @@
+#include "kv/directory/placement_change.h"
+
+#include <algorithm>
+
+#include "absl/algorithm/container.h"
+#include "absl/strings/str_cat.h"
+
+namespace kv739::kv {
+namespace {
+
+absl::Status CheckZoneLevel(const ClusterMap& map, absl::string_view what) {
+  if (map.feature_level >= kZoneLevel) return absl::OkStatus();
+  return absl::FailedPreconditionError(absl::StrCat(
+      what, " requires feature level ", kZoneLevel, ": upgrade all servers"));
+}
+
+absl::StatusOr<NodeInfo*> FindPresentNode(ClusterMap* map, raft::NodeId id) {
+  for (NodeInfo& node : map->nodes) {
+    if (node.id == id && node.state != NodeState::kLeft) return &node;
+  }
+  return absl::NotFoundError(absl::StrCat(
+      "the cluster has no node ", absl::Hex(id.value(), absl::kZeroPad16)));
+}
+
+}  // namespace
+
+absl::Status CheckZoneAllowed(const ClusterMap& map, absl::string_view zone) {
+  const absl::Status level = CheckZoneLevel(map, "using zones");
+  return level.ok() ? CheckZone(zone) : level;
+}
+
+absl::Status ApplyPlacementChange(const SetZone& change, ClusterMap* map) {
+  absl::Status status = CheckZoneAllowed(*map, change.zone);
+  if (!status.ok()) return status;
+  const absl::StatusOr<NodeInfo*> node = FindPresentNode(map, change.node);
+  if (!node.ok()) return node.status();
+  (*node)->zone = change.zone;
+  return absl::OkStatus();
+}
+
+absl::Status ApplyPlacementChange(const SetLeaderZone& change,
+                                  ClusterMap* map) {
+  absl::Status status = CheckZoneAllowed(*map, change.zone);
+  if (status.ok()) map->leader_zone = change.zone;
+  return status;
+}
+
+absl::Status ApplyPlacementChange(const ExchangeNodes& change,
+                                  ClusterMap* map) {
+  absl::Status status = CheckZoneLevel(*map, "exchanging servers");
+  if (!status.ok()) return status;
+  if (change.epoch != map->epoch) {
+    return absl::AbortedError(absl::StrCat("the cluster map of epoch ",
+                                           change.epoch, " is out of date"));
+  }
+  for (raft::NodeId id : {change.first, change.second}) {
+    const absl::StatusOr<NodeInfo*> node = FindPresentNode(map, id);
+    if (!node.ok()) return node.status();
+    if ((*node)->state != NodeState::kActive) {
+      return absl::FailedPreconditionError(
+          absl::StrCat((*node)->address.ToString(), " is leaving the cluster"));
+    }
+  }
+  for (GroupInfo& group : map->groups) {
+    const auto involves = [&](raft::NodeId id) {
+      return group.Concerns(id) || absl::c_linear_search(group.planned, id);
+    };
+    if (!involves(change.first) && !involves(change.second)) continue;
+    if (group.changing() || !group.planned.empty() ||
+        group.state != GroupState::kServing) {
+      return absl::FailedPreconditionError(
+          absl::StrCat("group ", group.id.value(), " is changing"));
+    }
+    for (raft::NodeId& id : group.target) {
+      if (id == change.first) {
+        id = change.second;
+      } else if (id == change.second) {
+        id = change.first;
+      }
+    }
+    absl::c_sort(group.target);
+  }
+  return absl::OkStatus();
+}
+
+absl::Status ApplyPlacementChange(const SetAddress& change, ClusterMap* map) {
+  absl::Status status = CheckZoneLevel(*map, "changing an address");
+  if (!status.ok()) return status;
+  const absl::StatusOr<NodeInfo*> node = FindPresentNode(map, change.node);
+  if (!node.ok()) return node.status();
+  for (const NodeInfo& other : map->nodes) {
+    if (other.id == change.node || other.state == NodeState::kLeft) continue;
+    return absl::FailedPreconditionError(
+        "only a single server can change its address; in a larger cluster, "
+        "replace the server instead");
+  }
+  (*node)->address = change.address;
+  (*node)->metrics_port = change.metrics_port;
+  (*node)->http_port = change.http_port;
+  return CheckNode(**node);
+}
+
+}  // namespace kv739::kv
