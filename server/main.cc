@@ -85,12 +85,13 @@ class StopSwitch {
   void OnSignal(int signal, StopSignals::Meaning meaning) {
     if (meaning == StopSignals::Meaning::kEndAtOnce) {
       // No data is flushed: what was acknowledged is on disk already.
-      LogWarn("Received a second signal, exiting immediately");
+      LogWarn(EventType::kServer,
+              "Received a second signal, exiting immediately");
       ExitAtOnce(kExitSecondSignal);
     }
     if (meaning == StopSignals::Meaning::kStopping) return;
-    LogInfo("Received ", signal == SIGINT ? "SIGINT" : "SIGTERM",
-            ", stopping; ",
+    LogInfo(EventType::kServer, "Received ",
+            signal == SIGINT ? "SIGINT" : "SIGTERM", ", stopping; ",
             signal == SIGINT ? "press Ctrl-C again" : "send SIGINT",
             " to exit immediately");
     asked_.Notify();
@@ -153,7 +154,7 @@ bool WaitForRoom(const std::string& data, const Settings& settings,
     TellServiceManagerToWait(waiting, absl::Seconds(30));
     probes->SetReason(waiting);
     uint64_t left_out = 0;
-    if (limit.Admit(&left_out)) LogWarn(waiting);
+    if (limit.Admit(&left_out)) LogWarn(EventType::kServer, waiting);
     if (stop->WaitForNotificationWithTimeout(absl::Seconds(1))) return false;
     disk.Check();
     if (visible ? !disk.low() : seconds >= 10) break;
@@ -179,8 +180,8 @@ int RunNode(const CommandLine& line, const Configuration& found,
   }
   constexpr uint64_t kFewFiles = 4096;
   if (const OpenFiles files = RaiseOpenFiles(); files.limit < kFewFiles) {
-    LogWarn("the open file limit is only ", files.limit, ", which allows ",
-            files.for_clients,
+    LogWarn(EventType::kServer, "the open file limit is only ", files.limit,
+            ", which allows ", files.for_clients,
             " client connections; raise it with ulimit -Hn, or with "
             "LimitNOFILE= in the systemd unit");
   }
@@ -211,7 +212,8 @@ int RunNode(const CommandLine& line, const Configuration& found,
         stop.OnSignal(signal, meaning);
       },
       [reload = config.reload] {
-        LogInfo("Received SIGHUP, reloading the TLS files");
+        LogInfo(EventType::kSecurity,
+                "Received SIGHUP, reloading the TLS files");
         reload->Request();
       });
   if (!watcher.ok()) return Complain(watcher.status(), kExitFailure);
@@ -219,17 +221,17 @@ int RunNode(const CommandLine& line, const Configuration& found,
   while (absl::IsResourceExhausted(started.status()) &&
          DataDirectory::HasIdentity(data).value_or(false)) {
     if (!WaitForRoom(data, settings, started.status(), stop.asked(), &probes)) {
-      LogInfo("server stopped gracefully during startup");
+      LogInfo(EventType::kServer, "server stopped gracefully during startup");
       return kExitStopped;
     }
     started = Node::Start(config);
   }
   if (absl::IsCancelled(started.status())) {
-    LogInfo("server stopped gracefully during startup");
+    LogInfo(EventType::kServer, "server stopped gracefully during startup");
     return ExitCodeOf(started.status());
   }
   if (!started.ok()) {
-    LogError("Cannot start: ", started.status().message());
+    LogError(EventType::kServer, "Cannot start: ", started.status().message());
     return ExitCodeOf(started.status());
   }
   node = *std::move(started);

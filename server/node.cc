@@ -79,10 +79,12 @@ uint64_t ProcessorNanos() {
 void LogAwaitRestore(const kv::ClusterMap& map) {
   if (RestoreStateOf(map, /*await_restore=*/true).awaited) {
     LogInfo(
+        EventType::kBackup,
         "--await-restore: a new cluster serves no keys until `kv739 restore "
         "URL` has finished; all of its servers need this flag");
   } else {
-    LogInfo("--await-restore has no effect, because the cluster is not new");
+    LogInfo(EventType::kBackup,
+            "--await-restore has no effect, because the cluster is not new");
   }
 }
 
@@ -315,7 +317,7 @@ void NodeImpl::KeepLevel() {
   background_->Run([this, level] {
     const absl::Status status = directory_->KeepLevel(level);
     if (status.ok()) return;
-    LogWarn("feature level ", level,
+    LogWarn(EventType::kStorage, "feature level ", level,
             " could not be saved: ", status.ToString());
     kept_level_.store(0);
   });
@@ -332,10 +334,12 @@ void NodeImpl::OnNewMap() {
   if (left_.exchange(true)) return;
   if (map->recovery.order.IsLost(self_.id)) {
     LogError(
+        EventType::kMembership,
         "a recovery has declared this server lost, so the cluster rejects it; "
         "stopping. To add it again, start it with an empty data directory");
   } else {
-    LogInfo("this server has left the cluster (map epoch ", map->epoch,
+    LogInfo(EventType::kMembership,
+            "this server has left the cluster (map epoch ", map->epoch,
             "); stopping");
   }
   RequestStop();
@@ -402,11 +406,11 @@ absl::Status NodeImpl::Listen() {
   options.admin.trust = {settings_.trust_local, settings_.allow_remote_admin};
   options.admin.allow_die = settings_.allow_die;
   options.admin.stop = [this] {
-    LogInfo("shutdown requested");
+    LogInfo(EventType::kServer, "shutdown requested");
     RequestStop();
   };
   options.admin.exit_now = [this] {
-    LogWarn("immediate exit requested");
+    LogWarn(EventType::kServer, "immediate exit requested");
     access_log_->Flush();
     ExitAtOnce(kExitFailure);
   };
@@ -524,8 +528,8 @@ absl::Status NodeImpl::StartHost() {
     };
     for (const PeerWatch::Event& event :
          peer_watch_.Look(*map, self_.id, connected, MonotonicTime())) {
-      Log(event.lost ? LogLevel::kWarn : LogLevel::kInfo, "server ", event.peer,
-          " ", event.text);
+      Log(event.lost ? LogLevel::kWarn : LogLevel::kInfo, EventType::kServer,
+          "server ", event.peer, " ", event.text);
     }
   };
   const std::string barrier_path = data_dir_ + "/recovery";
@@ -658,8 +662,9 @@ void NodeImpl::StartHttp() {
     http_ = std::move(server);
     return;
   }
-  LogWarn("cannot serve HTTP on ", absl::StrJoin(http_addresses_.hosts(), ", "),
-          " port ", port, ": ", status.message(),
+  LogWarn(EventType::kServer, "cannot serve HTTP on ",
+          absl::StrJoin(http_addresses_.hosts(), ", "), " port ", port, ": ",
+          status.message(),
           "; until the next restart, HTTP is available only on metrics port ",
           metrics_->port());
 }
@@ -707,8 +712,8 @@ void NodeImpl::Serve() {
   }
   rpc_->Start(host_.get(), host_->snapshots());
   LogInfo(
-      "kv739d ", kVersion, " (", kGitRevision, ") listening on ", address_,
-      ", metrics on port ", metrics_->port(),
+      EventType::kServer, "kv739d ", kVersion, " (", kGitRevision,
+      ") listening on ", address_, ", metrics on port ", metrics_->port(),
       http_ == nullptr ? "" : absl::StrCat(", HTTP on port ", http_->port()),
       " (bound to ", absl::StrJoin(rpc_->listening(), ", "), ")");
   SeekMaps();
@@ -745,14 +750,14 @@ ExitCode NodeImpl::WaitUntilStopped() {
   HandOver();
   reclaimer_->Stop();
   seeker_.reset();
-  LogInfo("draining requests");
+  LogInfo(EventType::kServer, "draining requests");
   http_.reset();  // behind the answers that are due
   gateway_->Stop();
   rpc_->Shutdown(absl::Now() + absl::Seconds(2));
   forwarder_->Stop();
   host_->Stop();
   fetcher_.reset();
-  LogInfo("requests drained");
+  LogInfo(EventType::kServer, "requests drained");
   metrics_.reset();
   background_->Stop();
   map_saver_->Save();
@@ -760,17 +765,17 @@ ExitCode NodeImpl::WaitUntilStopped() {
   absl::Status status = engine_->Flush();
   if (!status.ok()) {
     // Nothing is lost: the log replays it.
-    LogWarn("cannot flush the store: ", status.ToString());
+    LogWarn(EventType::kStorage, "cannot flush the store: ", status.ToString());
   } else {
-    LogInfo("data flushed");
+    LogInfo(EventType::kServer, "data flushed");
   }
   Release();
-  LogInfo("server stopped gracefully");
+  LogInfo(EventType::kServer, "server stopped gracefully");
   return kExitStopped;
 }
 
 void NodeImpl::HandOver() {
-  LogInfo("stopping: transferring leadership");
+  LogInfo(EventType::kLeader, "stopping: transferring leadership");
   rpc_->BeginStop();
   // Shared: the host may answer after we have stopped waiting.
   struct Result {
@@ -784,13 +789,13 @@ void NodeImpl::HandOver() {
   });
   if (!result->done.WaitForNotificationWithTimeout(
           absl::Milliseconds(settings_.stop_timeout_ms))) {
-    LogWarn("leadership transfer did not finish within ",
+    LogWarn(EventType::kLeader, "leadership transfer did not finish within ",
             settings_.stop_timeout_ms, " ms");
   } else if (result->still_led > 0) {
-    LogWarn("could not transfer leadership of ", result->still_led,
-            result->still_led == 1 ? " group" : " groups");
+    LogWarn(EventType::kLeader, "could not transfer leadership of ",
+            result->still_led, result->still_led == 1 ? " group" : " groups");
   } else {
-    LogInfo("leadership transferred");
+    LogInfo(EventType::kLeader, "leadership transferred");
   }
 }
 

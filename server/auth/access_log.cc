@@ -106,7 +106,8 @@ void AccessLog::Write() {
   }
   const absl::Status written = Append(lines);
   if (!written.ok() && !failed_) {
-    LogWarn("cannot write the audit log (access.log): ", written.message());
+    LogWarn(EventType::kSecurity,
+            "cannot write the audit log (access.log): ", written.message());
   }
   failed_ = !written.ok();
 }

@@ -42,7 +42,8 @@ void SecurityMonitor::Run() {
 void SecurityMonitor::Reload(bool requested) {
   TlsContext* const tls = access_->tls().get();
   if (tls == nullptr) {
-    if (requested) LogInfo("nothing to reload: TLS is off");
+    if (requested)
+      LogInfo(EventType::kSecurity, "nothing to reload: TLS is off");
     return;
   }
   if (requested) logged_.clear();
@@ -50,11 +51,13 @@ void SecurityMonitor::Reload(bool requested) {
   const std::string certificate = tls->texts().certificate;
   const bool accepted_all = tls->Refresh(/*force=*/requested).ok();
   if (tls->generation() == generation) {
-    if (requested && accepted_all) LogInfo("the TLS files are unchanged");
+    if (requested && accepted_all)
+      LogInfo(EventType::kSecurity, "the TLS files are unchanged");
   } else if (tls->texts().certificate != certificate) {
-    LogInfo("a new certificate is in use; ", tls->status().expiry);
+    LogInfo(EventType::kSecurity, "a new certificate is in use; ",
+            tls->status().expiry);
   } else {
-    LogInfo("new CAs or revocation lists are in use");
+    LogInfo(EventType::kSecurity, "new CAs or revocation lists are in use");
   }
 }
 
@@ -67,7 +70,8 @@ void SecurityMonitor::LogFindings() {
   std::vector<std::string> findings = report.problems;
   findings.insert(findings.end(), report.notices.begin(), report.notices.end());
   for (const std::string& line : findings) {
-    if (std::count(logged_.begin(), logged_.end(), line) == 0) LogWarn(line);
+    if (std::count(logged_.begin(), logged_.end(), line) == 0)
+      LogWarn(EventType::kSecurity, line);
   }
   logged_ = std::move(findings);
 }

@@ -71,7 +71,7 @@ std::string TokenExpiryNotice(const kv::ClusterMap& map, absl::Time now) {
 void TokenExpiryLog::Look(const kv::ClusterMap& map, absl::Time now) {
   std::string notice = TokenExpiryNotice(map, now);
   if (notice == logged_ && now - logged_at_ < absl::Hours(24)) return;
-  if (!notice.empty()) LogWarn(notice);
+  if (!notice.empty()) LogWarn(EventType::kSecurity, notice);
   logged_ = std::move(notice);
   logged_at_ = now;
 }

@@ -23,7 +23,7 @@ uint64_t Staggered(uint64_t threshold) {
 kv::EngineOptions EngineOptionsOf(const Settings& settings) {
   const uint64_t buffer_bytes = EffectiveWriteBufferBytes(settings);
   if (buffer_bytes < settings.write_buffer_bytes) {
-    LogWarn("using write buffers of ", buffer_bytes >> 20,
+    LogWarn(EventType::kStorage, "using write buffers of ", buffer_bytes >> 20,
             " MiB, less than storage.write_buffer_bytes, so that they can be "
             "flushed to a full disk; to use the full size, set "
             "storage.disk_reserve_bytes to four times that size");

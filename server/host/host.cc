@@ -336,9 +336,10 @@ void Host::Impl::WatchDisk() {
     const std::string what = low ? parts_.disk->Describe() : std::string();
     if (changed) {
       if (low) {
-        LogWarn(what);
+        LogWarn(EventType::kStorage, what);
       } else {
-        LogInfo("the disk is no longer full: ", parts_.disk->free_bytes() >> 20,
+        LogInfo(EventType::kStorage,
+                "the disk is no longer full: ", parts_.disk->free_bytes() >> 20,
                 " MiB are free");
       }
     }

@@ -333,8 +333,8 @@ void Loop::BalanceLeaders(Turn& turn) {
     });
   }
   for (const LeaderBalance::Move& move : balance_.Look(groups, ticks_)) {
-    LogInfo(move.group, ": transferring leadership to ", move.to,
-            ", which leads fewer groups");
+    LogInfo(EventType::kLeader, move.group, ": transferring leadership to ",
+            move.to, ", which leads fewer groups");
     ++stats_.leader_moves;
     Replica* replica = Find(move.group);
     replica->HandOverTo([&](raft::NodeId peer) { return peer == move.to; });

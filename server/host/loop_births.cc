@@ -52,7 +52,8 @@ void Loop::GroupMade(raft::GroupId group,
                      Turn& turn) {
   being_made_.erase(group);
   if (!machine.ok()) {
-    LogWarn(group, ": cannot create the group: ", machine.status().ToString());
+    LogWarn(EventType::kMembership, group,
+            ": cannot create the group: ", machine.status().ToString());
     return;
   }
   turn.writes.push_back(FirstWrite(group));
@@ -61,7 +62,8 @@ void Loop::GroupMade(raft::GroupId group,
     parts_.on_failure(status);
     return;
   }
-  LogInfo(group, ": created, with this server as its first voter");
+  LogInfo(EventType::kMembership, group,
+          ": created, with this server as its first voter");
   TakeMap(turn);  // it may have been given up meanwhile
 }
 

@@ -52,7 +52,8 @@ Replica* Loop::MakeVacantSeed(raft::GroupId group) {
     parts_.on_failure(status);
     return nullptr;
   }
-  LogInfo(group, ": new replica created, waiting for a snapshot");
+  LogInfo(EventType::kMembership, group,
+          ": new replica created, waiting for a snapshot");
   return Find(group);
 }
 
@@ -72,15 +73,17 @@ void Loop::TakeMap(Turn& turn) {
     // It was formed behind that map.
     if (group == nullptr && replica->group() >= map->NextGroup()) continue;
     if (group != nullptr && replica->VotesSince() > group->settled) {
-      LogInfo(group->id, ": keeping the replica: the cluster map of epoch ",
-              map->epoch, " does not list this server, but is older than the ",
+      LogInfo(EventType::kMembership, group->id,
+              ": keeping the replica: the cluster map of epoch ", map->epoch,
+              " does not list this server, but is older than the ",
               "Raft log, which does");
       continue;
     }
     gone.push_back(replica.get());
   }
   for (Replica* replica : gone) {
-    LogInfo(replica->group(), ": this server is no longer a member");
+    LogInfo(EventType::kMembership, replica->group(),
+            ": this server is no longer a member");
     Retire(replica, turn);
   }
   if (map->feature_level == 0) return;
@@ -171,10 +174,10 @@ void Loop::RemoveData(Replica* replica) {
     Post([this, group, status](Turn&) {
       if (!status.ok()) {
         // What is left is found and removed at the next start.
-        LogWarn(group,
+        LogWarn(EventType::kStorage, group,
                 ": cannot delete the replica's data: ", status.ToString());
       } else {
-        LogInfo(group, ": deleted the replica's data");
+        LogInfo(EventType::kMembership, group, ": deleted the replica's data");
       }
       retired_.erase(group);
     });

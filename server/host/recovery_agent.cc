@@ -218,8 +218,8 @@ void RecoveryAgent::On(const kv::RaiseBarrier& request, Done done) {
              order.number <= (*barrier)->order.number)) {
           return AnotherPlan();
         }
-        LogWarn("recovery: rejecting ", order.lost.size(),
-                " lost servers from now on");
+        LogWarn(EventType::kMembership, "recovery: rejecting ",
+                order.lost.size(), " lost servers from now on");
         *barrier = kv::RecoveryBarrier{order, request.plan};
         return absl::OkStatus();
       },
@@ -235,7 +235,8 @@ void RecoveryAgent::On(const kv::LiftBarrier& request, Done done) {
         if (HasBegun(**barrier)) {
           return absl::FailedPreconditionError("the recovery has begun");
         }
-        LogWarn("recovery: cancelled before it changed anything");
+        LogWarn(EventType::kMembership,
+                "recovery: cancelled before it changed anything");
         barrier->reset();
         return absl::OkStatus();
       },
@@ -310,7 +311,8 @@ absl::Status RecoveryAgent::Promote(const kv::PromoteSeed& request,
   }
   absl::StatusOr<MapHolder::Map> map = BeginningMap(request, order, *seed);
   if (!map.ok()) return map.status();
-  LogWarn(group, ": recovery: becoming the only voter, with the entries up to ",
+  LogWarn(EventType::kMembership, group,
+          ": recovery: becoming the only voter, with the entries up to ",
           seed->applied().value());
   seed->snapshots().Renew({order.start, broken.seed, *std::move(map)});
   return NotYet(group, "writing the recovered state; see the server log");

@@ -84,7 +84,7 @@ absl::StatusOr<Map> WaitForMap(const MembershipConfig& config,
     constexpr char kAlone[] =
         "no server in the cluster file has responded yet; retrying";
     if (now - told >= kJoinProgress) {
-      LogInfo(kAlone);
+      LogInfo(EventType::kServer, kAlone);
       told = now;
     }
     if (!PauseStart(config, kAlone)) return StartCancelled();
@@ -156,6 +156,7 @@ class Beginner {
     ReadFile();
     if (file_map_->cluster_id == id) return false;
     LogInfo(
+        EventType::kServer,
         "the cluster map and the cluster file use different server names; this "
         "server is ",
         listen_, before == listen_ ? "" : ", configured as " + before);
@@ -213,11 +214,12 @@ class Beginner {
                                          saved.status().message()));
     }
     if (!saved.ok()) {
-      LogWarn(saved.status().message(), "; continuing without it");
+      LogWarn(EventType::kStorage, saved.status().message(),
+              "; continuing without it");
       return nullptr;
     }
     if (*saved != nullptr && (*saved)->cluster_id != identity().cluster_id) {
-      LogWarn(result_.directory->map_path(),
+      LogWarn(EventType::kStorage, result_.directory->map_path(),
               " belongs to another cluster; ignoring it");
       return nullptr;
     }
@@ -243,7 +245,7 @@ class Beginner {
     result_.map = *map;
     const kv::NodeInfo* node = (*map)->FindNode(identity().node);
     if (node == nullptr && !result_.directory->initialized()) {
-      LogInfo("resuming the interrupted join");
+      LogInfo(EventType::kMembership, "resuming the interrupted join");
       result_.joining = true;
       return absl::OkStatus();
     }
@@ -311,6 +313,7 @@ class Beginner {
             absl::c_any_of(
                 asked, [](const Asked& other) { return !other.reply.ok(); })) {
           LogWarn(
+              EventType::kServer,
               "starting without the servers that did not respond, because of "
               "--new-cluster; omit that flag from now on");
         }
@@ -325,7 +328,7 @@ class Beginner {
       }
       presence->Explain(start->reason);
       if (now >= tell_at) {
-        LogWarn("not started yet: ", start->reason);
+        LogWarn(EventType::kServer, "not started yet: ", start->reason);
         tell_at = now + kNextWord;
       }
       if (!PauseStart(config_, start->reason, pause)) return StartCancelled();
@@ -351,7 +354,7 @@ class Beginner {
   // One whose data is lost.
   absl::Status BeginAgain(const Map& map) {
     if (result_.directory->has_identity()) return ResumeUnknown();
-    LogWarn(listen_,
+    LogWarn(EventType::kMembership, listen_,
             " has run before, but its data directory is empty: joining as a "
             "new server that replaces the old one in its groups");
     return BeginJoining(map);

@@ -97,7 +97,8 @@ absl::Status Join(const MembershipConfig& config,
   const absl::Time end =
       config.join ? began + config.deadline : absl::InfiniteFuture();
   absl::Time tell_at = began + kJoinProgress;
-  LogInfo("joining cluster ", FormatId(question.cluster_id), " as node ",
+  LogInfo(EventType::kMembership, "joining cluster ",
+          FormatId(question.cluster_id), " as node ",
           FormatId(question.node.id.value()));
   for (;;) {
     const kv::Address to = candidates.Next();
@@ -108,7 +109,8 @@ absl::Status Join(const MembershipConfig& config,
       auto map = std::make_shared<kv::ClusterMap>(*std::move(answer->map));
       absl::Status status = WriteMapFile(directory->map_path(), *map);
       if (!status.ok()) return WithExit(status, kExitDirectory);
-      LogInfo("joined the cluster, map epoch ", map->epoch);
+      LogInfo(EventType::kMembership, "joined the cluster, map epoch ",
+              map->epoch);
       membership->map = std::move(map);
       membership->joining = false;
       return absl::OkStatus();
@@ -135,7 +137,7 @@ absl::Status Join(const MembershipConfig& config,
     }
     (*presence)->Explain(needed);
     if (now >= tell_at) {
-      LogInfo("still joining; ", why, "; ", needed);
+      LogInfo(EventType::kMembership, "still joining; ", why, "; ", needed);
       tell_at = now + (now - began < kNextWord ? kJoinProgress : kNextWord);
     }
     if (!PauseStart(config, needed)) return StartCancelled();

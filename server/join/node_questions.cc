@@ -98,15 +98,15 @@ InquireForMaps(const Identity& own, const std::string& data_dir,
     }
     if (answer->met_as_another && MonotonicTime() - *told >= kOtherLifePause) {
       *told = MonotonicTime();
-      LogWarn(LogField("peer", to.ToString()), to.ToString(),
-              " knows this server with a different data directory, so ",
-              data_dir,
-              " is from an earlier cluster with the same addresses, or from a "
-              "restored older disk. Servers that know the other directory do "
-              "not let this server vote or serve requests. To continue with "
-              "their data, move this directory away and start this server with "
-              "an empty one. If this directory has the data you need, keep it "
-              "and stop those servers first");
+      LogWarn(
+          EventType::kStorage, LogField("peer", to.ToString()), to.ToString(),
+          " knows this server with a different data directory, so ", data_dir,
+          " is from an earlier cluster with the same addresses, or from a "
+          "restored older disk. Servers that know the other directory do "
+          "not let this server vote or serve requests. To continue with "
+          "their data, move this directory away and start this server with "
+          "an empty one. If this directory has the data you need, keep it "
+          "and stop those servers first");
     }
     return std::move(answer->map);
   };

@@ -59,7 +59,8 @@ absl::Status StorageOpener::SetStoreAside(const absl::Status& damage) {
   if (wal_ == nullptr) {
     absl::Status status = OpenLog();
     if (!status.ok()) {
-      LogError("cannot read the WAL either: ", status.ToString());
+      LogError(EventType::kStorage,
+               "cannot read the WAL either: ", status.ToString());
       return damage;
     }
   }
@@ -77,7 +78,7 @@ absl::Status StorageOpener::SetStoreAside(const absl::Status& damage) {
                         "and start this server with an empty one")),
                     kExitDirectory);
   }
-  LogError("the store is corrupt: ", damage.message(),
+  LogError(EventType::kStorage, "the store is corrupt: ", damage.message(),
            ". The store and its WAL were quarantined in ",
            directory_->DamagedPath(),
            ", and this server is being rebuilt from the other servers. That "
@@ -131,7 +132,7 @@ absl::Status StorageOpener::ReadStorage() {
         CreateReplicas(engine_.get(), wal_.get(), parts_.first, parts_.self);
     if (status.ok()) status = directory_->MarkInitialized();
     if (!status.ok()) return WithExit(status, kExitDirectory);
-    LogInfo("new data directory, cluster ",
+    LogInfo(EventType::kStorage, "new data directory, cluster ",
             FormatId(directory_->identity().cluster_id), ", node ",
             FormatId(parts_.self.value()));
   }
@@ -145,6 +146,7 @@ absl::Status StorageOpener::ReadStorage() {
     const std::string damaged = directory_->DamagedPath();
     if (!damaged.empty()) {
       LogWarn(
+          EventType::kStorage,
           "this server has been rebuilt after its store was corrupt; check the "
           "disk, then delete the quarantined data in ",
           damaged);
@@ -168,7 +170,8 @@ void EndDamagedStore(kv::Engine* engine, DataDirectory* directory) {
   if (!absl::IsDataLoss(error)) return;
   const absl::Status marked = directory->MarkDamage(error.message());
   if (marked.ok()) StartAfresh(error);
-  LogError("cannot quarantine the corrupt store: ", marked.message());
+  LogError(EventType::kStorage,
+           "cannot quarantine the corrupt store: ", marked.message());
 }
 
 }  // namespace kv739::server

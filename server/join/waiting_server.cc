@@ -132,7 +132,7 @@ class WaitingServer : public Presence {
         &poller_, std::move(listening->sockets), std::move(options));
     acceptor_->Start();
     poller_.Start();
-    LogInfo("waiting for the other servers, bound to ",
+    LogInfo(EventType::kServer, "waiting for the other servers, bound to ",
             absl::StrJoin(listening->addresses, ", "));
     return absl::OkStatus();
   }

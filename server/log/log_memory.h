@@ -21,6 +21,7 @@ struct LogLine {
   std::string level;  // "info"
   std::string text;
   bool role_change = false;
+  std::string type = {};  // one of kv::kEventTypes
 };
 
 class LogMemory {

@@ -13,6 +13,7 @@
 #include <utility>
 
 #include "absl/time/time.h"
+#include "kv/base/event_types.h"
 #include "server/log/log_memory.h"
 #include "server/log/log_writer.h"
 #include "server/log/standard_streams.h"
@@ -22,6 +23,8 @@ namespace {
 
 constexpr std::array<absl::string_view, 5> kLevelNames = {
     "trace", "debug", "info", "warn", "error"};
+static_assert(kv::kEventTypes.size() ==
+              static_cast<size_t>(EventType::kOther) + 1);
 
 // With \n, \xNN and so on for control characters; `json` also \" and the
 // \u00NN that JSON wants. Bytes from 0x80 on are kept: UTF-8.
@@ -272,6 +275,7 @@ void LogRecord::Write(LogLevel level, uint64_t suppressed) {
         LogField("suppressed", suppressed));
   }
   const bool json = json_lines.load();
+  const absl::string_view type = kv::kEventTypes[static_cast<size_t>(type_)];
   std::string payload;
   if (json) {
     payload = "\"message\":" + JsonString(text_);
@@ -279,6 +283,7 @@ void LogRecord::Write(LogLevel level, uint64_t suppressed) {
       absl::StrAppend(&payload, ",\"", field.name, "\":",
                       field.is_number ? field.value : JsonString(field.value));
     }
+    absl::StrAppend(&payload, ",\"type\":\"", type, "\"");
   } else {
     payload = Escape(text_, false);
   }
@@ -287,8 +292,8 @@ void LogRecord::Write(LogLevel level, uint64_t suppressed) {
   if (level < LogLevel::kInfo) return;
   RecentLog().Add({absl::ToUnixMillis(now),
                    std::string(kLevelNames[static_cast<size_t>(level)]),
-                   ToUtf8(text_.substr(0, LogMemory::kLineBytes)),
-                   Has("role")});
+                   ToUtf8(text_.substr(0, LogMemory::kLineBytes)), Has("role"),
+                   std::string(type)});
 }
 
 bool LogLimit::Admit(uint64_t* left_out) {

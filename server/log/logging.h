@@ -3,7 +3,7 @@
 //
 //   2026-01-31T12:00:00.123Z info  a:1 group 3: the leader is b:1, term 7
 //   {"time":"...","level":"info","node":"a:1","message":"group 3: the ...",
-//    "group":3,"peer":"b:1","term":7}
+//    "group":3,"peer":"b:1","term":7,"type":"leader"}
 //
 // A line is written with one call and holds no control characters, so that
 // lines of several processes or hostile input do not mix. Keys and values of
@@ -34,6 +34,21 @@
 namespace kv739::server {
 
 enum class LogLevel : uint8_t { kTrace, kDebug, kInfo, kWarn, kError };
+
+// What a line is about, for filtering. kEventTypes (kv/base/event_types.h) has
+// the names, in this order.
+enum class EventType : uint8_t {
+  kServer,      // started, stopped, unreachable, reachable again
+  kLeader,      // elections and leadership transfers
+  kMembership,  // servers, replicas and groups are added and removed
+  kMove,        // slot migration
+  kSnapshot,
+  kStorage,  // disk space, corruption, consistency checks
+  kBackup,   // and restore
+  kSecurity,
+  kSlow,  // slow requests
+  kOther,
+};
 
 struct LogOptions {
   std::string level = "info";   // as Settings::log_level
@@ -87,6 +102,7 @@ struct LogField {
 //   raft::GroupId   "group 3"       "group":3
 //   raft::Term      "term 7"        "term":7
 //   raft::NodeId    ServerName()    "peer":"host:port"
+//   EventType       none            "type":"leader"; the default is "other"
 //
 // Of several fields with one name, the first counts.
 class LogRecord {
@@ -105,10 +121,12 @@ class LogRecord {
   void AddPiece(raft::Term term);
   void AddPiece(raft::NodeId peer);
   void AddPiece(const LogField& field);
+  void AddPiece(EventType type) { type_ = type; }
   bool Has(absl::string_view name) const;
 
   std::string text_;
   std::vector<LogField> fields_;
+  EventType type_ = EventType::kOther;
 };
 
 bool LogEnabled(LogLevel level);

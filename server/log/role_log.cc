@@ -75,7 +75,7 @@ LogRecord RoleLine(raft::GroupId group, const raft::RoleChange& change,
                    const Pieces&... what) {
   const raft::Role role = change.to.role;
   LogRecord line;
-  line.Add(group, ": ", what..., ", ", change.to.term,
+  line.Add(EventType::kLeader, group, ": ", what..., ", ", change.to.term,
            LogField("role", role == raft::Role::kLeader      ? "leader"
                             : role == raft::Role::kCandidate ? "candidate"
                                                              : "follower"),

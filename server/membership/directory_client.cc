@@ -127,7 +127,7 @@ void DirectoryClient::OnReceived(const std::string& encoded) {
   if (!kv::DecodeDirectoryChange(encoded).ok()) return;
   ProposeEncoded(encoded, [](DirectoryAnswer answer) {
     if (absl::IsFailedPrecondition(answer.status)) {
-      LogInfo("the metadata group rejected a change: ",
+      LogInfo(EventType::kMembership, "the metadata group rejected a change: ",
               answer.status.message());
     }
   });

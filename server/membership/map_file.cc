@@ -59,7 +59,7 @@ void MapSaver::Save() {
   if (status.ok()) {
     saved_ = map->epoch;
   } else {
-    LogWarn("cluster map of epoch ", map->epoch,
+    LogWarn(EventType::kStorage, "cluster map of epoch ", map->epoch,
             " could not be saved: ", status.ToString());
   }
 }

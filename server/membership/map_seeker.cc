@@ -80,6 +80,7 @@ bool MapSeeker::Round() {
   }
   if (++rounds_alone_ % kRoundsPerWarning == 0) {
     LogWarn(
+        EventType::kServer,
         "not connected to a majority of the other servers in the cluster map "
         "of epoch ",
         map->epoch, "; requesting a newer map from them");

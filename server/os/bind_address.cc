@@ -59,12 +59,13 @@ absl::StatusOr<std::string> ChooseBindAddress(
                      ResolveHostPort(own, /*numeric_only=*/true).ok();
   if (meant) {
     LogWarn(
-        "only this host can reach ", own, ", but server ", far->ToString(),
+        EventType::kServer, "only this host can reach ", own, ", but server ",
+        far->ToString(),
         " is on another host; use an address that the other hosts can reach");
     return own;
   }
-  LogInfo(self.host, " resolves to a loopback address, but server ",
-          far->ToString(),
+  LogInfo(EventType::kServer, self.host,
+          " resolves to a loopback address, but server ", far->ToString(),
           " is on another host; listening on all addresses (use --bind to "
           "choose one)");
   return absl::StrCat(kEveryAddress, ":", self.port);

@@ -14,13 +14,14 @@
 namespace kv739::server {
 
 void DieOf(const absl::Status& status) {
-  LogError("fatal error, exiting without acknowledging further requests: ",
+  LogError(EventType::kServer,
+           "fatal error, exiting without acknowledging further requests: ",
            status.ToString());
   ExitAtOnce(ExitCodeOf(status));
 }
 
 void StartAfresh(const absl::Status& status) {
-  LogWarn("restarting the process: ", status.message());
+  LogWarn(EventType::kServer, "restarting the process: ", status.message());
   std::ifstream file("/proc/self/cmdline", std::ios::binary);
   std::vector<std::string> words;
   for (std::string word; std::getline(file, word, '\0');) words.push_back(word);

@@ -94,11 +94,13 @@ absl::StatusOr<CompactedSizes> SpaceReclaimer::CompactStore() {
       sizes.bytes_before - std::min(sizes.bytes_before, sizes.bytes_after);
   if (absl::IsCancelled(status)) return CompactionInterrupted();
   if (!status.ok()) {
-    LogWarn("cannot compact the store: ", status.message());
+    LogWarn(EventType::kStorage,
+            "cannot compact the store: ", status.message());
     return status;
   }
-  LogInfo("compacted the store from ", sizes.bytes_before >> 20, " MiB to ",
-          sizes.bytes_after >> 20, " MiB");
+  LogInfo(EventType::kStorage, "compacted the store from ",
+          sizes.bytes_before >> 20, " MiB to ", sizes.bytes_after >> 20,
+          " MiB");
   return sizes;
 }
 

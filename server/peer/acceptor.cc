@@ -281,7 +281,7 @@ void Acceptor::CountRefused() {
   }
   refusal_logged_at_ = now;
   const OpenFiles files = options_.open_files();
-  LogWarn("too many clients: connection refused (", refused,
+  LogWarn(EventType::kServer, "too many clients: connection refused (", refused,
           " so far); raise the open file limit (ulimit -n), which is ",
           files.limit, " with ", files.limit - files.for_clients,
           " reserved for data files and other servers");

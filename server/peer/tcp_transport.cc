@@ -576,7 +576,8 @@ absl::Status TcpTransport::Refused(RefusalReason reason, raft::NodeId peer,
     // A node that has just joined is a stranger until the map comes.
     const bool expected = reason == RefusalReason::kSender;
     LogRecord line;
-    line.Add("peer rejected: ", message, " (", count,
+    line.Add(expected ? EventType::kMembership : EventType::kSecurity,
+             "peer rejected: ", message, " (", count,
              " so far for this reason)");
     if (peer) line.Add(LogField("peer", ServerName(peer)));
     line.Write(expected ? LogLevel::kInfo : LogLevel::kWarn);

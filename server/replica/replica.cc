@@ -631,8 +631,8 @@ void Replica::TakeReady(Turn& turn) {
     // It is found again with every heartbeat until its snapshot is installed.
     const std::pair found(member.peer, member.index);
     if (std::exchange(last_forgetful_, found) == found) continue;
-    LogWarn(group_, ": ", member.peer, " had acknowledged entry ",
-            member.index.value(),
+    LogWarn(EventType::kStorage, group_, ": ", member.peer,
+            " had acknowledged entry ", member.index.value(),
             " but no longer has it: its disk lost data or was restored from an "
             "older copy");
   }

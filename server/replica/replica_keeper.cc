@@ -55,13 +55,13 @@ void Replica::Keep(const kv::ClusterMap& map,
                       map.groups, map.nodes, sent, std::cref(has_space)});
   const KeeperStatus& status = keeper_.status();
   if (!status.SaysTheSameAs(before)) {
-    LogInfo(group_, ": members: ", status.Describe());
+    LogInfo(EventType::kMembership, group_, ": members: ", status.Describe());
   }
   if (auto* configuration = std::get_if<raft::Configuration>(&action)) {
     auto position = core_->ProposeConfiguration(std::move(*configuration));
     if (position.ok()) {
-      LogInfo(group_, ": membership change started at entry ",
-              position->index.value());
+      LogInfo(EventType::kMembership, group_,
+              ": membership change started at entry ", position->index.value());
     }
   } else if (auto* change = std::get_if<kv::DirectoryChange>(&action)) {
     directory->Send(*change);
@@ -104,7 +104,10 @@ void Replica::Plan(const kv::ClusterMap& map, uint64_t now_ticks,
                        directory->waits(), std::move(space)});
   const PlannerStatus& status = planner_.status();
   if (status.state != before && !status.text.empty()) {
-    LogInfo("cluster: ", status.text);
+    const bool of_groups = status.state == PlannerState::kForming ||
+                           status.state == PlannerState::kClosing;
+    LogInfo(of_groups ? EventType::kMembership : EventType::kMove,
+            "cluster: ", status.text);
   }
   if (change) directory->Send(*change);
 }

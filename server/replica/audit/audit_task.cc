@@ -212,7 +212,8 @@ class AuditTask final : public ReplicaTask {
     // Of the state that we reported, and not of one that was replaced since.
     if (verdict.at != reported_) return;
     if (!verdict.keys) {
-      LogWarn(group_, ": a 0.1.0 leader, which does not compare key counts, ",
+      LogWarn(EventType::kStorage, group_,
+              ": a 0.1.0 leader, which does not compare key counts, ",
               "reports that this replica ", verdict.finding,
               "; no action is taken until an upgraded leader confirms it");
       return;
@@ -220,7 +221,8 @@ class AuditTask final : public ReplicaTask {
     reported_ = {};
     if (*verdict.keys < reported_keys_ &&
         !KV739_PLANTED(C4_the_majority_convicts_the_richer)) {
-      LogError(group_, ": this replica has ", reported_keys_,
+      LogError(EventType::kStorage, group_, ": this replica has ",
+               reported_keys_,
                " keys and will not be rebuilt from a state that has only ",
                *verdict.keys);
       return;
@@ -246,9 +248,11 @@ class AuditTask final : public ReplicaTask {
     context_.snapshots().store().Compared(group_, result.at,
                                           !result.IsWrong(self_));
     if (result.Clean()) {
-      LogInfo(result.Describe(), LogField("group", group_.value()));
+      LogInfo(EventType::kStorage, result.Describe(),
+              LogField("group", group_.value()));
     } else {
-      LogError(result.Describe(), LogField("group", group_.value()));
+      LogError(EventType::kStorage, result.Describe(),
+               LogField("group", group_.value()));
       mismatches_ += std::max<size_t>(1, result.Convicted().size());
     }
     for (const AuditedReplica& replica : result.replicas) {

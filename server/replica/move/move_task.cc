@@ -94,9 +94,10 @@ class MoveTask final : public ReplicaTask {
     }
     if (!own || step_.empty()) return;
     if (refused) {
-      LogWarn(group_, ": rejected step (", step_, "): ", result.old_value);
+      LogWarn(EventType::kMove, group_, ": rejected step (", step_,
+              "): ", result.old_value);
     } else {
-      LogInfo(group_, ": ", step_);
+      LogInfo(EventType::kMove, group_, ": ", step_);
     }
   }
 
@@ -177,7 +178,8 @@ class MoveTask final : public ReplicaTask {
     }
     if (const kv::NodeInfo* node = map->FindNode(absent_partners_.short_member);
         node != nullptr && !was_short) {
-      LogWarn(group_, ": aborting the moves to this group: ", node->id,
+      LogWarn(EventType::kMove, group_,
+              ": aborting the moves to this group: ", node->id,
               " is short of disk space");
     }
   }

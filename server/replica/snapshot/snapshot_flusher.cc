@@ -35,7 +35,8 @@ void Flusher::Run() {
   if (!KV739_PLANTED(C2_log_cut_before_durable)) flushed = engine_->Flush();
   flushes_.fetch_add(1, std::memory_order_relaxed);
   if (!flushed.ok()) {
-    LogWarn("cannot flush the store, so the Raft logs are not truncated: ",
+    LogWarn(EventType::kStorage,
+            "cannot flush the store, so the Raft logs are not truncated: ",
             flushed.ToString());
   }
   for (auto& [group, done] : served) {

@@ -134,8 +134,8 @@ bool SnapshotOffers::Tick(uint64_t now, uint64_t heartbeat_ticks,
       continue;
     }
     if (!offer.failed.ok()) {
-      LogWarn(group_, ": cannot create a snapshot for ", node, ": ",
-              offer.failed.ToString());
+      LogWarn(EventType::kSnapshot, group_, ": cannot create a snapshot for ",
+              node, ": ", offer.failed.ToString());
       core->SnapshotSent(node, raft::Index());
       it = offers_.erase(it);
       continue;
@@ -168,7 +168,8 @@ bool SnapshotOffers::Tick(uint64_t now, uint64_t heartbeat_ticks,
     const uint64_t active = offer.snapshot->active_nanos.load();
     const bool silent = now > active && now - active >= kUnfetchedNanos;
     if (silent || !context_->store->Keeps(group_, position)) {
-      LogInfo(group_, ": ", node, " is not fetching the snapshot at index ",
+      LogInfo(EventType::kSnapshot, group_, ": ", node,
+              " is not fetching the snapshot at index ",
               position.index.value());
       core->SnapshotSent(node, raft::Index());
       it = offers_.erase(it);

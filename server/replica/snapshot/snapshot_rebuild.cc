@@ -142,7 +142,7 @@ void ReplicaSnapshots::DiscardOldCopy() {
   if (EndsBefore(lost.end, replica_->lost_end_)) lost.end = replica_->lost_end_;
   discarding_ = true;
   receiver_.Drop();
-  LogWarn(replica_->group_,
+  LogWarn(EventType::kStorage, replica_->group_,
           ": deleting this outdated replica, because its snapshot does not fit "
           "on the disk beside it");
   context_->background->Run(
@@ -152,7 +152,7 @@ void ReplicaSnapshots::DiscardOldCopy() {
         if (status.ok()) {
           context.discard(group, lost.end);
         } else {
-          LogWarn(group,
+          LogWarn(EventType::kStorage, group,
                   ": cannot delete the outdated replica: ", status.ToString());
           context.post(group, [](Replica& replica, Turn&) {
             replica.snapshots().discarding_ = false;
@@ -171,7 +171,7 @@ void ReplicaSnapshots::OnDamage(absl::string_view what, Turn& turn) {
             .what = absl::StrCat("the state of this replica of group ",
                                  replica_->group_.value(),
                                  " cannot be read: ", what)};
-  LogError(replica_->group_, ": ", fault_.what);
+  LogError(EventType::kStorage, replica_->group_, ": ", fault_.what);
   retreat_.End();
   TickFault(turn);
 }
@@ -179,7 +179,8 @@ void ReplicaSnapshots::OnDamage(absl::string_view what, Turn& turn) {
 void ReplicaSnapshots::OnStalled(std::string why) {
   if (why.empty()) {
     if (fault_.kind != Fault::Kind::kStalled) return;
-    LogInfo(replica_->group_, ": resumed applying entries");
+    LogInfo(EventType::kStorage, replica_->group_,
+            ": resumed applying entries");
     fault_ = Fault();
     replica_->core_->SetFit(true);
     return;
@@ -190,7 +191,7 @@ void ReplicaSnapshots::OnStalled(std::string why) {
   }
   fault_.kind = Fault::Kind::kStalled;
   fault_.what = std::move(why);
-  LogError(replica_->group_, ": ", fault_.what);
+  LogError(EventType::kStorage, replica_->group_, ": ", fault_.what);
   retreat_.End();
 }
 
@@ -198,7 +199,7 @@ void ReplicaSnapshots::LeaveService(Fault fault, Turn& turn) {
   fault.out = true;
   fault_ = std::move(fault);
   LogWarn(
-      replica_->group_,
+      EventType::kStorage, replica_->group_,
       ": this replica is out of service until it is rebuilt: ", fault_.what);
   context_->store->SetServing(replica_->group_, false);
   offers_.Clear();
@@ -236,7 +237,7 @@ void ReplicaSnapshots::TickFault(Turn& turn) {
     case Fault::Kind::kPoorer:
       if (core->leader() == fault_.leader && core->term() == fault_.term) break;
       if (state_ != State::kNormal) return;
-      LogWarn(replica_->group_,
+      LogWarn(EventType::kStorage, replica_->group_,
               ": rebuild cancelled: the source replica lost leadership; "
               "serving from local data");
       receiver_.Drop();
@@ -257,7 +258,7 @@ void ReplicaSnapshots::TickFault(Turn& turn) {
       if (!fault_.out && core->leader()) {
         LeaveService(fault_, turn);
       } else if (fault_.out && alone && state_ == State::kNormal) {
-        LogWarn(replica_->group_,
+        LogWarn(EventType::kStorage, replica_->group_,
                 ": the group has no leader; serving the local data that is "
                 "still readable");
         receiver_.Drop();

@@ -202,7 +202,7 @@ void SnapshotReceiver::Begin(uint64_t now) {
     incoming_ = std::make_shared<IncomingSnapshot>(
         context_->engine, group_, context_->install_dir, context_->space);
   }
-  LogInfo(group_, ": fetching a snapshot at index ",
+  LogInfo(EventType::kSnapshot, group_, ": fetching a snapshot at index ",
           wanted_.position.index.value(), " from ", wanted_.from);
   OpenStream(now);
 }
@@ -255,8 +255,9 @@ void SnapshotReceiver::Ended(uint64_t stream, const absl::Status& status,
         blocked_since_ && now - *blocked_since_ >= kOldCopyPatienceNanos;
   }
   const bool moved = incoming_->moves.load() != moves_;
-  LogInfo(group_, ": the transfer of the snapshot at index ",
-          position().index.value(), " ended: ", status.ToString());
+  LogInfo(EventType::kSnapshot, group_,
+          ": the transfer of the snapshot at index ", position().index.value(),
+          " ended: ", status.ToString());
   if (std::exchange(replace_, false)) return Begin(now);
   if (moved) {
     failures_ = 0;

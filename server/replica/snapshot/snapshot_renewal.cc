@@ -35,7 +35,7 @@ void ReplicaSnapshots::Renew(kv::Renewal renewal) {
       if (status.ok()) {
         self.failure_ = self.Switch(start, turn);
       } else {
-        LogWarn(replica.group(),
+        LogWarn(EventType::kStorage, replica.group(),
                 ": cannot write the recovered state: ", status.ToString());
       }
     });

@@ -111,9 +111,9 @@ void ReplicaSnapshots::StartCommit() {
   const raft::Index applied = replica_->machine_->applied().index;
   if (!IsUseful()) {
     state_ = State::kNormal;
-    LogInfo(replica_->group_, ": discarding the snapshot at index ",
-            index.value(), ": this replica has already applied index ",
-            applied.value());
+    LogInfo(EventType::kSnapshot, replica_->group_,
+            ": discarding the snapshot at index ", index.value(),
+            ": this replica has already applied index ", applied.value());
     receiver_.Drop();
     return;
   }
@@ -137,7 +137,7 @@ void ReplicaSnapshots::StartCommit() {
 void ReplicaSnapshots::OnCommitted(absl::Status status, Turn& turn) {
   state_ = State::kNormal;
   if (!status.ok()) {
-    LogWarn(replica_->group_,
+    LogWarn(EventType::kSnapshot, replica_->group_,
             ": cannot install a snapshot: ", status.ToString());
     if (absl::IsFailedPrecondition(status)) return receiver_.Drop();
     // Which of the two states the disk has, the next start will show. A full
@@ -178,12 +178,13 @@ absl::Status ReplicaSnapshots::Switch(raft::LogPosition position, Turn& turn) {
   replica.TellDirectory();
   compaction_.Installed(position.index);
   if (fault_.out) {
-    LogInfo(replica.group_, ": rebuilt at index ", position.index.value());
+    LogInfo(EventType::kSnapshot, replica.group_, ": rebuilt at index ",
+            position.index.value());
     ReturnToService();
     fault_ = Fault();
   } else {
-    LogInfo(replica.group_, ": installed a snapshot at index ",
-            position.index.value());
+    LogInfo(EventType::kSnapshot, replica.group_,
+            ": installed a snapshot at index ", position.index.value());
   }
   context_->store->SetServing(replica.group_, true);
   return absl::OkStatus();

@@ -120,17 +120,19 @@ TEST_F(LoggingTest, JsonLinesParseWhateverTheMessage) {
 
 TEST_F(LoggingTest, TypedPiecesBecomeTextAndFields) {
   const auto log = [] {
-    LogInfo(raft::GroupId(0), ": ", raft::NodeId(2), " and ", raft::NodeId(3),
-            ", ", raft::Term(7), LogField("reason", "a\"b\n\xff"));
+    LogInfo(EventType::kMove, raft::GroupId(0), ": ", raft::NodeId(2), " and ",
+            raft::NodeId(3), ", ", raft::Term(7),
+            LogField("reason", "a\"b\n\xff"));
   };
   EXPECT_THAT(LinesOf(log), EndsWith(" group 0: h2:1 and h3:1, term 7\n"));
   ASSERT_TRUE(StartLogging({"info", "json", ""}).ok());
   EXPECT_THAT(LinesOf(log),
               EndsWith(R"("level":"info","message":"group 0: h2:1 and h3:1, )"
                        R"(term 7","group":0,"peer":"h2:1","term":7,)"
-                       R"("reason":"a\"b\n?"})"
+                       R"("reason":"a\"b\n?","type":"move"})"
                        "\n"));
   EXPECT_EQ(RecentLog().Newest(1).at(0).text, "group 0: h2:1 and h3:1, term 7");
+  EXPECT_EQ(RecentLog().Newest(1).at(0).type, "move");
 }
 
 TEST_F(LoggingTest, TextNeverBecomesAField) {
@@ -138,7 +140,8 @@ TEST_F(LoggingTest, TextNeverBecomesAField) {
   const std::string text = R"(group 1","term":2,"x":")";
   const auto json = nlohmann::json::parse(LinesOf([&] { LogInfo(text); }));
   EXPECT_EQ(json["message"], text);
-  EXPECT_EQ(json.size(), 3u) << json;
+  EXPECT_EQ(json["type"], "other");
+  EXPECT_EQ(json.size(), 4u) << json;
 }
 
 TEST_F(LoggingTest, ServersHaveTheirIdOnlyWhereItIsNeeded) {
@@ -244,7 +247,7 @@ TEST_F(RoleLogTest, LinesSayWhatHappenedAndWhy) {
       Report(log_, {Change(Role::kLeader, Role::kFollower, Why::kTransfer, 2)}),
       ElementsAre(EndsWith(R"(transfer to h2:1","group":3,"term":7,)"
                            R"("role":"follower","reason":"transfer",)"
-                           R"("peer":"h2:1"})")));
+                           R"("peer":"h2:1","type":"leader"})")));
 }
 
 TEST_F(RoleLogTest, EndlessCampaignsGetFewLines) {
