@@ -37,11 +37,13 @@
 #include "server/join/node_questions.h"
 #include "server/join/storage.h"
 #include "server/log/logging.h"
+#include "server/log/slow_log.h"
 #include "server/membership/map_file.h"
 #include "server/membership/map_seeker.h"
 #include "server/membership/peer_watch.h"
 #include "server/metrics/condition.h"
 #include "server/metrics/metrics.h"
+#include "server/metrics/resources.h"
 #include "server/metrics/sync_monitor.h"
 #include "server/metrics/timed_file_system.h"
 #include "server/os/bind_address.h"
@@ -187,6 +189,8 @@ class NodeImpl : public Node {
   std::atomic<uint32_t> kept_level_{0};
   SyncMonitor sync_monitor_;
   DeviceRandom random_;
+  const std::shared_ptr<SlowLog> slow_log_ =
+      std::make_shared<SlowLog>(settings_.log_slow_request_ms, Clock::Real());
 
   // In the order in which they depend on each other.
   std::shared_ptr<Access> access_ = std::make_shared<Access>();
@@ -210,6 +214,7 @@ class NodeImpl : public Node {
   std::unique_ptr<MapSaver> map_saver_;
   std::unique_ptr<DiskMonitor> disk_;
   std::unique_ptr<SpaceReclaimer> reclaimer_;
+  std::unique_ptr<ResourceMonitor> resources_;
   std::unique_ptr<GrpcSnapshotFetcher> fetcher_;
   std::unique_ptr<Host> host_;
   std::unique_ptr<gateway::Gateway> gateway_;
@@ -472,6 +477,8 @@ absl::Status NodeImpl::Listen() {
     if (!tokens.empty()) notices.push_back(std::move(tokens));
     return notices;
   };
+  options.resources = [this] { return resources_->Read(); };
+  options.slow_log = slow_log_;
   options.node = AnswerOverTheNetwork(&maps_, directory_.get(),
                                       options.admin.directory.propose);
   auto rpc = RpcServer::Create(std::move(options));
@@ -520,7 +527,17 @@ absl::Status NodeImpl::StartHost() {
   reclaimer_ = std::make_unique<SpaceReclaimer>(SpaceReclaimer::Parts{
       engine_.get(), [this] { return disk_->low(); },
       [this](bool trimming) { wal_thread_->SetTrimming(trimming); }});
+  resources_ = std::make_unique<ResourceMonitor>(ResourceMonitor::Parts{
+      directory_->db_path(), memory_.bytes,
+      [this] { return disk_->free_bytes(); },
+      [this] {
+        const wal::WalStats wal = wal_->stats();
+        return reclaimer_->store_bytes() +
+               (wal.segments + wal.spares) * settings_.wal_segment_bytes;
+      }});
+  parts.slow_log = slow_log_.get();
   parts.look_after = [this] {
+    resources_->LookAtDisk();
     const std::shared_ptr<const kv::ClusterMap> map = maps_.Get();
     token_log_.Look(*map, absl::Now());
     const auto connected = [this](raft::NodeId id) {
@@ -554,6 +571,7 @@ absl::Status NodeImpl::StartHost() {
   HostOptions options = MakeHostOptions(settings_, self_.id);
   options.snapshot.min_gap_ms = Staggered(options.snapshot.min_gap_ms);
   options.planner.keep_spares = file_.keep_spares;
+  options.measure_sizes = true;
   auto host = Host::Create(options, parts, std::exchange(replicas_, {}));
   if (!host.ok()) return host.status();
   host_ = *std::move(host);
@@ -578,11 +596,13 @@ Condition NodeImpl::ReadCondition() const {
   Condition condition;
   if (disk_->known()) {
     condition.disk = {disk_->free_bytes(), disk_->reserve_bytes(),
-                      disk_->low() ? disk_->Describe() : std::string()};
+                      disk_->low() ? disk_->Describe() : std::string(),
+                      resources_->disk_total_bytes()};
   }
   condition.store = engine_->background_error();
   condition.store_bytes = reclaimer_->store_bytes();
   condition.reclaimed_bytes = reclaimer_->reclaimed_bytes();
+  condition.slow_requests = slow_log_->counts();
   const SyncMonitor::Snapshot syncs = sync_monitor_.Read();
   condition.sync_nanos = syncs.oldest_nanos;
   condition.sync_failures = syncs.failures;

@@ -12,6 +12,7 @@
 #include "kv/format/command.h"
 #include "kv/request/request.h"
 #include "kv/scan.h"
+#include "server/base/timeline.h"
 
 namespace kv739::server {
 
@@ -45,6 +46,16 @@ struct Operation : kv::Request {
   uint64_t start_nanos = 0;         // Clock::MonotonicNanos() when it arrived
   uint64_t deadline_nanos = UINT64_MAX;  // from then on nobody waits for it
 
+  // For the log of slow requests.
+  Timeline timeline;
+  uint32_t proposed_bytes = 0;  // of `value`, once a log entry has taken it
+
+  uint64_t Elapsed(uint64_t now_nanos) const {
+    return now_nanos > start_nanos ? now_nanos - start_nanos : 0;
+  }
+  void Enter(Phase phase, uint64_t now_nanos) {
+    timeline.Enter(phase, Elapsed(now_nanos));
+  }
   // A replica task made it, and gets its result (OwnRequests).
   bool IsOwn() const {
     return action == kv::Action::kControl || action == kv::Action::kDecide;

@@ -92,8 +92,9 @@ struct Settings {
   bool http_trust_local = true;
   std::string http_name = "auto";  // or names, separated by commas
   // log:
-  std::string log_level = "info";   // trace debug info warn error
-  std::string log_format = "text";  // text | json
+  std::string log_level = "info";      // trace debug info warn error
+  std::string log_format = "text";     // text | json
+  uint32_t log_slow_request_ms = 250;  // 0: no request is slow
 
   // `name` is what errors call the file: "name:line:column: ...". Unknown
   // names are refused with the nearest known one; values outside of their

@@ -246,6 +246,9 @@ std::vector<Setting> MakeTable() {
      "Minimum severity of the messages to log."},
     {"log", "format", ChoiceSetting{&S::log_format, kLogFormats},
      "text: human-readable lines. json: one JSON object per line."},
+    {"log", "slow_request_ms", Number(&S::log_slow_request_ms, Unit::kMilliseconds, 0, 3'600'000),
+     "A request that spends at least this long in the server is logged, and\n"
+     "`kv739 slow` shows where its time went. 0: no request is logged."},
   };
 }
 // clang-format on

@@ -71,6 +71,8 @@ struct RpcServerOptions {
   // What is wrong with this server, for its status; never blocks.
   std::function<std::vector<std::string>()> problems;
   std::function<std::vector<std::string>()> notices;  // the same
+  std::function<Resources()> resources;               // the same
+  std::shared_ptr<const SlowLog> slow_log;            // may be null
   // Gets the sockets of clients; null: nobody needs them. Must outlive the
   // server.
   ClientSockets* client_sockets = nullptr;

@@ -44,6 +44,7 @@
 namespace kv739::server {
 
 class ClientSockets;
+class SlowLog;
 
 // What Host needs of the node around it; all must outlive it.
 struct HostParts {
@@ -55,6 +56,7 @@ struct HostParts {
   MapHolder* maps = nullptr;
   Background* background = nullptr;
   DiskMonitor* disk = nullptr;  // may be null: there is always room
+  SlowLog* slow_log = nullptr;  // may be null
   // Called by the background every second or so; may be null.
   std::function<void()> look_after;
   // Time that this process has used of processors; none: slots do not move for

@@ -175,6 +175,7 @@ void Loop::Run(bool on_log_thread) {
     Turn turn;
     context_.current_turn = &turn;
     turn.stats = &stats_;
+    turn.slow_log = parts_.slow_log;
     turn.now_nanos = parts_.clock->MonotonicNanos();
     // Asked before the events: when it is busy now, its end is not among them,
     // unless HandleDurable() finds it there.

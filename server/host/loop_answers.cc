@@ -59,15 +59,21 @@ void AnswerGet(const ReadyReads& ready, Operation& operation,
 }
 
 // Returns the bytes of the values.
-size_t ServeGets(const ReadyReads& ready, const Gets& gets, Turn& turn) {
+size_t ServeGets(const ReadyReads& ready, const Gets& gets, const Clock& clock,
+                 Turn& turn) {
+  if (gets.empty()) return 0;
   absl::InlinedVector<absl::string_view, kv::kMaxReadTogether> keys;
   for (const Operation* get : gets) keys.emplace_back(get->key);
-  size_t next = 0;
-  size_t bytes = 0;
-  ready.machine->GetTogether(keys, [&](absl::StatusOr<kv::Value> value) {
-    if (value.ok()) bytes += value->value.size();
-    AnswerGet(ready, *gets[next++], value, turn);
+  absl::InlinedVector<absl::StatusOr<kv::Value>, kv::kMaxReadTogether> values;
+  ready.machine->GetTogether(keys, [&values](absl::StatusOr<kv::Value> value) {
+    values.push_back(std::move(value));
   });
+  if (turn.slow_log != nullptr) turn.read_nanos = clock.MonotonicNanos();
+  size_t bytes = 0;
+  for (size_t i = 0; i < values.size(); ++i) {
+    if (values[i].ok()) bytes += values[i]->value.size();
+    AnswerGet(ready, *gets[i], values[i], turn);
+  }
   return bytes;
 }
 
@@ -134,7 +140,7 @@ void Loop::ServeReads(Turn& turn) {
   for (ReadyReads& ready : turn.reads) {
     Gets gets;
     const auto serve = [&] {
-      collected += ServeGets(ready, gets, turn);
+      collected += ServeGets(ready, gets, *parts_.clock, turn);
       gets.clear();
       if (collected <= kMaxCollectedBytes) return;
       SendReplies(turn);
@@ -143,6 +149,7 @@ void Loop::ServeReads(Turn& turn) {
     };
     for (Operation& operation : ready.reads) {
       if (turn.RefuseIfLate(operation)) continue;
+      operation.Enter(Phase::kRead, turn.now_nanos);
       if (operation.IsScan()) {
         operation.scan->now = operation.read_at.value_or(ready.now.value_or(0));
         operation.scan->passes_intents = operation.stale;

@@ -73,6 +73,7 @@ bool ScanQueue::Serve(Turn& turn) {
     Waiting& next = taken.front();
     kv::Result reply =
         ServeOne(*next.machine, *view, next.scan, out_of_time, turn);
+    if (turn.slow_log != nullptr) turn.read_nanos = clock_->MonotonicNanos();
     work += reply.page != nullptr ? reply.page->work() : 1;
     if (reply.page != nullptr && !reply.page->blocked_by.empty()) {
       next.scan.key = std::move(reply.page->blocked_by);

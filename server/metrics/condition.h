@@ -4,6 +4,7 @@
 #ifndef KV739_SERVER_CONDITION_H_
 #define KV739_SERVER_CONDITION_H_
 
+#include <array>
 #include <cstdint>
 #include <optional>
 #include <string>
@@ -12,6 +13,7 @@
 #include "absl/status/status.h"
 #include "absl/time/time.h"
 #include "server/auth/security_monitor.h"
+#include "server/base/timeline.h"
 
 namespace kv739::server {
 
@@ -20,6 +22,7 @@ struct Condition {
     uint64_t free_bytes = 0;
     uint64_t reserve_bytes = 0;
     std::string full;  // why only deletes are taken; empty: all is taken
+    uint64_t total_bytes = 0;
   };
   std::optional<Disk> disk;  // nothing until it has been looked at
   absl::Status store;        // why it does not write
@@ -27,6 +30,7 @@ struct Condition {
   uint64_t sync_failures = 0;
   uint64_t store_bytes = 0;
   uint64_t reclaimed_bytes = 0;
+  std::array<uint64_t, kPhaseCount> slow_requests{};  // by longest Phase
   uint64_t open_files = 0;
   uint64_t files_for_clients = 0;  // 0: not known
 

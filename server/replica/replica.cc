@@ -92,6 +92,7 @@ void Replica::Request(Operation operation, Turn& turn) {
   }
   if (operation.IsRead()) return RequestRead(std::move(operation), turn);
   if (operation.row().role == Role::kReader || operation.IsForGroup()) {
+    operation.Enter(Phase::kTransaction, turn.now_nanos);
     return TaskFor(operation).OnRequest(std::move(operation));
   }
   // It would take the key for its own.
@@ -151,16 +152,19 @@ ReplicaTask& Replica::TaskFor(const Operation& request) {
 }
 
 void Replica::Admit(Operation&& write) {
-  if (write.IsTransaction()) return TaskFor(write).OnRequest(std::move(write));
-  Enqueue(std::move(write));
+  if (!write.IsTransaction()) return Enqueue(std::move(write));
+  write.Enter(Phase::kTransaction, loop_->turn().now_nanos);
+  TaskFor(write).OnRequest(std::move(write));
 }
 
 void Replica::Enqueue(Operation&& write) {
   if (write.level() >= kv::kDataModelLevel) timed_writes_wait_ = true;
+  write.Enter(Phase::kQueue, loop_->turn().now_nanos);
   requested_writes_.Add(std::move(write));
 }
 
 void Replica::Blocked(Operation request) {
+  request.Enter(Phase::kLock, loop_->turn().now_nanos);
   task(&kTransactionTask).OnBlocked(std::move(request));
 }
 
@@ -192,6 +196,7 @@ void Replica::RequestRead(Operation&& read, Turn& turn) {
   } else if (read.stale) {
     readable_.Add(std::move(read));
   } else {
+    read.Enter(Phase::kConfirmation, turn.now_nanos);
     requested_reads_.push_back(std::move(read));
   }
 }
@@ -199,6 +204,11 @@ void Replica::RequestRead(Operation&& read, Turn& turn) {
 void Replica::Persisted(const raft::PersistedPosition& position) {
   snapshots_->OnPersisted();
   core_->Persisted(position);
+  if (pending_.empty()) return;
+  // A majority of other servers may have been faster.
+  synced_to_ = std::max(synced_to_, committed_to_);
+  EnterPhase(Phase::kReplication, position.last.index, &synced_to_,
+             loop_->turn().now_nanos);
 }
 
 void Replica::Step(raft::NodeId from, raft::Message message) {
@@ -512,7 +522,11 @@ void Replica::ProposeRequested(Turn& turn) {
   const bool paused = paused_by_ != nullptr && core_->IsLeader() &&
                       (turn.now_nanos < pause_ends_nanos_ ||
                        KV739_PLANTED(B4_pause_never_ends));
-  if (!paused && MayGather(turn)) return;
+  if (paused) NoteWait(Phase::kBackup, turn.now_nanos);
+  if (!paused && MayGather(turn)) {
+    if (turn.log_busy) NoteWait(Phase::kDisk, turn.now_nanos);
+    return;
+  }
   const bool timed = timed_writes_wait_ || machine_->clock().has_expiries ||
                      core_->applied() < expiry_proposed_at_;
   if (timed && core_->IsLeader() && !Ready()) return;
@@ -563,12 +577,16 @@ void Replica::ProposeRequested(Turn& turn) {
   }
   raft::LogPosition at = *position;
   for (Operation& operation : writes) {
-    pending_.push_back(Pending{at, kv::Label::Of(operation), operation.tag,
-                               operation.start_nanos, operation.deadline_nanos,
-                               operation.session != 0,
-                               std::move(operation.sink)});
+    operation.Enter(wait_, wait_since_nanos_);
+    operation.Enter(Phase::kDisk, turn.now_nanos);
+    pending_.push_back(Pending{
+        at, kv::Label::Of(operation), operation.tag, operation.start_nanos,
+        operation.deadline_nanos, operation.session != 0,
+        std::move(operation.sink), std::move(operation.key),
+        static_cast<uint32_t>(operation.value.size()), operation.timeline});
     ++at.index;
   }
+  if (requested_writes_.empty()) NoteWait(Phase::kQueue, turn.now_nanos);
   gathered_.Proposed(writes.size(), turn.now_nanos);
 }
 
@@ -613,9 +631,16 @@ void Replica::TakeReady(Turn& turn) {
   for (raft::Entry& entry : ready.committed) {
     unapplied_.push_back(std::move(entry));
   }
+  if (!ready.committed.empty()) {
+    EnterPhase(Phase::kApply, unapplied_.back().index, &committed_to_,
+               turn.now_nanos);
+  }
   for (const raft::ReadReady& read : ready.reads) {
     auto it = unconfirmed_.find(read.id);
     if (it == unconfirmed_.end()) continue;
+    for (Operation& operation : it->second) {
+      operation.Enter(Phase::kApply, turn.now_nanos);
+    }
     confirmed_.emplace_back(read.index, std::move(it->second));
     unconfirmed_.erase(it);
   }
@@ -658,6 +683,8 @@ void Replica::OnSoftState(const raft::SoftState& soft, Turn& turn) {
   if (led && (!leads || soft.term != soft_.term)) {
     FailPending(turn);
     gathered_.Reset();
+    wait_ = Phase::kQueue;
+    synced_to_ = committed_to_ = {};
     expiry_proposed_at_ = {};
     for (const auto& task : tasks_) task->OnRoleChanged(/*leads=*/false);
   }
@@ -681,6 +708,7 @@ void Replica::ConfirmReads(Turn& turn) {
         turn.Answer(read, {});
         return true;
       }
+      read.Enter(Phase::kQueue, turn.now_nanos);
       if (intents.empty() || read.IsScan() || !intents.Blocks({read.key})) {
         return false;
       }

@@ -158,6 +158,10 @@ class Replica {
     uint64_t deadline_nanos;
     bool of_session;
     std::shared_ptr<ReplySink> sink;
+    // For the log of slow requests.
+    std::string key;
+    uint32_t value_bytes;
+    Timeline timeline;
   };
 
   Replica(const HostOptions& options, HostedReplica hosted, MapHolder* maps,
@@ -205,6 +209,14 @@ class Replica {
     return apply_damaged_ || stalled_ticks_ >= kStalledTicks;
   }
   Operation TakePending();
+  // Moves the writes in flight up to `last` on to `phase`. `*reached` is how
+  // far that has been done before.
+  void EnterPhase(Phase phase, raft::Index last, raft::Index* reached,
+                  uint64_t now_nanos);
+  // Notes what keeps requested_writes_ from being proposed.
+  void NoteWait(Phase phase, uint64_t now_nanos) {
+    if (std::exchange(wait_, phase) != phase) wait_since_nanos_ = now_nanos;
+  }
   void AnswerApplied(const raft::Entry& entry, kv::ApplyResult result,
                      Turn& turn);
   void ReleaseReads(Turn& turn);
@@ -261,6 +273,10 @@ class Replica {
   // Of this turn, and of those before it while they gather.
   OperationQueue requested_writes_;
   WriteGathering gathered_;
+  Phase wait_ = Phase::kQueue;  // see NoteWait()
+  uint64_t wait_since_nanos_ = 0;
+  raft::Index synced_to_;  // see EnterPhase()
+  raft::Index committed_to_;
   OldValues old_values_;
   SessionNumbers session_numbers_;
   std::vector<Operation> first_sessions_;  // while HoldsFirstSession()

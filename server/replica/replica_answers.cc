@@ -1,4 +1,5 @@
 // How requests end: the answers of a replica.
+#include <algorithm>
 #include <memory>
 #include <string>
 #include <utility>
@@ -7,6 +8,7 @@
 #include "absl/strings/str_cat.h"
 #include "kv/base/invariant.h"
 #include "raft/planted.h"
+#include "server/log/slow_log.h"
 #include "server/replica/replica.h"
 
 namespace kv739::server {
@@ -93,6 +95,9 @@ void Turn::Answer(Operation& operation, kv::Result reply) {
   if (now_nanos > operation.start_nanos) {
     stats->latency_us[kind].Observe((now_nanos - operation.start_nanos) / 1000);
   }
+  if (slow_log != nullptr) {
+    slow_log->Observe(operation, reply, std::max(now_nanos, read_nanos));
+  }
   replies.emplace_back(std::move(operation.sink), std::move(reply));
 }
 
@@ -108,7 +113,24 @@ Operation Replica::TakePending() {
   operation.deadline_nanos = pending.deadline_nanos;
   operation.session = pending.of_session ? 1 : 0;  // which one is forgotten
   operation.sink = std::move(pending.sink);
+  operation.group = group_;
+  operation.key = std::move(pending.key);
+  operation.proposed_bytes = pending.value_bytes;
+  operation.timeline = pending.timeline;
   return operation;
+}
+
+void Replica::EnterPhase(Phase phase, raft::Index last, raft::Index* reached,
+                         uint64_t now_nanos) {
+  if (pending_.empty() || last <= *reached) return;
+  auto write = std::partition_point(
+      pending_.begin(), pending_.end(),
+      [reached](const Pending& p) { return p.position.index <= *reached; });
+  for (; write != pending_.end() && write->position.index <= last; ++write) {
+    write->timeline.Enter(phase,
+                          now_nanos - std::min(now_nanos, write->start_nanos));
+  }
+  *reached = last;
 }
 
 void Replica::AnswerApplied(const raft::Entry& entry, kv::ApplyResult result,

@@ -126,6 +126,7 @@ void TaskContext::Enqueue(Operation write) {
 }
 
 void TaskContext::ScanAgain(Operation scan) {
+  scan.Enter(Phase::kQueue, turn().now_nanos);
   replica_.readable_.Add(std::move(scan));
 }
 

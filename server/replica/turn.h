@@ -23,6 +23,7 @@
 namespace kv739::server {
 
 class Replica;
+class SlowLog;
 
 // What becomes true once a log write is durable.
 struct DurableGroup {
@@ -51,8 +52,10 @@ struct FetchRequest {
 struct Turn {
   uint64_t now_nanos = 0;
   LoopStats* stats = nullptr;
-  uint64_t map_epoch = 0;          // for reads that another group has to answer
-  bool clients_busy = false;       // see ClientLoad
+  SlowLog* slow_log = nullptr;  // may be null
+  uint64_t read_nanos = 0;    // when the store was last read, after `now_nanos`
+  uint64_t map_epoch = 0;     // for reads that another group has to answer
+  bool clients_busy = false;  // see ClientLoad
   bool reads_go_to_files = false;  // as of kv::Engine
   bool disk_low = false;  // this node takes nothing that makes the store larger
   // A log write is under way that ends after this turn: what is proposed now

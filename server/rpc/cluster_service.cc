@@ -9,6 +9,7 @@
 #include "kv739/version.h"
 #include "server/host/closed_keys.h"
 #include "server/log/log_memory.h"
+#include "server/log/slow_log.h"
 #include "server/rpc/grpc_status.h"
 
 namespace kv739::server {
@@ -94,6 +95,23 @@ void EncodeClosedKeys(const kv::RestoreState& state, bool names_keys,
   restore->set_prefix(running.prefix);
 }
 
+void EncodeSlowRequest(const SlowRequest& slow, bool names_keys,
+                       v1::SlowRequest* out) {
+  out->set_unix_ms(static_cast<int64_t>(slow.unix_ms));
+  out->set_action(slow.label.name());
+  out->set_group(slow.group.value());
+  if (names_keys) out->set_key(slow.key);
+  out->set_value_bytes(slow.value_bytes);
+  out->set_result(kv::Describe(slow.code).name);
+  out->set_micros(slow.micros);
+  for (size_t i = 0; i < kPhaseCount; ++i) {
+    if (slow.phases[i] == 0) continue;
+    v1::SlowRequest::Phase* const phase = out->add_phases();
+    phase->set_name(PhaseName(static_cast<Phase>(i)));
+    phase->set_micros(slow.phases[i]);
+  }
+}
+
 }  // namespace
 
 void EncodeMap(const kv::ClusterMap& map, v1::GetMapResponse* out) {
@@ -140,6 +158,21 @@ void EncodeMap(const kv::ClusterMap& map, v1::GetMapResponse* out) {
     m->mutable_slots()->Add(move.slots.begin(), move.slots.end());
     m->set_cancelled(move.cancelled);
   }
+}
+
+void EncodeSize(const SizeStats& size, v1::DataSize* out) {
+  out->set_keys(size.keys);
+  out->set_bytes(size.bytes);
+  out->set_exact(size.exact);
+  out->set_age_seconds(static_cast<double>(size.age_ms) / 1000);
+}
+
+void EncodeResources(const Resources& resources, v1::Resources* out) {
+  out->set_disk_free_bytes(resources.disk_free_bytes);
+  out->set_disk_total_bytes(resources.disk_total_bytes);
+  out->set_data_bytes(resources.data_bytes);
+  out->set_memory_bytes(resources.memory_bytes);
+  out->set_memory_limit_bytes(resources.memory_limit_bytes);
 }
 
 void EncodeReplica(const ReplicaStats& stats, uint32_t tick_ms,
@@ -206,6 +239,7 @@ void EncodeReplica(const ReplicaStats& stats, uint32_t tick_ms,
   out->set_snapshot_index(stats.snapshot_index.value());
   out->set_fault(stats.fault);
   EncodeDataModel(stats.data_model, out);
+  if (stats.size) EncodeSize(*stats.size, out->mutable_size());
   if (stats.receiving) {
     EncodeTransfer(*stats.receiving, out->mutable_receiving());
   }
@@ -291,6 +325,14 @@ void ClusterService::GetStatus(StatusPool::Call* call) {
     loop_->callers()->NoteRefused(call->context(), "Cluster.GetStatus", may);
     call->Finish(ToGrpcStatus(may));
     return;
+  }
+  if (node_.resources) {
+    EncodeResources(node_.resources(), call->response().mutable_resources());
+  }
+  if (node_.slow_log != nullptr && call->request().slow_requests()) {
+    for (const SlowRequest& slow : node_.slow_log->Recent()) {
+      EncodeSlowRequest(slow, may.ok(), call->response().add_slow_requests());
+    }
   }
   // The handler answers on a thread of its choice, maybe when this service is
   // gone: the answer is made of copies.

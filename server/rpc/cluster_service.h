@@ -4,19 +4,25 @@
 #define KV739_SERVER_CLUSTER_SERVICE_H_
 
 #include <functional>
+#include <memory>
 #include <string>
 #include <vector>
 
 #include "kv739/v1/cluster.grpc.pb.h"
+#include "server/metrics/resources.h"
 #include "server/rpc/rpc_loop.h"
 #include "server/rpc/unary_call.h"
 
 namespace kv739::server {
 
+class SlowLog;
+
 // Overwrites `out`.
 void EncodeMap(const kv::ClusterMap& map, v1::GetMapResponse* out);
 void EncodeReplica(const ReplicaStats& stats, uint32_t tick_ms,
                    v1::ReplicaStatus* out);
+void EncodeSize(const SizeStats& size, v1::DataSize* out);
+void EncodeResources(const Resources& resources, v1::Resources* out);
 
 class ClusterService {
  public:
@@ -30,6 +36,8 @@ class ClusterService {
     std::function<std::vector<std::string>()> notices;
     uint32_t tick_ms = 0;
     bool await_restore = false;
+    std::function<Resources()> resources = {};  // may be left out
+    std::shared_ptr<const SlowLog> slow_log = {};
   };
 
   ClusterService(RpcLoop* loop, Node node);

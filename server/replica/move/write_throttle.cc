@@ -82,6 +82,7 @@ bool WriteThrottle::Delay(const kv::SlotTable* table, Operation* write,
       return false;
     }
     move.slows_until = now + kMaxDelayNanos;
+    write->Enter(Phase::kMove, now);
     if (move.queue.size() >= kMaxDelayedWrites ||
         move.queued_bytes >= kMaxDelayedBytes) {
       overflow_.push_back(std::move(*write));

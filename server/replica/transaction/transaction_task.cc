@@ -169,6 +169,7 @@ class TransactionTask final : public ReplicaTask {
   }
 
   void QueueWrite(Operation operation) {
+    operation.Enter(Phase::kLock, context_.nanos());
     auto write = std::make_unique<Operation>(std::move(operation));
     LockQueue::Claim claim{.keys = {{write->key, true}},
                            .since_nanos = context_.SinceOf(*write),

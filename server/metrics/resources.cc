@@ -1,0 +1,40 @@
+#include "server/metrics/resources.h"
+
+#include <sys/statvfs.h>
+#include <unistd.h>
+
+#include <fstream>
+#include <utility>
+
+namespace kv739::server {
+namespace {
+
+// ReadProcessStats() also lists all open files, which takes too long here.
+uint64_t ReadResidentBytes() {
+  uint64_t all_pages = 0;
+  uint64_t resident_pages = 0;
+  std::ifstream("/proc/self/statm") >> all_pages >> resident_pages;
+  return resident_pages * static_cast<uint64_t>(::sysconf(_SC_PAGESIZE));
+}
+
+}  // namespace
+
+ResourceMonitor::ResourceMonitor(Parts parts) : parts_(std::move(parts)) {
+  LookAtDisk();
+}
+
+void ResourceMonitor::LookAtDisk() {
+  struct statvfs space = {};
+  if (::statvfs(parts_.directory.c_str(), &space) != 0) return;
+  disk_total_bytes_ = uint64_t{space.f_blocks} * space.f_frsize;
+}
+
+Resources ResourceMonitor::Read() const {
+  return {.disk_free_bytes = parts_.disk_free_bytes(),
+          .disk_total_bytes = disk_total_bytes_,
+          .data_bytes = parts_.data_bytes(),
+          .memory_bytes = ReadResidentBytes(),
+          .memory_limit_bytes = parts_.memory_limit_bytes};
+}
+
+}  // namespace kv739::server
