@@ -211,6 +211,7 @@ class NodeImpl : public Node {
   std::unique_ptr<EmbeddedClient> forwarder_;
   std::unique_ptr<RpcServer> rpc_;
   std::unique_ptr<BackgroundThread> background_;
+  std::unique_ptr<BackgroundThread> size_background_;
   std::unique_ptr<MapSaver> map_saver_;
   std::unique_ptr<DiskMonitor> disk_;
   std::unique_ptr<SpaceReclaimer> reclaimer_;
@@ -516,6 +517,8 @@ absl::Status NodeImpl::StartHost() {
   parts.client_sockets = &client_sockets_;
   parts.maps = &maps_;
   parts.background = background_.get();
+  size_background_ = std::make_unique<BackgroundThread>();
+  parts.size_background = size_background_.get();
   disk_ = std::make_unique<DiskMonitor>(
       DiskMonitor::OfStoreAndLog(directory_->db_path(), directory_->wal_path(),
                                  settings_.disk_reserve_bytes),
@@ -571,7 +574,6 @@ absl::Status NodeImpl::StartHost() {
   HostOptions options = MakeHostOptions(settings_, self_.id);
   options.snapshot.min_gap_ms = Staggered(options.snapshot.min_gap_ms);
   options.planner.keep_spares = file_.keep_spares;
-  options.measure_sizes = true;
   auto host = Host::Create(options, parts, std::exchange(replicas_, {}));
   if (!host.ok()) return host.status();
   host_ = *std::move(host);
@@ -834,6 +836,7 @@ void NodeImpl::Release() {
   if (background_ != nullptr) background_->Stop();
   wal_thread_.reset();
   host_.reset();
+  size_background_.reset();
   map_saver_.reset();
   access_->SetLog(nullptr);
   access_log_.reset();

@@ -55,6 +55,9 @@ struct HostParts {
   MakeWakeTimer make_timer;  // none: no write waits, no turn is cut short
   MapHolder* maps = nullptr;
   Background* background = nullptr;
+  // Counts keys, which must not delay flushes. Null: sizes are not measured.
+  // Its jobs use only the engine and the clock.
+  Background* size_background = nullptr;
   DiskMonitor* disk = nullptr;  // may be null: there is always room
   SlowLog* slow_log = nullptr;  // may be null
   // Called by the background every second or so; may be null.

@@ -282,7 +282,9 @@ void Loop::HandleTick(Turn& turn) {
   for (const Replica* replica : active_) {
     local_slots_->Publish(replica->group(), replica->machine().slots(),
                           turn.now_nanos);
+    sizes_.Note(replica->group(), replica->machine());
   }
+  sizes_.Tick(turn.now_nanos);
   ChooseActive();
   for (Replica* replica : active_) {
     replica->Tick(turn.now_nanos, ticks_, *nodes_);

@@ -19,6 +19,7 @@
 #include "server/host/host.h"
 #include "server/host/local_slots.h"
 #include "server/host/scan_queue.h"
+#include "server/host/size_meter.h"
 #include "server/membership/leader_balance.h"
 #include "server/membership/node_conditions.h"
 #include "server/membership/node_pulse.h"
@@ -227,6 +228,7 @@ class Loop {
   LoopStats stats_;
   LoadSample load_;
   ClientLoad client_load_;
+  SizeMeter sizes_{parts_};
   bool stopping_ = false;
   uint64_t ticks_ = 0;
   bool was_low_ = false;  // short of disk space, at the last tick

@@ -223,6 +223,7 @@ void Loop::AddStats(HostStats* stats) const {
     stats->replicas.push_back(replica->Stats());
     local_slots_->AddStats(*map, now, &stats->replicas.back());
     stats->replicas.back().log_bytes = parts_.log->log_bytes(replica->group());
+    stats->replicas.back().size = sizes_.SizeOf(replica->group(), now);
   }
   stats->sample.insert(stats->sample.end(), load_.operations().begin(),
                        load_.operations().end());

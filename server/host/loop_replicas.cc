@@ -120,6 +120,7 @@ void Loop::Retire(Replica* replica, Turn& turn) {
   std::erase(active_, replica);
   by_group_.erase(group);
   local_slots_->Remove(group);
+  sizes_.Remove(group);
   const auto it =
       std::find_if(replicas_.begin(), replicas_.end(),
                    [&](const auto& other) { return other.get() == replica; });

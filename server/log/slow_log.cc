@@ -67,8 +67,8 @@ void SlowLog::Report(const SlowRequest& slow) {
   uint64_t left_out = 0;
   if (!LogEnabled(LogLevel::kInfo) || !lines_.Admit(&left_out)) return;
   LogRecord()
-      .Add(slow.group, ": slow request: ", slow.label.name(), " took ",
-           slow.micros / 1000, " ms (", DescribePhases(slow.phases),
+      .Add(EventType::kSlow, slow.group, ": slow request: ", slow.label.name(),
+           " took ", slow.micros / 1000, " ms (", DescribePhases(slow.phases),
            "); see `kv739 slow`", LogField("ms", slow.micros / 1000),
            LogField("phase", PhaseName(slow.LongestPhase())))
       .Write(LogLevel::kInfo, left_out);

@@ -75,8 +75,6 @@ struct HostOptions {
   // as many reads; a quarter of that while reads go to files.
   uint32_t turn_keys = 512;
   SnapshotOptions snapshot;
-  // Whether replicas count their keys and bytes, for ReplicaStats::size.
-  bool measure_sizes = false;
 };
 
 // Whether a log that ends at `a` has less than one that ends at `b` (Raft paper

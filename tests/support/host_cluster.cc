@@ -349,6 +349,8 @@ absl::Status HostCluster::StartHost(int index) {
   if (!disks_) parts.install_dir = absl::StrCat(node.directory, "/install");
   parts.random = node.random.get();
   parts.disk = node.monitor;
+  parts.slow_log = node.slow_log;
+  if (node.slow_log != nullptr) parts.size_background = node.jobs.get();
   parts.remember_lost_log = [&node](raft::GroupId group,
                                     const server::LostLog& log) {
     node.lost[group] = log;

@@ -144,6 +144,10 @@ class HostCluster {
   void WatchDisk(int node, server::DiskMonitor* disk) {
     nodes_[node]->monitor = disk;
   }
+  // The same, and the node measures the sizes of its replicas.
+  void Observe(int node, server::SlowLog* slow_log) {
+    nodes_[node]->slow_log = slow_log;
+  }
   const server::LostLogs& lost_logs(int node) { return nodes_[node]->lost; }
   bool running(int node) const { return nodes_[node]->host != nullptr; }
   int size() const { return static_cast<int>(nodes_.size()); }
@@ -203,6 +207,7 @@ class HostCluster {
     std::string directory;
     server::LostLogs lost;
     server::DiskMonitor* monitor = nullptr;
+    server::SlowLog* slow_log = nullptr;
     // On disks in memory; else null.
     std::unique_ptr<StorageSteps> steps;
     std::unique_ptr<wal::FakeFileSystem> disk;
