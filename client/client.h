@@ -141,6 +141,9 @@ class Client : private Link::Owner {
             std::string* message);
   int Start(const std::string& server, bool is_new, int timeout_ms,
             std::string* message);
+  // Like Start(), but a new server also replaces a stopped one that has data.
+  int StartOrReplace(const std::string& server, bool is_new, int timeout_ms,
+                     std::string* message);
 
   // The newest map that is known here.
   kv::ClusterMap KnownMap();

@@ -118,19 +118,21 @@ std::string FormatRequest(const SupervisorRequest& request) {
   if (request.verb == SupervisorRequest::Verb::kStatus) {
     return absl::StrCat("status ", server);
   }
-  return absl::StrCat("start ", server, request.is_new ? " new" : " old");
+  if (!request.is_new) return absl::StrCat("start ", server, " old");
+  return absl::StrCat("start ", server, request.replace ? " replace" : " new");
 }
 
 absl::StatusOr<SupervisorRequest> ParseRequest(absl::string_view line) {
   const std::vector<absl::string_view> words = absl::StrSplit(line, ' ');
   SupervisorRequest request;
   if (words.size() == 3 && words[0] == "start" &&
-      (words[2] == "old" || words[2] == "new")) {
+      (words[2] == "old" || words[2] == "new" || words[2] == "replace")) {
     request.verb = SupervisorRequest::Verb::kStart;
-    request.is_new = words[2] == "new";
+    request.is_new = words[2] != "old";
+    request.replace = words[2] == "replace";
   } else if (words.size() != 2 || words[0] != "status") {
     return absl::InvalidArgumentError(
-        "expected \"start ADDRESS old|new\" or \"status ADDRESS\"");
+        "expected \"start ADDRESS old|new|replace\" or \"status ADDRESS\"");
   }
   auto server = Address::Parse(words[1]);
   if (!server.ok()) return server.status();

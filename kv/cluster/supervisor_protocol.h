@@ -2,9 +2,9 @@
 // it runs and by clients on that host: one line to its Unix socket, one line
 // back, and the connection ends.
 //
-//   start ADDRESS old|new  ->  ok PID
-//   status ADDRESS         ->  running PID | ended CODE TEXT | unknown
-//   anything               ->  error CODE TEXT
+//   start ADDRESS old|new|replace  ->  ok PID
+//   status ADDRESS                 ->  running PID | ended CODE TEXT | unknown
+//   anything                       ->  error CODE TEXT
 //
 // CODE of `ended` is the exit code, or 128 + the signal; that of `error` is the
 // name of a status: ALREADY_EXISTS (it runs, or its data directory is not
@@ -46,6 +46,9 @@ struct SupervisorRequest {
   Verb verb = Verb::kStatus;
   Address server;
   bool is_new = false;  // kStart: on an empty data directory, to join
+  // With is_new: rename the data directory first if it is not empty. The caller
+  // has checked that the cluster does not need that data.
+  bool replace = false;
 };
 
 struct ServerProcess {

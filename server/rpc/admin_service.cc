@@ -285,15 +285,16 @@ void AdminService::StartServer(
   }
   const auto verb = request.only_ask() ? kv::SupervisorRequest::Verb::kStatus
                                        : kv::SupervisorRequest::Verb::kStart;
-  supervisor_.Ask({verb, *std::move(server), request.is_new()},
-                  [call = call->shared_from_this()](
-                      absl::StatusOr<kv::ServerProcess> known) {
-                    if (known.ok()) {
-                      call->response().set_pid(known->pid);
-                      call->response().set_ended(known->how);
-                    }
-                    call->Finish(ToGrpcStatus(known.status()));
-                  });
+  supervisor_.Ask(
+      {verb, *std::move(server), request.is_new(), request.replace()},
+      [call =
+           call->shared_from_this()](absl::StatusOr<kv::ServerProcess> known) {
+        if (known.ok()) {
+          call->response().set_pid(known->pid);
+          call->response().set_ended(known->how);
+        }
+        call->Finish(ToGrpcStatus(known.status()));
+      });
 }
 
 }  // namespace kv739::server

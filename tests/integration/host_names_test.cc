@@ -144,7 +144,7 @@ TEST_F(HostNamesTest, ServersFindEachOtherAndTheirOwnHostMayStopThem) {
   // From another host, and from its own by the address that others use.
   result = Kv739({"server", "stop", Name(0)});
   EXPECT_NE(result.code, 0);
-  EXPECT_THAT(result.output, HasSubstr("only from this host"));
+  EXPECT_THAT(result.output, HasSubstr("only from the server's host ("));
   EXPECT_TRUE(servers_[0]->running());
   result = Kv739({"server", "stop", Name(0)}, /*where=*/0);
   EXPECT_EQ(result.code, 0) << result.output;
