@@ -38,6 +38,7 @@
 #include "server/join/storage.h"
 #include "server/log/logging.h"
 #include "server/log/slow_log.h"
+#include "server/membership/map_events.h"
 #include "server/membership/map_file.h"
 #include "server/membership/map_seeker.h"
 #include "server/membership/peer_watch.h"
@@ -55,6 +56,7 @@
 #include "server/os/usable_memory.h"
 #include "server/replica/audit/audit_task.h"
 #include "server/request/embedded_client.h"
+#include "server/rpc/history.h"
 #include "server/rpc/snapshot_fetcher.h"
 #include "server/wal/wal.h"
 #include "server/wal/wal_thread.h"
@@ -166,6 +168,7 @@ class NodeImpl : public Node {
     const kv::NodeInfo* node = map->FindNode(id);
     return node != nullptr ? node->address.ToString() : std::string();
   }
+  void RecordHistory();
   std::vector<PeerConnectionStats> PeerStats() const;
   // Any thread, while this server serves.
   Condition ReadCondition() const;
@@ -199,6 +202,8 @@ class NodeImpl : public Node {
   // Of the background thread.
   TokenExpiryLog token_log_;
   PeerWatch peer_watch_;
+  MapHolder::Map logged_map_;
+  std::shared_ptr<History> history_;
   std::unique_ptr<AccessLog> access_log_;
   std::unique_ptr<DataDirectory> directory_;
   std::unique_ptr<kv::Engine> engine_;
@@ -480,6 +485,8 @@ absl::Status NodeImpl::Listen() {
   };
   options.resources = [this] { return resources_->Read(); };
   options.slow_log = slow_log_;
+  history_ = std::make_shared<History>(self_.id, Clock::Real(), ProcessorNanos);
+  options.history = history_;
   options.node = AnswerOverTheNetwork(&maps_, directory_.get(),
                                       options.admin.directory.propose);
   auto rpc = RpcServer::Create(std::move(options));
@@ -539,10 +546,16 @@ absl::Status NodeImpl::StartHost() {
                (wal.segments + wal.spares) * settings_.wal_segment_bytes;
       }});
   parts.slow_log = slow_log_.get();
+  logged_map_ = maps_.Get();
   parts.look_after = [this] {
     resources_->LookAtDisk();
+    RecordHistory();
     const std::shared_ptr<const kv::ClusterMap> map = maps_.Get();
     token_log_.Look(*map, absl::Now());
+    for (const MapEvent& event : MapEvents(*logged_map_, *map, self_.id)) {
+      LogInfo(event.type, event.text);
+    }
+    logged_map_ = map;
     const auto connected = [this](raft::NodeId id) {
       return rpc_->transport()->Connected(id);
     };
@@ -578,6 +591,15 @@ absl::Status NodeImpl::StartHost() {
   if (!host.ok()) return host.status();
   host_ = *std::move(host);
   return absl::OkStatus();
+}
+
+void NodeImpl::RecordHistory() {
+  if (!history_->Due()) return;
+  host_->CollectStats(
+      [history = history_, resources = resources_->Read(),
+       counts = rpc_->dispatcher()->counts()](const HostStats& stats) {
+        history->Record(stats, resources, *counts);
+      });
 }
 
 std::vector<PeerConnectionStats> NodeImpl::PeerStats() const {
@@ -660,6 +682,9 @@ void NodeImpl::MakeGateway() {
   parts.access = credentials_.access;
   parts.dispatcher = rpc_->dispatcher();
   parts.map = [this] { return maps_.Get(); };
+  parts.is_up = [this](raft::NodeId id) {
+    return id == self_.id || rpc_->transport()->Connected(id);
+  };
   parts.health.condition = [this] { return ReadCondition(); };
   parts.health.host = [this](absl::AnyInvocable<void(HostStats)> done) {
     host_->CollectStats(std::move(done));

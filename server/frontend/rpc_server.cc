@@ -108,7 +108,7 @@ absl::Status RpcServer::Listen() {
           options_.transport.cluster_id, options_.transport.self,
           options_.address, [this] { return healthy_; }, options_.problems,
           options_.notices, options_.tick_ms, options_.await_restore,
-          options_.resources, options_.slow_log});
+          options_.resources, options_.slow_log, options_.history});
   options_.admin.is_server_host = [this](absl::string_view host) {
     const std::vector<PeerState> peers = Peers();
     return std::any_of(peers.begin(), peers.end(),

@@ -73,6 +73,7 @@ struct RpcServerOptions {
   std::function<std::vector<std::string>()> notices;  // the same
   std::function<Resources()> resources;               // the same
   std::shared_ptr<const SlowLog> slow_log;            // may be null
+  std::shared_ptr<const History> history;             // the same
   // Gets the sockets of clients; null: nobody needs them. Must outlive the
   // server.
   ClientSockets* client_sockets = nullptr;

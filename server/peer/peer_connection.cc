@@ -13,6 +13,7 @@
 #include "absl/strings/str_cat.h"
 #include "kv/base/types.h"
 #include "server/log/logging.h"
+#include "server/os/local_address.h"
 #include "server/peer/message_codec.h"
 
 namespace kv739::server {
@@ -96,7 +97,7 @@ void PeerConnection::Accept(const PeerIdentity& identity) {
 
 absl::Status PeerConnection::Greet(const PeerIdentity& identity) {
   absl::StatusOr<std::shared_ptr<PeerLink>> link =
-      owner_->Admit(identity, expected_);
+      owner_->Admit(identity, expected_, RemoteHostOf(fd()));
   if (!link.ok()) return link.status();
   theirs_ = identity;
   {

@@ -63,7 +63,8 @@ class PeerConnection : public Poller::Watcher,
     // The other side's hello: its link, or FAILED_PRECONDITION with what does
     // not fit. `expected` is none on the accepting side.
     virtual absl::StatusOr<std::shared_ptr<PeerLink>> Admit(
-        const PeerIdentity& identity, raft::NodeId expected) = 0;
+        const PeerIdentity& identity, raft::NodeId expected,
+        absl::string_view remote_host) = 0;
     // Messages of groups, for the end of the turn.
     virtual void AddMessages(raft::NodeId from,
                              std::vector<GroupMessage> messages) = 0;

@@ -483,20 +483,23 @@ PeerIdentity TcpTransport::OwnIdentity() const {
 }
 
 absl::StatusOr<std::shared_ptr<PeerLink>> TcpTransport::Admit(
-    const PeerIdentity& identity, raft::NodeId expected) {
+    const PeerIdentity& identity, raft::NodeId expected,
+    absl::string_view remote_host) {
   std::shared_ptr<PeerLink> link = Find(identity.from);
-  absl::Status status = CheckAim(identity, link.get());
+  // The cluster map has no address for a stranger.
+  const std::string sender = absl::StrCat(
+      ServerNameAndId(identity.from),
+      link == nullptr ? absl::StrCat(" on host ", remote_host) : "");
+  absl::Status status = CheckAim(identity, sender, link.get());
   if (!status.ok()) return status;
   if (expected && identity.from != expected) {
-    return Refused(
-        RefusalReason::kSender, identity.from, link.get(),
-        absl::StrCat("expected ", ServerNameAndId(expected), ", but ",
-                     ServerNameAndId(identity.from), " responded"));
+    return Refused(RefusalReason::kSender, identity.from, link.get(),
+                   absl::StrCat("expected ", ServerNameAndId(expected),
+                                ", but ", sender, " responded"));
   }
   if (link == nullptr || (!expected && identity.from > options_.self)) {
     return Refused(RefusalReason::kSender, identity.from, link.get(),
-                   absl::StrCat(ServerNameAndId(identity.from),
-                                " may not open a connection",
+                   absl::StrCat(sender, " may not open a connection",
                                 link == nullptr ? ": not in the map of "
                                                 : ", its id is above that of ",
                                 ServerNameAndId(options_.self)));
@@ -517,7 +520,8 @@ absl::Status TcpTransport::CheckCaller(const PeerIdentity& identity) {
       wanted = it->second.connect;
     }
   }
-  absl::Status status = CheckAim(identity, link.get());
+  absl::Status status =
+      CheckAim(identity, ServerNameAndId(identity.from), link.get());
   if (!status.ok()) return status;
   if (link == nullptr) {
     return absl::UnavailableError(
@@ -536,21 +540,19 @@ absl::Status TcpTransport::CheckCaller(const PeerIdentity& identity) {
 }
 
 absl::Status TcpTransport::CheckAim(const PeerIdentity& identity,
-                                    PeerLink* link) {
+                                    absl::string_view sender, PeerLink* link) {
   if (identity.cluster_id != options_.cluster_id) {
-    return Refused(
-        RefusalReason::kCluster, identity.from, link,
-        absl::StrCat(ServerNameAndId(identity.from), " belongs to cluster ",
-                     FormatId(identity.cluster_id), ", ",
-                     ServerNameAndId(options_.self), " to cluster ",
-                     FormatId(options_.cluster_id)));
+    return Refused(RefusalReason::kCluster, identity.from, link,
+                   absl::StrCat(sender, " belongs to cluster ",
+                                FormatId(identity.cluster_id), ", ",
+                                ServerNameAndId(options_.self), " to cluster ",
+                                FormatId(options_.cluster_id)));
   }
   if (identity.to != options_.self) {
     return Refused(
         RefusalReason::kReceiver, identity.from, link,
-        absl::StrCat(ServerNameAndId(identity.from), " tried to reach ",
-                     ServerNameAndId(identity.to), ", but this is ",
-                     ServerNameAndId(options_.self)));
+        absl::StrCat(sender, " tried to reach ", ServerNameAndId(identity.to),
+                     ", but this is ", ServerNameAndId(options_.self)));
   }
   return absl::OkStatus();
 }

@@ -121,7 +121,8 @@ class TcpTransport final : public Transport, public PeerConnection::Owner {
   PeerIdentity OwnIdentity() const override;
   uint64_t max_queue_bytes() const override { return options_.max_queue_bytes; }
   absl::StatusOr<std::shared_ptr<PeerLink>> Admit(
-      const PeerIdentity& identity, raft::NodeId expected) override;
+      const PeerIdentity& identity, raft::NodeId expected,
+      absl::string_view remote_host) override;
   void AddMessages(raft::NodeId from,
                    std::vector<GroupMessage> messages) override;
   void OnNodeMessage(raft::NodeId from, NodeMessage message) override;
@@ -147,7 +148,8 @@ class TcpTransport final : public Transport, public PeerConnection::Owner {
   void LookForSilent();
 
   // Cluster and receiver; then, when all else fits, the incarnation.
-  absl::Status CheckAim(const PeerIdentity& identity, PeerLink* link);
+  absl::Status CheckAim(const PeerIdentity& identity, absl::string_view sender,
+                        PeerLink* link);
   absl::Status CheckIncarnation(const PeerIdentity& identity, PeerLink* link);
   // `peer` is none if it has not identified itself.
   absl::Status Refused(RefusalReason reason, raft::NodeId peer, PeerLink* link,

@@ -7,12 +7,23 @@
 #include <variant>
 #include <vector>
 
+#include "absl/strings/str_join.h"
 #include "kv/directory/directory.h"
 #include "server/log/logging.h"
 #include "server/replica/replica.h"
 #include "server/replica/snapshot/snapshot_replica.h"
 
 namespace kv739::server {
+namespace {
+
+std::string VoterNames(const raft::Configuration& configuration) {
+  return absl::StrJoin(configuration.voters, ", ",
+                       [](std::string* out, raft::NodeId voter) {
+                         out->append(ServerName(voter));
+                       });
+}
+
+}  // namespace
 
 void Replica::Keep(const kv::ClusterMap& map,
                    absl::Span<const SpareNode> spares, uint64_t now_ticks,
@@ -55,7 +66,10 @@ void Replica::Keep(const kv::ClusterMap& map,
                       map.groups, map.nodes, sent, std::cref(has_space)});
   const KeeperStatus& status = keeper_.status();
   if (!status.SaysTheSameAs(before)) {
-    LogInfo(EventType::kMembership, group_, ": members: ", status.Describe());
+    LogInfo(EventType::kMembership, group_, ": members: ",
+            status.state == KeeperState::kSettled
+                ? VoterNames(core.configuration)
+                : status.Describe());
   }
   if (auto* configuration = std::get_if<raft::Configuration>(&action)) {
     auto position = core_->ProposeConfiguration(std::move(*configuration));

@@ -11,6 +11,7 @@
 #include "server/log/log_memory.h"
 #include "server/log/slow_log.h"
 #include "server/rpc/grpc_status.h"
+#include "server/rpc/history.h"
 
 namespace kv739::server {
 namespace {
@@ -348,7 +349,8 @@ void ClusterService::GetStatus(StatusPool::Call* call) {
        id = node_.id, address = node_.address, healthy, uptime,
        tick_ms = node_.tick_ms, load = call->request().load(),
        log_lines = call->request().log_lines(), now = loop_->now_nanos(),
-       names_keys = may.ok(), problems = std::move(problems),
+       names_keys = may.ok(), history = node_.history,
+       problems = std::move(problems),
        notices = std::move(notices)](HostStats stats) {
         v1::GetStatusResponse& out = call->response();
         out.set_cluster_id(cluster);
@@ -370,6 +372,11 @@ void ClusterService::GetStatus(StatusPool::Call* call) {
           to->set_unix_ms(line.unix_ms);
           to->set_level(std::move(line.level));
           to->set_text(std::move(line.text));
+          to->set_type(std::move(line.type));
+        }
+        const uint32_t seconds = call->request().history_seconds();
+        if (history != nullptr && seconds > 0) {
+          history->Report(seconds, stats, &out);
         }
         for (const ReplicaStats& replica : stats.replicas) {
           v1::ReplicaStatus* const status = out.add_replicas();

@@ -15,12 +15,14 @@
 
 namespace kv739::server {
 
+class History;
 class SlowLog;
 
 // Overwrites `out`.
 void EncodeMap(const kv::ClusterMap& map, v1::GetMapResponse* out);
 void EncodeReplica(const ReplicaStats& stats, uint32_t tick_ms,
                    v1::ReplicaStatus* out);
+void EncodeLatencies(const LoopStats& stats, v1::Latencies* out);
 void EncodeSize(const SizeStats& size, v1::DataSize* out);
 void EncodeResources(const Resources& resources, v1::Resources* out);
 
@@ -38,6 +40,7 @@ class ClusterService {
     bool await_restore = false;
     std::function<Resources()> resources = {};  // may be left out
     std::shared_ptr<const SlowLog> slow_log = {};
+    std::shared_ptr<const History> history = {};
   };
 
   ClusterService(RpcLoop* loop, Node node);

@@ -2,10 +2,12 @@
 
 #include <algorithm>
 
+#include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "absl/time/time.h"
 #include "client/admin/report/text.h"
+#include "kv/base/event_types.h"
 
 namespace kv739::admin {
 namespace {
@@ -17,14 +19,18 @@ std::string TimeText(int64_t unix_ms) {
 
 }  // namespace
 
-EventView BuildEvents(const ClusterAnswers& answers, size_t most) {
+EventView BuildEvents(const ClusterAnswers& answers, size_t most,
+                      const std::vector<std::string>& types) {
   EventView view;
   for (const ServerAnswer& answer : answers.servers) {
     if (!answer.status.ok()) continue;
     ++view.servers;
     for (const v1::LogLine& line : answer.response.log()) {
+      const std::string type =
+          line.type().empty() ? std::string(kv::kOtherEvent) : line.type();
+      if (!types.empty() && !absl::c_linear_search(types, type)) continue;
       view.events.push_back(
-          {line.unix_ms(), answer.address, line.level(), line.text()});
+          {line.unix_ms(), answer.address, line.level(), line.text(), type});
     }
   }
   std::stable_sort(
@@ -53,7 +59,8 @@ nlohmann::ordered_json EventJson(const EventView& view) {
     events.push_back({{"time", TimeText(event.unix_ms)},
                       {"server", event.server},
                       {"level", event.level},
-                      {"message", Escape(event.text)}});
+                      {"message", Escape(event.text)},
+                      {"type", event.type}});
   }
   return {{"events", std::move(events)}};
 }

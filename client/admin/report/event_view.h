@@ -20,14 +20,17 @@ struct Event {
   std::string server;
   std::string level;  // "info"
   std::string text;
+  std::string type;  // one of kv::kEventTypes, or a newer one
 };
 struct EventView {
   size_t servers = 0;         // that have answered
   std::vector<Event> events;  // the oldest first
 };
 
-// From answers to a question with `log_lines`: the `most` newest.
-EventView BuildEvents(const ClusterAnswers& answers, size_t most);
+// From answers to a question with `log_lines`: the `most` newest of these
+// types, or of all types.
+EventView BuildEvents(const ClusterAnswers& answers, size_t most,
+                      const std::vector<std::string>& types = {});
 std::string EventText(const EventView& view);
 nlohmann::ordered_json EventJson(const EventView& view);
 

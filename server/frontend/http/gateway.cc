@@ -10,7 +10,9 @@
 #include "server/frontend/http/assets.h"
 #include "server/frontend/http/batch.h"
 #include "server/frontend/http/batch_run.h"
+#include "server/frontend/http/cluster_history.h"
 #include "server/frontend/http/cluster_state.h"
+#include "server/frontend/http/folders.h"
 #include "server/frontend/http/guard.h"
 #include "server/frontend/http/host_names.h"
 #include "server/frontend/http/key_client.h"
@@ -22,6 +24,7 @@
 #include "server/frontend/http/steering.h"
 #include "server/frontend/http/transaction.h"
 #include "server/frontend/http/watch.h"
+#include "server/frontend/http/whoami.h"
 
 namespace kv739::gateway {
 namespace {
@@ -92,16 +95,18 @@ class Gateway::Impl {
   Impl(const GatewayOptions& options, GatewayParts parts)
       : guard_(Rules(options, parts)),
         state_(parts.map, options.security),
+        history_(&state_),
         steering_(options.server, &state_),
         checks_(options.server, &state_),
         older_(
             [this](const http::Request& request) { return ClientFor(request); },
-            parts.map),
+            parts.map, parts.is_up),
         parts_(std::move(parts)) {}
 
   void AddRoutes(http::Server* server);
   void Stop() {
     state_.Stop();
+    history_.Stop();
     steering_.Stop();
     checks_.Stop();
   }
@@ -147,6 +152,7 @@ class Gateway::Impl {
 
   const Guard guard_;
   ClusterState state_;
+  ClusterHistory history_;
   Steering steering_;
   Steering checks_;  // they take long, and must not delay the other calls
   const OlderRoutes older_;
@@ -172,6 +178,7 @@ std::vector<Gateway::Impl::Route> Gateway::Impl::Table() {
       {"PUT", "/v1/kv/{key}", Access::kWrite, keys(PutKey)},
       {"DELETE", "/v1/kv/{key}", Access::kWrite, keys(DeleteKey)},
       {"GET", "/v1/scan", Access::kKnown, keys(Scan)},
+      {"GET", "/v1/folders", Access::kKnown, keys(ListFolder)},
       {"POST", "/v1/batch", Access::kKnown,
        std::bind_front(&Impl::Batch, this)},
       {"POST", "/v1/txn", Access::kKnown,
@@ -188,6 +195,12 @@ std::vector<Gateway::Impl::Route> Gateway::Impl::Table() {
       {"DELETE", "/v1/moves/{id}", Access::kAdmin,
        std::bind_front(&Steering::CancelMove, &steering_)},
       {"GET", "/v1/map", Access::kKnown, state(&ClusterState::GetMap)},
+      {"GET", "/v1/history", Access::kKnown,
+       std::bind_front(&ClusterHistory::Get, &history_)},
+      {"GET", "/v1/whoami", Access::kAnybody,
+       [this](const http::Request& request, http::Reply reply) {
+         reply(WhoAmI(*parts_.access, request));
+       }},
       {"GET", "/openapi.json", Access::kAnybody,
        [](const http::Request&, http::Reply reply) {
          reply(Asset(OpenApiText(), "application/json"));
@@ -270,7 +283,8 @@ Gateway::Gateway(const GatewayOptions& options, GatewayParts parts)
 Gateway::~Gateway() = default;
 void Gateway::AddRoutes(http::Server* server) const {
   impl_->AddRoutes(server);
-  for (const char* path : {"/livez", "/readyz", "/openapi.json"}) {
+  for (const char* path :
+       {"/livez", "/readyz", "/openapi.json", "/v1/whoami"}) {
     server->SetPathOptions(path, {.is_public = true});
   }
   for (const ConsoleFile& file : kConsole) {

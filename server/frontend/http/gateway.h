@@ -39,6 +39,8 @@ struct GatewayParts {
       std::make_shared<server::Access>();
   const server::Dispatcher* dispatcher = nullptr;
   std::function<std::shared_ptr<const kv::ClusterMap>()> map;
+  // Whether it is this server or connected to it; any thread.
+  std::function<bool(raft::NodeId)> is_up;
   HealthSources health;
 };
 

@@ -41,7 +41,10 @@ std::string Stored(const Placement& placement) {
   return absl::StrCat("Stored successfully. {Synchronous Replicas: [",
                       absl::StrJoin(placement.synchronous, ", "),
                       "]}, {Asynchronous Replica: ",
-                      absl::StrJoin(placement.asynchronous, ", "), "}");
+                      placement.asynchronous.empty()
+                          ? "none"
+                          : absl::StrJoin(placement.asynchronous, ", "),
+                      "}");
 }
 
 http::Response SetResponse(absl::string_view key, const kv::Result& result) {
@@ -76,7 +79,8 @@ void OlderRoutes::PutText(const http::Request& request,
   WriteKey(
       client_for_(request), request, std::move(set),
       [this, key = *key](const kv::Result& result) {
-        return TextAnswer(Stored(PlacementOf(*map_(), key, result.leader)));
+        return TextAnswer(
+            Stored(PlacementOf(*map_(), key, result.leader, is_up_)));
       },
       std::move(reply));
 }
@@ -101,6 +105,7 @@ void OlderRoutes::Workers(const http::Request& request,
   Json json = Json::array();
   const Map map = map_();
   for (const Worker& worker : WorkersOf(*map)) {
+    if (!is_up_(worker.node->id)) continue;
     json.push_back(
         {{"id", worker.name}, {"server", worker.node->address.ToString()}});
   }

@@ -8,6 +8,7 @@
 
 #include "kv/cluster/cluster_map.h"
 #include "server/frontend/http/key_client.h"
+#include "server/frontend/http/workers.h"
 #include "server/http/message.h"
 
 namespace kv739::gateway {
@@ -17,9 +18,11 @@ class OlderRoutes {
   using Map = std::shared_ptr<const kv::ClusterMap>;
   using ClientFor = std::function<KeyClient(const http::Request&)>;
 
-  // `map` gives the newest one; both outlive the replies.
-  OlderRoutes(ClientFor client_for, std::function<Map()> map)
-      : client_for_(std::move(client_for)), map_(std::move(map)) {}
+  // `map` gives the newest one; all outlive the replies.
+  OlderRoutes(ClientFor client_for, std::function<Map()> map, IsUp is_up)
+      : client_for_(std::move(client_for)),
+        map_(std::move(map)),
+        is_up_(std::move(is_up)) {}
 
   // "Value: ... (Source: w1)"
   void GetText(const http::Request& request, http::Reply reply) const;
@@ -39,6 +42,7 @@ class OlderRoutes {
  private:
   const ClientFor client_for_;
   const std::function<Map()> map_;
+  const IsUp is_up_;
 };
 
 }  // namespace kv739::gateway

@@ -32,14 +32,14 @@ std::string WorkerAt(const kv::ClusterMap& map, absl::string_view address) {
 }
 
 Placement PlacementOf(const kv::ClusterMap& map, absl::string_view key,
-                      absl::string_view leader) {
+                      absl::string_view leader, const IsUp& is_up) {
   const kv::GroupInfo* const group =
       map.FindGroup(map.OwnerOf(map.SlotOf(key)));
   Placement placement;
   placement.synchronous.push_back(WorkerAt(map, leader));
   const size_t majority = group == nullptr ? 1 : group->members.size() / 2 + 1;
   for (const Worker& worker : WorkersOf(map)) {
-    if (!HasMember(group, worker.node->id) ||
+    if (!HasMember(group, worker.node->id) || !is_up(worker.node->id) ||
         worker.name == placement.synchronous.front()) {
       continue;
     }

@@ -4,6 +4,7 @@
 #ifndef KV739_SERVER_GATEWAY_WORKERS_H_
 #define KV739_SERVER_GATEWAY_WORKERS_H_
 
+#include <functional>
 #include <string>
 #include <vector>
 
@@ -11,6 +12,8 @@
 #include "kv/cluster/cluster_map.h"
 
 namespace kv739::gateway {
+
+using IsUp = std::function<bool(raft::NodeId)>;
 
 struct Worker {
   std::string name;
@@ -25,13 +28,14 @@ std::string WorkerAt(const kv::ClusterMap& map, absl::string_view address);
 
 // Where a key is: first the server that leads its group, whose address is
 // given, and enough others for a majority, which has every write that is
-// answered; then the rest of the group, which may be behind.
+// answered; then the rest of the group, which may be behind. Servers that are
+// down are left out.
 struct Placement {
   std::vector<std::string> synchronous;
   std::vector<std::string> asynchronous;
 };
 Placement PlacementOf(const kv::ClusterMap& map, absl::string_view key,
-                      absl::string_view leader);
+                      absl::string_view leader, const IsUp& is_up);
 
 // By slot: whether the server has it.
 std::vector<bool> SlotsOf(const kv::ClusterMap& map, const Worker& worker);

@@ -69,7 +69,8 @@ TEST(OpenApi, SaysWhichRoutesNeedCredentials) {
   const auto json = nlohmann::json::parse(OpenApiText());
   EXPECT_EQ(json["components"]["securitySchemes"]["bearer"]["scheme"],
             "bearer");
-  const std::set<std::string> open = {"/livez", "/readyz", "/openapi.json"};
+  const std::set<std::string> open = {"/livez", "/readyz", "/openapi.json",
+                                      "/v1/whoami"};
   for (const auto& [path, operations] : json["paths"].items()) {
     for (const auto& operation : operations) {
       EXPECT_EQ(operation.contains("security"), open.contains(path)) << path;
@@ -80,17 +81,23 @@ TEST(OpenApi, SaysWhichRoutesNeedCredentials) {
 }
 
 TEST(Workers, SayWhereAKeyIs) {
+  const IsUp all = [](raft::NodeId) { return true; };
   const kv::ClusterMap three = MapOf(3);
   const Placement placement =
-      PlacementOf(three, "my-key", "db1.example.com:50051");
+      PlacementOf(three, "my-key", "db1.example.com:50051", all);
   EXPECT_THAT(placement.synchronous, ElementsAre("w1", "w2"));
   EXPECT_THAT(placement.asynchronous, ElementsAre("w3"));
 
   const kv::ClusterMap five = MapOf(5);
   const Placement led_by_4 =
-      PlacementOf(five, "my-key", "db4.example.com:50051");
+      PlacementOf(five, "my-key", "db4.example.com:50051", all);
   EXPECT_THAT(led_by_4.synchronous, ElementsAre("w4", "w1", "w2"));
   EXPECT_THAT(led_by_4.asynchronous, ElementsAre("w3", "w5"));
+  const Placement without_1 =
+      PlacementOf(five, "my-key", "db4.example.com:50051",
+                  [&five](raft::NodeId id) { return id != five.nodes[0].id; });
+  EXPECT_THAT(without_1.synchronous, ElementsAre("w4", "w2", "w3"));
+  EXPECT_THAT(without_1.asynchronous, ElementsAre("w5"));
   EXPECT_EQ(WorkerAt(five, "db5.example.com:50051"), "w5");
   EXPECT_EQ(WorkerAt(five, "elsewhere:1"), "elsewhere:1");
 }

@@ -69,7 +69,8 @@ class PeerConnectionTest : public ::testing::Test,
   }
   uint64_t max_queue_bytes() const override { return 1 << 20; }
   absl::StatusOr<std::shared_ptr<PeerLink>> Admit(const PeerIdentity& identity,
-                                                  NodeId) override {
+                                                  NodeId,
+                                                  absl::string_view) override {
     if (identity.cluster_id != 7) {
       return absl::FailedPreconditionError("another cluster");
     }
