@@ -11,13 +11,14 @@ declare -Ar PACKAGES=(
     libcurl4-openssl-dev libgtest-dev libgmock-dev libbenchmark-dev'
   # And the tools that are unpacked below; haproxy needs the last two libraries.
   # Go's packages take longer than all of these.
-  [test]='curl nodejs dpkg-dev python3-grpcio python3-protobuf etcd-client redis-tools
+  [test]='curl nodejs dpkg-dev python3-grpcio python3-protobuf python3-venv etcd-client redis-tools
     openjdk-17-jdk-headless protobuf-compiler-grpc-java-plugin libgrpc-java libprotobuf-java
     libnetty-java libperfmark-java libguava-java libgeronimo-annotation-1.3-spec-java
     liblua5.3-0 libopentracing-c-wrapper0'
   # The console's test clicks in it; without it that test is skipped.
   [browser]='chromium chromium-driver'
   [bench]='python3'
+  [wheel]='python3 dpkg-dev binutils'
   [format]='clang-format'
   [tidy]='clang-tidy'
   [lint]='shellcheck flake8 mypy eslint'

@@ -59,7 +59,8 @@ command_lint() {
   done < <(git diff -z --name-only --diff-filter=A --find-renames=30% "$FIRST_RELEASE")
   shellcheck --external-sources "${scripts[@]}" || failed+=(shellcheck)
   flake8 "${python[@]}" || failed+=(flake8)
-  mypy --strict --no-error-summary --cache-dir=/dev/null client/python/kv739 || failed+=(mypy)
+  mypy --strict --no-error-summary --cache-dir=/dev/null client/python/{kv739,backend} ||
+    failed+=(mypy)
   # Only Debian's own build of Node.js searches this directory by default.
   NODE_PATH=/usr/share/nodejs eslint --format unix --max-warnings 0 "${javascript[@]}" ||
     failed+=(eslint)

@@ -3,8 +3,9 @@
 # lib739kv (kv739_proto_lite), which must live beside a program's own protobuf.
 set(GRPC_PLUGIN $<TARGET_FILE:gRPC::grpc_cpp_plugin>)
 set(PUBLIC_PROTOS kv739/v1/kv.proto kv739/v1/cluster.proto kv739/v1/admin.proto)
-set(PEER_PROTOS raft/v1/raft.proto grpc/health/v1/health.proto
-  grpc/reflection/v1alpha/reflection.proto)
+# Not in lib739kv.
+set(SERVER_PROTOS raft/v1/raft.proto grpc/health/v1/health.proto
+  grpc/reflection/v1alpha/reflection.proto kv739/kvstore/kvstore.proto)
 
 # FLAVOUR `lite:` is messages without services.
 function(kv739_generate out_sources dir flavour)
@@ -65,7 +66,7 @@ if(KV739_CLIENT_ONLY)
 endif()
 
 set(full ${CMAKE_CURRENT_BINARY_DIR}/full)
-kv739_generate(full_sources ${full} "" ${PUBLIC_PROTOS} ${PEER_PROTOS})
+kv739_generate(full_sources ${full} "" ${PUBLIC_PROTOS} ${SERVER_PROTOS})
 kv739_generated_library(kv739_proto ${full_sources})
 # Only the messages of keys and of Raft are on the way of a request.
 kv739_seldom(kv739_proto)

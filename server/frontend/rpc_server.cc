@@ -19,6 +19,7 @@ namespace kv739::server {
 namespace {
 
 constexpr char kKeyValueName[] = "kv739.v1.KeyValue";
+constexpr char kKvStoreName[] = "kvstore.KVStore";
 // Serve as long as the process does.
 constexpr const char* kOtherNames[] = {"kv739.v1.Cluster", "kv739.v1.Admin",
                                        "raft.v1.Raft"};
@@ -136,13 +137,15 @@ absl::Status RpcServer::Listen() {
   node_ =
       std::make_unique<NodeService>(loop_.get(), &raft_service_, options_.node);
   builder.RegisterService(key_value_->service());
+  builder.RegisterService(key_value_->kv_store());
   builder.RegisterService(cluster_->service());
   builder.RegisterService(admin_->service());
   builder.RegisterService(health_->service());
   builder.RegisterService(&raft_service_);
   std::vector<std::string> names(std::begin(kOtherNames),
                                  std::end(kOtherNames));
-  names.insert(names.end(), {kKeyValueName, "grpc.health.v1.Health"});
+  names.insert(names.end(),
+               {kKeyValueName, kKvStoreName, "grpc.health.v1.Health"});
   reflection_ = MakeReflectionService(std::move(names));
   builder.RegisterService(reflection_.get());
   server_ = builder.BuildAndStart();
@@ -275,6 +278,7 @@ void RpcServer::OnTick() {
 void RpcServer::UpdateHealth() {
   healthy_ = !draining_.load() && handler_->AllGroupsHaveLeader();
   health_->SetStatus(kKeyValueName, healthy_);
+  health_->SetStatus(kKvStoreName, healthy_);
   // The server as a whole is there for keys and values.
   health_->SetStatus("", healthy_);
 }

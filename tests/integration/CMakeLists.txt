@@ -90,6 +90,9 @@ target_compile_definitions(binding_tests PRIVATE LIB739KV_DIR="$<TARGET_FILE_DIR
   BUILD_DIR="${PROJECT_BINARY_DIR}" KV739_PYTHON_DIR="${KV739_PYTHON_DIR}")
 set_tests_properties(cpp_client_test cpp_data_model_test PROPERTIES RESOURCE_LOCK cluster_a)
 set_tests_properties(python_client_test PROPERTIES RESOURCE_LOCK cluster_b)
+kv739_add_test(pip_source_test binding_tests LABELS integration long TIMEOUT 1900
+  ARGS --gtest_also_run_disabled_tests --gtest_filter=*PipCompilesTheLibrary)
+set_tests_properties(pip_source_test PROPERTIES RESOURCE_LOCK cluster_b)
 add_test(NAME cpp_header_test
   COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/cpp_header_test.sh ${CMAKE_CXX_COMPILER})
 set_tests_properties(cpp_header_test PROPERTIES LABELS integration TIMEOUT 120)

@@ -10,6 +10,7 @@
 #include "absl/strings/str_replace.h"
 #include "client/command/certificates.h"
 #include "kv/base/types.h"
+#include "kv739/kvstore/kvstore.grpc.pb.h"
 #include "tests/integration/tls_cluster.h"
 #include "tests/support/grpc_requests.h"
 
@@ -119,6 +120,14 @@ TEST_F(PermissionsTest, WithTls) {
     grpc::ClientContext stream;
     SetDeadline(stream);
     EXPECT_EQ(stub->Stream(&stream)->Finish().error_code(), code) << user;
+    grpc::ClientContext minimal;
+    SetDeadline(minimal);
+    kvstore::GetResponse text;
+    EXPECT_EQ(kvstore::KVStore::NewStub(ChannelOf(user))
+                  ->Get(&minimal, {}, &text)
+                  .error_code(),
+              code)
+        << user;
   }
 
   certificates_.Make({"user", "soon", "--days", "1"});

@@ -20,9 +20,11 @@ constexpr char kPython[] = "/usr/bin/python3";
 constexpr char kPrograms[] = "tests/integration/python/";
 constexpr char kExample[] = "client/examples/example.py";
 
-// The system's Python, and the newest python3.N on PATH that is newer than
-// Debian 12's and runs.
+// The interpreter in KV739_PYTHON. Without one: the system's Python, and the
+// newest python3.N on PATH that is newer than Debian 12's and runs.
 std::vector<std::string> Interpreters() {
+  const char* const named = std::getenv("KV739_PYTHON");
+  if (named != nullptr && *named != '\0') return {named};
   const char* const path = std::getenv("PATH");
   for (int minor = 40; minor > 11 && path != nullptr; --minor) {
     for (const absl::string_view directory : absl::StrSplit(path, ':')) {
@@ -37,9 +39,17 @@ std::vector<std::string> Interpreters() {
 
 class PythonClientTest : public SharedClusterTest {
  protected:
+  static std::string Servers() {
+    std::string servers;
+    for (int i = 0; i < cluster().size(); ++i) {
+      absl::StrAppend(&servers, cluster().address(i), " ");
+    }
+    return servers;
+  }
   static std::vector<std::string> Environment() {
-    return {"CLUSTER=" + cluster().config(), "PYTHONPATH=client/python",
-            "LD_LIBRARY_PATH=" LIB739KV_DIR, "PYTHONDONTWRITEBYTECODE=1"};
+    return {"CLUSTER=" + cluster().config(), "SERVERS=" + Servers(),
+            "PYTHONPATH=client/python", "LD_LIBRARY_PATH=" LIB739KV_DIR,
+            "PYTHONDONTWRITEBYTECODE=1"};
   }
   // A new cluster rejects a time to live until it has raised its feature level.
   static void WaitForFeatureLevel() {
@@ -53,11 +63,11 @@ class PythonClientTest : public SharedClusterTest {
     }));
   }
   static void Run(std::vector<std::string> arguments,
-                  const std::string& python = kPython) {
+                  const std::string& python = Interpreters().front(),
+                  absl::Duration timeout = absl::Seconds(240)) {
     SCOPED_TRACE(python);
     arguments.insert(arguments.begin(), python);
-    const auto ran =
-        RunCommand(arguments, absl::Seconds(240), "", Environment());
+    const auto ran = RunCommand(arguments, timeout, "", Environment());
     ASSERT_TRUE(ran.ok()) << ran.status().message();
     EXPECT_EQ(ran->code, 0) << ran->output << ran->error;
   }
@@ -108,17 +118,41 @@ TEST_F(PythonClientTest, TheInstalledModuleFindsItsLibrary) {
   EXPECT_EQ(ran->code, 0) << ran->error;
   const std::string version(absl::StripAsciiWhitespace(ran->output));
   EXPECT_THAT(kv739_version(), ::testing::StartsWith(version + " ("));
+
+  const auto beside_grpc = RunCommand(
+      {"tests/integration/languages.sh", "Python, gRPC", cluster().address(0),
+       "unused"},
+      absl::Seconds(60), "",
+      {"PYTHONPATH=" + prefix + "/" KV739_PYTHON_DIR, "LD_LIBRARY_PATH="});
+  ASSERT_TRUE(beside_grpc.ok()) << beside_grpc.status().message();
+  EXPECT_EQ(beside_grpc->code, 0) << beside_grpc->output << beside_grpc->error;
+}
+
+TEST_F(PythonClientTest, PipInstallsIt) {
+  Run({absl::StrCat(kPrograms, "pip_install.py"), "BuiltLibraryTest"});
+}
+
+// ctest runs it as pip_source_test, with the label `long`.
+TEST_F(PythonClientTest, DISABLED_PipCompilesTheLibrary) {
+  Run({absl::StrCat(kPrograms, "pip_install.py"), "SourceTest"},
+      Interpreters().front(), absl::Minutes(30));
+}
+
+// With Debian's interpreter, which has gRPC.
+TEST_F(PythonClientTest, EveryServerServesKvStore) {
+  Run({absl::StrCat(kPrograms, "kv_store.py")}, kPython);
 }
 
 TEST_F(PythonClientTest, AWriteWithoutAnAnswerIsUnknown) {
   WaitForFeatureLevel();
   const std::string output = cluster().dir() + "/outage.out";
   const std::string error = cluster().dir() + "/outage.err";
-  auto started = Process::Start(
-      {.arguments = {kPython, std::string(kPrograms) + "outage.py"},
-       .output = output,
-       .error = error,
-       .environment = Environment()});
+  auto started =
+      Process::Start({.arguments = {Interpreters().front(),
+                                    std::string(kPrograms) + "outage.py"},
+                      .output = output,
+                      .error = error,
+                      .environment = Environment()});
   ASSERT_TRUE(started.ok()) << started.status().message();
   const std::unique_ptr<Process> program = *std::move(started);
   EXPECT_TRUE(Eventually(

@@ -16,6 +16,8 @@ A failed call raises Error. Its maybe_applied attribute tells whether a write ma
 have taken effect.
 """
 
+from pkgutil import extend_path as _extend_path
+
 from ._async_lease import AsyncLease, AsyncLock
 from ._asynchronous import AsyncClient, connect_async
 from ._client import Client, connect, ping
@@ -40,6 +42,9 @@ from ._requests import Operation
 from ._transaction import Compare, TransactionResult
 from ._values import Answer, Outcomes, Stats
 from ._watch import AsyncWatch, Event, EventType, Watch
+
+# protoc generates the gRPC code as kv739.v1, in another directory of sys.path.
+__path__ = _extend_path(__path__, __name__)
 
 __all__ = [
     "Answer",

@@ -26,8 +26,30 @@ _NAME = "lib739kv.so.1"
 FileName = Union[str, "os.PathLike[str]"]
 
 
+def _load_bundled(directory: Path) -> Tuple[ctypes.CDLL, ctypes.PyDLL]:
+    """Loads the library that a wheel carries, after the libraries that it needs."""
+    for name in (directory / "load_order").read_text().split():
+        # The system's copy gets security updates, and other modules may be using it.
+        try:
+            ctypes.CDLL(name)
+        except OSError:
+            ctypes.CDLL(str(directory / name))
+    library = str(directory / _NAME)
+    return ctypes.CDLL(library), ctypes.PyDLL(library)
+
+
 def _load() -> Tuple[ctypes.CDLL, ctypes.PyDLL]:
-    """Loads the library from the loader's path, or from this module's installation."""
+    """Loads the library from the wheel, the loader's path, or this module's installation."""
+    bundled = Path(__file__).parent / ".libs"
+    if bundled.is_dir():
+        try:
+            return _load_bundled(bundled)
+        except OSError as error:
+            raise ImportError(
+                f"cannot load the library of this kv739 wheel: {error}. The wheel needs "
+                "libstdc++, OpenSSL 3 and zlib, and a system at least as new as the one that "
+                "built it. Install what is missing, or install kv739 from source"
+            ) from None
     lib = Path(__file__).parent / "../../.."
     problems = []
     for name in [_NAME, *map(str, lib.glob(_NAME)), *map(str, lib.glob("*/" + _NAME))]:

@@ -8,6 +8,7 @@
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "server/frontend/grpc/call_sender.h"
+#include "server/frontend/grpc/kv_store_codec.h"
 #include "server/frontend/grpc/operation_codec.h"
 #include "server/rpc/grpc_status.h"
 
@@ -30,6 +31,16 @@ std::optional<bool> WantsForwarding(const grpc::ServerContext& context,
   if (!absl::SimpleAtob({found->second.data(), found->second.size()}, &wanted))
     return std::nullopt;
   return wanted;
+}
+
+// The requests of KVStore have no such field.
+template <typename Request>
+bool SetsForward(const Request& request) {
+  if constexpr (requires { request.forward(); }) {
+    return request.forward();
+  } else {
+    return false;
+  }
 }
 
 // Another server may do what this one cannot. All three promise that nothing
@@ -67,7 +78,7 @@ class KeyValueCall final : public UnaryCall<Request, Response>,
   void Start() {
     const Dispatcher* const dispatcher = this->loop()->dispatcher();
     const std::optional<bool> wanted =
-        this->request().forward()
+        SetsForward(this->request())
             ? true
             : WantsForwarding(this->context(), forward_by_default_);
     wants_forward_ = wanted.value_or(false);
@@ -175,11 +186,11 @@ class KeyValueCall final : public UnaryCall<Request, Response>,
 }  // namespace
 
 template <typename Request, typename Response>
-void KeyValueService::AddMethod(absl::string_view name, int armed,
-                                bool forward_by_default) {
+void KeyValueService::AddMethod(UnaryMethods* service, absl::string_view name,
+                                int armed, bool forward_by_default) {
   using Call = KeyValueCall<Request, Response>;
   pools_.push_back(std::make_shared<UnaryPool<Request, Response>>(
-      loop_, armed, limits_.max_calls, &service_, name,
+      loop_, armed, limits_.max_calls, service, name,
       [](UnaryCall<Request, Response>* call) {
         static_cast<Call*>(call)->Start();
       },
@@ -194,19 +205,26 @@ KeyValueService::KeyValueService(RpcLoop* loop, const KeyValueLimits& limits,
   const bool forward = forward_by_default;
   const int many = limits.armed_calls;
   const int few = kOtherArmedCalls;
-  AddMethod<v1::GetRequest, v1::GetResponse>("Get", many, forward);
-  AddMethod<v1::PutRequest, v1::WriteResponse>("Put", many, forward);
-  AddMethod<v1::ExecuteRequest, v1::ExecuteResponse>("Execute", many, forward);
-  AddMethod<v1::TxnRequest, v1::TxnResponse>("Txn", many, forward);
-  AddMethod<v1::DeleteRequest, v1::WriteResponse>("Delete", few, forward);
-  AddMethod<v1::AppendRequest, v1::WriteResponse>("Append", few, forward);
-  AddMethod<v1::CompareAndSwapRequest, v1::WriteResponse>("CompareAndSwap", few,
-                                                          forward);
-  AddMethod<v1::CompareAndDeleteRequest, v1::WriteResponse>("CompareAndDelete",
-                                                            few, forward);
-  AddMethod<v1::OpenSessionRequest, v1::OpenSessionResponse>("OpenSession", few,
-                                                             forward);
-  AddMethod<v1::ScanRequest, v1::ScanResponse>("Scan", few, forward);
+  AddMethod<v1::GetRequest, v1::GetResponse>(&service_, "Get", many, forward);
+  AddMethod<v1::PutRequest, v1::WriteResponse>(&service_, "Put", many, forward);
+  AddMethod<v1::ExecuteRequest, v1::ExecuteResponse>(&service_, "Execute", many,
+                                                     forward);
+  AddMethod<v1::TxnRequest, v1::TxnResponse>(&service_, "Txn", many, forward);
+  AddMethod<v1::DeleteRequest, v1::WriteResponse>(&service_, "Delete", few,
+                                                  forward);
+  AddMethod<v1::AppendRequest, v1::WriteResponse>(&service_, "Append", few,
+                                                  forward);
+  AddMethod<v1::CompareAndSwapRequest, v1::WriteResponse>(
+      &service_, "CompareAndSwap", few, forward);
+  AddMethod<v1::CompareAndDeleteRequest, v1::WriteResponse>(
+      &service_, "CompareAndDelete", few, forward);
+  AddMethod<v1::OpenSessionRequest, v1::OpenSessionResponse>(
+      &service_, "OpenSession", few, forward);
+  AddMethod<v1::ScanRequest, v1::ScanResponse>(&service_, "Scan", few, forward);
+  AddMethod<kvstore::GetRequest, kvstore::GetResponse>(
+      &kv_store_, "Get", few, /*forward_by_default=*/true);
+  AddMethod<kvstore::PutRequest, kvstore::PutResponse>(
+      &kv_store_, "Put", few, /*forward_by_default=*/true);
 }
 
 KeyValueService::~KeyValueService() = default;

@@ -1,5 +1,6 @@
-// kv739.v1.KeyValue: turns calls into operations for the handler and replies
-// into answers. Limits on keys and values are the handler's.
+// kv739.v1.KeyValue and its minimal form kvstore.KVStore: turns calls into
+// operations for the handler and replies into answers. Limits on keys and
+// values are the handler's.
 //
 // A unary call that the handler refuses, since another server has to answer it,
 // is forwarded if it asks for that. Streams always get redirects: whoever
@@ -14,6 +15,7 @@
 #include <vector>
 
 #include "absl/container/flat_hash_set.h"
+#include "kv739/kvstore/kvstore.grpc.pb.h"
 #include "kv739/v1/kv.grpc.pb.h"
 #include "server/frontend/grpc/operation_stream.h"
 #include "server/frontend/grpc/watch_streams.h"
@@ -43,6 +45,7 @@ class KeyValueService {
   ~KeyValueService();
 
   grpc::Service* service() { return &service_; }
+  grpc::Service* kv_store() { return &kv_store_; }
   void Start();
   void Tick() { watches_.Tick(); }
   // Streams end when what is under way is answered.
@@ -54,12 +57,14 @@ class KeyValueService {
   static constexpr int kArmedStreams = 4;
 
   template <typename Request, typename Response>
-  void AddMethod(absl::string_view name, int armed, bool forward_by_default);
+  void AddMethod(UnaryMethods* service, absl::string_view name, int armed,
+                 bool forward_by_default);
   void ArmStream();
 
   RpcLoop* const loop_;
   const KeyValueLimits limits_;
   UnaryService<v1::KeyValue> service_{CallerMust::kNothing};
+  UnaryService<kvstore::KVStore> kv_store_{CallerMust::kNothing};
   std::vector<std::shared_ptr<AnyUnaryPool>> pools_;  // one for each method
   absl::flat_hash_set<std::shared_ptr<OperationStream>> streams_;
   WatchStreams watches_;

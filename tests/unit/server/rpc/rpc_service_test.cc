@@ -680,7 +680,7 @@ TEST_F(RpcServiceTest, ReflectionListsAndDescribesTheServices) {
   ASSERT_TRUE(call->Write(request) && call->Read(&response));
   const reflection::ListServiceResponse list =
       response.list_services_response();
-  EXPECT_EQ(list.service_size(), 6);
+  EXPECT_EQ(list.service_size(), 7);
   for (const reflection::ServiceResponse& service : list.service()) {
     request.set_file_containing_symbol(service.name());
     ASSERT_TRUE(call->Write(request) && call->Read(&response));

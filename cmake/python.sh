@@ -1,0 +1,38 @@
+# shellcheck shell=bash
+# wheel, test-python: the Python module. Part of ./run.
+
+command_wheel() {
+  (($# == 0)) || usage_error "wheel takes no arguments"
+  install_packages build wheel
+  rm -f build/wheel/*.whl
+  CMAKE_BUILD_PARALLEL_LEVEL=$JOBS python3 -B client/python/backend/kv739_backend.py build/wheel ||
+    die "building the wheel failed"
+}
+
+# newest_python DIRECTORY: creates it anew, so that it follows conda-forge.
+newest_python() {
+  local log=$STATE/log/micromamba.log
+  say "fetching the newest Python of conda-forge"
+  mkdir -p "$STATE/log"
+  rm -rf "$1"
+  micromamba create --yes --prefix "$1" --override-channels -c conda-forge python >"$log" 2>&1 ||
+    { tail -n 20 "$log" >&2; die "micromamba failed (all of it: $log)"; }
+}
+
+command_test_python() {
+  (($# <= 1)) || usage_error "test-python takes one interpreter"
+  local python=$STATE/python/bin/python
+  if (($#)); then
+    python=$(type -P "$1") || usage_error "no such interpreter: $1"
+    python=$(realpath --no-symlinks "$python")
+  elif command -v micromamba >/dev/null; then
+    newest_python "$STATE/python"
+  else
+    say "test-python: skipped, because micromamba is not on PATH and no interpreter was named"
+    return
+  fi
+  install_packages build test
+  build release binding_tests
+  say "testing the module with $("$python" --version)"
+  KV739_PYTHON=$python run_tests --tests-regex '^python_client_test$'
+}
