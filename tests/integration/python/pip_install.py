@@ -103,16 +103,14 @@ class BuiltLibraryTest(PipTest):
     def test_a_wheel_has_everything_and_works_beside_generated_code(self) -> None:
         # Without cmake on PATH, the backend takes the installed library.
         variables = {"PATH": self.path_with("ldd", "strip"), "LD_LIBRARY_PATH": LIBRARY_DIR}
-        self.call(self.python, "-m", "pip", "wheel", "-w", "wheels", ROOT, **variables)
+        source = ROOT / "client/python"
+        self.call(self.python, "-m", "pip", "wheel", "-w", "wheels", source, **variables)
         self.install_and_use(next(self.scratch.glob("wheels/kv739-*.whl")))
         self.call(self.python, "-c", ONLY_BUNDLED)
         packages = self.call(self.python, "-c", "import site; print(site.getsitepackages()[0])")
         server = os.environ["SERVERS"].split()[0]
         script = ROOT / "tests/integration/languages.sh"
         self.call(script, "Python, gRPC", server, "unused", PYTHONPATH=packages)
-
-    def test_a_git_url(self) -> None:
-        self.install_and_use(self.git_url(), KV739_LIBRARY=LIBRARY)
 
     def test_the_error_names_the_missing_packages(self) -> None:
         load = "import ctypes; ctypes.CDLL('lib739kv.so.1')"
@@ -147,6 +145,9 @@ class BuiltLibraryTest(PipTest):
 class SourceTest(PipTest):
     def test_pip_compiles_the_library(self) -> None:
         self.install_and_use(self.git_url())
+
+    def test_the_top_directory_with_a_named_library(self) -> None:
+        self.install_and_use(ROOT, KV739_LIBRARY=LIBRARY)
 
 
 if __name__ == "__main__":
