@@ -380,6 +380,11 @@ void AddClusterVerbs(CLI::App* app, const std::shared_ptr<Words>& w,
                    "Number of lines (default: 50, maximum: 200)")
       ->check(WholeNumber());
 
+  AddVerb(app, "slow", "Show recent slow requests and where their time went",
+          chosen, [w](Context& c) { return Slow(c, w->lines); })
+      ->add_option("-n", w->lines, "Number of requests (default: 50)")
+      ->check(WholeNumber());
+
   CLI::App* leader = app->add_subcommand("leader", "Transfer leadership");
   leader->require_subcommand(1);
   CLI::App* move = AddVerb(

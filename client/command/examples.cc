@@ -30,6 +30,7 @@ constexpr HelpExample kHelpExamples[] = {
     {"kv739 status", "kv739 status --wait"},
     {"kv739 top", "kv739 top -n 5"},
     {"kv739 events", "kv739 events -n 20"},
+    {"kv739 slow", "kv739 slow -n 20"},
     {"kv739 ring", "kv739 ring greeting"},
     {"kv739 check", "kv739 check"},
     {"kv739 compact", "kv739 compact db1:50051"},

@@ -26,7 +26,7 @@ struct CommandGroup {
 constexpr CommandGroup kCommandGroups[] = {
     {"Keys", "scan"},
     {"Coordination", ""},
-    {"Status", "status top events ring check ping"},
+    {"Status", "status top events slow ring check ping"},
     {"Membership", "server member group leader move rebalance recover"},
     {"Security", "cert token"},
     {"Backups", "backup restore"},

@@ -95,6 +95,11 @@ int Top(Context& context, uint64_t count);
 // The `count` newest lines of the servers' logs.
 int Events(Context& context, uint64_t count);
 
+// ---- slow_verb.cc ----
+
+// The `count` newest slow requests of all servers.
+int Slow(Context& context, uint64_t count);
+
 // ---- check.cc ----
 
 // Of all groups, or of one. kDegraded when a replica differs.

@@ -8,6 +8,7 @@
 #include "absl/strings/str_cat.h"
 #include "kv/request/backup_status.h"
 #include "kv739/version.h"
+#include "server/log/slow_log.h"
 
 namespace kv739::server {
 namespace {
@@ -122,6 +123,7 @@ class Builder {
             source.host_timeouts);
     if (source.host) {
       Replicas(source.host->replicas);
+      Sizes(source.host->replicas);
       DataModel(source.host->replicas);
       Backups(source.host->replicas, source.now_unix_ms);
       Requests(*source.host);
@@ -131,6 +133,7 @@ class Builder {
     if (source.wal) Wal(*source.wal);
     if (source.syncs) Syncs(*source.syncs);
     Peers(source.peers);
+    SlowRequests(source.condition.slow_requests);
     Gauge("kv739_store_bytes", "Size of the store's files.",
           source.condition.store_bytes);
     Counter("kv739_store_reclaimed_bytes_total",
@@ -226,6 +229,8 @@ class Builder {
 
   void Replicas(const std::vector<ReplicaStats>& replicas);
   void Snapshots(const std::vector<ReplicaStats>& replicas);
+  void Sizes(const std::vector<ReplicaStats>& replicas);
+  void SlowRequests(const SlowLog::Counts& counts);
   void DataModel(const std::vector<ReplicaStats>& replicas);
   void Backups(const std::vector<ReplicaStats>& replicas, uint64_t now_unix_ms);
   void Restore(const kv::RestoreState& state);
@@ -405,6 +410,34 @@ void Builder::Snapshots(const std::vector<ReplicaStats>& replicas) {
       kGauge, "kv739_snapshot_transfers", "Snapshot transfers in progress.",
       [](const R& r) { return r.sending.size(); },
       [](const R& r) { return r.receiving ? 1 : 0; });
+}
+
+void Builder::Sizes(const std::vector<ReplicaStats>& replicas) {
+  const auto add = [&](const char* name, const char* help, auto value) {
+    Family family(&out_, MetricType::Gauge, name, help);
+    for (const ReplicaStats& replica : replicas) {
+      if (!replica.size) continue;
+      family.Add(GroupLabel(replica.group),
+                 static_cast<double>(std::invoke(value, *replica.size)));
+    }
+  };
+  add("kv739_keys", "Keys in this replica of the group.", &SizeStats::keys);
+  add("kv739_key_value_bytes",
+      "Bytes of the keys and values in this replica, before compression.",
+      &SizeStats::bytes);
+  add("kv739_keys_exact",
+      "1 if the keys and bytes were counted, 0 if they were estimated.",
+      &SizeStats::exact);
+}
+
+void Builder::SlowRequests(const SlowLog::Counts& counts) {
+  Family family(&out_, MetricType::Counter, "kv739_slow_requests_total",
+                "Requests that took log.slow_request_ms or longer, by their "
+                "longest phase.");
+  for (size_t phase = 0; phase < counts.size(); ++phase) {
+    family.Add({{"phase", PhaseName(static_cast<Phase>(phase))}},
+               static_cast<double>(counts[phase]));
+  }
 }
 
 void Builder::DataModel(const std::vector<ReplicaStats>& replicas) {
@@ -677,6 +710,8 @@ void Builder::Disk(const Condition::Disk& disk) {
   Gauge("kv739_disk_free_bytes",
         "Free bytes on the file system of the data directory.",
         disk.free_bytes);
+  Gauge("kv739_disk_size_bytes",
+        "Size of the file system of the data directory.", disk.total_bytes);
   Gauge("kv739_disk_reserve_bytes",
         "Free bytes below which the server rejects all writes except deletes.",
         disk.reserve_bytes);

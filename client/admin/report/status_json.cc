@@ -1,5 +1,7 @@
 #include "client/admin/report/status_json.h"
 
+#include "client/admin/report/headline.h"
+#include "client/admin/report/size_view.h"
 #include "client/admin/report/text.h"
 #include "client/admin/report/value_json.h"
 
@@ -89,6 +91,7 @@ Json GroupJson(const GroupView& group) {
       {"target", group.target},
       {"sending", Json::array()},
       {"members", Json::array()}};
+  AddSizeJson(group.size, &json);
   for (const TransferView& transfer : group.sending) {
     json["sending"].push_back(TransferJson(transfer));
   }
@@ -111,6 +114,7 @@ std::string StateOf(const ServerView& server) {
 
 Json StatusJson(const ClusterView& view, bool with_keys) {
   Json json = {{"verdict", VerdictName(view.verdict)},
+               {"headline", Headline(view)},
                {"problems", view.problems},
                {"changes", view.changes},
                {"notices", view.notices},
@@ -123,6 +127,7 @@ Json StatusJson(const ClusterView& view, bool with_keys) {
   for (const GroupView& group : view.groups) {
     json["groups"].push_back(GroupJson(group));
   }
+  AddSizeJson(view.size, &json);
   json["balancing"] = {{"state", view.balancing},
                        {"note", view.balancing_note}};
   // Without a map, it is unknown.
@@ -159,6 +164,10 @@ Json ServersJson(const ClusterView& view) {
     row["membership"] =
         server.membership.empty() ? Json(nullptr) : Json(server.membership);
     row["metrics"] = server.metrics_url;
+    row["console_url"] =
+        server.console_url.empty() ? Json(nullptr) : Json(server.console_url);
+    AddSizeJson(server.size, &row);
+    AddResourcesJson(server.resources, &row);
     if (server.reachable) {
       row["version"] = server.version;
       row["pid"] = server.pid;

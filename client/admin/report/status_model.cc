@@ -9,6 +9,7 @@
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_join.h"
 #include "client/admin/report/outages.h"
+#include "client/admin/report/size_view.h"
 #include "client/admin/report/stuck_transactions.h"
 #include "client/admin/report/survivors.h"
 #include "client/admin/report/text.h"
@@ -328,10 +329,13 @@ GroupView BuildGroup(const Index& index, const v1::Group& group,
   return view;
 }
 
-std::string MetricsUrl(const std::string& address, uint32_t port, bool tls) {
+// Empty without a port.
+std::string UrlOf(const std::string& address, uint32_t port, bool tls,
+                  absl::string_view path) {
+  if (port == 0) return "";
   const size_t colon = address.rfind(':');
   return absl::StrCat(tls ? "https://" : "http://", address.substr(0, colon),
-                      ":", port, "/metrics");
+                      ":", port, path);
 }
 
 ServerView BuildServer(const ServerAnswer& answer) {
@@ -340,6 +344,7 @@ ServerView BuildServer(const ServerAnswer& answer) {
   view.reachable = answer.status.ok();
   if (!view.reachable) {
     view.reason = std::string(answer.status.message());
+    view.rejects_client = IsDenial(answer.status);
     return view;
   }
   const v1::GetStatusResponse& said = answer.response;
@@ -362,8 +367,10 @@ ServerView BuildServer(const ServerAnswer& answer) {
 void AddServers(const ClusterAnswers& answers, const kv::ClusterFile& file,
                 ClusterView* view) {
   std::map<std::string, uint32_t> metrics;
+  std::map<std::string, uint32_t> consoles;
   for (const kv::ServerLine& line : file.servers) {
     metrics[line.address.ToString()] = line.metrics_port;
+    consoles[line.address.ToString()] = line.http_port;
   }
   std::map<std::string, const v1::Node*> mapped;
   std::set<uint64_t> busy;
@@ -375,6 +382,7 @@ void AddServers(const ClusterAnswers& answers, const kv::ClusterFile& file,
       if (node.metrics_port() != 0) {
         metrics[node.address()] = node.metrics_port();
       }
+      if (node.http_port() != 0) consoles[node.address()] = node.http_port();
     }
     for (const v1::Group& group : answers.map->groups()) {
       busy.insert(group.members().begin(), group.members().end());
@@ -394,12 +402,11 @@ void AddServers(const ClusterAnswers& answers, const kv::ClusterFile& file,
       server.membership = NodeStateName(node.state());
       server.spare = node.state() == v1::ACTIVE && !busy.contains(server.id);
     }
-    if (const auto port = metrics.find(answer.address);
-        port != metrics.end() && port->second != 0) {
-      server.metrics_url =
-          MetricsUrl(answer.address, port->second,
-                     server.reachable ? answer.tls : others_use_tls);
-    }
+    const bool tls = server.reachable ? answer.tls : others_use_tls;
+    server.metrics_url =
+        UrlOf(answer.address, metrics[answer.address], tls, "/metrics");
+    server.console_url =
+        UrlOf(answer.address, consoles[answer.address], tls, "/");
     view->servers.push_back(std::move(server));
   }
 }
@@ -431,9 +438,8 @@ void AddServerProblems(const ClusterAnswers& answers, ClusterView* view) {
       continue;
     }
     if (!server.reachable) {
-      what = absl::StrCat(IsDenial(answers.servers[i].status)
-                              ? " rejects this client: "
-                              : " is unreachable: ",
+      what = absl::StrCat(server.rejects_client ? " rejects this client: "
+                                                : " is unreachable: ",
                           server.reason);
     } else if (answers.servers[i].response.cluster_id() != view->cluster_id) {
       what = absl::StrFormat(" belongs to another cluster, %016x",
@@ -574,6 +580,7 @@ ClusterView BuildView(const ClusterAnswers& answers,
     view.problems.push_back(absl::StrCat("no server responded (tried ",
                                          answers.servers.size(), ")"));
   }
+  AddSizes(answers, &view);
   view.verdict = !answered               ? Verdict::kUnreachable
                  : view.problems.empty() ? Verdict::kOk
                                          : Verdict::kDegraded;

@@ -26,8 +26,9 @@ struct ServerView {
   std::string address;
   uint64_t id = 0;  // 0: not known
   bool reachable = false;
-  std::string reason;  // why it is not reachable
-  bool spare = false;  // in the map and in no group
+  std::string reason;           // why it is not reachable
+  bool rejects_client = false;  // that is the reason
+  bool spare = false;           // in the map and in no group
   // What the map says: "active", "leaving", "left"; "" when it is not in it.
   std::string membership;
   std::string version;

@@ -6,10 +6,12 @@
 #include "absl/strings/str_join.h"
 #include "absl/time/time.h"
 #include "client/admin/report/outages.h"
+#include "client/admin/report/size_view.h"
 #include "client/admin/report/status_json.h"
 #include "client/admin/report/stuck_transactions.h"
 #include "client/admin/report/text.h"
 #include "client/command/report/table.h"
+#include "client/command/report/usage_view.h"
 
 namespace kv739::command {
 namespace {
@@ -17,9 +19,10 @@ namespace {
 // A thousand groups say the same thing a thousand times; --json has it all.
 constexpr size_t kShownProblems = 8;
 constexpr size_t kShownChanges = 16;
-// With more groups than these the members of those with all in place are left
-// out.
+// With more groups or servers than these, the members of healthy groups are
+// left out.
 constexpr size_t kShownWholeGroups = 32;
+constexpr size_t kShownWholeServers = 20;
 // Each `backup create` into a new directory leaves a name.
 constexpr size_t kShownSingleBackups = 3;
 
@@ -59,18 +62,19 @@ std::string GroupsText(const ClusterView& view, bool use_color) {
                {"LEADER"},
                {"TERM", Align::kRight},
                {"COMMIT", Align::kRight},
-               {"APPLIED", Align::kRight},
                {"LOG", Align::kRight},
                {"LOG SIZE", Align::kRight},
                {"SLOTS", Align::kRight},
+               {"KEYS", Align::kRight},
+               {"SIZE", Align::kRight},
                {"CAN LOSE", Align::kRight}});
   for (const GroupView& group : view.groups) {
     const bool led = !group.leader.empty();
     table.Add({absl::StrCat(group.id), led ? group.leader : "none",
                absl::StrCat(group.term), absl::StrCat(group.commit),
-               absl::StrCat(group.applied),
                led ? absl::StrCat(group.log_entries) : "-",
                led ? Bytes(group.log_bytes) : "-", absl::StrCat(group.slots),
+               admin::KeysText(group.size), admin::BytesText(group.size),
                absl::StrCat(group.can_lose)},
               led ? Color::kNone : Color::kRed);
   }
@@ -122,9 +126,11 @@ std::string MembersText(const ClusterView& view, bool use_color) {
                {"APPLIED", Align::kRight},
                {"LAG", Align::kRight},
                {"NOTE"}});
+  const bool large = view.groups.size() > kShownWholeGroups ||
+                     view.servers.size() > kShownWholeServers;
   size_t left_out = 0;
   for (const GroupView& group : view.groups) {
-    if (view.groups.size() > kShownWholeGroups && IsWhole(group)) {
+    if (large && IsWhole(group)) {
       ++left_out;
       continue;
     }
@@ -225,6 +231,9 @@ std::string StatusText(const ClusterView& view, bool use_color) {
     if (lines.size() > most)
       add("and " + Count(lines.size() - most, more), Color::kNone);
   };
+  if (view.verdict != Verdict::kUnreachable) {
+    add(HeadlineText(view), Color::kBold);
+  }
   std::vector<std::string> outages;
   outages.reserve(view.outages.size());
   for (const Outage& one : view.outages) outages.push_back(OutageText(one));
@@ -256,7 +265,9 @@ std::string StatusText(const ClusterView& view, bool use_color) {
         return s.spare || !s.reachable ||
                (!s.membership.empty() && s.membership != "active");
       });
-  if (view.groups.empty() || someone_apart) {
+  if (const std::string usage = UsageText(view, use_color); !usage.empty()) {
+    absl::StrAppend(&text, "\n", usage);
+  } else if (view.groups.empty() || someone_apart) {
     absl::StrAppend(&text, "\n", ServersText(view, use_color));
   }
   uint32_t known = view.feature_level;

@@ -8,8 +8,8 @@
 
 namespace kv739::command {
 
-// The verdict in the first line, then groups, members, and servers that are in
-// no group or not reachable.
+// The verdict in the first line, the headline in the second, then groups,
+// members and servers.
 std::string StatusText(const ClusterView& view, bool use_color);
 
 // SERVER, STATE, VERSION, PID, UPTIME, METRICS: one row a server.

@@ -5,6 +5,7 @@
 #include "absl/algorithm/container.h"
 #include "client/admin/report/event_view.h"
 #include "client/admin/report/load_view.h"
+#include "client/admin/report/slow_view.h"
 #include "client/admin/report/status_json.h"
 #include "client/admin/report/text.h"
 #include "server/base/clock.h"
@@ -22,6 +23,7 @@ constexpr absl::Duration kStandstill = absl::Seconds(2);
 constexpr absl::Duration kTooOld = absl::Minutes(1);
 // Servers name 16 of each group.
 constexpr size_t kBusiestSlots = 256;
+constexpr size_t kSlowRequests = 100;
 constexpr size_t kEvents = 100;
 
 bool HasResponded(const admin::GroupView& group) {
@@ -129,6 +131,8 @@ void ClusterState::Stop() {
   top_.Stop();
   events_.Stop();
   backups_.Stop();
+  slow_.Stop();
+  slow_with_keys_.Stop();
 }
 
 std::shared_ptr<admin::ClusterClient> ClusterState::Client() {
@@ -175,6 +179,16 @@ http::Response ClusterState::AskEvents() {
   question.set_log_lines(kEvents);
   return JsonAnswer(admin::EventJson(
       admin::BuildEvents(client->Ask(kPerServer, question), kEvents)));
+}
+
+http::Response ClusterState::AskSlow(bool with_keys) {
+  const auto client = Client();
+  if (client == nullptr) return Stopping();
+  v1::GetStatusRequest question;
+  question.set_slow_requests(true);
+  return JsonAnswer(admin::SlowJson(
+      admin::BuildSlow(client->Ask(kPerServer, question), kSlowRequests),
+      with_keys));
 }
 
 http::Response ClusterState::AskBackups() {

@@ -61,6 +61,9 @@ class ClusterState {
   void GetTop(http::Reply reply) { top_.Ask(std::move(reply)); }
   void GetEvents(http::Reply reply) { events_.Ask(std::move(reply)); }
   void GetBackups(http::Reply reply) { backups_.Ask(std::move(reply)); }
+  void GetSlow(bool with_keys, http::Reply reply) {
+    (with_keys ? slow_with_keys_ : slow_).Ask(std::move(reply));
+  }
   void GetMap(http::Reply reply) const;
   // For the servers of the newest map; null when stopped.
   std::shared_ptr<admin::ClusterClient> Client();
@@ -72,6 +75,7 @@ class ClusterState {
   http::Response AskTop();
   http::Response AskEvents();
   http::Response AskBackups();
+  http::Response AskSlow(bool with_keys);
 
   const std::function<Map()> map_;
   const std::shared_ptr<GrpcSecurity> security_;
@@ -92,6 +96,9 @@ class ClusterState {
   SharedQuestion top_;
   SharedQuestion events_;
   SharedQuestion backups_;
+  SharedQuestion slow_{[this] { return AskSlow(/*with_keys=*/false); }};
+  SharedQuestion slow_with_keys_{
+      [this] { return AskSlow(/*with_keys=*/true); }};
 };
 
 }  // namespace kv739::gateway

@@ -150,6 +150,11 @@ class Gateway::Impl {
                    std::move(reply));
   }
 
+  void Slow(const http::Request& request, http::Reply reply) {
+    state_.GetSlow(parts_.access->Check(request.caller, Role::kReader).ok(),
+                   std::move(reply));
+  }
+
   const Guard guard_;
   ClusterState state_;
   ClusterHistory history_;
@@ -189,6 +194,7 @@ std::vector<Gateway::Impl::Route> Gateway::Impl::Table() {
        std::bind_front(&Steering::Check, &checks_)},
       {"GET", "/v1/top", Access::kRead, state(&ClusterState::GetTop)},
       {"GET", "/v1/events", Access::kRead, state(&ClusterState::GetEvents)},
+      {"GET", "/v1/slow", Access::kKnown, std::bind_front(&Impl::Slow, this)},
       {"GET", "/v1/backups", Access::kRead, state(&ClusterState::GetBackups)},
       {"PUT", "/v1/balancing", Access::kAdmin,
        std::bind_front(&Steering::SetBalancing, &steering_)},
