@@ -127,11 +127,11 @@ console_url() {
 
 print_cluster() {
   local file=$1
+  printf 'Console: %s\n\n' "$(console_url "$file")"
   "$COMMAND" -c "$file" status || true
   printf '\nServers:\n'
   "$COMMAND" -c "$file" server list
-  printf '\nConsole: %s\n' "$(console_url "$file")"
-  printf 'Log: %s\nData: %s\n\nTry:\n' "$STATE/log/kv739d.log" "$(data_root "$file")"
+  printf '\nLog: %s\nData: %s\n\nTry:\n' "$STATE/log/kv739d.log" "$(data_root "$file")"
   local try="${COMMAND#"$PWD"/}"
   [[ $file == "$PWD/config/local.conf" ]] && try+=' -c config/local.conf' || try+=" -c $file"
   [[ ! -e $RUN_DIR/tls ]] ||

@@ -25,6 +25,7 @@
 #include "server/config/configuration.h"
 #include "server/config/memory_defaults.h"
 #include "server/config/settings.h"
+#include "server/console_url.h"
 #include "server/join/data_directory.h"
 #include "server/log/logging.h"
 #include "server/log/standard_streams.h"
@@ -288,6 +289,10 @@ int Supervise(const CommandLine& line, const kv::ClusterFile& cluster,
   auto servers = ServersOfThisHost(cluster, line.cluster, line.data_root,
                                    line.settings, program);
   if (!servers.ok()) return Complain(servers.status(), kExitUsage);
+  for (const kv::ServerLine& server : cluster.servers) {
+    if (server.address.ToString() != servers->front().address) continue;
+    LogInfo("Console: ", ConsoleUrlOf(server, settings));
+  }
   const auto add_bind = [&line](SupervisedServer* server) {
     if (line.bind.empty()) return;
     server->command.insert(server->command.end(), {"--bind", line.bind});

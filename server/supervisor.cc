@@ -27,6 +27,7 @@
 #include "server/join/data_directory.h"
 #include "server/log/logging.h"
 #include "server/node.h"
+#include "server/old_directory.h"
 #include "server/os/local_address.h"
 #include "server/os/service_manager.h"
 #include "server/stop_signals.h"
@@ -78,6 +79,16 @@ absl::Status CheckEmpty(const std::string& path) {
   return absl::AlreadyExistsError(
       absl::StrCat("the data directory ", path, " is not empty (it contains '",
                    *obstacle, "'); a new server needs an empty directory"));
+}
+
+absl::Status PrepareNewServer(const SupervisedServer& server, bool replace) {
+  absl::Status empty = CheckEmpty(server.data);
+  if (!replace || !absl::IsAlreadyExists(empty)) return empty;
+  const absl::StatusOr<std::string> renamed = RenameOldDirectory(server.data);
+  if (!renamed.ok()) return renamed.status();
+  LogWarn("Renamed the data directory of ", server.address, " to ", *renamed,
+          "; delete it when you no longer need it");
+  return absl::OkStatus();
 }
 
 class Supervisor {
@@ -242,7 +253,8 @@ class Supervisor {
       children_.push_back({*std::move(added)});
       child = &children_.back();
     } else if (request.is_new) {
-      if (absl::Status s = CheckEmpty(child->server.data); !s.ok()) return s;
+      absl::Status prepared = PrepareNewServer(child->server, request.replace);
+      if (!prepared.ok()) return prepared;
     }
     if (absl::Status s = Start(child, request.is_new); !s.ok()) return s;
     return StateOf(name);
@@ -269,7 +281,7 @@ class Supervisor {
 
   absl::Status CheckAdded(const kv::SupervisorRequest& request,
                           const SupervisedServer& server) {
-    if (request.is_new) return CheckEmpty(server.data);
+    if (request.is_new) return PrepareNewServer(server, request.replace);
     std::error_code error;
     if (!std::filesystem::is_directory(server.data, error)) {
       return absl::NotFoundError(absl::StrCat(

@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "client/admin/dispensable.h"
 #include "client/admin/servers.h"
 #include "client/client.h"
 #include "kv/cluster/supervisor_protocol.h"
@@ -74,6 +75,8 @@ class Start {
 
   // Asks for the start.
   int Launch(std::string* message);
+  // Asks again, for a new server whose directory has old data.
+  int Replace(std::string* message);
   // True when it has caught up; otherwise what it still waits for.
   bool CaughtUp(std::string* waiting) {
     std::string why;
@@ -84,7 +87,8 @@ class Start {
   }
   // How it ended, when that is known.
   std::optional<std::string> Ended();
-  // The last launch was refused because there is such a process.
+  // The last launch was refused because there is such a process, or, for a new
+  // server, because its directory is not empty.
   bool runs() const { return runs_; }
   // Why it can never catch up.
   const std::string& hopeless() const { return hopeless_; }
@@ -112,6 +116,7 @@ class Start {
   std::map<raft::GroupId, uint64_t> goals_;
   size_t silent_ = 0;  // servers of its groups, in the last look
   bool runs_ = false;
+  bool replace_ = false;
   std::string hopeless_;
 };
 
@@ -127,13 +132,34 @@ int Start::Launch(std::string* message) {
   return code == KV739_OK ? KV739_E_REFUSED : code;
 }
 
+int Start::Replace(std::string* message) {
+  const std::string why = WhyDataIsNeeded(servers_, address_);
+  if (!why.empty()) {
+    *message =
+        absl::StrCat("server ", name_,
+                     " was not replaced, because the cluster may need its ",
+                     "data: without it, ", why, "; restart it with is_new = 0");
+    return KV739_E_REFUSED;
+  }
+  replace_ = true;
+  const auto ended_by = std::chrono::steady_clock::now() + kEndingTimeout;
+  while (true) {
+    const bool ended = Ended().has_value();
+    const int code = Launch(message);
+    if (!runs_ || ended || std::chrono::steady_clock::now() >= ended_by ||
+        !servers_->Pause()) {
+      return code;
+    }
+  }
+}
+
 int Start::LaunchHere(bool* found, std::string* message) {
   // The supervisor's name for the cluster is made from its file.
   for (const uint64_t cluster :
        {servers_->map().cluster_id, file_map_.cluster_id}) {
     const std::string socket = kv::SupervisorSocketPath(cluster);
-    const auto started =
-        kv::AskSupervisorAt(socket, {Verb::kStart, address_, is_new_});
+    const auto started = kv::AskSupervisorAt(
+        socket, {Verb::kStart, address_, is_new_, replace_});
     if (!started.ok() && IsElsewhere(started.status().code())) continue;
     *found = true;
     starter_.socket = socket;
@@ -173,6 +199,7 @@ int Start::LaunchThere(bool* found, std::string* message) {
         continue;
       default:
         *found = true;
+        starter_.relay = relay;
         runs_ = status.code() == absl::StatusCode::kAlreadyExists;
         return Refusal(relay, status, message);
     }
@@ -301,11 +328,10 @@ bool Start::CaughtUpIn(
   return true;
 }
 
-}  // namespace
-
-int Client::Start(const std::string& server, bool is_new, int timeout_ms,
-                  std::string* message) {
-  Servers servers(this,
+int StartServer(Client* client, const std::string& server, bool is_new,
+                bool may_replace, int timeout_ms, std::string* message) {
+  const kv::ClusterMap& file_map = client->file_map();
+  Servers servers(client,
                   timeout_ms == 0 ? kDefaultMembershipTimeoutMs : timeout_ms);
   const auto address = kv::Address::Parse(server);
   if (!address.ok()) {
@@ -316,7 +342,7 @@ int Client::Start(const std::string& server, bool is_new, int timeout_ms,
   const bool answered = servers.Refresh();
   if (!answered && servers.RejectsClient(message)) return KV739_E_DENIED;
   const kv::NodeInfo* node = servers.map().FindNode(*address);
-  if (!is_new && node == nullptr && file_map_.FindNode(*address) == nullptr) {
+  if (!is_new && node == nullptr && file_map.FindNode(*address) == nullptr) {
     return UnknownServer(server, servers.map(), message);
   }
   if (is_new && !answered) {
@@ -334,9 +360,13 @@ int Client::Start(const std::string& server, bool is_new, int timeout_ms,
                      "as a new server with an empty data directory");
     return KV739_E_REFUSED;
   }
-  client::Start start(&servers, file_map_, *address, is_new);
+  Start start(&servers, file_map, *address, is_new);
   const auto ended_by = std::chrono::steady_clock::now() + kEndingTimeout;
   while (const int code = start.Launch(message)) {
+    if (is_new && may_replace && start.runs()) {
+      if (const int failed = start.Replace(message)) return failed;
+      break;
+    }
     if (is_new || !start.runs() ||
         std::chrono::steady_clock::now() >= ended_by || !servers.Pause()) {
       return code;
@@ -359,6 +389,20 @@ int Client::Start(const std::string& server, bool is_new, int timeout_ms,
     }
   }
   return KV739_OK;
+}
+
+}  // namespace
+
+int Client::Start(const std::string& server, bool is_new, int timeout_ms,
+                  std::string* message) {
+  return StartServer(this, server, is_new, /*may_replace=*/false, timeout_ms,
+                     message);
+}
+
+int Client::StartOrReplace(const std::string& server, bool is_new,
+                           int timeout_ms, std::string* message) {
+  return StartServer(this, server, is_new, /*may_replace=*/true, timeout_ms,
+                     message);
 }
 
 }  // namespace kv739::client

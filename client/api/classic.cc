@@ -235,7 +235,7 @@ int kv739_die(const char* server, int clean) {
 }
 
 int kv739_start(const char* server, int is_new) {
-  return OnServer(&Client::Start, server, is_new);
+  return OnServer(&Client::StartOrReplace, server, is_new);
 }
 
 int kv739_leave(const char* server, int clean) {

@@ -43,11 +43,11 @@ kv739_library(kv739_bulk ${bulk_sources})
 kv739_unity(kv739_bulk MERGE ALL)
 target_link_libraries(kv739_bulk PUBLIC kv739_command kv739_records kv739_redis absl::node_hash_map)
 
-file(GLOB sources CONFIGURE_DEPENDS *.cc base/*.cc bench/*.cc recover/*.cc report/*.cc)
+file(GLOB sources CONFIGURE_DEPENDS *.cc base/*.cc bench/*.cc demo/*.cc recover/*.cc report/*.cc)
 list(REMOVE_ITEM sources ${load_sources} ${bulk_sources})
 list(FILTER sources EXCLUDE REGEX "/main\\.cc$")
 kv739_library(kv739_command ${sources})
-kv739_unity(kv739_command MERGE command base bench report)
+kv739_unity(kv739_command MERGE command base bench report UNITS "recover,demo")
 kv739_seldom(kv739_command ONCE)
 target_link_libraries(kv739_command PUBLIC 739kv kv739_admin_report kv739_load kv739_ring kv739_version
   kv739_bulk kv739_recovery

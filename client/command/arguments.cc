@@ -13,9 +13,12 @@
 #include "client/command/base/candidates.h"
 #include "client/command/bench/bench.h"
 #include "client/command/coordination_verbs.h"
+#include "client/command/demo/demo.h"
 #include "client/command/help.h"
+#include "client/command/key_list.h"
 #include "client/command/key_verbs.h"
 #include "client/command/recover_options.h"
+#include "client/command/synonyms.h"
 #include "client/command/transfer_verbs.h"
 #include "client/command/verbs.h"
 #include "kv/base/edit_distance.h"
@@ -133,8 +136,8 @@ void AddServerVerbs(CLI::App* app, const std::shared_ptr<Words>& w,
   CLI::App* server =
       app->add_subcommand("server", "List, start, stop or remove servers");
   server->require_subcommand(1);
-  AddVerb(server, "list", "List servers with their state and metrics URL",
-          chosen, [](Context& c) { return ServerList(c); });
+  AddVerb(server, "list", "List servers with their state and URLs", chosen,
+          [](Context& c) { return ServerList(c); });
   CLI::App* start = AddAddressVerb(
       server, "start", "Start a server and wait until it has caught up", w,
       chosen, [w](Context& c) { return ServerStart(c, w->address, w->flag); });
@@ -491,20 +494,17 @@ std::vector<std::string> VerbsOf(const CLI::App& app) {
   return verbs;
 }
 
-std::unique_ptr<CLI::App> BuildParser(bool in_shell, Options* options,
-                                      Action* chosen) {
+std::string VersionLine() {
+  return absl::StrCat("kv739 ", kVersion, " (", kGitRevision, ")");
+}
+
+// With the global options, and no verbs yet.
+std::unique_ptr<CLI::App> NewParser(bool in_shell, Options* options) {
   auto app = std::make_unique<CLI::App>(
       "Read and write keys, and manage a kv739 cluster", "kv739");
   UseHelpLayout(app.get());
-  const auto words = std::make_shared<Words>();
   // Subcommands take this over: `kv739 status --json` is `kv739 --json status`.
   app->fallthrough();
-  AddKeyVerbs(app.get(), chosen);
-  AddScanVerb(app.get(), words, chosen);
-  AddCoordinationVerbs(app.get(), chosen);
-  AddTransferVerbs(app.get(), chosen);
-  AddBackupVerbs(app.get(), chosen);
-  AddClusterVerbs(app.get(), words, chosen);
   app->add_flag("--json", options->json,
                 "Print each result as one line of JSON");
   app->add_option(
@@ -513,13 +513,11 @@ std::unique_ptr<CLI::App> BuildParser(bool in_shell, Options* options,
       ->type_name("MS")
       ->check(CLI::Range(1, kMaxTimeoutMs));
   if (!in_shell) {
-    AddVerb(app.get(), "shell", "Run commands from a prompt or standard input",
-            chosen, [](Context& c) { return Shell(c); });
-    app->add_option(
-           "-c,--config", options->config,
-           "Cluster file, or a comma-separated list of host:port. Default: the "
-           "first of $KV739_CONFIG, ./config, ~/.config/kv739/config, "
-           "/etc/kv739/config and /etc/kv739/cluster.conf")
+    app->add_option("-c,--config", options->config,
+                    "Cluster file, or a comma-separated list of host[:port]. "
+                    "Default: the "
+                    "first of $KV739_CONFIG, ./config, ~/.config/kv739/config, "
+                    "/etc/kv739/config and /etc/kv739/cluster.conf")
         ->type_name("CLUSTER");
     app->add_option(
            "--ca", options->security.files.ca,
@@ -542,12 +540,47 @@ std::unique_ptr<CLI::App> BuildParser(bool in_shell, Options* options,
     app->add_option("--color", options->color,
                     "When to use color (default: auto)")
         ->check(CLI::IsMember({"auto", "always", "never"}));
-    app->set_version_flag(
-        "--version",
-        [] {
-          return absl::StrCat("kv739 ", kVersion, " (", kGitRevision, ")");
-        },
-        "Print the version");
+    app->set_version_flag("--version", VersionLine(), "Print the version");
+  }
+  return app;
+}
+
+constexpr char kDemoHelp[] =
+    "Starts five servers in a temporary directory, writes sample keys, keeps a "
+    "light load on them, and opens the shell. There, `kill 2`, `kill leader`, "
+    "`stop 2` and `start 2` stop and start servers. When the command ends, the "
+    "servers and their data are removed. The demo needs kv739d, uses the "
+    "default ports if they are free, and never uses another cluster.";
+
+void AddToolVerbs(CLI::App* app, bool in_shell, Action* chosen) {
+  AddVerb(app, "version", "Print the version", chosen, [](Context& c) {
+    c.Show(VersionLine() + "\n", {{"version", std::string(kVersion)},
+                                  {"revision", std::string(kGitRevision)}});
+    return kOk;
+  });
+  if (in_shell) return;
+  AddVerb(app, "shell", "Run commands from a prompt or standard input", chosen,
+          [](Context& c) { return Shell(c); });
+  AddVerb(app, "demo", "Try a temporary cluster of five servers", chosen, Demo)
+      ->footer(kDemoHelp);
+}
+
+// If `typed` is a key verb, adds no other verb: building all of them takes
+// longer than a request does.
+void AddVerbs(CLI::App* app, absl::string_view typed, bool in_shell,
+              Action* chosen) {
+  if (IsKeyVerb(typed)) {
+    AddKeyVerbs(app, chosen, typed);
+  } else {
+    app->ignore_case();
+    const auto words = std::make_shared<Words>();
+    AddKeyVerbs(app, chosen);
+    AddScanVerb(app, words, chosen);
+    AddCoordinationVerbs(app, chosen);
+    AddTransferVerbs(app, chosen);
+    AddBackupVerbs(app, chosen);
+    AddClusterVerbs(app, words, chosen);
+    AddToolVerbs(app, in_shell, chosen);
   }
   app->footer(absl::StrCat(
       "Run `kv739 help COMMAND` for a command's options and examples.\n"
@@ -557,6 +590,12 @@ std::unique_ptr<CLI::App> BuildParser(bool in_shell, Options* options,
   // Last, so that verbs do not take it over: what nobody wants is looked at
   // in CheckRest, which can say what was meant.
   app->allow_extras();
+}
+
+std::unique_ptr<CLI::App> BuildParser(bool in_shell, Options* options,
+                                      Action* chosen) {
+  std::unique_ptr<CLI::App> app = NewParser(in_shell, options);
+  AddVerbs(app.get(), /*typed=*/"", in_shell, chosen);
   return app;
 }
 
@@ -580,6 +619,10 @@ std::string CheckRest(const CLI::App& app) {
   const bool complete = at != &app && (at->get_subcommands({}).empty() ||
                                        !at->get_subcommands().empty());
   if (complete) return absl::StrCat("unexpected argument: ", shown);
+  if (const absl::string_view instead = ReplacementFor(word);
+      at == &app && !instead.empty()) {
+    return absl::StrCat("unknown command: ", shown, "; use `", instead, "`");
+  }
   const std::string near = kv::NearestName(rest.front(), VerbsOf(*at));
   return absl::StrCat(
       "unknown command: ", at == &app ? "" : at->get_name() + " ", shown,
@@ -612,14 +655,29 @@ size_t VerbPosition(const CLI::App& app,
 }
 
 // `help VERB` is `VERB --help`, also behind options.
-void TakeHelp(std::vector<std::string>* words) {
-  Options options;
-  Action chosen;
-  const std::unique_ptr<CLI::App> app = BuildParser(false, &options, &chosen);
-  const auto word = words->begin() + VerbPosition(*app, *words);
-  if (word == words->end() || *word != "help") return;
-  words->erase(word);
+void TakeHelp(size_t at, std::vector<std::string>* words) {
+  if (at == words->size() || !absl::EqualsIgnoreCase((*words)[at], "help")) {
+    return;
+  }
+  words->erase(words->begin() + static_cast<ptrdiff_t>(at));
   words->push_back("--help");
+}
+
+// Returns the parser for `words`, which it brings into the form that the parser
+// expects.
+std::unique_ptr<CLI::App> ParserFor(std::vector<std::string>* words,
+                                    bool in_shell, Parsed* parsed) {
+  std::unique_ptr<CLI::App> app = NewParser(in_shell, &parsed->options);
+  TakeHelp(VerbPosition(*app, *words), words);
+  const size_t at = VerbPosition(*app, *words);
+  TranslateCommand(at, words);
+  const std::string verb = at < words->size() ? (*words)[at] : "";
+  AddVerbs(app.get(), verb, in_shell, &parsed->verb);
+  if (verb == "get" || verb == "del") {
+    PrepareKeyList(*app->get_subcommand(verb), at + 1, words);
+  }
+  ProtectCommand(absl::MakeSpan(*words).subspan(at));
+  return app;
 }
 
 // Asks no server: a shell waits for it.
@@ -656,9 +714,7 @@ bool Parse(std::vector<std::string> words, const Options& options,
            bool in_shell, const Io& io, Parsed* parsed, int* exit) {
   parsed->options = options;
   parsed->verb = nullptr;
-  const std::unique_ptr<CLI::App> app =
-      BuildParser(in_shell, &parsed->options, &parsed->verb);
-  ProtectCommand(absl::MakeSpan(words).subspan(VerbPosition(*app, words)));
+  const std::unique_ptr<CLI::App> app = ParserFor(&words, in_shell, parsed);
   std::string wrong;
   try {
     std::reverse(words.begin(), words.end());  // as the parser wants them
@@ -686,7 +742,6 @@ int Run(std::vector<std::string> words, const Io& io) {
   if (!words.empty() && words.front() == kCompleteVerb) {
     return PrintCandidates(std::move(words), io);
   }
-  TakeHelp(&words);
   Parsed parsed;
   int exit = kOk;
   const bool go = Parse(std::move(words), Options(), false, io, &parsed, &exit);

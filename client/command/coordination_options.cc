@@ -9,14 +9,12 @@
 #include "absl/strings/strip.h"
 #include "client/command/coordination_verbs.h"
 #include "client/command/key_verbs.h"
+#include "client/command/protected_word.h"
 
 namespace kv739::command {
 namespace {
 
 using ChosenVerb = std::function<int(Context&)>;
-
-// Precedes each word after --. No argument of a program contains a NUL.
-constexpr absl::string_view kProtected("\0--", 3);
 
 constexpr char kTxnHelp[] =
     "The input is the JSON of POST /v1/txn:\n"
@@ -53,10 +51,6 @@ constexpr char kElectHelp[] =
     "name, so `kv739 get KEY` prints the current leader. Without COMMAND, "
     "kv739 prints a line when it is elected, and leads until Ctrl-C. --observe "
     "prints `leader NAME TOKEN` or `none`, now and after each change.";
-
-std::string Unprotected(absl::string_view word) {
-  return std::string(absl::StripPrefix(word, kProtected));
-}
 
 // Only a word that starts with a dash has another reason to follow --.
 bool IsProgram(absl::string_view word) {
@@ -239,7 +233,7 @@ void ProtectCommand(absl::Span<std::string> words) {
   if (words.empty() || (words[0] != "lock" && words[0] != "elect")) return;
   bool after_dashes = false;
   for (std::string& word : words) {
-    if (after_dashes) word.insert(0, kProtected.data(), kProtected.size());
+    if (after_dashes) Protect(&word);
     after_dashes = after_dashes || word == "--";
   }
 }

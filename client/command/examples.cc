@@ -102,6 +102,8 @@ constexpr HelpExample kHelpExamples[] = {
     {"kv739 bench",
      "kv739 bench --target etcd --endpoint localhost:2379 --load --workload a"},
     {"kv739 shell", "kv739 shell < commands.txt"},
+    {"kv739 demo", "kv739 demo"},
+    {"kv739 version", "kv739 version"},
 };
 
 }  // namespace

@@ -30,7 +30,7 @@ constexpr CommandGroup kCommandGroups[] = {
     {"Membership", "server member group leader move rebalance recover"},
     {"Security", "cert token"},
     {"Backups", "backup restore"},
-    {"Tools", "export import compact bench shell"},
+    {"Tools", "export import compact bench shell demo version"},
 };
 
 std::string HelpSection(absl::string_view title, absl::string_view rows) {

@@ -3,7 +3,9 @@
 #include <memory>
 #include <optional>
 #include <string>
+#include <vector>
 
+#include "absl/algorithm/container.h"
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
@@ -11,6 +13,7 @@
 #include "client/admin/report/transaction_json.h"
 #include "client/admin/report/value_json.h"
 #include "client/command/base/handles.h"
+#include "client/command/protected_word.h"
 #include "client/command/verbs.h"
 
 namespace kv739::command {
@@ -25,8 +28,10 @@ struct KeyArguments {
   std::string value;
   std::string output;
   bool verbose = false;
-  // Of `del --prefix` and `del --all`.
-  bool many = false;
+  std::vector<std::string> keys;  // of get and del; each becomes `key` in turn
+  bool several = false;           // so the output has to name the key
+  bool many = false;              // --prefix or --all
+  ScanArguments scan;
   DeletePrefixArguments deletion;
 };
 
@@ -72,11 +77,31 @@ CLI::Option* TakeVersion(CLI::App* verb, KeyArguments* a, const char* name,
 }
 
 void TakeGet(CLI::App* verb, KeyArguments* a) {
-  verb->add_option("-o,--output", a->output,
-                   "Output format; raw omits the final newline")
-      ->check(CLI::IsMember({"text", "raw"}));
-  verb->add_flag("-v,--verbose", a->verbose,
-                 "Also print the version, to standard error");
+  CLI::Option* output =
+      verb->add_option("-o,--output", a->output,
+                       "Output format; raw omits the final newline")
+          ->check(CLI::IsMember({"text", "raw"}));
+  CLI::Option* verbose = verb->add_flag(
+      "-v,--verbose", a->verbose, "Also print the version, to standard error");
+  const auto set_prefix = [a](const std::string& prefix) {
+    a->many = true;
+    a->scan.prefix = prefix;
+  };
+  CLI::Option* prefix = verb->add_option_function<std::string>(
+      "--prefix", set_prefix, "List all keys with this prefix, like `scan`");
+  prefix->type_name("PREFIX")->excludes(verb->get_option("KEY"), output,
+                                        verbose);
+  verb->add_flag("-k,--keys-only", a->scan.keys_only,
+                 "With --prefix: omit the values")
+      ->needs(prefix);
+  verb->add_option("--limit", a->scan.limit,
+                   "With --prefix: maximum number of keys")
+      ->check(WholeNumber())
+      ->needs(prefix);
+  verb->footer(
+      "With several keys, each line has a key, a tab and the value, as in "
+      "`scan`, and the exit status is 1 if any key is missing. The keys are "
+      "read one after another; `txn` reads them atomically.");
 }
 
 void TakeCas(CLI::App* verb, KeyArguments* a) {
@@ -87,7 +112,7 @@ void TakeCas(CLI::App* verb, KeyArguments* a) {
 }
 
 void TakeDelete(CLI::App* verb, KeyArguments* a) {
-  CLI::Option* key = verb->get_option("KEY")->required(false);
+  CLI::Option* key = verb->get_option("KEY");
   CLI::Option* version = TakeVersion(verb, a, "--if-version",
                                      "Delete only if the key has this version");
   const auto set_prefix = [a](const std::string& prefix) {
@@ -108,6 +133,8 @@ void TakeDelete(CLI::App* verb, KeyArguments* a) {
   verb->add_flag("--dry-run", a->deletion.dry_run, "Only count the keys")
       ->excludes(key);
   verb->footer(
+      "Several keys are deleted one after another, up to the first error; "
+      "`txn` deletes them atomically. "
       "--prefix and --all count the keys and ask for confirmation; without a "
       "terminal they need --yes. They succeed even if there is no key. They "
       "are not atomic, and may miss keys that are created meanwhile. "
@@ -205,7 +232,11 @@ int ReportGet(Context& context, const KeyArguments& a, const KeyResult& r) {
     context.Print(json);
     return kOk;
   }
-  context.io.out << *r.value << (a.output == "raw" ? "" : "\n") << std::flush;
+  if (a.several) {
+    context.io.out << Escape(a.key) << '\t' << Escape(*r.value) << std::endl;
+  } else {
+    context.io.out << *r.value << (a.output == "raw" ? "" : "\n") << std::flush;
+  }
   if (!a.verbose) return kOk;
   context.io.err << "version " << r.version << std::endl;
   if (r.ttl_ms > 0) {
@@ -236,8 +267,9 @@ int ReportCas(Context& context, const KeyArguments& a, const KeyResult& r) {
 
 int ReportDelete(Context& context, const KeyArguments& a, const KeyResult& r) {
   if (r.code == 0) {
+    const std::string name = a.several ? Escape(a.key) + ": " : "";
     return ReportChange(context, WriteJson(a, r, "existed"),
-                        WriteText("deleted", r));
+                        name + WriteText("deleted", r));
   }
   const Json key = ValueJson(a.key);
   if (!r.value) {
@@ -292,12 +324,14 @@ struct KeyVerb {
   void (*take)(CLI::App*, KeyArguments*);
   int (*report)(Context&, const KeyArguments&, const KeyResult&);
   uint64_t options = 0;
+  bool takes_list = false;  // of keys
 };
 
 constexpr KeyVerb kKeyVerbs[] = {
-    {"get", "Print the value of a key",
-     "kv739 get greeting\nkv739 get -o raw logo > logo.png", KV739_ACTION_GET,
-     TakeGet, ReportGet},
+    {"get", "Print the value of a key, or of several keys",
+     "kv739 get greeting\nkv739 get -o raw logo > logo.png\n"
+     "kv739 get users/ann users/bob\nkv739 get --prefix users/",
+     KV739_ACTION_GET, TakeGet, ReportGet, 0, true},
     {"put", "Store a value and show the previous one",
      "kv739 put greeting hello\nkv739 put logo - < logo.png", KV739_ACTION_PUT,
      TakeValue, ReportPut},
@@ -312,9 +346,9 @@ constexpr KeyVerb kKeyVerbs[] = {
      TakeIncrement, ReportIncrement},
     {"cas", "Store a value only if the key's version matches",
      "kv739 cas lock 0 worker-1", KV739_ACTION_PUT, TakeCas, ReportCas},
-    {"del", "Delete a key (exit status 1 if it is missing)",
+    {"del", "Delete keys (exit status 1 if one is missing)",
      "kv739 del greeting\nkv739 del --prefix sessions/ --yes",
-     KV739_ACTION_DELETE, TakeDelete, ReportDelete},
+     KV739_ACTION_DELETE, TakeDelete, ReportDelete, 0, true},
     {"ttl", "Show, set or remove a key's time to live",
      "kv739 ttl sessions/7\nkv739 ttl sessions/7 30m\nkv739 ttl sessions/7 off",
      KV739_ACTION_GET, TakeTouch, ReportTtl},
@@ -338,8 +372,10 @@ absl::StatusOr<std::string> ReadValue(const Context& context,
   return value;
 }
 
-int RunKeyVerb(Context& context, const KeyVerb& verb, const KeyArguments& a) {
-  if (a.many) return DeletePrefix(context, a.deletion);
+// `failed`: the request failed, as opposed to finding no key.
+int RunOnKey(Context& context, const KeyVerb& verb, const KeyArguments& a,
+             bool* failed) {
+  *failed = true;
   const absl::StatusOr<std::string> value = ReadValue(context, a.value);
   if (!value.ok()) return context.FailUsage(value.status());
   const absl::StatusOr<kv739_client*> client = context.Data();
@@ -350,7 +386,12 @@ int RunKeyVerb(Context& context, const KeyVerb& verb, const KeyArguments& a) {
   kv739_result* raw = nullptr;
   const int code =
       kv739_client_execute(*client, &request, context.options.timeout_ms, &raw);
-  if (code < 0) return context.Fail(ExitOf(code), kv739_last_error());
+  if (code < 0) {
+    return context.Fail(ExitOf(code),
+                        absl::StrCat(a.several ? Escape(a.key) + ": " : "",
+                                     kv739_last_error()));
+  }
+  *failed = false;
   const Handle<kv739_result> owned(raw);
   KeyResult result = {code,
                       {},
@@ -365,22 +406,60 @@ int RunKeyVerb(Context& context, const KeyVerb& verb, const KeyArguments& a) {
   return verb.report(context, a, result);
 }
 
+int RunKeyVerb(Context& context, const KeyVerb& verb, KeyArguments* a) {
+  if (a->many) {
+    return verb.action == KV739_ACTION_GET ? Scan(context, a->scan)
+                                           : DeletePrefix(context, a->deletion);
+  }
+  bool failed = false;
+  if (!verb.takes_list) return RunOnKey(context, verb, *a, &failed);
+  int exit = kOk;
+  for (const std::string& key : a->keys) {
+    a->key = Unprotected(key);
+    const int code = RunOnKey(context, verb, *a, &failed);
+    if (code != kOk) exit = code;
+    if (failed || !context.io.out.good()) break;
+  }
+  return exit;
+}
+
+void CheckKeyList(KeyArguments* a) {
+  if (a->keys.empty() && !a->many) throw CLI::RequiredError("KEY");
+  a->several = a->keys.size() > 1;
+  if (a->several && a->output == "raw") {
+    throw CLI::ValidationError("--output raw applies only to one key");
+  }
+  if (a->several && (a->request.options & KV739_OPTION_IF_VERSION) != 0) {
+    throw CLI::ValidationError("--if-version applies only to one key");
+  }
+}
+
 }  // namespace
 
-void AddKeyVerbs(CLI::App* app, std::function<int(Context&)>* chosen) {
+bool IsKeyVerb(absl::string_view name) {
+  return absl::c_any_of(
+      kKeyVerbs, [name](const KeyVerb& verb) { return name == verb.name; });
+}
+
+void AddKeyVerbs(CLI::App* app, std::function<int(Context&)>* chosen,
+                 absl::string_view only) {
   for (const KeyVerb& verb : kKeyVerbs) {
+    if (!only.empty() && only != verb.name) continue;
     // Shared, because the command runs after the parser is destroyed.
     const auto a = std::make_shared<KeyArguments>();
     a->request.struct_size = sizeof a->request;
     a->request.action = verb.action;
     a->request.options = verb.options;
     CLI::App* added = app->add_subcommand(verb.name, verb.help)->group("Keys");
-    const CLI::Option* key =
-        added->add_option("KEY", a->key, "Key name")->required();
+    if (verb.takes_list) {
+      added->add_option("KEY", a->keys, "Key names");
+    } else {
+      added->add_option("KEY", a->key, "Key name")->required();
+    }
     verb.take(added, a.get());
-    added->callback([chosen, &verb, a, key] {
-      if (key->count() == 0 && !a->many) throw CLI::RequiredError("KEY");
-      *chosen = [&verb, a](Context& c) { return RunKeyVerb(c, verb, *a); };
+    added->callback([chosen, &verb, a] {
+      if (verb.takes_list) CheckKeyList(a.get());
+      *chosen = [&verb, a](Context& c) { return RunKeyVerb(c, verb, a.get()); };
     });
   }
 }

@@ -1,4 +1,4 @@
-// The commands on one key: get, put and so on. key_verbs.cc declares each one
+// The commands on keys: get, put and so on. key_verbs.cc declares each one
 // with its arguments, help, examples and output.
 #ifndef KV739_CLIENT_COMMAND_KEY_VERBS_H_
 #define KV739_CLIENT_COMMAND_KEY_VERBS_H_
@@ -14,8 +14,12 @@
 
 namespace kv739::command {
 
-// Adds the commands to the parser; parsing one of them sets *chosen.
-void AddKeyVerbs(CLI::App* app, std::function<int(Context&)>* chosen);
+bool IsKeyVerb(absl::string_view name);
+
+// Adds the commands to the parser, or `only` one of them. Parsing one sets
+// *chosen.
+void AddKeyVerbs(CLI::App* app, std::function<int(Context&)>* chosen,
+                 absl::string_view only = "");
 
 // The examples of a command such as "kv739 get"; none for other commands.
 std::vector<absl::string_view> KeyVerbExamples(absl::string_view command);

@@ -1,5 +1,7 @@
 // The shell: on a terminal with a prompt, history and completion; otherwise it
 // runs the lines of its input, one command each.
+#include "client/command/shell.h"
+
 #include <fcntl.h>
 #include <histedit.h>
 #include <signal.h>
@@ -9,16 +11,20 @@
 #include <cstdio>
 #include <filesystem>
 #include <memory>
+#include <optional>
 #include <string>
 #include <system_error>
 #include <vector>
 
+#include "absl/algorithm/container.h"
+#include "absl/strings/ascii.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "client/admin/steady_time.h"
 #include "client/command/arguments.h"
 #include "client/command/base/interrupt.h"
 #include "client/command/base/line.h"
+#include "client/command/key_completion.h"
 #include "client/command/verbs.h"
 
 namespace kv739::command {
@@ -32,13 +38,15 @@ constexpr char kShellHelp[] =
     "  exit             Leave the shell (or press Ctrl-D)\n"
     "Put quotes around a word that contains spaces. The escapes \\xNN, \\n, "
     "\\t\n"
-    "and \\\\ work everywhere except inside single quotes.\n"
+    "and \\\\ work everywhere except inside single quotes. Tab completes\n"
+    "commands, keys and servers.\n"
     "\n";
 
 // What is the same on a terminal and in a batch.
 class Interpreter {
  public:
-  explicit Interpreter(Context* context) : context_(*context) {}
+  Interpreter(Context* context, const ShellExtension& extension)
+      : context_(*context), extension_(extension) {}
 
   // Runs one line; its exit code.
   int RunLine(absl::string_view line);
@@ -48,6 +56,7 @@ class Interpreter {
   int RunWords(std::vector<std::string> words);
 
   Context& context_;
+  const ShellExtension& extension_;
   bool ended_ = false;
   bool timing_ = false;
 };
@@ -58,7 +67,7 @@ int Interpreter::RunLine(absl::string_view line) {
     return context_.Fail(kUsage, std::string(words.status().message()));
   }
   if (words->empty()) return kOk;
-  const std::string& first = words->front();
+  const std::string first = absl::AsciiStrToLower(words->front());
   if (first == "exit" || first == "quit") {
     ended_ = true;
     return kOk;
@@ -68,13 +77,21 @@ int Interpreter::RunLine(absl::string_view line) {
     context_.io.err << "timing is " << (timing_ ? "on" : "off") << std::endl;
     return kOk;
   }
-  if (first == "help") {
-    if (words->size() == 1) context_.io.out << kShellHelp;
-    words->erase(words->begin());
-    words->push_back("--help");
+  const auto is_added = [this](const std::string& word) {
+    return absl::c_linear_search(extension_.verbs, absl::AsciiStrToLower(word));
+  };
+  if (first == "help" && words->size() > 1 && is_added((*words)[1])) {
+    context_.io.out << extension_.help;
+    return context_.Finish(kOk);
   }
+  if (first == "help" && words->size() == 1) {
+    context_.io.out << extension_.help << kShellHelp;
+  }
+  const bool added = is_added(first);
+  if (added) words->front() = first;
   const absl::Time start = SteadyNow();
-  const int exit = RunWords(*std::move(words));
+  const int exit = added ? context_.Finish(extension_.run(*words))
+                         : RunWords(*std::move(words));
   if (timing_) {
     context_.io.err << absl::StrFormat(
         "%.3f ms\n", absl::ToDoubleMilliseconds(SteadyNow() - start));
@@ -98,8 +115,8 @@ int Interpreter::RunWords(std::vector<std::string> words) {
   return exit;
 }
 
-int RunBatch(Context& context) {
-  Interpreter interpreter(&context);
+int RunBatch(Context& context, const ShellExtension& extension) {
+  Interpreter interpreter(&context, extension);
   int last_failure = kOk;
   std::string line;
   while (!interpreter.ended() && std::getline(context.io.in, line)) {
@@ -115,7 +132,7 @@ int RunBatch(Context& context) {
 // The line editor; libedit's callbacks find it as their client data.
 class Editor {
  public:
-  explicit Editor(Context* context);
+  Editor(Context* context, const ShellExtension& extension);
   ~Editor();
   Editor(const Editor&) = delete;
   Editor& operator=(const Editor&) = delete;
@@ -130,21 +147,25 @@ class Editor {
   void OpenHistory();
 
   Context& context_;
+  const bool ctrl_c_leaves_;
   std::vector<std::string> verbs_;
   std::vector<std::string> servers_;
   EditLine* editor_;
   History* history_;
   HistEvent event_;
   bool discarded_ = false;  // Ctrl-C ended the line
+  bool leaving_ = false;    // and the shell
   std::string history_path_;
 };
 
-Editor::Editor(Context* context)
+Editor::Editor(Context* context, const ShellExtension& extension)
     : context_(*context),
+      ctrl_c_leaves_(extension.ctrl_c_leaves),
       verbs_(Verbs(true)),
       editor_(el_init("kv739", stdin, stdout, stderr)),
       history_(history_init()) {
   for (const char* word : {"help", "exit", ".timing"}) verbs_.push_back(word);
+  verbs_.insert(verbs_.end(), extension.verbs.begin(), extension.verbs.end());
   if (absl::StatusOr<ClusterClient*> client = context->Cluster(); client.ok()) {
     for (const kv::ServerLine& server : (*client)->file().servers) {
       servers_.push_back(server.address.ToString());
@@ -198,9 +219,10 @@ unsigned char Editor::CompleteWord(EditLine* editor, int) {
   Editor* self = nullptr;
   el_get(editor, EL_CLIENTDATA, &self);
   const LineInfo* line = el_line(editor);
+  const absl::string_view typed(line->buffer, line->cursor - line->buffer);
+  const std::optional<Completion> keys = CompleteKey(self->context_, typed);
   const Completion completion =
-      Complete(absl::string_view(line->buffer, line->cursor - line->buffer),
-               self->verbs_, self->servers_);
+      keys.has_value() ? *keys : Complete(typed, self->verbs_, self->servers_);
   if (!completion.insert.empty()) {
     return el_insertstr(editor, completion.insert.c_str()) == 0 ? CC_REFRESH
                                                                 : CC_ERROR;
@@ -218,6 +240,7 @@ unsigned char Editor::DiscardLine(EditLine* editor, int) {
   Editor* self = nullptr;
   el_get(editor, EL_CLIENTDATA, &self);
   const LineInfo* line = el_line(editor);
+  self->leaving_ = self->ctrl_c_leaves_ && line->lastchar == line->buffer;
   el_cursor(editor, static_cast<int>(line->lastchar - line->cursor));
   el_deletestr(editor, static_cast<int>(line->lastchar - line->buffer));
   self->discarded_ = true;
@@ -230,8 +253,8 @@ bool Editor::ReadLine(std::string* line) {
   int length = 0;
   const char* text = el_gets(editor_, &length);
   if (discarded_) {  // looks like the end of the input to libedit
-    context_.io.out << "^C" << std::endl;
-    return true;
+    context_.io.out << (leaving_ ? "^C" : "^C\n") << std::flush;
+    return !leaving_;
   }
   if (text == nullptr || length <= 0) return false;
   if (text[length - 1] == '\n') --length;
@@ -249,9 +272,9 @@ void DropPendingCtrlC() {
   sigtimedwait(&signals, nullptr, &no_wait);
 }
 
-int RunTerminal(Context& context) {
-  Interpreter interpreter(&context);
-  Editor editor(&context);
+int RunTerminal(Context& context, const ShellExtension& extension) {
+  Interpreter interpreter(&context, extension);
+  Editor editor(&context, extension);
   context.io.out << "Type `help` for a list of commands, or `exit` to leave.\n"
                  << std::flush;
   std::string line;
@@ -265,13 +288,15 @@ int RunTerminal(Context& context) {
 
 }  // namespace
 
-int Shell(Context& context) {
+int Shell(Context& context) { return Shell(context, {}); }
+
+int Shell(Context& context, const ShellExtension& extension) {
   context.in_shell = true;
-  if (!context.io.in_terminal) return RunBatch(context);
+  if (!context.io.in_terminal) return RunBatch(context, extension);
   // Threads that connections start must not take the Ctrl-C that ends a
   // `ping`, `watch` or `lock`; every other verb ends by its timeout.
   Interrupt interrupt;
-  return RunTerminal(context);
+  return RunTerminal(context, extension);
 }
 
 }  // namespace kv739::command

@@ -1,13 +1,14 @@
 // txn: reads a transaction as JSON, commits it, and prints the result as JSON.
-#include <algorithm>
 #include <cerrno>
 #include <cstring>
 #include <fstream>
+#include <optional>
 #include <sstream>
 #include <string>
 
 #include "absl/strings/ascii.h"
 #include "absl/strings/str_cat.h"
+#include "client/admin/report/json_syntax.h"
 #include "client/admin/report/transaction_json.h"
 #include "client/command/base/handles.h"
 #include "client/command/base/json_line.h"
@@ -42,25 +43,17 @@ absl::StatusOr<std::string> ReadTransactionText(std::istream& in) {
   return text;
 }
 
-// Names the line of a syntax error. It builds no tree.
+// Names the line of a syntax error.
 absl::Status CheckJsonSyntax(const std::string& text) {
-  struct Locator : nlohmann::detail::json_sax_acceptor<nlohmann::json> {
-    bool parse_error(size_t position, const std::string& /*token*/,
-                     const nlohmann::json::exception& /*error*/) {
-      byte = position;
-      return false;
-    }
-    size_t byte = 0;  // from 1
-  } locator;
-  if (nlohmann::json::sax_parse(text, &locator)) return absl::OkStatus();
-  if (locator.byte > text.size()) {
+  const std::optional<admin::JsonError> error = admin::FindJsonError(text);
+  if (!error.has_value()) return absl::OkStatus();
+  if (error->offset == text.size()) {
     return absl::InvalidArgumentError(
         "the JSON is incomplete; is the file truncated?");
   }
-  const absl::string_view before(text.data(), locator.byte - 1);
-  return absl::InvalidArgumentError(absl::StrCat(
-      "line ", std::count(before.begin(), before.end(), '\n') + 1,
-      ": invalid JSON at ", transfer::Excerpt(text.substr(before.size()))));
+  return absl::InvalidArgumentError(
+      absl::StrCat("line ", error->line, ": invalid JSON at ",
+                   transfer::Excerpt(text.substr(error->offset))));
 }
 
 absl::StatusOr<kv::Transaction> LoadTransaction(const Context& context,

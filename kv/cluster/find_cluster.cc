@@ -16,6 +16,7 @@
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_split.h"
 #include "absl/strings/strip.h"
+#include "kv/cluster/bare_host.h"
 
 namespace kv739::kv {
 namespace {
@@ -36,7 +37,8 @@ absl::StatusOr<ClusterFile> ParseAddresses(absl::string_view list) {
   for (absl::string_view word : absl::StrSplit(list, ',')) {
     word = absl::StripAsciiWhitespace(word);
     if (absl::ConsumePrefix(&word, "http://")) absl::ConsumeSuffix(&word, "/");
-    absl::StatusOr<Address> address = Address::Parse(word);
+    absl::StatusOr<Address> address =
+        ParseClientAddress(word, /*alone=*/list.find(',') == list.npos);
     if (!address.ok()) return address.status();
     const bool again = std::any_of(
         cluster.servers.begin(), cluster.servers.end(),

@@ -30,7 +30,7 @@ absl::StatusOr<std::string> FindCluster(const std::string& given,
                                         const GetEnv& env);
 
 // The servers of the cluster file `name`. Where no file has that name, it is a
-// list of addresses, `host:port[,host:port...]`. Errors are those of
+// list of addresses, `host[:port][,host[:port]...]`. Errors are those of
 // ReadClusterFile(); NOT_FOUND says why the name is neither.
 absl::StatusOr<ClusterFile> LoadCluster(const std::string& name);
 

@@ -109,6 +109,10 @@ add_test(NAME backup_page_test
 set_tests_properties(recipes_test recipes_check backup_page_test PROPERTIES
   LABELS integration TIMEOUT 300 RESOURCE_LOCK cluster_b SKIP_RETURN_CODE 77 ENVIRONMENT PYTHONDONTWRITEBYTECODE=1)
 
+add_test(NAME demo_test COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/demo_test.py ${PROJECT_BINARY_DIR})
+set_tests_properties(demo_test PROPERTIES LABELS integration TIMEOUT 300 RESOURCE_LOCK cluster_b
+  SKIP_RETURN_CODE 77 ENVIRONMENT PYTHONDONTWRITEBYTECODE=1)
+
 # The runbooks for a lost majority, as printed.
 foreach(case three_disks group_0 other_group tls_and_bad_plans)
   add_test(NAME runbook_${case}

@@ -8,6 +8,7 @@
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
+#include "client/admin/report/json_syntax.h"
 
 namespace kv739::admin {
 namespace {
@@ -73,8 +74,10 @@ absl::StatusOr<nlohmann::ordered_json> ParseObject(
   nlohmann::ordered_json object =
       nlohmann::ordered_json::parse(text.begin(), text.end(), nullptr,
                                     /*allow_exceptions=*/false);
-  if (object.is_discarded())
-    return absl::InvalidArgumentError("the body is not valid JSON");
+  if (object.is_discarded()) {
+    return absl::InvalidArgumentError("the body is not valid JSON: " +
+                                      DescribeJsonError(text));
+  }
   if (absl::Status status = CheckFields(object, known); !status.ok()) {
     return status;
   }

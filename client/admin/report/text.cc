@@ -13,6 +13,7 @@
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_join.h"
 #include "absl/time/time.h"
+#include "kv/base/plural.h"
 
 namespace kv739::admin {
 namespace {
@@ -114,7 +115,7 @@ int DisplayWidth(absl::string_view text) {
 }
 
 std::string Count(size_t n, absl::string_view noun) {
-  return absl::StrCat(n, " ", noun, n == 1 ? "" : "s");
+  return kv::Counted(n, noun);
 }
 
 std::string Bytes(double n) {

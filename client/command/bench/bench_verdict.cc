@@ -4,6 +4,7 @@
 #include "absl/status/status.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
+#include "client/admin/report/json_syntax.h"
 #include "client/admin/report/text.h"
 #include "client/command/bench/bench_report.h"
 #include "client/command/report/table.h"
@@ -96,8 +97,9 @@ absl::StatusOr<std::vector<Bound>> ParseBounds(absl::string_view text) {
   const Json json = Json::parse(text.begin(), text.end(), nullptr,
                                 /*allow_exceptions=*/false);
   if (!json.is_object()) {
-    return absl::InvalidArgumentError(
-        R"(expected a JSON object such as {"p99_ms": {"max": 5}})");
+    return absl::InvalidArgumentError(absl::StrCat(
+        R"(expected a JSON object such as {"p99_ms": {"max": 5}})",
+        json.is_discarded() ? "; " : "", admin::DescribeJsonError(text)));
   }
   std::vector<Bound> bounds;
   for (const auto& [name, value] : json.items()) {

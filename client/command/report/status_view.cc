@@ -294,6 +294,7 @@ std::string ServersText(const ClusterView& view, bool use_color) {
                {"VERSION"},
                {"PID", Align::kRight},
                {"UPTIME", Align::kRight},
+               {"CONSOLE"},
                {"METRICS"},
                {"NOTE"}});
   for (const ServerView& server : view.servers) {
@@ -303,7 +304,7 @@ std::string ServersText(const ClusterView& view, bool use_color) {
                up ? absl::FormatDuration(absl::Trunc(
                         absl::Seconds(server.uptime_seconds), absl::Seconds(1)))
                   : "-",
-               server.metrics_url,
+               server.console_url, server.metrics_url,
                up ? absl::StrJoin(server.problems, "; ") : server.reason},
               up && server.problems.empty() ? Color::kNone : Color::kRed);
   }

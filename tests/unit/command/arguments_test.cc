@@ -61,7 +61,7 @@ TEST(Arguments, Refused) {
               "unknown command: server di; did you mean die?");
   ExpectUsage({"leader"}, "leader needs a subcommand: move");
   ExpectUsage({"get"}, "KEY is required");
-  ExpectUsage({"get", "a", "b"}, "unexpected argument: b");
+  ExpectUsage({"put", "k", "a", "b"}, "unexpected argument: b");
   ExpectUsage({"put", "k"}, "VALUE is required");
   ExpectUsage({"--nope", "get", "k"}, "unknown option --nope");
   ExpectUsage({"get", "k", "--nope"}, "unknown option --nope");

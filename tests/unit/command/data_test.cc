@@ -37,6 +37,57 @@ TEST(Data, MissingKeyIsOne) {
   EXPECT_EQ(Batch("del --json k\n").exit, kNo);
 }
 
+TEST(Data, SeveralKeys) {
+  const Ran ran = Batch(
+      "put a 1\nput [b,c] 'x y'\nput '-d' \\n\n"
+      "get a none [b,c] '-d'\nget [b,c]\ndel a [b,c] none\nscan\n");
+  EXPECT_EQ(ran.exit, kNo);
+  EXPECT_EQ(ran.out, "a\t1\n[b,c]\tx y\n-d\t\\n\nx y\n-d\t\\n\n");
+  EXPECT_THAT(ran.err, HasSubstr("no such key: none"));
+  EXPECT_THAT(ran.err, HasSubstr("[b,c]: deleted"));
+  EXPECT_EQ(Batch("get a b --json\n").out,
+            "{\"key\":\"a\",\"found\":false}\n"
+            "{\"key\":\"b\",\"found\":false}\n");
+  for (const std::string line : {"get -o raw a b", "del a b --if-version 7"}) {
+    EXPECT_THAT(Batch(line).err, HasSubstr("only to one key"));
+  }
+}
+
+TEST(Data, SeveralKeysStopAtTheFirstError) {
+  const Ran ran = Batch("put a 1\nput b 2\ndel a error-4 b\nscan\n");
+  EXPECT_EQ(ran.exit, kUnknown);
+  EXPECT_EQ(ran.out, "b\t2\n");
+  EXPECT_THAT(ran.err, HasSubstr("error-4: the library says why"));
+}
+
+TEST(Data, PrefixBeforeOrAfterTheKey) {
+  const std::string keys = "put u/1 a\nput u/2 b\nput v c\n";
+  for (const std::string line : {"get --prefix u/", "get u/ --prefix"}) {
+    EXPECT_EQ(Batch(keys + line).out, "u/1\ta\nu/2\tb\n");
+  }
+  EXPECT_EQ(Batch(keys + "get --prefix -k u/ --limit 1").out, "u/1\n");
+  EXPECT_EQ(Batch(keys + "del u/ --prefix --yes\nscan").out, "v\tc\n");
+  EXPECT_THAT(Batch("del '' --prefix --yes").err, HasSubstr("use --all"));
+  EXPECT_THAT(Batch("del u/ v --prefix --yes").err, HasSubstr("excludes"));
+}
+
+TEST(Data, WordsOfOtherClients) {
+  const Ran ran = Batch(
+      "SET Key Value\nSETNX Key other\nsetnx Kite 2\nMGET Key Kite\n"
+      "DELETE Kite\nKEYS K*\nEXIT\nget Key\n");
+  EXPECT_EQ(ran.out, "Key\tValue\nKite\t2\nKey\n");
+  for (const std::string line :
+       {"SET k v EX 90", "set k v px 90000", "SETEX k 90 v"}) {
+    EXPECT_EQ(Batch(line + "\nget k").out, "v\n");
+  }
+  EXPECT_THAT(Batch("SET k v EX 0").err, HasSubstr("--ttl"));
+  EXPECT_THAT(Batch("put k v\nEXPIRE k 90").err, HasSubstr("expires in 1m30s"));
+  EXPECT_THAT(Batch("KEYS a*b*").err, HasSubstr("use `scan --keys-only"));
+  EXPECT_THAT(Batch("FLUSHALL").err, HasSubstr("use `del --all`"));
+  EXPECT_THAT(Batch("HELP MEMBER LIST").out, HasSubstr("their roles"));
+  EXPECT_EQ(Batch("version").out, RunCommand({"--version"}).out);
+}
+
 TEST(Data, ValuesArriveByteForByte) {
   for (const std::string word :
        {"[1,2]", "{}", "''", "%%", "\"a b\"", "'-5'", "'--'", "'-'", "-",

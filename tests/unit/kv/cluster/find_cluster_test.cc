@@ -88,6 +88,13 @@ TEST_F(FindClusterTest, AddressesInsteadOfAFile) {
       << "though no file could have such a name";
 }
 
+TEST_F(FindClusterTest, AHostWithoutAPortHasTheDefault) {
+  EXPECT_EQ(Addresses(LoadCluster("localhost")), "localhost:50051 ");
+  EXPECT_EQ(Addresses(LoadCluster("[::1]")), "[::1]:50051 ");
+  EXPECT_EQ(Addresses(LoadCluster("db1,db2:7,http://10.0.0.3/")),
+            "db1:50051 db2:7 10.0.0.3:50051 ");
+}
+
 TEST_F(FindClusterTest, AFileWinsOverAddressesOfTheSameText) {
   const std::string file = Write("db1:50051", "db2:50051\n");
   const std::filesystem::path before = std::filesystem::current_path();
@@ -106,8 +113,8 @@ TEST_F(FindClusterTest, ErrorsNameBothReadings) {
       wrong.status().message(),
       "db1:50051,db2:5005x: No such file or directory; it is not a valid list "
       "of server addresses either: port \"5005x\" is not in 1..65535");
-  for (const char* bad : {"nobody.conf", "db1", "db1:1,", ",", "db1:1 db2:1",
-                          "http://db1:1/x", "db1:0", "::1:5"}) {
+  for (const char* bad : {"nobody.conf", "no/file", "50051", "db1:1,", ",",
+                          "db1:1 db2:1", "http://db1:1/x", "db1:0", "::1:5"}) {
     EXPECT_THAT(Addresses(LoadCluster(bad)),
                 HasSubstr("; it is not a valid list"))
         << bad;

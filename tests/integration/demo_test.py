@@ -1,0 +1,238 @@
+#!/usr/bin/python3
+"""Runs `kv739 demo` through a pipe and on a terminal, in a private network.
+
+    tests/integration/demo_test.py BUILD_DIR [TEST...]
+
+The demo's cluster also serves the tests of the classic kv739_start and of `-c HOST`.
+"""
+
+import ctypes
+import json
+import os
+import pty
+import re
+import select
+import shutil
+import signal
+import socket
+import subprocess
+import sys
+import tempfile
+import termios
+import time
+import unittest
+import urllib.request
+from collections.abc import Callable
+from pathlib import Path
+
+import recipes
+
+BUILD = Path(sys.argv[1]).resolve()
+COMMAND = str(BUILD / "client/command/kv739")
+TIMEOUT_S = 90
+
+
+def processes_in(directory: Path) -> list[str]:
+    """The command lines that name the directory."""
+    lines = []
+    for path in Path("/proc").glob("[0-9]*/cmdline"):
+        try:
+            lines.append(path.read_text(errors="replace"))
+        except OSError:
+            continue
+    return [line for line in lines if str(directory) in line]
+
+
+def run(*words: str) -> subprocess.CompletedProcess[str]:
+    return subprocess.run([COMMAND, *words], capture_output=True, text=True, timeout=TIMEOUT_S,
+                          stdin=subprocess.DEVNULL, check=False)
+
+
+class Demo:
+    """A running demo. Its standard output and error are one stream."""
+
+    def __init__(self, environment: dict[str, str], terminal: bool) -> None:
+        self.unread = ""
+        if terminal:
+            self.output, self.terminal = pty.openpty()
+            self.input = self.output
+            termios.tcsetwinsize(self.terminal, (50, 200))
+            self.modes = termios.tcgetattr(self.terminal)
+            theirs = (self.terminal, self.terminal)
+            launcher = ["setsid", "--ctty"]
+        else:
+            (their_input, self.input), (self.output, their_output) = os.pipe(), os.pipe()
+            theirs = (their_input, their_output)
+            launcher = []
+        self.process = subprocess.Popen([*launcher, COMMAND, "demo"], env=environment,
+                                        stdin=theirs[0], stdout=theirs[1], stderr=theirs[1])
+        if not terminal:
+            for end in theirs:
+                os.close(end)
+
+    def expect(self, pattern: str) -> re.Match[str]:
+        deadline = time.monotonic() + TIMEOUT_S
+        while not (match := re.search(pattern, self.unread)):
+            ready, _, _ = select.select([self.output], [], [], max(0, deadline - time.monotonic()))
+            data = os.read(self.output, 65536) if ready else b""
+            if not data:
+                raise AssertionError(f"expected {pattern!r} in:\n{self.unread}")
+            self.unread += data.decode(errors="replace")
+        self.unread = self.unread[match.end():]
+        return match
+
+    def type(self, text: str, pattern: str = "") -> re.Match[str]:
+        os.write(self.input, text.encode())
+        return self.expect(pattern)
+
+    def await_start(self) -> None:
+        self.console = self.expect(r"\AConsole: (\S+)\s")[1]
+        self.config = Path(self.expect(r"kv739 -c (\S+) status")[1])
+        self.expect("delete their data")
+
+
+class DemoTest(unittest.TestCase):
+    def setUp(self) -> None:
+        self.scratch = Path(tempfile.mkdtemp(prefix="kv739-", dir="/tmp"))
+        self.addCleanup(shutil.rmtree, self.scratch)
+        self.temporary = self.scratch / "tmp"
+        self.temporary.mkdir()
+
+    def launch(self, terminal: bool = False, **variables: str) -> Demo:
+        demo = Demo({**os.environ, "TMPDIR": str(self.temporary), "TERM": "xterm",
+                     "XDG_STATE_HOME": str(self.scratch), **variables}, terminal)
+        self.addCleanup(demo.process.wait)
+        self.addCleanup(demo.process.terminate)
+        return demo
+
+    def start(self, terminal: bool = False, **variables: str) -> Demo:
+        demo = self.launch(terminal, **variables)
+        demo.await_start()
+        return demo
+
+    def wait_for(self, condition: Callable[[], object]) -> None:
+        deadline = time.monotonic() + TIMEOUT_S
+        while not condition():
+            self.assertLess(time.monotonic(), deadline)
+            time.sleep(0.05)
+
+    def leftovers(self) -> list[object]:
+        return [*processes_in(self.temporary), *self.temporary.iterdir()]
+
+    def test_a_piped_session(self) -> None:
+        other = socket.create_server(("127.0.0.1", 7000))
+        self.addCleanup(other.close)
+        demo = self.start(KV739_CONFIG="127.0.0.1:7000", KV739_CA="/missing/ca.crt")
+        self.assertEqual(demo.console, "http://127.0.0.1:8080/")
+        with urllib.request.urlopen(demo.console + "v1/status", timeout=TIMEOUT_S) as response:
+            self.assertEqual(len(json.load(response)["servers"]), 5)
+        self.assertEqual(len(processes_in(self.temporary)), 6)
+        demo.type("GET users/ann\n", "Madison")
+        demo.type("watch stats/visits --count 2\n", r"put\sstats/visits\s\d+\sput")
+        self.assertEqual(run("-c", "127.0.0.1", "get", "greeting").stdout, "hello\n")
+        mistyped = run("-c", "clustr", "get", "greeting")
+        self.assertEqual(mistyped.returncode, 2)
+        self.assertRegex(mistyped.stderr, "No such file.*does not resolve")
+
+        number = demo.type("kill leader\n", r"server (\d) is down")[1]
+        demo.type("put a 1\nstatus\n", "stored(?s:.*)DEGRADED")
+        demo.type(f"start {number}\n", f"127.0.0.1:5005{number} started")
+        demo.type("kill 6\n", "no such server: 6")
+        demo.type("kill 1 2 3 4 5\nstart\nget a greeting\n", "a\t1\ngreeting\thello")
+        os.close(demo.input)
+        self.assertEqual(demo.process.wait(TIMEOUT_S), 2)  # of `kill 6`
+        self.assertEqual(self.leftovers(), [])
+        self.assertEqual(select.select([other], [], [], 0)[0], [])
+
+    def test_a_terminal(self) -> None:
+        demo = self.start(terminal=True)
+        demo.expect("kv739> ")
+        demo.type("get us\ta\t\n", "Madison(?s:.*)kv739> ")
+        demo.type("get orders/\t", "orders/open/  orders/shipped/")
+        demo.type("\x03", r"\^C(?s:.*)kv739> ")
+        demo.type("put 'my key' spaced\n", "stored(?s:.*)kv739> ")
+        demo.type("get my\t\n", r"\nspaced(?s:.*)kv739> ")
+        demo.type("watch stats/visits\n", r"put\s+stats/visits")
+        demo.type("\x03", "kv739> ")
+        demo.type("\x03")
+        self.assertEqual(demo.process.wait(TIMEOUT_S), 0)
+        self.assertEqual(self.leftovers(), [])
+
+    def test_signals_end_demos_that_run_side_by_side(self) -> None:
+        busy = socket.create_server(("127.0.0.1", 8082))
+        self.addCleanup(busy.close)
+        watching, prompting = self.launch(), self.launch(terminal=True)
+        for demo in (watching, prompting):
+            demo.await_start()
+        self.assertEqual({watching.console, prompting.console},
+                         {"http://127.0.0.1:8090/", "http://127.0.0.1:8100/"})
+        watching.type("watch stats/visits\n", "put")
+        prompting.expect("kv739> ")
+        for demo in (watching, prompting):
+            demo.process.terminate()
+            self.assertEqual(demo.process.wait(TIMEOUT_S), 128 + signal.SIGTERM)
+        self.assertEqual(termios.tcgetattr(prompting.terminal), prompting.modes)
+        self.assertEqual(self.leftovers(), [])
+
+    def test_signals_during_the_start(self) -> None:
+        for number in (signal.SIGINT, signal.SIGHUP, signal.SIGKILL):
+            demo = self.launch()
+            self.wait_for(lambda: len(processes_in(self.temporary)) == 6)
+            demo.process.send_signal(number)
+            self.assertIn(demo.process.wait(TIMEOUT_S), (128 + number, -signal.SIGKILL))
+            self.wait_for(lambda: not self.leftovers())
+
+    def test_without_a_working_server(self) -> None:
+        alone = shutil.copy(COMMAND, self.scratch)
+        environment = {"TMPDIR": str(self.temporary), "LD_LIBRARY_PATH": str(BUILD / "client")}
+
+        def expect_failure(code: int, message: str) -> None:
+            ended = subprocess.run([alone, "demo"], env=environment, capture_output=True, text=True,
+                                   stdin=subprocess.DEVNULL, timeout=TIMEOUT_S, check=False)
+            self.assertEqual(ended.returncode, code)
+            self.assertIn(message, ended.stderr)
+            self.assertEqual(self.leftovers(), [])
+
+        expect_failure(127, "install the package kv739-server")
+        server = self.scratch / "kv739d"
+        server.write_text("#!/bin/sh\necho it is broken\n")
+        server.chmod(0o755)
+        expect_failure(3, "it is broken")
+
+    def test_the_classic_start_replaces_a_stopped_server(self) -> None:
+        demo = self.start()
+        library = ctypes.CDLL(str(BUILD / "client/lib739kv.so"))
+        library.kv739_last_error.restype = ctypes.c_char_p
+        self.assertEqual(library.kv739_init(bytes(demo.config)), 0)
+        self.addCleanup(library.kv739_shutdown)
+
+        def renamed() -> list[str]:
+            identities = demo.config.parent.glob("data/*.old.*/identity")
+            return sorted(path.parent.name for path in identities)
+
+        # The first server is started through another server, the second one through the socket.
+        for clean, run_directory in ((1, self.scratch), (0, demo.config.parent)):
+            os.environ["KV739_RUN_DIR"] = str(run_directory)
+            self.assertEqual(library.kv739_die(b"127.0.0.1:50051", clean), 0)
+            self.assertEqual(library.kv739_start(b"127.0.0.1:50051", 1), 0,
+                             library.kv739_last_error())
+        both = ["127.0.0.1-50051.old.1", "127.0.0.1-50051.old.2"]
+        self.assertEqual(renamed(), both)
+        self.wait_for(lambda: "can lose 2" in run("-c", str(demo.config), "status").stdout)
+        self.assertEqual(run("-c", str(demo.config), "check").returncode, 0)
+
+        demo.type("kill 2\nserver start --new 127.0.0.1:50052\n", "not empty")
+        demo.type("kill 3 4\n", "server 4 is down")
+        self.assertEqual(library.kv739_start(b"127.0.0.1:50052", 1), -1)
+        self.assertIn(b"group 0 has no majority", library.kv739_last_error())
+        self.assertEqual(renamed(), both)
+        demo.type("start 2\nget greeting\n", "hello")
+
+
+if __name__ == "__main__":
+    try:
+        recipes.enter_private_network()
+    except OSError as error:
+        print(f"skipped: no private network: {error}")
+        sys.exit(recipes.SKIPPED)
+    unittest.main(argv=[sys.argv[0], "-v", *sys.argv[2:]])
