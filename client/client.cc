@@ -401,6 +401,7 @@ void Client::Tick() {
   {
     const std::lock_guard lock(mutex_);
     ticked_ = Now();
+    if (auto found = dns_.Poll(ticked_)) engine_.SetFileMap(*std::move(found));
     engine_.Tick(Now());
     FireTimers(ticked_);
     effects = TakeEffects();
@@ -562,6 +563,10 @@ void Client::OnAnswers(NodeIndex node, std::vector<kv::Result> answers,
 }
 
 void Client::OnBroken(NodeIndex node, const std::string& why) {
+  if (options_.dns) {
+    const std::lock_guard lock(mutex_);
+    dns_.Request();
+  }
   TellEngine([&](Engine& engine) { engine.OnBroken(node, why, Now()); });
 }
 
@@ -593,6 +598,7 @@ void Client::OnMap(std::unique_ptr<kv::ClusterMap> map,
   {
     const std::lock_guard lock(mutex_);
     const uint64_t before = engine_.router().map().generation;
+    if (map == nullptr) dns_.Request();
     engine_.OnMap(std::move(map), Now(), name);
     if (engine_.router().HasLeft(before)) left = before;
     effects = TakeEffects();

@@ -35,6 +35,7 @@
 #include <vector>
 
 #include "absl/base/thread_annotations.h"
+#include "client/dns_refresh.h"
 #include "client/engine.h"
 #include "client/fork.h"
 #include "client/grpc_queue.h"
@@ -85,6 +86,8 @@ class Client : private Link::Owner {
     // How long a call waits for the first server; -1: until its deadline.
     int connect_timeout_ms = -1;
     ServerLink::Security security;
+    // The source of the servers, if that is DNS.
+    std::optional<kv::DnsName> dns;
     // For a client inside a server: makes the link to that server, and returns
     // null for other addresses. It must not call the client.
     std::function<std::unique_ptr<Link>(NodeIndex, const std::string& address,
@@ -243,6 +246,7 @@ class Client : private Link::Owner {
   // std::mutex: Debian's abseil is not built for the thread sanitizer.
   std::mutex mutex_;
   Engine engine_ ABSL_GUARDED_BY(mutex_);
+  DnsRefresh dns_ ABSL_GUARDED_BY(mutex_){options_.dns};
   std::vector<std::unique_ptr<Link>> links_ ABSL_GUARDED_BY(mutex_);
   // Operations that ended on a thread that is not the library's.
   std::vector<std::shared_ptr<Operation>> late_ ABSL_GUARDED_BY(mutex_);

@@ -146,6 +146,8 @@ class Engine {
   void LearnMap(kv::ClusterMap map, absl::string_view from = "") {
     TakeMap(std::move(map), router_.Find(from));
   }
+  // As Router::SetFileMap().
+  void SetFileMap(kv::ClusterMap map) { router_.SetFileMap(std::move(map)); }
   // Lets time pass. To be called at least every few milliseconds while
   // HasTimers().
   void Tick(Instant now);

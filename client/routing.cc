@@ -30,6 +30,19 @@ Router::Router(kv::ClusterMap file_map, uint64_t seed)
   TakeMap();
 }
 
+void Router::SetFileMap(kv::ClusterMap file_map) {
+  if (file_map.cluster_id == file_map_.cluster_id) return;
+  file_map_ = std::move(file_map);
+  if (!learned_) map_ = file_map_;
+  said_.clear();
+  renamed_.clear();
+  index_.clear();
+  for (NodeIndex node = 0; node < addresses_.size(); ++node) {
+    index_.emplace(AddressOf(node), node);
+  }
+  TakeMap();
+}
+
 bool Router::NamesMostOfTheFile(const kv::ClusterMap& map) const {
   const auto named = std::count_if(
       file_map_.nodes.begin(), file_map_.nodes.end(),

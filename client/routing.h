@@ -53,6 +53,9 @@ class Router {
   // than half of its servers, and the one that it replaces is never taken
   // again.
   bool Update(kv::ClusterMap map, std::optional<NodeIndex> from = {});
+  // DNS now lists these servers, which replace those of the file. If they are
+  // different, the effects of Named() end: the servers may have moved.
+  void SetFileMap(kv::ClusterMap file_map);
   // Whether a later generation has replaced this one here.
   bool HasLeft(uint64_t generation) const;
   // `node` was asked for the map and gave none.
@@ -133,7 +136,7 @@ class Router {
   bool ClustersDiffer() const;
   void NextMember(GroupState* group, NodeIndex failed);
 
-  const kv::ClusterMap file_map_;
+  kv::ClusterMap file_map_;
   kv::ClusterMap map_;
   bool learned_ = false;  // map_ or its like came from a server
   // What servers said when they were last asked, since map_ was taken.

@@ -14,7 +14,7 @@ declare -Ar PACKAGES=(
   [test]='curl nodejs dpkg-dev python3-grpcio python3-protobuf python3-venv etcd-client redis-tools
     openjdk-17-jdk-headless protobuf-compiler-grpc-java-plugin libgrpc-java libprotobuf-java
     libnetty-java libperfmark-java libguava-java libgeronimo-annotation-1.3-spec-java
-    liblua5.3-0 libopentracing-c-wrapper0'
+    iproute2 python3-yaml liblua5.3-0 libopentracing-c-wrapper0'
   # The console's test clicks in it; without it that test is skipped.
   [browser]='chromium chromium-driver'
   [bench]='python3'

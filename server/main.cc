@@ -201,6 +201,9 @@ int RunNode(const CommandLine& line, const Configuration& found,
   config.membership.new_cluster = line.new_cluster;
   config.membership.metrics_port = line.metrics_port;
   config.membership.http_port = line.http_port;
+  if (found.discover) {
+    config.membership.discovery = Discovery{*found.discover, line.expect};
+  }
   config.membership.cancel = stop.asked();
   config.also_listen = found.also_listen.text;
   config.settings = settings;

@@ -33,6 +33,7 @@
 #include "server/host/host_options.h"
 #include "server/http/server.h"
 #include "server/join/data_directory.h"
+#include "server/join/dns_wait.h"
 #include "server/join/joining.h"
 #include "server/join/node_questions.h"
 #include "server/join/storage.h"
@@ -151,6 +152,11 @@ class NodeImpl : public Node {
   ServerQuestions Questions(const kv::Address& self);
   // Opens the probes' ports and sets http_addresses_.
   absl::Status OpenProbes(const kv::ServerLine& self);
+  // The same without DNS, which may not respond.
+  void OpenProbesEarly(const kv::ServerLine& self);
+  // If the listen address depends on this server's name, waits until the name
+  // resolves.
+  absl::Status WaitForName(MembershipConfig config, const kv::ServerLine& self);
   uint16_t HttpPort(uint16_t in_cluster) const {
     return settings_.http_port != 0 ? static_cast<uint16_t>(settings_.http_port)
                                     : in_cluster;
@@ -254,6 +260,26 @@ absl::Status NodeImpl::OpenProbes(const kv::ServerLine& self) {
   return absl::OkStatus();
 }
 
+void NodeImpl::OpenProbesEarly(const kv::ServerLine& self) {
+  // The addresses for HTTP are not known yet, and the probes serve no keys.
+  const MetricsOptions metrics = MetricsAt("", self.metrics_port);
+  const std::string http =
+      settings_.http_host == "auto" ? metrics.host : settings_.http_host;
+  probes_->Open(
+      {{{metrics.host}, metrics.port}, {{http}, HttpPort(self.http_port)}},
+      *access_);
+}
+
+absl::Status NodeImpl::WaitForName(MembershipConfig config,
+                                   const kv::ServerLine& self) {
+  if (settings_.bind != kBindByName) return absl::OkStatus();
+  config.on_wait = [&](absl::string_view why) {
+    probes_->SetReason(why);
+    OpenProbesEarly(self);
+  };
+  return WaitForOwnName(config);
+}
+
 absl::Status NodeImpl::SetUpAccess() {
   auto access =
       MakeAccess(settings_.tls_mode,
@@ -277,13 +303,15 @@ absl::Status NodeImpl::FindSelf(MembershipConfig config) {
     expected = line;
     if (has_begun) continue;
     // Told at once, not after a wait for the other servers.
-    absl::Status free = MetricsServer::CheckPort(
-        MetricsAt(config.listen.ToString(), line.metrics_port));
+    absl::Status free =
+        MetricsServer::CheckPort(MetricsAt("", line.metrics_port));
     if (!free.ok()) return free;
   }
+  if (absl::Status s = WaitForName(config, expected); !s.ok()) return s;
   bool waited = false;
   config.on_wait = [&](absl::string_view why) {
     probes_->SetReason(why);
+    if (config.discovery) return OpenProbesEarly(expected);
     // An address that is of no use ends the start further on.
     if (!std::exchange(waited, true)) OpenProbes(expected).IgnoreError();
   };

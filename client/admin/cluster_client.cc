@@ -88,6 +88,18 @@ void DropAlias(const std::set<std::string>& mapped, const std::string& address,
   if (alias != answers->servers.end()) answers->servers.erase(alias);
 }
 
+// An address from DNS that neither responds nor is in the map is no server.
+void DropStaleRecords(const v1::GetMapResponse& map,
+                      std::vector<ServerAnswer>* servers) {
+  std::erase_if(*servers, [&](const ServerAnswer& server) {
+    return !server.status.ok() &&
+           std::none_of(map.nodes().begin(), map.nodes().end(),
+                        [&](const v1::Node& node) {
+                          return node.address() == server.address;
+                        });
+  });
+}
+
 }  // namespace
 
 absl::Status Shorten(const grpc::Status& status, absl::Duration timeout) {
@@ -349,10 +361,18 @@ void ClusterClient::NameAsMapped(const v1::GetMapResponse& map,
   *servers = std::move(named);
 }
 
+std::vector<kv::ServerLine> ClusterClient::FirstServers() {
+  if (!dns_) return file_.servers;
+  std::optional<kv::ClusterFile> listed = kv::LookUpServers(*dns_);
+  const std::lock_guard lock(mutex_);
+  reached_as_.clear();  // the servers may have new addresses
+  return listed ? std::move(listed->servers) : file_.servers;
+}
+
 ClusterAnswers ClusterClient::Ask(absl::Duration each,
                                   const v1::GetStatusRequest& question) {
   ClusterAnswers answers;
-  for (const kv::ServerLine& line : file_.servers) {
+  for (const kv::ServerLine& line : FirstServers()) {
     answers.servers.push_back({line.address.ToString(), absl::OkStatus(), {}});
   }
   AskServers(each, question, &answers.servers, &answers.map);
@@ -369,6 +389,7 @@ ClusterAnswers ClusterClient::Ask(absl::Duration each,
   }
   if (!answers.map.has_value()) return answers;
   NameAsMapped(*answers.map, &answers.servers);
+  if (dns_) DropStaleRecords(*answers.map, &answers.servers);
 
   std::set<std::string> asked;
   for (const ServerAnswer& answer : answers.servers) {

@@ -24,6 +24,7 @@
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
 #include "kv/cluster/cluster_file.h"
+#include "kv/cluster/dns_name.h"
 #include "kv739/v1/admin.pb.h"
 #include "kv739/v1/cluster.pb.h"
 #include "kv739/v1/kv.pb.h"
@@ -145,6 +146,10 @@ class ClusterClient {
   ClusterAnswers Ask(absl::Duration each,
                      const v1::GetStatusRequest& question = {});
 
+  // Makes each Ask() look up the servers instead of using those of the file.
+  // Call it before any other function.
+  void UseDns(std::optional<kv::DnsName> name) { dns_ = std::move(name); }
+
   // Ends the calls in flight, and later ones at once.
   void Cancel();
 
@@ -176,7 +181,11 @@ class ClusterClient {
                   std::vector<ServerAnswer>* servers,
                   std::optional<v1::GetMapResponse>* map);
 
+  // The servers that Ask() begins with.
+  std::vector<kv::ServerLine> FirstServers();
+
   const kv::ClusterFile file_;
+  std::optional<kv::DnsName> dns_;
   const std::shared_ptr<GrpcSecurity> security_;
   const std::optional<grpc::ChannelArguments> polled_;
   std::mutex mutex_;

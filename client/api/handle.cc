@@ -44,6 +44,7 @@ int OpenClient(const char* config, const Client::Options& options,
   }
   Client::Options own = options;
   own.security = {*std::move(tls), security->prefers(), security->token};
+  own.dns = kv::DnsName::OfUrl(*name);
   *client = Client::Make(kv::InitialClusterMap(*cluster), own);
   return KV739_OK;
 }

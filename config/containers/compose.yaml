@@ -2,7 +2,13 @@
 # (localhost:3000, dashboard kv739). Run from the repository root:
 #   docker compose -f config/containers/compose.yaml up -d --build --wait
 #   docker compose -f config/containers/compose.yaml exec kv1 kv739 status
+#   docker compose -f config/containers/compose.yaml exec kv1 kv739 check
+#   curl -X PUT -d hello localhost:8080/v1/kv/greeting
+# There is no authentication, so ports are published only on the host's loopback.
 name: kv739
+
+x-cluster: &cluster ./cluster.conf:/etc/kv739/cluster.conf:ro
+x-settings: &settings ./kv739d.yaml:/etc/kv739/kv739d.yaml:ro
 
 x-server: &server
   image: kv739
@@ -19,27 +25,27 @@ services:
     <<: *server
     hostname: kv1
     ports: ["127.0.0.1:8080:8080"]  # HTTP and the console
-    volumes: ["kv1:/var/lib/kv739", "./cluster.conf:/etc/kv739/cluster.conf:ro"]
+    volumes: ["kv1:/var/lib/kv739", *cluster, *settings]
   kv2:
     <<: *server
     hostname: kv2
-    volumes: ["kv2:/var/lib/kv739", "./cluster.conf:/etc/kv739/cluster.conf:ro"]
+    volumes: ["kv2:/var/lib/kv739", *cluster, *settings]
   kv3:
     <<: *server
     hostname: kv3
-    volumes: ["kv3:/var/lib/kv739", "./cluster.conf:/etc/kv739/cluster.conf:ro"]
+    volumes: ["kv3:/var/lib/kv739", *cluster, *settings]
   kv4:
     <<: *server
     hostname: kv4
-    volumes: ["kv4:/var/lib/kv739", "./cluster.conf:/etc/kv739/cluster.conf:ro"]
+    volumes: ["kv4:/var/lib/kv739", *cluster, *settings]
   kv5:
     <<: *server
     hostname: kv5
-    volumes: ["kv5:/var/lib/kv739", "./cluster.conf:/etc/kv739/cluster.conf:ro"]
+    volumes: ["kv5:/var/lib/kv739", *cluster, *settings]
   kv6:
     <<: *server
     hostname: kv6
-    volumes: ["kv6:/var/lib/kv739", "./cluster.conf:/etc/kv739/cluster.conf:ro"]
+    volumes: ["kv6:/var/lib/kv739", *cluster, *settings]
 
   prometheus:
     image: prom/prometheus

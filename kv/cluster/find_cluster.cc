@@ -17,6 +17,7 @@
 #include "absl/strings/str_split.h"
 #include "absl/strings/strip.h"
 #include "kv/cluster/bare_host.h"
+#include "kv/cluster/dns_name.h"
 
 namespace kv739::kv {
 namespace {
@@ -47,6 +48,20 @@ absl::StatusOr<ClusterFile> ParseAddresses(absl::string_view list) {
     cluster.servers.emplace_back().address = *std::move(address);
   }
   return cluster;
+}
+
+absl::StatusOr<ClusterFile> LoadFromDns(const std::string& url) {
+  const absl::StatusOr<DnsName> dns = DnsName::Parse(url);
+  if (!dns.ok()) {
+    return absl::InvalidArgumentError(absl::StrCat(
+        url.substr(0, kMaxClusterFileLineBytes), ": ", dns.status().message(),
+        "; expected dns://NAME[:PORT] or dns+srv://NAME"));
+  }
+  if (auto file = LookUpServers(*dns)) return *std::move(file);
+  // The records may appear later. Until then, calls fail as for any host name
+  // that does not resolve.
+  return FileOfServers(
+      {{std::string(absl::StripSuffix(dns->name, ".")), dns->port}});
 }
 
 }  // namespace
@@ -85,6 +100,7 @@ absl::StatusOr<std::string> FindCluster(const std::string& given,
 }
 
 absl::StatusOr<ClusterFile> LoadCluster(const std::string& name) {
+  if (DnsName::IsUrl(name)) return LoadFromDns(name);
   const int why = WhyNoFile(name);
   if (why == 0) return ReadClusterFile(name, kMinClientServers);
   if (name.size() > kMaxClusterFileBytes) {

@@ -32,6 +32,7 @@ absl::StatusOr<std::string> FindCluster(const std::string& given,
 // The servers of the cluster file `name`. Where no file has that name, it is a
 // list of addresses, `host[:port][,host[:port]...]`. Errors are those of
 // ReadClusterFile(); NOT_FOUND says why the name is neither.
+// A dns:// or dns+srv:// URL is looked up (dns_name.h), which may block.
 absl::StatusOr<ClusterFile> LoadCluster(const std::string& name);
 
 }  // namespace kv739::kv

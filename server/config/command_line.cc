@@ -12,7 +12,9 @@
 #include "kv/base/edit_distance.h"
 #include "kv/base/help_layout.h"
 #include "kv/cluster/cluster_file.h"
+#include "kv/cluster/dns_name.h"
 #include "kv739/version.h"
+#include "server/config/discovery_flags.h"
 
 namespace kv739::server {
 namespace {
@@ -63,6 +65,21 @@ void AddPeerOptions(CLI::App* app, Flags* flags) {
   app->add_option("--port", flags->port)->group("");
 }
 
+void AddDiscoveryOptions(CLI::App* app, Flags* flags) {
+  app->add_option("--discover", flags->line.discover,
+                  "Find the other servers in DNS, and join their cluster. NAME "
+                  "has A or AAAA records or, if it begins with an underscore, "
+                  "SRV records. Default port: that of --listen.")
+      ->option_text("NAME[:PORT]");
+  app->add_option("--expect", flags->line.expect,
+                  "With --discover, create the cluster if none exists, as one "
+                  "of N founding servers. Pass it to exactly N servers, or to "
+                  "all pods of a StatefulSet, where pods 0 to N-1 are the "
+                  "founders.")
+      ->check(CLI::Range(kv::kMinClusterServers, kv::kMaxDnsServers))
+      ->option_text("N");
+}
+
 std::unique_ptr<CLI::App> MakeApp(Flags* flags) {
   auto app = std::make_unique<CLI::App>(
       "Run one server of a kv739 cluster or, with -c, all of the cluster's "
@@ -95,6 +112,7 @@ std::unique_ptr<CLI::App> MakeApp(Flags* flags) {
          "Read settings from this file. --print-settings lists them all.")
       ->option_text("FILE.yaml");
   AddPeerOptions(app.get(), flags);
+  AddDiscoveryOptions(app.get(), flags);
   app->add_flag("--join", flags->line.join,
                 "Join a running cluster as a new server, with an empty data "
                 "directory. The cluster file must list some running servers, "
@@ -225,13 +243,16 @@ absl::StatusOr<CommandLine> Interpret(const CLI::App& app, const Flags& flags) {
         "--virtual-nodes: not supported, because keys are always spread over "
         "4096 slots; remove the flag");
   }
+  if (absl::Status s = CheckDiscoveryFlags(line); !s.ok()) return s;
+  // A server with --discover joins without the flag, and without its deadline.
+  if (!line.discover.empty()) line.join = false;
   if (flags.print_settings) {
     line.action = CommandLine::Action::kPrintSettings;
     if (line.cluster.empty()) line.cluster = flags.supervised;
     return line;
   }
   if ((line.metrics_port != 0 || line.http_port != 0) && !line.join &&
-      line.ByClusterFile()) {
+      line.discover.empty() && line.ByClusterFile()) {
     return Bad(
         "with a cluster file, --metrics-port and --http-port require --join; "
         "otherwise set metrics=PORT and http=PORT in that file");
@@ -283,7 +304,7 @@ absl::StatusOr<CommandLine> Interpret(const CLI::App& app, const Flags& flags) {
         "not in the cluster yet");
   }
   line.action = CommandLine::Action::kRunNode;
-  if (!line.ByClusterFile()) return line;
+  if (!line.ByClusterFile() || !line.discover.empty()) return line;
   for (const auto& [name, value] :
        {std::pair<const char*, const std::string&>{"--cluster", line.cluster},
         {"--listen", line.listen},
@@ -331,6 +352,9 @@ std::string UsageText() {
          "              [--settings FILE.yaml]\n"
          "       kv739d --id ID --peers [ID@]HOST:PORT,... [--addr "
          "[HOST]:PORT]\n"
+         "              [--data DIR]\n"
+         "       kv739d --discover NAME[:PORT] [--expect N] --listen "
+         "HOST:PORT\n"
          "              [--data DIR]\n"
          "       kv739d --config FILE.yaml\n"
          "       kv739d -c FILE [--data-root DIR] [--settings FILE.yaml]\n"

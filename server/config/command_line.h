@@ -29,6 +29,8 @@ struct CommandLine {
   bool join = false;
   bool new_cluster = false;
   bool await_restore = false;
+  std::string discover;  // a DNS name
+  uint32_t expect = 0;
   // Of a server that joins and is not in the file; 0: as for a further server
   // of its host.
   uint16_t metrics_port = 0;

@@ -11,6 +11,7 @@
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_replace.h"
 #include "absl/time/time.h"
+#include "server/config/discovery_flags.h"
 #include "server/config/server_file.h"
 #include "server/config/yaml_values.h"
 #include "server/os/listen_address.h"
@@ -45,6 +46,8 @@ class Loader {
       found_.settings.bind = line_.bind;
       found_.places["server.bind"] = "--bind";
     }
+    if (!line_.discover.empty()) status = ConfigureDiscovery(line_, &found_);
+    if (!status.ok()) return status;
     return std::move(found_);
   }
 
@@ -79,6 +82,7 @@ class Loader {
   }
 
   absl::Status FindServers() {
+    if (!line_.discover.empty()) return absl::OkStatus();
     absl::Status status = Merge(line_.peers, "--peers", &file_.peers);
     SelfSaid& self = file_.self;
     if (status.ok()) status = Merge(line_.listen, "--listen", &self.name);

@@ -12,6 +12,7 @@
 
 #include "absl/status/statusor.h"
 #include "kv/cluster/cluster_file.h"
+#include "kv/cluster/dns_name.h"
 #include "server/config/command_line.h"
 #include "server/config/peers.h"
 #include "server/config/settings.h"
@@ -25,7 +26,8 @@ struct Configuration {
 
   // Not there when nobody was asked for: for --print-settings alone.
   std::optional<kv::ClusterFile> cluster;
-  std::string cluster_place;  // the file's path, "--peers"
+  std::string cluster_place;            // the file's path, "--peers"
+  std::optional<kv::DnsName> discover;  // `cluster` then has only this server
   // None for all servers of this host.
   std::optional<kv::Address> self;
   std::string self_place;

@@ -10,6 +10,7 @@
 #include "absl/strings/str_cat.h"
 #include "server/base/clock.h"
 #include "server/base/identity_file.h"
+#include "server/join/discovery.h"
 #include "server/join/joining_pause.h"
 #include "server/join/server_names.h"
 #include "server/log/logging.h"
@@ -30,28 +31,6 @@ absl::Status Usage(std::string text) {
 }
 absl::Status WrongDirectory(std::string text) {
   return WithExit(absl::InvalidArgumentError(text), kExitDirectory);
-}
-
-// All servers of the file but this one, at once.
-std::vector<Asked> InquireOnce(const MembershipConfig& config,
-                               const ServerQuestions& questions) {
-  std::vector<Asked> asked;
-  for (const kv::ServerLine& line : config.cluster.servers) {
-    if (line.address == config.listen) continue;
-    asked.push_back({line.address, absl::UnavailableError("not asked")});
-  }
-  std::atomic<size_t> next{0};
-  std::vector<std::thread> threads;
-  for (size_t i = 0; i < std::min(asked.size(), kMaxInquiries); ++i) {
-    threads.emplace_back([&] {
-      for (size_t n = next++; n < asked.size(); n = next++) {
-        asked[n].reply =
-            questions.inquire(asked[n].server, config.listen, kInquireTimeout);
-      }
-    });
-  }
-  for (std::thread& thread : threads) thread.join();
-  return asked;
 }
 
 // Not OK when the cluster is one for newer programs.
@@ -120,7 +99,7 @@ class Beginner {
     if (!directory.ok()) return WithExit(directory.status(), kExitDirectory);
     result_.directory = *std::move(directory);
     absl::Status status =
-        result_.directory->has_identity() ? Resume() : BeginNew();
+        config_.discovery ? BeginByDns(*config_.discovery) : BeginByFile();
     if (!status.ok()) return status;
     FillIn();
     return std::move(result_);
@@ -161,6 +140,38 @@ class Beginner {
         "server is ",
         listen_, before == listen_ ? "" : ", configured as " + before);
     return true;
+  }
+
+  absl::Status BeginByFile() {
+    return result_.directory->has_identity() ? Resume() : BeginNew();
+  }
+
+  // The saved map, or else DNS, takes the place of the cluster file.
+  absl::Status BeginByDns(const Discovery& discovery) {
+    config_.metrics_port = in_file_->metrics_port;
+    config_.http_port = in_file_->http_port;
+    const bool used = result_.directory->has_identity();
+    if (used) {
+      const absl::StatusOr<Map> saved = ReadSaved();
+      if (!saved.ok()) return saved.status();
+      if (*saved != nullptr) UseFile(WithServersOf(**saved, config_.cluster));
+      if (*saved != nullptr || identity().address != listen_) return Resume();
+    }
+    auto found = Discover(discovery, config_, questions_,
+                          used && result_.directory->initialized());
+    if (!found.ok()) return found.status();
+    if (found->kind == Discovered::Kind::kFound) {
+      UseFile(std::move(found->founders));
+      return BeginByFile();
+    }
+    UseFile(WithServersOf(*found->map, config_.cluster));
+    return used || in_file_ != nullptr ? BeginAgain(found->map)
+                                       : BeginJoining(found->map);
+  }
+
+  void UseFile(kv::ClusterFile file) {
+    config_.cluster = std::move(file);
+    ReadFile();
   }
 
   // ---- a directory that has an identity ----
@@ -270,6 +281,12 @@ class Beginner {
           " was declared lost by a recovery, and its data is outdated; to add "
           "it again, start it with an empty data directory"));
     }
+    if (config_.discovery) {
+      return Usage(absl::StrCat(
+          listen_, " has left the cluster; to add it again, delete ",
+          config_.data_dir,
+          " (on Kubernetes: its PersistentVolumeClaim and its pod)"));
+    }
     return Usage(absl::StrCat(listen_, " (node ",
                               FormatId(identity().node.value()),
                               ") has left the cluster; to add it again, start "
@@ -326,12 +343,15 @@ class Beginner {
         if (!opened.ok()) return opened.status();
         presence = *std::move(opened);
       }
-      presence->Explain(start->reason);
+      const std::string reason = config_.discovery
+                                     ? WhyFounderWaits(*file_map_, asked)
+                                     : start->reason;
+      presence->Explain(reason);
       if (now >= tell_at) {
-        LogWarn(EventType::kServer, "not started yet: ", start->reason);
+        LogWarn(EventType::kServer, "not started yet: ", reason);
         tell_at = now + kNextWord;
       }
-      if (!PauseStart(config_, start->reason, pause)) return StartCancelled();
+      if (!PauseStart(config_, reason, pause)) return StartCancelled();
       pause = std::min(2 * pause, 10 * kJoinPause);
     }
   }
@@ -425,6 +445,27 @@ class Beginner {
 };
 
 }  // namespace
+
+std::vector<Asked> InquireOnce(const MembershipConfig& config,
+                               const ServerQuestions& questions) {
+  std::vector<Asked> asked;
+  for (const kv::ServerLine& line : config.cluster.servers) {
+    if (line.address == config.listen) continue;
+    asked.push_back({line.address, absl::UnavailableError("not asked")});
+  }
+  std::atomic<size_t> next{0};
+  std::vector<std::thread> threads;
+  for (size_t i = 0; i < std::min(asked.size(), kMaxInquiries); ++i) {
+    threads.emplace_back([&] {
+      for (size_t n = next++; n < asked.size(); n = next++) {
+        asked[n].reply =
+            questions.inquire(asked[n].server, config.listen, kInquireTimeout);
+      }
+    });
+  }
+  for (std::thread& thread : threads) thread.join();
+  return asked;
+}
 
 absl::StatusOr<Membership> BeginMembership(const MembershipConfig& config,
                                            const ServerQuestions& questions) {

@@ -27,6 +27,7 @@
 #include "absl/time/time.h"
 #include "kv/cluster/cluster_file.h"
 #include "kv/cluster/cluster_map.h"
+#include "kv/cluster/dns_name.h"
 #include "raft/types.h"
 #include "server/base/notification.h"
 #include "server/join/data_directory.h"
@@ -64,7 +65,7 @@ struct ServerQuestions {
                                           const JoinQuestion& question,
                                           absl::Duration timeout)>
       join;
-  // `file` is what the server's cluster file says.
+  // `file` is what the server's cluster file says; it may have no servers.
   std::function<absl::StatusOr<std::unique_ptr<Presence>>(
       const kv::ClusterMap& file)>
       appear;
@@ -87,11 +88,19 @@ inline constexpr absl::Duration kNextWord = absl::Seconds(60);
 // nobody else is waited for.
 inline constexpr absl::Duration kFirstStartPatience = absl::Seconds(3);
 
+// See discovery.h.
+struct Discovery {
+  kv::DnsName name;
+  uint32_t expect = 0;  // the number of founders; 0: this server only joins
+};
+
 struct MembershipConfig {
   kv::ClusterFile cluster;
   kv::Address listen;
   std::string data_dir;
   bool join = false;
+  // If set, `cluster` lists only this server.
+  std::optional<Discovery> discovery;
   // Begins without servers of the file that do not answer.
   bool new_cluster = false;
   // For a server that the file does not have; 0: as for a further server of
@@ -114,6 +123,10 @@ struct Membership {
   bool joining = false;
   kv::NodeInfo self;  // with the ports that it is to use
 };
+
+// Inquires at all servers of the file but this one, concurrently.
+std::vector<Asked> InquireOnce(const MembershipConfig& config,
+                               const ServerQuestions& questions);
 
 // Errors carry the exit code (exit_code.h); CANCELLED after `cancel`.
 absl::StatusOr<Membership> BeginMembership(const MembershipConfig& config,

@@ -48,14 +48,16 @@ class Inquiries : public wire::Raft::CallbackService {
  public:
   Inquiries(const kv::ClusterMap& file, std::shared_ptr<const Access> access)
       : cluster_id_(file.cluster_id),
-        map_(kv::EncodeClusterMap(file)),
+        map_(file.nodes.empty() ? "" : kv::EncodeClusterMap(file)),
         access_(std::move(access)) {}
 
   grpc::ServerUnaryReactor* Inquire(grpc::CallbackServerContext* context,
                                     const wire::InquireRequest* /*request*/,
                                     wire::InquireResponse* response) override {
-    const absl::Status may =
-        Callers(access_).Check(*context, CallerMust::kBeNode);
+    absl::Status may = Callers(access_).Check(*context, CallerMust::kBeNode);
+    if (may.ok() && map_.empty()) {
+      may = absl::NotFoundError("this server is waiting to join a cluster");
+    }
     if (may.ok()) {
       response->set_cluster_id(cluster_id_);
       response->set_map(map_);

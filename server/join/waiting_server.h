@@ -17,7 +17,7 @@
 
 namespace kv739::server {
 
-// Errors as of ListenOn().
+// If `file` has no servers, inquiries get NOT_FOUND. Errors as of ListenOn().
 absl::StatusOr<std::unique_ptr<Presence>> StartWaitingServer(
     const std::string& listen, const kv::ClusterMap& file,
     std::shared_ptr<const Access> access);

@@ -12,6 +12,7 @@
 #include <mutex>
 #include <utility>
 
+#include "absl/strings/match.h"
 #include "absl/time/time.h"
 #include "kv/base/event_types.h"
 #include "server/log/log_memory.h"
@@ -158,7 +159,11 @@ struct LineOutput {
 };
 
 void LogForGrpc(gpr_log_func_args* args) {
-  const LogLevel level = args->severity == GPR_LOG_SEVERITY_ERROR
+  // Servers and lib739kv check a certificate's role, so they may call a server
+  // by a name or address that its certificate lacks.
+  const bool harmless =
+      absl::StartsWith(args->message, "No match found for server name");
+  const LogLevel level = args->severity == GPR_LOG_SEVERITY_ERROR && !harmless
                              ? LogLevel::kWarn  // theirs are seldom fatal
                              : LogLevel::kDebug;
   Log(level, "grpc: ", args->message);

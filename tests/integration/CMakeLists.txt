@@ -113,6 +113,15 @@ add_test(NAME demo_test COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/demo_test.py ${PROJE
 set_tests_properties(demo_test PROPERTIES LABELS integration TIMEOUT 300 RESOURCE_LOCK cluster_b
   SKIP_RETURN_CODE 77 ENVIRONMENT PYTHONDONTWRITEBYTECODE=1)
 
+# config/kubernetes and config/containers, in network namespaces with a DNS server.
+foreach(case manifests own_name published_ports pods_in_order scaling pods_at_once)
+  add_test(NAME containers_${case}
+    COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/containers.py --build ${PROJECT_BINARY_DIR} ${case})
+  set_tests_properties(containers_${case} PROPERTIES LABELS integration TIMEOUT 300
+    RESOURCE_LOCK cluster_a SKIP_RETURN_CODE 77 ENVIRONMENT PYTHONDONTWRITEBYTECODE=1)
+endforeach()
+set_tests_properties(containers_scaling containers_pods_at_once PROPERTIES LABELS "integration;long")
+
 # The runbooks for a lost majority, as printed.
 foreach(case three_disks group_0 other_group tls_and_bad_plans)
   add_test(NAME runbook_${case}

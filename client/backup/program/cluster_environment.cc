@@ -151,6 +151,7 @@ absl::StatusOr<std::unique_ptr<client::Client>> MakeClient(
                                    ? given.connect_timeout_ms
                                    : client::kDefaultConnectTimeoutMs;
   options.security = {*std::move(tls), security->prefers(), security->token};
+  options.dns = kv::DnsName::OfUrl(*name);
   return client::Client::Make(kv::InitialClusterMap(*file), options);
 }
 

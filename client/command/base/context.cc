@@ -73,6 +73,7 @@ absl::StatusOr<ClusterClient*> Context::Cluster() {
       *std::move(file),
       std::make_shared<GrpcSecurity>(*std::move(tls), security_.prefers(),
                                      security_.token));
+  cluster_->UseDns(kv::DnsName::OfUrl(config_));
   return cluster_.get();
 }
 

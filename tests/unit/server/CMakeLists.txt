@@ -85,10 +85,10 @@ find_program(PROMTOOL promtool)
 kv739_tests(outer_tests
   TESTS config/configuration_test.cc config/outer_command_line_test.cc
     config/outer_settings_test.cc config/peers_test.cc join/first_start_test.cc
-    join/joining_test.cc join/outer_data_directory_test.cc outer_kv739d_test.cc
+    join/discovery_test.cc join/joining_test.cc join/outer_data_directory_test.cc outer_kv739d_test.cc
     outer_supervisor_socket_test.cc outer_supervisor_test.cc
   SUPPORT base/bind_address_test.cc metrics/outer_metrics_test.cc format_test.cc
-  SECOND config/outer_command_line_test.cc join/first_start_test.cc format_test.cc
+  SECOND join/discovery_test.cc config/outer_command_line_test.cc join/first_start_test.cc format_test.cc
     metrics/outer_metrics_test.cc outer_supervisor_socket_test.cc
   LIBS kv739_server kv739_test_process nlohmann_json::nlohmann_json LABELS unit)
 kv739_add_test(bind_address_test outer_tests ARGS bind_address_test.cc LABELS unit rpc)

@@ -1,0 +1,10 @@
+# Settings for the servers of compose.yaml.
+#
+# A request through a published port comes from the Docker bridge, and `kv739`
+# in one container makes admin calls to the others. Neither counts as local. With
+# these settings, the host and all containers of this Compose project may write
+# and administer. Enable TLS before you publish a port beyond 127.0.0.1.
+http:
+  remote_writes: true
+server:
+  allow_remote_admin: true

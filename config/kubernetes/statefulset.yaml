@@ -1,0 +1,131 @@
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  name: kv739
+  labels:
+    app.kubernetes.io/name: kv739
+spec:
+  serviceName: kv739-peers
+  replicas: 5  # remove servers from the cluster before you lower this
+  # No server is ready without the others, so OrderedReady would wait for ever.
+  # Updates still replace one pod at a time.
+  podManagementPolicy: Parallel
+  minReadySeconds: 10
+  selector:
+    matchLabels:
+      app.kubernetes.io/name: kv739
+  template:
+    metadata:
+      labels:
+        app.kubernetes.io/name: kv739
+    spec:
+      terminationGracePeriodSeconds: 60
+      automountServiceAccountToken: false
+      enableServiceLinks: false
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 10739
+        runAsGroup: 10739
+        fsGroup: 10739  # may write the volume and read the TLS key
+        fsGroupChangePolicy: OnRootMismatch
+        seccompProfile:
+          type: RuntimeDefault
+      # For production, use DoNotSchedule: the first placement is permanent if
+      # volumes are bound to a zone.
+      topologySpreadConstraints:
+        - topologyKey: topology.kubernetes.io/zone
+          maxSkew: 1
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector:
+            matchLabels:
+              app.kubernetes.io/name: kv739
+        - topologyKey: kubernetes.io/hostname
+          maxSkew: 1
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector:
+            matchLabels:
+              app.kubernetes.io/name: kv739
+      containers:
+        - name: kv739d
+          image: kv739
+          command: [kv739d]
+          args:
+            - --discover=$(PEERS)
+            # Pods 0 to 4 create the cluster. Do not change this when you scale.
+            - --expect=5
+            - --listen=$(POD_NAME).$(PEERS):50051
+            - --data=/var/lib/kv739/data
+            - --settings=/etc/kv739/settings/kv739d.yaml
+          env:
+            - name: POD_NAME
+              valueFrom:
+                fieldRef:
+                  fieldPath: metadata.name
+            - name: NAMESPACE
+              valueFrom:
+                fieldRef:
+                  fieldPath: metadata.namespace
+            - name: PEERS
+              value: kv739-peers.$(NAMESPACE).svc.cluster.local
+            # Kubernetes 1.35 copies this label from the node. Before, it is empty.
+            - name: KV739_ZONE
+              valueFrom:
+                fieldRef:
+                  fieldPath: metadata.labels['topology.kubernetes.io/zone']
+            # For `kubectl exec kv739-0 -- kv739 ...`.
+            - {name: KV739_CONFIG, value: "dns://$(PEERS):50051"}
+            - {name: KV739_CA, value: /etc/kv739/tls/ca.crt}
+            - {name: KV739_CERT, value: /etc/kv739/tls/tls.crt}
+            - {name: KV739_KEY, value: /etc/kv739/tls/tls.key}
+          ports:
+            - {name: kv739, containerPort: 50051}
+            - {name: https, containerPort: 8080}
+            - {name: metrics, containerPort: 9090}
+          # /livez succeeds while a server waits for DNS or for the others, or
+          # loads its data. Only /readyz depends on other servers.
+          startupProbe:
+            httpGet: {path: /livez, port: https, scheme: HTTPS}
+            periodSeconds: 2
+            timeoutSeconds: 2
+            failureThreshold: 150
+          livenessProbe:
+            httpGet: {path: /livez, port: https, scheme: HTTPS}
+            periodSeconds: 10
+            timeoutSeconds: 5
+            failureThreshold: 6
+          readinessProbe:
+            httpGet: {path: /readyz, port: https, scheme: HTTPS}
+            periodSeconds: 2
+            timeoutSeconds: 2
+            failureThreshold: 3
+          resources:
+            requests: {cpu: "1", memory: 2Gi}
+            limits: {memory: 2Gi}  # the server fits its caches to this
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities:
+              drop: [ALL]
+          volumeMounts:
+            - {name: data, mountPath: /var/lib/kv739}
+            - {name: settings, mountPath: /etc/kv739/settings, readOnly: true}
+            - {name: tls, mountPath: /etc/kv739/tls, readOnly: true}
+            - {name: tmp, mountPath: /tmp}
+      volumes:
+        - name: settings
+          configMap:
+            name: kv739-settings
+        - name: tls
+          secret:
+            secretName: kv739-tls
+            defaultMode: 288  # 0440: a key that all users can read is rejected
+        - name: tmp
+          emptyDir: {}
+  volumeClaimTemplates:
+    - metadata:
+        name: data
+      spec:
+        accessModes: [ReadWriteOnce]
+        resources:
+          requests:
+            storage: 10Gi

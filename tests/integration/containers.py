@@ -1,0 +1,351 @@
+#!/usr/bin/python3
+"""Runs servers as config/kubernetes and config/containers describe them, in network namespaces.
+
+    tests/integration/containers.py [--build DIR] CASE
+
+The exit status is 0 if the case passes, 1 if it fails, and 77 if there is no private network.
+"""
+
+import argparse
+import contextlib
+import ctypes
+import http.client
+import json
+import os
+import re
+import shlex
+import shutil
+import ssl
+import subprocess
+import sys
+import tempfile
+import time
+from collections.abc import Callable
+from pathlib import Path
+from typing import Any
+
+import yaml
+
+import recipes
+from container_network import Container, Network
+
+MANIFESTS = recipes.ROOT / "config/kubernetes"
+COMPOSE = recipes.ROOT / "config/containers"
+PAGE = (recipes.ROOT / "docs/operating/kubernetes.md").read_text()
+KUSTOMIZATION = yaml.safe_load((MANIFESTS / "kustomization.yaml").read_text())
+OBJECTS = {(item["kind"], item["metadata"]["name"]): item for name in KUSTOMIZATION["resources"]
+           for item in yaml.safe_load_all((MANIFESTS / name).read_text())}
+SET = OBJECTS["StatefulSet", "kv739"]["spec"]
+POD = SET["template"]["spec"]
+(SERVER,) = POD["containers"]
+PORTS = {port["name"]: port["containerPort"] for port in SERVER["ports"]}
+VOLUMES = {volume["name"]: volume for volume in POD["volumes"]}
+NAMESPACE = KUSTOMIZATION["namespace"]
+PEERS = f"{SET['serviceName']}.{NAMESPACE}.svc.cluster.local"
+SERVICE_NAMES = [f"kv739{rest}" for rest in
+                 ("", f".{NAMESPACE}", f".{NAMESPACE}.svc", f".{NAMESPACE}.svc.cluster.local")]
+
+
+def check(condition: object, detail: object) -> None:
+    if not condition:
+        raise AssertionError(detail)
+
+
+def wait_until(what: str, condition: Callable[[], object]) -> None:
+    deadline = time.monotonic() + recipes.TIMEOUT_S
+    while not condition():
+        check(time.monotonic() < deadline, f"timed out: {what}")
+        time.sleep(0.05)
+
+
+def succeeds(container: Container, command: str) -> str:
+    result = container.run(*shlex.split(command))
+    check(result.returncode == 0, result)
+    return result.stdout
+
+
+def request(container: Container, path: str, tls: bool = False, port: int = 8080,
+            method: str = "GET", **more: Any) -> tuple[int, str]:
+    """From the host, like a kubelet or a published port. The status is 0 without a response."""
+    connection = http.client.HTTPConnection(container.address, port, timeout=10)
+    if tls:
+        connection = http.client.HTTPSConnection(container.address, port, timeout=10,
+                                                 context=ssl._create_unverified_context())
+    with contextlib.closing(connection):
+        try:
+            connection.request(method, path, **more)
+            response = connection.getresponse()
+            return response.status, response.read().decode()
+        except (OSError, http.client.HTTPException):
+            return 0, ""
+
+
+def probe(pod: Container, kind: str) -> tuple[int, str]:
+    get = SERVER[f"{kind}Probe"]["httpGet"]
+    return request(pod, get["path"], get["scheme"] == "HTTPS", PORTS[get["port"]])
+
+
+def wait_for_reason(pod: Container, reason: str) -> None:
+    wait_until(reason, lambda: reason in probe(pod, "readiness")[1])
+    for kind, status in (("startup", 200), ("liveness", 200), ("readiness", 503)):
+        check(probe(pod, kind)[0] == status, kind)
+
+
+class StatefulSet:
+    """Does the work of the controller and the kubelet. Volumes are directories of the test."""
+
+    def __init__(self, network: Network) -> None:
+        self.network = network
+        self.pods: dict[int, Container] = {}
+        for command in re.findall(r"^ *(kv739 cert .*)$", PAGE, re.MULTILINE):
+            subprocess.run(shlex.split(command), check=True, capture_output=True)
+        Path("tls").mkdir()
+        for key, file in re.findall(r"--from-file=(\S+)=(\S+)", PAGE):
+            shutil.copy(file, f"tls/{key}")
+            Path("tls", key).chmod(VOLUMES["tls"]["secret"]["defaultMode"])
+        Path("settings").mkdir()
+        for file in KUSTOMIZATION["configMapGenerator"][0]["files"]:
+            Path("settings", file).write_text(self.mounted((MANIFESTS / file).read_text(), 0))
+
+    @staticmethod
+    def mounted(text: str, ordinal: int) -> str:
+        for mount in SERVER["volumeMounts"]:
+            name = mount["name"]
+            text = text.replace(mount["mountPath"] + "/",
+                                f"{name}/" if name in VOLUMES else f"{name}-kv739-{ordinal}/")
+        return text
+
+    def start(self, ordinal: int, *more: str, publish: bool = True) -> Container:
+        fields = {"metadata.name": f"kv739-{ordinal}", "metadata.namespace": NAMESPACE,
+                  "metadata.labels['topology.kubernetes.io/zone']": ""}
+        variables: dict[str, str] = {}
+
+        def expand(text: str) -> str:
+            return self.mounted(re.sub(r"\$\((\w+)\)", lambda m: variables[m[1]], text), ordinal)
+
+        for entry in SERVER["env"]:
+            variables[entry["name"]] = (expand(entry["value"]) if "value" in entry
+                                        else fields[entry["valueFrom"]["fieldRef"]["fieldPath"]])
+        replaced = {flag.partition("=")[0] for flag in more}
+        command = [expand(word) for word in SERVER["command"] + SERVER["args"]
+                   if word.partition("=")[0] not in replaced]
+        Path(f"data-kv739-{ordinal}").mkdir(exist_ok=True)
+        pod = self.pods[ordinal] = self.network.add(f"kv739-{ordinal}")
+        pod.start(command + list(more), variables)
+        if publish:
+            self.publish(ordinal)
+        return pod
+
+    def publish(self, ordinal: int) -> None:
+        self.network.dns.hosts[f"kv739-{ordinal}.{PEERS}"] = self.pods[ordinal].address
+
+    def delete(self, ordinal: int, status: int = 0) -> None:
+        check(self.pods.pop(ordinal).delete() == status, f"exit status of pod {ordinal}")
+        self.network.dns.hosts.pop(f"kv739-{ordinal}.{PEERS}", None)
+
+    def wait_until_healthy(self) -> None:
+        """All pods are ready, and are the servers of one healthy cluster."""
+        for ordinal, pod in self.pods.items():
+            wait_until(f"pod {ordinal} is ready", lambda: probe(pod, "readiness")[0] == 200)
+        names = sorted(f"kv739-{ordinal}.{PEERS}:50051" for ordinal in self.pods)
+
+        def healthy() -> bool:
+            status = self.pods[0].run("kv739", "--json", "status")
+            return status.returncode == 0 and names == sorted(
+                server["server"] for server in json.loads(status.stdout)["servers"])
+
+        wait_until("the cluster is healthy", healthy)
+
+
+def manifests(_: Network) -> None:
+    labels = SET["template"]["metadata"]["labels"]
+    for (kind, name), item in OBJECTS.items():
+        selector = item["spec"]["selector"]
+        check(selector.get("matchLabels", selector) == labels, f"selector of {kind} {name}")
+        for port in item["spec"].get("ports", []):
+            check(PORTS[port["targetPort"]] == port["port"], port)
+    peers = OBJECTS["Service", SET["serviceName"]]["spec"]
+    check(peers["clusterIP"] == "None" and peers["publishNotReadyAddresses"], peers)
+    check(SET["podManagementPolicy"] == "Parallel", "no pod is ready alone")
+    check(f"--expect={SET['replicas']}" in SERVER["args"], "all founders must start")
+    claims = {claim["metadata"]["name"] for claim in SET["volumeClaimTemplates"]}
+    check({mount["name"] for mount in SERVER["volumeMounts"]} == claims | set(VOLUMES), VOLUMES)
+    check(VOLUMES["settings"]["configMap"]["name"]
+          == KUSTOMIZATION["configMapGenerator"][0]["name"], "the ConfigMap's name")
+    check(f"secret generic {VOLUMES['tls']['secret']['secretName']} " in PAGE, "the Secret's name")
+    check(VOLUMES["tls"]["secret"]["defaultMode"] & 0o040 and "fsGroup" in POD["securityContext"],
+          "root owns the key, so the server reads it through its group")
+
+
+def pods_in_order(network: Network) -> None:
+    cluster = StatefulSet(network)
+    # A client that starts before its servers and outlives all their addresses.
+    library = ctypes.CDLL(os.environ["LIB739KV"])
+    value = ctypes.create_string_buffer(4096)
+    config = f"dns://{PEERS}?ca=certs/ca.crt&cert=certs/app.crt&key=certs/app.key"
+    check(library.kv739_init(config.encode()) == 0, config)
+
+    wait_for_reason(cluster.start(0, publish=False), "waiting for DNS")
+    cluster.publish(0)
+    for ordinal in range(1, 5):
+        wait_for_reason(cluster.pods[ordinal - 1], f"found {ordinal} of 5 founding servers")
+        pod = cluster.start(ordinal, publish=False)
+        wait_until("the pod is alive", lambda: probe(pod, "startup")[0] == 200)
+        cluster.publish(ordinal)
+    cluster.wait_until_healthy()
+    wait_until("a put", lambda: library.kv739_put(b"k", b"v", value) >= 0)
+    srv = f"dns+srv://_kv739._tcp.{PEERS}"
+    check(succeeds(cluster.pods[1], f"kv739 -c {srv} get k") == "v\n", srv)
+    for name in SERVICE_NAMES:
+        check(succeeds(cluster.pods[0],
+                       "curl -fsS --noproxy * --cacert certs/ca.crt --cert certs/app.crt "
+                       f"--key certs/app.key --resolve {name}:8080:{cluster.pods[1].address} "
+                       f"https://{name}:8080/v1/kv/k") == "v", name)
+
+    cluster.delete(1)
+    cluster.start(1)
+    cluster.wait_until_healthy()
+    cluster.start(5)
+    cluster.wait_until_healthy()
+
+    for ordinal in range(6):
+        cluster.delete(ordinal)
+    for ordinal in range(6):
+        cluster.start(ordinal)
+    wait_until("a get at new addresses", lambda: library.kv739_get(b"k", value) == 0)
+    check(value.value == b"v", value.value)
+    library.kv739_shutdown()
+
+
+def scaling(network: Network) -> None:
+    cluster = StatefulSet(network)
+    for ordinal in range(6):
+        cluster.start(ordinal)
+    cluster.wait_until_healthy()
+    succeeds(cluster.pods[0], "kv739 put k v")
+
+    (remove,) = re.findall(r"exec kv739-0 -- (kv739 member remove .*)", PAGE)
+    succeeds(cluster.pods[0], remove)
+    check(cluster.pods[5].wait() == 0, "a removed server exits")
+    cluster.delete(5)
+    old_volume = cluster.start(5)
+    check(old_volume.wait() == 2 and "PersistentVolumeClaim" in old_volume.log(), old_volume.log())
+    cluster.delete(5, status=2)
+    shutil.rmtree("data-kv739-5")
+    cluster.start(5)
+    cluster.wait_until_healthy()
+
+    # A founder loses its volume while the others are gone, even from DNS.
+    for ordinal in range(6):
+        cluster.delete(ordinal)
+    shutil.rmtree("data-kv739-0")
+    wait_for_reason(cluster.start(0), "found 1 of 5")
+    # A server with data does not need DNS.
+    unlisted = cluster.start(1, publish=False)
+    wait_until("pod 1 resumes", lambda: "listening on" in unlisted.log())
+    cluster.publish(1)
+    for ordinal in range(2, 6):
+        cluster.start(ordinal)
+    cluster.wait_until_healthy()
+    check(succeeds(cluster.pods[0], "kv739 get k") == "v\n", "the data survives")
+
+
+def pods_at_once(network: Network) -> None:
+    cluster = StatefulSet(network)
+    srv = f"--discover=_kv739._tcp.{PEERS}"
+    for ordinal in range(5, 10):
+        cluster.start(ordinal, srv)
+    for pod in cluster.pods.values():
+        wait_for_reason(pod, "only the servers numbered 0 to 4")
+    for ordinal in range(5):
+        cluster.start(ordinal, srv)
+    cluster.wait_until_healthy()
+
+
+def own_name(network: Network) -> None:
+    Path("cluster.conf").write_text("db1:50051, db2:50051, db3:50051\n")
+
+    def start(name: str, source: str, reason: str) -> Container:
+        server = network.add(name)
+        server.start(["kv739d", source, f"--listen={name}:50051", f"--data={name}"], {})
+        wait_until(reason, lambda: reason in request(server, "/readyz")[1])
+        check(request(server, "/livez")[0] == 200, server.log())
+        return server
+
+    first, second = (start(name, "--cluster=cluster.conf", "own name") for name in ("db1", "db2"))
+    check(second.delete() == 0, second.log())
+    network.dns.hosts["db1"] = first.address
+    wait_until("db1 goes on", lambda: "waiting for db2" in request(first, "/readyz")[1])
+    check(first.log().count("own name") == 1, first.log())
+
+    network.dns.silent = True
+    for source in ("--cluster=cluster.conf", "--discover=db"):
+        server = start("db3", source, "looking up")
+        check(server.delete() == 0, server.log())
+
+
+def published_ports(network: Network) -> None:
+    services = yaml.safe_load((COMPOSE / "compose.yaml").read_text())["services"]
+    for service in services.values():
+        check(all(port.startswith("127.0.0.1:") for port in service.get("ports", [])), service)
+    dockerfile = (COMPOSE / "Dockerfile").read_text().replace("\\\n", "")
+    (command,) = re.findall(r"^CMD (.*)", dockerfile, re.MULTILINE)
+    servers = {name: network.add(name) for name in services if services[name]["image"] == "kv739"}
+    network.dns.hosts = {name: server.address for name, server in servers.items()}
+    for name, server in servers.items():
+        mounted = command
+        for volume in services[name]["volumes"]:
+            source, target = volume.split(":")[:2]
+            mounted = mounted.replace(target, str(COMPOSE / source) if "/" in source else source)
+        Path(name).mkdir()
+        server.start(json.loads(mounted), {"KV739_CONFIG": str(COMPOSE / "cluster.conf")})
+    succeeds(servers["kv1"], "kv739 status --wait")
+
+    # Docker passes these requests on unchanged, from the address of its bridge.
+    curl = {"Host": "localhost:8080"}
+    console = curl | {"Origin": "http://localhost:8080", "Sec-Fetch-Site": "same-origin"}
+    other_site = curl | {"Origin": "http://example.com", "Sec-Fetch-Site": "cross-site"}
+    for headers, allowed in ((curl, True), (console, True), (other_site, False)):
+        status, body = request(servers["kv1"], "/v1/kv/greeting", method="PUT", body="hello",
+                               headers=headers)
+        check(200 <= status < 300 if allowed else status == 403, (headers, status, body))
+    check(request(servers["kv1"], "/v1/kv/greeting", headers=curl) == (200, "hello"), "get")
+    check(request(servers["kv1"], "/v1/check", headers=console)[0] == 200, "the console's check")
+    for name in ("kv1", "kv6"):  # the spare is never the leader
+        succeeds(servers[name], "kv739 check")
+
+
+CASES = {case.__name__: case for case in
+         (manifests, own_name, published_ports, pods_in_order, scaling, pods_at_once)}
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--build", type=Path, default=recipes.ROOT / "build/release")
+    parser.add_argument("case", choices=CASES)
+    arguments = parser.parse_args()
+    build = arguments.build.resolve()
+    for name in [name for name in os.environ if name.startswith("KV739_")]:
+        del os.environ[name]
+    os.environ.update(recipes.search_paths(build, None),
+                      LIB739KV=str(build / "client/lib739kv.so"))
+    os.environ["PATH"] += ":/usr/sbin:/sbin"
+    with contextlib.ExitStack() as cleanup:
+        directory = Path(cleanup.enter_context(tempfile.TemporaryDirectory()))
+        os.chdir(directory)
+        try:
+            network = Network(directory, cleanup)
+        except OSError as error:
+            print(f"skipped: {error}")
+            return recipes.SKIPPED
+        try:
+            CASES[arguments.case](network)
+        except Exception:
+            for log in sorted(directory.glob("*.log")):
+                print(f"---- {log.name}", *log.read_text().splitlines()[-15:], sep="\n")
+            raise
+    return 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())
