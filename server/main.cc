@@ -294,7 +294,7 @@ int Supervise(const CommandLine& line, const kv::ClusterFile& cluster,
   if (!servers.ok()) return Complain(servers.status(), kExitUsage);
   for (const kv::ServerLine& server : cluster.servers) {
     if (server.address.ToString() != servers->front().address) continue;
-    LogInfo("Console: ", ConsoleUrlOf(server, settings));
+    LogInfo(EventType::kServer, "Console: ", ConsoleUrlOf(server, settings));
   }
   const auto add_bind = [&line](SupervisedServer* server) {
     if (line.bind.empty()) return;

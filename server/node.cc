@@ -525,9 +525,9 @@ absl::Status NodeImpl::Listen() {
 
 absl::Status NodeImpl::StartHost() {
   for (const HostedReplica& replica : replicas_) {
-    LogInfo(replica.group, ": last index ", replica.state.last_index.value(),
-            ", applied index ", replica.state.applied.value(), ", ",
-            replica.state.entries.size(),
+    LogInfo(EventType::kStorage, replica.group, ": last index ",
+            replica.state.last_index.value(), ", applied index ",
+            replica.state.applied.value(), ", ", replica.state.entries.size(),
             replica.state.entries.size() == 1 ? " entry" : " entries",
             " to replay, ", replica.state.hard_state.term);
   }

@@ -86,8 +86,8 @@ absl::Status PrepareNewServer(const SupervisedServer& server, bool replace) {
   if (!replace || !absl::IsAlreadyExists(empty)) return empty;
   const absl::StatusOr<std::string> renamed = RenameOldDirectory(server.data);
   if (!renamed.ok()) return renamed.status();
-  LogWarn("Renamed the data directory of ", server.address, " to ", *renamed,
-          "; delete it when you no longer need it");
+  LogWarn(EventType::kServer, "Renamed the data directory of ", server.address,
+          " to ", *renamed, "; delete it when you no longer need it");
   return absl::OkStatus();
 }
 
@@ -104,7 +104,8 @@ class Supervisor {
     ::sigprocmask(SIG_BLOCK, &watched, &old_mask_);
     const int signal_fd = ::signalfd(-1, &watched, SFD_CLOEXEC | SFD_NONBLOCK);
     if (signal_fd < 0) {
-      LogError("Cannot watch for signals: ", strerror(errno));
+      LogError(EventType::kServer,
+               "Cannot watch for signals: ", strerror(errno));
       return kExitFailure;
     }
     if (!Listen()) return kExitDirectory;
@@ -113,7 +114,7 @@ class Supervisor {
                                     Running() == 1 ? " server" : " servers"));
     while (Running() > 0) Wait(signal_fd);
     ::close(signal_fd);
-    LogInfo("All servers have exited");
+    LogInfo(EventType::kServer, "All servers have exited");
     return ExitCode();
   }
 
@@ -141,10 +142,10 @@ class Supervisor {
       return true;
     }
     if (absl::IsAlreadyExists(socket.status())) {
-      LogError("Cannot start: ", socket.status().message());
+      LogError(EventType::kServer, "Cannot start: ", socket.status().message());
       return false;
     }
-    LogWarn("Cannot open the socket for start requests: ",
+    LogWarn(EventType::kServer, "Cannot open the socket for start requests: ",
             socket.status().message());
     return true;
   }
@@ -190,12 +191,12 @@ class Supervisor {
       child->wait_status = kExitFailure << 8;
       const std::string what = absl::StrCat(
           "cannot start server ", child->server.address, ": ", strerror(error));
-      LogError(what);
+      LogError(EventType::kServer, what);
       return absl::InternalError(what);
     }
     child->pid = pid;
-    LogInfo("Started server ", child->server.address, " as process ", pid, ": ",
-            absl::StrJoin(command, " "));
+    LogInfo(EventType::kServer, "Started server ", child->server.address,
+            " as process ", pid, ": ", absl::StrJoin(command, " "));
     return absl::OkStatus();
   }
 
@@ -306,11 +307,11 @@ class Supervisor {
           absl::StrCat("Server ", child->server.address, " (process ", pid,
                        ") ", DescribeExit(status));
       if (signals_.stopping()) {
-        LogInfo(what);
+        LogInfo(EventType::kServer, what);
       } else {
-        Log(status == 0 ? LogLevel::kWarn : LogLevel::kError, what,
-            "; it will not be restarted (", Running(), " of ", children_.size(),
-            " still running)");
+        Log(status == 0 ? LogLevel::kWarn : LogLevel::kError,
+            EventType::kServer, what, "; it will not be restarted (", Running(),
+            " of ", children_.size(), " still running)");
       }
     }
   }
@@ -318,7 +319,7 @@ class Supervisor {
   void OnStopSignal(int signal) {
     switch (signals_.Take(signal)) {
       case StopSignals::Meaning::kStop:
-        LogInfo("Stopping ", Running(),
+        LogInfo(EventType::kServer, "Stopping ", Running(),
                 Running() == 1 ? " server; " : " servers; ",
                 signal == SIGINT ? "press Ctrl-C again" : "send SIGINT",
                 " to force an immediate exit");
@@ -328,7 +329,8 @@ class Supervisor {
       case StopSignals::Meaning::kStopping:
         return;
       case StopSignals::Meaning::kEndAtOnce:
-        LogWarn("Killing ", Running(), Running() == 1 ? " server" : " servers");
+        LogWarn(EventType::kServer, "Killing ", Running(),
+                Running() == 1 ? " server" : " servers");
         killed_ = true;
         SignalAll(SIGKILL);
         return;

@@ -22,6 +22,7 @@
 #include "client/command/transfer_verbs.h"
 #include "client/command/verbs.h"
 #include "kv/base/edit_distance.h"
+#include "kv/base/event_types.h"
 #include "kv/cluster/cluster_file.h"
 #include "kv739/version.h"
 
@@ -40,6 +41,7 @@ struct Words {
   uint64_t number = 0;  // a group
   uint64_t rows = 10;
   uint64_t lines = 50;
+  std::vector<std::string> event_types;
   bool flag = false;
   bool force = false;
   ScanArguments scan;
@@ -377,11 +379,17 @@ void AddClusterVerbs(CLI::App* app, const std::shared_ptr<Words>& w,
 
   CLI::App* events =
       AddVerb(app, "events", "Show recent log lines from all servers", chosen,
-              [w](Context& c) { return Events(c, w->lines); });
+              [w](Context& c) { return Events(c, w->lines, w->event_types); });
   events
       ->add_option("-n", w->lines,
                    "Number of lines (default: 50, maximum: 200)")
       ->check(WholeNumber());
+  events
+      ->add_option("--type", w->event_types,
+                   "Show only events of these types, separated by commas")
+      ->delimiter(',')
+      ->check(CLI::IsMember(std::vector<std::string>(kv::kEventTypes.begin(),
+                                                     kv::kEventTypes.end())));
 
   AddVerb(app, "slow", "Show recent slow requests and where their time went",
           chosen, [w](Context& c) { return Slow(c, w->lines); })

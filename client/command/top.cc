@@ -94,16 +94,18 @@ int Top(Context& context, uint64_t count) {
   return kOk;
 }
 
-int Events(Context& context, uint64_t count) {
+int Events(Context& context, uint64_t count,
+           const std::vector<std::string>& types) {
   v1::GetStatusRequest question;
-  question.set_log_lines(
-      static_cast<uint32_t>(std::min<uint64_t>(count, admin::kMostEvents)));
+  question.set_log_lines(static_cast<uint32_t>(
+      types.empty() ? std::min<uint64_t>(count, admin::kMostEvents)
+                    : admin::kMostEvents));
   Survey cluster;
   if (const int code =
           AskCluster(context, &cluster, context.QuickTimeout(), question)) {
     return code;
   }
-  const admin::EventView view = BuildEvents(cluster.answers, count);
+  const admin::EventView view = BuildEvents(cluster.answers, count, types);
   if (view.servers == 0) {
     return context.FailUnanswered(cluster.answers, "no server responded");
   }

@@ -92,8 +92,10 @@ int Rebalance(Context& context, const std::string& what, bool dry_run);
 
 // The groups by what they have to do, and the `count` busiest slots.
 int Top(Context& context, uint64_t count);
-// The `count` newest lines of the servers' logs.
-int Events(Context& context, uint64_t count);
+// The `count` newest lines of the servers' logs; of all types if `types` is
+// empty.
+int Events(Context& context, uint64_t count,
+           const std::vector<std::string>& types);
 
 // ---- slow_verb.cc ----
 

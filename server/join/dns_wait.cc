@@ -68,7 +68,7 @@ absl::Status WaitForOwnName(const MembershipConfig& config) {
     const std::string why = absl::StrCat(
         "waiting for this server's own name: ", own.status().message(),
         "; add the name to DNS or /etc/hosts, or use --bind");
-    if (!logged) LogWarn("not started yet: ", why);
+    if (!logged) LogWarn(EventType::kServer, "not started yet: ", why);
     if (!PauseStart(config, why, kLongestDnsPause)) return StartCancelled();
   }
 }
@@ -95,7 +95,7 @@ absl::StatusOr<Discovered> Discover(const Discovery& discovery,
     if (presence != nullptr) presence->Explain(found->reason);
     if (MonotonicTime() >= log_at && found->reason != logged) {
       logged = found->reason;
-      LogWarn("not started yet: ", logged);
+      LogWarn(EventType::kServer, "not started yet: ", logged);
       log_at = MonotonicTime() + kJoinProgress;
     }
     if (!PauseStart(config, found->reason, pause)) return StartCancelled();

@@ -384,7 +384,8 @@ TEST_F(HttpTest, OperatorsSteerAndSeeWhatHasHappened) {
   const bool elected =
       std::any_of(events.begin(), events.end(), [](const Json& event) {
         return absl::StrContains(event["message"].get<std::string>(),
-                                 "this server is the leader");
+                                 "this server is the leader") &&
+               event["type"] == "leader";
       });
   EXPECT_TRUE(elected) << events;
   Ask("PUT", "/v1/kv/counted", "x");
@@ -575,6 +576,44 @@ TEST_F(HttpTest, ScansInPages) {
   EXPECT_EQ(zipped.header("content-encoding"), "gzip");
 }
 
+TEST_F(HttpTest, FoldersAreSortedAndCounted) {
+  for (const char* key :
+       {"b/1", "b/2/x", "a/1", "/1", "", "z", "k::1", "%ff"}) {
+    ASSERT_EQ(Ask("PUT", absl::StrCat("/v1/kv/dir/", key), "abc").status, 201);
+  }
+  const Json all = Ask("GET", "/v1/folders?prefix=dir/").json();
+  EXPECT_EQ(all["folders"], Json::parse(R"([{"name": "dir//", "keys": 1},
+      {"name": "dir/a/", "keys": 1}, {"name": "dir/b/", "keys": 2}])"));
+  EXPECT_EQ(all["keys"], Json::parse(R"([{"key": "dir/", "bytes": 3},
+      {"key": "dir/k::1", "bytes": 3}, {"key": "dir/z", "bytes": 3},
+      {"key": {"base64": "ZGlyL/8="}, "bytes": 3}])"));
+  EXPECT_EQ(all["scanned"], 8);
+  EXPECT_EQ(all["complete"], true);
+  EXPECT_EQ(all["truncated"], false);
+
+  const Json first =
+      Ask("GET", "/v1/folders?prefix=dir/&delimiter=::&limit=1").json();
+  EXPECT_EQ(first["folders"],
+            Json::parse(R"([{"name": "dir/k::", "keys": 1}])"));
+  EXPECT_EQ(first["keys"], Json::parse(R"([{"key": "dir/", "bytes": 3}])"));
+  EXPECT_EQ(first["truncated"], true);
+  EXPECT_EQ(Ask("GET", "/v1/folders?limit=1001").status, 400);
+}
+
+TEST_F(HttpTest, HistoryOfTheClusterAndOfOneServer) {
+  const Json history = Ask("GET", "/v1/history").json();
+  EXPECT_EQ(history["interval_seconds"], 10);
+  ASSERT_FALSE(history["points"].empty());
+  EXPECT_GT(history["points"].back()["memory_bytes"], 0);
+  const Json one =
+      Ask("GET", "/v1/history?seconds=10&server=" + cluster().address(0))
+          .json()["points"];
+  ASSERT_EQ(one.size(), 1u);
+  EXPECT_EQ(one[0]["servers"], 1);
+  EXPECT_EQ(Ask("GET", "/v1/history?server=elsewhere:1").status, 404);
+  EXPECT_EQ(Ask("GET", "/v1/history?seconds=0").status, 400);
+}
+
 TEST_F(HttpTest, BatchesAnswerEachByItself) {
   const HttpAnswer answer = Ask("POST", "/v1/batch", R"({"operations": [
       {"op": "put", "key": "batch", "value": "a", "if_version": 7},
@@ -710,6 +749,30 @@ TEST_F(HttpTest, RefusalsSayWhatToDo) {
   const HttpAnswer odd = Ask("GET", "/get?%0d%0aX-Odd:1=%22%3Cb%3E");
   EXPECT_EQ(odd.status, 400);
   EXPECT_THAT(odd.header("x-odd"), IsEmpty());
+}
+
+// The last test, because it restarts a server of the shared cluster.
+TEST_F(HttpTest, AServerThatIsDownIsNoWorkerAndMakesEvents) {
+  const auto reported = [](const char* text) {
+    const auto events =
+        RunCommand({CommandProgram(), "-c", cluster().config(), "--json",
+                    "events", "--type", "server,move"},
+                   kPatience);
+    const std::string json = events.ok() ? events->output : "";
+    EXPECT_FALSE(absl::StrContains(json, R"("leader")")) << json;
+    return absl::StrContains(
+        json, absl::StrCat("server ", cluster().address(1), " is ", text));
+  };
+  const auto workers = [] { return Ask("GET", "/api/kv/workers").json(); };
+  cluster().KillHard(1);
+  ASSERT_TRUE(Eventually([&] { return reported("unreachable"); }));
+  EXPECT_EQ(workers().size(), 4u);
+  EXPECT_EQ(workers()[1]["id"], "w3");
+  EXPECT_THAT(Ask("PUT", "/api/kv/k", "v").body,
+              AllOf(HasSubstr("w3"), ::testing::Not(HasSubstr("w2"))));
+  ASSERT_TRUE(cluster().Restart(1).ok());
+  EXPECT_TRUE(Eventually([&] { return reported("reachable again"); }));
+  EXPECT_EQ(workers().size(), 5u);
 }
 
 }  // namespace

@@ -227,6 +227,18 @@ TEST_F(TlsTableTest, WhoMayDoWhatOverWhichWay) {
       {"HTTPS /set beyond o/",
        Https("POST /set", R"({"key":"k","value":"v"})"),
        {who, ca, late, gone, writes, ok, writes, ok}},
+      {"HTTPS folder o/",
+       Https("GET /v1/folders?prefix=o/"),
+       {who, ca, late, gone, ok, ok, ok, ok}},
+      {"HTTPS folders beyond o/",
+       Https("GET /v1/folders?prefix=k"),
+       {who, ca, late, gone, ok, ok, reads, ok}},
+      {"HTTPS history",
+       Https("GET /v1/history"),
+       {who, ca, late, gone, ok, ok, ok, ok}},
+      {"HTTPS whoami",
+       Https("GET /v1/whoami"),
+       {ok, ca, late, ok, ok, ok, ok, ok}},
       {"HTTPS balancing",
        Https("PUT /v1/balancing", R"({"state":"on"})"),
        {who, ca, late, gone, steers, steers, steers, ok}},
@@ -347,6 +359,19 @@ TEST_F(TlsTest, ATokenCountsForItsKeysUntilItIsTakenBack) {
     EXPECT_TRUE(Eventually([&] { return https_says(i, "o/1", "404"); }));
     EXPECT_TRUE(https_says(i, "k", "403"));
   }
+  const auto whoami = [&](const TlsFiles& files, const std::string& header) {
+    return ExchangeTls(
+               cluster().http_port(0), *ContextOf(files),
+               absl::StrCat("GET /v1/whoami HTTP/1.1\r\n", header,
+                            "Host: localhost\r\n", "Connection: close\r\n\r\n"))
+        .value_or("");
+  };
+  const std::string bearer = "Authorization: Bearer " + token + "\r\n";
+  EXPECT_THAT(whoami(nobody, bearer),
+              HasSubstr(R"("name":"ann","method":"token",)"
+                        R"("grants":[{"role":"writer","prefix":"o/"}])"));
+  EXPECT_THAT(whoami(admin, ""),
+              HasSubstr(R"("name":"admin","method":"certificate")"));
   const auto client = Client::Open(WithTls(cluster().config(), nobody) +
                                        "&token=" + token + "\n",
                                    20'000)
@@ -366,6 +391,7 @@ TEST_F(TlsTest, ATokenCountsForItsKeysUntilItIsTakenBack) {
     EXPECT_FALSE(absl::StrContains(log, token));
     EXPECT_FALSE(absl::StrContains(log, "secret"));
   }
+  EXPECT_THAT(whoami(nobody, bearer), HasSubstr(R"("authenticated":false)"));
   EXPECT_THAT(client->Get("o/1").error, HasSubstr("was removed or replaced"));
 }
 

@@ -1,0 +1,42 @@
+#include "server/membership/map_events.h"
+
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
+#include <string>
+#include <vector>
+
+namespace kv739::server {
+namespace {
+
+TEST(MapEventsTest, MembersOfGroupZeroReportEachChangeByAddress) {
+  const kv::ClusterMap before = kv::InitialClusterMap(
+      *kv::ParseClusterFile("a:1\nb:1\nc:1\nd:1\ne:1\nf:1\n", "test"));
+  kv::ClusterMap now = before;
+  ++now.epoch;
+  now.nodes[1].state = kv::NodeState::kLeaving;
+  now.nodes[5].id = raft::NodeId(7);
+  now.nodes[5].address.host = "g";
+  now.groups.emplace_back().id = raft::GroupId(1);
+  now.restore.begun = 1;
+  now.restore.running.emplace();
+
+  const std::vector<MapEvent> events =
+      MapEvents(before, now, before.nodes[0].id);
+  const auto is = [](EventType type, const char* text) {
+    return ::testing::FieldsAre(type, text);
+  };
+  constexpr EventType kMembers = EventType::kMembership;
+  EXPECT_THAT(events,
+              ::testing::ElementsAre(
+                  is(kMembers, "server b:1 is leaving the cluster"),
+                  is(kMembers, "server f:1 was removed from the cluster"),
+                  is(kMembers, "server g:1 was added to the cluster"),
+                  is(kMembers, "group 1 was added"),
+                  is(EventType::kBackup, "restore 1 started")));
+  EXPECT_TRUE(MapEvents(before, now, before.nodes[5].id).empty()) << "a spare";
+  EXPECT_TRUE(MapEvents(now, now, before.nodes[0].id).empty());
+}
+
+}  // namespace
+}  // namespace kv739::server
