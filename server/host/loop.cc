@@ -282,7 +282,7 @@ void Loop::HandleTick(Turn& turn) {
   for (const Replica* replica : active_) {
     local_slots_->Publish(replica->group(), replica->machine().slots(),
                           turn.now_nanos);
-    sizes_.Note(replica->group(), replica->machine());
+    sizes_.Note(replica->group(), replica->machine(), turn.now_nanos);
   }
   sizes_.Tick(turn.now_nanos);
   ChooseActive();

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <atomic>
+#include <ctime>
 #include <utility>
 #include <vector>
 
@@ -15,10 +16,20 @@ constexpr uint64_t kSizeRoundEveryNanos = 500'000'000;
 constexpr uint64_t kSizeEstimateEveryNanos = 10'000'000'000;
 // After this time a round leaves its other groups to the next one.
 constexpr uint64_t kSizeRoundNanos = 100'000'000;
-constexpr uint64_t kSizePauseFactor = 100;
+// The pause after a round is the longer of these multiples. The duration alone
+// would be a poor measure on a host whose cores are busy.
+constexpr uint64_t kSizePausePerCpuTime = 100;
+constexpr uint64_t kSizePausePerDuration = 10;
+constexpr uint64_t kSizeOutdatedNanos = 3'000'000'000;
 // Pauses of this length in all may be put off, so that a single slow round does
 // not delay the next one.
-constexpr uint64_t kSizeCreditNanos = 30'000'000'000;
+constexpr uint64_t kSizeCreditNanos = 10'000'000'000;
+
+uint64_t ThreadCpuNanos() {
+  timespec used{};
+  clock_gettime(CLOCK_THREAD_CPUTIME_ID, &used);
+  return static_cast<uint64_t>(used.tv_sec * 1'000'000'000 + used.tv_nsec);
+}
 
 }  // namespace
 
@@ -32,18 +43,23 @@ struct SizeMeter::Round {
 
   void Run(const kv::Engine& engine, const Clock& clock) {
     began_nanos = clock.MonotonicNanos();
+    const uint64_t cpu_before = ThreadCpuNanos();
+    uint64_t nanos = 0;
     const std::unique_ptr<kv::View> view = engine.NewView();
     for (Item& item : items) {
       if (cancelled || nanos >= kSizeRoundNanos) break;
       item.size = kv::MeasureDataSize(*view, item.group, item.slots.get());
       nanos = clock.MonotonicNanos() - began_nanos;
     }
+    pause_nanos =
+        std::max(kSizePausePerCpuTime * (ThreadCpuNanos() - cpu_before),
+                 kSizePausePerDuration * nanos);
     done = true;
   }
 
   std::vector<Item> items;
   uint64_t began_nanos = 0;
-  uint64_t nanos = 0;
+  uint64_t pause_nanos = 0;
   std::atomic<bool> cancelled{false};
   std::atomic<bool> done{false};
 };
@@ -52,7 +68,8 @@ SizeMeter::~SizeMeter() {
   if (round_ != nullptr) round_->cancelled = true;
 }
 
-void SizeMeter::Note(raft::GroupId group, const kv::StateMachine& machine) {
+void SizeMeter::Note(raft::GroupId group, const kv::StateMachine& machine,
+                     uint64_t now_nanos) {
   if (background_ == nullptr) return;
   const auto [found, is_new] = groups_.try_emplace(group);
   Group& known = found->second;
@@ -60,6 +77,7 @@ void SizeMeter::Note(raft::GroupId group, const kv::StateMachine& machine) {
   known.applied = machine.applied().index;
   known.slots = machine.slots();
   known.changed = any_changed_ = true;
+  if (!known.outdated_nanos) known.outdated_nanos = now_nanos;
 }
 
 void SizeMeter::Tick(uint64_t now_nanos) {
@@ -101,8 +119,7 @@ void SizeMeter::StartRound(uint64_t now_nanos) {
 }
 
 void SizeMeter::FinishRound(const Round& round, uint64_t now_nanos) {
-  paid_nanos_ =
-      std::max(paid_nanos_, now_nanos) + round.nanos * kSizePauseFactor;
+  paid_nanos_ = std::max(paid_nanos_, now_nanos) + round.pause_nanos;
   for (const Round::Item& item : round.items) {
     const auto found = groups_.find(item.group);
     if (found == groups_.end()) continue;
@@ -112,6 +129,8 @@ void SizeMeter::FinishRound(const Round& round, uint64_t now_nanos) {
       continue;
     }
     group.measured_nanos = round.began_nanos;
+    group.outdated_nanos.reset();
+    if (group.changed) group.outdated_nanos = round.began_nanos;
     if (item.size->ok()) {
       group.size = **item.size;
     } else {
@@ -126,10 +145,14 @@ void SizeMeter::FinishRound(const Round& round, uint64_t now_nanos) {
 std::optional<SizeStats> SizeMeter::SizeOf(raft::GroupId group,
                                            uint64_t now_nanos) const {
   const auto found = groups_.find(group);
-  if (found == groups_.end() || !found->second.size) return std::nullopt;
-  const kv::DataSize& size = *found->second.size;
-  return SizeStats{size.keys, size.bytes, size.exact,
-                   (now_nanos - found->second.measured_nanos) / 1'000'000};
+  if (found == groups_.end()) return std::nullopt;
+  const Group& known = found->second;
+  if (!known.size) return std::nullopt;
+  const bool outdated =
+      now_nanos > known.outdated_nanos.value_or(now_nanos) + kSizeOutdatedNanos;
+  return SizeStats{known.size->keys, known.size->bytes,
+                   known.size->exact && !outdated,
+                   (now_nanos - known.measured_nanos) / 1'000'000};
 }
 
 }  // namespace kv739::server

@@ -1,7 +1,8 @@
 // Keeps the sizes of one loop's replicas up to date (kv/data_size.h). Only
 // replicas that have applied something are measured again, in rounds that share
 // one view of the store. A round is followed by a pause in proportion to its
-// duration, so measuring takes about 1 % of a thread's time.
+// cost, so measuring takes about 1 % of a core, and waits for the disk for at
+// most 10 % of the time.
 //
 // Threads: the loop's owner. Rounds run on HostParts::size_background.
 #ifndef KV739_SERVER_HOST_SIZE_METER_H_
@@ -30,11 +31,13 @@ class SizeMeter {
   SizeMeter& operator=(const SizeMeter&) = delete;
 
   // At each tick: Note() for each replica that may have changed, then Tick().
-  void Note(raft::GroupId group, const kv::StateMachine& machine);
+  void Note(raft::GroupId group, const kv::StateMachine& machine,
+            uint64_t now_nanos);
   void Tick(uint64_t now_nanos);
   // This server no longer has a replica of the group.
   void Remove(raft::GroupId group) { groups_.erase(group); }
 
+  // A count that has lacked changes for seconds is reported as an estimate.
   std::optional<SizeStats> SizeOf(raft::GroupId group,
                                   uint64_t now_nanos) const;
 
@@ -45,6 +48,7 @@ class SizeMeter {
     bool changed = true;  // since its last measurement began
     std::optional<kv::DataSize> size;
     uint64_t measured_nanos = 0;
+    std::optional<uint64_t> outdated_nanos;  // since when `size` lacks changes
   };
   struct Round;
 

@@ -10,6 +10,8 @@ namespace {
 
 // Few enough that slow requests do not push other events out of the recent log.
 constexpr uint64_t kSlowLineSeconds = 30;
+// One stall makes many requests slow, which must not displace all earlier ones.
+constexpr size_t kSlowKeptPerSecond = 10;
 
 // "disk 310 ms, replication 2 ms"
 std::string DescribePhases(const Timeline::Micros& phases) {
@@ -59,6 +61,11 @@ void SlowLog::Add(const Operation& request, const kv::Result& result,
   Report(slow);
   const std::lock_guard lock(mutex_);
   ++counts_[static_cast<size_t>(slow.LongestPhase())];
+  if (recent_.size() >= kSlowKeptPerSecond &&
+      recent_[recent_.size() - kSlowKeptPerSecond].unix_ms / 1000 ==
+          slow.unix_ms / 1000) {
+    return;
+  }
   if (recent_.size() == kCapacity) recent_.pop_front();
   recent_.push_back(std::move(slow));
 }

@@ -53,6 +53,7 @@ std::string FullScrape() {
   ReplicaStats leader;
   leader.core.soft.role = raft::Role::kLeader;
   leader.core.peers.emplace_back();
+  leader.size.emplace();
   leader.backup.named = {{.name = "main", .point_unix_ms = 1}};
   stats.replicas = {leader};
   const SyncMonitor syncs;

@@ -142,6 +142,7 @@ HostStats FullStats() {
                        .watch_waiters = 31};
   ReplicaStats follower = leader;
   follower.data_model = {};
+  leader.size = SizeStats{.keys = 32, .bytes = 33, .exact = true};
   leader.backup.named = {{.name = "main", .point_unix_ms = 1}};
   follower.group = raft::GroupId(12);
   follower.core.soft = {raft::Role::kFollower, raft::Term(9), raft::NodeId()};
@@ -162,7 +163,7 @@ HostStats FullStats() {
 struct FakeNode {
   SyncMonitor syncs;
   HostStats stats = FullStats();
-  Condition condition = {.disk = Condition::Disk{5000, 2000, ""},
+  Condition condition = {.disk = Condition::Disk{5000, 2000, "", 8000},
                          .files_for_clients = 768,
                          .security = {.expires_unix = 9},
                          .token_expires_unix = 10};
@@ -255,6 +256,10 @@ TEST(Metrics, TellEverythingUnderItsName) {
   expect(R"(kv739_peer_connected{peer="localhost:50053"})", 0);
   expect(R"(kv739_peer_queue_bytes{peer="localhost:50052"})", 77);
   expect("kv739_disk_free_bytes", 5000);
+  expect("kv739_disk_size_bytes", 8000);
+  expect("kv739_keys{group=\"0\"}", 32);
+  expect("kv739_key_value_bytes{group=\"0\"}", 33);
+  expect("kv739_slow_requests_total{phase=\"disk\"}", 0);
   expect("kv739_disk_reserve_bytes", 2000);
   expect("kv739_writes_refused", 0);
   expect(R"(kv739_replica_fault{group="0"})", 1);
