@@ -34,6 +34,7 @@
 #include "server/os/open_files.h"
 #include "server/os/service_manager.h"
 #include "server/signal_watcher.h"
+#include "server/single_launch.h"
 #include "server/supervisor.h"
 
 namespace kv739::server {
@@ -192,6 +193,9 @@ int RunNode(const CommandLine& line, const Configuration& found,
   }
   StopSwitch stop(absl::Milliseconds(settings.stop_timeout_ms) +
                   absl::Seconds(50));
+  for (const std::string& notice : found.notices) {
+    LogInfo(EventType::kServer, notice);
+  }
   gateway::StartupProbes probes;
   NodeConfig config;
   config.membership.cluster = *found.cluster;
@@ -209,6 +213,10 @@ int RunNode(const CommandLine& line, const Configuration& found,
   config.settings = settings;
   config.memory = memory;
   config.probes = &probes;
+  if (found.single) {
+    const absl::Status status = PrepareSingle(line, &config);
+    if (!status.ok()) return Complain(status, kExitUsage);
+  }
   // Declared before the watcher, so that it outlives the watcher's calls.
   std::unique_ptr<Node> node;
   const auto watcher = SignalWatcher::Start(
@@ -274,8 +282,11 @@ absl::Status FindDataOfAuto(CommandLine* line, Configuration* found) {
   return absl::OkStatus();
 }
 
-int Supervise(const CommandLine& line, const kv::ClusterFile& cluster,
-              const Settings& settings) {
+// `arguments` are those of this process, without the program.
+int Supervise(const CommandLine& line, const Configuration& found,
+              std::vector<std::string> arguments) {
+  const kv::ClusterFile& cluster = *found.cluster;
+  const Settings& settings = found.settings;
   LogOptions log;
   log.level = settings.log_level;
   log.format = settings.log_format;
@@ -288,6 +299,13 @@ int Supervise(const CommandLine& line, const kv::ClusterFile& cluster,
   if (error) {
     return Complain(absl::InternalError("cannot find this program in /proc"),
                     kExitFailure);
+  }
+  if (found.single) {
+    arguments.insert(arguments.begin(), program);
+    return RunSupervisor(SingleSupervisor(std::move(arguments), line, found));
+  }
+  for (const std::string& notice : found.notices) {
+    LogInfo(EventType::kServer, notice);
   }
   auto servers = ServersOfThisHost(cluster, line.cluster, line.data_root,
                                    line.settings, program);
@@ -318,6 +336,26 @@ int Supervise(const CommandLine& line, const kv::ClusterFile& cluster,
   return RunSupervisor(std::move(config));
 }
 
+// A server that has data needs no list of three: one other server leads it to
+// its cluster.
+absl::StatusOr<Configuration> Configure(const CommandLine& line) {
+  auto found = LoadConfiguration(line);
+  if (found.ok()) return found;
+  auto resumed = LoadConfiguration(line, /*resumes=*/true);
+  if (!resumed.ok() || !resumed->cluster ||
+      resumed->cluster->servers.size() >= kv::kMinClusterServers) {
+    return found;
+  }
+  if (resumed->self &&
+      DataDirectory::HasIdentity(resumed->data.text).value_or(false)) {
+    return resumed;
+  }
+  return absl::InvalidArgumentError(
+      absl::StrCat(found.status().message(),
+                   ". To run one server, use `kv739d --single`; to add this "
+                   "server to a running one, use --join"));
+}
+
 int Main(int argc, const char* const* argv) {
   auto line = ParseCommandLine(argc, argv);
   if (!line.ok()) {
@@ -331,7 +369,7 @@ int Main(int argc, const char* const* argv) {
   if (line->action == CommandLine::Action::kPrintVersion) {
     return Print(absl::StrCat(VersionText(), "\n"));
   }
-  auto found = LoadConfiguration(*line);
+  auto found = Configure(*line);
   if (!found.ok()) return Complain(found.status(), kExitUsage);
   const MemoryBudget memory = MemoryOfServer(*found);
   FitDefaultsTo(memory, &*found);
@@ -342,9 +380,11 @@ int Main(int argc, const char* const* argv) {
     const absl::Status status = FindDataOfAuto(&*line, &*found);
     if (!status.ok()) return Complain(status, kExitUsage);
   }
-  return line->action == CommandLine::Action::kRunSupervisor || !found->self
-             ? Supervise(*line, *found->cluster, found->settings)
-             : RunNode(*line, *found, memory);
+  const bool supervises = line->action == CommandLine::Action::kRunSupervisor ||
+                          !found->self ||
+                          (line->single && !line->no_supervisor);
+  return supervises ? Supervise(*line, *found, {argv + 1, argv + argc})
+                    : RunNode(*line, *found, memory);
 }
 
 // Before the libraries are initialized: gRPC opens a file then.

@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <atomic>
+#include <filesystem>
 #include <random>
 #include <utility>
 #include <vector>
@@ -36,6 +37,7 @@
 #include "server/join/dns_wait.h"
 #include "server/join/joining.h"
 #include "server/join/node_questions.h"
+#include "server/join/single_server.h"
 #include "server/join/storage.h"
 #include "server/log/logging.h"
 #include "server/log/slow_log.h"
@@ -138,6 +140,11 @@ class NodeImpl : public Node {
   void StartHttp();
   MetricsOptions MetricsAt(const std::string& server, uint16_t port) const;
   void Serve();
+  void KeepAddress();
+  absl::Status AwaitAddress(const Notification* cancel) {
+    return address_keeper_ == nullptr ? absl::OkStatus()
+                                      : address_keeper_->Await(cancel);
+  }
 
   void RequestStop() override {
     absl::MutexLock lock(&stop_mutex_);
@@ -180,6 +187,8 @@ class NodeImpl : public Node {
   Condition ReadCondition() const;
   // Where a client in this process reaches this server.
   std::string AddressFromHere() const;
+  std::string ConsoleUrl() const;
+  bool HasOnlyCopy() const { return IsOnlyVoter(*maps_.Get(), self_.id); }
 
   const Settings settings_;
   const MemoryBudget memory_;
@@ -212,6 +221,7 @@ class NodeImpl : public Node {
   std::shared_ptr<History> history_;
   std::unique_ptr<AccessLog> access_log_;
   std::unique_ptr<DataDirectory> directory_;
+  std::unique_ptr<AddressKeeper> address_keeper_;  // null: peers are configured
   std::unique_ptr<kv::Engine> engine_;
   std::unique_ptr<wal::FileSystem> file_system_;
   std::unique_ptr<wal::Wal> wal_;
@@ -350,6 +360,14 @@ void NodeImpl::KeepMaps() {
   KeepLevel();
 }
 
+void NodeImpl::KeepAddress() {
+  address_keeper_ = std::make_unique<AddressKeeper>(
+      self_, &maps_, directory_.get(),
+      [this](const kv::DirectoryChange& change) {
+        host_->ProposeDirectoryChange(change, [](const DirectoryAnswer&) {});
+      });
+}
+
 void NodeImpl::KeepLevel() {
   const uint32_t level = maps_.Get()->feature_level;
   if (kept_level_.exchange(level) >= level) return;
@@ -385,9 +403,9 @@ void NodeImpl::OnNewMap() {
 }
 
 absl::Status NodeImpl::OpenStorage() {
-  auto storage =
-      OpenServerStorage({settings_, memory_.bytes, directory_.get(),
-                         file_system_.get(), membership_.first, self_.id});
+  auto storage = OpenServerStorage({settings_, memory_.bytes, directory_.get(),
+                                    file_system_.get(), membership_.first,
+                                    self_.id, HasOnlyCopy()});
   if (!storage.ok()) return storage.status();
   engine_ = std::move(storage->engine);
   wal_ = std::move(storage->wal);
@@ -515,8 +533,17 @@ absl::Status NodeImpl::Listen() {
   options.slow_log = slow_log_;
   history_ = std::make_shared<History>(self_.id, Clock::Real(), ProcessorNanos);
   options.history = history_;
-  options.node = AnswerOverTheNetwork(&maps_, directory_.get(),
-                                      options.admin.directory.propose);
+  options.node = AnswerOverTheNetwork(
+      &maps_, directory_.get(),
+      [this](const kv::DirectoryChange& change, DirectoryDone done) {
+        // A second server would make the old address permanent.
+        if (address_keeper_ != nullptr && KnownAddress(self_.id) != address_) {
+          done({absl::UnavailableError("the server is changing its address"), 0,
+                ""});
+          return;
+        }
+        host_->ProposeDirectoryChange(change, std::move(done));
+      });
   auto rpc = RpcServer::Create(std::move(options));
   if (!rpc.ok()) return rpc.status();
   rpc_ = *std::move(rpc);
@@ -576,6 +603,10 @@ absl::Status NodeImpl::StartHost() {
   parts.slow_log = slow_log_.get();
   logged_map_ = maps_.Get();
   parts.look_after = [this] {
+    if (address_keeper_ != nullptr) {
+      const absl::Status status = address_keeper_->Step().status();
+      if (!status.ok()) DieOf(status);
+    }
     resources_->LookAtDisk();
     RecordHistory();
     const std::shared_ptr<const kv::ClusterMap> map = maps_.Get();
@@ -608,7 +639,7 @@ absl::Status NodeImpl::StartHost() {
   parts.random = &random_;
   parts.on_failure = [this](const absl::Status& status) {
     if (absl::IsAborted(status)) StartAfresh(status);
-    EndDamagedStore(engine_.get(), directory_.get());
+    EndDamagedStore(engine_.get(), directory_.get(), HasOnlyCopy());
     DieOf(status);
   };
   if (settings_.await_restore) LogAwaitRestore(*maps_.Get());
@@ -687,6 +718,17 @@ std::string NodeImpl::AddressFromHere() const {
   if (address.host == "0.0.0.0") address.host = "127.0.0.1";
   if (address.host == "::") address.host = "::1";
   return address.ToString();
+}
+
+std::string NodeImpl::ConsoleUrl() const {
+  const std::string& host = settings_.http_host;
+  const bool by_name = host == "auto" || host == "0.0.0.0" || host == "::";
+  const kv::Address address = {
+      by_name ? self_.address.host : host,
+      static_cast<uint16_t>(http_ != nullptr ? http_->port()
+                                             : metrics_->port())};
+  return absl::StrCat(access_->tls() != nullptr ? "https://" : "http://",
+                      address.ToString(), "/");
 }
 
 void NodeImpl::MakeGateway() {
@@ -791,6 +833,14 @@ void NodeImpl::Serve() {
       ") listening on ", address_, ", metrics on port ", metrics_->port(),
       http_ == nullptr ? "" : absl::StrCat(", HTTP on port ", http_->port()),
       " (bound to ", absl::StrJoin(rpc_->listening(), ", "), ")");
+  if (HasOnlyCopy()) {
+    std::error_code ignored;
+    LogWarn(EventType::kServer, "this is a single server with no redundancy: ",
+            std::filesystem::absolute(data_dir_, ignored).string(),
+            " has the only copy of the data. To add servers, use `kv739 member "
+            "add` or `kv739d --join`");
+  }
+  LogInfo(EventType::kServer, "console: ", ConsoleUrl());
   SeekMaps();
 }
 
@@ -850,7 +900,10 @@ ExitCode NodeImpl::WaitUntilStopped() {
 }
 
 void NodeImpl::HandOver() {
-  LogInfo(EventType::kLeader, "stopping: transferring leadership");
+  const bool has_successors = !HasOnlyCopy();
+  if (has_successors) {
+    LogInfo(EventType::kLeader, "stopping: transferring leadership");
+  }
   rpc_->BeginStop();
   // Shared: the host may answer after we have stopped waiting.
   struct Result {
@@ -866,10 +919,10 @@ void NodeImpl::HandOver() {
           absl::Milliseconds(settings_.stop_timeout_ms))) {
     LogWarn(EventType::kLeader, "leadership transfer did not finish within ",
             settings_.stop_timeout_ms, " ms");
-  } else if (result->still_led > 0) {
+  } else if (has_successors && result->still_led > 0) {
     LogWarn(EventType::kLeader, "could not transfer leadership of ",
             result->still_led, result->still_led == 1 ? " group" : " groups");
-  } else {
+  } else if (has_successors) {
     LogInfo(EventType::kLeader, "leadership transferred");
   }
 }
@@ -911,6 +964,7 @@ absl::StatusOr<std::unique_ptr<Node>> Node::Start(const NodeConfig& config) {
   // The port before the data, and before anybody is told, which joining sees
   // to: a second server on it must not touch anything.
   if (status.ok()) status = node->JoinCluster(config.membership);
+  if (status.ok() && config.membership.single) node->KeepAddress();
   if (status.ok()) status = node->Listen();
   if (status.ok()) node->KeepMaps();
   if (status.ok()) status = node->OpenStorage();
@@ -920,6 +974,8 @@ absl::StatusOr<std::unique_ptr<Node>> Node::Start(const NodeConfig& config) {
   if (!status.ok()) return status;
   node->StartHttp();
   node->Serve();
+  status = node->AwaitAddress(config.membership.cancel);
+  if (!status.ok()) return status;
   return node;
 }
 

@@ -62,9 +62,9 @@ std::vector<char*> EnvironmentOfServers() {
 // Between fork and exec: nothing here allocates or locks.
 [[noreturn]] void BecomeServer(char* const* argv, char* const* environment,
                                pid_t supervisor, const sigset_t& old_mask,
-                               int null_fd) {
+                               int null_fd, int death_signal) {
   ::setpgid(0, 0);
-  ::prctl(PR_SET_PDEATHSIG, SIGTERM);
+  ::prctl(PR_SET_PDEATHSIG, death_signal);
   if (::getppid() != supervisor) ::_exit(kExitKilled);  // it died already
   if (null_fd >= 0) ::dup2(null_fd, STDIN_FILENO);
   ::sigprocmask(SIG_SETMASK, &old_mask, nullptr);
@@ -182,7 +182,8 @@ class Supervisor {
     const pid_t self = ::getpid();
     const pid_t pid = ::fork();
     if (pid == 0) {
-      BecomeServer(argv.data(), environment.data(), self, old_mask_, null_fd);
+      BecomeServer(argv.data(), environment.data(), self, old_mask_, null_fd,
+                   config_.kill_with_supervisor ? SIGKILL : SIGTERM);
     }
     const int error = errno;
     if (null_fd >= 0) ::close(null_fd);

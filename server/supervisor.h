@@ -56,6 +56,8 @@ struct SupervisorConfig {
   std::string socket = {};
   // How a server of this host that is not among `servers` is run; empty: not.
   std::function<SupervisedServer(const kv::Address&)> make = {};
+  // The servers get SIGKILL instead of SIGTERM when the supervisor dies.
+  bool kill_with_supervisor = false;
 };
 
 // Runs them until all have ended. Exit code: 0 when they were asked to stop

@@ -8,6 +8,7 @@
 #include "absl/strings/str_cat.h"
 #include "client/api/errors.h"
 #include "client/fork.h"
+#include "kv/cluster/default_server.h"
 #include "kv/cluster/find_cluster.h"
 
 namespace kv739::client {
@@ -25,7 +26,7 @@ int OpenClient(const char* config, const Client::Options& options,
                 "or used gRPC; call kv739_allow_open_after_fork() first");
   }
   absl::StatusOr<std::string> name =
-      kv::FindCluster(config == nullptr ? "" : config, getenv);
+      kv::FindClusterOrDefault(config == nullptr ? "" : config, getenv);
   if (!name.ok()) {
     return Fail(KV739_E_CONFIG, std::string(name.status().message()));
   }

@@ -12,6 +12,7 @@
 #include "absl/strings/str_cat.h"
 #include "kv/directory/placement_change.h"
 #include "kv/directory/recovery_change.h"
+#include "kv/directory/small_group.h"
 #include "kv/format/records.h"
 #include "raft/planted.h"
 
@@ -129,7 +130,8 @@ class Applier {
   absl::Status CheckTarget(const GroupTarget& change, const GroupInfo& group);
   // The part of CheckTarget() that does not depend on the nodes.
   static absl::Status CheckVoterList(const GroupTarget& change,
-                                     const GroupInfo& group);
+                                     const GroupInfo& group,
+                                     size_t least = kSmallestGroup);
   // OK when the node may be in the target of the group.
   absl::Status CheckPlace(raft::NodeId id, const GroupInfo& group);
   absl::Status SetTargetOf(GroupInfo* group, const NodeIds& target);
@@ -502,7 +504,7 @@ absl::Status Applier::operator()(const SetTarget& change) {
 }
 
 absl::Status Applier::CheckVoterList(const GroupTarget& change,
-                                     const GroupInfo& group) {
+                                     const GroupInfo& group, size_t least) {
   const std::string name = absl::StrCat("group ", group.id.value());
   if (change.expected != group.target) {
     return absl::AbortedError(
@@ -515,7 +517,7 @@ absl::Status Applier::CheckVoterList(const GroupTarget& change,
     return absl::InvalidArgumentError(absl::StrCat(
         "the member list of ", name, " is not sorted or has a duplicate"));
   }
-  if (target.size() < kSmallestGroup) {
+  if (target.size() < least) {
     return absl::FailedPreconditionError(
         absl::StrCat(name, " would be left with ", target.size(),
                      target.size() == 1 ? " voter" : " voters", ", fewer than ",
@@ -531,7 +533,8 @@ absl::Status Applier::CheckVoterList(const GroupTarget& change,
 
 absl::Status Applier::CheckTarget(const GroupTarget& change,
                                   const GroupInfo& group) {
-  absl::Status status = CheckVoterList(change, group);
+  absl::Status status = CheckVoterList(
+      change, group, MayStaySmall(map_, change.target) ? 1 : kSmallestGroup);
   if (!status.ok()) return status;
   for (raft::NodeId id : change.target) {
     status = CheckPlace(id, group);

@@ -23,8 +23,6 @@ struct Flags {
   CommandLine line;
   std::string supervised;
   std::string data_root;
-  std::string virtual_nodes;
-  std::string port;
   bool print_settings = false;
   bool version = false;
   bool help = false;
@@ -55,14 +53,32 @@ void AddPeerOptions(CLI::App* app, Flags* flags) {
                   "Set the interval between consistency checks "
                   "(membership.audit_interval_s) as a duration, such as 5m.")
       ->option_text("TIME");
-  app->add_option("--replication-factor", flags->line.replication_factor,
-                  "Check that a new cluster would keep N replicas of each key, "
-                  "and fail otherwise. The number of replicas depends only on "
-                  "the number of servers.")
+  app->add_option(
+         "--replication-factor", flags->line.replication_factor,
+         "Check that a new cluster would keep at least N replicas of each key, "
+         "and fail otherwise. The number of replicas depends only on "
+         "the number of servers.")
       ->option_text("N");
-  // Known, to be refused with what to use instead.
-  app->add_option("--virtual-nodes", flags->virtual_nodes)->group("");
-  app->add_option("--port", flags->port)->group("");
+  app->add_option(
+         "--virtual-nodes", flags->line.virtual_nodes,
+         "Accepted for compatibility. Keys are always spread over 4096 slots.")
+      ->check(CLI::PositiveNumber)
+      ->option_text("N");
+}
+
+void AddSingleOptions(CLI::App* app, Flags* flags) {
+  app->add_flag("--single", flags->line.single,
+                "Run one durable server without redundancy, by default on "
+                "localhost:50051 with its data in ./kv739-data. It can grow "
+                "into a cluster later.");
+  app->add_option("--port", flags->line.port,
+                  "Listen on this port. Without a list of servers, run a "
+                  "single server on localhost.")
+      ->check(CLI::Range(1, 65535))
+      ->option_text("PORT");
+  app->add_flag("--no-supervisor", flags->line.no_supervisor,
+                "With --single, run as one process. `kv739 member add` then "
+                "cannot start servers on this host.");
 }
 
 void AddDiscoveryOptions(CLI::App* app, Flags* flags) {
@@ -87,6 +103,7 @@ std::unique_ptr<CLI::App> MakeApp(Flags* flags) {
       "kv739d");
   app->set_help_flag("");  // so that --help is a flag like the others
   app->allow_extras();     // to name the nearest flag
+  AddSingleOptions(app.get(), flags);
   app->add_option(
          "--cluster", flags->line.cluster,
          "Read the servers from this cluster file, one host:port per line.")
@@ -113,10 +130,11 @@ std::unique_ptr<CLI::App> MakeApp(Flags* flags) {
       ->option_text("FILE.yaml");
   AddPeerOptions(app.get(), flags);
   AddDiscoveryOptions(app.get(), flags);
-  app->add_flag("--join", flags->line.join,
-                "Join a running cluster as a new server, with an empty data "
-                "directory. The cluster file must list some running servers, "
-                "but need not list this one.");
+  app->add_flag(
+      "--join", flags->line.join,
+      "Join a running cluster as a new server, with an empty data "
+      "directory. The cluster file or --peers must list a running server, "
+      "but need not list this one.");
   app->add_flag("--new-cluster", flags->line.new_cluster,
                 "With an empty data directory, start without waiting for "
                 "servers that do not respond. Use it only if they never ran or "
@@ -154,6 +172,8 @@ std::unique_ptr<CLI::App> MakeApp(Flags* flags) {
   app->add_flag("-h,--help", flags->help, "Print this help.");
   app->footer(
       "Examples:\n"
+      "  kv739d --single\n"
+      "  kv739d --join --peers db1:50051 --listen db2:50051 --data data\n"
       "  kv739d -c cluster.conf\n"
       "  kv739d --cluster cluster.conf --listen db1:50051 --data data\n"
       "  kv739d --cluster cluster.conf --listen db6:50051 --data data --join\n"
@@ -176,7 +196,6 @@ absl::Status Refuse(const CLI::App& app, const std::string& extra) {
   const std::string flag = extra.substr(0, extra.find('='));
   std::vector<std::string> known;
   for (const CLI::Option* option : app.get_options()) {
-    if (option->get_group().empty()) continue;  // there to be refused
     for (const std::string& name : option->get_lnames()) {
       known.push_back(absl::StrCat("--", name));
     }
@@ -218,6 +237,19 @@ std::vector<std::string> WithTwoDashes(const CLI::App& app, int argc,
   return all;
 }
 
+absl::Status CheckSingleFlags(const Flags& flags) {
+  const CommandLine& line = flags.line;
+  if (line.no_supervisor && !line.single) {
+    return Bad("--no-supervisor requires --single");
+  }
+  if (!flags.supervised.empty() && (line.single || line.port != 0)) {
+    return Bad(absl::StrCat(
+        "-c runs all servers on this host and cannot be combined with ",
+        line.single ? "--single" : "--port"));
+  }
+  return absl::OkStatus();
+}
+
 absl::StatusOr<CommandLine> Interpret(const CLI::App& app, const Flags& flags) {
   CommandLine line = flags.line;
   for (const CLI::Option* option : app.get_options()) {
@@ -234,15 +266,7 @@ absl::StatusOr<CommandLine> Interpret(const CLI::App& app, const Flags& flags) {
     line.action = CommandLine::Action::kPrintVersion;
     return line;
   }
-  if (!flags.port.empty()) {
-    return Bad(absl::StrCat("--port: not supported; use --addr :", flags.port,
-                            " and --peers"));
-  }
-  if (!flags.virtual_nodes.empty()) {
-    return Bad(
-        "--virtual-nodes: not supported, because keys are always spread over "
-        "4096 slots; remove the flag");
-  }
+  if (absl::Status s = CheckSingleFlags(flags); !s.ok()) return s;
   if (absl::Status s = CheckDiscoveryFlags(line); !s.ok()) return s;
   // A server with --discover joins without the flag, and without its deadline.
   if (!line.discover.empty()) line.join = false;
@@ -312,8 +336,10 @@ absl::StatusOr<CommandLine> Interpret(const CLI::App& app, const Flags& flags) {
     if (value.empty()) {
       return Bad(absl::StrCat(
           name,
-          " is missing: a single server needs --cluster, --listen and --data; "
-          "to run all servers on this host, use -c FILE"));
+          " is missing: a server of a cluster needs --cluster, --listen and "
+          "--data. "
+          "To run one server without a cluster file, use --single; to run all "
+          "servers on this host, use -c FILE"));
     }
   }
   return line;
@@ -347,7 +373,8 @@ absl::StatusOr<CommandLine> ParseCommandLine(int argc,
 }
 
 std::string UsageText() {
-  return "usage: kv739d --cluster FILE --listen HOST:PORT --data DIR "
+  return "usage: kv739d --single [--listen HOST:PORT] [--data DIR]\n"
+         "       kv739d --cluster FILE --listen HOST:PORT --data DIR "
          "[--join]\n"
          "              [--settings FILE.yaml]\n"
          "       kv739d --id ID --peers [ID@]HOST:PORT,... [--addr "
@@ -367,7 +394,6 @@ std::string HelpText() {
   std::string text = absl::StrCat(kv::WrapAfter("", app->get_description()),
                                   "\n", UsageText(), "\nOptions:\n");
   for (const CLI::Option* option : app->get_options()) {
-    if (option->get_group().empty()) continue;  // hidden
     std::string name = option->get_name(false, /*all_options=*/true);
     if (!option->get_option_text().empty()) {
       absl::StrAppend(&name, " ", option->get_option_text());

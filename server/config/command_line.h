@@ -26,6 +26,9 @@ struct CommandLine {
   std::string listen;   // host:port, or kListenAuto
   std::string bind;     // empty: as the settings say
   std::string data;
+  bool single = false;
+  bool no_supervisor = false;  // with `single`
+  uint16_t port = 0;           // 0: not given
   bool join = false;
   bool new_cluster = false;
   bool await_restore = false;
@@ -43,12 +46,14 @@ struct CommandLine {
   std::string addr;
   std::string peers;
   bool ByClusterFile() const {
-    return config.empty() && id.empty() && addr.empty() && peers.empty();
+    return config.empty() && id.empty() && addr.empty() && peers.empty() &&
+           !single && port == 0;
   }
   // Settings by other names and in other units, as they were given.
   std::string heartbeat_interval;
   std::string sync_interval;
   std::string replication_factor;
+  std::string virtual_nodes;
 };
 
 // Long flags may begin with one dash too, as those of programs in Go do.

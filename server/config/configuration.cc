@@ -12,7 +12,9 @@
 #include "absl/strings/str_replace.h"
 #include "absl/time/time.h"
 #include "server/config/discovery_flags.h"
+#include "kv/base/types.h"
 #include "server/config/server_file.h"
+#include "server/config/single_address.h"
 #include "server/config/yaml_values.h"
 #include "server/os/listen_address.h"
 #include "server/os/local_address.h"
@@ -26,7 +28,8 @@ constexpr uint32_t kHeartbeatsOfAnElection = 5;
 
 class Loader {
  public:
-  explicit Loader(const CommandLine& line) : line_(line) {}
+  Loader(const CommandLine& line, bool resumes)
+      : line_(line), joins_(line.join || resumes) {}
 
   absl::StatusOr<Configuration> Load() {
     if (absl::Status s = ReadSettings(); !s.ok()) return s;
@@ -83,6 +86,7 @@ class Loader {
 
   absl::Status FindServers() {
     if (!line_.discover.empty()) return absl::OkStatus();
+    const bool single = IsSingle();
     absl::Status status = Merge(line_.peers, "--peers", &file_.peers);
     SelfSaid& self = file_.self;
     if (status.ok()) status = Merge(line_.listen, "--listen", &self.name);
@@ -90,7 +94,12 @@ class Loader {
     if (status.ok()) status = Merge(line_.addr, "--addr", &self.addr);
     if (status.ok()) status = Merge(line_.data, "--data", &file_.data);
     if (!status.ok()) return status;
+    if (!single && line_.port != 0) {
+      status = Merge(absl::StrCat(":", line_.port), "--port", &self.addr);
+      if (!status.ok()) return status;
+    }
     if (absl::Status s = PlaceRpc(); !s.ok()) return s;
+    if (single) return FindSingle();
 
     std::vector<Peer> peers;
     if (file_.peers) {
@@ -100,7 +109,7 @@ class Loader {
       found_.cluster_place = file_.peers.place;
     }
     if (!line_.cluster.empty()) {
-      auto cluster = kv::ReadClusterFile(line_.cluster);
+      auto cluster = kv::ReadClusterFile(line_.cluster, LeastServers());
       if (!cluster.ok()) return cluster.status();
       found_.cluster = *std::move(cluster);
       found_.cluster_place = line_.cluster;
@@ -121,6 +130,52 @@ class Loader {
     }
     if (!named) return NobodyNamed();
     return FindThisServer(std::move(peers));
+  }
+
+  size_t LeastServers() const { return joins_ ? 1 : kv::kMinClusterServers; }
+
+  bool ListsServers() const {
+    return file_.peers || !line_.peers.empty() || !line_.cluster.empty();
+  }
+
+  // --port, or a file with this server's address, also means a single server if
+  // nothing lists others. To be asked before flags are merged into `file_`.
+  bool IsSingle() const {
+    if (line_.single) return true;
+    if (ListsServers() || line_.join || line_.listen == kListenAuto)
+      return false;
+    return line_.port != 0 || file_.self.name || file_.self.addr || file_.rpc;
+  }
+
+  absl::Status FindSingle() {
+    if (ListsServers()) {
+      return InvalidAt(
+          "--single",
+          absl::StrCat("cannot be combined with ",
+                       file_.peers ? file_.peers.place : "--cluster",
+                       "; omit --single to run a server of that cluster"));
+    }
+    SelfSaid& said = file_.self;
+    const auto self = FindSingleAddress(&said, line_.port);
+    if (!self.ok()) return self.status();
+    auto cluster = ToClusterFile({}, "--single", &*self, /*least=*/1);
+    if (!cluster.ok()) return cluster.status();
+    found_.single = true;
+    found_.cluster = *std::move(cluster);
+    found_.self = *self;
+    found_.self_place = said.name         ? said.name.place
+                        : said.addr       ? said.addr.place
+                        : line_.port != 0 ? "--port"
+                                          : "";
+    found_.cluster_place = line_.single ? "--single" : "no peers";
+    if (!line_.single) {
+      found_.notices.emplace_back(
+          "no peers are configured, so this server does not look for others; "
+          "to start a cluster, list its servers with --peers or 'peers:'");
+    } else if (!file_.data) {
+      file_.data.text = kSingleDataDirectory;
+    }
+    return PlaceDataAndBind(*self);
   }
 
   // Puts the one server of this host in the place of `auto`, which stays for
@@ -188,7 +243,8 @@ class Loader {
     return absl::InvalidArgumentError(absl::StrCat(
         file ? absl::StrCat(line_.config, ": ") : "",
         "no other servers are configured: add --peers HOST:PORT,..., ",
-        file ? "'peers:' to the file, " : "", "or --cluster FILE"));
+        file ? "'peers:' to the file, " : "",
+        "or --cluster FILE; to run only this server, use --single"));
   }
 
   // Clients and servers come by one port here. One that the file has for calls
@@ -244,17 +300,22 @@ class Loader {
                                             : said.addr.place;
     if (!by_file) {
       auto cluster = ToClusterFile(peers, file_.peers.place,
-                                   line_.join ? nullptr : &*self);
+                                   joins_ ? nullptr : &*self, LeastServers());
       if (!cluster.ok()) return cluster.status();
       if (absl::Status s = CheckSame(*cluster); !s.ok()) return s;
       if (!found_.cluster) found_.cluster = *std::move(cluster);
     }
+    return PlaceDataAndBind(*self);
+  }
+
+  absl::Status PlaceDataAndBind(const kv::Address& self) {
+    const SelfSaid& said = file_.self;
     found_.data = file_.data;
-    if (!found_.data) {
-      found_.data.text = DataDirectoryBelow(line_.data_root, *self);
+    if (found_.data.text.empty()) {
+      found_.data.text = DataDirectoryBelow(line_.data_root, self);
     }
     if (!said.addr) return absl::OkStatus();
-    const auto bind = BindFor(said.addr, *self);
+    const auto bind = BindFor(said.addr, self);
     if (!bind.ok()) return bind.status();
     bind_ = *bind;
     if (bind_.empty()) return absl::OkStatus();
@@ -289,6 +350,12 @@ class Loader {
     absl::Status status = SetHeartbeat();
     if (status.ok()) status = SetSyncInterval();
     if (status.ok()) status = CheckReplicationFactor();
+    if (!line_.virtual_nodes.empty()) {
+      found_.notices.push_back(absl::StrCat(
+          "--virtual-nodes has no effect: keys are always spread over ",
+          kv::kSlotCount,
+          " slots, which the cluster balances between its groups"));
+    }
     if (status.ok() && line_.await_restore) {
       status = settings_.Set(FindSetting("backup.await_restore"), "true",
                              "--await-restore");
@@ -348,7 +415,7 @@ class Loader {
         kFlag);
   }
 
-  absl::Status CheckReplicationFactor() const {
+  absl::Status CheckReplicationFactor() {
     if (line_.replication_factor.empty()) return absl::OkStatus();
     constexpr const char* kFlag = "--replication-factor";
     if (!found_.cluster)
@@ -356,8 +423,22 @@ class Loader {
     const size_t servers = found_.cluster->servers.size();
     const size_t copies = servers < kv::kFive ? kv::kFew : kv::kFive;
     size_t wanted = 0;
-    if (absl::SimpleAtoi(line_.replication_factor, &wanted) &&
-        wanted == copies) {
+    const bool number = absl::SimpleAtoi(line_.replication_factor, &wanted);
+    if (found_.single) {
+      if (number && wanted == 1) return absl::OkStatus();
+      return InvalidAt(
+          kFlag,
+          absl::StrCat("a single server keeps 1 replica of each key, not ",
+                       ShownText(line_.replication_factor),
+                       "; list more servers with --peers"));
+    }
+    if (number && wanted == copies) return absl::OkStatus();
+    if (number && wanted == kv::kFew) {
+      found_.notices.push_back(absl::StrCat(
+          kFlag, " ", wanted, " is treated as a minimum: a new cluster of ",
+          servers, " servers keeps ", copies,
+          " replicas of each key; use 'kv739 member set' to change the "
+          "number"));
       return absl::OkStatus();
     }
     return InvalidAt(
@@ -369,6 +450,7 @@ class Loader {
   }
 
   const CommandLine& line_;
+  const bool joins_;  // or resumes: the list only has to lead to the cluster
   SettingsLayers settings_;
   ServerFile file_;   // and the flags that say the same
   std::string bind_;  // as the flags and the file's addresses have it
@@ -377,8 +459,9 @@ class Loader {
 
 }  // namespace
 
-absl::StatusOr<Configuration> LoadConfiguration(const CommandLine& line) {
-  return Loader(line).Load();
+absl::StatusOr<Configuration> LoadConfiguration(const CommandLine& line,
+                                                bool resumes) {
+  return Loader(line, resumes).Load();
 }
 
 std::string DataDirectoryBelow(const std::string& root,

@@ -9,6 +9,7 @@
 #include <cstdint>
 #include <optional>
 #include <string>
+#include <vector>
 
 #include "absl/status/statusor.h"
 #include "kv/cluster/cluster_file.h"
@@ -34,6 +35,9 @@ struct Configuration {
   Said data;             // directory; without a place it is the default
   Said also_listen;      // a further host:port
   std::string obstacle;  // for --print-settings: why `self` is not known
+  // No peers are configured, and `cluster` has only this server.
+  bool single = false;
+  std::vector<std::string> notices;  // for the server log
 
   // The settings file that would give the settings. Comments say the rest, and
   // where everything is from.
@@ -42,7 +46,11 @@ struct Configuration {
 
 // Reads the files that `line` names. May ask the resolver whether a host is
 // this one. INVALID_ARGUMENT or NOT_FOUND with the place.
-absl::StatusOr<Configuration> LoadConfiguration(const CommandLine& line);
+//
+// A list of fewer than three servers cannot create a cluster. It is accepted
+// with --join, and with `resumes`: for a server that has data.
+absl::StatusOr<Configuration> LoadConfiguration(const CommandLine& line,
+                                                bool resumes = false);
 
 // Where the server `address` has its data below `root`, unless it is told.
 std::string DataDirectoryBelow(const std::string& root,

@@ -201,7 +201,8 @@ absl::StatusOr<std::string> BindFor(const Said& addr, const kv::Address& self) {
 
 absl::StatusOr<kv::ClusterFile> ToClusterFile(const std::vector<Peer>& peers,
                                               const std::string& where,
-                                              const kv::Address* self) {
+                                              const kv::Address* self,
+                                              size_t least) {
   std::vector<kv::Address> servers;
   servers.reserve(peers.size() + 1);
   for (const Peer& peer : peers) servers.push_back(peer.address);
@@ -213,8 +214,7 @@ absl::StatusOr<kv::ClusterFile> ToClusterFile(const std::vector<Peer>& peers,
                 return std::tie(a.host, a.port) < std::tie(b.host, b.port);
               });
   }
-  if (servers.size() < kv::kMinClusterServers ||
-      servers.size() > kv::kMaxNodes) {
+  if (servers.size() < least || servers.size() > kv::kMaxNodes) {
     return InvalidAt(
         where, absl::StrCat(
                    servers.size(), servers.size() == 1 ? " server" : " servers",

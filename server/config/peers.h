@@ -63,9 +63,9 @@ absl::StatusOr<std::string> BindFor(const Said& addr, const kv::Address& self);
 // metrics and HTTP are those of a cluster file too, but past all ports that the
 // servers of the host have.
 //   INVALID_ARGUMENT  too few servers, or too many
-absl::StatusOr<kv::ClusterFile> ToClusterFile(const std::vector<Peer>& peers,
-                                              const std::string& where,
-                                              const kv::Address* self);
+absl::StatusOr<kv::ClusterFile> ToClusterFile(
+    const std::vector<Peer>& peers, const std::string& where,
+    const kv::Address* self, size_t least = kv::kMinClusterServers);
 
 }  // namespace kv739::server
 

@@ -196,6 +196,12 @@ class PosixDataDirectory : public DataDirectory {
 
   const Identity& identity() const override { return identity_; }
 
+  absl::Status SaveAddress(const std::string& address) override {
+    Identity moved = identity_;
+    moved.address = address;
+    return WriteFileDurably(File(kIdentity), FormatIdentity(moved));
+  }
+
   bool initialized() const override { return initialized_; }
 
   absl::Status MarkInitialized() override {
@@ -210,7 +216,7 @@ class PosixDataDirectory : public DataDirectory {
 
   std::string wal_path() const override { return File(kWal); }
   std::string db_path() const override { return File(kDb); }
-  std::string map_path() const override { return File(kMap); }
+  std::string map_path() const override { return MapPath(path_); }
   std::string install_path() const override { return File("install"); }
 
   absl::Status MarkDamage(absl::string_view reason) override;
@@ -546,6 +552,17 @@ absl::StatusOr<std::string> DataDirectory::FirstObstacle(
     const auto inside = FirstName(absl::StrCat(path, "/", name));
     return !inside.ok() || !inside->empty();
   });
+}
+
+absl::StatusOr<Identity> DataDirectory::ReadIdentity(const std::string& path) {
+  const std::string file = absl::StrCat(path, "/", kIdentity);
+  const auto text = ReadWholeFile(file, kMaxIdentityBytes);
+  if (!text.ok()) return text.status();
+  return ParseIdentity(*text, file);
+}
+
+std::string DataDirectory::MapPath(const std::string& path) {
+  return absl::StrCat(path, "/", kMap);
 }
 
 absl::StatusOr<bool> DataDirectory::HasIdentity(const std::string& path) {

@@ -39,6 +39,10 @@ class DataDirectory {
   static absl::StatusOr<std::string> FirstObstacle(const std::string& path);
   // Whether there is a directory that has an identity; touches nothing.
   static absl::StatusOr<bool> HasIdentity(const std::string& path);
+  // NOT_FOUND when it has none; touches nothing.
+  static absl::StatusOr<Identity> ReadIdentity(const std::string& path);
+  // What map_path() would be.
+  static std::string MapPath(const std::string& path);
   virtual ~DataDirectory() = default;  // gives up the lock
 
   // Until then only the lock is there.
@@ -46,6 +50,9 @@ class DataDirectory {
   virtual absl::Status MakeIdentity(uint64_t cluster_id, raft::NodeId node,
                                     const std::string& address) = 0;
   virtual const Identity& identity() const = 0;
+  // Changes the address in the file, for the next start; identity() stays.
+  // One thread; blocks.
+  virtual absl::Status SaveAddress(const std::string& address) = 0;
   // The replicas of this node were never made: a first start, or one that
   // was cut off. MarkInitialized() makes it durable that they are.
   virtual bool initialized() const = 0;

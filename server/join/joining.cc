@@ -8,14 +8,18 @@
 
 #include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
+#include "kv/cluster/single_server.h"
 #include "server/base/clock.h"
 #include "server/base/identity_file.h"
 #include "server/join/discovery.h"
 #include "server/join/joining_pause.h"
 #include "server/join/server_names.h"
+#include "server/join/single_server.h"
 #include "server/log/logging.h"
 #include "server/membership/map_file.h"
+#include "server/os/bind_address.h"
 #include "server/os/exit_code.h"
+#include "server/os/local_address.h"
 
 namespace kv739::server {
 namespace {
@@ -41,29 +45,77 @@ absl::Status CheckLevel(const std::vector<Asked>& asked) {
   return absl::OkStatus();
 }
 
+// Not OK when a server on another host has responded, but the map calls a
+// server "localhost" or the like, which would lead to this host.
+absl::Status CheckNoLoopback(const kv::ClusterMap& map,
+                             const std::vector<Asked>& asked) {
+  const auto loopback =
+      absl::c_find_if(map.nodes, [](const kv::NodeInfo& node) {
+        return node.state != kv::NodeState::kLeft &&
+               MeansLoopback(node.address);
+      });
+  if (loopback == map.nodes.end()) return absl::OkStatus();
+  for (const Asked& other : asked) {
+    if (!other.reply.ok() || IsLocalHost(other.server.host)) continue;
+    return Usage(absl::StrCat(
+        "cannot join from another host: the cluster has the address ",
+        loopback->address.ToString(), ", which only its own host can reach. ",
+        IsAlone(map, loopback->id)
+            ? absl::StrCat("Restart that server on the same data with `kv739d "
+                           "--single --listen ",
+                           other.server.ToString(), "`")
+            : "Replace its servers with ones that other hosts can reach, or "
+              "restore a backup into a new cluster"));
+  }
+  return absl::OkStatus();
+}
+
+// For a list of one server that does not respond.
+std::string SingleServerAdvice(const kv::ClusterFile& file) {
+  if (file.servers.size() != 1) return "";
+  const std::string server = file.servers.front().address.ToString();
+  return absl::StrCat(
+      ". Check that ", server, " is running",
+      MeansLoopback(file.servers.front().address)
+          ? ""
+          : absl::StrCat("; a single server accepts other hosts only after "
+                         "`kv739d --single --listen ",
+                         server, "`"));
+}
+
 // The newest map of the running servers; asks again until there is one.
 absl::StatusOr<Map> WaitForMap(const MembershipConfig& config,
                                const ServerQuestions& questions) {
   const absl::Time end = MonotonicTime() + config.deadline;
   absl::Time told = absl::InfinitePast();
+  // A single server may be changing its address just now.
+  absl::Time reject_at = absl::InfiniteFuture();
   for (;;) {
     const std::vector<Asked> asked = InquireOnce(config, questions);
     absl::Status known = CheckLevel(asked);
     if (!known.ok()) return known;
     absl::StatusOr<Map> map = NewestMap(asked);
     if (!map.ok()) return WithExit(map.status(), kExitUsage);
-    if (*map != nullptr) return map;
     const absl::Time now = MonotonicTime();
+    if (*map != nullptr) {
+      absl::Status usable = CheckNoLoopback(**map, asked);
+      if (usable.ok()) return map;
+      reject_at = std::min(reject_at, now + kFirstStartPatience);
+      if (now >= reject_at) return usable;
+      if (!PauseStart(config, usable.message())) return StartCancelled();
+      continue;
+    }
     if (now >= end) {
       return WithExit(absl::UnavailableError(absl::StrCat(
                           "no server in the cluster file responded within ",
-                          absl::FormatDuration(config.deadline))),
+                          absl::FormatDuration(config.deadline),
+                          SingleServerAdvice(config.cluster))),
                       kExitFailure);
     }
     constexpr char kAlone[] =
         "no server in the cluster file has responded yet; retrying";
     if (now - told >= kJoinProgress) {
-      LogInfo(EventType::kServer, kAlone);
+      LogInfo(EventType::kServer, kAlone, SingleServerAdvice(config.cluster));
       told = now;
     }
     if (!PauseStart(config, kAlone)) return StartCancelled();
@@ -199,7 +251,11 @@ class Beginner {
       return WrongDirectory(absl::StrCat(
           Directory(), " belongs to server ", identity().address,
           " of cluster ", FormatId(identity().cluster_id), ", not to cluster ",
-          FormatId(file_map_->cluster_id), " of the cluster file"));
+          FormatId(file_map_->cluster_id), " of the cluster file",
+          kv::BeganAsSingle(identity().cluster_id, identity().node)
+              ? "; start it with --single, and add the other servers with "
+                "--join"
+              : ""));
     }
     // Cut off before anything was made but its identity.
     if (newest == nullptr && !result_.directory->initialized() &&
@@ -469,6 +525,7 @@ std::vector<Asked> InquireOnce(const MembershipConfig& config,
 
 absl::StatusOr<Membership> BeginMembership(const MembershipConfig& config,
                                            const ServerQuestions& questions) {
+  if (config.single) return BeginSingle(config);
   return Beginner(config, questions).Run();
 }
 

@@ -101,6 +101,10 @@ struct MembershipConfig {
   bool join = false;
   // If set, `cluster` lists only this server.
   std::optional<Discovery> discovery;
+  // No peers are configured (single_server.h). With `may_be_member`, the data
+  // directory need not be that of a server that began so.
+  bool single = false;
+  bool may_be_member = false;
   // Begins without servers of the file that do not answer.
   bool new_cluster = false;
   // For a server that the file does not have; 0: as for a further server of

@@ -14,6 +14,16 @@
 namespace kv739::server {
 namespace {
 
+absl::Status OnlyCopyIsCorrupt(const absl::Status& damage) {
+  return WithExit(
+      absl::DataLossError(absl::StrCat(
+          "the store is corrupt: ", damage.message(),
+          ". No other server has a copy to rebuild it from, so the data "
+          "directory was left in place. Check the disk, then start a server "
+          "with an empty data directory and run `kv739 restore`")),
+      kExitDirectory);
+}
+
 class StorageOpener {
  public:
   explicit StorageOpener(const StorageParts& parts)
@@ -49,6 +59,7 @@ absl::Status StorageOpener::OpenStorage() {
                             : MarkStoreDamage(absl::DataLossError(damage));
   // Of a first start there is nothing that others could have.
   if (!IsStoreDamage(status) || !directory_->initialized()) return status;
+  if (parts_.only_copy) return OnlyCopyIsCorrupt(status);
   status = SetStoreAside(status);
   return status.ok() ? ReadStorage() : status;
 }
@@ -165,9 +176,11 @@ absl::StatusOr<ServerStorage> OpenServerStorage(const StorageParts& parts) {
 
 // Files that cannot be read stop the store sooner or later, at each start anew.
 // The others have what was in them.
-void EndDamagedStore(kv::Engine* engine, DataDirectory* directory) {
+void EndDamagedStore(kv::Engine* engine, DataDirectory* directory,
+                     bool only_copy) {
   const absl::Status error = engine->background_error();
   if (!absl::IsDataLoss(error)) return;
+  if (only_copy) DieOf(OnlyCopyIsCorrupt(error));
   const absl::Status marked = directory->MarkDamage(error.message());
   if (marked.ok()) StartAfresh(error);
   LogError(EventType::kStorage,

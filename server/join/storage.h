@@ -24,6 +24,8 @@ struct StorageParts {
   wal::FileSystem* file_system;  // outlives the WAL
   const kv::ClusterMap& first;   // has the replicas of a new data directory
   raft::NodeId self;
+  // No other server has the data: a corrupt store is an error and stays.
+  bool only_copy = false;
 };
 
 struct ServerStorage {
@@ -35,8 +37,9 @@ struct ServerStorage {
 absl::StatusOr<ServerStorage> OpenServerStorage(const StorageParts& parts);
 
 // If the store has stopped because it is corrupt, restarts the process, which
-// then quarantines it.
-void EndDamagedStore(kv::Engine* engine, DataDirectory* directory);
+// then quarantines it. With `only_copy`, the process ends instead.
+void EndDamagedStore(kv::Engine* engine, DataDirectory* directory,
+                     bool only_copy);
 
 }  // namespace kv739::server
 

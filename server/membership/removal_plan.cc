@@ -6,6 +6,7 @@
 #include "absl/algorithm/container.h"
 #include "absl/container/flat_hash_set.h"
 #include "absl/strings/str_cat.h"
+#include "kv/directory/small_group.h"
 #include "server/base/identity_file.h"
 #include "server/membership/live_majority.h"
 #include "server/membership/removal_search.h"
@@ -143,6 +144,10 @@ absl::StatusOr<DirectoryChanges> PlanRemoval(
   if (!active.ok()) return active.status();
   if (active->empty()) return DirectoryChanges();
   const NodeIdSet named(active->begin(), active->end());
+  std::vector<raft::NodeId> rest = map.groups.front().target;
+  std::erase_if(rest, [&named](raft::NodeId id) { return named.contains(id); });
+  if (kv::MayStaySmall(map, rest))
+    return ChangesPerServer(map, *active, {rest});
   const bool one_change = map.feature_level >= kv::kPlanLevel;
   RemovalOptions allowed = options;
   allowed.may_wait = options.may_wait && one_change;

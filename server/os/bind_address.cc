@@ -42,6 +42,19 @@ bool AllLoopback(const std::vector<SocketAddress>& addresses) {
 
 }  // namespace
 
+bool MeansLoopback(const kv::Address& address) {
+  if (IsWordForLoopback(address.host)) return true;
+  const auto numeric =
+      ResolveHostPort(address.ToString(), /*numeric_only=*/true);
+  return numeric.ok() && AllLoopback(*numeric);
+}
+
+bool IsHostNameOnLoopback(const kv::Address& address) {
+  if (MeansLoopback(address)) return false;
+  const auto addresses = ResolveHostPort(address.ToString());
+  return addresses.ok() && AllLoopback(*addresses);
+}
+
 absl::StatusOr<std::string> ChooseBindAddress(
     const std::string& bind, const kv::Address& self,
     const std::vector<kv::Address>& others) {
@@ -55,9 +68,7 @@ absl::StatusOr<std::string> ChooseBindAddress(
         return other.host != self.host && !IsLocalHost(other.host);
       });
   if (far == others.end()) return own;
-  const bool meant = IsWordForLoopback(self.host) ||
-                     ResolveHostPort(own, /*numeric_only=*/true).ok();
-  if (meant) {
+  if (MeansLoopback(self)) {
     LogWarn(
         EventType::kServer, "only this host can reach ", own, ", but server ",
         far->ToString(),

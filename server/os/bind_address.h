@@ -29,6 +29,11 @@ absl::StatusOr<std::string> ChooseBindAddress(
     const std::string& bind, const kv::Address& self,
     const std::vector<kv::Address>& others);
 
+// "localhost" and the like, or a numeric loopback address.
+bool MeansLoopback(const kv::Address& address);
+// Another name that has only loopback addresses here. May block.
+bool IsHostNameOnLoopback(const kv::Address& address);
+
 }  // namespace kv739::server
 
 #endif  // KV739_SERVER_BIND_ADDRESS_H_

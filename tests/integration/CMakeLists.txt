@@ -122,6 +122,16 @@ foreach(case manifests own_name published_ports pods_in_order scaling pods_at_on
 endforeach()
 set_tests_properties(containers_scaling containers_pods_at_once PROPERTIES LABELS "integration;long")
 
+# kv739d --single, and the command lines of other deployment scripts.
+foreach(case Alone Compatibility Growth)
+  string(TOLOWER single_server_${case} name)
+  add_test(NAME ${name}
+    COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/single_server.py --build ${PROJECT_BINARY_DIR} ${case})
+  set_tests_properties(${name} PROPERTIES LABELS integration TIMEOUT 300
+    RESOURCE_LOCK cluster_a SKIP_RETURN_CODE 77 ENVIRONMENT PYTHONDONTWRITEBYTECODE=1)
+endforeach()
+set_tests_properties(single_server_growth PROPERTIES LABELS "integration;long")
+
 # The runbooks for a lost majority, as printed.
 foreach(case three_disks group_0 other_group tls_and_bad_plans)
   add_test(NAME runbook_${case}

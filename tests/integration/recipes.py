@@ -8,6 +8,7 @@
 Each page runs top to bottom in one bash, in an empty directory, against a new cluster of
 config/local.conf. The cluster has a private network, so the documented ports are always free.
 kv739 is on PATH, KV739_CONFIG is set, and pkg-config and Python find the client library.
+A page with the line "<!-- cluster: single -->" gets `kv739d --single` instead, and no KV739_CONFIG.
 
 - Every command of a ```sh block must succeed.
 - A ```console block has commands after "$ ", each followed by its output (stdout and stderr).
@@ -45,6 +46,7 @@ from pathlib import Path
 ROOT = Path(__file__).resolve().parents[2]
 CLUSTER_FILE = ROOT / "config/local.conf"
 PAGES = ("README.md", "docs/start/*.md", "docs/guides/*.md")
+SINGLE = "<!-- cluster: single -->"
 SKIPPED = 77
 TIMEOUT_S = 90  # for one command, or for the start of the cluster, on a busy machine
 
@@ -197,10 +199,11 @@ def is_ready(environment: dict[str, str]) -> bool:
 
 
 @contextlib.contextmanager
-def cluster(scratch: Path, environment: dict[str, str]) -> Iterator[None]:
+def cluster(scratch: Path, environment: dict[str, str], single: bool = False) -> Iterator[None]:
     log = scratch / "kv739d.log"
+    flags = ["--single", "--data"] if single else ["-c", str(CLUSTER_FILE), "--data-root"]
     with log.open("wb") as output:
-        servers = subprocess.Popen(["kv739d", "-c", CLUSTER_FILE, "--data-root", scratch / "data"],
+        servers = subprocess.Popen(["kv739d", *flags, scratch / "data"],
                                    env=environment, stdout=output, stderr=output)
     try:
         deadline = time.monotonic() + TIMEOUT_S
@@ -251,7 +254,8 @@ def run_steps(steps: list[Step], scratch: Path, environment: dict[str, str]) -> 
         shell.wait()
 
 
-def run_page(steps: list[Step], paths: dict[str, str]) -> Iterator[tuple[Step, Result]]:
+def run_page(steps: list[Step], paths: dict[str, str],
+             single: bool = False) -> Iterator[tuple[Step, Result]]:
     enter_private_network()
     with tempfile.TemporaryDirectory(prefix="kv739-recipes-") as directory:
         scratch = Path(directory)
@@ -265,7 +269,9 @@ def run_page(steps: list[Step], paths: dict[str, str]) -> Iterator[tuple[Step, R
             "KV739_CONFIG": str(CLUSTER_FILE),
             "KV739_RUN_DIR": str(scratch / "run"),
         }
-        with cluster(scratch, environment):
+        if single:
+            del environment["KV739_CONFIG"]
+        with cluster(scratch, environment, single):
             for index, result in enumerate(run_steps(steps, scratch, environment)):
                 yield steps[index], result
 
@@ -275,8 +281,9 @@ def check_page(page: Path, paths: dict[str, str], print_output: bool) -> bool:
     started = time.monotonic()
     passed = True
     try:
-        steps = parse_page(page.read_text())
-        for step, result in run_page(steps, paths) if steps else ():
+        text = page.read_text()
+        steps = parse_page(text)
+        for step, result in run_page(steps, paths, SINGLE in text) if steps else ():
             if print_output:
                 print(f"# {name}:{step.line}\n$ {step.command}\n{result.output}".rstrip())
             elif problem := judge(step, result):

@@ -4,6 +4,7 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
+#include <cstdlib>
 #include <iostream>
 #include <string>
 #include <string_view>
@@ -34,6 +35,8 @@ std::string TestsOf(std::string_view source) {
 }  // namespace
 
 int main(int argc, char** argv) {
+  // No test may reach the developer's own server on localhost:50051.
+  setenv("KV739_NO_DEFAULT_SERVER", "1", 1);
   testing::InitGoogleMock(&argc, argv);
   std::string filter;
   for (int i = 1; i < argc; ++i) {

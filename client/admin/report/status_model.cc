@@ -10,6 +10,7 @@
 #include "absl/strings/str_join.h"
 #include "client/admin/report/outages.h"
 #include "client/admin/report/size_view.h"
+#include "client/admin/report/small_cluster.h"
 #include "client/admin/report/stuck_transactions.h"
 #include "client/admin/report/survivors.h"
 #include "client/admin/report/text.h"
@@ -560,7 +561,10 @@ ClusterView BuildView(const ClusterAnswers& answers,
     }
     view.balancing = BalancingName(answers.map->balancing());
     view.balancing_note = BalancingNote(answers);
-    if (view.problems.empty()) AddLackOfMargin(view.groups, &view.problems);
+    if (view.problems.empty() && !IsSingleServer(view)) {
+      AddLackOfMargin(view.groups, &view.problems);
+    }
+    AddGrowthAdvice(&view);
     view.moves = BuildMoves(answers);
     for (MoveView& move : view.moves) {
       move.blocked_by = BlockerOf(view, move);

@@ -15,6 +15,7 @@
 #include "client/backup/program/stop_signal.h"
 #include "client/client.h"
 #include "kv/base/descriptor.h"
+#include "kv/cluster/default_server.h"
 
 namespace kv739::command {
 namespace {
@@ -137,7 +138,7 @@ absl::StatusOr<std::unique_ptr<client::Client>> MakeClient(
     const Context& context) {
   const Options& given = context.options;
   absl::StatusOr<std::string> name =
-      kv::FindCluster(given.config, context.io.env);
+      kv::FindClusterOrDefault(given.config, context.io.env);
   if (!name.ok()) return name.status();
   const absl::StatusOr<kv::ClientSecurity> security =
       kv::FindSecurity(given.security, context.io.env, &*name);

@@ -8,6 +8,7 @@
 #include "absl/time/clock.h"
 #include "client/command/base/output.h"
 #include "client/rejection.h"
+#include "kv/cluster/default_server.h"
 
 namespace kv739::command {
 
@@ -27,7 +28,8 @@ absl::Duration Context::Timeout(absl::Duration otherwise) const {
 
 absl::Status Context::FindConfigOnce() {
   if (!config_.empty()) return absl::OkStatus();
-  absl::StatusOr<std::string> found = kv::FindCluster(options.config, io.env);
+  absl::StatusOr<std::string> found =
+      kv::FindClusterOrDefault(options.config, io.env);
   if (!found.ok()) return found.status();
   absl::StatusOr<kv::ClientSecurity> security =
       kv::FindSecurity(options.security, io.env, &*found);

@@ -7,6 +7,7 @@
 #include "absl/time/time.h"
 #include "client/admin/report/outages.h"
 #include "client/admin/report/size_view.h"
+#include "client/admin/report/small_cluster.h"
 #include "client/admin/report/status_json.h"
 #include "client/admin/report/stuck_transactions.h"
 #include "client/admin/report/text.h"
@@ -28,6 +29,7 @@ constexpr size_t kShownSingleBackups = 3;
 
 // What the cluster can still stand, in the words of the verdict line.
 std::string Margin(const ClusterView& view) {
+  if (admin::IsSingleServer(view)) return "single server, no redundancy";
   int least = view.groups.empty() ? 0 : view.groups.front().can_lose;
   for (const GroupView& group : view.groups) {
     if (group.state != "forming") least = std::min(least, group.can_lose);

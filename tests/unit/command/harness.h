@@ -67,10 +67,12 @@ inline Ran RunUnwritable(std::vector<std::string> words,
   return ran;
 }
 
-// With an environment of its own, so that the user's is not seen.
+// With an environment of its own, so that neither the user's variables nor the
+// user's server on localhost:50051 is seen.
 inline Ran RunCommand(std::vector<std::string> words,
                       const std::string& input = "",
-                      const std::map<std::string, std::string>& env = {}) {
+                      std::map<std::string, std::string> env = {}) {
+  env.emplace("KV739_NO_DEFAULT_SERVER", "1");
   std::istringstream in(input);
   std::ostringstream out;
   std::ostringstream err;

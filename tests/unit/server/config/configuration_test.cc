@@ -7,6 +7,7 @@
 
 #include <vector>
 
+#include "absl/strings/str_cat.h"
 #include "absl/strings/str_replace.h"
 #include "server/config/memory_defaults.h"
 #include "server/config/store_sizes.h"
@@ -349,6 +350,42 @@ TEST_F(ConfigurationTest, BindGoesBeforeTheSettingsFile) {
   EXPECT_EQ(found->settings.bind, "::1");
 }
 
+TEST_F(ConfigurationTest, WhereASingleServerListensAndStores) {
+  const auto describe = [&](const std::vector<std::string>& line) {
+    const auto found = Load(line);
+    if (!found.ok()) return std::string(found.status().message());
+    return absl::StrCat(found->single ? "single " : "member ",
+                        found->self->ToString(), " ", found->settings.bind, " ",
+                        found->data.text);
+  };
+  EXPECT_EQ(describe({"--single"}), "single localhost:50051 auto kv739-data");
+  EXPECT_EQ(describe({"--single", "--port", "7", "--data", "d"}),
+            "single localhost:7 auto d");
+  EXPECT_EQ(describe({"--single", "--listen", "db1"}),
+            "single db1:50051 auto kv739-data");
+  EXPECT_EQ(describe({"--single", "--listen", "0.0.0.0:7"}),
+            "single localhost:7 :: kv739-data");
+  EXPECT_EQ(describe({"--port=10001", "--id=server-1"}),
+            "single localhost:10001 auto data/localhost-10001");
+  EXPECT_EQ(describe({"--join", "--peers", "db1:7", "--listen", "db2:7"}),
+            "member db2:7 auto data/db2-7");
+}
+
+TEST_F(ConfigurationTest, NoClusterBecomesASingleServerByMistake) {
+  EXPECT_THAT(ErrorOf({"--id", "n1", "--addr", ":7"}),
+              HasSubstr("no other servers are configured"));
+  EXPECT_THAT(ErrorOf({"--port", "7", "--join"}),
+              HasSubstr("no other servers are configured"));
+  EXPECT_THAT(ErrorOf({"--single", "--peers", kPeersOfThree}),
+              HasSubstr("cannot be combined with --peers"));
+  EXPECT_THAT(ErrorOf({"--port", "7", "--replication-factor", "3"}),
+              HasSubstr("a single server keeps 1 replica"));
+  EXPECT_THAT(ErrorOf({"--single", "--listen", "db1:7", "--port", "8"}),
+              HasSubstr("--listen sets port 7"));
+  EXPECT_THAT(ErrorOf({"--single", "--listen", "auto"}),
+              HasSubstr("auto needs a list of servers"));
+}
+
 TEST_F(ConfigurationTest, NumbersThatThisClusterCannotHaveAreRefused) {
   std::vector<std::string> line = {"--id", "1", "--peers", kPeersOfThree};
   const auto with = [&](const char* flag, const char* value) {
@@ -358,7 +395,8 @@ TEST_F(ConfigurationTest, NumbersThatThisClusterCannotHaveAreRefused) {
   };
   EXPECT_THAT(with("--replication-factor", "5"),
               HasSubstr("3 servers keeps 3 replicas of each key, not 5"));
-  EXPECT_THAT(with("--virtual-nodes", "10"), HasSubstr("4096 slots"));
+  EXPECT_THAT(with("--replication-factor", "2"), HasSubstr("not 2"));
+  EXPECT_THAT(with("--virtual-nodes", "many"), HasSubstr("--virtual-nodes"));
   EXPECT_THAT(with("--heartbeat-interval", "soon"),
               HasSubstr("is not a valid duration"));
   EXPECT_THAT(with("--heartbeat-interval", "1h"), HasSubstr("out of range"));

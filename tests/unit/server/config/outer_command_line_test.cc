@@ -111,6 +111,10 @@ TEST(CommandLine, UnknownFlagsGetTheNearestOne) {
 
 TEST(CommandLine, WhatIsMissingOrDoesNotGoTogether) {
   EXPECT_THAT(ErrorOf({}), HasSubstr("--cluster is missing"));
+  EXPECT_THAT(ErrorOf({}), HasSubstr("use --single"));
+  EXPECT_THAT(ErrorOf({"-c", "c", "--single"}),
+              HasSubstr("cannot be combined with --single"));
+  EXPECT_THAT(ErrorOf({"--no-supervisor"}), HasSubstr("requires --single"));
   EXPECT_THAT(ErrorOf({"--cluster", "c", "--data", "d"}),
               HasSubstr("--listen is missing"));
   EXPECT_THAT(ErrorOf({"--cluster", "c", "--listen", "h:1"}),
@@ -137,8 +141,7 @@ TEST(CommandLine, LongFlagsMayHaveOneDash) {
   EXPECT_EQ(line->peers, "a:1,b:1");
   EXPECT_EQ(line->data, "-id");  // a value, whatever it looks like
   EXPECT_TRUE(line->join);
-  EXPECT_THAT(ErrorOf({"--port=10001", "--id=server-1"}),
-              HasSubstr("use --addr :10001 and --peers"));
+  EXPECT_EQ(Parse({"-port=10001", "-id=server-1"})->port, 10001);
   // Short ones are as they were.
   EXPECT_EQ(Parse({"-cfile"})->cluster, "file");
   EXPECT_THAT(ErrorOf({"-peerz", "a:1"}), HasSubstr("unknown flag '-peerz'"));
