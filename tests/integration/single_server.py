@@ -119,7 +119,7 @@ class Alone(Case):
         wait_for("the key to expire", lambda: self.call("kv739 get brief").returncode == 1)
         self.expect("kv739 check")
         self.expect("kv739 backup create backup")
-        self.expect("python3 -c 'import kv739; print(kv739.Client().get(\"a\"))'", "1")
+        self.expect("python3 -c 'import kv739; print(kv739.connect().get(\"a\"))'", "1")
         self.expect("env KV739_NO_DEFAULT_SERVER=1 kv739 get a", "no cluster file", 2)
         self.expect("kv739d --single", status=3)
         self.assertEqual(server.stop(), 0)
