@@ -141,10 +141,8 @@ class NodeImpl : public Node {
   MetricsOptions MetricsAt(const std::string& server, uint16_t port) const;
   void Serve();
   void KeepAddress();
-  absl::Status AwaitAddress(const Notification* cancel) {
-    return address_keeper_ == nullptr ? absl::OkStatus()
-                                      : address_keeper_->Await(cancel);
-  }
+  absl::Status AwaitSingle(const Notification* cancel);
+  void LogConsole() const;
 
   void RequestStop() override {
     absl::MutexLock lock(&stop_mutex_);
@@ -833,6 +831,22 @@ void NodeImpl::Serve() {
       ") listening on ", address_, ", metrics on port ", metrics_->port(),
       http_ == nullptr ? "" : absl::StrCat(", HTTP on port ", http_->port()),
       " (bound to ", absl::StrJoin(rpc_->listening(), ", "), ")");
+  SeekMaps();
+}
+
+// A single server depends on no other, so its start ends when it is usable.
+absl::Status NodeImpl::AwaitSingle(const Notification* cancel) {
+  if (address_keeper_ == nullptr) return absl::OkStatus();
+  const absl::Time end = MonotonicTime() + absl::Seconds(5);
+  while (HasOnlyCopy() && MonotonicTime() < end &&
+         (!host_->AllGroupsHaveLeader() ||
+          maps_.Get()->feature_level < kv::kFeatureLevel)) {
+    absl::SleepFor(absl::Milliseconds(10));
+  }
+  return address_keeper_->Await(cancel);
+}
+
+void NodeImpl::LogConsole() const {
   if (HasOnlyCopy()) {
     std::error_code ignored;
     LogWarn(EventType::kServer, "this is a single server with no redundancy: ",
@@ -841,7 +855,6 @@ void NodeImpl::Serve() {
             "add` or `kv739d --join`");
   }
   LogInfo(EventType::kServer, "console: ", ConsoleUrl());
-  SeekMaps();
 }
 
 void NodeImpl::SeekMaps() {
@@ -974,8 +987,9 @@ absl::StatusOr<std::unique_ptr<Node>> Node::Start(const NodeConfig& config) {
   if (!status.ok()) return status;
   node->StartHttp();
   node->Serve();
-  status = node->AwaitAddress(config.membership.cancel);
+  status = node->AwaitSingle(config.membership.cancel);
   if (!status.ok()) return status;
+  node->LogConsole();
   return node;
 }
 
