@@ -26,6 +26,7 @@
 #include "server/base/identity_file.h"
 #include "server/base/notification.h"
 #include "server/config/store_sizes.h"
+#include "server/console_url.h"
 #include "server/frontend/http/gateway.h"
 #include "server/frontend/rpc_server.h"
 #include "server/host/client_sockets.h"
@@ -719,14 +720,9 @@ std::string NodeImpl::AddressFromHere() const {
 }
 
 std::string NodeImpl::ConsoleUrl() const {
-  const std::string& host = settings_.http_host;
-  const bool by_name = host == "auto" || host == "0.0.0.0" || host == "::";
-  const kv::Address address = {
-      by_name ? self_.address.host : host,
-      static_cast<uint16_t>(http_ != nullptr ? http_->port()
-                                             : metrics_->port())};
-  return absl::StrCat(access_->tls() != nullptr ? "https://" : "http://",
-                      address.ToString(), "/");
+  Settings actual = settings_;
+  actual.http_port = http_ != nullptr ? http_->port() : metrics_->port();
+  return ConsoleUrlOf({self_.address}, actual);
 }
 
 void NodeImpl::MakeGateway() {

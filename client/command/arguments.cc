@@ -525,7 +525,8 @@ std::unique_ptr<CLI::App> NewParser(bool in_shell, Options* options) {
                     "Cluster file, or a comma-separated list of host[:port]. "
                     "Default: the "
                     "first of $KV739_CONFIG, ./config, ~/.config/kv739/config, "
-                    "/etc/kv739/config and /etc/kv739/cluster.conf")
+                    "/etc/kv739/config, /etc/kv739/cluster.conf and a server "
+                    "on localhost:50051")
         ->type_name("CLUSTER");
     app->add_option(
            "--ca", options->security.files.ca,

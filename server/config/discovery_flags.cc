@@ -53,7 +53,8 @@ absl::Status CheckDiscoveryFlags(const CommandLine& line) {
   }
   if (!line.ByClusterFile() || line.new_cluster) {
     return absl::InvalidArgumentError(
-        "--discover cannot be combined with --peers, --id, --addr, --config or "
+        "--discover cannot be combined with --peers, --id, --addr, --config, "
+        "--single, --port or "
         "--new-cluster");
   }
   if (line.listen.empty() || line.listen == kListenAuto) {

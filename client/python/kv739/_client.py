@@ -34,7 +34,8 @@ def connect(
 
     `config` is a list of addresses ("db1:50051,db2:50051") or the path of a cluster
     file. The default is $KV739_CONFIG, or else the first that exists of ./config,
-    ~/.config/kv739/config, /etc/kv739/config and /etc/kv739/cluster.conf.
+    ~/.config/kv739/config, /etc/kv739/config and /etc/kv739/cluster.conf, or else
+    localhost:50051 if a server listens there (`kv739d --single`).
 
     `timeout` is the default timeout of calls (5 s). `connect_timeout` limits the wait
     for the first connection (1 s). `max_pending` limits the number of pending
