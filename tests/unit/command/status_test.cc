@@ -8,7 +8,9 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_replace.h"
+#include "absl/strings/str_split.h"
 #include "absl/time/clock.h"
+#include "client/admin/report/text.h"
 #include "kv/base/types.h"
 #include "tests/unit/command/fake_cluster.h"
 #include "tests/unit/command/harness.h"
@@ -57,8 +59,8 @@ TEST_F(StatusTest, AllUp) {
   EXPECT_THAT(ran.out, StartsWith("cluster 000000000000c3f1 · epoch 42 · 5 "
                                   "servers · 1 group · OK: every group can "
                                   "lose 2 servers\n"));
-  EXPECT_THAT(ran.out, ContainsRegex("0  127.0.0.1:[0-9]+ +7 +99 +98 +90 +2.0 "
-                                     "KiB +4096 +2\n"));
+  EXPECT_THAT(ran.out, ContainsRegex("0  127.0.0.1:[0-9]+ +7 +99 +90 +2.0 "
+                                     "KiB +4096 +- +- +2\n"));
   EXPECT_THAT(ran.out, Not(HasSubstr("\x1b")));
 
   const json status = StatusJson(kOk);
@@ -70,6 +72,68 @@ TEST_F(StatusTest, AllUp) {
   EXPECT_EQ(status["groups"][0]["members"].size(), 5u);
   EXPECT_EQ(status["groups"][0]["members"][1]["lag"], 0);
   EXPECT_EQ(status["servers"][4]["pid"], 1004);
+  EXPECT_EQ(status["headline"], "All 5 servers are up");
+  // These servers report no sizes, like those of older versions.
+  EXPECT_EQ(status["keys"], nullptr);
+  EXPECT_EQ(status["servers"][4]["keys"], nullptr);
+  EXPECT_EQ(status["servers"][4]["disk_free_bytes"], nullptr);
+}
+
+TEST_F(StatusTest, SizesCountEachGroupOnceAndFitTheScreen) {
+  constexpr size_t kServers = 50;
+  Start(std::vector<Kind>(kServers, kUp));
+  for (size_t i = 0; i < kServers; ++i) {
+    v1::GetStatusResponse* const said = cluster_->status(i);
+    said->mutable_resources()->set_disk_free_bytes(uint64_t{300} << 30);
+    said->mutable_resources()->set_disk_total_bytes(uint64_t{400} << 30);
+    said->mutable_resources()->set_memory_bytes(512 << 20);
+    v1::DataSize* const size = said->mutable_replicas(0)->mutable_size();
+    size->set_keys(i < 5        ? 3
+                   : i % 5 == 0 ? 1'234'567
+                                : 1);  // the leader's counts
+    size->set_bytes(uint64_t{100} << 30);
+    size->set_exact(i < 5);
+  }
+  const json status = StatusJson(kOk);
+  EXPECT_EQ(status["keys"], 3 + 9 * 1'234'567);
+  EXPECT_EQ(status["keys_exact"], false);
+  EXPECT_EQ(status["groups"][0]["keys_exact"], true);
+  EXPECT_EQ(status["servers"][1]["keys"], 3);
+  EXPECT_EQ(status["servers"][1]["memory_bytes"], 512 << 20);
+
+  const std::string text = Kv739({"status"}).out;
+  EXPECT_THAT(text,
+              HasSubstr("\nAll 50 servers are up · ~11M keys · ~1000.0 GiB\n"));
+  EXPECT_THAT(text,
+              ContainsRegex("up +~1.2M +~100.0 GiB +- +300.0 GiB .75 %."));
+  const std::vector<std::string> lines = absl::StrSplit(text, '\n');
+  EXPECT_LT(lines.size(), 75u) << text;
+  for (const std::string& line : lines) {
+    EXPECT_LE(admin::DisplayWidth(line), 100) << line;
+  }
+}
+
+TEST_F(StatusTest, SlowRequestsOfAllServersComeInOneOrder) {
+  Start({kUp, kUp, kDown});
+  EXPECT_THAT(Kv739({"slow"}).out, StartsWith("no slow requests"));
+  for (const int server : {0, 1}) {
+    v1::SlowRequest* const slow = cluster_->status(server)->add_slow_requests();
+    slow->set_unix_ms(2000 - server);
+    slow->set_key(server == 0 ? "new\x1b" : "old");
+    slow->set_micros(300'500);
+    v1::SlowRequest::Phase* const phase = slow->add_phases();
+    phase->set_name("disk");
+    phase->set_micros(300'000);
+  }
+  const Ran ran = Kv739({"slow", "-n", "1"});
+  EXPECT_EQ(ran.exit, kOk);
+  EXPECT_THAT(ran.out,
+              ContainsRegex("300  disk 300 +new.x1b\nno response from "));
+  EXPECT_THAT(ran.out, Not(HasSubstr("old")));
+  const json slow = json::parse(Kv739({"slow", "--json"}).out);
+  EXPECT_EQ(slow["requests"][0]["key"], "old");
+  EXPECT_EQ(slow["requests"][1]["ms"], 300.5);
+  EXPECT_EQ(slow["unreachable"], json::array({cluster_->address(2)}));
 }
 
 TEST_F(StatusTest, ADeadServerIsARowAndTheClusterDegraded) {
@@ -84,6 +148,7 @@ TEST_F(StatusTest, ADeadServerIsARowAndTheClusterDegraded) {
                                                   "connection refused\n")));
   const json status = StatusJson(kDegraded);
   EXPECT_EQ(status["verdict"], "degraded");
+  EXPECT_EQ(status["headline"], "1 server is down");
   const json& member = status["groups"][0]["members"][2];
   EXPECT_EQ(member["server"], cluster_->address(2));
   EXPECT_EQ(member["reachable"], false);
@@ -110,7 +175,8 @@ TEST_F(StatusTest, KeysThatWaitForATransactionDegradeTheCluster) {
   EXPECT_THAT(
       ran.out,
       HasSubstr("DEGRADED: 3 keys of group 0 wait for a transaction of group "
-                "2\n3 keys of group 0 wait for a transaction of group 2 (for "
+                "2\nKeys wait for a stuck transaction\n"
+                "3 keys of group 0 wait for a transaction of group 2 (for "
                 "12 s; first key \"a\\nb\"; 4 more open transactions): group 2 "
                 "has not reported the outcome; check the network between the "
                 "servers of groups 0 and 2\n"));
@@ -175,6 +241,7 @@ TEST_F(StatusTest, GroupWithoutLeaderIsDegraded) {
   EXPECT_EQ(status["problems"].back(),
             "group 0 has no leader (2 of 5 members reachable)");
   EXPECT_EQ(status["unserved_slots"], 4096);
+  EXPECT_EQ(status["headline"], "No keys are served; 3 servers are down");
   // Waiting for a leader ends with the timeout.
   EXPECT_EQ(Kv739({"status", "--wait", "--timeout", "300"}).exit, kDegraded);
 }
