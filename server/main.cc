@@ -210,6 +210,7 @@ int RunNode(const CommandLine& line, const Configuration& found,
   }
   config.membership.cancel = stop.asked();
   config.also_listen = found.also_listen.text;
+  config.zone = found.zone.text;
   config.settings = settings;
   config.memory = memory;
   config.probes = &probes;

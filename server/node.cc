@@ -114,6 +114,7 @@ class NodeImpl : public Node {
         file_(config.membership.cluster),
         data_dir_(config.membership.data_dir),
         also_listen_(config.also_listen),
+        zone_(config.zone),
         probes_(config.probes),
         reload_(config.reload),
         maps_(std::make_shared<const kv::ClusterMap>(
@@ -194,6 +195,7 @@ class NodeImpl : public Node {
   const kv::ClusterFile file_;
   const std::string data_dir_;
   const std::string also_listen_;
+  const std::string zone_;
   gateway::StartupProbes* const probes_;
   const std::shared_ptr<ReloadTrigger> reload_;
   kv::NodeInfo self_;
@@ -644,6 +646,7 @@ absl::Status NodeImpl::StartHost() {
   if (settings_.await_restore) LogAwaitRestore(*maps_.Get());
   HostOptions options = MakeHostOptions(settings_, self_.id);
   options.snapshot.min_gap_ms = Staggered(options.snapshot.min_gap_ms);
+  options.zone = zone_;
   options.planner.keep_spares = file_.keep_spares;
   auto host = Host::Create(options, parts, std::exchange(replicas_, {}));
   if (!host.ok()) return host.status();

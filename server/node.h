@@ -19,6 +19,7 @@ namespace kv739::server {
 struct NodeConfig {
   MembershipConfig membership;  // the start sets its own `on_wait`
   std::string also_listen;      // a further [host]:port; empty: none
+  std::string zone;             // empty: as last reported
   Settings settings;
   MemoryBudget memory;
   // Requests to reload the TLS files, also while the start waits.

@@ -407,6 +407,12 @@ void AddClusterVerbs(CLI::App* app, const std::shared_ptr<Words>& w,
   move->add_option(
       "TARGET", w->address,
       "New leader's host:port (default: the most up-to-date follower)");
+  CLI::App* prefer = AddVerb(
+      leader, "prefer", "Keep leaders in one zone while it is available",
+      chosen, [w](Context& c) { return LeaderPrefer(c, w->key); });
+  prefer->add_option("ZONE", w->key, "The zone that leaders move to");
+  prefer->add_flag("--none", w->flag, "Spread leaders over all zones again");
+  prefer->require_option(1);
 
   AddServerVerbs(app, w, chosen);
   AddMemberVerbs(app, w, chosen);

@@ -241,6 +241,26 @@ int GroupRemove(Context& context, uint64_t group, bool undo, bool wait) {
   return kOk;
 }
 
+int LeaderPrefer(Context& context, const std::string& zone) {
+  Survey cluster;
+  if (const int code = FindDirectoryLeader(context, &cluster)) return code;
+  if (cluster.view.feature_level < kv::kZoneLevel) {
+    return context.Fail(
+        kNo, absl::StrCat("zones require feature level ", kv::kZoneLevel,
+                          ": upgrade all servers"));
+  }
+  v1::SetLeaderZoneRequest request;
+  request.set_zone(zone);
+  if (const int code = MakeChange<v1::SetLeaderZoneResponse>(
+          context, cluster, "cannot set the leaders' zone", request)) {
+    return code;
+  }
+  context.Confirm(zone.empty() ? "leaders prefer no zone"
+                               : "leaders now move to zone " + zone,
+                  {{"leader_zone", zone.empty() ? Json(nullptr) : Json(zone)}});
+  return kOk;
+}
+
 int Rebalance(Context& context, const std::string& what, bool dry_run) {
   Survey cluster;
   const bool looks = dry_run || what == "status";

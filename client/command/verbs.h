@@ -45,6 +45,8 @@ int Status(Context& context, bool wait);
 int ServerList(Context& context);
 int ServerDie(Context& context, const std::string& address, bool now);
 int LeaderMove(Context& context, uint64_t group, const std::string& to);
+// An empty `zone` ends the preference.
+int LeaderPrefer(Context& context, const std::string& zone);
 // Without a key: slots by group.
 int Ring(Context& context, const std::optional<std::string>& key);
 

@@ -108,7 +108,7 @@ absl::StatusOr<std::string> ParseHost(absl::string_view text) {
 constexpr absl::string_view kGroupsPerFive = "groups_per_five";
 constexpr absl::string_view kKeepSpares = "keep_spares";
 constexpr absl::string_view kHashTags = "hash_tags";
-constexpr absl::string_view kAttributes[] = {"http", "metrics"};
+constexpr absl::string_view kAttributes[] = {"http", "metrics", "zone"};
 
 absl::string_view NearestAttribute(absl::string_view key) {
   return *std::min_element(std::begin(kAttributes), std::end(kAttributes),

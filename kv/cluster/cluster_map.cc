@@ -6,7 +6,9 @@
 
 #include "absl/container/flat_hash_set.h"
 #include "absl/strings/str_cat.h"
+#include "absl/strings/str_join.h"
 #include "kv/cluster/ring.h"
+#include "kv/cluster/zone_layout.h"
 
 namespace kv739::kv {
 namespace {
@@ -133,16 +135,21 @@ ClusterMap InitialClusterMap(const ClusterFile& file) {
     // Servers that do not know it cannot read such a file.
     map.feature_level = 1;
   }
-  map.cluster_id = HashName(all, {});
-
   const size_t count = map.nodes.size();
   // A client's file may name fewer servers than a group has.
   const size_t size = count < kFive ? std::min(count, kFew) : kFive;
+  const std::vector<size_t> order = InitialOrder(file.servers, size);
+  // Servers that would form different groups must not start together.
+  if (!std::is_sorted(order.begin(), order.end())) {
+    absl::StrAppend(&all, "order=", absl::StrJoin(order, ","), "\n");
+  }
+  map.cluster_id = HashName(all, {});
+
   std::vector<raft::GroupId> ids;
   for (size_t first = 0; first + size <= count; first += size) {
     GroupInfo group;
     for (size_t i = first; i < first + size; ++i) {
-      group.members.push_back(map.nodes[i].id);
+      group.members.push_back(map.nodes[order[i]].id);
     }
     std::sort(group.members.begin(), group.members.end());
     group.target = group.members;

@@ -39,11 +39,10 @@ enum class ChangeKind : uint8_t {
   kChangeRestore = 22,
   kRaiseAndAwaitRestore = 23,  // also RaiseLevel
   kChangeRecovery = 24,
-  kAddNodeInZone = 25,  // also AddNode
-  kSetZone = 26,
-  kSetLeaderZone = 27,
-  kExchangeNodes = 28,
-  kSetAddress = 29,
+  kSetZone = 25,
+  kSetLeaderZone = 26,
+  kExchangeNodes = 27,
+  kSetAddress = 28,
 };
 
 void AppendTarget(std::string* out, const GroupTarget& target) {
@@ -66,10 +65,8 @@ struct ChangeEncoder {
     *out += EncodeClusterMap(change.map);
   }
   void operator()(const AddNode& change) const {
-    const bool has_zone = !change.node.zone.empty();
-    Kind(has_zone ? ChangeKind::kAddNodeInZone : ChangeKind::kAddNode);
+    Kind(ChangeKind::kAddNode);
     AppendNode(out, change.node);
-    if (has_zone) AppendBytes(out, change.node.zone);
   }
   void operator()(const RemoveNode& change) const {
     Kind(change.drained.empty() ? ChangeKind::kRemoveNode
@@ -317,10 +314,6 @@ bool ReadChange(Reader* in, DirectoryChange* out) {
       return ReadFields(in, &out->emplace<ChangeRestore>());
     case ChangeKind::kChangeRecovery:
       return ReadFields(in, &out->emplace<ChangeRecovery>());
-    case ChangeKind::kAddNodeInZone: {
-      NodeInfo& node = out->emplace<AddNode>().node;
-      return ReadNode(in, &node) && in->Bytes(&node.zone) && !node.zone.empty();
-    }
     case ChangeKind::kSetZone: {
       SetZone& change = out->emplace<SetZone>();
       return in->Fixed64(&change.node) && in->Bytes(&change.zone);

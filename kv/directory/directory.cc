@@ -168,9 +168,6 @@ class Applier {
 absl::Status Applier::operator()(const AddNode& change) {
   const NodeInfo& node = change.node;
   absl::Status status = CheckNode(node);
-  if (status.ok() && !node.zone.empty()) {
-    status = CheckZoneAllowed(map_, node.zone);
-  }
   if (!status.ok()) return status;
   if (NodeInfo* known = Node(node.id); known != nullptr) {
     if (known->state == NodeState::kLeft) {
@@ -199,6 +196,7 @@ absl::Status Applier::operator()(const AddNode& change) {
                                 : raft::NodeId();
   map_.nodes.push_back(node);
   map_.nodes.back().state = NodeState::kActive;
+  map_.nodes.back().zone.clear();  // not encoded: SetZone follows
   size_t places = 0;
   if (lost) {
     places = TakePlaces(lost, node.id);

@@ -219,7 +219,7 @@ struct RemoveToken {
   std::string name;
 };
 
-// The next four are rejected below kZoneLevel, as is AddNode with a zone.
+// The next four are rejected below kZoneLevel.
 //
 // Also rejected: an unknown node, or one that has left.
 struct SetZone {

@@ -22,12 +22,12 @@ absl::StatusOr<NodeInfo*> FindPresentNode(ClusterMap* map, raft::NodeId id) {
       "the cluster has no node ", absl::Hex(id.value(), absl::kZeroPad16)));
 }
 
-}  // namespace
-
 absl::Status CheckZoneAllowed(const ClusterMap& map, absl::string_view zone) {
   const absl::Status level = CheckZoneLevel(map, "using zones");
   return level.ok() ? CheckZone(zone) : level;
 }
+
+}  // namespace
 
 absl::Status ApplyPlacementChange(const SetZone& change, ClusterMap* map) {
   absl::Status status = CheckZoneAllowed(*map, change.zone);

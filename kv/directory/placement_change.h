@@ -15,9 +15,6 @@ absl::Status ApplyPlacementChange(const SetLeaderZone& change, ClusterMap* map);
 absl::Status ApplyPlacementChange(const ExchangeNodes& change, ClusterMap* map);
 absl::Status ApplyPlacementChange(const SetAddress& change, ClusterMap* map);
 
-// OK if the map may contain this zone.
-absl::Status CheckZoneAllowed(const ClusterMap& map, absl::string_view zone);
-
 }  // namespace kv739::kv
 
 #endif  // KV739_KV_DIRECTORY_PLACEMENT_CHANGE_H_

@@ -135,6 +135,11 @@ std::unique_ptr<CLI::App> MakeApp(Flags* flags) {
       "Join a running cluster as a new server, with an empty data "
       "directory. The cluster file or --peers must list a running server, "
       "but need not list this one.");
+  app->add_option("--zone", flags->line.zone,
+                  "Name this server's failure domain, such as a rack, unless "
+                  "the cluster file has zone= for it. Default: $KV739_ZONE, or "
+                  "the zone that it had before.")
+      ->option_text("ZONE");
   app->add_flag("--new-cluster", flags->line.new_cluster,
                 "With an empty data directory, start without waiting for "
                 "servers that do not respond. Use it only if they never ran or "
@@ -303,6 +308,7 @@ absl::StatusOr<CommandLine> Interpret(const CLI::App& app, const Flags& flags) {
          {std::pair<const char*, const std::string&>{"--cluster", line.cluster},
           {"--listen", line.listen},
           {"--data", line.data},
+          {"--zone", line.zone},
           {"--peers", line.peers},
           {"--id", line.id},
           {"--addr", line.addr},

@@ -29,6 +29,7 @@ struct CommandLine {
   bool single = false;
   bool no_supervisor = false;  // with `single`
   uint16_t port = 0;           // 0: not given
+  std::string zone;
   bool join = false;
   bool new_cluster = false;
   bool await_restore = false;

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <cmath>
+#include <cstdlib>
 #include <utility>
 #include <vector>
 
@@ -13,6 +14,7 @@
 #include "absl/time/time.h"
 #include "kv/base/types.h"
 #include "server/config/discovery_flags.h"
+#include "server/config/own_zone.h"
 #include "server/config/server_file.h"
 #include "server/config/single_address.h"
 #include "server/config/yaml_values.h"
@@ -461,7 +463,13 @@ class Loader {
 
 absl::StatusOr<Configuration> LoadConfiguration(const CommandLine& line,
                                                 bool resumes) {
-  return Loader(line, resumes).Load();
+  absl::StatusOr<Configuration> found = Loader(line, resumes).Load();
+  if (!found.ok()) return found;
+  absl::StatusOr<Said> zone =
+      FindOwnZone(line, *found, std::getenv(kZoneVariable));
+  if (!zone.ok()) return zone.status();
+  found->zone = *std::move(zone);
+  return found;
 }
 
 std::string DataDirectoryBelow(const std::string& root,
@@ -487,6 +495,7 @@ std::string Configuration::ToYaml() const {
   if (self) {
     add("This server: ", self->ToString(), self_place);
     add("Data directory: ", data.text, data.place);
+    if (zone) add("Zone: ", zone.text, zone.place);
     if (also_listen) {
       add("Also listens on: ", also_listen.text, also_listen.place);
     }
@@ -496,7 +505,8 @@ std::string Configuration::ToYaml() const {
     for (const kv::ServerLine& server : cluster->servers) {
       absl::StrAppend(&out, "#   ", server.address.ToString(),
                       " metrics=", server.metrics_port,
-                      " http=", server.http_port, "\n");
+                      " http=", server.http_port,
+                      server.zone.empty() ? "" : " zone=", server.zone, "\n");
     }
   }
   if (!out.empty()) out += "\n";

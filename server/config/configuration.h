@@ -32,7 +32,8 @@ struct Configuration {
   // None for all servers of this host.
   std::optional<kv::Address> self;
   std::string self_place;
-  Said data;             // directory; without a place it is the default
+  Said data;  // directory; without a place it is the default
+  Said zone;
   Said also_listen;      // a further host:port
   std::string obstacle;  // for --print-settings: why `self` is not known
   // No peers are configured, and `cluster` has only this server.

@@ -31,6 +31,7 @@ namespace {
 
 // How often the disk is checked while data is being moved to it.
 constexpr uint64_t kReceivingTicks = 5;
+constexpr uint64_t kZoneReportTicks = 10;
 
 NodePulse::Options PulseOptions(const HostOptions& options,
                                 const HostParts& parts) {
@@ -159,6 +160,7 @@ class Host::Impl final : public Host {
     directory_.Tick();
     if (conditions_.Tick()) TellDiskLow();
     WatchDisk();
+    ReportZone();
     for (raft::NodeId node : pulse_.Tick()) {
       PostToLoops(
           [node](Loop& loop, Turn& turn) { loop.PeerSilent(node, turn); });
@@ -212,6 +214,8 @@ class Host::Impl final : public Host {
   // Asks for the free space in the background.
   void WatchDisk();
   void TellDiskLow();
+  // Repeated until the cluster map has it.
+  void ReportZone();
   // In the background.
   void TellLoad();
   void OnNewMap();
@@ -222,6 +226,7 @@ class Host::Impl final : public Host {
   LocalSlots local_slots_;
   RecoveryGuard guard_{parts_.maps};
   std::atomic<uint64_t> disk_ticks_{0};
+  std::atomic<uint64_t> zone_ticks_{0};
   std::atomic<bool> disk_asked_{false};
   std::atomic<bool> receiving_{false};  // slots or a new replica
   NodePulse pulse_;
@@ -366,6 +371,17 @@ void Host::Impl::TellDiskLow() {
     parts_.transport->SendToNode(node.id,
                                  {NodeMessage::Kind::kDiskLow, std::string()});
   }
+}
+
+void Host::Impl::ReportZone() {
+  if (options_.zone.empty() || zone_ticks_++ % kZoneReportTicks != 0) return;
+  const MapHolder::Map map = parts_.maps->Get();
+  const kv::NodeInfo* self = map->FindNode(options_.self);
+  if (map->feature_level < kv::kZoneLevel || self == nullptr ||
+      self->state == kv::NodeState::kLeft || self->zone == options_.zone) {
+    return;
+  }
+  directory_.Send(kv::SetZone{options_.self, options_.zone});
 }
 
 void Host::Impl::OnNewMap() {

@@ -3,7 +3,9 @@
 #include <algorithm>
 #include <random>
 
+#include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
+#include "kv/cluster/zone_layout.h"
 #include "server/log/logging.h"
 
 namespace kv739::server {
@@ -291,7 +293,8 @@ void Loop::HandleTick(Turn& turn) {
     replica->Touch(turn);
   }
   if (ticks_ % kKeeperTicks == 0 && !stopping_) Keep(turn);
-  if (!stopping_ && replicas_.size() > 1 && balance_.Due(ticks_)) {
+  if (!stopping_ && (replicas_.size() > 1 || prefers_zone_) &&
+      balance_.Due(ticks_)) {
     BalanceLeaders(turn);
   }
   // At once, and again while somebody could not take over.
@@ -309,6 +312,7 @@ void Loop::Keep(Turn& turn) {
   if (map != candidates_of_) {
     candidates_of_ = map;
     candidates_ = map->Candidates();
+    prefers_zone_ = !map->leader_zone.empty();
   }
   std::vector<SpareNode> spares;
   for (const kv::Candidate& candidate : candidates_) {
@@ -329,15 +333,25 @@ void Loop::Keep(Turn& turn) {
 void Loop::BalanceLeaders(Turn& turn) {
   std::vector<LeaderBalance::Group> groups;
   groups.reserve(replicas_.size());
+  const MapHolder::Map map = parts_.maps->Get();
+  const auto preferred = [&map](raft::NodeId node) {
+    return !map->leader_zone.empty() &&
+           kv::ZoneOf(map->nodes, node) == map->leader_zone;
+  };
   for (const auto& replica : replicas_) {
     groups.push_back(replica->BalanceView());
+    absl::c_copy_if(groups.back().voters,
+                    std::back_inserter(groups.back().preferred), preferred);
     std::erase_if(groups.back().able, [this](raft::NodeId peer) {
       return conditions_->IsLow(peer) || !parts_.transport->Connected(peer);
     });
   }
   for (const LeaderBalance::Move& move : balance_.Look(groups, ticks_)) {
     LogInfo(EventType::kLeader, move.group, ": transferring leadership to ",
-            move.to, ", which leads fewer groups");
+            move.to,
+            preferred(move.to) && !preferred(options_.self)
+                ? ", which is in the preferred zone"
+                : ", which leads fewer groups");
     ++stats_.leader_moves;
     Replica* replica = Find(move.group);
     replica->HandOverTo([&](raft::NodeId peer) { return peer == move.to; });

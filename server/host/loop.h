@@ -235,6 +235,7 @@ class Loop {
   // Who may get places, and in which map.
   MapHolder::Map candidates_of_;
   std::vector<kv::Candidate> candidates_;
+  bool prefers_zone_ = false;  // for leaders, by the same map
 
   std::atomic<int> leaderless_{0};
 };

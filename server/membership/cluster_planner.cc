@@ -1,13 +1,13 @@
 #include "server/membership/cluster_planner.h"
 
 #include <algorithm>
-#include <map>
 
 #include "absl/algorithm/container.h"
 #include "absl/container/flat_hash_set.h"
 #include "absl/strings/str_cat.h"
 #include "kv/cluster/ring.h"
 #include "raft/planted.h"
+#include "server/membership/zone_spread.h"
 
 namespace kv739::server {
 namespace {
@@ -40,24 +40,15 @@ bool ServersHoldNothing(const kv::ClusterMap& map, const kv::GroupInfo& group) {
   });
 }
 
-// So that a host that fails takes as few voters of one group as possible: of
-// the hosts with the fewest chosen ones, and the first of the map among them.
-std::vector<raft::NodeId> ChooseFive(const kv::ClusterMap& map,
-                                     std::vector<raft::NodeId> spares) {
-  std::map<std::string, size_t> used;  // by host
-  std::vector<raft::NodeId> chosen;
-  while (chosen.size() < kv::kFullGroup) {
-    const auto best = std::min_element(
-        spares.begin(), spares.end(), [&](raft::NodeId a, raft::NodeId b) {
-          return used[map.FindNode(a)->address.host] <
-                 used[map.FindNode(b)->address.host];
-        });
-    ++used[map.FindNode(*best)->address.host];
-    chosen.push_back(*best);
-    spares.erase(best);
+// Servers that groups are waiting for.
+size_t JoiningServers(const kv::ClusterMap& map) {
+  absl::flat_hash_set<raft::NodeId> joining;
+  for (const kv::GroupInfo& group : map.groups) {
+    for (raft::NodeId id : group.target) {
+      if (!absl::c_binary_search(group.members, id)) joining.insert(id);
+    }
   }
-  std::sort(chosen.begin(), chosen.end());
-  return chosen;
+  return joining.size();
 }
 
 }  // namespace
@@ -66,7 +57,7 @@ std::optional<kv::DirectoryChange> ClusterPlanner::Decide(const View& view) {
   if (view.term != term_) {
     term_ = view.term;
     elected_at_ = view.now;
-    epoch_ = sent_epoch_ = 0;
+    epoch_ = sent_epoch_ = zones_epoch_ = 0;
     evened_at_.reset();
     worked_at_ = 0;
     few_.clear();
@@ -189,9 +180,11 @@ ClusterPlanner::Change ClusterPlanner::Next(const View& view) {
     if (held < options_.hold_ticks) return std::nullopt;
     return kv::SetBalancing{kv::Balancing::kOn, /*if_held=*/true};
   }
-  for (const auto step : {&ClusterPlanner::GiveUp, &ClusterPlanner::BeginAgain,
-                          &ClusterPlanner::Form, &ClusterPlanner::Relieve,
-                          &ClusterPlanner::Move, &ClusterPlanner::Even}) {
+  for (const auto step :
+       {&ClusterPlanner::GiveUp, &ClusterPlanner::BeginAgain,
+        &ClusterPlanner::Form, &ClusterPlanner::SpreadOverZones,
+        &ClusterPlanner::Relieve, &ClusterPlanner::Move,
+        &ClusterPlanner::Even}) {
     if (Change change = (this->*step)(view)) return change;
   }
   return std::nullopt;
@@ -299,9 +292,38 @@ ClusterPlanner::Change ClusterPlanner::Form(const View& view) {
                      Left(times[needed - 1], options_.calm_ticks)));
     return std::nullopt;
   }
-  std::vector<raft::NodeId> target = ChooseFive(map, std::move(open));
+  std::vector<raft::NodeId> target = ChooseNewGroup(map, std::move(open));
   const raft::NodeId seed = target.front();
   return kv::FormGroup{map.NextGroup(), seed, std::move(target), std::nullopt};
+}
+
+ClusterPlanner::Change ClusterPlanner::SpreadOverZones(const View& view) {
+  const kv::ClusterMap& map = view.map;
+  const bool due = (map.epoch != zones_epoch_ && map.moves.empty()) ||
+                   view.now - zones_at_ >= options_.zone_ticks;
+  if (!due || view.waits.SameServers() < options_.calm_ticks ||
+      KV739_PLANTED(Z1_voters_stay_in_one_zone)) {
+    return std::nullopt;
+  }
+  const auto fits = [&](const kv::ExchangeNodes& exchange) {
+    const auto after = kv::ApplyDirectoryChange(&map, exchange);
+    return after.ok() &&
+           (!view.space || CheckSpace(map, *after, view.space()).ok());
+  };
+  const std::optional<kv::ExchangeNodes> exchange =
+      JoiningServers(map) < 2 * kOpenMoves
+          ? PlanExchange(map, view.is_there, fits)
+          : std::nullopt;
+  if (!exchange) {
+    zones_epoch_ = map.epoch;
+    zones_at_ = view.now;
+    return std::nullopt;
+  }
+  Say(PlannerState::kMoving,
+      absl::StrCat(ServerName(map, exchange->first), " and ",
+                   ServerName(map, exchange->second),
+                   " trade places, to spread voters over zones"));
+  return *exchange;
 }
 
 ClusterPlanner::Change ClusterPlanner::Relieve(const View& view) {

@@ -17,6 +17,9 @@
 //                                             | another server
 //   five spares more than are to be kept or   | after calm_ticks they form a
 //   are needed in the place of silent voters  | group
+//   a zone has too many voters of a group     | two servers trade places,
+//   (zone_spread.h)                           | calm_ticks after servers have
+//                                             | joined or were removed
 //   a server that is short of disk space      | its groups give slots away
 //   slots that are to move (kv::PlanSlots)    | the first set that may begin,
 //                                             | calm_ticks after servers have
@@ -80,6 +83,8 @@ struct PlannerOptions {
   uint64_t even_ticks = 6000;
   // How often the work of the groups is looked at for BusyWithFew().
   uint64_t work_ticks = 500;
+  // How often zones are checked while the map is unchanged or slots move.
+  uint64_t zone_ticks = 250;
   // How often the reports of disk space are read.
   uint64_t space_ticks = 50;
   // A change is sent to the directory again after so long without a new map.
@@ -151,6 +156,7 @@ class ClusterPlanner {
   Change BeginAgain(const View& view);
   Change Close(const View& view);
   Change Form(const View& view);
+  Change SpreadOverZones(const View& view);
   Change Relieve(const View& view);
   Change Move(const View& view);
   Change Even(const View& view);
@@ -184,6 +190,8 @@ class ClusterPlanner {
   std::vector<raft::GroupId> lost_;
   std::optional<uint64_t> evened_at_;  // sizes were looked at
   uint64_t worked_at_ = 0;             // work was looked at for few_
+  uint64_t zones_at_ = 0;              // zones were checked, in the map of
+  uint64_t zones_epoch_ = 0;           // this epoch
   // Groups that have given slots away for their work, and of these the ones
   // that need no more now, see kv::BusyWithFew.
   std::vector<raft::GroupId> gave_;

@@ -4,6 +4,7 @@
 
 #include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
+#include "server/membership/zone_spread.h"
 
 namespace kv739::server {
 
@@ -23,9 +24,7 @@ absl::StatusOr<kv::FormGroup> PlanGroup(const kv::ClusterMap& map,
   }
   if (servers.empty()) {
     for (raft::NodeId spare : map.Spares()) {
-      if (is_there(spare) && change.target.size() < kv::kFullGroup) {
-        change.target.push_back(spare);
-      }
+      if (is_there(spare)) change.target.push_back(spare);
     }
     if (change.target.size() < kv::kFullGroup) {
       return absl::FailedPreconditionError(
@@ -34,6 +33,7 @@ absl::StatusOr<kv::FormGroup> PlanGroup(const kv::ClusterMap& map,
                        "; start more servers, or name the servers (at least ",
                        kv::kSmallestGroup, ")"));
     }
+    change.target = ChooseNewGroup(map, change.target);
   }
   std::sort(change.target.begin(), change.target.end());
   change.seed = change.target.front();

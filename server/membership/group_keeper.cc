@@ -7,6 +7,7 @@
 
 #include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
+#include "kv/cluster/zone_layout.h"
 #include "raft/planted.h"
 #include "server/base/identity_file.h"
 
@@ -389,9 +390,11 @@ NodeId GroupKeeper::ChooseSpare(const View& view, NodeId out) const {
   if (open.empty()) return {};
   const NodeIds taken = TakenBySiblings(view, out);
   const raft::GroupId first = FirstSibling(view);
+  const NodeIds staying = Minus(view.group.target, {out});
   const auto rank = [&](const SpareNode& spare) {
-    return std::tuple(!Has(taken, spare.id), spare.places,
-                      Preference(first, spare.id));
+    return std::tuple(!Has(taken, spare.id),
+                      kv::VotersInSameZone(view.nodes, staying, spare.id),
+                      spare.places, Preference(first, spare.id));
   };
   return absl::c_min_element(open,
                              [&](const SpareNode& a, const SpareNode& b) {

@@ -38,8 +38,9 @@
 // were not given up lately
 //   1. one that has taken the place of X in a sibling group: one that has all
 //      others of this group's target in its own, and has X no more,
-//   2. then one with the fewest places: a spare, if there is one,
-//   3. then the one that a hash prefers, the same one for all sibling groups:
+//   2. then one in the zone that has the fewest of the other voters,
+//   3. then one with the fewest places: a spare, if there is one,
+//   4. then the one that a hash prefers, the same one for all sibling groups:
 //      groups that have the same target.
 // So the groups of one five, each under its own leader, come to the same node,
 // whether they choose at once or one after the other.

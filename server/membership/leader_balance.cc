@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "absl/algorithm/container.h"
+#include "raft/planted.h"
 
 namespace kv739::server {
 namespace {
@@ -50,6 +51,25 @@ LeaderBalance::Lead LeaderBalance::LeadOverOthers(
   return lead;
 }
 
+raft::NodeId LeaderBalance::Successor(const Group& group, Lead& lead) const {
+  const auto preferred = [&group](raft::NodeId node) {
+    return absl::c_linear_search(group.preferred, node);
+  };
+  const bool returns = !KV739_PLANTED(Z2_leaders_ignore_their_zone) &&
+                       !preferred(self_) &&
+                       absl::c_any_of(group.able, preferred);
+  const bool only_preferred = returns || preferred(self_);
+  raft::NodeId best;
+  for (raft::NodeId able : group.able) {
+    if (able == self_ || (only_preferred && !preferred(able)) ||
+        (!returns && lead[able] < 2)) {
+      continue;
+    }
+    if (!best || lead[able] > lead[best]) best = able;
+  }
+  return best;
+}
+
 std::vector<LeaderBalance::Move> LeaderBalance::Look(
     absl::Span<const Group> groups, uint64_t now) {
   FollowTerms(groups, now);
@@ -64,11 +84,7 @@ std::vector<LeaderBalance::Move> LeaderBalance::Look(
   for (size_t n = 0; n < groups.size() && moves.size() < most; ++n) {
     const Group& group = groups[(begin + n) % groups.size()];
     if (group.leader != self_ || !Rested(group.id, now)) continue;
-    raft::NodeId best;
-    for (raft::NodeId able : group.able) {
-      if (able == self_ || lead[able] < 2) continue;
-      if (!best || lead[able] > lead[best]) best = able;
-    }
+    const raft::NodeId best = Successor(group, lead);
     if (!best) continue;
     moves.push_back({group.id, best});
     // As if it were done: we lead one less, and it one more.

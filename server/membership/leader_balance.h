@@ -4,6 +4,9 @@
 // differ by one at most, and groups with the same members are led by all of
 // them alike.
 //
+// If the cluster prefers a zone, a leader outside of it hands over to a voter
+// in it, and leaders are spread only within that zone.
+//
 // Gently: one look in every so many ticks hands over one leadership, or a
 // sixteenth of what the node leads, each to a voter that has the log and was
 // just heard from; a leadership rests for a while after each change of leaders,
@@ -47,6 +50,7 @@ class LeaderBalance {
     std::vector<raft::NodeId> voters;
     // Of a group led here that may be handed over now: to whom.
     std::vector<raft::NodeId> able;
+    std::vector<raft::NodeId> preferred = {};  // voters in the leaders' zone
   };
   struct Move {
     raft::GroupId group;
@@ -68,6 +72,8 @@ class LeaderBalance {
   using Lead = absl::flat_hash_map<raft::NodeId, int64_t>;
   Lead LeadOverOthers(absl::Span<const Group> groups) const;
   void FollowTerms(absl::Span<const Group> groups, uint64_t now);
+  // Who should lead a group of ours instead; none if it stays.
+  raft::NodeId Successor(const Group& group, Lead& lead) const;
   bool Rested(raft::GroupId group, uint64_t now) const;
 
   struct Seen {

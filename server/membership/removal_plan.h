@@ -19,7 +19,8 @@
 // a live majority and spares cannot restore it, the removal is rejected:
 // servers that may return are no reason to close their group.
 //
-// Within these rules a plan is found whenever one exists.
+// Within these rules a plan is found whenever one exists, and a group prefers
+// servers from the zone in which it has the fewest voters.
 #ifndef KV739_SERVER_MEMBERSHIP_REMOVAL_PLAN_H_
 #define KV739_SERVER_MEMBERSHIP_REMOVAL_PLAN_H_
 

@@ -359,9 +359,13 @@ bool EndStateSearch::Accepts(const Group& group, const Server& server,
 
 bool EndStateSearch::Take(Group* group, Pool pool, bool needed) {
   const auto rank = [&](const Server& server) {
+    const auto in_same_zone =
+        absl::c_count_if(group->voters, [&server](const Server* voter) {
+          return voter->info->zone == server.info->zone;
+        });
     return std::tuple(server.short_of_space,
-                      server.places_now >= map_.groups_per_five, !server.chosen,
-                      server.places_end);
+                      server.places_now >= map_.groups_per_five, in_same_zone,
+                      !server.chosen, server.places_end);
   };
   Server* best = nullptr;
   while (true) {

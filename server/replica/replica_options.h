@@ -6,6 +6,7 @@
 #include <algorithm>
 #include <cstdint>
 #include <memory>
+#include <string>
 
 #include "kv/base/types.h"
 #include "kv/state_machine.h"
@@ -44,6 +45,7 @@ struct FeedOptions {
 struct HostOptions {
   raft::NodeId self;
   raft::Options raft;  // `self` is filled in
+  std::string zone;    // empty: keep the one in the cluster map
   int loops = 1;
   // Requests and messages that may wait in one loop's inbox; beyond it
   // requests are answered kOverloaded and messages dropped.

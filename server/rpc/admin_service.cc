@@ -10,6 +10,7 @@
 #include "proto/grpc_tls.h"
 #include "server/membership/forced_cancel.h"
 #include "server/membership/group_changes.h"
+#include "server/membership/zone_spread.h"
 #include "server/os/local_address.h"
 #include "server/rpc/admin_answer.h"
 
@@ -61,6 +62,7 @@ AdminService::AdminService(RpcLoop* loop, Rules rules)
   AddMethod("AddGroup", &AdminService::AddGroup);
   AddMethod("RemoveGroup", &AdminService::RemoveGroup);
   AddMethod("SetBalancing", &AdminService::SetBalancing);
+  AddMethod("SetLeaderZone", &AdminService::SetLeaderZone);
   AddMethod("SetToken", &AdminService::SetToken);
   AddMethod("RemoveToken", &AdminService::RemoveToken);
   AddMethod("ListTokens", &AdminService::ListTokens);
@@ -255,6 +257,15 @@ void AdminService::SetBalancing(
              const kv::ClusterMap&) -> absl::StatusOr<kv::DirectoryChange> {
            return kv::SetBalancing{paused ? kv::Balancing::kPaused
                                           : kv::Balancing::kOn};
+         });
+}
+
+void AdminService::SetLeaderZone(
+    UnaryCall<v1::SetLeaderZoneRequest, v1::SetLeaderZoneResponse>* call) {
+  Change(call, HttpRoute::kNo,
+         [zone = call->request().zone()](
+             const kv::ClusterMap& map) -> absl::StatusOr<kv::DirectoryChange> {
+           return PlanLeaderZone(map, zone);
          });
 }
 

@@ -108,6 +108,8 @@ class AdminService {
       UnaryCall<v1::RemoveGroupRequest, v1::RemoveGroupResponse>* call);
   void SetBalancing(
       UnaryCall<v1::SetBalancingRequest, v1::SetBalancingResponse>* call);
+  void SetLeaderZone(
+      UnaryCall<v1::SetLeaderZoneRequest, v1::SetLeaderZoneResponse>* call);
   void SetToken(UnaryCall<v1::SetTokenRequest, v1::SetTokenResponse>* call);
   void RemoveToken(
       UnaryCall<v1::RemoveTokenRequest, v1::RemoveTokenResponse>* call);

@@ -126,6 +126,7 @@ void EncodeMap(const kv::ClusterMap& map, v1::GetMapResponse* out) {
     n->set_address(node.address.ToString());
     n->set_metrics_port(node.metrics_port);
     n->set_http_port(node.http_port);
+    n->set_zone(node.zone);
     n->set_state(static_cast<v1::NodeState>(node.state));
   }
   for (const kv::GroupInfo& group : map.groups) {
@@ -149,6 +150,7 @@ void EncodeMap(const kv::ClusterMap& map, v1::GetMapResponse* out) {
   }
   out->set_feature_level(map.feature_level);
   out->set_generation(map.generation);
+  out->set_leader_zone(map.leader_zone);
   out->set_hash_tags(map.slot_function == kv::SlotFunction::kTag);
   out->set_balancing(static_cast<v1::Balancing>(map.balancing));
   for (const kv::SlotMove& move : map.moves) {

@@ -20,7 +20,7 @@ set(second
   membership_first_start_test clock_test classic_api_test restart_test host_names_test
   permissions_test action_table_test session_test grpc_data_model_test
   moving_slots_test disk_full_test hash_tags_test no_cluster_file_test connecting_test
-  tls_test tls_renewal_test backup_status_test)
+  tls_test tls_renewal_test backup_status_test zone_loss_test)
 if(PROMTOOL)
   list(APPEND second metrics_test)
 else()

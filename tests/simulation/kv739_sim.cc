@@ -65,6 +65,7 @@ constexpr RareEvent kRareEvents[] = {
     {"removals", &Result::removals},
     {"removals undone", &Result::removals_undone},
     {"leaders of group 0 deposed", &Result::deposed},
+    {"zones lost", &Result::zone_losses},
     {"application requests", &Result::answered},
     {"unanswered", &Result::unanswered},
     {"transactions in one group", &Result::local_transactions},

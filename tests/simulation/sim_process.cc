@@ -216,6 +216,7 @@ absl::Status SimServer::StartHost(std::vector<server::HostedReplica> replicas) {
   const Profile& p = world_->profile();
   server::HostOptions options;
   options.self = id();
+  if (!p.zones.empty()) options.zone = p.zones[index()];
   options.loops = p.servers >= 10 ? 2 : 1;
   options.gather_from = p.gather_from;
   options.raft.hold_back_nanos = uint64_t{p.hold_back_ms} * 1'000'000;

@@ -96,6 +96,7 @@ World::World(const Options& options, Profile profile)
       line.address = address;
       line.metrics_port = static_cast<uint16_t>(9090 + i);
       line.http_port = static_cast<uint16_t>(8080 + i);
+      if (profile_.zones_in_file) line.zone = profile_.zones[i];
       file_.servers.push_back(line);
     }
     servers_.push_back(

@@ -76,6 +76,8 @@ struct Result {
   uint64_t deposed = 0;          // leaders of group 0
   uint64_t removals = 0;         // of sets of servers, accepted
   uint64_t removals_undone = 0;
+  uint64_t zone_losses = 0;
+  uint64_t zone_losses_checked = 0;  // groups that had to serve during one
   // Of the applications.
   uint64_t answered = 0;
   uint64_t unanswered = 0;

@@ -42,6 +42,7 @@ std::string FaultMaker::Unfinished(const kv::ClusterMap& map) {
   if (what.empty()) what = lost_.Unfinished(map);
   if (what.empty()) what = heavy_writer_.Unfinished();
   if (what.empty()) what = removals_.Unfinished(map);
+  if (what.empty() && p.has(Fault::kZones)) what = zones_.Unfinished(map);
   if (what.empty() && p.has(Fault::kSmallDisks) && map.feature_level > 0) {
     what = small_disks_.Unfinished(map);
   }
@@ -115,6 +116,8 @@ void FaultMaker::Make(Fault fault) {
     case Fault::kRemovals:
       if (!small_disks_.loading()) removals_.Act();
       return;
+    case Fault::kZones:
+      return zones_.Act();
     case Fault::kStrikes:
       return world_->applications()->strikes().Arm();
     case Fault::kShuttle:

@@ -17,6 +17,7 @@
 #include "tests/simulation/world_profile.h"
 #include "tests/simulation/world_removals.h"
 #include "tests/simulation/world_small_disks.h"
+#include "tests/simulation/world_zones.h"
 #include "tests/support/sim_random.h"
 
 namespace kv739::world {
@@ -35,7 +36,8 @@ class FaultMaker {
         small_disks_(world),
         elections_(world, seed + 4),
         heavy_writer_(world),
-        removals_(world, seed + 5) {}
+        removals_(world, seed + 5),
+        zones_(world, seed + 6) {}
   void Start();
   // No new faults from now on, except for elections and heavy writes.
   void Stop();
@@ -83,6 +85,7 @@ class FaultMaker {
   Elections elections_;
   HeavyWriter heavy_writer_;
   Removals removals_;
+  Zones zones_;
   bool stopped_ = false;
 };
 

@@ -16,6 +16,7 @@ server::PlannerOptions Growth::Planner(const Profile& profile) {
   options.lost_ticks = 150;
   options.give_up_ticks = 500;
   options.report_ticks = 100;
+  options.zone_ticks = 50;
   if (profile.has(Fault::kElections)) {
     // Longer than any term of group 0.
     const uint64_t ticks = Elections::kMostMillis * 3 / 2 / options.tick_ms;

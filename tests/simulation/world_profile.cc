@@ -4,6 +4,7 @@
 #include <initializer_list>
 
 #include "absl/strings/str_cat.h"
+#include "absl/strings/str_join.h"
 #include "tests/support/sim_random.h"
 
 namespace kv739::world {
@@ -69,6 +70,7 @@ constexpr std::array<Kind, kFaults> kKinds = {{
     {"elections", 30, 0},
     {"heavy-writes", 12, 10'000},
     {"removals", 7, 5'000},
+    {"zones", 6, 9'000},
     {"applications", 45, 0},
     {"transactions", 100, 0},
     {"expiry", 100, 0},
@@ -93,6 +95,7 @@ constexpr uint64_t kLateStream = 0x5107e5;
 constexpr uint64_t kGrowthStream = 0x960bb;
 constexpr uint64_t kApplicationStream = 0xa991;
 constexpr auto kApplicationKinds = static_cast<size_t>(Fault::kApplications);
+constexpr uint64_t kZoneStream = 0x20e5;
 constexpr uint64_t kBackupStream = 0xbac0;
 constexpr std::initializer_list<Fault> kBackupKinds = {
     Fault::kBackups,    Fault::kProgramFaults, Fault::kStorageFaults,
@@ -105,18 +108,18 @@ void Drop(std::initializer_list<Fault> faults, Profile* p) {
 // What Raft cannot bear, or what leaves one good copy: worlds of their own, in
 // which nothing else takes a replica's data away or holds it up for long.
 void KeepGentle(Profile* p) {
-  Drop({Fault::kPartition,   Fault::kOneWay,    Fault::kShape,
-        Fault::kCapacity,    Fault::kKill,      Fault::kPowerLoss,
-        Fault::kStep,        Fault::kKillAll,   Fault::kPause,
-        Fault::kRestart,     Fault::kWipe,      Fault::kFlip,
-        Fault::kMisdirect,   Fault::kReadError, Fault::kSyncFailure,
-        Fault::kFullDisk,    Fault::kStall,     Fault::kStoreStall,
-        Fault::kMembers,     Fault::kReplace,   Fault::kSnapshots,
-        Fault::kBadBlock,    Fault::kShortWalk, Fault::kNoRoom,
-        Fault::kOldFormat,   Fault::kNewDisks,  Fault::kMoves,
-        Fault::kGrowth,      Fault::kRemovals,  Fault::kLostServers,
-        Fault::kSmallDisks,  Fault::kElections, Fault::kHeavyWrites,
-        Fault::kApplications},
+  Drop({Fault::kPartition,  Fault::kOneWay,      Fault::kShape,
+        Fault::kCapacity,   Fault::kKill,        Fault::kPowerLoss,
+        Fault::kStep,       Fault::kKillAll,     Fault::kPause,
+        Fault::kRestart,    Fault::kWipe,        Fault::kFlip,
+        Fault::kMisdirect,  Fault::kReadError,   Fault::kSyncFailure,
+        Fault::kFullDisk,   Fault::kStall,       Fault::kStoreStall,
+        Fault::kMembers,    Fault::kReplace,     Fault::kSnapshots,
+        Fault::kBadBlock,   Fault::kShortWalk,   Fault::kNoRoom,
+        Fault::kOldFormat,  Fault::kNewDisks,    Fault::kMoves,
+        Fault::kGrowth,     Fault::kRemovals,    Fault::kLostServers,
+        Fault::kSmallDisks, Fault::kElections,   Fault::kHeavyWrites,
+        Fault::kZones,      Fault::kApplications},
        p);
 }
 
@@ -133,6 +136,11 @@ void Reconcile(const Options& options, Profile* p) {
   if (requested(Fault::kRemovals) || requested(Fault::kHeavyWrites)) {
     Drop({Fault::kGrowth}, p);
   }
+  if (requested(Fault::kZones)) {
+    Drop({Fault::kGrowth, Fault::kRemovals, Fault::kPoorMajority,
+          Fault::kOldCopy},
+         p);
+  }
   needs(Fault::kLostServers, Fault::kGrowth);
   if (!p->has(Fault::kRemovals)) needs(Fault::kSmallDisks, Fault::kGrowth);
   needs(Fault::kElections, Fault::kGrowth);
@@ -145,6 +153,11 @@ void Reconcile(const Options& options, Profile* p) {
     if (options.with[i]) p->faults.set(kApplicationKinds);
   }
   if (p->has(Fault::kGrowth)) Drop({Fault::kRemovals, Fault::kHeavyWrites}, p);
+  // Worlds that were asked for another kind keep their shape.
+  if (p->has(Fault::kGrowth) || p->has(Fault::kRemovals) ||
+      (options.with.any() && !requested(Fault::kZones))) {
+    Drop({Fault::kZones}, p);
+  }
   if (p->has(Fault::kHeavyWrites)) {
     // With pages of one key, a slow network would copy less than the lowest
     // write limit allows.
@@ -205,6 +218,25 @@ void DrawBackups(const Options& options, sim::SimRandom* random, Profile* p) {
   p->await_restore = random->Chance(1, 2);
 }
 
+void DrawZones(sim::SimRandom* random, Profile* p) {
+  const bool replaces = p->has(Fault::kReplace);
+  const uint64_t replace_after_ticks = p->replace_after_ticks;
+  constexpr int kSizes[] = {7, 10, 11, 12, 15};
+  Resize(kSizes[random->Below(5)], 0, p);
+  p->faults.set(static_cast<size_t>(Fault::kReplace), replaces);
+  p->replace_after_ticks = replace_after_ticks;
+  p->groups_per_five = std::min(p->groups_per_five, 2);
+  p->zones_in_file = random->Chance(1, 3);
+  const uint64_t zones = random->Chance(1, 5) ? 4 : 3;
+  // One zone after another, as people list them; at times at random.
+  const bool in_order = random->Chance(2, 3);
+  for (int i = 0; i < p->servers; ++i) {
+    const uint64_t zone =
+        in_order ? i * zones / p->servers : random->Below(zones);
+    p->zones.emplace_back(1, static_cast<char>('a' + zone));
+  }
+}
+
 void DrawSmallDisks(sim::SimRandom* random, Profile* p) {
   const int first_spare = p->servers / 5 * 5;
   for (int i = first_spare; i < p->servers + p->later; ++i) {
@@ -241,6 +273,10 @@ std::string Profile::Describe() const {
     absl::StrAppend(&text, " ", groups_per_five, " groups per five,");
   }
   if (hash_tags) absl::StrAppend(&text, " hash tags,");
+  if (!zones.empty()) {
+    absl::StrAppend(&text, " zones ", absl::StrJoin(zones, ""),
+                    zones_in_file ? " in the file," : ",");
+  }
   if (has(Fault::kMoves)) {
     absl::StrAppend(&text, " moves by ", move_page_bytes, " bytes,");
   }
@@ -277,8 +313,11 @@ Profile DrawProfile(const Options& options) {
   sim::SimRandom applications(
       sim::SimRandom(options.seed + kApplicationStream).Next());
   sim::SimRandom backups(sim::SimRandom(options.seed + kBackupStream).Next());
+  sim::SimRandom zones(sim::SimRandom(options.seed + kZoneStream).Next());
   for (size_t i = 0; i < kFaults; ++i) {
-    sim::SimRandom& source = i >= static_cast<size_t>(Fault::kBackups) ? backups
+    sim::SimRandom& source = i == static_cast<size_t>(Fault::kZones) ? zones
+                             : i >= static_cast<size_t>(Fault::kBackups)
+                                 ? backups
                              : i >= kApplicationKinds ? applications
                              : i >= static_cast<size_t>(Fault::kGrowth) ? growth
                              : i < kLateKinds                           ? random
@@ -378,6 +417,7 @@ Profile DrawProfile(const Options& options) {
     Resize(kSizes[growth.Below(6)], 0, &p);
     p.groups_per_five = std::min(p.groups_per_five, 2);
   }
+  if (p.has(Fault::kZones)) DrawZones(&zones, &p);
   if (p.has(Fault::kSmallDisks)) DrawSmallDisks(&growth, &p);
   if (p.has(Fault::kHeavyWrites)) {
     p.move_page_bytes = 1;

@@ -8,6 +8,7 @@
 #include <cstdint>
 #include <map>
 #include <string>
+#include <vector>
 
 #include "absl/strings/string_view.h"
 
@@ -75,6 +76,7 @@ enum class Fault : uint8_t {
   kElections,     // during growth, group 0 keeps changing its leader
   kHeavyWrites,   // to a slot that moves
   kRemovals,      // of random sets of servers
+  kZones,         // servers have zones, and whole zones are lost for a while
   // applications, see world_applications.h
   kApplications,  // single-key requests; all kinds below need it
   kTransactions,
@@ -111,6 +113,10 @@ struct Profile {
   uint64_t move_bytes_per_s = 32 << 20;
   // By server: the size of its disk above the reserve. Others have plenty.
   std::map<int, uint64_t> small_disks;
+  // By server; empty: none has one.
+  std::vector<std::string> zones;
+  // The cluster file lists them. Otherwise servers only report their own.
+  bool zones_in_file = false;
   int later = 0;           // that may join while it runs
   int clients = 3;         // handles
   int workers = 2;         // operations at a time, of each
@@ -154,7 +160,8 @@ struct Profile {
   bool has(Fault fault) const { return faults[static_cast<size_t>(fault)]; }
   // Groups are formed or closed, so the planner has short waits.
   bool changes_groups() const {
-    return has(Fault::kGrowth) || has(Fault::kRemovals) || has(Fault::kMembers);
+    return has(Fault::kGrowth) || has(Fault::kRemovals) ||
+           has(Fault::kMembers) || has(Fault::kZones);
   }
   std::string Describe() const;
 };

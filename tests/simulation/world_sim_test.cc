@@ -83,6 +83,25 @@ TEST_F(WorldTest, SameSeedSameTrace) {
   }
 }
 
+TEST_F(WorldTest, ZonesAreLost) {
+  Result all;
+  for (uint64_t seed = 1; seed <= (kThreadSanitizer ? 1 : 4); ++seed) {
+    Options options;
+    options.seed = seed;
+    options.seconds = 40;
+    options.without.set();
+    options.with.set(static_cast<size_t>(Fault::kZones));
+    if (seed == 4) options.with.set(static_cast<size_t>(Fault::kReplace));
+    const Result result = Run(options);
+    all.zone_losses += result.zone_losses;
+    all.zone_losses_checked += result.zone_losses_checked;
+  }
+  EXPECT_GT(all.zone_losses, 0u);
+  if (!kThreadSanitizer) {
+    EXPECT_GT(all.zone_losses_checked, 0u);
+  }
+}
+
 TEST_F(WorldTest, SlotsMove) {
   Result all;
   for (uint64_t seed = 1; seed <= (kThreadSanitizer ? 2 : 6); ++seed) {

@@ -4,6 +4,7 @@
 #include "client/admin/report/size_view.h"
 #include "client/admin/report/text.h"
 #include "client/admin/report/value_json.h"
+#include "client/admin/report/zone_view.h"
 
 namespace kv739::admin {
 namespace {
@@ -148,6 +149,7 @@ Json StatusJson(const ClusterView& view, bool with_keys) {
   if (!view.backups.empty()) {
     json["backups"] = BackupsJson(view.backups, with_keys);
   }
+  if (!view.zones.names.empty()) json["zones"] = ZonesJson(view.zones);
   if (view.closed) json["closed"] = ClosedKeysJson(*view.closed, with_keys);
   return json;
 }
@@ -160,6 +162,7 @@ Json ServersJson(const ClusterView& view) {
                 {"reachable", server.reachable}};
     if (!server.reason.empty()) row["reason"] = server.reason;
     row["state"] = StateOf(server);
+    if (!server.zone.empty()) row["zone"] = server.zone;
     row["spare"] = server.spare;
     row["membership"] =
         server.membership.empty() ? Json(nullptr) : Json(server.membership);

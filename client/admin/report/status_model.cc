@@ -14,6 +14,7 @@
 #include "client/admin/report/stuck_transactions.h"
 #include "client/admin/report/survivors.h"
 #include "client/admin/report/text.h"
+#include "client/admin/report/zone_view.h"
 
 namespace kv739::admin {
 namespace {
@@ -572,6 +573,7 @@ ClusterView BuildView(const ClusterAnswers& answers,
       view.problems.push_back(MoveText(move));
     }
     AddKeyProblems(answers, &view);
+    AddZones(*answers.map, &view);
     AddBackups(answers, &view);
     view.outages = FindOutages(answers, view);
     if (!view.outages.empty()) {

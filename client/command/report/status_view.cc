@@ -1,6 +1,7 @@
 #include "client/command/report/status_view.h"
 
 #include <algorithm>
+#include <map>
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
@@ -56,6 +57,15 @@ std::string VerdictLine(const ClusterView& view, bool use_color) {
   }
   return absl::StrCat(line, Paint("DEGRADED", Color::kRed, use_color), ": ",
                       admin::JoinSome(view.problems, kShownProblems));
+}
+
+std::string ZonesLine(const admin::ZonesView& zones) {
+  return absl::StrCat(zones.names.size() == 1 ? "zone " : "zones ",
+                      absl::StrJoin(zones.names, ", "),
+                      zones.leader_zone.empty()
+                          ? ""
+                          : " (leaders prefer " + zones.leader_zone + ")",
+                      ": ", zones.summary);
 }
 
 std::string GroupsText(const ClusterView& view, bool use_color) {
@@ -122,6 +132,7 @@ std::string MembersText(const ClusterView& view, bool use_color) {
   using Align = Table::Align;
   Table table({{"GROUP", Align::kRight},
                {"MEMBER"},
+               {"ZONE", Align::kLeft, /*optional=*/true},
                {"STATE"},
                {"TERM", Align::kRight},
                {"COMMIT", Align::kRight},
@@ -130,6 +141,9 @@ std::string MembersText(const ClusterView& view, bool use_color) {
                {"NOTE"}});
   const bool large = view.groups.size() > kShownWholeGroups ||
                      view.servers.size() > kShownWholeServers;
+  std::map<std::string, std::string> zones;
+  for (const ServerView& server : view.servers)
+    zones[server.address] = server.zone;
   size_t left_out = 0;
   for (const GroupView& group : view.groups) {
     if (large && IsWhole(group)) {
@@ -141,14 +155,15 @@ std::string MembersText(const ClusterView& view, bool use_color) {
       const auto number = [known](uint64_t n) {
         return known ? absl::StrCat(n) : std::string("-");
       };
-      table.Add(
-          {absl::StrCat(group.id), member.server, member.state,
-           number(member.term), number(member.commit), number(member.applied),
-           member.lag.has_value() ? absl::StrCat(*member.lag) : "-",
-           NoteOf(member)},
-          !known || !member.fault.empty()                     ? Color::kRed
-          : member.place != "voter" || !member.behind.empty() ? Color::kYellow
-                                                              : Color::kNone);
+      table.Add({absl::StrCat(group.id), member.server, zones[member.server],
+                 member.state, number(member.term), number(member.commit),
+                 number(member.applied),
+                 member.lag.has_value() ? absl::StrCat(*member.lag) : "-",
+                 NoteOf(member)},
+                !known || !member.fault.empty() ? Color::kRed
+                : member.place != "voter" || !member.behind.empty()
+                    ? Color::kYellow
+                    : Color::kNone);
     }
   }
   std::string text =
@@ -247,6 +262,10 @@ std::string StatusText(const ClusterView& view, bool use_color) {
   add_some(waiting, kShownProblems, "more stuck transaction", Color::kRed);
   add_some(BackupAdviceLines(view), kShownProblems, "more failing backup",
            Color::kRed);
+  if (!view.zones.names.empty()) {
+    add(ZonesLine(view.zones),
+        view.zones.survives ? Color::kNone : Color::kYellow);
+  }
   add_some(view.changes, kShownChanges, "more change", Color::kYellow);
   for (const std::string& notice : view.notices) add(notice, Color::kYellow);
   if (!view.balancing_note.empty()) add(view.balancing_note, Color::kYellow);
@@ -292,6 +311,7 @@ std::string StatusText(const ClusterView& view, bool use_color) {
 std::string ServersText(const ClusterView& view, bool use_color) {
   using Align = Table::Align;
   Table table({{"SERVER"},
+               {"ZONE", Align::kLeft, /*optional=*/true},
                {"STATE"},
                {"VERSION"},
                {"PID", Align::kRight},
@@ -301,8 +321,8 @@ std::string ServersText(const ClusterView& view, bool use_color) {
                {"NOTE"}});
   for (const ServerView& server : view.servers) {
     const bool up = server.reachable;
-    table.Add({server.address, StateOf(server), up ? server.version : "-",
-               up ? absl::StrCat(server.pid) : "-",
+    table.Add({server.address, server.zone, StateOf(server),
+               up ? server.version : "-", up ? absl::StrCat(server.pid) : "-",
                up ? absl::FormatDuration(absl::Trunc(
                         absl::Seconds(server.uptime_seconds), absl::Seconds(1)))
                   : "-",

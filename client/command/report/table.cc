@@ -34,10 +34,18 @@ std::string Table::Format(bool use_color) const {
       widths[i] = std::max(widths[i], admin::DisplayWidth(row->cells[i]));
     }
   }
+  for (size_t i = 0; i < widths.size(); ++i) {
+    const auto empty = [i](const Row& row) { return row.cells[i].empty(); };
+    if (columns_[i].optional &&
+        std::all_of(rows_.begin(), rows_.end(), empty)) {
+      widths[i] = -1;
+    }
+  }
   std::string table;
   for (const Row* row : rows) {
     std::string line;
     for (size_t i = 0; i < widths.size(); ++i) {
+      if (widths[i] < 0) continue;
       const std::string& cell = row->cells[i];
       const std::string pad(widths[i] - admin::DisplayWidth(cell), ' ');
       const bool right = columns_[i].align == Align::kRight;

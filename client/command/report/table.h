@@ -20,6 +20,7 @@ class Table {
   struct Column {
     std::string title;
     Align align = Align::kLeft;
+    bool optional = false;  // left out if all its cells are empty
   };
 
   explicit Table(std::vector<Column> columns);

@@ -50,6 +50,7 @@ Json MapJson(const kv::ClusterMap& map) {
          {"membership", node.state == kv::NodeState::kActive    ? "active"
                         : node.state == kv::NodeState::kLeaving ? "leaving"
                                                                 : "left"}});
+    if (!node.zone.empty()) json["servers"].back()["zone"] = node.zone;
   }
   json["groups"] = Json::array();
   for (const kv::GroupInfo& group : map.groups) {

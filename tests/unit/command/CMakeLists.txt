@@ -3,7 +3,7 @@ set(bench_tests bench/bench_histogram_test.cc bench/bench_keys_test.cc bench/ben
   bench/bench_driver_test.cc bench/bench_report_test.cc bench/bench_arguments_test.cc)
 kv739_tests(command_tests PREFIX command_
   TESTS text_test.cc line_test.cc arguments_test.cc help_test.cc member_test.cc status_test.cc survivors_test.cc
-    backup_view_test.cc recover_test.cc
+    backup_view_test.cc recover_test.cc zone_view_test.cc
     top_test.cc removal_test.cc candidates_test.cc move_test.cc group_test.cc cert_test.cc ${bench_tests}
     records_test.cc transfer_test.cc backup_arguments_test.cc
   SUPPORT fake_cluster.cc

@@ -66,6 +66,25 @@ class ConfigurationTest : public ::testing::Test {
   OuterTempDir temp_;
 };
 
+TEST_F(ConfigurationTest, TheZoneComesFromTheFileTheFlagOrTheEnvironment) {
+  Write("zoned", "localhost:1 zone=a\nlocalhost:2\nlocalhost:3\n");
+  const auto zone = [this](const char* self, const char* flag) {
+    std::vector<std::string> words = {"--cluster", "DIR/zoned", "--data",
+                                      "DIR/d",     "--listen",  self};
+    if (flag != nullptr) words.insert(words.end(), {"--zone", flag});
+    const auto found = Load(words);
+    return found.ok() ? found->zone.text : ErrorOf(words);
+  };
+  EXPECT_EQ(zone("localhost:2", nullptr), "");
+  setenv("KV739_ZONE", "e", 1);
+  EXPECT_EQ(zone("localhost:1", nullptr), "a");
+  EXPECT_EQ(zone("localhost:2", nullptr), "e");
+  EXPECT_EQ(zone("localhost:2", "b"), "b");
+  unsetenv("KV739_ZONE");
+  EXPECT_THAT(zone("localhost:1", "b"), HasSubstr("DIR/zoned:1 sets a"));
+  EXPECT_THAT(zone("localhost:2", "b c"), HasSubstr("invalid zone"));
+}
+
 TEST_F(ConfigurationTest, PeersAndAnIdAreEnough) {
   const auto found = Load({"-id", "2", "-peers", kPeersOfThree});
   ASSERT_TRUE(found.ok()) << found.status();

@@ -48,6 +48,9 @@ class World {
   void AddForAll(int groups, NodeId leader) {
     for (int n = 0; n < groups; ++n) Add(nodes_, leader);
   }
+  void Prefer(const std::vector<NodeId>& nodes) {
+    for (LeaderBalance::Group& group : groups_) group.preferred = nodes;
+  }
   void Down(NodeId node) { down_ = node; }
   void Lead(size_t group, NodeId leader) {
     groups_[group].leader = leader;
@@ -116,6 +119,25 @@ TEST(LeaderBalance, OneMoreThanOthersIsNoReason) {
   world.Look(NodeId(2));
   world.Pass(200);
   EXPECT_TRUE(world.Look(NodeId(2)).empty());
+}
+
+TEST(LeaderBalance, LeadersGoToTheirZoneAndAreSpreadThere) {
+  World world(5);
+  world.AddForAll(6, NodeId(1));
+  world.Prefer({NodeId(4), NodeId(5)});
+  world.Run(2000);
+  EXPECT_EQ(world.Led()[NodeId(4)], 3);
+  EXPECT_EQ(world.Led()[NodeId(5)], 3);
+  EXPECT_EQ(world.Run(1000), 0);
+}
+
+TEST(LeaderBalance, WithoutTheirZoneLeadersAreSpreadOverTheOthers) {
+  World world(5);
+  world.AddForAll(4, NodeId(1));
+  world.Prefer({NodeId(5)});
+  world.Down(NodeId(5));
+  world.Run(2000);
+  for (int node = 1; node <= 4; ++node) EXPECT_EQ(world.Led()[NodeId(node)], 1);
 }
 
 TEST(LeaderBalance, TwoMoreThanAnotherAre) {

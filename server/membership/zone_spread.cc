@@ -1,0 +1,214 @@
+#include "server/membership/zone_spread.h"
+
+#include <map>
+#include <set>
+#include <utility>
+#include <vector>
+
+#include "absl/algorithm/container.h"
+#include "absl/container/flat_hash_map.h"
+#include "absl/strings/str_cat.h"
+#include "absl/strings/str_join.h"
+#include "kv/cluster/zone_layout.h"
+
+namespace kv739::server {
+namespace {
+
+class ExchangeSearch {
+ public:
+  ExchangeSearch(const kv::ClusterMap& map,
+                 absl::FunctionRef<bool(raft::NodeId)> is_there,
+                 absl::FunctionRef<bool(const kv::ExchangeNodes&)> fits);
+
+  std::optional<kv::ExchangeNodes> Run();
+
+ private:
+  // Each check of disk space copies the map.
+  static constexpr int kMostChecks = 16;
+
+  // Sibling groups have the same voters, and count once.
+  struct VoterSet {
+    int most = 0;               // per zone
+    std::vector<int> per_zone;  // voters, by the number of the zone
+  };
+  struct Server {
+    raft::NodeId id;
+    size_t zone = 0;
+    std::vector<const VoterSet*> sets;  // none: a spare
+    bool available = false;
+  };
+
+  // How the excess changes if `in` takes the places of `out`.
+  static int Replacing(const Server& out, const Server& in);
+  static int Exchanging(const Server& a, const Server& b) {
+    return Replacing(a, b) + Replacing(b, a);
+  }
+  static bool IsInExcess(const Server& server);
+  std::optional<kv::ExchangeNodes> Try(const Server& a, const Server& b);
+  std::optional<kv::ExchangeNodes> Relieve(const Server& crowded);
+  std::optional<kv::ExchangeNodes> FreeReplacementFor(const Server& crowded);
+
+  const uint64_t epoch_;
+  const absl::FunctionRef<bool(const kv::ExchangeNodes&)> fits_;
+  std::map<std::vector<raft::NodeId>, VoterSet> sets_;
+  std::vector<Server> spares_;  // that are available, like members_
+  std::vector<Server> members_;
+  int checks_ = 0;
+};
+
+ExchangeSearch::ExchangeSearch(
+    const kv::ClusterMap& map, absl::FunctionRef<bool(raft::NodeId)> is_there,
+    absl::FunctionRef<bool(const kv::ExchangeNodes&)> fits)
+    : epoch_(map.epoch), fits_(fits) {
+  absl::flat_hash_map<absl::string_view, size_t> zones;
+  absl::flat_hash_map<raft::NodeId, Server> servers;
+  for (const kv::NodeInfo& node : map.nodes) {
+    Server& server = servers[node.id];
+    server.id = node.id;
+    server.zone = zones.try_emplace(node.zone, zones.size()).first->second;
+    server.available =
+        node.state == kv::NodeState::kActive && is_there(node.id);
+  }
+  for (const kv::GroupInfo& group : map.groups) {
+    if (group.state != kv::GroupState::kServing || group.changing() ||
+        !group.planned.empty() || !absl::c_all_of(group.target, is_there)) {
+      for (const auto* list :
+           {&group.members, &group.target, &group.withdrawn, &group.planned}) {
+        for (raft::NodeId id : *list) servers[id].available = false;
+      }
+    }
+    const auto [it, added] = sets_.try_emplace(group.target);
+    if (!added) continue;
+    VoterSet& set = it->second;
+    set.most = static_cast<int>(kv::MostVotersPerZone(group.target.size()));
+    set.per_zone.resize(zones.size());
+    for (raft::NodeId id : group.target) {
+      ++set.per_zone[servers[id].zone];
+      servers[id].sets.push_back(&set);
+    }
+  }
+  for (const kv::NodeInfo& node : map.nodes) {
+    Server& server = servers[node.id];
+    if (!server.available) continue;
+    (server.sets.empty() ? spares_ : members_).push_back(std::move(server));
+  }
+}
+
+int ExchangeSearch::Replacing(const Server& out, const Server& in) {
+  if (out.zone == in.zone) return 0;
+  int change = 0;
+  for (const VoterSet* set : out.sets) {
+    if (absl::c_linear_search(in.sets, set)) continue;
+    if (set->per_zone[out.zone] > set->most) --change;
+    if (set->per_zone[in.zone] >= set->most) ++change;
+  }
+  return change;
+}
+
+bool ExchangeSearch::IsInExcess(const Server& server) {
+  return absl::c_any_of(server.sets, [&server](const VoterSet* set) {
+    return set->per_zone[server.zone] > set->most;
+  });
+}
+
+std::optional<kv::ExchangeNodes> ExchangeSearch::Try(const Server& a,
+                                                     const Server& b) {
+  const kv::ExchangeNodes exchange{a.id, b.id, epoch_};
+  if (++checks_ > kMostChecks || !fits_(exchange)) return std::nullopt;
+  return exchange;
+}
+
+// A spare comes first, because it needs one copy of data instead of two.
+std::optional<kv::ExchangeNodes> ExchangeSearch::Relieve(
+    const Server& crowded) {
+  for (const std::vector<Server>* others : {&spares_, &members_}) {
+    for (const Server& other : *others) {
+      if (Exchanging(crowded, other) >= 0) continue;
+      if (auto exchange = Try(crowded, other)) return exchange;
+    }
+  }
+  return std::nullopt;
+}
+
+std::optional<kv::ExchangeNodes> ExchangeSearch::FreeReplacementFor(
+    const Server& crowded) {
+  for (const Server& member : members_) {
+    const bool shares_a_group = absl::c_any_of(member.sets, [&](const auto* s) {
+      return absl::c_linear_search(crowded.sets, s);
+    });
+    if (shares_a_group || Replacing(crowded, member) >= 0) continue;
+    for (const Server& spare : spares_) {
+      if (Replacing(member, spare) > 0) continue;
+      if (auto exchange = Try(member, spare)) return exchange;
+    }
+  }
+  return std::nullopt;
+}
+
+std::optional<kv::ExchangeNodes> ExchangeSearch::Run() {
+  for (const auto step :
+       {&ExchangeSearch::Relieve, &ExchangeSearch::FreeReplacementFor}) {
+    for (const Server& member : members_) {
+      if (!IsInExcess(member)) continue;
+      if (auto exchange = (this->*step)(member)) return exchange;
+    }
+    // Otherwise a freed server that lacks disk space would cause more detours.
+    if (checks_ > 0) break;
+  }
+  return std::nullopt;
+}
+
+}  // namespace
+
+std::vector<raft::NodeId> ChooseNewGroup(const kv::ClusterMap& map,
+                                         std::vector<raft::NodeId> spares) {
+  absl::flat_hash_map<absl::string_view, size_t> in_zone;
+  absl::flat_hash_map<absl::string_view, size_t> on_host;
+  const auto rank = [&](raft::NodeId id) {
+    const kv::NodeInfo& node = *map.FindNode(id);
+    return std::make_pair(in_zone[node.zone], on_host[node.address.host]);
+  };
+  std::vector<raft::NodeId> chosen;
+  while (chosen.size() < kv::kFullGroup) {
+    const auto best = absl::c_min_element(
+        spares,
+        [&](raft::NodeId a, raft::NodeId b) { return rank(a) < rank(b); });
+    const kv::NodeInfo& node = *map.FindNode(*best);
+    ++in_zone[node.zone];
+    ++on_host[node.address.host];
+    chosen.push_back(*best);
+    spares.erase(best);
+  }
+  absl::c_sort(chosen);
+  return chosen;
+}
+
+std::optional<kv::ExchangeNodes> PlanExchange(
+    const kv::ClusterMap& map, absl::FunctionRef<bool(raft::NodeId)> is_there,
+    absl::FunctionRef<bool(const kv::ExchangeNodes&)> fits) {
+  const bool all_have_zones =
+      absl::c_all_of(map.nodes, [](const kv::NodeInfo& node) {
+        return node.state != kv::NodeState::kActive || !node.zone.empty();
+      });
+  if (!all_have_zones) return std::nullopt;
+  return ExchangeSearch(map, is_there, fits).Run();
+}
+
+absl::StatusOr<kv::DirectoryChange> PlanLeaderZone(const kv::ClusterMap& map,
+                                                   const std::string& zone) {
+  const kv::SetLeaderZone change{zone};
+  const auto after = kv::ApplyDirectoryChange(&map, change);
+  if (!after.ok()) return after.status();
+  std::set<absl::string_view> zones;
+  for (const kv::NodeInfo& node : map.nodes) {
+    if (node.state == kv::NodeState::kActive) zones.insert(node.zone);
+  }
+  zones.erase("");
+  if (zone.empty() || zones.contains(zone)) return change;
+  return absl::NotFoundError(absl::StrCat(
+      "no server is in zone ", zone, "; ",
+      zones.empty() ? "set zone= in the cluster file and restart the servers"
+                    : "the zones are " + absl::StrJoin(zones, ", ")));
+}
+
+}  // namespace kv739::server

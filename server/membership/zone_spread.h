@@ -1,0 +1,40 @@
+// Spreads voters over zones (kv/cluster/zone_layout.h): chooses the servers of
+// a new group, and finds servers that should trade their places. Pure.
+#ifndef KV739_SERVER_MEMBERSHIP_ZONE_SPREAD_H_
+#define KV739_SERVER_MEMBERSHIP_ZONE_SPREAD_H_
+
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "absl/functional/function_ref.h"
+#include "kv/cluster/cluster_map.h"
+#include "kv/directory/directory.h"
+#include "raft/types.h"
+
+namespace kv739::server {
+
+// Five of at least five `spares`, sorted, so that the failure of a zone, and
+// then of a host, takes as few as possible. Earlier ones are preferred.
+std::vector<raft::NodeId> ChooseNewGroup(const kv::ClusterMap& map,
+                                         std::vector<raft::NodeId> spares);
+
+// The next exchange that `fits` accepts. Only reachable servers take part whose
+// groups are all serving, unchanged and completely reachable.
+//
+// An exchange lowers the total excess, or takes a spare into one group without
+// raising it, to free a server that then lowers it. So the exchanges end.
+//
+// None while an active server has no zone: zones are being introduced then.
+std::optional<kv::ExchangeNodes> PlanExchange(
+    const kv::ClusterMap& map, absl::FunctionRef<bool(raft::NodeId)> is_there,
+    absl::FunctionRef<bool(const kv::ExchangeNodes&)> fits);
+
+// NOT_FOUND, with the zones that exist, unless `zone` is empty or an active
+// server is in it; or what the directory would say.
+absl::StatusOr<kv::DirectoryChange> PlanLeaderZone(const kv::ClusterMap& map,
+                                                   const std::string& zone);
+
+}  // namespace kv739::server
+
+#endif  // KV739_SERVER_MEMBERSHIP_ZONE_SPREAD_H_
