@@ -30,7 +30,7 @@ const kv::ClusterMap& FirstMap(uint64_t servers) {
 void Change(Input* in) {
   const uint8_t first = in->Byte();
   kv::ClusterMap map = FirstMap(3 + first % 9);
-  map.feature_level = first < 128 ? 0 : 1;
+  map.feature_level = first < 128 ? 0 : first < 192 ? 1 : kv::kFeatureLevel;
   for (uint64_t steps = in->Below(6); steps > 0; --steps) {
     const auto node = [&] {
       return in->Below(8) == 0 ? raft::NodeId(in->Number())
@@ -64,7 +64,7 @@ void Change(Input* in) {
       return result;
     };
     const uint8_t kind = in->Byte();
-    switch (kind < 150 ? kind % 5 : 5 + kind % 8) {
+    switch (kind < 150 ? kind % 5 : kind < 230 ? 5 + kind % 8 : 13 + kind % 4) {
       case 0:
         change = kv::Bootstrap{map};
         break;
@@ -145,6 +145,18 @@ void Change(Input* in) {
         }
         break;
       }
+      case 13:
+        change = kv::SetZone{node(), std::string(in->Below(3), 'z')};
+        break;
+      case 14:
+        change = kv::SetLeaderZone{std::string(in->Byte(), 'z')};
+        break;
+      case 15:
+        change = kv::ExchangeNodes{node(), node(), map.epoch};
+        break;
+      case 16:
+        change = kv::SetAddress{node(), {"other", in->Byte()}};
+        break;
       default: {
         const kv::GroupTarget settled = target();
         change = kv::GroupSettled{settled.group, raft::Index(in->Number()),
