@@ -1,13 +1,32 @@
-# cmake -DOUTPUT=... -DHEADER=... -DNAMESPACE=... -DFILES="kName=path;..." -P
-# Embed.cmake: a source with the text of each file as an absl::string_view.
-set(source "#include \"${HEADER}\"\n\nnamespace ${NAMESPACE} {\n\n")
-foreach(file ${FILES})
-  string(FIND ${file} "=" equals)
-  string(SUBSTRING ${file} 0 ${equals} name)
-  math(EXPR equals "${equals} + 1")
-  string(SUBSTRING ${file} ${equals} -1 path)
-  file(READ ${path} text)
-  string(APPEND source "const absl::string_view ${name} = R\"embedded(${text})embedded\";\n")
+# cmake -DOUTPUT=SOURCE -DOPENAPI=FILE -DCONSOLE=DIRECTORY -DFILES="FILE;..." -P Embed.cmake
+# writes the definitions for server/frontend/http/assets.h. FILES are text files in CONSOLE.
+set(type.html text/html)
+set(type.css text/css)
+set(type.js text/javascript)
+set(type.svg image/svg+xml)
+
+set(rows "")
+foreach(file IN LISTS FILES)
+  file(RELATIVE_PATH path "${CONSOLE}" "${file}")
+  string(REGEX REPLACE "^index\\.html$" "" path "${path}")
+  get_filename_component(extension "${file}" LAST_EXT)
+  file(READ "${file}" text)
+  string(APPEND rows
+    "      {\"/${path}\", \"${type${extension}}; charset=utf-8\", R\"embedded(${text})embedded\"},\n")
 endforeach()
-string(APPEND source "\n}  // namespace ${NAMESPACE}\n")
-file(WRITE ${OUTPUT} "${source}")
+
+file(READ "${OPENAPI}" openapi)
+file(WRITE "${OUTPUT}" "#include \"server/frontend/http/assets.h\"
+
+namespace kv739::gateway {
+
+const absl::string_view kOpenApi = R\"embedded(${openapi})embedded\";
+
+absl::Span<const ConsoleFile> ConsoleFiles() {
+  static const ConsoleFile kFiles[] = {
+${rows}  };
+  return kFiles;
+}
+
+}  // namespace kv739::gateway
+")

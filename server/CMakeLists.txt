@@ -40,15 +40,14 @@ target_link_libraries(kv739_server PUBLIC kv739_kv kv739_wal kv739_http kv739_pr
 
 # The HTTP front end.
 set(gateway ${CMAKE_CURRENT_SOURCE_DIR}/frontend/http)
-set(embedded kOpenApi=${gateway}/openapi.json kConsolePage=${gateway}/console/index.html
-  kConsoleStyle=${gateway}/console/console.css kConsoleScript=${gateway}/console/console.js)
-list(TRANSFORM embedded REPLACE "^[^=]*=" "" OUTPUT_VARIABLE embedded_files)
+file(GLOB_RECURSE console_files CONFIGURE_DEPENDS ${gateway}/console/*.html ${gateway}/console/*.css
+  ${gateway}/console/*.js ${gateway}/console/*.svg)
 set(assets ${CMAKE_CURRENT_BINARY_DIR}/gateway_assets.cc)
 add_custom_command(OUTPUT ${assets}
-  COMMAND ${CMAKE_COMMAND} -DOUTPUT=${assets} -DHEADER=server/frontend/http/assets.h
-          -DNAMESPACE=kv739::gateway "-DFILES=${embedded}"
+  COMMAND ${CMAKE_COMMAND} -DOUTPUT=${assets} -DOPENAPI=${gateway}/openapi.json
+          -DCONSOLE=${gateway}/console "-DFILES=${console_files}"
           -P ${PROJECT_SOURCE_DIR}/cmake/Embed.cmake
-  DEPENDS ${embedded_files} ${PROJECT_SOURCE_DIR}/cmake/Embed.cmake VERBATIM)
+  DEPENDS ${gateway}/openapi.json ${console_files} ${PROJECT_SOURCE_DIR}/cmake/Embed.cmake VERBATIM)
 file(GLOB gateway_sources CONFIGURE_DEPENDS frontend/http/*.cc)
 kv739_library(kv739_gateway ${gateway_sources})
 kv739_unity(kv739_gateway)

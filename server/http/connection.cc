@@ -403,6 +403,7 @@ class BeastConnection final
     handler_ = match.handler;
     accepts_gzip_ = AcceptsGzip(request_.Header("accept-encoding"));
     request_.accepts_gzip = accepts_gzip_;
+    from_script_ = !request_.Header("x-requested-with").empty();
     request_.client = client_;
     request_.local = local_;
     request_.response_memory = parts_.response_memory;
@@ -619,6 +620,7 @@ class BeastConnection final
     response_lease_ = std::move(lease);
     if (response_lease_.bytes() > 0) WatchForStall(*parts_.response_memory);
     if (finishing_ || !CertificateOutlastsIdleTime()) keep_ = false;
+    if (from_script_) RemovePasswordPrompt(&response);
     Compress(&response);
     head_ = HeadOf(response, {.http_1_0 = http_1_0_, .keep = keep_});
     if (!head_only_) body_ = std::move(response.body);
@@ -705,6 +707,7 @@ class BeastConnection final
   bool http_1_0_ = false;
   bool is_read_ = false;
   bool accepts_gzip_ = false;
+  bool from_script_ = false;
   bool keep_ = false;       // the connection, for another request
   bool finishing_ = false;  // the server takes no more
   std::string head_;        // of the answer

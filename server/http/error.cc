@@ -4,6 +4,11 @@
 #include <string>
 
 namespace kv739::http {
+namespace {
+
+constexpr char kBasicChallenge[] = "Basic realm=\"kv739\"";
+
+}  // namespace
 
 Response Error(int status, absl::string_view code, absl::string_view message,
                absl::string_view next) {
@@ -21,10 +26,17 @@ Response Error(int status, absl::string_view code, absl::string_view message,
   }
   if (status == 401) {
     // Browsers then prompt for a name, which is ignored, and the token.
-    response.headers.emplace_back("WWW-Authenticate", "Basic realm=\"kv739\"");
+    response.headers.emplace_back("WWW-Authenticate", kBasicChallenge);
     response.headers.emplace_back("WWW-Authenticate", "Bearer realm=\"kv739\"");
   }
   return response;
+}
+
+void RemovePasswordPrompt(Response* response) {
+  if (response->status != 401) return;
+  std::erase_if(response->headers, [](const auto& header) {
+    return header.second == kBasicChallenge;
+  });
 }
 
 }  // namespace kv739::http

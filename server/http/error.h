@@ -14,6 +14,10 @@ namespace kv739::http {
 Response Error(int status, absl::string_view code, absl::string_view message,
                absl::string_view next);
 
+// Keeps a browser from opening its password dialog for a 401. A page that has
+// its own sign-in form asks for this with the header X-Requested-With.
+void RemovePasswordPrompt(Response* response);
+
 }  // namespace kv739::http
 
 #endif  // KV739_SERVER_HTTP_ERROR_H_

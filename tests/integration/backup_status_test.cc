@@ -133,10 +133,11 @@ class BackupStatusTest : public ClusterTest {
   // Does nothing without a browser.
   void ExpectInConsole(const std::string& text) {
     constexpr int kNoBrowser = 77;
-    const auto ran = RunCommand(
-        {"/usr/bin/env", "node", "tests/integration/console.mjs",
-         absl::StrCat("127.0.0.1:", cluster().http_port(0)), "look", text},
-        absl::Seconds(120));
+    const auto ran =
+        RunCommand({"/usr/bin/env", "node", "tests/integration/console.mjs",
+                    absl::StrCat("127.0.0.1:", cluster().http_port(0)), "look",
+                    "backups", text},
+                   absl::Seconds(120));
     ASSERT_TRUE(ran.ok()) << ran.status();
     EXPECT_THAT(ran->code, ::testing::AnyOf(0, kNoBrowser)) << ran->error;
   }
@@ -252,7 +253,7 @@ void BackupStatusTest::RestoreAPrefix() {
   EXPECT_TRUE(Exports("\nkv739_restore_written_slots 1024\n"));
   EXPECT_TRUE(Audits("group 0: begin the restore of"));
   Hold("nightly", Mode::kOnce, absl::Hours(7));
-  ExpectInConsole("nightly\tonce\tprefix secret/");
+  ExpectInConsole("once\tprefix secret/");
 
   kv::Transaction transaction;
   transaction.branches[kv::kThen] = {{kv::Action::kPut, "secret/b", "1"}};

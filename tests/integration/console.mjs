@@ -1,74 +1,14 @@
-// console.mjs HOST:PORT STEP [DIR]: uses the console of a server as a person
-// does, in Debian's Chromium. STEP: `keys` finds, changes, watches and deletes
-// keys, `steer` pauses balancing, `look TEXT` waits until the page says so, `faults`
-// gives the page rejections and a server that hangs. With DIR a picture of the
-// page is left there. Exit code 77 without ChromeDriver.
-import {spawn} from 'node:child_process';
-import {existsSync, writeFileSync} from 'node:fs';
+// console.mjs HOST:PORT STEP...: uses a server's console as a person does. STEPS at the end of this
+// file lists the steps; a step's arguments follow its name. Exits with status 77 without a browser.
+import assert from 'node:assert/strict';
 import {createServer} from 'node:http';
+import {click, command, devTools, find, open, press, quit, run, shows, showsAll, texts, type, until} from './browser.mjs';
 
-const [address, step, ...rest] = process.argv.slice(2);
+const [address, ...words] = process.argv.slice(2);
 const base = `http://${address}`;
-if (!existsSync('/usr/bin/chromedriver')) {
-  console.log('skipped: the package chromium-driver is not installed');
-  process.exit(77);
-}
-
-const driver = spawn('/usr/bin/chromedriver', ['--port=0'], {stdio: ['ignore', 'pipe', 'ignore']});
-process.on('exit', () => driver.kill());
-const port = await new Promise((resolve, reject) => {
-  let said = '';
-  driver.stdout.on('data', (data) => {
-    said += data;
-    const found = said.match(/successfully on port (\d+)/);
-    if (found) resolve(found[1]);
-  });
-  driver.on('exit', () => reject(new Error(`chromedriver ended: ${said}`)));
-});
-
-let session = '';
-async function command(method, path, body) {
-  const response = await fetch(`http://localhost:${port}/session${session}${path}`, {
-    method, body: body && JSON.stringify(body),
-  });
-  const {value} = await response.json();
-  if (!response.ok) throw new Error(`${path}: ${value.message}`);
-  return value;
-}
-const made = await command('POST', '', {capabilities: {alwaysMatch: {
-  'goog:loggingPrefs': {browser: 'ALL'},
-  'goog:chromeOptions': {
-    binary: '/usr/bin/chromium',
-    args: ['--headless=new', '--no-sandbox', '--disable-dev-shm-usage', '--window-size=1280,1800'],
-  },
-}}});
-session = `/${made.sessionId}`;
-
-const run = (script, ...args) => command('POST', '/execute/sync', {script, args});
-async function find(selector) {
-  return Object.values(await command('POST', '/element', {using: 'css selector', value: selector}))[0];
-}
-const click = async (selector) => command('POST', `/element/${await find(selector)}/click`, {});
-async function type(selector, text) {
-  const element = await find(selector);
-  await command('POST', `/element/${element}/clear`, {});
-  await command('POST', `/element/${element}/value`, {text});
-}
-// Until the script gives what `good` takes.
-async function wait(what, script, good) {
-  let seen;
-  for (const end = Date.now() + 60_000; Date.now() < end;) {
-    seen = await run(script);
-    if (good(seen)) return seen;
-    await new Promise((resolve) => setTimeout(resolve, 50));
-  }
-  throw new Error(`${what}: ${JSON.stringify(seen)}`);
-}
-const text = (id) => `return document.getElementById('${id}').textContent`;
-const says = (id, word) => wait(`#${id} must say "${word}"`, text(id), (seen) => seen.includes(word));
-const must = (good, what) => {
-  if (!good) throw new Error(what);
-};
+const VIEWS = ['overview', 'servers', 'groups', 'keys', 'events', 'backups'];
+const HEALTHY = /^All \d+ servers are up$/;
+const [LEFT, RIGHT] = ['\uE012', '\uE014'];
 
 const kv = (key) => `${base}/v1/kv/${encodeURIComponent(key)}`;
 const put = (key, body) => fetch(kv(key), {method: 'PUT', body});
@@ -76,141 +16,377 @@ const get = async (key) => {
   const response = await fetch(kv(key));
   return response.ok ? response.text() : null;
 };
+const getJson = async (path) => (await fetch(base + path)).json();
 
-async function keys() {
+async function visit(view) {
+  await click(`#views [data-view=${view}]`);
+  await find(`#views [data-view=${view}][aria-current]`);
+}
+
+// Moves the page's clock, as when the computer has slept.
+const ADVANCE = 'const now = Date.now; Date.now = () => now() + arguments[0];' +
+    'document.dispatchEvent(new Event("visibilitychange"));';
+
+async function overview() {
+  await visit('overview');
+  await shows('#headline-text', HEALTHY);
+  await shows('#meaning', 'Every group can lose');
+  await shows('#tiles .tile', /^Keys\s+~?\d/);
+  await shows('#tiles .tile', /^Lowest free disk\s+[\d.,]+ .iB/);
+  await shows('#history .readout', /in use [\d.,]+ .iB/);
+  await shows('#history .axis.times text', /\d\d.\d\d/);
+}
+
+async function servers() {
+  const names = (await getJson('/v1/status')).servers.map(({server}) => server)
+      .sort(new Intl.Collator('en', {numeric: true}).compare);
+  const rows = '#servers tbody th a';
+  await visit('servers');
+  await showsAll(rows, names);
+  await shows('#servers td[data-label=Memory]', /\d .iB/);
+  await shows('#servers td[data-label=Version]', /^\d+\.\d+/);
+  await click('#servers thead [data-key=server]');
+  await click('#servers thead [data-key=server]');
+  await showsAll(rows, [...names].reverse());
+
+  await type('#server-filter', names[1]);
+  await showsAll(rows, [names[1]]);
+  const kept = await command('POST', '/execute/async', {args: [rows], script: `
+      const [rows, done] = arguments;
+      const link = document.querySelector(rows);
+      link.focus();
+      getSelection().selectAllChildren(link);
+      import('./sources.js').then(({status}) => status.load())
+          .then(() => done([document.activeElement === link, String(getSelection())]));`});
+  assert.deepEqual(kept, [true, names[1]], 'a refresh lost the focus or the selection');
+
+  await click(rows);
+  await shows('#server h2', names[1]);
+  await shows('#server tbody', /leader|follower/);
+  await command('POST', '/back', {});
+  await showsAll(rows, [names[1]]);
+  await command('POST', '/refresh', {});
+  await showsAll(rows, [names[1]]);
+  await showsAll('#server-filter', [names[1]]);
+}
+
+async function groups() {
+  await visit('groups');
+  await shows('#groups tbody tr', /Group 0\s+serving[^]*4,096/);
+  await find('#slot-map .color0');
+  await press('#slot-map', RIGHT + RIGHT);
+  await shows('#slot', 'Slot 1 is in group 0.');
+  await click('#groups tbody th a');
+  await shows('#slot-legend', 'Group 0 has slots 0–4095');
+
+  await shows('#balancing', 'Pause');
+  await click('#balancing');
+  await shows('#balancing', 'Resume');
+  await shows('#balance-state', /paused/i);
+  await click('#balancing');
+  await shows('#balancing', 'Pause');
+  await click('#check');
+  await shows('#check-result', 'all replicas are equal');
+}
+
+async function events() {
+  await visit('events');
+  await click('#events [aria-label=Type] [data-key=leader]');
+  await until('only events of the type leader are shown', () => texts('#events .tag'),
+      (tags) => tags.length > 0 && tags.every((tag) => tag === 'leader'));
+  await type('#event-filter', 'zzz');
+  await shows('#events', 'No event matches');
+  await click('#show-slow');
+  await shows('#events', /No slow requests|Where the time went/);
+}
+
+async function backups() {
+  await visit('backups');
+  await shows('#backups', 'This cluster has no backup');
+}
+
+async function phone() {
+  await devTools('Emulation.setDeviceMetricsOverride', {width: 390, height: 844, deviceScaleFactor: 1, mobile: false});
+  for (const view of VIEWS) {
+    await visit(view);
+    const overflowing = () => run('return [document.documentElement, ...document.querySelectorAll(".scroll")]' +
+        '.filter((e) => e.scrollWidth > e.clientWidth).length');
+    await until(`the view ${view} fits a phone`, overflowing, (n) => n === 0);
+  }
+  await devTools('Emulation.clearDeviceMetricsOverride');
+}
+
+async function folders() {
+  await Promise.all([put('shop/b', '1'), put('shop/a', '22'), put('shop/orders/1', 'x'), put('shop/orders/2', 'y'),
+                     fetch(`${base}/v1/kv/shop/%ff/%fe`, {method: 'PUT', body: new Uint8Array([255])})]);
+  await type('#prefix', 'shop/');
+  await click('#find button');
+  await showsAll('#list .key', ['orders/', 'base64 /y8=', 'a', 'b']);
+  await click('#list li:nth-child(2) a');
+  await showsAll('#list .key', ['base64 /g==']);
+  await click('#list a');
+  await shows('#outcome', 'not plain text');
+  await click('#crumbs li:nth-child(2) a');
+  await shows('#list a', /orders\/\s+2 keys/);
+  await click('#list a');
+  await showsAll('#crumbs a', ['All keys', 'shop/', 'orders/']);
+  await command('POST', '/back', {});
+  await click('#browser [data-key=flat]');
+  await shows('#found', '5 keys');
+  await click('#browser [data-key=""]');
+}
+
+async function editing() {
   const key = 'console <img src=x onerror="window.stolen = 1">';
   await put(key, 'one');
   await type('#prefix', 'console <');
   await click('#find button');
-  await says('found', '1 key');
-  await click('#list button');
-  await wait('the value is shown', "return document.getElementById('value').value", (seen) => seen === 'one');
+  await showsAll('#list .key', [key]);
+  await click('#list a');
+  await showsAll('#value', ['one']);
 
   await type('#value', 'two');
+  await visit('backups');
+  await visit('keys');
   await click('#write');
-  await says('outcome', 'Written.');
-  must(await get(key) === 'two', 'the value was not written');
+  await shows('#outcome', 'Written.');
+  assert.equal(await get(key), 'two');
 
-  await put(key, 'three');  // somebody was faster
+  await put(key, 'three');  // Another client was faster.
   await type('#value', 'four');
   await click('#write');
-  await says('outcome', 'has changed since you read it');
-  must(await get(key) === 'three', "somebody's value was overwritten");
+  await shows('#outcome', 'has changed since you read it');
   await click('#delete');
   await click('#question-yes');
-  await says('outcome', 'before you delete it');
-  must(await get(key) === 'three', "somebody's key was deleted");
+  await shows('#outcome', 'before you delete it');
+  assert.equal(await get(key), 'three', "another client's value was lost");
 
   await click('#read');
-  await wait('the new value is shown', "return document.getElementById('value').value", (seen) => seen === 'three');
+  await showsAll('#value', ['three']);
   await click('#delete');
   await click('#question button[value=no]');
-  must(await get(key) === 'three', 'deleted after a no');
+  assert.equal(await get(key), 'three', 'deleted after a no');
   await click('#delete');
   await click('#question-yes');
-  await says('outcome', 'Deleted.');
-  must(await get(key) === null, 'the key is still there');
-  must(await run('return window.stolen === undefined'), 'a key was taken for a part of the page');
-  await timeToLive();
+  await shows('#outcome', 'Deleted.');
+  await shows('#found', '0 keys');
+  assert.equal(await get(key), null);
 }
 
 async function timeToLive() {
   const key = 'live/<b>a</b>';
-  const ttl = async () => (await fetch(kv(key))).headers.get('KV739-TTL');
   await fetch(`${kv(key)}?ttl=3h`, {method: 'PUT', body: 'one'});
   await put('live/config', '{"retries": 3}');
   await type('#live-prefix', 'live/');
   await click('#live-start');
-  await says('live-state', 'Watching 2 keys');
-  await says('live-keys', `${key}one3 h`);
+  await shows('#live-state', 'Watching 2 keys');
+  await shows('#live-keys tr', /live\/<b>a<\/b>\s+one\s+3 h/);
 
   await type('#key', key);
   await click('#read');
-  await says('expires', '3 h left');
+  await shows('#expires', '3 h left');
   await type('#value', 'two');
   await click('#write');
-  await says('live-keys', `${key}two3 h`);
-  await says('outcome', 'Written.');
+  await shows('#live-keys tr', /live\/<b>a<\/b>\s+two\s+3 h/);
+  await shows('#outcome', 'Written.');
   await click('#remove-ttl');
-  await says('expires', 'none');
-  must(await ttl() === null, 'the time to live was not removed');
+  await shows('#expires', 'none');
+  assert.equal((await fetch(kv(key))).headers.get('KV739-TTL'), null);
   await type('#ttl', 'soon');
   await click('#set-ttl');
-  await says('outcome', 'such as 500ms');
+  await shows('#outcome', 'such as 500ms');
   await type('#ttl', '7d');
   await click('#set-ttl');
-  await says('expires', '7 d left');
+  await shows('#expires', '7 d left');
 
   await fetch(`${kv('live/session')}?ttl=50ms`, {method: 'PUT', body: 'x'});
-  await says('live-keys', 'expired');
-  await says('live-state', 'Watching 2 keys');
+  await shows('#live-keys', 'expired');
+  await shows('#live-state', 'Watching 2 keys');
 }
 
-async function steer() {
-  await wait('there is a button', text('balancing'), (seen) => seen === 'Pause');
-  await click('#balancing');
-  await says('balancing', 'Resume');
-  await says('balance-note', 'paused');
-  await click('#balancing');
-  await says('balancing', 'Pause');
-  await click('#check');
-  await says('check-result', 'all replicas are equal');
+async function keys() {
+  await visit('keys');
+  await folders();
+  await editing();
+  await timeToLive();
+  assert.ok(await run('return window.stolen === undefined'), 'a key was taken for a part of the page');
 }
 
-// The page comes through a relay that answers as a server does to a caller with
-// a prefix, and later not at all.
-async function faults() {
-  let hangs = false;
-  const relay = createServer(async (request, response) => {
-    if (hangs) return;
-    if (['/v1/top', '/v1/events'].includes(request.url)) {
-      return response.writeHead(403).end('{"message": "needs the role reader"}');
-    }
+// `token` belongs to "ann", who may write only under shop/.
+async function signIn(token) {
+  await put('shop/a', '22');
+  await open(`${base}/#/overview`);
+  await shows('#who', 'Not signed in');
+  await click('#who');
+  await type('#token', 'wrong');
+  await click('#sign-in button');
+  await shows('#sign-in-error', 'Unknown token');
+  await type('#token', token);
+  await click('#sign-in button');
+  await shows('#who', 'ann');
+  await visit('events');
+  await shows('#events-note', 'Not shown');
+  await visit('groups');
+  await shows('#hot-keys-note', 'Not shown');
+  await shows('#summary', HEALTHY);
+  await visit('keys');
+  await showsAll('#list .key', ['shop/']);
+  await click('#list a');
+  await shows('#list .keys', 'a');
+  await type('#live-prefix', 'other/');
+  await click('#live-start');
+  await shows('#live-state', 'Stopped: ');
+  await click('#who');
+  await shows('#identity', 'writer of shop/');
+  await click('#sign-out');
+  await shows('#who', 'Not signed in');
+}
+
+// Runs `use` with the page served by a relay. Its `answers` replace those of the server, by path.
+async function withRelay(use) {
+  const relay = {answers: {}, requests: [], hangs: false};
+  const server = createServer(async (request, response) => {
+    const path = request.url.split('?')[0];
+    relay.requests.push(`${request.method} ${path}`);
+    if (relay.hangs) return;
+    const [status, json] = relay.answers[path] ?? [];
+    if (status) return response.writeHead(status).end(JSON.stringify(json));
     const answer = await fetch(base + request.url);
     response.writeHead(answer.status, {'Content-Type': answer.headers.get('Content-Type')});
     response.end(Buffer.from(await answer.arrayBuffer()));
   });
-  await new Promise((resolve) => relay.listen(0, '127.0.0.1', resolve));
+  await new Promise((resolve) => server.listen(0, '127.0.0.1', resolve));
   try {
-    await command('POST', '/url', {url: `http://127.0.0.1:${relay.address().port}/`});
-    await says('load-note', 'needs the role reader');
-    await says('events-note', 'needs the role reader');
-    must((await run(text('verdict-text'))).includes('Every group can lose'), 'a rejection was shown as an outage');
-    hangs = true;
-    await run('refresh()');
-    await says('verdict-text', 'This server is not responding');
-    must(/updated ([89]|\d\d) s ago/.test(await run(text('age'))), 'the age of the state is not shown');
-    hangs = false;
-    await run('refresh()');
-    await says('verdict-text', 'Every group can lose');
-    // As after the computer has slept.
-    must(await run(`updatedAt -= 60_000; showAge(); ${text('verdict-text')}`) === 'The state shown is out of date',
-         'an old state is shown as current');
+    await open(`http://127.0.0.1:${server.address().port}/`);
+    await shows('#headline-text', HEALTHY);
+    await use(relay);
   } finally {
-    await command('POST', '/url', {url: 'about:blank'});
-    relay.close();
-    relay.closeAllConnections();
+    await open(`${base}/`);
+    server.close();
+    server.closeAllConnections();
   }
 }
 
-try {
-  await command('POST', '/url', {url: `${base}/`});
-  if (step === 'look') {
-    const word = rest.shift();
-    await wait(`the page must say "${word}"`, 'return document.body.innerText', (seen) => seen.includes(word));
-  } else {
-    await says('verdict-text', 'Every group can lose');
-    await {keys, steer, faults}[step]();
+async function gapsStayGaps(relay) {
+  const point = (seconds, reads) =>
+    ({unix_ms: 1_800_000_000_000 + seconds * 1000, reads_per_second: reads, writes_per_second: 0});
+  relay.answers['/v1/history'] = [200, {interval_seconds: 10, points: [point(0, 1), point(10, 2), point(60, 3), point(70, 4)]}];
+  await click('#refresh');
+  await shows('#history .readout', 'reads 4');
+  assert.equal(await run('return document.querySelector("#history .line").getAttribute("d").match(/M/g).length'), 2);
+  await press('#history .plot svg', LEFT);
+  await shows('#history .readout', 'reads 3');
+  await press('#history .plot svg', LEFT);
+  await shows('#history .readout', 'reads –');
+}
+
+async function movesAreMarked(relay) {
+  const moves = [{id: 7, from: 0, to: 1, slots: [0, 1], cancelled: false, begun: true, bytes: 2048, done: 0.5, phase: 'copying'}];
+  relay.answers['/v1/status'] = [200, {...await getJson('/v1/status'), moves}];
+  relay.answers['/v1/moves/7'] = [200, {}];
+  await visit('groups');
+  await click('#refresh');
+  await find('#moving path');
+  await press('#slot-map', RIGHT);
+  await shows('#slot', 'It is moving to group 1.');
+  await click('.moves button');
+  await click('#question-yes');
+  await shows('#balance-outcome', 'Move 7 is being cancelled');
+  assert.ok(relay.requests.includes('DELETE /v1/moves/7'));
+}
+
+async function olderServers(relay) {
+  const isNew = (name) => /^(headline|zones?|keys|keys_exact|bytes|(disk|data|memory)_.*)$/.test(name);
+  const status = JSON.stringify(await getJson('/v1/status'), (name, value) => isNew(name) ? undefined : value);
+  relay.answers['/v1/status'] = [200, JSON.parse(status)];
+  await visit('servers');
+  await click('#refresh');
+  await shows('#servers td[data-label=Memory]', /^–$/);
+  await shows('#summary', HEALTHY);
+  assert.doesNotMatch((await texts('body'))[0], /undefined|null|NaN/);
+}
+
+async function incompleteListing(relay) {
+  relay.answers['/v1/folders'] = [200, {folders: [{name: 'a/', keys: 9}], keys: [], complete: false, scanned: 9}];
+  await visit('keys');
+  await shows('#found', 'This list is incomplete');
+  await shows('#list', 'at least 9 keys');
+}
+
+async function onlyWhatIsVisiblePolls(relay) {
+  await visit('events');
+  await find('#events .tag');
+  // Counted in the page, because a request that has just left may not have reached the relay.
+  const polled = (hidden) => run(`
+      const [paths, fetchNow] = [[], fetch];
+      Object.defineProperty(document, 'hidden', {value: arguments[1], configurable: true});
+      window.fetch = (path, options) => paths.push(path) && fetchNow(path, options);
+      ${ADVANCE}
+      window.fetch = fetchNow;
+      return paths.filter((path) => !/status|whoami/.test(path));`, 11_000, hidden);
+  assert.deepEqual(await polled(true), []);
+  assert.deepEqual(await until('the visible view polls', () => polled(false), (paths) => paths.length > 0), ['v1/events']);
+
+  relay.answers['/v1/events'] = [403, {message: 'needs the role reader'}];
+  await click('#refresh');
+  await shows('#events-note', 'needs the role reader');
+  await shows('#summary', HEALTHY);
+  assert.deepEqual(await polled(false), [], 'a rejected request was repeated');
+}
+
+async function hungServer(relay) {
+  await visit('overview');
+  await shows('#headline-text', HEALTHY);
+  assert.equal(await run(`${ADVANCE} return document.getElementById('headline-text').textContent`, 60_000),
+      'The state shown is out of date');
+  await shows('#headline-text', HEALTHY);
+
+  relay.hangs = true;
+  await run('window.timeout = AbortSignal.timeout; AbortSignal.timeout = (ms) => timeout.call(AbortSignal, ms / 8)');
+  await click('#refresh');
+  await shows('#headline-text', 'This server is not responding');
+  await shows('#age', /updated [1-9]\d* s ago/);
+  assert.match(await run('return getComputedStyle(document.getElementById("tiles")).filter'), /grayscale/);
+  await run('AbortSignal.timeout = timeout');
+  relay.hangs = false;
+  await click('#refresh');
+  await shows('#headline-text', HEALTHY);
+}
+
+const faults = () => withRelay(async (relay) => {
+  for (const check of [gapsStayGaps, movesAreMarked, olderServers, incompleteListing, onlyWhatIsVisiblePolls, hungServer]) {
+    await check(relay);
+    relay.answers = {};
   }
-  if (rest[0]) {
-    // So that there is something to see in the plots.
-    if (step !== 'look') await new Promise((resolve) => setTimeout(resolve, 12_000));
-    writeFileSync(`${rest[0]}/${step}.png`, Buffer.from(await command('GET', '/screenshot'), 'base64'));
+});
+
+async function down(server) {
+  await shows('#headline-text', '1 server is down');
+  await shows('#meaning', 'Every group can lose 1 server');
+  await shows('#headline', `kv739 server start ${server}`);
+  await visit('servers');
+  await shows('#servers tbody tr:first-child th', server);
+  await shows('#servers tbody tr:first-child .state', 'down');
+  await visit('groups');
+  await shows('#groups .member.bad', `${server} down`);
+}
+
+async function look(view, text) {
+  await visit(view);
+  await shows('main', text);
+}
+
+const STEPS = {overview, servers, groups, keys, events, backups, phone, 'sign-in': signIn, faults, down, look};
+
+try {
+  await open(`${base}/`);
+  while (words.length > 0) {
+    const step = STEPS[words.shift()];
+    await step(...words.splice(0, step.length));
   }
   const errors = (await command('POST', '/se/log', {type: 'browser'}))
-      .filter(({level, message}) => level === 'SEVERE' && !/status of (403|404|412|503)|ttl=soon/.test(message));
-  must(errors.length === 0, `the page has errors: ${JSON.stringify(errors)}`);
+      .filter(({level, message}) => level === 'SEVERE' && !/status of (403|412|503)|v1\/kv\/.*status of 404|ttl=soon/.test(message));
+  assert.deepEqual(errors, [], 'the page has errors');
 } finally {
-  await command('DELETE', '').catch(() => {});
-  driver.kill();
+  await quit();
 }

@@ -4,13 +4,20 @@
 #define KV739_SERVER_GATEWAY_ASSETS_H_
 
 #include "absl/strings/string_view.h"
+#include "absl/types/span.h"
 
 namespace kv739::gateway {
 
-extern const absl::string_view kOpenApi;        // openapi.json
-extern const absl::string_view kConsolePage;    // console/index.html
-extern const absl::string_view kConsoleStyle;   // console/console.css
-extern const absl::string_view kConsoleScript;  // console/console.js
+extern const absl::string_view kOpenApi;  // openapi.json
+
+struct ConsoleFile {
+  const char* path;  // in URLs: "/" for index.html, "/views/keys.js"
+  const char* type;
+  absl::string_view text;
+};
+
+// The files in console/.
+absl::Span<const ConsoleFile> ConsoleFiles();
 
 }  // namespace kv739::gateway
 

@@ -59,17 +59,14 @@ http::Response Asset(absl::string_view text, const char* type) {
   return response;
 }
 
-// The console's, which are no routes for programs.
-struct ConsoleFile {
-  const char* path;
-  const absl::string_view* text;
-  const char* type;
-};
-constexpr ConsoleFile kConsole[] = {
-    {"/", &kConsolePage, "text/html; charset=utf-8"},
-    {"/console.css", &kConsoleStyle, "text/css; charset=utf-8"},
-    {"/console.js", &kConsoleScript, "text/javascript; charset=utf-8"},
-};
+http::Response ConsoleAnswer(const ConsoleFile& file) {
+  http::Response response = Asset(file.text, file.type);
+  // Nothing from other sites, and in no page of theirs.
+  response.headers.emplace_back("Content-Security-Policy",
+                                "default-src 'self'; img-src 'self' data:; "
+                                "base-uri 'none'; frame-ancestors 'none'");
+  return response;
+}
 
 // Users' bytes are no page and no script, whatever they look like.
 http::Reply WithHeaders(http::Reply reply) {
@@ -258,16 +255,10 @@ void Gateway::Impl::AddRoutes(http::Server* server) {
                       ++counts->http_statuses.at(status);
                     }});
   for (Route& route : Table()) AddRoute(server, std::move(route));
-  for (const ConsoleFile& file : kConsole) {
+  for (const ConsoleFile& file : ConsoleFiles()) {
     AddRoute(server, {"GET", file.path, Access::kAnybody,
                       [&file](const http::Request&, http::Reply reply) {
-                        http::Response response = Asset(*file.text, file.type);
-                        // Nothing of other sites, and in no page of theirs.
-                        response.headers.emplace_back(
-                            "Content-Security-Policy",
-                            "default-src 'self'; img-src 'self' data:; "
-                            "frame-ancestors 'none'");
-                        reply(std::move(response));
+                        reply(ConsoleAnswer(file));
                       }});
   }
   // Whoever probes may call us as he likes.
@@ -293,7 +284,7 @@ void Gateway::AddRoutes(http::Server* server) const {
        {"/livez", "/readyz", "/openapi.json", "/v1/whoami"}) {
     server->SetPathOptions(path, {.is_public = true});
   }
-  for (const ConsoleFile& file : kConsole) {
+  for (const ConsoleFile& file : ConsoleFiles()) {
     server->SetPathOptions(file.path, {.is_public = true});
   }
   // Their writes go through WriteKey().

@@ -470,6 +470,11 @@ TEST_F(HttpServerTest, WrongCredentialsGetAChallengeExceptAtPublicPaths) {
               AllOf(StartsWith("HTTP/1.1 401 "),
                     HasSubstr("\r\nWWW-Authenticate: Basic realm="),
                     HasSubstr("\r\nWWW-Authenticate: Bearer realm=")));
+  EXPECT_THAT(AskOnce("GET /hello HTTP/1.1\r\nHost: x\r\nAuthorization: Digest "
+                      "x\r\nX-Requested-With: fetch\r\n\r\n"),
+              AllOf(StartsWith("HTTP/1.1 401 "),
+                    ::testing::Not(HasSubstr("Basic realm=")),
+                    HasSubstr("\r\nWWW-Authenticate: Bearer realm=")));
   EXPECT_THAT(AskOnce("GET /public" + rest),
               AllOf(StartsWith("HTTP/1.1 200 "),
                     ContainsRegex("\r\nDate: [A-Z][a-z]{2}, [0-9]{2} [A-Z][a-z]"

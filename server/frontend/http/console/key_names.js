@@ -1,0 +1,43 @@
+// A key is a string or, if it is not UTF-8, {base64}. The HTTP API uses the same two forms.
+
+const isBinary = (key) => typeof key === 'object';
+
+export const nameOf = (key) => isBinary(key) ? `base64 ${key.base64}` : key;
+
+const bytesOf = (key) =>
+  isBinary(key) ? Uint8Array.from(atob(key.base64), (c) => c.charCodeAt(0)) : new TextEncoder().encode(key);
+
+// Null unless the bytes are UTF-8.
+export function decode(bytes) {
+  try {
+    return new TextDecoder('utf-8', {fatal: true, ignoreBOM: true}).decode(bytes);
+  } catch {
+    return null;
+  }
+}
+
+const keyOf = (bytes) => decode(bytes) ?? {base64: btoa(String.fromCharCode(...bytes))};
+
+// The part of `key` after `prefix`.
+export const after = (prefix, key) => keyOf(bytesOf(key).slice(bytesOf(prefix).length));
+
+// The folders that contain `key`, outermost first: "a/b/c" is in "a/" and "a/b/".
+export function foldersOf(key) {
+  const bytes = bytesOf(key);
+  return [...bytes].flatMap((byte, i) => byte === '/'.charCodeAt(0) ? [keyOf(bytes.slice(0, i + 1))] : []);
+}
+
+export const percentEncoded = (key) => isBinary(key) ?
+    Array.from(bytesOf(key), (byte) => `%${byte.toString(16).padStart(2, '0')}`).join('') : encodeURIComponent(key);
+
+// In the console's URLs a key is `name=TEXT` or `name64=BASE64`.
+export const keyParameter = (name, key) => isBinary(key) ? {[`${name}64`]: key.base64} : {[name]: key};
+
+export function keyFromParameters(parameters, name) {
+  try {
+    const base64 = parameters.get(`${name}64`);
+    return base64 === null ? parameters.get(name) : keyOf(bytesOf({base64}));
+  } catch {
+    return null;
+  }
+}
