@@ -42,10 +42,10 @@ class BackupStatusTest : public ClusterTest {
     ASSERT_NO_FATAL_FAILURE(StartClusterWith(
         {.servers = 3,
          .groups_per_five = kGroups,
-         .settings = absl::StrCat(certificates_.Settings("allow"),
-                                  "server.trust_local: false\n",
-                                  "membership.balance_leaders: false\n",
-                                  "backup.await_restore: true\n"),
+         .settings = absl::StrCat(
+             certificates_.Settings("allow"), "server.trust_local: false\n",
+             "membership.balance_leaders: false\n", "log.slow_request_ms: 1\n",
+             "backup.await_restore: true\n"),
          .credentials = CredentialsOf(certificates_.Of("op")),
          .failed = ProgramFailed}));
   }
@@ -188,6 +188,7 @@ class BackupStatusTest : public ClusterTest {
   void RaiseTheFloors();
   void RejectOtherCallers();
   void RejectOtherFrontEnds();
+  void ShowSizesAndSlowRequests();
 
   const Certificates certificates_;
   std::map<std::string, std::unique_ptr<client::Client>> clients_;  // by user
@@ -426,6 +427,26 @@ void BackupStatusTest::RejectOtherFrontEnds() {
                     Not(HasSubstr("/v1/backup/"))));
 }
 
+void BackupStatusTest::ShowSizesAndSlowRequests() {
+  kv::Request write;
+  write.action = kv::Action::kPut;
+  write.key = "secret/slow";
+  write.value.assign(1'000'000, 'v');
+  EXPECT_TRUE(Eventually([&] {
+    return Send("op", write).ok() &&
+           absl::StrContains(Https("writer", "GET /v1/slow"), write.key);
+  }));
+  EXPECT_THAT(Kv739("writer", {"slow"}).output, HasSubstr(write.key));
+  for (const std::string& limited : {Kv739("app", {"slow", "--json"}).output,
+                                     Https("app", "GET /v1/slow")}) {
+    EXPECT_THAT(limited,
+                AllOf(HasSubstr("1000000"), Not(HasSubstr("secret/"))));
+  }
+  EXPECT_TRUE(Eventually([&] {
+    return absl::StrContains(Kv739("app", {"status"}).output, " keys · 97");
+  }));  // 976.6 KiB, and a few small keys
+}
+
 TEST_F(BackupStatusTest, FromANewClusterToItsBackups) {
   ASSERT_NO_FATAL_FAILURE(AwaitARestore());
   ASSERT_NO_FATAL_FAILURE(RestoreAPrefix());
@@ -434,6 +455,7 @@ TEST_F(BackupStatusTest, FromANewClusterToItsBackups) {
   RaiseTheFloors();
   RejectOtherCallers();
   RejectOtherFrontEnds();
+  ShowSizesAndSlowRequests();
 }
 
 }  // namespace
