@@ -5,6 +5,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "client/rejection.h"
+#include "kv/base/plural.h"
 #include "kv/cluster/slot_route.h"
 #include "raft/planted.h"
 
@@ -40,17 +41,18 @@ int Engine::Submit(OperationPtr operation, Instant now) {
       operation->result = kv::Failure(
           kv::Code::kOverloaded,
           absl::StrCat("the watches, leases and locks of this client have ",
-                       background_, " requests in flight, which is the limit"));
+                       kv::Counted(background_, "request"),
+                       " in flight, which is the limit"));
       return operation->code();
     }
     ++background_;
   } else if (pending_ - background_ >= options_.max_pending) {
     operation->result = kv::Failure(
         kv::Code::kOverloaded,
-        absl::StrCat(
-            pending_ - background_,
-            " operations are already pending, the limit (max_pending) is ",
-            options_.max_pending));
+        absl::StrCat(kv::Counted(pending_ - background_, "operation is",
+                                 "operations are"),
+                     " already pending, the limit (max_pending) is ",
+                     options_.max_pending));
     return operation->code();
   }
   ++pending_;

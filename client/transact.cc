@@ -7,6 +7,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "client/now.h"
+#include "kv/base/plural.h"
 
 namespace kv739::client {
 namespace {
@@ -81,10 +82,10 @@ class TransactLoop {
     const Instant start = Now();
     // A commit that the deadline cuts off would have an unknown outcome.
     if (start + (conflicts_ > 0 ? latency_ : 0) >= deadline_) {
-      return {
-          KV739_E_TIMEOUT,
-          absl::StrCat("deadline exceeded, nothing took effect; ", conflicts_,
-                       " commits failed because the keys had changed")};
+      return {KV739_E_TIMEOUT,
+              absl::StrCat("deadline exceeded, nothing took effect; ",
+                           kv::Counted(conflicts_, "commit"),
+                           " failed because the keys had changed")};
     }
     auto operation = std::make_shared<SyncOperation>(*std::move(request));
     operation->deadline = deadline_;

@@ -6,6 +6,7 @@
 #include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
 #include "client/backup/files/prune.h"
+#include "kv/base/plural.h"
 #include "raft/planted.h"
 
 namespace kv739::backup {
@@ -26,10 +27,10 @@ absl::Status Mismatch(const ChainCheck& check) {
   const uint64_t replicas = check.of_replicas().all.keys;
   return absl::DataLossError(absl::StrCat(
       "the backup's files do not match the replicas: ",
-      files == replicas
-          ? absl::StrCat("both have ", files,
-                         " keys, but their checksums differ")
-          : absl::StrCat("they have ", files, " keys instead of ", replicas),
+      files == replicas ? absl::StrCat("both have ", kv::Counted(files, "key"),
+                                       ", but their checksums differ")
+                        : absl::StrCat("they have ", kv::Counted(files, "key"),
+                                       " instead of ", replicas),
       "; run `kv739 check` to find a corrupt replica"));
 }
 

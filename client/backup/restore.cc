@@ -8,6 +8,7 @@
 #include "client/backup/restore_source.h"
 #include "client/backup/restore_target.h"
 #include "client/backup/restore_writer.h"
+#include "kv/base/plural.h"
 #include "raft/planted.h"
 
 namespace kv739::backup {
@@ -125,7 +126,8 @@ class RestoreRun {
     if (*counted == expected_) return target_.Note(floor, kv::kSlotCount);
     mismatch_ = true;
     return absl::DataLossError(absl::StrCat(
-        "the replicas have ", counted->keys, " keys without a time to live, ",
+        "the replicas have ", kv::Counted(counted->keys, "key"),
+        " without a time to live, ",
         counted->keys == expected_.keys
             ? "as the backup has, but their checksum differs"
             : absl::StrCat("and the backup has ", expected_.keys)));

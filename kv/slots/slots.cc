@@ -10,6 +10,7 @@
 #include "kv/base/coding.h"
 #include "kv/base/fields.h"
 #include "kv/base/invariant.h"
+#include "kv/base/plural.h"
 #include "kv/format/records.h"
 #include "raft/planted.h"
 
@@ -600,8 +601,8 @@ struct SlotChanger {
       return absl::OkStatus();
     }
     return absl::DataLossError(absl::StrCat(
-        "move ", page.move, " copied ", sum.keys,
-        " keys, but the source group has ", page.sum.keys,
+        "move ", page.move, " copied ", kv::Counted(sum.keys, "key"),
+        ", but the source group has ", page.sum.keys,
         sum.keys == page.sum.keys ? " with a different checksum" : "",
         "; the move is aborted and the slots stay in the source group"));
   }

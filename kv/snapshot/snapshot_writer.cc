@@ -3,6 +3,7 @@
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "kv/base/plural.h"
 #include "kv/directory/directory.h"
 #include "kv/expiry/expiry_index.h"
 #include "kv/feed/feed_table.h"
@@ -246,7 +247,7 @@ absl::Status SnapshotWriter::CheckSum(const StateSum& sum) const {
     return absl::OkStatus();
   }
   return NotOfAGroup(absl::StrCat(
-      "the chunks contain ", sum.keys(), " keys with checksum ",
+      "the chunks contain ", kv::Counted(sum.keys(), "key"), " with checksum ",
       absl::Hex(sum.witness().hash), ", but the source state has ",
       expected_->keys, " with checksum ", absl::Hex(expected_->hash)));
 }

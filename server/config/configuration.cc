@@ -12,6 +12,7 @@
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_replace.h"
 #include "absl/time/time.h"
+#include "kv/base/plural.h"
 #include "kv/base/types.h"
 #include "server/config/discovery_flags.h"
 #include "server/config/own_zone.h"
@@ -445,9 +446,9 @@ class Loader {
     }
     return InvalidAt(
         kFlag,
-        absl::StrCat("a new cluster of ", servers, " servers keeps ", copies,
-                     " replicas of each key, not ",
-                     ShownText(line_.replication_factor),
+        absl::StrCat("a new cluster of ", kv::Counted(servers, "server"),
+                     " keeps ", kv::Counted(copies, "replica"),
+                     " of each key, not ", ShownText(line_.replication_factor),
                      "; use 'kv739 member set' to change the number later"));
   }
 

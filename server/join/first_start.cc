@@ -6,6 +6,7 @@
 #include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
+#include "kv/base/plural.h"
 #include "raft/planted.h"
 #include "server/base/identity_file.h"
 
@@ -77,12 +78,12 @@ std::vector<std::string> Silent(absl::Span<const Asked> asked) {
 }
 
 absl::Status Stranger(const kv::Address& listen, const kv::ClusterMap& map) {
-  return absl::InvalidArgumentError(
-      absl::StrCat(listen.ToString(), " is not a member of the cluster (",
-                   map.nodes.size(), " servers, map epoch ", map.epoch,
-                   "); to add it, start it with --join. If it is a member "
-                   "under another name, use the name in the cluster map: ",
-                   Names(Addresses(map))));
+  return absl::InvalidArgumentError(absl::StrCat(
+      listen.ToString(), " is not a member of the cluster (",
+      kv::Counted(map.nodes.size(), "server"), ", map epoch ", map.epoch,
+      "); to add it, start it with --join. If it is a member "
+      "under another name, use the name in the cluster map: ",
+      Names(Addresses(map))));
 }
 
 FirstStart Wait(std::vector<std::string> silent,

@@ -4,6 +4,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
+#include "kv/base/plural.h"
 #include "server/base/identity_file.h"
 
 namespace kv739::server {
@@ -24,9 +25,9 @@ absl::Status CheckMajority(const kv::ClusterMap& map, raft::GroupId group,
   if (voters.size() - missed.size() >= needed) return absl::OkStatus();
   return absl::FailedPreconditionError(absl::StrCat(
       "group ", group.value(), " ", when, " without a live majority: of its ",
-      voters.size(), " voters ", needed, " must be connected, and ",
-      absl::StrJoin(missed, ", "), missed.size() == 1 ? " is" : " are",
-      " not"));
+      kv::Counted(voters.size(), "voter"), " ", needed,
+      " must be connected, and ", absl::StrJoin(missed, ", "),
+      missed.size() == 1 ? " is" : " are", " not"));
 }
 
 }  // namespace kv739::server

@@ -12,6 +12,7 @@
 #include "absl/strings/str_cat.h"
 #include "client/client.h"
 #include "kv/base/invariant.h"
+#include "kv/base/plural.h"
 #include "server/auth/session_caller.h"
 #include "server/request/local_link.h"
 
@@ -254,9 +255,10 @@ std::string EmbeddedClientImpl::TakeRoom(const Call& call) {
   const auto full = [bytes](const Load& load, uint32_t calls, uint64_t most,
                             absl::string_view whose) -> std::string {
     if (load.calls < calls && load.bytes + bytes <= most) return "";
-    return absl::StrCat("this server is already forwarding ", load.calls,
-                        " calls with ", load.bytes, " bytes ", whose,
-                        "; the limits are ", calls, " and ", most);
+    return absl::StrCat("this server is already forwarding ",
+                        kv::Counted(load.calls, "call"), " with ", load.bytes,
+                        " bytes ", whose, "; the limits are ", calls, " and ",
+                        most);
   };
   Load& of_group = group_loads_[call.request.group];
   std::string why = full(of_group, limits.group_calls, limits.group_bytes,

@@ -5,6 +5,7 @@
 #include "absl/strings/str_cat.h"
 #include "client/backup/files/block_file.h"
 #include "client/backup/files/record_reader.h"
+#include "kv/base/plural.h"
 
 namespace kv739::backup {
 namespace {
@@ -298,8 +299,8 @@ bool ChainVerifier::Matches(const Batch::Expected& expected,
          absl::DataLossError(absl::StrCat(
              "the files up to ", expected.node->file.name,
              " do not match the replicas at ", FormatDate(expected.unix_ms),
-             ": they have ", sum.keys, " keys, and the replicas counted ",
-             expected.sum.keys,
+             ": they have ", kv::Counted(sum.keys, "key"),
+             ", and the replicas counted ", expected.sum.keys,
              sum.keys == expected.sum.keys ? " with another checksum" : "",
              "; make a new backup")));
   return false;

@@ -11,6 +11,7 @@
 #include "client/command/transfer/csv_fields.h"
 #include "client/command/transfer/csv_layout.h"
 #include "client/command/transfer/parser.h"
+#include "kv/base/plural.h"
 
 namespace kv739::command::transfer {
 namespace {
@@ -91,12 +92,13 @@ std::string CsvParser::RowProblem() const {
     return std::string(problem);
   }
   if (row_.size() != layout_.columns.size()) {
-    return absl::StrCat(
-        "expected ", layout_.columns.size(), " fields separated by ",
-        Excerpt({&layout_.delimiter, 1}), ", but found ", row_.size(),
-        row_.size() > layout_.columns.size()
-            ? "; quote a field that contains the delimiter"
-            : "");
+    return absl::StrCat("expected ",
+                        kv::Counted(layout_.columns.size(), "field"),
+                        " separated by ", Excerpt({&layout_.delimiter, 1}),
+                        ", but found ", row_.size(),
+                        row_.size() > layout_.columns.size()
+                            ? "; quote a field that contains the delimiter"
+                            : "");
   }
   if (row_ == layout_.header) return "the row repeats the header";
   if (absl::StartsWith(text_, "\xef\xbb\xbf")) {

@@ -8,6 +8,7 @@
 #include "absl/status/status.h"
 #include "absl/strings/str_cat.h"
 #include "kv/base/coding.h"
+#include "kv/base/plural.h"
 #include "raft/planted.h"
 #include "server/log/logging.h"
 
@@ -289,7 +290,7 @@ std::string AuditResult::Finding(const AuditedReplica& replica) const {
       return differ ? absl::StrCat(
                           "the replicas differ, and none is known to be "
                           "correct; this one has ",
-                          replica.keys, " keys")
+                          kv::Counted(replica.keys, "key"))
                     : "no other replica to compare with";
     case AuditedReplica::Finding::kNotTold:
       return replica.error.empty()
@@ -317,8 +318,9 @@ std::string AuditResult::Describe() const {
       }
     }
   }
-  return absl::StrCat(text, equal, " of ", replicas.size(),
-                      " replicas are equal", wrong);
+  return absl::StrCat(text, equal, " of ",
+                      kv::Counted(replicas.size(), "replica"),
+                      equal == 1 ? " is equal" : " are equal", wrong);
 }
 
 // ---- leader ----
