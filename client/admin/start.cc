@@ -182,6 +182,7 @@ int Start::LaunchThere(bool* found, std::string* message) {
     v1::StartServerRequest request;
     request.set_server(name_);
     request.set_is_new(is_new_);
+    request.set_replace(replace_);
     const absl::Status status = AskRelay(relay, request).status();
     if (status.ok()) {
       *found = true;

@@ -5,6 +5,7 @@
 
 #include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
+#include "kv/base/plural.h"
 #include "raft/planted.h"
 #include "server/log/logging.h"
 #include "server/replica/snapshot/snapshot_replica.h"
@@ -222,8 +223,8 @@ class AuditTask final : public ReplicaTask {
     if (*verdict.keys < reported_keys_ &&
         !KV739_PLANTED(C4_the_majority_convicts_the_richer)) {
       LogError(EventType::kStorage, group_, ": this replica has ",
-               reported_keys_,
-               " keys and will not be rebuilt from a state that has only ",
+               kv::Counted(reported_keys_, "key"),
+               " and will not be rebuilt from a state that has only ",
                *verdict.keys);
       return;
     }
