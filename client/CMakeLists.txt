@@ -27,6 +27,12 @@ target_link_libraries(kv739_client_full PUBLIC kv739_admin
   Threads::Threads)
 set_target_properties(kv739_client_full PROPERTIES EXCLUDE_FROM_ALL ${KV739_CLIENT_ONLY})
 
+# The C interface on top of that, for the command: see cmake/StaticCommand.cmake.
+kv739_library(kv739_api_full ${api_sources})
+kv739_unity(kv739_api_full MERGE api)
+target_link_libraries(kv739_api_full PUBLIC kv739_client_full)
+set_target_properties(kv739_api_full PROPERTIES EXCLUDE_FROM_ALL ON)
+
 add_library(739kv SHARED ${api_sources})
 kv739_warnings(739kv)
 kv739_unity(739kv MERGE api)

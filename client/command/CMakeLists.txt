@@ -1,5 +1,5 @@
-# The kv739 command. Data goes through lib739kv.so, the rest through gRPC and
-# the full protobuf runtime in the same process.
+# The kv739 command. Data goes through the C interface of lib739kv, the rest through
+# gRPC and the full protobuf runtime. cmake/StaticCommand.cmake says how it is linked.
 set(etcd_dir ${CMAKE_CURRENT_BINARY_DIR}/etcd)
 set(etcd_generated ${etcd_dir}/etcd.pb.cc ${etcd_dir}/etcd.grpc.pb.cc)
 add_custom_command(OUTPUT ${etcd_generated}

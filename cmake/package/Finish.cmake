@@ -22,6 +22,20 @@ License: Expat
 License: Expat
  ${licence}
 ")
+  if(name STREQUAL kv739)
+    file(APPEND ${doc}/copyright "
+Files: usr/bin/kv739
+Copyright: 2026 The kv739 authors; The gRPC Authors; The Abseil Authors; Google Inc.
+License: Expat and Apache-2.0 and BSD-3-clause
+Comment: The program contains gRPC and abseil (Apache-2.0), and protobuf and upb (BSD-3-clause).
+
+License: Apache-2.0
+ See /usr/share/common-licenses/Apache-2.0.
+
+License: BSD-3-clause
+ See /usr/share/common-licenses/BSD.
+")
+  endif()
   file(WRITE ${doc}/changelog.Debian "kv739 (${CPACK_PACKAGE_VERSION}-${CPACK_DEBIAN_PACKAGE_RELEASE}) bookworm; urgency=medium
 
   * What is new for users is in changelog.gz.
