@@ -26,6 +26,9 @@ function(kv739_link_archives program archives)
   get_target_property(pending ${program} LINK_LIBRARIES)
   while(pending)
     list(POP_FRONT pending library)
+    if(NOT TARGET ${library} AND library MATCHES "^[A-Za-z0-9_]+$")
+      list(APPEND shared ${library})  # a system library, by name
+    endif()
     if(NOT TARGET ${library} OR library IN_LIST visited
         OR library MATCHES "^(gRPC::|protobuf::|absl::|739kv$)")
       continue()

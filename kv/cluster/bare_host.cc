@@ -2,6 +2,7 @@
 
 #include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
+#include "kv/cluster/single_server.h"
 #include "kv/net/socket.h"
 
 namespace kv739::kv {
@@ -21,7 +22,7 @@ absl::StatusOr<Address> ParseClientAddress(absl::string_view text, bool alone) {
   absl::StatusOr<Address> as_given = Address::Parse(text);
   if (as_given.ok() || LooksLikeFileName(text)) return as_given;
   absl::StatusOr<Address> address =
-      Address::Parse(absl::StrCat(text, ":50051"));
+      Address::Parse(absl::StrCat(text, ":", kSinglePort));
   if (!address.ok()) return as_given;
   if (alone && !ResolveHostPort(address->ToString()).ok()) {
     return absl::InvalidArgumentError(
