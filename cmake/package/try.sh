@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
-# try.sh [TREE]: the packages of build/package as their users meet them, on a
-# bare Debian 12: install, put, get, a program in C, upgrade, remove, purge.
+# try.sh [TREE]: the packages of build/package and build/wheel as users meet them, on a
+# bare Debian 12: install, a single server that grows, pip, the service, programs
+# in C and C++, upgrade, remove, purge.
 # Part of ./run try-package. As root. TREE is a folder with such a Debian, which
 # is not changed; without it debootstrap makes one.
 #
@@ -25,6 +26,8 @@ echo '127.0.0.1 localhost' >"$tree/etc/hosts"
 # The same packages as an older version, to be upgraded.
 mkdir -p "$tree/new" "$tree/old"
 cp "$packages"/*.deb "$tree/new/"
+mkdir "$tree/wheel"
+cp "$packages"/../wheel/*.whl "$tree/wheel/"
 version=$(dpkg-deb -f "$(ls "$packages"/lib739kv1_*.deb)" Version)
 for package in "$packages"/*.deb; do
   dpkg-deb -R "$package" "$scratch/unpacked"
@@ -93,7 +96,46 @@ install_old() {
   done
   say "Install"
   run 'apt-get -qq install --no-install-recommends -y ./old/*.deb >/var/log/apt.log 2>&1'
-  apt-get -qq install --no-install-recommends -y gcc g++ libc6-dev pkg-config >/var/log/apt.log 2>&1
+  apt-get -qq install --no-install-recommends -y gcc g++ libc6-dev pkg-config python3-venv \
+    >/var/log/apt.log 2>&1
+}
+
+first_hour() {
+  cd "$(mktemp -d)"
+  say "A single server"
+  echo '$ kv739d --single &'
+  kv739d --single 2>log &
+  local single=$!
+  wait_for kv739 status
+  grep -E 'redundancy|[Cc]onsole' log
+  run 'kv739 put greeting hello'
+  run 'kv739 get greeting'
+
+  say "Grow to five"
+  local port
+  for port in 50052 50053 50054 50055; do run "kv739 member add localhost:$port"; done
+  run 'kv739 status --wait'
+
+  say "Python by pip"
+  run 'python3 -m venv venv'
+  run 'venv/bin/pip install --no-index /wheel/kv739-*.whl'
+  cat >visits.py <<'PROGRAM'
+import kv739
+
+with kv739.connect() as client:
+    print(client.get("greeting").decode())
+    for page in ("home", "about", "home"):
+        client.incr(f"visits/{page}")
+    client.put("session/ann", "active", ttl=60)
+    for key, value in sorted(client.scan("visits/")):
+        print(key.decode(), value.decode())
+    assert client.get("visits/home") == b"2"
+PROGRAM
+  run 'cat visits.py'
+  run 'venv/bin/python visits.py'
+  kill "$single"
+  wait "$single"
+  rm -r "$PWD"
 }
 
 use() {
@@ -163,7 +205,7 @@ PROGRAM
   run 'apt-get -qq remove -y kv739-server >/var/log/apt.log 2>&1'
   run 'ls /etc/kv739 /var/lib/kv739'
   run 'apt-get -qq purge -y kv739-server kv739 lib739kv1 lib739kv-dev python3-kv739 2>&1 | grep -v "^(Reading"'
-  run 'find / -xdev -path /proc -prune -o -path /old -prune -o -path /new -prune -o -name "*739*" -print'
+  run 'find / -xdev -path /proc -prune -o -path /old -prune -o -path /new -prune -o -path /wheel -prune -o -name "*739*" -print'
 }
 
 inside install_old
@@ -175,4 +217,5 @@ if command -v systemd-analyze >/dev/null; then
   done
 fi
 # Nobody from outside is asked from here on.
+inside --net first_hour
 inside --net use
