@@ -13,7 +13,7 @@ from typing import Any
 from urllib.request import urlopen
 
 BROWSER = {"args": ["--headless=new", "--no-sandbox", "--disable-dev-shm-usage",
-                    "--hide-scrollbars", "--window-size=1280,950"]}
+                    "--hide-scrollbars", "--window-size=1280,895"]}
 
 
 def call(url: str, body: object = None) -> Any:

@@ -33,7 +33,8 @@ export async function expectOk(response) {
   if (response.ok) return response;
   const error = await response.json().catch(() => ({}));
   const text = error.message || `the server returned ${response.status}`;
-  throw new HttpError(response.status, error.code, error.next ? `${text}: ${error.next}` : text);
+  // The advice of a 401 repeats its message.
+  throw new HttpError(response.status, error.code, error.next && response.status !== 401 ? `${text}: ${error.next}` : text);
 }
 
 // fetch() with the token and a deadline, which covers the body too.

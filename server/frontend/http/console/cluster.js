@@ -16,6 +16,8 @@ const SERVER_STATES = new Map([
 export const serverState = (server) => SERVER_STATES.get(server.state) ?? ['unknown', server.state];
 export const serverRank = (server) => [...SERVER_STATES.keys()].indexOf(server.state);
 export const serverBadge = (server) => badge(...serverState(server));
+// The version without the revision that follows it.
+export const releaseOf = (server) => server.version?.split(' ')[0];
 export const currentServers = (status) => status.servers.filter((server) => server.membership !== 'left');
 
 // A function that shortens "db1.example.com:50051" to "db1" if all servers share the rest.

@@ -46,7 +46,7 @@ function marginText(cluster) {
   return Number.isFinite(least) ? `Every group can lose ${count(least, 'server')}.` : '';
 }
 
-// [{text, advice}]. Advice of one kind is given once.
+// [{text, advice}]. Advice of one kind is given once, and problems with advice come first.
 function problemsOf(cluster) {
   const advised = [...cluster.closed?.reasons ?? [], ...cluster.backups ?? []];
   const unused = new Set(ADVICE);
@@ -57,10 +57,10 @@ function problemsOf(cluster) {
   };
   return [
     ...(cluster.outages ?? []).map(({slots, reason, advice}) => ({text: `${count(slots, 'slot')}: ${reason}`, advice})),
-    ...cluster.problems.map((text) => ({text, advice: adviceFor(text)})),
+    ...cluster.problems.filter((text) => !/^\d+ slots? \w+ not served$/.test(text)).map((text) => ({text, advice: adviceFor(text)})),
     ...(cluster.stuck_transactions ?? []).map(({reason, advice}) => ({text: reason, advice})),
     ...[...cluster.changes ?? [], ...cluster.notices ?? []].map((text) => ({text})),
-  ];
+  ].sort((a, b) => Boolean(b.advice) - Boolean(a.advice));
 }
 
 function describeCluster(cluster) {

@@ -37,6 +37,7 @@ export function historyCard(id, {oneServer = false} = {}) {
   const message = h('div');
   const grid = h('div', {class: 'plots'}, plots.map(({element}) => element));
   const element = card(id, 'History', controls, message, grid);
+  element.classList.add('from-status');
   function render(source) {
     showFreshness(element, source);
     const all = source.data?.points ?? [];

@@ -1,5 +1,5 @@
 // The cluster at a glance: totals, every server by zone, and the last hour.
-import {currentServers, groupState, serverState} from '../cluster.js';
+import {currentServers, groupState, releaseOf, serverState} from '../cluster.js';
 import {h, patch} from '../dom.js';
 import {DASH, count, decimal, isKnown, keyCount, size, sum} from '../format.js';
 import {historyCard, historySource} from '../history.js';
@@ -20,7 +20,7 @@ const tile = (href, name, value, detail) =>
 
 function serversTile(servers) {
   const down = servers.filter((server) => !server.reachable).length;
-  const versions = [...new Set(servers.map((server) => server.version).filter(Boolean))];
+  const versions = [...new Set(servers.map(releaseOf).filter(Boolean))];
   const detail = versions.length === 1 ? `version ${versions[0]}` : count(versions.length, 'version');
   return tile(linkTo('servers'), 'Servers up', `${servers.length - down} of ${servers.length}`,
     down > 0 ? badge('bad', `${down} down`) : detail);
@@ -28,10 +28,12 @@ function serversTile(servers) {
 
 function groupsTile({groups, moves = []}) {
   const degraded = groups.filter((group) => groupState(group)[0] === 'warn').length;
+  const led = groups.filter((group) => group.leader).length;
   let detail = 'no slots are moving';
   if (degraded > 0) detail = badge('warn', `${degraded} degraded`);
   if (moves.length > 0) detail = badge('info', `${count(sum(moves, (move) => move.slots.length), 'slot')} moving`);
-  return tile(linkTo('groups'), 'Groups with a leader', `${groups.filter((group) => group.leader).length} of ${groups.length}`, detail);
+  if (groups.some((group) => groupState(group)[0] === 'bad')) detail = badge('bad', `${groups.length - led} without a leader`);
+  return tile(linkTo('groups'), 'Groups with a leader', `${led} of ${groups.length}`, detail);
 }
 
 function diskTile(servers) {

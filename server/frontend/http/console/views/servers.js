@@ -1,5 +1,5 @@
 // All servers as rows, or one server with its replicas and history.
-import {memberNotes, memberTone, serverBadge, serverRank, serverState} from '../cluster.js';
+import {memberNotes, memberTone, releaseOf, serverBadge, serverRank, serverState} from '../cluster.js';
 import {h, patch} from '../dom.js';
 import {DASH, count, duration, isKnown, keyCount, size, whole} from '../format.js';
 import {historyCard, historySource} from '../history.js';
@@ -31,7 +31,7 @@ const COLUMNS = [
   {title: 'Free disk', class: 'number', sortBy: (s) => s.disk_free_bytes,
    cell: (s) => gauge(s.disk_free_bytes, s.disk_total_bytes - s.disk_free_bytes, s.disk_total_bytes)},
   {title: 'Memory', class: 'number', sortBy: (s) => s.memory_bytes, cell: (s) => gauge(s.memory_bytes, s.memory_bytes, s.memory_limit_bytes)},
-  {title: 'Version', sortBy: (s) => s.version, cell: (s) => s.version ?? DASH},
+  {title: 'Version', sortBy: (s) => s.version, cell: (s) => h('span', {title: s.version}, releaseOf(s) ?? DASH)},
   {title: 'Uptime', class: 'number', sortBy: (s) => s.uptime_seconds, cell: (s) => duration(s.uptime_seconds)},
 ];
 
