@@ -6,7 +6,7 @@
 // servers are configured that way. So there is one possible list, and DNS only
 // helps to collect it.
 //
-// A new server sends Inquire to every address in DNS, and gets:
+// A new server sends Inquire to the addresses in DNS, and gets:
 //
 //   a running server's map   the cluster exists: join it
 //   a new server's map       from a founder: itself, or the complete list
@@ -52,7 +52,7 @@ struct Discovered {
 bool MayFound(const Discovery& discovery, const kv::Address& self);
 
 // `own` lists only this server, and has the options of a new cluster. `asked`
-// has every address in DNS.
+// has every address in DNS, or any of them if this server is no founder.
 Discovered DecideDiscovery(const Discovery& discovery,
                            const kv::ClusterFile& own,
                            absl::Span<const Asked> asked);

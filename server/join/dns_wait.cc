@@ -4,6 +4,7 @@
 #include <chrono>
 #include <future>
 #include <memory>
+#include <random>
 #include <string>
 #include <utility>
 #include <vector>
@@ -21,6 +22,9 @@ namespace kv739::server {
 namespace {
 
 constexpr absl::Duration kLongestDnsPause = absl::Seconds(1);
+// A server that only joins needs just one running server. Inquiring at all
+// addresses would take a number of handshakes that is quadratic in the pods.
+constexpr size_t kInquiriesOfJoiner = 2;
 // A lookup that takes longer is reported as a wait.
 constexpr std::chrono::milliseconds kUsualLookup(250);
 
@@ -34,7 +38,7 @@ kv::DnsAnswer LookUpUnlessCancelled(const MembershipConfig& config,
   return lookup.get();
 }
 
-// One lookup, and one inquiry at each address.
+// One lookup, and one round of inquiries.
 absl::StatusOr<Discovered> DiscoverOnce(const Discovery& discovery,
                                         const MembershipConfig& config,
                                         const ServerQuestions& questions) {
@@ -47,6 +51,14 @@ absl::StatusOr<Discovered> DiscoverOnce(const Discovery& discovery,
   }
   MembershipConfig listed = config;
   listed.cluster = kv::FileOfServers(*servers);
+  if (!MayFound(discovery, config.listen)) {
+    std::vector<kv::ServerLine>& lines = listed.cluster.servers;
+    std::erase_if(lines, [&](const kv::ServerLine& line) {
+      return line.address == config.listen;
+    });
+    std::shuffle(lines.begin(), lines.end(), std::random_device());
+    lines.resize(std::min(lines.size(), kInquiriesOfJoiner));
+  }
   const std::vector<Asked> asked = InquireOnce(listed, questions);
   for (const Asked& other : asked) {
     if (IsTooNew(other.reply.status())) return other.reply.status();

@@ -25,6 +25,9 @@ namespace kv739::server {
 namespace {
 
 constexpr size_t kMaxInquiries = 32;  // at once
+// Pods start together, often with little CPU. TLS handshakes that time out
+// would be repeated, and keep the next ones from finishing.
+constexpr absl::Duration kDiscoveryInquireTimeout = absl::Seconds(5);
 constexpr uint16_t kFirstMetricsPort = 9090;
 constexpr uint16_t kFirstHttpPort = 8080;
 
@@ -509,13 +512,15 @@ std::vector<Asked> InquireOnce(const MembershipConfig& config,
     if (line.address == config.listen) continue;
     asked.push_back({line.address, absl::UnavailableError("not asked")});
   }
+  const absl::Duration timeout =
+      config.discovery ? kDiscoveryInquireTimeout : kInquireTimeout;
   std::atomic<size_t> next{0};
   std::vector<std::thread> threads;
   for (size_t i = 0; i < std::min(asked.size(), kMaxInquiries); ++i) {
     threads.emplace_back([&] {
       for (size_t n = next++; n < asked.size(); n = next++) {
         asked[n].reply =
-            questions.inquire(asked[n].server, config.listen, kInquireTimeout);
+            questions.inquire(asked[n].server, config.listen, timeout);
       }
     });
   }

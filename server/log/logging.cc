@@ -160,9 +160,11 @@ struct LineOutput {
 
 void LogForGrpc(gpr_log_func_args* args) {
   // Servers and lib739kv check a certificate's role, so they may call a server
-  // by a name or address that its certificate lacks.
+  // by a name or address that its certificate lacks. A handshake that is
+  // cancelled is reported by its call.
   const bool harmless =
-      absl::StartsWith(args->message, "No match found for server name");
+      absl::StartsWith(args->message, "No match found for server name") ||
+      absl::StrContains(args->message, "::cancel_check_peer");
   const LogLevel level = args->severity == GPR_LOG_SEVERITY_ERROR && !harmless
                              ? LogLevel::kWarn  // theirs are seldom fatal
                              : LogLevel::kDebug;
