@@ -13,7 +13,7 @@ from typing import Dict
 from kv739_library import NAME
 
 # Python or the base system has these, and a process must have only one copy of each.
-_SYSTEM = re.compile(r"lib(c|m|dl|rt|pthread|gcc_s|stdc\+\+|z|ssl|crypto)\.so\.")
+_SYSTEM = re.compile(r"lib(c|m|dl|rt|resolv|pthread|gcc_s|stdc\+\+|z|ssl|crypto)\.so\.")
 
 
 def bundle(library: Path, scratch: Path) -> Dict[str, bytes]:
