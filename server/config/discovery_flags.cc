@@ -51,7 +51,8 @@ absl::Status CheckDiscoveryFlags(const CommandLine& line) {
                ? absl::OkStatus()
                : absl::InvalidArgumentError("--expect requires --discover");
   }
-  if (!line.ByClusterFile() || line.new_cluster) {
+  if (!line.ByClusterFile() || line.new_cluster || line.single ||
+      line.port != 0) {
     return absl::InvalidArgumentError(
         "--discover cannot be combined with --peers, --id, --addr, --config, "
         "--single, --port or "
