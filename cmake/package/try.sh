@@ -127,7 +127,7 @@ with kv739.connect() as client:
     for page in ("home", "about", "home"):
         client.incr(f"visits/{page}")
     client.put("session/ann", "active", ttl=60)
-    for key, value in sorted(client.scan("visits/")):
+    for key, value in sorted(client.items("visits/")):
         print(key.decode(), value.decode())
     assert client.get("visits/home") == b"2"
 PROGRAM
