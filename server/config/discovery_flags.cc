@@ -51,12 +51,10 @@ absl::Status CheckDiscoveryFlags(const CommandLine& line) {
                ? absl::OkStatus()
                : absl::InvalidArgumentError("--expect requires --discover");
   }
-  if (!line.ByClusterFile() || line.new_cluster || line.single ||
-      line.port != 0) {
+  if (!line.ByClusterFile() || line.new_cluster) {
     return absl::InvalidArgumentError(
         "--discover cannot be combined with --peers, --id, --addr, --config, "
-        "--single, --port or "
-        "--new-cluster");
+        "--port, --single or --new-cluster");
   }
   if (line.listen.empty() || line.listen == kListenAuto) {
     return absl::InvalidArgumentError(
