@@ -31,6 +31,9 @@ class SimDirectory : public server::DataDirectory {
     return absl::OkStatus();
   }
   const server::Identity& identity() const override { return identity_; }
+  absl::Status SaveAddress(const std::string& /*address*/) override {
+    return absl::UnimplementedError("simulated servers keep their addresses");
+  }
   bool initialized() const override { return initialized_; }
   absl::Status MarkInitialized() override {
     initialized_ = true;
