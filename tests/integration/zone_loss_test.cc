@@ -132,12 +132,12 @@ TEST_F(ZoneLossTest, EveryGroupServesAndAReplacementKeepsTheSpread) {
   const auto client = Client::Open(Path("cluster"), 30'000);
   ASSERT_TRUE(client.ok()) << client.status();
   // Enough keys to reach every group.
-  constexpr int kKeys = 60;
-  for (int i = 0; i < kKeys; ++i) {
+  constexpr int kSpreadKeys = 60;
+  for (int i = 0; i < kSpreadKeys; ++i) {
     ASSERT_TRUE((*client)->Put(absl::StrCat("k", i), "before").ok());
   }
   CutOff('b');
-  for (int i = 0; i < kKeys; ++i) {
+  for (int i = 0; i < kSpreadKeys; ++i) {
     const std::string key = absl::StrCat("k", i);
     EXPECT_EQ((*client)->Get(key).seen, "before");
     ASSERT_TRUE((*client)->Put(key, "during").ok());
