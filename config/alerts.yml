@@ -99,6 +99,14 @@ groups:
           summary: "an access token expires within 14 days or has expired; see kv739 token list"
           runbook: docs/operating/runbooks.md#kv739tokenexpires
 
+      - alert: Kv739ZoneRisk
+        expr: max by (job) (kv739_groups_at_zone_risk) > 0
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: "a group does not survive the loss of one zone; kv739 status names it"
+          runbook: docs/operating/runbooks.md#kv739zonerisk
+
       - alert: Kv739LogNotRead
         expr: increase(kv739_log_lines_dropped_total[15m]) > 0
         labels: {severity: warning}

@@ -16,6 +16,8 @@
 #include "absl/time/clock.h"
 #include "absl/time/time.h"
 #include "kv/cluster/cluster_map.h"
+#include "kv/cluster/supervisor_protocol.h"
+#include "kv/cluster/zone_layout.h"
 #include "kv/request/recovery.h"
 #include "kv/store/engine.h"
 #include "kv739/version.h"
@@ -283,7 +285,11 @@ void NodeImpl::OpenProbesEarly(const kv::ServerLine& self) {
 
 absl::Status NodeImpl::WaitForName(MembershipConfig config,
                                    const kv::ServerLine& self) {
-  if (settings_.bind != kBindByName) return absl::OkStatus();
+  // A new member is of no use while the others cannot look it up.
+  const bool joins_by_dns =
+      config.discovery &&
+      !DataDirectory::HasIdentity(config.data_dir).value_or(true);
+  if (settings_.bind != kBindByName && !joins_by_dns) return absl::OkStatus();
   config.on_wait = [&](absl::string_view why) {
     probes_->SetReason(why);
     OpenProbesEarly(self);
@@ -543,6 +549,12 @@ absl::Status NodeImpl::Listen() {
                 ""});
           return;
         }
+        absl::Status free = CheckAddressIsFree(
+            *maps_.Get(), std::get<kv::AddNode>(change).node,
+            [this](raft::NodeId id) {
+              return id == self_.id || rpc_->transport()->Connected(id);
+            });
+        if (!free.ok()) return done({std::move(free), 0, ""});
         host_->ProposeDirectoryChange(change, std::move(done));
       });
   auto rpc = RpcServer::Create(std::move(options));
@@ -695,6 +707,7 @@ Condition NodeImpl::ReadCondition() const {
   condition.files_for_clients = CurrentOpenFiles().for_clients;
   condition.security = security_->Read();
   condition.token_expires_unix = EarliestTokenExpiry(*maps_.Get());
+  condition.groups_at_zone_risk = kv::GroupsAtZoneRisk(*maps_.Get());
   return condition;
 }
 
@@ -850,8 +863,11 @@ void NodeImpl::LogConsole() const {
     std::error_code ignored;
     LogWarn(EventType::kServer, "this is a single server with no redundancy: ",
             std::filesystem::absolute(data_dir_, ignored).string(),
-            " has the only copy of the data. To add servers, use `kv739 member "
-            "add` or `kv739d --join`");
+            " has the only copy of the data. To add servers, use ",
+            std::getenv(kv::kSupervisorVariable) != nullptr
+                ? "`kv739 member add` or "
+                : "",
+            "`kv739d --join --peers ", address_, " --listen HOST:PORT`");
   }
   LogInfo(EventType::kServer, "console: ", ConsoleUrl());
 }

@@ -47,9 +47,10 @@ std::vector<kv::Address> AddedServers(const std::string& root) {
     const auto address = kv::Address::Parse(identity->address);
     if (!address.ok() || DataDirectoryBelow(root, *address) != path) continue;
     const auto map = ReadMapFile(DataDirectory::MapPath(path));
-    const kv::NodeInfo* node = map.ok() && *map != nullptr
-                                   ? (*map)->FindNode(identity->node)
-                                   : nullptr;
+    // Its `member add` failed, so it must not join unasked.
+    if (map.ok() && *map == nullptr) continue;
+    const kv::NodeInfo* node =
+        map.ok() ? (*map)->FindNode(identity->node) : nullptr;
     if (node != nullptr && node->state == kv::NodeState::kLeft) continue;
     servers.push_back(*address);
   }

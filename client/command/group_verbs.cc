@@ -6,6 +6,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_join.h"
+#include "client/admin/steady_time.h"
 #include "client/command/base/progress.h"
 #include "client/command/removal_wait.h"
 #include "client/command/report/table.h"
@@ -40,6 +41,36 @@ int FindLeaderOfLevel(Context& context, Survey* cluster) {
   return context.Fail(kNo,
                       "changing groups or slots requires feature level 1: "
                       "upgrade all servers (see docs/operating/upgrading.md)");
+}
+
+// The leader may need a moment to connect to a spare that has just joined.
+int RequestGroup(Context& context, const Survey& cluster,
+                 const v1::AddGroupRequest& request,
+                 v1::AddGroupResponse* added) {
+  constexpr absl::Duration kConnectTime = absl::Seconds(5);
+  const auto& servers = cluster.view.servers;
+  const bool fresh_spare =
+      std::any_of(servers.begin(), servers.end(), [&](const auto& server) {
+        return server.spare && server.reachable &&
+               absl::Seconds(server.uptime_seconds) < kConnectTime;
+      });
+  const absl::Time end = admin::SteadyNow() + kConnectTime;
+  auto sent = SendChange<v1::AddGroupResponse>(context, cluster, request);
+  if (fresh_spare && absl::IsFailedPrecondition(sent.status())) {
+    Await(context, [&] {
+      sent = SendChange<v1::AddGroupResponse>(context, cluster, request);
+      return absl::IsFailedPrecondition(sent.status()) &&
+                     admin::SteadyNow() < end
+                 ? Poll::kWaiting
+                 : Poll::kDone;
+    });
+  }
+  if (!sent.ok()) {
+    return FailChange(context, "cannot create a group", sent.status());
+  }
+  context.changed = true;
+  *added = *sent;
+  return kOk;
 }
 
 // What the plan depends on, of the map that servers send.
@@ -168,9 +199,9 @@ int GroupAdd(Context& context, const std::vector<std::string>& servers,
     request.add_servers(cluster.client->MappedName(server));
   }
   v1::AddGroupResponse added;
-  if (const int code = MakeChange(context, cluster, "cannot create a group",
-                                  request, &added))
+  if (const int code = RequestGroup(context, cluster, request, &added)) {
     return code;
+  }
   const std::vector<uint64_t> groups(added.groups().begin(),
                                      added.groups().end());
   const std::string names = absl::StrCat(

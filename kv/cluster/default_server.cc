@@ -38,9 +38,10 @@ absl::StatusOr<std::string> FindClusterOrDefault(const std::string& given,
       AcceptsConnections({"::1", kSinglePort})) {
     return server;
   }
-  return absl::NotFoundError(
-      absl::StrCat(found.status().message(), ". No server is running on ",
-                   server, " either; start one with `kv739d --single`"));
+  return absl::NotFoundError(absl::StrCat(
+      found.status().message(), ". No server is running on ", server,
+      " either. Start one with `kv739d --single` or, if that server is "
+      "down, name another server of its cluster, as in `kv739 -c HOST:PORT`"));
 }
 
 }  // namespace kv739::kv

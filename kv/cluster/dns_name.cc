@@ -86,9 +86,9 @@ absl::StatusOr<DnsName> DnsName::Parse(absl::string_view text,
   if (absl::ConsumePrefix(&text, kDnsScheme)) {
     absl::ConsumePrefix(&text, "/");  // gRPC writes dns:///NAME
   } else {
-    parsed.srv =
-        absl::ConsumePrefix(&text, kSrvScheme) || absl::StartsWith(text, "_");
+    parsed.srv = absl::ConsumePrefix(&text, kSrvScheme);
   }
+  parsed.srv = parsed.srv || absl::StartsWith(text, "_");
   absl::ConsumeSuffix(&text, "/");
   const size_t colon = text.find(':');
   const bool has_port = colon != absl::string_view::npos;

@@ -74,8 +74,27 @@ size_t VotersInSameZone(absl::Span<const NodeInfo> nodes,
                         absl::Span<const raft::NodeId> voters,
                         raft::NodeId candidate) {
   const absl::string_view zone = ZoneOf(nodes, candidate);
+  if (zone.empty()) return voters.size();
   return absl::c_count_if(
       voters, [&](raft::NodeId voter) { return ZoneOf(nodes, voter) == zone; });
+}
+
+std::optional<size_t> GroupsAtZoneRisk(const ClusterMap& map) {
+  absl::flat_hash_map<raft::NodeId, absl::string_view> zone_of;
+  for (const NodeInfo& node : map.nodes) {
+    if (!node.zone.empty()) zone_of[node.id] = node.zone;
+  }
+  if (zone_of.empty()) return std::nullopt;
+  size_t at_risk = 0;
+  std::vector<absl::string_view> zones;
+  for (const GroupInfo& group : map.groups) {
+    if (group.state == GroupState::kForming) continue;
+    zones.resize(group.members.size());
+    absl::c_transform(group.members, zones.begin(),
+                      [&zone_of](raft::NodeId id) { return zone_of[id]; });
+    if (ExcessVoters(zones) > 0) ++at_risk;
+  }
+  return at_risk;
 }
 
 std::vector<size_t> InitialOrder(absl::Span<const ServerLine> servers,

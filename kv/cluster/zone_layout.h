@@ -5,6 +5,7 @@
 #define KV739_KV_CLUSTER_ZONE_LAYOUT_H_
 
 #include <cstddef>
+#include <optional>
 #include <vector>
 
 #include "absl/strings/string_view.h"
@@ -27,10 +28,14 @@ size_t ExcessVoters(absl::Span<const absl::string_view> zones);
 absl::string_view ZoneOf(absl::Span<const NodeInfo> nodes, raft::NodeId id);
 
 // How many of `voters` are in the zone of `candidate`. Where a group gets
-// another voter, the candidate with the fewest is best.
+// another voter, the candidate with the fewest is best. One without a zone
+// could be anywhere, so all voters count for it.
 size_t VotersInSameZone(absl::Span<const NodeInfo> nodes,
                         absl::Span<const raft::NodeId> voters,
                         raft::NodeId candidate);
+
+// The groups that have excess voters in a zone; none if no server has a zone.
+std::optional<size_t> GroupsAtZoneRisk(const ClusterMap& map);
 
 // The positions of `servers`, ordered so that consecutive runs of `group_size`
 // form the initial groups and the rest are spares. This is the order of the

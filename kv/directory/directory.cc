@@ -194,9 +194,11 @@ absl::Status Applier::operator()(const AddNode& change) {
   const raft::NodeId lost = same != nullptr && same->state != NodeState::kLeft
                                 ? same->id
                                 : raft::NodeId();
+  // Not encoded: SetZone follows. A new disk is where the lost one was.
+  std::string zone = lost ? same->zone : "";
   map_.nodes.push_back(node);
   map_.nodes.back().state = NodeState::kActive;
-  map_.nodes.back().zone.clear();  // not encoded: SetZone follows
+  map_.nodes.back().zone = std::move(zone);
   size_t places = 0;
   if (lost) {
     places = TakePlaces(lost, node.id);

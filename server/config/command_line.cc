@@ -62,7 +62,7 @@ void AddPeerOptions(CLI::App* app, Flags* flags) {
   app->add_option(
          "--virtual-nodes", flags->line.virtual_nodes,
          "Accepted for compatibility. Keys are always spread over 4096 slots.")
-      ->check(CLI::PositiveNumber)
+      ->check(CLI::Range(1, 1'000'000'000))
       ->option_text("N");
 }
 

@@ -79,7 +79,8 @@ absl::Status WaitForOwnName(const MembershipConfig& config) {
     if (own.ok() || absl::IsCancelled(own.status())) return own.status();
     const std::string why = absl::StrCat(
         "waiting for this server's own name: ", own.status().message(),
-        "; add the name to DNS or /etc/hosts, or use --bind");
+        "; add the name to DNS or /etc/hosts, or ",
+        config.discovery ? "correct --listen" : "use --bind");
     if (!logged) LogWarn(EventType::kServer, "not started yet: ", why);
     if (!PauseStart(config, why, kLongestDnsPause)) return StartCancelled();
   }

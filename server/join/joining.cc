@@ -136,6 +136,12 @@ uint16_t FurtherPort(const kv::ClusterMap& map, const kv::Address& own,
       used.push_back(node.*port);
     }
   }
+  // Clients and monitoring know the ports of the server that this one replaces.
+  const kv::NodeInfo* replaced = map.FindNode(own);
+  if (replaced != nullptr && replaced->*port != 0 &&
+      !absl::c_linear_search(used, replaced->*port)) {
+    return replaced->*port;
+  }
   auto next = static_cast<uint16_t>(base + used.size());
   while (absl::c_linear_search(used, next)) ++next;
   return next;

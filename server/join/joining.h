@@ -147,6 +147,11 @@ absl::Status Join(const MembershipConfig& config,
 // `incarnation` is that of the one that asks; 0: it has none.
 InquiryReply HandleInquiry(const MapHolder& maps, DataDirectory& own,
                            absl::string_view address, uint64_t incarnation = 0);
+// UNAVAILABLE while another server with the address of `node` is connected:
+// joining would declare that server lost.
+absl::Status CheckAddressIsFree(
+    const kv::ClusterMap& map, const kv::NodeInfo& node,
+    const std::function<bool(raft::NodeId)>& is_connected);
 // `done` is called once, perhaps before it returns. Errors: INVALID_ARGUMENT or
 // FAILED_PRECONDITION when it is refused, UNAVAILABLE to try again.
 void HandleJoin(const JoinQuestion& question, const MapHolder* maps,

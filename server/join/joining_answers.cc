@@ -22,6 +22,19 @@ InquiryReply HandleInquiry(const MapHolder& maps, DataDirectory& own,
   return answer;
 }
 
+absl::Status CheckAddressIsFree(
+    const kv::ClusterMap& map, const kv::NodeInfo& node,
+    const std::function<bool(raft::NodeId)>& is_connected) {
+  const kv::NodeInfo* holder = map.FindNode(node.address);
+  if (holder == nullptr || holder->id == node.id ||
+      holder->state == kv::NodeState::kLeft || !is_connected(holder->id)) {
+    return absl::OkStatus();
+  }
+  return absl::UnavailableError(absl::StrCat(
+      "another server is running as ", node.address.ToString(),
+      "; choose a different --listen, or stop that server to replace it"));
+}
+
 void HandleJoin(const JoinQuestion& question, const MapHolder* maps,
                 const std::function<void(const kv::DirectoryChange&,
                                          DirectoryDone)>& propose,

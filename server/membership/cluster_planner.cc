@@ -305,11 +305,19 @@ ClusterPlanner::Change ClusterPlanner::SpreadOverZones(const View& view) {
       KV739_PLANTED(Z1_voters_stay_in_one_zone)) {
     return std::nullopt;
   }
-  const auto fits = [&](const kv::ExchangeNodes& exchange) {
-    const auto after = kv::ApplyDirectoryChange(&map, exchange);
+  const auto fits = [&](const kv::DirectoryChange& change) {
+    const auto after = kv::ApplyDirectoryChange(&map, change);
     return after.ok() &&
            (!view.space || CheckSpace(map, *after, view.space()).ok());
   };
+  if (const auto resized = PlanOddSize(map, view.is_there);
+      resized && fits(*resized)) {
+    Say(PlannerState::kMoving,
+        absl::StrCat("group ", resized->group.group.value(), " changes to ",
+                     resized->group.target.size(),
+                     " voters, to survive the loss of any zone"));
+    return *resized;
+  }
   const std::optional<kv::ExchangeNodes> exchange =
       JoiningServers(map) < 2 * kOpenMoves
           ? PlanExchange(map, view.is_there, fits)

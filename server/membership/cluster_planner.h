@@ -17,9 +17,10 @@
 //                                             | another server
 //   five spares more than are to be kept or   | after calm_ticks they form a
 //   are needed in the place of silent voters  | group
-//   a zone has too many voters of a group     | two servers trade places,
-//   (zone_spread.h)                           | calm_ticks after servers have
-//                                             | joined or were removed
+//   a zone has too many voters of a group     | two servers trade places, or
+//   (zone_spread.h)                           | four voters become five or
+//                                             | three, calm_ticks after servers
+//                                             | have joined or were removed
 //   a server that is short of disk space      | its groups give slots away
 //   slots that are to move (kv::PlanSlots)    | the first set that may begin,
 //                                             | calm_ticks after servers have

@@ -361,7 +361,8 @@ bool EndStateSearch::Take(Group* group, Pool pool, bool needed) {
   const auto rank = [&](const Server& server) {
     const auto in_same_zone =
         absl::c_count_if(group->voters, [&server](const Server* voter) {
-          return voter->info->zone == server.info->zone;
+          return server.info->zone.empty() ||
+                 voter->info->zone == server.info->zone;
         });
     return std::tuple(server.short_of_space,
                       server.places_now >= map_.groups_per_five, in_same_zone,

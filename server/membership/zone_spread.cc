@@ -14,6 +14,32 @@
 namespace kv739::server {
 namespace {
 
+bool IsAtRest(const kv::GroupInfo& group,
+              absl::FunctionRef<bool(raft::NodeId)> is_there) {
+  return group.state == kv::GroupState::kServing && !group.changing() &&
+         group.planned.empty() && absl::c_all_of(group.target, is_there);
+}
+
+bool AllVotersHaveZones(const kv::ClusterMap& map) {
+  const auto lacks_zone = [](const kv::NodeInfo& node) {
+    return node.state == kv::NodeState::kActive && node.zone.empty();
+  };
+  if (absl::c_none_of(map.nodes, lacks_zone)) return true;
+  const auto places = map.Places();
+  return absl::c_none_of(map.nodes, [&](const kv::NodeInfo& node) {
+    return lacks_zone(node) && places.contains(node.id);
+  });
+}
+
+bool SurvivesAnyZone(const kv::ClusterMap& map,
+                     const std::vector<raft::NodeId>& voters) {
+  std::vector<absl::string_view> zones(voters.size());
+  absl::c_transform(voters, zones.begin(), [&map](raft::NodeId id) {
+    return kv::ZoneOf(map.nodes, id);
+  });
+  return !absl::c_linear_search(zones, "") && kv::ExcessVoters(zones) == 0;
+}
+
 class ExchangeSearch {
  public:
   ExchangeSearch(const kv::ClusterMap& map,
@@ -66,12 +92,11 @@ ExchangeSearch::ExchangeSearch(
     Server& server = servers[node.id];
     server.id = node.id;
     server.zone = zones.try_emplace(node.zone, zones.size()).first->second;
-    server.available =
-        node.state == kv::NodeState::kActive && is_there(node.id);
+    server.available = node.state == kv::NodeState::kActive &&
+                       !node.zone.empty() && is_there(node.id);
   }
   for (const kv::GroupInfo& group : map.groups) {
-    if (group.state != kv::GroupState::kServing || group.changing() ||
-        !group.planned.empty() || !absl::c_all_of(group.target, is_there)) {
+    if (!IsAtRest(group, is_there)) {
       for (const auto* list :
            {&group.members, &group.target, &group.withdrawn, &group.planned}) {
         for (raft::NodeId id : *list) servers[id].available = false;
@@ -186,12 +211,34 @@ std::vector<raft::NodeId> ChooseNewGroup(const kv::ClusterMap& map,
 std::optional<kv::ExchangeNodes> PlanExchange(
     const kv::ClusterMap& map, absl::FunctionRef<bool(raft::NodeId)> is_there,
     absl::FunctionRef<bool(const kv::ExchangeNodes&)> fits) {
-  const bool all_have_zones =
-      absl::c_all_of(map.nodes, [](const kv::NodeInfo& node) {
-        return node.state != kv::NodeState::kActive || !node.zone.empty();
-      });
-  if (!all_have_zones) return std::nullopt;
+  if (!AllVotersHaveZones(map)) return std::nullopt;
   return ExchangeSearch(map, is_there, fits).Run();
+}
+
+std::optional<kv::SetTarget> PlanOddSize(
+    const kv::ClusterMap& map, absl::FunctionRef<bool(raft::NodeId)> is_there) {
+  for (const kv::GroupInfo& group : map.groups) {
+    if (group.target.size() != kv::kFullGroup - 1 ||
+        !IsAtRest(group, is_there) || SurvivesAnyZone(map, group.target)) {
+      continue;
+    }
+    if (!AllVotersHaveZones(map)) break;
+    for (const kv::Candidate& spare : map.Candidates()) {
+      if (group.Concerns(spare.id) || !is_there(spare.id)) continue;
+      std::vector<raft::NodeId> five = group.target;
+      five.insert(absl::c_lower_bound(five, spare.id), spare.id);
+      if (!SurvivesAnyZone(map, five)) continue;
+      return kv::SetTarget{{group.id, group.target, std::move(five)}};
+    }
+    // The newest server first.
+    for (auto node = map.nodes.rbegin(); node != map.nodes.rend(); ++node) {
+      std::vector<raft::NodeId> three = group.target;
+      if (std::erase(three, node->id) == 0 || !SurvivesAnyZone(map, three))
+        continue;
+      return kv::SetTarget{{group.id, group.target, std::move(three)}};
+    }
+  }
+  return std::nullopt;
 }
 
 absl::StatusOr<kv::DirectoryChange> PlanLeaderZone(const kv::ClusterMap& map,

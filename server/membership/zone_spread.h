@@ -25,10 +25,16 @@ std::vector<raft::NodeId> ChooseNewGroup(const kv::ClusterMap& map,
 // An exchange lowers the total excess, or takes a spare into one group without
 // raising it, to free a server that then lowers it. So the exchanges end.
 //
-// None while an active server has no zone: zones are being introduced then.
+// None while a voter has no zone: zones are being introduced then.
 std::optional<kv::ExchangeNodes> PlanExchange(
     const kv::ClusterMap& map, absl::FunctionRef<bool(raft::NodeId)> is_there,
     absl::FunctionRef<bool(const kv::ExchangeNodes&)> fits);
+
+// Four voters need four zones, but three or five need only three. Returns a
+// fifth voter for a group of four, or else the removal of one, if the group
+// then survives the loss of any zone and does not now.
+std::optional<kv::SetTarget> PlanOddSize(
+    const kv::ClusterMap& map, absl::FunctionRef<bool(raft::NodeId)> is_there);
 
 // NOT_FOUND, with the zones that exist, unless `zone` is empty or an active
 // server is in it; or what the directory would say.

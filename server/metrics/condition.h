@@ -36,6 +36,7 @@ struct Condition {
 
   SecurityMonitor::Report security;
   int64_t token_expires_unix = 0;  // the earliest; 0: no token expires
+  std::optional<uint64_t> groups_at_zone_risk = {};  // none: there are no zones
 
   // A write of the log that takes longer hangs.
   static constexpr absl::Duration kMaxSync = absl::Seconds(5);

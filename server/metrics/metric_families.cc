@@ -157,6 +157,11 @@ class Builder {
             "The earliest expiry of an access token, in seconds since 1970.",
             source.condition.token_expires_unix);
     }
+    if (source.condition.groups_at_zone_risk) {
+      Gauge("kv739_groups_at_zone_risk",
+            "Groups that have at least half of their voters in one zone.",
+            *source.condition.groups_at_zone_risk);
+    }
     if (source.refused_clients) {
       Counter("kv739_clients_refused_total",
               "Client connections rejected because too many files were open.",

@@ -89,26 +89,33 @@ void AddZones(const v1::GetMapResponse& map, ClusterView* view) {
 
   std::vector<std::string> risks;
   bool all_led = true;
+  bool all_placed = true;  // every voter has a zone
   for (const GroupView& group : view->groups) {
     if (group.state == "forming") continue;
     all_led = all_led && !group.leader.empty();
+    for (const MemberView& member : group.members) {
+      all_placed = all_placed && !zone_of[member.node].empty();
+    }
     std::string risk = AddZoneRisks(group, zone_of, &zones);
     if (!risk.empty()) risks.push_back(std::move(risk));
   }
   std::vector<std::string> parts = ZonesThatAreDown(*view);
+  const bool zone_is_down = !parts.empty();
   for (const auto* sentences : {&risks, &without_zone}) {
     if (sentences->empty()) continue;
     parts.push_back(JoinSome(*sentences, kNamedZoneRisks));
   }
-  if (!risks.empty() && names.size() < 3) {
+  if (!all_placed) {
+    parts.emplace_back("voters are spread only when each has a zone");
+  } else if (!risks.empty() && names.size() < 3) {
     parts.emplace_back("surviving the loss of a zone takes three zones");
   }
   if (parts.empty() && !all_led) parts.emplace_back("a group has no leader");
-  zones.survives = risks.empty() && without_zone.empty() && all_led;
+  zones.survives = risks.empty() && all_placed && all_led;
   if (zones.survives) {
-    parts.emplace_back(parts.empty()
-                           ? "the cluster survives the loss of any one zone"
-                           : "the cluster survives the loss of one more zone");
+    parts.emplace_back(zone_is_down
+                           ? "the cluster survives the loss of one more zone"
+                           : "the cluster survives the loss of any one zone");
   }
   zones.summary = absl::StrJoin(parts, "; ");
 }

@@ -59,10 +59,11 @@ TEST(ZoneView, VotersThatAreDownDoNotCount) {
             "zone e is down; the cluster survives the loss of one more zone");
 }
 
-TEST(ZoneView, PromisesNothingWhileAServerHasNoZone) {
+TEST(ZoneView, PromisesNothingWhileAVoterHasNoZone) {
   const ZonesView zones = ZonesOfGroup("aabb-");
   EXPECT_FALSE(zones.survives);
-  EXPECT_EQ(zones.summary, "h5:1 has no zone");
+  EXPECT_EQ(zones.summary,
+            "h5:1 has no zone; voters are spread only when each has a zone");
 }
 
 }  // namespace

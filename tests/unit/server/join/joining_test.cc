@@ -588,5 +588,17 @@ TEST_F(JoiningTest, AJoinIsProposedAndAnswered) {
   EXPECT_EQ(proposed, 0);
 }
 
+TEST(AddressOfAJoiner, IsNotTakenFromAConnectedServer) {
+  const kv::ClusterMap map =
+      kv::InitialClusterMap(*kv::ParseClusterFile("h:1,h:2,h:3", "f"));
+  kv::NodeInfo twin = map.nodes[1];
+  const auto connected = [](raft::NodeId) { return true; };
+  EXPECT_TRUE(CheckAddressIsFree(map, twin, connected).ok()) << "it asks again";
+  twin.id = raft::NodeId(9);
+  EXPECT_TRUE(absl::IsUnavailable(CheckAddressIsFree(map, twin, connected)));
+  EXPECT_TRUE(
+      CheckAddressIsFree(map, twin, [](raft::NodeId) { return false; }).ok());
+}
+
 }  // namespace
 }  // namespace kv739::server

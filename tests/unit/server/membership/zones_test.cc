@@ -178,7 +178,9 @@ TEST(Zones, SiblingGroupsStayTogether) {
 }
 
 TEST(Zones, ExchangesWaitForZonesServersAndSpace) {
-  EXPECT_FALSE(PlanExchange(AsListed("aaabbc-"), kAllThere, kAllFit));
+  EXPECT_FALSE(PlanExchange(AsListed("aaab-c"), kAllThere, kAllFit));
+  EXPECT_FALSE(PlanExchange(AsListed("aaabb-"), kAllThere, kAllFit));
+  EXPECT_TRUE(PlanExchange(AsListed("aaabbc-"), kAllThere, kAllFit));
   kv::ClusterMap map = AsListed("aaabbc");
   for (const size_t down : {3, 5}) {
     EXPECT_FALSE(PlanExchange(
@@ -205,6 +207,37 @@ TEST(Zones, NewGroupsAndReplacementsAreSpread) {
   const auto changes = PlanRemoval(map, {map.nodes[4].id}, kAllThere);
   ASSERT_TRUE(changes.ok()) << changes.status();
   Apply(changes->front(), &map);
+  EXPECT_THAT(Layout(map), ElementsAre("aabbc"));
+}
+
+TEST(Zones, AFourthServerWaitsForAFifth) {
+  kv::ClusterMap map = Reported(FileOf("abc"), "abca");
+  const auto resize = [&map] {
+    const auto settle = [&map] {
+      const kv::GroupInfo group = map.groups[0];
+      Apply(kv::GroupSettled{group.id, group.settled + 1, group.target}, &map);
+    };
+    settle();
+    EXPECT_EQ(kv::GroupsAtZoneRisk(map), 1u);
+    const auto change = PlanOddSize(map, kAllThere);
+    ASSERT_TRUE(change);
+    Apply(*change, &map);
+    settle();
+    EXPECT_EQ(kv::GroupsAtZoneRisk(map), 0u);
+    EXPECT_FALSE(PlanOddSize(map, kAllThere));
+  };
+  resize();
+  EXPECT_THAT(map.Spares(), ElementsAre(map.nodes[3].id));
+  Apply(kv::AddNode{{raft::NodeId(9), {"h9", 5000}}}, &map);
+  Apply(kv::SetZone{raft::NodeId(9), "b"}, &map);
+  resize();
+  EXPECT_THAT(Layout(map), ElementsAre("aabbc"));
+  EXPECT_EQ(kv::GroupsAtZoneRisk(AsListed("-----")), std::nullopt);
+}
+
+TEST(Zones, ANewDiskKeepsTheZone) {
+  kv::ClusterMap map = AsListed("aabbc");
+  Apply(kv::AddNode{{raft::NodeId(9), map.nodes[4].address}}, &map);
   EXPECT_THAT(Layout(map), ElementsAre("aabbc"));
 }
 

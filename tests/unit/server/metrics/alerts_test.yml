@@ -352,3 +352,19 @@ tests:
             exp_annotations:
               summary: the keys of 2048 slots were lost with their group, and are closed until they are restored
               runbook: docs/operating/runbooks.md#kv739slotslost
+
+  - name: a poor spread over zones lasts for an hour
+    interval: 1m
+    input_series:
+      - series: 'kv739_groups_at_zone_risk{job="kv739", instance="A"}'
+        values: '1x70'
+    alert_rule_test:
+      - eval_time: 30m
+        alertname: Kv739ZoneRisk
+      - eval_time: 65m
+        alertname: Kv739ZoneRisk
+        exp_alerts:
+          - exp_labels: {severity: warning, job: kv739}
+            exp_annotations:
+              summary: a group does not survive the loss of one zone; kv739 status names it
+              runbook: docs/operating/runbooks.md#kv739zonerisk

@@ -68,7 +68,8 @@ std::string FullScrape() {
     return Condition{.disk = Condition::Disk(),
                      .files_for_clients = 1,
                      .security = {.expires_unix = 1},
-                     .token_expires_unix = 1};
+                     .token_expires_unix = 1,
+                     .groups_at_zone_risk = 0};
   };
   parts.refused_clients = [] { return uint64_t{0}; };
   parts.requests = std::make_shared<RequestCounts>();

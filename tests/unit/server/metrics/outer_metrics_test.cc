@@ -166,7 +166,8 @@ struct FakeNode {
   Condition condition = {.disk = Condition::Disk{5000, 2000, "", 8000},
                          .files_for_clients = 768,
                          .security = {.expires_unix = 9},
-                         .token_expires_unix = 10};
+                         .token_expires_unix = 10,
+                         .groups_at_zone_risk = 2};
   std::function<void(absl::AnyInvocable<void(HostStats)>)> ask =
       [this](absl::AnyInvocable<void(HostStats)> done) { done(stats); };
   MetricsOptions options;
@@ -244,6 +245,7 @@ TEST(Metrics, TellEverythingUnderItsName) {
   expect(R"(kv739_elections_started_total{group="0"})", 3);
   expect(R"(kv739_elections_won_total{group="0"})", 2);
   expect("kv739_map_epoch", 42);
+  expect("kv739_groups_at_zone_risk", 2);
   expect("kv739_inbox_events", 8);
   expect(R"(kv739_requests_total{op="put",code="ok"})", 4);
   expect(R"(kv739_requests_total{op="put",code="unknown"})", 1);
