@@ -271,6 +271,11 @@ class BeastConnection final
         Close();
         return false;
       }
+      if (peeked < 0 && errno == EAGAIN) {  // a spurious wake-up
+        new_ = true;
+        AwaitMore();
+        return false;
+      }
       const bool shakes = peeked == 1 && first == kHandshake;
       if (shakes && tls != nullptr) {
         stream_.BeginTls(*tls, /*as_server=*/true);
