@@ -125,7 +125,7 @@ TEST_F(ZoneLossTest, EveryGroupServesAndAReplacementKeepsTheSpread) {
   ASSERT_TRUE(Await(survives));
   EXPECT_THAT(Command({"status"}).output,
               ::testing::HasSubstr("survives the loss of any one zone"));
-  EXPECT_EQ(Command({"leader", "prefer", "d"}).code, kNo);
+  EXPECT_EQ(Command({"leader", "prefer", "d"}).code, kUsage);
   ASSERT_EQ(Command({"leader", "prefer", "b"}).code, kOk);
   ASSERT_TRUE(Await([](auto& status) { return LeadersAreIn('b', status); }));
 
