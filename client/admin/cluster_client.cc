@@ -366,7 +366,8 @@ std::vector<kv::ServerLine> ClusterClient::FirstServers() {
   std::optional<kv::ClusterFile> listed = kv::LookUpServers(*dns_);
   const std::lock_guard lock(mutex_);
   reached_as_.clear();  // the servers may have new addresses
-  return listed ? std::move(listed->servers) : file_.servers;
+  if (!listed) return file_.servers;
+  return std::move(listed->servers);
 }
 
 ClusterAnswers ClusterClient::Ask(absl::Duration each,

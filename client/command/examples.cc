@@ -49,6 +49,8 @@ constexpr HelpExample kHelpExamples[] = {
     {"kv739 group remove", "kv739 group remove 1"},
     {"kv739 group keep", "kv739 group keep 1"},
     {"kv739 leader move", "kv739 leader move 0 db2:50051"},
+    {"kv739 leader prefer", "kv739 leader prefer rack1"},
+    {"kv739 leader prefer", "kv739 leader prefer --none"},
     {"kv739 move", "kv739 move 0-99 1"},
     {"kv739 move", "kv739 move cancel all"},
     {"kv739 rebalance", "kv739 rebalance pause"},

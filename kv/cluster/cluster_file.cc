@@ -111,6 +111,7 @@ constexpr absl::string_view kHashTags = "hash_tags";
 constexpr absl::string_view kAttributes[] = {"http", "metrics", "zone"};
 
 absl::string_view NearestAttribute(absl::string_view key) {
+  if (key == "port") return "http";  // by its letters it would be "zone"
   return *std::min_element(std::begin(kAttributes), std::end(kAttributes),
                            [key](absl::string_view a, absl::string_view b) {
                              return EditDistance(key, a) < EditDistance(key, b);

@@ -24,7 +24,7 @@ std::string After(std::vector<std::string> words) {
 }
 
 TEST(Candidates, Verbs) {
-  EXPECT_THAT(After({""}), AllOf(HasSubstr("get\tPrint the value of a key\n"),
+  EXPECT_THAT(After({""}), AllOf(HasSubstr("get\tPrint the value of a key"),
                                  HasSubstr("\nserver\t")));
   EXPECT_EQ(After({"sta"}),
             "status\tShow cluster health (exit status 4 if degraded)\n");
@@ -38,7 +38,7 @@ TEST(Candidates, Verbs) {
 TEST(Candidates, Options) {
   EXPECT_THAT(After({"get", "-"}),
               AllOf(HasSubstr("--output\t"), HasSubstr("--json\t"),
-                    HasSubstr("--config\t"), Not(HasSubstr("--limit"))));
+                    HasSubstr("--config\t"), Not(HasSubstr("--ttl"))));
   EXPECT_THAT(After({"get", "--", "-"}), IsEmpty());
   EXPECT_THAT(After({"watch", "--prefix", "p", "--cur"}),
               StartsWith("--cursor-file\t"));

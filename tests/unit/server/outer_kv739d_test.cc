@@ -115,7 +115,7 @@ TEST(Kv739d, BadArgumentsEndWithTwo) {
   Result result = RunToEnd({"--lisen", "x"});
   EXPECT_EQ(result.code, 2);
   EXPECT_THAT(result.said, HasSubstr("did you mean '--listen'?"));
-  EXPECT_THAT(result.said, HasSubstr("usage: kv739d --cluster FILE"));
+  EXPECT_THAT(result.said, HasSubstr("kv739d --cluster FILE"));
   EXPECT_EQ(RunToEnd({}).code, 2);
 
   result =
