@@ -388,7 +388,7 @@ void AddClusterVerbs(CLI::App* app, const std::shared_ptr<Words>& w,
       ->add_option("--type", w->event_types,
                    "Show only events of these types, separated by commas: " +
                        absl::StrJoin(kv::kEventTypes, ", "))
-      ->option_text("TYPE,...")
+      ->type_name("TYPE")
       ->delimiter(',')
       ->check(CLI::IsMember(std::vector<std::string>(kv::kEventTypes.begin(),
                                                      kv::kEventTypes.end())));

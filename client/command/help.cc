@@ -40,7 +40,9 @@ std::string HelpSection(absl::string_view title, absl::string_view rows) {
 // CLI11 describes a value as TYPE:CHECK, and a choice of words as {a,b}.
 std::string ValueName(const CLI::Option& option) {
   const std::string type = option.get_type_name();
-  if (const size_t open = type.find('{'); open != std::string::npos) {
+  constexpr size_t kLongestChoice = 60;
+  if (const size_t open = type.find('{');
+      open != std::string::npos && type.size() - open <= kLongestChoice) {
     return absl::StrReplaceAll(type.substr(open + 1, type.find('}') - open - 1),
                                {{",", "|"}});
   }

@@ -185,7 +185,7 @@ def pods_in_order(network: Network) -> None:
     config = f"dns://{PEERS}?ca=certs/ca.crt&cert=certs/app.crt&key=certs/app.key"
     check(library.kv739_init(config.encode()) == 0, config)
 
-    wait_for_reason(cluster.start(0, publish=False), "waiting for DNS")
+    wait_for_reason(cluster.start(0, publish=False), "own name")
     cluster.publish(0)
     for ordinal in range(1, 5):
         wait_for_reason(cluster.pods[ordinal - 1], f"found {ordinal} of 5 founding servers")
