@@ -73,8 +73,13 @@ void Zones::CheckLeaders(const kv::ClusterMap& before,
   }
 }
 
+// By address, because a server that lost its disk has a new id.
+const SimServer& Zones::ServerOf(raft::NodeId node) const {
+  return *world_->FindServer(world_->NewestMap()->FindNode(node)->address);
+}
+
 const std::string& Zones::TrueZone(raft::NodeId node) const {
-  return world_->profile().zones[world_->FindServer(node)->index()];
+  return world_->profile().zones[ServerOf(node).index()];
 }
 
 size_t Zones::VotersIn(const kv::GroupInfo& group,
@@ -94,15 +99,12 @@ bool Zones::CanBeSpread(const kv::ClusterMap& map) const {
   // Replacements can leave sibling groups on different servers.
   if (voters.size() != 5 * fives.size()) return false;
   std::map<std::string, size_t> servers;
-  for (const auto& server : world_->servers()) {
-    if (server->gone()) {
-      // Its group waits for it, and it may never have reported its zone.
-      if (voters.contains(server->id()) ||
-          map.FindNode(server->id())->zone.empty()) {
-        return false;
-      }
-    } else {
-      ++servers[TrueZone(server->id())];
+  for (const kv::NodeInfo& node : map.nodes) {
+    if (node.state == kv::NodeState::kLeft) continue;
+    if (!ServerOf(node.id).gone()) {
+      ++servers[TrueZone(node.id)];
+    } else if (voters.contains(node.id)) {
+      return false;  // its group waits for it
     }
   }
   size_t usable = 0;
@@ -115,8 +117,7 @@ bool Zones::CanBeSpread(const kv::ClusterMap& map) const {
 std::string Zones::MisplacedLeader(const kv::ClusterMap& map) const {
   for (const kv::GroupInfo& group : map.groups) {
     const bool possible = absl::c_any_of(group.members, [&](raft::NodeId node) {
-      return TrueZone(node) == map.leader_zone &&
-             !world_->FindServer(node)->gone();
+      return TrueZone(node) == map.leader_zone && !ServerOf(node).gone();
     });
     const SimServer* leader = world_->LeaderOf(group.id);
     if (possible &&
@@ -130,7 +131,8 @@ std::string Zones::MisplacedLeader(const kv::ClusterMap& map) const {
 
 std::string Zones::Unfinished(const kv::ClusterMap& map) const {
   for (const kv::NodeInfo& node : map.nodes) {
-    if (node.zone == TrueZone(node.id) || world_->FindServer(node.id)->gone()) {
+    if (node.state == kv::NodeState::kLeft || node.zone == TrueZone(node.id) ||
+        ServerOf(node.id).gone()) {
       continue;
     }
     return absl::StrCat(node.address.ToString(), " has not reported its zone");

@@ -15,6 +15,7 @@
 
 namespace kv739::world {
 
+class SimServer;
 class World;
 
 class Zones {
@@ -29,6 +30,7 @@ class Zones {
   void CheckLeaders(const kv::ClusterMap& before, const std::string& lost);
   bool CanBeSpread(const kv::ClusterMap& map) const;
   std::string MisplacedLeader(const kv::ClusterMap& map) const;
+  const SimServer& ServerOf(raft::NodeId node) const;
   // From the profile, not from what servers have reported.
   const std::string& TrueZone(raft::NodeId node) const;
   size_t VotersIn(const kv::GroupInfo& group, const std::string& zone) const;
