@@ -9,7 +9,7 @@ command_wheel() {
     die "building the wheel failed"
 }
 
-# newest_python DIRECTORY: creates it anew, so that it follows conda-forge.
+# newest_python DIRECTORY: recreates it each time, so that it follows conda-forge.
 newest_python() {
   local log=$STATE/log/micromamba.log
   say "fetching the newest Python of conda-forge"

@@ -23,6 +23,7 @@ License: Expat
  ${licence}
 ")
   if(name STREQUAL kv739)
+    file(READ ${CMAKE_CURRENT_LIST_DIR}/BSD-3-clause.txt bsd)
     file(APPEND ${doc}/copyright "
 Files: usr/bin/kv739
 Copyright: 2026 The kv739 authors; The gRPC Authors; The Abseil Authors; Google Inc.
@@ -33,8 +34,7 @@ License: Apache-2.0
  See /usr/share/common-licenses/Apache-2.0.
 
 License: BSD-3-clause
- See /usr/share/common-licenses/BSD.
-")
+${bsd}")
   endif()
   file(WRITE ${doc}/changelog.Debian "kv739 (${CPACK_PACKAGE_VERSION}-${CPACK_DEBIAN_PACKAGE_RELEASE}) bookworm; urgency=medium
 
