@@ -13,7 +13,11 @@ namespace {
 
 // Each view closes a generation of the write buffer, so views must be rare.
 constexpr uint64_t kSizeRoundEveryNanos = 500'000'000;
+// An estimate is renewed only this often.
 constexpr uint64_t kSizeEstimateEveryNanos = 10'000'000'000;
+// So is a larger replica while it keeps changing: counting slows its writes.
+constexpr uint64_t kSizeCheapKeys = 2'000;
+constexpr uint64_t kSizeSettleNanos = 200'000'000;
 // After this time a round leaves its other groups to the next one.
 constexpr uint64_t kSizeRoundNanos = 100'000'000;
 // The pause after a round is the longer of these multiples. The duration alone
@@ -75,6 +79,7 @@ void SizeMeter::Note(raft::GroupId group, const kv::StateMachine& machine,
   Group& known = found->second;
   if (!is_new && known.applied == machine.applied().index) return;
   known.applied = machine.applied().index;
+  known.applied_nanos = now_nanos;
   known.slots = machine.slots();
   known.changed = any_changed_ = true;
   if (!known.outdated_nanos) known.outdated_nanos = now_nanos;
@@ -97,7 +102,9 @@ void SizeMeter::StartRound(uint64_t now_nanos) {
   std::vector<std::pair<uint64_t, raft::GroupId>> due;
   for (const auto& [id, group] : groups_) {
     if (!group.changed) continue;
-    if (group.size && !group.size->exact &&
+    const bool busy = now_nanos < group.applied_nanos + kSizeSettleNanos;
+    if (group.size &&
+        (!group.size->exact || (busy && group.size->keys > kSizeCheapKeys)) &&
         now_nanos < group.measured_nanos + kSizeEstimateEveryNanos) {
       any_changed_ = true;
     } else {

@@ -44,6 +44,7 @@ class SizeMeter {
  private:
   struct Group {
     raft::Index applied;
+    uint64_t applied_nanos = 0;
     std::shared_ptr<const kv::SlotTable> slots;
     bool changed = true;  // since its last measurement began
     std::optional<kv::DataSize> size;
