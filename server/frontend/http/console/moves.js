@@ -18,7 +18,7 @@ const detailsOf = (move) => [
 
 const outcome = h('p', {id: 'balance-outcome', role: 'status'});
 
-async function steer(method, path, body, done) {
+async function sendChange(method, path, body, done) {
   try {
     await expectOk(await request(path, {method, body: body && JSON.stringify(body)}));
     outcome.textContent = done;
@@ -30,7 +30,7 @@ async function steer(method, path, body, done) {
 
 const cancel = ({id}) => confirmThen(
     `Cancel move ${id}? The copied data is discarded, and balancing pauses for ten minutes.`, 'Cancel move',
-    () => steer('DELETE', `v1/moves/${id}`, null, `Move ${id} is being cancelled.`));
+    () => sendChange('DELETE', `v1/moves/${id}`, null, `Move ${id} is being cancelled.`));
 
 // A bar without a value is for a move whose progress is unknown.
 const moveItem = (move) => h('li', {'data-key': move.id},
@@ -43,8 +43,8 @@ const controls = h('div');
 const body = h('div');
 
 function toggle(paused) {
-  if (paused) steer('PUT', 'v1/balancing', {state: 'on'}, 'Balancing is on.');
-  else steer('PUT', 'v1/balancing', {state: 'paused'}, 'Balancing is paused. Moves in progress will finish.');
+  if (paused) sendChange('PUT', 'v1/balancing', {state: 'on'}, 'Balancing is on.');
+  else sendChange('PUT', 'v1/balancing', {state: 'paused'}, 'Balancing is paused. Moves in progress will finish.');
 }
 
 export const balancing = {
