@@ -250,6 +250,9 @@ unsigned char Editor::DiscardLine(EditLine* editor, int) {
 bool Editor::ReadLine(std::string* line) {
   line->clear();
   discarded_ = false;
+  // libedit would switch the terminal to raw mode only after it has shown the
+  // prompt, and a Ctrl-C in between would be lost as a signal.
+  el_set(editor_, EL_PREP_TERM, 1);
   int length = 0;
   const char* text = el_gets(editor_, &length);
   if (discarded_) {  // looks like the end of the input to libedit
