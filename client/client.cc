@@ -44,6 +44,8 @@ Engine::Options EngineOptions(const Client::Options& options) {
   Engine::Options chosen;
   chosen.max_pending = options.max_pending;
   chosen.seed = Seed();
+  chosen.zone = options.zone;
+  chosen.keeps_read_token = options.local_link == nullptr;
   if (options.connect_timeout_ms >= 0) {
     chosen.connect_timeout = options.connect_timeout_ms * kMillisecond;
   }
@@ -118,6 +120,18 @@ Client::~Client() = default;
 std::unique_ptr<Client> Client::Make(kv::ClusterMap map,
                                      const Options& options) {
   return std::unique_ptr<Client>(new Client(std::move(map), options));
+}
+
+std::string Client::ExportReadToken() {
+  std::unique_lock lock(mutex_);
+  const ReadToken token = engine_.read_token();
+  lock.unlock();
+  return token.Export();
+}
+
+absl::Status Client::ImportReadToken(absl::string_view text) {
+  const std::lock_guard lock(mutex_);
+  return engine_.read_token().Import(text);
 }
 
 bool Client::InCallback() { return in_callback_of != nullptr; }

@@ -85,6 +85,7 @@ class Client : private Link::Owner {
     size_t max_pending = 65536;
     // How long a call waits for the first server; -1: until its deadline.
     int connect_timeout_ms = -1;
+    std::string zone;  // as in Engine::Options
     ServerLink::Security security;
     // The source of the servers, if that is DNS.
     std::optional<kv::DnsName> dns;
@@ -131,6 +132,10 @@ class Client : private Link::Owner {
   // Returns true when all asynchronous calls that were begun before have called
   // back, false when the time is over.
   bool Flush(std::chrono::milliseconds time);
+
+  // See ReadToken.
+  std::string ExportReadToken();
+  absl::Status ImportReadToken(absl::string_view text);
 
   kv739_stats Stats();
   // Calls `log` with what happens, up to that level, as callbacks are called.

@@ -15,9 +15,11 @@ namespace {
 // Bytes of an operation on the wire, roughly; bounds messages.
 size_t WireSize(const Operation& operation) {
   const kv::Request& request = operation.request;
-  const size_t scan = request.scan == nullptr ? 0
-                                              : request.scan->from.size() +
-                                                    request.scan->prefix.size();
+  const size_t scan = request.scan == nullptr
+                          ? 0
+                          : request.scan->from.size() +
+                                request.scan->prefix.size() +
+                                request.scan->to.size();
   const size_t asker = operation.asker == nullptr ? 0 : operation.asker->size();
   return request.key.size() + request.value.size() + scan + asker + 64;
 }
@@ -60,6 +62,16 @@ int Engine::Submit(OperationPtr operation, Instant now) {
     operation->connect_by = now + options_.connect_timeout;
   }
   FindSlot(operation.get());
+  kv::Request& request = operation->mutable_request();
+  if (request.at_least) [[unlikely]] {
+    const ReadToken::Floor floor =
+        read_token_.FloorOf(operation->function, operation->slot);
+    request.at_least = std::max(*request.at_least, floor.at_least);
+    operation->mark = floor.mark;
+    operation->needs_leader = request.at_least == kv::kLeaderVersion;
+  } else if (request.IsRange() && !request.to_group) [[unlikely]] {
+    operation->merge = std::make_unique<RangeMerge>(request);
+  }
   Begin(operation);
   return KV739_OK;
 }
@@ -113,7 +125,7 @@ bool Engine::Settle(const OperationPtr& operation) {
   if (operation->request.to_group) {
     const raft::GroupId group = operation->group;
     if (router_.epoch() == 0 || router_.map().FindGroup(group) != nullptr ||
-        group >= router_.map().NextGroup()) {
+        (group >= router_.map().NextGroup() && !operation->is_part)) {
       return true;
     }
     FinishFailed(operation, kv::Code::kWrongGroup,
@@ -135,14 +147,16 @@ bool Engine::Settle(const OperationPtr& operation) {
 
 // Sends to the member that is believed to lead.
 void Engine::Send(const OperationPtr& operation) {
+  if (operation->merge != nullptr) return BeginRound(operation);
   if (operation->request.action == kv::Action::kOpenSession) {
     if (operation->for_engine && AbandonOpening(operation)) return;
   } else if (!Settle(operation)) {
     return;
   }
-  const std::optional<NodeIndex> node = operation->request.stale
-                                            ? Reader(operation->group)
-                                            : router_.Target(operation->group);
+  const std::optional<NodeIndex> node =
+      operation->request.stale && !operation->needs_leader
+          ? Reader(operation->group)
+          : router_.Target(operation->group);
   if (!node) {
     operation->last_problem =
         absl::StrCat("the cluster map has no group ", operation->group.value());
@@ -248,6 +262,14 @@ void Engine::Finish(const OperationPtr& operation, kv::Result result) {
   operation->phase = Phase::kDone;
   operation->result = std::move(result);
   if (operation->for_engine) return;
+  if (operation->is_part) return OnPartFinished(operation);
+  for (const OperationPtr& part : std::exchange(operation->parts, {})) {
+    Finish(part, {});
+  }
+  if (options_.keeps_read_token) {
+    read_token_.Observe(operation->request, operation->result,
+                        operation->function, operation->slot, operation->mark);
+  }
   --pending_;
   if (operation->background) {
     --background_;
@@ -272,7 +294,9 @@ void Engine::FinishFailed(const OperationPtr& operation, kv::Code code,
 }
 
 bool Engine::FinishIfAbandoned(const OperationPtr& operation) {
-  if (!operation->IsAbandoned()) return false;
+  const Operation& callers =
+      operation->is_part ? *operation->whole : *operation;
+  if (!callers.IsAbandoned()) return false;
   FinishFailed(operation,
                InDoubt(*operation) ? kv::Code::kUnknown : kv::Code::kTimeout,
                "the original caller is no longer waiting");

@@ -30,6 +30,10 @@
 // its map and drops the sessions. The new cluster knows none of them, so writes
 // in doubt end with KV739_E_UNKNOWN.
 //
+// A get with `at_least` is a session read. The engine raises that number to
+// what its ReadToken says, asks any replica, and after a rejection the leader.
+// A range becomes one request for each group (range_merge.h).
+//
 // Until the first server was connected, all that are known share the time that
 // there is for this, and an operation ends when it is over. Afterwards servers
 // that are gone are waited for until the deadline.
@@ -112,6 +116,10 @@ class Engine {
     uint64_t seed = 0;
     // How long an operation waits for the first server that can be connected.
     Instant connect_timeout = kNever;
+    // Reads that any replica may answer prefer the servers of this zone.
+    std::string zone = {};
+    // False if the operations are those of many unrelated callers.
+    bool keeps_read_token = true;
   };
   Engine(kv::ClusterMap map, const Options& options);
 
@@ -160,6 +168,7 @@ class Engine {
   std::vector<NodeIndex> TakeSends();
 
   const Router& router() const { return router_; }
+  ReadToken& read_token() { return read_token_; }
   size_t pending() const { return pending_; }
   // What was done so far.
   kv739_stats Stats() const;
@@ -230,6 +239,11 @@ class Engine {
   NodeQueue& QueueOf(NodeIndex node);
   void Announce(NodeIndex node);
 
+  // Ranges (engine_ranges.cc).
+  void BeginRound(const OperationPtr& range);
+  void OnPartFinished(const OperationPtr& part);
+  void EndRound(const OperationPtr& range);
+
   // Sessions (engine_sessions.cc).
   void OpenSession(raft::GroupId group);
   bool AbandonOpening(const OperationPtr& operation);
@@ -259,7 +273,8 @@ class Engine {
   void DoubtMap();
   void MaybeFetchMap();
   // A member of the group for a read that any of them may answer: one after
-  // the other, without those that have failed lately.
+  // the other, those of the client's zone first, without those that have failed
+  // recently.
   std::optional<NodeIndex> Reader(raft::GroupId group);
   void Shun(NodeIndex node) { QueueOf(node).shunned_until = now_ + kShun; }
   void Count(const Operation& operation);
@@ -271,6 +286,7 @@ class Engine {
 
   const Options options_;
   Router router_;
+  ReadToken read_token_;
   std::mt19937_64 random_;
   Instant now_ = 0;
   bool closed_ = false;

@@ -79,7 +79,14 @@ void Engine::OnAnswer(NodeIndex node, kv::Result answer) {
     return;
   }
   operation->refusal = answer.code;
-  if (operation->request.stale) Shun(node);
+  // A replica that is only behind a session still serves others.
+  const bool behind =
+      operation->request.at_least && (answer.code == kv::Code::kNotLeader ||
+                                      answer.code == kv::Code::kWrongGroup);
+  if (operation->request.stale && !behind) Shun(node);
+  if (behind && !std::exchange(operation->needs_leader, true)) {
+    answer.code = kv::Code::kNotLeader;
+  }
   const bool newest = operation->attempts.back() == answer.tag;
   // After UNKNOWN this attempt may still take effect.
   DropAttempt(answer.tag, answer.code != kv::Code::kUnknown);
@@ -114,7 +121,7 @@ void Engine::OnDone(const OperationPtr& operation, NodeIndex node,
     }
     return;
   }
-  if (request.IsScan() &&
+  if (request.IsPaged() &&
       (answer.page == nullptr || !answer.page->HasValidNext())) {
     FinishFailed(operation, kv::Code::kInternal,
                  "the server's response contains no scan page");

@@ -16,7 +16,7 @@ kv739_outcomes* OutcomesOf(const kv::Request& request, kv739_stats* stats) {
     return conditional ? &stats->delete_if : &stats->del;
   }
   if (action == kv::Action::kAppend) return &stats->append;
-  return request.IsScan() ? &stats->scan : &stats->other;
+  return request.IsPaged() ? &stats->scan : &stats->other;
 }
 
 }  // namespace
@@ -41,9 +41,15 @@ void Engine::Log(int level, std::string text) {
 }
 
 std::optional<NodeIndex> Engine::Reader(raft::GroupId group) {
-  for (size_t left = router_.MemberCount(group); left > 0; --left) {
-    const auto node = router_.Member(group, reader_turn_++);
-    if (QueueOf(*node).shunned_until <= now_) return node;
+  for (const bool in_zone : {true, false}) {
+    if (in_zone && options_.zone.empty()) continue;
+    for (size_t left = router_.MemberCount(group); left > 0; --left) {
+      const auto node = router_.Member(group, reader_turn_++);
+      if (QueueOf(*node).shunned_until <= now_ &&
+          (!in_zone || router_.ZoneOf(*node) == options_.zone)) {
+        return node;
+      }
+    }
   }
   return router_.Member(group, reader_turn_++);
 }

@@ -14,6 +14,8 @@
 #include "absl/container/inlined_vector.h"
 #include "client/lib739kv.h"
 #include "client/open_calls.h"
+#include "client/range_merge.h"
+#include "client/read_token.h"
 #include "client/timer_wheel.h"
 #include "kv/base/types.h"
 #include "kv/request/request.h"
@@ -40,7 +42,8 @@ using NodeIndex = uint32_t;  // of the router's table of addresses
 
 class Operation {
  public:
-  explicit Operation(kv::Request r) : request(std::move(r)) {}
+  explicit Operation(kv::Request r)
+      : request(own_request), own_request(std::move(r)) {}
   virtual ~Operation() = default;
   Operation(const Operation&) = delete;
   Operation& operator=(const Operation&) = delete;
@@ -61,8 +64,11 @@ class Operation {
            (request.action == kv::Action::kOpenSession && !for_engine);
   }
 
-  // Never changed, so that it may be read anywhere.
-  const kv::Request request;
+  // Only before it is submitted.
+  kv::Request& mutable_request() { return own_request; }
+
+  // Never changed once it is submitted, so that it may be read anywhere.
+  const kv::Request& request;
   // For whom a server forwards it, in that server's encoding; or null.
   std::shared_ptr<const std::string> asker;
   Instant deadline = kNever;
@@ -80,6 +86,15 @@ class Operation {
   // The rest is the engine's, under its owner's lock.
   enum class Phase { kNew, kWaiting, kTrying, kBackoff, kDone };
 
+  kv::Request own_request;
+  ReadToken::Mark mark = 0;   // of a session read
+  bool needs_leader = false;  // the same, once a replica has rejected it
+  // Of a range: its page so far, and the parts of this round that are open.
+  std::unique_ptr<RangeMerge> merge;
+  std::vector<std::shared_ptr<Operation>> parts;
+  // Of such a part. It has its range until it ends.
+  bool is_part = false;
+  std::shared_ptr<Operation> whole;
   bool for_engine = false;  // opens one of the engine's own sessions
   Phase phase = Phase::kNew;
   Instant connect_by = kNever;  // its end while no server was ever connected

@@ -172,6 +172,7 @@ std::string Router::Explain(NodeIndex node) const {
 }
 
 void Router::TakeMap() {
+  zones_.clear();
   absl::flat_hash_map<raft::GroupId, GroupState> groups;
   for (const kv::GroupInfo& info : map_.groups) {
     GroupState state;
@@ -180,6 +181,7 @@ void Router::TakeMap() {
       if (node == nullptr) continue;
       if (auto index = Intern(node->address.ToString())) {
         state.members.push_back(*index);
+        if (!node->zone.empty()) zones_[*index] = node->zone;
       }
     }
     if (state.members.empty()) continue;

@@ -105,6 +105,11 @@ class Router {
   const std::string& AddressOf(NodeIndex node) const {
     return *addresses_[node];
   }
+  // Empty if the map gives it none.
+  absl::string_view ZoneOf(NodeIndex node) const {
+    const auto it = zones_.find(node);
+    return it == zones_.end() ? absl::string_view() : it->second;
+  }
   // For those who may outlive the router.
   const std::shared_ptr<const std::string>& SharedAddressOf(
       NodeIndex node) const {
@@ -152,6 +157,7 @@ class Router {
   size_t map_turn_ = 0;
   std::vector<std::shared_ptr<const std::string>> addresses_;
   absl::flat_hash_map<std::string, NodeIndex> index_;
+  absl::flat_hash_map<NodeIndex, std::string> zones_;
   std::string renamed_;  // a server that the file calls otherwise, for messages
   absl::flat_hash_map<raft::GroupId, GroupState> groups_;
   // Moves of map_ whose slots are believed to be with the new owner.

@@ -172,6 +172,7 @@ std::unique_ptr<kv::ClusterMap> ReadMap(const v1::GetMapResponse& message) {
     info.metrics_port = static_cast<uint16_t>(node.metrics_port());
     info.http_port = static_cast<uint16_t>(node.http_port());
     info.state = StateOf(node.state());
+    info.zone = node.zone();
     map->nodes.push_back(std::move(info));
   }
   for (const v1::Group& group : message.groups()) {

@@ -19,8 +19,11 @@ absl::Status KeyWriter::Restore(const View& view, raft::Index applied) {
   if (!clock.ok()) return clock.status();
   const auto floor = ReadNumberPair(view, group_, MetaRecord::kMapFloor);
   if (!floor.ok()) return floor.status();
+  absl::StatusOr<IndexState> index = ReadIndexState(view, group_);
+  if (!index.ok()) return index.status();
   absl::Status status = feed_.Restore(view);
   if (!status.ok()) return status;
+  index_.Restore(*std::move(index));
   clock_ = clock_before_ = *clock;
   map_floor_ = map_floor_before_ = floor->value_or(NumberPair()).first;
   return status;
@@ -29,6 +32,8 @@ absl::Status KeyWriter::Restore(const View& view, raft::Index applied) {
 void KeyWriter::WriteTo() {
   pending_.WriteTo(batch_);
   feed_.WriteTo(batch_);
+  index_.WriteTo();
+  usage_.AddBatch(engine_, pending_);
   if (clock_.set_at != clock_before_.set_at ||
       clock_.has_expiries != clock_before_.has_expiries) {
     WriteClock(group_, clock_, batch_);
@@ -38,6 +43,8 @@ void KeyWriter::WriteTo() {
 void KeyWriter::Commit() {
   pending_.Clear();
   feed_.Commit();
+  index_.Commit();
+  usage_.Commit();
   clock_before_ = clock_;
   map_floor_before_ = map_floor_;
   expired_keys_before_ = expired_keys_;
@@ -46,6 +53,8 @@ void KeyWriter::Commit() {
 void KeyWriter::Rollback() {
   pending_.Clear();
   feed_.Rollback();
+  index_.Rollback();
+  usage_.Rollback();
   clock_ = clock_before_;
   map_floor_ = map_floor_before_;
   expired_keys_ = expired_keys_before_;
@@ -78,6 +87,7 @@ void KeyWriter::Store(Item* item, bool read, const Write& write,
                       Mutation mutation) {
   using Effect = Mutation::Effect;
   const StoredValue old = read ? item->stored() : StoredValue();
+  index_.Set(item->key(), mutation.effect != Effect::kRemove);
   if (mutation.effect == Effect::kRemove) {
     if (!KV739_PLANTED(C7_delete_not_done)) item->Remove();
     if (KV739_PLANTED(H1_deletes_not_in_changes)) return;
@@ -136,6 +146,7 @@ void KeyWriter::Store(Item* item, bool read, const Write& write,
 void KeyWriter::RemoveExpired(Item* item, Version stamp) {
   const Version serial = TakeVersions(stamp);
   item->Remove();
+  index_.Set(item->key(), /*exists=*/false);
   ++expired_keys_;
   Record(*item, serial, {.kind = FeedEvent::Kind::kExpired, .version = serial},
          !KV739_PLANTED(W2_expiry_without_event));
@@ -157,6 +168,18 @@ absl::Status KeyWriter::Expire(const Expire::Key& due, bool has_intent,
     RemoveExpired(item, stamp);
   }
   return status;
+}
+
+absl::Status KeyWriter::Reindex(const std::vector<std::string>& keys) {
+  for (const std::string& key : keys) pending_.Name(key)->Want();
+  pending_.ReadTogether(engine_);
+  for (const std::string& key : keys) {
+    Item* const item = pending_.Name(key);
+    absl::Status status = Read(item);
+    if (!status.ok()) return status;
+    index_.Set(key, item->found());
+  }
+  return absl::OkStatus();
 }
 
 void KeyWriter::Record(const Item& item, Version serial, FeedEvent event,

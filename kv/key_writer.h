@@ -1,6 +1,6 @@
 // The one place where a group's log changes a key, together with all that goes
-// with it: the expiry index, the event, and the change record of a move. It
-// owns the group's clock and feed.
+// with it: both indexes, the event, and the change record of a move. It owns
+// the group's clock, feed and key index.
 //
 // The changes of a batch end with Commit() or Rollback(). Not thread-safe.
 #ifndef KV739_KV_KEY_WRITER_H_
@@ -11,15 +11,18 @@
 #include <memory>
 #include <string>
 #include <utility>
+#include <vector>
 
 #include "absl/container/flat_hash_map.h"
 #include "absl/status/status.h"
 #include "kv/expiry/expiry_index.h"
 #include "kv/feed/feed_writer.h"
 #include "kv/format/records.h"
+#include "kv/index/key_index.h"
 #include "kv/mutation.h"
 #include "kv/pending_writes.h"
 #include "kv/slots/slots.h"
+#include "kv/usage.h"
 
 namespace kv739::kv {
 
@@ -49,7 +52,8 @@ class KeyWriter {
         meta_(*meta),
         slots_(*slots),
         pending_(group),
-        feed_(group) {}
+        feed_(group),
+        index_(group, batch) {}
 
   absl::Status Restore(const View& view, raft::Index applied);
   void WriteTo();
@@ -59,6 +63,9 @@ class KeyWriter {
   PendingWrites& pending() { return pending_; }
   FeedWriter& feed() { return feed_; }
   const FeedWriter& feed() const { return feed_; }
+  KeyIndex& index() { return index_; }
+  const KeyIndex& index() const { return index_; }
+  UsageTracker& usage() { return usage_; }
   const ClockState& clock() const { return clock_; }
   const Engine& engine() const { return engine_; }
   const SlotTable* slots() const { return slots_.get(); }
@@ -105,6 +112,8 @@ class KeyWriter {
   void RemoveExpired(Item* item, Version stamp);
   // One key of an Expire entry. `has_intent` postpones it.
   absl::Status Expire(const Expire::Key& due, bool has_intent, Version stamp);
+  // Makes the key index agree with the values of these keys.
+  absl::Status Reindex(const std::vector<std::string>& keys);
 
  private:
   void Record(const Item& item, Version serial, FeedEvent event,
@@ -118,6 +127,8 @@ class KeyWriter {
   const std::shared_ptr<const SlotTable>& slots_;
   PendingWrites pending_;
   FeedWriter feed_;
+  KeyIndex index_;
+  UsageTracker usage_;
   ClockState clock_;
   ClockState clock_before_;
   NewExpiries new_expiries_;

@@ -81,6 +81,7 @@ Mutation Mutate(Action action, const Options& options,
     case Action::kBackup:
     case Action::kOpenSession:
     case Action::kScan:
+    case Action::kRange:
     case Action::kDirectory:
     case Action::kAudit:
       break;

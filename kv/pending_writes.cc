@@ -7,7 +7,8 @@
 namespace kv739::kv {
 
 void PendingWrites::Item::Reset() {
-  wanted_ = known_ = found_ = changed_ = false;
+  wanted_ = known_ = found_ = changed_ = read_ = false;
+  size_before_.reset();
   value_ = {};
   lent_ = LentValue();
   made_ = std::string();
@@ -41,7 +42,9 @@ PendingWrites::Item* PendingWrites::Name(absl::string_view key) {
 }
 
 bool PendingWrites::Item::Decode() {
-  known_ = found_ = DecodeValueRecord(data_key_, lent_.bytes(), &value_);
+  read_ = known_ = found_ =
+      DecodeValueRecord(data_key_, lent_.bytes(), &value_);
+  size_before_ = static_cast<uint32_t>(value_.bytes.size());
   return found_;
 }
 
@@ -62,7 +65,7 @@ void PendingWrites::ReadTogether(const Engine& engine) {
     for (size_t n = first; n < looked_at_; ++n) {
       Item& item = items_[n];
       if (!item.IsToBeRead()) continue;
-      if (read->done && !read->found) item.known_ = true;
+      if (read->done && !read->found) item.read_ = item.known_ = true;
       // A record that is none is found again, and told, by Read().
       if (read->done && read->found) item.Decode();
       ++read;
@@ -78,8 +81,22 @@ absl::Status PendingWrites::Read(const Engine& engine, Item* item) {
     return absl::DataLossError(
         absl::StrCat("group ", group_.value(), ": corrupt value"));
   }
-  item->known_ = true;
+  item->read_ = item->known_ = true;
   return absl::OkStatus();
+}
+
+absl::StatusOr<std::optional<size_t>> PendingWrites::SizeBefore(
+    const Engine& engine, const Item& item) {
+  if (item.read_) return std::optional<size_t>(item.size_before_);
+  LentValue record;
+  const absl::StatusOr<bool> found = engine.Read(item.data_key(), &record);
+  if (!found.ok()) return found.status();
+  if (!*found) return std::nullopt;
+  StoredValue value;
+  if (!DecodeValueRecord(item.data_key_, record.bytes(), &value)) {
+    return absl::DataLossError("corrupt value");
+  }
+  return value.bytes.size();
 }
 
 void PendingWrites::WriteTo(Batch* batch) {

@@ -6,12 +6,14 @@
 
 #include <cstdint>
 #include <deque>
+#include <optional>
 #include <string>
 #include <utility>
 #include <vector>
 
 #include "absl/container/flat_hash_set.h"
 #include "absl/status/status.h"
+#include "absl/status/statusor.h"
 #include "absl/strings/string_view.h"
 #include "kv/base/types.h"
 #include "kv/format/stored_value.h"
@@ -67,6 +69,8 @@ class PendingWrites {
     bool known_ = false;  // by reading or by what the batch has made of it
     bool found_ = false;
     bool changed_ = false;
+    bool read_ = false;  // size_before_ is known
+    std::optional<uint32_t> size_before_;
     StoredValue value_;  // into a command, into lent_ or made_
     LentValue lent_;     // the record as the engine has it
     std::string made_;   // a new value that no command holds
@@ -88,6 +92,16 @@ class PendingWrites {
   // they were first named.
   void WriteTo(Batch* batch);
   void Clear();
+  template <typename Visit>
+  void ForEachChanged(Visit visit) const {
+    for (size_t n = 0; n < used_; ++n) {
+      if (items_[n].changed_) visit(items_[n]);
+    }
+  }
+  // The size of the item's value before this batch; none if it had no value.
+  // Reads the engine unless the item was read.
+  static absl::StatusOr<std::optional<size_t>> SizeBefore(const Engine& engine,
+                                                          const Item& item);
   // So many keys may come: saves growing by and by.
   void Expect(size_t keys) { by_key_.reserve(keys); }
 

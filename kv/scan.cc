@@ -6,14 +6,11 @@
 #include <utility>
 
 #include "absl/strings/match.h"
-#include "kv/expiry/expiry_index.h"
 #include "kv/format/records.h"
 #include "kv/format/stored_value.h"
+#include "kv/page_rules.h"
 #include "kv/slots/slot_page.h"
 #include "kv/slots/slots.h"
-#include "kv/transaction/open_transactions.h"
-#include "kv/transaction/part_read.h"
-#include "raft/planted.h"
 
 namespace kv739::kv {
 namespace {
@@ -21,74 +18,6 @@ namespace {
 using raft::GroupId;
 
 using Place = std::pair<uint32_t, absl::string_view>;  // slot and key
-
-// Expired keys that one page may pass over.
-constexpr uint32_t kMaxExpiredKeysOfPage = 4096;
-
-uint32_t Bound(uint32_t wanted, uint32_t limit) {
-  return wanted == 0 ? limit : std::min(wanted, limit);
-}
-
-// What a page must know of expiry and intents, from the state that it reads.
-class PageRules {
- public:
-  absl::Status Read(const View& view, GroupId group,
-                    const ScanRequest& request) {
-    const absl::StatusOr<ClockState> clock =
-        ReadClock(view, group, raft::Index(1));
-    if (!clock.ok() || !clock->set_at) return clock.status();
-    clock_ = clock->now;
-    time_ = {std::max(request.now, clock_), request.passes_intents};
-    absl::Status status = open_.emplace(group).Restore(view);
-    if (!status.ok() || (!clock->has_expiries && open_->intents().empty())) {
-      return status;
-    }
-    auto table = ReadSlotTable(view, group);
-    if (!table.ok()) return table.status();
-    table_ = *std::move(table);
-    if (!time_.passes_intents && !KV739_PLANTED(X6_get_passes_intent)) {
-      FindFirstIntent(request);
-    }
-    return status;
-  }
-
-  // The page must end before it, even if the key does not exist yet.
-  const std::optional<Place>& first_intent() const { return first_intent_; }
-  Millis ClockOf(uint32_t slot) const {
-    return SlotClock(table_.get(), static_cast<Slot>(slot), time_.now);
-  }
-  Visibility Of(uint32_t slot, absl::string_view key,
-                const StoredValue& value) const {
-    if (value.expiry == 0 || !open_) return Visibility::kVisible;
-    return VisibilityOf(
-        key, value, open_->intents(),
-        SlotClock(table_.get(), static_cast<Slot>(slot), clock_),
-        {ClockOf(slot), time_.passes_intents});
-  }
-
- private:
-  void FindFirstIntent(const ScanRequest& request) {
-    const SlotFunction function =
-        table_ != nullptr ? table_->function : SlotFunction::kHash;
-    const Place start(request.slot, request.from);
-    for (const auto& [index, part] : open_->prepared()) {
-      for (const KeyUse& use : part->keys) {
-        const Place place(SlotOf(function, use.key), use.key);
-        if (use.exclusive && absl::StartsWith(use.key, request.prefix) &&
-            place >= start && place.first < request.end_slot &&
-            (!first_intent_ || place < *first_intent_)) {
-          first_intent_ = place;
-        }
-      }
-    }
-  }
-
-  Millis clock_ = 0;
-  ReadTime time_;
-  std::optional<OpenTransactions> open_;
-  std::shared_ptr<const SlotTable> table_;
-  std::optional<Place> first_intent_;
-};
 
 class Pager {
  public:
@@ -98,24 +27,36 @@ class Pager {
         group_(group),
         request_(request),
         page_(page),
-        max_keys_(Bound(request.max_keys, kMaxScanKeys)),
-        max_bytes_(Bound(request.max_bytes, kMaxScanBytes)),
+        max_keys_(request.key_limit()),
+        max_bytes_(request.byte_limit()),
         cursor_(view.NewCursor(SlotBegin(group, request.slot),
                                SlotBegin(group, request.end_slot),
                                CacheUse::kFill)) {}
 
   absl::Status Run() {
     absl::Status status = rules_.Read(view_, group_, request_);
-    if (status.ok()) status = Collect();
-    const std::optional<Place>& intent = rules_.first_intent();
-    if (status.ok() && intent &&
-        *intent < Place(page_->next_slot, page_->next_from)) {
-      EndBefore(*intent);
+    if (!status.ok()) return status;
+    FindFirstIntent();
+    status = Collect();
+    if (status.ok() && intent_ &&
+        *intent_ < Place(page_->next_slot, page_->next_from)) {
+      EndBefore(*intent_);
     }
     return status;
   }
 
  private:
+  void FindFirstIntent() {
+    const Place start(request_.slot, request_.from);
+    for (const absl::string_view key : rules_.held_keys()) {
+      const Place place(SlotOf(rules_.function(), key), key);
+      if (absl::StartsWith(key, request_.prefix) && place >= start &&
+          place.first < request_.end_slot && (!intent_ || place < *intent_)) {
+        intent_ = place;
+      }
+    }
+  }
+
   absl::Status Collect() {
     // What ends the page sooner says where.
     EndAt(request_.end_slot, "");
@@ -139,8 +80,7 @@ class Pager {
         if (++slot >= request_.end_slot || !Seek(slot, request_.prefix)) break;
         continue;
       }
-      const std::optional<Place>& intent = rules_.first_intent();
-      if (intent && *intent <= Place(slot, key)) return absl::OkStatus();
+      if (intent_ && *intent_ <= Place(slot, key)) return absl::OkStatus();
       bool full = false;
       absl::Status status = Take(slot, key, &full);
       if (!status.ok()) return status;
@@ -174,7 +114,6 @@ class Pager {
     return true;
   }
   absl::Status Take(uint32_t slot, absl::string_view key, bool* full) {
-    ScanPage::Entry entry;
     StoredValue value;
     if (!DecodeValueRecord(cursor_->key(), cursor_->value(), &value)) {
       return Damaged(group_, "value");
@@ -203,12 +142,8 @@ class Pager {
       EndAt(slot, key);
       return absl::OkStatus();
     }
-    entry.key = std::string(key);
-    entry.version = value.version;
-    entry.value = std::string(wanted);
-    entry.expiry = value.expiry;
-    entry.ttl_ms = value.TimeLeft(rules_.ClockOf(slot));
-    page_->entries.push_back(std::move(entry));
+    page_->entries.push_back(
+        rules_.EntryOf(slot, key, value, request_.keys_only));
     page_->bytes += bytes;
     read_ += value.bytes.size();
     return absl::OkStatus();
@@ -223,6 +158,7 @@ class Pager {
   uint64_t read_ = 0;
   uint32_t expired_ = 0;
   PageRules rules_;
+  std::optional<Place> intent_;  // the first that the page must wait for
   const std::unique_ptr<Cursor> cursor_;
 };
 

@@ -15,18 +15,12 @@
 
 namespace kv739::kv {
 
-// Of one page: entries,
-inline constexpr uint32_t kMaxScanKeys = 1000;
-// ... their bytes (one entry always fits); together with what else a message
-// holds they stay below gRPC's 4 MiB,
-inline constexpr uint32_t kMaxScanBytes = 1 << 20;
-// ... bytes of values that are read, which are more when keys alone are wanted,
+// Of one page: bytes of values that are read, which are more than it holds when
+// keys alone are wanted,
 inline constexpr uint64_t kMaxScanReadBytes = 4 << 20;
 // ... and places that are looked for: a prefix may match few keys, and is
 // looked for in each slot.
 inline constexpr uint32_t kMaxScanSeeks = 512;
-// What an entry takes beside its key and value.
-inline constexpr uint64_t kScanEntryOverhead = 16;
 
 class ServedSlots;
 

@@ -76,6 +76,22 @@ void Leave(const SlotExport& move, KeyWriter* keys, Batch* batch) {
           keys, batch);
 }
 
+void UpdateIndex(const SlotChange& change, const SlotOutcome& outcome,
+                 KeyIndex* index) {
+  // An import begins by deleting slots that hold nothing.
+  if (outcome.deletes_slots && !std::holds_alternative<BeginImport>(change)) {
+    index->NoteDeletedSlots();
+  }
+  const auto* page = std::get_if<ImportPage>(&change);
+  if (page == nullptr || !outcome.rejection.ok() ||
+      KV739_PLANTED(N1_import_not_indexed)) {
+    return;
+  }
+  for (const SlotRecord& record : page->records) {
+    index->Set(record.key(), record.value().exists());
+  }
+}
+
 }  // namespace
 
 bool FencesLastSlots(const SlotTable& table, const SlotExport& move) {
@@ -99,9 +115,9 @@ absl::StatusOr<SlotOutcome> ApplyEncodedSlotChange(
       WriteSlotChange(keys->engine(), group, before, *change,
                       {keys->clock().now, keys->NextVersion(0)},
                       keys->clock().has_expiries, batch);
-  if (!outcome.ok() || outcome->table == nullptr || !outcome->rejection.ok()) {
-    return outcome;
-  }
+  if (!outcome.ok() || outcome->table == nullptr) return outcome;
+  UpdateIndex(*change, *outcome, &keys->index());
+  if (!outcome->rejection.ok()) return outcome;
   if (outcome->adds_expiries) keys->NoteImportedExpiries();
   const auto* page = std::get_if<ImportPage>(&*change);
   const auto* end = std::get_if<EndExport>(&*change);

@@ -191,6 +191,14 @@ class StateMachineImpl : public StateMachine {
     }
   }
 
+  absl::StatusOr<Version> StoredLastVersion() const override {
+    std::string record;
+    const absl::StatusOr<bool> found = engine_->Get(meta_key_, &record);
+    const absl::StatusOr<Meta> meta = ReadMeta(group_, found, record);
+    if (!meta.ok()) return meta.status();
+    return meta->last_version;
+  }
+
   absl::Status Scan(const View& view, const ScanRequest& request,
                     ScanPage* page) const override {
     return ScanGroup(view, group_, request, page, &served_);
@@ -232,6 +240,9 @@ class StateMachineImpl : public StateMachine {
   std::vector<StoredEvent> TakeEvents() override {
     return keys_.feed().TakeEvents();
   }
+
+  const IndexState& index() const override { return keys_.index().state(); }
+  UsageTracker& usage() override { return keys_.usage(); }
 
   absl::StatusOr<LogPosition> durable() const override {
     std::string record;
@@ -553,6 +564,14 @@ class StateMachineImpl : public StateMachine {
       if (!held.ok()) Refuse(held, result);
     } else if (const auto* floor = std::get_if<RaiseFloor>(&*control)) {
       keys_.Apply(*floor);
+    } else if (const auto* sorted = std::get_if<SetSortedPrefixes>(&*control)) {
+      if (!keys_.index().Apply(*sorted)) return RefuseMalformed(result);
+    } else if (const auto* fill = std::get_if<FillIndex>(&*control)) {
+      keys_.index().Advance(*fill);
+      return keys_.Reindex(fill->keys);
+    } else if (const auto* sweep = std::get_if<SweepIndex>(&*control)) {
+      keys_.index().Advance(*sweep);
+      return keys_.Reindex(sweep->keys);
     }
     return absl::OkStatus();
   }

@@ -117,6 +117,9 @@ class StateMachine {
   virtual void GetTogether(
       absl::Span<const absl::string_view> keys,
       absl::FunctionRef<void(absl::StatusOr<Value>)> take) const = 0;
+  // Of the state that the engine has now, so no lower than that of any Get()
+  // that has returned.
+  virtual absl::StatusOr<Version> StoredLastVersion() const = 0;
   // One page as the view has it; `page` is empty before. Several pages, of
   // several groups of the engine too, may share a view. NOT_FOUND when the
   // view has nothing of the group.
@@ -157,6 +160,10 @@ class StateMachine {
   virtual NewExpiries TakeNewExpiries() = 0;
   virtual void KeepEvents(bool keep) = 0;
   virtual std::vector<StoredEvent> TakeEvents() = 0;
+
+  // The state of feature level 8; by the thread that applies.
+  virtual const IndexState& index() const = 0;
+  virtual UsageTracker& usage() = 0;
 
   // XXH3 of everything replicated (data, sessions, versions) in key order,
   // with the index it is for: equal on replicas at equal indexes.

@@ -30,7 +30,7 @@ file(GLOB sources CONFIGURE_DEPENDS base/*.cc log/*.cc os/*.cc auth/*.cc peer/*.
   frontend/*.cc frontend/native/*.cc frontend/grpc/*.cc)
 kv739_library(kv739_server ${sources} $<TARGET_OBJECTS:kv739_config>)
 kv739_unity(kv739_server MERGE base log os auth metrics membership peer
-  UNITS "replica,audit,move,snapshot" "expiry,feed,transaction,backup" "request,frontend,native,grpc")
+  UNITS "replica,audit,move,snapshot" "expiry,feed,transaction,backup,namespace" "request,frontend,native,grpc")
 kv739_no_exceptions(kv739_server)
 target_link_libraries(kv739_server PUBLIC kv739_kv kv739_wal kv739_http kv739_proto kv739_grpc_clock kv739_version
   kv739_client_full

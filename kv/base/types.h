@@ -45,13 +45,15 @@ Slot TagSlotOf(absl::string_view key);
 //   5  time to live, transactions and watch
 //   6  backup, restore, and recovery from a lost majority
 //   7  zones; a single server can change its address
-inline constexpr uint32_t kFeatureLevel = 7;
+//   8  ranges in key order, namespaces, and session reads
+inline constexpr uint32_t kFeatureLevel = 8;
 inline constexpr uint32_t kGenerationLevel = 2;
 inline constexpr uint32_t kPlanLevel = 3;
 inline constexpr uint32_t kRequestLevel = 4;
 inline constexpr uint32_t kDataModelLevel = 5;
 inline constexpr uint32_t kBackupLevel = 6;
 inline constexpr uint32_t kZoneLevel = 7;
+inline constexpr uint32_t kNamespaceLevel = 8;
 
 // Stamp of a write: hybrid logical clock, milliseconds since 1970 in the
 // upper 48 bits and a counter in the lower 16. Rises with every write of a

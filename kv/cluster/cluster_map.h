@@ -13,6 +13,7 @@
 #include "absl/strings/string_view.h"
 #include "kv/base/types.h"
 #include "kv/cluster/cluster_file.h"
+#include "kv/cluster/namespaces.h"
 #include "kv/cluster/recovery_state.h"
 #include "kv/cluster/restore_state.h"
 #include "kv/net/principal.h"
@@ -155,6 +156,7 @@ struct ClusterMap {
   RestoreState restore;
   RecoveryState recovery;
   std::string leader_zone;  // that leaders prefer; empty: none
+  Namespaces namespaces;
 
   bool operator==(const ClusterMap&) const = default;
 

@@ -43,6 +43,10 @@ enum class ChangeKind : uint8_t {
   kSetLeaderZone = 26,
   kExchangeNodes = 27,
   kSetAddress = 28,
+  kAddNamespace = 29,
+  kChangeNamespace = 30,
+  kRemoveNamespace = 31,
+  kMarkNamespace = 32,
 };
 
 void AppendTarget(std::string* out, const GroupTarget& target) {
@@ -189,6 +193,22 @@ struct ChangeEncoder {
     AppendVarint(out, change.metrics_port);
     AppendVarint(out, change.http_port);
   }
+  void operator()(const AddNamespace& change) const {
+    Kind(ChangeKind::kAddNamespace);
+    AppendFields(change, out);
+  }
+  void operator()(const ChangeNamespace& change) const {
+    Kind(ChangeKind::kChangeNamespace);
+    AppendFields(change, out);
+  }
+  void operator()(const RemoveNamespace& change) const {
+    Kind(ChangeKind::kRemoveNamespace);
+    AppendFields(change, out);
+  }
+  void operator()(const MarkNamespace& change) const {
+    Kind(ChangeKind::kMarkNamespace);
+    AppendFields(change, out);
+  }
 };
 
 bool ReadTargets(Reader* in, std::vector<GroupTarget>* out) {
@@ -332,6 +352,14 @@ bool ReadChange(Reader* in, DirectoryChange* out) {
              ReadPort(in, &change.metrics_port) &&
              ReadPort(in, &change.http_port);
     }
+    case ChangeKind::kAddNamespace:
+      return ReadFields(in, &out->emplace<AddNamespace>());
+    case ChangeKind::kChangeNamespace:
+      return ReadFields(in, &out->emplace<ChangeNamespace>());
+    case ChangeKind::kRemoveNamespace:
+      return ReadFields(in, &out->emplace<RemoveNamespace>());
+    case ChangeKind::kMarkNamespace:
+      return ReadFields(in, &out->emplace<MarkNamespace>());
   }
   return false;
 }

@@ -10,6 +10,7 @@
 #include "absl/container/flat_hash_set.h"
 #include "absl/status/status.h"
 #include "absl/strings/str_cat.h"
+#include "kv/directory/namespace_change.h"
 #include "kv/directory/placement_change.h"
 #include "kv/directory/recovery_change.h"
 #include "kv/directory/small_group.h"
@@ -82,6 +83,9 @@ class Applier {
   }
   absl::Status operator()(const ChangeRecovery& change) {
     return ApplyRecoveryChange(change, &map_);
+  }
+  absl::Status operator()(const IsNamespaceChange auto& change) {
+    return ApplyNamespaceChange(change, &map_);
   }
   // All other changes.
   absl::Status operator()(const auto& change) {

@@ -248,12 +248,49 @@ struct SetAddress {
   uint16_t http_port = 0;
 };
 
+// The next four are rejected below kNamespaceLevel.
+//
+// Nothing if the namespace exists with these settings.
+// Also rejected: what CheckNamespace() rejects; a name that is taken; a prefix
+// that overlaps another; more than kMaxNamespaces.
+struct AddNamespace {
+  NamespaceSettings settings;
+  static auto Fields(auto& self) { return std::tie(self.settings); }
+};
+// Changes the settings that are given.
+// Also rejected: an unknown name (NOT_FOUND); what CheckNamespace() rejects.
+struct ChangeNamespace {
+  std::string name;
+  std::optional<bool> sorted = {};
+  std::optional<uint64_t> max_keys = {};
+  std::optional<uint64_t> max_bytes = {};
+  std::optional<Millis> ttl_ms = {};
+  std::optional<Millis> max_ttl_ms = {};
+  static auto Fields(auto& self) {
+    return std::tie(self.name, self.sorted, self.max_keys, self.max_bytes,
+                    self.ttl_ms, self.max_ttl_ms);
+  }
+};
+// Its keys stay. Nothing if there is none of that name.
+struct RemoveNamespace {
+  std::string name;
+  static auto Fields(auto& self) { return std::tie(self.name); }
+};
+// Marks the namespace with this prefix as full or not, as `usage` implies.
+// Nothing if it is marked so already, or if there is none.
+struct MarkNamespace {
+  std::string prefix;
+  Usage usage;
+  static auto Fields(auto& self) { return std::tie(self.prefix, self.usage); }
+};
+
 using DirectoryChange =
     std::variant<Bootstrap, AddNode, RemoveNode, SetTarget, GroupSettled,
                  RaiseLevel, StartMove, CancelMove, MoveEnded, FormGroup,
                  DrainGroup, CloseGroup, SetBalancing, SetToken, RemoveToken,
                  AddSiblings, RemoveNodes, ChangeRestore, ChangeRecovery,
-                 SetZone, SetLeaderZone, ExchangeNodes, SetAddress>;
+                 SetZone, SetLeaderZone, ExchangeNodes, SetAddress,
+                 AddNamespace, ChangeNamespace, RemoveNamespace, MarkNamespace>;
 
 // The voters that the group has when all recorded changes are complete, unless
 // it is draining.

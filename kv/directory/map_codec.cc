@@ -23,8 +23,8 @@ namespace {
 // free, the states of groups, and at the end open moves and what balancing
 // needs. 5 has the generation after the id of the cluster. 6 has the planned
 // voters of every group. 7 has restores and recoveries, before the tokens. 8
-// has zones after them. A map is of the first of them that can say all of it,
-// so that older servers read what they can.
+// has zones after them, and 9 namespaces after those. A map is of the first of
+// them that can say all of it, so that older servers read what they can.
 constexpr uint8_t kMapFormat = 1;
 constexpr uint8_t kSiblingsMapFormat = 2;
 constexpr uint8_t kWithdrawnMapFormat = 3;
@@ -33,6 +33,7 @@ constexpr uint8_t kGenerationMapFormat = 5;
 constexpr uint8_t kPlannedMapFormat = 6;
 constexpr uint8_t kRestoreMapFormat = 7;
 constexpr uint8_t kZoneMapFormat = 8;
+constexpr uint8_t kNamespaceMapFormat = 9;
 constexpr size_t kChecksumBytes = 8;
 
 void AppendGroup(std::string* out, uint8_t format, const GroupInfo& group) {
@@ -215,6 +216,7 @@ bool AnyPlanned(const ClusterMap& map) {
 }
 
 uint8_t FormatOf(const ClusterMap& map) {
+  if (!map.namespaces.empty()) return kNamespaceMapFormat;
   if (AnyZone(map)) return kZoneMapFormat;
   if (map.restore != RestoreState() || map.recovery != RecoveryState())
     return kRestoreMapFormat;
@@ -256,6 +258,7 @@ bool ReadMap(Reader* in, uint8_t format, ClusterMap* out) {
        (format >= kRestoreMapFormat &&
         (!ReadFields(in, &out->restore) || !ReadFields(in, &out->recovery))) ||
        (format >= kZoneMapFormat && !ReadZones(in, out)) ||
+       (format >= kNamespaceMapFormat && !ReadFields(in, &out->namespaces)) ||
        !ReadTokens(in, &out->tokens))) {
     return false;
   }
@@ -431,7 +434,11 @@ absl::Status CheckClusterMap(const ClusterMap& map) {
   if (map.feature_level < kZoneLevel && AnyZone(map)) {
     return Malformed("map: zones without their feature level");
   }
+  if (map.feature_level < kNamespaceLevel && !map.namespaces.empty()) {
+    return Malformed("map: namespaces without their feature level");
+  }
   status = CheckZone(map.leader_zone);
+  if (status.ok()) status = CheckNamespaces(map.namespaces);
   if (status.ok()) status = CheckRestoreState(map.restore);
   if (status.ok()) status = CheckRecoveryState(map);
   if (!status.ok()) return status;
@@ -496,6 +503,7 @@ std::string EncodeClusterMap(const ClusterMap& map) {
       AppendFields(map.recovery, &out);
     }
     if (format >= kZoneMapFormat) AppendZones(&out, map);
+    if (format >= kNamespaceMapFormat) AppendFields(map.namespaces, &out);
     AppendTokens(&out, map.tokens);
   }
   AppendFixed64(&out, XXH3_64bits(out.data(), out.size()));
@@ -522,7 +530,7 @@ absl::StatusOr<ClusterMap> DecodeClusterMap(absl::string_view bytes) {
     absl::Status known = CheckLevel(map.feature_level);
     if (!known.ok()) return known;
   }
-  if (format > kZoneMapFormat) {
+  if (format > kNamespaceMapFormat) {
     return absl::InvalidArgumentError("cluster map has an unknown format");
   }
   if (!ReadMap(&in, format, &map)) return Malformed("map");

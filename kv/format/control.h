@@ -138,9 +138,54 @@ struct CountKeys {
   }
 };
 
+// ---- the index of sorted namespaces ----
+
+// Keys with these prefixes are indexed from now on, and no others. Nothing
+// unless the map is newer than that of the last such entry.
+struct SetSortedPrefixes {
+  uint64_t map_epoch = 0;
+  std::vector<std::string> prefixes;  // sorted; no two overlap
+
+  static auto Fields(auto& self) {
+    return std::tie(self.map_epoch, self.prefixes);
+  }
+};
+
+// A place among the values of a group, which are ordered by slot and key.
+struct DataPosition {
+  Slot slot = 0;
+  std::string key;
+
+  static auto Fields(auto& self) { return std::tie(self.slot, self.key); }
+};
+
+// Indexes those of the keys that exist, which are older than the index.
+struct FillIndex {
+  std::string prefix;
+  uint64_t since = 0;  // SortedPrefix::since
+  std::vector<std::string> keys;
+  std::optional<DataPosition> next;  // none: the index is complete
+
+  static auto Fields(auto& self) {
+    return std::tie(self.prefix, self.since, self.keys, self.next);
+  }
+};
+
+// Removes those of the keys that do not exist from the index.
+struct SweepIndex {
+  uint64_t sweep = 0;  // IndexState::sweeps
+  std::vector<std::string> keys;
+  std::optional<std::string> next;  // none: the sweep is complete
+
+  static auto Fields(auto& self) {
+    return std::tie(self.sweep, self.keys, self.next);
+  }
+};
+
 // The position of each alternative is on disk.
 using Control = std::variant<Tick, Expire, Prepare, Finish, Forget, Subscribe,
-                             Trim, HoldFeed, RaiseFloor>;
+                             Trim, HoldFeed, RaiseFloor, SetSortedPrefixes,
+                             FillIndex, SweepIndex>;
 std::string EncodeControl(const Control& control);
 std::optional<Control> DecodeControl(absl::string_view bytes);
 bool IsEncodedFinish(absl::string_view control);

@@ -14,6 +14,7 @@
 //   group(8) | 4 | move(8) | version(8)     key that was written to meanwhile
 //   group(8) | 5 | slot(2) | expiry(8) | key    expiry index; empty record
 //   group(8) | 6 | serial(8)                event of the feed
+//   group(8) | 7 | key                      index of sorted keys; empty record
 //   group(8) | 8 | index(8)                 prepared part of a transaction
 //   group(8) | 9 | index(8)                 decision on a transaction
 //
@@ -42,7 +43,7 @@ enum class Space : uint8_t {
   kChanges = 4,
   kExpiries = 5,
   kFeed = 6,
-  // 7 is reserved for an index of keys in order.
+  kSortedKeys = 7,
   kPrepared = 8,
   kDecisions = 9,
 };
@@ -53,7 +54,8 @@ enum class MetaRecord : uint8_t {
   kFeedTable = 6,
   kFeedSize = 7,
   kOpenTransactions = 8,
-  kMapFloor = 9,  // from feature level 6 on
+  kMapFloor = 9,   // from feature level 6 on
+  kKeyIndex = 10,  // from feature level 8 on
 };
 
 // Ids of sessions hold 24 bits of the group.

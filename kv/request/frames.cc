@@ -14,12 +14,16 @@ constexpr uint8_t kAskersSessionFlag = 4;
 constexpr uint8_t kNarrowFlag =
     8;  // a scan of one slot, or a request for one group
 constexpr uint8_t kRestoreFlag = 16;  // from feature level 6 on
+constexpr uint8_t kAtLeastFlag = 32;  // these two from feature level 8 on
+constexpr uint8_t kReverseFlag = 64;
 // Flags of a result.
 constexpr uint8_t kFoundFlag = 1;
 constexpr uint8_t kSwappedFlag = 2;
 constexpr uint8_t kPageFlag = 4;
 constexpr uint8_t kSettledFlag = 8;
-constexpr uint8_t kDetailsFlag = 16;  // only for clients of feature level 5
+constexpr uint8_t kDetailsFlag = 16;    // only for clients of feature level 5
+constexpr uint8_t kReadFloorFlag = 32;  // only for session reads
+constexpr uint8_t kRangeFlag = 64;
 
 // The kinds of FrameType::kOperations, numbered from 1.
 struct OperationKind {
@@ -34,8 +38,8 @@ constexpr OperationKind kOperationKinds[] = {
 
 // 0 if there is none.
 uint8_t OperationKindOf(const Request& request) {
-  if ((request.options.mask() & ~MaskOf(Option::kIfVersion, Option::kBlind)) !=
-      0) {
+  if (request.at_least || (request.options.mask() &
+                           ~MaskOf(Option::kIfVersion, Option::kBlind)) != 0) {
     return 0;
   }
   uint8_t number = 0;
@@ -86,6 +90,24 @@ bool ReadScan(uint8_t flags, Reader* in, Request* request) {
   scan.one_slot = (flags & kNarrowFlag) != 0;
   return ReadString(in, &scan.prefix) && ReadVarint32(in, &scan.slot) &&
          ReadVarint32(in, &scan.max_keys) && ReadVarint32(in, &scan.max_bytes);
+}
+
+bool ReadRange(uint8_t flags, Reader* in, Request* request) {
+  ScanRequest& range = *(request->scan = std::make_shared<ScanRequest>());
+  range.from.swap(request->key);
+  range.keys_only = (flags & kWithoutValuesFlag) != 0;
+  range.reverse = (flags & kReverseFlag) != 0;
+  request->to_group = (flags & kNarrowFlag) != 0;
+  return ReadString(in, &range.to) && ReadVarint32(in, &range.max_keys) &&
+         ReadVarint32(in, &range.max_bytes) &&
+         (!request->to_group || in->Varint(&request->group));
+}
+
+void AppendRange(const Request& request, std::string* out) {
+  AppendBytes(out, request.scan->to);
+  AppendVarint(out, request.scan->max_keys);
+  AppendVarint(out, request.scan->max_bytes);
+  if (request.to_group) AppendVarint(out, request.group.value());
 }
 
 bool ReadForGroup(uint8_t flags, Reader* in, Request* request) {
@@ -167,6 +189,11 @@ bool ReadPage(Reader* in, ScanPage* page) {
   return true;
 }
 
+bool ReadRangeDetails(Reader* in, ScanPage* page) {
+  return in->Enum(RangeMethod::kLast, &page->method.emplace()) &&
+         ReadString(in, &page->served_slots);
+}
+
 }  // namespace
 
 bool FitsOperationsFrame(const Request& request) {
@@ -186,19 +213,24 @@ void AppendRequest(FrameType type, const Request& request,
   }
   const bool without_values =
       scan != nullptr ? scan->keys_only : !general && request.IsBlind();
-  const bool narrow = scan != nullptr ? scan->one_slot : request.to_group;
+  const bool narrow = request.to_group || (scan != nullptr && scan->one_slot);
   out->push_back(static_cast<char>(
       (request.stale ? kStaleFlag : 0) | (narrow ? kNarrowFlag : 0) |
       (without_values ? kWithoutValuesFlag : 0) |
       (general && request.restore != 0 ? kRestoreFlag : 0) |
+      (request.at_least ? kAtLeastFlag : 0) |
+      (scan != nullptr && scan->reverse ? kReverseFlag : 0) |
       (attempt.askers_session ? kAskersSessionFlag : 0)));
   if (general && request.restore != 0) AppendVarint(out, request.restore);
+  if (request.at_least) AppendFixed64(out, *request.at_least);
   AppendVarint(out, attempt.tag);
   AppendVarint(out, attempt.timeout_ms);
   AppendBytes(out, attempt.asker);
   AppendBytes(out, scan != nullptr ? scan->from : request.key);
   if (request.action == Action::kOpenSession) {
     AppendVarint(out, request.group.value());
+  } else if (request.IsRange()) {
+    AppendRange(request, out);
   } else if (scan != nullptr) {
     AppendBytes(out, scan->prefix);
     AppendVarint(out, scan->slot);
@@ -225,10 +257,15 @@ bool ReadRequest(FrameType type, Reader* in, Request* request,
   uint8_t flags = 0;
   if (!in->Byte(&first) || !ReadAction(general, first, in, request) ||
       !in->Byte(&flags) ||
-      flags > (kStaleFlag | kWithoutValuesFlag | kAskersSessionFlag |
-               (general ? kNarrowFlag | kRestoreFlag : 0)) ||
+      flags >
+          (kStaleFlag | kWithoutValuesFlag | kAskersSessionFlag |
+           (general ? kNarrowFlag | kRestoreFlag | kAtLeastFlag | kReverseFlag
+                    : 0)) ||
       ((flags & kRestoreFlag) != 0 &&
        (!in->Varint(&request->restore) || request->restore == 0)) ||
+      ((flags & kAtLeastFlag) != 0 &&
+       !in->Fixed64(&request->at_least.emplace())) ||
+      ((flags & kReverseFlag) != 0 && !request->IsRange()) ||
       !in->Varint(&attempt->tag) || !ReadVarint32(in, &attempt->timeout_ms) ||
       !in->Bytes(&attempt->asker) || !ReadString(in, &request->key)) {
     return false;
@@ -243,6 +280,7 @@ bool ReadRequest(FrameType type, Reader* in, Request* request,
   }
   request->stale = (flags & kStaleFlag) != 0;
   if (request->IsScan()) return ReadScan(flags, in, request);
+  if (request->IsRange()) return ReadRange(flags, in, request);
   if (request->IsForGroup()) return ReadForGroup(flags, in, request);
   if (!request->IsWrite()) {
     return !request->row().takes_value || ReadString(in, &request->value);
@@ -261,12 +299,14 @@ void AppendResult(const Result& result, std::string* out,
                   uint32_t client_level) {
   const bool details = client_level >= kDataModelLevel && result.ok() &&
                        (result.page || result.expiry != 0);
-  out->push_back(
-      static_cast<char>(result.ok() ? 0 : Describe(result.code).wire));
+  const bool range = result.page && result.page->method;
+  out->push_back(static_cast<char>(
+      result.ok() ? 0 : WireCodeOf(result.code, client_level)));
   out->push_back(static_cast<char>(
       (result.found ? kFoundFlag : 0) | (result.swapped ? kSwappedFlag : 0) |
       (result.page ? kPageFlag : 0) | (result.settled ? kSettledFlag : 0) |
-      (details ? kDetailsFlag : 0)));
+      (details ? kDetailsFlag : 0) | (range ? kRangeFlag : 0) |
+      (result.read_floor != 0 ? kReadFloorFlag : 0)));
   AppendVarint(out, result.tag);
   if (!result.ok()) {
     AppendBytes(out, result.message);
@@ -275,10 +315,14 @@ void AppendResult(const Result& result, std::string* out,
   } else if (result.page) {
     AppendPage(*result.page, out);
     if (details) AppendPageDetails(*result.page, out);
+    if (!range) return;
+    out->push_back(static_cast<char>(*result.page->method));
+    AppendBytes(out, result.page->served_slots);
   } else {
     AppendFixed64(out, result.version);
     AppendVarint(out, result.session);
     AppendBytes(out, result.value);
+    if (result.read_floor != 0) AppendFixed64(out, result.read_floor);
     if (!details) return;
     AppendVarint(out, result.expiry);
     AppendVarint(out, result.ttl_ms);
@@ -303,10 +347,13 @@ bool ReadResult(Reader* in, Result* result) {
   if ((flags & kPageFlag) != 0) {
     result->page = std::make_shared<ScanPage>();
     return ReadPage(in, result->page.get()) &&
-           (!details || ReadPageDetails(in, result->page.get()));
+           (!details || ReadPageDetails(in, result->page.get())) &&
+           ((flags & kRangeFlag) == 0 ||
+            ReadRangeDetails(in, result->page.get()));
   }
   return in->Fixed64(&result->version) && in->Varint(&result->session) &&
          ReadString(in, &result->value) &&
+         ((flags & kReadFloorFlag) == 0 || in->Fixed64(&result->read_floor)) &&
          (!details ||
           (in->Varint(&result->expiry) && in->Varint(&result->ttl_ms)));
 }

@@ -41,6 +41,17 @@ absl::Status ValidateScan(const ScanRequest& scan,
   return status;
 }
 
+absl::Status ValidateRange(const ScanRequest& range) {
+  // A key with a zero byte appended is the first bound after that key.
+  absl::Status status =
+      CheckSize("`from`", range.from.size(), kMaxKeyBytes + 1);
+  status.Update(CheckSize("`to`", range.to.size(), kMaxKeyBytes + 1));
+  if (!status.ok() || range.to.empty() || range.from <= range.to) return status;
+  return InvalidRequest(
+      "`from` is greater than `to`; give the lower bound first, also to read "
+      "in reverse");
+}
+
 }  // namespace
 
 absl::Span<const Label> AllLabels() {
@@ -67,6 +78,12 @@ Code CodeFromWire(int number) {
     if (Describe(code).wire == number) return code;
   }
   return Code::kUnknown;
+}
+
+uint8_t WireCodeOf(Code code, uint32_t client_level) {
+  const bool too_new =
+      code == Code::kOverQuota && client_level < kNamespaceLevel;
+  return Describe(too_new ? Code::kDenied : code).wire;
 }
 
 std::optional<Action> ActionFromWire(uint64_t number) {
@@ -144,12 +161,16 @@ absl::Status Validate(const Request& request, const RequestLimits& limits) {
   if (request.stale && !request.IsRead()) {
     return InvalidRequest("only reads can be stale, not ", request.row().name);
   }
+  if (request.at_least && (request.action != Action::kGet || !request.stale)) {
+    return InvalidRequest("only a get from any replica takes at_least");
+  }
   if (request.restore != 0 && !request.IsScan() && !request.IsTransaction()) {
     return InvalidRequest("a restore does not use ", request.row().name);
   }
   absl::Status status = ValidateStep(request, limits);
   if (!status.ok() || request.HasKey()) return status;
   if (request.IsScan()) return ValidateScan(*request.scan, limits);
+  if (request.IsRange()) return ValidateRange(*request.scan);
   if (request.IsTransaction())
     return ValidateEncodedTransaction(request, limits);
   if (request.action == Action::kBackup &&
@@ -180,7 +201,7 @@ std::string DescribeRejection(Code code,
 std::string NeedsLevel(const Request& request) {
   const bool by_option = request.options.level() > request.row().level;
   return absl::StrCat(request.IsConditional() ? "conditional " : "",
-                      request.row().name,
+                      request.at_least ? "session " : "", request.row().name,
                       by_option ? " with a time to live" : "",
                       " needs feature level ", request.level());
 }

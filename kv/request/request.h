@@ -38,8 +38,11 @@ struct Step {
     return row().kind == ActionRow::Kind::kTransaction;
   }
   bool IsScan() const { return row().kind == ActionRow::Kind::kScan; }
+  bool IsRange() const { return action == Action::kRange; }
+  // Its result is a page of keys.
+  bool IsPaged() const { return IsScan() || IsRange(); }
   bool IsRead() const {
-    return row().kind == ActionRow::Kind::kRead || IsScan();
+    return row().kind == ActionRow::Kind::kRead || IsPaged();
   }
   // It is about exactly one key.
   bool HasKey() const {
@@ -63,9 +66,11 @@ struct Step {
 // Transactions and watches travel encoded in `value`; see
 // kv/request/transaction.h and kv/request/feed.h.
 struct Request : Step {
-  bool stale = false;     // a read that any replica may answer
-  bool to_group = false;  // of IsForGroup(): for `group`, not for its key
-  uint32_t wait_ms = 0;   // how long a server may hold a watch request
+  bool stale = false;  // a read that any replica may answer
+  // Of IsForGroup(): for `group`, not for its key. Of a range: only the keys of
+  // `group`. Servers take no other ranges; the client merges the groups' pages.
+  bool to_group = false;
+  uint32_t wait_ms = 0;  // how long a server may hold a watch request
   // Of a scan or a transaction: the restore that it is part of; 0: none.
   uint64_t restore = 0;
   // Makes a write take effect once; session 0: none. All writes of the session
@@ -75,8 +80,15 @@ struct Request : Step {
   Sequence floor = 0;
   // The group of the session, or of kOpenSession. Routing sets it for others.
   raft::GroupId group = raft::kNoGroup;
-  std::shared_ptr<ScanRequest> scan;  // of kScan
+  std::shared_ptr<ScanRequest> scan;  // of IsPaged()
+  // Makes a stale get a session read: only a replica that has reached this
+  // version answers, or else the leader.
+  std::optional<Version> at_least;
+
+  uint32_t level() const { return at_least ? kNamespaceLevel : Step::level(); }
 };
+// No replica reaches this version, so the leader answers.
+inline constexpr Version kLeaderVersion = UINT64_MAX;
 
 // Names a request in metrics and in the audit log: its action, and whether it
 // is the action's stale or conditional variant.
@@ -127,7 +139,10 @@ struct Result {
   Millis ttl_ms = 0;
   Millis expiry = 0;
   SessionId session = 0;           // of kOpenSession
-  std::shared_ptr<ScanPage> page;  // of kScan
+  std::shared_ptr<ScanPage> page;  // of a scan or a range
+  // Of a session read: with this as `at_least`, a later read of the key returns
+  // nothing older. It is set for a missing key too.
+  Version read_floor = 0;
 
   // Errors.
   std::string message;
@@ -146,6 +161,8 @@ struct Result {
 Result Failure(Code code, std::string message);
 // kUnknown for an error that only a newer server knows.
 Code CodeFromWire(int number);
+// Clients get no number that is newer than their feature level.
+uint8_t WireCodeOf(Code code, uint32_t client_level);
 // None for a number that is no action of a client.
 std::optional<Action> ActionFromWire(uint64_t number);
 

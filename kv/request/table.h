@@ -85,6 +85,7 @@ enum class Action : uint8_t {
   kControl = 14,
   kDecide = 15,
   kBackup = 16,
+  kRange = 17,
 };
 
 struct ActionRow {
@@ -92,6 +93,7 @@ struct ActionRow {
     kRead,         // of one key
     kWrite,        // of one key; kv/mutation.cc says what it does
     kScan,         // of the keys with a prefix
+    kRange,        // of the keys between two bounds, in key order
     kSession,      // opens a session in a group
     kTransaction,  // the value is a Transaction, and the key its first key
     kWatch,        // the value is a FeedRequest, and the key its prefix
@@ -204,6 +206,12 @@ constexpr ActionRow Describe(Action action) {
               .role = Role::kAdmin,
               .takes_value = true,
               .level = kBackupLevel};
+    case Action::kRange:
+      return {.name = "range",
+              .kind = ActionRow::Kind::kRange,
+              .role = Role::kReader,
+              .level = kNamespaceLevel,
+              .variant_name = "range_stale"};
   }
   return {};
 }
@@ -231,7 +239,8 @@ enum class Code : uint8_t {
   kUnsupported,  // some servers are too old
   kNotANumber,
   kOutOfRange,
-  kGone,  // the events after a watch's cursor are no longer stored
+  kGone,       // the events after a watch's cursor are no longer stored
+  kOverQuota,  // the key's namespace is full
 };
 
 struct CodeRow {
@@ -291,6 +300,8 @@ constexpr CodeRow Describe(Code code) {
               "the new value would be below min, above max, or beyond 64 bits"};
     case Code::kGone:
       return {"gone", 16, Status::kDataLoss};
+    case Code::kOverQuota:  // older clients get the number of kDenied
+      return {"over_quota", 17, Status::kPermissionDenied};
   }
   return {};
 }

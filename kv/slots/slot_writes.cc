@@ -47,6 +47,7 @@ struct SlotDataWriter {
   const SlotTable& after;
   bool has_expiries;
   Batch* batch;
+  SlotOutcome* outcome;
 
   template <typename Change>
   void operator()(const Change& /*only the table changes*/) const {}
@@ -99,6 +100,7 @@ struct SlotDataWriter {
   // along, for every range costs the engine something. It is not asked whether
   // there is anything to delete: a damaged store may overlook it.
   void DeleteSlots(const std::vector<Slot>& slots) const {
+    outcome->deletes_slots = true;
     std::vector<bool> kept = after.served;
     for (const SlotExport& move : after.exports) {
       for (Slot slot : move.slots) kept[slot] = true;
@@ -143,8 +145,9 @@ absl::StatusOr<SlotOutcome> WriteSlotChange(const Engine& engine,
     after = ApplySlotChange(before, *abandon);
   }
   if (!after.ok() || (before != nullptr && *after == *before)) return outcome;
-  std::visit(SlotDataWriter{group, before, *after, has_expiries, batch},
-             abandon ? *abandon : change);
+  std::visit(
+      SlotDataWriter{group, before, *after, has_expiries, batch, &outcome},
+      abandon ? *abandon : change);
   outcome.settles = std::holds_alternative<SettleSlots>(change);
   outcome.adds_expiries = page != nullptr && NeedAttributes(page->records);
   outcome.table = std::make_shared<const SlotTable>(*std::move(after));

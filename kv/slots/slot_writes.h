@@ -15,6 +15,7 @@ struct SlotOutcome {
   std::shared_ptr<const SlotTable> table;  // null: unchanged
   Version last_version = 0;  // the group's next versions must be higher
   bool adds_expiries = false;
+  bool deletes_slots = false;
   bool settles = false;  // intents may be left in slots that are not served
 };
 

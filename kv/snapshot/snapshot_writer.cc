@@ -9,6 +9,7 @@
 #include "kv/feed/feed_table.h"
 #include "kv/format/records.h"
 #include "kv/format/stored_value.h"
+#include "kv/index/key_index.h"
 #include "kv/session_table.h"
 #include "kv/slots/slots.h"
 #include "kv/snapshot/snapshot.h"
@@ -22,6 +23,9 @@ bool IsDataModelMeta(raft::GroupId group, absl::string_view key,
                      absl::string_view value) {
   if (key == MetaRecordKey(group, MetaRecord::kFeedTable)) {
     return FeedTable::Decode(value).has_value();
+  }
+  if (key == MetaRecordKey(group, MetaRecord::kKeyIndex)) {
+    return DecodeIndexState(value).has_value();
   }
   NumberPair numbers;
   return (key == MetaRecordKey(group, MetaRecord::kClock) ||
@@ -83,6 +87,8 @@ bool IsRecord(raft::GroupId group, absl::string_view key,
       FeedEvent event;
       return ParseNumberedKey(key, &number) && DecodeFeedEvent(value, &event);
     }
+    case Space::kSortedKeys:
+      return key.size() > kIndexKeyStart && value.empty();
     case Space::kPrepared:
       return ParseNumberedKey(key, &number) &&
              DecodePrepared(raft::Index(number), value) != nullptr;

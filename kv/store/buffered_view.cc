@@ -152,6 +152,89 @@ class BufferedView::MergingCursor : public Cursor {
   const BufferRecord* record_ = nullptr;  // null: below_ has it
 };
 
+// The same in descending order. It passes the keys of a deleted range one by
+// one, which only readers of a slot that has just returned have to do.
+class BufferedView::ReverseCursor : public Cursor {
+ public:
+  ReverseCursor(const BufferedView* view, absl::string_view begin,
+                absl::string_view end, CacheUse cache)
+      : view_(view),
+        begin_(begin),
+        end_(end),
+        below_(view->below_->NewReverseCursor(begin, end, cache)) {
+    runs_.reserve(view->frozen_.size());
+    for (const BufferTable::Frozen& generation : view->frozen_) {
+      const Sequence& records = generation->Sorted();
+      runs_.push_back(
+          {records.begin(), records.end(), records.end(), generation->stamp});
+    }
+  }
+
+  void Seek(absl::string_view key) override {
+    const absl::string_view bound = std::min<absl::string_view>(key, end_);
+    for (Run& run : runs_) run.Seek(bound);
+    below_->Seek(bound);
+    Settle();
+  }
+  void Next() override {
+    Pass();
+    Settle();
+  }
+  bool Valid() const override { return valid_; }
+  absl::string_view key() const override { return key_; }
+  absl::string_view value() const override {
+    return record_ != nullptr ? record_->value() : below_->value();
+  }
+  absl::Status status() const override { return below_->status(); }
+
+ private:
+  // Each run stands one record after its next one.
+  static const BufferRecord* NextOf(const Run& run) {
+    return run.at == run.begin ? nullptr : *(run.at - 1);
+  }
+  void FindLargest() {
+    valid_ = below_->Valid();
+    if (!valid_ && !below_->status().ok()) return;
+    record_ = nullptr;
+    if (valid_) key_ = below_->key();
+    for (const Run& run : runs_) {
+      const BufferRecord* const record = NextOf(run);
+      if (record == nullptr) continue;
+      const absl::string_view key = record->key();
+      if (valid_ && (record_ != nullptr ? key <= key_ : key < key_)) continue;
+      valid_ = true;
+      record_ = record;
+      key_ = key;
+    }
+    valid_ = valid_ && key_ >= begin_;
+  }
+  bool IsDeleted() const {
+    const DeletionStamp deleted = view_->DeletionAt(key_).stamp;
+    if (record_ == nullptr) return deleted != 0;
+    return record_->deleted() || record_->stamp() < deleted;
+  }
+  void Settle() {
+    for (FindLargest(); valid_ && IsDeleted(); FindLargest()) Pass();
+  }
+  void Pass() {
+    const bool below = below_->Valid() && below_->key() == key_;
+    for (Run& run : runs_) {
+      const BufferRecord* const record = NextOf(run);
+      if (record != nullptr && record->key() == key_) --run.at;
+    }
+    if (below) below_->Next();  // invalidates key_
+  }
+
+  const BufferedView* const view_;
+  const std::string begin_;
+  const std::string end_;
+  const std::unique_ptr<Cursor> below_;
+  std::vector<Run> runs_;  // newest first
+  bool valid_ = false;
+  absl::string_view key_;
+  const BufferRecord* record_ = nullptr;  // null: below_ has it
+};
+
 BufferedView::BufferedView(std::vector<BufferTable::Frozen> frozen,
                            std::unique_ptr<View> below)
     : frozen_(std::move(frozen)), below_(std::move(below)) {
@@ -187,6 +270,12 @@ std::unique_ptr<Cursor> BufferedView::NewCursor(absl::string_view begin,
                                                 absl::string_view end,
                                                 CacheUse cache) const {
   return std::make_unique<MergingCursor>(this, begin, end, cache);
+}
+
+std::unique_ptr<Cursor> BufferedView::NewReverseCursor(absl::string_view begin,
+                                                       absl::string_view end,
+                                                       CacheUse cache) const {
+  return std::make_unique<ReverseCursor>(this, begin, end, cache);
 }
 
 // Without the ranges that the buffer has deleted.

@@ -23,11 +23,15 @@ class BufferedView : public View {
   std::unique_ptr<Cursor> NewCursor(absl::string_view begin,
                                     absl::string_view end,
                                     CacheUse cache) const override;
+  std::unique_ptr<Cursor> NewReverseCursor(absl::string_view begin,
+                                           absl::string_view end,
+                                           CacheUse cache) const override;
   RangeEstimate Estimate(absl::string_view begin,
                          absl::string_view end) const override;
 
  private:
   class MergingCursor;
+  class ReverseCursor;
 
   // The latest range deletion of `key` in any generation, and a key up to which
   // the same holds.

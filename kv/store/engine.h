@@ -103,6 +103,11 @@ class View {
   virtual std::unique_ptr<Cursor> NewCursor(absl::string_view begin,
                                             absl::string_view end,
                                             CacheUse cache) const = 0;
+  // The same in descending order: Seek() goes to the last key of the range that
+  // is below its argument, and Next() to the key before.
+  virtual std::unique_ptr<Cursor> NewReverseCursor(absl::string_view begin,
+                                                   absl::string_view end,
+                                                   CacheUse cache) const = 0;
   // Calls `visit` for every key of [begin, end) in order until it returns
   // false. Leaves caches alone.
   absl::Status Scan(

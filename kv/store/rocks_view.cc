@@ -23,8 +23,14 @@ using Shown = absl::string_view;
 class RocksCursor : public Cursor {
  public:
   RocksCursor(rocksdb::DB* db, const rocksdb::Snapshot* snapshot,
-              absl::string_view begin, absl::string_view end, CacheUse cache)
-      : db_(db), begin_(begin), end_(end), lower_(begin_), upper_(end_) {
+              absl::string_view begin, absl::string_view end, CacheUse cache,
+              bool reverse)
+      : db_(db),
+        reverse_(reverse),
+        begin_(begin),
+        end_(end),
+        lower_(begin_),
+        upper_(end_) {
     options_.snapshot = snapshot;
     options_.iterate_lower_bound = &lower_;
     options_.iterate_upper_bound = &upper_;
@@ -46,10 +52,14 @@ class RocksCursor : public Cursor {
   void Next() override {
     from_.assign(key_.data(), key_.size());
     ReadWatch::Begin();
-    it_->Next();
+    if (reverse_) {
+      it_->Prev();
+    } else {
+      it_->Next();
+    }
     Show();
     if (status_.ok()) return;
-    from_.push_back('\0');  // the first key that may follow
+    if (!reverse_) from_.push_back('\0');  // the first key that may follow
     Renew();
     GoThere();
   }
@@ -63,7 +73,12 @@ class RocksCursor : public Cursor {
   void Renew() { it_.reset(db_->NewIterator(options_)); }
   void GoThere() {
     ReadWatch::Begin();
-    it_->Seek(from_);
+    if (reverse_) {
+      it_->SeekForPrev(from_);
+      if (it_->Valid() && it_->key() == from_) it_->Prev();
+    } else {
+      it_->Seek(from_);
+    }
     Show();
   }
   void Show() {
@@ -80,6 +95,7 @@ class RocksCursor : public Cursor {
   }
 
   rocksdb::DB* const db_;
+  const bool reverse_;
   const std::string begin_;
   const std::string end_;
   const rocksdb::Slice lower_;
@@ -110,7 +126,14 @@ class RocksView : public View {
   std::unique_ptr<Cursor> NewCursor(absl::string_view begin,
                                     absl::string_view end,
                                     CacheUse cache) const override {
-    return std::make_unique<RocksCursor>(db_, snapshot_, begin, end, cache);
+    return std::make_unique<RocksCursor>(db_, snapshot_, begin, end, cache,
+                                         /*reverse=*/false);
+  }
+  std::unique_ptr<Cursor> NewReverseCursor(absl::string_view begin,
+                                           absl::string_view end,
+                                           CacheUse cache) const override {
+    return std::make_unique<RocksCursor>(db_, snapshot_, begin, end, cache,
+                                         /*reverse=*/true);
   }
 
   RangeEstimate Estimate(absl::string_view begin,

@@ -71,6 +71,8 @@ absl::Status CheckRoles(const Principal& principal,
       return CheckRole(principal, role, request.key);
     case kv::ActionRow::Kind::kScan:
       return CheckRole(principal, role, request.scan->prefix);
+    case kv::ActionRow::Kind::kRange:
+      return CheckRole(principal, role, request.scan->range_prefix());
     case kv::ActionRow::Kind::kTransaction:
       return CheckTransactionRoles(principal, request);
     case kv::ActionRow::Kind::kSession:  // the role for any prefix is enough

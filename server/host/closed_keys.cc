@@ -7,6 +7,7 @@
 #include "absl/algorithm/container.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "kv/request/range.h"
 #include "kv/request/transaction.h"
 
 namespace kv739::server {
@@ -46,13 +47,32 @@ bool StopBefore(const std::vector<kv::Slot>& slots, kv::ScanRequest* scan) {
 std::string WhyScanIsClosed(const kv::RestoreState& state,
                             kv::ScanRequest* scan) {
   const std::optional<kv::Restore>& running = state.running;
-  if (running &&
-      (absl::StartsWith(scan->prefix, running->prefix) ||
-       absl::StartsWith(running->prefix, scan->prefix)) &&
+  if (running && kv::PrefixesOverlap(scan->prefix, running->prefix) &&
       (running->slots.empty() || StopBefore(running->slots, scan))) {
     return kBeingRestored;
   }
   return StopBefore(state.lost_slots, scan) ? SlotWasLost(scan->slot) : "";
+}
+
+std::string WhyRangeIsClosed(const kv::ClusterMap& map,
+                             const kv::RestoreState& state,
+                             const kv::ScanRequest& range) {
+  const std::optional<kv::Slot> only =
+      kv::SlotOfPrefix(map.slot_function, range.range_prefix());
+  const auto needs_any = [&only](const std::vector<kv::Slot>& slots) {
+    return only ? absl::c_binary_search(slots, *only) : !slots.empty();
+  };
+  if (const std::optional<kv::Restore>& running = state.running) {
+    const std::string end = kv::PrefixEnd(running->prefix);
+    if ((end.empty() || range.from < end) &&
+        (range.to.empty() || range.to > running->prefix) &&
+        (running->slots.empty() || needs_any(running->slots))) {
+      return kBeingRestored;
+    }
+  }
+  return needs_any(state.lost_slots)
+             ? SlotWasLost(only.value_or(state.lost_slots.front()))
+             : "";
 }
 
 std::string WhyTransactionIsClosed(const kv::ClusterMap& map,
@@ -79,13 +99,15 @@ std::string WhyClosed(const kv::ClusterMap& map, const kv::RestoreState& state,
                ? ""
                : "this restore is not in progress";
   }
-  if (!operation->HasKey() && !operation->IsScan() &&
+  if (!operation->HasKey() && !operation->IsPaged() &&
       !operation->IsTransaction()) {
     return "";
   }
   if (state.awaited) return state.running ? kBeingRestored : kAwaitsRestore;
   if (operation->HasKey()) return WhyKeyIsClosed(map, state, operation->key);
   if (operation->IsScan()) return WhyScanIsClosed(state, operation->scan.get());
+  if (operation->IsRange())
+    return WhyRangeIsClosed(map, state, *operation->scan);
   return WhyTransactionIsClosed(map, state,
                                 *kv::DecodeTransaction(operation->value));
 }

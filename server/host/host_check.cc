@@ -10,6 +10,7 @@
 #include "kv/session_table.h"
 #include "raft/planted.h"
 #include "server/host/closed_keys.h"
+#include "server/host/namespace_ttl.h"
 
 namespace kv739::server {
 namespace {
@@ -79,6 +80,11 @@ std::optional<kv::Result> CheckOperation(const HostOptions& options,
     return operation.Rejection(kv::Code::kInvalidArgument,
                                std::string(valid.message()));
   }
+  if (operation.IsRange() && !operation.to_group) {
+    return operation.Rejection(
+        kv::Code::kInvalidArgument,
+        "a server reads a range for one group at a time");
+  }
   if (operation.IsScan()) RouteScan(map, slots, operation);
   if (operation.HasKey() || operation.IsTransaction() ||
       (operation.action == kv::Action::kWatch && !operation.to_group)) {
@@ -106,6 +112,14 @@ std::optional<kv::Result> CheckOperation(const HostOptions& options,
           operation.Rejection(kv::Code::kUnavailable, std::move(why));
       rejection.group = operation.group;
       return rejection;
+    }
+  }
+  if (!map.namespaces.empty() && operation.IsWrite() &&
+      operation.restore == 0) {
+    const absl::Status allowed = ApplyNamespaceTtl(map.namespaces, &operation);
+    if (!allowed.ok()) {
+      return operation.Rejection(kv::Code::kInvalidArgument,
+                                 std::string(allowed.message()));
     }
   }
   // Servers of the first release would not know the command.

@@ -387,7 +387,8 @@ void Loop::HandleOperations(std::vector<Operation> operations, Turn& turn) {
       continue;
     }
     if (recovery != nullptr && recovery->IsClosed(operation.group) &&
-        !operation.stale && operation.action != kv::Action::kDirectory) {
+        (!operation.stale || operation.at_least) &&
+        operation.action != kv::Action::kDirectory) {
       turn.Reject(operation, kv::Code::kUnavailable,
                   "the group is being recovered; it serves again when `kv739 "
                   "recover apply` has finished");

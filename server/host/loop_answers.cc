@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "absl/container/inlined_vector.h"
+#include "raft/planted.h"
 #include "server/host/client_sockets.h"
 #include "server/host/loop.h"
 #include "server/replica/snapshot/snapshot_replica.h"
@@ -30,6 +31,17 @@ bool IsAlive(const ReadyReads& ready, absl::string_view key, kv::Millis expiry,
   return ready.slots->served[slot] && !value.IsDue(now);
 }
 
+absl::StatusOr<kv::Version> ReadFloor(const ReadyReads& ready,
+                                      const Operation& get,
+                                      const kv::Value& value) {
+  const bool for_slot = get.at_least == kv::kLeaderVersion;
+  if (value.found && !for_slot) return value.version;
+  const absl::StatusOr<kv::Version> last = ready.machine->StoredLastVersion();
+  if (!last.ok()) return last.status();
+  // Another key of the slot may have expired without a new version so far.
+  return *last + (for_slot && ready.now ? 1 : 0);
+}
+
 void AnswerGet(const ReadyReads& ready, Operation& operation,
                absl::StatusOr<kv::Value>& value, Turn& turn) {
   kv::Result reply;
@@ -38,6 +50,12 @@ void AnswerGet(const ReadyReads& ready, Operation& operation,
     turn.blocked.push_back(std::move(operation));
     return;
   }
+  if (operation.at_least && value.ok()) [[unlikely]] {
+    const absl::StatusOr<kv::Version> floor =
+        ReadFloor(ready, operation, *value);
+    if (!floor.ok()) value = floor.status();
+    reply.read_floor = floor.value_or(0);
+  }
   if (value.ok() && !value->served) {
     reply.code = kv::Code::kWrongGroup;
     reply.message = kSlotNotHere;
@@ -45,6 +63,9 @@ void AnswerGet(const ReadyReads& ready, Operation& operation,
     reply.found = value->found;
     reply.version = value->version;
     reply.value = std::move(value->value);
+    if (!reply.found && KV739_PLANTED(F1_missing_key_raises_nothing)) {
+      reply.read_floor = 0;
+    }
   } else {
     // Another replica has it whole.
     const bool damaged = absl::IsDataLoss(value.status());
@@ -150,7 +171,7 @@ void Loop::ServeReads(Turn& turn) {
     for (Operation& operation : ready.reads) {
       if (turn.RefuseIfLate(operation)) continue;
       operation.Enter(Phase::kRead, turn.now_nanos);
-      if (operation.IsScan()) {
+      if (operation.IsPaged()) {
         operation.scan->now = operation.read_at.value_or(ready.now.value_or(0));
         operation.scan->passes_intents = operation.stale;
         scans_.Add(ready.machine, std::move(operation), turn);
@@ -172,6 +193,7 @@ void Loop::ServeReads(Turn& turn) {
     const std::lock_guard lock(read_stats_mutex_);
     read_stats_.Merge(stats, kv::Action::kGet);
     read_stats_.Merge(stats, kv::Action::kScan);
+    read_stats_.Merge(stats, kv::Action::kRange);
   }
   if (!turn.blocked.empty()) ReturnBlocked(std::move(turn.blocked));
   if (left) TakeTurnLater();

@@ -11,14 +11,10 @@ namespace {
 
 constexpr char kStopping[] = "the server is stopping";
 
-kv::Result ServeOne(const kv::StateMachine& machine, const kv::View& view,
-                    const Operation& scan, std::function<bool()> out_of_time,
-                    Turn& turn) {
-  kv::ScanRequest request = *scan.scan;
-  request.out_of_time = std::move(out_of_time);
+kv::Result ResultOfPage(const absl::Status& status,
+                        std::shared_ptr<kv::ScanPage> page,
+                        const Operation& scan, Turn& turn) {
   kv::Result reply;
-  auto page = std::make_shared<kv::ScanPage>();
-  const absl::Status status = machine.Scan(view, request, page.get());
   if (status.ok() && !page->served) {
     reply.code = kv::Code::kWrongGroup;
     reply.message = kSlotNotHere;
@@ -38,6 +34,30 @@ kv::Result ServeOne(const kv::StateMachine& machine, const kv::View& view,
 }
 
 }  // namespace
+
+std::optional<kv::Result> ScanQueue::Step(
+    Waiting* waiting, const std::shared_ptr<const kv::View>& view,
+    const std::function<bool()>& out_of_time, uint64_t* work, Turn& turn) {
+  const Operation& scan = waiting->scan;
+  auto page = std::make_shared<kv::ScanPage>();
+  if (scan.IsScan()) {
+    kv::ScanRequest request = *scan.scan;
+    request.out_of_time = out_of_time;
+    const absl::Status status =
+        waiting->machine->Scan(*view, request, page.get());
+    *work += page->work();
+    return ResultOfPage(status, std::move(page), scan, turn);
+  }
+  if (waiting->range == nullptr) {
+    waiting->range =
+        std::make_unique<kv::RangeRead>(view, scan.group, *scan.scan);
+  }
+  const absl::StatusOr<bool> done = waiting->range->Step(out_of_time);
+  *work += waiting->range->work();
+  if (done.ok() && !*done) return std::nullopt;
+  *page = waiting->range->TakePage();
+  return ResultOfPage(done.status(), std::move(page), scan, turn);
+}
 
 void ScanQueue::Add(std::shared_ptr<const kv::StateMachine> machine,
                     Operation scan, Turn& turn) {
@@ -64,45 +84,51 @@ bool ScanQueue::Serve(Turn& turn) {
     taken.swap(waiting_);
   }
   if (taken.empty()) return false;
+  std::deque<Waiting> unfinished;
   // Later than all of them came.
-  const std::unique_ptr<kv::View> view = engine_->NewView();
-  const auto out_of_time = [this, end = clock_->MonotonicNanos() + kTurnNanos] {
-    return clock_->MonotonicNanos() >= end;
-  };
-  for (uint64_t work = 0; !taken.empty() && work < kTurnWork;) {
-    Waiting& next = taken.front();
-    kv::Result reply =
-        ServeOne(*next.machine, *view, next.scan, out_of_time, turn);
+  std::shared_ptr<const kv::View> view;
+  const std::function<bool()> out_of_time =
+      [this, end = clock_->MonotonicNanos() + kTurnNanos] {
+        return clock_->MonotonicNanos() >= end;
+      };
+  for (uint64_t work = 0; !taken.empty() && work < kTurnWork; ++work) {
+    Waiting next = std::move(taken.front());
+    taken.pop_front();
+    if (next.range != nullptr && turn.RefuseIfLate(next.scan)) continue;
+    if (next.range == nullptr && view == nullptr) view = engine_->NewView();
+    std::optional<kv::Result> reply =
+        Step(&next, view, out_of_time, &work, turn);
     if (turn.slow_log != nullptr) turn.read_nanos = clock_->MonotonicNanos();
-    work += reply.page != nullptr ? reply.page->work() : 1;
-    if (reply.page != nullptr && !reply.page->blocked_by.empty()) {
-      next.scan.key = std::move(reply.page->blocked_by);
+    if (!reply) {
+      unfinished.push_back(std::move(next));
+    } else if (reply->page != nullptr && !reply->page->blocked_by.empty()) {
+      next.scan.key = std::move(reply->page->blocked_by);
       turn.blocked.push_back(std::move(next.scan));
     } else {
-      turn.Answer(next.scan, std::move(reply));
+      turn.Answer(next.scan, *std::move(reply));
     }
-    taken.pop_front();
     if (out_of_time()) {
       turn.cut_short = turn.may_wait;
       break;
     }
   }
   const std::lock_guard lock(mutex_);
-  if (closed_) {
-    for (Waiting& left : taken) {
-      turn.Reject(left.scan, kv::Code::kUnavailable, kStopping);
-    }
-    return false;
-  }
-  // What came meanwhile is behind them.
+  // What came meanwhile is behind those that have had no step in this turn.
   waiting_.insert(waiting_.begin(), std::make_move_iterator(taken.begin()),
                   std::make_move_iterator(taken.end()));
+  waiting_.insert(waiting_.end(), std::make_move_iterator(unfinished.begin()),
+                  std::make_move_iterator(unfinished.end()));
+  if (closed_) RejectWaiting(turn);
   return !waiting_.empty();
 }
 
 void ScanQueue::Close(Turn& turn) {
   const std::lock_guard lock(mutex_);
   closed_ = true;
+  RejectWaiting(turn);
+}
+
+void ScanQueue::RejectWaiting(Turn& turn) {
   for (Waiting& left : waiting_) {
     turn.Reject(left.scan, kv::Code::kUnavailable, kStopping);
   }

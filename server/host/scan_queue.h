@@ -1,7 +1,8 @@
-// Scans of one loop that may be served: their reads are confirmed. A page costs
-// as much as many gets, and the threads that serve it have puts to carry too;
-// so one turn serves no more than kTurnWork, and what is left waits for another
-// one, in order. Pages of one turn share a view.
+// Scans and ranges of one loop that may be served: their reads are confirmed. A
+// page costs as much as many gets, and the threads that serve it have puts to
+// carry too; so one turn serves no more than kTurnWork, and what is left waits
+// for another one, in order. Pages of one turn share a view. A range that takes
+// several steps keeps its view, and goes to the end of the queue after each.
 //
 // Threads: any; the loop need not be owned.
 #ifndef KV739_SERVER_SCAN_QUEUE_H_
@@ -9,9 +10,12 @@
 
 #include <cstddef>
 #include <deque>
+#include <functional>
 #include <memory>
 #include <mutex>
+#include <optional>
 
+#include "kv/range_read.h"
 #include "kv/state_machine.h"
 #include "kv/store/engine.h"
 #include "server/base/clock.h"
@@ -45,7 +49,15 @@ class ScanQueue {
   struct Waiting {
     std::shared_ptr<const kv::StateMachine> machine;
     Operation scan;
+    std::unique_ptr<kv::RangeRead> range = {};  // once it has begun
   };
+
+  // None: the page needs another step. Adds to `*work`.
+  static std::optional<kv::Result> Step(
+      Waiting* waiting, const std::shared_ptr<const kv::View>& view,
+      const std::function<bool()>& out_of_time, uint64_t* work, Turn& turn);
+
+  void RejectWaiting(Turn& turn);  // with `mutex_`
 
   const kv::Engine* const engine_;
   const Clock* const clock_;

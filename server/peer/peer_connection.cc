@@ -36,7 +36,7 @@ uint64_t Nanos(absl::Duration duration) {
 
 bool IsNodeMessageKind(uint32_t kind) {
   return kind >= static_cast<uint32_t>(NodeMessage::Kind::kMap) &&
-         kind <= static_cast<uint32_t>(NodeMessage::Kind::kBackup);
+         kind <= static_cast<uint32_t>(NodeMessage::Kind::kUsage);
 }
 
 // A batch without messages.

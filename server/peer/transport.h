@@ -33,6 +33,7 @@ struct NodeMessage {
         9,  // server/membership/wait_times.h: how long conditions have held
     kTransaction = 10,  // server/replica/transaction/transaction_message.h
     kBackup = 11,       // server/replica/backup/checksum_message.h
+    kUsage = 12,        // server/replica/namespace/usage_message.h
   };
   Kind kind = Kind::kMap;
   std::string payload;

@@ -66,6 +66,8 @@ void Replica::ReleaseHeldWrites(bool all) {
 // ---- inputs ----
 
 void Replica::Request(Operation operation, Turn& turn) {
+  // The leader's answer is new enough for any session.
+  if (operation.at_least && !HasReached(operation)) operation.stale = false;
   if (vacant() || snapshots_->out_of_service()) {
     const bool away = core_->leader() && !core_->IsLeader();
     if (away && !operation.stale) {
@@ -120,10 +122,25 @@ void Replica::Request(Operation operation, Turn& turn) {
       operation.action != kv::Action::kTouch) {
     return Refuse(operation, kv::Code::kOverloaded, kExpiryBacklog, turn);
   }
+  if (write_check_ != nullptr) {
+    if (std::optional<kv::Result> rejection =
+            write_check_->CheckWrite(operation)) {
+      return Refuse(operation, rejection->code, std::move(rejection->message),
+                    turn);
+    }
+  }
   for (ReplicaTask* task : interceptors_) {
     if (task->HoldWrite(&operation)) return;
   }
   Admit(std::move(operation));
+}
+
+// A transaction's writes have their versions from its Prepare on.
+bool Replica::HasReached(const Operation& get) const {
+  const kv::Intents& intents = machine_->transactions().intents();
+  return machine_->last_version() >= *get.at_least &&
+         (intents.empty() || !intents.Blocks({get.key}) ||
+          KV739_PLANTED(F1_session_read_passes_intent));
 }
 
 bool Replica::RefuseIfOutdated(Operation& operation, Turn& turn) const {
@@ -164,6 +181,10 @@ void Replica::Enqueue(Operation&& write) {
 }
 
 void Replica::Blocked(Operation request) {
+  // Only the leader can tell a session whether a key has expired.
+  if (request.at_least && std::exchange(request.stale, false)) {
+    return Request(std::move(request), loop_->turn());
+  }
   request.Enter(Phase::kLock, loop_->turn().now_nanos);
   task(&kTransactionTask).OnBlocked(std::move(request));
 }
@@ -411,6 +432,7 @@ absl::Status Replica::Finish(Turn& turn) {
 void Replica::RunTasks() {
   own_->RunCallbacks();
   if (paused_by_ != nullptr) paused_by_->Wake();
+  if (write_check_ != nullptr) write_check_->Wake();
   if (machine_->clock().set_at &&
       std::exchange(tasks_saw_, core_->applied()) != core_->applied()) {
     for (const auto& task : tasks_) task->OnProgress();
@@ -709,7 +731,7 @@ void Replica::ConfirmReads(Turn& turn) {
         return true;
       }
       read.Enter(Phase::kQueue, turn.now_nanos);
-      if (intents.empty() || read.IsScan() || !intents.Blocks({read.key})) {
+      if (intents.empty() || read.IsPaged() || !intents.Blocks({read.key})) {
         return false;
       }
       Blocked(std::move(read));

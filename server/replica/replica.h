@@ -231,6 +231,8 @@ class Replica {
   // opened its keys. That may happen while they wait.
   bool RefuseIfOutdated(Operation& operation, Turn& turn) const;
   void RefuseOutdated(std::vector<Operation>* operations, Turn& turn) const;
+  // Whether this replica may answer a session read from its own state.
+  bool HasReached(const Operation& get) const;
   void RequestRead(Operation&& read, Turn& turn);
   // Tells the node of a map that the directory has got, and notes the oldest
   // map that the state allows.
@@ -301,6 +303,7 @@ class Replica {
 
   std::vector<std::unique_ptr<ReplicaTask>> tasks_;  // as in TaskTypes()
   std::vector<ReplicaTask*> interceptors_;           // of writes; normally none
+  ReplicaTask* write_check_ = nullptr;  // see TaskContext::CheckWrites()
 
   const std::shared_ptr<OwnRequests> own_ = std::make_shared<OwnRequests>();
   bool tasks_requested_ = false;  // entries or reads, since the last proposal

@@ -127,6 +127,11 @@ class TaskContext {
   void Rebuild(std::string why, bool only_from_leader);
   void GoAstray();
 
+  // The task gets CheckWrite(), and Advance() in every turn. Null ends this.
+  void CheckWrites(ReplicaTask* task);
+  size_t writes_in_flight() const;  // accepted, and not yet applied
+  kv::UsageTracker& usage();
+
   // From now on the task gets HoldWrite() and ReleaseWrites().
   void InterceptWrites(ReplicaTask* task);
   // Each write that was held gets one of these.
@@ -171,6 +176,10 @@ class ReplicaTask {
   virtual bool Busy() const { return false; }
   virtual void AddStats(ReplicaStats* /*stats*/) const {}
 
+  // Only after CheckWrites(): the rejection of a client's write, or none.
+  virtual std::optional<kv::Result> CheckWrite(const Operation& /*write*/) {
+    return std::nullopt;
+  }
   // Only after InterceptWrites(). True: the task has taken the write.
   virtual bool HoldWrite(Operation* /*write*/) { return false; }
   // Before each turn proposes. False ends the interception; `all` demands that.

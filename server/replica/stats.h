@@ -10,6 +10,7 @@
 #include <string>
 #include <vector>
 
+#include "kv/cluster/namespaces.h"
 #include "kv/request/named_subscription.h"
 #include "raft/core.h"
 #include "raft/types.h"
@@ -111,6 +112,15 @@ struct SizeStats {
   uint64_t age_ms = 0;
 };
 
+// One namespace in the whole cluster, as the groups' leaders have reported it.
+struct NamespaceStats {
+  std::string name;
+  kv::Usage usage;
+  bool counted = false;  // by all groups; otherwise `usage` is an estimate
+  bool indexed =
+      false;  // it is sorted, and the index of every group is complete
+};
+
 struct ReplicaStats {
   raft::GroupId group;
   raft::CoreStatus core;
@@ -145,8 +155,9 @@ struct ReplicaStats {
   std::vector<uint64_t> taken_moves;
   DataModelStats data_model;
   BackupStats backup;
-  std::optional<SizeStats> size;  // none until it has been measured
-  bool resting = false;           // quiet, and without duties: no work per tick
+  std::vector<NamespaceStats> namespaces;  // of the leader of group 0
+  std::optional<SizeStats> size;           // none until it has been measured
+  bool resting = false;  // quiet, and without duties: no work per tick
 };
 
 // What the owner of a loop counts.

@@ -227,6 +227,16 @@ void TaskContext::Rebuild(std::string why, bool only_from_leader) {
 
 void TaskContext::GoAstray() { snapshots().GoAstray(replica_.loop_->turn()); }
 
+void TaskContext::CheckWrites(ReplicaTask* task) {
+  replica_.write_check_ = task;
+}
+
+size_t TaskContext::writes_in_flight() const {
+  return replica_.pending_.size() + replica_.requested_writes_.size();
+}
+
+kv::UsageTracker& TaskContext::usage() { return replica_.machine_->usage(); }
+
 void TaskContext::InterceptWrites(ReplicaTask* task) {
   replica_.loop_->CheckOwner();
   if (!absl::c_linear_search(replica_.interceptors_, task)) {

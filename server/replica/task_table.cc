@@ -9,14 +9,16 @@
 #include "server/replica/expiry/expiry_task.h"
 #include "server/replica/feed/feed_task.h"
 #include "server/replica/move/move_task.h"
+#include "server/replica/namespace/index_task.h"
+#include "server/replica/namespace/quota_task.h"
 #include "server/replica/transaction/transaction_task.h"
 
 namespace kv739::server {
 
 absl::Span<const TaskType* const> TaskTypes() {
   static constexpr const TaskType* kTypes[] = {
-      &kAuditTask,       &kMoveTask, &kExpiryTask,
-      &kTransactionTask, &kFeedTask, &kBackupTask,
+      &kAuditTask, &kMoveTask,   &kExpiryTask, &kTransactionTask,
+      &kFeedTask,  &kBackupTask, &kIndexTask,  &kQuotaTask,
   };
   return kTypes;
 }

@@ -185,6 +185,10 @@ std::unique_ptr<client::Client> EmbeddedClientImpl::MakeClient(
   const MapHolder::Map map = maps_->Get();
   client::Client::Options options;
   options.max_pending = max_pending;
+  if (const auto self = kv::Address::Parse(options_.self); self.ok()) {
+    if (const kv::NodeInfo* node = map->FindNode(*self))
+      options.zone = node->zone;
+  }
   options.security.tls = options_.access->tls();
   options.security.prefer = options_.access->mode() == TlsMode::kAllow;
   options.local_link =

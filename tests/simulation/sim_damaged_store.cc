@@ -66,6 +66,11 @@ class DamagedView : public kv::View {
     return std::make_unique<DamagedCursor>(view_->NewCursor(begin, end, cache),
                                            hole_, cache);
   }
+  std::unique_ptr<kv::Cursor> NewReverseCursor(
+      absl::string_view begin, absl::string_view end,
+      kv::CacheUse cache) const override {
+    return view_->NewReverseCursor(begin, end, cache);
+  }
   kv::RangeEstimate Estimate(absl::string_view begin,
                              absl::string_view end) const override {
     return view_->Estimate(begin, end);

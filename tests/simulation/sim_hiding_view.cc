@@ -56,6 +56,11 @@ class HidingView : public kv::View {
     if (end.size() <= kv::GroupBegin(raft::GroupId(0)).size()) return cursor;
     return std::make_unique<HidingCursor>(std::move(cursor), prefix_);
   }
+  std::unique_ptr<kv::Cursor> NewReverseCursor(
+      absl::string_view begin, absl::string_view end,
+      kv::CacheUse cache) const override {
+    return view_->NewReverseCursor(begin, end, cache);
+  }
   kv::RangeEstimate Estimate(absl::string_view begin,
                              absl::string_view end) const override {
     return view_->Estimate(begin, end);

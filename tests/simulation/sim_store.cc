@@ -38,6 +38,11 @@ class BallastView : public kv::View {
                                         kv::CacheUse cache) const override {
     return view_->NewCursor(begin, end, cache);
   }
+  std::unique_ptr<kv::Cursor> NewReverseCursor(
+      absl::string_view begin, absl::string_view end,
+      kv::CacheUse cache) const override {
+    return view_->NewReverseCursor(begin, end, cache);
+  }
   kv::RangeEstimate Estimate(absl::string_view begin,
                              absl::string_view end) const override {
     kv::RangeEstimate estimate = view_->Estimate(begin, end);

@@ -102,6 +102,31 @@ class MemoryCursor : public Cursor {
   Map::const_iterator it_;
 };
 
+class MemoryReverseCursor : public Cursor {
+ public:
+  MemoryReverseCursor(std::shared_ptr<const Map> map, absl::string_view begin,
+                      absl::string_view end)
+      : map_(std::move(map)), begin_(begin), end_(end), it_(map_->rend()) {}
+
+  void Seek(absl::string_view key) override {
+    it_ = Map::const_reverse_iterator(
+        map_->lower_bound(std::min(end_, Owned(key))));
+  }
+  void Next() override { ++it_; }
+  bool Valid() const override {
+    return it_ != map_->rend() && it_->first >= begin_;
+  }
+  absl::string_view key() const override { return it_->first; }
+  absl::string_view value() const override { return it_->second; }
+  absl::Status status() const override { return absl::OkStatus(); }
+
+ private:
+  const std::shared_ptr<const Map> map_;
+  const std::string begin_;
+  const std::string end_;
+  Map::const_reverse_iterator it_;
+};
+
 class MemoryView : public View {
  public:
   explicit MemoryView(std::shared_ptr<const Map> map) : map_(std::move(map)) {}
@@ -115,6 +140,11 @@ class MemoryView : public View {
                                     absl::string_view end,
                                     CacheUse) const override {
     return std::make_unique<MemoryCursor>(map_, begin, end);
+  }
+  std::unique_ptr<Cursor> NewReverseCursor(absl::string_view begin,
+                                           absl::string_view end,
+                                           CacheUse) const override {
+    return std::make_unique<MemoryReverseCursor>(map_, begin, end);
   }
 
   RangeEstimate Estimate(absl::string_view begin,

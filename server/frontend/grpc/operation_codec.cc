@@ -353,7 +353,8 @@ void EncodeResponse(kv::Result* in, v1::ScanResponse* out) {
 }
 
 void EncodeError(const kv::Result& in, v1::Error* out) {
-  out->set_code(static_cast<v1::ErrorCode>(kv::Describe(in.code).wire));
+  out->set_code(
+      static_cast<v1::ErrorCode>(kv::WireCodeOf(in.code, /*client_level=*/0)));
   out->set_message(in.message);
   out->set_leader(in.leader);
   out->set_map_epoch(in.map_epoch);

@@ -189,7 +189,7 @@ class TransactionTask final : public ReplicaTask {
     context_.Claim(std::move(claim));
   }
 
-  // A get, or a scan that waits for its first key.
+  // A get, or a page that waits for its first key.
   void ReadOneKey(Operation request) {
     if (!request.read_at) request.read_at = context_.now();
     PartReader::Read read{.time = {*request.read_at, request.stale},
@@ -198,7 +198,7 @@ class TransactionTask final : public ReplicaTask {
     read.part.branches[kv::kThen].push_back({kv::Action::kGet, request.key});
     read.done = [this, request = std::move(request)](
                     kv::Result result, kv::PartRead outcome) mutable {
-      if (result.ok() && request.IsScan())
+      if (result.ok() && request.IsPaged())
         return context_.ScanAgain(std::move(request));
       if (result.code == kv::Code::kNotLeader)
         result = context_.Deposed(request);
@@ -210,6 +210,9 @@ class TransactionTask final : public ReplicaTask {
         result.value = std::move(got.value);
         result.ttl_ms = got.ttl_ms;
         result.expiry = got.expiry;
+        // A key may have expired without a new version so far.
+        if (request.at_least)
+          result.read_floor = context_.machine().last_version() + 1;
       }
       context_.Answer(request, std::move(result));
     };

@@ -1,0 +1,26 @@
+// The searches of a leader for its next entry that fills or sweeps the index.
+// Each does a bounded amount of work, and blocks for the disk.
+#ifndef KV739_KV_INDEX_INDEX_SEARCH_H_
+#define KV739_KV_INDEX_INDEX_SEARCH_H_
+
+#include "absl/status/statusor.h"
+#include "kv/index/key_index.h"
+#include "kv/slots/slots.h"
+
+namespace kv739::kv {
+
+// The view is no older than `sorted`, which is not complete.
+absl::StatusOr<FillIndex> FindKeysToIndex(const View& view, raft::GroupId group,
+                                          const SortedPrefix& sorted);
+
+// One step of sweep number `sweep`, from the key `from` on. The view is no
+// older than `table`.
+absl::StatusOr<SweepIndex> FindKeysToSweep(const View& view,
+                                           raft::GroupId group,
+                                           const SlotTable& table,
+                                           uint64_t sweep,
+                                           absl::string_view from);
+
+}  // namespace kv739::kv
+
+#endif  // KV739_KV_INDEX_INDEX_SEARCH_H_

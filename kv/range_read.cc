@@ -1,0 +1,206 @@
+#include "kv/range_read.h"
+
+#include <iterator>
+#include <utility>
+
+#include "absl/strings/str_cat.h"
+#include "kv/format/records.h"
+#include "kv/format/stored_value.h"
+#include "kv/index/key_index.h"
+#include "kv/request/range.h"
+#include "kv/scan.h"
+#include "kv/slots/slot_page.h"
+
+namespace kv739::kv {
+namespace {
+
+constexpr uint64_t kRangeStepWork = 1024;
+
+std::string SlotBits(const std::vector<bool>& slots) {
+  std::string bits(kSlotCount / 8, '\0');
+  for (uint32_t slot = 0; slot < kSlotCount; ++slot) {
+    if (slots[slot])
+      bits[slot / 8] = static_cast<char>(bits[slot / 8] | 1 << slot % 8);
+  }
+  return bits;
+}
+
+}  // namespace
+
+RangeRead::RangeRead(std::shared_ptr<const View> view, raft::GroupId group,
+                     ScanRequest request)
+    : view_(std::move(view)),
+      group_(group),
+      request_(std::move(request)),
+      before_{request_.reverse},
+      found_(before_) {}
+
+absl::StatusOr<bool> RangeRead::Step(absl::FunctionRef<bool()> out_of_time) {
+  work_ = 0;
+  if (table_ == nullptr) {
+    absl::Status status = Open();
+    if (!status.ok()) return status;
+  }
+  do {
+    if (slot_) {
+      absl::Status status = SearchSlot();
+      if (!status.ok()) return status;
+    } else if (absl::StatusOr<bool> done = ReadNext(); !done.ok() || *done) {
+      return done;
+    }
+  } while (++work_ < kRangeStepWork && !out_of_time());
+  return false;
+}
+
+absl::Status RangeRead::Open() {
+  auto table = ReadSlotTable(*view_, group_);
+  if (!table.ok()) return table.status();
+  if (*table == nullptr) {
+    return absl::NotFoundError(absl::StrCat(
+        "this replica of group ", group_.value(), " does not know its slots"));
+  }
+  table_ = *std::move(table);
+  page_.group = group_;
+  page_.served_slots = SlotBits(table_->served);
+  absl::Status status = rules_.Read(*view_, group_, request_);
+  if (!status.ok()) return status;
+  for (const absl::string_view key : rules_.held_keys()) {
+    if (InRange(key) && (!first_intent_ || before_(key, *first_intent_))) {
+      first_intent_ = key;
+    }
+  }
+  return ChooseMethod();
+}
+
+absl::Status RangeRead::ChooseMethod() {
+  const absl::string_view prefix = request_.range_prefix();
+  keys_left_ = request_.key_limit();
+  if (const auto slot = SlotOfPrefix(table_->function, prefix)) {
+    page_.method = RangeMethod::kTag;
+    slot_ = *slot;
+    OpenCursor(SlotBegin(group_, *slot), SlotBegin(group_, *slot + 1));
+    return absl::OkStatus();
+  }
+  const absl::StatusOr<IndexState> index = ReadIndexState(*view_, group_);
+  if (!index.ok()) return index.status();
+  const SortedPrefix* const sorted = FindByPrefix(index->prefixes, prefix);
+  if (sorted == nullptr || sorted->fill) {
+    page_.method = sorted == nullptr ? RangeMethod::kAllSlots
+                                     : RangeMethod::kIndexIncomplete;
+    slot_ = request_.reverse ? kSlotCount - 1 : 0;
+    OpenCursor(SlotBegin(group_, 0), SlotBegin(group_, kSlotCount));
+    return absl::OkStatus();
+  }
+  page_.method = RangeMethod::kIndex;
+  keys_left_ += kMaxExpiredKeysOfPage;
+  const std::string begin = IndexKey(group_, request_.from);
+  const std::string end = IndexBound(group_, request_.to);
+  OpenCursor(begin, end);
+  cursor_->Seek(request_.reverse ? end : begin);
+  return absl::OkStatus();
+}
+
+void RangeRead::OpenCursor(const std::string& begin, const std::string& end) {
+  cursor_ = request_.reverse
+                ? view_->NewReverseCursor(begin, end, CacheUse::kFill)
+                : view_->NewCursor(begin, end, CacheUse::kFill);
+}
+
+bool RangeRead::InRange(absl::string_view key) const {
+  return key >= request_.from && (request_.to.empty() || key < request_.to);
+}
+
+absl::Status RangeRead::SearchSlot() {
+  const uint32_t slot = *slot_;
+  const bool from_end = request_.reverse && request_.to.empty();
+  cursor_->Seek(SlotBegin(group_, from_end ? slot + 1 : slot) +
+                (request_.reverse ? request_.to : request_.from));
+  uint32_t at = 0;
+  for (; cursor_->Valid(); cursor_->Next(), ++work_) {
+    absl::string_view key;
+    if (!ParseDataKey(cursor_->key(), &at, &key) || at >= kSlotCount) {
+      return Damaged(group_, "key");
+    }
+    const bool full = found_.size() > request_.key_limit();
+    if (at != slot || !table_->served[slot] || !InRange(key) ||
+        (full && !before_(key, *found_.rbegin()))) {
+      break;
+    }
+    if (full) found_.erase(std::prev(found_.end()));
+    found_.emplace(key);
+    work_ += cursor_->value().size() / 1024;
+  }
+  // Below slot 0 the number wraps around.
+  if (at == slot) at = request_.reverse ? slot - 1 : slot + 1;
+  slot_ = at;
+  if (!cursor_->Valid() || at >= kSlotCount ||
+      page_.method == RangeMethod::kTag) {
+    slot_.reset();
+  }
+  return cursor_->status();
+}
+
+absl::StatusOr<std::optional<std::string>> RangeRead::NextKey() {
+  if (!UsesIndex()) {
+    if (found_.empty()) return std::nullopt;
+    return std::move(found_.extract(found_.begin()).value());
+  }
+  if (!cursor_->status().ok()) return cursor_->status();
+  if (!cursor_->Valid()) return std::nullopt;
+  std::string key(cursor_->key().substr(kIndexKeyStart));
+  cursor_->Next();
+  return key;
+}
+
+absl::StatusOr<bool> RangeRead::ReadNext() {
+  absl::StatusOr<std::optional<std::string>> next = NextKey();
+  if (!next.ok()) return next.status();
+  std::optional<std::string>& key = *next;
+  if (first_intent_ && (!key || !before_(*key, *first_intent_))) {
+    EndBefore(*first_intent_);
+    return true;
+  }
+  if (!key) return true;
+  if (keys_left_ == 0 || page_.entries.size() == request_.key_limit() ||
+      read_bytes_ > kMaxScanReadBytes) {
+    EndBefore(*key);
+    return true;
+  }
+  absl::StatusOr<bool> done = Take(*key);
+  --keys_left_;
+  last_key_ = *std::move(key);
+  return done;
+}
+
+absl::StatusOr<bool> RangeRead::Take(const std::string& key) {
+  const Slot slot = SlotOf(table_->function, key);
+  if (!table_->served[slot]) return false;
+  SetDataKey(group_, table_->function, key, &data_key_);
+  const absl::StatusOr<StoredValue> value =
+      ReadValue(*view_, group_, data_key_, &record_);
+  if (!value.ok()) return value.status();
+  read_bytes_ += value->bytes.size();
+  work_ += value->bytes.size() / 1024;
+  const Visibility visibility = rules_.Of(slot, key, *value);
+  if (!value->exists() || visibility == Visibility::kExpired) return false;
+  ScanPage::Entry entry = rules_.EntryOf(slot, key, *value, request_.keys_only);
+  if (visibility != Visibility::kVisible ||
+      (!page_.entries.empty() &&
+       page_.bytes + entry.bytes() > request_.byte_limit())) {
+    EndBefore(key);
+    return true;
+  }
+  page_.bytes += entry.bytes();
+  page_.entries.push_back(std::move(entry));
+  return false;
+}
+
+void RangeRead::EndBefore(absl::string_view key) {
+  page_.more = true;
+  page_.next_slot = 0;
+  page_.next_from = request_.reverse ? last_key_ : std::string(key);
+  // Only a key that must be waited for can end a page at its start.
+  if (last_key_.empty()) page_.blocked_by = std::string(key);
+}
+
+}  // namespace kv739::kv

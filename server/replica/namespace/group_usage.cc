@@ -1,0 +1,179 @@
+#include "server/replica/namespace/group_usage.h"
+
+#include <algorithm>
+#include <iterator>
+#include <utility>
+
+#include "kv/request/transaction.h"
+
+namespace kv739::server {
+namespace {
+
+// While clients are busy there is one step in each tick.
+constexpr uint64_t kUsageStepWork = 4096;
+
+}  // namespace
+
+UsageAccount* GroupUsage::FindAccount(absl::string_view prefix) {
+  UsageAccount* const found = kv::FindByPrefix(accounts_, prefix);
+  return found != nullptr && found->prefix == prefix ? found : nullptr;
+}
+
+void GroupUsage::SetMap(const kv::ClusterMap& map) {
+  Update();
+  std::vector<UsageAccount> accounts;
+  std::vector<kv::PrefixUsage> prefixes;
+  accounts.reserve(map.namespaces.size());
+  prefixes.reserve(map.namespaces.size());
+  for (const kv::Namespace& one : map.namespaces) {
+    const UsageAccount* const known = FindAccount(one.prefix);
+    accounts.push_back(known != nullptr ? *known : UsageAccount(one));
+    accounts.back().Update(one);
+    prefixes.push_back({one.prefix});
+    if (known == nullptr) count_wanted_ = urgent_ = true;
+  }
+  accounts_ = std::move(accounts);
+  context_.usage().Track(std::move(prefixes));
+  groups_ = map.groups.size();
+  any_quota_ = std::ranges::any_of(accounts_, &UsageAccount::HasQuota);
+}
+
+bool GroupUsage::Update() {
+  const kv::UsageChanges changes = context_.usage().Take();
+  for (const auto& [position, change] : changes.by_prefix) {
+    accounts_[position].AddChange(change);
+    urgent_ = urgent_ || accounts_[position].IsUrgent(groups_);
+  }
+  if (!changes.complete) RequestCountOfAll();
+  return urgent_;
+}
+
+void GroupUsage::RequestCountOfAll() {
+  for (UsageAccount& account : accounts_) account.RequestCount();
+  count_wanted_ = true;
+}
+
+void GroupUsage::Tick() {
+  const auto before = std::exchange(table_, context_.machine().slots());
+  if (table_ == nullptr) return;
+  if (before != nullptr && before != table_ &&
+      before->served != table_->served) {
+    RequestCountOfAll();
+  }
+  if (!counting_ && count_wanted_) StartCount();
+  if (idle_count_ != nullptr) StartStep();
+}
+
+void GroupUsage::StartCount() {
+  Update();
+  count_wanted_ = false;
+  std::vector<kv::PrefixUsage> prefixes;
+  for (UsageAccount& account : accounts_) {
+    if (!account.needs_count()) continue;
+    account.BeginCount();
+    prefixes.push_back({account.prefix});
+  }
+  if (prefixes.empty()) return;
+  counting_ = true;
+  idle_count_ = std::make_unique<kv::UsageCount>(context_.machine().NewView(),
+                                                 context_.group(), table_,
+                                                 std::move(prefixes));
+}
+
+void GroupUsage::StartStep() {
+  context_.Run(TaskPort::Priority::kBackground,
+               [weak = weak_from_this(),
+                count = std::move(idle_count_)](const TaskPort& port) mutable {
+                 absl::StatusOr<bool> done = count->Step(kUsageStepWork);
+                 port.Post([weak, count = std::move(count),
+                            done = std::move(done)]() mutable {
+                   if (const auto self = weak.lock())
+                     self->OnStep(std::move(count), done);
+                 });
+               });
+}
+
+void GroupUsage::OnStep(Count count, const absl::StatusOr<bool>& done) {
+  if (done.ok() && !*done) {
+    idle_count_ = std::move(count);
+    if (!context_.turn().clients_busy) StartStep();
+    return;
+  }
+  counting_ = false;
+  if (!done.ok()) {
+    RequestCountOfAll();
+    if (absl::IsDataLoss(done.status()))
+      context_.OnDamage(done.status().message());
+    return;
+  }
+  for (const kv::PrefixUsage& found : count->prefixes()) {
+    if (UsageAccount* account = FindAccount(found.prefix))
+      account->EndCount(found.usage);
+  }
+  urgent_ = true;
+}
+
+std::vector<UsageReport::Item> GroupUsage::Report() {
+  urgent_ = false;
+  const kv::IndexState& index = context_.machine().index();
+  std::vector<UsageReport::Item> items;
+  items.reserve(accounts_.size());
+  for (UsageAccount& account : accounts_) {
+    const kv::SortedPrefix* const sorted =
+        kv::FindByPrefix(index.prefixes, account.prefix);
+    items.push_back(account.Report(sorted != nullptr && !sorted->fill));
+  }
+  return items;
+}
+
+void GroupUsage::OnReply(const UsageReply& reply) {
+  for (const UsageReply::Item& item : reply.items) {
+    if (UsageAccount* account = FindAccount(item.prefix))
+      account->OnReply(item);
+  }
+}
+
+std::optional<kv::Result> GroupUsage::Check(const Operation& write,
+                                            bool others_current) {
+  if (!any_quota_) return std::nullopt;
+  std::optional<kv::Result> rejection;
+  if (write.HasKey()) {
+    const kv::Step& step = write;
+    rejection = CheckSteps({&step, 1}, others_current);
+  } else if (write.IsTransaction() && write.restore == 0) {
+    // Nobody knows yet which branch will run.
+    auto [steps, other] = kv::DecodeTransaction(write.value)->branches;
+    std::ranges::move(other, std::back_inserter(steps));
+    rejection = CheckSteps(steps, others_current);
+  }
+  if (!rejection) ++writes_;
+  return rejection;
+}
+
+std::optional<kv::Result> GroupUsage::CheckSteps(
+    absl::Span<const kv::Step> steps, bool others_current) {
+  const auto account_of = [this](const kv::Step& step) -> UsageAccount* {
+    if (!step.row().needs_disk_space) return nullptr;
+    UsageAccount* const account = kv::FindByPrefix(accounts_, step.key);
+    return account != nullptr && account->HasQuota() ? account : nullptr;
+  };
+  bool any = false;
+  for (const kv::Step& step : steps) {
+    UsageAccount* const account = account_of(step);
+    if (account == nullptr) continue;
+    any = demand_ = true;
+    const uint64_t in_flight = context_.writes_in_flight();
+    std::optional<kv::Result> rejection = account->Check(
+        {groups_, others_current, writes_ - std::min(writes_, in_flight)});
+    if (rejection) return rejection;
+  }
+  if (!any) return std::nullopt;
+  for (const kv::Step& step : steps) {
+    if (UsageAccount* account = account_of(step)) {
+      account->Admit(writes_ + 1, {1, step.key.size() + step.value.size()});
+    }
+  }
+  return std::nullopt;
+}
+
+}  // namespace kv739::server

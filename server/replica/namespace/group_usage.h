@@ -1,0 +1,61 @@
+// The usage of all namespaces in the group that this replica leads: it counts
+// them, adds what is applied, and checks writes. For one term as the leader.
+#ifndef KV739_SERVER_REPLICA_NAMESPACE_GROUP_USAGE_H_
+#define KV739_SERVER_REPLICA_NAMESPACE_GROUP_USAGE_H_
+
+#include <cstdint>
+#include <memory>
+#include <optional>
+#include <utility>
+#include <vector>
+
+#include "kv/usage.h"
+#include "server/replica/namespace/usage_account.h"
+#include "server/replica/replica_task.h"
+
+namespace kv739::server {
+
+class GroupUsage : public std::enable_shared_from_this<GroupUsage> {
+ public:
+  explicit GroupUsage(TaskContext context) : context_(context) {}
+
+  void SetMap(const kv::ClusterMap& map);
+  // Takes in what was applied. True: a report is urgent.
+  bool Update();
+  void Tick();
+  bool counting() const { return counting_ || count_wanted_; }
+
+  std::vector<UsageReport::Item> Report();
+  void OnReply(const UsageReply& reply);
+
+  std::optional<kv::Result> Check(const Operation& write, bool others_current);
+  // Whether a write has met a quota since the last call.
+  bool TakeDemand() { return std::exchange(demand_, false); }
+
+ private:
+  using Count = std::unique_ptr<kv::UsageCount>;
+
+  UsageAccount* FindAccount(absl::string_view prefix);
+  void RequestCountOfAll();
+  void StartCount();
+  void StartStep();
+  void OnStep(Count count, const absl::StatusOr<bool>& done);
+  std::optional<kv::Result> CheckSteps(absl::Span<const kv::Step> steps,
+                                       bool others_current);
+
+  TaskContext context_;
+  std::vector<UsageAccount> accounts_;  // as the map's namespaces
+  uint64_t groups_ = 1;
+  bool any_quota_ = false;
+  std::shared_ptr<const kv::SlotTable> table_;
+  bool count_wanted_ = false;
+  bool counting_ = false;
+  Count idle_count_;  // between its steps
+  bool urgent_ = false;
+  bool demand_ = false;
+  uint64_t writes_ = 0;  // that were admitted
+};
+
+}  // namespace kv739::server
+
+#endif  // KV739_SERVER_REPLICA_NAMESPACE_GROUP_USAGE_H_

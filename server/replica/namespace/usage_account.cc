@@ -1,0 +1,97 @@
+#include "server/replica/namespace/usage_account.h"
+
+#include <algorithm>
+
+#include "absl/strings/str_cat.h"
+
+namespace kv739::server {
+namespace {
+
+// All groups together may leave 1/50 of a quota unreported, and may have writes
+// in flight that exceed it by 1/25.
+constexpr uint64_t kUnreportedDivisor = 50;
+constexpr uint64_t kInFlightDivisor = 25;
+
+// An estimate that has lost more keys than it knew of is negative.
+uint64_t AtLeastZero(uint64_t number) { return number >> 63 == 0 ? number : 0; }
+
+bool ChangedNoticeably(uint64_t quota, uint64_t now, uint64_t before,
+                       uint64_t groups) {
+  return quota != 0 && std::max(now, before) - std::min(now, before) >
+                           quota / kUnreportedDivisor / groups;
+}
+
+bool FillsShare(uint64_t quota, uint64_t used, uint64_t in_flight,
+                uint64_t groups) {
+  const uint64_t left = quota - std::min(quota, used);
+  return quota != 0 && in_flight != 0 &&
+         in_flight >= left / groups + quota / kInFlightDivisor / groups;
+}
+
+}  // namespace
+
+kv::Usage UsageAccount::Own() const {
+  const kv::Usage sum = base_.value_or(kv::Usage()) + changes_;
+  return {AtLeastZero(sum.keys), AtLeastZero(sum.bytes)};
+}
+
+void UsageAccount::BeginCount() {
+  needs_count_ = false;
+  changes_before_count_ = changes_;
+}
+
+void UsageAccount::EndCount(const kv::Usage& found) {
+  base_ = found - changes_before_count_;
+  counted_ = true;
+}
+
+UsageReport::Item UsageAccount::Report(bool indexed) {
+  reported_ = Own();
+  return {prefix, base_ ? std::optional(reported_) : std::nullopt,
+          counted_ && !needs_count_, indexed};
+}
+
+void UsageAccount::OnReply(const UsageReply::Item& reply) {
+  if (!base_) base_ = reply.own;
+  others_ = reply.others;
+  others_counted_ = reply.counted;
+}
+
+bool UsageAccount::IsUrgent(uint64_t groups) const {
+  const kv::Usage own = Own();
+  return ChangedNoticeably(of_.max_keys, own.keys, reported_.keys, groups) ||
+         ChangedNoticeably(of_.max_bytes, own.bytes, reported_.bytes, groups);
+}
+
+std::optional<kv::Result> UsageAccount::Check(const Circumstances& now) {
+  while (!in_flight_.empty() &&
+         in_flight_.front().first <= now.applied_writes) {
+    in_flight_sum_ = in_flight_sum_ - in_flight_.front().second;
+    in_flight_.pop_front();
+  }
+  // Old figures of other groups could reject a write after keys were deleted.
+  const kv::Usage total = Own() + others_;
+  const kv::Usage certain = now.others_current ? total : Own();
+  const bool knows_all = now.others_current && counted_ && others_counted_;
+  if (of_.IsFull(certain)) {
+    return kv::Failure(kv::Code::kOverQuota, kv::DescribeFull(of_, certain));
+  }
+  if (of_.full && !knows_all) {
+    return kv::Failure(kv::Code::kOverQuota, kv::DescribeFull(of_, *of_.full));
+  }
+  if (FillsShare(of_.max_keys, total.keys, in_flight_sum_.keys, now.groups) ||
+      FillsShare(of_.max_bytes, total.bytes, in_flight_sum_.bytes,
+                 now.groups)) {
+    return kv::Failure(kv::Code::kOverloaded,
+                       absl::StrCat("the writes in flight may fill namespace ",
+                                    of_.name, "; retry when they have ended"));
+  }
+  return std::nullopt;
+}
+
+void UsageAccount::Admit(uint64_t number, const kv::Usage& growth) {
+  in_flight_.emplace_back(number, growth);
+  in_flight_sum_ = in_flight_sum_ + growth;
+}
+
+}  // namespace kv739::server
