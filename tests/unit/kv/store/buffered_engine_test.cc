@@ -519,6 +519,17 @@ TEST(BufferedEngineModel, RangeDeletions) {
       ASSERT_TRUE(view->Scan("", key, add).ok());
       ASSERT_TRUE(view->Scan(key, "z", add).ok());
       ASSERT_EQ(scanned, seen_by_view) << step;
+      const auto back = view->NewReverseCursor("110", "150", CacheUse::kFill);
+      back->Seek(key);
+      for (auto it = scanned.rbegin(); it != scanned.rend(); ++it) {
+        if (it->first >= key || it->first >= "150" || it->first < "110")
+          continue;
+        ASSERT_TRUE(back->Valid()) << step;
+        ASSERT_EQ(back->key(), it->first) << step;
+        ASSERT_EQ(back->value(), it->second) << step;
+        back->Next();
+      }
+      ASSERT_FALSE(back->Valid()) << step;
       view = engine->NewView();
       seen_by_view = model;
     }

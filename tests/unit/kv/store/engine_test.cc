@@ -137,6 +137,25 @@ TEST_P(EngineTest, RangesHoldTheirBeginAndNotTheirEnd) {
   EXPECT_EQ(Read(*engine_.get(), "c"), "c");
 }
 
+TEST_P(EngineTest, AReverseCursorBeginsBelowItsKey) {
+  for (const char* key : {"a", "b", "d"}) Put(engine_.get(), key, "old");
+  ASSERT_TRUE(engine_->Flush().ok());
+  for (const char* key : {"c", "d", "e"}) Put(engine_.get(), key, "new");
+  const auto view = engine_->NewView();
+  const auto cursor = view->NewReverseCursor("b", "e", CacheUse::kFill);
+  const auto below = [&cursor](absl::string_view key) {
+    std::string all;
+    for (cursor->Seek(key); cursor->Valid(); cursor->Next()) {
+      absl::StrAppend(&all, cursor->key(), "=", cursor->value(), " ");
+    }
+    return all;
+  };
+  EXPECT_EQ(below("z"), "d=new c=new b=old ");
+  EXPECT_EQ(below("d"), "c=new b=old ");
+  EXPECT_EQ(below("b"), "");
+  EXPECT_EQ(below("e"), "d=new c=new b=old ");
+}
+
 TEST_P(EngineTest, ScanStopsWhenTold) {
   for (const char* key : {"a", "b", "c"}) Put(engine_.get(), key, key);
   int visits = 0;
