@@ -154,6 +154,8 @@ class DemoTest(unittest.TestCase):
         demo.type("get my\t\n", r"\nspaced(?s:.*)kv739> ")
         demo.type("watch stats/visits\n", r"put\s+stats/visits")
         demo.type("\x03", "kv739> ")
+        # At the prompt Ctrl-C must already be a key: as a signal it would be lost.
+        self.assertFalse(termios.tcgetattr(demo.terminal)[3] & termios.ISIG)
         demo.type("\x03")
         self.assertEqual(demo.process.wait(TIMEOUT_S), 0)
         self.assertEqual(self.leftovers(), [])
