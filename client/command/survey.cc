@@ -56,6 +56,16 @@ int FindDirectoryLeader(Context& context, Survey* cluster) {
   return context.Fail(kUnreachable, admin::kNoMetadataLeader);
 }
 
+ClusterClient::Retry RetryWhileLeaderChanges() {
+  constexpr int kRetries = 10;
+  return [left = kRetries](const std::string& /*server*/,
+                           const absl::Status& status) mutable {
+    if (!absl::IsUnavailable(status) || left-- == 0) return false;
+    absl::SleepFor(absl::Milliseconds(100));
+    return true;
+  };
+}
+
 int FailRequest(const Context& context, const std::string& what,
                 const absl::Status& status) {
   ExitCode code = kNo;

@@ -34,6 +34,9 @@ int FailRequest(const Context& context, const std::string& what,
 int FailChange(const Context& context, const std::string& what,
                const absl::Status& status);
 
+// For a second, retries a change that group 0 could not accept at the moment.
+ClusterClient::Retry RetryWhileLeaderChanges();
+
 template <typename Response>
 absl::StatusOr<Response> SendChange(const Context& context,
                                     const Survey& cluster,
@@ -42,7 +45,8 @@ absl::StatusOr<Response> SendChange(const Context& context,
     return absl::UnavailableError(admin::kNoMetadataLeader);
   }
   return cluster.client->Change<Response>({cluster.leader}, request,
-                                          {context.Timeout(admin::kPerChange)});
+                                          {context.Timeout(admin::kPerChange)},
+                                          RetryWhileLeaderChanges());
 }
 
 // SendChange() for a command that fails if the change does.
