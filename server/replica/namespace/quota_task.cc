@@ -47,7 +47,7 @@ class QuotaTask final : public ReplicaTask {
     if (usage_ == nullptr) return;
     usage_->Tick();
     ReportIfDue();
-    if (ledger_ && nanos() >= marked_nanos_ + kMarkNanos) Mark();
+    Mark();
   }
 
   std::optional<kv::Result> CheckWrite(const Operation& write) override {
@@ -67,6 +67,7 @@ class QuotaTask final : public ReplicaTask {
       const auto& report = std::get<UsageReport>(*message);
       if (std::optional<UsageReply> answer = ledger_->Add(report)) {
         Send(from, report.group, *std::move(answer));
+        Mark();
       }
     }
   }
@@ -138,6 +139,7 @@ class QuotaTask final : public ReplicaTask {
   }
 
   void Mark() {
+    if (!ledger_ || nanos() < marked_nanos_ + kMarkNanos) return;
     for (kv::MarkNamespace& mark : ledger_->Marks(*map_)) {
       marked_nanos_ = nanos();
       context_.Run(TaskPort::Priority::kUrgent,

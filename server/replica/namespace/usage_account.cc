@@ -30,6 +30,12 @@ bool FillsShare(uint64_t quota, uint64_t used, uint64_t in_flight,
 
 }  // namespace
 
+void UsageAccount::Update(const kv::Namespace& of) {
+  // A new mark may be more recent than the last reply.
+  if (of.full && !of_.full) others_counted_ = false;
+  of_ = of;
+}
+
 kv::Usage UsageAccount::Own() const {
   const kv::Usage sum = base_.value_or(kv::Usage()) + changes_;
   return {AtLeastZero(sum.keys), AtLeastZero(sum.bytes)};

@@ -26,7 +26,7 @@ class UsageAccount {
   };
 
   explicit UsageAccount(const kv::Namespace& of) : prefix(of.prefix), of_(of) {}
-  void Update(const kv::Namespace& of) { of_ = of; }
+  void Update(const kv::Namespace& of);
   bool HasQuota() const { return of_.HasQuota(); }
 
   void AddChange(const kv::Usage& change) { changes_ = changes_ + change; }
