@@ -12,7 +12,8 @@ add_custom_target(core_tests)
 # sanitizer has nothing to say of them. The others have the label `threads`.
 set(KV739_ONE_THREAD "^(raft|client|cluster_sim|world_sim|crash_points|fake_file_system|fuzz|peer_frame)_\
 |^(host|gathering_host|host_snapshot|host_fault|host_audit|wal|wal_record|wal_damage|wal_crash)_test\
-|^kv_(command|cluster|directory|exactly_once|replay|ring|session|slot_|snapshot_content)")
+|^kv_(command|cluster|directory|exactly_once|replay|ring|session|slot_|snapshot_content)\
+|^kv_(backup_state|data_model|key_order|namespace|request_frames|transaction|watch_start|work_plan)")
 add_custom_target(thread_tests)
 
 # All that ctest needs, and nothing else: no benchmarks.

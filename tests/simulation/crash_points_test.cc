@@ -5,7 +5,7 @@
 // once; and with a second stop in the start that follows. What is checked is in
 // tests/support/crash_world.h. KV739_CRASH_POINTS=all visits all of them; by
 // default one of a few, spread over steps and kinds of stops, and fewer under
-// the thread sanitizer, which slows this one thread down forty times.
+// a sanitizer.
 #include <gtest/gtest.h>
 
 #include <cstdio>
@@ -28,7 +28,7 @@ bool VisitAll() {
   return wanted != nullptr && std::string(wanted) == "all";
 }
 
-constexpr uint64_t kStrideFactor = kThreadSanitizer ? 8 : 1;
+constexpr uint64_t kStrideFactor = kThreadSanitizer || kAddressSanitizer ? 8 : 1;
 
 class Visitor {
  public:

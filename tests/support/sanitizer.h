@@ -12,6 +12,13 @@ inline constexpr bool kThreadSanitizer = true;
 inline constexpr bool kThreadSanitizer = false;
 #endif
 
+// The address sanitizer slows it down about five times.
+#ifdef __SANITIZE_ADDRESS__
+inline constexpr bool kAddressSanitizer = true;
+#else
+inline constexpr bool kAddressSanitizer = false;
+#endif
+
 }  // namespace kv739::testing
 
 #endif  // KV739_TESTS_SUPPORT_SANITIZER_H_

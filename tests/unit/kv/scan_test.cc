@@ -17,6 +17,7 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "kv/format/records.h"
+#include "tests/support/sanitizer.h"
 #include "tests/unit/kv/state_support.h"
 
 namespace kv739::kv {
@@ -241,7 +242,8 @@ TEST_P(ScanTest, AgreesWithAMap) {
     return absl::StrCat(random() % 2 == 0 ? "a" : "key", random() % 400);
   };
   std::vector<std::pair<std::unique_ptr<View>, Model>> views;
-  for (int step = 0; step < 4000; ++step) {
+  const int steps = testing::kThreadSanitizer ? 400 : 4000;
+  for (int step = 0; step < steps; ++step) {
     switch (random() % 12) {
       case 0:
         Delete(key());

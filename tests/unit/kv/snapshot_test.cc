@@ -19,6 +19,7 @@
 #include "kv/directory/directory.h"
 #include "kv/format/records.h"
 #include "kv/format/stored_value.h"
+#include "tests/support/sanitizer.h"
 #include "tests/unit/kv/state_support.h"
 
 namespace kv739::kv {
@@ -420,6 +421,7 @@ TEST_P(SnapshotTest, ReadersBesideACommitSeeOldOrNew) {
 }
 
 TEST_P(SnapshotTest, MemoryIsBoundedHoweverLargeTheGroup) {
+  if (testing::kThreadSanitizer) GTEST_SKIP() << "it runs in one thread";
   TestEngine source(GetParam());
   ASSERT_TRUE(StateMachine::Create(source.get(), kGroup, ThreeVoters()).ok());
   const auto batch = source->NewBatch();
