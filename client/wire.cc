@@ -103,6 +103,23 @@ void TakeError(v1::Error* error, kv::Result* answer) {
   answer->settled = error->settled();
 }
 
+// Leaves out those whose prefix the server has withheld.
+kv::Namespaces NamespacesOf(const v1::GetMapResponse& message) {
+  kv::Namespaces all;
+  for (const v1::Namespace& one : message.namespaces()) {
+    if (one.prefix().empty()) continue;
+    kv::Namespace& added = all.emplace_back();
+    added.name = one.name();
+    added.prefix = one.prefix();
+    added.sorted = one.sorted();
+    added.max_keys = one.max_keys();
+    added.max_bytes = one.max_bytes();
+    added.ttl_ms = one.ttl_ms();
+    added.max_ttl_ms = one.max_ttl_ms();
+  }
+  return all;
+}
+
 }  // namespace
 
 void FillBatch(const std::vector<Outgoing>& batch,
@@ -198,6 +215,7 @@ std::unique_ptr<kv::ClusterMap> ReadMap(const v1::GetMapResponse& message) {
     return nullptr;
   }
   map->feature_level = message.feature_level();
+  map->namespaces = NamespacesOf(message);
   map->balancing = message.balancing() == v1::PAUSED ? kv::Balancing::kPaused
                    : message.balancing() == v1::HELD ? kv::Balancing::kHeld
                                                      : kv::Balancing::kOn;

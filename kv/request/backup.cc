@@ -33,6 +33,9 @@ struct BackupRequestCheck {
   bool operator()(const RaiseFloor& floor) const {
     return floor.version <= kMaxVersionFloor;
   }
+  bool operator()(const RestoreNamespace& restored) const {
+    return CheckNamespace(restored.settings).ok();
+  }
   bool operator()(const auto& /*other*/) const { return true; }
 };
 
@@ -62,6 +65,9 @@ struct BackupAuditText {
   }
   std::string operator()(const RestoreToken& /*token*/) const {
     return "restore a token";
+  }
+  std::string operator()(const RestoreNamespace& restored) const {
+    return absl::StrCat("restore the namespace ", restored.settings.name);
   }
   std::string operator()(const auto& /*other*/) const { return ""; }
 };
@@ -115,13 +121,21 @@ std::string DescribeForAudit(const BackupRequest& request) {
 }
 
 std::string EncodeBackupAnswer(const BackupAnswer& answer) {
-  return EncodeFields(answer);
+  std::string bytes = EncodeFields(answer);
+  if (!answer.namespaces.empty()) AppendFields(answer.namespaces, &bytes);
+  return bytes;
 }
 
 std::optional<BackupAnswer> DecodeBackupAnswer(absl::string_view bytes) {
-  std::optional<BackupAnswer> answer = DecodeFields<BackupAnswer>(bytes);
-  if (answer && answer->facts && answer->facts->owners.size() != kSlotCount) {
-    answer.reset();
+  Reader in(bytes);
+  BackupAnswer answer;
+  if (!ReadFields(&in, &answer)) return std::nullopt;
+  if (!in.done() && (!ReadFields(&in, &answer.namespaces) ||
+                     answer.namespaces.empty() || !in.done())) {
+    return std::nullopt;
+  }
+  if (answer.facts && answer.facts->owners.size() != kSlotCount) {
+    return std::nullopt;
   }
   return answer;
 }

@@ -13,6 +13,7 @@
 
 #include "absl/status/status.h"
 #include "absl/strings/string_view.h"
+#include "kv/cluster/namespaces.h"
 #include "kv/cluster/restore_state.h"
 #include "kv/request/feed.h"
 #include "kv/request/named_subscription.h"
@@ -118,10 +119,23 @@ struct RestoreToken {
   static auto Fields(auto& self) { return std::tie(self.encoded); }
 };
 
+// For group 0. Answers with the namespaces, and with a rejection below
+// kNamespaceLevel. To older servers, this and the next one are invalid.
+struct ListNamespaces {
+  static auto Fields(auto& /*self*/) { return std::tie(); }
+};
+
+// For group 0: adds a namespace, unless its name or its prefix is in use.
+struct RestoreNamespace {
+  NamespaceSettings settings;
+
+  static auto Fields(auto& self) { return std::tie(self.settings); }
+};
+
 // ChangeRestore is for group 0 too, and answers with ClusterFacts.
 using BackupRequest =
     std::variant<DescribeCluster, HoldFeed, CutRound, AskChecksums, RaiseFloor,
-                 ChangeRestore, RestoreToken>;
+                 ChangeRestore, RestoreToken, ListNamespaces, RestoreNamespace>;
 
 Request BackupRequestFor(raft::GroupId group, const BackupRequest& request);
 // Also validates it.
@@ -219,6 +233,9 @@ struct BackupAnswer {
   // Of AskChecksums: the replicas that have responded and know the entry.
   std::vector<ReplicaChecksum> checksums;
   uint32_t voters = 0;
+  // Of ListNamespaces. They follow the fields, so that older programs can read
+  // all other answers.
+  std::vector<NamespaceSettings> namespaces = {};
 
   static auto Fields(auto& self) {
     return std::tie(self.rejection, self.retry_after_ms, self.generation,

@@ -66,6 +66,9 @@ AdminService::AdminService(RpcLoop* loop, Rules rules)
   AddMethod("SetToken", &AdminService::SetToken);
   AddMethod("RemoveToken", &AdminService::RemoveToken);
   AddMethod("ListTokens", &AdminService::ListTokens);
+  AddMethod("AddNamespace", &AdminService::AddNamespace);
+  AddMethod("ChangeNamespace", &AdminService::ChangeNamespace);
+  AddMethod("RemoveNamespace", &AdminService::RemoveNamespace);
   AddMethod("StartServer", &AdminService::StartServer);
   AddMethod("Recover", &AdminService::Recover);
   AddMethod("Check", &AdminService::Check);

@@ -115,6 +115,12 @@ class AdminService {
       UnaryCall<v1::RemoveTokenRequest, v1::RemoveTokenResponse>* call);
   void ListTokens(
       UnaryCall<v1::ListTokensRequest, v1::ListTokensResponse>* call);
+  void AddNamespace(
+      UnaryCall<v1::AddNamespaceRequest, v1::AddNamespaceResponse>* call);
+  void ChangeNamespace(
+      UnaryCall<v1::ChangeNamespaceRequest, v1::ChangeNamespaceResponse>* call);
+  void RemoveNamespace(
+      UnaryCall<v1::RemoveNamespaceRequest, v1::RemoveNamespaceResponse>* call);
   void StartServer(
       UnaryCall<v1::StartServerRequest, v1::StartServerResponse>* call);
   void Recover(UnaryCall<v1::RecoverRequest, v1::RecoverResponse>* call);

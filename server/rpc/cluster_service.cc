@@ -7,6 +7,7 @@
 
 #include "kv/request/backup_status.h"
 #include "kv739/version.h"
+#include "server/auth/prefix_visibility.h"
 #include "server/host/closed_keys.h"
 #include "server/log/log_memory.h"
 #include "server/log/slow_log.h"
@@ -113,9 +114,31 @@ void EncodeSlowRequest(const SlowRequest& slow, bool names_keys,
   }
 }
 
+void EncodeNamespace(const kv::Namespace& one, const Caller& caller,
+                     v1::Namespace* out) {
+  out->set_name(one.name);
+  if (MaySeePrefix(caller, one.prefix)) out->set_prefix(one.prefix);
+  out->set_sorted(one.sorted);
+  out->set_max_keys(one.max_keys);
+  out->set_max_bytes(one.max_bytes);
+  out->set_ttl_ms(one.ttl_ms);
+  out->set_max_ttl_ms(one.max_ttl_ms);
+  out->set_full(one.full.has_value());
+}
+
+void EncodeNamespaceUsage(const NamespaceStats& stats,
+                          v1::NamespaceUsage* out) {
+  out->set_name(stats.name);
+  out->set_keys(stats.usage.keys);
+  out->set_bytes(stats.usage.bytes);
+  out->set_counted(stats.counted);
+  out->set_indexed(stats.indexed);
+}
+
 }  // namespace
 
-void EncodeMap(const kv::ClusterMap& map, v1::GetMapResponse* out) {
+void EncodeMap(const kv::ClusterMap& map, v1::GetMapResponse* out,
+               const Caller& caller) {
   out->Clear();
   out->set_cluster_id(map.cluster_id);
   out->set_epoch(map.epoch);
@@ -160,6 +183,9 @@ void EncodeMap(const kv::ClusterMap& map, v1::GetMapResponse* out) {
     m->set_to(move.to.value());
     m->mutable_slots()->Add(move.slots.begin(), move.slots.end());
     m->set_cancelled(move.cancelled);
+  }
+  for (const kv::Namespace& one : map.namespaces) {
+    EncodeNamespace(one, caller, out->add_namespaces());
   }
 }
 
@@ -243,6 +269,9 @@ void EncodeReplica(const ReplicaStats& stats, uint32_t tick_ms,
   out->set_fault(stats.fault);
   EncodeDataModel(stats.data_model, out);
   if (stats.size) EncodeSize(*stats.size, out->mutable_size());
+  for (const NamespaceStats& one : stats.namespaces) {
+    EncodeNamespaceUsage(one, out->add_namespaces());
+  }
   if (stats.receiving) {
     EncodeTransfer(*stats.receiving, out->mutable_receiving());
   }
@@ -303,8 +332,10 @@ void ClusterService::Release() {
 }
 
 void ClusterService::GetMap(MapPool::Call* call) {
+  const absl::StatusOr<Caller> caller = loop_->callers()->Of(call->context());
+  if (!caller.ok()) return call->Finish(ToGrpcStatus(caller.status()));
   const std::shared_ptr<const kv::ClusterMap> map = loop_->handler()->map();
-  EncodeMap(*map, &call->response());
+  EncodeMap(*map, &call->response(), *caller);
   const kv::RestoreState restore = RestoreStateOf(*map, node_.await_restore);
   if (restore.ClosesKeys()) {
     const absl::Status may =

@@ -18,8 +18,9 @@ namespace kv739::server {
 class History;
 class SlowLog;
 
-// Overwrites `out`.
-void EncodeMap(const kv::ClusterMap& map, v1::GetMapResponse* out);
+// Overwrites `out`. The caller's roles decide which prefixes it shows.
+void EncodeMap(const kv::ClusterMap& map, v1::GetMapResponse* out,
+               const Caller& caller = nullptr);
 void EncodeReplica(const ReplicaStats& stats, uint32_t tick_ms,
                    v1::ReplicaStatus* out);
 void EncodeLatencies(const LoopStats& stats, v1::Latencies* out);

@@ -270,7 +270,7 @@ void ClientConnection::Say(FrameType type, std::string payload) {
 }
 
 void ClientConnection::SendMaps(uint64_t count) {
-  std::string map = owner_->Map();
+  std::string map = owner_->Map(sender_.asker.caller);
   {
     const std::lock_guard lock(mutex_);
     map_ = std::move(map);

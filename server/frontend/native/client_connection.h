@@ -45,8 +45,8 @@ class ClientConnection final
     virtual const Dispatcher* dispatcher() const = 0;
     // The answer to a client's hello, encoded.
     virtual std::string Hello() const = 0;
-    // The newest map, encoded; "" while there is none.
-    virtual std::string Map() const = 0;
+    // The newest map as `caller` may see it, encoded; "" while there is none.
+    virtual std::string Map(const Caller& caller) const = 0;
     // For the end of the turn.
     virtual Dispatcher::Batch* batch() = 0;
     // The connection now holds `bytes` for a large frame that is incomplete.

@@ -88,10 +88,10 @@ std::string ClientPort::Hello() const {
   return hello.SerializeAsString();
 }
 
-std::string ClientPort::Map() const {
+std::string ClientPort::Map(const Caller& caller) const {
   if (handler_ == nullptr) return "";
   v1::GetMapResponse map;
-  EncodeMap(*handler_->map(), &map);
+  EncodeMap(*handler_->map(), &map, caller);
   return map.SerializeAsString();
 }
 

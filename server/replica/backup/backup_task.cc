@@ -191,6 +191,33 @@ class BackupTask final : public ReplicaTask {
     Change(std::move(request), change);
   }
 
+  bool HasNamespaceLevel(Operation& request) {
+    if (!HasDirectory(request)) return false;
+    if (context_.machine().directory()->feature_level >= kv::kNamespaceLevel) {
+      return true;
+    }
+    ReplyToBackup(context_, request,
+                  {absl::StrCat("the cluster is below feature level ",
+                                kv::kNamespaceLevel)});
+    return false;
+  }
+
+  void Serve(Operation request, const kv::ListNamespaces& /*list*/) {
+    auto then = [this](Operation& asked, const kv::Result& /*ok*/) {
+      if (!HasNamespaceLevel(asked)) return;
+      const auto map = context_.machine().directory();
+      kv::BackupAnswer answer;
+      answer.namespaces.assign(map->namespaces.begin(), map->namespaces.end());
+      ReplyToBackup(context_, asked, std::move(answer));
+    };
+    context_.ConfirmLeadership(Continue(std::move(request), then));
+  }
+
+  void Serve(Operation request, const kv::RestoreNamespace& restored) {
+    if (!HasNamespaceLevel(request)) return;
+    Change(std::move(request), kv::AddNamespace{restored.settings});
+  }
+
   // Answers if the metadata has the change or rejects it.
   bool AnswerIfSettled(Operation& request, const kv::DirectoryChange& change) {
     const auto before = context_.machine().directory();
