@@ -10,15 +10,18 @@
 namespace kv739::kv {
 namespace {
 
-// Every replica reads the keys of an entry while it applies it.
-constexpr size_t kKeysOfIndexEntry = 512;
-// In seeks, keys and KiB.
-constexpr uint64_t kIndexSearchWork = 4096;
+// For each key that an entry may name; in seeks, keys and KiB.
+constexpr uint64_t kIndexSearchWork = 8;
+
+bool EndsIndexStep(size_t keys, uint64_t work, size_t max_keys) {
+  return keys >= max_keys || work >= kIndexSearchWork * max_keys;
+}
 
 }  // namespace
 
 absl::StatusOr<FillIndex> FindKeysToIndex(const View& view, raft::GroupId group,
-                                          const SortedPrefix& sorted) {
+                                          const SortedPrefix& sorted,
+                                          size_t max_keys) {
   FillIndex entry{sorted.prefix, sorted.since};
   const std::unique_ptr<Cursor> at = view.NewCursor(
       SlotBegin(group, 0), SlotBegin(group, kSlotCount), CacheUse::kLeave);
@@ -28,7 +31,7 @@ absl::StatusOr<FillIndex> FindKeysToIndex(const View& view, raft::GroupId group,
     uint32_t slot = 0;
     absl::string_view key;
     if (!ParseDataKey(at->key(), &slot, &key)) return Damaged(group, "key");
-    if (entry.keys.size() == kKeysOfIndexEntry || work >= kIndexSearchWork) {
+    if (EndsIndexStep(entry.keys.size(), work, max_keys)) {
       entry.next = {static_cast<Slot>(slot), std::string(key)};
       return entry;
     }
@@ -45,11 +48,9 @@ absl::StatusOr<FillIndex> FindKeysToIndex(const View& view, raft::GroupId group,
   return entry;
 }
 
-absl::StatusOr<SweepIndex> FindKeysToSweep(const View& view,
-                                           raft::GroupId group,
-                                           const SlotTable& table,
-                                           uint64_t sweep,
-                                           absl::string_view from) {
+absl::StatusOr<SweepIndex> FindKeysToSweep(
+    const View& view, raft::GroupId group, const SlotTable& table,
+    uint64_t sweep, absl::string_view from, size_t max_keys) {
   SweepIndex entry{sweep};
   const std::vector<bool> held = HeldSlots(table);
   const std::string begin = IndexKey(group, from);
@@ -60,7 +61,7 @@ absl::StatusOr<SweepIndex> FindKeysToSweep(const View& view,
   uint64_t work = 0;
   for (at->Seek(begin); at->Valid(); at->Next(), ++work) {
     const absl::string_view key = at->key().substr(kIndexKeyStart);
-    if (entry.keys.size() == kKeysOfIndexEntry || work >= kIndexSearchWork) {
+    if (EndsIndexStep(entry.keys.size(), work, max_keys)) {
       entry.next = std::string(key);
       return entry;
     }

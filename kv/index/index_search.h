@@ -3,15 +3,21 @@
 #ifndef KV739_KV_INDEX_INDEX_SEARCH_H_
 #define KV739_KV_INDEX_INDEX_SEARCH_H_
 
+#include <cstddef>
+
 #include "absl/status/statusor.h"
 #include "kv/index/key_index.h"
 #include "kv/slots/slots.h"
 
 namespace kv739::kv {
 
+// Every replica reads the keys of an entry while it applies it.
+inline constexpr size_t kKeysOfIndexEntry = 512;
+
 // The view is no older than `sorted`, which is not complete.
 absl::StatusOr<FillIndex> FindKeysToIndex(const View& view, raft::GroupId group,
-                                          const SortedPrefix& sorted);
+                                          const SortedPrefix& sorted,
+                                          size_t max_keys = kKeysOfIndexEntry);
 
 // One step of sweep number `sweep`, from the key `from` on. The view is no
 // older than `table`.
@@ -19,7 +25,8 @@ absl::StatusOr<SweepIndex> FindKeysToSweep(const View& view,
                                            raft::GroupId group,
                                            const SlotTable& table,
                                            uint64_t sweep,
-                                           absl::string_view from);
+                                           absl::string_view from,
+                                           size_t max_keys = kKeysOfIndexEntry);
 
 }  // namespace kv739::kv
 

@@ -9,6 +9,7 @@
 #include <string>
 
 #include "kv/base/types.h"
+#include "kv/index/index_search.h"
 #include "kv/state_machine.h"
 #include "raft/options.h"
 #include "raft/ready.h"
@@ -76,6 +77,8 @@ struct HostOptions {
   // replicas of a turn share so many entries to apply, as many old values, and
   // as many reads; a quarter of that while reads go to files.
   uint32_t turn_keys = 512;
+  // Of one entry that fills or sweeps the key index; at least 1.
+  size_t index_step_keys = kv::kKeysOfIndexEntry;
   SnapshotOptions snapshot;
 };
 

@@ -13,7 +13,8 @@ target_link_libraries(kv739_sim PUBLIC kv739_raft_describe)
 # The whole server and client in one thread, from seeds: see world.h.
 set(backup_sources sim_backup_checks.cc sim_backup_storage.cc sim_hiding_view.cc sim_program.cc
   world_backups.cc world_cuts.cc world_new_cluster.cc world_restores.cc)
-add_library(kv739_world STATIC ${backup_sources}
+set(range_sources sim_index_checks.cc world_quota.cc world_ranges.cc world_session_reads.cc)
+add_library(kv739_world STATIC ${backup_sources} ${range_sources}
   sim_checks.cc sim_clients.cc sim_damage.cc sim_damaged_store.cc sim_disk_copy.cc
   sim_joining.cc sim_keys.cc sim_log.cc sim_log_follower.cc sim_model.cc sim_net.cc sim_process.cc
   sim_server.cc sim_shadow.cc sim_slots.cc sim_store.cc sim_streams.cc sim_watch_trace.cc
@@ -23,7 +24,7 @@ add_library(kv739_world STATIC ${backup_sources}
   world_removals.cc world_requests.cc world_small_disks.cc world_strikes.cc world_watcher.cc
   world_zones.cc)
 kv739_warnings(kv739_world)
-kv739_unity(kv739_world SECOND ${backup_sources})
+kv739_unity(kv739_world SECOND ${backup_sources} ${range_sources})
 kv739_no_exceptions(kv739_world)
 target_link_libraries(kv739_world PUBLIC kv739_server kv739_client_full kv739_backup
   kv739_memory_engine kv739_raft_describe kv739_wal_test_support kv739_test_history)

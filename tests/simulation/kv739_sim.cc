@@ -82,6 +82,16 @@ constexpr RareEvent kRareEvents[] = {
     {"abandoned", &Result::abandoned},
     {"restores into new clusters", &Result::new_clusters},
     {"crashes of backups and restores", &Result::program_crashes},
+    {"range pages by tag", &Result::tag_pages},
+    {"by index", &Result::index_pages},
+    {"while an index is filled", &Result::filling_pages},
+    {"from all slots", &Result::slow_pages},
+    {"index fills during moves", &Result::moving_fills},
+    {"index keys swept", &Result::swept},
+    {"session reads from followers", &Result::follower_reads},
+    {"from leaders", &Result::leader_reads},
+    {"tokens handed over", &Result::handovers},
+    {"writes over quota", &Result::over_quota},
 };
 
 // Of one worker; in memory that it shares with the process that started it.

@@ -107,6 +107,14 @@ SimClient::SimClient(World* world, int number)
   }
 }
 
+SimClient::~SimClient() { DropEngine(); }
+
+// An open range and its parts keep each other alive.
+void SimClient::DropEngine() {
+  if (engine_ != nullptr) engine_->Close();
+  engine_.reset();
+}
+
 client::Instant SimClient::Now() const {
   return began_ + static_cast<client::Instant>(world_->now() / kMicrosecond *
                                                rate_ / 1000);
@@ -166,7 +174,7 @@ void SimClient::Crash() {
   }
   workers_.clear();
   open_.clear();
-  engine_.reset();
+  DropEngine();
   under_way_ = 0;
   ticking_ = false;
   After(random_.Between(10, 2'000) * kMillisecond, [this] { Begin(); });
@@ -520,6 +528,11 @@ void SimClient::Answered(int server, const AnswerTo& to,
   uint64_t bytes = 0;
   for (const kv::Result& answer : answers) {
     bytes += answer.value.size();
+    if (answer.ok() && answer.read_floor != 0) {
+      const SeenReplica* seen = world_->servers()[server]->Seen(answer.group);
+      ++(seen == nullptr || seen->leader ? world_->result().leader_reads
+                                         : world_->result().follower_reads);
+    }
     if (answer.page == nullptr) continue;
     for (const auto& entry : answer.page->entries) bytes += entry.value.size();
   }

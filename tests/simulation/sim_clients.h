@@ -25,6 +25,7 @@ class World;
 class SimClient {
  public:
   SimClient(World* world, int number);
+  ~SimClient();
 
   void Start();
   // The process dies: its operations stay unknown; another one takes its
@@ -48,6 +49,13 @@ class SimClient {
   // Before Start(): it is the process of a client of an earlier world, with
   // that one's map and sessions.
   void TakeOver(SimClient* earlier);
+
+  // Rises with each crash, which loses the token.
+  uint64_t life() const { return life_; }
+  // Null while the client is down.
+  client::ReadToken* read_token() {
+    return engine_ == nullptr ? nullptr : &engine_->read_token();
+  }
 
   // ---- from servers ----
   void Answered(int server, const AnswerTo& to, std::vector<kv::Result> answers,
@@ -73,6 +81,7 @@ class SimClient {
   client::Instant Now() const;
   void After(uint64_t delay, Task task);
   void Begin();
+  void DropEngine();
   void Next(int worker);
   void Submit(int worker, kv::Request request, test::Operation operation);
   void Finished(int worker, Call* call);

@@ -12,6 +12,7 @@
 #include "kv/transaction/open_transactions.h"
 #include "tests/simulation/world.h"
 #include "tests/simulation/world_backups.h"
+#include "tests/simulation/world_ranges.h"
 
 namespace kv739::world {
 namespace {
@@ -54,6 +55,13 @@ std::string DescribeAnswer(const kv::Result& result) {
 }
 
 }  // namespace
+
+bool IsUnexpected(kv::Code code) {
+  using kv::Code;
+  return code == Code::kInternal || code == Code::kInvalidArgument ||
+         code == Code::kRefused || code == Code::kSequenceRefused ||
+         code == Code::kOverQuota;
+}
 
 Model::Model(World* world, const std::vector<std::string>& keys)
     : world_(world),
@@ -171,6 +179,7 @@ void Model::Follow(LogFollower* log, const Committed& next) {
   }
   if (Backups* backups = world_->backups())
     backups->restores().OnCommitted(*log, command, *applied);
+  if (Ranges* ranges = world_->ranges()) ranges->OnCommitted(machine, command);
 }
 
 void Model::NoteEndedSubscriptions(const std::vector<kv::Subscription>& before,
@@ -269,7 +278,7 @@ void Model::Execute(const LogFollower& log, const Committed& next,
   }
   if (Backups* backups = world_->backups())
     backups->restores().OnExecute(request);
-  ++step_;
+  call->step = ++step_;
   if (request.IsTransaction()) {
     ++(command.op == kv::Op::kDecide ? world_->result().decisions
                                      : world_->result().local_transactions);
@@ -380,8 +389,7 @@ void Model::End(Call* call, const kv::Result& result, bool unknown) {
   const bool answered = result.ok() || result.code == Code::kNotANumber ||
                         result.code == Code::kOutOfRange;
   ++(answered ? world_->result().answered : world_->result().unanswered);
-  if (result.code == Code::kInternal || result.code == Code::kInvalidArgument ||
-      result.code == Code::kRefused || result.code == Code::kSequenceRefused) {
+  if (IsUnexpected(result.code)) {
     return Fail(absl::StrCat("P17 ", DescribeCall(call->request),
                              " fails: ", DescribeAnswer(result)));
   }

@@ -27,6 +27,9 @@ namespace kv739::world {
 
 class World;
 
+// No fault explains this answer to a request for the model's keys.
+bool IsUnexpected(kv::Code code);
+
 class Model {
  public:
   // One request of an application.
@@ -35,6 +38,7 @@ class Model {
     uint64_t start = 0;  // true time
     uint64_t start_step = 0;
     std::optional<kv::Result> answer;  // of a write that took effect
+    uint64_t step = 0;                 // at which it did
     bool refused = false;              // the client was told that it never will
   };
   using CallPointer = std::shared_ptr<Call>;
@@ -51,6 +55,10 @@ class Model {
   }
   const ModelValue& ValueOf(const std::string& key) const {
     return HistoryOf(key).back().after;
+  }
+  // Whether a linearizable read that began at `time` must not see this expiry.
+  bool WasDue(const std::string& key, kv::Millis expiry, uint64_t time) const {
+    return WasDue(keys_.at(key), expiry, time);
   }
   // Null for a group that was never created.
   const kv::StateMachine* StateOf(raft::GroupId group) const;

@@ -233,6 +233,7 @@ absl::Status SimServer::StartHost(std::vector<server::HostedReplica> replicas) {
   options.raft.cached_tail = 16;
   options.feed = {p.feed_keep_ms, p.feed_keep_bytes, p.feed_memory_bytes,
                   p.feed_backup_bytes};
+  if (p.index_step_keys > 0) options.index_step_keys = p.index_step_keys;
   options.await_restore = p.await_restore;
   options.mover.page_bytes = p.move_page_bytes;
   options.mover.bytes_per_second = p.move_bytes_per_s;

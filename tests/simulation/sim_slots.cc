@@ -361,7 +361,9 @@ std::string SlotChecks::Leftovers(const kv::ClusterMap& map, GroupId group,
         return true;
       found = absl::StrCat("holds an expiry of slot ", indexed);
     } else if (absl::StartsWith(whole,
-                                kv::SpaceBegin(group, kv::Space::kFeed))) {
+                                kv::SpaceBegin(group, kv::Space::kFeed)) ||
+               absl::StartsWith(
+                   whole, kv::SpaceBegin(group, kv::Space::kSortedKeys))) {
       return true;
     } else {
       found = "holds records of a move or a transaction";

@@ -17,6 +17,7 @@
 #include "tests/simulation/world_faults.h"
 #include "tests/simulation/world_losses.h"
 #include "tests/simulation/world_new_cluster.h"
+#include "tests/simulation/world_ranges.h"
 #include "tests/support/history.h"
 #include "tests/support/raft_describe.h"
 
@@ -111,6 +112,9 @@ World::World(const Options& options, Profile profile)
   }
   if (profile_.has(Fault::kBackups)) {
     backups_ = std::make_unique<Backups>(this, random_.Next());
+  }
+  if (profile_.has(Fault::kRanges)) {
+    ranges_ = std::make_unique<Ranges>(this, random_.Next());
   }
 }
 
@@ -236,6 +240,7 @@ Result World::Run() {
   for (const auto& client : clients_) client->Start();
   if (applications_ != nullptr) applications_->Start();
   if (backups_ != nullptr) backups_->Start();
+  if (ranges_ != nullptr) ranges_->Start();
   // So that the cluster forms as a new one.
   RunUntil(3 * kSecond);
   CheckIdentities();
@@ -395,6 +400,7 @@ void World::Calm() {
   for (const auto& client : clients_) client->Stop();
   if (applications_ != nullptr) applications_->Stop();
   if (backups_ != nullptr) backups_->Stop();
+  if (ranges_ != nullptr) ranges_->Stop();
   auto all = [this](auto&& is) {
     return std::all_of(clients_.begin(), clients_.end(), is);
   };
@@ -412,6 +418,7 @@ void World::Calm() {
   AwaitEndings();
   if (applications_ != nullptr) AwaitApplications();
   if (backups_ != nullptr) AwaitBackups();
+  if (ranges_ != nullptr) AwaitRanges();
   std::string why;
   if (!RunUntilTrue(kEqualNanos, [&] { return AllEqual(&why); })) {
     return checks_.Fail(
@@ -452,6 +459,15 @@ void World::AwaitBackups() {
     return what.empty();
   });
   if (!ended) checks_.Fail(absl::StrCat("P27 ", what, DescribeMap()));
+}
+
+void World::AwaitRanges() {
+  std::string what;
+  const bool ended = RunUntilTrue(kEndingNanos, [&] {
+    what = ranges_->Settle();
+    return what.empty();
+  });
+  if (!ended) checks_.Fail(absl::StrCat("P30 ", what, DescribeMap()));
 }
 
 bool World::AllLed() {

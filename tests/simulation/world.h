@@ -34,6 +34,7 @@ namespace kv739::world {
 
 class Applications;
 class Backups;
+class Ranges;
 class SimClient;
 class SimNet;
 class SimServer;
@@ -96,6 +97,17 @@ struct Result {
   uint64_t abandoned = 0;
   uint64_t new_clusters = 0;
   uint64_t program_crashes = 0;
+  // Of ranges, namespaces and session reads.
+  uint64_t tag_pages = 0;
+  uint64_t index_pages = 0;
+  uint64_t filling_pages = 0;  // while the index was being filled
+  uint64_t slow_pages = 0;     // the others
+  uint64_t moving_fills = 0;   // steps of a group whose slots were moving
+  uint64_t swept = 0;          // keys
+  uint64_t follower_reads = 0;
+  uint64_t leader_reads = 0;
+  uint64_t handovers = 0;  // of tokens
+  uint64_t over_quota = 0;
 };
 
 class World {
@@ -117,6 +129,7 @@ class World {
   // Null in a world without them.
   Applications* applications() { return applications_.get(); }
   Backups* backups() { return backups_.get(); }
+  Ranges* ranges() { return ranges_.get(); }
   World* earlier() const { return options_.earlier; }
   const Profile& profile() const { return profile_; }
   sim::SimRandom& random() { return random_; }
@@ -173,6 +186,7 @@ class World {
   void AwaitEndings();
   void AwaitApplications();
   void AwaitBackups();
+  void AwaitRanges();
   bool AllEqual(std::string* why);
   void CheckHistories();
   void Finish();
@@ -195,6 +209,7 @@ class World {
   std::unique_ptr<FaultMaker> faults_;
   std::unique_ptr<Applications> applications_;
   std::unique_ptr<Backups> backups_;
+  std::unique_ptr<Ranges> ranges_;
 };
 
 // One run of one world.

@@ -7,10 +7,14 @@
 #include "absl/strings/str_cat.h"
 #include "tests/simulation/sim_clients.h"
 #include "tests/simulation/world.h"
+#include "tests/simulation/world_ranges.h"
 #include "tests/simulation/world_requests.h"
 
 namespace kv739::world {
 namespace {
+
+// So that ranges have several pages.
+constexpr uint64_t kMoreKeysForRanges = 14;
 
 std::vector<std::string> ApplicationKeys(uint64_t count, uint64_t salt) {
   std::vector<std::string> keys;
@@ -38,7 +42,11 @@ Applications::Applications(World* world, uint64_t seed)
       random_(seed),
       keys_(world->earlier() != nullptr
                 ? world->earlier()->applications()->keys()
-                : ApplicationKeys(random_.Between(3, 12), seed % 1000)),
+                : ApplicationKeys(random_.Between(3, 12) +
+                                      (world->profile().has(Fault::kRanges)
+                                           ? kMoreKeysForRanges
+                                           : 0),
+                                  seed % 1000)),
       think_ms_(random_.Between(40, 250)),
       model_(world, keys_),
       strikes_(world, random_.Next()) {}
@@ -133,12 +141,17 @@ void Applications::Submit(kv::Request request,
       [this, call](const client::WriteIdentity& identity) {
         model_.OnSent(call, identity.session, identity.sequence);
       },
-      [this, call, done = std::move(done)](const kv::Result& result) {
+      [this, call, &client, life = client.life(),
+       done = std::move(done)](const kv::Result& result) {
         world_->journal().Note("application",
                                static_cast<uint64_t>(call->request.action),
                                static_cast<uint64_t>(result.code),
                                (world_->now() - call->start) / kMillisecond);
         model_.End(call.get(), result, result.code == kv::Code::kUnknown);
+        if (Ranges* ranges = world_->ranges();
+            ranges != nullptr && life == client.life()) {
+          ranges->sessions().OnEnd(&client, *call, result);
+        }
         done(result.ok());
       });
 }

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <initializer_list>
+#include <iterator>
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
@@ -85,6 +86,7 @@ constexpr std::array<Kind, kFaults> kKinds = {{
     {"hidden-keys", 20, 0},
     {"restores", 60, 0},
     {"new-cluster", 50, 0},
+    {"ranges", 40, 0},
 }};
 // Those from here on are drawn by themselves, so that worlds without them stay
 // what they were.
@@ -97,6 +99,7 @@ constexpr uint64_t kApplicationStream = 0xa991;
 constexpr auto kApplicationKinds = static_cast<size_t>(Fault::kApplications);
 constexpr uint64_t kZoneStream = 0x20e5;
 constexpr uint64_t kBackupStream = 0xbac0;
+constexpr uint64_t kRangeStream = 0x4a29e5;
 constexpr std::initializer_list<Fault> kBackupKinds = {
     Fault::kBackups,    Fault::kProgramFaults, Fault::kStorageFaults,
     Fault::kHiddenKeys, Fault::kRestores,      Fault::kNewCluster};
@@ -218,6 +221,24 @@ void DrawBackups(const Options& options, sim::SimRandom* random, Profile* p) {
   p->await_restore = random->Chance(1, 2);
 }
 
+void DrawRanges(const Options& options, sim::SimRandom* random, Profile* p) {
+  if (!p->has(Fault::kRanges)) return;
+  // The index and the usage trust the leader's store to show all of its keys,
+  // and a second cluster has no history for the sessions of the first.
+  for (const Fault other :
+       {Fault::kShortWalk, Fault::kHiddenKeys, Fault::kNewCluster}) {
+    if (!p->has(other)) continue;
+    if (!options.with[static_cast<size_t>(Fault::kRanges)]) {
+      return Drop({Fault::kRanges}, p);
+    }
+    Drop({other}, p);
+  }
+  if (options.earlier != nullptr) return Drop({Fault::kRanges}, p);
+  constexpr uint32_t kStepKeys[] = {1, 1, 2, 5, 0};
+  p->index_step_keys = kStepKeys[random->Below(std::size(kStepKeys))];
+  if (options.clients != 1) p->clients = std::max(p->clients, 2);
+}
+
 void DrawZones(sim::SimRandom* random, Profile* p) {
   const bool replaces = p->has(Fault::kReplace);
   const uint64_t replace_after_ticks = p->replace_after_ticks;
@@ -290,6 +311,9 @@ std::string Profile::Describe() const {
   if (feed_backup_bytes != Profile().feed_backup_bytes) {
     absl::StrAppend(&text, " ", feed_backup_bytes, " bytes kept for backups,");
   }
+  if (index_step_keys > 0) {
+    absl::StrAppend(&text, " index steps of ", index_step_keys, ",");
+  }
   if (await_restore) absl::StrAppend(&text, " awaits a restore,");
   if (quiesce_after_ticks > 0) {
     absl::StrAppend(&text, " quiet after ", quiesce_after_ticks, ",");
@@ -314,8 +338,10 @@ Profile DrawProfile(const Options& options) {
       sim::SimRandom(options.seed + kApplicationStream).Next());
   sim::SimRandom backups(sim::SimRandom(options.seed + kBackupStream).Next());
   sim::SimRandom zones(sim::SimRandom(options.seed + kZoneStream).Next());
+  sim::SimRandom ranges(sim::SimRandom(options.seed + kRangeStream).Next());
   for (size_t i = 0; i < kFaults; ++i) {
-    sim::SimRandom& source = i == static_cast<size_t>(Fault::kZones) ? zones
+    sim::SimRandom& source = i == static_cast<size_t>(Fault::kZones)    ? zones
+                             : i == static_cast<size_t>(Fault::kRanges) ? ranges
                              : i >= static_cast<size_t>(Fault::kBackups)
                                  ? backups
                              : i >= kApplicationKinds ? applications
@@ -429,6 +455,7 @@ Profile DrawProfile(const Options& options) {
   if (p.has(Fault::kPoorMajority)) p.scans = false;
   DrawApplications(&applications, &p);
   DrawBackups(options, &backups, &p);
+  DrawRanges(options, &ranges, &p);
   return p;
 }
 

@@ -93,6 +93,8 @@ enum class Fault : uint8_t {
   kHiddenKeys,     // one server's store skips some keys
   kRestores,       // into the same cluster
   kNewCluster,     // a restore into a second world
+  // see world_ranges.h
+  kRanges,  // also namespaces, quotas and session reads
   kCount,
 };
 inline constexpr size_t kFaults = static_cast<size_t>(Fault::kCount);
@@ -156,6 +158,7 @@ struct Profile {
   uint64_t feed_memory_bytes = 8 << 20;
   uint64_t feed_backup_bytes = uint64_t{8} << 30;
   bool await_restore = false;
+  uint32_t index_step_keys = 0;  // 0: the default
 
   bool has(Fault fault) const { return faults[static_cast<size_t>(fault)]; }
   // Groups are formed or closed, so the planner has short waits.

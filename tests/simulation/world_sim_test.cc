@@ -189,6 +189,44 @@ TEST_F(ApplicationTest, GroupsAreFormed) {
   EXPECT_GT(RunWith({Fault::kGrowth}, 6).joins, 0u);
 }
 
+// Ranges, namespaces and session reads, checked against the model.
+class RangeWorldTest : public WorldTest {
+ protected:
+  static Result RunWith(std::initializer_list<Fault> faults, uint64_t seed) {
+    Options options;
+    options.seed = seed;
+    options.seconds = 16;
+    options.clients = 2;
+    options.without.set();
+    for (const Fault fault :
+         {Fault::kTransactions, Fault::kExpiry, Fault::kRanges}) {
+      options.with.set(static_cast<size_t>(fault));
+    }
+    for (const Fault fault : faults)
+      options.with.set(static_cast<size_t>(fault));
+    Result result = Run(options);
+    EXPECT_GT(result.index_pages, 0u);
+    EXPECT_GT(result.filling_pages, 0u);
+    // Most reads follow a write of their key at once.
+    EXPECT_GT(result.follower_reads, result.leader_reads / 12);
+    EXPECT_GT(result.handovers, 0u);
+    EXPECT_GT(result.over_quota, 0u);
+    return result;
+  }
+};
+
+TEST_F(RangeWorldTest, SlotsMoveWhileAnIndexIsFilled) {
+  const Result result = RunWith({Fault::kShuttle}, 2);
+  EXPECT_GT(result.moving_fills, 0u);
+  EXPECT_GT(result.swept, 0u);
+}
+
+TEST_F(RangeWorldTest, LeadersFailAndFollowersLag) {
+  EXPECT_GT(
+      RunWith({Fault::kKill, Fault::kStoreStall, Fault::kSnapshots}, 2).crashes,
+      0u);
+}
+
 // The real code of backup and restore, checked against the model.
 class BackupWorldTest : public WorldTest {
  protected:

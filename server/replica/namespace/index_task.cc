@@ -46,15 +46,17 @@ class IndexTask final : public ReplicaTask {
       return Propose(*std::move(wanted), 1);
     }
     const raft::GroupId group = context_.group();
+    const size_t keys = context_.options().index_step_keys;
     if (const kv::SortedPrefix* sorted = NextToFill();
         sorted != nullptr && !context_.turn().disk_low) {
-      Search([group, sorted = *sorted](const kv::View& view) {
-        return kv::FindKeysToIndex(view, group, sorted);
+      Search([group, keys, sorted = *sorted](const kv::View& view) {
+        return kv::FindKeysToIndex(view, group, sorted, keys);
       });
     } else if (MaySweep()) {
-      Search([group, table = context_.machine().slots(), sweep = state().sweeps,
+      Search([group, keys, table = context_.machine().slots(),
+              sweep = state().sweeps,
               from = *state().sweep_from](const kv::View& view) {
-        return kv::FindKeysToSweep(view, group, *table, sweep, from);
+        return kv::FindKeysToSweep(view, group, *table, sweep, from, keys);
       });
     }
   }
