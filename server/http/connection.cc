@@ -579,6 +579,7 @@ class BeastConnection final
     // Some clients end their side after the request, and still read.
     give_up_at_ = SteadyClock::now() +
                   absl::ToChronoNanoseconds(parts_.limits->answer_time);
+    producer_->OnHangUp();
     OnWake();
   }
 

@@ -30,6 +30,8 @@ class Producer {
   // `wake` makes the connection call Next() soon; any thread may call it, also
   // after the producer's end.
   virtual void Start(std::function<void()> wake) = 0;
+  // The client has ended its side of the connection. It may still be reading.
+  virtual void OnHangUp() {}
   // With `last`, it must return a complete response or end its stream.
   virtual Step Next(bool last) = 0;
 };

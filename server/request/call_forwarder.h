@@ -29,7 +29,8 @@ class ForwardedCaller : public ReplySink {
 
 struct ForwardedCall {
   FrontEnd front_end = FrontEnd::kGrpc;
-  // For gRPC, `group` is the one that this server has routed it to.
+  // For gRPC, `group` is the one that this server has routed it to. The
+  // requests of a range have none.
   Operation operation;
   std::shared_ptr<const std::string> asker;  // Access::PassOn()
   std::shared_ptr<ForwardedCaller> caller;

@@ -59,7 +59,9 @@ std::optional<kv::Result> Dispatcher::Authorize(
   access_->Note(
       sender.asker.caller, sender.asker.from,
       sender.route.empty() ? absl::string_view(label.name()) : sender.route,
-      request.key, may);
+      request.IsRange() ? request.scan->range_prefix()
+                        : absl::string_view(request.key),
+      may);
   kv::Result rejection =
       kv::Failure(absl::IsUnauthenticated(may) ? kv::Code::kUnauthenticated
                                                : kv::Code::kDenied,
@@ -93,7 +95,7 @@ void Dispatcher::Execute(const Sender& sender, Operation operation,
                          absl::Duration time_left) const {
   std::optional<kv::Result> rejection = Authorize(sender, operation);
   // The leader checks again, with its settings. A gRPC call has already been
-  // checked by the local replica that did not take it.
+  // checked, by its decoder or by the local replica that did not take it.
   if (!rejection && sender.front_end != FrontEnd::kGrpc) {
     if (const absl::Status valid = kv::Validate(operation); !valid.ok()) {
       rejection = operation.Rejection(kv::Code::kInvalidArgument,

@@ -21,6 +21,8 @@ namespace {
 
 // What a call takes beside its key and value.
 constexpr uint64_t kCallBytes = 512;
+// A range also holds the pages of some groups while it waits for others.
+constexpr uint64_t kRangeCallBytes = 64 << 10;
 // The answer is on its way so long before the caller gives up, or a tenth of
 // the time that it waits.
 constexpr absl::Duration kMargin = absl::Milliseconds(50);
@@ -115,6 +117,7 @@ class EmbeddedClientImpl::Call : public client::Operation {
   }
 
   uint64_t bytes() const {
+    if (request.IsRange()) return kRangeCallBytes;
     return kCallBytes + request.key.size() + request.value.size();
   }
   void Finished() override {
@@ -210,7 +213,8 @@ std::unique_ptr<client::Client> EmbeddedClientImpl::MakeClient(
 
 client::Client* EmbeddedClientImpl::Admit(Call* call) {
   const raft::GroupId group = call->request.group;
-  if (call->of_grpc && maps_->Get()->FindGroup(group) == nullptr) {
+  const bool has_group = group != raft::kNoGroup || call->IsCallersSession();
+  if (call->of_grpc && has_group && maps_->Get()->FindGroup(group) == nullptr) {
     call->result =
         kv::Failure(kv::Code::kWrongGroup,
                     absl::StrCat("there is no group ", group.value()));
@@ -264,9 +268,12 @@ std::string EmbeddedClientImpl::TakeRoom(const Call& call) {
                         " bytes ", whose, "; the limits are ", calls, " and ",
                         most);
   };
-  Load& of_group = group_loads_[call.request.group];
-  std::string why = full(of_group, limits.group_calls, limits.group_bytes,
-                         absl::StrCat("to group ", call.request.group.value()));
+  const raft::GroupId group = call.request.group;
+  Load& of_group = group_loads_[group];
+  std::string why =
+      full(of_group, limits.group_calls, limits.group_bytes,
+           group == raft::kNoGroup ? "for ranges"
+                                   : absl::StrCat("to group ", group.value()));
   if (why.empty()) why = full(load_, limits.calls, limits.bytes, "in total");
   if (!why.empty()) return why;
   of_group.Add(bytes);

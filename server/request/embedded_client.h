@@ -30,7 +30,7 @@ inline constexpr absl::Duration kLongestPatience = absl::Seconds(60);
 
 struct ForwardLimits {
   // Of gRPC, in total and for each group, so that a group without a leader
-  // leaves room for the others.
+  // leaves room for the others. All ranges together count as one group.
   uint32_t calls = 32768;
   uint64_t bytes = 256 << 20;  // of keys and values
   uint32_t group_calls = 4096;

@@ -197,7 +197,6 @@ nlohmann::ordered_json OperationResultJson(const kv::Step& step,
     json["value"] = ValueJson(result.value);
   }
   if (step.IsWrite() && !step.IsBlind()) json["existed"] = result.found;
-  if (step.action == kv::Action::kDelete) return json;
   const std::string digits = absl::StrCat(result.version);
   if (form == VersionAs::kNumber) {
     json["version"] = result.version;

@@ -7,16 +7,14 @@
 
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
-#include "server/frontend/grpc/call_sender.h"
+#include "server/frontend/grpc/data_call.h"
 #include "server/frontend/grpc/kv_store_codec.h"
 #include "server/frontend/grpc/operation_codec.h"
+#include "server/frontend/grpc/range_calls.h"
 #include "server/rpc/grpc_status.h"
 
 namespace kv739::server {
 namespace {
-
-// Smaller responses are bounded by the number of calls.
-constexpr uint64_t kCountedResponseBytes = 16 << 10;
 
 constexpr char kForwardHint[] =
     "; to have any server forward the call, set forward: true in the request "
@@ -66,14 +64,12 @@ std::string SomeMember(const kv::ClusterMap& map, raft::GroupId group) {
 // A unary call that is its own sink: no allocation between request and
 // answer.
 template <typename Request, typename Response>
-class KeyValueCall final : public UnaryCall<Request, Response>,
+class KeyValueCall final : public DataCall<Request, Response>,
                            public ForwardedCaller {
  public:
-  using Base = UnaryCall<Request, Response>;
-  KeyValueCall(AnyUnaryPool* pool, bool forward_by_default, StreamLimits limits)
-      : Base(pool),
-        forward_by_default_(forward_by_default),
-        limits_(std::move(limits)) {}
+  KeyValueCall(AnyUnaryPool* pool, StreamLimits limits, bool forward_by_default)
+      : DataCall<Request, Response>(pool, std::move(limits)),
+        forward_by_default_(forward_by_default) {}
 
   void Start() {
     const Dispatcher* const dispatcher = this->loop()->dispatcher();
@@ -96,35 +92,19 @@ class KeyValueCall final : public UnaryCall<Request, Response>,
       valid = absl::InvalidArgumentError(
           "the metadata kv739-forward must be true or false");
     }
-    if (!valid.ok()) {
-      return Fail(operation.Rejection(kv::Code::kInvalidArgument,
-                                      std::string(valid.message())));
-    }
-    if (this->shared()->stopping.load()) {
-      return Fail(
-          operation.Rejection(kv::Code::kUnavailable, "server is stopping"));
-    }
-    if (this->overloaded()) {
-      return Fail(operation.Rejection(kv::Code::kOverloaded,
-                                      "too many calls are in progress"));
-    }
-    IdentifySender(this->loop(), this->context(), &sender_);
+    if (!this->Accept(valid)) return;
     operation.sink =
         std::static_pointer_cast<KeyValueCall>(this->shared_from_this());
     operation.start_nanos = this->loop()->now_nanos();
-    const std::optional<kv::Result> rejection =
-        dispatcher->Add(sender_, std::move(operation), this->loop()->batch());
-    if (rejection) Fail(*rejection);
+    const std::optional<kv::Result> rejection = dispatcher->Add(
+        this->sender(), std::move(operation), this->loop()->batch());
+    if (rejection) this->Fail(*rejection);
   }
 
   void Deliver(kv::Result reply) override {
-    if (reply.data_bytes() >= kCountedResponseBytes) CountUntilSent(&reply);
+    this->CountUntilSent(&reply);
     if (reply.ok()) EncodeResponse(&reply, &this->response());
-    if (reply.ok()) {
-      this->shared()->counts->Add(FrontEnd::kGrpc, reply.code);
-      this->Finish(grpc::Status::OK);
-      return;
-    }
+    if (reply.ok()) return this->Succeed();
     // What follows needs the server, which may have ended before the answer.
     OpPass pass(&this->shared()->gate);
     if (!pass) return;
@@ -140,28 +120,12 @@ class KeyValueCall final : public UnaryCall<Request, Response>,
         !reply.leader.empty() && IsForOthers(reply)) {
       absl::StrAppend(&reply.message, kForwardHint);
     }
-    Fail(reply);
+    this->Fail(reply);
   }
   void Flush() override {}
   bool IsAwaited() const override { return !this->cancelled(); }
 
  private:
-  // gRPC would queue any amount for a client that does not read.
-  void CountUntilSent(kv::Result* reply) {
-    if (!TotalHasRoomFor(limits_, *reply)) return DropResult(reply);
-    const uint64_t bytes = reply->data_bytes();
-    limits_.total_bytes->fetch_add(bytes, std::memory_order_relaxed);
-    this->RunAfterwards([total = limits_.total_bytes, bytes] {
-      total->fetch_sub(bytes, std::memory_order_relaxed);
-    });
-  }
-  void Fail(const kv::Result& reply) {
-    this->shared()->counts->Add(FrontEnd::kGrpc, reply.code);
-    v1::Error error;
-    EncodeError(reply, &error);
-    this->AddTrailer(kErrorTrailer, error.SerializeAsString());
-    this->Finish(ToStatus(reply));
-  }
   // Once: the answer to it is the caller's.
   void Forward(raft::GroupId group) {
     may_forward_ = false;
@@ -170,33 +134,37 @@ class KeyValueCall final : public UnaryCall<Request, Response>,
     // That of the session, if it has one, whoever has the key.
     operation.group = group;
     this->loop()->dispatcher()->Execute(
-        sender_, std::move(operation),
+        this->sender(), std::move(operation),
         std::static_pointer_cast<KeyValueCall>(this->shared_from_this()),
         this->TimeLeft());
   }
 
   const bool forward_by_default_;
-  const StreamLimits limits_;
   // Of whoever has the operation.
   bool wants_forward_ = false;
   bool may_forward_ = false;
-  Sender sender_{FrontEnd::kGrpc};
 };
 
 }  // namespace
 
+template <typename Call, typename... Arguments>
+void KeyValueService::AddPool(UnaryMethods* service, absl::string_view name,
+                              int armed, Arguments... arguments) {
+  using Pool =
+      UnaryPool<typename Call::RequestType, typename Call::ResponseType>;
+  pools_.push_back(std::make_shared<Pool>(
+      loop_, armed, limits_.max_calls, service, name,
+      [](typename Pool::Call* call) { static_cast<Call*>(call)->Start(); },
+      [stream = limits_.stream, arguments...](AnyUnaryPool* pool) {
+        return std::make_shared<Call>(pool, stream, arguments...);
+      }));
+}
+
 template <typename Request, typename Response>
 void KeyValueService::AddMethod(UnaryMethods* service, absl::string_view name,
                                 int armed, bool forward_by_default) {
-  using Call = KeyValueCall<Request, Response>;
-  pools_.push_back(std::make_shared<UnaryPool<Request, Response>>(
-      loop_, armed, limits_.max_calls, service, name,
-      [](UnaryCall<Request, Response>* call) {
-        static_cast<Call*>(call)->Start();
-      },
-      [forward_by_default, stream = limits_.stream](AnyUnaryPool* pool) {
-        return std::make_shared<Call>(pool, forward_by_default, stream);
-      }));
+  AddPool<KeyValueCall<Request, Response>>(service, name, armed,
+                                           forward_by_default);
 }
 
 KeyValueService::KeyValueService(RpcLoop* loop, const KeyValueLimits& limits,
@@ -221,6 +189,9 @@ KeyValueService::KeyValueService(RpcLoop* loop, const KeyValueLimits& limits,
   AddMethod<v1::OpenSessionRequest, v1::OpenSessionResponse>(
       &service_, "OpenSession", few, forward);
   AddMethod<v1::ScanRequest, v1::ScanResponse>(&service_, "Scan", few, forward);
+  AddPool<RangeCall>(&service_, "Range", few);
+  AddPool<RangeJobCall<v1::CountRangeRequest>>(&service_, "CountRange", few);
+  AddPool<RangeJobCall<v1::DeleteRangeRequest>>(&service_, "DeleteRange", few);
   AddMethod<kvstore::GetRequest, kvstore::GetResponse>(
       &kv_store_, "Get", few, /*forward_by_default=*/true);
   AddMethod<kvstore::PutRequest, kvstore::PutResponse>(

@@ -4,7 +4,8 @@
 //
 // A unary call that the handler refuses, since another server has to answer it,
 // is forwarded if it asks for that. Streams always get redirects: whoever
-// forwards uses one, so no operation is forwarded twice.
+// forwards uses one, so no operation is forwarded twice. Ranges are in
+// range_calls.h.
 //
 // Threads: everything in the loop's thread, but Start() before it runs and
 // Release() after it has ended.
@@ -56,6 +57,10 @@ class KeyValueService {
   static constexpr int kOtherArmedCalls = 16;
   static constexpr int kArmedStreams = 4;
 
+  // `arguments` follow the pool and the limits in the constructor of `Call`.
+  template <typename Call, typename... Arguments>
+  void AddPool(UnaryMethods* service, absl::string_view name, int armed,
+               Arguments... arguments);
   template <typename Request, typename Response>
   void AddMethod(UnaryMethods* service, absl::string_view name, int armed,
                  bool forward_by_default);

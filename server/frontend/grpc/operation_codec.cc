@@ -1,5 +1,6 @@
 #include "server/frontend/grpc/operation_codec.h"
 
+#include <algorithm>
 #include <array>
 #include <optional>
 #include <string>
@@ -8,7 +9,9 @@
 
 #include "absl/strings/str_cat.h"
 #include "kv/base/invariant.h"
+#include "kv/request/range.h"
 #include "kv/request/transaction.h"
+#include "server/request/range_bounds.h"
 
 namespace kv739::server {
 namespace {
@@ -97,11 +100,16 @@ absl::Status DecodeIdIfWrite(const v1::WriteId& id, kv::Request* out) {
   return CheckKnownFields(id);
 }
 
+bool HasAtLeast(const v1::ExecuteRequest& in) {
+  return in.optional_at_least_case() == v1::ExecuteRequest::kAtLeast;
+}
+
 absl::Status DecodePart(v1::ExecuteRequest* in, kv::Step* out) {
-  if (in->has_id() || in->forward() || in->consistency() != v1::LINEARIZABLE) {
+  if (in->has_id() || in->forward() || in->consistency() != v1::LINEARIZABLE ||
+      HasAtLeast(*in)) {
     return absl::InvalidArgumentError(
-        "an operation in a transaction does not take id, forward or "
-        "consistency; set id and forward in the TxnRequest");
+        "an operation in a transaction does not take id, forward, "
+        "consistency or at_least; set id and forward in the TxnRequest");
   }
   return DecodeStep(in, out);
 }
@@ -145,6 +153,38 @@ absl::Status DecodeParts(absl::string_view list,
         absl::StrCat(list, "[", out->size() - 1, "]: ", status.message()));
   }
   return absl::OkStatus();
+}
+
+template <typename Message>
+absl::Status DecodeBounds(const Message& in, kv::ScanRequest* out) {
+  if (absl::Status known = CheckKnownFields(in); !known.ok()) return known;
+  auto range = ResolveRange({in.prefix(), in.from(), in.to()});
+  if (!range.ok()) return range.status();
+  *out = *std::move(range);
+  return absl::OkStatus();
+}
+
+template <typename Response>
+void EncodeEntries(kv::ScanPage* page, Response* out) {
+  out->mutable_entries()->Reserve(static_cast<int>(page->entries.size()));
+  for (kv::ScanPage::Entry& entry : page->entries) {
+    v1::ScanResponse::Entry* to = out->add_entries();
+    to->set_key(std::move(entry.key));
+    to->set_value(std::move(entry.value));
+    to->set_version(entry.version);
+    to->set_ttl_ms(entry.ttl_ms);
+    to->set_expiry(entry.expiry);
+  }
+  out->set_more(page->more);
+}
+
+void EncodeCost(kv::RangeMethod method, v1::RangeCost* out) {
+  static_assert(v1::RangeCost::Method_MAX ==
+                static_cast<int>(kv::RangeMethod::kLast) + 1);
+  out->set_method(
+      static_cast<v1::RangeCost::Method>(static_cast<int>(method) + 1));
+  out->set_slow(kv::IsSlow(method));
+  out->set_advice(kv::AdviceFor(method));
 }
 
 // Of a kv::Result or a kv::StepResult.
@@ -241,7 +281,9 @@ absl::Status DecodeRequest(v1::ExecuteRequest* in, kv::Request* out) {
   absl::Status status = DecodeStep(in, out);
   if (status.ok()) status = DecodeIdIfWrite(in->id(), out);
   if (!status.ok()) return status;
-  out->stale = in->consistency() == v1::STALE;
+  if (HasAtLeast(*in)) out->at_least = in->at_least();
+  out->stale =
+      in->consistency() == v1::STALE || (HasAtLeast(*in) && out->IsRead());
   return kv::Validate(*out);
 }
 
@@ -276,6 +318,30 @@ absl::Status DecodeRequest(v1::WatchRequest* in, kv::WatchOptions* out) {
   return absl::OkStatus();
 }
 
+absl::Status DecodeRequest(const v1::RangeRequest& in, kv::Request* out) {
+  kv::ScanRequest range;
+  absl::Status status = DecodeBounds(in, &range);
+  range.max_keys = in.max_keys();
+  range.max_bytes = in.max_bytes();
+  range.keys_only = in.keys_only();
+  range.reverse = in.reverse();
+  *out = kv::RangeRequest(std::move(range), in.consistency() == v1::STALE);
+  return status;
+}
+
+absl::Status DecodeRequest(const v1::CountRangeRequest& in, RangeTask* out) {
+  out->kind = kv::RangeJob::Kind::kCount;
+  out->stale = in.consistency() == v1::STALE;
+  return DecodeBounds(in, &out->range);
+}
+
+absl::Status DecodeRequest(const v1::DeleteRangeRequest& in, RangeTask* out) {
+  out->kind = kv::RangeJob::Kind::kDelete;
+  absl::Status status = DecodeBounds(in, &out->range);
+  if (!status.ok() || in.unbounded()) return status;
+  return CheckBoundsOfDeletion({in.prefix(), in.from(), in.to()});
+}
+
 absl::Status DecodeRequest(v1::Operation* in, kv::Request* out) {
   switch (in->kind_case()) {
     case v1::Operation::kGet:
@@ -307,6 +373,9 @@ absl::Status DecodeRequest(v1::Operation* in, kv::Request* out) {
 void EncodeResponse(kv::Result* in, v1::ExecuteResponse* out) {
   EncodeValue(in, out);
   out->set_version_differs(in->label.IsConditional() && !in->swapped);
+  if (in->read_floor != 0) {
+    out->set_read_floor(std::max(in->version, in->read_floor));
+  }
 }
 void EncodeResponse(kv::Result* in, v1::GetResponse* out) {
   EncodeValue(in, out);
@@ -337,19 +406,25 @@ void EncodeResponse(kv::Result* in, v1::OpenSessionResponse* out) {
 void EncodeResponse(kv::Result* in, v1::ScanResponse* out) {
   if (in->page == nullptr) return;
   kv::ScanPage& page = *in->page;
-  out->mutable_entries()->Reserve(static_cast<int>(page.entries.size()));
-  for (kv::ScanPage::Entry& entry : page.entries) {
-    v1::ScanResponse::Entry* to = out->add_entries();
-    to->set_key(std::move(entry.key));
-    to->set_value(std::move(entry.value));
-    to->set_version(entry.version);
-    to->set_ttl_ms(entry.ttl_ms);
-    to->set_expiry(entry.expiry);
-  }
-  out->set_more(page.more);
+  EncodeEntries(&page, out);
   if (!page.more) return;
   out->set_next_slot(page.next_slot);
   out->set_next_from(std::move(page.next_from));
+}
+
+void EncodeResponse(kv::Result* in, v1::RangeResponse* out) {
+  kv::ScanPage& page = *in->page;
+  EncodeEntries(&page, out);
+  if (page.more) out->set_next_key(std::move(page.next_from));
+  EncodeCost(page.method.value_or(kv::RangeMethod::kAllSlots),
+             out->mutable_cost());
+}
+
+void EncodeResponse(const RangeProgress& in, v1::RangeJobResponse* out) {
+  out->set_keys(in.keys);
+  out->set_more(in.more);
+  out->set_next_key(in.next_key);
+  EncodeCost(in.method, out->mutable_cost());
 }
 
 void EncodeError(const kv::Result& in, v1::Error* out) {
@@ -360,6 +435,7 @@ void EncodeError(const kv::Result& in, v1::Error* out) {
   out->set_map_epoch(in.map_epoch);
   if (in.group != raft::kNoGroup) out->set_group(in.group.value());
   out->set_settled(in.settled);
+  out->set_over_quota(in.code == kv::Code::kOverQuota);
 }
 
 void EncodeResult(kv::Result* in, v1::OperationResult* out) {

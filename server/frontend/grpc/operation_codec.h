@@ -8,6 +8,7 @@
 #include "kv/watch/watcher.h"
 #include "kv739/v1/kv.pb.h"
 #include "server/base/operation.h"
+#include "server/request/range_run.h"
 
 namespace kv739::server {
 
@@ -28,12 +29,18 @@ absl::Status DecodeRequest(v1::ExecuteRequest* in, kv::Request* out);
 absl::Status DecodeRequest(v1::TxnRequest* in, kv::Request* out);
 absl::Status DecodeRequest(v1::Operation* in, kv::Request* out);
 absl::Status DecodeRequest(v1::WatchRequest* in, kv::WatchOptions* out);
+// These check the whole request.
+absl::Status DecodeRequest(const v1::RangeRequest& in, kv::Request* out);
+absl::Status DecodeRequest(const v1::CountRangeRequest& in, RangeTask* out);
+absl::Status DecodeRequest(const v1::DeleteRangeRequest& in, RangeTask* out);
 
 // Of replies that are kOk; `in` loses its value.
 void EncodeResponse(kv::Result* in, v1::GetResponse* out);
 void EncodeResponse(kv::Result* in, v1::WriteResponse* out);
 void EncodeResponse(kv::Result* in, v1::OpenSessionResponse* out);
 void EncodeResponse(kv::Result* in, v1::ScanResponse* out);
+void EncodeResponse(kv::Result* in, v1::RangeResponse* out);
+void EncodeResponse(const RangeProgress& in, v1::RangeJobResponse* out);
 void EncodeResponse(kv::Result* in, v1::ExecuteResponse* out);
 // Turns `in` into a failure if its value is malformed.
 void EncodeResponse(kv::Result* in, v1::TxnResponse* out);

@@ -18,6 +18,11 @@ FailureKind KindOf(kv::Code code) {
   using enum absl::StatusCode;
   constexpr absl::string_view kRetry = "the request had no effect; retry later";
   const kv::CodeRow row = kv::Describe(code);
+  if (code == kv::Code::kOverQuota) {
+    return {507, row.name,
+            "nothing was written; delete keys of the namespace, or raise its "
+            "quota with `kv739 namespace set`"};
+  }
   switch (row.status) {
     case kInvalidArgument:
     case kFailedPrecondition:
@@ -76,6 +81,10 @@ http::Response JsonAnswer(const Json& json, int status) {
 void AddVersion(uint64_t version, Json* object) {
   (*object)["version"] = version;
   (*object)["version_string"] = absl::StrCat(version);
+}
+
+void AddAtLeast(uint64_t version, http::Response* response) {
+  response->headers.emplace_back("KV739-At-Least", absl::StrCat(version));
 }
 
 http::Response TextAnswer(std::string text) {

@@ -21,6 +21,8 @@ http::Response JsonTextAnswer(std::string text);
 // Adds `version`, and `version_string` for languages whose numbers cannot hold
 // 64 bits.
 void AddVersion(uint64_t version, Json* object);
+// Adds the header with the `at_least` for the next read of the key.
+void AddAtLeast(uint64_t version, http::Response* response);
 http::Response TextAnswer(std::string text);
 
 http::Response EmptyAnswer(int status = 204);

@@ -129,6 +129,9 @@ class BatchRun : public std::enable_shared_from_this<BatchRun> {
     if (length == 0 || full_.empty()) result = ResultOf(items_[i], answer);
     if (length > 0 && full_.empty()) Charge(result.size());
     results_[i] = length > 0 && !full_.empty() ? full_ : std::move(result);
+    if (answer.code == kv::Code::kOverQuota && ++over_quota_ == items_.size()) {
+      rejection_ = Failure(answer);
+    }
     // It could take effect after a later operation on its key.
     if (answer.code == kv::Code::kUnknown)
       uncertain_[schedule_.KeyOf(i)] = true;
@@ -147,6 +150,7 @@ class BatchRun : public std::enable_shared_from_this<BatchRun> {
 
   // All operations have finished.
   http::Response TakeResponse() {
+    if (rejection_) return *std::move(rejection_);
     constexpr absl::string_view kBegin = "{\"results\":[";
     constexpr absl::string_view kEnd = "]}";
     size_t size = kBegin.size() + kEnd.size();
@@ -176,6 +180,8 @@ class BatchRun : public std::enable_shared_from_this<BatchRun> {
   size_t charged_bytes_ = 0;  // of the results that have values
   http::MemoryBudget::Lease lease_;
   std::string full_;  // not empty: the result of all further gets
+  size_t over_quota_ = 0;
+  std::optional<http::Response> rejection_;  // if that holds for all operations
 };
 
 }  // namespace

@@ -10,15 +10,22 @@
 
 #include "absl/time/time.h"
 #include "client/admin/report/value_json.h"
+#include "kv/request/range.h"
 #include "server/base/clock.h"
 #include "server/frontend/http/answer.h"
 #include "server/frontend/http/folder_listing.h"
+#include "server/frontend/http/range_query.h"
 #include "server/frontend/http/request.h"
 #include "server/frontend/http/scan.h"
 
 namespace kv739::gateway {
 namespace {
 
+// A slow page costs about the same whatever its size, so these are full, and
+// few. A fast page is short while it is likely to end in a large folder.
+constexpr int kMostSlowFolderPages = 16;
+constexpr uint32_t kShortFolderPage = 100;
+constexpr absl::Duration kFolderRangeTime = absl::Seconds(1);
 constexpr uint64_t kMostFolderKeys = 100'000;
 constexpr absl::Duration kFolderScanTime = absl::Seconds(2);
 // A scan without values does not report their sizes, so the listed keys are
@@ -35,8 +42,17 @@ class FolderScan : public std::enable_shared_from_this<FolderScan> {
       : client_(std::move(client)),
         listing_(std::move(listing)),
         memory_(std::move(memory)),
-        reply_(std::move(reply)),
-        until_(server::MonotonicTime() + kFolderScanTime) {}
+        reply_(std::move(reply)) {}
+
+  void ReadRange(kv::ScanRequest range) {
+    range.keys_only = true;
+    client_.Execute(
+        kv::RangeRequest(range),
+        [self = shared_from_this(), range](kv::Result& result) {
+          self->OnRange(range, result);
+        },
+        KeyClient::Callback::kSlow);
+  }
 
   void ReadPage(uint32_t slot, const std::string& from) {
     kv::Request request;
@@ -62,30 +78,56 @@ class FolderScan : public std::enable_shared_from_this<FolderScan> {
     std::optional<size_t> bytes;
   };
 
+  bool MayGoOn(absl::Duration at_most) {
+    return server::MonotonicTime() < started_ + at_most &&
+           (listing_.bytes() <= http::kUncountedBytes ||
+            memory_->TryGrow(&lease_, listing_.bytes()));
+  }
+
+  void OnRange(kv::ScanRequest range, const kv::Result& result) {
+    if (!result.ok()) return reply_(Failure(result));
+    const kv::ScanPage& page = *result.page;
+    const kv::RangeMethod method =
+        page.method.value_or(kv::RangeMethod::kAllSlots);
+    method_ = std::max(method_.value_or(method), method);
+    if (kv::IsSlow(method)) ++slow_pages_;
+    next_key_ = listing_.AddInOrder(page);
+    if (!next_key_ || listing_.full() || slow_pages_ == kMostSlowFolderPages ||
+        !MayGoOn(kFolderRangeTime)) {
+      return StartMeasuring();
+    }
+    range.from = *next_key_;
+    const bool skipped = range.from != page.next_from;
+    range.max_keys = skipped && !kv::IsSlow(method) ? kShortFolderPage : 0;
+    ReadRange(std::move(range));
+  }
+
   void OnPage(const kv::Result& result) {
     if (!result.ok()) return reply_(Failure(result));
     const kv::ScanPage& page = *result.page;
     for (const kv::ScanPage::Entry& entry : page.entries) {
-      listing_.Add(entry.key);
+      listing_.AddUnordered(entry.key);
     }
-    complete_ = !page.more;
-    const bool fits = listing_.bytes() <= http::kUncountedBytes ||
-                      memory_->TryGrow(&lease_, listing_.bytes());
-    if (page.more && fits && listing_.added() < kMostFolderKeys &&
-        server::MonotonicTime() < until_) {
+    scan_stopped_ = page.more;
+    if (page.more && listing_.added() < kMostFolderKeys &&
+        MayGoOn(kFolderScanTime)) {
       return ReadPage(page.next_slot, page.next_from);
     }
-    keys_.reserve(listing_.keys().size());
-    for (const std::string& key : listing_.keys()) {
-      keys_.push_back({&key, std::nullopt});
+    StartMeasuring();
+  }
+
+  void StartMeasuring() {
+    keys_.reserve(listing_.items().size());
+    for (const auto& [name, item] : listing_.items()) {
+      if (!item.is_folder) keys_.push_back({&name, std::nullopt});
     }
-    until_ = server::MonotonicTime() + kSizingTime;
+    started_ = server::MonotonicTime();
     Measure(0);
   }
 
   void Measure(size_t first) {
     if (first == keys_.size() || sized_bytes_ >= kMostSizedBytes ||
-        server::MonotonicTime() >= until_) {
+        server::MonotonicTime() >= started_ + kSizingTime) {
       return Finish();
     }
     const size_t end = std::min(first + kSizesAtOnce, keys_.size());
@@ -106,22 +148,26 @@ class FolderScan : public std::enable_shared_from_this<FolderScan> {
 
   void Finish() {
     Json folders = Json::array();
-    for (const auto& [name, count] : listing_.folders()) {
-      folders.push_back({{"name", admin::ValueJson(name)}, {"keys", count}});
+    for (const auto& [name, item] : listing_.items()) {
+      if (!item.is_folder) continue;
+      folders.push_back({{"name", admin::ValueJson(name)},
+                         {"keys", item.keys},
+                         {"exact", !item.skipped && !scan_stopped_}});
     }
     Json keys = Json::array();
     for (const Key& key : keys_) {
       keys.push_back({{"key", admin::ValueJson(*key.name)},
                       {"bytes", key.bytes ? Json(*key.bytes) : Json(nullptr)}});
     }
+    Json json = {{"prefix", admin::ValueJson(listing_.prefix())},
+                 {"delimiter", admin::ValueJson(listing_.delimiter())},
+                 {"folders", std::move(folders)},
+                 {"keys", std::move(keys)},
+                 {"complete", !scan_stopped_ && !listing_.truncated()}};
+    AddContinuation(next_key_.has_value(), next_key_.value_or(""), &json);
+    if (method_) AddRangeMethod(*method_, &json);
     lease_ = {};
-    reply_(JsonAnswer({{"prefix", admin::ValueJson(listing_.prefix())},
-                       {"delimiter", admin::ValueJson(listing_.delimiter())},
-                       {"folders", std::move(folders)},
-                       {"keys", std::move(keys)},
-                       {"complete", complete_},
-                       {"truncated", listing_.truncated()},
-                       {"scanned", listing_.added()}}));
+    reply_(JsonAnswer(json));
   }
 
   const KeyClient client_;
@@ -129,8 +175,12 @@ class FolderScan : public std::enable_shared_from_this<FolderScan> {
   const std::shared_ptr<http::MemoryBudget> memory_;
   http::MemoryBudget::Lease lease_;  // for listing_
   http::Reply reply_;
-  absl::Time until_;
-  bool complete_ = false;
+  absl::Time started_ = server::MonotonicTime();  // the listing, then the sizes
+  // Of a range.
+  std::optional<kv::RangeMethod> method_;
+  std::optional<std::string> next_key_;
+  int slow_pages_ = 0;
+  bool scan_stopped_ = false;  // before its end
   std::vector<Key> keys_;
   std::atomic<size_t> reading_{0};
   std::atomic<uint64_t> sized_bytes_{0};
@@ -138,21 +188,26 @@ class FolderScan : public std::enable_shared_from_this<FolderScan> {
 
 }  // namespace
 
-void ListFolder(const KeyClient& client, const http::Request& request,
-                http::Reply reply) {
-  const auto parameters =
-      Parameters::Parse(request.query, {"prefix", "delimiter", "limit"});
+void ListFolder(uint32_t feature_level, const KeyClient& client,
+                const http::Request& request, http::Reply reply) {
+  const auto parameters = Parameters::Parse(
+      request.query, {"prefix", "delimiter", "limit", "cursor"});
   if (!parameters.ok()) return reply(BadRequest(parameters.status()));
   const auto limit = parameters->Count("limit", kDefaultPage, kLargestPage);
   if (!limit.ok()) return reply(BadRequest(limit.status()));
-  const std::string* const prefix = parameters->Find("prefix");
+  auto range = ParseRange(*parameters);
+  if (!range.ok()) return reply(BadRequest(range.status()));
   const std::string* const delimiter = parameters->Find("delimiter");
-  std::make_shared<FolderScan>(
+  const auto scan = std::make_shared<FolderScan>(
       client,
-      FolderListing(prefix == nullptr ? "" : *prefix,
+      FolderListing(std::string(parameters->Text("prefix")),
                     delimiter == nullptr ? "/" : *delimiter, *limit),
-      request.response_memory, std::move(reply))
-      ->ReadPage(0, "");
+      request.response_memory, std::move(reply));
+  if (feature_level < kv::kNamespaceLevel &&
+      parameters->Text("cursor").empty()) {
+    return scan->ReadPage(0, "");
+  }
+  scan->ReadRange(*std::move(range));
 }
 
 }  // namespace kv739::gateway

@@ -1,17 +1,20 @@
 // /v1/folders: the keys with a prefix, grouped by a delimiter.
 //
-// Keys are stored in hash order, so this scans the whole prefix, up to a bound
-// on keys and time. The dispatcher checks the caller's role as for any scan.
+// It reads a range in key order, and skips the rest of a folder that does not
+// end within a page. Below the feature level of ranges it scans the whole
+// prefix, up to a bound on keys and time.
 #ifndef KV739_SERVER_GATEWAY_FOLDERS_H_
 #define KV739_SERVER_GATEWAY_FOLDERS_H_
+
+#include <cstdint>
 
 #include "server/frontend/http/key_client.h"
 #include "server/http/message.h"
 
 namespace kv739::gateway {
 
-void ListFolder(const KeyClient& client, const http::Request& request,
-                http::Reply reply);
+void ListFolder(uint32_t feature_level, const KeyClient& client,
+                const http::Request& request, http::Reply reply);
 
 }  // namespace kv739::gateway
 

@@ -19,6 +19,7 @@
 #include "server/frontend/http/keys.h"
 #include "server/frontend/http/note_answer.h"
 #include "server/frontend/http/older_routes.h"
+#include "server/frontend/http/range.h"
 #include "server/frontend/http/request.h"
 #include "server/frontend/http/scan.h"
 #include "server/frontend/http/steering.h"
@@ -147,6 +148,11 @@ class Gateway::Impl {
                    std::move(reply));
   }
 
+  void Folders(const http::Request& request, http::Reply reply) {
+    ListFolder(parts_.map()->feature_level, ClientFor(request), request,
+               std::move(reply));
+  }
+
   void Slow(const http::Request& request, http::Reply reply) {
     state_.GetSlow(parts_.access->Check(request.caller, Role::kReader).ok(),
                    std::move(reply));
@@ -180,7 +186,11 @@ std::vector<Gateway::Impl::Route> Gateway::Impl::Table() {
       {"PUT", "/v1/kv/{key}", Access::kWrite, keys(PutKey)},
       {"DELETE", "/v1/kv/{key}", Access::kWrite, keys(DeleteKey)},
       {"GET", "/v1/scan", Access::kKnown, keys(Scan)},
-      {"GET", "/v1/folders", Access::kKnown, keys(ListFolder)},
+      {"GET", "/v1/range", Access::kKnown, keys(GetRange)},
+      {"GET", "/v1/range/count", Access::kKnown, keys(CountRange)},
+      {"DELETE", "/v1/range", Access::kWrite, keys(DeleteRange)},
+      {"GET", "/v1/folders", Access::kKnown,
+       std::bind_front(&Impl::Folders, this)},
       {"POST", "/v1/batch", Access::kKnown,
        std::bind_front(&Impl::Batch, this)},
       {"POST", "/v1/txn", Access::kKnown,

@@ -51,6 +51,15 @@ void KeyClient::Execute(kv::Request request, Done done,
                            dispatcher_->counts().get()));
 }
 
+void KeyClient::RunRange(const server::RangeTask& task,
+                         std::shared_ptr<server::RangeCaller> caller) const {
+  server::RunRange(dispatcher_, *sender_, task, std::move(caller));
+}
+
+void KeyClient::Count(kv::Code outcome) const {
+  dispatcher_->counts()->Add(server::FrontEnd::kHttp, outcome);
+}
+
 kv::Watch::Execute KeyClient::WatchExecutor() const {
   return [execute = server::WatchExecutor(dispatcher_, *sender_),
           counts = dispatcher_->counts().get()](
@@ -68,7 +77,7 @@ std::optional<http::Response> KeyClient::Deny(
   const std::optional<kv::Result> rejection =
       dispatcher_->Authorize(*sender_, request);
   if (!rejection) return std::nullopt;
-  dispatcher_->counts()->Add(server::FrontEnd::kHttp, rejection->code);
+  Count(rejection->code);
   return Failure(*rejection);
 }
 

@@ -15,6 +15,7 @@
 #include "kv/watch/watch.h"
 #include "server/http/message.h"
 #include "server/request/dispatcher.h"
+#include "server/request/range_run.h"
 
 namespace kv739::gateway {
 
@@ -28,6 +29,10 @@ class KeyClient {
 
   void Execute(kv::Request request, Done done,
                Callback callback = Callback::kQuick) const;
+  // The route reports the outcome with Count().
+  void RunRange(const server::RangeTask& task,
+                std::shared_ptr<server::RangeCaller> caller) const;
+  void Count(kv::Code outcome) const;
   // For kv::Watch::Open().
   kv::Watch::Execute WatchExecutor() const;
   // The response if the caller lacks the permission. For requests that take

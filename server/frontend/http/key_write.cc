@@ -22,6 +22,13 @@ struct ConditionalWrite {
   int tries = 0;
 };
 
+http::Response AnswerWrite(WriteResponse& respond, kv::Result& result) {
+  if (!result.ok()) return Failure(result);
+  http::Response response = respond(result);
+  if (result.version != 0) AddAtLeast(result.version, &response);
+  return response;
+}
+
 void WriteFor(uint64_t version,
               const std::shared_ptr<ConditionalWrite>& write) {
   if (!write->conditions.Allow(version)) {
@@ -38,9 +45,8 @@ void WriteFor(uint64_t version,
   }
   write->request.options.Set(kv::Option::kIfVersion, version);
   write->client.Execute(write->request, [write](kv::Result& result) {
-    if (!result.ok()) return write->reply(Failure(result));
-    if (result.swapped) return write->reply(write->respond(result));
-    WriteFor(result.version, write);
+    if (result.ok() && !result.swapped) return WriteFor(result.version, write);
+    write->reply(AnswerWrite(write->respond, result));
   });
 }
 
@@ -81,11 +87,10 @@ void WriteKey(const KeyClient& client, const http::Request& request,
         ConditionalWrite{client, std::move(write), std::move(conditions),
                          std::move(respond), std::move(reply)}));
   }
-  client.Execute(std::move(write),
-                 [respond = std::move(respond),
-                  reply = std::move(reply)](kv::Result& result) mutable {
-                   reply(result.ok() ? respond(result) : Failure(result));
-                 });
+  client.Execute(
+      std::move(write),
+      [respond = std::move(respond), reply = std::move(reply)](
+          kv::Result& result) mutable { reply(AnswerWrite(respond, result)); });
 }
 
 }  // namespace kv739::gateway

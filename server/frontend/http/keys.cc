@@ -1,9 +1,12 @@
 #include "server/frontend/http/keys.h"
 
+#include <algorithm>
 #include <string>
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "absl/strings/strip.h"
+#include "client/admin/report/json_fields.h"
 #include "server/frontend/http/answer.h"
 #include "server/frontend/http/key_write.h"
 #include "server/frontend/http/request.h"
@@ -18,6 +21,23 @@ struct KeyInRoute {
   bool old = false;  // the old value is wanted
 };
 
+absl::Status ReadConsistency(const Parameters& parameters, kv::Request* get) {
+  const auto stale = parameters.Flag("stale");
+  if (!stale.ok()) return stale.status();
+  get->stale = *stale;
+  if (parameters.Find("at_least") == nullptr) return absl::OkStatus();
+  get->stale = true;
+  absl::string_view digits = parameters.Text("at_least");
+  // An ETag has quotes.
+  if (absl::ConsumePrefix(&digits, "\"")) absl::ConsumeSuffix(&digits, "\"");
+  if (admin::ParseDigits(digits, &get->at_least.emplace())) {
+    return absl::OkStatus();
+  }
+  return absl::InvalidArgumentError(
+      "at_least must be a version, such as the header KV739-At-Least of an "
+      "earlier response, or 0");
+}
+
 absl::StatusOr<KeyInRoute> ParseKeyInRoute(
     kv::Action action, const http::Request& request,
     const std::vector<absl::string_view>& known) {
@@ -28,9 +48,10 @@ absl::StatusOr<KeyInRoute> ParseKeyInRoute(
   const auto old = parameters->Flag("old");
   if (!old.ok()) return old.status();
   KeyInRoute parsed{KeyRequest(action, *std::move(key)), *old};
-  if (!parsed.request.IsWrite()) return parsed;
-  const absl::Status ttl = ReadTtl(request, *parameters, &parsed.request);
-  if (!ttl.ok()) return ttl;
+  const absl::Status status =
+      parsed.request.IsWrite() ? ReadTtl(request, *parameters, &parsed.request)
+                               : ReadConsistency(*parameters, &parsed.request);
+  if (!status.ok()) return status;
   return parsed;
 }
 
@@ -76,12 +97,18 @@ http::Response Written(kv::Result* result, bool old, int status) {
 
 void GetKey(const KeyClient& client, const http::Request& request,
             http::Reply reply) {
-  auto key = ParseKeyInRoute(kv::Action::kGet, request, {});
+  auto key = ParseKeyInRoute(kv::Action::kGet, request, {"stale", "at_least"});
   if (!key.ok()) return reply(BadRequest(key.status()));
+  const bool in_session = key->request.at_least.has_value();
   client.Execute(std::move(key->request),
-                 [reply = std::move(reply), conditions = ConditionsOf(request)](
-                     kv::Result& result) mutable {
-                   reply(AnswerGet(&result, conditions));
+                 [reply = std::move(reply), conditions = ConditionsOf(request),
+                  in_session](kv::Result& result) mutable {
+                   http::Response response = AnswerGet(&result, conditions);
+                   if (in_session && result.ok()) {
+                     AddAtLeast(std::max(result.version, result.read_floor),
+                                &response);
+                   }
+                   reply(std::move(response));
                  });
 }
 

@@ -98,6 +98,11 @@ const std::string* Parameters::Find(const std::string& name) const {
   return found == values_.end() ? nullptr : &found->second;
 }
 
+absl::string_view Parameters::Text(const std::string& name) const {
+  const std::string* const value = Find(name);
+  return value == nullptr ? absl::string_view() : *value;
+}
+
 absl::StatusOr<bool> Parameters::Flag(const std::string& name) const {
   const std::string* const value = Find(name);
   if (value == nullptr || *value == "false" || *value == "0") return false;
@@ -161,6 +166,14 @@ Conditions ConditionsOf(const http::Request& request) {
 
 std::string ETag(uint64_t version) { return absl::StrCat("\"", version, "\""); }
 
+std::optional<std::string> KeyFromHex(absl::string_view digits) {
+  if (digits.size() % 2 != 0 || digits.size() > 2 * kv::kMaxKeyBytes ||
+      !std::all_of(digits.begin(), digits.end(), absl::ascii_isxdigit)) {
+    return std::nullopt;
+  }
+  return absl::HexStringToBytes(digits);
+}
+
 std::string CursorWord(const kv::ScanRequest& position) {
   return absl::StrCat(position.slot, "-",
                       absl::BytesToHexString(position.from));
@@ -171,16 +184,14 @@ absl::Status ParseCursor(absl::string_view word, kv::ScanRequest* position) {
   const std::pair<absl::string_view, absl::string_view> halves =
       absl::StrSplit(word, absl::MaxSplits('-', 1));
   uint64_t slot = 0;
-  const absl::string_view from = halves.second;
+  std::optional<std::string> from = KeyFromHex(halves.second);
   if (!admin::ParseDigits(halves.first, &slot) || slot >= kv::kSlotCount ||
-      !absl::StrContains(word, '-') || from.size() % 2 != 0 ||
-      from.size() > 2 * kv::kMaxKeyBytes ||
-      !std::all_of(from.begin(), from.end(), absl::ascii_isxdigit)) {
+      !absl::StrContains(word, '-') || !from) {
     return Wrong(
         "invalid cursor; use the cursor that the previous page returned");
   }
   position->slot = static_cast<uint32_t>(slot);
-  position->from = absl::HexStringToBytes(from);
+  position->from = *std::move(from);
   return absl::OkStatus();
 }
 

@@ -6,6 +6,7 @@
 #include <cstdint>
 #include <map>
 #include <nlohmann/json.hpp>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -38,6 +39,7 @@ class Parameters {
       absl::string_view query, const std::vector<absl::string_view>& known);
 
   const std::string* Find(const std::string& name) const;
+  absl::string_view Text(const std::string& name) const;  // "" if left out
   // "true", "1" or nothing behind the name; "false", "0" or left out.
   absl::StatusOr<bool> Flag(const std::string& name) const;
   // From 1 to `max`.
@@ -77,6 +79,9 @@ struct Conditions {
 };
 Conditions ConditionsOf(const http::Request& request);
 std::string ETag(uint64_t version);
+
+// None unless `digits` is at most a key's length of bytes in hexadecimal.
+std::optional<std::string> KeyFromHex(absl::string_view digits);
 
 // Where a page begins, as one word for URLs. "" is the beginning.
 std::string CursorWord(const kv::ScanRequest& position);

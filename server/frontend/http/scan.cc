@@ -33,6 +33,7 @@ class Gathering : public std::enable_shared_from_this<Gathering> {
     if (request_.scan.slot >= kv::kSlotCount) return Finish(/*more=*/false);
     kv::Request next;
     next.action = kv::Action::kScan;
+    next.stale = request_.stale;
     next.scan = std::make_shared<kv::ScanRequest>(request_.scan);
     next.scan->max_keys =
         static_cast<uint32_t>(request_.limit - entries_.size());
@@ -78,12 +79,8 @@ class Gathering : public std::enable_shared_from_this<Gathering> {
 
   void Take(const kv::ScanPage::Entry& from) {
     if (!Wants(kv::SlotOf(request_.function, from.key))) return;
-    Json entry = {{"key", admin::ValueJson(from.key)}};
-    if (!request_.scan.keys_only) entry["value"] = admin::ValueJson(from.value);
     bytes_ += from.key.size() + from.value.size();
-    AddVersion(from.version, &entry);
-    admin::AddExpiry(from.ttl_ms, from.expiry, &entry);
-    entries_.push_back(std::move(entry));
+    entries_.push_back(EntryJson(from, request_.scan.keys_only));
   }
 
   void Finish(bool more) {
@@ -106,7 +103,7 @@ class Gathering : public std::enable_shared_from_this<Gathering> {
 
 absl::StatusOr<PageRequest> ParsePageRequest(const http::Request& request) {
   const auto parameters = Parameters::Parse(
-      request.query, {"prefix", "limit", "cursor", "keys_only"});
+      request.query, {"prefix", "limit", "cursor", "keys_only", "stale"});
   if (!parameters.ok()) return parameters.status();
   PageRequest page;
   if (const std::string* prefix = parameters->Find("prefix")) {
@@ -118,6 +115,9 @@ absl::StatusOr<PageRequest> ParsePageRequest(const http::Request& request) {
   const auto keys_only = parameters->Flag("keys_only");
   if (!keys_only.ok()) return keys_only.status();
   page.scan.keys_only = *keys_only;
+  const auto stale = parameters->Flag("stale");
+  if (!stale.ok()) return stale.status();
+  page.stale = *stale;
   if (const std::string* word = parameters->Find("cursor")) {
     const absl::Status cursor = ParseCursor(*word, &page.scan);
     if (!cursor.ok()) return cursor;
@@ -126,6 +126,14 @@ absl::StatusOr<PageRequest> ParsePageRequest(const http::Request& request) {
 }
 
 }  // namespace
+
+Json EntryJson(const kv::ScanPage::Entry& entry, bool keys_only) {
+  Json json = {{"key", admin::ValueJson(entry.key)}};
+  if (!keys_only) json["value"] = admin::ValueJson(entry.value);
+  AddVersion(entry.version, &json);
+  admin::AddExpiry(entry.ttl_ms, entry.expiry, &json);
+  return json;
+}
 
 void GivePage(const KeyClient& client, PageRequest request,
               std::shared_ptr<http::MemoryBudget> memory, http::Reply reply) {

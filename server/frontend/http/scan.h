@@ -18,10 +18,13 @@ inline constexpr size_t kLargestPage = 1000;
 struct PageRequest {
   kv::ScanRequest scan;
   size_t limit = kDefaultPage;
+  bool stale = false;
   std::vector<bool> slots;  // only keys of these; empty: of all
   kv::SlotFunction function = kv::SlotFunction::kHash;  // with `slots`
   Json begin = Json::object();                          // of the answer
 };
+
+Json EntryJson(const kv::ScanPage::Entry& entry, bool keys_only);
 
 // Answers {"entries": [{"key", "value", "version", "version_string"}],
 // "cursor": ...}. The cursor is where the next page begins, null at the end. A

@@ -7,6 +7,13 @@ export const nameOf = (key) => isBinary(key) ? `base64 ${key.base64}` : key;
 const bytesOf = (key) =>
   isBinary(key) ? Uint8Array.from(atob(key.base64), (c) => c.charCodeAt(0)) : new TextEncoder().encode(key);
 
+// By bytes, as the servers sort.
+export function compareKeys(a, b) {
+  const [left, right] = [bytesOf(a), bytesOf(b)];
+  const at = left.findIndex((byte, i) => byte !== right[i]);
+  return at < 0 ? left.length - right.length : left[at] - (right[at] ?? -1);
+}
+
 // Null unless the bytes are UTF-8.
 export function decode(bytes) {
   try {

@@ -3,49 +3,65 @@ import {getJson} from '../api.js';
 import {h, patch} from '../dom.js';
 import {clock, count, isKnown, sentence, size} from '../format.js';
 import {editor} from '../key_editor.js';
-import {after, foldersOf, keyFromParameters, keyParameter, nameOf, percentEncoded} from '../key_names.js';
+import {after, compareKeys, foldersOf, keyFromParameters, keyParameter, nameOf, percentEncoded} from '../key_names.js';
 import {live} from '../live.js';
 import {currentRoute, linkTo} from '../route.js';
 import {permittedPrefixes} from '../session.js';
 import {whoami} from '../sources.js';
-import {compareText} from '../table.js';
 import {card, choices, icon, textInput} from '../widgets.js';
 
-const FOLDER_ENTRIES = 500;
-const PAGE_KEYS = 100;
-const MOST_KEYS = 5000;  // of a flat list
+const PAGE_ITEMS = 500;
+const MOST_ITEMS = 5000;  // on the page at a time
 
 let place = {prefix: '', key: null, flat: false};  // from the URL
-let listing = null;  // of `place`: {folders, keys, complete, truncated, scanned, cursor, at, error}
+// Of `place`: {items, dropped, complete, cursor, unordered, at, error}. A folder has a `name`, a key a `key`.
+let listing = null;
 let lastLink = null;
 
 const linkFor = (prefix, key = '') =>
   linkTo('keys', {...keyParameter('prefix', prefix), ...keyParameter('key', key), list: place.flat ? 'flat' : ''});
 const isSame = (a, b) => JSON.stringify(a) === JSON.stringify(b);
 
-async function scanPage(prefix, earlier) {
+const isFolder = (item) => 'name' in item;
+const sorted = (items) => items.sort((a, b) => compareKeys(a.name ?? a.key, b.name ?? b.key));
+
+function getPage(route, prefix, earlier, more) {
   const cursor = earlier ? `&cursor=${encodeURIComponent(earlier.cursor)}` : '';
-  const page = await getJson(`v1/scan?prefix=${percentEncoded(prefix)}&keys_only=true&limit=${PAGE_KEYS}${cursor}`);
-  const found = [...earlier?.keys ?? [], ...page.entries].sort((a, b) => compareText(nameOf(a.key), nameOf(b.key)));
-  return {folders: [], keys: found, complete: page.cursor === null, cursor: page.cursor};
+  return getJson(`v1/${route}?prefix=${percentEncoded(prefix)}&limit=${PAGE_ITEMS}${more}${cursor}`);
 }
 
-async function fetchListing({prefix, flat}, earlier) {
-  if (flat || earlier) return scanPage(prefix, earlier);
+// For clusters with servers that are too old for ranges.
+async function scanPage(prefix, earlier) {
+  const page = await getPage('scan', prefix, earlier, '&keys_only=true');
+  return {items: sorted([...earlier?.items ?? [], ...page.entries]), complete: page.cursor === null, cursor: page.cursor,
+          unordered: true};
+}
+
+async function orderedPage({prefix, flat}, earlier) {
+  const page = await getPage('folders', prefix, earlier, flat ? '&delimiter=' : '');
+  const all = [...earlier?.items ?? [], ...sorted([...page.folders, ...page.keys])];
+  const items = all.slice(-MOST_ITEMS);
+  const dropped = (earlier?.dropped ?? 0) + all.length - items.length;
+  return {items, dropped, complete: page.complete, cursor: page.cursor};
+}
+
+async function fetchListing(where, earlier) {
+  if (earlier?.unordered) return scanPage(where.prefix, earlier);
   try {
-    return await getJson(`v1/folders?prefix=${percentEncoded(prefix)}&limit=${FOLDER_ENTRIES}`);
+    const page = await orderedPage(where, earlier);
+    if (page.complete || !where.flat) return page;
   } catch (error) {
-    if (error.unsupported) return scanPage(prefix);
-    throw error;
+    if (!error.unsupported) throw error;
   }
+  return scanPage(where.prefix);
 }
 
-// Listings are not polled, because each one scans keys.
+// Listings are not polled, because each one may search all slots.
 async function list(earlier) {
-  const pending = {folders: [], keys: [], ...listing, loading: true};
+  const pending = {items: [], ...listing, loading: true};
   listing = pending;
   render();
-  const result = await fetchListing(place, earlier).catch((error) => ({folders: [], keys: [], ...earlier, error}));
+  const result = await fetchListing(place, earlier).catch((error) => ({items: [], ...earlier, error}));
   if (listing !== pending) return;
   listing = {...result, at: Date.now()};
   render();
@@ -82,8 +98,8 @@ function entry(kind, name, attributes, detail) {
     icon(kind), h('span', {class: 'key'}, nameOf(after(folder, name) || name)), h('small', {}, detail)));
 }
 
-const folderEntry = ({name, keys: n}) =>
-  entry('folder', name, {href: linkFor(name)}, isKnown(n) && `${listing.complete ? '' : 'at least '}${count(n, 'key')}`);
+const folderEntry = ({name, keys: n, exact}) =>
+  entry('folder', name, {href: linkFor(name)}, isKnown(n) && `${exact ? '' : 'at least '}${count(n, 'key')}`);
 
 function keyEntry({key, bytes}) {
   const open = isSame(key, place.key);
@@ -93,14 +109,15 @@ function keyEntry({key, bytes}) {
 }
 
 function summary() {
-  const {folders, keys: shown, complete, truncated, scanned, cursor, loading, error, at} = listing;
+  const {items, dropped, complete, cursor, loading, error, at} = listing;
   if (loading) return 'Listing the keys.';
   if (error) return sentence(error.message);
-  const counts = `${folders.length > 0 ? `${count(folders.length, 'folder')} and ` : ''}${count(shown.length, 'key')}`;
-  if (complete && !truncated) return `${counts}, listed at ${clock(at)}.`;
-  if (cursor) return `${counts} so far. The list is incomplete.${shown.length < MOST_KEYS ? '' : ' Enter a longer prefix.'}`;
-  const why = complete ? `it has only the first ${counts}` : `the search stopped after ${count(scanned, 'key')}`;
-  return `This list is incomplete: ${why}. Open a folder, enter a longer prefix, or page through the flat list.`;
+  const folders = items.filter(isFolder).length;
+  const counts = `${folders > 0 ? `${count(folders, 'folder')} and ` : ''}${count(items.length - folders, 'key')}` +
+      (dropped > 0 ? ` after the first ${count(dropped, 'name')}` : '');
+  if (complete) return cursor ? `${counts} so far, in order.` : `${counts}, listed at ${clock(at)}.`;
+  if (cursor) return `${counts} so far. The list is incomplete.${items.length < MOST_ITEMS ? '' : ' Enter a longer prefix.'}`;
+  return `This list is incomplete: it has only ${counts}. Open a folder, enter a longer prefix, or page through the flat list.`;
 }
 
 function render() {
@@ -108,17 +125,17 @@ function render() {
   if (listing === null && whoami.data === null && whoami.error === null) return;
   const permitted = permittedPrefixes();
   if (place.prefix === '' && permitted.length > 0) {
-    listing = {folders: permitted.map((name) => ({name})), keys: [], limited: true};
+    listing = {items: permitted.map((name) => ({name})), limited: true};
   } else if (listing === null) {
     list();
     return;
   }
   patch(listChoices, choices('List', 'list', [['', 'Folders'], ['flat', 'Flat']]));
   patch(crumbs, crumbList());
-  patch(entries, listing.folders.map(folderEntry), listing.keys.map(keyEntry));
+  patch(entries, listing.items.map((item) => isFolder(item) ? folderEntry(item) : keyEntry(item)));
   patch(found, listing.limited ? 'Your roles are limited to these prefixes.' : summary());
-  found.className = (listing.complete && !listing.truncated) || listing.loading || listing.limited ? 'hint' : 'note';
-  patch(footer, Boolean(listing.cursor) && listing.keys.length < MOST_KEYS &&
+  found.className = (listing.complete && !listing.error) || listing.loading || listing.limited ? 'hint' : 'note';
+  patch(footer, Boolean(listing.cursor) && !(listing.unordered && listing.items.length >= MOST_ITEMS) &&
       h('button', {type: 'button', id: 'more', onclick: () => listing.loading || list(listing)}, 'More'));
 }
 

@@ -1,0 +1,96 @@
+#include "server/request/range_run.h"
+
+#include <algorithm>
+#include <optional>
+#include <utility>
+
+#include "server/base/clock.h"
+#include "server/request/embedded_client.h"
+
+namespace kv739::server {
+namespace {
+
+// No page starts later than this, or than half of the caller's time.
+constexpr absl::Duration kRangeRunTime = absl::Seconds(2);
+
+class RangeRun final : public ForwardedCaller,
+                       public std::enable_shared_from_this<RangeRun> {
+ public:
+  RangeRun(const Dispatcher* dispatcher, Sender sender, const RangeTask& task,
+           std::shared_ptr<RangeCaller> caller)
+      : dispatcher_(dispatcher),
+        sender_(std::move(sender)),
+        caller_(std::move(caller)),
+        start_(task.range.from),
+        deadline_(MonotonicTime() + task.time_left),
+        last_page_at_(MonotonicTime() +
+                      std::min(kRangeRunTime, task.time_left / 2)),
+        job_(task.kind, task.range.from, task.range.to, task.stale) {}
+
+  void Advance() {
+    if (job_.done()) return Report();
+    kv::Request next = job_.Next();
+    const RangeCaller::State state = caller_->state();
+    const absl::Time now = MonotonicTime();
+    if (state == RangeCaller::State::kGone) {
+      return Fail(kv::Failure(kv::Code::kUnavailable,
+                              "the caller is no longer waiting"));
+    }
+    if (next.IsRange() && HasAdvanced() &&
+        (state == RangeCaller::State::kLeaving || now >= last_page_at_)) {
+      return Report();
+    }
+    dispatcher_->Execute(sender_, Operation{std::move(next)},
+                         shared_from_this(),
+                         std::min(deadline_ - now, kDefaultPatience));
+  }
+
+  void Deliver(kv::Result result) override {
+    job_.Add(result) ? Advance() : Fail(result);
+  }
+  void Flush() override {}
+  bool IsAwaited() const override {
+    return caller_->state() != RangeCaller::State::kGone;
+  }
+  bool IsQuick() const override { return false; }
+
+ private:
+  bool HasAdvanced() const { return job_.position() != start_; }
+
+  // What was done goes out, and the next run says what is wrong.
+  void Fail(const kv::Result& failure) {
+    if (HasAdvanced() && failure.code != kv::Code::kUnknown) return Report();
+    caller_->OnFailure(failure);
+  }
+  void Report() {
+    const bool more = !job_.done();
+    caller_->OnProgress(
+        {job_.keys(), more, more ? job_.position() : "", job_.method()});
+  }
+
+  const Dispatcher* const dispatcher_;
+  const Sender sender_;
+  const std::shared_ptr<RangeCaller> caller_;
+  const std::string start_;
+  const absl::Time deadline_;
+  const absl::Time last_page_at_;
+  kv::RangeJob job_;
+};
+
+}  // namespace
+
+void RunRange(const Dispatcher* dispatcher, const Sender& sender,
+              const RangeTask& task, std::shared_ptr<RangeCaller> caller) {
+  if (task.kind == kv::RangeJob::Kind::kDelete) {
+    const kv::Request deletion{
+        {kv::Action::kDelete, std::string(task.range.range_prefix())}};
+    if (const std::optional<kv::Result> denial =
+            dispatcher->Authorize(sender, deletion)) {
+      return caller->OnFailure(*denial);
+    }
+  }
+  std::make_shared<RangeRun>(dispatcher, sender, task, std::move(caller))
+      ->Advance();
+}
+
+}  // namespace kv739::server
