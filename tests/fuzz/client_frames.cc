@@ -42,6 +42,13 @@ class Port : public server::ClientConnection::Owner {
       reply.tag = operation.tag;
       reply.label = kv::Label::Of(operation);
       reply.value = operation.value;
+      reply.read_floor = operation.at_least.value_or(0);
+      if (operation.IsRange()) {
+        reply.page = std::make_shared<kv::ScanPage>();
+        reply.page->entries.push_back({operation.scan->from});
+        reply.page->method = kv::RangeMethod::kIndex;
+        reply.page->served_slots = operation.scan->to;
+      }
       operation.sink->Deliver(std::move(reply));
       operation.sink->Flush();
       ++answered;
@@ -60,6 +67,19 @@ class Port : public server::ClientConnection::Owner {
   std::vector<server::Operation> operations_;
 };
 
+void AddRangeOrSession(Input* in, kv::Request* request) {
+  if (request->IsRange()) {
+    request->scan->from = std::string(in->Bytes(20));
+    request->scan->to = std::string(in->Bytes(20));
+    request->scan->reverse = in->Bool();
+    request->to_group = in->Bool();
+    request->group = raft::GroupId(in->Number());
+  } else if (request->action == kv::Action::kGet && in->Bool()) {
+    request->stale = in->Bool();
+    request->at_least = in->Number();
+  }
+}
+
 std::string Batch(FrameType type, Input* in, uint64_t count) {
   std::string payload;
   kv::AppendVarint(&payload, count);
@@ -68,7 +88,8 @@ std::string Batch(FrameType type, Input* in, uint64_t count) {
     kv::Request request;
     // Some of them are not for clients.
     request.action = kv::kActions[in->Below(kv::kActions.size())];
-    if (request.IsScan()) request.scan = std::make_shared<kv::ScanRequest>();
+    if (request.IsPaged()) request.scan = std::make_shared<kv::ScanRequest>();
+    if (type == FrameType::kRequests) AddRangeOrSession(in, &request);
     request.key = std::string(in->Bytes(20));
     request.value = std::string(in->Bytes(100));
     kv::AppendRequest(type, request, attempt, &payload);

@@ -3,6 +3,7 @@
 #include <memory>
 #include <string>
 
+#include "absl/strings/match.h"
 #include "kv/base/coding.h"
 #include "kv/cluster/cluster_map.h"
 #include "kv/cluster/supervisor_protocol.h"
@@ -12,6 +13,7 @@
 #include "kv/format/control.h"
 #include "kv/format/records.h"
 #include "kv/format/stored_value.h"
+#include "kv/request/range.h"
 #include "raft/configuration.h"
 #include "server/frontend/grpc/operation_codec.h"
 #include "server/peer/message_codec.h"
@@ -189,7 +191,23 @@ void GroupMessages(absl::string_view bytes) {
   KV739_FUZZ_CHECK(again.SerializeAsString() == first, "another message");
 }
 
+void RangeCalls(absl::string_view bytes) {
+  v1::DeleteRangeRequest wire;
+  server::RangeTask task;
+  if (!wire.ParseFromArray(bytes.data(), static_cast<int>(bytes.size())))
+    return;
+  wire.DiscardUnknownFields();
+  if (!server::DecodeRequest(wire, &task).ok()) return;
+  const kv::ScanRequest& range = task.range;
+  KV739_FUZZ_CHECK(kv::Validate(kv::RangeRequest(range)).ok(),
+                   "an invalid range");
+  KV739_FUZZ_CHECK(absl::StartsWith(range.range_prefix(), wire.prefix()),
+                   "a range beyond its prefix");
+  KV739_FUZZ_CHECK(wire.unbounded() || !range.from.empty(), "no lower bound");
+}
+
 void Operations(absl::string_view bytes) {
+  RangeCalls(bytes);
   v1::OperationBatch batch;
   if (!batch.ParseFromArray(bytes.data(), static_cast<int>(bytes.size()))) {
     return;
@@ -197,7 +215,8 @@ void Operations(absl::string_view bytes) {
   for (v1::Operation& wire : *batch.mutable_operations()) {
     server::Operation operation;
     server::DecodeRequest(&wire, &operation).IgnoreError();
-    for (auto code : {kv::Code::kOk, kv::Code::kRefused}) {
+    for (auto code :
+         {kv::Code::kOk, kv::Code::kRefused, kv::Code::kOverQuota}) {
       kv::Result reply = operation.Rejection(code, "why");
       server::ToStatus(reply);
       if (operation.scan != nullptr) {
@@ -210,6 +229,10 @@ void Operations(absl::string_view bytes) {
       }
       v1::OperationResult result;
       server::EncodeResult(&reply, &result);
+      KV739_FUZZ_CHECK(
+          result.error().over_quota() == (code == kv::Code::kOverQuota) &&
+              v1::ErrorCode_IsValid(result.error().code()),
+          "another error");
       if (code == kv::Code::kOk && operation.scan != nullptr) {
         const v1::ScanResponse& page = result.scan();
         KV739_FUZZ_CHECK(page.entries_size() == 1 &&

@@ -34,8 +34,8 @@ struct Reaction {
 constexpr int kWalkTtlMs = 600'000;
 constexpr int kWalkGiveUpMs = 5'000;
 
-// One request. Scans and watches take the key as their prefix. A transaction
-// reads or writes it.
+// One request. Scans, ranges and watches take the key as their prefix. A
+// transaction reads or writes it.
 struct Ask {
   kv::Label label;
   std::string user;
@@ -46,6 +46,7 @@ struct Ask {
   const kv::ActionRow& row() const { return kv::RowOf(label.action); }
   bool has_key() const { return kv::Step{label.action}.HasKey(); }
   bool is_scan() const { return label.action == kv::Action::kScan; }
+  bool is_range() const { return label.action == kv::Action::kRange; }
   bool is_transaction() const { return kv::Step{label.action}.IsTransaction(); }
   bool is_watch() const { return label.action == kv::Action::kWatch; }
   bool has_ttl() const {
@@ -189,15 +190,30 @@ class ActionTableTest : public ClusterTest {
     return ReactionToStatus(watch.status().error_code(),
                             watch.status().error_message());
   }
+  // Without a deadline the server gives up after kWalkGiveUpMs, and its reason
+  // cannot arrive too late.
+  static void LimitTime(const Ask& ask, grpc::ClientContext& context) {
+    if (ask.timeout_ms == kWalkGiveUpMs) return;
+    SetDeadline(context, absl::Milliseconds(ask.timeout_ms));
+  }
+  Reaction RangeAt(const Ask& ask, int server) {
+    v1::RangeRequest request;
+    request.set_prefix(ask.key);
+    if (ask.stale()) request.set_consistency(v1::STALE);
+    grpc::ClientContext context;
+    LimitTime(ask, context);
+    v1::RangeResponse response;
+    const grpc::Status status =
+        StubOf(ask, server)->Range(&context, request, &response);
+    return ReactionToStatus(status.error_code(), status.error_message());
+  }
   std::optional<Reaction> ForwardedGrpc(const Ask& ask) {
     if (ask.is_watch()) return WatchAt(ask, follower_);
+    if (ask.is_range()) return RangeAt(ask, follower_);
     const v1::Operation message = MessageOf(ask, /*forward=*/true);
     const auto stub = StubOf(ask, follower_);
     grpc::ClientContext context;
-    // Without a deadline the server gives up after this time, and its reason
-    // cannot arrive too late.
-    if (ask.timeout_ms != kWalkGiveUpMs)
-      SetDeadline(context, absl::Milliseconds(ask.timeout_ms));
+    LimitTime(ask, context);
     v1::OperationResult result;
     const grpc::Status status =
         message.has_scan()
@@ -213,6 +229,7 @@ class ActionTableTest : public ClusterTest {
   }
   std::optional<Reaction> GrpcStream(const Ask& ask) {
     if (ask.is_watch()) return WatchAt(ask, leader_);
+    if (ask.is_range()) return RangeAt(ask, leader_);
     const auto stub = StubOf(ask, leader_);
     grpc::ClientContext context;
     SetDeadline(context);
@@ -244,17 +261,22 @@ class ActionTableTest : public ClusterTest {
     return response.ok() ? *response : response.status().ToString();
   }
   std::optional<Reaction> HttpRoute(const Ask& ask) {
-    if (ask.stale() || (!ask.has_key() && !ask.is_scan())) return std::nullopt;
+    if (!ask.has_key() && !kv::Step{ask.label.action}.IsPaged()) {
+      return std::nullopt;
+    }
     const kv::Action action = ask.label.action;
     const std::string start =
         ask.is_scan()                ? "GET /v1/scan?prefix="
+        : ask.is_range()             ? "GET /v1/range?prefix="
         : action == kv::Action::kGet ? "GET /v1/kv/"
         : action == kv::Action::kPut ? "PUT /v1/kv/"
         : action == kv::Action::kDelete
             ? "DELETE /v1/kv/"
             : absl::StrCat("POST /v1/", ask.row().verb, "/");
     const std::string query =
-        ask.has_ttl() ? absl::StrCat("?ttl=", kWalkTtlMs, "ms") : "";
+        ask.has_ttl() ? absl::StrCat("?ttl=", kWalkTtlMs, "ms")
+        : ask.stale() ? absl::StrCat(ask.has_key() ? "?" : "&", "stale=true")
+                      : "";
     return ReactionToHttp(
         Https(ask.user, leader_, start + ask.key + query,
               ask.label.IsConditional() ? "If-Match: \"1\"\r\n" : "",
@@ -351,9 +373,13 @@ TEST_F(ActionTableTest, EveryActionObeysTheSameRulesOnEveryFrontEnd) {
          "does not have the role writer");
   Expect(with_keys, {.user = "writer", .key = "other/"}, Verdict::kDenied,
          "for this key");
-  Expect(with_keys,
-         {.user = "writer", .key = "app/" + std::string(kWalkKeyLimit, 'k')},
-         Verdict::kInvalid, absl::StrCat("the limit is ", kWalkKeyLimit));
+  // The bounds of a range need not be keys.
+  Expect(
+      [&](kv::Label label) {
+        return with_keys(label) && label.action != kv::Action::kRange;
+      },
+      {.user = "writer", .key = "app/" + std::string(kWalkKeyLimit, 'k')},
+      Verdict::kInvalid, absl::StrCat("the limit is ", kWalkKeyLimit));
   for (const char* front_end : {"native", "grpc", "http"}) {
     for (const char* status : {"ok", "denied", "invalid_argument"}) {
       EXPECT_THAT(Counted(leader_, front_end, status),

@@ -121,19 +121,31 @@ async function folders() {
                      fetch(`${base}/v1/kv/shop/%ff/%fe`, {method: 'PUT', body: new Uint8Array([255])})]);
   await type('#prefix', 'shop/');
   await click('#find button');
-  await showsAll('#list .key', ['orders/', 'base64 /y8=', 'a', 'b']);
-  await click('#list li:nth-child(2) a');
+  await showsAll('#list .key', ['a', 'b', 'orders/', 'base64 /y8=']);
+  await click('#list li:nth-child(4) a');
   await showsAll('#list .key', ['base64 /g==']);
   await click('#list a');
   await shows('#outcome', 'not plain text');
   await click('#crumbs li:nth-child(2) a');
   await shows('#list a', /orders\/\s+2 keys/);
-  await click('#list a');
+  await click('#list .folder');
   await showsAll('#crumbs a', ['All keys', 'shop/', 'orders/']);
   await command('POST', '/back', {});
   await click('#browser [data-key=flat]');
   await shows('#found', '5 keys');
   await click('#browser [data-key=""]');
+}
+
+async function paging() {
+  const names = Array.from({length: 502}, (_, i) => String(1000 + i));
+  const operations = [...names, '2/x'].map((name) => ({op: 'set', key: `many/${name}`, value: ''}));
+  await fetch(`${base}/v1/batch`, {method: 'POST', body: JSON.stringify({operations})});
+  await type('#prefix', 'many/');
+  await click('#find button');
+  await shows('#found', '500 keys so far');
+  await click('#more');
+  await shows('#found', '1 folder and 502 keys, listed');
+  assert.deepEqual(await run('return [...document.querySelectorAll("#list .key")].map((e) => e.textContent)'), [...names, '2/']);
 }
 
 async function editing() {
@@ -207,6 +219,7 @@ async function timeToLive() {
 async function keys() {
   await visit('keys');
   await folders();
+  await paging();
   await editing();
   await timeToLive();
   assert.ok(await run('return window.stolen === undefined'), 'a key was taken for a part of the page');
@@ -307,10 +320,13 @@ async function olderServers(relay) {
 }
 
 async function incompleteListing(relay) {
-  relay.answers['/v1/folders'] = [200, {folders: [{name: 'a/', keys: 9}], keys: [], complete: false, scanned: 9}];
+  relay.answers['/v1/folders'] = [200, {folders: [{name: 'a/', keys: 9, exact: false}], keys: [], complete: false, cursor: null}];
   await visit('keys');
   await shows('#found', 'This list is incomplete');
   await shows('#list', 'at least 9 keys');
+  await click('#browser [data-key=flat]');
+  await shows('#found', /^\d+ keys( so far|, listed)/);
+  await click('#browser [data-key=""]');
 }
 
 async function onlyWhatIsVisiblePolls(relay) {

@@ -1,4 +1,6 @@
-// Time to live, transactions and watch over plain gRPC, in several groups.
+// Time to live, transactions, watch, ranges and session reads over plain gRPC,
+// in several groups.
+#include <algorithm>
 #include <map>
 #include <memory>
 #include <string>
@@ -48,7 +50,7 @@ class GrpcDataModelTest : public ::testing::Test {
                           Request request, Response* response) {
     grpc::ClientContext context;
     SetDeadline(context);
-    request.set_forward(true);
+    if constexpr (requires { request.forward(); }) request.set_forward(true);
     return (*cluster_->KeyValueStub(0).*method)(&context, request, response);
   }
   template <typename Request, typename Response>
@@ -325,6 +327,102 @@ TEST_F(GrpcDataModelTest, AnOldCursorIsGoneOrListsAgain) {
   request.set_relist(true);
   EXPECT_THAT(Texts(GrpcWatch(cluster_->channel(1), request).Take(3)),
               ElementsAre("RESET", "listed PUT old last", "SYNCED"));
+}
+
+TEST_F(GrpcDataModelTest, ARangeMergesAllGroupsInKeyOrder) {
+  const std::string prefix("order\xff\0", 7);
+  const std::vector<Step> puts = Spread(Step::PUT, prefix, "v");
+  Call(&Stub::Txn, TxnOf({}, puts));
+  Do(Step::PUT, "order\xff\x01", "outside");
+  std::vector<std::string> sorted(puts.size());
+  std::ranges::transform(puts, sorted.begin(), &Step::key);
+  std::ranges::sort(sorted);
+  for (const bool reverse : {false, true}) {
+    v1::RangeRequest request;
+    request.set_prefix(prefix);
+    request.set_max_keys(5);
+    request.set_reverse(reverse);
+    std::vector<std::string> keys;
+    for (bool more = true; more;) {
+      const v1::RangeResponse page = Call(&Stub::Range, request);
+      EXPECT_EQ(page.cost().method(), v1::RangeCost::ALL_SLOTS);
+      EXPECT_THAT(page.cost().advice(), HasSubstr("--sorted"));
+      for (const auto& entry : page.entries()) {
+        EXPECT_EQ(entry.value(), "v");
+        keys.insert(reverse ? keys.begin() : keys.end(), entry.key());
+      }
+      more = page.more();
+      *(reverse ? request.mutable_to() : request.mutable_from()) =
+          page.next_key();
+    }
+    EXPECT_EQ(keys, sorted);
+  }
+
+  v1::CountRangeRequest count;
+  count.set_from("order\xff");
+  count.set_to("order\xff\x02");
+  EXPECT_EQ(Call(&Stub::CountRange, count).keys(), kSpread + 1u);
+  v1::DeleteRangeRequest deletion;
+  deletion.set_prefix(prefix);
+  const v1::RangeJobResponse deleted = Call(&Stub::DeleteRange, deletion);
+  EXPECT_EQ(deleted.keys(), uint64_t{kSpread});
+  EXPECT_FALSE(deleted.more());
+  EXPECT_EQ(Call(&Stub::CountRange, count).keys(), 1u);
+}
+
+TEST_F(GrpcDataModelTest, ABadRangeIsRejected) {
+  const auto expect = [](const grpc::Status& status, const char* why) {
+    EXPECT_EQ(status.error_code(), grpc::INVALID_ARGUMENT);
+    EXPECT_THAT(status.error_message(), HasSubstr(why));
+  };
+  v1::RangeRequest range;
+  v1::RangeResponse page;
+  range.set_from("b");
+  range.set_to("a");
+  expect(Try(&Stub::Range, range, &page), "greater than `to`");
+  range.set_prefix(std::string(kv::kMaxKeyBytes + 1, 'p'));
+  expect(Try(&Stub::Range, range, &page), "the prefix has");
+
+  v1::DeleteRangeRequest deletion;
+  v1::RangeJobResponse deleted;
+  expect(Try(&Stub::DeleteRange, deletion, &deleted), "unbounded");
+  deletion.set_from("\xff\xff");
+  expect(Try(&Stub::DeleteRange, deletion, &deleted), "unbounded");
+  deletion.set_unbounded(true);
+  EXPECT_EQ(Call(&Stub::DeleteRange, deletion).keys(), 0u);
+  ASSERT_TRUE(deletion.MergeFromString("\x60\x01"));
+  expect(Try(&Stub::DeleteRange, deletion, &deleted), "field 12");
+}
+
+TEST_F(GrpcDataModelTest, ASessionReadSeesItsWritesAtEveryServer) {
+  Step get = ExecuteOf(Step::GET, "session");
+  get.set_forward(true);
+  for (const Step::Action action : {Step::PUT, Step::DELETE}) {
+    get.set_at_least(Do(action, "session").version());
+    for (int server = 0; server < cluster_->size(); ++server) {
+      grpc::ClientContext context;
+      SetDeadline(context);
+      v1::ExecuteResponse read;
+      ASSERT_TRUE(
+          cluster_->KeyValueStub(server)->Execute(&context, get, &read).ok());
+      EXPECT_EQ(read.found(), action == Step::PUT);
+      EXPECT_GE(read.read_floor(), get.at_least());
+      get.set_at_least(read.read_floor());
+    }
+  }
+  // No replica has reached this version, so the leader responds.
+  get.set_at_least(UINT64_MAX - 1);
+  EXPECT_FALSE(Call(&Stub::Execute, get).found());
+
+  get.set_forward(false);
+  get.set_at_least(0);
+  v1::TxnResponse results;
+  EXPECT_THAT(Try(&Stub::Txn, TxnOf({}, {get}), &results).error_message(),
+              HasSubstr("at_least"));
+  get.set_action(Step::PUT);
+  v1::ExecuteResponse written;
+  EXPECT_THAT(Try(&Stub::Execute, get, &written).error_message(),
+              HasSubstr("at_least"));
 }
 
 // Last, because it stops a server.

@@ -582,22 +582,119 @@ TEST_F(HttpTest, FoldersAreSortedAndCounted) {
     ASSERT_EQ(Ask("PUT", absl::StrCat("/v1/kv/dir/", key), "abc").status, 201);
   }
   const Json all = Ask("GET", "/v1/folders?prefix=dir/").json();
-  EXPECT_EQ(all["folders"], Json::parse(R"([{"name": "dir//", "keys": 1},
-      {"name": "dir/a/", "keys": 1}, {"name": "dir/b/", "keys": 2}])"));
+  EXPECT_EQ(all["folders"], Json::parse(R"([
+      {"name": "dir//", "keys": 1, "exact": true},
+      {"name": "dir/a/", "keys": 1, "exact": true},
+      {"name": "dir/b/", "keys": 2, "exact": true}])"));
   EXPECT_EQ(all["keys"], Json::parse(R"([{"key": "dir/", "bytes": 3},
       {"key": "dir/k::1", "bytes": 3}, {"key": "dir/z", "bytes": 3},
       {"key": {"base64": "ZGlyL/8="}, "bytes": 3}])"));
-  EXPECT_EQ(all["scanned"], 8);
   EXPECT_EQ(all["complete"], true);
-  EXPECT_EQ(all["truncated"], false);
+  EXPECT_EQ(all["more"], false);
 
-  const Json first =
-      Ask("GET", "/v1/folders?prefix=dir/&delimiter=::&limit=1").json();
-  EXPECT_EQ(first["folders"],
-            Json::parse(R"([{"name": "dir/k::", "keys": 1}])"));
-  EXPECT_EQ(first["keys"], Json::parse(R"([{"key": "dir/", "bytes": 3}])"));
-  EXPECT_EQ(first["truncated"], true);
+  const std::string page = "/v1/folders?prefix=dir/&delimiter=::&limit=5";
+  const Json first = Ask("GET", page).json();
+  EXPECT_THAT(first["folders"], IsEmpty());
+  EXPECT_EQ(first["keys"].size(), 5u);
+  const Json second =
+      Ask("GET", page + "&cursor=" + first["cursor"].get<std::string>()).json();
+  EXPECT_EQ(second["folders"],
+            Json::parse(R"([{"name": "dir/k::", "keys": 1, "exact": true}])"));
+  EXPECT_EQ(second["keys"].size(), 2u);
+  EXPECT_TRUE(second["cursor"].is_null());
   EXPECT_EQ(Ask("GET", "/v1/folders?limit=1001").status, 400);
+}
+
+TEST_F(HttpTest, RangesAreReadCountedAndDeleted) {
+  for (const char* key : {"/b", "/%ff%00", "/a", "/", "/%00", "/%ff", "0"}) {
+    ASSERT_EQ(Ask("PUT", absl::StrCat("/v1/kv/order", key), "v").status, 201);
+  }
+  const auto keys_of = [](const std::string& query) {
+    Json keys = Json::array();
+    for (Json cursor = ""; cursor.is_string();) {
+      Json page =
+          Ask("GET", absl::StrCat("/v1/range?limit=2&", query,
+                                  "&cursor=", cursor.get<std::string>()))
+              .json();
+      EXPECT_EQ(page["more"], page["cursor"].is_string()) << page;
+      for (Json& entry : page["entries"]) keys.push_back(entry["key"]);
+      cursor = page["cursor"];
+    }
+    return keys;
+  };
+  Json sorted = Json::parse(R"(["order/", "order/\u0000", "order/a", "order/b",
+      {"base64": "b3JkZXIv/w=="}, {"base64": "b3JkZXIv/wA="}])");
+  EXPECT_EQ(keys_of("prefix=order/"), sorted);
+  std::reverse(sorted.begin(), sorted.end());
+  EXPECT_EQ(keys_of("from=order/&to=order0&reverse&keys_only"), sorted);
+  EXPECT_EQ(keys_of("prefix=order/&from=order/a&to=order/%ff"),
+            Json::array({"order/a", "order/b"}));
+  EXPECT_EQ(keys_of("from=order/a&to=order/a"), Json::array());
+
+  Json page = Ask("GET", "/v1/range?from=order/a&to=order0&limit=1").json();
+  EXPECT_EQ(page["entries"][0]["value"], "v");
+  EXPECT_EQ(page["next_key"], "order/b");
+  EXPECT_EQ(page["method"], "all_slots");
+  EXPECT_EQ(page["slow"], true);
+  EXPECT_THAT(page["advice"].get<std::string>(), HasSubstr("--sorted"));
+  for (const char* query : {"from=b&to=a", "limit=0", "form=a", "cursor=x",
+                            "stale=maybe", "from=%f"}) {
+    EXPECT_EQ(Ask("GET", absl::StrCat("/v1/range?", query)).status, 400)
+        << query;
+  }
+
+  EXPECT_EQ(Ask("GET", "/v1/range/count?prefix=order/").json()["count"], 6);
+  EXPECT_EQ(Ask("DELETE", "/v1/range?from=order/").status, 400);
+  EXPECT_EQ(Ask("DELETE", "/v1/range?prefix=order", "to=order/a").status, 400);
+  EXPECT_EQ(Ask("DELETE", "/v1/range?prefix=order", "", {"If-Match: *"}).status,
+            400);
+  EXPECT_EQ(Ask("DELETE", "/v1/range?prefix=order", "", {"Via: proxy"}).status,
+            403);
+  Json deleted = Ask("DELETE", "/v1/range?prefix=order/").json();
+  EXPECT_EQ(deleted["deleted"], 6);
+  EXPECT_EQ(deleted["more"], false);
+  EXPECT_EQ(keys_of("prefix=order"), Json::array({"order0"}));
+}
+
+TEST_F(HttpTest, EveryWriteGivesAVersionForSessionReads) {
+  const auto expect = [](const std::string& at_least,
+                         const std::string& value) {
+    for (int server = 0; server < cluster().size(); ++server) {
+      const HttpAnswer read =
+          AskAt(cluster().http_port(server), "GET",
+                "/v1/kv/session?at_least=" + at_least, "", {});
+      EXPECT_EQ(read.status, value.empty() ? 404 : 200) << read.body;
+      EXPECT_EQ(read.status == 200 ? read.body : "", value);
+      EXPECT_GE(std::stoull(read.header("kv739-at-least")),
+                std::stoull(at_least));
+    }
+  };
+  const auto floor = [](const HttpAnswer& written) {
+    return written.header("kv739-at-least");
+  };
+  const auto version = [](const HttpAnswer& written) {
+    return written.json()["results"][0]["version_string"].get<std::string>();
+  };
+  const std::string removal = R"([{"op": "delete", "key": "session"}]})";
+  expect("0", "");
+  expect(floor(Ask("PUT", "/v1/kv/session", "1")), "1");
+  expect(floor(Ask("POST", "/v1/incr/session")), "2");
+  expect(floor(Ask("DELETE", "/v1/kv/session")), "");
+  expect(floor(Ask("DELETE", "/v1/kv/session")), "");
+  expect(floor(Ask("POST", "/api/kv/session", "3")), "3");
+  expect(version(Ask("POST", "/v1/batch", R"({"operations":)" + removal)), "");
+  expect(floor(Ask("POST", "/v1/append/session", "4")), "4");
+  expect(version(Commit(R"({"then":)" + removal)), "");
+
+  // No replica has reached this version, so the leader responds.
+  EXPECT_EQ(Ask("GET", "/v1/kv/session?at_least=18446744073709551614").status,
+            404);
+  for (const char* query :
+       {"at_least", "at_least=-1", "at_least=1x", "stale=2"}) {
+    EXPECT_EQ(Ask("GET", absl::StrCat("/v1/kv/session?", query)).status, 400)
+        << query;
+  }
+  EXPECT_EQ(Ask("PUT", "/v1/kv/session?at_least=1").status, 400);
 }
 
 TEST_F(HttpTest, HistoryOfTheClusterAndOfOneServer) {

@@ -5,6 +5,7 @@
 
 #include "absl/strings/escaping.h"
 #include "kv/request/frames.h"
+#include "kv/request/range.h"
 #include "tests/support/requests.h"
 
 namespace kv739::kv {
@@ -73,6 +74,65 @@ TEST(RequestFrames, BothFormsAreAsDocumented) {
                                                         .max_bytes = 3,
                                                         .keys_only = true});
   expect(scan, {}, "0802000000000170010203", "01060002000000000170010203");
+}
+
+TEST(RequestFrames, RangesAndSessionReadsHaveOnlyTheGeneralForm) {
+  const auto expect = [](const Request& request, const char* hex) {
+    EXPECT_FALSE(FitsOperationsFrame(request));
+    ExpectRequestBytes(FrameType::kRequests, request, {}, hex);
+  };
+  Request range = RangeRequest({.from = "a",
+                                .max_keys = 2,
+                                .max_bytes = 3,
+                                .keys_only = true,
+                                .to = "b",
+                                .reverse = true});
+  expect(range, "01110042000000016101620203");
+  range.stale = range.to_group = true;
+  range.group = raft::GroupId(5);
+  expect(range, "0111004b00000001610162020305");
+  Request get{{.key = "k"}, /*stale=*/true};
+  get.at_least = 0;
+  expect(get, "010100210000000000000000000000016b");
+}
+
+TEST(RequestFrames, OnlyARangeCanBeReversed) {
+  const std::string scan =
+      absl::HexStringToBytes("01060040") + std::string(16, '\0');
+  Reader in(scan);
+  Request request;
+  Attempt attempt;
+  EXPECT_FALSE(ReadRequest(FrameType::kRequests, &in, &request, &attempt));
+}
+
+TEST(RequestFrames, ResultsOfRangesAndSessionReadsAreAsDocumented) {
+  ExpectResultBytes({.read_floor = 7},
+                    "002000000000000000000000000700000000000000");
+  const auto page =
+      std::make_shared<ScanPage>(ScanPage{.more = true,
+                                          .next_slot = 0,
+                                          .next_from = "n",
+                                          .method = RangeMethod::kIndex,
+                                          .served_slots = "s"});
+  ExpectResultBytes({.page = page}, "004400000100016e010173");
+
+  const std::string unknown_method =
+      absl::HexStringToBytes("004400000100016e040173");
+  Reader in(unknown_method);
+  Result result;
+  EXPECT_FALSE(ReadResult(&in, &result));
+}
+
+TEST(RequestFrames, OnlyNewClientsAreToldOfAQuota) {
+  for (const uint32_t level : {kNamespaceLevel - 1, kNamespaceLevel}) {
+    std::string bytes;
+    AppendResult(Failure(Code::kOverQuota, "full"), &bytes, level);
+    Reader in(bytes);
+    Result received;
+    ASSERT_TRUE(ReadResult(&in, &received));
+    EXPECT_EQ(received.code,
+              level == kNamespaceLevel ? Code::kOverQuota : Code::kDenied);
+  }
 }
 
 TEST(RequestFrames, ClientsCannotSendInternalOrUnknownActions) {

@@ -55,7 +55,8 @@ kv739_tests(server_rpc_tests
 kv739_tests(gateway_tests
   TESTS gateway/request_test.cc gateway/guard_test.cc gateway/routes_test.cc base/access_test.cc
     base/usable_memory_test.cc base/access_log_test.cc gateway/transaction_json_test.cc
-    gateway/watch_test.cc gateway/history_test.cc membership/map_events_test.cc
+    gateway/watch_test.cc gateway/history_test.cc gateway/range_routes_test.cc
+    membership/map_events_test.cc
   LIBS kv739_gateway kv739_test_certificates kv739_test_process LABELS unit)
 
 # The write-ahead log.

@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "absl/time/clock.h"
+#include "kv/request/range.h"
 #include "server/request/embedded_client.h"
 #include "tests/support/fake_kv_server.h"
 #include "tests/support/requests.h"
@@ -236,6 +237,13 @@ class FullForwarderTest : public ForwarderTest {
   FullForwarderTest()
       : ForwarderTest({.group_calls = 3, .group_bytes = 10'000}) {}
 };
+
+TEST_F(FullForwarderTest, RangesAreCountedApartFromTheGroups) {
+  const auto caller = std::make_shared<Caller>();
+  forwarder_->Forward({.operation = {kv::RangeRequest({})}, .caller = caller});
+  EXPECT_EQ(caller->Wait().code, kv::Code::kOverloaded);
+  EXPECT_THAT(caller->Wait().message, HasSubstr("for ranges"));
+}
 
 TEST_F(FullForwarderTest, RefusesAtOnceWhatIsTooMuch) {
   const kv::Result large =
