@@ -401,7 +401,7 @@ void Loop::HandleOperations(std::vector<Operation> operations, Turn& turn) {
     }
     // Others send it on to the leader.
     if (replica->IsLeader() && operation.action != kv::Action::kOpenSession &&
-        !operation.IsForGroup() && load_.Due()) {
+        !operation.to_group && !operation.IsForGroup() && load_.Due()) {
       Sample(operation, turn);
     }
     replica->Request(std::move(operation), turn);

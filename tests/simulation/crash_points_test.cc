@@ -28,7 +28,8 @@ bool VisitAll() {
   return wanted != nullptr && std::string(wanted) == "all";
 }
 
-constexpr uint64_t kStrideFactor = kThreadSanitizer || kAddressSanitizer ? 8 : 1;
+constexpr uint64_t kStrideFactor =
+    kThreadSanitizer || kAddressSanitizer ? 8 : 1;
 
 class Visitor {
  public:
