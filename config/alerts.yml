@@ -159,6 +159,17 @@ groups:
           summary: "group {{ $labels.group }} is {{ $value | humanizeDuration }} behind in removing expired keys"
           runbook: docs/operating/runbooks.md#kv739expirybacklog
 
+      # The leader of group 0 exports these. A new leader counts again within seconds.
+      - alert: Kv739NamespaceAlmostFull
+        expr: >
+          max by (job, name) (kv739_namespace_bytes / kv739_namespace_max_bytes >= 0.9
+          or kv739_namespace_keys / kv739_namespace_max_keys >= 0.9)
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "namespace {{ $labels.name }} uses {{ $value | humanizePercentage }} of a quota; at 100% it rejects writes"
+          runbook: docs/operating/runbooks.md#kv739namespacealmostfull
+
       # A server that lags reports an older restore point, so the lowest age counts.
       - alert: Kv739BackupBehind
         expr: min by (job, name) (kv739_backup_age_seconds and kv739_backup_continuous == 1) >= 15 * 60

@@ -811,6 +811,7 @@ absl::Status NodeImpl::StartMetrics() {
   parts.restore = [this] {
     return RestoreStateOf(*maps_.Get(), settings_.await_restore);
   };
+  parts.namespaces = [this] { return maps_.Get()->namespaces; };
   parts.refused_clients = [this] { return rpc_->RefusedClients(); };
   parts.requests = rpc_->dispatcher()->counts();
   parts.syncs = &sync_monitor_;

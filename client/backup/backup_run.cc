@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "absl/algorithm/container.h"
+#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "client/backup/files/prune.h"
 #include "kv/base/plural.h"
@@ -248,6 +249,10 @@ absl::Status BackupRun::Commit(ActiveChain* chain, Contents contents) {
   const EventBatch events = feed_->TakeEvents();
   const uint64_t unix_ms = contents.unix_ms = environment_.WallMillis();
   contents.tokens = cuts_.facts().tokens;
+  contents.namespaces = cuts_.namespaces();
+  std::erase_if(contents.namespaces, [this](const kv::NamespaceSettings& one) {
+    return !absl::StartsWith(one.prefix, options_.prefix);
+  });
   const bool verified = contents.counted.has_value();
   const bool repeats_point = continuous_ && contents.ends_run;
   const bool had_point = std::exchange(can_close_, false);

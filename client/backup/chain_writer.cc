@@ -87,6 +87,9 @@ absl::StatusOr<FileName> ChainWriter::Commit(const EventBatch& events,
   if (contents.point && contents.tokens != chain_.tokens) {
     manifest.tokens = std::move(contents.tokens);
   }
+  if (contents.point && contents.namespaces != chain_.namespaces) {
+    manifest.namespaces = std::move(contents.namespaces);
+  }
   manifest.point = std::move(contents.point);
   manifest.counted = std::move(contents.counted);
   manifest.mismatch = contents.mismatch;

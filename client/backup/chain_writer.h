@@ -34,6 +34,7 @@ class ChainWriter {
     std::vector<std::string> tokens;  // with a point
     bool ends_run = false;
     bool mismatch = false;  // the files do not come to `counted`
+    std::vector<kv::NamespaceSettings> namespaces = {};  // with a point
   };
 
   // `chain` has only a head if it is new.

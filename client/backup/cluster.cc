@@ -53,6 +53,11 @@ bool OwnsSlots(const kv::ClusterFacts& facts, raft::GroupId group) {
   return absl::c_linear_search(facts.owners, group);
 }
 
+bool PredatesNamespaces(const absl::StatusOr<kv::BackupAnswer>& answer) {
+  return answer.ok() ? !answer->rejection.empty()
+                     : absl::IsInvalidArgument(answer.status());
+}
+
 Call Cluster::Send(kv::Request request, uint32_t timeout_ms) {
   Call call;
   call.result_ = std::make_shared<std::optional<kv::Result>>();

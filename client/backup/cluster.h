@@ -44,6 +44,8 @@ absl::Status Stopped();
 // The same code, with `context` in front of the message.
 absl::Status Annotate(absl::string_view context, const absl::Status& status);
 bool OwnsSlots(const kv::ClusterFacts& facts, raft::GroupId group);
+// Whether this answer to kv::ListNamespaces is from below kv::kNamespaceLevel.
+bool PredatesNamespaces(const absl::StatusOr<kv::BackupAnswer>& answer);
 
 class Cluster {
  public:

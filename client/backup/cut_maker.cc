@@ -79,6 +79,7 @@ absl::StatusOr<CutMaker::Groups> CutMaker::Probe() {
                           : described.status();
   }
   facts_ = *std::move(described->facts);
+  if (absl::Status updated = UpdateNamespaces(); !updated.ok()) return updated;
   if (facts_.groups.size() == 1) return facts_.groups;
 
   const uint64_t began = cluster_.now();
@@ -104,6 +105,19 @@ absl::StatusOr<CutMaker::Groups> CutMaker::Probe() {
       std::max(pause_ms_, round_trip_ms * kRoundTripsOfPause), kShortestPauseMs,
       kv::kMaxPauseMs);
   return groups;
+}
+
+absl::Status CutMaker::UpdateNamespaces() {
+  if (namespaces_epoch_ == facts_.map_epoch) return absl::OkStatus();
+  absl::StatusOr<Cluster::Answers> answers = cluster_.AskOnce(
+      {kMetadataGroup}, [](raft::GroupId) { return kv::ListNamespaces(); });
+  if (!answers.ok()) return answers.status();
+  absl::StatusOr<kv::BackupAnswer>& listed = answers->begin()->second;
+  if (PredatesNamespaces(listed)) listed = kv::BackupAnswer();
+  if (!listed.ok()) return listed.status();
+  namespaces_ = std::move(listed->namespaces);
+  namespaces_epoch_ = facts_.map_epoch;
+  return absl::OkStatus();
 }
 
 absl::StatusOr<Cluster::Answers> CutMaker::Round(const Groups& groups,

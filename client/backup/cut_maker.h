@@ -27,12 +27,16 @@ class CutMaker {
   uint64_t next_attempt() const { return next_attempt_; }
   // As of the last cut that counted.
   const kv::ClusterFacts& facts() const { return facts_; }
+  const std::vector<kv::NamespaceSettings>& namespaces() const {
+    return namespaces_;
+  }
 
  private:
   using Groups = std::vector<raft::GroupId>;
 
   // Returns the groups that are to take part, so that none is paused in vain.
   absl::StatusOr<Groups> Probe();
+  absl::Status UpdateNamespaces();
   absl::StatusOr<Cut> CutAlone(kv::CutRound round);
   absl::StatusOr<Cut> CutTogether(const Groups& groups, kv::CutRound round);
   // Fails unless all groups accept.
@@ -42,6 +46,8 @@ class CutMaker {
 
   Cluster& cluster_;
   kv::ClusterFacts facts_;
+  std::vector<kv::NamespaceSettings> namespaces_;
+  uint64_t namespaces_epoch_ = 0;  // they are of this map, or of a later one
   uint64_t pause_ms_ = 0;
   uint64_t next_attempt_ = 0;
 };

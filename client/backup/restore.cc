@@ -2,9 +2,11 @@
 
 #include <algorithm>
 #include <utility>
+#include <vector>
 
 #include "absl/strings/escaping.h"
 #include "absl/strings/str_cat.h"
+#include "client/backup/restore_namespaces.h"
 #include "client/backup/restore_source.h"
 #include "client/backup/restore_target.h"
 #include "client/backup/restore_writer.h"
@@ -44,6 +46,7 @@ class RestoreRun {
   // Changes nothing.
   absl::Status Check() {
     absl::Status status = result_.resumed ? absl::OkStatus() : CheckEmpty();
+    if (status.ok() && !options_.without_namespaces) status = CheckNamespaces();
     if (!status.ok()) return status;
     const absl::StatusOr<SourceSurvey> survey =
         source_.Survey(target_.facts(), /*checks_room=*/!result_.resumed);
@@ -69,6 +72,8 @@ class RestoreRun {
       status = Begin(/*restarts=*/true);
       if (status.ok()) status = Fill(/*deletes=*/true);
     }
+    // After the keys, so that an abandoned restore leaves no namespaces.
+    if (status.ok()) status = RestoreNamespaces();
     if (status.ok() && options_.with_tokens) status = RestoreTokens();
     if (status.ok()) status = target_.Open(kFinishRestore);
     opened_ = opened_ || status.ok();
@@ -85,6 +90,14 @@ class RestoreRun {
         absl::Utf8SafeCHexEscape(**key),
         "\"; use --replace to replace them, or --prefix P --as Q to restore "
         "beside them"));
+  }
+
+  absl::Status CheckNamespaces() {
+    auto planned = PlanNamespaces(&cluster_, source_);
+    if (!planned.ok()) return planned.status();
+    namespaces_ = *std::move(planned);
+    result_.namespaces = namespaces_.size();
+    return absl::OkStatus();
   }
 
   // Closes the keys and raises the versions.
@@ -158,6 +171,13 @@ class RestoreRun {
     return status.ok() ? note(kv::kSlotCount) : status;
   }
 
+  absl::Status RestoreNamespaces() {
+    const absl::StatusOr<uint64_t> created =
+        CreateNamespaces(&cluster_, namespaces_);
+    result_.namespaces = created.value_or(0);
+    return created.status();
+  }
+
   absl::Status RestoreTokens() {
     for (const std::string& token : source_.chain().tokens) {
       const absl::StatusOr<kv::BackupAnswer> answer =
@@ -180,6 +200,7 @@ class RestoreRun {
   const RestoreOptions& options_;
   RestoreResult result_;
   kv::KeySum expected_;
+  std::vector<kv::NamespaceSettings> namespaces_;  // to create
   bool mismatch_ = false;
   bool opened_ = false;
 };

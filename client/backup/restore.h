@@ -29,6 +29,7 @@ struct RestoreOptions {
   bool dry_run = false;
   bool ttl_as_then = false;  // keys get the time that they had left at the cut
   bool with_tokens = false;
+  bool without_namespaces = false;
   kv::Version version_floor = 0;
   uint64_t patience_ms = 60'000;
 
@@ -47,6 +48,7 @@ struct RestoreResult {
   uint64_t expired = 0;  // left out, because their date has passed
   uint64_t deleted = 0;  // by `replace`; 0 in a dry run
   uint64_t tokens = 0;
+  uint64_t namespaces = 0;        // that the target lacked
   kv::Version version_floor = 0;  // all restored versions are higher
 };
 

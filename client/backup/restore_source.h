@@ -42,6 +42,8 @@ class RestoreSource {
 
   const PointInfo& point() const { return point_; }
   const Chain& chain() const { return chain_; }
+  // Of the chosen keys, in the backup.
+  const std::string& source_prefix() const { return source_prefix_; }
   // What the cluster map says while this is restored; without an id.
   const kv::Restore& description() const { return description_; }
 

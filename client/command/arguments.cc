@@ -17,6 +17,7 @@
 #include "client/command/help.h"
 #include "client/command/key_list.h"
 #include "client/command/key_verbs.h"
+#include "client/command/namespace_verbs.h"
 #include "client/command/recover_options.h"
 #include "client/command/synonyms.h"
 #include "client/command/transfer_verbs.h"
@@ -276,6 +277,11 @@ void AddTokenVerbs(CLI::App* app, const std::shared_ptr<Words>& w,
               chosen, [w](Context& c) { return TokenAdd(c, w->cert); });
   add_name(add);
   AddRoles(add, w);
+  add->add_option("--namespace", w->cert.namespaces,
+                  "Limit access to the keys of this namespace (repeatable)")
+      ->type_name("NAME")
+      ->expected(1)
+      ->take_all();
   add->add_option("--days", w->cert.days, "Days until expiry (default: 365)")
       ->check(CLI::Range(1, 36500));
   add_name(AddVerb(token, "remove", "Revoke a token", chosen,
@@ -421,6 +427,7 @@ void AddClusterVerbs(CLI::App* app, const std::shared_ptr<Words>& w,
   AddBalanceVerbs(app, w, chosen);
   AddCertVerbs(app, w, chosen);
   AddTokenVerbs(app, w, chosen);
+  AddNamespaceVerbs(app, chosen);
   AddRecoverVerbs(app, chosen);
 
   CLI::App* slots =

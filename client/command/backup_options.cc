@@ -3,10 +3,9 @@
 #include <string>
 #include <utility>
 
-#include "absl/strings/ascii.h"
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
-#include "absl/strings/strip.h"
+#include "client/admin/report/byte_size.h"
 #include "client/admin/report/move_view.h"
 #include "client/admin/report/operation_json.h"
 #include "client/command/backup_verbs.h"
@@ -101,22 +100,8 @@ CLI::Option* AddPeriodOption(CLI::App* verb, const char* name,
 }
 
 uint64_t RateArgument(const std::string& word) {
-  const std::string upper = absl::AsciiStrToUpper(word);
-  absl::string_view text = upper;
-  if (!absl::ConsumeSuffix(&text, "IB")) absl::ConsumeSuffix(&text, "B");
-  double unit = 1;
-  if (absl::ConsumeSuffix(&text, "K")) {
-    unit = 1 << 10;
-  } else if (absl::ConsumeSuffix(&text, "M")) {
-    unit = 1 << 20;
-  } else if (absl::ConsumeSuffix(&text, "G")) {
-    unit = 1 << 30;
-  }
-  double count = 0;
-  if (absl::SimpleAtod(text, &count) && count * unit >= 1024 &&
-      count * unit < 1e15) {
-    return static_cast<uint64_t>(count * unit);
-  }
+  const std::optional<uint64_t> bytes = admin::ParseByteSize(word);
+  if (bytes && *bytes >= 1024) return *bytes;
   throw CLI::ValidationError(
       "--rate", "expected at least 1K bytes per second, such as 500K or 50M");
 }
@@ -306,6 +291,8 @@ void AddRestoreOptions(CLI::App* verb, BackupArguments* a) {
       ->check(CLI::IsMember({"original", "as-then"}));
   verb->add_flag("--with-tokens", a->with_tokens,
                  "Also restore access tokens, even revoked ones");
+  verb->add_flag("--without-namespaces", a->without_namespaces,
+                 "Do not create the namespaces that the backup has");
   AddNumberOption(verb, "--version-floor", &a->version_floor,
                   "Make all new versions higher than N");
   verb->add_flag_callback(

@@ -63,6 +63,7 @@ struct BackupArguments {
   bool replace = false;
   bool ttl_as_then = false;
   bool with_tokens = false;
+  bool without_namespaces = false;
   std::optional<uint64_t> version_floor;
   ExportArguments output;
 };

@@ -29,6 +29,7 @@ constexpr CommandGroup kCommandGroups[] = {
     {"Status", "status top events slow ring check ping"},
     {"Membership", "server member group leader move rebalance recover"},
     {"Security", "cert token"},
+    {"Namespaces", "namespace"},
     {"Backups", "backup restore"},
     {"Tools", "export import compact bench shell demo version"},
 };

@@ -34,12 +34,56 @@ absl::StatusOr<v1::ListTokensResponse> ListTokens(const Context& context,
       {context.Timeout(admin::kPerChange)});
 }
 
+// Adds a grant for each prefix and namespace, or else one for all keys.
+int AddGrants(Context& context, const CertArguments& arguments,
+              const ClusterView& cluster, v1::Token* token) {
+  std::vector<std::string> prefixes = arguments.prefixes;
+  for (const std::string& name : arguments.namespaces) {
+    const auto* found = admin::FindNamespaceView(cluster.namespaces, name);
+    if (found == nullptr) {
+      return context.Fail(kUsage,
+                          absl::StrCat("there is no namespace ", Escape(name),
+                                       "; see `kv739 namespace list`"));
+    }
+    // A prefix that is withheld must not turn into a grant for all keys.
+    if (found->settings.prefix().empty()) {
+      return context.Fail(kNo, "cannot add the token: it needs the role admin");
+    }
+    prefixes.push_back(found->settings.prefix());
+  }
+  if (prefixes.empty()) prefixes.emplace_back();
+  for (const std::string& prefix : prefixes) {
+    v1::Grant* const grant = token->add_grants();
+    grant->set_role(arguments.role);
+    grant->set_prefix(prefix);
+  }
+  return kOk;
+}
+
+// Those for whose very prefix the token has a grant.
+std::vector<std::string> NamespacesOfToken(const v1::Token& token,
+                                           const ClusterView& cluster) {
+  std::vector<std::string> names;
+  for (const admin::NamespaceView& one : cluster.namespaces) {
+    if (std::any_of(token.grants().begin(), token.grants().end(),
+                    [&one](const v1::Grant& grant) {
+                      return grant.prefix() == one.settings.prefix();
+                    })) {
+      names.push_back(one.settings.name());
+    }
+  }
+  return names;
+}
+
 }  // namespace
 
 int TokenAdd(Context& context, const CertArguments& arguments) {
-  if (arguments.role == "admin" && !arguments.prefixes.empty()) {
-    return context.Fail(kUsage,
-                        "--prefix requires --role reader or --role writer");
+  if (arguments.role == "admin" &&
+      (!arguments.prefixes.empty() || !arguments.namespaces.empty())) {
+    return context.Fail(
+        kUsage,
+        absl::StrCat(arguments.prefixes.empty() ? "--namespace" : "--prefix",
+                     " requires --role reader or --role writer"));
   }
   std::array<unsigned char, 32> secret;
   if (RAND_bytes(secret.data(), secret.size()) != 1) {
@@ -54,15 +98,11 @@ int TokenAdd(Context& context, const CertArguments& arguments) {
   token->set_expires_unix(absl::ToUnixSeconds(
       absl::Now() +
       absl::Hours(24 * (arguments.days > 0 ? arguments.days : kValidDays))));
-  std::vector<std::string> prefixes = arguments.prefixes;
-  if (prefixes.empty()) prefixes.emplace_back();
-  for (const std::string& prefix : prefixes) {
-    v1::Grant* const grant = token->add_grants();
-    grant->set_role(arguments.role);
-    grant->set_prefix(prefix);
-  }
   Survey cluster;
   if (const int code = FindDirectoryLeader(context, &cluster)) return code;
+  if (const int code = AddGrants(context, arguments, cluster.view, token)) {
+    return code;
+  }
   const auto before = ListTokens(context, cluster);
   if (!before.ok()) {
     return FailRequest(context, "cannot add the token", before.status());
@@ -110,17 +150,24 @@ int TokenList(Context& context) {
   if (!tokens.ok()) {
     return FailRequest(context, "cannot list the tokens", tokens.status());
   }
-  Table table({{"NAME"}, {"ROLES"}, {"UNTIL"}});
+  Table table({{"NAME"},
+               {"ROLES"},
+               {"NAMESPACES", Table::Align::kLeft, /*optional=*/true},
+               {"UNTIL"}});
   Json all = Json::array();
   for (const v1::Token& token : tokens->tokens()) {
     const bool expired =
         token.expires_unix() != 0 &&
         token.expires_unix() <= absl::ToUnixSeconds(absl::Now());
+    const std::vector<std::string> namespaces =
+        NamespacesOfToken(token, cluster.view);
     table.Add({Escape(token.name()), absl::StrJoin(RolesOf(token), ", "),
+               absl::StrJoin(namespaces, ", "),
                DayOf(token.expires_unix()) + (expired ? " (expired)" : "")},
               expired ? Color::kRed : Color::kNone);
     all.push_back({{"name", token.name()},
                    {"roles", RolesOf(token)},
+                   {"namespaces", namespaces},
                    {"until", DayOf(token.expires_unix())}});
   }
   context.Show(table.Format(context.UseColor()), {{"tokens", all}});

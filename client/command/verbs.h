@@ -138,6 +138,7 @@ struct CertArguments {
   std::vector<std::string> names;
   std::string role = "reader";
   std::vector<std::string> prefixes;
+  std::vector<std::string> namespaces;  // of a token: more prefixes, by name
 };
 int CertCa(Context& context, const CertArguments& arguments);
 // `names`: of one server, or of all that share the certificate.

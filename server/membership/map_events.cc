@@ -61,6 +61,38 @@ void AddRestoreEvents(const kv::RestoreState& before,
   if (is_new && !now.running) add(now.begun, " ended");
 }
 
+void AddNamespaceEvents(const kv::Namespaces& before, const kv::Namespaces& now,
+                        std::vector<MapEvent>* events) {
+  const auto add = [events](const kv::Namespace& one, const char* what) {
+    events->push_back(
+        {EventType::kStorage, absl::StrCat("namespace ", one.name, what)});
+  };
+  const auto find = [](const kv::Namespaces& all, const kv::Namespace& one) {
+    const kv::Namespace* const found = kv::FindByPrefix(all, one.prefix);
+    const bool same = found != nullptr && found->prefix == one.prefix &&
+                      found->name == one.name;
+    return same ? found : nullptr;
+  };
+  for (const kv::Namespace& one : before) {
+    if (find(now, one) == nullptr) add(one, " was removed");
+  }
+  for (const kv::Namespace& one : now) {
+    const kv::Namespace* const earlier = find(before, one);
+    if (earlier == nullptr) {
+      add(one, " was added");
+    } else if (static_cast<const kv::NamespaceSettings&>(one) !=
+               static_cast<const kv::NamespaceSettings&>(*earlier)) {
+      add(one, " has new settings");
+    }
+    const bool was_full = earlier != nullptr && earlier->full;
+    if (one.full && !was_full) {
+      events->push_back(
+          {EventType::kStorage, kv::DescribeFull(one, *one.full)});
+    }
+    if (was_full && !one.full) add(one, " has space again");
+  }
+}
+
 }  // namespace
 
 std::vector<MapEvent> MapEvents(const kv::ClusterMap& before,
@@ -75,6 +107,7 @@ std::vector<MapEvent> MapEvents(const kv::ClusterMap& before,
   AddGroupEvent(now, before, "added", &events);
   AddGroupEvent(before, now, "removed", &events);
   AddRestoreEvents(before.restore, now.restore, &events);
+  AddNamespaceEvents(before.namespaces, now.namespaces, &events);
   return events;
 }
 

@@ -1,7 +1,7 @@
 // The events of the server log that follow from changes of the cluster map:
-// servers and groups that are added and removed, and restores. Only the members
-// of group 0 report them, so the number of lines does not grow with the size of
-// the cluster. Pure.
+// servers and groups that are added and removed, restores, and namespaces. Only
+// the members of group 0 report them, so the number of lines does not grow with
+// the size of the cluster. Pure.
 #ifndef KV739_SERVER_MEMBERSHIP_MAP_EVENTS_H_
 #define KV739_SERVER_MEMBERSHIP_MAP_EVENTS_H_
 

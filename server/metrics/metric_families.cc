@@ -126,6 +126,7 @@ class Builder {
       Sizes(source.host->replicas);
       DataModel(source.host->replicas);
       Backups(source.host->replicas, source.now_unix_ms);
+      Namespaces(source.host->replicas, source.namespaces);
       Requests(*source.host);
       Host(*source.host);
     }
@@ -238,6 +239,8 @@ class Builder {
   void SlowRequests(const SlowLog::Counts& counts);
   void DataModel(const std::vector<ReplicaStats>& replicas);
   void Backups(const std::vector<ReplicaStats>& replicas, uint64_t now_unix_ms);
+  void Namespaces(const std::vector<ReplicaStats>& replicas,
+                  const kv::Namespaces& namespaces);
   void Restore(const kv::RestoreState& state);
   void Requests(const HostStats& host);
   void FrontEnds(const RequestCounts& counts);
@@ -530,6 +533,44 @@ void Builder::Backups(const std::vector<ReplicaStats>& replicas,
   PerGroup(replicas, kCounter, "kv739_backup_broken_pauses_total",
            "Pauses that reached their time limit, so that the cut failed.",
            [](const R& r) { return r.backup.broken_pauses; });
+}
+
+// Only the leader of group 0 has the usage, so each series has one source.
+void Builder::Namespaces(const std::vector<ReplicaStats>& replicas,
+                         const kv::Namespaces& namespaces) {
+  const auto gauge = [this](const char* name, const char* help) {
+    return Family(&out_, MetricType::Gauge, name, help);
+  };
+  Family keys = gauge("kv739_namespace_keys", "Keys in the namespace.");
+  Family bytes = gauge("kv739_namespace_bytes",
+                       "Size of the namespace's keys and values, counted once "
+                       "for all replicas.");
+  Family max_keys =
+      gauge("kv739_namespace_max_keys", "The namespace's quota of keys.");
+  Family max_bytes =
+      gauge("kv739_namespace_max_bytes", "The namespace's quota of bytes.");
+  Family full = gauge("kv739_namespace_full",
+                      "1 while the namespace rejects writes because it has "
+                      "reached a quota.");
+  Family indexed = gauge("kv739_namespace_index_ready",
+                         "1 if the index of the sorted namespace is complete "
+                         "in all groups.");
+  for (const ReplicaStats& replica : replicas) {
+    for (const NamespaceStats& stats : replica.namespaces) {
+      const kv::Namespace* const one =
+          kv::FindNamespace(namespaces, stats.name);
+      if (one == nullptr) continue;
+      const auto add = [one](Family& family, uint64_t value) {
+        family.Add({{"name", one->name}}, static_cast<double>(value));
+      };
+      add(keys, stats.usage.keys);
+      add(bytes, stats.usage.bytes);
+      add(full, one->full ? 1 : 0);
+      if (one->max_keys != 0) add(max_keys, one->max_keys);
+      if (one->max_bytes != 0) add(max_bytes, one->max_bytes);
+      if (one->sorted) add(indexed, stats.indexed ? 1 : 0);
+    }
+  }
 }
 
 void Builder::Restore(const kv::RestoreState& state) {

@@ -39,6 +39,7 @@ struct MetricsSource {
   std::vector<PeerConnectionStats> peers;
   Condition condition;
   kv::RestoreState restore;
+  kv::Namespaces namespaces;
   uint64_t now_unix_ms = 0;
   std::optional<uint64_t> refused_clients;
   const RequestCounts* requests = nullptr;

@@ -134,6 +134,7 @@ class Scraper : public std::enable_shared_from_this<Scraper> {
     if (parts_.wal) source.wal = parts_.wal();
     if (parts_.peers) source.peers = parts_.peers();
     if (parts_.restore) source.restore = parts_.restore();
+    if (parts_.namespaces) source.namespaces = parts_.namespaces();
     source.now_unix_ms = Clock::Real()->WallMillis();
     if (parts_.refused_clients) {
       source.refused_clients = parts_.refused_clients();

@@ -49,6 +49,7 @@ struct MetricsParts {
   std::function<std::vector<PeerConnectionStats>()> peers;
   std::function<Condition()> condition;
   std::function<kv::RestoreState()> restore;
+  std::function<kv::Namespaces()> namespaces;
   std::function<uint64_t()> refused_clients;
   std::shared_ptr<const RequestCounts> requests;
   const SyncMonitor* syncs = nullptr;

@@ -28,7 +28,9 @@ class Port : public server::ClientConnection::Owner {
   server::Poller* poller() override { return &poller_; }
   uint64_t now_nanos() const override { return 1; }
   std::string Hello() const override { return "hello"; }
-  std::string Map(const server::Caller& /*caller*/) const override { return "map"; }
+  std::string Map(const server::Caller& /*caller*/) const override {
+    return "map";
+  }
   server::Dispatcher::Batch* batch() override { return &batch_; }
   void OnEnded(server::ClientConnection*, const absl::Status&) override {
     ended = true;

@@ -27,6 +27,25 @@ const kv::ClusterMap& FirstMap(uint64_t servers) {
   return maps->emplace(servers, kv::InitialClusterMap(file)).first->second;
 }
 
+// Few names and short prefixes, so that they collide.
+kv::DirectoryChange AnyNamespaceChange(Input* in) {
+  const std::string name(1, static_cast<char>('a' + in->Below(3)));
+  const size_t length = in->Below(3);
+  const std::string prefix(length, static_cast<char>('p' + in->Below(3)));
+  switch (in->Below(5)) {
+    case 0:
+      return kv::ChangeNamespace{name,         in->Bool(),   in->Below(4),
+                                 std::nullopt, in->Number(), in->Below(4)};
+    case 1:
+      return kv::RemoveNamespace{name};
+    case 2:
+      return kv::MarkNamespace{prefix, {in->Below(4), in->Number()}};
+    default:
+      return kv::AddNamespace{{name, prefix, in->Bool(), in->Below(4),
+                               in->Number(), in->Below(4), in->Below(4)}};
+  }
+}
+
 void Change(Input* in) {
   const uint8_t first = in->Byte();
   kv::ClusterMap map = FirstMap(3 + first % 9);
@@ -64,7 +83,10 @@ void Change(Input* in) {
       return result;
     };
     const uint8_t kind = in->Byte();
-    switch (kind < 150 ? kind % 5 : kind < 230 ? 5 + kind % 8 : 13 + kind % 4) {
+    switch (kind < 150   ? kind % 5
+            : kind < 214 ? 5 + kind % 8
+            : kind < 230 ? 17
+                         : 13 + kind % 4) {
       case 0:
         change = kv::Bootstrap{map};
         break;
@@ -156,6 +178,9 @@ void Change(Input* in) {
         break;
       case 16:
         change = kv::SetAddress{node(), {"other", in->Byte()}};
+        break;
+      case 17:
+        change = AnyNamespaceChange(in);
         break;
       default: {
         const kv::GroupTarget settled = target();

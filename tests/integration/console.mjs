@@ -6,7 +6,7 @@ import {click, command, devTools, find, open, press, quit, run, shows, showsAll,
 
 const [address, ...words] = process.argv.slice(2);
 const base = `http://${address}`;
-const VIEWS = ['overview', 'servers', 'groups', 'keys', 'events', 'backups'];
+const VIEWS = ['overview', 'servers', 'groups', 'keys', 'namespaces', 'events', 'backups'];
 const HEALTHY = /^All \d+ servers are up$/;
 const [LEFT, RIGHT] = ['\uE012', '\uE014'];
 
@@ -87,6 +87,23 @@ async function groups() {
   await shows('#balancing', 'Pause');
   await click('#check');
   await shows('#check-result', 'all replicas are equal');
+}
+
+async function namespaces() {
+  await visit('namespaces');
+  await shows('#namespaces', 'This cluster has no namespace');
+  const prefix = '<b>limited/';
+  await put(`${prefix}a`, 'one');
+  const added = await fetch(`${base}/v1/namespaces/limited`,
+      {method: 'PUT', body: JSON.stringify({prefix, sorted: true, max_keys: 1})});
+  assert.equal(added.status, 204);
+  await until('the namespace is full', () => getJson('/v1/namespaces/limited'),
+      ({full, index}) => full && index === 'ready');
+  await click('#refresh');
+  await shows('#namespaces tbody tr', /limited\s+full\s+<b>limited\/\s+1\s+of 1[^]*no quota[^]*ready/);
+  await find('#namespaces .meter.bad');
+  await fetch(kv(`${prefix}a`), {method: 'DELETE'});
+  await until('it has space again', () => getJson('/v1/namespaces/limited'), ({full}) => !full);
 }
 
 async function events() {
@@ -392,7 +409,7 @@ async function look(view, text) {
   await shows('main', text);
 }
 
-const STEPS = {overview, servers, groups, keys, events, backups, phone, 'sign-in': signIn, faults, down, look};
+const STEPS = {overview, servers, groups, keys, namespaces, events, backups, phone, 'sign-in': signIn, faults, down, look};
 
 try {
   await open(`${base}/`);

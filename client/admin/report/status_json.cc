@@ -149,6 +149,9 @@ Json StatusJson(const ClusterView& view, bool with_keys) {
   if (!view.backups.empty()) {
     json["backups"] = BackupsJson(view.backups, with_keys);
   }
+  if (!view.namespaces.empty()) {
+    json["namespaces"] = NamespacesJson(view.namespaces, with_keys);
+  }
   if (!view.zones.names.empty()) json["zones"] = ZonesJson(view.zones);
   if (view.closed) json["closed"] = ClosedKeysJson(*view.closed, with_keys);
   return json;

@@ -489,6 +489,13 @@ void AddBackups(const ClusterAnswers& answers, ClusterView* view) {
   }
 }
 
+// A full namespace is its owner's problem, not the cluster's.
+void AddNamespaces(const ClusterAnswers& answers, ClusterView* view) {
+  view->namespaces = BuildNamespaces(answers);
+  std::string notice = FullNamespacesNotice(view->namespaces);
+  if (!notice.empty()) view->notices.push_back(std::move(notice));
+}
+
 }  // namespace
 
 std::string NodeStateName(v1::NodeState state) {
@@ -575,6 +582,7 @@ ClusterView BuildView(const ClusterAnswers& answers,
     AddKeyProblems(answers, &view);
     AddZones(*answers.map, &view);
     AddBackups(answers, &view);
+    AddNamespaces(answers, &view);
     view.outages = FindOutages(answers, view);
     if (!view.outages.empty()) {
       view.problems.insert(view.problems.begin(),

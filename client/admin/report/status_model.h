@@ -11,6 +11,7 @@
 #include "client/admin/cluster_client.h"
 #include "client/admin/report/backup_view.h"
 #include "client/admin/report/move_view.h"
+#include "client/admin/report/namespace_view.h"
 
 namespace kv739::admin {
 
@@ -167,6 +168,7 @@ struct ClusterView {
   std::vector<Outage> outages;  // no slot is in two of them
   std::vector<StuckTransaction> stuck_transactions;
   std::vector<BackupView> backups;
+  std::vector<NamespaceView> namespaces;
   std::optional<v1::ClosedKeys> closed;  // none: all keys are open
   // "on", "paused" or "held"; and what is done about groups and slots, or what
   // that waits for, as the leader of group 0 says.

@@ -131,6 +131,10 @@ absl::Status CorruptFile(absl::string_view name, absl::string_view why) {
       absl::StrCat("backup file ", name, " is corrupt: ", why));
 }
 
+uint8_t FormatOfFile(absl::string_view file) {
+  return file.size() > kFormatAt ? static_cast<uint8_t>(file[kFormatAt]) : 0;
+}
+
 void AppendFileChecksum(std::string* file) {
   kv::AppendFixed64(file, XXH3_64bits(file->data(), file->size()));
 }
@@ -143,12 +147,13 @@ void FreeZstdContext::operator()(ZSTD_DCtx* context) const {
 }
 
 BlockWriter::BlockWriter(FileContent content,
-                         const std::optional<EncryptionKey>& key)
+                         const std::optional<EncryptionKey>& key,
+                         uint8_t format)
     : file_(kMagic), zstd_(ZSTD_createCCtx()) {
   KV739_KV_CHECK(zstd_ != nullptr, "there is memory for zstd");
   ZSTD_CCtx_setParameter(zstd_.get(), ZSTD_c_compressionLevel, 1);
   ZSTD_CCtx_setParameter(zstd_.get(), ZSTD_c_checksumFlag, 1);
-  file_.push_back(static_cast<char>(kFileFormat));
+  file_.push_back(static_cast<char>(format));
   file_.push_back(static_cast<char>(content));
   file_.push_back(static_cast<char>(key.has_value()));
   if (!key) return;
@@ -201,12 +206,12 @@ absl::Status BlockReader::Open(std::string name, std::string file,
     return CorruptFile(name_, "it was truncated or changed (wrong checksum)");
   }
   file_.resize(file_.size() - kChecksumBytes);
-  const int format = static_cast<uint8_t>(file_[kFormatAt]);
-  if (format > kFileFormat) {
+  const int format = FormatOfFile(file_);
+  if (format > kNewestFileFormat) {
     return absl::UnimplementedError(
         absl::StrCat("backup file ", name_, " has format ", format,
                      ", but this program reads formats up to ",
-                     int{kFileFormat}, "; use a newer release of kv739"));
+                     int{kNewestFileFormat}, "; use a newer release of kv739"));
   }
   const int encrypted = static_cast<uint8_t>(file_[kEncryptedAt]);
   if (format == 0 || encrypted > 1 ||
@@ -295,8 +300,9 @@ absl::Status BlockReader::Decompress(absl::string_view frame,
 }
 
 std::string EncodeSmallFile(FileContent content, absl::string_view bytes,
-                            const std::optional<EncryptionKey>& key) {
-  BlockWriter writer(content, key);
+                            const std::optional<EncryptionKey>& key,
+                            uint8_t format) {
+  BlockWriter writer(content, key, format);
   for (; bytes.size() > kBlockBytes; bytes.remove_prefix(kBlockBytes)) {
     writer.Add(bytes.substr(0, kBlockBytes));
   }

@@ -20,7 +20,11 @@ struct ZSTD_DCtx_s;
 
 namespace kv739::backup {
 
-inline constexpr uint8_t kFileFormat = 1;
+// A file has the first format that can hold it, so that older programs read
+// what they can.
+inline constexpr uint8_t kFirstFileFormat = 1;
+inline constexpr uint8_t kNamespaceFileFormat = 2;  // only manifests
+inline constexpr uint8_t kNewestFileFormat = kNamespaceFileFormat;
 // Before compression. Only a block with one large record exceeds the first.
 inline constexpr size_t kBlockBytes = 256 << 10;
 inline constexpr size_t kMaxBlockBytes = 1 << 20;
@@ -33,6 +37,8 @@ std::string RandomBytes(size_t count);
 absl::Status CorruptFile(absl::string_view name, absl::string_view why);
 // Ends a file with the checksum of all that it has.
 void AppendFileChecksum(std::string* file);
+// It means something only if BlockReader accepts the file.
+uint8_t FormatOfFile(absl::string_view file);
 
 class BlockCipher;
 struct FreeZstdContext {
@@ -42,7 +48,8 @@ struct FreeZstdContext {
 
 class BlockWriter {
  public:
-  BlockWriter(FileContent content, const std::optional<EncryptionKey>& key);
+  BlockWriter(FileContent content, const std::optional<EncryptionKey>& key,
+              uint8_t format = kFirstFileFormat);
   ~BlockWriter();
 
   void Add(absl::string_view block) { Append(block, /*last=*/false); }
@@ -86,7 +93,8 @@ class BlockReader {
 // For files that are small enough to be handled whole.
 inline constexpr size_t kMaxSmallFileBytes = 4 << 20;  // before compression
 std::string EncodeSmallFile(FileContent content, absl::string_view bytes,
-                            const std::optional<EncryptionKey>& key);
+                            const std::optional<EncryptionKey>& key,
+                            uint8_t format = kFirstFileFormat);
 absl::StatusOr<std::string> DecodeSmallFile(
     std::string name, std::string file, FileContent content,
     const std::optional<EncryptionKey>& key);

@@ -108,6 +108,9 @@ struct Manifest {
   // The writer has found that the files do not come to `counted`. The chain is
   // then stored as not verified; the field itself is not stored.
   bool mismatch = false;
+  // Those within the chain's prefix, if they differ from the last ones in the
+  // chain. Format 2 stores them after the fields of format 1.
+  std::optional<std::vector<kv::NamespaceSettings>> namespaces = {};
 
   static auto Fields(auto& self) {
     return std::tie(self.name, self.head, self.previous, self.base, self.events,

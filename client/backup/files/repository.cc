@@ -40,6 +40,13 @@ bool NamesOnlyItsChain(const FileName& own, const Manifest& manifest) {
          (!manifest.notice || are({*manifest.notice}, FileName::Kind::kNotice));
 }
 
+bool AreValidNamespaces(const std::vector<kv::NamespaceSettings>& saved) {
+  kv::Namespaces all;
+  all.reserve(saved.size());
+  for (const kv::NamespaceSettings& one : saved) all.push_back({one});
+  return kv::CheckNamespaces(all).ok();
+}
+
 // Null if the manifest is well-formed.
 const char* FindManifestFault(const Manifest& manifest) {
   const std::optional<FileName> name = FileName::Parse(manifest.name);
@@ -62,16 +69,32 @@ const char* FindManifestFault(const Manifest& manifest) {
   if (manifest.position.base_slot > kv::kSlotCount) {
     return "its position is beyond the last slot";
   }
+  if (manifest.namespaces && !AreValidNamespaces(*manifest.namespaces)) {
+    return "its namespaces are invalid";
+  }
   return nullptr;
+}
+
+std::optional<StoredManifest> ParseManifest(absl::string_view content,
+                                            uint8_t format) {
+  kv::Reader in(content);
+  StoredManifest stored;
+  if (!kv::ReadFields(&in, &stored) ||
+      (format >= kNamespaceFileFormat &&
+       !kv::ReadFields(&in, &stored.manifest.namespaces.emplace())) ||
+      !in.done()) {
+    return std::nullopt;
+  }
+  return stored;
 }
 
 absl::StatusOr<StoredManifest> DecodeManifest(
     FileRef file, std::string bytes, const std::optional<EncryptionKey>& key) {
+  const uint8_t format = FormatOfFile(bytes);
   const absl::StatusOr<std::string> content =
       DecodeSmallFile(file.name, std::move(bytes), FileContent::kManifest, key);
   if (!content.ok()) return content.status();
-  std::optional<StoredManifest> stored =
-      kv::DecodeFields<StoredManifest>(*content);
+  std::optional<StoredManifest> stored = ParseManifest(*content, format);
   if (!stored) return CorruptFile(file.name, "the manifest is malformed");
   if (stored->manifest.name != file.name) {
     return CorruptFile(
@@ -99,6 +122,7 @@ void Chain::Add(const Manifest& manifest, FileRef file) {
   events.insert(events.end(), manifest.events.begin(), manifest.events.end());
   if (manifest.notice) notices.push_back(*manifest.notice);
   if (manifest.tokens) tokens = *manifest.tokens;
+  if (manifest.namespaces) namespaces = *manifest.namespaces;
   position = manifest.position;
   if (manifest.point) {
     newest_point = manifest.point;
@@ -164,10 +188,13 @@ absl::StatusOr<FileRef> Repository::WriteManifest(const Manifest& manifest) {
     if (!previous.ok()) return previous.status();
     stored.verified_unix_ms = previous->verified_unix_ms;
   }
-  const std::string content = kv::EncodeFields(stored);
+  std::string content = kv::EncodeFields(stored);
+  if (manifest.namespaces) kv::AppendFields(*manifest.namespaces, &content);
+  const uint8_t format =
+      manifest.namespaces ? kNamespaceFileFormat : kFirstFileFormat;
   if (content.size() > kMaxSmallFileBytes) return invalid("it is too large");
   return Write(FileName::Parse(manifest.name).value_or(FileName()),
-               EncodeSmallFile(FileContent::kManifest, content, key_),
+               EncodeSmallFile(FileContent::kManifest, content, key_, format),
                /*read_back=*/true);
 }
 
@@ -223,6 +250,7 @@ absl::StatusOr<Chain> Repository::LoadChain(const FileName& last) {
   bool has_point = false;
   bool has_counted = false;
   bool has_tokens = false;
+  bool has_namespaces = false;
   // Cuts are large, and a chain has thousands.
   const auto keep_only_newest = [](auto& field, bool& seen) {
     if (seen) field.reset();
@@ -232,6 +260,7 @@ absl::StatusOr<Chain> Repository::LoadChain(const FileName& last) {
     keep_only_newest(stored.manifest.point, has_point);
     keep_only_newest(stored.manifest.counted, has_counted);
     keep_only_newest(stored.manifest.tokens, has_tokens);
+    keep_only_newest(stored.manifest.namespaces, has_namespaces);
     if (!newest_first.empty()) stored.manifest.position = ChainPosition();
     newest_first.push_back(std::move(stored));
     return true;

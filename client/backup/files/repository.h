@@ -83,6 +83,7 @@ struct Chain {
   std::optional<Cut> newest_point;
   uint64_t newest_number = 0;  // of that point
   std::optional<CountedCut> newest_counted;
+  std::vector<kv::NamespaceSettings> namespaces = {};
 
   // Takes in the next manifest, which was stored as `file`.
   void Add(const Manifest& manifest, FileRef file);

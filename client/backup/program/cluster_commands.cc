@@ -66,6 +66,7 @@ backup::RestoreOptions RestoreOptionsOf(const BackupJob& job) {
   options.dry_run = given.dry_run;
   options.ttl_as_then = given.ttl_as_then;
   options.with_tokens = given.with_tokens;
+  options.without_namespaces = given.without_namespaces;
   options.version_floor = given.version_floor.value_or(0);
   options.patience_ms = PatienceMs(job.reporter);
   return options;
@@ -108,6 +109,9 @@ std::string RestoreSummary(const BackupArguments& given,
   std::string line = absl::StrCat(
       given.dry_run ? "dry run: would restore " : "restored ",
       KeysText(result.keys, result.bytes), UnderPrefix(result.prefix));
+  if (result.namespaces > 0) {
+    absl::StrAppend(&line, " and ", Count(result.namespaces, "namespace"));
+  }
   if (result.tokens > 0) {
     absl::StrAppend(&line, " and ", Count(result.tokens, "token"));
   }
@@ -202,6 +206,7 @@ absl::Status RunRestore(const BackupJob& job) {
        {"expired", done->expired},
        {"deleted", done->deleted},
        {"tokens", done->tokens},
+       {"namespaces", done->namespaces},
        {"version_floor", absl::StrCat(done->version_floor)}});
   return absl::OkStatus();
 }

@@ -12,6 +12,7 @@
 #include "client/admin/report/status_json.h"
 #include "client/admin/report/stuck_transactions.h"
 #include "client/admin/report/text.h"
+#include "client/command/report/namespace_table.h"
 #include "client/command/report/table.h"
 #include "client/command/report/usage_view.h"
 
@@ -21,6 +22,7 @@ namespace {
 // A thousand groups say the same thing a thousand times; --json has it all.
 constexpr size_t kShownProblems = 8;
 constexpr size_t kShownChanges = 16;
+constexpr size_t kShownNamespaces = 10;
 // With more groups or servers than these, the members of healthy groups are
 // left out.
 constexpr size_t kShownWholeGroups = 32;
@@ -277,6 +279,11 @@ std::string StatusText(const ClusterView& view, bool use_color) {
   if (!view.groups.empty()) {
     absl::StrAppend(&text, "\n", GroupsText(view, use_color), "\n",
                     MembersText(view, use_color));
+  }
+  if (!view.namespaces.empty()) {
+    absl::StrAppend(
+        &text, "\n",
+        NamespaceTable(view.namespaces, kShownNamespaces, use_color));
   }
   if (!view.backups.empty()) {
     absl::StrAppend(&text, "\n", BackupsText(view, use_color));

@@ -132,6 +132,7 @@ void ClusterState::Stop() {
   top_.Stop();
   events_.Stop();
   backups_.Stop();
+  namespaces_.Stop();
   slow_.Stop();
   slow_with_keys_.Stop();
 }
@@ -190,6 +191,19 @@ http::Response ClusterState::AskSlow(bool with_keys) {
   return JsonAnswer(admin::SlowJson(
       admin::BuildSlow(client->Ask(kPerServer, question), kSlowRequests),
       with_keys));
+}
+
+http::Response ClusterState::AskNamespaces() {
+  const auto client = Client();
+  if (client == nullptr) return Stopping();
+  const admin::ClusterAnswers answers = client->Ask(kPerServer);
+  if (!answers.map) {
+    return Failure(kv::Failure(kv::Code::kUnavailable,
+                               "no server responded; see /v1/status"));
+  }
+  return JsonAnswer(
+      {{"namespaces", admin::NamespacesJson(admin::BuildNamespaces(answers),
+                                            /*with_keys=*/true)}});
 }
 
 http::Response ClusterState::AskBackups() {

@@ -1,5 +1,5 @@
-// /v1/status, /v1/top, /v1/events, /v1/backups and /v1/map: the cluster as a
-// whole, in the JSON that the command prints.
+// /v1/status, /v1/top, /v1/events, /v1/backups, /v1/namespaces and /v1/map: the
+// cluster as a whole, in the JSON that the command prints.
 //
 // All but the map ask other servers and block, each on a thread of its own.
 // All who ask while an answer is being made get that one.
@@ -61,6 +61,8 @@ class ClusterState {
   void GetTop(http::Reply reply) { top_.Ask(std::move(reply)); }
   void GetEvents(http::Reply reply) { events_.Ask(std::move(reply)); }
   void GetBackups(http::Reply reply) { backups_.Ask(std::move(reply)); }
+  // With all prefixes.
+  void GetNamespaces(http::Reply reply) { namespaces_.Ask(std::move(reply)); }
   void GetSlow(bool with_keys, http::Reply reply) {
     (with_keys ? slow_with_keys_ : slow_).Ask(std::move(reply));
   }
@@ -75,6 +77,7 @@ class ClusterState {
   http::Response AskTop();
   http::Response AskEvents();
   http::Response AskBackups();
+  http::Response AskNamespaces();
   http::Response AskSlow(bool with_keys);
 
   const std::function<Map()> map_;
@@ -96,6 +99,7 @@ class ClusterState {
   SharedQuestion top_;
   SharedQuestion events_;
   SharedQuestion backups_;
+  SharedQuestion namespaces_{[this] { return AskNamespaces(); }};
   SharedQuestion slow_{[this] { return AskSlow(/*with_keys=*/false); }};
   SharedQuestion slow_with_keys_{
       [this] { return AskSlow(/*with_keys=*/true); }};

@@ -17,6 +17,7 @@
 #include "server/frontend/http/host_names.h"
 #include "server/frontend/http/key_client.h"
 #include "server/frontend/http/keys.h"
+#include "server/frontend/http/namespaces.h"
 #include "server/frontend/http/note_answer.h"
 #include "server/frontend/http/older_routes.h"
 #include "server/frontend/http/range.h"
@@ -158,6 +159,10 @@ class Gateway::Impl {
                    std::move(reply));
   }
 
+  void Namespaces(const http::Request& request, http::Reply reply) {
+    state_.GetNamespaces(SelectNamespaces(request, std::move(reply)));
+  }
+
   const Guard guard_;
   ClusterState state_;
   ClusterHistory history_;
@@ -203,6 +208,16 @@ std::vector<Gateway::Impl::Route> Gateway::Impl::Table() {
       {"GET", "/v1/events", Access::kRead, state(&ClusterState::GetEvents)},
       {"GET", "/v1/slow", Access::kKnown, std::bind_front(&Impl::Slow, this)},
       {"GET", "/v1/backups", Access::kRead, state(&ClusterState::GetBackups)},
+      {"GET", "/v1/namespaces", Access::kKnown,
+       std::bind_front(&Impl::Namespaces, this)},
+      {"GET", "/v1/namespaces/{name}", Access::kKnown,
+       std::bind_front(&Impl::Namespaces, this)},
+      {"PUT", "/v1/namespaces/{name}", Access::kAdmin,
+       std::bind_front(&Steering::AddNamespace, &steering_)},
+      {"PATCH", "/v1/namespaces/{name}", Access::kAdmin,
+       std::bind_front(&Steering::ChangeNamespace, &steering_)},
+      {"DELETE", "/v1/namespaces/{name}", Access::kAdmin,
+       std::bind_front(&Steering::RemoveNamespace, &steering_)},
       {"PUT", "/v1/balancing", Access::kAdmin,
        std::bind_front(&Steering::SetBalancing, &steering_)},
       {"DELETE", "/v1/moves/{id}", Access::kAdmin,

@@ -29,7 +29,7 @@ void StartupProbes::Open(const std::vector<Port>& ports,
     server->Route("GET", "/livez", [](const http::Request&, http::Reply reply) {
       reply(HealthAnswer({}));
     });
-    for (const char* method : {"GET", "PUT", "POST", "DELETE"}) {
+    for (const char* method : {"GET", "PUT", "POST", "PATCH", "DELETE"}) {
       server->Route(method, "/*",
                     [this](const http::Request&, http::Reply reply) {
                       reply(NotReady());

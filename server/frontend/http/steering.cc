@@ -3,12 +3,15 @@
 #include <utility>
 
 #include "absl/strings/numbers.h"
+#include "absl/strings/str_cat.h"
 #include "absl/strings/strip.h"
+#include "client/admin/report/await_map.h"
 #include "client/admin/report/check_cluster.h"
 #include "client/admin/report/check_view.h"
 #include "server/auth/asker.h"
 #include "server/base/clock.h"
 #include "server/frontend/http/answer.h"
+#include "server/frontend/http/namespaces.h"
 #include "server/frontend/http/request.h"
 #include "server/http/error.h"
 #include "server/http/exceptions.h"
@@ -49,6 +52,30 @@ http::Response ChangeMetadata(admin::ClusterClient* client,
   const admin::CallOptions options = {.timeout = admin::kPerChange,
                                       .asker = asker};
   return AnswerOf(client->Change<Response>({server}, change, options).status());
+}
+
+http::Response NamespaceAnswerOf(const absl::Status& status) {
+  if (absl::IsInvalidArgument(status)) return BadRequest(status);
+  if (absl::IsNotFound(status)) return NoSuchNamespace();
+  // The leader of group 0 is older than this server.
+  if (absl::IsUnimplemented(status)) {
+    return http::Error(
+        409, "refused",
+        absl::StrCat("namespaces require feature level ", kv::kNamespaceLevel),
+        "upgrade all servers; /v1/status shows their levels");
+  }
+  return AnswerOf(status);
+}
+
+template <typename Response, typename Request>
+auto NamespaceCall(const std::string& server, const Request& change) {
+  return
+      [server, change](admin::ClusterClient* client, const std::string* asker) {
+        const absl::StatusOr<Response> response = client->Change<Response>(
+            {server}, change, {.timeout = admin::kPerChange, .asker = asker});
+        if (response.ok()) admin::AwaitMap(client, response->epoch());
+        return NamespaceAnswerOf(response.status());
+      };
 }
 
 }  // namespace
@@ -116,6 +143,31 @@ void Steering::CancelMove(const http::Request& request, http::Reply reply) {
         return ChangeMetadata<v1::CancelMoveResponse>(client, server, change,
                                                       asker);
       },
+      std::move(reply));
+}
+
+void Steering::AddNamespace(const http::Request& request, http::Reply reply) {
+  const auto change = ParseAddNamespace(request);
+  if (!change.ok()) return reply(BadRequest(change.status()));
+  Run(request, NamespaceCall<v1::AddNamespaceResponse>(server_, *change),
+      std::move(reply));
+}
+
+void Steering::ChangeNamespace(const http::Request& request,
+                               http::Reply reply) {
+  const auto change = ParseChangeNamespace(request);
+  if (!change.ok()) return reply(BadRequest(change.status()));
+  Run(request, NamespaceCall<v1::ChangeNamespaceResponse>(server_, *change),
+      std::move(reply));
+}
+
+void Steering::RemoveNamespace(const http::Request& request,
+                               http::Reply reply) {
+  const absl::StatusOr<std::string> name = NamespaceInPath(request);
+  if (!name.ok()) return reply(BadRequest(name.status()));
+  v1::RemoveNamespaceRequest change;
+  change.set_name(*name);
+  Run(request, NamespaceCall<v1::RemoveNamespaceResponse>(server_, change),
       std::move(reply));
 }
 

@@ -1,6 +1,6 @@
-// Admin calls over HTTP: balancing, moves of slots, and the consistency check.
-// They are made on behalf of the caller, so the server that carries one out
-// checks and logs that caller too.
+// Admin calls over HTTP: balancing, moves of slots, namespaces, and the
+// consistency check. They are made on behalf of the caller, so the server that
+// carries one out checks and logs that caller too.
 #ifndef KV739_SERVER_GATEWAY_STEERING_H_
 #define KV739_SERVER_GATEWAY_STEERING_H_
 
@@ -28,6 +28,10 @@ class Steering {
   void SetBalancing(const http::Request& request, http::Reply reply);
   // /v1/moves/{id}: the move is given up.
   void CancelMove(const http::Request& request, http::Reply reply);
+  // /v1/namespaces/{name}. They answer when the servers apply the change.
+  void AddNamespace(const http::Request& request, http::Reply reply);
+  void ChangeNamespace(const http::Request& request, http::Reply reply);
+  void RemoveNamespace(const http::Request& request, http::Reply reply);
   void Check(const http::Request& request, http::Reply reply);
   // After the state has stopped, which ends what is under way.
   void Stop();

@@ -9,6 +9,7 @@
 #include <string>
 #include <vector>
 
+#include "absl/strings/escaping.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "client/backup/files/block_file.h"
@@ -187,13 +188,47 @@ TEST_P(AnyBackupFiles, OfFormat1AreRead) {
   EXPECT_EQ(chain.notices.size(), 1);
 }
 
+TEST_P(AnyBackupFiles, OnlyManifestsWithNamespacesHaveFormat2) {
+  using List = std::vector<kv::NamespaceSettings>;
+  const List one = {{"a", "p/", true, 2, 300, 5, 6}};
+  ChainBuilder chain(&repository_, kNoon);
+  chain.WriteBase(1);
+  const FileName before = chain.Commit({});
+  chain.next.namespaces = one;
+  const FileName added = chain.Commit({});
+  const FileName unchanged = chain.Commit({});
+  chain.next.namespaces = List();
+  const FileName removed = chain.Commit({.counted = true});
+  EXPECT_EQ(Problems(), "");
+  const auto expect = [&](const FileName& point, int format, const List& list) {
+    EXPECT_EQ(FormatOfFile(storage_.files.at(point.ToString())), format);
+    EXPECT_TRUE(repository_.LoadChain(point).value().namespaces == list);
+  };
+  expect(before, 1, {});
+  expect(added, 2, one);
+  expect(unchanged, 1, one);
+  expect(removed, 2, {});
+
+  // These bytes never change: the fields of format 1, then the namespaces.
+  EXPECT_EQ(DecodeSmallFile("f", storage_.files.at(added.ToString()),
+                            FileContent::kManifest, repository_.key())
+                .value(),
+            kv::EncodeFields(repository_.ReadManifest(added).value()) +
+                absl::HexStringToBytes("01016102702f0102ac020506"));
+
+  Manifest overlapping = repository_.ReadManifest(added).value().manifest;
+  overlapping.namespaces = List{{"a", "p"}, {"b", "p/"}};
+  EXPECT_TRUE(Fails(repository_.WriteManifest(overlapping).status(),
+                    Code::kInvalidArgument, "its namespaces are invalid"));
+}
+
 TEST_F(BackupFiles, ANewerFormatGivesBothNumbers) {
   AddChain(kNoon);
   std::string& file = storage_.files.at(points_.back().ToString());
   file[8] = 9;
   file = WithFreshChecksum(file);
   EXPECT_TRUE(Fails(StateAt(points_.back()).status(), Code::kUnimplemented,
-                    "format 9, but this program reads formats up to 1"));
+                    "format 9, but this program reads formats up to 2"));
 }
 
 TEST_F(BackupFiles, SizesBeyondTheLimitsAreRejected) {

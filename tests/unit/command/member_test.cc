@@ -219,6 +219,36 @@ TEST_F(MemberTest, RebalanceReportsWhetherItResumed) {
   EXPECT_EQ(Json({"rebalance"}, kOk)["resumed"], true);
 }
 
+TEST_F(MemberTest, ANamespaceBelowItsLevelNamesTheOldServers) {
+  Start({kUp, kUp, kUp});
+  cluster_->map()->set_feature_level(7);
+  cluster_->status(0)->set_feature_level(7);
+  cluster_->status(1)->set_feature_level(8);
+  cluster_->status(2)->set_feature_level(8);
+  const Ran ran = Kv739({"namespace", "add", "a", "--prefix", "a/"});
+  EXPECT_EQ(ran.exit, kNo);
+  EXPECT_THAT(ran.err, HasSubstr("feature level 8: upgrade " + At(0) + "\n"));
+}
+
+TEST_F(MemberTest, NamespacesAreListedWithoutTheirUsage) {
+  Start({kUp, kUp, kUp});
+  for (int n = 0; n < 12; ++n) {
+    v1::Namespace* const one = cluster_->map()->add_namespaces();
+    one->set_name(absl::StrCat("n", n));
+    one->set_prefix("\x1b[2J\xff");
+    one->set_sorted(true);
+    one->set_max_keys(10);
+    one->set_full(n < 7);
+  }
+  EXPECT_THAT(Kv739({"namespace", "list"}).out,
+              ContainsRegex(R"(n9 +\\x1b\[2J\\xff +- of 10 +- +unknown +ok)"));
+  EXPECT_TRUE(
+      Json({"namespace", "list"}, kOk)["namespaces"][0]["keys"].is_null());
+  const Ran status = Kv739({"status"});
+  EXPECT_THAT(status.out, HasSubstr("n0, n1, n2, n3, n4 and 2 more are full"));
+  EXPECT_THAT(status.out, HasSubstr("2 more namespaces not shown"));
+}
+
 TEST_F(MemberTest, AChangeFollowsTheRedirectToTheLeader) {
   Start({kUp, kUp, kUp});
   cluster_->map()->set_feature_level(1);

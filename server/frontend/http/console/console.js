@@ -18,11 +18,12 @@ import {backups} from './views/backups.js';
 import {events} from './views/events.js';
 import {groups} from './views/groups.js';
 import {keys} from './views/keys.js';
+import {namespaces} from './views/namespaces.js';
 import {overview} from './views/overview.js';
 import {servers} from './views/servers.js';
 import {facts, icon} from './widgets.js';
 
-const VIEWS = [overview, servers, groups, keys, events, backups];
+const VIEWS = [overview, servers, groups, keys, namespaces, events, backups];
 
 let view = null;
 let page = null;  // the view, and the server if it shows one

@@ -16,6 +16,7 @@ const ICONS = {
   servers: 'M2 2.5h12v4.5H2zM2 9h12v4.5H2zM4.5 4.75h.1M4.5 11.25h.1',
   groups: 'M8 1.5l6.5 3.25L8 8L1.5 4.75zM1.5 8L8 11.25L14.5 8M1.5 11.25L8 14.5l6.5-3.25',
   keys: 'M5 8a3 3 0 1 0 0 6a3 3 0 0 0 0-6zM7.2 8.8L14 2M11.5 4.5l2 2',
+  namespaces: 'M1.5 2.5h13v11h-13zM6 2.5v11M6 8h8.5',
   events: 'M1 8h3l2.5-5.5l3 11L12 8h3',
   backups: 'M1.5 2.5h13v3h-13zM2.5 5.5v8h11v-8M6.5 8.5h3',
   folder: 'M1.5 3h4.5l1.5 2h7v8h-13z',

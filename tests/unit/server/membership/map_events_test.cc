@@ -38,5 +38,30 @@ TEST(MapEventsTest, MembersOfGroupZeroReportEachChangeByAddress) {
   EXPECT_TRUE(MapEvents(now, now, before.nodes[0].id).empty());
 }
 
+TEST(MapEventsTest, NamespacesAreNamedWithoutTheirPrefixes) {
+  kv::ClusterMap before =
+      kv::InitialClusterMap(*kv::ParseClusterFile("a:1\nb:1\nc:1\n", "test"));
+  const kv::Usage one_key{1, 1};
+  before.namespaces = {{{"freed", "a/", false, 1}, one_key},
+                       {{"filled", "b/", false, 1}},
+                       {{"old", "c/"}},
+                       {{"same", "d/", false, 1}, one_key}};
+  kv::ClusterMap now = before;
+  ++now.epoch;
+  now.namespaces[0] = {{"freed", "a/"}};
+  now.namespaces[1].full = one_key;
+  now.namespaces[2].name = "new";
+  const auto says = [](const char* text) {
+    return ::testing::FieldsAre(EventType::kStorage,
+                                ::testing::StartsWith(text));
+  };
+  EXPECT_THAT(MapEvents(before, now, before.nodes[0].id),
+              ::testing::ElementsAre(says("namespace old was removed"),
+                                     says("namespace freed has new settings"),
+                                     says("namespace freed has space again"),
+                                     says("namespace filled is full"),
+                                     says("namespace new was added")));
+}
+
 }  // namespace
 }  // namespace kv739::server

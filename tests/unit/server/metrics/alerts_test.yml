@@ -368,3 +368,27 @@ tests:
             exp_annotations:
               summary: a group does not survive the loss of one zone; kv739 status names it
               runbook: docs/operating/runbooks.md#kv739zonerisk
+
+  - name: a namespace comes near one of its two quotas
+    interval: 1m
+    input_series:
+      - series: 'kv739_namespace_bytes{job="kv739", instance="A", name="orders"}'
+        values: '10x20'
+      - series: 'kv739_namespace_max_bytes{job="kv739", instance="A", name="orders"}'
+        values: '100x20'
+      - series: 'kv739_namespace_keys{job="kv739", instance="A", name="orders"}'
+        values: '89x9 95x10'
+      - series: 'kv739_namespace_max_keys{job="kv739", instance="A", name="orders"}'
+        values: '100x20'
+      - series: 'kv739_namespace_keys{job="kv739", instance="A", name="unlimited"}'
+        values: '1000x20'
+    alert_rule_test:
+      - eval_time: 12m
+        alertname: Kv739NamespaceAlmostFull
+      - eval_time: 16m
+        alertname: Kv739NamespaceAlmostFull
+        exp_alerts:
+          - exp_labels: {severity: warning, job: kv739, name: orders}
+            exp_annotations:
+              summary: namespace orders uses 95% of a quota; at 100% it rejects writes
+              runbook: docs/operating/runbooks.md#kv739namespacealmostfull

@@ -55,6 +55,7 @@ std::string FullScrape() {
   leader.core.peers.emplace_back();
   leader.size.emplace();
   leader.backup.named = {{.name = "main", .point_unix_ms = 1}};
+  leader.namespaces = {{.name = "orders"}};
   stats.replicas = {leader};
   const SyncMonitor syncs;
   MetricsParts parts;
@@ -70,6 +71,9 @@ std::string FullScrape() {
                      .security = {.expires_unix = 1},
                      .token_expires_unix = 1,
                      .groups_at_zone_risk = 0};
+  };
+  parts.namespaces = [] {
+    return kv::Namespaces{{{"orders", "o/", true, 40, 50}}};
   };
   parts.refused_clients = [] { return uint64_t{0}; };
   parts.requests = std::make_shared<RequestCounts>();

@@ -144,6 +144,7 @@ HostStats FullStats() {
   follower.data_model = {};
   leader.size = SizeStats{.keys = 32, .bytes = 33, .exact = true};
   leader.backup.named = {{.name = "main", .point_unix_ms = 1}};
+  leader.namespaces = {{"orders", {34, 35}, true, true}, {.name = "removed"}};
   follower.group = raft::GroupId(12);
   follower.core.soft = {raft::Role::kFollower, raft::Term(9), raft::NodeId()};
   follower.core.hard.term = raft::Term(9);
@@ -196,6 +197,9 @@ struct FakeNode {
                                               {"localhost:50053", false, 0}};
     };
     parts.condition = [this] { return condition; };
+    parts.namespaces = [] {
+      return kv::Namespaces{{{"orders", "o/", true, 40, 50}}};
+    };
     parts.refused_clients = [] { return uint64_t{9}; };
     const auto counts = std::make_shared<RequestCounts>();
     counts->forwarded[label::kAppend.index()][static_cast<int>(kv::Code::kOk)] =
@@ -222,6 +226,13 @@ TEST(Metrics, TellEverythingUnderItsName) {
     EXPECT_DOUBLE_EQ(samples[name], value) << name;
   };
   expect("raft_node_health", 1);
+  expect(R"(kv739_namespace_keys{name="orders"})", 34);
+  expect(R"(kv739_namespace_bytes{name="orders"})", 35);
+  expect(R"(kv739_namespace_max_keys{name="orders"})", 40);
+  expect(R"(kv739_namespace_max_bytes{name="orders"})", 50);
+  expect(R"(kv739_namespace_full{name="orders"})", 0);
+  expect(R"(kv739_namespace_index_ready{name="orders"})", 1);
+  EXPECT_FALSE(samples.contains(R"(kv739_namespace_keys{name="removed"})"));
   expect(R"(raft_replication_lag{group="0",peer="localhost:50052"})", 0);
   expect(R"(raft_replication_lag{group="0",peer="localhost:50053"})", 120);
   expect(R"(raft_term{group="0"})", 7);
