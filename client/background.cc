@@ -22,11 +22,11 @@ class CallbackOperation : public Operation {
 }  // namespace
 
 Outcome OutcomeOf(const Operation& finished) {
-  return {finished.code(), finished.result.message};
+  return {finished.code(), finished.result.message, finished.result.code};
 }
 
 Outcome OutcomeOf(const kv::Result& error) {
-  return {ErrorOf(error.code), error.message};
+  return {ErrorOf(error.code), error.message, error.code};
 }
 
 Outcome ClientClosed() { return {KV739_E_CLOSED, "the client was closed"}; }

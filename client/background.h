@@ -17,7 +17,8 @@ namespace kv739::client {
 // What a call of lib739kv.h returns.
 struct Outcome {
   int code = KV739_OK;
-  std::string message;  // of an error
+  std::string message;              // of an error
+  kv::Code reason = kv::Code::kOk;  // of an error, if a request failed
 };
 Outcome OutcomeOf(const Operation& finished);
 Outcome OutcomeOf(const kv::Result& error);

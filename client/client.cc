@@ -45,6 +45,7 @@ Engine::Options EngineOptions(const Client::Options& options) {
   chosen.max_pending = options.max_pending;
   chosen.seed = Seed();
   chosen.zone = options.zone;
+  chosen.key_namespace = options.key_namespace;
   chosen.keeps_read_token = options.local_link == nullptr;
   if (options.connect_timeout_ms >= 0) {
     chosen.connect_timeout = options.connect_timeout_ms * kMillisecond;

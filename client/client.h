@@ -85,7 +85,8 @@ class Client : private Link::Owner {
     size_t max_pending = 65536;
     // How long a call waits for the first server; -1: until its deadline.
     int connect_timeout_ms = -1;
-    std::string zone;  // as in Engine::Options
+    std::string zone;           // as in Engine::Options
+    std::string key_namespace;  // the same
     ServerLink::Security security;
     // The source of the servers, if that is DNS.
     std::optional<kv::DnsName> dns;
@@ -176,6 +177,7 @@ class Client : private Link::Owner {
   bool closed() const { return closing_; }
 
   const kv::ClusterMap& file_map() const { return file_map_; }
+  bool has_namespace() const { return !options_.key_namespace.empty(); }
   int timeout_ms() const { return options_.timeout_ms; }
 
  private:

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "client/key_scope.h"
 #include "client/rejection.h"
 #include "kv/base/plural.h"
 #include "kv/cluster/slot_route.h"
@@ -61,6 +62,15 @@ int Engine::Submit(OperationPtr operation, Instant now) {
   if (options_.connect_timeout != kNever) {
     operation->connect_by = now + options_.connect_timeout;
   }
+  if (options_.key_namespace.empty() || operation->has_full_keys) {
+    Route(operation);
+  } else {
+    EnterNamespace(operation);
+  }
+  return KV739_OK;
+}
+
+void Engine::Route(const OperationPtr& operation) {
   FindSlot(operation.get());
   kv::Request& request = operation->mutable_request();
   if (request.at_least) [[unlikely]] {
@@ -73,7 +83,6 @@ int Engine::Submit(OperationPtr operation, Instant now) {
     operation->merge = std::make_unique<RangeMerge>(request);
   }
   Begin(operation);
-  return KV739_OK;
 }
 
 void Engine::FindSlot(Operation* operation) const {
@@ -266,6 +275,9 @@ void Engine::Finish(const OperationPtr& operation, kv::Result result) {
   for (const OperationPtr& part : std::exchange(operation->parts, {})) {
     Finish(part, {});
   }
+  if (operation->prefix_bytes > 0 && operation->result.page != nullptr) {
+    RemoveKeyPrefix(key_prefix_, operation->result.page.get());
+  }
   if (options_.keeps_read_token) {
     read_token_.Observe(operation->request, operation->result,
                         operation->function, operation->slot, operation->mark);
@@ -412,6 +424,7 @@ void Engine::Close() {
                        : "the client was closed");
   }
   strays_.clear();
+  awaiting_prefix_.clear();
 }
 
 Effects Engine::TakeEffects() {

@@ -120,6 +120,8 @@ class Engine {
     std::string zone = {};
     // False if the operations are those of many unrelated callers.
     bool keeps_read_token = true;
+    // The name of the namespace that all keys are in (key_scope.h), or "".
+    std::string key_namespace = {};
   };
   Engine(kv::ClusterMap map, const Options& options);
 
@@ -201,6 +203,8 @@ class Engine {
   };
 
   // The course of one operation (engine.cc).
+  // Starts an operation whose keys are complete.
+  void Route(const OperationPtr& operation);
   // As the map at hand says.
   void FindSlot(Operation* operation) const;
   void Begin(const OperationPtr& operation);
@@ -243,6 +247,11 @@ class Engine {
   void BeginRound(const OperationPtr& range);
   void OnPartFinished(const OperationPtr& part);
   void EndRound(const OperationPtr& range);
+
+  // The client's namespace (engine_namespace.cc).
+  bool FindKeyPrefix();
+  void EnterNamespace(const OperationPtr& operation);
+  void ResolveNamespace(bool got_map);
 
   // Sessions (engine_sessions.cc).
   void OpenSession(raft::GroupId group);
@@ -314,6 +323,9 @@ class Engine {
   // Servers that are still to be asked for the map, because one has another
   // generation and most must agree.
   size_t generation_polls_ = 0;
+  std::string key_prefix_;  // of the namespace; empty until it is known
+  std::vector<OperationPtr> awaiting_prefix_;
+  int maps_without_prefix_ = 0;
   size_t reader_turn_ = 0;
   int log_level_ = 0;
   kv739_stats stats_ = {};

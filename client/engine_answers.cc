@@ -332,6 +332,7 @@ void Engine::OnMap(std::unique_ptr<kv::ClusterMap> map, Instant now,
                      groups == 1 ? " group" : " groups"));
     FollowMap();
   }
+  if (!awaiting_prefix_.empty()) ResolveNamespace(got);
   std::erase_if(strays_, [](const OperationPtr& operation) {
     operation->stray = operation->phase == Phase::kBackoff;
     return !operation->stray;

@@ -113,7 +113,7 @@ Outcome Lease::Put(kv::Request put, int timeout_ms,
 }
 
 void Lease::OnPut(const Operation& put, Instant sent) {
-  const std::string& name = put.request.key;
+  const std::string name = put.CallersKey();
   {
     const std::lock_guard lock(mutex_);
     putting_.erase(name);

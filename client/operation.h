@@ -67,7 +67,10 @@ class Operation {
   // Only before it is submitted.
   kv::Request& mutable_request() { return own_request; }
 
-  // Never changed once it is submitted, so that it may be read anywhere.
+  // Once it has finished: the key without the prefix of the client's namespace.
+  std::string CallersKey() const { return request.key.substr(prefix_bytes); }
+
+  // Never changed once it is sent, so that it may be read anywhere.
   const kv::Request& request;
   // For whom a server forwards it, in that server's encoding; or null.
   std::shared_ptr<const std::string> asker;
@@ -75,6 +78,8 @@ class Operation {
   // The library's own request, for a watch, lease or lock. It counts neither
   // for max_pending nor in the statistics.
   bool background = false;
+  // Its keys already have the prefix of the client's namespace.
+  bool has_full_keys = false;
   kv::Result result;
   std::shared_ptr<const std::string> server;  // the address that answered
   // Of an asynchronous call, while it is open: the client's.
@@ -87,6 +92,7 @@ class Operation {
   enum class Phase { kNew, kWaiting, kTrying, kBackoff, kDone };
 
   kv::Request own_request;
+  size_t prefix_bytes = 0;    // that were added to its keys
   ReadToken::Mark mark = 0;   // of a session read
   bool needs_leader = false;  // the same, once a replica has rejected it
   // Of a range: its page so far, and the parts of this round that are open.

@@ -1,5 +1,6 @@
 #include "client/watch_reader.h"
 
+#include <atomic>
 #include <variant>
 
 #include "client/now.h"
@@ -25,20 +26,28 @@ class WatchOperation : public BackgroundOperation {
 
 absl::StatusOr<std::shared_ptr<kv::Watch>> OpenWatch(
     std::shared_ptr<Client> client, kv::WatchOptions options, int timeout_ms) {
+  options.in_namespace = client->has_namespace();
+  const auto resolved =
+      std::make_shared<std::atomic<bool>>(!options.in_namespace);
   return kv::Watch::Open(
       std::move(options),
-      [client = std::move(client), timeout_ms,
+      [client = std::move(client), timeout_ms, resolved,
        alive = std::make_shared<std::monostate>()](
           kv::Request request, absl::AnyInvocable<void(kv::Result)> done) {
         const Instant deadline =
             client->DeadlineIn(timeout_ms) + request.wait_ms * kMillisecond;
-        SubmitOrFinish(client.get(),
-                       std::make_shared<WatchOperation>(
-                           std::move(request), deadline,
-                           [done = std::move(done)](Operation& ended) mutable {
-                             done(std::move(ended.result));
-                           },
-                           alive));
+        const auto operation = std::make_shared<WatchOperation>(
+            std::move(request), deadline,
+            [resolved, done = std::move(done)](Operation& ended) mutable {
+              if (!ended.has_full_keys && ended.result.ok()) {
+                ended.result.value = ended.request.key;
+                *resolved = true;
+              }
+              done(std::move(ended.result));
+            },
+            alive);
+        operation->has_full_keys = *resolved;
+        SubmitOrFinish(client.get(), operation);
       });
 }
 

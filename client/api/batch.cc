@@ -37,10 +37,14 @@ struct ItemEnd {
 // The batch's code: that of the first item that failed, which it names.
 int Conclude(const std::vector<ItemEnd>& ends) {
   for (size_t i = 0; i < ends.size(); ++i) {
-    if (ends[i].code < 0) {
-      return Fail(ends[i].code,
-                  absl::StrCat("item ", i, ": ", ends[i].message));
-    }
+    if (ends[i].code >= 0) continue;
+    Fail(ends[i].code, absl::StrCat("item ", i, ": ", ends[i].message),
+         ends[i].reason);
+    std::vector<kv::Code> reasons;
+    reasons.reserve(ends.size());
+    for (const ItemEnd& end : ends) reasons.push_back(end.reason);
+    NoteItemReasons(std::move(reasons));
+    return ends[i].code;
   }
   return KV739_OK;
 }

@@ -9,6 +9,7 @@
 #include "absl/strings/str_cat.h"
 #include "client/api/errors.h"
 #include "client/api/handle.h"
+#include "client/api/pages.h"
 #include "client/api/requests.h"
 #include "kv/base/types.h"
 
@@ -70,28 +71,6 @@ int ScanArguments::Make(kv::Request* request) const {
   request->scan = std::move(scan);
   return KV739_OK;
 }
-
-std::unique_ptr<kv739_scan_result> MakePage(
-    std::shared_ptr<kv::ScanPage> page) {
-  auto result = std::make_unique<kv739_scan_result>();
-  result->page = std::move(page);
-  return result;
-}
-
-class AsyncScan : public Operation {
- public:
-  AsyncScan(kv::Request r, kv739_scan_callback done, void* context)
-      : Operation(std::move(r)), done_(done), context_(context) {}
-
-  void Finished() noexcept override {
-    if (!result.ok()) return done_(context_, Collect(this, nullptr), nullptr);
-    done_(context_, KV739_OK, MakePage(std::move(result.page)).get());
-  }
-
- private:
-  const kv739_scan_callback done_;
-  void* const context_;
-};
 
 }  // namespace
 }  // namespace kv739::client
@@ -166,7 +145,7 @@ uint64_t kv739_scan_result_version(const kv739_scan_result* result,
 
 void kv739_scan_result_cursor(const kv739_scan_result* result,
                               kv739_scan_cursor* cursor) {
-  if (result == nullptr || cursor == nullptr) return;
+  if (result == nullptr || cursor == nullptr || result->page->method) return;
   SetCursor(result->page->next_slot, result->page->next_from, cursor);
 }
 
@@ -182,7 +161,8 @@ int kv739_client_scan(kv739_client* client, const void* prefix,
     const ScanArguments arguments{prefix, prefix_length, max_keys, flags,
                                   cursor};
     if (const int code = arguments.Make(&request)) return code;
-    auto page = MakePage(std::make_shared<kv739::kv::ScanPage>());
+    auto page = std::make_unique<kv739_scan_result>();
+    page->page = std::make_shared<kv739::kv::ScanPage>();
     if (!AtEnd(*cursor)) {
       const auto done = RunSync(own.get(), std::move(request), timeout_ms);
       if (const int code = Collect(done.get(), nullptr)) return code;
@@ -210,7 +190,7 @@ int kv739_client_scan_async(kv739_client* client, const void* prefix,
       return Fail(KV739_E_INVALID, "the cursor is at the end");
     }
     return Start(own.get(),
-                 std::make_shared<AsyncScan>(std::move(request), done, context),
+                 std::make_shared<AsyncPage>(std::move(request), done, context),
                  timeout_ms);
   });
 }

@@ -64,7 +64,8 @@ int AddStep(kv739_txn* txn, kv::Branch branch, const kv739_request* request) {
     kv::Request made;
     if (const int code = ReadRequest(request, &made)) return code;
     if (made.stale) {
-      return Fail(KV739_E_INVALID, "a get in a transaction cannot be stale");
+      return Fail(KV739_E_INVALID,
+                  "a get in a transaction cannot be stale or a session read");
     }
     list.push_back(std::move(static_cast<kv::Step&>(made)));
     return KV739_OK;

@@ -9,15 +9,28 @@ namespace {
 
 thread_local std::string last_message;
 thread_local int last_code = KV739_OK;
+thread_local int last_reason = KV739_REASON_NONE;
+thread_local std::vector<kv739::kv::Code> last_item_reasons;
+
+int ReasonOf(kv739::kv::Code code) {
+  return code == kv739::kv::Code::kOverQuota ? KV739_REASON_NAMESPACE_FULL
+                                             : KV739_REASON_NONE;
+}
 
 }  // namespace
 
 namespace kv739::client {
 
-int Fail(int code, std::string message) {
+int Fail(int code, std::string message, kv::Code reason) {
   last_message = std::move(message);
   last_code = code;
+  last_reason = ReasonOf(reason);
+  last_item_reasons.clear();
   return code;
+}
+
+void NoteItemReasons(std::vector<kv::Code> reasons) {
+  last_item_reasons = std::move(reasons);
 }
 
 }  // namespace kv739::client
@@ -73,6 +86,13 @@ int kv739_is_retryable(int code) {
 const char* kv739_last_error(void) { return last_message.c_str(); }
 
 int kv739_last_error_code(void) { return last_code; }
+
+int kv739_last_error_reason(void) { return last_reason; }
+
+int kv739_last_error_reason_at(size_t index) {
+  return index < last_item_reasons.size() ? ReasonOf(last_item_reasons[index])
+                                          : KV739_REASON_NONE;
+}
 
 const char* kv739_version(void) {
   static const std::string text =

@@ -5,13 +5,17 @@
 #include <exception>
 #include <new>
 #include <string>
+#include <vector>
 
 #include "client/lib739kv.h"
+#include "kv/request/table.h"
 
 namespace kv739::client {
 
 // Notes why a call failed, for kv739_last_error(); returns `code`.
-int Fail(int code, std::string message);
+int Fail(int code, std::string message, kv::Code reason = kv::Code::kOk);
+// After Fail() for a batch: the result code of each item.
+void NoteItemReasons(std::vector<kv::Code> reasons);
 
 // Runs the body of a call of the C interface: no exception leaves it.
 template <typename Body>

@@ -30,8 +30,9 @@ int OpenClient(const char* config, const Client::Options& options,
   if (!name.ok()) {
     return Fail(KV739_E_CONFIG, std::string(name.status().message()));
   }
+  kv::ClientScope scope;
   const absl::StatusOr<kv::ClientSecurity> security =
-      kv::FindSecurity(given, getenv, &*name);
+      kv::FindSecurity(given, getenv, &*name, &scope);
   if (!security.ok()) {
     return Fail(KV739_E_CONFIG, std::string(security.status().message()));
   }
@@ -45,6 +46,9 @@ int OpenClient(const char* config, const Client::Options& options,
   }
   Client::Options own = options;
   own.security = {*std::move(tls), security->prefers(), security->token};
+  own.key_namespace = scope.key_namespace;
+  own.zone =
+      scope.zone.empty() ? kv::ReadVariable(getenv, "KV739_ZONE") : scope.zone;
   own.dns = kv::DnsName::OfUrl(*name);
   *client = Client::Make(kv::InitialClusterMap(*cluster), own);
   return KV739_OK;
@@ -118,8 +122,9 @@ int CopyBytes(const void* data, size_t length, size_t limit, const char* name,
 }
 
 int Report(Outcome outcome) {
-  return outcome.code < 0 ? Fail(outcome.code, std::move(outcome.message))
-                          : outcome.code;
+  return outcome.code < 0
+             ? Fail(outcome.code, std::move(outcome.message), outcome.reason)
+             : outcome.code;
 }
 
 std::unique_ptr<kv739_result> MakeResult(Operation* operation) {
@@ -147,7 +152,10 @@ void AddSteps(std::vector<kv::StepResult> steps, kv739_result* result) {
 
 int Collect(Operation* operation, kv739_result** result) {
   const int code = operation->code();
-  if (code < 0) return Fail(code, std::move(operation->result.message));
+  if (code < 0) {
+    return Fail(code, std::move(operation->result.message),
+                operation->result.code);
+  }
   if (result == nullptr) return code;
   std::unique_ptr<kv739_result> made = MakeResult(operation);
   if (operation->request.IsTransaction()) {

@@ -43,6 +43,7 @@ constexpr OperationKind kOperationKinds[] = {
     {KV739_ACTION_PUT, KV739_OPTION_IF_VERSION},
     {KV739_ACTION_DELETE, KV739_OPTION_IF_VERSION},
     {KV739_ACTION_PUT, KV739_OPTION_BLIND},
+    {KV739_ACTION_GET, 0, KV739_READ_SESSION},
 };
 
 int FailUnlessValid(const absl::Status& status) {
@@ -129,6 +130,7 @@ int MakeRequest(const kv739_request& from, kv::Request* request) {
   }
   if (const int code = CopyOptions(from, &request->options)) return code;
   request->stale = from.stale != 0;
+  if (from.stale == KV739_READ_SESSION) request->at_least = 0;
   request->key.assign(static_cast<const char*>(from.key.data), from.key.length);
   if (from.value.length > 0) {
     request->value.assign(static_cast<const char*>(from.value.data),

@@ -44,6 +44,13 @@ int kv739_client_get_stale(kv739_client* client, const void* key,
   return Call(client, {KV739_GET_STALE, {key, key_length}}, timeout_ms, result);
 }
 
+int kv739_client_get_session(kv739_client* client, const void* key,
+                             size_t key_length, int timeout_ms,
+                             kv739_result** result) {
+  return Call(client, {KV739_GET_SESSION, {key, key_length}}, timeout_ms,
+              result);
+}
+
 int kv739_client_put(kv739_client* client, const void* key, size_t key_length,
                      const void* value, size_t value_length, int timeout_ms,
                      kv739_result** result) {
@@ -152,6 +159,13 @@ int kv739_client_get_stale_async(kv739_client* client, const void* key,
                                  size_t key_length, int timeout_ms,
                                  kv739_callback done, void* context) {
   return CallAsync(client, {KV739_GET_STALE, {key, key_length}}, timeout_ms,
+                   done, context);
+}
+
+int kv739_client_get_session_async(kv739_client* client, const void* key,
+                                   size_t key_length, int timeout_ms,
+                                   kv739_callback done, void* context) {
+  return CallAsync(client, {KV739_GET_SESSION, {key, key_length}}, timeout_ms,
                    done, context);
 }
 

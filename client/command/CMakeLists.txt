@@ -18,7 +18,7 @@ target_link_libraries(kv739_etcd_proto PUBLIC gRPC::grpc++ protobuf::libprotobuf
 
 # The part of `kv739 bench` that runs for each operation.
 file(GLOB load_sources CONFIGURE_DEPENDS bench/*.cc)
-list(FILTER load_sources EXCLUDE REGEX "/bench(_options|_report|_verdict)?\\.cc$")
+list(FILTER load_sources EXCLUDE REGEX "/bench(_index|_options|_report|_verdict)?\\.cc$")
 kv739_library(kv739_load ${load_sources})
 kv739_unity(kv739_load)
 kv739_no_exceptions(kv739_load)

@@ -18,7 +18,9 @@
 #include "client/command/key_list.h"
 #include "client/command/key_verbs.h"
 #include "client/command/namespace_verbs.h"
+#include "client/command/range_verb.h"
 #include "client/command/recover_options.h"
+#include "client/command/session_file.h"
 #include "client/command/synonyms.h"
 #include "client/command/transfer_verbs.h"
 #include "client/command/verbs.h"
@@ -64,8 +66,10 @@ CLI::App* AddVerb(CLI::App* app, const char* name, const char* what,
 
 constexpr char kScanHelp[] =
     "Prints one line per key: the key, a tab and the value. Bytes that are not "
-    "text appear as \\xNN. Keys are ordered by slot (a hash of the key), so "
-    "the output is not sorted. A scan is not a snapshot: it may miss keys that "
+    "text appear as \\xNN. On a terminal, keys are sorted if the cluster has "
+    "feature level 8. Otherwise they are ordered by slot (a hash of the key), "
+    "which is faster; `range` always sorts. A scan is not a snapshot: it may "
+    "miss keys that "
     "are added or deleted while it runs.";
 
 // The words outlive the parser: verbs run after it is gone.
@@ -80,6 +84,8 @@ void AddScanVerb(CLI::App* app, const std::shared_ptr<Words>& w,
       ->check(WholeNumber());
   scan->add_flag("-0,--null", w->scan.nul,
                  "Print raw bytes, with a NUL after each key and value");
+  scan->add_flag("--stale", w->scan.stale,
+                 "Read from any replica; may be out of date");
   scan->footer(kScanHelp);
 }
 
@@ -556,6 +562,18 @@ std::unique_ptr<CLI::App> NewParser(bool in_shell, Options* options) {
     app->add_option("--token", options->security.token,
                     "Access token (default: $KV739_TOKEN)")
         ->type_name("TOKEN");
+    app->add_option(
+           "--namespace", options->key_namespace,
+           "Read and write keys within this namespace, without its prefix")
+        ->type_name("NAME")
+        ->check([](const std::string& name) {  // "$UNSET" would be all keys
+          return std::string(name.empty() || absl::StrContains(name, '&')
+                                 ? "must be the name of a namespace"
+                                 : "");
+        });
+    app->add_option("--session-file", options->session_file,
+                    "Keep a session in FILE; `get` then makes session reads")
+        ->type_name("FILE");
     app->add_option("--connect-timeout", options->connect_timeout_ms,
                     "Milliseconds that reads and writes wait for the first "
                     "connection (default: 1000)")
@@ -600,6 +618,7 @@ void AddVerbs(CLI::App* app, absl::string_view typed, bool in_shell,
     const auto words = std::make_shared<Words>();
     AddKeyVerbs(app, chosen);
     AddScanVerb(app, words, chosen);
+    AddRangeVerb(app, chosen);
     AddCoordinationVerbs(app, chosen);
     AddTransferVerbs(app, chosen);
     AddBackupVerbs(app, chosen);
@@ -771,8 +790,8 @@ int Run(std::vector<std::string> words, const Io& io) {
   const bool go = Parse(std::move(words), Options(), false, io, &parsed, &exit);
   Context context(parsed.options, io);
   if (!go) return context.Finish(exit);
-  if (parsed.verb) return context.Finish(parsed.verb(context));
-  if (io.in_terminal) return Shell(context);
+  if (parsed.verb) return context.Finish(RunInSession(context, parsed.verb));
+  if (io.in_terminal) return RunInSession(context, Shell);
   io.err << "kv739: no command given\nTry: kv739 --help\n" << std::flush;
   return kUsage;
 }

@@ -322,6 +322,11 @@ std::function<int(Context&)> BackupAction(BackupArguments arguments) {
                           "backup, restore and export --from are not available "
                           "in the shell; run them as `kv739 COMMAND`");
     }
+    if (!context.options.key_namespace.empty()) {
+      return context.Fail(kUsage,
+                          "backup, restore and export --from work with full "
+                          "keys; omit --namespace");
+    }
     return context.io.backup(context, arguments);
   };
 }

@@ -231,6 +231,11 @@ int Ring(Context& context, const std::optional<std::string>& key) {
     return code;
   const ClusterAnswers& answers = cluster.answers;
   const ClusterView& view = cluster.view;
+  if (key.has_value() && !context.key_namespace().empty()) {
+    return context.Fail(kUsage,
+                        "`ring` takes a full key; give the key with its prefix "
+                        "instead of a namespace");
+  }
   if (key.has_value()) return RingOfKey(context, answers, view, *key);
 
   std::map<uint64_t, int> ranges;

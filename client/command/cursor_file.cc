@@ -23,10 +23,11 @@ namespace {
 
 constexpr off_t kMaxCursorBytes = 1 << 20;
 
-absl::Status CursorFileError(absl::string_view verb, const std::string& path,
-                             absl::string_view why) {
-  return absl::InvalidArgumentError(absl::StrCat(
-      "cannot ", verb, " the cursor file ", admin::Escape(path), ": ", why));
+absl::Status CursorFileError(const char* kind, absl::string_view verb,
+                             const std::string& path, absl::string_view why) {
+  return absl::InvalidArgumentError(absl::StrCat("cannot ", verb, " the ", kind,
+                                                 " file ", admin::Escape(path),
+                                                 ": ", why));
 }
 
 // Sets errno if it fails.
@@ -44,36 +45,39 @@ bool WriteDurably(const std::string& path, absl::string_view text) {
 
 }  // namespace
 
-absl::StatusOr<std::string> LoadCursor(const std::string& path) {
+absl::StatusOr<std::string> LoadCursor(const std::string& path,
+                                       const char* kind) {
   struct stat about = {};
   if (stat(path.c_str(), &about) != 0) {
     if (errno == ENOENT) return std::string();
-    return CursorFileError("read", path, std::strerror(errno));
+    return CursorFileError(kind, "read", path, std::strerror(errno));
   }
   if (!S_ISREG(about.st_mode)) {
-    return CursorFileError("use", path, "it is not a regular file");
+    return CursorFileError(kind, "use", path, "it is not a regular file");
   }
   if (about.st_size > kMaxCursorBytes) {
-    return CursorFileError("use", path, "it is too large to be a cursor");
+    return CursorFileError(kind, "use", path,
+                           absl::StrCat("it is too large to be a ", kind));
   }
   std::string bytes(about.st_size, '\0');
   std::ifstream file(path, std::ios::binary);
   if (!file.read(bytes.data(), about.st_size)) {
-    return CursorFileError("read", path, std::strerror(errno));
+    return CursorFileError(kind, "read", path, std::strerror(errno));
   }
   // The library would see only the text before it, and might start again.
   if (absl::StrContains(bytes, '\0')) {
-    return CursorFileError("use", path, "it is not a text file");
+    return CursorFileError(kind, "use", path, "it is not a text file");
   }
   return std::string(
       absl::StripAsciiWhitespace(absl::StripPrefix(bytes, "\xef\xbb\xbf")));
 }
 
-absl::Status SaveCursor(const std::string& path, const std::string& cursor) {
+absl::Status SaveCursor(const std::string& path, const std::string& cursor,
+                        const char* kind) {
   std::error_code error;
   const std::filesystem::path target = std::filesystem::weakly_canonical(
       std::filesystem::absolute(path, error), error);
-  if (error) return CursorFileError("write", path, error.message());
+  if (error) return CursorFileError(kind, "write", path, error.message());
   const bool is_new = access(target.c_str(), F_OK) != 0;
   const std::string temporary =
       absl::StrCat(target.string(), ".", getpid(), ".tmp");
@@ -82,7 +86,7 @@ absl::Status SaveCursor(const std::string& path, const std::string& cursor) {
       std::rename(temporary.c_str(), target.c_str()) != 0) {
     const int why = errno;
     unlink(temporary.c_str());
-    return CursorFileError("write", path, std::strerror(why));
+    return CursorFileError(kind, "write", path, std::strerror(why));
   }
   // After a power failure, an older cursor only repeats events. A missing file
   // would skip them.

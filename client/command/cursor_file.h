@@ -1,4 +1,5 @@
-// The file in which `kv739 watch` keeps its cursor, as one line.
+// The files in which commands keep the cursor of a watch or a session token, as
+// one line. `kind` names the file in messages.
 #ifndef KV739_CLIENT_COMMAND_CURSOR_FILE_H_
 #define KV739_CLIENT_COMMAND_CURSOR_FILE_H_
 
@@ -10,9 +11,11 @@
 namespace kv739::command {
 
 // "" if the file is missing or empty.
-absl::StatusOr<std::string> LoadCursor(const std::string& path);
+absl::StatusOr<std::string> LoadCursor(const std::string& path,
+                                       const char* kind = "cursor");
 // Replaces the file atomically and durably. A symbolic link stays a link.
-absl::Status SaveCursor(const std::string& path, const std::string& cursor);
+absl::Status SaveCursor(const std::string& path, const std::string& cursor,
+                        const char* kind = "cursor");
 
 }  // namespace kv739::command
 

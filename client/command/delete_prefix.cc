@@ -1,4 +1,4 @@
-// del --prefix: deletes the keys of a scan, one page at a time.
+// del --prefix and range --delete: delete keys, one page at a time.
 #include <cstdint>
 #include <functional>
 #include <string>
@@ -20,10 +20,6 @@ class PrefixDeleter {
   PrefixDeleter(Context* context, const DeletePrefixArguments& arguments)
       : context_(*context),
         arguments_(arguments),
-        scope_(arguments.prefix.empty()
-                   ? " in the cluster"
-                   : absl::StrCat(" with the prefix '",
-                                  Escape(arguments.prefix), "'")),
         timeout_ms_(static_cast<int>(
             absl::ToInt64Milliseconds(context->Timeout(kTransferTimeout)))),
         progress_(*context, /*wanted=*/true) {}
@@ -41,10 +37,13 @@ class PrefixDeleter {
   int Stop(int code);
 
   bool Confirmed() const;
+  std::string Scope() const;  // for messages
+  // Returns a code of lib739kv, and advances `cursor` or `from`.
+  int ReadPage(int flags, kv739_scan_cursor* cursor, std::string* from,
+               kv739_scan_result** page);
 
   Context& context_;
   const DeletePrefixArguments& arguments_;
-  const std::string scope_;  // for messages
   const int timeout_ms_;
   ProgressLine progress_;
   kv739_client* client_ = nullptr;
@@ -56,7 +55,7 @@ class PrefixDeleter {
 int PrefixDeleter::Run() {
   if (arguments_.yes && !arguments_.dry_run) return DeleteKeys();
   if (const int exit = CountKeys(); exit != kOk) return exit;
-  const std::string keys = Count(found_, "key") + scope_;
+  const std::string keys = Count(found_, "key") + Scope();
   if (arguments_.dry_run) {
     context_.Confirm("dry run: would delete " + keys,
                      {{"dry_run", true}, {"found", found_}});
@@ -76,9 +75,41 @@ int PrefixDeleter::Run() {
   return Confirmed() ? DeleteKeys() : context_.Fail(kNo, "nothing was deleted");
 }
 
+std::string PrefixDeleter::Scope() const {
+  const std::string& name = context_.key_namespace();
+  const std::string within =
+      name.empty() ? "" : " in the namespace " + Escape(name);
+  if (const auto& range = arguments_.range) {
+    return absl::StrCat(
+        " from '", Escape(range->from), "'",
+        range->to.empty() ? "" : " up to '" + Escape(range->to) + "'", within);
+  }
+  if (arguments_.prefix.empty())
+    return name.empty() ? " in the cluster" : within;
+  return absl::StrCat(" with the prefix '", Escape(arguments_.prefix), "'",
+                      within);
+}
+
+int PrefixDeleter::ReadPage(int flags, kv739_scan_cursor* cursor,
+                            std::string* from, kv739_scan_result** page) {
+  const std::string& prefix = arguments_.prefix;
+  if (!arguments_.range) {
+    return kv739_client_scan(client_, prefix.data(), prefix.size(), 0, flags,
+                             cursor, timeout_ms_, page);
+  }
+  const std::string& to = arguments_.range->to;
+  const int code =
+      kv739_client_range(client_, from->data(), from->size(), to.data(),
+                         to.size(), 0, flags, timeout_ms_, page);
+  size_t length = 0;
+  const char* const next = kv739_scan_result_next_key(*page, &length);
+  from->assign(next, length);
+  return code;
+}
+
 bool PrefixDeleter::Confirmed() const {
-  const bool all = arguments_.prefix.empty();
-  context_.io.err << "Delete " << Count(found_, "key") << scope_
+  const bool all = arguments_.prefix.empty() && !arguments_.range;
+  context_.io.err << "Delete " << Count(found_, "key") << Scope()
                   << (all ? "? Type 'all' to confirm: " : "? [y/N] ")
                   << std::flush;
   std::string line;
@@ -96,12 +127,11 @@ int PrefixDeleter::ForEachPage(int flags, const PageHandler& handle) {
   const absl::StatusOr<kv739_client*> client = context_.Data();
   if (!client.ok()) return context_.FailUsage(client.status());
   client_ = *client;
-  const std::string& prefix = arguments_.prefix;
+  std::string from = arguments_.range ? arguments_.range->from : "";
   kv739_scan_cursor cursor = {};
   for (bool more = true; more;) {
     kv739_scan_result* raw = nullptr;
-    const int code = kv739_client_scan(client_, prefix.data(), prefix.size(), 0,
-                                       flags, &cursor, timeout_ms_, &raw);
+    const int code = ReadPage(flags, &cursor, &from, &raw);
     const Handle<kv739_scan_result> page(raw);
     int exit = code == KV739_OK ? kOk : Stop(code);
     if (exit == kOk && !interrupt.Arrived()) exit = handle(raw);
@@ -132,7 +162,7 @@ int PrefixDeleter::DeleteKeys() {
   const int exit =
       ForEachPage(0, [this](const auto* page) { return DeletePage(page); });
   context_.changed = deleted_ > 0;
-  std::string text = absl::StrCat("deleted ", Count(deleted_, "key"), scope_);
+  std::string text = absl::StrCat("deleted ", Count(deleted_, "key"), Scope());
   if (unknown_ > 0)
     absl::StrAppend(&text, ", and possibly ", unknown_, " more");
   if (exit != kOk && deleted_ + unknown_ > 0)

@@ -156,6 +156,12 @@ void Exporter::ConnectAndScanServer() {
     failure_ = {kUsage, std::string(client.status().message())};
     return;
   }
+  if (!connection.key_namespace().empty()) {
+    failure_ = {
+        kUsage,
+        "--server reads full keys; use --prefix instead of a namespace"};
+    return;
+  }
   ScanServer(connection, *client, address->ToString());
 }
 

@@ -24,7 +24,7 @@ struct CommandGroup {
 };
 
 constexpr CommandGroup kCommandGroups[] = {
-    {"Keys", "scan"},
+    {"Keys", "scan range"},
     {"Coordination", ""},
     {"Status", "status top events slow ring check ping"},
     {"Membership", "server member group leader move rebalance recover"},

@@ -22,13 +22,14 @@ constexpr absl::Duration kCompletionTime = absl::Milliseconds(500);
 
 // Whether a key or a prefix can follow these words.
 bool KeyFollows(std::vector<std::string> words) {
-  constexpr absl::string_view kOtherVerbs[] = {"elect", "lock", "ring", "scan",
-                                               "watch"};
+  constexpr absl::string_view kOtherVerbs[] = {"elect", "lock", "range",
+                                               "ring",  "scan", "watch"};
   if (words.empty()) return false;
-  if (words.back() == "--prefix") return true;
+  if (words.back() == "--prefix" || words.back() == "--after") return true;
   TranslateCommand(0, &words);
   const std::string& verb = words.front();
   if (verb == "get" || verb == "del") return true;
+  if (verb == "range" && words.size() == 2) return true;
   return words.size() == 1 &&
          (IsKeyVerb(verb) || absl::c_linear_search(kOtherVerbs, verb));
 }

@@ -31,6 +31,8 @@ struct KeyArguments {
   std::vector<std::string> keys;  // of get and del; each becomes `key` in turn
   bool several = false;           // so the output has to name the key
   bool many = false;              // --prefix or --all
+  bool may_use_session = false;   // of --session-file
+  std::optional<uint64_t> at_least;
   ScanArguments scan;
   DeletePrefixArguments deletion;
 };
@@ -76,6 +78,28 @@ CLI::Option* TakeVersion(CLI::App* verb, KeyArguments* a, const char* name,
       ->check(WholeNumber());
 }
 
+void TakeConsistency(CLI::App* verb, KeyArguments* a, CLI::Option* prefix) {
+  a->may_use_session = true;
+  const auto set_stale = [a] {
+    a->request.stale = KV739_READ_STALE;
+    a->scan.stale = true;
+  };
+  CLI::Option* stale = verb->add_flag_callback(
+      "--stale", set_stale, "Read from any replica; may be out of date");
+  verb->add_flag_callback(
+          "--session", [a] { a->request.stale = KV739_READ_SESSION; },
+          "Read from any replica that has what this shell or --session-file "
+          "has seen")
+      ->excludes(stale, prefix);
+  verb->add_option_function<uint64_t>(
+          "--at-least", [a](const uint64_t& version) { a->at_least = version; },
+          "Read from any replica that has this version of the key, or a later "
+          "one")
+      ->type_name("VERSION")
+      ->check(WholeNumber())
+      ->excludes(stale, prefix);
+}
+
 void TakeGet(CLI::App* verb, KeyArguments* a) {
   CLI::Option* output =
       verb->add_option("-o,--output", a->output,
@@ -98,6 +122,7 @@ void TakeGet(CLI::App* verb, KeyArguments* a) {
                    "With --prefix: maximum number of keys")
       ->check(WholeNumber())
       ->needs(prefix);
+  TakeConsistency(verb, a, prefix);
   verb->footer(
       "With several keys, each line has a key, a tab and the value, as in "
       "`scan`, and the exit status is 1 if any key is missing. The keys are "
@@ -126,7 +151,8 @@ void TakeDelete(CLI::App* verb, KeyArguments* a) {
   CLI::Option* prefix = verb->add_option_function<std::string>(
       "--prefix", set_prefix, "Delete all keys with this prefix");
   CLI::Option* all = verb->add_flag_callback(
-      "--all", [a] { a->many = true; }, "Delete all keys in the cluster");
+      "--all", [a] { a->many = true; },
+      "Delete all keys in the cluster, or in --namespace");
   prefix->type_name("PREFIX")->excludes(key, version, all);
   all->excludes(key, version);
   verb->add_flag("-y,--yes", a->deletion.yes, "Do not ask for confirmation");
@@ -330,7 +356,8 @@ struct KeyVerb {
 constexpr KeyVerb kKeyVerbs[] = {
     {"get", "Print the value of a key, or of several keys",
      "kv739 get greeting\nkv739 get -o raw logo > logo.png\n"
-     "kv739 get users/ann users/bob\nkv739 get --prefix users/",
+     "kv739 get users/ann users/bob\nkv739 get --prefix users/\n"
+     "kv739 get greeting --session-file session",
      KV739_ACTION_GET, TakeGet, ReportGet, 0, true},
     {"put", "Store a value and show the previous one",
      "kv739 put greeting hello\nkv739 put logo - < logo.png", KV739_ACTION_PUT,
@@ -383,9 +410,17 @@ int RunOnKey(Context& context, const KeyVerb& verb, const KeyArguments& a,
   kv739_request request = a.request;
   request.key = {a.key.data(), a.key.size()};
   request.value = {value->data(), value->size()};
+  if (a.may_use_session && request.stale == 0 &&
+      !context.options.session_file.empty()) {
+    request.stale = KV739_READ_SESSION;
+  }
+  const int timeout_ms = context.options.timeout_ms;
   kv739_result* raw = nullptr;
   const int code =
-      kv739_client_execute(*client, &request, context.options.timeout_ms, &raw);
+      a.at_least
+          ? kv739_client_get_at_least(*client, a.key.data(), a.key.size(),
+                                      *a.at_least, timeout_ms, &raw)
+          : kv739_client_execute(*client, &request, timeout_ms, &raw);
   if (code < 0) {
     return context.Fail(ExitOf(code),
                         absl::StrCat(a.several ? Escape(a.key) + ": " : "",
@@ -428,6 +463,9 @@ void CheckKeyList(KeyArguments* a) {
   a->several = a->keys.size() > 1;
   if (a->several && a->output == "raw") {
     throw CLI::ValidationError("--output raw applies only to one key");
+  }
+  if (a->several && a->at_least) {
+    throw CLI::ValidationError("--at-least applies only to one key");
   }
   if (a->several && (a->request.options & KV739_OPTION_IF_VERSION) != 0) {
     throw CLI::ValidationError("--if-version applies only to one key");

@@ -1,11 +1,15 @@
-// scan: prints the keys that have a prefix, one page at a time.
+// scan and range: print keys, one page at a time.
 #include <algorithm>
 #include <cstdint>
 #include <string>
+#include <utility>
 
 #include "absl/strings/match.h"
+#include "absl/strings/str_replace.h"
+#include "client/command/base/handles.h"
 #include "client/command/transfer/encoder.h"
 #include "client/command/verbs.h"
+#include "kv/base/key_prefix.h"
 
 namespace kv739::command {
 namespace {
@@ -52,13 +56,96 @@ void PrintScanPage(const Context& context, const ScanArguments& arguments,
   context.io.out.flush();
 }
 
+int ScanFlagsOf(const ScanArguments& arguments) {
+  return (arguments.keys_only ? KV739_SCAN_KEYS_ONLY : 0) |
+         (arguments.stale ? KV739_SCAN_STALE : 0);
+}
+
+// How far a listing in key order has come.
+struct SortedListing {
+  KeyBounds rest;
+  bool reverse = false;
+  bool advises = false;  // about a slow page, which it does once
+  bool more = true;
+  uint64_t printed = 0;
+  std::string last_key = {};
+};
+
+// Returns a code of lib739kv.
+int PrintSorted(const Context& context, kv739_client* client,
+                const ScanArguments& arguments, SortedListing* listing) {
+  KeyBounds& rest = listing->rest;
+  const int flags =
+      ScanFlagsOf(arguments) | (listing->reverse ? KV739_RANGE_REVERSE : 0);
+  const uint64_t limit = arguments.limit == 0 ? UINT64_MAX : arguments.limit;
+  bool warned = false;
+  while (listing->more && listing->printed < limit && context.io.out.good()) {
+    kv739_scan_result* page = nullptr;
+    const int code = kv739_client_range(
+        client, rest.from.data(), rest.from.size(), rest.to.data(),
+        rest.to.size(), limit - listing->printed, flags,
+        context.options.timeout_ms, &page);
+    if (code != KV739_OK) return code;
+    const Handle<kv739_scan_result> owned(page);
+    if (kv739_scan_result_slow(page) != 0 &&
+        std::exchange(listing->advises, false)) {
+      context.io.err << "kv739: note: " << kv739_scan_result_advice(page)
+                     << std::endl;
+    }
+    PrintScanPage(context, arguments, page, &warned);
+    size_t length = 0;
+    if (const size_t count = kv739_scan_result_count(page); count > 0) {
+      const char* const key = kv739_scan_result_key(page, count - 1, &length);
+      listing->last_key.assign(key, length);
+      listing->printed += count;
+    }
+    listing->more = kv739_scan_result_more(page) != 0;
+    const char* const next = kv739_scan_result_next_key(page, &length);
+    (listing->reverse ? rest.to : rest.from).assign(next, length);
+  }
+  return KV739_OK;
+}
+
+// For bash, or for `kv739 shell`.
+std::string QuotedKey(const Context& context, const std::string& key) {
+  const std::string text = Escape(key);
+  if (text == key && !absl::StrContains(key, '\'')) return "'" + key + "'";
+  const std::string escaped =
+      absl::StrReplaceAll(text, {{"'", "\\'"}, {"\"", "\\\""}});
+  return context.in_shell ? "\"" + escaped + "\"" : "$'" + escaped + "'";
+}
+
 }  // namespace
+
+int ListRange(Context& context, const ScanArguments& arguments,
+              const KeyBounds& bounds, bool reverse) {
+  const absl::StatusOr<kv739_client*> client = context.Data();
+  if (!client.ok()) return context.FailUsage(client.status());
+  SortedListing listing = {.rest = bounds, .reverse = reverse, .advises = true};
+  const int code = PrintSorted(context, *client, arguments, &listing);
+  const int exit =
+      code == KV739_OK ? kOk : context.Fail(ExitOf(code), kv739_last_error());
+  if (listing.more && listing.printed > 0 && context.io.out.good()) {
+    context.io.err << "kv739: more keys may follow; continue with --after "
+                   << QuotedKey(context, listing.last_key) << std::endl;
+  }
+  return exit;
+}
 
 int Scan(Context& context, const ScanArguments& arguments) {
   absl::StatusOr<kv739_client*> client = context.Data();
   if (!client.ok()) return context.FailUsage(client.status());
   const std::string& prefix = arguments.prefix;
-  const int flags = arguments.keys_only ? KV739_SCAN_KEYS_ONLY : 0;
+  if (context.io.out_terminal && prefix.size() <= KV739_MAX_KEY) {
+    SortedListing listing = {{prefix, kv::PrefixEnd(prefix)}};
+    const int code = PrintSorted(context, *client, arguments, &listing);
+    if (code == KV739_OK) return kOk;
+    // A cluster that is too old for ranges rejects the first page.
+    if (code != KV739_E_REFUSED || listing.printed > 0) {
+      return context.Fail(ExitOf(code), kv739_last_error());
+    }
+  }
+  const int flags = ScanFlagsOf(arguments);
   uint64_t left = arguments.limit;
   kv739_scan_cursor cursor = {};
   bool more = true;

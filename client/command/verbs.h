@@ -25,9 +25,20 @@ struct ScanArguments {
   bool keys_only = false;
   uint64_t limit = 0;  // 0: all
   bool nul = false;    // bytes as they are, each followed by NUL
+  bool stale = false;
 };
-// Page by page, in the store's order; none is no failure.
+// Page by page, in the store's order, or sorted on a terminal; none is no
+// failure.
 int Scan(Context& context, const ScanArguments& arguments);
+
+// [from, to); an empty bound is no bound.
+struct KeyBounds {
+  std::string from;
+  std::string to;
+};
+// In key order; `arguments.prefix` is not used.
+int ListRange(Context& context, const ScanArguments& arguments,
+              const KeyBounds& bounds, bool reverse);
 
 // ---- delete_prefix.cc ----
 
@@ -35,6 +46,7 @@ struct DeletePrefixArguments {
   std::string prefix;  // empty: all keys
   bool yes = false;    // do not ask
   bool dry_run = false;
+  std::optional<KeyBounds> range;  // instead of the prefix
 };
 // Not atomic. Finding no key is no failure.
 int DeletePrefix(Context& context, const DeletePrefixArguments& arguments);

@@ -41,12 +41,12 @@ absl::StatusOr<Parameters> TakeParameters(std::string* config) {
        absl::StrSplit(absl::string_view(*config).substr(mark + 1), '&')) {
     const std::pair<std::string, std::string> parts =
         absl::StrSplit(pair, absl::MaxSplits('=', 1));
-    bool known = false;
+    bool known = parts.first == "namespace" || parts.first == "zone";
     for (const Part& part : kParts) known |= parts.first == part.parameter;
     if (!known) {
-      return absl::InvalidArgumentError(
-          absl::StrCat("unknown connection parameter: ", parts.first,
-                       " (expected ca, cert, key, revoked, token or tls)"));
+      return absl::InvalidArgumentError(absl::StrCat(
+          "unknown connection parameter: ", parts.first,
+          " (expected ca, cert, key, revoked, token, tls, namespace or zone)"));
     }
     found[parts.first] = parts.second;
   }
@@ -54,13 +54,34 @@ absl::StatusOr<Parameters> TakeParameters(std::string* config) {
   return found;
 }
 
+absl::Status ReadScope(Parameters parameters, ClientScope* scope) {
+  if (parameters.contains("namespace")) {
+    // An unset shell variable must not send keys outside the namespace.
+    if (parameters["namespace"].empty()) {
+      return absl::InvalidArgumentError(
+          "namespace= is empty; give a name, or remove the parameter");
+    }
+    if (scope == nullptr) {
+      return absl::InvalidArgumentError(
+          "this command works with full keys; remove namespace= from the "
+          "connection string");
+    }
+  }
+  if (scope != nullptr) *scope = {parameters["namespace"], parameters["zone"]};
+  return absl::OkStatus();
+}
+
 }  // namespace
 
 absl::StatusOr<ClientSecurity> FindSecurity(const ClientSecurity& given,
                                             const GetEnv& env,
-                                            std::string* config) {
+                                            std::string* config,
+                                            ClientScope* scope) {
   const absl::StatusOr<Parameters> parameters = TakeParameters(config);
   if (!parameters.ok()) return parameters.status();
+  if (absl::Status status = ReadScope(*parameters, scope); !status.ok()) {
+    return status;
+  }
   const auto say = [&](const char* parameter, const char* variable) {
     const auto found = parameters->find(parameter);
     if (found != parameters->end()) return found->second;

@@ -24,14 +24,22 @@ struct ClientSecurity {
   bool prefers() const { return mode == "prefer"; }
 };
 
+// The other parameters of a connection string; empty if they are absent.
+struct ClientScope {
+  std::string key_namespace;  // namespace=
+  std::string zone;
+};
+
 // Cuts `?ca=FILE&cert=FILE&key=FILE&revoked=FILE&token=TOKEN&tls=prefer` off
 // `config` if that is no file's name, and fills in what `given` leaves out from
 // there, then from KV739_CA, KV739_CERT, KV739_KEY, KV739_REVOKED, KV739_TOKEN
 // (not beside a given certificate) and KV739_TLS; tls=off leaves all of it out.
-// INVALID_ARGUMENT names what is wrong.
+// `namespace=NAME` and `zone=ZONE` go to *scope; without `scope`, a namespace
+// is an error. INVALID_ARGUMENT names what is wrong.
 absl::StatusOr<ClientSecurity> FindSecurity(const ClientSecurity& given,
                                             const GetEnv& env,
-                                            std::string* config);
+                                            std::string* config,
+                                            ClientScope* scope = nullptr);
 
 // Null without a CA. Errors of TlsContext::Make().
 absl::StatusOr<std::shared_ptr<TlsContext>> MakeTls(

@@ -12,11 +12,11 @@ namespace {
 using raft::GroupId;
 using raft::kNoGroup;
 
-WatchEvent WatchEventOf(const FeedEvent& event) {
+WatchEvent WatchEventOf(const FeedEvent& event, size_t hidden_bytes) {
   static_assert(static_cast<int>(WatchEvent::Kind::kTouched) ==
                 static_cast<int>(FeedEvent::Kind::kTouched));
   return {.kind = static_cast<WatchEvent::Kind>(event.kind),
-          .key = std::string(event.key),
+          .key = std::string(event.key.substr(hidden_bytes)),
           .value = std::string(event.value),
           .version = event.version,
           .ttl_ms = event.ttl_ms,
@@ -49,12 +49,31 @@ absl::StatusOr<std::unique_ptr<Watcher>> Watcher::Create(WatchOptions options) {
   std::unique_ptr<Watcher> watcher(new Watcher(std::move(options)));
   const WatchOptions& own = watcher->options_;
   watcher->lists_ = own.list && own.cursor.empty();
-  if (own.cursor.empty()) return watcher;
-  absl::StatusOr<WatchPosition> position =
-      DecodeCursor(own.cursor, own.prefix, own.exact);
-  if (!position.ok()) return position.status();
-  watcher->position_ = *std::move(position);
+  if (own.in_namespace) {
+    watcher->phase_ = Phase::kResolving;
+  } else if (absl::Status status = watcher->ReadCursor(); !status.ok()) {
+    return status;
+  }
   return watcher;
+}
+
+absl::Status Watcher::ReadCursor() {
+  if (options_.cursor.empty()) return absl::OkStatus();
+  absl::StatusOr<WatchPosition> position =
+      DecodeCursor(options_.cursor, options_.prefix, options_.exact);
+  if (!position.ok()) return position.status();
+  position_ = *std::move(position);
+  return absl::OkStatus();
+}
+
+void Watcher::OnResolved(std::string full_prefix) {
+  hidden_bytes_ = full_prefix.size() - options_.prefix.size();
+  options_.prefix = std::move(full_prefix);
+  phase_ = Phase::kLocating;
+  if (const absl::Status status = ReadCursor(); !status.ok()) {
+    Fail(Failure(Code::kInvalidArgument, std::string(status.message())),
+         /*ends=*/true);
+  }
 }
 
 std::string Watcher::Cursor() const {
@@ -69,6 +88,9 @@ std::vector<Watcher::Call> Watcher::TakeCalls() {
   HasEvent();  // marks may change what is needed
   if (error_) return calls;
   switch (phase_) {
+    case Phase::kResolving:
+      if (calls_.empty()) AddCall(kNoGroup, FeedCall({}, kNoGroup, 0), &calls);
+      break;
     case Phase::kLocating: {
       if (!calls_.empty()) break;
       const FeedRequest first{position_.serials.empty()
@@ -157,6 +179,8 @@ void Watcher::OnResult(uint64_t id, Result result) {
   }
   if (!result.ok()) {
     OnFailure(group, std::move(result));
+  } else if (phase_ == Phase::kResolving) {
+    OnResolved(std::move(result.value));
   } else if (phase_ != Phase::kListing) {
     OnAnswer(group, std::move(result.value));
   } else if (result.page != nullptr) {
@@ -252,7 +276,9 @@ void Watcher::AddFeeds() {
 void Watcher::OnPage(const ScanPage& page) {
   for (const ScanPage::Entry& entry : page.entries) {
     if (options_.exact && entry.key != options_.prefix) continue;
-    queued_.push_back({WatchEvent::Kind::kPut, true, entry.key, entry.value,
+    if (entry.key.size() <= hidden_bytes_) continue;
+    queued_.push_back({WatchEvent::Kind::kPut, true,
+                       entry.key.substr(hidden_bytes_), entry.value,
                        entry.version, entry.ttl_ms, entry.expiry});
   }
   listing_->Add(page);
@@ -350,7 +376,7 @@ bool Watcher::Advance(GroupId group, Feed* feed) {
       Fail(MalformedAnswer(), /*ends=*/true);
       break;
     }
-    if (!event.IsMark() &&
+    if (!event.IsMark() && event.key.size() > hidden_bytes_ &&
         !(listing_ && listing_->Reflects(event.key, serial))) {
       return true;
     }
@@ -411,7 +437,7 @@ std::optional<WatchEvent> Watcher::Next() {
   ReadAnsweredEvent(&in, &serial, &event);
   feed.offset = feed.answer.size() - in.rest().size();
   Reached(current_, serial);
-  return WatchEventOf(event);
+  return WatchEventOf(event, hidden_bytes_);
 }
 
 }  // namespace kv739::kv

@@ -35,6 +35,10 @@ struct WatchOptions {
   bool relist = false;  // instead of failing with Code::kGone, start again
   std::string cursor;   // empty: start now
   uint32_t wait_ms = kMaxFeedWaitMs;  // how long a server holds a request
+  // `prefix` and the keys of events are relative to a namespace. The watch then
+  // starts with a request whose Result::value must be the request's key with
+  // the namespace's prefix. Later requests have full keys.
+  bool in_namespace = false;
 };
 
 struct WatchEvent {
@@ -88,7 +92,13 @@ class Watcher {
   std::string Cursor() const;
 
  private:
-  enum class Phase : uint8_t { kLocating, kSubscribing, kListing, kFollowing };
+  enum class Phase : uint8_t {
+    kResolving,
+    kLocating,
+    kSubscribing,
+    kListing,
+    kFollowing
+  };
   // The events of one group that were fetched and not yet consumed.
   struct Feed {
     std::string answer;
@@ -107,6 +117,8 @@ class Watcher {
   void Subscribe(std::vector<Call>* calls);
   void Poll(raft::GroupId group, std::vector<Call>* calls);
 
+  absl::Status ReadCursor();
+  void OnResolved(std::string full_prefix);
   void OnFailure(raft::GroupId group, Result result);
   void OnAnswer(raft::GroupId asked, std::string bytes);
   void OnLocated(const FeedAnswer& answer);
@@ -123,7 +135,8 @@ class Watcher {
   void Reached(raft::GroupId group, Version serial);
   bool IsClosed(raft::GroupId group) const;
 
-  const WatchOptions options_;
+  WatchOptions options_;
+  size_t hidden_bytes_ = 0;  // of each key: the prefix of the namespace
   Phase phase_ = Phase::kLocating;
   uint64_t map_epoch_ = 0;
   Topology topology_;

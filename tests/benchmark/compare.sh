@@ -171,7 +171,7 @@ start_tls() {
   {
     "$kv739" cert ca --dir "$dir"
     "$kv739" cert server localhost --dir "$dir"
-    "$kv739" cert user bench --role writer --dir "$dir"
+    "$kv739" cert user bench --role admin --dir "$dir"
   } >"$work/certs.log" 2>&1
   cat ${KV739_SETTINGS:+"$KV739_SETTINGS"} - >"$dir/settings.yaml" <<YAML
 
@@ -253,6 +253,10 @@ row() {
   [[ -z ${rate:-} ]] || arguments+=(--rate "$rate")
   ! is_ours "$system" || arguments+=(--mode "$mode")
   measure "$system" "$name" "${arguments[@]}"
+  # The index that workload E has created would slow the writes of later rows.
+  if [[ $workload == e ]] && is_ours "$system"; then
+    "${driver[@]:0:${#driver[@]}-1}" namespace remove bench >&2 || true
+  fi
 }
 
 # The rows of the pictures: puts in closed loops of many sizes, then open loops

@@ -80,7 +80,7 @@ add_dependencies(integration_tests classic_api_program clock_program stepped_clo
 
 # The clients for C++ and Python that lie on lib739kv.
 kv739_tests(binding_tests TESTS cpp_client_test.cc cpp_data_model_test.cc
-  python_client_test.cc
+  python_client_test.cc ranges_client_test.cc
   LIBS kv739_test_cluster LABELS integration TIMEOUT 300)
 add_executable(example_hpp ${PROJECT_SOURCE_DIR}/client/examples/example_hpp.cc)
 target_link_libraries(example_hpp PRIVATE 739kv)
@@ -88,7 +88,7 @@ add_dependencies(binding_tests example_hpp)
 target_compile_definitions(binding_tests PRIVATE LIB739KV_DIR="$<TARGET_FILE_DIR:739kv>"
   EXAMPLE_HPP="$<TARGET_FILE:example_hpp>" CMAKE_PROGRAM="${CMAKE_COMMAND}"
   BUILD_DIR="${PROJECT_BINARY_DIR}" KV739_PYTHON_DIR="${KV739_PYTHON_DIR}")
-set_tests_properties(cpp_client_test cpp_data_model_test PROPERTIES RESOURCE_LOCK cluster_a)
+set_tests_properties(cpp_client_test cpp_data_model_test ranges_client_test PROPERTIES RESOURCE_LOCK cluster_a)
 set_tests_properties(python_client_test PROPERTIES RESOURCE_LOCK cluster_b)
 kv739_add_test(pip_source_test binding_tests LABELS integration long TIMEOUT 1900
   ARGS --gtest_also_run_disabled_tests --gtest_filter=*PipCompilesTheLibrary)

@@ -84,6 +84,15 @@ TEST_F(BenchTest, WorkloadsAndModes) {
       EXPECT_GT(scans["operations"]["insert"]["ops"], 0);
     }
   }
+  const Json pages = BenchJson({"--workload", "range", "--seconds", "0.3"});
+  ExpectClean(pages);
+  EXPECT_EQ(pages["scanned_keys"], 100 * pages["ops"].get<uint64_t>());
+  for (const char* consistency : {"session", "stale"}) {
+    const Json gets = BenchJson({"--workload", "get", "--seconds", "0.3",
+                                 "--consistency", consistency});
+    ExpectClean(gets);
+    EXPECT_EQ(gets["settings"]["consistency"], consistency);
+  }
 }
 
 TEST_F(BenchTest, VerdictAndServersThatGo) {

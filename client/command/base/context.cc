@@ -32,11 +32,22 @@ absl::Status Context::FindConfigOnce() {
       kv::FindClusterOrDefault(options.config, io.env);
   if (!found.ok()) return found.status();
   absl::StatusOr<kv::ClientSecurity> security =
-      kv::FindSecurity(options.security, io.env, &*found);
+      kv::FindSecurity(options.security, io.env, &*found, &scope_);
   if (!security.ok()) return security.status();
   security_ = *std::move(security);
+  if (!options.key_namespace.empty())
+    scope_.key_namespace = options.key_namespace;
   config_ = *std::move(found);
   return absl::OkStatus();
+}
+
+std::string Context::ConnectionString() const {
+  if (!scope_.key_namespace.empty()) {
+    return absl::StrCat(config_, "?zone=", scope_.zone,
+                        "&namespace=", scope_.key_namespace);
+  }
+  return scope_.zone.empty() ? config_
+                             : absl::StrCat(config_, "?zone=", scope_.zone);
 }
 
 absl::StatusOr<kv739_client*> Context::Data() {
@@ -56,9 +67,17 @@ absl::StatusOr<kv739_client*> Context::Data() {
       security_.files.revoked.c_str(),
       security_.token.c_str(),
       security_.files.ca.empty() ? "off" : security_.mode.c_str()};
-  if (kv739_open_secure(config_.c_str(), &chosen, &security, &data_) !=
-      KV739_OK) {
+  if (kv739_open_secure(ConnectionString().c_str(), &chosen, &security,
+                        &data_) != KV739_OK) {
     return absl::InvalidArgumentError(kv739_last_error());
+  }
+  if (!session_.empty() &&
+      kv739_client_session_import(data_, session_.c_str()) != KV739_OK) {
+    const std::string why =
+        absl::StrCat("--session-file ", Escape(options.session_file), ": ",
+                     kv739_last_error());
+    kv739_close(std::exchange(data_, nullptr));
+    return absl::InvalidArgumentError(why);
   }
   return data_;
 }

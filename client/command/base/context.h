@@ -8,6 +8,7 @@
 #include <nlohmann/json.hpp>
 #include <ostream>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "absl/status/statusor.h"
@@ -46,6 +47,13 @@ class Context {
   absl::StatusOr<kv739_client*> Data();
   absl::StatusOr<ClusterClient*> Cluster();
 
+  // After Data() or Cluster(): the namespace that keys are in, or "".
+  const std::string& key_namespace() const { return scope_.key_namespace; }
+  // Data() continues this exported session.
+  void ContinueSession(std::string token) { session_ = std::move(token); }
+  // Null unless Data() has succeeded.
+  kv739_client* opened_data() const { return data_; }
+
   // After Cluster(): this client's credentials. tls() is null without TLS.
   const TlsContext* tls() const { return tls_.get(); }
   const std::string& token() const { return security_.token; }
@@ -77,7 +85,10 @@ class Context {
  private:
   std::string config_;  // found once
   kv::ClientSecurity security_;
+  kv::ClientScope scope_;
+  std::string session_;
   absl::Status FindConfigOnce();
+  std::string ConnectionString() const;
   std::shared_ptr<TlsContext> tls_;  // of cluster_; null without TLS
   kv739_client* data_ = nullptr;
   std::unique_ptr<ClusterClient> cluster_;

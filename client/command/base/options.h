@@ -18,6 +18,8 @@ struct Options {
   int connect_timeout_ms = 0;  // 0: the library's own
   std::string color = "auto";
   kv::ClientSecurity security;
+  std::string key_namespace;  // overrides that of the connection string
+  std::string session_file;
 };
 
 // auto: on a terminal, unless NO_COLOR is set to something or TERM is dumb.

@@ -14,6 +14,7 @@
 #include "client/admin/report/text.h"
 #include "client/command/base/interrupt.h"
 #include "client/command/bench/bench_driver.h"
+#include "client/command/bench/bench_index.h"
 #include "client/command/bench/bench_report.h"
 
 namespace kv739::bench {
@@ -84,11 +85,16 @@ class Run {
     if (absl::Status status = ReadBounds(); !status.ok()) {
       return context_.FailUsage(status);
     }
+    const bool sorts = async_ == nullptr && arguments_.target == "kv739" &&
+                       report_.mix.percent[static_cast<int>(Kind::kScan)] > 0;
     if (absl::Status status = Open(); !status.ok()) {
       return context_.Fail(absl::IsUnavailable(status) ? command::kUnreachable
                            : admin::IsDenial(status)   ? command::kNo
                                                        : command::kUsage,
                            std::string(status.message()));
+    }
+    if (sorts) {
+      if (const int exit = PrepareIndex(context_, &interrupt_)) return exit;
     }
     if (arguments_.load && !Load()) return Ending(command::kNo);
     if (arguments_.seconds == 0) return command::kOk;
@@ -174,6 +180,11 @@ absl::Status Run::Open() {
   if (arguments_.mode == "unary") {
     absl::StatusOr<admin::ClusterClient*> cluster = context_.Cluster();
     if (!cluster.ok()) return cluster.status();
+    if (!context_.key_namespace().empty()) {
+      return absl::InvalidArgumentError(
+          "--mode unary sends full keys; use --mode threads or async with a "
+          "namespace");
+    }
     absl::StatusOr<std::unique_ptr<AsyncTarget>> unary =
         NewUnaryTarget(*cluster, arguments_.endpoints, context_.tls(),
                        context_.token(), timeout_, places);
@@ -192,11 +203,14 @@ absl::Status Run::Open() {
   if (absl::Status status = AskLibrary(*client, timeout_ms); !status.ok()) {
     return status;
   }
+  const int read_mode = arguments_.consistency == "session" ? KV739_READ_SESSION
+                        : arguments_.consistency == "stale" ? KV739_READ_STALE
+                                                            : 0;
   if (arguments_.mode == "threads") {
-    threads_ = NewLibraryThreadsTarget(*client, timeout_ms);
-    loader_ = NewLibraryAsyncTarget(*client, timeout_ms);
+    threads_ = NewLibraryThreadsTarget(*client, timeout_ms, read_mode);
+    loader_ = NewLibraryAsyncTarget(*client, timeout_ms, read_mode);
   } else {
-    async_ = NewLibraryAsyncTarget(*client, timeout_ms);
+    async_ = NewLibraryAsyncTarget(*client, timeout_ms, read_mode);
   }
   return absl::OkStatus();
 }

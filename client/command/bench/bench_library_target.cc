@@ -16,12 +16,11 @@ Result ToResult(bool write, int code, const char* error) {
       error};
 }
 
-kv739_scan_cursor CursorOf(const Operation& o) {
-  kv739_scan_cursor cursor = {};
-  cursor.slot = o.slot;
-  cursor.from_length = static_cast<unsigned>(o.from.size());
-  o.from.copy(cursor.from, sizeof(cursor.from));
-  return cursor;
+kv739_request GetOf(const Operation& o, int read_mode) {
+  return {.struct_size = sizeof(kv739_request),
+          .action = KV739_ACTION_GET,
+          .stale = read_mode,
+          .key = {o.key.data(), o.key.size()}};
 }
 
 // Of a page that was got.
@@ -29,17 +28,16 @@ Result ToResult(const kv739_scan_result* page) {
   Result result;
   result.keys = static_cast<uint32_t>(kv739_scan_result_count(page));
   result.more = kv739_scan_result_more(page) != 0;
-  kv739_scan_cursor cursor = {};
-  kv739_scan_result_cursor(page, &cursor);
-  result.slot = cursor.slot;
-  result.from.assign(cursor.from, cursor.from_length);
+  size_t length = 0;
+  const char* const next = kv739_scan_result_next_key(page, &length);
+  result.from.assign(next, length);
   return result;
 }
 
 class ThreadsTarget : public BlockingTarget {
  public:
-  ThreadsTarget(kv739_client* client, int timeout_ms)
-      : client_(client), timeout_ms_(timeout_ms) {}
+  ThreadsTarget(kv739_client* client, int timeout_ms, int read_mode)
+      : client_(client), timeout_ms_(timeout_ms), read_mode_(read_mode) {}
 
   Result Run(const Operation& o) override {
     if (o.kind == Kind::kScan) return Scan(o);
@@ -51,8 +49,8 @@ class ThreadsTarget : public BlockingTarget {
     }
     // The value is taken, as who reads wants it.
     kv739_result* value = nullptr;
-    const int code = kv739_client_get(client_, o.key.data(), o.key.size(),
-                                      timeout_ms_, &value);
+    const kv739_request get = GetOf(o, read_mode_);
+    const int code = kv739_client_execute(client_, &get, timeout_ms_, &value);
     const Result result =
         ToResult(false, code, code < 0 ? kv739_last_error() : "");
     kv739_result_free(value);
@@ -61,10 +59,10 @@ class ThreadsTarget : public BlockingTarget {
 
  private:
   Result Scan(const Operation& o) {
-    kv739_scan_cursor cursor = CursorOf(o);
     kv739_scan_result* page = nullptr;
-    const int code = kv739_client_scan(client_, nullptr, 0, o.left, 0, &cursor,
-                                       timeout_ms_, &page);
+    const int code = kv739_client_range(client_, o.from.data(), o.from.size(),
+                                        kKeysEnd.data(), kKeysEnd.size(),
+                                        o.left, 0, timeout_ms_, &page);
     if (code != KV739_OK) return ToResult(false, code, kv739_last_error());
     Result result = ToResult(page);
     kv739_scan_result_free(page);
@@ -73,12 +71,13 @@ class ThreadsTarget : public BlockingTarget {
 
   kv739_client* const client_;
   const int timeout_ms_;
+  const int read_mode_;
 };
 
 class LibraryAsyncTarget : public AsyncTarget {
  public:
-  LibraryAsyncTarget(kv739_client* client, int timeout_ms)
-      : client_(client), timeout_ms_(timeout_ms) {}
+  LibraryAsyncTarget(kv739_client* client, int timeout_ms, int read_mode)
+      : client_(client), timeout_ms_(timeout_ms), read_mode_(read_mode) {}
 
   bool Start(Call* call, Result* result) override {
     const Operation& o = call->operation;
@@ -91,9 +90,9 @@ class LibraryAsyncTarget : public AsyncTarget {
  private:
   int StartCall(const Operation& o, Call* call) {
     if (o.kind == Kind::kScan) {
-      const kv739_scan_cursor cursor = CursorOf(o);
-      return kv739_client_scan_async(client_, nullptr, 0, o.left, 0, &cursor,
-                                     timeout_ms_, ScanDone, call);
+      return kv739_client_range_async(client_, o.from.data(), o.from.size(),
+                                      kKeysEnd.data(), kKeysEnd.size(), o.left,
+                                      0, timeout_ms_, ScanDone, call);
     }
     if (o.write) {
       const auto put =
@@ -101,8 +100,8 @@ class LibraryAsyncTarget : public AsyncTarget {
       return put(client_, o.key.data(), o.key.size(), o.value.data(),
                  o.value.size(), timeout_ms_, Done, call);
     }
-    return kv739_client_get_async(client_, o.key.data(), o.key.size(),
-                                  timeout_ms_, Done, call);
+    const kv739_request get = GetOf(o, read_mode_);
+    return kv739_client_execute_async(client_, &get, timeout_ms_, Done, call);
   }
   static void ScanDone(void* context, int code, const kv739_scan_result* page) {
     static_cast<Call*>(context)->Done(
@@ -117,18 +116,21 @@ class LibraryAsyncTarget : public AsyncTarget {
 
   kv739_client* const client_;
   const int timeout_ms_;
+  const int read_mode_;
 };
 
 }  // namespace
 
 std::unique_ptr<BlockingTarget> NewLibraryThreadsTarget(kv739_client* client,
-                                                        int timeout_ms) {
-  return std::make_unique<ThreadsTarget>(client, timeout_ms);
+                                                        int timeout_ms,
+                                                        int read_mode) {
+  return std::make_unique<ThreadsTarget>(client, timeout_ms, read_mode);
 }
 
 std::unique_ptr<AsyncTarget> NewLibraryAsyncTarget(kv739_client* client,
-                                                   int timeout_ms) {
-  return std::make_unique<LibraryAsyncTarget>(client, timeout_ms);
+                                                   int timeout_ms,
+                                                   int read_mode) {
+  return std::make_unique<LibraryAsyncTarget>(client, timeout_ms, read_mode);
 }
 
 absl::Status AskLibrary(kv739_client* client, int timeout_ms) {
@@ -137,6 +139,8 @@ absl::Status AskLibrary(kv739_client* client, int timeout_ms) {
   const int code =
       kv739_client_get(client, key.data(), key.size(), timeout_ms, nullptr);
   if (code >= 0) return absl::OkStatus();
+  if (code == KV739_E_INVALID)
+    return absl::InvalidArgumentError(kv739_last_error());
   return code == KV739_E_DENIED
              ? absl::PermissionDeniedError(kv739_last_error())
              : absl::UnavailableError(kv739_last_error());

@@ -123,7 +123,6 @@ bool LoadLoop::Done(uint64_t now, Operation* operation, const Result& result) {
     operation->got += result.keys;
     operation->left -= std::min(operation->left, result.keys);
     if (operation->left > 0 && result.more) {
-      operation->slot = result.slot;
       operation->from = result.from;
       return true;
     }

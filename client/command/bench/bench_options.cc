@@ -16,20 +16,26 @@ constexpr int kKeySizeForInserts = 15;
 
 constexpr char kFooter[] =
     "Workloads (a to f are the core workloads of YCSB):\n"
-    "  put  writes that return the previous value\n"
-    "  set  writes that do not, like etcd's put\n"
-    "  get  reads\n"
-    "  a    50 % reads, 50 % updates\n"
-    "  b    95 % reads, 5 % updates\n"
-    "  c    100 % reads\n"
-    "  d    95 % reads of the newest keys, 5 % inserts\n"
-    "  e    95 % scans of 1 to 100 keys, 5 % inserts\n"
-    "  f    50 % reads, 50 % read-modify-writes\n"
+    "  put    writes that return the previous value\n"
+    "  set    writes that do not, like etcd's put\n"
+    "  get    reads\n"
+    "  range  sorted scans of 100 keys\n"
+    "  a      50 % reads, 50 % updates\n"
+    "  b      95 % reads, 5 % updates\n"
+    "  c      100 % reads\n"
+    "  d      95 % reads of the newest keys, 5 % inserts\n"
+    "  e      95 % sorted scans of 1 to 100 keys, 5 % inserts\n"
+    "  f      50 % reads, 50 % read-modify-writes\n"
     "\n"
     "The benchmark writes keys that start with \"bench\". Create them once "
-    "with `--load --seconds 0`. By default, put, set and get choose keys "
+    "with `--load --seconds 0`. By default, put, set, get and range choose "
+    "keys "
     "uniformly, d prefers the latest keys, and the others use a zipfian "
     "distribution (0.99).\n"
+    "\n"
+    "For range and e, the keys must be in a sorted namespace. If they are in "
+    "none, the benchmark creates the namespace \"bench\", which stays, and "
+    "waits for its index.\n"
     "\n"
     "With --rate, operations start on schedule even if earlier ones have not "
     "finished (an open loop). Latency counts from the scheduled start. With "
@@ -37,8 +43,8 @@ constexpr char kFooter[] =
     "unary and kv739 endpoints, requests go to each endpoint in turn.\n"
     "\n"
     "Results are not directly comparable with published YCSB figures. A record "
-    "is one value, not ten fields. A scan never starts at an inserted key, and "
-    "on kv739 it runs in slot order. Its latency covers all of its pages.\n"
+    "is one value, not ten fields. A scan never starts at an inserted key. Its "
+    "latency covers all of its pages.\n"
     "\n"
     "A target file sets bounds on the results, for example:\n"
     "  {\"p99_ms\": {\"max\": 5}, \"ops_per_second\": {\"min\": 20000}, "
@@ -50,7 +56,7 @@ constexpr char kFooter[] =
 
 void AddWorkOptions(CLI::App* verb, BenchArguments* a) {
   verb->add_option("--workload", a->workload,
-                   "put, set, get, or YCSB a to f (default: a)")
+                   "put, set, get, range, or YCSB a to f (default: a)")
       ->type_name("NAME");
   verb->add_option("--mix", a->mix,
                    "Run N % reads and the rest updates, instead of a workload")
@@ -66,6 +72,9 @@ void AddWorkOptions(CLI::App* verb, BenchArguments* a) {
   verb->add_option("--distribution", a->distribution,
                    "Key distribution (default: set by the workload)")
       ->check(CLI::IsMember({"uniform", "zipfian", "latest"}));
+  verb->add_option("--consistency", a->consistency,
+                   "Of gets through the library (default: linearizable)")
+      ->check(CLI::IsMember({"linearizable", "session", "stale"}));
   verb->add_flag("--load", a->load, "Write every key before measuring");
 }
 
@@ -180,6 +189,11 @@ void AddBenchOptions(CLI::App* verb, BenchArguments* arguments) {
 
 absl::StatusOr<Mix> CheckBenchArguments(BenchArguments* a) {
   if (absl::Status status = CheckTarget(a); !status.ok()) return status;
+  if (a->mode == "unary" && a->consistency != "linearizable") {
+    return absl::InvalidArgumentError(
+        absl::StrCat("--consistency ", a->consistency,
+                     " needs --target kv739 with --mode threads or async"));
+  }
   absl::StatusOr<Mix> mix = CheckMix(a);
   if (!mix.ok()) return mix;
   if (mix->percent[static_cast<int>(Kind::kInsert)] > 0 &&

@@ -24,6 +24,7 @@ struct BenchArguments {
   KeyShape shape;
   std::string distribution;  // "": the workload's
   bool load = false;
+  std::string consistency = "linearizable";  // of gets; or session, stale
 
   std::string target = "kv739";        // kv739 | etcd
   std::vector<std::string> endpoints;  // etcd's

@@ -113,6 +113,7 @@ Json SettingsJson(const Report& report) {
           {"key_size", a.shape.key_size},
           {"value_size", a.shape.value_size},
           {"distribution", a.distribution},
+          {"consistency", a.consistency},
           {"mode", a.mode},
           {"in_flight", a.in_flight},
           {"loop", a.rate > 0 ? "open" : "closed"},

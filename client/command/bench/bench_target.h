@@ -45,11 +45,14 @@ class AsyncTarget {
 // ---- lib739kv ----
 
 // `client` must outlive the target, and its operations must have ended before
-// that is destroyed. timeout_ms 0: the library's.
+// that is destroyed. timeout_ms 0: the library's. `read_mode` is
+// kv739_request.stale.
 std::unique_ptr<BlockingTarget> NewLibraryThreadsTarget(kv739_client* client,
-                                                        int timeout_ms);
+                                                        int timeout_ms,
+                                                        int read_mode);
 std::unique_ptr<AsyncTarget> NewLibraryAsyncTarget(kv739_client* client,
-                                                   int timeout_ms);
+                                                   int timeout_ms,
+                                                   int read_mode);
 // One read: do the servers answer at all?
 absl::Status AskLibrary(kv739_client* client, int timeout_ms);
 

@@ -18,8 +18,8 @@ class Kv739Api {
   using PutResponse = v1::WriteResponse;
   using GetRequest = v1::GetRequest;
   using GetResponse = v1::GetResponse;
-  using ScanRequest = v1::ScanRequest;
-  using ScanResponse = v1::ScanResponse;
+  using ScanRequest = v1::RangeRequest;
+  using ScanResponse = v1::RangeResponse;
 
   // The leaders as the servers see them.
   static absl::StatusOr<std::unique_ptr<Kv739Api>> Create(
@@ -58,21 +58,19 @@ class Kv739Api {
   }
   auto StartScan(int route, grpc::ClientContext* context, const ScanRequest& r,
                  grpc::CompletionQueue* queue) {
-    return servers_[route].stub->AsyncScan(context, r, queue);
+    return servers_[route].stub->AsyncRange(context, r, queue);
   }
   static bool Found(const GetResponse& response) { return response.found(); }
-  void Fill(const Operation& o, ScanRequest* request) const {
-    request->set_forward(in_turn_);
-    request->set_slot(o.slot);
+  static void Fill(const Operation& o, ScanRequest* request) {
     request->set_from(o.from);
+    request->set_to(std::string(kKeysEnd));
     request->set_max_keys(o.left);
   }
   static Result PageOf(ScanResponse* response) {
     Result result;
     result.keys = static_cast<uint32_t>(response->entries_size());
-    result.more = response->more() && response->next_slot() < kv::kSlotCount;
-    result.slot = response->next_slot();
-    result.from = std::move(*response->mutable_next_from());
+    result.more = response->more();
+    result.from = std::move(*response->mutable_next_key());
     return result;
   }
   // An error that the server gives is a promise, except for UNKNOWN; one of
@@ -104,10 +102,7 @@ class Kv739Api {
 
  private:
   uint32_t SlotOf(const Operation& o) const {
-    if (o.kind != Kind::kScan) return kv::SlotOf(function_, o.key);
-    return function_ == kv::SlotFunction::kHash || o.from.empty()
-               ? o.slot
-               : kv::SlotOf(function_, o.from);
+    return kv::SlotOf(function_, o.key);
   }
 
   struct Server {

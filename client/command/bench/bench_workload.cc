@@ -1,10 +1,10 @@
 #include "client/command/bench/bench_workload.h"
 
+#include <algorithm>
 #include <cmath>
 
 #include "absl/status/status.h"
 #include "absl/strings/str_cat.h"
-#include "kv/base/types.h"
 
 namespace kv739::bench {
 namespace {
@@ -33,13 +33,18 @@ class MixSource : public Source {
     operation->write = insert || operation->kind == Kind::kUpdate;
     operation->blind = mix_.blind;
     operation->number = insert ? keys_->NewKey() : chooser_.Next(&random_);
+    if (mix_.full_scans) {
+      operation->number %=
+          std::max<uint64_t>(keys_->initial(), kMaxScanLength) -
+          kMaxScanLength + 1;
+    }
     FormatKey(operation->number, key_size_, &operation->key);
     if (operation->kind == Kind::kScan) {
-      // Where a key's slot is found otherwise, `from` alone counts.
-      operation->slot = kv::HashSlotOf(operation->key);
       operation->from = operation->key;
       operation->left =
-          1 + static_cast<uint32_t>(random_.Below(kMaxScanLength));
+          mix_.full_scans
+              ? kMaxScanLength
+              : 1 + static_cast<uint32_t>(random_.Below(kMaxScanLength));
       operation->got = 0;
     } else if (operation->kind != Kind::kRead) {
       operation->value = values_->Pick(&random_);
@@ -111,6 +116,8 @@ absl::StatusOr<Mix> MixOf(absl::string_view workload) {
   if (workload == "put") return Mix{{0, 100, 0, 0}, Distribution::kUniform};
   if (workload == "set")
     return Mix{{0, 100, 0, 0}, Distribution::kUniform, true};
+  if (workload == "range")
+    return Mix{.percent = {0, 0, 0, 0, 100}, .full_scans = true};
   if (workload == "a") return Mix{{50, 50, 0, 0}, Distribution::kZipfian};
   if (workload == "b") return Mix{{95, 5, 0, 0}, Distribution::kZipfian};
   if (workload == "c") return Mix{{100, 0, 0, 0}, Distribution::kZipfian};
@@ -119,7 +126,7 @@ absl::StatusOr<Mix> MixOf(absl::string_view workload) {
   if (workload == "e") return Mix{{0, 0, 5, 0, 95}, Distribution::kZipfian};
   return absl::InvalidArgumentError(
       absl::StrCat("no such workload: ", workload,
-                   "; choose from put, set, get, a, b, c, d, e, f"));
+                   "; choose from put, set, get, range, a, b, c, d, e, f"));
 }
 
 void FormatKey(uint64_t number, int key_size, std::string* key) {

@@ -20,7 +20,7 @@ enum class Kind { kRead, kUpdate, kInsert, kReadModifyWrite, kScan };
 inline constexpr int kKinds = 5;
 inline constexpr std::array<const char*, kKinds> kKindNames = {
     "read", "update", "insert", "read-modify-write", "scan"};
-// A scan is of 1 to so many keys.
+// A scan reads 1 to this many keys in key order.
 inline constexpr uint32_t kMaxScanLength = 100;
 
 // How an operation ended.
@@ -37,7 +37,6 @@ struct Result {
   // where the next one begins.
   uint32_t keys = 0;
   bool more = false;
-  uint32_t slot = 0;
   std::string from;
 };
 
@@ -51,7 +50,6 @@ struct Operation {
   uint64_t intended = 0;    // when it was meant to start; nanoseconds
   // Of a scan: where its next page begins, how many keys are still wanted and
   // how many it has got.
-  uint32_t slot = 0;
   std::string from;
   uint32_t left = 0;
   uint32_t got = 0;
@@ -61,10 +59,11 @@ struct Operation {
 struct Mix {
   std::array<int, kKinds> percent = {};
   Distribution distribution = Distribution::kUniform;
-  bool blind = false;  // see Operation
+  bool blind = false;       // see Operation
+  bool full_scans = false;  // each has kMaxScanLength keys
 };
 
-// "put", "set", "get", "a" to "f".
+// "put", "set", "get", "range", "a" to "f".
 absl::StatusOr<Mix> MixOf(absl::string_view workload);
 
 struct KeyShape {
@@ -74,6 +73,7 @@ struct KeyShape {
 // "bench" and the number with zeros before it, key_size bytes in all; more
 // when the number is that long.
 inline constexpr char kKeyPrefix[] = "bench";
+inline constexpr absl::string_view kKeysEnd = "benci";  // the bound of scans
 void FormatKey(uint64_t number, int key_size, std::string* key);
 // The keys that a key of this size can number.
 double KeysOfSize(int key_size);

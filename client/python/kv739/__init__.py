@@ -31,6 +31,7 @@ from ._errors import (
     GoneError,
     InternalError,
     InvalidArgument,
+    NamespaceFull,
     OutcomeUnknown,
     Overloaded,
     Refused,
@@ -38,6 +39,7 @@ from ._errors import (
     Unavailable,
 )
 from ._lease import Lease, Lock
+from ._ranges import RangePage
 from ._requests import Operation
 from ._transaction import Compare, TransactionResult
 from ._values import Answer, Outcomes, Stats
@@ -67,10 +69,12 @@ __all__ = [
     "InvalidArgument",
     "Lease",
     "Lock",
+    "NamespaceFull",
     "Operation",
     "OutcomeUnknown",
     "Outcomes",
     "Overloaded",
+    "RangePage",
     "Refused",
     "Stats",
     "Timeout",

@@ -38,6 +38,7 @@ from . import _library as lib
 from ._async_lease import AsyncLease, AsyncLock
 from ._errors import Closed, Error
 from ._library import FileName, Page, milliseconds, quick
+from ._ranges import AsyncRanges
 from ._requests import AsyncCalls, Convert, Operation, T, answers_of, request_of, requests_of
 from ._thread_state import ThreadState
 from ._transaction import Compare, Transaction, TransactionResult
@@ -70,7 +71,7 @@ def connect_async(
     return AsyncClient(handle, loop)
 
 
-class AsyncClient(AsyncCalls):
+class AsyncClient(AsyncCalls, AsyncRanges):
     """A connection to a cluster for one event loop. Its methods mirror those of Client.
 
     It is closed by close(), at the end of an `async with` block, or by garbage
@@ -248,6 +249,12 @@ class AsyncClient(AsyncCalls):
     @property
     def _handle(self) -> Optional[lib.Handle]:
         return self._connection.handle
+
+    def _current_handle(self) -> Optional[lib.Handle]:
+        return self._connection.handle
+
+    def _start_call(self, function: Any, take: Any, *arguments: Any) -> Awaitable[Any]:
+        return self._start(function, take, *arguments, _on_answer)
 
     def _loop(self) -> asyncio.AbstractEventLoop:
         if asyncio.get_running_loop() is not self._connection.loop:

@@ -11,6 +11,7 @@ from ._errors import Closed, Error, InvalidArgument
 from ._interruptible import STEP_MS, interruptible
 from ._lease import Lease, Lock
 from ._library import FileName, Page, milliseconds, waiting
+from ._ranges import BlockingRanges
 from ._requests import BlockingCalls, Convert, Operation, T, answers_of, request_of, requests_of
 from ._transaction import Compare, Transaction, TransactionResult
 from ._update import Changes, Key, Update, Values
@@ -37,6 +38,9 @@ def connect(
     ~/.config/kv739/config, /etc/kv739/config and /etc/kv739/cluster.conf, or else
     localhost:50051 if a server listens there (`kv739d --single`).
 
+    With "db1:50051?namespace=shop", all keys of this client are within that namespace.
+    With "?zone=rack1" or $KV739_ZONE, stale and session reads prefer that zone.
+
     `timeout` is the default timeout of calls (5 s). `connect_timeout` limits the wait
     for the first connection (1 s). `max_pending` limits the number of pending
     operations (0 means 65536).
@@ -62,7 +66,7 @@ def ping(
     interruptible(lambda: lib.check(waiting.kv739_ping(name, timeout_ms)))
 
 
-class Client(BlockingCalls):
+class Client(BlockingCalls, BlockingRanges):
     """A thread-safe connection to a cluster.
 
     It is closed by close(), at the end of a `with` block, or by garbage collection.
@@ -243,6 +247,9 @@ class Client(BlockingCalls):
     # ----
 
     # The handle must not stay in a variable: a traceback would keep it open.
+
+    def _current_handle(self) -> Optional[lib.Handle]:
+        return self._handle
 
     def _run(self, operation: Operation, timeout: Optional[float], convert: Convert[T]) -> T:
         begin = waiting.kv739_client_execute_begin

@@ -72,6 +72,10 @@ class Denied(Error):
     code = -10
 
 
+class NamespaceFull(Denied):
+    """The key's namespace is over a quota. Reads and deletes still work."""
+
+
 class Overloaded(Error):
     """This client has too many pending operations (see max_pending)."""
 

@@ -11,13 +11,14 @@ from ctypes import POINTER, byref, c_char_p, c_int, c_int64, c_size_t, c_uint64,
 from pathlib import Path
 from typing import Any, List, NamedTuple, Optional, Tuple, Union
 
-from ._errors import CLASSES, Error
+from ._errors import CLASSES, Error, NamespaceFull
 from ._values import Answer, Outcomes, Stats
 
 KEYS_ONLY = 1
 STALE = 2
 MAX_KEY = 256
 PENDING = 2
+REASON_NAMESPACE_FULL = 1
 DEFAULT_TIMEOUT_MS = 5000
 LONGEST_TIMEOUT_MS = 24 * 3600 * 1000
 
@@ -122,6 +123,11 @@ declare(waiting, "ping", c_int, c_char_p, c_int)
 for _name in ("die", "start", "leave"):
     declare(waiting, "client_" + _name, c_int, c_void_p, c_char_p, c_int, c_int)
 declare(quick, "last_error", c_char_p)
+declare(quick, "last_error_code", c_int)
+declare(quick, "last_error_reason", c_int)
+declare(quick, "last_error_reason_at", c_int, c_size_t)
+declare(quick, "client_session_export", c_char_p, c_void_p)
+declare(quick, "client_session_import", c_int, c_void_p, c_char_p)
 declare(quick, "strerror", c_char_p, c_int)
 declare(quick, "maybe_applied", c_int, c_int)
 declare(quick, "is_retryable", c_int, c_int)
@@ -206,11 +212,13 @@ def milliseconds(timeout: Optional[float]) -> int:
 
 def failure(code: int) -> Error:
     """Returns the error of the C call that just failed in this thread."""
-    return error_of(code, quick.kv739_last_error())
+    return error_of(code, quick.kv739_last_error(), quick.kv739_last_error_reason())
 
 
-def error_of(code: int, text: bytes) -> Error:
+def error_of(code: int, text: bytes, reason: int) -> Error:
     message = text.decode(errors="replace")
+    if code == NamespaceFull.code and reason == REASON_NAMESPACE_FULL:
+        return NamespaceFull(message)
     if code in CLASSES:
         return CLASSES[code](message)
     error = Error(message)  # of a later library

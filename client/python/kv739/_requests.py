@@ -30,9 +30,12 @@ _NUMBERS = struct.Struct("3q")  # delta, min, max
 # The values of Operation.kind, and the action, `stale` and options of each.
 GET, GET_STALE, PUT, DELETE, APPEND, CAS, DELETE_IF, SET, INCR = range(1, 10)
 TOUCH, TOUCH_IF, PERSIST, PERSIST_IF = range(10, 14)
+GET_SESSION = 14
+_READS = (GET, GET_STALE, GET_SESSION)
 _KINDS = {
     GET: (_GET, 0, 0),
     GET_STALE: (_GET, 1, 0),
+    GET_SESSION: (_GET, 2, 0),
     PUT: (_PUT, 0, 0),
     DELETE: (_DELETE, 0, 0),
     APPEND: (_APPEND, 0, 0),
@@ -91,8 +94,10 @@ class Operation(NamedTuple):
     expected: int = 0
 
     @staticmethod
-    def get(key: Bytes, *, stale: bool = False) -> "Operation":
-        return Operation(GET_STALE if stale else GET, to_bytes(key))
+    def get(key: Bytes, *, stale: bool = False, session: bool = False) -> "Operation":
+        if stale and session:
+            raise InvalidArgument("a read is either stale or a session read, not both")
+        return Operation(GET_STALE if stale else GET_SESSION if session else GET, to_bytes(key))
 
     @staticmethod
     def put(key: Bytes, value: Bytes, *, ttl: Ttl = None) -> "Operation":
@@ -152,7 +157,7 @@ class Operation(NamedTuple):
 
     @property
     def writes(self) -> bool:
-        return self.kind not in (GET, GET_STALE)
+        return self.kind not in _READS
 
     @property
     def writes_always(self) -> bool:
@@ -166,17 +171,22 @@ class BlockingCalls:
     def _run(self, operation: Operation, timeout: Seconds, convert: Convert[T]) -> T:
         raise NotImplementedError
 
-    def get(self, key: Bytes, *, stale: bool = False, timeout: Seconds = None) -> Optional[bytes]:
+    def get(
+        self, key: Bytes, *, stale: bool = False, session: bool = False, timeout: Seconds = None
+    ) -> Optional[bytes]:
         """Returns the value, or None if the key does not exist.
 
         With stale=True, any voter of the key's group may respond, so the value may be
-        out of date.
+        out of date. With session=True the same holds, but the value is never older than
+        one that this client has written or got without stale=True.
         """
-        return self._run(Operation.get(key, stale=stale), timeout, _value)
+        return self._run(Operation.get(key, stale=stale, session=session), timeout, _value)
 
-    def read(self, key: Bytes, *, stale: bool = False, timeout: Seconds = None) -> Answer:
+    def read(
+        self, key: Bytes, *, stale: bool = False, session: bool = False, timeout: Seconds = None
+    ) -> Answer:
         """Like get(), but returns the value with its version and time to live."""
-        return self._run(Operation.get(key, stale=stale), timeout, _answer)
+        return self._run(Operation.get(key, stale=stale, session=session), timeout, _answer)
 
     def put(
         self, key: Bytes, value: Bytes, *, ttl: Ttl = None, timeout: Seconds = None
@@ -263,12 +273,14 @@ class AsyncCalls:
         raise NotImplementedError
 
     async def get(
-        self, key: Bytes, *, stale: bool = False, timeout: Seconds = None
+        self, key: Bytes, *, stale: bool = False, session: bool = False, timeout: Seconds = None
     ) -> Optional[bytes]:
-        return await self._run(Operation.get(key, stale=stale), timeout, _value)
+        return await self._run(Operation.get(key, stale=stale, session=session), timeout, _value)
 
-    async def read(self, key: Bytes, *, stale: bool = False, timeout: Seconds = None) -> Answer:
-        return await self._run(Operation.get(key, stale=stale), timeout, _answer)
+    async def read(
+        self, key: Bytes, *, stale: bool = False, session: bool = False, timeout: Seconds = None
+    ) -> Answer:
+        return await self._run(Operation.get(key, stale=stale, session=session), timeout, _answer)
 
     async def put(
         self, key: Bytes, value: Bytes, *, ttl: Ttl = None, timeout: Seconds = None
@@ -356,10 +368,11 @@ def _number(operation: Operation, code: int, result: Any) -> int:
 
 def _answer(operation: Operation, code: int, result: Any) -> Answer:
     kind = operation.kind & _KIND_MASK
-    has_value = kind == INCR or (kind < TOUCH and quick.kv739_result_found(result))
+    touches = TOUCH <= kind <= PERSIST_IF
+    has_value = kind == INCR or (not touches and quick.kv739_result_found(result))
     value = lib.value_of(result) if has_value else None
     answer = Answer(code == 0 or kind in _WRITE_ALWAYS, value, quick.kv739_result_version(result))
-    expiry = kind in (GET, GET_STALE) and quick.kv739_result_expiry(result)
+    expiry = kind in _READS and quick.kv739_result_expiry(result)
     if expiry:
         answer.ttl, answer.expiry = quick.kv739_result_ttl_ms(result) / 1000, expiry
     return answer
@@ -381,7 +394,8 @@ def answers_of(
     outcomes: List[Union[Answer, Error]] = []
     for operation, code, result in zip(operations, codes, results):
         if code < 0:
-            outcomes.append(lib.error_of(code, why or quick.kv739_strerror(code)))
+            reason = quick.kv739_last_error_reason_at(len(outcomes))
+            outcomes.append(lib.error_of(code, why or quick.kv739_strerror(code), reason))
             why = b""
         else:
             outcomes.append(_answer(operation, code, result))

@@ -302,11 +302,9 @@ TEST(Loop, AScanIsAllOfItsPages) {
     Result page;
     page.keys = (wanted - 1) / 2;  // perhaps none
     page.more = true;
-    page.slot = 77;
     page.from = "next";
     ASSERT_TRUE(loop.Done(now + 1, &scan, page));
     EXPECT_EQ(scan.left, wanted - page.keys);
-    EXPECT_EQ(scan.slot, 77u);
     EXPECT_EQ(scan.from, "next");
     // It has all; or the keys are at an end.
     page.more = n % 2 == 0;

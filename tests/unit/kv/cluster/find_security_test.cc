@@ -87,6 +87,18 @@ TEST_F(FindSecurityTest, WhatIsRefused) {
   EXPECT_THAT(missing.status().message(), HasSubstr("/nowhere/ca.crt"));
 }
 
+TEST_F(FindSecurityTest, ANamespaceIsNeverIgnored) {
+  Refused("db1:1?namespace=", "namespace= is empty");
+  Refused("db1:1?namespace=shop", "works with full keys");
+  std::string config = "db1:1?zone=rack1&tls=off&namespace=shop";
+  ClientScope scope;
+  const auto no_variable = [](const char*) -> const char* { return nullptr; };
+  ASSERT_TRUE(FindSecurity({}, no_variable, &config, &scope).ok());
+  EXPECT_EQ(config, "db1:1");
+  EXPECT_EQ(scope.key_namespace, "shop");
+  EXPECT_EQ(scope.zone, "rack1");
+}
+
 TEST_F(FindSecurityTest, AFileMayHaveAQuestionMarkInItsName) {
   const test::TempDir dir;
   const std::string file = dir.path() + "/what?.conf";

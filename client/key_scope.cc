@@ -1,0 +1,88 @@
+#include "client/key_scope.h"
+
+#include <memory>
+#include <optional>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "absl/strings/str_cat.h"
+#include "absl/strings/strip.h"
+#include "kv/base/key_prefix.h"
+#include "kv/request/transaction.h"
+
+namespace kv739::client {
+namespace {
+
+absl::Status PrefixKey(absl::string_view prefix, std::string* key) {
+  if (prefix.size() + key->size() > kv::kMaxKeyBytes) {
+    return absl::InvalidArgumentError(absl::StrCat(
+        "the key has ", key->size(), " bytes, and the namespace's prefix adds ",
+        prefix.size(), "; the limit for both together is ", kv::kMaxKeyBytes));
+  }
+  key->insert(0, prefix.data(), prefix.size());
+  return absl::OkStatus();
+}
+
+// No key is long enough to tell a longer bound from its start.
+std::string PrefixBound(absl::string_view prefix, absl::string_view bound) {
+  return absl::StrCat(prefix, bound).substr(0, kv::kMaxKeyBytes + 1);
+}
+
+absl::Status PrefixPage(absl::string_view prefix, kv::Request* request) {
+  auto scan = std::make_shared<kv::ScanRequest>(*request->scan);
+  absl::Status status;
+  if (request->IsRange()) {
+    if (scan->from.empty()) scan->from.push_back('\0');
+    scan->from = PrefixBound(prefix, scan->from);
+    scan->to = scan->to.empty() ? kv::PrefixEnd(prefix)
+                                : PrefixBound(prefix, scan->to);
+  } else {
+    status = PrefixKey(prefix, &scan->prefix);
+    if (!scan->from.empty()) {
+      status.Update(PrefixKey(prefix, &scan->from));
+      scan->slot = kv::HashSlotOf(scan->from);  // see kv::FirstSlotOfScan()
+    }
+  }
+  if (status.ok()) request->scan = std::move(scan);
+  return status;
+}
+
+absl::Status PrefixTransaction(absl::string_view prefix, kv::Request* request) {
+  std::optional<kv::Transaction> transaction =
+      kv::DecodeTransaction(request->value);
+  if (!transaction) return absl::InvalidArgumentError("malformed transaction");
+  absl::Status status;
+  for (kv::Comparison& comparison : transaction->comparisons) {
+    status.Update(PrefixKey(prefix, &comparison.key));
+  }
+  for (std::vector<kv::Step>& steps : transaction->branches) {
+    for (kv::Step& step : steps) status.Update(PrefixKey(prefix, &step.key));
+  }
+  if (!status.ok()) return status;
+  absl::StatusOr<kv::Request> prefixed = kv::TransactionRequest(*transaction);
+  if (!prefixed.ok()) return prefixed.status();
+  request->key = std::move(prefixed->key);
+  request->value = std::move(prefixed->value);
+  return status;
+}
+
+}  // namespace
+
+absl::Status AddKeyPrefix(absl::string_view prefix, kv::Request* request) {
+  if (request->IsPaged()) return PrefixPage(prefix, request);
+  if (request->IsTransaction()) return PrefixTransaction(prefix, request);
+  return PrefixKey(prefix, &request->key);
+}
+
+void RemoveKeyPrefix(absl::string_view prefix, kv::ScanPage* page) {
+  std::erase_if(page->entries, [prefix](const kv::ScanPage::Entry& entry) {
+    return entry.key == prefix;
+  });
+  for (kv::ScanPage::Entry& entry : page->entries) {
+    entry.key.erase(0, prefix.size());
+  }
+  page->next_from = std::string(absl::StripPrefix(page->next_from, prefix));
+}
+
+}  // namespace kv739::client
