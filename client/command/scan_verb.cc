@@ -3,6 +3,7 @@
 #include <cstdint>
 #include <string>
 #include <utility>
+#include <vector>
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_replace.h"
@@ -14,45 +15,53 @@
 namespace kv739::command {
 namespace {
 
+// Beyond this many keys, a scan and a sort are faster than slow range pages.
+constexpr uint64_t kFewSortedKeys = 5000;
+constexpr size_t kMaxSortBytes = size_t{256} << 20;
+constexpr size_t kSortBytesPerKey = 160;  // beside the key and the value
+
 // `warned`: the warning about ambiguous output was already printed.
+void PrintScanEntry(const Context& context, const ScanArguments& arguments,
+                    const kv739_scan_result* page, size_t n, bool* warned) {
+  const bool with_values = !arguments.keys_only;
+  size_t length = 0;
+  const char* bytes = kv739_scan_result_key(page, n, &length);
+  const absl::string_view key(bytes, length);
+  bytes = kv739_scan_result_value(page, n, &length);
+  const absl::string_view value(bytes, length);
+  if (context.options.json) {
+    std::string line = R"({"key":)";
+    transfer::AppendJsonBytes(key, &line);
+    if (with_values) {
+      line += R"(,"value":)";
+      transfer::AppendJsonBytes(value, &line);
+    }
+    transfer::EndJsonLine(kv739_scan_result_version(page, n),
+                          kv739_scan_result_ttl_ms(page, n), &line);
+    context.io.out << line;
+  } else if (arguments.nul) {
+    if (!*warned && (absl::StrContains(key, '\0') ||
+                     (with_values && absl::StrContains(value, '\0')))) {
+      *warned = true;
+      context.io.err << "kv739: warning: the output is ambiguous, because key "
+                     << Escape(key)
+                     << " or its value has a NUL byte; use `kv739 export`"
+                     << std::endl;
+    }
+    context.io.out << key << '\0';
+    if (with_values) context.io.out << value << '\0';
+  } else {
+    context.io.out << Escape(key);
+    if (with_values) context.io.out << '\t' << Escape(value);
+    context.io.out << '\n';
+  }
+}
+
 void PrintScanPage(const Context& context, const ScanArguments& arguments,
                    const kv739_scan_result* page, bool* warned) {
-  const bool with_values = !arguments.keys_only;
   const size_t count = kv739_scan_result_count(page);
-  std::string line;
-  for (size_t n = 0; n < count; ++n) {
-    size_t length = 0;
-    const char* bytes = kv739_scan_result_key(page, n, &length);
-    const absl::string_view key(bytes, length);
-    bytes = kv739_scan_result_value(page, n, &length);
-    const absl::string_view value(bytes, length);
-    if (context.options.json) {
-      line = R"({"key":)";
-      transfer::AppendJsonBytes(key, &line);
-      if (with_values) {
-        line += R"(,"value":)";
-        transfer::AppendJsonBytes(value, &line);
-      }
-      transfer::EndJsonLine(kv739_scan_result_version(page, n),
-                            kv739_scan_result_ttl_ms(page, n), &line);
-      context.io.out << line;
-    } else if (arguments.nul) {
-      if (!*warned && (absl::StrContains(key, '\0') ||
-                       (with_values && absl::StrContains(value, '\0')))) {
-        *warned = true;
-        context.io.err
-            << "kv739: warning: the output is ambiguous, because key "
-            << Escape(key) << " or its value has a NUL byte; use `kv739 export`"
-            << std::endl;
-      }
-      context.io.out << key << '\0';
-      if (with_values) context.io.out << value << '\0';
-    } else {
-      context.io.out << Escape(key);
-      if (with_values) context.io.out << '\t' << Escape(value);
-      context.io.out << '\n';
-    }
-  }
+  for (size_t n = 0; n < count; ++n)
+    PrintScanEntry(context, arguments, page, n, warned);
   context.io.out.flush();
 }
 
@@ -66,6 +75,7 @@ struct SortedListing {
   KeyBounds rest;
   bool reverse = false;
   bool advises = false;  // about a slow page, which it does once
+  bool stops_when_slow = false;
   bool more = true;
   uint64_t printed = 0;
   std::string last_key = {};
@@ -102,8 +112,66 @@ int PrintSorted(const Context& context, kv739_client* client,
     listing->more = kv739_scan_result_more(page) != 0;
     const char* const next = kv739_scan_result_next_key(page, &length);
     (listing->reverse ? rest.to : rest.from).assign(next, length);
+    if (listing->stops_when_slow && kv739_scan_result_slow(page) != 0) break;
   }
   return KV739_OK;
+}
+
+// Prints the rest of the listing from a scan, unless that needs too much
+// memory. Returns a code of lib739kv.
+int SortInMemory(const Context& context, kv739_client* client,
+                 const ScanArguments& arguments, SortedListing* listing) {
+  struct Found {
+    absl::string_view key;
+    const kv739_scan_result* page;
+    size_t index;
+  };
+  std::vector<Handle<kv739_scan_result>> pages;
+  std::vector<Found> found;
+  kv739_scan_cursor cursor = {};
+  size_t bytes = 0;
+  do {
+    kv739_scan_result* page = nullptr;
+    const int code = kv739_client_scan(
+        client, arguments.prefix.data(), arguments.prefix.size(), 0,
+        ScanFlagsOf(arguments), &cursor, context.options.timeout_ms, &page);
+    if (code != KV739_OK) return code;
+    pages.emplace_back(page);
+    for (size_t n = 0; n < kv739_scan_result_count(page); ++n) {
+      size_t length = 0;
+      const char* const data = kv739_scan_result_key(page, n, &length);
+      const absl::string_view key(data, length);
+      if (key >= listing->rest.from) found.push_back({key, page, n});
+      kv739_scan_result_value(page, n, &length);
+      bytes += key.size() + length + kSortBytesPerKey;
+    }
+    if (bytes > kMaxSortBytes) return KV739_OK;
+  } while (kv739_scan_result_more(pages.back().get()) != 0);
+  std::sort(found.begin(), found.end(),
+            [](const Found& a, const Found& b) { return a.key < b.key; });
+  bool warned = false;
+  for (const Found& each : found) {
+    PrintScanEntry(context, arguments, each.page, each.index, &warned);
+    if (++listing->printed == arguments.limit || !context.io.out.good()) break;
+  }
+  context.io.out.flush();
+  listing->more = false;
+  return KV739_OK;
+}
+
+// The first page appears at once, however the rest is read.
+int PrintPrefixSorted(const Context& context, kv739_client* client,
+                      const ScanArguments& arguments, SortedListing* listing) {
+  listing->stops_when_slow =
+      arguments.limit == 0 || arguments.limit > kFewSortedKeys;
+  int code = PrintSorted(context, client, arguments, listing);
+  const bool wants_more =
+      arguments.limit == 0 || listing->printed < arguments.limit;
+  if (code != KV739_OK || !listing->more || !wants_more) return code;
+  code = SortInMemory(context, client, arguments, listing);
+  listing->stops_when_slow = false;
+  return code != KV739_OK ? code
+                          : PrintSorted(context, client, arguments, listing);
 }
 
 // For bash, or for `kv739 shell`.
@@ -138,7 +206,7 @@ int Scan(Context& context, const ScanArguments& arguments) {
   const std::string& prefix = arguments.prefix;
   if (context.io.out_terminal && prefix.size() <= KV739_MAX_KEY) {
     SortedListing listing = {{prefix, kv::PrefixEnd(prefix)}};
-    const int code = PrintSorted(context, *client, arguments, &listing);
+    const int code = PrintPrefixSorted(context, *client, arguments, &listing);
     if (code == KV739_OK) return kOk;
     // A cluster that is too old for ranges rejects the first page.
     if (code != KV739_E_REFUSED || listing.printed > 0) {

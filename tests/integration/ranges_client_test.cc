@@ -277,7 +277,7 @@ TEST_F(RangesClientTest, SessionReadsUseFollowersAndSeeEveryWrite) {
 }
 
 TEST_F(RangesClientTest, TheCommandListsAndContinues) {
-  const Keys keys = Fill(client_, "cli/", 20);
+  const Keys keys = Fill(client_, "cli/", 1100);
   const CommandResult first =
       Kv739({"range", "--prefix", "cli/", "-k", "--limit", "2"});
   EXPECT_EQ(first.output, "cli/0000\ncli/0001\n");
@@ -289,7 +289,7 @@ TEST_F(RangesClientTest, TheCommandListsAndContinues) {
       Kv739({"range", "--prefix", "cli/", "-rk", "--after", "cli/0002"}).output,
       "cli/0001\ncli/0000\n");
   EXPECT_EQ(
-      Kv739({"range", "cli/0015", "--prefix", "cli/", "--count", "--json"})
+      Kv739({"range", "cli/1095", "--prefix", "cli/", "--count", "--json"})
           .output,
       "{\"count\":5}\n");
   EXPECT_EQ(Kv739({"range", "b", "a"}).code, kUsage);

@@ -2,12 +2,11 @@
 
 #include <string>
 #include <utility>
+#include <vector>
 
 #include "absl/strings/str_cat.h"
 #include "client/command/base/handles.h"
 #include "client/command/bench/bench_workload.h"
-#include "client/command/survey.h"
-#include "client/command/verbs.h"
 
 namespace kv739::bench {
 namespace {
@@ -35,7 +34,9 @@ int AwaitFastPage(command::Context& context, command::Interrupt* interrupt,
     const absl::Time now = admin::SteadyNow();
     if (code == KV739_E_REFUSED && now < level_by) continue;
     if (code != KV739_OK)
-      return context.Fail(command::ExitOf(code), kv739_last_error());
+      return context.Fail(
+          kv739_is_retryable(code) != 0 ? command::kUnreachable : command::kNo,
+          kv739_last_error());
     const bool building =
         absl::string_view(kv739_scan_result_method(page)) == "index_incomplete";
     *fast = kv739_scan_result_slow(page) == 0;
@@ -49,14 +50,22 @@ int AwaitFastPage(command::Context& context, command::Interrupt* interrupt,
   return context.Fail(command::kNo, "interrupted");
 }
 
-absl::Status AddBenchNamespace(command::Context& context,
-                               const command::Survey& cluster) {
+absl::Status AddBenchNamespace(command::Context& context) {
+  const absl::StatusOr<admin::ClusterClient*> cluster = context.Cluster();
+  if (!cluster.ok()) return cluster.status();
+  const admin::ClusterAnswers answers = (*cluster)->Ask(admin::kPerServer);
+  std::vector<std::string> servers;
+  for (const admin::ServerAnswer& server : answers.servers) {
+    if (server.status.ok()) servers.push_back(server.address);
+  }
+  if (servers.empty()) return absl::UnavailableError("no server responded");
   v1::AddNamespaceRequest request;
   request.mutable_settings()->set_name(kKeyPrefix);
   request.mutable_settings()->set_prefix(kKeyPrefix);
   request.mutable_settings()->set_sorted(true);
-  return command::SendChange<v1::AddNamespaceResponse>(context, cluster,
-                                                       request)
+  return (*cluster)
+      ->Change<v1::AddNamespaceResponse>(servers, request,
+                                         {context.Timeout(admin::kPerChange)})
       .status();
 }
 
@@ -68,10 +77,7 @@ int PrepareIndex(command::Context& context, command::Interrupt* interrupt) {
   if (exit != command::kOk || fast) return exit;
   std::string why = "their namespace has no complete index";
   if (context.key_namespace().empty()) {
-    command::Survey cluster;
-    exit = command::FindDirectoryLeader(context, &cluster);
-    if (exit != command::kOk) return exit;
-    const absl::Status added = AddBenchNamespace(context, cluster);
+    const absl::Status added = AddBenchNamespace(context);
     if (added.ok()) {
       context.io.err << "created the sorted namespace \"bench\"; `kv739 "
                         "namespace remove bench` removes it"
