@@ -684,6 +684,19 @@ std::string MissingVerb(const CLI::App& app) {
   return "";
 }
 
+// The global --namespace must not seem to restrict new credentials.
+std::string MisplacedNamespace(const CLI::App& app) {
+  const CLI::Option* option = app.get_option_no_throw("--namespace");
+  if (option == nullptr || option->empty()) return "";
+  for (const CLI::App* verb : app.get_subcommands()) {
+    if (verb->get_name() == "token" || verb->get_name() == "cert") {
+      return "--namespace does not apply here; use `token add NAME --namespace "
+             "NAMESPACE`, or --prefix for a certificate";
+    }
+  }
+  return "";
+}
+
 // The index of the first word after the global options, or words.size().
 size_t VerbPosition(const CLI::App& app,
                     const std::vector<std::string>& words) {
@@ -773,6 +786,7 @@ bool Parse(std::vector<std::string> words, const Options& options,
     if (wrong.empty()) wrong = MissingVerb(*app);
     if (wrong.empty()) wrong = error.what();
   }
+  if (wrong.empty()) wrong = MisplacedNamespace(*app);
   if (wrong.empty()) return true;
   io.err << "kv739: " << wrong
          << (in_shell ? "\nTry: help\n" : "\nTry: kv739 --help\n")

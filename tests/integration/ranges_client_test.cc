@@ -322,6 +322,8 @@ TEST_F(RangesClientTest, TheCommandDeletesOnlyWhenItIsSure) {
   EXPECT_EQ(left.output, "del/0000\ndel/0004\n");
   EXPECT_THAT(left.error, IsEmpty());
   EXPECT_EQ(Kv739({"--namespace", "", "put", "k", "v"}).code, kUsage);
+  EXPECT_THAT(Kv739({"--namespace", "shop", "token", "add", "all"}).error,
+              HasSubstr("--namespace does not apply here"));
   EXPECT_EQ(Kv739({"--namespace", "none", "put", "k", "v"}).code, kUsage);
 }
 
