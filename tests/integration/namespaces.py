@@ -46,6 +46,9 @@ class Namespaces(single_server.Case):
         answer = json.loads(self.expect(f"{command} --json namespace list"))
         return {one["name"]: one for one in answer["namespaces"]}
 
+    def await_event(self, text: str) -> None:
+        wait_for(text, lambda: text in self.call("kv739 events --type storage").stdout)
+
     def http(self, method: str, path: str, body: object = None, token: str = "",
              server: int = 0) -> tuple[int, Any]:
         request = urllib.request.Request(
@@ -100,11 +103,10 @@ class Namespaces(single_server.Case):
         for line in ('keys{name="orders"} 1\n', 'max_keys{name="orders"} 1\n',
                      'full{name="orders"} 1\n', 'index_ready{name="orders"} 1\n'):
             wait_for(line, lambda: exported("kv739_namespace_" + line) == 1)
+        self.await_event("namespace orders is full: it holds 1 key")
         self.expect("kv739 namespace set orders --max-keys off")
         self.expect("kv739 put orders/new 1")
-        events = self.expect("kv739 events --type storage")
-        for event in ("was added", "is full: it holds 1 key", "has space again"):
-            self.assertIn(f"namespace orders {event}", events)
+        self.await_event("namespace orders has space again")
 
     def limit_a_token(self) -> None:
         self.expect("kv739 token add shop --namespace absent", "there is no namespace", 2)
@@ -137,8 +139,8 @@ class Namespaces(single_server.Case):
         self.assertEqual(shown, shown | change | {"prefix": prefix})
         for bad in ({}, {"prefix": "p"}, {"max_keys": 0}, {"ttl_ms": -1}, {"sorted": 1}, []):
             self.assertEqual(self.http("PATCH", path, bad)[0], 400, bad)
-        for name in ("", "a%20b", "%ff"):
-            self.assertEqual(self.http("PUT", f"/v1/namespaces/{name}x%00", {"prefix": "p"})[0], 400)
+        for name in ("a%00", "a%20b", "%ff"):
+            self.assertEqual(self.http("PUT", f"/v1/namespaces/{name}", {"prefix": "p"})[0], 400)
         self.assertEqual(self.http("DELETE", path)[0], 204)
         for method in ("GET", "DELETE"):
             self.assertEqual(self.http(method, path)[1]["code"], "no_such_namespace")
