@@ -143,6 +143,8 @@ void Restores::PlanInPlace() {
   Job& job = *job_;
   if (job.prefix.empty()) job.prefix = std::string(kApplicationPrefix);
   job.options.prefix = job.prefix;
+  // The operator may have added namespaces that conflict with the saved ones.
+  job.options.without_namespaces = world_->ranges() != nullptr;
   std::erase_if(job.keys, [&job](const auto& key) {
     return !absl::StartsWith(key.first, job.prefix);
   });
