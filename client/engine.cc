@@ -164,7 +164,7 @@ void Engine::Send(const OperationPtr& operation) {
   }
   const std::optional<NodeIndex> node =
       operation->request.stale && !operation->needs_leader
-          ? Reader(operation->group)
+          ? Reader(*operation)
           : router_.Target(operation->group);
   if (!node) {
     operation->last_problem =

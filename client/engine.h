@@ -76,6 +76,8 @@ inline constexpr Instant kDoubtPause = 500 * kMillisecond;
 inline constexpr Instant kStrangersPause = 1000 * kMillisecond;
 // Reads that any replica may answer leave one out for so long when it fails.
 inline constexpr Instant kShun = 5000 * kMillisecond;
+// Concurrent ones go to the same replica this many times, to share messages.
+inline constexpr size_t kReadsPerReplica = 256;
 // Attempts of one operation whose answers are still awaited.
 inline constexpr size_t kMaxAttempts = 4;
 // Servers that the message of a failure names at most.
@@ -284,7 +286,7 @@ class Engine {
   // A member of the group for a read that any of them may answer: one after
   // the other, those of the client's zone first, without those that have failed
   // recently.
-  std::optional<NodeIndex> Reader(raft::GroupId group);
+  std::optional<NodeIndex> Reader(const Operation& read);
   void Shun(NodeIndex node) { QueueOf(node).shunned_until = now_ + kShun; }
   void Count(const Operation& operation);
   void Log(int level, std::string text);
@@ -327,6 +329,7 @@ class Engine {
   std::vector<OperationPtr> awaiting_prefix_;
   int maps_without_prefix_ = 0;
   size_t reader_turn_ = 0;
+  size_t reads_of_turn_ = 0;
   int log_level_ = 0;
   kv739_stats stats_ = {};
   Effects effects_;

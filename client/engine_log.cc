@@ -40,18 +40,26 @@ void Engine::Log(int level, std::string text) {
     effects_.log.push_back({level, std::move(text)});
 }
 
-std::optional<NodeIndex> Engine::Reader(raft::GroupId group) {
+std::optional<NodeIndex> Engine::Reader(const Operation& read) {
+  const raft::GroupId group = read.group;
+  if (pending_ == 1 || read.request.IsPaged() ||
+      ++reads_of_turn_ == kReadsPerReplica) {
+    reads_of_turn_ = 0;
+    ++reader_turn_;
+  }
   for (const bool in_zone : {true, false}) {
     if (in_zone && options_.zone.empty()) continue;
-    for (size_t left = router_.MemberCount(group); left > 0; --left) {
-      const auto node = router_.Member(group, reader_turn_++);
+    for (size_t left = router_.MemberCount(group); left > 0;
+         --left, ++reader_turn_) {
+      const auto node = router_.Member(group, reader_turn_);
       if (QueueOf(*node).shunned_until <= now_ &&
           (!in_zone || router_.ZoneOf(*node) == options_.zone)) {
         return node;
       }
     }
   }
-  return router_.Member(group, reader_turn_++);
+  // All have failed: the next try goes to another.
+  return router_.Member(group, ++reader_turn_);
 }
 
 }  // namespace kv739::client

@@ -35,7 +35,7 @@ class EtcdApi {
   }
   static void Fill(const Operation& o, ScanRequest* request) {
     request->set_key(o.from);
-    request->set_range_end(std::string(kKeysEnd));
+    request->set_range_end(o.to);
     request->set_limit(o.left);
   }
   // All that there is, up to the limit.

@@ -60,9 +60,9 @@ class ThreadsTarget : public BlockingTarget {
  private:
   Result Scan(const Operation& o) {
     kv739_scan_result* page = nullptr;
-    const int code = kv739_client_range(client_, o.from.data(), o.from.size(),
-                                        kKeysEnd.data(), kKeysEnd.size(),
-                                        o.left, 0, timeout_ms_, &page);
+    const int code =
+        kv739_client_range(client_, o.from.data(), o.from.size(), o.to.data(),
+                           o.to.size(), o.left, 0, timeout_ms_, &page);
     if (code != KV739_OK) return ToResult(false, code, kv739_last_error());
     Result result = ToResult(page);
     kv739_scan_result_free(page);
@@ -91,8 +91,8 @@ class LibraryAsyncTarget : public AsyncTarget {
   int StartCall(const Operation& o, Call* call) {
     if (o.kind == Kind::kScan) {
       return kv739_client_range_async(client_, o.from.data(), o.from.size(),
-                                      kKeysEnd.data(), kKeysEnd.size(), o.left,
-                                      0, timeout_ms_, ScanDone, call);
+                                      o.to.data(), o.to.size(), o.left, 0,
+                                      timeout_ms_, ScanDone, call);
     }
     if (o.write) {
       const auto put =

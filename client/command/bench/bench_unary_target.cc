@@ -63,7 +63,7 @@ class Kv739Api {
   static bool Found(const GetResponse& response) { return response.found(); }
   static void Fill(const Operation& o, ScanRequest* request) {
     request->set_from(o.from);
-    request->set_to(std::string(kKeysEnd));
+    request->set_to(o.to);
     request->set_max_keys(o.left);
   }
   static Result PageOf(ScanResponse* response) {

@@ -46,6 +46,9 @@ class MixSource : public Source {
               ? kMaxScanLength
               : 1 + static_cast<uint32_t>(random_.Below(kMaxScanLength));
       operation->got = 0;
+      FormatKey(operation->number + operation->left, key_size_, &operation->to);
+      if (operation->to.size() > operation->from.size())
+        operation->to = std::string(kKeysEnd);
     } else if (operation->kind != Kind::kRead) {
       operation->value = values_->Pick(&random_);
     }

@@ -51,6 +51,8 @@ struct Operation {
   // Of a scan: where its next page begins, how many keys are still wanted and
   // how many it has got.
   std::string from;
+  // The key after its last. etcd 3.4 would walk a wider range to its end.
+  std::string to;
   uint32_t left = 0;
   uint32_t got = 0;
 };
@@ -73,7 +75,7 @@ struct KeyShape {
 // "bench" and the number with zeros before it, key_size bytes in all; more
 // when the number is that long.
 inline constexpr char kKeyPrefix[] = "bench";
-inline constexpr absl::string_view kKeysEnd = "benci";  // the bound of scans
+inline constexpr absl::string_view kKeysEnd = "benci";  // after all of its keys
 void FormatKey(uint64_t number, int key_size, std::string* key);
 // The keys that a key of this size can number.
 double KeysOfSize(int key_size);
