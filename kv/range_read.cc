@@ -1,7 +1,9 @@
 #include "kv/range_read.h"
 
+#include <algorithm>
 #include <iterator>
 #include <utility>
+#include <vector>
 
 #include "absl/strings/str_cat.h"
 #include "kv/format/records.h"
@@ -27,9 +29,10 @@ std::string SlotBits(const std::vector<bool>& slots) {
 
 }  // namespace
 
-RangeRead::RangeRead(std::shared_ptr<const View> view, raft::GroupId group,
-                     ScanRequest request)
-    : view_(std::move(view)),
+RangeRead::RangeRead(const Engine* engine, std::shared_ptr<const View> view,
+                     raft::GroupId group, ScanRequest request)
+    : engine_(*engine),
+      view_(std::move(view)),
       group_(group),
       request_(std::move(request)),
       before_{request_.reverse},
@@ -59,7 +62,11 @@ absl::Status RangeRead::Open() {
     return absl::NotFoundError(absl::StrCat(
         "this replica of group ", group_.value(), " does not know its slots"));
   }
+  const auto meta =
+      ReadMeta(group_, view_->Get(MetaKey(group_), &record_), record_);
+  if (!meta.ok()) return meta.status();
   table_ = *std::move(table);
+  page_.serial = meta->last_version;
   page_.group = group_;
   page_.served_slots = SlotBits(table_->served);
   absl::Status status = rules_.Read(*view_, group_, request_);
@@ -152,33 +159,80 @@ absl::StatusOr<std::optional<std::string>> RangeRead::NextKey() {
   return key;
 }
 
+// Few at first, because the values may be large.
+size_t RangeRead::KeysToReadAhead() const {
+  const uint64_t by_size =
+      keys_read_ == 0 ? 2
+                      : request_.byte_limit() / (read_bytes_ / keys_read_ + 1);
+  return std::min(
+      {by_size, request_.key_limit() - page_.entries.size(), kMaxReadTogether});
+}
+
+// The engine has caches for single keys that a view lacks, and it waits for
+// several reads of the disk at once.
+absl::Status RangeRead::ReadAhead() {
+  const size_t wanted = KeysToReadAhead();
+  std::vector<KeyRead> reads;
+  reads.reserve(wanted);
+  do {
+    absl::StatusOr<std::optional<std::string>> key = NextKey();
+    if (!key.ok()) return key.status();
+    if (!*key) break;
+    Candidate& next = ahead_.emplace_back();
+    next.key = **std::move(key);
+    SetDataKey(group_, table_->function, next.key, &next.data_key);
+    if (wanted > 0)
+      reads.push_back({{next.data_key, HashKey(next.data_key)}, &next.record});
+  } while (ahead_.size() < wanted);
+  if (!reads.empty()) engine_.ReadTogether(absl::MakeSpan(reads));
+  for (size_t n = 0; n < reads.size(); ++n) {
+    ahead_[n].has_record = reads[n].done && reads[n].found;
+  }
+  return absl::OkStatus();
+}
+
+absl::StatusOr<StoredValue> RangeRead::ValueOf(const Candidate& candidate) {
+  StoredValue value;
+  // A value that is no newer than the view is the view's, but for its expiry.
+  if (candidate.has_record &&
+      DecodeValueRecord(candidate.data_key, candidate.record.bytes(), &value) &&
+      value.version <= page_.serial && value.expiry == 0) {
+    return value;
+  }
+  return ReadValue(*view_, group_, candidate.data_key, &record_);
+}
+
 absl::StatusOr<bool> RangeRead::ReadNext() {
-  absl::StatusOr<std::optional<std::string>> next = NextKey();
-  if (!next.ok()) return next.status();
-  std::optional<std::string>& key = *next;
-  if (first_intent_ && (!key || !before_(*key, *first_intent_))) {
+  if (ahead_.empty()) {
+    absl::Status status = ReadAhead();
+    if (!status.ok()) return status;
+  }
+  if (first_intent_ &&
+      (ahead_.empty() || !before_(ahead_.front().key, *first_intent_))) {
     EndBefore(*first_intent_);
     return true;
   }
-  if (!key) return true;
+  if (ahead_.empty()) return true;
+  Candidate& next = ahead_.front();
   if (keys_left_ == 0 || page_.entries.size() == request_.key_limit() ||
       read_bytes_ > kMaxScanReadBytes) {
-    EndBefore(*key);
+    EndBefore(next.key);
     return true;
   }
-  absl::StatusOr<bool> done = Take(*key);
+  absl::StatusOr<bool> done = Take(next);
   --keys_left_;
-  last_key_ = *std::move(key);
+  last_key_ = std::move(next.key);
+  ahead_.pop_front();
   return done;
 }
 
-absl::StatusOr<bool> RangeRead::Take(const std::string& key) {
+absl::StatusOr<bool> RangeRead::Take(const Candidate& candidate) {
+  const std::string& key = candidate.key;
   const Slot slot = SlotOf(table_->function, key);
   if (!table_->served[slot]) return false;
-  SetDataKey(group_, table_->function, key, &data_key_);
-  const absl::StatusOr<StoredValue> value =
-      ReadValue(*view_, group_, data_key_, &record_);
+  const absl::StatusOr<StoredValue> value = ValueOf(candidate);
   if (!value.ok()) return value.status();
+  ++keys_read_;
   read_bytes_ += value->bytes.size();
   work_ += value->bytes.size() / 1024;
   const Visibility visibility = rules_.Of(slot, key, *value);

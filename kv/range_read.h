@@ -7,6 +7,7 @@
 #define KV739_KV_RANGE_READ_H_
 
 #include <cstdint>
+#include <deque>
 #include <memory>
 #include <optional>
 #include <set>
@@ -23,8 +24,9 @@ namespace kv739::kv {
 
 class RangeRead {
  public:
-  RangeRead(std::shared_ptr<const View> view, raft::GroupId group,
-            ScanRequest request);
+  // `view` is one of `engine`.
+  RangeRead(const Engine* engine, std::shared_ptr<const View> view,
+            raft::GroupId group, ScanRequest request);
 
   // True: the page is complete. NOT_FOUND if the view has nothing of the group,
   // or the group does not know its slots yet.
@@ -43,6 +45,14 @@ class RangeRead {
     }
   };
 
+  // A key that may belong to the page.
+  struct Candidate {
+    std::string key;
+    std::string data_key;
+    LentValue record = {};
+    bool has_record = false;  // from the engine, so maybe newer than the view
+  };
+
   absl::Status Open();
   absl::Status ChooseMethod();
   void OpenCursor(const std::string& begin, const std::string& end);
@@ -51,13 +61,16 @@ class RangeRead {
 
   // Adds the first keys of `slot_` to `found_`, and moves on to another slot.
   absl::Status SearchSlot();
-  // The next key that may belong to the page, or none.
   absl::StatusOr<std::optional<std::string>> NextKey();
+  size_t KeysToReadAhead() const;
+  absl::Status ReadAhead();
+  absl::StatusOr<StoredValue> ValueOf(const Candidate& candidate);
   // These two return true if the page is complete.
   absl::StatusOr<bool> ReadNext();
-  absl::StatusOr<bool> Take(const std::string& key);
+  absl::StatusOr<bool> Take(const Candidate& candidate);
   void EndBefore(absl::string_view key);
 
+  const Engine& engine_;
   const std::shared_ptr<const View> view_;
   const raft::GroupId group_;
   const ScanRequest request_;
@@ -72,11 +85,12 @@ class RangeRead {
   std::optional<uint32_t> slot_;
   std::set<std::string, Order> found_;
 
+  std::deque<Candidate> ahead_;
+  uint32_t keys_read_ = 0;
   uint32_t keys_left_ = 0;  // that the page may look at
   std::string last_key_;    // that it has looked at
   uint64_t read_bytes_ = 0;
   uint64_t work_ = 0;
-  std::string data_key_;
   std::string record_;
   ScanPage page_;
 };

@@ -50,7 +50,7 @@ std::optional<kv::Result> ScanQueue::Step(
   }
   if (waiting->range == nullptr) {
     waiting->range =
-        std::make_unique<kv::RangeRead>(view, scan.group, *scan.scan);
+        std::make_unique<kv::RangeRead>(engine_, view, scan.group, *scan.scan);
   }
   const absl::StatusOr<bool> done = waiting->range->Step(out_of_time);
   *work += waiting->range->work();

@@ -53,9 +53,10 @@ class ScanQueue {
   };
 
   // None: the page needs another step. Adds to `*work`.
-  static std::optional<kv::Result> Step(
-      Waiting* waiting, const std::shared_ptr<const kv::View>& view,
-      const std::function<bool()>& out_of_time, uint64_t* work, Turn& turn);
+  std::optional<kv::Result> Step(Waiting* waiting,
+                                 const std::shared_ptr<const kv::View>& view,
+                                 const std::function<bool()>& out_of_time,
+                                 uint64_t* work, Turn& turn);
 
   void RejectWaiting(Turn& turn);  // with `mutex_`
 

@@ -135,6 +135,16 @@ class System:
 
         return [of(server.pid) for server in self.servers]
 
+    def wait_until_idle(self) -> None:
+        """Compactions continue after a load, and would share the cores with the measurement."""
+
+        def is_idle() -> bool:
+            before = sum(self.cpu_seconds())
+            time.sleep(1)
+            return sum(self.cpu_seconds()) - before < 0.2
+
+        wait_until(is_idle, "idle servers")
+
 
 def command_of(options: argparse.Namespace) -> str:
     return str(options.build / "client/command/kv739")
@@ -191,6 +201,7 @@ def measure_pages(options: argparse.Namespace) -> None:
 
     def measure(system: System, name: str, keys: int) -> None:
         system.load(keys)
+        system.wait_until_idle()
         for _ in range(options.rounds):
             result = system.measure(keys, "--workload", "range", "--in-flight", "1")
             for column in ("p50_ms", "p99_ms"):
