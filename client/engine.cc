@@ -62,10 +62,12 @@ int Engine::Submit(OperationPtr operation, Instant now) {
   if (options_.connect_timeout != kNever) {
     operation->connect_by = now + options_.connect_timeout;
   }
-  if (options_.key_namespace.empty() || operation->has_full_keys) {
-    Route(operation);
-  } else {
+  if (!options_.key_namespace.empty() && !operation->has_full_keys) {
     EnterNamespace(operation);
+  } else if (NeedsFirstMap(operation->request)) {
+    AwaitMap(operation, &awaiting_map_);
+  } else {
+    Route(operation);
   }
   return KV739_OK;
 }
@@ -425,6 +427,7 @@ void Engine::Close() {
   }
   strays_.clear();
   awaiting_prefix_.clear();
+  awaiting_map_.clear();
 }
 
 Effects Engine::TakeEffects() {

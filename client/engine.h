@@ -250,7 +250,12 @@ class Engine {
   void OnPartFinished(const OperationPtr& part);
   void EndRound(const OperationPtr& range);
 
-  // The client's namespace (engine_namespace.cc).
+  // Operations that wait for a map: for the prefix of the client's namespace,
+  // for zones, or for the slot function (engine_first_map.cc).
+  bool NeedsFirstMap(const kv::Request& request) const;
+  void AwaitMap(const OperationPtr& operation,
+                std::vector<OperationPtr>* among);
+  void OnFirstMap();
   bool FindKeyPrefix();
   void EnterNamespace(const OperationPtr& operation);
   void ResolveNamespace(bool got_map);
@@ -328,6 +333,8 @@ class Engine {
   std::string key_prefix_;  // of the namespace; empty until it is known
   std::vector<OperationPtr> awaiting_prefix_;
   int maps_without_prefix_ = 0;
+  std::vector<OperationPtr> awaiting_map_;
+  int failed_first_maps_ = 0;
   size_t reader_turn_ = 0;
   size_t reads_of_turn_ = 0;
   int log_level_ = 0;

@@ -333,6 +333,7 @@ void Engine::OnMap(std::unique_ptr<kv::ClusterMap> map, Instant now,
     FollowMap();
   }
   if (!awaiting_prefix_.empty()) ResolveNamespace(got);
+  if (!awaiting_map_.empty()) OnFirstMap();
   std::erase_if(strays_, [](const OperationPtr& operation) {
     operation->stray = operation->phase == Phase::kBackoff;
     return !operation->stray;

@@ -124,6 +124,7 @@ absl::Status ReadToken::Import(absl::string_view text) {
         "the session token is malformed or truncated; pass the whole text that "
         "a client has exported");
   }
+  imported_ = true;
   for (const auto& [slot, version] : token->versions) {
     Entry& entry = EntryOf(token->function, slot);
     if (version == kv::kLeaderVersion) {

@@ -34,6 +34,8 @@ class ReadToken {
   // for a text that Export() has not made.
   absl::Status Import(absl::string_view text);
 
+  bool imported() const { return imported_; }
+
  private:
   struct Entry {
     kv::Version version = 0;
@@ -46,6 +48,7 @@ class ReadToken {
                           kv::SlotFunction function);
 
   kv::SlotFunction function_ = kv::SlotFunction::kHash;
+  bool imported_ = false;
   std::vector<Entry> entries_;  // by slot; empty until the first is set
 };
 

@@ -103,11 +103,10 @@ void TakeError(v1::Error* error, kv::Result* answer) {
   answer->settled = error->settled();
 }
 
-// Leaves out those whose prefix the server has withheld.
+// A prefix that the server has withheld is empty.
 kv::Namespaces NamespacesOf(const v1::GetMapResponse& message) {
   kv::Namespaces all;
   for (const v1::Namespace& one : message.namespaces()) {
-    if (one.prefix().empty()) continue;
     kv::Namespace& added = all.emplace_back();
     added.name = one.name();
     added.prefix = one.prefix();

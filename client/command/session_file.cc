@@ -9,11 +9,12 @@ namespace {
 
 constexpr char kSessionFileKind[] = "session";
 
-absl::Status SaveSession(kv739_client* client, const std::string& path) {
+absl::Status SaveSession(kv739_client* client, const std::string& path,
+                         const std::string& loaded) {
   // Another command may have written the file meanwhile.
   const absl::StatusOr<std::string> stored = LoadCursor(path, kSessionFileKind);
   if (!stored.ok()) return stored.status();
-  if (!stored->empty()) kv739_client_session_import(client, stored->c_str());
+  if (*stored != loaded) kv739_client_session_import(client, stored->c_str());
   const char* const token = kv739_client_session_export(client);
   if (token == nullptr) return absl::InternalError(kv739_last_error());
   return *stored == token ? absl::OkStatus()
@@ -30,7 +31,7 @@ int RunInSession(Context& context, const std::function<int(Context&)>& verb) {
   context.ContinueSession(*token);
   const int exit = verb(context);
   if (context.opened_data() == nullptr) return exit;
-  const absl::Status saved = SaveSession(context.opened_data(), path);
+  const absl::Status saved = SaveSession(context.opened_data(), path, *token);
   if (saved.ok()) return exit;
   context.Fail(kUnwritten, std::string(saved.message()));
   return exit == kOk ? kUnwritten : exit;

@@ -100,6 +100,12 @@ int TokenAdd(Context& context, const CertArguments& arguments) {
       absl::Hours(24 * (arguments.days > 0 ? arguments.days : kValidDays))));
   Survey cluster;
   if (const int code = FindDirectoryLeader(context, &cluster)) return code;
+  if (!context.key_namespace().empty() && arguments.namespaces.empty()) {
+    return context.Fail(
+        kUsage,
+        "namespace= in the connection string does not restrict a token; add "
+        "`--namespace NAME` after `token add`, or omit namespace=");
+  }
   if (const int code = AddGrants(context, arguments, cluster.view, token)) {
     return code;
   }

@@ -56,9 +56,13 @@ const char* AdviceFor(RangeMethod method) {
            "is still being built; `kv739 namespace list` shows when it is "
            "ready";
   }
-  return "each page searched all slots; for fast pages keep both bounds within "
-         "a sorted namespace (`kv739 namespace add NAME --prefix P --sorted`), "
-         "or within one {tag} of a cluster with hash_tags=on";
+  return "each page searched all slots; pages are fast if there is an upper "
+         "bound "
+         "or a prefix, and the range lies within a sorted namespace (--sorted "
+         "of "
+         "`kv739 namespace add` or `set`), or within one {tag} of a cluster "
+         "with "
+         "hash_tags=on";
 }
 
 RangeJob::RangeJob(Kind kind, std::string from, std::string to, bool stale)

@@ -39,7 +39,7 @@ absl::StatusOr<kv::Version> ReadFloor(const ReadyReads& ready,
   const absl::StatusOr<kv::Version> last = ready.machine->StoredLastVersion();
   if (!last.ok()) return last.status();
   // Another key of the slot may have expired without a new version so far.
-  return *last + (for_slot && ready.now ? 1 : 0);
+  return *last + (for_slot && ready.removals_pending ? 1 : 0);
 }
 
 void AnswerGet(const ReadyReads& ready, Operation& operation,

@@ -750,6 +750,7 @@ void Replica::ReleaseReads(Turn& turn) {
   if (machine_->clock().has_expiries) {
     ready.now = Now(turn.now_nanos);
     ready.slots = machine_->slots();
+    ready.removals_pending = !Ready() || next_expiry_ <= machine_->clock().now;
   }
   if (!readable_.empty()) turn.cut_short = true;
 }

@@ -174,6 +174,8 @@ class ReplicaTask {
   virtual void Stop() {}
   // True keeps the replica from resting.
   virtual bool Busy() const { return false; }
+  // Requests that it has taken and that may still write.
+  virtual size_t OpenWrites() const { return 0; }
   virtual void AddStats(ReplicaStats* /*stats*/) const {}
 
   // Only after CheckWrites(): the rejection of a client's write, or none.

@@ -232,7 +232,9 @@ void TaskContext::CheckWrites(ReplicaTask* task) {
 }
 
 size_t TaskContext::writes_in_flight() const {
-  return replica_.pending_.size() + replica_.requested_writes_.size();
+  size_t writes = replica_.pending_.size() + replica_.requested_writes_.size();
+  for (const auto& task : replica_.tasks_) writes += task->OpenWrites();
+  return writes;
 }
 
 kv::UsageTracker& TaskContext::usage() { return replica_.machine_->usage(); }

@@ -41,6 +41,8 @@ struct ReadyReads {
   // The group's clock and its slots, if it has keys that expire.
   std::optional<kv::Millis> now;
   std::shared_ptr<const kv::SlotTable> slots;
+  // Keys may have expired that no entry has removed yet.
+  bool removals_pending = false;
 };
 
 struct FetchRequest {

@@ -117,6 +117,8 @@ class Namespaces(single_server.Case):
         for n in SERVERS:
             wait_for("the token", lambda: self.http("GET", "/v1/map", None, token, n)[0] == 200)
         shop = f"kv739 --ca ca.crt --token={token}"
+        self.expect(f"{shop} --namespace cache get a", "no role for any key", 1)
+        self.expect("kv739 -c 'config?namespace=orders' token add all", "does not restrict", 2)
         self.expect(f"{shop} put orders/by-shop 1")
         self.expect(f"{shop} put cache/by-shop 1", status=1)
         self.expect(f"{shop} namespace set orders --max-bytes off", "admin", 1)

@@ -339,6 +339,12 @@ TEST_F(RangesClientTest, CommandsShareASessionFile) {
     return Kv739({"get", "file", "--stale"}).output == "2\n";
   }));
 
+  // The leader's answer ends what a touch has left in the file.
+  ASSERT_EQ(Kv739({"--session-file", file, "ttl", "file", "1h"}).code, kOk);
+  const std::string touched = ReadFile(file);
+  EXPECT_EQ(Kv739({"--session-file", file, "get", "file"}).output, "2\n");
+  EXPECT_LT(ReadFile(file).size(), touched.size());
+
   WriteFile(file, "something else");
   EXPECT_EQ(Kv739({"--session-file", file, "put", "file", "3"}).code, kUsage);
   EXPECT_EQ(ReadFile(file), "something else");

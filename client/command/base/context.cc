@@ -71,6 +71,11 @@ absl::StatusOr<kv739_client*> Context::Data() {
                         &data_) != KV739_OK) {
     return absl::InvalidArgumentError(kv739_last_error());
   }
+  // A client that continues a session first learns how keys map to slots.
+  if (session_.empty() && !options.session_file.empty()) {
+    if (const char* empty = kv739_client_session_export(data_))
+      session_ = empty;
+  }
   if (!session_.empty() &&
       kv739_client_session_import(data_, session_.c_str()) != KV739_OK) {
     const std::string why =

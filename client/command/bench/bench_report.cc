@@ -174,7 +174,8 @@ std::string FormatTable(const Report& report, bool use_color) {
   std::string text = absl::StrCat(Heading(report), table.Format(use_color));
   absl::StrAppend(&text, "errors ", stats.failed, ", outcome unknown ",
                   stats.unknown, ", not found ", stats.not_found,
-                  2 * stats.not_found > AllOf(stats).count()
+                  2 * stats.not_found > AllOf(stats).count() ||
+                          stats.scanned < ScansOf(stats).count()
                       ? " (create the keys with --load)\n"
                       : "\n");
   if (const Histogram& scans = ScansOf(stats); scans.count() > 0) {

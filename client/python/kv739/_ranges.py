@@ -102,8 +102,8 @@ class _Job(c_void_p):
 
 def _job_of(start: Bytes, end: Bytes, prefix: Bytes, flags: int) -> _Job:
     bounds = _bounds_of(start, end, prefix)
-    if flags == _DELETE and not bounds[0] and not bounds[2]:
-        raise InvalidArgument('give a start, end or prefix; start=b"\\0" deletes all keys')
+    if flags == _DELETE and not to_bytes(prefix) and not (bounds[0] and bounds[2]):
+        raise InvalidArgument("deleting a range needs a prefix, or both a start and an end")
     job = _Job()
     lib.check(quick.kv739_range_job_new(*bounds, flags, byref(job)))
     return job
@@ -192,6 +192,7 @@ class BlockingRanges(Sessions):
     ) -> int:
         """Deletes the keys that range() would yield, and returns their number.
 
+        It needs a prefix or both bounds.
         It is not atomic: after an error or an interruption, some keys may be deleted.
         """
         return self._run_job(_job_of(start, end, prefix, _DELETE), timeout)

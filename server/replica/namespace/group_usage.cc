@@ -39,6 +39,7 @@ void GroupUsage::SetMap(const kv::ClusterMap& map) {
 }
 
 bool GroupUsage::Update() {
+  FollowSlots();
   const kv::UsageChanges changes = context_.usage().Take();
   for (const auto& [position, change] : changes.by_prefix) {
     accounts_[position].AddChange(change);
@@ -53,19 +54,23 @@ void GroupUsage::RequestCountOfAll() {
   count_wanted_ = true;
 }
 
-void GroupUsage::Tick() {
+void GroupUsage::FollowSlots() {
   const auto before = std::exchange(table_, context_.machine().slots());
-  if (table_ == nullptr) return;
-  if (before != nullptr && before != table_ &&
-      before->served != table_->served) {
+  if (table_ == nullptr || before == table_) return;
+  if (before != nullptr && before->served != table_->served)
     RequestCountOfAll();
-  }
+  const bool moving = !table_->exports.empty() || !table_->imports.empty();
+  if (std::exchange(moving_, moving) != moving) urgent_ = true;
+}
+
+void GroupUsage::Tick() {
+  Update();
+  if (table_ == nullptr) return;
   if (!counting_ && count_wanted_) StartCount();
   if (idle_count_ != nullptr) StartStep();
 }
 
 void GroupUsage::StartCount() {
-  Update();
   count_wanted_ = false;
   std::vector<kv::PrefixUsage> prefixes;
   for (UsageAccount& account : accounts_) {
@@ -121,7 +126,8 @@ std::vector<UsageReport::Item> GroupUsage::Report() {
   for (UsageAccount& account : accounts_) {
     const kv::SortedPrefix* const sorted =
         kv::FindByPrefix(index.prefixes, account.prefix);
-    items.push_back(account.Report(sorted != nullptr && !sorted->fill));
+    items.push_back(
+        account.Report(sorted != nullptr && !sorted->fill, moving_));
   }
   return items;
 }
@@ -163,8 +169,9 @@ std::optional<kv::Result> GroupUsage::CheckSteps(
     if (account == nullptr) continue;
     any = demand_ = true;
     const uint64_t in_flight = context_.writes_in_flight();
-    std::optional<kv::Result> rejection = account->Check(
-        {groups_, others_current, writes_ - std::min(writes_, in_flight)});
+    std::optional<kv::Result> rejection =
+        account->Check({groups_, others_current, moving_,
+                        writes_ - std::min(writes_, in_flight)});
     if (rejection) return rejection;
   }
   if (!any) return std::nullopt;

@@ -36,6 +36,7 @@ class GroupUsage : public std::enable_shared_from_this<GroupUsage> {
   using Count = std::unique_ptr<kv::UsageCount>;
 
   UsageAccount* FindAccount(absl::string_view prefix);
+  void FollowSlots();
   void RequestCountOfAll();
   void StartCount();
   void StartStep();
@@ -48,6 +49,7 @@ class GroupUsage : public std::enable_shared_from_this<GroupUsage> {
   uint64_t groups_ = 1;
   bool any_quota_ = false;
   std::shared_ptr<const kv::SlotTable> table_;
+  bool moving_ = false;
   bool count_wanted_ = false;
   bool counting_ = false;
   Count idle_count_;  // between its steps

@@ -21,6 +21,7 @@ class UsageAccount {
   struct Circumstances {
     uint64_t groups = 1;
     bool others_current = false;  // the last reply is recent
+    bool moving = false;          // slots come or go
     // Writes are numbered as they are admitted. These have been applied.
     uint64_t applied_writes = 0;
   };
@@ -36,7 +37,7 @@ class UsageAccount {
   void RequestCount() { needs_count_ = true; }
   bool needs_count() const { return needs_count_; }
 
-  UsageReport::Item Report(bool indexed);
+  UsageReport::Item Report(bool indexed, bool moving);
   void OnReply(const UsageReply::Item& reply);
   // The usage has changed enough that the other groups should hear of it now.
   bool IsUrgent(uint64_t groups) const;
@@ -50,6 +51,7 @@ class UsageAccount {
 
  private:
   kv::Usage Own() const;
+  bool IsSettled() const { return !needs_count_ && !counting_; }
 
   kv::Namespace of_;
   // The group holds base_ + changes_. Until the first count, the base is what
@@ -57,11 +59,13 @@ class UsageAccount {
   std::optional<kv::Usage> base_;
   kv::Usage changes_;
   kv::Usage changes_before_count_;
-  bool counted_ = false;
+  bool counted_ = false;  // at least once
+  bool counting_ = false;
   bool needs_count_ = true;
   kv::Usage reported_;
+  kv::Usage acknowledged_;  // by the last reply
   kv::Usage others_;
-  bool others_counted_ = false;
+  bool others_settled_ = false;
   std::deque<std::pair<uint64_t, kv::Usage>> in_flight_;
   kv::Usage in_flight_sum_;
 };

@@ -8,12 +8,14 @@ namespace kv739::server {
 void UsageLedger::Share::Add(const Share& other) {
   usage = usage + other.usage;
   counted += other.counted;
+  settled += other.settled;
   indexed += other.indexed;
 }
 
 void UsageLedger::Share::Remove(const Share& other) {
   usage = usage - other.usage;
   counted -= other.counted;
+  settled -= other.settled;
   indexed -= other.indexed;
 }
 
@@ -21,6 +23,7 @@ void UsageLedger::SetMap(const kv::ClusterMap& map) {
   std::set<raft::GroupId> with_slots(map.slots.begin(), map.slots.end());
   for (const kv::SlotMove& move : map.moves) with_slots.insert(move.to);
   std::map<raft::GroupId, Group> before = std::exchange(groups_, {});
+  moving_ = !map.moves.empty();
   totals_.clear();
   for (const kv::Namespace& one : map.namespaces) totals_[one.prefix];
   for (const raft::GroupId id : with_slots) {
@@ -46,11 +49,11 @@ std::optional<UsageReply> UsageLedger::Add(const UsageReport& report) {
     Share others = total->second;
     others.Remove(own);
     own = {item.usage.value_or(own.usage), item.counted ? 1U : 0U,
-           item.indexed ? 1U : 0U};
+           item.settled ? 1U : 0U, item.indexed ? 1U : 0U};
     total->second = others;
     total->second.Add(own);
-    reply.items.push_back({item.prefix, own.usage, others.usage,
-                           others.counted + 1 == groups_.size()});
+    reply.items.push_back(
+        {item.prefix, own.usage, others.usage, IsSettled(others.settled + 1)});
   }
   return reply;
 }
@@ -60,15 +63,20 @@ UsageLedger::Share UsageLedger::TotalOf(const std::string& prefix) const {
   return total == totals_.end() ? Share() : total->second;
 }
 
+bool UsageLedger::HasSpace(const kv::Namespace& of, const Share& total) const {
+  if (IsSettled(total.settled)) return !of.IsFull(total.usage);
+  // Moving slots may be missing from the total. But moves can take hours, and
+  // deleting much must help meanwhile too.
+  const kv::Usage margin{of.max_keys / 4, of.max_bytes / 4};
+  return total.counted == groups_.size() && !of.IsFull(total.usage + margin);
+}
+
 std::vector<kv::MarkNamespace> UsageLedger::Marks(
     const kv::ClusterMap& map) const {
   std::vector<kv::MarkNamespace> marks;
   for (const kv::Namespace& one : map.namespaces) {
     const Share total = TotalOf(one.prefix);
-    const bool full = one.IsFull(total.usage);
-    // A group that has not been heard may hold the rest.
-    if (full != one.full.has_value() &&
-        (full || total.counted == groups_.size())) {
+    if (one.full ? HasSpace(one, total) : one.IsFull(total.usage)) {
       marks.push_back({one.prefix, total.usage});
     }
   }
@@ -81,10 +89,8 @@ std::vector<NamespaceStats> UsageLedger::Stats(
   stats.reserve(map.namespaces.size());
   for (const kv::Namespace& one : map.namespaces) {
     const Share total = TotalOf(one.prefix);
-    const bool known = !groups_.empty();
-    stats.push_back({one.name, total.usage,
-                     known && total.counted == groups_.size(),
-                     known && one.sorted && total.indexed == groups_.size()});
+    stats.push_back({one.name, total.usage, IsSettled(total.settled),
+                     one.sorted && total.indexed == groups_.size()});
   }
   return stats;
 }

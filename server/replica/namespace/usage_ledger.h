@@ -31,6 +31,7 @@ class UsageLedger {
   struct Share {
     kv::Usage usage;
     size_t counted = 0;  // groups
+    size_t settled = 0;
     size_t indexed = 0;
 
     void Add(const Share& other);
@@ -43,10 +44,15 @@ class UsageLedger {
   };
 
   Share TotalOf(const std::string& prefix) const;
+  bool IsSettled(size_t groups) const {
+    return !moving_ && groups > 0 && groups == groups_.size();
+  }
+  bool HasSpace(const kv::Namespace& of, const Share& total) const;
 
   std::map<raft::GroupId, Group>
       groups_;     // that have slots, or are getting some
   Shares totals_;  // of the map's namespaces
+  bool moving_ = false;
 };
 
 }  // namespace kv739::server

@@ -20,12 +20,14 @@ struct UsageReport {
   struct Item {
     std::string prefix;
     std::optional<kv::Usage> usage;  // none: keep what the last leader reported
-    bool counted = false;            // otherwise an estimate
+    bool counted = false;            // by this leader
+    bool settled = false;  // and no slot has moved since, or is moving
     bool indexed = false;
 
     bool operator==(const Item&) const = default;
     static auto Fields(auto& self) {
-      return std::tie(self.prefix, self.usage, self.counted, self.indexed);
+      return std::tie(self.prefix, self.usage, self.counted, self.settled,
+                      self.indexed);
     }
   };
   raft::GroupId group;
@@ -42,10 +44,10 @@ struct UsageReply {
     std::string prefix;
     kv::Usage own;  // as last reported for the receiving group
     kv::Usage others;
-    bool counted = false;  // by all other groups
+    bool settled = false;  // in all other groups
 
     static auto Fields(auto& self) {
-      return std::tie(self.prefix, self.own, self.others, self.counted);
+      return std::tie(self.prefix, self.own, self.others, self.settled);
     }
   };
   std::vector<Item> items;

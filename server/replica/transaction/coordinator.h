@@ -33,6 +33,7 @@ class TransactionCoordinator {
   void Reset();
 
   bool busy() const { return runs_ > 0; }
+  size_t runs() const { return runs_; }
   bool deciding() const { return !attempts_.empty(); }
   uint64_t across_groups() const { return across_groups_; }
   uint64_t retries() const { return retries_; }

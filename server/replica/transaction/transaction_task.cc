@@ -121,6 +121,10 @@ class TransactionTask final : public ReplicaTask {
             !(open.prepared().empty() && open.decisions().empty()));
   }
 
+  size_t OpenWrites() const override {
+    return coordinator_.runs() + context_.locks().size();
+  }
+
   void AddStats(ReplicaStats* stats) const override {
     DataModelStats& own = stats->data_model;
     own.prepared = context_.open().prepared().size();
@@ -211,8 +215,11 @@ class TransactionTask final : public ReplicaTask {
         result.ttl_ms = got.ttl_ms;
         result.expiry = got.expiry;
         // A key may have expired without a new version so far.
-        if (request.at_least)
-          result.read_floor = context_.machine().last_version() + 1;
+        const kv::StateMachine& machine = context_.machine();
+        if (request.at_least) {
+          result.read_floor =
+              machine.last_version() + (machine.clock().has_expiries ? 1 : 0);
+        }
       }
       context_.Answer(request, std::move(result));
     };

@@ -34,6 +34,7 @@ class Blocking(unittest.TestCase):
         self.assertEqual(list(client.range(page.next_key, "l")), ITEMS[1009:])
         self.assertRaises(InvalidArgument, client.range_page, "b", "a", prefix="a")
         self.assertRaises(InvalidArgument, client.delete_range)
+        self.assertRaises(InvalidArgument, client.delete_range, "k")
         self.assertEqual(client.count_range(prefix="k"), len(ITEMS))
         self.assertEqual(client.delete_range(prefix="k"), len(ITEMS))
         self.assertEqual(client.count_range(prefix="k"), 0)

@@ -242,14 +242,50 @@ TEST_F(NamespaceHostTest, UsageFollowsWritesThatReadNoOldValue) {
 TEST_F(NamespaceHostTest, WritesInFlightCannotOvershootTheQuota) {
   constexpr uint64_t kQuota = 100'000;
   Add({.prefix = "q/", .max_bytes = kQuota});
-  for (int node = 0; node < 5; ++node) cluster_->StallLog(node, true);
-  for (int n = 0; n < 300; ++n) {
-    Send({Write(Action::kPut, absl::StrCat("q/", n), std::string(1000, 'v'))});
+  const std::string value(500, 'v');
+  for (int round = 0, key = 0; round < 20; ++round) {
+    for (int node = 0; node < 5; ++node) cluster_->StallLog(node, true);
+    for (int n = 0; n < 60; ++n, key += 3) {
+      const auto put = [&](int more) {
+        return Write(Action::kPut, absl::StrCat("q/", key + more), value);
+      };
+      Send(round % 2 == 0 ? Steps({put(0), put(1), put(2)})
+                          : kv::Request{put(0)});
+    }
+    for (int node = 0; node < 5; ++node) cluster_->StallLog(node, false);
+    cluster_->Settle();
   }
-  for (int node = 0; node < 5; ++node) cluster_->StallLog(node, false);
   EXPECT_THAT(Totals().usage.bytes,
               ::testing::AllOf(::testing::Ge(kQuota * 9 / 10),
                                ::testing::Le(kQuota * 11 / 10)));
+}
+
+TEST_F(NamespaceHostTest, AFullNamespaceStaysFullWhileItsSlotsMove) {
+  PutMany("q/", 20);
+  Add({.prefix = "q/", .max_keys = 20});
+  ASSERT_TRUE(Totals().counted);
+  // The new owner cannot count its new key.
+  const int leader = cluster_->ElectLeader(Group(2));
+  Move(KeyIn(1, "q/"), 2);
+  for (int tick = 0; tick < 100; ++tick) {
+    cluster_->StallBackground(leader, cluster_->newest_map()->moves.empty());
+    cluster_->Tick();
+    for (uint64_t group = 0; group < 3; ++group) {
+      ASSERT_EQ(Put(KeyIn(group, "q/new"), "v").code, kv::Code::kOverQuota)
+          << tick;
+    }
+  }
+  cluster_->StallBackground(leader, false);
+}
+
+TEST_F(NamespaceHostTest, FollowersOfAnIdleGroupReachTheLeadersFloor) {
+  const std::string key = KeyIn(1);
+  ASSERT_TRUE(Put(key, "v", 600'000).ok());
+  cluster_->Tick(20);
+  const kv::Version floor =
+      SessionGet(cluster_->ElectLeader(Group(1)), key, kv::kLeaderVersion)
+          .read_floor;
+  EXPECT_TRUE(SessionGet(FollowerOf(1), key, floor).found);
 }
 
 TEST_F(NamespaceHostTest, TimesToLive) {

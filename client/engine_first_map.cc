@@ -1,5 +1,6 @@
-// A client with a namespace. Its operations wait until a cluster map has told
-// the prefix, which then stays the same for the client's life.
+// Operations that cannot go by the map that the cluster file implies. In a
+// client with a namespace all wait until a map has told the prefix, which then
+// stays the same for the client's life.
 #include <utility>
 
 #include "absl/strings/escaping.h"
@@ -32,6 +33,34 @@ kv::Result NamespaceFailure(const kv::ClusterMap& map,
 
 }  // namespace
 
+bool Engine::NeedsFirstMap(const kv::Request& request) const {
+  return router_.epoch() == 0 && failed_first_maps_ <= kSilentServers &&
+         (request.at_least || read_token_.imported() ||
+          (request.stale && !options_.zone.empty()));
+}
+
+void Engine::AwaitMap(const OperationPtr& operation,
+                      std::vector<OperationPtr>* among) {
+  if (operation->connect_by != kNever) {
+    operation->connect_by += kSilentServers * kMapTimeout;
+  }
+  among->push_back(operation);
+  ArmNext(operation);
+  map_wanted_ = true;
+  MaybeFetchMap();
+}
+
+// Without a map they are correct too, but may go to other servers.
+void Engine::OnFirstMap() {
+  if (router_.epoch() == 0 && ++failed_first_maps_ <= kSilentServers) {
+    map_wanted_ = true;
+    return;
+  }
+  for (const OperationPtr& operation : std::exchange(awaiting_map_, {})) {
+    if (operation->phase != Phase::kDone) Route(operation);
+  }
+}
+
 bool Engine::FindKeyPrefix() {
   if (!key_prefix_.empty()) return true;
   const kv::Namespace* found =
@@ -43,13 +72,7 @@ bool Engine::FindKeyPrefix() {
 
 void Engine::EnterNamespace(const OperationPtr& operation) {
   if (!FindKeyPrefix()) {
-    if (operation->connect_by != kNever) {
-      operation->connect_by += kSilentServers * kMapTimeout;
-    }
-    awaiting_prefix_.push_back(operation);
-    ArmNext(operation);
-    map_wanted_ = true;
-    return MaybeFetchMap();
+    return AwaitMap(operation, &awaiting_prefix_);
   }
   const absl::Status status =
       AddKeyPrefix(key_prefix_, &operation->mutable_request());
