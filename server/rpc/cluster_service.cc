@@ -384,7 +384,7 @@ void ClusterService::GetStatus(StatusPool::Call* call) {
        log_lines = call->request().log_lines(), now = loop_->now_nanos(),
        names_keys = may.ok(), history = node_.history,
        problems = std::move(problems),
-       notices = std::move(notices)](HostStats stats) {
+       notices = std::move(notices)](const HostStats& stats) {
         v1::GetStatusResponse& out = call->response();
         out.set_cluster_id(cluster);
         out.set_node(id.value());
