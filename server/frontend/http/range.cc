@@ -70,7 +70,7 @@ absl::StatusOr<server::RangeTask> ParseRangeDeletion(
     const http::Request& request) {
   if (!request.body.empty()) {
     return absl::InvalidArgumentError(
-        "this route takes no body; give the range in the URL");
+        "this route does not accept a body; give the range in the URL");
   }
   const auto parameters = Parameters::Parse(
       request.query, {"from", "to", "prefix", "cursor", "unbounded"});
