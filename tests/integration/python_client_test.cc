@@ -48,7 +48,8 @@ class PythonClientTest : public SharedClusterTest {
   }
   static std::vector<std::string> Environment() {
     return {"CLUSTER=" + cluster().config(), "SERVERS=" + Servers(),
-            "PYTHONPATH=client/python", "LD_LIBRARY_PATH=" LIB739KV_DIR,
+            "PYTHONPATH=client/python",
+            absl::StrCat("LD_LIBRARY_PATH=", LIB739KV_DIR),
             "PYTHONDONTWRITEBYTECODE=1"};
   }
   // A new cluster rejects a time to live until it has raised its feature level.

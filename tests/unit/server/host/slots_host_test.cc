@@ -146,7 +146,7 @@ class SlotsHostTest : public ::testing::Test {
  protected:
   // Two groups on the same five nodes, each key of group 0 with a slot of its
   // own and a value.
-  void Start(HostOptions options = SlowMoves(), int nodes = 5) {
+  void Start(const HostOptions& options = SlowMoves(), int nodes = 5) {
     cluster_ =
         std::make_unique<HostCluster>(nodes, options, nodes == 5 ? 2 : 1);
     client_ = std::make_unique<Client>(cluster_.get());
