@@ -55,10 +55,18 @@ target_sources(kv739_gateway PRIVATE ${assets})
 target_link_libraries(kv739_gateway PUBLIC kv739_client_full kv739_admin_report kv739_server
   nlohmann_json::nlohmann_json)
 
+# The Redis front end.
+file(GLOB redis_sources CONFIGURE_DEPENDS frontend/redis/protocol/*.cc frontend/redis/engine/*.cc
+  frontend/redis/commands/*.cc frontend/redis/*.cc)
+kv739_library(kv739_redis ${redis_sources})
+kv739_unity(kv739_redis)
+kv739_no_exceptions(kv739_redis)
+target_link_libraries(kv739_redis PUBLIC kv739_server)
+
 kv739_library(kv739_main main.cc node.cc)
 kv739_unity(kv739_main)
 kv739_seldom(kv739_main)
-target_link_libraries(kv739_main PUBLIC kv739_server kv739_gateway)
+target_link_libraries(kv739_main PUBLIC kv739_server kv739_gateway kv739_redis)
 
 add_executable(kv739d)  # kv739_order_objects() adds its objects
 target_link_libraries(kv739d PRIVATE kv739_main)

@@ -12,8 +12,9 @@
 
 namespace kv739::server {
 
-enum class FrontEnd : uint8_t { kNative, kGrpc, kHttp };
-inline constexpr std::array kFrontEndNames = {"native", "grpc", "http"};
+enum class FrontEnd : uint8_t { kNative, kGrpc, kHttp, kRedis };
+inline constexpr std::array kFrontEndNames = {"native", "grpc", "http",
+                                              "redis"};
 
 struct RequestCounts {
   using Counter = std::atomic<uint64_t>;

@@ -1,0 +1,99 @@
+// The table of commands. Dispatch, arity and permission checks, and the reply
+// to COMMAND all read it. A row has one of three kinds of handlers.
+#ifndef KV739_SERVER_FRONTEND_REDIS_COMMANDS_COMMAND_H_
+#define KV739_SERVER_FRONTEND_REDIS_COMMANDS_COMMAND_H_
+
+#include <cstddef>
+#include <cstdint>
+#include <memory>
+#include <string>
+
+#include "absl/functional/any_invocable.h"
+#include "absl/strings/string_view.h"
+#include "absl/types/span.h"
+#include "server/frontend/redis/protocol/arguments.h"
+#include "server/frontend/redis/protocol/reply.h"
+
+namespace kv739::redis {
+
+class KeyContext;    // commands/key_context.h
+struct ClientState;  // commands/services.h
+struct Services;
+
+struct LocalContext {
+  const Arguments& arguments;
+  ClientState& client;
+  Services& services;
+  Reply& reply;  // may be replaced, if the command changes the protocol
+};
+
+// The client and the services outlive the call of `done`, which takes the
+// encoded reply. It is called once, in the handler or later.
+struct ClusterContext {
+  Arguments arguments;
+  const ClientState* client = nullptr;
+  Services* services = nullptr;
+  absl::AnyInvocable<void(std::string)> done;
+};
+
+struct Command {
+  enum Flag : uint16_t {
+    kWrite = 1 << 0,        // needs the role writer for its keys
+    kRead = 1 << 1,         // needs the role reader for its keys
+    kBeforeAuth = 1 << 2,   // allowed without credentials
+    kNotInMulti = 1 << 3,   // as are all commands with `in_cluster`
+    kScript = 1 << 4,       // its first argument is a script
+    kScriptBySha = 1 << 5,  // or the SHA-1 of one
+    kTransaction = 1 << 6,  // has no handler: the session executes it
+    // With more keys than a transaction takes, it runs in parts.
+    kSplittable = 1 << 7,
+  };
+  // Positions in the arguments; a negative `last` counts from the end.
+  struct KeyPositions {
+    int first = 0;  // 0: it has no keys
+    int last = 0;
+    int step = 0;
+  };
+
+  const char* name = nullptr;  // in lower case
+  int arity = 0;               // with the name; -n: at least n
+  uint16_t flags = 0;
+  KeyPositions keys;
+  // Part of a transaction. It may be called several times for one command, and
+  // from a script.
+  void (*on_keys)(KeyContext&) = nullptr;
+  // Uses only the connection and this server.
+  void (*local)(const LocalContext&) = nullptr;
+  // Makes its own requests, and is not atomic. The connection waits for it.
+  void (*in_cluster)(ClusterContext) = nullptr;
+
+  bool Has(uint16_t flag) const { return (flags & flag) != 0; }
+  bool TakesArguments(size_t count) const {
+    return arity < 0 ? count >= static_cast<size_t>(-arity)
+                     : count == static_cast<size_t>(arity);
+  }
+};
+
+// Ignores case. Null for an unknown name.
+const Command* FindCommand(absl::string_view name);
+absl::Span<const Command* const> AllCommands();
+
+// The rows, each family from its own file.
+absl::Span<const Command> StringCommands();
+absl::Span<const Command> CounterCommands();
+absl::Span<const Command> KeyCommands();
+absl::Span<const Command> HashCommands();
+absl::Span<const Command> EvalCommands();
+absl::Span<const Command> ScriptCommands();      // SCRIPT, FUNCTION
+absl::Span<const Command> ConnectionCommands();  // HELLO, AUTH, CLIENT, ...
+absl::Span<const Command> ServerCommands();      // INFO, CONFIG, COMMAND
+absl::Span<const Command> DatabaseCommands();    // SCAN, KEYS, DBSIZE, FLUSH*
+
+// Errors, with their code. `name` may be "command|subcommand".
+std::string WrongArity(absl::string_view name);
+std::string UnknownCommand(const Arguments& arguments);
+std::string UnknownSubcommand(const Arguments& arguments);
+
+}  // namespace kv739::redis
+
+#endif  // KV739_SERVER_FRONTEND_REDIS_COMMANDS_COMMAND_H_

@@ -1,0 +1,64 @@
+// The state of one connection, and what all connections of a listener share.
+//
+// Threads: the listener's.
+#ifndef KV739_SERVER_FRONTEND_REDIS_COMMANDS_SERVICES_H_
+#define KV739_SERVER_FRONTEND_REDIS_COMMANDS_SERVICES_H_
+
+#include <cstdint>
+#include <functional>
+#include <map>
+#include <memory>
+#include <string>
+
+#include "absl/strings/string_view.h"
+#include "absl/time/time.h"
+#include "server/frontend/redis/engine/backend.h"
+#include "server/frontend/redis/engine/key_names.h"
+#include "server/frontend/redis/protocol/reply.h"
+
+namespace kv739::redis {
+
+class Executor;       // engine/executor.h
+class ScriptStore;    // commands/script_store.h
+class ScanPositions;  // commands/scan_positions.h
+
+struct ClientState {
+  uint64_t id = 0;
+  std::string local_address;    // the remote one is in the identity
+  absl::Duration connected_at;  // Backend::MonotonicTime()
+  absl::Duration active_at;
+  // Who it is without AUTH: a certificate's owner, or nobody.
+  std::shared_ptr<const Identity> initial_identity;
+  std::shared_ptr<const Identity> identity;
+  Protocol protocol = Protocol::kResp2;
+  Database database = 0;
+  std::string name;
+  std::string library_name;
+  std::string library_version;
+  const char* last_command = "NULL";
+  bool closing = false;  // the connection ends after the current reply
+};
+
+struct Services {
+  Backend* backend = nullptr;
+  Executor* executor = nullptr;
+  ScriptStore* scripts = nullptr;
+  ScanPositions* scan_positions = nullptr;
+  EngineOptions options;
+  bool allow_flush = false;  // of database 0, and FLUSHALL
+  uint16_t port = 0;
+  uint32_t max_connections = 0;
+  absl::Duration started_at;  // Backend::MonotonicTime()
+  // Counts an unknown command, or "command|subcommand". Any thread.
+  std::function<void(absl::string_view name)> count_unknown =
+      [](absl::string_view) {};
+
+  // Sessions maintain these.
+  std::map<uint64_t, const ClientState*> clients;  // by id
+  uint64_t total_connections = 0;
+  uint64_t total_commands = 0;
+};
+
+}  // namespace kv739::redis
+
+#endif  // KV739_SERVER_FRONTEND_REDIS_COMMANDS_SERVICES_H_
