@@ -108,10 +108,11 @@ absl::StatusOr<std::string> ParseHost(absl::string_view text) {
 constexpr absl::string_view kGroupsPerFive = "groups_per_five";
 constexpr absl::string_view kKeepSpares = "keep_spares";
 constexpr absl::string_view kHashTags = "hash_tags";
-constexpr absl::string_view kAttributes[] = {"http", "metrics", "zone"};
+constexpr absl::string_view kAttributes[] = {"http", "metrics", "zone", "resp"};
 
 absl::string_view NearestAttribute(absl::string_view key) {
   if (key == "port") return "http";  // by its letters it would be "zone"
+  if (key == "redis") return "resp";
   return *std::min_element(std::begin(kAttributes), std::end(kAttributes),
                            [key](absl::string_view a, absl::string_view b) {
                              return EditDistance(key, a) < EditDistance(key, b);
@@ -311,22 +312,33 @@ class Parser {
     }
     const absl::string_view key = word.substr(0, equals);
     if (key == "zone") return ParseZone(word.substr(equals + 1));
-    const bool metrics = key == "metrics";
-    if (!metrics && key != "http") {
-      return Error(absl::StrCat("unknown attribute ", Quote(key),
-                                "; did you mean \"", NearestAttribute(key),
-                                "\"?"));
-    }
+    const absl::string_view text = word.substr(equals + 1);
     ServerLine& server = file_.servers.back();
-    uint16_t& port = metrics ? server.metrics_port : server.http_port;
-    if (port != 0)
+    Columns& columns = columns_.back();
+    if (key == "metrics") {
+      return SetPort(key, text, &server.metrics_port, &columns.metrics);
+    }
+    if (key == "http") {
+      return SetPort(key, text, &server.http_port, &columns.http);
+    }
+    if (key == "resp") {
+      return SetPort(key, text, &server.resp_port, &columns.resp);
+    }
+    return Error(absl::StrCat("unknown attribute ", Quote(key),
+                              "; did you mean \"", NearestAttribute(key),
+                              "\"?"));
+  }
+
+  absl::Status SetPort(absl::string_view key, absl::string_view text,
+                       uint16_t* port, size_t* column) {
+    if (*port != 0) {
       return Error(absl::StrCat("attribute \"", key, "\" is set twice"));
-    const size_t start = column_;
-    column_ += equals + 1;
-    absl::StatusOr<uint16_t> value = ParsePort(word.substr(equals + 1));
+    }
+    *column = column_;
+    column_ += key.size() + 1;
+    absl::StatusOr<uint16_t> value = ParsePort(text);
     if (!value.ok()) return Error(value.status().message());
-    port = *value;
-    (metrics ? columns_.back().metrics : columns_.back().http) = start;
+    *port = *value;
     return absl::OkStatus();
   }
 
@@ -361,6 +373,10 @@ class Parser {
       if (!status.ok()) return status;
       status = GivePort(server, "http", kFirstHttpPort + k, columns.http,
                         columns.server, &server.http_port, &used);
+      if (status.ok() && server.resp_port != 0) {
+        status = GivePort(server, "resp", 0, columns.resp, columns.server,
+                          &server.resp_port, &used);
+      }
       if (!status.ok()) return status;
     }
     return absl::OkStatus();
@@ -392,6 +408,7 @@ class Parser {
     size_t server = 1;
     size_t metrics = 1;
     size_t http = 1;
+    size_t resp = 1;
   };
 
   const absl::string_view name_;

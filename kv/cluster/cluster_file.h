@@ -53,6 +53,8 @@ struct ServerLine {
   uint16_t http_port = 0;
   int line = 0;
   std::string zone = {};  // empty: none
+  // `resp=`, the port for Redis clients; 0: not given. It is not in the map.
+  uint16_t resp_port = 0;
 };
 
 inline constexpr size_t kMaxZoneBytes = 63;

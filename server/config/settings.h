@@ -91,6 +91,17 @@ struct Settings {
   bool http_remote_writes = false;
   bool http_trust_local = true;
   std::string http_name = "auto";  // or names, separated by commas
+  // redis: port 0 takes that of the cluster file, or a default
+  bool redis_enabled = false;
+  std::string redis_host = "auto";
+  uint32_t redis_port = 0;
+  bool redis_remote_writes = false;
+  bool redis_trust_local = true;
+  bool redis_allow_flush = false;
+  uint32_t redis_timeout_ms = 1800;
+  uint32_t redis_max_connections = 10'000;
+  uint32_t redis_script_timeout_ms = 1000;
+  uint64_t redis_script_memory_bytes = 64 << 20;
   // log:
   std::string log_level = "info";      // trace debug info warn error
   std::string log_format = "text";     // text | json

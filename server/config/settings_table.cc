@@ -242,6 +242,33 @@ std::vector<Setting> MakeTable() {
      "Additional host names to accept in HTTP requests, such as a proxy's name.\n"
      "auto: only the cluster's server names, this host's names and IP addresses."},
 
+    {"redis", "enabled", BoolSetting{&S::redis_enabled},
+     "Accept Redis clients. resp=PORT on this server's line of the cluster file,\n"
+     "or a port in this section, also turns the listener on."},
+    {"redis", "host", HostSetting{&S::redis_host},
+     "Address to accept Redis clients on. auto: the addresses that the server\n"
+     "listens on, and the loopback address."},
+    {"redis", "port", Number(&S::redis_port, Unit::kNone, 0, 65'535),
+     "Port to accept Redis clients on. 0: resp= in the cluster file. If it has\n"
+     "none, 6379 for a host's first server, 6380 for the second, and so on."},
+    {"redis", "remote_writes", BoolSetting{&S::redis_remote_writes},
+     "Accept writes without credentials from Redis clients on other hosts."},
+    {"redis", "trust_local", BoolSetting{&S::redis_trust_local},
+     "Redis clients on this host may write without credentials. Turn it off if a\n"
+     "proxy runs on this host."},
+    {"redis", "allow_flush", BoolSetting{&S::redis_allow_flush},
+     "Accept FLUSHALL, and FLUSHDB in database 0. They delete the keys of every\n"
+     "program that uses the cluster."},
+    {"redis", "timeout_ms", Number(&S::redis_timeout_ms, Unit::kMilliseconds, 100, 60'000),
+     "How long a command is retried, for example during a leader change. Keep it\n"
+     "below the timeout of your clients, which may send a write again."},
+    {"redis", "max_connections", Number(&S::redis_max_connections, Unit::kNone, 1, 1'000'000),
+     "Maximum connections of Redis clients. A low limit on open files lowers it."},
+    {"redis", "script_timeout_ms", Number(&S::redis_script_timeout_ms, Unit::kMilliseconds, 10, 60'000),
+     "A Lua script that runs for longer than this gets an error."},
+    {"redis", "script_memory_bytes", Number(&S::redis_script_memory_bytes, Unit::kBytes, kMiB, 4 * kGiB),
+     "A Lua script that needs more memory than this gets an error."},
+
     {"log", "level", ChoiceSetting{&S::log_level, kLogLevels},
      "Minimum severity of the messages to log."},
     {"log", "format", ChoiceSetting{&S::log_format, kLogFormats},
@@ -321,6 +348,9 @@ absl::string_view SectionDescription(absl::string_view section) {
   if (section == "metrics") return "Prometheus metrics, at /metrics.";
   if (section == "http")
     return "The HTTP API and the console. See docs/guides/http.md.";
+  if (section == "redis") {
+    return "The Redis protocol. See docs/guides/redis.md.";
+  }
   if (section == "log") return "The server log, written to standard error.";
   return "";
 }
