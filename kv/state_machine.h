@@ -65,6 +65,7 @@ struct Value {
   std::string value;
   // If it is not 0, the reader must check that the key's time is not up.
   Millis expiry = 0;
+  ValueType type = ValueType::kBytes;
 };
 
 class StateMachine {

@@ -168,6 +168,10 @@ uint64_t kv739_result_expiry(const kv739_result* result) {
   return result == nullptr ? 0 : result->expiry;
 }
 
+int kv739_result_is_hash(const kv739_result* result) {
+  return result != nullptr && result->hash ? 1 : 0;
+}
+
 size_t kv739_result_count(const kv739_result* result) {
   return result == nullptr ? 0 : result->steps.size();
 }

@@ -129,6 +129,11 @@ int64_t kv739_scan_result_ttl_ms(const kv739_scan_result* result,
              : 0;
 }
 
+int kv739_scan_result_is_hash(const kv739_scan_result* result, size_t index) {
+  return index < kv739_scan_result_count(result) &&
+         result->page->entries[index].type == kv739::kv::ValueType::kHash;
+}
+
 uint64_t kv739_scan_result_expiry(const kv739_scan_result* result,
                                   size_t index) {
   return index < kv739_scan_result_count(result)

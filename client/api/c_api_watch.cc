@@ -202,4 +202,8 @@ uint64_t kv739_event_expiry(const kv739_event* event) {
   return ContentOf(event).expiry;
 }
 
+int kv739_event_is_hash(const kv739_event* event) {
+  return ContentOf(event).type == kv739::kv::ValueType::kHash;
+}
+
 }  // extern "C"

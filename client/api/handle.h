@@ -30,6 +30,7 @@ struct kv739_result {
   std::shared_ptr<const std::string> server;
   uint64_t ttl_ms = 0;
   uint64_t expiry = 0;
+  bool hash = false;
   std::vector<kv739_result> steps;  // of a transaction
 };
 

@@ -46,7 +46,8 @@ Slot TagSlotOf(absl::string_view key);
 //   6  backup, restore, and recovery from a lost majority
 //   7  zones; a single server can change its address
 //   8  ranges in key order, namespaces, and session reads
-inline constexpr uint32_t kFeatureLevel = 8;
+//   9  hashes, and writes that keep or renew a time to live
+inline constexpr uint32_t kFeatureLevel = 9;
 inline constexpr uint32_t kGenerationLevel = 2;
 inline constexpr uint32_t kPlanLevel = 3;
 inline constexpr uint32_t kRequestLevel = 4;
@@ -54,6 +55,14 @@ inline constexpr uint32_t kDataModelLevel = 5;
 inline constexpr uint32_t kBackupLevel = 6;
 inline constexpr uint32_t kZoneLevel = 7;
 inline constexpr uint32_t kNamespaceLevel = 8;
+inline constexpr uint32_t kValueTypeLevel = 9;
+
+// What the bytes of a value mean. The numbers are on disk and on the wire.
+enum class ValueType : uint8_t {
+  kBytes = 0,
+  kHash = 1,  // see kv/request/hash_value.h
+  kLast = kHash,
+};
 
 // Stamp of a write: hybrid logical clock, milliseconds since 1970 in the
 // upper 48 bits and a counter in the lower 16. Rises with every write of a

@@ -51,6 +51,7 @@ enum class Op : uint8_t {
 struct OldValue {
   bool existed = false;
   absl::string_view bytes;
+  ValueType type = ValueType::kBytes;
 };
 
 // The caller that opens a session or writes in one.
@@ -172,6 +173,7 @@ struct ApplyResult {
   // Prepare: its PartOutcome, and `version` is the entry's index. Of
   // kCountKeys: the command's value.
   std::string old_value;
+  ValueType type = ValueType::kBytes;  // of a key's `old_value`
 };
 
 }  // namespace kv739::kv

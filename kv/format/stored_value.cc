@@ -6,19 +6,23 @@ namespace kv739::kv {
 namespace {
 
 constexpr uint8_t kValueFormat = 2;
-// The upper four bits of the flags are reserved for the type of the value. All
-// values have type 0, plain bytes.
+// The upper four bits of the flags are the type of the value.
+constexpr int kValueTypeShift = 4;
 constexpr uint8_t kExpiryFlag = 1;
 
-void AppendFlagsAndExpiry(Millis expiry, std::string* out) {
-  out->push_back(static_cast<char>(expiry != 0 ? kExpiryFlag : 0));
+void AppendAttributes(Millis expiry, ValueType type, std::string* out) {
+  out->push_back(static_cast<char>(static_cast<int>(type) << kValueTypeShift |
+                                   (expiry != 0 ? kExpiryFlag : 0)));
   if (expiry != 0) AppendFixed64(out, expiry);
 }
 
-bool ReadFlagsAndExpiry(Reader* in, Millis* expiry) {
+bool ReadAttributes(Reader* in, Millis* expiry, ValueType* type) {
   uint8_t flags = 0;
   *expiry = 0;
   if (!in->Byte(&flags)) return false;
+  *type = static_cast<ValueType>(flags >> kValueTypeShift);
+  if (*type > ValueType::kLast) return false;
+  flags &= (1 << kValueTypeShift) - 1;
   return flags == 0 ||
          (flags == kExpiryFlag && in->Fixed64(expiry) && *expiry != 0);
 }
@@ -26,17 +30,19 @@ bool ReadFlagsAndExpiry(Reader* in, Millis* expiry) {
 }  // namespace
 
 uint64_t HashValue(absl::string_view key, const StoredValue& value) {
-  const auto& [version, bytes, expiry] = value;
+  const auto& [version, bytes, expiry, type] = value;
   const uint64_t seed = XXH3_64bits_withSeed(key.data(), key.size(), version);
-  return XXH3_64bits_withSeed(bytes.data(), bytes.size(), seed ^ expiry);
+  // No expiry reaches the upper bits, and plain bytes leave them alone.
+  const uint64_t attributes = expiry ^ static_cast<uint64_t>(type) << 60;
+  return XXH3_64bits_withSeed(bytes.data(), bytes.size(), seed ^ attributes);
 }
 
 void EncodeValueRecord(absl::string_view key, const StoredValue& value,
                        std::string* out) {
-  const auto& [version, bytes, expiry] = value;
+  const auto& [version, bytes, expiry, type] = value;
   out->clear();
   out->push_back(static_cast<char>(kValueFormat));
-  AppendFlagsAndExpiry(expiry, out);
+  AppendAttributes(expiry, type, out);
   AppendFixed64(out, version);
   AppendFixed32(out, static_cast<uint32_t>(HashValue(key, value)));
   out->append(bytes.data(), bytes.size());
@@ -44,12 +50,12 @@ void EncodeValueRecord(absl::string_view key, const StoredValue& value,
 
 bool DecodeValueRecord(absl::string_view key, absl::string_view record,
                        StoredValue* out) {
-  auto& [version, bytes, expiry] = *out;
+  auto& [version, bytes, expiry, type] = *out;
   Reader in(record);
   uint8_t format = 0;
   uint32_t checksum = 0;
   if (!in.Byte(&format) || format != kValueFormat ||
-      !ReadFlagsAndExpiry(&in, &expiry) || !in.Fixed64(&version) ||
+      !ReadAttributes(&in, &expiry, &type) || !in.Fixed64(&version) ||
       !in.Fixed32(&checksum)) {
     return false;
   }
@@ -59,19 +65,20 @@ bool DecodeValueRecord(absl::string_view key, absl::string_view record,
 
 void AppendMovedValue(const StoredValue& value, bool attributes,
                       std::string* out) {
-  const auto& [version, bytes, expiry] = value;
+  const auto& [version, bytes, expiry, type] = value;
   AppendFixed64(out, version);
   if (!value.exists()) return;
-  if (attributes) AppendFlagsAndExpiry(expiry, out);
+  if (attributes) AppendAttributes(expiry, type, out);
   AppendBytes(out, bytes);
 }
 
 bool ReadMovedValue(Reader* in, bool attributes, StoredValue* out) {
   *out = {};
-  auto& [version, bytes, expiry] = *out;
+  auto& [version, bytes, expiry, type] = *out;
   if (!in->Fixed64(&version)) return false;
-  return !out->exists() || ((!attributes || ReadFlagsAndExpiry(in, &expiry)) &&
-                            in->Bytes(&bytes));
+  return !out->exists() ||
+         ((!attributes || ReadAttributes(in, &expiry, &type)) &&
+          in->Bytes(&bytes));
 }
 
 }  // namespace kv739::kv

@@ -23,6 +23,7 @@ struct StoredValue {
   Version version = 0;      // 0: the key does not exist
   absl::string_view bytes;  // not owned
   Millis expiry = 0;        // on the clock of the key's slot; 0: never
+  ValueType type = ValueType::kBytes;
   // Its time is up at `now`, on the same clock.
   bool IsDue(Millis now) const { return expiry != 0 && expiry < now; }
   Millis TimeLeft(Millis now) const {
@@ -68,7 +69,7 @@ absl::StatusOr<StoredValue> ReadValue(const Store& store, raft::GroupId group,
 // has attributes only if one of its values needs them, so that servers below
 // feature level 5 can read all others.
 inline bool NeedsAttributes(const StoredValue& value) {
-  return value.expiry != 0;
+  return value.expiry != 0 || value.type != ValueType::kBytes;
 }
 void AppendMovedValue(const StoredValue& value, bool attributes,
                       std::string* out);

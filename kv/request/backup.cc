@@ -75,9 +75,10 @@ struct BackupAuditText {
 }  // namespace
 
 void StateChecksum::Add(absl::string_view key, absl::string_view value,
-                        Version version, Millis expiry) {
+                        Version version, Millis expiry, ValueType type) {
   const uint64_t content = XXH3_64bits_withSeed(
-      value.data(), value.size(), XXH3_64bits(key.data(), key.size()));
+      value.data(), value.size(),
+      XXH3_64bits(key.data(), key.size()) + static_cast<uint64_t>(type));
   std::array<uint8_t, 16> attributes{};
   for (size_t n = 0; n < 8; ++n) {
     attributes[n] = static_cast<uint8_t>(version >> 8 * n);

@@ -43,7 +43,7 @@ struct StateChecksum {
 
   // Only for keys whose time is not up.
   void Add(absl::string_view key, absl::string_view value, Version version,
-           Millis expiry);
+           Millis expiry, ValueType type = ValueType::kBytes);
   void Add(const StateChecksum& other) {
     all.Add(other.all);
     persistent.Add(other.persistent);

@@ -43,6 +43,8 @@ struct FeedEvent {
   Version fence_serial = 0;  // the source wrote nothing to the slots after it
   absl::string_view slots;   // of kLeft: two bytes each
 
+  ValueType type = ValueType::kBytes;  // of `value`
+
   bool IsMark() const { return kind >= Kind::kArrived; }
   bool HasSlot(Slot slot) const;
 };
@@ -114,6 +116,8 @@ bool ReadFeedAnswer(Reader* in, FeedAnswer* out);
 void AppendAnsweredEvent(Version serial, absl::string_view record,
                          std::string* out);
 bool ReadAnsweredEvent(Reader* in, Version* serial, FeedEvent* out);
+// An answer and its events as clients below kValueTypeLevel can read them.
+std::string FeedWithoutTypes(absl::string_view answer);
 
 }  // namespace kv739::kv
 

@@ -54,6 +54,12 @@ absl::Status ValidateRange(const ScanRequest& range) {
 
 }  // namespace
 
+uint32_t Request::level() const {
+  if (at_least) return kNamespaceLevel;
+  if (action != Action::kTransaction) return Step::level();
+  return std::max(Step::level(), OptionsOfTransaction(value).level());
+}
+
 absl::Span<const Label> AllLabels() {
   static const auto* const labels = [] {
     auto* all = new std::vector<Label>;
@@ -81,9 +87,12 @@ Code CodeFromWire(int number) {
 }
 
 uint8_t WireCodeOf(Code code, uint32_t client_level) {
-  const bool too_new =
-      code == Code::kOverQuota && client_level < kNamespaceLevel;
-  return Describe(too_new ? Code::kDenied : code).wire;
+  if (code == Code::kOverQuota && client_level < kNamespaceLevel) {
+    code = Code::kDenied;
+  } else if (code == Code::kWrongType && client_level < kValueTypeLevel) {
+    code = Code::kNotANumber;
+  }
+  return Describe(code).wire;
 }
 
 std::optional<Action> ActionFromWire(uint64_t number) {

@@ -85,7 +85,8 @@ struct Request : Step {
   // version answers, or else the leader.
   std::optional<Version> at_least;
 
-  uint32_t level() const { return at_least ? kNamespaceLevel : Step::level(); }
+  // Includes the steps of a transaction.
+  uint32_t level() const;
 };
 // No replica reaches this version, so the leader answers.
 inline constexpr Version kLeaderVersion = UINT64_MAX;
@@ -151,6 +152,8 @@ struct Result {
   uint64_t map_epoch = 0;
   bool settled = false;    // with kWrongGroup: see kv739.v1.Error
   Code cause = Code::kOk;  // of a client's error: what a server said last
+
+  ValueType type = ValueType::kBytes;  // of `value`
 
   bool ok() const { return code == Code::kOk; }
   uint64_t data_bytes() const {

@@ -74,6 +74,7 @@ struct ScanPage {
     Version version = 0;
     Millis ttl_ms = 0;  // as in Result
     Millis expiry = 0;
+    ValueType type = ValueType::kBytes;  // also with keys_only
 
     uint64_t bytes() const {
       return key.size() + value.size() + kScanEntryOverhead;

@@ -29,6 +29,11 @@ enum class Option : uint8_t {
   kMax,
   kTtl,      // the time to live; for increment, only if the key is new
   kPersist,  // remove the time to live
+  kHash,     // the value is a hash, not plain bytes
+  // A key that exists keeps its expiry. Only servers add kTtl to it: the
+  // default of a namespace, for a key that is new.
+  kKeepTtl,
+  kRenewTtl,  // increment sets kTtl also if the key exists
 };
 
 struct OptionRow {
@@ -55,6 +60,12 @@ constexpr OptionRow Describe(Option option) {
       return {"ttl_ms", kUnsigned, kDataModelLevel};
     case Option::kPersist:
       return {"persist", kFlag, kDataModelLevel};
+    case Option::kHash:
+      return {"hash", kFlag, kValueTypeLevel};
+    case Option::kKeepTtl:
+      return {"keep_ttl", kFlag, kValueTypeLevel};
+    case Option::kRenewTtl:
+      return {"renew_ttl", kFlag, kValueTypeLevel};
   }
   return {};
 }
@@ -129,7 +140,7 @@ constexpr ActionRow Describe(Action action) {
     case Action::kPut:
       return {.name = "put",
               .takes_value = true,
-              .options = MaskOf(kIfVersion, kBlind, kTtl),
+              .options = MaskOf(kIfVersion, kBlind, kTtl, kHash, kKeepTtl),
               .needs_disk_space = true,
               .variant_name = "compare_and_swap"};
     case Action::kDelete:
@@ -161,7 +172,7 @@ constexpr ActionRow Describe(Action action) {
           .name = "increment",
           .verb = "incr",
           .summary = "Add delta (default 1) to a counter, within min and max",
-          .options = MaskOf(kDelta, kMin, kMax, kTtl),
+          .options = MaskOf(kDelta, kMin, kMax, kTtl, kRenewTtl),
           .needs_disk_space = true,
           .returns_new_value = true,
           .level = kRequestLevel};
@@ -241,6 +252,7 @@ enum class Code : uint8_t {
   kOutOfRange,
   kGone,       // the events after a watch's cursor are no longer stored
   kOverQuota,  // the key's namespace is full
+  kWrongType,  // append or increment on a hash
 };
 
 struct CodeRow {
@@ -302,6 +314,10 @@ constexpr CodeRow Describe(Code code) {
       return {"gone", 16, Status::kDataLoss};
     case Code::kOverQuota:  // older clients get the number of kDenied
       return {"over_quota", 17, Status::kPermissionDenied};
+    case Code::kWrongType:  // older clients get the number of kNotANumber
+      return {"wrong_type", 18, Status::kOutOfRange,
+              "the key holds a hash, which append and increment cannot change; "
+              "replace or delete the key first"};
   }
   return {};
 }

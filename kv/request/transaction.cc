@@ -270,6 +270,36 @@ std::optional<Transaction> DecodeTransaction(absl::string_view bytes) {
   return transaction;
 }
 
+Options OptionsOfTransaction(absl::string_view bytes) {
+  Reader in(bytes);
+  Options all;
+  uint64_t count = 0;
+  uint64_t number = 0;
+  absl::string_view skipped;
+  for (bool good = in.Varint(&count); good && count > 0; --count) {
+    auto kind = Comparison::Kind::kPresent;
+    good = in.Enum(Comparison::Kind::kPresent, &kind) && in.Bytes(&skipped) &&
+           (!TakesNumber(kind) || in.Varint(&number)) &&
+           (kind != Comparison::Kind::kValue || in.Bytes(&skipped));
+  }
+  OptionMask mask = 0;
+  for (size_t n = 0; n < kBranches.size() && in.Varint(&count); ++n) {
+    for (; count > 0; --count) {
+      uint8_t action = 0;
+      Options options;
+      if (!in.Byte(&action) || !options.ReadFrom(&in) || !in.Bytes(&skipped) ||
+          !in.Bytes(&skipped)) {
+        return all;
+      }
+      mask |= options.mask();
+    }
+  }
+  for (const Option option : kOptions) {
+    if ((mask & MaskOf(option)) != 0) all.Set(option);
+  }
+  return all;
+}
+
 void AppendBranchOutcome(const BranchOutcome& outcome, std::string* out) {
   out->push_back(outcome.rejection ? 1 : 0);
   if (const auto& rejection = outcome.rejection) {

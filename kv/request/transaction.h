@@ -72,6 +72,7 @@ struct StepResult {
   std::string value;
   Millis ttl_ms = 0;  // of a get, as in Result
   Millis expiry = 0;
+  ValueType type = ValueType::kBytes;  // of a get
   bool operator==(const StepResult&) const = default;
 };
 
@@ -97,6 +98,8 @@ absl::StatusOr<TransactionResult> DecodeTransactionResult(
 void AppendTransaction(const Transaction& transaction, std::string* out);
 bool ReadTransaction(Reader* in, Transaction* out);
 std::optional<Transaction> DecodeTransaction(absl::string_view bytes);
+// Which options any step has, without their numbers. It copies no key or value.
+Options OptionsOfTransaction(absl::string_view bytes);
 absl::Status ValidateEncodedTransaction(const Request& request,
                                         const RequestLimits& limits);
 
@@ -124,6 +127,8 @@ bool ReadBranchOutcome(Reader* in, BranchOutcome* out);
 std::string EncodeTransactionAnswer(Branch chosen,
                                     const BranchOutcome& outcome);
 Result ResultOfTransaction(std::string answer);
+// The answer as clients below kValueTypeLevel can read it.
+std::string AnswerWithoutTypes(absl::string_view answer);
 
 }  // namespace kv739::kv
 

@@ -53,10 +53,11 @@ struct WatchEvent {
   Kind kind = Kind::kPut;
   bool listed = false;  // a kPut that is part of a listing
   std::string key;
-  std::string value;    // of kPut and kTouched
-  Version version = 0;  // of the write; kTouched: of the value
-  Millis ttl_ms = 0;    // left at the time of the event; 0: none
-  Millis expiry = 0;    // as in Result
+  std::string value;                   // of kPut and kTouched
+  Version version = 0;                 // of the write; kTouched: of the value
+  Millis ttl_ms = 0;                   // left at the time of the event; 0: none
+  Millis expiry = 0;                   // as in Result
+  ValueType type = ValueType::kBytes;  // of `value`
 };
 // "put", "delete", "expired", "touched", "synced" or "reset".
 const char* NameOf(WatchEvent::Kind kind);

@@ -1,0 +1,26 @@
+// The bytes of a value of ValueType::kHash (docs/internals/storage_format.md).
+#ifndef KV739_KV_REQUEST_HASH_VALUE_H_
+#define KV739_KV_REQUEST_HASH_VALUE_H_
+
+#include <optional>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "absl/strings/string_view.h"
+
+namespace kv739::kv {
+
+// Fields and their values, in the order in which they were added. The fields
+// are unique, and there is at least one.
+using HashFields = std::vector<std::pair<std::string, std::string>>;
+
+std::string EncodeHash(const HashFields& fields);
+// None unless EncodeHash() makes these bytes from valid fields.
+std::optional<HashFields> DecodeHash(absl::string_view bytes);
+// Whether DecodeHash() accepts them, without copying the fields.
+bool IsEncodedHash(absl::string_view bytes);
+
+}  // namespace kv739::kv
+
+#endif  // KV739_KV_REQUEST_HASH_VALUE_H_
