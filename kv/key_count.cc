@@ -43,7 +43,8 @@ absl::StatusOr<bool> KeyCount::Step(uint64_t bytes) {
         return Damaged(group_, "value");
       }
       if (!value.IsDue(now)) {
-        checksum_.Add(key, value.bytes, value.version, value.expiry);
+        checksum_.Add(key, value.bytes, value.version, value.expiry,
+                      value.type);
       }
       read += kKeyCost + value.bytes.size();
       if (read >= bytes) {

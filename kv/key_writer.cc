@@ -100,6 +100,7 @@ void KeyWriter::Store(Item* item, bool read, const Write& write,
   const bool touches = mutation.effect == Effect::kTouch;
   const bool sets_expiry = touches || write.options.Has(Option::kTtl);
   StoredValue value{write.version, write.operand};
+  if (write.options.Has(Option::kHash)) value.type = ValueType::kHash;
   Millis now = 0;
   if (sets_expiry || old.expiry != 0) [[unlikely]] {
     now = ClockOf(*item);
@@ -121,7 +122,7 @@ void KeyWriter::Store(Item* item, bool read, const Write& write,
     NoteExpiry(item->slot(), value.expiry);
   }
   if (touches) {
-    value = {old.version, old.bytes, value.expiry};
+    value = {old.version, old.bytes, value.expiry, old.type};
     if (value.expiry != 0 && (old.expiry == 0 || value.expiry < old.expiry))
       last_shortened_ = write.serial;
   }
@@ -139,7 +140,8 @@ void KeyWriter::Store(Item* item, bool read, const Write& write,
           .value = item->value(),
           .version = value.version,
           .expiry = value.expiry,
-          .ttl_ms = value.TimeLeft(now)},
+          .ttl_ms = value.TimeLeft(now),
+          .type = value.type},
          true);
 }
 

@@ -47,14 +47,17 @@ Mutation Increment(const Options& options, absl::string_view current) {
 
 Millis ExpiryAfter(Action action, const Options& options,
                    std::optional<Millis> current, Millis now) {
-  if (action == Action::kIncrement && current) return *current;
+  const bool keeps = action == Action::kIncrement
+                         ? !options.Has(Option::kRenewTtl)
+                         : options.Has(Option::kKeepTtl);
+  if (keeps && current) return *current;
   if (options.Has(Option::kTtl)) return now + options.Get(Option::kTtl);
   return action == Action::kAppend ? current.value_or(0) : 0;
 }
 
 Mutation Mutate(Action action, const Options& options,
-                absl::string_view operand,
-                std::optional<absl::string_view> current) {
+                absl::string_view operand, const StoredValue& current) {
+  const bool plain = current.type == ValueType::kBytes;
   switch (action) {
     case Action::kPut:
       if (operand.size() > kMaxValueBytes) {
@@ -64,14 +67,17 @@ Mutation Mutate(Action action, const Options& options,
     case Action::kDelete:
       return {Mutation::Effect::kRemove};
     case Action::kAppend:
-      if (current.value_or("").size() + operand.size() > kMaxValueBytes) {
+      if (!plain) return RejectWrite(Code::kWrongType);
+      if (current.bytes.size() + operand.size() > kMaxValueBytes) {
         return RejectWrite(Code::kValueTooLarge);
       }
-      return StoreComputed(absl::StrCat(current.value_or(""), operand));
+      return StoreComputed(absl::StrCat(current.bytes, operand));
     case Action::kIncrement:
-      return Increment(options, current.value_or("0"));
+      if (!plain) return RejectWrite(Code::kWrongType);
+      return Increment(options, current.exists() ? current.bytes : "0");
     case Action::kTouch:
-      return {current ? Mutation::Effect::kTouch : Mutation::Effect::kNone};
+      return {current.exists() ? Mutation::Effect::kTouch
+                               : Mutation::Effect::kNone};
     case Action::kGet:
     case Action::kTransaction:
     case Action::kReadTransaction:

@@ -9,6 +9,7 @@
 #include <string>
 
 #include "absl/strings/string_view.h"
+#include "kv/format/stored_value.h"
 #include "kv/request/options.h"
 #include "kv/request/table.h"
 
@@ -33,11 +34,10 @@ struct Mutation {
 Millis ExpiryAfter(Action action, const Options& options,
                    std::optional<Millis> current, Millis now);
 
-// `current` is none for a key that does not exist. Put and delete must ignore
-// it, because followers do not always read it.
+// Put and delete must ignore `current`, because followers do not always read
+// it.
 Mutation Mutate(Action action, const Options& options,
-                absl::string_view operand,
-                std::optional<absl::string_view> current);
+                absl::string_view operand, const StoredValue& current);
 
 }  // namespace kv739::kv
 

@@ -46,7 +46,8 @@ ScanPage::Entry PageRules::EntryOf(uint32_t slot, absl::string_view key,
                                    const StoredValue& value,
                                    bool keys_only) const {
   return {std::string(key), keys_only ? "" : std::string(value.bytes),
-          value.version, value.TimeLeft(ClockOf(slot)), value.expiry};
+          value.version,    value.TimeLeft(ClockOf(slot)),
+          value.expiry,     value.type};
 }
 
 }  // namespace kv739::kv

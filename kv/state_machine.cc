@@ -12,6 +12,7 @@
 #include "kv/base/coding.h"
 #include "kv/base/invariant.h"
 #include "kv/directory/directory.h"
+#include "kv/format/answer_code.h"
 #include "kv/format/records.h"
 #include "kv/format/stored_value.h"
 #include "kv/mutation.h"
@@ -187,7 +188,7 @@ class StateMachineImpl : public StateMachine {
         continue;
       }
       take(Value{true, stored.exists(), stored.version,
-                 std::string(stored.bytes), stored.expiry});
+                 std::string(stored.bytes), stored.expiry, stored.type});
     }
   }
 
@@ -287,8 +288,9 @@ class StateMachineImpl : public StateMachine {
         ReadValue(store, group_, data_key, &record);
     if (!stored.ok()) return stored.status();
     record.erase(0, record.size() - stored->bytes.size());
-    return Value{true, stored->exists(), stored->version, std::move(record),
-                 stored->expiry};
+    return Value{
+        true,           stored->exists(), stored->version, std::move(record),
+        stored->expiry, stored->type};
   }
 
   absl::Status ApplyAll(absl::Span<const raft::Entry> entries,
@@ -453,7 +455,7 @@ class StateMachineImpl : public StateMachine {
     if (!status.ok() || result->code == ApplyCode::kBusy) return status;
     Answer answer;
     answer.sequence = command.sequence;
-    answer.code = result->code;
+    answer.code = AnswerCode{result->code, result->type}.Stored();
     answer.existed = result->existed;
     answer.version = result->version;
     if (command.caller) answer.fingerprint = FingerprintOf(command);
@@ -598,7 +600,9 @@ class StateMachineImpl : public StateMachine {
 
   absl::Status Repeat(const Command& command, const Answer& answer,
                       ApplyResult* result) {
-    result->code = answer.code;
+    const AnswerCode stored = AnswerCode::Of(answer.code);
+    result->code = stored.code;
+    result->type = stored.type;
     result->existed = answer.existed;
     result->duplicate = true;
     result->version = answer.version;
@@ -653,7 +657,7 @@ class StateMachineImpl : public StateMachine {
       if (!status.ok()) return status;
     }
     // A replica may know from the same batch what another would have to read.
-    OldValue old{item.found(), item.value()};
+    OldValue old{item.found(), item.value(), item.stored().type};
     if (keys_.IsDue(item)) [[unlikely]] {
       old = {};
       if (all_read) keys_.RemoveExpired(&item, command.stamp);
@@ -669,11 +673,11 @@ class StateMachineImpl : public StateMachine {
       result->code = ApplyCode::kCompareFailed;
       result->version = item.version();
       result->old_value = std::string(item.value());
+      result->type = item.stored().type;
       return absl::OkStatus();
     }
     Mutation mutation =
-        Mutate(action, command.options, command.value,
-               item.found() ? std::optional(item.value()) : std::nullopt);
+        Mutate(action, command.options, command.value, item.stored());
     if (mutation.effect == Mutation::Effect::kNone) return absl::OkStatus();
     if (mutation.effect == Mutation::Effect::kReject) {
       result->code = ToApplyCode(mutation.rejection);
@@ -687,6 +691,7 @@ class StateMachineImpl : public StateMachine {
       result->old_value = RowOf(action).returns_new_value
                               ? mutation.computed
                               : std::string(old.bytes);
+      result->type = old.type;
     }
     const Version serial = keys_.TakeVersions(command.stamp);
     result->version = touches ? item.version() : serial;

@@ -53,8 +53,7 @@ void TransactionApplier::Write(const std::vector<Step>& steps,
     if (!step.IsWrite()) continue;
     KeyWriter::Item* const item = keys_.pending().Name(step.key);
     Mutation mutation =
-        Mutate(step.action, step.options, step.value,
-               item->found() ? std::optional(item->value()) : std::nullopt);
+        Mutate(step.action, step.options, step.value, item->stored());
     const Version serial = keys_.TakeVersions(stamp_);
     const Version version = versions == 0 ? serial : versions++;
     if (mutation.effect == Mutation::Effect::kNone ||
@@ -77,7 +76,7 @@ absl::Status TransactionApplier::Apply(Transaction transaction) {
 
 absl::Status TransactionApplier::Overwrite(Transaction transaction) {
   const auto is_put = [](const Step& step) {
-    return step.action == Action::kPut;
+    return step.action == Action::kPut && !step.options.Has(Option::kKeepTtl);
   };
   if (!transaction.comparisons.empty() ||
       !absl::c_all_of(transaction.branches[kThen], is_put)) {
@@ -113,7 +112,7 @@ absl::Status TransactionApplier::Overwrite(Transaction transaction) {
     keys_.Store(items[n], /*read=*/false,
                 {step.action, step.options, step.value, version, version,
                  keys_.feed().size().last_event != events_before},
-                Mutate(step.action, step.options, step.value, std::nullopt));
+                Mutate(step.action, step.options, step.value, StoredValue()));
     outcome.results.push_back({.version = version});
   }
   result_.old_value = EncodeTransactionAnswer(kThen, outcome);

@@ -135,6 +135,7 @@ std::unique_ptr<kv739_result> MakeResult(Operation* operation) {
   result->server = std::move(operation->server);
   result->ttl_ms = operation->result.ttl_ms;
   result->expiry = operation->result.expiry;
+  result->hash = operation->result.type == kv::ValueType::kHash;
   return result;
 }
 
@@ -146,7 +147,8 @@ void AddSteps(std::vector<kv::StepResult> steps, kv739_result* result) {
                              .value = std::move(step.value),
                              .server = result->server,
                              .ttl_ms = step.ttl_ms,
-                             .expiry = step.expiry});
+                             .expiry = step.expiry,
+                             .hash = step.type == kv::ValueType::kHash});
   }
 }
 

@@ -8,6 +8,9 @@ namespace kv739::kv {
 namespace {
 
 constexpr uint8_t kEventFormat = 1;
+// The flags of an event. Their upper four bits are the type of its value.
+constexpr uint8_t kEventContinues = 1;
+constexpr int kEventTypeShift = 4;
 // Flags of an answer.
 constexpr uint8_t kHasTopology = 1;
 constexpr uint8_t kHasMoreEvents = 2;
@@ -38,6 +41,15 @@ bool ReadTopology(Reader* in, Topology* out) {
   });
 }
 
+bool ReadEventFlags(Reader* in, FeedEvent* out) {
+  uint8_t flags = 0;
+  if (!in->Byte(&flags)) return false;
+  out->continues = (flags & kEventContinues) != 0;
+  out->type = static_cast<ValueType>(flags >> kEventTypeShift);
+  return out->type <= ValueType::kLast &&
+         flags % (1 << kEventTypeShift) <= kEventContinues;
+}
+
 }  // namespace
 
 bool FeedEvent::HasSlot(Slot slot) const {
@@ -51,7 +63,9 @@ bool FeedEvent::HasSlot(Slot slot) const {
 void AppendFeedEvent(const FeedEvent& event, std::string* out) {
   out->push_back(static_cast<char>(kEventFormat));
   out->push_back(static_cast<char>(event.kind));
-  out->push_back(event.continues ? 1 : 0);
+  out->push_back(
+      static_cast<char>(static_cast<int>(event.type) << kEventTypeShift |
+                        (event.continues ? kEventContinues : 0)));
   if (event.IsMark()) {
     AppendVarint(out, event.move);
     AppendVarint(out, event.peer.value());
@@ -72,7 +86,7 @@ bool DecodeFeedEvent(absl::string_view record, FeedEvent* out) {
   uint8_t format = 0;
   if (!in.Byte(&format) || format != kEventFormat ||
       !in.Enum(FeedEvent::Kind::kLeft, &out->kind) ||
-      !in.Bool(&out->continues)) {
+      !ReadEventFlags(&in, out)) {
     return false;
   }
   const bool read =
@@ -165,6 +179,24 @@ bool ReadAnsweredEvent(Reader* in, Version* serial, FeedEvent* out) {
   absl::string_view record;
   return in->Fixed64(serial) && in->Bytes(&record) &&
          DecodeFeedEvent(record, out);
+}
+
+std::string FeedWithoutTypes(absl::string_view answer) {
+  Reader in(answer);
+  FeedAnswer head;
+  if (!ReadFeedAnswer(&in, &head)) return std::string(answer);
+  std::string out(answer.substr(0, answer.size() - in.rest().size()));
+  std::string record;
+  while (!in.done()) {
+    Version serial = 0;
+    FeedEvent event;
+    if (!ReadAnsweredEvent(&in, &serial, &event)) return std::string(answer);
+    event.type = ValueType::kBytes;
+    record.clear();
+    AppendFeedEvent(event, &record);
+    AppendAnsweredEvent(serial, record, &out);
+  }
+  return out;
 }
 
 }  // namespace kv739::kv

@@ -1,8 +1,12 @@
 #include "kv/request/frames.h"
 
+#include <algorithm>
 #include <iterator>
 #include <memory>
 #include <optional>
+
+#include "kv/request/feed.h"
+#include "kv/request/transaction.h"
 
 namespace kv739::kv {
 namespace {
@@ -24,6 +28,7 @@ constexpr uint8_t kSettledFlag = 8;
 constexpr uint8_t kDetailsFlag = 16;    // only for clients of feature level 5
 constexpr uint8_t kReadFloorFlag = 32;  // only for session reads
 constexpr uint8_t kRangeFlag = 64;
+constexpr uint8_t kTypesFlag = 128;  // only for clients of feature level 9
 
 // The kinds of FrameType::kOperations, numbered from 1.
 struct OperationKind {
@@ -194,6 +199,43 @@ bool ReadRangeDetails(Reader* in, ScanPage* page) {
          ReadString(in, &page->served_slots);
 }
 
+bool HasTypes(const Result& result) {
+  const auto typed = [](const auto& one) {
+    return one.type != ValueType::kBytes;
+  };
+  return result.page ? std::ranges::any_of(result.page->entries, typed)
+                     : typed(result);
+}
+
+void AppendTypes(const Result& result, std::string* out) {
+  if (!result.page) return out->push_back(static_cast<char>(result.type));
+  for (const ScanPage::Entry& entry : result.page->entries) {
+    out->push_back(static_cast<char>(entry.type));
+  }
+}
+
+bool ReadTypes(Reader* in, Result* result) {
+  const auto read = [in](auto& one) {
+    return in->Enum(ValueType::kLast, &one.type);
+  };
+  return result->page ? std::ranges::all_of(result->page->entries, read)
+                      : read(*result);
+}
+
+// The answers to transactions and watches have types inside.
+void AppendResultValue(const Result& result, uint32_t client_level,
+                       std::string* out) {
+  const ActionRow::Kind kind = RowOf(result.label.action).kind;
+  const bool older = client_level < kValueTypeLevel;
+  if (older && kind == ActionRow::Kind::kTransaction) {
+    AppendBytes(out, AnswerWithoutTypes(result.value));
+  } else if (older && kind == ActionRow::Kind::kWatch) {
+    AppendBytes(out, FeedWithoutTypes(result.value));
+  } else {
+    AppendBytes(out, result.value);
+  }
+}
+
 }  // namespace
 
 bool FitsOperationsFrame(const Request& request) {
@@ -300,13 +342,16 @@ void AppendResult(const Result& result, std::string* out,
   const bool details = client_level >= kDataModelLevel && result.ok() &&
                        (result.page || result.expiry != 0);
   const bool range = result.page && result.page->method;
+  const bool types =
+      client_level >= kValueTypeLevel && result.ok() && HasTypes(result);
   out->push_back(static_cast<char>(
       result.ok() ? 0 : WireCodeOf(result.code, client_level)));
   out->push_back(static_cast<char>(
       (result.found ? kFoundFlag : 0) | (result.swapped ? kSwappedFlag : 0) |
       (result.page ? kPageFlag : 0) | (result.settled ? kSettledFlag : 0) |
       (details ? kDetailsFlag : 0) | (range ? kRangeFlag : 0) |
-      (result.read_floor != 0 ? kReadFloorFlag : 0)));
+      (result.read_floor != 0 ? kReadFloorFlag : 0) |
+      (types ? kTypesFlag : 0)));
   AppendVarint(out, result.tag);
   if (!result.ok()) {
     AppendBytes(out, result.message);
@@ -315,18 +360,21 @@ void AppendResult(const Result& result, std::string* out,
   } else if (result.page) {
     AppendPage(*result.page, out);
     if (details) AppendPageDetails(*result.page, out);
-    if (!range) return;
-    out->push_back(static_cast<char>(*result.page->method));
-    AppendBytes(out, result.page->served_slots);
+    if (range) {
+      out->push_back(static_cast<char>(*result.page->method));
+      AppendBytes(out, result.page->served_slots);
+    }
   } else {
     AppendFixed64(out, result.version);
     AppendVarint(out, result.session);
-    AppendBytes(out, result.value);
+    AppendResultValue(result, client_level, out);
     if (result.read_floor != 0) AppendFixed64(out, result.read_floor);
-    if (!details) return;
-    AppendVarint(out, result.expiry);
-    AppendVarint(out, result.ttl_ms);
+    if (details) {
+      AppendVarint(out, result.expiry);
+      AppendVarint(out, result.ttl_ms);
+    }
   }
+  if (types) AppendTypes(result, out);
 }
 
 bool ReadResult(Reader* in, Result* result) {
@@ -344,18 +392,21 @@ bool ReadResult(Reader* in, Result* result) {
   result->found = (flags & kFoundFlag) != 0;
   result->swapped = (flags & kSwappedFlag) != 0;
   const bool details = (flags & kDetailsFlag) != 0;
+  const bool types = (flags & kTypesFlag) != 0;
   if ((flags & kPageFlag) != 0) {
     result->page = std::make_shared<ScanPage>();
     return ReadPage(in, result->page.get()) &&
            (!details || ReadPageDetails(in, result->page.get())) &&
            ((flags & kRangeFlag) == 0 ||
-            ReadRangeDetails(in, result->page.get()));
+            ReadRangeDetails(in, result->page.get())) &&
+           (!types || ReadTypes(in, result));
   }
   return in->Fixed64(&result->version) && in->Varint(&result->session) &&
          ReadString(in, &result->value) &&
          ((flags & kReadFloorFlag) == 0 || in->Fixed64(&result->read_floor)) &&
          (!details ||
-          (in->Varint(&result->expiry) && in->Varint(&result->ttl_ms)));
+          (in->Varint(&result->expiry) && in->Varint(&result->ttl_ms))) &&
+         (!types || ReadTypes(in, result));
 }
 
 }  // namespace kv739::kv

@@ -9,6 +9,7 @@
 #include "absl/strings/str_cat.h"
 #include "kv/request/backup.h"
 #include "kv/request/feed.h"
+#include "kv/request/hash_value.h"
 #include "kv/request/transaction.h"
 
 namespace kv739::kv {
@@ -90,7 +91,9 @@ uint8_t WireCodeOf(Code code, uint32_t client_level) {
   if (code == Code::kOverQuota && client_level < kNamespaceLevel) {
     code = Code::kDenied;
   } else if (code == Code::kWrongType && client_level < kValueTypeLevel) {
-    code = Code::kNotANumber;
+    // The first releases know no rejection by the stored value.
+    code = client_level < kDataModelLevel ? Code::kInvalidArgument
+                                          : Code::kNotANumber;
   }
   return Describe(code).wire;
 }
@@ -142,6 +145,15 @@ absl::Status ValidateFields(const Step& step) {
   if (step.IsBlind() && step.IsConditional()) {
     return InvalidRequest("a blind put (set) does not take if_version");
   }
+  if (step.options.Has(Option::kKeepTtl) &&
+      (step.options.Has(Option::kTtl) || step.IsBlind())) {
+    return InvalidRequest(step.IsBlind()
+                              ? "a blind put (set) does not take keep_ttl"
+                              : "give either a time to live or keep_ttl");
+  }
+  if (step.options.Has(Option::kRenewTtl) && !step.options.Has(Option::kTtl)) {
+    return InvalidRequest("renew_ttl needs a time to live");
+  }
   return absl::OkStatus();
 }
 
@@ -150,6 +162,11 @@ absl::Status ValidateStep(const Step& step, const RequestLimits& limits) {
   if (!status.ok() || !step.HasKey()) return status;
   status = ValidateSizes(step.key.size(), step.value.size(), limits);
   if (!status.ok()) return status;
+  if (step.options.Has(Option::kHash) && !IsEncodedHash(step.value)) {
+    return InvalidRequest(
+        "the value is marked as a hash, but is not an encoded hash; pass the "
+        "bytes that a read of a hash returned");
+  }
   const bool needs_key =
       step.action == Action::kTouch ||
       (step.action == Action::kDelete && !limits.allows_delete_if_absent);
@@ -200,6 +217,7 @@ std::string DescribeRejection(Code code,
                         " bytes");
   }
   const absl::string_view why = Describe(code).rejection;
+  if (code == Code::kWrongType) return std::string(why);
   if (!start) return absl::StrCat(why, "; the key does not exist");
   return absl::StrCat(
       why, "; the key holds ",
@@ -208,11 +226,19 @@ std::string DescribeRejection(Code code,
 }
 
 std::string NeedsLevel(const Request& request) {
-  const bool by_option = request.options.level() > request.row().level;
+  const Options options = request.action == Action::kTransaction
+                              ? OptionsOfTransaction(request.value)
+                              : request.options;
+  const char* with = "";
+  if (options.level() > request.row().level) {
+    with = options.Has(Option::kHash)       ? " with a hash"
+           : options.Has(Option::kKeepTtl)  ? " with keep_ttl"
+           : options.Has(Option::kRenewTtl) ? " with renew_ttl"
+                                            : " with a time to live";
+  }
   return absl::StrCat(request.IsConditional() ? "conditional " : "",
                       request.at_least ? "session " : "", request.row().name,
-                      by_option ? " with a time to live" : "",
-                      " needs feature level ", request.level());
+                      with, " needs feature level ", request.level());
 }
 
 }  // namespace kv739::kv

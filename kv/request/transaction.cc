@@ -149,6 +149,20 @@ bool ReadStepRejection(Reader* in, StepRejection* out) {
          (!exists || in->Bytes(&out->start.emplace()));
 }
 
+// One byte: 0 if the key was not found, else 1 plus the type of its value.
+void AppendFound(const StepResult& result, std::string* out) {
+  out->push_back(
+      static_cast<char>(result.found ? 1 + static_cast<int>(result.type) : 0));
+}
+
+bool ReadFound(Reader* in, StepResult* out) {
+  uint8_t byte = 0;
+  if (!in->Byte(&byte)) return false;
+  out->found = byte != 0;
+  out->type = static_cast<ValueType>(out->found ? byte - 1 : 0);
+  return out->type <= ValueType::kLast;
+}
+
 std::string Explain(Branch branch, const StepRejection& rejection) {
   const std::string step = StepName(branch, rejection.position);
   switch (rejection.reason) {
@@ -312,7 +326,7 @@ void AppendBranchOutcome(const BranchOutcome& outcome, std::string* out) {
   }
   AppendVarint(out, outcome.results.size());
   for (const StepResult& result : outcome.results) {
-    out->push_back(result.found ? 1 : 0);
+    AppendFound(result, out);
     AppendFixed64(out, result.version);
     AppendVarint(out, result.expiry);
     AppendVarint(out, result.ttl_ms);
@@ -326,7 +340,7 @@ bool ReadBranchOutcome(Reader* in, BranchOutcome* out) {
   if (rejected) return ReadStepRejection(in, &out->rejection.emplace());
   return ReadListSize(in, &out->results) &&
          std::ranges::all_of(out->results, [in](StepResult& result) {
-           return in->Bool(&result.found) && in->Fixed64(&result.version) &&
+           return ReadFound(in, &result) && in->Fixed64(&result.version) &&
                   in->Varint(&result.expiry) && in->Varint(&result.ttl_ms) &&
                   in->Bytes(&result.value);
          });
@@ -356,6 +370,14 @@ Result ResultOfTransaction(std::string answer) {
   result.swapped = chosen == kThen;
   result.value = std::move(answer);
   return result;
+}
+
+std::string AnswerWithoutTypes(absl::string_view answer) {
+  absl::StatusOr<TransactionResult> result = DecodeTransactionResult(answer);
+  if (!result.ok()) return std::string(answer);
+  for (StepResult& step : result->results) step.type = ValueType::kBytes;
+  return EncodeTransactionAnswer(result->succeeded ? kThen : kElse,
+                                 {.results = std::move(result->results)});
 }
 
 absl::StatusOr<TransactionResult> DecodeTransactionResult(

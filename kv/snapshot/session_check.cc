@@ -2,6 +2,7 @@
 
 #include <utility>
 
+#include "kv/format/answer_code.h"
 #include "kv/format/stored_value.h"
 #include "kv/session_table.h"
 #include "kv/state_machine.h"
@@ -67,8 +68,9 @@ bool SessionCheck::AddBlock(uint64_t number, absl::string_view value) {
 bool SessionCheck::TakeAnswers(const std::vector<Answer>& answers,
                                Sequence after) {
   for (const Answer& answer : answers) {
+    const ApplyCode code = AnswerCode::Of(answer.code).code;
     if (answer.sequence <= after ||
-        (answer.code > ApplyCode::kNotOwned && !RejectionOf(answer.code))) {
+        (code > ApplyCode::kNotOwned && !RejectionOf(code))) {
       return false;
     }
     after = answer.sequence;

@@ -61,14 +61,12 @@ BranchOutcome EvaluateBranch(const std::vector<Step>& steps, KeyStates keys,
     const auto [value, now] = keys(step.key);
     StepResult result{value.exists(), value.version};
     if (step.IsWrite()) {
-      const auto current =
-          value.exists() ? std::optional(value.bytes) : std::nullopt;
-      Mutation mutation =
-          Mutate(step.action, step.options, step.value, current);
+      Mutation mutation = Mutate(step.action, step.options, step.value, value);
       if (mutation.effect == Mutation::Effect::kReject) {
         StepRejection rejection{.position = n, .code = mutation.rejection};
-        if (current)
-          rejection.start.emplace(current->substr(0, kRejectedBytes));
+        if (value.exists()) {
+          rejection.start.emplace(value.bytes.substr(0, kRejectedBytes));
+        }
         return {std::move(rejection)};
       }
       if (step.action != Action::kTouch) result.version = next_version;
@@ -79,6 +77,7 @@ BranchOutcome EvaluateBranch(const std::vector<Step>& steps, KeyStates keys,
       result.value = std::string(value.bytes);
       result.ttl_ms = value.TimeLeft(now);
       result.expiry = value.expiry;
+      result.type = value.type;
     }
     if (!results.Add(std::move(result))) {
       return RejectedBranch(StepRejection::Reason::kResultTooLarge, n);

@@ -20,7 +20,8 @@ WatchEvent WatchEventOf(const FeedEvent& event, size_t hidden_bytes) {
           .value = std::string(event.value),
           .version = event.version,
           .ttl_ms = event.ttl_ms,
-          .expiry = event.expiry};
+          .expiry = event.expiry,
+          .type = event.type};
 }
 
 Result MalformedAnswer() {
@@ -279,7 +280,7 @@ void Watcher::OnPage(const ScanPage& page) {
     if (entry.key.size() <= hidden_bytes_) continue;
     queued_.push_back({WatchEvent::Kind::kPut, true,
                        entry.key.substr(hidden_bytes_), entry.value,
-                       entry.version, entry.ttl_ms, entry.expiry});
+                       entry.version, entry.ttl_ms, entry.expiry, entry.type});
   }
   listing_->Add(page);
   if (!listing_->scanned()) return;

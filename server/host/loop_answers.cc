@@ -63,6 +63,7 @@ void AnswerGet(const ReadyReads& ready, Operation& operation,
     reply.found = value->found;
     reply.version = value->version;
     reply.value = std::move(value->value);
+    reply.type = value->type;
     if (!reply.found && KV739_PLANTED(F1_missing_key_raises_nothing)) {
       reply.read_floor = 0;
     }

@@ -60,7 +60,9 @@ std::vector<kv::Value> OldValues::Attach(const kv::StateMachine& machine,
         [&](absl::StatusOr<kv::Value> read) {
           const size_t n = next++;
           // Applying meets the same error, and knows what to do about it.
+          // An entry carries no attributes of an old value.
           if (!read.ok() || !read->served || read->value.size() > kMaxBytes ||
+              read->type != kv::ValueType::kBytes ||
               (read->expiry != 0 &&
                !KV739_PLANTED(G2_old_value_misses_expire))) {
             return;

@@ -20,6 +20,7 @@ kv::Result ReplyOf(kv::ApplyResult result, bool conditional, bool of_session) {
   reply.version = result.version;
   reply.session = result.session;
   reply.value = std::move(result.old_value);
+  reply.type = result.type;
   if (const std::optional<kv::Code> code = kv::RejectionOf(result.code)) {
     return kv::Failure(
         *code,

@@ -174,6 +174,7 @@ void EncodeEntries(kv::ScanPage* page, Response* out) {
     to->set_version(entry.version);
     to->set_ttl_ms(entry.ttl_ms);
     to->set_expiry(entry.expiry);
+    to->set_hash(entry.type == kv::ValueType::kHash);
   }
   out->set_more(page->more);
 }
@@ -195,6 +196,7 @@ void EncodeValue(Outcome* in, Response* out) {
   out->set_version(in->version);
   out->set_ttl_ms(in->ttl_ms);
   out->set_expiry(in->expiry);
+  out->set_hash(in->type == kv::ValueType::kHash);
 }
 
 void EncodeSuccess(kv::Result* in, v1::OperationResult* out) {
@@ -398,6 +400,7 @@ void EncodeResponse(kv::Result* in, v1::WriteResponse* out) {
   out->set_old_value(std::move(in->value));
   out->set_version(in->version);
   out->set_swapped(in->swapped);
+  out->set_hash(in->type == kv::ValueType::kHash);
 }
 void EncodeResponse(kv::Result* in, v1::OpenSessionResponse* out) {
   out->set_session(in->session);
@@ -428,14 +431,16 @@ void EncodeResponse(const RangeProgress& in, v1::RangeJobResponse* out) {
 }
 
 void EncodeError(const kv::Result& in, v1::Error* out) {
+  // ErrorCode has the codes of this level; flags tell the later ones apart.
   out->set_code(
-      static_cast<v1::ErrorCode>(kv::WireCodeOf(in.code, /*client_level=*/0)));
+      static_cast<v1::ErrorCode>(kv::WireCodeOf(in.code, kv::kDataModelLevel)));
   out->set_message(in.message);
   out->set_leader(in.leader);
   out->set_map_epoch(in.map_epoch);
   if (in.group != raft::kNoGroup) out->set_group(in.group.value());
   out->set_settled(in.settled);
   out->set_over_quota(in.code == kv::Code::kOverQuota);
+  out->set_wrong_type(in.code == kv::Code::kWrongType);
 }
 
 void EncodeResult(kv::Result* in, v1::OperationResult* out) {
@@ -453,6 +458,7 @@ void EncodeEvent(kv::WatchEvent* in, v1::WatchEvent* out) {
   out->set_version(in->version);
   out->set_ttl_ms(in->ttl_ms);
   out->set_expiry(in->expiry);
+  out->set_hash(in->type == kv::ValueType::kHash);
   out->set_listed(in->listed);
 }
 

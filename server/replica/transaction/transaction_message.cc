@@ -38,12 +38,30 @@ struct ItemWriter {
   }
 };
 
+// Unlike a client, the home group may combine keep_ttl with a time to live: the
+// default of a namespace.
+bool IsValidPart(kv::Transaction* part) {
+  std::vector<kv::Options*> combined;
+  for (std::vector<kv::Step>& steps : part->branches) {
+    for (kv::Step& step : steps) {
+      if (step.options.Has(kv::Option::kKeepTtl) &&
+          step.options.Has(kv::Option::kTtl)) {
+        step.options.Clear(kv::Option::kKeepTtl);
+        combined.push_back(&step.options);
+      }
+    }
+  }
+  const bool valid = kv::ValidateTransaction(*part).ok();
+  for (kv::Options* options : combined) options->Set(kv::Option::kKeepTtl);
+  return valid;
+}
+
 struct ItemReader {
   kv::Reader* in;
 
   bool operator()(PartRequest& request) const {
     return kv::ReadPrepare(in, &request.prepare) &&
-           kv::ValidateTransaction(request.prepare.part).ok() &&
+           IsValidPart(&request.prepare.part) &&
            in->Bool(&request.only_reads) && in->Bool(&request.holds_intents) &&
            in->Bool(&request.after_conflict) &&
            in->Varint(&request.waited_ms) && in->Varint(&request.timeout_ms);

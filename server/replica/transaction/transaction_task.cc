@@ -214,6 +214,7 @@ class TransactionTask final : public ReplicaTask {
         result.value = std::move(got.value);
         result.ttl_ms = got.ttl_ms;
         result.expiry = got.expiry;
+        result.type = got.type;
         // A key may have expired without a new version so far.
         const kv::StateMachine& machine = context_.machine();
         if (request.at_least) {
