@@ -32,16 +32,17 @@ file(GLOB record_sources CONFIGURE_DEPENDS transfer/*.cc)
 list(REMOVE_ITEM record_sources ${bulk_sources})
 kv739_library(kv739_records ${record_sources})
 kv739_unity(kv739_records)
-target_link_libraries(kv739_records PUBLIC kv739_text absl::status absl::statusor
+target_link_libraries(kv739_records PUBLIC kv739_text kv739_ring absl::status absl::statusor
   nlohmann_json::nlohmann_json)
 file(GLOB redis_sources CONFIGURE_DEPENDS transfer/redis/*.cc)
-kv739_library(kv739_redis ${redis_sources})
-kv739_unity(kv739_redis)
-target_link_libraries(kv739_redis PUBLIC kv739_records kv739_ring absl::time
+kv739_library(kv739_redis_source ${redis_sources})
+kv739_unity(kv739_redis_source)
+target_link_libraries(kv739_redis_source PUBLIC kv739_records kv739_ring absl::time
   PRIVATE PkgConfig::HIREDIS)
 kv739_library(kv739_bulk ${bulk_sources})
 kv739_unity(kv739_bulk MERGE ALL)
-target_link_libraries(kv739_bulk PUBLIC kv739_command kv739_records kv739_redis absl::node_hash_map)
+target_link_libraries(kv739_bulk PUBLIC kv739_command kv739_records kv739_redis_source
+  absl::node_hash_map)
 
 file(GLOB sources CONFIGURE_DEPENDS *.cc base/*.cc bench/*.cc demo/*.cc recover/*.cc report/*.cc)
 list(REMOVE_ITEM sources ${load_sources} ${bulk_sources})
