@@ -76,6 +76,11 @@ std::vector<raft::NodeId> SortedNodeIds(
   return nodes;
 }
 
+template <typename Message>
+kv::ValueType TypeOfValueIn(const Message& message) {
+  return message.hash() ? kv::ValueType::kHash : kv::ValueType::kBytes;
+}
+
 std::shared_ptr<kv::ScanPage> TakePage(v1::ScanResponse* scan) {
   auto page = std::make_shared<kv::ScanPage>();
   page->entries.reserve(scan->entries_size());
@@ -84,6 +89,7 @@ std::shared_ptr<kv::ScanPage> TakePage(v1::ScanResponse* scan) {
     page->entries.push_back({std::move(*entry.mutable_key()),
                              std::move(*entry.mutable_value()),
                              entry.version()});
+    page->entries.back().type = TypeOfValueIn(entry);
   }
   page->more = scan->more();
   if (!page->more) return page;
@@ -146,6 +152,7 @@ std::vector<kv::Result> TakeAnswers(v1::ResultBatch* message) {
         answer.found = get->found();
         answer.version = get->version();
         answer.value = std::move(*get->mutable_value());
+        answer.type = TypeOfValueIn(*get);
         break;
       }
       case v1::OperationResult::kWrite: {
@@ -154,6 +161,7 @@ std::vector<kv::Result> TakeAnswers(v1::ResultBatch* message) {
         answer.swapped = write->swapped();
         answer.version = write->version();
         answer.value = std::move(*write->mutable_old_value());
+        answer.type = TypeOfValueIn(*write);
         break;
       }
       case v1::OperationResult::kOpenSession:

@@ -19,7 +19,8 @@ void ChainWriter::AddPage(const kv::ScanPage& page) {
                 .key = entry.key,
                 .version = entry.version,
                 .expiry = entry.expiry,
-                .value = entry.value});
+                .value = entry.value,
+                .type = entry.type});
   }
   position_.base_slot = page.more ? page.next_slot : kv::kSlotCount;
   position_.base_from = page.more ? page.next_from : "";

@@ -185,7 +185,8 @@ absl::Status FeedReader::TakeIn(kv::Reader in) {
     }
     batch_.events.push_back({static_cast<Record::Kind>(event.kind),
                              kv::SlotOf(function_, event.key), event.key,
-                             serial, event.version, event.expiry, event.value});
+                             serial, event.version, event.expiry, event.value,
+                             event.type});
   }
   return absl::OkStatus();
 }

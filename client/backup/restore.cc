@@ -11,6 +11,8 @@
 #include "client/backup/restore_target.h"
 #include "client/backup/restore_writer.h"
 #include "kv/base/plural.h"
+#include "kv/request/hash_value.h"
+#include "kv/request/transaction.h"
 #include "raft/planted.h"
 
 namespace kv739::backup {
@@ -51,6 +53,8 @@ class RestoreRun {
     const absl::StatusOr<SourceSurvey> survey =
         source_.Survey(target_.facts(), /*checks_room=*/!result_.resumed);
     if (!survey.ok()) return survey.status();
+    if (!survey->hash_key.empty()) status = CheckTakesHashes(survey->hash_key);
+    if (!status.ok()) return status;
     expected_ = survey->persistent;
     result_.keys = survey->keys;
     result_.bytes = survey->bytes;
@@ -90,6 +94,30 @@ class RestoreRun {
         absl::Utf8SafeCHexEscape(**key),
         "\"; use --replace to replace them, or --prefix P --as Q to restore "
         "beside them"));
+  }
+
+  // Servers check the feature level first, even of a transaction that can never
+  // write. Other failures pass, or the restore meets them again.
+  absl::Status CheckTakesHashes(const std::string& key) {
+    constexpr uint32_t kProbeTimeoutMs = 1000;
+    using Kind = kv::Comparison::Kind;
+    kv::Transaction never;
+    never.comparisons = {{Kind::kAbsent, key}, {Kind::kPresent, key}};
+    kv::Step put{kv::Action::kPut, key, kv::EncodeHash({{"field", "value"}})};
+    put.options.Set(kv::Option::kHash);
+    never.branches[kv::kThen].push_back(std::move(put));
+    absl::StatusOr<kv::Request> request = kv::TransactionRequest(never);
+    if (!request.ok()) return request.status();
+    Call call = cluster_.Send(*std::move(request), kProbeTimeoutMs);
+    while (!call.done()) {
+      absl::Status status = cluster_.Wait(cluster_.After(kProbeTimeoutMs));
+      if (!status.ok()) return status;
+    }
+    const kv::Result result = call.Take();
+    if (result.code != kv::Code::kUnsupported) return absl::OkStatus();
+    return absl::FailedPreconditionError(
+        absl::StrCat("the backup has hashes, such as \"",
+                     absl::Utf8SafeCHexEscape(key), "\": ", result.message));
   }
 
   absl::Status CheckNamespaces() {

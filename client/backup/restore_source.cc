@@ -217,6 +217,7 @@ bool RestoreSource::Map(const Record& record, RestoredKey* out) {
   key_ = description_.prefix;
   absl::StrAppend(&key_, record.key.substr(source_prefix_.size()));
   *out = {key_, record.value, kv::SlotOf(function_, key_), record.slot};
+  out->type = record.type;
   if (record.expiry != 0) {
     const kv::Millis left =
         std::min(record.expiry - clocks_[record.slot], kv::kMaxTtl);
@@ -244,7 +245,8 @@ absl::StatusOr<SourceSurvey> RestoreSource::Survey(
   std::vector<uint64_t> slot_bytes(kv::kSlotCount);
   absl::Status status =
       Read(0, Progress::Phase::kVerifying, [&](const Record& record) {
-        of_point.Add(record.key, record.value, record.version, record.expiry);
+        of_point.Add(record.key, record.value, record.version, record.expiry,
+                     record.type);
         all_bytes += record.key.size() + record.value.size();
         RestoredKey key;
         if (!Map(record, &key)) return absl::OkStatus();
@@ -256,7 +258,10 @@ absl::StatusOr<SourceSurvey> RestoreSource::Survey(
         ++survey.keys;
         survey.bytes += bytes;
         slot_bytes[key.slot] += bytes + kStoredKeyOverhead;
-        of_target.Add(key.key, key.value, 0, key.expires_unix_ms);
+        of_target.Add(key.key, key.value, 0, key.expires_unix_ms, key.type);
+        if (key.type == kv::ValueType::kHash && survey.hash_key.empty()) {
+          survey.hash_key = std::string(key.key);
+        }
         return CheckLimits(key, target);
       });
   if (!status.ok()) return Advise(status);

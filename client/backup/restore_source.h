@@ -21,6 +21,7 @@ struct RestoredKey {
   kv::Slot slot = 0;             // in the target
   kv::Slot source_slot = 0;      // in the backup; these never fall
   uint64_t expires_unix_ms = 0;  // 0: never
+  kv::ValueType type = kv::ValueType::kBytes;
 };
 
 // What reading everything once has found.
@@ -29,6 +30,7 @@ struct SourceSurvey {
   uint64_t bytes = 0;
   uint64_t expired = 0;
   kv::KeySum persistent;  // what the target must come to
+  std::string hash_key;   // a key that holds a hash; empty: none does
 };
 
 class RestoreSource {

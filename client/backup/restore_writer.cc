@@ -19,6 +19,7 @@ constexpr size_t kStepsOverOldValues =
 absl::Status RestoreWriter::Put(const RestoredKey& key) {
   kv::Step step{kv::Action::kPut, std::string(key.key), std::string(key.value)};
   step.options.Set(kv::Option::kBlind);
+  if (key.type == kv::ValueType::kHash) step.options.Set(kv::Option::kHash);
   return Add(key.slot, std::move(step), key.expires_unix_ms);
 }
 

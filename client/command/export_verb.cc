@@ -44,7 +44,7 @@ class Exporter {
   void ConnectAndScanServer();
   // Both return false if the export cannot continue.
   bool Add(absl::string_view key, absl::string_view value, uint64_t version,
-           uint64_t ttl_ms);
+           uint64_t ttl_ms, bool hash);
   bool WritePage(uint32_t next_slot);
   void NoteMissing(uint32_t slot, const std::string& why);
   std::string MissingSlots() const;
@@ -83,9 +83,9 @@ int Exporter::Run() {
 }
 
 bool Exporter::Add(absl::string_view key, absl::string_view value,
-                   uint64_t version, uint64_t ttl_ms) {
+                   uint64_t version, uint64_t ttl_ms, bool hash) {
   const absl::Status status =
-      encoder_.Append(key, value, version, ttl_ms, &page_);
+      encoder_.Append(key, value, version, ttl_ms, hash, &page_);
   if (!status.ok()) {
     failure_ = {kUsage, std::string(status.message())};
     return false;
@@ -131,7 +131,8 @@ void Exporter::ScanCluster() {
       const char* value = kv739_scan_result_value(page, n, &value_size);
       if (!Add({key, key_size}, {value, value_size},
                kv739_scan_result_version(page, n),
-               kv739_scan_result_ttl_ms(page, n))) {
+               kv739_scan_result_ttl_ms(page, n),
+               kv739_scan_result_is_hash(page, n) != 0)) {
         return;
       }
     }
@@ -193,8 +194,10 @@ void Exporter::ScanServer(Context& connection, ClusterClient* client,
       return;
     }
     for (const v1::ScanResponse::Entry& entry : page.entries()) {
-      if (!Add(entry.key(), entry.value(), entry.version(), entry.ttl_ms()))
+      if (!Add(entry.key(), entry.value(), entry.version(), entry.ttl_ms(),
+               entry.hash())) {
         return;
+      }
     }
     if (!WritePage(page.next_slot()) || !page.more()) return;
     request.set_slot(page.next_slot());

@@ -34,6 +34,7 @@ struct InputCounts {
   uint64_t filtered = 0;  // without the prefix
   uint64_t bad = 0;
   uint64_t expiring = 0;  // of the valid ones
+  uint64_t hashes = 0;    // likewise
   transfer::Omissions omitted;
 
   bool operator==(const InputCounts&) const = default;
@@ -98,24 +99,24 @@ absl::StatusOr<transfer::redis::Endpoint> RedisOf(
 
 // Fails only if a server is known to be too old. Otherwise the cluster is about
 // to reach the level, or the writes report what is wrong.
-absl::Status CheckTimeToLiveIsSupported(Context& context) {
+absl::Status CheckLevelOfInput(Context& context, uint32_t level) {
   const absl::StatusOr<ClusterClient*> client = context.Cluster();
   if (!client.ok()) return client.status();
   const ClusterAnswers answers = (*client)->Ask(kPerServer, {});
   std::vector<std::string> old;
   for (const ServerAnswer& server : answers.servers) {
-    if (server.status.ok() &&
-        server.response.feature_level() < kv::kDataModelLevel) {
+    if (server.status.ok() && server.response.feature_level() < level) {
       old.push_back(server.address);
     }
   }
-  if (old.empty() ||
-      (answers.map && answers.map->feature_level() >= kv::kDataModelLevel)) {
+  if (old.empty() || (answers.map && answers.map->feature_level() >= level)) {
     return absl::OkStatus();
   }
   return absl::FailedPreconditionError(absl::StrCat(
-      "the input has keys with a time to live, which needs feature level ",
-      kv::kDataModelLevel, ": upgrade ", absl::StrJoin(old, ", ")));
+      "the input has ",
+      level == kv::kValueTypeLevel ? "hashes, which need"
+                                   : "keys with a time to live, which needs",
+      " feature level ", level, ": upgrade ", absl::StrJoin(old, ", ")));
 }
 
 ExitCode ExitOfInput(const absl::Status& status) {
@@ -137,6 +138,7 @@ class Importer {
   absl::Status OpenRedis();
   absl::Status OpenFile();
   absl::Status CheckAndWrite();
+  absl::Status CheckLevel(bool expiring, bool hashes);
   // Reads the input up to its end or to the first failure. Without a writer
   // it only checks.
   absl::Status Pass(transfer::BulkWriter* writer);
@@ -165,7 +167,7 @@ class Importer {
   std::optional<transfer::redis::Endpoint> redis_;  // otherwise a file
   bool is_etcd_ = false;
   size_t notes_shown_ = 0;
-  bool ttl_supported_ = false;
+  uint32_t checked_level_ = 0;
   std::ifstream file_;
   std::istream* in_ = nullptr;
   std::ofstream bad_lines_;
@@ -255,15 +257,21 @@ absl::Status Importer::Open() {
                               : FileError("create", arguments_.skip_bad);
 }
 
+absl::Status Importer::CheckLevel(bool expiring, bool hashes) {
+  const uint32_t level = hashes     ? kv::kValueTypeLevel
+                         : expiring ? kv::kDataModelLevel
+                                    : 0;
+  if (level <= checked_level_) return absl::OkStatus();
+  checked_level_ = level;
+  return CheckLevelOfInput(context_, level);
+}
+
 absl::Status Importer::CheckAndWrite() {
   if (!writer_) return Pass(nullptr);
   const std::streampos start = redis_ ? std::streampos(0) : in_->tellg();
   if (start == std::streampos(-1)) return Pass(&*writer_);
   absl::Status status = Pass(nullptr);
-  if (status.ok() && read_.expiring > 0) {
-    status = CheckTimeToLiveIsSupported(context_);
-    ttl_supported_ = status.ok();
-  }
+  if (status.ok()) status = CheckLevel(read_.expiring > 0, read_.hashes > 0);
   if (!status.ok()) return status;
   checked_ = std::exchange(read_, {});
   if (!redis_) {
@@ -298,10 +306,8 @@ absl::Status Importer::Pass(transfer::BulkWriter* writer) {
     const absl::StatusOr<bool> valid = Classify(record);
     if (!valid.ok()) return valid.status();
     if (*valid && writer != nullptr) {
-      if (record.ttl_ms > 0 && !std::exchange(ttl_supported_, true)) {
-        absl::Status status = CheckTimeToLiveIsSupported(context_);
-        if (!status.ok()) return status;
-      }
+      absl::Status status = CheckLevel(record.ttl_ms > 0, record.hash);
+      if (!status.ok()) return status;
       // The writer reports its own failure.
       if (!writer->Add(std::exchange(record, {}))) return absl::OkStatus();
     }
@@ -341,6 +347,7 @@ absl::StatusOr<bool> Importer::Classify(const transfer::Record& record) {
   } else {
     ++read_.valid;
     if (record.ttl_ms > 0) ++read_.expiring;
+    if (record.hash) ++read_.hashes;
     return true;
   }
   return false;

@@ -43,6 +43,7 @@ struct KeyResult {
   std::optional<absl::string_view> value;  // if the result has one
   std::string version;                     // text, because JSON readers round
   int64_t ttl_ms = 0;  // of a get; 0: the key does not expire
+  bool hash = false;   // `value` is an encoded hash
 };
 
 // ---- arguments after KEY ----
@@ -255,8 +256,15 @@ int ReportGet(Context& context, const KeyArguments& a, const KeyResult& r) {
     json["value"] = ValueJson(*r.value);
     json["version"] = r.version;
     if (r.ttl_ms > 0) json["ttl_ms"] = r.ttl_ms;
+    if (r.hash) json["hash"] = true;
     context.Print(json);
     return kOk;
+  }
+  if (r.hash && (a.verbose || context.io.out_terminal)) {
+    context.io.err << "kv739: " << Escape(a.key)
+                   << " holds a hash, shown here in its stored form; read its "
+                      "fields with the Redis command HGETALL"
+                   << std::endl;
   }
   if (a.several) {
     context.io.out << Escape(a.key) << '\t' << Escape(*r.value) << std::endl;
@@ -431,7 +439,8 @@ int RunOnKey(Context& context, const KeyVerb& verb, const KeyArguments& a,
   KeyResult result = {code,
                       {},
                       absl::StrCat(kv739_result_version(raw)),
-                      kv739_result_ttl_ms(raw)};
+                      kv739_result_ttl_ms(raw),
+                      kv739_result_is_hash(raw) != 0};
   size_t length = 0;
   const char* bytes = kv739_result_value(raw, &length);
   // A new counter was not found, but has a value.

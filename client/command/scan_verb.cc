@@ -37,7 +37,8 @@ void PrintScanEntry(const Context& context, const ScanArguments& arguments,
       transfer::AppendJsonBytes(value, &line);
     }
     transfer::EndJsonLine(kv739_scan_result_version(page, n),
-                          kv739_scan_result_ttl_ms(page, n), &line);
+                          kv739_scan_result_ttl_ms(page, n),
+                          kv739_scan_result_is_hash(page, n) != 0, &line);
     context.io.out << line;
   } else if (arguments.nul) {
     if (!*warned && (absl::StrContains(key, '\0') ||

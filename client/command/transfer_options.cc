@@ -24,8 +24,9 @@ constexpr char kExportHelp[] =
 constexpr char kImportHelp[] =
     "Reads the output of `kv739 export`, `kv739 --json scan` or `etcdctl get "
     "--prefix '' -w json`; CSV with the columns key and value; or the strings "
-    "of a running Redis or Valkey at redis://[USER@]HOST[:PORT][/DATABASE] "
-    "(rediss:// for TLS). A file or a Redis is validated before the first "
+    "and hashes of a running Redis or Valkey at "
+    "redis://[USER@]HOST[:PORT][/DATABASE] (rediss:// for TLS). A file or a "
+    "Redis is validated before the first "
     "write. A pipe is imported up to its first bad line. Lines with the same "
     "key are written in order, and keys get new versions. A time to live "
     "(ttl_ms) counts from the import. An import is not atomic, but you can run "

@@ -144,7 +144,9 @@ kv::TransactionResult ReadStepResults(bool succeeded,
          .version = kv739_result_version(step),
          .value = std::string(value, length),
          .ttl_ms = static_cast<kv::Millis>(kv739_result_ttl_ms(step)),
-         .expiry = kv739_result_expiry(step)});
+         .expiry = kv739_result_expiry(step),
+         .type = kv739_result_is_hash(step) != 0 ? kv::ValueType::kHash
+                                                 : kv::ValueType::kBytes});
   }
   return all;
 }

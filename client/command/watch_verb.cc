@@ -36,7 +36,9 @@ kv::WatchEvent CopyEvent(const kv739_event* from) {
           .value = std::string(value, value_length),
           .version = kv739_event_version(from),
           .ttl_ms = static_cast<kv::Millis>(kv739_event_ttl_ms(from)),
-          .expiry = kv739_event_expiry(from)};
+          .expiry = kv739_event_expiry(from),
+          .type = kv739_event_is_hash(from) != 0 ? kv::ValueType::kHash
+                                                 : kv::ValueType::kBytes};
 }
 
 class WatchPrinter {

@@ -132,10 +132,12 @@ foreach(case Alone Compatibility Growth)
 endforeach()
 set_tests_properties(single_server_growth PROPERTIES LABELS "integration;long")
 
-add_test(NAME namespaces_test
-  COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/namespaces.py --build ${PROJECT_BINARY_DIR})
-set_tests_properties(namespaces_test PROPERTIES LABELS integration TIMEOUT 300
-  RESOURCE_LOCK cluster_b SKIP_RETURN_CODE 77 ENVIRONMENT PYTHONDONTWRITEBYTECODE=1)
+foreach(name namespaces hashes)
+  add_test(NAME ${name}_test
+    COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/${name}.py --build ${PROJECT_BINARY_DIR})
+  set_tests_properties(${name}_test PROPERTIES LABELS integration TIMEOUT 300
+    RESOURCE_LOCK cluster_b SKIP_RETURN_CODE 77 ENVIRONMENT PYTHONDONTWRITEBYTECODE=1)
+endforeach()
 
 # The runbooks for a lost majority, as printed.
 foreach(case three_disks group_0 other_group tls_and_bad_plans)

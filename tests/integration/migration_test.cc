@@ -17,6 +17,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
 #include "kv/net/socket.h"
+#include "kv/request/hash_value.h"
 #include "tests/integration/tls_cluster.h"
 #include "tests/support/ports.h"
 #include "tests/support/tcp.h"
@@ -250,34 +251,43 @@ TEST_F(MigrationTest, FromRedis) {
   Data data = EveryByte("redis/");
   for (int i = 0; i < 1000; ++i) data[absl::StrCat("redis/n", i)] = "n";
   redis.Run(Commands("SET", data) +
-            "SET redis/brief 1 EX 3600\nHSET redis/hash a 1\nLPUSH redis/list "
+            "SET redis/brief 1 EX 3600\nHSET redis/hash b 1 a 2\nEXPIRE "
+            "redis/hash 3600\nLPUSH redis/list "
             "a\nSETRANGE redis/largest 1023999 x\nSELECT 3\nSET redis/db3 3\n");
   data["redis/largest"] = std::string(KV739_MAX_VALUE - 1, '\0') + "x";
   EXPECT_THAT(Kv739({"import", redis.url(), "--dry-run"}).error,
               AllOf(HasSubstr("database 3 has 1 key"),
-                    HasSubstr("1 key of type hash ('redis/hash')"),
-                    HasSubstr("1260 keys to import, 2 left out")));
+                    HasSubstr("1 key of type list ('redis/list')"),
+                    HasSubstr("1261 keys to import, 1 left out")));
 
   // The value is larger than any reply that the command accepts.
   redis.Run(absl::StrCat("SETRANGE redis/huge 40000000 x\nSET \"\" 1\nSET ",
                          std::string(257, 'k'),
                          " 1\nSET redis/late 1 EX 400000000\n"));
+  redis.Run(
+      "EVAL \"redis.call('HSET', KEYS[1], 'f', string.rep('x', 4e7))\" 1 "
+      "redis/wide\n");
   ExpectFailure({redis.url()}, kUsage, "use --skip-bad");
   EXPECT_EQ(Kv739({"get", "redis/all"}).code, kNo);
   const nlohmann::json all =
       Import({redis.url(), "--skip-bad", redis.Path("bad")});
-  EXPECT_EQ(all["written"], 1260);
-  EXPECT_EQ(all["bad"], 4);
-  EXPECT_EQ(all["other_types"], nlohmann::json({{"hash", 1}, {"list", 1}}));
+  EXPECT_EQ(all["written"], 1261);
+  EXPECT_EQ(all["bad"], 5);
+  EXPECT_EQ(all["other_types"], nlohmann::json({{"list", 1}}));
   const Words bad =
       absl::StrSplit(ReadFile(redis.Path("bad")), '\n', absl::SkipEmpty());
   EXPECT_THAT(bad, ::testing::UnorderedElementsAre(
                        HasSubstr("the value has 40000001 bytes"),
+                       HasSubstr("the value has 40000007 bytes"),
                        HasSubstr("the key is empty"),
                        HasSubstr("the key has 257 bytes"),
                        HasSubstr("the time to live is 4629 days")));
   ExpectStored(data);
   ExpectAnHourToLive("redis/brief");
+  ExpectStored({{"redis/hash", kv::EncodeHash({{"b", "1"}, {"a", "2"}})}});
+  ExpectAnHourToLive("redis/hash");
+  EXPECT_THAT(Kv739({"--json", "get", "redis/hash"}).output,
+              HasSubstr(R"("hash":true)"));
   EXPECT_EQ(Kv739({"ttl", "redis/all"}).output, "off\n");
 
   EXPECT_EQ(

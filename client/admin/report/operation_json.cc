@@ -38,6 +38,17 @@ bool ParsePlainDuration(absl::string_view text, absl::Duration* duration) {
          absl::ParseDuration(text, duration);
 }
 
+absl::Status SetFlagOption(kv::Option option,
+                           const nlohmann::ordered_json& value,
+                           kv::Options* options) {
+  if (!value.is_boolean()) {
+    return absl::InvalidArgumentError(absl::StrCat(
+        "'", kv::Describe(option).name, "' must be true or false"));
+  }
+  if (value.get<bool>()) options->Set(option);
+  return absl::OkStatus();
+}
+
 }  // namespace
 
 std::optional<absl::Duration> ParseDurationWithDays(absl::string_view text) {
@@ -137,7 +148,9 @@ absl::Status ReadOptions(const nlohmann::ordered_json& object, kv::Step* step) {
   for (const kv::Option option : kv::kOptions) {
     const auto found = object.find(kv::Describe(option).name);
     if (found == object.end()) continue;
-    status.Update(SetOption(option, ScalarText(*found), &step->options));
+    status.Update(kv::Describe(option).type == kv::OptionRow::Type::kFlag
+                      ? SetFlagOption(option, *found, &step->options)
+                      : SetOption(option, ScalarText(*found), &step->options));
   }
   if (const auto ttl = object.find("ttl"); ttl != object.end()) {
     status.Update(SetTtl(ScalarText(*ttl), step));
@@ -150,7 +163,7 @@ absl::Status ParseOperation(const nlohmann::ordered_json& json,
   static const auto* const fields = [] {
     auto* all = new std::vector(NamesOf(NumberOptions(~kv::OptionMask{0})));
     all->insert(all->begin(), {"op", "key", "value"});
-    all->emplace_back("ttl");
+    all->insert(all->end(), {"ttl", "hash", "keep_ttl", "renew_ttl"});
     return all;
   }();
   absl::Status status = CheckFields(json, *fields);
@@ -204,7 +217,9 @@ nlohmann::ordered_json OperationResultJson(const kv::Step& step,
     json["version"] = digits;
   }
   json["version_string"] = digits;
-  if (step.IsRead()) AddExpiry(result.ttl_ms, result.expiry, &json);
+  if (!step.IsRead()) return json;
+  AddExpiry(result.ttl_ms, result.expiry, &json);
+  if (result.type == kv::ValueType::kHash) json["hash"] = true;
   return json;
 }
 

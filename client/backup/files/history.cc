@@ -208,6 +208,7 @@ class HistoryReader {
     change.kind = record.kind;
     change.version = record.version;
     change.value = std::string(record.value);
+    change.type = record.type;
     if (record.exists() && record.expiry != 0) {
       change.expires_unix_ms = chain.DateOf(record.expiry, record.serial);
     }

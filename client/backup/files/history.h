@@ -27,7 +27,8 @@ struct KeyChange {
   bool in_base = false;
   Record::Kind kind = Record::Kind::kPut;
   kv::Version version = 0;
-  std::string value;                        // of kPut and kTouched
+  std::string value;  // of kPut and kTouched
+  kv::ValueType type = kv::ValueType::kBytes;
   std::optional<uint64_t> expires_unix_ms;  // none: never
   // The first restore point at or after the change; none if there is none yet.
   std::optional<FileName> first_point;

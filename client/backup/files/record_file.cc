@@ -14,8 +14,13 @@ static_assert(kMaxRecordOverhead + kv::kMaxKeyBytes + kv::kMaxValueBytes <=
                   kMaxBlockBytes,
               "larger records need a new format");
 
+// A record's first byte has its kind, and in the upper four bits its type.
+constexpr int kRecordTypeShift = 4;
+
 void AppendRecord(const Record& record, std::string* out) {
-  out->push_back(static_cast<char>(record.kind));
+  out->push_back(
+      static_cast<char>(static_cast<int>(record.type) << kRecordTypeShift |
+                        static_cast<int>(record.kind)));
   kv::AppendVarint(out, record.slot);
   kv::AppendBytes(out, record.key);
   kv::AppendVarint(out, record.serial);
@@ -25,9 +30,15 @@ void AppendRecord(const Record& record, std::string* out) {
 }
 
 bool ReadRecord(kv::Reader* in, Record* record) {
+  uint8_t first = 0;
   uint64_t slot = 0;
-  if (!in->Enum(Record::Kind::kTouched, &record->kind) || !in->Varint(&slot) ||
-      slot >= kv::kSlotCount) {
+  if (!in->Byte(&first) || !in->Varint(&slot) || slot >= kv::kSlotCount) {
+    return false;
+  }
+  record->kind = static_cast<Record::Kind>(first % (1 << kRecordTypeShift));
+  record->type = static_cast<kv::ValueType>(first >> kRecordTypeShift);
+  if (record->kind > Record::Kind::kTouched ||
+      record->type > kv::ValueType::kLast) {
     return false;
   }
   record->slot = static_cast<kv::Slot>(slot);

@@ -30,6 +30,7 @@ struct Record {
   kv::Version version = 0;
   kv::Millis expiry = 0;  // on the slot's clock; 0: never
   absl::string_view value;
+  kv::ValueType type = kv::ValueType::kBytes;
 
   bool exists() const { return kind == Kind::kPut || kind == Kind::kTouched; }
 };

@@ -130,7 +130,7 @@ absl::Status PointExporter::Add(const backup::Record& record,
   }
   ++keys_;
   return encoder_.Append(record.key, record.value, record.version, ttl_ms,
-                         &page_);
+                         record.type == kv::ValueType::kHash, &page_);
 }
 
 void PointExporter::WritePage() {

@@ -202,6 +202,7 @@ std::string HistoryTable(const std::vector<KeyChange>& changes, bool color) {
   for (const KeyChange& change : changes) {
     std::string value = change.value.substr(0, kValueBytes);
     if (change.value.size() > kValueBytes) value += "...";
+    if (change.type == kv::ValueType::kHash) value = "(a hash)";
     table.Add({ChangeName(change), CutCell(change.point_before),
                DateCell(change.point_before), CutCell(change.first_point),
                DateCell(change.first_point), std::move(value)});
@@ -217,6 +218,7 @@ Json ChangeJson(const KeyChange& change) {
   if (LeavesValue(change)) {
     json["version"] = absl::StrCat(change.version);
     json["value"] = ValueJson(change.value);
+    if (change.type == kv::ValueType::kHash) json["hash"] = true;
     json["expires"] = DateJson(change.expires_unix_ms);
   }
   return json;

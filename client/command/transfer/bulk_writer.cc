@@ -99,6 +99,7 @@ void BulkWriter::Send(Queue* queue, const Record& record) {
   request.options =
       options_.if_absent ? KV739_OPTION_IF_VERSION : KV739_OPTION_BLIND;
   if (record.ttl_ms > 0) request.options |= KV739_OPTION_TTL;
+  if (record.hash) request.options |= KV739_OPTION_HASH;
   request.key = {record.key.data(), record.key.size()};
   request.value = {record.value.data(), record.value.size()};
   request.ttl_ms = static_cast<int64_t>(record.ttl_ms);

@@ -58,9 +58,11 @@ void AppendJsonBytes(absl::string_view bytes, std::string* out) {
   out->append(bytes.data() + plain, bytes.size() - plain).push_back('"');
 }
 
-void EndJsonLine(uint64_t version, uint64_t ttl_ms, std::string* out) {
+void EndJsonLine(uint64_t version, uint64_t ttl_ms, bool hash,
+                 std::string* out) {
   absl::StrAppend(out, R"(,"version":")", version, "\"");
   if (ttl_ms > 0) absl::StrAppend(out, R"(,"ttl_ms":)", ttl_ms);
+  if (hash) out->append(R"(,"hash":true)");
   out->append("}\n");
 }
 
@@ -70,7 +72,7 @@ absl::string_view Encoder::Header() const {
 }
 
 absl::Status Encoder::Append(absl::string_view key, absl::string_view value,
-                             uint64_t version, uint64_t ttl_ms,
+                             uint64_t version, uint64_t ttl_ms, bool hash,
                              std::string* out) const {
   if (format == Format::kJsonLines) {
     const auto append = base64 ? AppendJsonBase64 : AppendJsonBytes;
@@ -78,7 +80,11 @@ absl::Status Encoder::Append(absl::string_view key, absl::string_view value,
     append(key, out);
     out->append(R"(,"value":)");
     append(value, out);
-    EndJsonLine(version, ttl_ms, out);
+    EndJsonLine(version, ttl_ms, hash, out);
+  } else if (hash) {
+    return absl::InvalidArgumentError(absl::StrCat(
+        "key ", Excerpt(key),
+        " holds a hash, which CSV cannot express; use --format jsonl"));
   } else if (base64) {
     absl::StrAppend(out, "\"", absl::Base64Escape(key), "\",\"",
                     absl::Base64Escape(value), "\"\r\n");

@@ -1,5 +1,6 @@
 // JSON lines: one object a line, with `key` and `value`. Each of the two is a
-// string or {"base64": "..."}. A key that expires also has `ttl_ms`.
+// string or {"base64": "..."}. A key that expires also has `ttl_ms`, and
+// one that holds a hash has `hash`.
 #include <bitset>
 #include <memory>
 #include <nlohmann/json.hpp>
@@ -13,6 +14,7 @@
 #include "absl/strings/str_cat.h"
 #include "client/command/transfer/parser.h"
 #include "kv/base/types.h"
+#include "kv/request/hash_value.h"
 
 namespace kv739::command::transfer {
 namespace {
@@ -30,7 +32,11 @@ class ObjectHandler final : public nlohmann::json::json_sax_t {
   bool null() override {
     return (depth_ == 1 && field_ == kTimeToLive) || Number();
   }
-  bool boolean(bool /*value*/) override { return Unexpected(); }
+  bool boolean(bool value) override {
+    if (field_ != kHash) return Unexpected();
+    record_->hash = value;
+    return true;
+  }
   bool number_integer(number_integer_t /*value*/) override { return Number(); }
   bool number_unsigned(number_unsigned_t value) override {
     return field_ == kTimeToLive ? TimeToLive(value) : Number();
@@ -68,7 +74,7 @@ class ObjectHandler final : public nlohmann::json::json_sax_t {
   bool key(string_t& name) override {
     if (depth_ == 2) return (name == "base64" && !decoded_) || Unexpected();
     for (const Field field :
-         {kKey, kValue, kVersion, kVersionString, kTimeToLive}) {
+         {kKey, kValue, kVersion, kVersionString, kTimeToLive, kHash}) {
       if (name != kNames[field]) continue;
       if (seen_[field]) {
         return Reject(absl::StrCat("the field '", name, "' appears twice"));
@@ -77,14 +83,18 @@ class ObjectHandler final : public nlohmann::json::json_sax_t {
       field_ = field;
       return true;
     }
-    return Reject(
-        absl::StrCat("unknown field ", Excerpt(name),
-                     "; expected 'key', 'value', 'version' and 'ttl_ms'"));
+    return Reject(absl::StrCat(
+        "unknown field ", Excerpt(name),
+        "; expected 'key', 'value', 'version', 'ttl_ms' and 'hash'"));
   }
 
   bool end_object() override {
     if (depth_ == 2 && !decoded_) return Unexpected();
-    if (--depth_ > 0 || (seen_[kKey] && seen_[kValue])) return true;
+    if (--depth_ > 0) return true;
+    if (seen_[kKey] && seen_[kValue]) {
+      return !record_->hash || kv::IsEncodedHash(record_->value) ||
+             Reject("'hash' is true, but the value is not an encoded hash");
+    }
     return Reject(absl::StrCat(
         "the field '", kNames[seen_[kKey] ? kValue : kKey], "' is missing"));
   }
@@ -105,10 +115,11 @@ class ObjectHandler final : public nlohmann::json::json_sax_t {
     kVersion,
     kVersionString,
     kTimeToLive,
+    kHash,
     kFieldCount
   };
-  static constexpr absl::string_view kNames[] = {"key", "value", "version",
-                                                 "version_string", "ttl_ms"};
+  static constexpr absl::string_view kNames[] = {
+      "key", "value", "version", "version_string", "ttl_ms", "hash"};
 
   // Where the current field goes, if it is the key or the value.
   std::string* Bytes() const {
@@ -127,6 +138,7 @@ class ObjectHandler final : public nlohmann::json::json_sax_t {
   }
   bool Unexpected() {
     if (depth_ == 0) return Reject(kOneObjectPerLine);
+    if (field_ == kHash) return Reject("'hash' must be true or false");
     if (field_ == kTimeToLive) {
       return Reject(absl::StrCat("'ttl_ms' must be a whole number from 1 to ",
                                  kv::kMaxTtl, " (10 years), or null"));

@@ -59,8 +59,8 @@ std::vector<std::string> Omissions::Describe() const {
                             "use --lease-ttl TIME to import such keys"));
   }
   for (const auto& [type, keys] : other_types) {
-    lines.push_back(
-        LeftOut(keys, "of type " + type, "only strings are imported"));
+    lines.push_back(LeftOut(keys, "of type " + type,
+                            "only strings and hashes are imported"));
   }
   if (vanished > 0) {
     lines.push_back(absl::StrCat("left out ", admin::Count(vanished, "key"),

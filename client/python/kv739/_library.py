@@ -137,6 +137,7 @@ declare(quick, "result_value", c_void_p, c_void_p, POINTER(c_size_t))
 declare(quick, "result_version", c_uint64, c_void_p)
 declare(quick, "result_ttl_ms", c_int64, c_void_p)
 declare(quick, "result_expiry", c_uint64, c_void_p)
+declare(quick, "result_is_hash", c_int, c_void_p)
 declare(quick, "scan_result_free", None, c_void_p)
 declare(quick, "scan_result_count", c_size_t, c_void_p)
 declare(quick, "scan_result_more", c_int, c_void_p)
@@ -145,6 +146,7 @@ declare(quick, "scan_result_value", c_void_p, c_void_p, c_size_t, POINTER(c_size
 declare(quick, "scan_result_version", c_uint64, c_void_p, c_size_t)
 declare(quick, "scan_result_ttl_ms", c_int64, c_void_p, c_size_t)
 declare(quick, "scan_result_expiry", c_uint64, c_void_p, c_size_t)
+declare(quick, "scan_result_is_hash", c_int, c_void_p, c_size_t)
 declare(quick, "scan_result_cursor", None, c_void_p, POINTER(Cursor))
 
 quick.kv739_allow_open_after_fork()
@@ -255,6 +257,8 @@ def _answer_at(page: Any, index: int, value: bytes) -> Answer:
     expiry = quick.kv739_scan_result_expiry(page, index)
     if expiry:
         answer.ttl, answer.expiry = quick.kv739_scan_result_ttl_ms(page, index) / 1000, expiry
+    if quick.kv739_scan_result_is_hash(page, index):
+        answer.is_hash = True
     return answer
 
 

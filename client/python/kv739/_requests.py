@@ -375,6 +375,8 @@ def _answer(operation: Operation, code: int, result: Any) -> Answer:
     expiry = kind in _READS and quick.kv739_result_expiry(result)
     if expiry:
         answer.ttl, answer.expiry = quick.kv739_result_ttl_ms(result) / 1000, expiry
+    if kind in _READS and quick.kv739_result_is_hash(result):
+        answer.is_hash = True
     return answer
 
 

@@ -50,7 +50,7 @@ std::string ResultOf(const kv::Request& item, const kv::Result& result) {
   return JsonText(admin::OperationResultJson(
       item,
       {result.found, result.version, shows_value ? result.value : "",
-       result.ttl_ms, result.expiry},
+       result.ttl_ms, result.expiry, result.type},
       admin::VersionAs::kNumber));
 }
 

@@ -59,6 +59,9 @@ http::Response Bytes(kv::Result* result) {
   http::Response response;
   response.content_type = "application/octet-stream";
   response.body = std::move(result->value);
+  if (result->type == kv::ValueType::kHash) {
+    response.headers.emplace_back("KV739-Type", "hash");
+  }
   return response;
 }
 

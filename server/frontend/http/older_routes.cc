@@ -153,6 +153,7 @@ void OlderRoutes::Get(const http::Request& request, http::Reply reply) const {
                      {"value", admin::ValueJson(result.value)}};
         AddVersion(result.version, &json);
         admin::AddExpiry(result.ttl_ms, result.expiry, &json);
+        if (result.type == kv::ValueType::kHash) json["hash"] = true;
         reply(JsonAnswer(json));
       },
       KeyClient::Callback::kSlow);

@@ -132,6 +132,7 @@ Json EntryJson(const kv::ScanPage::Entry& entry, bool keys_only) {
   if (!keys_only) json["value"] = admin::ValueJson(entry.value);
   AddVersion(entry.version, &json);
   admin::AddExpiry(entry.ttl_ms, entry.expiry, &json);
+  if (entry.type == kv::ValueType::kHash) json["hash"] = true;
   return json;
 }
 

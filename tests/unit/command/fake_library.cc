@@ -69,6 +69,7 @@ uint64_t kv739_result_version(const kv739_result* result) {
 }
 
 int64_t kv739_result_ttl_ms(const kv739_result*) { return 0; }
+int kv739_result_is_hash(const kv739_result*) { return 0; }
 
 int kv739_client_execute(kv739_client* client, const kv739_request* request,
                          int, kv739_result** result) {
@@ -154,5 +155,6 @@ uint64_t kv739_scan_result_version(const kv739_scan_result* page,
   return page->entries[index].second.second;
 }
 int64_t kv739_scan_result_ttl_ms(const kv739_scan_result*, size_t) { return 0; }
+int kv739_scan_result_is_hash(const kv739_scan_result*, size_t) { return 0; }
 
 }  // extern "C"

@@ -17,6 +17,7 @@
 #include "kv/feed/feed_page.h"
 #include "kv/format/control.h"
 #include "kv/format/records.h"
+#include "kv/request/hash_value.h"
 #include "kv/snapshot/snapshot.h"
 #include "kv/state_machine.h"
 #include "tests/unit/kv/state_support.h"
@@ -28,7 +29,8 @@ namespace {
 // at a time, as a leader does.
 class DrawnLog {
  public:
-  explicit DrawnLog(uint64_t seed) : random_(seed) {
+  // With an even seed it also uses the options of feature level 9.
+  explicit DrawnLog(uint64_t seed) : random_(seed), typed_(seed % 2 == 0) {
     EXPECT_TRUE(
         StateMachine::Create(engine_.get(), kGroup, ThreeVoters()).ok());
     machine_ = *StateMachine::Open(engine_.get(), kGroup);
@@ -61,7 +63,23 @@ class DrawnLog {
     } else if (step.action == Action::kTouch) {
       step.options.Set(Option::kPersist);
     }
+    if (typed_) AddTypedOptions(&step);
     return step;
+  }
+
+  void AddTypedOptions(kv::Step* step) {
+    Options& options = step->options;
+    const bool puts = step->action == Action::kPut;
+    if (puts && Below(2) == 0) {
+      options.Set(Option::kHash);
+      step->value = EncodeHash({{"field", step->value}});
+    }
+    if (puts && !step->IsBlind() && !options.Has(Option::kTtl)) {
+      if (Below(2) == 0) options.Set(Option::kKeepTtl);
+    } else if (step->action == Action::kIncrement &&
+               options.Has(Option::kTtl)) {
+      options.Set(Option::kRenewTtl);
+    }
   }
 
   Transaction AnyTransaction() {
@@ -127,6 +145,7 @@ class DrawnLog {
   }
 
   std::mt19937_64 random_;
+  const bool typed_;
   const std::unique_ptr<Engine> engine_ = NewMemoryEngine();
   std::unique_ptr<StateMachine> machine_;
   TestLog log_;
@@ -191,6 +210,7 @@ TEST(DataModelReplay, TheEventsRebuildTheKeysAndEveryExpiryIsIndexed) {
       EXPECT_EQ(rebuilt[key].value, value.value);
       EXPECT_EQ(rebuilt[key].version, value.version);
       EXPECT_EQ(rebuilt[key].expiry, value.expiry);
+      EXPECT_EQ(rebuilt[key].type, value.type);
       std::string record;
       EXPECT_TRUE(
           value.expiry == 0 ||
@@ -202,11 +222,14 @@ TEST(DataModelReplay, TheEventsRebuildTheKeysAndEveryExpiryIsIndexed) {
 
 // Servers of one feature level must agree on every byte.
 TEST(DataModelReplay, EntriesAndRecordsKeepTheirFormat) {
-  DrawnLog log(1);
-  std::string bytes;
-  for (const raft::Entry& entry : log.entries()) bytes += *entry.data;
-  EXPECT_EQ(XXH3_64bits(bytes.data(), bytes.size()), 12772189128685373u);
-  EXPECT_EQ(log.machine().Hash()->hash, 16731864229188271580u);
+  const auto expect = [](uint64_t seed, uint64_t entries, uint64_t records) {
+    DrawnLog log(seed);
+    std::string bytes;
+    for (const raft::Entry& entry : log.entries()) bytes += *entry.data;
+    EXPECT_EQ(XXH3_64bits(bytes.data(), bytes.size()), entries);
+    EXPECT_EQ(log.machine().Hash()->hash, records);
+  };
+  expect(1, 12772189128685373u, 16731864229188271580u);
 }
 
 TEST(DataModelReplay, ASnapshotCarriesAllRecords) {

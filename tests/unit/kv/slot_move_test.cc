@@ -54,6 +54,7 @@ class SlotMoveTest : public ::testing::TestWithParam<TestEngine::Kind> {
   struct Known {
     std::string value;  // empty: none
     Version version = 0;
+    ValueType type = ValueType::kBytes;
   };
   struct Done {
     TestGroup* group;
@@ -103,11 +104,17 @@ class SlotMoveTest : public ::testing::TestWithParam<TestEngine::Kind> {
     TestGroup* const group = Random(2) == 0 ? &a_ : &b_;
     const bool owned = owner_[HashSlotOf(key)] == group;
     Known& known = known_[key];
-    const uint64_t what = Random(4);
+    // Nothing can be appended to a hash.
+    const uint64_t what = Random(known.type == ValueType::kHash ? 2 : 4);
+    const bool hash = what == 1 && Random(2) == 0;
     const std::string value = absl::StrCat("v", ++writes_, ";");
     ApplyResult r;
     if (what == 0) {
       r = group->Do(Op::kDelete, key);
+    } else if (hash) {
+      Request put{{Action::kPut, key, value}};
+      put.options.Set(Option::kHash);
+      r = group->Do(CommandOf(put, 0));
     } else if (what == 1) {
       r = group->Do(Op::kPut, key, value);
     } else {
@@ -122,6 +129,8 @@ class SlotMoveTest : public ::testing::TestWithParam<TestEngine::Kind> {
     ASSERT_EQ(r.code, ApplyCode::kOk);
     ASSERT_GT(r.version, known.version);  // also behind a move
     ASSERT_EQ(r.old_value, known.value);
+    ASSERT_EQ(r.type, known.type);
+    known.type = hash ? ValueType::kHash : ValueType::kBytes;
     known.version = r.version;
     known.value = what == 0   ? ""
                   : what == 1 ? value
@@ -188,6 +197,7 @@ class SlotMoveTest : public ::testing::TestWithParam<TestEngine::Kind> {
         ASSERT_EQ(value->served, group == owner);
         if (group != owner) continue;
         ASSERT_EQ(value->value, known_[key].value) << key;
+        ASSERT_EQ(value->type, known_[key].type) << key;
         if (value->found) {
           ASSERT_EQ(value->version, known_[key].version);
         }

@@ -13,7 +13,7 @@ namespace {
 
 // hiredis buffers a reply whole, and allocates an array when it sees its size.
 constexpr size_t kMaxReplyBytes = size_t{32} << 20;
-constexpr size_t kMaxReplyElements = size_t{1} << 17;
+constexpr size_t kMaxReplyElements = size_t{1} << 19;  // fits any hash
 
 constexpr char kPasswordAdvice[] =
     "; give the password in REDISCLI_AUTH or with --redis-password-file, and "

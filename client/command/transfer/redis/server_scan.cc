@@ -5,7 +5,9 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "client/admin/steady_time.h"
+#include "kv/base/coding.h"
 #include "kv/base/types.h"
+#include "kv/request/hash_value.h"
 
 namespace kv739::command::transfer::redis {
 namespace {
@@ -17,11 +19,16 @@ constexpr size_t kRequestedBytes = size_t{4} << 20;
 // A repetition that is not noticed only writes the key again.
 constexpr size_t kRecentKeys = 16384;
 constexpr int64_t kNoExpiry = -1;
+constexpr size_t kFieldsMeasuredTogether = 16384;
+// More different fields than this cannot fit into a value.
+constexpr int64_t kMaxHashFields = kv::kMaxValueBytes / 4;
 
-// The string has been deleted, or replaced by another type.
-bool StringIsGone(const redisReply& reply) {
+// The value has been deleted, or replaced by another type.
+bool ValueIsGone(const redisReply& reply) {
   return reply.type == REDIS_REPLY_NIL || IsError(reply, "WRONGTYPE");
 }
+
+size_t BytesInHash(size_t size) { return kv::VarintBytes(size) + size; }
 
 absl::Status UnexpectedForKey(absl::string_view command, const Record& record,
                               const redisReply& reply) {
@@ -50,7 +57,9 @@ absl::StatusOr<bool> ServerScan::Next(Record* record) {
   Entry& entry = page_.front();
   if (entry.wanted) {
     absl::Status status;
-    if (options_.values) status = ReceiveValue(&entry);
+    if (options_.values) {
+      status = entry.record.hash ? ReceiveHash(&entry) : ReceiveValue(&entry);
+    }
     if (status.ok()) status = ReceiveTimeToLive(&entry);
     if (!status.ok()) return status;
   }
@@ -78,9 +87,11 @@ absl::Status ServerScan::ReadPage() {
     if (!IsRepeated(entry.record.key)) page_.push_back(std::move(entry));
   }
   absl::Status status =
-      AskAll("TYPE", [](const redisReply& type, Entry* entry) {
+      AskAll("TYPE", "TYPE", [](const redisReply& type, Entry* entry) {
         if (TextOf(type) == "none") {
           entry->Omit(Omission::kVanished);
+        } else if (TextOf(type) == "hash") {
+          entry->record.hash = true;
         } else if (TextOf(type) != "string") {
           entry->Omit(Omission::kOtherType);
           entry->record.type = std::string(TextOf(type).substr(0, 100));
@@ -88,14 +99,73 @@ absl::Status ServerScan::ReadPage() {
         return type.type == REDIS_REPLY_STATUS;
       });
   if (!status.ok()) return status;
-  return AskAll("STRLEN", [](const redisReply& size, Entry* entry) {
-    if (StringIsGone(size)) {
+  status = AskAll("STRLEN", "HLEN", [](const redisReply& size, Entry* entry) {
+    if (ValueIsGone(size)) {
       entry->Omit(Omission::kVanished);
       return true;
     }
-    entry->CheckSize(static_cast<size_t>(size.integer));
+    if (!entry->record.hash) {
+      entry->CheckSize(static_cast<size_t>(size.integer));
+    } else if (size.integer > kMaxHashFields) {
+      entry->record.problem = absl::StrCat(
+          "the hash has ", size.integer, " fields, which exceed the limit of ",
+          kv::kMaxValueBytes, " bytes");
+      entry->wanted = false;
+    } else {
+      entry->fields = static_cast<size_t>(size.integer);
+    }
     return size.type == REDIS_REPLY_INTEGER;
   });
+  return status.ok() ? MeasureHashes() : status;
+}
+
+absl::Status ServerScan::MeasureHashes() {
+  std::vector<Entry*> hashes;
+  size_t fields = 0;
+  for (Entry& entry : page_) {
+    if (!entry.wanted || !entry.record.hash) continue;
+    hashes.push_back(&entry);
+    fields += entry.fields;
+    if (fields < kFieldsMeasuredTogether) continue;
+    absl::Status status = Measure(std::exchange(hashes, {}));
+    if (!status.ok()) return status;
+    fields = 0;
+  }
+  return Measure(hashes);
+}
+
+absl::Status ServerScan::Measure(const std::vector<Entry*>& hashes) {
+  for (const Entry* hash : hashes)
+    connection_.Queue({"HKEYS", hash->record.key});
+  for (Entry* hash : hashes) {
+    const absl::StatusOr<Reply> reply = connection_.Receive();
+    if (!reply.ok()) return reply.status();
+    if ((*reply)->type != REDIS_REPLY_ARRAY && !ValueIsGone(**reply)) {
+      return UnexpectedForKey("HKEYS", hash->record, **reply);
+    }
+    hash->size = kv::EncodeHash({}).size();
+    hash->fields = ElementsOf(**reply).size();
+    for (const redisReply* field : ElementsOf(**reply)) {
+      hash->size += BytesInHash(TextOf(*field).size());
+      connection_.Queue({"HSTRLEN", hash->record.key, TextOf(*field)});
+    }
+  }
+  for (Entry* hash : hashes) {
+    for (size_t n = 0; n < hash->fields; ++n) {
+      const absl::StatusOr<Reply> reply = connection_.Receive();
+      if (!reply.ok()) return reply.status();
+      if ((*reply)->type != REDIS_REPLY_INTEGER && !ValueIsGone(**reply)) {
+        return UnexpectedForKey("HSTRLEN", hash->record, **reply);
+      }
+      hash->size += BytesInHash(static_cast<size_t>((*reply)->integer));
+    }
+    if (hash->fields == 0) {
+      hash->Omit(Omission::kVanished);
+    } else {
+      hash->CheckSize(hash->size);
+    }
+  }
+  return absl::OkStatus();
 }
 
 bool ServerScan::IsRepeated(const std::string& key) {
@@ -105,17 +175,20 @@ bool ServerScan::IsRepeated(const std::string& key) {
 }
 
 absl::Status ServerScan::AskAll(
-    const char* command,
+    const char* command, const char* for_hash,
     absl::FunctionRef<bool(const redisReply&, Entry*)> take) {
+  const auto name = [&](const Entry& entry) {
+    return entry.record.hash ? for_hash : command;
+  };
   for (const Entry& entry : page_) {
-    if (entry.wanted) connection_.Queue({command, entry.record.key});
+    if (entry.wanted) connection_.Queue({name(entry), entry.record.key});
   }
   for (Entry& entry : page_) {
     if (!entry.wanted) continue;
     const absl::StatusOr<Reply> reply = connection_.Receive();
     if (!reply.ok()) return reply.status();
     if (!take(**reply, &entry)) {
-      return UnexpectedForKey(command, entry.record, **reply);
+      return UnexpectedForKey(name(entry), entry.record, **reply);
     }
   }
   return absl::OkStatus();
@@ -128,7 +201,10 @@ void ServerScan::RequestValues() {
   do {
     const Entry& entry = page_[requested_++];
     if (!entry.wanted) continue;
-    if (options_.values) connection_.Queue({"GET", entry.record.key});
+    if (options_.values) {
+      connection_.Queue(
+          {entry.record.hash ? "HGETALL" : "GET", entry.record.key});
+    }
     connection_.Queue({"PTTL", entry.record.key});
     bytes += entry.size;
   } while (page_.front().wanted && requested_ < page_.size() &&
@@ -138,7 +214,7 @@ void ServerScan::RequestValues() {
 absl::Status ServerScan::ReceiveValue(Entry* entry) {
   const absl::StatusOr<Reply> reply = connection_.Receive();
   if (!reply.ok()) return reply.status();
-  if (StringIsGone(**reply)) {
+  if (ValueIsGone(**reply)) {
     entry->Omit(Omission::kVanished);
     return absl::OkStatus();
   }
@@ -147,6 +223,30 @@ absl::Status ServerScan::ReceiveValue(Entry* entry) {
   }
   entry->CheckSize((*reply)->len);
   if (entry->wanted) entry->record.value = std::string(TextOf(**reply));
+  return absl::OkStatus();
+}
+
+absl::Status ServerScan::ReceiveHash(Entry* entry) {
+  const absl::StatusOr<Reply> reply = connection_.Receive();
+  if (!reply.ok()) return reply.status();
+  const auto parts = ElementsOf(**reply);
+  if (ValueIsGone(**reply) ||
+      ((*reply)->type == REDIS_REPLY_ARRAY && parts.empty())) {
+    entry->Omit(Omission::kVanished);
+    return absl::OkStatus();
+  }
+  kv::HashFields fields;
+  fields.reserve(parts.size() / 2);
+  for (size_t n = 0; n + 1 < parts.size(); n += 2) {
+    fields.emplace_back(std::string(TextOf(*parts[n])),
+                        std::string(TextOf(*parts[n + 1])));
+  }
+  std::string value = kv::EncodeHash(fields);
+  if (parts.size() % 2 != 0 || !kv::IsEncodedHash(value)) {
+    return UnexpectedForKey("HGETALL", entry->record, **reply);
+  }
+  entry->CheckSize(value.size());
+  if (entry->wanted) entry->record.value = std::move(value);
   return absl::OkStatus();
 }
 

@@ -1,11 +1,13 @@
 // Reads the keys of one Redis server, a page of SCAN at a time: first their
-// types, then the sizes of the strings, and then only the values that fit.
+// types, then the sizes of the strings and hashes, and then only the values
+// that fit.
 #ifndef KV739_CLIENT_COMMAND_TRANSFER_REDIS_SERVER_SCAN_H_
 #define KV739_CLIENT_COMMAND_TRANSFER_REDIS_SERVER_SCAN_H_
 
 #include <cstddef>
 #include <deque>
 #include <string>
+#include <vector>
 
 #include "absl/container/flat_hash_set.h"
 #include "absl/functional/function_ref.h"
@@ -30,6 +32,7 @@ class ServerScan {
   struct Entry {
     Record record;
     size_t size = 0;     // of the value
+    size_t fields = 0;   // of a hash
     bool wanted = true;  // more is to be read about it
 
     void Omit(Omission why);
@@ -38,10 +41,15 @@ class ServerScan {
 
   absl::Status ReadPage();
   bool IsRepeated(const std::string& key);
-  // Sends `command` for each wanted key. `take` is false for a wrong reply.
-  absl::Status AskAll(const char* command,
+  // Sends `command` for each wanted key, or `for_hash` if it holds a hash.
+  // `take` is false for a wrong reply.
+  absl::Status AskAll(const char* command, const char* for_hash,
                       absl::FunctionRef<bool(const redisReply&, Entry*)> take);
+  // Adds up their fields, since Redis does not tell the size of a hash.
+  absl::Status MeasureHashes();
+  absl::Status Measure(const std::vector<Entry*>& hashes);
   void RequestValues();
+  absl::Status ReceiveHash(Entry* entry);
   absl::Status ReceiveValue(Entry* entry);
   absl::Status ReceiveTimeToLive(Entry* entry);
 

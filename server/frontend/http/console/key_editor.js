@@ -118,12 +118,15 @@ async function read(key) {
     return say('This key does not exist. Click Write to create it.');
   }
   const text = decode(bytes);
-  const editable = text !== null && !/[\0\r]/.test(text);
+  const isHash = response.headers.get('KV739-Type') === 'hash';
+  const editable = !isHash && text !== null && !/[\0\r]/.test(text);
   setCurrent(key, response.headers.get('ETag'), expiryOf(response));
   showValue(editable ? text : null);
   offerDownload(key, bytes);
+  const why = isHash ? ' The value is a hash; read it with the Redis command HGETALL.' :
+                       ' The value is not plain text; download it to view it.';
   say(`${count(bytes.byteLength, 'byte')}, version ${current.version.replaceAll('"', '')}.` +
-      (editable ? '' : ' The value is not plain text; download it to view it.'));
+      (editable ? '' : why));
 }
 
 // A request that fails with `conflict` if the key's version is not the one that was read.
