@@ -146,7 +146,11 @@ class Cluster(contextlib.ExitStack):
             f"{address} resp={port} http={http} metrics={metrics}\n"
             for address, port, http, metrics
             in zip(self.addresses, self.ports, self.http_ports, self.metrics_ports)))
-        (self.home / "settings.yaml").write_text(SMALL_STORAGE + self.settings)
+        self.write_settings(self.settings)
+
+    def write_settings(self, settings: str) -> None:
+        """Applies to the servers that start afterwards."""
+        (self.home / "settings.yaml").write_text(SMALL_STORAGE + settings)
 
     def stop(self, failure: object, *_: object) -> None:
         for server, process in self.processes.items():

@@ -1,0 +1,24 @@
+# The Redis listener of real servers.
+add_executable(kv739_check_history check_history.cc)
+set_target_properties(kv739_check_history PROPERTIES OUTPUT_NAME kv739-check-history)
+kv739_test_options(kv739_check_history)
+target_link_libraries(kv739_check_history PRIVATE kv739_test_history)
+add_dependencies(kv739_cluster_tests kv739_check_history)
+
+function(kv739_redis_test name labels script)
+  add_test(NAME ${name}
+    COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/${script} --build ${PROJECT_BINARY_DIR} ${ARGN})
+  set_tests_properties(${name} PROPERTIES LABELS "redis;${labels}" TIMEOUT 600
+    ENVIRONMENT PYTHONDONTWRITEBYTECODE=1)
+endfunction()
+
+kv739_redis_test(redis_differential integration differential.py Differential)
+kv739_redis_test(redis_differential_check integration differential.py PlantedFaults)
+kv739_redis_test(redis_differential_long "integration;long" differential.py
+  --first-seed 100 --seeds 1000 Differential)
+kv739_redis_test(redis_faults fault faults.py Faults)
+kv739_redis_test(redis_faults_check fault faults.py PlantedFaults)
+kv739_redis_test(redis_faults_long "fault;long" faults.py --kills 60 Faults)
+set_tests_properties(redis_differential redis_differential_long PROPERTIES RESOURCE_LOCK cluster_a)
+set_tests_properties(redis_faults redis_faults_long PROPERTIES RESOURCE_LOCK cluster_b)
+set_tests_properties(redis_differential_long redis_faults_long PROPERTIES TIMEOUT 1800)

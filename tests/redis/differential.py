@@ -1,0 +1,166 @@
+#!/usr/bin/python3
+"""Sends the same seeded commands to redis-server and to a cluster, and compares the replies.
+
+    tests/redis/differential.py [--build DIR] [--first-seed N] [--seeds N] [CLASS[.TEST]...]
+"""
+
+import argparse
+import dataclasses
+import sys
+import time
+import unittest
+from collections.abc import Callable, Iterator
+from pathlib import Path
+
+import comparison
+import resp
+import sequences
+import servers
+from comparison import Peer
+from resp import Reply
+from sequences import Step, command
+
+OPTIONS = argparse.Namespace()
+EPISODES = 40
+TEN_YEARS_S = 3650 * 86400
+
+# The differences that docs/guides/redis.md documents, and that the sequences therefore avoid: the
+# commands, and the start of kv739's last reply, which Redis does not give.
+DOCUMENTED: dict[str, tuple[str, str]] = {
+    "a watched key that is created and deleted again does not stop EXEC":
+        ("WATCH a; SET a 1; DEL a; MULTI; EXEC", "[]"),
+    "nor does an expiry that is set and removed again":
+        ("SET a 1; WATCH a; EXPIRE a 1000; PERSIST a; MULTI; EXEC", "[]"),
+    "a time to live is at most ten years":
+        (f"SET a 1 EX {2 * TEN_YEARS_S}; EXPIRE a {TEN_YEARS_S * 3 // 2} LT; "
+         f"EXPIRE a {TEN_YEARS_S * 5 // 4} GT; EVAL return(redis.call('ttl','a')<3.2e8) 0", "1"),
+    "a key is not empty": ("SET  1", "Error(text='ERR"),
+    "a key has at most 256 bytes": (f"SET {'k' * 257} 1", "Error(text='ERR"),
+    "or 254 outside database 0": (f"SELECT 1; SET {'k' * 255} 1", "Error(text='ERR"),
+    "a value has at most 1,024,000 bytes": ("SETRANGE a 1024000 x", "Error(text='ERR"),
+    "there are no lists, sets or streams": ("LPUSH a 1", "Error(text=\"ERR unknown command"),
+    "MULTI takes no command on all keys": ("MULTI; DBSIZE", "Error("),
+    "a script calls no command on all keys": ("EVAL return(redis.call('keys','*')) 0", "Error("),
+}
+
+
+def generate(seed: int) -> list[sequences.Episode]:
+    return sequences.Generator(seed, int(time.time())).sequence(EPISODES)
+
+
+def check_seed(reference: Peer, subject: Peer, seed: int) -> str:
+    """Returns a short reproduction of the first difference, or nothing."""
+    episodes = generate(seed)
+    difference = comparison.compare(reference, subject, comparison.steps_of(episodes))
+    if difference is None:
+        return ""
+    steps = comparison.shorten(reference, subject, episodes, difference)
+    difference = comparison.compare(reference, subject, steps) or difference
+    return (f"the replies differ; repeat with --first-seed {seed} --seeds 1\n"
+            + comparison.describe(steps, difference))
+
+
+class Differential(unittest.TestCase):
+    def test_the_cluster_replies_as_redis_does(self) -> None:
+        with (servers.RedisServer() as redis,
+              servers.Cluster(OPTIONS.build, groups_per_five=3) as cluster):
+            reference = Peer(redis.ports)
+            for name, (script, reply) in DOCUMENTED.items():
+                steps = [Step(0, [command(*line.split(" "))]) for line in script.split("; ")]
+                with self.subTest(name):
+                    self.assertEqual(repr(Peer(cluster.ports).play(steps)[-1])[:len(reply)], reply)
+                    self.assertNotEqual(repr(reference.play(steps)[-1])[:len(reply)], reply)
+            failures = []
+            for seed in range(OPTIONS.first_seed, OPTIONS.first_seed + OPTIONS.seeds):
+                first = seed % len(cluster.ports)
+                subject = Peer(cluster.ports[first:] + cluster.ports[:first])
+                if report := check_seed(reference, subject, seed):
+                    print(report, file=sys.stderr)
+                    failures.append(seed)
+                if len(failures) == OPTIONS.max_failures:
+                    break
+            self.assertEqual(failures, [], "seeds with differences")
+
+
+@dataclasses.dataclass
+class FaultyPeer(Peer):
+    """Changes commands on their way to a server, or replies on their way back."""
+    ports: list[int]
+    on_words: Callable[[list[bytes]], list[bytes]] = lambda words: words
+    on_step: Callable[[Step], Step] = lambda step: step
+    on_reply: Callable[[Reply], Reply] = lambda reply: reply
+
+    def exchange(self, connection: resp.Connection, step: Step) -> Iterator[Reply]:
+        changed = [command(*self.on_words(one.words)) for one in step.commands]
+        step = self.on_step(dataclasses.replace(step, commands=changed, cuts=[]))
+        return map(self.on_reply, super().exchange(connection, step))
+
+
+def renaming(old: bytes, *new: bytes) -> Callable[[list[bytes]], list[bytes]]:
+    return lambda words: [*new, *words[1:]] if words[0].upper() == old else words
+
+
+class PlantedFaults(unittest.TestCase):
+    """The subject is a second redis-server."""
+
+    def setUp(self) -> None:
+        self.reference = Peer(self.enterContext(servers.RedisServer()).ports)
+        self.ports = self.enterContext(servers.RedisServer()).ports
+
+    def test_equal_servers_agree(self) -> None:
+        for seed in range(5):
+            self.assertEqual(check_seed(self.reference, Peer(self.ports), seed), "")
+
+    def test_each_fault_is_found(self) -> None:
+        ports = self.ports
+        faults = {
+            "WATCH does nothing": FaultyPeer(
+                ports, lambda words: [b"UNWATCH"] if words[0].upper() == b"WATCH" else words),
+            "database 15 is database 1": FaultyPeer(
+                ports, lambda words: [b"SELECT", b"1"] if words == [b"SELECT", b"15"] else words),
+            "KEEPTTL is ignored": FaultyPeer(
+                ports, lambda words: [w for w in words if w.upper() != b"KEEPTTL"
+                                      or len(words) != 4 or words[0].upper() != b"SET"]),
+            "PEXPIRETIME is in seconds": FaultyPeer(ports, renaming(b"PEXPIRETIME", b"EXPIRETIME")),
+            "EVAL_RO writes": FaultyPeer(ports, renaming(b"EVAL_RO", b"EVAL")),
+            "a pipeline runs backwards": FaultyPeer(ports, on_step=lambda step: dataclasses.replace(
+                step, commands=step.commands[::-1 if len(step.commands) == 20 else 1])),
+            "RESP3 has the null of RESP2": FaultyPeer(
+                ports, on_reply=lambda r: resp.Null.BULK if r is resp.Null.RESP3 else r),
+            "an error has another code": FaultyPeer(ports, on_reply=lambda r: resp.Error(
+                r.text.replace("WRONGTYPE", "ERR")) if isinstance(r, resp.Error) else r),
+        }
+        for name, subject in faults.items():
+            with self.subTest(name):
+                self.assertTrue(any(
+                    comparison.compare(self.reference, subject, comparison.steps_of(generate(seed)))
+                    for seed in range(100)))
+
+    def test_the_final_state_shows_a_lost_write(self) -> None:
+        subject = FaultyPeer(self.ports, lambda words: words[:3] if words[0] == b"MSET" else words)
+        steps = [Step(0, [command("MSET", "a", 1, "b", 2)])]
+        self.assertIsNone(comparison.compare(self.reference, subject, steps))
+        steps += sequences.final_state()
+        self.assertIsNotNone(comparison.compare(self.reference, subject, steps))
+
+    def test_the_report_is_short(self) -> None:
+        subject = FaultyPeer(self.ports, renaming(b"DECR", b"INCR"))
+        report = next(filter(None, (check_seed(self.reference, subject, n) for n in range(100))))
+        self.assertRegex(report, r"(?is)--first-seed \d+ .*DECR")
+        self.assertLess(report.count("\n"), 15, report)
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--build", type=Path, default=servers.DEFAULT_BUILD)
+    parser.add_argument("--first-seed", type=int, default=1)
+    parser.add_argument("--seeds", type=int, default=25)
+    parser.add_argument("--max-failures", type=int, default=3)
+    parser.add_argument("tests", nargs="*")
+    parser.parse_args(namespace=OPTIONS)
+    program = unittest.main(argv=[sys.argv[0], "-v", *OPTIONS.tests], exit=False)
+    return 0 if program.result.wasSuccessful() else 1
+
+
+if __name__ == "__main__":
+    sys.exit(main())
