@@ -7,17 +7,13 @@
 #include <utility>
 
 namespace kv739::server {
-namespace {
 
-// ReadProcessStats() also lists all open files, which takes too long here.
 uint64_t ReadResidentBytes() {
   uint64_t all_pages = 0;
   uint64_t resident_pages = 0;
   std::ifstream("/proc/self/statm") >> all_pages >> resident_pages;
   return resident_pages * static_cast<uint64_t>(::sysconf(_SC_PAGESIZE));
 }
-
-}  // namespace
 
 ResourceMonitor::ResourceMonitor(Parts parts) : parts_(std::move(parts)) {
   LookAtDisk();

@@ -20,6 +20,9 @@ struct Resources {
   uint64_t memory_limit_bytes = 0;
 };
 
+// Quick, unlike ReadProcessStats(), which also lists all open files.
+uint64_t ReadResidentBytes();
+
 class ResourceMonitor {
  public:
   // The functions must not block.

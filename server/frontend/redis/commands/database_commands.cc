@@ -1,0 +1,234 @@
+// The commands on all keys of a database. None of them is atomic.
+#include <algorithm>
+#include <array>
+#include <iterator>
+#include <utility>
+
+#include "absl/strings/match.h"
+#include "absl/strings/str_cat.h"
+#include "kv/request/transaction.h"
+#include "server/frontend/redis/commands/command.h"
+#include "server/frontend/redis/commands/key_walk.h"
+#include "server/frontend/redis/commands/pattern.h"
+#include "server/frontend/redis/commands/scan_command.h"
+
+namespace kv739::redis {
+namespace {
+
+class KeysCall : public KeyWalk {
+ public:
+  KeysCall(ClusterContext context, Database database, Pattern pattern)
+      : KeyWalk(std::move(context),
+                KeyScope::Of(database, pattern.fixed_prefix())),
+        pattern_(std::move(pattern)),
+        key_start_(PrefixOf(database).size()),
+        keys_(protocol()) {}
+
+  void Run() {
+    if (!CheckAccess(/*writes=*/false)) return;
+    if (IsEmptyScope()) return Answer();
+    Start();
+  }
+
+ private:
+  bool Visit(Entries entries) override {
+    for (const kv::ScanPage::Entry& entry : entries) {
+      const absl::string_view key =
+          absl::string_view(entry.key).substr(key_start_);
+      if (!pattern_.Matches(key)) continue;
+      keys_.Bulk(key);
+      ++matches_;
+    }
+    if (!at_end() && !keys_.overflowed()) return true;
+    Answer();
+    return false;
+  }
+
+  void Answer() {
+    if (keys_.overflowed()) {
+      return Finish(EncodeError(
+          absl::StrCat("ERR the matching keys exceed the limit of ",
+                       kMaxReplyBytes >> 20, " MiB for a reply; use SCAN")));
+    }
+    Reply reply(protocol());
+    reply.Array(matches_);
+    reply.Encoded(keys_.Take());
+    Finish(reply.Take());
+  }
+
+  Pattern pattern_;
+  const size_t key_start_;  // in a stored key
+  size_t matches_ = 0;
+  Reply keys_;
+};
+
+class SizeCall : public KeyWalk {
+ public:
+  SizeCall(ClusterContext context, KeyScope scope)
+      : KeyWalk(std::move(context), std::move(scope)) {}
+
+  void Run() {
+    if (CheckAccess(/*writes=*/false)) Start();
+  }
+
+ private:
+  static constexpr uint64_t kExactKeys = 100'000;
+  static constexpr uint32_t kMinSampleSlots = 4;
+
+  bool Visit(Entries entries) override {
+    total_ += entries.size();
+    in_slot_ += entries.size();
+    if (in_slot_ > kExactKeys) SkipRestOfSlot();
+    if (inside_slot()) return true;
+    largest_ = std::max(largest_, std::exchange(in_slot_, 0));
+    if (!at_end() && (total_ <= kExactKeys || slot() < kMinSampleSlots)) {
+      return true;
+    }
+    // A slot that a hash tag has filled says nothing about the others.
+    const uint64_t unseen =
+        (total_ - largest_) * (kv::kSlotCount - slot()) / (slot() - 1);
+    Reply reply(protocol());
+    reply.Integer(static_cast<int64_t>(total_ + unseen));
+    Finish(reply.Take());
+    return false;
+  }
+
+  uint64_t total_ = 0;
+  uint64_t in_slot_ = 0;
+  uint64_t largest_ = 0;  // slot
+};
+
+class FlushCall : public KeyWalk {
+ public:
+  FlushCall(ClusterContext context, KeyScope scope)
+      : KeyWalk(std::move(context), std::move(scope)) {}
+
+  void Run() {
+    if (!CheckAccess(/*writes=*/true)) return;
+    if (!scope().prefix.empty() || services().allow_flush) return Start();
+    Finish(EncodeError(
+        "ERR FLUSHALL, and FLUSHDB in database 0, are disabled because they "
+        "would delete the keys of all other kv739 clients; use one of the "
+        "databases 1 to 15, or set redis.allow_flush"));
+  }
+
+ private:
+  bool Visit(Entries entries) override {
+    std::ranges::move(entries, std::back_inserter(found_));
+    if (!at_end() && found_.size() < kv::kMaxTransactionSteps) return true;
+    DeleteFound();
+    return false;
+  }
+
+  void DeleteFound() {
+    if (found_.empty()) return at_end() ? Answer() : Resume();
+    const size_t count = std::min(found_.size(), batch_keys_);
+    kv::Transaction transaction;
+    std::vector<kv::Step>& steps = transaction.branches[kv::kThen];
+    steps.reserve(count);
+    for (size_t n = found_.size() - count; n < found_.size(); ++n) {
+      steps.push_back({kv::Action::kDelete, found_[n].key});
+    }
+    absl::StatusOr<kv::Request> request = kv::TransactionRequest(transaction);
+    if (!request.ok()) {
+      return Fail(kv::Failure(kv::Code::kInternal,
+                              std::string(request.status().message())));
+    }
+    Execute(
+        *std::move(request), services().options.timeout,
+        [this, count](const kv::Result& result) { OnDeleted(count, result); });
+  }
+
+  void OnDeleted(size_t count, const kv::Result& result) {
+    if (result.ok()) {
+      deleted_ += count;
+      found_.resize(found_.size() - count);
+      // A remainder waits for the next full batch.
+      if (!at_end() && found_.size() < batch_keys_) return Resume();
+    } else if (result.code == kv::Code::kValueTooLarge && count > 1) {
+      batch_keys_ = count / 2;  // their values are too much for a transaction
+    } else {
+      return Fail(result);
+    }
+    DeleteFound();
+  }
+
+  void Fail(const kv::Result& failure) override {
+    if (deleted_ == 0) return KeyWalk::Fail(failure);
+    Finish(
+        EncodeError(absl::StrCat("UNKNOWN the flush stopped after ", deleted_,
+                                 " keys; retry it to delete the rest (",
+                                 DescribeFailure(failure), ")")));
+  }
+
+  void Answer() {
+    Reply reply(protocol());
+    reply.Ok();
+    Finish(reply.Take());
+  }
+
+  Entries found_;
+  size_t batch_keys_ = kv::kMaxTransactionSteps;
+  uint64_t deleted_ = 0;
+};
+
+void KeysCommand(ClusterContext context) {
+  absl::StatusOr<Pattern> pattern = Pattern::Parse(context.arguments[1]);
+  if (!pattern.ok()) {
+    return context.done(EncodeError(pattern.status().message()));
+  }
+  const Database database = context.client->database;
+  std::make_shared<KeysCall>(std::move(context), database, *std::move(pattern))
+      ->Run();
+}
+
+void DbSizeCommand(ClusterContext context) {
+  KeyScope scope = KeyScope::Of(context.client->database);
+  std::make_shared<SizeCall>(std::move(context), std::move(scope))->Run();
+}
+
+// In Redis too, the keys are gone when ASYNC returns.
+void FlushScope(ClusterContext context, KeyScope scope) {
+  const Arguments& arguments = context.arguments;
+  if (arguments.size() > 2 ||
+      (arguments.size() == 2 && !absl::EqualsIgnoreCase(arguments[1], "sync") &&
+       !absl::EqualsIgnoreCase(arguments[1], "async"))) {
+    return context.done(EncodeError(kSyntaxError));
+  }
+  std::make_shared<FlushCall>(std::move(context), std::move(scope))->Run();
+}
+
+void FlushDbCommand(ClusterContext context) {
+  KeyScope scope = KeyScope::Of(context.client->database);
+  FlushScope(std::move(context), std::move(scope));
+}
+
+void FlushAllCommand(ClusterContext context) {
+  FlushScope(std::move(context), KeyScope::All());
+}
+
+}  // namespace
+
+absl::Span<const Command> DatabaseCommands() {
+  constexpr uint16_t kReads = Command::kRead | Command::kNotInMulti;
+  constexpr uint16_t kWrites = Command::kWrite | Command::kNotInMulti;
+  static constexpr std::array<Command, 5> kRows = {{
+      {.name = "scan", .arity = -2, .flags = kReads, .in_cluster = ScanCommand},
+      {.name = "keys", .arity = 2, .flags = kReads, .in_cluster = KeysCommand},
+      {.name = "dbsize",
+       .arity = 1,
+       .flags = kReads,
+       .in_cluster = DbSizeCommand},
+      {.name = "flushdb",
+       .arity = -1,
+       .flags = kWrites,
+       .in_cluster = FlushDbCommand},
+      {.name = "flushall",
+       .arity = -1,
+       .flags = kWrites,
+       .in_cluster = FlushAllCommand},
+  }};
+  return kRows;
+}
+
+}  // namespace kv739::redis
