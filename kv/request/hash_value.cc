@@ -30,6 +30,13 @@ bool VisitHashFields(absl::string_view bytes, Visit visit) {
 
 }  // namespace
 
+size_t HashFieldBytes(size_t field_size, size_t value_size) {
+  std::string lengths;
+  AppendVarint(&lengths, field_size);
+  AppendVarint(&lengths, value_size);
+  return lengths.size() + field_size + value_size;
+}
+
 std::string EncodeHash(const HashFields& fields) {
   std::string out(1, static_cast<char>(kHashValueFormat));
   for (const auto& [field, value] : fields) {

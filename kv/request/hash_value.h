@@ -15,6 +15,10 @@ namespace kv739::kv {
 // are unique, and there is at least one.
 using HashFields = std::vector<std::pair<std::string, std::string>>;
 
+// The size of the encoding is kHashHeaderBytes plus this for each field.
+size_t HashFieldBytes(size_t field_size, size_t value_size);
+inline constexpr size_t kHashHeaderBytes = 1;
+
 std::string EncodeHash(const HashFields& fields);
 // None unless EncodeHash() makes these bytes from valid fields.
 std::optional<HashFields> DecodeHash(absl::string_view bytes);

@@ -22,6 +22,9 @@
 
 namespace kv739::server {
 
+// A write is then rejected as overloaded, and only this tells the reason.
+inline constexpr char kDiskIsFull[] = "the disk is full";
+
 class DiskMonitor {
  public:
   // Free bytes of the file system, nothing when it does not say.
@@ -61,7 +64,7 @@ class DiskMonitor {
   bool low() const { return low_; }
   std::string Describe() const {
     return absl::StrCat(
-        "the disk is full: ", free_bytes() >> 20, " MiB are free, ",
+        kDiskIsFull, ": ", free_bytes() >> 20, " MiB are free, ",
         reserve_ >> 20,
         " MiB are kept in reserve; only reads and deletes are accepted");
   }

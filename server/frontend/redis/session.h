@@ -9,14 +9,22 @@
 #include <cstddef>
 #include <deque>
 #include <memory>
+#include <optional>
 #include <string>
+#include <vector>
 
+#include "server/frontend/redis/command_parts.h"
+#include "server/frontend/redis/commands/command.h"
+#include "server/frontend/redis/commands/script_store.h"
 #include "server/frontend/redis/commands/services.h"
+#include "server/frontend/redis/engine/job.h"
+#include "server/frontend/redis/multi_state.h"
 #include "server/frontend/redis/protocol/arguments.h"
 
 namespace kv739::redis {
 
-class Session : public std::enable_shared_from_this<Session> {
+class Session final : public JobOwner,
+                      public std::enable_shared_from_this<Session> {
  public:
   class Output {
    public:
@@ -33,7 +41,7 @@ class Session : public std::enable_shared_from_this<Session> {
   // The caller sets the local address and the initial identity of `client`.
   // `services` outlives the session, which must be owned by a shared_ptr.
   Session(Services* services, ClientState client, Output* output);
-  ~Session();
+  ~Session() override;
 
   // Queues a command.
   void Add(ParsedCommand command);
@@ -43,13 +51,73 @@ class Session : public std::enable_shared_from_this<Session> {
   // not used again.
   void Detach();
 
-  const ClientState& client() const;
+  const ClientState& client() const { return client_; }
   // Every command has been answered.
-  bool idle() const;
+  bool idle() const { return pending_commands() == 0; }
   // Of the commands that have no reply yet.
-  size_t pending_commands() const;
+  size_t pending_commands() const {
+    return queue_.size() + jobs_.size() + submitted_ + (waiting_ ? 1 : 0);
+  }
   // The same, including those that MULTI has queued.
-  size_t pending_bytes() const;
+  size_t pending_bytes() const {
+    return queued_bytes_ + started_bytes_ + multi_.bytes;
+  }
+
+ private:
+  struct Pending : ParsedCommand {
+    const Command* command = nullptr;  // null: unknown
+    size_t bytes = 0;
+    std::optional<ScriptStore::Found> script;
+  };
+
+  void OnReply(const Job& job, std::string reply, bool gave_up) override;
+  void OnUnknownCommand(absl::string_view name) override;
+  bool IsFull() const override;
+  void TakeBack(Job job) override;
+  void OnProgress() override;
+
+  void Authenticate();
+  bool IsAuthenticated() const;
+  // False if the first command has to wait.
+  bool Prepare(Pending& next);
+  bool FindScript(Pending& next);
+  std::string Check(const Pending& next) const;
+  void Run(Pending next, bool doomed);
+  void Reject(const Command* command, const std::string& error);
+  Call CallOf(Pending next) const;
+  void RunOnKeys(Pending next);
+  std::string RunLocally(const Command& command, const Arguments& arguments);
+  void RunInCluster(Pending next);
+  void Answer(std::string reply);
+  void AnswerStatus(absl::string_view status);
+  void AddJob(Job job);
+  void Resume(std::string reply);
+
+  // In session_multi.cc.
+  void RunTransactionCommand(const Pending& next, bool doomed);
+  void Queue(Pending next);
+  void Exec(bool doomed);
+  void Watch(const Arguments& arguments);
+  void FailWatch(absl::string_view error);
+
+  Services* const services_;
+  ClientState client_;
+  Output* output_;  // null after Detach()
+
+  std::deque<Pending> queue_;
+  size_t queued_bytes_ = 0;
+  // The first commands of the queue were behind one that the cluster failed.
+  size_t doomed_ = 0;
+  std::vector<Job> jobs_;  // for the next Submit()
+  size_t submitted_ = 0;
+  size_t started_bytes_ = 0;  // of these two
+  bool waiting_ = false;      // for a request outside the executor
+  bool advancing_ = false;
+
+  MultiState multi_;
+  // Set while an EXEC with a SELECT runs: the database if it does not commit.
+  std::optional<Database> database_before_exec_;
+  PartReplies parts_;
 };
 
 }  // namespace kv739::redis

@@ -16,7 +16,7 @@
 
 namespace kv739::redis {
 
-class KeyContext;    // commands/key_context.h
+class KeyContext;    // engine/key_context.h
 struct ClientState;  // commands/services.h
 struct Services;
 
@@ -73,6 +73,9 @@ struct Command {
                      : count == static_cast<size_t>(arity);
   }
 };
+
+inline constexpr Command::KeyPositions kOneKey = {1, 1, 1};
+inline constexpr Command::KeyPositions kAllKeys = {1, -1, 1};
 
 // Ignores case. Null for an unknown name.
 const Command* FindCommand(absl::string_view name);

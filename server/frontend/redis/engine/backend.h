@@ -51,6 +51,8 @@ class Backend {
   virtual absl::Time WallTime() const = 0;           // any thread
 };
 
+// The cluster did not serve the request in time, whatever it asked for.
+bool IsOutage(const kv::Result& failure);
 // The error that a client gets for a failed request, starting with its code.
 std::string DescribeFailure(const kv::Result& failure);
 

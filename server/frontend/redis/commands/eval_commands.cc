@@ -1,0 +1,102 @@
+// EVAL and its variants, and the commands that a script calls. The session has
+// already found the script.
+#include <string>
+
+#include "absl/strings/str_cat.h"
+#include "server/frontend/redis/commands/command.h"
+#include "server/frontend/redis/commands/permissions.h"
+#include "server/frontend/redis/engine/evaluation.h"
+#include "server/frontend/redis/engine/key_context.h"
+
+namespace kv739::redis {
+namespace {
+
+// The error, or empty.
+std::string CheckScriptCall(const KeyContext& eval, const Command* command,
+                            const Arguments& arguments) {
+  if (command == nullptr) {
+    eval.pass().unknown_command = Excerpt(arguments[0]);
+    return absl::StrCat("ERR Unknown Redis command called from script: '",
+                        Excerpt(arguments[0]), "'");
+  }
+  if (!command->TakesArguments(arguments.size())) {
+    return "ERR Wrong number of args calling Redis command from script";
+  }
+  if (command->on_keys == nullptr ||
+      command->Has(Command::kScript | Command::kScriptBySha)) {
+    return absl::StrCat("ERR This Redis command is not allowed from script: '",
+                        command->name, "'");
+  }
+  if (command->Has(Command::kWrite) && !eval.call().may_write) {
+    return "ERR Write commands are not allowed from read-only scripts.";
+  }
+  if (eval.keys().ExceedsLimits()) return TooLargeForTransaction();
+  return CheckKeyPermissions(*eval.pass().backend, eval.identity(), *command,
+                             eval.call().database, arguments);
+}
+
+std::string RunScriptCall(const KeyContext& eval, const Arguments& arguments,
+                          Protocol protocol) {
+  const Command* const command = FindCommand(arguments[0]);
+  const std::string error = CheckScriptCall(eval, command, arguments);
+  if (!error.empty()) return EncodeError(error);
+  const Call call{.arguments = arguments, .database = eval.call().database};
+  Reply reply(protocol);
+  KeyContext context(&eval.pass(), &eval.identity(), &call, &reply);
+  command->on_keys(context);
+  return reply.Take();
+}
+
+// True if all of KEYS are there.
+bool PrefetchScriptKeys(const KeyContext& c, size_t first, size_t count) {
+  const server::Caller& caller = c.identity().sender.asker.caller;
+  const size_t missing = c.keys().missing().size();
+  for (size_t n = first; n < first + count; ++n) {
+    const std::string key = c.Key(n);
+    // Only a call with this key is denied.
+    if (caller == nullptr || caller->May(Role::kReader, key)) {
+      c.keys().Prefetch(key);
+    }
+  }
+  return c.keys().missing().size() == missing;
+}
+
+void RunEval(KeyContext& c) {
+  constexpr size_t kFirstKey = 3;
+  const auto words = absl::MakeConstSpan(c.call().arguments).subspan(kFirstKey);
+  int64_t count = 0;
+  if (!c.ReadInteger(2, &count)) return;
+  if (count < 0) return c.reply().Error("ERR Number of keys can't be negative");
+  if (static_cast<size_t>(count) > words.size()) {
+    return c.reply().Error(
+        "ERR Number of keys can't be greater than number of args");
+  }
+  Pass& pass = c.pass();
+  if (!PrefetchScriptKeys(c, kFirstKey, count) || pass.runner == nullptr) {
+    pass.needs_runner = true;
+    return;
+  }
+  const absl::StatusOr<std::string> reply =
+      pass.runner->Run(*c.call().script, words.first(count),
+                       words.subspan(count), c.reply().protocol(),
+                       [&c](const Arguments& arguments, Protocol protocol) {
+                         return RunScriptCall(c, arguments, protocol);
+                       });
+  if (reply.ok()) return c.reply().Encoded(*reply);
+  pass.abort = std::string(reply.status().message());
+}
+
+}  // namespace
+
+absl::Span<const Command> EvalCommands() {
+  using enum Command::Flag;
+  static constexpr Command kRows[] = {
+      {"eval", -3, kScript | kWrite, {}, RunEval},
+      {"evalsha", -3, kScriptBySha | kWrite, {}, RunEval},
+      {"eval_ro", -3, kScript | kRead, {}, RunEval},
+      {"evalsha_ro", -3, kScriptBySha | kRead, {}, RunEval},
+  };
+  return kRows;
+}
+
+}  // namespace kv739::redis

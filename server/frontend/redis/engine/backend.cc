@@ -1,0 +1,59 @@
+#include "server/frontend/redis/engine/backend.h"
+
+#include <optional>
+
+#include "absl/strings/match.h"
+#include "absl/strings/str_cat.h"
+#include "server/os/disk_monitor.h"
+
+namespace kv739::redis {
+namespace {
+
+// Never LOADING, TRYAGAIN, CLUSTERDOWN or READONLY: clients repeat a command
+// after those, or a whole pipeline.
+absl::string_view ErrorCodeOf(const kv::Result& failure) {
+  switch (failure.code) {
+    case kv::Code::kUnknown:
+      return "UNKNOWN";
+    case kv::Code::kDenied:
+      return "NOPERM";
+    case kv::Code::kUnauthenticated:
+      return "NOAUTH";
+    case kv::Code::kOverQuota:
+      return "OOM";
+    default:
+      break;
+  }
+  if (!IsOutage(failure)) return "ERR";
+  return absl::StrContains(failure.message, server::kDiskIsFull)
+             ? "OOM"
+             : "UNAVAILABLE";
+}
+
+}  // namespace
+
+bool IsOutage(const kv::Result& failure) {
+  using enum kv::Code;
+  const kv::Code code = failure.code;
+  return code == kUnknown || code == kTimeout || code == kUnavailable ||
+         code == kOverloaded || code == kClosed || code == kNotLeader ||
+         code == kWrongGroup;
+}
+
+std::string DescribeFailure(const kv::Result& failure) {
+  return absl::StrCat(ErrorCodeOf(failure), " ", failure.message);
+}
+
+std::string CheckPermission(const Backend& backend, const Identity& identity,
+                            absl::string_view stored_key, bool writes) {
+  if (writes && !identity.write_denial.empty()) return identity.write_denial;
+  if (identity.sender.free) return "";
+  kv::Request request;
+  request.action = writes ? kv::Action::kPut : kv::Action::kGet;
+  request.key = std::string(stored_key);
+  const std::optional<kv::Result> rejection =
+      backend.dispatcher().Authorize(identity.sender, request);
+  return rejection ? DescribeFailure(*rejection) : "";
+}
+
+}  // namespace kv739::redis

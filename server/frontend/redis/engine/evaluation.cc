@@ -1,0 +1,89 @@
+#include "server/frontend/redis/engine/evaluation.h"
+
+#include <utility>
+
+#include "absl/strings/str_cat.h"
+
+namespace kv739::redis {
+namespace {
+
+// A batch takes no further job beyond these. They are well below the limits of
+// a transaction, so that the last job seldom exceeds those.
+constexpr size_t kBatchKeys = kv::kMaxTransactionSteps / 4;
+constexpr size_t kBatchWrittenBytes = kv::kMaxTransactionBytes / 4;
+constexpr size_t kBatchReplyBytes = 4 << 20;
+
+bool WatchedKeysHold(const Job& job, Workspace& keys) {
+  bool hold = true;
+  for (const WatchedKey& watched : job.watched) {
+    hold &= keys.IsUnchanged(watched.key, watched.version, watched.expiry);
+  }
+  return hold;
+}
+
+// A replay has no limits: its transaction has already taken effect.
+void RunJob(const Job& job, bool has_limits, Pass* pass, Reply* reply) {
+  if (job.reply) return reply->Encoded(*job.reply);
+  if (!WatchedKeysHold(job, *pass->keys)) return reply->NullArray();
+  if (job.kind == Job::Kind::kExec) reply->Array(job.calls.size());
+  for (const Call& call : job.calls) {
+    if (has_limits && (!pass->abort.empty() || pass->keys->ExceedsLimits() ||
+                       reply->overflowed())) {
+      return;
+    }
+    if (call.handler == nullptr) {
+      reply->Encoded(call.reply);
+      continue;
+    }
+    KeyContext context(pass, job.identity.get(), &call, reply);
+    call.handler(context);
+  }
+}
+
+}  // namespace
+
+Evaluation Evaluate(absl::Span<const Job> jobs, Pass* pass) {
+  const Workspace& keys = *pass->keys;
+  Evaluation evaluation;
+  evaluation.replies.reserve(jobs.size());
+  size_t reply_bytes = 0;
+  for (const Job& job : jobs) {
+    Reply reply(job.protocol);
+    RunJob(job, /*has_limits=*/true, pass, &reply);
+    if (keys.ExceedsLimits()) {
+      evaluation.abort = EncodeError(TooLargeForTransaction());
+      evaluation.too_large = true;
+    } else if (!pass->abort.empty()) {
+      evaluation.abort = EncodeError(pass->abort);
+    } else if (reply.overflowed()) {
+      evaluation.abort = reply.Take();
+    }
+    if (evaluation.abort) break;
+    reply_bytes += evaluation.replies.emplace_back(reply.Take()).size();
+    if (keys.keys() >= kBatchKeys || reply_bytes >= kBatchReplyBytes ||
+        keys.written_bytes() >= kBatchWrittenBytes) {
+      break;
+    }
+  }
+  return evaluation;
+}
+
+std::vector<std::string> Replay(absl::Span<const Job> jobs, Pass* pass) {
+  std::vector<std::string> replies;
+  replies.reserve(jobs.size());
+  for (const Job& job : jobs) {
+    Reply reply(job.protocol);
+    RunJob(job, /*has_limits=*/false, pass, &reply);
+    replies.push_back(reply.Take());
+  }
+  return replies;
+}
+
+std::string TooLargeForTransaction() {
+  return absl::StrCat("ERR one command, EXEC or script may use at most ",
+                      kv::kMaxTransactionSteps, " keys and write at most ",
+                      kv::kMaxTransactionBytes >> 20,
+                      " MiB; nothing was written, split it into smaller ones");
+}
+
+}  // namespace kv739::redis

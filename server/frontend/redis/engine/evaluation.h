@@ -1,0 +1,35 @@
+// One pass of a batch of jobs over a workspace. It only computes, and blocks
+// only while a script runs.
+#ifndef KV739_SERVER_FRONTEND_REDIS_ENGINE_EVALUATION_H_
+#define KV739_SERVER_FRONTEND_REDIS_ENGINE_EVALUATION_H_
+
+#include <cstddef>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "absl/types/span.h"
+#include "server/frontend/redis/engine/job.h"
+#include "server/frontend/redis/engine/key_context.h"
+
+namespace kv739::redis {
+
+struct Evaluation {
+  std::vector<std::string> replies;  // of the first jobs
+  // If set, the next job cannot complete here, and its writes have made the
+  // workspace useless.
+  std::optional<std::string> abort;
+  bool too_large = false;  // with `abort`: it may fit without the earlier jobs
+};
+
+// Stops when the batch is large enough for one transaction.
+Evaluation Evaluate(absl::Span<const Job> jobs, Pass* pass);
+// Computes the replies of all jobs, from the results of their transaction.
+std::vector<std::string> Replay(absl::Span<const Job> jobs, Pass* pass);
+
+// The error for a job that exceeds the limits of a transaction.
+std::string TooLargeForTransaction();
+
+}  // namespace kv739::redis
+
+#endif  // KV739_SERVER_FRONTEND_REDIS_ENGINE_EVALUATION_H_

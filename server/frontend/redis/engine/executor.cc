@@ -1,0 +1,360 @@
+#include "server/frontend/redis/engine/executor.h"
+
+#include <algorithm>
+#include <iterator>
+#include <optional>
+
+#include "absl/algorithm/container.h"
+#include "absl/container/flat_hash_set.h"
+#include "absl/strings/str_cat.h"
+#include "server/frontend/redis/engine/evaluation.h"
+#include "server/frontend/redis/engine/requests.h"
+
+namespace kv739::redis {
+namespace {
+
+// Fewer jobs would conflict on so few keys just as often.
+constexpr size_t kFewComparisons = 4;
+// A server that commits on a key without a break always wins against other
+// servers. So its queue pauses after this many turns, for two commit times.
+constexpr size_t kTurnsBeforePause = 8;
+constexpr absl::Duration kLongestPause = absl::Milliseconds(50);
+
+template <typename Predicate>
+bool AnyCall(absl::Span<const Job> jobs, Predicate holds) {
+  return absl::c_any_of(jobs, [&holds](const Job& job) {
+    return !job.reply && absl::c_any_of(job.calls, holds);
+  });
+}
+
+std::string CredentialsOf(const Identity& identity) {
+  const server::Caller& caller = identity.sender.asker.caller;
+  if (caller == nullptr) return "";
+  return caller->token.empty() ? absl::StrCat("c", caller->certificate)
+                               : absl::StrCat("t", caller->token);
+}
+
+// A deferred step has met a value that it cannot change or return.
+bool IsRejectedByValue(kv::Code code) {
+  return code == kv::Code::kValueTooLarge ||
+         kv::Describe(code).rejection != nullptr;
+}
+
+void NoteOwner(const Job& job, std::vector<std::shared_ptr<JobOwner>>* owners) {
+  if (owners->empty() || owners->back() != job.owner) {
+    owners->push_back(job.owner);
+  }
+}
+
+}  // namespace
+
+struct Executor::Batch {
+  explicit Batch(std::vector<Job> all, size_t most = kMaxBatchJobs)
+      : jobs(std::move(all)), count(std::min(jobs.size(), most)) {}
+
+  absl::Span<const Job> current() const { return {jobs.data(), count}; }
+  const std::shared_ptr<const Identity>& identity() const {
+    return jobs.front().identity;
+  }
+  absl::Duration deadline() const {
+    absl::Duration earliest = absl::InfiniteDuration();
+    for (const Job& job : current())
+      earliest = std::min(earliest, job.deadline);
+    return earliest;
+  }
+  void Halve() {
+    count = (count + 1) / 2;
+    halved = true;
+  }
+  void ForgetReads() {
+    workspace.reset();
+    fetched.clear();
+    atomic = true;
+  }
+
+  std::vector<Job> jobs;
+  size_t count;  // the first jobs, which this attempt runs
+  bool halved = false;
+  bool may_defer = true;
+  bool conflicted = false;
+  std::optional<QueueKey> queue;  // in which it has its turn
+  absl::Duration commit_time;
+
+  KeyStates fetched;
+  bool atomic = true;  // `fetched` is of one instant
+
+  // Of the last pass.
+  std::optional<Workspace> workspace;
+  Pass pass;
+  Evaluation evaluation;
+  size_t comparisons = 0;
+};
+
+Executor::Executor(Backend* backend, ScriptPool* pool,
+                   const EngineOptions& options)
+    : backend_(backend), pool_(pool), options_(options) {}
+
+Executor::~Executor() = default;
+
+void Executor::Submit(const std::shared_ptr<JobOwner>& owner,
+                      std::vector<Job> jobs) {
+  const absl::Duration deadline = backend_->MonotonicTime() + options_.timeout;
+  for (Job& job : jobs) {
+    job.owner = owner;
+    job.deadline = deadline;
+  }
+  Evaluate(std::make_unique<Batch>(std::move(jobs)));
+}
+
+void Executor::Start(BatchPtr batch) {
+  if (backend_->MonotonicTime() < batch->deadline()) {
+    return Evaluate(std::move(batch));
+  }
+  const kv::Result failure = kv::Failure(
+      kv::Code::kTimeout,
+      absl::StrCat(batch->conflicted ? "other clients kept changing its keys"
+                                     : "it could not be executed",
+                   " within ", absl::FormatDuration(options_.timeout),
+                   " (redis.timeout_ms); nothing took effect"));
+  GiveUp(std::move(batch), failure);
+}
+
+void Executor::Evaluate(BatchPtr batch) {
+  // A script must not run again for a replay. Its first pass only finds KEYS.
+  const bool has_script = AnyCall(batch->current(), [](const Call& call) {
+    return call.script != nullptr;
+  });
+  const bool on_pool =
+      has_script && (batch->pass.needs_runner || !batch->fetched.empty());
+  batch->workspace.emplace(&batch->fetched, batch->may_defer && !has_script);
+  batch->pass = {backend_, &options_, backend_->WallTime(), &*batch->workspace};
+  if (!on_pool) {
+    batch->evaluation = redis::Evaluate(batch->current(), &batch->pass);
+    return OnEvaluated(std::move(batch));
+  }
+  pool_->Post([this, batch = std::move(batch)](ScriptRunner& runner) mutable {
+    batch->pass.runner = &runner;
+    batch->evaluation = redis::Evaluate(batch->current(), &batch->pass);
+    backend_->Post([this, batch = std::move(batch)]() mutable {
+      OnEvaluated(std::move(batch));
+    });
+  });
+}
+
+void Executor::OnEvaluated(BatchPtr batch) {
+  const Evaluation& evaluation = batch->evaluation;
+  const bool is_void = !batch->workspace->missing().empty();
+  if (evaluation.too_large || (evaluation.abort && !is_void)) {
+    return Abort(std::move(batch));
+  }
+  batch->count = evaluation.replies.size() + (evaluation.abort ? 1 : 0);
+  if (is_void) return Fetch(std::move(batch));
+  if (batch->pass.needs_runner) return Start(std::move(batch));
+  Commit(std::move(batch));
+}
+
+// The jobs before the aborted one run without it.
+void Executor::Abort(BatchPtr batch) {
+  const size_t before = batch->evaluation.replies.size();
+  if (before == 0 || !batch->evaluation.too_large) {
+    batch->jobs[before].reply = *std::move(batch->evaluation.abort);
+  }
+  batch->count = std::max<size_t>(before, 1);
+  // A script may have used up their time.
+  const absl::Duration deadline = backend_->MonotonicTime() + options_.timeout;
+  for (Job& job : batch->jobs) job.deadline = deadline;
+  Evaluate(std::move(batch));
+}
+
+void Executor::Fetch(BatchPtr batch) {
+  std::vector<std::string> keys = batch->workspace->missing();
+  if (!batch->queue && AnyCall(batch->current(), [](const Call& call) {
+        return call.may_write;
+      })) {
+    QueueKey key(CredentialsOf(*batch->identity()), keys.front());
+    const auto [queue, is_free] = queues_.try_emplace(key);
+    if (!is_free) {
+      queue->second.waiting.push_back(std::move(batch->jobs));
+      return;
+    }
+    batch->queue = std::move(key);
+  }
+  const Batch& state = *batch;
+  FetchKeys(backend_, state.identity(), std::move(keys), state.deadline(),
+            [this, batch = std::move(batch)](FetchedKeys fetched) mutable {
+              OnFetched(std::move(batch), std::move(fetched));
+            });
+}
+
+void Executor::OnFetched(BatchPtr batch, FetchedKeys fetched) {
+  if (!fetched.failure.ok())
+    return OnFailure(std::move(batch), fetched.failure);
+  batch->workspace.reset();
+  batch->atomic = fetched.atomic && batch->fetched.empty();
+  batch->fetched.merge(fetched.states);
+  size_t bytes = 0;
+  for (const auto& [key, state] : batch->fetched) {
+    bytes += key.size() + (state.value ? state.value->bytes() : 0);
+  }
+  if (bytes > kv::kMaxTransactionDataBytes) {
+    return OnFailure(std::move(batch), TooMuchData());
+  }
+  Start(std::move(batch));
+}
+
+void Executor::Commit(BatchPtr batch) {
+  kv::Transaction transaction = batch->workspace->MakeTransaction();
+  batch->comparisons = transaction.comparisons.size();
+  if (transaction.branches[kv::kThen].empty() &&
+      (batch->atomic || batch->comparisons == 0)) {
+    return backend_->Post([this, batch = std::move(batch)]() mutable {
+      std::vector<std::string> replies = std::move(batch->evaluation.replies);
+      Finish(std::move(batch), std::move(replies));
+    });
+  }
+  const Batch& state = *batch;
+  RunTransaction(
+      backend_, *state.identity(), std::move(transaction),
+      state.workspace->has_deferred(), state.deadline(),
+      [this, batch = std::move(batch),
+       start = backend_->MonotonicTime()](TransactionOutcome outcome) mutable {
+        batch->commit_time = backend_->MonotonicTime() - start;
+        OnCommitted(std::move(batch), std::move(outcome));
+      });
+}
+
+void Executor::OnCommitted(BatchPtr batch, TransactionOutcome outcome) {
+  const kv::Code code = outcome.failure.code;
+  const bool deferred = batch->workspace->has_deferred();
+  // Halving is the cheaper answer to results that are too large.
+  if (deferred && IsRejectedByValue(code) &&
+      (code != kv::Code::kValueTooLarge || batch->count == 1)) {
+    batch->may_defer = false;
+    return Start(std::move(batch));
+  }
+  if (code != kv::Code::kOk)
+    return OnFailure(std::move(batch), outcome.failure);
+  if (!outcome.result.succeeded) {
+    if (batch->comparisons > kFewComparisons) batch->Halve();
+    batch->conflicted = true;
+    batch->ForgetReads();
+    return Start(std::move(batch));
+  }
+  std::vector<std::string> replies = std::move(batch->evaluation.replies);
+  if (deferred) {
+    batch->workspace->AddResults(std::move(outcome.result.results),
+                                 &batch->fetched);
+    batch->workspace.emplace(&batch->fetched, /*may_defer=*/false);
+    replies = Replay(batch->current(), &batch->pass);
+  }
+  Finish(std::move(batch), std::move(replies));
+}
+
+void Executor::OnFailure(BatchPtr batch, const kv::Result& failure) {
+  if (IsOutage(failure)) return GiveUp(std::move(batch), failure);
+  if (batch->count == 1) {
+    return Finish(std::move(batch), {EncodeError(DescribeFailure(failure))});
+  }
+  // Find the job that is at fault.
+  batch->Halve();
+  batch->ForgetReads();
+  Start(std::move(batch));
+}
+
+// Fails the jobs whose outcome is unknown or whose time is up, and all later
+// ones of their owners. Jobs that joined the batch later are tried again.
+void Executor::GiveUp(BatchPtr batch, const kv::Result& failure) {
+  const std::string error = EncodeError(DescribeFailure(failure));
+  const bool unknown = failure.code == kv::Code::kUnknown;
+  const absl::Duration expired =
+      std::max(batch->deadline(), backend_->MonotonicTime());
+  absl::flat_hash_set<const JobOwner*> failed;
+  for (const Job& job : batch->current()) {
+    if (unknown || job.deadline <= expired) failed.insert(job.owner.get());
+  }
+  std::vector<std::shared_ptr<JobOwner>> owners;
+  std::vector<Job> remaining;
+  for (size_t n = 0; n < batch->jobs.size(); ++n) {
+    Job& job = batch->jobs[n];
+    if (!failed.contains(job.owner.get())) {
+      remaining.push_back(std::move(job));
+      continue;
+    }
+    NoteOwner(job, &owners);
+    job.owner->OnReply(job,
+                       job.reply          ? *job.reply
+                       : n < batch->count ? error
+                                          : EncodeError(kEarlierCommandFailed),
+                       /*gave_up=*/true);
+  }
+  batch->jobs = std::move(remaining);
+  Continue(std::move(batch), std::move(owners));
+}
+
+void Executor::Finish(BatchPtr batch, std::vector<std::string> replies) {
+  if (!batch->pass.unknown_command.empty()) {
+    batch->jobs.front().owner->OnUnknownCommand(batch->pass.unknown_command);
+  }
+  std::vector<std::shared_ptr<JobOwner>> owners;
+  for (size_t n = 0; n < replies.size(); ++n) {
+    const Job& job = batch->jobs[n];
+    NoteOwner(job, &owners);
+    job.owner->OnReply(job, std::move(replies[n]), /*gave_up=*/false);
+  }
+  const absl::Duration deadline = backend_->MonotonicTime() + options_.timeout;
+  std::vector<Job> remaining;
+  for (size_t n = replies.size(); n < batch->jobs.size(); ++n) {
+    Job& job = batch->jobs[n];
+    if (job.owner->IsFull()) {
+      NoteOwner(job, &owners);
+      owners.back()->TakeBack(std::move(job));
+    } else {
+      job.deadline = deadline;
+      remaining.push_back(std::move(job));
+    }
+  }
+  batch->jobs = std::move(remaining);
+  Continue(std::move(batch), std::move(owners));
+}
+
+// The turn ends last, so that the next one includes what these steps submit.
+void Executor::Continue(BatchPtr batch,
+                        std::vector<std::shared_ptr<JobOwner>> owners) {
+  if (!batch->jobs.empty()) {
+    auto rest = std::make_unique<Batch>(
+        std::move(batch->jobs),
+        batch->halved ? batch->count : 2 * batch->count);
+    Evaluate(std::move(rest));
+  }
+  for (const auto& owner : std::exchange(owners, {})) owner->OnProgress();
+  if (batch->queue) EndTurn(*batch->queue, batch->commit_time);
+}
+
+void Executor::EndTurn(const QueueKey& key, absl::Duration commit_time) {
+  KeyQueue& queue = queues_.at(key);
+  if (queue.waiting.empty()) {
+    queues_.erase(key);
+  } else if (commit_time == absl::ZeroDuration() ||
+             ++queue.turns % kTurnsBeforePause != 0) {
+    StartTurn(key);
+  } else {
+    backend_->After(std::min(2 * commit_time, kLongestPause),
+                    [this, key] { StartTurn(key); });
+  }
+}
+
+void Executor::StartTurn(const QueueKey& key) {
+  std::deque<std::vector<Job>>& waiting = queues_.at(key).waiting;
+  std::vector<Job> jobs;
+  while (
+      !waiting.empty() &&
+      (jobs.empty() || jobs.size() + waiting.front().size() <= kMaxBatchJobs)) {
+    absl::c_move(waiting.front(), std::back_inserter(jobs));
+    waiting.pop_front();
+  }
+  auto batch = std::make_unique<Batch>(std::move(jobs));
+  batch->queue = key;
+  Start(std::move(batch));
+}
+
+}  // namespace kv739::redis

@@ -1,0 +1,75 @@
+// Runs the jobs of a connection as one transaction, or as few as possible: it
+// evaluates them, fetches the keys that they decide by, and commits on the
+// versions of those. After a conflict it starts again with half of the jobs.
+//
+// Jobs that read a key and then write wait in a queue for that key. All that
+// wait there, from any connections with the same credentials, then share one
+// read and one commit.
+//
+// Threads: the listener's. Scripts are evaluated on the pool's.
+#ifndef KV739_SERVER_FRONTEND_REDIS_ENGINE_EXECUTOR_H_
+#define KV739_SERVER_FRONTEND_REDIS_ENGINE_EXECUTOR_H_
+
+#include <cstddef>
+#include <deque>
+#include <memory>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "absl/container/flat_hash_map.h"
+#include "server/frontend/redis/engine/backend.h"
+#include "server/frontend/redis/engine/job.h"
+#include "server/frontend/redis/engine/script.h"
+
+namespace kv739::redis {
+
+struct FetchedKeys;
+struct TransactionOutcome;
+
+// Of one Submit(), and of the jobs that a queue merges.
+inline constexpr size_t kMaxBatchJobs = 1024;
+
+class Executor {
+ public:
+  Executor(Backend* backend, ScriptPool* pool, const EngineOptions& options);
+  ~Executor();
+
+  // The jobs have the same identity. The owner is called later, and submits
+  // nothing until all of them are answered or handed back.
+  void Submit(const std::shared_ptr<JobOwner>& owner, std::vector<Job> jobs);
+
+ private:
+  struct Batch;
+  using BatchPtr = std::unique_ptr<Batch>;
+  using QueueKey = std::pair<std::string, std::string>;  // credentials, key
+  // It exists while one batch has its turn.
+  struct KeyQueue {
+    std::deque<std::vector<Job>> waiting;
+    size_t turns = 0;
+  };
+
+  void Start(BatchPtr batch);
+  void Evaluate(BatchPtr batch);
+  void OnEvaluated(BatchPtr batch);
+  void Abort(BatchPtr batch);
+  void Fetch(BatchPtr batch);
+  void OnFetched(BatchPtr batch, FetchedKeys fetched);
+  void Commit(BatchPtr batch);
+  void OnCommitted(BatchPtr batch, TransactionOutcome outcome);
+  void OnFailure(BatchPtr batch, const kv::Result& failure);
+  void GiveUp(BatchPtr batch, const kv::Result& failure);
+  void Finish(BatchPtr batch, std::vector<std::string> replies);
+  void Continue(BatchPtr batch, std::vector<std::shared_ptr<JobOwner>> owners);
+  void EndTurn(const QueueKey& key, absl::Duration commit_time);
+  void StartTurn(const QueueKey& key);
+
+  Backend* const backend_;
+  ScriptPool* const pool_;
+  const EngineOptions options_;
+  absl::flat_hash_map<QueueKey, KeyQueue> queues_;
+};
+
+}  // namespace kv739::redis
+
+#endif  // KV739_SERVER_FRONTEND_REDIS_ENGINE_EXECUTOR_H_

@@ -1,0 +1,74 @@
+// What the handler of a command on keys works with. A handler has no other
+// effects, and its writes must not depend on what it only peeks at.
+#ifndef KV739_SERVER_FRONTEND_REDIS_ENGINE_KEY_CONTEXT_H_
+#define KV739_SERVER_FRONTEND_REDIS_ENGINE_KEY_CONTEXT_H_
+
+#include <cstddef>
+#include <cstdint>
+#include <string>
+
+#include "absl/strings/string_view.h"
+#include "absl/time/time.h"
+#include "server/frontend/redis/engine/job.h"
+#include "server/frontend/redis/engine/workspace.h"
+
+namespace kv739::redis {
+
+// What the commands of one pass over a batch share.
+struct Pass {
+  const Backend* backend = nullptr;
+  const EngineOptions* options = nullptr;
+  absl::Time now;
+  Workspace* keys = nullptr;
+  ScriptRunner* runner = nullptr;  // null on the listener's thread
+
+  bool needs_runner = false;  // a script was skipped, so the pass is void
+  // If set, the current job must have no effect: its error.
+  std::string abort;
+  std::string unknown_command;  // the last that a script has called
+};
+
+// Empty for a key that cannot exist.
+std::string StoredKeyIfValid(const EngineOptions& options, Database database,
+                             absl::string_view key);
+
+class KeyContext {
+ public:
+  KeyContext(Pass* pass, const Identity* identity, const Call* call,
+             Reply* reply)
+      : pass_(*pass), identity_(*identity), call_(*call), reply_(*reply) {}
+
+  Pass& pass() const { return pass_; }
+  const Identity& identity() const { return identity_; }
+  const Call& call() const { return call_; }
+  Workspace& keys() const { return *pass_.keys; }
+  Reply& reply() const { return reply_; }
+  int64_t now_ms() const { return absl::ToUnixMillis(pass_.now); }
+
+  size_t size() const { return call_.arguments.size(); }
+  const std::string& operator[](size_t n) const { return call_.arguments[n]; }
+  // Whether argument `n` is this word, ignoring case.
+  bool Is(size_t n, absl::string_view word) const;
+  std::string name() const;  // in lower case
+  // The stored key of argument `n`, as the workspace takes it.
+  std::string Key(size_t n) const {
+    return StoredKeyIfValid(*pass_.options, call_.database, (*this)[n]);
+  }
+
+  // These reply with the error if they return false.
+  bool CheckNewKey(size_t n) const;
+  bool CheckValueSize(size_t bytes) const;
+  bool CheckString(const Value* value) const;  // null passes
+  bool CheckHash(const Value* value) const;
+  bool ReadInteger(size_t n, int64_t* number) const;
+
+ private:
+  Pass& pass_;
+  const Identity& identity_;
+  const Call& call_;
+  Reply& reply_;
+};
+
+}  // namespace kv739::redis
+
+#endif  // KV739_SERVER_FRONTEND_REDIS_ENGINE_KEY_CONTEXT_H_

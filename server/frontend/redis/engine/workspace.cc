@@ -1,0 +1,283 @@
+#include "server/frontend/redis/engine/workspace.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "absl/strings/str_cat.h"
+#include "server/frontend/redis/protocol/arguments.h"
+
+namespace kv739::redis {
+namespace {
+
+// The size of a deferred value is unknown, so this bounds the replies.
+constexpr uint8_t kMaxDeferredReadsOfKey = 16;
+// Sums within this cannot overflow the bounds of an increment.
+constexpr int64_t kMaxDeferredSum = int64_t{1} << 61;
+
+size_t BytesOfValue(const std::optional<Value>& value) {
+  return value ? value->bytes() : 0;
+}
+
+}  // namespace
+
+Workspace::Item& Workspace::Find(absl::string_view key) {
+  const auto [item, added] = entries_.try_emplace(key);
+  if (added) {
+    order_.push_back(&*item);
+    const auto state = fetched_.find(key);
+    if (state != fetched_.end()) item->second.fetched = &state->second;
+  }
+  return *item;
+}
+
+bool Workspace::CanDefer(const Entry& entry) const {
+  return may_defer_ && entry.fetched == nullptr &&
+         entry.change != Change::kReplace;
+}
+
+bool Workspace::DeferRead(Item& item) {
+  Entry& entry = item.second;
+  if (!CanDefer(entry) || entry.peeks == kMaxDeferredReadsOfKey) return false;
+  ++entry.peeks;
+  entry.wants_value = has_deferred_ = true;
+  return true;
+}
+
+void Workspace::Fetch(Item& item) {
+  Entry& entry = item.second;
+  if (entry.fetched == nullptr && !std::exchange(entry.is_missing, true)) {
+    missing_.push_back(item.first);
+  }
+}
+
+const Value* Workspace::Current(Item& item) {
+  Entry& entry = item.second;
+  if (entry.change == Change::kReplace) {
+    return entry.written ? &*entry.written : nullptr;
+  }
+  Fetch(item);
+  entry.compares_version = true;
+  if (entry.fetched == nullptr || !entry.fetched->value) return nullptr;
+  return &*entry.fetched->value;
+}
+
+const Value* Workspace::Read(absl::string_view key) {
+  return key.empty() ? nullptr : Current(Find(key));
+}
+
+const Value* Workspace::Peek(absl::string_view key) {
+  if (key.empty()) return nullptr;
+  Item& item = Find(key);
+  return DeferRead(item) ? nullptr : Current(item);
+}
+
+bool Workspace::PeekExists(absl::string_view key) {
+  if (key.empty()) return false;
+  Item& item = Find(key);
+  if (!CanDefer(item.second)) return Current(item) != nullptr;
+  item.second.wants_existence = has_deferred_ = true;
+  return false;
+}
+
+std::optional<kv::Millis> Workspace::ReadTtl(absl::string_view key) {
+  if (Read(key) == nullptr) return std::nullopt;
+  Entry& entry = Find(key).second;
+  if (entry.ttl_ms) return entry.ttl_ms;
+  entry.compares_expiry = true;
+  return entry.fetched->ttl_ms;
+}
+
+std::optional<kv::Millis> Workspace::PeekTtl(absl::string_view key) {
+  if (key.empty() || DeferRead(Find(key))) return std::nullopt;
+  return ReadTtl(key);
+}
+
+bool Workspace::IsUnchanged(absl::string_view key, kv::Version version,
+                            kv::Millis expiry) {
+  Item& item = Find(key);
+  Entry& entry = item.second;
+  Fetch(item);
+  // The pass is void, and goes on to find the other keys that it needs.
+  if (entry.fetched == nullptr) return true;
+  entry.compares_version = true;
+  entry.compares_expiry = entry.fetched->value.has_value();
+  return entry.change == Change::kNone && entry.fetched->version == version &&
+         entry.fetched->expiry == expiry;
+}
+
+void Workspace::Prefetch(absl::string_view key) {
+  if (key.empty()) return;
+  Item& item = Find(key);
+  if (item.second.change != Change::kReplace) Fetch(item);
+}
+
+void Workspace::BeginChange(Entry& entry) {
+  other_written_bytes_ = written_bytes() - BytesOfValue(entry.written);
+  last_written_ = &entry;
+}
+
+void Workspace::Replace(Entry& entry, std::optional<Value> value,
+                        kv::Millis ttl_ms) {
+  // No increment will run whose result would tell the old value.
+  if (entry.change == Change::kIncrement) entry.wants_value = true;
+  BeginChange(entry);
+  entry.change = Change::kReplace;
+  entry.written = std::move(value);
+  entry.ttl_ms = ttl_ms;
+}
+
+void Workspace::Put(absl::string_view key, Value value, kv::Millis ttl_ms) {
+  Replace(Find(key).second, std::move(value), ttl_ms);
+}
+
+Value& Workspace::Modify(absl::string_view key) {
+  Item& item = Find(key);
+  Entry& entry = item.second;
+  const Value* const current = Current(item);
+  BeginChange(entry);
+  if (current == nullptr) {
+    Replace(entry, Value(), 0);
+  } else if (entry.change != Change::kReplace) {
+    entry.change = Change::kReplace;
+    entry.written = *current;
+  }
+  return *entry.written;
+}
+
+void Workspace::Delete(absl::string_view key) {
+  if (key.empty()) return;
+  Item& item = Find(key);
+  if (CanDefer(item.second) || Current(item) != nullptr) {
+    Replace(item.second, std::nullopt, 0);
+  }
+}
+
+void Workspace::SetTtl(absl::string_view key, kv::Millis ttl_ms) {
+  if (key.empty()) return;
+  Item& item = Find(key);
+  Entry& entry = item.second;
+  const bool deferred = CanDefer(entry) && ttl_ms != 0;
+  if (!deferred && Current(item) == nullptr) return;
+  if (entry.change == Change::kNone) entry.change = Change::kTouch;
+  entry.ttl_ms = ttl_ms;
+}
+
+bool Workspace::DeferIncrement(absl::string_view key, int64_t delta) {
+  Entry& entry = Find(key).second;
+  const auto is_small = [](int64_t number) {
+    return number > -kMaxDeferredSum && number < kMaxDeferredSum;
+  };
+  if (!CanDefer(entry) || !is_small(delta) || !is_small(entry.sum + delta) ||
+      (entry.change != Change::kNone && entry.change != Change::kIncrement)) {
+    return false;
+  }
+  entry.change = Change::kIncrement;
+  entry.sum += delta;
+  entry.lowest = std::min(entry.lowest, entry.sum);
+  entry.highest = std::max(entry.highest, entry.sum);
+  has_deferred_ = true;
+  return true;
+}
+
+bool Workspace::DeferAppend(absl::string_view key, absl::string_view bytes) {
+  Entry& entry = Find(key).second;
+  if (!CanDefer(entry) ||
+      (entry.change != Change::kNone && entry.change != Change::kAppend) ||
+      BytesOfValue(entry.written) + bytes.size() > kv::kMaxValueBytes) {
+    return false;
+  }
+  BeginChange(entry);
+  entry.change = Change::kAppend;
+  if (!entry.written) entry.written.emplace();
+  absl::StrAppend(&entry.written->string, bytes);
+  entry.wants_value = has_deferred_ = true;  // the reply is the new length
+  return true;
+}
+
+size_t Workspace::written_bytes() const {
+  return other_written_bytes_ +
+         (last_written_ == nullptr ? 0 : BytesOfValue(last_written_->written));
+}
+
+bool Workspace::ExceedsLimits() const {
+  return keys() > kv::kMaxTransactionSteps ||
+         written_bytes() > kv::kMaxTransactionBytes;
+}
+
+kv::Step Workspace::WriteOf(const Item& item) {
+  using kv::Option;
+  const auto& [key, entry] = item;
+  kv::Step step{.key = key};
+  const bool sets_ttl = entry.ttl_ms.value_or(0) != 0;
+  if (sets_ttl) step.options.Set(Option::kTtl, *entry.ttl_ms);
+  if (entry.written) step.value = entry.written->Encode();
+  switch (entry.change) {
+    case Change::kNone:
+    case Change::kTouch:
+      step.action = kv::Action::kTouch;
+      if (!sets_ttl) step.options.Set(Option::kPersist);
+      break;
+    case Change::kIncrement:
+      step.action = kv::Action::kIncrement;
+      step.options.Set(Option::kDelta, entry.sum);
+      // None of the merged increments may overflow.
+      if (entry.lowest < entry.sum) {
+        step.options.Set(Option::kMin, INT64_MIN + (entry.sum - entry.lowest));
+      }
+      if (entry.highest > entry.sum) {
+        step.options.Set(Option::kMax, INT64_MAX - (entry.highest - entry.sum));
+      }
+      if (sets_ttl) step.options.Set(Option::kRenewTtl);
+      break;
+    case Change::kAppend:
+      step.action = kv::Action::kAppend;
+      break;
+    case Change::kReplace:
+      step.action = entry.written ? kv::Action::kPut : kv::Action::kDelete;
+      if (entry.written && entry.written->hash) step.options.Set(Option::kHash);
+      if (!entry.ttl_ms) step.options.Set(Option::kKeepTtl);
+      break;
+  }
+  return step;
+}
+
+kv::Transaction Workspace::MakeTransaction() const {
+  using Kind = kv::Comparison::Kind;
+  kv::Transaction transaction;
+  std::vector<kv::Step>& steps = transaction.branches[kv::kThen];
+  for (const Item* const item : order_) {
+    const auto& [key, entry] = *item;
+    if (entry.compares_version) {
+      transaction.comparisons.push_back(
+          {Kind::kVersion, key, entry.fetched->version});
+    }
+    if (entry.compares_expiry) {
+      transaction.comparisons.push_back(
+          {Kind::kExpiry, key, entry.fetched->expiry});
+    }
+    if (entry.NeedsGet()) steps.push_back({kv::Action::kGet, key});
+    if (entry.change != Change::kNone) steps.push_back(WriteOf(*item));
+  }
+  return transaction;
+}
+
+void Workspace::AddResults(std::vector<kv::StepResult> results,
+                           KeyStates* states) const {
+  auto result = results.begin();
+  for (const Item* const item : order_) {
+    const auto& [key, entry] = *item;
+    if (entry.NeedsGet()) (*states)[key] = KeyState::Of(std::move(*result++));
+    if (entry.change == Change::kNone) continue;
+    const kv::StepResult& written = *result++;
+    if (entry.NeedsGet() || entry.fetched != nullptr || !written.found)
+      continue;
+    // Except for a counter, the replies only depend on its existence.
+    Value& value = (*states)[key].value.emplace();
+    if (entry.change == Change::kIncrement) {
+      value.string =
+          absl::StrCat(ParseInteger(written.value).value_or(0) - entry.sum);
+    }
+  }
+}
+
+}  // namespace kv739::redis

@@ -1,0 +1,127 @@
+// The keys as a batch of commands sees them. It collects the batch's writes and
+// the conditions that they depend on, and turns them into one transaction.
+//
+// A command that decides by a key uses Read(). If that key has not been
+// fetched, it appears to be missing, and the pass must be repeated with it. A
+// command that only reports a key uses Peek(). That can be deferred: the
+// transaction reads the key, and a second pass over its results computes the
+// replies.
+//
+// Keys are stored keys. The empty one stands for a key that cannot exist.
+#ifndef KV739_SERVER_FRONTEND_REDIS_ENGINE_WORKSPACE_H_
+#define KV739_SERVER_FRONTEND_REDIS_ENGINE_WORKSPACE_H_
+
+#include <cstddef>
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "absl/container/node_hash_map.h"
+#include "absl/strings/string_view.h"
+#include "kv/request/transaction.h"
+#include "server/frontend/redis/engine/value.h"
+
+namespace kv739::redis {
+
+class Workspace {
+ public:
+  // Without `may_defer`, every use of a key needs it to be in `fetched`.
+  Workspace(const KeyStates* fetched, bool may_defer)
+      : fetched_(*fetched), may_defer_(may_defer) {}
+
+  // ---- for commands; pointers are valid until the key is written ----
+
+  // Null if the key does not exist.
+  const Value* Read(absl::string_view key);
+  const Value* Peek(absl::string_view key);
+  bool PeekExists(absl::string_view key);
+  // None if the key does not exist, and 0 if it does not expire.
+  std::optional<kv::Millis> ReadTtl(absl::string_view key);
+  std::optional<kv::Millis> PeekTtl(absl::string_view key);
+  // For WATCH: the key is still in that state, and this batch has not written
+  // it.
+  bool IsUnchanged(absl::string_view key, kv::Version version,
+                   kv::Millis expiry);
+  // Asks for the key without depending on it yet.
+  void Prefetch(absl::string_view key);
+
+  void Put(absl::string_view key, Value value, kv::Millis ttl_ms = 0);
+  // For a change in place, which keeps the time to live. A missing key becomes
+  // an empty string.
+  Value& Modify(absl::string_view key);
+  void Delete(absl::string_view key);
+  // Does nothing to a missing key. 0 removes the time to live.
+  void SetTtl(absl::string_view key, kv::Millis ttl_ms);
+  // True if the Raft log will do it, so that it needs no read and cannot
+  // conflict. Otherwise the command must use Read() and Modify().
+  bool DeferIncrement(absl::string_view key, int64_t delta);
+  bool DeferAppend(absl::string_view key, absl::string_view bytes);
+
+  // ---- for the executor ----
+
+  // If there are any, the pass is void.
+  const std::vector<std::string>& missing() const { return missing_; }
+  // The replies of this pass are placeholders.
+  bool has_deferred() const { return has_deferred_; }
+  size_t keys() const { return entries_.size(); }
+  size_t written_bytes() const;
+  bool ExceedsLimits() const;
+
+  kv::Transaction MakeTransaction() const;
+  // Adds what the transaction's results tell of the keys that were deferred.
+  void AddResults(std::vector<kv::StepResult> results, KeyStates* states) const;
+
+ private:
+  enum class Change : uint8_t {
+    kNone,
+    kTouch,
+    kIncrement,  // deferred
+    kAppend,     // deferred; `written` has the bytes
+    kReplace,    // by `written`, or deleted
+  };
+  struct Entry {
+    const KeyState* fetched = nullptr;
+    Change change = Change::kNone;
+    std::optional<Value> written;
+    std::optional<kv::Millis> ttl_ms;  // none: it stays
+    bool is_missing = false;
+    bool compares_version = false;
+    bool compares_expiry = false;
+    bool wants_value = false;
+    bool wants_existence = false;
+    uint8_t peeks = 0;
+    // Of kIncrement: the sum of the deltas, and the extremes on the way.
+    int64_t sum = 0;
+    int64_t lowest = 0;
+    int64_t highest = 0;
+
+    bool NeedsGet() const {
+      return wants_value || (wants_existence && change == Change::kNone);
+    }
+  };
+  using Item = std::pair<const std::string, Entry>;
+
+  Item& Find(absl::string_view key);
+  bool CanDefer(const Entry& entry) const;
+  bool DeferRead(Item& item);
+  void Fetch(Item& item);
+  const Value* Current(Item& item);
+  void Replace(Entry& entry, std::optional<Value> value, kv::Millis ttl_ms);
+  void BeginChange(Entry& entry);
+  static kv::Step WriteOf(const Item& item);
+
+  const KeyStates& fetched_;
+  const bool may_defer_;
+  absl::node_hash_map<std::string, Entry> entries_;
+  std::vector<const Item*> order_;  // of their first use
+  std::vector<std::string> missing_;
+  bool has_deferred_ = false;
+  // The caller of Modify() may still change the size of the last written value.
+  const Entry* last_written_ = nullptr;
+  size_t other_written_bytes_ = 0;
+};
+
+}  // namespace kv739::redis
+
+#endif  // KV739_SERVER_FRONTEND_REDIS_ENGINE_WORKSPACE_H_

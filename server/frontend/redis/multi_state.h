@@ -1,0 +1,54 @@
+// What MULTI has queued and WATCH has noted on one connection.
+#ifndef KV739_SERVER_FRONTEND_REDIS_MULTI_STATE_H_
+#define KV739_SERVER_FRONTEND_REDIS_MULTI_STATE_H_
+
+#include <cstddef>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "absl/algorithm/container.h"
+#include "kv/request/transaction.h"
+#include "server/frontend/redis/commands/command.h"
+#include "server/frontend/redis/engine/job.h"
+
+namespace kv739::redis {
+
+// Each takes two of a transaction's comparisons.
+inline constexpr size_t kMaxWatchedKeys = kv::kMaxTransactionSteps / 2;
+inline constexpr size_t kMaxMultiCommands = 10'000;
+inline constexpr size_t kMaxMultiBytes = 2 * kv::kMaxTransactionBytes;
+
+struct MultiState {
+  struct Queued {
+    const Command* command = nullptr;
+    Call call;
+  };
+
+  bool IsWatched(const std::string& key) const {
+    return absl::c_any_of(
+        watched, [&key](const WatchedKey& other) { return other.key == key; });
+  }
+  void Unwatch() {
+    watched.clear();
+    watch_failed = false;
+  }
+  // EXEC will fail, so the commands need not be kept.
+  void Reject() {
+    if (!active) return;
+    rejected = true;
+    queued.clear();
+    bytes = 0;
+  }
+
+  bool active = false;
+  bool rejected = false;
+  std::vector<Queued> queued;
+  size_t bytes = 0;
+  std::vector<WatchedKey> watched;
+  bool watch_failed = false;  // EXEC would lack a condition
+};
+
+}  // namespace kv739::redis
+
+#endif  // KV739_SERVER_FRONTEND_REDIS_MULTI_STATE_H_

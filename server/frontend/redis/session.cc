@@ -1,0 +1,290 @@
+#include "server/frontend/redis/session.h"
+
+#include <utility>
+
+#include "absl/strings/match.h"
+#include "absl/strings/str_cat.h"
+#include "server/frontend/redis/commands/permissions.h"
+#include "server/frontend/redis/engine/executor.h"
+
+namespace kv739::redis {
+
+Session::Session(Services* services, ClientState client, Output* output)
+    : services_(services), client_(std::move(client)), output_(output) {
+  client_.id = ++services_->total_connections;
+  client_.identity = client_.initial_identity;
+  client_.connected_at = client_.active_at =
+      services_->backend->MonotonicTime();
+  services_->clients[client_.id] = &client_;
+}
+
+Session::~Session() { Detach(); }
+
+void Session::Detach() {
+  if (std::exchange(output_, nullptr) == nullptr) return;
+  services_->clients.erase(client_.id);
+  queue_.clear();
+  jobs_.clear();
+  queued_bytes_ = doomed_ = 0;
+  multi_ = {};
+}
+
+void Session::Add(ParsedCommand command) {
+  if (client_.closing) return;
+  Pending& added = queue_.emplace_back(Pending{std::move(command)});
+  added.command = FindCommand(added.arguments[0]);
+  added.bytes = BytesOf(added.arguments);
+  queued_bytes_ += added.bytes;
+}
+
+void Session::Advance() {
+  if (submitted_ > 0 || waiting_ || idle() || IsFull()) return;
+  advancing_ = true;
+  client_.active_at = services_->backend->MonotonicTime();
+  Authenticate();
+  while (!queue_.empty() && !waiting_ && !IsFull() && !database_before_exec_ &&
+         jobs_.size() < kMaxBatchJobs && Prepare(queue_.front())) {
+    Pending next = std::move(queue_.front());
+    queue_.pop_front();
+    queued_bytes_ -= next.bytes;
+    const bool doomed = doomed_ > 0;
+    if (doomed) --doomed_;
+    Run(std::move(next), doomed);
+  }
+  advancing_ = false;
+  if (jobs_.empty()) return;
+  submitted_ = jobs_.size();
+  services_->executor->Submit(shared_from_this(), std::exchange(jobs_, {}));
+}
+
+// A token or a certificate may have expired since the last command.
+void Session::Authenticate() {
+  const server::Sender& before = client_.identity->sender;
+  if (before.free) return;
+  Identity identity = *client_.identity;
+  services_->backend->dispatcher().Authenticate(&identity.sender);
+  if (identity.sender.known != before.known) {
+    client_.identity = std::make_shared<const Identity>(std::move(identity));
+  }
+}
+
+bool Session::IsAuthenticated() const {
+  return client_.identity->sender.known.ok();
+}
+
+bool Session::Prepare(Pending& next) {
+  const Command* const command = next.command;
+  if (command == nullptr) return true;
+  if (command->Has(Command::kScript | Command::kScriptBySha)) {
+    return FindScript(next);
+  }
+  // All others run alone, so that they see the effects of the earlier ones.
+  const bool joins_batch =
+      command->on_keys != nullptr ||
+      (command->Has(Command::kTransaction) && !command->Has(Command::kRead));
+  return joins_batch || jobs_.empty();
+}
+
+bool Session::FindScript(Pending& next) {
+  if (next.script || doomed_ > 0 || !Check(next).empty()) return true;
+  const bool by_sha = next.command->Has(Command::kScriptBySha);
+  next.script = services_->scripts->FindCached(next.arguments[1], by_sha);
+  if (next.script) return true;
+  if (!jobs_.empty()) return false;
+  waiting_ = true;
+  services_->scripts->Resolve(
+      client_.identity, next.arguments[1], by_sha,
+      [this, self = shared_from_this()](ScriptStore::Found found) {
+        waiting_ = false;
+        if (queue_.empty()) return;
+        if (absl::StartsWith(found.status().message(), "UNAVAILABLE")) {
+          doomed_ = queue_.size();
+        }
+        queue_.front().script = std::move(found);
+        OnProgress();
+      });
+  return false;
+}
+
+// The error if the command cannot run at all; otherwise empty.
+std::string Session::Check(const Pending& next) const {
+  const Command* const command = next.command;
+  if (command == nullptr) return UnknownCommand(next.arguments);
+  if (!next.error.empty()) return next.error;
+  if (!command->TakesArguments(next.arguments.size())) {
+    return WrongArity(command->name);
+  }
+  if (!IsAuthenticated() && !command->Has(Command::kBeforeAuth)) {
+    const server::Sender& sender = client_.identity->sender;
+    if (sender.asker.caller == nullptr)
+      return "NOAUTH Authentication required.";
+    return absl::StrCat(
+        absl::IsUnauthenticated(sender.known) ? "NOAUTH " : "NOPERM ",
+        sender.known.message());
+  }
+  if (multi_.active &&
+      (command->Has(Command::kNotInMulti) || command->in_cluster != nullptr)) {
+    return absl::StrCat("ERR Command not allowed inside a transaction: send '",
+                        command->name, "' outside MULTI");
+  }
+  return CheckKeyPermissions(*services_->backend, *client_.identity, *command,
+                             client_.database, next.arguments);
+}
+
+void Session::Run(Pending next, bool doomed) {
+  ++services_->total_commands;
+  const Command* const command = next.command;
+  if (command == nullptr && IsAuthenticated()) {
+    services_->count_unknown(next.arguments[0]);
+  }
+  if (const std::string error = Check(next); !error.empty()) {
+    return Reject(command, error);
+  }
+  client_.last_command = command->name;
+  if (command->Has(Command::kTransaction)) {
+    return RunTransactionCommand(next, doomed);
+  }
+  if (multi_.active && !command->Has(Command::kBeforeAuth)) {
+    if (doomed) return Reject(command, std::string(kEarlierCommandFailed));
+    return Queue(std::move(next));
+  }
+  if (command->local != nullptr) {
+    if (absl::string_view(command->name) == "reset") multi_ = {};
+    Answer(RunLocally(*command, next.arguments));
+    if (client_.closing) {
+      queue_.clear();
+      queued_bytes_ = doomed_ = 0;
+    }
+  } else if (next.script && !next.script->ok()) {
+    Answer(EncodeError(next.script->status().message()));
+  } else if (doomed && (command->flags != 0 || command->on_keys == nullptr)) {
+    Answer(EncodeError(kEarlierCommandFailed));
+  } else if (command->on_keys != nullptr) {
+    RunOnKeys(std::move(next));
+  } else {
+    RunInCluster(std::move(next));
+  }
+}
+
+void Session::Reject(const Command* command, const std::string& error) {
+  const absl::string_view name = command == nullptr ? "" : command->name;
+  if (name == "exec") {
+    multi_ = {};
+    return Answer(EncodeError(
+        absl::StrCat("EXECABORT Transaction discarded because of: ", error)));
+  }
+  multi_.Reject();
+  Answer(EncodeError(error));
+}
+
+Call Session::CallOf(Pending next) const {
+  Call call{next.command->on_keys, std::move(next.arguments), client_.database,
+            next.command->Has(Command::kWrite)};
+  if (!next.script) return call;
+  if (next.script->ok()) {
+    call.script = **std::move(next.script);
+  } else {
+    call.handler = nullptr;
+    call.reply = EncodeError(next.script->status().message());
+  }
+  return call;
+}
+
+void Session::RunOnKeys(Pending next) {
+  started_bytes_ += next.bytes;
+  const bool splits = next.command->Has(Command::kSplittable) &&
+                      next.arguments.size() - 1 > kv::kMaxTransactionSteps;
+  Job job;
+  job.calls.push_back(CallOf(std::move(next)));
+  if (!splits) return AddJob(std::move(job));
+  job.kind = Job::Kind::kPart;
+  for (Arguments& part : SplitKeys(std::exchange(job.calls[0].arguments, {}))) {
+    AddJob(job);
+    jobs_.back().calls[0].arguments = std::move(part);
+  }
+  jobs_.back().kind = Job::Kind::kLastPart;
+}
+
+std::string Session::RunLocally(const Command& command,
+                                const Arguments& arguments) {
+  Reply reply(client_.protocol);
+  command.local({arguments, client_, *services_, reply});
+  return reply.Take();
+}
+
+void Session::RunInCluster(Pending next) {
+  waiting_ = true;
+  next.command->in_cluster({std::move(next.arguments), &client_, services_,
+                            [self = shared_from_this()](std::string reply) {
+                              self->Resume(std::move(reply));
+                            }});
+}
+
+void Session::Resume(std::string reply) {
+  waiting_ = false;
+  if (output_ == nullptr) return;
+  if (absl::StartsWith(reply, "-UNAVAILABLE") ||
+      absl::StartsWith(reply, "-UNKNOWN")) {
+    doomed_ = queue_.size();
+  }
+  output_->Add(std::move(reply));
+  if (!advancing_) OnProgress();
+}
+
+// Behind jobs, a reply has to wait for theirs.
+void Session::Answer(std::string reply) {
+  if (jobs_.empty()) return output_->Add(std::move(reply));
+  AddJob({.reply = std::move(reply)});
+}
+
+void Session::AnswerStatus(absl::string_view status) {
+  Reply reply(client_.protocol);
+  reply.Status(status);
+  Answer(reply.Take());
+}
+
+void Session::AddJob(Job job) {
+  job.protocol = client_.protocol;
+  job.identity = client_.identity;
+  jobs_.push_back(std::move(job));
+}
+
+void Session::OnReply(const Job& job, std::string reply, bool gave_up) {
+  --submitted_;
+  if (output_ == nullptr) return;
+  if (gave_up) doomed_ = queue_.size();
+  if (submitted_ == 0 && jobs_.empty()) {
+    started_bytes_ = 0;
+    const bool committed = reply[0] == '*' && !absl::StartsWith(reply, "*-");
+    if (database_before_exec_ && !committed) {
+      client_.database = *database_before_exec_;
+    }
+    database_before_exec_.reset();
+  }
+  if (job.kind == Job::Kind::kPart || job.kind == Job::Kind::kLastPart) {
+    parts_.Add(reply, job.calls[0].may_write);
+    if (job.kind == Job::Kind::kPart) return;
+    reply = parts_.Take();
+  }
+  output_->Add(std::move(reply));
+}
+
+void Session::OnUnknownCommand(absl::string_view name) {
+  services_->count_unknown(name);
+}
+
+bool Session::IsFull() const { return output_ == nullptr || output_->IsFull(); }
+
+void Session::TakeBack(Job job) {
+  --submitted_;
+  job.owner.reset();
+  if (output_ != nullptr) jobs_.push_back(std::move(job));
+}
+
+void Session::OnProgress() {
+  if (output_ == nullptr) return;
+  Advance();
+  output_->OnProgress();
+}
+
+}  // namespace kv739::redis

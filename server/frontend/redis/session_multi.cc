@@ -1,0 +1,118 @@
+// The part of a session that executes MULTI, EXEC, DISCARD, WATCH and UNWATCH.
+#include <utility>
+
+#include "absl/container/flat_hash_set.h"
+#include "absl/strings/str_cat.h"
+#include "server/frontend/redis/engine/key_context.h"
+#include "server/frontend/redis/engine/requests.h"
+#include "server/frontend/redis/session.h"
+
+namespace kv739::redis {
+
+void Session::RunTransactionCommand(const Pending& next, bool doomed) {
+  const absl::string_view name = next.command->name;
+  const auto fail = [this](absl::string_view error) {
+    Answer(EncodeError(error));
+  };
+  if (name == "exec") {
+    return multi_.active ? Exec(doomed) : fail("ERR EXEC without MULTI");
+  }
+  if (name == "watch") {
+    if (multi_.active) return fail("ERR WATCH inside MULTI is not allowed");
+    return doomed ? FailWatch(kEarlierCommandFailed) : Watch(next.arguments);
+  }
+  if (name == "multi") {
+    if (multi_.active) return fail("ERR MULTI calls can not be nested");
+    multi_.active = true;
+  } else if (name == "discard") {
+    if (!multi_.active) return fail("ERR DISCARD without MULTI");
+    multi_ = {};
+  } else if (multi_.active) {
+    return Queue(next);
+  } else {
+    multi_.Unwatch();
+  }
+  AnswerStatus("OK");
+}
+
+void Session::Queue(Pending next) {
+  const Command* const command = next.command;
+  if (multi_.queued.size() == kMaxMultiCommands ||
+      multi_.bytes + next.bytes > kMaxMultiBytes) {
+    return Reject(command,
+                  absl::StrCat("ERR MULTI takes at most ", kMaxMultiCommands,
+                               " commands and ", kMaxMultiBytes >> 20,
+                               " MiB; use smaller transactions, or a pipeline "
+                               "without MULTI"));
+  }
+  if (!multi_.rejected) {
+    multi_.bytes += next.bytes;
+    multi_.queued.push_back({command, CallOf(std::move(next))});
+  }
+  AnswerStatus("QUEUED");
+}
+
+void Session::Exec(bool doomed) {
+  MultiState multi = std::exchange(multi_, {});
+  if (doomed) return Answer(EncodeError(kEarlierCommandFailed));
+  if (multi.rejected || multi.watch_failed) {
+    return Answer(EncodeError(
+        "EXECABORT Transaction discarded because of previous errors."));
+  }
+  const Database database = client_.database;
+  Job job{.kind = Job::Kind::kExec, .watched = std::move(multi.watched)};
+  size_t local_bytes = 0;
+  for (auto& [command, call] : multi.queued) {
+    if (command->Has(Command::kTransaction)) {  // UNWATCH
+      Reply reply(client_.protocol);
+      reply.Ok();
+      call.reply = reply.Take();
+    } else if (command->local != nullptr && local_bytes <= kMaxReplyBytes) {
+      call.reply = RunLocally(*command, call.arguments);
+      local_bytes += call.reply.size();
+    }
+    call.database = client_.database;
+    job.calls.push_back(std::move(call));
+  }
+  if (client_.database != database) database_before_exec_ = database;
+  started_bytes_ += multi.bytes + local_bytes;
+  AddJob(std::move(job));
+}
+
+void Session::FailWatch(absl::string_view error) {
+  multi_.watch_failed = true;
+  Answer(EncodeError(error));
+}
+
+void Session::Watch(const Arguments& arguments) {
+  absl::flat_hash_set<std::string> keys;
+  for (size_t n = 1; n < arguments.size(); ++n) {
+    std::string key =
+        StoredKeyIfValid(services_->options, client_.database, arguments[n]);
+    if (!key.empty() && !multi_.IsWatched(key)) keys.insert(std::move(key));
+    if (multi_.watched.size() + keys.size() > kMaxWatchedKeys) {
+      return FailWatch(absl::StrCat("ERR a connection can watch at most ",
+                                    kMaxWatchedKeys, " keys"));
+    }
+  }
+  if (keys.empty()) return AnswerStatus("OK");
+  waiting_ = true;
+  Backend* const backend = services_->backend;
+  FetchKeys(backend, client_.identity, {keys.begin(), keys.end()},
+            backend->MonotonicTime() + services_->options.timeout,
+            [this, self = shared_from_this()](const FetchedKeys& fetched) {
+              Reply reply(client_.protocol);
+              if (fetched.failure.ok()) {
+                for (const auto& [key, state] : fetched.states) {
+                  multi_.watched.push_back({key, state.version, state.expiry});
+                }
+                reply.Ok();
+              } else {
+                multi_.watch_failed = true;
+                reply.Error(DescribeFailure(fetched.failure));
+              }
+              Resume(reply.Take());
+            });
+}
+
+}  // namespace kv739::redis
