@@ -59,6 +59,10 @@ kv739_tests(gateway_tests
     membership/map_events_test.cc
   LIBS kv739_gateway kv739_test_certificates kv739_test_process LABELS unit)
 
+file(GLOB redis_tests CONFIGURE_DEPENDS redis/*_test.cc)
+kv739_tests(redis_tests TESTS ${redis_tests} PREFIX redis_
+  LIBS kv739_redis kv739_test_certificates LABELS unit)
+
 # The write-ahead log.
 add_library(kv739_wal_test_support STATIC ${PROJECT_SOURCE_DIR}/tests/support/wal_model.cc)
 kv739_warnings(kv739_wal_test_support)

@@ -1,0 +1,125 @@
+// Sessions on a FakeBackend. Replies are compared as text, with a space for
+// each line break. A script is a list of commands, separated by ";", and
+// returns the reply to the last one; the script "stop" hits a limit after them.
+#ifndef KV739_TESTS_UNIT_SERVER_REDIS_SESSION_FIXTURE_H_
+#define KV739_TESTS_UNIT_SERVER_REDIS_SESSION_FIXTURE_H_
+
+#include <gtest/gtest.h>
+
+#include <memory>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "absl/strings/str_replace.h"
+#include "absl/strings/str_split.h"
+#include "server/frontend/redis/commands/scan_positions.h"
+#include "server/frontend/redis/engine/executor.h"
+#include "server/frontend/redis/session.h"
+#include "tests/unit/server/redis/fake_backend.h"
+
+namespace kv739::redis {
+
+using Replies = std::vector<std::string>;
+
+class FakeScripts : public ScriptPool, public ScriptRunner {
+ public:
+  explicit FakeScripts(Backend* backend) : backend_(backend) {}
+
+  void Post(absl::AnyInvocable<void(ScriptRunner&)> task) override {
+    backend_->Post([this, task = std::move(task)]() mutable { task(*this); });
+  }
+  absl::StatusOr<std::string> Run(const Script& script,
+                                  absl::Span<const std::string> /*keys*/,
+                                  absl::Span<const std::string> /*arguments*/,
+                                  Protocol protocol,
+                                  CallCommand call) override {
+    std::string reply;
+    for (const absl::string_view line : absl::StrSplit(script.body, ';')) {
+      if (line == "stop") return absl::AbortedError("ERR stopped");
+      reply = call(Arguments(absl::StrSplit(line, ' ')), protocol);
+    }
+    return reply;
+  }
+  absl::Status Compile(const Script& /*script*/) override { return {}; }
+
+ private:
+  Backend* const backend_;
+};
+
+class TestConnection : public Session::Output {
+ public:
+  TestConnection(Services* services, server::Caller caller) {
+    Identity identity;
+    identity.sender.asker.caller = std::move(caller);
+    services->backend->dispatcher().Authenticate(&identity.sender);
+    ClientState client;
+    client.initial_identity = std::make_shared<Identity>(std::move(identity));
+    session = std::make_shared<Session>(services, std::move(client), this);
+  }
+  ~TestConnection() override { session->Detach(); }
+
+  void Add(std::string reply) override {
+    reply.resize(reply.size() - 2);
+    replies.push_back(absl::StrReplaceAll(reply, {{"\r\n", " "}}));
+  }
+  bool IsFull() const override { return replies.size() >= capacity; }
+  void OnProgress() override {}
+
+  // One pipeline. Words are separated by spaces; "_" in a word is a space.
+  void Send(const std::vector<std::string>& lines) const {
+    for (const std::string& line : lines) {
+      Arguments words = absl::StrSplit(line, ' ');
+      for (std::string& word : words) absl::StrReplaceAll({{"_", " "}}, &word);
+      if (words[0] == "EVAL RO") words[0] = "EVAL_RO";
+      session->Add({std::move(words)});
+    }
+    session->Advance();
+  }
+  Replies Take() { return std::exchange(replies, {}); }
+
+  std::shared_ptr<Session> session;
+  Replies replies;
+  size_t capacity = SIZE_MAX;
+};
+
+// A listener without sockets.
+struct TestServer {
+  explicit TestServer(FakeBackend* backend)
+      : pool(backend),
+        executor(backend, &pool, {}),
+        scripts(backend, &pool, {}) {
+    services.backend = backend;
+    services.executor = &executor;
+    services.scripts = &scripts;
+    services.scan_positions = &positions;
+  }
+  std::unique_ptr<TestConnection> Connect(server::Caller caller = nullptr) {
+    return std::make_unique<TestConnection>(&services, std::move(caller));
+  }
+
+  FakeScripts pool;
+  Executor executor;
+  ScriptStore scripts;
+  ScanPositions positions;
+  Services services;
+};
+
+class SessionFixture : public ::testing::Test {
+ protected:
+  Replies Pipeline(const std::vector<std::string>& lines) {
+    backend_.requests.clear();
+    connection_->Send(lines);
+    backend_.RunUntilIdle();
+    return connection_->Take();
+  }
+  std::string Do(const std::string& line) { return Pipeline({line}).at(0); }
+
+  FakeBackend backend_;
+  TestServer server_{&backend_};
+  std::unique_ptr<TestConnection> connection_ = server_.Connect();
+};
+
+}  // namespace kv739::redis
+
+#endif  // KV739_TESTS_UNIT_SERVER_REDIS_SESSION_FIXTURE_H_

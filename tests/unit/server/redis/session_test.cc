@@ -1,0 +1,247 @@
+// Order, batching, conflicts, failures and limits of the Redis front end. The
+// replies to single commands are compared with Redis in tests/redis/.
+#include <gmock/gmock.h>
+
+#include <random>
+
+#include "absl/strings/str_cat.h"
+#include "tests/unit/server/redis/session_fixture.h"
+
+namespace kv739::redis {
+namespace {
+
+using ::testing::Each;
+using ::testing::ElementsAre;
+using ::testing::HasSubstr;
+using ::testing::StartsWith;
+
+class SessionTest : public SessionFixture {
+ protected:
+  // Runs `change` just before each of the next transactions that write.
+  void BeforeCommits(int times, const std::function<void()>& change) {
+    backend_.intercept = [times, change](const kv::Request& request) mutable {
+      if (request.action == kv::Action::kTransaction && times-- > 0) change();
+      return std::optional<kv::Result>();
+    };
+  }
+  void FailRequests(kv::Code code, const std::string& message = "no leader") {
+    backend_.intercept = [code, message](const kv::Request& /*request*/) {
+      return kv::Failure(code, message);
+    };
+  }
+  static std::string WithKeys(std::string command, int keys,
+                              absl::string_view suffix = "") {
+    for (int n = 0; n < keys; ++n) absl::StrAppend(&command, " k", n, suffix);
+    return command;
+  }
+};
+
+TEST_F(SessionTest, APipelineWithoutDecisionsIsOneRequest) {
+  backend_.Put("n", "5");
+  backend_.Put("s", "ab");
+  EXPECT_THAT(Pipeline({"GET n", "INCR n", "INCRBY n 4", "EXPIRE n 10", "TTL n",
+                        "APPEND s c", "GET s", "SET a 1", "GET a", "DEL a b"}),
+              ElementsAre("$1 5", ":6", ":10", ":1", ":10", ":3", "$3 abc",
+                          "+OK", "$1 1", ":1"));
+  ASSERT_EQ(backend_.requests.size(), 1u);
+  EXPECT_TRUE(
+      kv::DecodeTransaction(backend_.requests[0].value)->comparisons.empty());
+  EXPECT_EQ(backend_.keys["n"].bytes, "10");
+  EXPECT_EQ(backend_.keys["n"].expiry, 10'000u);
+}
+
+TEST_F(SessionTest, PipelinesEqualTheirCommandsOneByOne) {
+  const std::vector<std::string> forms = {
+      "GET @",         "SET @ 7",
+      "SET @ x EX 50", "SET @ 9223372036854775806",
+      "DEL @ @",       "SET @ 3 KEEPTTL",
+      "SETNX @ 1",     "INCR @",
+      "DECR @",        "INCRBY @ 2",
+      "TTL @",         "EXPIRE @ 20",
+      "EXPIRE @ 0",    "PERSIST @",
+      "APPEND @ 1",    "EXISTS @ @",
+      "HSET @ f 1",    "HDEL @ f",
+      "HGETALL @",     "RENAME @ @",
+      "TYPE @",        "MGET @ @"};
+  std::mt19937 random(1);  // NOLINT(cert-msc32-c,cert-msc51-cpp)
+  FakeBackend other_backend;
+  TestServer other_server(&other_backend);
+  const auto other = other_server.Connect();
+  for (int round = 0; round < 2000; ++round) {
+    std::vector<std::string> lines(1 + random() % 5);
+    for (std::string& line : lines) {
+      line = forms[random() % forms.size()];
+      for (char& c : line) {
+        if (c == '@') c = static_cast<char>('a' + random() % 2);
+      }
+      other->Send({line});
+      other_backend.RunUntilIdle();
+    }
+    ASSERT_EQ(Pipeline(lines), other->Take())
+        << ::testing::PrintToString(lines);
+    ASSERT_EQ(backend_.keys.size(), other_backend.keys.size());
+    for (const auto& [key, stored] : other_backend.keys) {
+      ASSERT_EQ(backend_.keys[key].bytes, stored.bytes);
+      ASSERT_EQ(backend_.keys[key].expiry, stored.expiry);
+    }
+  }
+}
+
+TEST_F(SessionTest, ACommandThatDoesNothingWritesNothing) {
+  backend_.Put("k", "v");
+  EXPECT_THAT(Pipeline({"SETNX k w", "PERSIST k", "HDEL h f"}), Each(":0"));
+  ASSERT_EQ(backend_.requests.size(), 1u);
+  EXPECT_FALSE(backend_.requests[0].IsWrite());
+}
+
+TEST_F(SessionTest, AHashKeepsItsExpiryExactly) {
+  Pipeline({"HSET h f 1", "EXPIRE h 10"});
+  backend_.intercept = [this](const kv::Request& /*request*/) {
+    backend_.time += absl::Milliseconds(7);
+    return std::optional<kv::Result>();
+  };
+  EXPECT_EQ(Do("HINCRBY h f 1"), ":2");
+  EXPECT_EQ(backend_.keys["h"].expiry, 10'000u);
+}
+
+TEST_F(SessionTest, ExecIsRepeatedAfterAConflict) {
+  backend_.Put("k", "1");
+  BeforeCommits(3, [this] { backend_.Put("k", "10"); });
+  EXPECT_EQ(Pipeline({"MULTI", "INCRBYFLOAT k 0.5", "EXEC"}).back(),
+            "*1 $4 10.5");
+}
+
+TEST_F(SessionTest, WatchSeesAChangeOfTheExpiryJustBeforeTheCommit) {
+  backend_.Put("k", "1");
+  BeforeCommits(1, [this] { backend_.keys["k"].expiry = 5000; });
+  EXPECT_THAT(
+      Pipeline({"WATCH k", "MULTI", "SELECT 1", "SET x 1", "EXEC", "GET k"}),
+      ElementsAre("+OK", "+OK", "+QUEUED", "+QUEUED", "*-1", "$1 1"));
+  EXPECT_EQ(backend_.keys.size(), 1u);
+}
+
+TEST_F(SessionTest, ExecFailsIfItsWatchHasFailed) {
+  FailRequests(kv::Code::kTimeout);
+  EXPECT_THAT(Do("WATCH k"), StartsWith("-UNAVAILABLE"));
+  backend_.intercept = nullptr;
+  EXPECT_THAT(Pipeline({"MULTI", "SET k 1", "EXEC"}).back(),
+              StartsWith("-EXECABORT"));
+  EXPECT_TRUE(backend_.keys.empty());
+}
+
+TEST_F(SessionTest, EndlessConflictsEndAsUnavailable) {
+  BeforeCommits(1000, [this] {
+    backend_.Put("k", "1");
+    backend_.time += absl::Milliseconds(100);
+  });
+  EXPECT_THAT(Do("GETSET k 2"), StartsWith("-UNAVAILABLE other clients"));
+  EXPECT_EQ(backend_.time, absl::Milliseconds(1800));
+}
+
+TEST_F(SessionTest, AnUnknownOutcomeFailsWhatWaitsBehindIt) {
+  FailRequests(kv::Code::kUnknown);
+  connection_->Send({"INCR k"});
+  EXPECT_THAT(Pipeline({"SET a 1", "SELECT 1", "MULTI", "SET b 1"}),
+              ElementsAre(StartsWith("-UNKNOWN"), StartsWith("-UNAVAILABLE"),
+                          "+OK", "+OK", StartsWith("-UNAVAILABLE")));
+  EXPECT_EQ(backend_.requests.size(), 1u);
+  backend_.intercept = nullptr;
+  EXPECT_THAT(Pipeline({"SET c 1", "EXEC", "SET d 1"}),
+              ElementsAre("+QUEUED", StartsWith("-EXECABORT"), "+OK"));
+  EXPECT_EQ(backend_.keys.size(), 1u);
+}
+
+TEST_F(SessionTest, AFullDiskOrNamespaceIsOutOfMemory) {
+  FailRequests(kv::Code::kTimeout,
+               "deadline exceeded: the disk is full: 1 MiB");
+  EXPECT_THAT(Do("SET k v"), StartsWith("-OOM"));
+  backend_.intercept = [](const kv::Request& request) {
+    return absl::StrContains(request.key + request.value, "full")
+               ? std::optional(kv::Failure(kv::Code::kOverQuota, "quota"))
+               : std::nullopt;
+  };
+  EXPECT_THAT(Pipeline({"SET a 1", "SET full 1", "SET b 1"}),
+              ElementsAre("+OK", "-OOM quota", "+OK"));
+}
+
+TEST_F(SessionTest, ConnectionsThatWaitForOneKeyShareACommit) {
+  Do("EVAL HINCRBY_h_f_1 1 h");
+  backend_.requests.clear();
+  std::vector<std::unique_ptr<TestConnection>> connections(50);
+  for (auto& connection : connections) {
+    connection = server_.Connect();
+    connection->Send({"EVAL HINCRBY_h_f_1 1 h"});
+  }
+  backend_.RunUntilIdle();
+  EXPECT_EQ(backend_.requests.size(), 4u);
+  for (size_t n = 0; n < connections.size(); ++n) {
+    EXPECT_THAT(connections[n]->Take(), ElementsAre(absl::StrCat(":", n + 2)));
+  }
+}
+
+TEST_F(SessionTest, AStoppedScriptWritesNothingAndSparesItsNeighbors) {
+  EXPECT_THAT(
+      Pipeline({"SET a 1", "EVAL SET_b_1;stop 0", "INCR a", "EXISTS b"}),
+      ElementsAre("+OK", "-ERR stopped", ":2", ":0"));
+  EXPECT_THAT(Do("EVAL_RO SET_b_1 0"), HasSubstr("read-only"));
+}
+
+TEST_F(SessionTest, AScriptThatOnlyReadsSeesOneInstant) {
+  backend_.Put("a", "old");
+  backend_.Put("b", "old");
+  bool changed = false;
+  backend_.intercept = [&](const kv::Request& request) {
+    if (request.key == "b" && !std::exchange(changed, true)) {
+      backend_.Put("a", "new");
+      backend_.Put("b", "new");
+    }
+    return std::optional<kv::Result>();
+  };
+  EXPECT_EQ(Do("EVAL MGET_a_b 1 a"), "*2 $3 new $3 new");
+}
+
+TEST_F(SessionTest, ManyKeysGoInPartsOrAreRejected) {
+  EXPECT_THAT(Do(WithKeys("MSET", 1001, " v")), HasSubstr("at most 1000 keys"));
+  EXPECT_THAT(Pipeline({"SET k2400 v", WithKeys("MSET", 1000, " v")}),
+              Each("+OK"));
+  EXPECT_THAT(Do(WithKeys("MGET", 2500)), StartsWith("*2500 $1 v $1 v"));
+  EXPECT_EQ(Do(WithKeys("EXISTS", 2500)), ":1001");
+  EXPECT_THAT(Pipeline({WithKeys("DEL", 2500), "PING"}),
+              ElementsAre(":1001", "+PONG"));
+}
+
+TEST_F(SessionTest, LargeValuesAreReadInParts) {
+  const std::string large(600'000, 'x');
+  for (int n = 0; n < 5; ++n) backend_.Put(absl::StrCat("k", n), large);
+  EXPECT_GT(Do(WithKeys("MGET", 5)).size(), 5 * large.size());
+  EXPECT_THAT(Pipeline({"STRLEN k0", "STRLEN k1", "STRLEN k2"}),
+              Each(":600000"));
+  EXPECT_THAT(Do("APPEND k0 " + large), HasSubstr("the limit is 1024000"));
+}
+
+TEST_F(SessionTest, AFullOutputStopsAPipelineUntilItIsRead) {
+  connection_->capacity = 1;
+  std::vector<std::string> lines(1000);
+  for (size_t n = 0; n < lines.size(); ++n)
+    lines[n] = absl::StrCat("INCR k", n);
+  size_t replies = Pipeline(lines).size();
+  EXPECT_LT(replies, lines.size());
+  EXPECT_EQ(backend_.keys.size(), replies);
+  while (!connection_->session->idle()) replies += Pipeline({}).size();
+  EXPECT_EQ(replies, lines.size());
+  EXPECT_EQ(backend_.keys.size(), lines.size());
+  EXPECT_EQ(connection_->session->pending_bytes(), 0u);
+}
+
+TEST_F(SessionTest, KeysThatCannotExistAreMissing) {
+  Pipeline({"SELECT 1", "SET k secret", "SELECT 0"});
+  for (const std::string& key :
+       {std::string(257, 'k'), std::string(), StoredKey(1, "k")}) {
+    EXPECT_THAT(Pipeline({"GET " + key, "DEL " + key, "SET " + key + " v"}),
+                ElementsAre("$-1", ":0", StartsWith("-ERR")));
+  }
+  EXPECT_EQ(backend_.keys.at(StoredKey(1, "k")).bytes, "secret");
+}
+
+}  // namespace
+}  // namespace kv739::redis
