@@ -8,6 +8,7 @@ declare -Ar PACKAGES=(
     libssl-dev libgrpc++-dev protobuf-compiler-grpc protobuf-compiler libprotobuf-dev libabsl-dev
     librocksdb-dev libboost-dev zlib1g-dev prometheus-cpp-dev libcli11-dev libyaml-cpp-dev
     nlohmann-json3-dev libxxhash-dev libzstd-dev libedit-dev libjemalloc-dev libhiredis-dev
+    liblua5.1-0-dev lua-cjson-dev lua-bitop-dev libseccomp-dev
     libcurl4-openssl-dev libgtest-dev libgmock-dev libbenchmark-dev'
   # And the tools that are unpacked below; haproxy needs the last two libraries.
   # Go's packages take longer than all of these.

@@ -57,11 +57,12 @@ target_link_libraries(kv739_gateway PUBLIC kv739_client_full kv739_admin_report 
 
 # The Redis front end.
 file(GLOB redis_sources CONFIGURE_DEPENDS frontend/redis/protocol/*.cc frontend/redis/engine/*.cc
-  frontend/redis/commands/*.cc frontend/redis/*.cc)
+  frontend/redis/commands/*.cc frontend/redis/script/*.cc frontend/redis/*.cc)
 kv739_library(kv739_redis ${redis_sources})
 kv739_unity(kv739_redis)
 kv739_no_exceptions(kv739_redis)
-target_link_libraries(kv739_redis PUBLIC kv739_server)
+target_link_libraries(kv739_redis PUBLIC kv739_server
+  PRIVATE absl::cleanup absl::str_format OpenSSL::Crypto PkgConfig::LUA PkgConfig::SECCOMP)
 
 kv739_library(kv739_main main.cc node.cc)
 kv739_unity(kv739_main)

@@ -2,6 +2,7 @@
 
 #include <utility>
 
+#include "absl/hash/hash.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "server/frontend/redis/commands/permissions.h"
@@ -186,6 +187,10 @@ Call Session::CallOf(Pending next) const {
   } else {
     call.handler = nullptr;
     call.reply = EncodeError(next.script->status().message());
+  }
+  if (call.script != nullptr) {
+    call.seed = absl::HashOf(client_.id, services_->total_commands,
+                             services_->backend->WallTime());
   }
   return call;
 }

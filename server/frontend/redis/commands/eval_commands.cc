@@ -76,12 +76,12 @@ void RunEval(KeyContext& c) {
     pass.needs_runner = true;
     return;
   }
-  const absl::StatusOr<std::string> reply =
-      pass.runner->Run(*c.call().script, words.first(count),
-                       words.subspan(count), c.reply().protocol(),
-                       [&c](const Arguments& arguments, Protocol protocol) {
-                         return RunScriptCall(c, arguments, protocol);
-                       });
+  const absl::StatusOr<std::string> reply = pass.runner->Run(
+      *c.call().script, words.first(count), words.subspan(count),
+      c.reply().protocol(), c.call().seed,
+      [&c](const Arguments& arguments, Protocol protocol) {
+        return RunScriptCall(c, arguments, protocol);
+      });
   if (reply.ok()) return c.reply().Encoded(*reply);
   pass.abort = std::string(reply.status().message());
 }

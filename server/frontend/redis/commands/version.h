@@ -8,6 +8,7 @@
 namespace kv739::redis {
 
 inline constexpr absl::string_view kRedisVersion = "7.0.0";
+inline constexpr int kRedisVersionNumber = 0x070000;
 
 }  // namespace kv739::redis
 

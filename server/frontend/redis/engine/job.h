@@ -33,6 +33,7 @@ struct Call {
   bool may_write = false;
   std::shared_ptr<const Script> script;  // of EVAL and EVALSHA
   std::string reply;
+  uint64_t seed = 0;  // of a script
 };
 
 struct WatchedKey {

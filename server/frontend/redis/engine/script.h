@@ -3,6 +3,7 @@
 #ifndef KV739_SERVER_FRONTEND_REDIS_ENGINE_SCRIPT_H_
 #define KV739_SERVER_FRONTEND_REDIS_ENGINE_SCRIPT_H_
 
+#include <cstdint>
 #include <string>
 
 #include "absl/functional/any_invocable.h"
@@ -31,10 +32,11 @@ class ScriptRunner {
 
   // Returns the encoded reply, which may be the script's own error; its writes
   // stand. A failure means that it was stopped or could not run, and that its
-  // writes must be discarded. The message starts with the error code.
+  // writes must be discarded. The message starts with the error code. `seed` is
+  // for math.random(): a rerun must ask for the same keys.
   virtual absl::StatusOr<std::string> Run(
       const Script& script, absl::Span<const std::string> keys,
-      absl::Span<const std::string> arguments, Protocol protocol,
+      absl::Span<const std::string> arguments, Protocol protocol, uint64_t seed,
       CallCommand call) = 0;
   // The message of a failure starts with the error code.
   virtual absl::Status Compile(const Script& script) = 0;

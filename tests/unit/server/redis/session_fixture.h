@@ -32,7 +32,7 @@ class FakeScripts : public ScriptPool, public ScriptRunner {
   absl::StatusOr<std::string> Run(const Script& script,
                                   absl::Span<const std::string> /*keys*/,
                                   absl::Span<const std::string> /*arguments*/,
-                                  Protocol protocol,
+                                  Protocol protocol, uint64_t /*seed*/,
                                   CallCommand call) override {
     std::string reply;
     for (const absl::string_view line : absl::StrSplit(script.body, ';')) {
@@ -41,7 +41,10 @@ class FakeScripts : public ScriptPool, public ScriptRunner {
     }
     return reply;
   }
-  absl::Status Compile(const Script& /*script*/) override { return {}; }
+  absl::Status Compile(const Script& script) override {
+    return script.body == "malformed" ? absl::AbortedError("ERR malformed")
+                                      : absl::OkStatus();
+  }
 
  private:
   Backend* const backend_;

@@ -1,0 +1,75 @@
+#include "server/frontend/redis/script/lua_state.h"
+
+#include <unistd.h>
+
+#include <algorithm>
+#include <cstdlib>
+#include <cstring>
+#include <lua.hpp>
+
+#include "server/frontend/redis/script/channel.h"
+
+namespace kv739::redis {
+namespace {
+
+constexpr size_t kArenaBytes = 128 << 10;
+
+}  // namespace
+
+void ExitOutOfMemory() { ::_exit(kExitOutOfMemory); }
+
+LuaState::LuaState(uint64_t memory_bytes,
+                   absl::FunctionRef<void(lua_State*)> prepare)
+    : memory_bytes_(memory_bytes), arena_(kArenaBytes) {
+  lua_ = lua_newstate(
+      [](void* self, void* block, size_t old_size, size_t size) {
+        return static_cast<LuaState*>(self)->Reallocate(block, old_size, size);
+      },
+      this);
+  lua_atpanic(lua_, [](lua_State*) -> int { ::_exit(EXIT_FAILURE); });
+  prepare(lua_);
+  lua_settop(lua_, 0);
+  initial_.assign(arena_.data(), arena_.data() + arena_used_);
+}
+
+LuaState::~LuaState() { lua_close(lua_); }
+
+void LuaState::Reset() {
+  lua_close(lua_);
+  std::memcpy(arena_.data(), initial_.data(), initial_.size());
+}
+
+void* LuaState::Reallocate(void* block, size_t old_size, size_t size) {
+  const bool in_arena = IsInArena(block);
+  if (!in_arena) heap_used_ -= old_size;
+  if (size == 0) {
+    if (!in_arena) std::free(block);
+    return nullptr;
+  }
+  void* moved = nullptr;
+  if (initial_.empty()) {
+    moved = TakeFromArena(size);
+  } else if (size <= memory_bytes_ - heap_used_) {
+    heap_used_ += size;
+    moved = std::realloc(in_arena ? nullptr : block, size);
+  }
+  if (moved == nullptr) ExitOutOfMemory();
+  if (in_arena) std::memcpy(moved, block, std::min(old_size, size));
+  return moved;
+}
+
+void* LuaState::TakeFromArena(size_t size) {
+  constexpr size_t kAlignment = alignof(std::max_align_t);
+  if (size > arena_.size() - arena_used_) return nullptr;
+  void* const block = &arena_[arena_used_];
+  arena_used_ += (size + kAlignment - 1) / kAlignment * kAlignment;
+  return block;
+}
+
+bool LuaState::IsInArena(const void* block) const {
+  return reinterpret_cast<uintptr_t>(block) -
+             reinterpret_cast<uintptr_t>(arena_.data()) <
+         arena_.size();
+}
+
+}  // namespace kv739::redis

@@ -1,0 +1,52 @@
+// The server's side of a script: it sends the script to a Lua process, answers
+// its calls and enforces the time limit. It trusts nothing that the process
+// sends, and replaces the process after any failure.
+//
+// Threads: one, which must outlive it.
+#ifndef KV739_SERVER_FRONTEND_REDIS_SCRIPT_PROCESS_RUNNER_H_
+#define KV739_SERVER_FRONTEND_REDIS_SCRIPT_PROCESS_RUNNER_H_
+
+#include <atomic>
+#include <memory>
+#include <string>
+
+#include "server/frontend/redis/engine/script.h"
+#include "server/frontend/redis/script/lua_process.h"
+#include "server/frontend/redis/script/script_pool.h"
+
+namespace kv739::redis {
+
+class ProcessRunner final : public ScriptRunner {
+ public:
+  // A running script fails soon after `stopping` is set.
+  ProcessRunner(const ScriptLimits& limits, const std::atomic<bool>* stopping)
+      : limits_(limits), stopping_(stopping) {}
+
+  absl::StatusOr<std::string> Run(const Script& script,
+                                  absl::Span<const std::string> keys,
+                                  absl::Span<const std::string> arguments,
+                                  Protocol protocol, uint64_t seed,
+                                  CallCommand call) override;
+  absl::Status Compile(const Script& script) override;
+
+ private:
+  class TimeBudget;
+
+  absl::Status StartProcess();
+  // Sends a request, and returns the payload of the kReply.
+  absl::StatusOr<std::string> Exchange(ScriptMessage::Kind kind,
+                                       absl::string_view request,
+                                       CallCommand call);
+  absl::StatusOr<std::string> AwaitReply(const TimeBudget& budget,
+                                         CallCommand call);
+  // Stops the process, and returns the error for the client.
+  absl::Status Abandon(bool out_of_time);
+
+  const ScriptLimits limits_;
+  const std::atomic<bool>* const stopping_;
+  std::unique_ptr<LuaProcess> process_;
+};
+
+}  // namespace kv739::redis
+
+#endif  // KV739_SERVER_FRONTEND_REDIS_SCRIPT_PROCESS_RUNNER_H_
