@@ -7,6 +7,8 @@ readonly RUN_DIR=$STATE/run
 readonly SERVER=$PWD/$BUILD/server/kv739d
 readonly COMMAND=$PWD/$BUILD/client/command/kv739
 readonly USER_NAME=operator  # who the certificate of the command is for
+# Not resp= in the cluster file, which programs of earlier versions cannot read.
+readonly REDIS_SETTINGS='redis.enabled: true'
 readonly UP_TIMEOUT_S=60
 readonly DOWN_TIMEOUT_S=60
 
@@ -46,6 +48,7 @@ make_tls() {
     "$COMMAND" cert server localhost 127.0.0.1 ::1 "${hosts[@]}" --dir "$TLS_DIR"
   fi
   cat >"$TLS_DIR/settings.yaml" <<YAML
+$REDIS_SETTINGS
 tls:
   mode: require
   ca: $TLS_DIR/ca.crt
@@ -86,12 +89,14 @@ command_up() {
 }
 
 start_cluster() {
-  local file=$1 log=$STATE/log/kv739d.log server asker ended status=0 settings=()
-  [[ ! -e $RUN_DIR/tls ]] || settings=(--settings "$TLS_DIR/settings.yaml")
+  local file=$1 log=$STATE/log/kv739d.log server asker ended status=0
+  local settings=$RUN_DIR/settings.yaml
   mkdir -p "$RUN_DIR" "$STATE/log"
+  printf '%s\n' "$REDIS_SETTINGS" >"$settings"
+  [[ ! -e $RUN_DIR/tls ]] || settings=$TLS_DIR/settings.yaml
   say "starting the servers of $file"
   # A session of its own, so that Ctrl-C in this terminal does not reach it.
-  setsid "$SERVER" -c "$file" --data-root "$(data_root "$file")" ${settings[@]+"${settings[@]}"} </dev/null >"$log" 2>&1 &
+  setsid "$SERVER" -c "$file" --data-root "$(data_root "$file")" --settings "$settings" </dev/null >"$log" 2>&1 &
   server=$!
   printf '%s\n' "$server" >"$RUN_DIR/kv739d.pid"
   printf '%s\n' "$file" >"$RUN_DIR/cluster_file"
@@ -125,6 +130,17 @@ console_url() {
   printf '%s://%s:%s/' "$scheme" "${server%:*}" "$port"
 }
 
+# From the log, because a server whose port is taken runs without it.
+redis_command() {
+  local port
+  port=$(sed -n 's/.*Redis clients: redis-cli -p \([0-9]*\).*/\1/p' "$STATE/log/kv739d.log" | sort -n | sed -n 1p)
+  [[ -n $port ]] || return 0
+  printf '  redis-cli -p %s' "$port"
+  [[ ! -e $RUN_DIR/tls ]] ||
+    printf ' --tls --cacert %s --cert %s --key %s' "$KV739_CA" "$KV739_CERT" "$KV739_KEY"
+  printf ' get greeting\n'
+}
+
 print_cluster() {
   local file=$1
   printf 'Console: %s\n\n' "$(console_url "$file")"
@@ -137,6 +153,7 @@ print_cluster() {
   [[ ! -e $RUN_DIR/tls ]] ||
     printf '  export KV739_CA=%s KV739_CERT=%s KV739_KEY=%s\n' "$KV739_CA" "$KV739_CERT" "$KV739_KEY"
   printf '  %s put greeting hello\n  %s get greeting\n  %s status\n' "$try" "$try" "$try"
+  redis_command
   printf '\nStop: ./run down\n'
 }
 

@@ -30,6 +30,7 @@
 #include "server/config/store_sizes.h"
 #include "server/console_url.h"
 #include "server/frontend/http/gateway.h"
+#include "server/frontend/redis/setup.h"
 #include "server/frontend/rpc_server.h"
 #include "server/host/client_sockets.h"
 #include "server/host/closed_keys.h"
@@ -142,6 +143,7 @@ class NodeImpl : public Node {
   void MakeGateway();
   absl::Status StartMetrics();
   void StartHttp();
+  absl::Status StartRedis();
   MetricsOptions MetricsAt(const std::string& server, uint16_t port) const;
   void Serve();
   void KeepAddress();
@@ -212,6 +214,8 @@ class NodeImpl : public Node {
   DeviceRandom random_;
   const std::shared_ptr<SlowLog> slow_log_ =
       std::make_shared<SlowLog>(settings_.log_slow_request_ms, Clock::Real());
+  const std::shared_ptr<RedisCounts> redis_counts_ =
+      std::make_shared<RedisCounts>();
 
   // In the order in which they depend on each other.
   std::shared_ptr<Access> access_ = std::make_shared<Access>();
@@ -244,7 +248,8 @@ class NodeImpl : public Node {
   std::unique_ptr<Host> host_;
   std::unique_ptr<gateway::Gateway> gateway_;
   std::unique_ptr<MetricsServer> metrics_;
-  std::unique_ptr<http::Server> http_;  // null: its port was not to be had
+  std::unique_ptr<http::Server> http_;      // null: its port was not to be had
+  std::unique_ptr<redis::FrontEnd> redis_;  // null: off
   std::unique_ptr<MapSeeker> seeker_;
 
   absl::Mutex stop_mutex_;
@@ -796,6 +801,21 @@ void NodeImpl::StartHttp() {
           metrics_->port());
 }
 
+absl::Status NodeImpl::StartRedis() {
+  auto started = redis::FrontEnd::Start({&settings_,
+                                         memory_,
+                                         &file_,
+                                         self_.address,
+                                         self_.http_port,
+                                         {bind_, also_listen_},
+                                         rpc_->dispatcher(),
+                                         redis_counts_});
+  if (!started.ok()) return started.status();
+  redis_ = *std::move(started);
+  if (redis_ != nullptr && redis_->reachable()) security_->SetReachable();
+  return absl::OkStatus();
+}
+
 absl::Status NodeImpl::StartMetrics() {
   MetricsParts parts;
   parts.host = [this](absl::AnyInvocable<void(HostStats)> done) {
@@ -814,6 +834,7 @@ absl::Status NodeImpl::StartMetrics() {
   parts.namespaces = [this] { return maps_.Get()->namespaces; };
   parts.refused_clients = [this] { return rpc_->RefusedClients(); };
   parts.requests = rpc_->dispatcher()->counts();
+  parts.redis = redis_counts_;
   parts.syncs = &sync_monitor_;
   parts.more_routes = [this](http::Server* server) {
     gateway_->AddRoutes(server);
@@ -870,6 +891,9 @@ void NodeImpl::LogConsole() const {
                 : "",
             "`kv739d --join --peers ", address_, " --listen HOST:PORT`");
   }
+  if (redis_ != nullptr) {
+    LogInfo(EventType::kServer, "Redis clients: ", redis_->client_command());
+  }
   LogInfo(EventType::kServer, "console: ", ConsoleUrl());
 }
 
@@ -901,6 +925,7 @@ ExitCode NodeImpl::WaitUntilStopped() {
     absl::MutexLock lock(&stop_mutex_);
     stop_mutex_.Await(absl::Condition(&stop_requested_));
   }
+  redis_.reset();  // while this server still takes requests
   HandOver();
   reclaimer_->Stop();
   seeker_.reset();
@@ -959,6 +984,7 @@ void NodeImpl::HandOver() {
 void NodeImpl::Release() {
   if (reclaimer_ != nullptr) reclaimer_->Stop();
   seeker_.reset();
+  redis_.reset();
   http_.reset();
   if (gateway_ != nullptr) gateway_->Stop();
   if (forwarder_ != nullptr) forwarder_->Stop();
@@ -1002,6 +1028,8 @@ absl::StatusOr<std::unique_ptr<Node>> Node::Start(const NodeConfig& config) {
   if (status.ok()) status = node->StartMetrics();
   if (!status.ok()) return status;
   node->StartHttp();
+  status = node->StartRedis();
+  if (!status.ok()) return status;
   node->Serve();
   status = node->AwaitSingle(config.membership.cancel);
   if (!status.ok()) return status;

@@ -15,8 +15,8 @@ RUN --mount=from=build,source=/kv739/build/package,target=/packages \
     install -d -o kv739 -g kv739 -m 750 /var/lib/kv739
 USER kv739
 VOLUME /var/lib/kv739
-# Ports for clients and peers, for metrics, and for HTTP.
-EXPOSE 50051 9090 8080
+# Ports for clients and peers, for metrics, for HTTP, and for Redis clients.
+EXPOSE 50051 9090 8080 6379
 # SIGTERM shuts the server down gracefully.
 STOPSIGNAL SIGTERM
 # HTTPS first: with tls.mode require, plain HTTP is rejected and logged. The probe

@@ -4,6 +4,8 @@
 #   docker compose -f config/containers/compose.yaml exec kv1 kv739 status
 #   docker compose -f config/containers/compose.yaml exec kv1 kv739 check
 #   curl -X PUT -d hello localhost:8080/v1/kv/greeting
+#   redis-cli get greeting
+# If the host's port 6379 is taken, set KV739_REDIS_PORT to another one.
 # There is no authentication, so ports are published only on the host's loopback.
 name: kv739
 
@@ -24,7 +26,9 @@ services:
   kv1:
     <<: *server
     hostname: kv1
-    ports: ["127.0.0.1:8080:8080"]  # HTTP and the console
+    ports:
+      - "127.0.0.1:8080:8080"  # HTTP and the console
+      - "127.0.0.1:${KV739_REDIS_PORT:-6379}:6379"
     volumes: ["kv1:/var/lib/kv739", *cluster, *settings]
   kv2:
     <<: *server

@@ -6,5 +6,8 @@
 # and administer. Enable TLS before you publish a port beyond 127.0.0.1.
 http:
   remote_writes: true
+redis:
+  enabled: true
+  remote_writes: true
 server:
   allow_remote_admin: true

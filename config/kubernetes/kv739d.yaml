@@ -11,3 +11,5 @@ server:
 http:
   # The names of the Service kv739 in the namespace kv739.
   name: [kv739, kv739.kv739, kv739.kv739.svc, kv739.kv739.svc.cluster.local]
+redis:
+  enabled: true

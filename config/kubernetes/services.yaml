@@ -15,7 +15,7 @@ spec:
     - {name: kv739, port: 50051, targetPort: kv739}
     - {name: metrics, port: 9090, targetPort: metrics}
 ---
-# For HTTP and gRPC clients: one address that leads to a ready server.
+# For HTTP, gRPC and Redis clients: one address that leads to a ready server.
 apiVersion: v1
 kind: Service
 metadata:
@@ -28,3 +28,4 @@ spec:
   ports:
     - {name: kv739, port: 50051, targetPort: kv739}
     - {name: https, port: 8080, targetPort: https}
+    - {name: redis, port: 6379, targetPort: redis}

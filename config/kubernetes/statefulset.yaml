@@ -81,6 +81,7 @@ spec:
             - {name: kv739, containerPort: 50051}
             - {name: https, containerPort: 8080}
             - {name: metrics, containerPort: 9090}
+            - {name: redis, containerPort: 6379}
           # /livez succeeds while a server waits for DNS or for the others, or
           # loads its data. Only /readyz depends on other servers.
           startupProbe:

@@ -363,6 +363,7 @@ class Loader {
       status = settings_.Set(FindSetting("backup.await_restore"), "true",
                              "--await-restore");
     }
+    if (status.ok()) status = SetRedis();
     // A server that joins tells them to the others.
     if (!status.ok() || line_.join) return status;
     for (const auto& [port, flag, name] :
@@ -373,6 +374,18 @@ class Loader {
       if (!status.ok()) return status;
     }
     return absl::OkStatus();
+  }
+
+  absl::Status SetRedis() {
+    if (line_.redis_port != 0) {
+      return settings_.Set(FindSetting("redis.port"),
+                           absl::StrCat(line_.redis_port), "--redis-port");
+    }
+    if (!found_.single || settings_.places().contains("redis.enabled")) {
+      return absl::OkStatus();
+    }
+    return settings_.Set(FindSetting("redis.enabled"), "true",
+                         "the default of a single server");
   }
 
   static absl::StatusOr<absl::Duration> ParseTime(const std::string& text,

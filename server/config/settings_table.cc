@@ -244,7 +244,8 @@ std::vector<Setting> MakeTable() {
 
     {"redis", "enabled", BoolSetting{&S::redis_enabled},
      "Accept Redis clients. resp=PORT on this server's line of the cluster file,\n"
-     "or a port in this section, also turns the listener on."},
+     "or a port in this section, also turns the listener on. A single server\n"
+     "accepts them unless this is set to false."},
     {"redis", "host", HostSetting{&S::redis_host},
      "Address to accept Redis clients on. auto: the addresses that the server\n"
      "listens on, and the loopback address."},

@@ -169,6 +169,7 @@ class Builder {
               *source.refused_clients);
     }
     if (source.requests != nullptr) FrontEnds(*source.requests);
+    if (source.redis != nullptr) Redis(*source.redis);
     Counter("kv739_log_lines_dropped_total",
             "Server log lines dropped because the output was not being read.",
             source.log_lines_dropped);
@@ -244,6 +245,7 @@ class Builder {
   void Restore(const kv::RestoreState& state);
   void Requests(const HostStats& host);
   void FrontEnds(const RequestCounts& counts);
+  void Redis(const RedisCounts& counts);
   void Host(const HostStats& host);
   void Wal(const wal::WalStats& wal);
   void Syncs(const SyncMonitor::Snapshot& syncs);
@@ -632,6 +634,22 @@ void Builder::FrontEnds(const RequestCounts& counts) {
             counts.forwarded);
   Gauge("kv739_forwarded_calls", "Forwarded calls in flight.",
         counts.forwarding.load());
+}
+
+void Builder::Redis(const RedisCounts& counts) {
+  Gauge("kv739_redis_connections", "Open connections of Redis clients.",
+        counts.connections.load());
+  Counter("kv739_redis_connections_refused_total",
+          "Connections of Redis clients rejected because too many were open.",
+          counts.refused_connections.load());
+  Counter("kv739_redis_commands_total", "Commands received from Redis clients.",
+          counts.commands.load());
+  Family family(&out_, MetricType::Counter,
+                "kv739_redis_unknown_commands_total",
+                "Redis commands that are not supported, by name.");
+  for (const auto& [name, count] : counts.unknown()) {
+    family.Add({{"command", name}}, static_cast<double>(count));
+  }
 }
 
 void Builder::Host(const HostStats& host) {

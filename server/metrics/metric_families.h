@@ -15,6 +15,7 @@
 #include "server/metrics/process_stats.h"
 #include "server/metrics/sync_monitor.h"
 #include "server/replica/stats.h"
+#include "server/request/redis_counts.h"
 #include "server/request/request_counts.h"
 #include "server/wal/wal.h"
 
@@ -43,6 +44,7 @@ struct MetricsSource {
   uint64_t now_unix_ms = 0;
   std::optional<uint64_t> refused_clients;
   const RequestCounts* requests = nullptr;
+  const RedisCounts* redis = nullptr;
   uint64_t log_lines_dropped = 0;
   std::optional<ProcessStats> process;
 };

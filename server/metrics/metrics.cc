@@ -140,6 +140,7 @@ class Scraper : public std::enable_shared_from_this<Scraper> {
       source.refused_clients = parts_.refused_clients();
     }
     source.requests = parts_.requests.get();
+    source.redis = parts_.redis.get();
     source.log_lines_dropped = LogLinesDropped();
     if (parts_.syncs != nullptr) source.syncs = parts_.syncs->Read();
     if (auto process = ReadProcessStats(); process.ok()) {

@@ -52,6 +52,7 @@ struct MetricsParts {
   std::function<kv::Namespaces()> namespaces;
   std::function<uint64_t()> refused_clients;
   std::shared_ptr<const RequestCounts> requests;
+  std::shared_ptr<const RedisCounts> redis;
   const SyncMonitor* syncs = nullptr;
   // Adds what the same port carries besides; may be left out.
   std::function<void(http::Server*)> more_routes;

@@ -95,6 +95,7 @@ class EmbeddedClientImpl : public EmbeddedClient {
   mutable std::mutex mutex_;
   bool stopped_ ABSL_GUARDED_BY(mutex_) = false;
   uint32_t http_calls_ ABSL_GUARDED_BY(mutex_) = 0;
+  uint32_t redis_calls_ ABSL_GUARDED_BY(mutex_) = 0;
   uint32_t watch_calls_ ABSL_GUARDED_BY(mutex_) = 0;
   Load load_ ABSL_GUARDED_BY(mutex_);
   absl::flat_hash_map<raft::GroupId, Load> group_loads_ ABSL_GUARDED_BY(mutex_);
@@ -109,6 +110,7 @@ class EmbeddedClientImpl::Call : public client::Operation {
       : client::Operation(std::move(from->operation)),
         of_watch(from->of_watch),
         of_grpc(from->front_end == FrontEnd::kGrpc && !of_watch),
+        of_redis(from->front_end == FrontEnd::kRedis),
         session_caller(from->operation.session_caller),
         owner_(owner),
         caller_(std::move(from->caller)),
@@ -144,6 +146,7 @@ class EmbeddedClientImpl::Call : public client::Operation {
 
   const bool of_watch;
   const bool of_grpc;
+  const bool of_redis;
   const kv::SessionCaller session_caller;
 
  private:
@@ -234,7 +237,8 @@ client::Client* EmbeddedClientImpl::Admit(Call* call) {
       call->of_watch ? watch_client_ : client_;
   if (client == nullptr) {
     client = MakeClient(call->of_watch ? limits.watch_calls
-                                       : limits.calls + limits.http_calls);
+                                       : limits.calls + limits.http_calls +
+                                             limits.redis_calls);
   }
   return client.get();
 }
@@ -251,12 +255,13 @@ std::string EmbeddedClientImpl::TakeRoom(const Call& call) {
     return "";
   }
   if (!call.of_grpc) {
-    if (http_calls_ >= limits.http_calls) {
-      return absl::StrCat(http_calls_,
-                          " HTTP operations are already pending, "
-                          "which is the limit");
+    uint32_t& calls = call.of_redis ? redis_calls_ : http_calls_;
+    if (calls >= (call.of_redis ? limits.redis_calls : limits.http_calls)) {
+      return absl::StrCat(
+          calls, call.of_redis ? " Redis" : " HTTP",
+          " operations are already pending, which is the limit");
     }
-    ++http_calls_;
+    ++calls;
     return "";
   }
   const uint64_t bytes = call.bytes();
@@ -285,7 +290,9 @@ std::string EmbeddedClientImpl::TakeRoom(const Call& call) {
 void EmbeddedClientImpl::LeaveRoom(const Call& call) {
   const std::lock_guard lock(mutex_);
   if (!call.of_grpc) {
-    --(call.of_watch ? watch_calls_ : http_calls_);
+    --(call.of_watch   ? watch_calls_
+       : call.of_redis ? redis_calls_
+                       : http_calls_);
     return;
   }
   load_.Remove(call.bytes());

@@ -1,9 +1,10 @@
-// The one client of the cluster inside a server. It executes HTTP requests and
-// forwarded gRPC calls with lib739kv's engine (client/engine.h), which finds
-// leaders, retries, and gives each write a session. It has one connection to
-// each other server, made when the first call needs it, and an in-process link
-// to its own (local_link.h). Watches get a second engine with its own
-// connections and threads, so that their long polls never delay other calls.
+// The one client of the cluster inside a server. It executes HTTP and Redis
+// requests and forwarded gRPC calls with lib739kv's engine (client/engine.h),
+// which finds leaders, retries, and gives each write a session. It has one
+// connection to each other server, made when the first call needs it, and an
+// in-process link to its own (local_link.h). Watches get a second engine with
+// its own connections and threads, so that their long polls never delay other
+// calls.
 //
 // A call is tried until shortly before its deadline, so that the reason still
 // reaches the caller; for kDefaultPatience without a deadline, and never longer
@@ -35,10 +36,11 @@ struct ForwardLimits {
   uint64_t bytes = 256 << 20;  // of keys and values
   uint32_t group_calls = 4096;
   uint64_t group_bytes = 64 << 20;
-  // The HTTP server bounds their bytes.
+  // The HTTP server and the Redis listener bound their bytes.
   uint32_t http_calls = 4096;
   // Of the watches of both front ends: one for each watch and group.
   uint32_t watch_calls = 65536;
+  uint32_t redis_calls = 65536;
 };
 
 class EmbeddedClient : public CallForwarder {

@@ -87,6 +87,7 @@ class Demo:
 
     def await_start(self) -> None:
         self.console = self.expect(r"\AConsole: (\S+)\s")[1]
+        self.redis_port = int(self.expect(r"redis-cli -p (\d+)\s")[1])
         self.config = Path(self.expect(r"kv739 -c (\S+) status")[1])
         self.expect("delete their data")
 
@@ -127,6 +128,9 @@ class DemoTest(unittest.TestCase):
         with urllib.request.urlopen(demo.console + "v1/status", timeout=TIMEOUT_S) as response:
             self.assertEqual(len(json.load(response)["servers"]), 5)
         self.assertEqual(len(processes_in(self.temporary)), 6)
+        with socket.create_connection(("127.0.0.1", demo.redis_port), TIMEOUT_S) as redis:
+            redis.sendall(b"PING\r\n")
+            self.assertEqual(redis.recv(100), b"+PONG\r\n")
         demo.type("GET users/ann\n", "Madison")
         demo.type("watch stats/visits --count 2\n", r"put\sstats/visits\s\d+\sput")
         self.assertEqual(run("-c", "127.0.0.1", "get", "greeting").stdout, "hello\n")

@@ -113,6 +113,7 @@ class Alone(Case):
         self.expect("kv739d", "--single", 2)
         self.expect("kv739 get a", "kv739d --single", 2)
         server = self.start_single().says("no redundancy").says("console: http://localhost:8080/")
+        server.says("Redis clients: redis-cli -p 6379")
         self.expect("kv739 status", "OK: single server, no redundancy")
         self.expect("kv739 put a 1")
         self.expect("kv739 put brief 1 --ttl 100ms")

@@ -19,6 +19,7 @@ kv739_redis_test(redis_differential_long "integration;long" differential.py
 kv739_redis_test(redis_faults fault faults.py Faults)
 kv739_redis_test(redis_faults_check fault faults.py PlantedFaults)
 kv739_redis_test(redis_faults_long "fault;long" faults.py --kills 60 Faults)
+kv739_redis_test(redis_listener integration listener.py)
 set_tests_properties(redis_differential redis_differential_long PROPERTIES RESOURCE_LOCK cluster_a)
 set_tests_properties(redis_faults redis_faults_long PROPERTIES RESOURCE_LOCK cluster_b)
 set_tests_properties(redis_differential_long redis_faults_long PROPERTIES TIMEOUT 1800)

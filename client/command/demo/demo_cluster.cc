@@ -99,12 +99,15 @@ absl::StatusOr<std::string> ChooseAddresses(DemoCluster* cluster) {
   if (!http.ok()) return http.status();
   const absl::StatusOr<int> metrics = ChoosePorts(9090, cluster);
   if (!metrics.ok()) return metrics.status();
+  const absl::StatusOr<int> redis = ChoosePorts(6379, cluster);
+  if (!redis.ok()) return redis.status();
+  cluster->redis_port = *redis;
   cluster->console_url = absl::StrCat("http://", kDemoHost, ":", *http, "/");
   std::string text;
   for (int i = 0; i < kDemoServers; ++i) {
     cluster->servers.push_back(absl::StrCat(kDemoHost, ":", *port + i));
     absl::StrAppend(&text, cluster->servers.back(), " http=", *http + i,
-                    " metrics=", *metrics + i, "\n");
+                    " metrics=", *metrics + i, " resp=", *redis + i, "\n");
   }
   return text;
 }

@@ -17,6 +17,7 @@ struct DemoCluster {
   std::string directory;
   std::vector<std::string> servers;  // host:port
   std::string console_url;
+  int redis_port = 0;                // of the first server
   std::vector<Socket> reservations;  // keep other demos off these ports
   pid_t caretaker = 0;
 

@@ -86,6 +86,7 @@ int DemoShell::Run() {
   }
   const DemoLoad load(*client);
   context_.io.out << "Console: " << cluster_.console_url << "\n"
+                  << "Redis:   redis-cli -p " << cluster_.redis_port << "\n"
                   << "Servers: " << cluster_.servers.front() << " (1) to "
                   << cluster_.servers.back() << " (5), under a light load\n"
                   << "Log:     " << cluster_.LogFile() << "\n"

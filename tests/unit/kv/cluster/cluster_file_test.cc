@@ -57,6 +57,13 @@ TEST(ClusterFile, ReadsServersInOrder) {
   EXPECT_EQ(good->servers[3].line, 7);
 }
 
+TEST(ClusterFile, TheRedisPortHasNoDefault) {
+  const auto file = ParseClusterFile("a:1 resp=7\na:2\na:6379", "f");
+  ASSERT_TRUE(file.ok()) << file.status();
+  EXPECT_EQ(file->servers[0].resp_port, 7);
+  EXPECT_EQ(file->servers[1].resp_port, 0);
+}
+
 TEST(ClusterFile, DefaultPortsFollowThePositionOnTheHost) {
   const auto file =
       ParseClusterFile("a:1\nb:1\na:2 metrics=7 http=8\na:3\nb:2\n", "f");
@@ -158,6 +165,10 @@ INSTANTIATE_TEST_SUITE_P(
         BadCase{"a:1 http=0", "f:1:10: port \"0\" is not in 1..65535"},
         BadCase{"a:1 http=99999", "f:1:10: port \"99999\" is not in 1..65535"},
         BadCase{"a:1 http=1 http=2", "f:1:12: attribute \"http\" is set twice"},
+        BadCase{"a:1 redis=1",
+                "f:1:5: unknown attribute \"redis\"; did you mean \"resp\"?"},
+        BadCase{"a:1 resp=5\na:2 resp=5\nc:1",
+                "f:2:5: resp port 5 of a is already used by resp on line 1"},
         BadCase{"a:1 http=5 metrics=5\nb:1\nc:1",
                 "f:1:5: http port 5 of a is already used by metrics on line 1"},
         BadCase{"a:1\na:2 metrics=9090\nc:1",

@@ -77,6 +77,7 @@ std::string FullScrape() {
   };
   parts.refused_clients = [] { return uint64_t{0}; };
   parts.requests = std::make_shared<RequestCounts>();
+  parts.redis = std::make_shared<RedisCounts>();
   parts.syncs = &syncs;
   MetricsOptions options;
   options.host = "127.0.0.1";

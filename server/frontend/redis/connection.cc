@@ -1,0 +1,375 @@
+#include "server/frontend/redis/connection.h"
+
+#include <sys/epoll.h>
+#include <sys/socket.h>
+
+#include <array>
+#include <cerrno>
+#include <optional>
+#include <utility>
+
+#include "absl/strings/str_cat.h"
+#include "server/log/logging.h"
+#include "server/os/local_address.h"
+
+namespace kv739::redis {
+namespace {
+
+// The type of the first record of TLS.
+constexpr char kTlsHandshakeByte = 0x16;
+// A connection may always hold this much, so that small commands go on when
+// memory is short. Before AUTH it is also the limit of unread replies.
+constexpr size_t kAllowanceBytes = 64 << 10;
+// A socket that is closed with unread input may lose its last replies.
+constexpr absl::Duration kLingerTime = absl::Milliseconds(250);
+
+bool MustRetry() { return errno == EAGAIN || errno == EINTR; }
+
+std::string LocalAddressOf(int fd) {
+  sockaddr_storage address = {};
+  socklen_t size = sizeof address;
+  getsockname(fd, reinterpret_cast<sockaddr*>(&address), &size);
+  return FormatAddress(address);
+}
+
+}  // namespace
+
+Connection::Connection(Shared* shared, uint64_t id, Socket socket)
+    : shared_(shared),
+      id_(id),
+      address_(PeerAddress(socket.fd())),
+      stream_(std::move(socket)),
+      progress_at_(Now()),
+      parser_(shared->options.parser) {}
+
+const server::Access& Connection::access() const {
+  return shared_->services->backend->dispatcher().access();
+}
+
+absl::Duration Connection::Now() const {
+  return shared_->services->backend->MonotonicTime();
+}
+
+bool Connection::IsAuthenticated() const {
+  if (session_ == nullptr) return access().IsFree(nullptr);
+  return session_->client().identity->sender.known.ok();
+}
+
+// ---- opening ----
+
+void Connection::Start() {
+  events_ = EPOLLIN;
+  watch_ = shared_->poller->Watch(stream_.fd(), events_, shared_from_this());
+  if (access().tls() == nullptr) Open();
+}
+
+void Connection::Greet() {
+  char first = 0;
+  const ssize_t peeked = stream_.Peek({&first, 1});
+  if (peeked < 0 && MustRetry()) return;
+  if (peeked <= 0) return Close();
+  progress_at_ = Now();
+  if (first == kTlsHandshakeByte) {
+    stream_.BeginTls(*access().tls(), /*as_server=*/true);
+    state_ = State::kHandshake;
+  } else if (access().mode() == server::TlsMode::kRequire) {
+    NoteRefused(absl::UnauthenticatedError("this server requires TLS"));
+    state_ = State::kOpen;
+    Refuse(
+        "ERR this server requires TLS: use a rediss:// URL, or redis-cli "
+        "--tls");
+  } else {
+    Open();
+  }
+}
+
+void Connection::Shake() {
+  switch (stream_.Shake()) {
+    case Stream::Handshake::kDone:
+      return Open();
+    case Stream::Handshake::kReads:
+      return WaitFor(EPOLLIN);
+    case Stream::Handshake::kWrites:
+      return WaitFor(EPOLLOUT);
+    case Stream::Handshake::kFailed:
+      if (absl::IsUnauthenticated(stream_.status())) {
+        NoteRefused(stream_.status());
+      }
+      return Close();
+  }
+}
+
+void Connection::Open() {
+  auto identity = std::make_shared<Identity>();
+  identity->sender.front_end = server::FrontEnd::kRedis;
+  identity->sender.asker = {stream_.principal(), address_};
+  shared_->services->backend->dispatcher().Authenticate(&identity->sender);
+  identity->write_denial = WriteDenial(identity->sender);
+  ClientState client;
+  client.local_address = LocalAddressOf(stream_.fd());
+  client.initial_identity = std::move(identity);
+  session_ =
+      std::make_shared<Session>(shared_->services, std::move(client), this);
+  state_ = State::kOpen;
+}
+
+std::string Connection::WriteDenial(const server::Sender& sender) const {
+  const ConnectionOptions& options = shared_->options;
+  if (!sender.free || options.remote_writes ||
+      options.trust.Trusts(server::ComesFromThisHost(stream_.fd()))) {
+    return "";
+  }
+  return absl::StrCat(
+      "NOPERM this server accepts writes without credentials ",
+      options.trust.local ? "only from its own host"
+                          : "from no host (trust_local is false)",
+      ", and this client is at ", address_,
+      "; authenticate with a role that can write, or set redis.remote_writes");
+}
+
+void Connection::NoteRefused(const absl::Status& why) const {
+  access().Note(nullptr, address_, "connect", "Redis", why);
+}
+
+// ---- receiving ----
+
+void Connection::OnReady(uint32_t events) {
+  if (state_ == State::kNew) Greet();
+  if (state_ == State::kHandshake) Shake();
+  if (state_ != State::kOpen && state_ != State::kLeaving) return;
+  if ((events & EPOLLERR) != 0) return Close();
+  if (MayRead()) {
+    Read();
+  } else if ((events & EPOLLHUP) != 0) {
+    return Close();
+  }
+  Wake();
+}
+
+void Connection::Read() {
+  const ssize_t size = stream_.Read(shared_->buffer);
+  if (size < 0 && MustRetry()) return;
+  if (size <= 0) {
+    // Some clients end their side after the last command, and still read.
+    hung_up_ = input_ended_ = true;
+    if (state_ == State::kLeaving) Close();
+    return;
+  }
+  // The client will reconnect with its current certificate.
+  if (access().IsStale(stream_.principal())) input_ended_ = true;
+  if (input_ended_) return;
+  progress_at_ = Now();
+  const bool wants_tls = !has_read_ && !stream_.has_tls() &&
+                         shared_->buffer.front() == kTlsHandshakeByte;
+  has_read_ = true;
+  if (wants_tls) return Refuse("ERR TLS is off on this server");
+  input_.Append({shared_->buffer.data(), static_cast<size_t>(size)});
+  CountRequestBytes();
+}
+
+bool Connection::MayRead() const {
+  if (hung_up_) return false;
+  if (input_ended_)
+    return true;  // or the client might never get to its replies
+  if (LacksRequestMemory()) return false;
+  return input_.empty() || (IsFull() && IsAuthenticated() &&
+                            input_.size() < shared_->options.read_ahead_bytes);
+}
+
+bool Connection::MayParse() const {
+  if (input_.empty() || session_->client().closing) return false;
+  // What MULTI has queued cannot leave without further commands.
+  if (session_->idle()) return true;
+  // The limits of the next command depend on the outcome of AUTH.
+  return IsAuthenticated() &&
+         session_->pending_commands() < shared_->options.pending_commands &&
+         session_->pending_bytes() < shared_->options.pending_bytes;
+}
+
+void Connection::Parse() {
+  parser_.set_authenticated(IsAuthenticated());
+  while (MayParse()) {
+    const absl::string_view front = input_.Front();
+    absl::string_view rest = front;
+    std::optional<ParsedCommand> command = parser_.Next(&rest);
+    input_.RemoveFront(front.size() - rest.size());
+    if (command) session_->Add(*std::move(command));
+    if (!parser_.error().empty()) Refuse(parser_.error());
+  }
+}
+
+void Connection::Wake() {
+  if (state_ != State::kOpen || std::exchange(scheduled_, true)) return;
+  shared_->owner->Schedule(shared_from_this());
+}
+
+void Connection::Advance() {
+  if (state_ != State::kOpen || session_ == nullptr) return;
+  Parse();
+  session_->Advance();
+  full_ = IsFull();
+  if (session_->client().closing) Refuse("");
+  CountRequestBytes();
+}
+
+void Connection::CountRequestBytes() {
+  const size_t bytes =
+      session_ == nullptr
+          ? 0
+          : input_.size() + parser_.held_bytes() + session_->pending_bytes();
+  shared_->request_bytes += bytes - std::exchange(request_bytes_, bytes);
+}
+
+bool Connection::LacksRequestMemory() const {
+  return request_bytes_ > kAllowanceBytes && shared_->requests_full();
+}
+
+// ---- sending ----
+
+void Connection::Add(std::string reply) {
+  shared_->reply_bytes += reply.size();
+  output_.Append(std::move(reply));
+}
+
+bool Connection::LacksReplyMemory() const {
+  return output_.size() > kAllowanceBytes && shared_->replies_full();
+}
+
+bool Connection::IsFull() const {
+  if (output_.size() <= kAllowanceBytes) return false;
+  return output_.size() >= shared_->options.unread_bytes ||
+         shared_->replies_full() || !IsAuthenticated();
+}
+
+void Connection::Send() {
+  scheduled_ = false;
+  if (state_ != State::kOpen) return;
+  const bool finished =
+      input_ended_ && input_.empty() &&
+      (session_ == nullptr || session_->idle() || session_->client().closing);
+  if (finished && !last_error_.empty()) {
+    Add(EncodeError(std::exchange(last_error_, "")));
+  }
+  Write();
+  if (state_ != State::kOpen) return;
+  if (finished && output_.empty()) return Leave();
+  // Replies to commands in flight cannot be held back, so they may exceed it.
+  if (output_.size() > kAllowanceBytes &&
+      shared_->reply_bytes >
+          2 * shared_->options.reply_memory + kMaxReplyBytes) {
+    return Drop("unread replies use too much memory");
+  }
+  if (MayRead() && stream_.HasMore()) {
+    Read();
+    Wake();
+  }
+  const bool was_full = std::exchange(full_, IsFull());
+  if ((was_full && !full_) || MayParse()) Wake();
+  if (LacksRequestMemory()) shared_->await_request_memory.insert(id_);
+  if (LacksReplyMemory()) shared_->await_reply_memory.insert(id_);
+  WaitFor((MayRead() ? uint32_t{EPOLLIN} : 0) |
+          (output_.empty() ? 0 : uint32_t{EPOLLOUT}));
+}
+
+void Connection::Write() {
+  if (output_.empty()) return;
+  std::array<iovec, 64> parts;
+  const ssize_t size = stream_.Write(output_.Front(absl::MakeSpan(parts)));
+  if (size < 0) {
+    if (!MustRetry()) Close();
+    return;
+  }
+  output_.RemoveFront(static_cast<size_t>(size));
+  shared_->reply_bytes -= static_cast<size_t>(size);
+  progress_at_ = Now();
+}
+
+void Connection::WaitFor(uint32_t events) {
+  if (std::exchange(events_, events) == events) return;
+  shared_->poller->Change(watch_, stream_.fd(), events);
+}
+
+// ---- the end ----
+
+void Connection::CheckTime(absl::Duration now) {
+  const absl::Duration waited = now - progress_at_;
+  const ConnectionOptions& options = shared_->options;
+  switch (state_) {
+    case State::kNew:
+      // A pool may connect long before its first command.
+      if (access().mode() != server::TlsMode::kRequire) return;
+      [[fallthrough]];
+    case State::kHandshake:
+      if (waited > options.handshake_time) Close();
+      return;
+    case State::kOpen:
+      if (waited > options.stall_time) OnStall();
+      return;
+    case State::kLeaving:
+    case State::kClosed:
+      return;
+  }
+}
+
+void Connection::OnStall() {
+  // In the second case, each side waits for the other to read.
+  if (LacksReplyMemory() || (IsFull() && !hung_up_ && !MayRead())) {
+    return Drop("it does not read its replies; use smaller pipelines");
+  }
+  if (!LacksRequestMemory()) return;
+  if (!output_.empty()) return Drop("it does not read its replies");
+  if (!session_->idle()) return;  // waits for the cluster
+  const std::string error =
+      "ERR too many large commands are being received; this one had no effect, "
+      "retry later";
+  progress_at_ = Now();
+  if (!parser_.Skip(error)) Refuse(error);
+  CountRequestBytes();
+  Wake();
+}
+
+void Connection::Drop(absl::string_view why) {
+  static server::LogLimit limit(10);
+  limit.Log(server::LogLevel::kWarn, server::EventType::kServer,
+            "closed the connection of the Redis client at ", address_,
+            ", with ", output_.size(), " bytes unread: ", why);
+  Close();
+}
+
+void Connection::EndInput() {
+  input_ended_ = true;
+  if (state_ == State::kNew || state_ == State::kHandshake) return Close();
+  Wake();
+}
+
+void Connection::Refuse(std::string error) {
+  input_.Clear();
+  last_error_ = std::move(error);
+  EndInput();
+}
+
+void Connection::Leave() {
+  stream_.EndWrites();
+  if (hung_up_) return Close();
+  state_ = State::kLeaving;
+  WaitFor(EPOLLIN);
+  shared_->poller->After(kLingerTime, [weak = weak_from_this()] {
+    if (const auto self = weak.lock()) self->Close();
+  });
+}
+
+void Connection::Close() {
+  if (std::exchange(state_, State::kClosed) == State::kClosed) return;
+  const std::shared_ptr<Connection> self = shared_from_this();
+  shared_->poller->Unwatch(watch_, stream_.fd());
+  stream_.Close();
+  if (session_ != nullptr) std::exchange(session_, nullptr)->Detach();
+  CountRequestBytes();
+  shared_->reply_bytes -= output_.size();
+  output_.Clear();
+  shared_->await_request_memory.erase(id_);
+  shared_->await_reply_memory.erase(id_);
+  shared_->owner->OnClosed(id_);
+}
+
+}  // namespace kv739::redis

@@ -1,0 +1,158 @@
+// The socket of one Redis client: TLS, parsing, and the bounds on what waits in
+// either direction. Its Session runs the commands.
+//
+// A connection that cannot keep up is not read. But many clients write a whole
+// pipeline before they read a reply, so it reads ahead while it is the client
+// that holds things up.
+//
+// Threads: the listener's.
+#ifndef KV739_SERVER_FRONTEND_REDIS_CONNECTION_H_
+#define KV739_SERVER_FRONTEND_REDIS_CONNECTION_H_
+
+#include <cstddef>
+#include <cstdint>
+#include <memory>
+#include <string>
+
+#include "absl/container/flat_hash_set.h"
+#include "absl/time/time.h"
+#include "absl/types/span.h"
+#include "kv/net/stream.h"
+#include "server/auth/host_trust.h"
+#include "server/frontend/redis/byte_queue.h"
+#include "server/frontend/redis/protocol/parser.h"
+#include "server/frontend/redis/session.h"
+#include "server/peer/poller.h"
+
+namespace kv739::redis {
+
+struct ConnectionOptions {
+  ParserLimits parser;
+  // Of one connection.
+  size_t pending_commands = 4096;
+  size_t pending_bytes = 8 << 20;
+  size_t unread_bytes = 64 << 20;  // of replies; further commands wait
+  size_t read_ahead_bytes = 64 << 20;
+  // Of all connections. Above these, those that hold more than a little wait.
+  size_t request_memory = 256 << 20;
+  size_t reply_memory = 256 << 20;
+
+  absl::Duration handshake_time = absl::Seconds(10);
+  // How long a connection may hold memory that others need, without progress.
+  absl::Duration stall_time = absl::Seconds(5);
+
+  // For writes without credentials.
+  server::HostTrust trust;
+  bool remote_writes = false;
+};
+
+class Connection final : public server::Poller::Watcher,
+                         public Session::Output,
+                         public std::enable_shared_from_this<Connection> {
+ public:
+  class Owner {
+   public:
+    virtual ~Owner() = default;
+    // Asks for Advance() and then Send() at the end of the turn.
+    virtual void Schedule(std::shared_ptr<Connection> connection) = 0;
+    virtual void OnClosed(uint64_t id) = 0;
+  };
+
+  // What the connections of a listener share. It outlives them.
+  struct Shared {
+    bool requests_full() const {
+      return request_bytes > options.request_memory;
+    }
+    bool replies_full() const { return reply_bytes > options.reply_memory; }
+
+    ConnectionOptions options;
+    Owner* owner = nullptr;
+    server::Poller* poller = nullptr;
+    Services* services = nullptr;
+    absl::Span<char> buffer;  // for one read
+    size_t request_bytes = 0;
+    size_t reply_bytes = 0;
+    // The owner wakes these connections when there is room again.
+    absl::flat_hash_set<uint64_t> await_request_memory = {};
+    absl::flat_hash_set<uint64_t> await_reply_memory = {};
+  };
+
+  Connection(Shared* shared, uint64_t id, Socket socket);
+
+  void Start();
+  // Parses what has arrived, and starts the commands.
+  void Advance();
+  // Sends the replies, and closes the connection if it has finished.
+  void Send();
+  void Wake();
+  // Enforces the time limits. Called periodically.
+  void CheckTime(absl::Duration now);
+  // Answers the commands that have arrived, and then closes.
+  void EndInput();
+  void Close();
+  // The client has the credentials that the server requires, if any.
+  bool IsAuthenticated() const;
+
+  void OnReady(uint32_t events) override;
+  void Add(std::string reply) override;
+  bool IsFull() const override;
+  void OnProgress() override { Wake(); }
+
+ private:
+  enum class State : uint8_t {
+    kNew,  // the first byte will tell whether the client uses TLS
+    kHandshake,
+    kOpen,
+    kLeaving,  // everything has been sent
+    kClosed,
+  };
+
+  const server::Access& access() const;
+  absl::Duration Now() const;
+
+  void Greet();
+  void Shake();
+  void Open();
+  std::string WriteDenial(const server::Sender& sender) const;
+  void NoteRefused(const absl::Status& why) const;
+
+  void Read();
+  void Parse();
+  void Write();
+  bool MayRead() const;
+  bool MayParse() const;
+  bool LacksRequestMemory() const;
+  bool LacksReplyMemory() const;
+  void CountRequestBytes();
+  // Takes no more commands. `error`, if any, follows the replies that are due.
+  void Refuse(std::string error);
+  void OnStall();
+  void Drop(absl::string_view why);
+  void Leave();
+  void WaitFor(uint32_t events);
+
+  Shared* const shared_;
+  const uint64_t id_;
+  const std::string address_;
+  Stream stream_;
+  State state_ = State::kNew;
+  server::Poller::WatchId watch_ = 0;
+  uint32_t events_ = 0;
+  bool scheduled_ = false;
+  absl::Duration progress_at_;
+
+  ByteQueue input_;
+  Parser parser_;
+  size_t request_bytes_ = 0;  // its part of Shared::request_bytes
+  bool has_read_ = false;
+  bool input_ended_ = false;  // further bytes are discarded
+  bool hung_up_ = false;      // there are no further bytes
+  std::string last_error_;
+  std::shared_ptr<Session> session_;  // null until it is open, and if refused
+  ByteQueue output_;
+  bool full_ = false;  // the session may have stopped because of IsFull()
+};
+
+}  // namespace kv739::redis
+
+#endif  // KV739_SERVER_FRONTEND_REDIS_CONNECTION_H_

@@ -1,0 +1,65 @@
+#include "server/frontend/redis/dispatcher_backend.h"
+
+#include <utility>
+
+#include "absl/time/clock.h"
+
+namespace kv739::redis {
+
+// May outlive the backend, so it uses that only on the poller's thread. The
+// poller wakes up once for all results that arrive during a turn.
+class DispatcherBackend::Caller final : public server::ForwardedCaller {
+ public:
+  Caller(DispatcherBackend* backend, uint64_t id)
+      : backend_(backend), poller_(backend->poller_), id_(id) {}
+
+  void Deliver(kv::Result result) override {
+    poller_->Post(
+        [backend = backend_, id = id_, result = std::move(result)]() mutable {
+          backend->OnResult(id, std::move(result));
+        });
+  }
+  void Flush() override {}
+
+ private:
+  DispatcherBackend* const backend_;
+  const std::shared_ptr<server::Poller> poller_;
+  const uint64_t id_;
+};
+
+void DispatcherBackend::Execute(const server::Sender& sender,
+                                kv::Request request, absl::Duration time_left,
+                                Done done) {
+  if (!std::exchange(holds_, true)) dispatcher_->Hold(true);
+  callbacks_.emplace(++last_id_, std::move(done));
+  dispatcher_->Execute(sender, server::Operation{std::move(request)},
+                       std::make_shared<Caller>(this, last_id_), time_left);
+}
+
+void DispatcherBackend::OnResult(uint64_t id, kv::Result result) {
+  dispatcher_->counts()->Add(server::FrontEnd::kRedis, result.code);
+  auto callback = callbacks_.extract(id);
+  callback.mapped()(std::move(result));
+}
+
+void DispatcherBackend::SendRequests() {
+  if (std::exchange(holds_, false)) dispatcher_->Hold(false);
+}
+
+void DispatcherBackend::DropCallbacks() {
+  std::exchange(callbacks_, {}).clear();
+}
+
+void DispatcherBackend::Post(Task task) { poller_->Post(std::move(task)); }
+
+void DispatcherBackend::After(absl::Duration delay, Task task) {
+  poller_->After(delay, std::move(task));
+}
+
+absl::Duration DispatcherBackend::MonotonicTime() const {
+  return absl::Nanoseconds(server::Poller::NowNanos());
+}
+
+absl::Time DispatcherBackend::WallTime() const { return absl::Now(); }
+
+}  // namespace kv739::redis

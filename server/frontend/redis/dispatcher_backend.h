@@ -1,0 +1,51 @@
+// The Backend of a running server: its dispatcher, the listener's poller and
+// the real clock.
+#ifndef KV739_SERVER_FRONTEND_REDIS_DISPATCHER_BACKEND_H_
+#define KV739_SERVER_FRONTEND_REDIS_DISPATCHER_BACKEND_H_
+
+#include <cstdint>
+#include <memory>
+#include <utility>
+
+#include "absl/container/flat_hash_map.h"
+#include "server/frontend/redis/engine/backend.h"
+#include "server/peer/poller.h"
+
+namespace kv739::redis {
+
+class DispatcherBackend final : public Backend {
+ public:
+  // `dispatcher` outlives it, and `poller` stops before it is destroyed.
+  DispatcherBackend(const server::Dispatcher* dispatcher,
+                    std::shared_ptr<server::Poller> poller)
+      : dispatcher_(dispatcher), poller_(std::move(poller)) {}
+
+  const server::Dispatcher& dispatcher() const override { return *dispatcher_; }
+  // Requests are collected until SendRequests().
+  void Execute(const server::Sender& sender, kv::Request request,
+               absl::Duration time_left, Done done) override;
+  void Post(Task task) override;
+  void After(absl::Duration delay, Task task) override;
+  absl::Duration MonotonicTime() const override;
+  absl::Time WallTime() const override;
+
+  void SendRequests();
+  // After the poller has stopped.
+  void DropCallbacks();
+
+ private:
+  class Caller;
+
+  void OnResult(uint64_t id, kv::Result result);
+
+  const server::Dispatcher* const dispatcher_;
+  const std::shared_ptr<server::Poller> poller_;
+  // Callbacks stay here, so that no other thread destroys what they own.
+  absl::flat_hash_map<uint64_t, Done> callbacks_;
+  uint64_t last_id_ = 0;
+  bool holds_ = false;
+};
+
+}  // namespace kv739::redis
+
+#endif  // KV739_SERVER_FRONTEND_REDIS_DISPATCHER_BACKEND_H_

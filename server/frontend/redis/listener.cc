@@ -1,0 +1,268 @@
+#include "server/frontend/redis/listener.h"
+
+#include <netinet/in.h>
+#include <netinet/tcp.h>
+#include <sys/epoll.h>
+#include <sys/socket.h>
+
+#include <algorithm>
+#include <array>
+#include <cerrno>
+#include <functional>
+#include <map>
+#include <utility>
+
+#include "absl/container/flat_hash_set.h"
+#include "server/base/notification.h"
+#include "server/frontend/redis/commands/scan_positions.h"
+#include "server/frontend/redis/commands/script_store.h"
+#include "server/frontend/redis/dispatcher_backend.h"
+#include "server/frontend/redis/engine/executor.h"
+#include "server/log/logging.h"
+#include "server/os/open_files.h"
+#include "server/peer/tcp_options.h"
+
+namespace kv739::redis {
+namespace {
+
+constexpr int kAcceptsPerTurn = 64;
+// When the process has no descriptors left.
+constexpr absl::Duration kAcceptPause = absl::Milliseconds(100);
+constexpr absl::string_view kTooManyClients =
+    "-ERR max number of clients reached\r\n";
+
+// A client may leave its replies unread for as long as it writes a pipeline, so
+// only a host that does not answer at all loses its connection.
+void SetClientOptions(int fd) {
+  server::SetTcpOptions(fd);
+  const int never = 0;
+  const auto probes = static_cast<int>(
+      (server::kMaxUntaken - server::kAskAfter) / server::kAskAgainAfter);
+  setsockopt(fd, IPPROTO_TCP, TCP_USER_TIMEOUT, &never, sizeof never);
+  setsockopt(fd, IPPROTO_TCP, TCP_KEEPCNT, &probes, sizeof probes);
+}
+
+class AcceptWatcher final : public server::Poller::Watcher {
+ public:
+  explicit AcceptWatcher(std::function<void()> accept)
+      : accept_(std::move(accept)) {}
+  void OnReady(uint32_t /*events*/) override { accept_(); }
+
+ private:
+  const std::function<void()> accept_;
+};
+
+class PollingListener final : public Listener, public Connection::Owner {
+ public:
+  PollingListener(const server::Dispatcher* dispatcher,
+                  std::vector<Socket> sockets, const ListenerOptions& options);
+  ~PollingListener() override;
+
+  void Schedule(std::shared_ptr<Connection> connection) override {
+    scheduled_.push_back(std::move(connection));
+  }
+  void OnClosed(uint64_t id) override;
+
+ private:
+  void Listen();
+  void StopListening();
+  void Accept(int listening);
+  bool MakeRoomFor(int fd);
+  void Refuse(const Socket& socket);
+  void EndTurn();
+  void WakeAll(absl::flat_hash_set<uint64_t>* ids);
+  void ScheduleTimeCheck();
+  void BeginStop();
+  // A copy, because connections remove themselves when they close.
+  std::vector<std::shared_ptr<Connection>> AllConnections() const;
+
+  const std::shared_ptr<server::RedisCounts> counts_;
+  const std::shared_ptr<server::Poller> poller_ =
+      std::make_shared<server::Poller>();
+  Services services_;
+  DispatcherBackend backend_;
+  std::unique_ptr<ScriptPool> pool_;
+  Executor executor_;
+  ScriptStore scripts_;
+  ScanPositions scan_positions_;
+  std::array<char, 64 << 10> buffer_{};
+  Connection::Shared shared_;
+
+  std::vector<Socket> sockets_;
+  std::vector<server::Poller::WatchId> watches_;  // of each, or none
+  std::map<uint64_t, std::shared_ptr<Connection>> connections_;  // oldest first
+  uint64_t last_id_ = 0;
+  std::vector<std::shared_ptr<Connection>> scheduled_;
+  bool checks_time_ = false;
+  bool stopping_ = false;
+  server::Notification drained_;
+};
+
+PollingListener::PollingListener(const server::Dispatcher* dispatcher,
+                                 std::vector<Socket> sockets,
+                                 const ListenerOptions& options)
+    : counts_(options.counts),
+      backend_(dispatcher, poller_),
+      pool_(MakeScriptPool(options.scripts)),
+      executor_(&backend_, pool_.get(), options.engine),
+      scripts_(&backend_, pool_.get(), options.engine),
+      shared_{options.connection, this, poller_.get(), &services_,
+              absl::MakeSpan(buffer_)},
+      sockets_(std::move(sockets)) {
+  services_.backend = &backend_;
+  services_.executor = &executor_;
+  services_.scripts = &scripts_;
+  services_.scan_positions = &scan_positions_;
+  services_.options = options.engine;
+  services_.allow_flush = options.allow_flush;
+  services_.port = options.port;
+  services_.max_connections = options.max_connections;
+  services_.started_at = backend_.MonotonicTime();
+  services_.count_unknown = [counts = counts_](absl::string_view name) {
+    counts->AddUnknown(name);
+  };
+  Listen();
+  poller_->SetTurnEnd([this] { EndTurn(); });
+  poller_->Start();
+}
+
+PollingListener::~PollingListener() {
+  poller_->Post([this] { BeginStop(); });
+  // The commands in flight, and those that wait for them.
+  drained_.WaitForNotificationWithTimeout(2 * services_.options.timeout);
+  poller_->Stop();
+  for (const auto& connection : AllConnections()) connection->Close();
+  backend_.DropCallbacks();
+  pool_.reset();
+}
+
+void PollingListener::BeginStop() {
+  stopping_ = true;
+  StopListening();
+  sockets_.clear();
+  if (connections_.empty()) return drained_.Notify();
+  for (const auto& connection : AllConnections()) connection->EndInput();
+}
+
+void PollingListener::Listen() {
+  watches_.reserve(sockets_.size());
+  for (const Socket& socket : sockets_) {
+    const int fd = socket.fd();
+    watches_.push_back(poller_->Watch(
+        fd, EPOLLIN,
+        std::make_shared<AcceptWatcher>([this, fd] { Accept(fd); })));
+  }
+}
+
+void PollingListener::StopListening() {
+  for (size_t i = 0; i < watches_.size(); ++i) {
+    poller_->Unwatch(watches_[i], sockets_[i].fd());
+  }
+  watches_.clear();
+}
+
+void PollingListener::Accept(int listening) {
+  for (int i = 0; i < kAcceptsPerTurn; ++i) {
+    Socket socket(
+        accept4(listening, nullptr, nullptr, SOCK_CLOEXEC | SOCK_NONBLOCK));
+    if (!socket) {
+      if (errno == EMFILE || errno == ENFILE || errno == ENOBUFS ||
+          errno == ENOMEM) {
+        StopListening();
+        poller_->After(kAcceptPause, [this] { Listen(); });
+      }
+      return;
+    }
+    if (!MakeRoomFor(socket.fd())) {
+      Refuse(socket);
+      continue;
+    }
+    SetClientOptions(socket.fd());
+    const auto connection =
+        std::make_shared<Connection>(&shared_, ++last_id_, std::move(socket));
+    connections_.emplace(last_id_, connection);
+    counts_->connections = connections_.size();
+    connection->Start();
+    ScheduleTimeCheck();
+  }
+}
+
+bool PollingListener::MakeRoomFor(int fd) {
+  if (static_cast<uint64_t>(fd) >= server::CurrentOpenFiles().for_clients) {
+    return false;
+  }
+  if (connections_.size() < services_.max_connections) return true;
+  if (backend_.dispatcher().access().IsFree(nullptr)) return false;
+  // Callers without credentials must not keep out those that have some.
+  const auto stranger = std::find_if(
+      connections_.begin(), connections_.end(),
+      [](const auto& entry) { return !entry.second->IsAuthenticated(); });
+  if (stranger == connections_.end()) return false;
+  stranger->second->Close();
+  return true;
+}
+
+void PollingListener::Refuse(const Socket& socket) {
+  // Unread input would turn the end into a reset.
+  (void)!recv(socket.fd(), buffer_.data(), buffer_.size(), MSG_DONTWAIT);
+  (void)!send(socket.fd(), kTooManyClients.data(), kTooManyClients.size(),
+              MSG_NOSIGNAL | MSG_DONTWAIT);
+  ++counts_->refused_connections;
+  static server::LogLimit limit(10);
+  limit.Log(server::LogLevel::kWarn, server::EventType::kServer,
+            "too many Redis clients: connection refused, with ",
+            connections_.size(),
+            " open; raise redis.max_connections or the open file limit");
+}
+
+void PollingListener::OnClosed(uint64_t id) {
+  connections_.erase(id);
+  counts_->connections = connections_.size();
+  if (stopping_ && connections_.empty()) drained_.Notify();
+}
+
+void PollingListener::EndTurn() {
+  const auto due = std::exchange(scheduled_, {});
+  for (const auto& connection : due) connection->Advance();
+  backend_.SendRequests();
+  counts_->commands.store(services_.total_commands, std::memory_order_relaxed);
+  for (const auto& connection : due) connection->Send();
+  if (!shared_.requests_full()) WakeAll(&shared_.await_request_memory);
+  if (!shared_.replies_full()) WakeAll(&shared_.await_reply_memory);
+  // They continue in the next turn, after the other sockets.
+  if (!scheduled_.empty()) poller_->Post([] {});
+}
+
+void PollingListener::WakeAll(absl::flat_hash_set<uint64_t>* ids) {
+  for (const uint64_t id : *ids) connections_.at(id)->Wake();
+  ids->clear();
+}
+
+void PollingListener::ScheduleTimeCheck() {
+  if (connections_.empty() || std::exchange(checks_time_, true)) return;
+  poller_->After(shared_.options.stall_time / 5, [this] {
+    const absl::Duration now = backend_.MonotonicTime();
+    for (const auto& connection : AllConnections()) connection->CheckTime(now);
+    checks_time_ = false;
+    ScheduleTimeCheck();
+  });
+}
+
+std::vector<std::shared_ptr<Connection>> PollingListener::AllConnections()
+    const {
+  std::vector<std::shared_ptr<Connection>> all;
+  all.reserve(connections_.size());
+  for (const auto& entry : connections_) all.push_back(entry.second);
+  return all;
+}
+
+}  // namespace
+
+std::unique_ptr<Listener> Listener::Start(const server::Dispatcher* dispatcher,
+                                          std::vector<Socket> sockets,
+                                          const ListenerOptions& options) {
+  return std::make_unique<PollingListener>(dispatcher, std::move(sockets),
+                                           options);
+}
+
+}  // namespace kv739::redis

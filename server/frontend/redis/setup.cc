@@ -1,0 +1,163 @@
+#include "server/frontend/redis/setup.h"
+
+#include <algorithm>
+#include <iterator>
+#include <utility>
+
+#include "absl/algorithm/container.h"
+#include "absl/strings/str_cat.h"
+#include "server/frontend/redis/listener.h"
+#include "server/log/logging.h"
+#include "server/os/listen_address.h"
+#include "server/os/local_address.h"
+#include "server/os/open_files.h"
+
+namespace kv739::redis {
+namespace {
+
+constexpr int kFirstRedisPort = 6379;
+constexpr int kFirstHttpPort = 8080;
+constexpr int kMaxPosition = 1000;
+
+// 0: none.
+uint16_t GivenPort(const FrontEndParts& parts) {
+  if (parts.settings->redis_port != 0) {
+    return static_cast<uint16_t>(parts.settings->redis_port);
+  }
+  for (const kv::ServerLine& line : parts.file->servers) {
+    if (line.address == parts.self) return line.resp_port;
+  }
+  return 0;
+}
+
+// Among the servers of its host.
+int PositionOf(const FrontEndParts& parts) {
+  int position = 0;
+  for (const kv::ServerLine& line : parts.file->servers) {
+    if (line.address == parts.self) return position;
+    if (line.address.host == parts.self.host) ++position;
+  }
+  // A server that has joined got its HTTP port by position, and keeps it.
+  const int joined = parts.http_port - kFirstHttpPort;
+  return joined >= 0 && joined < kMaxPosition ? joined : position;
+}
+
+// A default port must not keep another server from starting.
+absl::Status CheckNotInFile(const FrontEndParts& parts, uint16_t port) {
+  for (const kv::ServerLine& line : parts.file->servers) {
+    if (line.address.host != parts.self.host) continue;
+    if (port == line.address.port || port == line.resp_port ||
+        port == line.http_port || port == line.metrics_port) {
+      return absl::FailedPreconditionError(absl::StrCat(
+          "port ", port, " belongs to the server ", line.address.ToString()));
+    }
+  }
+  return absl::OkStatus();
+}
+
+// `hosts` are numeric. Of several, those of other machines are left out.
+absl::StatusOr<std::vector<Socket>> ListenOnHosts(
+    std::vector<std::string> hosts, uint16_t port) {
+  if (hosts.size() > 1 && absl::c_linear_search(hosts, "::")) {
+    hosts = {kEveryAddress};
+  }
+  if (hosts.size() > 1 && absl::c_any_of(hosts, server::IsLocalAddress)) {
+    std::erase_if(hosts, [](const std::string& host) {
+      return !server::IsLocalAddress(host);
+    });
+  }
+  std::vector<Socket> sockets;
+  for (const std::string& host : hosts) {
+    absl::StatusOr<server::Listening> listening =
+        server::ListenOn(kv::Address{host, port}.ToString());
+    if (!listening.ok()) return listening.status();
+    absl::c_move(listening->sockets, std::back_inserter(sockets));
+  }
+  return sockets;
+}
+
+ListenerOptions ListenerOptionsOf(const FrontEndParts& parts, uint16_t port) {
+  const server::Settings& settings = *parts.settings;
+  ListenerOptions options;
+  options.engine.timeout = absl::Milliseconds(settings.redis_timeout_ms);
+  options.engine.max_key_bytes = settings.max_key_bytes;
+  options.engine.max_value_bytes = settings.max_value_bytes;
+  options.scripts.time = absl::Milliseconds(settings.redis_script_timeout_ms);
+  options.scripts.memory_bytes = settings.redis_script_memory_bytes;
+  options.allow_flush = settings.redis_allow_flush;
+  // The other half is for lib739kv, gRPC and HTTP.
+  options.max_connections = static_cast<uint32_t>(
+      std::min<uint64_t>(settings.redis_max_connections,
+                         server::CurrentOpenFiles().for_clients / 2));
+  options.port = port;
+  options.counts = parts.counts;
+
+  ConnectionOptions& connection = options.connection;
+  connection.trust.local = settings.trust_local && settings.redis_trust_local;
+  connection.remote_writes = settings.redis_remote_writes;
+  // Keys, tokens and scripts are arguments too, however small values must be.
+  connection.parser.argument_bytes =
+      std::max<size_t>(settings.max_value_bytes, kMaxLineBytes);
+  for (size_t* bytes :
+       {&connection.parser.command_bytes, &connection.unread_bytes,
+        &connection.read_ahead_bytes}) {
+    *bytes = parts.memory.Scale(*bytes, 8 << 20);
+  }
+  for (size_t* bytes : {&connection.request_memory, &connection.reply_memory}) {
+    *bytes = parts.memory.Scale(*bytes, 16 << 20);
+  }
+  return options;
+}
+
+std::string RedisCliCommand(const FrontEndParts& parts, uint16_t port) {
+  const server::Settings& settings = *parts.settings;
+  const std::string& bound = settings.redis_host;
+  const bool has_loopback = bound == "auto" || bound == kEveryAddress ||
+                            bound == "0.0.0.0" || bound == "::";
+  return absl::StrCat(
+      "redis-cli", has_loopback ? "" : absl::StrCat(" -h ", bound), " -p ",
+      port,
+      settings.tls_mode == "require"
+          ? absl::StrCat(" --tls --cacert ", settings.tls_ca, " --askpass")
+          : "");
+}
+
+}  // namespace
+
+FrontEnd::FrontEnd() = default;
+FrontEnd::~FrontEnd() = default;
+
+absl::StatusOr<std::unique_ptr<FrontEnd>> FrontEnd::Start(
+    const FrontEndParts& parts) {
+  const server::Settings& settings = *parts.settings;
+  const uint16_t given = GivenPort(parts);
+  if (given == 0 && !settings.redis_enabled) return nullptr;
+  const uint16_t port =
+      given != 0 ? given
+                 : static_cast<uint16_t>(kFirstRedisPort + PositionOf(parts));
+  const server::HttpAddresses addresses(settings.redis_host,
+                                        parts.self.ToString(), parts.binds);
+  const absl::Status usable =
+      given != 0 ? absl::OkStatus() : CheckNotInFile(parts, port);
+  absl::StatusOr<std::vector<Socket>> sockets =
+      usable.ok() ? ListenOnHosts(addresses.hosts(), port) : usable;
+  if (!sockets.ok()) {
+    const std::string error = absl::StrCat(
+        "cannot accept Redis clients: ", sockets.status().message(),
+        "; choose another port with --redis-port, or with resp= in the cluster "
+        "file");
+    if (given != 0) return absl::UnavailableError(error);
+    server::LogWarn(server::EventType::kServer, error);
+    return nullptr;
+  }
+  std::unique_ptr<FrontEnd> front_end(new FrontEnd());
+  front_end->listener_ = Listener::Start(parts.dispatcher, *std::move(sockets),
+                                         ListenerOptionsOf(parts, port));
+  // trust_local is turned off where a relay brings callers from the network.
+  front_end->reachable_ =
+      addresses.ReachableFromNetwork() || !settings.redis_trust_local;
+  front_end->client_command_ = RedisCliCommand(parts, port);
+  return front_end;
+}
+
+}  // namespace kv739::redis

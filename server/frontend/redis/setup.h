@@ -1,0 +1,54 @@
+// Starts the Redis listener of a server, if its settings or its line in the
+// cluster file ask for one.
+#ifndef KV739_SERVER_FRONTEND_REDIS_SETUP_H_
+#define KV739_SERVER_FRONTEND_REDIS_SETUP_H_
+
+#include <memory>
+#include <string>
+#include <vector>
+
+#include "absl/status/statusor.h"
+#include "kv/cluster/cluster_file.h"
+#include "server/config/settings.h"
+#include "server/os/usable_memory.h"
+#include "server/request/dispatcher.h"
+#include "server/request/redis_counts.h"
+
+namespace kv739::redis {
+
+struct FrontEndParts {
+  const server::Settings* settings = nullptr;
+  server::MemoryBudget memory;
+  const kv::ClusterFile* file = nullptr;  // need not list this server
+  kv::Address self;
+  uint16_t http_port = 0;          // in the cluster map
+  std::vector<std::string> binds;  // host:port that the server listens on
+  const server::Dispatcher* dispatcher = nullptr;
+  std::shared_ptr<server::RedisCounts> counts;
+};
+
+class Listener;
+
+class FrontEnd {
+ public:
+  // Null if it is off, or if its default port is taken, which is logged.
+  static absl::StatusOr<std::unique_ptr<FrontEnd>> Start(
+      const FrontEndParts& parts);
+  ~FrontEnd();  // see ~Listener()
+
+  // Clients on other hosts may reach it.
+  bool reachable() const { return reachable_; }
+  // A command line that connects to it.
+  const std::string& client_command() const { return client_command_; }
+
+ private:
+  FrontEnd();
+
+  std::unique_ptr<Listener> listener_;
+  bool reachable_ = false;
+  std::string client_command_;
+};
+
+}  // namespace kv739::redis
+
+#endif  // KV739_SERVER_FRONTEND_REDIS_SETUP_H_

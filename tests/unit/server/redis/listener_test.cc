@@ -1,0 +1,214 @@
+// The bounds of the listener, with real sockets and small limits.
+// tests/redis/listener.py has what needs a real server.
+#include "server/frontend/redis/listener.h"
+
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+#include <poll.h>
+#include <sys/socket.h>
+
+#include <array>
+#include <memory>
+#include <string>
+#include <thread>
+#include <utility>
+
+#include "absl/strings/str_cat.h"
+#include "server/base/notification.h"
+#include "server/os/listen_address.h"
+
+namespace kv739::redis {
+namespace {
+
+constexpr int kSocketPatienceMs = 60'000;
+
+class RawClient {
+ public:
+  explicit RawClient(int port)
+      : socket_(StartConnecting(
+            ResolveHostPort(absl::StrCat("127.0.0.1:", port))->front())) {}
+
+  // False if the connection ends first.
+  bool Send(absl::string_view bytes) {
+    while (!bytes.empty() && Await(POLLOUT)) {
+      const ssize_t size =
+          send(socket_.fd(), bytes.data(), bytes.size(), MSG_NOSIGNAL);
+      if (size < 0) return false;
+      bytes.remove_prefix(static_cast<size_t>(size));
+    }
+    return bytes.empty();
+  }
+  void EndWrites() { shutdown(socket_.fd(), SHUT_WR); }
+  // At least so many bytes, or all until the connection ends.
+  std::string Read(size_t least = SIZE_MAX) {
+    std::string bytes;
+    std::array<char, 64 << 10> buffer{};
+    while (bytes.size() < least && Await(POLLIN)) {
+      const ssize_t size = recv(socket_.fd(), buffer.data(), buffer.size(), 0);
+      if (size <= 0) break;
+      bytes.append(buffer.data(), static_cast<size_t>(size));
+    }
+    return bytes;
+  }
+  bool Pings() { return Send("PING\r\n") && Read(7) == "+PONG\r\n"; }
+
+ private:
+  bool Await(int16_t events) {
+    pollfd wanted = {socket_.fd(), events, 0};
+    const bool ready = poll(&wanted, 1, kSocketPatienceMs) == 1;
+    EXPECT_TRUE(ready) << "the listener is silent";
+    return ready;
+  }
+
+  Socket socket_;
+};
+
+// Keeps the first request until the test lets it fail.
+class StalledCluster : public server::CallForwarder {
+ public:
+  void Forward(server::ForwardedCall call) override {
+    if (asked_.HasBeenNotified()) return;
+    caller_ = std::move(call.caller);
+    asked_.Notify();
+  }
+  bool AwaitRequest() const {
+    return asked_.WaitForNotificationWithTimeout(
+        absl::Milliseconds(kSocketPatienceMs));
+  }
+  void Fail() { caller_->Deliver(kv::Failure(kv::Code::kDenied, "no")); }
+
+ private:
+  server::Notification asked_;
+  std::shared_ptr<server::ForwardedCaller> caller_;
+};
+
+class RedisListener : public testing::Test {
+ protected:
+  void Start() {
+    auto listening = server::ListenOn("127.0.0.1:0");
+    port_ = listening->port;
+    listener_ =
+        Listener::Start(&dispatcher_, std::move(listening->sockets), options_);
+  }
+  static std::string Bulk(size_t size) {
+    return absl::StrCat("$", size, "\r\n", std::string(size, 'x'), "\r\n");
+  }
+  static std::string Echo(size_t size) {
+    return "*2\r\n$4\r\nECHO\r\n" + Bulk(size);
+  }
+  static std::string Times(int count, const std::string& bytes) {
+    std::string all;
+    for (int i = 0; i < count; ++i) all += bytes;
+    return all;
+  }
+
+  ListenerOptions options_;
+  StalledCluster cluster_;
+  server::Dispatcher dispatcher_{std::make_shared<server::Access>(), &cluster_};
+  int port_ = 0;
+  std::unique_ptr<Listener> listener_;
+};
+
+TEST_F(RedisListener, AnswersWhatCameBeforeTheEnd) {
+  Start();
+  const auto exchange = [this](absl::string_view bytes, bool half_close) {
+    RawClient client(port_);
+    client.Send(bytes);
+    if (half_close) client.EndWrites();
+    return client.Read();
+  };
+  EXPECT_EQ(exchange("PING\r\nECHO a\r\nECHO", true), "+PONG\r\n$1\r\na\r\n");
+  EXPECT_EQ(exchange("PING\r\nQUIT\r\nPING\r\n", false), "+PONG\r\n+OK\r\n");
+  EXPECT_EQ(exchange("PING\r\n*x\r\nPING\r\n", false),
+            "+PONG\r\n-ERR Protocol error: invalid multibulk length\r\n");
+  EXPECT_EQ(exchange("\x16\x03\x01", false),
+            "-ERR TLS is off on this server\r\n");
+}
+
+TEST_F(RedisListener, LimitsConnections) {
+  options_.max_connections = 1;
+  Start();
+  RawClient first(port_);
+  ASSERT_TRUE(first.Pings());
+  EXPECT_EQ(RawClient(port_).Read(), "-ERR max number of clients reached\r\n");
+  first.EndWrites();
+  EXPECT_EQ(first.Read(), "");
+  EXPECT_TRUE(RawClient(port_).Pings());
+  EXPECT_EQ(options_.counts->refused_connections, 1u);
+}
+
+TEST_F(RedisListener, TakesAPipelineThatIsWrittenBeforeAnyReplyIsRead) {
+  options_.connection.pending_commands = 4;
+  options_.connection.unread_bytes = 100'000;
+  options_.connection.stall_time = absl::Minutes(1);
+  Start();
+  RawClient client(port_);
+  ASSERT_TRUE(client.Send(Times(3000, Echo(10'000))));
+  client.EndWrites();
+  EXPECT_TRUE(client.Read() == Times(3000, Bulk(10'000)));
+}
+
+TEST_F(RedisListener, DropsAClientThatOnlyWrites) {
+  options_.connection.unread_bytes = 100'000;
+  options_.connection.read_ahead_bytes = 100'000;
+  options_.connection.stall_time = absl::Milliseconds(50);
+  Start();
+  RawClient client(port_);
+  const std::string command = Echo(100'000);
+  int sent = 0;
+  while (sent < 2000 && client.Send(command)) ++sent;
+  EXPECT_LT(sent, 2000);
+  EXPECT_TRUE(RawClient(port_).Pings());
+}
+
+TEST_F(RedisListener, RejectsALargeCommandWhenMemoryStaysShort) {
+  options_.connection.request_memory = 100'000;
+  options_.connection.stall_time = absl::Milliseconds(50);
+  Start();
+  RawClient client(port_);
+  ASSERT_TRUE(client.Send(Echo(1'000'000)));
+  EXPECT_THAT(client.Read(1), testing::StartsWith("-ERR too many large"));
+  EXPECT_TRUE(client.Pings());
+}
+
+TEST_F(RedisListener, DeniesWritesOfUntrustedHosts) {
+  options_.connection.trust.local = false;
+  Start();
+  RawClient client(port_);
+  client.Send("SET k v\r\n");
+  EXPECT_THAT(client.Read(1),
+              testing::MatchesRegex("-NOPERM .*redis.remote_writes\r\n"));
+}
+
+TEST_F(RedisListener, AnswersWhatItHasTakenWhenItStops) {
+  options_.engine.timeout = absl::Minutes(1);
+  Start();
+  RawClient idle(port_);
+  ASSERT_TRUE(idle.Pings());
+  RawClient client(port_);
+  client.Send("GET k\r\nQUIT\r\n");
+  ASSERT_TRUE(cluster_.AwaitRequest());
+  std::thread stopping([this] { listener_.reset(); });
+  EXPECT_EQ(idle.Read(), "");
+  cluster_.Fail();
+  EXPECT_THAT(client.Read(), testing::MatchesRegex("-NOPERM .*\r\n\\+OK\r\n"));
+  stopping.join();
+  EXPECT_EQ(options_.counts->connections, 0u);
+}
+
+TEST(RedisCounts, BoundsAndCleansTheNamesOfUnknownCommands) {
+  server::RedisCounts counts;
+  counts.AddUnknown("LPUSH");
+  counts.AddUnknown("a\"\n\xff");
+  for (size_t i = 0; i < 200; ++i) {
+    counts.AddUnknown(std::string(1 + i % 20, static_cast<char>('a' + i / 20)));
+  }
+  counts.AddUnknown("lpush");
+  const auto names = counts.unknown();
+  EXPECT_EQ(names.size(), server::RedisCounts::kMaxNames + 1);
+  EXPECT_EQ(names.at("lpush"), 2u);
+  EXPECT_EQ(names.at("other"), 202 - server::RedisCounts::kMaxNames);
+}
+
+}  // namespace
+}  // namespace kv739::redis
