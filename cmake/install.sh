@@ -15,9 +15,12 @@ declare -Ar PACKAGES=(
   [test]='curl nodejs dpkg-dev python3-grpcio python3-protobuf python3-venv etcd-client redis-tools
     openjdk-17-jdk-headless protobuf-compiler-grpc-java-plugin libgrpc-java libprotobuf-java
     libnetty-java libperfmark-java libguava-java libgeronimo-annotation-1.3-spec-java
-    iproute2 python3-yaml liblua5.3-0 libopentracing-c-wrapper0'
+    iproute2 python3-redis python3-yaml liblua5.3-0 libopentracing-c-wrapper0'
   # The console's test clicks in it; without it that test is skipped.
   [browser]='chromium chromium-driver'
+  # For the long tests of Redis clients; and the npm packages that are installed below.
+  [redis_clients]='python3-django-redis python3-limits ruby-redis ruby-activesupport php-cli php-redis
+    nodejs'
   [bench]='python3'
   [wheel]='python3 dpkg-dev binutils'
   [format]='clang-format'
@@ -53,6 +56,21 @@ install_packages() {
     command -v redis-server >/dev/null ||
       { mkdir -p "$STATE/tools" && ln -sf /usr/bin/redis-check-rdb "$STATE/tools/redis-server"; }
   fi
+  if [[ " $* " == *' redis_clients '* ]]; then install_npm_clients; fi
+}
+
+install_npm_clients() {
+  local wanted=tests/redis/clients/package.json target=$STATE/redis-clients log=$STATE/log/npm.log
+  cmp -s "$wanted" "$target/installed.json" && return
+  [[ ${KV739_NO_INSTALL:-} != 1 ]] || die "the npm packages of $wanted are missing"
+  # Other builds of Node.js include npm, and conflict with Debian's package of it.
+  command -v npm >/dev/null || apt_install npm
+  say "installing the npm packages of $wanted"
+  mkdir -p "$target" "$STATE/log"
+  cp "$wanted" "$target"
+  npm install --prefix "$target" --ignore-scripts --no-package-lock --no-audit --no-fund \
+    </dev/null >"$log" 2>&1 || { tail -n 20 "$log" >&2; die "npm failed (all of it: $log)"; }
+  cp "$wanted" "$target/installed.json"
 }
 
 # as_root COMMAND...: with sudo when not root.

@@ -23,3 +23,12 @@ kv739_redis_test(redis_listener integration listener.py)
 set_tests_properties(redis_differential redis_differential_long PROPERTIES RESOURCE_LOCK cluster_a)
 set_tests_properties(redis_faults redis_faults_long PROPERTIES RESOURCE_LOCK cluster_b)
 set_tests_properties(redis_differential_long redis_faults_long PROPERTIES TIMEOUT 1800)
+
+# Unchanged clients, against redis-server and then kv739.
+add_executable(hiredis_program clients/hiredis_program.c)
+target_compile_options(hiredis_program PRIVATE -Wall -Wextra -Werror)
+target_link_libraries(hiredis_program PRIVATE PkgConfig::HIREDIS)
+add_dependencies(kv739_cluster_tests hiredis_program)
+kv739_redis_test(redis_clients integration clients/run.py quick)
+kv739_redis_test(redis_clients_long "integration;long" clients/run.py frameworks)
+set_tests_properties(redis_clients redis_clients_long PROPERTIES RESOURCE_LOCK cluster_a)
