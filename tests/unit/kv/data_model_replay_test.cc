@@ -230,6 +230,7 @@ TEST(DataModelReplay, EntriesAndRecordsKeepTheirFormat) {
     EXPECT_EQ(log.machine().Hash()->hash, records);
   };
   expect(1, 12772189128685373u, 16731864229188271580u);
+  expect(2, 2926907668430983470u, 5201071533783531050u);
 }
 
 TEST(DataModelReplay, ASnapshotCarriesAllRecords) {

@@ -35,7 +35,7 @@ Request HashPut(Millis ttl = 0) {
   return FlaggedWrite(Action::kPut, {Option::kHash}, OneFieldHash(), ttl);
 }
 
-Request AloneInTransaction(const Step& step) {
+Request AloneInTransaction(const kv::Step& step) {
   Transaction transaction{{{Comparison::Kind::kValue, "other", 0, "v"},
                            {Comparison::Kind::kVersion, "other", 300}}};
   transaction.branches[kElse] = {{Action::kGet, step.key}, step};
