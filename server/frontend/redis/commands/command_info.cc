@@ -24,13 +24,12 @@ const char* DocGroupOf(const Command& command) {
       return absl::string_view(row.name) == command.name;
     });
   };
-  if (is_in(StringCommands()) || is_in(CounterCommands())) return "string";
-  if (is_in(HashCommands())) return "hash";
+  if (command.Has(Command::kTransaction)) return "transactions";
   if (is_in(EvalCommands()) || is_in(ScriptCommands())) return "scripting";
   if (is_in(ServerCommands())) return "server";
-  if (command.Has(Command::kTransaction)) return "transactions";
-  return command.Has(Command::kRead | Command::kWrite) ? "generic"
-                                                       : "connection";
+  if (!command.Has(Command::kRead | Command::kWrite)) return "connection";
+  if (is_in(StringCommands()) || is_in(CounterCommands())) return "string";
+  return is_in(HashCommands()) ? "hash" : "generic";
 }
 
 void AddStatusSet(absl::Span<const char* const> words, Reply& reply) {

@@ -39,7 +39,7 @@ class KeysCall : public KeyWalk {
       keys_.Bulk(key);
       ++matches_;
     }
-    if (!at_end() && !keys_.overflowed()) return true;
+    if (!at_end() && !keys_.overflowed() && !IsClientGone()) return true;
     Answer();
     return false;
   }

@@ -199,8 +199,6 @@ std::optional<absl::string_view> ParseHashScanOptions(const KeyContext& c) {
 
 // Returns the whole hash in one call.
 void RunHScan(KeyContext& c) {
-  // Matching takes up to the product of the two sizes.
-  constexpr size_t kMaxMatchingWork = 256 << 20;
   if (uint64_t cursor = 0; !absl::SimpleAtoi(c[2], &cursor))
     return c.reply().Error("ERR invalid cursor");
   const Hash* const hash = PeekHash(c);
@@ -208,15 +206,11 @@ void RunHScan(KeyContext& c) {
   const std::optional<absl::string_view> pattern =
       hash->size() == 0 ? "*" : ParseHashScanOptions(c);
   if (!pattern) return;
-  if (pattern->size() * hash->bytes() > kMaxMatchingWork) {
-    return c.reply().Error(
-        "ERR the pattern is too long for a hash of this size; use HGETALL");
-  }
+  absl::StatusOr<Pattern> parsed = Pattern::Parse(*pattern);
+  if (!parsed.ok()) return c.reply().Error(parsed.status().message());
   std::vector<const std::string*> words;
   hash->ForEach([&](const std::string& field, const std::string& value) {
-    if (*pattern == "*" || MatchesPattern(*pattern, field)) {
-      words.insert(words.end(), {&field, &value});
-    }
+    if (parsed->Matches(field)) words.insert(words.end(), {&field, &value});
   });
   c.reply().Array(2);
   c.reply().Bulk("0");

@@ -77,6 +77,9 @@ class KeyWalk : public std::enable_shared_from_this<KeyWalk> {
   void Finish(std::string reply);
 
   const KeyScope& scope() const { return scope_; }
+  bool IsClientGone() const {
+    return !services().clients.contains(context_.client->id);
+  }
   Protocol protocol() const { return protocol_; }
   Services& services() const { return *context_.services; }
   absl::Duration Now() const { return services().backend->MonotonicTime(); }

@@ -104,9 +104,4 @@ bool Pattern::Matches(absl::string_view text) {
   return (current_.back() & complete) != 0;
 }
 
-bool MatchesPattern(absl::string_view pattern, absl::string_view text) {
-  absl::StatusOr<Pattern> parsed = Pattern::Parse(pattern);
-  return parsed.ok() && parsed->Matches(text);
-}
-
 }  // namespace kv739::redis

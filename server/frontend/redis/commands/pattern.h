@@ -42,9 +42,6 @@ class Pattern {
   bool matches_empty_ = false;
 };
 
-// For one text. False if the pattern is too long.
-bool MatchesPattern(absl::string_view pattern, absl::string_view text);
-
 }  // namespace kv739::redis
 
 #endif  // KV739_SERVER_FRONTEND_REDIS_COMMANDS_PATTERN_H_
