@@ -174,7 +174,7 @@ void ServeScripts(uint64_t memory_bytes) {
   // Beside Lua's memory there are cjson's buffers, the reply while it grows,
   // and the allocator's gaps.
   const absl::Status confined =
-      ConfineProcess(2 * memory_bytes + 6 * kMaxReplyBytes);
+      ConfineProcess(2 * memory_bytes + 4 * kMaxReplyBytes);
   ScriptChannel server(STDIN_FILENO, STDOUT_FILENO);
   if (!server.Send(ScriptMessage::Kind::kReady, confined.message()) ||
       !confined.ok()) {
