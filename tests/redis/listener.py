@@ -84,7 +84,32 @@ class Case(unittest.TestCase):
         self.assertRegex(reply.text, pattern)
 
 
+def is_running(pid: str) -> bool:
+    try:
+        return "\nState:\tZ" not in Path(f"/proc/{pid}/status").read_text()
+    except OSError:
+        return False
+
+
 class Plain(Case):
+    def test_scripts_harm_no_server_and_end_with_it(self) -> None:
+        self.server.start("redis: {timeout_ms: 30000, script_timeout_ms: 60000, "
+                          "script_memory_bytes: 4MiB}\n")
+        client = self.server.connect()
+        greedy = "redis.call('set', 'k', 1) return ('x'):rep(1e9)"
+        self.assert_error(client.call("EVAL", greedy, 0), "^ERR .*memory limit")
+        self.assertEqual(client.call("EVAL", "return redis.call('exists', 'k')", 0), 0)
+
+        client.send(resp.encode("EVAL", "while true do end", 0))
+        self.assertEqual(self.server.connect().call("EVAL", "return 1", 0), 1)
+        children = []
+        for thread in Path(f"/proc/{self.server.process.popen.pid}/task").iterdir():
+            with contextlib.suppress(OSError):  # the thread may have ended
+                children += (thread / "children").read_text().split()
+        self.assertTrue(children)
+        self.server.process.kill()
+        servers.wait_for("the Lua processes to end", lambda: not any(map(is_running, children)))
+
     def test_large_input_metrics_and_shutdown(self) -> None:
         self.server.start()
         self.assertIn(f"redis-cli -p {self.server.port}\n", self.server.log())
@@ -144,6 +169,10 @@ class WithTls(Case):
         value = b"v" * 500_000
         self.assertEqual(app.pipeline(("AUTH", "anyone", token), ("SET", "app/k", value)), [OK, OK])
         self.assert_error(app.call("SET", "other", "v"), "^NOPERM")
+        sha = app.call("SCRIPT", "LOAD", "return redis.call('strlen', KEYS[1])")
+        self.assertEqual(app.call("EVALSHA", sha, 1, "app/k"), len(value))
+        self.assert_error(app.call("EVALSHA", sha, 1, "other"), "^NOPERM")
+        self.assertEqual(app.call("SCRIPT", "FLUSH"), OK)
 
         reader = self.server.connect_tls("ann")
         self.assertEqual(reader.call("GET", "app/k"), value)
