@@ -273,7 +273,7 @@ TEST(Records, ABadJsonLineDoesNotHideTheNext) {
 
 TEST(Records, JsonLinesCarryTheTimeToLive) {
   std::string text;
-  ASSERT_TRUE(Encoder().Append("a", "1", 7, 1500, &text).ok());
+  ASSERT_TRUE(Encoder().Append("a", "1", 7, 1500, false, &text).ok());
   ASSERT_TRUE(Encoder().Append("b", "2", 8, 0, false, &text).ok());
   EXPECT_EQ(text, R"({"key":"a","value":"1","version":"7","ttl_ms":1500}
 {"key":"b","value":"2","version":"8"}
