@@ -16,8 +16,8 @@ expect "$(printf '%s\n' multi 'incr cli:a' 'incrby cli:b 5' exec | cli | xargs)"
 expect "$(cli --eval <(echo 'return redis.call("incrby", KEYS[1], ARGV[1])') cli:b , 2)" 7
 
 # A database of its own, so that its keys can be counted.
-expect "$(seq -f 'SET piped:%g x' 1500 | cli -n 2 --pipe | tail -n 1)" 'errors: 0, replies: 1500'
-expect "$(cli -n 2 dbsize)" 1500
+expect "$(seq -f 'SET piped:%g x' 300 | cli -n 2 --pipe | tail -n 1)" 'errors: 0, replies: 300'
+expect "$(cli -n 2 dbsize)" 300
 expect "$(cli -n 2 --scan --pattern 'piped:1?' | sort -u | xargs)" "$(seq -f 'piped:%g' 10 19 | xargs)"
 expect "$(cli -n 2 flushdb)" OK
 

@@ -3,7 +3,7 @@
 
 Each program gets a port on 127.0.0.1 as its argument, and exits with status 0 if all is well.
 The programs share one cluster, and take its servers in turn. The suite "quick" needs the packages
-of `./run install test`. The suite "frameworks" needs `./run install redis_clients` and Node.js 20.
+of `./run install test`. The suite "frameworks" needs `./run install redis_clients`.
 """
 
 import argparse
