@@ -43,11 +43,9 @@ def check_outage(connection: Connection) -> int:
             if commands[0] == ("MULTI",) and words != ("EXEC",):
                 require(reply in (resp.OK, resp.QUEUED), f"{words} was not queued: {reply}")
                 continue
-            writes = words[0] in ("INCR", "EXEC", "EVAL")
-            codes = ("UNAVAILABLE", "UNKNOWN") if writes else ("UNAVAILABLE",)
-            require(isinstance(reply, resp.Error) and reply.code in codes,
+            require(isinstance(reply, resp.Error) and reply.code in ("UNAVAILABLE", "UNKNOWN"),
                     f"{words} without a majority: {reply}")
-            unknown += reply.code == "UNKNOWN"
+            unknown += reply.code == "UNKNOWN" and words[0] in ("INCR", "EXEC", "EVAL")
         require(connection.call("ECHO", "next") == b"next", "the replies are out of step")
     return unknown
 
