@@ -16,7 +16,7 @@ T = TypeVar("T")
 
 UNITS_PER_SECOND = {b"TTL": 1, b"EXPIRETIME": 1, b"PTTL": 1000, b"PEXPIRETIME": 1000}
 # Errors must be equal in full, except that kv739 may add its own advice after these phrases.
-PHRASES = re.compile(r"ERR unknown (sub)?command '[^']*'")
+PHRASES = re.compile(r"ERR (unknown (sub)?command '[^']*'|[A-Za-z ]* from script)")
 SHORTENING_S = 30
 
 

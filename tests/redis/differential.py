@@ -40,6 +40,7 @@ DOCUMENTED: dict[str, tuple[str, str]] = {
     "a value has at most 1,024,000 bytes": ("SETRANGE a 1024000 x", "Error(text='ERR"),
     "there are no lists, sets or streams": ("LPUSH a 1", "Error(text=\"ERR unknown command"),
     "MULTI takes no command on all keys": ("MULTI; DBSIZE", "Error("),
+    "a script may change its own copy of the libraries": ("EVAL string.len=nil 0", "null"),
     "a script calls no command on all keys": ("EVAL return(redis.call('keys','*')) 0", "Error("),
 }
 

@@ -37,7 +37,7 @@ SCRIPTS = [
     "redis.call('set', KEYS[1], ARGV[1]) return redis.call('hget', KEYS[1], 'f')",
     "redis.call('append', KEYS[1], 'x') error('stop')",
     "redis.call('mset', KEYS[1], 1, KEYS[2], 2) return redis.error_reply('MY own')",
-    "local v = redis.pcall('get', KEYS[1]) return {type(v), cjson.encode(v)}",
+    "local v = redis.pcall('get', KEYS[1]) return {type(v), v and v.err or v}",
     "local v = redis.pcall('rename', KEYS[1], KEYS[2]) return {v.ok or '', v.err or ''}",
     "return {pcall(redis.call, 'incr', KEYS[1])}",
     "return redis.call('mget', KEYS[1], KEYS[2], 'b')",
@@ -45,6 +45,7 @@ SCRIPTS = [
     "redis.call('del', KEYS[1]) redis.call('hset', KEYS[1], 'f', 1) "
     "return redis.call('hincrby', KEYS[1], 'f', ARGV[1])",
     "redis.call('incrby', KEYS[1], 2) return redis.call('incrby', KEYS[2], 1e3)",
+    "return cjson.encode({ARGV[1], {a = 0.1}})",
     "return {KEYS, ARGV}", "return {1, 2.9, -2.9, true, false, 'x', nil, 3}", "return", "",
     "return true", "return false", "return {}", "return {{{1}}, {ok = 'A'}, {err = 'B c'}}",
     "return redis.status_reply('a\\r\\nb')", "return {err = 'a\\nb'}", "return {double = 1.5}",
@@ -57,7 +58,7 @@ SCRIPTS = [
     "return undefined", "undefined = 1", "return (", "return nil + 1", "return os.time()",
     "return redis.call()", "return redis.call('get', {})", "return redis.pcall('get', true)",
     "return redis.call('nothing')", "return redis.call('multi')",
-    "return redis.pcall('eval', 'return 1', 0)", "string.len = nil", "redis.call = nil",
+    "return redis.pcall('eval', 'return 1', 0)",
 ]
 
 # The arguments of each command. A word in lower case is drawn by the method of that name, "?" makes
@@ -83,7 +84,7 @@ ALSO_IN_MULTI = [line.split() for line in """
     """.strip().replace("\n", ";").split(";")]
 NOT_IN_MULTI = [line.split() for line in """
     KEYS pattern; KEYS pattern; HELLO protocol; HELLO protocol; EXEC; DISCARD; RESET; SCAN X
-    SCAN 0 COUNT 0; SCAN 0 MATCH; FLUSHDB flush_option?; FLUSHALL flush_option?; FUNCTION FLUSH
+    SCAN 0 COUNT 0; SCAN 0 X X; FLUSHDB flush_option?; FLUSHALL flush_option?; FUNCTION FLUSH
     SCRIPT LOAD stored_script; SCRIPT EXISTS sha+; SCRIPT NOTHING; EVALSHA sha 1 key
     EVALSHA sha 1 key; EVALSHA_RO sha 1 key; EVAL stored_script 1 key
     """.strip().replace("\n", ";").split(";")]

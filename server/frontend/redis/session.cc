@@ -5,7 +5,9 @@
 #include "absl/hash/hash.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "absl/strings/strip.h"
 #include "server/frontend/redis/commands/permissions.h"
+#include "server/frontend/redis/commands/sha1.h"
 #include "server/frontend/redis/engine/executor.h"
 
 namespace kv739::redis {
@@ -89,6 +91,13 @@ bool Session::Prepare(Pending& next) {
 bool Session::FindScript(Pending& next) {
   if (next.script || doomed_ > 0 || !Check(next).empty()) return true;
   const bool by_sha = next.command->Has(Command::kScriptBySha);
+  const absl::string_view error = CheckScriptKeyCount(next.arguments);
+  // Redis first rejects a SHA-1 of the wrong length.
+  if (!error.empty() &&
+      (!by_sha || next.arguments[1].size() == kSha1HexBytes)) {
+    next.script.emplace(absl::InvalidArgumentError(error));
+    return true;
+  }
   next.script = services_->scripts->FindCached(next.arguments[1], by_sha);
   if (next.script) return true;
   if (!jobs_.empty()) return false;
@@ -171,8 +180,9 @@ void Session::Reject(const Command* command, const std::string& error) {
   const absl::string_view name = command == nullptr ? "" : command->name;
   if (name == "exec") {
     multi_ = {};
-    return Answer(EncodeError(
-        absl::StrCat("EXECABORT Transaction discarded because of: ", error)));
+    return Answer(
+        EncodeError(absl::StrCat("EXECABORT Transaction discarded because of: ",
+                                 absl::StripPrefix(error, "ERR "))));
   }
   multi_.Reject();
   Answer(EncodeError(error));

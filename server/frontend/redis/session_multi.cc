@@ -3,6 +3,7 @@
 
 #include "absl/container/flat_hash_set.h"
 #include "absl/strings/str_cat.h"
+#include "server/frontend/redis/commands/subcommand.h"
 #include "server/frontend/redis/engine/key_context.h"
 #include "server/frontend/redis/engine/requests.h"
 #include "server/frontend/redis/session.h"
@@ -37,6 +38,11 @@ void Session::RunTransactionCommand(const Pending& next, bool doomed) {
 
 void Session::Queue(Pending next) {
   const Command* const command = next.command;
+  if (command->subcommands != nullptr && next.arguments.size() > 1) {
+    const auto row =
+        FindSubcommand(command->subcommands(), *services_, next.arguments);
+    if (!row.ok()) return Reject(command, std::string(row.status().message()));
+  }
   if (multi_.queued.size() == kMaxMultiCommands ||
       multi_.bytes + next.bytes > kMaxMultiBytes) {
     return Reject(command,

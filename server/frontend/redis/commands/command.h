@@ -66,6 +66,8 @@ struct Command {
   void (*local)(const LocalContext&) = nullptr;
   // Makes its own requests, and is not atomic. The connection waits for it.
   void (*in_cluster)(ClusterContext) = nullptr;
+  // Set if `local` dispatches to these, so that MULTI can check them early.
+  absl::Span<const Command> (*subcommands)() = nullptr;
 
   bool Has(uint16_t flag) const { return (flags & flag) != 0; }
   bool TakesArguments(size_t count) const {
@@ -96,6 +98,8 @@ absl::Span<const Command> DatabaseCommands();    // SCAN, KEYS, DBSIZE, FLUSH*
 std::string WrongArity(absl::string_view name);
 std::string UnknownCommand(const Arguments& arguments);
 std::string UnknownSubcommand(const Arguments& arguments);
+// For EVAL and its variants. Empty if their number of keys is valid.
+absl::string_view CheckScriptKeyCount(const Arguments& arguments);
 
 }  // namespace kv739::redis
 

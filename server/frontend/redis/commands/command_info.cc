@@ -185,14 +185,18 @@ void CommandDocs(const LocalContext& context) {
 
 }  // namespace
 
-void DescribeCommands(const LocalContext& context) {
+absl::Span<const Command> CommandSubcommands() {
   static constexpr std::array<Command, 3> kRows = {{
       {.name = "count", .arity = 2, .local = CommandCount},
       {.name = "info", .arity = -2, .local = CommandInfo},
       {.name = "docs", .arity = -2, .local = CommandDocs},
   }};
+  return kRows;
+}
+
+void DescribeCommands(const LocalContext& context) {
   if (context.arguments.size() == 1) return CommandInfo(context);
-  RunSubcommand(kRows, context);
+  RunSubcommand(CommandSubcommands(), context);
 }
 
 }  // namespace kv739::redis

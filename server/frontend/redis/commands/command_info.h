@@ -7,6 +7,7 @@
 namespace kv739::redis {
 
 void DescribeCommands(const LocalContext& context);
+absl::Span<const Command> CommandSubcommands();
 
 }  // namespace kv739::redis
 

@@ -147,6 +147,11 @@ void AuthCommand(const LocalContext& context) {
 void SelectCommand(const LocalContext& context) {
   const std::optional<int64_t> number = ParseInteger(context.arguments[1]);
   if (!number) return context.reply.Error(kNotAnInteger);
+  if (*number < INT32_MIN || *number > INT32_MAX) {
+    return context.reply.Error(
+        "ERR value is out of range, value must between -2147483648 and "
+        "2147483647");
+  }
   if (*number < 0 || *number >= kDatabases) {
     return context.reply.Error("ERR DB index is out of range");
   }
@@ -289,7 +294,7 @@ void ClientList(const LocalContext& context) {
   context.reply.Text(lines);
 }
 
-void ClientCommand(const LocalContext& context) {
+absl::Span<const Command> ClientSubcommands() {
   static constexpr std::array<Command, 6> kRows = {{
       {.name = "id", .arity = 2, .local = ClientId},
       {.name = "setname", .arity = 3, .local = ClientSetName},
@@ -298,7 +303,11 @@ void ClientCommand(const LocalContext& context) {
       {.name = "info", .arity = 2, .local = ClientInfo},
       {.name = "list", .arity = -2, .local = ClientList},
   }};
-  RunSubcommand(kRows, context);
+  return kRows;
+}
+
+void ClientCommand(const LocalContext& context) {
+  RunSubcommand(ClientSubcommands(), context);
 }
 
 }  // namespace
@@ -312,7 +321,10 @@ absl::Span<const Command> ConnectionCommands() {
       {.name = "select", .arity = 2, .local = SelectCommand},
       {.name = "quit", .arity = -1, .flags = kAlways, .local = QuitCommand},
       {.name = "reset", .arity = 1, .flags = kAlways, .local = ResetCommand},
-      {.name = "client", .arity = -2, .local = ClientCommand},
+      {.name = "client",
+       .arity = -2,
+       .local = ClientCommand,
+       .subcommands = ClientSubcommands},
   }};
   return kRows;
 }

@@ -1,5 +1,6 @@
 // EVAL and its variants, and the commands that a script calls. The session has
-// already found the script.
+// already found the script, and checked the number of keys.
+#include <optional>
 #include <string>
 
 #include "absl/strings/str_cat.h"
@@ -10,6 +11,8 @@
 
 namespace kv739::redis {
 namespace {
+
+constexpr size_t kFirstScriptKey = 3;
 
 // The error, or empty.
 std::string CheckScriptCall(const KeyContext& eval, const Command* command,
@@ -62,17 +65,12 @@ bool PrefetchScriptKeys(const KeyContext& c, size_t first, size_t count) {
 }
 
 void RunEval(KeyContext& c) {
-  constexpr size_t kFirstKey = 3;
-  const auto words = absl::MakeConstSpan(c.call().arguments).subspan(kFirstKey);
-  int64_t count = 0;
-  if (!c.ReadInteger(2, &count)) return;
-  if (count < 0) return c.reply().Error("ERR Number of keys can't be negative");
-  if (static_cast<size_t>(count) > words.size()) {
-    return c.reply().Error(
-        "ERR Number of keys can't be greater than number of args");
-  }
+  const auto words =
+      absl::MakeConstSpan(c.call().arguments).subspan(kFirstScriptKey);
+  const int64_t count = ParseInteger(c[2]).value_or(0);
   Pass& pass = c.pass();
-  if (!PrefetchScriptKeys(c, kFirstKey, count) || pass.runner == nullptr) {
+  if (!PrefetchScriptKeys(c, kFirstScriptKey, count) ||
+      pass.runner == nullptr) {
     pass.needs_runner = true;
     return;
   }
@@ -87,6 +85,16 @@ void RunEval(KeyContext& c) {
 }
 
 }  // namespace
+
+absl::string_view CheckScriptKeyCount(const Arguments& arguments) {
+  const std::optional<int64_t> count = ParseInteger(arguments[2]);
+  if (!count) return kNotAnInteger;
+  if (*count < 0) return "ERR Number of keys can't be negative";
+  if (static_cast<size_t>(*count) > arguments.size() - kFirstScriptKey) {
+    return "ERR Number of keys can't be greater than number of args";
+  }
+  return "";
+}
 
 absl::Span<const Command> EvalCommands() {
   using enum Command::Flag;

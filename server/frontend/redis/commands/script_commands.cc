@@ -100,9 +100,14 @@ void FunctionFlush(const LocalContext& context) {
   context.reply.Error("ERR FUNCTION FLUSH only supports SYNC|ASYNC option");
 }
 
+absl::Span<const Command> FunctionSubcommands() {
+  static constexpr Command kFlush = {
+      .name = "flush", .arity = -2, .local = FunctionFlush};
+  return {&kFlush, 1};
+}
+
 void FunctionCommand(const LocalContext& context) {
-  RunSubcommand({{.name = "flush", .arity = -2, .local = FunctionFlush}},
-                context);
+  RunSubcommand(FunctionSubcommands(), context);
 }
 
 }  // namespace
@@ -113,7 +118,10 @@ absl::Span<const Command> ScriptCommands() {
        .arity = -2,
        .flags = Command::kNotInMulti,
        .in_cluster = ScriptCommand},
-      {.name = "function", .arity = -2, .local = FunctionCommand},
+      {.name = "function",
+       .arity = -2,
+       .local = FunctionCommand,
+       .subcommands = FunctionSubcommands},
   }};
   return kRows;
 }

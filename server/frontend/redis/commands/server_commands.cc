@@ -158,8 +158,14 @@ void ConfigGet(const LocalContext& context) {
   }
 }
 
+absl::Span<const Command> ConfigSubcommands() {
+  static constexpr Command kGet = {
+      .name = "get", .arity = -3, .local = ConfigGet};
+  return {&kGet, 1};
+}
+
 void ConfigCommand(const LocalContext& context) {
-  RunSubcommand({{.name = "get", .arity = -3, .local = ConfigGet}}, context);
+  RunSubcommand(ConfigSubcommands(), context);
 }
 
 }  // namespace
@@ -167,8 +173,14 @@ void ConfigCommand(const LocalContext& context) {
 absl::Span<const Command> ServerCommands() {
   static constexpr std::array<Command, 3> kRows = {{
       {.name = "info", .arity = -1, .local = InfoCommand},
-      {.name = "config", .arity = -2, .local = ConfigCommand},
-      {.name = "command", .arity = -1, .local = DescribeCommands},
+      {.name = "config",
+       .arity = -2,
+       .local = ConfigCommand,
+       .subcommands = ConfigSubcommands},
+      {.name = "command",
+       .arity = -1,
+       .local = DescribeCommands,
+       .subcommands = CommandSubcommands},
   }};
   return kRows;
 }

@@ -129,6 +129,28 @@ TEST_F(SessionTest, ExecFailsIfItsWatchHasFailed) {
   EXPECT_TRUE(backend_.keys.empty());
 }
 
+TEST_F(SessionTest, ABadSubcommandAbortsExec) {
+  for (const char* line : {"CLIENT NOTHING", "CONFIG SET a b", "CONFIG GET",
+                           "COMMAND NOTHING", "FUNCTION LIST"}) {
+    EXPECT_THAT(Pipeline({"MULTI", "SET k 1", line, "EXEC"}),
+                ElementsAre("+OK", "+QUEUED", StartsWith("-ERR"),
+                            StartsWith("-EXECABORT")));
+  }
+  EXPECT_TRUE(backend_.keys.empty());
+  EXPECT_EQ(Pipeline({"MULTI", "CLIENT GETNAME", "EXEC"}).back(), "*1 $-1");
+}
+
+TEST_F(SessionTest, BadArgumentsGetTheErrorsOfRedis) {
+  EXPECT_THAT(Do("EXEC now"),
+              StartsWith("-EXECABORT Transaction discarded because of: wrong"));
+  EXPECT_THAT(Do("SELECT 2147483648"),
+              StartsWith("-ERR value is out of range"));
+  EXPECT_THAT(Do("EVAL malformed -1"), StartsWith("-ERR Number of keys"));
+  EXPECT_THAT(Do("EVALSHA " + std::string(40, '0') + " 1"),
+              StartsWith("-ERR Number of keys"));
+  EXPECT_THAT(Do("EVALSHA short 1"), StartsWith("-NOSCRIPT"));
+}
+
 TEST_F(SessionTest, EndlessConflictsEndAsUnavailable) {
   BeforeCommits(1000, [this] {
     backend_.Put("k", "1");
