@@ -185,8 +185,9 @@ class Compatibility(Case):
             self.assertIn(b"value1", response.read())
 
     def test_port_and_id(self) -> None:
-        for port, name in ((10001, "server-1"), (50051, "server")):
-            self.start(f"kv739d --port={port} --id={name}").says("console: ")
+        for port, name, redis in ((10001, "server-1", "redis-cli -p 6379"),
+                                  (50051, "server", "Redis clients: port 6379 in use")):
+            self.start(f"kv739d --port={port} --id={name}").says(redis).says("console: ")
             self.await_status("OK: ", f"-c localhost:{port}")
             self.expect(f"kv739 -c localhost:{port} put a 1", "new key")
 
