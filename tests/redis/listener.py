@@ -111,7 +111,7 @@ class Plain(Case):
         servers.wait_for("the Lua processes to end", lambda: not any(map(is_running, children)))
 
     def test_large_input_metrics_and_shutdown(self) -> None:
-        self.server.start()
+        self.server.start(servers.PATIENT + "server.stop_timeout_ms: 60000\n")
         self.assertIn(f"redis-cli -p {self.server.port}\n", self.server.log())
         client = self.server.connect()
         self.assert_error(client.call("SET", "k", b"x" * 1_024_001), "^ERR .*1024001.*1024000")

@@ -77,6 +77,7 @@ class PollingListener final : public Listener, public Connection::Owner {
   std::vector<std::shared_ptr<Connection>> AllConnections() const;
 
   const std::shared_ptr<server::RedisCounts> counts_;
+  const absl::Duration stop_time_;
   const std::shared_ptr<server::Poller> poller_ =
       std::make_shared<server::Poller>();
   Services services_;
@@ -102,6 +103,7 @@ PollingListener::PollingListener(const server::Dispatcher* dispatcher,
                                  std::vector<Socket> sockets,
                                  const ListenerOptions& options)
     : counts_(options.counts),
+      stop_time_(options.stop_time),
       backend_(dispatcher, poller_),
       pool_(MakeScriptPool(options.scripts)),
       executor_(&backend_, pool_.get(), options.engine),
@@ -128,8 +130,7 @@ PollingListener::PollingListener(const server::Dispatcher* dispatcher,
 
 PollingListener::~PollingListener() {
   poller_->Post([this] { BeginStop(); });
-  // The commands in flight, and those that wait for them.
-  drained_.WaitForNotificationWithTimeout(2 * services_.options.timeout);
+  drained_.WaitForNotificationWithTimeout(stop_time_);
   poller_->Stop();
   for (const auto& connection : AllConnections()) connection->Close();
   backend_.DropCallbacks();

@@ -24,6 +24,7 @@ struct ListenerOptions {
   ScriptLimits scripts;
   bool allow_flush = false;
   uint32_t max_connections = 10'000;
+  absl::Duration stop_time = absl::Seconds(10);
   uint16_t port = 0;  // for INFO
   std::shared_ptr<server::RedisCounts> counts =
       std::make_shared<server::RedisCounts>();
@@ -35,8 +36,8 @@ class Listener {
   static std::unique_ptr<Listener> Start(const server::Dispatcher* dispatcher,
                                          std::vector<Socket> sockets,
                                          const ListenerOptions& options);
-  // Answers the commands that have arrived, for at most twice
-  // EngineOptions::timeout, and closes all connections.
+  // Answers the commands that have arrived, for at most
+  // ListenerOptions::stop_time, and closes all connections.
   virtual ~Listener() = default;
 };
 

@@ -181,7 +181,7 @@ TEST_F(RedisListener, DeniesWritesOfUntrustedHosts) {
 }
 
 TEST_F(RedisListener, AnswersWhatItHasTakenWhenItStops) {
-  options_.engine.timeout = absl::Minutes(1);
+  options_.engine.timeout = options_.stop_time = absl::Minutes(1);
   Start();
   RawClient idle(port_);
   ASSERT_TRUE(idle.Pings());
