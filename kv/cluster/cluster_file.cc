@@ -108,11 +108,11 @@ absl::StatusOr<std::string> ParseHost(absl::string_view text) {
 constexpr absl::string_view kGroupsPerFive = "groups_per_five";
 constexpr absl::string_view kKeepSpares = "keep_spares";
 constexpr absl::string_view kHashTags = "hash_tags";
-constexpr absl::string_view kAttributes[] = {"http", "metrics", "zone", "resp"};
+constexpr absl::string_view kAttributes[] = {"http", "metrics", "zone"};
 
 absl::string_view NearestAttribute(absl::string_view key) {
   if (key == "port") return "http";  // by its letters it would be "zone"
-  if (key == "redis") return "resp";
+  if (key == "redis" || EditDistance(key, "resp") <= 1) return "resp";
   return *std::min_element(std::begin(kAttributes), std::end(kAttributes),
                            [key](absl::string_view a, absl::string_view b) {
                              return EditDistance(key, a) < EditDistance(key, b);

@@ -298,6 +298,7 @@ TEST(Settings, PrintedSettingsParseToThemselves) {
   changed.bind = "::1";
   changed.metrics_host = "::";
   changed.http_host = "::";
+  changed.redis_host = "::";
   changed.http_name = "db.example.com,db";
   changed.tls_mode = "allow";
   changed.tls_ca = changed.tls_certificate = "/etc/a file.crt";
