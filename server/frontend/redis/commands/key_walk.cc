@@ -137,7 +137,6 @@ void KeyWalk::Advance() {
     const Response response = std::exchange(ahead_.front(), nullptr);
     const kv::Result& result = **response;
     if (!result.ok()) return Fail(result);
-    progress_at_ = Now();
     if (!Visit(TakePage(*result.page))) paused_ = true;
   }
 }
@@ -148,14 +147,21 @@ void KeyWalk::RequestAhead() {
                                   kMaxKeysAhead / first_page_keys_,
                                   size_t{kv::kSlotCount - slot_}});
   if (ahead_.empty()) ahead_.emplace_back();
-  if (ahead_.front() == nullptr) ahead_.front() = RequestPage(slot_, from_);
+  const auto request = [this](uint32_t slot, const std::string& from) {
+    auto response = std::make_shared<std::optional<kv::Result>>();
+    RequestPage(slot, from, {}, response);
+    return response;
+  };
+  if (ahead_.front() == nullptr) ahead_.front() = request(slot_, from_);
   while (ahead_.size() < wanted) {
-    ahead_.push_back(
-        RequestPage(slot_ + static_cast<uint32_t>(ahead_.size()), ""));
+    ahead_.push_back(request(slot_ + static_cast<uint32_t>(ahead_.size()), ""));
   }
 }
 
-KeyWalk::Response KeyWalk::RequestPage(uint32_t slot, const std::string& from) {
+// A page that ends among the keys of other databases is continued after them at
+// once, with `found` as its start, so that slots do not wait for each other.
+void KeyWalk::RequestPage(uint32_t slot, const std::string& from, Entries found,
+                          const Response& response) {
   kv::Request request;
   request.action = kv::Action::kScan;
   request.scan = std::make_shared<kv::ScanRequest>();
@@ -165,25 +171,35 @@ KeyWalk::Response KeyWalk::RequestPage(uint32_t slot, const std::string& from) {
   request.scan->max_keys = from.empty() ? first_page_keys_ : kv::kMaxScanKeys;
   request.scan->keys_only = true;
   request.scan->one_slot = true;
-  auto response = std::make_shared<std::optional<kv::Result>>();
-  Execute(std::move(request), TimeLeft(), [this, response](kv::Result result) {
-    *response = std::move(result);
-    if (!ahead_.empty() && ahead_.front() == response) Advance();
-  });
-  return response;
+  Execute(std::move(request), TimeLeft(),
+          [this, slot, response,
+           found = std::move(found)](kv::Result result) mutable {
+            if (context_.done == nullptr) return;
+            if (result.ok()) {
+              progress_at_ = Now();
+              kv::ScanPage& page = *result.page;
+              for (kv::ScanPage::Entry& entry : page.entries) {
+                if (!scope_.Hides(entry.key)) found.push_back(std::move(entry));
+              }
+              if (scope_.hidden == kDatabases && page.next_slot == slot &&
+                  IsReserved(page.next_from) &&
+                  page.next_from < NearEndOfReserved(slot)) {
+                return RequestPage(slot, NearEndOfReserved(slot),
+                                   std::move(found), response);
+              }
+              page.entries = std::move(found);
+            }
+            *response = std::move(result);
+            if (!ahead_.empty() && ahead_.front() == response) Advance();
+          });
 }
 
 KeyWalk::Entries KeyWalk::TakePage(kv::ScanPage& page) {
-  std::erase_if(page.entries, [this](const kv::ScanPage::Entry& entry) {
-    return scope_.Hides(entry.key);
-  });
   keys_in_slot_ += page.entries.size();
-  if (!page.more || page.next_slot != slot_) {
-    EnterNextSlot();
-  } else if (scope_.hidden == kDatabases && IsReserved(page.next_from)) {
-    from_ = std::max(page.next_from, NearEndOfReserved(slot_));
-  } else {
+  if (page.more && page.next_slot == slot_) {
     from_ = page.next_from;
+  } else {
+    EnterNextSlot();
   }
   return std::move(page.entries);
 }

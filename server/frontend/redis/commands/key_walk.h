@@ -94,7 +94,8 @@ class KeyWalk : public std::enable_shared_from_this<KeyWalk> {
   void ReadRange(std::string from, uint32_t max_keys, Entries found);
   void Advance();
   void RequestAhead();
-  Response RequestPage(uint32_t slot, const std::string& from);
+  void RequestPage(uint32_t slot, const std::string& from, Entries found,
+                   const Response& response);
   Entries TakePage(kv::ScanPage& page);
   void EnterNextSlot();
 
