@@ -7,6 +7,8 @@
 #include "absl/strings/ascii.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "kv/base/key_prefix.h"
+#include "kv/request/range.h"
 #include "server/frontend/redis/commands/sha1.h"
 #include "server/frontend/redis/engine/key_names.h"
 #include "server/log/logging.h"
@@ -235,7 +237,7 @@ void ScriptStore::ClearCache() {
 }
 
 void ScriptStore::Flush(const Identity& identity, OnFlushed done) {
-  if (MayWriteAnyKey(identity)) return DeleteScripts(0, "", std::move(done));
+  if (MayWriteAnyKey(identity)) return DeleteFewScripts(std::move(done));
   server::Sender sender = identity.sender;
   sender.route = "SCRIPT FLUSH";
   const std::optional<kv::Result> denial =
@@ -245,6 +247,22 @@ void ScriptStore::Flush(const Identity& identity, OnFlushed done) {
        done = std::move(done)]() mutable {
         done(absl::PermissionDeniedError(error));
       });
+}
+
+// One range finds a few scripts. A scan can take a request for each slot.
+void ScriptStore::DeleteFewScripts(OnFlushed done) {
+  kv::ScanRequest range;
+  range.from = std::string(kScriptPrefix);
+  range.to = kv::PrefixEnd(kScriptPrefix);
+  range.max_keys = kScriptsDeletedAtOnce;
+  range.keys_only = true;
+  Execute(kv::RangeRequest(std::move(range)), timeout_ / 2,
+          [this, done = std::move(done)](const kv::Result& result) mutable {
+            if (!result.ok() || result.page->more) {
+              return DeleteScripts(0, "", std::move(done));
+            }
+            DeletePage(*result.page, std::move(done));
+          });
 }
 
 void ScriptStore::DeleteScripts(uint32_t slot, const std::string& from,

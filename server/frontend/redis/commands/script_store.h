@@ -75,6 +75,7 @@ class ScriptStore {
   bool IsCacheCurrent();
   void OnFlushChecked(const kv::Result& marker);
   void ClearCache();
+  void DeleteFewScripts(OnFlushed done);
   void DeleteScripts(uint32_t slot, const std::string& from, OnFlushed done);
   void DeletePage(const kv::ScanPage& page, OnFlushed done);
   void AnnounceFlush(OnFlushed done);

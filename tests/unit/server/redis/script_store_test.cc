@@ -95,6 +95,22 @@ TEST_F(ScriptStoreTest, AFlushReachesOtherServers) {
   }
 }
 
+TEST_F(ScriptStoreTest, AFlushOfFewScriptsDoesNotScanTheSlots) {
+  Ask(here_, "SCRIPT LOAD PING");
+  backend_.intercept =
+      [this](const kv::Request& request) -> std::optional<kv::Result> {
+    EXPECT_FALSE(request.IsScan());
+    if (!request.IsRange()) return std::nullopt;
+    EXPECT_EQ(request.scan->range_prefix(), kScriptPrefix);
+    kv::Result result;
+    result.page = std::make_shared<kv::ScanPage>();
+    result.page->entries.emplace_back().key = key_;
+    return result;
+  };
+  EXPECT_EQ(Ask(here_, "SCRIPT FLUSH"), "+OK");
+  EXPECT_FALSE(backend_.keys.contains(key_));
+}
+
 TEST_F(ScriptStoreTest, ScriptsRunIfTheClusterCannotHoldThem) {
   for (const kv::Code code : {kv::Code::kInvalidArgument, kv::Code::kOverQuota,
                               kv::Code::kOverloaded}) {
