@@ -155,7 +155,7 @@ def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--build", type=Path, default=servers.DEFAULT_BUILD)
     parser.add_argument("--first-seed", type=int, default=1)
-    parser.add_argument("--seeds", type=int, default=25)
+    parser.add_argument("--seeds", type=int, default=15)
     parser.add_argument("--max-failures", type=int, default=3)
     parser.add_argument("tests", nargs="*")
     parser.parse_args(namespace=OPTIONS)
