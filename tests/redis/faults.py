@@ -24,6 +24,7 @@ from workloads import Load, Workload, require
 OPTIONS = argparse.Namespace()
 GROUPS = 3
 SLOTS = 4096
+MOVED_SLOTS = 768
 
 Words = tuple[resp.Argument, ...]
 
@@ -79,10 +80,10 @@ class Faults(unittest.TestCase):
         with (Load(self.cluster.ports, everything, clients_each=3, pause_s=0.005) as load,
               concurrent.futures.ThreadPoolExecutor() as pool):
             load.wait_for_steps(5)
-            first = random.randrange(SLOTS // 2)
             for kill in range(OPTIONS.kills):
-                # The same slots visit each group in turn.
-                move = pool.submit(self.move, f"{first}-{first + SLOTS // 2}", kill % GROUPS)
+                if kill % GROUPS == 0:  # the same slots visit each group in turn
+                    first = random.randrange(SLOTS - MOVED_SLOTS)
+                move = pool.submit(self.move, f"{first}-{first + MOVED_SLOTS - 1}", kill % GROUPS)
                 time.sleep(random.uniform(0, 0.3))  # varies the phase of the move
                 self.kill_leader(load, random.randrange(GROUPS))
                 load.wait_for("the move", move.done)
