@@ -25,6 +25,7 @@ class LuaProcess {
 
   // Its system calls block for at most 20 ms.
   ScriptChannel& channel() { return channel_; }
+  pid_t pid() const { return pid_; }
   // Kills it unless it has ended. Returns the status of waitpid().
   int Stop();
 

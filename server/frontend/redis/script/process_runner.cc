@@ -148,6 +148,7 @@ absl::StatusOr<std::string> ProcessRunner::Exchange(ScriptMessage::Kind kind,
   if (is_new) {
     if (absl::Status s = StartProcess(); !s.ok()) return s;
   }
+  affinity_.Bind(process_->pid());
   const TimeBudget budget(limits_.time, stopping_);
   if (process_->channel().Send(kind, request, budget)) {
     return AwaitReply(budget, call);

@@ -11,6 +11,7 @@
 #include <string>
 
 #include "server/frontend/redis/engine/script.h"
+#include "server/frontend/redis/script/core_affinity.h"
 #include "server/frontend/redis/script/lua_process.h"
 #include "server/frontend/redis/script/script_pool.h"
 
@@ -28,6 +29,8 @@ class ProcessRunner final : public ScriptRunner {
                                   Protocol protocol, uint64_t seed,
                                   CallCommand call) override;
   absl::Status Compile(const Script& script) override;
+  // After the last script of a batch.
+  void EndBatch() { affinity_.Release(); }
 
  private:
   class TimeBudget;
@@ -45,6 +48,7 @@ class ProcessRunner final : public ScriptRunner {
   const ScriptLimits limits_;
   const std::atomic<bool>* const stopping_;
   std::unique_ptr<LuaProcess> process_;
+  CoreAffinity affinity_;
 };
 
 }  // namespace kv739::redis

@@ -51,6 +51,7 @@ class ProcessPool final : public ScriptPool {
     ProcessRunner runner(limits_, &stopping_);
     while (Task task = Take()) {
       task(runner);
+      runner.EndBatch();
       const std::lock_guard lock(mutex_);
       --busy_;
     }
