@@ -4,6 +4,7 @@
 
 #include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
+#include "server/os/disk_monitor.h"
 #include "server/replica/replica.h"
 #include "server/replica/snapshot/snapshot_replica.h"
 
@@ -133,8 +134,8 @@ void TaskContext::ScanAgain(Operation scan) {
 std::string TaskContext::WhyNoRoom(bool needs_disk_space,
                                    bool sets_expiry) const {
   if (needs_disk_space && turn().disk_low) {
-    return absl::StrCat("the disk of the leader of group ", group().value(),
-                        " is nearly full; delete keys or add space");
+    return absl::StrCat(kDiskIsFull, " on the leader of group ",
+                        group().value(), "; delete keys or add space");
   }
   return sets_expiry && replica_.expiry_overloaded_ ? Replica::kExpiryBacklog
                                                     : "";

@@ -9,11 +9,13 @@
 
 #include "absl/base/thread_annotations.h"
 #include "absl/container/flat_hash_map.h"
+#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "client/client.h"
 #include "kv/base/invariant.h"
 #include "kv/base/plural.h"
 #include "server/auth/session_caller.h"
+#include "server/os/disk_monitor.h"
 #include "server/request/local_link.h"
 
 namespace kv739::server {
@@ -128,6 +130,9 @@ class EmbeddedClientImpl::Call : public client::Operation {
   }
   void Answer() {
     KV739_KV_CHECK(!std::exchange(answered_, true), "a call is answered twice");
+    if (result.code == kv::Code::kTimeout && EndsAtFullDisk()) {
+      result = kv::Failure(kv::Code::kOverloaded, last_problem);
+    }
     result.label = kv::Label::Of(request);
     result.group = request.group;
     result.map_epoch = owner_->maps_->epoch();
@@ -142,7 +147,13 @@ class EmbeddedClientImpl::Call : public client::Operation {
   }
   // Otherwise Finished() is called on the client's own thread.
   bool IsWaitedFor() const override { return quick_; }
-  bool IsAbandoned() const override { return !caller_->IsAwaited(); }
+  bool IsAbandoned() const override {
+    return !caller_->IsAwaited() || EndsAtFullDisk();
+  }
+  // A retry would hold up the reads and deletes of the same Redis connection.
+  bool EndsAtFullDisk() const {
+    return of_redis && absl::StrContains(last_problem, kDiskIsFull);
+  }
 
   const bool of_watch;
   const bool of_grpc;

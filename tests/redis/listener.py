@@ -27,9 +27,10 @@ class Server(contextlib.ExitStack):
         super().__init__()
         self.home = Path(self.enter_context(tempfile.TemporaryDirectory(prefix="kv739-")))
         self.own_port, self.port, self.http_port, self.metrics_port = servers.reserve_ports(4, self)
+        self.storage = servers.SMALL_STORAGE
 
     def launch(self, settings: str, *flags: str) -> None:
-        (self.home / "settings.yaml").write_text(servers.SMALL_STORAGE + settings)
+        (self.home / "settings.yaml").write_text(self.storage + settings)
         self.process = servers.Process(
             [OPTIONS.build / "server/kv739d", "--port", str(self.own_port), "--data", "data",
              "--http-port", str(self.http_port), "--metrics-port", str(self.metrics_port),
@@ -150,6 +151,23 @@ class Plain(Case):
         self.assertNotIn("Redis", self.server.log())
 
 
+class FullDisk(Case):
+    def test_only_writes_that_need_space_fail(self) -> None:
+        self.server.start()
+        self.assertEqual(self.server.connect().call("MSET", "a", 1, "b", 2), OK)
+        self.server.process.kill()
+        self.server.storage = servers.SMALL_STORAGE.replace("}", ", disk_reserve_bytes: 1024GiB}")
+        self.server.start()
+        client = self.server.connect()
+        servers.wait_for("a full disk", lambda: client.call("SET", "a", 1) != OK)
+        *writes, read, deleted = client.pipeline(
+            ("SET", "x", 1), ("MSET", "x", 1, "y", 1), ("HSET", "h", "f", 1), ("SET", "x", 1, "NX"),
+            ("INCR", "a"), ("GET", "a"), ("DEL", "b"))
+        for reply in writes:
+            self.assert_error(reply, "^OOM .*the disk is full")
+        self.assertEqual((read, deleted), (b"1", 1))
+
+
 class WithTls(Case):
     def test_required(self) -> None:
         self.server.make_certificates()
@@ -172,7 +190,7 @@ class WithTls(Case):
         sha = app.call("SCRIPT", "LOAD", "return redis.call('strlen', KEYS[1])")
         self.assertEqual(app.call("EVALSHA", sha, 1, "app/k"), len(value))
         self.assert_error(app.call("EVALSHA", sha, 1, "other"), "^NOPERM")
-        self.assertEqual(app.call("SCRIPT", "FLUSH"), OK)
+        self.assert_error(app.call("SCRIPT", "FLUSH"), "^NOPERM")
 
         reader = self.server.connect_tls("ann")
         self.assertEqual(reader.call("GET", "app/k"), value)

@@ -237,16 +237,12 @@ void ScriptStore::ClearCache() {
 }
 
 void ScriptStore::Flush(const Identity& identity, OnFlushed done) {
-  if (MayWriteAnyKey(identity)) return DeleteFewScripts(std::move(done));
-  server::Sender sender = identity.sender;
-  sender.route = "SCRIPT FLUSH";
-  const std::optional<kv::Result> denial =
-      backend_->dispatcher().Authorize(sender, AnyWriteRequest());
-  backend_->Post(
-      [error = denial ? DescribeFailure(*denial) : identity.write_denial,
-       done = std::move(done)]() mutable {
-        done(absl::PermissionDeniedError(error));
-      });
+  // It affects all users, so a role with a prefix is not enough.
+  std::string error = CheckPermission(*backend_, identity, "", /*writes=*/true);
+  if (error.empty()) return DeleteFewScripts(std::move(done));
+  backend_->Post([error = std::move(error), done = std::move(done)]() mutable {
+    done(absl::PermissionDeniedError(error));
+  });
 }
 
 // One range finds a few scripts. A scan can take a request for each slot.

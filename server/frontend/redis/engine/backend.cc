@@ -9,6 +9,11 @@
 namespace kv739::redis {
 namespace {
 
+bool IsFullDisk(const kv::Result& failure) {
+  return failure.code == kv::Code::kOverloaded &&
+         absl::StrContains(failure.message, server::kDiskIsFull);
+}
+
 // Never LOADING, TRYAGAIN, CLUSTERDOWN or READONLY: clients repeat a command
 // after those, or a whole pipeline.
 absl::string_view ErrorCodeOf(const kv::Result& failure) {
@@ -24,16 +29,15 @@ absl::string_view ErrorCodeOf(const kv::Result& failure) {
     default:
       break;
   }
-  if (!IsOutage(failure)) return "ERR";
-  return absl::StrContains(failure.message, server::kDiskIsFull)
-             ? "OOM"
-             : "UNAVAILABLE";
+  if (IsFullDisk(failure)) return "OOM";
+  return IsOutage(failure) ? "UNAVAILABLE" : "ERR";
 }
 
 }  // namespace
 
 bool IsOutage(const kv::Result& failure) {
   using enum kv::Code;
+  if (IsFullDisk(failure)) return false;
   const kv::Code code = failure.code;
   return code == kUnknown || code == kTimeout || code == kUnavailable ||
          code == kOverloaded || code == kClosed || code == kNotLeader ||

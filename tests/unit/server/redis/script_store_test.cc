@@ -190,9 +190,10 @@ class ScriptRolesTest : public ScriptStoreTest {
     static const test::TestCa ca;
     return ca;
   }
-  static Connection ConnectAs(TestServer& server, Role role) {
+  static Connection ConnectAs(TestServer& server, Role role,
+                              const std::string& prefix = "app/") {
     return server.Connect(std::make_shared<const Principal>(
-        Principal{.name = "app", .grants = {{role, "app/"}}}));
+        Principal{.name = "app", .grants = {{role, prefix}}}));
   }
 };
 
@@ -207,7 +208,8 @@ TEST_F(ScriptRolesTest, OnlyWritersChangeTheCluster) {
   const Connection writer = ConnectAs(first_, Role::kWriter);
   EXPECT_EQ(Ask(writer, "EVAL PING 0"), "+PONG");
   EXPECT_EQ(EvalSha(ConnectAs(second_, Role::kReader)), "+PONG");
-  EXPECT_EQ(Ask(writer, "SCRIPT FLUSH"), "+OK");
+  EXPECT_THAT(Ask(writer, "SCRIPT FLUSH"), StartsWith("-NOPERM"));
+  EXPECT_EQ(Ask(ConnectAs(first_, Role::kWriter, ""), "SCRIPT FLUSH"), "+OK");
   EXPECT_FALSE(backend_.keys.contains(key_));
 }
 

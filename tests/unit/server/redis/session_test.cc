@@ -174,8 +174,7 @@ TEST_F(SessionTest, AnUnknownOutcomeFailsWhatWaitsBehindIt) {
 }
 
 TEST_F(SessionTest, AFullDiskOrNamespaceIsOutOfMemory) {
-  FailRequests(kv::Code::kTimeout,
-               "deadline exceeded: the disk is full: 1 MiB");
+  FailRequests(kv::Code::kOverloaded, "the disk is full: 1 MiB are free");
   EXPECT_THAT(Do("SET k v"), StartsWith("-OOM"));
   backend_.intercept = [](const kv::Request& request) {
     return absl::StrContains(request.key + request.value, "full")
