@@ -809,7 +809,8 @@ absl::Status NodeImpl::StartRedis() {
                                          self_.http_port,
                                          {bind_, also_listen_},
                                          rpc_->dispatcher(),
-                                         redis_counts_});
+                                         redis_counts_,
+                                         [this] { return maps_.Get(); }});
   if (!started.ok()) return started.status();
   redis_ = *std::move(started);
   if (redis_ != nullptr && redis_->reachable()) security_->SetReachable();

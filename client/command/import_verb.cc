@@ -24,6 +24,7 @@
 #include "client/command/transfer_verbs.h"
 #include "client/command/verbs.h"
 #include "kv/base/types.h"
+#include "kv/request/redis_key_names.h"
 
 namespace kv739::command {
 namespace {
@@ -64,6 +65,17 @@ absl::Status FileError(absl::string_view what, const std::string& path) {
   const char* why = std::strerror(errno);
   return absl::InvalidArgumentError(
       absl::StrCat("cannot ", what, " ", Escape(path), ": ", why));
+}
+
+// Empty if the key fits behind the prefix of the database.
+std::string DatabaseKeyProblem(kv739::redis::Database database,
+                               absl::string_view key) {
+  const size_t limit =
+      kv::kMaxKeyBytes - kv739::redis::PrefixOf(database).size();
+  if (key.size() <= limit) return "";
+  return absl::StrCat("the key has ", key.size(),
+                      " bytes; the limit in database ", database, " is ",
+                      limit);
 }
 
 absl::StatusOr<transfer::redis::Endpoint> RedisOf(
@@ -165,6 +177,7 @@ class Importer {
   std::string name_;  // of the input, for messages
   ProgressLine progress_;
   std::optional<transfer::redis::Endpoint> redis_;  // otherwise a file
+  kv739::redis::Database database_ = 0;             // that gets the keys
   bool is_etcd_ = false;
   size_t notes_shown_ = 0;
   uint32_t checked_level_ = 0;
@@ -207,12 +220,19 @@ absl::Status Importer::OpenRedis() {
   auto redis = RedisOf(context_, arguments_);
   if (!redis.ok()) return redis.status();
   name_ = redis->Name();
+  const uint32_t into =
+      arguments_.redis_into < 0 ? redis->database : arguments_.redis_into;
+  if (into >= kv739::redis::kDatabases) {
+    return InputError(absl::StrCat("kv739 has no database ", into,
+                                   "; choose 0 to 15 with --redis-into"));
+  }
+  database_ = static_cast<kv739::redis::Database>(into);
   redis_ = *std::move(redis);
   return absl::OkStatus();
 }
 
 absl::Status Importer::OpenFile() {
-  if (!arguments_.redis_password_file.empty() ||
+  if (!arguments_.redis_password_file.empty() || arguments_.redis_into >= 0 ||
       arguments_.redis_tls != TlsFiles()) {
     return absl::InvalidArgumentError(
         "the --redis options need a URL, such as redis://HOST:PORT");
@@ -303,11 +323,15 @@ absl::Status Importer::Pass(transfer::BulkWriter* writer) {
         "--lease-ttl and --allow-empty apply only to the output of etcdctl");
   }
   for (transfer::Record record; source->Next(&record);) {
+    if (database_ != 0 && !record.bad()) {
+      record.problem = DatabaseKeyProblem(database_, record.key);
+    }
     const absl::StatusOr<bool> valid = Classify(record);
     if (!valid.ok()) return valid.status();
     if (*valid && writer != nullptr) {
       absl::Status status = CheckLevel(record.ttl_ms > 0, record.hash);
       if (!status.ok()) return status;
+      record.key.insert(0, kv739::redis::PrefixOf(database_));
       // The writer reports its own failure.
       if (!writer->Add(std::exchange(record, {}))) return absl::OkStatus();
     }

@@ -84,6 +84,10 @@ void AddRedisOptions(CLI::App* verb, ImportArguments* a) {
   };
   add("--redis-password-file", &a->redis_password_file,
       "File with the password (default: $REDISCLI_AUTH)");
+  verb->add_option("--redis-into", a->redis_into,
+                   "Target database (default: that of the URL)")
+      ->type_name("NUMBER")
+      ->check(CLI::NonNegativeNumber.description(""));
   add("--redis-ca", &a->redis_tls.ca,
       "CA to trust for rediss:// (default: the system's)");
   CLI::Option* certificate = add("--redis-cert", &a->redis_tls.certificate,

@@ -42,6 +42,7 @@ struct ImportArguments {
   bool allow_empty = false;  // all values of etcd may be empty
   std::string redis_password_file;
   TlsFiles redis_tls;
+  int redis_into = -1;  // the target database; -1: that of the URL
 };
 int Import(Context& context, const ImportArguments& arguments);
 

@@ -294,8 +294,11 @@ TEST_F(MigrationTest, FromRedis) {
       Import({redis.url(), "--prefix", "redis/n99", "--if-absent"})["existing"],
       11);
   EXPECT_EQ(Import({redis.url() + "/3"})["written"], 1);
+  ExpectStored({{"\xff\x03redis/db3", "3"}});
+  EXPECT_EQ(Import({redis.url() + "/3", "--redis-into", "0"})["written"], 1);
   ExpectStored({{"redis/db3", "3"}});
-  ExpectFailure({redis.url() + "/99"}, kNo, "DB index is out of range");
+  ExpectFailure({redis.url() + "/99", "--redis-into", "0"}, kNo,
+                "DB index is out of range");
 }
 
 TEST_F(MigrationTest, ARedisUserWhoCanOnlyReadNeedsAPasswordThatIsNotPrinted) {

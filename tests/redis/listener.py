@@ -151,6 +151,15 @@ class Plain(Case):
         self.assertNotIn("Redis", self.server.log())
 
 
+class ImpatientClient(Case):
+    def test_commands_run_although_nobody_reads_their_replies(self) -> None:
+        self.server.start()
+        with socket.create_connection(("127.0.0.1", self.server.port)) as client:
+            client.sendall(b"".join(b"SELECT %d\r\nSET k v\r\n" % n for n in (1, 2, 3, 0)))
+        reader = self.server.connect()
+        servers.wait_for("the last write", lambda: reader.call("GET", "k") == b"v")
+
+
 class FullDisk(Case):
     def test_only_writes_that_need_space_fail(self) -> None:
         self.server.start()

@@ -137,12 +137,22 @@ void Connection::OnReady(uint32_t events) {
   if (state_ == State::kNew) Greet();
   if (state_ == State::kHandshake) Shake();
   if (state_ != State::kOpen && state_ != State::kLeaving) return;
-  if ((events & EPOLLERR) != 0) return Close();
+  if ((events & EPOLLERR) != 0) return OnGone();
   if (MayRead()) {
     Read();
   } else if ((events & EPOLLHUP) != 0) {
-    return Close();
+    return OnGone();
   }
+  Wake();
+}
+
+// A client need not wait for its replies, so what has arrived still runs.
+void Connection::OnGone() {
+  if (state_ != State::kOpen) return Close();
+  shared_->poller->Unwatch(watch_, stream_.fd());
+  gone_ = hung_up_ = input_ended_ = true;
+  shared_->reply_bytes -= output_.size();
+  output_.Clear();
   Wake();
 }
 
@@ -227,6 +237,7 @@ bool Connection::LacksRequestMemory() const {
 // ---- sending ----
 
 void Connection::Add(std::string reply) {
+  if (gone_) return;
   shared_->reply_bytes += reply.size();
   output_.Append(std::move(reply));
 }
@@ -276,7 +287,7 @@ void Connection::Write() {
   std::array<iovec, 64> parts;
   const ssize_t size = stream_.Write(output_.Front(absl::MakeSpan(parts)));
   if (size < 0) {
-    if (!MustRetry()) Close();
+    if (!MustRetry()) OnGone();
     return;
   }
   output_.RemoveFront(static_cast<size_t>(size));
@@ -285,7 +296,7 @@ void Connection::Write() {
 }
 
 void Connection::WaitFor(uint32_t events) {
-  if (std::exchange(events_, events) == events) return;
+  if (gone_ || std::exchange(events_, events) == events) return;
   shared_->poller->Change(watch_, stream_.fd(), events);
 }
 
@@ -361,7 +372,7 @@ void Connection::Leave() {
 void Connection::Close() {
   if (std::exchange(state_, State::kClosed) == State::kClosed) return;
   const std::shared_ptr<Connection> self = shared_from_this();
-  shared_->poller->Unwatch(watch_, stream_.fd());
+  if (!gone_) shared_->poller->Unwatch(watch_, stream_.fd());
   stream_.Close();
   if (session_ != nullptr) std::exchange(session_, nullptr)->Detach();
   CountRequestBytes();

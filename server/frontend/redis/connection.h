@@ -117,6 +117,7 @@ class Connection final : public server::Poller::Watcher,
   void NoteRefused(const absl::Status& why) const;
 
   void Read();
+  void OnGone();
   void Parse();
   void Write();
   bool MayRead() const;
@@ -147,6 +148,7 @@ class Connection final : public server::Poller::Watcher,
   bool has_read_ = false;
   bool input_ended_ = false;  // further bytes are discarded
   bool hung_up_ = false;      // there are no further bytes
+  bool gone_ = false;  // and no replies can be sent; the socket is not watched
   std::string last_error_;
   std::shared_ptr<Session> session_;  // null until it is open, and if refused
   ByteQueue output_;

@@ -25,6 +25,7 @@ struct FrontEndParts {
   std::vector<std::string> binds;  // host:port that the server listens on
   const server::Dispatcher* dispatcher = nullptr;
   std::shared_ptr<server::RedisCounts> counts;
+  server::Access::GetMap map;
 };
 
 class Listener;

@@ -4,9 +4,9 @@
 
 #include <string>
 
+#include "kv/request/redis_key_names.h"
 #include "server/frontend/redis/commands/command.h"
 #include "server/frontend/redis/engine/backend.h"
-#include "server/frontend/redis/engine/key_names.h"
 
 namespace kv739::redis {
 

@@ -9,8 +9,8 @@
 #include "absl/strings/str_cat.h"
 #include "kv/base/key_prefix.h"
 #include "kv/request/range.h"
+#include "kv/request/redis_key_names.h"
 #include "server/frontend/redis/commands/sha1.h"
-#include "server/frontend/redis/engine/key_names.h"
 #include "server/log/logging.h"
 
 namespace kv739::redis {

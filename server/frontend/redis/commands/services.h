@@ -12,8 +12,8 @@
 
 #include "absl/strings/string_view.h"
 #include "absl/time/time.h"
+#include "kv/request/redis_key_names.h"
 #include "server/frontend/redis/engine/backend.h"
-#include "server/frontend/redis/engine/key_names.h"
 #include "server/frontend/redis/protocol/reply.h"
 
 namespace kv739::redis {

@@ -31,6 +31,7 @@ struct EngineOptions {
   absl::Duration timeout = absl::Milliseconds(1800);
   uint32_t max_key_bytes = kv::kMaxKeyBytes;
   uint32_t max_value_bytes = kv::kMaxValueBytes;
+  server::Access::GetMap map = {};  // for namespaces; any thread
 };
 
 class Backend {

@@ -43,16 +43,17 @@ void RunJob(const Job& job, bool has_limits, Pass* pass, Reply* reply) {
 }  // namespace
 
 Evaluation Evaluate(absl::Span<const Job> jobs, Pass* pass) {
-  const Workspace& keys = *pass->keys;
+  Workspace& keys = *pass->keys;
   Evaluation evaluation;
   evaluation.replies.reserve(jobs.size());
   size_t reply_bytes = 0;
   for (const Job& job : jobs) {
     Reply reply(job.protocol);
+    keys.BeginJob();
     RunJob(job, /*has_limits=*/true, pass, &reply);
-    if (keys.ExceedsLimits()) {
+    if (keys.ExceedsLimits() || keys.needs_commit()) {
       evaluation.abort = EncodeError(TooLargeForTransaction());
-      evaluation.too_large = true;
+      evaluation.may_run_alone = true;
     } else if (!pass->abort.empty()) {
       evaluation.abort = EncodeError(pass->abort);
     } else if (reply.overflowed()) {

@@ -19,7 +19,8 @@ struct Evaluation {
   // If set, the next job cannot complete here, and its writes have made the
   // workspace useless.
   std::optional<std::string> abort;
-  bool too_large = false;  // with `abort`: it may fit without the earlier jobs
+  bool may_run_alone =
+      false;  // with `abort`: only the first job gets the error
 };
 
 // Stops when the batch is large enough for one transaction.

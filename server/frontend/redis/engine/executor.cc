@@ -126,7 +126,8 @@ void Executor::Evaluate(BatchPtr batch) {
   });
   const bool on_pool =
       has_script && (batch->pass.needs_runner || !batch->fetched.empty());
-  batch->workspace.emplace(&batch->fetched, batch->may_defer && !has_script);
+  batch->workspace.emplace(&batch->fetched, batch->may_defer && !has_script,
+                           &options_);
   batch->pass = {backend_, &options_, backend_->WallTime(), &*batch->workspace};
   if (!on_pool) {
     batch->evaluation = redis::Evaluate(batch->current(), &batch->pass);
@@ -144,7 +145,7 @@ void Executor::Evaluate(BatchPtr batch) {
 void Executor::OnEvaluated(BatchPtr batch) {
   const Evaluation& evaluation = batch->evaluation;
   const bool is_void = !batch->workspace->missing().empty();
-  if (evaluation.too_large || (evaluation.abort && !is_void)) {
+  if (evaluation.may_run_alone || (evaluation.abort && !is_void)) {
     return Abort(std::move(batch));
   }
   batch->count = evaluation.replies.size() + (evaluation.abort ? 1 : 0);
@@ -156,7 +157,7 @@ void Executor::OnEvaluated(BatchPtr batch) {
 // The jobs before the aborted one run without it.
 void Executor::Abort(BatchPtr batch) {
   const size_t before = batch->evaluation.replies.size();
-  if (before == 0 || !batch->evaluation.too_large) {
+  if (before == 0 || !batch->evaluation.may_run_alone) {
     batch->jobs[before].reply = *std::move(batch->evaluation.abort);
   }
   batch->count = std::max<size_t>(before, 1);
@@ -244,7 +245,7 @@ void Executor::OnCommitted(BatchPtr batch, TransactionOutcome outcome) {
   if (deferred) {
     batch->workspace->AddResults(std::move(outcome.result.results),
                                  &batch->fetched);
-    batch->workspace.emplace(&batch->fetched, /*may_defer=*/false);
+    batch->workspace.emplace(&batch->fetched, /*may_defer=*/false, &options_);
     replies = Replay(batch->current(), &batch->pass);
   }
   Finish(std::move(batch), std::move(replies));

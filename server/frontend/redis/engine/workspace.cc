@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "kv/base/key_prefix.h"
 #include "server/frontend/redis/protocol/arguments.h"
 
 namespace kv739::redis {
@@ -20,14 +21,35 @@ size_t BytesOfValue(const std::optional<Value>& value) {
 
 }  // namespace
 
-Workspace::Item& Workspace::Find(absl::string_view key) {
+Workspace::Item& Workspace::Find(absl::string_view key, bool to_increment) {
   const auto [item, added] = entries_.try_emplace(key);
   if (added) {
     order_.push_back(&*item);
     const auto state = fetched_.find(key);
     if (state != fetched_.end()) item->second.fetched = &state->second;
   }
+  if (std::exchange(item->second.last_job, job_) != job_) {
+    needs_commit_ |= AwaitsNamespace(*item, to_increment);
+  }
   return *item;
+}
+
+const kv::Namespace* Workspace::ExpiringNamespaceOf(absl::string_view key) {
+  if (!options_.map) return nullptr;
+  if (map_ == nullptr) map_ = options_.map();
+  const kv::Namespace* const found = kv::FindByPrefix(map_->namespaces, key);
+  return found != nullptr && found->DefaultTtl() != 0 ? found : nullptr;
+}
+
+bool Workspace::AwaitsNamespace(const Item& item, bool to_increment) {
+  const auto& [key, entry] = item;
+  const bool deletes = entry.change == Change::kReplace && !entry.written;
+  const bool may_create = entry.change == Change::kIncrement && !to_increment;
+  if (deletes || (!entry.ttl_ms && !may_create)) return false;
+  const kv::Namespace* const space = ExpiringNamespaceOf(key);
+  const kv::Millis ttl_ms = entry.ttl_ms.value_or(0);
+  return space != nullptr && (ttl_ms == 0 || (space->max_ttl_ms != 0 &&
+                                              ttl_ms > space->max_ttl_ms));
 }
 
 bool Workspace::CanDefer(const Entry& entry) const {
@@ -163,7 +185,7 @@ void Workspace::SetTtl(absl::string_view key, kv::Millis ttl_ms) {
 }
 
 bool Workspace::DeferIncrement(absl::string_view key, int64_t delta) {
-  Entry& entry = Find(key).second;
+  Entry& entry = Find(key, /*to_increment=*/true).second;
   const auto is_small = [](int64_t number) {
     return number > -kMaxDeferredSum && number < kMaxDeferredSum;
   };
@@ -181,7 +203,8 @@ bool Workspace::DeferIncrement(absl::string_view key, int64_t delta) {
 
 bool Workspace::DeferAppend(absl::string_view key, absl::string_view bytes) {
   Entry& entry = Find(key).second;
-  if (!CanDefer(entry) ||
+  // In the Raft log, an append would restart the namespace's time to live.
+  if (!CanDefer(entry) || ExpiringNamespaceOf(key) != nullptr ||
       (entry.change != Change::kNone && entry.change != Change::kAppend) ||
       BytesOfValue(entry.written) + bytes.size() > kv::kMaxValueBytes) {
     return false;

@@ -13,6 +13,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <memory>
 #include <optional>
 #include <string>
 #include <vector>
@@ -20,6 +21,7 @@
 #include "absl/container/node_hash_map.h"
 #include "absl/strings/string_view.h"
 #include "kv/request/transaction.h"
+#include "server/frontend/redis/engine/backend.h"
 #include "server/frontend/redis/engine/value.h"
 
 namespace kv739::redis {
@@ -27,8 +29,9 @@ namespace kv739::redis {
 class Workspace {
  public:
   // Without `may_defer`, every use of a key needs it to be in `fetched`.
-  Workspace(const KeyStates* fetched, bool may_defer)
-      : fetched_(*fetched), may_defer_(may_defer) {}
+  Workspace(const KeyStates* fetched, bool may_defer,
+            const EngineOptions* options)
+      : fetched_(*fetched), may_defer_(may_defer), options_(*options) {}
 
   // ---- for commands; pointers are valid until the key is written ----
 
@@ -60,6 +63,10 @@ class Workspace {
 
   // ---- for the executor ----
 
+  void BeginJob() { ++job_; }
+  // The current job uses a key whose time to live its namespace only sets, or
+  // rejects, when the earlier jobs commit.
+  bool needs_commit() const { return needs_commit_ && missing_.empty(); }
   // If there are any, the pass is void.
   const std::vector<std::string>& missing() const { return missing_; }
   // The replies of this pass are placeholders.
@@ -91,6 +98,7 @@ class Workspace {
     bool wants_value = false;
     bool wants_existence = false;
     uint8_t peeks = 0;
+    size_t last_job = 0;  // that has used it
     // Of kIncrement: the sum of the deltas, and the extremes on the way.
     int64_t sum = 0;
     int64_t lowest = 0;
@@ -102,7 +110,10 @@ class Workspace {
   };
   using Item = std::pair<const std::string, Entry>;
 
-  Item& Find(absl::string_view key);
+  Item& Find(absl::string_view key, bool to_increment = false);
+  // Null unless the key's namespace imposes a time to live.
+  const kv::Namespace* ExpiringNamespaceOf(absl::string_view key);
+  bool AwaitsNamespace(const Item& item, bool to_increment);
   bool CanDefer(const Entry& entry) const;
   bool DeferRead(Item& item);
   void Fetch(Item& item);
@@ -113,6 +124,10 @@ class Workspace {
 
   const KeyStates& fetched_;
   const bool may_defer_;
+  const EngineOptions& options_;
+  std::shared_ptr<const kv::ClusterMap> map_;  // once it is needed
+  size_t job_ = 0;
+  bool needs_commit_ = false;
   absl::node_hash_map<std::string, Entry> entries_;
   std::vector<const Item*> order_;  // of their first use
   std::vector<std::string> missing_;

@@ -43,6 +43,12 @@ class FakeBackend : public Backend {
       requests.push_back(request);
       std::optional<kv::Result> result = dispatcher_.Authorize(sender, request);
       if (!result && intercept) result = intercept(request);
+      if (!result && before_write && request.IsWrite()) {
+        if (const absl::Status status = before_write(&request); !status.ok()) {
+          result = kv::Failure(kv::Code::kInvalidArgument,
+                               std::string(status.message()));
+        }
+      }
       done(result ? *std::move(result) : Apply(request));
     });
   }
@@ -69,6 +75,8 @@ class FakeBackend : public Backend {
   std::vector<kv::Request> requests;
   // May answer a request instead of the cluster.
   std::function<std::optional<kv::Result>(const kv::Request&)> intercept;
+  // May change or reject a write, as a leader does.
+  std::function<absl::Status(kv::Request*)> before_write;
   absl::Duration time;
 
  private:

@@ -88,9 +88,9 @@ class TestConnection : public Session::Output {
 
 // A listener without sockets.
 struct TestServer {
-  explicit TestServer(FakeBackend* backend)
+  explicit TestServer(FakeBackend* backend, const EngineOptions& options = {})
       : pool(backend),
-        executor(backend, &pool, {}),
+        executor(backend, &pool, options),
         scripts(backend, &pool, {}) {
     services.backend = backend;
     services.executor = &executor;

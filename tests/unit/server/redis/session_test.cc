@@ -5,6 +5,7 @@
 #include <random>
 
 #include "absl/strings/str_cat.h"
+#include "server/host/namespace_ttl.h"
 #include "tests/unit/server/redis/session_fixture.h"
 
 namespace kv739::redis {
@@ -102,6 +103,26 @@ TEST_F(SessionTest, AHashKeepsItsExpiryExactly) {
   };
   EXPECT_EQ(Do("HINCRBY h f 1"), ":2");
   EXPECT_EQ(backend_.keys["h"].expiry, 10'000u);
+}
+
+TEST_F(SessionTest, APipelineSeesTheTimeToLiveOfANamespace) {
+  const auto map = std::make_shared<kv::ClusterMap>();
+  map->namespaces = {{{.name = "c", .prefix = "c/", .max_ttl_ms = 60'000}}};
+  backend_.before_write = [&map](kv::Request* write) {
+    return server::ApplyNamespaceTtl(map->namespaces, write);
+  };
+  TestServer server(&backend_, {.map = [map] { return map; }});
+  const auto client = server.Connect();
+  client->Send({"SET c/a 1", "TTL c/a", "INCR c/n", "INCR c/n",
+                "EXPIRE c/n 5 NX", "SET c/s x EX 9", "APPEND c/s y", "TTL c/s",
+                "SET c/q 1 EX 61", "EXPIRE c/q 5"});
+  backend_.RunUntilIdle();
+  EXPECT_THAT(client->Take(),
+              ElementsAre("+OK", ":60", ":1", ":2", ":0", "+OK", ":2", ":9",
+                          HasSubstr("must expire within"), ":0"));
+  client->Send({"APPEND c/s z", "PING"});
+  backend_.RunUntilIdle();
+  EXPECT_EQ(backend_.keys["c/s"].expiry, 9000u);
 }
 
 TEST_F(SessionTest, ExecIsRepeatedAfterAConflict) {

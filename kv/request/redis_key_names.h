@@ -1,8 +1,8 @@
 // How the keys of Redis databases map to stored keys. Database 0 is the stored
 // keys as they are, except those with a reserved prefix: the byte 0xff, then
 // the number of another database, or 0 for scripts. This is a stored format.
-#ifndef KV739_SERVER_FRONTEND_REDIS_ENGINE_KEY_NAMES_H_
-#define KV739_SERVER_FRONTEND_REDIS_ENGINE_KEY_NAMES_H_
+#ifndef KV739_KV_REQUEST_REDIS_KEY_NAMES_H_
+#define KV739_KV_REQUEST_REDIS_KEY_NAMES_H_
 
 #include <cstddef>
 #include <cstdint>
@@ -35,4 +35,4 @@ inline std::string StoredKey(Database database, absl::string_view key) {
 
 }  // namespace kv739::redis
 
-#endif  // KV739_SERVER_FRONTEND_REDIS_ENGINE_KEY_NAMES_H_
+#endif  // KV739_KV_REQUEST_REDIS_KEY_NAMES_H_
