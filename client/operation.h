@@ -55,6 +55,10 @@ class Operation {
   // The caller has gone: what has no answer is not tried again.
   virtual bool IsAbandoned() const { return false; }
 
+  // Why the last attempt failed. Only in IsAbandoned(), or once it has
+  // finished.
+  const std::string& LastProblem() const { return last_problem; }
+
   // What the C calls return for `result`: 0, 1 or a KV739_E_ code.
   int code() const;
   // The caller keeps its own sessions. The engine sends the request unchanged,

@@ -131,7 +131,7 @@ class EmbeddedClientImpl::Call : public client::Operation {
   void Answer() {
     KV739_KV_CHECK(!std::exchange(answered_, true), "a call is answered twice");
     if (result.code == kv::Code::kTimeout && EndsAtFullDisk()) {
-      result = kv::Failure(kv::Code::kOverloaded, last_problem);
+      result = kv::Failure(kv::Code::kOverloaded, LastProblem());
     }
     result.label = kv::Label::Of(request);
     result.group = request.group;
@@ -152,7 +152,7 @@ class EmbeddedClientImpl::Call : public client::Operation {
   }
   // A retry would hold up the reads and deletes of the same Redis connection.
   bool EndsAtFullDisk() const {
-    return of_redis && absl::StrContains(last_problem, kDiskIsFull);
+    return of_redis && absl::StrContains(LastProblem(), kDiskIsFull);
   }
 
   const bool of_watch;

@@ -19,7 +19,8 @@ constexpr size_t kMaxFloatBytes = 5 << 10;
 
 size_t BytesOf(const Arguments& arguments) {
   size_t bytes = 0;
-  for (const std::string& word : arguments) bytes += sizeof(word) + word.size();
+  for (const std::string& word : arguments)
+    bytes += sizeof(std::string) + word.size();
   return bytes;
 }
 
