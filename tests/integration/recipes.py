@@ -201,7 +201,10 @@ def is_ready(environment: dict[str, str]) -> bool:
 @contextlib.contextmanager
 def cluster(scratch: Path, environment: dict[str, str], single: bool = False) -> Iterator[None]:
     log = scratch / "kv739d.log"
-    flags = ["--single", "--data"] if single else ["-c", str(CLUSTER_FILE), "--data-root"]
+    settings = scratch / "kv739d.yaml"
+    settings.write_text("redis.enabled: true\n")  # as in ./run up
+    five_servers = ["-c", str(CLUSTER_FILE), "--settings", str(settings), "--data-root"]
+    flags = ["--single", "--data"] if single else five_servers
     with log.open("wb") as output:
         servers = subprocess.Popen(["kv739d", *flags, scratch / "data"],
                                    env=environment, stdout=output, stderr=output)

@@ -31,6 +31,7 @@ class Server(contextlib.ExitStack):
 
     def launch(self, settings: str, *flags: str) -> None:
         (self.home / "settings.yaml").write_text(self.storage + settings)
+        (self.home / "log").unlink(missing_ok=True)  # await_start() must not see an earlier start
         self.process = servers.Process(
             [OPTIONS.build / "server/kv739d", "--port", str(self.own_port), "--data", "data",
              "--http-port", str(self.http_port), "--metrics-port", str(self.metrics_port),
@@ -135,7 +136,6 @@ class Plain(Case):
                 replies.append(client.read())
         self.assertEqual(self.server.process.popen.wait(servers.TIMEOUT_S), 0)
         self.assertEqual(replies, list(range(1, len(replies) + 1)))
-        self.server.process.log.unlink()
         self.server.start()
         self.assertEqual(int(self.server.connect().call("GET", "n")), len(replies))
 
