@@ -151,13 +151,14 @@ TEST_F(LuaTest, ConvertsCallsAndTheirReplies) {
       {"return coroutine.wrap(function() return redis.call('echo', 1) end)()",
        "$1\r\n1"},
   });
-  for (const std::string reply :
+  for (const char* reply :
        {"+OK\r\n", "*2\r\n:1\r\n*1\r\n-a b\r\n", "%1\r\n$1\r\na\r\n,1.5\r\n",
         "~1\r\n(12\r\n", "#f\r\n", "=6\r\ntxt:hi\r\n"}) {
-    EXPECT_EQ(RunLua(*runner_, "redis.setresp(3) return redis.call('x')",
-                     Protocol::kResp3,
-                     [&](const Arguments&, Protocol) { return reply; }),
-              reply);
+    EXPECT_EQ(
+        RunLua(*runner_, "redis.setresp(3) return redis.call('x')",
+               Protocol::kResp3,
+               [&](const Arguments&, Protocol) { return std::string(reply); }),
+        reply);
   }
 }
 

@@ -111,7 +111,7 @@ TEST_F(SessionTest, APipelineSeesTheTimeToLiveOfANamespace) {
   backend_.before_write = [&map](kv::Request* write) {
     return server::ApplyNamespaceTtl(map->namespaces, write);
   };
-  TestServer server(&backend_, {.map = [map] { return map; }});
+  TestServer server(&backend_, {.map = [map] { return std::shared_ptr(map); }});
   const auto client = server.Connect();
   client->Send({"SET c/a 1", "TTL c/a", "INCR c/n", "INCR c/n",
                 "EXPIRE c/n 5 NX", "SET c/s x EX 9", "APPEND c/s y", "TTL c/s",
