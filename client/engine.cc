@@ -396,6 +396,13 @@ void Engine::FinishAtDeadline(const OperationPtr& operation) {
                      options_.connect_timeout / kMillisecond, " ms", why));
     return;
   }
+  if (WaitsForWindow(*operation)) {
+    FinishFailed(operation, kv::Code::kTimeout,
+                 "deadline exceeded, nothing took effect: the write was queued "
+                 "behind earlier writes of this client; start fewer at once or "
+                 "raise the timeout");
+    return;
+  }
   const bool reached = tried->answered || tried->doubt > 0;
   FinishFailed(
       operation, reached ? kv::Code::kTimeout : kv::Code::kUnavailable,

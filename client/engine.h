@@ -41,6 +41,7 @@
 #define KV739_CLIENT_ENGINE_H_
 
 #include <algorithm>
+#include <array>
 #include <cstdint>
 #include <deque>
 #include <list>
@@ -200,8 +201,14 @@ class Engine {
   };
   struct Session {
     SessionTracker tracker;
-    std::list<OperationPtr> waiting;  // for the session or for its window
+    // Writes that wait for the session or for its window: the large ones,
+    // and the small ones, which may overtake them.
+    std::array<std::list<OperationPtr>, 2> waiting;
     OperationPtr opening;
+
+    bool has_waiting() const {
+      return !waiting[0].empty() || !waiting[1].empty();
+    }
   };
 
   // The course of one operation (engine.cc).
@@ -272,6 +279,8 @@ class Engine {
   void PumpWaiting(raft::GroupId group);
   void Wait(const OperationPtr& operation, Session* session);
   void StopWaiting(const OperationPtr& operation);
+  // It waits only because earlier writes are in flight to a connected server.
+  bool WaitsForWindow(const Operation& operation);
 
   // Answers (engine_answers.cc).
   void OnAnswer(NodeIndex node, kv::Result answer);

@@ -356,12 +356,14 @@ void Engine::FollowMap() {
   // Those that wait for a session, in the order of the groups.
   std::vector<raft::GroupId> groups;
   for (const auto& [group, session] : sessions_) {
-    if (!session->waiting.empty()) groups.push_back(group);
+    if (session->has_waiting()) groups.push_back(group);
   }
   std::sort(groups.begin(), groups.end());
   for (const raft::GroupId group : groups) {
-    for (const OperationPtr& operation : sessions_.at(group)->waiting) {
-      if (router_.GroupOf(operation->slot) != group) again.push_back(operation);
+    for (const auto& waiting : sessions_.at(group)->waiting) {
+      for (const OperationPtr& write : waiting) {
+        if (router_.GroupOf(write->slot) != group) again.push_back(write);
+      }
     }
   }
   for (const OperationPtr& operation : again) {

@@ -1,13 +1,26 @@
 // The engine's sessions: one per group, opened by the first write, its
-// numbers given to writes in the order in which they came.
+// numbers given to writes in the order in which they came, except that small
+// writes overtake large ones.
 #include <algorithm>
-#include <iterator>
 #include <utility>
 #include <vector>
 
 #include "client/engine.h"
 
 namespace kv739::client {
+namespace {
+
+uint32_t LargeBytesOf(const Operation& write) {
+  const size_t bytes = write.request.value.size();
+  return bytes >= kv::kLargeValueBytes ? static_cast<uint32_t>(bytes) : 0;
+}
+
+// Its list in Session::waiting.
+size_t LaneOf(const Operation& write) {
+  return LargeBytesOf(write) > 0 ? 0 : 1;
+}
+
+}  // namespace
 
 void Engine::BeginWrite(const OperationPtr& operation) {
   if (operation->IsCallersSession()) {
@@ -19,9 +32,11 @@ void Engine::BeginWrite(const OperationPtr& operation) {
   std::unique_ptr<Session>& slot = sessions_[operation->group];
   if (slot == nullptr) slot = std::make_unique<Session>();
   Session* session = slot.get();
-  if (session->waiting.empty() && session->tracker.CanBegin()) {
+  const uint32_t large_bytes = LargeBytesOf(*operation);
+  if (session->waiting[LaneOf(*operation)].empty() &&
+      session->tracker.CanBegin(large_bytes)) {
     operation->identity = {operation->group, session->tracker.session(),
-                           session->tracker.Begin()};
+                           session->tracker.Begin(large_bytes)};
     Send(operation);
     return;
   }
@@ -30,8 +45,8 @@ void Engine::BeginWrite(const OperationPtr& operation) {
 }
 
 void Engine::Wait(const OperationPtr& operation, Session* session) {
-  session->waiting.push_back(operation);
-  operation->waiting = std::prev(session->waiting.end());
+  std::list<OperationPtr>& waiting = session->waiting[LaneOf(*operation)];
+  operation->waiting = waiting.insert(waiting.end(), operation);
   operation->phase = Phase::kWaiting;
   operation->next_step = kNever;
   ArmNext(operation);
@@ -39,7 +54,18 @@ void Engine::Wait(const OperationPtr& operation, Session* session) {
 
 void Engine::StopWaiting(const OperationPtr& operation) {
   if (operation->phase != Phase::kWaiting) return;
-  sessions_.at(operation->group)->waiting.erase(operation->waiting);
+  sessions_.at(operation->group)
+      ->waiting[LaneOf(*operation)]
+      .erase(operation->waiting);
+}
+
+bool Engine::WaitsForWindow(const Operation& operation) {
+  if (operation.phase != Phase::kWaiting ||
+      !sessions_.at(operation.group)->tracker.is_open()) {
+    return false;
+  }
+  const std::optional<NodeIndex> node = router_.Target(operation.group);
+  return node && QueueOf(*node).connected;
 }
 
 void Engine::OpenSession(raft::GroupId group) {
@@ -58,7 +84,7 @@ void Engine::OpenSession(raft::GroupId group) {
 // Nobody waits for the session that `operation` tries to open: lets it be.
 bool Engine::AbandonOpening(const OperationPtr& operation) {
   Session& session = *sessions_.at(operation->request.group);
-  if (!session.waiting.empty()) return false;
+  if (session.has_waiting()) return false;
   session.opening = nullptr;
   Finish(operation, {});
   return true;
@@ -76,9 +102,11 @@ void Engine::SessionFailed(raft::GroupId group, kv::Code code,
                            const std::string& message) {
   Session& session = *sessions_.at(group);
   session.opening = nullptr;
-  while (!session.waiting.empty()) {
-    const OperationPtr operation = session.waiting.front();
-    FinishFailed(operation, code, message);
+  for (std::list<OperationPtr>& waiting : session.waiting) {
+    while (!waiting.empty()) {
+      const OperationPtr operation = waiting.front();
+      FinishFailed(operation, code, message);
+    }
   }
 }
 
@@ -111,21 +139,25 @@ void Engine::ReleaseIdentity(const OperationPtr& operation) {
 void Engine::PumpWaiting(raft::GroupId group) {
   Session& session = *sessions_.at(group);
   if (closed_) return;
-  while (!session.waiting.empty() && session.tracker.CanBegin()) {
-    const OperationPtr operation = session.waiting.front();
-    session.waiting.pop_front();
-    operation->phase = Phase::kNew;
-    if (const raft::GroupId owner = router_.GroupOf(operation->slot);
-        owner != group) {
-      operation->group = owner;
-      BeginWrite(operation);
-      continue;
+  // Large writes first: small ones could otherwise take every free sequence.
+  for (std::list<OperationPtr>& waiting : session.waiting) {
+    while (!waiting.empty() &&
+           session.tracker.CanBegin(LargeBytesOf(*waiting.front()))) {
+      const OperationPtr operation = waiting.front();
+      waiting.pop_front();
+      operation->phase = Phase::kNew;
+      if (const raft::GroupId owner = router_.GroupOf(operation->slot);
+          owner != group) {
+        operation->group = owner;
+        BeginWrite(operation);
+        continue;
+      }
+      operation->identity = {group, session.tracker.session(),
+                             session.tracker.Begin(LargeBytesOf(*operation))};
+      Send(operation);
     }
-    operation->identity = {group, session.tracker.session(),
-                           session.tracker.Begin()};
-    Send(operation);
   }
-  if (!session.waiting.empty() && !session.tracker.is_open()) {
+  if (session.has_waiting() && !session.tracker.is_open()) {
     OpenSession(group);
   }
 }

@@ -31,7 +31,9 @@ constexpr Instant kDrainTimeout = 500 * kMillisecond;
 // Reads of one event.
 constexpr int kReads = 16;
 // Buffers that were larger are not kept for the next message.
-constexpr size_t kMaxKeptBytes = 1 << 20;
+constexpr size_t kMaxKeptBytes = 2 << 20;
+// Once this much has been read, callers get their results before more is read.
+constexpr size_t kMaxReadBytes = 256 << 10;
 // Of a host that is gone: it is asked when nothing was said for so long, and
 // given up when it takes nothing for so long.
 constexpr int kAskAfterSeconds = 10;
@@ -110,8 +112,7 @@ struct ServerLink::Connection : SendGate {
   uint32_t server_level = 0;  // set before the connection is open
 
   // Of the thread that sends.
-  FrameWriter writer;
-  std::string payload;
+  FrameWriter writer{kMaxKeptBytes};
 };
 
 // What was read, for those who are told of it.
@@ -198,7 +199,7 @@ bool ServerLink::SendBatch(Connection* connection) {
     const std::lock_guard lock(mutex_);
     ask_map = std::exchange(connection->wants_map, false);
   }
-  bool sent = !ask_map || Send(connection, FrameType::kAskMap, "");
+  bool sent = !ask_map || Send(connection, FrameType::kAskMap);
   std::vector<Outgoing> batch =
       sent ? owner_->TakeBatch(node_) : std::vector<Outgoing>();
   const bool took_any = !batch.empty();
@@ -212,12 +213,10 @@ bool ServerLink::SendBatch(Connection* connection) {
       const std::lock_guard lock(mutex_);
       connection->OnSent(batch);
     }
-    const FrameType type = EncodeOperations(batch, Now(), &connection->payload,
-                                            connection->server_level);
-    sent = Send(connection, type, connection->payload);
-    if (connection->payload.capacity() > kMaxKeptBytes) {
-      std::string().swap(connection->payload);
-    }
+    sent =
+        Send(connection,
+             EncodeOperations(batch, Now(), connection->writer.payload()->own(),
+                              connection->server_level));
   }
   if (!sent) return false;  // whoever sends the rest goes on
   const std::lock_guard lock(mutex_);
@@ -225,9 +224,8 @@ bool ServerLink::SendBatch(Connection* connection) {
   return std::exchange(connection->more, false) || took_any;
 }
 
-bool ServerLink::Send(Connection* connection, FrameType type,
-                      absl::string_view payload) {
-  switch (connection->writer.Send(&connection->stream, type, 0, payload)) {
+bool ServerLink::Send(Connection* connection, FrameType type) {
+  switch (connection->writer.Send(&connection->stream, type, 0)) {
     case FrameWriter::Sent::kAll:
       return true;
     case FrameWriter::Sent::kBroken:
@@ -558,8 +556,12 @@ void ServerLink::OnReady() {
 
 ServerLink::Arrived ServerLink::Read(Connection* connection) {
   Arrived arrived;
+  size_t bytes = 0;
+  const auto enough = [&](int reads) {
+    return reads >= kReads || (arrived.has_results && bytes >= kMaxReadBytes);
+  };
   for (int i = 0;
-       (i < kReads || connection->stream.HasMore()) && arrived.status.ok();
+       (!enough(i) || connection->stream.HasMore()) && arrived.status.ok();
        ++i) {
     const absl::Span<char> room = connection->parser.Room();
     const ssize_t n = connection->stream.Read(room);
@@ -574,6 +576,7 @@ ServerLink::Arrived ServerLink::Read(Connection* connection) {
                              : absl::UnavailableError(strerror(errno));
       }
     } else {
+      bytes += static_cast<size_t>(n);
       connection->parser.Filled(static_cast<size_t>(n));
       arrived.status = TakeFrames(connection, &arrived);
       // Most likely there is no more; the loop says so if there is.
@@ -619,6 +622,7 @@ absl::Status ServerLink::OnFrame(Connection* connection, const Frame& frame,
       }
       connection->server_name = std::move(*hello.mutable_address());
       connection->parser.set_max_payload(kMaxFramePayload);
+      connection->parser.KeepLargeBuffer();
       connection->server_level = hello.feature_level();
       arrived->greeted = true;
       arrived->generation = hello.generation();

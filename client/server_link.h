@@ -87,7 +87,7 @@ class ServerLink final : public Link, private SocketLoop::Watcher {
   // Sends more of what the socket did not take.
   void SendRest(Connection* connection);
   // False when the socket has not taken all.
-  bool Send(Connection* connection, FrameType type, absl::string_view payload);
+  bool Send(Connection* connection, FrameType type);
 
   void Break(Connection* connection, std::string why, bool no_frames = false);
   // What the server has rejected, judging by what `connection` has presented.

@@ -1,17 +1,21 @@
 #include "client/session.h"
 
+#include <utility>
+
 namespace kv739::client {
 
 void SessionTracker::Open(kv::SessionId session) {
   session_ = session;
   floor_ = 1;
   out_.clear();
+  large_bytes_ = 0;
 }
 
 void SessionTracker::Close() { Open(0); }
 
-kv::Sequence SessionTracker::Begin() {
-  out_.push_back(true);
+kv::Sequence SessionTracker::Begin(uint32_t large_bytes) {
+  out_.emplace_back(large_bytes);
+  large_bytes_ += large_bytes;
   return floor_ + out_.size() - 1;
 }
 
@@ -20,8 +24,8 @@ void SessionTracker::End(kv::SessionId session, kv::Sequence sequence) {
       sequence >= floor_ + out_.size()) {
     return;
   }
-  out_[sequence - floor_] = false;
-  while (!out_.empty() && !out_.front()) {
+  large_bytes_ -= std::exchange(out_[sequence - floor_], {}).value_or(0);
+  while (!out_.empty() && !out_.front().has_value()) {
     out_.pop_front();
     ++floor_;
   }

@@ -3,18 +3,23 @@
 //
 // The server remembers the answers of a session from its floor on and refuses
 // sequences too far above it, so the span of what is out stays below
-// kSessionSpan, half of the server's window.
+// kSessionSpan, half of the server's window. Large values that are out stay
+// below kSessionLargeBytes, half of what the server keeps of old values. So a
+// client that writes faster than the disks waits here, where no attempt can
+// time out and be sent again.
 #ifndef KV739_CLIENT_SESSION_H_
 #define KV739_CLIENT_SESSION_H_
 
 #include <cstdint>
 #include <deque>
+#include <optional>
 
 #include "kv/base/types.h"
 
 namespace kv739::client {
 
 inline constexpr uint64_t kSessionSpan = 4096;
+inline constexpr uint64_t kSessionLargeBytes = 8 << 20;
 
 class SessionTracker {
  public:
@@ -26,9 +31,14 @@ class SessionTracker {
 
   bool is_open() const { return session_ != 0; }
   kv::SessionId session() const { return session_; }
-  bool CanBegin() const { return is_open() && out_.size() < kSessionSpan; }
+  // `large_bytes`: the size of the write's value if that is large, or 0.
+  bool CanBegin(uint32_t large_bytes = 0) const {
+    return is_open() && out_.size() < kSessionSpan &&
+           (large_bytes == 0 || large_bytes_ == 0 ||
+            large_bytes_ + large_bytes <= kSessionLargeBytes);
+  }
   // The next sequence, from 1; it is out until it ends. CanBegin() must hold.
-  kv::Sequence Begin();
+  kv::Sequence Begin(uint32_t large_bytes = 0);
   // The write is answered or given up, and will not be sent again. Ignored
   // when it is of another session.
   void End(kv::SessionId session, kv::Sequence sequence);
@@ -38,7 +48,9 @@ class SessionTracker {
  private:
   kv::SessionId session_ = 0;
   kv::Sequence floor_ = 1;
-  std::deque<bool> out_;  // [floor_, floor_ + size): is it out
+  // For [floor_, floor_ + size): the large bytes of a write that is out.
+  std::deque<std::optional<uint32_t>> out_;
+  uint64_t large_bytes_ = 0;  // their sum
 };
 
 }  // namespace kv739::client

@@ -104,8 +104,8 @@ void PendingWrites::WriteTo(Batch* batch) {
     const Item& item = items_[n];
     if (!item.changed_) continue;
     if (item.found_) {
-      EncodeValueRecord(item.data_key_, item.value_, &record_buffer_);
-      batch->PutHashed(item.data_key(), record_buffer_);
+      EncodeValueHeader(item.data_key_, item.value_, &header_buffer_);
+      batch->PutParts(item.data_key(), header_buffer_, item.value_.bytes);
     } else {
       batch->Delete(item.data_key_);
     }

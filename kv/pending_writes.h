@@ -131,7 +131,7 @@ class PendingWrites {
   size_t looked_at_ = 0;    // of those, by ReadTogether()
   absl::flat_hash_set<Item*, Hash, Equal> by_key_;
   std::string key_buffer_;
-  std::string record_buffer_;
+  std::string header_buffer_;
   std::vector<KeyRead> reads_;
 };
 

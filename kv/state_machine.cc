@@ -2,11 +2,14 @@
 
 #include <algorithm>
 #include <array>
+#include <atomic>
 #include <deque>
 #include <optional>
+#include <type_traits>
 #include <utility>
 #include <variant>
 
+#include "absl/container/inlined_vector.h"
 #include "absl/status/status.h"
 #include "absl/strings/str_cat.h"
 #include "kv/base/coding.h"
@@ -56,6 +59,7 @@ class StateMachineImpl : public StateMachine {
         sessions_(std::make_unique<SessionTable>(group, kLimits)) {}
 
   absl::Status Reload() override {
+    ++reloads_;
     const std::unique_ptr<View> view = engine_->NewView();
     std::string record;
     absl::StatusOr<bool> found = view->Get(meta_key_, &record);
@@ -98,7 +102,11 @@ class StateMachineImpl : public StateMachine {
     return absl::OkStatus();
   }
 
-  void ExpectReload() override { served_.Unsettle(); }
+  void ExpectReload() override {
+    ++reloads_;
+    served_.Unsettle();
+  }
+  uint64_t reloads() const override { return reloads_; }
 
   absl::Status Apply(absl::Span<const raft::Entry> entries,
                      std::vector<ApplyResult>* results) override {
@@ -160,36 +168,27 @@ class StateMachineImpl : public StateMachine {
   void GetTogether(
       absl::Span<const absl::string_view> keys,
       absl::FunctionRef<void(absl::StatusOr<Value>)> take) const override {
-    const uint64_t generation = served_.generation();
-    if (keys.size() < kMinPrefetched || generation % 2 != 0) {
+    if (keys.size() < kMinPrefetched) {
       for (const absl::string_view key : keys) take(Get(key));
       return;
     }
-    const SlotFunction function = served_.function();
-    thread_local std::array<std::string, kMaxReadTogether> data_keys;
-    std::array<LentValue, kMaxReadTogether> records;
-    std::array<KeyRead, kMaxReadTogether> reads;
-    for (size_t n = 0; n < keys.size(); ++n) {
-      SetDataKey(group_, function, keys[n], &data_keys[n]);
-      reads[n] = {{data_keys[n], HashKey(data_keys[n])}, &records[n]};
-    }
-    engine_->ReadTogether({reads.data(), keys.size()});
-    for (size_t n = 0; n < keys.size(); ++n) {
-      StoredValue stored;
-      const bool plain =
-          reads[n].done &&
-          (generation == 0 || served_.Has(SlotOf(function, keys[n]))) &&
-          served_.generation() == generation &&
-          (!reads[n].found ||
-           DecodeValueRecord(data_keys[n], records[n].bytes(), &stored));
-      // Get() knows what to say of moved slots and of damage.
-      if (!plain) {
-        take(Get(keys[n]));
-        continue;
-      }
-      take(Value{true, stored.exists(), stored.version,
-                 std::string(stored.bytes), stored.expiry, stored.type});
-    }
+    ReadMany(keys, &Engine::ReadTogether,
+             [&](size_t n, const StoredValue* stored) {
+               // Get() knows what to say of moved slots and of damage.
+               take(stored != nullptr ? Copy(*stored) : Get(keys[n]));
+             });
+  }
+
+  void GetCached(absl::Span<const absl::string_view> keys,
+                 absl::FunctionRef<void(absl::StatusOr<Value>)> take,
+                 absl::FunctionRef<void(Deferral)> defer) const override {
+    ReadMany(
+        keys, &Engine::ReadCached,
+        [&](size_t /*n*/, const StoredValue* stored) {
+          if (stored == nullptr) return defer(Deferral::kNotCached);
+          take(Copy(*stored));
+        },
+        [&] { defer(Deferral::kHugeValue); });
   }
 
   absl::StatusOr<Version> StoredLastVersion() const override {
@@ -263,6 +262,51 @@ class StateMachineImpl : public StateMachine {
     Value value;
     value.served = KV739_PLANTED(H2_answers_empty_instead_of_refusing);
     return value;
+  }
+
+  static Value Copy(const StoredValue& stored) {
+    return {true,           stored.exists(),
+            stored.version, std::string(stored.bytes),
+            stored.expiry,  stored.type};
+  }
+
+  // Calls `visit(n, value)` for each key in order. The value is null unless
+  // `read` has read it intact from a slot that is served. `on_huge`, if given,
+  // replaces the call for a huge value.
+  template <typename Visit, typename OnHuge = std::nullptr_t>
+  void ReadMany(absl::Span<const absl::string_view> keys,
+                void (Engine::*read)(absl::Span<KeyRead>) const, Visit visit,
+                OnHuge on_huge = nullptr) const {
+    const uint64_t generation = served_.generation();
+    const SlotFunction function = served_.function();
+    // Taken, because a visitor may read again on this thread.
+    thread_local std::vector<std::string> spare_keys;
+    std::vector<std::string> data_keys = std::exchange(spare_keys, {});
+    data_keys.resize(kMaxReadTogether);
+    absl::InlinedVector<LentValue, kMaxReadTogether> records(keys.size());
+    absl::InlinedVector<KeyRead, kMaxReadTogether> reads(keys.size());
+    for (size_t n = 0; n < keys.size(); ++n) {
+      SetDataKey(group_, function, keys[n], &data_keys[n]);
+      reads[n] = {{data_keys[n], HashKey(data_keys[n])}, &records[n]};
+    }
+    if (generation % 2 == 0) (engine_->*read)(absl::MakeSpan(reads));
+    for (size_t n = 0; n < keys.size(); ++n) {
+      if constexpr (!std::is_null_pointer_v<OnHuge>) {
+        if (reads[n].found && records[n].bytes().size() >= kHugeValueBytes) {
+          on_huge();
+          continue;
+        }
+      }
+      StoredValue stored;
+      const bool plain =
+          reads[n].done &&
+          (generation == 0 || served_.Has(SlotOf(function, keys[n]))) &&
+          served_.generation() == generation &&
+          (!reads[n].found ||
+           DecodeValueRecord(data_keys[n], records[n].bytes(), &stored));
+      visit(n, plain ? &stored : nullptr);
+    }
+    spare_keys = std::move(data_keys);
   }
 
   // Slots and value of one moment.
@@ -709,6 +753,7 @@ class StateMachineImpl : public StateMachine {
   std::shared_ptr<const ClusterMap> directory_;
   std::shared_ptr<const SlotTable> slots_;
   ServedSlots served_;  // the same for reads
+  std::atomic<uint64_t> reloads_{0};
 
   // The batch under way; empty between calls of Apply, kept for its memory.
   const std::unique_ptr<Batch> batch_;

@@ -68,6 +68,14 @@ struct Value {
   ValueType type = ValueType::kBytes;
 };
 
+// Why StateMachine::GetCached() has not read a key.
+enum class Deferral {
+  kNotCached,  // or something else that only Get() can handle
+  kHugeValue,
+};
+// From this size on, sending a value costs more than waking another thread.
+inline constexpr size_t kHugeValueBytes = 64 << 10;
+
 class StateMachine {
  public:
   // Makes the state of a new group with this initial configuration, applied up
@@ -102,6 +110,9 @@ class StateMachine {
   // to Reload(), or the next Apply() where nothing came of it, Get() asks the
   // engine which slots are served. By the thread that applies.
   virtual void ExpectReload() = 0;
+  // Counts ExpectReload() and Reload(). A read during which it has changed may
+  // have seen an older state, or none. Any thread.
+  virtual uint64_t reloads() const = 0;
 
   // Applies entries that follow applied(), all in one batch together with the
   // applied index, and adds one result per entry to `results` (no-ops and
@@ -118,6 +129,11 @@ class StateMachine {
   virtual void GetTogether(
       absl::Span<const absl::string_view> keys,
       absl::FunctionRef<void(absl::StatusOr<Value>)> take) const = 0;
+  // The same, but quick: it neither waits for the disk nor copies a huge value.
+  // For such a key it calls `defer` instead of `take`.
+  virtual void GetCached(absl::Span<const absl::string_view> keys,
+                         absl::FunctionRef<void(absl::StatusOr<Value>)> take,
+                         absl::FunctionRef<void(Deferral)> defer) const = 0;
   // Of the state that the engine has now, so no lower than that of any Get()
   // that has returned.
   virtual absl::StatusOr<Version> StoredLastVersion() const = 0;

@@ -36,6 +36,7 @@
 #include "server/host/closed_keys.h"
 #include "server/host/host.h"
 #include "server/host/host_options.h"
+#include "server/host/reader_jobs.h"
 #include "server/http/server.h"
 #include "server/join/data_directory.h"
 #include "server/join/dns_wait.h"
@@ -240,6 +241,7 @@ class NodeImpl : public Node {
   std::unique_ptr<RpcServer> rpc_;
   std::unique_ptr<BackgroundThread> background_;
   std::unique_ptr<BackgroundThread> size_background_;
+  std::unique_ptr<BackgroundThread> readers_;
   std::unique_ptr<MapSaver> map_saver_;
   std::unique_ptr<DiskMonitor> disk_;
   std::unique_ptr<SpaceReclaimer> reclaimer_;
@@ -664,6 +666,9 @@ absl::Status NodeImpl::StartHost() {
   HostOptions options = MakeHostOptions(settings_, self_.id);
   options.snapshot.min_gap_ms = Staggered(options.snapshot.min_gap_ms);
   options.zone = zone_;
+  readers_ =
+      std::make_unique<BackgroundThread>(kReadersPerLoop * options.loops);
+  parts.readers = readers_.get();
   options.planner.keep_spares = file_.keep_spares;
   auto host = Host::Create(options, parts, std::exchange(replicas_, {}));
   if (!host.ok()) return host.status();
@@ -998,6 +1003,7 @@ void NodeImpl::Release() {
   if (background_ != nullptr) background_->Stop();
   wal_thread_.reset();
   host_.reset();
+  readers_.reset();
   size_background_.reset();
   map_saver_.reset();
   access_->SetLog(nullptr);

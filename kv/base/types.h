@@ -87,6 +87,9 @@ using SessionOwner = uint64_t;
 // a rule of the replicas, which refuse to let an append pass it.
 inline constexpr uint32_t kMaxKeyBytes = 256;
 inline constexpr uint32_t kMaxValueBytes = 1'024'000;
+// From this size on, a value is shared instead of copied where that is
+// possible, and smaller requests and results may overtake it.
+inline constexpr uint32_t kLargeValueBytes = 8 << 10;
 
 }  // namespace kv739::kv
 

@@ -1,6 +1,6 @@
 #include "kv/format/stored_value.h"
 
-#include <xxhash.h>
+#include "kv/base/checksum.h"
 
 namespace kv739::kv {
 namespace {
@@ -31,13 +31,13 @@ bool ReadAttributes(Reader* in, Millis* expiry, ValueType* type) {
 
 uint64_t HashValue(absl::string_view key, const StoredValue& value) {
   const auto& [version, bytes, expiry, type] = value;
-  const uint64_t seed = XXH3_64bits_withSeed(key.data(), key.size(), version);
+  const uint64_t seed = ChecksumOf(key, version);
   // No expiry reaches the upper bits, and plain bytes leave them alone.
   const uint64_t attributes = expiry ^ static_cast<uint64_t>(type) << 60;
-  return XXH3_64bits_withSeed(bytes.data(), bytes.size(), seed ^ attributes);
+  return ChecksumOf(bytes, seed ^ attributes);
 }
 
-void EncodeValueRecord(absl::string_view key, const StoredValue& value,
+void EncodeValueHeader(absl::string_view key, const StoredValue& value,
                        std::string* out) {
   const auto& [version, bytes, expiry, type] = value;
   out->clear();
@@ -45,7 +45,12 @@ void EncodeValueRecord(absl::string_view key, const StoredValue& value,
   AppendAttributes(expiry, type, out);
   AppendFixed64(out, version);
   AppendFixed32(out, static_cast<uint32_t>(HashValue(key, value)));
-  out->append(bytes.data(), bytes.size());
+}
+
+void EncodeValueRecord(absl::string_view key, const StoredValue& value,
+                       std::string* out) {
+  EncodeValueHeader(key, value, out);
+  out->append(value.bytes.data(), value.bytes.size());
 }
 
 bool DecodeValueRecord(absl::string_view key, absl::string_view record,

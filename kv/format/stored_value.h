@@ -45,6 +45,9 @@ inline constexpr size_t kValueHeaderBytes = 14;  // without an expiry
 // Replaces *out, and reuses its memory.
 void EncodeValueRecord(absl::string_view key, const StoredValue& value,
                        std::string* out);
+// The same without `value.bytes`, for Batch::PutParts().
+void EncodeValueHeader(absl::string_view key, const StoredValue& value,
+                       std::string* out);
 // False if the record is corrupt or has an unknown format or flag. On success,
 // out->bytes is the end of `record`.
 bool DecodeValueRecord(absl::string_view key, absl::string_view record,

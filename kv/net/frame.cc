@@ -1,11 +1,10 @@
 #include "kv/net/frame.h"
 
-#include <xxhash.h>
-
 #include <algorithm>
 #include <cstring>
 
 #include "absl/strings/str_cat.h"
+#include "kv/base/checksum.h"
 
 namespace kv739 {
 namespace {
@@ -35,7 +34,7 @@ constexpr size_t kChecksum = 16;
 
 // Over all of the header before it, seeded with the hash of the payload.
 uint64_t Checksum(const char* header, uint64_t payload_hash) {
-  return XXH3_64bits_withSeed(header, kChecksum, payload_hash);
+  return kv::ChecksumOf({header, kChecksum}, payload_hash);
 }
 
 bool IsType(uint8_t type) {
@@ -48,7 +47,7 @@ bool IsType(uint8_t type) {
 }  // namespace
 
 uint64_t HashPayload(absl::string_view payload) {
-  return XXH3_64bits(payload.data(), payload.size());
+  return kv::ChecksumOf(payload);
 }
 
 void EncodeFrameHeader(FrameType type, uint64_t map_epoch,
@@ -108,16 +107,20 @@ absl::StatusOr<Frame> ReadFrame(absl::string_view bytes) {
 absl::Span<char> FrameParser::Room() {
   if (begin_ == end_) {
     begin_ = end_ = 0;
-    if (capacity_ > kBufferBytes) capacity_ = 0;
+    if (capacity_ > std::max(kBufferBytes, kept_bytes_) ||
+        (capacity_ > kBufferBytes && small_frames_ >= kSmallFramesToShrink)) {
+      capacity_ = 0;
+    }
   }
   // The rest of the frame that is under way, when its length is known, but no
-  // more than has come already.
+  // more than has come already or may be kept.
   size_t wanted = kFrameHeaderBytes;
   if (waiting() >= kFrameHeaderBytes) {
     wanted += std::min(Take<uint32_t>(buffer_.get() + begin_ + kLength),
                        max_payload_);
   }
-  const size_t needed = std::max(kBufferBytes, std::min(wanted, 2 * waiting()));
+  const size_t needed = std::max(
+      kBufferBytes, std::min(wanted, std::max(2 * waiting(), kept_bytes_)));
   if (capacity_ < needed) {
     std::unique_ptr<char[]> larger(new char[needed]);
     if (waiting() > 0) {
@@ -132,7 +135,10 @@ absl::Span<char> FrameParser::Room() {
     end_ = waiting();
     begin_ = 0;
   }
-  return absl::MakeSpan(buffer_.get() + end_, capacity_ - end_);
+  // Reading stops at the end of a large frame, so that little of the next one
+  // has to be moved.
+  const size_t most = wanted > kBufferBytes ? wanted - waiting() : kBufferBytes;
+  return absl::MakeSpan(buffer_.get() + end_, std::min(capacity_ - end_, most));
 }
 
 size_t FrameParser::Shrink() {
@@ -154,6 +160,7 @@ absl::StatusOr<std::optional<Frame>> FrameParser::Next() {
   absl::StatusOr<Frame> frame = ReadFrame(bytes);
   if (!frame.ok()) return frame.status();
   begin_ += size;
+  small_frames_ = size > kBufferBytes ? 0 : small_frames_ + 1;
   return *frame;
 }
 

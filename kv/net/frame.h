@@ -73,9 +73,14 @@ absl::StatusOr<Frame> ReadFrame(absl::string_view bytes);
 class FrameParser {
  public:
   static constexpr size_t kBufferBytes = 64 << 10;
+  static constexpr size_t kKeptBytes = 2 << 20;
+  static constexpr size_t kSmallFramesToShrink = 64;  // in a row
 
   explicit FrameParser(uint32_t max_payload) : max_payload_(max_payload) {}
   void set_max_payload(uint32_t bytes) { max_payload_ = bytes; }
+  // For a trusted sender: a buffer of up to kKeptBytes is allocated as soon as
+  // a header asks for it, and is kept as long as large frames keep coming.
+  void KeepLargeBuffer() { kept_bytes_ = kKeptBytes; }
 
   // Where the next bytes go; never empty. Once Next() has no more; what it gave
   // is invalid then.
@@ -94,6 +99,8 @@ class FrameParser {
   size_t waiting() const { return end_ - begin_; }
 
   uint32_t max_payload_;
+  size_t kept_bytes_ = 0;
+  size_t small_frames_ = 0;  // since the last large one
   std::unique_ptr<char[]> buffer_;
   size_t capacity_ = 0;
   size_t begin_ = 0;  // of what was not given out

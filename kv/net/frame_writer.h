@@ -5,10 +5,10 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <string>
 
-#include "absl/strings/string_view.h"
+#include "kv/base/spliced_bytes.h"
 #include "kv/net/frame.h"
+#include "kv/net/outgoing_frame.h"
 #include "kv/net/stream.h"
 
 namespace kv739 {
@@ -21,12 +21,17 @@ class FrameWriter {
     kBroken,  // errno says why
   };
 
-  Sent Send(Stream* stream, FrameType type, uint64_t map_epoch,
-            absl::string_view payload);
+  // `kept_bytes` of memory stay allocated for the next frame.
+  explicit FrameWriter(size_t kept_bytes) : kept_bytes_(kept_bytes) {}
+
+  // Of the next frame. Empty until it is filled.
+  kv::SplicedBytes* payload() { return frame_.payload(); }
+  Sent Send(Stream* stream, FrameType type, uint64_t map_epoch);
   Sent GoOn(Stream* stream);
 
  private:
-  std::string rest_;
+  const size_t kept_bytes_;
+  OutgoingFrame frame_;
   size_t sent_ = 0;  // of it
 };
 

@@ -5,6 +5,7 @@
 #include <memory>
 #include <optional>
 
+#include "absl/functional/function_ref.h"
 #include "kv/request/feed.h"
 #include "kv/request/transaction.h"
 
@@ -224,6 +225,7 @@ bool ReadTypes(Reader* in, Result* result) {
 
 // The answers to transactions and watches have types inside.
 void AppendResultValue(const Result& result, uint32_t client_level,
+                       absl::FunctionRef<void()> append_unchanged,
                        std::string* out) {
   const ActionRow::Kind kind = RowOf(result.label.action).kind;
   const bool older = client_level < kValueTypeLevel;
@@ -232,7 +234,7 @@ void AppendResultValue(const Result& result, uint32_t client_level,
   } else if (older && kind == ActionRow::Kind::kWatch) {
     AppendBytes(out, FeedWithoutTypes(result.value));
   } else {
-    AppendBytes(out, result.value);
+    append_unchanged();
   }
 }
 
@@ -337,8 +339,11 @@ bool ReadRequest(FrameType type, Reader* in, Request* request,
   return general || ReadEndOfOperation(flags, in, request);
 }
 
-void AppendResult(const Result& result, std::string* out,
-                  uint32_t client_level) {
+namespace {
+
+// `append_value` appends `result.value` with its length.
+void EncodeResult(const Result& result, std::string* out, uint32_t client_level,
+                  absl::FunctionRef<void()> append_value) {
   const bool details = client_level >= kDataModelLevel && result.ok() &&
                        (result.page || result.expiry != 0);
   const bool range = result.page && result.page->method;
@@ -367,7 +372,7 @@ void AppendResult(const Result& result, std::string* out,
   } else {
     AppendFixed64(out, result.version);
     AppendVarint(out, result.session);
-    AppendResultValue(result, client_level, out);
+    AppendResultValue(result, client_level, append_value, out);
     if (result.read_floor != 0) AppendFixed64(out, result.read_floor);
     if (details) {
       AppendVarint(out, result.expiry);
@@ -375,6 +380,23 @@ void AppendResult(const Result& result, std::string* out,
     }
   }
   if (types) AppendTypes(result, out);
+}
+
+}  // namespace
+
+void AppendResult(const Result& result, std::string* out,
+                  uint32_t client_level) {
+  EncodeResult(result, out, client_level,
+               [&] { AppendBytes(out, result.value); });
+}
+
+void SpliceResult(Result* result, SplicedBytes* out, uint32_t client_level) {
+  EncodeResult(*result, out->own(), client_level, [&] {
+    std::string& value = result->value;
+    if (value.size() < kLargeValueBytes) return AppendBytes(out->own(), value);
+    AppendVarint(out->own(), value.size());
+    out->AppendShared(std::make_shared<const std::string>(std::move(value)));
+  });
 }
 
 bool ReadResult(Reader* in, Result* result) {

@@ -9,6 +9,7 @@
 
 #include "absl/strings/string_view.h"
 #include "kv/base/coding.h"
+#include "kv/base/spliced_bytes.h"
 #include "kv/net/frame.h"
 #include "kv/request/request.h"
 
@@ -40,6 +41,8 @@ void AppendRequest(FrameType type, const Request& request,
 // `client_level` is the feature level in the client's hello.
 void AppendResult(const Result& result, std::string* out,
                   uint32_t client_level = kFeatureLevel);
+// The same, but takes a large value out of `result` instead of copying it.
+void SpliceResult(Result* result, SplicedBytes* out, uint32_t client_level);
 
 // These fill new objects, and return false for malformed bytes.
 // `attempt->asker` points into the input.

@@ -74,18 +74,20 @@ class BufferRecord {
 // Counts as one of those who share a record.
 class RecordRef {
  public:
+  // The record's value is `value` followed by `tail`.
   static RecordRef Make(uint64_t hash, absl::string_view key,
-                        absl::string_view value, bool deleted) {
-    void* memory =
-        std::malloc(sizeof(BufferRecord) + key.size() + value.size());
+                        absl::string_view value, bool deleted,
+                        absl::string_view tail = {}) {
+    const size_t value_size = value.size() + tail.size();
+    void* memory = std::malloc(sizeof(BufferRecord) + key.size() + value_size);
     KV739_KV_CHECK(memory != nullptr, "out of memory");
     auto* record =
         new (memory) BufferRecord(hash, static_cast<uint32_t>(key.size()),
-                                  static_cast<uint32_t>(value.size()), deleted);
+                                  static_cast<uint32_t>(value_size), deleted);
     char* bytes = reinterpret_cast<char*>(record + 1);
-    if (!key.empty()) std::memcpy(bytes, key.data(), key.size());
-    if (!value.empty()) {
-      std::memcpy(bytes + key.size(), value.data(), value.size());
+    for (const absl::string_view part : {key, value, tail}) {
+      if (!part.empty()) std::memcpy(bytes, part.data(), part.size());
+      bytes += part.size();
     }
     return RecordRef(record);
   }

@@ -53,13 +53,14 @@ constexpr uint64_t kReadsOfAMiss = 4;
 class BufferBatch : public Batch {
  public:
   void Put(absl::string_view key, absl::string_view value) override {
-    Add({key, HashKey(key)}, value, false);
+    Add({key, HashKey(key)}, value, "", false);
   }
-  void PutHashed(const HashedKey& key, absl::string_view value) override {
-    Add(key, value, false);
+  void PutParts(const HashedKey& key, absl::string_view head,
+                absl::string_view tail) override {
+    Add(key, head, tail, false);
   }
   void Delete(absl::string_view key) override {
-    Add({key, HashKey(key)}, "", true);
+    Add({key, HashKey(key)}, "", "", true);
   }
   void DeleteRange(absl::string_view begin, absl::string_view end) override {
     bytes_ += begin.size() + end.size();
@@ -74,10 +75,11 @@ class BufferBatch : public Batch {
   absl::Span<const BufferTable::Change> changes() const { return changes_; }
 
  private:
-  void Add(const HashedKey& key, absl::string_view value, bool deleted) {
-    bytes_ += key.bytes.size() + value.size();
+  void Add(const HashedKey& key, absl::string_view head, absl::string_view tail,
+           bool deleted) {
+    bytes_ += key.bytes.size() + head.size() + tail.size();
     changes_.push_back(
-        {RecordRef::Make(key.hash, key.bytes, value, deleted), {}});
+        {RecordRef::Make(key.hash, key.bytes, head, deleted, tail), {}});
   }
 
   std::vector<BufferTable::Change> changes_;
@@ -202,24 +204,14 @@ class BufferedEngine : public Engine {
   }
 
   void ReadTogether(absl::Span<KeyRead> reads) const override {
-    std::array<uint64_t, kMaxReadTogether> hashes;
-    size_t count = 0;
-    for (const KeyRead& read : reads) hashes[count++] = read.key.hash;
-    CountReads(count);
-    table_.Prefetch(absl::MakeConstSpan(hashes.data(), count));
-    std::array<KeyRead*, kMaxReadTogether> below;
-    count = 0;
-    for (KeyRead& read : reads) {
-      RecordRef record;
-      if (table_.Find(read.key, &record) == BufferTable::Where::kBelow) {
-        below[count++] = &read;
-        continue;
-      }
-      read.done = true;
-      read.found = record && !record->deleted();
-      if (read.found) read.value->Lend(std::move(record));
-    }
-    if (count > 0) cache_.ReadTogether({below.data(), count});
+    CountReads(reads.size());
+    ReadMany(reads, ValueCache::Disk::kWait);
+  }
+
+  void ReadCached(absl::Span<KeyRead> reads) const override {
+    ReadMany(reads, ValueCache::Disk::kSkip);
+    // The others are counted when they are read again.
+    CountReads(std::ranges::count_if(reads, &KeyRead::done));
   }
 
   bool reads_go_to_files() const override { return reads_go_to_files_; }
@@ -275,6 +267,26 @@ class BufferedEngine : public Engine {
   }
 
  private:
+  void ReadMany(absl::Span<KeyRead> reads, ValueCache::Disk disk) const {
+    std::array<uint64_t, kMaxReadTogether> hashes;
+    size_t count = 0;
+    for (const KeyRead& read : reads) hashes[count++] = read.key.hash;
+    table_.Prefetch(absl::MakeConstSpan(hashes.data(), count));
+    std::array<KeyRead*, kMaxReadTogether> below;
+    count = 0;
+    for (KeyRead& read : reads) {
+      RecordRef record;
+      if (table_.Find(read.key, &record) == BufferTable::Where::kBelow) {
+        below[count++] = &read;
+        continue;
+      }
+      read.done = true;
+      read.found = record && !record->deleted();
+      if (read.found) read.value->Lend(std::move(record));
+    }
+    if (count > 0) cache_.ReadTogether({below.data(), count}, disk);
+  }
+
   // A hint: threads may lose each other's counts.
   void CountReads(uint64_t count) const {
     uint64_t reads = reads_.load(std::memory_order_relaxed) + count;

@@ -43,9 +43,10 @@ class Batch {
  public:
   virtual ~Batch() = default;
   virtual void Put(absl::string_view key, absl::string_view value) = 0;
-  // The same.
-  virtual void PutHashed(const HashedKey& key, absl::string_view value) {
-    Put(key.bytes, value);
+  // The same for a value that is `head` followed by `tail`.
+  virtual void PutParts(const HashedKey& key, absl::string_view head,
+                        absl::string_view tail) {
+    Put(key.bytes, std::string(head).append(tail.data(), tail.size()));
   }
   virtual void Delete(absl::string_view key) = 0;
   // [begin, end)
@@ -179,6 +180,15 @@ class Engine {
   // `done` then, be it for an error or because nothing is gained, is to be read
   // by Read(). At most kMaxReadTogether.
   virtual void ReadTogether(absl::Span<KeyRead> /*reads*/) const {}
+  // Reads those keys that need no wait for the disk; the others are not `done`.
+  // At most kMaxReadTogether. The default suits an engine without a disk.
+  virtual void ReadCached(absl::Span<KeyRead> reads) const {
+    for (KeyRead& read : reads) {
+      const absl::StatusOr<bool> found = Read(read.key, read.value);
+      read.done = found.ok();
+      read.found = found.value_or(false);
+    }
+  }
   // Many of the latest reads were not answered from memory.
   virtual bool reads_go_to_files() const { return false; }
   virtual std::unique_ptr<View> NewView() const = 0;

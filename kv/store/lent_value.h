@@ -3,6 +3,7 @@
 #ifndef KV739_KV_LENT_VALUE_H_
 #define KV739_KV_LENT_VALUE_H_
 
+#include <memory>
 #include <string>
 #include <utility>
 
@@ -13,20 +14,33 @@ namespace kv739::kv {
 
 class LentValue {
  public:
+  // Keeps `bytes` in the engine's cache for as long as it lives.
+  struct Pinned {
+    virtual ~Pinned() = default;
+    absl::string_view bytes;
+  };
+
   // Valid until this is changed or gone.
   absl::string_view bytes() const {
-    return record_ ? record_->value() : absl::string_view(copy_);
+    if (record_) return record_->value();
+    return pinned_ != nullptr ? pinned_->bytes : absl::string_view(copy_);
   }
 
   void Lend(RecordRef record) { record_ = std::move(record); }
+  void Lend(std::unique_ptr<Pinned> pinned) {
+    record_ = RecordRef();
+    pinned_ = std::move(pinned);
+  }
   // To be filled by the engine; what was lent is given back.
   std::string* copy() {
     record_ = RecordRef();
+    pinned_ = nullptr;
     return &copy_;
   }
 
  private:
   RecordRef record_;
+  std::unique_ptr<Pinned> pinned_;
   std::string copy_;
 };
 

@@ -167,6 +167,10 @@ class RocksEngine : public Engine {
     multi_get_.Read(db_.get(), reads);
   }
 
+  void ReadCached(absl::Span<KeyRead> reads) const override {
+    RocksMultiGet::ReadCached(db_.get(), reads);
+  }
+
   std::unique_ptr<View> NewView() const override {
     return NewRocksView(db_.get());
   }

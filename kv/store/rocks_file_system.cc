@@ -3,9 +3,11 @@
 #include <cerrno>
 #include <cstring>
 #include <limits>
+#include <optional>
 #include <utility>
 
 #include "absl/strings/match.h"
+#include "kv/store/page_cache_file.h"
 #include "kv/store/rocks_multi_get.h"
 #include "kv/store/rocks_read_watch.h"
 
@@ -45,24 +47,44 @@ class RocksFileSystem::RandomAccessFile
     : public rocksdb::FSRandomAccessFileOwnerWrapper {
  public:
   RandomAccessFile(std::unique_ptr<rocksdb::FSRandomAccessFile> below,
-                   const std::string& path)
+                   const std::string& path, bool is_plain_file)
       : FSRandomAccessFileOwnerWrapper(std::move(below)),
-        name_(BaseName(path)) {}
+        name_(BaseName(path)) {
+    if (is_plain_file) page_cache_.emplace(path);
+  }
 
   IOStatus Read(uint64_t offset, size_t size, const IOOptions& options,
                 Slice* result, char* scratch,
                 IODebugContext* debug) const override {
+    if (RocksMultiGet::MustNotWait()) {
+      return ReadCached(offset, {scratch, size}, result);
+    }
     ReadWatch::OnRead(name_.c_str(), offset);
     return target()->Read(offset, size, options, result, scratch, debug);
   }
   IOStatus MultiRead(rocksdb::FSReadRequest* blocks, size_t count,
                      const IOOptions& options, IODebugContext* debug) override {
+    if (RocksMultiGet::MustNotWait()) {
+      for (rocksdb::FSReadRequest& block : absl::MakeSpan(blocks, count)) {
+        block.status =
+            ReadCached(block.offset, {block.scratch, block.len}, &block.result);
+      }
+      return IOStatus::OK();
+    }
     if (RocksMultiGet::Orders(target(), {blocks, count})) return IOStatus::OK();
     return target()->MultiRead(blocks, count, options, debug);
   }
 
  private:
+  IOStatus ReadCached(uint64_t offset, absl::Span<char> out,
+                      Slice* result) const {
+    const bool read = page_cache_ && page_cache_->Read(offset, out);
+    *result = Slice(out.data(), read ? out.size() : 0);
+    return read ? IOStatus::OK() : IOStatus::IOError();
+  }
+
   const std::string name_;
+  std::optional<PageCacheFile> page_cache_;
 };
 
 class RocksFileSystem::WritableFile
@@ -182,7 +204,9 @@ IOStatus RocksFileSystem::NewRandomAccessFile(
     std::unique_ptr<rocksdb::FSRandomAccessFile>* file, IODebugContext* debug) {
   IOStatus status = target()->NewRandomAccessFile(path, options, file, debug);
   if (status.ok()) {
-    *file = std::make_unique<RandomAccessFile>(std::move(*file), path);
+    *file = std::make_unique<RandomAccessFile>(
+        std::move(*file), path,
+        target() == rocksdb::Env::Default()->GetFileSystem().get());
   }
   return status;
 }

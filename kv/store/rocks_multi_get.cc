@@ -6,9 +6,11 @@
 #include <array>
 #include <cstddef>
 #include <cstdint>
+#include <memory>
 #include <utility>
 
 #include "absl/container/inlined_vector.h"
+#include "kv/base/types.h"
 #include "kv/store/rocks_support.h"
 
 namespace kv739::kv {
@@ -20,6 +22,14 @@ using OrderedBlocks =
 
 // Null: this thread reads what it needs.
 constinit thread_local OrderedBlocks* ordered_blocks = nullptr;
+constinit thread_local bool must_not_wait = false;
+
+struct PinnedBlock : LentValue::Pinned {
+  explicit PinnedBlock(rocksdb::PinnableSlice value) : slice(std::move(value)) {
+    bytes = ToView(slice);
+  }
+  rocksdb::PinnableSlice slice;
+};
 
 // That this thread has had the disk read, ordered ones too.
 int64_t SectorsRead() {
@@ -47,7 +57,9 @@ void GetUndone(rocksdb::DB* db, absl::Span<KeyRead> reads) {
     KeyRead& read = *undone[n];
     read.found = statuses[n].ok();
     read.done = read.found || statuses[n].IsNotFound();
-    if (read.found) {
+    if (read.found && values[n].size() >= kLargeValueBytes) {
+      read.value->Lend(std::make_unique<PinnedBlock>(std::move(values[n])));
+    } else if (read.found) {
       read.value->copy()->assign(values[n].data(), values[n].size());
     }
   }
@@ -70,6 +82,14 @@ void RocksMultiGet::Read(rocksdb::DB* db, absl::Span<KeyRead> reads) {
   from_disk_.store(SectorsRead() - before > std::ssize(reads),
                    std::memory_order_relaxed);
 }
+
+void RocksMultiGet::ReadCached(rocksdb::DB* db, absl::Span<KeyRead> reads) {
+  must_not_wait = true;
+  GetUndone(db, reads);
+  must_not_wait = false;
+}
+
+bool RocksMultiGet::MustNotWait() { return must_not_wait; }
 
 bool RocksMultiGet::Orders(rocksdb::FSRandomAccessFile* file,
                            absl::Span<rocksdb::FSReadRequest> blocks) {

@@ -25,6 +25,12 @@ class RocksMultiGet {
   // As Engine::ReadTogether().
   void Read(rocksdb::DB* db, absl::Span<KeyRead> reads);
 
+  // As Engine::ReadCached(). A block that is in neither RocksDB's cache nor the
+  // page cache fails to be read, and so do the keys that need it.
+  static void ReadCached(rocksdb::DB* db, absl::Span<KeyRead> reads);
+  // For the files of the store: this thread is in ReadCached().
+  static bool MustNotWait();
+
   // For the files of the store, before they read `blocks`. True: these were
   // ordered instead, and have an error.
   static bool Orders(rocksdb::FSRandomAccessFile* file,

@@ -51,7 +51,7 @@ void ValueCache::Prefetch(absl::Span<const uint64_t> hashes) {
   }
 }
 
-void ValueCache::ReadTogether(absl::Span<KeyRead* const> reads) {
+void ValueCache::ReadTogether(absl::Span<KeyRead* const> reads, Disk disk) {
   std::array<uint64_t, kMaxReadTogether> hashes = {};
   for (size_t n = 0; n < reads.size(); ++n) hashes[n] = reads[n]->key.hash;
   Prefetch({hashes.data(), reads.size()});
@@ -65,9 +65,15 @@ void ValueCache::ReadTogether(absl::Span<KeyRead* const> reads) {
     origins[count++] = read;
   }
   if (count == 0) return;
-  misses_ += count;
   const uint64_t changes = changes_;
-  below_->ReadTogether({missing.data(), count});
+  const absl::Span<KeyRead> rest(missing.data(), count);
+  if (disk == Disk::kWait) {
+    below_->ReadTogether(rest);
+    misses_ += count;
+  } else {
+    below_->ReadCached(rest);
+    misses_ += std::ranges::count_if(rest, &KeyRead::done);
+  }
   for (size_t n = 0; n < count; ++n) {
     const KeyRead& read = *origins[n] = missing[n];
     if (read.done && read.found) Keep(read.key, read.value->bytes(), changes);

@@ -33,9 +33,10 @@ class ValueCache {
   // Grows to about `bytes`. `below` outlives it.
   ValueCache(const Engine* below, uint64_t bytes);
 
-  // As those of Engine.
+  enum class Disk { kWait, kSkip };
+  // As those of Engine; with kSkip, as Engine::ReadCached().
   absl::StatusOr<bool> Get(const HashedKey& key, std::string* value);
-  void ReadTogether(absl::Span<KeyRead* const> reads);
+  void ReadTogether(absl::Span<KeyRead* const> reads, Disk disk = Disk::kWait);
   // How many of them went to the engine below since the last call.
   uint64_t TakeMisses() { return misses_.exchange(0); }
 

@@ -16,6 +16,7 @@
 #include <mutex>
 #include <thread>
 #include <utility>
+#include <vector>
 
 #include "absl/functional/any_invocable.h"
 
@@ -36,7 +37,12 @@ class BackgroundThread : public Background {
   // now and then, and memory is full when it falls behind.
   static constexpr int kNice = 5;
 
-  BackgroundThread() : thread_([this] { Work(); }) {}
+  // With several threads, jobs begin in order and run side by side.
+  explicit BackgroundThread(int threads = 1) {
+    while (std::ssize(threads_) < threads) {
+      threads_.emplace_back([this] { Work(); });
+    }
+  }
   ~BackgroundThread() override { Stop(); }
 
   void Run(Job job) override {
@@ -54,8 +60,8 @@ class BackgroundThread : public Background {
       if (stopping_) return;
       stopping_ = true;
     }
-    changed_.notify_one();
-    thread_.join();
+    changed_.notify_all();
+    for (std::thread& thread : threads_) thread.join();
     jobs_.clear();
   }
 
@@ -81,7 +87,7 @@ class BackgroundThread : public Background {
   std::condition_variable changed_;
   std::deque<Job> jobs_;
   bool stopping_ = false;
-  std::thread thread_;
+  std::vector<std::thread> threads_;
 };
 
 }  // namespace kv739::server

@@ -470,7 +470,7 @@ void Host::Impl::Stop() {
       replica->AbandonAll(turn);
       replica->snapshots().Stop();
     }
-    loop.CloseScans(turn);
+    loop.CloseReads(turn);
   });
   gate_->Close();
   // A turn that was cut short just now has left the above to its timer.

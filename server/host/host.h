@@ -55,6 +55,9 @@ struct HostParts {
   MakeWakeTimer make_timer;  // none: no write waits, no turn is cut short
   MapHolder* maps = nullptr;
   Background* background = nullptr;
+  // Serves scans, and gets that wait for the disk or return huge values. Its
+  // jobs may run side by side; see server/host/reader_jobs.h.
+  Background* readers = nullptr;
   // Counts keys, which must not delay flushes. Null: sizes are not measured.
   // Its jobs use only the engine and the clock.
   Background* size_background = nullptr;

@@ -16,8 +16,10 @@
 #include "absl/functional/any_invocable.h"
 #include "server/base/operation.h"
 #include "server/host/client_load.h"
+#include "server/host/get_queue.h"
 #include "server/host/host.h"
 #include "server/host/local_slots.h"
+#include "server/host/reader_jobs.h"
 #include "server/host/scan_queue.h"
 #include "server/host/size_meter.h"
 #include "server/membership/leader_balance.h"
@@ -100,8 +102,8 @@ class Loop {
     return replicas_;
   }
   void AddStats(HostStats* stats) const;
-  // For the end of the process: no scan waits for another turn.
-  void CloseScans(Turn& turn) { scans_.Close(turn); }
+  // For the end of the process: no read waits for a reader thread.
+  void CloseReads(Turn& turn);
   // Refuses requests from now on; the replicas hand over.
   void BeginStop() {
     context_.CheckOwner();
@@ -167,11 +169,18 @@ class Loop {
   void OnLogDone(std::vector<DurableGroup> durable);
   // Without the loop: reads the state for confirmed reads, sends answers.
   void CarryOut(Turn& turn);
+  // Answers the gets that are quick, and queues the other reads.
   void ServeReads(Turn& turn);
+  // On a reader thread, each in a turn of its own.
+  void ServeQueuedGets(GetQueue* queue);
+  void ServeQueuedScans();
+  Turn NewReaderTurn(LoopStats* stats) const;
+  // Counts the reads of the turn, and returns to their replicas what they have
+  // to handle.
+  void FinishReads(Turn& turn);
+  void SendAnswers(Turn& turn) const;
   void ReturnBlocked(std::vector<Operation> reads);
   void ObserveClients(const Turn& turn);
-  // Sees to it that there is another turn.
-  void TakeTurnLater();
 
   const HostOptions options_;
   const HostParts parts_;
@@ -201,7 +210,17 @@ class Loop {
   mutable std::mutex read_stats_mutex_;  // guards it
   LoopStats read_stats_;
   ScanQueue scans_;
-  std::atomic<bool> wake_coming_{false};
+  GetQueue disk_gets_;
+  GetQueue huge_gets_;
+  ReaderJobs scan_jobs_{parts_.readers, snapshots_.gate, kScanJobs,
+                        [this] { return scans_.waiting(); },
+                        [this] { ServeQueuedScans(); }};
+  ReaderJobs disk_jobs_{parts_.readers, snapshots_.gate, kDiskReadJobs,
+                        [this] { return disk_gets_.waiting(); },
+                        [this] { ServeQueuedGets(&disk_gets_); }};
+  ReaderJobs huge_jobs_{parts_.readers, snapshots_.gate, kHugeValueJobs,
+                        [this] { return huge_gets_.waiting(); },
+                        [this] { ServeQueuedGets(&huge_gets_); }};
   std::unique_ptr<WakeTimer> timer_;  // null: nothing waits for long
 
   // The owner's.

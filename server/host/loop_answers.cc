@@ -1,6 +1,7 @@
 // What a turn ends with, without the loop: reads, scans and answers to clients;
 // and what is counted of them.
 #include <mutex>
+#include <optional>
 #include <string>
 #include <utility>
 
@@ -14,10 +15,11 @@ namespace kv739::server {
 namespace {
 
 using Gets = absl::InlinedVector<Operation*, kv::kMaxReadTogether>;
+using Keys = absl::InlinedVector<absl::string_view, kv::kMaxReadTogether>;
 
 // Beyond it values are handed to their connections, which bound them, before
-// the turn reads more.
-constexpr size_t kMaxCollectedBytes = 4 << 20;
+// the turn reads more. They are then still in the processor's cache.
+constexpr size_t kMaxCollectedBytes = 256 << 10;
 
 // Sets the time that is left. False: only the replica can say what to answer.
 bool IsAlive(const ReadyReads& ready, absl::string_view key, kv::Millis expiry,
@@ -44,6 +46,9 @@ absl::StatusOr<kv::Version> ReadFloor(const ReadyReads& ready,
 
 void AnswerGet(const ReadyReads& ready, Operation& operation,
                absl::StatusOr<kv::Value>& value, Turn& turn) {
+  if (ready.IsOutdated()) [[unlikely]] {
+    return turn.Reject(operation, kv::Code::kUnavailable, kStateReplaced);
+  }
   kv::Result reply;
   if (value.ok() && value->expiry != 0 &&
       !IsAlive(ready, operation.key, value->expiry, &reply)) {
@@ -80,25 +85,6 @@ void AnswerGet(const ReadyReads& ready, Operation& operation,
   turn.Answer(operation, std::move(reply));
 }
 
-// Returns the bytes of the values.
-size_t ServeGets(const ReadyReads& ready, const Gets& gets, const Clock& clock,
-                 Turn& turn) {
-  if (gets.empty()) return 0;
-  absl::InlinedVector<absl::string_view, kv::kMaxReadTogether> keys;
-  for (const Operation* get : gets) keys.emplace_back(get->key);
-  absl::InlinedVector<absl::StatusOr<kv::Value>, kv::kMaxReadTogether> values;
-  ready.machine->GetTogether(keys, [&values](absl::StatusOr<kv::Value> value) {
-    values.push_back(std::move(value));
-  });
-  if (turn.slow_log != nullptr) turn.read_nanos = clock.MonotonicNanos();
-  size_t bytes = 0;
-  for (size_t i = 0; i < values.size(); ++i) {
-    if (values[i].ok()) bytes += values[i]->value.size();
-    AnswerGet(ready, *gets[i], values[i], turn);
-  }
-  return bytes;
-}
-
 void SendReplies(Turn& turn) {
   for (auto& [sink, reply] : turn.replies) sink->Deliver(std::move(reply));
   const ReplySink* last = nullptr;
@@ -107,6 +93,38 @@ void SendReplies(Turn& turn) {
     last = sink.get();
   }
 }
+
+// Answers gets one by one, and sends the answers whenever enough are collected.
+class GetAnswerer {
+ public:
+  GetAnswerer(const Clock* clock, Turn* turn) : clock_(clock), turn_(turn) {}
+
+  // Returns the keys of the next gets to be read together.
+  Keys Begin(const Gets& gets) {
+    timed_ = turn_->slow_log == nullptr;
+    Keys keys;
+    for (const Operation* get : gets) keys.emplace_back(get->key);
+    return keys;
+  }
+  void Answer(const ReadyReads& ready, Operation& get,
+              absl::StatusOr<kv::Value> value) {
+    if (!std::exchange(timed_, true)) {
+      turn_->read_nanos = clock_->MonotonicNanos();
+    }
+    if (value.ok()) collected_ += value->value.size();
+    AnswerGet(ready, get, value, *turn_);
+    if (collected_ < kMaxCollectedBytes) return;
+    SendReplies(*turn_);
+    turn_->replies.clear();
+    collected_ = 0;
+  }
+
+ private:
+  const Clock* const clock_;
+  Turn* const turn_;
+  bool timed_ = false;
+  size_t collected_ = 0;
+};
 
 void AddClientTotals(const LoopStats& stats, ClientLoad::Totals* totals) {
   for (const kv::Label label : kv::AllLabels()) {
@@ -136,8 +154,12 @@ void Loop::ObserveClients(const Turn& turn) {
 // Answers leave by this thread: handed to gRPC's own, 64 unary puts at a time
 // are a fifth slower.
 void Loop::CarryOut(Turn& turn) {
-  if (!turn.reads.empty() || scans_.waiting()) ServeReads(turn);
+  if (!turn.reads.empty()) ServeReads(turn);
   for (auto& call : turn.afterwards) call();
+  SendAnswers(turn);
+}
+
+void Loop::SendAnswers(Turn& turn) const {
   // Answers of one stream come one after the other mostly, and leave together
   // anyway; a second Flush of it does nothing.
   size_t messages = 0;
@@ -158,16 +180,25 @@ void Loop::ServeReads(Turn& turn) {
   size_t replies = turn.replies.size();
   for (const ReadyReads& ready : turn.reads) replies += ready.reads.size();
   turn.replies.reserve(replies);
-  size_t collected = 0;
+  GetAnswerer answerer(parts_.clock, &turn);
+  bool queued = false;
   for (ReadyReads& ready : turn.reads) {
     Gets gets;
     const auto serve = [&] {
-      collected += ServeGets(ready, gets, *parts_.clock, turn);
+      if (gets.empty()) return;
+      size_t next = 0;
+      ready.machine->GetCached(
+          answerer.Begin(gets),
+          [&](absl::StatusOr<kv::Value> value) {
+            answerer.Answer(ready, *gets[next++], std::move(value));
+          },
+          [&](kv::Deferral why) {
+            GetQueue& queue =
+                why == kv::Deferral::kHugeValue ? huge_gets_ : disk_gets_;
+            queue.Add(ready, std::move(*gets[next++]), turn);
+            queued = true;
+          });
       gets.clear();
-      if (collected <= kMaxCollectedBytes) return;
-      SendReplies(turn);
-      turn.replies.clear();
-      collected = 0;
     };
     for (Operation& operation : ready.reads) {
       if (turn.RefuseIfLate(operation)) continue;
@@ -175,7 +206,8 @@ void Loop::ServeReads(Turn& turn) {
       if (operation.IsPaged()) {
         operation.scan->now = operation.read_at.value_or(ready.now.value_or(0));
         operation.scan->passes_intents = operation.stale;
-        scans_.Add(ready.machine, std::move(operation), turn);
+        scans_.Add(ready, std::move(operation), turn);
+        queued = true;
         continue;
       }
       gets.push_back(&operation);
@@ -183,7 +215,61 @@ void Loop::ServeReads(Turn& turn) {
     }
     serve();
   }
-  const bool left = scans_.Serve(turn);
+  if (queued) {
+    for (ReaderJobs* jobs : {&disk_jobs_, &huge_jobs_, &scan_jobs_}) {
+      jobs->Wake();
+    }
+  }
+  FinishReads(turn);
+}
+
+Turn Loop::NewReaderTurn(LoopStats* stats) const {
+  Turn turn;
+  turn.now_nanos = parts_.clock->MonotonicNanos();
+  turn.stats = stats;
+  turn.slow_log = parts_.slow_log;
+  turn.map_epoch = parts_.maps->epoch();
+  return turn;
+}
+
+void Loop::ServeQueuedGets(GetQueue* queue) {
+  std::optional<ReadyReads> ready = queue->Take();
+  if (!ready) return;
+  (queue == &huge_gets_ ? huge_jobs_ : disk_jobs_).Wake();  // for the rest
+  LoopStats stats;
+  Turn turn = NewReaderTurn(&stats);
+  Gets gets;
+  for (Operation& get : ready->reads) {
+    if (!turn.RefuseIfLate(get)) gets.push_back(&get);
+  }
+  GetAnswerer answerer(parts_.clock, &turn);
+  size_t next = 0;
+  ready->machine->GetTogether(
+      answerer.Begin(gets), [&](absl::StatusOr<kv::Value> value) {
+        // The latency in the metrics includes the wait for the disk.
+        turn.now_nanos = parts_.clock->MonotonicNanos();
+        answerer.Answer(*ready, *gets[next++], std::move(value));
+      });
+  FinishReads(turn);
+  SendAnswers(turn);
+}
+
+void Loop::ServeQueuedScans() {
+  LoopStats stats;
+  Turn turn = NewReaderTurn(&stats);
+  scans_.Serve(turn);
+  FinishReads(turn);
+  SendAnswers(turn);
+}
+
+void Loop::CloseReads(Turn& turn) {
+  scans_.Close(turn);
+  disk_gets_.Close(turn);
+  huge_gets_.Close(turn);
+}
+
+void Loop::FinishReads(Turn& turn) {
+  const LoopStats& stats = *turn.stats;
   for (auto& [group, what] : turn.damage) {
     snapshots_.post(group,
                     [what = std::move(what)](Replica& replica, Turn& next) {
@@ -197,7 +283,6 @@ void Loop::ServeReads(Turn& turn) {
     read_stats_.Merge(stats, kv::Action::kRange);
   }
   if (!turn.blocked.empty()) ReturnBlocked(std::move(turn.blocked));
-  if (left) TakeTurnLater();
 }
 
 void Loop::ReturnBlocked(std::vector<Operation> reads) {
@@ -211,18 +296,6 @@ void Loop::ReturnBlocked(std::vector<Operation> reads) {
       replica->Blocked(std::move(read));
       replica->Touch(turn);
     }
-  });
-}
-
-// Not by this thread, which has requests to take in first; the first event that
-// comes will do too.
-void Loop::TakeTurnLater() {
-  if (wake_coming_.exchange(true)) return;
-  parts_.background->Run([this, gate = snapshots_.gate] {
-    if (!gate->Enter()) return;
-    wake_coming_.store(false);
-    PostFrom(WakeEvent{}, true);
-    gate->Leave();
   });
 }
 

@@ -59,8 +59,7 @@ std::optional<kv::Result> ScanQueue::Step(
   return ResultOfPage(done.status(), std::move(page), scan, turn);
 }
 
-void ScanQueue::Add(std::shared_ptr<const kv::StateMachine> machine,
-                    Operation scan, Turn& turn) {
+void ScanQueue::Add(const ReadyReads& ready, Operation scan, Turn& turn) {
   const std::lock_guard lock(mutex_);
   if (closed_) {
     turn.Reject(scan, kv::Code::kUnavailable, kStopping);
@@ -68,7 +67,7 @@ void ScanQueue::Add(std::shared_ptr<const kv::StateMachine> machine,
     turn.Reject(scan, kv::Code::kOverloaded,
                 absl::StrCat("more than ", kMaxWaiting, " scans are queued"));
   } else {
-    waiting_.push_back({std::move(machine), std::move(scan)});
+    waiting_.push_back({ready.machine, ready.reloads, std::move(scan)});
   }
 }
 
@@ -77,13 +76,13 @@ bool ScanQueue::waiting() const {
   return !waiting_.empty();
 }
 
-bool ScanQueue::Serve(Turn& turn) {
+void ScanQueue::Serve(Turn& turn) {
   std::deque<Waiting> taken;
   {
     const std::lock_guard lock(mutex_);
     taken.swap(waiting_);
   }
-  if (taken.empty()) return false;
+  if (taken.empty()) return;
   std::deque<Waiting> unfinished;
   // Later than all of them came.
   std::shared_ptr<const kv::View> view;
@@ -94,8 +93,12 @@ bool ScanQueue::Serve(Turn& turn) {
   for (uint64_t work = 0; !taken.empty() && work < kTurnWork; ++work) {
     Waiting next = std::move(taken.front());
     taken.pop_front();
-    if (next.range != nullptr && turn.RefuseIfLate(next.scan)) continue;
+    if (turn.RefuseIfLate(next.scan)) continue;
     if (next.range == nullptr && view == nullptr) view = engine_->NewView();
+    if (next.range == nullptr && next.machine->reloads() != next.reloads) {
+      turn.Reject(next.scan, kv::Code::kUnavailable, kStateReplaced);
+      continue;
+    }
     std::optional<kv::Result> reply =
         Step(&next, view, out_of_time, &work, turn);
     if (turn.slow_log != nullptr) turn.read_nanos = clock_->MonotonicNanos();
@@ -107,10 +110,7 @@ bool ScanQueue::Serve(Turn& turn) {
     } else {
       turn.Answer(next.scan, *std::move(reply));
     }
-    if (out_of_time()) {
-      turn.cut_short = turn.may_wait;
-      break;
-    }
+    if (out_of_time()) break;
   }
   const std::lock_guard lock(mutex_);
   // What came meanwhile is behind those that have had no step in this turn.
@@ -119,7 +119,6 @@ bool ScanQueue::Serve(Turn& turn) {
   waiting_.insert(waiting_.end(), std::make_move_iterator(unfinished.begin()),
                   std::make_move_iterator(unfinished.end()));
   if (closed_) RejectWaiting(turn);
-  return !waiting_.empty();
 }
 
 void ScanQueue::Close(Turn& turn) {

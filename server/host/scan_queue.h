@@ -1,8 +1,8 @@
-// Scans and ranges of one loop that may be served: their reads are confirmed. A
-// page costs as much as many gets, and the threads that serve it have puts to
-// carry too; so one turn serves no more than kTurnWork, and what is left waits
-// for another one, in order. Pages of one turn share a view. A range that takes
-// several steps keeps its view, and goes to the end of the queue after each.
+// Scans and ranges of one loop that may be served: their reads are confirmed.
+// Reader threads serve them in turns of no more than kTurnWork, and what is
+// left waits for another one, in order. Pages of one turn share a view. A range
+// that takes several steps keeps its view, and goes to the end of the queue
+// after each.
 //
 // Threads: any; the loop need not be owned.
 #ifndef KV739_SERVER_SCAN_QUEUE_H_
@@ -37,10 +37,10 @@ class ScanQueue {
   ScanQueue(const kv::Engine* engine, const Clock* clock)
       : engine_(engine), clock_(clock) {}
 
-  void Add(std::shared_ptr<const kv::StateMachine> machine, Operation scan,
-           Turn& turn);
-  // Answers what one turn may. True when some are left for another one.
-  bool Serve(Turn& turn);
+  // `scan` is one of `ready.reads`.
+  void Add(const ReadyReads& ready, Operation scan, Turn& turn);
+  // Answers what one turn may.
+  void Serve(Turn& turn);
   bool waiting() const;
   // Refuses what waits and all that comes.
   void Close(Turn& turn);
@@ -48,6 +48,7 @@ class ScanQueue {
  private:
   struct Waiting {
     std::shared_ptr<const kv::StateMachine> machine;
+    uint64_t reloads;  // see ReadyReads
     Operation scan;
     std::unique_ptr<kv::RangeRead> range = {};  // once it has begun
   };

@@ -1,11 +1,14 @@
 #include "server/peer/message_codec.h"
 
+#include <algorithm>
 #include <string>
 #include <utility>
 #include <variant>
+#include <vector>
 
 #include "absl/status/status.h"
 #include "absl/strings/str_cat.h"
+#include "kv/base/coding.h"
 #include "kv/format/command.h"
 
 namespace kv739::server {
@@ -21,6 +24,26 @@ using raft::Term;
 constexpr uint64_t kMessageOverhead = 64;
 constexpr uint64_t kEntryOverhead = 32;
 constexpr uint64_t kConfigurationOverhead = 32;
+
+void EncodeWithoutData(const raft::Entry& entry, wire::Entry* out) {
+  out->set_term(entry.term.value());
+  out->set_index(entry.index.value());
+  out->set_kind(static_cast<uint32_t>(entry.kind));
+}
+
+// What precedes the `size` bytes of a protobuf field of variable length.
+std::string FieldHead(int number, size_t size) {
+  constexpr uint64_t kLengthDelimited = 2;
+  std::string head;
+  kv::AppendVarint(&head,
+                   static_cast<uint64_t>(number) << 3 | kLengthDelimited);
+  kv::AppendVarint(&head, size);
+  return head;
+}
+
+bool IsLargeEntry(const raft::Entry& entry) {
+  return entry.data->size() >= kv::kLargeValueBytes;
+}
 
 struct Encoder {
   wire::GroupMessage* out;
@@ -45,9 +68,7 @@ struct Encoder {
     w->mutable_entries()->Reserve(static_cast<int>(m.entries.size()));
     for (const raft::Entry& entry : m.entries) {
       wire::Entry* e = w->add_entries();
-      e->set_term(entry.term.value());
-      e->set_index(entry.index.value());
-      e->set_kind(static_cast<uint32_t>(entry.kind));
+      EncodeWithoutData(entry, e);
       e->set_data(*entry.data);
     }
   }
@@ -190,6 +211,54 @@ void EncodeMessage(const GroupMessage& message, wire::GroupMessage* out) {
   out->set_term(std::visit([](const auto& m) { return m.term.value(); },
                            message.message));
   std::visit(Encoder{out}, message.message);
+}
+
+bool HasLargeEntry(const GroupMessage& message) {
+  const auto* append = std::get_if<raft::AppendEntries>(&message.message);
+  return append != nullptr &&
+         std::ranges::any_of(append->entries, IsLargeEntry);
+}
+
+// At each level protobuf writes the small fields, and the nested one follows.
+void SpliceAppend(const GroupMessage& message, kv::SplicedBytes* out) {
+  const auto& append = std::get<raft::AppendEntries>(message.message);
+  std::vector<std::string> entry_heads;
+  size_t entries_bytes = 0;
+  for (const raft::Entry& entry : append.entries) {
+    wire::Entry fields;
+    EncodeWithoutData(entry, &fields);
+    const size_t data = entry.data->size();
+    const std::string head = fields.SerializeAsString() +
+                             FieldHead(wire::Entry::kDataFieldNumber, data);
+    entry_heads.push_back(FieldHead(wire::AppendEntries::kEntriesFieldNumber,
+                                    head.size() + data) +
+                          head);
+    entries_bytes += entry_heads.back().size() + data;
+  }
+  wire::GroupMessage fields;
+  EncodeMessage(
+      {message.group,
+       raft::AppendEntries{append.term, append.previous, append.commit, {}}},
+      &fields);
+  std::string head = fields.append_entries().SerializeAsString();
+  fields.clear_append_entries();
+  head = fields.SerializeAsString() +
+         FieldHead(wire::GroupMessage::kAppendEntriesFieldNumber,
+                   head.size() + entries_bytes) +
+         head;
+  absl::StrAppend(out->own(),
+                  FieldHead(wire::PeerBatch::kMessagesFieldNumber,
+                            head.size() + entries_bytes),
+                  head);
+  for (size_t i = 0; i < entry_heads.size(); ++i) {
+    const raft::Entry& entry = append.entries[i];
+    out->own()->append(entry_heads[i]);
+    if (IsLargeEntry(entry)) {
+      out->AppendShared(entry.data);
+    } else {
+      out->own()->append(*entry.data);
+    }
+  }
 }
 
 absl::StatusOr<GroupMessage> DecodeMessage(wire::GroupMessage* in) {

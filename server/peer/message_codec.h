@@ -1,14 +1,15 @@
 // The core's messages in their form on the wire, raft.v1.GroupMessage.
 //
-// Values, no threads. Encoding copies each entry's bytes once, into the
-// protobuf; decoding moves them out of it. Whatever arrives, decoding gives a
-// message that makes sense by itself or an error.
+// Values, no threads. Encoding copies each entry's bytes into the protobuf, but
+// SpliceAppend() shares them; decoding moves them out of it. Whatever arrives,
+// decoding gives a message that makes sense by itself or an error.
 #ifndef KV739_SERVER_MESSAGE_CODEC_H_
 #define KV739_SERVER_MESSAGE_CODEC_H_
 
 #include <cstdint>
 
 #include "absl/status/statusor.h"
+#include "kv/base/spliced_bytes.h"
 #include "raft/message.h"
 #include "raft/v1/raft.pb.h"
 #include "server/peer/transport.h"
@@ -17,6 +18,12 @@ namespace kv739::server {
 
 // Overwrites `out`.
 void EncodeMessage(const GroupMessage& message, ::raft::v1::GroupMessage* out);
+
+// Whether it is an AppendEntries with an entry that is worth sharing.
+bool HasLargeEntry(const GroupMessage& message);
+// Appends a raft.v1.PeerBatch of this one AppendEntries, sharing its large
+// entries. Serialized batches that follow each other parse as one.
+void SpliceAppend(const GroupMessage& message, kv::SplicedBytes* out);
 
 // INVALID_ARGUMENT says what is wrong: no or an unknown kind, an entry of an
 // unknown kind, a command that does not decode, entries with gaps, terms that

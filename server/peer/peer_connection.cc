@@ -5,7 +5,6 @@
 #include <sys/uio.h>
 
 #include <algorithm>
-#include <array>
 #include <cerrno>
 #include <cstring>
 #include <utility>
@@ -24,7 +23,6 @@ namespace {
 
 // Of one connection, before the others' turn.
 constexpr size_t kReadsPerTurn = 16;
-constexpr int kFramesPerWrite = 64;
 // What a thread keeps for the next batch.
 constexpr size_t kMaxKeptBytes = 1 << 20;
 // Of a frame in the queue, besides its bytes.
@@ -73,12 +71,10 @@ void PeerConnection::Open() {
   Watch();
   PeerIdentity identity = own_;
   identity.to = expected_;
-  const std::string payload = EncodeHelloPayload(identity);
-  const std::string opening = absl::StrCat(
-      kPeerMagic,
-      EncodeFrame({FrameType::kHello, map_epoch_->load(), payload}));
+  OutgoingFrame hello(EncodeHelloPayload(identity));
+  hello.SetHeader(FrameType::kHello, map_epoch_->load());
   const std::lock_guard lock(mutex_);
-  Queue({opening}, 0);
+  Queue({.frame = std::move(hello), .prefix = kPeerMagic}, 0);
   Flush();
 }
 
@@ -88,8 +84,8 @@ void PeerConnection::Accept(const PeerIdentity& identity) {
   if (!status.ok()) {
     {
       const std::lock_guard lock(mutex_);
-      const std::string why(status.message().substr(0, kMaxFirstPayload));
-      Put(FrameType::kRefusal, why, HashPayload(why), 0, false);
+      OutgoingFrame why(status.message().substr(0, kMaxFirstPayload));
+      Put(FrameType::kRefusal, &why, 0, false);
     }
     End(status);
   }
@@ -106,12 +102,13 @@ absl::Status PeerConnection::Greet(const PeerIdentity& identity) {
     link_->queue_bytes += queue_bytes_;
   }
   parser_.set_max_payload(kMaxFramePayload);
+  parser_.KeepLargeBuffer();
   if (!expected_) {
     PeerIdentity own = own_;
     own.to = identity.from;
-    const std::string payload = EncodeHelloPayload(own);
+    OutgoingFrame hello(EncodeHelloPayload(own));
     const std::lock_guard lock(mutex_);
-    Put(FrameType::kHello, payload, HashPayload(payload), 0, false);
+    Put(FrameType::kHello, &hello, 0, false);
   } else {
     owner_->OnLevel(theirs_.from, 0);
     confirmed_.store(true);
@@ -329,16 +326,28 @@ void PeerConnection::Send(std::vector<GroupMessage> messages) {
   }
   // Encoded without the lock; freed with the thread.
   static thread_local wire::PeerBatch batch;
+  static thread_local OutgoingFrame frame;
   size_t next = 0;
   while (next < messages.size()) {
     uint64_t taken = 0;
     const size_t first = next;
     batch.Clear();
-    for (; next < messages.size() && taken < kMaxBatchBytes; ++next) {
-      taken += ApproximateBytes(messages[next]);
-      EncodeMessage(messages[next], batch.add_messages());
+    // A message with large entries ends its frame, which keeps frames small.
+    const GroupMessage* large = nullptr;
+    for (; next < messages.size() && taken < kMaxBatchBytes && large == nullptr;
+         ++next) {
+      if (HasLargeEntry(messages[next])) {
+        large = &messages[next];
+      } else {
+        taken += ApproximateBytes(messages[next]);
+        EncodeMessage(messages[next], batch.add_messages());
+      }
     }
-    SendBatch(batch, next - first, /*is_map=*/false);
+    batch.SerializeToString(frame.payload()->own());
+    if (large != nullptr) SpliceAppend(*large, frame.payload());
+    frame.HashPayload();
+    SendBatch(&frame, next - first, /*is_map=*/false);
+    frame.payload()->Clear(kMaxKeptBytes);
     if (taken > kMaxKeptBytes) wire::PeerBatch().Swap(&batch);
   }
 }
@@ -352,53 +361,43 @@ void PeerConnection::SendToNode(NodeMessage message) {
   wire::NodeMessage* out = batch.add_node_messages();
   out->set_kind(static_cast<uint32_t>(message.kind));
   out->set_payload(std::move(message.payload));
-  SendBatch(batch, 1, message.kind == NodeMessage::Kind::kMap);
+  OutgoingFrame frame(batch.SerializeAsString());
+  SendBatch(&frame, 1, message.kind == NodeMessage::Kind::kMap);
 }
 
-void PeerConnection::SendBatch(const wire::PeerBatch& batch, uint64_t messages,
+void PeerConnection::SendBatch(OutgoingFrame* frame, uint64_t messages,
                                bool is_map) {
-  static thread_local std::string payload;
-  batch.SerializeToString(&payload);
-  const uint64_t hash = HashPayload(payload);
-  {
-    const std::lock_guard lock(mutex_);
-    if (is_map) DropWaitingMap();
-    if (HasRoom(kFrameHeaderBytes + payload.size())) {
-      Put(FrameType::kBatch, payload, hash, messages, is_map);
-    } else {
-      link_->dropped_messages += messages;
-    }
+  const std::lock_guard lock(mutex_);
+  if (is_map) DropWaitingMap();
+  if (HasRoom(frame->size())) {
+    Put(FrameType::kBatch, frame, messages, is_map);
+  } else {
+    link_->dropped_messages += messages;
   }
-  if (payload.capacity() > kMaxKeptBytes) std::string().swap(payload);
 }
 
 void PeerConnection::Announce(bool anyway) {
-  const std::string payload = anyway ? LevelPayload() : std::string();
+  OutgoingFrame frame(anyway ? LevelPayload() : std::string());
   const std::lock_guard lock(mutex_);
-  if (closed_ || !HasRoom(kFrameHeaderBytes + payload.size())) return;
+  if (closed_ || !HasRoom(frame.size())) return;
   if (!anyway && said_epoch_ == map_epoch_->load()) return;
-  Put(FrameType::kBatch, payload, HashPayload(payload), 0, false);
+  Put(FrameType::kBatch, &frame, 0, false);
 }
 
 bool PeerConnection::HasRoom(uint64_t bytes) const {
   return !closed_ && queue_bytes_ + kQueueOverhead + bytes <= max_queue_bytes_;
 }
 
-void PeerConnection::Put(FrameType type, absl::string_view payload,
-                         uint64_t payload_hash, uint64_t messages,
-                         bool is_map) {
-  char header[kFrameHeaderBytes];
+void PeerConnection::Put(FrameType type, OutgoingFrame* frame,
+                         uint64_t messages, bool is_map) {
   said_epoch_ = map_epoch_->load();
-  EncodeFrameHeader(type, said_epoch_, static_cast<uint32_t>(payload.size()),
-                    payload_hash, header);
-  const size_t size = sizeof header + payload.size();
+  frame->SetHeader(type, said_epoch_);
+  const size_t size = frame->size();
   size_t sent = 0;
   if (queue_.empty() && !broken_) {
-    std::array<iovec, 2> parts = {
-        iovec{header, sizeof header},
-        iovec{const_cast<char*>(payload.data()), payload.size()}};
-    const ssize_t n = stream_.Write(
-        {parts.data(), payload.empty() ? size_t{1} : parts.size()});
+    OutgoingFrame::Parts parts;
+    frame->AddParts(0, &parts);
+    const ssize_t n = stream_.Write(parts);
     if (n >= 0) {
       sent = static_cast<size_t>(n);
     } else if (errno != EAGAIN && errno != EINTR) {
@@ -410,9 +409,8 @@ void PeerConnection::Put(FrameType type, absl::string_view payload,
   if (sent == size) {
     if (counts) CountSent(messages, size);
   } else if (!broken_) {
-    Queue({absl::StrCat(absl::string_view(header, sizeof header), payload),
-           messages, counts, is_map},
-          sent);
+    // A copy has no spare capacity, which the queue's limit would not count.
+    Queue({*frame, messages, counts, is_map}, sent);
     WantWrites(true);
   } else if (counts) {
     link_->dropped_messages += messages;
@@ -421,22 +419,25 @@ void PeerConnection::Put(FrameType type, absl::string_view payload,
 
 void PeerConnection::Queue(Waiting waiting, size_t sent) {
   if (queue_.empty()) front_sent_ = sent;
-  SetQueueBytes(queue_bytes_ + kQueueOverhead + waiting.bytes.size());
+  SetQueueBytes(queue_bytes_ + kQueueOverhead + waiting.size());
   queue_.push_back(std::move(waiting));
 }
 
 void PeerConnection::Flush() {
   while (!queue_.empty() && !broken_) {
-    std::array<iovec, kFramesPerWrite> parts;
-    int count = 0;
+    OutgoingFrame::Parts parts;
     size_t skip = front_sent_;
-    for (Waiting& waiting : queue_) {
-      if (count == kFramesPerWrite) break;
-      parts[static_cast<size_t>(count++)] = {waiting.bytes.data() + skip,
-                                             waiting.bytes.size() - skip};
+    for (const Waiting& waiting : queue_) {
+      if (parts.size() == OutgoingFrame::kMaxParts) break;
+      const absl::string_view prefix = waiting.prefix;
+      if (skip < prefix.size()) {
+        parts.push_back(
+            {const_cast<char*>(prefix.data()) + skip, prefix.size() - skip});
+      }
+      waiting.frame.AddParts(skip - std::min(skip, prefix.size()), &parts);
       skip = 0;
     }
-    const ssize_t n = stream_.Write({parts.data(), static_cast<size_t>(count)});
+    const ssize_t n = stream_.Write(parts);
     if (n < 0) {
       if (errno == EINTR) continue;
       if (errno == EAGAIN) break;
@@ -444,11 +445,11 @@ void PeerConnection::Flush() {
       return;
     }
     front_sent_ += static_cast<size_t>(n);
-    while (!queue_.empty() && front_sent_ >= queue_.front().bytes.size()) {
+    while (!queue_.empty() && front_sent_ >= queue_.front().size()) {
       const Waiting& front = queue_.front();
-      front_sent_ -= front.bytes.size();
-      if (front.counts) CountSent(front.messages, front.bytes.size());
-      SetQueueBytes(queue_bytes_ - kQueueOverhead - front.bytes.size());
+      front_sent_ -= front.size();
+      if (front.counts) CountSent(front.messages, front.size());
+      SetQueueBytes(queue_bytes_ - kQueueOverhead - front.size());
       queue_.pop_front();
     }
   }
@@ -472,7 +473,7 @@ void PeerConnection::DropWaitingMap() {
   if (stream_.HoldsWrite()) return;  // the queue has to stay as it is
   for (size_t i = front_sent_ > 0 ? 1 : 0; i < queue_.size(); ++i) {
     if (!queue_[i].is_map) continue;
-    SetQueueBytes(queue_bytes_ - kQueueOverhead - queue_[i].bytes.size());
+    SetQueueBytes(queue_bytes_ - kQueueOverhead - queue_[i].size());
     queue_.erase(queue_.begin() + static_cast<ptrdiff_t>(i));
     return;
   }

@@ -37,6 +37,7 @@
 #include "absl/status/statusor.h"
 #include "absl/strings/string_view.h"
 #include "absl/time/time.h"
+#include "kv/net/outgoing_frame.h"
 #include "kv/net/stream.h"
 #include "raft/v1/raft.pb.h"
 #include "server/os/listen_address.h"
@@ -121,10 +122,13 @@ class PeerConnection : public Poller::Watcher,
 
  private:
   struct Waiting {  // a frame, encoded
-    std::string bytes;
+    OutgoingFrame frame;
     uint64_t messages = 0;
     bool counts = false;  // in the link's counts
     bool is_map = false;
+    absl::string_view prefix = {};  // a constant that precedes the frame
+
+    size_t size() const { return prefix.size() + frame.size(); }
   };
 
   void Watch();
@@ -141,14 +145,13 @@ class PeerConnection : public Poller::Watcher,
   // What is said about a frame in metrics.
   void CountSent(uint64_t messages, uint64_t bytes);
   // Sends or queues one batch; drops it and counts when there is no room.
-  void SendBatch(const ::raft::v1::PeerBatch& batch, uint64_t messages,
-                 bool is_map);
+  void SendBatch(OutgoingFrame* frame, uint64_t messages, bool is_map);
 
   // mutex_ is held, for these.
   bool HasRoom(uint64_t bytes) const;
   // Sends what the socket takes of a frame and queues the rest.
-  void Put(FrameType type, absl::string_view payload, uint64_t payload_hash,
-           uint64_t messages, bool is_map);
+  void Put(FrameType type, OutgoingFrame* frame, uint64_t messages,
+           bool is_map);
   void Queue(Waiting waiting, size_t sent);
   void Flush();
   void WantWrites(bool want);

@@ -169,6 +169,20 @@ ReplicaTask& Replica::TaskFor(const Operation& request) {
 }
 
 void Replica::Admit(Operation&& write) {
+  large_writes_.CountWrite();
+  if (LargeWrites::BytesOf(write) > 0) {
+    Turn& turn = loop_->turn();
+    if (large_writes_.waiting_bytes() >= options_.raft.max_uncommitted_bytes) {
+      return Refuse(
+          write, kv::Code::kOverloaded,
+          absl::StrCat("more than ", options_.raft.max_uncommitted_bytes,
+                       " bytes of large values are queued in this "
+                       "group; retry later"),
+          turn);
+    }
+    write.Enter(Phase::kQueue, turn.now_nanos);
+    return large_writes_.Add(std::move(write));
+  }
   if (!write.IsTransaction()) return Enqueue(std::move(write));
   write.Enter(Phase::kTransaction, loop_->turn().now_nanos);
   TaskFor(write).OnRequest(std::move(write));
@@ -178,6 +192,23 @@ void Replica::Enqueue(Operation&& write) {
   if (write.level() >= kv::kDataModelLevel) timed_writes_wait_ = true;
   write.Enter(Phase::kQueue, loop_->turn().now_nanos);
   requested_writes_.Add(std::move(write));
+}
+
+bool Replica::ReleaseLargeWrites(bool all, Turn& turn) {
+  if (large_writes_.idle()) return false;
+  const size_t before = requested_writes_.size();
+  const uint64_t window =
+      std::max<uint64_t>(1, std::min(options_.raft.max_inflight_bytes,
+                                     options_.raft.max_uncommitted_bytes) /
+                                kLargeWritesShare);
+  large_writes_.ReleaseUpTo(all ? UINT64_MAX : window,
+                            requested_writes_.waiting(),
+                            [&](Operation&& write) {
+                              if (turn.RefuseIfLate(write)) return false;
+                              Enqueue(std::move(write));
+                              return true;
+                            });
+  return requested_writes_.size() > before;
 }
 
 void Replica::Blocked(Operation request) {
@@ -354,7 +385,7 @@ bool Replica::HasNoDuties() const {
                         !requested_reads_.empty() || !pending_.empty() ||
                         !unconfirmed_.empty() || !confirmed_.empty() ||
                         !readable_.empty() || !first_sessions_.empty() ||
-                        !interceptors_.empty();
+                        !interceptors_.empty() || !large_writes_.idle();
   const bool tasks = absl::c_any_of(
       tasks_, [](const auto& task) { return task->awake() || task->Busy(); });
   if (requests || tasks || !unapplied_.empty() || transfer_done_ ||
@@ -376,12 +407,14 @@ raft::Index Replica::VotesSince() const {
 void Replica::Retire(Turn& turn) {
   snapshots_->Stop();
   AbandonAll(turn);
+  machine_->ExpectReload();  // queued reads must not see the data removed
   retired_ = true;
 }
 
 void Replica::AbandonAll(Turn& turn) {
   ReleaseHeldWrites(/*all=*/true);
   for (const auto& task : tasks_) task->Stop();
+  ReleaseLargeWrites(/*all=*/true, turn);
   RefuseAll(requested_writes_.Take(), "the server is stopping", turn);
   RefuseAll(std::exchange(first_sessions_, {}), "the server is stopping", turn);
   RefuseAll(readable_.Take(), "the server is stopping", turn);
@@ -402,6 +435,7 @@ absl::Status Replica::Finish(Turn& turn) {
   tasks_requested_ = task_yielded_ = false;
   ReleaseFirstSessions(turn);
   if (!interceptors_.empty()) ReleaseHeldWrites(!core_->IsLeader());
+  ReleaseLargeWrites(!core_->IsLeader(), turn);
   ProposeRequested(turn);
   StartReads(turn);
   absl::Status advanced = snapshots_->Advance(turn);
@@ -416,7 +450,8 @@ absl::Status Replica::Finish(Turn& turn) {
     UpdateClock(turn);
     ConfirmReads(turn);
     RunTasks();
-    if (std::exchange(tasks_requested_, false)) {
+    const bool released = ReleaseLargeWrites(!core_->IsLeader(), turn);
+    if (std::exchange(tasks_requested_, false) || released) {
       ProposeRequested(turn);
       StartReads(turn);
     }
@@ -601,9 +636,11 @@ void Replica::ProposeRequested(Turn& turn) {
   for (Operation& operation : writes) {
     operation.Enter(wait_, wait_since_nanos_);
     operation.Enter(Phase::kDisk, turn.now_nanos);
+    const uint32_t paced_bytes = LargeWrites::BytesOf(operation);
+    large_writes_.Proposed(paced_bytes);
     pending_.push_back(Pending{
         at, kv::Label::Of(operation), operation.tag, operation.start_nanos,
-        operation.deadline_nanos, operation.session != 0,
+        operation.deadline_nanos, operation.session != 0, paced_bytes,
         std::move(operation.sink), std::move(operation.key),
         static_cast<uint32_t>(operation.value.size()), operation.timeline});
     ++at.index;
@@ -747,6 +784,7 @@ void Replica::ReleaseReads(Turn& turn) {
   RefuseOutdated(&reads, turn);
   ReadyReads& ready =
       turn.reads.emplace_back(ReadyReads{machine_, std::move(reads)});
+  ready.reloads = machine_->reloads();
   if (machine_->clock().has_expiries) {
     ready.now = Now(turn.now_nanos);
     ready.slots = machine_->slots();

@@ -28,6 +28,7 @@
 #include "server/membership/node_pulse.h"
 #include "server/peer/transport.h"
 #include "server/replica/group_clock.h"
+#include "server/replica/large_writes.h"
 #include "server/replica/loop_context.h"
 #include "server/replica/old_values.h"
 #include "server/replica/operation_queue.h"
@@ -137,6 +138,8 @@ class Replica {
   // More writes than this are worth a message and a log write of their own.
   static constexpr size_t kMaxGathered = 256;
   static constexpr uint64_t kMaxGatheredBytes = 256 << 10;
+  // Large writes may fill this part of what is in flight to a follower.
+  static constexpr uint64_t kLargeWritesShare = 4;
   // After so many ticks in which nothing could be applied nobody waits for it
   // any more.
   static constexpr uint32_t kStalledTicks = 150;
@@ -157,6 +160,7 @@ class Replica {
     uint64_t start_nanos;
     uint64_t deadline_nanos;
     bool of_session;
+    uint32_t paced_bytes;  // LargeWrites::BytesOf()
     std::shared_ptr<ReplySink> sink;
     // For the log of slow requests.
     std::string key;
@@ -183,6 +187,8 @@ class Replica {
   // Passes a write to the task that takes its kind, or to Enqueue().
   void Admit(Operation&& write);
   void Enqueue(Operation&& write);
+  // Enqueues those that fit the window, or `all`. True if there were any.
+  bool ReleaseLargeWrites(bool all, Turn& turn);
   ReplicaTask& TaskFor(const Operation& request);
   // It leads and has applied all entries of earlier terms, so its clock counts.
   bool Ready() const { return core_->IsLeader() && ready_in_ == core_->term(); }
@@ -274,6 +280,7 @@ class Replica {
 
   // Of this turn, and of those before it while they gather.
   OperationQueue requested_writes_;
+  LargeWrites large_writes_;  // not yet among them
   WriteGathering gathered_;
   Phase wait_ = Phase::kQueue;  // see NoteWait()
   uint64_t wait_since_nanos_ = 0;

@@ -129,7 +129,8 @@ class TaskContext {
 
   // The task gets CheckWrite(), and Advance() in every turn. Null ends this.
   void CheckWrites(ReplicaTask* task);
-  size_t writes_in_flight() const;  // accepted, and not yet applied
+  // The writes that were accepted from the oldest unapplied one on.
+  size_t writes_in_flight() const;
   kv::UsageTracker& usage();
 
   // From now on the task gets HoldWrite() and ReleaseWrites().

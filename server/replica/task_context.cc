@@ -235,7 +235,7 @@ void TaskContext::CheckWrites(ReplicaTask* task) {
 size_t TaskContext::writes_in_flight() const {
   size_t writes = replica_.pending_.size() + replica_.requested_writes_.size();
   for (const auto& task : replica_.tasks_) writes += task->OpenWrites();
-  return writes;
+  return std::max<size_t>(writes, replica_.large_writes_.writes_since_oldest());
 }
 
 kv::UsageTracker& TaskContext::usage() { return replica_.machine_->usage(); }

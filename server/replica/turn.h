@@ -33,6 +33,9 @@ struct DurableGroup {
   bool log_removed = false;  // the last of a replica that is gone
 };
 
+inline constexpr char kStateReplaced[] =
+    "the replica was replaced or removed while the read was queued";
+
 // Reads whose state may be read now, by any thread.
 struct ReadyReads {
   // Shared: a replica may go meanwhile.
@@ -43,6 +46,10 @@ struct ReadyReads {
   std::shared_ptr<const kv::SlotTable> slots;
   // Keys may have expired that no entry has removed yet.
   bool removals_pending = false;
+  uint64_t reloads = 0;  // the machine's, when the reads became ready
+
+  // The state may have been replaced or removed since then.
+  bool IsOutdated() const { return machine->reloads() != reloads; }
 };
 
 struct FetchRequest {

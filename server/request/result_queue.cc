@@ -85,12 +85,15 @@ void ResultQueue::Add(kv::Result* reply) {
   }
   const uint64_t bytes =
       kResultOverhead + reply->data_bytes() + reply->message.size();
-  if (waiting_.empty() ||
-      waiting_.back()->bytes + bytes > limits_.max_message_bytes) {
-    waiting_.push_back(spare_ != nullptr ? std::move(spare_)
-                                         : std::make_unique<Batch>());
+  const bool large = bytes >= kv::kLargeValueBytes;
+  auto& waiting = large ? large_ : small_;
+  const uint64_t most = std::min(limits_.max_message_bytes,
+                                 large ? kLargeResultsBytes : UINT64_MAX);
+  if (waiting.empty() || waiting.back()->bytes + bytes > most) {
+    waiting.push_back(spare_ != nullptr ? std::move(spare_)
+                                        : std::make_unique<Batch>());
   }
-  Batch* const batch = waiting_.back().get();
+  Batch* const batch = waiting.back().get();
   batch->replies.push_back(std::move(*reply));
   batch->bytes += bytes;
   SetWaitingBytes(waiting_bytes_ + bytes);
@@ -98,9 +101,12 @@ void ResultQueue::Add(kv::Result* reply) {
 }
 
 std::unique_ptr<ResultQueue::Batch> ResultQueue::Take() {
-  if (broken_ || waiting_.empty()) return nullptr;
-  std::unique_ptr<Batch> batch = std::move(waiting_.front());
-  waiting_.pop_front();
+  if (broken_ || waiting_results_ == 0) return nullptr;
+  const bool large = small_.empty() || (large_is_next_ && !large_.empty());
+  large_is_next_ = !large;
+  auto& waiting = large ? large_ : small_;
+  std::unique_ptr<Batch> batch = std::move(waiting.front());
+  waiting.pop_front();
   SetWaitingBytes(waiting_bytes_ - batch->bytes);
   waiting_results_ -= static_cast<uint32_t>(batch->replies.size());
   // One atomic operation for all that succeeded.
@@ -125,7 +131,8 @@ void ResultQueue::Recycle(std::unique_ptr<Batch> batch) {
 
 void ResultQueue::Break() {
   broken_ = true;
-  waiting_.clear();
+  small_.clear();
+  large_.clear();
   SetWaitingBytes(0);
   waiting_results_ = 0;
 }

@@ -1,6 +1,7 @@
 // What a client that sends batches of operations has under way: how many are
 // not answered, and the results that wait to be sent, in messages. Used by
-// gRPC's streams and by connections of lib739kv.
+// gRPC's streams and by connections of lib739kv. Messages of small results and
+// of large ones take turns, so that a small one waits for one large message.
 //
 // Not thread-safe: its owner has a lock.
 #ifndef KV739_SERVER_RESULT_QUEUE_H_
@@ -44,6 +45,8 @@ bool TotalHasRoomFor(const StreamLimits& limits, const kv::Result& reply);
 // Replaces a result for which there is no room by an error.
 void DropResult(kv::Result* reply);
 
+// Of a message of several large results. It stays in the processor's cache.
+inline constexpr uint64_t kLargeResultsBytes = 512 << 10;
 // A message that held more is not kept for reuse.
 inline constexpr int kMaxKeptOperations = 1024;
 
@@ -79,7 +82,7 @@ class ResultQueue {
   bool broken() const { return broken_; }
   bool holds_reading() const { return waiting_bytes_ > limits_.pause_bytes; }
   // All is answered and taken.
-  bool idle() const { return unanswered_ == 0 && waiting_.empty(); }
+  bool idle() const { return unanswered_ == 0 && waiting_results_ == 0; }
 
  private:
   void Add(kv::Result* reply);
@@ -93,7 +96,9 @@ class ResultQueue {
   uint32_t unanswered_ = 0;
   uint32_t waiting_results_ = 0;
   uint64_t waiting_bytes_ = 0;
-  std::deque<std::unique_ptr<Batch>> waiting_;
+  std::deque<std::unique_ptr<Batch>> small_;
+  std::deque<std::unique_ptr<Batch>> large_;
+  bool large_is_next_ = false;
   std::unique_ptr<Batch> spare_;
 };
 

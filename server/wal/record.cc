@@ -3,8 +3,7 @@
 #include <bit>
 #include <cstring>
 
-#define XXH_INLINE_ALL
-#include <xxhash.h>
+#include "kv/base/checksum.h"
 
 namespace kv739::wal {
 namespace {
@@ -37,7 +36,7 @@ T Load(const char* in) {
 }
 
 uint64_t Checksum(const char* record, uint64_t size, uint64_t seed) {
-  return XXH3_64bits_withSeed(record + kLength, size - kLength, seed);
+  return kv::ChecksumOf({record + kLength, size - kLength}, seed);
 }
 
 // Whether the fixed fields can be those of a record at all; spares most

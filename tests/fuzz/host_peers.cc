@@ -220,6 +220,7 @@ class Node {
     parts.maps = maps_.get();
     parts.fetcher = fetcher_.get();
     parts.background = jobs_.get();
+    parts.readers = jobs_.get();
     parts.random = &random_;
     parts.on_failure = [](const absl::Status& status) {
       KV739_FUZZ_CHECK(false, status.ToString());

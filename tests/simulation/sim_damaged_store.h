@@ -50,6 +50,12 @@ class DamagedStore : public kv::Engine {
   absl::Status Apply(kv::Batch* batch) override { return store_->Apply(batch); }
   absl::StatusOr<bool> Get(absl::string_view key,
                            std::string* value) const override;
+  // Every third key is left to the reader threads.
+  void ReadCached(absl::Span<kv::KeyRead> reads) const override {
+    for (kv::KeyRead& read : reads) {
+      if (++reads_ % 3 != 0) Engine::ReadCached({&read, 1});
+    }
+  }
   // By turns, so that leaders begin and cease to read for all.
   bool reads_go_to_files() const override { return ++asked_ % 64 < 48; }
   std::unique_ptr<kv::View> NewView() const override;
@@ -68,6 +74,7 @@ class DamagedStore : public kv::Engine {
  private:
   class Ingestion;
   kv::Engine* const store_;
+  mutable uint64_t reads_ = 0;
   std::optional<Hole> hole_;
   std::string hidden_;
   mutable uint64_t asked_ = 0;

@@ -40,7 +40,7 @@ void SimServer::Transport::SendToNode(raft::NodeId to,
 void SimServer::Jobs::RunNext() {
   running_ = true;
   sim::SimRandom& random = server_->world_->random();
-  const uint64_t slow = random.Chance(1, 10) ? 200'000 : 10'000;
+  const uint64_t slow = random.Chance(1, 10) ? 20 * usual_us_ : usual_us_;
   server_->After(random.Between(100, slow) * kMicrosecond, [this] {
     Job job = std::move(jobs_.front());
     jobs_.pop_front();
@@ -136,6 +136,7 @@ void SimServer::Serve(std::shared_ptr<const kv::ClusterMap> map,
   process_->maps = std::make_unique<server::MapHolder>(std::move(map));
   process_->random = std::make_unique<sim::SimRandom>(world_->random().Next());
   process_->jobs = std::make_unique<Jobs>(this);
+  process_->readers = std::make_unique<Jobs>(this, 500);
   auto replicas = OpenStorage(first);
   if (doomed_) return;
   if (!replicas.ok()) return StartFailed(replicas.status());
@@ -259,6 +260,7 @@ absl::Status SimServer::StartHost(std::vector<server::HostedReplica> replicas) {
   };
   parts.maps = process_->maps.get();
   parts.background = process_->jobs.get();
+  parts.readers = process_->readers.get();
   parts.disk = process_->monitor.get();
   parts.random = process_->random.get();
   parts.fetcher = process_->fetcher.get();

@@ -52,7 +52,9 @@ class SimServer::Timer : public server::WakeTimer {
 // One job after the other, each of which takes a while.
 class SimServer::Jobs : public server::Background {
  public:
-  explicit Jobs(SimServer* server) : server_(server) {}
+  // A job takes up to `usual_us`, and one in ten up to twenty times as long.
+  explicit Jobs(SimServer* server, uint64_t usual_us = 10'000)
+      : server_(server), usual_us_(usual_us) {}
   void Run(Job job) override {
     jobs_.push_back(std::move(job));
     if (!running_) RunNext();
@@ -62,6 +64,7 @@ class SimServer::Jobs : public server::Background {
   void RunNext();
 
   SimServer* const server_;
+  const uint64_t usual_us_;
   std::deque<Job> jobs_;
   bool running_ = false;
 };

@@ -57,6 +57,7 @@ SimServer::Process::~Process() {
   // The host calls the others while it goes.
   host.reset();
   jobs.reset();
+  readers.reset();
   log.reset();
 }
 

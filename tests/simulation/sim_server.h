@@ -195,6 +195,7 @@ class SimServer {
     std::unique_ptr<SimLog> log;
     std::unique_ptr<Transport> transport;
     std::unique_ptr<Jobs> jobs;
+    std::unique_ptr<Jobs> readers;
     std::unique_ptr<Fetcher> fetcher;
     std::unique_ptr<server::DiskMonitor> monitor;
     std::unique_ptr<server::Host> host;

@@ -340,6 +340,8 @@ absl::Status HostCluster::StartHost(int index) {
   };
   node.jobs = std::make_unique<Jobs>();
   parts.background = node.jobs.get();
+  node.readers = std::make_unique<Jobs>();
+  parts.readers = node.readers.get();
   node.maps = std::make_unique<server::MapHolder>(
       node.saved_map ? node.saved_map : map_);
   if (disks_) node.maps->Listen([this, index] { SaveMap(index); });
@@ -561,6 +563,10 @@ void HostCluster::Settle() {
         moved = node->jobs->RunOne() || moved;
         PowerOffWhoIsDown();
       }
+      if (node->host != nullptr && !node->readers_stalled) {
+        moved = node->readers->RunOne() || moved;
+        PowerOffWhoIsDown();
+      }
       if (disks_ && node->host != nullptr && !node->stalled) {
         moved = node->log->Maintain() || moved;
         PowerOffWhoIsDown();
@@ -568,6 +574,10 @@ void HostCluster::Settle() {
     }
     if (!moved && !timers_held_) moved = RingNext();
   }
+}
+
+bool HostCluster::RunReaderJob(int node) {
+  return nodes_[node]->readers->RunOne();
 }
 
 bool HostCluster::RingNext() {
@@ -672,6 +682,7 @@ void HostCluster::Crash(int index) {
   Node& node = *nodes_[index];
   node.host.reset();
   node.jobs.reset();
+  node.readers.reset();
   // Nobody is told.
   std::erase_if(streams_,
                 [&](const auto& stream) { return stream->to == index; });

@@ -119,6 +119,12 @@ class HostCluster {
   void StallBackground(int node, bool stalled) {
     nodes_[node]->background_stalled = stalled;
   }
+  // So do the jobs of its reader threads.
+  void StallReaders(int node, bool stalled) {
+    nodes_[node]->readers_stalled = stalled;
+  }
+  // Runs one of those; false if there is none.
+  bool RunReaderJob(int node);
   // Timers ring in Settle() when nothing else moves any more: the clock moves
   // on to the next one. Not while they are held.
   void HoldTimers(bool held) { timers_held_ = held; }
@@ -180,7 +186,7 @@ class HostCluster {
   std::shared_ptr<Answers> answers() { return answers_; }
   server::HostStats Stats(int node);
   // The store below the host, for damage.
-  kv::Engine* engine(int node) { return nodes_[node]->engine.get(); }
+  kv::MemoryEngine* engine(int node) { return nodes_[node]->engine.get(); }
 
  private:
   class NodeTransport;
@@ -204,6 +210,7 @@ class HostCluster {
     bool isolated = false;
     bool stalled = false;
     bool background_stalled = false;
+    bool readers_stalled = false;
     std::string directory;
     server::LostLogs lost;
     server::DiskMonitor* monitor = nullptr;
@@ -221,6 +228,7 @@ class HostCluster {
     std::unique_ptr<raft::Random> random;
     std::unique_ptr<server::MapHolder> maps;
     std::unique_ptr<Jobs> jobs;
+    std::unique_ptr<Jobs> readers;
     std::unique_ptr<NodeFetcher> fetcher;
     uint64_t rings_at = 0;  // its timer; 0: it does not
     std::function<void()> ring;

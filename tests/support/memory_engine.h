@@ -2,7 +2,9 @@
 #ifndef KV739_TESTS_SUPPORT_MEMORY_ENGINE_H_
 #define KV739_TESTS_SUPPORT_MEMORY_ENGINE_H_
 
+#include <functional>
 #include <memory>
+#include <utility>
 
 #include "kv/store/engine.h"
 
@@ -12,6 +14,20 @@ class MemoryEngine : public Engine {
  public:
   // Loses what was not flushed.
   virtual void Crash() = 0;
+
+  // ReadCached() leaves out the keys of the engine that `is_cold`.
+  void SetCold(std::function<bool(absl::string_view key)> is_cold) {
+    is_cold_ = std::move(is_cold);
+  }
+  void ReadCached(absl::Span<KeyRead> reads) const override {
+    for (KeyRead& read : reads) {
+      if (!is_cold_ || !is_cold_(read.key.bytes))
+        Engine::ReadCached({&read, 1});
+    }
+  }
+
+ private:
+  std::function<bool(absl::string_view key)> is_cold_;
 };
 std::unique_ptr<MemoryEngine> NewMemoryEngine();
 

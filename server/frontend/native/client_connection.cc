@@ -31,6 +31,7 @@ ClientConnection::ClientConnection(Owner* owner, Stream stream,
       sender_{FrontEnd::kNative,
               {stream.principal(), PeerAddress(stream.fd())}},
       stream_(std::make_shared<Stream>(std::move(stream))),
+      writer_(kMaxKeptBytes),
       results_(limits, shared_->counts.get(), FrontEnd::kNative) {
   sender_.on_this_host = ComesFromThisHost(stream_->fd());
 }
@@ -288,13 +289,14 @@ void ClientConnection::Flush() {
     {
       const std::lock_guard lock(mutex_);
       if (sending_ || stream_ == nullptr) return;
+      std::string& payload = *writer_.payload()->own();
       if (!sayings_.empty()) {
         type = sayings_.front().first;
-        payload_ = std::move(sayings_.front().second);
+        payload = std::move(sayings_.front().second);
         sayings_.pop_front();
       } else if (maps_due_ > 0) {
         type = FrameType::kMap;
-        payload_ = map_;
+        payload = map_;
         if (--maps_due_ == 0) std::string().swap(map_);
       } else {
         batch = results_.Take();
@@ -308,14 +310,12 @@ void ClientConnection::Flush() {
       sending_ = true;
     }
     if (batch != nullptr) {
-      payload_.clear();
-      kv::AppendVarint(&payload_, batch->replies.size());
-      for (const kv::Result& reply : batch->replies)
-        kv::AppendResult(reply, &payload_, client_level_);
+      kv::AppendVarint(writer_.payload()->own(), batch->replies.size());
+      for (kv::Result& reply : batch->replies) {
+        kv::SpliceResult(&reply, writer_.payload(), client_level_);
+      }
     }
-    const FrameWriter::Sent sent =
-        writer_.Send(stream.get(), type, map_epoch, payload_);
-    if (payload_.capacity() > kMaxKeptBytes) std::string().swap(payload_);
+    const FrameWriter::Sent sent = writer_.Send(stream.get(), type, map_epoch);
     const std::lock_guard lock(mutex_);
     if (batch != nullptr) results_.Recycle(std::move(batch));
     sending_ = false;

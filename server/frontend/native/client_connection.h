@@ -116,7 +116,6 @@ class ClientConnection final
   bool sending_ = false;   // somebody sends, or something is kept
   bool keeps_ = false;     // writer_ has a rest that the socket did not take
   FrameWriter writer_;     // of whoever has made sending_ true
-  std::string payload_;    // the same
   std::deque<std::pair<FrameType, std::string>> sayings_;
   // All requests for the map that wait get the newest one, so one copy is kept.
   uint64_t maps_due_ = 0;

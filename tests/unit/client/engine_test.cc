@@ -444,6 +444,32 @@ TEST_F(EngineTest, AForgottenSessionIsReplacedForAWriteWithoutDoubt) {
   EXPECT_EQ(CodeOf(other), 1);
 }
 
+TEST_F(EngineTest, LargeWritesWaitForTheWindowAndSmallOnesOvertakeThem) {
+  std::vector<std::shared_ptr<Operation>> puts;
+  for (int i = 0; i < 10; ++i) {
+    kv::Request request;
+    label::Set(&request, label::kPut);
+    request.key = "k";
+    request.value.assign(kSessionLargeBytes / 8, 'x');
+    puts.push_back(std::make_shared<Operation>(std::move(request)));
+    puts.back()->deadline = now_ + (i == 9 ? kSecond / 2 : 5 * kSecond);
+    ASSERT_EQ(engine_.Submit(puts.back(), now_), KV739_OK);
+  }
+  OpenSession();
+  const std::vector<Sent> sent = Take();
+  ASSERT_THAT(sent, SizeIs(8));
+  engine_.OnConnected(sent[0].node);
+
+  const auto small = Put();
+  EXPECT_EQ(TakeOne().out.operation, small);
+  Deliver(sent[3], Ok(sent[3]));
+  EXPECT_EQ(TakeOne().out.operation, puts[8]);
+
+  Advance(kSecond / 2 + 50 * kMillisecond);
+  EXPECT_EQ(CodeOf(puts[9]), KV739_E_TIMEOUT);
+  EXPECT_THAT(puts[9]->result.message, HasSubstr("behind earlier writes"));
+}
+
 class RefusedIdentityTest : public EngineTest,
                             public ::testing::WithParamInterface<kv::Code> {};
 

@@ -13,12 +13,13 @@ kv739_tests(kv_cluster_tests PREFIX kv_
     cluster/ring_test.cc cluster/find_security_test.cc net/principal_test.cc net/stream_test.cc
     request_frames_test.cc transaction_request_test.cc key_order_test.cc net/tls_reload_test.cc
     net/tls_context_test.cc cluster/supervisor_protocol_test.cc cluster/slot_plan_test.cc cluster/work_plan_test.cc
-    namespace_change_test.cc
+    namespace_change_test.cc net/outgoing_frame_test.cc
   LIBS kv739_memory_engine kv739_test_certificates LABELS unit)
 kv739_tests(kv_store_tests PREFIX kv_
   TESTS store/engine_test.cc store/store_damage_test.cc store/store_faults_test.cc
     store/buffered_engine_test.cc store/direct_write_test.cc store/rocks_log_test.cc
     store/engine_full_disk_test.cc store/value_cache_test.cc store/rocks_disk_test.cc
+    store/cached_read_test.cc
   SECOND store/direct_write_test.cc store/engine_full_disk_test.cc
   APART store/buffered_engine_test.cc
   LIBS kv739_memory_engine kv739_test_process LABELS unit)

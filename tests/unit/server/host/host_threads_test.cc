@@ -149,6 +149,7 @@ class Nodes {
     std::unique_ptr<FixedRandom> random;
     std::unique_ptr<MapHolder> maps;
     std::unique_ptr<BackgroundThread> background;
+    std::unique_ptr<BackgroundThread> readers;
     std::unique_ptr<Host> host;
     std::unique_ptr<wal::WalThread> log;
   };
@@ -186,6 +187,9 @@ class Nodes {
     parts.maps = node->maps.get();
     node->background = std::make_unique<BackgroundThread>();
     parts.background = node->background.get();
+    node->readers = std::make_unique<BackgroundThread>(3);
+    parts.readers = node->readers.get();
+    node->engine->SetCold([](absl::string_view key) { return key.back() % 2; });
     parts.install_dir = directory + "/install";
     parts.random = node->random.get();
     parts.on_failure = [](const absl::Status& status) {

@@ -169,7 +169,7 @@ TEST(ScanHost, AFloodIsServedInSeveralTurns) {
   Fill(cluster, 300);
   const int leader = cluster.ElectLeader(kGroup);
   cluster.Tick(20);
-  cluster.StallBackground(leader, true);
+  cluster.StallReaders(leader, true);
   std::vector<Operation> scans;
   constexpr uint64_t kFirst = 9'000'000;
   constexpr uint64_t kScans = 40;
@@ -183,11 +183,12 @@ TEST(ScanHost, AFloodIsServedInSeveralTurns) {
       Answered(cluster, leader, label::kScan, kv::Code::kOk);
   cluster.host(leader)->Submit(scans);
   cluster.Settle();
+  ASSERT_TRUE(cluster.RunReaderJob(leader));
   const uint64_t at_once =
       Answered(cluster, leader, label::kScan, kv::Code::kOk) - before;
   EXPECT_GE(at_once * 300, ScanQueue::kTurnWork);
   EXPECT_LT(at_once, kScans) << "the first turn has served all of them";
-  cluster.StallBackground(leader, false);
+  cluster.StallReaders(leader, false);
   cluster.Settle();
   for (uint64_t i = 0; i < kScans; ++i) {
     ASSERT_TRUE(cluster.answers()->Has(kFirst + i)) << i;
@@ -230,7 +231,7 @@ TEST(ScanHost, TheEndOfTheServerAnswersWhatWaits) {
   Fill(cluster, 300);
   const int leader = cluster.ElectLeader(kGroup);
   cluster.Tick(20);
-  cluster.StallBackground(leader, true);
+  cluster.StallReaders(leader, true);
   std::vector<Operation> scans;
   for (uint64_t i = 0; i < 40; ++i) {
     Operation scan = Scan(0);

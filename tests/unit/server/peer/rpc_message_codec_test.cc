@@ -36,6 +36,27 @@ M Arrived(const M& message) {
   return m != nullptr ? *m : M();
 }
 
+TEST(MessageCodecTest, ASplicedAppendIsWhatProtobufWrites) {
+  raft::AppendEntries append{Term(5), {Term(4), Index(300)}, Index(299), {}};
+  for (const size_t size : {3, 200'000, 127, 9000}) {
+    append.entries.push_back({Term(5), Index(301 + append.entries.size()),
+                              raft::EntryKind::kCommand,
+                              raft::MakePayload(std::string(size, 'x'))});
+  }
+  const GroupMessage message{raft::GroupId(9), append};
+  ASSERT_TRUE(HasLargeEntry(message));
+  kv::SplicedBytes spliced;
+  SpliceAppend(message, &spliced);
+  EXPECT_LT(spliced.own()->size(), 300U);
+  std::string bytes;
+  spliced.ForEachPart(0, [&](absl::string_view part) {
+    bytes.append(part.data(), part.size());
+  });
+  wire::PeerBatch batch;
+  EncodeMessage(message, batch.add_messages());
+  EXPECT_EQ(bytes, batch.SerializeAsString());
+}
+
 std::string SampleCommand() {
   kv::Command command;
   command.key = "key";

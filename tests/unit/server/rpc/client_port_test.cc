@@ -190,6 +190,26 @@ TEST(ResultQueue, QueuesShareABoundThatSparesClientsThatKeepUp) {
   EXPECT_EQ(kept(&queue, 5), 3);
 }
 
+TEST(ResultQueue, SmallAndLargeResultsTakeTurns) {
+  RequestCounts counts;
+  ResultQueue queue(StreamLimits(), &counts, FrontEnd::kNative);
+  const auto answer = [&queue](size_t bytes) {
+    queue.Admit(1);
+    kv::Result reply = Found(std::string(bytes, 'x'));
+    queue.Answer(&reply);
+  };
+  const auto next = [&queue] { return queue.Take()->replies[0].value.size(); };
+  answer(1'000'000);
+  answer(1'000'001);
+  answer(1);
+  EXPECT_EQ(next(), 1U);
+  answer(2);
+  EXPECT_EQ(next(), 1'000'000U);
+  EXPECT_EQ(next(), 2U);
+  EXPECT_EQ(next(), 1'000'001U);
+  EXPECT_TRUE(queue.idle());
+}
+
 TEST_F(ClientPortTest, LargeValuesArriveWhole) {
   Start();
   const std::string large(3 << 20, 'x');

@@ -1,0 +1,89 @@
+// Paces a leader's writes of large values, so that a small write finds few
+// bytes ahead of it in the log. Those beyond a window wait here, oldest first.
+//
+// Owned by the replica, with the loop.
+#ifndef KV739_SERVER_REPLICA_LARGE_WRITES_H_
+#define KV739_SERVER_REPLICA_LARGE_WRITES_H_
+
+#include <cstddef>
+#include <cstdint>
+#include <deque>
+#include <utility>
+
+#include "absl/types/span.h"
+#include "kv/base/types.h"
+#include "server/base/operation.h"
+
+namespace kv739::server {
+
+class LargeWrites {
+ public:
+  // The bytes that a write counts for; 0 if it is not paced.
+  static uint32_t BytesOf(const Operation& write) {
+    const bool paced = write.value.size() >= kv::kLargeValueBytes &&
+                       !write.IsOwn() && !write.IsTransaction();
+    return paced ? static_cast<uint32_t>(write.value.size()) : 0;
+  }
+
+  // No large write waits or is in flight.
+  bool idle() const { return numbers_.empty(); }
+  uint64_t waiting_bytes() const { return waiting_bytes_; }
+  // The writes that were counted from the oldest unfinished large one on.
+  uint64_t writes_since_oldest() const {
+    return idle() ? 0 : writes_ - numbers_.front() + 1;
+  }
+
+  // Call it for every write, large or not, before Add().
+  void CountWrite() { ++writes_; }
+  void Add(Operation&& write) {
+    numbers_.push_back(writes_);
+    waiting_bytes_ += BytesOf(write);
+    waiting_.push_back(std::move(write));
+  }
+  // Passes writes to `release` until `window` bytes are proposed or about to
+  // be. `queued` are the writes that are about to be. `release` returns false
+  // if it has rejected the write.
+  template <typename Release>
+  void ReleaseUpTo(uint64_t window, absl::Span<const Operation> queued,
+                   Release release) {
+    Load load = proposed_;
+    for (const Operation& write : queued) load.Add(BytesOf(write));
+    while (!waiting_.empty() && load.bytes < window) {
+      Operation write = std::move(waiting_.front());
+      waiting_.pop_front();
+      const uint32_t bytes = BytesOf(write);
+      waiting_bytes_ -= bytes;
+      if (release(std::move(write))) load.Add(bytes);
+    }
+    while (numbers_.size() > load.writes + waiting_.size()) {
+      numbers_.pop_front();
+    }
+  }
+
+  // With the BytesOf() of every write.
+  void Proposed(uint32_t bytes) { proposed_.Add(bytes); }
+  void Answered(uint32_t bytes) {
+    proposed_.bytes -= bytes;
+    proposed_.writes -= bytes > 0 ? 1 : 0;
+  }
+
+ private:
+  struct Load {
+    uint64_t bytes = 0;
+    uint64_t writes = 0;
+    void Add(uint32_t write_bytes) {
+      bytes += write_bytes;
+      writes += write_bytes > 0 ? 1 : 0;
+    }
+  };
+
+  std::deque<Operation> waiting_;
+  uint64_t waiting_bytes_ = 0;
+  Load proposed_;
+  uint64_t writes_ = 0;
+  std::deque<uint64_t> numbers_;  // writes_ at each unfinished large write
+};
+
+}  // namespace kv739::server
+
+#endif  // KV739_SERVER_REPLICA_LARGE_WRITES_H_

@@ -1,0 +1,138 @@
+// Small and cached requests do not wait for large values or for the disk.
+#include <gtest/gtest.h>
+
+#include <cstdint>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "absl/strings/match.h"
+#include "absl/strings/str_cat.h"
+#include "server/host/get_queue.h"
+#include "server/host/host.h"
+#include "tests/support/host_cluster.h"
+
+namespace kv739::server {
+namespace {
+
+using testing::Get;
+using testing::HostCluster;
+using testing::kGroup;
+using testing::Put;
+
+class LargeAndColdHost : public ::testing::Test {
+ protected:
+  static constexpr uint32_t kLarge = 100'000;
+
+  static HostOptions Options() {
+    HostOptions options;
+    options.raft.max_inflight_bytes = uint64_t{8} * kLarge;  // window: 2 values
+    options.raft.max_append_bytes = kLarge;
+    options.raft.max_uncommitted_bytes = uint64_t{20} * kLarge;
+    return options;
+  }
+
+  LargeAndColdHost() {
+    cluster_.Call(Put("cold", "c"));
+    cluster_.Call(Put("hot", "h"));
+    cluster_.Call(Put("huge", std::string(kLarge, 'v')));
+    cluster_.engine(leader_)->SetCold(
+        [](absl::string_view key) { return absl::EndsWith(key, "cold"); });
+  }
+
+  // Returns the tag of the first one; the others follow.
+  uint64_t Submit(std::vector<Operation> operations) {
+    const uint64_t first = next_tag_;
+    for (Operation& operation : operations) {
+      operation.tag = next_tag_++;
+      operation.sink = cluster_.answers();
+    }
+    cluster_.host(leader_)->Submit(std::move(operations));
+    cluster_.Settle();
+    return first;
+  }
+  static std::vector<Operation> LargePuts(int count) {
+    std::vector<Operation> puts;
+    puts.reserve(count);
+    for (int i = 0; i < count; ++i) {
+      puts.push_back(Put(absl::StrCat("large", i), std::string(kLarge, 'x')));
+    }
+    return puts;
+  }
+  bool Has(uint64_t tag) { return cluster_.answers()->Has(tag); }
+  const kv::Result& Of(uint64_t tag) { return cluster_.answers()->Of(tag); }
+
+  HostCluster cluster_{3, Options()};
+  int leader_ = cluster_.ElectLeader(kGroup);
+  uint64_t next_tag_ = 9'000'000;
+};
+
+TEST_F(LargeAndColdHost, BusyReadersDelayOnlyColdAndHugeGets) {
+  cluster_.StallReaders(leader_, true);
+  const uint64_t tag = Submit({Get("cold"), Get("huge"), Get("hot")});
+  EXPECT_EQ(Of(tag + 2).value, "h");
+  cluster_.Tick(100);
+  EXPECT_EQ(cluster_.Call(Put("hot", "again")).code, kv::Code::kOk);
+  EXPECT_FALSE(Has(tag) || Has(tag + 1));
+
+  cluster_.StallReaders(leader_, false);
+  cluster_.Settle();
+  EXPECT_EQ(Of(tag).value, "c");
+  EXPECT_EQ(Of(tag + 1).value, std::string(kLarge, 'v'));
+}
+
+TEST_F(LargeAndColdHost, TheQueueOfColdGetsIsBoundedAndEndsWithTheServer) {
+  cluster_.StallReaders(leader_, true);
+  const uint64_t tag =
+      Submit(std::vector<Operation>(GetQueue::kMaxWaiting + 1, Get("cold")));
+  const uint64_t last = tag + GetQueue::kMaxWaiting;
+  EXPECT_FALSE(Has(last - 1));
+  EXPECT_EQ(Of(last).code, kv::Code::kOverloaded);
+  cluster_.host(leader_)->Stop();
+  EXPECT_EQ(Of(tag).code, kv::Code::kUnavailable);
+  EXPECT_EQ(Of(last - 1).code, kv::Code::kUnavailable);
+}
+
+TEST_F(LargeAndColdHost, AQueuedGetDoesNotReadAReplacedState) {
+  cluster_.StallReaders(leader_, true);
+  const uint64_t tag = Submit({Get("cold")});
+  cluster_.host(leader_)->RebuildReplica(kGroup, "test");
+  cluster_.Tick(500);
+  cluster_.StallReaders(leader_, false);
+  cluster_.Settle();
+  EXPECT_EQ(Of(tag).code, kv::Code::kUnavailable);
+  EXPECT_EQ(Of(tag).message, kStateReplaced);
+}
+
+TEST_F(LargeAndColdHost, ASmallWriteOvertakesLargeOnesBeyondTheWindow) {
+  std::vector<Operation> puts = LargePuts(10);
+  puts.push_back(Put("small", "s"));
+  const uint64_t tag = Submit(std::move(puts));
+  for (uint64_t i = 0; i <= 10; ++i) {
+    ASSERT_EQ(Of(tag + i).code, kv::Code::kOk) << i;
+  }
+  EXPECT_LT(Of(tag + 10).version, Of(tag + 2).version);
+  for (uint64_t i = 1; i < 10; ++i) {
+    EXPECT_LT(Of(tag + i - 1).version, Of(tag + i).version);
+  }
+}
+
+TEST_F(LargeAndColdHost, AFullQueueOfLargeWritesRejectsNoSmallOne) {
+  std::vector<Operation> puts = LargePuts(21);
+  puts.push_back(Put("small", "s"));
+  const uint64_t tag = Submit(std::move(puts));
+  EXPECT_EQ(Of(tag + 19).code, kv::Code::kOk);
+  EXPECT_EQ(Of(tag + 20).code, kv::Code::kOverloaded);
+  EXPECT_EQ(Of(tag + 21).code, kv::Code::kOk);
+}
+
+TEST_F(LargeAndColdHost, WaitingLargeWritesEndWithTheLeadership) {
+  cluster_.Isolate(leader_, true);
+  const uint64_t tag = Submit(LargePuts(5));
+  cluster_.Tick(200);
+  EXPECT_EQ(Of(tag).code, kv::Code::kUnknown);
+  EXPECT_EQ(Of(tag + 4).code, kv::Code::kNotLeader);
+}
+
+}  // namespace
+}  // namespace kv739::server
