@@ -25,6 +25,11 @@ endif()
 add_executable(wal_bench wal_bench.cc)
 kv739_warnings(wal_bench)
 target_link_libraries(wal_bench PRIVATE kv739_wal RocksDB::rocksdb-shared)
+# The least that a large value can cost; run it by hand.
+add_executable(floor_bench floor_bench.cc)
+kv739_warnings(floor_bench)
+target_link_libraries(floor_bench PRIVATE absl::strings PkgConfig::XXHASH Threads::Threads
+  benchmark::benchmark_main)
 # Forms of RocksDB's files; run it by hand.
 add_executable(table_bench table_bench.cc)
 kv739_warnings(table_bench)
