@@ -50,8 +50,8 @@ std::vector<Setting> MakeTable() {
      "larger is sent in a message of its own."},
     {"raft", "max_inflight_bytes", Number(&S::max_inflight_bytes, Unit::kBytes, 4 * kKiB, kGiB),
      "Maximum unacknowledged bytes sent to one follower, per group. Must be at\n"
-     "least max_append_bytes. A leader proposes a quarter of this in large\n"
-     "values at a time: less favours small writes, more suits distant followers."},
+     "least max_append_bytes. Large values get a quarter of it, or a sixteenth\n"
+     "beside small writes. Raise it if followers are far away."},
     {"raft", "max_inflight_messages", Number(&S::max_inflight_messages, Unit::kNone, 1, 65'536),
      "Maximum unacknowledged messages sent to one follower, per group."},
     {"raft", "max_uncommitted_bytes", Number(&S::max_uncommitted_bytes, Unit::kBytes, 2 * kMiB, 16 * kGiB),

@@ -5,7 +5,7 @@
 #ifndef KV739_SERVER_REPLICA_LARGE_WRITES_H_
 #define KV739_SERVER_REPLICA_LARGE_WRITES_H_
 
-#include <cstddef>
+#include <algorithm>
 #include <cstdint>
 #include <deque>
 #include <utility>
@@ -33,8 +33,21 @@ class LargeWrites {
     return idle() ? 0 : writes_ - numbers_.front() + 1;
   }
 
+  // Of the bytes that may be in flight to a follower: few while small writes
+  // come, and more otherwise, for followers that are far away.
+  uint64_t Window(uint64_t in_flight_bytes, uint64_t now_nanos) const {
+    const uint64_t share =
+        now_nanos < small_until_nanos_ ? kShareBesideSmall : kShareAlone;
+    return std::max<uint64_t>(1, in_flight_bytes / share);
+  }
+
   // Call it for every write, large or not, before Add().
-  void CountWrite() { ++writes_; }
+  void CountWrite(const Operation& write, uint64_t now_nanos) {
+    ++writes_;
+    if (write.value.size() < kv::kLargeValueBytes) {
+      small_until_nanos_ = now_nanos + kSmallWritesNanos;
+    }
+  }
   void Add(Operation&& write) {
     numbers_.push_back(writes_);
     waiting_bytes_ += BytesOf(write);
@@ -68,6 +81,10 @@ class LargeWrites {
   }
 
  private:
+  static constexpr uint64_t kShareAlone = 4;
+  static constexpr uint64_t kShareBesideSmall = 16;
+  static constexpr uint64_t kSmallWritesNanos = 1'000'000'000;
+
   struct Load {
     uint64_t bytes = 0;
     uint64_t writes = 0;
@@ -81,6 +98,7 @@ class LargeWrites {
   uint64_t waiting_bytes_ = 0;
   Load proposed_;
   uint64_t writes_ = 0;
+  uint64_t small_until_nanos_ = 0;
   std::deque<uint64_t> numbers_;  // writes_ at each unfinished large write
 };
 

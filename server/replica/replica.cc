@@ -169,9 +169,9 @@ ReplicaTask& Replica::TaskFor(const Operation& request) {
 }
 
 void Replica::Admit(Operation&& write) {
-  large_writes_.CountWrite();
+  Turn& turn = loop_->turn();
+  large_writes_.CountWrite(write, turn.now_nanos);
   if (LargeWrites::BytesOf(write) > 0) {
-    Turn& turn = loop_->turn();
     if (large_writes_.waiting_bytes() >= options_.raft.max_uncommitted_bytes) {
       return Refuse(
           write, kv::Code::kOverloaded,
@@ -184,7 +184,7 @@ void Replica::Admit(Operation&& write) {
     return large_writes_.Add(std::move(write));
   }
   if (!write.IsTransaction()) return Enqueue(std::move(write));
-  write.Enter(Phase::kTransaction, loop_->turn().now_nanos);
+  write.Enter(Phase::kTransaction, turn.now_nanos);
   TaskFor(write).OnRequest(std::move(write));
 }
 
@@ -198,9 +198,9 @@ bool Replica::ReleaseLargeWrites(bool all, Turn& turn) {
   if (large_writes_.idle()) return false;
   const size_t before = requested_writes_.size();
   const uint64_t window =
-      std::max<uint64_t>(1, std::min(options_.raft.max_inflight_bytes,
-                                     options_.raft.max_uncommitted_bytes) /
-                                kLargeWritesShare);
+      large_writes_.Window(std::min(options_.raft.max_inflight_bytes,
+                                    options_.raft.max_uncommitted_bytes),
+                           turn.now_nanos);
   large_writes_.ReleaseUpTo(all ? UINT64_MAX : window,
                             requested_writes_.waiting(),
                             [&](Operation&& write) {

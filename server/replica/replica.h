@@ -138,8 +138,6 @@ class Replica {
   // More writes than this are worth a message and a log write of their own.
   static constexpr size_t kMaxGathered = 256;
   static constexpr uint64_t kMaxGatheredBytes = 256 << 10;
-  // Large writes may fill this part of what is in flight to a follower.
-  static constexpr uint64_t kLargeWritesShare = 4;
   // After so many ticks in which nothing could be applied nobody waits for it
   // any more.
   static constexpr uint32_t kStalledTicks = 150;

@@ -26,7 +26,7 @@ class LargeAndColdHost : public ::testing::Test {
 
   static HostOptions Options() {
     HostOptions options;
-    options.raft.max_inflight_bytes = uint64_t{8} * kLarge;  // window: 2 values
+    options.raft.max_inflight_bytes = uint64_t{8} * kLarge;
     options.raft.max_append_bytes = kLarge;
     options.raft.max_uncommitted_bytes = uint64_t{20} * kLarge;
     return options;
@@ -111,7 +111,7 @@ TEST_F(LargeAndColdHost, ASmallWriteOvertakesLargeOnesBeyondTheWindow) {
   for (uint64_t i = 0; i <= 10; ++i) {
     ASSERT_EQ(Of(tag + i).code, kv::Code::kOk) << i;
   }
-  EXPECT_LT(Of(tag + 10).version, Of(tag + 2).version);
+  EXPECT_LT(Of(tag + 10).version, Of(tag + 1).version);
   for (uint64_t i = 1; i < 10; ++i) {
     EXPECT_LT(Of(tag + i - 1).version, Of(tag + i).version);
   }

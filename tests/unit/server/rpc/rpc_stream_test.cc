@@ -187,15 +187,15 @@ TEST_F(RpcStreamTest, ResultsAreCutIntoMessages) {
   handler_.SetAnswer([](const Operation&) {
     kv::Result reply;
     reply.found = true;
-    reply.value.assign(1'000'000, 'x');
+    reply.value.assign(250'000, 'x');
     return reply;
   });
   Start();
   ASSERT_TRUE(call_->Write(Gets(0, 30)));
   Read(30);
-  EXPECT_LT(largest_message_, size_t{4 << 20});
+  EXPECT_LE(largest_message_, kLargeResultsBytes);
   // In several messages, and never one value a message.
-  EXPECT_GT(largest_message_, size_t{1'900'000});
+  EXPECT_GT(largest_message_, size_t{490'000});
 }
 
 TEST_F(RpcStreamTest, AClientThatReadsNothingIsNotReadFrom) {
