@@ -397,10 +397,7 @@ void Engine::FinishAtDeadline(const OperationPtr& operation) {
     return;
   }
   if (WaitsForWindow(*operation)) {
-    FinishFailed(operation, kv::Code::kTimeout,
-                 "deadline exceeded, nothing took effect: the write was queued "
-                 "behind earlier writes of this client; start fewer at once or "
-                 "raise the timeout");
+    FinishFailed(operation, kv::Code::kTimeout, kQueuedTooLong);
     return;
   }
   const bool reached = tried->answered || tried->doubt > 0;

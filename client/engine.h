@@ -184,6 +184,10 @@ class Engine {
   using OperationPtr = std::shared_ptr<Operation>;
   using Phase = Operation::Phase;
 
+  static constexpr char kQueuedTooLong[] =
+      "deadline exceeded, nothing took effect: the write was queued behind "
+      "earlier writes of this client; start fewer at once or raise the timeout";
+
   struct Attempt {
     OperationPtr operation;
     NodeIndex node = 0;

@@ -15,6 +15,13 @@ uint32_t LargeBytesOf(const Operation& write) {
   return bytes >= kv::kLargeValueBytes ? static_cast<uint32_t>(bytes) : 0;
 }
 
+// The write has spent nearly all of its time waiting. If it were sent now, it
+// would most likely end with an unknown outcome.
+bool IsAboutToExpire(Instant waited, Instant left) {
+  constexpr int kWaitedPerLeft = 16;
+  return left < waited / kWaitedPerLeft;
+}
+
 // Its list in Session::waiting.
 size_t LaneOf(const Operation& write) {
   return LargeBytesOf(write) > 0 ? 0 : 1;
@@ -47,6 +54,7 @@ void Engine::BeginWrite(const OperationPtr& operation) {
 void Engine::Wait(const OperationPtr& operation, Session* session) {
   std::list<OperationPtr>& waiting = session->waiting[LaneOf(*operation)];
   operation->waiting = waiting.insert(waiting.end(), operation);
+  operation->waiting_since = now_;
   operation->phase = Phase::kWaiting;
   operation->next_step = kNever;
   ArmNext(operation);
@@ -144,6 +152,12 @@ void Engine::PumpWaiting(raft::GroupId group) {
     while (!waiting.empty() &&
            session.tracker.CanBegin(LargeBytesOf(*waiting.front()))) {
       const OperationPtr operation = waiting.front();
+      if (LargeBytesOf(*operation) > 0 && session.tracker.has_large_writes() &&
+          IsAboutToExpire(now_ - operation->waiting_since,
+                          operation->deadline - now_)) {
+        FinishFailed(operation, kv::Code::kTimeout, kQueuedTooLong);
+        continue;
+      }
       waiting.pop_front();
       operation->phase = Phase::kNew;
       if (const raft::GroupId owner = router_.GroupOf(operation->slot);

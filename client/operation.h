@@ -132,6 +132,7 @@ class Operation {
   TimerWheel<Operation>::Hook hook;
   // Place among those that wait for the session of their group.
   std::list<std::shared_ptr<Operation>>::iterator waiting;
+  Instant waiting_since = 0;
 };
 
 }  // namespace kv739::client

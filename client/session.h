@@ -29,6 +29,7 @@ class SessionTracker {
   // here any more.
   void Close();
 
+  bool has_large_writes() const { return large_bytes_ > 0; }
   bool is_open() const { return session_ != 0; }
   kv::SessionId session() const { return session_; }
   // `large_bytes`: the size of the write's value if that is large, or 0.

@@ -24,7 +24,7 @@ void GetQueue::Add(const ReadyReads& ready, Operation get, Turn& turn) {
   if (batches_.empty() || batches_.back().machine != ready.machine ||
       batches_.back().reloads != ready.reloads ||
       batches_.back().slots != ready.slots ||
-      batches_.back().reads.size() == kv::kMaxReadTogether) {
+      batches_.back().reads.size() == batch_size_) {
     batches_.push_back({.machine = ready.machine,
                         .slots = ready.slots,
                         .reloads = ready.reloads});

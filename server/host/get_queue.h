@@ -18,15 +18,18 @@ class GetQueue {
   // Beyond it a get is rejected as overloaded.
   static constexpr size_t kMaxWaiting = 16384;
 
+  // `batch_size` is at most kv::kMaxReadTogether.
+  explicit GetQueue(size_t batch_size) : batch_size_(batch_size) {}
+
   // `get` is one of `ready.reads`.
   void Add(const ReadyReads& ready, Operation get, Turn& turn);
-  // At most kv::kMaxReadTogether gets.
   std::optional<ReadyReads> Take();
   bool waiting() const;
   // Rejects what waits and all that comes.
   void Close(Turn& turn);
 
  private:
+  const size_t batch_size_;
   mutable std::mutex mutex_;  // guards what follows
   std::deque<ReadyReads> batches_;
   size_t gets_ = 0;

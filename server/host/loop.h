@@ -210,8 +210,8 @@ class Loop {
   mutable std::mutex read_stats_mutex_;  // guards it
   LoopStats read_stats_;
   ScanQueue scans_;
-  GetQueue disk_gets_;
-  GetQueue huge_gets_;
+  GetQueue disk_gets_{kv::kMaxReadTogether};
+  GetQueue huge_gets_{kHugeValuesTogether};
   ReaderJobs scan_jobs_{parts_.readers, snapshots_.gate, kScanJobs,
                         [this] { return scans_.waiting(); },
                         [this] { ServeQueuedScans(); }};

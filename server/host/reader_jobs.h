@@ -21,6 +21,9 @@ inline constexpr int kScanJobs = 2;
 inline constexpr int kReadersPerLoop =
     kDiskReadJobs + kHugeValueJobs + kScanJobs;
 
+// A batch of huge values is in memory all at once.
+inline constexpr int kHugeValuesTogether = 8;
+
 class ReaderJobs {
  public:
   // Once `gate` is closed, no job touches this object or calls the functions.

@@ -446,13 +446,14 @@ TEST_F(EngineTest, AForgottenSessionIsReplacedForAWriteWithoutDoubt) {
 
 TEST_F(EngineTest, LargeWritesWaitForTheWindowAndSmallOnesOvertakeThem) {
   std::vector<std::shared_ptr<Operation>> puts;
-  for (int i = 0; i < 10; ++i) {
+  for (int i = 0; i < 11; ++i) {
     kv::Request request;
     label::Set(&request, label::kPut);
     request.key = "k";
     request.value.assign(kSessionLargeBytes / 8, 'x');
     puts.push_back(std::make_shared<Operation>(std::move(request)));
-    puts.back()->deadline = now_ + (i == 9 ? kSecond / 2 : 5 * kSecond);
+    puts.back()->deadline =
+        now_ + (i < 9 ? 5000 : 500 + 70 * (i - 9)) * kMillisecond;
     ASSERT_EQ(engine_.Submit(puts.back(), now_), KV739_OK);
   }
   OpenSession();
@@ -468,6 +469,11 @@ TEST_F(EngineTest, LargeWritesWaitForTheWindowAndSmallOnesOvertakeThem) {
   Advance(kSecond / 2 + 50 * kMillisecond);
   EXPECT_EQ(CodeOf(puts[9]), KV739_E_TIMEOUT);
   EXPECT_THAT(puts[9]->result.message, HasSubstr("behind earlier writes"));
+
+  // With 20 ms left it is not sent any more.
+  Deliver(sent[4], Ok(sent[4]));
+  EXPECT_THAT(Take(), IsEmpty());
+  EXPECT_EQ(CodeOf(puts[10]), KV739_E_TIMEOUT);
 }
 
 class RefusedIdentityTest : public EngineTest,
