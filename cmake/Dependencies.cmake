@@ -7,7 +7,7 @@ find_package(gRPC CONFIG REQUIRED)
 find_package(absl CONFIG REQUIRED)
 find_package(PkgConfig REQUIRED)
 pkg_check_modules(XXHASH REQUIRED IMPORTED_TARGET libxxhash)
-# On x86-64, Debian's library can choose the processor's widest instructions at run time.
+# On x86-64, Debian's library can choose the CPU's widest instructions at run time.
 include(CheckLibraryExists)
 check_library_exists("${XXHASH_LINK_LIBRARIES}" XXH3_64bits_withSeed_dispatch "" KV739_XXHASH_DISPATCH)
 find_path(KV739_XXHASH_DISPATCH_HEADER xxh_x86dispatch.h HINTS ${XXHASH_INCLUDE_DIRS})

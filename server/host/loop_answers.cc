@@ -18,7 +18,7 @@ using Gets = absl::InlinedVector<Operation*, kv::kMaxReadTogether>;
 using Keys = absl::InlinedVector<absl::string_view, kv::kMaxReadTogether>;
 
 // Beyond it values are handed to their connections, which bound them, before
-// the turn reads more. They are then still in the processor's cache.
+// the turn reads more. They are then still in the CPU cache.
 constexpr size_t kMaxCollectedBytes = 256 << 10;
 
 // Sets the time that is left. False: only the replica can say what to answer.

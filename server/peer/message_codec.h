@@ -2,7 +2,7 @@
 //
 // Values, no threads. Encoding copies each entry's bytes into the protobuf, but
 // SpliceAppend() shares them; decoding moves them out of it. Whatever arrives,
-// decoding gives a message that makes sense by itself or an error.
+// decoding gives a valid message or an error.
 #ifndef KV739_SERVER_MESSAGE_CODEC_H_
 #define KV739_SERVER_MESSAGE_CODEC_H_
 

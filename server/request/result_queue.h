@@ -45,7 +45,7 @@ bool TotalHasRoomFor(const StreamLimits& limits, const kv::Result& reply);
 // Replaces a result for which there is no room by an error.
 void DropResult(kv::Result* reply);
 
-// Of a message of several large results. It stays in the processor's cache.
+// Of a message of several large results. It stays in the CPU cache.
 inline constexpr uint64_t kLargeResultsBytes = 512 << 10;
 // A message that held more is not kept for reuse.
 inline constexpr int kMaxKeptOperations = 1024;
