@@ -20,12 +20,30 @@
 
 namespace kv739::kv {
 
+#ifdef KV739_XXHASH_DISPATCH
+// XXH3 uses no vector instructions up to this length.
+inline constexpr size_t kMaxScalarChecksumBytes = 240;
+
+// Debian's xxhash returns from its AVX code without this instruction. The next
+// SSE instruction then stalls for longer than hashing a kilobyte takes.
+[[gnu::target("avx")]] inline void ZeroUpperHalves() {
+  __builtin_ia32_vzeroupper();
+}
+inline void LeaveAvxCode() {
+  if (__builtin_cpu_supports("avx")) ZeroUpperHalves();
+}
+#endif
+
 inline uint64_t ChecksumOf(absl::string_view bytes, uint64_t seed = 0) {
 #ifdef KV739_XXHASH_DISPATCH
-  return XXH3_64bits_withSeed_dispatch(bytes.data(), bytes.size(), seed);
-#else
-  return XXH3_64bits_withSeed(bytes.data(), bytes.size(), seed);
+  if (bytes.size() > kMaxScalarChecksumBytes) {
+    const uint64_t checksum =
+        XXH3_64bits_withSeed_dispatch(bytes.data(), bytes.size(), seed);
+    LeaveAvxCode();
+    return checksum;
+  }
 #endif
+  return XXH3_64bits_withSeed(bytes.data(), bytes.size(), seed);
 }
 
 // ChecksumOf() the concatenation of several parts.
@@ -38,6 +56,7 @@ class RunningChecksum {
   void Add(absl::string_view bytes) {
 #ifdef KV739_XXHASH_DISPATCH
     XXH3_64bits_update_dispatch(state_.get(), bytes.data(), bytes.size());
+    LeaveAvxCode();
 #else
     XXH3_64bits_update(state_.get(), bytes.data(), bytes.size());
 #endif
