@@ -21,6 +21,8 @@ struct SizeSample {
   DataSize whole_slots;  // the part of `all` before `next_slot`
 };
 
+uint64_t WorkOf(const DataSize& size) { return size.keys + size.bytes / 1024; }
+
 // count * numerator / denominator
 uint64_t ScaleCount(uint64_t count, uint64_t numerator, uint64_t denominator) {
   return static_cast<uint64_t>(
@@ -88,7 +90,7 @@ class SizeSampler {
       }
       if (slot != sample.next_slot) sample.whole_slots = sample.all;
       sample.next_slot = slot;
-      if (sample.all.keys + sample.all.bytes / 1024 > work) {
+      if (WorkOf(sample.all) > work) {
         sample.all.exact = false;
         sample.next_key = std::string(at->key());
         break;
@@ -162,6 +164,13 @@ class SizeSampler {
 };
 
 }  // namespace
+
+uint64_t SizeWorkWhileWritten(const DataSize& last) {
+  constexpr uint64_t kSampleKeys = 5000;  // a standard error of 1.4 %
+  const uint64_t all = WorkOf(last);
+  if (all <= kSizeWork + kSizeWork / 4) return kSizeWork;
+  return std::min(kSizeWork, ScaleCount(all, kSampleKeys, last.keys));
+}
 
 absl::StatusOr<DataSize> MeasureDataSize(const View& view, raft::GroupId group,
                                          const SlotTable* table,

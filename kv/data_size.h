@@ -25,6 +25,10 @@ struct DataSize {
 // Reading a key is one unit of work, and so is reading a KiB.
 inline constexpr uint64_t kSizeWork = 50'000;
 
+// Less work, for a group that is being written and that `last` shows to be far
+// too large for an exact count: a sample of about 5000 keys.
+uint64_t SizeWorkWhileWritten(const DataSize& last);
+
 // Exact if that takes at most `work`; an estimate takes up to twice as much.
 // `table` is null if the group has none. Blocks for the disk.
 absl::StatusOr<DataSize> MeasureDataSize(const View& view, raft::GroupId group,

@@ -42,6 +42,7 @@ struct SizeMeter::Round {
   struct Item {
     raft::GroupId group;
     std::shared_ptr<const kv::SlotTable> slots;
+    uint64_t work = kv::kSizeWork;
     std::optional<absl::StatusOr<kv::DataSize>> size = {};  // none: not reached
   };
 
@@ -52,7 +53,8 @@ struct SizeMeter::Round {
     const std::unique_ptr<kv::View> view = engine.NewView();
     for (Item& item : items) {
       if (cancelled || nanos >= kSizeRoundNanos) break;
-      item.size = kv::MeasureDataSize(*view, item.group, item.slots.get());
+      item.size =
+          kv::MeasureDataSize(*view, item.group, item.slots.get(), item.work);
       nanos = clock.MonotonicNanos() - began_nanos;
     }
     pause_nanos =
@@ -67,6 +69,10 @@ struct SizeMeter::Round {
   std::atomic<bool> cancelled{false};
   std::atomic<bool> done{false};
 };
+
+bool SizeMeter::Group::IsBusy(uint64_t now_nanos) const {
+  return now_nanos < applied_nanos + kSizeSettleNanos;
+}
 
 SizeMeter::~SizeMeter() {
   if (round_ != nullptr) round_->cancelled = true;
@@ -102,7 +108,7 @@ void SizeMeter::StartRound(uint64_t now_nanos) {
   std::vector<std::pair<uint64_t, raft::GroupId>> due;
   for (const auto& [id, group] : groups_) {
     if (!group.changed) continue;
-    const bool busy = now_nanos < group.applied_nanos + kSizeSettleNanos;
+    const bool busy = group.IsBusy(now_nanos);
     if (group.size &&
         (!group.size->exact || (busy && group.size->keys > kSizeCheapKeys)) &&
         now_nanos < group.measured_nanos + kSizeEstimateEveryNanos) {
@@ -117,8 +123,13 @@ void SizeMeter::StartRound(uint64_t now_nanos) {
   round_->items.reserve(due.size());
   for (const auto& [measured_nanos, id] : due) {
     Group& group = groups_[id];
-    group.changed = false;
-    round_->items.push_back({id, group.slots});
+    const uint64_t work = group.size && group.IsBusy(now_nanos)
+                              ? kv::SizeWorkWhileWritten(*group.size)
+                              : kv::kSizeWork;
+    // A small sample is followed by a full one when the writes have ended.
+    group.changed = work < kv::kSizeWork;
+    any_changed_ = any_changed_ || group.changed;
+    round_->items.push_back({id, group.slots, work});
   }
   background_->Run([round = round_, engine = engine_, clock = clock_] {
     round->Run(*engine, *clock);

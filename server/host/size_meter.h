@@ -50,6 +50,8 @@ class SizeMeter {
     std::optional<kv::DataSize> size;
     uint64_t measured_nanos = 0;
     std::optional<uint64_t> outdated_nanos;  // since when `size` lacks changes
+
+    bool IsBusy(uint64_t now_nanos) const;
   };
   struct Round;
 

@@ -222,6 +222,23 @@ TEST_F(DataSizeTest, ManyKeysAreEstimated) {
   ExpectGoodEstimate(20'000);
 }
 
+TEST_F(DataSizeTest, ASmallSampleOfALargeGroupIsWithinAFewPercent) {
+  constexpr int kKeys = 70'000;
+  Fill("key", kKeys, 20);
+  const uint64_t work = kv::SizeWorkWhileWritten(Measure(kv::kSizeWork));
+  EXPECT_LT(work, kv::kSizeWork / 8);
+  EXPECT_NEAR(static_cast<double>(Measure(work).keys), kKeys, 0.05 * kKeys);
+}
+
+TEST(SizeWork, IsNotLoweredNearTheExactLimitOrForLargeValues) {
+  EXPECT_EQ(kv::SizeWorkWhileWritten({}), kv::kSizeWork);
+  EXPECT_EQ(kv::SizeWorkWhileWritten({.keys = 55'000, .exact = false}),
+            kv::kSizeWork);
+  EXPECT_EQ(kv::SizeWorkWhileWritten(
+                {.keys = 10'000, .bytes = 1'000'000'000, .exact = false}),
+            kv::kSizeWork);
+}
+
 TEST_F(DataSizeTest, OneLargeHashTagIsNeitherMissedNorMultiplied) {
   table_.function = kv::SlotFunction::kTag;
   Fill("key", 5000, 100);
