@@ -30,8 +30,9 @@ command_tidy() {
     case $file in *.cc | *.c) sources+=("$file") ;; esac
   done
   say "clang-tidy on the selected headers and sources (sources: ${#sources[@]})"
+  # With huge pages, clang-tidy walks its syntax trees faster.
   units_of "${sources[@]}" | tr '\n' '\0' |
-    xargs -0 -n 1 -P "$JOBS" \
+    GLIBC_TUNABLES=glibc.malloc.hugetlb=1:glibc.malloc.top_pad=67108864 xargs -0 -n 1 -P "$JOBS" \
       clang-tidy -p build/lint --quiet --warnings-as-errors='*' --header-filter='.*' \
         --extra-arg=-Wno-error --extra-arg=-Wreserved-identifier \
         --line-filter="[$(IFS=,; printf '%s' "${lines[*]}")]" 2>/dev/null ||
