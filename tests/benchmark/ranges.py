@@ -151,7 +151,9 @@ def command_of(options: argparse.Namespace) -> str:
 
 
 @contextlib.contextmanager
-def kv739_cluster(options: argparse.Namespace, groups: int) -> Iterator[System]:
+def kv739_cluster(options: argparse.Namespace, groups: int,
+                  ready: tuple[str, ...] = ("range", "a", "b")) -> Iterator[System]:
+    """Starts five servers, and waits until `kv739` succeeds with the arguments `ready`."""
     with tempfile.TemporaryDirectory(prefix="kv739-ranges.") as name:
         work = Path(name)
         ports = [options.ports + 3 * i for i in SERVERS]
@@ -167,11 +169,11 @@ def kv739_cluster(options: argparse.Namespace, groups: int) -> Iterator[System]:
         with running(commands, work / "log") as servers:
             system = System(options, [command_of(options), "-c", str(config)], [], servers)
 
-            def has_ranges() -> bool:
+            def is_ready() -> bool:
                 system.check()
-                return succeeds([*system.kv739, "range", "a", "b"])
+                return succeeds([*system.kv739, *ready])
 
-            wait_until(has_ranges, "kv739")
+            wait_until(is_ready, "kv739")
             yield system
 
 
