@@ -55,7 +55,7 @@ Engine::Options EngineOptions(const Client::Options& options) {
 
 }  // namespace
 
-SyncOperation::SyncOperation(kv::Request r) : Operation(std::move(r)) {}
+SyncOperation::SyncOperation(kv::Request&& r) : Operation(std::move(r)) {}
 
 void SyncOperation::Finished() {
   done_.Give();

@@ -59,7 +59,7 @@ inline constexpr int kDefaultMembershipTimeoutMs = 120'000;
 // Where a finished operation is waited for.
 class SyncOperation : public Operation {
  public:
-  explicit SyncOperation(kv::Request r);
+  explicit SyncOperation(kv::Request&& r);
 
   void Finished() override;
   bool IsWaitedFor() const override { return true; }

@@ -265,7 +265,7 @@ void Engine::OnTimer(const OperationPtr& operation) {
   Send(operation);
 }
 
-void Engine::Finish(const OperationPtr& operation, kv::Result result) {
+void Engine::Finish(const OperationPtr& operation, kv::Result&& result) {
   if (operation->phase == Phase::kDone) return;
   StopWaiting(operation);
   DropAttempts(operation);

@@ -228,7 +228,7 @@ class Engine {
   }
   void Send(const OperationPtr& operation);
   void Retry(const OperationPtr& operation, bool hop);
-  void Finish(const OperationPtr& operation, kv::Result result);
+  void Finish(const OperationPtr& operation, kv::Result&& result);
   void FinishAtDeadline(const OperationPtr& operation);
   // Notes what `node` did to it, for messages.
   static void Note(Operation* operation, NodeIndex node, std::string problem);
@@ -287,8 +287,9 @@ class Engine {
   bool WaitsForWindow(const Operation& operation);
 
   // Answers (engine_answers.cc).
-  void OnAnswer(NodeIndex node, kv::Result answer);
-  void OnDone(const OperationPtr& operation, NodeIndex node, kv::Result answer);
+  void OnAnswer(NodeIndex node, kv::Result&& answer);
+  void OnDone(const OperationPtr& operation, NodeIndex node,
+              kv::Result&& answer);
   void OnRefused(const OperationPtr& operation, NodeIndex node,
                  const WriteIdentity& identity, kv::Result answer);
   void OnIdentityRefused(const OperationPtr& operation,

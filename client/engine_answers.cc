@@ -60,10 +60,11 @@ void Engine::OnAnswers(NodeIndex node, std::vector<kv::Result> answers,
                        uint64_t map_epoch, Instant now) {
   now_ = now;
   if (map_epoch > router_.epoch()) WantMap(map_epoch, node);
+  if (effects_.done.empty()) effects_.done.reserve(answers.size());
   for (kv::Result& answer : answers) OnAnswer(node, std::move(answer));
 }
 
-void Engine::OnAnswer(NodeIndex node, kv::Result answer) {
+void Engine::OnAnswer(NodeIndex node, kv::Result&& answer) {
   auto it = attempts_.find(answer.tag);
   // Of an operation that has ended, or nonsense.
   if (it == attempts_.end() || it->second.node != node || !it->second.sent) {
@@ -109,7 +110,7 @@ void Engine::OnAnswer(NodeIndex node, kv::Result answer) {
 }
 
 void Engine::OnDone(const OperationPtr& operation, NodeIndex node,
-                    kv::Result answer) {
+                    kv::Result&& answer) {
   const kv::Request& request = operation->request;
   if (operation->for_engine) {
     Finish(operation, {});

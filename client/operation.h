@@ -42,7 +42,7 @@ using NodeIndex = uint32_t;  // of the router's table of addresses
 
 class Operation {
  public:
-  explicit Operation(kv::Request r)
+  explicit Operation(kv::Request&& r)
       : request(own_request), own_request(std::move(r)) {}
   virtual ~Operation() = default;
   Operation(const Operation&) = delete;

@@ -66,7 +66,7 @@ ReadToken::Entry& ReadToken::EntryOf(kv::SlotFunction function, kv::Slot slot) {
   if (std::exchange(function_, function) != function) {
     for (Entry& entry : entries_) entry = {0, entry.marked + 1, entry.marked};
   }
-  entries_.resize(kv::kSlotCount);
+  if (entries_.empty()) entries_.resize(kv::kSlotCount);
   return entries_[slot];
 }
 

@@ -19,6 +19,13 @@ add_compile_options(-fmacro-prefix-map=${PROJECT_SOURCE_DIR}/=)
 # none that other files can call into position-independent code.
 add_compile_options(-fno-semantic-interposition)
 
+# gcc clears and copies structs of a few hundred bytes, such as requests, with `rep stos`
+# and `rep movs`. These take longer to start than memset and memcpy take to finish.
+option(KV739_GCC_TUNING "Use options that only gcc knows; off for clang-tidy" ON)
+if(KV739_GCC_TUNING AND CMAKE_CXX_COMPILER_ID STREQUAL GNU AND CMAKE_SYSTEM_PROCESSOR STREQUAL x86_64)
+  add_compile_options(-mstringop-strategy=libcall)
+endif()
+
 # gcc collects its garbage from 128 MB on, which every unit here exceeds.
 add_compile_options($<$<CXX_COMPILER_ID:GNU>:--param=ggc-min-heapsize=600000>)
 

@@ -1,11 +1,9 @@
 #include "kv/state_machine.h"
 
 #include <algorithm>
-#include <array>
 #include <atomic>
 #include <deque>
 #include <optional>
-#include <type_traits>
 #include <utility>
 #include <variant>
 
@@ -172,8 +170,8 @@ class StateMachineImpl : public StateMachine {
       for (const absl::string_view key : keys) take(Get(key));
       return;
     }
-    ReadMany(keys, &Engine::ReadTogether,
-             [&](size_t n, const StoredValue* stored) {
+    ReadMany(keys, &Engine::ReadTogether, /*max_bytes=*/SIZE_MAX,
+             [&](size_t n, const StoredValue* stored, bool /*too_large*/) {
                // Get() knows what to say of moved slots and of damage.
                take(stored != nullptr ? Copy(*stored) : Get(keys[n]));
              });
@@ -182,13 +180,11 @@ class StateMachineImpl : public StateMachine {
   void GetCached(absl::Span<const absl::string_view> keys,
                  absl::FunctionRef<void(absl::StatusOr<Value>)> take,
                  absl::FunctionRef<void(Deferral)> defer) const override {
-    ReadMany(
-        keys, &Engine::ReadCached,
-        [&](size_t /*n*/, const StoredValue* stored) {
-          if (stored == nullptr) return defer(Deferral::kNotCached);
-          take(Copy(*stored));
-        },
-        [&] { defer(Deferral::kHugeValue); });
+    ReadMany(keys, &Engine::ReadCached, kHugeValueBytes - 1,
+             [&](size_t /*n*/, const StoredValue* stored, bool too_large) {
+               if (stored != nullptr) return take(Copy(*stored));
+               defer(too_large ? Deferral::kHugeValue : Deferral::kNotCached);
+             });
   }
 
   absl::StatusOr<Version> StoredLastVersion() const override {
@@ -270,13 +266,13 @@ class StateMachineImpl : public StateMachine {
             stored.expiry,  stored.type};
   }
 
-  // Calls `visit(n, value)` for each key in order. The value is null unless
-  // `read` has read it intact from a slot that is served. `on_huge`, if given,
-  // replaces the call for a huge value.
-  template <typename Visit, typename OnHuge = std::nullptr_t>
+  // Calls `visit(n, value, too_large)` for each key in order. The value is null
+  // unless `read` has read it intact from a slot that is served, and its record
+  // has at most `max_bytes`.
+  template <typename Visit>
   void ReadMany(absl::Span<const absl::string_view> keys,
-                void (Engine::*read)(absl::Span<KeyRead>) const, Visit visit,
-                OnHuge on_huge = nullptr) const {
+                void (Engine::*read)(absl::Span<KeyRead>) const,
+                size_t max_bytes, Visit visit) const {
     const uint64_t generation = served_.generation();
     const SlotFunction function = served_.function();
     // Taken, because a visitor may read again on this thread.
@@ -291,20 +287,16 @@ class StateMachineImpl : public StateMachine {
     }
     if (generation % 2 == 0) (engine_->*read)(absl::MakeSpan(reads));
     for (size_t n = 0; n < keys.size(); ++n) {
-      if constexpr (!std::is_null_pointer_v<OnHuge>) {
-        if (reads[n].found && records[n].bytes().size() >= kHugeValueBytes) {
-          on_huge();
-          continue;
-        }
-      }
+      const bool too_large =
+          reads[n].found && records[n].bytes().size() > max_bytes;
       StoredValue stored;
       const bool plain =
-          reads[n].done &&
+          reads[n].done && !too_large &&
           (generation == 0 || served_.Has(SlotOf(function, keys[n]))) &&
           served_.generation() == generation &&
           (!reads[n].found ||
            DecodeValueRecord(data_keys[n], records[n].bytes(), &stored));
-      visit(n, plain ? &stored : nullptr);
+      visit(n, plain ? &stored : nullptr, too_large);
     }
     spare_keys = std::move(data_keys);
   }
@@ -377,7 +369,7 @@ class StateMachineImpl : public StateMachine {
 
   absl::Status ApplyChunk(absl::Span<const raft::Entry> entries,
                           std::vector<ApplyResult>* results) {
-    std::array<Decoded, kChunk> decoded;
+    absl::InlinedVector<Decoded, kChunk> decoded(entries.size());
     DecodeChunk(entries, absl::MakeSpan(decoded));
     ApplyResult unwanted;
     for (size_t n = 0; n < entries.size(); ++n) {
@@ -408,9 +400,9 @@ class StateMachineImpl : public StateMachine {
     }
     for (size_t n = 0; n < entries.size(); ++n) {
       if (entries[n].kind != raft::EntryKind::kCommand) continue;
-      absl::StatusOr<Command> command = DecodeCommand(*entries[n].data);
-      KV739_KV_CHECK(command.ok(), "a command does not decode");
-      decoded[n].command = *command;
+      Command* const command = &decoded[n].command;
+      const absl::Status status = DecodeCommand(*entries[n].data, command);
+      KV739_KV_CHECK(status.ok(), "a command does not decode");
       if (!IsWrite(command->op)) {
         KV739_KV_CHECK(command->op != Op::kSlots || alone_,
                        "a change of slots is not alone in its batch");

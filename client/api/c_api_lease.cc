@@ -190,7 +190,8 @@ int kv739_lease_put(kv739_lease* lease, const void* key, size_t key_length,
                                  {value, value_length}, &put)) {
       return code;
     }
-    const auto awaited = std::make_shared<SyncOperation>(put);
+    const auto awaited =
+        std::make_shared<SyncOperation>(kv739::kv::Request(put));
     if (const int code = Report(
             own->Put(std::move(put), timeout_ms, [awaited](Operation& ended) {
               awaited->result = std::move(ended.result);

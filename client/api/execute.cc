@@ -25,7 +25,7 @@ int CheckWait(int wait_ms) {
 
 class AsyncOperation : public Operation {
  public:
-  AsyncOperation(kv::Request r, kv739_callback done, void* context)
+  AsyncOperation(kv::Request&& r, kv739_callback done, void* context)
       : Operation(std::move(r)), done_(done), context_(context) {}
 
   // noexcept: what leaves the callback ends the program, on any thread.

@@ -181,7 +181,7 @@ int Start(Client* client, const std::shared_ptr<Operation>& operation,
              : Collect(operation.get(), nullptr);
 }
 
-std::shared_ptr<Operation> RunSync(Client* client, kv::Request request,
+std::shared_ptr<Operation> RunSync(Client* client, kv::Request&& request,
                                    int timeout_ms) {
   auto operation = std::make_shared<SyncOperation>(std::move(request));
   operation->deadline = client->DeadlineIn(timeout_ms);

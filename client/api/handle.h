@@ -75,7 +75,7 @@ int Collect(Operation* operation, kv739_result** result);
 int Start(Client* client, const std::shared_ptr<Operation>& operation,
           int timeout_ms);
 // Runs a request to its end, which may be an error.
-std::shared_ptr<Operation> RunSync(Client* client, kv::Request request,
+std::shared_ptr<Operation> RunSync(Client* client, kv::Request&& request,
                                    int timeout_ms);
 
 // Die, Start or Leave of a client.

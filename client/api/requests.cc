@@ -22,10 +22,7 @@ constexpr bool IsNumber(kv::Option option) {
 // the order of kv::Option. It has no padding, which programs do not zero.
 constexpr size_t kFirstNumber = offsetof(kv739_request, if_version);
 static_assert(kFirstNumber == 5 * sizeof(size_t) + 2 * sizeof(int) + 8);
-static_assert(sizeof(kv739_request) ==
-                  kFirstNumber + 8 * std::count_if(kv::kOptions.begin(),
-                                                   kv::kOptions.end(),
-                                                   IsNumber),
+static_assert(sizeof(kv739_request) == kFirstNumber + 8 * kv::kOptionNumbers,
               "kv739_request needs a field for each option with a number");
 
 // By the kinds of kv739_operation, from KV739_GET on.
@@ -58,6 +55,7 @@ int CopyOptions(const kv739_request& from, kv::Options* options) {
                              " of the library does not support"));
   }
   size_t end = kFirstNumber;  // of the fields that were read
+#pragma GCC unroll 16
   for (const kv::Option option : kv::kOptions) {
     uint64_t number = 0;
     if (IsNumber(option)) {

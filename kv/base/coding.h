@@ -5,6 +5,7 @@
 #ifndef KV739_KV_CODING_H_
 #define KV739_KV_CODING_H_
 
+#include <algorithm>
 #include <cstddef>
 #include <cstdint>
 #include <string>
@@ -76,48 +77,33 @@ class Reader {
     return true;
   }
 
-  bool Fixed64(uint64_t* out) {
-    if (rest_.size() < 8) return false;
-    *out = 0;
-#pragma GCC unroll 8
-    for (int i = 7; i >= 0; --i) {
-      *out = *out << 8 | static_cast<uint8_t>(rest_[i]);
-    }
-    rest_.remove_prefix(8);
-    return true;
-  }
-
-  bool Fixed32(uint32_t* out) {
-    if (rest_.size() < 4) return false;
-    *out = 0;
-#pragma GCC unroll 8
-    for (int i = 3; i >= 0; --i) {
-      *out = *out << 8 | static_cast<uint8_t>(rest_[i]);
-    }
-    rest_.remove_prefix(4);
-    return true;
-  }
+  // These compute in a local variable: `out` could alias the bytes.
+  bool Fixed64(uint64_t* out) { return Fixed(out); }
+  bool Fixed32(uint32_t* out) { return Fixed(out); }
 
   bool BigEndian64(uint64_t* out) {
     if (rest_.size() < 8) return false;
-    *out = 0;
+    uint64_t value = 0;
 #pragma GCC unroll 8
     for (int i = 0; i < 8; ++i) {
-      *out = *out << 8 | static_cast<uint8_t>(rest_[i]);
+      value = value << 8 | static_cast<uint8_t>(rest_[i]);
     }
     rest_.remove_prefix(8);
+    *out = value;
     return true;
   }
 
   bool Varint(uint64_t* out) {
-    *out = 0;
-    for (size_t i = 0; i < kMaxVarintBytes && i < rest_.size(); ++i) {
+    uint64_t value = 0;
+    const size_t most = std::min(kMaxVarintBytes, rest_.size());
+    for (size_t i = 0; i < most; ++i) {
       const uint64_t byte = static_cast<uint8_t>(rest_[i]);
-      if (i == kMaxVarintBytes - 1 && byte > 1) return false;  // over 64 bits
-      *out |= (byte & 0x7f) << (7 * i);
+      value |= (byte & 0x7f) << (7 * i);
       if (byte & 0x80) continue;
+      if (i == kMaxVarintBytes - 1 && byte > 1) return false;  // over 64 bits
       if (byte == 0 && i > 0) return false;  // not the shortest form
       rest_.remove_prefix(i + 1);
+      *out = value;
       return true;
     }
     return false;
@@ -180,6 +166,19 @@ class Reader {
   bool done() const { return rest_.empty(); }
 
  private:
+  template <typename T>
+  bool Fixed(T* out) {
+    if (rest_.size() < sizeof(T)) return false;
+    T value = 0;
+#pragma GCC unroll 8
+    for (size_t i = 0; i < sizeof(T); ++i) {
+      value |= T{static_cast<uint8_t>(rest_[i])} << (8 * i);
+    }
+    rest_.remove_prefix(sizeof(T));
+    *out = value;
+    return true;
+  }
+
   absl::string_view rest_;
 };
 

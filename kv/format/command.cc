@@ -278,7 +278,7 @@ std::string EncodeCommand(const Command& c) {
   return out;
 }
 
-absl::StatusOr<Command> DecodeCommand(absl::string_view bytes) {
+absl::Status DecodeCommand(absl::string_view bytes, Command* command) {
   Reader in(bytes);
   uint8_t format = 0;
   uint8_t op = 0;
@@ -286,14 +286,20 @@ absl::StatusOr<Command> DecodeCommand(absl::string_view bytes) {
     return absl::InvalidArgumentError("command has an unknown format");
   }
   if (!in.Byte(&op)) return absl::InvalidArgumentError("truncated command");
-  Command command;
-  command.op = static_cast<Op>(op);
-  if (!DecodeCommandFields(&in, &command) ||
-      (format == kFormatWithOldValue && !DecodeOldValue(&in, &command)) ||
-      (format == kFormatWithCaller && !DecodeCaller(&in, &command)) ||
+  command->op = static_cast<Op>(op);
+  if (!DecodeCommandFields(&in, command) ||
+      (format == kFormatWithOldValue && !DecodeOldValue(&in, command)) ||
+      (format == kFormatWithCaller && !DecodeCaller(&in, command)) ||
       !in.done()) {
     return absl::InvalidArgumentError("malformed command");
   }
+  return absl::OkStatus();
+}
+
+absl::StatusOr<Command> DecodeCommand(absl::string_view bytes) {
+  Command command;
+  absl::Status status = DecodeCommand(bytes, &command);
+  if (!status.ok()) return status;
   return command;
 }
 

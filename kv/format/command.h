@@ -127,6 +127,13 @@ inline bool TakesSession(Op op) {
 // Encode does not make, and its views point into `bytes`.
 std::string EncodeCommand(const Command& command);
 absl::StatusOr<Command> DecodeCommand(absl::string_view bytes);
+// The same without a copy. `command` must be default-constructed.
+absl::Status DecodeCommand(absl::string_view bytes, Command* command);
+// Without decoding it: whether it writes one key and has no weight of its own.
+inline bool IsUntimedWrite(absl::string_view bytes) {
+  return bytes.size() > 1 && IsWrite(static_cast<Op>(bytes[1])) &&
+         !IsTimed(static_cast<Op>(bytes[1]));
+}
 // Without decoding it. Not for operations that may name a caller or carry an
 // old value.
 bool IsCommandOf(Op op, absl::string_view bytes);

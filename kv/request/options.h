@@ -13,13 +13,29 @@
 
 namespace kv739::kv {
 
+// The options that are not flags.
+inline constexpr size_t kOptionNumbers =
+    std::count_if(kOptions.begin(), kOptions.end(), [](Option option) {
+      return Describe(option).type != OptionRow::Type::kFlag;
+    });
+// Each option's index among those, or kOptionNumbers for a flag.
+inline constexpr auto kOptionPlaces = [] {
+  std::array<uint8_t, kOptions.size()> places{};
+  uint8_t next = 0;
+  for (const Option option : kOptions) {
+    const bool is_flag = Describe(option).type == OptionRow::Type::kFlag;
+    places[static_cast<size_t>(option)] = is_flag ? kOptionNumbers : next++;
+  }
+  return places;
+}();
+
 class Options {
  public:
   OptionMask mask() const { return mask_; }
   bool Has(Option option) const { return (mask_ & MaskOf(option)) != 0; }
-  // 0 if it is not set.
+  // 0 if it is not set, or a flag.
   uint64_t Get(Option option) const {
-    return numbers_[static_cast<size_t>(option)];
+    return IsFlag(option) ? 0 : numbers_[PlaceOf(option)];
   }
   int64_t GetSigned(Option option, int64_t if_absent) const {
     return Has(option) ? static_cast<int64_t>(Get(option)) : if_absent;
@@ -27,11 +43,11 @@ class Options {
   // Signed numbers are passed in two's complement.
   void Set(Option option, uint64_t number = 0) {
     mask_ |= MaskOf(option);
-    numbers_[static_cast<size_t>(option)] = number;
+    if (!IsFlag(option)) numbers_[PlaceOf(option)] = number;
   }
   void Clear(Option option) {
     mask_ &= ~MaskOf(option);
-    numbers_[static_cast<size_t>(option)] = 0;
+    if (!IsFlag(option)) numbers_[PlaceOf(option)] = 0;
   }
   bool operator==(const Options&) const = default;
   // The feature level that they need.
@@ -46,6 +62,7 @@ class Options {
 
   void AppendTo(std::string* out) const {
     AppendVarint(out, mask_);
+    if (mask_ == 0) return;
     for (const Option option : kOptions) {
       if (HasNumber(option)) AppendVarint(out, Get(option));
     }
@@ -55,20 +72,25 @@ class Options {
     uint64_t mask = 0;
     if (!in->Varint(&mask) || mask >> kOptions.size() != 0) return false;
     mask_ = static_cast<OptionMask>(mask);
+    if (mask_ == 0) return true;
     for (const Option option : kOptions) {
-      uint64_t* const number = &numbers_[static_cast<size_t>(option)];
-      if (HasNumber(option) && !in->Varint(number)) return false;
+      if (HasNumber(option) && !in->Varint(&numbers_[PlaceOf(option)]))
+        return false;
     }
     return true;
   }
 
  private:
-  bool HasNumber(Option option) const {
-    return Has(option) && Describe(option).type != OptionRow::Type::kFlag;
+  static constexpr size_t PlaceOf(Option option) {
+    return kOptionPlaces[static_cast<size_t>(option)];
   }
+  static constexpr bool IsFlag(Option option) {
+    return PlaceOf(option) == kOptionNumbers;
+  }
+  bool HasNumber(Option option) const { return Has(option) && !IsFlag(option); }
 
   OptionMask mask_ = 0;
-  std::array<uint64_t, kOptions.size()> numbers_{};
+  std::array<uint64_t, kOptionNumbers> numbers_{};
 };
 
 }  // namespace kv739::kv

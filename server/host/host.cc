@@ -243,16 +243,28 @@ class Host::Impl final : public Host {
 
 void Host::Impl::Submit(std::vector<Operation> operations) {
   const std::shared_ptr<const kv::ClusterMap> map = parts_.maps->Get();
+  std::erase_if(operations, [&](Operation& operation) {
+    std::optional<kv::Result> rejection = CheckOperation(
+        options_, *map, local_slots_, directory_.levels(), operation);
+    if (!rejection) return false;
+    operation.sink->Deliver(*std::move(rejection));
+    operation.sink->Flush();
+    return true;
+  });
+  if (operations.empty()) return;
+  const auto loop_of = [this](const Operation& operation) {
+    return operation.group.value() % loops_.size();
+  };
+  const size_t first = loop_of(operations.front());
+  if (loops_.size() == 1 ||
+      std::ranges::all_of(operations, [&](const Operation& operation) {
+        return loop_of(operation) == first;
+      })) {
+    return loops_[first]->Post(std::move(operations));
+  }
   std::vector<std::vector<Operation>> by_loop(loops_.size());
   for (Operation& operation : operations) {
-    if (std::optional<kv::Result> rejection = CheckOperation(
-            options_, *map, local_slots_, directory_.levels(), operation)) {
-      operation.sink->Deliver(*std::move(rejection));
-      operation.sink->Flush();
-      continue;
-    }
-    by_loop[operation.group.value() % loops_.size()].push_back(
-        std::move(operation));
+    by_loop[loop_of(operation)].push_back(std::move(operation));
   }
   for (size_t i = 0; i < loops_.size(); ++i) {
     if (!by_loop[i].empty()) loops_[i]->Post(std::move(by_loop[i]));

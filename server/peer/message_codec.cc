@@ -132,9 +132,11 @@ absl::StatusOr<raft::Message> DecodeAppend(Term term, wire::AppendEntries* w) {
     // A command that does not decode could not be applied by anybody; once it
     // is in the log there is no way around it.
     if (e.kind() == static_cast<uint32_t>(EntryKind::kCommand)) {
-      if (auto command = kv::DecodeCommand(e.data()); !command.ok()) {
-        return absl::InvalidArgumentError(absl::StrCat(
-            "entry ", e.index(), ": ", command.status().message()));
+      kv::Command command;
+      if (const absl::Status status = kv::DecodeCommand(e.data(), &command);
+          !status.ok()) {
+        return absl::InvalidArgumentError(
+            absl::StrCat("entry ", e.index(), ": ", status.message()));
       }
     }
     last = {Term(e.term()), Index(e.index())};

@@ -23,6 +23,8 @@ class OperationQueue {
   }
 
   void Add(Operation&& operation) {
+    // Growing moves all of them, and a batch is usually like the one before.
+    if (operations_.capacity() == 0) operations_.reserve(last_batch_);
     operations_.push_back(std::move(operation));
   }
   void Add(std::vector<Operation> operations) {
@@ -47,7 +49,10 @@ class OperationQueue {
   }
 
   std::vector<Operation> Take(size_t most = SIZE_MAX) {
-    if (taken_ == 0 && most >= size()) return std::exchange(operations_, {});
+    if (taken_ == 0 && most >= size()) {
+      last_batch_ = size();
+      return std::exchange(operations_, {});
+    }
     const auto first = operations_.begin() + static_cast<ptrdiff_t>(taken_);
     const auto end = first + static_cast<ptrdiff_t>(std::min(most, size()));
     std::vector<Operation> some(std::make_move_iterator(first),
@@ -64,6 +69,7 @@ class OperationQueue {
  private:
   std::vector<Operation> operations_;
   size_t taken_ = 0;  // so many at its front are gone
+  size_t last_batch_ = 0;
 };
 
 }  // namespace kv739::server

@@ -65,7 +65,7 @@ void Replica::ReleaseHeldWrites(bool all) {
 
 // ---- inputs ----
 
-void Replica::Request(Operation operation, Turn& turn) {
+void Replica::Request(Operation&& operation, Turn& turn) {
   // The leader's answer is new enough for any session.
   if (operation.at_least && !HasReached(operation)) operation.stale = false;
   if (vacant() || snapshots_->out_of_service()) {
@@ -249,7 +249,7 @@ void Replica::RequestRead(Operation&& read, Turn& turn) {
     readable_.Add(std::move(read));
   } else {
     read.Enter(Phase::kConfirmation, turn.now_nanos);
-    requested_reads_.push_back(std::move(read));
+    requested_reads_.Add(std::move(read));
   }
 }
 
@@ -654,7 +654,7 @@ void Replica::StartReads(Turn& turn) {
   // All reads of a turn share one id: they began before its round does.
   const raft::ReadId id = next_read_++;
   turn.stats->reads_per_round.Observe(requested_reads_.size());
-  unconfirmed_.emplace(id, std::exchange(requested_reads_, {}));
+  unconfirmed_.emplace(id, requested_reads_.Take());
   core_->ReadIndex(id);
 }
 

@@ -64,7 +64,7 @@ class Replica {
   bool IsLeader() const { return core_->IsLeader(); }
 
   // ---- inputs; Finish() carries out what follows from them ----
-  void Request(Operation operation, Turn& turn);
+  void Request(Operation&& operation, Turn& turn);
   // The request met an intent, or a key whose time is up.
   void Blocked(Operation request);
   void Step(raft::NodeId from, raft::Message message);
@@ -289,11 +289,11 @@ class Replica {
   std::vector<Operation> first_sessions_;  // while HoldsFirstSession()
   uint64_t leads_since_ = 0;               // as ticks_
   bool waits_ = false;  // the loop has it among those in which something waits
-  std::vector<Operation> requested_reads_;  // of this turn
-  std::deque<Pending> pending_;             // by index
-  std::deque<raft::Entry> unapplied_;       // committed, in order
-  bool apply_stalled_ = false;              // the store takes nothing now
-  uint32_t stalled_ticks_ = 0;              // since when, while entries wait
+  OperationQueue requested_reads_;     // of this turn
+  std::deque<Pending> pending_;        // by index
+  std::deque<raft::Entry> unapplied_;  // committed, in order
+  bool apply_stalled_ = false;         // the store takes nothing now
+  uint32_t stalled_ticks_ = 0;         // since when, while entries wait
   std::string stalled_by_;
   bool apply_behind_ = false;  // the last turn has left entries
   uint32_t behind_ticks_ = 0;  // since it last caught up

@@ -188,7 +188,7 @@ void Replica::RefuseAll(std::vector<Operation> operations,
 }
 
 void Replica::RefuseReads(const std::string& why, Turn& turn) {
-  RefuseAll(std::exchange(requested_reads_, {}), why, turn);
+  RefuseAll(requested_reads_.Take(), why, turn);
   for (auto& [id, reads] : unconfirmed_) RefuseAll(std::move(reads), why, turn);
   unconfirmed_.clear();
   for (auto& [index, reads] : confirmed_) {

@@ -93,7 +93,7 @@ void TaskContext::ConfirmLeadership(Done done) {
   Operation operation;
   operation.action = kv::Action::kControl;
   replica_.own_->Adopt(&operation, std::move(done));
-  replica_.requested_reads_.push_back(std::move(operation));
+  replica_.requested_reads_.Add(std::move(operation));
   replica_.tasks_requested_ = true;
 }
 

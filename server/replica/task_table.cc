@@ -27,7 +27,8 @@ ApplyBatch NextBatch(const std::deque<raft::Entry>& entries, size_t limit) {
   ApplyBatch batch;
   for (; batch.count < entries.size() && batch.weight < limit; ++batch.count) {
     const raft::Entry& entry = entries[batch.count];
-    if (entry.kind != raft::EntryKind::kCommand) {
+    if (entry.kind != raft::EntryKind::kCommand ||
+        kv::IsUntimedWrite(*entry.data)) {
       ++batch.weight;
       continue;
     }

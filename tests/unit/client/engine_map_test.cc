@@ -19,7 +19,7 @@ TEST(EngineMapTest, TheFirstAnswerFetchesTheMap) {
   kv::Request request;
   request.key = "k";
   for (int round = 0; round < 2; ++round) {
-    auto get = std::make_shared<Operation>(request);
+    auto get = std::make_shared<Operation>(kv::Request(request));
     get->deadline = kSecond;
     ASSERT_EQ(engine.Submit(get, round), KV739_OK);
     const NodeIndex node = engine.TakeEffects().send.at(0);

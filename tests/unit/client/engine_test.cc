@@ -936,7 +936,7 @@ TEST_F(EngineTest, AGivenIdentityIsNeverReplaced) {
   Sent own;
   auto mine = SentPut(&own);
   EXPECT_EQ(own.out.identity.sequence, 1u);
-  auto again = std::make_shared<Operation>(put->request);
+  auto again = std::make_shared<Operation>(kv::Request(put->request));
   again->deadline = now_ + 5 * kSecond;
   ASSERT_EQ(engine_.Submit(again, now_), KV739_OK);
   sent = TakeOne();
