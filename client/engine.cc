@@ -520,11 +520,7 @@ std::vector<Outgoing> Engine::TakeBatch(NodeIndex node) {
     if (attempt.operation->IsCallersSession()) {
       out.floor = attempt.operation->request.floor;
     } else if (attempt.identity.session != 0) {
-      // In a session that was closed here, 1 promises nothing.
-      const SessionTracker& tracker =
-          sessions_.at(attempt.identity.group)->tracker;
-      out.floor =
-          tracker.session() == attempt.identity.session ? tracker.Floor() : 1;
+      out.floor = attempt.floor = FloorOf(attempt.identity);
     }
   }
   return batch;

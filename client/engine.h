@@ -15,6 +15,11 @@
 // write and never will (kv::Result::settled). Then the write goes to the slot's
 // owner under a new identity.
 //
+// A session whose unacknowledged answers hold too many old values is full. The
+// engine closes it and never raises its floor again, so it stays full. A write
+// that it rejects at that last floor was not applied and cannot be any more, so
+// it gets a new identity too.
+//
 // What a group refuses since it does not serve the slot goes where the slot is
 // on its way to, without waiting for the map. While both refuse, one after the
 // other is asked after pauses, and servers for a newer map.
@@ -193,6 +198,7 @@ class Engine {
     NodeIndex node = 0;
     WriteIdentity identity;
     bool sent = false;
+    kv::Sequence floor = 0;  // that it was sent with
   };
   struct NodeQueue {
     std::deque<uint64_t> tags;  // some of attempts that are gone
@@ -209,6 +215,7 @@ class Engine {
     // and the small ones, which may overtake them.
     std::array<std::list<OperationPtr>, 2> waiting;
     OperationPtr opening;
+    FullSessions full;
 
     bool has_waiting() const {
       return !waiting[0].empty() || !waiting[1].empty();
@@ -278,6 +285,10 @@ class Engine {
   void SessionFailed(raft::GroupId group, kv::Code code,
                      const std::string& message);
   void SessionLost(const WriteIdentity& identity);
+  // Returns the session's last floor, or none if that is not known any more.
+  std::optional<kv::Sequence> CloseFullSession(const WriteIdentity& identity);
+  // The floor to send with a write under one of the engine's own sessions.
+  kv::Sequence FloorOf(const WriteIdentity& identity) const;
   void DropSessions();
   void ReleaseIdentity(const OperationPtr& operation);
   void PumpWaiting(raft::GroupId group);

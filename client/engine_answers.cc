@@ -72,6 +72,7 @@ void Engine::OnAnswer(NodeIndex node, kv::Result&& answer) {
   }
   const OperationPtr operation = it->second.operation;
   const WriteIdentity identity = it->second.identity;
+  const kv::Sequence floor = it->second.floor;
   operation->answered = true;
   if (answer.code == kv::Code::kOk) {
     // Any replica answers a stale read.
@@ -106,6 +107,18 @@ void Engine::OnAnswer(NodeIndex node, kv::Result&& answer) {
   // Otherwise another try is under way or a pause is, and the refusal of this
   // one has only taken its doubt away.
   if (operation->phase != Phase::kTrying || !newest) return;
+  if (answer.session_full && identity.session != 0 &&
+      !operation->IsCallersSession()) {
+    const std::optional<kv::Sequence> last_floor = CloseFullSession(identity);
+    // Other groups may take part in a transaction.
+    if (last_floor && InDoubt(*operation) &&
+        !operation->request.IsTransaction()) {
+      // An attempt with a higher floor may still make room.
+      if (floor != *last_floor) return Send(operation);
+      DropAttempts(operation);
+      operation->doubt = 0;
+    }
+  }
   OnRefused(operation, node, identity, std::move(answer));
 }
 

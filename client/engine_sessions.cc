@@ -124,11 +124,31 @@ void Engine::SessionLost(const WriteIdentity& identity) {
   if (session.tracker.session() == identity.session) session.tracker.Close();
 }
 
+std::optional<kv::Sequence> Engine::CloseFullSession(
+    const WriteIdentity& identity) {
+  Session& session = *sessions_.at(identity.group);
+  if (session.tracker.session() == identity.session) {
+    session.full.Add(identity.session, session.tracker.Floor());
+    session.tracker.Close();
+  }
+  return session.full.LastFloorOf(identity.session);
+}
+
+kv::Sequence Engine::FloorOf(const WriteIdentity& identity) const {
+  const Session& session = *sessions_.at(identity.group);
+  if (session.tracker.session() == identity.session) {
+    return session.tracker.Floor();
+  }
+  // In a session that was closed for another reason, 1 promises nothing.
+  return session.full.LastFloorOf(identity.session).value_or(1);
+}
+
 // Writes that wait for a full window get a new session, in the groups' order.
 void Engine::DropSessions() {
   std::vector<raft::GroupId> groups;
   for (const auto& [group, session] : sessions_) {
     session->tracker.Close();
+    session->full = {};
     groups.push_back(group);
   }
   std::sort(groups.begin(), groups.end());

@@ -31,4 +31,17 @@ void SessionTracker::End(kv::SessionId session, kv::Sequence sequence) {
   }
 }
 
+void FullSessions::Add(kv::SessionId session, kv::Sequence floor) {
+  if (floors_.size() == kMaxRemembered) floors_.erase(floors_.begin());
+  floors_.emplace_back(session, floor);
+}
+
+std::optional<kv::Sequence> FullSessions::LastFloorOf(
+    kv::SessionId session) const {
+  for (const auto& [id, floor] : floors_) {
+    if (id == session) return floor;
+  }
+  return std::nullopt;
+}
+
 }  // namespace kv739::client

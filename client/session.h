@@ -10,9 +10,12 @@
 #ifndef KV739_CLIENT_SESSION_H_
 #define KV739_CLIENT_SESSION_H_
 
+#include <cstddef>
 #include <cstdint>
 #include <deque>
 #include <optional>
+#include <utility>
+#include <vector>
 
 #include "kv/base/types.h"
 
@@ -52,6 +55,20 @@ class SessionTracker {
   // For [floor_, floor_ + size): the large bytes of a write that is out.
   std::deque<std::optional<uint32_t>> out_;
   uint64_t large_bytes_ = 0;  // their sum
+};
+
+// The last floors of the sessions that were closed most recently because they
+// were full.
+class FullSessions {
+ public:
+  void Add(kv::SessionId session, kv::Sequence floor);
+  std::optional<kv::Sequence> LastFloorOf(kv::SessionId session) const;
+
+ private:
+  // A group evicts full sessions long before it has so many.
+  static constexpr size_t kMaxRemembered = 16;
+
+  std::vector<std::pair<kv::SessionId, kv::Sequence>> floors_;  // oldest first
 };
 
 }  // namespace kv739::client

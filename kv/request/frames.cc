@@ -22,7 +22,7 @@ constexpr uint8_t kRestoreFlag = 16;  // from feature level 6 on
 constexpr uint8_t kAtLeastFlag = 32;  // these two from feature level 8 on
 constexpr uint8_t kReverseFlag = 64;
 // Flags of a result.
-constexpr uint8_t kFoundFlag = 1;
+constexpr uint8_t kFoundFlag = 1;  // with kSequenceRefused: the session is full
 constexpr uint8_t kSwappedFlag = 2;
 constexpr uint8_t kPageFlag = 4;
 constexpr uint8_t kSettledFlag = 8;
@@ -347,12 +347,14 @@ void EncodeResult(const Result& result, std::string* out, uint32_t client_level,
   const bool details = client_level >= kDataModelLevel && result.ok() &&
                        (result.page || result.expiry != 0);
   const bool range = result.page && result.page->method;
+  const bool found = result.code == Code::kSequenceRefused ? result.session_full
+                                                           : result.found;
   const bool types =
       client_level >= kValueTypeLevel && result.ok() && HasTypes(result);
   out->push_back(static_cast<char>(
       result.ok() ? 0 : WireCodeOf(result.code, client_level)));
   out->push_back(static_cast<char>(
-      (result.found ? kFoundFlag : 0) | (result.swapped ? kSwappedFlag : 0) |
+      (found ? kFoundFlag : 0) | (result.swapped ? kSwappedFlag : 0) |
       (result.page ? kPageFlag : 0) | (result.settled ? kSettledFlag : 0) |
       (details ? kDetailsFlag : 0) | (range ? kRangeFlag : 0) |
       (result.read_floor != 0 ? kReadFloorFlag : 0) |
@@ -408,6 +410,8 @@ bool ReadResult(Reader* in, Result* result) {
   if (code != 0) {
     result->code = CodeFromWire(code);
     result->settled = (flags & kSettledFlag) != 0;
+    result->session_full =
+        result->code == Code::kSequenceRefused && (flags & kFoundFlag) != 0;
     return ReadString(in, &result->message) &&
            ReadString(in, &result->leader) && in->Varint(&result->map_epoch);
   }

@@ -150,7 +150,10 @@ struct Result {
   std::string leader;  // host:port, with kNotLeader, if it is known
   raft::GroupId group = raft::kNoGroup;
   uint64_t map_epoch = 0;
-  bool settled = false;    // with kWrongGroup: see kv739.v1.Error
+  bool settled = false;  // with kWrongGroup: see kv739.v1.Error
+  // With kSequenceRefused: the session has no answer for this write, and no
+  // room for one until its floor rises.
+  bool session_full = false;
   Code cause = Code::kOk;  // of a client's error: what a server said last
 
   ValueType type = ValueType::kBytes;  // of `value`

@@ -6,6 +6,7 @@
 #include <gtest/gtest.h>
 
 #include <algorithm>
+#include <climits>
 #include <deque>
 #include <map>
 #include <memory>
@@ -48,6 +49,12 @@ class Group {
         out.identity.sequence > session.floor + 8192) {
       return Refused(answer, kv::Code::kSequenceRefused);
     }
+    if (!session.done.contains(out.identity.sequence) &&
+        std::distance(session.done.lower_bound(session.floor),
+                      session.done.end()) >= max_answers_) {
+      answer.session_full = true;
+      return Refused(answer, kv::Code::kSequenceRefused);
+    }
     // A repeated write must be the same write, and gets the same answer.
     const auto [first, fresh] = session.done.emplace(
         out.identity.sequence, std::pair(request.key, served));
@@ -60,6 +67,7 @@ class Group {
     return answer;
   }
 
+  void LimitAnswers(int per_session) { max_answers_ = per_session; }
   void ForgetSessions() { sessions_.clear(); }
   void Serve(const std::vector<kv::Slot>& slots, bool served) {
     for (const kv::Slot slot : slots) served_[slot] = served;
@@ -80,6 +88,7 @@ class Group {
     return answer;
   }
 
+  int max_answers_ = INT_MAX;
   kv::SessionId next_session_ = 1;
   std::map<kv::SessionId, Session> sessions_;
   std::map<std::string, int> done_;
@@ -113,6 +122,10 @@ class World {
       }
       groups_[g].Serve(slots, true);
     }
+  }
+
+  void LimitAnswers(int per_session) {
+    for (Group& group : groups_) group.LimitAnswers(per_session);
   }
 
   void Run(int writes) {
@@ -371,6 +384,19 @@ TEST(EngineRandomTest, CallersAreToldTheTruth) {
   EXPECT_GT(unknown, 100);
   EXPECT_GT(failed, 100);
   EXPECT_GT(moved, 400);
+}
+
+TEST(EngineRandomTest, NoWriteIsAppliedTwiceWhenSessionsFillUp) {
+  int unknown = 0;
+  int failed = 0;
+  for (uint64_t seed = 1; seed <= 20; ++seed) {
+    SCOPED_TRACE(seed);
+    World world(seed, /*faults=*/true);
+    world.LimitAnswers(8 + static_cast<int>(seed));
+    world.Run(1000);
+    world.Check(&unknown, &failed);
+    if (HasFailure()) return;
+  }
 }
 
 // Old and new owner both refuse for 1 to 6 ms, the map follows 1 to 6 ms later.

@@ -511,6 +511,44 @@ TEST_F(EngineTest, AForgottenSessionLeavesAWriteInDoubtUnknown) {
   }
 }
 
+kv::Result SessionIsFull(const Sent& sent) {
+  return {.tag = sent.out.tag,
+          .code = kv::Code::kSequenceRefused,
+          .session_full = true};
+}
+
+TEST_F(EngineTest, AWriteInDoubtLeavesAFullSessionForANewOne) {
+  Sent first;
+  auto put = SentPut(&first);
+  engine_.OnBroken(first.node, "reset", now_);
+  const Sent second = TakeOne();
+  Deliver(second, SessionIsFull(second));
+  Advance(10 * kMillisecond);
+  OpenSession(200);
+  const Sent third = TakeOne();
+  EXPECT_EQ(third.out.identity.session, 200u);
+  Deliver(third, Ok(third));
+  EXPECT_EQ(CodeOf(put), 1);
+}
+
+TEST_F(EngineTest, AFullSessionIsAskedAgainWithItsLastFloor) {
+  Sent lost;
+  auto earlier = SentPut(&lost);
+  auto put = Put("other");
+  TakeOne();
+  engine_.OnBroken(lost.node, "reset", now_);
+  const std::vector<Sent> sent = Take();
+  ASSERT_EQ(sent.size(), 2u);
+  Deliver(sent[0], Ok(sent[0]));
+  Deliver(sent[1], SessionIsFull(sent[1]));
+  const Sent again = TakeOne();
+  EXPECT_EQ(again.out.identity.session, sent[1].out.identity.session);
+  EXPECT_EQ(again.out.identity.sequence, 2u);
+  EXPECT_EQ(again.out.floor, 2u);
+  Deliver(again, Ok(again));
+  EXPECT_EQ(CodeOf(put), 1);
+}
+
 TEST_F(EngineTest, ARefusedArgumentEndsAtOnceAndHonestly) {
   Sent first;
   auto put = SentPut(&first);

@@ -189,6 +189,8 @@ TEST(RequestFrames, ResultsAreAsDocumented) {
                      .map_epoch = 4,
                      .settled = true},
                     "030800016d016c04");
+  ExpectResultBytes({.code = Code::kSequenceRefused, .session_full = true},
+                    "080100000000");
   ExpectResultBytes(
       {.page = std::make_shared<ScanPage>(ScanPage{.entries = {{"k", "v", 1}},
                                                    .more = true,
