@@ -495,9 +495,13 @@ void Replica::UpdateClock(Turn& turn) {
 
 // A write decides by the state's clock whether its key has expired.
 bool Replica::NeedsTick(const Operation& first, kv::Millis now) const {
+  // A write may follow a cutover that is not applied yet, and next_expiry_ does
+  // not know of the slots that arrive with it.
+  const std::shared_ptr<const kv::SlotTable> slots = machine_->slots();
+  const bool importing = slots != nullptr && !slots->imports.empty();
   const bool may_be_due =
       core_->applied() < expiry_proposed_at_ ||
-      (machine_->clock().has_expiries && next_expiry_ < now);
+      (machine_->clock().has_expiries && (importing || next_expiry_ < now));
   return may_be_due && Ready() && now > last_stamped_ &&
          first.level() < kv::kDataModelLevel;
 }

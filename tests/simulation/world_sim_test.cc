@@ -68,6 +68,15 @@ TEST_F(WorldTest, AnythingGoesWrong) {
   }
 }
 
+// Without a Tick in front of it, an append behind a cutover sees an expired
+// key.
+TEST_F(WorldTest, AWriteBehindACutoverSeesTheExpiriesThatArrive) {
+  Options options;
+  options.seed = 739754335021;
+  options.seconds = 13;
+  EXPECT_GT(Run(options).moves_taken, 0u);
+}
+
 TEST_F(WorldTest, SameSeedSameTrace) {
   for (uint64_t seed = 100; seed < (kThreadSanitizer ? 101 : 106); ++seed) {
     Options options;
