@@ -65,7 +65,7 @@ class FullSessions {
   std::optional<kv::Sequence> LastFloorOf(kv::SessionId session) const;
 
  private:
-  // A group evicts full sessions long before it has so many.
+  // A group has room for at most four full sessions, and evicts the others.
   static constexpr size_t kMaxRemembered = 16;
 
   std::vector<std::pair<kv::SessionId, kv::Sequence>> floors_;  // oldest first
