@@ -36,10 +36,9 @@ endif()
 
 option(KV739_BUILD_TESTS "Build the tests" ON)
 option(KV739_BUILD_BENCHMARKS "Build the benchmarks" ON)
-# Never for a server that somebody uses: see raft/planted.h.
-option(KV739_PLANTED_BUGS "Let an environment variable put known bugs back in" OFF)
-if(KV739_PLANTED_BUGS)
-  add_compile_definitions(KV739_PLANTED_BUGS)
+option(KV739_PRECOMPILE "Precompile the headers of other projects; needs clang" OFF)
+if(NOT KV739_PRODUCTION)
+  add_compile_definitions(KV739_PLANTED_BUGS)  # see raft/planted.h
 endif()
 
 if(KV739_PACKAGE)
@@ -73,4 +72,8 @@ if(KV739_BUILD_TESTS)
   enable_testing()
   include(Testing)  # kv739_test()
   add_subdirectory(tests)
+endif()
+if(KV739_PRECOMPILE)
+  include(Precompiled)
+  kv739_precompile_headers()
 endif()

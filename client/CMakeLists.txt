@@ -2,49 +2,51 @@
 
 # ---- the library ----
 
-file(GLOB client_sources CONFIGURE_DEPENDS *.cc admin/*.cc)
+# Hidden: the shared library exports only the C interface.
+function(kv739_client_part name type)
+  add_library(${name} ${type} EXCLUDE_FROM_ALL ${ARGN})
+  kv739_warnings(${name})
+  kv739_unity(${name} MERGE ALL)
+  set_target_properties(${name} PROPERTIES CXX_VISIBILITY_PRESET hidden VISIBILITY_INLINES_HIDDEN ON)
+  target_include_directories(${name} PUBLIC ${CMAKE_CURRENT_SOURCE_DIR})
+  target_link_libraries(${name} PUBLIC kv739_ring kv739_grpc_clock kv739_version
+    absl::flat_hash_map absl::inlined_vector absl::strings absl::time Threads::Threads)
+endfunction()
 
-# All but the C interface. Static and hidden: the shared library takes it in,
-# and tests link it to look inside.
-kv739_library(kv739_client_core ${client_sources})
-kv739_unity(kv739_client_core MERGE client admin)
-set_target_properties(kv739_client_core PROPERTIES CXX_VISIBILITY_PRESET hidden
-  VISIBILITY_INLINES_HIDDEN ON)
-target_link_libraries(kv739_client_core PUBLIC kv739_ring kv739_proto_lite kv739_grpc_clock kv739_version
-  absl::flat_hash_map absl::inlined_vector absl::strings absl::time
-  Threads::Threads)
-
+# The client and its C interface are compiled once. Only the sources that use protobuf
+# messages are compiled for each runtime: kv739_client_core has the lite one, for the
+# shared library, and kv739_client_full the full one, for programs that contain a client.
+file(GLOB message_sources CONFIGURE_DEPENDS map_fetch.cc node_stream.cc server_link.cc wire.cc)
+file(GLOB admin_sources CONFIGURE_DEPENDS admin/*.cc)
 file(GLOB api_sources CONFIGURE_DEPENDS api/*.cc)
+file(GLOB client_sources CONFIGURE_DEPENDS *.cc)
+list(REMOVE_ITEM client_sources ${message_sources})
+kv739_client_part(kv739_client OBJECT ${client_sources})
+kv739_client_part(kv739_api OBJECT ${api_sources})
 
-# All of it for programs with the full protobuf runtime, which take it in: the
-# server runs without lib739kv beside it.
-list(FILTER client_sources EXCLUDE REGEX "/cluster_client\\.cc$")  # in kv739_admin
-kv739_library(kv739_client_full ${client_sources})
-kv739_unity(kv739_client_full MERGE client admin)
-target_include_directories(kv739_client_full PUBLIC ${CMAKE_CURRENT_SOURCE_DIR})
-target_link_libraries(kv739_client_full PUBLIC kv739_admin
-  kv739_version absl::flat_hash_map absl::inlined_vector absl::strings
-  Threads::Threads)
-set_target_properties(kv739_client_full PROPERTIES EXCLUDE_FROM_ALL ${KV739_CLIENT_ONLY})
+function(kv739_client_for runtime name)
+  kv739_client_part(${name}_admin OBJECT ${ARGN})
+  kv739_seldom(${name}_admin ONCE)
+  target_link_libraries(${name}_admin PUBLIC ${runtime})
+  kv739_client_part(${name} STATIC ${message_sources})
+  target_link_libraries(${name} PUBLIC kv739_client ${name}_admin)
+endfunction()
+kv739_client_for(kv739_proto_lite kv739_client_core ${admin_sources})
+if(NOT KV739_CLIENT_ONLY)
+  list(FILTER admin_sources EXCLUDE REGEX "/cluster_client\\.cc$")  # in kv739_admin
+  kv739_client_for(kv739_admin kv739_client_full ${admin_sources})
+endif()
 
-# The C interface on top of that, for the command: see cmake/StaticCommand.cmake.
-kv739_library(kv739_api_full ${api_sources})
-kv739_unity(kv739_api_full MERGE api)
-target_link_libraries(kv739_api_full PUBLIC kv739_client_full)
-set_target_properties(kv739_api_full PROPERTIES EXCLUDE_FROM_ALL ON)
-
-add_library(739kv SHARED ${api_sources})
-kv739_warnings(739kv)
-kv739_unity(739kv MERGE api)
+add_library(739kv SHARED)
 set_target_properties(739kv PROPERTIES
   SOVERSION 1 VERSION ${PROJECT_VERSION}
-  CXX_VISIBILITY_PRESET hidden VISIBILITY_INLINES_HIDDEN ON
   LINK_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/lib739kv.map
   INTERFACE_INCLUDE_DIRECTORIES
     "$<BUILD_INTERFACE:${CMAKE_CURRENT_SOURCE_DIR}>;$<INSTALL_INTERFACE:${CMAKE_INSTALL_INCLUDEDIR}>")
 # The lite runtime is named first: gRPC's CMake target brings the full one
 # along, which is then not needed and not linked.
-target_link_libraries(739kv PRIVATE protobuf::libprotobuf-lite kv739_client_core kv739_version)
+target_link_libraries(739kv PRIVATE protobuf::libprotobuf-lite kv739_api kv739_client_core)
+kv739_order_objects(739kv)
 # The name that find_package gives, for projects that take this one in.
 add_library(kv739::739kv ALIAS 739kv)
 target_link_options(739kv PRIVATE

@@ -13,6 +13,7 @@
 #include "absl/strings/str_cat.h"
 #include "client/fork.h"
 #include "client/frame_codec.h"
+#include "client/map_fetch.h"
 #include "client/now.h"
 #include "client/send_gate.h"
 #include "client/wire.h"

@@ -22,7 +22,6 @@
 #include "absl/status/status.h"
 #include "client/engine.h"
 #include "client/link.h"
-#include "client/map_fetch.h"
 #include "client/node_stream.h"
 #include "client/rejection.h"
 #include "client/socket_loop.h"
@@ -32,6 +31,8 @@
 #include "kv/net/tls.h"
 
 namespace kv739::client {
+
+class MapFetch;
 
 class ServerLink final : public Link, private SocketLoop::Watcher {
  public:

@@ -30,9 +30,7 @@ set(KV739_THROWING_TESTS "^(command|gateway|outer|integration|binding|fuzz_regre
 # for kv739_seldom() too.
 function(kv739_test_options program)
   kv739_warnings(${program})
-  target_compile_options(${program} PRIVATE $<${KV739_QUICK_BUILD}:-O0>
-    $<$<CONFIG:RelWithDebInfo>:-g0>)
-  target_link_options(${program} PRIVATE $<$<CONFIG:RelWithDebInfo>:LINKER:--strip-debug>)
+  target_compile_options(${program} PRIVATE $<${KV739_QUICK_BUILD}:-O0>)
   if(NOT program MATCHES "${KV739_THROWING_TESTS}")
     kv739_no_exceptions(${program})
     target_compile_options(${program} PRIVATE
@@ -76,7 +74,7 @@ function(kv739_test name)
   cmake_parse_arguments(T "" "TIMEOUT" "SOURCES;LIBS;LABELS" ${ARGN})
   add_executable(${name} ${T_SOURCES})
   kv739_test_options(${name})
-  target_link_libraries(${name} PRIVATE ${T_LIBS} GTest::gmock_main)
+  target_link_libraries(${name} PRIVATE ${T_LIBS} kv739_planted_bug GTest::gmock_main)
   kv739_add_test(${name} ${name} TIMEOUT "${T_TIMEOUT}" LABELS ${T_LABELS})
 endfunction()
 
@@ -91,7 +89,7 @@ function(kv739_tests program)
   add_executable(${program} ${T_TESTS} ${T_SUPPORT})
   kv739_unity(${program} AT_MOST "${T_AT_MOST}" MERGE ALL SECOND ${T_SECOND} APART ${T_APART})
   kv739_test_options(${program})
-  target_link_libraries(${program} PRIVATE ${T_LIBS} kv739_test_main)
+  target_link_libraries(${program} PRIVATE ${T_LIBS} kv739_planted_bug kv739_test_main)
   foreach(source ${T_TESTS})
     cmake_path(GET source FILENAME file)
     cmake_path(GET source STEM name)

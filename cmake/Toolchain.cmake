@@ -7,13 +7,18 @@ set(CMAKE_C_STANDARD 11)
 set(CMAKE_POSITION_INDEPENDENT_CODE ON)
 
 # RelWithDebInfo keeps assert(): a broken invariant stops the process in
-# production too. Line tables are enough for a stack trace or a flame graph.
-set(CMAKE_CXX_FLAGS_RELWITHDEBINFO "-O2 -g1 -fno-omit-frame-pointer")
+# production too. Line tables are enough for a stack trace or a flame graph, and
+# the developers' build does without them.
+set(CMAKE_CXX_FLAGS_RELWITHDEBINFO "-O2 -fno-omit-frame-pointer")
+if(KV739_PRODUCTION)
+  string(APPEND CMAKE_CXX_FLAGS_RELWITHDEBINFO " -g1")
+endif()
 set(CMAKE_CXX_FLAGS_DEBUG "-O1 -g1 -fno-omit-frame-pointer")
 
 # Names of sources in messages start at the top, whatever folder holds the
-# checkout; a compiler cache then serves all checkouts of a machine.
-add_compile_options(-fmacro-prefix-map=${PROJECT_SOURCE_DIR}/=)
+# checkout; a compiler cache then serves all checkouts of a machine. ccache makes
+# the names relative to build/PRESET.
+add_compile_options(-fmacro-prefix-map=${PROJECT_SOURCE_DIR}/= -fmacro-prefix-map=../../=)
 
 # Nobody replaces a function of ours at run time. Unless gcc knows that, it inlines
 # none that other files can call into position-independent code.
@@ -21,23 +26,24 @@ add_compile_options(-fno-semantic-interposition)
 
 # gcc clears and copies structs of a few hundred bytes, such as requests, with `rep stos`
 # and `rep movs`. These take longer to start than memset and memcpy take to finish.
-option(KV739_GCC_TUNING "Use options that only gcc knows; off for clang-tidy" ON)
-if(KV739_GCC_TUNING AND CMAKE_CXX_COMPILER_ID STREQUAL GNU AND CMAKE_SYSTEM_PROCESSOR STREQUAL x86_64)
+if(CMAKE_CXX_COMPILER_ID STREQUAL GNU AND CMAKE_SYSTEM_PROCESSOR STREQUAL x86_64)
   add_compile_options(-mstringop-strategy=libcall)
 endif()
 
-# gcc collects its garbage from 128 MB on, which every unit here exceeds.
-add_compile_options($<$<CXX_COMPILER_ID:GNU>:--param=ggc-min-heapsize=600000>)
+if(CMAKE_CXX_COMPILER_ID STREQUAL GNU)
+  # gcc collects its garbage from 128 MB on, which every unit here exceeds.
+  add_compile_options(--param=ggc-min-heapsize=600000)
+else()
+  # As gcc does by default; jemalloc frees faster when it is given the size.
+  add_compile_options(-fsized-deallocation)
+endif()
 
 set(KV739_SANITIZE "" CACHE STRING "Sanitizers, as -fsanitize= takes them")
 if(KV739_SANITIZE)
   # Wrong pointers are found by the address sanitizer. A second check at each use
   # of a pointer takes a third of the compiler's time.
-  # gcc's manual: sanitizers make its warnings of uninitialized values fire
-  # where nothing is wrong. The other builds have them as errors.
   add_compile_options(-fsanitize=${KV739_SANITIZE} -fno-sanitize-recover=all
-    -fno-sanitize=null,object-size,vptr
-    $<$<CXX_COMPILER_ID:GNU>:-Wno-maybe-uninitialized>)
+    -fno-sanitize=null,object-size,vptr)
   add_link_options(-fsanitize=${KV739_SANITIZE})
 endif()
 
@@ -54,8 +60,10 @@ option(KV739_FUZZ "Build the fuzzers; needs clang" OFF)
 
 find_program(KV739_CCACHE ccache)
 if(KV739_CCACHE)
-  # Otherwise it runs the preprocessor once more for each source that it lacks.
-  set(CMAKE_CXX_COMPILER_LAUNCHER env CCACHE_DEPEND=1 ${KV739_CCACHE})
+  # Without CCACHE_DEPEND it runs the preprocessor once more for each source that it
+  # lacks. Precompiled headers need the sloppiness.
+  set(CMAKE_CXX_COMPILER_LAUNCHER env CCACHE_DEPEND=1 CCACHE_BASEDIR=${PROJECT_SOURCE_DIR}
+    CCACHE_NOHASHDIR=1 CCACHE_SLOPPINESS=pch_defines,time_macros,locale ${KV739_CCACHE})
   set(CMAKE_C_COMPILER_LAUNCHER ${CMAKE_CXX_COMPILER_LAUNCHER})
 endif()
 
@@ -70,6 +78,18 @@ endif()
 # compile one source again and again, fewer at a time are quicker.
 option(KV739_UNITY "Compile several sources of a folder at a time" ON)
 set(KV739_UNITY_SOURCES 100 CACHE STRING "How many of them, at most")
+
+# kv739_write_unit(result name include_directory sources...). CMake's own unity files
+# contain absolute paths, so checkouts could not share a compiler cache.
+function(kv739_write_unit result name base)
+  set(text "")
+  foreach(source ${ARGN})
+    cmake_path(RELATIVE_PATH source BASE_DIRECTORY ${base})
+    string(APPEND text "#include \"${source}\"\n")
+  endforeach()
+  file(CONFIGURE OUTPUT unity_${name}.cxx CONTENT "${text}")
+  set(${result} ${CMAKE_CURRENT_BINARY_DIR}/unity_${name}.cxx PARENT_SCOPE)
+endfunction()
 
 # kv739_unity(target [AT_MOST n] [MERGE folders...|ALL] [UNITS "a,b"...]
 #             [SECOND sources...] [APART sources...]): MERGE are taken for one folder,
@@ -87,9 +107,12 @@ function(kv739_unity target)
   list(TRANSFORM U_SECOND PREPEND ${CMAKE_CURRENT_SOURCE_DIR}/)
   list(TRANSFORM U_APART PREPEND ${CMAKE_CURRENT_SOURCE_DIR}/)
   get_target_property(sources ${target} SOURCES)
+  set(compiled)
+  set(units)
   foreach(source ${sources})
-    cmake_path(ABSOLUTE_PATH source BASE_DIRECTORY ${CMAKE_CURRENT_SOURCE_DIR} OUTPUT_VARIABLE path)
-    if(path IN_LIST U_APART)
+    cmake_path(ABSOLUTE_PATH source NORMALIZE OUTPUT_VARIABLE path)
+    if(path IN_LIST U_APART OR NOT source MATCHES "\\.cc$")
+      list(APPEND compiled ${source})
       continue()
     endif()
     cmake_path(GET path PARENT_PATH folder)
@@ -107,9 +130,15 @@ function(kv739_unity target)
     endforeach()
     math(EXPR batch "0${count_${folder}} / ${U_AT_MOST}")
     math(EXPR count_${folder} "0${count_${folder}} + 1")
-    set_source_files_properties(${source} PROPERTIES UNITY_GROUP ${folder}_${batch})
+    list(APPEND units ${folder}_${batch})
+    list(APPEND in_${folder}_${batch} ${path})
   endforeach()
-  set_target_properties(${target} PROPERTIES UNITY_BUILD ON UNITY_BUILD_MODE GROUP)
+  list(REMOVE_DUPLICATES units)
+  foreach(unit ${units})
+    kv739_write_unit(file ${target}_${unit} ${PROJECT_SOURCE_DIR} ${in_${unit}})
+    list(APPEND compiled ${file})
+  endforeach()
+  set_property(TARGET ${target} PROPERTY SOURCES ${compiled})
   # A source that another one includes looks like a header to the compiler, and
   # gcc inlines less in what it takes for a large source.
   target_compile_options(${target} PRIVATE
@@ -126,14 +155,21 @@ else()
   set(KV739_QUICK_BUILD $<CONFIG:RelWithDebInfo>)
 endif()
 
+# For clang, -Og means -O1. Its simple code generator is what saves time.
+set(KV739_BARELY_OPTIMIZED -Og)
+if(CMAKE_CXX_COMPILER_ID STREQUAL Clang)
+  list(APPEND KV739_BARELY_OPTIMIZED
+    "SHELL:-mllvm -fast-isel -mllvm -optimize-regalloc=false -mllvm -inline-threshold=25")
+endif()
+
 # kv739_seldom(target [ONCE]): barely optimizes a target in developers' builds. Only
 # for code that runs once per start or command, never for a loop over keys.
 function(kv739_seldom target)
-  set(level -Og)
+  set(level ${KV739_BARELY_OPTIMIZED})
   if("ONCE" IN_LIST ARGN)
     set(level -O0)
   endif()
-  target_compile_options(${target} PRIVATE $<${KV739_QUICK_BUILD}:${level}>)
+  target_compile_options(${target} PRIVATE "$<${KV739_QUICK_BUILD}:${level}>")
   set_target_properties(${target} PROPERTIES KV739_SELDOM ON)
 endfunction()
 
@@ -162,7 +198,7 @@ function(kv739_order_objects program)
       foreach(property TYPE IMPORTED KV739_SELDOM KV739_NO_EXCEPTIONS)
         get_target_property(its_${property} ${library} ${property})
       endforeach()
-      if(its_IMPORTED OR NOT its_TYPE STREQUAL STATIC_LIBRARY)
+      if(its_IMPORTED OR NOT its_TYPE MATCHES "^(STATIC|OBJECT)_LIBRARY$")
         continue()
       endif()
       list(APPEND pending ${library})
@@ -188,6 +224,7 @@ function(kv739_warnings target)
     target_compile_options(${target} PRIVATE -Werror)
   endif()
   target_include_directories(${target} PUBLIC ${PROJECT_SOURCE_DIR})
+  set_property(GLOBAL APPEND PROPERTY KV739_TARGETS ${target})
 endfunction()
 
 function(kv739_library name)

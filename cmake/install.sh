@@ -4,7 +4,7 @@
 # neither network nor root. Why each package: docs/internals/dependencies.md.
 
 declare -Ar PACKAGES=(
-  [build]='cmake ninja-build g++ ccache git pkg-config lld
+  [build]='cmake ninja-build g++ clang-14 ccache git pkg-config lld
     libssl-dev libgrpc++-dev protobuf-compiler-grpc protobuf-compiler libprotobuf-dev libabsl-dev
     librocksdb-dev libboost-dev zlib1g-dev prometheus-cpp-dev libcli11-dev libyaml-cpp-dev
     nlohmann-json3-dev libxxhash-dev libzstd-dev libedit-dev libjemalloc-dev libhiredis-dev

@@ -13,7 +13,7 @@ endif()
 file(GLOB sources CONFIGURE_DEPENDS *.cc store/*.cc format/*.cc directory/*.cc slots/*.cc
   index/*.cc expiry/*.cc feed/*.cc transaction/*.cc snapshot/*.cc)
 kv739_library(kv739_kv ${sources})
-kv739_unity(kv739_kv MERGE kv format directory slots index expiry feed transaction snapshot
+kv739_unity(kv739_kv MERGE kv format slots index expiry feed transaction UNITS "directory,snapshot"
   APART snapshot/snapshot_chunk.cc)
 kv739_no_exceptions(kv739_kv)
 target_link_libraries(kv739_kv PUBLIC kv739_raft kv739_ring absl::function_ref absl::span

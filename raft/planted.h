@@ -1,8 +1,7 @@
 // Bugs that the tests must find: KV739_PLANTED(name) marks a place where a
-// known bug of a store like this one can be put back in. It is `false`, and
-// nothing else, unless the build was configured with KV739_PLANTED_BUGS (preset
-// `planted`), which is for tests/planted/run.sh and nothing else. There it is
-// true for the one name in the environment variable KV739_PLANTED_BUG.
+// known bug of a store like this one can be enabled. In builds for installation
+// it is the constant `false`. In the others it is true for the name in
+// `planted_bug`, which only test programs set (tests/support/planted_bug.cc).
 //
 // The names and what they do are listed in tests/planted/bugs.txt.
 #ifndef KV739_RAFT_PLANTED_H_
@@ -10,24 +9,18 @@
 
 #ifdef KV739_PLANTED_BUGS
 
-#include <cstdlib>
 #include <cstring>
 
 namespace kv739 {
 
-inline bool IsPlanted(const char* name) {
-  const char* wanted = std::getenv("KV739_PLANTED_BUG");
-  return wanted != nullptr && std::strcmp(wanted, name) == 0;
-}
+// Set before main(), or never.
+[[gnu::visibility("hidden")]] inline const char* planted_bug = nullptr;
 
 }  // namespace kv739
 
-// Asked once at each place.
 #define KV739_PLANTED(name)                                \
-  ([] {                                                    \
-    static const bool planted = ::kv739::IsPlanted(#name); \
-    return planted;                                        \
-  }())
+  (__builtin_expect(::kv739::planted_bug != nullptr, 0) && \
+   std::strcmp(::kv739::planted_bug, #name) == 0)
 
 #else
 #define KV739_PLANTED(name) false

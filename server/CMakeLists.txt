@@ -25,11 +25,22 @@ kv739_seldom(kv739_config ONCE)
 target_link_libraries(kv739_config PUBLIC kv739_kv kv739_proto kv739_version absl::status absl::strings
   absl::time yaml-cpp CLI11::CLI11)
 
+# The calls of operators.
+file(GLOB admin_sources CONFIGURE_DEPENDS rpc/admin_*.cc rpc/cluster_service.cc rpc/history.cc
+  rpc/node_client.cc rpc/node_service.cc rpc/propose_change.cc rpc/reflection.cc rpc/supervisor_client.cc)
+add_library(kv739_admin_services OBJECT ${admin_sources})
+kv739_warnings(kv739_admin_services)
+kv739_unity(kv739_admin_services)
+kv739_seldom(kv739_admin_services ONCE)
+kv739_no_exceptions(kv739_admin_services)
+target_link_libraries(kv739_admin_services PUBLIC kv739_kv kv739_proto kv739_version)
+
 file(GLOB sources CONFIGURE_DEPENDS base/*.cc log/*.cc os/*.cc auth/*.cc peer/*.cc
   membership/*.cc replica/*.cc replica/*/*.cc host/*.cc metrics/*.cc request/*.cc rpc/*.cc
   frontend/*.cc frontend/native/*.cc frontend/grpc/*.cc)
-kv739_library(kv739_server ${sources} $<TARGET_OBJECTS:kv739_config>)
-kv739_unity(kv739_server MERGE base log os auth metrics membership peer
+list(REMOVE_ITEM sources ${admin_sources})
+kv739_library(kv739_server ${sources} $<TARGET_OBJECTS:kv739_config> $<TARGET_OBJECTS:kv739_admin_services>)
+kv739_unity(kv739_server MERGE base log os auth metrics peer
   UNITS "replica,audit,move,snapshot" "expiry,feed,transaction,backup,namespace" "request,frontend,native,grpc")
 kv739_no_exceptions(kv739_server)
 target_link_libraries(kv739_server PUBLIC kv739_kv kv739_wal kv739_http kv739_proto kv739_grpc_clock kv739_version
@@ -52,6 +63,7 @@ file(GLOB gateway_sources CONFIGURE_DEPENDS frontend/http/*.cc)
 kv739_library(kv739_gateway ${gateway_sources})
 kv739_unity(kv739_gateway)
 target_sources(kv739_gateway PRIVATE ${assets})
+set_source_files_properties(${assets} PROPERTIES COMPILE_OPTIONS -Wno-overlength-strings)
 target_link_libraries(kv739_gateway PUBLIC kv739_client_full kv739_admin_report kv739_server
   nlohmann_json::nlohmann_json)
 
@@ -66,7 +78,7 @@ target_link_libraries(kv739_redis PUBLIC kv739_server
 
 kv739_library(kv739_main main.cc node.cc)
 kv739_unity(kv739_main)
-kv739_seldom(kv739_main)
+kv739_seldom(kv739_main ONCE)
 target_link_libraries(kv739_main PUBLIC kv739_server kv739_gateway kv739_redis)
 
 add_executable(kv739d)  # kv739_order_objects() adds its objects

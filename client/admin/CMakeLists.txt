@@ -1,7 +1,7 @@
 # The admin library with the full protobuf runtime, for the command and the server.
 # lib739kv compiles cluster_client.cc itself, with the lite runtime.
 kv739_library(kv739_admin cluster_client.cc)
-kv739_seldom(kv739_admin)
+kv739_seldom(kv739_admin ONCE)
 target_link_libraries(kv739_admin PUBLIC kv739_proto kv739_ring kv739_grpc_clock absl::time)
 
 # Escaping and UTF-8 checks, which run for each key.

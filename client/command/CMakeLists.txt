@@ -10,7 +10,7 @@ add_custom_command(OUTPUT ${etcd_generated}
   DEPENDS bench/etcd.proto VERBATIM)
 add_custom_target(kv739_etcd_generated DEPENDS ${etcd_generated})
 kv739_generated_library(kv739_etcd_proto ${etcd_generated})  # for `kv739 bench --target etcd`
-kv739_seldom(kv739_etcd_proto)
+kv739_seldom(kv739_etcd_proto ONCE)
 set_source_files_properties(${etcd_dir}/etcd.pb.cc  # as our own
   PROPERTIES COMPILE_OPTIONS $<$<CONFIG:RelWithDebInfo>:-O2>)
 target_include_directories(kv739_etcd_proto SYSTEM PUBLIC ${etcd_dir})

@@ -7,11 +7,11 @@
 namespace kv739::kv {
 namespace {
 
-using Sequence = BufferGeneration::Sequence;
+using Records = BufferGeneration::Sequence;
 
-Sequence::const_iterator LowerBound(Sequence::const_iterator first,
-                                    Sequence::const_iterator last,
-                                    absl::string_view key) {
+Records::const_iterator LowerBound(Records::const_iterator first,
+                                   Records::const_iterator last,
+                                   absl::string_view key) {
   return std::lower_bound(first, last, key,
                           [](const BufferRecord* record, absl::string_view k) {
                             return record->key() < k;
@@ -20,9 +20,9 @@ Sequence::const_iterator LowerBound(Sequence::const_iterator first,
 
 // The records of one generation, from where a cursor stands.
 struct Run {
-  Sequence::const_iterator begin;
-  Sequence::const_iterator end;
-  Sequence::const_iterator at;
+  Records::const_iterator begin;
+  Records::const_iterator end;
+  Records::const_iterator at;
   DeletionStamp stamp;  // of the generation
 
   // Mostly forward and not far: the steps double until they are too long.
@@ -57,7 +57,7 @@ class BufferedView::MergingCursor : public Cursor {
         below_(view->below_->NewCursor(begin, end, cache)) {
     runs_.reserve(view->frozen_.size());
     for (const BufferTable::Frozen& generation : view->frozen_) {
-      const Sequence& records = generation->Sorted();
+      const Records& records = generation->Sorted();
       if (records.empty()) continue;
       runs_.push_back(
           {records.begin(), records.end(), records.end(), generation->stamp});
@@ -164,7 +164,7 @@ class BufferedView::ReverseCursor : public Cursor {
         below_(view->below_->NewReverseCursor(begin, end, cache)) {
     runs_.reserve(view->frozen_.size());
     for (const BufferTable::Frozen& generation : view->frozen_) {
-      const Sequence& records = generation->Sorted();
+      const Records& records = generation->Sorted();
       runs_.push_back(
           {records.begin(), records.end(), records.end(), generation->stamp});
     }
@@ -255,7 +255,7 @@ absl::StatusOr<bool> BufferedView::Get(absl::string_view key,
                                        std::string* value) const {
   const DeletionStamp deleted = DeletionAt(key).stamp;
   for (const BufferTable::Frozen& generation : frozen_) {
-    const Sequence& records = generation->Sorted();
+    const Records& records = generation->Sorted();
     const auto it = LowerBound(records.begin(), records.end(), key);
     if (it == records.end() || (*it)->key() != key) continue;
     if ((*it)->deleted() || (*it)->stamp() < deleted) return false;
@@ -300,7 +300,7 @@ RangeEstimate BufferedView::Estimate(absl::string_view begin,
                                      absl::string_view end) const {
   RangeEstimate estimate = EstimateBelow(begin, end);
   for (const BufferTable::Frozen& generation : frozen_) {
-    const Sequence& records = generation->Sorted();
+    const Records& records = generation->Sorted();
     const auto first = LowerBound(records.begin(), records.end(), begin);
     const ptrdiff_t count = LowerBound(first, records.end(), end) - first;
     // Each record is a cache miss: of many, some stand for their neighbours.

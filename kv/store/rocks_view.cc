@@ -12,7 +12,7 @@ namespace {
 // what its iterators show for a race. It is copied then, here, where that is
 // known (tests/support/tsan_suppressions.txt): races of whoever reads on are
 // still seen.
-#if defined(__SANITIZE_THREAD__)
+#if defined(ABSL_HAVE_THREAD_SANITIZER)
 using Shown = std::string;
 #else
 using Shown = absl::string_view;

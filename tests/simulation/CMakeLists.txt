@@ -31,7 +31,7 @@ target_link_libraries(kv739_world PUBLIC kv739_server kv739_client_full kv739_ba
 add_executable(kv739-sim kv739_sim.cc)
 kv739_warnings(kv739-sim)
 add_dependencies(kv739_all_tests kv739-sim)
-target_link_libraries(kv739-sim PRIVATE kv739_world)
+target_link_libraries(kv739-sim PRIVATE kv739_planted_bug kv739_world)
 add_test(NAME world_sim_trace
   COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/same_trace_test.sh $<TARGET_FILE:kv739-sim>)
 set_tests_properties(world_sim_trace PROPERTIES LABELS simulation TIMEOUT 60)

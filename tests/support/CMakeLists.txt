@@ -8,7 +8,7 @@ target_link_libraries(kv739_test_history PUBLIC absl::strings absl::str_format
 
 kv739_library(kv739_test_process ports.cc private_world.cc process.cc tcp.cc)
 kv739_unity(kv739_test_process)
-kv739_seldom(kv739_test_process)
+kv739_seldom(kv739_test_process ONCE)
 target_link_libraries(kv739_test_process PUBLIC absl::cleanup absl::status absl::statusor
   absl::strings absl::time)
 
@@ -16,13 +16,16 @@ target_link_libraries(kv739_test_process PUBLIC absl::cleanup absl::status absl:
 kv739_library(kv739_test_certificates certificates.cc pki.cc
   ${PROJECT_SOURCE_DIR}/client/command/certificates.cc)
 kv739_unity(kv739_test_certificates MERGE ALL)
-kv739_seldom(kv739_test_certificates)
+kv739_seldom(kv739_test_certificates ONCE)
 target_link_libraries(kv739_test_certificates PUBLIC kv739_test_process kv739_ring OpenSSL::Crypto)
 
 # main() of programs with the tests of several sources.
 kv739_library(kv739_test_main test_main.cc)
 kv739_seldom(kv739_test_main ONCE)
 target_link_libraries(kv739_test_main PUBLIC GTest::gmock)
+
+add_library(kv739_planted_bug OBJECT planted_bug.cc)
+kv739_warnings(kv739_planted_bug)
 
 # The disk of a write-ahead log, in memory, with faults.
 kv739_library(kv739_fake_disk fake_file_system.cc)
@@ -41,7 +44,7 @@ target_link_libraries(kv739_raft_describe PUBLIC kv739_raft)
 
 kv739_library(kv739_test_cluster client.cc cluster.cc scrape.cc workload.cc)
 kv739_unity(kv739_test_cluster)
-kv739_seldom(kv739_test_cluster)
+kv739_seldom(kv739_test_cluster ONCE)
 target_compile_definitions(kv739_test_cluster PRIVATE
   KV739D_PATH="$<TARGET_FILE:kv739d>" KV739_PATH="$<TARGET_FILE:kv739>")
 target_link_libraries(kv739_test_cluster PUBLIC kv739_test_history kv739_test_process

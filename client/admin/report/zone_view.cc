@@ -13,6 +13,8 @@
 namespace kv739::admin {
 namespace {
 
+using Json = nlohmann::ordered_json;
+
 constexpr size_t kNamedZoneRisks = 3;
 
 using ZoneByNode = std::map<uint64_t, std::string>;
@@ -121,7 +123,6 @@ void AddZones(const v1::GetMapResponse& map, ClusterView* view) {
 }
 
 nlohmann::ordered_json ZonesJson(const ZonesView& zones) {
-  using Json = nlohmann::ordered_json;
   Json at_risk = Json::array();
   for (const ZoneRisk& risk : zones.at_risk) {
     at_risk.push_back({{"group", risk.group}, {"zone", risk.zone}});

@@ -104,7 +104,8 @@ TEST_F(RpcTransportTest, ComesBackWithinASecondWhicheverSideRestarts) {
     Start(restarted);
     const absl::Time start = absl::Now();
     AwaitConnected(1, 2);
-#if !defined(__SANITIZE_THREAD__) && !defined(__SANITIZE_ADDRESS__)
+#if !defined(ABSL_HAVE_THREAD_SANITIZER) && \
+    !defined(ABSL_HAVE_ADDRESS_SANITIZER)
     EXPECT_LT(absl::Now() - start, absl::Seconds(5));
 #endif
     RecordProperty(
