@@ -2,19 +2,22 @@
 # program, registered with ctest as one test named like the program. The name
 # of its folder (raft, kv, server, ...) is a label too.
 find_package(GTest CONFIG REQUIRED)
+# It finds the threads itself, and the precompiled header already has that macro.
+set_property(TARGET GTest::gtest PROPERTY INTERFACE_COMPILE_OPTIONS "")
 
-# Programs that run under the sanitizers too (./run sanitize): code of ours
-# that does not run on gRPC's threads, because Debian's gRPC is built without a
-# sanitizer. They get the label `core`; the target core_tests builds them.
-set(KV739_CORE_TESTS "^((raft|kv|wal|host|cluster_sim|world_sim)_|client_(routing|session|timer|engine|wake))")
-add_custom_target(core_tests)
-# Of these, the ones in which nothing runs beside anything else: the thread
-# sanitizer has nothing to say of them. The others have the label `threads`.
-set(KV739_ONE_THREAD "^(raft|client|cluster_sim|world_sim|crash_points|fake_file_system|fuzz|peer_frame)_\
-|^(host|gathering_host|host_snapshot|host_fault|host_audit|wal|wal_record|wal_damage|wal_crash)_test\
-|^kv_(command|cluster|directory|exactly_once|replay|ring|session|slot_|snapshot_content)\
-|^kv_(backup_state|data_model|key_order|namespace|request_frames|transaction|watch_start|work_plan)")
-add_custom_target(thread_tests)
+# kv739_label(label tests...): the target tests_LABEL builds the programs of a label.
+# docs/internals/testing.md lists the labels.
+function(kv739_label label)
+  string(REPLACE "/" "_" target tests_${label})
+  if(NOT TARGET ${target})
+    add_custom_target(${target})
+  endif()
+  foreach(name ${ARGN})
+    set_property(TEST ${name} APPEND PROPERTY LABELS ${label})
+    get_property(program GLOBAL PROPERTY KV739_PROGRAM_OF_${name})
+    add_dependencies(${target} ${program})
+  endforeach()
+endfunction()
 
 # All that ctest needs, and nothing else: no benchmarks.
 add_custom_target(kv739_all_tests)
@@ -30,7 +33,7 @@ set(KV739_THROWING_TESTS "^(command|gateway|outer|integration|binding|fuzz_regre
 # for kv739_seldom() too.
 function(kv739_test_options program)
   kv739_warnings(${program})
-  target_compile_options(${program} PRIVATE $<${KV739_QUICK_BUILD}:-O0>)
+  kv739_seldom(${program} ONCE)
   if(NOT program MATCHES "${KV739_THROWING_TESTS}")
     kv739_no_exceptions(${program})
     target_compile_options(${program} PRIVATE
@@ -49,13 +52,8 @@ function(kv739_add_test name program)
   endif()
   get_filename_component(folder ${CMAKE_CURRENT_SOURCE_DIR} NAME)
   list(APPEND T_LABELS ${folder})
-  if((name MATCHES "${KV739_CORE_TESTS}" AND NOT "integration" IN_LIST T_LABELS) OR "core" IN_LIST T_LABELS)
-    list(APPEND T_LABELS core)
-    add_dependencies(core_tests ${program})
-    if(NOT name MATCHES "${KV739_ONE_THREAD}")
-      list(APPEND T_LABELS threads)
-      add_dependencies(thread_tests ${program})
-    endif()
+  if(NOT T_LABELS MATCHES "(^|;)(integration|long|grpc)(;|$)")
+    list(APPEND T_LABELS asan)
   endif()
   list(REMOVE_DUPLICATES T_LABELS)
   add_dependencies(kv739_all_tests ${program})
@@ -63,7 +61,11 @@ function(kv739_add_test name program)
     add_dependencies(kv739_cluster_tests ${program})
   endif()
   add_test(NAME ${name} COMMAND ${program} ${T_ARGS} WORKING_DIRECTORY ${PROJECT_SOURCE_DIR})
-  set_tests_properties(${name} PROPERTIES TIMEOUT ${T_TIMEOUT} LABELS "${T_LABELS}")
+  set_tests_properties(${name} PROPERTIES TIMEOUT ${T_TIMEOUT})
+  set_property(GLOBAL PROPERTY KV739_PROGRAM_OF_${name} ${program})
+  foreach(label ${T_LABELS})
+    kv739_label(${label} ${name})
+  endforeach()
   if(KV739_SANITIZE MATCHES "thread")
     set_tests_properties(${name} PROPERTIES ENVIRONMENT
       "TSAN_OPTIONS=suppressions=${PROJECT_SOURCE_DIR}/tests/support/tsan_suppressions.txt")
@@ -75,6 +77,7 @@ function(kv739_test name)
   add_executable(${name} ${T_SOURCES})
   kv739_test_options(${name})
   target_link_libraries(${name} PRIVATE ${T_LIBS} kv739_planted_bug GTest::gmock_main)
+  kv739_order_objects(${name})
   kv739_add_test(${name} ${name} TIMEOUT "${T_TIMEOUT}" LABELS ${T_LABELS})
 endfunction()
 
@@ -90,6 +93,7 @@ function(kv739_tests program)
   kv739_unity(${program} AT_MOST "${T_AT_MOST}" MERGE ALL SECOND ${T_SECOND} APART ${T_APART})
   kv739_test_options(${program})
   target_link_libraries(${program} PRIVATE ${T_LIBS} kv739_planted_bug kv739_test_main)
+  kv739_order_objects(${program})
   foreach(source ${T_TESTS})
     cmake_path(GET source FILENAME file)
     cmake_path(GET source STEM name)

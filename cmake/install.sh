@@ -31,11 +31,15 @@ declare -Ar PACKAGES=(
   [production]='dpkg-dev binutils'
   [package]='fakeroot lintian'
   [try_package]='debootstrap'
-  [fuzz]='clang-14 libclang-rt-14-dev'
+  [sanitize]='libclang-rt-14-dev llvm-14'  # llvm-symbolizer names the frames of a report
+  [fuzz]='libclang-rt-14-dev llvm-14'
 )
 
 install_packages() {
   local set wanted=() missing=() package
+  for set in "$@"; do
+    [[ $set && ${PACKAGES[$set]:-} ]] || usage_error "no such set of packages: $set (${!PACKAGES[*]})"
+  done
   # shellcheck disable=SC2206  # words are what is wanted
   for set in "$@"; do wanted+=(${PACKAGES[$set]}); done
   command -v dpkg-query >/dev/null || {
@@ -84,6 +88,19 @@ as_root() {
   fi
 }
 
+# apt_get LOG ARGUMENT...: retries while another program holds one of apt's locks, as
+# unattended upgrades do on a new machine. apt itself can wait only for the lock of dpkg.
+apt_get() {
+  local log=$1 minutes=30 deadline='' holder
+  until as_root env DEBIAN_FRONTEND=noninteractive LC_ALL=C apt-get -qq -o Dpkg::Use-Pty=0 \
+    -o Acquire::Retries=3 "${@:2}" </dev/null >"$log" 2>&1; do
+    holder=$(grep -m 1 -oE 'Could not get lock .*|dpkg .* (was|is) locked by .*' "$log") || return 1
+    [[ $deadline ]] || say "waiting for up to $minutes minutes: $holder"
+    ((SECONDS < ${deadline:=$((SECONDS + minutes * 60))})) || return 1
+    sleep 2
+  done
+}
+
 apt_install() {
   local log=$STATE/log/apt.log
   local hint="install by hand: apt-get install --no-install-recommends $*"
@@ -93,11 +110,8 @@ apt_install() {
   fi
   say "installing $# packages: $*"
   mkdir -p "$STATE/log"
-  {
-    as_root apt-get -qq -o Acquire::Retries=3 update &&
-      as_root env DEBIAN_FRONTEND=noninteractive LC_ALL=C apt-get -qq -o Dpkg::Use-Pty=0 \
-        -o Acquire::Retries=3 -o DPkg::Lock::Timeout=120 install --no-install-recommends -y "$@"
-  } </dev/null >"$log" 2>&1 || { tail -n 20 "$log" >&2; die "apt-get failed (all of it: $log); $hint"; }
+  { apt_get "$log" update && apt_get "$log" install --no-install-recommends -y "$@"; } ||
+    { tail -n 20 "$log" >&2; die "apt-get failed (all of it: $log); $hint"; }
 }
 
 # unpack_tool PACKAGE FILE: takes one program out of a package without installing
@@ -115,7 +129,7 @@ unpack_tool() {
     set -e
     cd "$scratch"
     apt-get -qq -o Acquire::Retries=3 download "$package" ||
-      { as_root apt-get -qq update && apt-get -qq -o Acquire::Retries=3 download "$package"; }
+      { apt_get "$STATE/log/apt.log" update && apt-get -qq -o Acquire::Retries=3 download "$package"; }
     dpkg-deb --fsys-tarfile "$package"_*.deb | tar -x "./$file"
     mv "$file" "$STATE/tools/"
   ) >"$log" 2>&1 || { tail -n 20 "$log" >&2; die "could not fetch $tool (all of it: $log)"; }

@@ -2,48 +2,33 @@
 # tidy, lint: the static checks. Part of ./run.
 
 readonly FIRST_RELEASE=e6fc709
+# CI checks the C and C++ files that have changed since this commit. Move it only to a
+# commit on which `./run lint --all` has passed.
+readonly LINT_BASELINE=23d8ed26
 
-# The translation unit of each source (cmake/Toolchain.cmake): the unity file that
-# includes it, or the source itself. Of several unity files it takes the one with the
-# most sources, so that fewer units are parsed.
-units_of() {
-  local source holder
-  for source in "$@"; do
-    holder=$(grep -rlFZ --include='unity_*.cxx' "\"$PWD/$source\"" build/lint |
-      xargs -0 -r grep -Hc '^#include' | sort -t: -k2,2nr | sed -n '1s/:.*//p')
-    echo "${holder:-$source}"
-  done | sort -u
+# check_sources tidy|gcc FILE...
+check_sources() {
+  (($# > 1)) || return 0
+  install_packages build test tidy
+  # Generated headers must be there before a source can be read.
+  build lint kv739_generated kv739_etcd_generated
+  # With huge pages, clang-tidy walks its syntax trees faster.
+  GLIBC_TUNABLES=glibc.malloc.hugetlb=1:glibc.malloc.top_pad=67108864 \
+    cmake/check_sources.py "$1" "$JOBS" "${@:2}" || die "$1 reported problems; see above"
 }
 
 command_tidy() {
-  install_packages build tidy
-  # Generated headers must be there before a source can be read.
-  build lint kv739_generated kv739_etcd_generated
-  local file sources=() lines=()
-  if (($# == 0)); then
-    mapfile -t sources < <(git ls-files -- {raft,kv,server,client}/'*.'{cc,h})
-    set -- "${sources[@]}"
-    sources=()
-  fi
-  for file in "$@"; do
-    lines+=("{\"name\":\"/$file\"}")
-    case $file in *.cc | *.c) sources+=("$file") ;; esac
-  done
-  say "clang-tidy on the selected headers and sources (sources: ${#sources[@]})"
-  # With huge pages, clang-tidy walks its syntax trees faster.
-  units_of "${sources[@]}" | tr '\n' '\0' |
-    GLIBC_TUNABLES=glibc.malloc.hugetlb=1:glibc.malloc.top_pad=67108864 xargs -0 -n 1 -P "$JOBS" \
-      clang-tidy -p build/lint --quiet --warnings-as-errors='*' --header-filter='.*' \
-        --extra-arg=-Wno-error --extra-arg=-Wreserved-identifier \
-        --line-filter="[$(IFS=,; printf '%s' "${lines[*]}")]" 2>/dev/null ||
-    die "clang-tidy reported problems; see above"
-  say "clang-tidy: nothing found"
+  local files
+  (($#)) || set -- raft kv server client
+  mapfile -t files < <(git ls-files --cached --others --exclude-standard -- "$@" | grep -E '\.(cc?|h)$')
+  ((${#files[@]})) || usage_error "no C or C++ file in: $*"
+  check_sources tidy "${files[@]}"
 }
 
 # Files from before the first release are left as they are; renamed ones are
 # not new. What is found in older headers does not count.
 command_lint() {
-  [[ $* == '' || $* == --quick ]] || usage_error "the only option of lint is --quick"
+  [[ $* == '' || $* == --quick || $* == --all ]] || usage_error "lint takes --quick or --all"
   install_packages lint
   git cat-file -e "$FIRST_RELEASE^{commit}" 2>/dev/null ||
     die "lint compares with commit $FIRST_RELEASE, which this clone does not have: git fetch --unshallow"
@@ -60,12 +45,20 @@ command_lint() {
   done < <(git diff -z --name-only --diff-filter=A --find-renames=30% "$FIRST_RELEASE")
   shellcheck --external-sources "${scripts[@]}" || failed+=(shellcheck)
   flake8 "${python[@]}" || failed+=(flake8)
-  mypy --strict --no-error-summary --cache-dir=/dev/null client/python/{kv739,backend} ||
-    failed+=(mypy)
+  mypy --strict --no-error-summary --cache-dir=/dev/null client/python/{kv739,backend} \
+    cmake/*.py || failed+=(mypy)
   # Only Debian's own build of Node.js searches this directory by default.
   NODE_PATH=/usr/share/nodejs eslint --format unix --max-warnings 0 "${javascript[@]}" ||
     failed+=(eslint)
   ((${#failed[@]} == 0)) || die "problems were reported by ${failed[*]}; see above"
   say "nothing found in ${#scripts[@]} shell, ${#python[@]} Python and ${#javascript[@]} JavaScript files"
-  (($#)) || command_tidy "${cpp[@]}"
+  [[ $* != --quick ]] || return 0
+  if [[ $* != --all ]] && git diff --quiet "$LINT_BASELINE" -- .clang-tidy; then
+    mapfile -t cpp < <(git diff --name-only "$LINT_BASELINE" -- "${cpp[@]}")
+  fi
+  check_sources tidy "${cpp[@]}"
+  # Installed programs are built with gcc, and without precompiled headers.
+  mapfile -t cpp < <(git diff --name-only --diff-filter=d "$LINT_BASELINE" -- \
+    {raft,kv,server,client,proto}/'*.'{cc,h})
+  check_sources gcc "${cpp[@]}"
 }

@@ -32,10 +32,6 @@ if(CMAKE_BUILD_TYPE STREQUAL RelWithDebInfo AND NOT KV739_SANITIZE AND NOT KV739
   set_tests_properties(package_flags_test PROPERTIES LABELS unit TIMEOUT 120)
 endif()
 
-# Unity builds hide missing includes.
-add_test(NAME separate_compilation COMMAND ${PROJECT_SOURCE_DIR}/run build no-unity)
-set_tests_properties(separate_compilation PROPERTIES LABELS long TIMEOUT 14400 RUN_SERIAL ON)
-
 # Pages name tests, files and other pages that exist, and the check notices when
 # they do not.
 add_test(NAME docs_test COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/support/check_docs.sh)

@@ -12,12 +12,11 @@ set(c_api_libs kv739_fake_server 739kv)
 set(sources ${core_targets})
 list(TRANSFORM sources APPEND .cc)
 kv739_test(fuzz_regression_test SOURCES regression_test.cc fuzz.cc ${sources}
-  LIBS ${core_libs} GTest::gtest LABELS unit core TIMEOUT 300)
+  LIBS ${core_libs} GTest::gtest LABELS unit TIMEOUT 300)
 kv739_test(fuzz_c_api_regression_test SOURCES regression_test.cc fuzz.cc c_api.cc
   LIBS ${c_api_libs} absl::strings GTest::gtest LABELS unit TIMEOUT 120)
 kv739_unity(fuzz_regression_test SECOND raft_core.cc snapshot_stream.cc)
 kv739_unity(fuzz_c_api_regression_test)
-kv739_seldom(fuzz_regression_test)
 foreach(test fuzz_regression_test fuzz_c_api_regression_test)
   target_compile_definitions(${test} PRIVATE
     KV739_FUZZ_CORPUS="${CMAKE_CURRENT_SOURCE_DIR}/corpus")

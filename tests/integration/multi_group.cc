@@ -110,8 +110,8 @@ void MultiGroupTest::CheckGroups(size_t groups) {
 }
 
 void MultiGroupTest::CheckIndependence() {
-  constexpr int kKeys = 40;
-  const auto keys = KeysByGroup(kKeys);
+  constexpr int kKeysPerGroup = 40;
+  const auto keys = KeysByGroup(kKeysPerGroup);
   const uint64_t broken = cluster().groups().begin()->first;
   const std::vector<int> members = cluster().groups().begin()->second;
   auto client = OpenClient();

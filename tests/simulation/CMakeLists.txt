@@ -43,10 +43,8 @@ kv739_tests(simulation_tests TESTS cluster_sim_test.cc shapes_sim_test.cc world_
 kv739_tests(recovery_tests TESTS recovery_rules_test.cc recovery_sim_test.cc
   SUPPORT disaster.cc disaster_operator.cc disaster_workload.cc
   LIBS kv739_world kv739_recovery LABELS simulation TIMEOUT 300)
-kv739_seldom(recovery_tests)
 kv739_add_test(crash_points_test simulation_tests ARGS crash_points_test.cc
-  LABELS simulation core TIMEOUT 300)
-kv739_seldom(simulation_tests)  # they compute much
+  LABELS simulation TIMEOUT 300)
 
 # Long ones, with which ctest begins.
 set_tests_properties(crash_points_test world_sim_test PROPERTIES COST 40)

@@ -1,7 +1,7 @@
 # Time to live, transactions, locks, watches and backups on real servers.
 kv739_library(kv739_model_harness calls.cc harness.cc)
 kv739_unity(kv739_model_harness)
-kv739_seldom(kv739_model_harness)
+kv739_seldom(kv739_model_harness ONCE)
 target_link_libraries(kv739_model_harness PUBLIC kv739_test_cluster kv739_ring)
 
 kv739_library(kv739_list_history list_history.cc)

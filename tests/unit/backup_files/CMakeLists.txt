@@ -1,6 +1,5 @@
 # The files of a backup, in a storage in memory.
 kv739_tests(backup_files_tests PREFIX backup_ TESTS files_test.cc
   LIBS kv739_backup_files LABELS unit)
-kv739_seldom(backup_files_tests)
 target_compile_definitions(backup_files_tests PRIVATE
   KV739_FIXTURES="${PROJECT_SOURCE_DIR}/tests/fixtures")

@@ -9,7 +9,6 @@ kv739_tests(client_parts_tests PREFIX client_
   TESTS routing_test.cc session_test.cc timer_wheel_test.cc wake_up_test.cc engine_test.cc engine_map_test.cc
     engine_random_test.cc range_and_token_test.cc
   LIBS kv739_client_full LABELS unit)
-kv739_seldom(client_parts_tests)  # models that compute much
 
 # The C interface.
 kv739_tests(client_api_tests PREFIX client_

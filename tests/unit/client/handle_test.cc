@@ -208,7 +208,7 @@ TEST_F(HandleTest, AllServersSilent) {
 // One server that hangs is not a client that hangs.
 TEST_F(HandleTest, AHangingServerIsLeft) {
   ASSERT_EQ(Put("k", "v"), 1);
-  cluster_.SetScript([this](const Seen& seen) {
+  cluster_.SetScript([](const Seen& seen) {
     if (seen.server == 0) return Reaction{Reaction::kSilent, {}};
     return Reaction{};
   });

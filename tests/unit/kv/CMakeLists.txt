@@ -7,7 +7,6 @@ kv739_tests(kv_tests PREFIX kv_
     value_type_test.cc
   SECOND session_table_test.cc snapshot_content_test.cc directory_groups_test.cc
   LIBS kv739_memory_engine LABELS unit TIMEOUT 300)
-kv739_seldom(kv_tests)  # models that compute much
 kv739_tests(kv_cluster_tests PREFIX kv_
   TESTS cluster/cluster_file_test.cc cluster/find_cluster_test.cc cluster/cluster_map_test.cc
     cluster/ring_test.cc cluster/find_security_test.cc net/principal_test.cc net/stream_test.cc

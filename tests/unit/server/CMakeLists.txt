@@ -24,9 +24,8 @@ kv739_tests(server_host_tests
     host/data_model_host_test.cc host/backup_host_test.cc host/namespace_host_test.cc
   SECOND ${replica_tests}
   LIBS kv739_host_cluster kv739_backup LABELS unit host)
-kv739_seldom(server_host_tests)  # models that compute much
 kv739_add_test(gathering_host_test server_host_tests ARGS gathering_host_test.cc
-  LABELS unit host core)
+  LABELS unit host)
 kv739_add_test(host_snapshot_test server_host_tests ARGS snapshot_host_test.cc
   LABELS unit host TIMEOUT 300)
 kv739_add_test(slots_host_test server_host_tests ARGS slots_host_test.cc
@@ -43,9 +42,9 @@ kv739_tests(server_peer_tests
   TESTS peer/peer_frame_test.cc peer/tcp_transport_test.cc peer/peer_connection_test.cc
     peer/poller_timer_test.cc host/client_sockets_test.cc
   SUPPORT http/http_server_test.cc
-  LIBS kv739_server kv739_http kv739_test_certificates ZLIB::ZLIB LABELS unit rpc core)
+  LIBS kv739_server kv739_http kv739_test_certificates ZLIB::ZLIB LABELS unit rpc)
 kv739_add_test(http_server_test server_peer_tests ARGS http_server_test.cc
-  LABELS unit core TIMEOUT 60)
+  LABELS unit TIMEOUT 60)
 kv739_tests(server_rpc_tests
   TESTS rpc/rpc_service_test.cc rpc/rpc_stream_test.cc rpc/client_port_test.cc rpc/rpc_peers_test.cc rpc/rpc_join_test.cc
     rpc/snapshot_stream_test.cc rpc/admin_test.cc rpc/group_changes_test.cc peer/rpc_message_codec_test.cc
@@ -71,7 +70,6 @@ kv739_tests(wal_tests
   TESTS wal/wal_record_test.cc wal/wal_test.cc wal/wal_damage_test.cc wal/wal_crash_test.cc
     wal/wal_thread_test.cc wal/wal_posix_test.cc
   LIBS kv739_wal_test_support LABELS unit)
-kv739_seldom(wal_tests)  # models that compute much
 
 # Members, and what is said of them.
 kv739_tests(server_tests
@@ -84,7 +82,6 @@ kv739_tests(server_tests
     membership/directory_client_test.cc metrics/metrics_page_test.cc metrics/condition_test.cc
   SUPPORT base/load_sample_test.cc base/outer_logging_test.cc
   LIBS kv739_server nlohmann_json::nlohmann_json LABELS unit)
-kv739_seldom(server_tests)  # models that compute much
 kv739_add_test(load_sample_test server_tests ARGS load_sample_test.cc LABELS unit host)
 kv739_add_test(outer_logging_test server_tests ARGS outer_logging_test.cc LABELS unit TIMEOUT 60)
 

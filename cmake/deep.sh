@@ -1,0 +1,114 @@
+# shellcheck shell=bash
+# deep: the checks that are too slow for CI. Part of ./run. Each part consists of pieces,
+# and a piece that has passed on the same sources is not run again.
+
+readonly DEEP=$STATE/deep
+readonly DEEP_PARTS=(planted seeds probes asan tsan fuzz production coverage lint no-unity long)
+readonly DEEP_SEEDS=10000 DEEP_PROBE_SEEDS=1000 DEEP_SEEDS_PER_PIECE=250 DEEP_FUZZ_SECONDS=60
+
+# A hash of the working tree, with uncommitted and new files.
+source_id() (
+  export GIT_INDEX_FILE=$DEEP/index.$BASHPID
+  trap 'rm -f "$GIT_INDEX_FILE"' EXIT
+  git read-tree HEAD && git add --all && git write-tree | cut -c1-8
+)
+
+# deep_seeds COUNT: other sources get other seeds.
+deep_seeds() {
+  local offset first
+  for ((offset = 0; offset < $1; offset += DEEP_SEEDS_PER_PIECE)); do
+    first=$((16#$sources * DEEP_SEEDS + offset + 1))
+    echo "seeds $offset ./run simulate --keep-going --seeds $first-$((first + DEEP_SEEDS_PER_PIECE - 1))" \
+      "--probes .local/deep/probes.$offset"
+  done
+}
+
+# deep_pieces PART: lines of the form PART PIECE COMMAND...
+deep_pieces() {
+  local name
+  case $1 in
+    planted) for name in {0..9}; do echo "planted $name ./run planted --tenth $name"; done ;;
+    seeds) deep_seeds "$DEEP_SEEDS" ;;
+    probes)
+      deep_seeds "$DEEP_PROBE_SEEDS"
+      echo "probes all awk -f tests/support/check_probes.awk" \
+        "$(deep_seeds "$DEEP_PROBE_SEEDS" | awk '{ printf "%s ", $NF }')"
+      ;;
+    asan) echo 'asan grpc ./run sanitize asan-grpc' ;;
+    tsan) echo 'tsan all ./run sanitize tsan' ;;
+    fuzz) for name in $(fuzz_targets); do echo "fuzz $name ./run fuzz --seconds $DEEP_FUZZ_SECONDS $name"; done ;;
+    production) echo 'production all ./run test-production' ;;
+    coverage) echo 'coverage all ./run coverage' ;;
+    lint) echo 'lint all ./run lint --all' ;;
+    no-unity) echo 'no-unity all ./run build no-unity' ;;
+    long)
+      ctest --preset release --show-only --label-regex '^long$' |
+        sed -nE 's|^ *Test +#[0-9]+: (.*)|long \1 ./run test --tests-regex ^\1$|p'
+      ;;
+  esac
+}
+
+# The recorded attempts that count for these sources.
+deep_results() { awk -F'\t' -v id="$sources" -v keep="$keep" 'keep || $6 == id' "$STEPS"; }
+
+# deep_passed PART PIECE
+deep_passed() {
+  deep_results | awk -F'\t' -v key="$1 $2" '$1 " " $2 == key { last = $3 } END { exit last != "passed" }'
+}
+
+# deep_run PART PIECE COMMAND...
+deep_run() {
+  local log=$DEEP/$1.$2.log
+  say "deep: ${*:3}"
+  timed "$1" "$2" "$sources" "${@:3}" </dev/null >"$log" 2>&1 9>&- ||
+    { tail -n 20 "$log" >&2; say "deep: FAILED; the whole output is in $log"; }
+  [[ $(source_id) != "$sources" ]] || return 0
+  sed -i '$d' "$STEPS"
+  say "deep: the sources have changed, so that result does not count. To work meanwhile, run" \
+    "./run deep in another checkout (git worktree add)"
+  return 1
+}
+
+deep_table() {
+  local part
+  print_steps <(for part in "${DEEP_PARTS[@]}"; do deep_pieces "$part"; done | awk '{ print $1 "\t" $2 }') \
+    <(deep_results)
+}
+
+command_deep() {
+  local parts=() plan part line words keep=0 table=0 missing=0 sources STEPS=$DEEP/results
+  for part in "$@"; do
+    case $part in
+      --keep) keep=1 ;;
+      --table) table=1 ;;
+      *)
+        [[ $part != *' '* && " ${DEEP_PARTS[*]} " == *" $part "* ]] ||
+          usage_error "no such part: $part (${DEEP_PARTS[*]})"
+        parts+=("$part")
+        ;;
+    esac
+  done
+  ((${#parts[@]})) || parts=("${DEEP_PARTS[@]}")
+  mkdir -p "$DEEP"
+  touch "$STEPS"
+  if ((!table)); then
+    exec 9>"$DEEP/lock"
+    flock --nonblock 9 || die "./run deep is already running in this checkout; see ./run deep --table"
+    [[ ${parts[*]} != *long* ]] || install_packages redis_clients
+  fi
+  if ((!table)) || [[ ! -f $BUILD/CTestTestfile.cmake ]]; then
+    install_packages build test
+    configure release
+  fi
+  sources=$(source_id)
+  mapfile -t plan < <(for part in "${parts[@]}"; do deep_pieces "$part"; done | awk '!seen[$0]++')
+  trap 'deep_table; say "deep: interrupted; the same command resumes"; exit 130' INT TERM
+  for line in "${plan[@]}"; do
+    read -ra words <<<"$line"
+    ((table)) || deep_passed "${words[@]}" || deep_run "${words[@]}" || table=1
+    deep_passed "${words[@]}" || ((++missing))
+  done
+  deep_table
+  ((missing == 0)) || die "deep: $missing of ${#plan[@]} pieces have not passed on the sources $sources"
+  say "deep: passed: ${parts[*]}"
+}
