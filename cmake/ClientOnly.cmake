@@ -12,6 +12,7 @@ endfunction()
 get_directory_property(kv739_compile_options COMPILE_OPTIONS)
 get_directory_property(kv739_link_options LINK_OPTIONS)
 kv739_toolchain_functions()
+set(KV739_QUICK_BUILD 0)
 set_directory_properties(PROPERTIES COMPILE_OPTIONS "${kv739_compile_options}"
   LINK_OPTIONS "${kv739_link_options}")
 

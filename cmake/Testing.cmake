@@ -19,6 +19,22 @@ function(kv739_label label)
   endforeach()
 endfunction()
 
+# A real cluster is five processes and their disk writes, so ctest runs only a few at once.
+cmake_host_system_information(RESULT cores QUERY NUMBER_OF_LOGICAL_CORES)
+math(EXPR clusters "${cores} / 2 + 2")
+set(KV739_TEST_CLUSTERS ${clusters} CACHE STRING "How many tests with real clusters run at once")
+set(CTEST_RESOURCE_SPEC_FILE ${PROJECT_BINARY_DIR}/test_resources.json)
+file(CONFIGURE OUTPUT ${CTEST_RESOURCE_SPEC_FILE} CONTENT [[
+{"version": {"major": 1, "minor": 0},
+ "local": [{"clusters": [{"id": "0", "slots": @KV739_TEST_CLUSTERS@}]}]}
+]])
+
+# Applies that limit to the tests that this directory has added.
+function(kv739_limit_clusters)
+  get_directory_property(tests TESTS)
+  set_tests_properties(${tests} PROPERTIES RESOURCE_GROUPS clusters:1)
+endfunction()
+
 # All that ctest needs, and nothing else: no benchmarks.
 add_custom_target(kv739_all_tests)
 # Of that, what the labels `integration` and `fault` need.
@@ -29,11 +45,12 @@ add_dependencies(kv739_all_tests kv739_cluster_tests)
 set(KV739_THROWING_TESTS "^(command|gateway|outer|integration|binding|fuzz_regression|server_peer)_|^kv739_(fault|grow|model|scale)$")
 
 # Sources of tests are not optimized: compiling them takes longer than running
-# them. What they test is compiled as for users. Programs that compute much ask
-# for kv739_seldom() too.
+# them. What they test is compiled as for users. Sources that compute much are
+# named after OPTIMIZED in kv739_tests().
 function(kv739_test_options program)
   kv739_warnings(${program})
   kv739_seldom(${program} ONCE)
+  target_compile_options(${program} PRIVATE $<$<BOOL:${KV739_PRODUCTION}>:-O0>)
   if(NOT program MATCHES "${KV739_THROWING_TESTS}")
     kv739_no_exceptions(${program})
     target_compile_options(${program} PRIVATE
@@ -51,8 +68,9 @@ function(kv739_add_test name program)
     math(EXPR T_TIMEOUT "4 * ${T_TIMEOUT}")
   endif()
   get_filename_component(folder ${CMAKE_CURRENT_SOURCE_DIR} NAME)
-  list(APPEND T_LABELS ${folder})
-  if(NOT T_LABELS MATCHES "(^|;)(integration|long|grpc)(;|$)")
+  get_property(covers TARGET ${program} PROPERTY KV739_COVERS)
+  list(APPEND T_LABELS ${folder} ${covers})
+  if(NOT T_LABELS MATCHES "(^|;)(integration|simulation|long|no_asan)(;|$)")
     list(APPEND T_LABELS asan)
   endif()
   list(REMOVE_DUPLICATES T_LABELS)
@@ -82,14 +100,27 @@ function(kv739_test name)
 endfunction()
 
 # kv739_tests(program TESTS source... [SUPPORT source...] [SECOND source...]
-#             [APART source...] [AT_MOST n] [PREFIX p] LIBS ... [LABELS ...] [TIMEOUT s]):
+#             [APART source...] [OPTIMIZED source...] [AT_MOST n] [PREFIX p]
+#             LIBS ... [LABELS ...] [COVERS directory/...] [TIMEOUT s]):
 # one program of many sources, which are compiled together, whatever their folder
 # (kv739_unity). Each of TESTS is a test of its own for ctest, with the name of the
 # source behind the prefix. Tests in SUPPORT get theirs from kv739_add_test(), with
-# their sources as ARGS: those with another name, labels or time.
+# their sources as ARGS: those with another name, labels or time. `./run test PATH`
+# selects tests by COVERS.
 function(kv739_tests program)
-  cmake_parse_arguments(T "" "TIMEOUT;PREFIX;AT_MOST" "TESTS;SUPPORT;SECOND;APART;LIBS;LABELS" ${ARGN})
-  add_executable(${program} ${T_TESTS} ${T_SUPPORT})
+  cmake_parse_arguments(T "" "TIMEOUT;PREFIX;AT_MOST" "TESTS;SUPPORT;SECOND;APART;OPTIMIZED;LIBS;LABELS;COVERS" ${ARGN})
+  set(sources ${T_TESTS} ${T_SUPPORT})
+  if(T_OPTIMIZED)
+    list(REMOVE_ITEM sources ${T_OPTIMIZED})
+    add_library(${program}_optimized OBJECT ${T_OPTIMIZED})
+    kv739_warnings(${program}_optimized)
+    kv739_unity(${program}_optimized MERGE ALL)
+    kv739_no_exceptions(${program}_optimized)
+    target_link_libraries(${program}_optimized PRIVATE ${T_LIBS})
+    list(APPEND T_LIBS ${program}_optimized)
+  endif()
+  add_executable(${program} ${sources})
+  set_property(TARGET ${program} PROPERTY KV739_COVERS ${T_COVERS})
   kv739_unity(${program} AT_MOST "${T_AT_MOST}" MERGE ALL SECOND ${T_SECOND} APART ${T_APART})
   kv739_test_options(${program})
   target_link_libraries(${program} PRIVATE ${T_LIBS} kv739_planted_bug kv739_test_main)

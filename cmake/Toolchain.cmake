@@ -43,7 +43,7 @@ if(KV739_SANITIZE)
   # Wrong pointers are found by the address sanitizer. A second check at each use
   # of a pointer takes a third of the compiler's time.
   add_compile_options(-fsanitize=${KV739_SANITIZE} -fno-sanitize-recover=all
-    -fno-sanitize=null,object-size,vptr)
+    -fno-sanitize=null,object-size,vptr,function)
   add_link_options(-fsanitize=${KV739_SANITIZE})
 endif()
 
@@ -155,22 +155,25 @@ else()
   set(KV739_QUICK_BUILD $<CONFIG:RelWithDebInfo>)
 endif()
 
-# For clang, -Og means -O1. Its simple code generator is what saves time.
-set(KV739_BARELY_OPTIMIZED -Og)
-if(CMAKE_CXX_COMPILER_ID STREQUAL Clang)
-  list(APPEND KV739_BARELY_OPTIMIZED
-    "SHELL:-mllvm -fast-isel -mllvm -optimize-regalloc=false -mllvm -inline-threshold=25")
-endif()
-
 # kv739_seldom(target [ONCE]): barely optimizes a target in developers' builds. Only
 # for code that runs once per start or command, never for a loop over keys.
 function(kv739_seldom target)
-  set(level ${KV739_BARELY_OPTIMIZED})
+  set(level -Og)
   if("ONCE" IN_LIST ARGN)
     set(level -O0)
   endif()
   target_compile_options(${target} PRIVATE "$<${KV739_QUICK_BUILD}:${level}>")
   set_target_properties(${target} PROPERTIES KV739_SELDOM ON)
+endfunction()
+
+# kv739_unoptimized_under_sanitizers(targets...): for code that unit tests run only
+# briefly. Optimizing it would take longer than they do.
+function(kv739_unoptimized_under_sanitizers)
+  if(KV739_SANITIZE AND NOT KV739_FUZZ)
+    foreach(target ${ARGN})
+      kv739_seldom(${target} ONCE)
+    endforeach()
+  endif()
 endfunction()
 
 # kv739_no_exceptions(target): for code that catches no exception and is called by

@@ -74,8 +74,8 @@ command_up() {
     print_cluster "$file"
     return
   fi
+  [[ -x $SERVER ]] || expect 'the first start' 15
   install_packages build
-  [[ -x $SERVER ]] || say "the first build takes about four minutes on two cores"
   build release kv739d kv739 739kv
   rm -f "$RUN_DIR/tls"
   if ((tls)); then
@@ -85,6 +85,7 @@ command_up() {
     touch "$RUN_DIR/tls"
   fi
   start_cluster "$file"
+  say_elapsed 'the cluster is ready'
   print_cluster "$file"
 }
 

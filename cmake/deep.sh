@@ -34,7 +34,7 @@ deep_pieces() {
       echo "probes all awk -f tests/support/check_probes.awk" \
         "$(deep_seeds "$DEEP_PROBE_SEEDS" | awk '{ printf "%s ", $NF }')"
       ;;
-    asan) echo 'asan grpc ./run sanitize asan-grpc' ;;
+    asan) echo 'asan simulation ./run sanitize --label simulation asan' ;;
     tsan) echo 'tsan all ./run sanitize tsan' ;;
     fuzz) for name in $(fuzz_targets); do echo "fuzz $name ./run fuzz --seconds $DEEP_FUZZ_SECONDS $name"; done ;;
     production) echo 'production all ./run test-production' ;;

@@ -8,12 +8,15 @@ target_link_libraries(kv739_fake_server PUBLIC kv739_proto kv739_ring)
 kv739_tests(client_parts_tests PREFIX client_
   TESTS routing_test.cc session_test.cc timer_wheel_test.cc wake_up_test.cc engine_test.cc engine_map_test.cc
     engine_random_test.cc range_and_token_test.cc
+  OPTIMIZED engine_random_test.cc
+  COVERS client/
   LIBS kv739_client_full LABELS unit)
 
 # The C interface.
 kv739_tests(client_api_tests PREFIX client_
   TESTS classic_test.cc handle_test.cc callbacks_test.cc scan_test.cc membership_test.cc fork_test.cc
     coexistence_test.cc connect_test.cc batch_test.cc execute_test.cc observe_test.cc
+  COVERS client/
   LIBS kv739_fake_server 739kv LABELS unit)
 
 add_executable(client_header_test header_test.c header_extern_c.cc)

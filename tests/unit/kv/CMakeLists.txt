@@ -6,6 +6,8 @@ kv739_tests(kv_tests PREFIX kv_
     backup_state_test.cc data_model_replay_test.cc transaction_rules_test.cc watch_start_test.cc
     value_type_test.cc
   SECOND session_table_test.cc snapshot_content_test.cc directory_groups_test.cc
+  OPTIMIZED scan_test.cc directory_test.cc
+  COVERS kv/
   LIBS kv739_memory_engine LABELS unit TIMEOUT 300)
 kv739_tests(kv_cluster_tests PREFIX kv_
   TESTS cluster/cluster_file_test.cc cluster/find_cluster_test.cc cluster/cluster_map_test.cc
@@ -13,6 +15,7 @@ kv739_tests(kv_cluster_tests PREFIX kv_
     request_frames_test.cc transaction_request_test.cc key_order_test.cc net/tls_reload_test.cc
     net/tls_context_test.cc cluster/supervisor_protocol_test.cc cluster/slot_plan_test.cc cluster/work_plan_test.cc
     namespace_change_test.cc net/outgoing_frame_test.cc
+  COVERS kv/ kv/cluster/ kv/net/
   LIBS kv739_memory_engine kv739_test_certificates LABELS unit)
 kv739_tests(kv_store_tests PREFIX kv_
   TESTS store/engine_test.cc store/store_damage_test.cc store/store_faults_test.cc
@@ -21,7 +24,12 @@ kv739_tests(kv_store_tests PREFIX kv_
     store/cached_read_test.cc
   SECOND store/direct_write_test.cc store/engine_full_disk_test.cc
   APART store/buffered_engine_test.cc
-  LIBS kv739_memory_engine kv739_test_process LABELS unit)
+  COVERS kv/store/
+  LIBS kv739_memory_engine kv739_test_process LABELS unit threads)
+
+kv739_label(threads kv_state_machine_test kv_scan_test kv_snapshot_test kv_slots_test
+  kv_value_type_test kv_find_cluster_test kv_find_security_test kv_principal_test kv_stream_test
+  kv_tls_reload_test kv_tls_context_test kv_supervisor_protocol_test kv_outgoing_frame_test)
 
 # Long ones, with which ctest begins.
 set_tests_properties(kv_snapshot_test kv_store_faults_test kv_store_damage_test PROPERTIES COST 40)

@@ -8,6 +8,7 @@ kv739_tests(raft_tests PREFIX raft_
   TESTS lease_test.cc script_test.cc
   SUPPORT ${parts} ${paper} ${holding_back} ${PROJECT_SOURCE_DIR}/tests/support/raft_script.cc
     ${PROJECT_SOURCE_DIR}/tests/support/sim_disk.cc
+  COVERS raft/
   LIBS kv739_raft_describe LABELS unit TIMEOUT 60)
 kv739_add_test(raft_parts_test raft_tests ARGS ${parts} LABELS unit TIMEOUT 60)
 kv739_add_test(raft_paper_test raft_tests ARGS ${paper} LABELS unit TIMEOUT 60)

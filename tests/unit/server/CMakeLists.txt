@@ -23,6 +23,7 @@ kv739_tests(server_host_tests
   SUPPORT host/gathering_host_test.cc host/snapshot_host_test.cc host/slots_host_test.cc
     host/data_model_host_test.cc host/backup_host_test.cc host/namespace_host_test.cc
   SECOND ${replica_tests}
+  COVERS server/host/ server/replica/ server/base/ server/os/
   LIBS kv739_host_cluster kv739_backup LABELS unit host)
 kv739_add_test(gathering_host_test server_host_tests ARGS gathering_host_test.cc
   LABELS unit host)
@@ -42,7 +43,8 @@ kv739_tests(server_peer_tests
   TESTS peer/peer_frame_test.cc peer/tcp_transport_test.cc peer/peer_connection_test.cc
     peer/poller_timer_test.cc host/client_sockets_test.cc
   SUPPORT http/http_server_test.cc
-  LIBS kv739_server kv739_http kv739_test_certificates ZLIB::ZLIB LABELS unit rpc)
+  COVERS server/peer/ server/http/ server/frontend/native/
+  LIBS kv739_server kv739_http kv739_test_certificates ZLIB::ZLIB LABELS unit rpc threads)
 kv739_add_test(http_server_test server_peer_tests ARGS http_server_test.cc
   LABELS unit TIMEOUT 60)
 kv739_tests(server_rpc_tests
@@ -50,17 +52,20 @@ kv739_tests(server_rpc_tests
     rpc/snapshot_stream_test.cc rpc/admin_test.cc rpc/group_changes_test.cc peer/rpc_message_codec_test.cc
     peer/rpc_transport_test.cc peer/acceptor_test.cc peer/tcp_options_test.cc forward/forwarder_test.cc
     rpc/watch_stream_test.cc
+  COVERS server/rpc/ server/peer/ server/request/ server/frontend/ server/frontend/native/
   LIBS kv739_server kv739_fake_server LABELS unit rpc)
 kv739_tests(gateway_tests
   TESTS gateway/request_test.cc gateway/guard_test.cc gateway/routes_test.cc base/access_test.cc
     base/usable_memory_test.cc base/access_log_test.cc gateway/transaction_json_test.cc
     gateway/watch_test.cc gateway/history_test.cc gateway/range_routes_test.cc
     membership/map_events_test.cc
+  COVERS server/frontend/http/ server/auth/ server/os/
   LIBS kv739_gateway kv739_test_certificates kv739_test_process LABELS unit)
 
 file(GLOB redis_tests CONFIGURE_DEPENDS redis/*_test.cc)
 kv739_tests(redis_tests TESTS ${redis_tests} PREFIX redis_
-  LIBS kv739_redis kv739_test_certificates LABELS unit)
+  COVERS server/frontend/redis/
+  LIBS kv739_redis kv739_test_certificates LABELS unit threads)
 
 # The write-ahead log.
 add_library(kv739_wal_test_support STATIC ${PROJECT_SOURCE_DIR}/tests/support/wal_model.cc)
@@ -69,6 +74,7 @@ target_link_libraries(kv739_wal_test_support PUBLIC kv739_fake_disk)
 kv739_tests(wal_tests
   TESTS wal/wal_record_test.cc wal/wal_test.cc wal/wal_damage_test.cc wal/wal_crash_test.cc
     wal/wal_thread_test.cc wal/wal_posix_test.cc
+  COVERS server/wal/
   LIBS kv739_wal_test_support LABELS unit)
 
 # Members, and what is said of them.
@@ -81,6 +87,8 @@ kv739_tests(server_tests
     membership/load_reports_test.cc membership/peer_levels_test.cc membership/peer_watch_test.cc
     membership/directory_client_test.cc metrics/metrics_page_test.cc metrics/condition_test.cc
   SUPPORT base/load_sample_test.cc base/outer_logging_test.cc
+  OPTIMIZED membership/group_keeper_model_test.cc membership/leader_balance_test.cc
+  COVERS server/membership/ server/metrics/ server/log/ server/base/ server/join/
   LIBS kv739_server nlohmann_json::nlohmann_json LABELS unit)
 kv739_add_test(load_sample_test server_tests ARGS load_sample_test.cc LABELS unit host)
 kv739_add_test(outer_logging_test server_tests ARGS outer_logging_test.cc LABELS unit TIMEOUT 60)
@@ -95,6 +103,7 @@ kv739_tests(outer_tests
   SUPPORT base/bind_address_test.cc metrics/outer_metrics_test.cc format_test.cc
   SECOND join/discovery_test.cc config/outer_command_line_test.cc join/first_start_test.cc format_test.cc
     metrics/outer_metrics_test.cc outer_supervisor_socket_test.cc
+  COVERS server/ server/config/ server/join/ server/metrics/
   LIBS kv739_server kv739_test_process nlohmann_json::nlohmann_json LABELS unit)
 kv739_add_test(bind_address_test outer_tests ARGS bind_address_test.cc LABELS unit rpc)
 kv739_add_test(outer_metrics_test outer_tests ARGS outer_metrics_test.cc LABELS unit TIMEOUT 60)
@@ -107,6 +116,9 @@ if(PROMTOOL)
   add_test(NAME alerts_test COMMAND ${PROMTOOL} test rules ${CMAKE_CURRENT_SOURCE_DIR}/metrics/alerts_test.yml)
   set_tests_properties(alerts_test PROPERTIES LABELS "unit;server" TIMEOUT 60)
 endif()
+
+kv739_label(threads host_threads_test http_server_test large_and_cold_host_test wal_posix_test
+  wal_thread_test)
 
 # Long ones, with which ctest begins.
 set_tests_properties(outer_kv739d_test host_snapshot_test PROPERTIES COST 40)

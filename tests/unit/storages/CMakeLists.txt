@@ -2,6 +2,7 @@
 kv739_tests(command_storage_tests PREFIX backup_
   TESTS storage_test.cc s3_test.cc
   SUPPORT mock_s3.cc seaweedfs_test.cc
+  COVERS client/backup/storages/
   LIBS kv739_backup_storages kv739_test_certificates kv739_test_cluster OpenSSL::SSL
   LABELS unit)
 # Skipped unless `weed` is on PATH.
