@@ -33,6 +33,9 @@ if(CMAKE_BUILD_TYPE STREQUAL RelWithDebInfo AND NOT KV739_SANITIZE AND NOT KV739
   set_tests_properties(package_flags_test PROPERTIES LABELS unit TIMEOUT 120)
 endif()
 
+add_test(NAME run_script_test COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/support/run_script_test.sh)
+set_tests_properties(run_script_test PROPERTIES LABELS unit TIMEOUT 120)
+
 # Pages name tests, files and other pages that exist, and the check notices when
 # they do not.
 add_test(NAME docs_test COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/support/check_docs.sh)

@@ -1,0 +1,58 @@
+#!/usr/bin/env bash
+# Tests ./run deep and ./run install in a scratch repository, with mocks of the programs
+# that they start.
+set -euo pipefail
+root=$(realpath "$(dirname "${BASH_SOURCE[0]}")/../..")
+dir=$(mktemp -d)
+trap 'rm -rf "$dir"' EXIT
+cd "$dir"
+git init -q
+git -c user.name=test -c user.email=test@localhost -c commit.gpgsign=false commit -q --allow-empty -m empty
+(cd "$root" && cp --parents .gitignore cmake/*.sh tests/fuzz/CMakeLists.txt tests/support/check_probes.awk "$dir")
+cp "$root/run" real-run
+mkdir -p .local/tools
+unset KV739_NO_INSTALL
+
+# mock FILE <SCRIPT
+mock() { { echo '#!/bin/bash' && cat; } >"$1" && chmod +x "$1"; }
+for tool in cmake promtool nginx haproxy etcd redis-server; do mock ".local/tools/$tool" </dev/null; done
+mock .local/tools/ctest <<<'echo "  Test #1: slow_test"'
+mock .local/tools/dpkg-query <<<'[[ $* == *clang-format ]] || printf installed'
+mock .local/tools/sudo <<<'exec "$@"'
+mock .local/tools/apt-get <<'END'
+echo "$*" >>.local/calls
+[[ $(wc -l <.local/calls) != 1 ]] || { echo "E: $APT_ERROR"; exit 100; }
+END
+mock run <<'END'
+echo "$*" >>.local/calls
+[[ $1 != simulate ]] || printf '3 common path\n%s rare path\n' "${RARE:-0}" >"${!#}"
+[[ $* != "${EDITS:-}" ]] || echo more >>source
+[[ $* != "${FAILS:-}" ]]
+END
+
+# check STATUS CALLS PATTERN ARGUMENT...
+check() {
+  local output status=0
+  : >.local/calls
+  output=$(./real-run "${@:4}" 2>&1) || status=$?
+  [[ $status == "$1" && $(wc -l <.local/calls) == "$2" && $output =~ $3 ]] && return
+  printf '%s\n' "line ${BASH_LINENO[0]}: status $status" "$(<.local/calls)" "$output" >&2
+  exit 1
+}
+
+check 1 0 'planted +not run, 0 of 10' deep --table
+FAILS='planted --tenth 3' check 1 11 'planted +FAILED, 9 of 10.*tsan +passed' deep planted tsan
+check 0 1 'planted +passed, 10 of 10' deep planted tsan
+check 1 0 'long +not run' deep --table
+check 1 4 'never reached: rare path' deep probes
+
+echo changed >source
+check 0 0 'tsan +passed' deep --keep tsan
+check 0 1 'planted +not run.*tsan +passed' deep tsan
+RARE=1 check 0 4 'seeds +incomplete, 4 of 40.*probes +passed' deep probes
+EDITS='planted --tenth 1' check 1 2 'sources have changed.*incomplete, 1 of 10' deep planted
+check 2 0 'no such part' deep ''
+
+APT_ERROR='Could not get lock /var/lib/apt/lists/lock' check 0 3 'waiting .*lists/lock' install format
+APT_ERROR='No space left' check 1 1 'No space left' install format
+echo ok
