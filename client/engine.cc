@@ -8,6 +8,7 @@
 #include "client/rejection.h"
 #include "kv/base/plural.h"
 #include "kv/cluster/slot_route.h"
+#include "kv/request/feed.h"
 #include "raft/planted.h"
 
 namespace kv739::client {
@@ -23,6 +24,24 @@ size_t WireSize(const Operation& operation) {
                                 request.scan->to.size();
   const size_t asker = operation.asker == nullptr ? 0 : operation.asker->size();
   return request.key.size() + request.value.size() + scan + asker + 64;
+}
+
+// Whether the requested group is gone for good. Each generation numbers its
+// groups anew, and a watch can learn of a new one before the router does.
+bool GroupIsClosed(const Router& router, const kv::Request& request,
+                   bool is_part) {
+  const kv::ClusterMap& map = router.map();
+  if (router.epoch() == 0 || map.FindGroup(request.group) != nullptr) {
+    return false;
+  }
+  if (request.action == kv::Action::kWatch &&
+      !KV739_PLANTED(W1_group_closed_in_another_cluster)) {
+    const auto feed = kv::DecodeFeedRequest(request.value);
+    if (feed && kv::GenerationsDiffer(feed->generation, map.generation)) {
+      return router.HasLeft(feed->generation);
+    }
+  }
+  return request.group < map.NextGroup() || is_part;
 }
 
 }  // namespace
@@ -134,13 +153,11 @@ bool Engine::Settle(const OperationPtr& operation) {
   }
   if (operation->IsCallersSession()) return true;
   if (operation->request.to_group) {
-    const raft::GroupId group = operation->group;
-    if (router_.epoch() == 0 || router_.map().FindGroup(group) != nullptr ||
-        (group >= router_.map().NextGroup() && !operation->is_part)) {
+    if (!GroupIsClosed(router_, operation->request, operation->is_part))
       return true;
-    }
-    FinishFailed(operation, kv::Code::kWrongGroup,
-                 absl::StrCat("group ", group.value(), " was closed"));
+    FinishFailed(
+        operation, kv::Code::kWrongGroup,
+        absl::StrCat("group ", operation->group.value(), " was closed"));
     return false;
   }
   if (operation->function != router_.map().slot_function) [[unlikely]] {

@@ -5,6 +5,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "kv/cluster/slot_route.h"
+#include "raft/planted.h"
 
 namespace kv739::client {
 
@@ -111,7 +112,24 @@ bool Router::Undecided() const {
 
 bool Router::Update(kv::ClusterMap map, std::optional<NodeIndex> from) {
   if (from) said_[*from] = {map.cluster_id, map.epoch, map.generation};
-  if (!Believes(map)) return false;
+  if (!Believes(map)) {
+    if (HasLeft(map.generation) ||
+        !kv::GenerationsDiffer(map.generation, map_.generation) ||
+        KV739_PLANTED(W1_reused_addresses_are_not_asked)) {
+      return false;
+    }
+    // A new cluster's majority may be at the addresses of removed servers.
+    for (const kv::NodeInfo& node : map.nodes) {
+      if (map_.FindNode(node.address) == nullptr ||
+          node.state == kv::NodeState::kLeft)
+        continue;
+      const auto index = Intern(node.address.ToString());
+      if (index && std::count(sources_.begin(), sources_.end(), *index) == 0) {
+        sources_.push_back(*index);
+      }
+    }
+    return false;
+  }
   const bool differs = map.cluster_id != map_.cluster_id ||
                        map.epoch != map_.epoch ||
                        map.generation != map_.generation;

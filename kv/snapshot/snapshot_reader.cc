@@ -6,12 +6,25 @@
 #include "absl/strings/str_cat.h"
 #include "kv/format/records.h"
 #include "kv/snapshot/snapshot.h"
+#include "raft/planted.h"
 
 namespace kv739::kv {
 namespace {
 
 uint64_t KeyHash(absl::string_view key) {
   return XXH3_64bits(key.data(), key.size());
+}
+
+// A damaged store can end a scan early without an error, and a second scan at
+// the same key. So this looks for the last key from the other side.
+absl::Status CheckIsLastKey(const View& view, const std::string& key,
+                            absl::string_view end) {
+  const auto cursor = view.NewReverseCursor(key + '\0', end, CacheUse::kLeave);
+  cursor->Seek(end);
+  if (cursor->Valid() && !KV739_PLANTED(S5_end_of_scan_is_trusted)) {
+    return absl::DataLossError("a scan ended before the group's last record");
+  }
+  return cursor->status();
 }
 
 }  // namespace
@@ -121,6 +134,9 @@ absl::StatusOr<bool> SnapshotReader::Next(std::string* chunk) {
         return true;
       });
   if (status.ok()) status = bad;
+  if (status.ok() && header.last) {
+    status = CheckIsLastKey(*view_, begin_ + last_key, end_);
+  }
   if (!status.ok()) return status;
   if (header.last) header.totals = totals;
   status = encoder_.Encode(header, records_, chunk);

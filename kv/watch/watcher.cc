@@ -127,7 +127,8 @@ void Watcher::AddCall(GroupId group, Request request,
 Request Watcher::FeedCall(FeedRequest feed, GroupId group,
                           uint32_t wait_ms) const {
   feed.exact = options_.exact;
-  feed.generation = position_.generation;
+  feed.generation =
+      position_.serials.empty() ? topology_.generation : position_.generation;
   feed.map_epoch = map_epoch_;
   Request request;
   request.action = Action::kWatch;

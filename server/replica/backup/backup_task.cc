@@ -8,6 +8,7 @@
 #include "absl/strings/str_cat.h"
 #include "kv/base/fields.h"
 #include "kv/directory/field_codec.h"
+#include "raft/planted.h"
 #include "server/membership/directory_client.h"
 #include "server/replica/backup/backup_reply.h"
 #include "server/replica/backup/cut_leader.h"
@@ -147,6 +148,15 @@ class BackupTask final : public ReplicaTask {
       return context_.Answer(
           request, kv::Failure(kv::Code::kUnavailable,
                                "the leader's cluster map is out of date"));
+    }
+    // Watches and backups read a new group from serial 0. Without a
+    // subscription from before the jump, it would look like changes that were
+    // not recorded.
+    if (floor.version > context_.machine().last_version() &&
+        !absl::c_linear_search(context_.map()->slots, context_.group()) &&
+        !KV739_PLANTED(W1_floor_breaks_a_new_feed)) {
+      context_.Propose(kv::Subscribe{"", context_.options().feed.lifetime_ms()},
+                       1, [](const kv::Result& /*any*/) {});
     }
     auto then = [this](Operation& asked, const kv::Result& /*result*/) {
       ReplyToBackup(context_, asked, {});

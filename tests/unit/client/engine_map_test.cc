@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "client/engine.h"
+#include "kv/watch/watcher.h"
 #include "tests/support/requests.h"
 #include "tests/unit/client/maps.h"
 
@@ -93,6 +94,68 @@ TEST(EngineMapTest, FollowsMostServersToANewGenerationAndNeverReturns) {
     engine.LearnMap(earlier, engine.router().AddressOf(node));
   }
   EXPECT_EQ(engine.router().map(), later);
+}
+
+TEST(EngineMapTest, FollowsANewGenerationAtTheAddressesOfRemovedServers) {
+  kv::ClusterMap earlier = GenerationMap(11, 90);
+  earlier.nodes[0].state = earlier.nodes[1].state = kv::NodeState::kLeft;
+  kv::ClusterMap later = MapOf(3);
+  later.generation = 22;
+  Engine engine(MapOf(5), {.seed = 1});
+  engine.LearnMap(earlier);
+  ASSERT_EQ(engine.router().map(), earlier);
+  for (Instant now = 0; now < 20 * kMapPause; now += kMapPause) {
+    engine.OnGeneration(22, now);
+    const auto node = engine.TakeEffects().fetch_map;
+    if (!node) continue;
+    const auto address = kv::Address::Parse(engine.router().AddressOf(*node));
+    const bool runs = later.FindNode(*address) != nullptr;
+    engine.OnMap(runs ? std::make_unique<kv::ClusterMap>(later) : nullptr, now);
+  }
+  EXPECT_EQ(engine.router().map(), later);
+}
+
+// The request to group 1 of a watch that is starting in this generation.
+std::shared_ptr<Operation> SubscriptionToGroupOne(uint64_t generation) {
+  using raft::GroupId;
+  const auto watcher = *kv::Watcher::Create({.prefix = "k"});
+  const kv::Topology topology{.generation = generation,
+                              .next_group = GroupId(2),
+                              .groups = {{GroupId(0)}, {GroupId(1)}}};
+  kv::Result located;
+  kv::AppendFeedAnswer(
+      {.group = GroupId(0), .map_epoch = 2, .topology = topology},
+      &located.value);
+  watcher->OnResult(watcher->TakeCalls().at(0).id, located);
+  auto operation = std::make_shared<Operation>(
+      kv::Request(watcher->TakeCalls().at(0).request));
+  operation->deadline = 10 * kSecond;
+  return operation;
+}
+
+TEST(EngineMapTest, AGroupIsClosedOnlyForWatchesOfItsGeneration) {
+  kv::ClusterMap earlier = GenerationMap(11, 90);
+  earlier.next_group = 2;
+  Engine engine(MapOf(5), {.seed = 1});
+  engine.LearnMap(earlier);
+  const auto same = SubscriptionToGroupOne(11);
+  const auto later = SubscriptionToGroupOne(22);
+  ASSERT_EQ(engine.Submit(same, 0), KV739_OK);
+  ASSERT_EQ(engine.Submit(later, 0), KV739_OK);
+  EXPECT_EQ(same->result.code, kv::Code::kWrongGroup);
+  EXPECT_NE(later->result.code, kv::Code::kWrongGroup);
+  EXPECT_TRUE(engine.TakeEffects().fetch_map.has_value());
+}
+
+TEST(EngineMapTest, AWatchDoesNotWaitForAGroupOfAnEarlierGeneration) {
+  Engine engine(MapOf(5), {.seed = 1});
+  engine.LearnMap(GenerationMap(11, 2));
+  for (NodeIndex node = 0; node < 3; ++node) {
+    engine.LearnMap(GenerationMap(22, 2), engine.router().AddressOf(node));
+  }
+  const auto watch = SubscriptionToGroupOne(11);
+  ASSERT_EQ(engine.Submit(watch, 0), KV739_OK);
+  EXPECT_EQ(watch->result.code, kv::Code::kWrongGroup);
 }
 
 TEST(EngineMapTest, ANewGenerationGetsANewSession) {

@@ -142,6 +142,47 @@ TEST_P(SnapshotTest, MustComeToWhatAWitnessSays) {
   EXPECT_EQ(HashOf(target.get()), sender_.Hash());
 }
 
+// Its forward cursors stop at `limit` without an error.
+class ShortScanView : public View {
+ public:
+  ShortScanView(std::unique_ptr<View> view, std::string limit)
+      : view_(std::move(view)), limit_(std::move(limit)) {}
+  absl::StatusOr<bool> Get(absl::string_view key,
+                           std::string* value) const override {
+    return view_->Get(key, value);
+  }
+  std::unique_ptr<Cursor> NewCursor(absl::string_view begin,
+                                    absl::string_view /*end*/,
+                                    CacheUse cache) const override {
+    return view_->NewCursor(begin, limit_, cache);
+  }
+  std::unique_ptr<Cursor> NewReverseCursor(absl::string_view begin,
+                                           absl::string_view end,
+                                           CacheUse cache) const override {
+    return view_->NewReverseCursor(begin, end, cache);
+  }
+  RangeEstimate Estimate(absl::string_view begin,
+                         absl::string_view end) const override {
+    return view_->Estimate(begin, end);
+  }
+
+ private:
+  const std::unique_ptr<View> view_;
+  const std::string limit_;
+};
+
+TEST_P(SnapshotTest, AScanThatEndsEarlyIsDataLoss) {
+  Fill(&sender_, 20, 10);
+  auto reader = SnapshotReader::Open(
+      std::make_shared<ShortScanView>(sender_.engine().NewView(),
+                                      SlotBegin(kGroup, kSlotCount / 2)),
+      kGroup);
+  ASSERT_TRUE(reader.ok());
+  std::string chunk;
+  EXPECT_EQ((*reader)->Next(&chunk).status().code(),
+            absl::StatusCode::kDataLoss);
+}
+
 TEST_P(SnapshotTest, OfAnEmptyGroup) {
   const auto chunks = Chunks(&sender_.engine());
   ASSERT_EQ(chunks.size(), 1u);

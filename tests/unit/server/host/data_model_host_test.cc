@@ -14,6 +14,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "kv/directory/directory.h"
+#include "kv/request/backup.h"
 #include "kv/request/transaction.h"
 #include "kv/watch/watcher.h"
 #include "server/replica/transaction/transaction_message.h"
@@ -288,6 +289,27 @@ TEST_F(DataModelHostTest, AWatchFollowsAKeyThatLeavesAndReturns) {
   expected.push_back(absl::StrCat("expired ", key, "="));
   EXPECT_EQ(Events(&all), expected);
   EXPECT_EQ(Events(&one), expected);
+}
+
+TEST_F(DataModelHostTest, AWatchReadsANewGroupWhoseVersionsWereRaised) {
+  cluster_ = std::make_unique<testing::HostCluster>(8);
+  cluster_->ElectLeader(Group(0));
+  ASSERT_TRUE(cluster_->Change(kv::RaiseLevel{kv::kBackupLevel, 0, 77}).ok());
+  cluster_->Tick(20);
+  Watching early = Watch({.prefix = "k"});
+  Watching late = Watch({.prefix = "ka"});
+  std::vector<raft::NodeId> spares = cluster_->map().Spares();
+  std::ranges::sort(spares);
+  ASSERT_TRUE(
+      cluster_->Change(kv::FormGroup{Group(1), spares.at(0), spares}).ok());
+  cluster_->Tick(200);
+  ASSERT_TRUE(Do(kv::BackupRequestFor(Group(1), kv::RaiseFloor{1000})).ok());
+  EXPECT_THAT(Events(&early), ::testing::IsEmpty());
+  Move("ka", 1);
+  AwaitMoves();
+  ASSERT_TRUE(Put("ka", "1").ok());
+  EXPECT_THAT(Events(&early), ::testing::ElementsAre("put ka=1"));
+  EXPECT_THAT(Events(&late), ::testing::ElementsAre("put ka=1"));
 }
 
 TEST_F(DataModelHostTest, AWatchGetsNothingOfAnEarlierTransaction) {
