@@ -187,15 +187,21 @@ void Joining::AskNext() {
       if (asker.life() == life) asker.After(0, [=] { answered(reply); });
     });
   };
-  world_->net().Carry(from, to, 200, [other, ask, back] {
+  world_->net().Carry(from, to, 200, [world, other, ask, back] {
     if (!other->running()) {
       return back(absl::UnavailableError("not there"));
     }
-    other->Deliver([other, ask, back] {
+    other->Deliver([world, other, ask, back] {
       server::HandleJoin(
           ask, other->maps(),
-          [other](const kv::DirectoryChange& change,
-                  server::DirectoryDone done) {
+          [&](const kv::DirectoryChange& change, server::DirectoryDone done) {
+            // As server/node.cc.
+            const absl::Status free = server::CheckAddressIsFree(
+                *other->maps()->Get(), ask.node, [&](raft::NodeId id) {
+                  return id == other->id() ||
+                         world->net().Connected(other->index(), id);
+                });
+            if (!free.ok()) return done({free, 0, ""});
             other->host()->ProposeDirectoryChange(change, std::move(done));
           },
           back);

@@ -96,6 +96,15 @@ bool Model::SubscriptionEnded(absl::string_view prefix, uint64_t time) const {
   });
 }
 
+bool Model::SubscriptionReplaced(raft::GroupId group, absl::string_view prefix,
+                                 kv::Version serial) const {
+  return absl::c_any_of(replaced_since_, [&](const auto& replaced) {
+    const auto& [its_group, its_prefix] = replaced.first;
+    return its_group == group && absl::StartsWith(prefix, its_prefix) &&
+           serial < replaced.second;
+  });
+}
+
 bool Model::Serves(const LogFollower& log, const Key& key) const {
   const auto table = log.machine().slots();
   return table != nullptr ? table->served[key.slot]
@@ -158,7 +167,7 @@ void Model::Follow(LogFollower* log, const Committed& next) {
   world_->journal().Note(
       "committed", log->group().value(), next.entry.index.value(),
       static_cast<uint64_t>(command.op), static_cast<uint64_t>(applied->code));
-  NoteEndedSubscriptions(subscriptions, machine.feed().table());
+  NoteEndedSubscriptions(log->group(), subscriptions, machine.feed().table());
   if (kv::TakesSession(command.op) && WasExecuted(*applied))
     Execute(*log, next, *applied);
 
@@ -182,11 +191,16 @@ void Model::Follow(LogFollower* log, const Committed& next) {
   if (Ranges* ranges = world_->ranges()) ranges->OnCommitted(machine, command);
 }
 
-void Model::NoteEndedSubscriptions(const std::vector<kv::Subscription>& before,
+void Model::NoteEndedSubscriptions(raft::GroupId group,
+                                   const std::vector<kv::Subscription>& before,
                                    const kv::FeedTable& after) {
   for (const kv::Subscription& one : before) {
-    if (!after.Covering(one.prefix))
+    const auto covering = after.Covering(one.prefix);
+    if (!covering) {
       subscription_ended_at_[one.prefix] = world_->now();
+    } else if (covering->since > one.since) {
+      replaced_since_[{group, one.prefix}] = covering->since;
+    }
   }
 }
 

@@ -64,6 +64,10 @@ class Model {
   const kv::StateMachine* StateOf(raft::GroupId group) const;
   // Whether a subscription that covers `prefix` has ended at or after `time`.
   bool SubscriptionEnded(absl::string_view prefix, uint64_t time) const;
+  // Whether such a subscription has ended in `group`, and left only wider ones
+  // that began after `serial`.
+  bool SubscriptionReplaced(raft::GroupId group, absl::string_view prefix,
+                            kv::Version serial) const;
 
   // ---- from servers ----
 
@@ -107,7 +111,8 @@ class Model {
   void Fail(const std::string& what);
   bool Serves(const LogFollower& log, const Key& key) const;
   void Follow(LogFollower* log, const Committed& next);
-  void NoteEndedSubscriptions(const std::vector<kv::Subscription>& before,
+  void NoteEndedSubscriptions(raft::GroupId group,
+                              const std::vector<kv::Subscription>& before,
                               const kv::FeedTable& after);
   // Removes the group's keys that are due at its `clock` and have no intent.
   void Expire(const LogFollower& log, kv::Millis clock);
@@ -139,6 +144,8 @@ class Model {
   std::map<raft::GroupId, LogFollower> logs_;
   std::map<std::pair<kv::SessionId, kv::Sequence>, CallPointer> calls_;
   std::map<std::string, uint64_t> subscription_ended_at_;  // by prefix
+  // By group and prefix: the serial since which the wider subscriptions hold.
+  std::map<std::pair<raft::GroupId, std::string>, kv::Version> replaced_since_;
 };
 
 }  // namespace kv739::world

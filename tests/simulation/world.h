@@ -132,6 +132,7 @@ class World {
   Ranges* ranges() { return ranges_.get(); }
   World* earlier() const { return options_.earlier; }
   const Profile& profile() const { return profile_; }
+  void EnlargeDisk(int server) { profile_.small_disks.erase(server); }
   sim::SimRandom& random() { return random_; }
   SimNet& net() { return *net_; }
   SnapshotStreams& streams() { return *streams_; }
@@ -192,7 +193,7 @@ class World {
   void Finish();
 
   const Options options_;
-  const Profile profile_;
+  Profile profile_;
   EventQueue queue_;
   Journal journal_;
   sim::SimRandom random_;

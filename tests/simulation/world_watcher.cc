@@ -175,9 +175,6 @@ void SimWatcher::OnError(const kv::Result& error) {
 }
 
 bool SimWatcher::AnyGroupClosed() const {
-  // The client may still have the map of the cluster before.
-  const World* const earlier = world_->earlier();
-  if (earlier != nullptr && earlier->profile().changes_groups()) return true;
   const auto map = world_->NewestMap();
   return map == nullptr || map->groups.size() < map->NextGroup().value();
 }
@@ -185,8 +182,9 @@ bool SimWatcher::AnyGroupClosed() const {
 bool SimWatcher::MayBeGone(const kv::Request& request) const {
   const kv::StateMachine* const state = model_.StateOf(request.group);
   if (state == nullptr) return false;
-  return kv::DecodeFeedRequest(request.value)->after <
-             state->feed().table().trimmed() ||
+  const kv::Version after = kv::DecodeFeedRequest(request.value)->after;
+  return after < state->feed().table().trimmed() ||
+         model_.SubscriptionReplaced(request.group, options_.prefix, after) ||
          model_.SubscriptionEnded(options_.prefix, opened_at_);
 }
 
