@@ -3,6 +3,8 @@
 # method is in docs/operating/performance.md. Needs python3.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
+# shellcheck source=tests/benchmark/cluster.sh
+source tests/benchmark/cluster.sh
 
 usage() {
   cat <<'TEXT'
@@ -28,7 +30,7 @@ Loads a cluster with `kv739 bench --load`, and then runs these parts:
 With ten million keys, try --parts restore,base --workloads put.
 
 Environment: KV739_BUILD (build/release), KV739_SETTINGS (a settings file of the
-servers), PORTS (the servers' ports start above this number, 24000), TMPDIR (for
+servers), PORTS (etcd's ports start above this number, 24000), TMPDIR (for
 the servers' data and the backups).
 TEXT
 }
@@ -71,14 +73,7 @@ done
 
 work=$(mktemp -d "${TMPDIR:-/tmp}/kv739-backup.XXXXXX")
 command=("$build/client/command/kv739" -c "$work/cluster.conf")
-servers=() backup=''
-stop_servers() {
-  if ((${#servers[@]})); then
-    { kill -9 "${servers[@]}"; wait "${servers[@]}"; } 2>/dev/null || true
-  fi
-  servers=()
-  rm -rf "$work/data"
-}
+backup=''
 finish() {
   local status=$?
   [[ -z $backup ]] || kill -9 "$backup" 2>/dev/null || true
@@ -98,25 +93,11 @@ field() { grep -oP "\"$1\": ?\K[0-9.]+" "$2" | sed -n 1p; }
 
 # metric PATTERN: the sum of the matching series over all servers.
 metric() {
-  local i
-  for i in 1 2 3 4 5; do
-    { printf 'GET /metrics HTTP/1.0\r\n\r\n' >&3 && cat <&3; } 3<>"/dev/tcp/127.0.0.1/$((ports + 10 + i))"
-  done | awk -v pattern="^$1" '$1 ~ pattern { sum += $2 } END { printf "%.0f\n", sum }'
+  scrape_servers | awk -v pattern="^$1" '$1 ~ pattern { sum += $2 } END { printf "%.0f\n", sum }'
 }
 
 start_cluster() {
-  local i
-  mkdir "$work/data"
-  for i in 1 2 3 4 5; do
-    echo "localhost:$((ports + i)) metrics=$((ports + 10 + i)) http=$((ports + 20 + i))"
-  done >"$work/cluster.conf"
-  for i in 1 2 3 4 5; do
-    "$build/server/kv739d" --cluster "$work/cluster.conf" --listen "localhost:$((ports + i))" \
-      --data "$work/data/$i" ${KV739_SETTINGS:+--settings "$KV739_SETTINGS"} >"$work/$i.log" 2>&1 &
-    servers+=($!)
-  done
-  kv739 status --wait --timeout 60000 >/dev/null
-  kill -0 "${servers[@]}" || die "a server has exited; are the ports above $ports free? (PORTS=...)"
+  start_servers "$build" "$work/cluster.conf"
   kv739 rebalance pause >/dev/null
 }
 
@@ -132,13 +113,13 @@ settle() {
 }
 cpu_ticks() {
   local pid
-  for pid in "${servers[@]}"; do cat "/proc/$pid/stat"; done | awk '{ sum += $14 + $15 } END { print sum }'
+  for pid in "${pids[@]}"; do cat "/proc/$pid/stat"; done | awk '{ sum += $14 + $15 } END { print sum }'
 }
 
 # server_kib FIELD: the largest value of this field of /proc/PID/status.
 server_kib() {
   local pid
-  for pid in "${servers[@]}"; do cat "/proc/$pid/status"; done |
+  for pid in "${pids[@]}"; do cat "/proc/$pid/status"; done |
     awk -v name="$1:" '$1 == name && $2 > most { most = $2 } END { print most + 0 }'
 }
 
@@ -147,7 +128,7 @@ measure() {
   local name=$1 pid before figures
   step "$name"
   # Resets the peak.
-  for pid in "${servers[@]}"; do echo 5 >"/proc/$pid/clear_refs"; done
+  for pid in "${pids[@]}"; do echo 5 >"/proc/$pid/clear_refs"; done
   before=$(server_kib VmRSS)
   figures=$(python3 -c '
 import resource, subprocess, sys, time
@@ -301,7 +282,7 @@ start_etcd() {
       --quota-backend-bytes $((8 << 30)) --max-txn-ops 1000 --initial-cluster "$peers" \
       --initial-advertise-peer-urls "$(etcd_url $((10 + i)))" --listen-peer-urls "$(etcd_url $((10 + i)))" \
       --advertise-client-urls "$(etcd_url "$i")" --listen-client-urls "$(etcd_url "$i")" >"$work/$i.log" 2>&1 &
-    servers+=($!)
+    pids+=($!)
   done
   for _ in $(seq 100); do
     ! "${etcdctl[@]}" endpoint health >>"$work/messages" 2>&1 || return 0
@@ -342,6 +323,7 @@ measure_etcd() {
   measure etcd-save "${etcdctl[@]}" snapshot save "$work/snapshot"
   record_size etcd-save "$work/snapshot"
   stop_servers
+  rm -rf "$work/data"
   measure etcd-restore "${etcdctl[@]}" snapshot restore "$work/snapshot" --data-dir "$work/data/1"
 }
 

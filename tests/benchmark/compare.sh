@@ -5,6 +5,8 @@
 # Debian's packages of those systems, and python3.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
+# shellcheck source=tests/benchmark/cluster.sh
+source tests/benchmark/cluster.sh
 
 usage() {
   cat <<'TEXT'
@@ -27,7 +29,7 @@ The row p99 is an open loop of puts, Poisson, at SATURATION (0.9) of what etcd
 carried in the same round with 256 in flight. Redis and ZooKeeper have the rows of
 put, set and get that are not unary. Environment: KV739_BUILD
 (build/release), KV739_SETTINGS (a settings file of the servers), PORTS (where
-the ports of the servers begin, 23700).
+the ports of the other systems begin, 23700).
 TEXT
 }
 die() { echo "compare.sh: $*" >&2; exit 2; }
@@ -84,14 +86,7 @@ is_ours() { [[ $1 == kv739 || $1 == tls || $1 == other ]]; }
 out=${out:-.local/compare/$(date +%Y%m%d-%H%M%S)}
 mkdir -p "$out"
 work=$(mktemp -d "${TMPDIR:-/tmp}/kv739-compare.XXXXXX")
-pids=()
-stop() {
-  ((${#pids[@]})) || return 0
-  kill -9 "${pids[@]}" 2>/dev/null || true
-  wait "${pids[@]}" 2>/dev/null || true
-  pids=()
-}
-trap 'stop; rm -rf "$work"' EXIT
+trap 'stop_servers; rm -rf "$work"' EXIT
 trap 'exit 130' INT TERM
 
 etcd_endpoints=$(for i in 1 2 3 4 5; do printf '%slocalhost:%d' "$([[ $i == 1 ]] || echo ,)" $((ports + i)); done)
@@ -161,38 +156,27 @@ start_zookeeper() {
   die "ZooKeeper did not elect a leader"
 }
 
-# ask PORT TEXT: all that a server of this host answers.
-ask() { { printf '%b' "$2" >&3 && cat <&3; } 3<>"/dev/tcp/127.0.0.1/$1"; }
-
-start_kv739() { start_ours "$build" "${KV739_SETTINGS:-}"; }
-start_other() { start_ours "$KV739_OTHER_BUILD" "${KV739_SETTINGS:-}"; }
+start_kv739() { start_ours "$build"; }
+start_other() { start_ours "$KV739_OTHER_BUILD"; }
 start_tls() {
   local dir=$work/certs
   {
     "$kv739" cert ca --dir "$dir"
-    "$kv739" cert server localhost --dir "$dir"
+    "$kv739" cert server localhost 127.0.0.1 --dir "$dir"
     "$kv739" cert user bench --role admin --dir "$dir"
   } >"$work/certs.log" 2>&1
   cat ${KV739_SETTINGS:+"$KV739_SETTINGS"} - >"$dir/settings.yaml" <<YAML
 
 tls: {mode: require, ca: $dir/ca.crt, certificate: $dir/localhost.crt, key: $dir/localhost.key}
 YAML
-  start_ours "$build" "$dir/settings.yaml" --ca "$dir/ca.crt" --cert "$dir/bench.crt" --key "$dir/bench.key"
+  KV739_SETTINGS=$dir/settings.yaml \
+    start_ours "$build" --ca "$dir/ca.crt" --cert "$dir/bench.crt" --key "$dir/bench.key"
 }
 
-# start_ours BUILD SETTINGS OPTION_OF_THE_COMMAND...
+# start_ours BUILD OPTION_OF_THE_COMMAND...
 start_ours() {
-  local i command=("$1/client/command/kv739" -c "$work/cluster.conf" "${@:3}")
-  driver=("${command[@]}" bench)
-  for i in 1 2 3 4 5; do
-    echo "localhost:$((ports + 20 + i)) metrics=$((ports + 30 + i)) http=$((ports + 40 + i))"
-  done >"$work/cluster.conf"
-  for i in 1 2 3 4 5; do
-    "$1/server/kv739d" --cluster "$work/cluster.conf" --listen "localhost:$((ports + 20 + i))" \
-      --data "$work/kv739-$i" ${2:+--settings "$2"} >"$work/kv739-$i.log" 2>&1 &
-    pids+=($!)
-  done
-  "${command[@]}" status --wait --timeout 20000 >/dev/null
+  driver=("$1/client/command/kv739" -c "$work/cluster.conf" "${@:2}" bench)
+  start_servers "$1" "$work/cluster.conf" -- "${@:2}"
 }
 
 # Those that answer are ours: where a port was taken, somebody else would be
@@ -208,10 +192,7 @@ check_alive() {
 
 # The sum of some metrics over our five servers, a line each.
 metrics() {
-  local i
-  for i in 1 2 3 4 5; do
-    ask $((ports + 30 + i)) 'GET /metrics HTTP/1.0\r\n\r\n'
-  done | awk '
+  scrape_servers | awk '
     { name = $1; sub(/[{].*/, "", name) }
     name ~ /^kv739_(wal_entries|wal_syncs|raft_messages_sent)_total$/ { sum[name] += $2 }
     END { for (name in sum) print name, sum[name] }'
@@ -287,7 +268,7 @@ for round in $(seq "$rounds"); do
     bench --load --seconds 0 2>&1 | sed "s/^/$system: /" >&2
     for name in "${rows[@]}"; do row "$system" "$name"; done
     [[ -z $curve || ! $system =~ ^(etcd|kv739)$ ]] || curves "$system"
-    stop
+    stop_servers
     rm -rf "${work:?}"/*
   done
 done

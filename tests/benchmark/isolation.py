@@ -13,7 +13,6 @@ import contextlib
 import json
 import os
 import subprocess
-import tempfile
 import threading
 from collections.abc import Iterator
 from pathlib import Path
@@ -74,7 +73,7 @@ def without_page_cache(system: System) -> Iterator[None]:
 
     def drop() -> None:
         while not stop.wait(0.25):
-            for path in work.glob("*/db/*.sst"):
+            for path in work.glob("data/*/db/*.sst"):
                 with contextlib.suppress(FileNotFoundError), path.open("rb") as file:
                     os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
 
@@ -89,15 +88,12 @@ def without_page_cache(system: System) -> Iterator[None]:
 
 def measure_cold(options: argparse.Namespace) -> Table:
     table = new_table()
-    with tempfile.NamedTemporaryFile("w", suffix=".yaml") as settings:
-        settings.write(SMALL_CACHES)
-        settings.flush()
-        options.settings, options.value_size = settings.name, COLD_VALUE_BYTES
-        with loaded_cluster(options, COLD_KEYS) as system, without_page_cache(system):
-            for _ in range(options.rounds):
-                measure_beside(system, table["2000 per s"], "get", COLD_KEYS,
-                               "--mode", "async", "--rate", "2000")
-                measure_beside(system, table["64 in flight"], "get", COLD_KEYS, "--mode", "async")
+    options.settings, options.value_size = SMALL_CACHES, COLD_VALUE_BYTES
+    with loaded_cluster(options, COLD_KEYS) as system, without_page_cache(system):
+        for _ in range(options.rounds):
+            measure_beside(system, table["2000 per s"], "get", COLD_KEYS,
+                           "--mode", "async", "--rate", "2000")
+            measure_beside(system, table["64 in flight"], "get", COLD_KEYS, "--mode", "async")
     return table
 
 
@@ -125,7 +121,6 @@ def main() -> None:
     parser.add_argument("--seconds", type=float, default=2, help="length of one (%(default)s)")
     parser.add_argument("--warmup", type=float, default=0.5, help="seconds before (%(default)s)")
     parser.add_argument("--build", type=Path, default=ROOT / "build/release")
-    parser.add_argument("--ports", type=int, default=23800, help="first of 15 (%(default)s)")
     options = parser.parse_args()
     if unknown := set(options.parts) - set(PARTS):
         parser.error(f"no such part: {', '.join(unknown)}; choose from {', '.join(PARTS)}")

@@ -4,6 +4,8 @@
 # this host. Needs python3.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
+# shellcheck source=tests/benchmark/cluster.sh
+source tests/benchmark/cluster.sh
 
 usage() {
   cat <<'TEXT'
@@ -18,8 +20,7 @@ usage: tests/benchmark/moves.sh [OPTION...]
   --quick           one round of 2 s, with 60000 and 100000 keys
 
 Environment: KV739_BUILD (build/release), KV739_SETTINGS (a settings file for
-the servers, e.g. with membership.move_bytes_per_second), PORTS (the servers'
-ports start above this number, 23800).
+the servers, e.g. with membership.move_bytes_per_second).
 TEXT
 }
 die() { echo "moves.sh: $*" >&2; exit 2; }
@@ -46,19 +47,11 @@ done
 
 readonly STAYING=100  # the first keys; the puts go to them, and their slots stay
 readonly SETTLE=3     # seconds for flushes and compactions, which count as CPU time
-ports=${PORTS:-23800}
 work=$(mktemp -d "${TMPDIR:-/tmp}/kv739-moves.XXXXXX")
-pids=()
-stop_cluster() {
-  if ((${#pids[@]})); then
-    touch "$work/cluster/enough"
-    { kill -9 "${pids[@]}"; wait "${pids[@]}"; } 2>/dev/null || true
-  fi
-  pids=()
-}
 finish() {
   local status=$?
-  stop_cluster
+  touch "$work/enough"
+  stop_servers
   ((status == 0)) || tail -n 5 "$work/messages" >&2 || true
   rm -rf "$work"
 }
@@ -66,29 +59,16 @@ trap finish EXIT
 trap 'exit 130' INT TERM
 
 # One client for all builds, so that only the servers differ.
-kv739() { "${builds[0]}/client/command/kv739" -c "$work/cluster/conf" "$@" 2>>"$work/messages"; }
+kv739() { "${builds[0]}/client/command/kv739" -c "$work/cluster.conf" "$@" 2>>"$work/messages"; }
 field() { python3 -c 'import json, sys; print(json.load(sys.stdin)[sys.argv[1]])' "$1"; }
 record() { echo "$round $number $1 $2" >>"$work/results"; }
 
 # Starts the servers of $build, and sets $moving to every other slot except
 # those of the staying keys.
 start_cluster() {
-  local i key
-  rm -rf "$work/cluster"
-  mkdir "$work/cluster"
-  {
-    echo 'groups_per_five=2'
-    for i in 1 2 3 4 5; do
-      echo "localhost:$((ports + i)) metrics=$((ports + 10 + i)) http=$((ports + 20 + i))"
-    done
-  } >"$work/cluster/conf"
-  for i in 1 2 3 4 5; do
-    "$build/server/kv739d" --cluster "$work/cluster/conf" --listen "localhost:$((ports + i))" \
-      --data "$work/cluster/$i" ${KV739_SETTINGS:+--settings "$KV739_SETTINGS"} \
-      >"$work/cluster/$i.log" 2>&1 &
-    pids+=($!)
-  done
-  kv739 status --wait --timeout 20000 >/dev/null
+  local key
+  rm -f "$work/enough"
+  start_servers "$build" "$work/cluster.conf" --groups 2
   kv739 bench --load --seconds 0 --keys "$STAYING" >/dev/null
   moving=$(kv739 scan --keys-only bench | while read -r key; do kv739 --json ring "$key"; done |
     python3 -c '
@@ -117,13 +97,13 @@ puts() {
 # The same while the slots move back and forth, starting toward group $3.
 puts_during_moves() {
   local to=$3 mover
-  while [[ ! -e $work/cluster/enough ]]; do
+  while [[ ! -e $work/enough ]]; do
     move "$to"
     to=$((1 - to))
   done &
   mover=$!
   puts "$1" "$2"
-  touch "$work/cluster/enough"
+  touch "$work/enough"
   # A move that was starting at this moment runs to its end.
   kv739 move cancel all >/dev/null
   wait "$mover" || true
@@ -147,7 +127,7 @@ measure_rate() {
   record puts "$(<"$work/value")"
   puts_during_moves ops_per_second "$in_flight" 1 >"$work/value"
   record puts_moving "$(<"$work/value")"
-  stop_cluster
+  stop_servers
 }
 
 measure_slowest_put() {
@@ -158,7 +138,7 @@ measure_slowest_put() {
   record slowest_ms "$(<"$work/value")"
   puts_during_moves max_ms 1 0 >"$work/value"
   record slowest_moving_ms "$(<"$work/value")"
-  stop_cluster
+  stop_servers
 }
 
 for round in $(seq "$rounds"); do

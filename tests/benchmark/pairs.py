@@ -20,13 +20,12 @@ from ranges import ROOT, System, kv739_cluster
 ROWS = ("put-threads-1", "put-threads-64", "put-async-1000", "put-unary-64",
         "get-threads-1", "get-threads-64", "get-async-1000", "get-unary-64")
 COLUMNS = ("rate", "p50", "p99.9", "CPU of servers", "CPU of client")
-PORTS_PER_CLUSTER = 15
 
 
 @contextlib.contextmanager
-def loaded_cluster(options: argparse.Namespace, build: Path, ports: int) -> Iterator[System]:
-    own = argparse.Namespace(**{**vars(options), "build": build, "ports": ports})
-    with kv739_cluster(own, groups=1, ready=("status", "--wait")) as system:
+def loaded_cluster(options: argparse.Namespace, build: Path) -> Iterator[System]:
+    own = argparse.Namespace(**{**vars(options), "build": build})
+    with kv739_cluster(own, groups=1) as system:
         system.load(options.keys)
         yield system
 
@@ -77,17 +76,16 @@ def main() -> None:
     parser.add_argument("--warmup", type=float, default=0.15, help="seconds before (%(default)s)")
     parser.add_argument("--keys", type=int, default=100_000, help="(%(default)s)")
     parser.add_argument("--value-size", type=int, default=256, help="bytes (%(default)s)")
-    parser.add_argument("--settings", help="a settings file for all servers")
+    parser.add_argument("--settings", type=Path, help="a settings file for all servers")
     parser.add_argument("--build", type=Path, default=ROOT / "build/release")
-    parser.add_argument("--ports", type=int, default=23800, help="first of 30 (%(default)s)")
     options = parser.parse_args()
     if options.pairs < 2:
         parser.error("--pairs must be at least 2")
     if malformed := [row for row in options.rows if row.count("-") != 2]:
         parser.error(f"not a row: {', '.join(malformed)}; write it like {ROWS[1]}")
     with (
-        loaded_cluster(options, options.build, options.ports) as this,
-        loaded_cluster(options, options.other, options.ports + PORTS_PER_CLUSTER) as other,
+        loaded_cluster(options, options.build) as this,
+        loaded_cluster(options, options.other) as other,
     ):
         print(f"| row | per second | {' | '.join(COLUMNS)} |\n|{'---|' * (len(COLUMNS) + 2)}")
         for row in options.rows:

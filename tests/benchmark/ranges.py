@@ -19,16 +19,16 @@ import os
 import statistics
 import subprocess
 import sys
-import tempfile
 import time
 from collections import defaultdict
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-ROOT = Path(__file__).resolve().parents[2]
-SERVERS = range(5)
+import fixture
+from fixture import ROOT, wait_for
+
 PATIENCE_S = 120
 KEY_BYTES = 16
 
@@ -62,30 +62,6 @@ def run(command: list[str]) -> str:
     return ran.stdout
 
 
-def wait_until(holds: Callable[[], bool], what: str) -> None:
-    deadline = time.monotonic() + PATIENCE_S
-    while not holds():
-        if time.monotonic() > deadline:
-            sys.exit(f"gave up waiting for {what}")
-        time.sleep(0.2)
-
-
-def succeeds(command: list[str]) -> bool:
-    return subprocess.run(command, capture_output=True, check=False).returncode == 0
-
-
-@contextlib.contextmanager
-def running(commands: list[list[str]], log: Path) -> Iterator[list[subprocess.Popen[bytes]]]:
-    with log.open("wb") as output:
-        processes = [subprocess.Popen(each, stdout=output, stderr=output) for each in commands]
-    try:
-        yield processes
-    finally:
-        for process in processes:
-            process.kill()
-            process.wait()
-
-
 @dataclass
 class System:
     """Five running servers."""
@@ -93,12 +69,12 @@ class System:
     options: argparse.Namespace
     kv739: list[str]  # the command with its global options
     target: list[str]  # options of its benchmark
-    servers: list[subprocess.Popen[bytes]]
+    servers: list[fixture.Process]
 
     def check(self) -> None:
         """Stops before another program that has one of the ports would be measured."""
-        if any(server.poll() is not None for server in self.servers):
-            sys.exit(f"a server has ended; are the ports from {self.options.ports} on free?")
+        for server in self.servers:
+            server.check_running()
 
     def bench_command(self, keys: int, *more: str) -> list[str]:
         sizes = ["--keys", str(keys), "--value-size", str(self.options.value_size)]
@@ -126,7 +102,7 @@ class System:
             ran = subprocess.run(page, capture_output=True, check=False)
             return ran.returncode == 0 and b"note:" not in ran.stderr
 
-        wait_until(is_fast, "the index")
+        wait_for("the index", is_fast)
 
     def cpu_seconds(self) -> list[float]:
         def of(pid: int) -> float:
@@ -143,7 +119,7 @@ class System:
             time.sleep(1)
             return sum(self.cpu_seconds()) - before < 0.2
 
-        wait_until(is_idle, "idle servers")
+        wait_for("idle servers", is_idle)
 
 
 def command_of(options: argparse.Namespace) -> str:
@@ -151,51 +127,32 @@ def command_of(options: argparse.Namespace) -> str:
 
 
 @contextlib.contextmanager
-def kv739_cluster(options: argparse.Namespace, groups: int,
-                  ready: tuple[str, ...] = ("range", "a", "b")) -> Iterator[System]:
-    """Starts five servers, and waits until `kv739` succeeds with the arguments `ready`."""
-    with tempfile.TemporaryDirectory(prefix="kv739-ranges.") as name:
-        work = Path(name)
-        ports = [options.ports + 3 * i for i in SERVERS]
-        lines = [f"127.0.0.1:{port} metrics={port + 1} http={port + 2}\n" for port in ports]
-        config = work / "cluster.conf"
-        config.write_text(f"groups_per_five={groups}\n" + "".join(lines))
-        server = [str(options.build / "server/kv739d"), "--cluster", str(config)]
-        server += ["--settings", options.settings] if options.settings else []
-        commands = [
-            [*server, "--listen", f"127.0.0.1:{port}", "--data", str(work / str(port))]
-            for port in ports
-        ]
-        with running(commands, work / "log") as servers:
-            system = System(options, [command_of(options), "-c", str(config)], [], servers)
-
-            def is_ready() -> bool:
-                system.check()
-                return succeeds([*system.kv739, *ready])
-
-            wait_until(is_ready, "kv739")
-            yield system
+def kv739_cluster(options: argparse.Namespace, groups: int, size: int = 5) -> Iterator[System]:
+    with fixture.running(options.build, size, groups, options.settings or "") as cluster:
+        command = [command_of(options), "-c", str(cluster.config)]
+        yield System(options, command, [], cluster.processes)
 
 
 @contextlib.contextmanager
-def etcd_cluster(options: argparse.Namespace) -> Iterator[System]:
-    with tempfile.TemporaryDirectory(prefix="kv739-ranges.") as name:
-        clients = [f"127.0.0.1:{options.ports + 20 + i}" for i in SERVERS]
-        peers = [f"http://127.0.0.1:{options.ports + 30 + i}" for i in SERVERS]
-        members = ",".join(f"m{i}={peers[i]}" for i in SERVERS)
+def etcd_cluster(options: argparse.Namespace, size: int = 5) -> Iterator[System]:
+    with fixture.Sandbox() as sandbox:
+        addresses = [f"127.0.0.1:{port}" for port in sandbox.reserve_ports(2 * size)]
+        clients, peers = addresses[:size], [f"http://{address}" for address in addresses[size:]]
+        members = ",".join(f"m{i}={peers[i]}" for i in range(size))
         commands = [
-            ["etcd", "--name", f"m{i}", "--data-dir", f"{name}/{i}", "--initial-cluster", members,
+            ["etcd", "--name", f"m{i}", "--data-dir", str(i), "--initial-cluster", members,
              "--initial-advertise-peer-urls", peers[i], "--listen-peer-urls", peers[i],
              "--listen-client-urls", f"http://{clients[i]}",
              "--advertise-client-urls", f"http://{clients[i]}",
              "--quota-backend-bytes", str(8 << 30), "--logger", "zap", "--log-level", "error"]
-            for i in SERVERS
+            for i in range(size)
         ]  # fmt: skip
-        with running(commands, Path(name) / "log") as servers:
-            endpoints = ",".join(clients)
-            target = ["--target", "etcd", "--endpoint", endpoints]
-            wait_until(lambda: succeeds(["etcdctl", "--endpoints", endpoints, "get", "a"]), "etcd")
-            yield System(options, [command_of(options)], target, servers)
+        servers = [sandbox.spawn(command) for command in commands]
+        endpoints = ",".join(clients)
+        get = ["etcdctl", "--endpoints", endpoints, "get", "a"]
+        wait_for("etcd", lambda: sandbox.call(get).returncode == 0)
+        target = ["--target", "etcd", "--endpoint", endpoints]
+        yield System(options, [command_of(options)], target, servers)
 
 
 def measure_pages(options: argparse.Namespace) -> None:
@@ -357,8 +314,7 @@ def main() -> None:
     add("--seconds", float, 3, "length of one measurement")
     add("--warmup", float, 1, "seconds before it")
     add("--build", Path, ROOT / "build/release", "build directory")
-    add("--settings", str, None, "settings file of the servers")
-    add("--ports", int, 23800, "first of 35 ports")
+    add("--settings", Path, None, "settings file of the servers")
     options = parser.parse_args()
     if unknown := set(options.parts) - set(PARTS):
         parser.error(f"no such part: {', '.join(unknown)}; choose from {', '.join(PARTS)}")

@@ -29,6 +29,7 @@ from typing import Any
 sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "redis"))
 sys.dont_write_bytecode = True
 
+import fixture  # noqa: E402
 import resp  # noqa: E402
 import servers  # noqa: E402
 from ranges import Table, new_table, show  # noqa: E402
@@ -115,19 +116,12 @@ class Endpoint:
         return self.last_rates[load]
 
 
-class Cluster(servers.Cluster):
-    """Has the default settings, not the small buffers and long timeouts of tests."""
-
-    def write_settings(self, settings: str) -> None:
-        (self.home / "settings.yaml").write_text(settings)
-
-
 @dataclass
 class Bench:
     """A running cluster, and the tables of the whole run by title."""
 
     options: argparse.Namespace
-    cluster: Cluster
+    cluster: fixture.Cluster
     endpoints: list[Endpoint]
     tables: dict[str, Table]
 
@@ -220,7 +214,7 @@ def measure_failover(bench: Bench) -> None:
     total: Counter[str] = Counter()
     for number in range(bench.options.rounds):
         victim = Counter(cluster.leaders().values()).most_common(1)[0][0]
-        port = cluster.ports[(victim + 1) % cluster.size]
+        port = cluster.redis_ports[(victim + 1) % len(cluster.addresses)]
         stop = threading.Event()
         with ThreadPoolExecutor(FAILOVER_CONNECTIONS) as pool:
             futures = [pool.submit(increment_until, stop, port, f"failover:{number}:{n}")
@@ -234,8 +228,7 @@ def measure_failover(bench: Bench) -> None:
         counts, longest = zip(*(future.result() for future in futures))
         total = sum(counts, total)
         bench.add(title, row, {"longest request, ms": 1000 * max(longest)})
-        cluster.restart(victim)
-        cluster.wait_until_ready()
+        cluster.start()
     columns = ("requests", "errors", "lost", "applied twice", "closed connections")
     bench.add(title, row, {f"{column} in all rounds": total[column] for column in columns})
 
@@ -244,12 +237,12 @@ def measure_failover(bench: Bench) -> None:
 def replicated_redis(options: argparse.Namespace) -> Iterator[Endpoint]:
     durable = ["--appendonly", "yes", "--appendfsync", "always", "--repl-diskless-sync-delay", "0"]
     with contextlib.ExitStack() as stack:
-        port = stack.enter_context(servers.RedisServer(durable)).port
+        port = stack.enter_context(servers.redis(*durable))
         replica = [*durable, "--replicaof", "127.0.0.1", str(port)]
         for _ in range(4):
-            stack.enter_context(servers.RedisServer(replica))
+            stack.enter_context(servers.redis(*replica))
         with resp.Connection(port) as connection:
-            servers.wait_for("the replicas of Redis", lambda: connection.call(
+            fixture.wait_for("the replicas of Redis", lambda: connection.call(
                 "INFO", "replication").count(b"state=online") == 4)
         yield Endpoint(options, "Redis", port)
 
@@ -283,17 +276,17 @@ PARTS = {
 }
 
 
-def groups_of(cluster: Cluster) -> str:
+def groups_of(cluster: fixture.Cluster) -> str:
     return f"groups: {cluster.groups_per_five}"
 
 
-def endpoints_of(options: argparse.Namespace, cluster: Cluster) -> list[Endpoint]:
+def endpoints_of(options: argparse.Namespace, cluster: fixture.Cluster) -> list[Endpoint]:
     name = groups_of(cluster)
     if cluster.groups_per_five > 1:
-        return [Endpoint(options, name, cluster.ports[0])]
+        return [Endpoint(options, name, cluster.redis_ports[0])]
     leader = cluster.leaders()[0]
-    return [Endpoint(options, f"{name}, at the leader", cluster.ports[leader]),
-            Endpoint(options, f"{name}, at a follower", cluster.ports[leader - 1])]
+    return [Endpoint(options, f"{name}, at the leader", cluster.redis_ports[leader]),
+            Endpoint(options, f"{name}, at a follower", cluster.redis_ports[leader - 1])]
 
 
 def parse_options() -> argparse.Namespace:
@@ -313,7 +306,7 @@ def parse_options() -> argparse.Namespace:
     add("--value-size", int, 3, "bytes")
     add("--rounds", int, 3, "measurements of each figure")
     add("--seconds", float, 1, "approximate length of one measurement")
-    add("--build", Path, servers.DEFAULT_BUILD, "build directory")
+    add("--build", Path, fixture.DEFAULT_BUILD, "build directory")
     add("--settings", Path, None, "settings file of the servers")
     options = parser.parse_args()
     if unknown := set(options.parts) - set(PARTS):
@@ -326,11 +319,11 @@ def parse_options() -> argparse.Namespace:
 
 def main() -> None:
     options = parse_options()
-    settings = options.settings.read_text() if options.settings else ""
+    settings = options.settings or ""
     tables: dict[str, Table] = defaultdict(new_table)
     try:
         for groups in options.groups:
-            with Cluster(options.build, groups_per_five=groups, settings=settings) as cluster:
+            with fixture.running(options.build, 5, groups, settings, redis=True) as cluster:
                 bench = Bench(options, cluster, endpoints_of(options, cluster), tables)
                 bench.endpoints[0].load_keys()
                 for part in options.parts:

@@ -6,38 +6,16 @@ with 1 if the median time of kv739 is longer.
 """
 
 import argparse
-import contextlib
 import os
 import resource
 import shutil
 import statistics
 import subprocess
 import sys
-import tempfile
 import time
-from collections.abc import Iterator
 from pathlib import Path
 
-ROOT = Path(__file__).resolve().parents[2]
-
-
-@contextlib.contextmanager
-def running(command: list[str], log: Path) -> Iterator[None]:
-    with log.open("wb") as output:
-        process = subprocess.Popen(command, stdout=output, stderr=output)
-    try:
-        yield
-    finally:
-        process.terminate()
-        process.wait()
-
-
-def store_key(client: list[str], log: Path) -> None:
-    deadline = time.monotonic() + 60
-    while subprocess.run([*client, "put", "k", "v"], capture_output=True, check=False).returncode:
-        if time.monotonic() > deadline:
-            sys.exit(f"{client[0]} cannot write; its server logged:\n{log.read_text()[-2000:]}")
-        time.sleep(0.1)
+from ranges import ROOT, etcd_cluster, kv739_cluster, run
 
 
 def children_cpu() -> float:
@@ -71,7 +49,7 @@ def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--build", type=Path, default=ROOT / "build/release")
     parser.add_argument("--runs", type=int, default=200)
-    parser.add_argument("--ports", type=int, default=23950, help="the first of 11 free ports")
+    parser.set_defaults(settings=None)
     options = parser.parse_args()
     if not (shutil.which("etcd") and shutil.which("etcdctl")):
         parser.error("install the packages etcd-server and etcd-client")
@@ -79,24 +57,11 @@ def main() -> int:
         parser.error("--runs must be at least 2")
     for name in [name for name in os.environ if name.startswith(("KV739_", "ETCD"))]:
         del os.environ[name]
-    port = options.ports
-    with tempfile.TemporaryDirectory() as directory:
-        work = Path(directory)
-        config = work / "cluster.conf"
-        config.write_text("".join(f"127.0.0.1:{p} http={p + 3} metrics={p + 6}\n"
-                                  for p in range(port, port + 3)))
-        url, peer = f"http://127.0.0.1:{port + 9}", f"http://127.0.0.1:{port + 10}"
-        kv739d = [str(options.build / "server/kv739d"), "-c", str(config),
-                  "--data-root", str(work / "kv739")]
-        etcd = ["etcd", "--data-dir", str(work / "etcd"), "--listen-client-urls", url,
-                "--advertise-client-urls", url, "--listen-peer-urls", peer,
-                "--initial-advertise-peer-urls", peer, "--initial-cluster", f"default={peer}"]
-        clients = {"kv739": [str(options.build / "client/command/kv739"), "-c", str(config)],
-                   "etcdctl": ["etcdctl", "--endpoints", url]}
-        with running(kv739d, work / "kv739.log"), running(etcd, work / "etcdctl.log"):
-            for name, client in clients.items():
-                store_key(client, work / f"{name}.log")
-            return compare(clients, options.runs)
+    with kv739_cluster(options, groups=1, size=3) as ours, etcd_cluster(options, size=1) as etcd:
+        clients = {"kv739": ours.kv739, "etcdctl": ["etcdctl", "--endpoints", etcd.target[-1]]}
+        for client in clients.values():
+            run([*client, "put", "k", "v"])
+        return compare(clients, options.runs)
 
 
 if __name__ == "__main__":

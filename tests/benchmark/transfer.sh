@@ -3,6 +3,8 @@
 # of `kv739 bench --load`, on five servers of this host. Needs python3.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
+# shellcheck source=tests/benchmark/cluster.sh
+source tests/benchmark/cluster.sh
 
 usage() {
   cat <<'TEXT'
@@ -17,7 +19,7 @@ rate of the load.
   --format F       jsonl or csv (jsonl)
 
 Environment: KV739_BUILD (build/release), KV739_SETTINGS (a settings file of the
-servers), PORTS (where the ports of the servers begin, 23900).
+servers).
 TEXT
 }
 die() { echo "transfer.sh: $*" >&2; exit 2; }
@@ -36,33 +38,10 @@ while (($#)); do
 done
 
 build=${KV739_BUILD:-build/release}
-ports=${PORTS:-23900}
 work=$(mktemp -d "${TMPDIR:-/tmp}/kv739-transfer.XXXXXX")
 kv739=("$build/client/command/kv739" -c "$work/cluster.conf")
-pids=()
-stop_cluster() {
-  if ((${#pids[@]})); then
-    { kill -9 "${pids[@]}"; wait; } 2>/dev/null || true
-  fi
-  pids=()
-  rm -rf "$work/data"
-}
-trap 'stop_cluster; rm -rf "$work"' EXIT
+trap 'stop_servers; rm -rf "$work"' EXIT
 trap 'exit 130' INT TERM
-
-start_cluster() {
-  local i
-  mkdir "$work/data"
-  for i in 1 2 3 4 5; do
-    echo "localhost:$((ports + i)) metrics=$((ports + 10 + i)) http=$((ports + 20 + i))"
-  done >"$work/cluster.conf"
-  for i in 1 2 3 4 5; do
-    "$build/server/kv739d" --cluster "$work/cluster.conf" --listen "localhost:$((ports + i))" \
-      --data "$work/data/$i" ${KV739_SETTINGS:+--settings "$KV739_SETTINGS"} >"$work/$i.log" 2>&1 &
-    pids+=($!)
-  done
-  "${kv739[@]}" status --wait --timeout 60000 >/dev/null
-}
 
 # measure NAME ARGUMENT...: runs kv739, and notes its seconds, CPU seconds and peak KiB.
 measure() {
@@ -79,12 +58,12 @@ sys.exit(status)' "$work/figures" "$1" "${kv739[@]}" "${@:2}"
 # Of all keys and values, without their versions.
 checksum() { "${kv739[@]}" export --format csv --base64 2>/dev/null | sha256sum; }
 
-start_cluster
+start_servers "$build" "$work/cluster.conf"
 measure load bench --load --seconds 0 --keys "$keys" --value-size "$value_size" --timeout 30000 >/dev/null
 measure export export --format "$format" >"$work/keys"
 before=$(checksum)
-stop_cluster
-start_cluster
+stop_servers
+start_servers "$build" "$work/cluster.conf"
 measure import import "$work/keys"
 [[ $(checksum) == "$before" ]] || { echo "transfer.sh: the clusters differ" >&2; exit 1; }
 

@@ -24,23 +24,21 @@ kv739_unity(kv739_grow)
 kv739_test_options(kv739_grow)
 target_link_libraries(kv739_grow PRIVATE kv739_test_cluster CLI11::CLI11)
 
-function(kv739_fault_test name lock)
+function(kv739_fault_test name)
   add_test(NAME ${name} COMMAND kv739_fault --faults ${ARGN})
   # 77: the machine lacks the right; ctest says so.
-  set_tests_properties(${name} PROPERTIES LABELS fault TIMEOUT 300 SKIP_RETURN_CODE 77
-    RESOURCE_LOCK cluster_${lock})
+  set_tests_properties(${name} PROPERTIES LABELS fault TIMEOUT 300 SKIP_RETURN_CODE 77)
 endfunction()
-kv739_fault_test(fault_kills a kill-leader,kill-random,kill-all --seconds 3)
-kv739_fault_test(fault_pauses b pause --seconds 3)
-kv739_fault_test(fault_network b partition,one-way,slow --seconds 3)
-kv739_fault_test(fault_disks a disk-full,fsync-error,fsync-stall --seconds 3)
-kv739_fault_test(fault_damage b flip,cut --seconds 3)
-kv739_fault_test(fault_members a membership --seconds 3)
+kv739_fault_test(fault_kills kill-leader,kill-random,kill-all --seconds 3)
+kv739_fault_test(fault_pauses pause --seconds 3)
+kv739_fault_test(fault_network partition,one-way,slow --seconds 3)
+kv739_fault_test(fault_disks disk-full,fsync-error,fsync-stall --seconds 3)
+kv739_fault_test(fault_damage flip,cut --seconds 3)
+kv739_fault_test(fault_members membership --seconds 3)
 
 # Of `ctest -L long`.
 add_test(NAME fault_mix COMMAND kv739_fault --faults mix --seconds 120)
-set_tests_properties(fault_mix PROPERTIES LABELS "fault;long" TIMEOUT 900 SKIP_RETURN_CODE 77
-  RESOURCE_LOCK cluster_a)
+set_tests_properties(fault_mix PROPERTIES LABELS "fault;long" TIMEOUT 900 SKIP_RETURN_CODE 77)
 
 # kv739-grow is built only when these run.
 add_test(NAME grow_build
@@ -49,7 +47,7 @@ set_tests_properties(grow_build PROPERTIES LABELS long TIMEOUT 900 FIXTURES_SETU
 add_test(NAME grow_and_shrink COMMAND kv739_grow --servers 15 --kill-every 5)
 add_test(NAME grow_despite_restarts COMMAND kv739_grow --servers 10 --default-settings
   --grow-only --kill-group 0 --kill-every 16 --minutes 3)
-set_tests_properties(grow_and_shrink grow_despite_restarts PROPERTIES LABELS long TIMEOUT 1800
-  FIXTURES_REQUIRED grow RESOURCE_LOCK cluster_a)
+set_tests_properties(grow_and_shrink grow_despite_restarts PROPERTIES LABELS "fault;long" TIMEOUT 1800
+  FIXTURES_REQUIRED grow)
 
 add_subdirectory(model)

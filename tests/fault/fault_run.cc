@@ -266,6 +266,7 @@ std::vector<std::string> KindsOf(const Options& options) {
 int RunAll(const Options& options) {
   const std::vector<std::string> kinds = KindsOf(options);
   const Needs needs = NeedsOf({kinds.begin(), kinds.end()});
+  TryPrivateNetwork();
   absl::Status rights;
   if (needs.network || needs.disks) rights = EnterPrivateWorld(needs.network);
   std::map<Result, std::vector<std::string>> results;

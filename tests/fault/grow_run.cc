@@ -30,6 +30,7 @@
 #include "tests/support/bulk.h"
 #include "tests/support/cluster.h"
 #include "tests/support/printed.h"
+#include "tests/support/private_world.h"
 #include "tests/support/tcp.h"
 #include "tests/support/workload.h"
 
@@ -387,6 +388,7 @@ int Main(int argc, char** argv) {
       ->capture_default_str();
   app.add_option("--seed", options.seed)->capture_default_str();
   CLI11_PARSE(app, argc, argv);
+  TryPrivateNetwork();
   const bool passed = Run(options).Execute();
   std::printf("%s\n", passed ? "PASS" : "FAIL");
   return passed ? 0 : 1;

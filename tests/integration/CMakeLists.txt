@@ -1,6 +1,4 @@
-# Real processes. A cluster is five processes and their disk writes: at most
-# two clusters run at once, whatever the number of jobs, so each test takes
-# one of two locks.
+# Real processes.
 find_program(PROMTOOL promtool)
 find_program(NGINX nginx)
 find_program(HAPROXY haproxy)
@@ -12,7 +10,7 @@ find_program(REDIS_CLI redis-cli)
 set(tests
   basic_test damage_test quiet_test failover_test exactly_once_test http_test scan_test bench_test
   leader_spread_test forwarding_test languages_test console_test bad_input_test clean_stop_test
-  growth_test membership_cli_test limits_test)
+  growth_test membership_cli_test limits_test kv739d_test)
 # Compiled together, apart from those above: names at namespace scope must differ
 # within one of the two.
 set(second
@@ -48,11 +46,10 @@ kv739_tests(integration_tests TESTS ${sources} ${second_sources}
   LIBS kv739_test_cluster kv739_test_certificates kv739_kv kv739_ring kv739_grpc_clock kv739_client_full
     nlohmann_json::nlohmann_json PkgConfig::XXHASH
   LABELS integration TIMEOUT 300)
-# Those with lock a take as long together as all others. What takes longest has the
-# highest cost: ctest begins with it.
-set_tests_properties(${tests} ${second} PROPERTIES RESOURCE_LOCK cluster_b COST 10)
+# What takes longest has the highest cost: ctest begins with it.
+set_tests_properties(${tests} ${second} PROPERTIES COST 10)
 set_tests_properties(snapshot_test languages_test growth_test scan_test sibling_groups_test quiet_test
-  membership_first_start_test bench_test cli_test PROPERTIES RESOURCE_LOCK cluster_a COST 20)
+  membership_first_start_test bench_test cli_test kv739d_test PROPERTIES COST 20)
 set_tests_properties(membership_test membership_cli_test leader_spread_test PROPERTIES COST 50)
 set_tests_properties(snapshot_test PROPERTIES COST 100)
 set_tests_properties(many_groups_test growth_test PROPERTIES TIMEOUT 600)
@@ -88,11 +85,8 @@ add_dependencies(binding_tests example_hpp)
 target_compile_definitions(binding_tests PRIVATE LIB739KV_DIR="$<TARGET_FILE_DIR:739kv>"
   EXAMPLE_HPP="$<TARGET_FILE:example_hpp>" CMAKE_PROGRAM="${CMAKE_COMMAND}"
   BUILD_DIR="${PROJECT_BINARY_DIR}" KV739_PYTHON_DIR="${KV739_PYTHON_DIR}")
-set_tests_properties(cpp_client_test cpp_data_model_test ranges_client_test PROPERTIES RESOURCE_LOCK cluster_a)
-set_tests_properties(python_client_test PROPERTIES RESOURCE_LOCK cluster_b)
 kv739_add_test(pip_source_test binding_tests LABELS integration long TIMEOUT 1900
   ARGS --gtest_also_run_disabled_tests --gtest_filter=*PipCompilesTheLibrary)
-set_tests_properties(pip_source_test PROPERTIES RESOURCE_LOCK cluster_b)
 add_test(NAME cpp_header_test
   COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/cpp_header_test.sh ${CMAKE_CXX_COMPILER})
 set_tests_properties(cpp_header_test PROPERTIES LABELS integration TIMEOUT 120)
@@ -107,10 +101,10 @@ add_test(NAME recipes_check
 add_test(NAME backup_page_test
   COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/backup_page.py --build ${PROJECT_BINARY_DIR})
 set_tests_properties(recipes_test recipes_check backup_page_test PROPERTIES
-  LABELS integration TIMEOUT 300 RESOURCE_LOCK cluster_b SKIP_RETURN_CODE 77 ENVIRONMENT PYTHONDONTWRITEBYTECODE=1)
+  LABELS integration TIMEOUT 300 SKIP_RETURN_CODE 77 ENVIRONMENT PYTHONDONTWRITEBYTECODE=1)
 
-add_test(NAME demo_test COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/demo_test.py ${PROJECT_BINARY_DIR})
-set_tests_properties(demo_test PROPERTIES LABELS integration TIMEOUT 300 RESOURCE_LOCK cluster_b
+add_test(NAME demo_test COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/demo_test.py --build ${PROJECT_BINARY_DIR})
+set_tests_properties(demo_test PROPERTIES LABELS integration TIMEOUT 300
   SKIP_RETURN_CODE 77 ENVIRONMENT PYTHONDONTWRITEBYTECODE=1)
 
 # config/kubernetes and config/containers, in network namespaces with a DNS server.
@@ -118,7 +112,7 @@ foreach(case manifests own_name published_ports pods_in_order scaling pods_at_on
   add_test(NAME containers_${case}
     COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/containers.py --build ${PROJECT_BINARY_DIR} ${case})
   set_tests_properties(containers_${case} PROPERTIES LABELS integration TIMEOUT 300
-    RESOURCE_LOCK cluster_a SKIP_RETURN_CODE 77 ENVIRONMENT PYTHONDONTWRITEBYTECODE=1)
+    SKIP_RETURN_CODE 77 ENVIRONMENT PYTHONDONTWRITEBYTECODE=1)
 endforeach()
 set_tests_properties(containers_scaling containers_pods_at_once PROPERTIES LABELS "integration;long")
 
@@ -128,7 +122,7 @@ foreach(case Alone Compatibility Growth)
   add_test(NAME ${name}
     COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/single_server.py --build ${PROJECT_BINARY_DIR} ${case})
   set_tests_properties(${name} PROPERTIES LABELS integration TIMEOUT 300
-    RESOURCE_LOCK cluster_a SKIP_RETURN_CODE 77 ENVIRONMENT PYTHONDONTWRITEBYTECODE=1)
+    SKIP_RETURN_CODE 77 ENVIRONMENT PYTHONDONTWRITEBYTECODE=1)
 endforeach()
 set_tests_properties(single_server_growth PROPERTIES LABELS "integration;long")
 
@@ -136,7 +130,7 @@ foreach(name namespaces hashes)
   add_test(NAME ${name}_test
     COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/${name}.py --build ${PROJECT_BINARY_DIR})
   set_tests_properties(${name}_test PROPERTIES LABELS integration TIMEOUT 300
-    RESOURCE_LOCK cluster_b SKIP_RETURN_CODE 77 ENVIRONMENT PYTHONDONTWRITEBYTECODE=1)
+    SKIP_RETURN_CODE 77 ENVIRONMENT PYTHONDONTWRITEBYTECODE=1)
 endforeach()
 
 # The runbooks for a lost majority, as printed.
@@ -144,7 +138,7 @@ foreach(case three_disks group_0 other_group tls_and_bad_plans)
   add_test(NAME runbook_${case}
     COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/runbooks.py --build ${PROJECT_BINARY_DIR} ${case})
   set_tests_properties(runbook_${case} PROPERTIES LABELS "integration;long" TIMEOUT 600
-    RESOURCE_LOCK cluster_a SKIP_RETURN_CODE 77 ENVIRONMENT PYTHONDONTWRITEBYTECODE=1)
+    SKIP_RETURN_CODE 77 ENVIRONMENT PYTHONDONTWRITEBYTECODE=1)
 endforeach()
 set_tests_properties(runbook_three_disks PROPERTIES LABELS integration TIMEOUT 300)
 add_dependencies(kv739_cluster_tests kv739 kv739d 739kv)

@@ -19,36 +19,24 @@ import shutil
 import signal
 import subprocess
 import sys
-import tempfile
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
+import fixture
 import recipes
+from fixture import check, wait_for
 
-PAGE = recipes.ROOT / "docs/operating/backups.md"
-SERVERS = "localhost:50051\nlocalhost:50052\nlocalhost:50053\n"
+PAGE = fixture.ROOT / "docs/operating/backups.md"
+SERVERS = ["localhost:50051", "localhost:50052", "localhost:50053"]
 KEYS = {"orders/17": "3 apples", "orders/18": "2 pears", "users/1": "Ada"}
 MAIN = "backups/main"
-background = contextlib.ExitStack()
-
-
-def check(condition: object, detail: object) -> None:
-    if not condition:
-        raise AssertionError(detail)
-
-
-def wait_until(what: str, condition: Callable[[], object]) -> None:
-    deadline = time.monotonic() + recipes.TIMEOUT_S
-    while not condition():
-        check(time.monotonic() < deadline, f"timed out: {what}")
-        time.sleep(0.02)
+cluster: fixture.Cluster
 
 
 def run(arguments: str, text: str = "") -> subprocess.CompletedProcess[str]:
-    return subprocess.run(["kv739", *shlex.split(arguments)], input=text, capture_output=True,
-                          text=True, timeout=recipes.TIMEOUT_S)
+    return cluster.call(["kv739", *shlex.split(arguments)], text)
 
 
 def succeeds(arguments: str, text: str = "") -> str:
@@ -81,18 +69,8 @@ def version_of(key: str) -> int:
     return int(json.loads(succeeds(f"export --prefix {key}"))["version"])
 
 
-def start(command: str, log: str) -> subprocess.Popen[bytes]:
-    with open(log, "wb") as output:
-        process = subprocess.Popen(["bash", "-c", "exec " + command], stdin=subprocess.DEVNULL,
-                                   stdout=output, stderr=output, start_new_session=True)
-    background.callback(stop, process)
-    return process
-
-
-def stop(process: subprocess.Popen[bytes]) -> int:
-    process.terminate()
-    process.send_signal(signal.SIGCONT)
-    return process.wait(recipes.TIMEOUT_S)
+def start(command: str) -> fixture.Process:
+    return cluster.spawn(["bash", "-c", "exec " + command], command.split()[0])
 
 
 class Page:
@@ -118,9 +96,8 @@ class Page:
 
     def run(self, beginning: str, status: int = 0) -> str:
         step = self.take(beginning)
-        result = subprocess.run(["bash", "-c", f"(exit {self.status}); {step.command}"],
-                                stdin=subprocess.DEVNULL, stdout=subprocess.PIPE,
-                                stderr=subprocess.STDOUT, text=True, timeout=recipes.TIMEOUT_S)
+        result = cluster.call(["bash", "-c", f"(exit {self.status}); {step.command}"],
+                              stderr=subprocess.STDOUT)
         self.status = result.returncode
         check(self.status == status, result)
         self.judge(step, self.status, result.stdout)
@@ -142,25 +119,24 @@ def make_backups(page: Page) -> None:
         check(file.stat().st_mode & 0o777 == 0o600, file)
 
     step = page.take("kv739 backup follow")
-    follow = start(step.command, "follow.log")
-    wait_until("a point", lambda: "saved restore point" in Path("follow.log").read_text())
+    follow = start(step.command).says("saved restore point")
     fails(f"backup create {MAIN} --name main", 1, f"process {follow.pid} on ")
-    check(stop(follow) == 0, Path("follow.log").read_text())
-    page.judge(step, 0, Path("follow.log").read_text())
+    check(follow.stop() == 0, follow.output())
+    page.judge(step, 0, follow.output())
 
 
 def run_service() -> None:
     """The unit's command with its template, split into words as systemd does."""
-    unit = (recipes.ROOT / "config/kv739-backup@.service").read_text()
-    settings = (recipes.ROOT / "config/backup.env").read_text()
+    unit = (fixture.ROOT / "config/kv739-backup@.service").read_text()
+    settings = (fixture.ROOT / "config/backup.env").read_text()
     command = re.findall(r"^ExecStart=/usr/bin/(.*)", unit, re.MULTILINE)[0].replace("%i", "main")
     for name, value in re.findall(r"^(\w+)=(.*)", settings, re.MULTILINE):
         value = value.replace("/var/backups/kv739", "backups")
         command = command.replace(f"${{{name}}}", shlex.quote(value)).replace(f"${name}", value)
-    follow = start(command + " --json --point-every 1s 2>/dev/null", "points.log")
-    wait_until("two points", lambda: Path("points.log").read_text().count("\n") >= 2)
-    check(stop(follow) == 0, command)
-    printed = [json.loads(line)["point"] for line in Path("points.log").read_text().splitlines()]
+    follow = start(command + " --json --point-every 1s 2>/dev/null")
+    wait_for("two points", lambda: follow.output().count("\n") >= 2)
+    check(follow.stop() == 0, command)
+    printed = [json.loads(line)["point"] for line in follow.output().splitlines()]
     listed = report(f"backup list {MAIN} --points")
     check(listed["newest_point"]["date"] == printed[-1]["date"], (listed, printed))
     dates = {point["cut"]: point["date"] for point in listed["points"]}
@@ -206,9 +182,9 @@ def reject_bad_input() -> None:
 
 def end_by_a_second_signal() -> None:
     os.mkfifo("silent.key")
-    verify = start(f"kv739 backup verify {MAIN} --key-file silent.key", "verify.log")
+    verify = start(f"kv739 backup verify {MAIN} --key-file silent.key")
     with open("silent.key", "w"):  # returns when the command waits for the key
-        wait_until("the end", lambda: verify.terminate() or verify.poll() is not None)
+        wait_for("the end", lambda: verify.terminate() or verify.poll() is not None)
     check(verify.returncode == -signal.SIGTERM, verify)
 
 
@@ -236,15 +212,15 @@ def undo_a_deployment(page: Page) -> None:
     check(keys() == KEYS, keys())
 
 
-def lose_the_cluster(page: Page, servers: subprocess.Popen[bytes]) -> None:
+def lose_the_cluster(page: Page, servers: fixture.Process) -> None:
     save_point()
     old_version = version_of("users/1")
-    stop(servers)
+    servers.stop()
     shutil.rmtree("data")
     fails("backup create backups/none --timeout 200 --connect-timeout 100", 3, "localhost:5005")
-    Path("cluster.conf").write_text("hash_tags=on\ngroups_per_five=2\n" + SERVERS)
-    start(page.take("kv739d").command, "kv739d.log")
-    wait_until("closed keys", lambda: "restore" in run("get users/1 --timeout 300").stderr)
+    cluster.config.write_text("hash_tags=on\ngroups_per_five=2\n" + cluster.config.read_text())
+    start(page.take("kv739d").command)
+    wait_for("closed keys", lambda: "restore" in run("get users/1 --timeout 300").stderr)
     page.run("kv739 restore")
     page.run("kv739 status")
     check(keys() == KEYS and version_of("users/1") > old_version, keys())
@@ -252,7 +228,7 @@ def lose_the_cluster(page: Page, servers: subprocess.Popen[bytes]) -> None:
 
 def try_to_interrupt(arguments: str) -> int:
     """Lets a restore run in short steps, and sends SIGINT once it has closed copy/."""
-    restore = start("kv739 " + arguments, "restore.log")
+    restore = start("kv739 " + arguments)
 
     def has_closed() -> bool:
         restore.send_signal(signal.SIGCONT)
@@ -260,10 +236,10 @@ def try_to_interrupt(arguments: str) -> int:
         restore.send_signal(signal.SIGSTOP)
         return restore.poll() is not None or "restore" in run("get copy/1 --timeout 200").stderr
 
-    wait_until("closed keys", has_closed)
+    wait_for("closed keys", has_closed)
     restore.send_signal(signal.SIGINT)
     restore.send_signal(signal.SIGCONT)
-    return restore.wait(recipes.TIMEOUT_S)
+    return restore.wait(fixture.TIMEOUT_S)
 
 
 def interrupt(arguments: str) -> None:
@@ -271,7 +247,7 @@ def interrupt(arguments: str) -> None:
         if status := try_to_interrupt(arguments):
             break
         succeeds("del --prefix copy/ --yes")  # it finished within one step
-    log = Path("restore.log").read_text()
+    log = cluster.processes[-1].output()
     check(status == 130 and "--abandon" in log, (status, log))
 
 
@@ -279,8 +255,8 @@ def on_terminal(arguments: str) -> str:
     """What a command that succeeds prints on a terminal."""
     ours, theirs = pty.openpty()
     process = subprocess.Popen(["kv739", *shlex.split(arguments)], stdin=theirs, stdout=theirs,
-                               stderr=theirs, start_new_session=True)
-    background.callback(stop, process)
+                               stderr=theirs, env=cluster.environment, start_new_session=True)
+    cluster.callback(process.kill)
     os.close(theirs)
     shown = b""
     with open(ours, "rb", buffering=0) as terminal, contextlib.suppress(OSError):
@@ -339,15 +315,14 @@ def corrupt_a_backup(page: Page) -> None:
     page.run("kv739 backup create")
     page.run("kv739 backup prune")
     prune = f"backup prune {MAIN} --keep 1s"
-    wait_until("an old chain", lambda: report(prune + " --dry-run")["removed_chains"])
+    wait_for("an old chain", lambda: report(prune + " --dry-run")["removed_chains"])
     check(report(prune)["removed_chains"] == [file.parent.name], file)
     check(report(f"backup verify {MAIN}")["good"], "the new chain is corrupt")
 
 
 def run_page(page: Page) -> None:
-    Path("cluster.conf").write_text(SERVERS)
-    servers = start("kv739d -c cluster.conf", "kv739d.log")
-    wait_until("the cluster", lambda: recipes.is_ready(dict(os.environ)))
+    cluster.configure(SERVERS)
+    servers = cluster.start_supervised()
     make_backups(page)
     run_service()
     prove(page)
@@ -361,28 +336,21 @@ def run_page(page: Page) -> None:
     page.run("kv739 backup forget")
     fails("backup forget main", 1, "no backup is named main")
     check(not page.steps, f"not run: {page.steps}")
-    check(not os.listdir(os.environ["TMPDIR"]), "temporary files stayed")
+    check(not os.listdir("tmp"), "temporary files stayed")
 
 
 def main() -> int:
+    global cluster
     parser = argparse.ArgumentParser(description=__doc__,
                                      formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--build", type=Path, default=recipes.ROOT / "build/release", metavar="DIR")
+    parser.add_argument("--build", type=Path, default=fixture.DEFAULT_BUILD, metavar="DIR")
     parser.add_argument("--print", action="store_true", help="print the output; do not compare")
     options = parser.parse_args()
-    paths = recipes.search_paths(options.build.resolve(), None)
-    try:
-        recipes.enter_private_network()
-    except OSError as error:
-        print(f"skipped: this host allows no network namespace ({error})")
-        return recipes.SKIPPED
-    signal.signal(signal.SIGTERM, lambda number, _: sys.exit(128 + number))  # stop the servers
-    with tempfile.TemporaryDirectory(prefix="kv739-backups-") as directory, background:
-        os.chdir(directory)
+    fixture.enter_private_network(required=True)
+    with fixture.Cluster(options.build) as cluster:
+        os.chdir(cluster.home)
         os.mkdir("tmp")
-        os.environ.clear()
-        os.environ.update(paths, HOME=directory, LC_ALL="C.UTF-8", KV739_CONFIG="cluster.conf",
-                          KV739_RUN_DIR=f"{directory}/run", TMPDIR=f"{directory}/tmp")
+        cluster.environment["TMPDIR"] = f"{cluster.home}/tmp"
         run_page(Page(options.print))
     return 0
 

@@ -25,25 +25,10 @@ constexpr int kBadData = 3;
 // Starts one server that is not expected to serve.
 class BadStartTest : public ::testing::Test {
  protected:
-  BadStartTest() : ports_(9) {
-    cluster_ = File("cluster.conf", GoodLines());
-    data_ = dir_.path() + "/data";
-  }
-
-  std::string Address(int i) const {
-    return absl::StrCat("127.0.0.1:", ports_[3 * i]);
-  }
-  std::string GoodLines() const {
-    std::string lines;
-    for (int i = 0; i < 3; ++i) {
-      absl::StrAppend(&lines, Address(i), " metrics=", ports_[3 * i + 1],
-                      " http=", ports_[3 * i + 2], "\n");
-    }
-    return lines;
-  }
+  std::string Address(int i) const { return servers_.address(i); }
   std::string File(const std::string& name, const std::string& text) const {
-    WriteFile(dir_.path() + "/" + name, text);
-    return dir_.path() + "/" + name;
+    WriteFile(servers_.dir() + "/" + name, text);
+    return servers_.dir() + "/" + name;
   }
   std::vector<std::string> Arguments(
       const std::vector<std::string>& more = {}) const {
@@ -74,14 +59,13 @@ class BadStartTest : public ::testing::Test {
     EXPECT_FALSE(std::filesystem::exists(data_)) << text;
   }
 
-  TempDir dir_;
-  Ports ports_;
-  std::string cluster_;
-  std::string data_;
+  const Cluster servers_{{.servers = 3}};
+  std::string cluster_ = servers_.config();
+  std::string data_ = servers_.data_dir(0);
 };
 
 TEST_F(BadStartTest, ClusterFilesAreRefusedWithTheLine) {
-  const std::string good = GoodLines();
+  const std::string good = ReadFile(servers_.config());
   ExpectBadCluster(good + "no-port\n", HasSubstr("bad.conf:4:"));
   ExpectBadCluster("# servers\n\n" + good + "localhost:99999\n",
                    HasSubstr("bad.conf:6:"));
@@ -100,7 +84,7 @@ TEST_F(BadStartTest, ArgumentsAreRefused) {
              HasSubstr("no-such-flag"));
   ExpectExit({ServerProgram()}, kBadUse, HasSubstr("--"));
   ExpectExit(Arguments({"surplus"}), kBadUse, HasSubstr("surplus"));
-  const std::string missing = dir_.path() + "/none.conf";
+  const std::string missing = servers_.dir() + "/none.conf";
   ExpectExit({ServerProgram(), "--cluster", missing, "--listen", Address(0),
               "--data", data_},
              kBadUse, HasSubstr("none.conf"));
@@ -123,7 +107,7 @@ TEST_F(BadStartTest, SettingsAreRefusedWithTheLineAndTheNearestName) {
   ExpectBadSettings("raft:\n  tick_ms: 0\n", HasSubstr("bad.yaml:2:"));
   ExpectBadSettings("raft:\n  tick_ms: soon\n", HasSubstr("bad.yaml:2:"));
   ExpectBadSettings("raft: [\n", HasSubstr("bad.yaml:"));
-  ExpectExit(Arguments({"--settings", dir_.path() + "/none.yaml"}), kBadUse,
+  ExpectExit(Arguments({"--settings", servers_.dir() + "/none.yaml"}), kBadUse,
              HasSubstr("none.yaml"));
 }
 
@@ -150,7 +134,7 @@ TEST_F(BadStartTest, AForeignDirectoryIsRefused) {
 
 TEST_F(BadStartTest, APortInUseIsNamed) {
   {
-    SilentListener taken(ports_[0]);
+    SilentListener taken(servers_.port(0));
     const auto result = RunCommand(Arguments());
     ASSERT_TRUE(result.ok()) << result.status().message();
     EXPECT_EQ(result->code, 1);
@@ -158,12 +142,13 @@ TEST_F(BadStartTest, APortInUseIsNamed) {
                 AllOf(HasSubstr(Address(0)), HasSubstr("in use")));
   }
   {
-    SilentListener taken(ports_[1]);
+    SilentListener taken(servers_.metrics_port(0));
     const auto result = RunCommand(Arguments());
     ASSERT_TRUE(result.ok()) << result.status().message();
     EXPECT_EQ(result->code, 1);
     EXPECT_THAT(result->error,
-                AllOf(HasSubstr(absl::StrCat(ports_[1])), HasSubstr("in use")));
+                AllOf(HasSubstr(absl::StrCat(servers_.metrics_port(0))),
+                      HasSubstr("in use")));
   }
 }
 

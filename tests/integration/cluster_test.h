@@ -14,9 +14,17 @@
 #include "tests/support/client.h"
 #include "tests/support/cluster.h"
 #include "tests/support/history.h"
+#include "tests/support/private_world.h"
 #include "tests/support/workload.h"
 
 namespace kv739::test {
+
+// ctest runs each source as a process, so each gets its own network.
+class PrivateNetwork : public ::testing::Environment {
+  void SetUp() override { TryPrivateNetwork(); }
+};
+inline const auto* const kPrivateNetwork =
+    ::testing::AddGlobalTestEnvironment(new PrivateNetwork);
 
 // The whole program failed in something so far.
 inline bool ProgramFailed() {

@@ -1,16 +1,14 @@
 """Containers without an engine: network namespaces on a bridge, and a DNS server."""
 
-import contextlib
 import ctypes
 import itertools
-import os
 import socket
 import struct
 import subprocess
 import threading
 from pathlib import Path
 
-import recipes
+import fixture
 
 GATEWAY = "10.73.0.1"  # this process, which is the containers' host
 TYPE_A, TYPE_SRV = 1, 33
@@ -65,36 +63,29 @@ class Dns:
 class Container:
     """One process with a network and an address of its own."""
 
-    def __init__(self, namespace: Path, link: str, address: str) -> None:
+    def __init__(self, cluster: fixture.Cluster, namespace: Path, link: str, address: str) -> None:
+        self.cluster = cluster
         self.enter = ["nsenter", f"--net={namespace}"]
+        self.name = namespace.name
         self.link = link
         self.address = address
-        self.log_path = namespace.with_suffix(".log")
-        self.environment: dict[str, str] = {}
-        self.process: subprocess.Popen[bytes] | None = None
 
     def start(self, command: list[str], environment: dict[str, str]) -> None:
-        self.environment = os.environ | environment
-        with self.log_path.open("ab") as log:
-            self.process = subprocess.Popen(self.enter + command, env=self.environment,
-                                            stdout=log, stderr=log)
+        self.enter += ["env", *(f"{name}={value}" for name, value in environment.items())]
+        self.process = self.cluster.spawn(self.enter + command, self.name)
 
     def run(self, *command: str) -> subprocess.CompletedProcess[str]:
-        return subprocess.run([*self.enter, *command], env=self.environment, text=True,
-                              capture_output=True, timeout=recipes.TIMEOUT_S)
+        return self.cluster.call([*self.enter, *command])
 
     def log(self) -> str:
-        return self.log_path.read_text()
+        return self.process.output()
 
     def wait(self) -> int:
-        assert self.process is not None
-        return self.process.wait(recipes.TIMEOUT_S)
+        return self.process.wait(fixture.TIMEOUT_S)
 
     def delete(self) -> int:
         """Sends SIGTERM, and returns the exit status. The address then stops responding."""
-        assert self.process is not None
-        self.process.terminate()
-        status = self.wait()
+        status = self.process.stop()
         subprocess.run(["ip", "link", "delete", self.link], check=True)
         return status
 
@@ -102,20 +93,19 @@ class Container:
 class Network:
     """Moves this process to private namespaces. Raises OSError where that is not allowed."""
 
-    def __init__(self, directory: Path, cleanup: contextlib.ExitStack) -> None:
-        recipes.enter_private_network()
+    def __init__(self, cluster: fixture.Cluster) -> None:
+        fixture.enter_private_network(required=True)
         clone_newns = 0x20000
         if ctypes.CDLL(None).unshare(clone_newns) != 0:
             raise OSError("cannot create a mount namespace")
-        self.directory = directory
-        self.cleanup = cleanup
+        self.cluster = cluster
         self.numbers = itertools.count(2)
         files = {"resolv.conf": f"nameserver {GATEWAY}\n", "nsswitch.conf": "hosts: files dns\n"}
         try:
             subprocess.run(["mount", "--make-rprivate", "/"], check=True)
             for name, text in files.items():
-                (directory / name).write_text(text)
-                subprocess.run(["mount", "--bind", directory / name, f"/etc/{name}"], check=True)
+                (cluster.home / name).write_text(text)
+                subprocess.run(["mount", "--bind", cluster.home / name, f"/etc/{name}"], check=True)
             self.configure([], "link add name br0 type bridge",
                            f"address add {GATEWAY}/24 dev br0", "link set br0 up")
         except subprocess.CalledProcessError as error:
@@ -130,21 +120,14 @@ class Network:
     def add(self, name: str) -> Container:
         """Each container gets an address that was never used."""
         number = next(self.numbers)
-        namespace = self.directory / f"{name}-at-{number}"
+        namespace = self.cluster.home / f"{name}-at-{number}"
         namespace.touch()
         subprocess.run(["unshare", f"--net={namespace}", "true"], check=True)
-        self.cleanup.callback(subprocess.run, ["umount", "--lazy", namespace])
-        container = Container(namespace, f"veth{number}", f"10.73.0.{number}")
+        self.cluster.callback(subprocess.run, ["umount", "--lazy", namespace])
+        container = Container(self.cluster, namespace, f"veth{number}", f"10.73.0.{number}")
         self.configure([],
                        f"link add name {container.link} type veth peer name eth0 netns {namespace}",
                        f"link set {container.link} master br0 up")
         self.configure(container.enter, "link set lo up",
                        f"address add {container.address}/24 dev eth0", "link set eth0 up")
-        self.cleanup.callback(self.kill, container)
         return container
-
-    @staticmethod
-    def kill(container: Container) -> None:
-        if container.process is not None:
-            container.process.kill()
-            container.process.wait()

@@ -18,20 +18,18 @@ import shutil
 import ssl
 import subprocess
 import sys
-import tempfile
-import time
-from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
 import yaml
 
-import recipes
+import fixture
 from container_network import Container, Network
+from fixture import check, wait_for
 
-MANIFESTS = recipes.ROOT / "config/kubernetes"
-COMPOSE = recipes.ROOT / "config/containers"
-PAGE = (recipes.ROOT / "docs/operating/kubernetes.md").read_text()
+MANIFESTS = fixture.ROOT / "config/kubernetes"
+COMPOSE = fixture.ROOT / "config/containers"
+PAGE = (fixture.ROOT / "docs/operating/kubernetes.md").read_text()
 KUSTOMIZATION = yaml.safe_load((MANIFESTS / "kustomization.yaml").read_text())
 OBJECTS = {(item["kind"], item["metadata"]["name"]): item for name in KUSTOMIZATION["resources"]
            for item in yaml.safe_load_all((MANIFESTS / name).read_text())}
@@ -44,18 +42,6 @@ NAMESPACE = KUSTOMIZATION["namespace"]
 PEERS = f"{SET['serviceName']}.{NAMESPACE}.svc.cluster.local"
 SERVICE_NAMES = [f"kv739{rest}" for rest in
                  ("", f".{NAMESPACE}", f".{NAMESPACE}.svc", f".{NAMESPACE}.svc.cluster.local")]
-
-
-def check(condition: object, detail: object) -> None:
-    if not condition:
-        raise AssertionError(detail)
-
-
-def wait_until(what: str, condition: Callable[[], object]) -> None:
-    deadline = time.monotonic() + recipes.TIMEOUT_S
-    while not condition():
-        check(time.monotonic() < deadline, f"timed out: {what}")
-        time.sleep(0.05)
 
 
 def succeeds(container: Container, command: str) -> str:
@@ -86,7 +72,7 @@ def probe(pod: Container, kind: str) -> tuple[int, str]:
 
 
 def wait_for_reason(pod: Container, reason: str) -> None:
-    wait_until(reason, lambda: reason in probe(pod, "readiness")[1])
+    wait_for(reason, lambda: reason in probe(pod, "readiness")[1])
     for kind, status in (("startup", 200), ("liveness", 200), ("readiness", 503)):
         check(probe(pod, kind)[0] == status, kind)
 
@@ -146,7 +132,7 @@ class StatefulSet:
     def wait_until_healthy(self) -> None:
         """All pods are ready, and are the servers of one healthy cluster."""
         for ordinal, pod in self.pods.items():
-            wait_until(f"pod {ordinal} is ready", lambda: probe(pod, "readiness")[0] == 200)
+            wait_for(f"pod {ordinal} is ready", lambda: probe(pod, "readiness")[0] == 200)
         names = sorted(f"kv739-{ordinal}.{PEERS}:50051" for ordinal in self.pods)
 
         def healthy() -> bool:
@@ -154,7 +140,7 @@ class StatefulSet:
             return status.returncode == 0 and names == sorted(
                 server["server"] for server in json.loads(status.stdout)["servers"])
 
-        wait_until("the cluster is healthy", healthy)
+        wait_for("the cluster is healthy", healthy)
 
 
 def manifests(_: Network) -> None:
@@ -190,10 +176,10 @@ def pods_in_order(network: Network) -> None:
     for ordinal in range(1, 5):
         wait_for_reason(cluster.pods[ordinal - 1], f"found {ordinal} of 5 founding servers")
         pod = cluster.start(ordinal, publish=False)
-        wait_until("the pod is alive", lambda: probe(pod, "startup")[0] == 200)
+        wait_for("the pod is alive", lambda: probe(pod, "startup")[0] == 200)
         cluster.publish(ordinal)
     cluster.wait_until_healthy()
-    wait_until("a put", lambda: library.kv739_put(b"k", b"v", value) >= 0)
+    wait_for("a put", lambda: library.kv739_put(b"k", b"v", value) >= 0)
     srv = f"dns+srv://_kv739._tcp.{PEERS}"
     check(succeeds(cluster.pods[1], f"kv739 -c {srv} get k") == "v\n", srv)
     for name in SERVICE_NAMES:
@@ -212,7 +198,7 @@ def pods_in_order(network: Network) -> None:
         cluster.delete(ordinal)
     for ordinal in range(6):
         cluster.start(ordinal)
-    wait_until("a get at new addresses", lambda: library.kv739_get(b"k", value) == 0)
+    wait_for("a get at new addresses", lambda: library.kv739_get(b"k", value) == 0)
     check(value.value == b"v", value.value)
     library.kv739_shutdown()
 
@@ -242,7 +228,7 @@ def scaling(network: Network) -> None:
     wait_for_reason(cluster.start(0), "found 1 of 5")
     # A server with data does not need DNS.
     unlisted = cluster.start(1, publish=False)
-    wait_until("pod 1 resumes", lambda: "listening on" in unlisted.log())
+    wait_for("pod 1 resumes", lambda: "listening on" in unlisted.log())
     cluster.publish(1)
     for ordinal in range(2, 6):
         cluster.start(ordinal)
@@ -268,14 +254,14 @@ def own_name(network: Network) -> None:
     def start(name: str, source: str, reason: str) -> Container:
         server = network.add(name)
         server.start(["kv739d", source, f"--listen={name}:50051", f"--data={name}"], {})
-        wait_until(reason, lambda: reason in request(server, "/readyz")[1])
+        wait_for(reason, lambda: reason in request(server, "/readyz")[1])
         check(request(server, "/livez")[0] == 200, server.log())
         return server
 
     first, second = (start(name, "--cluster=cluster.conf", "own name") for name in ("db1", "db2"))
     check(second.delete() == 0, second.log())
     network.dns.hosts["db1"] = first.address
-    wait_until("db1 goes on", lambda: "waiting for db2" in request(first, "/readyz")[1])
+    wait_for("db1 goes on", lambda: "waiting for db2" in request(first, "/readyz")[1])
     check(first.log().count("own name") == 1, first.log())
 
     network.dns.silent = True
@@ -321,29 +307,20 @@ CASES = {case.__name__: case for case in
 
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--build", type=Path, default=recipes.ROOT / "build/release")
+    parser.add_argument("--build", type=Path, default=fixture.DEFAULT_BUILD)
     parser.add_argument("case", choices=CASES)
     arguments = parser.parse_args()
     build = arguments.build.resolve()
-    for name in [name for name in os.environ if name.startswith("KV739_")]:
-        del os.environ[name]
-    os.environ.update(recipes.search_paths(build, None),
-                      LIB739KV=str(build / "client/lib739kv.so"))
-    os.environ["PATH"] += ":/usr/sbin:/sbin"
-    with contextlib.ExitStack() as cleanup:
-        directory = Path(cleanup.enter_context(tempfile.TemporaryDirectory()))
-        os.chdir(directory)
+    with fixture.Cluster(build) as cluster:
+        os.environ.clear()
+        os.environ.update(cluster.environment, LIB739KV=str(build / "client/lib739kv.so"))
+        os.chdir(cluster.home)
         try:
-            network = Network(directory, cleanup)
+            network = Network(cluster)
         except OSError as error:
             print(f"skipped: {error}")
-            return recipes.SKIPPED
-        try:
-            CASES[arguments.case](network)
-        except Exception:
-            for log in sorted(directory.glob("*.log")):
-                print(f"---- {log.name}", *log.read_text().splitlines()[-15:], sep="\n")
-            raise
+            return fixture.SKIPPED
+        CASES[arguments.case](network)
     return 0
 
 

@@ -1,7 +1,7 @@
 #!/usr/bin/python3
 """Runs `kv739 demo` through a pipe and on a terminal, in a private network.
 
-    tests/integration/demo_test.py BUILD_DIR [TEST...]
+    tests/integration/demo_test.py [--build DIR] [TEST...]
 
 The demo's cluster also serves the tests of the classic kv739_start and of `-c HOST`.
 """
@@ -16,20 +16,13 @@ import shutil
 import signal
 import socket
 import subprocess
-import sys
-import tempfile
 import termios
 import time
-import unittest
 import urllib.request
-from collections.abc import Callable
 from pathlib import Path
 
-import recipes
-
-BUILD = Path(sys.argv[1]).resolve()
-COMMAND = str(BUILD / "client/command/kv739")
-TIMEOUT_S = 90
+import fixture
+from fixture import OPTIONS, TIMEOUT_S, wait_for
 
 
 def processes_in(directory: Path) -> list[str]:
@@ -41,11 +34,6 @@ def processes_in(directory: Path) -> list[str]:
         except OSError:
             continue
     return [line for line in lines if str(directory) in line]
-
-
-def run(*words: str) -> subprocess.CompletedProcess[str]:
-    return subprocess.run([COMMAND, *words], capture_output=True, text=True, timeout=TIMEOUT_S,
-                          stdin=subprocess.DEVNULL, check=False)
 
 
 class Demo:
@@ -64,7 +52,7 @@ class Demo:
             (their_input, self.input), (self.output, their_output) = os.pipe(), os.pipe()
             theirs = (their_input, their_output)
             launcher = []
-        self.process = subprocess.Popen([*launcher, COMMAND, "demo"], env=environment,
+        self.process = subprocess.Popen([*launcher, "kv739", "demo"], env=environment,
                                         stdin=theirs[0], stdout=theirs[1], stderr=theirs[1])
         if not terminal:
             for end in theirs:
@@ -92,16 +80,14 @@ class Demo:
         self.expect("delete their data")
 
 
-class DemoTest(unittest.TestCase):
+class DemoTest(fixture.Case):
     def setUp(self) -> None:
-        self.scratch = Path(tempfile.mkdtemp(prefix="kv739-", dir="/tmp"))
-        self.addCleanup(shutil.rmtree, self.scratch)
-        self.temporary = self.scratch / "tmp"
+        self.temporary = self.home / "tmp"
         self.temporary.mkdir()
 
     def launch(self, terminal: bool = False, **variables: str) -> Demo:
-        demo = Demo({**os.environ, "TMPDIR": str(self.temporary), "TERM": "xterm",
-                     "XDG_STATE_HOME": str(self.scratch), **variables}, terminal)
+        demo = Demo({**self.cluster.environment, "TMPDIR": str(self.temporary), "TERM": "xterm",
+                     "XDG_STATE_HOME": str(self.home), **variables}, terminal)
         self.addCleanup(demo.process.wait)
         self.addCleanup(demo.process.terminate)
         return demo
@@ -111,11 +97,8 @@ class DemoTest(unittest.TestCase):
         demo.await_start()
         return demo
 
-    def wait_for(self, condition: Callable[[], object]) -> None:
-        deadline = time.monotonic() + TIMEOUT_S
-        while not condition():
-            self.assertLess(time.monotonic(), deadline)
-            time.sleep(0.05)
+    def kv739(self, config: object, *words: str) -> subprocess.CompletedProcess[str]:
+        return self.cluster.kv739("-c", str(config), *words, may_fail=True)
 
     def leftovers(self) -> list[object]:
         return [*processes_in(self.temporary), *self.temporary.iterdir()]
@@ -133,8 +116,8 @@ class DemoTest(unittest.TestCase):
             self.assertEqual(redis.recv(100), b"+PONG\r\n")
         demo.type("GET users/ann\n", "Madison")
         demo.type("watch stats/visits --count 2\n", r"put\sstats/visits\s\d+\sput")
-        self.assertEqual(run("-c", "127.0.0.1", "get", "greeting").stdout, "hello\n")
-        mistyped = run("-c", "clustr", "get", "greeting")
+        self.assertEqual(self.kv739("127.0.0.1", "get", "greeting").stdout, "hello\n")
+        mistyped = self.kv739("clustr", "get", "greeting")
         self.assertEqual(mistyped.returncode, 2)
         self.assertRegex(mistyped.stderr, "No such file.*does not resolve")
 
@@ -183,14 +166,14 @@ class DemoTest(unittest.TestCase):
     def test_signals_during_the_start(self) -> None:
         for number in (signal.SIGINT, signal.SIGHUP, signal.SIGKILL):
             demo = self.launch()
-            self.wait_for(lambda: len(processes_in(self.temporary)) == 6)
+            wait_for("six processes", lambda: len(processes_in(self.temporary)) == 6)
             demo.process.send_signal(number)
             self.assertIn(demo.process.wait(TIMEOUT_S), (128 + number, -signal.SIGKILL))
-            self.wait_for(lambda: not self.leftovers())
+            wait_for("the cleanup", lambda: not self.leftovers())
 
     def test_without_a_working_server(self) -> None:
-        alone = shutil.copy(COMMAND, self.scratch)
-        environment = {"TMPDIR": str(self.temporary), "LD_LIBRARY_PATH": str(BUILD / "client")}
+        alone = shutil.copy(OPTIONS.build / "client/command/kv739", self.home)
+        environment = {"TMPDIR": str(self.temporary), "LD_LIBRARY_PATH": f"{OPTIONS.build}/client"}
 
         def expect_failure(code: int, message: str) -> None:
             ended = subprocess.run([alone, "demo"], env=environment, capture_output=True, text=True,
@@ -200,14 +183,14 @@ class DemoTest(unittest.TestCase):
             self.assertEqual(self.leftovers(), [])
 
         expect_failure(127, "install the package kv739-server")
-        server = self.scratch / "kv739d"
+        server = self.home / "kv739d"
         server.write_text("#!/bin/sh\necho it is broken\n")
         server.chmod(0o755)
         expect_failure(3, "it is broken")
 
     def test_the_classic_start_replaces_a_stopped_server(self) -> None:
         demo = self.start()
-        library = ctypes.CDLL(str(BUILD / "client/lib739kv.so"))
+        library = ctypes.CDLL(str(OPTIONS.build / "client/lib739kv.so"))
         library.kv739_last_error.restype = ctypes.c_char_p
         self.assertEqual(library.kv739_init(bytes(demo.config)), 0)
         self.addCleanup(library.kv739_shutdown)
@@ -217,15 +200,15 @@ class DemoTest(unittest.TestCase):
             return sorted(path.parent.name for path in identities)
 
         # The first server is started through another server, the second one through the socket.
-        for clean, run_directory in ((1, self.scratch), (0, demo.config.parent)):
+        for clean, run_directory in ((1, self.home), (0, demo.config.parent)):
             os.environ["KV739_RUN_DIR"] = str(run_directory)
             self.assertEqual(library.kv739_die(b"127.0.0.1:50051", clean), 0)
             self.assertEqual(library.kv739_start(b"127.0.0.1:50051", 1), 0,
                              library.kv739_last_error())
         both = ["127.0.0.1-50051.old.1", "127.0.0.1-50051.old.2"]
         self.assertEqual(renamed(), both)
-        self.wait_for(lambda: "can lose 2" in run("-c", str(demo.config), "status").stdout)
-        self.assertEqual(run("-c", str(demo.config), "check").returncode, 0)
+        wait_for("five voters", lambda: "can lose 2" in self.kv739(demo.config, "status").stdout)
+        self.assertEqual(self.kv739(demo.config, "check").returncode, 0)
 
         demo.type("kill 2\nserver start --new 127.0.0.1:50052\n", "not empty")
         demo.type("kill 3 4\n", "server 4 is down")
@@ -236,9 +219,4 @@ class DemoTest(unittest.TestCase):
 
 
 if __name__ == "__main__":
-    try:
-        recipes.enter_private_network()
-    except OSError as error:
-        print(f"skipped: no private network: {error}")
-        sys.exit(recipes.SKIPPED)
-    unittest.main(argv=[sys.argv[0], "-v", *sys.argv[2:]])
+    fixture.run_tests(fixed_ports=True)

@@ -7,12 +7,11 @@ The exit status is 77 if there is no private network.
 """
 
 import json
-import sys
 import urllib.request
 from typing import Any
 
 import single_server
-from single_server import wait_for
+from fixture import wait_for
 
 HASH = "\x01\x01f\x01v"  # the field f with the value v
 KEYS = [f"h/{n}" for n in range(20)]  # enough to be in both groups
@@ -35,10 +34,8 @@ class Hashes(single_server.Case):
     """One test, so that its steps share a cluster of two groups."""
 
     def test_the_type_is_never_lost(self) -> None:
-        (self.home / "config").write_text(
-            "groups_per_five=2\n" + "".join(f"localhost:{50051 + n}\n" for n in range(3)))
-        self.start("kv739d -c config --data-root data")
-        self.await_status("OK: ")
+        self.cluster.configure([f"localhost:{50051 + n}" for n in range(3)], groups_per_five=2)
+        self.cluster.start_supervised()
         self.expect("kv739 namespace add h --prefix h/ --ttl 1h --max-ttl 1d")
         self.write_and_read()
         self.start_single("--listen localhost:7000 --data target", "-c localhost:7000")
@@ -82,8 +79,8 @@ class Hashes(single_server.Case):
         watch = self.start("kv739 --json watch late --list").says("synced")
         put_hashes(["late"])
         watch.says('"hash":true')
-        points = follow.log.read_text().count('"point"')
-        wait_for("two points", lambda: follow.log.read_text().count('"point"') >= points + 2)
+        points = follow.output().count('"point"')
+        wait_for("two points", lambda: follow.output().count('"point"') >= points + 2)
         self.assertEqual(follow.stop(), 0)
         self.expect("kv739 backup verify saved")
         self.expect("kv739 --json backup history saved late", '"hash":true')
@@ -101,4 +98,4 @@ class Hashes(single_server.Case):
 
 
 if __name__ == "__main__":
-    sys.exit(single_server.main())
+    single_server.main()

@@ -4,6 +4,7 @@
 
 #include <memory>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "absl/strings/str_cat.h"
@@ -18,9 +19,6 @@ using ::testing::EndsWith;
 using ::testing::HasSubstr;
 
 constexpr int kServers = 3;
-constexpr char kPort[] = "7390";  // each server has its network to itself
-
-std::string Name(int i) { return absl::StrCat("db", i, ":", kPort); }
 
 class HostNamesTest : public ::testing::Test {
  protected:
@@ -30,10 +28,6 @@ class HostNamesTest : public ::testing::Test {
     auto network = Network::Create(kServers);
     if (!network.ok()) GTEST_SKIP() << network.status().message();
     network_ = *std::move(network);
-    std::string file;
-    for (int i = 0; i < kServers; ++i) absl::StrAppend(&file, Name(i), "\n");
-    WriteFile(Path("cluster"), file);
-    WriteFile(Path("settings"), kTestSettings);
     // What others know; of this program's host and its commands'.
     WriteHosts("hosts", -1, "");
     ASSERT_EQ(
@@ -64,37 +58,29 @@ class HostNamesTest : public ::testing::Test {
     }
     WriteFile(Path(name), text);
   }
-  void StartServer(int i, const std::string& own_address,
-                   const std::vector<std::string>& more = {}) {
-    const std::string hosts = absl::StrCat("hosts", i);
-    WriteHosts(hosts, i, own_address);
-    ProcessOptions options;
-    options.arguments = {"/usr/bin/unshare",
-                         "-m",
-                         "/bin/sh",
-                         "-c",
-                         "mount --bind \"$0\" /etc/hosts && exec \"$@\"",
-                         Path(hosts),
-                         ServerProgram(),
-                         "--cluster",
-                         Path("cluster"),
-                         "--listen",
-                         Name(i),
-                         "--data",
-                         Path(absl::StrCat("data", i)),
-                         "--settings",
-                         Path("settings")};
-    options.arguments.insert(options.arguments.end(), more.begin(), more.end());
-    options.error = options.output = Path(absl::StrCat("log", i));
-    options.network = network_->Namespace(i);
-    auto server = Process::Start(options);
-    ASSERT_TRUE(server.ok()) << server.status();
-    servers_.push_back(*std::move(server));
+  // On its own host, the name of each server has this address.
+  void PlaceOnOwnHosts(const std::string& own_address) {
+    ClusterOptions options{.servers = kServers, .failed = ProgramFailed};
+    for (int i = 0; i < kServers; ++i) {
+      const std::string hosts = absl::StrCat("hosts", i);
+      WriteHosts(hosts, i, own_address);
+      options.places[i] = {
+          .host = absl::StrCat("db", i),
+          .network = network_->Namespace(i),
+          .attributes = "",
+          .wrapper = {"/usr/bin/unshare", "-m", "/bin/sh", "-c",
+                      "mount --bind \"$0\" /etc/hosts && exec \"$@\"",
+                      Path(hosts)}};
+    }
+    cluster_ = std::make_unique<Cluster>(std::move(options));
+  }
+  void StartServer(int i, const std::vector<std::string>& more = {}) {
+    ASSERT_EQ(cluster_->LaunchWith(i, more), absl::OkStatus());
   }
   // Code and output of `kv739 -c FILE` with these words; on the host of server
   // `where`, or on one of its own.
   CommandResult Kv739(std::vector<std::string> words, int where = -1) {
-    words.insert(words.begin(), {CommandProgram(), "-c", Path("cluster")});
+    words.insert(words.begin(), {CommandProgram(), "-c", cluster_->config()});
     return RunAt(std::move(words), where);
   }
   // The body, a blank and the status; 000 when there is no connection.
@@ -117,15 +103,16 @@ class HostNamesTest : public ::testing::Test {
 
   TempDir dir_;
   std::unique_ptr<Network> network_;
-  std::vector<std::unique_ptr<Process>> servers_;
+  std::unique_ptr<Cluster> cluster_;
   int commands_ = 0;
 };
 
 // As Debian writes /etc/hosts.
 TEST_F(HostNamesTest, ServersFindEachOtherAndTheirOwnHostMayStopThem) {
-  for (int i = 0; i < kServers; ++i) StartServer(i, "127.0.1.1");
+  PlaceOnOwnHosts("127.0.1.1");
+  for (int i = 0; i < kServers; ++i) StartServer(i);
   CommandResult result = Kv739({"status", "--wait"});
-  ASSERT_EQ(result.code, 0) << result.output << ReadFile(Path("log0"));
+  ASSERT_EQ(result.code, 0) << result.output;
   EXPECT_EQ(Kv739({"put", "a", "b"}).code, 0);
   EXPECT_THAT(Kv739({"get", "a"}).output, HasSubstr("b"));
 
@@ -139,39 +126,33 @@ TEST_F(HostNamesTest, ServersFindEachOtherAndTheirOwnHostMayStopThem) {
   }
   EXPECT_THAT(Curl({"db0:8080/v1/check"}, 1), HasSubstr("remote_operator"));
   EXPECT_EQ(Curl({"db0:8080/v1/kv/a"}), "b 200");
-  EXPECT_NE(Kv739({"server", "stop", Name(0)}, /*where=*/1).code, 0);
+  EXPECT_NE(Kv739({"server", "stop", cluster_->address(0)}, /*where=*/1).code,
+            0);
 
   // From another host, and from its own by the address that others use.
-  result = Kv739({"server", "stop", Name(0)});
+  result = Kv739({"server", "stop", cluster_->address(0)});
   EXPECT_NE(result.code, 0);
   EXPECT_THAT(result.output, HasSubstr("only from the server's host ("));
-  EXPECT_TRUE(servers_[0]->running());
-  result = Kv739({"server", "stop", Name(0)}, /*where=*/0);
+  EXPECT_TRUE(cluster_->running(0));
+  result = Kv739({"server", "stop", cluster_->address(0)}, /*where=*/0);
   EXPECT_EQ(result.code, 0) << result.output;
-  EXPECT_EQ(servers_[0]->Wait(kPatience), 0);
+  EXPECT_EQ(cluster_->WaitExit(0), 0);
 }
 
 TEST_F(HostNamesTest, ALocalhostClusterGivesNoKeysToTheNetwork) {
-  WriteFile(Path("cluster"),
-            "localhost:7390\nlocalhost:7391\nlocalhost:7392\n");
+  const Place place{
+      .host = "localhost", .network = network_->Namespace(0), .attributes = ""};
+  cluster_ = std::make_unique<Cluster>(
+      ClusterOptions{.servers = kServers,
+                     .places = {{0, place}, {1, place}, {2, place}},
+                     .failed = ProgramFailed});
   for (const bool open : {false, true}) {
     WriteFile(
-        Path("settings"),
+        cluster_->settings_path(),
         absl::StrCat(kTestSettings, open ? "http: {host: 0.0.0.0}\n" : ""));
-    for (int i = 0; i < kServers; ++i) {
-      auto server = Process::Start(
-          {.arguments = {ServerProgram(), "--cluster", Path("cluster"),
-                         "--listen", absl::StrCat("localhost:739", i), "--data",
-                         Path(absl::StrCat("data", i)), "--settings",
-                         Path("settings")},
-           .output = Path("log"),
-           .error = Path("log"),
-           .network = network_->Namespace(0)});
-      ASSERT_TRUE(server.ok()) << server.status();
-      servers_.push_back(*std::move(server));
-    }
+    for (int i = 0; i < kServers; ++i) StartServer(i);
     const CommandResult status = Kv739({"status", "--wait"}, 0);
-    ASSERT_EQ(status.code, 0) << status.output << ReadFile(Path("log"));
+    ASSERT_EQ(status.code, 0) << status.output;
     EXPECT_EQ(status.output.find("without TLS") != std::string::npos, open)
         << status.output;
     EXPECT_EQ(Kv739({"put", "a", "b"}, 0).code, 0);
@@ -181,22 +162,22 @@ TEST_F(HostNamesTest, ALocalhostClusterGivesNoKeysToTheNetwork) {
     EXPECT_THAT(Curl({outer + ":9090/v1/kv/a"}),
                 EndsWith(open ? "b 200" : " 403"));
     EXPECT_THAT(Curl({outer + ":9090/metrics"}), EndsWith(" 200"));
-    servers_.clear();
+    cluster_->KillHardAll();
   }
 }
 
 // As behind NAT, in containers, with an address that moves between hosts.
 TEST_F(HostNamesTest,
        AServerWhoseAddressItsHostDoesNotHaveIsToldWhereToListen) {
-  StartServer(0, "203.0.113.1");
-  EXPECT_EQ(servers_[0]->Wait(kPatience), 1);
-  EXPECT_THAT(ReadFile(Path("log0")), HasSubstr("--bind"));
-  servers_.clear();
+  PlaceOnOwnHosts("203.0.113.1");
+  StartServer(0);
+  EXPECT_EQ(cluster_->WaitExit(0), 1);
+  EXPECT_THAT(ReadFile(cluster_->log_path(0)), HasSubstr("--bind"));
   for (int i = 0; i < kServers; ++i) {
-    StartServer(i, "203.0.113.1", {"--bind", i == 0 ? "::" : Network::Host(i)});
+    StartServer(i, {"--bind", i == 0 ? "::" : Network::Host(i)});
   }
   const CommandResult result = Kv739({"status", "--wait"});
-  ASSERT_EQ(result.code, 0) << result.output << ReadFile(Path("log0"));
+  ASSERT_EQ(result.code, 0) << result.output;
   EXPECT_EQ(Kv739({"put", "a", "b"}).code, 0);
 }
 

@@ -20,7 +20,6 @@ namespace fs = std::filesystem;
 class MembershipCliTest : public ::testing::Test {
  protected:
   void StartWith(int servers, int extra, std::string settings = kTestSettings) {
-    setenv("KV739_RUN_DIR", run_dir_.path().c_str(), 1);
     cluster_ = std::make_unique<Cluster>(
         ClusterOptions{.servers = servers,
                        .extra = extra,
@@ -89,7 +88,6 @@ class MembershipCliTest : public ::testing::Test {
   void AChangeOfWhatHasChangedIsRefused();
   void TwoOperatorsAtOnce();
 
-  TempDir run_dir_;
   std::unique_ptr<Cluster> cluster_;
 };
 

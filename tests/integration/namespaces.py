@@ -8,13 +8,12 @@ The exit status is 77 if there is no private network.
 
 import json
 import ssl
-import sys
 import urllib.error
 import urllib.request
 from typing import Any
 
 import single_server
-from single_server import wait_for
+from fixture import wait_for
 
 SERVERS = range(3)
 SETTINGS = """\
@@ -29,11 +28,9 @@ class Namespaces(single_server.Case):
     def test_their_whole_life(self) -> None:
         self.expect("kv739 cert ca")
         self.expect("kv739 cert server localhost 127.0.0.1")
-        (self.home / "settings.yaml").write_text(SETTINGS)
-        (self.home / "config").write_text(
-            "groups_per_five=2\n" + "".join(f"localhost:{50051 + n}\n" for n in SERVERS))
-        self.start("kv739d -c config --settings settings.yaml --data-root data")
-        self.await_status("OK: ")
+        self.cluster.settings.write_text(SETTINGS)
+        self.cluster.configure([f"localhost:{50051 + n}" for n in SERVERS], groups_per_five=2)
+        self.cluster.start_supervised()
         self.add_and_change()
         self.fill_and_free()
         self.limit_a_token()
@@ -118,7 +115,8 @@ class Namespaces(single_server.Case):
             wait_for("the token", lambda: self.http("GET", "/v1/map", None, token, n)[0] == 200)
         shop = f"kv739 --ca ca.crt --token={token}"
         self.expect(f"{shop} --namespace cache get a", "no role for any key", 1)
-        self.expect("kv739 -c 'config?namespace=orders' token add all", "does not restrict", 2)
+        self.expect("kv739 -c 'cluster.conf?namespace=orders' token add all",
+                    "does not restrict", 2)
         self.expect(f"{shop} put orders/by-shop 1")
         self.expect(f"{shop} put cache/by-shop 1", status=1)
         self.expect(f"{shop} namespace set orders --max-bytes off", "admin", 1)
@@ -150,11 +148,11 @@ class Namespaces(single_server.Case):
     def back_up(self) -> None:
         follow = self.start("kv739 --json backup follow saved --point-every 1s").says('"point"')
         self.first_point = json.loads(next(
-            line for line in follow.log.read_text().splitlines() if '"point"' in line))["point"]
+            line for line in follow.output().splitlines() if '"point"' in line))["point"]
         self.expect("kv739 namespace set orders --max-keys 2")
         # The next point may have been taken before the change.
-        points = follow.log.read_text().count('"point"')
-        wait_for("two points", lambda: follow.log.read_text().count('"point"') >= points + 2)
+        points = follow.output().count('"point"')
+        wait_for("two points", lambda: follow.output().count('"point"') >= points + 2)
         self.assertEqual(follow.stop(), 0)
         self.expect("kv739 backup verify saved")
 
@@ -188,4 +186,4 @@ class Namespaces(single_server.Case):
 
 
 if __name__ == "__main__":
-    sys.exit(single_server.main())
+    single_server.main()

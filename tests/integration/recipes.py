@@ -22,33 +22,25 @@ The exit status is 0 if all pages pass, 1 if one fails, and 77 if there is no pr
 """
 
 import argparse
-import contextlib
-import ctypes
-import fcntl
-import json
 import os
 import re
 import select
 import shlex
-import shutil
 import signal
-import socket
-import struct
 import subprocess
 import sys
-import tempfile
 import textwrap
 import time
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 from pathlib import Path
 
-ROOT = Path(__file__).resolve().parents[2]
+import fixture
+from fixture import ROOT, TIMEOUT_S
+
 CLUSTER_FILE = ROOT / "config/local.conf"
 PAGES = ("README.md", "docs/start/*.md", "docs/guides/*.md")
 SINGLE = "<!-- cluster: single -->"
-SKIPPED = 77
-TIMEOUT_S = 90  # for one command, or for the start of the cluster, on a busy machine
 
 BLOCK = re.compile(r"^( *)```(\S*)[^\n]*\n(.*?)^ *```$", re.MULTILINE | re.DOTALL)
 NOT_RUN = re.compile(r"<!-- not run: \S[^\n]*-->\s*\Z")
@@ -160,66 +152,6 @@ def judge(step: Step, result: Result) -> str | None:
     return None
 
 
-def enter_private_network() -> None:
-    """Moves this process to a new network that has only loopback. Raises OSError."""
-    clone_newuser, clone_newnet = 0x10000000, 0x40000000
-    siocsifflags, iff_up = 0x8914, 0x1
-    libc = ctypes.CDLL(None, use_errno=True)
-    if libc.unshare(clone_newnet) != 0:
-        # Without root, a user namespace grants the permission.
-        user, group = os.geteuid(), os.getegid()
-        if libc.unshare(clone_newuser | clone_newnet) != 0:
-            raise OSError(ctypes.get_errno(), "unshare: " + os.strerror(ctypes.get_errno()))
-        Path("/proc/self/setgroups").write_text("deny")
-        Path("/proc/self/uid_map").write_text(f"0 {user} 1")
-        Path("/proc/self/gid_map").write_text(f"0 {group} 1")
-    with socket.socket() as handle:
-        fcntl.ioctl(handle, siocsifflags, struct.pack("16sH22x", b"lo", iff_up))
-
-
-def search_paths(build: Path, programs: Path | None) -> dict[str, str]:
-    def joined(*directories: Path) -> str:
-        return ":".join(map(str, ([programs] if programs else []) + list(directories)))
-
-    return {
-        "PATH": joined(build / "client/command", build / "server") + ":" + os.environ["PATH"],
-        "LD_LIBRARY_PATH": joined(build / "client"),
-        "PKG_CONFIG_PATH": str(build / "pkgconfig"),
-        "PYTHONPATH": str(ROOT / "client/python"),
-    }
-
-
-def is_ready(environment: dict[str, str]) -> bool:
-    """Whether the cluster is healthy and has reached the feature level of its servers."""
-    status = subprocess.run(["kv739", "status", "--json"], env=environment, capture_output=True)
-    if status.returncode != 0:
-        return False
-    report = json.loads(status.stdout)
-    return all(server["feature_level"] == report["feature_level"] for server in report["servers"])
-
-
-@contextlib.contextmanager
-def cluster(scratch: Path, environment: dict[str, str], single: bool = False) -> Iterator[None]:
-    log = scratch / "kv739d.log"
-    settings = scratch / "kv739d.yaml"
-    settings.write_text("redis.enabled: true\n")  # as in ./run up
-    five_servers = ["-c", str(CLUSTER_FILE), "--settings", str(settings), "--data-root"]
-    flags = ["--single", "--data"] if single else five_servers
-    with log.open("wb") as output:
-        servers = subprocess.Popen(["kv739d", *flags, scratch / "data"],
-                                   env=environment, stdout=output, stderr=output)
-    try:
-        deadline = time.monotonic() + TIMEOUT_S
-        while not is_ready(environment):
-            if servers.poll() is not None or time.monotonic() > deadline:
-                raise PageError(1, "the cluster did not start\n" + quoted(log.read_text()[-4000:]))
-            time.sleep(0.05)
-        yield
-    finally:
-        servers.terminate()
-        servers.wait()
-
-
 def shell_script(steps: list[Step], scratch: Path, report: int) -> str:
     """Step N writes to the file N.out, and then its exit status to the descriptor `report`."""
     lines = ["recipe_status=0"]
@@ -257,37 +189,32 @@ def run_steps(steps: list[Step], scratch: Path, environment: dict[str, str]) -> 
         shell.wait()
 
 
-def run_page(steps: list[Step], paths: dict[str, str],
-             single: bool = False) -> Iterator[tuple[Step, Result]]:
-    enter_private_network()
-    with tempfile.TemporaryDirectory(prefix="kv739-recipes-") as directory:
-        scratch = Path(directory)
+def run_page(steps: list[Step], options: argparse.Namespace,
+             single: bool) -> Iterator[tuple[Step, Result]]:
+    fixture.enter_private_network(required=True)
+    with fixture.Cluster(options.build, options.programs) as cluster:
         # On a terminal, curl shows no progress meter beside a response.
-        (scratch / ".curlrc").write_text("no-progress-meter\n")
-        # Nothing else is inherited: the caller's KV739_ variables belong to another cluster.
-        environment = paths | {
-            "HOME": directory,
-            "LC_ALL": "C.UTF-8",
-            "PYTHONDONTWRITEBYTECODE": "1",
-            "KV739_CONFIG": str(CLUSTER_FILE),
-            "KV739_RUN_DIR": str(scratch / "run"),
-        }
+        (cluster.home / ".curlrc").write_text("no-progress-meter\n")
         if single:
-            del environment["KV739_CONFIG"]
-        with cluster(scratch, environment, single):
-            for index, result in enumerate(run_steps(steps, scratch, environment)):
-                yield steps[index], result
+            cluster.start_supervised("--single")
+        else:
+            cluster.config = CLUSTER_FILE
+            cluster.environment["KV739_CONFIG"] = str(CLUSTER_FILE)
+            cluster.settings.write_text("redis.enabled: true\n")  # as in ./run up
+            cluster.start_supervised()
+        for index, result in enumerate(run_steps(steps, cluster.home, cluster.environment)):
+            yield steps[index], result
 
 
-def check_page(page: Path, paths: dict[str, str], print_output: bool) -> bool:
+def check_page(page: Path, options: argparse.Namespace) -> bool:
     name = os.path.relpath(page)
     started = time.monotonic()
     passed = True
     try:
         text = page.read_text()
         steps = parse_page(text)
-        for step, result in run_page(steps, paths, SINGLE in text) if steps else ():
-            if print_output:
+        for step, result in run_page(steps, options, SINGLE in text) if steps else ():
+            if options.print:
                 print(f"# {name}:{step.line}\n$ {step.command}\n{result.output}".rstrip())
             elif problem := judge(step, result):
                 print(f"{name}:{step.line}: {problem}")
@@ -295,7 +222,7 @@ def check_page(page: Path, paths: dict[str, str], print_output: bool) -> bool:
     except PageError as error:
         print(f"{name}:{error.line}: {error}")
         return False
-    if not print_output:
+    if not options.print:
         print(f"{'ok' if passed else 'FAILED'}: {name} "
               f"(steps: {len(steps)}, {time.monotonic() - started:.1f} s)", flush=True)
     return passed
@@ -305,26 +232,14 @@ def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__,
                                      formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("pages", nargs="*", type=Path, metavar="PAGE")
-    parser.add_argument("--build", type=Path, default=ROOT / "build/release", metavar="DIR",
+    parser.add_argument("--build", type=Path, default=fixture.DEFAULT_BUILD, metavar="DIR",
                         help="the build tree (default: build/release)")
     parser.add_argument("--programs", type=Path, metavar="DIR",
                         help="look here first for kv739, kv739d and lib739kv.so")
     parser.add_argument("--print", action="store_true", help="print the output; do not compare")
     options = parser.parse_args()
-
-    paths = search_paths(options.build.resolve(), options.programs and options.programs.resolve())
-    for program in ("kv739", "kv739d"):
-        if not shutil.which(program, path=paths["PATH"]):
-            parser.error(f"cannot find {program}: run ./run build, or use --programs")
-    try:
-        enter_private_network()
-    except OSError as error:
-        print(f"skipped: the documented ports need a network namespace, which this host does not "
-              f"allow ({error})")
-        return SKIPPED
-    signal.signal(signal.SIGTERM, lambda number, _: sys.exit(128 + number))  # stop the servers
     pages = options.pages or [page for pattern in PAGES for page in sorted(ROOT.glob(pattern))]
-    return 0 if all([check_page(page, paths, options.print) for page in pages]) else 1
+    return 0 if all([check_page(page, options) for page in pages]) else 1
 
 
 if __name__ == "__main__":

@@ -7,6 +7,7 @@ import sys
 import tempfile
 import unittest
 
+import fixture
 import recipes
 
 # Every line that must be reported says WRONG.
@@ -71,7 +72,7 @@ def run(page: str, *options: str) -> subprocess.CompletedProcess[str]:
         result = subprocess.run(
             [sys.executable, recipes.__file__, *sys.argv[1:], *options, file.name],
             stdout=subprocess.PIPE, text=True)
-    if result.returncode == recipes.SKIPPED:
+    if result.returncode == fixture.SKIPPED:
         raise unittest.SkipTest(result.stdout)
     return result
 

@@ -6,34 +6,22 @@ The exit status is 0 if all cases pass, 1 if one fails, and 77 if there is no pr
 """
 
 import argparse
-import contextlib
 import json
-import os
 import re
-import signal
 import subprocess
 import sys
-import tempfile
 import time
-from collections.abc import Callable, Iterable
+from collections.abc import Callable
 from pathlib import Path
 
+import fixture
 import recipes
+from fixture import check as expect
 
-PAGE = recipes.ROOT / "docs/operating/runbooks.md"
+PAGE = fixture.ROOT / "docs/operating/runbooks.md"
 SERVERS = [f"localhost:{port}" for port in range(50051, 50061)]
-START = 'kv739d --cluster cluster.conf --listen "$SERVER" --data "$DATA" --settings kv739d.yaml'
 RECOVERY_GOAL_S = 60
 WAIT_S = 180  # five spares form a group after a minute
-
-
-class Failure(Exception):
-    pass
-
-
-def expect(condition: object, what: str) -> None:
-    if not condition:
-        raise Failure(what)
 
 
 def steps_of(heading: str) -> list[recipes.Step]:
@@ -44,54 +32,15 @@ def steps_of(heading: str) -> list[recipes.Step]:
     return recipes.parse_page("\n" * text.count("\n", 0, section.start()) + section[0])
 
 
-class Cluster:
-    """One process for each server, and an operator's shell in the same directory."""
-
-    def __init__(self, directory: Path, paths: dict[str, str]) -> None:
-        self.directory = directory
-        self.environment = paths | {
-            "HOME": str(directory),
-            "LC_ALL": "C.UTF-8",
-            "KV739_CONFIG": str(directory / "cluster.conf"),
-            "KV739_RUN_DIR": str(directory / "run"),
-        }
-        self.settings = directory / "kv739d.yaml"
-        self.settings.write_text("log.level: info\n")
-        self.servers: list[str] = []
-        self.processes: dict[str, subprocess.Popen[bytes]] = {}
-
-    def data(self, server: str) -> Path:
-        return self.directory / server.replace(":", "-")
-
-    def log(self, server: str) -> Path:
-        return self.data(server).with_suffix(".log")
+class Cluster(fixture.Cluster):
+    """Adds an operator's shell in the cluster's directory."""
 
     def create(self, servers: list[str]) -> None:
-        self.servers = servers
-        (self.directory / "cluster.conf").write_text("\n".join(servers) + "\n")
-        for server in servers:
-            self.start(server)
-        self.wait_until("the cluster is ready", lambda: recipes.is_ready(self.environment))
-
-    def start(self, server: str, script: str = START) -> None:
-        environment = self.environment | {"SERVER": server, "DATA": str(self.data(server))}
-        with self.log(server).open("ab") as log:
-            self.processes[server] = subprocess.Popen(
-                ["bash", "-ec", script], cwd=self.directory, env=environment,
-                stdin=subprocess.DEVNULL, stdout=log, stderr=log, start_new_session=True)
-
-    def kill(self, servers: Iterable[str]) -> None:
-        killed = [self.processes.pop(server) for server in list(servers)]
-        for process in killed:
-            if process.poll() is None:
-                os.killpg(process.pid, signal.SIGKILL)
-        for process in killed:
-            process.wait()
+        self.configure(servers)
+        self.start()
 
     def shell(self, command: str, text: str = "") -> recipes.Result:
-        ran = subprocess.run(
-            ["bash", "-ec", command], cwd=self.directory, env=self.environment, input=text,
-            stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, timeout=WAIT_S)
+        ran = self.call(["bash", "-ec", command], text, subprocess.STDOUT, WAIT_S)
         return recipes.Result(ran.returncode, ran.stdout)
 
     def run(self, command: str, status: int = 0, says: str = "", text: str = "") -> str:
@@ -106,13 +55,7 @@ class Cluster:
         expect(not problem, f"{PAGE}:{step.line}: {problem}")
 
     def wait_until(self, what: str, condition: Callable[[], bool]) -> None:
-        deadline = time.monotonic() + WAIT_S
-        while not condition():
-            expect(time.monotonic() < deadline, f"timed out before {what}")
-            time.sleep(0.1)
-
-    def status(self) -> dict:
-        return json.loads(self.shell("kv739 --json status 2>/dev/null").output)
+        fixture.wait_for(what, condition, WAIT_S)
 
     def write_keys(self) -> dict[str, str]:
         keys = {f"key{number}": f"value {number}" for number in range(1000)}
@@ -123,16 +66,11 @@ class Cluster:
 
     def export(self, options: str = "", status: int = 0) -> list[dict[str, str]]:
         self.run(f"kv739 --connect-timeout 30000 export {options} > export.jsonl", status)
-        with (self.directory / "export.jsonl").open() as lines:
+        with (self.home / "export.jsonl").open() as lines:
             return [json.loads(line) for line in lines]
 
     def keys(self, options: str = "", status: int = 0) -> dict[str, str]:
         return {record["key"]: record["value"] for record in self.export(options, status)}
-
-    def diagnosis(self) -> str:
-        logs = (f"{server}:\n{recipes.quoted(self.log(server).read_text()[-2000:])}\n"
-                for server in self.servers)
-        return self.shell("kv739 status").output + "".join(logs)
 
 
 def recover(cluster: Cluster, heading: str, apply_status: int, key: str) -> None:
@@ -150,14 +88,15 @@ def recover(cluster: Cluster, heading: str, apply_status: int, key: str) -> None
 
 def start_lost_servers(cluster: Cluster, lost: list[str], keys: dict[str, str]) -> None:
     for server in lost:
-        cluster.start(server)
+        cluster.launch(server)
     cluster.wait_until("the servers with old disks have exited",
-                       lambda: all(cluster.processes[s].poll() is not None for s in lost))
+                       lambda: all(cluster.servers[s].poll() is not None for s in lost))
     expect(cluster.keys() == keys, "the old disks have changed the keys")
 
     start, confirm = steps_of("Start the lost servers again")
     for server in lost:
-        cluster.start(server, start.command)
+        cluster.servers[server] = cluster.spawn(["bash", "-ec", start.command], server,
+                                                SERVER=server, DATA=str(cluster.data(server)))
 
     def is_complete() -> bool:
         status = cluster.status()
@@ -176,13 +115,13 @@ def lose_three_disks(cluster: Cluster) -> None:
     keys = cluster.write_keys()
     lost = SERVERS[2:5]
     # Only the second survivor has the last write.
-    cluster.kill(SERVERS[:1])
+    cluster.kill(SERVERS[0])
     cluster.run("kv739 put late write")
     newest = max(int(record["version"]) for record in cluster.export())
     cluster.wait_until("the survivor has the last write",
                        lambda: "late" in cluster.keys(f"--stale --server {SERVERS[1]}"))
-    cluster.kill(lost)
-    cluster.start(SERVERS[0])
+    cluster.kill(*lost)
+    cluster.launch(SERVERS[0])
     cluster.wait_until("the other survivor runs",
                        lambda: cluster.shell(f"kv739 -c {SERVERS[0]} server list").status != 3)
 
@@ -205,8 +144,10 @@ def three_disks(cluster: Cluster) -> None:
 
 def salvage(cluster: Cluster, server: str) -> str:
     """Stops the cluster, and exports the old data directory of a server that was rejected."""
-    cluster.kill(cluster.processes)
-    cluster.start(server, f'DATA=$DATA.lost; rm "$DATA/cluster_map"; {START}')
+    cluster.kill(*cluster.servers)
+    data = cluster.data(server)
+    cluster.run(f"rm -r '{data}' '{data}.lost/cluster_map'; mv '{data}.lost' '{data}'")
+    cluster.launch(server)
     export = f"kv739 export --stale --server {server}"
     cluster.wait_until("the old server runs", lambda: cluster.shell(export).status != 3)
     return cluster.run(export, 4)
@@ -220,7 +161,7 @@ def lose_group(cluster: Cluster, heading: str, lost: list[str], with_backup: boo
     gone = next(key for key in keys if key not in kept)
     if with_backup:
         cluster.run("kv739 backup create backups/main")
-    cluster.kill(lost)
+    cluster.kill(*lost)
 
     recover(cluster, heading, 4, next(iter(kept)))
     cluster.run(f"kv739 --timeout 1000 get {gone}", 3)
@@ -254,15 +195,15 @@ def create_with_tls(cluster: Cluster, servers: list[str]) -> None:
                 "kv739 cert user root --role admin")
     cluster.settings.write_text(
         "tls: {mode: require, ca: ca.crt, certificate: localhost.crt, key: localhost.key}\n")
-    cluster.environment["KV739_CA"] = str(cluster.directory / "ca.crt")
-    anonymous = dict(cluster.environment)
-    cluster.environment |= {"KV739_CERT": str(cluster.directory / "root.crt"),
-                            "KV739_KEY": str(cluster.directory / "root.key")}
+    cluster.environment["KV739_CA"] = str(cluster.home / "ca.crt")
+    cluster.environment |= {"KV739_CERT": str(cluster.home / "root.crt"),
+                            "KV739_KEY": str(cluster.home / "root.key")}
     cluster.create(servers)
     for role in ("admin", "writer"):
         cluster.run(f"kv739 token add {role} --role {role} > {role}.token")
-    token = (cluster.directory / "admin.token").read_text().strip()
-    cluster.environment = anonymous | {"KV739_TOKEN": token}
+    token = (cluster.home / "admin.token").read_text().strip()
+    del cluster.environment["KV739_CERT"], cluster.environment["KV739_KEY"]
+    cluster.environment["KV739_TOKEN"] = token
 
 
 def tls_and_bad_plans(cluster: Cluster) -> None:
@@ -272,7 +213,7 @@ def tls_and_bad_plans(cluster: Cluster) -> None:
     as_writer = "KV739_TOKEN=$(cat writer.token)"
     cluster.run("kv739 put first value")
     cluster.run(plan, 1, "localhost:50053")
-    cluster.kill(SERVERS[2:5])
+    cluster.kill(*SERVERS[2:5])
     cluster.run("kv739 recover plan localhost:50053", 3, "localhost:50054")
     cluster.run(f"{plan} localhost:50059", 2, "localhost:50059")
     cluster.run(f"{as_writer} {plan}", 1, "admin")
@@ -280,29 +221,25 @@ def tls_and_bad_plans(cluster: Cluster) -> None:
     cluster.run(f"{as_writer} {apply} early.txt", 1, "admin")
 
     # The servers were not lost after all, and the plan becomes outdated.
-    for server in SERVERS[2:5]:
-        cluster.start(server)
-    cluster.wait_until("the cluster is ready", lambda: recipes.is_ready(cluster.environment))
+    cluster.start()
     cluster.run(f"{apply} early.txt", 1, "responds")
     cluster.run("kv739 del first")
     cluster.run("kv739 check")
-    cluster.kill(SERVERS[2:5])
+    cluster.kill(*SERVERS[2:5])
     cluster.run(f"{apply} early.txt", 1)
-    for server in SERVERS[2:5]:
-        cluster.start(server)
-    cluster.wait_until("the cluster is ready", lambda: recipes.is_ready(cluster.environment))
+    cluster.start()
 
     lose_three_disks(cluster)
     cluster.run(f"sed 's/$/\\r/' plan.txt | {apply} -", says="already finished")
     cluster.run(f"{apply} early.txt", 1)
 
-    cluster.kill(SERVERS[2:5])
+    cluster.kill(*SERVERS[2:5])
     cluster.run(f"{plan} --json > plan.json")
     result = json.loads(cluster.run(f"{apply} --json plan.json"))
     expect(result["finished"] and not result["already_finished"], f"wrong result: {result}")
     cluster.run("kv739 get late", says="again")
 
-    cluster.kill(cluster.processes)
+    cluster.kill(*cluster.servers)
     cluster.run("rm ./*.crt ./*.key ./*.crl")
     del cluster.environment["KV739_TOKEN"]
     create_with_tls(cluster, SERVERS[5:8])
@@ -312,17 +249,15 @@ def tls_and_bad_plans(cluster: Cluster) -> None:
 CASES = {case.__name__: case for case in (three_disks, group_0, other_group, tls_and_bad_plans)}
 
 
-def run_case(name: str, paths: dict[str, str]) -> bool:
-    recipes.enter_private_network()
+def run_case(name: str, build: Path) -> bool:
+    fixture.enter_private_network(required=True)
     started = time.monotonic()
-    with contextlib.ExitStack() as stack:
-        directory = stack.enter_context(tempfile.TemporaryDirectory(prefix="kv739-runbooks-"))
-        cluster = Cluster(Path(directory), paths)
-        stack.callback(cluster.kill, cluster.processes)
+    with Cluster(build) as cluster:
         try:
             CASES[name](cluster)
-        except (Failure, subprocess.TimeoutExpired) as failure:
-            print(f"{cluster.diagnosis()}FAILED: {name}: {failure}")
+        except (AssertionError, subprocess.TimeoutExpired) as failure:
+            cluster.print_logs()
+            print(f"{cluster.shell('kv739 status').output}FAILED: {name}: {failure}")
             return False
     print(f"ok: {name} ({time.monotonic() - started:.1f} s)", flush=True)
     return True
@@ -332,19 +267,12 @@ def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("cases", nargs="*", metavar="CASE",
                         help=f"{', '.join(CASES)} (default: all)")
-    parser.add_argument("--build", type=Path, default=recipes.ROOT / "build/release",
+    parser.add_argument("--build", type=Path, default=fixture.DEFAULT_BUILD,
                         metavar="DIR", help="the build tree (default: build/release)")
     options = parser.parse_args()
     if unknown := set(options.cases) - set(CASES):
         parser.error(f"no such case: {', '.join(unknown)}")
-    try:
-        recipes.enter_private_network()
-    except OSError as error:
-        print(f"skipped: the documented ports need a network namespace ({error})")
-        return recipes.SKIPPED
-    signal.signal(signal.SIGTERM, lambda number, _: sys.exit(128 + number))  # stop the servers
-    paths = recipes.search_paths(options.build.resolve(), None)
-    return 0 if all([run_case(name, paths) for name in options.cases or CASES]) else 1
+    return 0 if all([run_case(name, options.build) for name in options.cases or CASES]) else 1
 
 
 if __name__ == "__main__":

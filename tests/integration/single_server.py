@@ -6,7 +6,6 @@
 The exit status is 77 if there is no private network.
 """
 
-import argparse
 import json
 import os
 import shlex
@@ -15,16 +14,12 @@ import signal
 import socket
 import subprocess
 import sys
-import tempfile
-import time
-import unittest
 import urllib.request
-from collections.abc import Callable
 from pathlib import Path
 
-import recipes
+import fixture
+from fixture import wait_for
 
-PATHS: dict[str, str] = {}
 SERVER_FILE = """\
 rpcAddr: ":8081"
 httpAddr: ":8080"
@@ -41,56 +36,12 @@ raft:
 """
 
 
-def wait_for(what: str, condition: Callable[[], object]) -> None:
-    deadline = time.monotonic() + recipes.TIMEOUT_S
-    while not condition():
-        if time.monotonic() > deadline:
-            raise AssertionError(f"timed out waiting for {what}")
-        time.sleep(0.05)
-
-
-class Server:
-    def __init__(self, process: subprocess.Popen[bytes], log: Path) -> None:
-        self.process = process
-        self.log = log
-
-    def says(self, text: str) -> "Server":
-        def said() -> bool:
-            ended = self.process.poll() is not None
-            log = self.log.read_text()
-            if ended and text not in log:
-                raise AssertionError(f"exited without logging {text!r}:\n{log}")
-            return text in log
-        wait_for(f"{text!r} in {self.log.name}", said)
-        return self
-
-    def stop(self, number: int = signal.SIGTERM) -> int:
-        self.process.send_signal(number)
-        return self.process.wait(recipes.TIMEOUT_S)
-
-
-class Case(unittest.TestCase):
-    def setUp(self) -> None:
-        recipes.enter_private_network()
-        self.home = Path(self.enterContext(tempfile.TemporaryDirectory(prefix="kv739-single-")))
-        self.environment = PATHS | {"HOME": str(self.home), "PYTHONDONTWRITEBYTECODE": "1",
-                                    "KV739_RUN_DIR": str(self.home / "run")}
-        self.started = 0
-
-    def start(self, line: str) -> Server:
-        self.started += 1
-        log = self.home / f"{self.started}.log"
-        with log.open("wb") as output:
-            process = subprocess.Popen(shlex.split(line), cwd=self.home, env=self.environment,
-                                       stdout=output, stderr=output)
-        server = Server(process, log)
-        self.addCleanup(server.stop)
-        return server
+class Case(fixture.Case):
+    def start(self, line: str) -> fixture.Process:
+        return self.cluster.spawn(shlex.split(line))
 
     def call(self, line: str) -> subprocess.CompletedProcess[str]:
-        return subprocess.run(shlex.split(line), cwd=self.home, env=self.environment, text=True,
-                              stdout=subprocess.PIPE, stderr=subprocess.STDOUT, input="",
-                              timeout=recipes.TIMEOUT_S)
+        return self.cluster.call(shlex.split(line), stderr=subprocess.STDOUT)
 
     def expect(self, line: str, text: str = "", status: int = 0) -> str:
         result = self.call(line)
@@ -102,7 +53,7 @@ class Case(unittest.TestCase):
         wait_for(f"{text!r} in the status",
                  lambda: text in self.call(f"kv739 {options} status").stdout)
 
-    def start_single(self, flags: str = "", options: str = "") -> Server:
+    def start_single(self, flags: str = "", options: str = "") -> fixture.Process:
         server = self.start(f"kv739d --single {flags}").says("console: ")
         self.await_status("OK: ", options)
         return server
@@ -124,13 +75,13 @@ class Alone(Case):
         self.expect("env KV739_NO_DEFAULT_SERVER=1 kv739 get a", "no cluster file", 2)
         self.expect("kv739d --single", status=3)
         self.assertEqual(server.stop(), 0)
-        self.assertNotIn("could not transfer", server.log.read_text())
+        self.assertNotIn("could not transfer", server.output())
 
         server = self.start_single()
         self.expect("kv739 put b 2")
         pid = json.loads(self.expect("kv739 --json status"))["servers"][0]["pid"]
         os.kill(pid, signal.SIGKILL)
-        self.assertEqual(server.process.wait(recipes.TIMEOUT_S), 1)
+        self.assertEqual(server.wait(fixture.TIMEOUT_S), 1)
         (self.home / "kv739-data/cluster_map").unlink()
         server = self.start_single()
         self.expect("kv739 get a", "1")
@@ -208,7 +159,7 @@ class Compatibility(Case):
         self.expect("kv739d --config alone.yaml", "no other servers are configured", 3)
         self.expect(f"kv739d --single --data {data}", "--listen 127.0.0.1:50051", 3)
         member = self.start_single(f"--data {data} --listen 127.0.0.1:50051")
-        self.assertNotIn("no redundancy", member.log.read_text())
+        self.assertNotIn("no redundancy", member.output())
         self.expect("kv739 status", "5 servers")
 
 
@@ -226,7 +177,7 @@ class Growth(Case):
 
         server = self.start_single()
         self.await_status("OK: every group can lose 2 servers")
-        self.assertNotIn("redundancy", server.log.read_text() + self.expect("kv739 status"))
+        self.assertNotIn("redundancy", server.output() + self.expect("kv739 status"))
         self.expect("kv739 server kill localhost:50051")
         self.expect("kv739 -c localhost:50055 get a", "1")
         server.stop()
@@ -242,7 +193,7 @@ class Growth(Case):
         with socket.create_server(("0.0.0.0", 9091)):
             joiner = self.start("kv739d --join --peers localhost:50051 --listen localhost:50052 "
                                 "--data two").says("joined the cluster")
-            self.assertEqual(joiner.process.wait(recipes.TIMEOUT_S), 1)
+            self.assertEqual(joiner.wait(fixture.TIMEOUT_S), 1)
         self.expect("kv739 put a 1")
         self.expect("kv739 status", "kv739 member remove localhost:50052", 4)
         self.expect("kv739 member remove localhost:50052")
@@ -251,8 +202,8 @@ class Growth(Case):
     def other_host(self) -> str:
         """Gives this host 10.0.0.1, and returns the prefix of commands on 10.0.0.2."""
         host = self.start("unshare -n sh -c 'echo ready; exec sleep infinity'").says("ready")
-        there = f"nsenter -n -t {host.process.pid}"
-        self.expect(f"ip link add here type veth peer name there netns {host.process.pid}")
+        there = f"nsenter -n -t {host.pid}"
+        self.expect(f"ip link add here type veth peer name there netns {host.pid}")
         for prefix, link, address in (("", "here", "10.0.0.1"), (there, "there", "10.0.0.2")):
             self.expect(f"{prefix} ip address add {address}/24 dev {link}")
             self.expect(f"{prefix} ip link set {link} up")
@@ -279,24 +230,12 @@ class Growth(Case):
         self.expect("kv739 -c 10.0.0.2:50052 --timeout 30000 get a", "1")
 
 
-def main() -> int:
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--build", type=Path, default=recipes.ROOT / "build/release")
-    parser.add_argument("tests", nargs="*")
-    options = parser.parse_args()
-    PATHS.update(recipes.search_paths(options.build.resolve(), None))
-    PATHS["PATH"] += ":/usr/sbin:/sbin"
+def main() -> None:
     if Path("/etc/kv739").exists():
         print("skipped: clients would find the cluster of /etc/kv739")
-        return recipes.SKIPPED
-    try:
-        recipes.enter_private_network()
-    except OSError as error:
-        print(f"skipped: the default ports need a network namespace ({error})")
-        return recipes.SKIPPED
-    program = unittest.main(argv=[sys.argv[0], "-v", *options.tests], exit=False)
-    return 0 if program.result.wasSuccessful() else 1
+        sys.exit(fixture.SKIPPED)
+    fixture.run_tests(fixed_ports=True)
 
 
 if __name__ == "__main__":
-    sys.exit(main())
+    main()

@@ -342,42 +342,26 @@ TEST_F(TlsRenewalTest, OpenConnectionsAndResumedSessionsFollowTheFiles) {
 }
 
 TEST_F(TlsRenewalTest, SighupReloadsAWaitingServerAndThoseOfASupervisor) {
-  const Ports ports(9);
-  std::string lines;
-  for (int i = 0; i < 9; i += 3) {
-    absl::StrAppend(&lines, "127.0.0.1:", ports[i], " metrics=", ports[i + 1],
-                    " http=", ports[i + 2], "\n");
-  }
-  WriteFile(Path("cluster"), lines);
-  WriteFile(Path("settings"), Settings());
-  const auto start = [&](std::vector<std::string> words, const char* log) {
-    words.insert(words.begin(), ServerProgram());
-    words.insert(words.end(), {"--settings", Path("settings")});
-    return Process::Start({.arguments = std::move(words),
-                           .output = Path(log),
-                           .error = Path(log),
-                           .environment = {"KV739_RUN_DIR=" + dir_.path()}})
-        .value();
-  };
-  const auto waiting =
-      start({"--cluster", Path("cluster"), "--listen",
-             absl::StrCat("127.0.0.1:", ports[0]), "--data", Path("alone")},
-            "waiting.log");
-  ASSERT_TRUE(Logs(Path("waiting.log"), "waiting for the other servers"));
-  waiting->Signal(SIGHUP);
-  EXPECT_TRUE(Logs(Path("waiting.log"), "the TLS files are unchanged"));
+  Cluster servers(
+      {.servers = 3,
+       .settings = Settings(),
+       .places = {{1, {.environment = {"KV739_RUN_DIR=" + dir_.path()}}}},
+       .failed = ProgramFailed});
+  ASSERT_TRUE(servers.LaunchWith(0, {}).ok());
+  ASSERT_TRUE(Logs(servers.log_path(0), "waiting for the other servers"));
+  servers.Signal(0, SIGHUP);
+  EXPECT_TRUE(Logs(servers.log_path(0), "the TLS files are unchanged"));
   Install("node", Issue(root_, {.name = "renewed"}));
-  EXPECT_TRUE(Logs(Path("waiting.log"), "a new certificate is in use"));
-  waiting->Signal(SIGTERM);
-  EXPECT_EQ(waiting->Wait(kPatience), 0);
+  EXPECT_TRUE(Logs(servers.log_path(0), "a new certificate is in use"));
+  servers.Signal(0, SIGTERM);
+  EXPECT_EQ(servers.WaitExit(0), 0);
 
-  const auto supervisor =
-      start({"-c", Path("cluster"), "--data-root", Path("data")}, "all.log");
-  ASSERT_TRUE(Logs(Path("all.log"), "listening on", 3));
-  supervisor->Signal(SIGHUP);
-  EXPECT_TRUE(Logs(Path("all.log"), "the TLS files are unchanged", 3));
-  supervisor->Signal(SIGTERM);
-  EXPECT_EQ(supervisor->Wait(kPatience), 0);
+  ASSERT_TRUE(servers.LaunchCommand(1, servers.SupervisorArguments()).ok());
+  ASSERT_TRUE(Logs(servers.log_path(1), "listening on", 3));
+  servers.Signal(1, SIGHUP);
+  EXPECT_TRUE(Logs(servers.log_path(1), "the TLS files are unchanged", 3));
+  servers.Signal(1, SIGTERM);
+  EXPECT_EQ(servers.WaitExit(1), 0);
 }
 
 }  // namespace

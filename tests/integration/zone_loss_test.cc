@@ -7,6 +7,7 @@
 #include <memory>
 #include <nlohmann/json.hpp>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "absl/strings/str_cat.h"
@@ -31,43 +32,28 @@ class ZoneLossTest : public ::testing::Test {
     auto network = Network::Create(kAll);
     if (!network.ok()) GTEST_SKIP() << network.status().message();
     network_ = *std::move(network);
-    std::string file;
-    for (int i = 0; i < kListed; ++i) {
-      absl::StrAppend(&file, Address(i), " zone=", kZones.substr(i, 1), "\n");
+    ClusterOptions options{
+        .servers = kListed,
+        .extra = kAll - kListed,
+        .settings =
+            absl::StrCat("server.allow_remote_admin: true\n", kSoonReplaced),
+        .failed = ProgramFailed};
+    for (int i = 0; i < kAll; ++i) {
+      options.places[i] = {
+          .host = Network::Host(i),
+          .network = network_->Namespace(i),
+          .attributes = absl::StrCat("zone=", kZones.substr(i, 1))};
     }
-    WriteFile(Path("cluster"), file);
-    WriteFile(Path("settings"),
-              absl::StrCat("server.allow_remote_admin: true\n", kSoonReplaced));
-    servers_.resize(kAll);
+    cluster_ = std::make_unique<Cluster>(std::move(options));
   }
 
-  static std::string Address(int i) { return Network::Host(i) + ":7390"; }
-  std::string Path(absl::string_view name) const {
-    return absl::StrCat(dir_.path(), "/", name);
-  }
-  void Start(int i) {
-    std::vector<std::string> words = {ServerProgram(),
-                                      "--cluster",
-                                      Path("cluster"),
-                                      "--listen",
-                                      Address(i),
-                                      "--data",
-                                      Path(absl::StrCat("data", i)),
-                                      "--settings",
-                                      Path("settings")};
-    if (i >= kListed) {
-      words.insert(words.end(),
-                   {"--join", "--zone", std::string(1, kZones[i])});
-    }
-    const std::string log = Path(absl::StrCat("log", i));
-    ProcessOptions options{.arguments = words, .output = log, .error = log};
-    options.network = network_->Namespace(i);
-    auto process = Process::Start(options);
-    ASSERT_TRUE(process.ok()) << process.status();
-    servers_[i] = *std::move(process);
+  std::string Address(int i) const { return cluster_->address(i); }
+  absl::Status Join(int i) {
+    return cluster_->LaunchWith(
+        i, {"--join", "--zone", std::string(1, kZones[i])});
   }
   CommandResult Command(std::vector<std::string> words) {
-    words.insert(words.begin(), {CommandProgram(), "-c", Path("cluster")});
+    words.insert(words.begin(), {CommandProgram(), "-c", cluster_->config()});
     return RunCommand(words).value_or(CommandResult{.code = -1});
   }
   // Until the JSON status satisfies `holds`.
@@ -83,7 +69,7 @@ class ZoneLossTest : public ::testing::Test {
     return ::testing::AssertionFailure() << Command({"status"}).output;
   }
   // The zones of the group's voters, sorted.
-  static std::string Letters(const nlohmann::json& group) {
+  std::string Letters(const nlohmann::json& group) {
     std::string letters;
     for (int i = 0; i < kAll; ++i) {
       for (const auto& member : group["members"]) {
@@ -93,7 +79,7 @@ class ZoneLossTest : public ::testing::Test {
     std::sort(letters.begin(), letters.end());
     return letters;
   }
-  static bool LeadersAreIn(char zone, const nlohmann::json& status) {
+  bool LeadersAreIn(char zone, const nlohmann::json& status) {
     size_t found = 0;
     for (int i = 0; i < kAll; ++i) {
       for (const auto& group : status["groups"]) {
@@ -111,9 +97,8 @@ class ZoneLossTest : public ::testing::Test {
     }
   }
 
-  TempDir dir_;
   std::unique_ptr<Network> network_;
-  std::vector<std::unique_ptr<Process>> servers_;
+  std::unique_ptr<Cluster> cluster_;
 };
 
 TEST_F(ZoneLossTest, EveryGroupServesAndAReplacementKeepsTheSpread) {
@@ -121,15 +106,15 @@ TEST_F(ZoneLossTest, EveryGroupServesAndAReplacementKeepsTheSpread) {
     return status["zones"]["survives_any_zone"] == true &&
            status["verdict"] == "ok";
   };
-  for (int i = 0; i < kListed; ++i) Start(i);
+  ASSERT_EQ(cluster_->Start(), absl::OkStatus());
   ASSERT_TRUE(Await(survives));
   EXPECT_THAT(Command({"status"}).output,
               ::testing::HasSubstr("survives the loss of any one zone"));
   EXPECT_EQ(Command({"leader", "prefer", "d"}).code, kUsage);
   ASSERT_EQ(Command({"leader", "prefer", "b"}).code, kOk);
-  ASSERT_TRUE(Await([](auto& status) { return LeadersAreIn('b', status); }));
+  ASSERT_TRUE(Await([&](auto& status) { return LeadersAreIn('b', status); }));
 
-  const auto client = Client::Open(Path("cluster"), 30'000);
+  const auto client = Client::Open(cluster_->config(), 30'000);
   ASSERT_TRUE(client.ok()) << client.status();
   // Enough keys to reach every group.
   constexpr int kSpreadKeys = 60;
@@ -149,8 +134,8 @@ TEST_F(ZoneLossTest, EveryGroupServesAndAReplacementKeepsTheSpread) {
 
   // The only voter of group 0 in zone c must be replaced from there.
   constexpr int kDoomed = 12;
-  Start(kListed);
-  Start(kListed + 1);
+  ASSERT_TRUE(Join(kListed).ok());
+  ASSERT_TRUE(Join(kListed + 1).ok());
   ASSERT_TRUE(Await([&](nlohmann::json& status) {
     size_t spares = 0;
     for (const auto& server : status["servers"]) {
@@ -158,7 +143,7 @@ TEST_F(ZoneLossTest, EveryGroupServesAndAReplacementKeepsTheSpread) {
     }
     return spares == 2;
   }));
-  servers_[kDoomed].reset();
+  cluster_->KillHard(kDoomed);
   ASSERT_TRUE(Await([&](nlohmann::json& status) {
     return status["groups"][0].dump().find(Address(kDoomed)) ==
                std::string::npos &&

@@ -20,8 +20,6 @@ kv739_redis_test(redis_faults fault faults.py Faults)
 kv739_redis_test(redis_faults_check fault faults.py PlantedFaults)
 kv739_redis_test(redis_faults_long "fault;long" faults.py --kills 45 Faults)
 kv739_redis_test(redis_listener integration listener.py)
-set_tests_properties(redis_differential redis_differential_long PROPERTIES RESOURCE_LOCK cluster_a)
-set_tests_properties(redis_faults redis_faults_long PROPERTIES RESOURCE_LOCK cluster_b)
 set_tests_properties(redis_differential_long redis_faults_long PROPERTIES TIMEOUT 1800)
 
 # Unchanged clients, against redis-server and then kv739.
@@ -31,4 +29,3 @@ target_link_libraries(hiredis_program PRIVATE PkgConfig::HIREDIS)
 add_dependencies(kv739_cluster_tests hiredis_program)
 kv739_redis_test(redis_clients integration clients/run.py quick)
 kv739_redis_test(redis_clients_long "integration;long" clients/run.py frameworks)
-set_tests_properties(redis_clients redis_clients_long PROPERTIES RESOURCE_LOCK cluster_a)

@@ -4,23 +4,22 @@
     tests/redis/differential.py [--build DIR] [--first-seed N] [--seeds N] [CLASS[.TEST]...]
 """
 
-import argparse
 import dataclasses
 import sys
 import time
 import unittest
 from collections.abc import Callable, Iterator
-from pathlib import Path
 
 import comparison
+import fixture
 import resp
 import sequences
 import servers
 from comparison import Peer
+from fixture import OPTIONS
 from resp import Reply
 from sequences import Step, command
 
-OPTIONS = argparse.Namespace()
 EPISODES = 40
 TEN_YEARS_S = 3650 * 86400
 
@@ -63,18 +62,17 @@ def check_seed(reference: Peer, subject: Peer, seed: int) -> str:
 
 class Differential(unittest.TestCase):
     def test_the_cluster_replies_as_redis_does(self) -> None:
-        with (servers.RedisServer() as redis,
-              servers.Cluster(OPTIONS.build, groups_per_five=3) as cluster):
-            reference = Peer(redis.ports)
+        with servers.redis() as redis, servers.kv739(OPTIONS.build, groups=3) as cluster:
+            reference, ports = Peer([redis]), cluster.redis_ports
             for name, (script, reply) in DOCUMENTED.items():
                 steps = [Step(0, [command(*line.split(" "))]) for line in script.split("; ")]
                 with self.subTest(name):
-                    self.assertEqual(repr(Peer(cluster.ports).play(steps)[-1])[:len(reply)], reply)
+                    self.assertEqual(repr(Peer(ports).play(steps)[-1])[:len(reply)], reply)
                     self.assertNotEqual(repr(reference.play(steps)[-1])[:len(reply)], reply)
             failures = []
             for seed in range(OPTIONS.first_seed, OPTIONS.first_seed + OPTIONS.seeds):
-                first = seed % len(cluster.ports)
-                subject = Peer(cluster.ports[first:] + cluster.ports[:first])
+                first = seed % len(ports)
+                subject = Peer(ports[first:] + ports[:first])
                 if report := check_seed(reference, subject, seed):
                     print(report, file=sys.stderr)
                     failures.append(seed)
@@ -105,8 +103,8 @@ class PlantedFaults(unittest.TestCase):
     """The subject is a second redis-server."""
 
     def setUp(self) -> None:
-        self.reference = Peer(self.enterContext(servers.RedisServer()).ports)
-        self.ports = self.enterContext(servers.RedisServer()).ports
+        self.reference = Peer([self.enterContext(servers.redis())])
+        self.ports = [self.enterContext(servers.redis())]
 
     def test_equal_servers_agree(self) -> None:
         for seed in range(5):
@@ -151,17 +149,5 @@ class PlantedFaults(unittest.TestCase):
         self.assertLess(report.count("\n"), 15, report)
 
 
-def main() -> int:
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--build", type=Path, default=servers.DEFAULT_BUILD)
-    parser.add_argument("--first-seed", type=int, default=1)
-    parser.add_argument("--seeds", type=int, default=15)
-    parser.add_argument("--max-failures", type=int, default=3)
-    parser.add_argument("tests", nargs="*")
-    parser.parse_args(namespace=OPTIONS)
-    program = unittest.main(argv=[sys.argv[0], "-v", *OPTIONS.tests], exit=False)
-    return 0 if program.result.wasSuccessful() else 1
-
-
 if __name__ == "__main__":
-    sys.exit(main())
+    fixture.run_tests(first_seed=1, seeds=15, max_failures=3)

@@ -4,24 +4,22 @@
     tests/redis/faults.py [--build DIR] [--kills N] [CLASS[.TEST]...]
 """
 
-import argparse
 import collections
 import concurrent.futures
 import random
-import sys
 import time
 import unittest
 from collections.abc import Callable
-from pathlib import Path
 from unittest import mock
 
+import fixture
 import resp
 import servers
 import workloads
+from fixture import OPTIONS
 from resp import Connection, Reply
 from workloads import Load, Workload, require
 
-OPTIONS = argparse.Namespace()
 GROUPS = 3
 SLOTS = 4096
 MOVED_SLOTS = 768
@@ -55,29 +53,29 @@ def check_recovery(connection: Connection, unknown: int) -> None:
     def read() -> Reply:
         reply = connection.call("GET", "outage")
         return None if isinstance(reply, resp.Error) else reply
-    count = workloads.number(servers.wait_for("a read", read))
+    count = workloads.number(fixture.wait_for("a read", read))
     require(count <= unknown, f"a write that was UNAVAILABLE took effect: {count} > {unknown}")
 
 
 class Faults(unittest.TestCase):
-    cluster: servers.Cluster
+    cluster: fixture.Cluster
 
     def test_on_one_cluster(self) -> None:
-        with servers.Cluster(OPTIONS.build, groups_per_five=GROUPS) as self.cluster:
+        with servers.kv739(OPTIONS.build, GROUPS) as self.cluster:
             self.cluster.kv739("rebalance", "pause")
             self.run_scripts_on_a_hot_key()
             self.kill_leaders_and_move_slots()
             self.lose_the_majority()
 
     def run_scripts_on_a_hot_key(self) -> None:
-        with Load(self.cluster.ports, [workloads.HotScript()], clients_each=10) as load:
+        with Load(self.cluster.redis_ports, [workloads.HotScript()], clients_each=10) as load:
             load.wait_for_steps(10 * OPTIONS.kills)
         print("calls of the script by client:", [client.steps for client in load.clients])
 
     def kill_leaders_and_move_slots(self) -> None:
         everything = [registers(), workloads.Transfers(), workloads.Snapshots(), workloads.Flags(),
                       workloads.Counters(), workloads.Hashes()]
-        with (Load(self.cluster.ports, everything, clients_each=3, pause_s=0.005) as load,
+        with (Load(self.cluster.redis_ports, everything, clients_each=3, pause_s=0.005) as load,
               concurrent.futures.ThreadPoolExecutor() as pool):
             load.wait_for_steps(5)
             for kill in range(OPTIONS.kills):
@@ -95,32 +93,28 @@ class Faults(unittest.TestCase):
         print("steps:", dict(steps))
 
     def move(self, slots: str, group: int) -> None:
-        servers.wait_for(f"slots {slots} to be in group {group}", lambda: self.cluster.kv739(
-            "move", slots, str(group), check=False).returncode == 0)
+        fixture.wait_for(f"slots {slots} to be in group {group}", lambda: self.cluster.kv739(
+            "move", slots, str(group), may_fail=True).returncode == 0)
 
     def kill_leader(self, load: Load, group: int) -> None:
-        leaders = servers.wait_for(
+        leaders = fixture.wait_for(
             "a leader", lambda: found if group in (found := self.cluster.leaders()) else {})
         server = leaders[group]
         load.expect_kill(server)
         self.cluster.kill(server)
         load.wait_for_steps(5)
-        self.cluster.restart(server)
+        self.cluster.launch(server).wait_for_redis(self.cluster.redis_ports[server])
         load.down.remove(server)
 
     def lose_the_majority(self) -> None:
         self.cluster.kill(0)
-        self.cluster.write_settings("redis: {timeout_ms: 200}")
-        self.cluster.restart(0)
-        self.cluster.wait_until_ready()
-        with Connection(self.cluster.ports[0]) as connection:
+        self.cluster.settings.write_text(servers.SMALL_STORAGE + "redis: {timeout_ms: 200}")
+        self.cluster.start()
+        with Connection(self.cluster.redis_ports[0]) as connection:
             check_recovery(connection, 0)
-            for server in (1, 2, 3):
-                self.cluster.kill(server)
+            self.cluster.kill(1, 2, 3)
             unknown = check_outage(connection)
-            for server in (1, 2, 3):
-                self.cluster.restart(server)
-            self.cluster.wait_until_ready()
+            self.cluster.start()
             check_recovery(connection, unknown)
 
 
@@ -162,18 +156,19 @@ class PlantedFaults(unittest.TestCase):
     """The checks pass on redis-server, and fail when a connection to it misbehaves."""
 
     def setUp(self) -> None:
-        self.redis = self.enterContext(servers.RedisServer())
+        self.port = self.enterContext(servers.redis())
+        self.scratch = self.enterContext(fixture.Sandbox()).home
 
     def run_load(self, workload: Workload, connect: Callable[[int], Connection]) -> None:
-        with Connection(self.redis.port) as connection:
+        with Connection(self.port) as connection:
             connection.call("FLUSHALL")
-        with Load(self.redis.ports, [workload], 3, connect=connect) as load:
+        with Load([self.port], [workload], 3, connect=connect) as load:
             load.wait_for_steps(50)
 
     def expect(self, violation: str, make: Callable[[], Workload],
                connect: Callable[[int], Connection]) -> None:
         with (self.subTest(violation), self.assertRaisesRegex(AssertionError, violation),
-              mock.patch("tempfile.tempdir", str(self.redis.home))):  # for failed histories
+              mock.patch("tempfile.tempdir", str(self.scratch))):  # for failed histories
             for _ in range(100):
                 self.run_load(make(), connect)
 
@@ -209,35 +204,25 @@ class PlantedFaults(unittest.TestCase):
 
     def test_starvation_is_found(self) -> None:
         workload = workloads.HotScript()
-        with Connection(self.redis.port) as connection:
+        with Connection(self.port) as connection:
             for client in [0] + [1] * 100:
                 workload.step(connection, client)
             self.assertRaisesRegex(AssertionError, "starves", workload.finish, connection)
 
     def test_wrong_replies_in_an_outage_are_found(self) -> None:
         for reply in (1, resp.Error("TRYAGAIN")):
-            with FaultyConnection(self.redis.port, "INCR", lambda *_: reply) as connection:
+            with FaultyConnection(self.port, "INCR", lambda *_: reply) as connection:
                 self.assertRaisesRegex(AssertionError, "INCR.*majority", check_outage, connection)
 
         def two_replies(connection: Connection, _: Words) -> Reply:
             connection.send(resp.encode("PING"))
             return resp.Error("UNKNOWN")
-        with FaultyConnection(self.redis.port, "INCR", two_replies) as connection:
+        with FaultyConnection(self.port, "INCR", two_replies) as connection:
             self.assertRaisesRegex(AssertionError, "out of step", check_outage, connection)
-        with Connection(self.redis.port) as connection:
+        with Connection(self.port) as connection:
             connection.call("INCR", "outage")
             self.assertRaisesRegex(AssertionError, "took effect", check_recovery, connection, 0)
 
 
-def main() -> int:
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--build", type=Path, default=servers.DEFAULT_BUILD)
-    parser.add_argument("--kills", type=int, default=3)
-    parser.add_argument("tests", nargs="*")
-    parser.parse_args(namespace=OPTIONS)
-    program = unittest.main(argv=[sys.argv[0], "-v", *OPTIONS.tests], exit=False)
-    return 0 if program.result.wasSuccessful() else 1
-
-
 if __name__ == "__main__":
-    sys.exit(main())
+    fixture.run_tests(kills=3)

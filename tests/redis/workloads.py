@@ -10,8 +10,8 @@ import time
 from collections.abc import Callable, Sequence
 from pathlib import Path
 
+import fixture
 import resp
-import servers
 from resp import Connection, Reply
 
 
@@ -337,7 +337,7 @@ class Load(contextlib.ExitStack):
         self.kills[server] += 1
 
     def wait_for(self, what: str, condition: Callable[[], object]) -> None:
-        servers.wait_for(what, lambda: self.failures or condition())
+        fixture.wait_for(what, lambda: self.failures or condition())
         self.raise_failure()
 
     def wait_for_steps(self, count: int) -> None:

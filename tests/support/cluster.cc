@@ -1,6 +1,7 @@
 #include "tests/support/cluster.h"
 
 #include <signal.h>
+#include <sys/resource.h>
 
 #include <algorithm>
 #include <cstdio>
@@ -21,6 +22,7 @@ namespace {
 constexpr int kStartAttempts = 5;
 // Pause between two questions to a cluster that is not ready.
 constexpr absl::Duration kPollInterval = absl::Milliseconds(20);
+constexpr absl::Duration kMaxPollInterval = absl::Milliseconds(250);
 // A server that is paused or starting does not answer; then ask the next.
 constexpr absl::Duration kStatusTimeout = absl::Milliseconds(1000);
 constexpr absl::Duration kCheckTimeout = absl::Seconds(5);
@@ -36,6 +38,13 @@ std::string Program(const char* variable, const char* built) {
 void Prepare(grpc::ClientContext& context) {
   context.set_wait_for_ready(true);
   context.set_deadline(absl::ToChronoTime(absl::Now() + kStatusTimeout));
+}
+
+absl::Duration ChildrenCpuTime() {
+  rusage usage = {};
+  getrusage(RUSAGE_CHILDREN, &usage);
+  return absl::DurationFromTimeval(usage.ru_utime) +
+         absl::DurationFromTimeval(usage.ru_stime);
 }
 
 std::string Tail(const std::string& path) {
@@ -57,11 +66,13 @@ std::string CommandProgram() { return Program("KV739", KV739_PATH); }
 
 bool Eventually(const std::function<bool()>& holds, absl::Duration timeout) {
   const absl::Time deadline = absl::Now() + timeout;
-  while (!holds()) {
+  while (true) {
+    const absl::Duration cpu = ChildrenCpuTime();
+    if (holds()) return true;
     if (absl::Now() >= deadline) return false;
-    absl::SleepFor(kPollInterval);
+    absl::SleepFor(std::min(kPollInterval + 4 * (ChildrenCpuTime() - cpu),
+                            kMaxPollInterval));
   }
-  return true;
 }
 
 Cluster::Cluster(ClusterOptions options)
@@ -69,6 +80,9 @@ Cluster::Cluster(ClusterOptions options)
       config_(dir_.path() + "/cluster.conf"),
       processes_(options_.servers + options_.extra) {
   WriteFile(settings_path(), options_.settings);
+  Configure();
+  // Clients look for the supervisor's socket there too.
+  if (options_.supervised) setenv("KV739_RUN_DIR", dir().c_str(), 1);
 }
 
 Cluster::~Cluster() {
@@ -109,7 +123,8 @@ std::string Cluster::log_path(int i) const {
 }
 std::string Cluster::settings_path() const { return dir() + "/settings.yaml"; }
 
-std::vector<std::string> Cluster::ServerArguments(int i) const {
+std::vector<std::string> Cluster::ServerArguments(
+    int i, const std::vector<std::string>& more) const {
   std::vector<std::string> arguments =
       options_.tell ? options_.tell(*this, i)
                     : std::vector<std::string>{"--cluster", config_, "--listen",
@@ -119,13 +134,23 @@ std::vector<std::string> Cluster::ServerArguments(int i) const {
   if (!options_.settings.empty()) {
     arguments.insert(arguments.end(), {"--settings", settings_path()});
   }
+  arguments.insert(arguments.end(), more.begin(), more.end());
   return arguments;
 }
 
-absl::Status Cluster::LaunchWith(int i, std::vector<std::string> more) {
-  std::vector<std::string> arguments = ServerArguments(i);
-  arguments.insert(arguments.end(), more.begin(), more.end());
-  auto process = Process::Start({.arguments = std::move(arguments),
+std::vector<std::string> Cluster::SupervisorArguments() const {
+  return {ServerProgram(), "-c",         config_,        "--data-root",
+          dir() + "/data", "--settings", settings_path()};
+}
+
+absl::Status Cluster::LaunchWith(int i, const std::vector<std::string>& more) {
+  return LaunchCommand(i, ServerArguments(i, more));
+}
+
+absl::Status Cluster::LaunchCommand(int i, std::vector<std::string> command) {
+  const std::vector<std::string>& wrapper = place(i).wrapper;
+  command.insert(command.begin(), wrapper.begin(), wrapper.end());
+  auto process = Process::Start({.arguments = std::move(command),
                                  .output = log_path(i),
                                  .error = log_path(i),
                                  .environment = place(i).environment,
@@ -151,23 +176,26 @@ void Cluster::UseCredentials(
   }
 }
 
-absl::Status Cluster::StartOnce() {
+void Cluster::Configure() {
   ports_ = std::make_unique<Ports>(3 * total());
-  UseCredentials(options_.credentials != nullptr
-                     ? options_.credentials
-                     : grpc::InsecureChannelCredentials());
   std::string lines;
   if (options_.groups_per_five > 1) {
     absl::StrAppend(&lines, "groups_per_five=", options_.groups_per_five, "\n");
   }
   if (options_.hash_tags) absl::StrAppend(&lines, "hash_tags=on\n");
-  for (int i = 0; i < total(); ++i) {
-    if (i < size()) {
-      absl::StrAppend(&lines, address(i), " metrics=", metrics_port(i),
-                      " http=", http_port(i), "\n");
-    }
+  for (int i = 0; i < size(); ++i) {
+    const std::string ports =
+        absl::StrCat("metrics=", metrics_port(i), " http=", http_port(i));
+    absl::StrAppend(&lines, address(i), " ",
+                    place(i).attributes.value_or(ports), "\n");
   }
   WriteFile(config_, lines);
+}
+
+absl::Status Cluster::StartOnce() {
+  UseCredentials(options_.credentials != nullptr
+                     ? options_.credentials
+                     : grpc::InsecureChannelCredentials());
   absl::Status launched = Launch();
   if (!launched.ok()) return launched;
   absl::Status map = LoadMap();
@@ -186,11 +214,9 @@ absl::Status Cluster::StartOnce() {
 
 absl::Status Cluster::Launch() {
   if (options_.supervised) {
-    auto process = Process::Start(
-        {.arguments = {ServerProgram(), "-c", config_, "--data-root",
-                       dir() + "/data", "--settings", settings_path()},
-         .output = log_path(0),
-         .error = log_path(0)});
+    auto process = Process::Start({.arguments = SupervisorArguments(),
+                                   .output = log_path(0),
+                                   .error = log_path(0)});
     if (!process.ok()) return process.status();
     supervisor_ = *std::move(process);
     return Eventually([&] {
@@ -224,6 +250,7 @@ absl::Status Cluster::Start() {
       std::filesystem::remove_all(data_dir(i));
       std::filesystem::remove(log_path(i));
     }
+    Configure();
   }
   return absl::Status(status.code(),
                       absl::StrCat(status.message(), "\n", LogTails()));
@@ -612,8 +639,7 @@ std::string Cluster::LogTails() const {
   std::string text;
   for (int i = 0; i < total(); ++i) {
     absl::StrAppend(&text, "---- end of the log of server ", i, " (",
-                    ports_ == nullptr ? "not started" : address(i), ")\n",
-                    Tail(log_path(i)), "\n");
+                    address(i), ")\n", Tail(log_path(i)), "\n");
   }
   return text;
 }

@@ -4,7 +4,8 @@
 // program is the one named by the environment variable KV739D, else the one
 // of this build. Data, logs and files lie in one temporary directory, which
 // is kept and named when the test failed. Main thread alone, but for the
-// stubs, which any thread may use.
+// stubs, which any thread may use. A test program calls TryPrivateNetwork()
+// (private_world.h) first. fixture.py is the fixture for Python.
 #ifndef KV739_TESTS_SUPPORT_CLUSTER_H_
 #define KV739_TESTS_SUPPORT_CLUSTER_H_
 
@@ -38,6 +39,7 @@ std::string ServerProgram();
 std::string CommandProgram();
 
 // Asks `holds` again and again until it is true; false after `timeout`.
+// A condition that runs programs is polled less often.
 bool Eventually(const std::function<bool()>& holds,
                 absl::Duration timeout = kPatience);
 
@@ -50,6 +52,10 @@ struct Place {
   std::string data_dir;                  // empty: one of the cluster's own
   std::vector<std::string> environment;  // "NAME=value"
   int network = -1;                      // see ProcessOptions
+  // Follows the address in the cluster file, in place of the HTTP and metrics
+  // ports. The server then uses the default ports, so it needs a `network`.
+  std::optional<std::string> attributes = {};
+  std::vector<std::string> wrapper = {};  // a command that executes the server
 };
 
 class Cluster;
@@ -67,7 +73,7 @@ struct ClusterOptions {
   // Run by one `kv739d -c`, as operators do; they and those that it starts
   // later are stopped and started over it and the cluster's own calls, so
   // KillHard(), Pause(), Restart() and their like are not for them. A server
-  // runs when its port is open. Set KV739_RUN_DIR for the program before.
+  // runs when its port is open.
   bool supervised = false;
   // By position; those that are not there have a Place{}.
   std::map<int, Place> places = {};
@@ -83,13 +89,15 @@ struct ClusterOptions {
 
 class Cluster {
  public:
+  // Reserves ports, and writes the cluster file and the settings.
   explicit Cluster(ClusterOptions options);
   ~Cluster();  // kills what runs
   Cluster(const Cluster&) = delete;
   Cluster& operator=(const Cluster&) = delete;
 
   // Starts all servers and waits until every group has a leader. On other
-  // ports again when one is in use.
+  // ports again when one is in use. The stubs, and the methods that call a
+  // server, need it.
   absl::Status Start();
 
   int size() const { return options_.servers; }  // in the cluster file
@@ -103,7 +111,9 @@ class Cluster {
   std::string data_dir(int i) const;
   std::string log_path(int i) const;
   std::string settings_path() const;
-  std::vector<std::string> ServerArguments(int i) const;
+  std::vector<std::string> ServerArguments(
+      int i, const std::vector<std::string>& more = {}) const;
+  std::vector<std::string> SupervisorArguments() const;
 
   bool running(int i);
   void KillHard(int i);  // SIGKILL, and gone when it returns
@@ -117,7 +127,9 @@ class Cluster {
   // Starts a server on an empty data directory, to join; does not wait.
   absl::Status StartNew(int i);
   // As Restart() or StartNew() with these arguments at the end.
-  absl::Status LaunchWith(int i, std::vector<std::string> more);
+  absl::Status LaunchWith(int i, const std::vector<std::string>& more);
+  // Runs this command as server i, with its log and its Place.
+  absl::Status LaunchCommand(int i, std::vector<std::string> command);
   // Exit code, or minus the signal; nullopt when it still runs. Always 0 of a
   // supervised server.
   std::optional<int> WaitExit(int i, absl::Duration timeout = kPatience);
@@ -170,6 +182,7 @@ class Cluster {
   std::string LogTails() const;
 
  private:
+  void Configure();
   absl::Status StartOnce();
   absl::Status Launch();
   absl::Status LoadMap();

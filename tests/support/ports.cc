@@ -23,6 +23,8 @@ namespace kv739::test {
 namespace {
 
 constexpr int kLowestPort = 10000;  // below it live well-known services
+// Read at the start, because a user namespace changes it.
+const uid_t kPortsUser = getuid();
 
 // First port that the kernel gives to outgoing connections.
 int FirstEphemeralPort() {
@@ -84,7 +86,7 @@ Ports::Ports(int count) {
 }
 
 bool Ports::TryBlock(int first, int count) {
-  const std::string dir = absl::StrCat("/tmp/kv739-test-ports-", getuid());
+  const std::string dir = absl::StrCat("/tmp/kv739-test-ports-", kPortsUser);
   mkdir(dir.c_str(), 0700);
   const std::string name = absl::StrCat(dir, "/", first);
   lock_ = open(name.c_str(), O_RDWR | O_CREAT | O_CLOEXEC, 0600);

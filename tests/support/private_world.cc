@@ -7,10 +7,12 @@
 #include <sys/mount.h>
 #include <sys/socket.h>
 #include <sys/statvfs.h>
+#include <sys/wait.h>
 #include <unistd.h>
 
 #include <algorithm>
 #include <cerrno>
+#include <cstdio>
 #include <cstring>
 #include <fstream>
 
@@ -30,14 +32,18 @@ bool WriteTo(const char* path, const std::string& text) {
   return static_cast<bool>(file.flush());
 }
 
-// Root within it is this user outside.
-absl::Status EnterUserNamespace(int flags) {
+// Uses a user namespace if necessary. Only with `as_root` do the programs that
+// this one starts have privileges there.
+absl::Status Unshare(int flags, bool as_root) {
   const uid_t user = geteuid();
   const gid_t group = getegid();
+  if (user == 0 && unshare(flags) == 0) return absl::OkStatus();
   if (unshare(CLONE_NEWUSER | flags) != 0) return Missing("unshare");
   if (!WriteTo("/proc/self/setgroups", "deny") ||
-      !WriteTo("/proc/self/uid_map", absl::StrCat("0 ", user, " 1")) ||
-      !WriteTo("/proc/self/gid_map", absl::StrCat("0 ", group, " 1"))) {
+      !WriteTo("/proc/self/uid_map",
+               absl::StrCat(as_root ? 0 : user, " ", user, " 1")) ||
+      !WriteTo("/proc/self/gid_map",
+               absl::StrCat(as_root ? 0 : group, " ", group, " 1"))) {
     return Missing("uid_map");
   }
   return absl::OkStatus();
@@ -55,13 +61,25 @@ absl::Status RaiseLoopback() {
 
 }  // namespace
 
+void TryPrivateNetwork() {
+  const auto enter = [] {
+    return Unshare(CLONE_NEWNET, /*as_root=*/false).ok() &&
+           RaiseLoopback().ok();
+  };
+  // A child tries first, because a partial failure cannot be undone.
+  const pid_t child = fork();
+  if (child == 0) _exit(enter() ? 0 : 1);
+  int status = 1;
+  if (child > 0) waitpid(child, &status, 0);
+  if (status != 0 || !enter()) {
+    std::fprintf(stderr, "no private network; using the host's ports\n");
+  }
+}
+
 absl::Status EnterPrivateWorld(bool network) {
   const int flags = CLONE_NEWNS | (network ? CLONE_NEWNET : 0);
-  if (unshare(flags) != 0) {
-    if (errno != EPERM) return Missing("unshare");
-    absl::Status entered = EnterUserNamespace(flags);
-    if (!entered.ok()) return entered;
-  }
+  absl::Status entered = Unshare(flags, /*as_root=*/true);
+  if (!entered.ok()) return entered;
   if (mount(nullptr, "/", nullptr, MS_REC | MS_PRIVATE, nullptr) != 0) {
     return Missing("private mounts");
   }

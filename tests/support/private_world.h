@@ -13,6 +13,11 @@
 
 namespace kv739::test {
 
+// Gives this program and its children a network that has only loopback. Where
+// that is not allowed, they stay on the host's, and reserved ports (ports.h)
+// keep tests apart. Call it before starting a thread or opening a socket.
+void TryPrivateNetwork();
+
 // From here on what this program and its children mount is seen by them
 // alone; with `network`, they also have a network of their own, with a
 // loopback. As root of the host, or else of a user namespace. Main thread,

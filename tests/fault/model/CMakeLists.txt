@@ -28,13 +28,12 @@ add_test(NAME fault_data_model COMMAND kv739_model --seconds 12
 # Separately: a transaction loses its place in a queue when a leader dies or a commit
 # takes half a second, so on a busy machine fairness would be a matter of luck.
 add_test(NAME fault_contention COMMAND kv739_model --seconds 3 --checks contention --kill-every 0)
-set_tests_properties(fault_data_model fault_contention PROPERTIES LABELS fault TIMEOUT 600
-  RESOURCE_LOCK cluster_b)
+set_tests_properties(fault_data_model fault_contention PROPERTIES LABELS fault TIMEOUT 600)
 add_test(NAME fault_data_model_long COMMAND kv739_model --seconds 300)
 set_tests_properties(fault_data_model_long PROPERTIES LABELS "fault;long" TIMEOUT 1200
   RUN_SERIAL ON)
 add_test(NAME fault_backup COMMAND kv739_model backup --short)
-set_tests_properties(fault_backup PROPERTIES LABELS "fault;long" TIMEOUT 600 RESOURCE_LOCK cluster_a)
+set_tests_properties(fault_backup PROPERTIES LABELS "fault;long" TIMEOUT 600)
 add_test(NAME fault_backup_long COMMAND kv739_model backup)
 set_tests_properties(fault_backup_long PROPERTIES LABELS "fault;long" TIMEOUT 1800 RUN_SERIAL ON)
 
@@ -44,5 +43,5 @@ add_test(NAME scale_build
   COMMAND ${CMAKE_COMMAND} --build ${PROJECT_BINARY_DIR} --target kv739_scale)
 set_tests_properties(scale_build PROPERTIES LABELS long TIMEOUT 900 FIXTURES_SETUP scale)
 add_test(NAME scale_expiry_and_watchers COMMAND kv739_scale)
-set_tests_properties(scale_expiry_and_watchers PROPERTIES LABELS long TIMEOUT 1800
+set_tests_properties(scale_expiry_and_watchers PROPERTIES LABELS "fault;long" TIMEOUT 1800
   FIXTURES_REQUIRED scale RUN_SERIAL ON)

@@ -21,6 +21,7 @@
 #include "tests/fault/model/placement.h"
 #include "tests/fault/model/slot_mover.h"
 #include "tests/support/cluster.h"
+#include "tests/support/private_world.h"
 
 namespace kv739::test {
 namespace {
@@ -224,6 +225,7 @@ int ModelMain(int argc, char** argv) {
   backup->add_flag("--short", brief, "Five servers and three restore points");
   CLI11_PARSE(app, argc, argv);
   if (*hold) return ReportVerdict(HoldLocks(config, stop, pauses));
+  TryPrivateNetwork();
   std::setvbuf(stdout, nullptr, _IOLBF, 0);
   if (*backup) return ReportVerdict(RunBackupTest(brief));
   ModelRun run(options);

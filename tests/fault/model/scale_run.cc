@@ -20,6 +20,7 @@
 #include "tests/fault/model/calls.h"
 #include "tests/fault/model/harness.h"
 #include "tests/support/cluster.h"
+#include "tests/support/private_world.h"
 
 namespace kv739::test {
 namespace {
@@ -314,6 +315,7 @@ int ScaleMain(int argc, char** argv) {
   stop->add_option("config", config)->required();
   CLI11_PARSE(app, argc, argv);
   if (*stop) return ReportVerdict(WatchAndStop(config, options.keys));
+  TryPrivateNetwork();
   std::setvbuf(stdout, nullptr, _IOLBF, 0);
   ScaleRun run(options);
   return ReportVerdict(run.Execute());

@@ -21,9 +21,10 @@ HERE = Path(__file__).resolve().parent
 sys.path.insert(0, str(HERE.parent))
 sys.dont_write_bytecode = True
 
+import fixture  # noqa: E402
 import servers  # noqa: E402
 
-NPM_DIRECTORY = servers.ROOT / ".local/redis-clients"
+NPM_DIRECTORY = fixture.ROOT / ".local/redis-clients"
 TIMEOUT_S = 120
 
 
@@ -100,7 +101,7 @@ def main() -> None:
                                      formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("names", nargs="*", metavar="NAME", help="suite or program (default: all)")
     parser.add_argument("--target", choices=("redis", "kv739"), help="default: both")
-    parser.add_argument("--build", type=Path, default=servers.DEFAULT_BUILD, metavar="DIR")
+    parser.add_argument("--build", type=Path, default=fixture.DEFAULT_BUILD, metavar="DIR")
     options = parser.parse_args()
 
     with tempfile.TemporaryDirectory(prefix="kv739-clients-") as scratch:
@@ -117,12 +118,13 @@ def main() -> None:
                        for name, program in programs.items() if failure_of(program.probe)]:
             sys.exit("\n".join(missing))
 
+        fixture.enter_private_network()
         if options.target != "kv739":
-            with servers.RedisServer() as redis:
-                run_all(programs, "redis-server", redis.ports)
+            with servers.redis() as redis:
+                run_all(programs, "redis-server", [redis])
         if options.target != "redis":
-            with servers.Cluster(options.build, groups_per_five=4) as cluster:
-                run_all(programs, "kv739", cluster.ports)
+            with servers.kv739(options.build, groups=4) as cluster:
+                run_all(programs, "kv739", cluster.redis_ports)
 
 
 if __name__ == "__main__":

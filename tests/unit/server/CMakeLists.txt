@@ -93,12 +93,12 @@ kv739_tests(server_tests
 kv739_add_test(load_sample_test server_tests ARGS load_sample_test.cc LABELS unit host)
 kv739_add_test(outer_logging_test server_tests ARGS outer_logging_test.cc LABELS unit TIMEOUT 60)
 
-# Settings, start and stop, and kv739d as a program.
+# Settings, start and stop.
 find_program(PROMTOOL promtool)
 kv739_tests(outer_tests
   TESTS config/configuration_test.cc config/outer_command_line_test.cc
     config/outer_settings_test.cc config/peers_test.cc join/first_start_test.cc
-    join/discovery_test.cc join/joining_test.cc join/outer_data_directory_test.cc outer_kv739d_test.cc
+    join/discovery_test.cc join/joining_test.cc join/outer_data_directory_test.cc
     outer_supervisor_socket_test.cc outer_supervisor_test.cc
   SUPPORT base/bind_address_test.cc metrics/outer_metrics_test.cc format_test.cc
   SECOND join/discovery_test.cc config/outer_command_line_test.cc join/first_start_test.cc format_test.cc
@@ -108,9 +108,8 @@ kv739_tests(outer_tests
 kv739_add_test(bind_address_test outer_tests ARGS bind_address_test.cc LABELS unit rpc)
 kv739_add_test(outer_metrics_test outer_tests ARGS outer_metrics_test.cc LABELS unit TIMEOUT 60)
 kv739_add_test(format_test outer_tests ARGS format_test.cc LABELS unit TIMEOUT 60)
-target_compile_definitions(outer_tests PRIVATE KV739D="$<TARGET_FILE:kv739d>"
+target_compile_definitions(outer_tests PRIVATE
   KV739_FIXTURES="${PROJECT_SOURCE_DIR}/tests/fixtures")
-add_dependencies(outer_tests kv739d)
 if(PROMTOOL)
   target_compile_definitions(outer_tests PRIVATE PROMTOOL="${PROMTOOL}")
   add_test(NAME alerts_test COMMAND ${PROMTOOL} test rules ${CMAKE_CURRENT_SOURCE_DIR}/metrics/alerts_test.yml)
@@ -121,4 +120,4 @@ kv739_label(threads host_threads_test http_server_test large_and_cold_host_test 
   wal_thread_test)
 
 # Long ones, with which ctest begins.
-set_tests_properties(outer_kv739d_test host_snapshot_test PROPERTIES COST 40)
+set_tests_properties(host_snapshot_test PROPERTIES COST 40)

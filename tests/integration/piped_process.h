@@ -1,6 +1,6 @@
 // Programs that a test runs: what they say, and how they end.
-#ifndef KV739_TESTS_UNIT_SERVER_OUTER_PROCESS_H_
-#define KV739_TESTS_UNIT_SERVER_OUTER_PROCESS_H_
+#ifndef KV739_TESTS_INTEGRATION_PIPED_PROCESS_H_
+#define KV739_TESTS_INTEGRATION_PIPED_PROCESS_H_
 
 #include <fcntl.h>
 #include <gtest/gtest.h>
@@ -12,13 +12,13 @@
 #include <string>
 #include <vector>
 
-namespace kv739::server {
+namespace kv739::test {
 
 // A child with standard output and error on one pipe. Killed at the end when
 // it still runs.
-class Process {
+class PipedProcess {
  public:
-  explicit Process(const std::vector<std::string>& command) {
+  explicit PipedProcess(const std::vector<std::string>& command) {
     int ends[2];
     if (pipe2(ends, O_CLOEXEC) != 0) abort();
     std::vector<char*> argv;
@@ -36,15 +36,15 @@ class Process {
     close(ends[1]);
     output_ = ends[0];
   }
-  ~Process() {
+  ~PipedProcess() {
     if (pid_ > 0) {
       kill(pid_, SIGKILL);
       waitpid(pid_, nullptr, 0);
     }
     close(output_);
   }
-  Process(const Process&) = delete;
-  Process& operator=(const Process&) = delete;
+  PipedProcess(const PipedProcess&) = delete;
+  PipedProcess& operator=(const PipedProcess&) = delete;
 
   pid_t pid() const { return pid_; }
   const std::string& said() const { return said_; }
@@ -100,6 +100,6 @@ class Process {
   std::string said_;
 };
 
-}  // namespace kv739::server
+}  // namespace kv739::test
 
-#endif  // KV739_TESTS_UNIT_SERVER_OUTER_PROCESS_H_
+#endif  // KV739_TESTS_INTEGRATION_PIPED_PROCESS_H_
