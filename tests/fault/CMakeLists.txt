@@ -51,3 +51,5 @@ set_tests_properties(grow_and_shrink grow_despite_restarts PROPERTIES LABELS "fa
   FIXTURES_REQUIRED grow)
 
 add_subdirectory(model)
+
+kv739_limit_clusters()

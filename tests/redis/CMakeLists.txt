@@ -29,3 +29,5 @@ target_link_libraries(hiredis_program PRIVATE PkgConfig::HIREDIS)
 add_dependencies(kv739_cluster_tests hiredis_program)
 kv739_redis_test(redis_clients integration clients/run.py quick)
 kv739_redis_test(redis_clients_long "integration;long" clients/run.py frameworks)
+
+kv739_limit_clusters()

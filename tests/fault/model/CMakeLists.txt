@@ -45,3 +45,5 @@ set_tests_properties(scale_build PROPERTIES LABELS long TIMEOUT 900 FIXTURES_SET
 add_test(NAME scale_expiry_and_watchers COMMAND kv739_scale)
 set_tests_properties(scale_expiry_and_watchers PROPERTIES LABELS "fault;long" TIMEOUT 1800
   FIXTURES_REQUIRED scale RUN_SERIAL ON)
+
+kv739_limit_clusters()
