@@ -4,6 +4,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "kv/request/backup.h"
+#include "raft/planted.h"
 #include "server/auth/session_caller.h"
 
 namespace kv739::server {
@@ -41,6 +42,7 @@ Sender Dispatcher::OriginalSender(const Sender& server, absl::string_view asker,
     sender.known = original.status();
     return sender;
   }
+  if (KV739_PLANTED(A1_forwarder_lends_its_role)) return sender;
   sender.asker = *std::move(original);
   Authenticate(&sender);
   if (!askers_session) sender.in_sessions = server.in_sessions;
@@ -74,6 +76,7 @@ std::optional<kv::Result> Dispatcher::Add(const Sender& sender,
                                           Operation&& operation,
                                           Batch* batch) const {
   std::optional<kv::Result> rejection = Authorize(sender, operation);
+  if (KV739_PLANTED(A1_local_request_not_authorized)) rejection.reset();
   if (rejection) {
     rejection->tag = operation.tag;
   } else {
@@ -94,6 +97,7 @@ void Dispatcher::Execute(const Sender& sender, Operation operation,
                          std::shared_ptr<ForwardedCaller> caller,
                          absl::Duration time_left) const {
   std::optional<kv::Result> rejection = Authorize(sender, operation);
+  if (KV739_PLANTED(A1_forwarded_request_not_authorized)) rejection.reset();
   // The leader checks again, with its settings. A gRPC call has already been
   // checked, by its decoder or by the local replica that did not take it.
   if (!rejection && sender.front_end != FrontEnd::kGrpc) {

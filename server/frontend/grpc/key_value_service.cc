@@ -7,6 +7,7 @@
 
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
+#include "raft/planted.h"
 #include "server/frontend/grpc/data_call.h"
 #include "server/frontend/grpc/kv_store_codec.h"
 #include "server/frontend/grpc/operation_codec.h"
@@ -78,10 +79,11 @@ class KeyValueCall final : public DataCall<Request, Response>,
             ? true
             : WantsForwarding(this->context(), forward_by_default_);
     wants_forward_ = wanted.value_or(false);
-    may_forward_ = dispatcher->can_forward() && wants_forward_;
+    may_forward_ = dispatcher->can_forward() &&
+                   (wants_forward_ || KV739_PLANTED(A3_grpc_forwards_unasked));
     Operation operation;
     absl::Status valid;
-    if (may_forward_) {
+    if (may_forward_ && !KV739_PLANTED(A3_grpc_forwards_an_emptied_request)) {
       // The request stays whole for whoever can answer it.
       Request copy = this->request();
       valid = DecodeRequest(&copy, &operation);

@@ -9,6 +9,7 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/strip.h"
+#include "raft/planted.h"
 #include "server/frontend/http/host_names.h"
 #include "server/frontend/http/note_answer.h"
 #include "server/http/error.h"
@@ -44,7 +45,8 @@ bool IsProxied(const http::Request& request) {
 
 // Whether the request was made on this host. A proxy here speaks for others.
 bool IsFromHere(const http::Request& request) {
-  return !IsProxied(request) &&
+  return (!IsProxied(request) ||
+          KV739_PLANTED(A2_http_proxy_counts_as_local)) &&
          (server::IsLoopbackHost(request.client) ||
           (!request.client.empty() && server::IsLocalAddress(request.client)));
 }
@@ -121,7 +123,7 @@ std::optional<http::Response> Guard::Judge(const http::Request& request,
         "send a client certificate or a token that has the required role");
   }
   if (access == Access::kRead || access == Access::kKnown) return std::nullopt;
-  if (IsFromOtherSite(request)) {
+  if (IsFromOtherSite(request) && !KV739_PLANTED(A2_http_cross_site_write)) {
     return http::Error(
         403, "other_site", "cross-site writes and admin calls are not allowed",
         "send the request from a program or from this server's console");

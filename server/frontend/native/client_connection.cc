@@ -9,6 +9,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "kv/request/frames.h"
+#include "raft/planted.h"
 #include "server/os/local_address.h"
 #include "server/request/operation_intake.h"
 
@@ -227,7 +228,7 @@ absl::Status ClientConnection::OnOperations(const Frame& frame) {
     operation.tag = attempt.tag;
     operation.sink = self;
     operation.start_nanos = now;
-    if (attempt.timeout_ms != 0) {
+    if (attempt.timeout_ms != 0 && !KV739_PLANTED(A3_native_timeout_dropped)) {
       operation.deadline_nanos = now + uint64_t{attempt.timeout_ms} * 1'000'000;
     }
     if (stale || stopping) {
@@ -242,7 +243,8 @@ absl::Status ClientConnection::OnOperations(const Frame& frame) {
                   std::move(operation));
     }
   }
-  if (count > 0 || !in.done()) {
+  if (count > 0 ||
+      (!in.done() && !KV739_PLANTED(A3_native_trailing_bytes_accepted))) {
     batch->Truncate(before);
     return absl::InvalidArgumentError(kMalformed);
   }

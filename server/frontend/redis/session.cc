@@ -6,6 +6,7 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/strip.h"
+#include "raft/planted.h"
 #include "server/frontend/redis/commands/permissions.h"
 #include "server/frontend/redis/commands/sha1.h"
 #include "server/frontend/redis/engine/executor.h"
@@ -267,7 +268,9 @@ void Session::AddJob(Job job) {
 void Session::OnReply(const Job& job, std::string reply, bool gave_up) {
   --submitted_;
   if (output_ == nullptr) return;
-  if (gave_up) doomed_ = queue_.size();
+  if (gave_up && !KV739_PLANTED(A3_redis_pipeline_passes_a_failure)) {
+    doomed_ = queue_.size();
+  }
   if (submitted_ == 0 && jobs_.empty()) {
     started_bytes_ = 0;
     const bool committed = reply[0] == '*' && !absl::StartsWith(reply, "*-");

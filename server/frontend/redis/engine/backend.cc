@@ -4,6 +4,7 @@
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "raft/planted.h"
 #include "server/os/disk_monitor.h"
 
 namespace kv739::redis {
@@ -50,7 +51,10 @@ std::string DescribeFailure(const kv::Result& failure) {
 
 std::string CheckPermission(const Backend& backend, const Identity& identity,
                             absl::string_view stored_key, bool writes) {
-  if (writes && !identity.write_denial.empty()) return identity.write_denial;
+  if (writes && !identity.write_denial.empty() &&
+      !KV739_PLANTED(A2_redis_untrusted_host_writes)) {
+    return identity.write_denial;
+  }
   if (identity.sender.free) return "";
   kv::Request request;
   request.action = writes ? kv::Action::kPut : kv::Action::kGet;

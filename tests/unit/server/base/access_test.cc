@@ -211,6 +211,20 @@ TEST(TokenExpiry, WarnsFromTwoWeeksBeforeUntilTheTokenIsRemoved) {
                                     "expired on 1970-01-21"));
 }
 
+TEST_F(AccessTest, AForwardedRequestNeedsTheRoleOfItsOriginalCaller) {
+  const Access access = Of(TlsMode::kRequire);
+  const Dispatcher dispatcher({std::shared_ptr<void>(), &access});
+  Sender node{.asker = {Make("db1", {{Role::kNode, ""}})}};
+  dispatcher.Authenticate(&node);
+  const Sender sender = dispatcher.OriginalSender(
+      node, *access.PassOn({orders_, "afar"}), /*askers_session=*/false);
+  Dispatcher::Batch batch;
+  EXPECT_TRUE(dispatcher.Add(sender, Ask(label::kPut, "k"), &batch));
+  EXPECT_EQ(batch.size(), 0u);
+  EXPECT_FALSE(dispatcher.Add(sender, Ask(label::kPut, "o/1"), &batch));
+  EXPECT_EQ(batch.size(), 1u);
+}
+
 TEST_F(AccessTest, OnlyServersSayWhoHasAsked) {
   const Access access = Of(TlsMode::kAllow);
   const Asker node = {Make("db1", {{Role::kNode, ""}}), "there"};
