@@ -51,18 +51,18 @@ void BackgroundOperation::Finished() noexcept {
   std::exchange(done_, nullptr)(*this);
 }
 
-void SubmitOrFinish(Client* client,
+void SubmitOrFinish(Runtime* client,
                     const std::shared_ptr<Operation>& operation) {
   if (client->Submit(operation) != KV739_OK) operation->Finished();
 }
 
-void SendInBackground(Client* client, kv::Request request, Instant deadline,
+void SendInBackground(Runtime* client, kv::Request request, Instant deadline,
                       BackgroundOperation::Done done) {
   SubmitOrFinish(client, std::make_shared<BackgroundOperation>(
                              std::move(request), deadline, std::move(done)));
 }
 
-bool Timer::Start(Client* client, Instant when, Task task) {
+bool Timer::Start(Runtime* client, Instant when, Task task) {
   auto timer = std::make_shared<BackgroundOperation>(
       kv::Request(), when,
       [task = std::move(task)](Operation&) mutable { task(); });
@@ -70,12 +70,12 @@ bool Timer::Start(Client* client, Instant when, Task task) {
   return client->StartTimer(std::move(timer));
 }
 
-void Timer::Cancel(Client* client) {
+void Timer::Cancel(Runtime* client) {
   if (const auto timer = started_.lock()) client->CancelTimer(timer);
   started_.reset();
 }
 
-void RunAsCallback(Client* client, Task task) {
+void RunAsCallback(Runtime* client, Task task) {
   const auto callback = std::make_shared<CallbackOperation>(std::move(task));
   if (!client->Deliver(callback)) callback->Finished();
 }

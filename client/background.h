@@ -8,9 +8,9 @@
 #include <string>
 
 #include "absl/functional/any_invocable.h"
-#include "client/client.h"
 #include "client/lib739kv.h"
 #include "client/operation.h"
+#include "client/runtime.h"
 
 namespace kv739::client {
 
@@ -44,9 +44,9 @@ class BackgroundOperation : public Operation {
 };
 
 // Calls Finished() once, possibly before it returns: hold no lock.
-void SubmitOrFinish(Client* client,
+void SubmitOrFinish(Runtime* client,
                     const std::shared_ptr<Operation>& operation);
-void SendInBackground(Client* client, kv::Request request, Instant deadline,
+void SendInBackground(Runtime* client, kv::Request request, Instant deadline,
                       BackgroundOperation::Done done);
 
 // Not thread-safe. Its calls never run a task, so a lock may be held. A task
@@ -55,9 +55,9 @@ class Timer {
  public:
   // Runs `task` on any thread at `when`, or earlier when the client is closed.
   // False if the client is already closed.
-  bool Start(Client* client, Instant when, Task task);
+  bool Start(Runtime* client, Instant when, Task task);
   // A task that is already due still runs.
-  void Cancel(Client* client);
+  void Cancel(Runtime* client);
 
  private:
   std::weak_ptr<Operation> started_;
@@ -65,7 +65,7 @@ class Timer {
 
 // Runs `task` where the program's callbacks run, or at once after the client's
 // end: hold no lock.
-void RunAsCallback(Client* client, Task task);
+void RunAsCallback(Runtime* client, Task task);
 
 // Lets the program free the context of a callback when its close call returns.
 class CallbackGate {

@@ -143,6 +143,8 @@ bool Client::InOwnCallback() const {
 
 bool Client::Forked() const { return fork_count_ != ForkCount(); }
 
+Instant Client::Time() const { return Now(); }
+
 Instant Client::DeadlineIn(int timeout_ms) const {
   return Now() +
          (timeout_ms == 0 ? options_.timeout_ms : timeout_ms) * kMillisecond;

@@ -41,6 +41,7 @@
 #include "client/grpc_queue.h"
 #include "client/open_calls.h"
 #include "client/operation.h"
+#include "client/runtime.h"
 #include "client/server_link.h"
 #include "client/socket_loop.h"
 #include "client/wake_up.h"
@@ -78,7 +79,7 @@ class SyncOperation : public Operation {
   WakeUp done_;
 };
 
-class Client : private Link::Owner {
+class Client final : public Runtime, private Link::Owner {
  public:
   struct Options {
     int timeout_ms = kDefaultTimeoutMs;
@@ -107,25 +108,18 @@ class Client : private Link::Owner {
   // Ends what waits with KV739_E_CLOSED and the thread. Again: does nothing.
   void Close();
 
-  // timeout_ms from now; 0: the default.
-  Instant DeadlineIn(int timeout_ms) const;
-  // Takes the operation, whose deadline is set: KV739_OK, and Finished() is
-  // called once; or an error, with its result set, and it is not.
-  int Submit(const std::shared_ptr<Operation>& operation);
+  Instant Time() const override;
+  Instant DeadlineIn(int timeout_ms) const override;
+  int Submit(const std::shared_ptr<Operation>& operation) override;
   // The same, and waits until it has finished, but not beyond `until`.
   int SubmitAndWait(const std::shared_ptr<SyncOperation>& operation,
                     Instant until = kNever);
   // What is submitted from now on is sent at the end of this, or with the next
   // tick.
   void Hold(bool hold);
-  // Calls Finished() of an operation that has its result already, where
-  // callbacks run. False, and it is not called, after the client's end.
-  bool Deliver(std::shared_ptr<Operation> operation);
-  // Calls Finished() of an operation that is not sent at its deadline, or
-  // earlier when the client is closed. False if the client is already closed.
-  bool StartTimer(std::shared_ptr<Operation> timer);
-  // Does nothing if the timer is already due.
-  void CancelTimer(const std::shared_ptr<Operation>& timer);
+  bool Deliver(std::shared_ptr<Operation> operation) override;
+  bool StartTimer(std::shared_ptr<Operation> timer) override;
+  void CancelTimer(const std::shared_ptr<Operation>& timer) override;
   // An asynchronous call that consists of several operations is open from here
   // to there.
   OpenCalls::Round BeginCall();
@@ -174,10 +168,12 @@ class Client : private Link::Owner {
   // with it but leave it alone.
   bool Forked() const;
   // Close() was called.
-  bool closed() const { return closing_; }
+  bool closed() const override { return closing_; }
 
   const kv::ClusterMap& file_map() const { return file_map_; }
-  bool has_namespace() const { return !options_.key_namespace.empty(); }
+  bool has_namespace() const override {
+    return !options_.key_namespace.empty();
+  }
   int timeout_ms() const { return options_.timeout_ms; }
 
  private:

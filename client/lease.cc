@@ -4,7 +4,7 @@
 
 #include "absl/strings/escaping.h"
 #include "absl/strings/str_cat.h"
-#include "client/now.h"
+#include "client/lib739kv.h"
 
 namespace kv739::client {
 namespace {
@@ -60,7 +60,7 @@ struct Lease::Deletions {
   OnClosed done;
 };
 
-std::shared_ptr<Lease> Lease::Open(std::shared_ptr<Client> client,
+std::shared_ptr<Lease> Lease::Open(std::shared_ptr<Runtime> client,
                                    int64_t ttl_ms, OnLost on_lost) {
   std::shared_ptr<Lease> lease(
       new Lease(std::move(client), ttl_ms, std::move(on_lost)));
@@ -102,7 +102,7 @@ Outcome Lease::Put(kv::Request put, int timeout_ms,
   put.options.Set(kv::Option::kTtl, ttl_ms_);
   const auto operation = std::make_shared<BackgroundOperation>(
       std::move(put), client_->DeadlineIn(timeout_ms),
-      [self = shared_from_this(), sent = Now(),
+      [self = shared_from_this(), sent = client_->Time(),
        done = std::move(done)](Operation& ended) mutable {
         self->OnPut(ended, sent);
         done(ended);
@@ -162,7 +162,7 @@ void Lease::OnTimer(const KeyPtr& key) {
   std::unique_lock lock(mutex_);
   if (Renews(*key)) LoseIfLate(*key);
   if (!Renews(*key)) return;
-  const Instant now = Now();
+  const Instant now = client_->Time();
   if (now < RenewAt(*key)) return Schedule(key, RenewAt(*key));
   // The renewal ends in time to report the loss.
   const Instant deadline = std::min(LoseAt(*key), client_->DeadlineIn(0));
@@ -194,13 +194,14 @@ void Lease::OnRenewal(const KeyPtr& key, const Operation& renewal,
                                             : " was overwritten"));
     }
   }
-  if (!lost_) Schedule(key, std::max(RenewAt(*key), Now() + kRenewalPause));
+  if (!lost_)
+    Schedule(key, std::max(RenewAt(*key), client_->Time() + kRenewalPause));
 }
 
 // ---- the end ----
 
 void Lease::LoseIfLate(const Key& key) {
-  if (Now() < LoseAt(key)) return;
+  if (client_->Time() < LoseAt(key)) return;
   Lose(absl::StrCat(NameOfLeasedKey(key.name), " was not renewed within ",
                     ttl_ms_ * 4 / 5, " ms", last_error_.empty() ? "" : ": ",
                     last_error_));

@@ -16,7 +16,7 @@
 #include "absl/base/thread_annotations.h"
 #include "absl/functional/any_invocable.h"
 #include "client/background.h"
-#include "client/client.h"
+#include "client/runtime.h"
 
 namespace kv739::client {
 
@@ -34,7 +34,7 @@ class Lease : public std::enable_shared_from_this<Lease> {
   using OnClosed = absl::AnyInvocable<void(Outcome)>;
 
   // Null if the client is closed. Calls no callback.
-  static std::shared_ptr<Lease> Open(std::shared_ptr<Client> client,
+  static std::shared_ptr<Lease> Open(std::shared_ptr<Runtime> client,
                                      int64_t ttl_ms, OnLost on_lost);
 
   // Adds the time to live to a put and sends it. `done` runs on any thread,
@@ -47,8 +47,6 @@ class Lease : public std::enable_shared_from_this<Lease> {
   bool IsLost();
   void Close(Instant deadline, OnClosed done);
 
-  const std::shared_ptr<Client>& client() const { return client_; }
-
  private:
   struct Key {
     std::string name;
@@ -60,7 +58,7 @@ class Lease : public std::enable_shared_from_this<Lease> {
   using KeyPtr = std::shared_ptr<Key>;
   struct Deletions;
 
-  Lease(std::shared_ptr<Client> client, int64_t ttl_ms, OnLost on_lost)
+  Lease(std::shared_ptr<Runtime> client, int64_t ttl_ms, OnLost on_lost)
       : client_(std::move(client)),
         ttl_ms_(ttl_ms),
         on_lost_(std::move(on_lost)) {}
@@ -81,7 +79,7 @@ class Lease : public std::enable_shared_from_this<Lease> {
   void OnTimer(const KeyPtr& key);
   void OnRenewal(const KeyPtr& key, const Operation& renewal, Instant sent);
 
-  const std::shared_ptr<Client> client_;
+  const std::shared_ptr<Runtime> client_;
   const int64_t ttl_ms_;
   CallbackGate gate_;
 

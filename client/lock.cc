@@ -14,7 +14,7 @@ constexpr size_t kLockEventsAtOnce = 4096;
 
 }  // namespace
 
-Lock::Lock(std::shared_ptr<Client> client, Options options)
+Lock::Lock(std::shared_ptr<Runtime> client, Options options)
     : client_(std::move(client)), options_(std::move(options)) {
   options_.put.options.Set(kv::Option::kIfVersion, 0);
   options_.put.options.Set(kv::Option::kTtl, options_.ttl_ms);
@@ -32,7 +32,7 @@ bool Lock::Begin() {
 }
 
 bool Lock::MayWait() const {
-  return Now() < options_.wait_until && !client_->closed();
+  return client_->Time() < options_.wait_until && !client_->closed();
 }
 
 // ---- attempts ----
@@ -49,7 +49,7 @@ void Lock::Send(Guard guard, kv::Request request, int confirmations) {
   guard.unlock();
   SendInBackground(
       client_.get(), std::move(request), client_->DeadlineIn(0),
-      [self = shared_from_this(), sent = Now(), confirmations](
+      [self = shared_from_this(), sent = client_->Time(), confirmations](
           Operation& ended) { self->OnAnswer(ended, sent, confirmations); });
 }
 
@@ -94,7 +94,7 @@ void Lock::Abandon(Guard guard, const Operation& ended, kv::Version own) {
 void Lock::OnWon(Guard guard, kv::Version version, Instant sent,
                  int confirmations) {
   // After a slow answer, too little of the time to live is certain to be left.
-  if (Now() - sent >= options_.ttl_ms * kMillisecond / 2) {
+  if (client_->Time() - sent >= options_.ttl_ms * kMillisecond / 2) {
     if (confirmations < kMaxConfirmations) {
       return Send(std::move(guard),
                   RenewalOf(options_.put.key, version, options_.ttl_ms),
@@ -124,7 +124,7 @@ void Lock::OnError(Guard guard, Outcome error, void (Lock::*retry)()) {
     return Finish(std::move(guard), std::move(error));
   }
   so_far_ = std::move(error);
-  pause_.Start(client_.get(), Now() + kLockErrorPause,
+  pause_.Start(client_.get(), client_->Time() + kLockErrorPause,
                [self = shared_from_this(), retry] { (*self.*retry)(); });
 }
 

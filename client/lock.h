@@ -15,8 +15,8 @@
 
 #include "absl/functional/any_invocable.h"
 #include "client/background.h"
-#include "client/client.h"
 #include "client/lease.h"
+#include "client/runtime.h"
 #include "kv/watch/watch.h"
 
 namespace kv739::client {
@@ -33,7 +33,7 @@ class Lock : public std::enable_shared_from_this<Lock> {
     Lease::OnLost on_lost;
   };
 
-  Lock(std::shared_ptr<Client> client, Options options);
+  Lock(std::shared_ptr<Runtime> client, Options options);
 
   // False if the client is closed.
   bool Begin();
@@ -43,8 +43,6 @@ class Lock : public std::enable_shared_from_this<Lock> {
   // `done` runs on any thread. If a put is in flight, that is awaited, which
   // may take longer than `deadline`.
   void Release(Instant deadline, Lease::OnClosed done);
-
-  const std::shared_ptr<Client>& client() const { return client_; }
 
  private:
   using Guard = std::unique_lock<std::mutex>;
@@ -63,7 +61,7 @@ class Lock : public std::enable_shared_from_this<Lock> {
   void StopWaiting();  // with `mutex_`
   bool MayWait() const;
 
-  const std::shared_ptr<Client> client_;
+  const std::shared_ptr<Runtime> client_;
   CallbackGate gate_;
   std::atomic<kv::Version> token_ = 0;
 

@@ -25,7 +25,7 @@ class WatchOperation : public BackgroundOperation {
 }  // namespace
 
 absl::StatusOr<std::shared_ptr<kv::Watch>> OpenWatch(
-    std::shared_ptr<Client> client, kv::WatchOptions options, int timeout_ms) {
+    std::shared_ptr<Runtime> client, kv::WatchOptions options, int timeout_ms) {
   options.in_namespace = client->has_namespace();
   const auto resolved =
       std::make_shared<std::atomic<bool>>(!options.in_namespace);

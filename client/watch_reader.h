@@ -19,7 +19,7 @@ namespace kv739::client {
 
 // Starts a watch whose requests `client` sends, each with `timeout_ms`.
 absl::StatusOr<std::shared_ptr<kv::Watch>> OpenWatch(
-    std::shared_ptr<Client> client, kv::WatchOptions options, int timeout_ms);
+    std::shared_ptr<Runtime> client, kv::WatchOptions options, int timeout_ms);
 
 // Thread-safe. The calls are those of lib739kv.h.
 class WatchReader : public std::enable_shared_from_this<WatchReader> {

@@ -13,10 +13,12 @@
 // Every call takes its own reference, as for kv739_client.
 struct kv739_lease {
   std::shared_ptr<kv739::client::Lease> lease;
+  std::shared_ptr<kv739::client::Client> client;
 };
 
 struct kv739_lock {
   std::shared_ptr<kv739::client::Lock> lock;
+  std::shared_ptr<kv739::client::Client> client;
 };
 
 namespace kv739::client {
@@ -40,7 +42,7 @@ int EnterLease(kv739_lease* lease, int timeout_ms, bool synchronous,
                std::shared_ptr<Lease>* own) {
   if (lease == nullptr) return Fail(KV739_E_INVALID, "the lease is NULL");
   *own = lease->lease;
-  return CheckUse((*own)->client().get(), timeout_ms, synchronous);
+  return CheckUse(lease->client.get(), timeout_ms, synchronous);
 }
 
 // Runs `callback` as the end of an asynchronous call; see kv739_flush.
@@ -53,9 +55,9 @@ void EndAsCallback(const std::shared_ptr<Client>& client, OpenCalls::Round call,
                 });
 }
 
-int PutAsync(Lease* lease, kv::Request put, int timeout_ms, kv739_callback done,
-             void* context) {
-  const std::shared_ptr<Client> client = lease->client();
+int PutAsync(const kv739_lease& handle, Lease* lease, kv::Request put,
+             int timeout_ms, kv739_callback done, void* context) {
+  const std::shared_ptr<Client> client = handle.client;
   const OpenCalls::Round call = client->BeginCall();
   const int code = Report(lease->Put(
       std::move(put), timeout_ms,
@@ -86,19 +88,11 @@ void EndHold(const kv739_lock& handle, Instant deadline, Lease::OnClosed done) {
   handle.lock->Release(deadline, std::move(done));
 }
 
-std::shared_ptr<Client> ClientOf(const kv739_lease& handle) {
-  return handle.lease->client();
-}
-
-std::shared_ptr<Client> ClientOf(const kv739_lock& handle) {
-  return handle.lock->client();
-}
-
 // Frees the handle whatever it returns, except in a forked child, where its
 // memory cannot be trusted. `done` is called only after KV739_OK.
 template <typename Handle>
 int EndAndFree(Handle* handle, int timeout_ms, Lease::OnClosed done) {
-  const std::shared_ptr<Client> client = ClientOf(*handle);
+  const std::shared_ptr<Client> client = handle->client;
   int code = CheckUse(client.get(), timeout_ms, false);
   if (code == KV739_E_FORKED) return code;
   if (code == KV739_OK && client->closed()) code = Report(ClientClosed());
@@ -114,7 +108,7 @@ int EndAndFree(Handle* handle, int timeout_ms, Lease::OnClosed done) {
 template <typename Handle>
 int EndAsync(Handle* handle, int timeout_ms, kv739_callback done,
              void* context) {
-  const std::shared_ptr<Client> client = ClientOf(*handle);
+  const std::shared_ptr<Client> client = handle->client;
   if (client->Forked()) return CheckUse(client.get(), 0, false);
   const OpenCalls::Round call = client->BeginCall();
   const int code =
@@ -140,7 +134,7 @@ int EndAndWait(Handle* handle, int timeout_ms) {
     Outcome outcome;
   };
   const auto awaited = std::make_shared<Awaited>();
-  const Instant deadline = ClientOf(*handle)->DeadlineIn(timeout_ms);
+  const Instant deadline = handle->client->DeadlineIn(timeout_ms);
   if (const int code =
           EndAndFree(handle, timeout_ms, [awaited](const Outcome& outcome) {
             awaited->outcome = outcome;
@@ -173,7 +167,7 @@ int kv739_lease_open(kv739_client* client, int64_t ttl_ms,
     if (const int code = Report(CheckLeaseTtl(ttl_ms))) return code;
     auto opened = Lease::Open(own, ttl_ms, LostCallback(lost, context));
     if (opened == nullptr) return Report(ClientClosed());
-    *lease = new kv739_lease{std::move(opened)};
+    *lease = new kv739_lease{std::move(opened), own};
     return KV739_OK;
   });
 }
@@ -219,7 +213,8 @@ int kv739_lease_put_async(kv739_lease* lease, const void* key,
                                  {value, value_length}, &put)) {
       return code;
     }
-    return PutAsync(own.get(), std::move(put), timeout_ms, done, context);
+    return PutAsync(*lease, own.get(), std::move(put), timeout_ms, done,
+                    context);
   });
 }
 
@@ -237,7 +232,7 @@ int kv739_lease_detach(kv739_lease* lease, const void* key, size_t key_length) {
 }
 
 int kv739_lease_lost(kv739_lease* lease) {
-  if (lease == nullptr || ClientOf(*lease)->Forked()) return 1;
+  if (lease == nullptr || lease->client->Forked()) return 1;
   const std::shared_ptr<Lease> own = lease->lease;
   return Guarded([&] { return own->IsLost() ? 1 : 0; }) == 0 ? 0 : 1;
 }
@@ -279,7 +274,7 @@ int kv739_lock_begin(kv739_client* client, const void* key, size_t key_length,
       };
     }
     const auto begun = std::make_shared<Lock>(own, std::move(options));
-    *lock = new kv739_lock{begun};  // before `done` can run
+    *lock = new kv739_lock{begun, own};  // before `done` can run
     if (begun->Begin()) return KV739_OK;
     delete std::exchange(*lock, nullptr);
     return Report(ClientClosed());
@@ -291,7 +286,7 @@ int kv739_lock_wait(kv739_lock* lock, int wait_ms) {
     if (lock == nullptr) return Fail(KV739_E_INVALID, "the lock is NULL");
     const std::shared_ptr<Lock> own = lock->lock;
     Instant until = 0;
-    if (const int code = CheckWaitUse(own->client().get(), wait_ms, &until)) {
+    if (const int code = CheckWaitUse(lock->client.get(), wait_ms, &until)) {
       return code;
     }
     return Report(own->Wait(until));
@@ -323,7 +318,7 @@ uint64_t kv739_lock_token(kv739_lock* lock) {
 }
 
 int kv739_lock_lost(kv739_lock* lock) {
-  if (lock == nullptr || ClientOf(*lock)->Forked()) return 1;
+  if (lock == nullptr || lock->client->Forked()) return 1;
   const std::shared_ptr<Lock> own = lock->lock;
   return Guarded([&] { return own->IsHeld() ? 0 : 1; }) == 0 ? 0 : 1;
 }

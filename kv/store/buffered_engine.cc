@@ -17,6 +17,8 @@
 // Ingestion::Commit() do it where they are called. write_out_mutex_ makes it
 // one at a time and is held while the engine below is written to; whoever
 // reads or applies never takes it.
+#include "kv/store/buffered_engine.h"
+
 #include <algorithm>
 #include <array>
 #include <atomic>
@@ -140,12 +142,23 @@ void WriteTo(const Generations& generations, Batch* batch) {
 
 class BufferedEngine : public Engine {
  public:
-  BufferedEngine(std::unique_ptr<Engine> below, const BufferOptions& options)
+  BufferedEngine(std::unique_ptr<Engine> below, const BufferOptions& options,
+                 ScheduleWriteOut schedule)
       : options_(options),
         below_(std::move(below)),
         table_(options.cache_bytes),
-        cache_(below_.get(), options.value_cache_bytes),
-        writer_([this] { Run(); }) {}
+        cache_(below_.get(), options.value_cache_bytes) {
+    if (schedule) {
+      notify_ = [this, schedule = std::move(schedule)] {
+        schedule([this] { AwaitAndWriteOut(); });
+      };
+    } else {
+      writer_ = std::thread([this] {
+        while (AwaitAndWriteOut()) {
+        }
+      });
+    }
+  }
 
   ~BufferedEngine() override {
     {
@@ -153,7 +166,7 @@ class BufferedEngine : public Engine {
       stopping_ = true;
     }
     wake_.notify_one();
-    writer_.join();
+    if (writer_.joinable()) writer_.join();
     // What cannot be written is applied again from the log.
     Flush().IgnoreError();
   }
@@ -297,19 +310,19 @@ class BufferedEngine : public Engine {
     reads_.store(reads, std::memory_order_relaxed);
   }
 
-  void Run() {
-    while (true) {
-      {
-        std::unique_lock lock(wake_mutex_);
-        wake_.wait(lock, [this] { return wanted_ || stopping_; });
-        if (stopping_) return;
-        wanted_ = false;
-      }
-      const std::lock_guard lock(write_out_mutex_);
-      // After an error it is tried again when more has come, and Apply() says
-      // what is wrong or that there is no room.
-      WriteOutFrozen().IgnoreError();
+  // False: the engine is stopping.
+  bool AwaitAndWriteOut() {
+    {
+      std::unique_lock lock(wake_mutex_);
+      wake_.wait(lock, [this] { return wanted_ || stopping_; });
+      if (stopping_) return false;
+      wanted_ = false;
     }
+    const std::lock_guard lock(write_out_mutex_);
+    // After an error it is tried again when more has come, and Apply() says
+    // what is wrong or that there is no room.
+    WriteOutFrozen().IgnoreError();
+    return true;
   }
   void Wake() const {
     {
@@ -317,7 +330,7 @@ class BufferedEngine : public Engine {
       if (wanted_) return;
       wanted_ = true;
     }
-    wake_.notify_one();
+    notify_();
   }
 
   // write_out_mutex_ is held, for these four.
@@ -380,6 +393,7 @@ class BufferedEngine : public Engine {
   mutable std::condition_variable wake_;
   mutable bool wanted_ = false;
   bool stopping_ = false;
+  std::function<void()> notify_ = [this] { wake_.notify_one(); };
   std::thread writer_;  // last: it uses all of the above
 };
 
@@ -418,7 +432,14 @@ absl::StatusOr<std::unique_ptr<Ingestion>> BufferedEngine::NewIngestion(
 
 std::unique_ptr<Engine> NewBufferedEngine(std::unique_ptr<Engine> engine,
                                           const BufferOptions& options) {
-  return std::make_unique<BufferedEngine>(std::move(engine), options);
+  return NewBufferedEngine(std::move(engine), options, nullptr);
+}
+
+std::unique_ptr<Engine> NewBufferedEngine(std::unique_ptr<Engine> engine,
+                                          const BufferOptions& options,
+                                          ScheduleWriteOut schedule) {
+  return std::make_unique<BufferedEngine>(std::move(engine), options,
+                                          std::move(schedule));
 }
 
 }  // namespace kv739::kv
