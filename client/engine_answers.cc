@@ -5,6 +5,7 @@
 #include "absl/strings/str_cat.h"
 #include "client/engine.h"
 #include "raft/planted.h"
+#include "raft/probe.h"
 
 namespace kv739::client {
 
@@ -37,6 +38,7 @@ bool Engine::TakeMap(kv::ClusterMap map, std::optional<NodeIndex> from) {
     Log(KV739_LOG_WARNING,
         "the cluster was recreated or recovered: earlier data may be gone, and "
         "unacknowledged writes have an unknown outcome");
+    KV739_PROBE(client_follows_a_new_generation);
     generation_polls_ = 0;
     wanted_epoch_ = 0;
     DropSessions();
@@ -94,6 +96,7 @@ void Engine::OnAnswer(NodeIndex node, kv::Result&& answer) {
   DropAttempt(answer.tag, answer.code != kv::Code::kUnknown);
   if (answer.settled && answer.code == kv::Code::kWrongGroup &&
       identity.session != 0) {
+    KV739_PROBE(client_write_follows_its_slot);
     // Nor have the tries that were never answered, and their answers would say
     // the same.
     DropAttempts(operation);
@@ -217,6 +220,7 @@ void Engine::OnIdentityRefused(const OperationPtr& operation,
     Retry(operation, false);
     return;
   }
+  KV739_PROBE(client_session_is_rejected);
   SessionLost(identity);
   // The key may be of another group than it is here.
   DoubtMap();

@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "client/engine.h"
+#include "raft/probe.h"
 
 namespace kv739::client {
 namespace {
@@ -46,6 +47,9 @@ void Engine::BeginWrite(const OperationPtr& operation) {
                            session->tracker.Begin(large_bytes)};
     Send(operation);
     return;
+  }
+  if (large_bytes > 0 && session->tracker.has_large_writes()) {
+    KV739_PROBE(client_large_write_waits);
   }
   Wait(operation, session);
   if (!session->tracker.is_open()) OpenSession(operation->group);

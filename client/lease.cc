@@ -5,6 +5,8 @@
 #include "absl/strings/escaping.h"
 #include "absl/strings/str_cat.h"
 #include "client/lib739kv.h"
+#include "raft/planted.h"
+#include "raft/probe.h"
 
 namespace kv739::client {
 namespace {
@@ -133,7 +135,9 @@ void Lease::Keep(const std::string& name, kv::Version version, Instant sent) {
   KeyPtr& key = keys_[name];
   const bool is_new = key == nullptr;
   if (is_new) key = std::make_shared<Key>(Key{.name = name});
-  key->version = version;
+  if (is_new || !KV739_PLANTED(J2_lease_keeps_the_first_version)) {
+    key->version = version;
+  }
   key->sent = sent;
   if (is_new && Renews(*key)) Schedule(key, RenewAt(*key));
 }
@@ -181,13 +185,19 @@ void Lease::OnRenewal(const KeyPtr& key, const Operation& renewal,
   if (!Renews(*key)) return;
   const kv::Result& result = renewal.result;
   last_error_ = result.message;
+  if (KV739_PLANTED(J1_failed_renewal_counts) && !result.ok()) {
+    key->sent = client_->Time();
+  }
   LoseIfLate(*key);
   // The lease's own puts change the version, too.
   const bool is_current =
       renewal.request.options.Get(kv::Option::kIfVersion) == key->version;
+
   if (result.ok() && is_current) {
     if (result.swapped) {
-      key->sent = sent;
+      key->sent = KV739_PLANTED(J1_lease_counts_from_the_answer)
+                      ? client_->Time()
+                      : sent;
     } else if (!putting_.contains(key->name)) {
       Lose(absl::StrCat(NameOfLeasedKey(key->name),
                         result.version == 0 ? " was deleted or has expired"
@@ -202,6 +212,7 @@ void Lease::OnRenewal(const KeyPtr& key, const Operation& renewal,
 
 void Lease::LoseIfLate(const Key& key) {
   if (client_->Time() < LoseAt(key)) return;
+  KV739_PROBE(client_lease_is_not_renewed_in_time);
   Lose(absl::StrCat(NameOfLeasedKey(key.name), " was not renewed within ",
                     ttl_ms_ * 4 / 5, " ms", last_error_.empty() ? "" : ": ",
                     last_error_));

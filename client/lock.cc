@@ -3,6 +3,8 @@
 #include "absl/strings/str_cat.h"
 #include "client/now.h"
 #include "client/watch_reader.h"
+#include "raft/planted.h"
+#include "raft/probe.h"
 
 namespace kv739::client {
 namespace {
@@ -78,6 +80,7 @@ void Lock::OnAnswer(const Operation& ended, Instant sent, int confirmations) {
 
 // The lock was released while `ended` was in flight.
 void Lock::Abandon(Guard guard, const Operation& ended, kv::Version own) {
+  KV739_PROBE(client_lock_is_released_during_an_attempt);
   Lease::OnClosed done = std::exchange(on_released_, nullptr);
   guard.unlock();
   if (own == 0) {
@@ -96,6 +99,7 @@ void Lock::OnWon(Guard guard, kv::Version version, Instant sent,
   // After a slow answer, too little of the time to live is certain to be left.
   if (client_->Time() - sent >= options_.ttl_ms * kMillisecond / 2) {
     if (confirmations < kMaxConfirmations) {
+      KV739_PROBE(client_lock_is_won_slowly);
       return Send(std::move(guard),
                   RenewalOf(options_.put.key, version, options_.ttl_ms),
                   confirmations + 1);
@@ -159,7 +163,8 @@ void Lock::ReadWatch() {
     may_be_free_ = true;
   }
   for (const kv::WatchEvent& event : batch.events) {
-    may_be_free_ = event.kind != Kind::kPut && event.kind != Kind::kTouched;
+    may_be_free_ = event.kind != Kind::kPut && event.kind != Kind::kTouched &&
+                   !KV739_PLANTED(J2_waiter_misses_the_release);
   }
   if (batch.error) {
     return OnError(Guard(mutex_), OutcomeOf(*batch.error), &Lock::ReadWatch);

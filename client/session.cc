@@ -2,6 +2,8 @@
 
 #include <utility>
 
+#include "raft/planted.h"
+
 namespace kv739::client {
 
 void SessionTracker::Open(kv::SessionId session) {
@@ -14,6 +16,7 @@ void SessionTracker::Open(kv::SessionId session) {
 void SessionTracker::Close() { Open(0); }
 
 kv::Sequence SessionTracker::Begin(uint32_t large_bytes) {
+  if (KV739_PLANTED(V1_client_sends_all_large_writes)) large_bytes = 0;
   out_.emplace_back(large_bytes);
   large_bytes_ += large_bytes;
   return floor_ + out_.size() - 1;

@@ -123,6 +123,7 @@ void KeyWriter::Store(Item* item, bool read, const Write& write,
   }
   if (touches) {
     value = {old.version, old.bytes, value.expiry, old.type};
+    if (KV739_PLANTED(Y1_touch_drops_the_type)) value.type = ValueType::kBytes;
     if (value.expiry != 0 && (old.expiry == 0 || value.expiry < old.expiry))
       last_shortened_ = write.serial;
   }

@@ -6,6 +6,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "kv/base/invariant.h"
+#include "raft/planted.h"
 
 namespace kv739::kv {
 namespace {
@@ -48,8 +49,10 @@ Mutation Increment(const Options& options, absl::string_view current) {
 Millis ExpiryAfter(Action action, const Options& options,
                    std::optional<Millis> current, Millis now) {
   const bool keeps = action == Action::kIncrement
-                         ? !options.Has(Option::kRenewTtl)
-                         : options.Has(Option::kKeepTtl);
+                         ? !options.Has(Option::kRenewTtl) ||
+                               KV739_PLANTED(T5_renew_ttl_ignored)
+                         : options.Has(Option::kKeepTtl) &&
+                               !KV739_PLANTED(T5_keep_ttl_ignored);
   if (keeps && current) return *current;
   if (options.Has(Option::kTtl)) return now + options.Get(Option::kTtl);
   return action == Action::kAppend ? current.value_or(0) : 0;
@@ -57,7 +60,8 @@ Millis ExpiryAfter(Action action, const Options& options,
 
 Mutation Mutate(Action action, const Options& options,
                 absl::string_view operand, const StoredValue& current) {
-  const bool plain = current.type == ValueType::kBytes;
+  const bool plain = current.type == ValueType::kBytes ||
+                     KV739_PLANTED(Y1_append_changes_a_hash);
   switch (action) {
     case Action::kPut:
       if (operand.size() > kMaxValueBytes) {

@@ -23,6 +23,7 @@
 #include "kv/slots/slot_page.h"
 #include "kv/transaction_applier.h"
 #include "raft/planted.h"
+#include "raft/probe.h"
 
 namespace kv739::kv {
 namespace {
@@ -132,6 +133,7 @@ class StateMachineImpl : public StateMachine {
         served_.Set(slots_.get(), meta_.applied.index);
       }
     } else {
+      KV739_PROBE(kv_batch_is_rolled_back);
       sessions_->Rollback();
       keys_.Rollback();
       transactions_->Rollback();
@@ -303,6 +305,7 @@ class StateMachineImpl : public StateMachine {
 
   // Slots and value of one moment.
   absl::StatusOr<Value> GetAsServed(absl::string_view key) const {
+    KV739_PROBE(kv_read_during_a_snapshot_installation);
     const std::unique_ptr<View> view = engine_->NewView();
     const absl::StatusOr<std::shared_ptr<const SlotTable>> slots =
         ReadSlotTable(*view, group_);
@@ -638,13 +641,14 @@ class StateMachineImpl : public StateMachine {
                       ApplyResult* result) {
     const AnswerCode stored = AnswerCode::Of(answer.code);
     result->code = stored.code;
-    result->type = stored.type;
+    if (!KV739_PLANTED(Y1_retry_drops_the_type)) result->type = stored.type;
     result->existed = answer.existed;
     result->duplicate = true;
     result->version = answer.version;
     result->old_value = answer.old_value;
     // A large one of an earlier batch.
     if (!answer.large() || !answer.old_value.empty()) return absl::OkStatus();
+    KV739_PROBE(kv_retry_reads_a_large_old_value);
     const std::string key =
         OldValueKey(group_, command.session, command.sequence);
     std::string record;
@@ -655,6 +659,7 @@ class StateMachineImpl : public StateMachine {
         old.version != answer.version || old.bytes.size() != answer.old_size) {
       return Damaged(group_, "old value of a session");
     }
+    if (KV739_PLANTED(V2_retry_loses_a_large_old_value)) old.bytes = {};
     result->old_value = std::string(old.bytes);
     return absl::OkStatus();
   }
@@ -679,11 +684,13 @@ class StateMachineImpl : public StateMachine {
                         ApplyResult* result) {
     if (!keys_.Serves(item) &&
         !KV739_PLANTED(H1_ownership_checked_at_the_door_only)) {
+      KV739_PROBE(kv_write_follows_a_fence);
       result->code = ApplyCode::kNotOwned;
       return absl::OkStatus();
     }
     const Intents& intents = transactions_->intents();
     if (!intents.empty() && intents.Blocks({command.key, true})) {
+      KV739_PROBE(kv_write_meets_an_intent);
       result->code = ApplyCode::kBusy;
       return absl::OkStatus();
     }
@@ -695,6 +702,7 @@ class StateMachineImpl : public StateMachine {
     // A replica may know from the same batch what another would have to read.
     OldValue old{item.found(), item.value(), item.stored().type};
     if (keys_.IsDue(item)) [[unlikely]] {
+      KV739_PROBE(kv_write_meets_an_expired_key);
       old = {};
       if (all_read) keys_.RemoveExpired(&item, command.stamp);
     }

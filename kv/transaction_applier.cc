@@ -7,6 +7,7 @@
 
 #include "absl/algorithm/container.h"
 #include "raft/planted.h"
+#include "raft/probe.h"
 
 namespace kv739::kv {
 
@@ -34,6 +35,7 @@ absl::StatusOr<TransactionApplier::Loaded> TransactionApplier::Load(
     if (!keys_.IsDue(*item)) continue;
     // An open transaction has seen the key, so it cannot expire yet.
     if (open_.intents().Blocks({item->key(), true})) {
+      KV739_PROBE(kv_intent_delays_an_expiry);
       return reject(ApplyCode::kBusy);
     }
     keys_.RemoveExpired(item, stamp_);

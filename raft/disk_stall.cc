@@ -3,6 +3,7 @@
 // anything becoming durable it hands over, and after two it steps down.
 #include "raft/core.h"
 #include "raft/planted.h"
+#include "raft/probe.h"
 
 namespace kv739::raft {
 
@@ -16,6 +17,7 @@ void Core::TickDiskStall() {
   if (KV739_PLANTED(O3_leader_with_a_dead_disk)) return;
   ++stalled_ticks_;
   if (stalled_ticks_ == options_.election_timeout_ticks) {
+    KV739_PROBE(raft_leader_disk_stalls);
     // It may fail; then the second timeout decides.
     if (const NodeId target = BestTransferTarget()) {
       TransferLeadership(target).IgnoreError();

@@ -7,6 +7,7 @@
 #include "raft/check.h"
 #include "raft/core.h"
 #include "raft/planted.h"
+#include "raft/probe.h"
 #include "raft/quorum.h"
 
 namespace kv739::raft {
@@ -124,6 +125,7 @@ void Core::CountCandidateVotes() {
       configuration(), [&](NodeId node) { return candidate.VoteOf(node); });
   if (outcome == VoteOutcome::kPending) return;
   if (outcome == VoteOutcome::kLost) {
+    KV739_PROBE(raft_election_is_lost);
     StepDown(RoleReason::kElectionLost);
   } else if (candidate.pre_vote) {
     StartElection(/*transfer=*/false);

@@ -14,6 +14,7 @@
 #include "raft/check.h"
 #include "raft/core.h"
 #include "raft/planted.h"
+#include "raft/probe.h"
 
 namespace kv739::raft {
 
@@ -141,6 +142,7 @@ void Core::ContinueChange() {
     final_one.outgoing.clear();
     AppendConfiguration(final_one);
   } else if (Removed()) {
+    KV739_PROBE(raft_removed_leader_hands_over);
     HandOver();
   }
 }

@@ -5,6 +5,7 @@
 #include "raft/check.h"
 #include "raft/core.h"
 #include "raft/planted.h"
+#include "raft/probe.h"
 #include "raft/quorum.h"
 
 namespace kv739::raft {
@@ -75,6 +76,7 @@ void Core::OnAppendEntries(NodeId from, const AppendEntries& m) {
     if (entry.index <= log_.snapshot().index) continue;
     if (entry.index > log_.last()) break;
     if (log_.Matches({entry.term, entry.index})) continue;
+    KV739_PROBE(raft_conflict_truncates_the_log);
     TruncateLog(entry.index);
     break;
   }
@@ -164,6 +166,7 @@ void Core::OnAppendEntriesResponse(NodeId from,
     // It had this on its disk and has it no more (or the answer is very old,
     // and it will say so). Without this nothing would be sent to it any more.
     if (m.index) {
+      KV739_PROBE(raft_follower_lost_acknowledged_entries);
       peer->Forgot();
       ready_.forgetful.push_back({from, m.index});
     }
@@ -220,6 +223,7 @@ void Core::TickLeader() {
   // Thesis section 6.2: a leader that hears from no quorum is none.
   if (options_.check_quorum && !KV739_PLANTED(E5_no_quorum_check) &&
       !QuorumHeardWithin(options_.election_timeout_ticks)) {
+    KV739_PROBE(raft_leader_loses_its_quorum);
     return StepDown(RoleReason::kQuorumLost);
   }
   TickTransfer();
@@ -319,6 +323,7 @@ void Core::Applied(Index index) {
 void Core::AskForFetch(Progress* peer) {
   const Index last = std::min(peer->next() + (options_.max_append_entries - 1),
                               log_.first_in_memory() - 1);
+  KV739_PROBE(raft_entries_are_read_from_disk);
   peer->FetchStarted();
   ready_.fetch.push_back(
       {peer->id(), peer->next(), last,

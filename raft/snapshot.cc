@@ -5,6 +5,7 @@
 #include "raft/check.h"
 #include "raft/core.h"
 #include "raft/planted.h"
+#include "raft/probe.h"
 
 namespace kv739::raft {
 
@@ -30,6 +31,7 @@ void Core::OnInstallSnapshot(NodeId from, const InstallSnapshot& m) {
   }
   if (position.index <= log_.committed()) {
     if (KV739_PLANTED(S8_snapshot_offered_for_ever)) return;
+    KV739_PROBE(raft_snapshot_is_not_needed);
     // Not needed (any more): let the leader go on behind what we have.
     return Acknowledge(from, log_.committed());
   }

@@ -3,6 +3,7 @@
 #include "absl/status/status.h"
 #include "raft/core.h"
 #include "raft/planted.h"
+#include "raft/probe.h"
 
 namespace kv739::raft {
 
@@ -53,6 +54,7 @@ void Core::TickTransfer() {
       !KV739_PLANTED(E6_transfer_never_given_up)) {
     leader.transfer_failed = leader.transfer->target;
     leader.transfer.reset();
+    KV739_PROBE(raft_transfer_times_out);
     gave_up = true;
   }
   // Section 6: who is no longer a member does not go on leading.

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "kv/base/checksum.h"
+#include "raft/planted.h"
 
 namespace kv739 {
 
@@ -12,7 +13,8 @@ OutgoingFrame::OutgoingFrame(absl::string_view payload) {
 }
 
 void OutgoingFrame::HashPayload() {
-  if (payload_.is_contiguous()) {
+  if (payload_.is_contiguous() ||
+      KV739_PLANTED(V2_checksum_skips_shared_values)) {
     hash_ = kv739::HashPayload(*payload_.own());
     return;
   }
@@ -32,6 +34,7 @@ void OutgoingFrame::AddParts(size_t sent, Parts* parts) const {
     parts->push_back({const_cast<char*>(bytes.data()), bytes.size()});
   };
   if (sent < kFrameHeaderBytes) add({header_ + sent, kFrameHeaderBytes - sent});
+  if (KV739_PLANTED(V2_partial_write_repeats_the_payload)) sent = 0;
   payload_.ForEachPart(sent - std::min(sent, kFrameHeaderBytes), add);
 }
 

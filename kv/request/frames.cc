@@ -8,6 +8,7 @@
 #include "absl/functional/function_ref.h"
 #include "kv/request/feed.h"
 #include "kv/request/transaction.h"
+#include "raft/probe.h"
 
 namespace kv739::kv {
 namespace {
@@ -396,6 +397,7 @@ void SpliceResult(Result* result, SplicedBytes* out, uint32_t client_level) {
   EncodeResult(*result, out->own(), client_level, [&] {
     std::string& value = result->value;
     if (value.size() < kLargeValueBytes) return AppendBytes(out->own(), value);
+    KV739_PROBE(kv_frame_shares_a_large_result);
     AppendVarint(out->own(), value.size());
     out->AppendShared(std::make_shared<const std::string>(std::move(value)));
   });

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "kv/request/transaction.h"
+#include "raft/planted.h"
 
 namespace kv739::kv {
 namespace {
@@ -100,6 +101,7 @@ void RangeJob::AddPage(const ScanPage& page) {
   deletion.key = transaction.first_key();
   AppendTransaction(transaction, &deletion.value);
   after_page_ = page.next_from;
+  if (KV739_PLANTED(N3_deletion_stops_after_a_page)) more_ = false;
 }
 
 bool RangeJob::AddDeletion(const Result& result) {
@@ -113,7 +115,9 @@ bool RangeJob::AddDeletion(const Result& result) {
   if (!result.ok()) return false;
   if (const auto deleted = DecodeTransactionResult(result.value);
       deleted.ok()) {
-    keys_ += std::ranges::count_if(deleted->results, &StepResult::found);
+    keys_ += KV739_PLANTED(N3_deletion_counts_missing_keys)
+                 ? std::ssize(deleted->results)
+                 : std::ranges::count_if(deleted->results, &StepResult::found);
   }
   deletion_.reset();
   if (more_) range_.from = std::move(after_page_);

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "kv/base/coding.h"
+#include "raft/planted.h"
 
 namespace kv739::kv {
 namespace {
@@ -86,7 +87,9 @@ std::shared_ptr<const BufferGeneration> BufferGeneration::Merge(
   merged->number = newer.number;
   merged->stamp = newer.stamp;
   merged->ranges = older.ranges;
-  merged->ranges.Add(newer.ranges);
+  if (!KV739_PLANTED(U2_merge_drops_a_deleted_range)) {
+    merged->ranges.Add(newer.ranges);
+  }
   merged->cost = merged->ranges.cost();
   const Sequence& old = older.Sorted();
   const Sequence& young = newer.Sorted();

@@ -9,6 +9,7 @@
 #include "kv/base/invariant.h"
 #include "kv/store/deleted_ranges.h"
 #include "raft/planted.h"
+#include "raft/probe.h"
 
 namespace kv739::kv {
 namespace {
@@ -129,6 +130,7 @@ void BufferTable::DeleteRanges(absl::Span<const Change> changes) {
 bool BufferTable::Obsolete(BufferRecord* record) const {
   if (record->stamp() == stamp_) return false;
   if (obsolete_.Covers(record->key(), record->stamp())) {
+    KV739_PROBE(kv_buffered_record_is_obsolete);
     return !KV739_PLANTED(H3_buffer_keeps_a_deleted_range);
   }
   record->set_stamp(stamp_);  // spares later reads the lookup

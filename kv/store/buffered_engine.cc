@@ -36,6 +36,8 @@
 #include "kv/store/buffered_view.h"
 #include "kv/store/engine.h"
 #include "kv/store/value_cache.h"
+#include "raft/planted.h"
+#include "raft/probe.h"
 
 namespace kv739::kv {
 namespace {
@@ -103,6 +105,7 @@ void WriteTo(const Generations& generations, Batch* batch) {
   // A key at the start of each range lets a compaction cut the file there.
   std::vector<absl::string_view> markers;
   deleted.ForEach([&](absl::string_view begin, absl::string_view end) {
+    if (KV739_PLANTED(U2_deleted_range_not_written_out)) return;
     batch->DeleteRange(begin, end);
     markers.push_back(begin);
   });
@@ -179,6 +182,7 @@ class BufferedEngine : public Engine {
     absl::Status error = below_->background_error();
     if (!error.ok()) return error;
     if (table_.dirty_cost() >= run_factor_ * options_.max_dirty_bytes) {
+      KV739_PROBE(kv_write_buffer_is_full);
       Wake();
       return absl::ResourceExhaustedError(
           "the write buffers are full and must be flushed first");
@@ -274,7 +278,9 @@ class BufferedEngine : public Engine {
       const std::lock_guard lock(write_out_mutex_);
       absl::Status status = WriteOut();
       if (!status.ok()) return status;
-      table_.Forget(range.begin, range.end);
+      if (!KV739_PLANTED(U2_buffer_survives_a_snapshot)) {
+        table_.Forget(range.begin, range.end);
+      }
     }
     return cache_.Replace(range, [ingestion] { return ingestion->Commit(); });
   }
@@ -335,7 +341,7 @@ class BufferedEngine : public Engine {
 
   // write_out_mutex_ is held, for these four.
   absl::Status WriteOut() {
-    table_.Freeze();
+    if (!KV739_PLANTED(U1_flush_leaves_the_newest_changes)) table_.Freeze();
     return WriteOutFrozen();
   }
   absl::Status WriteOutFrozen() {
@@ -347,7 +353,9 @@ class BufferedEngine : public Engine {
       absl::Status status = WriteOutRun(run);
       if (!status.ok()) return status;
       for (const BufferTable::Frozen& generation : run) {
-        cache_.WrittenOut(*generation);
+        if (!KV739_PLANTED(U1_cache_keeps_an_old_value)) {
+          cache_.WrittenOut(*generation);
+        }
         table_.WrittenOut();
       }
     }

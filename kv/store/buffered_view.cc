@@ -4,6 +4,8 @@
 #include <string>
 #include <utility>
 
+#include "raft/probe.h"
+
 namespace kv739::kv {
 namespace {
 
@@ -123,6 +125,7 @@ class BufferedView::MergingCursor : public Cursor {
       if (run.at == run.end) continue;
       const absl::string_view key = (*run.at)->key();
       if (run.stamp < deletion_.stamp && key < end) {
+        KV739_PROBE(kv_cursor_skips_a_deleted_range);
         run.Seek(end);
       } else if (key == key_) {
         ++run.at;

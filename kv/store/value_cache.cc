@@ -4,6 +4,8 @@
 #include <array>
 #include <optional>
 
+#include "raft/planted.h"
+
 namespace kv739::kv {
 
 ValueCache::ValueCache(const Engine* below, uint64_t bytes) : below_(below) {
@@ -82,7 +84,7 @@ void ValueCache::ReadTogether(absl::Span<KeyRead* const> reads, Disk disk) {
 
 void ValueCache::WrittenOut(const BufferGeneration& generation) {
   ++changes_;
-  Erase(generation.ranges);
+  if (!KV739_PLANTED(U2_cache_keeps_a_deleted_range)) Erase(generation.ranges);
   absl::Span<const RecordRef> rest = generation.records;
   while (!rest.empty()) {
     const auto some = rest.subspan(0, kMaxReadTogether);

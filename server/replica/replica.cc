@@ -3,6 +3,7 @@
 #include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
 #include "raft/planted.h"
+#include "raft/probe.h"
 #include "server/log/logging.h"
 #include "server/replica/snapshot/snapshot_replica.h"
 #include "server/replica/task_table.h"
@@ -173,6 +174,7 @@ void Replica::Admit(Operation&& write) {
   large_writes_.CountWrite(write, turn.now_nanos);
   if (LargeWrites::BytesOf(write) > 0) {
     if (large_writes_.waiting_bytes() >= options_.raft.max_uncommitted_bytes) {
+      KV739_PROBE(server_rejects_a_large_write);
       return Refuse(
           write, kv::Code::kOverloaded,
           absl::StrCat("more than ", options_.raft.max_uncommitted_bytes,
@@ -196,6 +198,7 @@ void Replica::Enqueue(Operation&& write) {
 
 bool Replica::ReleaseLargeWrites(bool all, Turn& turn) {
   if (large_writes_.idle()) return false;
+  if (KV739_PLANTED(V1_leader_proposes_all_large_writes)) all = true;
   const size_t before = requested_writes_.size();
   const uint64_t window =
       large_writes_.Window(std::min(options_.raft.max_inflight_bytes,
@@ -297,6 +300,7 @@ void Replica::Step(raft::NodeId from, raft::Message message) {
 bool Replica::HearsWithoutItsLog(raft::NodeId from,
                                  const raft::Message& message) {
   if (const auto* asked = std::get_if<raft::RequestVote>(&message)) {
+    KV739_PROBE(server_votes_by_a_lost_log);
     return !EndsBefore(asked->last, lost_end_);
   }
   if (const auto* vote = std::get_if<raft::RequestVoteResponse>(&message)) {
@@ -616,6 +620,7 @@ void Replica::ProposeRequested(Turn& turn) {
   timed_writes_wait_ = timed_writes_wait_ && !requested_writes_.empty();
   const kv::Millis now = timed ? Now(clock_->MonotonicNanos()) : 0;
   if (timed && NeedsTick(writes.front(), now)) {
+    KV739_PROBE(server_ticks_before_a_write);
     Operation& tick = *writes.emplace(writes.begin());
     tick.action = kv::Action::kControl;
     tick.value = kv::EncodeControl(kv::Tick());

@@ -107,7 +107,9 @@ void Turn::Answer(Operation& operation, kv::Result reply) {
 Operation Replica::TakePending() {
   Pending pending = std::move(pending_.front());
   pending_.pop_front();
-  large_writes_.Answered(pending.paced_bytes);
+  if (!KV739_PLANTED(V1_large_window_never_reopens)) {
+    large_writes_.Answered(pending.paced_bytes);
+  }
   Operation operation;
   operation.action = pending.label.action;
   if (pending.label.variant) operation.options.Set(kv::Option::kIfVersion);

@@ -7,6 +7,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "raft/planted.h"
+#include "raft/probe.h"
 #include "server/replica/replica.h"
 #include "server/replica/snapshot/snapshot_replica.h"
 #include "server/replica/task_table.h"
@@ -31,6 +32,7 @@ absl::Status Replica::OnApplyFailed(const absl::Status& status, Turn& turn) {
     stalled_by_ = std::string(status.message());
     ++turn.stats->apply_stalls;
   } else if (absl::IsDataLoss(status)) {
+    KV739_PROBE(server_apply_meets_corruption);
     apply_damaged_ = true;
     snapshots_->OnDamage(status.message(), turn);
   } else {

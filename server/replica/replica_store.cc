@@ -5,6 +5,7 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "raft/planted.h"
+#include "raft/probe.h"
 
 namespace kv739::server {
 namespace {
@@ -140,6 +141,7 @@ absl::StatusOr<HostedReplica> LoadReplica(kv::Engine* engine, wal::Wal* wal,
                       ", but the state machine has that entry with term ",
                       applied.term.value()));
     }
+    KV739_PROBE(server_starts_with_a_state_beyond_its_log);
     absl::Status status = BeginLogBehind(applied, group, wal, &log);
     if (!status.ok()) return status;
   }

@@ -9,6 +9,7 @@
 #include "absl/status/status.h"
 #include "absl/strings/str_cat.h"
 #include "raft/planted.h"
+#include "raft/probe.h"
 #include "server/wal/record.h"
 #include "server/wal/replay.h"
 
@@ -156,6 +157,7 @@ absl::Status Recovery::TakeHeader(Segment& segment, bool newest, bool* unused) {
   const bool former = header.ok() && header->number != segment.number;
   if (absl::IsNotFound(header.status()) || former) {
     if (!newest) return DataLossAt(segment.path, 0, "segment has no header");
+    KV739_PROBE(wal_newest_segment_has_no_header);
     *unused = true;
     return CheckUnused(segment);
   }
@@ -260,6 +262,7 @@ absl::Status Recovery::ReadSegment(size_t i) {
   auto later = LaterWriteBehind(bytes, at, segment.seal);
   if (KV739_PLANTED(D2_damage_cut_like_a_torn_tail)) later.reset();
   if (later) {
+    KV739_PROBE(wal_corruption_precedes_valid_records);
     return DataLossAt(
         segment.path, at,
         absl::StrCat(

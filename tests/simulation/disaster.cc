@@ -70,7 +70,7 @@ Disaster::Disaster(uint64_t seed, DisasterShape shape, bool trace)
       workload_(&world_) {}
 
 void Disaster::Fail(const std::string& what) {
-  world_.checks().Fail(absl::StrCat("P30 ", what, world_.DescribeMap()));
+  world_.checks().Fail(absl::StrCat("P32 ", what, world_.DescribeMap()));
 }
 
 bool Disaster::IsLost(int server) const {

@@ -1,7 +1,7 @@
 // A world in which groups lose their majority for good, at any step of moves
 // and transactions, and an operator runs `kv739 recover`.
 //
-//   P30 after a recovery each slot has one owner, replicas are equal, nothing
+//   P32 after a recovery each slot has one owner, replicas are equal, nothing
 //       is missing that the best survivor had, no version or session id comes
 //       twice, lost servers are rejected, and groups get back their voters
 #ifndef KV739_TESTS_SIMULATION_DISASTER_H_

@@ -55,14 +55,14 @@ void DisasterWorkload::Write() {
     const auto [known, first] =
         identities_.try_emplace({identity.session, identity.sequence}, number);
     if (known->second != number) {
-      world_->checks().Fail("P30 a session id was given twice");
+      world_->checks().Fail("P32 a session id was given twice");
     }
   };
   const auto done = [this, alone, floor = floor_](const kv::Result& result) {
     if (result.ok() && alone) {
       highest_ = std::max(highest_, result.version);
       if (result.version <= floor) {
-        world_->checks().Fail("P30 a version is not above all earlier ones");
+        world_->checks().Fail("P32 a version is not above all earlier ones");
       }
     }
     world_->queue().Add(

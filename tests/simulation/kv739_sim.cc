@@ -17,7 +17,9 @@
 #include <array>
 #include <chrono>
 #include <csignal>
+#include <fstream>
 #include <iterator>
+#include <map>
 #include <random>
 #include <string>
 #include <thread>
@@ -25,7 +27,10 @@
 
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
+#include "absl/strings/str_join.h"
 #include "absl/strings/str_split.h"
+#include "raft/planted.h"
+#include "raft/probe.h"
 #include "server/log/logging.h"
 #include "tests/simulation/world.h"
 #include "tests/support/printed.h"
@@ -50,6 +55,7 @@ struct Arguments {
   bool keep_going = false;
   bool verbose = false;
   std::string log_level = "off";
+  std::string probes_file;
   Options options;
 };
 
@@ -67,9 +73,9 @@ constexpr RareEvent kRareEvents[] = {
     {"leaders of group 0 deposed", &Result::deposed},
     {"zones lost", &Result::zone_losses},
     {"application requests", &Result::answered},
-    {"unanswered", &Result::unanswered},
+    {"unanswered application requests", &Result::unanswered},
     {"transactions in one group", &Result::local_transactions},
-    {"across groups", &Result::decisions},
+    {"transactions across groups", &Result::decisions},
     {"keys expired", &Result::expired},
     {"watch events", &Result::watched},
     {"watches resumed", &Result::resumed},
@@ -77,22 +83,44 @@ constexpr RareEvent kRareEvents[] = {
     {"full backups", &Result::full_backups},
     {"incremental backups", &Result::incremental_backups},
     {"restore points", &Result::points},
-    {"pruned", &Result::pruned_points},
+    {"restore points pruned", &Result::pruned_points},
     {"restores", &Result::restores},
-    {"abandoned", &Result::abandoned},
+    {"restores abandoned", &Result::abandoned},
     {"restores into new clusters", &Result::new_clusters},
     {"crashes of backups and restores", &Result::program_crashes},
     {"range pages by tag", &Result::tag_pages},
-    {"by index", &Result::index_pages},
-    {"while an index is filled", &Result::filling_pages},
-    {"from all slots", &Result::slow_pages},
+    {"range pages by index", &Result::index_pages},
+    {"range pages while an index is filled", &Result::filling_pages},
+    {"range pages from all slots", &Result::slow_pages},
     {"index fills during moves", &Result::moving_fills},
     {"index keys swept", &Result::swept},
     {"session reads from followers", &Result::follower_reads},
-    {"from leaders", &Result::leader_reads},
+    {"session reads from leaders", &Result::leader_reads},
     {"tokens handed over", &Result::handovers},
     {"writes over quota", &Result::over_quota},
+    {"large values read", &Result::large_values},
+    {"write-outs of buffers", &Result::write_outs},
+    {"Redis commands", &Result::redis_commands},
+    {"locks and leases held", &Result::holds},
+    {"keys deleted by range", &Result::range_deleted},
 };
+
+// For each probe and rare event: whether the seed with this result has reached
+// it. Resets the probes.
+std::map<std::string, bool> TakeReached(const Result& result) {
+  std::map<std::string, bool> reached;
+  for (const RareEvent& event : kRareEvents) {
+    reached[event.name] = result.*event.count > 0;
+  }
+#ifdef KV739_PLANTED_BUGS
+  for (auto* probe = kv739::Probe::first; probe != nullptr;
+       probe = probe->next) {
+    reached[probe->name] |= probe->reached.exchange(false);
+  }
+#endif
+  return reached;
+}
+constexpr size_t kMaxProbes = 1024;
 
 // Of one worker; in memory that it shares with the process that started it.
 struct Tally {
@@ -114,7 +142,29 @@ struct Tally {
   uint64_t moves_cancelled = 0;
   uint64_t moves_compared = 0;
   std::array<uint64_t, std::size(kRareEvents)> rare{};
+  std::array<uint64_t, kMaxProbes> reached{};  // seeds, as in TakeReached()
 };
+
+// False if the file cannot be written.
+bool ReportProbes(const Arguments& arguments, const Tally* tallies) {
+  std::string lines;
+  std::vector<std::string> missed;
+  for (size_t n = 0; const auto& [name, unused] : TakeReached({})) {
+    uint64_t seeds = 0;
+    for (int i = 0; i < arguments.jobs; ++i) seeds += tallies[i].reached.at(n);
+    ++n;
+    absl::StrAppend(&lines, seeds, " ", name, "\n");
+    if (seeds == 0) missed.push_back(name);
+  }
+  if (!missed.empty()) {
+    printf("kv739-sim: not reached: %s\n", absl::StrJoin(missed, ", ").c_str());
+  }
+  if (arguments.probes_file.empty()) return true;
+  std::ofstream file(arguments.probes_file);
+  if (file << lines << std::flush) return true;
+  perror(("kv739-sim: " + arguments.probes_file).c_str());
+  return false;
+}
 
 // For example "groups lost: 2, removals: 1"; empty if none occurred.
 std::string DescribeRareEvents(const Tally& tally) {
@@ -134,7 +184,7 @@ constexpr char kUsage[] =
     "                 [--seconds S] [--clients N]\n"
     "                 [--with FAULTS] [--only FAULTS] [--without FAULTS]\n"
     "                 [--trace] [--shrink] [--keep-going] [--verbose]\n"
-    "                 [--log LEVEL]\n";
+    "                 [--log LEVEL] [--probes FILE]\n";
 
 [[noreturn]] void Usage(const std::string& what) {
   fprintf(stderr, "kv739-sim: %s\n%s", what.c_str(), kUsage);
@@ -201,6 +251,8 @@ Arguments Parse(int argc, char** argv) {
       arguments.keep_going = true;
     } else if (name == "--verbose") {
       arguments.verbose = true;
+    } else if (name == "--probes") {
+      arguments.probes_file = value();
     } else if (name == "--log") {
       arguments.log_level = value();
     } else {
@@ -288,6 +340,9 @@ void Work(const Arguments& arguments, uint64_t first, uint64_t step,
     tally->moves_compared += result.moves_compared;
     for (size_t i = 0; i < tally->rare.size(); ++i) {
       tally->rare[i] += result.*kRareEvents[i].count;
+    }
+    for (size_t n = 0; const auto& [name, reached] : TakeReached(result)) {
+      tally->reached.at(n++) += reached ? 1 : 0;
     }
     tally->cpu_nanos = cpu + CpuNanos() - cpu_start;
     if (arguments.verbose || options.trace) {
@@ -406,6 +461,7 @@ int RunAll(const Arguments& arguments) {
   if (const std::string rare = DescribeRareEvents(all); !rare.empty()) {
     printf("kv739-sim: %s\n", rare.c_str());
   }
+  const bool reported = ReportProbes(arguments, tallies);
   if (all.moves > 0) {
     printf(
         "kv739-sim: %llu moves of slots: %llu taken over (%llu compared), %llu "
@@ -432,7 +488,7 @@ int RunAll(const Arguments& arguments) {
       static_cast<unsigned long long>(all.faults),
       static_cast<unsigned long long>(all.crashes),
       static_cast<unsigned long long>(all.joins), wall);
-  return all.failed > 0 ? 1 : 0;
+  return all.failed > 0 ? 1 : reported ? 0 : 2;
 }
 
 // In a process of its own: a broken invariant ends it.

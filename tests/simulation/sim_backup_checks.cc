@@ -173,7 +173,7 @@ absl::StatusOr<BackupChecks::State> BackupChecks::ReadState(
     if (*next == nullptr) return state;
     const backup::Record& record = **next;
     state[std::string(record.key)] = {record.version, std::string(record.value),
-                                      record.expiry};
+                                      record.expiry, record.type};
   }
 }
 
@@ -222,6 +222,7 @@ void BackupChecks::CheckPoint(const backup::FileName& manifest,
   const std::vector<kv::Millis> clocks = cut.SlotClocks();
   for (const auto& [key, value] : *state) {
     point.keys[key].bytes = value.bytes;
+    point.keys[key].type = value.type;
     if (value.expiry == 0) continue;
     point.keys[key].time_left = value.expiry - clocks[world_->SlotOf(key)];
   }

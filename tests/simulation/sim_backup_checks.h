@@ -27,6 +27,7 @@ class World;
 struct CheckedPoint {
   struct Value {
     std::string bytes;
+    kv::ValueType type = kv::ValueType::kBytes;
     std::optional<kv::Millis> time_left;  // at the cut
   };
   backup::FileName manifest;

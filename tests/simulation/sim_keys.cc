@@ -4,6 +4,7 @@
 #include <iterator>
 
 #include "absl/algorithm/container.h"
+#include "absl/strings/escaping.h"
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 
@@ -45,14 +46,15 @@ kv::Code Incremented(const kv::Step& step, const ModelValue& value,
 
 std::string ModelValue::Describe() const {
   if (!exists()) return "nothing";
-  return absl::StrCat("\"", bytes, "\" of version ", version, ", expiry ",
-                      expiry);
+  return absl::StrCat(type == kv::ValueType::kHash ? "the hash \"" : "\"",
+                      absl::CHexEscape(bytes), "\" of version ", version,
+                      ", expiry ", expiry);
 }
 
-const ModelValue& ValueAt(const KeyHistory& history, uint64_t step) {
+const KeyChange& ChangeAt(const KeyHistory& history, uint64_t step) {
   const auto later = absl::c_partition_point(
       history, [step](const KeyChange& change) { return change.step <= step; });
-  return std::prev(later)->after;
+  return *std::prev(later);
 }
 
 ModelOutcome Evaluate(const kv::Transaction& transaction, ModelValues values) {
@@ -66,9 +68,15 @@ ModelOutcome Evaluate(const kv::Transaction& transaction, ModelValues values) {
     kv::StepResult& result = outcome.results.emplace_back();
     result.found = value.exists();
     if (step.action == kv::Action::kGet) {
-      result = {value.exists(), value.version, value.bytes, 0, value.expiry};
+      result = {value.exists(), value.version, value.bytes, 0,
+                value.expiry,   value.type};
     } else if (step.action == kv::Action::kTouch) {
       result.version = value.version;
+    } else if (value.type == kv::ValueType::kHash &&
+               (step.action == kv::Action::kAppend ||
+                step.action == kv::Action::kIncrement)) {
+      outcome.code = kv::Code::kWrongType;
+      break;
     } else if (step.action == kv::Action::kIncrement) {
       outcome.code = Incremented(step, value, &result.value);
       if (outcome.code != kv::Code::kOk) break;

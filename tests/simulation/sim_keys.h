@@ -18,10 +18,15 @@ inline constexpr absl::string_view kApplicationPrefix = "app/";
 // With hash tags, its keys share a slot.
 inline constexpr absl::string_view kTaggedPrefix = "app/{tag}";
 
+// Keys in the model that belong to one workload. The applications neither use
+// nor watch them.
+inline constexpr absl::string_view kWorkloadPrefix = "filler/workload/";
+
 struct ModelValue {
   kv::Version version = 0;  // 0: the key does not exist
   std::string bytes;
   kv::Millis expiry = 0;
+  kv::ValueType type = kv::ValueType::kBytes;
 
   bool exists() const { return version != 0; }
   bool operator==(const ModelValue&) const = default;
@@ -39,11 +44,16 @@ struct KeyChange {
   // When the key's group stored it: later than `step` for an expiry, and for a
   // participant's write.
   uint64_t stored = kNever;
+  kv::Millis ttl = 0;  // that it sets; `after` has the expiry once it is stored
 };
 // The first element is the missing key at step 0.
 using KeyHistory = std::vector<KeyChange>;
 
-const ModelValue& ValueAt(const KeyHistory& history, uint64_t step);
+// The last one up to that step.
+const KeyChange& ChangeAt(const KeyHistory& history, uint64_t step);
+inline const ModelValue& ValueAt(const KeyHistory& history, uint64_t step) {
+  return ChangeAt(history, step).after;
+}
 
 struct ModelOutcome {
   kv::Branch branch = kv::kThen;

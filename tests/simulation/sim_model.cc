@@ -150,7 +150,8 @@ void Model::Follow(LogFollower* log, const Committed& next) {
   if (!next.command) return;
   const kv::Command& command = *next.command;
   if (kv::IsWrite(command.op) &&
-      !absl::StartsWith(command.key, kApplicationPrefix)) {
+      !absl::StartsWith(command.key, kApplicationPrefix) &&
+      !absl::StartsWith(command.key, kWorkloadPrefix)) {
     if (Backups* backups = world_->backups())
       backups->checks().OnOtherWrite(command.key, machine, ++step_);
     return;
@@ -236,7 +237,7 @@ void Model::CompareStored(const LogFollower& log, const std::string& name,
   if (HasIntent(log, name, false)) key->held_at = world_->now();
   if (HasIntent(log, name, true)) return;
   const kv::Value got = log.machine().Get(name).value();
-  const ModelValue stored{got.version, got.value, got.expiry};
+  const ModelValue stored{got.version, got.value, got.expiry, got.type};
   key->stored_expiry = got.expiry;
   std::string record;
   if (got.expiry != 0 &&
@@ -336,15 +337,20 @@ kv::Result Model::ExecuteWrite(const kv::Step& write, kv::Version version) {
   kv::Result answer;
   answer.found = before.exists() && !write.IsBlind();
   answer.version = before.version;
-  if (!write.IsBlind()) answer.value = before.bytes;
+  if (!write.IsBlind()) {
+    answer.value = before.bytes;
+    answer.type = before.type;
+  }
   if (outcome.branch == kv::kElse) return answer;
   answer.swapped = write.IsConditional();
   kv::StepResult& result = outcome.results.front();
   if (write.action != kv::Action::kTouch)
     answer.version = result.version = version;
   if (write.action == kv::Action::kTouch ||
-      write.action == kv::Action::kIncrement)
+      write.action == kv::Action::kIncrement) {
     answer.value = result.value;
+    answer.type = kv::ValueType::kBytes;
+  }
   Change(write, result);
   return answer;
 }
@@ -361,12 +367,20 @@ void Model::Change(const kv::Step& write, const kv::StepResult& result) {
   if (write.action == Action::kDelete) {
     change = {ChangeKind::kDelete, {}, step_};
   } else if (write.action == Action::kTouch) {
-    change = {ChangeKind::kTouched, {before.version, before.bytes}, step_};
+    change = {ChangeKind::kTouched,
+              {before.version, before.bytes, 0, before.type},
+              step_};
   } else if (write.action == Action::kAppend) {
     change.after = {result.version, before.bytes + write.value, before.expiry};
   } else if (write.action == Action::kIncrement) {
     change.after = {result.version, result.value, before.expiry};
-    if (before.exists()) ttl = 0;
+    if (before.exists() && !write.options.Has(kv::Option::kRenewTtl)) ttl = 0;
+  }
+  if (write.options.Has(kv::Option::kKeepTtl)) {
+    change.after.expiry = before.expiry;
+  }
+  if (write.options.Has(kv::Option::kHash)) {
+    change.after.type = kv::ValueType::kHash;
   }
   if (change.kind == ChangeKind::kPut &&
       absl::c_any_of(key.history, [&](const KeyChange& old) {
@@ -374,7 +388,7 @@ void Model::Change(const kv::Step& write, const kv::StepResult& result) {
       })) {
     Fail(absl::StrCat("P17 the versions of ", write.key, " fall"));
   }
-  key.pending_ttl = ttl;
+  key.pending_ttl = change.ttl = ttl;
   key.history.push_back(std::move(change));
 }
 
@@ -387,7 +401,8 @@ Model::CallPointer Model::Begin(kv::Request request) const {
 void Model::End(Call* call, const kv::Result& result, bool unknown) {
   using kv::Code;
   const bool answered = result.ok() || result.code == Code::kNotANumber ||
-                        result.code == Code::kOutOfRange;
+                        result.code == Code::kOutOfRange ||
+                        result.code == Code::kWrongType;
   ++(answered ? world_->result().answered : world_->result().unanswered);
   if (IsUnexpected(result.code)) {
     return Fail(absl::StrCat("P17 ", DescribeCall(call->request),
@@ -407,7 +422,7 @@ void Model::End(Call* call, const kv::Result& result, bool unknown) {
 
 void Model::EndWrite(Call* call, const kv::Result& result) {
   const auto fields = [](const kv::Result& r) {
-    return std::tie(r.code, r.found, r.swapped, r.version, r.value);
+    return std::tie(r.code, r.found, r.swapped, r.version, r.value, r.type);
   };
   if (call->answer && fields(*call->answer) == fields(result)) return;
   Fail(absl::StrCat(
@@ -425,7 +440,7 @@ std::pair<kv::Transaction, kv::Result> Model::AsReads(
   if (!request.IsScan()) {
     reads = AsTransaction(request);
     got.results.push_back({result.found, result.version, result.value,
-                           result.ttl_ms, result.expiry});
+                           result.ttl_ms, result.expiry, result.type});
   } else {
     using Place = std::pair<uint32_t, std::string>;
     const kv::ScanPage& page = *result.page;
@@ -440,7 +455,8 @@ std::pair<kv::Transaction, kv::Result> Model::AsReads(
       kv::StepResult& one = got.results.emplace_back();
       for (const kv::ScanPage::Entry& entry : page.entries) {
         if (entry.key == name)
-          one = {true, entry.version, entry.value, entry.ttl_ms, entry.expiry};
+          one = {true,         entry.version, entry.value,
+                 entry.ttl_ms, entry.expiry,  entry.type};
       }
       listed += one.found ? 1 : 0;
     }

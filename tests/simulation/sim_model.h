@@ -45,7 +45,7 @@ class Model {
 
   Model(World* world, const std::vector<std::string>& keys);
 
-  // Before the first entry. Besides the applications, only restores write it.
+  // Before the first entry. For the keys of restores and workloads.
   void AddKey(const std::string& name);
   std::vector<std::string> Keys() const;
 

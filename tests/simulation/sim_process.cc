@@ -4,8 +4,10 @@
 #include "absl/strings/str_cat.h"
 #include "server/replica/replica.h"
 #include "server/replica/replica_store.h"
+#include "tests/simulation/sim_frames.h"
 #include "tests/simulation/world_applications.h"
 #include "tests/simulation/world_growth.h"
+#include "tests/simulation/world_workload.h"
 
 namespace kv739::world {
 namespace {
@@ -17,7 +19,8 @@ constexpr uint64_t kTickNanos = 20 * kMillisecond;
 void SimServer::Transport::Send(raft::NodeId to,
                                 std::vector<server::GroupMessage> messages) {
   if (server_->doomed_) return;
-  for (const server::GroupMessage& message : messages) {
+  for (server::GroupMessage& message : messages) {
+    FrameIfLarge(server_->world_, &message);
     server_->world_->checks().OnSend(server_->id(), to, message.group,
                                      message.message,
                                      server_->DurableLog(message.group));
@@ -190,6 +193,9 @@ void SimServer::StartLog() {
   parts.on_submit = [this](const wal::GroupWrite& write) {
     if (!write.remove_group) {
       world_->checks().OnWrite(id(), written_[write.group], write);
+      for (const auto& workload : world_->workloads()) {
+        workload->OnWrite(*this, write);
+      }
       if (Applications* applications = world_->applications()) {
         applications->model().OnWrite(write);
         applications->strikes().OnWrite(write);
@@ -232,6 +238,7 @@ absl::Status SimServer::StartHost(std::vector<server::HostedReplica> replicas) {
   // So few that the few clients of a run leave work for other turns.
   if (p.gather_from == 2) options.turn_keys = 4;
   options.raft.cached_tail = 16;
+  options.raft.max_uncommitted_bytes = p.max_uncommitted_bytes;
   options.feed = {p.feed_keep_ms, p.feed_keep_bytes, p.feed_memory_bytes,
                   p.feed_backup_bytes};
   if (p.index_step_keys > 0) options.index_step_keys = p.index_step_keys;

@@ -3,8 +3,10 @@
 #include <algorithm>
 
 #include "server/replica/replica.h"
+#include "tests/simulation/sim_buffered_store.h"
 #include "tests/simulation/sim_clients.h"
 #include "tests/simulation/sim_damage.h"
+#include "tests/simulation/sim_frames.h"
 #include "tests/simulation/sim_joining.h"
 #include "tests/simulation/sim_process.h"
 #include "tests/simulation/sim_streams.h"
@@ -12,6 +14,13 @@
 #include "tests/simulation/world_applications.h"
 
 namespace kv739::world {
+
+SimServer::Disk::Disk(World* world, uint64_t incarnation)
+    : files(world->profile().direct),
+      store(world->profile().has(Fault::kWriteBuffer)
+                ? NewBufferedStore(world, incarnation)
+                : kv::NewMemoryEngine()),
+      directory(incarnation) {}
 
 SimServer::SimServer(World* world, int index, kv::Address address, bool later)
     : world_(world),
@@ -21,8 +30,7 @@ SimServer::SimServer(World* world, int index, kv::Address address, bool later)
       clock_(&world->queue()),
       upgraded_(!world->profile().has(Fault::kOldFormat)),
       old_(world->profile().old_server == index),
-      disk_(std::make_unique<Disk>(world->profile().direct,
-                                   world->random().Next())) {
+      disk_(std::make_unique<Disk>(world, world->random().Next())) {
   if (world->profile().has(Fault::kClockRate)) {
     clock_.SetRate(world->random().Between(900, 1100));
   }
@@ -186,6 +194,7 @@ void SimServer::Send() {
 }
 
 void SimServer::Answer(const AnswerTo& to, kv::Result answer) {
+  FrameIfLarge(world_, &answer);
   replies_.push_back({to, std::move(answer)});
 }
 
@@ -341,8 +350,7 @@ void SimServer::Wipe() {
   EndProcess();
   // Acknowledgements of it may be on their way.
   world_->checks().OnDiskLost(id(), disk_->durable);
-  disk_ =
-      std::make_unique<Disk>(world_->profile().direct, world_->random().Next());
+  disk_ = std::make_unique<Disk>(world_, world_->random().Next());
   suspect_ = gone_ = full_ = sync_fails_ = old_ = false;
   unreadable_until_ = 0;
   stalled_until_ = 0;
@@ -351,9 +359,8 @@ void SimServer::Wipe() {
 void SimServer::TakeDiskOut() {
   Note("disk taken out");
   world_->checks().OnDiskLost(id(), disk_->durable);
-  taken_out_ =
-      std::exchange(disk_, std::make_unique<Disk>(world_->profile().direct,
-                                                  world_->random().Next()));
+  taken_out_ = std::exchange(
+      disk_, std::make_unique<Disk>(world_, world_->random().Next()));
 }
 
 void SimServer::PutDiskIn() {
@@ -464,7 +471,7 @@ void SimServer::TakeCopy() {
 bool SimServer::PutCopyBack() {
   if (copy_.empty()) return false;
   Note("copy put back");
-  disk_ = std::make_unique<Disk>(world_->profile().direct, 0);
+  disk_ = std::make_unique<Disk>(world_, 0);
   return PutBack(copy_, &disk_->files, &disk_->store, &disk_->directory).ok();
 }
 

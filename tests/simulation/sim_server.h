@@ -178,8 +178,7 @@ class SimServer {
   class Fetcher;
 
   struct Disk {
-    Disk(bool direct, uint64_t incarnation)
-        : files(direct), directory(incarnation) {}
+    Disk(World* world, uint64_t incarnation);
     wal::FakeFileSystem files;
     SimStore store;
     DamagedStore seen{&store};  // by the process

@@ -31,7 +31,8 @@ class SimStore : public kv::Engine {
   // Called when a step is the one to die at; nothing is durable from then on.
   using Die = std::function<void()>;
 
-  SimStore() : engine_(kv::NewMemoryEngine()) {}
+  explicit SimStore(std::unique_ptr<kv::MemoryEngine> engine)
+      : engine_(std::move(engine)) {}
 
   std::unique_ptr<kv::Batch> NewBatch() override { return engine_->NewBatch(); }
   absl::Status Apply(kv::Batch* batch) override {

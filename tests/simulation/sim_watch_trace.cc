@@ -11,7 +11,7 @@ namespace {
 ModelValue ValueOfEvent(const kv::WatchEvent& event) {
   using Kind = kv::WatchEvent::Kind;
   if (event.kind == Kind::kDelete || event.kind == Kind::kExpired) return {};
-  return {event.version, event.value, event.expiry};
+  return {event.version, event.value, event.expiry, event.type};
 }
 
 }  // namespace

@@ -15,9 +15,14 @@
 #include "tests/simulation/world_backups.h"
 #include "tests/simulation/world_endings.h"
 #include "tests/simulation/world_faults.h"
+#include "tests/simulation/world_large_values.h"
+#include "tests/simulation/world_locks.h"
 #include "tests/simulation/world_losses.h"
 #include "tests/simulation/world_new_cluster.h"
+#include "tests/simulation/world_range_deletes.h"
 #include "tests/simulation/world_ranges.h"
+#include "tests/simulation/world_redis.h"
+#include "tests/simulation/world_workload.h"
 #include "tests/support/history.h"
 #include "tests/support/raft_describe.h"
 
@@ -115,6 +120,13 @@ World::World(const Options& options, Profile profile)
   }
   if (profile_.has(Fault::kRanges)) {
     ranges_ = std::make_unique<Ranges>(this, random_.Next());
+  }
+  for (const auto& [kind, make] :
+       {std::pair(Fault::kLargeValues, &NewLargeValues),
+        std::pair(Fault::kRedis, &NewRedisClients),
+        std::pair(Fault::kLocks, &NewLockUsers),
+        std::pair(Fault::kRangeDeletes, &NewRangeDeletes)}) {
+    if (profile_.has(kind)) workloads_.push_back(make(this, random_.Next()));
   }
 }
 
@@ -241,6 +253,7 @@ Result World::Run() {
   if (applications_ != nullptr) applications_->Start();
   if (backups_ != nullptr) backups_->Start();
   if (ranges_ != nullptr) ranges_->Start();
+  for (const auto& workload : workloads_) workload->Start();
   // So that the cluster forms as a new one.
   RunUntil(3 * kSecond);
   CheckIdentities();
@@ -401,6 +414,7 @@ void World::Calm() {
   if (applications_ != nullptr) applications_->Stop();
   if (backups_ != nullptr) backups_->Stop();
   if (ranges_ != nullptr) ranges_->Stop();
+  for (const auto& workload : workloads_) workload->Stop();
   auto all = [this](auto&& is) {
     return std::all_of(clients_.begin(), clients_.end(), is);
   };
@@ -416,6 +430,7 @@ void World::Calm() {
     return checks_.Fail("P9 a read has no answer in the calm");
   }
   AwaitEndings();
+  AwaitWorkloads();
   if (applications_ != nullptr) AwaitApplications();
   if (backups_ != nullptr) AwaitBackups();
   if (ranges_ != nullptr) AwaitRanges();
@@ -440,6 +455,14 @@ void World::AwaitEndings() {
   });
   if (!ended) checks_.Fail(absl::StrCat("P15 ", what, DescribeMap()));
   faults_->elections().Stop();
+}
+
+void World::AwaitWorkloads() {
+  for (const auto& workload : workloads_) {
+    if (!RunUntilTrue(kEndingNanos, [&] { return workload->finished(); })) {
+      workload->Fail("the last round does not succeed" + DescribeMap());
+    }
+  }
 }
 
 void World::AwaitApplications() {

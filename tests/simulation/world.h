@@ -40,6 +40,7 @@ class SimNet;
 class SimServer;
 class SnapshotStreams;
 class FaultMaker;
+class Workload;
 
 struct Result {
   std::string failure;  // empty: all is well
@@ -108,6 +109,12 @@ struct Result {
   uint64_t leader_reads = 0;
   uint64_t handovers = 0;  // of tokens
   uint64_t over_quota = 0;
+  // Of the workloads and the write buffer.
+  uint64_t large_values = 0;  // that were read
+  uint64_t redis_commands = 0;
+  uint64_t holds = 0;          // of locks and leases
+  uint64_t range_deleted = 0;  // keys
+  uint64_t write_outs = 0;
 };
 
 class World {
@@ -130,6 +137,9 @@ class World {
   Applications* applications() { return applications_.get(); }
   Backups* backups() { return backups_.get(); }
   Ranges* ranges() { return ranges_.get(); }
+  const std::vector<std::unique_ptr<Workload>>& workloads() {
+    return workloads_;
+  }
   World* earlier() const { return options_.earlier; }
   const Profile& profile() const { return profile_; }
   sim::SimRandom& random() { return random_; }
@@ -184,6 +194,7 @@ class World {
   bool AllLed();
   // Fails the run unless every operation ends in time; see world_endings.h.
   void AwaitEndings();
+  void AwaitWorkloads();
   void AwaitApplications();
   void AwaitBackups();
   void AwaitRanges();
@@ -210,6 +221,7 @@ class World {
   std::unique_ptr<Applications> applications_;
   std::unique_ptr<Backups> backups_;
   std::unique_ptr<Ranges> ranges_;
+  std::vector<std::unique_ptr<Workload>> workloads_;
 };
 
 // One run of one world.

@@ -5,6 +5,7 @@
 
 #include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
+#include "kv/request/hash_value.h"
 #include "tests/simulation/sim_clients.h"
 #include "tests/simulation/world.h"
 #include "tests/simulation/world_ranges.h"
@@ -120,11 +121,12 @@ void Applications::Next() {
 
 void Applications::SubmitLast() {
   kv::Transaction all;
-  const kv::Action action =
-      workers_ % 2 == 0 ? kv::Action::kGet : kv::Action::kAppend;
-  for (const std::string& key : keys_)
+  for (const std::string& key : keys_) {
+    const bool is_hash = model_.ValueOf(key).type == kv::ValueType::kHash;
     all.branches[kv::kThen].push_back(
-        {action, key, action == kv::Action::kGet ? "" : "."});
+        workers_ % 2 == 0 || is_hash ? kv::Step{kv::Action::kGet, key}
+                                     : kv::Step{kv::Action::kAppend, key, "."});
+  }
   Submit(kv::TransactionRequest(all).value(), [this](bool ok) {
     if (!ok) return Next();
     --workers_;
@@ -193,6 +195,10 @@ kv::Step Applications::DrawWrite(const std::string& key) {
   if (lot < 4) {
     step.value = DrawValue();
     if (random_.Chance(1, 3)) step.options.Set(Option::kBlind);
+    if (world_->profile().has(Fault::kHashes) && random_.Chance(1, 3)) {
+      step.value = kv::EncodeHash({{"field", step.value}});
+      step.options.Set(Option::kHash);
+    }
   } else if (lot == 4) {
     step.action = Action::kDelete;
   } else if (lot == 5) {
@@ -210,6 +216,14 @@ kv::Step Applications::DrawWrite(const std::string& key) {
       step.action == Action::kPut || step.action == Action::kIncrement;
   if (expiry && takes_ttl && random_.Chance(1, 2))
     step.options.Set(Option::kTtl, DrawTtl());
+  if (world_->profile().has(Fault::kTtlOptions) && random_.Chance(1, 2)) {
+    if (step.options.Has(Option::kTtl)) {
+      if (step.action == Action::kIncrement)
+        step.options.Set(Option::kRenewTtl);
+    } else if (step.action == Action::kPut && !step.IsBlind()) {
+      step.options.Set(Option::kKeepTtl);
+    }
+  }
   return step;
 }
 

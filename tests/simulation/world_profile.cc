@@ -87,6 +87,13 @@ constexpr std::array<Kind, kFaults> kKinds = {{
     {"restores", 60, 0},
     {"new-cluster", 50, 0},
     {"ranges", 40, 0},
+    {"ttl-options", 50, 0},
+    {"hashes", 50, 0},
+    {"redis", 30, 0},
+    {"locks", 30, 0},
+    {"range-deletes", 30, 0},
+    {"large-values", 12, 0},
+    {"write-buffer", 25, 0},
 }};
 // Those from here on are drawn by themselves, so that worlds without them stay
 // what they were.
@@ -97,6 +104,8 @@ constexpr uint64_t kLateStream = 0x5107e5;
 constexpr uint64_t kGrowthStream = 0x960bb;
 constexpr uint64_t kApplicationStream = 0xa991;
 constexpr auto kApplicationKinds = static_cast<size_t>(Fault::kApplications);
+constexpr auto kApplicationKindsEnd = static_cast<size_t>(Fault::kLargeValues);
+constexpr uint64_t kWorkloadStream = 0x3071d;
 constexpr uint64_t kZoneStream = 0x20e5;
 constexpr uint64_t kBackupStream = 0xbac0;
 constexpr uint64_t kRangeStream = 0x4a29e5;
@@ -111,18 +120,19 @@ void Drop(std::initializer_list<Fault> faults, Profile* p) {
 // What Raft cannot bear, or what leaves one good copy: worlds of their own, in
 // which nothing else takes a replica's data away or holds it up for long.
 void KeepGentle(Profile* p) {
-  Drop({Fault::kPartition,  Fault::kOneWay,      Fault::kShape,
-        Fault::kCapacity,   Fault::kKill,        Fault::kPowerLoss,
-        Fault::kStep,       Fault::kKillAll,     Fault::kPause,
-        Fault::kRestart,    Fault::kWipe,        Fault::kFlip,
-        Fault::kMisdirect,  Fault::kReadError,   Fault::kSyncFailure,
-        Fault::kFullDisk,   Fault::kStall,       Fault::kStoreStall,
-        Fault::kMembers,    Fault::kReplace,     Fault::kSnapshots,
-        Fault::kBadBlock,   Fault::kShortWalk,   Fault::kNoRoom,
-        Fault::kOldFormat,  Fault::kNewDisks,    Fault::kMoves,
-        Fault::kGrowth,     Fault::kRemovals,    Fault::kLostServers,
-        Fault::kSmallDisks, Fault::kElections,   Fault::kHeavyWrites,
-        Fault::kZones,      Fault::kApplications},
+  Drop({Fault::kPartition,  Fault::kOneWay,       Fault::kShape,
+        Fault::kCapacity,   Fault::kKill,         Fault::kPowerLoss,
+        Fault::kStep,       Fault::kKillAll,      Fault::kPause,
+        Fault::kRestart,    Fault::kWipe,         Fault::kFlip,
+        Fault::kMisdirect,  Fault::kReadError,    Fault::kSyncFailure,
+        Fault::kFullDisk,   Fault::kStall,        Fault::kStoreStall,
+        Fault::kMembers,    Fault::kReplace,      Fault::kSnapshots,
+        Fault::kBadBlock,   Fault::kShortWalk,    Fault::kNoRoom,
+        Fault::kOldFormat,  Fault::kNewDisks,     Fault::kMoves,
+        Fault::kGrowth,     Fault::kRemovals,     Fault::kLostServers,
+        Fault::kSmallDisks, Fault::kElections,    Fault::kHeavyWrites,
+        Fault::kZones,      Fault::kApplications, Fault::kLargeValues,
+        Fault::kWriteBuffer},
        p);
 }
 
@@ -149,10 +159,11 @@ void Reconcile(const Options& options, Profile* p) {
   needs(Fault::kElections, Fault::kGrowth);
   needs(Fault::kHeavyWrites, Fault::kMoves);
   needs(Fault::kShuttle, Fault::kMoves);
+  needs(Fault::kTtlOptions, Fault::kExpiry);
   for (const Fault kind : kBackupKinds) {
     if (requested(kind)) p->faults.set(static_cast<size_t>(Fault::kBackups));
   }
-  for (size_t i = kApplicationKinds + 1; i < kFaults; ++i) {
+  for (size_t i = kApplicationKinds + 1; i < kApplicationKindsEnd; ++i) {
     if (options.with[i]) p->faults.set(kApplicationKinds);
   }
   if (p->has(Fault::kGrowth)) Drop({Fault::kRemovals, Fault::kHeavyWrites}, p);
@@ -184,7 +195,9 @@ void DrawApplications(sim::SimRandom* random, Profile* p) {
   if (p->has(Fault::kSmallDisks) || p->has(Fault::kHeavyWrites))
     Drop({Fault::kApplications}, p);
   if (!p->has(Fault::kApplications)) {
-    for (size_t i = kApplicationKinds; i < kFaults; ++i) p->faults.reset(i);
+    for (size_t i = kApplicationKinds; i < kApplicationKindsEnd; ++i) {
+      p->faults.reset(i);
+    }
     return;
   }
   if (p->servers < 10 && p->groups_per_five == 1 && !p->changes_groups() &&
@@ -237,6 +250,23 @@ void DrawRanges(const Options& options, sim::SimRandom* random, Profile* p) {
   constexpr uint32_t kStepKeys[] = {1, 1, 2, 5, 0};
   p->index_step_keys = kStepKeys[random->Below(std::size(kStepKeys))];
   if (options.clients != 1) p->clients = std::max(p->clients, 2);
+}
+
+void DrawWorkloads(const Options& options, sim::SimRandom* random, Profile* p) {
+  if (p->old_server >= 0 || options.earlier != nullptr) {
+    Drop({Fault::kRedis, Fault::kLocks, Fault::kRangeDeletes}, p);
+  }
+  // A deletion trusts the leader's store to show all of its keys.
+  if (p->has(Fault::kHiddenKeys)) Drop({Fault::kRangeDeletes}, p);
+  // These have links, disks, files or pages that are sized for small values.
+  for (const Fault other :
+       {Fault::kCapacity, Fault::kSmallDisks, Fault::kHeavyWrites,
+        Fault::kBackups, Fault::kRanges}) {
+    if (p->has(other)) Drop({Fault::kLargeValues}, p);
+  }
+  if (!p->has(Fault::kLargeValues)) return;
+  p->move_bytes_per_s = Profile().move_bytes_per_s;
+  if (random->Chance(2, 3)) p->max_uncommitted_bytes = 4 << 20;
 }
 
 void DrawZones(sim::SimRandom* random, Profile* p) {
@@ -339,8 +369,11 @@ Profile DrawProfile(const Options& options) {
   sim::SimRandom backups(sim::SimRandom(options.seed + kBackupStream).Next());
   sim::SimRandom zones(sim::SimRandom(options.seed + kZoneStream).Next());
   sim::SimRandom ranges(sim::SimRandom(options.seed + kRangeStream).Next());
+  sim::SimRandom workloads(
+      sim::SimRandom(options.seed + kWorkloadStream).Next());
   for (size_t i = 0; i < kFaults; ++i) {
-    sim::SimRandom& source = i == static_cast<size_t>(Fault::kZones)    ? zones
+    sim::SimRandom& source = i > static_cast<size_t>(Fault::kRanges) ? workloads
+                             : i == static_cast<size_t>(Fault::kZones)  ? zones
                              : i == static_cast<size_t>(Fault::kRanges) ? ranges
                              : i >= static_cast<size_t>(Fault::kBackups)
                                  ? backups
@@ -456,6 +489,7 @@ Profile DrawProfile(const Options& options) {
   DrawApplications(&applications, &p);
   DrawBackups(options, &backups, &p);
   DrawRanges(options, &ranges, &p);
+  DrawWorkloads(options, &workloads, &p);
   return p;
 }
 

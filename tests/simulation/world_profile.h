@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "absl/strings/string_view.h"
+#include "raft/options.h"
 
 namespace kv739::world {
 
@@ -95,6 +96,15 @@ enum class Fault : uint8_t {
   kNewCluster,     // a restore into a second world
   // see world_ranges.h
   kRanges,  // also namespaces, quotas and session reads
+  // more for the applications to do
+  kTtlOptions,  // keep_ttl and renew_ttl
+  kHashes,
+  kRedis,         // see world_redis.h
+  kLocks,         // and leases, see world_locks.h
+  kRangeDeletes,  // see world_range_deletes.h
+  // independent of the applications
+  kLargeValues,  // see world_large_values.h
+  kWriteBuffer,  // see sim_buffered_store.h
   kCount,
 };
 inline constexpr size_t kFaults = static_cast<size_t>(Fault::kCount);
@@ -159,6 +169,7 @@ struct Profile {
   uint64_t feed_backup_bytes = uint64_t{8} << 30;
   bool await_restore = false;
   uint32_t index_step_keys = 0;  // 0: the default
+  uint64_t max_uncommitted_bytes = raft::Options().max_uncommitted_bytes;
 
   bool has(Fault fault) const { return faults[static_cast<size_t>(fault)]; }
   // Groups are formed or closed, so the planner has short waits.

@@ -297,10 +297,10 @@ std::string Ranges::CheckKeys(const Model::Call& call,
 std::string Ranges::CheckKey(const Model::Call& call, const std::string& key,
                              const kv::ScanPage::Entry* entry) const {
   const bool stale = call.request.stale;
-  const ModelValue got =
-      entry == nullptr
-          ? ModelValue()
-          : ModelValue{entry->version, entry->value, entry->expiry};
+  const ModelValue got = entry == nullptr
+                             ? ModelValue()
+                             : ModelValue{entry->version, entry->value,
+                                          entry->expiry, entry->type};
   if (!stale && model_.WasDue(key, got.expiry, call.start))
     return absl::StrCat("has ", key, " after its time");
   const KeyHistory& history = model_.HistoryOf(key);

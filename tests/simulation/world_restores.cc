@@ -328,7 +328,7 @@ void Restores::CheckRestored(const std::string& key) {
       expires && job_->DateOf(*due) <= program_.WallMillis();
   const ModelValue& has = history.back().after;
   if (has.exists() ? due == nullptr || has.bytes != due->bytes ||
-                         (has.expiry != 0) != expires
+                         has.type != due->type || (has.expiry != 0) != expires
                    : due != nullptr && !has_expired && !date_passed) {
     Fail(absl::StrCat("P24 ", key, " is restored as ", has.Describe(),
                       " instead of ", due == nullptr ? "nothing" : due->bytes));

@@ -26,7 +26,7 @@ size_t BeforeTouches(const KeyHistory& history, size_t at) {
 size_t FirstShown(const KeyHistory& history, size_t floor,
                   const kv::Result& result) {
   const ModelValue got{result.found ? result.version : 0, result.value,
-                       result.expiry};
+                       result.expiry, result.type};
   while (floor < history.size() && history[floor].after != got) ++floor;
   return floor;
 }
@@ -137,7 +137,8 @@ size_t SessionReads::Check(const std::string& key, size_t floor,
   world_->checks().Fail(absl::StrCat(
       "P29 a session read of ", key, " goes back from ",
       history[floor].after.Describe(), " to ",
-      ModelValue{result.version, result.value, result.expiry}.Describe()));
+      ModelValue{result.version, result.value, result.expiry, result.type}
+          .Describe()));
   return 0;
 }
 

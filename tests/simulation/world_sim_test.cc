@@ -74,6 +74,10 @@ TEST_F(WorldTest, AWriteBehindACutoverSeesTheExpiriesThatArrive) {
   Options options;
   options.seed = 739754335021;
   options.seconds = 13;
+  for (auto kind = static_cast<size_t>(Fault::kTtlOptions); kind < kFaults;
+       ++kind) {
+    options.without.set(kind);
+  }
   EXPECT_GT(Run(options).moves_taken, 0u);
 }
 
@@ -196,6 +200,28 @@ TEST_F(ApplicationTest, SlotsMoveAndReturn) {
 
 TEST_F(ApplicationTest, GroupsAreFormed) {
   EXPECT_GT(RunWith({Fault::kGrowth}, 6).joins, 0u);
+}
+
+TEST_F(ApplicationTest, RedisLocksAndRangeDeletesRunTheSameWayTwice) {
+  const auto run = [] {
+    return RunWith({Fault::kTtlOptions, Fault::kHashes, Fault::kRedis,
+                    Fault::kLocks, Fault::kRangeDeletes, Fault::kKill},
+                   2);
+  };
+  const Result result = run();
+  EXPECT_GT(result.redis_commands, 50u);
+  EXPECT_GT(result.holds, 4u);
+  EXPECT_GT(result.range_deleted, 0u);
+  EXPECT_EQ(result.digest, run().digest);
+}
+
+TEST_F(ApplicationTest, LargeValuesPassWriteBuffersThatCrash) {
+  const Result result = RunWith(
+      {Fault::kLargeValues, Fault::kWriteBuffer, Fault::kMoves, Fault::kKill},
+      2);
+  EXPECT_GT(result.large_values, 0u);
+  EXPECT_GT(result.write_outs, 0u);
+  EXPECT_GT(result.crashes, 0u);
 }
 
 // Ranges, namespaces and session reads, checked against the model.

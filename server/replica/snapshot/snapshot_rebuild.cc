@@ -22,6 +22,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "raft/planted.h"
+#include "raft/probe.h"
 #include "server/log/logging.h"
 #include "server/replica/replica.h"
 #include "server/replica/snapshot/snapshot_replica.h"
@@ -44,6 +45,7 @@ void ReplicaSnapshots::RebuildFromLeader(std::string why, Turn& turn) {
   const raft::Core& core = *replica_->core_;
   if (fault_.out || core.IsLeader()) return;
   Fault fault;
+  KV739_PROBE(server_replica_lacks_keys);
   fault.kind = Fault::Kind::kPoorer;
   fault.what = std::move(why);
   fault.leader = core.leader();
@@ -189,6 +191,7 @@ void ReplicaSnapshots::OnStalled(std::string why) {
       KV739_PLANTED(O7_leads_with_a_store_that_takes_nothing)) {
     return;
   }
+  KV739_PROBE(server_store_stalls_for_long);
   fault_.kind = Fault::Kind::kStalled;
   fault_.what = std::move(why);
   LogError(EventType::kStorage, replica_->group_, ": ", fault_.what);

@@ -5,6 +5,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "raft/planted.h"
+#include "raft/probe.h"
 #include "server/log/logging.h"
 #include "server/replica/replica.h"
 #include "server/replica/snapshot/snapshot_replica.h"
@@ -213,6 +214,7 @@ void SnapshotReceiver::OpenStream(uint64_t now) {
   request.position = wanted_.position;
   // For "the newest" the one that has begun counts until it is thrown away.
   if (incoming_->Continue(wanted_.position, &request)) {
+    KV739_PROBE(server_snapshot_transfer_resumes);
     wanted_.position = request.position;
   }
   state_ = State::kFetching;
@@ -270,6 +272,7 @@ void SnapshotReceiver::Ended(uint64_t stream, const absl::Status& status,
                     absl::IsFailedPrecondition(status) ||
                     absl::IsInvalidArgument(status);
   if (anew) {
+    KV739_PROBE(server_snapshot_transfer_starts_over);
     Discard();
     latest_.reset();
   }

@@ -7,6 +7,7 @@
 #include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
 #include "raft/planted.h"
+#include "raft/probe.h"
 #include "server/replica/transaction/transaction_plan.h"
 
 namespace kv739::server {
@@ -102,6 +103,7 @@ bool TransactionCoordinator::JoinRun(Operation* request) {
     return false;
   }
   run_bytes_ += run.bytes;
+  KV739_PROBE(server_retry_joins_its_transaction);
   run.copies.push_back(std::move(*request));
   return true;
 }
@@ -303,6 +305,7 @@ void TransactionCoordinator::OnReply(raft::NodeId from, raft::GroupId group,
       return RetryLater(
           run, absl::StrCat("group ", group.value(), " has no known leader"));
     case Status::kNotOwned:
+      KV739_PROBE(server_participant_has_lost_its_slot);
       run->prefers_destinations = !run->prefers_destinations;
       return RetryLater(run, "a key's slot is moving");
     case Status::kRetry:
@@ -377,6 +380,7 @@ void TransactionCoordinator::OnDecided(const RunPointer& run,
     return RetryNow(run);
   }
   if (result.code == kv::Code::kUnknown) {
+    KV739_PROBE(server_decision_has_an_unknown_outcome);
     // The entry may still be committed, so nobody may hear that it was aborted.
     const auto found = attempts_.find(run->id);
     if (found != attempts_.end()) found->second = nullptr;
@@ -479,6 +483,7 @@ void TransactionCoordinator::AnswerInquiry(raft::NodeId from,
       if (writer.group == group &&
           (writer.prepared == inquiry.prepared ||
            KV739_PLANTED(X5_late_prepare_finished_again))) {
+        KV739_PROBE(server_inquiry_finds_a_decision);
         finish.branch = decision->branch;
       }
     }

@@ -7,6 +7,8 @@
 #include "absl/algorithm/container.h"
 #include "absl/container/flat_hash_set.h"
 #include "absl/strings/str_cat.h"
+#include "raft/planted.h"
+#include "raft/probe.h"
 #include "server/frontend/redis/engine/evaluation.h"
 #include "server/frontend/redis/engine/requests.h"
 
@@ -175,6 +177,7 @@ void Executor::Fetch(BatchPtr batch) {
     QueueKey key(CredentialsOf(*batch->identity()), keys.front());
     const auto [queue, is_free] = queues_.try_emplace(key);
     if (!is_free) {
+      KV739_PROBE(redis_batch_queues_for_a_key);
       queue->second.waiting.push_back(std::move(batch->jobs));
       return;
     }
@@ -230,6 +233,7 @@ void Executor::OnCommitted(BatchPtr batch, TransactionOutcome outcome) {
   // Halving is the cheaper answer to results that are too large.
   if (deferred && IsRejectedByValue(code) &&
       (code != kv::Code::kValueTooLarge || batch->count == 1)) {
+    KV739_PROBE(redis_log_rejects_a_deferred_step);
     batch->may_defer = false;
     return Start(std::move(batch));
   }
@@ -237,6 +241,7 @@ void Executor::OnCommitted(BatchPtr batch, TransactionOutcome outcome) {
     return OnFailure(std::move(batch), outcome.failure);
   if (!outcome.result.succeeded) {
     if (batch->comparisons > kFewComparisons) batch->Halve();
+    KV739_PROBE(redis_commit_conflicts);
     batch->conflicted = true;
     batch->ForgetReads();
     return Start(std::move(batch));
@@ -252,6 +257,9 @@ void Executor::OnCommitted(BatchPtr batch, TransactionOutcome outcome) {
 }
 
 void Executor::OnFailure(BatchPtr batch, const kv::Result& failure) {
+  if (KV739_PLANTED(Y2_unknown_commit_is_repeated) && IsOutage(failure)) {
+    return Start(std::move(batch));
+  }
   if (IsOutage(failure)) return GiveUp(std::move(batch), failure);
   if (batch->count == 1) {
     return Finish(std::move(batch), {EncodeError(DescribeFailure(failure))});

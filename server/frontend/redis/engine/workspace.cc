@@ -5,6 +5,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "kv/base/key_prefix.h"
+#include "raft/planted.h"
 #include "server/frontend/redis/protocol/arguments.h"
 
 namespace kv739::redis {
@@ -123,6 +124,9 @@ bool Workspace::IsUnchanged(absl::string_view key, kv::Version version,
   if (entry.fetched == nullptr) return true;
   entry.compares_version = true;
   entry.compares_expiry = entry.fetched->value.has_value();
+  if (KV739_PLANTED(Y2_watch_ignores_the_version)) {
+    version = entry.fetched->version;
+  }
   return entry.change == Change::kNone && entry.fetched->version == version &&
          entry.fetched->expiry == expiry;
 }
@@ -258,7 +262,9 @@ kv::Step Workspace::WriteOf(const Item& item) {
     case Change::kReplace:
       step.action = entry.written ? kv::Action::kPut : kv::Action::kDelete;
       if (entry.written && entry.written->hash) step.options.Set(Option::kHash);
-      if (!entry.ttl_ms) step.options.Set(Option::kKeepTtl);
+      if (!entry.ttl_ms && !KV739_PLANTED(T5_changed_hash_loses_its_ttl)) {
+        step.options.Set(Option::kKeepTtl);
+      }
       break;
   }
   return step;
@@ -270,7 +276,8 @@ kv::Transaction Workspace::MakeTransaction() const {
   std::vector<kv::Step>& steps = transaction.branches[kv::kThen];
   for (const Item* const item : order_) {
     const auto& [key, entry] = *item;
-    if (entry.compares_version) {
+    if (entry.compares_version &&
+        !KV739_PLANTED(Y2_commit_without_comparison)) {
       transaction.comparisons.push_back(
           {Kind::kVersion, key, entry.fetched->version});
     }

@@ -1,0 +1,55 @@
+#include "tests/simulation/world_workload.h"
+
+#include <utility>
+
+#include "absl/strings/str_cat.h"
+#include "tests/simulation/sim_clients.h"
+#include "tests/simulation/world.h"
+#include "tests/simulation/world_applications.h"
+
+namespace kv739::world {
+
+void Workload::Fail(const std::string& what) {
+  world_->checks().Fail(absl::StrCat(property_, " ", what));
+}
+
+Model& Workload::model() const { return world_->applications()->model(); }
+
+SimClient* Workload::DrawClient() {
+  return world_->clients()[random_.Below(world_->clients().size())].get();
+}
+
+void Workload::After(uint64_t nanos, Task task) {
+  world_->queue().Add(world_->now() + nanos, std::move(task));
+}
+
+void Workload::Think(uint64_t most_ms, Task task) {
+  const uint64_t now_ms = world_->now() / kMillisecond;
+  uint64_t at_ms = now_ms + most_ms -
+                   (random_.Chance(1, 2) ? now_ms : random_.Next()) % most_ms;
+  const uint64_t left = Profile::kLullPeriodMs - at_ms % Profile::kLullPeriodMs;
+  if (!stopping_ && left < world_->profile().lull_ms) at_ms += left;
+  world_->queue().Add(at_ms * kMillisecond, std::move(task));
+}
+
+void Workload::Execute(SimClient* client, kv::Request request,
+                       uint64_t timeout_nanos, Done done) {
+  const Model::CallPointer call = model().Begin(request);
+  client->Execute(
+      std::move(request),
+      [this, call](const client::WriteIdentity& identity) {
+        model().OnSent(call, identity.session, identity.sequence);
+      },
+      [this, call, done = std::move(done)](kv::Result result) {
+        world_->journal().Note(
+            property_, static_cast<uint64_t>(call->request.action),
+            static_cast<uint64_t>(result.code), result.version);
+        if (call->request.HasKey() || call->request.IsTransaction()) {
+          model().End(call.get(), result, result.code == kv::Code::kUnknown);
+        }
+        done(*call, std::move(result));
+      },
+      timeout_nanos);
+}
+
+}  // namespace kv739::world
