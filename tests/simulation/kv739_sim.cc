@@ -10,6 +10,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/mman.h>
+#include <sys/single_threaded.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -23,6 +24,7 @@
 #include <random>
 #include <string>
 #include <thread>
+#include <utility>
 #include <vector>
 
 #include "absl/strings/numbers.h"
@@ -125,6 +127,7 @@ constexpr size_t kMaxProbes = 1024;
 // Of one worker; in memory that it shares with the process that started it.
 struct Tally {
   uint64_t current = 0;  // seed under way; 0: none
+  uint64_t next = 0;     // seed for a new worker to continue with; 0: none
   uint64_t done = 0;
   uint64_t failed = 0;
   uint64_t first_failed = 0;
@@ -320,6 +323,11 @@ void Work(const Arguments& arguments, uint64_t first, uint64_t step,
   for (uint64_t seed = first; seed <= arguments.last; seed += step) {
     if (arguments.minutes > 0 && Clock::now() >= end) break;
     if (*stop != 0 && !arguments.keep_going) break;
+    // Once a backup has started a thread, locks and reference counts stay slow.
+    if (seed != first && __libc_single_threaded == 0) {
+      tally->next = seed;
+      break;
+    }
     Options options = arguments.options;
     options.seed = seed;
     tally->current = seed;
@@ -415,6 +423,10 @@ int RunAll(const Arguments& arguments) {
     const auto i = static_cast<int>(it - workers.begin());
     Tally& tally = tallies[i];
     if (tally.failed > 0) *stop = 1;
+    if (const uint64_t seed = std::exchange(tally.next, 0); seed != 0) {
+      start(i, seed);
+      continue;
+    }
     if (const uint64_t seed = tally.current; seed != 0) {
       Options options = arguments.options;
       options.seed = seed;

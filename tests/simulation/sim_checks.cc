@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "absl/strings/str_cat.h"
+#include "kv/base/checksum.h"
 #include "kv/directory/directory.h"
 #include "tests/support/raft_describe.h"
 
@@ -17,14 +18,6 @@ using raft::Term;
 
 // How often states are compared.
 constexpr uint64_t kHashEvery = 16;
-
-uint64_t Digest(absl::string_view bytes) {
-  uint64_t digest = 0xcbf29ce484222325ULL;
-  for (char c : bytes) {
-    digest = (digest ^ static_cast<uint8_t>(c)) * 0x100000001b3ULL;
-  }
-  return digest;
-}
 
 std::string Name(NodeId node, GroupId group) {
   return absl::StrCat("node ", absl::Hex(node.value()), ", group ",
@@ -49,8 +42,8 @@ void Checks::OnWrite(NodeId node, const ShadowLog& before,
     previous_term = *term;
   }
   for (const raft::Entry& entry : write.entries) {
-    const Known now{previous_term,
-                    Digest(*entry.data) ^ static_cast<uint64_t>(entry.kind)};
+    const Known now{previous_term, kv::ChecksumOf(*entry.data) ^
+                                       static_cast<uint64_t>(entry.kind)};
     auto [known, first] = group.entries.try_emplace(
         {entry.term.value(), entry.index.value()}, now);
     const bool same_previous = !previous_term || !known->second.previous ||
@@ -292,7 +285,7 @@ void Checks::OnMap(NodeId node, const kv::ClusterMap& map, uint64_t* epoch) {
                       " goes back from map ", *epoch, " to ", map.epoch));
   }
   *epoch = map.epoch;
-  const uint64_t digest = Digest(kv::EncodeClusterMap(map));
+  const uint64_t digest = kv::ChecksumOf(kv::EncodeClusterMap(map));
   auto [known, first] = maps_.emplace(map.epoch, digest);
   if (known->second != digest) {
     Fail(absl::StrCat("P8 node ", absl::Hex(node.value()),

@@ -137,8 +137,7 @@ void SimClient::Begin() {
   client::Engine::Options options;
   options.seed = random_.Next();
   if (engine_ == nullptr) {
-    engine_ = std::make_unique<client::Engine>(
-        kv::InitialClusterMap(world_->file()), options);
+    engine_ = std::make_unique<client::Engine>(world_->first_map(), options);
   }
   workers_.clear();
   workers_.resize(world_->profile().workers);

@@ -17,8 +17,7 @@ uint64_t Nanos(absl::Duration duration) {
 Joining::Joining(SimServer* server)
     : world_(server->world_),
       server_(server),
-      file_map_(std::make_shared<const kv::ClusterMap>(
-          kv::InitialClusterMap(world_->file()))),
+      file_map_(std::make_shared<const kv::ClusterMap>(world_->first_map())),
       began_(world_->now()),
       deadline_(began_ + Nanos(server::kJoinDeadline)) {}
 

@@ -65,7 +65,7 @@ bool IsUnexpected(kv::Code code) {
 
 Model::Model(World* world, const std::vector<std::string>& keys)
     : world_(world),
-      first_map_(kv::InitialClusterMap(world->file())),
+
       fastest_rate_(world->profile().has(Fault::kClockRate) ? 1100 : 1000) {
   for (const std::string& name : keys) AddKey(name);
 }
@@ -73,7 +73,7 @@ Model::Model(World* world, const std::vector<std::string>& keys)
 void Model::AddKey(const std::string& name) {
   Key& key = keys_[name];
   key.slot = world_->SlotOf(name);
-  key.group = key.first_group = first_map_.OwnerOf(key.slot);
+  key.group = key.first_group = world_->first_map().OwnerOf(key.slot);
 }
 
 std::vector<std::string> Model::Keys() const {

@@ -132,7 +132,6 @@ class Model {
   bool WasDue(const Key& key, kv::Millis expiry, uint64_t time) const;
 
   World* const world_;
-  const kv::ClusterMap first_map_;
   const uint64_t fastest_rate_;
   uint64_t step_ = 0;
   std::map<std::string, Key> keys_;

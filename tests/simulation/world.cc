@@ -108,6 +108,7 @@ World::World(const Options& options, Profile profile)
     servers_.push_back(
         std::make_unique<SimServer>(this, i, address, i >= profile_.servers));
   }
+  first_map_ = kv::InitialClusterMap(file_);
   for (int i = 0; i < profile_.clients; ++i) {
     clients_.push_back(std::make_unique<SimClient>(this, i));
   }

@@ -149,6 +149,7 @@ class World {
   bool calm() const { return calm_; }
 
   const kv::ClusterFile& file() const { return file_; }
+  const kv::ClusterMap& first_map() const { return first_map_; }
   kv::SlotFunction slot_function() const {
     return file_.hash_tags ? kv::SlotFunction::kTag : kv::SlotFunction::kHash;
   }
@@ -211,6 +212,7 @@ class World {
   SlotChecks slots_;
   Result result_;
   kv::ClusterFile file_;
+  kv::ClusterMap first_map_;
   bool calm_ = false;
   bool expects_key_ = false;
   std::unique_ptr<SimNet> net_;

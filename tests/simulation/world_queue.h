@@ -30,32 +30,47 @@ class EventQueue {
   uint64_t events() const { return done_; }
 
   void Add(uint64_t time, Task task) {
-    heap_.push_back({std::max(time, now_), made_++, std::move(task)});
-    std::push_heap(heap_.begin(), heap_.end(), Later);
+    if (free_.empty()) {
+      free_.push_back(tasks_.size());
+      tasks_.emplace_back();
+    }
+    tasks_[free_.back()] = std::move(task);
+    heap_.push_back({std::max(time, now_), made_++, free_.back()});
+    free_.pop_back();
+    std::push_heap(heap_.begin(), heap_.end(), Later());
   }
   // Takes out the next event and lets time pass to it.
   Task Take() {
-    std::pop_heap(heap_.begin(), heap_.end(), Later);
-    Event event = std::move(heap_.back());
+    std::pop_heap(heap_.begin(), heap_.end(), Later());
+    const Event event = heap_.back();
     heap_.pop_back();
     now_ = event.time;
     ++done_;
-    return std::move(event.task);
+    free_.push_back(event.task);
+    return std::move(tasks_[event.task]);
   }
   void PassTo(uint64_t time) { now_ = std::max(now_, time); }
-  void Clear() { heap_.clear(); }
+  void Clear() {
+    heap_.clear();
+    tasks_.clear();
+    free_.clear();
+  }
 
  private:
   struct Event {
     uint64_t time;
     uint64_t number;
-    Task task;
+    size_t task;  // in tasks_, so that events are cheap to move
   };
-  static bool Later(const Event& a, const Event& b) {
-    return a.time != b.time ? a.time > b.time : a.number > b.number;
-  }
+  struct Later {
+    bool operator()(const Event& a, const Event& b) const {
+      return a.time != b.time ? a.time > b.time : a.number > b.number;
+    }
+  };
 
   std::vector<Event> heap_;
+  std::vector<Task> tasks_;
+  std::vector<size_t> free_;  // places in tasks_
   uint64_t now_ = 0;
   uint64_t made_ = 0;
   uint64_t done_ = 0;

@@ -20,6 +20,7 @@
 #include <utility>
 #include <vector>
 
+#include "absl/container/btree_set.h"
 #include "server/wal/file_system.h"
 
 namespace kv739::wal {
@@ -142,10 +143,10 @@ class FakeFileSystem : public FileSystem {
   friend class Call;
 
   struct Inode {
-    std::string now;                // what a reader sees
-    std::string durable;            // what is on the disk
-    std::set<uint64_t> dirty;       // sectors that a sync would write
-    std::set<uint64_t> unreadable;  // sectors
+    std::string now;                  // what a reader sees
+    std::string durable;              // what is on the disk
+    absl::btree_set<uint64_t> dirty;  // sectors that a sync would write
+    std::set<uint64_t> unreadable;    // sectors
   };
   using InodePtr = std::shared_ptr<Inode>;
   struct DirectoryChange {

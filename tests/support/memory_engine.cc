@@ -3,11 +3,13 @@
 #include "tests/support/memory_engine.h"
 
 #include <algorithm>
+#include <atomic>
 #include <map>
 #include <memory>
 #include <mutex>
 #include <shared_mutex>
 #include <string>
+#include <string_view>
 #include <utility>
 #include <vector>
 
@@ -18,14 +20,20 @@
 namespace kv739::kv {
 namespace {
 
-using Map = std::map<std::string, std::string, std::less<>>;
+// Copies of a map share its values.
+using SharedBytes = std::shared_ptr<const std::string>;
+using Map = std::map<std::string, SharedBytes, std::less<>>;
+
+SharedBytes Shared(absl::string_view bytes) {
+  return std::make_shared<const std::string>(bytes.data(), bytes.size());
+}
 
 std::string Owned(absl::string_view bytes) { return std::string(bytes); }
 
 bool Find(const Map& map, absl::string_view key, std::string* value) {
-  const auto it = map.find(Owned(key));
+  const auto it = map.find(std::string_view(key.data(), key.size()));
   if (it == map.end()) return false;
-  *value = it->second;
+  *value = *it->second;
   return true;
 }
 
@@ -33,15 +41,15 @@ class MemoryBatch : public Batch {
  public:
   void Put(absl::string_view key, absl::string_view value) override {
     bytes_ += key.size() + value.size();
-    changes_.push_back({Change::kPut, Owned(key), Owned(value)});
+    changes_.push_back({Change::kPut, Owned(key), Shared(value)});
   }
   void Delete(absl::string_view key) override {
     bytes_ += key.size();
-    changes_.push_back({Change::kDelete, Owned(key), ""});
+    changes_.push_back({Change::kDelete, Owned(key), nullptr});
   }
   void DeleteRange(absl::string_view begin, absl::string_view end) override {
     bytes_ += begin.size() + end.size();
-    changes_.push_back({Change::kDeleteRange, Owned(begin), Owned(end)});
+    changes_.push_back({Change::kDeleteRange, Owned(begin), Shared(end)});
   }
   void Clear() override {
     changes_.clear();
@@ -59,9 +67,9 @@ class MemoryBatch : public Batch {
           map->erase(change.key);
           break;
         case Change::kDeleteRange:
-          if (change.key < change.value) {
+          if (change.key < *change.value) {
             map->erase(map->lower_bound(change.key),
-                       map->lower_bound(change.value));
+                       map->lower_bound(*change.value));
           }
           break;
       }
@@ -72,7 +80,7 @@ class MemoryBatch : public Batch {
   struct Change {
     enum Kind { kPut, kDelete, kDeleteRange } kind;
     std::string key;
-    std::string value;  // end of the range, for kDeleteRange
+    SharedBytes value;  // end of the range, for kDeleteRange
   };
   std::vector<Change> changes_;
   uint64_t bytes_ = 0;
@@ -92,7 +100,7 @@ class MemoryCursor : public Cursor {
     return it_ != map_->end() && it_->first < end_;
   }
   absl::string_view key() const override { return it_->first; }
-  absl::string_view value() const override { return it_->second; }
+  absl::string_view value() const override { return *it_->second; }
   absl::Status status() const override { return absl::OkStatus(); }
 
  private:
@@ -117,7 +125,7 @@ class MemoryReverseCursor : public Cursor {
     return it_ != map_->rend() && it_->first >= begin_;
   }
   absl::string_view key() const override { return it_->first; }
-  absl::string_view value() const override { return it_->second; }
+  absl::string_view value() const override { return *it_->second; }
   absl::Status status() const override { return absl::OkStatus(); }
 
  private:
@@ -153,7 +161,7 @@ class MemoryView : public View {
     for (auto it = map_->lower_bound(Owned(begin));
          it != map_->end() && it->first < end; ++it) {
       ++estimate.keys;
-      estimate.bytes += it->first.size() + it->second.size();
+      estimate.bytes += it->first.size() + it->second->size();
     }
     return estimate;
   }
@@ -170,10 +178,7 @@ class MemoryEngineImpl : public MemoryEngine {
 
   absl::Status Apply(Batch* batch) override {
     const std::lock_guard lock(mutex_);
-    if (shared_) {  // someone holds this map: it never changes again
-      map_ = std::make_shared<Map>(*map_);
-      shared_ = false;
-    }
+    if (*holders_ > 0) Use(std::make_shared<Map>(*map_));
     static_cast<MemoryBatch*>(batch)->ApplyTo(map_.get());
     return absl::OkStatus();
   }
@@ -186,14 +191,12 @@ class MemoryEngineImpl : public MemoryEngine {
 
   std::unique_ptr<View> NewView() const override {
     const std::lock_guard lock(mutex_);
-    shared_ = true;
-    return std::make_unique<MemoryView>(map_);
+    return std::make_unique<MemoryView>(Hold());
   }
 
   absl::Status Flush() override {
     const std::lock_guard lock(mutex_);
-    shared_ = true;
-    durable_ = map_;
+    durable_ = Hold();
     return absl::OkStatus();
   }
 
@@ -213,16 +216,26 @@ class MemoryEngineImpl : public MemoryEngine {
 
   void Crash() override {
     const std::lock_guard lock(mutex_);
-    map_ = std::make_shared<Map>(*durable_);
-    shared_ = false;
+    Use(std::make_shared<Map>(*durable_));
   }
 
  private:
+  // The map does not change while the result lives.
+  std::shared_ptr<const Map> Hold() const {
+    ++*holders_;
+    return {map_.get(),
+            [map = map_, holders = holders_](const Map*) { --*holders; }};
+  }
+  void Use(std::shared_ptr<Map> map) {
+    map_ = std::move(map);
+    holders_ = std::make_shared<std::atomic<int>>();
+  }
+
   mutable std::shared_mutex mutex_;  // guards all below
   std::shared_ptr<Map> map_ = std::make_shared<Map>();
   std::shared_ptr<const Map> durable_ = std::make_shared<Map>();
-  // map_ may be in a view or in durable_.
-  mutable bool shared_ = false;
+  std::shared_ptr<std::atomic<int>> holders_ =
+      std::make_shared<std::atomic<int>>();  // of map_
   RangeSet ingested_ranges_;
 };
 
@@ -235,7 +248,7 @@ class MemoryIngestion : public Ingestion {
     absl::Status status = CheckIngestedKey(claim_, last_, key);
     if (!status.ok()) return status;
     last_ = Owned(key);
-    content_.emplace_hint(content_.end(), last_, Owned(value));
+    content_.emplace_hint(content_.end(), last_, Shared(value));
     return absl::OkStatus();
   }
 
@@ -272,8 +285,7 @@ void MemoryEngineImpl::Replace(const std::string& begin, const std::string& end,
     return map;
   };
   durable_ = replaced(*durable_);
-  map_ = replaced(*map_);
-  shared_ = false;
+  Use(replaced(*map_));
 }
 
 }  // namespace
