@@ -14,7 +14,9 @@ target_link_libraries(kv739_sim PUBLIC kv739_raft_describe)
 set(backup_sources sim_backup_checks.cc sim_backup_storage.cc sim_hiding_view.cc sim_program.cc
   world_backups.cc world_cuts.cc world_new_cluster.cc world_restores.cc)
 set(range_sources sim_index_checks.cc world_quota.cc world_ranges.cc world_session_reads.cc)
-add_library(kv739_world STATIC ${backup_sources} ${range_sources}
+set(workload_sources sim_buffered_store.cc sim_frames.cc sim_redis_keys.cc world_large_values.cc
+  world_locks.cc world_range_deletes.cc world_redis.cc world_workload.cc)
+add_library(kv739_world STATIC ${backup_sources} ${range_sources} ${workload_sources}
   sim_checks.cc sim_clients.cc sim_damage.cc sim_damaged_store.cc sim_disk_copy.cc
   sim_joining.cc sim_keys.cc sim_log.cc sim_log_follower.cc sim_model.cc sim_net.cc sim_process.cc
   sim_server.cc sim_shadow.cc sim_slots.cc sim_store.cc sim_streams.cc sim_watch_trace.cc
@@ -24,17 +26,23 @@ add_library(kv739_world STATIC ${backup_sources} ${range_sources}
   world_removals.cc world_requests.cc world_small_disks.cc world_strikes.cc world_watcher.cc
   world_zones.cc)
 kv739_warnings(kv739_world)
-kv739_unity(kv739_world SECOND ${backup_sources} ${range_sources})
+kv739_unity(kv739_world SECOND ${backup_sources} ${range_sources} ${workload_sources})
 kv739_no_exceptions(kv739_world)
-target_link_libraries(kv739_world PUBLIC kv739_server kv739_client_full kv739_backup
+target_link_libraries(kv739_world PUBLIC kv739_server kv739_client_full kv739_backup kv739_redis
   kv739_memory_engine kv739_raft_describe kv739_wal_test_support kv739_test_history)
 add_executable(kv739-sim kv739_sim.cc)
 kv739_warnings(kv739-sim)
 add_dependencies(kv739_all_tests kv739-sim)
-target_link_libraries(kv739-sim PRIVATE kv739_planted_bug kv739_world)
+target_link_libraries(kv739-sim PRIVATE kv739_planted_bug kv739_world
+  $<TARGET_NAME_IF_EXISTS:PkgConfig::JEMALLOC>)
 add_test(NAME world_sim_trace
   COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/same_trace_test.sh $<TARGET_FILE:kv739-sim>)
 set_tests_properties(world_sim_trace PROPERTIES LABELS simulation TIMEOUT 60)
+if(NOT KV739_PRODUCTION)
+  add_test(NAME world_sim_probes WORKING_DIRECTORY ${PROJECT_SOURCE_DIR}
+    COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/probes_test.sh $<TARGET_FILE:kv739-sim>)
+  set_tests_properties(world_sim_probes PROPERTIES LABELS simulation TIMEOUT 60)
+endif()
 
 # With crash_points_test: replica hosts that are stopped at each of their storage steps.
 kv739_tests(simulation_tests TESTS cluster_sim_test.cc shapes_sim_test.cc world_sim_test.cc

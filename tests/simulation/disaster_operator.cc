@@ -44,8 +44,9 @@ std::vector<absl::StatusOr<std::string>> DisasterOperator::Ask(
       server->DieInWrite(random.Between(1, 6));
       continue;
     }
+    const bool power_loss = random.Chance(1, 2);
     world_->queue().Add(world_->now() + random.Below(30) * kMillisecond,
-                        [server, power_loss = random.Chance(1, 2)] {
+                        [server, power_loss] {
                           server->Crash(power_loss, 300 * kMillisecond);
                         });
   }

@@ -165,8 +165,10 @@ void FaultMaker::Make(Fault fault) {
       return any->FailWrite();
     case Fault::kReadError:
       return any->FailReads(Between(50, 4'000));
-    case Fault::kFullDisk:
-      return any->FillDisk(Between(500, 6'000), random_.Chance(1, 3));
+    case Fault::kFullDisk: {
+      const bool really = random_.Chance(1, 3);
+      return any->FillDisk(Between(500, 6'000), really);
+    }
     case Fault::kStall:
       return any->StallDisk(Between(100, 10'000));
     case Fault::kStoreStall:

@@ -117,9 +117,10 @@ void Moves::Fail(raft::GroupId group) {
       return leader->DieInWrite(random_.Between(1, 8));
     case 1:
       return leader->Pause(random_.Between(200, 3'000) * kMillisecond);
-    default:
-      return leader->Crash(random_.Chance(1, 2),
-                           random_.Between(100, 4'000) * kMillisecond);
+    default: {
+      const uint64_t down = random_.Between(100, 4'000) * kMillisecond;
+      return leader->Crash(random_.Chance(1, 2), down);
+    }
   }
 }
 

@@ -60,9 +60,9 @@ void QuotaUser::Start() {
         constexpr Action kLots[] = {Action::kPut,    Action::kPut,
                                     Action::kPut,    Action::kDelete,
                                     Action::kDelete, Action::kTouch};
+        const uint64_t number = random_.Below(fitting_ + kKeysBeyondQuota);
         kv::Request request =
-            QuotaRequest(kLots[random_.Below(std::size(kLots))],
-                         random_.Below(fitting_ + kKeysBeyondQuota));
+            QuotaRequest(kLots[random_.Below(std::size(kLots))], number);
         if (request.action == Action::kPut && random_.Chance(1, 2))
           request.options.Set(kv::Option::kBlind);
         if (random_.Chance(1, 4)) AddNamespace();
