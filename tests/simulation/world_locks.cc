@@ -71,7 +71,7 @@ class LockUsers : public Workload {
                      [self = shared_from_this(), operation](const Model::Call&,
                                                             kv::Result result) {
                        operation->result = std::move(result);
-                       self->After(self->owner_.DrawStall(),
+                       self->After(self->DrawStall(),
                                    [operation] { operation->Finished(); });
                      });
       return KV739_OK;
@@ -83,7 +83,7 @@ class LockUsers : public Workload {
     bool StartTimer(std::shared_ptr<client::Operation> timer) override {
       timers_[++started_] = timer;
       if (timer->deadline == client::kNever) return true;
-      After(NanosUntil(timer->deadline) + owner_.DrawStall(),
+      After(NanosUntil(timer->deadline) + DrawStall(),
             [this, number = started_] {
               if (const auto due = timers_.extract(number))
                 due.mapped()->Finished();
@@ -98,6 +98,10 @@ class LockUsers : public Workload {
     bool has_namespace() const override { return false; }
 
    private:
+    uint64_t DrawStall() {
+      if (!stalls_ || owner_.world_->calm()) return 0;
+      return owner_.random_.Below(owner_.ttl_nanos() * 3 / 5);
+    }
     uint64_t NanosUntil(client::Instant time) const {
       return static_cast<uint64_t>(std::max<client::Instant>(time - Time(), 0) +
                                    1) *
@@ -107,6 +111,8 @@ class LockUsers : public Workload {
     LockUsers& owner_;
     SimClient* const client_;
     const uint64_t rate_;  // in 1/1000
+    // Its timers and results are late.
+    const bool stalls_ = owner_.random_.Chance(1, 2);
     std::map<uint64_t, std::shared_ptr<client::Operation>> timers_;
     uint64_t started_ = 0;
     bool dead_ = false;
@@ -123,11 +129,7 @@ class LockUsers : public Workload {
   };
 
   uint64_t ttl_nanos() const { return ttl_ms_ * kMillisecond; }
-  // The library's thread is late at times.
-  uint64_t DrawStall() {
-    return !world_->calm() && random_.Chance(1, 5) ? random_.Below(ttl_nanos())
-                                                   : 0;
-  }
+
   kv::Version StoredVersion(const User& user) const {
     return model().ValueOf(user.lock ? lock_key_ : leased_key_).version;
   }

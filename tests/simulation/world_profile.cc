@@ -66,7 +66,7 @@ constexpr std::array<Kind, kFaults> kKinds = {{
     {"moves", 60, 1'500},
     {"old-server", 8, 0},
     {"growth", 14, 3'000},
-    {"lost-servers", 45, 0},
+    {"lost-servers", 65, 0},
     {"small-disks", 30, 0},
     {"elections", 30, 0},
     {"heavy-writes", 12, 10'000},

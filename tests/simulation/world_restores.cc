@@ -214,7 +214,11 @@ void Restores::Send(kv::Request request, uint64_t timeout,
     return client.Execute(std::move(request), nullptr, std::move(done),
                           timeout);
   }
-  CheckTimesToLive(*kv::DecodeTransaction(request.value));
+  // The one without an id asks whether the cluster takes hashes, and cannot
+  // write.
+  if (request.restore != 0) {
+    CheckTimesToLive(*kv::DecodeTransaction(request.value));
+  }
   const Model::CallPointer call = model().Begin(request);
   client.Execute(
       std::move(request),
