@@ -264,7 +264,7 @@ TEST_F(ClientPortTest, NonsenseEndsTheConnectionWithASentence) {
     client.Send(c.bytes);
     const auto heard = client.Hear();
     ASSERT_TRUE(heard.has_value());
-    EXPECT_EQ(heard->first, FrameType::kRefusal);
+    ASSERT_EQ(heard->first, FrameType::kRefusal);
     EXPECT_THAT(heard->second, HasSubstr(c.sentence));
     EXPECT_FALSE(client.Hear().has_value());
   }
