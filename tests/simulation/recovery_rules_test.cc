@@ -163,7 +163,7 @@ TEST(RecoveryRules, NeedsItsFeatureLevel) {
 }
 
 TEST(RecoveryRules, RenewalEndsSessionsAndSubscriptions) {
-  world::SimStore store;
+  world::SimStore store(kv::NewMemoryEngine());
   const GroupId group(1);
   ASSERT_TRUE(
       kv::StateMachine::Create(&store, group, {{NodeId(5)}, {}, {}}).ok());
