@@ -4,7 +4,9 @@
 
 #include "absl/strings/escaping.h"
 #include "absl/strings/str_cat.h"
-#include "client/now.h"
+#include "client/lib739kv.h"
+#include "raft/planted.h"
+#include "raft/probe.h"
 
 namespace kv739::client {
 namespace {
@@ -60,7 +62,7 @@ struct Lease::Deletions {
   OnClosed done;
 };
 
-std::shared_ptr<Lease> Lease::Open(std::shared_ptr<Client> client,
+std::shared_ptr<Lease> Lease::Open(std::shared_ptr<Runtime> client,
                                    int64_t ttl_ms, OnLost on_lost) {
   std::shared_ptr<Lease> lease(
       new Lease(std::move(client), ttl_ms, std::move(on_lost)));
@@ -102,7 +104,7 @@ Outcome Lease::Put(kv::Request put, int timeout_ms,
   put.options.Set(kv::Option::kTtl, ttl_ms_);
   const auto operation = std::make_shared<BackgroundOperation>(
       std::move(put), client_->DeadlineIn(timeout_ms),
-      [self = shared_from_this(), sent = Now(),
+      [self = shared_from_this(), sent = client_->Time(),
        done = std::move(done)](Operation& ended) mutable {
         self->OnPut(ended, sent);
         done(ended);
@@ -133,7 +135,9 @@ void Lease::Keep(const std::string& name, kv::Version version, Instant sent) {
   KeyPtr& key = keys_[name];
   const bool is_new = key == nullptr;
   if (is_new) key = std::make_shared<Key>(Key{.name = name});
-  key->version = version;
+  if (is_new || !KV739_PLANTED(J2_lease_keeps_the_first_version)) {
+    key->version = version;
+  }
   key->sent = sent;
   if (is_new && Renews(*key)) Schedule(key, RenewAt(*key));
 }
@@ -162,7 +166,7 @@ void Lease::OnTimer(const KeyPtr& key) {
   std::unique_lock lock(mutex_);
   if (Renews(*key)) LoseIfLate(*key);
   if (!Renews(*key)) return;
-  const Instant now = Now();
+  const Instant now = client_->Time();
   if (now < RenewAt(*key)) return Schedule(key, RenewAt(*key));
   // The renewal ends in time to report the loss.
   const Instant deadline = std::min(LoseAt(*key), client_->DeadlineIn(0));
@@ -181,26 +185,34 @@ void Lease::OnRenewal(const KeyPtr& key, const Operation& renewal,
   if (!Renews(*key)) return;
   const kv::Result& result = renewal.result;
   last_error_ = result.message;
+  if (KV739_PLANTED(J1_failed_renewal_counts) && !result.ok()) {
+    key->sent = client_->Time();
+  }
   LoseIfLate(*key);
   // The lease's own puts change the version, too.
   const bool is_current =
       renewal.request.options.Get(kv::Option::kIfVersion) == key->version;
+
   if (result.ok() && is_current) {
     if (result.swapped) {
-      key->sent = sent;
+      key->sent = KV739_PLANTED(J1_lease_counts_from_the_answer)
+                      ? client_->Time()
+                      : sent;
     } else if (!putting_.contains(key->name)) {
       Lose(absl::StrCat(NameOfLeasedKey(key->name),
                         result.version == 0 ? " was deleted or has expired"
                                             : " was overwritten"));
     }
   }
-  if (!lost_) Schedule(key, std::max(RenewAt(*key), Now() + kRenewalPause));
+  if (!lost_)
+    Schedule(key, std::max(RenewAt(*key), client_->Time() + kRenewalPause));
 }
 
 // ---- the end ----
 
 void Lease::LoseIfLate(const Key& key) {
-  if (Now() < LoseAt(key)) return;
+  if (client_->Time() < LoseAt(key)) return;
+  KV739_PROBE(client_lease_is_not_renewed_in_time);
   Lose(absl::StrCat(NameOfLeasedKey(key.name), " was not renewed within ",
                     ttl_ms_ * 4 / 5, " ms", last_error_.empty() ? "" : ": ",
                     last_error_));

@@ -3,6 +3,8 @@
 #include "absl/strings/str_cat.h"
 #include "client/now.h"
 #include "client/watch_reader.h"
+#include "raft/planted.h"
+#include "raft/probe.h"
 
 namespace kv739::client {
 namespace {
@@ -14,7 +16,7 @@ constexpr size_t kLockEventsAtOnce = 4096;
 
 }  // namespace
 
-Lock::Lock(std::shared_ptr<Client> client, Options options)
+Lock::Lock(std::shared_ptr<Runtime> client, Options options)
     : client_(std::move(client)), options_(std::move(options)) {
   options_.put.options.Set(kv::Option::kIfVersion, 0);
   options_.put.options.Set(kv::Option::kTtl, options_.ttl_ms);
@@ -32,7 +34,7 @@ bool Lock::Begin() {
 }
 
 bool Lock::MayWait() const {
-  return Now() < options_.wait_until && !client_->closed();
+  return client_->Time() < options_.wait_until && !client_->closed();
 }
 
 // ---- attempts ----
@@ -49,7 +51,7 @@ void Lock::Send(Guard guard, kv::Request request, int confirmations) {
   guard.unlock();
   SendInBackground(
       client_.get(), std::move(request), client_->DeadlineIn(0),
-      [self = shared_from_this(), sent = Now(), confirmations](
+      [self = shared_from_this(), sent = client_->Time(), confirmations](
           Operation& ended) { self->OnAnswer(ended, sent, confirmations); });
 }
 
@@ -78,6 +80,7 @@ void Lock::OnAnswer(const Operation& ended, Instant sent, int confirmations) {
 
 // The lock was released while `ended` was in flight.
 void Lock::Abandon(Guard guard, const Operation& ended, kv::Version own) {
+  KV739_PROBE(client_lock_is_released_during_an_attempt);
   Lease::OnClosed done = std::exchange(on_released_, nullptr);
   guard.unlock();
   if (own == 0) {
@@ -94,8 +97,9 @@ void Lock::Abandon(Guard guard, const Operation& ended, kv::Version own) {
 void Lock::OnWon(Guard guard, kv::Version version, Instant sent,
                  int confirmations) {
   // After a slow answer, too little of the time to live is certain to be left.
-  if (Now() - sent >= options_.ttl_ms * kMillisecond / 2) {
+  if (client_->Time() - sent >= options_.ttl_ms * kMillisecond / 2) {
     if (confirmations < kMaxConfirmations) {
+      KV739_PROBE(client_lock_is_won_slowly);
       return Send(std::move(guard),
                   RenewalOf(options_.put.key, version, options_.ttl_ms),
                   confirmations + 1);
@@ -124,7 +128,7 @@ void Lock::OnError(Guard guard, Outcome error, void (Lock::*retry)()) {
     return Finish(std::move(guard), std::move(error));
   }
   so_far_ = std::move(error);
-  pause_.Start(client_.get(), Now() + kLockErrorPause,
+  pause_.Start(client_.get(), client_->Time() + kLockErrorPause,
                [self = shared_from_this(), retry] { (*self.*retry)(); });
 }
 
@@ -159,7 +163,8 @@ void Lock::ReadWatch() {
     may_be_free_ = true;
   }
   for (const kv::WatchEvent& event : batch.events) {
-    may_be_free_ = event.kind != Kind::kPut && event.kind != Kind::kTouched;
+    may_be_free_ = event.kind != Kind::kPut && event.kind != Kind::kTouched &&
+                   !KV739_PLANTED(J2_waiter_misses_the_release);
   }
   if (batch.error) {
     return OnError(Guard(mutex_), OutcomeOf(*batch.error), &Lock::ReadWatch);

@@ -17,6 +17,8 @@
 // Ingestion::Commit() do it where they are called. write_out_mutex_ makes it
 // one at a time and is held while the engine below is written to; whoever
 // reads or applies never takes it.
+#include "kv/store/buffered_engine.h"
+
 #include <algorithm>
 #include <array>
 #include <atomic>
@@ -34,6 +36,8 @@
 #include "kv/store/buffered_view.h"
 #include "kv/store/engine.h"
 #include "kv/store/value_cache.h"
+#include "raft/planted.h"
+#include "raft/probe.h"
 
 namespace kv739::kv {
 namespace {
@@ -101,6 +105,7 @@ void WriteTo(const Generations& generations, Batch* batch) {
   // A key at the start of each range lets a compaction cut the file there.
   std::vector<absl::string_view> markers;
   deleted.ForEach([&](absl::string_view begin, absl::string_view end) {
+    if (KV739_PLANTED(U2_deleted_range_not_written_out)) return;
     batch->DeleteRange(begin, end);
     markers.push_back(begin);
   });
@@ -140,12 +145,23 @@ void WriteTo(const Generations& generations, Batch* batch) {
 
 class BufferedEngine : public Engine {
  public:
-  BufferedEngine(std::unique_ptr<Engine> below, const BufferOptions& options)
+  BufferedEngine(std::unique_ptr<Engine> below, const BufferOptions& options,
+                 ScheduleWriteOut schedule)
       : options_(options),
         below_(std::move(below)),
         table_(options.cache_bytes),
-        cache_(below_.get(), options.value_cache_bytes),
-        writer_([this] { Run(); }) {}
+        cache_(below_.get(), options.value_cache_bytes) {
+    if (schedule) {
+      notify_ = [this, schedule = std::move(schedule)] {
+        schedule([this] { AwaitAndWriteOut(); });
+      };
+    } else {
+      writer_ = std::thread([this] {
+        while (AwaitAndWriteOut()) {
+        }
+      });
+    }
+  }
 
   ~BufferedEngine() override {
     {
@@ -153,7 +169,7 @@ class BufferedEngine : public Engine {
       stopping_ = true;
     }
     wake_.notify_one();
-    writer_.join();
+    if (writer_.joinable()) writer_.join();
     // What cannot be written is applied again from the log.
     Flush().IgnoreError();
   }
@@ -166,6 +182,7 @@ class BufferedEngine : public Engine {
     absl::Status error = below_->background_error();
     if (!error.ok()) return error;
     if (table_.dirty_cost() >= run_factor_ * options_.max_dirty_bytes) {
+      KV739_PROBE(kv_write_buffer_is_full);
       Wake();
       return absl::ResourceExhaustedError(
           "the write buffers are full and must be flushed first");
@@ -261,7 +278,9 @@ class BufferedEngine : public Engine {
       const std::lock_guard lock(write_out_mutex_);
       absl::Status status = WriteOut();
       if (!status.ok()) return status;
-      table_.Forget(range.begin, range.end);
+      if (!KV739_PLANTED(U2_buffer_survives_a_snapshot)) {
+        table_.Forget(range.begin, range.end);
+      }
     }
     return cache_.Replace(range, [ingestion] { return ingestion->Commit(); });
   }
@@ -297,19 +316,19 @@ class BufferedEngine : public Engine {
     reads_.store(reads, std::memory_order_relaxed);
   }
 
-  void Run() {
-    while (true) {
-      {
-        std::unique_lock lock(wake_mutex_);
-        wake_.wait(lock, [this] { return wanted_ || stopping_; });
-        if (stopping_) return;
-        wanted_ = false;
-      }
-      const std::lock_guard lock(write_out_mutex_);
-      // After an error it is tried again when more has come, and Apply() says
-      // what is wrong or that there is no room.
-      WriteOutFrozen().IgnoreError();
+  // False: the engine is stopping.
+  bool AwaitAndWriteOut() {
+    {
+      std::unique_lock lock(wake_mutex_);
+      wake_.wait(lock, [this] { return wanted_ || stopping_; });
+      if (stopping_) return false;
+      wanted_ = false;
     }
+    const std::lock_guard lock(write_out_mutex_);
+    // After an error it is tried again when more has come, and Apply() says
+    // what is wrong or that there is no room.
+    WriteOutFrozen().IgnoreError();
+    return true;
   }
   void Wake() const {
     {
@@ -317,12 +336,12 @@ class BufferedEngine : public Engine {
       if (wanted_) return;
       wanted_ = true;
     }
-    wake_.notify_one();
+    notify_();
   }
 
   // write_out_mutex_ is held, for these four.
   absl::Status WriteOut() {
-    table_.Freeze();
+    if (!KV739_PLANTED(U1_flush_leaves_the_newest_changes)) table_.Freeze();
     return WriteOutFrozen();
   }
   absl::Status WriteOutFrozen() {
@@ -334,7 +353,9 @@ class BufferedEngine : public Engine {
       absl::Status status = WriteOutRun(run);
       if (!status.ok()) return status;
       for (const BufferTable::Frozen& generation : run) {
-        cache_.WrittenOut(*generation);
+        if (!KV739_PLANTED(U1_cache_keeps_an_old_value)) {
+          cache_.WrittenOut(*generation);
+        }
         table_.WrittenOut();
       }
     }
@@ -380,6 +401,7 @@ class BufferedEngine : public Engine {
   mutable std::condition_variable wake_;
   mutable bool wanted_ = false;
   bool stopping_ = false;
+  std::function<void()> notify_ = [this] { wake_.notify_one(); };
   std::thread writer_;  // last: it uses all of the above
 };
 
@@ -418,7 +440,14 @@ absl::StatusOr<std::unique_ptr<Ingestion>> BufferedEngine::NewIngestion(
 
 std::unique_ptr<Engine> NewBufferedEngine(std::unique_ptr<Engine> engine,
                                           const BufferOptions& options) {
-  return std::make_unique<BufferedEngine>(std::move(engine), options);
+  return NewBufferedEngine(std::move(engine), options, nullptr);
+}
+
+std::unique_ptr<Engine> NewBufferedEngine(std::unique_ptr<Engine> engine,
+                                          const BufferOptions& options,
+                                          ScheduleWriteOut schedule) {
+  return std::make_unique<BufferedEngine>(std::move(engine), options,
+                                          std::move(schedule));
 }
 
 }  // namespace kv739::kv

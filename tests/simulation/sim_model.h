@@ -45,7 +45,7 @@ class Model {
 
   Model(World* world, const std::vector<std::string>& keys);
 
-  // Before the first entry. Besides the applications, only restores write it.
+  // Before the first entry. For the keys of restores and workloads.
   void AddKey(const std::string& name);
   std::vector<std::string> Keys() const;
 
@@ -137,7 +137,6 @@ class Model {
   bool WasDue(const Key& key, kv::Millis expiry, uint64_t time) const;
 
   World* const world_;
-  const kv::ClusterMap first_map_;
   const uint64_t fastest_rate_;
   uint64_t step_ = 0;
   std::map<std::string, Key> keys_;

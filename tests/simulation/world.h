@@ -40,6 +40,7 @@ class SimNet;
 class SimServer;
 class SnapshotStreams;
 class FaultMaker;
+class Workload;
 
 struct Result {
   std::string failure;  // empty: all is well
@@ -108,6 +109,12 @@ struct Result {
   uint64_t leader_reads = 0;
   uint64_t handovers = 0;  // of tokens
   uint64_t over_quota = 0;
+  // Of the workloads and the write buffer.
+  uint64_t large_values = 0;  // that were read
+  uint64_t redis_commands = 0;
+  uint64_t holds = 0;          // of locks and leases
+  uint64_t range_deleted = 0;  // keys
+  uint64_t write_outs = 0;
 };
 
 class World {
@@ -130,6 +137,9 @@ class World {
   Applications* applications() { return applications_.get(); }
   Backups* backups() { return backups_.get(); }
   Ranges* ranges() { return ranges_.get(); }
+  const std::vector<std::unique_ptr<Workload>>& workloads() {
+    return workloads_;
+  }
   World* earlier() const { return options_.earlier; }
   const Profile& profile() const { return profile_; }
   void EnlargeDisk(int server) { profile_.small_disks.erase(server); }
@@ -140,6 +150,7 @@ class World {
   bool calm() const { return calm_; }
 
   const kv::ClusterFile& file() const { return file_; }
+  const kv::ClusterMap& first_map() const { return first_map_; }
   kv::SlotFunction slot_function() const {
     return file_.hash_tags ? kv::SlotFunction::kTag : kv::SlotFunction::kHash;
   }
@@ -185,6 +196,7 @@ class World {
   bool AllLed();
   // Fails the run unless every operation ends in time; see world_endings.h.
   void AwaitEndings();
+  void AwaitWorkloads();
   void AwaitApplications();
   void AwaitBackups();
   void AwaitRanges();
@@ -201,6 +213,7 @@ class World {
   SlotChecks slots_;
   Result result_;
   kv::ClusterFile file_;
+  kv::ClusterMap first_map_;
   bool calm_ = false;
   bool expects_key_ = false;
   std::unique_ptr<SimNet> net_;
@@ -211,6 +224,7 @@ class World {
   std::unique_ptr<Applications> applications_;
   std::unique_ptr<Backups> backups_;
   std::unique_ptr<Ranges> ranges_;
+  std::vector<std::unique_ptr<Workload>> workloads_;
 };
 
 // One run of one world.

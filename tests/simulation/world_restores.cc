@@ -214,7 +214,11 @@ void Restores::Send(kv::Request request, uint64_t timeout,
     return client.Execute(std::move(request), nullptr, std::move(done),
                           timeout);
   }
-  CheckTimesToLive(*kv::DecodeTransaction(request.value));
+  // The one without an id asks whether the cluster takes hashes, and cannot
+  // write.
+  if (request.restore != 0) {
+    CheckTimesToLive(*kv::DecodeTransaction(request.value));
+  }
   const Model::CallPointer call = model().Begin(request);
   client.Execute(
       std::move(request),
@@ -328,7 +332,7 @@ void Restores::CheckRestored(const std::string& key) {
       expires && job_->DateOf(*due) <= program_.WallMillis();
   const ModelValue& has = history.back().after;
   if (has.exists() ? due == nullptr || has.bytes != due->bytes ||
-                         (has.expiry != 0) != expires
+                         has.type != due->type || (has.expiry != 0) != expires
                    : due != nullptr && !has_expired && !date_passed) {
     Fail(absl::StrCat("P24 ", key, " is restored as ", has.Describe(),
                       " instead of ", due == nullptr ? "nothing" : due->bytes));
