@@ -143,7 +143,8 @@ void Poller::Run() {
         woken = true;
         continue;
       }
-      auto it = watchers_.find(event.data.u64);
+      const uint64_t id = event.data.u64;  // a copy: the field is not aligned
+      auto it = watchers_.find(id);
       if (it == watchers_.end()) continue;  // let go of in this turn
       const std::shared_ptr<Watcher> watcher = it->second;
       watcher->OnReady(event.events);

@@ -145,7 +145,7 @@ TEST_F(QuietHostTest, AGroupWithADeadMemberIsAwake) {
   EXPECT_FALSE(Quiet(leader_));
   EXPECT_EQ(cluster_.ElectLeader(kGroup), leader_);
   // The leader tells the keeper how long it is away.
-  const auto& peers = cluster_.Stats(leader_).replicas[0].core.peers;
+  const auto peers = cluster_.Stats(leader_).replicas[0].core.peers;
   const raft::NodeId id = cluster_.map().nodes[follower].id;
   const auto peer = std::find_if(peers.begin(), peers.end(),
                                  [&](const auto& p) { return p.id == id; });

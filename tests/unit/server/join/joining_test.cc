@@ -332,7 +332,7 @@ TEST_F(JoiningTest, PortsOfAServerThatIsInNoFile) {
     const auto made = Begin();
     EXPECT_EQ(made->self.metrics_port, 9095);
     EXPECT_EQ(made->self.http_port, 8085);
-    EXPECT_FALSE(made->first.groups[0].Concerns(made->self.id));
+    EXPECT_TRUE(made->first.groups.empty());
   }
   std::filesystem::remove_all(config_.data_dir);
   config_.metrics_port = 77;
