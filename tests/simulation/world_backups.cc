@@ -101,7 +101,8 @@ backup::BackupOptions Backups::DrawOptions() {
   options.verify_every_ms = random_.Between(2'000, 20'000);
   options.base_every_ms = random_.Between(5'000, 40'000);
   if (command_ == Command::kFollow && random_.Chance(2, 3)) {
-    options.keep_ms = random_.Between(1, 15'000);
+    options.keep_ms = random_.Between(1, 5'000);
+    options.base_every_ms /= 5;  // only a chain with a successor is pruned
   }
   options.file_bytes = random_.Between(300, 10'000);
   options.page_keys = static_cast<uint32_t>(random_.Between(1, 12));

@@ -89,7 +89,7 @@ void Restores::ActLater() {
 
 void Restores::Act() {
   if (!busy() && !world_->calm() && world_->earlier() == nullptr) PlanInPlace();
-  if (state_.running && !inheriting_ && (!job_ || random_.Chance(1, 4))) {
+  if (state_.running && !inheriting_ && (!job_ || random_.Chance(1, 2))) {
     return RunAbandon();
   }
   job_ ? RunRestore() : ActLater();
