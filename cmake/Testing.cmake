@@ -21,7 +21,7 @@ endfunction()
 
 # A real cluster is five processes and their disk writes, so ctest runs only a few at once.
 cmake_host_system_information(RESULT cores QUERY NUMBER_OF_LOGICAL_CORES)
-math(EXPR clusters "${cores} / 2 + 2")
+math(EXPR clusters "${cores} / 2 + 1")
 set(KV739_TEST_CLUSTERS ${clusters} CACHE STRING "How many tests with real clusters run at once")
 set(CTEST_RESOURCE_SPEC_FILE ${PROJECT_BINARY_DIR}/test_resources.json)
 file(CONFIGURE OUTPUT ${CTEST_RESOURCE_SPEC_FILE} CONTENT [[

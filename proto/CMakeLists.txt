@@ -68,11 +68,12 @@ endif()
 set(full ${CMAKE_CURRENT_BINARY_DIR}/full)
 kv739_generate(full_sources ${full} "" ${PUBLIC_PROTOS} ${SERVER_PROTOS})
 kv739_generated_library(kv739_proto ${full_sources})
-# Only the messages of keys and of Raft are on the way of a request.
+# Only the messages of keys and of Raft are on the way of a request. Maps and the
+# status grow with the number of groups.
 kv739_seldom(kv739_proto ONCE)
 kv739_no_exceptions(kv739_proto)
-set_source_files_properties(${full}/kv739/v1/kv.pb.cc ${full}/raft/v1/raft.pb.cc
-  PROPERTIES COMPILE_OPTIONS $<$<CONFIG:RelWithDebInfo>:-O2>)
+set_source_files_properties(${full}/kv739/v1/kv.pb.cc ${full}/kv739/v1/cluster.pb.cc
+  ${full}/raft/v1/raft.pb.cc PROPERTIES COMPILE_OPTIONS $<$<CONFIG:RelWithDebInfo>:-O2>)
 target_include_directories(kv739_proto SYSTEM PUBLIC ${full})
 target_link_libraries(kv739_proto PUBLIC gRPC::grpc++ protobuf::libprotobuf)
 

@@ -25,8 +25,8 @@ kv739_seldom(kv739_config ONCE)
 target_link_libraries(kv739_config PUBLIC kv739_kv kv739_proto kv739_version absl::status absl::strings
   absl::time yaml-cpp CLI11::CLI11)
 
-# The calls of operators.
-file(GLOB admin_sources CONFIGURE_DEPENDS rpc/admin_*.cc rpc/cluster_service.cc rpc/history.cc
+# The calls of operators, except the status, which loops over all groups.
+file(GLOB admin_sources CONFIGURE_DEPENDS rpc/admin_*.cc rpc/history.cc
   rpc/node_client.cc rpc/node_service.cc rpc/propose_change.cc rpc/reflection.cc rpc/supervisor_client.cc)
 add_library(kv739_admin_services OBJECT ${admin_sources})
 kv739_warnings(kv739_admin_services)

@@ -52,6 +52,7 @@ set_tests_properties(snapshot_test languages_test growth_test scan_test sibling_
   membership_first_start_test bench_test cli_test kv739d_test PROPERTIES COST 20)
 set_tests_properties(membership_test membership_cli_test leader_spread_test PROPERTIES COST 50)
 set_tests_properties(snapshot_test PROPERTIES COST 100)
+set_tests_properties(sibling_groups_test PROPERTIES RUN_SERIAL ON)  # 1,000 groups need two cores
 set_tests_properties(many_groups_test growth_test PROPERTIES TIMEOUT 600)
 
 add_executable(classic_api_program classic_api_program.c)
