@@ -63,14 +63,15 @@ def run(command: list[str], bug: str) -> tuple[int | None, str]:
 def catch(bug: str, tests: list[str], commands: Commands) -> tuple[bool, str]:
     """Whether a test catches the bug, and which one or why not."""
     for test in tests:
-        name, _, kinds = test.partition(":")
+        name, _, only = test.partition(":")
         if name == SIMULATOR:
-            program = commands[name] + (["--only", kinds] if kinds else [])
+            program = commands[name] + (["--only", only] if only else [])
             status, output = run([*program, "--seeds", f"1-{SEEDS}"], bug)
             cases = re.findall(r"^(seed \d+) broke", output, re.MULTILINE)
             again = [[*program, "--seed", case.split()[1]] for case in cases]
         else:
-            status, output = run([*commands[name], "--gtest_fail_fast"], bug)
+            program = [commands[name][0], f"--gtest_filter={only}"] if only else commands[name]
+            status, output = run([*program, "--gtest_fail_fast"], bug)
             cases = re.findall(r"^\[ RUN      \] (\S+)", output, re.MULTILINE)
             # The cases after a failure are reported as started, and then skipped.
             cases = re.findall(r"^\[  FAILED  \] ([\w/]+\.[\w/]+)", output, re.MULTILINE) or cases

@@ -902,9 +902,11 @@ TEST_F(InstallTest, AVacantReplicaGetsItsFirstSnapshot) {
 // that one left and came back: with it, it would not know that it is a member.
 TEST_F(InstallTest, WhoComesBackGetsAStateThatItIsAMemberIn) {
   LeaveBehind();
+  // The leader keeps a snapshot only until its receivers have installed it.
+  cluster_.StallBackground(down_, true);
   cluster_.Restart(down_);
-  for (int i = 0; i < 3000 && !CaughtUp(); ++i) cluster_.Tick();
-  ASSERT_TRUE(CaughtUp());
+  cluster_.Tick(20);
+  ASSERT_FALSE(CaughtUp());
   const int back = (leader_ + 2) % 5;
   const raft::NodeId id = cluster_.map().nodes[back].id;
   const raft::Index gone = StatsOf(cluster_, leader_).core.last_index;
