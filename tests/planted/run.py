@@ -82,7 +82,7 @@ def catch(bug: str, tests: list[str], commands: Commands) -> tuple[bool, str]:
             return False, f"**{test} does not run**: {output.strip()[-200:]}"
         if run(again[-1], "")[0] != 0:
             return False, f"**{test} fails without the bug too**: {cases[-1]}"
-        return True, f"{test}: {cases[-1]}"
+        return True, test if only == cases[-1] else f"{test}: {cases[-1]}"
     return False, "**not caught**"
 
 
