@@ -74,7 +74,7 @@ command_up() {
     print_cluster "$file"
     return
   fi
-  [[ -x $SERVER ]] || expect 'the first start' 15
+  [[ -x $SERVER ]] || expect 'the first start' 16
   install_packages build
   build release kv739d kv739 739kv
   rm -f "$RUN_DIR/tls"
