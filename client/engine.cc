@@ -27,7 +27,7 @@ size_t WireSize(const Operation& operation) {
 }
 
 // Whether the requested group is gone for good. Each generation numbers its
-// groups anew, and a watch can learn of a new one before the router does.
+// groups from 0, and a watch can learn of a new one before the router does.
 bool GroupIsClosed(const Router& router, const kv::Request& request,
                    bool is_part) {
   const kv::ClusterMap& map = router.map();
