@@ -15,7 +15,7 @@ namespace kv739::server {
 class OuterTempDir {
  public:
   OuterTempDir() {
-    std::string name = testing::TempDir() + "/kv739_outer_XXXXXX";
+    std::string name = ::testing::TempDir() + "/kv739_outer_XXXXXX";
     if (mkdtemp(name.data()) == nullptr) abort();
     path_ = name;
   }
