@@ -11,6 +11,7 @@
 #include "kv/base/fields.h"
 #include "kv/directory/directory.h"
 #include "kv/directory/field_codec.h"
+#include "kv/directory/map_epoch.h"
 #include "kv/directory/recovery_change.h"
 #include "kv/format/records.h"
 
@@ -227,9 +228,7 @@ uint8_t FormatOf(const ClusterMap& map) {
   return map.groups_per_five == 1 ? kMapFormat : kSiblingsMapFormat;
 }
 
-bool ReadMap(Reader* in, uint8_t format, ClusterMap* out) {
-  uint64_t nodes = 0;
-  uint64_t groups = 0;
+bool ReadIdentity(Reader* in, uint8_t format, ClusterMap* out) {
   if (format != kMapFormat) {
     uint64_t per_five = 0;
     if (!in->Varint(&per_five) || per_five > kMaxGroupsPerFive) return false;
@@ -239,11 +238,15 @@ bool ReadMap(Reader* in, uint8_t format, ClusterMap* out) {
       !in->Enum(kLastSlotFunction, &out->slot_function)) {
     return false;
   }
-  if (!in->Fixed64(&out->cluster_id) ||
-      (format >= kGenerationMapFormat && !in->Fixed64(&out->generation)) ||
-      !in->Varint(&out->epoch) || !in->Varint(&nodes) || nodes > kMaxNodes) {
-    return false;
-  }
+  return in->Fixed64(&out->cluster_id) &&
+         (format < kGenerationMapFormat || in->Fixed64(&out->generation)) &&
+         in->Varint(&out->epoch);
+}
+
+bool ReadMap(Reader* in, uint8_t format, ClusterMap* out) {
+  uint64_t nodes = 0;
+  uint64_t groups = 0;
+  if (!in->Varint(&nodes) || nodes > kMaxNodes) return false;
   out->nodes.resize(nodes);
   for (NodeInfo& node : out->nodes) {
     if (!ReadNode(in, &node)) return false;
@@ -373,6 +376,33 @@ absl::Status CheckMoves(const ClusterMap& map,
     }
   }
   return absl::OkStatus();
+}
+
+// Reads up to the epoch, and returns a reader for the rest.
+absl::StatusOr<Reader> ReadMapHeader(absl::string_view bytes, uint8_t* format,
+                                     ClusterMap* map) {
+  if (bytes.size() < kChecksumBytes) return Malformed("map: truncated");
+  const absl::string_view body = bytes.substr(0, bytes.size() - kChecksumBytes);
+  uint64_t checksum = 0;
+  if (!Reader(bytes.substr(body.size())).Fixed64(&checksum) ||
+      checksum != XXH3_64bits(body.data(), body.size())) {
+    return Malformed("map: wrong checksum");
+  }
+  Reader in(body);
+  if (!in.Byte(format) || *format < kMapFormat) {
+    return absl::InvalidArgumentError("cluster map has an unknown format");
+  }
+  if (*format >= kMovesMapFormat) {
+    if (!ReadLevel(&in, &map->feature_level)) return Malformed("map");
+    // Before all that such a map may have and this program cannot read.
+    absl::Status known = CheckLevel(map->feature_level);
+    if (!known.ok()) return known;
+  }
+  if (*format > kNamespaceMapFormat) {
+    return absl::InvalidArgumentError("cluster map has an unknown format");
+  }
+  if (!ReadIdentity(&in, *format, map)) return Malformed("map");
+  return in;
 }
 
 }  // namespace
@@ -510,30 +540,20 @@ std::string EncodeClusterMap(const ClusterMap& map) {
   return out;
 }
 
-absl::StatusOr<ClusterMap> DecodeClusterMap(absl::string_view bytes) {
-  if (bytes.size() < kChecksumBytes) return Malformed("map: truncated");
-  const absl::string_view body = bytes.substr(0, bytes.size() - kChecksumBytes);
-  uint64_t checksum = 0;
-  if (!Reader(bytes.substr(body.size())).Fixed64(&checksum) ||
-      checksum != XXH3_64bits(body.data(), body.size())) {
-    return Malformed("map: wrong checksum");
-  }
-  Reader in(body);
+absl::StatusOr<uint64_t> DecodeMapEpoch(absl::string_view bytes) {
   uint8_t format = 0;
-  if (!in.Byte(&format) || format < kMapFormat) {
-    return absl::InvalidArgumentError("cluster map has an unknown format");
-  }
   ClusterMap map;
-  if (format >= kMovesMapFormat) {
-    if (!ReadLevel(&in, &map.feature_level)) return Malformed("map");
-    // Before all that such a map may have and this program cannot read.
-    absl::Status known = CheckLevel(map.feature_level);
-    if (!known.ok()) return known;
-  }
-  if (format > kNamespaceMapFormat) {
-    return absl::InvalidArgumentError("cluster map has an unknown format");
-  }
-  if (!ReadMap(&in, format, &map)) return Malformed("map");
+  const absl::StatusOr<Reader> in = ReadMapHeader(bytes, &format, &map);
+  if (!in.ok()) return in.status();
+  return map.epoch;
+}
+
+absl::StatusOr<ClusterMap> DecodeClusterMap(absl::string_view bytes) {
+  uint8_t format = 0;
+  ClusterMap map;
+  absl::StatusOr<Reader> in = ReadMapHeader(bytes, &format, &map);
+  if (!in.ok()) return in.status();
+  if (!ReadMap(&*in, format, &map)) return Malformed("map");
   absl::Status status = CheckClusterMap(map);
   if (!status.ok()) return status;
   return map;

@@ -8,6 +8,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "kv/directory/directory.h"
+#include "kv/directory/map_epoch.h"
 #include "kv/format/records.h"
 #include "server/base/gate.h"
 #include "server/host/host_check.h"
@@ -301,6 +302,9 @@ void Host::Impl::OnNodeMessage(raft::NodeId from, NodeMessage message) {
   pulse_.Heard(from);
   switch (message.kind) {
     case NodeMessage::Kind::kMap: {
+      // Every peer passes a new map on, so most copies arrive too late.
+      const auto epoch = kv::DecodeMapEpoch(message.payload);
+      if (epoch.ok() && *epoch <= parts_.maps->epoch()) return;
       auto map = DecodeMap(message.payload);
       if (map.ok()) {
         parts_.maps->Offer(std::make_shared<kv::ClusterMap>(*std::move(map)));

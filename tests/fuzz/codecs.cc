@@ -8,6 +8,7 @@
 #include "kv/cluster/cluster_map.h"
 #include "kv/cluster/supervisor_protocol.h"
 #include "kv/directory/directory.h"
+#include "kv/directory/map_epoch.h"
 #include "kv/feed/feed_table.h"
 #include "kv/format/command.h"
 #include "kv/format/control.h"
@@ -72,6 +73,8 @@ void Maps(absl::string_view bytes) {
   if (!map.ok()) return;
   KV739_FUZZ_CHECK(kv::CheckClusterMap(*map).ok(), "a map that is none");
   KV739_FUZZ_CHECK(kv::EncodeClusterMap(*map) == bytes, "another map");
+  KV739_FUZZ_CHECK(kv::DecodeMapEpoch(bytes).value() == map->epoch,
+                   "another epoch");
   map->Spares();
 }
 

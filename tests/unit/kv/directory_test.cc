@@ -17,6 +17,7 @@
 #include "absl/strings/str_cat.h"
 #include "kv/base/coding.h"
 #include "kv/cluster/ring.h"
+#include "kv/directory/map_epoch.h"
 #include "tests/support/sanitizer.h"
 
 namespace kv739::kv {
@@ -895,11 +896,13 @@ TEST(DirectoryCodec, NoDamagedMapDecodes) {
   const std::string good = EncodeClusterMap(map);
   ASSERT_TRUE(DecodeClusterMap(good).ok());
   EXPECT_EQ(*DecodeClusterMap(good), map);
+  EXPECT_EQ(DecodeMapEpoch(good).value(), map.epoch);
   for (size_t i = 0; i < good.size(); ++i) {
     EXPECT_FALSE(DecodeClusterMap(good.substr(0, i)).ok());
     std::string bad = good;
     bad[i] = static_cast<char>(bad[i] ^ 1 << i % 8);
     EXPECT_FALSE(DecodeClusterMap(bad).ok());
+    EXPECT_FALSE(DecodeMapEpoch(bad).ok());
   }
 }
 
