@@ -35,6 +35,7 @@ kv739_warnings(kv739-sim)
 add_dependencies(kv739_all_tests kv739-sim)
 target_link_libraries(kv739-sim PRIVATE kv739_planted_bug kv739_world
   $<TARGET_NAME_IF_EXISTS:PkgConfig::JEMALLOC>)
+kv739_order_objects(kv739-sim)
 add_test(NAME world_sim_trace
   COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/same_trace_test.sh $<TARGET_FILE:kv739-sim>)
 set_tests_properties(world_sim_trace PROPERTIES LABELS simulation TIMEOUT 60)

@@ -11,6 +11,7 @@
 #include <stdlib.h>
 #include <sys/mman.h>
 #include <sys/single_threaded.h>
+#include <sys/time.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -180,7 +181,10 @@ std::string DescribeRareEvents(const Tally& tally) {
   return text;
 }
 
-constexpr unsigned kMaxSeedSeconds = 600;
+// Limits for one seed. At a low priority it may get little CPU, so the wall
+// time is only there to end a deadlock.
+constexpr itimerval kMaxSeedCpuTime = {.it_value = {.tv_sec = 600}};
+constexpr unsigned kMaxSeedSeconds = 2 * 3600;
 
 constexpr char kUsage[] =
     "usage: kv739-sim [--seed N | --seeds A-B] [--minutes M] [--jobs J]\n"
@@ -332,6 +336,7 @@ void Work(const Arguments& arguments, uint64_t first, uint64_t step,
     options.seed = seed;
     tally->current = seed;
     // One that does not come to an end is broken too.
+    setitimer(ITIMER_PROF, &kMaxSeedCpuTime, nullptr);
     alarm(kMaxSeedSeconds);
     const Result result = Simulate(options);
     ++tally->done;
