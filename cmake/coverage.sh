@@ -17,7 +17,7 @@ coverage_lines() {
   # Objects of the two folders count also when no program has them.
   (cd build/coverage &&
     find raft kv tests \( -path 'tests/*.gcda' -o -path 'raft/*.gcno' -o -path 'kv/*.gcno' \) -print0 |
-    xargs -0 -r -n 8 gcov --relative-only --source-prefix "$OLDPWD" --stdout 2>/dev/null) |
+    xargs -0 -r -n 8 llvm-cov-14 gcov --relative-only --source-prefix "$OLDPWD" --stdout 2>/dev/null) |
     awk -F: '
       $2 + 0 == 0 && $3 == "Source" {
         file = $4; sub(/^(\.\.\/)+/, "", file); wanted = file ~ /^(raft|kv)\//
@@ -61,7 +61,7 @@ coverage_report() {
 
 command_coverage() {
   (($# == 0)) || usage_error "coverage takes no arguments"
-  install_packages build
+  install_packages build sanitize
   build coverage "${COVERAGE_PROGRAMS[@]}"
   find build/coverage -name '*.gcda' -delete
   say "running the tests, counting lines"

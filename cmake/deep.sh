@@ -4,6 +4,8 @@
 
 readonly DEEP=$STATE/deep
 readonly DEEP_PARTS=(planted seeds probes asan tsan fuzz production coverage lint no-unity long)
+# These have no timeouts, so they run beside the other parts, on the CPU that those leave idle.
+readonly DEEP_BACKGROUND='^(seeds|probes|lint|no-unity) '
 readonly DEEP_SEEDS=10000 DEEP_PROBE_SEEDS=1000 DEEP_SEEDS_PER_PIECE=250 DEEP_FUZZ_SECONDS=60
 
 # A hash of the working tree, with uncommitted and new files.
@@ -56,17 +58,27 @@ deep_passed() {
   deep_results | awk -F'\t' -v key="$1 $2" '$1 " " $2 == key { last = $3 } END { exit last != "passed" }'
 }
 
-# deep_run PART PIECE COMMAND...
+# deep_run PART PIECE COMMAND...: false if the sources have changed.
 deep_run() {
-  local log=$DEEP/$1.$2.log
+  local log=$DEEP/$1.$2.log attempt=$DEEP/$1.attempt
   say "deep: ${*:3}"
-  timed "$1" "$2" "$sources" "${@:3}" </dev/null >"$log" 2>&1 9>&- ||
+  : >"$attempt"
+  STEPS=$attempt timed "$1" "$2" "$sources" "${@:3}" </dev/null >"$log" 2>&1 9>&- ||
     { tail -n 20 "$log" >&2; say "deep: FAILED; the whole output is in $log"; }
-  [[ $(source_id) != "$sources" ]] || return 0
-  sed -i '$d' "$STEPS"
-  say "deep: the sources have changed, so that result does not count. To work meanwhile, run" \
-    "./run deep in another checkout (git worktree add)"
-  return 1
+  if [[ $(source_id) != "$sources" ]]; then
+    say "deep: the sources have changed, so that result does not count. To work meanwhile, run" \
+      "./run deep in another checkout (git worktree add)"
+    return 1
+  fi
+  cat "$attempt" >>"$STEPS"
+}
+
+# deep_run_all GREP_ARGUMENT...: the matching pieces of the plan that have not passed.
+deep_run_all() {
+  local words
+  while read -ra words; do
+    deep_passed "${words[@]}" || deep_run "${words[@]}" || break
+  done < <(grep -E "$@" <<<"$plan")
 }
 
 deep_table() {
@@ -76,7 +88,7 @@ deep_table() {
 }
 
 command_deep() {
-  local parts=() plan part line words keep=0 table=0 missing=0 sources STEPS=$DEEP/results
+  local parts=() plan part words keep=0 table=0 missing=0 sources STEPS=$DEEP/results
   for part in "$@"; do
     case $part in
       --keep) keep=1 ;;
@@ -95,20 +107,24 @@ command_deep() {
     exec 9>"$DEEP/lock"
     flock --nonblock 9 || die "./run deep is already running in this checkout; see ./run deep --table"
     [[ ${parts[*]} != *long* ]] || install_packages redis_clients
+    # A background job cannot ask for a password.
+    [[ ${parts[*]} != *lint* ]] || install_packages lint tidy
   fi
   if ((!table)) || [[ ! -f $BUILD/CTestTestfile.cmake ]]; then
     install_packages build test
     configure release
   fi
   sources=$(source_id)
-  mapfile -t plan < <(for part in "${parts[@]}"; do deep_pieces "$part"; done | awk '!seen[$0]++')
-  trap 'deep_table; say "deep: interrupted; the same command resumes"; exit 130' INT TERM
-  for line in "${plan[@]}"; do
-    read -ra words <<<"$line"
-    ((table)) || deep_passed "${words[@]}" || deep_run "${words[@]}" || table=1
-    deep_passed "${words[@]}" || ((++missing))
-  done
+  plan=$(for part in "${parts[@]}"; do deep_pieces "$part"; done | awk '!seen[$0]++')
+  if ((!table)); then
+    trap stop_job EXIT
+    trap 'deep_table; say "deep: interrupted; the same command resumes"; exit 130' INT TERM
+    start_job deep_run_all "$DEEP_BACKGROUND"
+    deep_run_all --invert-match "$DEEP_BACKGROUND"
+    wait_for_job
+  fi
+  while read -ra words; do deep_passed "${words[@]}" || ((++missing)); done <<<"$plan"
   deep_table
-  ((missing == 0)) || die "deep: $missing of ${#plan[@]} pieces have not passed on the sources $sources"
+  ((missing == 0)) || die "deep: $missing of $(wc -l <<<"$plan") pieces have not passed on the sources $sources"
   say "deep: passed: ${parts[*]}"
 }

@@ -12,6 +12,26 @@ timed() {
   return "$status"
 }
 
+# start_job COMMAND...: one background job at a time uses idle CPU, at the lowest priority.
+job=
+start_job() {
+  set -m   # a process group of its own, for stop_job
+  (
+    set +m
+    renice -n 19 -p "$BASHPID" >/dev/null
+    "$@"
+  ) &
+  job=$!
+  set +m
+}
+
+wait_for_job() {
+  wait "$job"
+  job=
+}
+
+stop_job() { [[ ! $job ]] || kill -- "-$job" 2>/dev/null || true; }
+
 # print_steps FILE...: one line for each row. Only the last attempt of a piece counts.
 print_steps() {
   awk -F'\t' '

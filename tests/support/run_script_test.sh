@@ -51,6 +51,8 @@ check 0 0 'tsan +passed' deep --keep tsan
 check 0 1 'planted +not run.*tsan +passed' deep tsan
 RARE=1 check 0 4 'seeds +incomplete, 4 of 40.*probes +passed' deep probes
 EDITS='planted --tenth 1' check 1 2 'sources have changed.*incomplete, 1 of 10' deep planted
+echo again >source
+FAILS='build no-unity' check 1 3 'tsan +passed.*lint +passed.*no-unity +FAILED' deep no-unity lint tsan
 check 2 0 'no such part' deep ''
 
 APT_ERROR='Could not get lock /var/lib/apt/lists/lock' check 0 3 'waiting .*lists/lock' install format
