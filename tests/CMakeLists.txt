@@ -1,3 +1,11 @@
+# Programs that tests start. Each has a variable, such as REDIS_CLI; see also support/paths.h.
+foreach(tool promtool nginx haproxy etcd etcdctl redis-server redis-cli)
+  string(MAKE_C_IDENTIFIER ${tool} variable)
+  string(TOUPPER ${variable} variable)
+  find_program(${variable} ${tool})
+  string(APPEND tool_paths "\"${${variable}}\",")
+endforeach()
+
 # From fast to slow; each folder registers its tests with kv739_test().
 add_subdirectory(support)
 add_subdirectory(unit/support)

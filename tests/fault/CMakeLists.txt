@@ -11,8 +11,6 @@ add_executable(kv739_fault damage_faults.cc disk_faults.cc fault_run.cc member_f
 set_target_properties(kv739_fault PROPERTIES OUTPUT_NAME kv739-fault)
 kv739_unity(kv739_fault)
 kv739_test_options(kv739_fault)
-target_compile_definitions(kv739_fault PRIVATE
-  DISK_SHIM_PATH="$<TARGET_FILE:kv739_disk_shim>")
 target_link_libraries(kv739_fault PRIVATE kv739_test_cluster CLI11::CLI11)
 add_dependencies(kv739_fault kv739_disk_shim)
 add_dependencies(kv739_cluster_tests kv739_fault)

@@ -8,6 +8,7 @@
 #include <cstdlib>
 
 #include "absl/strings/str_cat.h"
+#include "tests/support/paths.h"
 
 namespace kv739::test {
 namespace {
@@ -53,8 +54,9 @@ Shim::Shim(const std::string& path) : path_(path) {
 Shim::~Shim() { munmap(control_, sizeof(ShimControl)); }
 
 std::vector<std::string> Shim::Environment() const {
-  return {absl::StrCat("LD_PRELOAD=", DISK_SHIM_PATH),
-          absl::StrCat(kShimVariable, "=", path_)};
+  return {
+      absl::StrCat("LD_PRELOAD=", BuildPath("tests/fault/kv739-disk-shim.so")),
+      absl::StrCat(kShimVariable, "=", path_)};
 }
 
 void Shim::Set(ShimMode mode) {

@@ -17,10 +17,6 @@ kv739_test(fuzz_c_api_regression_test SOURCES regression_test.cc fuzz.cc c_api.c
   LIBS ${c_api_libs} absl::strings GTest::gtest LABELS unit TIMEOUT 120)
 kv739_unity(fuzz_regression_test SECOND raft_core.cc snapshot_stream.cc)
 kv739_unity(fuzz_c_api_regression_test)
-foreach(test fuzz_regression_test fuzz_c_api_regression_test)
-  target_compile_definitions(${test} PRIVATE
-    KV739_FUZZ_CORPUS="${CMAKE_CURRENT_SOURCE_DIR}/corpus")
-endforeach()
 
 if(KV739_FUZZ)
   foreach(target ${fuzz_targets})

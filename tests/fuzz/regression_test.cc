@@ -15,6 +15,7 @@
 #include "absl/strings/escaping.h"
 #include "gtest/gtest.h"
 #include "tests/fuzz/fuzz.h"
+#include "tests/support/paths.h"
 
 namespace kv739::fuzz {
 namespace {
@@ -43,7 +44,8 @@ void RunInput(const Target& target, const std::string& input) {
 std::vector<std::string> Kept(const Target& target) {
   std::vector<std::string> inputs;
   const std::filesystem::path folder =
-      std::filesystem::path(KV739_FUZZ_CORPUS) / target.name;
+      std::filesystem::path(test::SourcePath("tests/fuzz/corpus")) /
+      target.name;
   std::error_code none;
   for (const auto& file : std::filesystem::directory_iterator(folder, none)) {
     std::ifstream in(file.path(), std::ios::binary);

@@ -1,12 +1,4 @@
 # Real processes.
-find_program(PROMTOOL promtool)
-find_program(NGINX nginx)
-find_program(HAPROXY haproxy)
-find_program(ETCD etcd)
-find_program(ETCDCTL etcdctl)
-find_program(REDIS_SERVER redis-server)
-find_program(REDIS_CLI redis-cli)
-
 set(tests
   basic_test damage_test quiet_test failover_test exactly_once_test http_test scan_test bench_test
   leader_spread_test forwarding_test languages_test console_test bad_input_test clean_stop_test
@@ -31,9 +23,6 @@ else()
 endif()
 if(ETCD AND ETCDCTL AND REDIS_SERVER AND REDIS_CLI)
   list(APPEND tests migration_test)
-  foreach(tool ETCD ETCDCTL REDIS_SERVER REDIS_CLI)
-    set_property(SOURCE migration_test.cc APPEND PROPERTY COMPILE_DEFINITIONS ${tool}="${${tool}}")
-  endforeach()
 else()
   message(WARNING "etcd, etcdctl, redis-server or redis-cli is missing: no migration_test")
 endif()
@@ -69,11 +58,6 @@ add_executable(clock_program clock_program.c)
 target_include_directories(clock_program PRIVATE ${PROJECT_SOURCE_DIR})
 target_link_libraries(clock_program PRIVATE 739kv)
 
-target_compile_definitions(integration_tests PRIVATE PROMTOOL="${PROMTOOL}"
-  NGINX="${NGINX}" HAPROXY="${HAPROXY}"
-  BUILD_DIR="${PROJECT_BINARY_DIR}"
-  CLASSIC_API_PROGRAM="$<TARGET_FILE:classic_api_program>"
-  CLOCK_PROGRAM="$<TARGET_FILE:clock_program>" STEPPED_CLOCK="$<TARGET_FILE:stepped_clock>")
 add_dependencies(integration_tests classic_api_program clock_program stepped_clock)
 
 # The clients for C++ and Python that lie on lib739kv.
@@ -83,9 +67,8 @@ kv739_tests(binding_tests TESTS cpp_client_test.cc cpp_data_model_test.cc
 add_executable(example_hpp ${PROJECT_SOURCE_DIR}/client/examples/example_hpp.cc)
 target_link_libraries(example_hpp PRIVATE 739kv)
 add_dependencies(binding_tests example_hpp)
-target_compile_definitions(binding_tests PRIVATE LIB739KV_DIR="$<TARGET_FILE_DIR:739kv>"
-  EXAMPLE_HPP="$<TARGET_FILE:example_hpp>" CMAKE_PROGRAM="${CMAKE_COMMAND}"
-  BUILD_DIR="${PROJECT_BINARY_DIR}" KV739_PYTHON_DIR="${KV739_PYTHON_DIR}")
+target_compile_definitions(binding_tests PRIVATE CMAKE_PROGRAM="${CMAKE_COMMAND}"
+  KV739_PYTHON_DIR="${KV739_PYTHON_DIR}")
 kv739_add_test(pip_source_test binding_tests LABELS integration long TIMEOUT 1900
   ARGS --gtest_also_run_disabled_tests --gtest_filter=*PipCompilesTheLibrary)
 add_test(NAME cpp_header_test

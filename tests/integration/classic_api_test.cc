@@ -3,6 +3,7 @@
 #include <string>
 
 #include "tests/integration/cluster_test.h"
+#include "tests/support/paths.h"
 
 namespace kv739::test {
 namespace {
@@ -13,9 +14,9 @@ TEST_F(ClassicApiTest, WorksInC) {
   ASSERT_NO_FATAL_FAILURE(StartCluster());
   const int leader = cluster().WaitForLeader(cluster().only_group());
   ASSERT_GE(leader, 0);
-  auto result = RunCommand(
-      {CLASSIC_API_PROGRAM, cluster().config(), cluster().address(leader)},
-      kPatience, "", {"KV739_TIMEOUT_MS=20000"});
+  auto result = RunCommand({BuildPath("tests/integration/classic_api_program"),
+                            cluster().config(), cluster().address(leader)},
+                           kPatience, "", {"KV739_TIMEOUT_MS=20000"});
   ASSERT_TRUE(result.ok()) << result.status().message();
   EXPECT_EQ(result->code, 0) << result->error;
   EXPECT_EQ(result->output, "all is well\n");

@@ -13,6 +13,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/time/time.h"
 #include "tests/integration/cluster_test.h"
+#include "tests/support/paths.h"
 #include "tests/support/ports.h"
 #include "tests/support/process.h"
 #include "tests/support/tcp.h"
@@ -33,7 +34,8 @@ class SteppedClock {
     Write("r+b");  // in place, since they have mapped the file
   }
   std::vector<std::string> environment() const {
-    return {std::string("LD_PRELOAD=") + STEPPED_CLOCK,
+    return {std::string("LD_PRELOAD=") +
+                BuildPath("tests/integration/libstepped_clock.so"),
             "KV739_TEST_CLOCK=" + file_};
   }
 
@@ -61,10 +63,12 @@ TEST(ClockAloneTest, ACallEndsAtItsDeadlineThoughTheClockIsSetMeanwhile) {
   WriteFile(config, server + "\n");
   std::vector<std::string> environment = clock.environment();
   environment.push_back("KV739_TIMEOUT_MS=1000");
-  auto program = Process::Start({.arguments = {CLOCK_PROGRAM, config, server},
-                                 .output = dir.path() + "/output",
-                                 .error = dir.path() + "/output",
-                                 .environment = environment});
+  auto program = Process::Start(
+      {.arguments = {BuildPath("tests/integration/clock_program"), config,
+                     server},
+       .output = dir.path() + "/output",
+       .error = dir.path() + "/output",
+       .environment = environment});
   ASSERT_TRUE(program.ok()) << program.status().message();
   EXPECT_TRUE(Eventually(
       [&] {
@@ -86,11 +90,12 @@ class ClockTest : public ClusterTest {
     StartClusterWith(std::move(options));
     if (HasFatalFailure()) return;
     output_ = dir_.path() + "/output";
-    auto program =
-        Process::Start({.arguments = {CLOCK_PROGRAM, cluster().config()},
-                        .output = output_,
-                        .error = output_,
-                        .environment = clock_.environment()});
+    auto program = Process::Start(
+        {.arguments = {BuildPath("tests/integration/clock_program"),
+                       cluster().config()},
+         .output = output_,
+         .error = output_,
+         .environment = clock_.environment()});
     EXPECT_TRUE(program.ok()) << program.status().message();
     if (program.ok()) program_ = *std::move(program);
   }

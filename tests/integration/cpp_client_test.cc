@@ -13,6 +13,7 @@
 
 #include "client/kv739.hpp"
 #include "tests/integration/cluster_test.h"
+#include "tests/support/paths.h"
 
 namespace kv739::test {
 namespace {
@@ -279,7 +280,8 @@ TEST_F(CppClientTest, AClientMovesAndEndsWhatWaits) {
 TEST_F(CppClientTest, TheExampleRuns) {
   ASSERT_TRUE(
       Eventually([&] { return client_.Try(Op::Persist("level")).ok(); }));
-  const auto ran = RunCommand({EXAMPLE_HPP, cluster().config()});
+  const auto ran = RunCommand(
+      {BuildPath("tests/integration/example_hpp"), cluster().config()});
   ASSERT_TRUE(ran.ok()) << ran.status().message();
   EXPECT_EQ(ran->code, 0) << ran->error;
   EXPECT_EQ(ran->output,

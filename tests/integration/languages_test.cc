@@ -9,6 +9,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
 #include "tests/integration/multi_group.h"
+#include "tests/support/paths.h"
 
 namespace kv739::test {
 namespace {
@@ -21,7 +22,7 @@ constexpr absl::Duration kCompiled = absl::Seconds(240);
 std::vector<std::string> LanguageCommand(const std::string& heading,
                                          const Cluster& cluster, int server) {
   return {"/usr/bin/env",
-          absl::StrCat("BUILD=", BUILD_DIR),
+          absl::StrCat("BUILD=", BuildPath(".")),
           kLanguages,
           heading,
           cluster.address(server),

@@ -7,6 +7,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
 #include "tests/integration/cluster_test.h"
+#include "tests/support/paths.h"
 #include "tests/support/tcp.h"
 
 namespace kv739::test {
@@ -135,7 +136,8 @@ TEST_F(MetricsTest, PromtoolFindsNothing) {
   for (int i = 0; i < cluster().size(); ++i) {
     const std::string text = Scrape(i);
     ASSERT_NE(text, "");
-    auto result = RunCommand({PROMTOOL, "check", "metrics"}, kPatience, text);
+    auto result =
+        RunCommand({ToolPath("promtool"), "check", "metrics"}, kPatience, text);
     ASSERT_TRUE(result.ok()) << result.status().message();
     EXPECT_EQ(result->code, 0);
     EXPECT_EQ(result->output + result->error, "");

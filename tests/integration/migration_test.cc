@@ -19,6 +19,7 @@
 #include "kv/net/socket.h"
 #include "kv/request/hash_value.h"
 #include "tests/integration/tls_cluster.h"
+#include "tests/support/paths.h"
 #include "tests/support/ports.h"
 #include "tests/support/tcp.h"
 
@@ -98,8 +99,8 @@ class OtherStore {
 class Etcd : public OtherStore {
  public:
   Etcd() {
-    Start({ETCD, "--data-dir", Path("data"), "--max-txn-ops", "1000",
-           "--listen-client-urls", "http://" + address(),
+    Start({ToolPath("etcd"), "--data-dir", Path("data"), "--max-txn-ops",
+           "1000", "--listen-client-urls", "http://" + address(),
            "--advertise-client-urls", "http://" + address(),
            "--listen-peer-urls", "http://" + address(1),
            "--initial-advertise-peer-urls", "http://" + address(1),
@@ -107,8 +108,8 @@ class Etcd : public OtherStore {
   }
   std::string Run(const Words& words, const std::string& input = "") const {
     const CommandResult result =
-        RunProgram({ETCDCTL, "--endpoints", address(), "--dial-timeout=60s",
-                    "--command-timeout=60s"},
+        RunProgram({ToolPath("etcdctl"), "--endpoints", address(),
+                    "--dial-timeout=60s", "--command-timeout=60s"},
                    words, input);
     EXPECT_EQ(result.code, 0) << result.error;
     return result.output;
@@ -126,8 +127,9 @@ class Redis : public OtherStore {
   enum class Mode { kAlone, kCluster, kTls };
 
   explicit Redis(Mode mode = Mode::kAlone, Words words = {}) {
-    words.insert(words.begin(), {REDIS_SERVER, "--bind", "127.0.0.1", "--port",
-                                 port(), "--dir", Path(""), "--save", ""});
+    words.insert(words.begin(),
+                 {ToolPath("redis-server"), "--bind", "127.0.0.1", "--port",
+                  port(), "--dir", Path(""), "--save", ""});
     if (mode == Mode::kTls) words.insert(words.end(), {"--tls-port", port(1)});
     if (mode == Mode::kCluster) {
       words.insert(words.end(),
@@ -138,7 +140,8 @@ class Redis : public OtherStore {
   std::string url() const { return "redis://" + address(); }
   std::string Run(const std::string& commands) const {
     const CommandResult result = RunProgram(
-        {REDIS_CLI, "-c", "-h", "127.0.0.1", "-p", port()}, {}, commands);
+        {ToolPath("redis-cli"), "-c", "-h", "127.0.0.1", "-p", port()}, {},
+        commands);
     EXPECT_THAT(result.output, Not(HasSubstr("ERR ")));
     return result.output;
   }

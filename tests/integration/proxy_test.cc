@@ -6,6 +6,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_replace.h"
 #include "tests/integration/cluster_test.h"
+#include "tests/support/paths.h"
 #include "tests/support/tcp.h"
 
 namespace kv739::test {
@@ -116,7 +117,8 @@ TEST_F(ProxyTest, Nginx) {
   }
   absl::StrAppend(&config, WithTestAddresses(Block("nginx")), "}\n");
   WriteFile(dir + "/nginx.conf", config);
-  ASSERT_NO_FATAL_FAILURE(StartProxy({NGINX, "-p", dir, "-c", "nginx.conf"}));
+  ASSERT_NO_FATAL_FAILURE(
+      StartProxy({ToolPath("nginx"), "-p", dir, "-c", "nginx.conf"}));
   UseKeysAndConsole();
 }
 
@@ -124,7 +126,8 @@ TEST_F(ProxyTest, Haproxy) {
   const std::string config = cluster().dir() + "/haproxy.cfg";
   WriteFile(config,
             "global\n  maxconn 100\n" + WithTestAddresses(Block("haproxy")));
-  ASSERT_NO_FATAL_FAILURE(StartProxy({HAPROXY, "-db", "-f", config}));
+  ASSERT_NO_FATAL_FAILURE(
+      StartProxy({ToolPath("haproxy"), "-db", "-f", config}));
   UseKeysAndConsole();
 }
 

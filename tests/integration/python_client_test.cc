@@ -12,6 +12,7 @@
 #include "absl/strings/str_split.h"
 #include "client/lib739kv.h"
 #include "tests/integration/cluster_test.h"
+#include "tests/support/paths.h"
 
 namespace kv739::test {
 namespace {
@@ -49,7 +50,7 @@ class PythonClientTest : public SharedClusterTest {
   static std::vector<std::string> Environment() {
     return {"CLUSTER=" + cluster().config(), "SERVERS=" + Servers(),
             "PYTHONPATH=client/python",
-            absl::StrCat("LD_LIBRARY_PATH=", LIB739KV_DIR),
+            absl::StrCat("LD_LIBRARY_PATH=", BuildPath("client")),
             "PYTHONDONTWRITEBYTECODE=1"};
   }
   // A new cluster rejects a time to live until it has raised its feature level.
@@ -105,8 +106,8 @@ TEST_F(PythonClientTest, TheInstalledModuleFindsItsLibrary) {
   const std::string prefix = cluster().dir() + "/prefix";
   for (const char* component : {"lib739kv", "python3-kv739"}) {
     const auto installed =
-        RunCommand({CMAKE_PROGRAM, "--install", BUILD_DIR, "--prefix", prefix,
-                    "--component", component});
+        RunCommand({CMAKE_PROGRAM, "--install", BuildPath("."), "--prefix",
+                    prefix, "--component", component});
     ASSERT_TRUE(installed.ok()) << installed.status().message();
     ASSERT_EQ(installed->code, 0) << installed->error;
   }

@@ -12,6 +12,7 @@
 #include "absl/strings/str_join.h"
 #include "client/kv739.hpp"
 #include "tests/integration/cluster_test.h"
+#include "tests/support/paths.h"
 
 namespace kv739::test::ranges {
 namespace {
@@ -358,7 +359,7 @@ TEST_F(RangesClientTest, Python) {
       {"/usr/bin/python3", "-X", "dev", "tests/integration/python/ranges.py"},
       absl::Seconds(240), "",
       {"CLUSTER=" + cluster_->config(), "PYTHONPATH=client/python",
-       std::string("LD_LIBRARY_PATH=") + LIB739KV_DIR,
+       std::string("LD_LIBRARY_PATH=") + BuildPath("client"),
        "PYTHONDONTWRITEBYTECODE=1"});
   ASSERT_TRUE(ran.ok()) << ran.status().message();
   EXPECT_EQ(ran->code, 0) << ran->output << ran->error;

@@ -19,6 +19,11 @@ kv739_unity(kv739_test_certificates MERGE ALL)
 kv739_seldom(kv739_test_certificates ONCE)
 target_link_libraries(kv739_test_certificates PUBLIC kv739_test_process kv739_ring OpenSSL::Crypto)
 
+kv739_library(kv739_test_paths paths.cc)
+kv739_seldom(kv739_test_paths ONCE)
+target_compile_definitions(kv739_test_paths PRIVATE KV739_SOURCE_DIR="${PROJECT_SOURCE_DIR}"
+  KV739_BUILD_DIR="${PROJECT_BINARY_DIR}" KV739_TOOLS=${tool_paths})
+
 # main() of programs with the tests of several sources.
 kv739_library(kv739_test_main test_main.cc)
 kv739_seldom(kv739_test_main ONCE)
@@ -45,9 +50,7 @@ target_link_libraries(kv739_raft_describe PUBLIC kv739_raft)
 kv739_library(kv739_test_cluster client.cc cluster.cc scrape.cc workload.cc)
 kv739_unity(kv739_test_cluster)
 kv739_seldom(kv739_test_cluster ONCE)
-target_compile_definitions(kv739_test_cluster PRIVATE
-  KV739D_PATH="$<TARGET_FILE:kv739d>" KV739_PATH="$<TARGET_FILE:kv739>")
 target_link_libraries(kv739_test_cluster PUBLIC kv739_test_history kv739_test_process
-  kv739_proto 739kv absl::status absl::statusor absl::time)
+  kv739_test_paths kv739_proto 739kv absl::status absl::statusor absl::time)
 # The programs that the tests start are built with them.
 add_dependencies(kv739_test_cluster kv739d kv739)

@@ -14,6 +14,7 @@
 #include "absl/strings/str_join.h"
 #include "absl/strings/string_view.h"
 #include "absl/time/clock.h"
+#include "tests/support/paths.h"
 #include "tests/support/tcp.h"
 
 namespace kv739::test {
@@ -28,7 +29,7 @@ constexpr absl::Duration kStatusTimeout = absl::Milliseconds(1000);
 constexpr absl::Duration kCheckTimeout = absl::Seconds(5);
 constexpr size_t kLogTailBytes = 6000;
 
-std::string Program(const char* variable, const char* built) {
+std::string Program(const char* variable, const std::string& built) {
   const char* value = std::getenv(variable);
   return value == nullptr ? built : value;
 }
@@ -61,8 +62,12 @@ const char kTestSettings[] = R"(storage:
   block_cache_bytes: 16MiB
 )";
 
-std::string ServerProgram() { return Program("KV739D", KV739D_PATH); }
-std::string CommandProgram() { return Program("KV739", KV739_PATH); }
+std::string ServerProgram() {
+  return Program("KV739D", BuildPath("server/kv739d"));
+}
+std::string CommandProgram() {
+  return Program("KV739", BuildPath("client/command/kv739"));
+}
 
 bool Eventually(const std::function<bool()>& holds, absl::Duration timeout) {
   const absl::Time deadline = absl::Now() + timeout;

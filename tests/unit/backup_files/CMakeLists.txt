@@ -2,5 +2,3 @@
 kv739_tests(backup_files_tests PREFIX backup_ TESTS files_test.cc
   COVERS client/backup/
   LIBS kv739_backup_files LABELS unit)
-target_compile_definitions(backup_files_tests PRIVATE
-  KV739_FIXTURES="${PROJECT_SOURCE_DIR}/tests/fixtures")

@@ -21,6 +21,7 @@
 #include "kv/base/fields.h"
 #include "tests/support/backup_builder.h"
 #include "tests/support/memory_storage.h"
+#include "tests/support/paths.h"
 
 namespace kv739::backup {
 namespace {
@@ -154,9 +155,9 @@ TEST_P(AnyBackupFiles, KeepAllBytesAndTheLargestSizes) {
 // These files were written by the first release with backups. If this test
 // fails, the reader is wrong.
 TEST_P(AnyBackupFiles, OfFormat1AreRead) {
-  const std::filesystem::path root = std::filesystem::path(KV739_FIXTURES) /
-                                     "backup_format_1" /
-                                     (GetParam() ? "encrypted" : "plain");
+  const std::filesystem::path root =
+      std::filesystem::path(test::SourcePath("tests/fixtures")) /
+      "backup_format_1" / (GetParam() ? "encrypted" : "plain");
   for (const auto& file : std::filesystem::recursive_directory_iterator(root)) {
     if (!file.is_regular_file()) continue;
     std::ifstream in(file.path(), std::ios::binary);

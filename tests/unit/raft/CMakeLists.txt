@@ -13,4 +13,3 @@ kv739_tests(raft_tests PREFIX raft_
 kv739_add_test(raft_parts_test raft_tests ARGS ${parts} LABELS unit TIMEOUT 60)
 kv739_add_test(raft_paper_test raft_tests ARGS ${paper} LABELS unit TIMEOUT 60)
 kv739_add_test(raft_holding_back_test raft_tests ARGS ${holding_back} LABELS unit TIMEOUT 60)
-target_compile_definitions(raft_tests PRIVATE KV739_STORIES="${CMAKE_CURRENT_SOURCE_DIR}/testdata")

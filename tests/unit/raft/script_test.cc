@@ -11,6 +11,7 @@
 #include <string>
 #include <vector>
 
+#include "tests/support/paths.h"
 #include "tests/support/raft_script.h"
 
 namespace kv739::sim {
@@ -18,7 +19,8 @@ namespace {
 
 std::vector<std::filesystem::path> Stories() {
   std::vector<std::filesystem::path> found;
-  for (const auto& file : std::filesystem::directory_iterator(KV739_STORIES)) {
+  for (const auto& file : std::filesystem::directory_iterator(
+           test::SourcePath("tests/unit/raft/testdata"))) {
     if (file.path().extension() == ".txt") found.push_back(file.path());
   }
   std::sort(found.begin(), found.end());

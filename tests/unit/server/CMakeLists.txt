@@ -94,7 +94,6 @@ kv739_add_test(load_sample_test server_tests ARGS load_sample_test.cc LABELS uni
 kv739_add_test(outer_logging_test server_tests ARGS outer_logging_test.cc LABELS unit TIMEOUT 60)
 
 # Settings, start and stop.
-find_program(PROMTOOL promtool)
 kv739_tests(outer_tests
   TESTS config/configuration_test.cc config/outer_command_line_test.cc
     config/outer_settings_test.cc config/peers_test.cc join/first_start_test.cc
@@ -108,10 +107,7 @@ kv739_tests(outer_tests
 kv739_add_test(bind_address_test outer_tests ARGS bind_address_test.cc LABELS unit rpc)
 kv739_add_test(outer_metrics_test outer_tests ARGS outer_metrics_test.cc LABELS unit TIMEOUT 60)
 kv739_add_test(format_test outer_tests ARGS format_test.cc LABELS unit TIMEOUT 60)
-target_compile_definitions(outer_tests PRIVATE
-  KV739_FIXTURES="${PROJECT_SOURCE_DIR}/tests/fixtures")
 if(PROMTOOL)
-  target_compile_definitions(outer_tests PRIVATE PROMTOOL="${PROMTOOL}")
   add_test(NAME alerts_test COMMAND ${PROMTOOL} test rules ${CMAKE_CURRENT_SOURCE_DIR}/metrics/alerts_test.yml)
   set_tests_properties(alerts_test PROPERTIES LABELS "unit;server" TIMEOUT 60)
 endif()

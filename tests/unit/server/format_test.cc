@@ -29,6 +29,7 @@
 #include "server/replica/replica_store.h"
 #include "server/wal/segment.h"
 #include "server/wal/wal.h"
+#include "tests/support/paths.h"
 #include "tests/unit/server/outer_temp_dir.h"
 
 namespace kv739::server {
@@ -43,7 +44,7 @@ constexpr uint64_t kPeerIncarnation = 77;
 constexpr raft::Term kTerm(3);
 
 std::string FixturePath(uint32_t format) {
-  return absl::StrCat(KV739_FIXTURES, "/format_", format);
+  return absl::StrCat(test::SourcePath("tests/fixtures"), "/format_", format);
 }
 
 kv::ClusterMap FirstMap() {

@@ -24,6 +24,7 @@
 #include "absl/synchronization/notification.h"
 #include "server/metrics/metrics.h"
 #include "server/metrics/timed_file_system.h"
+#include "tests/support/paths.h"
 #include "tests/support/requests.h"
 #include "tests/unit/server/outer_temp_dir.h"
 
@@ -392,19 +393,19 @@ TEST(Metrics, MergeTheBackupsOfAllGroups) {
 }
 
 TEST(Metrics, PassPrometheusOwnLinter) {
-#ifndef PROMTOOL
-  GTEST_SKIP() << "needs promtool (package prometheus)";
-#else
+  if (test::ToolPath("promtool").empty())
+    GTEST_SKIP() << "needs promtool (package prometheus)";
   FakeNode node;
   SyncMonitor::Sync(&node.syncs).Done(true);
   const auto server = node.Start();
   const OuterTempDir temp;
   const auto lint = [&](const std::string& text) {
     WriteText(temp.Sub("scrape"), text);
-    std::FILE* pipe = popen(
-        absl::StrCat(PROMTOOL, " check metrics < ", temp.Sub("scrape"), " 2>&1")
-            .c_str(),
-        "r");
+    std::FILE* pipe =
+        popen(absl::StrCat(test::ToolPath("promtool"), " check metrics < ",
+                           temp.Sub("scrape"), " 2>&1")
+                  .c_str(),
+              "r");
     std::string said;
     std::array<char, 4096> buffer;
     while (const size_t n = fread(buffer.data(), 1, buffer.size(), pipe)) {
@@ -419,7 +420,6 @@ TEST(Metrics, PassPrometheusOwnLinter) {
   EXPECT_THAT(lint(BodyOf(Get(server->port()))), IsEmpty());
   EXPECT_THAT(lint("# TYPE bad_name counter\nbad_name 1\n"), Not(IsEmpty()))
       << "the linter does not find what it must find";
-#endif
 }
 
 // Types of all metrics, by the names that their samples have.
