@@ -226,13 +226,27 @@ void SimNet::Try(int a, int b) {
     });
   }
   // Each says at once what it knows.
-  for (const auto& [from, to] :
-       {std::pair(&one, &two), std::pair(&two, &one)}) {
-    if (!from->running() || !to->running()) continue;
-    PeerBatch hello;
-    hello.epoch = from->maps()->epoch();
-    Send(from->index(), to->id(), std::move(hello));
-  }
+  Announce(a, b);
+  Announce(b, a);
+}
+
+void SimNet::Announce(int from, int to) {
+  SimServer* const sender = world_->servers()[from].get();
+  const SimServer& receiver = *world_->servers()[to];
+  if (!sender->running() || !receiver.running()) return;
+  PeerBatch hello;
+  hello.epoch = sender->maps()->epoch();
+  Send(from, receiver.id(), std::move(hello));
+  world_->queue().Add(
+      world_->now() + kKeepaliveNanos,
+      [this, sender, from, to, number = ConnectionOf(from, to).number] {
+        const Connection& connection = ConnectionOf(from, to);
+        if (connection.number == number &&
+            connection.known_level[from < to ? 0 : 1] !=
+                sender->feature_level()) {
+          Announce(from, to);
+        }
+      });
 }
 
 void SimNet::Lose(int a, int b) {

@@ -91,6 +91,9 @@ class SimNet {
   void RepeatLate(int from, int to, const PeerBatch& batch);
   void TryLater(int a, int b);
   void Try(int a, int b);
+  // Sends a connection's first batch, which has the feature level. TCP cannot
+  // lose it and keep the connection, so it is repeated until a batch arrives.
+  void Announce(int from, int to);
   void Lose(int a, int b);
 
   World* const world_;

@@ -325,6 +325,7 @@ void SimServer::Pause(uint64_t nanos) {
   if (!running() || paused_) return;
   Note("pause", nanos / kMillisecond);
   paused_ = true;
+  ++pauses_;
   world_->queue().Add(world_->now() + nanos, [this, life = life_] {
     if (life == life_) Resume();
   });

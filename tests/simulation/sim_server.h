@@ -83,6 +83,7 @@ class SimServer {
   bool running() const {
     return state_ == State::kRunning || state_ == State::kStopping;
   }
+  uint64_t pauses() const { return pauses_; }
   bool paused() const { return paused_; }
   uint64_t life() const { return life_; }
   raft::NodeId id() const { return disk_->directory.identity().node; }
@@ -253,6 +254,7 @@ class SimServer {
   // Waits to begin as one of the first, and says this to those that ask.
   std::shared_ptr<const kv::ClusterMap> waiting_;
   bool gone_ = false;
+  uint64_t pauses_ = 0;
   bool paused_ = false;
   struct Deferred {
     Task task;

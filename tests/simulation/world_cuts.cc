@@ -151,7 +151,10 @@ void Cuts::CheckPauseEnds(raft::GroupId group) {
   SubmitDirectly(leader, std::move(write),
                  [answered](const kv::Result&) { *answered = true; });
   if (leader->paused()) return;
-  leader->After(kLongestPauseNanos, [this, leader, group, before, answered] {
+  leader->After(kLongestPauseNanos, [this, leader, group, before, answered,
+                                     freezes = leader->pauses()] {
+    // A process that was stopped has not had that time.
+    if (leader->pauses() != freezes) return;
     const SeenReplica* const seen = leader->Seen(group);
     if (!*answered && seen != nullptr && seen->leader &&
         seen->term == before.term && seen->last == before.last &&
