@@ -51,6 +51,10 @@ for name in scan_verb export_verb import_verb bulk_writer encoder record_reader 
   [[ $level == ' -O2' ]] || fail "$name.cc loops over keys, but is compiled with '$level'"
 done
 
+if nm -DC --defined-only "$build/server/kv739d" | grep -F '>::_M_append('; then
+  fail "RocksDB would call the server's unoptimized copy of std::string"
+fi
+
 # A program that is compiled and linked with the flags of the packaged server.
 cat >"$dir/tiny.c" <<'END'
 #include <stdio.h>
