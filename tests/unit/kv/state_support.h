@@ -7,6 +7,7 @@
 
 #include <filesystem>
 #include <functional>
+#include <map>
 #include <memory>
 #include <optional>
 #include <set>
@@ -97,22 +98,23 @@ class TestEngine {
   }
 
  private:
-  static std::set<std::string> Names(const std::string& directory) {
-    std::set<std::string> names;
+  static std::map<std::string, uintmax_t> Sizes(const std::string& directory) {
+    std::map<std::string, uintmax_t> sizes;
     for (const auto& entry : std::filesystem::directory_iterator(directory)) {
-      names.insert(entry.path().filename());
+      std::error_code gone;
+      sizes[entry.path().filename()] = entry.file_size(gone);
     }
-    return names;
+    return sizes;
   }
-  // False when files came or went meanwhile: RocksDB's background threads go
-  // on while we copy, and a crash happens at one moment.
+  // False when files came, grew or went meanwhile: RocksDB's background threads
+  // go on while we copy, and a crash happens at one moment.
   static bool CopyAsOfOneMoment(const std::string& from,
                                 const std::string& to) {
-    const std::set<std::string> before = Names(from);
+    const auto before = Sizes(from);
     std::error_code error;
     std::filesystem::copy(from, to, std::filesystem::copy_options::recursive,
                           error);
-    return !error && Names(from) == before;
+    return !error && Sizes(from) == before;
   }
 
   void Reopen() {
