@@ -47,11 +47,11 @@ if(KV739_SANITIZE)
   add_link_options(-fsanitize=${KV739_SANITIZE})
 endif()
 
-# ./run coverage. A little optimization: without any the longest tests take
-# minutes, with more of it lines are merged.
+# ./run coverage. raft/ and kv/ add these options. All other objects are those of the
+# release preset, so they come from the compiler cache.
 option(KV739_COVERAGE "Count the lines that run" OFF)
 if(KV739_COVERAGE)
-  add_compile_options(--coverage -Og)
+  set(KV739_COVERAGE_OPTIONS --coverage -fprofile-exclude-files=^/usr/)
   add_link_options(--coverage)
 endif()
 

@@ -5,18 +5,14 @@
 
 readonly COVERAGE_GOAL=95  # per cent of the lines, in each folder
 readonly COVERAGE_FOLDERS=(raft kv)
-# Deterministic programs that are there for these two folders.
-readonly COVERAGE_TESTS='^((raft|kv)_.*_test|cluster_sim_test|shapes_sim_test|fuzz_regression_test)$'
-readonly COVERAGE_PROGRAMS=(raft_tests kv_tests kv_cluster_tests kv_store_tests simulation_tests
-  fuzz_regression_test)
 
 # coverage_lines: "FILE LINE 0|1" of every line that has code, from the
-# counters of the objects of both folders and of the tests (inline functions).
+# counters of the objects of both folders.
 coverage_lines() {
   # Names are absolute, or (with ccache's base_dir) relative to the build folder.
   # Objects of the two folders count also when no program has them.
   (cd build/coverage &&
-    find raft kv tests \( -path 'tests/*.gcda' -o -path 'raft/*.gcno' -o -path 'kv/*.gcno' \) -print0 |
+    find raft kv -name '*.gcno' -print0 |
     xargs -0 -r -n 8 llvm-cov-14 gcov --relative-only --source-prefix "$OLDPWD" --stdout 2>/dev/null) |
     awk -F: '
       $2 + 0 == 0 && $3 == "Source" {
@@ -61,12 +57,12 @@ coverage_report() {
 
 command_coverage() {
   (($# == 0)) || usage_error "coverage takes no arguments"
-  install_packages build sanitize
-  build coverage "${COVERAGE_PROGRAMS[@]}"
+  install_packages build test sanitize
+  build coverage tests_asan tests_simulation  # all test programs without real clusters
   find build/coverage -name '*.gcda' -delete
   say "running the tests, counting lines"
-  ctest --preset coverage --parallel "${KV739_TEST_JOBS:-2}" --no-tests=error \
-    -R "$COVERAGE_TESTS" >"$STATE/log/coverage.log" 2>&1 ||
+  preset=coverage run_tests --label-regex '^(asan|simulation)$' --label-exclude '^long$' \
+    >"$STATE/log/coverage.log" 2>&1 ||
     { tail -n 20 "$STATE/log/coverage.log" >&2; die "tests failed"; }
   coverage_lines | coverage_report ||
     die "less than $COVERAGE_GOAL % of the lines of a folder run in its tests"

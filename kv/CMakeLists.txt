@@ -1,3 +1,5 @@
+add_compile_options(${KV739_COVERAGE_OPTIONS})
+
 # What a group replicates. kv739_ring is the part that clients share.
 file(GLOB ring_sources CONFIGURE_DEPENDS base/*.cc net/*.cc cluster/*.cc request/*.cc
   watch/*.cc)

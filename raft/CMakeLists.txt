@@ -1,3 +1,5 @@
+add_compile_options(${KV739_COVERAGE_OPTIONS})
+
 # The consensus core. Depends on abseil alone: no I/O, no threads, no clock.
 file(GLOB sources CONFIGURE_DEPENDS *.cc)
 kv739_library(kv739_raft ${sources})
