@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Tests ./run deep and ./run install in a scratch repository, with mocks of the programs
-# that they start.
+# Tests ./run deep, ./run install and .ci/run in a scratch repository, with mocks of the
+# programs that they start.
 set -euo pipefail
 root=$(realpath "$(dirname "${BASH_SOURCE[0]}")/../..")
 dir=$(mktemp -d)
@@ -8,14 +8,16 @@ trap 'rm -rf "$dir"' EXIT
 cd "$dir"
 git init -q
 git -c user.name=test -c user.email=test@localhost -c commit.gpgsign=false commit -q --allow-empty -m empty
-(cd "$root" && cp --parents .gitignore cmake/*.sh tests/fuzz/CMakeLists.txt tests/support/check_probes.awk "$dir")
+(cd "$root" && cp --parents .gitignore .ci/run cmake/*.sh tests/fuzz/CMakeLists.txt \
+  tests/support/check_probes.awk "$dir")
 cp "$root/run" real-run
 mkdir -p .local/tools
 unset KV739_NO_INSTALL
 
 # mock FILE <SCRIPT
 mock() { { echo '#!/bin/bash' && cat; } >"$1" && chmod +x "$1"; }
-for tool in cmake promtool nginx haproxy etcd redis-server; do mock ".local/tools/$tool" </dev/null; done
+# At the lowest priority, this test would starve beside others.
+for tool in renice cmake promtool nginx haproxy etcd redis-server; do mock ".local/tools/$tool" </dev/null; done
 mock .local/tools/ctest <<<'echo "  Test #1: slow_test"'
 mock .local/tools/dpkg-query <<<'[[ $* == *clang-format ]] || printf installed'
 mock .local/tools/sudo <<<'exec "$@"'
@@ -25,7 +27,7 @@ echo "$*" >>.local/calls
 END
 mock run <<'END'
 echo "$*" >>.local/calls
-[[ $1 != simulate ]] || printf '3 common path\n%s rare path\n' "${RARE:-0}" >"${!#}"
+[[ $* != *--probes* ]] || printf '3 common path\n%s rare path\n' "${RARE:-0}" >"${!#}"
 [[ $* != "${EDITS:-}" ]] || echo more >>source
 [[ $* != "${FAILS:-}" ]]
 END
@@ -57,4 +59,10 @@ check 2 0 'no such part' deep ''
 
 APT_ERROR='Could not get lock /var/lib/apt/lists/lock' check 0 3 'waiting .*lists/lock' install format
 APT_ERROR='No space left' check 1 1 'No space left' install format
+
+ci() { PATH=$dir/.local/tools:$PATH TMPDIR=$dir/.local .ci/run >.local/output 2>&1; }
+ci || { cat .local/output && exit 1; }
+if FAILS=lint ci; then echo 'CI ignores a failure in the background' >&2 && exit 1; fi
+grep -E '^lint +FAILED .* in the background$' .local/output
+grep -E '^ASan +passed' .local/output
 echo ok
