@@ -16,6 +16,18 @@ bool FeedFilter::Matches(const FeedEvent& event) const {
   return slot ? !arrived && event.HasSlot(*slot) : arrived;
 }
 
+void ExaminedEvents::Add(Version serial, const FeedEvent& event) {
+  (event.IsMark() ? last_mark_ : last_of_key_[std::string(event.key)]) = serial;
+}
+
+bool ExaminedEvents::MayMatch(const FeedFilter& filter, Version after) const {
+  if (last_mark_ > after) return true;
+  const auto found = last_of_key_.lower_bound(filter.prefix);
+  if (found == last_of_key_.end()) return false;
+  return filter.exact ? found->first == filter.prefix && found->second > after
+                      : absl::StartsWith(found->first, filter.prefix);
+}
+
 bool FeedPage::Add(Version serial, const FeedEvent& event,
                    absl::string_view record) {
   const bool full = events_.size() >= kBytes || examined_ >= kExaminedBytes;
@@ -31,7 +43,8 @@ bool FeedPage::Add(Version serial, const FeedEvent& event,
   return !complete_;
 }
 
-absl::Status FeedPage::ReadFrom(const View& view, raft::GroupId group) {
+absl::Status FeedPage::ReadFrom(const View& view, raft::GroupId group,
+                                ExaminedEvents* examined) {
   std::string record;
   const absl::StatusOr<Meta> meta =
       ReadMeta(group, view.Get(MetaKey(group), &record), record);
@@ -51,6 +64,7 @@ absl::Status FeedPage::ReadFrom(const View& view, raft::GroupId group) {
         FeedEvent event;
         sound =
             ParseNumberedKey(key, &serial) && DecodeFeedEvent(bytes, &event);
+        if (sound && examined != nullptr) examined->Add(serial, event);
         return sound && Add(serial, event, bytes);
       });
   if (!sound) return Damaged(group, "event");

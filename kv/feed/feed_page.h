@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>
+#include <map>
 #include <optional>
 #include <string>
 
@@ -21,6 +22,18 @@ struct FeedFilter {
   uint64_t arrival = 0;      // as in FeedRequest
 
   bool Matches(const FeedEvent& event) const;
+};
+
+// What one read of the feed has passed, so that others need not read it again.
+class ExaminedEvents {
+ public:
+  void Add(Version serial, const FeedEvent& event);
+  // False if none of them after `after` matches.
+  bool MayMatch(const FeedFilter& filter, Version after) const;
+
+ private:
+  std::map<std::string, Version> last_of_key_;
+  Version last_mark_ = 0;
 };
 
 class FeedPage {
@@ -41,7 +54,8 @@ class FeedPage {
   void EndAt(Version serial) { serial_ = std::max(serial_, serial); }
 
   // DATA_LOSS for a corrupt event, OUT_OF_RANGE if events were trimmed.
-  absl::Status ReadFrom(const View& view, raft::GroupId group);
+  absl::Status ReadFrom(const View& view, raft::GroupId group,
+                        ExaminedEvents* examined = nullptr);
 
   const std::string& events() const { return events_; }  // as they are answered
   Version serial() const { return serial_; }

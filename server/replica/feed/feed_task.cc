@@ -99,10 +99,16 @@ class FeedTask final : public ReplicaTask {
     // Otherwise their clients would send them again.
     while (!store_reads_.empty() &&
            now > store_reads_.front()->until_nanos + kSettleNanos) {
-      End(std::move(store_reads_.front()),
-          kv::Failure(kv::Code::kOverloaded,
-                      "too many watches are catching up in this group"));
+      Request request = std::move(store_reads_.front());
       store_reads_.pop_front();
+      const kv::Version searched = request->searched;
+      if (SharesReads(*request) && searched > request->feed.after) {
+        Answer(std::move(request), {.serial = searched});
+      } else {
+        End(std::move(request),
+            kv::Failure(kv::Code::kOverloaded,
+                        "too many watches are catching up in this group"));
+      }
     }
     if (Serves()) TrimIfDue();
   }
@@ -400,16 +406,42 @@ class FeedTask final : public ReplicaTask {
       context_.Run(
           TaskPort::Priority::kBackground,
           [this, id, group = context_.group(), after = request.searched,
+           shared = requests_ > 1 && SharesReads(request),
            filter = std::make_unique<kv::FeedFilter>(request.filter)](
               const TaskPort& port) mutable {
             kv::FeedPage page(filter.get(), after);
-            const absl::Status status = page.ReadFrom(*port.NewView(), group);
-            port.Post([this, id, status, page = std::move(page),
+            kv::ExaminedEvents examined;
+            const absl::Status status = page.ReadFrom(
+                *port.NewView(), group, shared ? &examined : nullptr);
+            port.Post([this, id, status, after, shared, page = std::move(page),
+                       examined = std::move(examined),
                        filter = std::move(filter)] {
+              if (shared && status.ok() && reading_.contains(id)) {
+                SkipExamined(examined, after, page.serial());
+              }
               OnStoreRead(id, status, page);
             });
           });
     }
+  }
+
+  static bool SharesReads(const WatchRequest& request) {
+    return request.feed.arrival == 0 && !request.feed.for_backup;
+  }
+
+  // Queued requests without an event in (after, until] continue after that.
+  void SkipExamined(const kv::ExaminedEvents& examined, kv::Version after,
+                    kv::Version until) {
+    if (KV739_PLANTED(W5_each_watch_reads_alone)) return;
+    for (Request& request : store_reads_) {
+      if (SharesReads(*request) && request->searched >= after &&
+          request->searched < until &&
+          !examined.MayMatch(request->filter, request->searched)) {
+        request->searched = until;
+        runnable_.push_back(std::move(request));
+      }
+    }
+    if (std::erase(store_reads_, nullptr) > 0) Wake();
   }
 
   void OnStoreRead(uint64_t id, const absl::Status& status,

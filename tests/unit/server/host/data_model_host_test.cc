@@ -341,6 +341,47 @@ TEST_F(DataModelHostTest, AQuietWatchDoesNotReadTheEventsOfOthers) {
   EXPECT_TRUE(resumed.calls.empty());
 }
 
+TEST_F(DataModelHostTest, QuietWatchesShareTheirReadsAfterAnElection) {
+  Start();
+  Watch({.prefix = ""});
+  const std::string early = KeyIn(0, "early");
+  const std::string busy = KeyIn(0, "busy");
+  const kv::Version cursor = Put(early, "first").version;
+  ASSERT_TRUE(Put(busy, "second").ok());
+  ReplaceLeader(0);
+  const auto ask = [&](std::string key, bool exact, kv::Version after) {
+    kv::Request request{
+        {Action::kWatch, std::move(key),
+         kv::EncodeFeedRequest({.mode = kv::FeedRequest::Mode::kChanges,
+                                .exact = exact,
+                                .map_epoch = cluster_->newest_map()->epoch,
+                                .after = after})}};
+    request.to_group = true;
+    request.group = Group(0);
+    request.wait_ms = kv::kMaxFeedWaitMs;
+    return Send(std::move(request));
+  };
+  const int leader = cluster_->ElectLeader(Group(0));
+  cluster_->StallBackground(leader, true);
+  std::vector<uint64_t> quiet(20);
+  for (uint64_t& tag : quiet) tag = ask(early, true, cursor);
+  const uint64_t further_behind = ask(early, true, cursor - 1);
+  const uint64_t of_key = ask(busy, true, cursor);
+  const uint64_t of_prefix = ask("bu", false, cursor);
+  cluster_->StallBackground(leader, false);
+
+  using ::testing::HasSubstr;
+  EXPECT_THAT(Await(further_behind).value, HasSubstr("first"));
+  EXPECT_THAT(Await(of_key).value, HasSubstr("second"));
+  EXPECT_THAT(Await(of_prefix).value, HasSubstr("second"));
+  // A request that has read the store itself is answered without an event. Two
+  // read at a time, and the first does not share, because it began alone.
+  EXPECT_LE(std::erase_if(quiet, [&](uint64_t tag) { return Answered(tag); }),
+            3u);
+  ASSERT_TRUE(Put(early, "third").ok());
+  for (uint64_t tag : quiet) EXPECT_THAT(Await(tag).value, HasSubstr("third"));
+}
+
 TEST_F(DataModelHostTest, AListingIsFollowedByItsChangesAlsoFromACursor) {
   using ::testing::ElementsAre;
   Start();
