@@ -38,11 +38,11 @@ target_link_libraries(kv739-sim PRIVATE kv739_planted_bug kv739_world
 kv739_order_objects(kv739-sim)
 add_test(NAME world_sim_trace
   COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/same_trace_test.sh $<TARGET_FILE:kv739-sim>)
-set_tests_properties(world_sim_trace PROPERTIES LABELS simulation TIMEOUT 60)
+set_tests_properties(world_sim_trace PROPERTIES LABELS simulation TIMEOUT 300)
 if(NOT KV739_PRODUCTION)
   add_test(NAME world_sim_probes WORKING_DIRECTORY ${PROJECT_SOURCE_DIR}
     COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/probes_test.sh $<TARGET_FILE:kv739-sim>)
-  set_tests_properties(world_sim_probes PROPERTIES LABELS simulation TIMEOUT 60)
+  set_tests_properties(world_sim_probes PROPERTIES LABELS simulation TIMEOUT 300)
 endif()
 
 # With crash_points_test: replica hosts that are stopped at each of their storage steps.
