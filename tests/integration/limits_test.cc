@@ -328,6 +328,8 @@ TEST_F(LimitsTest, OldValuesOfFailedComparisonsAreBounded) {
   swap.set_key("large");
   swap.set_expected_version(1);
   const auto stub = cluster().KeyValueStub(leader_);
+  const uint64_t term = cluster().Status(leader_).value().replicas(0).term();
+  int unknown = 0;
   ExpectAtMost({250, 10}, "failed comparisons in one message", [&] {
     v1::OperationBatch batch;
     for (int i = 0; i < 600; ++i)
@@ -362,9 +364,15 @@ TEST_F(LimitsTest, OldValuesOfFailedComparisonsAreBounded) {
       delete call->response.release_old_value();
       EXPECT_THAT(call->status.error_code(),
                   ::testing::AnyOf(grpc::OK, grpc::RESOURCE_EXHAUSTED,
-                                   grpc::UNAVAILABLE));
+                                   grpc::UNAVAILABLE, grpc::UNKNOWN));
+      if (call->status.error_code() == grpc::UNKNOWN) ++unknown;
     }
   });
+  if (unknown == 0) return;
+  const int leader = cluster().WaitForLeader(cluster().only_group());
+  ASSERT_GE(leader, 0);
+  EXPECT_GT(cluster().Status(leader).value().replicas(0).term(), term)
+      << unknown << " writes have an unknown outcome without an election";
 }
 
 TEST_F(LimitsTest, GrpcMessagesAreBounded) {
