@@ -10,6 +10,7 @@
 #include "kv/directory/directory.h"
 #include "kv/directory/map_epoch.h"
 #include "kv/format/records.h"
+#include "raft/planted.h"
 #include "server/base/gate.h"
 #include "server/host/host_check.h"
 #include "server/host/loop.h"
@@ -133,6 +134,10 @@ class Host::Impl final : public Host {
   }
   void OnPeerLevel(raft::NodeId peer, uint32_t level) override {
     directory_.levels().Said(peer, level);
+    // A peer states its level once per connection.
+    if (level > 0 && !KV739_PLANTED(D7_restarted_leader_lacks_disk_reports)) {
+      peer_connected_ = true;
+    }
   }
   void OnPeerGone(raft::NodeId peer) override;
   void OnTaskMessage(raft::NodeId from, NodeMessage message) {
@@ -229,7 +234,8 @@ class Host::Impl final : public Host {
   std::atomic<uint64_t> disk_ticks_{0};
   std::atomic<uint64_t> zone_ticks_{0};
   std::atomic<bool> disk_asked_{false};
-  std::atomic<bool> receiving_{false};  // slots or a new replica
+  std::atomic<bool> peer_connected_{false};  // since the last disk check
+  std::atomic<bool> receiving_{false};       // slots or a new replica
   NodePulse pulse_;
   MapSpreader spreader_;
   DirectoryClient directory_;
@@ -348,7 +354,8 @@ void Host::Impl::WatchDisk() {
   if (parts_.disk == nullptr) return;
   const uint64_t ticks = disk_ticks_.fetch_add(1);
   const bool regular = ticks % NodeConditions::kRepeatTicks == 0;
-  if (!regular && (ticks % kReceivingTicks != 0 || !receiving_)) return;
+  const bool receiving = ticks % kReceivingTicks == 0 && receiving_;
+  if (!regular && !receiving && !peer_connected_) return;
   if (disk_asked_.exchange(true)) return;
   parts_.background->Run([this, ticks, regular] {
     if (regular && parts_.look_after) parts_.look_after();
@@ -365,6 +372,7 @@ void Host::Impl::WatchDisk() {
       }
     }
     conditions_.SetDiskLow(what);  // with the current free space
+    if (peer_connected_.exchange(false)) reports_.RepeatDiskReport();
     reports_.TellRoom(ticks);
     if (ticks % NodeReports::kReportTicks == 0) TellLoad();
     disk_asked_.store(false);

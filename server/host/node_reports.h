@@ -33,6 +33,8 @@ class NodeReports {
 
   // After each check of the disk; `now` is in ticks. Sends what is due.
   void TellRoom(uint64_t now);
+  // Makes a report due: a peer that has restarted has lost the last one.
+  void RepeatDiskReport() { told_to_.clear(); }
   // Whether there are groups that work could be spread over.
   bool LoadMatters() const;
   void TellLoad(const HostStats& stats);

@@ -13,6 +13,8 @@
 #include "kv/format/records.h"
 #include "kv/format/stored_value.h"
 #include "server/log/slow_log.h"
+#include "server/membership/room_reports.h"
+#include "server/os/disk_monitor.h"
 #include "tests/support/host_cluster.h"
 #include "tests/support/memory_engine.h"
 #include "tests/support/requests.h"
@@ -254,6 +256,28 @@ TEST_F(DataSizeTest, SlotsThatAreStillMovingInDoNotCount) {
   table_.served[coming] = false;
   table_.imports.emplace_back().slots = {coming};
   ExpectGoodEstimate(5000);
+}
+
+TEST(DiskReports, ARestartedPeerGetsOneWhenItConnects) {
+  constexpr int64_t kFreeBytes = 300 << 20;
+  DiskMonitor disk([] { return kFreeBytes; }, 0);
+  testing::HostCluster cluster(3);
+  cluster.WatchDisk(0, &disk);
+  cluster.Crash(0);
+  cluster.Restart(0);
+  ASSERT_TRUE(cluster.Change(kv::RaiseLevel{1}).ok());
+  const auto reported = [&cluster] {
+    const raft::NodeId sender = cluster.map().nodes[0].id;
+    return cluster.host(1)->rooms().ServerOf(sender).disk.free;
+  };
+  cluster.Tick(100);
+  ASSERT_EQ(reported(), kFreeBytes);
+
+  cluster.Crash(1);
+  cluster.Restart(1);
+  cluster.host(0)->OnPeerLevel(cluster.map().nodes[1].id, 1);
+  cluster.Tick();
+  EXPECT_EQ(reported(), kFreeBytes);
 }
 
 }  // namespace
