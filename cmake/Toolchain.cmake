@@ -78,6 +78,10 @@ endif()
 # compile one source again and again, fewer at a time are quicker.
 option(KV739_UNITY "Compile several sources of a folder at a time" ON)
 set(KV739_UNITY_SOURCES 100 CACHE STRING "How many of them, at most")
+if(NOT KV739_UNITY AND NOT KV739_PRECOMPILE AND CMAKE_CXX_COMPILER_ID STREQUAL Clang)
+  set(CMAKE_CXX_COMPILER_LAUNCHER
+    ${CMAKE_CURRENT_LIST_DIR}/precompile_included.sh ${CMAKE_CXX_COMPILER_LAUNCHER} --)
+endif()
 
 # kv739_write_unit(result name include_directory sources...). CMake's own unity files
 # contain absolute paths, so checkouts could not share a compiler cache.
