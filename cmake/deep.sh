@@ -60,14 +60,16 @@ deep_passed() {
 
 # deep_run PART PIECE COMMAND...: false if the sources have changed.
 deep_run() {
-  local log=$DEEP/$1.$2.log attempt=$DEEP/$1.attempt
+  local log=$DEEP/$1.$2.log attempt=$DEEP/$1.attempt changed
   say "deep: ${*:3}"
   : >"$attempt"
   STEPS=$attempt timed "$1" "$2" "$sources" "${@:3}" </dev/null >"$log" 2>&1 9>&- ||
     { tail -n 20 "$log" >&2; say "deep: FAILED; the whole output is in $log"; }
-  if [[ $(source_id) != "$sources" ]]; then
-    say "deep: the sources have changed, so that result does not count. To work meanwhile, run" \
-      "./run deep in another checkout (git worktree add)"
+  changed=$(source_id)
+  if [[ $changed != "$sources" ]]; then
+    changed=$(git diff-tree -r --name-only "$sources" "$changed" | sed -n 1,3p | paste -sd ' ')
+    say "deep: the sources have changed ($changed), so that result does not count. To work" \
+      "meanwhile, run ./run deep in another checkout (git worktree add)"
     return 1
   fi
   cat "$attempt" >>"$STEPS"
@@ -91,6 +93,7 @@ command_deep() {
   local parts=() plan part words keep=0 table=0 missing=0 sources STEPS=$DEEP/results
   for part in "$@"; do
     case $part in
+      -h | --help) usage; return ;;
       --keep) keep=1 ;;
       --table) table=1 ;;
       *)
@@ -106,9 +109,15 @@ command_deep() {
   if ((!table)); then
     exec 9>"$DEEP/lock"
     flock --nonblock 9 || die "./run deep is already running in this checkout; see ./run deep --table"
-    [[ ${parts[*]} != *long* ]] || install_packages redis_clients
     # A background job cannot ask for a password.
-    [[ ${parts[*]} != *lint* ]] || install_packages lint tidy
+    for part in "${parts[@]}"; do
+      case $part in
+        asan | tsan | coverage) install_packages sanitize ;;
+        fuzz | production) install_packages "$part" ;;
+        lint) install_packages lint tidy ;;
+        long) install_packages redis_clients ;;
+      esac
+    done
   fi
   if ((!table)) || [[ ! -f $BUILD/CTestTestfile.cmake ]]; then
     install_packages build test
@@ -117,11 +126,11 @@ command_deep() {
   sources=$(source_id)
   plan=$(for part in "${parts[@]}"; do deep_pieces "$part"; done | awk '!seen[$0]++')
   if ((!table)); then
-    trap stop_job EXIT
-    trap 'deep_table; say "deep: interrupted; the same command resumes"; exit 130' INT TERM
-    start_job deep_run_all "$DEEP_BACKGROUND"
-    deep_run_all --invert-match "$DEEP_BACKGROUND"
-    wait_for_job
+    trap stop_jobs EXIT
+    trap 'stop_jobs; deep_table; say "deep: interrupted; the same command resumes"; exit 130' INT TERM
+    start_job 19 deep_run_all "$DEEP_BACKGROUND"
+    start_job 0 deep_run_all --invert-match "$DEEP_BACKGROUND"
+    wait_for_jobs
   fi
   while read -ra words; do deep_passed "${words[@]}" || ((++missing)); done <<<"$plan"
   deep_table

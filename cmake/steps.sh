@@ -12,25 +12,28 @@ timed() {
   return "$status"
 }
 
-# start_job COMMAND...: one background job at a time uses idle CPU, at the lowest priority.
-job=
+# start_job NICENESS COMMAND...: runs it in the background. At 19 it uses only idle CPU.
+job_ids=()
 start_job() {
-  set -m   # a process group of its own, for stop_job
+  set -m   # a process group of its own, for stop_jobs
   (
     set +m
-    renice -n 19 -p "$BASHPID" >/dev/null
-    "$@"
+    (($1 == 0)) || renice -n "$1" -p "$BASHPID" >/dev/null
+    "${@:2}"
   ) &
-  job=$!
+  job_ids+=($!)
   set +m
 }
 
-wait_for_job() {
-  wait "$job"
-  job=
+# Unlike a command in the foreground, this does not delay traps.
+wait_for_jobs() {
+  while ((${#job_ids[@]})); do
+    wait "${job_ids[-1]}"
+    unset 'job_ids[-1]'
+  done
 }
 
-stop_job() { [[ ! $job ]] || kill -- "-$job" 2>/dev/null || true; }
+stop_jobs() { kill -- "${job_ids[@]/#/-}" 2>/dev/null || true; }
 
 # print_steps FILE...: one line for each row. Only the last attempt of a piece counts.
 print_steps() {

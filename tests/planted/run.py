@@ -53,11 +53,14 @@ def check_table(bugs: dict[str, list[str]], commands: Commands) -> None:
 
 def run(command: list[str], bug: str) -> tuple[int | None, str]:
     """The exit status, which is None after a timeout, and the output."""
-    result = subprocess.run(
-        ["timeout", str(TIMEOUT_S), *command], cwd=ROOT, text=True, errors="replace",
-        env=os.environ | {"KV739_PLANTED_BUG": bug},
-        stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
-    return None if result.returncode == 124 else result.returncode, result.stdout
+    try:
+        result = subprocess.run(
+            command, timeout=TIMEOUT_S, cwd=ROOT, text=True, errors="replace",
+            env=os.environ | {"KV739_PLANTED_BUG": bug},
+            stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
+    except subprocess.TimeoutExpired:
+        return None, ""
+    return result.returncode, result.stdout
 
 
 def catch(bug: str, tests: list[str], commands: Commands) -> tuple[bool, str]:

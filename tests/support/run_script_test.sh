@@ -29,6 +29,7 @@ mock run <<'END'
 echo "$*" >>.local/calls
 [[ $* != *--probes* ]] || printf '3 common path\n%s rare path\n' "${RARE:-0}" >"${!#}"
 [[ $* != "${EDITS:-}" ]] || echo more >>source
+[[ $* != "${INTERRUPTS:-}" ]] || exec flock .local/piece sh -c "kill $(<.local/pid); sleep 600"
 [[ $* != "${FAILS:-}" ]]
 END
 
@@ -36,7 +37,7 @@ END
 check() {
   local output status=0
   : >.local/calls
-  output=$(./real-run "${@:4}" 2>&1) || status=$?
+  output=$(echo "$BASHPID" >.local/pid && exec ./real-run "${@:4}" 2>&1) || status=$?
   [[ $status == "$1" && $(wc -l <.local/calls) == "$2" && $output =~ $3 ]] && return
   printf '%s\n' "line ${BASH_LINENO[0]}: status $status" "$(<.local/calls)" "$output" >&2
   exit 1
@@ -52,9 +53,13 @@ echo changed >source
 check 0 0 'tsan +passed' deep --keep tsan
 check 0 1 'planted +not run.*tsan +passed' deep tsan
 RARE=1 check 0 4 'seeds +incomplete, 4 of 40.*probes +passed' deep probes
-EDITS='planted --tenth 1' check 1 2 'sources have changed.*incomplete, 1 of 10' deep planted
+EDITS='planted --tenth 1' check 1 2 'sources have changed \(source\).*incomplete, 1 of 10' deep planted
 echo again >source
 FAILS='build no-unity' check 1 3 'tsan +passed.*lint +passed.*no-unity +FAILED' deep no-unity lint tsan
+INTERRUPTS='planted --tenth 2' check 130 3 'incomplete, 2 of 10.*interrupted' deep planted
+flock .local/piece true  # waits until the piece has been stopped
+touch nohup.out deep.log
+check 0 8 'planted +passed' deep planted
 check 2 0 'no such part' deep ''
 
 APT_ERROR='Could not get lock /var/lib/apt/lists/lock' check 0 3 'waiting .*lists/lock' install format
