@@ -76,6 +76,7 @@ command_up() {
   fi
   [[ -x $SERVER ]] || expect 'the first start' 16
   install_packages build
+  (install_packages clients) || say "the cluster does not need these; continuing"
   build release kv739d kv739 739kv
   rm -f "$RUN_DIR/tls"
   if ((tls)); then

@@ -10,6 +10,7 @@ declare -Ar PACKAGES=(
     nlohmann-json3-dev libxxhash-dev libzstd-dev libedit-dev libjemalloc-dev libhiredis-dev
     liblua5.1-0-dev lua-cjson-dev lua-bitop-dev libseccomp-dev
     libcurl4-openssl-dev libgtest-dev libgmock-dev libbenchmark-dev'
+  [clients]='curl redis-tools'  # for the first steps in the README
   # And the tools that are unpacked below; haproxy needs the last two libraries.
   # Go's packages take longer than all of these.
   [test]='curl nodejs dpkg-dev python3-grpcio python3-protobuf python3-venv etcd-client redis-tools
