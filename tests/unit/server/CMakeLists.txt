@@ -59,7 +59,7 @@ kv739_tests(gateway_tests
     base/usable_memory_test.cc base/access_log_test.cc gateway/transaction_json_test.cc
     gateway/watch_test.cc gateway/history_test.cc gateway/range_routes_test.cc
     membership/map_events_test.cc
-  COVERS server/frontend/http/ server/auth/ server/os/
+  COVERS server/frontend/http/ server/auth/ server/os/ server/request/
   LIBS kv739_gateway kv739_test_certificates kv739_test_process LABELS unit)
 
 file(GLOB redis_tests CONFIGURE_DEPENDS redis/*_test.cc)
