@@ -40,7 +40,7 @@ set_tests_properties(fault_mix PROPERTIES LABELS "fault;long" TIMEOUT 900 SKIP_R
 
 # kv739-grow is built only when these run.
 add_test(NAME grow_build
-  COMMAND ${CMAKE_COMMAND} --build ${PROJECT_BINARY_DIR} --target kv739_grow)
+  COMMAND flock ${PROJECT_BINARY_DIR}.lock ${CMAKE_COMMAND} --build ${PROJECT_BINARY_DIR} --target kv739_grow)
 set_tests_properties(grow_build PROPERTIES LABELS long TIMEOUT 900 FIXTURES_SETUP grow)
 add_test(NAME grow_and_shrink COMMAND kv739_grow --servers 15 --kill-every 5)
 add_test(NAME grow_despite_restarts COMMAND kv739_grow --servers 10 --default-settings

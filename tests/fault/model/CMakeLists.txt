@@ -40,7 +40,7 @@ set_tests_properties(fault_backup_long PROPERTIES LABELS "fault;long" TIMEOUT 18
 # kv739-scale is built only when it runs.
 kv739_model_program(scale scale_run.cc)
 add_test(NAME scale_build
-  COMMAND ${CMAKE_COMMAND} --build ${PROJECT_BINARY_DIR} --target kv739_scale)
+  COMMAND flock ${PROJECT_BINARY_DIR}.lock ${CMAKE_COMMAND} --build ${PROJECT_BINARY_DIR} --target kv739_scale)
 set_tests_properties(scale_build PROPERTIES LABELS long TIMEOUT 900 FIXTURES_SETUP scale)
 add_test(NAME scale_expiry_and_watchers COMMAND kv739_scale)
 set_tests_properties(scale_expiry_and_watchers PROPERTIES LABELS "fault;long" TIMEOUT 1800
