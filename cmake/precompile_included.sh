@@ -43,7 +43,7 @@ mkdir -p precompiled
 {
   flock 9
   if [[ ! -f $precompiled ]]; then
-    sed 's/.*/#include <&>/' <<<"$headers" >"$precompiled.h"
+    xargs printf '#include <%s>\n' <<<"$headers" >"$precompiled.h"
     "$1" "${language[@]}" -fpch-instantiate-templates -Xclang -fno-pch-timestamp \
       -x c++-header "$precompiled.h" -o "$precompiled"
   fi

@@ -84,9 +84,10 @@ absl::StatusOr<KeyPair> CaDirectory::ReadValidCa() const {
   if (!chain.ok()) return AboutFile(key_path(), chain.status());
   const auto expired = std::find_if(chain->begin(), chain->end(), HasExpired);
   if (expired == chain->end()) return ca;
-  return absl::FailedPreconditionError(absl::StrCat(
-      certificate_path(), ": the CA expired on ", DayOf(expired->expires_unix),
-      "; replace it with `kv739 cert ca --rotate`"));
+  return absl::FailedPreconditionError(
+      absl::StrCat(certificate_path(), ": the CA expired on ",
+                   admin::DayOf(expired->expires_unix),
+                   "; replace it with `kv739 cert ca --rotate`"));
 }
 
 absl::Status CaDirectory::Create(int days) {
