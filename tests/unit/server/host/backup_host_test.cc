@@ -32,7 +32,6 @@ using ::testing::HasSubstr;
 class BackupSite : public backup::Environment {
  public:
   using Keys = std::map<std::string, std::string>;
-  static constexpr uint64_t kTickMs = 20;
 
   explicit BackupSite(uint64_t generation, uint32_t groups = 3,
                       const HostOptions& options = {})
