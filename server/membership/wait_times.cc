@@ -28,6 +28,14 @@ uint64_t HashOfActiveServers(const kv::ClusterMap& map) {
   return XXH3_64bits(ids.data(), ids.size());
 }
 
+// A new group whose leader has yet to report. Withdrawn servers may have become
+// voters without a report, and without them there may never be a leader again.
+bool AwaitsLeader(const kv::GroupInfo& group) {
+  return group.unborn() ||
+         (group.state == kv::GroupState::kForming && !group.withdrawn.empty() &&
+          !KV739_PLANTED(H7_new_group_waits_for_withdrawn_voters));
+}
+
 }  // namespace
 
 bool IsDrained(const kv::ClusterMap& map, const kv::GroupInfo& group) {
@@ -92,7 +100,7 @@ void WaitTimes::TakeMap(const kv::ClusterMap& map) {
   }
   for (raft::NodeId spare : map.Spares()) holds(Kind::kSpare, spare.value());
   for (const kv::GroupInfo& group : map.groups) {
-    if (group.unborn()) holds(Kind::kUnborn, group.id.value());
+    if (AwaitsLeader(group)) holds(Kind::kUnborn, group.id.value());
     if (IsDrained(map, group)) holds(Kind::kDrained, group.id.value());
   }
   for (const kv::SlotMove& move : map.moves) holds(Kind::kMoveOpen, move.id);

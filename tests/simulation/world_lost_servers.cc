@@ -7,6 +7,7 @@
 #include "absl/strings/str_cat.h"
 #include "server/membership/forced_cancel.h"
 #include "server/membership/group_changes.h"
+#include "server/replica/replica.h"
 #include "tests/simulation/sim_server.h"
 #include "tests/simulation/world.h"
 #include "tests/simulation/world_removals.h"
@@ -86,9 +87,22 @@ bool LostServers::IsDead(raft::NodeId node) const {
 }
 
 bool LostServers::IsLost(const kv::GroupInfo& group) const {
-  const auto dead = static_cast<size_t>(absl::c_count_if(
-      group.members, [this](raft::NodeId node) { return IsDead(node); }));
-  return 2 * dead >= group.members.size();
+  if (dead_.empty()) return false;
+  const auto lacks_majority = [this](const std::vector<raft::NodeId>& voters) {
+    const auto dead = static_cast<size_t>(absl::c_count_if(
+        voters, [this](raft::NodeId node) { return IsDead(node); }));
+    return dead > 0 && 2 * dead >= voters.size();
+  };
+  bool lost = lacks_majority(group.members);
+  // A new group may have added voters without having reported them yet.
+  SimServer* const first = world_->FindServer(group.members.front());
+  if (group.members.size() == 1 && first != nullptr && first->running()) {
+    first->host()->ForEachReplica([&](const server::Replica& replica) {
+      if (replica.group() != group.id) return;
+      lost |= lacks_majority(replica.core().Status().configuration.voters);
+    });
+  }
+  return lost;
 }
 
 std::string LostServers::Unfinished(const kv::ClusterMap& map) const {

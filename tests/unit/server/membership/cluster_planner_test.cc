@@ -218,6 +218,26 @@ TEST(ClusterPlannerTest, AGroupWhoseFirstServerIsLostBeginsWithAnother) {
   EXPECT_NE(As<kv::FormGroup>(again)->seed, lost);
 }
 
+TEST(ClusterPlannerTest, ANewGroupThatLostUnreportedVotersIsFormedAgain) {
+  PlannerWorld world(5);
+  world.Join(100, 5);
+  ASSERT_NE(As<kv::FormGroup>(world.Wait(2 * kCalm)), nullptr);
+  const kv::GroupInfo group = world.map.groups.back();
+  ASSERT_TRUE(
+      world.Do(kv::GroupSettled{group.id, raft::Index(3), group.members, 0})
+          .ok());
+  world.away = {NodeId(102), NodeId(103), NodeId(104)};
+  world.Join(105, 1);
+  const std::vector<NodeId> target = {NodeId(100), NodeId(101), NodeId(105)};
+  ASSERT_TRUE(world.Do(kv::SetTarget{{group.id, group.target, target}}).ok());
+
+  EXPECT_FALSE(world.Wait(kLost - 1));
+  const auto again = world.Wait(3);
+  ASSERT_NE(As<kv::FormGroup>(again), nullptr);
+  EXPECT_EQ(As<kv::FormGroup>(again)->instead, group.id);
+  EXPECT_EQ(As<kv::FormGroup>(again)->target, target);
+}
+
 TEST(ClusterPlannerTest, ADrainedGroupIsClosedAndItsServersStayFree) {
   PlannerWorld world(10);
   ASSERT_TRUE(world.Do(kv::DrainGroup{GroupId(1)}).ok());
