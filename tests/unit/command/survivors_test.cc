@@ -5,6 +5,7 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
+#include "client/command/base/admin_names.h"
 #include "tests/unit/command/fake_cluster.h"
 
 namespace kv739::command {
