@@ -199,12 +199,16 @@ void Watcher::OnFailure(GroupId group, Result result) {
     // have its slots may be new, so ask for the list again.
     map_epoch_ = 0;
     closed_.insert(group);
-    if (phase_ != Phase::kSubscribing) return;
-    phase_ = Phase::kLocating;
-    calls_.clear();
+  }
+  if (group != kNoGroup && IsClosed(group)) {
+    // This may have been the last request of a round, which then never ends.
+    if (phase_ == Phase::kSubscribing &&
+        !KV739_PLANTED(W1_start_waits_for_a_closed_group)) {
+      phase_ = Phase::kLocating;
+      calls_.clear();
+    }
     return;
   }
-  if (group != kNoGroup && IsClosed(group)) return;
   const absl::StatusCode status = Describe(result.code).status;
   const bool transient = status == absl::StatusCode::kUnavailable ||
                          status == absl::StatusCode::kDeadlineExceeded ||

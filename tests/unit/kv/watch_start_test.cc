@@ -6,6 +6,8 @@
 #include <optional>
 #include <string>
 
+#include "kv/watch/watcher.h"
+
 namespace kv739::kv {
 namespace {
 
@@ -35,6 +37,36 @@ TEST(WatchStart, DropsARoundDuringWhichASlotLeftAndReturned) {
   EXPECT_EQ(RoundOfTwo(&start, 200, 2), std::nullopt);
   EXPECT_EQ(RoundOfTwo(&start, 300, 2),
             (Serials{{kEvenGroup, 200}, {kOddGroup, 250}}));
+}
+
+TEST(WatchStart, ContinuesWhenTheLastRequestFailsInAClosedGroup) {
+  const auto watcher = Watcher::Create({}).value();
+  FeedAnswer answer{.group = kEvenGroup,
+                    .map_epoch = 1,
+                    .topology = Topology{.next_group = kOddGroup + 1,
+                                         .groups = {{kEvenGroup}, {kOddGroup}}},
+                    .served = std::string(kSlotCount / 8, '\x55')};
+  const auto respond = [&](const Watcher::Call& call) {
+    Result result;
+    AppendFeedAnswer(answer, &result.value);
+    watcher->OnResult(call.id, result);
+  };
+  respond(watcher->TakeCalls().at(0));
+  answer.group = kOddGroup;
+  respond(watcher->TakeCalls().at(0));
+  const auto second_round = watcher->TakeCalls();
+  ASSERT_EQ(second_round.size(), 2U);
+
+  answer.group = kEvenGroup;
+  answer.map_epoch = 2;
+  answer.topology->groups.pop_back();
+  answer.served.assign(kSlotCount / 8, '\xff');
+  respond(second_round[0]);
+  watcher->OnResult(second_round[1].id, Failure(Code::kUnavailable, ""));
+  for (int round = 0; round < 3 && !watcher->started(); ++round) {
+    for (const Watcher::Call& call : watcher->TakeCalls()) respond(call);
+  }
+  EXPECT_TRUE(watcher->started());
 }
 
 }  // namespace
