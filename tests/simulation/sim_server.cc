@@ -123,8 +123,9 @@ void SimServer::Look() {
   if (map->epoch != process_->epoch) {
     Note("map", map->epoch);
     world_->checks().OnMap(id(), *map, &process_->epoch);
-    if (map->recovery.order.number == 0 && !world_->checks().past_is_lost()) {
-      world_->slots().OnMap(*map, world_->Outdated(*map));
+    if (map->recovery.order.number == 0) {
+      world_->slots().OnMap(*map, world_->Outdated(*map),
+                            !world_->checks().past_is_lost());
     }
   }
   size_t replicas = 0;

@@ -269,13 +269,15 @@ SlotChecks::Content SlotChecks::ContentOf(GroupId group,
 
 // ---- the map ----
 
-void SlotChecks::OnMap(const kv::ClusterMap& map, const SimServer* outdated) {
+void SlotChecks::OnMap(const kv::ClusterMap& map, const SimServer* outdated,
+                       bool moves_observed) {
   if (map.epoch <= epoch_) return;
   if (outdated != nullptr) {
     parts_.fail(absl::StrCat("P14 map ", map.epoch, " has feature level ",
                              map.feature_level, ", which a server lacks"));
   }
   epoch_ = map.epoch;
+  if (!moves_observed) return;
   for (const kv::SlotMove& move : map.moves) {
     in_maps_.emplace(move.id, move);
   }

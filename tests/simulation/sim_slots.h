@@ -60,7 +60,8 @@ class SlotChecks {
   void OnApplied(raft::GroupId group, const kv::StateMachine& machine,
                  const kv::Engine& engine);
   // `outdated`: a server that does not know the map's feature level, or none.
-  void OnMap(const kv::ClusterMap& map, const SimServer* outdated);
+  void OnMap(const kv::ClusterMap& map, const SimServer* outdated,
+             bool moves_observed);
 
   // The group will never commit again, so it takes no slots over.
   void OnGroupLost(raft::GroupId group) { groups_[group].lost = true; }
