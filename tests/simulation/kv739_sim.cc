@@ -10,6 +10,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/mman.h>
+#include <sys/prctl.h>
 #include <sys/single_threaded.h>
 #include <sys/time.h>
 #include <sys/wait.h>
@@ -262,6 +263,9 @@ Arguments Parse(int argc, char** argv) {
       arguments.probes_file = value();
     } else if (name == "--log") {
       arguments.log_level = value();
+    } else if (name == "--help") {
+      fputs(kUsage, stdout);
+      exit(0);
     } else {
       Usage("unknown argument " + name);
     }
@@ -415,6 +419,7 @@ int RunAll(const Arguments& arguments) {
     fflush(stdout);
     workers[i] = fork();
     if (workers[i] != 0) return;
+    prctl(PR_SET_PDEATHSIG, SIGKILL);
     Work(arguments, first, arguments.jobs, end, stop, &tallies[i]);
     fflush(stdout);
     _exit(0);
@@ -513,6 +518,7 @@ bool Breaks(const Options& options) {
   fflush(stdout);
   const pid_t pid = fork();
   if (pid == 0) {
+    prctl(PR_SET_PDEATHSIG, SIGKILL);
     if (freopen("/dev/null", "w", stderr) == nullptr) _exit(1);
     _exit(Simulate(options).failure.empty() ? 0 : 1);
   }
