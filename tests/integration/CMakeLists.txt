@@ -42,6 +42,7 @@ set_tests_properties(snapshot_test languages_test growth_test scan_test sibling_
 set_tests_properties(membership_test membership_cli_test leader_spread_test PROPERTIES COST 50)
 set_tests_properties(snapshot_test PROPERTIES COST 100)
 set_tests_properties(sibling_groups_test PROPERTIES RUN_SERIAL ON)  # 1,000 groups need two cores
+set_property(TEST sibling_groups_test APPEND PROPERTY LABELS serial)
 set_tests_properties(many_groups_test growth_test PROPERTIES TIMEOUT 600)
 
 add_executable(classic_api_program classic_api_program.c)
