@@ -6,6 +6,8 @@ readonly DEEP=$STATE/deep
 readonly DEEP_PARTS=(planted seeds probes asan tsan fuzz production coverage lint no-unity long)
 # These have no timeouts, so they run beside the other parts, on the CPU that those leave idle.
 readonly DEEP_BACKGROUND='^(seeds|probes|lint|no-unity) '
+# These have tests that need both cores. Even a job of the lowest priority slows them too much.
+readonly DEEP_ALONE='^(production|long) '
 readonly DEEP_SEEDS=10000 DEEP_PROBE_SEEDS=1000 DEEP_SEEDS_PER_PIECE=250 DEEP_FUZZ_SECONDS=60
 
 # A hash of the working tree, with uncommitted and new files.
@@ -129,7 +131,9 @@ command_deep() {
     trap stop_jobs EXIT
     trap 'stop_jobs; deep_table; say "deep: interrupted; the same command resumes"; exit 130' INT TERM
     start_job 19 deep_run_all "$DEEP_BACKGROUND"
-    start_job 0 deep_run_all --invert-match "$DEEP_BACKGROUND"
+    start_job 0 deep_run_all --invert-match "$DEEP_BACKGROUND|$DEEP_ALONE"
+    wait_for_jobs
+    if [[ $(source_id) == "$sources" ]]; then start_job 0 deep_run_all "$DEEP_ALONE"; fi
     wait_for_jobs
   fi
   while read -ra words; do deep_passed "${words[@]}" || ((++missing)); done <<<"$plan"
