@@ -70,6 +70,7 @@ command_up() {
   if pid=$(cluster_pid); then
     say "already running: $(cluster_file), process $pid"
     [[ $(cluster_file) == "$file" ]] || die "another cluster is running; stop it first with ./run down"
+    [[ $tls == 0 || -e $RUN_DIR/tls ]] || die "the cluster is running without TLS; stop it first with ./run down"
     [[ ! -e $RUN_DIR/tls ]] || use_tls
     print_cluster "$file"
     return
