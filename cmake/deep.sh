@@ -17,11 +17,13 @@ source_id() (
   git read-tree HEAD && git add --all && git write-tree | cut -c1-8
 )
 
-# deep_seeds COUNT: other sources get other seeds.
+# deep_seeds COUNT: other sources get other seeds, but a failed piece keeps its own until they pass.
 deep_seeds() {
-  local offset first
+  local offset first failed
   for ((offset = 0; offset < $1; offset += DEEP_SEEDS_PER_PIECE)); do
-    first=$((16#$sources * DEEP_SEEDS + offset + 1))
+    failed=$(awk -F'\t' -v key="seeds $offset" '$1 " " $2 == key {
+      if ($3 == "passed") id = ""; else if (id == "") id = $6 } END { print id }' "$STEPS")
+    first=$((16#${failed:-$sources} * DEEP_SEEDS + offset + 1))
     echo "seeds $offset ./run simulate --keep-going --seeds $first-$((first + DEEP_SEEDS_PER_PIECE - 1))" \
       "--probes .local/deep/probes.$offset"
   done
@@ -57,6 +59,7 @@ deep_results() { awk -F'\t' -v id="$sources" -v keep="$keep" 'keep || $6 == id' 
 
 # deep_passed PART PIECE
 deep_passed() {
+  [[ $1 != seeds || -e $DEEP/probes.$2 ]] || return 1
   deep_results | awk -F'\t' -v key="$1 $2" '$1 " " $2 == key { last = $3 } END { exit last != "passed" }'
 }
 
