@@ -293,9 +293,11 @@ void Client::WakeIfAsleep() {
 void Client::TellThoseThatWait(Effects* effects) {
   if (effects->done.empty()) return;
   const WakeUp::Together together;
-  std::erase_if(effects->done, [](const std::shared_ptr<Operation>& done) {
+  std::erase_if(effects->done, [this](const std::shared_ptr<Operation>& done) {
     if (!done->IsWaitedFor()) return false;
     done->Finished();
+    if (done->call)
+      EndCall(*done->call);  // IsWaitedFor() depends on its result
     return true;
   });
 }

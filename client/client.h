@@ -215,7 +215,7 @@ class Client final : public Runtime, private Link::Owner {
   void Perform(Effects effects) ABSL_LOCKS_EXCLUDED(mutex_);
   Effects TakeEffects() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   // What nobody's callback is for; any thread may do it.
-  static void TellThoseThatWait(Effects* effects);
+  void TellThoseThatWait(Effects* effects);
   void EndCalls(const std::vector<std::shared_ptr<Operation>>& done)
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   void WakeIfAsleep() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);

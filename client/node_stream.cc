@@ -12,6 +12,9 @@ namespace kv739::client {
 
 namespace {
 
+// A server that has not started yet rejects a call sooner than this.
+constexpr std::chrono::milliseconds kCallAcceptedAfter(500);
+
 // Why a call ended, for people. Of a connection that was not made gRPC names
 // the address once more, and the reason at the end. "CANCELLED" is our own
 // doing, after the stream broke.
@@ -74,6 +77,8 @@ struct NodeStream::Call : SendGate {
   bool open = false;
   bool broken = false;
   bool rechecked = false;  // see Recheck()
+  // From then on the server counts as running.
+  std::chrono::steady_clock::time_point accepted_at;
 };
 
 void NodeStream::Event::Done(bool ok) {
@@ -168,14 +173,21 @@ void NodeStream::Pump(bool hold) {
 // A server that dies before its greeting looks like one without frames, and
 // may be back when the stream starts. So the first request that needs frames
 // ends the stream and is retried, which tries frames once more.
+// A server that waits for its peers looks the same until it rejects the call.
 void NodeStream::Recheck(Call* call, std::vector<kv::Result>* unsupported) {
+  bool accepted = false;
   {
     const std::lock_guard lock(mutex_);
-    if (call->rechecked) return;
-    rechecking_ = true;
+    accepted = std::chrono::steady_clock::now() >= call->accepted_at;
+    if (accepted && call->rechecked) return;
+    rechecking_ = accepted;
   }
-  call->context.TryCancel();
-  for (kv::Result& result : *unsupported) result.code = kv::Code::kUnavailable;
+  if (accepted) call->context.TryCancel();
+  for (kv::Result& result : *unsupported) {
+    result.code = kv::Code::kUnavailable;
+    result.message =
+        "the server has not started yet, or is too old for this request";
+  }
 }
 
 void NodeStream::OnFramesWork() {
@@ -212,6 +224,7 @@ void NodeStream::OnStarted(Call* call, bool ok) {
   {
     const std::lock_guard lock(mutex_);
     call->open = true;
+    call->accepted_at = std::chrono::steady_clock::now() + kCallAcceptedAfter;
     ++call->holders;
   }
   call->read.Give();
@@ -231,6 +244,7 @@ void NodeStream::OnRead(Call* call, bool ok) {
   {
     const std::lock_guard lock(mutex_);
     ++call->holders;
+    call->accepted_at = {};
     held = call->OnAnswers(answers.size());
   }
   call->read.Give();

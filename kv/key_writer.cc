@@ -30,10 +30,10 @@ absl::Status KeyWriter::Restore(const View& view, raft::Index applied) {
 }
 
 void KeyWriter::WriteTo() {
+  usage_.AddBatch(engine_, pending_);
   pending_.WriteTo(batch_);
   feed_.WriteTo(batch_);
   index_.WriteTo();
-  usage_.AddBatch(engine_, pending_);
   if (clock_.set_at != clock_before_.set_at ||
       clock_.has_expiries != clock_before_.has_expiries) {
     WriteClock(group_, clock_, batch_);
@@ -170,6 +170,7 @@ absl::Status KeyWriter::Expire(const Expire::Key& due, bool has_intent,
                         KV739_PLANTED(T1_expire_ignores_renewal))) {
     RemoveExpired(item, stamp);
   }
+  item->Unload();
   return status;
 }
 

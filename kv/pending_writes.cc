@@ -3,15 +3,27 @@
 #include "absl/status/statusor.h"
 #include "absl/strings/str_cat.h"
 #include "kv/format/records.h"
+#include "raft/planted.h"
 
 namespace kv739::kv {
 
 void PendingWrites::Item::Reset() {
   wanted_ = known_ = found_ = changed_ = read_ = false;
   size_before_.reset();
+  Release();
+}
+
+void PendingWrites::Item::Release() {
   value_ = {};
-  lent_ = LentValue();
-  made_ = std::string();
+  if (KV739_PLANTED(V3_batch_keeps_old_values)) return;
+  lent_.Release();
+  if (!made_.empty()) std::string().swap(made_);
+}
+
+void PendingWrites::Item::Unload() {
+  if (changed_ || value_.bytes.size() < kLargeValueBytes) return;
+  known_ = found_ = false;
+  Release();
 }
 
 Slot PendingWrites::Item::slot() const {
@@ -74,7 +86,10 @@ void PendingWrites::ReadTogether(const Engine& engine) {
 }
 
 absl::Status PendingWrites::Read(const Engine& engine, Item* item) {
-  if (item->known_) return absl::OkStatus();
+  if (item->known_) {
+    read_bytes_ += item->value().size();
+    return absl::OkStatus();
+  }
   absl::StatusOr<bool> found = engine.Read(item->data_key(), &item->lent_);
   if (!found.ok()) return found.status();
   if (*found && !item->Decode()) {
@@ -82,6 +97,7 @@ absl::Status PendingWrites::Read(const Engine& engine, Item* item) {
         absl::StrCat("group ", group_.value(), ": corrupt value"));
   }
   item->read_ = item->known_ = true;
+  read_bytes_ += item->value().size();
   return absl::OkStatus();
 }
 
@@ -101,11 +117,12 @@ absl::StatusOr<std::optional<size_t>> PendingWrites::SizeBefore(
 
 void PendingWrites::WriteTo(Batch* batch) {
   for (size_t n = 0; n < used_; ++n) {
-    const Item& item = items_[n];
+    Item& item = items_[n];
     if (!item.changed_) continue;
     if (item.found_) {
       EncodeValueHeader(item.data_key_, item.value_, &header_buffer_);
       batch->PutParts(item.data_key(), header_buffer_, item.value_.bytes);
+      item.Release();
     } else {
       batch->Delete(item.data_key_);
     }
@@ -116,7 +133,7 @@ void PendingWrites::Clear() {
   by_key_.clear();
   for (size_t n = 0; n < used_; ++n) items_[n].Reset();
   if (items_.size() > kItemsKept) items_.resize(kItemsKept);
-  used_ = looked_at_ = 0;
+  used_ = looked_at_ = read_bytes_ = 0;
 }
 
 }  // namespace kv739::kv

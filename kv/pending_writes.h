@@ -52,14 +52,17 @@ class PendingWrites {
     void Remove() {
       found_ = false;
       known_ = changed_ = true;
-      value_ = {};
+      Release();
     }
+    // Frees a large value that is unchanged. It must then be read again.
+    void Unload();
 
    private:
     friend class PendingWrites;
     HashedKey data_key() const { return {data_key_, hash_}; }
     bool IsToBeRead() const { return wanted_ && !known_; }
     void Reset();
+    void Release();
     // What lent_ holds now is the record. False when it is none.
     bool Decode();
 
@@ -89,9 +92,11 @@ class PendingWrites {
   // Reads the item unless it is known. DATA_LOSS for a record that is none.
   absl::Status Read(const Engine& engine, Item* item);
   // Adds the records of all keys that were changed, in the order in which
-  // they were first named.
+  // they were first named. It frees their values, so only Clear() may follow.
   void WriteTo(Batch* batch);
   void Clear();
+  // The sizes of the values that Read() has provided since Clear().
+  size_t read_bytes() const { return read_bytes_; }
   template <typename Visit>
   void ForEachChanged(Visit visit) const {
     for (size_t n = 0; n < used_; ++n) {
@@ -129,6 +134,7 @@ class PendingWrites {
   std::deque<Item> items_;  // stays in place as it grows
   size_t used_ = 0;         // of items_
   size_t looked_at_ = 0;    // of those, by ReadTogether()
+  size_t read_bytes_ = 0;
   absl::flat_hash_set<Item*, Hash, Equal> by_key_;
   std::string key_buffer_;
   std::string header_buffer_;

@@ -107,13 +107,19 @@ class StateMachineImpl : public StateMachine {
   }
   uint64_t reloads() const override { return reloads_; }
 
-  absl::Status Apply(absl::Span<const raft::Entry> entries,
-                     std::vector<ApplyResult>* results) override {
-    if (entries.empty()) return absl::OkStatus();
+  absl::StatusOr<size_t> ApplyWithin(
+      size_t max_read_bytes, absl::Span<const raft::Entry> entries,
+      std::vector<ApplyResult>* results) override {
+    if (entries.empty()) return 0;
+    max_read_bytes_ = max_read_bytes;
     const size_t results_before = results != nullptr ? results->size() : 0;
     const Meta meta_before = meta_;
     sessions_->Begin();
     absl::Status status = ApplyAll(entries, results);
+    const size_t read_bytes = pending_.read_bytes();
+    reads_huge_values_ =
+        read_bytes >
+        (meta_.applied.index - meta_before.applied.index) * kHugeValueBytes;
     if (status.ok()) {
       sessions_->Commit();
       keys_.Commit();
@@ -146,7 +152,8 @@ class StateMachineImpl : public StateMachine {
     changed_slots_ = nullptr;
     applied_transactions_.clear();
     batch_->Clear();
-    return status;
+    if (!status.ok()) return status;
+    return read_bytes;
   }
 
   absl::StatusOr<Value> Get(absl::string_view key) const override {
@@ -332,12 +339,17 @@ class StateMachineImpl : public StateMachine {
         stored->expiry, stored->type};
   }
 
+  bool BatchIsFull() const {
+    return pending_.read_bytes() > max_read_bytes_ &&
+           !KV739_PLANTED(V3_batch_counts_only_entries);
+  }
+
   absl::Status ApplyAll(absl::Span<const raft::Entry> entries,
                         std::vector<ApplyResult>* results) {
     pending_.Expect(entries.size());
     alone_ = entries.size() == 1;
     wants_old_values_ = results != nullptr;
-    for (; !entries.empty();
+    for (; !entries.empty() && !BatchIsFull();
          entries.remove_prefix(std::min(entries.size(), kChunk))) {
       absl::Status status = ApplyChunk(entries.subspan(0, kChunk), results);
       if (!status.ok()) return status;
@@ -375,7 +387,7 @@ class StateMachineImpl : public StateMachine {
     absl::InlinedVector<Decoded, kChunk> decoded(entries.size());
     DecodeChunk(entries, absl::MakeSpan(decoded));
     ApplyResult unwanted;
-    for (size_t n = 0; n < entries.size(); ++n) {
+    for (size_t n = 0; n < entries.size() && !BatchIsFull(); ++n) {
       const raft::Entry& entry = entries[n];
       KV739_KV_CHECK(entry.index == meta_.applied.index + 1,
                      "an entry does not follow the applied one");
@@ -414,7 +426,7 @@ class StateMachineImpl : public StateMachine {
       decoded[n].item = pending_.Name(command->key);
       if (AsksForOldValue(*command)) decoded[n].item->Want();
     }
-    if (prefetch) pending_.ReadTogether(*engine_);
+    if (prefetch && !reads_huge_values_) pending_.ReadTogether(*engine_);
   }
 
   // What a put or a delete replaces changes nothing of what it leaves:
@@ -768,6 +780,9 @@ class StateMachineImpl : public StateMachine {
   std::shared_ptr<const SlotTable> changed_slots_;
   bool alone_ = false;            // it is of one entry
   bool wants_old_values_ = true;  // somebody asks for results
+  size_t max_read_bytes_ = 0;
+  // The last batch did. Reading ahead would then pass `max_read_bytes_`.
+  bool reads_huge_values_ = false;
 };
 
 }  // namespace

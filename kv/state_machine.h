@@ -120,8 +120,15 @@ class StateMachine {
   // with nothing done, when the engine cannot take more now. An entry that does
   // not decode is a broken invariant and ends the process; so is a change of
   // slots (Op::kSlots) that does not come alone.
-  virtual absl::Status Apply(absl::Span<const raft::Entry> entries,
-                             std::vector<ApplyResult>* results) = 0;
+  absl::Status Apply(absl::Span<const raft::Entry> entries,
+                     std::vector<ApplyResult>* results) {
+    return ApplyWithin(SIZE_MAX, entries, results).status();
+  }
+  // The same, but the batch ends with the entry by which it has read more than
+  // `max_read_bytes` of values; applied() tells which. Returns the bytes read.
+  virtual absl::StatusOr<size_t> ApplyWithin(
+      size_t max_read_bytes, absl::Span<const raft::Entry> entries,
+      std::vector<ApplyResult>* results) = 0;
 
   virtual absl::StatusOr<Value> Get(absl::string_view key) const = 0;
   // Get() of up to kMaxReadTogether keys, whose cache misses overlap. `take`

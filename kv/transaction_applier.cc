@@ -104,6 +104,7 @@ absl::Status TransactionApplier::Overwrite(Transaction transaction) {
     absl::Status status = keys_.Read(item);
     if (!status.ok()) return status;
     if (keys_.IsDue(*item)) keys_.RemoveExpired(item, stamp_);
+    item->Unload();
   }
   const Version events_before = keys_.feed().size().last_event;
   BranchOutcome outcome;

@@ -470,6 +470,7 @@ absl::Status NodeImpl::Listen() {
   ForwardLimits forward;
   forward.bytes = memory_.Scale(forward.bytes, 16 << 20);
   forward.group_bytes = memory_.Scale(forward.group_bytes, 8 << 20);
+  forward.watch_bytes = memory_.Scale(forward.watch_bytes, 16 << 20);
   forwarder_ = EmbeddedClient::Make(
       &maps_, {address_, forward, credentials_.access, options.counts});
   options.forwarder = forwarder_.get();

@@ -17,6 +17,9 @@ namespace {
 constexpr uint8_t kFeedTableFormat = 1;
 constexpr uint8_t kNamedFeedTableFormat = 2;  // begins with the names
 constexpr size_t kMaxFeedMarks = 256;
+constexpr size_t kCrowdedSubscriptions = kMaxSubscriptions * 3 / 4;
+// At most 48 disjoint prefixes have so many when the table becomes crowded.
+constexpr size_t kSubscriptionsOfSharedPrefix = 16;
 
 void AppendFeedSize(const FeedSize& size, std::string* out) {
   AppendFixed64(out, size.last_event);
@@ -72,6 +75,25 @@ std::optional<Subscription> FeedTable::Covering(
     all->until = std::max(all->until, one.until);
   }
   return all;
+}
+
+absl::string_view FeedTable::PrefixToSubscribe(absl::string_view prefix) const {
+  if (subscriptions_.size() < kCrowdedSubscriptions ||
+      KV739_PLANTED(W7_many_watches_record_all_keys)) {
+    return prefix;
+  }
+  for (absl::string_view start = prefix; !start.empty();
+       start.remove_suffix(1)) {
+    const size_t first = LowerBound(start);
+    const size_t last = first + kSubscriptionsOfSharedPrefix - 1;
+    if ((first < subscriptions_.size() &&
+         subscriptions_[first].prefix == start) ||
+        (last < subscriptions_.size() &&
+         absl::StartsWith(subscriptions_[last].prefix, start))) {
+      return start;
+    }
+  }
+  return prefix;
 }
 
 void FeedTable::Add(Subscription subscription) {

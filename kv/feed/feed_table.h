@@ -49,6 +49,9 @@ class FeedTable {
   bool Covers(absl::string_view key) const;
   // The subscriptions that cover all keys with `prefix`, taken together.
   std::optional<Subscription> Covering(absl::string_view prefix) const;
+  // What to subscribe to for a watch of `prefix`. If the table is nearly full,
+  // that is the longest start of `prefix` that several subscriptions share.
+  absl::string_view PrefixToSubscribe(absl::string_view prefix) const;
 
   // Adds or extends one. Beyond kMaxSubscriptions it takes the empty prefix.
   void Add(Subscription subscription);

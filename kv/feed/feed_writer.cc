@@ -36,7 +36,10 @@ void FeedWriter::Add(Version serial, const FeedEvent& event, Batch* batch) {
   AppendFeedEvent(event, &record_);
   batch->Put(key_, record_);
   size_ = {serial, size_.bytes + key_.size() + record_.size()};
-  if (keeps_events_) events_.push_back({serial, record_});
+  if (!keeps_events_) return;
+  events_.push_back({serial, record_});
+  kept_bytes_ += record_.size();
+  if (kept_bytes_ > kMaxKeptBytes) KeepEvents(false);
 }
 
 FeedTable& FeedWriter::ChangeTable() {
@@ -74,7 +77,9 @@ void FeedWriter::Commit() {
 void FeedWriter::Rollback() {
   if (table_before_) table_ = *std::exchange(table_before_, std::nullopt);
   size_ = size_before_;
-  events_.resize(committed_events_);
+  for (; events_.size() > committed_events_; events_.pop_back()) {
+    kept_bytes_ -= events_.back().record.size();
+  }
 }
 
 void FeedWriter::KeepEvents(bool keep) {

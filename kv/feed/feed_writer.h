@@ -46,11 +46,13 @@ class FeedWriter {
   void Rollback();
 
   // While this is on, copies of new events are kept for TakeEvents(). Restore()
-  // turns it off, because events are then missing.
+  // turns it off, because events are then missing, and so do more copies than
+  // kMaxKeptBytes.
+  static constexpr size_t kMaxKeptBytes = 16 << 20;
   void KeepEvents(bool keep);
   bool keeps_events() const { return keeps_events_; }
   std::vector<StoredEvent> TakeEvents() {
-    committed_events_ = 0;
+    committed_events_ = kept_bytes_ = 0;
     return std::exchange(events_, {});
   }
 
@@ -65,6 +67,7 @@ class FeedWriter {
   bool keeps_events_ = false;
   std::vector<StoredEvent> events_;
   size_t committed_events_ = 0;
+  size_t kept_bytes_ = 0;
   std::string key_;  // buffers
   std::string record_;
 };

@@ -8,6 +8,7 @@
 #include <utility>
 
 #include "absl/strings/string_view.h"
+#include "kv/base/types.h"
 #include "kv/store/buffer_record.h"
 
 namespace kv739::kv {
@@ -36,6 +37,11 @@ class LentValue {
     record_ = RecordRef();
     pinned_ = nullptr;
     return &copy_;
+  }
+  // Unlike an assignment, this frees the memory of a large copy.
+  void Release() {
+    copy()->clear();
+    if (copy_.capacity() >= kLargeValueBytes) std::string().swap(copy_);
   }
 
  private:

@@ -82,14 +82,14 @@ const Decision* OpenTransactions::FindDecision(const TransactionId& id) const {
   return found == decided_at_.end() ? nullptr : &decisions_.at(found->second);
 }
 
-bool OpenTransactions::HasIntentsIn(const std::vector<Slot>& slots,
-                                    SlotFunction function) const {
+raft::Index OpenTransactions::OldestPreparedIn(const std::vector<Slot>& slots,
+                                               SlotFunction function) const {
   for (const auto& [index, part] : prepared_) {
     for (const KeyUse& use : part->keys) {
-      if (absl::c_binary_search(slots, SlotOf(function, use.key))) return true;
+      if (absl::c_binary_search(slots, SlotOf(function, use.key))) return index;
     }
   }
-  return false;
+  return {};
 }
 
 void OpenTransactions::Add(std::shared_ptr<Prepared> prepared, Batch* batch) {

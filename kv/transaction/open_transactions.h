@@ -50,7 +50,12 @@ class OpenTransactions {
   const Decision* FindDecision(const TransactionId& id) const;
   // Whether a key of the sorted `slots` has an intent.
   bool HasIntentsIn(const std::vector<Slot>& slots,
-                    SlotFunction function) const;
+                    SlotFunction function) const {
+    return OldestPreparedIn(slots, function) != raft::Index();
+  }
+  // Zero if there is none.
+  raft::Index OldestPreparedIn(const std::vector<Slot>& slots,
+                               SlotFunction function) const;
 
   void Add(std::shared_ptr<Prepared> prepared, Batch* batch);
   // The part stays valid until the batch ends.

@@ -1,6 +1,9 @@
 #include "kv/watch/watcher.h"
 
+#include <xxhash.h>
+
 #include <algorithm>
+#include <iterator>
 
 #include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
@@ -64,6 +67,12 @@ absl::Status Watcher::ReadCursor() {
       DecodeCursor(options_.cursor, options_.prefix, options_.exact);
   if (!position.ok()) return position.status();
   position_ = *std::move(position);
+  // A program may resume for each batch, so the first group must vary.
+  const uint64_t hash =
+      XXH3_64bits(options_.cursor.data(), options_.cursor.size());
+  first_ = std::next(position_.serials.begin(),
+                     static_cast<ptrdiff_t>(hash % position_.serials.size()))
+               ->first;
   return absl::OkStatus();
 }
 
@@ -230,8 +239,11 @@ void Watcher::OnAnswer(GroupId asked, std::string bytes) {
   if (phase_ == Phase::kFollowing) {
     if (asked == kNoGroup) return;
     Feed& feed = feeds_[asked];
-    feed.offset = bytes.size() - in.rest().size();
-    feed.answer = std::move(bytes);
+    feed.unread = in.rest().size();
+    bytes.erase(0, bytes.size() - feed.unread);
+    feed.page = options_.pages == nullptr
+                    ? PagePool::Unpooled(std::move(bytes))
+                    : options_.pages->Add(std::move(bytes));
     feed.until = answer.serial;
     return;
   }
@@ -345,7 +357,7 @@ bool Watcher::HasEvent() {
     }
     progressed_ = false;
     // The current feed first, so that a transaction's events stay together.
-    auto feed = feeds_.lower_bound(current_);
+    auto feed = feeds_.lower_bound(first_.value_or(current_));
     for (size_t left = feeds_.size(); left > 0; --left, ++feed) {
       if (feed == feeds_.end()) feed = feeds_.begin();
       if (!Advance(feed->first, &feed->second)) continue;
@@ -368,14 +380,22 @@ bool Watcher::HasEvent() {
 }
 
 bool Watcher::Advance(GroupId group, Feed* feed) {
+  // Even if the page is evicted: a watch that nobody reads must not fetch
+  // again.
+  if (feed->at_event) return true;
   while (feed->until) {
-    if (feed->offset == feed->answer.size()) {
+    if (feed->unread == 0) {
       Reached(group, *std::exchange(feed->until, std::nullopt));
-      std::string().swap(feed->answer);
+      feed->page = {};
       current_ = group + 1;  // so that no group is starved
       break;
     }
-    Reader in(absl::string_view(feed->answer).substr(feed->offset));
+    const auto page = feed->page.bytes.lock();
+    if (page == nullptr) {  // evicted: the next request fetches the rest
+      feed->until.reset();
+      break;
+    }
+    Reader in(absl::string_view(*page).substr(page->size() - feed->unread));
     Version serial = 0;
     FeedEvent event;
     if (!ReadAnsweredEvent(&in, &serial, &event)) {
@@ -384,6 +404,7 @@ bool Watcher::Advance(GroupId group, Feed* feed) {
     }
     if (!event.IsMark() && event.key.size() > hidden_bytes_ &&
         !(listing_ && listing_->Reflects(event.key, serial))) {
+      feed->at_event = true;
       return true;
     }
     if (event.IsMark() && !PassMark(event)) {
@@ -391,7 +412,7 @@ bool Watcher::Advance(GroupId group, Feed* feed) {
       if (position_.serials[group] < serial - 1) Reached(group, serial - 1);
       break;
     }
-    feed->offset = feed->answer.size() - in.rest().size();
+    feed->unread = in.rest().size();
     Reached(group, serial);
     if (left_) break;
   }
@@ -437,11 +458,15 @@ std::optional<WatchEvent> Watcher::Next() {
     return event;
   }
   Feed& feed = feeds_[current_];
-  Reader in(absl::string_view(feed.answer).substr(feed.offset));
+  feed.at_event = false;
+  const auto page = feed.page.bytes.lock();
+  if (page == nullptr) return Next();
+  first_.reset();
+  Reader in(absl::string_view(*page).substr(page->size() - feed.unread));
   Version serial = 0;
   FeedEvent event;
   ReadAnsweredEvent(&in, &serial, &event);
-  feed.offset = feed.answer.size() - in.rest().size();
+  feed.unread = in.rest().size();
   Reached(current_, serial);
   return WatchEventOf(event, hidden_bytes_);
 }

@@ -22,6 +22,7 @@
 #include "kv/request/request.h"
 #include "kv/watch/cursor.h"
 #include "kv/watch/listing.h"
+#include "kv/watch/page_pool.h"
 #include "kv/watch/watch_start.h"
 
 namespace kv739::kv {
@@ -39,6 +40,7 @@ struct WatchOptions {
   // starts with a request whose Result::value must be the request's key with
   // the namespace's prefix. Later requests have full keys.
   bool in_namespace = false;
+  std::shared_ptr<PagePool> pages;  // null: the watch keeps its own
 };
 
 struct WatchEvent {
@@ -58,6 +60,8 @@ struct WatchEvent {
   Millis ttl_ms = 0;                   // left at the time of the event; 0: none
   Millis expiry = 0;                   // as in Result
   ValueType type = ValueType::kBytes;  // of `value`
+
+  bool operator==(const WatchEvent&) const = default;
 };
 // "put", "delete", "expired", "touched", "synced" or "reset".
 const char* NameOf(WatchEvent::Kind kind);
@@ -77,7 +81,7 @@ class Watcher {
   std::vector<Call> TakeCalls();
   void OnResult(uint64_t id, Result result);
 
-  // Whether Next() has an event.
+  // Whether Next() has an event, unless it finds that its page was evicted.
   bool HasEvent();
   std::optional<WatchEvent> Next();
   // A failure, to be taken when there is no event. The failed request is sent
@@ -102,9 +106,10 @@ class Watcher {
   };
   // The events of one group that were fetched and not yet consumed.
   struct Feed {
-    std::string answer;
-    size_t offset = 0;             // of the next event in `answer`
-    std::optional<Version> until;  // set while `answer` is being consumed
+    PagePool::Page page;
+    size_t unread = 0;             // bytes at the end of `page`
+    bool at_event = false;         // they begin with an event for the program
+    std::optional<Version> until;  // set while `page` is being consumed
     uint64_t call = 0;             // in flight
     bool urgent = false;           // that call does not wait
     bool needed = false;           // another group's feed waits for this one
@@ -148,6 +153,7 @@ class Watcher {
   WatchPosition position_;
   std::map<raft::GroupId, Feed> feeds_;
   raft::GroupId current_ = raft::kNoGroup;  // whose feed has the next event
+  std::optional<raft::GroupId> first_;      // goes first after a cursor
   std::set<raft::GroupId> closed_;          // before topology_ says so
   // What Advance() has found.
   bool progressed_ = false;

@@ -123,7 +123,7 @@ class BeastConnection final
     ErrorCode ignored;
     socket_.close(ignored);
     DropRequest();
-    response_lease_ = {};
+    DropResponse();
     producer_ = nullptr;
     SetFollower(false);
     if (auto on_closed = std::exchange(on_closed_, nullptr)) on_closed(this);
@@ -236,6 +236,7 @@ class BeastConnection final
     keep_ = false;
     head_only_ = false;
     http_1_0_ = false;
+    last_event_id_.clear();
     if (buffer_.size() > 0) {
       // The next one has come with the last. Not here: many may have.
       Enter(State::kReceiving, parts_.limits->head_time);
@@ -396,6 +397,7 @@ class BeastConnection final
     head_only_ = parser_->is_head_request();
     http_1_0_ = parser_->http_1_0();
     is_read_ = request_.IsRead();
+    last_event_id_ = std::string(ResumedEventId(request_));
     // A body that nobody reads would be taken for the next request.
     keep_ = parser_->keep_alive() && parser_->done();
     Router::Match match = parts_.router->Find(request_.method, request_.path);
@@ -532,14 +534,28 @@ class BeastConnection final
     socket_.cancel(ignored);  // AwaitHangUp()
   }
 
+  bool ChargeChunk(absl::string_view chunk, MemoryBudget::Lease* lease) {
+    if (chunk.size() <= kUncountedBytes) return true;
+    WatchForStall(*parts_.response_memory);
+    return parts_.response_memory->TryGrow(lease, chunk.size(),
+                                           MemoryBudget::Priority::kHigh);
+  }
+
+  absl::string_view shared_bytes() const {
+    return shared_ == nullptr ? absl::string_view() : shared_->bytes;
+  }
+
   void SendChunk(Producer::Step step) {
     Enter(State::kSending, parts_.limits->send_time);
-    if (step.chunk.size() > kUncountedBytes) {
-      if (!parts_.response_memory->TryGrow(&response_lease_, step.chunk.size(),
-                                           MemoryBudget::Priority::kHigh)) {
-        return Close();
+    if (!ChargeChunk(step.chunk, &response_lease_)) return Close();
+    shared_ = std::move(step.shared);
+    if (shared_ != nullptr) {
+      shared_lease_ = shared_->lease.lock();
+      if (shared_lease_ == nullptr) {
+        shared_->lease = shared_lease_ =
+            std::make_shared<MemoryBudget::Lease>();
       }
-      WatchForStall(*parts_.response_memory);
+      if (!ChargeChunk(shared_->bytes, shared_lease_.get())) return Close();
     }
     head_.clear();
     if (step.response) {
@@ -550,10 +566,11 @@ class BeastConnection final
     }
     body_ = std::move(step.chunk);
     if (!http_1_0_ && !body_.empty()) {
-      absl::StrAppend(&head_, absl::Hex(body_.size()), "\r\n");
-      body_ += "\r\n";
+      absl::StrAppend(&head_, absl::Hex(body_.size() + shared_bytes().size()),
+                      "\r\n");
+      tail_ = "\r\n";
     }
-    if (!http_1_0_ && step.ends) body_ += "0\r\n\r\n";
+    if (!http_1_0_ && step.ends) tail_ += "0\r\n\r\n";
     if (step.ends) DropProducer();
     sent_ = 0;
     SendRest();
@@ -627,6 +644,7 @@ class BeastConnection final
     if (response_lease_.bytes() > 0) WatchForStall(*parts_.response_memory);
     if (finishing_ || !CertificateOutlastsIdleTime()) keep_ = false;
     if (from_script_) RemovePasswordPrompt(&response);
+    AskToReconnect(last_event_id_, &response);
     Compress(&response);
     head_ = HeadOf(response, {.http_1_0 = http_1_0_, .keep = keep_});
     if (!head_only_) body_ = std::move(response.body);
@@ -636,17 +654,23 @@ class BeastConnection final
 
   // Most answers fit into the socket as they are.
   void SendRest() {
-    const size_t of_head = std::min(sent_, head_.size());
-    const size_t of_body = sent_ - of_head;
-    const std::array<iovec, 2> parts = {
-        iovec{head_.data() + of_head, head_.size() - of_head},
-        iovec{body_.data() + of_body, body_.size() - of_body}};
-    const ssize_t n = stream_.Write(parts);
+    std::array<iovec, 4> parts;
+    size_t count = 0;
+    size_t total = 0;
+    for (const absl::string_view part : std::array<absl::string_view, 4>{
+             head_, body_, shared_bytes(), tail_}) {
+      const absl::string_view rest =
+          absl::ClippedSubstr(part, sent_ - std::min(sent_, total));
+      total += part.size();
+      if (rest.empty()) continue;
+      parts[count++] = {const_cast<char*>(rest.data()), rest.size()};
+    }
+    const ssize_t n = count == 0 ? 0 : stream_.Write({parts.data(), count});
     if (n < 0 && errno != EAGAIN && errno != EINTR) {
       return OnSent({errno, boost::system::system_category()});
     }
     if (n > 0) sent_ += static_cast<size_t>(n);
-    if (sent_ == head_.size() + body_.size()) return OnSent({});
+    if (sent_ == total) return OnSent({});
     socket_.async_wait(asio::socket_base::wait_write,
                        Then(&BeastConnection::OnWritable));
   }
@@ -664,9 +688,16 @@ class BeastConnection final
     response->content_encoding = "gzip";
   }
 
-  void OnSent(const ErrorCode& error) {
+  void DropResponse() {
     std::string().swap(body_);  // an assignment would keep the memory
+    shared_ = nullptr;
+    tail_.clear();
     response_lease_ = {};
+    shared_lease_ = nullptr;
+  }
+
+  void OnSent(const ErrorCode& error) {
+    DropResponse();
     if (error) return Close();
     if (producer_ != nullptr) {
       Enter(State::kAnswering, parts_.limits->answer_time);
@@ -714,11 +745,14 @@ class BeastConnection final
   bool is_read_ = false;
   bool accepts_gzip_ = false;
   bool from_script_ = false;
+  std::string last_event_id_;
   bool keep_ = false;       // the connection, for another request
   bool finishing_ = false;  // the server takes no more
   std::string head_;        // of the answer
   std::string body_;
-  size_t sent_ = 0;  // of both
+  std::shared_ptr<SharedChunk> shared_;
+  std::string tail_;
+  size_t sent_ = 0;  // of these four
   std::array<char, 4096> scrap_;
 
   bool follower_ = false;
@@ -729,6 +763,7 @@ class BeastConnection final
 
   MemoryBudget::Lease request_lease_;  // until the handler has replied
   MemoryBudget::Lease response_lease_;
+  std::shared_ptr<MemoryBudget::Lease> shared_lease_;
   MemoryBudget::Ticket memory_ticket_ = 0;  // not 0: waits for request_lease_
   SteadyClock::time_point stall_check_ = SteadyClock::time_point::max();
   uint64_t denials_seen_ = 0;

@@ -3,6 +3,10 @@
 #include <nlohmann/json.hpp>
 #include <string>
 
+#include "absl/strings/ascii.h"
+#include "absl/strings/match.h"
+#include "absl/strings/str_cat.h"
+
 namespace kv739::http {
 namespace {
 
@@ -37,6 +41,28 @@ void RemovePasswordPrompt(Response* response) {
   std::erase_if(response->headers, [](const auto& header) {
     return header.second == kBasicChallenge;
   });
+}
+
+absl::string_view ResumedEventId(const Request& request) {
+  const absl::string_view id = request.Header("last-event-id");
+  if (id.empty() || request.method != "GET" ||
+      !absl::StrContains(absl::AsciiStrToLower(request.Header("accept")),
+                         "text/event-stream")) {
+    return {};
+  }
+  return id;
+}
+
+void AskToReconnect(absl::string_view last_event_id, Response* response) {
+  if (last_event_id.empty() ||
+      (response->status != 429 && response->status != 503)) {
+    return;
+  }
+  response->status = 200;
+  response->content_type = "text/event-stream";
+  // Without the id, a client may forget its position.
+  response->body = absl::StrCat(
+      "id: ", last_event_id, "\nevent: warning\ndata: ", response->body, "\n");
 }
 
 }  // namespace kv739::http

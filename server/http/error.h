@@ -18,6 +18,12 @@ Response Error(int status, absl::string_view code, absl::string_view message,
 // its own sign-in form asks for this with the header X-Requested-With.
 void RemovePasswordPrompt(Response* response);
 
+// The Last-Event-ID of a request that resumes server-sent events, or empty.
+absl::string_view ResumedEventId(const Request& request);
+// An EventSource never reconnects after a status other than 200. So if there is
+// such an id, this turns a retryable error into a stream of one warning.
+void AskToReconnect(absl::string_view last_event_id, Response* response);
+
 }  // namespace kv739::http
 
 #endif  // KV739_SERVER_HTTP_ERROR_H_

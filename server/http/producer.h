@@ -7,21 +7,30 @@
 #define KV739_SERVER_HTTP_PRODUCER_H_
 
 #include <functional>
+#include <memory>
 #include <optional>
 #include <string>
 
 #include "absl/time/time.h"
+#include "server/http/memory_budget.h"
 #include "server/http/message.h"
 
 namespace kv739::http {
+
+// Bytes that several streams send. They are stored and charged once.
+struct SharedChunk {
+  std::string bytes;
+  std::weak_ptr<MemoryBudget::Lease> lease;  // of the connections that send it
+};
 
 class Producer {
  public:
   struct Step {
     // Once, before any chunk. It is complete unless Response::streams is set.
     std::optional<Response> response;
-    std::string chunk;  // more of a stream's body
-    bool ends = false;  // the stream
+    std::string chunk;                    // more of a stream's body
+    std::shared_ptr<SharedChunk> shared;  // follows `chunk`, which is not empty
+    bool ends = false;                    // the stream
     // If there is nothing to send: when to call Next() again at the latest.
     absl::Duration wait = absl::Seconds(1);
   };

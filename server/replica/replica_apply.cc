@@ -16,7 +16,8 @@ namespace kv739::server {
 namespace {
 
 // Beyond it the old values of a turn are handed to their connections, which
-// bound them, before more entries are applied.
+// bound them, before more entries are applied. It also bounds what a batch and
+// a turn read, apart from their last entry.
 constexpr size_t kMaxOldValueBytes = 4 << 20;
 // A large entry of a task, such as a page of a slot move, counts as many
 // entries against the limit of a turn.
@@ -49,6 +50,7 @@ absl::Status Replica::ApplyCommitted(size_t* allowed, Turn& turn) {
     return absl::OkStatus();
   }
   size_t old_value_bytes = 0;
+  size_t read_bytes = 0;
   while (!unapplied_.empty()) {
     if (*allowed == 0) {
       turn.cut_short = apply_behind_ = true;
@@ -64,13 +66,17 @@ absl::Status Replica::ApplyCommitted(size_t* allowed, Turn& turn) {
     const bool asked = !pending_.empty();
     std::vector<kv::ApplyResult> results;
     if (asked) results.reserve(entries.size());
-    absl::Status status = machine_->Apply(
-        entries, asked || batch.task != nullptr ? &results : nullptr);
-    if (!status.ok()) {
-      std::move(entries.begin(), entries.end(), unapplied_.begin());
-      return OnApplyFailed(status, turn);
-    }
-    unapplied_.erase(unapplied_.begin(), end);
+    const raft::Index before = machine_->applied().index;
+    const absl::StatusOr<size_t> read = machine_->ApplyWithin(
+        kMaxOldValueBytes, entries,
+        asked || batch.task != nullptr ? &results : nullptr);
+    const auto applied =
+        static_cast<ptrdiff_t>(machine_->applied().index - before);
+    unapplied_.erase(unapplied_.begin(), unapplied_.begin() + applied);
+    std::move(entries.begin() + applied, entries.end(), unapplied_.begin());
+    if (!read.ok()) return OnApplyFailed(read.status(), turn);
+    entries.resize(applied);
+    read_bytes += *read;
     *allowed -= std::min(*allowed, batch.weight);
     turn.stats->entries_per_apply.Observe(entries.size());
     turn.now_nanos = clock_->MonotonicNanos();
@@ -84,7 +90,10 @@ absl::Status Replica::ApplyCommitted(size_t* allowed, Turn& turn) {
       old_value_bytes += results[i].old_value.size();
       AnswerApplied(entries[i], std::move(results[i]), turn);
     }
-    if (old_value_bytes > kMaxOldValueBytes && turn.may_wait) *allowed = 0;
+    if (std::max(old_value_bytes, read_bytes) > kMaxOldValueBytes &&
+        turn.may_wait) {
+      *allowed = 0;
+    }
     if (asked) gathered_.Answered(turn.now_nanos);
     TellDirectory();
   }

@@ -75,8 +75,8 @@ struct FenceStats {
 struct OldestIntent {
   uint64_t ms = 0;
   raft::GroupId home;
-  std::string key;  // one of those that it holds
-  uint64_t keys = 0;
+  std::string key;    // one of those that it holds
+  uint64_t keys = 0;  // with those of the other stuck transactions of `home`
 };
 
 // Expiry, transactions and watch. Counters start with the process.

@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "absl/time/time.h"
+#include "kv/watch/page_pool.h"
 #include "server/base/operation.h"
 #include "server/request/request_counts.h"
 
@@ -49,6 +50,8 @@ class CallForwarder {
   virtual void Forward(ForwardedCall call) = 0;
   // While true, calls are collected and then sent together.
   virtual void Hold(bool /*hold*/) {}
+  // For kv::WatchOptions::pages.
+  virtual std::shared_ptr<kv::PagePool> watch_pages() const { return nullptr; }
 };
 
 }  // namespace kv739::server

@@ -100,6 +100,9 @@ class Dispatcher {
                absl::Duration time_left = absl::InfiniteDuration()) const;
   // See CallForwarder::Hold().
   void Hold(bool hold) const { forwarder_->Hold(hold); }
+  std::shared_ptr<kv::PagePool> watch_pages() const {
+    return forwarder_->watch_pages();
+  }
 
  private:
   const std::shared_ptr<const Access> access_;

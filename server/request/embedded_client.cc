@@ -71,6 +71,9 @@ class EmbeddedClientImpl : public EmbeddedClient {
   void Start(const SubmitLocally& submit) override;
   void Forward(ForwardedCall forwarded) override;
   void Hold(bool hold) override;
+  std::shared_ptr<kv::PagePool> watch_pages() const override {
+    return watch_pages_;
+  }
   void OnNewMap() override;
   void Stop() override;
 
@@ -89,6 +92,8 @@ class EmbeddedClientImpl : public EmbeddedClient {
 
   const MapHolder* const maps_;
   const Options options_;
+  const std::shared_ptr<kv::PagePool> watch_pages_ =
+      std::make_shared<kv::PagePool>(options_.limits.watch_bytes);
   Poller local_thread_;
   SubmitLocally submit_;  // set before started_
   std::atomic<bool> started_{false};
@@ -145,8 +150,11 @@ class EmbeddedClientImpl::Call : public client::Operation {
     caller_->Deliver(std::move(result));
     caller_->Flush();
   }
-  // Otherwise Finished() is called on the client's own thread.
-  bool IsWaitedFor() const override { return quick_; }
+  // Otherwise Finished() is called on the client's own thread. Large pages of
+  // events must not queue for that, outside the limit of `watch_pages_`.
+  bool IsWaitedFor() const override {
+    return quick_ || (of_watch && result.value.size() >= kv::kLargeValueBytes);
+  }
   bool IsAbandoned() const override {
     return !caller_->IsAwaited() || EndsAtFullDisk();
   }

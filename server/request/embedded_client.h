@@ -41,6 +41,7 @@ struct ForwardLimits {
   // Of the watches of both front ends: one for each watch and group.
   uint32_t watch_calls = 65536;
   uint32_t redis_calls = 65536;
+  uint64_t watch_bytes = 256 << 20;  // of events that wait for their clients
 };
 
 class EmbeddedClient : public CallForwarder {

@@ -65,6 +65,7 @@ kv::Watch::Execute WatchExecutor(const Dispatcher* dispatcher, Sender sender) {
 
 absl::StatusOr<std::shared_ptr<kv::Watch>> OpenWatch(
     const Dispatcher* dispatcher, Sender sender, kv::WatchOptions options) {
+  options.pages = dispatcher->watch_pages();
   return kv::Watch::Open(std::move(options),
                          WatchExecutor(dispatcher, std::move(sender)));
 }

@@ -162,5 +162,17 @@ TEST_F(FirstStartsTest, ADirectoryOfAnotherLifeIsNamedAsThat) {
   })) << cluster().LogTails();
 }
 
+TEST_F(FirstStartsTest, AWaitingServerIsNotTakenForAnOldOne) {
+  ASSERT_NO_FATAL_FAILURE(StartCluster());
+  auto client = OpenClient();
+  ASSERT_TRUE(client->Put("k", "1").ok());
+  BeginAgain();
+  for (int i : {0, 1}) ASSERT_TRUE(cluster().Restart(i).ok());
+  for (int i : {0, 1}) ASSERT_TRUE(Waits(i));
+  EXPECT_NE(kv739_client_incr(client->handle(), "k", 1, 1, 3000, nullptr),
+            KV739_E_REFUSED)
+      << kv739_last_error();
+}
+
 }  // namespace
 }  // namespace kv739::test

@@ -6,9 +6,9 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
-#include "client/admin/report/transaction_json.h"
 #include "server/base/clock.h"
 #include "server/frontend/http/answer.h"
+#include "server/frontend/http/event_json.h"
 #include "server/frontend/http/watch_source.h"
 
 namespace kv739::gateway {
@@ -78,8 +78,14 @@ class EventStream final : public http::Producer {
       cursor_ = std::move(batch.cursor);
       step->ends = batch.ended;
       if (batch.events.empty()) return std::move(batch.error);
-      step->chunk += IdLine() + DataLines(batch.events.front());
       --events_left_;
+      step->chunk += IdLine() + "data: ";
+      auto json = EncodeEvent(std::move(batch.events.front()));
+      if (json->bytes.size() > kEventChunkBytes) {
+        step->shared = std::move(json);
+        break;
+      }
+      step->chunk += json->bytes;
     }
     return std::nullopt;
   }
@@ -96,17 +102,13 @@ class EventStream final : public http::Producer {
     step->response = EventStreamHead();
     if (query_.restarts_listing) {
       step->chunk.insert(
-          0, absl::StrCat("id: ", kListingId, "\n",
-                          DataLines({kv::WatchEvent::Kind::kReset})));
+          0, absl::StrCat("id: ", kListingId, "\ndata: ",
+                          EncodeEvent({kv::WatchEvent::Kind::kReset})->bytes));
     }
   }
 
   std::string IdLine() const {
     return absl::StrCat("id: ", cursor_.empty() ? kListingId : cursor_, "\n");
-  }
-  static std::string DataLines(const kv::WatchEvent& event) {
-    return absl::StrCat("data: ", JsonText(admin::WatchEventJson(event)),
-                        "\n\n");
   }
 
   const WatchQuery query_;

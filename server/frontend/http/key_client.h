@@ -35,6 +35,9 @@ class KeyClient {
   void Count(kv::Code outcome) const;
   // For kv::Watch::Open().
   kv::Watch::Execute WatchExecutor() const;
+  std::shared_ptr<kv::PagePool> watch_pages() const {
+    return dispatcher_->watch_pages();
+  }
   // The response if the caller lacks the permission. For requests that take
   // several steps, before the first.
   std::optional<http::Response> Deny(const kv::Request& request) const;

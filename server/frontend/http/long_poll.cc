@@ -5,9 +5,11 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
-#include "client/admin/report/transaction_json.h"
+#include "absl/strings/strip.h"
+#include "raft/planted.h"
 #include "server/base/clock.h"
 #include "server/frontend/http/answer.h"
+#include "server/frontend/http/event_json.h"
 #include "server/frontend/http/watch_source.h"
 #include "server/http/error.h"
 
@@ -15,6 +17,8 @@ namespace kv739::gateway {
 namespace {
 
 constexpr absl::Duration kDefaultPollWait = absl::Seconds(30);
+// For the first response of all groups. Otherwise the nearest would always win.
+constexpr absl::Duration kGatherTime = absl::Milliseconds(500);
 constexpr size_t kDefaultPollEvents = 1000;
 constexpr size_t kMaxListingBytes = 8 << 20;
 
@@ -34,8 +38,15 @@ class LongPoll final : public http::Producer {
   Step Next(bool last) override {
     if (!opened_.ok()) return {BadRequest(opened_)};
     const bool confirmed = source_.confirmed();
-    if (auto error = Collect()) return {std::move(error)};
     const absl::Time now = server::MonotonicTime();
+    if (!confirmed && !last && !query_.options.cursor.empty() &&
+        now < gather_until_ && !KV739_PLANTED(W9_poll_takes_the_first_group)) {
+      if (const auto error = source_.Take(0).error) return {Failure(*error)};
+      // Only once: an event that is not taken would wake it again and again.
+      if (!std::exchange(gathering_, true)) source_.Await();
+      return {.wait = gather_until_ - now};
+    }
+    if (auto error = Collect()) return {std::move(error)};
     const bool quiet = confirmed && !cursor_.empty();
     const bool has_news = !events_.empty() || query_.options.cursor.empty();
     if (!cursor_.empty() && has_news) return {Answer()};
@@ -54,9 +65,10 @@ class LongPoll final : public http::Producer {
       kv::Watch::Batch batch =
           source_.Take(query_.limit.value_or(kDefaultPollEvents));
       if (batch.error) return Failure(*batch.error);
-      for (const kv::WatchEvent& event : batch.events) {
+      for (kv::WatchEvent& event : batch.events) {
         absl::StrAppend(&events_, events_.empty() ? "" : ",",
-                        JsonText(admin::WatchEventJson(event)));
+                        absl::StripSuffix(EncodeEvent(std::move(event))->bytes,
+                                          kEndOfEvent));
       }
       cursor_ = std::move(batch.cursor);
       if (!cursor_.empty() || batch.events.empty()) return std::nullopt;
@@ -91,6 +103,8 @@ class LongPoll final : public http::Producer {
   const std::shared_ptr<http::MemoryBudget> memory_;
   const absl::Time until_ =
       server::MonotonicTime() + query_.wait.value_or(kDefaultPollWait);
+  const absl::Time gather_until_ = server::MonotonicTime() + kGatherTime;
+  bool gathering_ = false;
   WatchSource source_;
   absl::Status opened_;
   std::string events_;               // as JSON, with commas

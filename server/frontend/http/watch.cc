@@ -13,6 +13,7 @@ void WatchKeys(const KeyClient& client, const http::Request& request,
                http::Reply reply) {
   auto query = ParseWatchQuery(request);
   if (!query.ok()) return reply(BadRequest(query.status()));
+  query->options.pages = client.watch_pages();
   http::Response response;
   if (query->streams) {
     response.producer =

@@ -1,11 +1,15 @@
 #include "server/replica/expiry/expiry_task.h"
 
 #include <algorithm>
+#include <iterator>
 #include <memory>
 #include <optional>
+#include <string>
 #include <utility>
 #include <vector>
 
+#include "kv/format/records.h"
+#include "raft/planted.h"
 #include "server/replica/expiry/expiry_schedule.h"
 
 namespace kv739::server {
@@ -19,17 +23,29 @@ constexpr kv::Millis kTickSoonMs = 1000;
 constexpr kv::Millis kTickLaterMs = 10'000;
 constexpr kv::Millis kSoonMs = 60'000;
 constexpr kv::Millis kMaxBacklogMs = 10'000;
+// Applying an entry reads its values. Their size is estimated from a sample.
+constexpr size_t kValueBytesOfEntry = 4 << 20;
+constexpr size_t kKeysPerSample = 16;
+// During a backlog, one round in this time removes only watched keys.
+constexpr kv::Millis kWatchedRoundMs = 500;
+constexpr size_t kKeysExaminedInSlot = 1024;
 
 struct ExpiryRound {
   std::vector<kv::DueSearch> searches;
   std::vector<kv::Millis> next;  // for each search that was made
   std::vector<kv::Expire::Key> keys;
+  std::vector<size_t> sampled_bytes;  // for every kKeysPerSample-th key
+  // If there are any, the round takes only their keys that became due in the
+  // last `window_ms`.
+  std::vector<kv::Subscription> watched;
+  kv::Millis window_ms = 0;
   absl::Status status;
   size_t entries = 0;  // in flight
   bool failed = false;
 
   bool IsFull() const {
-    return searches.size() == kSlotsOfRound || keys.size() == kKeysOfRound;
+    return !watched.empty() || searches.size() == kSlotsOfRound ||
+           keys.size() == kKeysOfRound;
   }
   void Search(const kv::View& view, raft::GroupId group) {
     for (const kv::DueSearch& search : searches) {
@@ -39,6 +55,31 @@ struct ExpiryRound {
       status = left.status();
       if (!left.ok()) return;
       next.push_back(*left);
+    }
+  }
+  // It leaves `next` empty, so that later rounds repeat the searches.
+  void SearchWatched(const kv::View& view, raft::GroupId group) {
+    kv::FeedTable filter;
+    for (const kv::Subscription& one : watched) filter.Add(one);
+    for (kv::DueSearch search : searches) {
+      search.from = search.now - std::min(search.now - search.from, window_ms);
+      std::vector<kv::Expire::Key> due;
+      status = kv::FindDueKeys(view, group, search, kKeysExaminedInSlot, &due)
+                   .status();
+      for (kv::Expire::Key& one : due) {
+        if (filter.Covers(one.key)) keys.push_back(std::move(one));
+      }
+      if (!status.ok() || keys.size() >= kKeysOfRound) return;
+    }
+  }
+  void Sample(const kv::View& view, raft::GroupId group,
+              kv::SlotFunction function) {
+    std::string key;
+    std::string record;
+    for (size_t n = 0; n < keys.size(); n += kKeysPerSample) {
+      kv::SetDataKey(group, function, keys[n].key, &key);
+      sampled_bytes.push_back(
+          view.Get(key, &record).value_or(false) ? record.size() : 0);
     }
   }
 };
@@ -81,7 +122,7 @@ class ExpiryTask final : public ReplicaTask {
     schedule_ = nullptr;
     round_ = nullptr;
     behind_since_.reset();
-    backlog_ms_ = 0;
+    backlog_ms_ = next_watched_round_ = watched_until_ = 0;
     context_.SetExpiry(0, false);
   }
 
@@ -110,14 +151,29 @@ class ExpiryTask final : public ReplicaTask {
   void StartRound() {
     if (round_ != nullptr) return;
     round_ = std::make_shared<ExpiryRound>();
-    round_->searches = schedule_->TakeDue(context_.now(), kSlotsOfRound);
+    const kv::Millis now = context_.now();
+    if (behind_since_ && now >= next_watched_round_ &&
+        !KV739_PLANTED(T6_watched_keys_wait_for_the_backlog)) {
+      // The subscription of a backup has no time.
+      std::ranges::copy_if(
+          context_.machine().feed().table().subscriptions(),
+          std::back_inserter(round_->watched),
+          [now](const kv::Subscription& one) { return one.until >= now; });
+      round_->window_ms = now - std::exchange(watched_until_, now);
+    }
+    round_->searches = schedule_->TakeDue(
+        now, round_->watched.empty() ? kSlotsOfRound : kv::kSlotCount);
     if (round_->searches.empty()) return EndRound();
-    context_.Run(
-        TaskPort::Priority::kBackground,
-        [this, round = round_, group = context_.group()](const TaskPort& port) {
-          round->Search(*port.NewView(), group);
-          port.Post([this, round] { OnFound(round); });
-        });
+    context_.Run(TaskPort::Priority::kBackground,
+                 [this, round = round_, group = context_.group(),
+                  function = context_.machine().slots()->function](
+                     const TaskPort& port) {
+                   const std::unique_ptr<kv::View> view = port.NewView();
+                   round->watched.empty() ? round->Search(*view, group)
+                                          : round->SearchWatched(*view, group);
+                   round->Sample(*view, group, function);
+                   port.Post([this, round] { OnFound(round); });
+                 });
   }
 
   void OnFound(const Round& round) {
@@ -127,14 +183,20 @@ class ExpiryTask final : public ReplicaTask {
     round->failed = !round->status.ok();
     const kv::Intents& intents = context_.machine().transactions().intents();
     kv::Expire expire;
-    for (kv::Expire::Key& due : round->keys) {
+    size_t bytes = 0;
+    for (size_t n = 0; n < round->keys.size(); ++n) {
+      kv::Expire::Key& due = round->keys[n];
       if (intents.Blocks({due.key, true})) {
         schedule_->Note(schedule_->SlotOf(due.key), due.expiry, context_.now());
         continue;
       }
       expire.keys.push_back(std::move(due));
-      if (expire.keys.size() == kv::kMaxExpiredKeys)
+      bytes += round->sampled_bytes[n / kKeysPerSample];
+      if (expire.keys.size() == kv::kMaxExpiredKeys ||
+          bytes >= kValueBytesOfEntry) {
         Propose(std::exchange(expire, {}));
+        bytes = 0;
+      }
     }
     if (!expire.keys.empty()) Propose(std::move(expire));
     if (round->entries == 0) EndRound();
@@ -160,6 +222,7 @@ class ExpiryTask final : public ReplicaTask {
       schedule_->Note(search.slot, done ? round->next[n] : search.from, now);
     }
     schedule_->Recompute(now);
+    if (!round->watched.empty()) next_watched_round_ = now + kWatchedRoundMs;
     if (!round->IsFull()) {
       behind_since_.reset();
     } else if (!behind_since_) {
@@ -176,6 +239,8 @@ class ExpiryTask final : public ReplicaTask {
   Round round_;
   std::optional<kv::Millis> behind_since_;  // every round since then was full
   kv::Millis backlog_ms_ = 0;
+  kv::Millis next_watched_round_ = 0;
+  kv::Millis watched_until_ = 0;  // the start of the last such round
 };
 
 }  // namespace

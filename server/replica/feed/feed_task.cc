@@ -13,7 +13,8 @@
 #include "absl/container/flat_hash_set.h"
 #include "absl/strings/str_cat.h"
 #include "raft/planted.h"
-#include "server/membership/directory_client.h"
+#include "server/log/logging.h"
+#include "server/replica/feed/feed_trimmer.h"
 #include "server/replica/feed/recent_events.h"
 #include "server/replica/feed/watch_interests.h"
 #include "server/replica/feed/watch_waiters.h"
@@ -26,6 +27,8 @@ constexpr size_t kMaxWatchRequests = 65536;
 constexpr size_t kWatchBytesOfTurn = 4 << 20;
 constexpr size_t kBytesOfWatchRequest = 1024;
 constexpr size_t kMaxFeedReads = 2;  // from the store, in the background
+// More at once could fill the table before PrefixToSubscribe() sees them.
+constexpr size_t kMaxSubscribing = kv::kMaxSubscriptions / 16;
 constexpr uint64_t kSettleNanos = 600'000'000;
 // Events stay in memory for this long after the last request.
 constexpr uint64_t kKeepEventsNanos = 30'000'000'000;
@@ -110,7 +113,7 @@ class FeedTask final : public ReplicaTask {
                         "too many watches are catching up in this group"));
       }
     }
-    if (Serves()) TrimIfDue();
+    if (Serves()) trimmer_.Tick();
   }
 
   void OnProgress() override {
@@ -172,7 +175,7 @@ class FeedTask final : public ReplicaTask {
 
   void TakeInEvents() {
     if (!feed().keeps_events()) {
-      // The first request, or the state was replaced.
+      // The first request, or events are missing.
       context_.KeepEvents(true);
       recent_.Restart(last_version());
       interests_.Restart(last_version());
@@ -205,36 +208,6 @@ class FeedTask final : public ReplicaTask {
     waiters_.TakeUntil(UINT64_MAX, last_version(), &runnable_);
   }
 
-  void TrimIfDue() {
-    const FeedOptions& options = context_.options().feed;
-    const kv::FeedTable& table = feed().table();
-    if (trimming_ ||
-        (!feed().subscribed() && table.StoredBytes(feed().size()) == 0) ||
-        (context_.now() < trimmed_at_ + options.trim_every_ms() &&
-         table.BytesSinceTrim(feed().size()) < options.trim_every_bytes())) {
-      return;
-    }
-    trimming_ = true;
-    trimmed_at_ = context_.now();
-    context_.Propose(
-        kv::Trim{options.keep_ms, options.keep_bytes, NamedBytes()}, 1,
-        [this](const kv::Result& /*any*/) { trimming_ = false; });
-  }
-
-  // A name proves that the cluster has the feature level for this bound.
-  uint64_t NamedBytes() const {
-    const kv::FeedTable& table = feed().table();
-    if (table.named().empty()) return 0;
-    const uint64_t most = context_.options().feed.backup_bytes;
-    const ServerSpace disk =
-        context_.directory().rooms().ServerOf(context_.options().self).disk;
-    if (disk.reserve == 0 && disk.free == 0) return most;  // unknown
-    const uint64_t room =
-        static_cast<uint64_t>(std::max<int64_t>(disk.free, 0)) +
-        table.StoredBytes(feed().size());
-    return std::clamp<uint64_t>(room / 4, 1, most);
-  }
-
   // ---- requests ----
 
   // Returns the bytes of events that it examined.
@@ -261,13 +234,31 @@ class FeedTask final : public ReplicaTask {
     return covering && covering->until + options.renew_after_ms() >
                            context_.now() + options.lifetime_ms();
   }
-  kv::Subscribe SubscriptionFor(const WatchRequest& request) const {
-    return {request.filter.prefix, context_.options().feed.lifetime_ms()};
+  void ProposeSubscription(absl::string_view watched, TaskContext::Done done) {
+    const kv::FeedTable& table = feed().table();
+    if (table.subscriptions().size() >= kv::kMaxSubscriptions) {
+      static LogLimit limit(600);
+      limit.Log(LogLevel::kWarn, "group ", context_.group().value(),
+                " has reached the limit of ", kv::kMaxSubscriptions,
+                " watched keys and prefixes, so further watches make it store "
+                "events of all keys; watch a few common prefixes instead");
+    }
+    ++subscribing_;
+    context_.Propose(
+        kv::Subscribe{std::string(table.PrefixToSubscribe(watched)),
+                      context_.options().feed.lifetime_ms()},
+        1, [this, done = std::move(done)](kv::Result result) mutable {
+          --subscribing_;
+          done(std::move(result));
+        });
   }
 
   void Subscribe(Request request) {
-    const bool fresh = IsFresh(feed().table().Covering(request->filter.prefix));
-    const kv::Subscribe entry = SubscriptionFor(*request);
+    const std::string prefix = request->filter.prefix;
+    const bool fresh = IsFresh(feed().table().Covering(prefix));
+    if (!fresh && subscribing_ >= kMaxSubscribing) {
+      return waiters_.Add(std::move(request));  // until the next tick
+    }
     auto done = [this,
                  request = std::move(request)](kv::Result result) mutable {
       if (result.ok() && !Serves()) return Reject(std::move(request));
@@ -281,7 +272,7 @@ class FeedTask final : public ReplicaTask {
       End(std::move(request), std::move(result));
     };
     if (fresh) return context_.ConfirmLeadership(std::move(done));
-    context_.Propose(entry, 1, std::move(done));
+    ProposeSubscription(prefix, std::move(done));
   }
 
   // A transaction is acknowledged before its participants write. Like a read, a
@@ -344,9 +335,10 @@ class FeedTask final : public ReplicaTask {
     if (request.feed.after < (covering ? covering->since : last_version()))
       return false;
     if (!request.feed.for_backup && !IsFresh(covering) &&
+        (!covering || subscribing_ < kMaxSubscribing) &&
         renewing_.insert(request.filter.prefix).second) {
-      context_.Propose(
-          SubscriptionFor(request), 1,
+      ProposeSubscription(
+          request.filter.prefix,
           [this, prefix = request.filter.prefix](const kv::Result& /*any*/) {
             renewing_.erase(prefix);
           });
@@ -547,12 +539,12 @@ class FeedTask final : public ReplicaTask {
   std::map<uint64_t, Request> reading_;
   uint64_t reads_started_ = 0;
   absl::flat_hash_set<std::string> renewing_;
+  size_t subscribing_ = 0;  // entries in flight
 
   kv::Topology topology_;
   uint64_t topology_epoch_ = 0;  // it has been the same since this one
   uint64_t map_epoch_ = 0;
-  bool trimming_ = false;
-  kv::Millis trimmed_at_ = 0;
+  FeedTrimmer trimmer_{context_};
 };
 
 }  // namespace

@@ -323,6 +323,10 @@ std::string SlotImporter::Problem() const {
     if (!window_.empty() || last_page_) {
       return "the receiving group has not committed the last page";
     }
+    if (ready_ && rejections_ == 0) {
+      return "the source group waits for an open transaction, or is not "
+             "responding";
+    }
     return rejections_ > 0 ? "the source group has not started the move"
                            : "the source group is not responding";
   }

@@ -1,5 +1,5 @@
 // The moves whose fence waits for open transactions. Meanwhile no new ones may
-// begin on their slots. Not thread-safe.
+// begin on their slots, unless the wait makes no progress. Not thread-safe.
 #ifndef KV739_SERVER_REPLICA_TRANSACTION_FENCE_REQUESTS_H_
 #define KV739_SERVER_REPLICA_TRANSACTION_FENCE_REQUESTS_H_
 
@@ -10,15 +10,26 @@
 #include "absl/algorithm/container.h"
 #include "kv/slot_applier.h"
 #include "kv/transaction/intents.h"
+#include "raft/planted.h"
 
 namespace kv739::server {
 
 class FenceRequests {
  public:
+  // `obstacle`: the entry of the oldest transaction that it waits for, or zero.
   void Note(const kv::SlotTable& table, const kv::SlotExport& move,
-            uint64_t now_nanos) {
-    requests_[move.move] = {move.slots, table.function,
-                            kv::FencesLastSlots(table, move), now_nanos};
+            raft::Index obstacle, uint64_t now_nanos) {
+    Request& request = requests_[move.move];
+    if (obstacle != request.obstacle || obstacle == raft::Index()) {
+      // Otherwise a stream of slow transactions would keep the fence out.
+      if (request.stuck()) request.patience_nanos *= 2;
+      request.obstacle = obstacle;
+      request.progress_nanos = now_nanos;
+    }
+    request.slots = move.slots;
+    request.function = table.function;
+    request.last = kv::FencesLastSlots(table, move);
+    request.at_nanos = now_nanos;
   }
   // The mover repeats a request at every tick, until it has proposed the fence.
   void Expire(const kv::SlotTable* table, uint64_t now_nanos) {
@@ -34,6 +45,7 @@ class FenceRequests {
   bool empty() const { return requests_.empty(); }
   bool Concern(const std::vector<kv::KeyUse>& keys) const {
     for (const auto& [move, request] : requests_) {
+      if (request.stuck()) continue;
       for (const kv::KeyUse& use : keys) {
         if (absl::c_binary_search(request.slots,
                                   kv::SlotOf(request.function, use.key))) {
@@ -45,8 +57,9 @@ class FenceRequests {
   }
   // The group is about to lose its last slots, so it must make no decisions.
   bool Drain() const {
-    return absl::c_any_of(requests_,
-                          [](const auto& one) { return one.second.last; });
+    return absl::c_any_of(requests_, [](const auto& one) {
+      return one.second.last && !one.second.stuck();
+    });
   }
 
  private:
@@ -55,6 +68,14 @@ class FenceRequests {
     kv::SlotFunction function = kv::SlotFunction::kHash;
     bool last = false;
     uint64_t at_nanos = 0;
+    raft::Index obstacle;
+    uint64_t progress_nanos = 0;
+    uint64_t patience_nanos = 1'000'000'000;
+
+    bool stuck() const {
+      return at_nanos - progress_nanos > patience_nanos &&
+             !KV739_PLANTED(X7_stuck_fence_blocks_others);
+    }
   };
   std::map<uint64_t, Request> requests_;
 };

@@ -240,9 +240,15 @@ std::optional<OldestIntent> TransactionParticipant::Oldest() const {
   const kv::Prepared& part = *prepared.begin()->second;
   const auto seen = seen_nanos_.find(part.index);
   if (seen == seen_nanos_.end() || part.keys.empty()) return std::nullopt;
+  uint64_t keys = 0;
+  for (const auto& [index, other] : prepared) {
+    if (index == part.index ||
+        (other->id.home == part.id.home && IsStuck(*other))) {
+      keys += other->keys.size();
+    }
+  }
   return OldestIntent{(swept_nanos_ - seen->second) / kNanosPerMilli,
-                      part.id.home, std::string(part.keys.front().key),
-                      part.keys.size()};
+                      part.id.home, std::string(part.keys.front().key), keys};
 }
 
 }  // namespace kv739::server

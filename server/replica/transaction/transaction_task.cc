@@ -87,13 +87,18 @@ class TransactionTask final : public ReplicaTask {
 
   bool MayFence(const kv::SlotExport& move) override {
     const kv::SlotTable& table = *context_.machine().slots();
-    context_.fences().Note(table, move, context_.nanos());
-    if (KV739_PLANTED(X7_fence_over_intents)) return true;
     const kv::OpenTransactions& open = context_.open();
-    const bool decides = coordinator_.deciding() || !open.decisions().empty();
-    return !open.HasIntentsIn(move.slots, table.function) &&
+    const bool last = kv::FencesLastSlots(table, move);
+    raft::Index obstacle = open.OldestPreparedIn(move.slots, table.function);
+    if (last && !open.decisions().empty()) {
+      const raft::Index decision = open.decisions().begin()->first;
+      if (obstacle == raft::Index() || decision < obstacle) obstacle = decision;
+    }
+    context_.fences().Note(table, move, obstacle, context_.nanos());
+    if (KV739_PLANTED(X7_fence_over_intents)) return true;
+    return obstacle == raft::Index() &&
            !participant_.IsPreparing(move.slots, table.function) &&
-           !(decides && kv::FencesLastSlots(table, move));
+           !(last && coordinator_.deciding());
   }
 
   bool IsDrained() const override {

@@ -22,6 +22,20 @@ constexpr absl::Duration kFlushCheckInterval = absl::Seconds(1);
 constexpr absl::Duration kFlushCheckTimeout = absl::Milliseconds(300);
 constexpr absl::Duration kRegisterInterval = absl::Minutes(1);
 constexpr uint32_t kScriptsDeletedAtOnce = 200;
+constexpr uint64_t kScriptRecordBytes = 128;  // beside the body
+
+bool IsSha1Hex(absl::string_view text) {
+  return text.size() == kSha1HexBytes &&
+         absl::c_all_of(text, absl::ascii_isxdigit);
+}
+
+void WarnNotStored(absl::string_view why) {
+  static server::LogLimit limit(600);
+  limit.Log(server::LogLevel::kWarn,
+            "a Redis script could not be stored in the cluster, so EVALSHA "
+            "finds it only at this server: ",
+            why);
+}
 
 kv::Request ScriptRequest(kv::Action action, absl::string_view name) {
   kv::Request request;
@@ -71,10 +85,7 @@ ScriptStore::ScriptStore(Backend* backend, ScriptPool* pool,
 
 std::optional<ScriptStore::Found> ScriptStore::FindCached(
     absl::string_view argument, bool by_sha) {
-  if (by_sha && (argument.size() != kSha1HexBytes ||
-                 !absl::c_all_of(argument, absl::ascii_isxdigit))) {
-    return Found(NoScript());
-  }
+  if (by_sha && !IsSha1Hex(argument)) return Found(NoScript());
   if (!IsCacheCurrent()) return std::nullopt;
   const ScriptCache::Entry* const entry =
       cache_.Find(by_sha ? absl::AsciiStrToLower(argument) : Sha1Hex(argument));
@@ -99,21 +110,29 @@ void ScriptStore::Resolve(const std::shared_ptr<const Identity>& identity,
     return Begin(Goal::kFetch, absl::AsciiStrToLower(argument),
                  std::move(done));
   }
+  const server::Caller& caller = identity->sender.asker.caller;
   Begin(MayWriteAnyKey(*identity) ? Goal::kRegister : Goal::kCompile, argument,
-        std::move(done));
+        std::move(done),
+        caller == nullptr ? "EVAL" : "EVAL by " + caller->name);
 }
 
 void ScriptStore::Load(const Identity& identity, absl::string_view body,
                        OnFound done) {
+  const server::Caller& caller = identity.sender.asker.caller;
+  const bool limited = caller != nullptr && !caller->May(Role::kWriter, "");
   Begin(MayWriteAnyKey(identity) ? Goal::kLoad : Goal::kCompile, body,
-        std::move(done));
+        std::move(done), limited ? "SCRIPT LOAD by " + caller->name : "");
 }
 
-void ScriptStore::Begin(Goal goal, absl::string_view argument, OnFound done) {
-  Lookup lookup = {.goal = goal, .script = std::make_shared<Script>()};
+void ScriptStore::Begin(Goal goal, absl::string_view argument, OnFound done,
+                        std::string account) {
+  Lookup lookup = {.goal = goal,
+                   .script = std::make_shared<Script>(),
+                   .account = std::move(account)};
   // After a flush, no caller shares a lookup from before it.
   lookup.name =
-      absl::StrCat(flushes_, " ", static_cast<int>(goal), " ", argument);
+      absl::StrCat(flushes_, " ", static_cast<int>(goal), " ",
+                   lookup.account.size(), " ", lookup.account, argument);
   std::vector<OnFound>& callers = lookups_[lookup.name];
   callers.push_back(std::move(done));
   if (callers.size() > 1) return;
@@ -173,7 +192,32 @@ void ScriptStore::Compile(const Lookup& lookup) {
   });
 }
 
+bool ScriptStore::Charge(const Lookup& lookup) {
+  if (lookup.account.empty()) return true;
+  if (backend_->MonotonicTime() - accounts_since_ >= kEvalTimeToLive) {
+    accounts_since_ = backend_->MonotonicTime();
+    stored_bytes_.clear();
+  }
+  uint64_t& stored = stored_bytes_[lookup.account];
+  const uint64_t bytes = lookup.script->body.size() + kScriptRecordBytes;
+  if (stored + bytes > kBytesOfAccount) return false;
+  stored += bytes;
+  return true;
+}
+
+void ScriptStore::Refund(const Lookup& lookup) {
+  uint64_t& stored = stored_bytes_[lookup.account];
+  stored -= std::min(stored, lookup.script->body.size() + kScriptRecordBytes);
+}
+
 void ScriptStore::Store(const Lookup& lookup) {
+  if (!Charge(lookup)) {
+    WarnNotStored(absl::StrCat(lookup.account, " may store ",
+                               kBytesOfAccount >> 20,
+                               " MiB of new scripts a day; pass values in ARGV "
+                               "instead of in the script"));
+    return Succeed(lookup, backend_->MonotonicTime() + kRegisterInterval);
+  }
   kv::Request put = ScriptRequest(kv::Action::kPut, lookup.script->sha);
   put.value = lookup.script->body;
   absl::Duration time_left = timeout_;
@@ -184,15 +228,14 @@ void ScriptStore::Store(const Lookup& lookup) {
     time_left /= 2;  // the client also waits for the script itself
   }
   Execute(std::move(put), time_left, [this, lookup](const kv::Result& result) {
+    if (result.ok() ? result.found : result.code != kv::Code::kUnknown) {
+      Refund(lookup);
+    }
     if (!result.ok()) {
       if (lookup.goal == Goal::kLoad && !CannotHoldScript(result)) {
         return Finish(lookup, ScriptRequestFailure(result));
       }
-      static server::LogLimit limit(600);
-      limit.Log(server::LogLevel::kWarn,
-                "a Redis script could not be stored in the cluster, so EVALSHA "
-                "finds it only at this server: ",
-                result.message);
+      WarnNotStored(result.message);
     }
     Succeed(lookup, backend_->MonotonicTime() + kRegisterInterval);
   });
@@ -233,6 +276,7 @@ void ScriptStore::OnFlushChecked(const kv::Result& marker) {
 
 void ScriptStore::ClearCache() {
   cache_.Clear();
+  stored_bytes_.clear();
   ++flushes_;
 }
 
@@ -300,7 +344,8 @@ void ScriptStore::DeletePage(const kv::ScanPage& page, OnFlushed done) {
   };
   for (const kv::ScanPage::Entry& entry : page.entries) {
     const std::string name = entry.key.substr(kScriptPrefix.size());
-    if (name == kFlushMarker) continue;
+    // The marker, or a binary key of another program.
+    if (!IsSha1Hex(name)) continue;
     ++deletion->pending;
     Execute(ScriptRequest(kv::Action::kDelete, name), timeout_, on_result);
   }

@@ -5,8 +5,8 @@
 //   kScriptPrefix + SHA-1    the body; with a time to live if EVAL stored it
 //   kScriptPrefix + "flush"  empty; SCRIPT FLUSH changes its version
 //
-// The script of a caller who may not write, or one that the cluster has no room
-// for, is only in this server's cache.
+// The script of a caller who may not write or has used up kBytesOfAccount, or
+// one that the cluster has no room for, is only in this server's cache.
 //
 // Threads: the listener's. The pool must stop before the backend.
 #ifndef KV739_SERVER_FRONTEND_REDIS_COMMANDS_SCRIPT_STORE_H_
@@ -39,6 +39,9 @@ class ScriptStore {
   using OnFlushed = absl::AnyInvocable<void(absl::Status)>;
 
   static constexpr absl::Duration kEvalTimeToLive = absl::Hours(24);
+  // Of new scripts, for each caller in that time. SCRIPT LOAD has an account of
+  // its own, or no limit if the caller may write all keys.
+  static constexpr uint64_t kBytesOfAccount = 4 << 20;
   // After this time a server has noticed a flush at another one.
   static constexpr absl::Duration kFlushDelay = absl::Seconds(3);
 
@@ -61,12 +64,17 @@ class ScriptStore {
     std::string name;  // in `lookups_`
     std::shared_ptr<Script> script;
     uint64_t flushes = 0;  // `flushes_` when it started
+    std::string account;   // in `stored_bytes_`; empty: no limit
   };
 
-  void Begin(Goal goal, absl::string_view argument, OnFound done);
+  void Begin(Goal goal, absl::string_view argument, OnFound done,
+             std::string account = "");
   void Fetch(const Lookup& lookup);
   void OnMissing(const Lookup& lookup, size_t early_callers);
   void Compile(const Lookup& lookup);
+  // False if the account has no room for the script.
+  bool Charge(const Lookup& lookup);
+  void Refund(const Lookup& lookup);
   void Store(const Lookup& lookup);
   void Succeed(const Lookup& lookup, absl::Duration register_at);
   void Finish(const Lookup& lookup, const Found& found);
@@ -89,6 +97,8 @@ class ScriptStore {
   const absl::Duration timeout_;
   ScriptCache cache_;
   absl::flat_hash_map<std::string, std::vector<OnFound>> lookups_;
+  absl::flat_hash_map<std::string, uint64_t> stored_bytes_;
+  absl::Duration accounts_since_ = -absl::InfiniteDuration();
 
   uint64_t flushes_ = 0;  // how often the cache was cleared
   kv::Version flush_version_ = 0;

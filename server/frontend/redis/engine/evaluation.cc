@@ -3,6 +3,7 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "raft/planted.h"
 
 namespace kv739::redis {
 namespace {
@@ -12,6 +13,15 @@ namespace {
 constexpr size_t kBatchKeys = kv::kMaxTransactionSteps / 4;
 constexpr size_t kBatchWrittenBytes = kv::kMaxTransactionBytes / 4;
 constexpr size_t kBatchReplyBytes = 4 << 20;
+// Then other connections get their turn on the thread for scripts.
+constexpr absl::Duration kBatchScriptTime = absl::Milliseconds(100);
+
+// Advances only in a pass that runs scripts.
+absl::Duration ScriptClock(const Pass& pass) {
+  return pass.runner == nullptr || KV739_PLANTED(Y3_only_one_script_has_a_limit)
+             ? absl::ZeroDuration()
+             : pass.backend->MonotonicTime();
+}
 
 bool WatchedKeysHold(const Job& job, Workspace& keys) {
   bool hold = true;
@@ -26,7 +36,16 @@ void RunJob(const Job& job, bool has_limits, Pass* pass, Reply* reply) {
   if (job.reply) return reply->Encoded(*job.reply);
   if (!WatchedKeysHold(job, *pass->keys)) return reply->NullArray();
   if (job.kind == Job::Kind::kExec) reply->Array(job.calls.size());
+  const absl::Duration deadline = ScriptClock(*pass) + pass->options->timeout;
   for (const Call& call : job.calls) {
+    if (call.script != nullptr && pass->abort.empty() &&
+        ScriptClock(*pass) > deadline) {
+      pass->abort =
+          absl::StrCat("ERR the scripts of this EXEC ran for more than ",
+                       absl::FormatDuration(pass->options->timeout),
+                       " (redis.timeout_ms); nothing was written, split it "
+                       "into smaller ones");
+    }
     if (has_limits && (!pass->abort.empty() || pass->keys->ExceedsLimits() ||
                        reply->overflowed())) {
       return;
@@ -47,6 +66,7 @@ Evaluation Evaluate(absl::Span<const Job> jobs, Pass* pass) {
   Evaluation evaluation;
   evaluation.replies.reserve(jobs.size());
   size_t reply_bytes = 0;
+  const absl::Duration end = ScriptClock(*pass) + kBatchScriptTime;
   for (const Job& job : jobs) {
     Reply reply(job.protocol);
     keys.BeginJob();
@@ -62,7 +82,8 @@ Evaluation Evaluate(absl::Span<const Job> jobs, Pass* pass) {
     if (evaluation.abort) break;
     reply_bytes += evaluation.replies.emplace_back(reply.Take()).size();
     if (keys.keys() >= kBatchKeys || reply_bytes >= kBatchReplyBytes ||
-        keys.written_bytes() >= kBatchWrittenBytes) {
+        keys.written_bytes() >= kBatchWrittenBytes ||
+        ScriptClock(*pass) >= end) {
       break;
     }
   }

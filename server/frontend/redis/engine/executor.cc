@@ -136,10 +136,13 @@ void Executor::Evaluate(BatchPtr batch) {
     return OnEvaluated(std::move(batch));
   }
   pool_->Post([this, batch = std::move(batch)](ScriptRunner& runner) mutable {
+    const bool late = backend_->MonotonicTime() >= batch->deadline();
     batch->pass.runner = &runner;
-    batch->evaluation = redis::Evaluate(batch->current(), &batch->pass);
-    backend_->Post([this, batch = std::move(batch)]() mutable {
-      OnEvaluated(std::move(batch));
+    if (!late) {
+      batch->evaluation = redis::Evaluate(batch->current(), &batch->pass);
+    }
+    backend_->Post([this, late, batch = std::move(batch)]() mutable {
+      late ? Start(std::move(batch)) : OnEvaluated(std::move(batch));
     });
   });
 }

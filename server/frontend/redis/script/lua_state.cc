@@ -14,6 +14,19 @@ namespace {
 
 constexpr size_t kArenaBytes = 128 << 10;
 
+// Lua 5.1 collects when its heap has doubled, and not before it fails an
+// allocation. Near the limit it must collect sooner, and in one step.
+void PaceCollector(lua_State* lua, uint64_t used, uint64_t limit) {
+  constexpr int kDefaultPercent = 200;
+  constexpr int kLeastPausePercent = 105;
+  const uint64_t halfway = 50 * (used + limit) / std::max<uint64_t>(used, 1);
+  lua_gc(lua, LUA_GCSETPAUSE,
+         static_cast<int>(std::clamp<uint64_t>(halfway, kLeastPausePercent,
+                                               kDefaultPercent)));
+  lua_gc(lua, LUA_GCSETSTEPMUL,
+         halfway < kDefaultPercent ? 0 : kDefaultPercent);
+}
+
 }  // namespace
 
 void ExitOutOfMemory() { ::_exit(kExitOutOfMemory); }
@@ -41,7 +54,12 @@ void LuaState::Reset() {
 
 void* LuaState::Reallocate(void* block, size_t old_size, size_t size) {
   const bool in_arena = IsInArena(block);
+  const uint64_t before = heap_used_;
   if (!in_arena) heap_used_ -= old_size;
+  if (!initial_.empty() &&
+      std::max<uint64_t>(before, heap_used_ + size) > memory_bytes_ / 3) {
+    PaceCollector(lua_, heap_used_ + size, memory_bytes_);
+  }
   if (size == 0) {
     if (!in_arena) std::free(block);
     return nullptr;

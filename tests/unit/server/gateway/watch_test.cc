@@ -122,5 +122,54 @@ TEST_F(ServerWatchTest, RequestsOfAnEndedWatchAreAbandoned) {
   EXPECT_FALSE(calls_.at(0).caller->IsAwaited());
 }
 
+kv::Result AnswerOfTwoGroups(absl::string_view key, absl::string_view value) {
+  kv::Result result;
+  kv::AppendFeedAnswer(
+      {.map_epoch = 1,
+       .topology = kv::Topology{1,
+                                kv::SlotFunction::kHash,
+                                raft::GroupId(2),
+                                {{raft::GroupId(0)}, {raft::GroupId(1)}}},
+       .serial = 10},
+      &result.value);
+  std::string record;
+  kv::AppendFeedEvent({.key = key, .value = value, .version = 10}, &record);
+  kv::AppendAnsweredEvent(10, record, &result.value);
+  return result;
+}
+
+TEST_F(ServerWatchTest, ALongPollWaitsForTheSlowerGroup) {
+  const auto poll = MakeLongPoll(
+      {.options = {.prefix = "a/",
+                   .cursor = kv::EncodeCursor(
+                       {1, {{kGroup, 5}, {kGroup + 1, 5}}}, "a/", false)}},
+      server::WatchExecutor(&dispatcher_,
+                            {.asker = {access_->OfToken("secret").value()}}),
+      nullptr);
+  poll->Start([] {});
+  Answer(AnswerOfTwoGroups("", ""));
+  Answer(AnswerOfTwoGroups("a/near", ""));
+  ASSERT_FALSE(poll->Next(false).response);
+  Answer(AnswerOfTwoGroups("a/far", ""));
+  EXPECT_THAT(poll->Next(false).response.value().body,
+              ::testing::AllOf(::testing::HasSubstr("a/near"),
+                               ::testing::HasSubstr("a/far")));
+}
+
+TEST_F(ServerWatchTest, StreamsShareTheEncodingOfALargeEvent) {
+  const auto deliver = [this](char filler) {
+    calls_.clear();
+    const auto stream = OpenQuietStream();
+    Answer(AnswerOfTwoGroups("a/k", std::string(20'000, filler)));
+    return stream->Next(false).shared;
+  };
+  const auto first = deliver('x');
+  ASSERT_NE(first, nullptr);
+  EXPECT_THAT(first->bytes,
+              ::testing::EndsWith("xx\",\"version\":\"10\"}\n\n"));
+  EXPECT_NE(deliver('y'), first);
+  EXPECT_EQ(deliver('x'), first);
+}
+
 }  // namespace
 }  // namespace kv739::gateway

@@ -17,6 +17,7 @@
 #include "kv/request/backup.h"
 #include "kv/request/transaction.h"
 #include "kv/watch/watcher.h"
+#include "server/os/disk_monitor.h"
 #include "server/replica/transaction/transaction_message.h"
 #include "tests/support/host_cluster.h"
 #include "tests/support/requests.h"
@@ -416,6 +417,99 @@ TEST_F(DataModelHostTest, AWatchThatWasAwayTooLongIsToldSoOrListsAgain) {
   cluster_->clock().Advance(options.feed.lifetime_ms() * 1'000'000);
   cluster_->Tick(60);
   EXPECT_EQ(StatsOf(0).subscriptions + StatsOf(0).feed_bytes, 0u);
+}
+
+TEST_F(DataModelHostTest, AFenceThatCannotProceedLetsOtherTransactionsPass) {
+  Start();
+  const std::string held = KeyIn(1), other = KeyIn(1, "other");
+  Lose<kv::Finish>();
+  ASSERT_TRUE(
+      Do(Steps({Write(Action::kPut, KeyIn(0)), Write(Action::kPut, held)}))
+          .ok());
+  std::vector<kv::Slot> slots = {kv::HashSlotOf(held), kv::HashSlotOf(other)};
+  std::ranges::sort(slots);
+  ASSERT_TRUE(cluster_->Change(kv::StartMove{slots, Group(2)}).ok());
+  cluster_->Tick(100);
+  EXPECT_TRUE(Do(Steps({Write(Action::kPut, KeyIn(0)),
+                        Write(Action::kPut, other, "x")}))
+                  .ok());
+  cluster_->Tick(100);
+  EXPECT_EQ(StatsOf(1).oldest_intent.value_or(OldestIntent()).keys, 2u);
+  LoseNothing();
+  AwaitMoves();
+  EXPECT_EQ(Get(other).value, "x");
+}
+
+TEST_F(DataModelHostTest, EventsGiveWayOnAFullDiskOfAnyMember) {
+  constexpr uint64_t kReserve = 1 << 20;
+  static DiskMonitor disk([] { return kReserve / 2; }, kReserve);
+  Start();
+  const std::string key = KeyIn(0);
+  ASSERT_TRUE(Put(key, std::string(2000, 'x')).ok());
+  const int follower = (cluster_->ElectLeader(Group(0)) + 1) % 5;
+  cluster_->WatchDisk(follower, &disk);
+  cluster_->Crash(follower);
+  cluster_->Restart(follower);
+  cluster_->Tick(100);
+  Watching watching = Watch({.prefix = key, .exact = true});
+  for (int n = 0; n < 100; ++n) {
+    ASSERT_TRUE(Do({Write(Action::kTouch, key, "", 60'000)}).found);
+    cluster_->Tick();
+    ASSERT_EQ(Events(&watching).size(), 1u);
+    ASSERT_LT(StatsOf(0).feed_bytes, kReserve / 16);
+  }
+}
+
+TEST_F(DataModelHostTest, ManyWatchesDoNotRecordUnrelatedKeys) {
+  Start();
+  std::vector<Operation> burst(2 * kv::kMaxSubscriptions);
+  const uint64_t first = tag_ + 1;
+  for (Operation& request : burst) {
+    request.tag = ++tag_;
+    request.action = Action::kWatch;
+    request.key = absl::StrCat("job/", tag_, "/");
+    request.value = kv::EncodeFeedRequest({kv::FeedRequest::Mode::kSubscribe});
+    request.to_group = true;
+    request.group = Group(0);
+    request.sink = cluster_->answers();
+  }
+  cluster_->host(cluster_->ElectLeader(Group(0)))->Submit(std::move(burst));
+  for (uint64_t tag = first; tag <= tag_; ++tag) ASSERT_TRUE(Await(tag).ok());
+  const std::string watched = KeyIn(0, absl::StrCat("job/", tag_, "/"));
+  ASSERT_TRUE(Put(KeyIn(0, "files/"), "v").ok());
+  EXPECT_EQ(StatsOf(0).feed_bytes, 0u);
+  ASSERT_TRUE(Put(watched, "v").ok());
+  EXPECT_GT(StatsOf(0).feed_bytes, 0u);
+}
+
+TEST_F(DataModelHostTest, WatchedKeysExpireAheadOfABacklog) {
+  constexpr size_t kCacheKeys = 8000, kLocks = 20;
+  cluster_ = std::make_unique<testing::HostCluster>(1);
+  cluster_->ElectLeader(Group(0));
+  ASSERT_TRUE(
+      cluster_->Change(kv::RaiseLevel{kv::kDataModelLevel, 0, 77}).ok());
+  cluster_->Tick(20);
+  std::vector<kv::Step> steps;
+  for (size_t n = 0; n < kCacheKeys; ++n) {
+    steps.push_back(Write(Action::kPut,
+                          absl::StrCat(n < kLocks ? "lock/" : "cache/", n), "",
+                          60'000));
+    if (steps.size() < 1000) continue;
+    ASSERT_TRUE(Do(Steps(std::exchange(steps, {}))).ok());
+  }
+  cluster_->Tick(5);
+  Watching locks = Watch({.prefix = "lock/"});
+  cluster_->clock().Advance(61'000'000'000);
+  cluster_->Tick(20);
+  ASSERT_EQ(StatsOf(0).expired_keys, kCacheKeys);
+
+  // The clock stands still meanwhile, so each removal takes the next version.
+  Exchange(&locks);
+  std::vector<kv::Version> removals;
+  while (const auto event = locks.watcher->Next())
+    removals.push_back(event->version);
+  ASSERT_EQ(removals.size(), kLocks);
+  EXPECT_LT(removals.back() - removals.front(), kCacheKeys / 2);
 }
 
 }  // namespace

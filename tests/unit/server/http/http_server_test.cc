@@ -162,6 +162,24 @@ class RepeatingProducer : public Producer {
   bool begun_ = false;
 };
 
+// Streams one chunk.
+class SharingProducer : public Producer {
+ public:
+  explicit SharingProducer(std::shared_ptr<SharedChunk> shared)
+      : shared_(std::move(shared)) {}
+
+  void Start(std::function<void()> /*wake*/) override {}
+  Step Next(bool /*last*/) override {
+    return {.response = Response{.streams = true},
+            .chunk = ">",
+            .shared = shared_,
+            .ends = true};
+  }
+
+ private:
+  const std::shared_ptr<SharedChunk> shared_;
+};
+
 // Says at GET /hello what was asked, echoes POST /echo, and keeps the replies
 // of GET /later.
 class HttpServerTest : public ::testing::Test {
@@ -189,6 +207,13 @@ class HttpServerTest : public ::testing::Test {
       reply({.producer = std::make_shared<RepeatingProducer>(
                  std::move(request.query), &stream_gone_)});
     });
+    server_->Route(
+        "GET", "/shared",
+        [shared = std::make_shared<SharedChunk>()](const Request&,
+                                                   Reply reply) {
+          shared->bytes.resize(0x800000, 's');
+          reply({.producer = std::make_shared<SharingProducer>(shared)});
+        });
     server_->Route("GET", "/throw", [](const Request&, Reply) {
       throw std::length_error("too long");
     });
@@ -273,6 +298,36 @@ TEST_F(HttpServerTest, StreamsHaveTheirOwnLimitAndEndWithTheServer) {
   EXPECT_EQ(follower.Rest(), "3\r\nbye\r\n0\r\n\r\n");
   follower.EndSending();
   stop.join();
+}
+
+TEST_F(HttpServerTest, AChunkOfSeveralStreamsIsChargedOnce) {
+  limits_.response_memory = 1 << 20;
+  Start();
+  std::vector<Client> followers;
+  for (int n = 0; n < 3; ++n) {
+    followers.push_back(Connected());
+    followers.back().Send(Get("/shared"));
+    ASSERT_THAT(followers.back().Answer(), StartsWith("HTTP/1.1 200"));
+  }
+  const std::string body =
+      "800001\r\n>" + std::string(0x800000, 's') + "\r\n0\r\n\r\n";
+  for (Client& follower : followers) EXPECT_TRUE(follower.Rest() == body);
+}
+
+TEST_F(HttpServerTest, AnEventSourceThatResumesIsAskedToReconnect) {
+  limits_.followers = 0;
+  Start();
+  const std::string head =
+      " HTTP/1.1\r\nHost: x\r\nAccept: text/event-stream\r\n";
+  EXPECT_THAT(AskOnce("GET /stream" + head + "\r\n"),
+              StartsWith("HTTP/1.1 503"));
+  EXPECT_THAT(AskOnce("GET /stream" + head + "Last-Event-ID: c7\r\n\r\n"),
+              AllOf(StartsWith("HTTP/1.1 200"),
+                    HasSubstr("Content-Type: text/event-stream"),
+                    HasSubstr("\r\n\r\nid: c7\nevent: warning\ndata: {"),
+                    EndsWith("}\n\n")));
+  EXPECT_THAT(AskOnce("GET /missing" + head + "Last-Event-ID: c7\r\n\r\n"),
+              StartsWith("HTTP/1.1 404"));
 }
 
 TEST_F(HttpServerTest, AQuietStreamEndsWhenItsClientGoes) {

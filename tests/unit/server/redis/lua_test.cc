@@ -388,5 +388,12 @@ TEST(LuaReply, MustBeExactlyOneElement) {
   EXPECT_FALSE(IsOneReply(deep + ":1\r\n", Protocol::kResp2));
 }
 
+TEST_F(LuaTest, GarbageDoesNotCountAgainstTheMemoryLimit) {
+  EXPECT_EQ(Eval("local kept, kb = {}, ('x'):rep(1000) "
+                 "for i = 1, 5500 do kept[i] = kb .. i end "
+                 "for i = 1, 30000 do local s = i .. kb end return #kept"),
+            ":5500\r\n");
+}
+
 }  // namespace
 }  // namespace kv739::redis

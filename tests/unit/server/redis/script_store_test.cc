@@ -81,14 +81,15 @@ TEST_F(ScriptStoreTest, OnlyTheScriptOfAnEvalExpires) {
 
 TEST_F(ScriptStoreTest, AFlushReachesOtherServers) {
   for (int i = 0; i < 450; ++i) {
-    backend_.Put(absl::StrCat(kScriptPrefix, i), "");
+    backend_.Put(absl::StrCat(kScriptPrefix, Sha1Hex(absl::StrCat(i))), "");
   }
   backend_.Put("data", "");
+  backend_.Put(absl::StrCat(kScriptPrefix, "a binary key"), "");
   for (int round = 0; round < 2; ++round) {
     Ask(here_, "SCRIPT LOAD PING");
     EXPECT_EQ(EvalSha(there_), "+PONG");
     EXPECT_EQ(Ask(here_, "SCRIPT FLUSH ASYNC"), "+OK");
-    EXPECT_EQ(backend_.keys.size(), 2u);  // with the marker
+    EXPECT_EQ(backend_.keys.size(), 3u);  // with the marker
     EXPECT_THAT(EvalSha(here_), StartsWith("-NOSCRIPT"));
     backend_.time += ScriptStore::kFlushDelay;
     EXPECT_THAT(EvalSha(there_), StartsWith("-NOSCRIPT"));
@@ -211,6 +212,22 @@ TEST_F(ScriptRolesTest, OnlyWritersChangeTheCluster) {
   EXPECT_THAT(Ask(writer, "SCRIPT FLUSH"), StartsWith("-NOPERM"));
   EXPECT_EQ(Ask(ConnectAs(first_, Role::kWriter, ""), "SCRIPT FLUSH"), "+OK");
   EXPECT_FALSE(backend_.keys.contains(key_));
+}
+
+TEST_F(ScriptRolesTest, AWriterOfAPrefixStoresOnlySoManyScripts) {
+  const auto body = [](int n) {
+    return absl::StrCat(n, std::string(1'000'000, 'x'), ";PING");
+  };
+  const Connection writer = ConnectAs(first_, Role::kWriter);
+  for (const int n : {0, 0, 1, 2, 3, 4}) Ask(writer, "SCRIPT LOAD " + body(n));
+  EXPECT_EQ(backend_.keys.size(), 4u);
+  EXPECT_EQ(Ask(writer, "EVALSHA " + Sha1Hex(body(4)) + " 0"), "+PONG");
+
+  Ask(ConnectAs(first_, Role::kWriter, ""), "SCRIPT LOAD " + body(5));
+  EXPECT_EQ(backend_.keys.size(), 5u);
+  for (int n = 10; n < 15; ++n)
+    EXPECT_EQ(Ask(writer, "EVAL " + body(n) + " 0"), "+PONG");
+  EXPECT_EQ(backend_.keys.size(), 9u);
 }
 
 TEST(ScriptCache, DropsTheLeastRecentlyUsed) {

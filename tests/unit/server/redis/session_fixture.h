@@ -1,6 +1,7 @@
 // Sessions on a FakeBackend. Replies are compared as text, with a space for
 // each line break. A script is a list of commands, separated by ";", and
 // returns the reply to the last one; the script "stop" hits a limit after them.
+// "work" takes a second.
 #ifndef KV739_TESTS_UNIT_SERVER_REDIS_SESSION_FIXTURE_H_
 #define KV739_TESTS_UNIT_SERVER_REDIS_SESSION_FIXTURE_H_
 
@@ -24,7 +25,7 @@ using Replies = std::vector<std::string>;
 
 class FakeScripts : public ScriptPool, public ScriptRunner {
  public:
-  explicit FakeScripts(Backend* backend) : backend_(backend) {}
+  explicit FakeScripts(FakeBackend* backend) : backend_(backend) {}
 
   void Post(absl::AnyInvocable<void(ScriptRunner&)> task) override {
     backend_->Post([this, task = std::move(task)]() mutable { task(*this); });
@@ -37,6 +38,7 @@ class FakeScripts : public ScriptPool, public ScriptRunner {
     std::string reply;
     for (const absl::string_view line : absl::StrSplit(script.body, ';')) {
       if (line == "stop") return absl::AbortedError("ERR stopped");
+      if (line == "work") backend_->time += absl::Seconds(1);
       reply = call(Arguments(absl::StrSplit(line, ' ')), protocol);
     }
     return reply;
@@ -47,7 +49,7 @@ class FakeScripts : public ScriptPool, public ScriptRunner {
   }
 
  private:
-  Backend* const backend_;
+  FakeBackend* const backend_;
 };
 
 class TestConnection : public Session::Output {

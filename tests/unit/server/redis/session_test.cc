@@ -285,5 +285,37 @@ TEST_F(SessionTest, KeysThatCannotExistAreMissing) {
   EXPECT_EQ(backend_.keys.at(StoredKey(1, "k")).bytes, "secret");
 }
 
+TEST_F(SessionTest, TheScriptsOfAnExecShareOneTimeLimit) {
+  std::vector<std::string> lines(100, "EVAL work;SET_k_v 0");
+  lines.front() = "MULTI";
+  lines.back() = "EXEC";
+  EXPECT_THAT(Pipeline(lines).back(),
+              ::testing::StartsWith("-ERR the scripts of this EXEC"));
+  EXPECT_EQ(backend_.time, absl::Seconds(2));
+  EXPECT_FALSE(backend_.keys.contains("k"));
+}
+
+TEST_F(SessionTest, ThePipelinedScriptsOfAClosedConnectionAreDropped) {
+  EXPECT_EQ(Do("EVAL work;PING 0"), "+PONG");
+  connection_->Send(std::vector<std::string>(100, "EVAL work;PING 0"));
+  connection_ = nullptr;
+  backend_.RunUntilIdle();
+  EXPECT_LE(backend_.time, absl::Seconds(2));
+}
+
+TEST_F(SessionTest, AScriptThatHasWaitedTooLongDoesNotRun) {
+  EXPECT_EQ(Do("EVAL work;PING 0"), "+PONG");
+  std::vector<std::unique_ptr<TestConnection>> connections(10);
+  for (auto& connection : connections) {
+    connection = server_.Connect();
+    connection->Send({"EVAL work;PING 0"});
+  }
+  backend_.RunUntilIdle();
+  EXPECT_EQ(connections.front()->Take(), Replies{"+PONG"});
+  EXPECT_THAT(connections.back()->Take().at(0),
+              ::testing::HasSubstr("redis.timeout_ms"));
+  EXPECT_EQ(backend_.time, absl::Seconds(3));
+}
+
 }  // namespace
 }  // namespace kv739::redis

@@ -1,0 +1,123 @@
+// How many stored values a batch holds at once.
+#include <gtest/gtest.h>
+
+#include <algorithm>
+#include <memory>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "absl/strings/str_cat.h"
+#include "kv/format/control.h"
+#include "kv/state_machine.h"
+#include "tests/unit/kv/state_support.h"
+
+namespace kv739::kv {
+namespace {
+
+// Lends every value, and counts those that were not given back.
+class LendingEngine : public FailingEngine {
+ public:
+  using FailingEngine::FailingEngine;
+
+  absl::StatusOr<bool> Read(const HashedKey& key,
+                            LentValue* value) const override {
+    auto loan = std::make_unique<Loan>();
+    absl::StatusOr<bool> found = Get(key.bytes, &loan->record);
+    if (!found.value_or(false)) return found;
+    loan->bytes = loan->record;
+    loan->counted = counter_;
+    value->Lend(std::move(loan));
+    most_lent = std::max<int64_t>(most_lent, counter_.use_count() - 1);
+    return true;
+  }
+
+  mutable int64_t most_lent = 0;
+
+ private:
+  struct Loan : LentValue::Pinned {
+    std::string record;
+    std::shared_ptr<int> counted;
+  };
+  const std::shared_ptr<int> counter_ = std::make_shared<int>();
+};
+
+class ApplyMemoryTest : public ::testing::Test {
+ protected:
+  static constexpr size_t kKeys = 40;
+  static constexpr size_t kBytes = 500'000;
+  static constexpr Millis kTtl = 10;
+
+  ApplyMemoryTest() {
+    EXPECT_TRUE(StateMachine::Create(&engine_, kGroup, ThreeVoters()).ok());
+    machine_ = *StateMachine::Open(&engine_, kGroup);
+    for (size_t n = 0; n < kKeys; ++n) {
+      AddWrite({Action::kPut, absl::StrCat(n), std::string(kBytes, 'x')}, kTtl);
+    }
+    EXPECT_TRUE(machine_->Apply(Rest(), nullptr).ok());
+  }
+
+  void AddWrite(kv::Step step, Millis ttl) {
+    step.options.Set(Option::kTtl, ttl);
+    log_.Add(CommandOf(Request{std::move(step)}, 0));
+  }
+  void AddControl(const Control& control, Millis now) {
+    const Request request{{Action::kControl, "", EncodeControl(control)}};
+    Command command = CommandOf(request, 0);
+    command.now = now;
+    log_.Add(command);
+  }
+  void AddTouches() {
+    for (size_t n = 0; n < kKeys; ++n)
+      AddWrite({Action::kTouch, absl::StrCat(n)}, 1000);
+  }
+  absl::Span<const raft::Entry> Rest() const {
+    return absl::MakeConstSpan(log_.entries())
+        .subspan(TestLog::Applied(*machine_));
+  }
+
+  const std::unique_ptr<Engine> store_ = NewMemoryEngine();
+  LendingEngine engine_{store_.get()};
+  std::unique_ptr<StateMachine> machine_;
+  TestLog log_;
+};
+
+TEST_F(ApplyMemoryTest, AnExpireEntryHoldsOneValueAtATime) {
+  Expire expire;
+  for (size_t n = 0; n < kKeys; ++n) {
+    // Every second index record is outdated.
+    expire.keys.push_back({absl::StrCat(n), kTtl - n % 2});
+  }
+  AddControl(expire, kTtl + 1);
+  ASSERT_TRUE(machine_->Apply(Rest(), nullptr).ok());
+  EXPECT_EQ(engine_.most_lent, 1);
+  EXPECT_EQ(machine_->expired_keys(), kKeys / 2);
+  EXPECT_EQ(machine_->Get("1")->value.size(), kBytes);
+}
+
+TEST_F(ApplyMemoryTest, ABatchEndsWhenItHasReadEnough) {
+  AddTouches();
+  std::vector<ApplyResult> results;
+  for (size_t done = 4; done <= kKeys; done += 4) {
+    ASSERT_EQ(machine_->ApplyWithin(3 * kBytes, Rest(), &results).value(),
+              4 * kBytes);
+    ASSERT_EQ(results.size(), done);
+    ASSERT_EQ(Rest().size(), kKeys - done);
+  }
+  EXPECT_EQ(engine_.most_lent, 4);
+  EXPECT_EQ(machine_->Get(absl::StrCat(kKeys - 1))->expiry, 1000U);
+}
+
+TEST_F(ApplyMemoryTest, TooManyEventsAreStoredButNotCopied) {
+  static_assert(kKeys * kBytes > FeedWriter::kMaxKeptBytes);
+  AddControl(Subscribe{"", kMaxTtl}, 0);
+  AddTouches();
+  machine_->KeepEvents(true);
+  ASSERT_TRUE(machine_->Apply(Rest(), nullptr).ok());
+  EXPECT_FALSE(machine_->feed().keeps_events());
+  EXPECT_TRUE(machine_->TakeEvents().empty());
+  EXPECT_GT(machine_->feed().size().bytes, kKeys * kBytes);
+}
+
+}  // namespace
+}  // namespace kv739::kv

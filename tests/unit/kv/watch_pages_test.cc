@@ -1,0 +1,101 @@
+// The events that watches have fetched: their memory, and their order.
+#include <gtest/gtest.h>
+
+#include <map>
+#include <memory>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "absl/strings/str_cat.h"
+#include "kv/watch/page_pool.h"
+#include "kv/watch/watcher.h"
+
+namespace kv739::kv {
+namespace {
+
+// Each group has an event for every serial, and sends two at a time. The key of
+// an event is its group.
+class WatchPagesTest : public ::testing::Test {
+ protected:
+  static constexpr size_t kValueBytes = 2000;
+
+  std::unique_ptr<Watcher> Resume(std::string cursor) {
+    auto watcher =
+        Watcher::Create({.cursor = std::move(cursor), .pages = pool_}).value();
+    Serve(watcher.get());
+    Serve(watcher.get());
+    return watcher;
+  }
+  std::string CursorAt(Version serial) const {
+    WatchPosition position{.generation = 1};
+    for (const auto& group : topology_.groups)
+      position.serials[group.id] = serial;
+    return EncodeCursor(position, "", false);
+  }
+  void Serve(Watcher* watcher) const {
+    for (const Watcher::Call& call : watcher->TakeCalls()) {
+      const Version after = DecodeFeedRequest(call.request.value).value().after;
+      Result result;
+      AppendFeedAnswer(
+          {.map_epoch = 1, .topology = topology_, .serial = after + 2},
+          &result.value);
+      for (const Version serial : {after + 1, after + 2}) {
+        std::string record;
+        AppendFeedEvent({.key = absl::StrCat(call.request.group.value()),
+                         .value = std::string(kValueBytes, 'x'),
+                         .version = serial},
+                        &record);
+        AppendAnsweredEvent(serial, record, &result.value);
+      }
+      watcher->OnResult(call.id, std::move(result));
+      watcher->HasEvent();
+    }
+  }
+
+  Topology topology_{
+      1, SlotFunction::kHash, raft::GroupId(1), {{raft::GroupId(0)}}};
+  std::shared_ptr<PagePool> pool_ = std::make_shared<PagePool>(3 * kValueBytes);
+};
+
+TEST_F(WatchPagesTest, EqualPagesAreStoredOnceAndFreedByTheLastWatch) {
+  std::vector<std::unique_ptr<Watcher>> watchers(10);
+  for (auto& watcher : watchers) watcher = Resume(CursorAt(10));
+  for (const auto& watcher : watchers) {
+    EXPECT_EQ(pool_->bytes() / kValueBytes, 2U);
+    EXPECT_EQ(watcher->Next().value().version, 11U);
+    EXPECT_EQ(watcher->Next().value().version, 12U);
+    EXPECT_FALSE(watcher->Next());
+  }
+  EXPECT_EQ(pool_->bytes(), 0U);
+}
+
+TEST_F(WatchPagesTest, AnEvictedPageIsFetchedAgainWhenItsClientReadsOn) {
+  const auto slow = Resume(CursorAt(10));
+  EXPECT_EQ(slow->Next().value().version, 11U);
+  ASSERT_TRUE(slow->HasEvent());
+  const auto other = Resume(CursorAt(20));
+  EXPECT_EQ(pool_->bytes() / kValueBytes, 2U);
+  EXPECT_TRUE(slow->TakeCalls().empty());
+  ASSERT_FALSE(slow->Next());
+  Serve(slow.get());
+  EXPECT_EQ(slow->Next().value().version, 12U);
+}
+
+TEST_F(WatchPagesTest, ResumingForEachEventStarvesNoGroup) {
+  pool_ = nullptr;
+  topology_.groups.push_back({topology_.next_group});
+  topology_.next_group = raft::GroupId(2);
+  std::map<std::string, int> events;
+  std::string cursor = CursorAt(10);
+  for (int n = 0; n < 100; ++n) {
+    const auto watcher = Resume(cursor);
+    ++events[watcher->Next().value().key];
+    cursor = watcher->Cursor();
+  }
+  EXPECT_GT(events["0"], 30);
+  EXPECT_GT(events["1"], 30);
+}
+
+}  // namespace
+}  // namespace kv739::kv
