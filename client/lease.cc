@@ -18,6 +18,12 @@ std::string NameOfLeasedKey(const std::string& key) {
   return absl::StrCat("the key \"", absl::Utf8SafeCHexEscape(key), "\"");
 }
 
+std::string DescribeChange(const std::string& key, bool overwritten) {
+  return absl::StrCat(
+      NameOfLeasedKey(key),
+      overwritten ? " was overwritten" : " was deleted or has expired");
+}
+
 }  // namespace
 
 Outcome CheckLeaseTtl(int64_t ttl_ms) {
@@ -199,9 +205,7 @@ void Lease::OnRenewal(const KeyPtr& key, const Operation& renewal,
                       ? client_->Time()
                       : sent;
     } else if (!putting_.contains(key->name)) {
-      Lose(absl::StrCat(NameOfLeasedKey(key->name),
-                        result.version == 0 ? " was deleted or has expired"
-                                            : " was overwritten"));
+      Lose(DescribeChange(key->name, result.version != 0));
     }
   }
   if (!lost_)
@@ -222,6 +226,14 @@ void Lease::Lose(std::string reason) {
   if (lost_) return;
   lost_ = std::move(reason);
   for (const auto& [name, key] : keys_) key->timer.Cancel(client_.get());
+}
+
+void Lease::LoseKey(const std::string& key, bool overwritten) {
+  {
+    const std::lock_guard lock(mutex_);
+    Lose(DescribeChange(key, overwritten));
+  }
+  ReportLoss();
 }
 
 void Lease::ReportLoss() {

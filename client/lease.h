@@ -44,6 +44,8 @@ class Lease : public std::enable_shared_from_this<Lease> {
   // callback.
   void Adopt(const std::string& key, kv::Version version, Instant sent);
   bool Detach(const std::string& key);
+  // Somebody else has changed one of its keys.
+  void LoseKey(const std::string& key, bool overwritten);
   bool IsLost();
   void Close(Instant deadline, OnClosed done);
 

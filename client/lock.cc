@@ -13,6 +13,14 @@ constexpr Instant kLockErrorPause = 100 * kMillisecond;
 // Renewals of a lock that was won too slowly, before the call fails.
 constexpr int kMaxConfirmations = 3;
 constexpr size_t kLockEventsAtOnce = 4096;
+// The others wait for the first waiter, so its death must show sooner.
+constexpr uint32_t kFirstWaiterPollMs = 1000;
+// A shorter hold is not worth a subscription.
+constexpr Instant kUnwatchedHold = 250 * kMillisecond;
+
+kv::Request QueueRequestOf(const std::string& key, kv::QueuePlace place) {
+  return {{kv::Action::kQueue, key, place.Encode()}};
+}
 
 }  // namespace
 
@@ -29,12 +37,74 @@ bool Lock::Begin() {
           [self = shared_from_this()] { self->OnEndOfWait(); })) {
     return false;
   }
-  Send(std::move(guard), options_.put, 0);
+  if (!MayWait()) {
+    place_.state = State::kLeft;
+    Send(std::move(guard), options_.put, 0);
+    return true;
+  }
+  joining_ = polling_ = awaits_turn_ = true;
+  guard.unlock();
+  PollQueue();
   return true;
 }
 
 bool Lock::MayWait() const {
   return client_->Time() < options_.wait_until && !client_->closed();
+}
+
+// ---- the queue ----
+
+void Lock::PollQueue() {
+  Guard guard(mutex_);
+  if (outcome_) return;
+  kv::Request request = QueueRequestOf(options_.put.key, place_);
+  if (place_.ticket != 0) {
+    request.wait_ms =
+        place_.state == State::kFirst ? kFirstWaiterPollMs : kv::kMaxFeedWaitMs;
+  }
+  guard.unlock();
+  const Instant deadline =
+      client_->DeadlineIn(0) + request.wait_ms * kMillisecond;
+  SendInBackground(
+      client_.get(), std::move(request), deadline,
+      [self = shared_from_this()](Operation& ended) { self->OnPlace(ended); });
+}
+
+void Lock::OnPlace(const Operation& ended) {
+  Guard guard(mutex_);
+  const bool joined = std::exchange(joining_, false);
+  if (!outcome_ && IsRetryable(ended.code())) {
+    if (awaits_turn_) so_far_ = OutcomeOf(ended);
+    if (awaits_turn_ && !MayWait()) return Finish(std::move(guard), so_far_);
+    queue_pause_.Start(client_.get(), client_->Time() + kLockErrorPause,
+                       [self = shared_from_this()] { self->PollQueue(); });
+    return;
+  }
+  // An older server has no queues. Any other error also meets the put.
+  place_ = kv::QueuePlace::Decode(ended.result.value)
+               .value_or(kv::QueuePlace{.state = State::kLeft});
+  // This request may have arrived after the one that left.
+  if (outcome_) return LeaveQueue(std::move(guard));
+  if (awaits_turn_) so_far_ = {1};
+  const bool attempts =
+      place_.state != State::kWaiting && std::exchange(awaits_turn_, false);
+  if (awaits_turn_ && !MayWait()) return Finish(std::move(guard), so_far_);
+  // A free lock needs no poll.
+  const bool polls = polling_ =
+      place_.state != State::kLeft && !(joined && attempts);
+  attempts ? Send(std::move(guard), options_.put, 0) : guard.unlock();
+  if (polls) PollQueue();
+}
+
+void Lock::LeaveQueue(Guard guard) {
+  if (std::exchange(place_.state, State::kLeft) == State::kLeft ||
+      place_.ticket == 0) {
+    return guard.unlock();
+  }
+  kv::Request request = QueueRequestOf(options_.put.key, place_);
+  guard.unlock();
+  SendInBackground(client_.get(), std::move(request), client_->DeadlineIn(0),
+                   [](Operation&) {});
 }
 
 // ---- attempts ----
@@ -43,7 +113,9 @@ void Lock::Attempt() {
   Guard guard(mutex_);
   if (outcome_) return;
   may_be_free_ = false;
-  Send(std::move(guard), options_.put, 0);
+  // An earlier waiter may have returned.
+  awaits_turn_ = place_.state == State::kWaiting;
+  if (!awaits_turn_) Send(std::move(guard), options_.put, 0);
 }
 
 void Lock::Send(Guard guard, kv::Request request, int confirmations) {
@@ -73,7 +145,10 @@ void Lock::OnAnswer(const Operation& ended, Instant sent, int confirmations) {
   so_far_ = {1};
   if (!MayWait()) return Finish(std::move(guard), so_far_);
   const bool watching = watch_ != nullptr;
+  const bool polls =
+      place_.state != State::kLeft && !std::exchange(polling_, true);
   guard.unlock();
+  if (polls) PollQueue();
   if (!watching) return StartWatch();
   ReadWatch();
 }
@@ -177,9 +252,52 @@ void Lock::ReadWatch() {
       /*or_started=*/!watch_started_);
 }
 
+// The renewals find a loss too, but only after a third of the time to live.
+void Lock::WatchOwnKey() {
+  using Kind = kv::WatchEvent::Kind;
+  Guard guard(mutex_);
+  const std::shared_ptr<Lease> lease = lease_;
+  std::shared_ptr<kv::Watch> watch = watch_;
+  guard.unlock();
+  if (lease == nullptr || client_->closed()) return;
+  if (watch == nullptr) {
+    watch = OpenWatch(client_,
+                      {.prefix = options_.put.key,
+                       .exact = true,
+                       .list = true,
+                       .relist = true},
+                      0)
+                .value_or(nullptr);
+    if (watch == nullptr) return;
+  }
+  const kv::Watch::Batch batch = watch->Take({.events = kLockEventsAtOnce});
+  for (const kv::WatchEvent& event : batch.events) {
+    const bool exists =
+        event.kind == Kind::kPut || event.kind == Kind::kTouched;
+    if (event.kind == Kind::kReset || (exists && event.version == token_)) {
+      own_key_listed_ = exists;
+    } else if (event.kind != Kind::kSynced || !own_key_listed_) {
+      return lease->LoseKey(options_.put.key, exists);
+    }
+  }
+  guard.lock();
+  if (lease_ == nullptr || batch.ended) return;
+  watch_ = watch;
+  if (batch.error) {
+    pause_.Start(client_.get(), client_->Time() + kLockErrorPause,
+                 [self = shared_from_this()] { self->WatchOwnKey(); });
+    return;
+  }
+  guard.unlock();
+  watch->Notify([weak = weak_from_this()] {
+    if (const auto self = weak.lock()) self->WatchOwnKey();
+  });
+}
+
 void Lock::OnEndOfWait() {
   Guard guard(mutex_);
-  if (outcome_ || in_flight_) return;  // OnAnswer() looks at the time
+  // The handler of the response looks at the time.
+  if (outcome_ || in_flight_ || joining_) return;
   Finish(std::move(guard), so_far_);
 }
 
@@ -188,6 +306,7 @@ void Lock::OnEndOfWait() {
 void Lock::StopWaiting() {
   end_of_wait_.Cancel(client_.get());
   pause_.Cancel(client_.get());
+  queue_pause_.Cancel(client_.get());
   watch_ = nullptr;
   finished_.notify_all();
 }
@@ -200,10 +319,14 @@ void Lock::Finish(Guard guard, Outcome outcome) {
   }
   outcome_ = outcome;
   StopWaiting();
-  if (!options_.on_outcome) return;
+  if (lease_ != nullptr && !KV739_PLANTED(J4_holder_does_not_watch)) {
+    pause_.Start(client_.get(), client_->Time() + kUnwatchedHold,
+                 [self = shared_from_this()] { self->WatchOwnKey(); });
+  }
+  if (!options_.on_outcome) return LeaveQueue(std::move(guard));
   Task report = [call = std::exchange(options_.on_outcome, nullptr),
                  outcome]() mutable { call(std::move(outcome)); };
-  guard.unlock();
+  LeaveQueue(std::move(guard));
   RunAsCallback(client_.get(), [self = shared_from_this(),
                                 report = std::move(report)]() mutable {
     self->gate_.Call(report);
@@ -228,14 +351,14 @@ void Lock::Release(Instant deadline, Lease::OnClosed done) {
   Guard guard(mutex_);
   if (!outcome_) {
     outcome_ = Outcome{KV739_E_CLOSED, "the lock was released during the wait"};
-    StopWaiting();
   }
+  StopWaiting();
   if (in_flight_) {
     on_released_ = std::move(done);
-    return;
+    return LeaveQueue(std::move(guard));
   }
   const std::shared_ptr<Lease> lease = std::exchange(lease_, nullptr);
-  guard.unlock();
+  LeaveQueue(std::move(guard));
   if (lease == nullptr) return done({1});
   lease->Close(deadline, std::move(done));
 }

@@ -1,7 +1,8 @@
 // A lock: a key that is put if it is absent, and then kept by a lease.
 //
 // Until there is an outcome, exactly one step is pending: a request, a wait for
-// the watch of the key, or a pause after an error.
+// its turn or for the watch of the key, or a pause after an error. Beside that,
+// a waiter polls the leader to keep its place in the queue.
 #ifndef KV739_CLIENT_LOCK_H_
 #define KV739_CLIENT_LOCK_H_
 
@@ -17,6 +18,7 @@
 #include "client/background.h"
 #include "client/lease.h"
 #include "client/runtime.h"
+#include "kv/request/queue.h"
 #include "kv/watch/watch.h"
 
 namespace kv739::client {
@@ -46,8 +48,12 @@ class Lock : public std::enable_shared_from_this<Lock> {
 
  private:
   using Guard = std::unique_lock<std::mutex>;
+  using State = kv::QueuePlace::State;
 
   // Calls that take a Guard need it locked, and unlock it.
+  void PollQueue();
+  void OnPlace(const Operation& ended);
+  void LeaveQueue(Guard guard);
   void Attempt();
   void Send(Guard guard, kv::Request request, int confirmations);
   void OnAnswer(const Operation& ended, Instant sent, int confirmations);
@@ -56,6 +62,7 @@ class Lock : public std::enable_shared_from_this<Lock> {
   void OnError(Guard guard, Outcome error, void (Lock::*retry)());
   void StartWatch();
   void ReadWatch();
+  void WatchOwnKey();
   void OnEndOfWait();
   void Finish(Guard guard, Outcome outcome);
   void StopWaiting();  // with `mutex_`
@@ -68,6 +75,7 @@ class Lock : public std::enable_shared_from_this<Lock> {
   // Used only by the pending step.
   bool watch_started_ = false;
   bool may_be_free_ = false;  // by the events since the last attempt began
+  bool own_key_listed_ = false;
 
   // Guards the rest, and the callbacks in `options_`.
   std::mutex mutex_;
@@ -75,12 +83,17 @@ class Lock : public std::enable_shared_from_this<Lock> {
   Options options_;
   std::optional<Outcome> outcome_;
   Outcome so_far_ = {1};  // the outcome if the wait ends now
+  kv::QueuePlace place_;  // kLeft: it competes without the queue
+  bool joining_ = false;  // the first queue request is in flight
+  bool polling_ = false;
+  bool awaits_turn_ = false;
   bool in_flight_ = false;
   bool in_doubt_ = false;  // an attempt may have created the key
   std::shared_ptr<kv::Watch> watch_;
   std::shared_ptr<Lease> lease_;
   Timer end_of_wait_;
   Timer pause_;
+  Timer queue_pause_;
   Lease::OnClosed on_released_;  // waits for the request in flight
 };
 

@@ -3,16 +3,18 @@
 
 #include <chrono>
 #include <condition_variable>
+#include <ctime>
 #include <mutex>
 
 #include "client/timer_wheel.h"
 
 namespace kv739::client {
 
+// Counts the time that the host is suspended, as the servers' clocks go on.
 inline Instant Now() {
-  return std::chrono::duration_cast<std::chrono::microseconds>(
-             std::chrono::steady_clock::now().time_since_epoch())
-      .count();
+  timespec now{};
+  clock_gettime(CLOCK_BOOTTIME, &now);
+  return now.tv_sec * 1000 * kMillisecond + now.tv_nsec / 1000;
 }
 
 // Returns false if `holds` is still false at `until`, which may be kNever.
@@ -24,9 +26,8 @@ bool WaitUntil(std::condition_variable* changed,
     changed->wait(*lock, holds);
     return true;
   }
-  const std::chrono::steady_clock::time_point end(
-      (std::chrono::microseconds(until)));
-  return changed->wait_until(*lock, end, holds);
+  return changed->wait_for(*lock, std::chrono::microseconds(until - Now()),
+                           holds);
 }
 
 }  // namespace kv739::client

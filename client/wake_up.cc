@@ -4,11 +4,14 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <array>
 #include <cerrno>
 #include <climits>
 #include <ctime>
 #include <utility>
+
+#include "client/now.h"
 
 namespace kv739::client {
 namespace {
@@ -54,7 +57,13 @@ void WakeUp::Give() {
 
 void WakeUp::Wait(Instant until) {
   // Of the monotonic clock, as this futex call expects.
-  const timespec end = {until / 1'000'000, until % 1'000'000 * 1000};
+  timespec end{};
+  if (until != kNever) {
+    const Instant left = std::max<Instant>(until - Now(), 0);
+    clock_gettime(CLOCK_MONOTONIC, &end);
+    const Instant micros = end.tv_nsec / 1000 + left + 1;
+    end = {end.tv_sec + micros / 1'000'000, micros % 1'000'000 * 1000};
+  }
   State expected = State::kNew;
   state_.compare_exchange_strong(expected, State::kAwaited);
   std::atomic<uint32_t>& futex = futexes[seat_ / kSeatsOfAFutex];

@@ -19,6 +19,8 @@ absl::Status KeyWriter::Restore(const View& view, raft::Index applied) {
   if (!clock.ok()) return clock.status();
   const auto floor = ReadNumberPair(view, group_, MetaRecord::kMapFloor);
   if (!floor.ok()) return floor.status();
+  const auto level = ReadNumberPair(view, group_, MetaRecord::kLevel);
+  if (!level.ok()) return level.status();
   absl::StatusOr<IndexState> index = ReadIndexState(view, group_);
   if (!index.ok()) return index.status();
   absl::Status status = feed_.Restore(view);
@@ -26,6 +28,7 @@ absl::Status KeyWriter::Restore(const View& view, raft::Index applied) {
   index_.Restore(*std::move(index));
   clock_ = clock_before_ = *clock;
   map_floor_ = map_floor_before_ = floor->value_or(NumberPair()).first;
+  level_ = level_before_ = level->value_or(NumberPair()).first;
   return status;
 }
 
@@ -47,6 +50,7 @@ void KeyWriter::Commit() {
   usage_.Commit();
   clock_before_ = clock_;
   map_floor_before_ = map_floor_;
+  level_before_ = level_;
   expired_keys_before_ = expired_keys_;
 }
 
@@ -57,6 +61,7 @@ void KeyWriter::Rollback() {
   usage_.Rollback();
   clock_ = clock_before_;
   map_floor_ = map_floor_before_;
+  level_ = level_before_;
   expired_keys_ = expired_keys_before_;
 }
 
@@ -71,6 +76,27 @@ void KeyWriter::Apply(const RaiseFloor& floor) {
   map_floor_ = floor.map_epoch;
   batch_->Put(MetaRecordKey(group_, MetaRecord::kMapFloor),
               EncodeNumberPair({map_floor_, 0}));
+}
+
+void KeyWriter::Apply(const RaiseGroupLevel& raise) {
+  level_ = std::max(level_, raise.level);
+  batch_->Put(MetaRecordKey(group_, MetaRecord::kLevel),
+              EncodeNumberPair({level_, 0}));
+}
+
+absl::Status KeyWriter::Apply(const SweepExpiries& sweep) {
+  for (const auto& [key, expiry] : sweep.keys) {
+    Item* const item = pending_.Name(key);
+    if (!Serves(*item)) continue;
+    absl::Status status = Read(item);
+    if (!status.ok()) return status;
+    if (item->stored().expiry != expiry ||
+        KV739_PLANTED(T7_sweep_trusts_the_leader)) {
+      batch_->Delete(ExpiryKey(group_, item->slot(), expiry, key));
+    }
+    item->Unload();
+  }
+  return absl::OkStatus();
 }
 
 Version KeyWriter::NextVersion(Version stamp) const {
@@ -89,6 +115,9 @@ void KeyWriter::Store(Item* item, bool read, const Write& write,
   const StoredValue old = read ? item->stored() : StoredValue();
   index_.Set(item->key(), mutation.effect != Effect::kRemove);
   if (mutation.effect == Effect::kRemove) {
+    if (old.expiry != 0 && RemovesOldExpiries()) {
+      batch_->Delete(ExpiryKey(group_, item->slot(), old.expiry, item->key()));
+    }
     if (!KV739_PLANTED(C7_delete_not_done)) item->Remove();
     if (KV739_PLANTED(H1_deletes_not_in_changes)) return;
     return Record(*item, write.serial,
@@ -108,11 +137,11 @@ void KeyWriter::Store(Item* item, bool read, const Write& write,
         write.action, write.options,
         old.exists() ? std::optional(old.expiry) : std::nullopt, now);
   }
-  // Other writes leave the old index record until it is due.
+  // Other writes leave the old index record until it is due or swept.
   const Millis indexed = KV739_PLANTED(G3_index_cleaned_where_read)
                              ? item->stored().expiry
-                         : sets_expiry ? old.expiry
-                                       : 0;
+                         : sets_expiry || RemovesOldExpiries() ? old.expiry
+                                                               : 0;
   if (indexed != 0 && indexed != value.expiry) {
     batch_->Delete(ExpiryKey(group_, item->slot(), indexed, item->key()));
   }

@@ -71,6 +71,7 @@ class KeyWriter {
   const SlotTable* slots() const { return slots_.get(); }
   Version last_version() const { return meta_.last_version; }
   uint64_t map_floor() const { return map_floor_; }
+  uint64_t level() const { return level_; }
   uint64_t expired_keys() const { return expired_keys_; }
   // No touch after this serial has made a key expire sooner.
   Version last_shortened() const { return last_shortened_; }
@@ -84,6 +85,8 @@ class KeyWriter {
     meta_.last_version = std::max(meta_.last_version, least);
   }
   void Apply(const RaiseFloor& floor);
+  void Apply(const RaiseGroupLevel& raise);
+  absl::Status Apply(const SweepExpiries& sweep);
   // Returns the first of `count` new versions.
   Version TakeVersions(Version stamp, uint64_t count = 1);
   Version NextVersion(Version stamp) const;
@@ -98,6 +101,10 @@ class KeyWriter {
   }
   Millis ClockOf(const Item& item) const {
     return SlotClock(slots_.get(), item.slot(), clock_.now);
+  }
+  // Whether every write that reads its key removes the old index record.
+  bool RemovesOldExpiries() const {
+    return clock_.has_expiries && level_ >= kBudgetLevel;
   }
   // Whether the events of a put or delete depend on the key's old value.
   bool EventNeedsOldValue(absl::string_view key, bool deletes) const {
@@ -137,6 +144,8 @@ class KeyWriter {
   Version last_shortened_ = 0;
   uint64_t map_floor_ = 0;
   uint64_t map_floor_before_ = 0;
+  uint64_t level_ = 0;
+  uint64_t level_before_ = 0;
 };
 
 }  // namespace kv739::kv

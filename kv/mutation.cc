@@ -89,6 +89,7 @@ Mutation Mutate(Action action, const Options& options,
     case Action::kControl:
     case Action::kDecide:
     case Action::kBackup:
+    case Action::kQueue:
     case Action::kOpenSession:
     case Action::kScan:
     case Action::kRange:

@@ -220,25 +220,60 @@ void SessionTable::Remove(List::iterator session) {
 void SessionTable::EvictOverLimits() {
   while (sessions_.size() > 1 &&
          (sessions_.size() > limits_.sessions || bytes_ > limits_.bytes)) {
-    Remove(NextToEvict());
+    const bool drops = drops_answers_ && sessions_.size() <= limits_.sessions &&
+                       !KV739_PLANTED(K1_large_answers_evict_sessions);
+    const auto session =
+        NextToEvict(drops ? limits_.bytes / limits_.sessions : 0);
+    // Clients rely on a full session staying full until they raise its floor.
+    if (drops && !session->answers.empty() &&
+        session->bytes < limits_.bytes_per_session) {
+      DropOldestAnswers(session);
+    } else {
+      Remove(session);
+    }
   }
+}
+
+void SessionTable::DropOldestAnswers(List::iterator session) {
+  Undo undo{.kind = Undo::Kind::kTouch,
+            .session = session,
+            .next = std::next(session),
+            .last_active = session->last_active,
+            .floor = session->floor,
+            .bytes = session->bytes};
+  Sequence floor = 0;
+  uint64_t left = bytes_;
+  for (const Answer& answer : session->answers) {
+    if (left <= limits_.bytes) break;
+    left -= CostOf(answer);
+    floor = answer.sequence + 1;
+  }
+  if (floor == 0) return Remove(session);  // its sequences are used up
+  RaiseFloor(&*session, floor, &undo);
+  journal_.push_back(std::move(undo));
+  MarkChanged(session);
 }
 
 // At most one owner holds more than half of what all hold, so the order of the
 // hash table does not matter.
-SessionTable::List::iterator SessionTable::NextToEvict() {
+SessionTable::List::iterator SessionTable::NextToEvict(uint64_t least_bytes) {
   const bool too_many = sessions_.size() > limits_.sessions;
   const auto all = static_cast<int64_t>(too_many ? sessions_.size() : bytes_);
+  const auto last = std::prev(sessions_.end());
+  const auto is_large = [least_bytes](const Session& session) {
+    return session.bytes >= least_bytes;
+  };
   for (const auto& [owner, share] : shares_) {
     if (2 * (too_many ? share.sessions : share.bytes) <= all) continue;
-    const auto last = std::prev(sessions_.end());
-    const auto idlest = std::find_if(sessions_.begin(), last,
-                                     [heavy = owner](const Session& session) {
-                                       return session.owner == heavy;
-                                     });
+    const auto idlest = std::find_if(
+        sessions_.begin(), last, [&, heavy = owner](const Session& session) {
+          return session.owner == heavy && is_large(session);
+        });
     if (idlest != last) return idlest;
+    if (least_bytes > 0) return NextToEvict(0);
   }
-  return sessions_.begin();
+  const auto idlest = std::find_if(sessions_.begin(), last, is_large);
+  return idlest != last ? idlest : sessions_.begin();
 }
 
 void SessionTable::Commit() {

@@ -104,6 +104,9 @@ class SessionTable {
   SessionId Open(raft::Index index, SessionOwner owner = 0, uint64_t from = 0);
   bool Close(SessionId session);
 
+  // Over the limit of bytes, drop old answers rather than whole sessions.
+  void set_drops_answers(bool drops) { drops_answers_ = drops; }
+
   uint64_t size() const { return by_id_.size(); }
   uint64_t bytes() const { return bytes_; }
   uint64_t opened() const { return opened_; }
@@ -147,7 +150,8 @@ class SessionTable {
   void Charge(SessionOwner owner, int64_t sessions, int64_t bytes);
   void CountShares();
   void Claim(List::iterator session, SessionOwner owner);
-  List::iterator NextToEvict();
+  List::iterator NextToEvict(uint64_t least_bytes);
+  void DropOldestAnswers(List::iterator session);
   void Touch(List::iterator session, raft::Index index, Sequence floor);
   void RaiseFloor(Session* session, Sequence floor, Undo* undo);
   void MarkChanged(List::iterator session);
@@ -170,6 +174,7 @@ class SessionTable {
   absl::flat_hash_map<SessionOwner, Share> shares_;
   uint64_t bytes_ = 0;
   uint64_t opened_ = 0;
+  bool drops_answers_ = false;
 
   // The batch under way.
   std::vector<Undo> journal_;

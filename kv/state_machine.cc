@@ -217,6 +217,8 @@ class StateMachineImpl : public StateMachine {
   uint64_t map_floor() const override { return keys_.map_floor(); }
   std::unique_ptr<View> NewView() const override { return engine_->NewView(); }
   uint64_t session_count() const override { return sessions_->size(); }
+  uint64_t session_bytes() const override { return sessions_->bytes(); }
+  uint64_t level() const override { return keys_.level(); }
   uint64_t last_session_number() const override { return sessions_->opened(); }
 
   std::shared_ptr<const ClusterMap> directory() const override {
@@ -439,6 +441,11 @@ class StateMachineImpl : public StateMachine {
 
   // Whether the records that the write leaves may depend on the old value.
   bool AllReplicasRead(const Command& command) const {
+    // They read for the session anyway.
+    if (keys_.RemovesOldExpiries() && command.session != 0 &&
+        AsksForOldValue(command)) {
+      return true;
+    }
     return (command.op != Op::kSet && !MayCarryOldValue(command.op)) ||
            keys_.EventNeedsOldValue(command.key, command.op == Op::kDelete);
   }
@@ -469,6 +476,7 @@ class StateMachineImpl : public StateMachine {
     const raft::Index index = entry.index;
     if (IsTimed(command.op)) keys_.SetClock(command.now, index);
     if (command.op == Op::kControl) return ApplyControl(command, entry, result);
+    sessions_->set_drops_answers(keys_.level() >= kBudgetLevel);
     if (command.op == Op::kOpenSession) {
       result->session =
           sessions_->Open(index, command.caller.value_or(SessionCaller()).id,
@@ -617,6 +625,10 @@ class StateMachineImpl : public StateMachine {
       if (!held.ok()) Refuse(held, result);
     } else if (const auto* floor = std::get_if<RaiseFloor>(&*control)) {
       keys_.Apply(*floor);
+    } else if (const auto* raise = std::get_if<RaiseGroupLevel>(&*control)) {
+      keys_.Apply(*raise);
+    } else if (const auto* stale = std::get_if<SweepExpiries>(&*control)) {
+      return keys_.Apply(*stale);
     } else if (const auto* sorted = std::get_if<SetSortedPrefixes>(&*control)) {
       if (!keys_.index().Apply(*sorted)) return RefuseMalformed(result);
     } else if (const auto* fill = std::get_if<FillIndex>(&*control)) {

@@ -161,6 +161,8 @@ class StateMachine {
   // would leave nothing: Create() has not been flushed.
   virtual absl::StatusOr<raft::LogPosition> durable() const = 0;
   virtual uint64_t session_count() const = 0;
+  virtual uint64_t session_bytes() const = 0;
+  virtual uint64_t level() const = 0;  // see RaiseGroupLevel
   // 0: the group has never opened one. By the thread that applies.
   virtual uint64_t last_session_number() const = 0;
   // The cluster map as the directory has it at applied(); null when there is

@@ -41,7 +41,7 @@ file(GLOB sources CONFIGURE_DEPENDS base/*.cc log/*.cc os/*.cc auth/*.cc peer/*.
 list(REMOVE_ITEM sources ${admin_sources})
 kv739_library(kv739_server ${sources} $<TARGET_OBJECTS:kv739_config> $<TARGET_OBJECTS:kv739_admin_services>)
 kv739_unity(kv739_server MERGE base log os auth metrics peer
-  UNITS "replica,audit,move,snapshot" "expiry,feed,transaction,backup,namespace" "request,frontend,native,grpc")
+  UNITS "replica,audit,move,snapshot" "expiry,feed,lock,transaction,backup,namespace" "request,frontend,native,grpc")
 kv739_no_exceptions(kv739_server)
 target_link_libraries(kv739_server PUBLIC kv739_kv kv739_wal kv739_http kv739_proto kv739_grpc_clock kv739_version
   kv739_client_full
@@ -74,7 +74,7 @@ kv739_library(kv739_redis ${redis_sources})
 kv739_unity(kv739_redis)
 kv739_no_exceptions(kv739_redis)
 target_link_libraries(kv739_redis PUBLIC kv739_server
-  PRIVATE absl::cleanup absl::str_format OpenSSL::Crypto PkgConfig::LUA PkgConfig::SECCOMP)
+  PRIVATE kv739_admin_report absl::cleanup absl::str_format OpenSSL::Crypto PkgConfig::LUA PkgConfig::SECCOMP)
 
 kv739_library(kv739_main main.cc node.cc)
 kv739_unity(kv739_main)

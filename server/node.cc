@@ -350,7 +350,35 @@ absl::Status NodeImpl::FindSelf(MembershipConfig config) {
                                          : kOpeningStore);
   if (const auto bind = BindAddress(self_.address); !bind.ok())
     return bind.status();
-  return OpenProbes({self_.address, self_.metrics_port, self_.http_port});
+  // Another server of this host may be joining with the same default ports.
+  constexpr int kMaxPortAttempts = 100;
+  const auto skip_if_used = [&](uint16_t kv::NodeInfo::*port) {
+    if (probes_->Holds(self_.*port) ||
+        membership_.map->FindNode(self_.address) != nullptr) {
+      return false;
+    }
+    do {
+      membership_.self.*port = ++(self_.*port);
+    } while (std::ranges::any_of(
+        membership_.map->nodes, [&](const kv::NodeInfo& node) {
+          return node.address.host == self_.address.host &&
+                 node.*port == self_.*port;
+        }));
+    return true;
+  };
+  for (int attempt = 0;; ++attempt) {
+    absl::Status status =
+        OpenProbes({self_.address, self_.metrics_port, self_.http_port});
+    if (!status.ok() || attempt == kMaxPortAttempts) return status;
+    const bool metrics = expected.metrics_port == 0 &&
+                         settings_.metrics_port == 0 &&
+                         skip_if_used(&kv::NodeInfo::metrics_port);
+    const bool http = expected.http_port == 0 &&
+                      HttpPort(self_.http_port) == self_.http_port &&
+                      settings_.http_port == 0 &&
+                      skip_if_used(&kv::NodeInfo::http_port);
+    if (!metrics && !http) return status;
+  }
 }
 
 absl::Status NodeImpl::JoinCluster(MembershipConfig config) {
@@ -463,6 +491,8 @@ absl::Status NodeImpl::Listen() {
   StreamLimits& stream = options.key_value.stream;
   stream.max_waiting_bytes = memory_.Scale(stream.max_waiting_bytes, 16 << 20);
   stream.max_total_bytes = memory_.Scale(stream.max_total_bytes, 16 << 20);
+  stream.events->limit = memory_.Scale(stream.events->limit, 8 << 20);
+  options.key_value.watch.events = stream.events;
   // Room for the largest message, in both.
   stream.max_unfinished_bytes =
       memory_.Scale(stream.max_unfinished_bytes, 32 << 20);

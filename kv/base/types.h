@@ -47,7 +47,9 @@ Slot TagSlotOf(absl::string_view key);
 //   7  zones; a single server can change its address
 //   8  ranges in key order, namespaces, and session reads
 //   9  hashes, and writes that keep or renew a time to live
-inline constexpr uint32_t kFeatureLevel = 9;
+//  10  queues for locks; the expiry index is swept; full session tables drop
+//      old answers first; the map knows which groups never had a slot
+inline constexpr uint32_t kFeatureLevel = 10;
 inline constexpr uint32_t kGenerationLevel = 2;
 inline constexpr uint32_t kPlanLevel = 3;
 inline constexpr uint32_t kRequestLevel = 4;
@@ -56,6 +58,7 @@ inline constexpr uint32_t kBackupLevel = 6;
 inline constexpr uint32_t kZoneLevel = 7;
 inline constexpr uint32_t kNamespaceLevel = 8;
 inline constexpr uint32_t kValueTypeLevel = 9;
+inline constexpr uint32_t kBudgetLevel = 10;
 
 // What the bytes of a value mean. The numbers are on disk and on the wire.
 enum class ValueType : uint8_t {

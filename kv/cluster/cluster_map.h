@@ -75,6 +75,11 @@ struct GroupInfo {
   // Becomes the target when draining groups have freed these servers; sorted.
   // Empty unless a removal of servers is waiting for that.
   std::vector<raft::NodeId> planned = {};
+  // No slot was ever given or sent to it. Known from feature level 10 on.
+  bool unused = false;
+  bool MayHaveHadSlots() const {
+    return !unused && state != GroupState::kForming;
+  }
   // Formed, and nothing of it is there yet: its only member is to make it.
   bool unborn() const { return state == GroupState::kForming && !settled; }
   bool changing() const { return members != target || !withdrawn.empty(); }

@@ -102,6 +102,10 @@ class Applier {
         }
       }
       if (group.withdrawn.empty()) group.withdrawn_at = 0;
+      group.unused =
+          group.unused &&
+          std::ranges::count(map_.moves, group.id, &SlotMove::to) == 0 &&
+          std::ranges::count(map_.slots, group.id) == 0;
     }
     for (NodeInfo& node : map_.nodes) {
       if (node.set_free && Concerned(node.id)) node.set_free = false;
@@ -795,6 +799,7 @@ absl::Status Applier::Form(const FormGroup& change, size_t count) {
     GroupInfo group;
     group.id = change.id + i;
     group.state = GroupState::kForming;
+    group.unused = map_.feature_level >= kBudgetLevel;
     absl::Status status = CheckTarget({group.id, {}, change.target}, group);
     if (!status.ok()) return status;
     group.target = change.target;

@@ -24,8 +24,9 @@ namespace {
 // free, the states of groups, and at the end open moves and what balancing
 // needs. 5 has the generation after the id of the cluster. 6 has the planned
 // voters of every group. 7 has restores and recoveries, before the tokens. 8
-// has zones after them, and 9 namespaces after those. A map is of the first of
-// them that can say all of it, so that older servers read what they can.
+// has zones after them, and 9 namespaces after those. 10 marks unused groups. A
+// map is of the first of them that can say all of it, so that older servers
+// read what they can.
 constexpr uint8_t kMapFormat = 1;
 constexpr uint8_t kSiblingsMapFormat = 2;
 constexpr uint8_t kWithdrawnMapFormat = 3;
@@ -35,6 +36,7 @@ constexpr uint8_t kPlannedMapFormat = 6;
 constexpr uint8_t kRestoreMapFormat = 7;
 constexpr uint8_t kZoneMapFormat = 8;
 constexpr uint8_t kNamespaceMapFormat = 9;
+constexpr uint8_t kUnusedMapFormat = 10;
 constexpr size_t kChecksumBytes = 8;
 
 void AppendGroup(std::string* out, uint8_t format, const GroupInfo& group) {
@@ -49,6 +51,7 @@ void AppendGroup(std::string* out, uint8_t format, const GroupInfo& group) {
   if (format < kMovesMapFormat) return;
   out->push_back(static_cast<char>(group.state));
   if (format >= kPlannedMapFormat) AppendNodeIds(out, group.planned);
+  if (format >= kUnusedMapFormat) out->push_back(group.unused ? 1 : 0);
 }
 
 bool ReadGroup(Reader* in, uint8_t format, GroupInfo* out) {
@@ -65,7 +68,8 @@ bool ReadGroup(Reader* in, uint8_t format, GroupInfo* out) {
       !in->Enum(GroupState::kDraining, &out->state)) {
     return false;
   }
-  return format < kPlannedMapFormat || ReadNodeIds(in, &out->planned);
+  return (format < kPlannedMapFormat || ReadNodeIds(in, &out->planned)) &&
+         (format < kUnusedMapFormat || in->Bool(&out->unused));
 }
 
 // As runs of slots with one owner.
@@ -217,6 +221,8 @@ bool AnyPlanned(const ClusterMap& map) {
 }
 
 uint8_t FormatOf(const ClusterMap& map) {
+  if (std::ranges::any_of(map.groups, &GroupInfo::unused))
+    return kUnusedMapFormat;
   if (!map.namespaces.empty()) return kNamespaceMapFormat;
   if (AnyZone(map)) return kZoneMapFormat;
   if (map.restore != RestoreState() || map.recovery != RecoveryState())
@@ -398,7 +404,7 @@ absl::StatusOr<Reader> ReadMapHeader(absl::string_view bytes, uint8_t* format,
     absl::Status known = CheckLevel(map->feature_level);
     if (!known.ok()) return known;
   }
-  if (*format > kNamespaceMapFormat) {
+  if (*format > kUnusedMapFormat) {
     return absl::InvalidArgumentError("cluster map has an unknown format");
   }
   if (!ReadIdentity(&in, *format, map)) return Malformed("map");

@@ -1,8 +1,11 @@
 #include "kv/expiry/expiry_index.h"
 
+#include <algorithm>
 #include <memory>
+#include <utility>
 
 #include "kv/format/records.h"
+#include "kv/format/stored_value.h"
 
 namespace kv739::kv {
 
@@ -60,6 +63,39 @@ absl::StatusOr<Millis> FindDueKeys(const View& view, raft::GroupId group,
   }
   if (!at->status().ok()) return at->status();
   return kNoExpiry;
+}
+
+absl::StatusOr<SweepExpiries> FindStaleExpiries(
+    const View& view, raft::GroupId group, SlotFunction function,
+    std::optional<std::string>* from) {
+  constexpr size_t kMaxReadBytes = 1 << 20;
+  const std::string begin =
+      std::max(*std::exchange(*from, std::nullopt), ExpiryKey(group, 0));
+  const std::unique_ptr<Cursor> at =
+      view.NewCursor(begin, ExpiryKey(group, kSlotCount), CacheUse::kFill);
+  SweepExpiries stale;
+  std::string data_key;
+  std::string record;
+  at->Seek(begin);
+  for (size_t count = 0, bytes = 0;
+       at->Valid() && count < kMaxExpiredKeys && bytes < kMaxReadBytes;
+       at->Next(), ++count) {
+    Slot slot = 0;
+    Millis expiry = 0;
+    absl::string_view key;
+    if (!ParseExpiryKey(at->key(), &slot, &expiry, &key)) {
+      return Damaged(group, "expiry index");
+    }
+    SetDataKey(group, function, key, &data_key);
+    const auto value = ReadValue(view, group, data_key, &record);
+    if (!value.ok()) return value.status();
+    bytes += value->bytes.size();
+    if (value->expiry != expiry)
+      stale.keys.push_back({std::string(key), expiry});
+  }
+  if (!at->status().ok()) return at->status();
+  if (at->Valid()) from->emplace(at->key());
+  return stale;
 }
 
 }  // namespace kv739::kv

@@ -4,6 +4,7 @@
 #define KV739_KV_EXPIRY_EXPIRY_INDEX_H_
 
 #include <cstddef>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -44,6 +45,12 @@ struct DueSearch {
 absl::StatusOr<Millis> FindDueKeys(const View& view, raft::GroupId group,
                                    const DueSearch& search, size_t limit,
                                    std::vector<Expire::Key>* keys);
+
+// Checks the next index records against their values. `from` begins as "", and
+// becomes none at the end of the index.
+absl::StatusOr<SweepExpiries> FindStaleExpiries(
+    const View& view, raft::GroupId group, SlotFunction function,
+    std::optional<std::string>* from);
 
 }  // namespace kv739::kv
 

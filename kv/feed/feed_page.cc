@@ -16,16 +16,39 @@ bool FeedFilter::Matches(const FeedEvent& event) const {
   return slot ? !arrived && event.HasSlot(*slot) : arrived;
 }
 
-void ExaminedEvents::Add(Version serial, const FeedEvent& event) {
-  (event.IsMark() ? last_mark_ : last_of_key_[std::string(event.key)]) = serial;
+void ExaminedEvents::Add(Version serial, const FeedEvent& event,
+                         absl::string_view record) {
+  if (event.IsMark()) {
+    marks_.push_back(records_.size());
+  } else {
+    by_key_.emplace(event.key, records_.size());
+  }
+  records_.emplace_back(serial, record);
 }
 
-bool ExaminedEvents::MayMatch(const FeedFilter& filter, Version after) const {
-  if (last_mark_ > after) return true;
-  const auto found = last_of_key_.lower_bound(filter.prefix);
-  if (found == last_of_key_.end()) return false;
-  return filter.exact ? found->first == filter.prefix && found->second > after
-                      : absl::StartsWith(found->first, filter.prefix);
+void ExaminedEvents::EndAt(Version serial, bool splits_transaction) {
+  until_ = serial;
+  splits_transaction_ = splits_transaction;
+}
+
+bool ExaminedEvents::Fill(FeedPage* page) const {
+  const FeedFilter& filter = page->filter();
+  std::vector<size_t> positions = marks_;
+  for (auto at = by_key_.lower_bound(filter.prefix);
+       at != by_key_.end() && filter.Matches({.key = at->first}); ++at) {
+    positions.push_back(at->second);
+  }
+  std::ranges::sort(positions);
+  for (const size_t position : positions) {
+    const auto& [serial, record] = records_[position];
+    FeedEvent event;
+    if (serial > page->serial() && DecodeFeedEvent(record, &event) &&
+        !page->Add(serial, event, record)) {
+      return true;
+    }
+  }
+  page->EndAt(until_);
+  return filter.exact || !splits_transaction_;
 }
 
 bool FeedPage::Add(Version serial, const FeedEvent& event,
@@ -56,6 +79,7 @@ absl::Status FeedPage::ReadFrom(const View& view, raft::GroupId group,
     return absl::OutOfRangeError("the events were trimmed");
   }
   bool sound = true;
+  bool splits_transaction = false;
   absl::Status status = view.Scan(
       NumberedKey(group, Space::kFeed, std::max(serial_, table->trimmed()) + 1),
       NumberedKey(group, Space::kFeed, meta->last_version + 1),
@@ -64,11 +88,16 @@ absl::Status FeedPage::ReadFrom(const View& view, raft::GroupId group,
         FeedEvent event;
         sound =
             ParseNumberedKey(key, &serial) && DecodeFeedEvent(bytes, &event);
-        if (sound && examined != nullptr) examined->Add(serial, event);
-        return sound && Add(serial, event, bytes);
+        const bool more = sound && Add(serial, event, bytes);
+        if (sound && examined != nullptr && serial == serial_) {
+          examined->Add(serial, event, bytes);
+        }
+        splits_transaction = !more && event.continues;
+        return more;
       });
   if (!sound) return Damaged(group, "event");
   if (status.ok() && !complete_) EndAt(meta->last_version);
+  if (examined != nullptr) examined->EndAt(serial_, splits_transaction);
   return status;
 }
 

@@ -8,6 +8,8 @@
 #include <map>
 #include <optional>
 #include <string>
+#include <utility>
+#include <vector>
 
 #include "absl/status/status.h"
 #include "kv/request/feed.h"
@@ -24,16 +26,23 @@ struct FeedFilter {
   bool Matches(const FeedEvent& event) const;
 };
 
+class FeedPage;
+
 // What one read of the feed has passed, so that others need not read it again.
 class ExaminedEvents {
  public:
-  void Add(Version serial, const FeedEvent& event);
-  // False if none of them after `after` matches.
-  bool MayMatch(const FeedFilter& filter, Version after) const;
+  void Add(Version serial, const FeedEvent& event, absl::string_view record);
+  void EndAt(Version serial, bool splits_transaction);
+  // The page begins no earlier than the read did. False if it may now end
+  // within a transaction.
+  bool Fill(FeedPage* page) const;
 
  private:
-  std::map<std::string, Version> last_of_key_;
-  Version last_mark_ = 0;
+  std::vector<std::pair<Version, std::string>> records_;
+  std::multimap<std::string, size_t> by_key_;  // positions in `records_`
+  std::vector<size_t> marks_;
+  Version until_ = 0;
+  bool splits_transaction_ = false;
 };
 
 class FeedPage {
@@ -58,6 +67,7 @@ class FeedPage {
                         ExaminedEvents* examined = nullptr);
 
   const std::string& events() const { return events_; }  // as they are answered
+  const FeedFilter& filter() const { return filter_; }
   Version serial() const { return serial_; }
   bool complete() const { return complete_; }  // the feed has more
   size_t examined_bytes() const { return examined_; }

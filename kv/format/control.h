@@ -33,6 +33,16 @@ struct Expire {
 };
 inline constexpr size_t kMaxExpiredKeys = 256;  // of one entry
 
+// Removes these index records, unless their keys have that expiry.
+struct SweepExpiries : Expire {};
+
+// The group applies later entries by the rules of this feature level.
+struct RaiseGroupLevel {
+  uint64_t level = 0;
+
+  static auto Fields(auto& self) { return std::tie(self.level); }
+};
+
 // ---- transactions across groups ----
 
 // One attempt of a transaction.
@@ -183,9 +193,10 @@ struct SweepIndex {
 };
 
 // The position of each alternative is on disk.
-using Control = std::variant<Tick, Expire, Prepare, Finish, Forget, Subscribe,
-                             Trim, HoldFeed, RaiseFloor, SetSortedPrefixes,
-                             FillIndex, SweepIndex>;
+using Control =
+    std::variant<Tick, Expire, Prepare, Finish, Forget, Subscribe, Trim,
+                 HoldFeed, RaiseFloor, SetSortedPrefixes, FillIndex, SweepIndex,
+                 RaiseGroupLevel, SweepExpiries>;
 std::string EncodeControl(const Control& control);
 std::optional<Control> DecodeControl(absl::string_view bytes);
 bool IsEncodedFinish(absl::string_view control);

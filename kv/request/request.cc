@@ -10,6 +10,7 @@
 #include "kv/request/backup.h"
 #include "kv/request/feed.h"
 #include "kv/request/hash_value.h"
+#include "kv/request/queue.h"
 #include "kv/request/transaction.h"
 
 namespace kv739::kv {
@@ -202,6 +203,12 @@ absl::Status Validate(const Request& request, const RequestLimits& limits) {
   if (request.action == Action::kBackup &&
       (!request.to_group || !DecodeBackupRequest(request.value))) {
     return InvalidRequest("malformed backup request");
+  }
+  if (request.action == Action::kQueue) {
+    return QueuePlace::Decode(request.value) && !request.to_group &&
+                   request.wait_ms <= kMaxFeedWaitMs
+               ? ValidateSizes(request.key.size(), 0, limits)
+               : InvalidRequest("malformed lock queue request");
   }
   if (request.action != Action::kWatch) return status;
   if (!DecodeFeedRequest(request.value) || request.wait_ms > kMaxFeedWaitMs) {

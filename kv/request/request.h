@@ -49,9 +49,10 @@ struct Step {
     return row().kind == ActionRow::Kind::kRead ||
            row().kind == ActionRow::Kind::kWrite;
   }
-  // It is about a group's feed or state as a whole.
+  // It is about a group's feed, its lock queues, or its state as a whole.
   bool IsForGroup() const {
-    return action == Action::kWatch || action == Action::kBackup;
+    return action == Action::kWatch || action == Action::kBackup ||
+           action == Action::kQueue;
   }
   bool IsConditional() const { return options.Has(Option::kIfVersion); }
   bool IsBlind() const { return options.Has(Option::kBlind); }
@@ -113,7 +114,8 @@ struct Label {
   bool IsConditional() const { return variant && !IsRead(); }
   // Its latency is mostly time without work.
   bool IsLongPoll() const {
-    return action == Action::kWatch || action == Action::kBackup;
+    return action == Action::kWatch || action == Action::kBackup ||
+           action == Action::kQueue;
   }
   bool IsInternal() const {
     return RowOf(action).kind == ActionRow::Kind::kInternal;

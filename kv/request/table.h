@@ -97,6 +97,7 @@ enum class Action : uint8_t {
   kDecide = 15,
   kBackup = 16,
   kRange = 17,
+  kQueue = 18,
 };
 
 struct ActionRow {
@@ -109,6 +110,7 @@ struct ActionRow {
     kTransaction,  // the value is a Transaction, and the key its first key
     kWatch,        // the value is a FeedRequest, and the key its prefix
     kBackup,       // the value is a BackupRequest; only in frames
+    kQueue,        // the value is a QueuePlace; only in frames
     kInternal,     // made by servers only; no front end accepts it
   };
 
@@ -223,6 +225,11 @@ constexpr ActionRow Describe(Action action) {
               .role = Role::kReader,
               .level = kNamespaceLevel,
               .variant_name = "range_stale"};
+    case Action::kQueue:
+      return {.name = "lock_queue",
+              .kind = ActionRow::Kind::kQueue,
+              .takes_value = true,
+              .level = kBudgetLevel};
   }
   return {};
 }

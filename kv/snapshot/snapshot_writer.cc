@@ -31,6 +31,7 @@ bool IsDataModelMeta(raft::GroupId group, absl::string_view key,
   return (key == MetaRecordKey(group, MetaRecord::kClock) ||
           key == MetaRecordKey(group, MetaRecord::kFeedSize) ||
           key == MetaRecordKey(group, MetaRecord::kMapFloor) ||
+          key == MetaRecordKey(group, MetaRecord::kLevel) ||
           key == MetaRecordKey(group, MetaRecord::kOpenTransactions)) &&
          DecodeNumberPair(value, &numbers);
 }

@@ -65,6 +65,11 @@ void Watch::Notify(Callback ready, bool or_started) {
   Proceed(std::move(lock));
 }
 
+size_t Watch::UnreadBytes() const {
+  const std::lock_guard lock(mutex_);
+  return watcher_->UnreadBytes();
+}
+
 std::string Watch::Cursor() const {
   const std::lock_guard lock(mutex_);
   return watcher_->Cursor();

@@ -52,6 +52,7 @@ class Watch : public std::enable_shared_from_this<Watch> {
   // callback, which is then never called.
   void Notify(Callback ready, bool or_started = false);
   std::string Cursor() const;
+  size_t UnreadBytes() const;
   // Take() then fails with Code::kClosed, and a waiting callback is called.
   void Close();
 

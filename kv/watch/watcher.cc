@@ -91,6 +91,20 @@ std::string Watcher::Cursor() const {
   return EncodeCursor(position_, options_.prefix, options_.exact);
 }
 
+size_t Watcher::UnreadBytes() const {
+  size_t bytes = 0;
+  for (const auto& [group, feed] : feeds_) bytes += feed.unread;
+  return bytes;
+}
+
+std::vector<std::shared_ptr<const std::string>> Watcher::Pages() const {
+  std::vector<std::shared_ptr<const std::string>> pages;
+  for (const auto& [group, feed] : feeds_) {
+    if (auto page = feed.page.bytes.lock()) pages.push_back(std::move(page));
+  }
+  return pages;
+}
+
 // ---- requests ----
 
 std::vector<Watcher::Call> Watcher::TakeCalls() {

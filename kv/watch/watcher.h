@@ -95,6 +95,10 @@ class Watcher {
   // The position after the last event that Next() returned. Empty until the
   // watch has started, and during a listing.
   std::string Cursor() const;
+  // Of the changes that were fetched and not yet returned.
+  size_t UnreadBytes() const;
+  // The pages that it has in memory, for checks.
+  std::vector<std::shared_ptr<const std::string>> Pages() const;
 
  private:
   enum class Phase : uint8_t {

@@ -67,6 +67,7 @@ absl::Status CheckRoles(const Principal& principal,
     case kv::ActionRow::Kind::kWrite:
     case kv::ActionRow::Kind::kWatch:
     case kv::ActionRow::Kind::kBackup:
+    case kv::ActionRow::Kind::kQueue:
     case kv::ActionRow::Kind::kInternal:
       return CheckRole(principal, role, request.key);
     case kv::ActionRow::Kind::kScan:

@@ -266,6 +266,8 @@ std::vector<Setting> MakeTable() {
      "below the timeout of your clients, which may send a write again."},
     {"redis", "max_connections", Number(&S::redis_max_connections, Unit::kNone, 1, 1'000'000),
      "Maximum connections of Redis clients. A low limit on open files lowers it."},
+    {"redis", "scripts", BoolSetting{&S::redis_scripts},
+     "Run Lua scripts. Turn it off if callers must not share an interpreter."},
     {"redis", "script_timeout_ms", Number(&S::redis_script_timeout_ms, Unit::kMilliseconds, 10, 60'000),
      "A Lua script that runs for longer than this gets an error."},
     {"redis", "script_memory_bytes", Number(&S::redis_script_memory_bytes, Unit::kBytes, kMiB, 4 * kGiB),

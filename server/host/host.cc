@@ -371,6 +371,7 @@ void Host::Impl::WatchDisk() {
                 " MiB are free");
       }
     }
+    if (regular) conditions_.AllowWrites(parts_.disk->WriteAllowance());
     conditions_.SetDiskLow(what);  // with the current free space
     if (peer_connected_.exchange(false)) reports_.RepeatDiskReport();
     reports_.TellRoom(ticks);
@@ -477,6 +478,7 @@ void Host::Impl::BeginStop(absl::AnyInvocable<void(int)> done) {
     for (const auto& replica : loop.replicas()) {
       if (!replica->IsLeader()) continue;
       ++count->open;
+      for (const TaskType* type : TaskTypes()) replica->task(type).BeginStop();
       replica->Transfer(raft::NodeId(),
                         [ended](absl::StatusOr<raft::NodeId> leader) {
                           ended(!leader.ok());

@@ -87,13 +87,15 @@ std::optional<kv::Result> CheckOperation(const HostOptions& options,
   }
   if (operation.IsScan()) RouteScan(map, slots, operation);
   if (operation.HasKey() || operation.IsTransaction() ||
-      (operation.action == kv::Action::kWatch && !operation.to_group)) {
+      (operation.IsForGroup() && !operation.to_group)) {
     operation.group = slots.Route(map, map.SlotOf(operation.key));
     if (operation.session != 0 && map.feature_level > 0) {
       GoToSession(map, operation);
     }
   }
-  if (map.feature_level < operation.level()) {
+  // A lock queue is not replicated, so only this server must know it.
+  if (map.feature_level < operation.level() &&
+      operation.action != kv::Action::kQueue) {
     kv::Result rejection = BelowLevel(map, levels, operation);
     rejection.group = operation.group;  // a forwarded call is retried there
     return rejection;

@@ -6,6 +6,7 @@
 #include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
 #include "kv/cluster/zone_layout.h"
+#include "raft/planted.h"
 #include "server/log/logging.h"
 
 namespace kv739::server {
@@ -47,7 +48,7 @@ size_t KeysEach(size_t turn_keys, const Turn& turn) {
 }  // namespace
 
 Loop::Loop(const HostOptions& options, const HostParts& parts,
-           const NodeConditions* conditions, const NodePulse* nodes,
+           NodeConditions* conditions, const NodePulse* nodes,
            DirectoryClient* directory, const RecoveryGuard* recovery,
            LocalSlots* local_slots, uint64_t seed, SnapshotContext snapshots,
            std::function<void(raft::NodeId, NodeMessage)> send)
@@ -371,6 +372,8 @@ void Loop::HandOverForSpace(Turn& turn) {
 void Loop::HandleOperations(std::vector<Operation> operations, Turn& turn) {
   const bool low = conditions_->disk_low();
   const RecoveryGuard::Rules recovery = context_.recovery->Get();
+  const int64_t allowance = conditions_->write_allowance();
+  int64_t written = 0;
   for (Operation& operation : operations) {
     if (turn.RefuseIfLate(operation)) continue;
     Replica* replica = Find(operation.group);
@@ -399,6 +402,17 @@ void Loop::HandleOperations(std::vector<Operation> operations, Turn& turn) {
       turn.Reject(operation, kv::Code::kOverloaded, conditions_->why());
       continue;
     }
+    if (operation.IsWrite() && !operation.value.empty() &&
+        replica->IsLeader()) {
+      if (written > allowance &&
+          !KV739_PLANTED(D7_writers_overrun_the_reserve)) {
+        turn.Reject(operation, kv::Code::kOverloaded,
+                    "writes are slowed because the disk is nearly full; retry, "
+                    "and free some space");
+        continue;
+      }
+      written += std::ssize(operation.key) + std::ssize(operation.value);
+    }
     // Others send it on to the leader.
     if (replica->IsLeader() && operation.action != kv::Action::kOpenSession &&
         !operation.to_group && !operation.IsForGroup() && load_.Due()) {
@@ -407,6 +421,7 @@ void Loop::HandleOperations(std::vector<Operation> operations, Turn& turn) {
     replica->Request(std::move(operation), turn);
     replica->Touch(turn);
   }
+  conditions_->CountWrites(written);
 }
 
 void Loop::HandlePeer(PeerEvent event, Turn& turn) {
@@ -421,6 +436,14 @@ void Loop::HandlePeer(PeerEvent event, Turn& turn) {
                            message.message))) {
       ++stats_.peer_messages_dropped;
       continue;
+    }
+    if (const auto* append =
+            std::get_if<raft::AppendEntries>(&message.message)) {
+      int64_t bytes = 0;
+      for (const raft::Entry& entry : append->entries) {
+        if (entry.data != nullptr) bytes += std::ssize(*entry.data);
+      }
+      conditions_->CountWrites(bytes);
     }
     replica->Step(event.from, std::move(message.message));
     replica->Touch(turn);

@@ -60,7 +60,7 @@ using InboxEvent =
 class Loop {
  public:
   Loop(const HostOptions& options, const HostParts& parts,
-       const NodeConditions* conditions, const NodePulse* nodes,
+       NodeConditions* conditions, const NodePulse* nodes,
        DirectoryClient* directory, const RecoveryGuard* recovery,
        LocalSlots* local_slots, uint64_t seed,
        SnapshotContext snapshots,  // its options and `post` are filled in
@@ -184,7 +184,7 @@ class Loop {
 
   const HostOptions options_;
   const HostParts parts_;
-  const NodeConditions* const conditions_;
+  NodeConditions* const conditions_;
   const NodePulse* const nodes_;
   LocalSlots* const local_slots_;
   std::unique_ptr<raft::Random> random_;

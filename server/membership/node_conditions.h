@@ -36,6 +36,13 @@ class NodeConditions {
     return why_;
   }
 
+  // See DiskMonitor::WriteAllowance().
+  void AllowWrites(int64_t bytes) { allowance_ = bytes; }
+  int64_t write_allowance() const { return allowance_; }
+  void CountWrites(int64_t bytes) {
+    if (bytes > 0) allowance_ -= bytes;
+  }
+
   // True when it is time to tell the peers.
   bool Tick() {
     const uint64_t now = ticks_.fetch_add(1, std::memory_order_relaxed) + 1;
@@ -54,6 +61,7 @@ class NodeConditions {
 
  private:
   std::atomic<bool> low_{false};
+  std::atomic<int64_t> allowance_{INT64_MAX};
   std::atomic<uint64_t> ticks_{0};
   mutable std::mutex mutex_;  // guards what follows
   std::string why_;

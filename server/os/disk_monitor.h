@@ -69,6 +69,14 @@ class DiskMonitor {
         " MiB are kept in reserve; only reads and deletes are accepted");
   }
   uint64_t free_bytes() const { return free_.load(std::memory_order_relaxed); }
+  // The bytes that clients may write until the next check without taking more
+  // than a quarter of the reserve.
+  int64_t WriteAllowance() const {
+    constexpr uint64_t kCopies = 4;  // log, store, event, and old value
+    if (!known() || reserve_ == 0 || low()) return INT64_MAX;
+    return static_cast<int64_t>((free_bytes() - reserve_ + reserve_ / 4) /
+                                kCopies);
+  }
   uint64_t reserve_bytes() const { return reserve_; }
   // False until the file system has said something.
   bool known() const { return known_.load(std::memory_order_relaxed); }

@@ -68,7 +68,7 @@ absl::Status Replica::ApplyCommitted(size_t* allowed, Turn& turn) {
     if (asked) results.reserve(entries.size());
     const raft::Index before = machine_->applied().index;
     const absl::StatusOr<size_t> read = machine_->ApplyWithin(
-        kMaxOldValueBytes, entries,
+        options_.batch_read_bytes, entries,
         asked || batch.task != nullptr ? &results : nullptr);
     const auto applied =
         static_cast<ptrdiff_t>(machine_->applied().index - before);

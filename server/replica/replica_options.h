@@ -77,8 +77,11 @@ struct HostOptions {
   // replicas of a turn share so many entries to apply, as many old values, and
   // as many reads; a quarter of that while reads go to files.
   uint32_t turn_keys = 512;
+  // A batch ends once it has read more than this of values.
+  size_t batch_read_bytes = 4 << 20;
   // Of one entry that fills or sweeps the key index; at least 1.
   size_t index_step_keys = kv::kKeysOfIndexEntry;
+  kv::Millis expiry_sweep_ms = 600'000;  // the shortest pause between sweeps
   SnapshotOptions snapshot;
 };
 

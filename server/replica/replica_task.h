@@ -103,6 +103,8 @@ class TaskContext {
   void RequestTick();  // an entry that brings the state's clock up to now()
   // No key expires before `next`. Writes after it are preceded by a tick.
   void SetExpiry(kv::Millis next, bool overloaded);
+  // The entry at `index` may bring keys that expire.
+  void ExpectExpiries(raft::Index index);
   kv::NewExpiries TakeNewExpiries();
   void KeepEvents(bool keep);
   std::vector<kv::StoredEvent> TakeEvents();
@@ -171,6 +173,8 @@ class ReplicaTask {
   // Once after Wake(), when the turn has applied its entries. A leader's tasks
   // are also woken by each new cluster map.
   virtual void Advance() {}
+  // A leader is about to hand over because its server stops.
+  virtual void BeginStop() {}
   // The replica is removed or the server stops: answer everything that waits.
   virtual void Stop() {}
   // True keeps the replica from resting.

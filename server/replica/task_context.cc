@@ -89,6 +89,10 @@ void TaskContext::Propose(Operation decide, Done done) {
   Enqueue(std::move(decide));
 }
 
+void TaskContext::ExpectExpiries(raft::Index index) {
+  replica_.expiry_proposed_at_ = index;
+}
+
 void TaskContext::ConfirmLeadership(Done done) {
   Operation operation;
   operation.action = kv::Action::kControl;

@@ -7,7 +7,9 @@
 #include "server/replica/audit/audit_task.h"
 #include "server/replica/backup/backup_task.h"
 #include "server/replica/expiry/expiry_task.h"
+#include "server/replica/expiry/sweep_task.h"
 #include "server/replica/feed/feed_task.h"
+#include "server/replica/lock/queue_task.h"
 #include "server/replica/move/move_task.h"
 #include "server/replica/namespace/index_task.h"
 #include "server/replica/namespace/quota_task.h"
@@ -17,8 +19,8 @@ namespace kv739::server {
 
 absl::Span<const TaskType* const> TaskTypes() {
   static constexpr const TaskType* kTypes[] = {
-      &kAuditTask, &kMoveTask,   &kExpiryTask, &kTransactionTask,
-      &kFeedTask,  &kBackupTask, &kIndexTask,  &kQuotaTask,
+      &kAuditTask,  &kMoveTask,  &kExpiryTask, &kTransactionTask, &kFeedTask,
+      &kBackupTask, &kIndexTask, &kQuotaTask,  &kQueueTask,       &kSweepTask,
   };
   return kTypes;
 }

@@ -64,6 +64,10 @@ void ResultQueue::Answer(kv::Result* reply) {
 bool ResultQueue::HasRoomFor(const kv::Result& reply) const {
   const uint64_t data = reply.data_bytes();
   if (data == 0) return true;
+  if (reply.label.action == kv::Action::kWatch &&
+      !limits_.events->HasRoomFor(data)) {
+    return false;
+  }
   if (waiting_bytes_ + data > limits_.max_waiting_bytes * RoomFactor(reply))
     return false;
   return waiting_bytes_ < kExemptBytes || TotalHasRoomFor(limits_, reply);
@@ -76,6 +80,13 @@ void ResultQueue::SetWaitingBytes(uint64_t bytes) {
     limits_.total_bytes->fetch_add(change, std::memory_order_relaxed);
   }
   waiting_bytes_ = bytes;
+}
+
+void ResultQueue::ReleaseEvents(uint64_t bytes) {
+  if (bytes == 0) return;
+  limits_.events->used -= bytes;
+  event_bytes_ -= bytes;
+  taken_event_bytes_ = 0;
 }
 
 void ResultQueue::Add(kv::Result* reply) {
@@ -94,6 +105,11 @@ void ResultQueue::Add(kv::Result* reply) {
                                         : std::make_unique<Batch>());
   }
   Batch* const batch = waiting.back().get();
+  if (reply->label.action == kv::Action::kWatch) {
+    const uint64_t charged = limits_.events->Charge(reply->data_bytes());
+    batch->event_bytes += charged;
+    event_bytes_ += charged;
+  }
   batch->replies.push_back(std::move(*reply));
   batch->bytes += bytes;
   SetWaitingBytes(waiting_bytes_ + bytes);
@@ -101,12 +117,14 @@ void ResultQueue::Add(kv::Result* reply) {
 }
 
 std::unique_ptr<ResultQueue::Batch> ResultQueue::Take() {
+  ReleaseEvents(taken_event_bytes_);
   if (broken_ || waiting_results_ == 0) return nullptr;
   const bool large = small_.empty() || (large_is_next_ && !large_.empty());
   large_is_next_ = !large;
   auto& waiting = large ? large_ : small_;
   std::unique_ptr<Batch> batch = std::move(waiting.front());
   waiting.pop_front();
+  taken_event_bytes_ = std::exchange(batch->event_bytes, 0);
   SetWaitingBytes(waiting_bytes_ - batch->bytes);
   waiting_results_ -= static_cast<uint32_t>(batch->replies.size());
   // One atomic operation for all that succeeded.
@@ -131,6 +149,7 @@ void ResultQueue::Recycle(std::unique_ptr<Batch> batch) {
 
 void ResultQueue::Break() {
   broken_ = true;
+  ReleaseEvents(event_bytes_);
   small_.clear();
   large_.clear();
   SetWaitingBytes(0);

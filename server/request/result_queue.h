@@ -18,6 +18,29 @@
 
 namespace kv739::server {
 
+// The large watch responses that connections and gRPC streams are sending.
+// Threads: any.
+struct SendBudget {
+  static constexpr uint64_t kMinCountedBytes = 16 << 10;
+  // While it is scarce, a client that reads none of its response for this long
+  // is disconnected.
+  static constexpr uint64_t kStalledNanos = 2'000'000'000;
+
+  bool HasRoomFor(uint64_t bytes) const {
+    return bytes < kMinCountedBytes || used < limit;
+  }
+  bool IsScarce() const { return used >= limit / 2; }
+  // Returns what the caller must subtract from `used` afterwards.
+  uint64_t Charge(uint64_t bytes) {
+    if (bytes < kMinCountedBytes) return 0;
+    used += bytes;
+    return bytes;
+  }
+
+  uint64_t limit = 128 << 20;
+  std::atomic<uint64_t> used = 0;
+};
+
 // Of one stream or connection. Beyond pause_bytes of results that the client
 // does not take nothing is read from it; beyond max_waiting_bytes results lose
 // their values, with an error.
@@ -38,6 +61,7 @@ struct StreamLimits {
   // Shared by all copies of these limits.
   std::shared_ptr<std::atomic<uint64_t>> total_bytes =
       std::make_shared<std::atomic<uint64_t>>(0);
+  std::shared_ptr<SendBudget> events = std::make_shared<SendBudget>();
 };
 
 // Whether the results that wait at all connections leave room for this one.
@@ -55,13 +79,14 @@ class ResultQueue {
   struct Batch {
     std::vector<kv::Result> replies;
     uint64_t bytes = 0;
+    uint64_t event_bytes = 0;  // charged to the SendBudget
   };
 
   // `counts` outlives it.
   ResultQueue(const StreamLimits& limits, RequestCounts* counts,
               FrontEnd front_end)
       : limits_(limits), counts_(counts), front_end_(front_end) {}
-  ~ResultQueue() { SetWaitingBytes(0); }
+  ~ResultQueue() { Break(); }
   ResultQueue(const ResultQueue&) = delete;
   ResultQueue& operator=(const ResultQueue&) = delete;
 
@@ -72,13 +97,14 @@ class ResultQueue {
   // Of one that was not.
   void Refuse(kv::Result* reply) { Add(reply); }
 
-  // The next message, or none.
+  // The next message, or none. The previous one has been sent.
   std::unique_ptr<Batch> Take();
   // Gives it back once it was sent.
   void Recycle(std::unique_ptr<Batch> batch);
   // Nobody takes results any more: those that are there and come are dropped.
   void Break();
 
+  bool holds_events() const { return event_bytes_ > 0; }
   bool broken() const { return broken_; }
   bool holds_reading() const { return waiting_bytes_ > limits_.pause_bytes; }
   // All is answered and taken.
@@ -88,6 +114,7 @@ class ResultQueue {
   void Add(kv::Result* reply);
   bool HasRoomFor(const kv::Result& reply) const;
   void SetWaitingBytes(uint64_t bytes);
+  void ReleaseEvents(uint64_t bytes);
 
   const StreamLimits limits_;
   RequestCounts* const counts_;
@@ -96,6 +123,8 @@ class ResultQueue {
   uint32_t unanswered_ = 0;
   uint32_t waiting_results_ = 0;
   uint64_t waiting_bytes_ = 0;
+  uint64_t event_bytes_ = 0;
+  uint64_t taken_event_bytes_ = 0;  // the part that is being sent
   std::deque<std::unique_ptr<Batch>> small_;
   std::deque<std::unique_ptr<Batch>> large_;
   bool large_is_next_ = false;

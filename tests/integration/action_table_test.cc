@@ -57,7 +57,8 @@ struct Ask {
 
 // backup_status_test.cc has the action that only frames carry.
 bool IsForClients(kv::Label label) {
-  return !label.IsInternal() && label.action != kv::Action::kBackup;
+  return !label.IsInternal() && label.action != kv::Action::kBackup &&
+         label.action != kv::Action::kQueue;
 }
 
 bool TakesTtl(kv::Label label) {

@@ -473,6 +473,30 @@ TEST_F(DataModelTest, ALockIsHandedOverByRelease) {
   EXPECT_EQ(client_.Get("turns"), std::nullopt);
 }
 
+TEST_F(DataModelTest, WaitersGetALockInTheOrderOfTheirArrival) {
+  Lock holder(client_, "order", {.ttl = 1h});
+  std::vector<kv739_lock*> waiters(20);
+  for (kv739_lock*& waiter : waiters) {
+    ASSERT_EQ(
+        kv739_lock_begin(client_.handle(), "order", 5, "", 0, 3'600'000,
+                         KV739_FOREVER, nullptr, nullptr, nullptr, &waiter),
+        KV739_OK);
+    client_.Get("order");  // follows the waiter's request
+  }
+  holder.Release();
+  for (kv739_lock* const waiter : waiters) {
+    ASSERT_EQ(kv739_lock_wait(waiter, 30'000), 0);
+    EXPECT_EQ(kv739_lock_release(waiter, 0), 0);
+  }
+}
+
+TEST_F(DataModelTest, AHolderLearnsOfADeletionBeforeItsNextRenewal) {
+  Loss loss;
+  const Lock lock(client_, "removed", {.ttl = 1h, .on_lost = loss.Callback()});
+  client_.Delete("removed");
+  EXPECT_THAT(loss.Reason(), HasSubstr("deleted"));
+}
+
 TEST_F(DataModelTest, ALockIsHandedOverByExpiry) {
   Loss loss;
   std::optional<kv739::Client> dying = Connect();

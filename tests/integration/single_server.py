@@ -187,12 +187,22 @@ class Growth(Case):
         self.await_status("OK: every group can lose 2 servers")
         self.expect("kv739 get a", "1")
 
+    def test_servers_that_join_together_get_their_own_ports(self) -> None:
+        self.start_single()
+        with socket.create_server(("0.0.0.0", 9091)):
+            joiners = [self.start("kv739d --join --peers localhost:50051 "
+                                  f"--listen localhost:{port} --data {port}")
+                       for port in (50052, 50053)]
+            logs = "".join(joiner.says("console: ").output() for joiner in joiners)
+        for text in ("metrics on port 9092", "metrics on port 9093", "HTTP on port 8082"):
+            self.assertIn(text, logs)
+
     def test_a_server_that_dies_while_joining(self) -> None:
         self.start_single()
         # It joins, and then fails to open its metrics port.
         with socket.create_server(("0.0.0.0", 9091)):
             joiner = self.start("kv739d --join --peers localhost:50051 --listen localhost:50052 "
-                                "--data two").says("joined the cluster")
+                                "--data two --metrics-port 9091").says("joined the cluster")
             self.assertEqual(joiner.wait(fixture.TIMEOUT_S), 1)
         self.expect("kv739 put a 1")
         self.expect("kv739 status", "kv739 member remove localhost:50052", 4)

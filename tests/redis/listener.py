@@ -83,6 +83,12 @@ class Plain(Case):
         self.process.stop(signal.SIGKILL)
         fixture.wait_for("the Lua processes to end", lambda: not any(map(is_running, children)))
 
+    def test_scripts_can_be_turned_off(self) -> None:
+        self.start("redis: {timeout_ms: 30000, scripts: false}\n")
+        for command in (("EVAL", "return 1", 0), ("SCRIPT", "LOAD", "return 1")):
+            self.assert_error(self.connect().call(*command), "^ERR .*redis.scripts")
+        self.assertFalse(fixture.children_of(self.process.pid))
+
     def test_large_input_metrics_and_shutdown(self) -> None:
         self.start(servers.PATIENT + "server.stop_timeout_ms: 60000\n")
         self.assertIn(f"redis-cli -p {self.port}\n", self.process.output())

@@ -152,6 +152,25 @@ absl::StatusOr<bool> DamagedStore::Get(absl::string_view key,
   return store_->Get(key, value);
 }
 
+absl::StatusOr<bool> DamagedStore::Read(const kv::HashedKey& key,
+                                        kv::LentValue* value) const {
+  struct Loan : kv::LentValue::Pinned {
+    ~Loan() override { *total -= record.size(); }
+    std::string record;
+    size_t* total = nullptr;
+  };
+  absl::StatusOr<bool> found = Get(key.bytes, value->copy());
+  if (!found.value_or(false) || value->bytes().size() < kv::kLargeValueBytes)
+    return found;
+  auto loan = std::make_unique<Loan>();
+  loan->bytes = loan->record = std::exchange(*value->copy(), {});
+  loan->total = &lent_bytes_;
+  most_lent_bytes_ = std::max(most_lent_bytes_, lent_bytes_);
+  lent_bytes_ += loan->record.size();
+  value->Lend(std::move(loan));
+  return found;
+}
+
 std::unique_ptr<kv::View> DamagedStore::NewView() const {
   std::unique_ptr<kv::View> view = store_->NewView();
   if (!hidden_.empty() && !inspected_) {

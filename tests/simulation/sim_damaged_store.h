@@ -50,10 +50,17 @@ class DamagedStore : public kv::Engine {
   absl::Status Apply(kv::Batch* batch) override { return store_->Apply(batch); }
   absl::StatusOr<bool> Get(absl::string_view key,
                            std::string* value) const override;
+  absl::StatusOr<bool> Read(const kv::HashedKey& key,
+                            kv::LentValue* value) const override;
+  // Of large values that Read() had lent when it was asked for one more.
+  size_t most_lent_bytes() const { return most_lent_bytes_; }
   // Every third key is left to the reader threads.
   void ReadCached(absl::Span<kv::KeyRead> reads) const override {
     for (kv::KeyRead& read : reads) {
-      if (++reads_ % 3 != 0) Engine::ReadCached({&read, 1});
+      if (++reads_ % 3 == 0) continue;
+      const absl::StatusOr<bool> found = Engine::Read(read.key, read.value);
+      read.done = found.ok();
+      read.found = found.value_or(false);
     }
   }
   // By turns, so that leaders begin and cease to read for all.
@@ -75,6 +82,8 @@ class DamagedStore : public kv::Engine {
   class Ingestion;
   kv::Engine* const store_;
   mutable uint64_t reads_ = 0;
+  mutable size_t lent_bytes_ = 0;
+  mutable size_t most_lent_bytes_ = 0;
   std::optional<Hole> hole_;
   std::string hidden_;
   mutable uint64_t asked_ = 0;

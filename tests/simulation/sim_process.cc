@@ -241,6 +241,8 @@ absl::Status SimServer::StartHost(std::vector<server::HostedReplica> replicas) {
   options.raft.max_uncommitted_bytes = p.max_uncommitted_bytes;
   options.feed = {p.feed_keep_ms, p.feed_keep_bytes, p.feed_memory_bytes,
                   p.feed_backup_bytes};
+  options.batch_read_bytes = Budgets::kBatchBytes;
+  options.expiry_sweep_ms = 2'000;
   if (p.index_step_keys > 0) options.index_step_keys = p.index_step_keys;
   options.await_restore = p.await_restore;
   options.mover.page_bytes = p.move_page_bytes;
@@ -256,7 +258,8 @@ absl::Status SimServer::StartHost(std::vector<server::HostedReplica> replicas) {
   process_->transport = std::make_unique<Transport>(this);
   process_->fetcher = std::make_unique<Fetcher>(this);
   process_->monitor = std::make_unique<server::DiskMonitor>(
-      [this] { return FreeDiskBytes(); }, kReserveBytes);
+      [this] { return FreeDiskBytes(); },
+      p.has(Fault::kLargeValues) ? 256 << 10 : kReserveBytes);
   server::HostParts parts;
   parts.engine = &disk_->seen;
   parts.log = process_->log.get();
@@ -314,6 +317,7 @@ void SimServer::Tick() {
     process_->host->Tick();
     process_->host->ForEachReplica([this](const server::Replica& replica) {
       world_->result().rests += replica.core().quiet() && replica.Rests();
+      world_->budgets().CheckFeed(replica, *process_->monitor);
     });
     Tick();
   });

@@ -119,6 +119,7 @@ void SimServer::FinishStep() {
 }
 
 void SimServer::Look() {
+  world_->budgets().CheckLentBytes(disk_->seen.most_lent_bytes());
   const auto map = process_->maps->Get();
   if (map->epoch != process_->epoch) {
     Note("map", map->epoch);

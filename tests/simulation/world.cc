@@ -126,7 +126,8 @@ World::World(const Options& options, Profile profile)
        {std::pair(Fault::kLargeValues, &NewLargeValues),
         std::pair(Fault::kRedis, &NewRedisClients),
         std::pair(Fault::kLocks, &NewLockUsers),
-        std::pair(Fault::kRangeDeletes, &NewRangeDeletes)}) {
+        std::pair(Fault::kRangeDeletes, &NewRangeDeletes),
+        std::pair(Fault::kLargeValues, &NewPressure)}) {
     if (profile_.has(kind)) workloads_.push_back(make(this, random_.Next()));
   }
 }

@@ -26,6 +26,7 @@
 #include "kv/cluster/cluster_map.h"
 #include "tests/simulation/sim_checks.h"
 #include "tests/simulation/sim_slots.h"
+#include "tests/simulation/world_budgets.h"
 #include "tests/simulation/world_profile.h"
 #include "tests/simulation/world_queue.h"
 #include "tests/support/sim_random.h"
@@ -132,6 +133,7 @@ class World {
   EventQueue& queue() { return queue_; }
   Journal& journal() { return journal_; }
   Checks& checks() { return checks_; }
+  Budgets& budgets() { return budgets_; }
   SlotChecks& slots() { return slots_; }
   // Null in a world without them.
   Applications* applications() { return applications_.get(); }
@@ -210,6 +212,7 @@ class World {
   Journal journal_;
   sim::SimRandom random_;
   Checks checks_;
+  Budgets budgets_{&checks_};
   SlotChecks slots_;
   Result result_;
   kv::ClusterFile file_;

@@ -74,7 +74,7 @@ void SimWatcher::Act() {
 }
 
 void SimWatcher::OpenNew() {
-  options_ = {};
+  options_ = {.pages = world_->budgets().pool()};
   const uint64_t lot = random_.Below(8);
   options_.exact = lot < 2;
   options_.prefix =
@@ -127,6 +127,7 @@ std::string SimWatcher::Unfinished() {
 // ---- events ----
 
 void SimWatcher::Pump() {
+  world_->budgets().CheckPages(*watcher_);
   if (watcher_->started()) trace_->OnStarted();
   if (world_->now() >= paused_until_) Consume();
   if (watcher_ == nullptr) return;

@@ -35,7 +35,12 @@ def licenses(library: Path) -> Dict[str, bytes]:
     owners = subprocess.run(["dpkg-query", "-S", *patterns], capture_output=True, text=True)
     packages = {line.partition(":")[0] for line in owners.stdout.splitlines()}
     notices = {package: Path("/usr/share/doc", package, "copyright") for package in packages}
-    return {package: path.read_bytes() for package, path in notices.items() if path.is_file()}
+    files = {package: path.read_bytes() for package, path in notices.items() if path.is_file()}
+    # The notices only refer to the texts of the common licenses.
+    named = re.findall(rb"/usr/share/common-licenses/[\w.-]*\w", b"\n".join(files.values()))
+    texts = [Path(name.decode()) for name in named]
+    files.update({path.name: path.read_bytes() for path in texts if path.is_file()})
+    return files
 
 
 def _dependencies(library: Path) -> Dict[str, Path]:

@@ -3,6 +3,7 @@
 #include <grpcpp/server_context.h>
 #include <grpcpp/support/async_stream.h>
 
+#include <algorithm>
 #include <optional>
 #include <string>
 #include <utility>
@@ -59,11 +60,20 @@ class WatchStreams::Stream : public std::enable_shared_from_this<Stream> {
     return responded_ && !finishing_ && responded_nanos_ <= nanos;
   }
   bool writing() const { return writing_; }
+  bool holds_events() const { return charged_ > 0; }
+  void Resume() {
+    deferred_ = false;
+    Pump();
+  }
 
   // Sends the events that there are, or waits for some. With `even_if_empty`,
   // the cursor is sent in any case.
   void Pump(bool even_if_empty = false) {
-    if (watch_ == nullptr || writing_) return;
+    if (watch_ == nullptr || writing_ || deferred_) return;
+    if (!budget().HasRoomFor(watch_->UnreadBytes())) {
+      deferred_ = true;
+      return owner_->deferred_.push_back(weak_from_this());
+    }
     kv::Watch::Batch batch = watch_->Take(kWatchResponseLimits);
     if (batch.error) return End(FailureOfBatch(std::move(batch)));
     if (!batch.events.empty() ||
@@ -90,6 +100,8 @@ class WatchStreams::Stream : public std::enable_shared_from_this<Stream> {
   }
 
  private:
+  SendBudget& budget() const { return *owner_->limits_.events; }
+
   void OnArrived(bool ok) {
     if (!ok) return Remove();  // OnDone() does not come
     open_ = true;
@@ -155,10 +167,13 @@ class WatchStreams::Stream : public std::enable_shared_from_this<Stream> {
     }
     response.set_cursor(std::move(batch->cursor));
     writing_ = true;
+    charged_ = budget().Charge(response.ByteSizeLong());
     writer_->Write(response, &written_tag_);
   }
   void OnWritten(bool ok) {
     writing_ = false;
+    budget().used -= std::exchange(charged_, 0);
+    owner_->ResumeDeferred();
     if (failure_) return Finish();
     if (!ok) return EndWithoutClient();
     Pump();
@@ -215,6 +230,8 @@ class WatchStreams::Stream : public std::enable_shared_from_this<Stream> {
   std::shared_ptr<kv::Watch> watch_;   // null once the stream ends
   std::optional<kv::Result> failure_;  // why it ends
   uint64_t responded_nanos_ = 0;
+  uint64_t charged_ = 0;  // for the response that is being written
+  bool deferred_ = false;
   bool open_ = false;
   bool responded_ = false;
   bool writing_ = false;
@@ -235,12 +252,25 @@ void WatchStreams::Arm() {
   stream->Arm();
 }
 
+void WatchStreams::ResumeDeferred() {
+  while (!deferred_.empty() && limits_.events->HasRoomFor(UINT64_MAX)) {
+    const std::shared_ptr<Stream> stream = deferred_.front().lock();
+    deferred_.pop_front();
+    if (stream != nullptr) stream->Resume();
+  }
+}
+
 void WatchStreams::Tick() {
+  ResumeDeferred();
   const uint64_t now = loop_->now_nanos();
   if (now < next_sweep_nanos_ || now < limits_.progress_nanos) return;
   next_sweep_nanos_ = now + limits_.progress_nanos / kSweepsPerProgress;
   size_t stalled = 0;
   for (const std::shared_ptr<Stream>& stream : streams_) {
+    if (stream->holds_events() && limits_.events->IsScarce() &&
+        stream->IsSilentSince(now - std::min(now, SendBudget::kStalledNanos))) {
+      stream->Cancel();
+    }
     if (!stream->IsSilentSince(now - limits_.progress_nanos)) continue;
     if (!stream->writing()) {
       stream->Pump(/*even_if_empty=*/true);

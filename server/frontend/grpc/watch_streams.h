@@ -9,9 +9,11 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <deque>
 #include <memory>
 
 #include "absl/container/flat_hash_set.h"
+#include "server/request/result_queue.h"
 #include "server/rpc/rpc_loop.h"
 #include "server/rpc/unary_call.h"
 
@@ -23,6 +25,7 @@ struct WatchLimits {
   // stays young. One whose response is not read for this long is stalled.
   uint64_t progress_nanos = 5'000'000'000;
   size_t max_stalled = 128;  // more are cancelled
+  std::shared_ptr<SendBudget> events = std::make_shared<SendBudget>();
 };
 
 class WatchStreams {
@@ -40,12 +43,14 @@ class WatchStreams {
   class Stream;
 
   void Arm();
+  void ResumeDeferred();
 
   RpcLoop* const loop_;
   UnaryMethods* const service_;
   const WatchLimits limits_;
   // Including those that wait for a client.
   absl::flat_hash_set<std::shared_ptr<Stream>> streams_;
+  std::deque<std::weak_ptr<Stream>> deferred_;  // until the budget has room
   uint64_t next_sweep_nanos_ = 0;
 };
 

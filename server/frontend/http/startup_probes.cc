@@ -44,6 +44,11 @@ void StartupProbes::Open(const std::vector<Port>& ports,
   }
 }
 
+bool StartupProbes::Holds(uint16_t port) const {
+  return std::ranges::any_of(
+      servers_, [port](const auto& server) { return server->port() == port; });
+}
+
 void StartupProbes::SetReason(absl::string_view reason) {
   const std::lock_guard lock(mutex_);
   reason_ = std::string(reason);

@@ -29,6 +29,7 @@ class StartupProbes {
   // of `access`. A port that is in use is skipped: the server reports that when
   // it opens the port itself.
   void Open(const std::vector<Port>& ports, const server::Access& access);
+  bool Holds(uint16_t port) const;
   void SetReason(absl::string_view reason);
   // Frees the ports.
   void Close();

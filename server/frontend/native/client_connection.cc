@@ -82,10 +82,16 @@ void ClientConnection::End(const absl::Status& why) {
   owner_->OnEnded(this, why);
 }
 
+bool ClientConnection::IsStalled() {
+  const std::lock_guard lock(mutex_);
+  return std::exchange(was_blocked_, keeps_) && results_.holds_events();
+}
+
 // ---- receiving ----
 
 void ClientConnection::OnReady(uint32_t events) {
   if ((events & EPOLLOUT) != 0) {
+    was_blocked_ = false;
     SendRest();
     Flush();
     EndIfDone();

@@ -70,6 +70,8 @@ class ClientConnection final
   // Refuses operations and ends once those before are answered.
   void BeginStop();
   void End(const absl::Status& why);
+  // It holds large events, and has sent nothing since the last call.
+  bool IsStalled();
 
   void OnReady(uint32_t events) override;
   void Deliver(kv::Result reply) override;
@@ -104,6 +106,7 @@ class ClientConnection final
   bool greeted_ = false;
   uint32_t client_level_ = 0;  // set before the first request
   bool ended_ = false;
+  bool was_blocked_ = false;  // ever since the last IsStalled()
 
   std::mutex mutex_;  // guards what follows
   // Whoever sends holds it too, so that its number is not used anew meanwhile.

@@ -30,7 +30,22 @@ void ClientPort::Accept(Stream stream) {
 }
 
 void ClientPort::Start(RequestHandler* handler) {
-  poller_.Post([this, handler] { handler_ = handler; });
+  poller_.Post([this, handler] {
+    handler_ = handler;
+    EndStalled();
+  });
+}
+
+void ClientPort::EndStalled() {
+  poller_.After(absl::Nanoseconds(SendBudget::kStalledNanos),
+                [this] { EndStalled(); });
+  if (!options_.limits.events->IsScarce()) return;
+  const auto connections = connections_;
+  for (const auto& connection : connections) {
+    if (!connection->IsStalled()) continue;
+    connection->End(absl::ResourceExhaustedError(
+        "unread watch events use too much memory"));
+  }
 }
 
 void ClientPort::BeginStop() {

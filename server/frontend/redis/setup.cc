@@ -85,6 +85,7 @@ ListenerOptions ListenerOptionsOf(const FrontEndParts& parts, uint16_t port) {
   options.engine.map = parts.map;
   options.scripts.time = absl::Milliseconds(settings.redis_script_timeout_ms);
   options.scripts.memory_bytes = settings.redis_script_memory_bytes;
+  options.scripts.enabled = settings.redis_scripts;
   options.allow_flush = settings.redis_allow_flush;
   // The other half is for lib739kv, gRPC and HTTP.
   options.max_connections = static_cast<uint32_t>(

@@ -273,7 +273,7 @@ class BackupTask final : public ReplicaTask {
         .portable_keys = options.portable_keys,
         .servers = DescribeDisks(*map, context_.directory().rooms())};
     for (const kv::GroupInfo& group : map->groups) {
-      if (group.state != kv::GroupState::kForming) {
+      if (group.MayHaveHadSlots()) {
         facts.groups.push_back(group.id);
       }
     }

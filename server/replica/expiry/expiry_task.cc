@@ -102,6 +102,12 @@ class ExpiryTask final : public ReplicaTask {
   }
   void OnProgress() override { Update(); }
   void OnRoleChanged(bool /*leads*/) override { Reset(); }
+  // The clock resumes from the last entry.
+  void BeginStop() override {
+    if (!Busy() || !context_.ready() || context_.paused()) return;
+    context_.Propose(kv::Op::kControl, kv::EncodeControl(kv::Tick()))
+        .IgnoreError();
+  }
   void Stop() override {
     stopped_ = true;
     Reset();

@@ -36,8 +36,7 @@ constexpr uint64_t kKeepEventsNanos = 30'000'000'000;
 kv::Topology TopologyOf(const kv::ClusterMap& map) {
   kv::Topology topology{map.generation, map.slot_function, map.NextGroup()};
   for (const kv::GroupInfo& group : map.groups) {
-    topology.groups.push_back(
-        {group.id, group.state == kv::GroupState::kForming});
+    topology.groups.push_back({group.id, !group.MayHaveHadSlots()});
   }
   return topology;
 }
@@ -369,6 +368,14 @@ class FeedTask final : public ReplicaTask {
     }
     const WatchInterests::Range range = Narrow(*request, request->searched);
     request->searched = range.after;
+    if (const auto examined = std::exchange(request->examined, nullptr)) {
+      kv::FeedPage page(&request->filter, request->searched);
+      if (examined->Fill(&page) && !page.events().empty()) {
+        AnswerPage(std::move(request), page);
+        return page.examined_bytes();
+      }
+      if (page.events().empty()) request->searched = page.serial();
+    }
     if (request->searched < recent_.floor()) {
       store_reads_.push_back(std::move(request));
       StartStoreReads();
@@ -402,14 +409,15 @@ class FeedTask final : public ReplicaTask {
            filter = std::make_unique<kv::FeedFilter>(request.filter)](
               const TaskPort& port) mutable {
             kv::FeedPage page(filter.get(), after);
-            kv::ExaminedEvents examined;
-            const absl::Status status = page.ReadFrom(
-                *port.NewView(), group, shared ? &examined : nullptr);
-            port.Post([this, id, status, after, shared, page = std::move(page),
+            auto examined =
+                shared ? std::make_shared<kv::ExaminedEvents>() : nullptr;
+            const absl::Status status =
+                page.ReadFrom(*port.NewView(), group, examined.get());
+            port.Post([this, id, status, after, page = std::move(page),
                        examined = std::move(examined),
                        filter = std::move(filter)] {
-              if (shared && status.ok() && reading_.contains(id)) {
-                SkipExamined(examined, after, page.serial());
+              if (examined != nullptr && status.ok() && reading_.contains(id)) {
+                ShareRead(examined, after, page.serial());
               }
               OnStoreRead(id, status, page);
             });
@@ -421,15 +429,14 @@ class FeedTask final : public ReplicaTask {
     return request.feed.arrival == 0 && !request.feed.for_backup;
   }
 
-  // Queued requests without an event in (after, until] continue after that.
-  void SkipExamined(const kv::ExaminedEvents& examined, kv::Version after,
-                    kv::Version until) {
+  // Queued requests that need the events in (after, until] get them.
+  void ShareRead(const std::shared_ptr<const kv::ExaminedEvents>& examined,
+                 kv::Version after, kv::Version until) {
     if (KV739_PLANTED(W5_each_watch_reads_alone)) return;
     for (Request& request : store_reads_) {
       if (SharesReads(*request) && request->searched >= after &&
-          request->searched < until &&
-          !examined.MayMatch(request->filter, request->searched)) {
-        request->searched = until;
+          request->searched < until) {
+        request->examined = examined;
         runnable_.push_back(std::move(request));
       }
     }

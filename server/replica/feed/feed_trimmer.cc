@@ -1,6 +1,7 @@
 #include "server/replica/feed/feed_trimmer.h"
 
 #include <algorithm>
+#include <utility>
 
 #include "raft/planted.h"
 #include "server/membership/directory_client.h"
@@ -19,14 +20,21 @@ void FeedTrimmer::Tick() {
   const kv::FeedWriter& feed = context_.machine().feed();
   const uint64_t stored = feed.table().StoredBytes(feed.size());
   if (trimming_ || (!feed.subscribed() && stored == 0)) return;
+  bool excessive = false;
   if (context_.turn().now_nanos >= next_budget_nanos_) {
     next_budget_nanos_ = context_.turn().now_nanos + kFeedBudgetNanos;
     disk_budget_ = DiskBudget(stored);
+    excessive = stored / 2 > disk_budget_;
   }
   FeedOptions options = context_.options().feed;
   options.keep_bytes = std::min(options.keep_bytes, disk_budget_);
   options.backup_bytes = std::min(options.backup_bytes, disk_budget_);
-  if (context_.now() < trimmed_at_ + options.trim_every_ms() &&
+  // A trim cannot split the events between two earlier ones.
+  if (excessive && std::exchange(excess_after_, feed.table().trimmed()) ==
+                       feed.table().trimmed()) {
+    options.keep_bytes = 0;
+  }
+  if (!excessive && context_.now() < trimmed_at_ + options.trim_every_ms() &&
       feed.table().BytesSinceTrim(feed.size()) < options.trim_every_bytes()) {
     return;
   }

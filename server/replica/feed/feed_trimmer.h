@@ -21,6 +21,8 @@ class FeedTrimmer {
   TaskContext context_;
   uint64_t disk_budget_ = UINT64_MAX;
   uint64_t next_budget_nanos_ = 0;
+  // Where the feed began when it last had twice its budget.
+  kv::Version excess_after_ = UINT64_MAX;
   bool trimming_ = false;
   kv::Millis trimmed_at_ = 0;
 };

@@ -23,6 +23,8 @@ struct WatchRequest {
   kv::FeedFilter filter;
   kv::Version searched = 0;  // no event up to this serial matches
   uint64_t until_nanos = 0;  // when it is answered without an event
+  // What another request has read from the store, from `searched` on.
+  std::shared_ptr<const kv::ExaminedEvents> examined;
 };
 using WatchQueue = std::deque<std::unique_ptr<WatchRequest>>;
 

@@ -6,6 +6,7 @@
 #include <variant>
 
 #include "absl/algorithm/container.h"
+#include "raft/planted.h"
 #include "server/log/logging.h"
 #include "server/membership/directory_client.h"
 #include "server/membership/recovery_guard.h"
@@ -205,6 +206,13 @@ class MoveTask final : public ReplicaTask {
     mover_.Proposed(at->index);
     Wake();  // more pages may be waiting
     const auto* page = std::get_if<kv::ImportPage>(&change);
+    if (page != nullptr &&
+        !KV739_PLANTED(T8_first_expiry_of_a_move_is_missed) &&
+        std::ranges::any_of(page->records, [](const kv::SlotRecord& record) {
+          return record.value().expiry != 0;
+        })) {
+      context_.ExpectExpiries(at->index);
+    }
     const bool again = table() != nullptr && IsRepetition(*table(), change);
     step_ = again || (page != nullptr && !page->take_over) ? std::string()
                                                            : Describe(change);

@@ -112,6 +112,14 @@ class BuiltLibraryTest(PipTest):
         script = ROOT / "tests/integration/languages.sh"
         self.call(script, "Python, gRPC", server, "unused", PYTHONPATH=packages)
 
+    @unittest.skipUnless(os.path.isfile("/usr/share/doc/libgrpc29/copyright"), "no Debian notices")
+    def test_the_notices_include_the_licenses_that_they_name(self) -> None:
+        program = ("import kv739_bundle, sys; "
+                   "print(kv739_bundle.licenses(sys.argv[1])['Apache-2.0'].decode())")
+        library = Path(LIBRARY_DIR, "lib739kv.so.1")
+        text = self.call(self.python, "-c", program, library, PYTHONPATH=str(BACKEND))
+        self.assertIn("TERMS AND CONDITIONS", text)
+
     def test_the_error_names_the_missing_packages(self) -> None:
         load = "import ctypes; ctypes.CDLL('lib739kv.so.1')"
         if self.attempt(self.python, "-c", load).returncode == 0:

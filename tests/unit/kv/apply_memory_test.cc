@@ -95,6 +95,16 @@ TEST_F(ApplyMemoryTest, AnExpireEntryHoldsOneValueAtATime) {
   EXPECT_EQ(machine_->Get("1")->value.size(), kBytes);
 }
 
+TEST_F(ApplyMemoryTest, ASweepChecksOneValueAtATime) {
+  AddControl(SweepExpiries{{{{"0", kTtl}, {"1", kTtl}}}}, 0);
+  ASSERT_TRUE(machine_->Apply(Rest(), nullptr).ok());
+  EXPECT_EQ(engine_.most_lent, 1);
+  std::string record;
+  EXPECT_TRUE(
+      store_->Get(ExpiryKey(kGroup, HashSlotOf("0"), kTtl, "0"), &record)
+          .value());
+}
+
 TEST_F(ApplyMemoryTest, ABatchEndsWhenItHasReadEnough) {
   AddTouches();
   std::vector<ApplyResult> results;

@@ -189,7 +189,7 @@ TEST(CommandWithOldValue, HasOneForm) {
 // Servers below feature level 4 must never meet operation 12.
 TEST(Command, OnlyActionsOfLevelFourUseTheGeneralOperation) {
   for (const Label label : AllLabels()) {
-    if (label.IsRead() || label.action == Action::kBackup) continue;
+    if (label.IsRead() || label.IsLongPoll()) continue;
     Request request{{label.action}};
     if (label.variant) request.options.Set(Option::kIfVersion, 1);
     const Command command = CommandOf(request, 1);

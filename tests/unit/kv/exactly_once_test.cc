@@ -273,6 +273,28 @@ TEST_P(ExactlyOnce, SessionThatHoldsTooMuchMustRaiseItsFloor) {
   EXPECT_EQ(SessionKeys(), 2u);  // answers below the floor are gone
 }
 
+TEST_P(ExactlyOnce, LargeOldValuesGoBeforeSessionsDo) {
+  group_.Do(Op::kControl, "", EncodeControl(RaiseGroupLevel{kBudgetLevel}));
+  const SessionId small = group_.OpenSession();
+  group_.Do(Make(Op::kPut, "a", small, 1, 1));
+  const std::string value(kMaxValueBytes, 'x');
+  group_.Do(Op::kPut, "k", value);
+  std::vector<SessionId> large(kMaxSessionBytes / kMaxValueBytes + 2);
+  for (SessionId& session : large) {
+    session = group_.OpenSession();
+    group_.Do(Make(Op::kPut, value, session, 1, 1));
+  }
+  group_.Restart();
+  EXPECT_EQ(group_.machine().level(), kBudgetLevel);
+  EXPECT_LE(group_.machine().session_bytes(), kMaxSessionBytes);
+  EXPECT_TRUE(group_.Do(Make(Op::kPut, "a", small, 1, 1)).duplicate);
+  EXPECT_TRUE(group_.Do(Make(Op::kPut, value, large.back(), 1, 1)).duplicate);
+  EXPECT_EQ(group_.Do(Make(Op::kPut, value, large[0], 1, 1)).code,
+            ApplyCode::kSequenceStale);
+  EXPECT_EQ(group_.Do(Make(Op::kPut, "b", large[0], 2, 2)).code,
+            ApplyCode::kOk);
+}
+
 TEST_P(ExactlyOnce, IdlestSessionIsEvictedByCount) {
   for (uint32_t i = 0; i < kMaxSessions; ++i) {
     Command open;

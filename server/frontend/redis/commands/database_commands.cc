@@ -4,8 +4,12 @@
 #include <iterator>
 #include <utility>
 
+#include "absl/strings/ascii.h"
+#include "absl/strings/escaping.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "client/admin/report/text.h"
+#include "kv/request/range.h"
 #include "kv/request/transaction.h"
 #include "server/frontend/redis/commands/command.h"
 #include "server/frontend/redis/commands/key_walk.h"
@@ -105,7 +109,8 @@ class FlushCall : public KeyWalk {
 
   void Run() {
     if (!CheckAccess(/*writes=*/true)) return;
-    if (!scope().prefix.empty() || services().allow_flush) return Start();
+    if (services().allow_flush) return Start();
+    if (!scope().prefix.empty()) return LookForBinaryKeys();
     Finish(EncodeError(
         "ERR FLUSHALL, and FLUSHDB in database 0, are disabled because they "
         "would delete the keys of all other kv739 clients; use one of the "
@@ -113,7 +118,45 @@ class FlushCall : public KeyWalk {
   }
 
  private:
+  // A program with random binary keys has 240 above the reserved prefixes for
+  // each one in this database. A caller who may not read those was given the
+  // database's prefix by an operator.
+  void LookForBinaryKeys() {
+    kv::ScanRequest above;
+    above.from = PrefixOf(kDatabases);
+    above.max_keys = 1;
+    above.keys_only = true;
+    Execute(kv::RangeRequest(std::move(above)), services().options.timeout / 4,
+            [this](const kv::Result& result) {
+              checking_ = result.ok() ? result.page->more ||
+                                            !result.page->entries.empty()
+                                      : result.code != kv::Code::kDenied;
+              Start();
+            });
+  }
+
+  // The walk before the one that deletes.
+  bool CheckNames(const Entries& entries) {
+    for (const kv::ScanPage::Entry& entry : entries) {
+      const std::string name = entry.key.substr(scope().prefix.size());
+      if (admin::IsUtf8(name) &&
+          std::ranges::none_of(name, absl::ascii_iscntrl))
+        continue;
+      Finish(EncodeError(
+          absl::StrCat("ERR nothing was deleted, because the binary key ",
+                       absl::BytesToHexString(entry.key),
+                       " may belong to another kv739 client; delete your keys "
+                       "by name, or set redis.allow_flush")));
+      return false;
+    }
+    if (!at_end()) return true;
+    checking_ = false;
+    services().backend->Post([this, self = shared_from_this()] { Start(); });
+    return false;
+  }
+
   bool Visit(Entries entries) override {
+    if (checking_) return CheckNames(entries);
     std::ranges::move(entries, std::back_inserter(found_));
     if (!at_end() && found_.size() < kv::kMaxTransactionSteps) return true;
     DeleteFound();
@@ -167,6 +210,7 @@ class FlushCall : public KeyWalk {
     Finish(reply.Take());
   }
 
+  bool checking_ = false;
   Entries found_;
   size_t batch_keys_ = kv::kMaxTransactionSteps;
   uint64_t deleted_ = 0;

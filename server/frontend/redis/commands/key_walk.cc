@@ -62,6 +62,9 @@ bool KeyWalk::IsEmptyScope() const {
 }
 
 void KeyWalk::Start(uint32_t small_size) {
+  slot_ = 0;
+  paused_ = false;
+  progress_at_ = Now();
   ReadRange(scope_.prefix, small_size, {});
 }
 

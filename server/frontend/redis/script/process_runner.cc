@@ -119,6 +119,10 @@ absl::Status ProcessRunner::Compile(const Script& script) {
 }
 
 absl::Status ProcessRunner::StartProcess() {
+  if (!limits_.enabled) {
+    return absl::FailedPreconditionError(
+        "ERR scripts are disabled on this server; see redis.scripts");
+  }
   auto started = LuaProcess::Start(limits_.memory_bytes);
   if (!started.ok()) {
     return ReportProcessFailure(absl::StrCat(

@@ -15,6 +15,7 @@ namespace kv739::redis {
 struct ScriptLimits {
   absl::Duration time = absl::Seconds(1);
   uint64_t memory_bytes = 64 << 20;
+  bool enabled = true;
 };
 
 // Its destructor ends the running scripts, and waits for their tasks.

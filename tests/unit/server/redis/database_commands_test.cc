@@ -200,6 +200,21 @@ TEST_F(DatabaseCommandsTest, FlushNeedsTheSettingAndKeepsWhatIsNotItsOwn) {
   EXPECT_EQ(backend_.keys.size(), 1u);
 }
 
+TEST_F(DatabaseCommandsTest, FlushDeletesNothingThatMayBeAnotherProgramsKey) {
+  client_.database = 1;
+  const std::string binary = StoredKey(1, "\xac\xed");
+  backend_.Put(binary);
+  EXPECT_EQ(Call({"flushdb"}), "+OK\r\n");
+  backend_.Put("\xff\x99");
+  Fill("caf\xc3\xa9", 2500, 1);
+  EXPECT_EQ(Call({"flushdb"}), "+OK\r\n");
+  EXPECT_EQ(backend_.keys.size(), 1u);
+  Fill("k", 2500, 1);
+  backend_.Put(binary);
+  EXPECT_THAT(Call({"flushdb"}), testing::HasSubstr("ff01aced"));
+  EXPECT_EQ(backend_.keys.size(), 2502u);
+}
+
 TEST_F(DatabaseCommandsTest, FlushHalvesLargeBatchesAndReportsAPartialEnd) {
   client_.database = 1;
   Fill("k", 400, 1);

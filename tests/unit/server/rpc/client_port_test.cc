@@ -190,6 +190,28 @@ TEST(ResultQueue, QueuesShareABoundThatSparesClientsThatKeepUp) {
   EXPECT_EQ(kept(&queue, 5), 3);
 }
 
+TEST(ResultQueue, EventsCountUntilTheyAreSent) {
+  StreamLimits limits;
+  limits.events->limit = 100'000;
+  const auto send = [](ResultQueue* queue, size_t bytes) {
+    queue->Admit(1);
+    kv::Result page{.label = {kv::Action::kWatch},
+                    .value = std::string(bytes, 'x')};
+    queue->Answer(&page);
+    return queue->Take()->replies[0].code;
+  };
+  RequestCounts counts;
+  ResultQueue slow(limits, &counts, FrontEnd::kNative);
+  ResultQueue other(limits, &counts, FrontEnd::kNative);
+  EXPECT_EQ(send(&slow, 100'000), kv::Code::kOk);
+  EXPECT_EQ(send(&other, 100'000), kv::Code::kOverloaded);
+  EXPECT_EQ(send(&other, 100), kv::Code::kOk);
+  EXPECT_EQ(slow.Take(), nullptr);
+  EXPECT_EQ(send(&other, 100'000), kv::Code::kOk);
+  other.Break();
+  EXPECT_EQ(limits.events->used, 0U);
+}
+
 TEST(ResultQueue, SmallAndLargeResultsTakeTurns) {
   RequestCounts counts;
   ResultQueue queue(StreamLimits(), &counts, FrontEnd::kNative);

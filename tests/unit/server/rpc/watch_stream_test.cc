@@ -192,6 +192,21 @@ TEST_F(WatchStreamTest, AClientThatDoesNotReadStopsTheFetching) {
   EXPECT_EQ(watch->Finish().error_code(), grpc::CANCELLED);
 }
 
+TEST_F(WatchStreamTest, OnlyLargeEventsWaitForTheBudget) {
+  const WatchLimits limits;
+  StartWith(limits);
+  limits.events->used = limits.events->limit;
+  const auto watch = Started();
+  Answer(FeedResult("small"));
+  ASSERT_TRUE(watch->Read());
+  Answer(FeedResult(std::string(100'000, 'v')));
+  handler_.AwaitTicks(3);
+  EXPECT_EQ(requests_.Take(absl::ZeroDuration()), nullptr);
+  limits.events->used -= limits.events->limit;
+  ASSERT_TRUE(watch->Read());
+  EXPECT_EQ(watch->response.events_size(), 1);
+}
+
 TEST_F(WatchStreamTest, StreamsEndWhenTheServerStops) {
   StartWith({});
   const auto watch = Started();

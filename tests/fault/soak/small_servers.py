@@ -1,0 +1,81 @@
+"""Servers with a memory limit and a small disk each. The mounts are private to this process."""
+
+import ctypes
+import os
+import re
+import subprocess
+import sys
+from pathlib import Path
+
+import fixture
+
+CGROUPS = Path("/sys/fs/cgroup")
+
+
+def call(*command):
+    subprocess.run(list(map(str, command)), check=True, stdout=subprocess.DEVNULL)
+
+
+class SmallServers(fixture.Cluster):
+    """Control groups enforce the limit where that is allowed. Otherwise servers only read it."""
+
+    def __init__(self, build, memory_mib, disk_mib):
+        clone_newns = 0x20000
+        fixture.enter_private_network(required=True)
+        if ctypes.CDLL(None).unshare(clone_newns) != 0:
+            print("skipped: small disks need a mount namespace, which this host does not allow")
+            sys.exit(fixture.SKIPPED)
+        call("mount", "--make-rprivate", "/")
+        super().__init__(build)
+        self.configure([f"127.0.0.1:{50051 + n} resp={6379 + n}" for n in range(3)], 2)
+        try:
+            self.groups = {address: self._confine(address, memory_mib, disk_mib)
+                           for address in self.addresses}
+        except (OSError, subprocess.CalledProcessError) as error:
+            print(f"the memory limit is not enforced: {error}")
+            self.groups = {}
+            for address in self.addresses:
+                self._mount(address, "-t", "tmpfs", "-o", f"size={disk_mib}m", "none")
+            call("mount", "-t", "tmpfs", "none", CGROUPS)
+            (CGROUPS / "memory").mkdir()
+            for name in ("memory.max", "memory/memory.limit_in_bytes"):
+                (CGROUPS / name).write_text(f"{memory_mib << 20}\n")
+
+    def disk(self, server):
+        return super().data(server)
+
+    def data(self, server):
+        return self.disk(server) / "data"
+
+    def spawn(self, command, name="", /, **variables):
+        if name in self.groups:
+            enter = 'echo $$ >"$0/cgroup.procs" && exec "$@"'
+            command = ["sh", "-c", enter, self.groups[name], *command]
+        return super().spawn(command, name, **variables)
+
+    def peak_mib(self):
+        return max(int(re.search(r"VmHWM:\s+(\d+)", Path(f"/proc/{one.pid}/status").read_text())[1])
+                   for one in self.servers.values()) >> 10
+
+    def free_mib(self):
+        disks = [os.statvfs(self.disk(address)) for address in self.addresses]
+        return min(disk.f_bavail * disk.f_frsize for disk in disks) >> 20
+
+    def _mount(self, address, *how):
+        self.disk(address).mkdir(parents=True, exist_ok=True)
+        call("mount", *how, self.disk(address))
+        self.callback(call, "umount", "--lazy", self.disk(address))
+
+    def _confine(self, address, memory_mib, disk_mib):
+        own = dict(re.findall(r":(.*):/(.*)", Path("/proc/self/cgroup").read_text()))
+        parent, limit = ((CGROUPS / "memory" / own["memory"], "memory.limit_in_bytes")
+                         if "memory" in own else (CGROUPS / own[""], "memory.max"))
+        group = parent / f"{self.home.name}-{self.disk(address).name}"
+        group.mkdir()
+        self.callback(group.rmdir)
+        (group / limit).write_text(str(memory_mib << 20))
+        # Files in a tmpfs would count as the server's memory.
+        image = self.home / f"{group.name}.img"
+        call("/sbin/mkfs.ext4", "-q", "-m0", image, f"{disk_mib}m")
+        self._mount(address, "-o", "loop", image)
+        return group

@@ -1,0 +1,105 @@
+#!/usr/bin/python3
+"""Three servers of the smallest size run all workloads while their disks fill and empty.
+
+No server may exceed its memory, use up its disk or stop, small gets must stay fast, and every
+workload must succeed again after each cycle.
+"""
+
+import argparse
+import concurrent.futures
+import itertools
+import multiprocessing
+import time
+from pathlib import Path
+
+import fixture
+import kv739
+import workloads
+from fixture import check
+from small_servers import SmallServers
+
+MEMORY_MIB = 256
+DISK_MIB = 2048
+FULL_SECONDS = 30
+MAX_P99_MS = 100
+
+
+class Soak:
+    def __init__(self, cluster):
+        self.cluster = cluster
+        self.least_free_mib = DISK_MIB
+        self.latencies = multiprocessing.RawArray("l", 30_000)
+        self.successes = {one: multiprocessing.RawValue("l") for one in workloads.ROUNDS}
+        config = str(cluster.config)
+        jobs = [(workloads.small_gets, (config, self.latencies))]
+        jobs += [(workloads.repeat, (one, config, count)) for one, count in self.successes.items()]
+        self.workers = [multiprocessing.Process(target=job, args=args) for job, args in jobs]
+        for worker in self.workers:
+            worker.start()
+            cluster.callback(worker.kill)
+        self.client = cluster.enter_context(kv739.connect(config, timeout=10))
+
+    def wait_for(self, what, condition):
+        def checked():
+            for server in self.cluster.servers.values():
+                server.check_running()
+            check(all(worker.is_alive() for worker in self.workers), "a workload has failed")
+            self.least_free_mib = min(self.least_free_mib, self.cluster.free_mib())
+            return condition()
+        fixture.wait_for(what, checked, 300)
+
+    def fill(self, numbers):
+        while all(server.poll() is None for server in self.cluster.servers.values()):
+            try:
+                self.client.set(f"fill/{next(numbers)}", workloads.LARGEST)
+            except kv739.Error as error:
+                if "the disk is full" in str(error):
+                    return
+
+    def cycle(self):
+        numbers = itertools.count()
+        with concurrent.futures.ThreadPoolExecutor(4) as pool:
+            writers = [pool.submit(self.fill, numbers) for _ in range(4)]
+            self.wait_for("full disks", lambda: all(writer.done() for writer in writers))
+        renewals = self.successes[workloads.renewals]
+        least, end = renewals.value + 2, time.monotonic() + FULL_SECONDS
+        self.wait_for("renewals", lambda: renewals.value >= least and time.monotonic() > end)
+        self.client.delete_range(prefix="fill/", timeout=120)
+        self.wait_for("free space", lambda: self.cluster.free_mib() > DISK_MIB // 4)
+        self.wait_for_rounds()
+
+    def wait_for_rounds(self):
+        before = {one: count.value for one, count in self.successes.items()}
+        for one, count in self.successes.items():
+            self.wait_for(one.__name__, lambda one=one, count=count: count.value > before[one])
+
+    def p99_ms(self):
+        totals = list(itertools.accumulate(self.latencies))
+        return next(ms for ms, total in enumerate(totals, 1) if total >= totals[-1] * 0.99)
+
+
+def main():
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--build", type=Path, default=fixture.DEFAULT_BUILD)
+    parser.add_argument("--minutes", type=float, default=20)
+    options = parser.parse_args()
+    with SmallServers(options.build, MEMORY_MIB, DISK_MIB) as cluster:
+        cluster.start()
+        cluster.kv739("put", "small", "value")
+        cluster.kv739("namespace", "add", "cache", "--prefix", "cache/", "--sorted", "--wait")
+        backup = cluster.spawn(["kv739", "backup", "follow", "backup", "--prefix", "config/"])
+        soak = Soak(cluster)
+        start = time.monotonic()
+        soak.wait_for_rounds()
+        while time.monotonic() < start + 60 * options.minutes:
+            soak.cycle()
+            print(f"after {time.monotonic() - start:.0f} s: peak {cluster.peak_mib()} MiB, "
+                  f"least free {soak.least_free_mib} MiB, p99 {soak.p99_ms()} ms", flush=True)
+        backup.check_running()
+        check(cluster.peak_mib() <= MEMORY_MIB, "a server has exceeded its memory limit")
+        check(soak.least_free_mib > 0, "a server has used up its reserve")
+        check(soak.p99_ms() <= MAX_P99_MS, "small gets are too slow")
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,155 @@
+// What hosts do to stay within their disks, and not to wait without need.
+#include "server/os/disk_monitor.h"
+#include "server/replica/move/slot_message.h"
+#include "tests/unit/server/host/data_model_fixture.h"
+
+namespace kv739::server {
+namespace {
+
+class BudgetHostTest : public DataModelHostTest {
+ protected:
+  static constexpr kv::Millis kDay = 86'400'000;
+
+  size_t IndexRecords() {
+    size_t count = 0;
+    EXPECT_TRUE(cluster_->engine(0)
+                    ->NewView()
+                    ->Scan(kv::ExpiryKey(Group(0), 0),
+                           kv::ExpiryKey(Group(0), kv::kSlotCount),
+                           [&count](auto /*key*/, auto /*value*/) {
+                             return ++count > 0;
+                           })
+                    .ok());
+    return count;
+  }
+  void RestartAll() {
+    for (int node = 0; node < 5; ++node) cluster_->Crash(node);
+    for (int node = 0; node < 5; ++node) cluster_->Restart(node);
+  }
+};
+
+TEST_F(BudgetHostTest, AnUpgradeSweepsTheIndexAndLaterDeletesLeaveNothing) {
+  Start({}, kv::kValueTypeLevel);
+  for (int n = 0; n < 300; ++n) {
+    const std::string key = KeyIn(0, absl::StrCat(n, "/"));
+    ASSERT_TRUE(Put(key, "v", kDay).ok());
+    ASSERT_TRUE(Do(Steps({{Action::kDelete, key}})).ok());
+  }
+  ASSERT_TRUE(Put(KeyIn(0), "v", kDay).ok());
+  cluster_->Tick(20);
+  EXPECT_EQ(IndexRecords(), 301u);
+  ASSERT_TRUE(cluster_->Change(kv::RaiseLevel{kv::kBudgetLevel, 0, 77}).ok());
+  cluster_->Tick(20);
+  EXPECT_EQ(IndexRecords(), 1u);
+  RestartAll();
+  ASSERT_TRUE(Do(Steps({{Action::kDelete, KeyIn(0)}})).ok());
+  cluster_->Tick(10);
+  EXPECT_EQ(IndexRecords(), 0u);
+}
+
+TEST_F(BudgetHostTest, TheIndexRecordOfAnUnreadValueIsSweptLater) {
+  Start({.expiry_sweep_ms = 2000}, kv::kBudgetLevel);
+  ASSERT_TRUE(Put(KeyIn(0), "v", kDay).ok());
+  cluster_->Tick(10);
+  ASSERT_TRUE(Put(KeyIn(0), "w").ok());
+  cluster_->Tick(10);
+  EXPECT_EQ(IndexRecords(), 1u);
+  cluster_->Tick(100);
+  EXPECT_EQ(IndexRecords(), 0u);
+}
+
+TEST_F(BudgetHostTest, AGracefulStopKeepsTheElapsedTime) {
+  Start();
+  ASSERT_TRUE(Put(KeyIn(0), "v", kDay).ok());
+  cluster_->Tick(5000 / kTickMs);
+  cluster_->host(cluster_->ElectLeader(Group(0)))
+      ->BeginStop([](int /*still_led*/) {});
+  cluster_->Settle();
+  RestartAll();
+  EXPECT_LE(Get(KeyIn(0)).ttl_ms, kDay - 5000);
+}
+
+TEST_F(BudgetHostTest, FastWritersWaitForTheNextCheckOfANearlyFullDisk) {
+  constexpr uint64_t kReserve = 1 << 20;
+  static DiskMonitor disk([] { return kReserve + 1; }, kReserve);
+  Start();
+  for (int node = 0; node < 5; ++node) cluster_->WatchDisk(node, &disk);
+  RestartAll();
+  cluster_->Tick(100);
+  const std::string key = KeyIn(0), value(4000, 'x');
+  for (size_t bytes = 0; Put(key, value).ok(); bytes += value.size()) {
+    ASSERT_LT(bytes, kReserve / 8);
+  }
+  EXPECT_TRUE(Do({{Action::kDelete, key}}).found);
+  cluster_->Tick(50);
+  EXPECT_TRUE(Put(key, value).ok());
+}
+
+TEST_F(BudgetHostTest, AWriteBehindACutoverSeesTheFirstExpiryOfItsGroup) {
+  Start();
+  const std::string key = KeyIn(0);
+  bool written = false;
+  bool cut_over = false;
+  // The key is written just before the fence, and the cutover stays in the log.
+  cluster_->SetSendHook(
+      [&](int /*from*/, int /*to*/, const GroupMessage& sent) {
+        const auto* append = std::get_if<raft::AppendEntries>(&sent.message);
+        if (append == nullptr || sent.group != Group(1) || !written) return;
+        for (const raft::Entry& entry : append->entries) {
+          if (cut_over || entry.data->find("short-lived") == std::string::npos)
+            continue;
+          cut_over = true;
+          for (int node = 0; node < 5; ++node) cluster_->StallLog(node, true);
+        }
+      });
+  Lose<kv::Finish>();  // only to separate the leaders
+  cluster_->SetArrivalHook([&](const NodeMessage& message) {
+    if (written || message.kind != NodeMessage::Kind::kSlots) return true;
+    const SlotMessage decoded = DecodeSlotMessage(message.payload).value();
+    const auto* pull = std::get_if<SlotPull>(&decoded);
+    return pull == nullptr || !pull->ready;
+  });
+  kv::Request open{{Action::kOpenSession}};
+  open.group = Group(1);
+  Operation put{{Write(Action::kPut, key, "new")}, ++tag_};
+  put.session = Do(open).session;
+  put.sequence = put.floor = 1;
+  Move(key, 1);
+  cluster_->Tick(20);
+  written = Put(key, "short-lived", 5000).ok();
+  for (int n = 0; n < 200 && !cut_over; ++n) cluster_->Tick();
+  ASSERT_TRUE(cut_over);
+  cluster_->clock().Advance(6'000'000'000);
+  cluster_->Submit(cluster_->ElectLeader(Group(1)), put);
+  for (int node = 0; node < 5; ++node) cluster_->StallLog(node, false);
+  const kv::Result result = Await(put.tag);
+  ASSERT_TRUE(result.ok()) << result.message;
+  EXPECT_FALSE(result.found);
+}
+
+TEST_F(BudgetHostTest, AWatchIgnoresAGroupUntilSlotsAreSentToIt) {
+  cluster_ = std::make_unique<testing::HostCluster>(8);
+  cluster_->ElectLeader(Group(0));
+  ASSERT_TRUE(cluster_->Change(kv::RaiseLevel{kv::kBudgetLevel, 0, 77}).ok());
+  ASSERT_TRUE(cluster_->Change(kv::SetBalancing{kv::Balancing::kPaused}).ok());
+  std::vector<raft::NodeId> spares = cluster_->map().Spares();
+  std::ranges::sort(spares);
+  ASSERT_TRUE(
+      cluster_->Change(kv::FormGroup{Group(1), spares.at(0), spares}).ok());
+  cluster_->Tick(200);
+  const kv::ClusterMap map = *cluster_->newest_map();
+  ASSERT_EQ(map.FindGroup(Group(1))->state, kv::GroupState::kServing);
+  EXPECT_EQ(kv::DecodeClusterMap(kv::EncodeClusterMap(map)).value(), map);
+  for (const raft::NodeId id : spares) cluster_->Crash(cluster_->NodeOf(id));
+  Watching watching = Watch({.prefix = "k"});
+  ASSERT_TRUE(Put("k", "1").ok());
+  EXPECT_THAT(Events(&watching), ::testing::ElementsAre("put k=1"));
+  for (const raft::NodeId id : spares) cluster_->Restart(cluster_->NodeOf(id));
+  Move("k", 1);
+  AwaitMoves();
+  ASSERT_TRUE(Put("k", "2").ok());
+  EXPECT_THAT(Events(&watching), ::testing::ElementsAre("put k=2"));
+}
+
+}  // namespace
+}  // namespace kv739::server
