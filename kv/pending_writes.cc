@@ -101,6 +101,17 @@ absl::Status PendingWrites::Read(const Engine& engine, Item* item) {
   return absl::OkStatus();
 }
 
+void PendingWrites::Spill(const Engine& engine, Item* item) const {
+  if (item->value().size() < kLargeValueBytes) return;
+  RecordRef spilled = engine.Spill(item->value(), read_bytes_);
+  if (!spilled) return;
+  StoredValue value = item->value_;
+  value.bytes = spilled->value();
+  item->Release();
+  item->lent_.Lend(std::move(spilled));
+  item->value_ = value;
+}
+
 absl::StatusOr<std::optional<size_t>> PendingWrites::SizeBefore(
     const Engine& engine, const Item& item) {
   if (item.read_) return std::optional<size_t>(item.size_before_);

@@ -111,12 +111,19 @@ class StateMachineImpl : public StateMachine {
       size_t max_read_bytes, absl::Span<const raft::Entry> entries,
       std::vector<ApplyResult>* results) override {
     if (entries.empty()) return 0;
+    // It is not built again until the engine accepts an empty one.
+    if (large_batch_failed_) {
+      const absl::Status room = engine_->Apply(batch_.get());
+      if (!room.ok()) return room;
+    }
     max_read_bytes_ = max_read_bytes;
     const size_t results_before = results != nullptr ? results->size() : 0;
     const Meta meta_before = meta_;
     sessions_->Begin();
     absl::Status status = ApplyAll(entries, results);
     const size_t read_bytes = pending_.read_bytes();
+    large_batch_failed_ =
+        absl::IsResourceExhausted(status) && read_bytes > max_read_bytes;
     reads_huge_values_ =
         read_bytes >
         (meta_.applied.index - meta_before.applied.index) * kHugeValueBytes;
@@ -642,10 +649,25 @@ class StateMachineImpl : public StateMachine {
   }
 
   absl::Status ExpireKeys(const Expire& expire, Version stamp) {
-    for (const Expire::Key& due : expire.keys) {
-      absl::Status status = keys_.Expire(
-          due, transactions_->intents().Blocks({due.key, true}), stamp);
-      if (!status.ok()) return status;
+    // Small values are read together, in growing chunks.
+    size_t count = 1;
+    for (absl::Span<const Expire::Key> rest = expire.keys; !rest.empty();) {
+      const auto chunk = rest.subspan(0, count);
+      rest.remove_prefix(chunk.size());
+      const size_t read_before = pending_.read_bytes();
+      if (chunk.size() > 1) {
+        for (const Expire::Key& due : chunk) pending_.Name(due.key)->Want();
+        pending_.ReadTogether(*engine_);
+      }
+      for (const Expire::Key& due : chunk) {
+        absl::Status status = keys_.Expire(
+            due, transactions_->intents().Blocks({due.key, true}), stamp);
+        if (!status.ok()) return status;
+      }
+      const size_t read = pending_.read_bytes() - read_before;
+      count = read > 0 && read < count * kLargeValueBytes
+                  ? std::min(2 * count, kChunk / 2)
+                  : 1;
     }
     return absl::OkStatus();
   }
@@ -793,6 +815,7 @@ class StateMachineImpl : public StateMachine {
   bool alone_ = false;            // it is of one entry
   bool wants_old_values_ = true;  // somebody asks for results
   size_t max_read_bytes_ = 0;
+  bool large_batch_failed_ = false;
   // The last batch did. Reading ahead would then pass `max_read_bytes_`.
   bool reads_huge_values_ = false;
 };

@@ -32,6 +32,7 @@ absl::StatusOr<TransactionApplier::Loaded> TransactionApplier::Load(
     if (!status.ok()) return status;
     bytes += item->value().size();
     if (bytes > kMaxTransactionDataBytes) return Loaded::kTooMuchData;
+    keys_.Spill(item);
     if (!keys_.IsDue(*item)) continue;
     // An open transaction has seen the key, so it cannot expire yet.
     if (open_.intents().Blocks({item->key(), true})) {
@@ -66,6 +67,7 @@ void TransactionApplier::Write(const std::vector<Step>& steps,
                 {step.action, step.options, step.value, serial, version,
                  keys_.feed().size().last_event != events_before},
                 std::move(mutation));
+    if (step.action == Action::kAppend) keys_.Spill(item);
   }
 }
 
@@ -195,8 +197,10 @@ absl::Status TransactionApplier::Apply(const Finish& finish) {
     const std::vector<Step>& steps = prepared.part.branches[*finish.branch];
     for (const Step& step : steps) {
       if (!step.IsWrite()) continue;
-      absl::Status status = keys_.Read(keys_.pending().Name(step.key));
+      KeyWriter::Item* const item = keys_.pending().Name(step.key);
+      absl::Status status = keys_.Read(item);
       if (!status.ok()) return status;
+      keys_.Spill(item);
     }
     Write(steps, prepared.first_version);
   }

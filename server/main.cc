@@ -191,6 +191,7 @@ int RunNode(const CommandLine& line, const Configuration& found,
       !warning.empty()) {
     LogWarn(warning);
   }
+  if (memory.bytes < kLowMemoryBytes) ReturnFreedMemorySoon();
   StopSwitch stop(absl::Milliseconds(settings.stop_timeout_ms) +
                   absl::Seconds(50));
   for (const std::string& notice : found.notices) {

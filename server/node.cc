@@ -241,6 +241,7 @@ class NodeImpl : public Node {
   std::unique_ptr<RpcServer> rpc_;
   std::unique_ptr<BackgroundThread> background_;
   std::unique_ptr<BackgroundThread> size_background_;
+  std::unique_ptr<BackgroundThread> disk_background_;
   std::unique_ptr<BackgroundThread> readers_;
   std::unique_ptr<MapSaver> map_saver_;
   std::unique_ptr<DiskMonitor> disk_;
@@ -632,6 +633,8 @@ absl::Status NodeImpl::StartHost() {
   parts.background = background_.get();
   size_background_ = std::make_unique<BackgroundThread>();
   parts.size_background = size_background_.get();
+  disk_background_ = std::make_unique<BackgroundThread>();
+  parts.disk_background = disk_background_.get();
   disk_ = std::make_unique<DiskMonitor>(
       DiskMonitor::OfStoreAndLog(directory_->db_path(), directory_->wal_path(),
                                  settings_.disk_reserve_bytes),
@@ -975,6 +978,7 @@ ExitCode NodeImpl::WaitUntilStopped() {
   fetcher_.reset();
   LogInfo(EventType::kServer, "requests drained");
   metrics_.reset();
+  disk_background_->Stop();
   background_->Stop();
   map_saver_->Save();
   wal_thread_.reset();
@@ -1031,6 +1035,7 @@ void NodeImpl::Release() {
   // The host lets go of the fetcher before that ends.
   if (host_ != nullptr && fetcher_ != nullptr) host_->Stop();
   fetcher_.reset();
+  if (disk_background_ != nullptr) disk_background_->Stop();
   if (background_ != nullptr) background_->Stop();
   wal_thread_.reset();
   host_.reset();

@@ -162,6 +162,13 @@ bool ParseDataKey(absl::string_view whole, uint32_t* slot,
   return true;
 }
 
+bool IsReadByKey(absl::string_view key) {
+  constexpr size_t kSpaceAt = 8;
+  if (key.size() <= kSpaceAt) return true;
+  const auto space = static_cast<Space>(key[kSpaceAt]);
+  return space < Space::kChanges || space > Space::kSortedKeys;
+}
+
 bool ParseChangeKey(absl::string_view whole, uint64_t* move, Version* version) {
   Reader in(whole);
   uint64_t group = 0;

@@ -104,6 +104,9 @@ bool ParseGroup(absl::string_view key, raft::GroupId* out);
 bool ParseDataKey(absl::string_view whole, uint32_t* slot,
                   absl::string_view* key);
 
+// False for indexes, events and other records that only scans read.
+bool IsReadByKey(absl::string_view key);
+
 bool ParseChangeKey(absl::string_view whole, uint64_t* move, Version* version);
 
 // Changes with every batch that is applied.

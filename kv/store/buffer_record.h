@@ -8,6 +8,7 @@
 #include <cstdlib>
 #include <cstring>
 #include <new>
+#include <string>
 #include <utility>
 
 #include "absl/strings/string_view.h"
@@ -62,8 +63,10 @@ class BufferRecord {
         key_size_(key_size),
         value_size_(value_size) {}
   const char* bytes() const { return reinterpret_cast<const char*>(this + 1); }
+  size_t block_size() const { return sizeof *this + key_size_ + value_size_; }
 
   const bool deleted_;
+  bool mapped_ = false;
   const uint64_t hash_;
   const uint32_t key_size_;
   const uint32_t value_size_;
@@ -92,6 +95,10 @@ class RecordRef {
     return RecordRef(record);
   }
 
+  // Moves a new record to a mapped file without a name, whose pages the kernel
+  // can evict. If that fails, the record stays in memory.
+  static RecordRef Spill(const std::string& directory, RecordRef record);
+
   static RecordRef Share(const BufferRecord* record) {
     auto* shared = const_cast<BufferRecord*>(record);
     shared->refs_.fetch_add(1, std::memory_order_relaxed);
@@ -115,6 +122,10 @@ class RecordRef {
         record_->refs_.fetch_sub(1, std::memory_order_acq_rel) != 1) {
       return;
     }
+    if (record_->mapped_) [[unlikely]] {
+      Unmap();
+      return;
+    }
     record_->~BufferRecord();
     std::free(record_);
   }
@@ -125,6 +136,7 @@ class RecordRef {
 
  private:
   explicit RecordRef(BufferRecord* record) : record_(record) {}
+  void Unmap();
   BufferRecord* record_ = nullptr;
 };
 

@@ -56,6 +56,8 @@ constexpr uint64_t kReadsOfAMiss = 4;
 
 class BufferBatch : public Batch {
  public:
+  explicit BufferBatch(const BufferOptions* options) : options_(*options) {}
+
   void Put(absl::string_view key, absl::string_view value) override {
     Add({key, HashKey(key)}, value, "", false);
   }
@@ -84,8 +86,14 @@ class BufferBatch : public Batch {
     bytes_ += key.bytes.size() + head.size() + tail.size();
     changes_.push_back(
         {RecordRef::Make(key.hash, key.bytes, head, deleted, tail), {}});
+    if (bytes_ > options_.spill_bytes &&
+        head.size() + tail.size() >= kLargeValueBytes) [[unlikely]] {
+      RecordRef& record = changes_.back().record;
+      record = RecordRef::Spill(options_.spill_directory, std::move(record));
+    }
   }
 
+  const BufferOptions& options_;
   std::vector<BufferTable::Change> changes_;
   uint64_t bytes_ = 0;
 };
@@ -150,7 +158,7 @@ class BufferedEngine : public Engine {
       : options_(options),
         below_(std::move(below)),
         table_(options.cache_bytes),
-        cache_(below_.get(), options.value_cache_bytes) {
+        cache_(below_.get(), options.value_cache_bytes, options.is_cached) {
     if (schedule) {
       notify_ = [this, schedule = std::move(schedule)] {
         schedule([this] { AwaitAndWriteOut(); });
@@ -175,7 +183,7 @@ class BufferedEngine : public Engine {
   }
 
   std::unique_ptr<Batch> NewBatch() override {
-    return std::make_unique<BufferBatch>();
+    return std::make_unique<BufferBatch>(&options_);
   }
 
   absl::Status Apply(Batch* batch) override {
@@ -229,6 +237,12 @@ class BufferedEngine : public Engine {
     ReadMany(reads, ValueCache::Disk::kSkip);
     // The others are counted when they are read again.
     CountReads(std::ranges::count_if(reads, &KeyRead::done));
+  }
+
+  RecordRef Spill(absl::string_view value, size_t held) const override {
+    if (held <= options_.spill_bytes) return {};
+    return RecordRef::Spill(options_.spill_directory,
+                            RecordRef::Make(0, "", value, false));
   }
 
   bool reads_go_to_files() const override { return reads_go_to_files_; }
@@ -374,8 +388,14 @@ class BufferedEngine : public Engine {
     const auto fill = [&](Batch* batch) { WriteTo(run, batch); };
     uint64_t cost = 0;
     for (const BufferTable::Frozen& generation : run) cost += generation->cost;
-    if (cost >= options_.direct_bytes && below_->ApplySorted(fill).ok()) {
-      return absl::OkStatus();
+    if (cost >= options_.direct_bytes) {
+      absl::Status direct = below_->ApplySorted(fill);
+      // A batch would make two more copies.
+      if (absl::IsUnavailable(direct) && cost > options_.spill_bytes / 2 &&
+          below_->Flush().ok()) {
+        direct = below_->ApplySorted(fill);
+      }
+      if (direct.ok()) return direct;
     }
     const std::unique_ptr<Batch> batch = below_->NewBatch();
     fill(batch.get());

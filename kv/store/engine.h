@@ -189,6 +189,11 @@ class Engine {
       read.found = found.value_or(false);
     }
   }
+  // For a caller that holds `held` bytes of values: a copy of `value` that
+  // takes no memory, or none if it can afford to keep the value.
+  virtual RecordRef Spill(absl::string_view /*value*/, size_t /*held*/) const {
+    return {};
+  }
   // Many of the latest reads were not answered from memory.
   virtual bool reads_go_to_files() const { return false; }
   virtual std::unique_ptr<View> NewView() const = 0;
@@ -244,6 +249,9 @@ struct EngineOptions {
   // What else needs room where the store is opened anew: after a full disk,
   // background_error() says ABORTED when there is as much.
   uint64_t room_to_open_bytes = 0;
+  // For little memory. A cursor or compaction holds a block of each new file,
+  // which may be a large value. So there are fewer of those and more levels.
+  bool low_memory = false;
 };
 
 // RocksDB in `dir`, created when it is not there; RocksDB's own log is off,
@@ -269,6 +277,11 @@ struct BufferOptions {
   uint64_t cache_bytes = 64 << 20;
   // Small values of the engine below, packed closely.
   uint64_t value_cache_bytes = 0;
+  // The keys that are worth that cache; null: all.
+  bool (*is_cached)(absl::string_view key) = nullptr;
+  // Beyond this size, a batch keeps its large values in temporary files.
+  uint64_t spill_bytes = UINT64_MAX;
+  std::string spill_directory = {};
 };
 
 // Puts a write buffer and cache of values in front of `engine`: a change costs

@@ -29,6 +29,7 @@
 #include "kv/store/compaction_room.h"
 #include "kv/store/engine.h"
 #include "kv/store/range_set.h"
+#include "kv/store/rocks_block_policy.h"
 #include "kv/store/rocks_compaction.h"
 #include "kv/store/rocks_direct_write.h"
 #include "kv/store/rocks_errors.h"
@@ -51,12 +52,7 @@ constexpr int kMaxWriteBuffers = 4;
 // so many are there they are merged with all of the level below, so that more
 // of them mean less work for each write; a read asks the filter of each.
 constexpr int kMaxNewFiles = 20;
-// With so many of them RocksDB's compaction is behind. Table files are taken
-// over whatever their number; memtables are not flushed then, so that writers
-// wait.
-constexpr int kMaxDirectFiles = 2 * kMaxNewFiles;
-// Batches wait as well then.
-constexpr int kMaxFilesForWrites = kMaxDirectFiles + 4;
+constexpr int kMaxNewFilesWithLowMemory = 8;
 // While compactions find no room on the disk; every read asks all of them.
 constexpr int kMaxFilesWithoutRoom = 400;
 constexpr char kFirstManifest[] = "MANIFEST-000001";
@@ -139,7 +135,7 @@ class RocksEngine : public Engine {
     if (!error.ok()) return error;
     auto* rocks = static_cast<RocksBatch*>(batch);
     if (!rocks->error().ok()) return rocks->error();
-    if (HasFiles(kMaxFilesForWrites)) {
+    if (HasFiles(max_files_for_writes_)) {
       return absl::ResourceExhaustedError(
           "too many files are waiting for compaction");
     }
@@ -150,7 +146,7 @@ class RocksEngine : public Engine {
       absl::FunctionRef<void(Batch* batch)> fill) override {
     absl::Status error = errors_->error();
     if (!error.ok()) return error;
-    if (HasFiles(kMaxDirectFiles)) {
+    if (HasFiles(max_direct_files_)) {
       return absl::UnavailableError(
           "too many files are waiting for compaction");
     }
@@ -178,7 +174,7 @@ class RocksEngine : public Engine {
   // Afterwards Apply() has room.
   absl::Status Flush() override {
     errors_->WaitForCompactions(
-        [this] { return HasFiles(kMaxFilesForWrites); });
+        [this] { return HasFiles(max_files_for_writes_); });
     absl::Status status = ToStatus(db_->Flush(rocksdb::FlushOptions()));
     return status.ok() ? errors_->error() : status;
   }
@@ -255,6 +251,14 @@ class RocksEngine : public Engine {
   const std::shared_ptr<CompactionRoom> room_;
   const std::shared_ptr<RocksErrors> errors_;
   const std::unique_ptr<rocksdb::DB> db_;
+  // With so many new files RocksDB's compaction is behind. Table files are
+  // taken over whatever their number; memtables are not flushed then, so that
+  // writers wait.
+  const int max_direct_files_ =
+      2 * db_->GetOptions().level0_file_num_compaction_trigger;
+  // Batches wait as well then; with low memory, at once.
+  const int max_files_for_writes_ =
+      max_direct_files_ + (max_direct_files_ < 2 * kMaxNewFiles ? 0 : 4);
   rocksdb::WriteOptions write_options_;
   mutable RocksMultiGet multi_get_;
   RangeSet ingested_ranges_;
@@ -279,6 +283,11 @@ rocksdb::BlockBasedTableOptions TableOptions(const EngineOptions& options) {
       rocksdb::PinningTier::kAll;
   table.data_block_index_type =
       rocksdb::BlockBasedTableOptions::kDataBlockBinaryAndHash;
+  table.flush_block_policy_factory = NewBlockPolicy();
+  if (options.low_memory) {  // a seek then reads only the blocks that it needs
+    table.index_type =
+        rocksdb::BlockBasedTableOptions::kBinarySearchWithFirstKey;
+  }
   return table;
 }
 
@@ -300,6 +309,12 @@ rocksdb::Options MakeOptions(const std::string& dir, rocksdb::Env* env,
   o.level_compaction_dynamic_level_bytes = true;
   o.max_bytes_for_level_base = kLevelBaseBytes;
   o.level0_file_num_compaction_trigger = kMaxNewFiles;
+  if (options.low_memory) {
+    o.level0_file_num_compaction_trigger = kMaxNewFilesWithLowMemory;
+    o.max_write_buffer_number = 2;
+    o.target_file_size_base = options.write_buffer_bytes;
+    o.max_bytes_for_level_base = 8 * options.write_buffer_bytes;
+  }
   // Before that RocksEngine lets writers wait, which knows why.
   o.level0_slowdown_writes_trigger = kMaxFilesWithoutRoom;
   o.level0_stop_writes_trigger = kMaxFilesWithoutRoom;

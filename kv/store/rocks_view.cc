@@ -42,6 +42,10 @@ class RocksCursor : public Cursor {
   RocksCursor& operator=(const RocksCursor&) = delete;
 
   void Seek(absl::string_view key) override {
+    // Walks seek once for each slot, and would pass the same deleted values.
+    if (!reverse_ && !from_.empty() && status_.ok() && key > from_ &&
+        (!valid_ || key <= key_))
+      return;
     from_.assign(key.data(), key.size());
     if (!status_.ok()) Renew();
     GoThere();

@@ -8,7 +8,9 @@
 
 namespace kv739::kv {
 
-ValueCache::ValueCache(const Engine* below, uint64_t bytes) : below_(below) {
+ValueCache::ValueCache(const Engine* below, uint64_t bytes,
+                       bool (*is_cached)(absl::string_view key))
+    : below_(below), is_cached_(is_cached) {
   // A fifth is left for the tables that find entries.
   const uint64_t each = std::min<uint64_t>(bytes / 5 * 4 / kShards, UINT32_MAX);
   shards_.reserve(kShards);
@@ -27,6 +29,7 @@ bool ValueCache::Find(const HashedKey& key, std::string* value) {
 
 void ValueCache::Keep(const HashedKey& key, absl::string_view value,
                       uint64_t changes) {
+  if (is_cached_ != nullptr && !is_cached_(key.bytes)) return;
   Shard& shard = *shards_[ShardOf(key.hash)];
   const std::lock_guard lock(shard.mutex);
   // Whoever changes these later takes the lock afterwards, and corrects it.
@@ -87,12 +90,16 @@ void ValueCache::WrittenOut(const BufferGeneration& generation) {
   if (!KV739_PLANTED(U2_cache_keeps_a_deleted_range)) Erase(generation.ranges);
   absl::Span<const RecordRef> rest = generation.records;
   while (!rest.empty()) {
-    const auto some = rest.subspan(0, kMaxReadTogether);
-    rest.remove_prefix(some.size());
+    std::array<const BufferRecord*, kMaxReadTogether> some = {};
     std::array<uint64_t, kMaxReadTogether> hashes = {};
-    for (size_t n = 0; n < some.size(); ++n) hashes[n] = some[n]->hash();
-    Prefetch({hashes.data(), some.size()});
-    for (const RecordRef& record : some) {
+    size_t count = 0;
+    for (; count < some.size() && !rest.empty(); rest.remove_prefix(1)) {
+      if (is_cached_ != nullptr && !is_cached_(rest[0]->key())) continue;
+      some[count] = rest[0].get();
+      hashes[count++] = rest[0]->hash();
+    }
+    Prefetch({hashes.data(), count});
+    for (const BufferRecord* record : absl::MakeSpan(some).first(count)) {
       Shard& shard = *shards_[ShardOf(record->hash())];
       const std::lock_guard lock(shard.mutex);
       if (record->deleted() ||

@@ -31,7 +31,8 @@ namespace kv739::kv {
 class ValueCache {
  public:
   // Grows to about `bytes`. `below` outlives it.
-  ValueCache(const Engine* below, uint64_t bytes);
+  ValueCache(const Engine* below, uint64_t bytes,
+             bool (*is_cached)(absl::string_view key) = nullptr);
 
   enum class Disk { kWait, kSkip };
   // As those of Engine; with kSkip, as Engine::ReadCached().
@@ -68,6 +69,7 @@ class ValueCache {
   void Erase(const DeletedRanges& ranges);
 
   const Engine* const below_;
+  bool (*const is_cached_)(absl::string_view key);
   std::vector<std::unique_ptr<Shard>> shards_;
   std::atomic<uint64_t> changes_{0};
   std::atomic<uint64_t> misses_{0};

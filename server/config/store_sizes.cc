@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <random>
 
+#include "kv/format/records.h"
 #include "server/log/logging.h"
 
 namespace kv739::server {
@@ -48,6 +49,8 @@ kv::BufferOptions BufferOptionsOf(const Settings& settings, uint64_t memory) {
   buffer.max_run_factor =
       std::clamp<uint64_t>(memory / 32 / buffer.max_dirty_bytes, 1, 4);
   buffer.value_cache_bytes = memory / 100 * settings.value_cache_percent;
+  buffer.is_cached = kv::IsReadByKey;
+  buffer.spill_bytes = memory / 24;
   return buffer;
 }
 

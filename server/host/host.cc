@@ -220,6 +220,10 @@ class Host::Impl final : public Host {
   // Asks for the free space in the background.
   void WatchDisk();
   void TellDiskLow();
+  Background* disk_background() const {
+    return parts_.disk_background != nullptr ? parts_.disk_background
+                                             : parts_.background;
+  }
   // Repeated until the cluster map has it.
   void ReportZone();
   // In the background.
@@ -233,6 +237,7 @@ class Host::Impl final : public Host {
   RecoveryGuard guard_{parts_.maps};
   std::atomic<uint64_t> disk_ticks_{0};
   std::atomic<uint64_t> zone_ticks_{0};
+  std::atomic<bool> looking_after_{false};
   std::atomic<bool> disk_asked_{false};
   std::atomic<bool> peer_connected_{false};  // since the last disk check
   std::atomic<bool> receiving_{false};       // slots or a new replica
@@ -356,9 +361,14 @@ void Host::Impl::WatchDisk() {
   const bool regular = ticks % NodeConditions::kRepeatTicks == 0;
   const bool receiving = ticks % kReceivingTicks == 0 && receiving_;
   if (!regular && !receiving && !peer_connected_) return;
+  if (regular && parts_.look_after && !looking_after_.exchange(true)) {
+    parts_.background->Run([this] {
+      parts_.look_after();
+      looking_after_ = false;
+    });
+  }
   if (disk_asked_.exchange(true)) return;
-  parts_.background->Run([this, ticks, regular] {
-    if (regular && parts_.look_after) parts_.look_after();
+  disk_background()->Run([this, ticks, regular] {
     const bool changed = parts_.disk->Check();
     const bool low = parts_.disk->low();
     const std::string what = low ? parts_.disk->Describe() : std::string();
@@ -383,7 +393,7 @@ void Host::Impl::WatchDisk() {
 void Host::Impl::TellLoad() {
   if (!reports_.LoadMatters()) return;
   CollectStats([this](HostStats stats) {
-    parts_.background->Run(
+    disk_background()->Run(
         [this, stats = std::move(stats)] { reports_.TellLoad(stats); });
   });
 }

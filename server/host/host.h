@@ -61,6 +61,9 @@ struct HostParts {
   // Counts keys, which must not delay flushes. Null: sizes are not measured.
   // Its jobs use only the engine and the clock.
   Background* size_background = nullptr;
+  // Checks and reports the disk, which must not wait for flushes. Null:
+  // `background` does.
+  Background* disk_background = nullptr;
   DiskMonitor* disk = nullptr;  // may be null: there is always room
   SlowLog* slow_log = nullptr;  // may be null
   // Called by the background every second or so; may be null.

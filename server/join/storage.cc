@@ -9,6 +9,7 @@
 #include "server/log/logging.h"
 #include "server/os/exit_code.h"
 #include "server/os/process_end.h"
+#include "server/os/usable_memory.h"
 #include "server/replica/replica_store.h"
 
 namespace kv739::server {
@@ -109,14 +110,16 @@ absl::Status StorageOpener::BeginAnew() {
 }
 
 absl::Status StorageOpener::OpenEngine() {
-  auto engine = kv::OpenRocksEngine(directory_->db_path(),
-                                    EngineOptionsOf(parts_.settings));
+  kv::EngineOptions options = EngineOptionsOf(parts_.settings);
+  options.low_memory = parts_.memory_bytes < kLowMemoryBytes;
+  auto engine = kv::OpenRocksEngine(directory_->db_path(), options);
   if (!engine.ok()) {
     return WithExit(MarkStoreDamage(engine.status()), kExitDirectory);
   }
-  engine_ = kv::NewBufferedEngine(
-      *std::move(engine),
-      BufferOptionsOf(parts_.settings, parts_.memory_bytes));
+  kv::BufferOptions buffer =
+      BufferOptionsOf(parts_.settings, parts_.memory_bytes);
+  buffer.spill_directory = directory_->db_path();
+  engine_ = kv::NewBufferedEngine(*std::move(engine), buffer);
   return absl::OkStatus();
 }
 

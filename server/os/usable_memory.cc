@@ -8,6 +8,10 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 
+// NOLINTNEXTLINE(readability-identifier-naming)
+extern "C" [[gnu::weak]] int mallctl(const char*, void*, size_t*, void*,
+                                     size_t);
+
 namespace kv739::server {
 namespace {
 
@@ -34,6 +38,17 @@ uint64_t MemoryBudget::Scale(uint64_t full, uint64_t least) const {
   if (!limited || bytes >= kEnoughForDefaults) return full;
   const uint64_t mebibytes = (full >> 20) * bytes / kEnoughForDefaults;
   return std::min(full, std::max(least, mebibytes << 20));
+}
+
+void ReturnFreedMemorySoon() {
+  if (mallctl == nullptr) return;  // another allocator
+  ssize_t milliseconds = 100;
+  for (const char* name : {"arenas.dirty_decay_ms", "arena.0.dirty_decay_ms",
+                           "arena.1.dirty_decay_ms"}) {
+    mallctl(name, nullptr, nullptr, &milliseconds, sizeof milliseconds);
+  }
+  bool on = true;
+  mallctl("background_thread", nullptr, nullptr, &on, sizeof on);
 }
 
 MemoryBudget UsableMemory(const std::string& root) {

@@ -7,6 +7,9 @@
 
 namespace kv739::server {
 
+// Below this, a server gives up some speed to save memory.
+inline constexpr uint64_t kLowMemoryBytes = 768 << 20;
+
 struct MemoryBudget {
   uint64_t bytes = 0;
   // `bytes` comes from the limit of a control group (a container, a unit of
@@ -21,6 +24,9 @@ struct MemoryBudget {
 // The host's memory, or the lowest limit of the process's control groups. /proc
 // and /sys are looked for below `root`.
 MemoryBudget UsableMemory(const std::string& root = "");
+
+// By default, jemalloc keeps freed pages for ten seconds or more.
+void ReturnFreedMemorySoon();
 
 }  // namespace kv739::server
 

@@ -276,7 +276,12 @@ void Replica::Step(raft::NodeId from, raft::Message message) {
     return;
   }
   // The leader sends them again, and slows down if a majority is so far behind.
-  if (append != nullptr && behind_ticks_ >= kBehindTicks) return;
+  if (append != nullptr &&
+      (behind_ticks_ >= kBehindTicks ||
+       (apply_stalled_ &&
+        unapplied_bytes_ > options_.raft.max_uncommitted_bytes))) {
+    return;
+  }
   // Who does not know its group yet has no vote in it: it may have been here
   // before and have forgotten, with its log, what it acknowledged. Whoever asks
   // goes by an old configuration, in which it still counts; a member that is to
@@ -697,6 +702,8 @@ void Replica::TakeReady(Turn& turn) {
                                         std::move(ready.send_after_persist)});
   }
   for (raft::Entry& entry : ready.committed) {
+    if (unapplied_.empty()) unapplied_bytes_ = 0;
+    unapplied_bytes_ += entry.data->size();
     unapplied_.push_back(std::move(entry));
   }
   if (!ready.committed.empty()) {

@@ -292,6 +292,7 @@ class Replica {
   OperationQueue requested_reads_;     // of this turn
   std::deque<Pending> pending_;        // by index
   std::deque<raft::Entry> unapplied_;  // committed, in order
+  uint64_t unapplied_bytes_ = 0;       // a snapshot may have covered some
   bool apply_stalled_ = false;         // the store takes nothing now
   uint32_t stalled_ticks_ = 0;         // since when, while entries wait
   std::string stalled_by_;

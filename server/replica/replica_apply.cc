@@ -56,7 +56,6 @@ absl::Status Replica::ApplyCommitted(size_t* allowed, Turn& turn) {
       turn.cut_short = apply_behind_ = true;
       break;
     }
-    // One batch of what is there; the core bounds it too (max_apply_bytes).
     const ApplyBatch batch =
         NextBatch(unapplied_, std::min(*allowed, kMaxApplied));
     const auto end = unapplied_.begin() + static_cast<ptrdiff_t>(batch.count);
@@ -76,6 +75,8 @@ absl::Status Replica::ApplyCommitted(size_t* allowed, Turn& turn) {
     std::move(entries.begin() + applied, entries.end(), unapplied_.begin());
     if (!read.ok()) return OnApplyFailed(read.status(), turn);
     entries.resize(applied);
+    for (const raft::Entry& entry : entries)
+      unapplied_bytes_ -= entry.data->size();
     read_bytes += *read;
     *allowed -= std::min(*allowed, batch.weight);
     turn.stats->entries_per_apply.Observe(entries.size());

@@ -27,8 +27,12 @@ absl::Span<const TaskType* const> TaskTypes() {
 
 ApplyBatch NextBatch(const std::deque<raft::Entry>& entries, size_t limit) {
   ApplyBatch batch;
-  for (; batch.count < entries.size() && batch.weight < limit; ++batch.count) {
+  constexpr size_t kMaxBatchBytes = 4 << 20;
+  for (size_t bytes = 0; batch.count < entries.size() && batch.weight < limit &&
+                         bytes < kMaxBatchBytes;
+       ++batch.count) {
     const raft::Entry& entry = entries[batch.count];
+    bytes += entry.data->size();
     if (entry.kind != raft::EntryKind::kCommand ||
         kv::IsUntimedWrite(*entry.data)) {
       ++batch.weight;

@@ -34,11 +34,8 @@ struct ExpiryRound {
   std::vector<kv::DueSearch> searches;
   std::vector<kv::Millis> next;  // for each search that was made
   std::vector<kv::Expire::Key> keys;
-  std::vector<size_t> sampled_bytes;  // for every kKeysPerSample-th key
-  // If there are any, the round takes only their keys that became due in the
-  // last `window_ms`.
-  std::vector<kv::Subscription> watched;
-  kv::Millis window_ms = 0;
+  std::vector<size_t> sampled_bytes;      // for every kKeysPerSample-th key
+  std::vector<kv::Subscription> watched;  // if any, it takes only their keys
   absl::Status status;
   size_t entries = 0;  // in flight
   bool failed = false;
@@ -57,15 +54,15 @@ struct ExpiryRound {
       next.push_back(*left);
     }
   }
-  // It leaves `next` empty, so that later rounds repeat the searches.
   void SearchWatched(const kv::View& view, raft::GroupId group) {
     kv::FeedTable filter;
     for (const kv::Subscription& one : watched) filter.Add(one);
-    for (kv::DueSearch search : searches) {
-      search.from = search.now - std::min(search.now - search.from, window_ms);
+    for (const kv::DueSearch& search : searches) {
       std::vector<kv::Expire::Key> due;
-      status = kv::FindDueKeys(view, group, search, kKeysExaminedInSlot, &due)
-                   .status();
+      const auto left =
+          kv::FindDueKeys(view, group, search, kKeysExaminedInSlot, &due);
+      status = left.status();
+      next.push_back(left.value_or(0));
       for (kv::Expire::Key& one : due) {
         if (filter.Covers(one.key)) keys.push_back(std::move(one));
       }
@@ -126,9 +123,10 @@ class ExpiryTask final : public ReplicaTask {
 
   void Reset() {
     schedule_ = nullptr;
+    unexamined_.reset();
     round_ = nullptr;
     behind_since_.reset();
-    backlog_ms_ = next_watched_round_ = watched_until_ = 0;
+    backlog_ms_ = next_watched_round_ = 0;
     context_.SetExpiry(0, false);
   }
 
@@ -140,10 +138,12 @@ class ExpiryTask final : public ReplicaTask {
     std::shared_ptr<const kv::SlotTable> table = machine.slots();
     if (table == nullptr) return false;
     if (schedule_ == nullptr) schedule_ = std::make_unique<ExpirySchedule>();
+    if (unexamined_) unexamined_->SetTable(table);
     schedule_->SetTable(std::move(table));
     const kv::Millis now = context_.now();
     for (const auto& [slot, expiry] : context_.TakeNewExpiries()) {
       schedule_->Note(slot, expiry, now);
+      if (unexamined_) unexamined_->Note(slot, expiry, now);
     }
     // A key that an intent holds is overdue, but is no sign of overload.
     backlog_ms_ =
@@ -165,10 +165,11 @@ class ExpiryTask final : public ReplicaTask {
           context_.machine().feed().table().subscriptions(),
           std::back_inserter(round_->watched),
           [now](const kv::Subscription& one) { return one.until >= now; });
-      round_->window_ms = now - std::exchange(watched_until_, now);
+      if (!unexamined_) unexamined_ = *schedule_;
     }
-    round_->searches = schedule_->TakeDue(
-        now, round_->watched.empty() ? kSlotsOfRound : kv::kSlotCount);
+    round_->searches = round_->watched.empty()
+                           ? schedule_->TakeDue(now, kSlotsOfRound)
+                           : unexamined_->TakeDue(now, kv::kSlotCount);
     if (round_->searches.empty()) return EndRound();
     context_.Run(TaskPort::Priority::kBackground,
                  [this, round = round_, group = context_.group(),
@@ -225,12 +226,18 @@ class ExpiryTask final : public ReplicaTask {
     for (size_t n = 0; n < round->searches.size(); ++n) {
       const kv::DueSearch& search = round->searches[n];
       const bool done = !round->failed && n < round->next.size();
-      schedule_->Note(search.slot, done ? round->next[n] : search.from, now);
+      const kv::Millis next = done ? round->next[n] : search.from;
+      if (round->watched.empty()) {
+        schedule_->Note(search.slot, next, now);
+      } else {  // the other rounds find what it has skipped
+        unexamined_->Note(search.slot, std::max(next, search.now), now);
+      }
     }
     schedule_->Recompute(now);
     if (!round->watched.empty()) next_watched_round_ = now + kWatchedRoundMs;
     if (!round->IsFull()) {
       behind_since_.reset();
+      unexamined_.reset();
     } else if (!behind_since_) {
       behind_since_ = now;
     }
@@ -246,7 +253,7 @@ class ExpiryTask final : public ReplicaTask {
   std::optional<kv::Millis> behind_since_;  // every round since then was full
   kv::Millis backlog_ms_ = 0;
   kv::Millis next_watched_round_ = 0;
-  kv::Millis watched_until_ = 0;  // the start of the last such round
+  std::optional<ExpirySchedule> unexamined_;  // by those rounds
 };
 
 }  // namespace

@@ -53,9 +53,10 @@ class SmallServers(fixture.Cluster):
             command = ["sh", "-c", enter, self.groups[name], *command]
         return super().spawn(command, name, **variables)
 
-    def peak_mib(self):
-        return max(int(re.search(r"VmHWM:\s+(\d+)", Path(f"/proc/{one.pid}/status").read_text())[1])
-                   for one in self.servers.values()) >> 10
+    def memory_mib(self):
+        """Of the largest server, without the pages of files, which the kernel can evict."""
+        status = "".join(Path(f"/proc/{s.pid}/status").read_text() for s in self.servers.values())
+        return max(map(int, re.findall(r"RssAnon:\s+(\d+)", status)), default=0) >> 10
 
     def free_mib(self):
         disks = [os.statvfs(self.disk(address)) for address in self.addresses]

@@ -6,9 +6,9 @@ workload must succeed again after each cycle.
 """
 
 import argparse
-import concurrent.futures
 import itertools
 import multiprocessing
+import threading
 import time
 from pathlib import Path
 
@@ -28,6 +28,7 @@ class Soak:
     def __init__(self, cluster):
         self.cluster = cluster
         self.least_free_mib = DISK_MIB
+        self.peak_mib = 0
         self.latencies = multiprocessing.RawArray("l", 30_000)
         self.successes = {one: multiprocessing.RawValue("l") for one in workloads.ROUNDS}
         config = str(cluster.config)
@@ -45,22 +46,26 @@ class Soak:
                 server.check_running()
             check(all(worker.is_alive() for worker in self.workers), "a workload has failed")
             self.least_free_mib = min(self.least_free_mib, self.cluster.free_mib())
+            self.peak_mib = max(self.peak_mib, self.cluster.memory_mib())
             return condition()
         fixture.wait_for(what, checked, 300)
 
-    def fill(self, numbers):
-        while all(server.poll() is None for server in self.cluster.servers.values()):
+    def fill(self, numbers, full):
+        while not full.is_set():
             try:
                 self.client.set(f"fill/{next(numbers)}", workloads.LARGEST)
             except kv739.Error as error:
                 if "the disk is full" in str(error):
-                    return
+                    full.set()
 
     def cycle(self):
         numbers = itertools.count()
-        with concurrent.futures.ThreadPoolExecutor(4) as pool:
-            writers = [pool.submit(self.fill, numbers) for _ in range(4)]
-            self.wait_for("full disks", lambda: all(writer.done() for writer in writers))
+        full = threading.Event()
+        writers = [threading.Thread(target=self.fill, args=(numbers, full), daemon=True)
+                   for _ in range(4)]
+        for writer in writers:
+            writer.start()
+        self.wait_for("full disks", lambda: not any(writer.is_alive() for writer in writers))
         renewals = self.successes[workloads.renewals]
         least, end = renewals.value + 2, time.monotonic() + FULL_SECONDS
         self.wait_for("renewals", lambda: renewals.value >= least and time.monotonic() > end)
@@ -93,10 +98,10 @@ def main():
         soak.wait_for_rounds()
         while time.monotonic() < start + 60 * options.minutes:
             soak.cycle()
-            print(f"after {time.monotonic() - start:.0f} s: peak {cluster.peak_mib()} MiB, "
+            print(f"after {time.monotonic() - start:.0f} s: peak {soak.peak_mib} MiB, "
                   f"least free {soak.least_free_mib} MiB, p99 {soak.p99_ms()} ms", flush=True)
         backup.check_running()
-        check(cluster.peak_mib() <= MEMORY_MIB, "a server has exceeded its memory limit")
+        check(soak.peak_mib <= MEMORY_MIB, "a server has exceeded its memory limit")
         check(soak.least_free_mib > 0, "a server has used up its reserve")
         check(soak.p99_ms() <= MAX_P99_MS, "small gets are too slow")
 

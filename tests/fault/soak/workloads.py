@@ -53,8 +53,8 @@ def slow_watchers(client):
             stream.connect(("127.0.0.1", 8080 + n % 3))
             stream.sendall(b"GET /v1/watch?prefix=config/ HTTP/1.1\r\nHost: localhost\r\n"
                            b"Accept: text/event-stream\r\n\r\n")
-            if not stream.recv(4096).startswith(b"HTTP/1.1 200"):
-                raise Rejected("a watch does not start")
+            if not (response := stream.recv(4096)).startswith(b"HTTP/1.1 200"):
+                raise Rejected(response.rpartition(b"\r\n\r\n")[2])
         client.transaction(then=[Operation.set(f"config/{n}", LARGEST) for n in range(4)])
         time.sleep(30)
 

@@ -123,12 +123,17 @@ class TestEngine {
       return;
     }
     if (dir_ == nullptr) dir_ = std::make_unique<TempDir>();
-    auto engine = OpenRocksEngine(dir_->path(), SmallEngine());
+    EngineOptions options = SmallEngine();
+    options.low_memory = kind_ == Kind::kDirect;
+    auto engine = OpenRocksEngine(dir_->path(), options);
     ASSERT_TRUE(engine.ok()) << engine.status();
     engine_ = *std::move(engine);
     if (kind_ == Kind::kRocks) return;
     BufferOptions buffer = SmallBuffer();
-    if (kind_ == Kind::kDirect) buffer.direct_bytes = 0;
+    if (kind_ == Kind::kDirect) {
+      buffer.direct_bytes = buffer.spill_bytes = 0;
+      buffer.spill_directory = dir_->path();
+    }
     engine_ = NewBufferedEngine(std::move(engine_), buffer);
   }
 
