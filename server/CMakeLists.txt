@@ -74,7 +74,7 @@ kv739_library(kv739_redis ${redis_sources})
 kv739_unity(kv739_redis)
 kv739_no_exceptions(kv739_redis)
 target_link_libraries(kv739_redis PUBLIC kv739_server
-  PRIVATE kv739_admin_report absl::cleanup absl::str_format OpenSSL::Crypto PkgConfig::LUA PkgConfig::SECCOMP)
+  PRIVATE absl::cleanup absl::str_format OpenSSL::Crypto PkgConfig::LUA PkgConfig::SECCOMP)
 
 kv739_library(kv739_main main.cc node.cc)
 kv739_unity(kv739_main)

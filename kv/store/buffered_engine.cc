@@ -395,7 +395,11 @@ class BufferedEngine : public Engine {
           below_->Flush().ok()) {
         direct = below_->ApplySorted(fill);
       }
-      if (direct.ok()) return direct;
+      const bool too_large =
+          cost / 2 > std::max(options_.spill_bytes,
+                              run_factor_ * options_.max_dirty_bytes);
+      if (direct.ok() || (too_large && absl::IsResourceExhausted(direct)))
+        return direct;
     }
     const std::unique_ptr<Batch> batch = below_->NewBatch();
     fill(batch.get());

@@ -421,7 +421,9 @@ absl::StatusOr<std::unique_ptr<Engine>> OpenRocksEngine(
     const std::string& dir, const EngineOptions& options) {
   absl::Status status = CheckDirectory(dir);
   if (!status.ok()) return status;
-  auto room = std::make_shared<CompactionRoom>(kMaxWriteBuffers *
+  // With low memory, one transaction may be as large as many write buffers.
+  auto room = std::make_shared<CompactionRoom>((options.low_memory ? 4 : 1) *
+                                               kMaxWriteBuffers *
                                                options.write_buffer_bytes);
   auto errors = std::make_shared<RocksErrors>(room, options.room_to_open_bytes);
   std::unique_ptr<rocksdb::Env> env =

@@ -44,6 +44,8 @@ void FitDefaultsTo(const MemoryBudget& memory, Configuration* configuration) {
   fit("limits.max_peer_queue_bytes", &s.max_peer_queue_bytes,
       std::max(2 * queue, s.max_inflight_bytes));
   fit("raft.entry_cache_bytes", &s.entry_cache_bytes, 2 << 20);
+  // A start reads one segment at a time.
+  fit("storage.wal_segment_bytes", &s.wal_segment_bytes, 16 << 20);
   fit("storage.wal_cache_bytes", &s.wal_cache_bytes, 2 << 20);
   fit("storage.write_buffer_bytes", &s.write_buffer_bytes, 4 << 20);
   fit("storage.block_cache_bytes", &s.block_cache_bytes, 16 << 20);

@@ -278,6 +278,13 @@ void Loop::ChooseActive() {
 }
 
 void Loop::HandleTick(Turn& turn) {
+  // If ticking many groups took all of the CPU, their elections would never
+  // settle. Their time then runs at a third of its speed or more.
+  constexpr size_t kManyActive = 100;
+  constexpr uint64_t kPausePerTickTime = 10;
+  const uint64_t began = parts_.clock->MonotonicNanos();
+  if (began < next_tick_nanos_ && ++skipped_ticks_ <= 2) return;
+  skipped_ticks_ = 0;
   ++ticks_;
   load_.Adapt(turn.now_nanos);
   if (ticks_ % kKeeperTicks == 0) ObserveClients(turn);
@@ -292,6 +299,10 @@ void Loop::HandleTick(Turn& turn) {
   for (Replica* replica : active_) {
     replica->Tick(turn.now_nanos, ticks_, *nodes_);
     replica->Touch(turn);
+  }
+  if (active_.size() >= kManyActive) {
+    next_tick_nanos_ =
+        began + kPausePerTickTime * (parts_.clock->MonotonicNanos() - began);
   }
   if (ticks_ % kKeeperTicks == 0 && !stopping_) Keep(turn);
   if (!stopping_ && (replicas_.size() > 1 || prefers_zone_) &&
@@ -370,7 +381,7 @@ void Loop::HandOverForSpace(Turn& turn) {
 }
 
 void Loop::HandleOperations(std::vector<Operation> operations, Turn& turn) {
-  const bool low = conditions_->disk_low();
+  const bool low = conditions_->disk_low() || conditions_->AnyPeerIsLow();
   const RecoveryGuard::Rules recovery = context_.recovery->Get();
   const int64_t allowance = conditions_->write_allowance();
   int64_t written = 0;
@@ -398,17 +409,19 @@ void Loop::HandleOperations(std::vector<Operation> operations, Turn& turn) {
       continue;
     }
     // Others say who leads.
-    if (low && operation.row().needs_disk_space && replica->IsLeader()) {
-      turn.Reject(operation, kv::Code::kOverloaded, conditions_->why());
-      continue;
+    if (low && operation.IsWrite() && replica->IsLeader()) {
+      if (std::string why =
+              space_.WhyRejected(operation, replica->machine(), turn.now_nanos);
+          !why.empty()) {
+        turn.Reject(operation, kv::Code::kOverloaded, std::move(why));
+        continue;
+      }
     }
     if (operation.IsWrite() && !operation.value.empty() &&
         replica->IsLeader()) {
       if (written > allowance &&
           !KV739_PLANTED(D7_writers_overrun_the_reserve)) {
-        turn.Reject(operation, kv::Code::kOverloaded,
-                    "writes are slowed because the disk is nearly full; retry, "
-                    "and free some space");
+        turn.Reject(operation, kv::Code::kOverloaded, kDiskIsNearlyFull);
         continue;
       }
       written += std::ssize(operation.key) + std::ssize(operation.value);

@@ -22,6 +22,7 @@
 #include "server/host/reader_jobs.h"
 #include "server/host/scan_queue.h"
 #include "server/host/size_meter.h"
+#include "server/host/space_gate.h"
 #include "server/membership/leader_balance.h"
 #include "server/membership/node_conditions.h"
 #include "server/membership/node_pulse.h"
@@ -250,6 +251,9 @@ class Loop {
   SizeMeter sizes_{parts_};
   bool stopping_ = false;
   uint64_t ticks_ = 0;
+  uint64_t next_tick_nanos_ = 0;
+  int skipped_ticks_ = 0;  // in a row
+  SpaceGate space_{conditions_, parts_.disk};
   bool was_low_ = false;  // short of disk space, at the last tick
   // Who may get places, and in which map.
   MapHolder::Map candidates_of_;

@@ -51,7 +51,9 @@ class NodeConditions {
   void PeerIsLow(raft::NodeId peer) {
     const std::lock_guard lock(mutex_);
     low_peers_[peer] = ticks_.load(std::memory_order_relaxed);
+    any_low_until_ = low_peers_[peer] + kForgetTicks;
   }
+  bool AnyPeerIsLow() const { return ticks_ < any_low_until_; }
   bool IsLow(raft::NodeId peer) const {
     const std::lock_guard lock(mutex_);
     const auto it = low_peers_.find(peer);
@@ -62,6 +64,7 @@ class NodeConditions {
  private:
   std::atomic<bool> low_{false};
   std::atomic<int64_t> allowance_{INT64_MAX};
+  std::atomic<uint64_t> any_low_until_{0};
   std::atomic<uint64_t> ticks_{0};
   mutable std::mutex mutex_;  // guards what follows
   std::string why_;

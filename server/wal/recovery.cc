@@ -273,6 +273,7 @@ absl::Status Recovery::ReadSegment(size_t i) {
 }
 
 absl::Status Recovery::LoadBytes(const Segment& segment, uint64_t size) {
+  if (size > bytes_.capacity()) std::string().swap(bytes_);  // or it doubles
   bytes_.resize(size);
   if (size == 0) return absl::OkStatus();
   return segment.file->ReadAt(0, size, bytes_.data());

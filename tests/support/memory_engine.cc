@@ -177,6 +177,7 @@ class MemoryEngineImpl : public MemoryEngine {
   }
 
   absl::Status Apply(Batch* batch) override {
+    if (stalled) return absl::ResourceExhaustedError("stalled");
     const std::lock_guard lock(mutex_);
     if (*holders_ > 0) Use(std::make_shared<Map>(*map_));
     static_cast<MemoryBatch*>(batch)->ApplyTo(map_.get());

@@ -26,6 +26,8 @@ class MemoryEngine : public Engine {
     }
   }
 
+  bool stalled = false;  // Apply() fails as with full write buffers
+
  private:
   std::function<bool(absl::string_view key)> is_cold_;
 };

@@ -67,7 +67,7 @@ void ReplicaSnapshots::Tick(Turn& turn) {
   receiver_.Tick(now);
   if (now - expired_at_ >= kExpireNanos) {
     expired_at_ = now;
-    context_->store->Expire();
+    context_->store->Expire(turn.disk_low);
   }
   TickFault(turn);
   if (!fault_.out && state_ == State::kNormal && !StillWanted()) {

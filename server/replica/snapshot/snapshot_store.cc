@@ -441,7 +441,8 @@ void SnapshotStore::StopComparing(raft::GroupId group) {
   }
 }
 
-void SnapshotStore::Expire() {
+void SnapshotStore::Expire(bool disk_full) {
+  constexpr uint64_t kKeptOnFullDiskNanos = 10'000'000'000;
   const uint64_t now = impl_->clock->MonotonicNanos();
   std::vector<std::shared_ptr<Kept>> dropped;
   const std::lock_guard lock(impl_->mutex);
@@ -449,6 +450,8 @@ void SnapshotStore::Expire() {
       impl_->kept.begin(), impl_->kept.end(), [&](const auto& entry) {
         return entry->streams > 0 ||
                (now - entry->used_nanos < kKeptIdleNanos &&
+                (!disk_full ||
+                 now < entry->made_nanos + kKeptOnFullDiskNanos) &&
                 !InstalledByAll(*entry));
       });
   dropped.assign(gone, impl_->kept.end());

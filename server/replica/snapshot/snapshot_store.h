@@ -89,7 +89,9 @@ class SnapshotStore : public SnapshotProvider {
   void StopComparing(raft::GroupId group);
   // Drops the snapshots that all their receivers have installed, and those that
   // nobody has read for kKeptIdleNanos.
-  void Expire();
+  // On a full disk also those that receivers keep requesting without fetching
+  // them, since a view keeps deleted data on the disk.
+  void Expire(bool disk_full = false);
   // Adds what is being sent of the group, and what has been.
   void AddStats(raft::GroupId group, ReplicaStats* stats) const;
 

@@ -58,6 +58,11 @@ class Soak:
                 if "the disk is full" in str(error):
                     full.set()
 
+    def delete_some(self, keys):
+        self.client.transaction(then=map(kv739.Operation.delete, keys[:16]), timeout=60)
+        del keys[:16]
+        return not keys
+
     def cycle(self):
         numbers = itertools.count()
         full = threading.Event()
@@ -69,7 +74,8 @@ class Soak:
         renewals = self.successes[workloads.renewals]
         least, end = renewals.value + 2, time.monotonic() + FULL_SECONDS
         self.wait_for("renewals", lambda: renewals.value >= least and time.monotonic() > end)
-        self.client.delete_range(prefix="fill/", timeout=120)
+        keys = [f"fill/{n}" for n in range(next(numbers))]
+        self.wait_for("deletes", lambda: self.delete_some(keys))
         self.wait_for("free space", lambda: self.cluster.free_mib() > DISK_MIB // 4)
         self.wait_for_rounds()
 

@@ -2,6 +2,7 @@
 #include <gtest/gtest.h>
 
 #include <algorithm>
+#include <fstream>
 #include <memory>
 #include <string>
 #include <utility>
@@ -127,6 +128,33 @@ TEST_F(ApplyMemoryTest, TooManyEventsAreStoredButNotCopied) {
   EXPECT_FALSE(machine_->feed().keeps_events());
   EXPECT_TRUE(machine_->TakeEvents().empty());
   EXPECT_GT(machine_->feed().size().bytes, kKeys * kBytes);
+}
+
+TEST(SpilledTransaction, KeepsItsValuesInFiles) {
+  TestGroup group(TestEngine::Kind::kDirect);
+  const auto machine = *StateMachine::Open(&group.engine(), group.id());
+  const std::string value(100'000, 'x');
+  kv::Step touch{Action::kTouch, "a"};
+  touch.options.Set(Option::kTtl, 5);
+  for (const std::vector<kv::Step>& steps :
+       {std::vector<kv::Step>{{Action::kPut, "a", value},
+                              {Action::kPut, "b", value}},
+        std::vector<kv::Step>{touch, {Action::kAppend, "b", "y"}}}) {
+    ASSERT_TRUE(group.engine().Flush().ok());
+    const raft::Entry entry =
+        group.log().Add(CommandOf(*TransactionRequest({{}, {steps}}), 0));
+    ASSERT_TRUE(machine->Apply({entry}, nullptr).ok());
+  }
+  EXPECT_EQ(machine->Get("a")->value, value);
+  EXPECT_EQ(machine->Get("a")->expiry, 5U);
+  EXPECT_EQ(machine->Get("b")->value, value + "y");
+  const RecordRef spilled = group.engine().Spill(value, 1);
+  std::ifstream maps("/proc/self/maps");
+  const std::string start = absl::StrCat(absl::Hex(spilled.get()), "-");
+  std::string line;
+  while (std::getline(maps, line) && !line.starts_with(start)) {
+  }
+  EXPECT_TRUE(line.ends_with("(deleted)")) << line;
 }
 
 }  // namespace

@@ -8,7 +8,6 @@
 #include "absl/strings/escaping.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
-#include "client/admin/report/text.h"
 #include "kv/request/range.h"
 #include "kv/request/transaction.h"
 #include "server/frontend/redis/commands/command.h"
@@ -139,9 +138,7 @@ class FlushCall : public KeyWalk {
   bool CheckNames(const Entries& entries) {
     for (const kv::ScanPage::Entry& entry : entries) {
       const std::string name = entry.key.substr(scope().prefix.size());
-      if (admin::IsUtf8(name) &&
-          std::ranges::none_of(name, absl::ascii_iscntrl))
-        continue;
+      if (std::ranges::all_of(name, absl::ascii_isprint)) continue;
       Finish(EncodeError(
           absl::StrCat("ERR nothing was deleted, because the binary key ",
                        absl::BytesToHexString(entry.key),

@@ -156,7 +156,14 @@ class StoreMaker {
   void Ingest() {
     const auto [begin, end] = Range();
     const std::string path = dir_ + "/new";
-    rocksdb::SstFileWriter writer(rocksdb::EnvOptions(), options_);
+    // As a server with low memory writes them.
+    rocksdb::BlockBasedTableOptions table;
+    table.block_size = kBlockBytes;
+    table.index_type =
+        rocksdb::BlockBasedTableOptions::kBinarySearchWithFirstKey;
+    rocksdb::Options file_options = options_;
+    file_options.table_factory.reset(rocksdb::NewBlockBasedTableFactory(table));
+    rocksdb::SstFileWriter writer(rocksdb::EnvOptions(), file_options);
     Check(writer.Open(path));
     Forget(begin, end);
     Check(writer.DeleteRange(Key(begin), Key(end)));

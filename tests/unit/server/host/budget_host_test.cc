@@ -85,6 +85,50 @@ TEST_F(BudgetHostTest, FastWritersWaitForTheNextCheckOfANearlyFullDisk) {
   EXPECT_TRUE(Put(key, value).ok());
 }
 
+TEST_F(BudgetHostTest, ALeaderWithSpaceDoesNotOverrunAFullMajority) {
+  static DiskMonitor full([] { return 0; }, 1 << 20);
+  Start();
+  for (int node = 0; node < 3; ++node) cluster_->WatchDisk(node, &full);
+  RestartAll();
+  cluster_->Tick(300);
+  ASSERT_GE(cluster_->ElectLeader(Group(0)), 3);
+  EXPECT_THAT(Put(KeyIn(0), "v").message,
+              ::testing::HasSubstr("full on 3 servers"));
+  EXPECT_FALSE(Do(Steps({Write(Action::kPut, KeyIn(0))})).ok());
+  EXPECT_TRUE(Do(Steps({{Action::kDelete, KeyIn(0)}})).ok());
+}
+
+TEST_F(BudgetHostTest, OnlySmallRenewalsUseTheLastOfTheReserve) {
+  static DiskMonitor full([] { return 0; }, 1 << 20);
+  Start();
+  ASSERT_TRUE(Put("small", "v").ok());
+  ASSERT_TRUE(Put("large", std::string(kv::kLargeValueBytes, 'v')).ok());
+  for (int node = 0; node < 5; ++node) cluster_->WatchDisk(node, &full);
+  RestartAll();
+  cluster_->Tick(300);
+  EXPECT_TRUE(Do({Write(Action::kTouch, "small", "", kDay)}).found);
+  EXPECT_EQ(Do({Write(Action::kTouch, "large", "", kDay)}).code,
+            kv::Code::kOverloaded);
+}
+
+TEST_F(BudgetHostTest, AStalledFollowerHoldsFewEntries) {
+  HostOptions options;
+  options.raft.max_uncommitted_bytes = 4 << 20;
+  Start(options);
+  const int follower = (cluster_->ElectLeader(Group(0)) + 1) % 5;
+  const auto core = [&] {
+    return cluster_->Stats(follower).replicas.at(0).core;
+  };
+  const raft::Index before = core().applied;
+  cluster_->engine(follower)->stalled = true;
+  for (int n = 0; n < 12; ++n)
+    ASSERT_TRUE(Put(KeyIn(0), std::string(kv::kMaxValueBytes, 'x')).ok());
+  EXPECT_LE(core().last_index, before + 7);
+  cluster_->engine(follower)->stalled = false;
+  cluster_->Tick(100);
+  EXPECT_GE(core().applied, before + 12);
+}
+
 TEST_F(BudgetHostTest, AWriteBehindACutoverSeesTheFirstExpiryOfItsGroup) {
   Start();
   const std::string key = KeyIn(0);

@@ -304,6 +304,7 @@ TEST_F(HttpServerTest, AChunkOfSeveralStreamsIsChargedOnce) {
   limits_.response_memory = 1 << 20;
   Start();
   std::vector<Client> followers;
+  followers.reserve(3);  // a move drops what was read
   for (int n = 0; n < 3; ++n) {
     followers.push_back(Connected());
     followers.back().Send(Get("/shared"));
@@ -311,7 +312,10 @@ TEST_F(HttpServerTest, AChunkOfSeveralStreamsIsChargedOnce) {
   }
   const std::string body =
       "800001\r\n>" + std::string(0x800000, 's') + "\r\n0\r\n\r\n";
-  for (Client& follower : followers) EXPECT_TRUE(follower.Rest() == body);
+  for (Client& follower : followers) {
+    const std::string rest = follower.Rest();
+    EXPECT_TRUE(rest == body) << rest.size() << " " << rest.substr(0, 20);
+  }
 }
 
 TEST_F(HttpServerTest, AnEventSourceThatResumesIsAskedToReconnect) {

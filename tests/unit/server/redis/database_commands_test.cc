@@ -206,7 +206,7 @@ TEST_F(DatabaseCommandsTest, FlushDeletesNothingThatMayBeAnotherProgramsKey) {
   backend_.Put(binary);
   EXPECT_EQ(Call({"flushdb"}), "+OK\r\n");
   backend_.Put("\xff\x99");
-  Fill("caf\xc3\xa9", 2500, 1);
+  Fill("k", 2500, 1);
   EXPECT_EQ(Call({"flushdb"}), "+OK\r\n");
   EXPECT_EQ(backend_.keys.size(), 1u);
   Fill("k", 2500, 1);
