@@ -18,7 +18,7 @@ constexpr uint8_t kFeedTableFormat = 1;
 constexpr uint8_t kNamedFeedTableFormat = 2;  // begins with the names
 constexpr size_t kMaxFeedMarks = 256;
 constexpr size_t kCrowdedSubscriptions = kMaxSubscriptions * 3 / 4;
-// At most 48 disjoint prefixes have so many when the table becomes crowded.
+// At most 48 disjoint prefixes have this many when the table becomes crowded.
 constexpr size_t kSubscriptionsOfSharedPrefix = 16;
 
 void AppendFeedSize(const FeedSize& size, std::string* out) {

@@ -190,7 +190,7 @@ class Engine {
     }
   }
   // For a caller that holds `held` bytes of values: a copy of `value` that
-  // takes no memory, or none if it can afford to keep the value.
+  // uses no memory, or none if it can afford to keep the value.
   virtual RecordRef Spill(absl::string_view /*value*/, size_t /*held*/) const {
     return {};
   }

@@ -251,7 +251,7 @@ class RocksEngine : public Engine {
   const std::shared_ptr<CompactionRoom> room_;
   const std::shared_ptr<RocksErrors> errors_;
   const std::unique_ptr<rocksdb::DB> db_;
-  // With so many new files RocksDB's compaction is behind. Table files are
+  // With this many new files RocksDB's compaction is behind. Table files are
   // taken over whatever their number; memtables are not flushed then, so that
   // writers wait.
   const int max_direct_files_ =
