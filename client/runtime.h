@@ -6,6 +6,7 @@
 #include <memory>
 
 #include "client/operation.h"
+#include "kv/watch/page_pool.h"
 
 namespace kv739::client {
 
@@ -31,6 +32,13 @@ class Runtime {
 
   virtual bool closed() const = 0;
   virtual bool has_namespace() const = 0;
+
+  // Lets watches share equal pages of events. It evicts none.
+  const std::shared_ptr<kv::PagePool>& pages() const { return pages_; }
+
+ private:
+  const std::shared_ptr<kv::PagePool> pages_ =
+      std::make_shared<kv::PagePool>(SIZE_MAX);
 };
 
 }  // namespace kv739::client

@@ -27,6 +27,7 @@ class WatchOperation : public BackgroundOperation {
 absl::StatusOr<std::shared_ptr<kv::Watch>> OpenWatch(
     std::shared_ptr<Runtime> client, kv::WatchOptions options, int timeout_ms) {
   options.in_namespace = client->has_namespace();
+  options.pages = client->pages();
   const auto resolved =
       std::make_shared<std::atomic<bool>>(!options.in_namespace);
   return kv::Watch::Open(

@@ -1,4 +1,4 @@
-// The memory for the events that the watches of a server have fetched and not
+// The memory for the events that the watches of a process have fetched and not
 // yet delivered. Equal pages are stored once. Beyond the limit the oldest pages
 // are evicted, and their watches fetch them again when their clients read on.
 //
@@ -11,6 +11,7 @@
 #include <map>
 #include <memory>
 #include <mutex>
+#include <optional>
 #include <string>
 
 #include "absl/base/thread_annotations.h"
@@ -34,15 +35,20 @@ class PagePool : public std::enable_shared_from_this<PagePool> {
   static Page Unpooled(std::string bytes);
   // The newest page may exceed the limit.
   Page Add(std::string bytes);
+  // Keeps any other page until it is evicted or the result is destroyed.
+  std::shared_ptr<const void> Hold(std::shared_ptr<const void> page,
+                                   size_t bytes);
   size_t bytes() const;
 
  private:
   struct Entry {
-    uint64_t hash = 0;
-    std::shared_ptr<const std::string> bytes;
+    std::shared_ptr<const void> page;
+    size_t bytes = 0;
+    std::optional<uint64_t> hash;  // if `page` is a string
     std::weak_ptr<const void> owner;
   };
 
+  std::shared_ptr<const void> Insert(Entry entry);
   Page Find(uint64_t hash) const;
   void Remove(uint64_t id) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
 

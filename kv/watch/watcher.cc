@@ -127,7 +127,7 @@ std::vector<Watcher::Call> Watcher::TakeCalls() {
       Subscribe(&calls);
       break;
     case Phase::kListing:
-      if (calls_.empty() && queued_.empty()) {
+      if (calls_.empty() && queued_.empty() && !HasEntry()) {
         AddCall(kNoGroup, listing_->NextRequest(), &calls);
       }
       break;
@@ -209,7 +209,7 @@ void Watcher::OnResult(uint64_t id, Result result) {
   } else if (phase_ != Phase::kListing) {
     OnAnswer(group, std::move(result.value));
   } else if (result.page != nullptr) {
-    OnPage(*result.page);
+    OnPage(result.page);
   } else {
     Fail(MalformedAnswer(), /*ends=*/true);
   }
@@ -291,7 +291,8 @@ void Watcher::Begin(std::map<GroupId, Version> serials) {
   start_ = {};
   phase_ = lists_ ? Phase::kListing : Phase::kFollowing;
   if (lists_) {
-    listing_.emplace(options_.prefix, options_.exact, topology_.function);
+    listing_.emplace(options_.prefix, options_.exact, topology_.function,
+                     hidden_bytes_ + 1, options_.pages.get());
   }
   AddFeeds();
 }
@@ -305,20 +306,13 @@ void Watcher::AddFeeds() {
   }
 }
 
-void Watcher::OnPage(const ScanPage& page) {
-  for (const ScanPage::Entry& entry : page.entries) {
-    if (options_.exact && entry.key != options_.prefix) continue;
-    if (entry.key.size() <= hidden_bytes_) continue;
-    queued_.push_back({WatchEvent::Kind::kPut, true,
-                       entry.key.substr(hidden_bytes_), entry.value,
-                       entry.version, entry.ttl_ms, entry.expiry, entry.type});
-  }
+void Watcher::OnPage(const std::shared_ptr<const ScanPage>& page) {
   listing_->Add(page);
   if (!listing_->scanned()) return;
   phase_ = Phase::kFollowing;
   if (KV739_PLANTED(W6_list_before_subscribe)) {
     for (auto& [group, serial] : position_.serials) {
-      if (group == page.group) serial = page.serial;
+      if (group == page->group) serial = page->serial;
     }
   }
   for (const auto& [group, serial] : position_.serials) {
@@ -363,6 +357,7 @@ bool Watcher::IsClosed(GroupId group) const {
 }
 
 bool Watcher::HasEvent() {
+  if (HasEntry()) return true;
   while (queued_.empty() && phase_ == Phase::kFollowing && !ended_) {
     if (listing_ && listing_->complete()) {
       listing_.reset();
@@ -464,7 +459,26 @@ void Watcher::Reached(GroupId group, Version serial) {
   if (listing_ && position_.arrival == 0) listing_->Passed(group, serial);
 }
 
+std::optional<WatchEvent> Watcher::NextEntry() {
+  if (std::optional<ScanPage::Entry> entry = listing_->TakeEntry()) {
+    return WatchEvent{WatchEvent::Kind::kPut,
+                      true,
+                      entry->key.substr(hidden_bytes_),
+                      std::move(entry->value),
+                      entry->version,
+                      entry->ttl_ms,
+                      entry->expiry,
+                      entry->type};
+  }
+  // No feed has advanced yet.
+  phase_ = Phase::kListing;
+  feeds_.clear();
+  calls_.clear();
+  return std::nullopt;
+}
+
 std::optional<WatchEvent> Watcher::Next() {
+  if (HasEntry()) return NextEntry();
   if (!HasEvent()) return std::nullopt;
   if (!queued_.empty()) {
     WatchEvent event = std::move(queued_.front());

@@ -132,7 +132,9 @@ class Watcher {
   void OnFailure(raft::GroupId group, Result result);
   void OnAnswer(raft::GroupId asked, std::string bytes);
   void OnLocated(const FeedAnswer& answer);
-  void OnPage(const ScanPage& page);
+  void OnPage(const std::shared_ptr<const ScanPage>& page);
+  bool HasEntry() const { return listing_ && listing_->HasEntry(); }
+  std::optional<WatchEvent> NextEntry();
   void Begin(std::map<raft::GroupId, Version> serials);
   void AddFeeds();
   void OnGone(std::string why);
@@ -163,7 +165,7 @@ class Watcher {
   bool progressed_ = false;
   std::optional<WatchPosition> left_;  // where the watched slot went
   std::string lost_;                   // why events are gone
-  std::deque<WatchEvent> queued_;      // events that are not from a feed
+  std::deque<WatchEvent> queued_;      // kSynced and kReset
   // Calls in flight, with their group; kNoGroup for those that go by key.
   std::map<uint64_t, raft::GroupId> calls_;
   uint64_t next_call_ = 1;

@@ -492,7 +492,7 @@ class BeastConnection final
     added_headers_ = std::move(response.headers);
     give_up_at_ = SteadyClock::time_point::max();
     producer_->Start([weak = weak_from_this(), worker = parts_.worker] {
-      worker->Post([weak] {
+      worker->PostLowPriority([weak] {
         if (const auto self = weak.lock()) {
           self->Guarded([&] { self->OnWake(); });
         }

@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include <cerrno>
+#include <deque>
 #include <mutex>
 #include <set>
 #include <thread>
@@ -52,6 +53,12 @@ class ContextWorker : public Worker {
     const std::lock_guard lock(mutex_);
     if (context_ != nullptr) asio::post(*context_, std::move(task));
   }
+  void PostLowPriority(absl::AnyInvocable<void()> task) override {
+    Post([this, task = std::move(task)]() mutable {
+      low_priority_.push_back(std::move(task));
+      if (low_priority_.size() == 1) Post([this] { RunLowPriority(); });
+    });
+  }
   void After(absl::Duration delay, absl::AnyInvocable<void()> task) override {
     const std::lock_guard lock(mutex_);
     if (context_ == nullptr) return;
@@ -68,8 +75,19 @@ class ContextWorker : public Worker {
   }
 
  private:
+  void RunLowPriority() {
+    const auto end =
+        std::chrono::steady_clock::now() + std::chrono::milliseconds(1);
+    do {
+      RunCatching([this] { low_priority_.front()(); });
+      low_priority_.pop_front();
+    } while (!low_priority_.empty() && std::chrono::steady_clock::now() < end);
+    if (!low_priority_.empty()) Post([this] { RunLowPriority(); });
+  }
+
   std::mutex mutex_;
   asio::io_context* context_;
+  std::deque<absl::AnyInvocable<void()>> low_priority_;  // of the HTTP thread
 };
 
 absl::Status Listen(tcp::acceptor* acceptor, const tcp::endpoint& endpoint,

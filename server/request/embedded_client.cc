@@ -153,7 +153,7 @@ class EmbeddedClientImpl::Call : public client::Operation {
   // Otherwise Finished() is called on the client's own thread. Large pages of
   // events must not queue for that, outside the limit of `watch_pages_`.
   bool IsWaitedFor() const override {
-    return quick_ || (of_watch && result.value.size() >= kv::kLargeValueBytes);
+    return quick_ || (of_watch && result.data_bytes() >= kv::kLargeValueBytes);
   }
   bool IsAbandoned() const override {
     return !caller_->IsAwaited() || EndsAtFullDisk();

@@ -32,6 +32,7 @@ constexpr size_t kMaxSubscribing = kv::kMaxSubscriptions / 16;
 constexpr uint64_t kSettleNanos = 600'000'000;
 // Events stay in memory for this long after the last request.
 constexpr uint64_t kKeepEventsNanos = 30'000'000'000;
+constexpr size_t kMaxIdleInterests = 4096;
 
 kv::Topology TopologyOf(const kv::ClusterMap& map) {
   kv::Topology topology{map.generation, map.slot_function, map.NextGroup()};
@@ -84,19 +85,16 @@ class FeedTask final : public ReplicaTask {
   }
 
   void Tick() override {
+    const uint64_t now = context_.turn().now_nanos;
+    if (now > swept_nanos_ + kKeepEventsNanos) DropUnusedInterests(now);
     if (requests_ > 0) {
       SettleAll();
       TakeInEvents();
-      waiters_.TakeUntil(context_.turn().now_nanos, last_version(), &runnable_);
+      waiters_.TakeUntil(now, last_version(), &runnable_);
       if (!runnable_.empty()) Wake();
     } else if (feed().keeps_events() &&
-               context_.turn().now_nanos - last_request_nanos_ >
-                   kKeepEventsNanos) {
-      DropEvents();
-    }
-    const uint64_t now = context_.turn().now_nanos;
-    if (now > swept_nanos_ + kKeepEventsNanos) {
-      interests_.DropUnusedSince(std::exchange(swept_nanos_, now));
+               now - last_request_nanos_ > kKeepEventsNanos) {
+      interests_.size() == 0 ? DropEvents() : recent_.Shrink(0);
     }
     // Otherwise their clients would send them again.
     while (!store_reads_.empty() &&
@@ -189,6 +187,19 @@ class FeedTask final : public ReplicaTask {
       interests_.OnEvent(serial, event);
       waiters_.OnEvent(serial, event, &runnable_);
     }
+  }
+
+  // While its interest is known, a quiet cursor outlasts the trims that the
+  // events of other keys cause.
+  void DropUnusedInterests(uint64_t now) {
+    const uint64_t kept_nanos =
+        interests_.size() > kMaxIdleInterests ||
+                KV739_PLANTED(W7_busy_prefix_ends_quiet_cursors)
+            ? kKeepEventsNanos
+            : std::max(kKeepEventsNanos,
+                       context_.options().feed.keep_ms * uint64_t{1'000'000});
+    interests_.DropUnusedSince(now - std::min(now, kept_nanos));
+    swept_nanos_ = now;
   }
 
   void DropEvents() {

@@ -38,8 +38,7 @@ WatchInterests::Range WatchInterests::Narrow(const kv::FeedFilter& filter,
   Index& index = filter.exact ? by_key_ : by_prefix_;
   auto found = index.find(filter.prefix);
   if (found == index.end()) {
-    if (by_key_.size() + by_prefix_.size() >= kMaxInterests)
-      return {after, last};
+    if (size() >= kMaxInterests) return {after, last};
     found = index.emplace(filter.prefix, History{last}).first;
     if (!filter.exact) ++prefix_lengths_[filter.prefix.size()];
   }

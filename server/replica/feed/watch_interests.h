@@ -34,6 +34,7 @@ class WatchInterests {
   Range Narrow(const kv::FeedFilter& filter, kv::Version after,
                kv::Version last, uint64_t now_nanos);
   void DropUnusedSince(uint64_t nanos);
+  size_t size() const { return by_key_.size() + by_prefix_.size(); }
 
  private:
   // All matching serials after `known_from`.

@@ -37,9 +37,11 @@ class WatchPagesTest : public ::testing::Test {
     for (const Watcher::Call& call : watcher->TakeCalls()) {
       const Version after = DecodeFeedRequest(call.request.value).value().after;
       Result result;
-      AppendFeedAnswer(
-          {.map_epoch = 1, .topology = topology_, .serial = after + 2},
-          &result.value);
+      AppendFeedAnswer({.group = raft::GroupId(0),
+                        .map_epoch = 1,
+                        .topology = topology_,
+                        .serial = after + 2},
+                       &result.value);
       for (const Version serial : {after + 1, after + 2}) {
         std::string record;
         AppendFeedEvent({.key = absl::StrCat(call.request.group.value()),
@@ -80,6 +82,35 @@ TEST_F(WatchPagesTest, AnEvictedPageIsFetchedAgainWhenItsClientReadsOn) {
   ASSERT_FALSE(slow->Next());
   Serve(slow.get());
   EXPECT_EQ(slow->Next().value().version, 12U);
+}
+
+TEST_F(WatchPagesTest, AnEvictedListingContinuesAtItsFirstUnreadKey) {
+  topology_.function = SlotFunction::kTag;
+  const auto slow =
+      Watcher::Create({.prefix = "{t}", .list = true, .pages = pool_}).value();
+  const auto list = [&](Version serial) {
+    const Watcher::Call call = slow->TakeCalls().at(0);
+    Result result;
+    result.page = std::make_shared<ScanPage>(
+        ScanPage{.group = raft::GroupId(0), .serial = serial});
+    for (const char* key : {"{t}a", "{t}b"}) {
+      if (key < call.request.scan->from) continue;
+      result.page->entries.push_back(
+          {key, std::string(kValueBytes, 'x'), serial});
+    }
+    slow->OnResult(call.id, std::move(result));
+  };
+  Serve(slow.get());
+  list(1);
+  EXPECT_EQ(slow->Next().value().key, "{t}a");
+  const auto other = Resume(CursorAt(20));
+  EXPECT_EQ(pool_->bytes() / kValueBytes, 2U);
+  ASSERT_FALSE(slow->Next());
+  list(2);
+  const WatchEvent event = slow->Next().value();
+  EXPECT_EQ(event.key, "{t}b");
+  EXPECT_EQ(event.version, 2U);
+  EXPECT_EQ(slow->Next().value().kind, WatchEvent::Kind::kSynced);
 }
 
 TEST_F(WatchPagesTest, ResumingForEachEventStarvesNoGroup) {

@@ -15,6 +15,7 @@
 #include "gtest/gtest.h"
 #include "kv/net/frame.h"
 #include "kv/net/socket.h"
+#include "kv/request/feed.h"
 #include "kv/request/frames.h"
 #include "tests/support/requests.h"
 #include "tests/unit/server/rpc/rpc_fakes.h"
@@ -307,6 +308,35 @@ TEST_F(ClientPortTest, TooManyOperationsUnderWayAreRefused) {
     EXPECT_EQ(result.code, kv::Code::kOverloaded) << tag;
   }
   EXPECT_EQ(handler_.Take(10).size(), 10u);
+}
+
+TEST_F(ClientPortTest, AClientThatReadsNoEventsLosesTheirBudget) {
+  constexpr uint64_t kPageBytes = 4 << 20;
+  constexpr uint64_t kPages = 8;  // more than the sockets hold
+  RpcServerOptions options = TestOptions();
+  const auto budget = options.key_value.stream.events;
+  budget->limit = kPages * kPageBytes;
+  Start(std::move(options));
+  handler_.SetAnswer([](const Operation& /*watch*/) {
+    return Found(std::string(kPageBytes, 'x'));
+  });
+  RawClient client(server_->port());
+  client.Greet();
+  std::string watches;
+  kv::AppendVarint(&watches, kPages);
+  for (uint64_t tag = 1; tag <= kPages; ++tag) {
+    kv::AppendRequest(FrameType::kRequests,
+                      {{kv::Action::kWatch, "k", kv::EncodeFeedRequest({})}},
+                      {.tag = tag}, &watches);
+  }
+  client.Say(FrameType::kRequests, watches);
+  const absl::Time end = absl::Now() + kPatience;
+  for (const bool scarce : {true, false}) {
+    while (budget->IsScarce() != scarce) {
+      ASSERT_LT(absl::Now(), end) << scarce;
+      handler_.AwaitTicks(1);
+    }
+  }
 }
 
 // What is under way is answered, then the connection ends.
