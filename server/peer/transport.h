@@ -31,9 +31,12 @@ struct NodeMessage {
     kLoad = 8,   // server/membership/load_reports.h: who has how much to do
     kWaits =
         9,  // server/membership/wait_times.h: how long conditions have held
-    kTransaction = 10,  // server/replica/transaction/transaction_message.h
-    kBackup = 11,       // server/replica/backup/checksum_message.h
-    kUsage = 12,        // server/replica/namespace/usage_message.h
+    kTransaction = 10,   // server/replica/transaction/transaction_message.h
+    kBackup = 11,        // server/replica/backup/checksum_message.h
+    kUsage = 12,         // server/replica/namespace/usage_message.h
+    kWaiter = 13,        // server/replica/lock/queue_task.cc; level 10
+    kBacklog = 14,       // no payload: kv::Engine::backlog(); level 10
+    kDiskCritical = 15,  // no payload: DiskMonitor::critical(); level 10
   };
   Kind kind = Kind::kMap;
   std::string payload;

@@ -461,6 +461,13 @@ class Node {
         break;
       default:
         message.payload = std::string(in_->Bytes(200));
+        if (in_->Bool()) {
+          std::string head = {1, 0};
+          kv::AppendFixed64(&head, Group().value());
+          message.payload.insert(0, head);
+          message.kind = in_->Bool() ? server::NodeMessage::Kind::kWaiter
+                                     : server::NodeMessage::Kind::kBacklog;
+        }
     }
     if (in_->Below(8) == 0) Damage(in_, &message.payload);
     host_->OnNodeMessage(Peer(), std::move(message));

@@ -19,6 +19,9 @@ constexpr size_t kMaxLockWaiters = 65536;
 constexpr uint64_t kAbsentNanos = 1'000'000'000;
 // For the waiters to find a new leader, before one of them gets its turn.
 constexpr uint64_t kReturnNanos = 500'000'000;
+// For a waiter to give up a leader that hangs, after its poll should have
+// ended.
+constexpr uint64_t kFailoverNanos = 3'000'000'000;
 
 class QueueTask final : public ReplicaTask {
  public:
@@ -30,6 +33,7 @@ class QueueTask final : public ReplicaTask {
                 known.ticket != 0 ? known.ticket : NewTicket(request.key));
     if (known.state == State::kLeft ||
         (waiters_.size() >= kMaxLockWaiters && !waiters_.contains(id))) {
+      if (waiters_.contains(id) && waiters_[id].replicated) Replicate(id, 0);
       Remove(id);
       return Respond(request, {id.second, State::kLeft});
     }
@@ -43,11 +47,29 @@ class QueueTask final : public ReplicaTask {
     }
     const auto waiter = waiters_.try_emplace(id).first;
     if (waiter->second.request) Answer(waiter);  // an earlier attempt
-    Schedule(waiter, now + uint64_t{request.wait_ms} * 1'000'000);
+    const uint64_t wait_nanos = uint64_t{request.wait_ms} * 1'000'000;
+    Schedule(waiter, now + wait_nanos);
+    // The caller of a free lock never presents its ticket.
+    waiter->second.replicated = known.ticket != 0;
+    if (known.ticket != 0) Replicate(id, wait_nanos + kFailoverNanos);
     waiter->second.request = std::move(request);
     waiter->second.known = known;
     AnswerIfChanged(waiter);
     AnswerIfChanged(first);
+  }
+
+  void OnMessage(raft::NodeId /*from*/, absl::string_view payload) override {
+    kv::Reader in(absl::ClippedSubstr(payload, 2 + sizeof(raft::GroupId)));
+    Id id;
+    uint64_t nanos = 0;
+    if (!in.Bytes(&id.first) || !in.Fixed64(&id.second) || !in.Varint(&nanos) ||
+        context_.core().IsLeader()) {
+      return;
+    }
+    Remove(id);
+    if (nanos == 0 || waiters_.size() >= kMaxLockWaiters) return;
+    Schedule(waiters_.emplace(id, Waiter{.replicated = true}).first,
+             context_.turn().now_nanos + nanos);
   }
 
   void Tick() override {
@@ -70,7 +92,9 @@ class QueueTask final : public ReplicaTask {
     }
   }
 
-  void OnRoleChanged(bool /*leads*/) override { Stop(); }
+  void OnRoleChanged(bool leads) override {
+    if (!leads) Stop();
+  }
   void Stop() override {
     deadlines_.clear();
     for (auto& [id, waiter] : std::exchange(waiters_, {})) {
@@ -80,7 +104,8 @@ class QueueTask final : public ReplicaTask {
   }
   bool Busy() const override { return !waiters_.empty(); }
   void AddStats(ReplicaStats* stats) const override {
-    stats->data_model.watch_waiters += waiters_.size();
+    if (context_.core().IsLeader())
+      stats->data_model.watch_waiters += waiters_.size();
   }
 
  private:
@@ -90,8 +115,26 @@ class QueueTask final : public ReplicaTask {
     std::optional<Operation> request;
     kv::QueuePlace known;  // what the request says
     uint64_t deadline_nanos = 0;
+    bool replicated = false;
   };
   using Iterator = std::map<Id, Waiter>::iterator;
+
+  // Followers keep the waiter's place for `nanos`, in case they become leader.
+  void Replicate(const Id& id, uint64_t nanos) {
+    if (context_.map()->feature_level < kv::kBudgetLevel ||
+        KV739_PLANTED(J3_followers_know_no_waiters)) {
+      return;
+    }
+    std::string payload = {1, 0};  // format and type
+    kv::AppendFixed64(&payload, context_.group().value());
+    kv::AppendBytes(&payload, id.first);
+    kv::AppendFixed64(&payload, id.second);
+    kv::AppendVarint(&payload, nanos);
+    for (const raft::NodeId voter : context_.machine().configuration().voters) {
+      if (voter == context_.options().self) continue;
+      context_.Send(voter, {NodeMessage::Kind::kWaiter, payload});
+    }
+  }
 
   // The date orders it after tickets of other leaders that have yet to return.
   uint64_t NewTicket(const std::string& key) {
@@ -155,7 +198,8 @@ class QueueTask final : public ReplicaTask {
 
 }  // namespace
 
-const TaskType kQueueTask{NewTask<QueueTask>, std::nullopt, std::nullopt,
+const TaskType kQueueTask{NewTask<QueueTask>, std::nullopt,
+                          NodeMessage::Kind::kWaiter,
                           kv::ActionRow::Kind::kQueue};
 
 }  // namespace kv739::server

@@ -1,5 +1,5 @@
 // The leader tells the waiters of each lock whose turn it is. The queues are
-// only in its memory: the key of the lock provides the mutual exclusion.
+// only in memory: the key of the lock provides the mutual exclusion.
 #ifndef KV739_SERVER_REPLICA_LOCK_QUEUE_TASK_H_
 #define KV739_SERVER_REPLICA_LOCK_QUEUE_TASK_H_
 

@@ -10,7 +10,7 @@ class LockTurnsTest : public DataModelHostTest {
   using State = kv::QueuePlace::State;
 
   void SetUp() override {
-    Start();
+    Start({}, kv::kBudgetLevel);
     key_ = KeyIn(0);
   }
   uint64_t Poll(kv::QueuePlace place) {
@@ -57,6 +57,24 @@ TEST_F(LockTurnsTest, TheOrderSurvivesAnElection) {
   EXPECT_GT(Join().ticket, late.ticket);
   EXPECT_EQ(PlaceIn(Poll(early)).state, State::kFirst);
   EXPECT_FALSE(Answered(late_poll));
+}
+
+TEST_F(LockTurnsTest, ANewLeaderKeepsThePlacesOfWaitersForSomeSeconds) {
+  Poll(Join());
+  ReplaceLeader(0);
+  cluster_->Tick(2000 / kTickMs);
+  const kv::QueuePlace late = Join();
+  EXPECT_EQ(late.state, State::kWaiting);
+  cluster_->Tick(6000 / kTickMs);
+  EXPECT_EQ(PlaceIn(Poll(late)).state, State::kFirst);
+}
+
+TEST_F(LockTurnsTest, ANewLeaderDoesNotWaitForAWaiterThatHasLeft) {
+  const kv::QueuePlace place = Join();
+  Poll(place);
+  Poll({place.ticket, State::kLeft});
+  ReplaceLeader(0);
+  EXPECT_EQ(Join().state, State::kFirst);
 }
 
 TEST_F(LockTurnsTest, AMoveSendsAllWaitersOn) {
