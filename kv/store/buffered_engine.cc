@@ -278,6 +278,7 @@ class BufferedEngine : public Engine {
 
   uint64_t run_factor() const override { return run_factor_; }
 
+  Backlog backlog() const override { return below_->backlog(); }
   uint64_t file_bytes() const override { return below_->file_bytes(); }
   uint64_t written_bytes() const override { return table_.total_cost(); }
   absl::StatusOr<Garbage> EstimateGarbage(const View& live) const override {

@@ -25,10 +25,17 @@ class CompactionRoom {
   // What was merged may have become less; then it fits where it did not.
   static constexpr Clock::duration kTriedAgainAfter = std::chrono::minutes(5);
 
-  // Compactions leave so much free.
-  explicit CompactionRoom(uint64_t reserve_bytes) : reserve_(reserve_bytes) {}
+  // Compactions leave so much free. If the automatic ones are `small`, they go
+  // on in three quarters of that, because they free what renewals overwrite.
+  CompactionRoom(uint64_t reserve_bytes, bool small)
+      : reserve_(reserve_bytes), small_(small) {}
 
-  uint64_t reserve() const { return reserve_; }
+  // What a small compaction leaves of `free`. It takes from the reserve only
+  // what it needs to make progress.
+  uint64_t ReserveOf(uint64_t free) const {
+    return std::min(reserve_,
+                    std::max(free / 4, free - std::min(free, reserve_)));
+  }
 
   // Of an automatic compaction.
   void Begin() {
@@ -100,12 +107,13 @@ class CompactionRoom {
       }
       tried_ = true;
       began_with_ = free;
+      if (small_) automatic_reserve_ = std::max(ReserveOf(free), reserve_ / 4);
     }
     return MayWrite(free, 0);
   }
   bool MayWrite(uint64_t free, uint64_t bytes) const {
     if (step_reserve_ && stopped_) return false;
-    return free >= step_reserve_.value_or(reserve_) + bytes;
+    return free >= step_reserve_.value_or(automatic_reserve_) + bytes;
   }
 
  private:
@@ -114,6 +122,8 @@ class CompactionRoom {
   static inline constinit thread_local std::optional<uint64_t> step_reserve_;
 
   const uint64_t reserve_;
+  const bool small_;
+  std::atomic<uint64_t> automatic_reserve_{reserve_};
   std::atomic<bool> stopped_{false};
   std::atomic<bool> lacking_{false};
   std::mutex mutex_;  // guards what follows

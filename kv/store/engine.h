@@ -146,6 +146,13 @@ class Ingestion {
   virtual absl::Status Commit() = 0;
 };
 
+// Of the automatic compactions. Writers should slow down unless there is none.
+enum class Backlog : uint8_t {
+  kNone,
+  kBehind,
+  kNoSpace,  // only the smaller steps of Engine::Compact() fit the disk
+};
+
 class Engine {
  public:
   virtual ~Engine() = default;
@@ -203,6 +210,9 @@ class Engine {
   // A large store is best flushed so many times less often than a small one.
   virtual uint64_t run_factor() const { return 1; }
 
+  // Reported only with EngineOptions::low_memory.
+  virtual Backlog backlog() const { return Backlog::kNone; }
+
   // The size of the store's files. Cheap.
   virtual uint64_t file_bytes() const { return 0; }
   // Grows by about the size of each change. Cheap.
@@ -249,6 +259,9 @@ struct EngineOptions {
   // What else needs room where the store is opened anew: after a full disk,
   // background_error() says ABORTED when there is as much.
   uint64_t room_to_open_bytes = 0;
+  // What compactions leave free on the disk (compaction_room.h), if it is more
+  // than all write buffers.
+  uint64_t compaction_reserve_bytes = 0;
   // For little memory. A cursor or compaction holds a block of each new file,
   // which may be a large value. So there are fewer of those and more levels.
   bool low_memory = false;

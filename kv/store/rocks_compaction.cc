@@ -129,10 +129,15 @@ class StepwiseCompaction {
     if (!db_->GetEnv()->GetFreeSpace(db_->GetName(), &free).ok()) {
       free = std::numeric_limits<uint64_t>::max();
     }
-    // On a full disk, less than the usual reserve is left to begin with.
-    reserve_ = std::min(room_->reserve(), free / 4);
-    writable_ = free - reserve_;
-    budget_ = std::min(free / 2, kMaxStepBytes);
+    // Files that a cursor keeps count as free here, or each step would take
+    // more of the reserve.
+    uint64_t all_files = 0;
+    db_->GetIntProperty(rocksdb::DB::Properties::kTotalSstFilesSize,
+                        &all_files);
+    const uint64_t kept = all_files - std::min(all_files, store_.size);
+    reserve_ = room_->ReserveOf(std::max(free, free + kept));
+    writable_ = free - std::min(free, reserve_);
+    budget_ = std::min({free / 2, writable_ / 3 * 2, kMaxStepBytes});
   }
   int last_level() const { return static_cast<int>(store_.levels.size()) - 1; }
   const TableFiles& FilesOf(int level) const {

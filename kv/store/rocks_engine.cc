@@ -53,6 +53,7 @@ constexpr int kMaxWriteBuffers = 4;
 // of them mean less work for each write; a read asks the filter of each.
 constexpr int kMaxNewFiles = 20;
 constexpr int kMaxNewFilesWithLowMemory = 8;
+constexpr uint64_t kBacklogBytes = 256 << 20;
 // While compactions find no room on the disk; every read asks all of them.
 constexpr int kMaxFilesWithoutRoom = 400;
 constexpr char kFirstManifest[] = "MANIFEST-000001";
@@ -179,6 +180,17 @@ class RocksEngine : public Engine {
     return status.ok() ? errors_->error() : status;
   }
 
+  Backlog backlog() const override {
+    if (!low_memory_) return Backlog::kNone;
+    if (room_->lacking()) return Backlog::kNoSpace;
+    uint64_t bytes = 0;
+    db_->GetIntProperty(
+        rocksdb::DB::Properties::kEstimatePendingCompactionBytes, &bytes);
+    return bytes > kBacklogBytes || HasFiles(kMaxNewFilesWithLowMemory + 2)
+               ? Backlog::kBehind
+               : Backlog::kNone;
+  }
+
   uint64_t file_bytes() const override {
     uint64_t bytes = 0;
     db_->GetIntProperty(rocksdb::DB::Properties::kLiveSstFilesSize, &bytes);
@@ -256,9 +268,9 @@ class RocksEngine : public Engine {
   // writers wait.
   const int max_direct_files_ =
       2 * db_->GetOptions().level0_file_num_compaction_trigger;
+  const bool low_memory_ = max_direct_files_ < 2 * kMaxNewFiles;
   // Batches wait as well then; with low memory, at once.
-  const int max_files_for_writes_ =
-      max_direct_files_ + (max_direct_files_ < 2 * kMaxNewFiles ? 0 : 4);
+  const int max_files_for_writes_ = max_direct_files_ + (low_memory_ ? 0 : 4);
   rocksdb::WriteOptions write_options_;
   mutable RocksMultiGet multi_get_;
   RangeSet ingested_ranges_;
@@ -421,10 +433,10 @@ absl::StatusOr<std::unique_ptr<Engine>> OpenRocksEngine(
     const std::string& dir, const EngineOptions& options) {
   absl::Status status = CheckDirectory(dir);
   if (!status.ok()) return status;
-  // With low memory, one transaction may be as large as many write buffers.
-  auto room = std::make_shared<CompactionRoom>((options.low_memory ? 4 : 1) *
-                                               kMaxWriteBuffers *
-                                               options.write_buffer_bytes);
+  auto room = std::make_shared<CompactionRoom>(
+      std::max(options.compaction_reserve_bytes,
+               kMaxWriteBuffers * options.write_buffer_bytes),
+      options.low_memory);
   auto errors = std::make_shared<RocksErrors>(room, options.room_to_open_bytes);
   std::unique_ptr<rocksdb::Env> env =
       rocksdb::NewCompositeEnv(std::make_shared<RocksFileSystem>(

@@ -4,6 +4,7 @@
 
 #include "kv/store/rocks_read_watch.h"
 #include "kv/store/rocks_support.h"
+#include "raft/planted.h"
 
 namespace kv739::kv {
 namespace {
@@ -47,7 +48,7 @@ class RocksCursor : public Cursor {
         (!valid_ || key <= key_))
       return;
     from_.assign(key.data(), key.size());
-    if (!status_.ok()) Renew();
+    if (!status_.ok() || PinsReplacedFiles()) Renew();
     GoThere();
     if (status_.ok()) return;
     Renew();
@@ -55,14 +56,12 @@ class RocksCursor : public Cursor {
   }
   void Next() override {
     from_.assign(key_.data(), key_.size());
-    ReadWatch::Begin();
-    if (reverse_) {
-      it_->Prev();
-    } else {
-      it_->Next();
+    if (!PinsReplacedFiles()) {
+      ReadWatch::Begin();
+      reverse_ ? it_->Prev() : it_->Next();
+      Show();
+      if (status_.ok()) return;
     }
-    Show();
-    if (status_.ok()) return;
     if (!reverse_) from_.push_back('\0');  // the first key that may follow
     Renew();
     GoThere();
@@ -75,6 +74,23 @@ class RocksCursor : public Cursor {
  private:
   // An iterator that has met an error does not read that block again.
   void Renew() { it_.reset(db_->NewIterator(options_)); }
+  // An iterator keeps all files of its time on the disk. Beside a compaction, a
+  // long scan would need as much space again as the store.
+  bool PinsReplacedFiles() {
+    constexpr size_t kBytesPerCheck = 256 << 10;
+    if (unchecked_bytes_ < kBytesPerCheck ||
+        KV739_PLANTED(D7_long_scan_keeps_replaced_files)) {
+      return false;
+    }
+    unchecked_bytes_ = 0;
+    uint64_t current = 0;
+    std::string own;
+    return db_->GetIntProperty(
+               rocksdb::DB::Properties::kCurrentSuperVersionNumber, &current) &&
+           it_->GetProperty("rocksdb.iterator.super-version-number", &own)
+               .ok() &&
+           own != std::to_string(current);
+  }
   void GoThere() {
     ReadWatch::Begin();
     if (reverse_) {
@@ -92,6 +108,7 @@ class RocksCursor : public Cursor {
       status_ = absl::OkStatus();
       key_ = Shown(ToView(it_->key()));
       value_ = Shown(ToView(it_->value()));
+      unchecked_bytes_ += key_.size() + value_.size();
       return;
     }
     status_ = ToReadStatus(it_->status());
@@ -107,6 +124,7 @@ class RocksCursor : public Cursor {
   rocksdb::ReadOptions options_;
   std::unique_ptr<rocksdb::Iterator> it_;
   std::string from_;  // where it was sent, or stood, last
+  size_t unchecked_bytes_ = 0;
   bool valid_ = false;
   absl::Status status_;
   Shown key_;

@@ -4,6 +4,7 @@
 #include <random>
 
 #include "kv/format/records.h"
+#include "kv/request/transaction.h"
 #include "server/log/logging.h"
 
 namespace kv739::server {
@@ -34,6 +35,9 @@ kv::EngineOptions EngineOptionsOf(const Settings& settings) {
   engine_options.block_cache_bytes = settings.block_cache_bytes;
   // The log begins a segment and fills the next one.
   engine_options.room_to_open_bytes = 2 * settings.wal_segment_bytes;
+  // However small the buffers are, the largest transaction needs its space.
+  engine_options.compaction_reserve_bytes = std::min<uint64_t>(
+      settings.disk_reserve_bytes, 4 * kv::kMaxTransactionDataBytes);
   return engine_options;
 }
 

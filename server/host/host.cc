@@ -164,7 +164,7 @@ class Host::Impl final : public Host {
   void Tick() override {
     spreader_.Tick();
     directory_.Tick();
-    if (conditions_.Tick()) TellDiskLow();
+    if (conditions_.Tick()) TellPeers(NodeMessage::Kind::kDiskLow);
     WatchDisk();
     ReportZone();
     for (raft::NodeId node : pulse_.Tick()) {
@@ -219,7 +219,8 @@ class Host::Impl final : public Host {
   }
   // Asks for the free space in the background.
   void WatchDisk();
-  void TellDiskLow();
+  void ReportPressure();
+  void TellPeers(NodeMessage::Kind condition);
   Background* disk_background() const {
     return parts_.disk_background != nullptr ? parts_.disk_background
                                              : parts_.background;
@@ -330,6 +331,12 @@ void Host::Impl::OnNodeMessage(raft::NodeId from, NodeMessage message) {
     case NodeMessage::Kind::kDiskLow:
       conditions_.PeerIsLow(from);
       return;
+    case NodeMessage::Kind::kBacklog:
+      conditions_.NoteBacklog(from);
+      return;
+    case NodeMessage::Kind::kDiskCritical:
+      conditions_.NoteCritical(from);
+      return;
     case NodeMessage::Kind::kRoom: {
       auto report = DecodeRoomReport(message.payload);
       if (report.ok()) directory_.rooms().Said(from, *std::move(report));
@@ -383,11 +390,20 @@ void Host::Impl::WatchDisk() {
     }
     if (regular) conditions_.AllowWrites(parts_.disk->WriteAllowance());
     conditions_.SetDiskLow(what);  // with the current free space
+    if (regular) ReportPressure();
     if (peer_connected_.exchange(false)) reports_.RepeatDiskReport();
     reports_.TellRoom(ticks);
     if (ticks % NodeReports::kReportTicks == 0) TellLoad();
     disk_asked_.store(false);
   });
+}
+
+void Host::Impl::ReportPressure() {
+  const bool backlog = parts_.engine->backlog() != kv::Backlog::kNone;
+  if (backlog) conditions_.NoteBacklog(options_.self);
+  if (parts_.maps->Get()->feature_level < kv::kBudgetLevel) return;
+  if (backlog) TellPeers(NodeMessage::Kind::kBacklog);
+  if (parts_.disk->critical()) TellPeers(NodeMessage::Kind::kDiskCritical);
 }
 
 void Host::Impl::TellLoad() {
@@ -398,13 +414,12 @@ void Host::Impl::TellLoad() {
   });
 }
 
-void Host::Impl::TellDiskLow() {
+void Host::Impl::TellPeers(NodeMessage::Kind condition) {
   for (const kv::NodeInfo& node : parts_.maps->Get()->nodes) {
     if (node.id == options_.self || !parts_.transport->Connected(node.id)) {
       continue;
     }
-    parts_.transport->SendToNode(node.id,
-                                 {NodeMessage::Kind::kDiskLow, std::string()});
+    parts_.transport->SendToNode(node.id, {condition, std::string()});
   }
 }
 

@@ -285,6 +285,7 @@ void Loop::HandleTick(Turn& turn) {
   const uint64_t began = parts_.clock->MonotonicNanos();
   if (began < next_tick_nanos_ && ++skipped_ticks_ <= 2) return;
   skipped_ticks_ = 0;
+  next_tick_nanos_ = 0;
   ++ticks_;
   load_.Adapt(turn.now_nanos);
   if (ticks_ % kKeeperTicks == 0) ObserveClients(turn);
@@ -381,10 +382,8 @@ void Loop::HandOverForSpace(Turn& turn) {
 }
 
 void Loop::HandleOperations(std::vector<Operation> operations, Turn& turn) {
-  const bool low = conditions_->disk_low() || conditions_->AnyPeerIsLow();
   const RecoveryGuard::Rules recovery = context_.recovery->Get();
-  const int64_t allowance = conditions_->write_allowance();
-  int64_t written = 0;
+  space_.BeginBatch();
   for (Operation& operation : operations) {
     if (turn.RefuseIfLate(operation)) continue;
     Replica* replica = Find(operation.group);
@@ -409,22 +408,13 @@ void Loop::HandleOperations(std::vector<Operation> operations, Turn& turn) {
       continue;
     }
     // Others say who leads.
-    if (low && operation.IsWrite() && replica->IsLeader()) {
+    if (operation.IsWrite() && replica->IsLeader()) {
       if (std::string why =
               space_.WhyRejected(operation, replica->machine(), turn.now_nanos);
           !why.empty()) {
         turn.Reject(operation, kv::Code::kOverloaded, std::move(why));
         continue;
       }
-    }
-    if (operation.IsWrite() && !operation.value.empty() &&
-        replica->IsLeader()) {
-      if (written > allowance &&
-          !KV739_PLANTED(D7_writers_overrun_the_reserve)) {
-        turn.Reject(operation, kv::Code::kOverloaded, kDiskIsNearlyFull);
-        continue;
-      }
-      written += std::ssize(operation.key) + std::ssize(operation.value);
     }
     // Others send it on to the leader.
     if (replica->IsLeader() && operation.action != kv::Action::kOpenSession &&
@@ -434,7 +424,7 @@ void Loop::HandleOperations(std::vector<Operation> operations, Turn& turn) {
     replica->Request(std::move(operation), turn);
     replica->Touch(turn);
   }
-  conditions_->CountWrites(written);
+  space_.EndBatch();
 }
 
 void Loop::HandlePeer(PeerEvent event, Turn& turn) {

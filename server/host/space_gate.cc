@@ -5,70 +5,147 @@
 
 #include "absl/strings/str_cat.h"
 #include "kv/request/transaction.h"
+#include "raft/planted.h"
 
 namespace kv739::server {
 namespace {
 
-constexpr uint64_t kNearlyFullReserves = 4;
 constexpr size_t kMinSlowedBytes = 64'000;
 constexpr uint64_t kSlowedNanosPerByte = 500;
-constexpr size_t kMaxRenewedBytes = 8 << 20;
+constexpr int64_t kLargeRenewalBytes = 8 << 20;
+// With a larger allowance, renewals are not worth an additional read.
+constexpr int64_t kMeasuredAllowance = int64_t{1} << 30;
+// On a full disk, the renewals of one second may take this part of the reserve.
+constexpr uint64_t kReservePerRenewedByte = 8;
+constexpr uint64_t kNanosPerSecond = 1'000'000'000;
 
-// A renewal stores its value again.
-bool RenewsAtLeast(size_t limit, const kv::Transaction& steps,
-                   const kv::StateMachine& machine) {
-  size_t bytes = 0;
+constexpr char kDiskIsNearlyFull[] =
+    "writes are slowed because the disk is nearly full; retry, and free some "
+    "space";
+constexpr char kCompactionIsBehind[] =
+    "large writes are slowed because compaction is behind; retry, or give the "
+    "servers more memory and disk space";
+
+// A renewal stores its value again. To bound the reads, a large one counts as
+// the largest possible.
+int64_t RenewedBytes(const kv::Transaction& steps,
+                     const kv::StateMachine& machine) {
+  int64_t bytes = 0;
   for (const std::vector<kv::Step>& branch : steps.branches) {
     for (const kv::Step& step : branch) {
       if (step.action != kv::Action::kTouch) continue;
-      bytes += machine.Get(step.key).value_or(kv::Value()).value.size();
-      if (bytes >= limit) return true;
+      bytes += std::ssize(machine.Get(step.key).value_or(kv::Value()).value);
+      if (bytes >= kLargeRenewalBytes) return kv::kMaxTransactionDataBytes;
     }
   }
-  return false;
+  return bytes;
+}
+
+std::string CannotRenew(absl::string_view reason, int64_t limit) {
+  return absl::StrCat(
+      reason, ", so one request cannot renew ", limit,
+      " bytes of values or more; retry, or renew fewer keys at a time");
 }
 
 }  // namespace
 
-std::string SpaceGate::WhyRejected(const kv::Request& write,
-                                   const kv::StateMachine& machine,
-                                   uint64_t now_nanos) {
+void SpaceGate::BeginBatch() {
+  constrained_ = conditions_.disk_low() || conditions_.AnyPeerIsLow() ||
+                 conditions_.AnyHasBacklog();
+  allowance_ = KV739_PLANTED(D7_writers_overrun_the_reserve)
+                   ? INT64_MAX
+                   : conditions_.write_allowance();
+  measures_renewals_ = allowance_ < kMeasuredAllowance;
+}
+
+std::string SpaceGate::Check(const kv::Request& write,
+                             const kv::StateMachine& machine,
+                             uint64_t now_nanos) {
   const std::vector<raft::NodeId>& voters = machine.configuration().voters;
   const auto full = std::ranges::count_if(
       voters, [this](raft::NodeId voter) { return conditions_.IsLow(voter); });
   const bool low = conditions_.disk_low();
   const bool rejects = low || 2 * full >= std::ssize(voters);
   // Disks that fill together must not leave the first full one behind.
-  const bool slows =
-      full > 0 && disk_ != nullptr &&
-      disk_->free_bytes() < kNearlyFullReserves * disk_->reserve_bytes();
-  if (!rejects && !slows) return "";
+  const bool slows = full > 0 && disk_ != nullptr && disk_->was_nearly_full();
+  const bool large = write.value.size() >= kMinSlowedBytes;
+  const bool backlog =
+      large && std::ranges::any_of(voters, [this](raft::NodeId voter) {
+        return conditions_.HasBacklog(voter);
+      });
+  if (!rejects && !slows && !backlog && !measures_renewals_ &&
+      written_ <= allowance_) {
+    return "";
+  }
 
   const kv::Transaction steps =
       write.IsTransaction()
           ? *kv::DecodeTransaction(write.value)
           : kv::Transaction{{},
                             {std::vector<kv::Step>{{write.action, write.key}}}};
-  if (rejects && steps.NeedsDiskSpace()) {
-    return low ? conditions_.why()
-               : absl::StrCat(kDiskIsFull, " on ", full,
-                              " servers of this group; only reads and deletes "
-                              "are accepted");
+  const bool critical =
+      (rejects || slows) &&
+      ((disk_ != nullptr && disk_->critical()) ||
+       std::ranges::any_of(voters, [this](raft::NodeId voter) {
+         return conditions_.IsCritical(voter);
+       }));
+  if (steps.NeedsDiskSpace()) {
+    if (low) return conditions_.why();
+    if (rejects) {
+      return absl::StrCat(
+          kDiskIsFull, " on ", full,
+          " servers of this group; only reads and deletes are accepted");
+    }
+    if (written_ > allowance_) return kDiskIsNearlyFull;
+    if (large && critical) {
+      return absl::StrCat(kDiskIsFull,
+                          " on a server of this group; large writes are "
+                          "rejected until it has more space");
+    }
+    if (large && (slows || backlog)) {
+      if (now_nanos < next_large_write_nanos_) {
+        return slows ? kDiskIsNearlyFull : kCompactionIsBehind;
+      }
+      next_large_write_nanos_ =
+          now_nanos + kSlowedNanosPerByte * write.value.size();
+    }
+  }
+  if (KV739_PLANTED(D7_renewals_count_as_their_request)) return "";
+  if (rejects || slows) {
+    return RenewOnFullDisk(RenewedBytes(steps, machine), critical, now_nanos);
+  }
+  return measures_renewals_ ? Renew(RenewedBytes(steps, machine)) : "";
+}
+
+std::string SpaceGate::Renew(int64_t bytes) {
+  if (bytes == 0) return "";
+  if (bytes >= kLargeRenewalBytes && bytes > allowance_ - written_) {
+    return CannotRenew("the disk is nearly full", kLargeRenewalBytes);
+  }
+  // Leases and locks go on.
+  if (bytes >= int64_t{kv::kLargeValueBytes} && written_ > allowance_) {
+    return kDiskIsNearlyFull;
+  }
+  written_ += bytes;
+  return "";
+}
+
+std::string SpaceGate::RenewOnFullDisk(int64_t bytes, bool critical,
+                                       uint64_t now_nanos) {
+  if (bytes < int64_t{kv::kLargeValueBytes}) return "";
+  if (bytes >= kLargeRenewalBytes) {
+    return CannotRenew(kDiskIsFull, kLargeRenewalBytes);
   }
   // Until a compaction has caught up.
-  const bool critical = low && disk_->free_bytes() < disk_->reserve_bytes() / 2;
-  const size_t limit = critical ? kv::kLargeValueBytes : kMaxRenewedBytes;
-  if ((critical || write.IsTransaction()) &&
-      RenewsAtLeast(limit, steps, machine)) {
-    return absl::StrCat(
-        kDiskIsFull, ", so one request cannot renew ", limit,
-        " bytes of values or more; retry, or renew fewer keys at a time");
+  if (critical) return CannotRenew(kDiskIsFull, kv::kLargeValueBytes);
+  if (disk_ == nullptr) return "";
+  if (renewals_end_nanos_ > now_nanos + kNanosPerSecond) {
+    return kDiskIsNearlyFull;
   }
-  if (write.value.size() >= kMinSlowedBytes && steps.NeedsDiskSpace()) {
-    if (now_nanos < next_large_write_nanos_) return kDiskIsNearlyFull;
-    next_large_write_nanos_ =
-        now_nanos + kSlowedNanosPerByte * write.value.size();
-  }
+  renewals_end_nanos_ =
+      std::max(renewals_end_nanos_, now_nanos) +
+      bytes * kReservePerRenewedByte * kNanosPerSecond /
+          std::max<uint64_t>(disk_->reserve_bytes(), kLargeRenewalBytes);
   return "";
 }
 

@@ -1,10 +1,11 @@
-// Which writes a leader rejects while disks of its group are full
+// Which writes a leader rejects while disks of its group are full or slow
 // (docs/internals/design.md, "Budgets"). Each loop has one.
 #ifndef KV739_SERVER_HOST_SPACE_GATE_H_
 #define KV739_SERVER_HOST_SPACE_GATE_H_
 
 #include <cstdint>
 #include <string>
+#include <utility>
 
 #include "kv/request/request.h"
 #include "kv/state_machine.h"
@@ -13,24 +14,44 @@
 
 namespace kv739::server {
 
-inline constexpr char kDiskIsNearlyFull[] =
-    "writes are slowed because the disk is nearly full; retry, and free some "
-    "space";
-
 class SpaceGate {
  public:
   // `disk` may be null.
-  SpaceGate(const NodeConditions* conditions, const DiskMonitor* disk)
+  SpaceGate(NodeConditions* conditions, const DiskMonitor* disk)
       : conditions_(*conditions), disk_(disk) {}
+
+  // Around calls of WhyRejected(), which then usually needs no shared state.
+  void BeginBatch();
+  void EndBatch() { conditions_.CountWrites(std::exchange(written_, 0)); }
 
   // The reason, or "" if the write may proceed.
   std::string WhyRejected(const kv::Request& write,
-                          const kv::StateMachine& machine, uint64_t now_nanos);
+                          const kv::StateMachine& machine, uint64_t now_nanos) {
+    if (constrained_ || written_ > allowance_ ||
+        (measures_renewals_ &&
+         (write.IsTransaction() || write.action == kv::Action::kTouch))) {
+      std::string why = Check(write, machine, now_nanos);
+      if (!why.empty()) return why;
+    }
+    written_ += std::ssize(write.key) + std::ssize(write.value);
+    return {};
+  }
 
  private:
-  const NodeConditions& conditions_;
+  std::string Check(const kv::Request& write, const kv::StateMachine& machine,
+                    uint64_t now_nanos);
+  std::string Renew(int64_t bytes);
+  std::string RenewOnFullDisk(int64_t bytes, bool critical, uint64_t now_nanos);
+
+  NodeConditions& conditions_;
   const DiskMonitor* const disk_;
+  bool constrained_ = false;
+  bool measures_renewals_ = false;
+  int64_t allowance_ = 0;
+  int64_t written_ = 0;  // in this batch
   uint64_t next_large_write_nanos_ = 0;
+  // When the renewals so far would have ended at the rate of a full disk.
+  uint64_t renewals_end_nanos_ = 0;
 };
 
 }  // namespace kv739::server

@@ -61,7 +61,34 @@ class NodeConditions {
            ticks_.load(std::memory_order_relaxed) - it->second < kForgetTicks;
   }
 
+  // Of this node or a peer; see kv::Engine::backlog().
+  void NoteBacklog(raft::NodeId node) {
+    any_backlog_until_ = Note(&backlog_until_, node);
+  }
+  bool AnyHasBacklog() const { return ticks_ < any_backlog_until_; }
+  bool HasBacklog(raft::NodeId node) const {
+    return IsNoted(backlog_until_, node);
+  }
+  // Of a peer; see DiskMonitor::critical().
+  void NoteCritical(raft::NodeId peer) { Note(&critical_until_, peer); }
+  bool IsCritical(raft::NodeId peer) const {
+    return IsNoted(critical_until_, peer);
+  }
+
  private:
+  using Deadlines = absl::flat_hash_map<raft::NodeId, uint64_t>;
+
+  uint64_t Note(Deadlines* until, raft::NodeId node) {
+    const std::lock_guard lock(mutex_);
+    return (*until)[node] = ticks_ + 2 * kRepeatTicks;
+  }
+  bool IsNoted(const Deadlines& until, raft::NodeId node) const {
+    const std::lock_guard lock(mutex_);
+    const auto it = until.find(node);
+    return it != until.end() && ticks_ < it->second;
+  }
+
+  std::atomic<uint64_t> any_backlog_until_{0};
   std::atomic<bool> low_{false};
   std::atomic<int64_t> allowance_{INT64_MAX};
   std::atomic<uint64_t> any_low_until_{0};
@@ -70,6 +97,8 @@ class NodeConditions {
   std::string why_;
   // Bounded by the number of nodes; peers alone send it.
   absl::flat_hash_map<raft::NodeId, uint64_t> low_peers_;
+  Deadlines backlog_until_;
+  Deadlines critical_until_;
 };
 
 }  // namespace kv739::server

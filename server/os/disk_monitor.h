@@ -57,11 +57,19 @@ class DiskMonitor {
     free_.store(*free, std::memory_order_relaxed);
     const bool low =
         *free < reserve_ || (low_ && *free < reserve_ + reserve_ / 8);
+    nearly_full_checks_ = *free / kNearlyFullReserves < reserve_
+                              ? kNearlyFullChecks
+                              : std::max(nearly_full_checks_ - 1, 0);
     known_.store(true, std::memory_order_relaxed);
     return low_.exchange(low) != low;
   }
   // As last seen; any thread.
   bool low() const { return low_; }
+  // Now or in about the last five minutes, which peers may need to compact the
+  // same data.
+  bool was_nearly_full() const { return nearly_full_checks_ > 0; }
+  // Half of the reserve is used.
+  bool critical() const { return low() && free_bytes() < reserve_ / 2; }
   std::string Describe() const {
     return absl::StrCat(
         kDiskIsFull, ": ", free_bytes() >> 20, " MiB are free, ",
@@ -82,10 +90,14 @@ class DiskMonitor {
   bool known() const { return known_.load(std::memory_order_relaxed); }
 
  private:
+  static constexpr uint64_t kNearlyFullReserves = 4;
+  static constexpr int kNearlyFullChecks = 300;
+
   const Probe probe_;
   const uint64_t reserve_;
   std::atomic<bool> low_{false};
   std::atomic<bool> known_{false};
+  std::atomic<int> nearly_full_checks_{0};
   std::atomic<uint64_t> free_{0};
 };
 

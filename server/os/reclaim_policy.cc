@@ -33,7 +33,7 @@ constexpr int kPausePerCompactionTime = 4;
 // the garbage. After the last retry, only a change causes another attempt.
 constexpr absl::Duration kFirstReclaimRetry = absl::Seconds(2);
 constexpr int kReclaimRetries = 10;
-constexpr absl::Duration kMaxRetryOnFullDisk = absl::Seconds(30);
+constexpr absl::Duration kMaxPauseOnFullDisk = absl::Seconds(30);
 
 }  // namespace
 
@@ -58,9 +58,10 @@ bool ReclaimPolicy::EstimateIsDue() const {
   const absl::Duration since_estimate = state_.now - estimated_.now;
   const absl::Duration since_compaction = state_.now - compacted_at_;
   if (state_.disk_full) {
+    // Renewals would use up the reserve during a longer pause.
     return since_estimate >= kGapOnFullDisk &&
            since_compaction >=
-               std::max(compaction_took_, std::min(retry, kMaxRetryOnFullDisk));
+               std::min(std::max(compaction_took_, retry), kMaxPauseOnFullDisk);
   }
   return since_estimate >= (WrittenWithin(kStoreQuietAfter) ? kGapWhenWritten
                                                             : kGapWhenQuiet) &&

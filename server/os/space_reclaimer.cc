@@ -69,8 +69,9 @@ void SpaceReclaimer::Work() {
 
 ReclaimPolicy::State SpaceReclaimer::ReadState() {
   store_bytes_ = parts_.engine->file_bytes();
-  return {MonotonicTime(), parts_.engine->written_bytes(), store_bytes_,
-          parts_.disk_full()};
+  return {
+      MonotonicTime(), parts_.engine->written_bytes(), store_bytes_,
+      parts_.disk_full() || parts_.engine->backlog() == kv::Backlog::kNoSpace};
 }
 
 void SpaceReclaimer::CompactIfWorthwhile(ReclaimPolicy* policy) {

@@ -176,6 +176,7 @@ class MemoryEngineImpl : public MemoryEngine {
     return std::make_unique<MemoryBatch>();
   }
 
+  Backlog backlog() const override { return reported_backlog; }
   absl::Status Apply(Batch* batch) override {
     if (stalled) return absl::ResourceExhaustedError("stalled");
     const std::lock_guard lock(mutex_);

@@ -27,6 +27,7 @@ class MemoryEngine : public Engine {
   }
 
   bool stalled = false;  // Apply() fails as with full write buffers
+  Backlog reported_backlog = Backlog::kNone;
 
  private:
   std::function<bool(absl::string_view key)> is_cold_;

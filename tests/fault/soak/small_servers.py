@@ -75,8 +75,13 @@ class SmallServers(fixture.Cluster):
         group.mkdir()
         self.callback(group.rmdir)
         (group / limit).write_text(str(memory_mib << 20))
-        # Files in a tmpfs would count as the server's memory.
+        # Files in a tmpfs would count as the server's memory, and so would a cached image.
         image = self.home / f"{group.name}.img"
         call("/sbin/mkfs.ext4", "-q", "-m0", image, f"{disk_mib}m")
-        self._mount(address, "-o", "loop", image)
+        device = subprocess.check_output(["/sbin/losetup", "--find", "--show", "--direct-io=on",
+                                          "--sector-size=4096", image], text=True).strip()
+        try:
+            self._mount(address, device)
+        finally:
+            call("/sbin/losetup", "--detach", device)  # takes effect when it is unmounted
         return group

@@ -20,7 +20,7 @@ from small_servers import SmallServers
 
 MEMORY_MIB = 256
 DISK_MIB = 2048
-FULL_SECONDS = 30
+FULL_SECONDS = 60
 MAX_P99_MS = 100
 
 
@@ -50,32 +50,29 @@ class Soak:
             return condition()
         fixture.wait_for(what, checked, 300)
 
-    def fill(self, numbers, full):
-        while not full.is_set():
+    def fill(self, numbers, full, stop):
+        while not stop.is_set():
             try:
                 self.client.set(f"fill/{next(numbers)}", workloads.LARGEST)
             except kv739.Error as error:
                 if "the disk is full" in str(error):
                     full.set()
 
-    def delete_some(self, keys):
-        self.client.transaction(then=map(kv739.Operation.delete, keys[:16]), timeout=60)
-        del keys[:16]
-        return not keys
-
     def cycle(self):
-        numbers = itertools.count()
-        full = threading.Event()
-        writers = [threading.Thread(target=self.fill, args=(numbers, full), daemon=True)
+        numbers, full, stop = itertools.count(), threading.Event(), threading.Event()
+        writers = [threading.Thread(target=self.fill, args=(numbers, full, stop), daemon=True)
                    for _ in range(4)]
         for writer in writers:
             writer.start()
-        self.wait_for("full disks", lambda: not any(writer.is_alive() for writer in writers))
+        self.wait_for("full disks", full.is_set)
         renewals = self.successes[workloads.renewals]
         least, end = renewals.value + 2, time.monotonic() + FULL_SECONDS
         self.wait_for("renewals", lambda: renewals.value >= least and time.monotonic() > end)
-        keys = [f"fill/{n}" for n in range(next(numbers))]
-        self.wait_for("deletes", lambda: self.delete_some(keys))
+        stop.set()
+        self.wait_for("the writers", lambda: not any(writer.is_alive() for writer in writers))
+        deletion = self.cluster.spawn(["kv739", "del", "--prefix", "fill/", "--yes"])
+        self.wait_for("deletes", lambda: deletion.poll() is not None)
+        check(deletion.returncode == 0, deletion.output())
         self.wait_for("free space", lambda: self.cluster.free_mib() > DISK_MIB // 4)
         self.wait_for_rounds()
 
@@ -84,9 +81,9 @@ class Soak:
         for one, count in self.successes.items():
             self.wait_for(one.__name__, lambda one=one, count=count: count.value > before[one])
 
-    def p99_ms(self):
+    def latency_ms(self, quantile):
         totals = list(itertools.accumulate(self.latencies))
-        return next(ms for ms, total in enumerate(totals, 1) if total >= totals[-1] * 0.99)
+        return next(ms for ms, total in enumerate(totals, 1) if total >= totals[-1] * quantile)
 
 
 def main():
@@ -105,11 +102,12 @@ def main():
         while time.monotonic() < start + 60 * options.minutes:
             soak.cycle()
             print(f"after {time.monotonic() - start:.0f} s: peak {soak.peak_mib} MiB, "
-                  f"least free {soak.least_free_mib} MiB, p99 {soak.p99_ms()} ms", flush=True)
+                  f"least free {soak.least_free_mib} MiB, {sum(soak.latencies)} gets, "
+                  f"p99 {soak.latency_ms(0.99)} ms, slowest {soak.latency_ms(1)} ms", flush=True)
         backup.check_running()
         check(soak.peak_mib <= MEMORY_MIB, "a server has exceeded its memory limit")
         check(soak.least_free_mib > 0, "a server has used up its reserve")
-        check(soak.p99_ms() <= MAX_P99_MS, "small gets are too slow")
+        check(soak.latency_ms(0.99) <= MAX_P99_MS, "small gets are too slow")
 
 
 if __name__ == "__main__":

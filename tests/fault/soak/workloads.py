@@ -34,6 +34,7 @@ def large_expiry(client):
         time.sleep(0.3)
     with client.watch(prefix="page/"):
         client.transaction(then=[Operation.touch(key, 1) for key in keys])
+    time.sleep(30)
 
 
 def small_expiry(client):
@@ -51,8 +52,9 @@ def slow_watchers(client):
             stream.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 4096)
             stream.settimeout(60)
             stream.connect(("127.0.0.1", 8080 + n % 3))
-            stream.sendall(b"GET /v1/watch?prefix=config/ HTTP/1.1\r\nHost: localhost\r\n"
-                           b"Accept: text/event-stream\r\n\r\n")
+            lists = b"false" if n % 4 else b"true"
+            stream.sendall(b"GET /v1/watch?prefix=config/&list=%s HTTP/1.1\r\n" % lists
+                           + b"Host: localhost\r\nAccept: text/event-stream\r\n\r\n")
             if not (response := stream.recv(4096)).startswith(b"HTTP/1.1 200"):
                 raise Rejected(response.rpartition(b"\r\n\r\n")[2])
         client.transaction(then=[Operation.set(f"config/{n}", LARGEST) for n in range(4)])

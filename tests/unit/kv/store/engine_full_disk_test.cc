@@ -2,8 +2,11 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
+#include <atomic>
+#include <filesystem>
 #include <random>
 #include <string>
+#include <thread>
 
 #include "absl/time/clock.h"
 #include "kv/store/engine.h"
@@ -106,10 +109,10 @@ class EngineCompaction : public ::testing::Test {
       });
     }
   }
-  void Reopen() {
+  void Reopen(const EngineOptions& options = {}) {
     engine_.reset();
     engine_ = NewBufferedEngine(
-        OpenRocksEngine(disk_->path() + "/db", {}).value(), {});
+        OpenRocksEngine(disk_->path() + "/db", options).value(), {});
   }
   static std::string Slot(int slot) { return std::to_string(100 + slot); }
   static std::string Key(int n) {
@@ -125,6 +128,9 @@ class EngineCompaction : public ::testing::Test {
     fill(batch.get());
     EXPECT_TRUE(engine_->Apply(batch.get()).ok());
     EXPECT_TRUE(!flush || engine_->Flush().ok());
+  }
+  uint64_t FreeBytes() const {
+    return std::filesystem::space(disk_->path()).available;
   }
   double GarbageShare() {
     return engine_->EstimateGarbage(*engine_->NewView()).value().share;
@@ -191,6 +197,47 @@ TEST_F(EngineCompaction, NeedsLessSpaceThanTheLiveData) {
   EXPECT_NEAR(GarbageShare(), 0.5, 0.15);
   ASSERT_TRUE(disk_->FillUpTo(6 * kMiB).ok());
   ExpectCompactedTo(kKeys / 8 * 3);
+}
+
+TEST_F(EngineCompaction, LeavesItsReserveToOtherWriters) {
+  Reopen({.write_buffer_bytes = kMiB, .compaction_reserve_bytes = 20 * kMiB});
+  ASSERT_TRUE(disk_->FillUpTo(44 * kMiB).ok());
+  std::atomic<bool> done = false;
+  uint64_t least_free = UINT64_MAX;
+  std::thread observer([&] {
+    while (!done) least_free = std::min(least_free, FreeBytes());
+  });
+  ExpectCompactedTo(kKeys);
+  done = true;
+  observer.join();
+  EXPECT_GE(least_free, 18 * kMiB);
+}
+
+TEST_F(EngineCompaction, ALongScanReleasesTheFilesThatWereReplaced) {
+  for (const bool reverse : {false, true}) {
+    const auto view = engine_->NewView();
+    const auto cursor = reverse
+                            ? view->NewReverseCursor("", "z", CacheUse::kLeave)
+                            : view->NewCursor("", "z", CacheUse::kLeave);
+    cursor->Seek(reverse ? "z" : "");
+    const uint64_t free_before = FreeBytes();
+    ASSERT_TRUE(engine_->Compact().ok());
+    EXPECT_LT(FreeBytes(), free_before - 30 * kMiB);
+    int keys = 0;
+    for (; cursor->Valid(); cursor->Next()) ++keys;
+    EXPECT_EQ(keys, kKeys);
+    EXPECT_GT(FreeBytes(), free_before - 2 * kMiB);
+  }
+}
+
+TEST_F(EngineCompaction, StepsDoNotFillTheDiskWhileACursorKeepsTheirInput) {
+  ASSERT_TRUE(disk_->FillUpTo(20 * kMiB).ok());
+  const auto view = engine_->NewView();
+  const auto cursor = view->NewCursor("", "z", CacheUse::kLeave);
+  for (int attempt = 0; attempt < 3; ++attempt) {
+    EXPECT_TRUE(absl::IsResourceExhausted(engine_->Compact()));
+  }
+  EXPECT_GT(FreeBytes(), 4 * kMiB);
 }
 
 TEST_F(EngineCompaction, DeletesNoFileThatAViewNeeds) {

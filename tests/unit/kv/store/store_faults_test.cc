@@ -27,11 +27,11 @@ namespace {
 class Store {
  public:
   absl::Status Open(
-      std::shared_ptr<FaultyFiles> files = std::make_shared<FaultyFiles>()) {
+      std::shared_ptr<FaultyFiles> files = std::make_shared<FaultyFiles>(),
+      EngineOptions options = SmallEngine()) {
     engine_.reset();
     files_ = std::move(files);
     env_ = rocksdb::NewCompositeEnv(files_);
-    EngineOptions options = SmallEngine();
     options.env = env_.get();
     auto engine = OpenRocksEngine(dir_.path() + "/db", options);
     if (!engine.ok()) return engine.status();
@@ -246,6 +246,23 @@ TEST(StoreFaults, ACompactionWithoutRoomStopsNothing) {
   store.files()->SetFreeBytes(uint64_t{1} << 40);
   while (TableFiles(db) >= kWrites) {
     std::this_thread::sleep_for(std::chrono::milliseconds(1));
+  }
+}
+
+TEST(StoreFaults, WithLowMemoryCompactionsContinueInPartOfTheReserve) {
+  EngineOptions options = SmallEngine();
+  options.compaction_reserve_bytes = 256 << 20;
+  options.low_memory = true;
+  constexpr int kWrites = 40;
+  for (const uint64_t free_mib : {100, 60}) {
+    Store store;
+    ASSERT_TRUE(store.Open(std::make_shared<FaultyFiles>(), options).ok());
+    store.files()->SetFreeBytes(free_mib << 20);
+    for (int i = 0; i < kWrites; ++i) {
+      ASSERT_TRUE(PutAndFlush(store.get(), i).ok());
+    }
+    EXPECT_EQ(store->backlog() == Backlog::kNoSpace, free_mib == 60);
+    EXPECT_EQ(TableFiles(store.path() + "/db") >= kWrites, free_mib == 60);
   }
 }
 

@@ -17,6 +17,7 @@ class ReclaimPolicyTest : public ::testing::Test {
       ++estimates_;
       if (!policy_.OnEstimate(garbage_)) continue;
       ++compactions_;
+      state_.now += compaction_time_;
       if (!held_by_view_) {
         state_.file_bytes = static_cast<uint64_t>(
             static_cast<double>(state_.file_bytes) * (1 - garbage_.share));
@@ -30,6 +31,7 @@ class ReclaimPolicyTest : public ::testing::Test {
   ReclaimPolicy::State state_{absl::UnixEpoch(), 0, 1 << 30, false};
   ReclaimPolicy policy_{state_};
   kv::Garbage garbage_;
+  absl::Duration compaction_time_;
   bool held_by_view_ = false;
   int estimates_ = 0;
   int compactions_ = 0;
@@ -67,6 +69,17 @@ TEST_F(ReclaimPolicyTest, AFullDiskMakesLittleGarbageWorthwhile) {
   EXPECT_TRUE(policy_.ShouldTrimWal());
   Pass(600, 100);
   EXPECT_EQ(compactions_, 1);
+}
+
+TEST_F(ReclaimPolicyTest, AFullDiskPausesBrieflyAfterALongCompaction) {
+  compaction_time_ = absl::Minutes(10);
+  state_.disk_full = true;
+  garbage_.share = 0.1;
+  Pass(3, 100);
+  ASSERT_EQ(compactions_, 1);
+  garbage_.share = 0.1;
+  Pass(35, 100);
+  EXPECT_EQ(compactions_, 2);
 }
 
 TEST_F(ReclaimPolicyTest, RetriesAreBounded) {

@@ -22,10 +22,42 @@ class BudgetHostTest : public DataModelHostTest {
                     .ok());
     return count;
   }
+  void ExpectLargeWritesSlowed(const std::string& reason) {
+    const std::string large(kv::kMaxValueBytes, 'x');
+    for (int round = 0; round < 2; ++round) {
+      cluster_->Tick(300);
+      EXPECT_TRUE(Put(KeyIn(0), large).ok());
+      EXPECT_THAT(Put(KeyIn(0), large).message, ::testing::HasSubstr(reason));
+      EXPECT_TRUE(Put(KeyIn(0), "small").ok());
+    }
+  }
+  // Stores `keys` values of `bytes`, and then gives all servers this disk.
+  void StartWithValues(DiskMonitor* disk, int keys, size_t bytes) {
+    Start();
+    for (int n = 0; n < keys; ++n) {
+      const std::string key = KeyIn(0, absl::StrCat(n, "/"));
+      ASSERT_TRUE(Put(key, std::string(bytes, 'v')).ok());
+      renewals_.push_back(Write(Action::kTouch, key, "", kDay));
+    }
+    ASSERT_TRUE(Put("small", "v").ok());
+    for (int node = 0; node < 5; ++node) cluster_->WatchDisk(node, disk);
+    RestartAll();
+    cluster_->Tick(300);
+  }
+  void ExpectRenewalsToPauseBefore(size_t limit, size_t value_bytes) {
+    for (size_t bytes = 0; Do({renewals_[0]}).ok(); bytes += value_bytes) {
+      ASSERT_LT(bytes, limit);
+    }
+    EXPECT_TRUE(Do({Write(Action::kTouch, "small", "", kDay)}).found);
+    cluster_->Tick(50);
+    EXPECT_TRUE(Do({renewals_[0]}).found);
+  }
   void RestartAll() {
     for (int node = 0; node < 5; ++node) cluster_->Crash(node);
     for (int node = 0; node < 5; ++node) cluster_->Restart(node);
   }
+
+  std::vector<kv::Step> renewals_;
 };
 
 TEST_F(BudgetHostTest, AnUpgradeSweepsTheIndexAndLaterDeletesLeaveNothing) {
@@ -81,6 +113,7 @@ TEST_F(BudgetHostTest, FastWritersWaitForTheNextCheckOfANearlyFullDisk) {
     ASSERT_LT(bytes, kReserve / 8);
   }
   EXPECT_TRUE(Do({{Action::kDelete, key}}).found);
+  EXPECT_TRUE(Do(Steps({{Action::kDelete, key}})).ok());
   cluster_->Tick(50);
   EXPECT_TRUE(Put(key, value).ok());
 }
@@ -98,17 +131,93 @@ TEST_F(BudgetHostTest, ALeaderWithSpaceDoesNotOverrunAFullMajority) {
   EXPECT_TRUE(Do(Steps({{Action::kDelete, KeyIn(0)}})).ok());
 }
 
+TEST_F(BudgetHostTest, DisksThatFillTogetherSlowLargeWrites) {
+  static uint64_t free = 0;
+  static DiskMonitor full([] { return free; }, 64 << 20);
+  static uint64_t others_free = 0;
+  static DiskMonitor others([] { return others_free; }, 64 << 20);
+  free = 40 << 20;
+  others_free = 128 << 20;
+  Start({}, kv::kBudgetLevel);
+  for (int node = 0; node < 5; ++node)
+    cluster_->WatchDisk(node, node == 0 ? &full : &others);
+  RestartAll();
+  ExpectLargeWritesSlowed("nearly full");
+  others_free = 1 << 30;  // they have compacted first
+  ExpectLargeWritesSlowed("nearly full");
+  free = 20 << 20;
+  cluster_->Tick(300);
+  EXPECT_THAT(Put(KeyIn(0), std::string(kv::kMaxValueBytes, 'x')).message,
+              ::testing::HasSubstr(kDiskIsFull));
+  EXPECT_TRUE(Put(KeyIn(0), "small").ok());
+  while (others.was_nearly_full()) others.Check();
+  EXPECT_TRUE(Put(KeyIn(0), std::string(kv::kMaxValueBytes, 'x')).ok());
+}
+
+TEST_F(BudgetHostTest, TheCompactionBacklogOfAFollowerSlowsLargeWrites) {
+  static DiskMonitor disk([] { return 1 << 30; }, 1 << 20);
+  Start({}, kv::kBudgetLevel);
+  for (int node = 0; node < 5; ++node) cluster_->WatchDisk(node, &disk);
+  RestartAll();
+  auto& store = *cluster_->engine((cluster_->ElectLeader(Group(0)) + 1) % 5);
+  store.reported_backlog = kv::Backlog::kBehind;
+  ExpectLargeWritesSlowed("compaction is behind");
+  store.reported_backlog = kv::Backlog::kNone;
+  cluster_->Tick(100);
+  for (int n = 0; n < 2; ++n)
+    EXPECT_TRUE(Put(KeyIn(0), std::string(kv::kMaxValueBytes, 'x')).ok());
+}
+
 TEST_F(BudgetHostTest, OnlySmallRenewalsUseTheLastOfTheReserve) {
   static DiskMonitor full([] { return 0; }, 1 << 20);
-  Start();
-  ASSERT_TRUE(Put("small", "v").ok());
-  ASSERT_TRUE(Put("large", std::string(kv::kLargeValueBytes, 'v')).ok());
-  for (int node = 0; node < 5; ++node) cluster_->WatchDisk(node, &full);
-  RestartAll();
-  cluster_->Tick(300);
+  StartWithValues(&full, 1, kv::kLargeValueBytes);
   EXPECT_TRUE(Do({Write(Action::kTouch, "small", "", kDay)}).found);
-  EXPECT_EQ(Do({Write(Action::kTouch, "large", "", kDay)}).code,
-            kv::Code::kOverloaded);
+  EXPECT_EQ(Do({renewals_[0]}).code, kv::Code::kOverloaded);
+}
+
+TEST_F(BudgetHostTest, FastRenewalsCannotOverrunTheReserve) {
+  constexpr uint64_t kReserve = 8 << 20;
+  static DiskMonitor full([] { return kReserve - 1; }, kReserve);
+  static DiskMonitor nearly_full([] { return kReserve + 1; }, kReserve);
+  for (DiskMonitor* disk : {&full, &nearly_full}) {
+    StartWithValues(disk, 1, 100'000);
+    ExpectRenewalsToPauseBefore(kReserve / 4, 100'000);
+  }
+}
+
+TEST_F(BudgetHostTest, ALargeRenewalNeedsSpaceForItsCopies) {
+  static uint64_t free = 0;
+  static DiskMonitor disk([] { return free; }, 256 << 20);
+  free = 400 << 20;
+  StartWithValues(&disk, 9, kv::kMaxValueBytes);
+  EXPECT_THAT(Do(Steps(renewals_)).message,
+              ::testing::HasSubstr("renew fewer keys"));
+  free = 500 << 20;
+  cluster_->Tick(50);
+  EXPECT_TRUE(Do(Steps(renewals_)).ok());
+}
+
+TEST_F(BudgetHostTest, ABusyPrefixDoesNotEndTheCursorOfAQuietOne) {
+  Start({.feed = {.keep_bytes = 40'000}});
+  const std::string quiet = KeyIn(0, "quiet/"), busy = KeyIn(0, "busy/");
+  const auto cursor_of = [this](const std::string& key) {
+    return Watch({.prefix = key, .exact = true}).watcher->Cursor();
+  };
+  const std::string quiet_cursor = cursor_of(quiet);
+  const std::string busy_cursor = cursor_of(busy);
+  cluster_->Tick(70'000 / kTickMs);
+  for (int n = 0; n < 20; ++n) {
+    ASSERT_TRUE(Put(busy, std::string(10'000, 'v')).ok());
+    cluster_->Tick(2);
+  }
+  ASSERT_TRUE(Put(quiet, "1").ok());
+  Watching behind =
+      Watch({.prefix = busy, .exact = true, .cursor = busy_cursor});
+  Events(&behind);
+  EXPECT_EQ(behind.error.value_or(kv::Result()).code, kv::Code::kGone);
+  Watching resumed =
+      Watch({.prefix = quiet, .exact = true, .cursor = quiet_cursor});
+  EXPECT_THAT(Events(&resumed), ::testing::ElementsAre("put " + quiet + "=1"));
 }
 
 TEST_F(BudgetHostTest, AStalledFollowerHoldsFewEntries) {
