@@ -1,6 +1,7 @@
 #include "server/http/connection.h"
 
 #include <netinet/in.h>
+#include <netinet/tcp.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
@@ -561,6 +562,10 @@ class BeastConnection final
     if (step.response) {
       if (parts_.on_response) parts_.on_response(step.response->status);
       streaming_ = true;
+      // Otherwise the kernel queues megabytes for a client that does not read.
+      constexpr int kMaxUnsentBytes = 128 << 10;
+      setsockopt(socket_.native_handle(), IPPROTO_TCP, TCP_NOTSENT_LOWAT,
+                 &kMaxUnsentBytes, sizeof kMaxUnsentBytes);
       keep_ = false;
       head_ = HeadOf(*step.response, {.http_1_0 = http_1_0_});
     }

@@ -348,11 +348,12 @@ TEST_F(HttpServerTest, AQuietStreamEndsWhenItsClientGoes) {
 TEST_F(HttpServerTest, AStreamEndsWhenItsClientStopsReading) {
   limits_.send_time = absl::Milliseconds(200);
   Start();
-  const Client follower = Connected();
+  Client follower = Connected();
   follower.Send(Get("/stream?" + std::string(8000, 'x')));
   ExpectAlive();
   EXPECT_TRUE(
       stream_gone_.WaitForNotificationWithTimeout(absl::Seconds(kPatienceS)));
+  EXPECT_LT(follower.Rest().size(), 1U << 20) << "queued in the kernel";
 }
 
 TEST_F(HttpServerTest, TakesARequestInPieces) {
