@@ -1,6 +1,7 @@
 #include "server/host/space_gate.h"
 
 #include <algorithm>
+#include <optional>
 #include <vector>
 
 #include "absl/strings/str_cat.h"
@@ -15,9 +16,12 @@ constexpr uint64_t kSlowedNanosPerByte = 500;
 constexpr int64_t kLargeRenewalBytes = 8 << 20;
 // With a larger allowance, renewals are not worth an additional read.
 constexpr int64_t kMeasuredAllowance = int64_t{1} << 30;
+// Leases and locks, which must not compete with larger renewals.
+constexpr int64_t kSmallRenewalBytes = 1 << 10;
+constexpr uint64_t kRecordBytes = 100;  // of a renewal, beside keys and values
 // On a full disk, the renewals of one second may take this part of the reserve.
-constexpr uint64_t kReservePerRenewedByte = 8;
-constexpr uint64_t kNanosPerSecond = 1'000'000'000;
+constexpr uint64_t kReservePerRenewedByte = 32;
+constexpr uint64_t kCriticalReservePerRenewedByte = 1024;
 
 constexpr char kDiskIsNearlyFull[] =
     "writes are slowed because the disk is nearly full; retry, and free some "
@@ -28,13 +32,14 @@ constexpr char kCompactionIsBehind[] =
 
 // A renewal stores its value again. To bound the reads, a large one counts as
 // the largest possible.
-int64_t RenewedBytes(const kv::Transaction& steps,
-                     const kv::StateMachine& machine) {
-  int64_t bytes = 0;
+std::optional<int64_t> RenewedBytes(const kv::Transaction& steps,
+                                    const kv::StateMachine& machine) {
+  std::optional<int64_t> bytes;
   for (const std::vector<kv::Step>& branch : steps.branches) {
     for (const kv::Step& step : branch) {
       if (step.action != kv::Action::kTouch) continue;
-      bytes += std::ssize(machine.Get(step.key).value_or(kv::Value()).value);
+      bytes = bytes.value_or(0) +
+              std::ssize(machine.Get(step.key).value_or(kv::Value()).value);
       if (bytes >= kLargeRenewalBytes) return kv::kMaxTransactionDataBytes;
     }
   }
@@ -42,9 +47,9 @@ int64_t RenewedBytes(const kv::Transaction& steps,
 }
 
 std::string CannotRenew(absl::string_view reason, int64_t limit) {
-  return absl::StrCat(
-      reason, ", so one request cannot renew ", limit,
-      " bytes of values or more; retry, or renew fewer keys at a time");
+  return absl::StrCat(reason, ", so one request cannot renew ", limit,
+                      " bytes of values or more; retry, renew less at a time, "
+                      "or free some space");
 }
 
 }  // namespace
@@ -73,7 +78,7 @@ std::string SpaceGate::Check(const kv::Request& write,
       large && std::ranges::any_of(voters, [this](raft::NodeId voter) {
         return conditions_.HasBacklog(voter);
       });
-  if (!rejects && !slows && !backlog && !measures_renewals_ &&
+  if (!rejects && full == 0 && !backlog && !measures_renewals_ &&
       written_ <= allowance_) {
     return "";
   }
@@ -110,43 +115,46 @@ std::string SpaceGate::Check(const kv::Request& write,
           now_nanos + kSlowedNanosPerByte * write.value.size();
     }
   }
-  if (KV739_PLANTED(D7_renewals_count_as_their_request)) return "";
-  if (rejects || slows) {
-    return RenewOnFullDisk(RenewedBytes(steps, machine), critical, now_nanos);
-  }
-  return measures_renewals_ ? Renew(RenewedBytes(steps, machine)) : "";
-}
-
-std::string SpaceGate::Renew(int64_t bytes) {
-  if (bytes == 0) return "";
-  if (bytes >= kLargeRenewalBytes && bytes > allowance_ - written_) {
-    return CannotRenew("the disk is nearly full", kLargeRenewalBytes);
-  }
-  // Leases and locks go on.
-  if (bytes >= int64_t{kv::kLargeValueBytes} && written_ > allowance_) {
-    return kDiskIsNearlyFull;
-  }
-  written_ += bytes;
-  return "";
-}
-
-std::string SpaceGate::RenewOnFullDisk(int64_t bytes, bool critical,
-                                       uint64_t now_nanos) {
-  if (bytes < int64_t{kv::kLargeValueBytes}) return "";
-  if (bytes >= kLargeRenewalBytes) {
+  const std::optional<int64_t> renewed =
+      rejects || full > 0 || measures_renewals_ ? RenewedBytes(steps, machine)
+                                                : std::nullopt;
+  if (!renewed || KV739_PLANTED(D7_renewals_count_as_their_request)) return "";
+  if (*renewed >= kLargeRenewalBytes && (rejects || slows)) {
     return CannotRenew(kDiskIsFull, kLargeRenewalBytes);
   }
   // Until a compaction has caught up.
-  if (critical) return CannotRenew(kDiskIsFull, kv::kLargeValueBytes);
-  if (disk_ == nullptr) return "";
-  if (renewals_end_nanos_ > now_nanos + kNanosPerSecond) {
-    return kDiskIsNearlyFull;
+  if (*renewed >= int64_t{kv::kLargeValueBytes} && critical) {
+    return CannotRenew(kDiskIsFull, kv::kLargeValueBytes);
   }
-  renewals_end_nanos_ =
-      std::max(renewals_end_nanos_, now_nanos) +
-      bytes * kReservePerRenewedByte * kNanosPerSecond /
-          std::max<uint64_t>(disk_->reserve_bytes(), kLargeRenewalBytes);
+  if (*renewed >= kLargeRenewalBytes && *renewed > allowance_ - written_) {
+    return CannotRenew("the disk is nearly full", kLargeRenewalBytes);
+  }
+  const bool small = *renewed < kSmallRenewalBytes;
+  if (!small && written_ > allowance_) return kDiskIsNearlyFull;
+  if ((rejects || full > 0) && disk_ != nullptr) {
+    const uint64_t rate =
+        std::max<uint64_t>(disk_->reserve_bytes(), kLargeRenewalBytes) /
+        (critical ? kCriticalReservePerRenewedByte : kReservePerRenewedByte);
+    RenewalPace& pace = small ? small_renewals_ : other_renewals_;
+    if (!pace.Admit(
+            *renewed + write.key.size() + write.value.size() + kRecordBytes,
+            rate, now_nanos)) {
+      return kDiskIsNearlyFull;
+    }
+  }
+  written_ += *renewed;
   return "";
+}
+
+bool SpaceGate::RenewalPace::Admit(uint64_t bytes, uint64_t per_second,
+                                   uint64_t now_nanos) {
+  const auto rate = static_cast<double>(per_second);
+  const auto nanos = static_cast<double>(now_nanos - at_nanos);
+  excess_bytes = std::max(0.0, excess_bytes - rate * nanos / 1e9);
+  at_nanos = now_nanos;
+  if (excess_bytes > rate) return false;
+  excess_bytes += static_cast<double>(bytes);
+  return true;
 }
 
 }  // namespace kv739::server

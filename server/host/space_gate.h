@@ -38,10 +38,16 @@ class SpaceGate {
   }
 
  private:
+  // A leaky bucket that holds one second of its rate.
+  struct RenewalPace {
+    bool Admit(uint64_t bytes, uint64_t per_second, uint64_t now_nanos);
+
+    double excess_bytes = 0;
+    uint64_t at_nanos = 0;
+  };
+
   std::string Check(const kv::Request& write, const kv::StateMachine& machine,
                     uint64_t now_nanos);
-  std::string Renew(int64_t bytes);
-  std::string RenewOnFullDisk(int64_t bytes, bool critical, uint64_t now_nanos);
 
   NodeConditions& conditions_;
   const DiskMonitor* const disk_;
@@ -50,8 +56,8 @@ class SpaceGate {
   int64_t allowance_ = 0;
   int64_t written_ = 0;  // in this batch
   uint64_t next_large_write_nanos_ = 0;
-  // When the renewals so far would have ended at the rate of a full disk.
-  uint64_t renewals_end_nanos_ = 0;
+  RenewalPace small_renewals_;
+  RenewalPace other_renewals_;
 };
 
 }  // namespace kv739::server

@@ -74,7 +74,8 @@ class DiskMonitor {
     return absl::StrCat(
         kDiskIsFull, ": ", free_bytes() >> 20, " MiB are free, ",
         reserve_ >> 20,
-        " MiB are kept in reserve; only reads and deletes are accepted");
+        " MiB are kept in reserve; only reads and deletes are accepted until ",
+        (reserve_ + reserve_ / 8) >> 20, " MiB are free");
   }
   uint64_t free_bytes() const { return free_.load(std::memory_order_relaxed); }
   // The bytes that clients may write until the next check without taking more

@@ -17,7 +17,7 @@ TEST(DiskMonitor, SaysWhenRoomGoesAndWhenItIsBack) {
   EXPECT_TRUE(monitor.low());
   EXPECT_EQ(monitor.Describe(),
             "the disk is full: 255 MiB are free, 256 MiB are kept in reserve; "
-            "only reads and deletes are accepted");
+            "only reads and deletes are accepted until 288 MiB are free");
   // Just above the reserve is not enough to go on as before.
   free = 257 << 20;
   EXPECT_FALSE(monitor.Check());

@@ -34,6 +34,7 @@ class BudgetHostTest : public DataModelHostTest {
   // Stores `keys` values of `bytes`, and then gives all servers this disk.
   void StartWithValues(DiskMonitor* disk, int keys, size_t bytes) {
     Start();
+    renewals_.clear();
     for (int n = 0; n < keys; ++n) {
       const std::string key = KeyIn(0, absl::StrCat(n, "/"));
       ASSERT_TRUE(Put(key, std::string(bytes, 'v')).ok());
@@ -180,9 +181,22 @@ TEST_F(BudgetHostTest, FastRenewalsCannotOverrunTheReserve) {
   static DiskMonitor full([] { return kReserve - 1; }, kReserve);
   static DiskMonitor nearly_full([] { return kReserve + 1; }, kReserve);
   for (DiskMonitor* disk : {&full, &nearly_full}) {
-    StartWithValues(disk, 1, 100'000);
-    ExpectRenewalsToPauseBefore(kReserve / 4, 100'000);
+    for (const size_t bytes : {4000, 100'000}) {
+      StartWithValues(disk, 1, bytes);
+      ExpectRenewalsToPauseBefore(kReserve / 4, bytes);
+    }
   }
+}
+
+TEST_F(BudgetHostTest, RenewalsWaitForOneFullFollower) {
+  constexpr uint64_t kReserve = 8 << 20;
+  static DiskMonitor full([] { return kReserve - 1; }, kReserve);
+  static DiskMonitor ample([] { return uint64_t{1} << 40; }, kReserve);
+  StartWithValues(&ample, 1, 100'000);
+  cluster_->WatchDisk(0, &full);
+  RestartAll();
+  cluster_->Tick(300);
+  ExpectRenewalsToPauseBefore(kReserve / 4, 100'000);
 }
 
 TEST_F(BudgetHostTest, ALargeRenewalNeedsSpaceForItsCopies) {
@@ -190,8 +204,7 @@ TEST_F(BudgetHostTest, ALargeRenewalNeedsSpaceForItsCopies) {
   static DiskMonitor disk([] { return free; }, 256 << 20);
   free = 400 << 20;
   StartWithValues(&disk, 9, kv::kMaxValueBytes);
-  EXPECT_THAT(Do(Steps(renewals_)).message,
-              ::testing::HasSubstr("renew fewer keys"));
+  EXPECT_THAT(Do(Steps(renewals_)).message, ::testing::HasSubstr("renew less"));
   free = 500 << 20;
   cluster_->Tick(50);
   EXPECT_TRUE(Do(Steps(renewals_)).ok());
