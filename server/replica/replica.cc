@@ -60,8 +60,10 @@ void Replica::WakeTasks() {
 }
 
 void Replica::ReleaseHeldWrites(bool all) {
-  std::erase_if(interceptors_,
-                [all](ReplicaTask* task) { return !task->ReleaseWrites(all); });
+  // A released write may make another task an interceptor.
+  for (ReplicaTask* task : std::vector(interceptors_)) {
+    if (!task->ReleaseWrites(all)) std::erase(interceptors_, task);
+  }
 }
 
 // ---- inputs ----

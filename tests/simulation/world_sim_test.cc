@@ -68,6 +68,15 @@ TEST_F(WorldTest, AnythingGoesWrong) {
   }
 }
 
+// A write that a move releases starts to wait for an intent. That changes the
+// replica's list of interceptors while it is being visited.
+TEST_F(WorldTest, AReleasedWriteMayWaitForATransaction) {
+  Options options;
+  options.seed = 18046736270126;
+  options.seconds = 60;
+  EXPECT_GT(Run(options).moves_taken, 0u);
+}
+
 // Without a Tick in front of it, an append behind a cutover sees an expired
 // key.
 TEST_F(WorldTest, AWriteBehindACutoverSeesTheExpiriesThatArrive) {
