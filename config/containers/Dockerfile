@@ -12,8 +12,10 @@ RUN --mount=from=build,source=/kv739/build/package,target=/packages \
     apt-get install --no-install-recommends -y ca-certificates curl \
       /packages/lib739kv1_*.deb /packages/kv739_*.deb /packages/kv739-server_*.deb && \
     rm -rf /var/lib/apt/lists/* && \
+    groupmod --gid 10739 kv739 && usermod --uid 10739 kv739 && \
     install -d -o kv739 -g kv739 -m 750 /var/lib/kv739
-USER kv739
+# A number, because Kubernetes cannot check runAsNonRoot for a name.
+USER 10739:10739
 VOLUME /var/lib/kv739
 # Ports for clients and peers, for metrics, for HTTP, and for Redis clients.
 EXPOSE 50051 9090 8080 6379

@@ -14,9 +14,7 @@ x-settings: &settings ./kv739d.yaml:/etc/kv739/kv739d.yaml:ro
 
 x-server: &server
   image: kv739
-  build:
-    context: ../..
-    dockerfile: config/containers/Dockerfile
+  pull_policy: never  # kv1 builds it
   restart: on-failure
   stop_grace_period: 60s
   ulimits:
@@ -25,6 +23,10 @@ x-server: &server
 services:
   kv1:
     <<: *server
+    # Only here: parallel builds of one image name conflict.
+    build:
+      context: ../..
+      dockerfile: config/containers/Dockerfile
     hostname: kv1
     ports:
       - "127.0.0.1:8080:8080"  # HTTP and the console
@@ -52,14 +54,14 @@ services:
     volumes: ["kv6:/var/lib/kv739", *cluster, *settings]
 
   prometheus:
-    image: prom/prometheus
+    image: prom/prometheus:v3.5.0
     ports: ["127.0.0.1:9099:9090"]
     volumes:
       - ./prometheus.yml:/etc/prometheus/prometheus.yml:ro
       - ../alerts.yml:/etc/prometheus/alerts.yml:ro
 
   grafana:
-    image: grafana/grafana
+    image: grafana/grafana:12.1.0
     ports: ["127.0.0.1:3000:3000"]
     environment:
       GF_AUTH_ANONYMOUS_ENABLED: "true"
