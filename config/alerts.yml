@@ -3,12 +3,19 @@
 groups:
   - name: kv739
     rules:
+      # With service discovery, a server that is gone has no target. The other servers
+      # miss it as a peer, unless they are all gone too.
       - alert: Kv739ServerDown
-        expr: up{job="kv739"} == 0
+        expr: >
+          up{job="kv739"} == 0
+          or absent(up{job="kv739"})
+          or (max without (peer) (label_replace(
+              max by (job, peer) (kv739_peer_connected), "instance", "$1", "peer", "(.*)")) == 0
+            unless on (job) up{job="kv739"} == 0)
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "Prometheus cannot scrape {{ $labels.instance }}"
+          summary: "Prometheus cannot scrape {{ or $labels.instance `any server` }}"
           runbook: docs/operating/runbooks.md#kv739serverdown
 
       - alert: Kv739ServerUnhealthy
@@ -30,13 +37,22 @@ groups:
           summary: "group {{ $labels.group }} has no leader, so its keys are unavailable"
           runbook: docs/operating/runbooks.md#kv739groupwithoutleader
 
+      # A group of one or two voters tolerates no failure even when it is healthy.
+      - alert: Kv739GroupAtRisk
+        expr: max by (job, group) (kv739_group_failures_tolerated and kv739_group_voters >= 3) == 0
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "group {{ $labels.group }} is one failure from stopping; run kv739 status to see its missing voters"
+          runbook: docs/operating/runbooks.md#kv739groupatrisk
+
       # A group whose servers are all down has no series left, so the rule above
       # cannot see it. Its slots are missing from the sum of all 4096. The range
       # covers slots that move between the scrapes of their two groups.
       - alert: Kv739SlotsUnserved
         expr: >
           4096 - (sum by (job) (max by (job, group) (max_over_time(kv739_slots[30s]) or kv739_slots))
-            or 0 * count by (job) (up{job="kv739"})) > 0
+            or 0 * count by (job) (up{job="kv739"} or absent(up{job="kv739"}))) > 0
         for: 30s
         labels: {severity: critical}
         annotations:

@@ -392,3 +392,82 @@ tests:
             exp_annotations:
               summary: namespace orders uses 95% of a quota; at 100% it rejects writes
               runbook: docs/operating/runbooks.md#kv739namespacealmostfull
+
+  # Group 0 loses two of five voters and then changes its leader. Group 1 is one failure
+  # from stopping only during a restart. Group 2 has one voter.
+  - interval: 1m
+    input_series:
+      - series: kv739_group_failures_tolerated{job="kv739", instance="A", group="0"}
+        values: 2 1 1 1 0 stale
+      - series: kv739_group_voters{job="kv739", instance="A", group="0"}
+        values: 5x4 stale
+      - series: kv739_group_failures_tolerated{job="kv739", instance="B", group="0"}
+        values: _x5 0x2 1
+      - series: kv739_group_voters{job="kv739", instance="B", group="0"}
+        values: _x5 5x3
+      - series: kv739_group_failures_tolerated{job="kv739", instance="A", group="1"}
+        values: 1x4 0 0 1 1
+      - series: kv739_group_voters{job="kv739", instance="A", group="1"}
+        values: 3x8
+      - series: kv739_group_failures_tolerated{job="kv739", instance="A", group="2"}
+        values: 0x8
+      - series: kv739_group_voters{job="kv739", instance="A", group="2"}
+        values: 1x8
+    alert_rule_test:
+      - eval_time: 5m
+        alertname: Kv739GroupAtRisk
+      - eval_time: 6m
+        alertname: Kv739GroupAtRisk
+        exp_alerts:
+          - exp_labels: {severity: critical, job: kv739, group: "0"}
+            exp_annotations:
+              summary: group 0 is one failure from stopping; run kv739 status to see its missing voters
+              runbook: docs/operating/runbooks.md#kv739groupatrisk
+      - eval_time: 8m
+        alertname: Kv739GroupAtRisk
+
+  # Discovered targets. Only A has lost its connection to D. Scrapes of C fail from the
+  # second minute on, its target is gone from the fifth, and all targets from the eighth.
+  - interval: 1m
+    input_series:
+      - series: up{job="kv739", instance="A"}
+        values: 1x7 stale
+      - series: up{job="kv739", instance="C"}
+        values: 1 1 0 0 0 stale
+      - series: kv739_peer_connected{job="kv739", instance="A", peer="C:50051"}
+        values: 1 1 0x5 stale
+      - series: kv739_peer_connected{job="kv739", instance="A", peer="D:50051"}
+        values: 0x7 stale
+      - series: kv739_peer_connected{job="kv739", instance="B", peer="D:50051"}
+        values: 1x7 stale
+      - series: kv739_slots{job="kv739", instance="A", group="0"}
+        values: 4096x7 stale
+    alert_rule_test:
+      - eval_time: 4m
+        alertname: Kv739ServerDown
+        exp_alerts:
+          - exp_labels: {severity: warning, job: kv739, instance: C}
+            exp_annotations:
+              summary: Prometheus cannot scrape C
+              runbook: docs/operating/runbooks.md#kv739serverdown
+      - eval_time: 7m
+        alertname: Kv739ServerDown
+        exp_alerts:
+          - exp_labels: {severity: warning, job: kv739, instance: "C:50051"}
+            exp_annotations:
+              summary: Prometheus cannot scrape C:50051
+              runbook: docs/operating/runbooks.md#kv739serverdown
+      - eval_time: 10m
+        alertname: Kv739ServerDown
+        exp_alerts:
+          - exp_labels: {severity: warning, job: kv739}
+            exp_annotations:
+              summary: Prometheus cannot scrape any server
+              runbook: docs/operating/runbooks.md#kv739serverdown
+      - eval_time: 10m
+        alertname: Kv739SlotsUnserved
+        exp_alerts:
+          - exp_labels: {severity: critical, job: kv739}
+            exp_annotations:
+              summary: 4096 of the 4096 slots have no running server; run kv739 status to see the groups
+              runbook: docs/operating/runbooks.md#kv739slotsunserved
