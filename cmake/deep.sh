@@ -120,7 +120,7 @@ command_deep() {
         asan | tsan | coverage) install_packages sanitize ;;
         fuzz | production) install_packages "$part" ;;
         lint) install_packages lint tidy ;;
-        long) install_packages redis_clients ;;
+        long) install_packages redis_clients kubernetes ;;
       esac
     done
   fi

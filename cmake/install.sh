@@ -22,6 +22,8 @@ declare -Ar PACKAGES=(
   # For the long tests of Redis clients; and the npm packages that are installed below.
   [redis_clients]='python3-django-redis python3-limits ruby-redis ruby-activesupport php-cli php-redis
     nodejs'
+  # For the long tests of the Helm chart; and the programs of conda-forge below.
+  [kubernetes]='iproute2 python3-yaml'
   [bench]='python3'
   [wheel]='python3 dpkg-dev binutils'
   [format]='clang-format'
@@ -60,8 +62,33 @@ install_packages() {
     # The package redis-server has only this link, and a service.
     command -v redis-server >/dev/null ||
       { mkdir -p "$STATE/tools" && ln -sf /usr/bin/redis-check-rdb "$STATE/tools/redis-server"; }
+    conda_tool kubernetes-helm helm
+  fi
+  if [[ " $* " == *' kubernetes '* ]]; then
+    conda_tool kubernetes-client=1.34 kubectl
+    conda_tool kubernetes-server=1.34 kube-apiserver kube-controller-manager
   fi
   if [[ " $* " == *' redis_clients '* ]]; then install_npm_clients; fi
+}
+
+# conda_create NAME PACKAGE: a new environment in $STATE/NAME.
+conda_create() {
+  local log=$STATE/log/micromamba.log
+  say "fetching $2 of conda-forge"
+  mkdir -p "$STATE/log" "$STATE/tools"
+  rm -rf "${STATE:?}/$1"
+  micromamba create --yes --prefix "$STATE/$1" --override-channels -c conda-forge "$2" >"$log" 2>&1 ||
+    { tail -n 20 "$log" >&2; die "micromamba failed (all of it: $log)"; }
+}
+
+# conda_tool PACKAGE PROGRAM...: for programs that Debian lacks. Without them, tests are skipped.
+conda_tool() {
+  local program
+  if [[ -x $STATE/tools/$2 || ${KV739_NO_INSTALL:-} == 1 ]] || ! command -v micromamba >/dev/null; then
+    return
+  fi
+  conda_create "conda/$2" "$1"
+  for program in "${@:2}"; do ln -sf "../conda/$2/bin/$program" "$STATE/tools/"; done
 }
 
 install_npm_clients() {

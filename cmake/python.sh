@@ -9,16 +9,6 @@ command_wheel() {
     die "building the wheel failed"
 }
 
-# newest_python DIRECTORY: recreates it each time, so that it follows conda-forge.
-newest_python() {
-  local log=$STATE/log/micromamba.log
-  say "fetching the newest Python of conda-forge"
-  mkdir -p "$STATE/log"
-  rm -rf "$1"
-  micromamba create --yes --prefix "$1" --override-channels -c conda-forge python >"$log" 2>&1 ||
-    { tail -n 20 "$log" >&2; die "micromamba failed (all of it: $log)"; }
-}
-
 command_test_python() {
   (($# <= 1)) || usage_error "test-python takes one interpreter"
   local python=$STATE/python/bin/python
@@ -26,7 +16,7 @@ command_test_python() {
     python=$(type -P "$1") || usage_error "no such interpreter: $1"
     python=$(realpath --no-symlinks "$python")
   elif command -v micromamba >/dev/null; then
-    newest_python "$STATE/python"
+    conda_create python python  # each time, so that it follows conda-forge
   else
     say "test-python: skipped, because micromamba is not on PATH and no interpreter was named"
     return

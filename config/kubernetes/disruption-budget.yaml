@@ -1,3 +1,4 @@
+# Generated from config/helm/kv739 by ./run manifests.
 # Node drains evict one server at a time, so a group of five still tolerates a failure.
 apiVersion: policy/v1
 kind: PodDisruptionBudget

@@ -7,10 +7,12 @@ resources:
   - services.yaml
   - statefulset.yaml
   - disruption-budget.yaml
+  # - backup.yaml  # a continuous backup to a volume of its own
 # The generated name contains a hash, so changed settings cause a rolling update.
 configMapGenerator:
   - name: kv739-settings
     files:
+      - cluster.conf
       - kv739d.yaml
 images:
   - name: kv739

@@ -1,3 +1,4 @@
+# Generated from config/helm/kv739 by ./run manifests.
 # Gives each pod its permanent name, and lists all pods for discovery.
 apiVersion: v1
 kind: Service

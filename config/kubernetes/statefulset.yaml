@@ -1,3 +1,4 @@
+# Generated from config/helm/kv739 by ./run manifests.
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -10,7 +11,8 @@ spec:
   # No server is ready without the others, so OrderedReady would wait for ever.
   # Updates still replace one pod at a time.
   podManagementPolicy: Parallel
-  minReadySeconds: 10
+  # Longer than DNS caches keep a pod's old address (30 s).
+  minReadySeconds: 35
   selector:
     matchLabels:
       app.kubernetes.io/name: kv739
@@ -51,28 +53,29 @@ spec:
           command: [kv739d]
           args:
             - --discover=$(PEERS)
-            # Pods 0 to 4 create the cluster. Do not change this when you scale.
+            # This many pods, counted from 0, create the cluster. Further ones join it.
             - --expect=5
             - --listen=$(POD_NAME).$(PEERS):50051
             - --data=/var/lib/kv739/data
             - --settings=/etc/kv739/settings/kv739d.yaml
+            - --cluster=/etc/kv739/settings/cluster.conf
           env:
             - name: POD_NAME
               valueFrom:
                 fieldRef:
                   fieldPath: metadata.name
+            # Kubernetes 1.35 copies this label from the node. Before, it is empty.
+            - name: KV739_ZONE
+              valueFrom:
+                fieldRef:
+                  fieldPath: metadata.labels['topology.kubernetes.io/zone']
             - name: NAMESPACE
               valueFrom:
                 fieldRef:
                   fieldPath: metadata.namespace
             - name: PEERS
               value: kv739-peers.$(NAMESPACE).svc.cluster.local
-            # Kubernetes 1.35 copies this label from the node. Before, it is empty.
-            - name: KV739_ZONE
-              valueFrom:
-                fieldRef:
-                  fieldPath: metadata.labels['topology.kubernetes.io/zone']
-            # For `kubectl exec kv739-0 -- kv739 ...`.
+            # For the command kv739, also in `kubectl exec`.
             - {name: KV739_CONFIG, value: "dns://$(PEERS):50051"}
             - {name: KV739_CA, value: /etc/kv739/tls/ca.crt}
             - {name: KV739_CERT, value: /etc/kv739/tls/tls.crt}
@@ -100,8 +103,11 @@ spec:
             timeoutSeconds: 2
             failureThreshold: 3
           resources:
-            requests: {cpu: "1", memory: 2Gi}
-            limits: {memory: 2Gi}  # the server fits its caches to this
+            limits:
+              memory: 2Gi
+            requests:
+              cpu: "1"
+              memory: 2Gi
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true

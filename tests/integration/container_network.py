@@ -6,6 +6,7 @@ import socket
 import struct
 import subprocess
 import threading
+import time
 from pathlib import Path
 
 import fixture
@@ -24,6 +25,8 @@ class Dns:
     def __init__(self) -> None:
         self.hosts: dict[str, str] = {}
         self.silent = False
+        self.cache_s = 0  # how long a response is repeated, also a negative one
+        self.cache: dict[tuple[str, int], tuple[float, list[bytes] | None]] = {}
         self.socket = socket.socket(type=socket.SOCK_DGRAM)
         self.socket.bind((GATEWAY, 53))
         threading.Thread(target=self.serve, daemon=True).start()
@@ -46,7 +49,10 @@ class Dns:
             labels.append(query[at + 1 : at + 1 + query[at]].decode().lower())
             at += 1 + query[at]
         (kind,) = struct.unpack_from("!H", query, at + 1)
-        records = self.records(".".join(labels), kind)
+        question = ".".join(labels), kind
+        if self.cache.get(question, (0, None))[0] <= time.monotonic():
+            self.cache[question] = time.monotonic() + self.cache_s, self.records(*question)
+        records = self.cache[question][1]
         flags = 0x8583 if records is None else 0x8580
         answers = [struct.pack("!HHHIH", 0xC00C, kind, 1, 0, len(data)) + data
                    for data in records or []]

@@ -18,6 +18,7 @@ import shutil
 import ssl
 import subprocess
 import sys
+from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
@@ -66,9 +67,41 @@ def request(container: Container, path: str, tls: bool = False, port: int = 8080
             return 0, ""
 
 
-def probe(pod: Container, kind: str) -> tuple[int, str]:
-    get = SERVER[f"{kind}Probe"]["httpGet"]
-    return request(pod, get["path"], get["scheme"] == "HTTPS", PORTS[get["port"]])
+def commands(heading: str) -> list[str]:
+    """The shell commands in one section of the manual's page."""
+    section = PAGE.split(f"# {heading}\n")[1].split("\n#")[0].replace("\\\n", "")
+    return [line.strip() for block in re.findall(r"```sh\n(.*?)\n *```", section, re.DOTALL)
+            for line in block.splitlines()]
+
+
+def mounted(text: str, container: dict[str, Any], directories: dict[str, str]) -> str:
+    """Replaces the paths in a container's volumes, each of which has a directory of the test."""
+    for mount in container["volumeMounts"]:
+        text = text.replace(mount["mountPath"] + "/", directories[mount["name"]] + "/")
+    return text
+
+
+def invocation(container: dict[str, Any], metadata: dict[str, Any],
+               directories: dict[str, str]) -> tuple[list[str], dict[str, str]]:
+    """The command and the variables of a pod's container."""
+    fields = {f"metadata.{name}": value for name, value in metadata.items()} | {
+        f"metadata.labels['{name}']": value for name, value in metadata.get("labels", {}).items()}
+    variables: dict[str, str] = {}
+
+    def expand(text: str) -> str:
+        return mounted(re.sub(r"\$\((\w+)\)", lambda m: variables[m[1]], text), container,
+                       directories)
+
+    for entry in container["env"]:
+        variables[entry["name"]] = (expand(entry["value"]) if "value" in entry else
+                                    fields.get(entry["valueFrom"]["fieldRef"]["fieldPath"], ""))
+    return [expand(word) for word in container["command"] + container["args"]], variables
+
+
+def probe(pod: Container, kind: str, container: dict[str, Any] = SERVER) -> tuple[int, str]:
+    get = container[f"{kind}Probe"]["httpGet"]
+    (port,) = (port["containerPort"] for port in container["ports"] if port["name"] == get["port"])
+    return request(pod, get["path"], get["scheme"] == "HTTPS", port)
 
 
 def wait_for_reason(pod: Container, reason: str) -> None:
@@ -83,41 +116,30 @@ class StatefulSet:
     def __init__(self, network: Network) -> None:
         self.network = network
         self.pods: dict[int, Container] = {}
-        for command in re.findall(r"^ *(kv739 cert .*)$", PAGE, re.MULTILINE):
-            subprocess.run(shlex.split(command), check=True, capture_output=True)
+        self.directories = {name: name for name in VOLUMES}
         Path("tls").mkdir()
-        for key, file in re.findall(r"--from-file=(\S+)=(\S+)", PAGE):
-            shutil.copy(file, f"tls/{key}")
-            Path("tls", key).chmod(VOLUMES["tls"]["secret"]["defaultMode"])
+        for command in commands("Certificates"):
+            if command.startswith("kv739 "):
+                subprocess.run(shlex.split(command), check=True, capture_output=True)
+            for key, file in re.findall(r"--from-file=(\S+)=(\S+)", command):
+                shutil.copy(file, f"tls/{key}")
+                Path("tls", key).chmod(VOLUMES["tls"]["secret"]["defaultMode"])
         Path("settings").mkdir()
         for file in KUSTOMIZATION["configMapGenerator"][0]["files"]:
-            Path("settings", file).write_text(self.mounted((MANIFESTS / file).read_text(), 0))
-
-    @staticmethod
-    def mounted(text: str, ordinal: int) -> str:
-        for mount in SERVER["volumeMounts"]:
-            name = mount["name"]
-            text = text.replace(mount["mountPath"] + "/",
-                                f"{name}/" if name in VOLUMES else f"{name}-kv739-{ordinal}/")
-        return text
+            # No Service needs the delay here.
+            text = re.sub(r"(stop_delay_ms:) \d+", r"\1 0", (MANIFESTS / file).read_text())
+            Path("settings", file).write_text(
+                mounted(text, SERVER, self.directories | {"data": "unused"}))
 
     def start(self, ordinal: int, *more: str, publish: bool = True) -> Container:
-        fields = {"metadata.name": f"kv739-{ordinal}", "metadata.namespace": NAMESPACE,
-                  "metadata.labels['topology.kubernetes.io/zone']": ""}
-        variables: dict[str, str] = {}
-
-        def expand(text: str) -> str:
-            return self.mounted(re.sub(r"\$\((\w+)\)", lambda m: variables[m[1]], text), ordinal)
-
-        for entry in SERVER["env"]:
-            variables[entry["name"]] = (expand(entry["value"]) if "value" in entry
-                                        else fields[entry["valueFrom"]["fieldRef"]["fieldPath"]])
+        name = f"kv739-{ordinal}"
+        command, variables = invocation(SERVER, {"name": name, "namespace": NAMESPACE},
+                                        self.directories | {"data": f"data-{name}"})
         replaced = {flag.partition("=")[0] for flag in more}
-        command = [expand(word) for word in SERVER["command"] + SERVER["args"]
-                   if word.partition("=")[0] not in replaced]
-        Path(f"data-kv739-{ordinal}").mkdir(exist_ok=True)
-        pod = self.pods[ordinal] = self.network.add(f"kv739-{ordinal}")
-        pod.start(command + list(more), variables)
+        Path(f"data-{name}").mkdir(exist_ok=True)
+        pod = self.pods[ordinal] = self.network.add(name)
+        pod.start([word for word in command if word.partition("=")[0] not in replaced] + list(more),
+                  variables)
         if publish:
             self.publish(ordinal)
         return pod
@@ -125,8 +147,8 @@ class StatefulSet:
     def publish(self, ordinal: int) -> None:
         self.network.dns.hosts[f"kv739-{ordinal}.{PEERS}"] = self.pods[ordinal].address
 
-    def delete(self, ordinal: int, status: int = 0) -> None:
-        check(self.pods.pop(ordinal).delete() == status, f"exit status of pod {ordinal}")
+    def delete(self, ordinal: int) -> None:
+        check(self.pods.pop(ordinal).delete() == 0, f"exit status of pod {ordinal}")
         self.network.dns.hosts.pop(f"kv739-{ordinal}.{PEERS}", None)
 
     def wait_until_healthy(self) -> None:
@@ -210,13 +232,11 @@ def scaling(network: Network) -> None:
     cluster.wait_until_healthy()
     succeeds(cluster.pods[0], "kv739 put k v")
 
-    (remove,) = re.findall(r"exec kv739-0 -- (kv739 member remove .*)", PAGE)
-    succeeds(cluster.pods[0], remove)
-    check(cluster.pods[5].wait() == 0, "a removed server exits")
+    succeeds(cluster.pods[0], f"kv739 member remove kv739-5.{PEERS}:50051")
+    wait_for("a removed server is not ready", lambda: probe(cluster.pods[5], "readiness")[0] == 503)
     cluster.delete(5)
-    old_volume = cluster.start(5)
-    check(old_volume.wait() == 2 and "PersistentVolumeClaim" in old_volume.log(), old_volume.log())
-    cluster.delete(5, status=2)
+    wait_for_reason(cluster.start(5), "PersistentVolumeClaim")
+    cluster.delete(5)
     shutil.rmtree("data-kv739-5")
     cluster.start(5)
     cluster.wait_until_healthy()
@@ -274,17 +294,18 @@ def published_ports(network: Network) -> None:
     services = yaml.safe_load((COMPOSE / "compose.yaml").read_text())["services"]
     for service in services.values():
         check(all(port.startswith("127.0.0.1:") for port in service.get("ports", [])), service)
+    check(sum("build" in service for service in services.values()) == 1, "one build of the image")
     dockerfile = (COMPOSE / "Dockerfile").read_text().replace("\\\n", "")
     (command,) = re.findall(r"^CMD (.*)", dockerfile, re.MULTILINE)
     servers = {name: network.add(name) for name in services if services[name]["image"] == "kv739"}
     network.dns.hosts = {name: server.address for name, server in servers.items()}
     for name, server in servers.items():
-        mounted = command
+        local = command
         for volume in services[name]["volumes"]:
             source, target = volume.split(":")[:2]
-            mounted = mounted.replace(target, str(COMPOSE / source) if "/" in source else source)
+            local = local.replace(target, str(COMPOSE / source) if "/" in source else source)
         Path(name).mkdir()
-        server.start(json.loads(mounted), {"KV739_CONFIG": str(COMPOSE / "cluster.conf")})
+        server.start(json.loads(local), {"KV739_CONFIG": str(COMPOSE / "cluster.conf")})
     succeeds(servers["kv1"], "kv739 status --wait")
 
     # Docker passes these requests on unchanged, from the address of its bridge.
@@ -301,14 +322,11 @@ def published_ports(network: Network) -> None:
         succeeds(servers[name], "kv739 check")
 
 
-CASES = {case.__name__: case for case in
-         (manifests, own_name, published_ports, pods_in_order, scaling, pods_at_once)}
-
-
-def main() -> int:
-    parser = argparse.ArgumentParser(description=__doc__)
+def main(*functions: Callable[[Network], None]) -> int:
+    cases = {case.__name__: case for case in functions}
+    parser = argparse.ArgumentParser(description=sys.modules["__main__"].__doc__)
     parser.add_argument("--build", type=Path, default=fixture.DEFAULT_BUILD)
-    parser.add_argument("case", choices=CASES)
+    parser.add_argument("case", choices=cases)
     arguments = parser.parse_args()
     build = arguments.build.resolve()
     with fixture.Cluster(build) as cluster:
@@ -320,9 +338,9 @@ def main() -> int:
         except OSError as error:
             print(f"skipped: {error}")
             return fixture.SKIPPED
-        CASES[arguments.case](network)
+        cases[arguments.case](network)
     return 0
 
 
 if __name__ == "__main__":
-    sys.exit(main())
+    sys.exit(main(manifests, own_name, published_ports, pods_in_order, scaling, pods_at_once))

@@ -1,0 +1,109 @@
+{{/*
+The name of the objects. It is also the only label that selects the servers, because the
+StatefulSet of config/kubernetes has that selector, and selectors are immutable.
+*/}}
+{{- define "kv739.name" -}}
+{{ .Release.Name }}{{ if not (contains "kv739" .Release.Name) }}-kv739{{ end }}
+{{- end }}
+
+{{- define "kv739.image" -}}
+{{ required "image is not set: build config/containers/Dockerfile, push it, and pass --set image=NAME:TAG" .Values.image }}
+{{- end }}
+
+{{/* Fields of every pod. */}}
+{{- define "kv739.pod" -}}
+automountServiceAccountToken: false
+enableServiceLinks: false
+securityContext:
+  runAsNonRoot: true
+  runAsUser: 10739
+  runAsGroup: 10739
+  fsGroup: 10739  # may write the volume and read the TLS key
+  fsGroupChangePolicy: OnRootMismatch
+  seccompProfile:
+    type: RuntimeDefault
+{{- range $field, $value := pick .Values "imagePullSecrets" "nodeSelector" "tolerations" }}
+{{- if $value }}
+{{ dict $field $value | toYaml }}
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{- define "kv739.containerSecurity" -}}
+securityContext:
+  allowPrivilegeEscalation: false
+  readOnlyRootFilesystem: true
+  capabilities:
+    drop: [ALL]
+{{- end }}
+
+{{- define "kv739.clientEnv" -}}
+- name: NAMESPACE
+  valueFrom:
+    fieldRef:
+      fieldPath: metadata.namespace
+- name: PEERS
+  value: {{ include "kv739.name" . }}-peers.$(NAMESPACE).svc.{{ .Values.clusterDomain }}
+# For the command kv739, also in `kubectl exec`.
+- {name: KV739_CONFIG, value: "dns://$(PEERS):50051"}
+- {name: KV739_CA, value: /etc/kv739/tls/ca.crt}
+- {name: KV739_CERT, value: /etc/kv739/tls/tls.crt}
+- {name: KV739_KEY, value: /etc/kv739/tls/tls.key}
+{{- end }}
+
+{{/* Volumes of every pod. */}}
+{{- define "kv739.volumes" -}}
+- name: tls
+  secret:
+    secretName: {{ .Values.tlsSecret | default (print (include "kv739.name" .) "-tls") }}
+    defaultMode: 288  # 0440: a key that all users can read is rejected
+- name: tmp
+  emptyDir: {}
+{{- end }}
+
+{{- define "kv739.claim" -}}
+accessModes: [ReadWriteOnce]
+{{- with .className }}
+storageClassName: {{ . }}
+{{- end }}
+resources:
+  requests:
+    storage: {{ .size }}
+{{- end }}
+
+{{/* A pod that runs .command on the backup at .url or in .claim, with .args and .secret. */}}
+{{- define "kv739.backupPod" -}}
+{{ include "kv739.pod" .root }}
+containers:
+  - name: kv739
+    image: {{ include "kv739.image" .root }}
+    command: {{ toJson .command }}
+    args: {{ prepend .args (.url | default "/var/backups/kv739/main") | toJson }}
+    env:
+      {{- include "kv739.clientEnv" .root | nindent 6 }}
+    resources:
+      {{- toYaml .root.Values.backup.resources | nindent 6 }}
+    {{- include "kv739.containerSecurity" . | nindent 4 }}
+    volumeMounts:
+      - {name: tls, mountPath: /etc/kv739/tls, readOnly: true}
+      - {name: tmp, mountPath: /tmp}
+      {{- if not .url }}
+      - {name: backup, mountPath: /var/backups/kv739}
+      {{- end }}
+      {{- if .secret }}
+      - {name: secret, mountPath: /etc/kv739/backup, readOnly: true}
+      {{- end }}
+volumes:
+  {{- include "kv739.volumes" .root | nindent 2 }}
+  {{- if not .url }}
+  - name: backup
+    persistentVolumeClaim:
+      claimName: {{ .claim }}
+  {{- end }}
+  {{- with .secret }}
+  - name: secret
+    secret:
+      secretName: {{ . }}
+      defaultMode: 288
+  {{- end }}
+{{- end }}

@@ -1,0 +1,23 @@
+{{- $name := include "kv739.name" . -}}
+{{- $service := print $name "." .Release.Namespace -}}
+{{- $names := list $name $service (print $service ".svc") (print $service ".svc." .Values.clusterDomain) -}}
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: {{ $name }}-settings
+  labels:
+    app.kubernetes.io/name: {{ $name }}
+data:
+  cluster.conf: |
+    # Permanent: a cluster that exists keeps the value that it was created with.
+    hash_tags={{ ternary "on" "off" .Values.hashTags }}
+  kv739d.yaml: |
+    # Settings for all pods. config/kv739d.yaml documents them.
+    tls.mode: require
+    tls.ca: /etc/kv739/tls/ca.crt
+    tls.certificate: /etc/kv739/tls/tls.crt
+    tls.key: /etc/kv739/tls/tls.key
+    tls.revoked: /etc/kv739/tls/revoked.crl
+    # The names of the Service {{ $name }} in the namespace {{ .Release.Namespace }}.
+    http.name: [{{ concat $names .Values.hostNames | join ", " }}]
+    {{- toYaml .Values.settings | nindent 4 }}

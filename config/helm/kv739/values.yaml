@@ -1,0 +1,83 @@
+# docs/operating/kubernetes.md explains these values. NAME is the release's name,
+# with "-kv739" appended unless it contains "kv739".
+
+# Required: an image built from config/containers/Dockerfile, with its tag.
+image: ""
+imagePullSecrets: []
+
+# Remove servers from the cluster before you lower this.
+replicas: 5
+
+# Permanent, and ignored by a cluster that exists.
+hashTags: true
+# Permanent: it is part of each server's name.
+clusterDomain: cluster.local
+
+# The Secret with ca.crt, tls.crt, tls.key and revoked.crl. Default: NAME-tls.
+tlsSecret: ""
+# More names under which HTTP clients reach the servers, such as that of an Ingress.
+hostNames: []
+
+# Each server's volume. Kubernetes rejects later changes of these values.
+storage:
+  size: 10Gi
+  className: ""
+
+resources:
+  requests: {cpu: "1", memory: 2Gi}
+  limits: {memory: 2Gi}  # the server fits its caches to this
+
+# What happens to a server that cannot be spread evenly over zones and nodes.
+# DoNotSchedule needs nodes with a zone label; ScheduleAnyway is for trials.
+whenUnsatisfiable: DoNotSchedule
+nodeSelector: {}
+tolerations: []
+
+# Server settings, in sections. config/kv739d.yaml documents them.
+settings:
+  server:
+    # The Service sends a gRPC client to any server, not to the key's leader.
+    forward_grpc: true
+    # A stopping server keeps serving until the readiness probe has failed (6 s)
+    # and the Service has dropped it.
+    stop_delay_ms: 10000
+    # Kubernetes would restart a removed server that exits.
+    idle_when_removed: true
+  redis:
+    enabled: true
+
+# Runs `kv739 backup follow`.
+backup:
+  enabled: true
+  # s3://BUCKET/PATH. Default: the volume NAME-backup, which `helm uninstall` keeps.
+  url: ""
+  storage:
+    size: 50Gi
+    className: ""
+  # More options, such as --s3-endpoint=URL and --key-file=/etc/kv739/backup/key.
+  args: [--keep=7d]
+  # A Secret with the encryption key or S3 credentials, mounted at /etc/kv739/backup.
+  secret: ""
+  resources:
+    requests: {cpu: 100m, memory: 512Mi}
+
+# With url or claim, a new release serves no keys until a Job has restored that backup.
+restore:
+  # s3://BUCKET/PATH
+  url: ""
+  # Or the backup volume of another release, such as kv739-backup.
+  claim: ""
+  # More options of `kv739 restore`, such as --at=DATE and --with-tokens.
+  args: []
+  # Like backup.secret.
+  secret: ""
+
+# These need the Prometheus Operator.
+monitoring:
+  serviceMonitor: false
+  # The rules of config/alerts.yml, for the job of this ServiceMonitor.
+  alerts: false
+  # The Secret with Prometheus's ca.crt, tls.crt and tls.key. Default: NAME-prometheus.
+  secret: ""
+  # The labels by which your Prometheus selects both objects.
+  labels: {}

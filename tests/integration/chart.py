@@ -1,0 +1,96 @@
+#!/usr/bin/python3
+"""Checks what the Helm chart renders. chart_cluster.py runs it."""
+
+import os
+import shutil
+import subprocess
+import sys
+import tempfile
+import unittest
+from pathlib import Path
+from typing import Any
+
+import yaml
+
+from fixture import ROOT, SKIPPED
+
+
+def run(*command: str | Path) -> subprocess.CompletedProcess[str]:
+    return subprocess.run(command, capture_output=True, text=True)
+
+
+def helm(values: str) -> subprocess.CompletedProcess[str]:
+    return run("helm", "template", "shop", ROOT / "config/helm/kv739", "--namespace=prod",
+               "--set=image=kv739:1", f"--set={values}")
+
+
+class Chart(unittest.TestCase):
+    def setUp(self) -> None:
+        self.home = Path(self.enterContext(tempfile.TemporaryDirectory()))
+
+    def output(self, result: subprocess.CompletedProcess[str]) -> str:
+        self.assertEqual(result.returncode, 0, result.stdout + result.stderr)
+        return result.stdout
+
+    def render(self, values: str) -> dict[str, Any]:
+        return {item["kind"]: item for item in yaml.safe_load_all(self.output(helm(values)))}
+
+    def test_plain_manifests_are_current(self) -> None:
+        self.output(run(ROOT / "cmake/manifests.sh", self.home))
+        diff = run("diff", "-u", "--exclude=kustomization.yaml", ROOT / "config/kubernetes",
+                   self.home)
+        self.assertEqual(diff.returncode, 0, f"run ./run manifests:\n{diff.stdout}")
+
+    def test_wrong_values_are_rejected(self) -> None:
+        for values, reason in {
+            "image=": "image is not set",
+            "replicas=2": "replicas",
+            "hashtags=false": "hashtags",
+            "backup.url=/tmp/lost-with-the-pod": "url",
+            "restore.url=s3://a/b,restore.claim=c": "only one",
+            "restore.url=s3://a/b,backup.url=s3://a/b": "its own backup",
+            "restore.claim=shop-kv739-backup": "its own backup",
+            "monitoring.alerts=true": "serviceMonitor",
+        }.items():
+            with self.subTest(values):
+                result = helm(values)
+                self.assertNotEqual(result.returncode, 0)
+                self.assertIn(reason, result.stderr)
+
+    def test_changed_settings_restart_the_servers(self) -> None:
+        first, second = (self.render(f"settings.log.level={level}")["StatefulSet"]["spec"]
+                         for level in ("info", "warn"))
+        self.assertNotEqual(first["template"], second["template"])
+
+    def test_s3_needs_no_volume(self) -> None:
+        objects = self.render("backup.url=s3://a/new,backup.secret=keys,"
+                              "restore.url=s3://a/old,restore.secret=keys")
+        self.assertNotIn("PersistentVolumeClaim", objects)
+        for kind, url in (("Deployment", "s3://a/new"), ("Job", "s3://a/old")):
+            pod = objects[kind]["spec"]["template"]["spec"]
+            self.assertEqual(pod["containers"][0]["args"][0], url)
+            for volumes in (pod["volumes"], pod["containers"][0]["volumeMounts"]):
+                self.assertEqual([volume["name"] for volume in volumes], ["tls", "tmp", "secret"])
+
+    def test_alerts_are_those_of_the_rule_file_for_one_job(self) -> None:
+        objects = self.render("monitoring.serviceMonitor=true,monitoring.alerts=true")
+        job = objects["ServiceMonitor"]["spec"]["endpoints"][0]["relabelings"][0]["replacement"]
+        rules, matcher = objects["PrometheusRule"]["spec"], f'job="{job}"'
+        (self.home / "rules.yml").write_text(yaml.dump(rules))
+        self.output(run("promtool", "check", "rules", self.home / "rules.yml"))
+        self.assertNotRegex(str(rules), rf"\b(up|raft_\w+|kv739_\w+)\b(?!{{{matcher})")
+        original = yaml.safe_load((ROOT / "config/alerts.yml").read_text())
+        self.assertEqual(str(rules).replace(f"{{{matcher}}}", "").replace(f"{matcher}, ", ""),
+                         str(original).replace('{job="kv739"}', ""))
+
+
+def require(*tools: str) -> None:
+    os.environ["PATH"] = f"{ROOT}/.local/tools:{os.environ['PATH']}"
+    if missing := ", ".join(tool for tool in tools if not shutil.which(tool)):
+        print(f"skipped: no {missing}; install micromamba, and run ./run install test kubernetes")
+        sys.exit(SKIPPED)
+
+
+if __name__ == "__main__":
+    require("helm", "promtool")
+    unittest.main()

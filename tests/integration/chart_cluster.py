@@ -1,0 +1,199 @@
+#!/usr/bin/python3
+"""Runs the commands of docs/operating/kubernetes.md against a real API server, under load.
+
+    tests/integration/chart_cluster.py [--build DIR] CASE
+
+It needs the programs of `./run install test kubernetes`, and is skipped without them.
+"""
+
+import contextlib
+import ctypes
+import http.client
+import itertools
+import json
+import os
+import random
+import re
+import shlex
+import socket
+import ssl
+import subprocess
+import sys
+import time
+from collections.abc import Callable, Iterator
+from pathlib import Path
+from typing import Any
+
+import containers
+import fixture
+from chart import require
+from container_network import Network
+from containers import PEERS, commands
+from fixture import check, wait_for
+from kubelet import Kubernetes, repeating
+
+PATIENCE_S = 900
+# Only waits and sizes differ from the chart's defaults.
+VALUES = {"settings": {"membership": {"calm_s": 5, "retire_after_s": 20},
+                       "storage": {"wal_segment_bytes": "8MiB"}}}
+
+
+class Site(Kubernetes):
+    """The operator's shell, and the clients of the release `name`."""
+
+    def __init__(self, network: Network) -> None:
+        super().__init__(network)
+        self.name = "kv739"
+        self.acknowledged: list[str] = []
+        self.failures: list[str] = []
+        self.numbers = itertools.count()
+        self.contexts: dict[str, ssl.SSLContext] = {}
+        Path("values.json").write_text(json.dumps(VALUES))
+        Path("config").symlink_to(fixture.ROOT / "config")
+
+    def run(self, *lines: str) -> str:
+        for line in lines:
+            print("$", line, flush=True)
+            line = re.sub(r"kubectl -n kv739 exec (\S+) --",
+                          lambda match: shlex.join(self.pods[match[1]].container.enter), line)
+            line = re.sub(r"^(helm -n kv739 install .*)", r"\1 --values values.json", line)
+
+            def attempt() -> subprocess.CompletedProcess[str] | None:
+                # On a busy host, kv739 can find the servers unreachable (3) or degraded (4).
+                result = self.network.cluster.call(["bash", "-c", line], timeout_s=PATIENCE_S)
+                return None if "nsenter" in line and result.returncode in (3, 4) else result
+
+            result = self.until(line, attempt)
+            check(result.returncode == 0, result)
+        return result.stdout
+
+    def kv739(self, arguments: str) -> str:
+        return self.run(f"kubectl -n kv739 exec {self.name}-0 -- kv739 {arguments}")
+
+    def has_hash_tags(self) -> bool:
+        first, second = (json.loads(self.kv739(f"-c localhost --json ring {key}"))["slot"]
+                         for key in ("{a}1", "{a}2"))
+        return bool(first == second)
+
+    def until(self, what: str, condition: Callable[[], Any]) -> Any:
+        """Polls slowly, because a condition may cost a TLS handshake with every server."""
+        return wait_for(what, lambda: condition() or time.sleep(3), PATIENCE_S)
+
+    def connect(self, port: int, user: str = "app", address: str = "") -> ssl.SSLSocket:
+        """By default, through the Service."""
+        if user not in self.contexts:
+            context = ssl.create_default_context(cafile="certs/ca.crt")
+            context.load_cert_chain(f"certs/{user}.crt", f"certs/{user}.key")
+            self.contexts[user] = context
+        address = address or random.choice(self.endpoints.get(self.name, [""]))
+        if not address:
+            raise ConnectionRefusedError("the Service has no endpoint")
+        return self.contexts[user].wrap_socket(socket.create_connection((address, port), 30),
+                                               server_hostname=self.name)
+
+    def http(self, method: str, path: str, body: str | None = None, port: int = 8080,
+             **how: str) -> tuple[int, str]:
+        with contextlib.closing(http.client.HTTPConnection(self.name, port)) as connection:
+            connection.sock = self.connect(port, **how)
+            connection.request(method, path, body)
+            response = connection.getresponse()
+            return response.status, response.read().decode()
+
+    def metric(self, name: str) -> list[float]:
+        """The values of all servers, scraped as the ServiceMonitor says."""
+        return [float(value) for address in self.endpoints[f"{self.name}-peers"]
+                for value in re.findall(
+                    rf"^{name}\b.* (\S+)$",
+                    self.http("GET", "/metrics", port=9090, user="prometheus", address=address)[1],
+                    re.MULTILINE)]
+
+    @contextlib.contextmanager
+    def load(self, may_fail: bool = False) -> Iterator[None]:
+        """Three clients write new keys, whose values are the keys. None retries a request."""
+        library = ctypes.CDLL(os.environ["LIB739KV"])
+        config = f"dns://{PEERS}?ca=certs/ca.crt&cert=certs/app.crt&key=certs/app.key"
+        check(library.kv739_init(config.encode()) == 0, config)
+
+        # Each returns an error, or nothing.
+        def native(key: str) -> object:
+            old = ctypes.create_string_buffer(4096)
+            return min(0, library.kv739_put(key.encode(), key.encode(), old))
+
+        def https(key: str) -> object:
+            response = self.http("PUT", f"/v1/kv/{key}", key)
+            return response[0] >= 300 and response
+
+        def redis(key: str) -> object:
+            with self.connect(6379) as connection:
+                connection.sendall(f"SET {key} {key}\r\n".encode())
+                reply = connection.recv(4096)
+                return reply != b"+OK\r\n" and repr(reply)
+
+        def write(client: Callable[[str], object]) -> None:
+            key = f"{client.__name__}-{next(self.numbers)}"
+            try:
+                error = client(key)
+            except (OSError, http.client.HTTPException) as exception:
+                error = repr(exception)
+            if error:
+                self.failures.append(f"{time.strftime('%T', time.gmtime())} {key}: {error}")
+            else:
+                self.acknowledged.append(key)
+
+        def wait_for_writes() -> None:
+            start = len(self.acknowledged)
+            wait_for("a write of each client",
+                     lambda: len({key.split("-")[0] for key in self.acknowledged[start:]}) == 3)
+
+        with contextlib.ExitStack() as clients:
+            for client in (native, https, redis):
+                clients.enter_context(repeating(lambda client=client: write(client), 0.5))
+            wait_for_writes()
+            yield
+            wait_for_writes()
+        library.kv739_shutdown()
+        print(f"{len(self.acknowledged)} acknowledged, {len(self.failures)} failed")
+        check(may_fail or not self.failures, "\n".join(self.failures))
+
+    def check_keys(self) -> None:
+        self.kv739("status")
+        lines = self.kv739("export").splitlines()
+        stored = {record["key"]: record["value"] for record in map(json.loads, lines)}
+        lost = [key for key in self.acknowledged if stored.get(key) != key]
+        check(self.acknowledged and not lost, f"lost writes: {lost}")
+
+
+@contextlib.contextmanager
+def installed(network: Network, *install: str) -> Iterator[Site]:
+    """At the end, the cluster must be healthy and have every acknowledged write."""
+    site = Site(network)
+    with repeating(site.sync, 1):
+        site.run(*commands("Certificates"), *commands("Monitor"),
+                 "kubectl label namespace kv739 pod-security.kubernetes.io/enforce=restricted",
+                 *(install or commands("Install")))
+        yield site
+        site.check_keys()
+
+
+def restore(network: Network) -> None:
+    with installed(network) as site:
+        with site.load():
+            check(site.has_hash_tags(), "hash tags")
+            site.until("zones", lambda: site.metric("kv739_groups_at_zone_risk") == [0] * 5)
+            site.until("a backup", lambda: site.metric("kv739_backup_age_seconds"))
+        stopped = time.monotonic()
+        site.until("a newer restore point", lambda: time.monotonic() - stopped - 1 > min(
+            site.metric("kv739_backup_age_seconds")))
+        uninstall, *install = commands("Restore a lost cluster")
+        site.run(uninstall, "kubectl -n kv739 delete pvc data-kv739-{0..4}", *install)
+        site.name = "kv739-b"
+        site.run("kubectl -n kv739 rollout status statefulset/kv739-b")
+        key = site.acknowledged[-1]
+        check(site.http("GET", f"/v1/kv/{key}") == (200, key), "a read through the new Service")
+        site.until("the new backup", lambda: "restore point" in "".join(
+            pod.container.log() for name, pod in dict(site.pods).items() if "-b-backup" in name))
+
+
+if __name__ == "__main__":
+    require("etcd", "helm", "kubectl", "kube-apiserver", "kube-controller-manager")
+    sys.exit(containers.main(restore))
