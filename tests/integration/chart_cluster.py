@@ -194,6 +194,17 @@ def restore(network: Network) -> None:
             pod.container.log() for name, pod in dict(site.pods).items() if "-b-backup" in name))
 
 
+def released_manifests(network: Network) -> None:
+    old = f"git -C {shlex.quote(str(fixture.ROOT))} archive 49e51dcb config/kubernetes"  # 0.3.0
+    apply, wait = commands("Without Helm")
+    with (installed(network, f"mkdir old && {old} | tar -xC old",
+                    apply.replace("config/", "old/config/"), wait) as site,
+          site.load(may_fail=True)):
+        site.run(apply, wait, *commands("Replace a volume"), wait)
+        check(all("cluster.conf" in str(pod.spec) for pod in site.pods.values()), "new pods")
+        check(not site.has_hash_tags(), "the cluster keeps its slot function")
+
+
 if __name__ == "__main__":
     require("etcd", "helm", "kubectl", "kube-apiserver", "kube-controller-manager")
-    sys.exit(containers.main(restore))
+    sys.exit(containers.main(restore, released_manifests))

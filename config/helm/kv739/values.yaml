@@ -5,7 +5,7 @@
 image: ""
 imagePullSecrets: []
 
-# Remove servers from the cluster before you lower this.
+# At least 3. Remove servers from the cluster before you lower this, except to 0.
 replicas: 5
 
 # Permanent, and ignored by a cluster that exists.
