@@ -7,6 +7,7 @@
 #include <algorithm>
 #include <cerrno>
 #include <cstdio>
+#include <cstdlib>
 #include <cstring>
 #include <filesystem>
 #include <memory>
@@ -192,8 +193,9 @@ int RunNode(const CommandLine& line, const Configuration& found,
     LogWarn(warning);
   }
   if (memory.bytes < kLowMemoryBytes) ReturnFreedMemorySoon();
-  StopSwitch stop(absl::Milliseconds(settings.stop_timeout_ms) +
-                  absl::Seconds(50));
+  StopSwitch stop(
+      absl::Milliseconds(settings.stop_delay_ms + settings.stop_timeout_ms) +
+      absl::Seconds(50));
   for (const std::string& notice : found.notices) {
     LogInfo(EventType::kServer, notice);
   }
@@ -250,8 +252,14 @@ int RunNode(const CommandLine& line, const Configuration& found,
   }
   node = *std::move(started);
   stop.Attach(node.get());
-  TellServiceManager("READY=1\nSTATUS=serving");
-  return node->WaitUntilStopped();
+  if (std::getenv("NOTIFY_SOCKET") != nullptr) node->AwaitReadiness();
+  const ExitCode code = node->WaitUntilStopped();
+  if (!settings.idle_when_removed || !node->removed() ||
+      stop.asked()->HasBeenNotified()) {
+    return code;
+  }
+  // This start finds that the server was removed, and idles until a signal.
+  return ExitCodeOf(Node::Start(config).status());
 }
 
 // --listen auto, where the number of servers on this host may change: one has

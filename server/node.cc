@@ -18,6 +18,7 @@
 #include "kv/cluster/cluster_map.h"
 #include "kv/cluster/supervisor_protocol.h"
 #include "kv/cluster/zone_layout.h"
+#include "kv/net/address_hints.h"
 #include "kv/request/recovery.h"
 #include "kv/store/engine.h"
 #include "kv739/version.h"
@@ -52,6 +53,7 @@
 #include "server/membership/peer_watch.h"
 #include "server/metrics/condition.h"
 #include "server/metrics/metrics.h"
+#include "server/metrics/readiness.h"
 #include "server/metrics/resources.h"
 #include "server/metrics/sync_monitor.h"
 #include "server/metrics/timed_file_system.h"
@@ -60,6 +62,7 @@
 #include "server/os/local_address.h"
 #include "server/os/open_files.h"
 #include "server/os/process_end.h"
+#include "server/os/service_manager.h"
 #include "server/os/space_reclaimer.h"
 #include "server/os/usable_memory.h"
 #include "server/replica/audit/audit_task.h"
@@ -119,6 +122,7 @@ class NodeImpl : public Node {
         data_dir_(config.membership.data_dir),
         also_listen_(config.also_listen),
         zone_(config.zone),
+        discovers_(config.membership.discovery.has_value()),
         probes_(config.probes),
         reload_(config.reload),
         maps_(std::make_shared<const kv::ClusterMap>(
@@ -155,6 +159,8 @@ class NodeImpl : public Node {
     absl::MutexLock lock(&stop_mutex_);
     stop_requested_ = true;
   }
+  void AwaitReadiness() override;
+  bool removed() const override { return left_; }
   ExitCode WaitUntilStopped() override;
 
  private:
@@ -187,9 +193,13 @@ class NodeImpl : public Node {
     return node != nullptr ? node->address.ToString() : std::string();
   }
   void RecordHistory();
+  void HintPeerAddresses() const;
   std::vector<PeerConnectionStats> PeerStats() const;
   // Any thread, while this server serves.
   Condition ReadCondition() const;
+  ReadinessSources MakeReadinessSources();
+  // Whether a stop is requested within this time.
+  bool AwaitStop(absl::Duration timeout);
   // Where a client in this process reaches this server.
   std::string AddressFromHere() const;
   std::string ConsoleUrl() const;
@@ -201,6 +211,7 @@ class NodeImpl : public Node {
   const std::string data_dir_;
   const std::string also_listen_;
   const std::string zone_;
+  const bool discovers_;
   gateway::StartupProbes* const probes_;
   const std::shared_ptr<ReloadTrigger> reload_;
   kv::NodeInfo self_;
@@ -211,6 +222,8 @@ class NodeImpl : public Node {
   Membership membership_;  // without its directory, which is below
   std::atomic<bool> left_{false};
   std::atomic<uint32_t> kept_level_{0};
+  const ReadinessSources readiness_sources_ = MakeReadinessSources();
+  ReadinessMonitor readiness_;
   SyncMonitor sync_monitor_;
   DeviceRandom random_;
   const std::shared_ptr<SlowLog> slow_log_ =
@@ -340,7 +353,17 @@ absl::Status NodeImpl::FindSelf(MembershipConfig config) {
     // An address that is of no use ends the start further on.
     if (!std::exchange(waited, true)) OpenProbes(expected).IgnoreError();
   };
+  std::string removed;
+  config.on_removed = [&removed](absl::string_view why) {
+    removed = std::string(why);
+  };
   auto membership = BeginMembership(config, Questions(config.listen));
+  if (!removed.empty() && settings_.idle_when_removed) {
+    LogWarn(EventType::kMembership, "idle: ", removed);
+    config.on_wait(removed);
+    config.cancel->WaitForNotificationWithTimeout(absl::InfiniteDuration());
+    return WithExit(absl::CancelledError(removed), kExitStopped);
+  }
   if (!membership.ok()) return membership.status();
   membership_ = *std::move(membership);
   directory_ = std::move(membership_.directory);
@@ -576,6 +599,9 @@ absl::Status NodeImpl::Listen() {
     return notices;
   };
   options.resources = [this] { return resources_->Read(); };
+  options.ready = [this] {
+    return readiness_.Poll(readiness_sources_, MonotonicTime()).empty();
+  };
   options.slow_log = slow_log_;
   history_ = std::make_shared<History>(self_.id, Clock::Real(), ProcessorNanos);
   options.history = history_;
@@ -662,7 +688,8 @@ absl::Status NodeImpl::StartHost() {
       if (!status.ok()) DieOf(status);
     }
     resources_->LookAtDisk();
-    RecordHistory();
+    if (disk_->known()) RecordHistory();
+    if (discovers_) HintPeerAddresses();
     const std::shared_ptr<const kv::ClusterMap> map = maps_.Get();
     token_log_.Look(*map, absl::Now());
     for (const MapEvent& event : MapEvents(*logged_map_, *map, self_.id)) {
@@ -733,6 +760,21 @@ std::vector<PeerConnectionStats> NodeImpl::PeerStats() const {
   return all;
 }
 
+// A pod that restarts has a new address, and may lead before DNS caches know
+// it. A loopback address is that of a local proxy.
+void NodeImpl::HintPeerAddresses() const {
+  std::map<std::string, std::string> hints;
+  for (const PeerState& peer : rpc_->Peers()) {
+    auto address = kv::Address::Parse(peer.address);
+    if (!peer.connected || !address.ok() || IsLoopbackHost(peer.remote_host)) {
+      continue;
+    }
+    address->host = peer.remote_host;
+    hints[peer.address] = address->ToString();
+  }
+  SetAddressHints(std::move(hints));
+}
+
 Condition NodeImpl::ReadCondition() const {
   Condition condition;
   if (disk_->known()) {
@@ -753,6 +795,16 @@ Condition NodeImpl::ReadCondition() const {
   condition.token_expires_unix = EarliestTokenExpiry(*maps_.Get());
   condition.groups_at_zone_risk = kv::GroupsAtZoneRisk(*maps_.Get());
   return condition;
+}
+
+ReadinessSources NodeImpl::MakeReadinessSources() {
+  return {[this] {
+            return ServerState{self_.id, maps_.Get(), ReadCondition(),
+                               AwaitStop(absl::ZeroDuration())};
+          },
+          [this](absl::AnyInvocable<void(HostStats)> done) {
+            host_->CollectStats(std::move(done));
+          }};
 }
 
 MetricsOptions NodeImpl::MetricsAt(const std::string& server,
@@ -809,10 +861,7 @@ void NodeImpl::MakeGateway() {
   parts.is_up = [this](raft::NodeId id) {
     return id == self_.id || rpc_->transport()->Connected(id);
   };
-  parts.health.condition = [this] { return ReadCondition(); };
-  parts.health.host = [this](absl::AnyInvocable<void(HostStats)> done) {
-    host_->CollectStats(std::move(done));
-  };
+  parts.health = readiness_sources_;
   gateway_ = std::make_unique<gateway::Gateway>(options, std::move(parts));
 }
 
@@ -958,12 +1007,42 @@ void NodeImpl::SeekMaps() {
   seeker_->Start();
 }
 
+// A voter gives up waiting for a leader: whoever starts a stopped cluster one
+// server after the other would otherwise never get to the second one.
+void NodeImpl::AwaitReadiness() {
+  const absl::Time give_up = MonotonicTime() + absl::Seconds(10);
+  absl::Time tell_at = MonotonicTime() + absl::Seconds(1);
+  do {
+    const absl::Time now = MonotonicTime();
+    const auto reasons = readiness_.Poll(readiness_sources_, now);
+    if (reasons.empty() || (now >= give_up && LacksOnlyLeaders(reasons))) {
+      TellServiceManager(reasons.empty()
+                             ? "READY=1\nSTATUS=serving"
+                             : "READY=1\nSTATUS=started without a majority");
+      return;
+    }
+    if (now >= tell_at) {
+      tell_at = now + absl::Seconds(5);
+      TellServiceManagerToWait(absl::StrJoin(reasons, "; "), absl::Seconds(30));
+    }
+  } while (!AwaitStop(absl::Milliseconds(50)));
+}
+
 // ---- the end ----
 
+bool NodeImpl::AwaitStop(absl::Duration timeout) {
+  absl::MutexLock lock(&stop_mutex_);
+  return stop_mutex_.AwaitWithTimeout(absl::Condition(&stop_requested_),
+                                      timeout);
+}
+
 ExitCode NodeImpl::WaitUntilStopped() {
-  {
-    absl::MutexLock lock(&stop_mutex_);
-    stop_mutex_.Await(absl::Condition(&stop_requested_));
+  AwaitStop(absl::InfiniteDuration());
+  if (settings_.stop_delay_ms > 0) {
+    LogInfo(EventType::kServer, "no longer ready; stopping in ",
+            settings_.stop_delay_ms, " ms (server.stop_delay_ms)");
+    rpc_->BeginStop();
+    absl::SleepFor(absl::Milliseconds(settings_.stop_delay_ms));
   }
   redis_.reset();  // while this server still takes requests
   HandOver();

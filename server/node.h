@@ -37,6 +37,12 @@ class Node {
 
   virtual ~Node() = default;
 
+  // Tells the service manager when the server is ready, and then returns. Also
+  // returns when a stop is requested.
+  virtual void AwaitReadiness() = 0;
+  // Whether the server has learned that it is no longer in the cluster.
+  virtual bool removed() const = 0;
+
   // Begins an orderly stop: hand over leaderships, drain, flush. Any thread;
   // later calls change nothing.
   virtual void RequestStop() = 0;

@@ -4,8 +4,36 @@
 #include <utility>
 
 #include "kv/base/thread.h"
+#include "kv/net/address_hints.h"
 
 namespace kv739 {
+namespace {
+
+struct AddressHints {
+  std::mutex mutex;
+  std::map<std::string, std::string> by_name;
+};
+
+AddressHints& TheAddressHints() {
+  static auto* const hints = new AddressHints;
+  return *hints;
+}
+
+AddressResolver::Addresses HintedAddresses(const std::string& host_port) {
+  AddressHints& hints = TheAddressHints();
+  const std::lock_guard lock(hints.mutex);
+  const auto hint = hints.by_name.find(host_port);
+  if (hint == hints.by_name.end()) return {};
+  return ResolveHostPort(hint->second, /*numeric_only=*/true)
+      .value_or(AddressResolver::Addresses());
+}
+
+}  // namespace
+
+void SetAddressHints(std::map<std::string, std::string> hints) {
+  const std::lock_guard lock(TheAddressHints().mutex);
+  TheAddressHints().by_name = std::move(hints);
+}
 
 AddressResolver::~AddressResolver() { Stop(); }
 
@@ -25,12 +53,14 @@ void AddressResolver::Resolve(const std::string& host_port, Done done) {
     done(std::move(numeric));
     return;
   }
-  Addresses known;
+  Addresses known = HintedAddresses(host_port);
   {
     const std::lock_guard lock(state_->mutex);
     if (state_->stopping) return;
     auto it = state_->found.find(host_port);
-    if (it != state_->found.end()) known = it->second;
+    if (it != state_->found.end()) {
+      known.insert(known.end(), it->second.begin(), it->second.end());
+    }
     std::deque<Question>& questions = state_->questions;
     auto question = std::find_if(
         questions.begin(), questions.end(),

@@ -109,14 +109,16 @@ absl::StatusOr<Caller> Access::OfHeader(absl::string_view authorization) const {
   if (absl::StartsWithIgnoreCase(authorization, kBearer)) {
     return OfToken(authorization.substr(kBearer.size()));
   }
+  absl::StatusOr<Caller> caller = absl::UnauthenticatedError(
+      "the Authorization header must be \"Bearer TOKEN\", or Basic with the "
+      "token as the password");
   std::string pair;
   if (absl::StartsWithIgnoreCase(authorization, kBasic) &&
       absl::Base64Unescape(authorization.substr(kBasic.size()), &pair)) {
-    return OfToken(pair.substr(std::min(pair.find(':') + 1, pair.size())));
+    caller = OfToken(pair.substr(std::min(pair.find(':') + 1, pair.size())));
   }
-  return absl::UnauthenticatedError(
-      "the Authorization header must be \"Bearer TOKEN\", or Basic with the "
-      "token as the password");
+  // Without access control, these may be the credentials for a proxy.
+  return !caller.ok() && IsFree(nullptr) ? Caller() : caller;
 }
 
 absl::Status Access::CheckKnown(const Caller& caller) const {

@@ -70,6 +70,8 @@ struct Settings {
   std::string bind = "auto";
   uint32_t loops = 0;
   uint32_t stop_timeout_ms = 10'000;
+  uint32_t stop_delay_ms = 0;
+  bool idle_when_removed = false;
   bool allow_remote_admin = false;
   bool trust_local = true;
   bool allow_die = true;

@@ -189,6 +189,13 @@ std::vector<Setting> MakeTable() {
     {"server", "stop_timeout_ms", Number(&S::stop_timeout_ms, Unit::kMilliseconds, 0, 600'000),
      "Maximum time that a graceful shutdown waits for leadership transfers and\n"
      "for requests in flight."},
+    {"server", "stop_delay_ms", Number(&S::stop_delay_ms, Unit::kMilliseconds, 0, 600'000),
+     "How long a server keeps serving before a graceful shutdown, while it reports\n"
+     "that it is not ready. Set it to the time that your load balancer needs to\n"
+     "notice that."},
+    {"server", "idle_when_removed", BoolSetting{&S::idle_when_removed},
+     "A server that was removed from the cluster does not exit. It reports that it\n"
+     "is alive and not ready, so that Kubernetes does not keep restarting it."},
     {"server", "allow_remote_admin", BoolSetting{&S::allow_remote_admin},
      "Accept admin calls without credentials from other hosts."},
     {"server", "trust_local", BoolSetting{&S::trust_local},

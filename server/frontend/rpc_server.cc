@@ -277,10 +277,12 @@ void RpcServer::OnTick() {
 
 void RpcServer::UpdateHealth() {
   healthy_ = !draining_.load() && handler_->AllGroupsHaveLeader();
-  health_->SetStatus(kKeyValueName, healthy_);
-  health_->SetStatus(kKvStoreName, healthy_);
+  const bool ready =
+      options_.ready ? !draining_.load() && options_.ready() : healthy_;
   // The server as a whole is there for keys and values.
-  health_->SetStatus("", healthy_);
+  for (const char* name : {kKeyValueName, kKvStoreName, ""}) {
+    health_->SetStatus(name, ready);
+  }
 }
 
 void RpcServer::Shutdown(absl::Time deadline) {

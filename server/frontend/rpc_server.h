@@ -72,8 +72,9 @@ struct RpcServerOptions {
   std::function<std::vector<std::string>()> problems;
   std::function<std::vector<std::string>()> notices;  // the same
   std::function<Resources()> resources;               // the same
-  std::shared_ptr<const SlowLog> slow_log;            // may be null
-  std::shared_ptr<const History> history;             // the same
+  std::function<bool()> ready;              // for health checks; the same
+  std::shared_ptr<const SlowLog> slow_log;  // may be null
+  std::shared_ptr<const History> history;   // the same
   // Gets the sockets of clients; null: nobody needs them. Must outlive the
   // server.
   ClientSockets* client_sockets = nullptr;

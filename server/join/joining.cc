@@ -340,6 +340,12 @@ class Beginner {
   }
 
   absl::Status HasLeft(const kv::ClusterMap& map) const {
+    absl::Status status = WhyLeft(map);
+    if (config_.on_removed) config_.on_removed(status.message());
+    return status;
+  }
+
+  absl::Status WhyLeft(const kv::ClusterMap& map) const {
     if (map.recovery.order.IsLost(identity().node)) {
       return Usage(absl::StrCat(
           listen_,

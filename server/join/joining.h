@@ -115,6 +115,8 @@ struct MembershipConfig {
   const Notification* cancel = nullptr;  // may be null
   // Called with the reason before each pause; may be empty.
   std::function<void(absl::string_view why)> on_wait;
+  // Called before the start fails because the server was removed; may be empty.
+  std::function<void(absl::string_view why)> on_removed;
 };
 
 struct Membership {

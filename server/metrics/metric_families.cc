@@ -106,6 +106,22 @@ class Family {
   MetricFamily family_;
 };
 
+// `core` is a leader's. A voter that is silent or needs a snapshot has failed.
+int64_t FailuresTolerated(const raft::CoreStatus& core) {
+  const auto margin = [&core](const std::vector<raft::NodeId>& voters) {
+    const int64_t failed =
+        std::ranges::count_if(core.peers, [&](const raft::PeerProgress& peer) {
+          return (!peer.recently_active || peer.needs_snapshot) &&
+                 std::ranges::binary_search(voters, peer.id);
+        });
+    return std::max<int64_t>(0, (std::ssize(voters) - 1) / 2 - failed);
+  };
+  const raft::Configuration& members = core.configuration;
+  return members.joint()
+             ? std::min(margin(members.voters), margin(members.outgoing))
+             : margin(members.voters);
+}
+
 class Builder {
  public:
   explicit Builder(const std::function<std::string(raft::NodeId)>& address_of)
@@ -220,6 +236,17 @@ class Builder {
     }
   }
 
+  template <typename F>
+  void PerLeader(const std::vector<ReplicaStats>& replicas, const char* name,
+                 const char* help, F value) {
+    Family family(&out_, MetricType::Gauge, name, help);
+    for (const ReplicaStats& replica : replicas) {
+      if (replica.core.soft.role != raft::Role::kLeader) continue;
+      family.Add(GroupLabel(replica.group),
+                 static_cast<double>(value(replica.core)));
+    }
+  }
+
   // Of several at one address the one that was heard from last.
   std::map<std::string, const raft::PeerProgress*> ByAddress(
       const std::vector<raft::PeerProgress>& peers) const {
@@ -277,6 +304,15 @@ void Builder::Replicas(const std::vector<ReplicaStats>& replicas) {
       }
     }
   }
+  PerLeader(replicas, "kv739_group_voters",
+            "Voters of the group; leaders only.",
+            [](const raft::CoreStatus& core) {
+              return core.configuration.voters.size();
+            });
+  PerLeader(replicas, "kv739_group_failures_tolerated",
+            "How many more voters the group can lose and keep a majority; "
+            "leaders only.",
+            FailuresTolerated);
   PerGroup(replicas, kGauge, "raft_term", "Current term.",
            [](const R& r) { return r.core.hard.term.value(); });
   PerGroup(replicas, kGauge, "raft_state", "0 follower, 1 candidate, 2 leader.",

@@ -2,7 +2,7 @@
 set(tests
   basic_test damage_test quiet_test failover_test exactly_once_test http_test scan_test bench_test
   leader_spread_test forwarding_test languages_test console_test bad_input_test clean_stop_test
-  growth_test membership_cli_test limits_test kv739d_test)
+  growth_test membership_cli_test limits_test kv739d_test readiness_process_test)
 # Compiled together, apart from those above: names at namespace scope must differ
 # within one of the two.
 set(second
@@ -31,7 +31,7 @@ list(TRANSFORM second APPEND .cc OUTPUT_VARIABLE second_sources)
 kv739_tests(integration_tests TESTS ${sources} ${second_sources}
   SUPPORT multi_group.cc ../fault/network.cc tls_cluster.cc
   SECOND ${second_sources} multi_group.cc tls_cluster.cc
-  APART migration_test.cc
+  APART migration_test.cc readiness_process_test.cc
   LIBS kv739_test_cluster kv739_test_certificates kv739_kv kv739_ring kv739_grpc_clock kv739_client_full
     nlohmann_json::nlohmann_json PkgConfig::XXHASH
   LABELS integration TIMEOUT 300)

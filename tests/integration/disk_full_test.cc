@@ -188,6 +188,7 @@ TEST_F(DiskFullTest, WithNoRoomAnywhereDeletesAloneAreTaken) {
   // What, and the limit.
   EXPECT_THAT(refused.error, HasSubstr("disk is full"));
   EXPECT_THAT(refused.error, HasSubstr("32 MiB"));
+  EXPECT_TRUE(HttpGet(cluster_->http_port(0), "/readyz").ok());
   // The status of the wire, from whoever leads.
   const int leader = cluster_->WaitForLeader(0);
   ASSERT_GE(leader, 0);

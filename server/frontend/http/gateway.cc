@@ -287,10 +287,10 @@ void Gateway::Impl::AddRoutes(http::Server* server) {
                       }});
   }
   // Whoever probes may call us as he likes.
-  server->Route("GET", "/livez",
-                [this](const http::Request&, http::Reply reply) {
-                  reply(HealthAnswer(WhyNotAlive(parts_.health.condition())));
-                });
+  server->Route(
+      "GET", "/livez", [this](const http::Request&, http::Reply reply) {
+        reply(HealthAnswer(WhyNotAlive(parts_.health.server().condition)));
+      });
   server->Route("GET", "/readyz",
                 [this, worker = std::weak_ptr<http::Worker>(server->worker())](
                     const http::Request&, http::Reply reply) {

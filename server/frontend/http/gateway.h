@@ -41,7 +41,7 @@ struct GatewayParts {
   std::function<std::shared_ptr<const kv::ClusterMap>()> map;
   // Whether it is this server or connected to it; any thread.
   std::function<bool(raft::NodeId)> is_up;
-  HealthSources health;
+  server::ReadinessSources health;
 };
 
 // As /openapi.json writes them: "/v1/kv/{key}".

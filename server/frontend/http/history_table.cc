@@ -181,9 +181,12 @@ Json HistoryTable::Points(const Query& query, int64_t now_ms,
     if (index == open && !points.empty()) break;
     const std::vector<const HistoryCell*> cells = CellsAt(query, index);
     if (cells.empty()) continue;
-    points.push_back(
-        CellJson(query.server.empty() ? SumOfCells(cells) : *cells.front(),
-                 index * kCellMs + shift_ms, cells.size()));
+    const HistoryCell cell =
+        query.server.empty() ? SumOfCells(cells) : *cells.front();
+    points.push_back(CellJson(cell, index * kCellMs + shift_ms, cells.size()));
+    // The margin is for slots that were moving.
+    points.back()["partial"] =
+        query.server.empty() && cell.shared_slots < 0.95 * kv::kSlotCount;
   }
   return points;
 }

@@ -59,8 +59,9 @@ kv739_tests(gateway_tests
   TESTS gateway/request_test.cc gateway/guard_test.cc gateway/routes_test.cc base/access_test.cc
     base/usable_memory_test.cc base/access_log_test.cc gateway/transaction_json_test.cc
     gateway/watch_test.cc gateway/history_test.cc gateway/range_routes_test.cc
+    metrics/readiness_test.cc peer/address_hints_test.cc
     membership/map_events_test.cc
-  COVERS server/frontend/http/ server/auth/ server/os/ server/request/
+  COVERS server/frontend/http/ server/metrics/ server/auth/ server/os/ server/request/
   LIBS kv739_gateway kv739_test_certificates kv739_test_process LABELS unit)
 
 file(GLOB redis_tests CONFIGURE_DEPENDS redis/*_test.cc)

@@ -43,7 +43,9 @@ export function historyCard(id, {oneServer = false} = {}) {
     const all = source.data?.points ?? [];
     const minutes = rangeOf(all);
     grid.hidden = all.length === 0;
-    patch(message, grid.hidden && empty(source.data ? 'No measurements yet.' : 'Loading the history.'));
+    patch(message, grid.hidden && empty(source.data ? 'No measurements yet.' : 'Loading the history.'),
+      all.some((point) => point.partial) &&
+        h('p', {}, 'In shaded periods, the history of some servers is missing, so sums may be too low.'));
     patch(controls, !grid.hidden && choices('Time range', 'minutes', RANGES, minutes));
     if (grid.hidden) return;
     // The axis follows the servers' clocks, because the browser's clock may be wrong.

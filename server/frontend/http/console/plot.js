@@ -119,6 +119,8 @@ export class Plot {
         h('line', {x1: x(tick), x2: x(tick), y1: bottom, y2: bottom + 4}),
         x(tick) < right - 10 && h('text', {x: x(tick), y: HEIGHT - 4}, clockMinutes(tick)),
       ])),
+      h('path', {class: 'partial', d: points.filter((point) => point.partial).map(({unix_ms: to}) =>
+        `M${x(Math.max(start, to - intervalMs))},${MARGIN.top}H${x(to)}V${bottom}H${x(Math.max(start, to - intervalMs))}z`).join('')}),
       this.series.map(line),
       this.cursor !== null && h('line', {class: 'cursor', x1: cursorX, x2: cursorX, y1: MARGIN.top, y2: bottom}));
     patch(this.caption, h('h3', {}, this.title), h('span', {}, unit));

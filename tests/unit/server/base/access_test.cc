@@ -175,6 +175,20 @@ TEST_F(AccessTest, ATokenStandsForItsOwnerUntilItIsTakenBack) {
             "the token of \"ann\" was removed or replaced");
 }
 
+TEST_F(AccessTest, CredentialsForAProxyAreIgnoredWithoutAccessControl) {
+  auto map = std::make_shared<kv::ClusterMap>();
+  map->tokens = {{"ann", HashToken("secret"), {{Role::kReader, ""}}, 0}};
+  const Access access(TlsMode::kAllow,
+                      TlsContext::Make(ca_.Make("server")).value(),
+                      [&] { return map; });
+  for (const char* header : {"Basic dTpw", "Basic %", "Negotiate x"}) {
+    EXPECT_EQ(access.OfHeader(header), absl::StatusOr<Caller>(nullptr));
+    EXPECT_EQ(Access().OfHeader(header), absl::StatusOr<Caller>(nullptr));
+  }
+  EXPECT_EQ(access.OfHeader("Basic YW55OnNlY3JldA==").value()->name, "ann");
+  EXPECT_TRUE(absl::IsUnauthenticated(access.OfHeader("Bearer x").status()));
+}
+
 TEST_F(AccessTest, WhiteSpaceAroundATokenIsIgnoredAndExpiryIsNamed) {
   auto map = std::make_shared<kv::ClusterMap>();
   map->tokens = {{"ann", HashToken("secret"), {{Role::kReader, ""}}, 0},

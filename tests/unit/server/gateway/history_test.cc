@@ -113,6 +113,7 @@ TEST_F(HistoryTest, CountsEachRequestAndKeyOnceWhateverTheClocks) {
     EXPECT_EQ(point["bytes"], 9000);
     EXPECT_EQ(point["memory_bytes"], 150);
     EXPECT_EQ(point["cpu_cores"], 1.5);
+    EXPECT_EQ(point["partial"], false);
   }
   EXPECT_EQ(points[0]["disk_free_bytes"], 100);
   const Json second = Points({.span_ms = 1, .server = "2"});
@@ -128,6 +129,7 @@ TEST_F(HistoryTest, KeysAreKnownWhileAMajorityReports) {
   Collect(1);
   EXPECT_EQ(Points()[0]["keys"], 300);
   EXPECT_EQ(Points()[0]["servers"], 2);
+  EXPECT_EQ(Points()[0]["partial"], true);
 }
 
 TEST_F(HistoryTest, KeepsWhatAStoppedServerReportedAndLeavesGaps) {

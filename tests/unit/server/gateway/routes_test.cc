@@ -12,7 +12,6 @@
 #include "server/frontend/http/actions.h"
 #include "server/frontend/http/cluster_state.h"
 #include "server/frontend/http/gateway.h"
-#include "server/frontend/http/health.h"
 #include "server/frontend/http/workers.h"
 
 namespace kv739::gateway {
@@ -32,22 +31,6 @@ kv::ClusterMap MapOf(int servers) {
     absl::StrAppend(&text, "db", i + 1, ".example.com:50051\n");
   }
   return kv::InitialClusterMap(*kv::ParseClusterFile(text, "test"));
-}
-
-TEST(ReadinessTest, DependsOnGroupsThatHaveSlots) {
-  server::HostStats host;
-  host.replicas.resize(2);
-  host.replicas[0].core.soft.leader = raft::NodeId(1);
-  host.replicas[0].fenced.push_back({/*move=*/7, /*nanos=*/60'000'000'000});
-  host.replicas[1].group = raft::GroupId(1);
-  EXPECT_THAT(WhyNotReady({}, host), ::testing::IsEmpty());
-  host.replicas[1].slots = 1;
-  EXPECT_THAT(WhyNotReady({}, host),
-              ::testing::ElementsAre("group 1: no leader is known"));
-  // Without any leader, this server may be the one that is cut off.
-  host.replicas.erase(host.replicas.begin());
-  host.replicas[0].slots = 0;
-  EXPECT_THAT(WhyNotReady({}, host), ::testing::SizeIs(1));
 }
 
 TEST(OpenApi, DescribesEveryRouteAndNoOther) {

@@ -118,8 +118,12 @@ HostStats FullStats() {
     peer.id = raft::NodeId(id);
     peer.match = raft::Index(match);
     peer.silent_ticks = silent;
+    peer.recently_active = silent < 25;
     leader.core.peers.push_back(peer);
   };
+  for (const uint64_t id : {1, 2, 3, 102, 103}) {
+    leader.core.configuration.voters.emplace_back(id);
+  }
   add_peer(102, 140, 500);
   add_peer(2, 150, 1);
   add_peer(3, 30, 2);
@@ -236,6 +240,9 @@ TEST(Metrics, TellEverythingUnderItsName) {
   EXPECT_FALSE(samples.contains(R"(kv739_namespace_keys{name="removed"})"));
   expect(R"(raft_replication_lag{group="0",peer="localhost:50052"})", 0);
   expect(R"(raft_replication_lag{group="0",peer="localhost:50053"})", 120);
+  expect(R"(kv739_group_voters{group="0"})", 5);
+  expect(R"(kv739_group_failures_tolerated{group="0"})", 0);
+  EXPECT_FALSE(samples.contains(R"(kv739_group_voters{group="12"})"));
   expect(R"(raft_term{group="0"})", 7);
   expect(R"(raft_term{group="12"})", 9);
   expect(R"(raft_state{group="0"})", 2);
