@@ -49,6 +49,7 @@ void FitDefaultsTo(const MemoryBudget& memory, Configuration* configuration) {
   fit("storage.wal_cache_bytes", &s.wal_cache_bytes, 2 << 20);
   fit("storage.write_buffer_bytes", &s.write_buffer_bytes, 4 << 20);
   fit("storage.block_cache_bytes", &s.block_cache_bytes, 16 << 20);
+  fit("redis.script_memory_bytes", &s.redis_script_memory_bytes, 8 << 20);
 }
 
 std::string MemoryWarning(const Settings& settings,

@@ -18,10 +18,13 @@ constexpr int64_t kLargeRenewalBytes = 8 << 20;
 constexpr int64_t kMeasuredAllowance = int64_t{1} << 30;
 // Leases and locks, which must not compete with larger renewals.
 constexpr int64_t kSmallRenewalBytes = 1 << 10;
+constexpr int64_t kMediumRenewalBytes = 32 << 10;
 constexpr uint64_t kRecordBytes = 100;  // of a renewal, beside keys and values
 // On a full disk, the renewals of one second may take this part of the reserve.
 constexpr uint64_t kReservePerRenewedByte = 32;
 constexpr uint64_t kCriticalReservePerRenewedByte = 1024;
+// Of one request then. With the default reserve, it admits the largest value.
+constexpr int64_t kCriticalReservePerRequestByte = 256;
 
 constexpr char kDiskIsNearlyFull[] =
     "writes are slowed because the disk is nearly full; retry, and free some "
@@ -123,27 +126,39 @@ std::string SpaceGate::Check(const kv::Request& write,
     return CannotRenew(kDiskIsFull, kLargeRenewalBytes);
   }
   // Until a compaction has caught up.
-  if (*renewed >= int64_t{kv::kLargeValueBytes} && critical) {
-    return CannotRenew(kDiskIsFull, kv::kLargeValueBytes);
+  const int64_t critical_limit = std::max<int64_t>(
+      kv::kLargeValueBytes,
+      static_cast<int64_t>(reserve_bytes()) / kCriticalReservePerRequestByte);
+  if (critical && *renewed >= critical_limit) {
+    return CannotRenew(kDiskIsFull, critical_limit);
   }
   if (*renewed >= kLargeRenewalBytes && *renewed > allowance_ - written_) {
     return CannotRenew("the disk is nearly full", kLargeRenewalBytes);
   }
-  const bool small = *renewed < kSmallRenewalBytes;
-  if (!small && written_ > allowance_) return kDiskIsNearlyFull;
-  if ((rejects || full > 0) && disk_ != nullptr) {
-    const uint64_t rate =
-        std::max<uint64_t>(disk_->reserve_bytes(), kLargeRenewalBytes) /
-        (critical ? kCriticalReservePerRenewedByte : kReservePerRenewedByte);
-    RenewalPace& pace = small ? small_renewals_ : other_renewals_;
-    if (!pace.Admit(
-            *renewed + write.key.size() + write.value.size() + kRecordBytes,
-            rate, now_nanos)) {
-      return kDiskIsNearlyFull;
-    }
+  if (*renewed >= kSmallRenewalBytes && written_ > allowance_) {
+    return kDiskIsNearlyFull;
+  }
+  const uint64_t stored =
+      *renewed + write.key.size() + write.value.size() + kRecordBytes;
+  if ((rejects || full > 0) && disk_ != nullptr &&
+      !PaceRenewal(*renewed, stored, critical, now_nanos)) {
+    return kDiskIsNearlyFull;
   }
   written_ += *renewed;
   return "";
+}
+
+bool SpaceGate::PaceRenewal(int64_t value_bytes, uint64_t bytes, bool critical,
+                            uint64_t now_nanos) {
+  const uint64_t rate =
+      std::max<uint64_t>(reserve_bytes(), kLargeRenewalBytes) /
+      (critical ? kCriticalReservePerRenewedByte : kReservePerRenewedByte);
+  if (value_bytes < kSmallRenewalBytes) {
+    return small_renewals_.Admit(bytes, rate, now_nanos);
+  }
+  return (value_bytes < kMediumRenewalBytes ? medium_renewals_
+                                            : large_renewals_)
+      .Admit(bytes, rate / 2, now_nanos);
 }
 
 bool SpaceGate::RenewalPace::Admit(uint64_t bytes, uint64_t per_second,

@@ -48,6 +48,12 @@ class SpaceGate {
 
   std::string Check(const kv::Request& write, const kv::StateMachine& machine,
                     uint64_t now_nanos);
+  // While a voter is full. `bytes` is what the renewal stores in all.
+  bool PaceRenewal(int64_t value_bytes, uint64_t bytes, bool critical,
+                   uint64_t now_nanos);
+  uint64_t reserve_bytes() const {
+    return disk_ != nullptr ? disk_->reserve_bytes() : 0;
+  }
 
   NodeConditions& conditions_;
   const DiskMonitor* const disk_;
@@ -56,8 +62,10 @@ class SpaceGate {
   int64_t allowance_ = 0;
   int64_t written_ = 0;  // in this batch
   uint64_t next_large_write_nanos_ = 0;
+  // By size, so that large renewals do not crowd out smaller ones.
   RenewalPace small_renewals_;
-  RenewalPace other_renewals_;
+  RenewalPace medium_renewals_;
+  RenewalPace large_renewals_;
 };
 
 }  // namespace kv739::server

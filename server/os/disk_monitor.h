@@ -33,6 +33,16 @@ class DiskMonitor {
   DiskMonitor(Probe probe, uint64_t reserve_bytes)
       : probe_(std::move(probe)), reserve_(reserve_bytes) {}
 
+  // A file system that runs out of inodes is full too, so each free inode
+  // stands for at most one small table file. Some report no inodes at all.
+  static uint64_t FreeBytes(const struct statvfs& space) {
+    constexpr uint64_t kBytesPerInode = 8 << 20;
+    const uint64_t free = uint64_t{space.f_bavail} * space.f_frsize;
+    return space.f_files > 0 && space.f_favail < free / kBytesPerInode
+               ? space.f_favail * kBytesPerInode
+               : free;
+  }
+
   // The lesser of two directories, which may be on disks of their own. One that
   // was made for the log alone may be small and full of it by design: it counts
   // where the reserve is no more than an eighth of it.
@@ -41,12 +51,12 @@ class DiskMonitor {
     return [=]() -> std::optional<uint64_t> {
       struct statvfs space;
       if (::statvfs(store.c_str(), &space) != 0) return std::nullopt;
-      const uint64_t free = uint64_t{space.f_bavail} * space.f_frsize;
+      const uint64_t free = FreeBytes(space);
       if (::statvfs(log.c_str(), &space) != 0 ||
           uint64_t{space.f_blocks} * space.f_frsize / 8 < reserve_bytes) {
         return free;
       }
-      return std::min(free, uint64_t{space.f_bavail} * space.f_frsize);
+      return std::min(free, FreeBytes(space));
     };
   }
 

@@ -2,6 +2,7 @@
 
 #include <unistd.h>
 
+#include <algorithm>
 #include <cstdlib>
 #include <lua.hpp>
 #include <new>
@@ -71,10 +72,16 @@ bool DefineStrings(lua_State* lua, const char* name, kv::Reader* in) {
   return true;
 }
 
+// A reply may repeat one string, and the server holds a copy of it.
+uint64_t ScriptReplyLimit(uint64_t memory_bytes) {
+  return std::clamp<uint64_t>(memory_bytes, 8 << 20, kMaxReplyBytes);
+}
+
 class Interpreter {
  public:
   Interpreter(ScriptChannel* server, uint64_t memory_bytes)
       : library_{.server = server},
+        reply_limit_(ScriptReplyLimit(memory_bytes)),
         state_(memory_bytes, [this](lua_State* lua) {
           OpenStandardLibrary(lua, &random_);
           PushRedisLibrary(lua, &library_);
@@ -89,6 +96,7 @@ class Interpreter {
     const std::optional<std::string> reply =
         request->kind == ScriptMessage::Kind::kRun ? Run(request->payload)
                                                    : Load(request->payload);
+    if (reply && reply->size() > reply_limit_) ExitOutOfMemory();
     if (!reply || !server.Send(ScriptMessage::Kind::kReply, *reply)) {
       return false;
     }
@@ -159,6 +167,7 @@ class Interpreter {
   }
 
   RedisLibraryState library_;
+  const uint64_t reply_limit_;
   uint64_t random_ = 0;
   LuaState state_;
   absl::flat_hash_map<std::string, std::string> compiled_;  // by source
@@ -174,7 +183,7 @@ void ServeScripts(uint64_t memory_bytes) {
   // Beside Lua's memory there are cjson's buffers, the reply while it grows,
   // and the allocator's gaps.
   const absl::Status confined =
-      ConfineProcess(2 * memory_bytes + 4 * kMaxReplyBytes);
+      ConfineProcess(2 * memory_bytes + 4 * ScriptReplyLimit(memory_bytes));
   ScriptChannel server(STDIN_FILENO, STDOUT_FILENO);
   if (!server.Send(ScriptMessage::Kind::kReady, confined.message()) ||
       !confined.ok()) {

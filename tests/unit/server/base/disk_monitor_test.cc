@@ -36,6 +36,17 @@ TEST(DiskMonitor, KeepsWhatItKnowsWhenTheFileSystemSaysNothing) {
   EXPECT_TRUE(monitor.low());
 }
 
+TEST(DiskMonitor, FewFreeInodesCountAsLittleSpace) {
+  struct statvfs space = {};
+  space.f_frsize = 4096;
+  space.f_bavail = 1 << 18;
+  EXPECT_EQ(DiskMonitor::FreeBytes(space), 1u << 30);
+  space.f_files = space.f_favail = 1000;
+  EXPECT_EQ(DiskMonitor::FreeBytes(space), 1u << 30);
+  space.f_favail = 2;
+  EXPECT_EQ(DiskMonitor::FreeBytes(space), 16u << 20);
+}
+
 TEST(DiskMonitor, NoReserveIsNeverLow) {
   DiskMonitor monitor([] { return 0; }, 0);
   EXPECT_FALSE(monitor.Check());

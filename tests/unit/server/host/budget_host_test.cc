@@ -176,6 +176,20 @@ TEST_F(BudgetHostTest, OnlySmallRenewalsUseTheLastOfTheReserve) {
   EXPECT_EQ(Do({renewals_[0]}).code, kv::Code::kOverloaded);
 }
 
+TEST_F(BudgetHostTest, LargeRenewalsDoNotCostANeighbourItsLease) {
+  constexpr uint64_t kReserve = 256 << 20;
+  static uint64_t free = 0;
+  static DiskMonitor disk([] { return free; }, kReserve);
+  free = 4 * kReserve;
+  StartWithValues(&disk, 1, 100'000);
+  ASSERT_TRUE(Put("lease", std::string(10'000, 'x'), kDay).ok());
+  free = kReserve / 4;
+  cluster_->Tick(100);
+  ASSERT_TRUE(Do({renewals_[0]}).found) << "large ones are only slowed";
+  for (int n = 0; Do({renewals_[0]}).found; ++n) ASSERT_LT(n, 3);
+  EXPECT_TRUE(Do({Write(Action::kTouch, "lease", "", kDay)}).found);
+}
+
 TEST_F(BudgetHostTest, FastRenewalsCannotOverrunTheReserve) {
   constexpr uint64_t kReserve = 8 << 20;
   static DiskMonitor full([] { return kReserve - 1; }, kReserve);

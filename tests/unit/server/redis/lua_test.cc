@@ -273,7 +273,9 @@ TEST_F(LuaTest, StopsEndlessScripts) {
 
 TEST_F(LuaTest, StopsGreedyScriptsAndContinues) {
   for (const char* body : {"local t = {} for i = 1, 1e9 do t[i] = i end",
-                           "pcall(string.rep, 'x', 1e9) return 'caught'"}) {
+                           "pcall(string.rep, 'x', 1e9) return 'caught'",
+                           "local s, t = ('x'):rep(1e6), {} "
+                           "for i = 1, 9 do t[i] = s end return t"}) {
     EXPECT_THAT(Eval(body),
                 StartsWith("stopped: ERR the script exceeded the memory limit"))
         << body;
