@@ -105,10 +105,10 @@ set_tests_properties(containers_scaling containers_pods_at_once PROPERTIES LABEL
 add_test(NAME chart_test COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/chart.py)
 set_tests_properties(chart_test PROPERTIES LABELS integration TIMEOUT 300
   SKIP_RETURN_CODE 77 ENVIRONMENT PYTHONDONTWRITEBYTECODE=1)
-foreach(case restore released_manifests)
+foreach(case maintenance restore released_manifests)
   add_test(NAME chart_${case}
     COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/chart_cluster.py --build ${PROJECT_BINARY_DIR} ${case})
-  set_tests_properties(chart_${case} PROPERTIES LABELS "integration;long" TIMEOUT 1500
+  set_tests_properties(chart_${case} PROPERTIES LABELS "integration;long" TIMEOUT 2400
     SKIP_RETURN_CODE 77 ENVIRONMENT PYTHONDONTWRITEBYTECODE=1)
 endforeach()
 

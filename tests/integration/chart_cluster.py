@@ -33,9 +33,8 @@ from fixture import check, wait_for
 from kubelet import Kubernetes, repeating
 
 PATIENCE_S = 900
-# Only waits and sizes differ from the chart's defaults.
-VALUES = {"settings": {"membership": {"calm_s": 5, "retire_after_s": 20},
-                       "storage": {"wal_segment_bytes": "8MiB"}}}
+# Smaller files than by default, because the volumes are in memory.
+VALUES = {"settings": {"storage": {"wal_segment_bytes": "8MiB"}}}
 
 
 class Site(Kubernetes):
@@ -45,7 +44,6 @@ class Site(Kubernetes):
         super().__init__(network)
         self.name = "kv739"
         self.acknowledged: list[str] = []
-        self.failures: list[str] = []
         self.numbers = itertools.count()
         self.contexts: dict[str, ssl.SSLContext] = {}
         Path("values.json").write_text(json.dumps(VALUES))
@@ -99,17 +97,19 @@ class Site(Kubernetes):
             response = connection.getresponse()
             return response.status, response.read().decode()
 
-    def metric(self, name: str) -> list[float]:
-        """The values of all servers, scraped as the ServiceMonitor says."""
-        return [float(value) for address in self.endpoints[f"{self.name}-peers"]
-                for value in re.findall(
-                    rf"^{name}\b.* (\S+)$",
-                    self.http("GET", "/metrics", port=9090, user="prometheus", address=address)[1],
-                    re.MULTILINE)]
+    def metric(self, name: str, *addresses: str) -> list[float]:
+        """Scrapes as the ServiceMonitor says. By default, all servers that respond."""
+        text = ""
+        for address in addresses or self.endpoints[f"{self.name}-peers"]:
+            with contextlib.suppress(OSError):
+                text += self.http("GET", "/metrics", None, 9090, user="prometheus",
+                                  address=address)[1]
+        return [float(value) for value in re.findall(rf"^{name}\b.* (\S+)$", text, re.MULTILINE)]
 
     @contextlib.contextmanager
     def load(self, may_fail: bool = False) -> Iterator[None]:
         """Three clients write new keys, whose values are the keys. None retries a request."""
+        failures = []
         library = ctypes.CDLL(os.environ["LIB739KV"])
         config = f"dns://{PEERS}?ca=certs/ca.crt&cert=certs/app.crt&key=certs/app.key"
         check(library.kv739_init(config.encode()) == 0, config)
@@ -136,7 +136,7 @@ class Site(Kubernetes):
             except (OSError, http.client.HTTPException) as exception:
                 error = repr(exception)
             if error:
-                self.failures.append(f"{time.strftime('%T', time.gmtime())} {key}: {error}")
+                failures.append(f"{time.strftime('%T', time.gmtime())} {key}: {error}")
             else:
                 self.acknowledged.append(key)
 
@@ -152,8 +152,9 @@ class Site(Kubernetes):
             yield
             wait_for_writes()
         library.kv739_shutdown()
-        print(f"{len(self.acknowledged)} acknowledged, {len(self.failures)} failed")
-        check(may_fail or not self.failures, "\n".join(self.failures))
+        print(f"{len(self.acknowledged)} acknowledged, {len(failures)} failed", *failures[:10],
+              sep="\n")
+        check(may_fail or not failures, "requests have failed")
 
     def check_keys(self) -> None:
         self.kv739("status")
@@ -175,6 +176,49 @@ def installed(network: Network, *install: str) -> Iterator[Site]:
         site.check_keys()
 
 
+def rollout(site: Site) -> None:
+    with site.load():
+        site.run(*commands("Update"))
+        check(all(pod.spec["image"].endswith(":v2") for pod in site.pods.values()), "new pods")
+
+
+def volumes(site: Site) -> None:
+    with site.load(may_fail=True):
+        for ordinal in range(5):
+            name, old = f"kv739-{ordinal}", site.volumes[f"data-kv739-{ordinal}"]
+            committed = max(site.metric("raft_committed_index"))
+            site.run(*(line.replace("kv739-2", name) for line in commands("Replace a volume")))
+            wait_for(f"{name} is ready", lambda: name in site.pods and site.pods[name].ready,
+                     PATIENCE_S)
+            check(site.volumes[f"data-{name}"] != old, "a new volume")
+            # The copy is too fast to be overtaken by the next deletion, so check it directly.
+            applied = site.metric("kv739_applied_index", site.pods[name].container.address)
+            check(applied >= [committed], f"{name} is ready without its data: {applied}")
+
+
+def full_volumes(site: Site) -> None:
+    with site.load(may_fail=True):
+        directories = [site.volumes[f"data-kv739-{ordinal}"] for ordinal in range(5)]
+        site.run(*(f"mount -o remount,size=200M {directory}" for directory in directories))
+        site.until("full disks", lambda: site.metric("kv739_writes_refused") == [1] * 5)
+        old = site.pods["kv739-4"]
+        site.run("kubectl -n kv739 delete pod kv739-4")
+        site.until("a new pod", lambda: site.pods.get("kv739-4", old) is not old)
+        site.until("five endpoints", lambda: len(site.endpoints.get("kv739", [])) == 5)
+        key = site.acknowledged.pop(0)
+        check(site.http("PUT", "/v1/kv/new", "value")[0] >= 500, "a write")
+        check(site.http("GET", f"/v1/kv/{key}") == (200, key), "a read")
+        check(site.http("DELETE", f"/v1/kv/{key}")[0] == 204, "a delete")
+        site.run(*(f"mount -o remount,size=10G {directory}" for directory in directories))
+
+
+def maintenance(network: Network) -> None:
+    with installed(network) as site:
+        for step in (volumes, full_volumes, rollout):
+            step(site)
+            site.check_keys()
+
+
 def restore(network: Network) -> None:
     with installed(network) as site:
         with site.load():
@@ -183,7 +227,7 @@ def restore(network: Network) -> None:
             site.until("a backup", lambda: site.metric("kv739_backup_age_seconds"))
         stopped = time.monotonic()
         site.until("a newer restore point", lambda: time.monotonic() - stopped - 1 > min(
-            site.metric("kv739_backup_age_seconds")))
+            site.metric("kv739_backup_age_seconds"), default=PATIENCE_S))
         uninstall, *install = commands("Restore a lost cluster")
         site.run(uninstall, "kubectl -n kv739 delete pvc data-kv739-{0..4}", *install)
         site.name = "kv739-b"
@@ -207,4 +251,4 @@ def released_manifests(network: Network) -> None:
 
 if __name__ == "__main__":
     require("etcd", "helm", "kubectl", "kube-apiserver", "kube-controller-manager")
-    sys.exit(containers.main(restore, released_manifests))
+    sys.exit(containers.main(maintenance, restore, released_manifests))
