@@ -18,6 +18,7 @@
 #include "client/command/key_list.h"
 #include "client/command/key_verbs.h"
 #include "client/command/namespace_verbs.h"
+#include "client/command/option_values.h"
 #include "client/command/range_verb.h"
 #include "client/command/recover_options.h"
 #include "client/command/session_file.h"
@@ -315,7 +316,8 @@ void AddCertVerbs(CLI::App* app, const std::shared_ptr<Words>& w,
     CLI::App* verb = AddVerb(cert, name, what, chosen,
                              [w, run](Context& c) { return run(c, w->cert); });
     verb->add_option("--dir", w->cert.folder, "CA directory (default: .)")
-        ->type_name("DIR");
+        ->type_name("DIR")
+        ->check(RejectEmpty);
     return verb;
   };
   const auto add_days = [&](CLI::App* verb, const char* what) {
@@ -424,7 +426,8 @@ void AddClusterVerbs(CLI::App* app, const std::shared_ptr<Words>& w,
   CLI::App* prefer = AddVerb(
       leader, "prefer", "Keep leaders in one zone while it is available",
       chosen, [w](Context& c) { return LeaderPrefer(c, w->key); });
-  prefer->add_option("ZONE", w->key, "The zone that leaders move to");
+  prefer->add_option("ZONE", w->key, "The zone that leaders move to")
+      ->check(RejectEmpty);
   prefer->add_flag("--none", w->flag, "Spread leaders over all zones again");
   prefer->require_option(1);
 
@@ -548,7 +551,8 @@ std::unique_ptr<CLI::App> NewParser(bool in_shell, Options* options) {
                     "first of $KV739_CONFIG, ./config, ~/.config/kv739/config, "
                     "/etc/kv739/config, /etc/kv739/cluster.conf and a server "
                     "on localhost:50051")
-        ->type_name("CLUSTER");
+        ->type_name("CLUSTER")
+        ->check(RejectEmpty);
     app->add_option(
            "--ca", options->security.files.ca,
            "CA certificate that verifies the servers (default: $KV739_CA)")
@@ -647,7 +651,7 @@ std::string CheckRest(const CLI::App& app) {
   const std::vector<std::string> rest = app.remaining();
   if (rest.empty()) return "";
   // A URL may contain a password.
-  const std::string& word = rest.front();
+  const std::string word = AsTyped(rest.front());
   const size_t scheme = word.find("://");
   const std::string shown = Escape(
       scheme == std::string::npos ? word : word.substr(0, scheme) + "://...");
@@ -697,6 +701,23 @@ std::string MisplacedNamespace(const CLI::App& app) {
   return "";
 }
 
+// An empty credential means none, so the environment must not replace it.
+std::string EmptyCredential(const CLI::App& app, const GetEnv& env) {
+  for (const auto& [name, variable] : {std::pair("--ca", "KV739_CA"),
+                                       {"--cert", "KV739_CERT"},
+                                       {"--key", "KV739_KEY"},
+                                       {"--token", "KV739_TOKEN"}}) {
+    const CLI::Option* option = app.get_option_no_throw(name);
+    if (option != nullptr && !option->empty() &&
+        option->results().front().empty() &&
+        !kv::ReadVariable(env, variable).empty()) {
+      return absl::StrCat(name, " is empty, but $", variable,
+                          " is set; omit the option, or unset the variable");
+    }
+  }
+  return "";
+}
+
 // The index of the first word after the global options, or words.size().
 size_t VerbPosition(const CLI::App& app,
                     const std::vector<std::string>& words) {
@@ -733,6 +754,7 @@ std::unique_ptr<CLI::App> ParserFor(std::vector<std::string>* words,
     PrepareKeyList(*app->get_subcommand(verb), at + 1, words);
   }
   ProtectCommand(absl::MakeSpan(*words).subspan(at));
+  PrepareValues(app.get(), words);
   return app;
 }
 
@@ -787,6 +809,7 @@ bool Parse(std::vector<std::string> words, const Options& options,
     if (wrong.empty()) wrong = error.what();
   }
   if (wrong.empty()) wrong = MisplacedNamespace(*app);
+  if (wrong.empty()) wrong = EmptyCredential(*app, io.env);
   if (wrong.empty()) return true;
   io.err << "kv739: " << wrong
          << (in_shell ? "\nTry: help\n" : "\nTry: kv739 --help\n")

@@ -9,6 +9,7 @@
 #include "absl/strings/strip.h"
 #include "client/command/coordination_verbs.h"
 #include "client/command/key_verbs.h"
+#include "client/command/option_values.h"
 #include "client/command/protected_word.h"
 
 namespace kv739::command {
@@ -57,11 +58,6 @@ bool IsProgram(absl::string_view word) {
   return absl::ConsumePrefix(&word, kProtected) && !absl::StartsWith(word, "-");
 }
 
-// Also rejects an unset variable of a script.
-std::string RejectEmptyWord(const std::string& word) {
-  return Unprotected(word).empty() ? "must not be empty" : "";
-}
-
 CLI::App* AddCoordinationVerb(CLI::App* app, const char* name, const char* what,
                               const char* notes) {
   CLI::App* verb = app->add_subcommand(name, what)->group("Coordination");
@@ -108,7 +104,7 @@ void AddWatchVerb(CLI::App* app, ChosenVerb* chosen) {
   verb->add_option("--cursor-file", a->cursor_file,
                    "Save the position in FILE, and resume from it")
       ->type_name("FILE")
-      ->check(RejectEmptyWord);
+      ->check(RejectEmpty);
   verb->add_flag("--relist", a->relist,
                  "If events are gone, list the keys and continue");
   AddCount(verb, &a->count, "Exit after this many events");
@@ -196,7 +192,7 @@ void AddElectVerb(CLI::App* app, ChosenVerb* chosen) {
       "NAME",
       [a](const std::string& word) { a->candidate = Unprotected(word); },
       "Name of this candidate");
-  name->check(RejectEmptyWord);
+  name->check(RejectEmpty);
   AddLockCommand(verb, a.get());
   const std::vector<CLI::Option*> options = AddLockOptions(verb, a.get());
   CLI::Option* observe = verb->add_flag("--observe", watch->leaders,

@@ -188,7 +188,7 @@ void TakeTouch(CLI::App* verb, KeyArguments* a) {
 void TakeIncrement(CLI::App* verb, KeyArguments* a) {
   const auto add = [&](const char* name, uint64_t option, int64_t* number,
                        const char* help) {
-    // The parser's own conversion reads 010 as octal and ignores overflow.
+    // The parser's own conversion ignores overflow.
     const auto set = [=](const std::string& word) {
       if (!absl::SimpleAtoi(word, number)) {
         throw CLI::ValidationError(name,

@@ -20,7 +20,8 @@ constexpr char kRangeHelp[] =
     "the range. A range is not a snapshot. It is fast within a sorted "
     "namespace or one {tag}; elsewhere each page searches all slots, and a "
     "note says so.\n"
-    "--delete needs both FROM and TO, or --prefix. Like `del --prefix`, it "
+    "--delete needs both FROM and TO, or --prefix; with --prefix, an empty "
+    "bound is still no bound. Like `del --prefix`, it "
     "asks for confirmation, needs --yes without a terminal, and is not atomic.";
 
 struct RangeWords {

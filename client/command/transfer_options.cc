@@ -5,6 +5,7 @@
 #include "absl/strings/ascii.h"
 #include "client/command/backup_verbs.h"
 #include "client/command/key_verbs.h"
+#include "client/command/option_values.h"
 #include "client/command/transfer_verbs.h"
 
 namespace kv739::command {
@@ -32,11 +33,6 @@ constexpr char kImportHelp[] =
     "(ttl_ms) counts from the import. An import is not atomic, but you can run "
     "it again after a failure. --timeout applies to each write and each reply "
     "of Redis (default: 30 s).";
-
-// An unset variable of a script would otherwise turn the option off.
-std::string RejectEmpty(const std::string& word) {
-  return word.empty() ? "must not be empty" : "";
-}
 
 std::string CheckDelimiter(const std::string& word) {
   const bool valid =
@@ -87,7 +83,7 @@ void AddRedisOptions(CLI::App* verb, ImportArguments* a) {
   verb->add_option("--redis-into", a->redis_into,
                    "Target database (default: that of the URL)")
       ->type_name("NUMBER")
-      ->check(CLI::NonNegativeNumber.description(""));
+      ->check(WholeNumber());
   add("--redis-ca", &a->redis_tls.ca,
       "CA to trust for rediss:// (default: the system's)");
   CLI::Option* certificate = add("--redis-cert", &a->redis_tls.certificate,

@@ -3,6 +3,7 @@
 #include "absl/status/status.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
+#include "client/command/option_values.h"
 #include "client/lib739kv.h"
 
 namespace kv739::bench {
@@ -129,7 +130,8 @@ void AddResultOptions(CLI::App* verb, BenchArguments* a) {
       ->type_name("[FILE]");
   verb->add_option("--target-file", a->target_file,
                    "Check the results against the bounds in FILE")
-      ->type_name("FILE");
+      ->type_name("FILE")
+      ->check(command::RejectEmpty);
 }
 
 absl::Status CheckTarget(BenchArguments* a) {

@@ -100,6 +100,29 @@ TEST(Arguments, KeysAndValuesAreTakenAsTheyAre) {
   }
 }
 
+TEST(Arguments, AnEmptyValueSelectsNothingElse) {
+  ExpectUsage({"-c", "", "del", "--all", "--yes"}, "must not be empty");
+  ExpectUsage({"--config=", "del", "--all"}, "--config: must not be empty");
+  ExpectUsage({"--namespace=", "get", "k"}, "the name of a namespace");
+  ExpectUsage({"del", "--prefix=", "--yes"}, "use --all");
+  ExpectUsage({"del", "--all", "--yes="}, "--yes");
+  ExpectUsage({"import", "-", "--skip-bad=", "--dry-run"}, "must not be empty");
+  ExpectUsage({"cert", "show", "a.crt", "--dir="}, "must not be empty");
+  ExpectUsage({"leader", "prefer", ""}, "must not be empty");
+  ExpectUsage({"bench", "--target-file="}, "must not be empty");
+  ExpectUsage({"get", "k", "--nope="}, "unknown option --nope=;");
+  ExpectUsage({"get", "--prefix="}, kAccepted);
+  ExpectUsage({"--token=", "get", "k"}, kAccepted);
+  EXPECT_THAT(
+      RunCommand({"--token=", "get", "k"}, "", {{"KV739_TOKEN", "admin"}}).err,
+      HasSubstr("--token is empty, but $KV739_TOKEN is set"));
+}
+
+TEST(Arguments, NumbersWithLeadingZerosAreDecimal) {
+  ExpectUsage({"range", "--limit", "09", "--timeout", "0900"}, kAccepted);
+  ExpectUsage({"bench", "--mix", "0101"}, "Value 101 not in range");
+}
+
 TEST(Arguments, TimeToLive) {
   for (const char* time : {"0s", "-1s", "30", "soon", "", "inf", "4000d"}) {
     ExpectUsage({"put", "k", "v", "--ttl", time}, "between 1 ms and 10 years");

@@ -1,0 +1,50 @@
+#include "client/command/option_values.h"
+
+#include "absl/strings/ascii.h"
+#include "absl/strings/match.h"
+#include "absl/strings/str_cat.h"
+#include "absl/strings/strip.h"
+#include "client/command/protected_word.h"
+
+namespace kv739::command {
+namespace {
+
+// Follows `--name=`, to which the parser would give the next word.
+constexpr absl::string_view kEmptyValue("\0=", 2);
+
+void AddValueRules(CLI::App* command) {
+  for (CLI::Option* option : command->get_options()) {
+    option->transform([option](const std::string& word) {
+      std::string value = AsTyped(word);
+      // The parser reads 010 as octal.
+      while (value.size() > 1 && value[0] == '0' &&
+             absl::ascii_isdigit(value[1]) &&
+             absl::StrContains(option->get_type_name(), "INT")) {
+        value.erase(0, 1);
+      }
+      return value;
+    });
+  }
+  for (CLI::App* below : command->get_subcommands({})) AddValueRules(below);
+}
+
+}  // namespace
+
+void PrepareValues(CLI::App* app, std::vector<std::string>* words) {
+  for (std::string& word : *words) {
+    if (absl::StartsWith(word, "--") && word.find('=') == word.size() - 1) {
+      absl::StrAppend(&word, kEmptyValue);
+    }
+  }
+  AddValueRules(app);
+}
+
+std::string AsTyped(absl::string_view word) {
+  return std::string(absl::StripSuffix(word, kEmptyValue));
+}
+
+std::string RejectEmpty(const std::string& word) {
+  return Unprotected(word).empty() ? "must not be empty" : "";
+}
+
+}  // namespace kv739::command

@@ -1,0 +1,25 @@
+// Rules for the values of all options and arguments.
+#ifndef KV739_CLIENT_COMMAND_OPTION_VALUES_H_
+#define KV739_CLIENT_COMMAND_OPTION_VALUES_H_
+
+#include <CLI/CLI.hpp>
+#include <string>
+#include <vector>
+
+#include "absl/strings/string_view.h"
+
+namespace kv739::command {
+
+// Call it when `app` has all its commands, and then parse `words`. It makes
+// `--name=` an empty value and numbers with leading zeros decimal.
+void PrepareValues(CLI::App* app, std::vector<std::string>* words);
+
+// One of those words as the user typed it.
+std::string AsTyped(absl::string_view word);
+
+// A check for a value that an unset variable of a script must not turn off.
+std::string RejectEmpty(const std::string& word);
+
+}  // namespace kv739::command
+
+#endif  // KV739_CLIENT_COMMAND_OPTION_VALUES_H_
