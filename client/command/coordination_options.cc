@@ -39,9 +39,12 @@ constexpr char kWatchHelp[] =
 
 constexpr char kLockHelp[] =
     "The lock is a key that kv739 creates, renews while COMMAND runs, and "
-    "deletes. COMMAND gets the key in $KV739_LOCK_KEY and the fencing token, "
-    "which is the key's version, in $KV739_LOCK_TOKEN. Compare that version in "
-    "a transaction to guard writes. Signals are forwarded to COMMAND. If the "
+    "deletes. COMMAND gets the key in $KV739_LOCK_KEY, its --namespace in "
+    "$KV739_LOCK_NAMESPACE, and the fencing token, which is the key's version, "
+    "in $KV739_LOCK_TOKEN. Compare that version in a transaction to guard "
+    "writes. Signals are forwarded to COMMAND. If COMMAND ends after a signal, "
+    "its remaining child processes get SIGTERM, and kv739 keeps the lock until "
+    "they have ended. If the "
     "lock is lost, or kv739 is killed or suspended, COMMAND and its child "
     "processes get SIGTERM, and SIGKILL after a tenth of the time to live. The "
     "exit status is that of COMMAND, 1 if the lock is busy, or 8 if it was "

@@ -55,7 +55,7 @@ bool DescendsFrom(pid_t pid, pid_t ancestor) {
 
 }  // namespace
 
-bool SignalDescendants(int signal) {
+bool SignalDescendants(int signal, pid_t spared) {
   if (!ProcShowsOwnPids()) return false;
   const kv::Descriptor proc(open("/proc", O_RDONLY | O_DIRECTORY | O_CLOEXEC));
   const pid_t self = getpid();
@@ -66,7 +66,7 @@ bool SignalDescendants(int signal) {
     for (ssize_t at = 0; at < size;) {
       const auto* entry = reinterpret_cast<const dirent64*>(entries + at);
       const pid_t pid = LeadingPid(entry->d_name);
-      if (DescendsFrom(pid, self)) kill(pid, signal);
+      if (DescendsFrom(pid, self) && getpgid(pid) != spared) kill(pid, signal);
       at += entry->d_reclen;
     }
   }

@@ -12,6 +12,7 @@
 #include <cerrno>
 #include <cstring>
 #include <optional>
+#include <utility>
 
 #include "client/admin/steady_time.h"
 #include "client/command/base/exit_code.h"
@@ -23,6 +24,22 @@ namespace {
 void WriteToStderr(absl::string_view text) {
   [[maybe_unused]] const ssize_t written =
       write(STDERR_FILENO, text.data(), text.size());
+}
+
+// Copies would keep connections and the user's pipes open.
+void CloseAllBut(int first, int second = -1) {
+  constexpr int kMaxDescriptors = 1024;
+  for (int fd = 0; fd < kMaxDescriptors; ++fd) {
+    if (fd != STDERR_FILENO && fd != first && fd != second) close(fd);
+  }
+}
+
+bool TakePendingSignal(int signal) {
+  sigset_t signals;
+  sigemptyset(&signals);
+  sigaddset(&signals, signal);
+  const timespec no_wait = {};
+  return sigtimedwait(&signals, nullptr, &no_wait) > 0;
 }
 
 [[noreturn]] void ExecCommand(const GuardPlan& plan, pid_t guard) {
@@ -50,10 +67,11 @@ class Guard {
   GuardReport::Ending Supervise();
   // None if the command may go on.
   std::optional<GuardReport::Ending> Obey();
+  void Forward(const GuardOrder& order);
   // Both return false if processes are left.
   bool StopAll();
   bool AwaitAll(absl::Duration time);
-  void SignalAll(int signal) const;
+  void SignalAll(int signal, pid_t spared = kNoProcessGroup) const;
   // Collects the children that have ended. False if no child is left.
   bool Reap();
   // Waits for a child to end or for `socket`; true if that is readable.
@@ -65,7 +83,8 @@ class Guard {
   int child_signals_ = -1;
   pid_t command_ = -1;
   std::optional<int> wait_status_;
-  bool terminating_ = false;  // the command was asked to end
+  pid_t terminated_group_ = kNoProcessGroup;  // has received SIGTERM as a whole
+  bool terminating_ = false;                  // after GuardOrder::kTerminate
 };
 
 GuardReport Guard::Run() {
@@ -74,8 +93,7 @@ GuardReport Guard::Run() {
   report.ending = Supervise();
   report.wait_status = wait_status_.value_or(0);
   // Only a command that has finished its work may leave processes behind.
-  if (report.ending != GuardReport::kEnded || terminating_ ||
-      WIFSIGNALED(report.wait_status)) {
+  if (report.ending != GuardReport::kEnded || WIFSIGNALED(report.wait_status)) {
     report.survivors = StopAll() ? 0 : 1;
   }
   return report;
@@ -96,20 +114,22 @@ bool Guard::Start() {
   command_ = fork();
   if (command_ == 0) ExecCommand(plan_, guard);
   setsid();
-  // Copies would keep connections and the user's pipes open.
-  constexpr int kMaxDescriptors = 1024;
-  for (int fd = 0; fd < kMaxDescriptors; ++fd) {
-    if (fd != STDERR_FILENO && fd != socket_ && fd != child_signals_) close(fd);
-  }
+  CloseAllBut(socket_, child_signals_);
   return command_ > 0;
 }
 
 GuardReport::Ending Guard::Supervise() {
   absl::Time deadline = admin::SteadyNow() + plan_.max_silence;
+  bool reported = false;
   while (true) {
     const bool has_order = Poll(socket_, deadline);
-    Reap();
-    if (wait_status_) return GuardReport::kEnded;
+    if (!Reap()) return GuardReport::kEnded;
+    // The signal that ended the command may not have been forwarded yet, so
+    // only kv739 can tell whether the command has finished its work.
+    if (wait_status_ && !std::exchange(reported, true)) {
+      const GuardReport report = {GuardReport::kLeftovers};
+      send(socket_, &report, sizeof report, MSG_NOSIGNAL);
+    }
     if (has_order) {
       if (const auto ending = Obey()) return *ending;
       deadline = admin::SteadyNow() + plan_.max_silence;
@@ -125,12 +145,28 @@ std::optional<GuardReport::Ending> Guard::Obey() {
     return GuardReport::kOrphaned;
   }
   if (order.kind == GuardOrder::kStop) return GuardReport::kStopped;
-  if (order.kind == GuardOrder::kHeartbeat) return std::nullopt;
-  terminating_ = terminating_ || order.signal == SIGTERM;
-  if (order.kind == GuardOrder::kSignal || getpgid(command_) != first_group_) {
-    kill(command_, order.signal);
+  if (order.kind == GuardOrder::kDetach) return GuardReport::kEnded;
+  if (order.kind == GuardOrder::kTerminate) {
+    terminating_ = true;
+    SignalAll(SIGTERM, terminated_group_);
+    SignalAll(SIGCONT);
+  } else if (order.kind != GuardOrder::kHeartbeat) {
+    Forward(order);
   }
   return std::nullopt;
+}
+
+void Guard::Forward(const GuardOrder& order) {
+  // A signal that has also reached the guard was sent by name, as by pkill -f.
+  const bool to_group = order.kind == GuardOrder::kGroupSignal &&
+                        !TakePendingSignal(order.signal);
+  const pid_t spared = to_group ? first_group_ : kNoProcessGroup;
+  if (to_group && order.signal == SIGTERM) terminated_group_ = first_group_;
+  if (terminating_) {
+    SignalAll(order.signal, spared);
+  } else if (!wait_status_ && getpgid(command_) != spared) {
+    kill(command_, order.signal);
+  }
 }
 
 bool Guard::StopAll() {
@@ -156,8 +192,9 @@ bool Guard::AwaitAll(absl::Duration time) {
   return true;
 }
 
-void Guard::SignalAll(int signal) const {
-  if (!SignalDescendants(signal) && !wait_status_) kill(command_, signal);
+void Guard::SignalAll(int signal, pid_t spared) const {
+  if (!SignalDescendants(signal, spared) && !wait_status_)
+    kill(command_, signal);
 }
 
 bool Guard::Reap() {
@@ -191,6 +228,16 @@ void RunGuard(const GuardPlan& plan, int socket) {
             : "kv739: killed while holding a lock; the command was stopped\n");
   }
   send(socket, &report, sizeof report, MSG_NOSIGNAL);
+  _exit(0);
+}
+
+void RunWitness(int socket) {
+  prctl(PR_SET_NAME, "kv739-witness");
+  CloseAllBut(socket);
+  for (int signal = 0; recv(socket, &signal, sizeof signal, 0) > 0;) {
+    const bool received = TakePendingSignal(signal);
+    send(socket, &received, sizeof received, MSG_NOSIGNAL);
+  }
   _exit(0);
 }
 

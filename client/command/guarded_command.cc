@@ -1,5 +1,6 @@
 #include "client/command/guarded_command.h"
 
+#include <signal.h>
 #include <sys/socket.h>
 #include <sys/wait.h>
 #include <unistd.h>
@@ -37,12 +38,29 @@ std::vector<std::string> EnvironmentWith(const std::vector<std::string>& own) {
   return all;
 }
 
-absl::Status CannotStart() {
-  const char* why = std::strerror(errno);
-  return absl::InternalError(absl::StrCat("cannot start the command: ", why));
+}  // namespace
+
+GuardedCommand::Child::~Child() {
+  if (pid_ <= 0) return;
+  kill(pid_, SIGKILL);
+  while (waitpid(pid_, nullptr, 0) < 0 && errno == EINTR) {
+  }
 }
 
-}  // namespace
+bool GuardedCommand::Child::Start(absl::FunctionRef<void(int)> run) {
+  int ends[2];
+  if (socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, ends) != 0) {
+    return false;
+  }
+  socket_.emplace(ends[0]);
+  const kv::Descriptor child_end(ends[1]);
+  pid_ = fork();
+  if (pid_ == 0) {
+    close(ends[0]);
+    run(child_end.get());
+  }
+  return pid_ > 0;
+}
 
 absl::Status GuardedCommand::Start(Launch launch) {
   std::vector<std::string> variables = EnvironmentWith(launch.variables);
@@ -50,32 +68,34 @@ absl::Status GuardedCommand::Start(Launch launch) {
   const std::vector<char*> environment = PointersTo(&variables);
   const std::string cannot_run = absl::StrCat(
       "kv739: cannot run ", admin::Escape(launch.words.front()), ": ");
-  int ends[2];
-  if (socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, ends) != 0) {
-    return CannotStart();
+  const GuardPlan plan = {arguments.data(), environment.data(), cannot_run,
+                          launch.max_silence, launch.grace};
+  if (!guard_.Start([&plan](int socket) { RunGuard(plan, socket); })) {
+    const char* why = std::strerror(errno);
+    return absl::InternalError(absl::StrCat("cannot start the command: ", why));
   }
-  socket_.emplace(ends[0]);
-  const kv::Descriptor guard_end(ends[1]);
-  guard_ = fork();
-  if (guard_ < 0) return CannotStart();
-  if (guard_ > 0) return absl::OkStatus();
-  close(ends[0]);
-  RunGuard({arguments.data(), environment.data(), cannot_run,
-            launch.max_silence, launch.grace},
-           guard_end.get());
+  // After the guard, so that pkill reaches the guard first. Without a witness,
+  // the command merely gets some signals twice.
+  witness_.Start(RunWitness);
+  return absl::OkStatus();
 }
 
 void GuardedCommand::Send(const GuardOrder& order) const {
   send(descriptor(), &order, sizeof order, MSG_NOSIGNAL | MSG_DONTWAIT);
 }
 
-GuardReport GuardedCommand::Wait() {
+void GuardedCommand::Forward(int signal) const {
+  bool to_group = false;
+  send(witness_.socket(), &signal, sizeof signal, MSG_NOSIGNAL);
+  recv(witness_.socket(), &to_group, sizeof to_group, 0);
+  Send({to_group ? GuardOrder::kGroupSignal : GuardOrder::kSignal, signal});
+}
+
+GuardReport GuardedCommand::Receive() const {
   GuardReport report;
   // ECONNRESET comes once, before the report, if the guard left orders unread.
   while (recv(descriptor(), &report, sizeof report, 0) < 0 &&
          (errno == EINTR || errno == ECONNRESET)) {
-  }
-  while (waitpid(guard_, nullptr, 0) < 0 && errno == EINTR) {
   }
   return report;
 }

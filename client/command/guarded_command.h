@@ -8,6 +8,7 @@
 #include <string>
 #include <vector>
 
+#include "absl/functional/function_ref.h"
 #include "absl/status/status.h"
 #include "absl/time/time.h"
 #include "client/command/guard.h"
@@ -27,14 +28,29 @@ class GuardedCommand {
   absl::Status Start(Launch launch);
   // Never blocks.
   void Send(const GuardOrder& order) const;
-  // Readable once Wait() would not block.
-  int descriptor() const { return socket_->get(); }
-  // Call it once after a successful Start().
-  GuardReport Wait();
+  // Sends a signal that kv739 has received to the command, unless it has it.
+  void Forward(int signal) const;
+  // Readable once Receive() would not block.
+  int descriptor() const { return guard_.socket(); }
+  GuardReport Receive() const;
 
  private:
-  std::optional<kv::Descriptor> socket_;
-  pid_t guard_ = -1;
+  // A child process, which ends with this object, and a socket to it.
+  class Child {
+   public:
+    ~Child();
+    // `run` gets the child's end of the socket, and does not return. Sets errno
+    // if it fails.
+    bool Start(absl::FunctionRef<void(int)> run);
+    int socket() const { return socket_ ? socket_->get() : -1; }
+
+   private:
+    std::optional<kv::Descriptor> socket_;
+    pid_t pid_ = -1;
+  };
+
+  Child guard_;
+  Child witness_;
 };
 
 }  // namespace kv739::command

@@ -46,14 +46,11 @@ class SignalQueue {
   SignalQueue& operator=(const SignalQueue&) = delete;
 
   int descriptor() const { return fd_.get(); }
-  std::optional<GuardOrder> Take() const {
+  // 0 if there is none.
+  int Take() const {
     signalfd_siginfo info;
-    if (read(fd_.get(), &info, sizeof info) <= 0) return std::nullopt;
-    const auto signal = static_cast<int>(info.ssi_signo);
-    // A hangup may reach only the session leader.
-    const bool typed = info.ssi_code == SI_KERNEL && signal != SIGHUP;
-    return GuardOrder{typed ? GuardOrder::kTerminalSignal : GuardOrder::kSignal,
-                      signal};
+    if (read(fd_.get(), &info, sizeof info) <= 0) return 0;
+    return static_cast<int>(info.ssi_signo);
   }
 
  private:
@@ -90,7 +87,7 @@ class LockHolder {
   int Attempt(kv739_client* client, int wait_ms);
   int Lead();
   int RunCommand();
-  GuardReport Supervise(GuardedCommand* command);
+  GuardReport Supervise(const GuardedCommand& command);
   // Returns `exit`, unless the lock turns out to be lost.
   int Release(int exit);
   int FailLost(const std::string& why, absl::string_view consequence);
@@ -98,7 +95,8 @@ class LockHolder {
 
   // Waits for a signal, the library, or `other`; true if that is readable.
   bool Wait(int other = -1, absl::Duration time = absl::Seconds(1)) const;
-  std::optional<GuardOrder> TakeSignal();
+  // Sets `last_signal_` if there is one.
+  bool TakeSignal();
   // Strings, because JSON readers round large numbers.
   std::string token() const { return absl::StrCat(kv739_lock_token(lock_)); }
 
@@ -190,16 +188,17 @@ int LockHolder::RunCommand() {
   // The library reports a loss with a fifth of the time to live left. When
   // kv739 is suspended, normally two thirds are left.
   GuardedCommand command;
-  const absl::Status started =
-      command.Start({.words = arguments_.command,
-                     .variables = {"KV739_LOCK_KEY=" + arguments_.key,
-                                   "KV739_LOCK_TOKEN=" + token()},
-                     .max_silence = ttl_ / 2,
-                     .grace = ttl_ / 10});
+  const absl::Status started = command.Start(
+      {.words = arguments_.command,
+       .variables = {"KV739_LOCK_KEY=" + arguments_.key,
+                     "KV739_LOCK_NAMESPACE=" + context_.key_namespace(),
+                     "KV739_LOCK_TOKEN=" + token()},
+       .max_silence = ttl_ / 2,
+       .grace = ttl_ / 10});
   if (!started.ok()) {
     return Release(context_.Fail(kCannotRun, std::string(started.message())));
   }
-  const GuardReport report = Supervise(&command);
+  const GuardReport report = Supervise(command);
   const char* stopped =
       report.survivors != 0
           ? "; some processes of the command are still running"
@@ -222,20 +221,25 @@ int LockHolder::RunCommand() {
                                      : WEXITSTATUS(status));
 }
 
-GuardReport LockHolder::Supervise(GuardedCommand* command) {
+GuardReport LockHolder::Supervise(const GuardedCommand& command) {
   const absl::Duration heartbeat = std::min(ttl_ / 20, absl::Seconds(1));
-  while (!Wait(command->descriptor(), heartbeat)) {
-    if (kv739_lock_lost(lock_) != 0) {
-      command->Send({GuardOrder::kStop});
-      break;
+  while (true) {
+    const bool has_report = Wait(command.descriptor(), heartbeat);
+    // Also after the last report: Ctrl-C must not prevent the release.
+    while (TakeSignal()) command.Forward(last_signal_);
+    command.Send({kv739_lock_lost(lock_) != 0 ? GuardOrder::kStop
+                                              : GuardOrder::kHeartbeat});
+    if (!has_report) continue;
+    const GuardReport report = command.Receive();
+    if (report.ending != GuardReport::kLeftovers) return report;
+    command.Send(
+        {last_signal_ == 0 ? GuardOrder::kDetach : GuardOrder::kTerminate});
+    if (last_signal_ != 0) {
+      context_.io.err << "kv739: keeping " << name_
+                      << " until the command's child processes have ended"
+                      << std::endl;
     }
-    command->Send(TakeSignal().value_or(GuardOrder()));
   }
-  const GuardReport report = command->Wait();
-  // Ctrl-C may have ended the command first. It must not prevent the release.
-  while (TakeSignal()) {
-  }
-  return report;
 }
 
 int LockHolder::Release(int exit) {
@@ -283,10 +287,10 @@ bool LockHolder::Wait(int other, absl::Duration time) const {
   return fds[0].revents != 0;
 }
 
-std::optional<GuardOrder> LockHolder::TakeSignal() {
-  const std::optional<GuardOrder> order = signals_.Take();
-  if (order) last_signal_ = order->signal;
-  return order;
+bool LockHolder::TakeSignal() {
+  const int signal = signals_.Take();
+  if (signal != 0) last_signal_ = signal;
+  return signal != 0;
 }
 
 void LockHolder::OnDone(void* self, int /*code*/,
@@ -311,7 +315,7 @@ int HoldLock(Context& context, const LockArguments& arguments) {
   // A shell script stops at Ctrl-C only if its child dies of the signal, which
   // is delivered when the holder unblocks it.
   if (exit == kSignaled + SIGINT && holder.last_signal() == SIGINT &&
-      !context.in_shell) {
+      !(context.in_shell && context.io.in_terminal)) {
     raise(SIGINT);
   }
   return exit;

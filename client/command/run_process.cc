@@ -1,4 +1,5 @@
 // What main() does in kv739 and in kv739-backup.
+#include <grpc/support/log.h>
 #include <unistd.h>
 
 #include <cstdlib>
@@ -22,7 +23,10 @@ int RunProcess(int argc, char** argv, RunBackup backup) {
   std::ostream out(&buffer);
   std::cerr.tie(&out);
   // Errors of connections are told by us, in our words.
-  setenv("GRPC_VERBOSITY", "NONE", /*overwrite=*/0);
+  if (getenv("GRPC_VERBOSITY") == nullptr) {
+    gpr_set_log_verbosity(
+        static_cast<gpr_log_severity>(GPR_LOG_SEVERITY_ERROR + 1));
+  }
   // Debian's abseil looks for deadlocks at every lock of gRPC's otherwise.
   absl::SetMutexDeadlockDetectionMode(absl::OnDeadlockCycle::kIgnore);
   admin::InitLocale();

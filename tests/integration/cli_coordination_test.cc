@@ -55,10 +55,17 @@ class CliCoordinationTest : public SharedClusterTest {
     return Eventually([&] { return absl::StrContains(ReadFile(path), text); });
   }
 
-  Job Start(Words words) {
+  Job Start(Words words) { return StartProgram(Line(std::move(words))); }
+  // As a terminal starts it: in a process group of its own, and with SIGINT.
+  Job StartInGroup(Words words) {
+    words = Line(std::move(words));
+    words.insert(words.begin(), {"/usr/bin/env", "--default-signal", "setsid"});
+    return StartProgram(std::move(words));
+  }
+  Job StartProgram(Words words) {
     const std::string name = absl::StrCat(dir_.path(), "/", jobs_++);
     Job job = {nullptr, name + ".out", name + ".err"};
-    job.process = Process::Start({.arguments = Line(std::move(words)),
+    job.process = Process::Start({.arguments = std::move(words),
                                   .output = job.output,
                                   .error = job.error})
                       .value();
@@ -217,6 +224,53 @@ TEST_F(CliCoordinationTest, ALockExcludesOthersAndForwardsSignals) {
   EXPECT_EQ(holder.process->Wait(kPatience), 128 + SIGTERM);
   ASSERT_EQ(waiter.process->Wait(kPatience), kOk);
   EXPECT_GT(std::stoull(ReadFile(waiter.output)), std::stoull(token));
+}
+
+TEST_F(CliCoordinationTest, ACommandIsToldItsNamespaceAndNoSettingOfGrpc) {
+  ASSERT_TRUE(Eventually([] {
+    return Kv739({"namespace", "add", "ns", "--prefix", "ns/"}).code == kOk;
+  }));
+  const std::string given =
+      Kv739({"--namespace", "ns", "lock", "l", "--", "env"}).output;
+  EXPECT_THAT(given, HasSubstr("KV739_LOCK_NAMESPACE=ns\n"));
+  EXPECT_EQ(absl::StrContains(given, "GRPC_VERBOSITY"),
+            getenv("GRPC_VERBOSITY") != nullptr);
+}
+
+TEST_F(CliCoordinationTest, OnlyAFinishedCommandLeavesProcessesBehind) {
+  const std::string script = "trap 'exit 3' INT HUP USR1; sleep 100 & echo $!";
+  for (const int signal : {SIGINT, SIGHUP, SIGUSR1}) {
+    const Job job =
+        StartInGroup({"lock", "l/left", "--", "sh", "-c", script + "; wait"});
+    ASSERT_TRUE(Shows(job.output, "\n"));
+    kill(signal == SIGINT ? -job.process->pid() : job.process->pid(), signal);
+    EXPECT_EQ(job.process->Wait(kPatience), 3);
+    EXPECT_NE(kill(std::stoi(ReadFile(job.output)), 0), 0) << signal;
+  }
+  const Job job = Start({"lock", "l/left", "--", "sh", "-c", script});
+  EXPECT_EQ(job.process->Wait(kPatience), kOk);
+  EXPECT_EQ(kill(std::stoi(ReadFile(job.output)), SIGKILL), 0);
+}
+
+TEST_F(CliCoordinationTest, AWorkerGetsOneSigtermAndShutsDownUnderTheLock) {
+  const std::string worker = dir_.path() + "/worker";
+  WriteFile(worker,
+            "trap 'echo term' TERM; trap 'echo saved; exit' USR1\n"
+            "echo started; while :; do sleep 0.05; done\n");
+  for (const bool whole_group : {false, true}) {
+    const Job job = StartInGroup({"lock", "l/slow", "--ttl", "3s", "--", "sh",
+                                  "-c", "sh " + worker + "; echo finished"});
+    ASSERT_TRUE(Shows(job.output, "started"));
+    kill(whole_group ? -job.process->pid() : job.process->pid(), SIGTERM);
+    ASSERT_TRUE(Shows(job.output, "term"));
+    ASSERT_TRUE(Shows(job.error, "keeping the lock l/slow"));
+    // Longer than a worker gets after the loss of the lock.
+    EXPECT_EQ(Kv739({"lock", "l/slow", "--wait", "1s", "--", "true"}).code,
+              kNo);
+    job.process->Signal(SIGUSR1);
+    EXPECT_EQ(job.process->Wait(kPatience), 128 + SIGTERM);
+    EXPECT_EQ(ReadFile(job.output), "started\nterm\nsaved\n");
+  }
 }
 
 TEST_F(CliCoordinationTest, ALostLockStopsAllProcessesOfTheCommand) {
