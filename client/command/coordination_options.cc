@@ -32,10 +32,13 @@ constexpr char kWatchHelp[] =
     "VALUE`, `delete KEY`, `expired KEY` or `touched KEY TTL`. Bytes that are "
     "not text appear as \\xNN. The changes of each key are in order. `synced` "
     "ends a listing, and `reset` starts a new one; --count ignores both. The "
-    "watch retries while the cluster is unreachable. The cursor file is "
-    "written after the events, so a crash can repeat events but never skips "
-    "any. By default, servers keep events for 10 minutes; with an older cursor "
-    "the exit status is 7.";
+    "watch retries while the cluster is unreachable. With --count, the exit "
+    "status is 0 only if that many events came.\n"
+    "The cursor file passes an event once it is written or, in a pipe, read. "
+    "So a crash of kv739 can repeat events but never skips any. A reader that "
+    "fails loses the events that it has read but not handled: one for the "
+    "shell's `read`, more for a program with a buffer. By default, servers "
+    "keep events for 10 minutes; with an older cursor the exit status is 7.";
 
 constexpr char kLockHelp[] =
     "The lock is a key that kv739 creates, renews while COMMAND runs, and "

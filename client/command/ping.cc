@@ -144,6 +144,9 @@ int Ping(Context& context, const PingArguments& arguments) {
   }
   context.io.err.flush();
   Summarize(context, arguments.id, stats);
+  if (interrupt.signal() != 0 && !arguments.continuous) {
+    return interrupt.Abort();
+  }
   return stats.sent() > 0 && stats.answered() == stats.sent() ? kOk : kNo;
 }
 

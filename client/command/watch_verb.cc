@@ -1,5 +1,7 @@
 // watch and elect --observe: take a batch of events, print it, save the cursor.
 #include <poll.h>
+#include <sys/ioctl.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include <climits>
@@ -61,6 +63,12 @@ class WatchPrinter {
   bool Print(absl::string_view lines);
   // poll()'s answer for standard output; 0 if it is full.
   int OutputState(int wait_ms) const;
+  bool ReaderIsGone() const {
+    return (OutputState(0) & (POLLERR | POLLHUP)) != 0;
+  }
+  // The bytes that are still in the pipe, if the cursor has to wait for them.
+  int Unread() const;
+  void AwaitReader();
   bool Counted() const {
     return arguments_.count > 0 && events_ >= arguments_.count;
   }
@@ -71,6 +79,10 @@ class WatchPrinter {
   LeaderLines leaders_;
   Handle<kv739_watch> watch_;
   std::string saved_;  // the cursor in the file
+  std::string next_;   // the cursor to save once `next_after_` bytes are read
+  int64_t next_after_ = 0;
+  int64_t printed_ = 0;  // bytes
+  bool tracks_pipe_ = false;
   bool started_ = false;
   uint64_t events_ = 0;
   absl::Time next_warning_ = absl::InfinitePast();
@@ -80,8 +92,12 @@ int WatchPrinter::Run() {
   int exit = Open();
   // Arrived() is always called: a pending signal would end the process.
   while (!interrupt_.Arrived() && exit == kOk && !Counted() &&
-         (OutputState(0) & (POLLERR | POLLHUP)) == 0) {
+         !ReaderIsGone()) {
     exit = Turn();
+  }
+  if (exit == kOk) {
+    AwaitReader();
+    exit = Save();
   }
   if (exit == kOk && !arguments_.cursor_file.empty() && saved_.empty()) {
     context_.io.err
@@ -89,7 +105,8 @@ int WatchPrinter::Run() {
            "was not complete; the next run lists all keys again"
         << std::endl;
   }
-  return exit;
+  if (exit != kOk || arguments_.count == 0 || Counted()) return exit;
+  return interrupt_.signal() != 0 ? interrupt_.Abort() : kUnwritten;
 }
 
 int WatchPrinter::Open() {
@@ -97,6 +114,9 @@ int WatchPrinter::Open() {
     absl::StatusOr<std::string> cursor = LoadCursor(arguments_.cursor_file);
     if (!cursor.ok()) return context_.FailUsage(cursor.status());
     saved_ = *std::move(cursor);
+    struct stat out = {};
+    tracks_pipe_ =
+        fstat(context_.io.out_descriptor, &out) == 0 && S_ISFIFO(out.st_mode);
   }
   const absl::StatusOr<kv739_client*> client = context_.Data();
   if (!client.ok()) return context_.FailUsage(client.status());
@@ -165,6 +185,7 @@ bool WatchPrinter::Print(absl::string_view lines) {
     const absl::string_view piece = lines.substr(0, PIPE_BUF);
     if (!(context_.io.out << piece << std::flush)) return false;
     lines.remove_prefix(piece.size());
+    printed_ += std::ssize(piece);
   }
   return true;
 }
@@ -175,9 +196,36 @@ int WatchPrinter::OutputState(int wait_ms) const {
   return poll(&out, 1, wait_ms) > 0 ? out.revents : 0;
 }
 
+int WatchPrinter::Unread() const {
+  int bytes = 0;
+  if (tracks_pipe_) ioctl(context_.io.out_descriptor, FIONREAD, &bytes);
+  return bytes;
+}
+
+void WatchPrinter::AwaitReader() {
+  // A program that reads only after our exit must not wait forever.
+  const absl::Time first_read_by = SteadyNow() + absl::Seconds(5);
+  while (Unread() > 0 && !ReaderIsGone() && !interrupt_.Arrived()) {
+    if (Unread() >= printed_ && SteadyNow() >= first_read_by) {
+      context_.io.err << "kv739: warning: saving the cursor although no event "
+                         "has been read from the pipe"
+                      << std::endl;
+      tracks_pipe_ = false;
+    }
+    interrupt_.Wait(absl::Milliseconds(5));
+  }
+}
+
 int WatchPrinter::Save() {
   if (arguments_.cursor_file.empty()) return kOk;
-  std::string cursor = kv739_watch_cursor(watch_.get());
+  const int unread = Unread();
+  if (unread == 0 || next_.empty()) {
+    next_ = kv739_watch_cursor(watch_.get());
+    next_after_ = printed_;
+  }
+  // Before our first line, the pipe can hold only those of other programs.
+  if (next_after_ > 0 && printed_ - unread < next_after_) return kOk;
+  std::string cursor = std::exchange(next_, "");
   if (cursor.empty() || cursor == saved_) return kOk;
   // If the output is a file, it must not lag behind after a power failure.
   fdatasync(context_.io.out_descriptor);

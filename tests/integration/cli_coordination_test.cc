@@ -185,6 +185,35 @@ TEST_F(CliCoordinationTest, AQuietWatchEndsWithItsReader) {
   EXPECT_EQ(result.error, "");
 }
 
+TEST_F(CliCoordinationTest, AnInterruptedWaitDiesOfTheSignal) {
+  for (const int signal : {SIGINT, SIGTERM}) {
+    for (const Words& words : {Words{"watch", "never", "--list", "-n", "1"},
+                               {"elect", "never", "--observe", "-n", "2"},
+                               {"ping", "--requests", "1000"}}) {
+      const Job job = StartInGroup(words);
+      ASSERT_TRUE(Shows(words[0] == "ping" ? job.error : job.output, "\n"));
+      job.process->Signal(signal);
+      EXPECT_EQ(job.process->Wait(kPatience), -signal) << words[0];
+    }
+  }
+}
+
+TEST_F(CliCoordinationTest, TheCursorPassesOnlyEventsThatLeftThePipe) {
+  const auto watch = [this](const std::string& count,
+                            const std::string& reader) {
+    Words line = Line({"watch", "p", "--list", "-n", count, "--cursor-file",
+                       dir_.path() + "/cursor"});
+    line.insert(line.begin(), {"/bin/bash", "-o", "pipefail", "-c",
+                               "\"$@\" | { " + reader + "; }", "bash"});
+    return RunCommand(line, kPatience).value();
+  };
+  EXPECT_EQ(watch("1", "read synced").code, 6);  // the count was not reached
+  for (const char* value : {"1", "2", "3"}) Kv739({"set", "p", value});
+  EXPECT_EQ(watch("3", "read -N 1 byte").code, kOk);
+  EXPECT_EQ(watch("2", "cat").output, "put\tp\t1\nput\tp\t2\n");
+  EXPECT_EQ(watch("1", "cat").output, "put\tp\t3\n");
+}
+
 TEST_F(CliCoordinationTest, AWatchOutlastsAnUnreachableCluster) {
   for (int i = 0; i < cluster().size(); ++i) cluster().Pause(i);
   const Job job =

@@ -10,6 +10,7 @@
 
 #include "absl/time/time.h"
 #include "client/admin/steady_time.h"
+#include "client/command/base/exit_code.h"
 
 namespace kv739::command {
 
@@ -44,6 +45,13 @@ class Interrupt {
   // Whether one has arrived so far; does not wait.
   bool Arrived() { return Wait(absl::ZeroDuration()) || signal_ != 0; }
   int signal() const { return signal_; }  // the last one, or 0
+  // Returns the exit status of a command that the signal has cut short. The
+  // signal ends the process when this object is destroyed, because only that
+  // stops a shell script. The interactive shell, which blocks it, goes on.
+  int Abort() const {
+    if (sigismember(&before_, signal_) == 0) raise(signal_);
+    return kSignaled + signal_;
+  }
 
  private:
   sigset_t signals_;
