@@ -52,6 +52,8 @@ transfer::ReadOptions ReadOptionsOf(const ImportArguments& arguments) {
                   arguments.allow_empty};
   if (arguments.format == "etcd") {
     options.format = transfer::Format::kEtcd;
+  } else if (arguments.format == "consul") {
+    options.format = transfer::Format::kConsul;
   } else if (arguments.format == "jsonl") {
     options.format = transfer::Format::kJsonLines;
   } else if (arguments.format == "csv" || arguments.no_header ||
@@ -179,6 +181,7 @@ class Importer {
   std::optional<transfer::redis::Endpoint> redis_;  // otherwise a file
   kv739::redis::Database database_ = 0;             // that gets the keys
   bool is_etcd_ = false;
+  bool has_lines_ = false;
   size_t notes_shown_ = 0;
   uint32_t checked_level_ = 0;
   std::ifstream file_;
@@ -311,6 +314,7 @@ std::unique_ptr<transfer::Source> Importer::NewSource(bool with_values) {
   options.bytes = checked_bytes_;
   auto reader = std::make_unique<transfer::RecordReader>(in_, options);
   is_etcd_ = reader->is_etcd();
+  has_lines_ = reader->has_lines();
   return reader;
 }
 
@@ -457,7 +461,7 @@ void Importer::Summarize(bool complete) const {
   if (const uint64_t bad = counts().bad;
       bad > 0 && !arguments_.skip_bad.empty() && (checked_ || PassCounts())) {
     absl::StrAppend(&text, ", ",
-                    Count(bad, redis_ || is_etcd_ ? "bad key" : "bad line"),
+                    Count(bad, has_lines_ ? "bad line" : "bad key"),
                     " skipped (see ", Escape(arguments_.skip_bad), ")");
   }
   context_.io.err << text << std::endl;

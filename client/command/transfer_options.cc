@@ -23,7 +23,8 @@ constexpr char kExportHelp[] =
     "applies to each page of keys (default: 30 s).";
 
 constexpr char kImportHelp[] =
-    "Reads the output of `kv739 export`, `kv739 --json scan` or `etcdctl get "
+    "Reads the output of `kv739 export`, `kv739 --json scan`, `consul kv "
+    "export` or `etcdctl get "
     "--prefix '' -w json`; CSV with the columns key and value; or the strings "
     "and hashes of a running Redis or Valkey at "
     "redis://[USER@]HOST[:PORT][/DATABASE] (rediss:// for TLS). A file or a "
@@ -99,7 +100,7 @@ void AddImportOptions(CLI::App* verb, ImportArguments* a) {
                    "Input file, - for standard input, or redis://HOST:PORT")
       ->required();
   verb->add_option("--format", a->format, "Input format (default: detected)")
-      ->check(CLI::IsMember({"jsonl", "csv", "etcd"}));
+      ->check(CLI::IsMember({"jsonl", "csv", "etcd", "consul"}));
   verb->add_option("--delimiter", a->delimiter,
                    "CSV delimiter: a character or `tab` (default: detected)")
       ->type_name("CHAR")
@@ -138,8 +139,8 @@ void AddTransferVerbs(CLI::App* app, std::function<int(Context&)>* chosen) {
   });
 
   const auto in = std::make_shared<ImportArguments>();
-  verb = app->add_subcommand("import",
-                             "Load keys from JSON lines, CSV, etcd or Redis");
+  verb = app->add_subcommand(
+      "import", "Load keys from JSON lines, CSV, etcd, Consul or Redis");
   verb->callback([chosen, in] {
     *chosen = [in](Context& context) { return Import(context, *in); };
   });

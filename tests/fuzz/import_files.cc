@@ -28,7 +28,7 @@ ImportedPairs ReadImport(const std::string& text,
   ImportedPairs pairs;
   uint64_t line = 0;
   for (transfer::Record record; reader.Next(&record);) {
-    KV739_FUZZ_CHECK(reader.is_etcd() || record.line > line,
+    KV739_FUZZ_CHECK(!reader.has_lines() || record.line > line,
                      "line numbers do not rise");
     line = record.line;
     if (record.bad()) continue;

@@ -178,6 +178,9 @@ absl::StatusOr<CsvLayout> ReadCsvLayout(LineReader* lines,
       absl::Status status =
           CheckHeader(*layout, lines->number(), titles, notes);
       if (!status.ok()) return status;
+      layout->reject_backslashes = delimiters.size() > 1 &&
+                                   layout->delimiter == '\t' &&
+                                   !layout->header.front().quoted;
       return *std::move(layout);
     }
     titles.push_back(

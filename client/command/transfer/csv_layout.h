@@ -31,7 +31,7 @@ struct CsvLayout {
   std::vector<CsvColumn> columns;
   CsvRow header;  // empty if there is none
   Spaces spaces = Spaces::kData;
-  // The input may be the text output of `kv739 scan`, which has escapes.
+  // The input may come from `kv739 scan` or `jq @tsv`, which write escapes.
   bool reject_backslashes = false;
 };
 

@@ -3,6 +3,7 @@
 #include <memory>
 #include <string>
 #include <utility>
+#include <vector>
 
 #include "absl/strings/ascii.h"
 #include "absl/strings/escaping.h"
@@ -23,14 +24,20 @@ bool IsBlankField(const CsvField& field) {
 
 class CsvParser final : public Parser {
  public:
-  CsvParser(LineReader* lines, CsvLayout layout)
-      : lines_(*lines), layout_(std::move(layout)) {}
+  CsvParser(LineReader* lines, CsvLayout layout,
+            std::vector<std::string>* notes)
+      : lines_(*lines), layout_(std::move(layout)), notes_(*notes) {}
 
   absl::StatusOr<bool> Next(Record* record) override {
     while (lines_.Next()) {
       record->line = lines_.number();
       if (absl::Status status = ReadRow(); !status.ok()) return status;
       if (std::all_of(row_.begin(), row_.end(), IsBlankField)) continue;
+      if (std::exchange(first_row_, false) && IsMarkdownRule()) {
+        notes_.push_back(absl::StrCat("line ", record->line,
+                                      ": ignoring the rule below the header"));
+        continue;
+      }
       record->problem = RowProblem();
       for (size_t i = 0; i < row_.size() && !record->bad(); ++i) {
         record->problem = TakeField(i, record);
@@ -45,12 +52,25 @@ class CsvParser final : public Parser {
   // Reads the row that begins on the current line. A wrong quote is an error
   // of the file, not of a row: it hides where the next row begins.
   absl::Status ReadRow();
+  bool IsMarkdownRule() const {
+    return layout_.delimiter == '|' && !layout_.header.empty() &&
+           absl::StrContains(text_, '-') &&
+           text_.find_first_not_of("-:| ") == std::string::npos;
+  }
+  // Programs that write tabs or bars often do not quote.
+  bool QuotesMayBeData() const {
+    return absl::StrContains("\t|", layout_.delimiter) &&
+           (layout_.header.empty() || !layout_.header.front().quoted);
+  }
   // Both return why the row is bad, or "".
   std::string RowProblem() const;
   std::string TakeField(size_t i, Record* record);
 
   LineReader& lines_;
   const CsvLayout layout_;
+  std::vector<std::string>& notes_;
+  bool first_row_ = true;
+  bool noted_quotes_ = false;
   CsvRow row_;
   std::string text_;
 };
@@ -111,8 +131,8 @@ std::string CsvParser::RowProblem() const {
     return "the input ends before the value; is the file truncated?";
   }
   if (layout_.reject_backslashes && absl::StrContains(text_, '\\')) {
-    return "a backslash may be an escape of `kv739 scan`; use `kv739 export` "
-           "instead, or --delimiter tab to import it as it is";
+    return "a backslash may be an escape of `kv739 scan` or `jq @tsv`; use "
+           "JSON lines instead, or --delimiter tab to import it as it is";
   }
   return "";
 }
@@ -134,6 +154,14 @@ std::string CsvParser::TakeField(size_t i, Record* record) {
     }
     absl::StripAsciiWhitespace(&field.text);
   }
+  if (field.quoted && QuotesMayBeData() &&
+      !std::exchange(noted_quotes_, true)) {
+    notes_.push_back(absl::StrCat(
+        "line ", record->line, ": removing the quotes around fields such as ",
+        Excerpt(field.text),
+        "; if they are data, as in the list and tabs modes of sqlite3, export "
+        "real CSV (sqlite3 -csv)"));
+  }
   std::string& bytes =
       column.kind == CsvColumn::kKey ? record->key : record->value;
   if (!column.base64) {
@@ -151,7 +179,7 @@ absl::StatusOr<std::unique_ptr<Parser>> NewCsvParser(
     std::vector<std::string>* notes) {
   absl::StatusOr<CsvLayout> layout = ReadCsvLayout(lines, options, notes);
   if (!layout.ok()) return layout.status();
-  return std::make_unique<CsvParser>(lines, *std::move(layout));
+  return std::make_unique<CsvParser>(lines, *std::move(layout), notes);
 }
 
 }  // namespace kv739::command::transfer

@@ -86,7 +86,8 @@ class EtcdParser final : public Parser {
     uint64_t entries = 0;
     size_t held_bytes = 0;
     bool has_value = false;
-    uint64_t count = 0;  // of the keys that matched in etcd
+    bool has_unleased = false;  // the keys of locks have a lease and no value
+    uint64_t count = 0;         // of the keys that matched in etcd
     bool more = false;
   };
 
@@ -171,6 +172,7 @@ void EtcdParser::ReadEntry() {
   }
   ++document_.entries;
   document_.has_value = document_.has_value || entry.contains("value");
+  document_.has_unleased = document_.has_unleased || !HasLease(entry);
   document_.held_bytes += sizeof record + record.key.size();
   if (Holding() && document_.held_bytes > kMaxHeldBytes) json_.Fail(kKeysOnly);
   entries_.push_back(std::move(record));
@@ -184,7 +186,10 @@ void EtcdParser::CheckDocument() {
         "; repeat etcdctl without --limit or --count-only, or import this part "
         "with `jq 'del(.more, .count)'`"));
   }
-  if (document_.entries > 0 && Holding()) json_.Fail(kKeysOnly);
+  if (!Holding() || document_.entries == 0) return;
+  // Leased keys are harmless if they are left out.
+  if (document_.has_unleased || options_.lease_ttl_ms > 0)
+    json_.Fail(kKeysOnly);
 }
 
 }  // namespace
@@ -196,7 +201,8 @@ bool LooksLikeEtcd(absl::string_view beginning) {
   return absl::StartsWith(text, R"({"header":{)") ||
          absl::StartsWith(text, R"({"kvs":[)") ||
          (absl::StartsWith(text, R"({"count":)") &&
-          absl::StrContains(text, R"(,"header":{)"));
+          (absl::StrContains(text, R"(,"header":{)") ||
+           absl::StrContains(text, R"(,"kvs":[)")));
 }
 
 std::unique_ptr<Parser> NewEtcdParser(LineReader* input,

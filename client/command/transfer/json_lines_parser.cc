@@ -83,6 +83,13 @@ class ObjectHandler final : public nlohmann::json::json_sax_t {
       field_ = field;
       return true;
     }
+    // Without such a field, the value would be stored in its encoded form.
+    if (name == "flags" || name == "LockIndex" || name == "create_revision") {
+      return Reject(absl::StrCat(
+          "unknown field ", Excerpt(name),
+          "; Consul and etcd encode their values, so import the unchanged "
+          "output of `consul kv export` or `etcdctl get -w json`"));
+    }
     return Reject(absl::StrCat(
         "unknown field ", Excerpt(name),
         "; expected 'key', 'value', 'version', 'ttl_ms' and 'hash'"));

@@ -37,7 +37,8 @@ class Parser {
 };
 
 std::unique_ptr<Parser> NewJsonLinesParser(LineReader* lines);
-// Reads up to the first row of data, and appends to `notes` what it ignores.
+// Reads up to the first row of data. A parser appends to `notes`, which outlive
+// it, what it ignores.
 absl::StatusOr<std::unique_ptr<Parser>> NewCsvParser(
     LineReader* lines, const CsvOptions& options,
     std::vector<std::string>* notes);
@@ -45,6 +46,10 @@ absl::StatusOr<std::unique_ptr<Parser>> NewCsvParser(
 bool LooksLikeEtcd(absl::string_view beginning);
 std::unique_ptr<Parser> NewEtcdParser(LineReader* input,
                                       const EtcdOptions& options);
+
+bool LooksLikeConsul(absl::string_view beginning);
+std::unique_ptr<Parser> NewConsulParser(LineReader* input,
+                                        std::vector<std::string>* notes);
 
 inline constexpr char kHasTimeToLive[] =
     "the key has a time to live, which is not imported from CSV; use JSON "

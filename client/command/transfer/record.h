@@ -10,14 +10,15 @@
 
 namespace kv739::command::transfer {
 
-enum class Format { kJsonLines, kCsv, kEtcd };  // etcd's is only read
+// The last two are only read.
+enum class Format { kJsonLines, kCsv, kEtcd, kConsul };
 
 // Why a key of another store is left out, although it is not an error.
 enum class Omission { kNone, kLease, kOtherType, kVanished };
 
-// A line of JSON, a row of CSV, or a key of etcd or Redis.
+// A line of JSON, a row of CSV, or a key of another store.
 struct Record {
-  uint64_t line = 0;  // where it begins, from 1; 0 for etcd and Redis
+  uint64_t line = 0;  // where it begins, from 1; 0 for other stores
   std::string key;
   std::string value;
   uint64_t ttl_ms = 0;  // 0: the key does not expire

@@ -42,6 +42,12 @@ RecordReader::RecordReader(std::istream* in, const ReadOptions& options)
     parser_ = NewEtcdParser(&lines_, options.etcd);
     return;
   }
+  is_consul_ = options.format ? options.format == Format::kConsul
+                              : LooksLikeConsul(lines_.Peek());
+  if (is_consul_) {
+    parser_ = NewConsulParser(&lines_, &notes_);
+    return;
+  }
   do {
     if (!lines_.Next()) {
       if (lines_.status().ok()) notes_.emplace_back("the input is empty");

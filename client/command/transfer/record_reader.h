@@ -1,6 +1,6 @@
-// Reads keys and values from JSON lines, CSV or etcd's JSON, in bounded memory.
-// Input that has more than one plausible meaning is rejected or noted, never
-// guessed at.
+// Reads keys and values from JSON lines, CSV, or the JSON of etcd or Consul, in
+// bounded memory. Input that has more than one plausible meaning is rejected or
+// noted, never guessed at.
 #ifndef KV739_CLIENT_COMMAND_TRANSFER_RECORD_READER_H_
 #define KV739_CLIENT_COMMAND_TRANSFER_RECORD_READER_H_
 
@@ -39,10 +39,12 @@ class RecordReader final : public Source {
   }
   const std::vector<std::string>& notes() const override { return notes_; }
   bool is_etcd() const { return is_etcd_; }
+  bool has_lines() const { return !is_etcd_ && !is_consul_; }
 
  private:
   LineReader lines_;
   bool is_etcd_ = false;
+  bool is_consul_ = false;
   std::unique_ptr<Parser> parser_;  // null if there are no records
   absl::Status status_;
   std::vector<std::string> notes_;

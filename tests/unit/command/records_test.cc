@@ -241,6 +241,18 @@ TEST(Records, AnAmbiguousFileIsRejected) {
   ExpectRead("a;1,5\n", {{"a", "1,5"}}, {Format::kCsv, {';', false}});
 }
 
+TEST(Records, TablesOfOtherProgramsAreNotChangedSilently) {
+  const std::string escaped = "key\tvalue\na\tC:\\\\tmp\n";
+  ExpectProblem(escaped, "line 2: a backslash");
+  ExpectRead(escaped, {{"a", "C:\\\\tmp"}}, {Format::kCsv, {'\t'}});
+  for (const char* text :
+       {"key|value\na|\"dark\"\n", "key\tvalue\na\t\"dark\"\n"}) {
+    EXPECT_THAT(ReadAll(text).notes, HasSubstr("line 2: removing the quotes"));
+  }
+  ExpectRead("| key | value |\n|:----|------:|\n| a | 1 |\n| - | - |\n",
+             {{"a", "1"}, {"-", "-"}});
+}
+
 TEST(Records, ABadJsonLineDoesNotHideTheNext) {
   const std::string good = R"({"key":"a","value":"1"})"
                            "\n";
@@ -322,6 +334,37 @@ TEST(EtcdRecords, KeysWithoutAnyValueAreNotReturned) {
   ExpectProblem(keys, "--keys-only");
   EXPECT_THAT(ReadAll(keys).pairs, IsEmpty());
   ExpectRead(keys, {{"a", ""}, {"b", ""}}, {.etcd = {.allow_empty = true}});
+}
+
+TEST(EtcdRecords, AnOutputMayHaveOnlyLocksAndNoHeader) {
+  const std::string locks = R"({"count":1,"kvs":[{"key":"bA==","lease":7}]})";
+  ExpectRead(locks + kEtcdOutput, {{"l", ""}, {"e", ""}, {"a", "1"}});
+  ExpectProblem(locks, "--keys-only", {.etcd = {.lease_ttl_ms = 1000}});
+}
+
+constexpr char kConsulOutput[] =
+    R"([{"key":"port","flags":0,"value":"ODA4MA=="},)"
+    R"({"key":"dir/","flags":7,"value":""}])";
+
+TEST(ConsulRecords, ValuesAreDecoded) {
+  const KeyValues pairs = {{"port", "8080"}, {"dir/", ""}};
+  ExpectRead(kConsulOutput, pairs);
+  ExpectRead(nlohmann::json::parse(kConsulOutput).dump(1, '\t'), pairs);
+  ExpectRead(absl::StrCat("[]\n", kConsulOutput, "\n[]\n"), pairs);
+  ExpectRead("[]\n", {});
+  EXPECT_EQ(ReadAll(kConsulOutput).notes,
+            "ignoring the flags of keys such as 'dir/'");
+}
+
+TEST(ConsulRecords, AChangedOrTruncatedExportIsRejected) {
+  const std::string whole = kConsulOutput;
+  for (size_t size = 1; size < whole.size(); ++size) {
+    ExpectProblem(whole.substr(0, size), "truncated", {Format::kConsul});
+  }
+  ExpectProblem(R"({"key":"a","flags":0,"value":"MQ=="})", "unchanged output");
+  ExpectProblem(R"([{"key":"a","flags":0,"value":"?"}])", "entry 1 must have");
+  ExpectProblem(whole + R"([{"key":"a","value":"","namespace":"b"}])",
+                "several Consul namespaces");
 }
 
 TEST(EtcdRecords, AHugeValueDoesNotHideTheNextKey) {
