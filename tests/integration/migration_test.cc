@@ -393,6 +393,24 @@ TEST_F(MigrationTest, KeysThatVanishOrComeTwiceDuringAScan) {
   ExpectStored({{"ve", "e"}});
 }
 
+TEST_F(MigrationTest, AHashWithAnExpiringFieldIsABadKey) {
+  const ScriptedRedis redis({absl::StrCat(
+      kOpening, "*2\r\n$1\r\n0\r\n*2\r\n$1\r\na\r\n$1\r\nb\r\n",
+      "+hash\r\n+hash\r\n:1\r\n:1\r\n*1\r\n$1\r\nf\r\n*1\r\n$1\r\nf\r\n",
+      // HSTRLEN and HPTTL of each, then PTTL of the first.
+      ":1\r\n*1\r\n:-1\r\n:1\r\n*1\r\n:9000\r\n:-1\r\n")});
+  ExpectFailure({redis.url()}, kUsage, "key 'b': a field of the hash has its");
+}
+
+TEST_F(MigrationTest, AReplicaWithoutItsPrimaryIsNoticed) {
+  const Redis redis;
+  const std::string follow = "REPLICAOF 127.0.0.1 " + redis.port(1) + "\n";
+  redis.Run(follow);
+  ExpectFailure({redis.url()}, kUnreachable, "import from the primary");
+  redis.Run("REPLICAOF NO ONE\nSET replica/a 1\n" + follow);
+  ExpectFailure({redis.url()}, kOk, "may be out of date");
+}
+
 TEST_F(MigrationTest, ARedisThatFails) {
   const auto expect = [](const std::string& script, int code,
                          const std::string& message) {

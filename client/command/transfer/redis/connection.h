@@ -4,7 +4,6 @@
 
 #include <hiredis/hiredis.h>
 
-#include <initializer_list>
 #include <memory>
 #include <string>
 
@@ -32,7 +31,7 @@ absl::Status Unexpected(absl::string_view command, const redisReply& reply);
 
 class Connection {
  public:
-  using Command = std::initializer_list<absl::string_view>;
+  using Command = absl::Span<const absl::string_view>;
 
   // Connects, authenticates and selects the database.
   static absl::StatusOr<std::unique_ptr<Connection>> Open(

@@ -91,10 +91,9 @@ absl::Status RedisSource::BeginScan() {
     absl::Status status = Connect(servers_[server_]);
     if (!status.ok()) return status;
   }
-  const absl::StatusOr<std::string> note =
-      NoteOtherDatabases(connection_.get(), endpoint_.database);
-  if (!note.ok()) return note.status();
-  if (!note->empty()) notes_.push_back(ServerName() + *note);
+  const auto notes = NoteMissedKeys(connection_.get(), endpoint_.database);
+  if (!notes.ok()) return notes.status();
+  for (const std::string& note : *notes) notes_.push_back(ServerName() + note);
   scan_.emplace(connection_.get(), options_);
   return absl::OkStatus();
 }

@@ -135,6 +135,7 @@ absl::Status ServerScan::MeasureHashes() {
 }
 
 absl::Status ServerScan::Measure(const std::vector<Entry*>& hashes) {
+  const bool asks_expiries = fields_can_expire_;
   for (const Entry* hash : hashes)
     connection_.Queue({"HKEYS", hash->record.key});
   for (Entry* hash : hashes) {
@@ -145,10 +146,15 @@ absl::Status ServerScan::Measure(const std::vector<Entry*>& hashes) {
     }
     hash->size = kv::EncodeHash({}).size();
     hash->fields = ElementsOf(**reply).size();
+    const std::string count = absl::StrCat(hash->fields);
+    std::vector<absl::string_view> expiries = {"HPTTL", hash->record.key,
+                                               "FIELDS", count};
     for (const redisReply* field : ElementsOf(**reply)) {
+      expiries.push_back(TextOf(*field));
       hash->size += BytesInHash(TextOf(*field).size());
       connection_.Queue({"HSTRLEN", hash->record.key, TextOf(*field)});
     }
+    if (asks_expiries && hash->fields > 0) connection_.Queue(expiries);
   }
   for (Entry* hash : hashes) {
     for (size_t n = 0; n < hash->fields; ++n) {
@@ -161,9 +167,30 @@ absl::Status ServerScan::Measure(const std::vector<Entry*>& hashes) {
     }
     if (hash->fields == 0) {
       hash->Omit(Omission::kVanished);
-    } else {
-      hash->CheckSize(hash->size);
+      continue;
     }
+    hash->CheckSize(hash->size);
+    if (!asks_expiries) continue;
+    if (absl::Status s = ReceiveFieldExpiries(hash); !s.ok()) return s;
+  }
+  return absl::OkStatus();
+}
+
+absl::Status ServerScan::ReceiveFieldExpiries(Entry* hash) {
+  const absl::StatusOr<Reply> reply = connection_.Receive();
+  if (!reply.ok()) return reply.status();
+  if (IsError(**reply, "ERR")) {  // before Redis 7.4 and Valkey 9
+    fields_can_expire_ = false;
+  } else if ((*reply)->type != REDIS_REPLY_ARRAY && !ValueIsGone(**reply)) {
+    return UnexpectedForKey("HPTTL", hash->record, **reply);
+  }
+  for (const redisReply* ttl_ms : ElementsOf(**reply)) {
+    if (ttl_ms->integer < 0) continue;
+    hash->record.problem =
+        "a field of the hash has its own time to live, which kv739 cannot "
+        "store; remove that with HPERSIST, or delete the field";
+    hash->wanted = false;
+    break;
   }
   return absl::OkStatus();
 }

@@ -48,6 +48,8 @@ class ServerScan {
   // Adds up their fields, since Redis does not tell the size of a hash.
   absl::Status MeasureHashes();
   absl::Status Measure(const std::vector<Entry*>& hashes);
+  // The reply to HPTTL. A field's own time to live makes the key bad.
+  absl::Status ReceiveFieldExpiries(Entry* hash);
   void RequestValues();
   absl::Status ReceiveHash(Entry* entry);
   absl::Status ReceiveValue(Entry* entry);
@@ -57,6 +59,7 @@ class ServerScan {
   const ScanOptions& options_;
   std::string cursor_ = "0";
   bool last_page_ = false;
+  bool fields_can_expire_ = true;  // until the server rejects HPTTL
   std::deque<Entry> page_;
   size_t requested_ = 0;  // first entries of the page; their replies are due
   absl::Time requested_at_;

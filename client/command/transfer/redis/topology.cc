@@ -105,12 +105,23 @@ absl::Status CheckNoSlotMoved(Connection* primary, const Topology& before) {
       "missing; import again when the cluster has finished moving slots");
 }
 
-absl::StatusOr<std::string> NoteOtherDatabases(Connection* connection,
-                                               uint32_t database) {
-  const absl::StatusOr<Reply> reply = connection->Call({"INFO", "keyspace"});
+absl::StatusOr<std::vector<std::string>> NoteMissedKeys(Connection* connection,
+                                                        uint32_t database) {
+  const absl::StatusOr<Reply> reply = connection->Call({"INFO"});
   if (!reply.ok()) return reply.status();
+  std::vector<std::string> notes;
   if (IsError(**reply, "NOPERM")) {
-    return "cannot tell whether other databases hold keys: INFO is not allowed";
+    notes.emplace_back(
+        "cannot tell whether other databases hold keys, or whether this is a "
+        "disconnected replica: INFO is not allowed");
+  }
+  if (absl::StrContains(TextOf(**reply), "\nmaster_link_status:down")) {
+    constexpr char kReplica[] = "this replica is not connected to its primary";
+    if (!absl::StrContains(TextOf(**reply), ":keys=")) {
+      return absl::UnavailableError(
+          absl::StrCat(kReplica, " and has no keys; import from the primary"));
+    }
+    notes.push_back(absl::StrCat(kReplica, ", so its keys may be out of date"));
   }
   std::vector<std::string> others;
   // db1:keys=3,expires=0,avg_ttl=0
@@ -126,10 +137,11 @@ absl::StatusOr<std::string> NoteOtherDatabases(Connection* connection,
                                     admin::Count(keys, "key")));
     }
   }
-  if (others.empty()) return "";
-  return absl::StrCat("reading only database ", database, " (",
-                      admin::JoinSome(others, 15),
-                      "); end the URL with /NUMBER to import another");
+  if (others.empty()) return notes;
+  notes.push_back(absl::StrCat(
+      "reading only database ", database, " (", admin::JoinSome(others, 15),
+      "); end the URL with /NUMBER to import another"));
+  return notes;
 }
 
 }  // namespace kv739::command::transfer::redis

@@ -23,9 +23,11 @@ absl::StatusOr<Topology> ReadTopology(Connection* connection,
                                       const std::string& host);
 // After the scan of a primary: fails if keys may have left it unseen.
 absl::Status CheckNoSlotMoved(Connection* primary, const Topology& before);
-// Names the databases other than `database` that hold keys; empty if none does.
-absl::StatusOr<std::string> NoteOtherDatabases(Connection* connection,
-                                               uint32_t database);
+// Returns notes on the keys that a scan of `database` misses: those of other
+// databases, and those that a disconnected replica lacks. Fails if it lacks
+// all.
+absl::StatusOr<std::vector<std::string>> NoteMissedKeys(Connection* connection,
+                                                        uint32_t database);
 
 }  // namespace kv739::command::transfer::redis
 
