@@ -4,6 +4,8 @@
 #include <cstring>
 #include <filesystem>
 #include <fstream>
+#include <iterator>
+#include <map>
 #include <memory>
 #include <optional>
 #include <string>
@@ -80,6 +82,18 @@ std::string DatabaseKeyProblem(kv739::redis::Database database,
                       limit);
 }
 
+// What a namespace does to the times to live of its keys.
+struct NamespaceTtls {
+  std::string name;
+  uint64_t default_ms = 0;
+  uint64_t max_ms = 0;
+  bool noted = false;
+};
+
+std::string TimeText(uint64_t ms) {
+  return absl::FormatDuration(absl::Milliseconds(ms));
+}
+
 absl::StatusOr<transfer::redis::Endpoint> RedisOf(
     const Context& context, const ImportArguments& arguments) {
   auto redis = transfer::redis::ParseUrl(arguments.file);
@@ -113,10 +127,7 @@ absl::StatusOr<transfer::redis::Endpoint> RedisOf(
 
 // Fails only if a server is known to be too old. Otherwise the cluster is about
 // to reach the level, or the writes report what is wrong.
-absl::Status CheckLevelOfInput(Context& context, uint32_t level) {
-  const absl::StatusOr<ClusterClient*> client = context.Cluster();
-  if (!client.ok()) return client.status();
-  const ClusterAnswers answers = (*client)->Ask(kPerServer, {});
+absl::Status CheckLevelOfInput(const ClusterAnswers& answers, uint32_t level) {
   std::vector<std::string> old;
   for (const ServerAnswer& server : answers.servers) {
     if (server.status.ok() && server.response.feature_level() < level) {
@@ -151,6 +162,7 @@ class Importer {
   absl::Status Open();
   absl::Status OpenRedis();
   absl::Status OpenFile();
+  absl::Status OpenCluster();
   absl::Status CheckAndWrite();
   absl::Status CheckLevel(bool expiring, bool hashes);
   // Reads the input up to its end or to the first failure. Without a writer
@@ -158,12 +170,21 @@ class Importer {
   absl::Status Pass(transfer::BulkWriter* writer);
   std::unique_ptr<transfer::Source> NewSource(bool with_values);
   void ShowNotes(const transfer::Source& source);
+  void ShowNote(const std::string& note);
   // Counts the record, and returns whether it is to be written.
-  absl::StatusOr<bool> Classify(const transfer::Record& record);
-  absl::Status SkipBad(const transfer::Record& record);
+  absl::StatusOr<bool> Classify(transfer::Record* record,
+                                absl::string_view text);
+  // Why the target cannot take a record that is otherwise valid, or "".
+  std::string TargetProblem(const transfer::Record& record);
+  absl::Status SkipBad(const transfer::Record& record, absl::string_view text);
   // A Redis may change between the passes, so the last one counts. Of a file,
   // the first one does.
   bool PassCounts() const { return redis_ ? checked_ || !writer_ : !checked_; }
+  // A dry run does not look at the connection string.
+  bool in_namespace() const {
+    return !context_.key_namespace().empty() ||
+           !context_.options.key_namespace.empty();
+  }
   const InputCounts& counts() const {
     return checked_ && !redis_ ? *checked_ : read_;
   }
@@ -184,6 +205,8 @@ class Importer {
   bool has_lines_ = false;
   size_t notes_shown_ = 0;
   uint32_t checked_level_ = 0;
+  ClusterAnswers cluster_;
+  std::map<std::string, NamespaceTtls> ttls_;  // by the prefix in our keys
   std::ifstream file_;
   std::istream* in_ = nullptr;
   std::ofstream bad_lines_;
@@ -198,7 +221,10 @@ int Importer::Run() {
   if (const absl::Status status = Open(); !status.ok()) {
     return context_.FailUsage(status);
   }
-  const absl::Status input = CheckAndWrite();
+  absl::Status input = CheckAndWrite();
+  if (input.ok() && read_.bad > 0 && read_.valid + read_.filtered == 0) {
+    input = InputError("nothing can be imported, because all of it is bad");
+  }
   transfer::WriteFailure failure;
   if (writer_) {
     failure = writer_->Finish();
@@ -253,19 +279,42 @@ absl::Status Importer::OpenFile() {
                          : FileError("open", arguments_.file);
 }
 
+absl::Status Importer::OpenCluster() {
+  const absl::StatusOr<kv739_client*> client = context_.Data();
+  if (!client.ok()) return client.status();
+  const absl::StatusOr<ClusterClient*> servers = context_.Cluster();
+  if (!servers.ok()) return servers.status();
+  writer_.emplace(*client,
+                  transfer::WriteOptions{
+                      .if_absent = arguments_.if_absent,
+                      .rate = static_cast<uint64_t>(arguments_.rate),
+                      .timeout_ms = static_cast<int>(absl::ToInt64Milliseconds(
+                          context_.Timeout(kTransferTimeout)))});
+  cluster_ = (*servers)->Ask(kPerServer, {});
+  if (!cluster_.map) return absl::OkStatus();  // the writes report why
+  for (const v1::Namespace& space : cluster_.map->namespaces()) {
+    const uint64_t default_ms =
+        space.ttl_ms() > 0 ? space.ttl_ms() : space.max_ttl_ms();
+    const bool reached = in_namespace()
+                             ? space.name() == context_.key_namespace()
+                             : !space.prefix().empty();
+    if (default_ms == 0 || !reached) continue;
+    ttls_[in_namespace() ? "" : space.prefix()] = {space.name(), default_ms,
+                                                   space.max_ttl_ms()};
+  }
+  return absl::OkStatus();
+}
+
 absl::Status Importer::Open() {
   absl::Status status =
       transfer::redis::IsUrl(arguments_.file) ? OpenRedis() : OpenFile();
   if (!status.ok()) return status;
-  if (!arguments_.dry_run) {
-    const absl::StatusOr<kv739_client*> client = context_.Data();
-    if (!client.ok()) return client.status();
-    writer_.emplace(
-        *client, transfer::WriteOptions{
-                     .if_absent = arguments_.if_absent,
-                     .rate = static_cast<uint64_t>(arguments_.rate),
-                     .timeout_ms = static_cast<int>(absl::ToInt64Milliseconds(
-                         context_.Timeout(kTransferTimeout)))});
+  if (!arguments_.dry_run) status = OpenCluster();
+  if (!status.ok()) return status;
+  if (database_ != 0 && in_namespace()) {
+    return InputError(
+        "a namespace has no Redis databases; add --redis-into 0 to import the "
+        "keys under their own names");
   }
   if (arguments_.skip_bad.empty()) return absl::OkStatus();
   // `--skip-bad keys.jsonl` must not destroy data, be it the input or not.
@@ -286,7 +335,7 @@ absl::Status Importer::CheckLevel(bool expiring, bool hashes) {
                                     : 0;
   if (level <= checked_level_) return absl::OkStatus();
   checked_level_ = level;
-  return CheckLevelOfInput(context_, level);
+  return CheckLevelOfInput(cluster_, level);
 }
 
 absl::Status Importer::CheckAndWrite() {
@@ -327,10 +376,7 @@ absl::Status Importer::Pass(transfer::BulkWriter* writer) {
         "--lease-ttl and --allow-empty apply only to the output of etcdctl");
   }
   for (transfer::Record record; source->Next(&record);) {
-    if (database_ != 0 && !record.bad()) {
-      record.problem = DatabaseKeyProblem(database_, record.key);
-    }
-    const absl::StatusOr<bool> valid = Classify(record);
+    const absl::StatusOr<bool> valid = Classify(&record, source->text());
     if (!valid.ok()) return valid.status();
     if (*valid && writer != nullptr) {
       absl::Status status = CheckLevel(record.ttl_ms > 0, record.hash);
@@ -349,6 +395,11 @@ absl::Status Importer::Pass(transfer::BulkWriter* writer) {
   if (checked_ && !redis_ && *checked_ != read_) {
     return InputError("the file has changed during the import");
   }
+  if (read_.valid < arguments_.min_keys) {
+    return InputError(absl::StrCat("found ", Count(read_.valid, "key"),
+                                   " to import, but --min-keys is ",
+                                   arguments_.min_keys));
+  }
   if (!bad_lines_.is_open() || !PassCounts()) return absl::OkStatus();
   bad_lines_.close();
   return bad_lines_ ? absl::OkStatus()
@@ -357,31 +408,67 @@ absl::Status Importer::Pass(transfer::BulkWriter* writer) {
 
 void Importer::ShowNotes(const transfer::Source& source) {
   for (; notes_shown_ < source.notes().size(); ++notes_shown_) {
-    progress_.Clear();
-    context_.io.err << "kv739: " << name_ << ": "
-                    << source.notes()[notes_shown_] << std::endl;
+    ShowNote(source.notes()[notes_shown_]);
   }
 }
 
-absl::StatusOr<bool> Importer::Classify(const transfer::Record& record) {
+void Importer::ShowNote(const std::string& note) {
+  progress_.Clear();
+  context_.io.err << "kv739: " << name_ << ": " << note << std::endl;
+}
+
+absl::StatusOr<bool> Importer::Classify(transfer::Record* record,
+                                        absl::string_view text) {
   // The key of a bad line is not known.
-  if (!(record.bad() && record.line > 0) &&
-      !absl::StartsWith(record.key, arguments_.prefix)) {
+  if (!(record->bad() && record->line > 0) &&
+      !absl::StartsWith(record->key, arguments_.prefix)) {
     ++read_.filtered;
-  } else if (record.omission != transfer::Omission::kNone) {
-    read_.omitted.Add(record);
-  } else if (record.bad()) {
-    if (absl::Status status = SkipBad(record); !status.ok()) return status;
-  } else {
-    ++read_.valid;
-    if (record.ttl_ms > 0) ++read_.expiring;
-    if (record.hash) ++read_.hashes;
-    return true;
+    return false;
   }
-  return false;
+  if (record->omission != transfer::Omission::kNone) {
+    read_.omitted.Add(*record);
+    return false;
+  }
+  if (!record->bad()) record->problem = TargetProblem(*record);
+  if (record->bad()) {
+    if (absl::Status s = SkipBad(*record, text); !s.ok()) return s;
+    return false;
+  }
+  ++read_.valid;
+  if (record->ttl_ms > 0) ++read_.expiring;
+  if (record->hash) ++read_.hashes;
+  return true;
 }
 
-absl::Status Importer::SkipBad(const transfer::Record& record) {
+std::string Importer::TargetProblem(const transfer::Record& record) {
+  if (database_ != 0) {
+    std::string problem = DatabaseKeyProblem(database_, record.key);
+    if (!problem.empty()) return problem;
+  } else if (redis_ && !in_namespace() &&
+             kv739::redis::IsReserved(record.key)) {
+    return "in database 0, keys that begin with 0xff and a byte below 16 are "
+           "reserved";
+  }
+  if (ttls_.empty()) return "";
+  const std::string key = kv739::redis::StoredKey(database_, record.key);
+  const auto after = ttls_.upper_bound(key);  // prefixes do not overlap
+  if (after == ttls_.begin()) return "";
+  auto& [prefix, ttls] = *std::prev(after);
+  if (!absl::StartsWith(key, prefix)) return "";
+  if (record.ttl_ms == 0 && !std::exchange(ttls.noted, true)) {
+    ShowNote(absl::StrCat("in namespace ", Escape(ttls.name),
+                          ", keys without a time to live, such as ",
+                          transfer::Excerpt(record.key), ", expire after ",
+                          TimeText(ttls.default_ms)));
+  }
+  if (ttls.max_ms == 0 || record.ttl_ms <= ttls.max_ms) return "";
+  return absl::StrCat("the time to live is ", TimeText(record.ttl_ms),
+                      "; the limit in namespace ", Escape(ttls.name), " is ",
+                      TimeText(ttls.max_ms));
+}
+
+absl::Status Importer::SkipBad(const transfer::Record& record,
+                               absl::string_view text) {
   ++read_.bad;
   const bool is_line = record.line > 0;
   if (arguments_.skip_bad.empty()) {
@@ -397,7 +484,7 @@ absl::Status Importer::SkipBad(const transfer::Record& record) {
   transfer::AppendJsonBytes(record.problem, &line);
   if (is_line) {
     line += R"(,"text":)";
-    transfer::AppendJsonBytes(record.text, &line);
+    transfer::AppendJsonBytes(text, &line);
   }
   bad_lines_ << line << "}\n" << std::flush;
   return bad_lines_ ? absl::OkStatus()

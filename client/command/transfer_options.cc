@@ -115,6 +115,9 @@ void AddImportOptions(CLI::App* verb, ImportArguments* a) {
       ->check(CLI::Range(1, 1'000'000'000));
   verb->add_flag("--dry-run", a->dry_run,
                  "Only validate the input; needs no cluster");
+  verb->add_option("--min-keys", a->min_keys,
+                   "Fail if the input has fewer keys to import")
+      ->check(WholeNumber());
   verb->add_option("--skip-bad", a->skip_bad,
                    "Write bad lines or keys to FILE and import the rest")
       ->type_name("FILE")

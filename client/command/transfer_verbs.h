@@ -37,6 +37,7 @@ struct ImportArguments {
   bool if_absent = false;
   int64_t rate = 0;  // 0: unlimited
   bool dry_run = false;
+  uint64_t min_keys = 0;
   std::string skip_bad;      // the file for bad lines; empty: they are errors
   int64_t lease_ttl_ms = 0;  // 0: etcd's keys with a lease are left out
   bool allow_empty = false;  // all values of etcd may be empty

@@ -402,6 +402,34 @@ TEST_F(MigrationTest, AHashWithAnExpiringFieldIsABadKey) {
   ExpectFailure({redis.url()}, kUsage, "key 'b': a field of the hash has its");
 }
 
+TEST_F(MigrationTest, KeysDoNotLandInAnotherDatabase) {
+  const Redis redis;
+  redis.Run(Commands("SET", {{"\xff\x01k", "1"}}));
+  ExpectFailure({redis.url()}, kUsage, "are reserved");
+  ExpectFailure({redis.url() + "/2", "--namespace", "app"}, kUsage,
+                "add --redis-into 0");
+}
+
+TEST_F(MigrationTest, TheTimesToLiveOfANamespaceAreChecked) {
+  ASSERT_TRUE(Eventually([] {
+    return Kv739({"namespace", "add", "c", "--prefix", "c/", "--max-ttl", "1h"})
+               .code == kOk;
+  }));
+  const TempDir dir;
+  const std::string file = dir.path() + "/keys";
+  WriteFile(file, R"({"key":"c/a","value":"1"}
+{"key":"c/b","value":"2","ttl_ms":7200000}
+{"key":"d","value":"3","ttl_ms":7200000})");
+  ExpectFailure({file}, kUsage, "line 2: the time to live is 2h; the limit");
+  EXPECT_EQ(Kv739({"get", "c/a"}).code, kNo);
+  ExpectFailure({file, "--skip-bad", file + ".bad"}, kOk,
+                "such as 'c/a', expire after 1h");
+  EXPECT_THAT(ReadFile(file + ".bad"), HasSubstr("c/b"));
+  ExpectStored({{"c/a", "1"}, {"d", "3"}});
+  EXPECT_EQ(
+      Import({file, "--namespace", "c", "--skip-bad", file + ".2"})["bad"], 2);
+}
+
 TEST_F(MigrationTest, AReplicaWithoutItsPrimaryIsNoticed) {
   const Redis redis;
   const std::string follow = "REPLICAOF 127.0.0.1 " + redis.port(1) + "\n";

@@ -23,9 +23,7 @@ struct Record {
   std::string value;
   uint64_t ttl_ms = 0;  // 0: the key does not expire
   bool hash = false;    // the value is as kv::EncodeHash() makes it
-  // Of a record that cannot be imported: the reason, and its text in the file.
-  std::string problem;
-  std::string text;
+  std::string problem;  // why it cannot be imported
   Omission omission = Omission::kNone;
   std::string type;  // with kOtherType
 

@@ -78,7 +78,6 @@ bool RecordReader::Next(Record* record) {
   if (!record->bad()) {
     record->problem = SizeProblem(record->key.size(), record->value.size());
   }
-  if (record->bad()) record->text = std::string(parser_->text());
   return true;
 }
 

@@ -33,6 +33,7 @@ class RecordReader final : public Source {
   RecordReader& operator=(const RecordReader&) = delete;
 
   bool Next(Record* record) override;
+  absl::string_view text() const override { return parser_->text(); }
   // Names the line if there is one.
   absl::Status status() const override {
     return lines_.status().ok() ? status_ : lines_.status();

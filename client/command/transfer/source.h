@@ -17,6 +17,8 @@ class Source {
   // The next record, which is omitted, bad, or within the limits of keys and
   // values. False at the end of the input, or after an error: see status().
   virtual bool Next(Record* record) = 0;
+  // The last record as it is in the input, if that has lines.
+  virtual absl::string_view text() const { return ""; }
   // Why the rest of the input cannot be read.
   virtual absl::Status status() const = 0;
   // Parts of the input that are ignored, such as a title or a column. Next()

@@ -95,6 +95,18 @@ TEST_F(TransferVerbTest, BadLinesAreCollectedOnce) {
   EXPECT_EQ(cluster_.writes("a"), 1);
 }
 
+TEST_F(TransferVerbTest, AnInputWithTooFewGoodKeysFails) {
+  const Ran bad =
+      ImportFile("key,value\nbad\n", {"--skip-bad", dir_.path() + "/bad"});
+  EXPECT_EQ(bad.exit, kUsage);
+  EXPECT_THAT(bad.err, HasSubstr("1 bad line skipped"));
+  EXPECT_EQ(ImportFile("").exit, kOk);  // the export of no keys
+  EXPECT_EQ(ImportFile("", {"--min-keys", "1"}).exit, kUsage);
+  EXPECT_EQ(ImportFile("key,value\na,1\n", {"--min-keys", "2"}).exit, kUsage);
+  EXPECT_EQ(cluster_.operations(), 0u);
+  EXPECT_EQ(ImportFile("key,value\na,1\n", {"--min-keys", "1"}).exit, kOk);
+}
+
 TEST_F(TransferVerbTest, ADryRunNeedsNoCluster) {
   const Ran ran = RunCommand({"import", "-", "--dry-run"}, "key,value\na,1\n");
   EXPECT_EQ(ran.exit, kOk);
