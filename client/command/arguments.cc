@@ -575,6 +575,10 @@ std::unique_ptr<CLI::App> NewParser(bool in_shell, Options* options) {
                                  ? "must be the name of a namespace"
                                  : "");
         });
+    app->add_flag("--escaped")
+        ->description(
+            "Keys and values in arguments have the escapes that "
+            "kv739 prints: \\\\, \\t, \\n, \\r and \\xNN");
     app->add_option("--session-file", options->session_file,
                     "Keep a session in FILE; `get` then makes session reads")
         ->type_name("FILE");

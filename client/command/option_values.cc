@@ -1,9 +1,11 @@
 #include "client/command/option_values.h"
 
+#include "absl/algorithm/container.h"
 #include "absl/strings/ascii.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/strip.h"
+#include "client/command/base/line.h"
 #include "client/command/protected_word.h"
 
 namespace kv739::command {
@@ -12,9 +14,16 @@ namespace {
 // Follows `--name=`, to which the parser would give the next word.
 constexpr absl::string_view kEmptyValue("\0=", 2);
 
-void AddValueRules(CLI::App* command) {
+bool TakesKeyOrValue(const CLI::Option& option) {
+  constexpr absl::string_view kNames[] = {"KEY", "VALUE",    "PREFIX",  "FROM",
+                                          "TO",  "--prefix", "--after", "--as"};
+  return absl::c_linear_search(kNames, option.get_name());
+}
+
+// `escaped` may be null.
+void AddValueRules(CLI::App* command, const CLI::Option* escaped) {
   for (CLI::Option* option : command->get_options()) {
-    option->transform([option](const std::string& word) {
+    option->transform([option, escaped](const std::string& word) {
       std::string value = AsTyped(word);
       // The parser reads 010 as octal.
       while (value.size() > 1 && value[0] == '0' &&
@@ -22,10 +31,17 @@ void AddValueRules(CLI::App* command) {
              absl::StrContains(option->get_type_name(), "INT")) {
         value.erase(0, 1);
       }
-      return value;
+      if (escaped == nullptr || escaped->empty() || !TakesKeyOrValue(*option)) {
+        return value;
+      }
+      const absl::StatusOr<std::string> bytes = Unescape(value);
+      if (bytes.ok()) return *bytes;
+      throw CLI::ValidationError(std::string(bytes.status().message()));
     });
   }
-  for (CLI::App* below : command->get_subcommands({})) AddValueRules(below);
+  for (CLI::App* below : command->get_subcommands({})) {
+    AddValueRules(below, escaped);
+  }
 }
 
 }  // namespace
@@ -36,7 +52,7 @@ void PrepareValues(CLI::App* app, std::vector<std::string>* words) {
       absl::StrAppend(&word, kEmptyValue);
     }
   }
-  AddValueRules(app);
+  AddValueRules(app, app->get_option_no_throw("--escaped"));
 }
 
 std::string AsTyped(absl::string_view word) {

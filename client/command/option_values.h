@@ -11,7 +11,8 @@
 namespace kv739::command {
 
 // Call it when `app` has all its commands, and then parse `words`. It makes
-// `--name=` an empty value and numbers with leading zeros decimal.
+// `--name=` an empty value and numbers with leading zeros decimal. If `app`
+// has the flag --escaped, that applies to keys and values.
 void PrepareValues(CLI::App* app, std::vector<std::string>* words);
 
 // One of those words as the user typed it.

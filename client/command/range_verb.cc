@@ -112,7 +112,8 @@ void AddRangeOptions(CLI::App* verb, RangeWords* w) {
                        "Maximum number of keys (default: no limit)")
           ->check(WholeNumber()),
       verb->add_option("--after", w->after,
-                       "Continue after this key, the last one printed")
+                       "Continue after this key; add --escaped to pass the "
+                       "last one as it was printed")
           ->type_name("KEY"),
       verb->add_flag("-k,--keys-only", w->scan.keys_only, "Omit the values"),
       verb->add_flag("-0,--null", w->scan.nul,

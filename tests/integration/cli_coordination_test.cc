@@ -144,6 +144,24 @@ TEST_F(CliCoordinationTest, DeletesAPrefixOfManyPages) {
   EXPECT_EQ(Kv739({"scan", "d"}).output, "d\tstays\n");
 }
 
+TEST_F(CliCoordinationTest, PrintedKeysCanBePassedBack) {
+  const Words keys = {"e/A\\a", "e/A\\b", "e/dé",
+                      "e/d\xff"
+                      "0"};
+  for (const std::string& key : keys) Kv739({"set", key, key});
+  std::string last;
+  for (const std::string& key : keys) {
+    last = Kv739({"range", "--prefix", "e/", "-k", "--limit", "1", "--escaped",
+                  "--after=" + last})
+               .output;
+    ASSERT_FALSE(last.empty());
+    last.pop_back();
+    EXPECT_EQ(Kv739({"--escaped", "get", last}).output, key + "\n");
+  }
+  EXPECT_THAT(Kv739({"--escaped", "get", "e/\\q"}).error,
+              HasSubstr("unknown escape"));
+}
+
 TEST_F(CliCoordinationTest, AWatchListsFollowsAndResumes) {
   const std::string cursor = dir_.path() + "/cursor";
   Words watch = {"watch", "--prefix", "w/", "--list", "--cursor-file", cursor};

@@ -79,6 +79,17 @@ absl::Status ReadWord(absl::string_view line, size_t* at, std::string* word,
 
 }  // namespace
 
+absl::StatusOr<std::string> Unescape(absl::string_view text) {
+  std::string bytes;
+  for (size_t at = 0; at < text.size();) {
+    const absl::StatusOr<char> byte =
+        text[at] == '\\' ? ReadEscape(text, &at) : text[at++];
+    if (!byte.ok()) return byte.status();
+    bytes.push_back(*byte);
+  }
+  return bytes;
+}
+
 absl::StatusOr<std::vector<std::string>> SplitLine(absl::string_view line) {
   std::vector<std::string> words;
   bool options_ended = false;

@@ -18,6 +18,9 @@ namespace kv739::command {
 // INVALID_ARGUMENT for an open quote or an unknown escape, with its column.
 absl::StatusOr<std::vector<std::string>> SplitLine(absl::string_view line);
 
+// The bytes that Escape() shows as `text`. Errors are those of SplitLine().
+absl::StatusOr<std::string> Unescape(absl::string_view text);
+
 // What may follow: `insert` is what all candidates agree on beyond what is
 // typed, with a blank behind it when there is only one.
 struct Completion {
