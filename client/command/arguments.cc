@@ -107,7 +107,8 @@ constexpr char kStartHelp[] =
 constexpr char kJoinHelp[] =
     "Requires a supervisor (`kv739d -c`) on the new server's host. Otherwise "
     "run `kv739d --join` there. Waits up to 120 s (--timeout) for the server "
-    "to catch up.";
+    "to catch up. The server gets the supervisor's $KV739_ZONE. For another "
+    "zone, run `kv739d --join --zone ZONE` instead.";
 constexpr char kLeaveHelp[] =
     "The cluster accepts or rejects one plan for all the servers, and "
     "completes "

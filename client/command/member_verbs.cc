@@ -198,6 +198,12 @@ int MemberSet(Context& context, uint64_t group,
 }
 
 int ServerStart(Context& context, const std::string& address, bool is_new) {
+  if (is_new && !kv::ReadVariable(context.io.env, "KV739_ZONE").empty()) {
+    context.io.err
+        << "kv739: note: $KV739_ZONE is the zone of this client, not "
+           "of the new server; see `kv739 help member add`"
+        << std::endl;
+  }
   return ChangeServer(
       context, address, is_new ? "started and joined" : "started and caught up",
       [&](kv739_client* client) {

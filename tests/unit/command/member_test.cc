@@ -297,6 +297,9 @@ TEST_F(MemberTest, StartOfOneThatRunsOrThatNobodyCanStart) {
   ran = Kv739({"member", "add", At(2)});
   EXPECT_EQ(ran.exit, kNo);
   EXPECT_THAT(ran.err, HasSubstr("--join"));
+  ran = RunCommand({"-c", config_, "member", "add", At(2)}, "",
+                   {{"KV739_ZONE", "b"}});
+  EXPECT_THAT(ran.err, HasSubstr("not of the new server"));
 }
 
 TEST_F(MemberTest, CheckComparesWhatTheLeadersSay) {
