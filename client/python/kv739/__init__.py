@@ -39,6 +39,7 @@ from ._errors import (
     Unavailable,
 )
 from ._lease import Lease, Lock
+from ._library import quick as _quick
 from ._ranges import RangePage
 from ._requests import Operation
 from ._transaction import Compare, TransactionResult
@@ -47,6 +48,9 @@ from ._watch import AsyncWatch, Event, EventType, Watch
 
 # protoc generates the gRPC code as kv739.v1, in another directory of sys.path.
 __path__ = _extend_path(__path__, __name__)
+
+# The module is released together with the C library.
+__version__: str = _quick.kv739_version().decode().split()[0]
 
 __all__ = [
     "Answer",

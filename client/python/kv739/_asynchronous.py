@@ -44,6 +44,7 @@ from ._thread_state import ThreadState
 from ._transaction import Compare, Transaction, TransactionResult
 from ._update import Changes, Key, Update, Values
 from ._values import Answer, Bytes, Duration, Stats, to_bytes
+from ._wakeup import Done
 from ._watch import AsyncWatch
 
 # Makes what a call gives of what the library calls back with.
@@ -103,12 +104,14 @@ class AsyncClient(AsyncCalls, AsyncRanges):
     ) -> None:
         self.close()
 
-    def close(self) -> None:
+    def close(self) -> Awaitable[None]:
         """Closes the client. Pending calls raise Closed, or OutcomeUnknown for sent writes.
 
         Its watches raise Closed. Its locks and leases are lost, and their keys expire.
+        Awaiting the result is optional.
         """
         self._connection.close()
+        return Done()
 
     async def batch(
         self, operations: Sequence[Operation], *, timeout: Optional[float] = None

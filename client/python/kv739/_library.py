@@ -122,6 +122,7 @@ declare(quick, "client_stats", c_int, c_void_p, POINTER(c_uint64), c_size_t)
 declare(waiting, "ping", c_int, c_char_p, c_int)
 for _name in ("die", "start", "leave"):
     declare(waiting, "client_" + _name, c_int, c_void_p, c_char_p, c_int, c_int)
+declare(quick, "version", c_char_p)
 declare(quick, "last_error", c_char_p)
 declare(quick, "last_error_code", c_int)
 declare(quick, "last_error_reason", c_int)

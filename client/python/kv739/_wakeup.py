@@ -10,13 +10,20 @@ import itertools
 import math
 import weakref
 from ctypes import c_char_p, c_void_p
-from typing import Any, Callable, Optional, Set
+from typing import Any, Callable, Generator, Optional, Set
 
 from . import _library as lib
 from ._requests import T
 
 ReadyCallback = ctypes.CFUNCTYPE(None, c_void_p)
 LostCallback = ctypes.CFUNCTYPE(None, c_void_p, c_char_p)
+
+
+class Done:
+    """The result of a method that has finished, but that a program may also await."""
+
+    def __await__(self) -> Generator[None, None, None]:
+        yield from ()
 
 
 class Wakeup:

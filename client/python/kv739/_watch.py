@@ -6,7 +6,7 @@ import enum
 import threading
 from ctypes import POINTER, byref, c_char_p, c_int, c_int64, c_size_t, c_uint64, c_void_p
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any, Generator, Optional, Union
+from typing import TYPE_CHECKING, Any, Awaitable, Generator, Optional, Union
 
 from . import _library as lib
 from ._arguments import wait_seconds
@@ -14,7 +14,7 @@ from ._errors import Closed, InvalidArgument
 from ._interruptible import STEP_MS, steps
 from ._library import declare, milliseconds, quick, waiting
 from ._values import Bytes, Duration, to_bytes
-from ._wakeup import ReadyCallback, Wakeup, on_ready
+from ._wakeup import Done, ReadyCallback, Wakeup, on_ready
 
 if TYPE_CHECKING:
     from ._asynchronous import AsyncClient
@@ -279,10 +279,12 @@ class AsyncWatch(_BaseWatch):
         self._refresh_cursor()
         return super().cursor
 
-    def close(self) -> None:
+    def close(self) -> Awaitable[None]:  # type: ignore[override]
+        """Ends the watch. Awaiting the result is optional."""
         self._refresh_cursor()
         super().close()
         self._wakeup.wake()
+        return Done()
 
     def _refresh_cursor(self) -> None:
         """The position also advances while there are no events, which wakes no task."""

@@ -99,6 +99,13 @@ class AsyncClientTest(unittest.IsolatedAsyncioTestCase):
             await self.client.get("a")
         self.client.close()
 
+    async def test_close_may_be_awaited(self) -> None:
+        watch = await self.client.watch("a")
+        await watch.close()
+        await self.client.close()
+        with self.assertRaises(kv739.Closed):
+            await self.client.get("a")
+
     async def test_extension_modules_work_after_a_close(self) -> None:
         await asyncio.gather(*(self.client.get("a") for _ in range(100)))
         self.client.close()

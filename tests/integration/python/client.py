@@ -52,6 +52,9 @@ class ClientTest(unittest.TestCase):
         self.assertTrue(client.append("a", "made"))
         self.assertEqual(client.get("a"), b"made")
 
+    def test_the_module_has_a_version(self) -> None:
+        self.assertRegex(kv739.__version__, r"^\d+\.\d+\.\d+$")
+
     def test_any_bytes_and_any_length_go_through(self) -> None:
         for value in (bytes(range(256)) * 4000, b"", b"\0"):
             self.client.put(b"\0k\xff", value)
