@@ -578,8 +578,8 @@ std::unique_ptr<CLI::App> NewParser(bool in_shell, Options* options) {
         });
     app->add_flag("--escaped")
         ->description(
-            "Keys and values in arguments have the escapes that "
-            "kv739 prints: \\\\, \\t, \\n, \\r and \\xNN");
+            "Keys and values in arguments have backslash escapes, as listings "
+            "and watches print them");
     app->add_option("--session-file", options->session_file,
                     "Keep a session in FILE; `get` then makes session reads")
         ->type_name("FILE");
