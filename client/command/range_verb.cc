@@ -20,7 +20,8 @@ constexpr char kRangeHelp[] =
     "the range. A range is not a snapshot. It is fast within a sorted "
     "namespace or one {tag}; elsewhere each page searches all slots, and a "
     "note says so.\n"
-    "--delete needs both FROM and TO, or --prefix. Like `del --prefix`, it "
+    "--delete needs both FROM and TO, or --prefix; with --prefix, an empty "
+    "bound is still no bound. Like `del --prefix`, it "
     "asks for confirmation, needs --yes without a terminal, and is not atomic.";
 
 struct RangeWords {
@@ -111,7 +112,8 @@ void AddRangeOptions(CLI::App* verb, RangeWords* w) {
                        "Maximum number of keys (default: no limit)")
           ->check(WholeNumber()),
       verb->add_option("--after", w->after,
-                       "Continue after this key, the last one printed")
+                       "Continue after this key; add --escaped to pass the "
+                       "last one as it was printed")
           ->type_name("KEY"),
       verb->add_flag("-k,--keys-only", w->scan.keys_only, "Omit the values"),
       verb->add_flag("-0,--null", w->scan.nul,

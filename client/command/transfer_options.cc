@@ -5,6 +5,7 @@
 #include "absl/strings/ascii.h"
 #include "client/command/backup_verbs.h"
 #include "client/command/key_verbs.h"
+#include "client/command/option_values.h"
 #include "client/command/transfer_verbs.h"
 
 namespace kv739::command {
@@ -22,7 +23,8 @@ constexpr char kExportHelp[] =
     "applies to each page of keys (default: 30 s).";
 
 constexpr char kImportHelp[] =
-    "Reads the output of `kv739 export`, `kv739 --json scan` or `etcdctl get "
+    "Reads the output of `kv739 export`, `kv739 --json scan`, `consul kv "
+    "export` or `etcdctl get "
     "--prefix '' -w json`; CSV with the columns key and value; or the strings "
     "and hashes of a running Redis or Valkey at "
     "redis://[USER@]HOST[:PORT][/DATABASE] (rediss:// for TLS). A file or a "
@@ -32,11 +34,6 @@ constexpr char kImportHelp[] =
     "(ttl_ms) counts from the import. An import is not atomic, but you can run "
     "it again after a failure. --timeout applies to each write and each reply "
     "of Redis (default: 30 s).";
-
-// An unset variable of a script would otherwise turn the option off.
-std::string RejectEmpty(const std::string& word) {
-  return word.empty() ? "must not be empty" : "";
-}
 
 std::string CheckDelimiter(const std::string& word) {
   const bool valid =
@@ -87,7 +84,7 @@ void AddRedisOptions(CLI::App* verb, ImportArguments* a) {
   verb->add_option("--redis-into", a->redis_into,
                    "Target database (default: that of the URL)")
       ->type_name("NUMBER")
-      ->check(CLI::NonNegativeNumber.description(""));
+      ->check(WholeNumber());
   add("--redis-ca", &a->redis_tls.ca,
       "CA to trust for rediss:// (default: the system's)");
   CLI::Option* certificate = add("--redis-cert", &a->redis_tls.certificate,
@@ -103,7 +100,7 @@ void AddImportOptions(CLI::App* verb, ImportArguments* a) {
                    "Input file, - for standard input, or redis://HOST:PORT")
       ->required();
   verb->add_option("--format", a->format, "Input format (default: detected)")
-      ->check(CLI::IsMember({"jsonl", "csv", "etcd"}));
+      ->check(CLI::IsMember({"jsonl", "csv", "etcd", "consul"}));
   verb->add_option("--delimiter", a->delimiter,
                    "CSV delimiter: a character or `tab` (default: detected)")
       ->type_name("CHAR")
@@ -118,6 +115,9 @@ void AddImportOptions(CLI::App* verb, ImportArguments* a) {
       ->check(CLI::Range(1, 1'000'000'000));
   verb->add_flag("--dry-run", a->dry_run,
                  "Only validate the input; needs no cluster");
+  verb->add_option("--min-keys", a->min_keys,
+                   "Fail if the input has fewer keys to import")
+      ->check(WholeNumber());
   verb->add_option("--skip-bad", a->skip_bad,
                    "Write bad lines or keys to FILE and import the rest")
       ->type_name("FILE")
@@ -142,8 +142,8 @@ void AddTransferVerbs(CLI::App* app, std::function<int(Context&)>* chosen) {
   });
 
   const auto in = std::make_shared<ImportArguments>();
-  verb = app->add_subcommand("import",
-                             "Load keys from JSON lines, CSV, etcd or Redis");
+  verb = app->add_subcommand(
+      "import", "Load keys from JSON lines, CSV, etcd, Consul or Redis");
   verb->callback([chosen, in] {
     *chosen = [in](Context& context) { return Import(context, *in); };
   });
