@@ -2,9 +2,10 @@
 // waiting in the environment.
 //
 // Errors: INVALID_ARGUMENT for options; FAILED_PRECONDITION if the name is
-// held, the folder has other files, or the cluster is too old; UNAVAILABLE if
-// there was no progress for `patience_ms`; DATA_LOSS if the files do not match
-// the replicas; CANCELLED after a stop request; and those of the storage.
+// held, the folder has other files or another cluster's backup, or the cluster
+// is too old; UNAVAILABLE if there was no progress for `patience_ms`; DATA_LOSS
+// if the files do not match the replicas; CANCELLED after a stop request; and
+// those of the storage.
 #ifndef KV739_CLIENT_BACKUP_BACKUP_H_
 #define KV739_CLIENT_BACKUP_BACKUP_H_
 
@@ -25,6 +26,7 @@ struct BackupOptions {
   bool keep_feed = false;         // of CreateBackup()
   uint64_t bytes_per_second = 0;  // of a base; 0: only give way to clients
   uint64_t patience_ms = 60'000;
+  bool new_cluster = false;  // accept a cluster that is unrelated to the backup
 
   // Of FollowBackup().
   uint64_t point_every_ms = 10'000;

@@ -23,6 +23,10 @@ bool IsOlderThan(uint64_t unix_ms, uint64_t age_ms, uint64_t now_unix_ms) {
                                  : unix_ms - now_unix_ms) >= age_ms;
 }
 
+absl::Status OtherGeneration() {
+  return absl::DataLossError("the cluster was recovered or created again");
+}
+
 absl::Status Mismatch(const ChainCheck& check) {
   const uint64_t files = check.of_files().all.keys;
   const uint64_t replicas = check.of_replicas().all.keys;
@@ -66,6 +70,20 @@ absl::Status BackupRun::Run() {
   return status;
 }
 
+// The empty cluster that replaces a lost one must not become the newest point.
+absl::Status BackupRun::CheckRelated(const kv::ClusterFacts& facts) {
+  if (options_.new_cluster) return absl::OkStatus();
+  const absl::StatusOr<bool> unrelated =
+      IsUnrelated(&environment_, job_.repository, facts);
+  if (!unrelated.ok() || !*unrelated) return unrelated.status();
+  if (continuous_) job_.holder->ReportRefusal(facts);
+  return absl::FailedPreconditionError(
+      absl::StrCat(job_.repository->storage().url(),
+                   " holds the backup of another cluster; if that cluster is "
+                   "lost, run `kv739 restore` first; otherwise use another "
+                   "URL, or pass --new-cluster to back up this cluster there"));
+}
+
 // A wrong prefix or key must not disturb the subscription, so the files are
 // read first. The name's last holder may add more until it is acquired.
 absl::StatusOr<Resumption> BackupRun::PlanAndAcquire(
@@ -73,8 +91,10 @@ absl::StatusOr<Resumption> BackupRun::PlanAndAcquire(
   absl::StatusOr<Resumption> plan =
       PlanResumption(job_.repository, job_.holder->info(), facts);
   if (!plan.ok()) return plan;
-  const absl::Status acquired = job_.holder->Acquire();
-  if (!acquired.ok()) return acquired;
+  absl::Status status =
+      plan->why_new_base.empty() ? absl::OkStatus() : CheckRelated(facts);
+  if (status.ok()) status = job_.holder->Acquire();
+  if (!status.ok()) return status;
   const absl::StatusOr<Catalog> catalog = job_.repository->List();
   if (!catalog.ok()) return catalog.status();
   lone_notices_ = catalog->LoneNotices();
@@ -87,9 +107,7 @@ absl::Status BackupRun::Start() {
   if (!facts.ok()) return facts.status();
   if (!std::exchange(job_.has_started, true)) {
     job_.name_was_known =
-        absl::c_any_of(facts->backups, [this](const auto& one) {
-          return one.name == job_.holder->info().name;
-        });
+        FindBackup(*facts, job_.holder->info().name) != nullptr;
   }
   absl::StatusOr<Resumption> plan = PlanAndAcquire(*facts);
   if (!plan.ok()) return plan.status();
@@ -107,6 +125,7 @@ absl::Status BackupRun::Start() {
       environment_.OnNote(absl::StrCat("copying all keys: ", why));
     const absl::StatusOr<Cut> start = cuts_.Make(std::nullopt);
     if (!start.ok()) return start.status();
+    if (cuts_.facts().generation != facts->generation) return OtherGeneration();
     BeginChain(*start);
   } else if (!chains_.back().has_point()) {
     environment_.OnNote("resuming the interrupted copy");
@@ -198,7 +217,7 @@ absl::Status BackupRun::MakeCut() {
   if (!cut.ok()) return cut.status();
   if (cuts_.facts().generation !=
       chains_.back().writer.chain().head.generation) {
-    return absl::DataLossError("the cluster was recovered or created again");
+    return OtherGeneration();
   }
   feed_->Hurry(*cut);
   if (begins_chain) BeginChain(*cut);

@@ -53,6 +53,14 @@ bool OwnsSlots(const kv::ClusterFacts& facts, raft::GroupId group) {
   return absl::c_linear_search(facts.owners, group);
 }
 
+const kv::BackupInfo* FindBackup(const kv::ClusterFacts& facts,
+                                 absl::string_view name) {
+  for (const kv::BackupInfo& backup : facts.backups) {
+    if (backup.name == name) return &backup;
+  }
+  return nullptr;
+}
+
 bool PredatesNamespaces(const absl::StatusOr<kv::BackupAnswer>& answer) {
   return answer.ok() ? !answer->rejection.empty()
                      : absl::IsInvalidArgument(answer.status());

@@ -44,6 +44,9 @@ absl::Status Stopped();
 // The same code, with `context` in front of the message.
 absl::Status Annotate(absl::string_view context, const absl::Status& status);
 bool OwnsSlots(const kv::ClusterFacts& facts, raft::GroupId group);
+// Null if the cluster does not know the name.
+const kv::BackupInfo* FindBackup(const kv::ClusterFacts& facts,
+                                 absl::string_view name);
 // Whether this answer to kv::ListNamespaces is from below kv::kNamespaceLevel.
 bool PredatesNamespaces(const absl::StatusOr<kv::BackupAnswer>& answer);
 

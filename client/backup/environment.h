@@ -35,6 +35,11 @@ struct PointInfo {
   bool verified = false;  // the files were compared with the replicas' counts
 };
 
+// What the servers report through their admin API; empty if none responds.
+struct ServerSurvey {
+  std::vector<uint64_t> earlier_generations;  // from before recoveries
+};
+
 class Environment {
  public:
   struct Completion {
@@ -56,6 +61,8 @@ class Environment {
   virtual std::vector<Completion> Wait(uint64_t until_micros) = 0;
   // By a signal. The work then ends within a few seconds.
   virtual bool stop_requested() = 0;
+  // May block for a few seconds.
+  virtual ServerSurvey SurveyServers() { return {}; }
 
   // For the operator. OnProgress() is called often.
   virtual void OnProgress(const Progress& /*progress*/) {}

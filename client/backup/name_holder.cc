@@ -117,6 +117,21 @@ void NameHolder::SetChainLost() {
   info_.chain_lost = info_.mode != kv::BackupInfo::Mode::kOnce;
 }
 
+void NameHolder::ReportRefusal(const kv::ClusterFacts& facts) {
+  constexpr absl::string_view kWhy =
+      "refuses this cluster, since its backup is of another one: ";
+  if (!std::exchange(held_, false) && FindBackup(facts, info_.name) != nullptr)
+    return;
+  cluster_.TellAll(facts.groups, [&](raft::GroupId group) {
+    kv::HoldFeed hold = RequestFor(group);
+    hold.info.holder =
+        absl::StrCat(kWhy, info_.holder).substr(0, kv::kMaxBackupHolderBytes);
+    hold.info.chain_lost = false;
+    hold.lease_ms = hold.lifetime_ms = 0;
+    return hold;
+  });
+}
+
 void NameHolder::Release(bool keep_events) {
   if (!held_ || rejected_) return;
   cluster_.TellAll(std::vector(groups_), [&](raft::GroupId group) {

@@ -32,6 +32,9 @@ class NameHolder {
   void SetSaved(const Serials& saved);
   void SetPoint(uint64_t unix_ms);
   void SetChainLost();
+  // Instead of Acquire(): lists the name in `kv739 status`, so that its alerts
+  // fire, but keeps no events. Leaves another program's name alone.
+  void ReportRefusal(const kv::ClusterFacts& facts);
 
   // Gives up the name, as far as the groups respond within a moment.
   void Release(bool keep_events);

@@ -12,6 +12,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "client/backup/cluster.h"
+#include "client/backup/files/chain_list.h"
 #include "client/backup/files/verify.h"
 #include "kv/base/fields.h"
 #include "raft/planted.h"
@@ -109,7 +110,7 @@ absl::StatusOr<FileName> RestoreSource::Choose(
     const kv::ClusterFacts& target) const {
   // The newest point may be another one by now.
   const std::optional<kv::Restore>& running = target.restore.running;
-  if (running && !options_->point.at_unix_ms && !options_->point.number) {
+  if (running && options_->point.is_newest()) {
     for (const Catalog::File& file : catalog_.files) {
       if (file.name.IsManifest() && file.name.number == running->point &&
           HashArguments(file.name) == running->arguments) {
@@ -275,9 +276,41 @@ absl::StatusOr<SourceSurvey> RestoreSource::Survey(
   for (uint32_t slot = 0; slot < kv::kSlotCount; ++slot) {
     group_bytes[target.owners[slot]] += slot_bytes[slot];
   }
-  if (checks_room) status = CheckRoom(target, group_bytes, all_bytes);
+  status = CheckNewest(target, of_point.all.keys == 0);
+  if (status.ok() && checks_room)
+    status = CheckRoom(target, group_bytes, all_bytes);
   if (!status.ok()) return status;
   return survey;
+}
+
+// The newest point may be of the cluster that has replaced a lost one.
+absl::Status RestoreSource::CheckNewest(const kv::ClusterFacts& target,
+                                        bool is_empty) const {
+  const uint64_t generation = chain_.head.generation;
+  if (!options_->point.is_newest() ||
+      (!is_empty && generation != target.generation))
+    return absl::OkStatus();
+  const auto chains = ListChains(repository_, catalog_);
+  if (!chains.ok()) return chains.status();
+  const auto other = std::find_if(
+      chains->rbegin(), chains->rend(), [&](const ChainInfo& chain) {
+        return chain.error.ok() && chain.last_point &&
+               chain.generation != generation;
+      });
+  if (other == chains->rend()) return absl::OkStatus();
+  const std::string earlier =
+      absl::StrCat("the last point of the cluster before it is --cut ",
+                   other->last_point->number, " of ",
+                   FormatDate(other->last_point->unix_ms));
+  if (is_empty) {
+    return absl::FailedPreconditionError(
+        absl::StrCat("the newest restore point, --cut ", point_.number,
+                     ", is of a new cluster and has no keys; ", earlier,
+                     "; choose one with --cut"));
+  }
+  environment_->OnWarning(
+      absl::StrCat("this point is of the target cluster itself; ", earlier));
+  return absl::OkStatus();
 }
 
 absl::Status RestoreSource::CheckRoom(

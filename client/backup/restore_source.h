@@ -77,6 +77,7 @@ class RestoreSource {
   // False: the restore leaves the record out, whatever its date.
   bool Map(const Record& record, RestoredKey* out);
   bool HasExpired(const RestoredKey& key) const;
+  absl::Status CheckNewest(const kv::ClusterFacts& target, bool is_empty) const;
   absl::Status CheckRoom(const kv::ClusterFacts& target,
                          const std::map<raft::GroupId, uint64_t>& bytes,
                          uint64_t all_bytes) const;

@@ -7,6 +7,9 @@
 #include "absl/algorithm/container.h"
 #include "absl/strings/escaping.h"
 #include "absl/strings/str_cat.h"
+#include "client/backup/cluster.h"
+#include "client/backup/files/chain_list.h"
+#include "raft/planted.h"
 
 namespace kv739::backup {
 namespace {
@@ -71,10 +74,8 @@ std::string WhyChainEnds(const Chain& chain, const kv::BackupInfo& info,
     return absl::StrCat("the last backup had the name ", chain.head.name);
   }
   if (!chain.position.has_point) return "";
-  const auto known = absl::c_find_if(facts.backups, [&info](const auto& one) {
-    return one.name == info.name;
-  });
-  if (known == facts.backups.end() || known->mode == BackupMode::kOnce) {
+  const kv::BackupInfo* const known = FindBackup(facts, info.name);
+  if (known == nullptr || known->mode == BackupMode::kOnce) {
     return "the cluster has not kept the events since the last backup; "
            "--keep-feed makes it do so";
   }
@@ -134,6 +135,26 @@ absl::StatusOr<Resumption> PlanResumption(Repository* repository,
   }
   plan.chains.push_back({last[0].chain, *std::move(newest)});
   return plan;
+}
+
+absl::StatusOr<bool> IsUnrelated(Environment* environment,
+                                 Repository* repository,
+                                 const kv::ClusterFacts& facts) {
+  if (facts.restore.begun > 0 || KV739_PLANTED(B3_empty_cluster_is_saved))
+    return false;
+  const absl::StatusOr<Catalog> catalog = repository->List();
+  if (!catalog.ok()) return catalog.status();
+  const auto chains = ListChains(repository, *catalog);
+  if (!chains.ok()) return chains.status();
+  std::set<uint64_t> saved;
+  for (const ChainInfo& chain : *chains) {
+    if (chain.points > 0 && chain.generation != 0)
+      saved.insert(chain.generation);
+  }
+  if (saved.empty() || saved.contains(facts.generation)) return false;
+  return absl::c_none_of(
+      environment->SurveyServers().earlier_generations,
+      [&saved](uint64_t one) { return saved.contains(one); });
 }
 
 }  // namespace kv739::backup

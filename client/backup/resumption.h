@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "absl/status/statusor.h"
+#include "client/backup/environment.h"
 #include "client/backup/files/repository.h"
 
 namespace kv739::backup {
@@ -29,6 +30,13 @@ struct Resumption {
 absl::StatusOr<Resumption> PlanResumption(Repository* repository,
                                           const kv::BackupInfo& info,
                                           const kv::ClusterFacts& facts);
+
+// Whether the backup has restore points, but none of this cluster or of one
+// that it was recovered from. A cluster does not remember the source of a
+// restore, so any restore makes it related.
+absl::StatusOr<bool> IsUnrelated(Environment* environment,
+                                 Repository* repository,
+                                 const kv::ClusterFacts& facts);
 
 }  // namespace kv739::backup
 

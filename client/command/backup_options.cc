@@ -181,6 +181,8 @@ void AddSourceOptions(CLI::App* verb, BackupArguments* a) {
           },
           "Maximum bytes per second of a full copy, such as 50M")
       ->type_name("BYTES");
+  verb->add_flag("--new-cluster", a->new_cluster,
+                 "Continue even if URL holds another cluster's backup");
 }
 
 CLI::Option* AddKeepOption(CLI::App* verb, BackupArguments* a,

@@ -42,6 +42,7 @@ struct BackupArguments {
   // create, follow and prune
   std::string name;
   bool keep_feed = false;
+  bool new_cluster = false;
   uint64_t bytes_per_second = 0;
   std::optional<uint64_t> point_every_ms;
   std::optional<uint64_t> verify_every_ms;

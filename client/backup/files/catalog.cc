@@ -63,7 +63,7 @@ std::string DescribePoints(const std::vector<FileName>& points) {
 std::optional<FileName> Choose(const Catalog& catalog,
                                const std::vector<FileName>& candidates,
                                const PointChoice& choice) {
-  if (!choice.number && !choice.at_unix_ms) return catalog.Newest(candidates);
+  if (choice.is_newest()) return catalog.Newest(candidates);
   for (auto point = candidates.rbegin(); point != candidates.rend(); ++point) {
     if (choice.number) {
       if (point->number == *choice.number) return *point;

@@ -94,6 +94,8 @@ struct PointChoice {
   std::optional<uint64_t> number;
   // The last manifest of the newest chain that has a point, even without a cut.
   bool loose = false;
+
+  bool is_newest() const { return !at_unix_ms && !number; }
 };
 // The newest point by default. For a date, the last point not after it, however
 // much older that is: the caller should show its date. NOT_FOUND, with the

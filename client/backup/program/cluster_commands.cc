@@ -43,6 +43,7 @@ backup::BackupOptions BackupOptionsOf(const BackupJob& job) {
   options.holder = ThisProcess();
   options.prefix = given.prefix;
   options.keep_feed = given.keep_feed;
+  options.new_cluster = given.new_cluster;
   options.bytes_per_second = given.bytes_per_second;
   options.patience_ms = PatienceMs(job.reporter);
   options.point_every_ms =

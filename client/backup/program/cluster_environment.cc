@@ -12,10 +12,13 @@
 #include <vector>
 
 #include "absl/time/clock.h"
+#include "client/admin/cluster_client.h"
 #include "client/backup/program/stop_signal.h"
 #include "client/client.h"
 #include "kv/base/descriptor.h"
+#include "kv/base/fields.h"
 #include "kv/cluster/default_server.h"
+#include "kv/request/recovery.h"
 
 namespace kv739::command {
 namespace {
@@ -39,6 +42,7 @@ class ClusterEnvironment : public backup::Environment {
   void Send(uint64_t id, kv::Request request, uint32_t timeout_ms) override;
   std::vector<Completion> Wait(uint64_t until_micros) override;
   bool stop_requested() override { return StopSignal() != 0; }
+  backup::ServerSurvey SurveyServers() override;
 
   void OnProgress(const backup::Progress& progress) override {
     reporter_.ShowProgress(progress);
@@ -132,6 +136,25 @@ std::vector<backup::Environment::Completion> ClusterEnvironment::Wait(
         std::min<uint64_t>(until_micros - now, 3'600'000'000)));
     ppoll(events.data(), events.size(), &left, nullptr);
   }
+}
+
+backup::ServerSurvey ClusterEnvironment::SurveyServers() {
+  backup::ServerSurvey survey;
+  const absl::StatusOr<ClusterClient*> cluster = reporter_.context().Cluster();
+  if (!cluster.ok()) return survey;
+  v1::RecoverRequest request;  // the first step of a plan, which only reads
+  request.set_step(kv::EncodeRecoveryRequest(kv::SurveyServer()));
+  for (const ServerAnswer& server : (*cluster)->Ask(kPerServer).servers) {
+    if (!server.status.ok()) continue;
+    const auto response =
+        (*cluster)->Call<v1::RecoverResponse>(server.address, request, {});
+    if (!response.ok()) continue;
+    const auto report = kv::DecodeFields<kv::SurveyReport>(response->result());
+    if (!report) continue;
+    survey.earlier_generations = report->map.recovery.earlier_generations;
+    break;
+  }
+  return survey;
 }
 
 absl::StatusOr<std::unique_ptr<client::Client>> MakeClient(

@@ -52,6 +52,7 @@ class BackupSite : public backup::Environment {
   std::vector<std::string> lines;
   std::vector<backup::PointInfo> points;
   bool stopped = false;
+  backup::ServerSurvey survey;
 
   uint64_t NowMicros() override {
     return hosts.clock().MonotonicNanos() / 1000;
@@ -78,6 +79,7 @@ class BackupSite : public backup::Environment {
     }
   }
   bool stop_requested() override { return stopped; }
+  backup::ServerSurvey SurveyServers() override { return survey; }
   void OnPoint(const backup::PointInfo& point) override {
     points.push_back(point);
   }
@@ -315,6 +317,35 @@ TEST_F(BackupHostTest, WrongPrefixLeavesTheSubscriptionAlone) {
   source.Fill("k", 3);
   options_.prefix = "";
   EXPECT_TRUE(Create(source)->incremental);
+}
+
+TEST_F(BackupHostTest, UnrelatedClusterIsSavedOnlyOnRequest) {
+  BackupSite lost(1, 1);
+  lost.Fill("k", 3);
+  const uint64_t good = Create(lost).value().point.number;
+  BackupSite empty(2, 1);
+  ASSERT_THAT(Create(empty).status().message(), HasSubstr("--new-cluster"));
+  EXPECT_THAT(Follow(empty, [](size_t) { return false; }).message(),
+              HasSubstr("--new-cluster"));
+  EXPECT_THAT(empty.StatsOf(0).backup.named.at(0).holder, HasSubstr("refuses"));
+
+  options_.new_cluster = true;
+  ASSERT_TRUE(Create(empty).ok());
+  EXPECT_THAT(Restore(empty).status().message(),
+              HasSubstr(absl::StrCat("before it is --cut ", good)));
+  ASSERT_TRUE(Restore(empty, {.point = {.number = good}}).ok());
+  EXPECT_EQ(empty.All(), lost.All());
+}
+
+TEST_F(BackupHostTest, RestoredOrRecoveredClusterContinuesTheBackup) {
+  BackupSite lost(1, 1);
+  ASSERT_TRUE(Create(lost).ok());
+  BackupSite restored(2, 1);
+  ASSERT_TRUE(Restore(restored).ok());
+  EXPECT_TRUE(Create(restored).ok());
+  BackupSite recovered(3, 1);
+  recovered.survey.earlier_generations = {lost.hosts.newest_map()->generation};
+  EXPECT_TRUE(Create(recovered).ok());
 }
 
 TEST_F(BackupHostTest, BaseFromAReplicaThatLacksAKeyIsCopiedAgain) {
