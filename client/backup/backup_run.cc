@@ -209,7 +209,7 @@ absl::Status BackupRun::MakeCut() {
     scope = {.prefix = options_.prefix, .all_replicas = all_replicas_count_};
   }
   const uint64_t next_point_at = cluster_.After(options_.point_every_ms);
-  absl::StatusOr<Cut> cut = cuts_.Try(scope);
+  absl::StatusOr<Cut> cut = cuts_.Try(scope, /*for_point=*/true);
   if (absl::IsUnavailable(cut.status())) {
     last_failure_ = cut.status();
     return absl::OkStatus();

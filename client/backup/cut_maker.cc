@@ -19,6 +19,11 @@ constexpr uint64_t kRetryCutMs = 100;
 // Attempts block while a group is down, and the others' events must be read.
 constexpr uint64_t kRetryWhileDownMs = 2000;
 
+absl::Status KeysAreClosed() {
+  return absl::UnavailableError(
+      "keys are closed until a restore ends; see `kv739 status`");
+}
+
 Cut CutOf(const Cluster::Answers& answers, uint64_t unix_ms) {
   Cut cut{unix_ms};
   for (const auto& [group, answer] : answers) {
@@ -50,8 +55,9 @@ absl::StatusOr<Cut> CutMaker::Make(
 }
 
 absl::StatusOr<Cut> CutMaker::Try(
-    const std::optional<kv::ChecksumScope>& checksum) {
-  const absl::StatusOr<Groups> groups = Probe();
+    const std::optional<kv::ChecksumScope>& checksum, bool for_point) {
+  if (KV739_PLANTED(B7_point_of_closed_keys)) for_point = false;
+  const absl::StatusOr<Groups> groups = Probe(for_point);
   const kv::CutRound round{.id = cluster_.environment().Random(),
                            .checksum = checksum};
   absl::StatusOr<Cut> cut = !groups.ok() ? groups.status()
@@ -62,13 +68,14 @@ absl::StatusOr<Cut> CutMaker::Try(
       !KV739_PLANTED(G5_cover_not_checked)) {
     cut = absl::UnavailableError("a slot is being moved");
   }
+  if (cut.ok() && for_point && cut->restoring()) cut = KeysAreClosed();
   if (cut.ok()) return cut;
   Postpone(kRetryCutMs);
   if (!absl::IsUnavailable(cut.status())) return cut;
   return Annotate("cannot take a consistent cut of all groups", cut.status());
 }
 
-absl::StatusOr<CutMaker::Groups> CutMaker::Probe() {
+absl::StatusOr<CutMaker::Groups> CutMaker::Probe(bool for_point) {
   absl::StatusOr<Cluster::Answers> answers = cluster_.AskOnce(
       {kMetadataGroup}, [](raft::GroupId) { return kv::DescribeCluster(); });
   if (!answers.ok()) return answers.status();
@@ -79,6 +86,10 @@ absl::StatusOr<CutMaker::Groups> CutMaker::Probe() {
                           : described.status();
   }
   facts_ = *std::move(described->facts);
+  if (for_point && facts_.restore.ClosesKeys()) {
+    Postpone(kRetryWhileDownMs);
+    return KeysAreClosed();
+  }
   if (absl::Status updated = UpdateNamespaces(); !updated.ok()) return updated;
   if (facts_.groups.size() == 1) return facts_.groups;
 

@@ -18,8 +18,10 @@ class CutMaker {
   explicit CutMaker(Cluster* cluster) : cluster_(*cluster) {}
 
   // One attempt. UNAVAILABLE says why it does not count. With `checksum`,
-  // replicas count their keys at the cut.
-  absl::StatusOr<Cut> Try(const std::optional<kv::ChecksumScope>& checksum);
+  // replicas count their keys at the cut. A cut for a restore point does not
+  // count while keys are closed.
+  absl::StatusOr<Cut> Try(const std::optional<kv::ChecksumScope>& checksum,
+                          bool for_point = false);
   // Tries until the cluster's patience ends.
   absl::StatusOr<Cut> Make(const std::optional<kv::ChecksumScope>& checksum);
 
@@ -35,7 +37,7 @@ class CutMaker {
   using Groups = std::vector<raft::GroupId>;
 
   // Returns the groups that are to take part, so that none is paused in vain.
-  absl::StatusOr<Groups> Probe();
+  absl::StatusOr<Groups> Probe(bool for_point);
   absl::Status UpdateNamespaces();
   absl::StatusOr<Cut> CutAlone(kv::CutRound round);
   absl::StatusOr<Cut> CutTogether(const Groups& groups, kv::CutRound round);

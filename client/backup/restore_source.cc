@@ -77,7 +77,7 @@ absl::StatusOr<RestoreSource> RestoreSource::Open(
   if (!catalog.ok()) return catalog.status();
   source.catalog_ = *std::move(catalog);
   const absl::StatusOr<FileName> name = source.Choose(target);
-  if (!name.ok()) return name.status();
+  if (!name.ok()) return source.Advise(name.status());
   absl::StatusOr<Chain> chain = repository->LoadChain(*name);
   if (!chain.ok()) return source.Advise(chain.status());
   if (!chain->newest_point) {
@@ -118,7 +118,9 @@ absl::StatusOr<FileName> RestoreSource::Choose(
       }
     }
   }
-  return ChoosePoint(catalog_, options_->point);
+  return ChooseSoundPoint(
+      repository_, catalog_, options_->point,
+      [this](const std::string& line) { environment_->OnWarning(line); });
 }
 
 uint64_t RestoreSource::HashArguments(const FileName& manifest) const {
@@ -165,11 +167,6 @@ void RestoreSource::Announce() const {
     environment_->OnWarning(absl::StrCat(
         "this is ", (wanted - point_.unix_ms) / 1000, " s before ",
         FormatDate(wanted), "; the backup has no restore point in between"));
-  }
-  if (chain_.newest_point->restoring()) {
-    environment_->OnWarning(
-        "at that time some keys were being restored or were lost, so the point "
-        "may have only a part of them");
   }
 }
 

@@ -203,6 +203,7 @@ void BackupChecks::CheckPoint(const backup::FileName& manifest,
   if (attempt == nullptr || !cut.CoversAllSlots()) {
     return Fail(absl::StrCat(name, " has no cut of all slots"));
   }
+  if (cut.restoring()) return Fail(absl::StrCat(name, " has closed keys"));
   const absl::StatusOr<State> state = ReadState(chain);
   if (!state.ok()) {
     return Fail(absl::StrCat(name, ": ", state.status().message()));
@@ -218,7 +219,7 @@ void BackupChecks::CheckPoint(const backup::FileName& manifest,
   ++points_made_;
   ++world_->result().points;
   CheckedPoint& point = points_[manifest.ToString()];
-  point = {manifest, cut.HighestSerial(), cut.restoring()};
+  point = {manifest, cut.HighestSerial()};
   const std::vector<kv::Millis> clocks = cut.SlotClocks();
   for (const auto& [key, value] : *state) {
     point.keys[key].bytes = value.bytes;

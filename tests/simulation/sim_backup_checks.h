@@ -32,7 +32,6 @@ struct CheckedPoint {
   };
   backup::FileName manifest;
   kv::Version highest_serial = 0;
-  bool restoring = false;
   std::map<std::string, Value> keys;
 };
 

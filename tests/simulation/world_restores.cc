@@ -36,11 +36,10 @@ bool Touches(const kv::Transaction& transaction, absl::string_view prefix) {
 
 const CheckedPoint* DrawPoint(const BackupChecks& checks,
                               sim::SimRandom* random) {
-  std::vector<const CheckedPoint*> whole;
-  for (const auto& [name, point] : checks.points()) {
-    if (!point.restoring) whole.push_back(&point);
-  }
-  return whole.empty() ? nullptr : whole[random->Below(whole.size())];
+  const auto& points = checks.points();
+  if (points.empty()) return nullptr;
+  const auto n = static_cast<ptrdiff_t>(random->Below(points.size()));
+  return &std::next(points.begin(), n)->second;
 }
 
 }  // namespace

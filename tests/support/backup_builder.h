@@ -135,7 +135,7 @@ class ChainBuilder {
     Cut cut;
     cut.unix_ms = now_ms;
     constexpr uint32_t kHalf = kv::kSlotCount / 2;
-    cut.groups[raft::GroupId(0)] = {serial, {{0, kHalf, clock}}};
+    cut.groups[raft::GroupId(0)] = {serial, {{0, kHalf, clock}}, {}, restoring};
     cut.groups[raft::GroupId(1)] = {serial, {{kHalf, kHalf, clock}}};
     return cut;
   }
@@ -156,6 +156,7 @@ class ChainBuilder {
   kv::Version serial = 0;
   uint64_t number = 1;  // of the next manifest
   uint32_t run = 1;
+  bool restoring = false;
   ModelState state;
   std::vector<Event> unsaved;
   Manifest next;

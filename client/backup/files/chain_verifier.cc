@@ -104,6 +104,8 @@ absl::Status ChainVerifier::ReadManifests(std::vector<FileName> pending) {
     node.events = std::move(manifest.events);
     node.notice = std::move(manifest.notice);
     node.to_compare = manifest.counted.has_value();
+    node.restoring = manifest.point && manifest.point->restoring();
+    if (node.restoring) ++findings_.restoring_points;
     node.whole = true;
   }
   return absl::OkStatus();
@@ -320,7 +322,8 @@ void ChainVerifier::Reject(const Batch::Expected& expected,
 std::vector<FileName> ChainVerifier::WholePoints() const {
   std::vector<FileName> points;
   for (const auto& [order, node] : nodes_) {
-    if (node.whole && node.name.kind == FileName::Kind::kPoint) {
+    if (node.whole && !node.restoring &&
+        node.name.kind == FileName::Kind::kPoint) {
       points.push_back(node.name);
     }
   }

@@ -22,6 +22,7 @@ struct ChainFindings {
   std::map<std::string, absl::Status> problems;  // by file
   std::set<std::string> named;                   // by a manifest, or one itself
   uint64_t readable_manifests = 0;
+  uint64_t restoring_points = 0;  // see Cut::restoring()
   uint64_t files = 0;
   uint64_t bytes = 0;
   uint64_t comparisons = 0;
@@ -56,6 +57,7 @@ class ChainVerifier {
     Node* parent = nullptr;
     bool whole = false;  // it, its ancestors and all their files
     bool to_compare = false;
+    bool restoring = false;
   };
   // Cuts along one path that a single merge can count.
   struct Batch {

@@ -8,6 +8,7 @@
 #include "absl/strings/escaping.h"
 #include "absl/strings/str_cat.h"
 #include "client/backup/files/chain_verifier.h"
+#include "kv/base/plural.h"
 
 namespace kv739::backup {
 namespace {
@@ -162,6 +163,13 @@ class Verifier {
         compared_unix_ms = findings.compared_unix_ms;
         result_.keys = findings.keys;
       }
+      if (findings.restoring_points > 0) {
+        result_.notes.push_back(
+            absl::StrCat("chain ", name, " has ",
+                         kv::Counted(findings.restoring_points, "point"),
+                         " saved during a restore; these are not intact, and "
+                         "only --cut chooses them"));
+      }
       if (chain.points == 0 && findings.problems.empty()) {
         result_.notes.push_back(absl::StrCat(
             "chain ", name,
@@ -234,6 +242,32 @@ std::optional<FileName> NewestWholePoint(Repository* repository,
     best = catalog.Newest(points);
   }
   return best;
+}
+
+absl::StatusOr<FileName> ChooseSoundPoint(
+    Repository* repository, Catalog catalog, const PointChoice& choice,
+    const std::function<void(const std::string&)>& warn) {
+  for (bool first = true;; first = false) {
+    absl::StatusOr<FileName> name = ChoosePoint(catalog, choice);
+    if (!name.ok()) return name;
+    const absl::StatusOr<StoredManifest> stored =
+        repository->ReadManifest(*name);
+    if (!stored.ok()) return stored.status();
+    const std::optional<Cut>& cut = stored->manifest.point;
+    const bool restoring = cut && cut->restoring();
+    const bool skips = restoring && !choice.number && !choice.loose;
+    if (restoring && first) {
+      warn(absl::StrCat(
+          DescribePoint(*name),
+          " was saved during a restore, so it may mix two states or lack keys",
+          skips ? "; using an earlier point" : ""));
+    }
+    if (!skips) return name;
+    for (Catalog::File& file : catalog.files) {
+      if (file.name.number == name->number && file.name.IsManifest())
+        file.name.kind = FileName::Kind::kManifest;
+    }
+  }
 }
 
 }  // namespace kv739::backup

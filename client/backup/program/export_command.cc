@@ -32,7 +32,7 @@ class PointExporter {
  private:
   static constexpr size_t kPageBytes = 64 << 10;
 
-  absl::Status CheckScope(const backup::Chain& chain, const backup::Cut& cut);
+  absl::Status CheckScope(const backup::Chain& chain);
   absl::Status CopyKeys(const backup::Chain& chain, const backup::Cut& cut);
   // `clock` is that of the record's slot at `cut_unix_ms`.
   absl::Status Add(const backup::Record& record, uint64_t cut_unix_ms,
@@ -53,23 +53,24 @@ class PointExporter {
 };
 
 absl::Status PointExporter::Run(const backup::Catalog& catalog) {
-  const absl::StatusOr<backup::FileName> point = backup::ChoosePoint(
-      catalog, {job_.arguments.at_unix_ms, job_.arguments.cut});
+  const absl::StatusOr<backup::FileName> point = backup::ChooseSoundPoint(
+      &job_.repository, catalog,
+      {job_.arguments.at_unix_ms, job_.arguments.cut},
+      [this](const std::string& line) { job_.reporter.Warn(line); });
   if (!point.ok()) return point.status();
   const absl::StatusOr<backup::Chain> chain = job_.repository.LoadChain(*point);
   if (!chain.ok()) return chain.status();
   if (!chain->newest_point) {
     return absl::DataLossError(point->ToString() + " has no restore point");
   }
-  absl::Status status = CheckScope(*chain, *chain->newest_point);
+  absl::Status status = CheckScope(*chain);
   if (status.ok()) status = CopyKeys(*chain, *chain->newest_point);
   // Context::Finish() reports a failed write.
   if (status.ok() && context_.io.out.good()) Summarize(*point);
   return status;
 }
 
-absl::Status PointExporter::CheckScope(const backup::Chain& chain,
-                                       const backup::Cut& cut) {
+absl::Status PointExporter::CheckScope(const backup::Chain& chain) {
   const std::string& covered = chain.head.prefix;
   if (!absl::StartsWith(prefix_, covered)) {
     const std::string limit = absl::StrCat(
@@ -78,10 +79,6 @@ absl::Status PointExporter::CheckScope(const backup::Chain& chain,
       return absl::InvalidArgumentError("--prefix: " + limit);
     }
     if (!context_.options.json) job_.reporter.Note(limit);
-  }
-  if (cut.restoring()) {
-    job_.reporter.Warn(
-        "a restore was in progress at this point, so keys may be missing");
   }
   return absl::OkStatus();
 }

@@ -79,6 +79,13 @@ class BackupFiles : public testing::Test {
   absl::StatusOr<FileName> Choose(const PointChoice& choice) {
     return ChoosePoint(List(), choice);
   }
+  FileName ChooseSound(const PointChoice& choice) {
+    warnings_.clear();
+    return ChooseSoundPoint(
+               &repository_, List(), choice,
+               [this](const std::string& line) { warnings_ += line; })
+        .value();
+  }
 
   // Its points come 20, 30 and 40 seconds after `unix_ms`.
   ChainBuilder AddChain(uint64_t unix_ms, const std::string& name = "test") {
@@ -99,6 +106,7 @@ class BackupFiles : public testing::Test {
   MemoryStorage scratch_;
   Repository repository_;
   std::vector<FileName> points_;  // of the last AddChain()
+  std::string warnings_;          // of the last ChooseSound()
 };
 
 class AnyBackupFiles : public BackupFiles,
@@ -495,6 +503,21 @@ TEST_F(BackupFiles, ALostNewestManifestIsNotSkipped) {
     EXPECT_TRUE(Fails(status, Code::kDataLoss, "is point 3"));
   }
   EXPECT_EQ(Choose({.at_unix_ms = kNoon + 39'999})->number, 3);
+}
+
+TEST_F(BackupFiles, OnlyItsNumberChoosesAPointOfHalfRestoredKeys) {
+  ChainBuilder chain = AddChain(kNoon);
+  chain.restoring = true;
+  chain.Commit({});
+  const FileName half = chain.Commit({.counted = true});
+  for (const PointChoice& choice :
+       {PointChoice{}, PointChoice{.at_unix_ms = half.unix_ms},
+        PointChoice{.number = half.number}}) {
+    EXPECT_EQ(ChooseSound(choice).number, choice.number.value_or(4));
+    EXPECT_THAT(warnings_, testing::HasSubstr("during a restore"));
+  }
+  EXPECT_EQ(Verify().newest_whole_point.value().number, 4);
+  EXPECT_THAT(Verify().notes.at(0), testing::HasSubstr("2 points"));
 }
 
 // ---- verify ----

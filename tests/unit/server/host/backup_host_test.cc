@@ -517,6 +517,18 @@ TEST_F(InterruptedRestoreTest, AbandonDeletesWhatItWrote) {
       absl::IsNotFound(backup::AbandonRestore(&target_, 1000).status()));
 }
 
+TEST_F(BackupHostTest, NoPointIsSavedDuringARestore) {
+  BackupSite site(1, 1);
+  options_.keep_feed = true;
+  options_.patience_ms = 3000;
+  ASSERT_TRUE(Create(site).ok());
+  site.Ask(0, kv::ChangeRestore{.restore = {.id = 1, .prefix = "a/"}});
+  EXPECT_THAT(Create(site).status().message(), HasSubstr("keys are closed"));
+  EXPECT_EQ(repository_.List()->Points().size(), 1u);
+  ASSERT_TRUE(backup::AbandonRestore(&site, 1000).ok());
+  EXPECT_TRUE(Create(site).value().incremental);
+}
+
 TEST_F(BackupHostTest, RestoresBesideAndInPlace) {
   BackupSite site(1);
   site.Fill("a/", 5);
