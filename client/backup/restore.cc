@@ -47,7 +47,8 @@ class RestoreRun {
 
   // Changes nothing.
   absl::Status Check() {
-    absl::Status status = result_.resumed ? absl::OkStatus() : CheckEmpty();
+    absl::Status status = CheckAwaited();
+    if (status.ok() && !result_.resumed) status = CheckEmpty();
     if (status.ok() && !options_.without_namespaces) status = CheckNamespaces();
     if (!status.ok()) return status;
     const absl::StatusOr<SourceSurvey> survey =
@@ -79,12 +80,33 @@ class RestoreRun {
     // After the keys, so that an abandoned restore leaves no namespaces.
     if (status.ok()) status = RestoreNamespaces();
     if (status.ok() && options_.with_tokens) status = RestoreTokens();
-    if (status.ok()) status = target_.Open(kFinishRestore);
+    // Both steps keep the keys, but only kFinish ends the cluster's wait.
+    if (status.ok())
+      status =
+          target_.Open(options_.keep_closed ? kAbandonRestore : kFinishRestore);
     opened_ = opened_ || status.ok();
     return status;
   }
 
  private:
+  absl::Status CheckAwaited() const {
+    if (!target_.facts().restore.awaited) {
+      if (!options_.keep_closed) return absl::OkStatus();
+      return absl::FailedPreconditionError(
+          "the cluster is open already; --keep-closed needs one that was "
+          "started with --await-restore");
+    }
+    const bool partial = !source_.source_prefix().empty() ||
+                         !target_.restore().prefix.empty() ||
+                         !target_.restore().slots.empty();
+    if (!partial || options_.keep_closed || options_.open)
+      return absl::OkStatus();
+    return absl::FailedPreconditionError(
+        "the cluster awaits a restore, and this one has only some of the keys; "
+        "pass --keep-closed if another restore follows, or --open to serve "
+        "clients without the other keys");
+  }
+
   absl::Status CheckEmpty() {
     if (options_.replace) return absl::OkStatus();
     const absl::StatusOr<std::optional<std::string>> key = target_.FindKey();
@@ -246,13 +268,6 @@ absl::StatusOr<RestoreResult> RestoreBackup(Environment* environment,
   Cluster cluster(environment, options.patience_ms);
   absl::StatusOr<kv::ClusterFacts> facts = cluster.Describe();
   if (!facts.ok()) return facts.status();
-  if (facts->restore.awaited &&
-      (!options.prefix.empty() || !options.slots.empty())) {
-    return absl::FailedPreconditionError(
-        "the cluster awaits a restore, and a partial one would open all other "
-        "keys empty; restore without --prefix and --slots, or first open the "
-        "cluster with `kv739 restore --abandon`");
-  }
   absl::StatusOr<RestoreSource> source =
       RestoreSource::Open(environment, repository, scratch, options, *facts);
   if (!source.ok()) return source.status();

@@ -30,6 +30,9 @@ struct RestoreOptions {
   bool ttl_as_then = false;  // keys get the time that they had left at the cut
   bool with_tokens = false;
   bool without_namespaces = false;
+  // For a cluster that awaits a restore. A partial restore needs one of them.
+  bool keep_closed = false;
+  bool open = false;
   kv::Version version_floor = 0;
   uint64_t patience_ms = 60'000;
 

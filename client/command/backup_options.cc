@@ -295,6 +295,12 @@ void AddRestoreOptions(CLI::App* verb, BackupArguments* a) {
                  "Also restore access tokens, even revoked ones");
   verb->add_flag("--without-namespaces", a->without_namespaces,
                  "Do not create the namespaces that the backup has");
+  verb->add_flag("--keep-closed", a->keep_closed,
+                 "After --await-restore: wait for another restore");
+  verb->add_flag(
+          "--open", a->open,
+          "After --await-restore: serve clients even after a partial restore")
+      ->excludes("--keep-closed");
   AddNumberOption(verb, "--version-floor", &a->version_floor,
                   "Make all new versions higher than N");
   verb->add_flag_callback(

@@ -65,6 +65,8 @@ struct BackupArguments {
   bool ttl_as_then = false;
   bool with_tokens = false;
   bool without_namespaces = false;
+  bool keep_closed = false;
+  bool open = false;
   std::optional<uint64_t> version_floor;
   ExportArguments output;
 };

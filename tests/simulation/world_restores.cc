@@ -125,6 +125,7 @@ void Restores::PlanInheritance() {
   }
   job_->versions_above = inherited_version_;
   job_->options.replace = !world_->profile().await_restore;
+  job_->options.open = true;  // the backup may have a prefix
   if (world_->profile().await_restore) closures_.emplace_back();
   if (random_.Chance(1, 2)) return;
   for (const auto& server : world_->servers()) {

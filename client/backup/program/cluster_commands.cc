@@ -68,6 +68,8 @@ backup::RestoreOptions RestoreOptionsOf(const BackupJob& job) {
   options.ttl_as_then = given.ttl_as_then;
   options.with_tokens = given.with_tokens;
   options.without_namespaces = given.without_namespaces;
+  options.keep_closed = given.keep_closed;
+  options.open = given.open;
   options.version_floor = given.version_floor.value_or(0);
   options.patience_ms = PatienceMs(job.reporter);
   return options;
@@ -125,6 +127,7 @@ std::string RestoreSummary(const BackupArguments& given,
     absl::StrAppend(&line, "; left out ", Count(result.expired, "expired key"),
                     " (see --ttl as-then)");
   }
+  if (given.keep_closed) line += "; the cluster waits for another restore";
   return line;
 }
 
@@ -137,7 +140,7 @@ std::string AbandonSummary(const backup::AbandonResult& result) {
       restore.replaces ? "the keys may be a mix of old and restored ones"
                        : "deleted " + Count(result.deleted, "key"),
       result.still_awaited ? "; the cluster still waits for a restore: to open "
-                             "it empty, run this command again"
+                             "it as it is, run this command again"
                            : "");
 }
 

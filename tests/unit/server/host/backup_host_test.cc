@@ -596,6 +596,27 @@ TEST_F(BackupHostTest, ClusterThatAwaitsARestoreServesNothingBeforeIt) {
   EXPECT_EQ(target.All(), source.All());
 }
 
+TEST_F(BackupHostTest, PartialBackupsOpenAWaitingClusterOnlyOnRequest) {
+  BackupSite source(1, 1);
+  HostOptions options;
+  options.await_restore = true;
+  BackupSite target(2, 1, options);
+  for (const bool last : {false, true}) {
+    options_.prefix = last ? "orders/" : "users/";
+    source.Fill(options_.prefix, 2);
+    storage_.files.clear();
+    ASSERT_TRUE(Create(source).ok());
+    EXPECT_THAT(Restore(target).status().message(), HasSubstr("--keep-closed"));
+    EXPECT_THAT(target.Get("users/1").message,
+                HasSubstr("waiting to be restored"));
+    ASSERT_EQ(Restore(target, {.keep_closed = !last, .open = last}).status(),
+              absl::OkStatus());
+  }
+  EXPECT_EQ(target.All(), source.All());
+  EXPECT_THAT(Restore(target, {.keep_closed = true}).status().message(),
+              HasSubstr("open already"));
+}
+
 TEST_F(BackupHostTest, ReplicaThatMissesTheClosingMapServesNothing) {
   BackupSite site(1);
   const std::string key = site.KeyIn(1);
