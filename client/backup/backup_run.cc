@@ -16,6 +16,7 @@ namespace {
 constexpr uint64_t kLongestWaitMs = 1000;
 constexpr uint64_t kFirstWarningMs = 30'000;  // without progress
 constexpr uint64_t kWarnEveryMs = 300'000;
+constexpr uint64_t kListEveryMs = 60'000;
 
 // Also true if the clock was set back.
 bool IsOlderThan(uint64_t unix_ms, uint64_t age_ms, uint64_t now_unix_ms) {
@@ -134,6 +135,7 @@ absl::Status BackupRun::Start() {
   feed_.emplace(&cluster_, newest.head, newest.position);
   job_.holder->SetSaved(newest.position.saved);
   commit_at_ = cluster_.After(options_.point_every_ms);
+  list_at_ = cluster_.After(kListEveryMs);
   Progressed();
   return absl::OkStatus();
 }
@@ -261,6 +263,17 @@ absl::Status BackupRun::CommitIfDue() {
         job_.repository, job_.scratch, newest.writer.chain(), check_->cut(),
         {.limits = options_.merge}));
   }
+  return status.ok() && has_point ? AfterPoint() : status;
+}
+
+// Work that blocks, at the time when the next point is farthest away.
+absl::Status BackupRun::AfterPoint() {
+  if (cluster_.now() < list_at_) return absl::OkStatus();
+  absl::Status status;
+  for (const ActiveChain& one : chains_) {
+    if (status.ok()) status = job_.repository->CheckPresent(one.writer.chain());
+  }
+  list_at_ = cluster_.After(kListEveryMs);
   return status;
 }
 

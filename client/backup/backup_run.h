@@ -74,6 +74,7 @@ class BackupRun {
 
   bool ReadsEvents() const;
   absl::Status CommitIfDue();
+  absl::Status AfterPoint();
   // `contents` go into the manifest of `chain`; the other one gets only files.
   absl::Status Commit(ActiveChain* chain, Contents contents);
   void CloseChain();
@@ -104,6 +105,7 @@ class BackupRun {
 
   uint64_t point_at_ = 0;
   uint64_t commit_at_ = 0;
+  uint64_t list_at_ = 0;
   uint64_t progressed_at_ = 0;
   uint64_t warn_at_ = 0;
   absl::Status last_failure_;

@@ -43,23 +43,14 @@ absl::Status CheckForeignFiles(const Repository& repository,
 // Loads a chain whose files are all there. Only its notices are read: the other
 // files are when they are compared with the replicas.
 absl::StatusOr<Chain> LoadWholeChain(Repository* repository,
-                                     const Catalog& catalog,
                                      const FileName& last) {
   absl::StatusOr<Chain> chain = repository->LoadChain(last);
   if (!chain.ok()) return chain;
-  std::set<std::pair<std::string, uint64_t>> listed;
-  for (const Catalog::File& file : catalog.files) {
-    if (file.name.chain != last.chain) continue;
-    if (file.name.kind == FileName::Kind::kNotice) continue;
-    listed.emplace(file.name.ToString(), file.bytes);
+  absl::Status status = repository->CheckPresent(*chain);
+  for (const FileRef& notice : chain->notices) {
+    if (status.ok()) status = repository->Read(notice).status();
   }
-  for (const auto* files : {&chain->base, &chain->events, &chain->notices}) {
-    for (const FileRef& file : *files) {
-      if (listed.contains({file.name, file.bytes})) continue;
-      const absl::Status status = repository->Read(file).status();
-      if (!status.ok()) return status;
-    }
-  }
+  if (!status.ok()) return status;
   return chain;
 }
 
@@ -104,7 +95,7 @@ absl::StatusOr<Resumption> PlanResumption(Repository* repository,
     return a.number > b.number;
   });
 
-  absl::StatusOr<Chain> newest = LoadWholeChain(repository, *catalog, last[0]);
+  absl::StatusOr<Chain> newest = LoadWholeChain(repository, last[0]);
   if (absl::IsDataLoss(newest.status())) {
     plan.warnings.emplace_back(newest.status().message());
     plan.why_new_base = "the last chain is corrupt";
@@ -126,7 +117,7 @@ absl::StatusOr<Resumption> PlanResumption(Repository* repository,
   // Chains that were written together have saved the same events.
   if (info.mode == BackupMode::kContinuous && !newest->position.has_point &&
       last.size() > 1 && last[1].number + 1 == last[0].number) {
-    absl::StatusOr<Chain> older = LoadWholeChain(repository, *catalog, last[1]);
+    absl::StatusOr<Chain> older = LoadWholeChain(repository, last[1]);
     if (older.ok() && older->position.has_point &&
         older->position.saved == newest->position.saved &&
         WhyChainEnds(*older, info, facts).empty()) {

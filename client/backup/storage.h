@@ -38,6 +38,11 @@ class Storage {
   // All files, sorted by name, also those that are no backup's. What a crashed
   // Put() left ends in ".tmp". Empty if the directory does not exist.
   virtual absl::StatusOr<std::vector<StoredFile>> List() = 0;
+  // At least the files of that folder.
+  virtual absl::StatusOr<std::vector<StoredFile>> ListFolder(
+      const std::string& /*folder*/) {
+    return List();
+  }
   // OK if there is no such file.
   virtual absl::Status Delete(const std::string& name) = 0;
   // For messages. It has no credentials.

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <map>
+#include <set>
 #include <utility>
 
 namespace kv739::backup {
@@ -10,6 +11,7 @@ namespace {
 struct ListedChain {
   ChainInfo info;
   const FileName* first_manifest = nullptr;
+  std::set<std::string> base;
 };
 
 std::map<std::string, ListedChain> CountFiles(const Catalog& catalog) {
@@ -18,6 +20,8 @@ std::map<std::string, ListedChain> CountFiles(const Catalog& catalog) {
     ListedChain& chain = chains[file.name.chain];
     ++chain.info.files;
     chain.info.bytes += file.bytes;
+    if (file.name.kind == FileName::Kind::kBase)
+      chain.base.insert(file.name.ToString());
     if (file.name.IsManifest() && chain.first_manifest == nullptr) {
       chain.first_manifest = &file.name;
     }
@@ -28,18 +32,22 @@ std::map<std::string, ListedChain> CountFiles(const Catalog& catalog) {
   return chains;
 }
 
-absl::Status ReadEnds(Repository* repository, const FileName& first,
+absl::Status ReadEnds(Repository* repository, const ListedChain& chain,
                       const FileName& last, ChainInfo* info) {
-  // It goes beyond `first` only to name a manifest that is missing.
-  absl::Status status = repository->WalkBack(first, [&](StoredManifest stored) {
-    if (std::optional<ChainHead>& head = stored.manifest.head) {
-      info->name = std::move(head->name);
-      info->prefix = std::move(head->prefix);
-      info->generation = head->generation;
-      info->function = head->function;
-    }
-    return true;
-  });
+  // It goes beyond the first manifest only to name one that is missing.
+  absl::Status status =
+      repository->WalkBack(*chain.first_manifest, [&](StoredManifest stored) {
+        for (const FileRef& file : stored.manifest.base) {
+          if (!chain.base.contains(file.name)) info->missing_file = file.name;
+        }
+        if (std::optional<ChainHead>& head = stored.manifest.head) {
+          info->name = std::move(head->name);
+          info->prefix = std::move(head->prefix);
+          info->generation = head->generation;
+          info->function = head->function;
+        }
+        return true;
+      });
   if (!status.ok()) return status;
   const absl::StatusOr<StoredManifest> stored = repository->ReadManifest(last);
   if (stored.ok()) info->verified_unix_ms = stored->verified_unix_ms;
@@ -61,7 +69,7 @@ absl::StatusOr<std::vector<ChainInfo>> ListChains(
     ListedChain& chain = listed[last.chain];
     ChainInfo& info = chains.emplace_back(std::move(chain.info));
     info.folder = last.chain;
-    info.error = ReadEnds(repository, *chain.first_manifest, last, &info);
+    info.error = ReadEnds(repository, chain, last, &info);
     if (!info.error.ok() && !IsFileProblem(info.error)) return info.error;
   }
   std::reverse(chains.begin(), chains.end());

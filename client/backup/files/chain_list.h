@@ -32,6 +32,8 @@ struct ChainInfo {
   kv::SlotFunction function = kv::SlotFunction::kHash;
   // The date of the last comparison with the replicas, if the files matched.
   std::optional<uint64_t> verified_unix_ms;
+  // A file of the base that the first manifest names, and the listing lacks.
+  std::string missing_file;
 };
 
 // The chains that have a manifest, oldest first. Catalog::Points() has the

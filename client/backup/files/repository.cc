@@ -129,6 +129,7 @@ void Chain::Add(const Manifest& manifest, FileRef file) {
     newest_number = FileName::Parse(file.name).value_or(FileName()).number;
   }
   if (manifest.counted) newest_counted = manifest.counted;
+  manifests.push_back(file);
   last = std::move(file);
 }
 
@@ -271,6 +272,27 @@ absl::StatusOr<Chain> Repository::LoadChain(const FileName& last) {
     chain.Add(newest_first.back().manifest, newest_first.back().file);
   }
   return chain;
+}
+
+absl::Status Repository::CheckPresent(const Chain& chain) {
+  const absl::StatusOr<std::vector<StoredFile>> listing =
+      storage_.ListFolder(std::string(FolderOf(chain.last.name)));
+  if (!listing.ok()) return listing.status();
+  for (const auto* files :
+       {&chain.base, &chain.events, &chain.notices, &chain.manifests}) {
+    for (const FileRef& file : *files) {
+      const auto listed = std::partition_point(
+          listing->begin(), listing->end(),
+          [&file](const StoredFile& one) { return one.name < file.name; });
+      if (listed != listing->end() &&
+          *listed == StoredFile{file.name, file.bytes})
+        continue;
+      // A listing may lag behind the writes.
+      if (absl::Status status = Read(file).status(); !status.ok())
+        return status;
+    }
+  }
+  return absl::OkStatus();
 }
 
 }  // namespace kv739::backup

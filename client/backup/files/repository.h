@@ -77,6 +77,7 @@ struct Chain {
   std::vector<FileRef> base;
   std::vector<FileRef> events;
   std::vector<FileRef> notices;
+  std::vector<FileRef> manifests;
   std::vector<std::string> tokens;
   FileRef last;            // that manifest
   ChainPosition position;  // of that manifest
@@ -133,6 +134,8 @@ class Repository {
                         const std::function<bool(StoredManifest)>& visit);
   // Follows `previous` back to the head. It reads no base and no events.
   absl::StatusOr<Chain> LoadChain(const FileName& last);
+  // Finds missing and truncated files by one listing.
+  absl::Status CheckPresent(const Chain& chain);
 
  private:
   absl::StatusOr<std::string> Fetch(const std::string& name);

@@ -229,16 +229,21 @@ Json ChangeJson(const KeyChange& change) {
 absl::Status RunList(const BackupJob& job) {
   const absl::StatusOr<backup::Catalog> catalog = job.repository.List();
   if (!catalog.ok()) return catalog.status();
-  const auto chains = backup::ListChains(
-      &job.repository, *catalog, job.reporter.ProgressOfReading("reading"));
+  auto chains = backup::ListChains(&job.repository, *catalog,
+                                   job.reporter.ProgressOfReading("reading"));
   if (!chains.ok()) return chains.status();
   if (chains->empty()) return NoBackupAt(job);
   const std::vector<FileName> points = catalog->Points();
-  ShowList(job, *chains, points);
   std::vector<absl::Status> errors;
-  for (const ChainInfo& chain : *chains) {
+  for (ChainInfo& chain : *chains) {
     if (!chain.error.ok()) errors.push_back(chain.error);
+    if (chain.missing_file.empty() || !chain.verified_unix_ms) continue;
+    chain.verified_unix_ms.reset();
+    errors.push_back(absl::DataLossError(
+        absl::StrCat("backup file ", chain.missing_file,
+                     " is missing; run `kv739 backup verify`")));
   }
+  ShowList(job, *chains, points);
   if (errors.empty() && points.empty()) {
     return absl::NotFoundError("the backup has no restore point yet");
   }

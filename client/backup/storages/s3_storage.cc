@@ -81,10 +81,15 @@ class S3Storage : public Storage {
   }
 
   absl::StatusOr<std::vector<StoredFile>> List() override {
+    return ListFolder("");
+  }
+
+  absl::StatusOr<std::vector<StoredFile>> ListFolder(
+      const std::string& folder) override {
     Listing listing;
     std::string token;
     for (size_t pages = 0; pages < kMaxS3Pages; ++pages) {
-      absl::StatusOr<S3Page> page = ReadPage(token);
+      absl::StatusOr<S3Page> page = ReadPage(address_.prefix + folder, token);
       if (!page.ok()) return page.status();
       if (absl::Status bad = AddPage(*page, &listing); !bad.ok()) return bad;
       if (page->next_token.empty()) {
@@ -113,9 +118,10 @@ class S3Storage : public Storage {
         "; check that --s3-endpoint is an S3 API with ListObjectsV2"));
   }
 
-  absl::StatusOr<S3Page> ReadPage(const std::string& token) {
+  absl::StatusOr<S3Page> ReadPage(const std::string& prefix,
+                                  const std::string& token) {
     std::map<std::string, std::string> query = {{"list-type", "2"}};
-    if (!address_.prefix.empty()) query["prefix"] = address_.prefix;
+    if (!prefix.empty()) query["prefix"] = prefix;
     if (!token.empty()) query["continuation-token"] = token;
     const absl::StatusOr<std::string> body =
         Call("list", "",

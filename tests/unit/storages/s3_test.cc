@@ -85,6 +85,7 @@ TEST_F(S3StorageTest, ListsInPagesAndReportsForeignObjects) {
   EXPECT_EQ(Listed(*Open()),
             Lines({"Photos/:0", "a/1:1", "a/2:1", "a/deep/:0", "x<&?:1"}));
   EXPECT_EQ(mock_.requests(), 3);
+  EXPECT_EQ(Open()->ListFolder("a").value().size(), 3);
 }
 
 TEST_F(S3StorageTest, DoesNotListAHugeForeignBucket) {

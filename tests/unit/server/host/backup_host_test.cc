@@ -12,6 +12,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "client/backup/backup.h"
+#include "client/backup/files/chain_list.h"
 #include "client/backup/files/prune.h"
 #include "client/backup/files/verify.h"
 #include "client/backup/restore.h"
@@ -404,6 +405,21 @@ TEST_F(BackupHostTest, FollowOutlastsItsStorage) {
               }).ok());
   EXPECT_THAT(source.lines.back(), HasSubstr("away"));
   EXPECT_EQ(repository_.List()->LastManifests().size(), 1u);
+  ExpectRestoresTo(source.All());
+}
+
+TEST_F(BackupHostTest, FollowReplacesAChainThatHasLostAFile) {
+  BackupSite source(1, 1);
+  source.Fill("k", 3);
+  std::string base;
+  ASSERT_TRUE(Follow(source, [&](size_t points) {
+                if (points == 1)
+                  base = storage_.files.extract(storage_.files.begin()).key();
+                return points < 9;  // 80 s
+              }).ok());
+  EXPECT_EQ(
+      backup::ListChains(&repository_, *repository_.List())->at(0).missing_file,
+      base);
   ExpectRestoresTo(source.All());
 }
 
