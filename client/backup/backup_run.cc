@@ -8,6 +8,7 @@
 #include "absl/strings/str_cat.h"
 #include "client/backup/files/prune.h"
 #include "kv/base/plural.h"
+#include "kv/request/backup_status.h"
 #include "raft/planted.h"
 
 namespace kv739::backup {
@@ -17,6 +18,8 @@ constexpr uint64_t kLongestWaitMs = 1000;
 constexpr uint64_t kFirstWarningMs = 30'000;  // without progress
 constexpr uint64_t kWarnEveryMs = 300'000;
 constexpr uint64_t kListEveryMs = 60'000;
+constexpr char kDatedAhead[] =
+    "the last restore point has a date in the future";
 
 // Also true if the clock was set back.
 bool IsOlderThan(uint64_t unix_ms, uint64_t age_ms, uint64_t now_unix_ms) {
@@ -71,6 +74,15 @@ absl::Status BackupRun::Run() {
   return status;
 }
 
+// Groups keep a name's highest date, so a wrong one goes only with the name.
+bool BackupRun::IsDatedAhead(const kv::ClusterFacts& facts) const {
+  constexpr uint64_t kToleranceMs = 60'000;
+  const kv::BackupInfo* const known =
+      FindBackup(facts, job_.holder->info().name);
+  return known != nullptr &&
+         kv::BackupDate(*known) > environment_.WallMillis() + kToleranceMs;
+}
+
 // The empty cluster that replaces a lost one must not become the newest point.
 absl::Status BackupRun::CheckRelated(const kv::ClusterFacts& facts) {
   if (options_.new_cluster) return absl::OkStatus();
@@ -94,6 +106,10 @@ absl::StatusOr<Resumption> BackupRun::PlanAndAcquire(
   if (!plan.ok()) return plan;
   absl::Status status =
       plan->why_new_base.empty() ? absl::OkStatus() : CheckRelated(facts);
+  if (status.ok() && IsDatedAhead(facts)) {
+    job_.why_new_base = kDatedAhead;
+    status = job_.holder->Forget();
+  }
   if (status.ok()) status = job_.holder->Acquire();
   if (!status.ok()) return status;
   const absl::StatusOr<Catalog> catalog = job_.repository->List();
@@ -107,6 +123,7 @@ absl::Status BackupRun::Start() {
   const absl::StatusOr<kv::ClusterFacts> facts = cluster_.Describe();
   if (!facts.ok()) return facts.status();
   if (!std::exchange(job_.has_started, true)) {
+    CheckDate(&environment_);
     job_.name_was_known =
         FindBackup(*facts, job_.holder->info().name) != nullptr;
   }
@@ -221,6 +238,7 @@ absl::Status BackupRun::MakeCut() {
       chains_.back().writer.chain().head.generation) {
     return OtherGeneration();
   }
+  if (IsDatedAhead(cuts_.facts())) return absl::DataLossError(kDatedAhead);
   feed_->Hurry(*cut);
   if (begins_chain) BeginChain(*cut);
   if (scope) check_.emplace(&cluster_, *cut, all_replicas_count_);
@@ -389,8 +407,9 @@ void BackupRun::RemoveLoneNotices() {
 
 void BackupRun::PruneOldChains() {
   if (options_.keep_ms == 0) return;
-  const absl::StatusOr<PruneResult> pruned =
-      Prune(job_.repository, {environment_.WallMillis(), options_.keep_ms});
+  const absl::StatusOr<PruneResult> pruned = Prune(
+      job_.repository,
+      {environment_.WallMillis(), options_.keep_ms + CheckDate(&environment_)});
   if (!pruned.ok()) {
     environment_.OnWarning(absl::StrCat("old restore points were not removed: ",
                                         pruned.status().message()));

@@ -59,6 +59,7 @@ class BackupRun {
   };
   using Contents = ChainWriter::Contents;
 
+  bool IsDatedAhead(const kv::ClusterFacts& facts) const;
   absl::Status CheckRelated(const kv::ClusterFacts& facts);
   absl::StatusOr<Resumption> PlanAndAcquire(const kv::ClusterFacts& facts);
   absl::Status Start();

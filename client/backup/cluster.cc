@@ -53,6 +53,17 @@ bool OwnsSlots(const kv::ClusterFacts& facts, raft::GroupId group) {
   return absl::c_linear_search(facts.owners, group);
 }
 
+uint64_t CheckDate(Environment* environment) {
+  const uint64_t skew_ms = environment->SurveyServers().clock_skew_ms;
+  if (skew_ms > kMaxClockSkewMs) {
+    environment->OnWarning(absl::StrCat(
+        "this host's date differs from the servers' by ", skew_ms / 1000,
+        " s, so dates of restore points and expiry times may be wrong; "
+        "synchronize the clocks"));
+  }
+  return skew_ms;
+}
+
 const kv::BackupInfo* FindBackup(const kv::ClusterFacts& facts,
                                  absl::string_view name) {
   for (const kv::BackupInfo& backup : facts.backups) {

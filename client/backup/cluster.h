@@ -44,6 +44,8 @@ absl::Status Stopped();
 // The same code, with `context` in front of the message.
 absl::Status Annotate(absl::string_view context, const absl::Status& status);
 bool OwnsSlots(const kv::ClusterFacts& facts, raft::GroupId group);
+// Returns the skew between this host's date and the servers', and warns of it.
+uint64_t CheckDate(Environment* environment);
 // Null if the cluster does not know the name.
 const kv::BackupInfo* FindBackup(const kv::ClusterFacts& facts,
                                  absl::string_view name);

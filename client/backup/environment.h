@@ -35,9 +35,12 @@ struct PointInfo {
   bool verified = false;  // the files were compared with the replicas' counts
 };
 
+inline constexpr uint64_t kMaxClockSkewMs = 5000;  // without a warning
+
 // What the servers report through their admin API; empty if none responds.
 struct ServerSurvey {
   std::vector<uint64_t> earlier_generations;  // from before recoveries
+  uint64_t clock_skew_ms = 0;  // between this host and the closest server
 };
 
 class Environment {

@@ -149,6 +149,8 @@ void NameHolder::Withdraw() {
 }
 
 absl::Status NameHolder::Forget() {
+  info_.began_unix_ms = cluster_.environment().WallMillis();
+  info_.point_unix_ms = 0;
   absl::Status status = TakeName(/*forget=*/true);
   if (!status.ok()) return status;
   return cluster_

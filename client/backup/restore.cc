@@ -268,6 +268,7 @@ absl::StatusOr<RestoreResult> RestoreBackup(Environment* environment,
   Cluster cluster(environment, options.patience_ms);
   absl::StatusOr<kv::ClusterFacts> facts = cluster.Describe();
   if (!facts.ok()) return facts.status();
+  CheckDate(environment);
   absl::StatusOr<RestoreSource> source =
       RestoreSource::Open(environment, repository, scratch, options, *facts);
   if (!source.ok()) return source.status();

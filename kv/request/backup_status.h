@@ -3,6 +3,7 @@
 #ifndef KV739_KV_REQUEST_BACKUP_STATUS_H_
 #define KV739_KV_REQUEST_BACKUP_STATUS_H_
 
+#include <algorithm>
 #include <cstdint>
 #include <tuple>
 
@@ -17,13 +18,18 @@ inline bool Supersedes(const BackupInfo& record, const BackupInfo& other) {
          std::tie(other.point_unix_ms, other.chain_lost);
 }
 
-// Since the newest restore point or, without one, since the backup began. The
-// backup program's clock may be ahead.
+// Of the newest restore point or, without one, of the backup's beginning.
+inline uint64_t BackupDate(const BackupInfo& backup) {
+  return backup.point_unix_ms != 0 ? backup.point_unix_ms
+                                   : backup.began_unix_ms;
+}
+
+// The backup program's clock may be ahead. A date far in the future is as bad
+// as one far in the past: it must not silence the alerts.
 inline double BackupAgeSeconds(const BackupInfo& backup, uint64_t now_unix_ms) {
-  const uint64_t since =
-      backup.point_unix_ms != 0 ? backup.point_unix_ms : backup.began_unix_ms;
-  return now_unix_ms > since ? static_cast<double>(now_unix_ms - since) / 1000
-                             : 0;
+  const double ms = static_cast<double>(now_unix_ms) -
+                    static_cast<double>(BackupDate(backup));
+  return (-ms >= kBackupBehindMs ? -ms : std::max(0.0, ms)) / 1000;
 }
 
 }  // namespace kv739::kv

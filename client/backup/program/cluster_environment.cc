@@ -144,15 +144,22 @@ backup::ServerSurvey ClusterEnvironment::SurveyServers() {
   if (!cluster.ok()) return survey;
   v1::RecoverRequest request;  // the first step of a plan, which only reads
   request.set_step(kv::EncodeRecoveryRequest(kv::SurveyServer()));
+  uint64_t skew = UINT64_MAX;
   for (const ServerAnswer& server : (*cluster)->Ask(kPerServer).servers) {
     if (!server.status.ok()) continue;
+    const uint64_t before = WallMillis();
     const auto response =
         (*cluster)->Call<v1::RecoverResponse>(server.address, request, {});
     if (!response.ok()) continue;
     const auto report = kv::DecodeFields<kv::SurveyReport>(response->result());
     if (!report) continue;
     survey.earlier_generations = report->map.recovery.earlier_generations;
-    break;
+    const uint64_t after = std::max(before, WallMillis());
+    const uint64_t nearest = std::clamp(report->unix_ms, before, after);
+    skew = std::min(skew, std::max(nearest, report->unix_ms) -
+                              std::min(nearest, report->unix_ms));
+    survey.clock_skew_ms = skew;
+    if (skew <= backup::kMaxClockSkewMs) break;
   }
   return survey;
 }

@@ -19,6 +19,7 @@
 #include "kv/cluster/slot_route.h"
 #include "kv/directory/directory.h"
 #include "kv/format/records.h"
+#include "kv/request/backup_status.h"
 #include "kv/request/transaction.h"
 #include "server/replica/backup/pause_budget.h"
 #include "tests/support/host_cluster.h"
@@ -421,6 +422,35 @@ TEST_F(BackupHostTest, FollowReplacesAChainThatHasLostAFile) {
       backup::ListChains(&repository_, *repository_.List())->at(0).missing_file,
       base);
   ExpectRestoresTo(source.All());
+}
+
+TEST_F(BackupHostTest, DateInTheFutureDoesNotHideTheAge) {
+  constexpr uint64_t kDayMs = 86'400'000;
+  BackupSite source(1, 1);
+  const auto age = [&] {
+    return kv::BackupAgeSeconds(source.StatsOf(0).backup.named.at(0),
+                                source.WallMillis());
+  };
+  options_.keep_feed = true;
+  source.date += kDayMs;
+  source.survey.clock_skew_ms = kDayMs;
+  ASSERT_TRUE(Create(source).ok());
+  EXPECT_THAT(source.lines.at(0), HasSubstr("by 86400 s"));
+  source.date -= kDayMs;
+  EXPECT_NEAR(age(), 86'400, 10);
+  ASSERT_TRUE(Create(source).ok());
+  EXPECT_NEAR(age(), 0, 10);
+
+  // The date jumps ahead and back while `follow` runs, which prunes nothing.
+  options_.keep_ms = kDayMs / 2;
+  options_.base_every_ms = kDayMs / 2;
+  ASSERT_TRUE(Follow(source, [&](size_t points) {
+                if (points == 3) source.date += kDayMs;
+                if (points == 8) source.date -= kDayMs;
+                return points < 11;
+              }).ok());
+  EXPECT_NEAR(age(), 0, 10);
+  EXPECT_TRUE(storage_.files.contains(source.points[1].manifest));
 }
 
 TEST_F(BackupHostTest, NameIsHeldByOneProgramAtATime) {
