@@ -93,7 +93,14 @@ absl::StatusOr<RestoreSource> RestoreSource::Open(
   description.source =
       repository->storage().url().substr(0, kv::kMaxRestoreSourceBytes);
   description.point = name->number;
-  description.arguments = source.HashArguments(*name);
+  // A point that was asked for has the inverted hash, so that Choose() does not
+  // take it for the newest. Any way to name the same point resumes its restore.
+  const uint64_t hash = source.HashArguments(*name);
+  const uint64_t running =
+      target.restore.running.value_or(kv::Restore()).arguments;
+  description.arguments = running == hash || running == ~hash ? running
+                          : options.point.is_newest()         ? hash
+                                                              : ~hash;
   description.replaces = options.replace;
   const absl::Status mapped = source.MapPrefix();
   if (!mapped.ok()) return mapped;

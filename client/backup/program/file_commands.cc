@@ -100,12 +100,12 @@ Json ChainJson(const ChainInfo& chain) {
 }
 
 void ShowList(const BackupJob& job, const std::vector<ChainInfo>& chains,
-              const std::vector<FileName>& points) {
+              const std::vector<FileName>& points,
+              const std::optional<FileName>& newest) {
   const Context& context = job.reporter.context();
-  Json json = {
-      {"url", job.url()},
-      {"newest_point", points.empty() ? Json() : PointJson(points.back())},
-      {"chains", Json::array()}};
+  Json json = {{"url", job.url()},
+               {"newest_point", PointJson(newest)},
+               {"chains", Json::array()}};
   for (const ChainInfo& chain : chains) {
     json["chains"].push_back(ChainJson(chain));
   }
@@ -243,7 +243,7 @@ absl::Status RunList(const BackupJob& job) {
         absl::StrCat("backup file ", chain.missing_file,
                      " is missing; run `kv739 backup verify`")));
   }
-  ShowList(job, *chains, points);
+  ShowList(job, *chains, points, catalog->Newest(points));
   if (errors.empty() && points.empty()) {
     return absl::NotFoundError("the backup has no restore point yet");
   }

@@ -563,6 +563,21 @@ TEST_F(InterruptedRestoreTest, AbandonDeletesWhatItWrote) {
       absl::IsNotFound(backup::AbandonRestore(&target_, 1000).status()));
 }
 
+TEST_F(BackupHostTest, NewestPointDoesNotResumeTheRestoreOfAnother) {
+  BackupSite site(1, 1);
+  const backup::RestoreOptions wrong{
+      .point = {.number = Create(site).value().point.number}};
+  ASSERT_TRUE(Create(site).ok());
+  site.on_wait = [&] {
+    site.stopped = site.hosts.newest_map()->restore.running.has_value();
+  };
+  ASSERT_TRUE(absl::IsCancelled(Restore(site, wrong).status()));
+  site.on_wait = nullptr;
+  site.stopped = false;
+  EXPECT_THAT(Restore(site).status().message(), HasSubstr("another restore"));
+  EXPECT_TRUE(Restore(site, wrong).value().resumed);
+}
+
 TEST_F(BackupHostTest, NoPointIsSavedDuringARestore) {
   BackupSite site(1, 1);
   options_.keep_feed = true;
