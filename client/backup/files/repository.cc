@@ -109,6 +109,16 @@ absl::StatusOr<StoredManifest> DecodeManifest(
   return *std::move(stored);
 }
 
+// One bad response of the storage does not make a file corrupt.
+template <typename Read>
+auto WithSecondTry(Read read) {
+  auto result = read();
+  if (absl::IsDataLoss(result.status()) ||
+      absl::IsFailedPrecondition(result.status()))
+    result = read();
+  return result;
+}
+
 }  // namespace
 
 bool IsFileProblem(const absl::Status& status) {
@@ -155,12 +165,7 @@ absl::StatusOr<FileRef> Repository::Write(const FileName& name,
     return status;
   }
   if (!read_back) return written;
-  const absl::StatusOr<std::string> stored = Fetch(written.name);
-  if (!stored.ok()) return stored.status();
-  if (*stored != file) {
-    return CorruptFile(written.name,
-                       "the storage returned other bytes than were written");
-  }
+  if (absl::Status status = Read(written).status(); !status.ok()) return status;
   return written;
 }
 
@@ -201,31 +206,39 @@ absl::StatusOr<FileRef> Repository::WriteManifest(const Manifest& manifest) {
 
 absl::StatusOr<std::string> Repository::Fetch(const std::string& name) {
   absl::StatusOr<std::string> bytes = storage_.Get(name);
+  // Unlike a wrong key, this says nothing about the file.
+  if (absl::IsPermissionDenied(bytes.status()))
+    return absl::FailedPreconditionError(bytes.status().message());
   if (!absl::IsNotFound(bytes.status())) return bytes;
   return absl::DataLossError(
       absl::StrCat("backup file ", name, " is missing from ", storage_.url()));
 }
 
 absl::StatusOr<std::string> Repository::Read(const FileRef& file) {
-  absl::StatusOr<std::string> bytes = Fetch(file.name);
-  if (!bytes.ok()) return bytes;
-  if (bytes->size() != file.bytes) {
-    return CorruptFile(
-        file.name, absl::StrCat("it has ", bytes->size(), " bytes instead of ",
-                                file.bytes));
-  }
-  if (Sha256(*bytes) != file.sha256) {
-    return CorruptFile(file.name, "it was changed or replaced (wrong SHA-256)");
-  }
-  return bytes;
+  return WithSecondTry([&]() -> absl::StatusOr<std::string> {
+    absl::StatusOr<std::string> bytes = Fetch(file.name);
+    if (!bytes.ok()) return bytes;
+    if (bytes->size() != file.bytes) {
+      return CorruptFile(file.name,
+                         absl::StrCat("it has ", bytes->size(),
+                                      " bytes instead of ", file.bytes));
+    }
+    if (Sha256(*bytes) != file.sha256) {
+      return CorruptFile(file.name,
+                         "it was changed or replaced (wrong SHA-256)");
+    }
+    return bytes;
+  });
 }
 
 absl::StatusOr<StoredManifest> Repository::ReadManifest(const FileName& name) {
-  std::string text = name.ToString();
-  absl::StatusOr<std::string> bytes = Fetch(text);
-  if (!bytes.ok()) return bytes.status();
-  FileRef file{std::move(text), bytes->size(), Sha256(*bytes)};
-  return DecodeManifest(std::move(file), *std::move(bytes), key_);
+  return WithSecondTry([&]() -> absl::StatusOr<StoredManifest> {
+    std::string text = name.ToString();
+    absl::StatusOr<std::string> bytes = Fetch(text);
+    if (!bytes.ok()) return bytes.status();
+    FileRef file{std::move(text), bytes->size(), Sha256(*bytes)};
+    return DecodeManifest(std::move(file), *std::move(bytes), key_);
+  });
 }
 
 absl::StatusOr<StoredManifest> Repository::ReadManifest(const FileRef& file) {

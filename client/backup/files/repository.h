@@ -2,7 +2,8 @@
 //
 // Errors name the file. DATA_LOSS: it is missing, cut, changed or of another
 // chain. PERMISSION_DENIED: it needs a key, or another one. UNIMPLEMENTED: its
-// format is newer than this program. Others are the storage's.
+// format is newer than this program. Others are the storage's, whose denial of
+// a read becomes FAILED_PRECONDITION.
 #ifndef KV739_CLIENT_BACKUP_FILES_REPOSITORY_H_
 #define KV739_CLIENT_BACKUP_FILES_REPOSITORY_H_
 

@@ -346,7 +346,7 @@ TEST_F(BackupFiles, AWriteIsReadBack) {
     return absl::OkStatus();
   };
   EXPECT_TRUE(Fails(repository_.WriteNotice({NewChainName(kNoon, 1)}).status(),
-                    Code::kDataLoss, "other bytes"));
+                    Code::kDataLoss, "wrong SHA-256"));
 }
 
 // ---- merge ----
@@ -673,6 +673,29 @@ TEST_F(BackupFiles, VerifyFailsIfItCannotTell) {
             Code::kCancelled);
 }
 
+TEST_F(BackupFiles, OneBadResponseIsNoCorruption) {
+  AddChain(kNoon);
+  const Files good = storage_.files;
+  for (const auto& file : good) {
+    for (const bool denied : {false, true}) {
+      int reads = 0;
+      storage_.before = [&](Call, const std::string& name) {
+        storage_.files = good;
+        if (name != file.first || ++reads > 1) return absl::OkStatus();
+        storage_.files[name].pop_back();
+        return denied ? absl::PermissionDeniedError("403") : absl::OkStatus();
+      };
+      EXPECT_EQ(Problems(), "");
+    }
+  }
+  storage_.before = [](Call, const std::string& name) {
+    return name.ends_with(".base") ? absl::PermissionDeniedError("403")
+                                   : absl::OkStatus();
+  };
+  EXPECT_TRUE(Fails(VerifyBackup(&repository_, &scratch_).status(),
+                    Code::kFailedPrecondition, "403"));
+}
+
 // ---- list and history ----
 
 TEST_F(BackupFiles, AListReadsTwoManifestsOfEachChain) {
@@ -688,7 +711,7 @@ TEST_F(BackupFiles, AListReadsTwoManifestsOfEachChain) {
   };
   const std::vector<ChainInfo> chains =
       ListChains(&repository_, catalog).value();
-  EXPECT_EQ(reads, 4);
+  EXPECT_EQ(reads, 5);  // the corrupt one twice
   ASSERT_EQ(chains.size(), 2);
   EXPECT_EQ(chains[0].name, "nightly");
   EXPECT_EQ(chains[0].generation, 7);
