@@ -161,19 +161,12 @@ absl::Status RestoreSource::MapPrefix() {
 }
 
 void RestoreSource::Announce() const {
-  constexpr uint64_t kMuchOlderMs = 60'000;
   environment_->OnNote(absl::StrCat("restore point ", point_.number, " of ",
                                     FormatDate(point_.unix_ms)));
   if (options_->point.loose) {
     environment_->OnWarning(
         "--loose adds all later events that were saved: this is not one "
         "instant, and transactions may be half done");
-  }
-  const uint64_t wanted = options_->point.at_unix_ms.value_or(0);
-  if (wanted > point_.unix_ms + kMuchOlderMs) {
-    environment_->OnWarning(absl::StrCat(
-        "this is ", (wanted - point_.unix_ms) / 1000, " s before ",
-        FormatDate(wanted), "; the backup has no restore point in between"));
   }
 }
 

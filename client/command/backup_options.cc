@@ -5,6 +5,7 @@
 
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
+#include "absl/strings/str_replace.h"
 #include "client/admin/report/byte_size.h"
 #include "client/admin/report/move_view.h"
 #include "client/admin/report/operation_json.h"
@@ -107,11 +108,14 @@ uint64_t RateArgument(const std::string& word) {
 }
 
 uint64_t DateArgument(const std::string& word) {
+  const std::string date =
+      absl::StrReplaceAll(word, {{",", "."}, {"UTC", "Z"}, {"GMT", "Z"}});
   absl::Time time;
   // A space in the format also matches no space.
   for (const char* format :
-       {"%Y-%m-%d%ET%H:%M:%E*S %Ez", "%Y-%m-%d %H:%M:%E*S %Ez"}) {
-    if (absl::ParseTime(format, word, &time, nullptr) &&
+       {"%Y-%m-%d%ET%H:%M:%E*S %Ez", "%Y-%m-%d %H:%M:%E*S %Ez",
+        "%Y-%m-%d%ET%H:%M %Ez", "%Y-%m-%d %H:%M %Ez"}) {
+    if (absl::ParseTime(format, date, &time, nullptr) &&
         time >= absl::UnixEpoch() &&
         absl::ToCivilYear(time, absl::UTCTimeZone()).year() <= 9999) {
       return absl::ToUnixMillis(time);

@@ -164,7 +164,7 @@ def reject_bad_input() -> None:
         fails(f"{command} backups/none", 1)
     fails(f"backup verify {MAIN} --key-file notes/todo.txt", 2, "notes/todo.txt")
     fails(f"restore {MAIN} --replace --at 2001-01-01T00:00:00Z", 1, *ends)
-    fails(f"restore {MAIN} --replace --at '2999-01-01 00:00:00+01:00'", 1, *ends)
+    fails(f"restore {MAIN} --replace --dry-run --at '2999-01-01 00:00+01:00'", 0, ends[1])
     fails(f"restore {MAIN} --replace --cut 999", 1, *ends)
     fails(f"restore {MAIN}", 1, "--replace", "nothing was written")
     fails(f"restore {MAIN} --prefix o --as {'x' * 250}", 1, "rders/1", "nothing was written")

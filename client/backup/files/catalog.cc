@@ -65,13 +65,8 @@ std::optional<FileName> Choose(const Catalog& catalog,
                                const PointChoice& choice) {
   if (choice.is_newest()) return catalog.Newest(candidates);
   for (auto point = candidates.rbegin(); point != candidates.rend(); ++point) {
-    if (choice.number) {
-      if (point->number == *choice.number) return *point;
-    } else if (point->unix_ms <= *choice.at_unix_ms) {
-      if (point == candidates.rbegin() &&
-          *choice.at_unix_ms - point->unix_ms > kGapMs) {
-        break;
-      }
+    if (choice.number ? point->number == *choice.number
+                      : point->unix_ms <= *choice.at_unix_ms) {
       return *point;
     }
   }

@@ -102,7 +102,7 @@ struct PointChoice {
 // The newest point by default. For a date, the last point not after it, however
 // much older that is: the caller should show its date. NOT_FOUND, with the
 // first and the last point and the gaps, for an unknown number, and for a date
-// before the first point or more than a minute after the last. DATA_LOSS if the
+// before the first point. DATA_LOSS if the
 // point that would be chosen has a notice, but its manifest is missing.
 absl::StatusOr<FileName> ChoosePoint(const Catalog& catalog,
                                      const PointChoice& choice);

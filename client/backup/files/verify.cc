@@ -38,6 +38,17 @@ void NoteFiles(absl::string_view what, const std::vector<std::string>& names,
   result->notes.push_back(std::move(note));
 }
 
+void WarnOfGap(const FileName& point, const PointChoice& choice,
+               const Warn& warn) {
+  constexpr uint64_t kMuchOlderMs = 60'000;
+  const uint64_t wanted = choice.at_unix_ms.value_or(0);
+  if (wanted <= point.unix_ms + kMuchOlderMs) return;
+  warn(absl::StrCat(DescribePoint(point), " is ",
+                    (wanted - point.unix_ms) / 1000, " s before ",
+                    FormatDate(wanted),
+                    "; the backup has no restore point in between"));
+}
+
 class Verifier {
  public:
   Verifier(Repository* repository, Storage* scratch,
@@ -244,9 +255,10 @@ std::optional<FileName> NewestWholePoint(Repository* repository,
   return best;
 }
 
-absl::StatusOr<FileName> ChooseSoundPoint(
-    Repository* repository, Catalog catalog, const PointChoice& choice,
-    const std::function<void(const std::string&)>& warn) {
+absl::StatusOr<FileName> ChooseSoundPoint(Repository* repository,
+                                          Catalog catalog,
+                                          const PointChoice& choice,
+                                          const Warn& warn) {
   for (bool first = true;; first = false) {
     absl::StatusOr<FileName> name = ChoosePoint(catalog, choice);
     if (!name.ok()) return name;
@@ -262,7 +274,10 @@ absl::StatusOr<FileName> ChooseSoundPoint(
           " was saved during a restore, so it may mix two states or lack keys",
           skips ? "; using an earlier point" : ""));
     }
-    if (!skips) return name;
+    if (!skips) {
+      WarnOfGap(*name, choice, warn);
+      return name;
+    }
     for (Catalog::File& file : catalog.files) {
       if (file.name.number == name->number && file.name.IsManifest())
         file.name.kind = FileName::Kind::kManifest;

@@ -58,12 +58,15 @@ absl::StatusOr<VerifyResult> VerifyBackup(Repository* repository,
 std::optional<FileName> NewestWholePoint(Repository* repository,
                                          const Catalog& catalog);
 
+using Warn = std::function<void(const std::string& line)>;
+
 // ChoosePoint() for a reader of the keys. Release 0.3.0 saved points while keys
 // were half restored; only their numbers choose these. `warn` gets what the
 // operator should know about the point.
-absl::StatusOr<FileName> ChooseSoundPoint(
-    Repository* repository, Catalog catalog, const PointChoice& choice,
-    const std::function<void(const std::string&)>& warn);
+absl::StatusOr<FileName> ChooseSoundPoint(Repository* repository,
+                                          Catalog catalog,
+                                          const PointChoice& choice,
+                                          const Warn& warn);
 
 }  // namespace kv739::backup
 

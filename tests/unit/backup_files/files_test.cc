@@ -467,9 +467,9 @@ TEST_F(BackupFiles, PointsAreChosenByNumberOrDate) {
   EXPECT_EQ(at(30'000)->number, 3);
   EXPECT_EQ(at(29'999)->number, 2);
   EXPECT_EQ(at(kHour)->number, 4);
-  EXPECT_EQ(at(kHour + 100'000)->number, 8);
-  for (const auto& none :
-       {at(19'999), at(kHour + 100'001), Choose({.number = 5})}) {
+  EXPECT_EQ(ChooseSound({.at_unix_ms = kNoon + kDay}).number, 8);
+  EXPECT_THAT(warnings_, testing::HasSubstr("82760 s before"));
+  for (const auto& none : {at(19'999), Choose({.number = 5})}) {
     EXPECT_TRUE(Fails(none.status(), Code::kNotFound,
                       "from point 2 (2026-12-26T12:00:20.000Z) to point 8 "
                       "(2026-12-26T13:00:40.000Z); it has none between "

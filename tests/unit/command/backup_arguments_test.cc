@@ -47,7 +47,9 @@ TEST(BackupArguments, DatesNameOneInstantInAnyZone) {
   constexpr uint64_t kUnixMs = 1'773'480'600'000;
   for (const std::string date :
        {"2026-03-14T09:30:00Z", "2026-03-14t09:30:00z", "2026-03-14 09:30:00Z",
-        "2026-03-14T10:30:00+01:00", "2026-03-14 04:00:00.000 -0530"}) {
+        "2026-03-14T10:30:00+01:00", "2026-03-14 04:00:00.000 -0530",
+        "2026-03-14 09:30:00 UTC", "2026-03-14T09:30+00:00",
+        "2026-03-14 09:30 GMT", "2026-03-14T09:30:00,000000001+00:00"}) {
     EXPECT_EQ(BackupArgumentsOf("restore b --at '" + date + "'").at_unix_ms,
               kUnixMs)
         << date;
@@ -81,6 +83,7 @@ TEST(BackupArguments, ReadsSizesTimesNumbersAndSlots) {
 TEST(BackupArguments, RejectsWhatCouldMeanSomethingElse) {
   const std::vector<std::pair<std::string, std::string>> cases = {
       {"restore b --at 2026-03-14T09:30:00", "such as 2026-03-14T09:30:00Z"},
+      {"restore b --at '2026-03-14 09:30 UTC+1'", "time zone"},
       {"restore b --at 2026-03-14", "time zone"},
       {"restore b --at 2026-02-30T09:30:00Z", "not a date"},
       {"restore b --at infinite-future", "not a date"},
