@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "absl/algorithm/container.h"
+#include "absl/strings/escaping.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "client/backup/files/prune.h"
@@ -378,6 +379,11 @@ absl::Status BackupRun::EndCheck() {
   if (!status.ok()) return status;
   job_.result.keys = check_->of_files().all.keys;
   job_.result.bytes = check_->bytes();
+  if (job_.result.keys == 0 && !options_.prefix.empty()) {
+    environment_.OnWarning(absl::StrCat(
+        "no key begins with \"", absl::Utf8SafeCHexEscape(options_.prefix),
+        "\", so the backup is empty; --prefix takes no wildcards"));
+  }
   all_replicas_count_ = job_.from_leaders = false;
   done_ = !continuous_;
   RemoveLoneNotices();

@@ -55,6 +55,7 @@ class RestoreRun {
         source_.Survey(target_.facts(), /*checks_room=*/!result_.resumed);
     if (!survey.ok()) return survey.status();
     if (!survey->hash_key.empty()) status = CheckTakesHashes(survey->hash_key);
+    if (survey->keys + survey->expired == 0) status = CheckUnmatchedPrefix();
     if (!status.ok()) return status;
     expected_ = survey->persistent;
     result_.keys = survey->keys;
@@ -116,6 +117,28 @@ class RestoreRun {
         absl::Utf8SafeCHexEscape(**key),
         "\"; use --replace to replace them, or --prefix P --as Q to restore "
         "beside them"));
+  }
+
+  // The prefix may have a typo, or may really have been empty at the point.
+  absl::Status CheckUnmatchedPrefix() {
+    const std::string& prefix = source_.source_prefix();
+    if (prefix.empty() || !target_.restore().slots.empty())
+      return absl::OkStatus();
+    const std::string what =
+        absl::StrCat("the restore point has no keys with the prefix \"",
+                     absl::Utf8SafeCHexEscape(prefix), "\"");
+    if (options_.replace && prefix != result_.prefix && !result_.resumed) {
+      const absl::StatusOr<std::optional<std::string>> key = target_.FindKey();
+      if (!key.ok()) return key.status();
+      if (key->has_value()) {
+        return absl::FailedPreconditionError(
+            absl::StrCat(what,
+                         ", so --replace would only delete keys; correct "
+                         "--prefix, or use `kv739 del --prefix`"));
+      }
+    }
+    cluster_.environment().OnWarning(what);
+    return absl::OkStatus();
   }
 
   // Servers check the feature level first, even of a transaction that can never

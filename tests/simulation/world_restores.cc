@@ -151,7 +151,7 @@ void Restores::PlanInPlace() {
   job.options.replace = random_.Chance(5, 6);
   if (random_.Chance(2, 3)) return;
   job.options.as = job.prefix = CopyOf(job.prefix);
-  job.options.replace = random_.Chance(1, 2);
+  job.options.replace = random_.Chance(1, 2) && !job.keys.empty();
   for (auto& [key, value] : std::exchange(job.keys, {})) {
     job.keys[CopyOf(key)] = std::move(value);
   }

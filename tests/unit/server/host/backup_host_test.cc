@@ -618,6 +618,23 @@ TEST_F(BackupHostTest, RestoresBesideAndInPlace) {
   EXPECT_EQ(site.Get("old/0").value, "v0");
 }
 
+TEST_F(BackupHostTest, PrefixThatMatchesNothingIsReported) {
+  BackupSite site(1, 1);
+  site.Fill("orders/", 2);
+  ASSERT_TRUE(Create(site).ok());
+  EXPECT_THAT(
+      Restore(site, {.prefix = "order/", .as = "orders/", .replace = true})
+          .status()
+          .message(),
+      HasSubstr("would only delete"));
+  EXPECT_TRUE(Restore(site, {.prefix = "order/", .replace = true}).ok());
+  EXPECT_THAT(site.lines.back(), HasSubstr("no keys with the prefix"));
+  storage_.files.clear();
+  options_.prefix = "orders/*";
+  EXPECT_TRUE(Create(site).ok());
+  EXPECT_THAT(site.lines.back(), HasSubstr("no wildcards"));
+}
+
 TEST_F(BackupHostTest, DeletesMoreThanATransactionMayTouch) {
   BackupSite site(1, 1);
   site.Fill("k", 1);
