@@ -9,6 +9,7 @@
 #define KV739_CLIENT_BACKUP_STORAGE_H_
 
 #include <cstdint>
+#include <map>
 #include <string>
 #include <vector>
 
@@ -19,6 +20,7 @@
 namespace kv739::backup {
 
 inline constexpr uint64_t kMaxFileBytes = 64 << 20;
+inline constexpr size_t kMaxBatchFiles = 64;  // of GetMany() and DeleteMany()
 
 struct StoredFile {
   std::string name;
@@ -45,6 +47,18 @@ class Storage {
   }
   // OK if there is no such file.
   virtual absl::Status Delete(const std::string& name) = 0;
+  // A storage with slow requests overlaps those of these two. GetMany() may
+  // leave out any file, for which the caller then uses Get().
+  virtual std::map<std::string, std::string> GetMany(
+      const std::vector<std::string>& /*names*/) {
+    return {};
+  }
+  virtual absl::Status DeleteMany(const std::vector<std::string>& names) {
+    for (const std::string& name : names) {
+      if (absl::Status status = Delete(name); !status.ok()) return status;
+    }
+    return absl::OkStatus();
+  }
   // For messages. It has no credentials.
   virtual std::string url() const = 0;
 };

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "absl/strings/escaping.h"
+#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "client/backup/files/block_file.h"
 #include "kv/base/fields.h"
@@ -143,9 +144,24 @@ void Chain::Add(const Manifest& manifest, FileRef file) {
   last = std::move(file);
 }
 
+ReadAhead* Repository::ReadAheadOf(absl::string_view name) {
+  if (absl::EndsWith(name, ".events")) return &events_;
+  return absl::EndsWith(name, ".point") || absl::EndsWith(name, ".manifest")
+             ? &manifests_
+             : nullptr;
+}
+
+void Repository::NoteListing(const std::vector<StoredFile>& listing) {
+  for (const StoredFile& file : listing) {
+    if (ReadAhead* ahead = ReadAheadOf(file.name)) ahead->AddListed(file);
+  }
+}
+
 absl::StatusOr<Catalog> Repository::List() {
   const absl::StatusOr<std::vector<StoredFile>> listing = storage_.List();
   if (!listing.ok()) return listing.status();
+  manifests_ = events_ = {};
+  NoteListing(*listing);
   return Catalog::FromListing(*listing);
 }
 
@@ -205,7 +221,9 @@ absl::StatusOr<FileRef> Repository::WriteManifest(const Manifest& manifest) {
 }
 
 absl::StatusOr<std::string> Repository::Fetch(const std::string& name) {
-  absl::StatusOr<std::string> bytes = storage_.Get(name);
+  ReadAhead* const ahead = ReadAheadOf(name);
+  absl::StatusOr<std::string> bytes =
+      ahead != nullptr ? ahead->Get(&storage_, name) : storage_.Get(name);
   // Unlike a wrong key, this says nothing about the file.
   if (absl::IsPermissionDenied(bytes.status()))
     return absl::FailedPreconditionError(bytes.status().message());
@@ -291,6 +309,7 @@ absl::Status Repository::CheckPresent(const Chain& chain) {
   const absl::StatusOr<std::vector<StoredFile>> listing =
       storage_.ListFolder(std::string(FolderOf(chain.last.name)));
   if (!listing.ok()) return listing.status();
+  NoteListing(*listing);
   for (const auto* files :
        {&chain.base, &chain.events, &chain.notices, &chain.manifests}) {
     for (const FileRef& file : *files) {

@@ -18,6 +18,7 @@
 #include "absl/status/statusor.h"
 #include "absl/strings/string_view.h"
 #include "client/backup/files/manifest.h"
+#include "client/backup/files/read_ahead.h"
 #include "client/backup/files/record_file.h"
 #include "client/backup/storage.h"
 
@@ -139,10 +140,14 @@ class Repository {
   absl::Status CheckPresent(const Chain& chain);
 
  private:
+  ReadAhead* ReadAheadOf(absl::string_view name);  // null for other kinds
+  void NoteListing(const std::vector<StoredFile>& listing);
   absl::StatusOr<std::string> Fetch(const std::string& name);
 
   Storage& storage_;
   const std::optional<EncryptionKey> key_;
+  ReadAhead manifests_;
+  ReadAhead events_;
 };
 
 }  // namespace kv739::backup

@@ -51,6 +51,7 @@ class S3Storage : public Storage {
   S3Storage(S3Address address, S3CredentialSource credentials,
             const StorageOptions& options, const S3Limits& limits)
       : address_(std::move(address)),
+        options_(options),
         limits_(limits),
         stop_([stop = options.stop_retrying] { return stop && stop(); }),
         credentials_(std::move(credentials)),
@@ -102,6 +103,23 @@ class S3Storage : public Storage {
     return BadListing("a listing that never ends");
   }
 
+  std::map<std::string, std::string> GetMany(
+      const std::vector<std::string>& names) override {
+    auto results = Overlap(&S3Storage::Get, names);
+    std::map<std::string, std::string> files;
+    for (size_t n = 0; n < names.size(); ++n) {
+      if (results[n].ok()) files[names[n]] = *std::move(results[n]);
+    }
+    return files;
+  }
+
+  absl::Status DeleteMany(const std::vector<std::string>& names) override {
+    absl::Status status;
+    for (const absl::Status& one : Overlap(&S3Storage::Delete, names))
+      status.Update(one);
+    return status;
+  }
+
   std::string url() const override { return address_.Describe(""); }
 
  private:
@@ -111,6 +129,25 @@ class S3Storage : public Storage {
     std::vector<StoredFile> files;
     size_t foreign = 0;
   };
+
+  // Each request has a thread and a connection of its own.
+  template <typename Result>
+  std::vector<Result> Overlap(Result (S3Storage::*call)(const std::string&),
+                              const std::vector<std::string>& names) {
+    while (helpers_.size() < names.size()) {
+      helpers_.push_back(std::make_unique<S3Storage>(address_, credentials_,
+                                                     options_, limits_));
+    }
+    std::vector<Result> results(names.size());
+    std::vector<std::thread> threads;
+    threads.reserve(names.size());
+    for (size_t n = 0; n < names.size(); ++n) {
+      threads.emplace_back(
+          [&, n] { results[n] = (*helpers_[n].*call)(names[n]); });
+    }
+    for (std::thread& thread : threads) thread.join();
+    return results;
+  }
 
   absl::Status BadListing(absl::string_view what) const {
     return absl::FailedPreconditionError(absl::StrCat(
@@ -206,10 +243,12 @@ class S3Storage : public Storage {
   }
 
   const S3Address address_;
+  const StorageOptions options_;
   const S3Limits limits_;
   const std::function<bool()> stop_;
   S3CredentialSource credentials_;
   S3Connection connection_;
+  std::vector<std::unique_ptr<S3Storage>> helpers_;  // of Overlap()
 };
 
 }  // namespace

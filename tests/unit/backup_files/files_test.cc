@@ -451,6 +451,37 @@ TEST_P(AnyBackupFiles, AMergeGoesOnAfterStorageErrorsAndCleansUp) {
   EXPECT_EQ(state, chain.state);
 }
 
+TEST_F(BackupFiles, ALongChainIsReadInFewRoundTrips) {
+  struct Batching : MemoryStorage {
+    int round_trips = 0;
+    Files GetMany(const std::vector<std::string>& names) override {
+      ++round_trips;
+      Files found;
+      for (const std::string& name : names) found[name] = files.at(name);
+      return found;
+    }
+  } storage;
+  Repository repository(&storage, std::nullopt);
+  ChainBuilder chain(&repository, kNoon);
+  chain.WriteBase(1);
+  for (size_t round = 0; round < 3 * kMaxBatchFiles; ++round) {
+    chain.Put(absl::StrCat(round), "v");
+    chain.Commit({.point = round % 3 != 0});
+  }
+  storage.before = [&](Call, const std::string&) {
+    ++storage.round_trips;
+    return absl::OkStatus();
+  };
+  const Chain files =
+      repository.LoadChain(repository.List()->Points().back()).value();
+  EXPECT_EQ(ReadModelState(StateReader::Create(&repository, &scratch_, files,
+                                               chain.CutNow())
+                               .get())
+                .value(),
+            chain.state);
+  EXPECT_EQ(storage.round_trips, 1 + 2 * (1 + 3));
+}
+
 // ---- choosing a point ----
 
 TEST_F(BackupFiles, PointsAreChosenByNumberOrDate) {

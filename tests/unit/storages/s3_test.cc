@@ -64,6 +64,19 @@ TEST_F(S3StorageTest, KeepsTheContractWithAVirtualHostAndAToken) {
   ExpectStorageContract(*Open("bucket"), 100);
 }
 
+TEST_F(S3StorageTest, UsesAConnectionForEachFileOfABatch) {
+  mock_.Store("p/a", "1");
+  mock_.Store("p/b", "2");
+  const auto storage = Open();
+  EXPECT_EQ(storage->GetMany({"a", "missing", "b"}),
+            (std::map<std::string, std::string>{{"a", "1"}, {"b", "2"}}));
+  mock_.Script(MockS3::Error(403, "AccessDenied"));
+  EXPECT_TRUE(absl::IsPermissionDenied(storage->DeleteMany({"a", "b"})));
+  EXPECT_TRUE(storage->DeleteMany({"a", "missing", "b"}).ok());
+  EXPECT_EQ(mock_.connections(), 3);
+  EXPECT_EQ(Listed(*storage), Lines());
+}
+
 TEST_F(S3StorageTest, ChecksTheCertificate) {
   const test::Issued ca = test::IssueRoot("ca");
   const test::Issued certificate = test::Issue(ca, {.name = "s3"});
