@@ -28,6 +28,10 @@ bool IsOlderThan(uint64_t unix_ms, uint64_t age_ms, uint64_t now_unix_ms) {
                                  : unix_ms - now_unix_ms) >= age_ms;
 }
 
+std::string NotPruned(const absl::Status& why) {
+  return absl::StrCat("old restore points were not removed: ", why.message());
+}
+
 absl::Status OtherGeneration() {
   return absl::DataLossError("the cluster was recovered or created again");
 }
@@ -180,11 +184,13 @@ absl::Status BackupRun::Step() {
   if (status.ok() && cluster_.now() >= CutAt()) status = MakeCut();
   if (status.ok()) status = CommitIfDue();
   if (status.ok() && check_) status = AdvanceCheck();
+  if (status.ok() && !point_ && !job_.to_delete.empty()) DeleteBatch();
   if (status.ok() && !done_) status = job_.holder->Advance(feed_->groups());
   return status.ok() && !done_ ? CheckPatience() : status;
 }
 
 uint64_t BackupRun::WakeAt() const {
+  if (!point_ && !job_.to_delete.empty()) return 0;
   return std::min({cluster_.After(kLongestWaitMs), CutAt(),
                    ReadsEvents() ? feed_->wake_at() : kNever,
                    chains_.back().base.wake_at(), job_.holder->wake_at(),
@@ -287,12 +293,13 @@ absl::Status BackupRun::CommitIfDue() {
 
 // Work that blocks, at the time when the next point is farthest away.
 absl::Status BackupRun::AfterPoint() {
-  if (cluster_.now() < list_at_) return absl::OkStatus();
+  if (cluster_.now() < list_at_ && !job_.prune_is_due) return absl::OkStatus();
   absl::Status status;
   for (const ActiveChain& one : chains_) {
     if (status.ok()) status = job_.repository->CheckPresent(one.writer.chain());
   }
   list_at_ = cluster_.After(kListEveryMs);
+  if (status.ok() && std::exchange(job_.prune_is_due, false)) PlanPruning();
   return status;
 }
 
@@ -387,7 +394,7 @@ absl::Status BackupRun::EndCheck() {
   all_replicas_count_ = job_.from_leaders = false;
   done_ = !continuous_;
   RemoveLoneNotices();
-  if (continuous_ && !has_points) PruneOldChains();
+  if (!has_points) job_.prune_is_due = options_.keep_ms != 0;
   return absl::OkStatus();
 }
 
@@ -411,20 +418,28 @@ void BackupRun::RemoveLoneNotices() {
   lone_notices_.clear();
 }
 
-void BackupRun::PruneOldChains() {
-  if (options_.keep_ms == 0) return;
-  const absl::StatusOr<PruneResult> pruned = Prune(
-      job_.repository,
-      {environment_.WallMillis(), options_.keep_ms + CheckDate(&environment_)});
-  if (!pruned.ok()) {
-    environment_.OnWarning(absl::StrCat("old restore points were not removed: ",
-                                        pruned.status().message()));
-    return;
+void BackupRun::PlanPruning() {
+  const Chain& verified = chains_.front().writer.chain();
+  absl::StatusOr<PruneResult> plan =
+      PlanPrune(job_.repository,
+                {.now_unix_ms = environment_.WallMillis(),
+                 .keep_ms = options_.keep_ms + CheckDate(&environment_),
+                 .intact_chain = std::string(FolderOf(verified.last.name))});
+  if (!plan.ok()) return environment_.OnWarning(NotPruned(plan.status()));
+  for (const std::string& line : plan->warnings) environment_.OnWarning(line);
+  for (const std::string& chain : plan->chains) {
+    environment_.OnNote(absl::StrCat("removing the old chain ", chain));
   }
-  for (const std::string& line : pruned->warnings) environment_.OnWarning(line);
-  for (const std::string& chain : pruned->chains) {
-    environment_.OnNote(absl::StrCat("removed the old chain ", chain));
-  }
+  job_.to_delete = std::move(plan->batches);
+}
+
+void BackupRun::DeleteBatch() {
+  const absl::Status status =
+      job_.repository->storage().DeleteMany(job_.to_delete.front());
+  job_.to_delete.pop_front();
+  if (status.ok()) return;
+  environment_.OnWarning(NotPruned(status));
+  job_.to_delete.clear();
 }
 
 // ---- patience ----

@@ -9,6 +9,7 @@
 #define KV739_CLIENT_BACKUP_BACKUP_RUN_H_
 
 #include <cstdint>
+#include <deque>
 #include <list>
 #include <optional>
 #include <string>
@@ -39,6 +40,8 @@ struct BackupJob {
   bool name_was_known = false;  // to the cluster, before this program
   bool has_started = false;
   bool has_written = false;
+  bool prune_is_due = false;
+  std::deque<std::vector<std::string>> to_delete;  // see PlanPrune()
   BackupResult result;
 };
 
@@ -82,7 +85,8 @@ class BackupRun {
   absl::Status AdvanceCheck();
   absl::Status EndCheck();
   void RemoveLoneNotices();
-  void PruneOldChains();
+  void PlanPruning();
+  void DeleteBatch();
 
   void Progressed();
   absl::Status CheckPatience();

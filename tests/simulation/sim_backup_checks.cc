@@ -102,8 +102,14 @@ std::optional<backup::Chain> BackupChecks::LoadWhole(
 void BackupChecks::OnFileChanged(const std::string& name,
                                  uint64_t kept_since_unix_ms) {
   const std::optional<backup::FileName> file = backup::FileName::Parse(name);
-  if (!file) return;
   const bool stored = files_.files.contains(name);
+  if (stored && name == backup::PruneMarker(backup::FolderOf(name))) {
+    for (const auto& [manifest, point] : std::map(points_)) {
+      if (point.manifest.chain == backup::FolderOf(name))
+        OnDeleted(point.manifest, kept_since_unix_ms);
+    }
+  }
+  if (!file) return;
   world_->journal().Note(stored ? "file stored" : "file deleted", file->number,
                          static_cast<uint64_t>(file->kind), file->part);
   if (!stored) return OnDeleted(*file, kept_since_unix_ms);

@@ -32,7 +32,7 @@ class Pruner {
 
   absl::StatusOr<PruneResult> Run() {
     absl::Status status = ChooseChains();
-    if (status.ok()) status = FinishEarlierPrunes();
+    if (status.ok()) FinishEarlierPrunes();
     for (const auto& [chain, folder] : folders_) {
       if (!status.ok()) break;
       if (folder.obsolete || IsAbandoned(chain, folder)) {
@@ -129,6 +129,7 @@ class Pruner {
 
   // Reads every file: a changed one has the same size in the listing.
   absl::Status CheckComplete(const ChainInfo& info) {
+    if (info.folder == options_.intact_chain) return absl::OkStatus();
     if (!info.last_point) {
       return absl::DataLossError("it has no restore point");
     }
@@ -164,36 +165,36 @@ class Pruner {
     return last_written < Ago(keep_ms);
   }
 
-  absl::Status FinishEarlierPrunes() {
+  void FinishEarlierPrunes() {
     std::set<std::string> chains;
     for (const StoredFile& file : catalog_.pruned) {
       const std::string chain(FolderOf(file.name));
       chains.insert(chain);
-      if (file.name == PruneMarker(chain)) continue;
-      absl::Status status = Remove(file.name, file.bytes);
-      if (!status.ok()) return status;
+      if (file.name != PruneMarker(chain)) Remove(file.name, file.bytes);
     }
     for (const std::string& chain : chains) {
-      if (absl::Status status = Unmark(chain); !status.ok()) return status;
+      Queue(PruneMarker(chain), /*alone=*/true);
       result_.chains.push_back(chain);
     }
-    return absl::OkStatus();
   }
 
   absl::Status RemoveChain(const std::string& chain, const Folder& folder) {
-    absl::Status status = Mark(chain);
+    absl::Status marked =
+        options_.dry_run ? absl::OkStatus()
+                         : repository_.storage().Put(PruneMarker(chain), "");
+    // Pruning is the way out of a full storage. Without a marker, order counts.
+    if (!marked.ok() && !absl::IsResourceExhausted(marked)) return marked;
     for (const bool manifests : {true, false}) {
-      for (auto file = folder.files.rbegin();
-           file != folder.files.rend() && status.ok(); ++file) {
+      for (auto file = folder.files.rbegin(); file != folder.files.rend();
+           ++file) {
         if (file->name.IsManifest() != manifests) continue;
-        status = Remove(file->name.ToString(), file->bytes);
+        Remove(file->name.ToString(), file->bytes, /*alone=*/!marked.ok());
       }
     }
-    for (const std::string& name : folder.temporary) {
-      if (status.ok()) status = Remove(name, 0);
-    }
+    for (const std::string& name : folder.temporary) Remove(name, 0);
     if (folder.has_manifest) result_.chains.push_back(chain);
-    return status.ok() ? Unmark(chain) : status;
+    Queue(PruneMarker(chain), /*alone=*/true);
+    return absl::OkStatus();
   }
 
   // Files that no manifest names, from before a point that is a day old.
@@ -215,10 +216,7 @@ class Pruner {
       for (const FileRef& named : manifest.events) unnamed.erase(named.name);
       if (manifest.notice) unnamed.erase(manifest.notice->name);
     }
-    for (const auto& [name, bytes] : unnamed) {
-      if (absl::Status status = Remove(name, bytes); !status.ok())
-        return status;
-    }
+    for (const auto& [name, bytes] : unnamed) Remove(name, bytes);
     return absl::OkStatus();
   }
 
@@ -255,21 +253,16 @@ class Pruner {
     return found != folder.files.end() && found->name.ToString() == name;
   }
 
-  absl::Status Mark(const std::string& chain) {
-    if (options_.dry_run) return absl::OkStatus();
-    absl::Status status = repository_.storage().Put(PruneMarker(chain), "");
-    // Pruning is the way out of a full storage.
-    return absl::IsResourceExhausted(status) ? absl::OkStatus() : status;
-  }
-  absl::Status Unmark(const std::string& chain) {
-    if (options_.dry_run) return absl::OkStatus();
-    return repository_.storage().Delete(PruneMarker(chain));
-  }
-  absl::Status Remove(const std::string& name, uint64_t bytes) {
+  void Remove(std::string name, uint64_t bytes, bool alone = false) {
     ++result_.files;
     result_.bytes += bytes;
-    if (options_.dry_run) return absl::OkStatus();
-    return repository_.storage().Delete(name);
+    Queue(std::move(name), alone);
+  }
+  void Queue(std::string name, bool alone) {
+    if (options_.dry_run) return;
+    if (alone || batch_is_full_) result_.batches.emplace_back();
+    result_.batches.back().push_back(std::move(name));
+    batch_is_full_ = alone || result_.batches.back().size() == kMaxBatchFiles;
   }
 
   Repository& repository_;
@@ -277,15 +270,27 @@ class Pruner {
   const Catalog catalog_;
   std::map<std::string, Folder> folders_;
   PruneResult result_;
+  bool batch_is_full_ = true;
 };
 
 }  // namespace
 
-absl::StatusOr<PruneResult> Prune(Repository* repository,
-                                  const PruneOptions& options) {
+absl::StatusOr<PruneResult> PlanPrune(Repository* repository,
+                                      const PruneOptions& options) {
   absl::StatusOr<Catalog> catalog = repository->List();
   if (!catalog.ok()) return catalog.status();
   return Pruner(repository, options, *std::move(catalog)).Run();
+}
+
+absl::StatusOr<PruneResult> Prune(Repository* repository,
+                                  const PruneOptions& options) {
+  absl::StatusOr<PruneResult> plan = PlanPrune(repository, options);
+  if (!plan.ok()) return plan;
+  for (const auto& batch : std::exchange(plan->batches, {})) {
+    absl::Status status = repository->storage().DeleteMany(batch);
+    if (!status.ok()) return status;
+  }
+  return plan;
 }
 
 }  // namespace kv739::backup

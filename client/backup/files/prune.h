@@ -3,6 +3,7 @@
 #define KV739_CLIENT_BACKUP_FILES_PRUNE_H_
 
 #include <cstdint>
+#include <deque>
 #include <string>
 #include <vector>
 
@@ -15,6 +16,8 @@ struct PruneOptions {
   uint64_t now_unix_ms = 0;
   uint64_t keep_ms = 0;  // every moment since then stays restorable
   bool dry_run = false;
+  // A chain whose files the caller has just verified; they are not read again.
+  std::string intact_chain = {};
 };
 
 struct PruneResult {
@@ -23,6 +26,8 @@ struct PruneResult {
   uint64_t bytes = 0;
   uint64_t kept_chains = 0;
   std::vector<std::string> warnings;  // about chains that cannot be read
+  // Of PlanPrune(): the files to delete, one batch after the other.
+  std::deque<std::vector<std::string>> batches;
 };
 
 // Removes whole chains, manifests first and the newest of them first. For each
@@ -32,6 +37,9 @@ struct PruneResult {
 // kept. The next call finishes a call that was interrupted.
 absl::StatusOr<PruneResult> Prune(Repository* repository,
                                   const PruneOptions& options);
+// Only marks the chains as pruned, for a caller that cannot block for long.
+absl::StatusOr<PruneResult> PlanPrune(Repository* repository,
+                                      const PruneOptions& options);
 
 }  // namespace kv739::backup
 

@@ -453,6 +453,31 @@ TEST_F(BackupHostTest, DateInTheFutureDoesNotHideTheAge) {
   EXPECT_TRUE(storage_.files.contains(source.points[1].manifest));
 }
 
+TEST_F(BackupHostTest, FollowSavesPointsWhileItPrunes) {
+  BackupSite source(1, 1);
+  const std::string old(
+      backup::FolderOf(Create(source).value().point.manifest));
+  for (uint32_t part = 0; part < 10 * backup::kMaxBatchFiles; ++part) {
+    storage_.files[backup::FileName{old, 1, 1, 1, part,
+                                    backup::FileName::Kind::kEvents}
+                       .ToString()];
+  }
+  storage_.before = [&](auto call, const std::string& /*name*/) {
+    if (call == backup::MemoryStorage::Call::kDelete)
+      source.hosts.clock().Advance(5'000'000);
+    return absl::OkStatus();
+  };
+  options_.point_every_ms = 1000;
+  options_.keep_ms = 1;
+  ASSERT_TRUE(Follow(source, [&](size_t points) { return points < 9; }).ok());
+  for (const auto& file : storage_.files) {
+    EXPECT_NE(backup::FolderOf(file.first), old);
+  }
+  for (size_t n = 2; n < source.points.size(); ++n) {
+    EXPECT_LT(source.points[n].unix_ms - source.points[n - 1].unix_ms, 2000u);
+  }
+}
+
 TEST_F(BackupHostTest, NameIsHeldByOneProgramAtATime) {
   BackupSite source(1, 1);
   kv::HoldFeed other{.info = {.name = "b", .holder = "the other"},
