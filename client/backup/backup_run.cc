@@ -21,11 +21,36 @@ constexpr uint64_t kWarnEveryMs = 300'000;
 constexpr uint64_t kListEveryMs = 60'000;
 constexpr char kDatedAhead[] =
     "the last restore point has a date in the future";
+constexpr char kOtherHistory[] =
+    "the cluster's history is not the one that was saved, as after its data "
+    "directories were replaced with older copies";
 
 // Also true if the clock was set back.
 bool IsOlderThan(uint64_t unix_ms, uint64_t age_ms, uint64_t now_unix_ms) {
   return (now_unix_ms >= unix_ms ? now_unix_ms - unix_ms
                                  : unix_ms - now_unix_ms) >= age_ms;
+}
+
+bool IsBehind(const Cut& cut, const Serials& read) {
+  return absl::c_any_of(cut.groups, [&read](const auto& group) {
+    return read.contains(group.first) &&
+           group.second.serial < read.at(group.first);
+  });
+}
+
+// A group's clock stands still while all its servers are down, and goes back
+// with an older copy of their data. Its serials follow the date, and hide both.
+bool HasLostTime(const Cut& before, const Cut& cut) {
+  const std::vector<kv::Millis> clocks = before.SlotClocks();
+  // A cut is dated up to one request later than its clocks are read.
+  const auto lags = [&](const kv::SlotRun& run) {
+    return run.clock + before.unix_ms + Cluster::kTimeoutMs <
+           clocks[run.first] + cut.unix_ms;
+  };
+  return absl::c_any_of(cut.groups, [&lags](const auto& group) {
+    return !group.second.served.empty() &&
+           absl::c_all_of(group.second.served, lags);
+  });
 }
 
 std::string NotPruned(const absl::Status& why) {
@@ -199,6 +224,10 @@ uint64_t BackupRun::WakeAt() const {
 
 // ---- cuts ----
 
+bool BackupRun::MakesPoints() const {
+  return continuous_ && chains_.front().has_point() && !doubts_history_;
+}
+
 bool BackupRun::NeedsCheck() const {
   const ActiveChain& newest = chains_.back();
   if (check_ ||
@@ -207,14 +236,14 @@ bool BackupRun::NeedsCheck() const {
   }
   const std::optional<CountedCut>& counted =
       newest.writer.chain().newest_counted;
-  return !continuous_ || !counted ||
+  return !MakesPoints() || !counted ||
          IsOlderThan(counted->cut.unix_ms, options_.verify_every_ms,
                      environment_.WallMillis());
 }
 
 bool BackupRun::NeedsBase() const {
   const ActiveChain& newest = chains_.back();
-  return continuous_ && !check_ && newest.has_point() &&
+  return MakesPoints() && !check_ && newest.has_point() &&
          IsOlderThan(newest.writer.chain().head.start.unix_ms,
                      options_.base_every_ms, environment_.WallMillis());
 }
@@ -222,7 +251,7 @@ bool BackupRun::NeedsBase() const {
 uint64_t BackupRun::CutAt() const {
   if (point_) return kNever;
   // A backup that has points checks and starts its chains at their cuts.
-  if (continuous_ && chains_.front().has_point()) {
+  if (MakesPoints()) {
     return std::max(cuts_.next_attempt(), point_at_);
   }
   return NeedsCheck() ? cuts_.next_attempt() : kNever;
@@ -246,10 +275,20 @@ absl::Status BackupRun::MakeCut() {
     return OtherGeneration();
   }
   if (IsDatedAhead(cuts_.facts())) return absl::DataLossError(kDatedAhead);
+  if (IsBehind(*cut, feed_->read())) return absl::DataLossError(kOtherHistory);
+  if (MakesPoints() && !KV739_PLANTED(B1_other_history_continues) &&
+      HasLostTime(*chains_.front().writer.chain().newest_point, *cut)) {
+    environment_.OnNote(
+        "the cluster was down; comparing the files with it before the next "
+        "restore point");
+    doubts_history_ = true;
+    check_.reset();
+    return absl::OkStatus();
+  }
   feed_->Hurry(*cut);
   if (begins_chain) BeginChain(*cut);
   if (scope) check_.emplace(&cluster_, *cut, all_replicas_count_);
-  if (continuous_ && chains_.front().has_point()) point_ = *std::move(cut);
+  if (MakesPoints()) point_ = *std::move(cut);
   if (KV739_PLANTED(B1_cut_by_version) && point_ && !scope) {
     const kv::Version version = point_->groups.begin()->second.serial;
     for (auto& [group, at] : point_->groups) {
@@ -367,9 +406,12 @@ absl::Status BackupRun::AdvanceCheck() {
 absl::Status BackupRun::EndCheck() {
   ActiveChain& newest = chains_.back();
   const bool has_points = newest.has_point();
+  const bool doubted = std::exchange(doubts_history_, false);
   Contents contents{.counted = CountedCut{check_->cut(), check_->of_replicas()},
                     .ends_run = !continuous_};
   if (check_->of_files().all != check_->of_replicas().all) {
+    // The points so far are states of the earlier history, and stay good.
+    if (doubted) return absl::DataLossError(kOtherHistory);
     job_.from_leaders = !job_.from_leaders;
     // Its latest points may be wrong too, and `verify` will now say so.
     if (continuous_ && has_points) {
@@ -378,7 +420,7 @@ absl::Status BackupRun::EndCheck() {
     }
     return Mismatch(*check_);
   }
-  if (!continuous_ || !has_points) contents.point = check_->cut();
+  if (!continuous_ || !has_points || doubted) contents.point = check_->cut();
   // The older chain ends here. Its last point is at least as new as this one.
   const bool replaces = chains_.size() > 1;
   if (replaces) chains_.pop_front();

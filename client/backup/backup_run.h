@@ -70,6 +70,7 @@ class BackupRun {
   absl::Status Step();
   uint64_t WakeAt() const;
 
+  bool MakesPoints() const;  // without comparing the files first
   bool NeedsCheck() const;
   bool NeedsBase() const;
   // When the next cut is wanted.
@@ -104,6 +105,7 @@ class BackupRun {
   std::optional<ChainCheck> check_;     // of the newest chain
   std::vector<FileName> lone_notices_;  // of earlier runs
   bool all_replicas_count_ = false;
+  bool doubts_history_ = false;  // until the next comparison
   bool can_close_ =
       false;  // this run has made a point, and no write has failed
   bool done_ = false;

@@ -64,6 +64,7 @@ std::string WhyChainEnds(const Chain& chain, const kv::BackupInfo& info,
   if (chain.head.name != info.name) {
     return absl::StrCat("the last backup had the name ", chain.head.name);
   }
+  if (chain.mismatch) return "the last chain does not match the replicas";
   if (!chain.position.has_point) return "";
   const kv::BackupInfo* const known = FindBackup(facts, info.name);
   if (known == nullptr || known->mode == BackupMode::kOnce) {

@@ -299,6 +299,7 @@ absl::StatusOr<Chain> Repository::LoadChain(const FileName& last) {
   });
   if (!status.ok()) return status;
   Chain chain;
+  chain.mismatch = has_counted && !newest_first.front().verified_unix_ms;
   for (; !newest_first.empty(); newest_first.pop_back()) {
     chain.Add(newest_first.back().manifest, newest_first.back().file);
   }

@@ -86,6 +86,7 @@ struct Chain {
   std::optional<Cut> newest_point;
   uint64_t newest_number = 0;  // of that point
   std::optional<CountedCut> newest_counted;
+  bool mismatch = false;  // the files did not come to it; set by LoadChain()
   std::vector<kv::NamespaceSettings> namespaces = {};
 
   // Takes in the next manifest, which was stored as `file`.

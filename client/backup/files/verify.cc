@@ -49,6 +49,29 @@ void WarnOfGap(const FileName& point, const PointChoice& choice,
                     "; the backup has no restore point in between"));
 }
 
+// A failed comparison ends its chain, and puts the points after the last good
+// one in doubt.
+void WarnOfMismatch(Repository* repository, const Catalog& catalog,
+                    const FileName& point, const Warn& warn) {
+  bool failed = false;
+  uint64_t matched_unix_ms = 0;
+  const auto visit = [&](const StoredManifest& stored) {
+    matched_unix_ms = stored.verified_unix_ms.value_or(0);
+    if (!stored.verified_unix_ms && stored.manifest.counted) failed = true;
+    return !stored.verified_unix_ms;
+  };
+  for (const FileName& last : catalog.LastManifests()) {
+    // The point may not need the manifests that cannot be read.
+    if (last.chain == point.chain)
+      repository->WalkBack(last, visit).IgnoreError();
+  }
+  if (!failed || point.unix_ms <= matched_unix_ms) return;
+  warn(absl::StrCat(
+      DescribePoint(point),
+      " may be wrong: its chain failed the next comparison with the replicas; "
+      "`kv739 backup verify` names the newest intact point"));
+}
+
 class Verifier {
  public:
   Verifier(Repository* repository, Storage* scratch,
@@ -276,6 +299,7 @@ absl::StatusOr<FileName> ChooseSoundPoint(Repository* repository,
     }
     if (!skips) {
       WarnOfGap(*name, choice, warn);
+      WarnOfMismatch(repository, catalog, *name, warn);
       return name;
     }
     for (Catalog::File& file : catalog.files) {

@@ -478,6 +478,35 @@ TEST_F(BackupHostTest, FollowSavesPointsWhileItPrunes) {
   }
 }
 
+TEST_F(BackupHostTest, FollowNoticesAnotherHistoryBeforeItsNextPoint) {
+  const auto once = [](size_t /*points*/) { return false; };
+  // The copy's serial stays below the saved one, or passes it.
+  for (const int later_writes : {0, 9}) {
+    BackupSite source(1, 1);
+    BackupSite copy(1, 1);
+    for (BackupSite* site : {&copy, &source}) {
+      storage_.files.clear();
+      ASSERT_TRUE(Follow(*site, once).ok());
+    }
+    source.Fill("bad", 3);
+    ASSERT_TRUE(Follow(source, once).ok());
+    copy.date += 60'000;
+    copy.Fill("good", later_writes);
+    ASSERT_TRUE(Follow(copy, once).ok());
+    EXPECT_THAT(copy.lines, ::testing::Contains(HasSubstr("history")));
+    ExpectRestoresTo(copy.All(),
+                     {.point = {.number = copy.points.back().number}});
+    EXPECT_TRUE(
+        backup::VerifyBackup(&repository_, &scratch_)->problems.empty());
+
+    // After a mere restart, the chain continues.
+    copy.date += 60'000;
+    ASSERT_TRUE(Follow(copy, once).ok());
+    EXPECT_TRUE(copy.points.back().verified);
+    EXPECT_EQ(repository_.List()->LastManifests().size(), 2u);
+  }
+}
+
 TEST_F(BackupHostTest, NameIsHeldByOneProgramAtATime) {
   BackupSite source(1, 1);
   kv::HoldFeed other{.info = {.name = "b", .holder = "the other"},
