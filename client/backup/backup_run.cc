@@ -4,10 +4,12 @@
 #include <utility>
 
 #include "absl/algorithm/container.h"
+#include "absl/strings/escaping.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "client/backup/files/prune.h"
 #include "kv/base/plural.h"
+#include "kv/request/backup_status.h"
 #include "raft/planted.h"
 
 namespace kv739::backup {
@@ -16,11 +18,47 @@ namespace {
 constexpr uint64_t kLongestWaitMs = 1000;
 constexpr uint64_t kFirstWarningMs = 30'000;  // without progress
 constexpr uint64_t kWarnEveryMs = 300'000;
+constexpr uint64_t kListEveryMs = 60'000;
+constexpr char kDatedAhead[] =
+    "the last restore point has a date in the future";
+constexpr char kOtherHistory[] =
+    "the cluster's history is not the one that was saved, as after its data "
+    "directories were replaced with older copies";
 
 // Also true if the clock was set back.
 bool IsOlderThan(uint64_t unix_ms, uint64_t age_ms, uint64_t now_unix_ms) {
   return (now_unix_ms >= unix_ms ? now_unix_ms - unix_ms
                                  : unix_ms - now_unix_ms) >= age_ms;
+}
+
+bool IsBehind(const Cut& cut, const Serials& read) {
+  return absl::c_any_of(cut.groups, [&read](const auto& group) {
+    return read.contains(group.first) &&
+           group.second.serial < read.at(group.first);
+  });
+}
+
+// A group's clock stands still while all its servers are down, and goes back
+// with an older copy of their data. Its serials follow the date, and hide both.
+bool HasLostTime(const Cut& before, const Cut& cut) {
+  const std::vector<kv::Millis> clocks = before.SlotClocks();
+  // A cut is dated up to one request later than its clocks are read.
+  const auto lags = [&](const kv::SlotRun& run) {
+    return run.clock + before.unix_ms + Cluster::kTimeoutMs <
+           clocks[run.first] + cut.unix_ms;
+  };
+  return absl::c_any_of(cut.groups, [&lags](const auto& group) {
+    return !group.second.served.empty() &&
+           absl::c_all_of(group.second.served, lags);
+  });
+}
+
+std::string NotPruned(const absl::Status& why) {
+  return absl::StrCat("old restore points were not removed: ", why.message());
+}
+
+absl::Status OtherGeneration() {
+  return absl::DataLossError("the cluster was recovered or created again");
 }
 
 absl::Status Mismatch(const ChainCheck& check) {
@@ -66,6 +104,29 @@ absl::Status BackupRun::Run() {
   return status;
 }
 
+// Groups keep a name's highest date, so a wrong one goes only with the name.
+bool BackupRun::IsDatedAhead(const kv::ClusterFacts& facts) const {
+  constexpr uint64_t kToleranceMs = 60'000;
+  const kv::BackupInfo* const known =
+      FindBackup(facts, job_.holder->info().name);
+  return known != nullptr &&
+         kv::BackupDate(*known) > environment_.WallMillis() + kToleranceMs;
+}
+
+// The empty cluster that replaces a lost one must not become the newest point.
+absl::Status BackupRun::CheckRelated(const kv::ClusterFacts& facts) {
+  if (options_.new_cluster) return absl::OkStatus();
+  const absl::StatusOr<bool> unrelated =
+      IsUnrelated(&environment_, job_.repository, facts);
+  if (!unrelated.ok() || !*unrelated) return unrelated.status();
+  if (continuous_) job_.holder->ReportRefusal(facts);
+  return absl::FailedPreconditionError(
+      absl::StrCat(job_.repository->storage().url(),
+                   " holds the backup of another cluster; if that cluster is "
+                   "lost, run `kv739 restore` first; otherwise use another "
+                   "URL, or pass --new-cluster to back up this cluster there"));
+}
+
 // A wrong prefix or key must not disturb the subscription, so the files are
 // read first. The name's last holder may add more until it is acquired.
 absl::StatusOr<Resumption> BackupRun::PlanAndAcquire(
@@ -73,8 +134,14 @@ absl::StatusOr<Resumption> BackupRun::PlanAndAcquire(
   absl::StatusOr<Resumption> plan =
       PlanResumption(job_.repository, job_.holder->info(), facts);
   if (!plan.ok()) return plan;
-  const absl::Status acquired = job_.holder->Acquire();
-  if (!acquired.ok()) return acquired;
+  absl::Status status =
+      plan->why_new_base.empty() ? absl::OkStatus() : CheckRelated(facts);
+  if (status.ok() && IsDatedAhead(facts)) {
+    job_.why_new_base = kDatedAhead;
+    status = job_.holder->Forget();
+  }
+  if (status.ok()) status = job_.holder->Acquire();
+  if (!status.ok()) return status;
   const absl::StatusOr<Catalog> catalog = job_.repository->List();
   if (!catalog.ok()) return catalog.status();
   lone_notices_ = catalog->LoneNotices();
@@ -86,10 +153,9 @@ absl::Status BackupRun::Start() {
   const absl::StatusOr<kv::ClusterFacts> facts = cluster_.Describe();
   if (!facts.ok()) return facts.status();
   if (!std::exchange(job_.has_started, true)) {
+    CheckDate(&environment_);
     job_.name_was_known =
-        absl::c_any_of(facts->backups, [this](const auto& one) {
-          return one.name == job_.holder->info().name;
-        });
+        FindBackup(*facts, job_.holder->info().name) != nullptr;
   }
   absl::StatusOr<Resumption> plan = PlanAndAcquire(*facts);
   if (!plan.ok()) return plan.status();
@@ -107,6 +173,7 @@ absl::Status BackupRun::Start() {
       environment_.OnNote(absl::StrCat("copying all keys: ", why));
     const absl::StatusOr<Cut> start = cuts_.Make(std::nullopt);
     if (!start.ok()) return start.status();
+    if (cuts_.facts().generation != facts->generation) return OtherGeneration();
     BeginChain(*start);
   } else if (!chains_.back().has_point()) {
     environment_.OnNote("resuming the interrupted copy");
@@ -115,6 +182,7 @@ absl::Status BackupRun::Start() {
   feed_.emplace(&cluster_, newest.head, newest.position);
   job_.holder->SetSaved(newest.position.saved);
   commit_at_ = cluster_.After(options_.point_every_ms);
+  list_at_ = cluster_.After(kListEveryMs);
   Progressed();
   return absl::OkStatus();
 }
@@ -141,11 +209,13 @@ absl::Status BackupRun::Step() {
   if (status.ok() && cluster_.now() >= CutAt()) status = MakeCut();
   if (status.ok()) status = CommitIfDue();
   if (status.ok() && check_) status = AdvanceCheck();
+  if (status.ok() && !point_ && !job_.to_delete.empty()) DeleteBatch();
   if (status.ok() && !done_) status = job_.holder->Advance(feed_->groups());
   return status.ok() && !done_ ? CheckPatience() : status;
 }
 
 uint64_t BackupRun::WakeAt() const {
+  if (!point_ && !job_.to_delete.empty()) return 0;
   return std::min({cluster_.After(kLongestWaitMs), CutAt(),
                    ReadsEvents() ? feed_->wake_at() : kNever,
                    chains_.back().base.wake_at(), job_.holder->wake_at(),
@@ -153,6 +223,10 @@ uint64_t BackupRun::WakeAt() const {
 }
 
 // ---- cuts ----
+
+bool BackupRun::MakesPoints() const {
+  return continuous_ && chains_.front().has_point() && !doubts_history_;
+}
 
 bool BackupRun::NeedsCheck() const {
   const ActiveChain& newest = chains_.back();
@@ -162,14 +236,14 @@ bool BackupRun::NeedsCheck() const {
   }
   const std::optional<CountedCut>& counted =
       newest.writer.chain().newest_counted;
-  return !continuous_ || !counted ||
+  return !MakesPoints() || !counted ||
          IsOlderThan(counted->cut.unix_ms, options_.verify_every_ms,
                      environment_.WallMillis());
 }
 
 bool BackupRun::NeedsBase() const {
   const ActiveChain& newest = chains_.back();
-  return continuous_ && !check_ && newest.has_point() &&
+  return MakesPoints() && !check_ && newest.has_point() &&
          IsOlderThan(newest.writer.chain().head.start.unix_ms,
                      options_.base_every_ms, environment_.WallMillis());
 }
@@ -177,7 +251,7 @@ bool BackupRun::NeedsBase() const {
 uint64_t BackupRun::CutAt() const {
   if (point_) return kNever;
   // A backup that has points checks and starts its chains at their cuts.
-  if (continuous_ && chains_.front().has_point()) {
+  if (MakesPoints()) {
     return std::max(cuts_.next_attempt(), point_at_);
   }
   return NeedsCheck() ? cuts_.next_attempt() : kNever;
@@ -190,7 +264,7 @@ absl::Status BackupRun::MakeCut() {
     scope = {.prefix = options_.prefix, .all_replicas = all_replicas_count_};
   }
   const uint64_t next_point_at = cluster_.After(options_.point_every_ms);
-  absl::StatusOr<Cut> cut = cuts_.Try(scope);
+  absl::StatusOr<Cut> cut = cuts_.Try(scope, /*for_point=*/true);
   if (absl::IsUnavailable(cut.status())) {
     last_failure_ = cut.status();
     return absl::OkStatus();
@@ -198,12 +272,23 @@ absl::Status BackupRun::MakeCut() {
   if (!cut.ok()) return cut.status();
   if (cuts_.facts().generation !=
       chains_.back().writer.chain().head.generation) {
-    return absl::DataLossError("the cluster was recovered or created again");
+    return OtherGeneration();
+  }
+  if (IsDatedAhead(cuts_.facts())) return absl::DataLossError(kDatedAhead);
+  if (IsBehind(*cut, feed_->read())) return absl::DataLossError(kOtherHistory);
+  if (MakesPoints() && !KV739_PLANTED(B1_other_history_continues) &&
+      HasLostTime(*chains_.front().writer.chain().newest_point, *cut)) {
+    environment_.OnNote(
+        "the cluster was down; comparing the files with it before the next "
+        "restore point");
+    doubts_history_ = true;
+    check_.reset();
+    return absl::OkStatus();
   }
   feed_->Hurry(*cut);
   if (begins_chain) BeginChain(*cut);
   if (scope) check_.emplace(&cluster_, *cut, all_replicas_count_);
-  if (continuous_ && chains_.front().has_point()) point_ = *std::move(cut);
+  if (MakesPoints()) point_ = *std::move(cut);
   if (KV739_PLANTED(B1_cut_by_version) && point_ && !scope) {
     const kv::Version version = point_->groups.begin()->second.serial;
     for (auto& [group, at] : point_->groups) {
@@ -242,6 +327,18 @@ absl::Status BackupRun::CommitIfDue() {
         job_.repository, job_.scratch, newest.writer.chain(), check_->cut(),
         {.limits = options_.merge}));
   }
+  return status.ok() && has_point ? AfterPoint() : status;
+}
+
+// Work that blocks, at the time when the next point is farthest away.
+absl::Status BackupRun::AfterPoint() {
+  if (cluster_.now() < list_at_ && !job_.prune_is_due) return absl::OkStatus();
+  absl::Status status;
+  for (const ActiveChain& one : chains_) {
+    if (status.ok()) status = job_.repository->CheckPresent(one.writer.chain());
+  }
+  list_at_ = cluster_.After(kListEveryMs);
+  if (status.ok() && std::exchange(job_.prune_is_due, false)) PlanPruning();
   return status;
 }
 
@@ -309,9 +406,12 @@ absl::Status BackupRun::AdvanceCheck() {
 absl::Status BackupRun::EndCheck() {
   ActiveChain& newest = chains_.back();
   const bool has_points = newest.has_point();
+  const bool doubted = std::exchange(doubts_history_, false);
   Contents contents{.counted = CountedCut{check_->cut(), check_->of_replicas()},
                     .ends_run = !continuous_};
   if (check_->of_files().all != check_->of_replicas().all) {
+    // The points so far are states of the earlier history, and stay good.
+    if (doubted) return absl::DataLossError(kOtherHistory);
     job_.from_leaders = !job_.from_leaders;
     // Its latest points may be wrong too, and `verify` will now say so.
     if (continuous_ && has_points) {
@@ -320,7 +420,7 @@ absl::Status BackupRun::EndCheck() {
     }
     return Mismatch(*check_);
   }
-  if (!continuous_ || !has_points) contents.point = check_->cut();
+  if (!continuous_ || !has_points || doubted) contents.point = check_->cut();
   // The older chain ends here. Its last point is at least as new as this one.
   const bool replaces = chains_.size() > 1;
   if (replaces) chains_.pop_front();
@@ -328,10 +428,15 @@ absl::Status BackupRun::EndCheck() {
   if (!status.ok()) return status;
   job_.result.keys = check_->of_files().all.keys;
   job_.result.bytes = check_->bytes();
+  if (job_.result.keys == 0 && !options_.prefix.empty()) {
+    environment_.OnWarning(absl::StrCat(
+        "no key begins with \"", absl::Utf8SafeCHexEscape(options_.prefix),
+        "\", so the backup is empty; --prefix takes no wildcards"));
+  }
   all_replicas_count_ = job_.from_leaders = false;
   done_ = !continuous_;
   RemoveLoneNotices();
-  if (continuous_ && !has_points) PruneOldChains();
+  if (!has_points) job_.prune_is_due = options_.keep_ms != 0;
   return absl::OkStatus();
 }
 
@@ -355,19 +460,28 @@ void BackupRun::RemoveLoneNotices() {
   lone_notices_.clear();
 }
 
-void BackupRun::PruneOldChains() {
-  if (options_.keep_ms == 0) return;
-  const absl::StatusOr<PruneResult> pruned =
-      Prune(job_.repository, {environment_.WallMillis(), options_.keep_ms});
-  if (!pruned.ok()) {
-    environment_.OnWarning(absl::StrCat("old restore points were not removed: ",
-                                        pruned.status().message()));
-    return;
+void BackupRun::PlanPruning() {
+  const Chain& verified = chains_.front().writer.chain();
+  absl::StatusOr<PruneResult> plan =
+      PlanPrune(job_.repository,
+                {.now_unix_ms = environment_.WallMillis(),
+                 .keep_ms = options_.keep_ms + CheckDate(&environment_),
+                 .intact_chain = std::string(FolderOf(verified.last.name))});
+  if (!plan.ok()) return environment_.OnWarning(NotPruned(plan.status()));
+  for (const std::string& line : plan->warnings) environment_.OnWarning(line);
+  for (const std::string& chain : plan->chains) {
+    environment_.OnNote(absl::StrCat("removing the old chain ", chain));
   }
-  for (const std::string& line : pruned->warnings) environment_.OnWarning(line);
-  for (const std::string& chain : pruned->chains) {
-    environment_.OnNote(absl::StrCat("removed the old chain ", chain));
-  }
+  job_.to_delete = std::move(plan->batches);
+}
+
+void BackupRun::DeleteBatch() {
+  const absl::Status status =
+      job_.repository->storage().DeleteMany(job_.to_delete.front());
+  job_.to_delete.pop_front();
+  if (status.ok()) return;
+  environment_.OnWarning(NotPruned(status));
+  job_.to_delete.clear();
 }
 
 // ---- patience ----

@@ -47,13 +47,15 @@ class RestoreRun {
 
   // Changes nothing.
   absl::Status Check() {
-    absl::Status status = result_.resumed ? absl::OkStatus() : CheckEmpty();
+    absl::Status status = CheckAwaited();
+    if (status.ok() && !result_.resumed) status = CheckEmpty();
     if (status.ok() && !options_.without_namespaces) status = CheckNamespaces();
     if (!status.ok()) return status;
     const absl::StatusOr<SourceSurvey> survey =
         source_.Survey(target_.facts(), /*checks_room=*/!result_.resumed);
     if (!survey.ok()) return survey.status();
     if (!survey->hash_key.empty()) status = CheckTakesHashes(survey->hash_key);
+    if (survey->keys + survey->expired == 0) status = CheckUnmatchedPrefix();
     if (!status.ok()) return status;
     expected_ = survey->persistent;
     result_.keys = survey->keys;
@@ -79,12 +81,33 @@ class RestoreRun {
     // After the keys, so that an abandoned restore leaves no namespaces.
     if (status.ok()) status = RestoreNamespaces();
     if (status.ok() && options_.with_tokens) status = RestoreTokens();
-    if (status.ok()) status = target_.Open(kFinishRestore);
+    // Both steps keep the keys, but only kFinish ends the cluster's wait.
+    if (status.ok())
+      status =
+          target_.Open(options_.keep_closed ? kAbandonRestore : kFinishRestore);
     opened_ = opened_ || status.ok();
     return status;
   }
 
  private:
+  absl::Status CheckAwaited() const {
+    if (!target_.facts().restore.awaited) {
+      if (!options_.keep_closed) return absl::OkStatus();
+      return absl::FailedPreconditionError(
+          "the cluster is open already; --keep-closed needs one that was "
+          "started with --await-restore");
+    }
+    const bool partial = !source_.source_prefix().empty() ||
+                         !target_.restore().prefix.empty() ||
+                         !target_.restore().slots.empty();
+    if (!partial || options_.keep_closed || options_.open)
+      return absl::OkStatus();
+    return absl::FailedPreconditionError(
+        "the cluster awaits a restore, and this one has only some of the keys; "
+        "pass --keep-closed if another restore follows, or --open to serve "
+        "clients without the other keys");
+  }
+
   absl::Status CheckEmpty() {
     if (options_.replace) return absl::OkStatus();
     const absl::StatusOr<std::optional<std::string>> key = target_.FindKey();
@@ -94,6 +117,28 @@ class RestoreRun {
         absl::Utf8SafeCHexEscape(**key),
         "\"; use --replace to replace them, or --prefix P --as Q to restore "
         "beside them"));
+  }
+
+  // The prefix may have a typo, or may really have been empty at the point.
+  absl::Status CheckUnmatchedPrefix() {
+    const std::string& prefix = source_.source_prefix();
+    if (prefix.empty() || !target_.restore().slots.empty())
+      return absl::OkStatus();
+    const std::string what =
+        absl::StrCat("the restore point has no keys with the prefix \"",
+                     absl::Utf8SafeCHexEscape(prefix), "\"");
+    if (options_.replace && prefix != result_.prefix && !result_.resumed) {
+      const absl::StatusOr<std::optional<std::string>> key = target_.FindKey();
+      if (!key.ok()) return key.status();
+      if (key->has_value()) {
+        return absl::FailedPreconditionError(
+            absl::StrCat(what,
+                         ", so --replace would only delete keys; correct "
+                         "--prefix, or use `kv739 del --prefix`"));
+      }
+    }
+    cluster_.environment().OnWarning(what);
+    return absl::OkStatus();
   }
 
   // Servers check the feature level first, even of a transaction that can never
@@ -246,13 +291,7 @@ absl::StatusOr<RestoreResult> RestoreBackup(Environment* environment,
   Cluster cluster(environment, options.patience_ms);
   absl::StatusOr<kv::ClusterFacts> facts = cluster.Describe();
   if (!facts.ok()) return facts.status();
-  if (facts->restore.awaited &&
-      (!options.prefix.empty() || !options.slots.empty())) {
-    return absl::FailedPreconditionError(
-        "the cluster awaits a restore, and a partial one would open all other "
-        "keys empty; restore without --prefix and --slots, or first open the "
-        "cluster with `kv739 restore --abandon`");
-  }
+  CheckDate(environment);
   absl::StatusOr<RestoreSource> source =
       RestoreSource::Open(environment, repository, scratch, options, *facts);
   if (!source.ok()) return source.status();

@@ -12,6 +12,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "client/backup/cluster.h"
+#include "client/backup/files/chain_list.h"
 #include "client/backup/files/verify.h"
 #include "kv/base/fields.h"
 #include "raft/planted.h"
@@ -76,7 +77,7 @@ absl::StatusOr<RestoreSource> RestoreSource::Open(
   if (!catalog.ok()) return catalog.status();
   source.catalog_ = *std::move(catalog);
   const absl::StatusOr<FileName> name = source.Choose(target);
-  if (!name.ok()) return name.status();
+  if (!name.ok()) return source.Advise(name.status());
   absl::StatusOr<Chain> chain = repository->LoadChain(*name);
   if (!chain.ok()) return source.Advise(chain.status());
   if (!chain->newest_point) {
@@ -92,7 +93,14 @@ absl::StatusOr<RestoreSource> RestoreSource::Open(
   description.source =
       repository->storage().url().substr(0, kv::kMaxRestoreSourceBytes);
   description.point = name->number;
-  description.arguments = source.HashArguments(*name);
+  // A point that was asked for has the inverted hash, so that Choose() does not
+  // take it for the newest. Any way to name the same point resumes its restore.
+  const uint64_t hash = source.HashArguments(*name);
+  const uint64_t running =
+      target.restore.running.value_or(kv::Restore()).arguments;
+  description.arguments = running == hash || running == ~hash ? running
+                          : options.point.is_newest()         ? hash
+                                                              : ~hash;
   description.replaces = options.replace;
   const absl::Status mapped = source.MapPrefix();
   if (!mapped.ok()) return mapped;
@@ -109,7 +117,7 @@ absl::StatusOr<FileName> RestoreSource::Choose(
     const kv::ClusterFacts& target) const {
   // The newest point may be another one by now.
   const std::optional<kv::Restore>& running = target.restore.running;
-  if (running && !options_->point.at_unix_ms && !options_->point.number) {
+  if (running && options_->point.is_newest()) {
     for (const Catalog::File& file : catalog_.files) {
       if (file.name.IsManifest() && file.name.number == running->point &&
           HashArguments(file.name) == running->arguments) {
@@ -117,7 +125,9 @@ absl::StatusOr<FileName> RestoreSource::Choose(
       }
     }
   }
-  return ChoosePoint(catalog_, options_->point);
+  return ChooseSoundPoint(
+      repository_, catalog_, options_->point,
+      [this](const std::string& line) { environment_->OnWarning(line); });
 }
 
 uint64_t RestoreSource::HashArguments(const FileName& manifest) const {
@@ -151,24 +161,12 @@ absl::Status RestoreSource::MapPrefix() {
 }
 
 void RestoreSource::Announce() const {
-  constexpr uint64_t kMuchOlderMs = 60'000;
   environment_->OnNote(absl::StrCat("restore point ", point_.number, " of ",
                                     FormatDate(point_.unix_ms)));
   if (options_->point.loose) {
     environment_->OnWarning(
         "--loose adds all later events that were saved: this is not one "
         "instant, and transactions may be half done");
-  }
-  const uint64_t wanted = options_->point.at_unix_ms.value_or(0);
-  if (wanted > point_.unix_ms + kMuchOlderMs) {
-    environment_->OnWarning(absl::StrCat(
-        "this is ", (wanted - point_.unix_ms) / 1000, " s before ",
-        FormatDate(wanted), "; the backup has no restore point in between"));
-  }
-  if (chain_.newest_point->restoring()) {
-    environment_->OnWarning(
-        "at that time some keys were being restored or were lost, so the point "
-        "may have only a part of them");
   }
 }
 
@@ -275,9 +273,41 @@ absl::StatusOr<SourceSurvey> RestoreSource::Survey(
   for (uint32_t slot = 0; slot < kv::kSlotCount; ++slot) {
     group_bytes[target.owners[slot]] += slot_bytes[slot];
   }
-  if (checks_room) status = CheckRoom(target, group_bytes, all_bytes);
+  status = CheckNewest(target, of_point.all.keys == 0);
+  if (status.ok() && checks_room)
+    status = CheckRoom(target, group_bytes, all_bytes);
   if (!status.ok()) return status;
   return survey;
+}
+
+// The newest point may be of the cluster that has replaced a lost one.
+absl::Status RestoreSource::CheckNewest(const kv::ClusterFacts& target,
+                                        bool is_empty) const {
+  const uint64_t generation = chain_.head.generation;
+  if (!options_->point.is_newest() ||
+      (!is_empty && generation != target.generation))
+    return absl::OkStatus();
+  const auto chains = ListChains(repository_, catalog_);
+  if (!chains.ok()) return chains.status();
+  const auto other = std::find_if(
+      chains->rbegin(), chains->rend(), [&](const ChainInfo& chain) {
+        return chain.error.ok() && chain.last_point &&
+               chain.generation != generation;
+      });
+  if (other == chains->rend()) return absl::OkStatus();
+  const std::string earlier =
+      absl::StrCat("the last point of the cluster before it is --cut ",
+                   other->last_point->number, " of ",
+                   FormatDate(other->last_point->unix_ms));
+  if (is_empty) {
+    return absl::FailedPreconditionError(
+        absl::StrCat("the newest restore point, --cut ", point_.number,
+                     ", is of a new cluster and has no keys; ", earlier,
+                     "; choose one with --cut"));
+  }
+  environment_->OnWarning(
+      absl::StrCat("this point is of the target cluster itself; ", earlier));
+  return absl::OkStatus();
 }
 
 absl::Status RestoreSource::CheckRoom(

@@ -7,6 +7,9 @@
 #include "absl/algorithm/container.h"
 #include "absl/strings/escaping.h"
 #include "absl/strings/str_cat.h"
+#include "client/backup/cluster.h"
+#include "client/backup/files/chain_list.h"
+#include "raft/planted.h"
 
 namespace kv739::backup {
 namespace {
@@ -40,23 +43,14 @@ absl::Status CheckForeignFiles(const Repository& repository,
 // Loads a chain whose files are all there. Only its notices are read: the other
 // files are when they are compared with the replicas.
 absl::StatusOr<Chain> LoadWholeChain(Repository* repository,
-                                     const Catalog& catalog,
                                      const FileName& last) {
   absl::StatusOr<Chain> chain = repository->LoadChain(last);
   if (!chain.ok()) return chain;
-  std::set<std::pair<std::string, uint64_t>> listed;
-  for (const Catalog::File& file : catalog.files) {
-    if (file.name.chain != last.chain) continue;
-    if (file.name.kind == FileName::Kind::kNotice) continue;
-    listed.emplace(file.name.ToString(), file.bytes);
+  absl::Status status = repository->CheckPresent(*chain);
+  for (const FileRef& notice : chain->notices) {
+    if (status.ok()) status = repository->Read(notice).status();
   }
-  for (const auto* files : {&chain->base, &chain->events, &chain->notices}) {
-    for (const FileRef& file : *files) {
-      if (listed.contains({file.name, file.bytes})) continue;
-      const absl::Status status = repository->Read(file).status();
-      if (!status.ok()) return status;
-    }
-  }
+  if (!status.ok()) return status;
   return chain;
 }
 
@@ -70,11 +64,10 @@ std::string WhyChainEnds(const Chain& chain, const kv::BackupInfo& info,
   if (chain.head.name != info.name) {
     return absl::StrCat("the last backup had the name ", chain.head.name);
   }
+  if (chain.mismatch) return "the last chain does not match the replicas";
   if (!chain.position.has_point) return "";
-  const auto known = absl::c_find_if(facts.backups, [&info](const auto& one) {
-    return one.name == info.name;
-  });
-  if (known == facts.backups.end() || known->mode == BackupMode::kOnce) {
+  const kv::BackupInfo* const known = FindBackup(facts, info.name);
+  if (known == nullptr || known->mode == BackupMode::kOnce) {
     return "the cluster has not kept the events since the last backup; "
            "--keep-feed makes it do so";
   }
@@ -103,7 +96,7 @@ absl::StatusOr<Resumption> PlanResumption(Repository* repository,
     return a.number > b.number;
   });
 
-  absl::StatusOr<Chain> newest = LoadWholeChain(repository, *catalog, last[0]);
+  absl::StatusOr<Chain> newest = LoadWholeChain(repository, last[0]);
   if (absl::IsDataLoss(newest.status())) {
     plan.warnings.emplace_back(newest.status().message());
     plan.why_new_base = "the last chain is corrupt";
@@ -125,7 +118,7 @@ absl::StatusOr<Resumption> PlanResumption(Repository* repository,
   // Chains that were written together have saved the same events.
   if (info.mode == BackupMode::kContinuous && !newest->position.has_point &&
       last.size() > 1 && last[1].number + 1 == last[0].number) {
-    absl::StatusOr<Chain> older = LoadWholeChain(repository, *catalog, last[1]);
+    absl::StatusOr<Chain> older = LoadWholeChain(repository, last[1]);
     if (older.ok() && older->position.has_point &&
         older->position.saved == newest->position.saved &&
         WhyChainEnds(*older, info, facts).empty()) {
@@ -134,6 +127,26 @@ absl::StatusOr<Resumption> PlanResumption(Repository* repository,
   }
   plan.chains.push_back({last[0].chain, *std::move(newest)});
   return plan;
+}
+
+absl::StatusOr<bool> IsUnrelated(Environment* environment,
+                                 Repository* repository,
+                                 const kv::ClusterFacts& facts) {
+  if (facts.restore.begun > 0 || KV739_PLANTED(B3_empty_cluster_is_saved))
+    return false;
+  const absl::StatusOr<Catalog> catalog = repository->List();
+  if (!catalog.ok()) return catalog.status();
+  const auto chains = ListChains(repository, *catalog);
+  if (!chains.ok()) return chains.status();
+  std::set<uint64_t> saved;
+  for (const ChainInfo& chain : *chains) {
+    if (chain.points > 0 && chain.generation != 0)
+      saved.insert(chain.generation);
+  }
+  if (saved.empty() || saved.contains(facts.generation)) return false;
+  return absl::c_none_of(
+      environment->SurveyServers().earlier_generations,
+      [&saved](uint64_t one) { return saved.contains(one); });
 }
 
 }  // namespace kv739::backup

@@ -5,6 +5,7 @@
 
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
+#include "absl/strings/str_replace.h"
 #include "client/admin/report/byte_size.h"
 #include "client/admin/report/move_view.h"
 #include "client/admin/report/operation_json.h"
@@ -107,11 +108,14 @@ uint64_t RateArgument(const std::string& word) {
 }
 
 uint64_t DateArgument(const std::string& word) {
+  const std::string date =
+      absl::StrReplaceAll(word, {{",", "."}, {"UTC", "Z"}, {"GMT", "Z"}});
   absl::Time time;
   // A space in the format also matches no space.
   for (const char* format :
-       {"%Y-%m-%d%ET%H:%M:%E*S %Ez", "%Y-%m-%d %H:%M:%E*S %Ez"}) {
-    if (absl::ParseTime(format, word, &time, nullptr) &&
+       {"%Y-%m-%d%ET%H:%M:%E*S %Ez", "%Y-%m-%d %H:%M:%E*S %Ez",
+        "%Y-%m-%d%ET%H:%M %Ez", "%Y-%m-%d %H:%M %Ez"}) {
+    if (absl::ParseTime(format, date, &time, nullptr) &&
         time >= absl::UnixEpoch() &&
         absl::ToCivilYear(time, absl::UTCTimeZone()).year() <= 9999) {
       return absl::ToUnixMillis(time);
@@ -181,6 +185,8 @@ void AddSourceOptions(CLI::App* verb, BackupArguments* a) {
           },
           "Maximum bytes per second of a full copy, such as 50M")
       ->type_name("BYTES");
+  verb->add_flag("--new-cluster", a->new_cluster,
+                 "Continue even if URL holds another cluster's backup");
 }
 
 CLI::Option* AddKeepOption(CLI::App* verb, BackupArguments* a,
@@ -293,6 +299,12 @@ void AddRestoreOptions(CLI::App* verb, BackupArguments* a) {
                  "Also restore access tokens, even revoked ones");
   verb->add_flag("--without-namespaces", a->without_namespaces,
                  "Do not create the namespaces that the backup has");
+  verb->add_flag("--keep-closed", a->keep_closed,
+                 "After --await-restore: wait for another restore");
+  verb->add_flag(
+          "--open", a->open,
+          "After --await-restore: serve clients even after a partial restore")
+      ->excludes("--keep-closed");
   AddNumberOption(verb, "--version-floor", &a->version_floor,
                   "Make all new versions higher than N");
   verb->add_flag_callback(

@@ -63,15 +63,10 @@ std::string DescribePoints(const std::vector<FileName>& points) {
 std::optional<FileName> Choose(const Catalog& catalog,
                                const std::vector<FileName>& candidates,
                                const PointChoice& choice) {
-  if (!choice.number && !choice.at_unix_ms) return catalog.Newest(candidates);
+  if (choice.is_newest()) return catalog.Newest(candidates);
   for (auto point = candidates.rbegin(); point != candidates.rend(); ++point) {
-    if (choice.number) {
-      if (point->number == *choice.number) return *point;
-    } else if (point->unix_ms <= *choice.at_unix_ms) {
-      if (point == candidates.rbegin() &&
-          *choice.at_unix_ms - point->unix_ms > kGapMs) {
-        break;
-      }
+    if (choice.number ? point->number == *choice.number
+                      : point->unix_ms <= *choice.at_unix_ms) {
       return *point;
     }
   }

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "absl/strings/escaping.h"
+#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "client/backup/files/block_file.h"
 #include "kv/base/fields.h"
@@ -109,6 +110,16 @@ absl::StatusOr<StoredManifest> DecodeManifest(
   return *std::move(stored);
 }
 
+// One bad response of the storage does not make a file corrupt.
+template <typename Read>
+auto WithSecondTry(Read read) {
+  auto result = read();
+  if (absl::IsDataLoss(result.status()) ||
+      absl::IsFailedPrecondition(result.status()))
+    result = read();
+  return result;
+}
+
 }  // namespace
 
 bool IsFileProblem(const absl::Status& status) {
@@ -129,12 +140,28 @@ void Chain::Add(const Manifest& manifest, FileRef file) {
     newest_number = FileName::Parse(file.name).value_or(FileName()).number;
   }
   if (manifest.counted) newest_counted = manifest.counted;
+  manifests.push_back(file);
   last = std::move(file);
+}
+
+ReadAhead* Repository::ReadAheadOf(absl::string_view name) {
+  if (absl::EndsWith(name, ".events")) return &events_;
+  return absl::EndsWith(name, ".point") || absl::EndsWith(name, ".manifest")
+             ? &manifests_
+             : nullptr;
+}
+
+void Repository::NoteListing(const std::vector<StoredFile>& listing) {
+  for (const StoredFile& file : listing) {
+    if (ReadAhead* ahead = ReadAheadOf(file.name)) ahead->AddListed(file);
+  }
 }
 
 absl::StatusOr<Catalog> Repository::List() {
   const absl::StatusOr<std::vector<StoredFile>> listing = storage_.List();
   if (!listing.ok()) return listing.status();
+  manifests_ = events_ = {};
+  NoteListing(*listing);
   return Catalog::FromListing(*listing);
 }
 
@@ -154,12 +181,7 @@ absl::StatusOr<FileRef> Repository::Write(const FileName& name,
     return status;
   }
   if (!read_back) return written;
-  const absl::StatusOr<std::string> stored = Fetch(written.name);
-  if (!stored.ok()) return stored.status();
-  if (*stored != file) {
-    return CorruptFile(written.name,
-                       "the storage returned other bytes than were written");
-  }
+  if (absl::Status status = Read(written).status(); !status.ok()) return status;
   return written;
 }
 
@@ -199,32 +221,42 @@ absl::StatusOr<FileRef> Repository::WriteManifest(const Manifest& manifest) {
 }
 
 absl::StatusOr<std::string> Repository::Fetch(const std::string& name) {
-  absl::StatusOr<std::string> bytes = storage_.Get(name);
+  ReadAhead* const ahead = ReadAheadOf(name);
+  absl::StatusOr<std::string> bytes =
+      ahead != nullptr ? ahead->Get(&storage_, name) : storage_.Get(name);
+  // Unlike a wrong key, this says nothing about the file.
+  if (absl::IsPermissionDenied(bytes.status()))
+    return absl::FailedPreconditionError(bytes.status().message());
   if (!absl::IsNotFound(bytes.status())) return bytes;
   return absl::DataLossError(
       absl::StrCat("backup file ", name, " is missing from ", storage_.url()));
 }
 
 absl::StatusOr<std::string> Repository::Read(const FileRef& file) {
-  absl::StatusOr<std::string> bytes = Fetch(file.name);
-  if (!bytes.ok()) return bytes;
-  if (bytes->size() != file.bytes) {
-    return CorruptFile(
-        file.name, absl::StrCat("it has ", bytes->size(), " bytes instead of ",
-                                file.bytes));
-  }
-  if (Sha256(*bytes) != file.sha256) {
-    return CorruptFile(file.name, "it was changed or replaced (wrong SHA-256)");
-  }
-  return bytes;
+  return WithSecondTry([&]() -> absl::StatusOr<std::string> {
+    absl::StatusOr<std::string> bytes = Fetch(file.name);
+    if (!bytes.ok()) return bytes;
+    if (bytes->size() != file.bytes) {
+      return CorruptFile(file.name,
+                         absl::StrCat("it has ", bytes->size(),
+                                      " bytes instead of ", file.bytes));
+    }
+    if (Sha256(*bytes) != file.sha256) {
+      return CorruptFile(file.name,
+                         "it was changed or replaced (wrong SHA-256)");
+    }
+    return bytes;
+  });
 }
 
 absl::StatusOr<StoredManifest> Repository::ReadManifest(const FileName& name) {
-  std::string text = name.ToString();
-  absl::StatusOr<std::string> bytes = Fetch(text);
-  if (!bytes.ok()) return bytes.status();
-  FileRef file{std::move(text), bytes->size(), Sha256(*bytes)};
-  return DecodeManifest(std::move(file), *std::move(bytes), key_);
+  return WithSecondTry([&]() -> absl::StatusOr<StoredManifest> {
+    std::string text = name.ToString();
+    absl::StatusOr<std::string> bytes = Fetch(text);
+    if (!bytes.ok()) return bytes.status();
+    FileRef file{std::move(text), bytes->size(), Sha256(*bytes)};
+    return DecodeManifest(std::move(file), *std::move(bytes), key_);
+  });
 }
 
 absl::StatusOr<StoredManifest> Repository::ReadManifest(const FileRef& file) {
@@ -267,10 +299,33 @@ absl::StatusOr<Chain> Repository::LoadChain(const FileName& last) {
   });
   if (!status.ok()) return status;
   Chain chain;
+  chain.mismatch = has_counted && !newest_first.front().verified_unix_ms;
   for (; !newest_first.empty(); newest_first.pop_back()) {
     chain.Add(newest_first.back().manifest, newest_first.back().file);
   }
   return chain;
+}
+
+absl::Status Repository::CheckPresent(const Chain& chain) {
+  const absl::StatusOr<std::vector<StoredFile>> listing =
+      storage_.ListFolder(std::string(FolderOf(chain.last.name)));
+  if (!listing.ok()) return listing.status();
+  NoteListing(*listing);
+  for (const auto* files :
+       {&chain.base, &chain.events, &chain.notices, &chain.manifests}) {
+    for (const FileRef& file : *files) {
+      const auto listed = std::partition_point(
+          listing->begin(), listing->end(),
+          [&file](const StoredFile& one) { return one.name < file.name; });
+      if (listed != listing->end() &&
+          *listed == StoredFile{file.name, file.bytes})
+        continue;
+      // A listing may lag behind the writes.
+      if (absl::Status status = Read(file).status(); !status.ok())
+        return status;
+    }
+  }
+  return absl::OkStatus();
 }
 
 }  // namespace kv739::backup

@@ -12,12 +12,14 @@
 
 #include "absl/strings/str_cat.h"
 #include "client/backup/backup.h"
+#include "client/backup/files/chain_list.h"
 #include "client/backup/files/prune.h"
 #include "client/backup/files/verify.h"
 #include "client/backup/restore.h"
 #include "kv/cluster/slot_route.h"
 #include "kv/directory/directory.h"
 #include "kv/format/records.h"
+#include "kv/request/backup_status.h"
 #include "kv/request/transaction.h"
 #include "server/replica/backup/pause_budget.h"
 #include "tests/support/host_cluster.h"
@@ -52,6 +54,7 @@ class BackupSite : public backup::Environment {
   std::vector<std::string> lines;
   std::vector<backup::PointInfo> points;
   bool stopped = false;
+  backup::ServerSurvey survey;
 
   uint64_t NowMicros() override {
     return hosts.clock().MonotonicNanos() / 1000;
@@ -78,6 +81,7 @@ class BackupSite : public backup::Environment {
     }
   }
   bool stop_requested() override { return stopped; }
+  backup::ServerSurvey SurveyServers() override { return survey; }
   void OnPoint(const backup::PointInfo& point) override {
     points.push_back(point);
   }
@@ -317,6 +321,35 @@ TEST_F(BackupHostTest, WrongPrefixLeavesTheSubscriptionAlone) {
   EXPECT_TRUE(Create(source)->incremental);
 }
 
+TEST_F(BackupHostTest, UnrelatedClusterIsSavedOnlyOnRequest) {
+  BackupSite lost(1, 1);
+  lost.Fill("k", 3);
+  const uint64_t good = Create(lost).value().point.number;
+  BackupSite empty(2, 1);
+  ASSERT_THAT(Create(empty).status().message(), HasSubstr("--new-cluster"));
+  EXPECT_THAT(Follow(empty, [](size_t) { return false; }).message(),
+              HasSubstr("--new-cluster"));
+  EXPECT_THAT(empty.StatsOf(0).backup.named.at(0).holder, HasSubstr("refuses"));
+
+  options_.new_cluster = true;
+  ASSERT_TRUE(Create(empty).ok());
+  EXPECT_THAT(Restore(empty).status().message(),
+              HasSubstr(absl::StrCat("before it is --cut ", good)));
+  ASSERT_TRUE(Restore(empty, {.point = {.number = good}}).ok());
+  EXPECT_EQ(empty.All(), lost.All());
+}
+
+TEST_F(BackupHostTest, RestoredOrRecoveredClusterContinuesTheBackup) {
+  BackupSite lost(1, 1);
+  ASSERT_TRUE(Create(lost).ok());
+  BackupSite restored(2, 1);
+  ASSERT_TRUE(Restore(restored).ok());
+  EXPECT_TRUE(Create(restored).ok());
+  BackupSite recovered(3, 1);
+  recovered.survey.earlier_generations = {lost.hosts.newest_map()->generation};
+  EXPECT_TRUE(Create(recovered).ok());
+}
+
 TEST_F(BackupHostTest, BaseFromAReplicaThatLacksAKeyIsCopiedAgain) {
   BackupSite source(1, 1);
   source.Fill("k", 10);
@@ -374,6 +407,104 @@ TEST_F(BackupHostTest, FollowOutlastsItsStorage) {
   EXPECT_THAT(source.lines.back(), HasSubstr("away"));
   EXPECT_EQ(repository_.List()->LastManifests().size(), 1u);
   ExpectRestoresTo(source.All());
+}
+
+TEST_F(BackupHostTest, FollowReplacesAChainThatHasLostAFile) {
+  BackupSite source(1, 1);
+  source.Fill("k", 3);
+  std::string base;
+  ASSERT_TRUE(Follow(source, [&](size_t points) {
+                if (points == 1)
+                  base = storage_.files.extract(storage_.files.begin()).key();
+                return points < 9;  // 80 s
+              }).ok());
+  EXPECT_EQ(
+      backup::ListChains(&repository_, *repository_.List())->at(0).missing_file,
+      base);
+  ExpectRestoresTo(source.All());
+}
+
+TEST_F(BackupHostTest, DateInTheFutureDoesNotHideTheAge) {
+  constexpr uint64_t kDayMs = 86'400'000;
+  BackupSite source(1, 1);
+  const auto age = [&] {
+    return kv::BackupAgeSeconds(source.StatsOf(0).backup.named.at(0),
+                                source.WallMillis());
+  };
+  options_.keep_feed = true;
+  source.date += kDayMs;
+  source.survey.clock_skew_ms = kDayMs;
+  ASSERT_TRUE(Create(source).ok());
+  EXPECT_THAT(source.lines.at(0), HasSubstr("by 86400 s"));
+  source.date -= kDayMs;
+  EXPECT_NEAR(age(), 86'400, 10);
+  ASSERT_TRUE(Create(source).ok());
+  EXPECT_NEAR(age(), 0, 10);
+
+  // The date jumps ahead and back while `follow` runs, which prunes nothing.
+  options_.keep_ms = kDayMs / 2;
+  options_.base_every_ms = kDayMs / 2;
+  ASSERT_TRUE(Follow(source, [&](size_t points) {
+                if (points == 3) source.date += kDayMs;
+                if (points == 8) source.date -= kDayMs;
+                return points < 11;
+              }).ok());
+  EXPECT_NEAR(age(), 0, 10);
+  EXPECT_TRUE(storage_.files.contains(source.points[1].manifest));
+}
+
+TEST_F(BackupHostTest, FollowSavesPointsWhileItPrunes) {
+  BackupSite source(1, 1);
+  const std::string old(
+      backup::FolderOf(Create(source).value().point.manifest));
+  for (uint32_t part = 0; part < 10 * backup::kMaxBatchFiles; ++part) {
+    storage_.files[backup::FileName{old, 1, 1, 1, part,
+                                    backup::FileName::Kind::kEvents}
+                       .ToString()];
+  }
+  storage_.before = [&](auto call, const std::string& /*name*/) {
+    if (call == backup::MemoryStorage::Call::kDelete)
+      source.hosts.clock().Advance(5'000'000);
+    return absl::OkStatus();
+  };
+  options_.point_every_ms = 1000;
+  options_.keep_ms = 1;
+  ASSERT_TRUE(Follow(source, [&](size_t points) { return points < 9; }).ok());
+  for (const auto& file : storage_.files) {
+    EXPECT_NE(backup::FolderOf(file.first), old);
+  }
+  for (size_t n = 2; n < source.points.size(); ++n) {
+    EXPECT_LT(source.points[n].unix_ms - source.points[n - 1].unix_ms, 2000u);
+  }
+}
+
+TEST_F(BackupHostTest, FollowNoticesAnotherHistoryBeforeItsNextPoint) {
+  const auto once = [](size_t /*points*/) { return false; };
+  // The copy's serial stays below the saved one, or passes it.
+  for (const int later_writes : {0, 9}) {
+    BackupSite source(1, 1);
+    BackupSite copy(1, 1);
+    for (BackupSite* site : {&copy, &source}) {
+      storage_.files.clear();
+      ASSERT_TRUE(Follow(*site, once).ok());
+    }
+    source.Fill("bad", 3);
+    ASSERT_TRUE(Follow(source, once).ok());
+    copy.date += 60'000;
+    copy.Fill("good", later_writes);
+    ASSERT_TRUE(Follow(copy, once).ok());
+    EXPECT_THAT(copy.lines, ::testing::Contains(HasSubstr("history")));
+    ExpectRestoresTo(copy.All(),
+                     {.point = {.number = copy.points.back().number}});
+    EXPECT_TRUE(
+        backup::VerifyBackup(&repository_, &scratch_)->problems.empty());
+
+    // After a mere restart, the chain continues.
+    copy.date += 60'000;
+    ASSERT_TRUE(Follow(copy, once).ok());
+    EXPECT_TRUE(copy.points.back().verified);
+    EXPECT_EQ(repository_.List()->LastManifests().size(), 2u);
+  }
 }
 
 TEST_F(BackupHostTest, NameIsHeldByOneProgramAtATime) {
@@ -486,6 +617,33 @@ TEST_F(InterruptedRestoreTest, AbandonDeletesWhatItWrote) {
       absl::IsNotFound(backup::AbandonRestore(&target_, 1000).status()));
 }
 
+TEST_F(BackupHostTest, NewestPointDoesNotResumeTheRestoreOfAnother) {
+  BackupSite site(1, 1);
+  const backup::RestoreOptions wrong{
+      .point = {.number = Create(site).value().point.number}};
+  ASSERT_TRUE(Create(site).ok());
+  site.on_wait = [&] {
+    site.stopped = site.hosts.newest_map()->restore.running.has_value();
+  };
+  ASSERT_TRUE(absl::IsCancelled(Restore(site, wrong).status()));
+  site.on_wait = nullptr;
+  site.stopped = false;
+  EXPECT_THAT(Restore(site).status().message(), HasSubstr("another restore"));
+  EXPECT_TRUE(Restore(site, wrong).value().resumed);
+}
+
+TEST_F(BackupHostTest, NoPointIsSavedDuringARestore) {
+  BackupSite site(1, 1);
+  options_.keep_feed = true;
+  options_.patience_ms = 3000;
+  ASSERT_TRUE(Create(site).ok());
+  site.Ask(0, kv::ChangeRestore{.restore = {.id = 1, .prefix = "a/"}});
+  EXPECT_THAT(Create(site).status().message(), HasSubstr("keys are closed"));
+  EXPECT_EQ(repository_.List()->Points().size(), 1u);
+  ASSERT_TRUE(backup::AbandonRestore(&site, 1000).ok());
+  EXPECT_TRUE(Create(site).value().incremental);
+}
+
 TEST_F(BackupHostTest, RestoresBesideAndInPlace) {
   BackupSite site(1);
   site.Fill("a/", 5);
@@ -512,6 +670,23 @@ TEST_F(BackupHostTest, RestoresBesideAndInPlace) {
   EXPECT_GT(site.Get("a/0").version, latest);
   ASSERT_TRUE(Restore(site, {.prefix = "b/", .as = "old/"}).ok());
   EXPECT_EQ(site.Get("old/0").value, "v0");
+}
+
+TEST_F(BackupHostTest, PrefixThatMatchesNothingIsReported) {
+  BackupSite site(1, 1);
+  site.Fill("orders/", 2);
+  ASSERT_TRUE(Create(site).ok());
+  EXPECT_THAT(
+      Restore(site, {.prefix = "order/", .as = "orders/", .replace = true})
+          .status()
+          .message(),
+      HasSubstr("would only delete"));
+  EXPECT_TRUE(Restore(site, {.prefix = "order/", .replace = true}).ok());
+  EXPECT_THAT(site.lines.back(), HasSubstr("no keys with the prefix"));
+  storage_.files.clear();
+  options_.prefix = "orders/*";
+  EXPECT_TRUE(Create(site).ok());
+  EXPECT_THAT(site.lines.back(), HasSubstr("no wildcards"));
 }
 
 TEST_F(BackupHostTest, DeletesMoreThanATransactionMayTouch) {
@@ -551,6 +726,27 @@ TEST_F(BackupHostTest, ClusterThatAwaitsARestoreServesNothingBeforeIt) {
       absl::IsFailedPrecondition(Restore(target, {.prefix = "typo"}).status()));
   ASSERT_TRUE(Restore(target).ok());
   EXPECT_EQ(target.All(), source.All());
+}
+
+TEST_F(BackupHostTest, PartialBackupsOpenAWaitingClusterOnlyOnRequest) {
+  BackupSite source(1, 1);
+  HostOptions options;
+  options.await_restore = true;
+  BackupSite target(2, 1, options);
+  for (const bool last : {false, true}) {
+    options_.prefix = last ? "orders/" : "users/";
+    source.Fill(options_.prefix, 2);
+    storage_.files.clear();
+    ASSERT_TRUE(Create(source).ok());
+    EXPECT_THAT(Restore(target).status().message(), HasSubstr("--keep-closed"));
+    EXPECT_THAT(target.Get("users/1").message,
+                HasSubstr("waiting to be restored"));
+    ASSERT_EQ(Restore(target, {.keep_closed = !last, .open = last}).status(),
+              absl::OkStatus());
+  }
+  EXPECT_EQ(target.All(), source.All());
+  EXPECT_THAT(Restore(target, {.keep_closed = true}).status().message(),
+              HasSubstr("open already"));
 }
 
 TEST_F(BackupHostTest, ReplicaThatMissesTheClosingMapServesNothing) {
