@@ -437,7 +437,12 @@ void World::Calm() {
   if (backups_ != nullptr) AwaitBackups();
   if (ranges_ != nullptr) AwaitRanges();
   std::string why;
-  if (!RunUntilTrue(kEqualNanos, [&] { return AllEqual(&why); })) {
+  // Only a consistency check finds silent damage, and after one that took
+  // seconds, the next may be a hundred times as long away.
+  const bool damaged = std::ranges::any_of(
+      servers(), [](const auto& server) { return server->damaged(); });
+  if (!RunUntilTrue(damaged ? 10 * kEqualNanos : kEqualNanos,
+                    [&] { return AllEqual(&why); })) {
     return checks_.Fail(
         absl::StrCat("P9 not all are equal: ", why, DescribeMap()));
   }
