@@ -9,6 +9,7 @@
 #define KV739_CLIENT_BACKUP_BACKUP_RUN_H_
 
 #include <cstdint>
+#include <deque>
 #include <list>
 #include <optional>
 #include <string>
@@ -39,6 +40,8 @@ struct BackupJob {
   bool name_was_known = false;  // to the cluster, before this program
   bool has_started = false;
   bool has_written = false;
+  bool prune_is_due = false;
+  std::deque<std::vector<std::string>> to_delete;  // see PlanPrune()
   BackupResult result;
 };
 
@@ -59,12 +62,15 @@ class BackupRun {
   };
   using Contents = ChainWriter::Contents;
 
+  bool IsDatedAhead(const kv::ClusterFacts& facts) const;
+  absl::Status CheckRelated(const kv::ClusterFacts& facts);
   absl::StatusOr<Resumption> PlanAndAcquire(const kv::ClusterFacts& facts);
   absl::Status Start();
   void BeginChain(const Cut& start);
   absl::Status Step();
   uint64_t WakeAt() const;
 
+  bool MakesPoints() const;  // without comparing the files first
   bool NeedsCheck() const;
   bool NeedsBase() const;
   // When the next cut is wanted.
@@ -73,13 +79,15 @@ class BackupRun {
 
   bool ReadsEvents() const;
   absl::Status CommitIfDue();
+  absl::Status AfterPoint();
   // `contents` go into the manifest of `chain`; the other one gets only files.
   absl::Status Commit(ActiveChain* chain, Contents contents);
   void CloseChain();
   absl::Status AdvanceCheck();
   absl::Status EndCheck();
   void RemoveLoneNotices();
-  void PruneOldChains();
+  void PlanPruning();
+  void DeleteBatch();
 
   void Progressed();
   absl::Status CheckPatience();
@@ -97,12 +105,14 @@ class BackupRun {
   std::optional<ChainCheck> check_;     // of the newest chain
   std::vector<FileName> lone_notices_;  // of earlier runs
   bool all_replicas_count_ = false;
+  bool doubts_history_ = false;  // until the next comparison
   bool can_close_ =
       false;  // this run has made a point, and no write has failed
   bool done_ = false;
 
   uint64_t point_at_ = 0;
   uint64_t commit_at_ = 0;
+  uint64_t list_at_ = 0;
   uint64_t progressed_at_ = 0;
   uint64_t warn_at_ = 0;
   absl::Status last_failure_;

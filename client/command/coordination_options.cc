@@ -9,6 +9,7 @@
 #include "absl/strings/strip.h"
 #include "client/command/coordination_verbs.h"
 #include "client/command/key_verbs.h"
+#include "client/command/option_values.h"
 #include "client/command/protected_word.h"
 
 namespace kv739::command {
@@ -31,16 +32,22 @@ constexpr char kWatchHelp[] =
     "VALUE`, `delete KEY`, `expired KEY` or `touched KEY TTL`. Bytes that are "
     "not text appear as \\xNN. The changes of each key are in order. `synced` "
     "ends a listing, and `reset` starts a new one; --count ignores both. The "
-    "watch retries while the cluster is unreachable. The cursor file is "
-    "written after the events, so a crash can repeat events but never skips "
-    "any. By default, servers keep events for 10 minutes; with an older cursor "
-    "the exit status is 7.";
+    "watch retries while the cluster is unreachable. With --count, the exit "
+    "status is 0 only if that many events came.\n"
+    "The cursor file passes an event once it is written or, in a pipe, read. "
+    "So a crash of kv739 can repeat events but never skips any. A reader that "
+    "fails loses the events that it has read but not handled: one for the "
+    "shell's `read`, more for a program with a buffer. By default, servers "
+    "keep events for 10 minutes; with an older cursor the exit status is 7.";
 
 constexpr char kLockHelp[] =
     "The lock is a key that kv739 creates, renews while COMMAND runs, and "
-    "deletes. COMMAND gets the key in $KV739_LOCK_KEY and the fencing token, "
-    "which is the key's version, in $KV739_LOCK_TOKEN. Compare that version in "
-    "a transaction to guard writes. Signals are forwarded to COMMAND. If the "
+    "deletes. COMMAND gets the key in $KV739_LOCK_KEY, its --namespace in "
+    "$KV739_LOCK_NAMESPACE, and the fencing token, which is the key's version, "
+    "in $KV739_LOCK_TOKEN. Compare that version in a transaction to guard "
+    "writes. Signals are forwarded to COMMAND. If COMMAND ends after a signal, "
+    "its remaining child processes get SIGTERM, and kv739 keeps the lock until "
+    "they have ended. If the "
     "lock is lost, or kv739 is killed or suspended, COMMAND and its child "
     "processes get SIGTERM, and SIGKILL after a tenth of the time to live. The "
     "exit status is that of COMMAND, 1 if the lock is busy, or 8 if it was "
@@ -55,11 +62,6 @@ constexpr char kElectHelp[] =
 // Only a word that starts with a dash has another reason to follow --.
 bool IsProgram(absl::string_view word) {
   return absl::ConsumePrefix(&word, kProtected) && !absl::StartsWith(word, "-");
-}
-
-// Also rejects an unset variable of a script.
-std::string RejectEmptyWord(const std::string& word) {
-  return Unprotected(word).empty() ? "must not be empty" : "";
 }
 
 CLI::App* AddCoordinationVerb(CLI::App* app, const char* name, const char* what,
@@ -108,7 +110,7 @@ void AddWatchVerb(CLI::App* app, ChosenVerb* chosen) {
   verb->add_option("--cursor-file", a->cursor_file,
                    "Save the position in FILE, and resume from it")
       ->type_name("FILE")
-      ->check(RejectEmptyWord);
+      ->check(RejectEmpty);
   verb->add_flag("--relist", a->relist,
                  "If events are gone, list the keys and continue");
   AddCount(verb, &a->count, "Exit after this many events");
@@ -196,7 +198,7 @@ void AddElectVerb(CLI::App* app, ChosenVerb* chosen) {
       "NAME",
       [a](const std::string& word) { a->candidate = Unprotected(word); },
       "Name of this candidate");
-  name->check(RejectEmptyWord);
+  name->check(RejectEmpty);
   AddLockCommand(verb, a.get());
   const std::vector<CLI::Option*> options = AddLockOptions(verb, a.get());
   CLI::Option* observe = verb->add_flag("--observe", watch->leaders,

@@ -55,10 +55,17 @@ class CliCoordinationTest : public SharedClusterTest {
     return Eventually([&] { return absl::StrContains(ReadFile(path), text); });
   }
 
-  Job Start(Words words) {
+  Job Start(Words words) { return StartProgram(Line(std::move(words))); }
+  // As a terminal starts it: in a process group of its own, and with SIGINT.
+  Job StartInGroup(Words words) {
+    words = Line(std::move(words));
+    words.insert(words.begin(), {"/usr/bin/env", "--default-signal", "setsid"});
+    return StartProgram(std::move(words));
+  }
+  Job StartProgram(Words words) {
     const std::string name = absl::StrCat(dir_.path(), "/", jobs_++);
     Job job = {nullptr, name + ".out", name + ".err"};
-    job.process = Process::Start({.arguments = Line(std::move(words)),
+    job.process = Process::Start({.arguments = std::move(words),
                                   .output = job.output,
                                   .error = job.error})
                       .value();
@@ -137,6 +144,24 @@ TEST_F(CliCoordinationTest, DeletesAPrefixOfManyPages) {
   EXPECT_EQ(Kv739({"scan", "d"}).output, "d\tstays\n");
 }
 
+TEST_F(CliCoordinationTest, PrintedKeysCanBePassedBack) {
+  const Words keys = {"e/A\\a", "e/A\\b", "e/dé",
+                      "e/d\xff"
+                      "0"};
+  for (const std::string& key : keys) Kv739({"set", key, key});
+  std::string last;
+  for (const std::string& key : keys) {
+    last = Kv739({"range", "--prefix", "e/", "-k", "--limit", "1", "--escaped",
+                  "--after=" + last})
+               .output;
+    ASSERT_FALSE(last.empty());
+    last.pop_back();
+    EXPECT_EQ(Kv739({"--escaped", "get", last}).output, key + "\n");
+  }
+  EXPECT_THAT(Kv739({"--escaped", "get", "e/\\q"}).error,
+              HasSubstr("unknown escape"));
+}
+
 TEST_F(CliCoordinationTest, AWatchListsFollowsAndResumes) {
   const std::string cursor = dir_.path() + "/cursor";
   Words watch = {"watch", "--prefix", "w/", "--list", "--cursor-file", cursor};
@@ -178,6 +203,35 @@ TEST_F(CliCoordinationTest, AQuietWatchEndsWithItsReader) {
   EXPECT_EQ(result.error, "");
 }
 
+TEST_F(CliCoordinationTest, AnInterruptedWaitDiesOfTheSignal) {
+  for (const int signal : {SIGINT, SIGTERM}) {
+    for (const Words& words : {Words{"watch", "never", "--list", "-n", "1"},
+                               {"elect", "never", "--observe", "-n", "2"},
+                               {"ping", "--requests", "1000"}}) {
+      const Job job = StartInGroup(words);
+      ASSERT_TRUE(Shows(words[0] == "ping" ? job.error : job.output, "\n"));
+      job.process->Signal(signal);
+      EXPECT_EQ(job.process->Wait(kPatience), -signal) << words[0];
+    }
+  }
+}
+
+TEST_F(CliCoordinationTest, TheCursorPassesOnlyEventsThatLeftThePipe) {
+  const auto watch = [this](const std::string& count,
+                            const std::string& reader) {
+    Words line = Line({"watch", "p", "--list", "-n", count, "--cursor-file",
+                       dir_.path() + "/cursor"});
+    line.insert(line.begin(), {"/bin/bash", "-o", "pipefail", "-c",
+                               "\"$@\" | { " + reader + "; }", "bash"});
+    return RunCommand(line, kPatience).value();
+  };
+  EXPECT_EQ(watch("1", "read synced").code, 6);  // the count was not reached
+  for (const char* value : {"1", "2", "3"}) Kv739({"set", "p", value});
+  EXPECT_EQ(watch("3", "read -N 1 byte").code, kOk);
+  EXPECT_EQ(watch("2", "cat").output, "put\tp\t1\nput\tp\t2\n");
+  EXPECT_EQ(watch("1", "cat").output, "put\tp\t3\n");
+}
+
 TEST_F(CliCoordinationTest, AWatchOutlastsAnUnreachableCluster) {
   for (int i = 0; i < cluster().size(); ++i) cluster().Pause(i);
   const Job job =
@@ -217,6 +271,53 @@ TEST_F(CliCoordinationTest, ALockExcludesOthersAndForwardsSignals) {
   EXPECT_EQ(holder.process->Wait(kPatience), 128 + SIGTERM);
   ASSERT_EQ(waiter.process->Wait(kPatience), kOk);
   EXPECT_GT(std::stoull(ReadFile(waiter.output)), std::stoull(token));
+}
+
+TEST_F(CliCoordinationTest, ACommandIsToldItsNamespaceAndNoSettingOfGrpc) {
+  ASSERT_TRUE(Eventually([] {
+    return Kv739({"namespace", "add", "ns", "--prefix", "ns/"}).code == kOk;
+  }));
+  const std::string given =
+      Kv739({"--namespace", "ns", "lock", "l", "--", "env"}).output;
+  EXPECT_THAT(given, HasSubstr("KV739_LOCK_NAMESPACE=ns\n"));
+  EXPECT_EQ(absl::StrContains(given, "GRPC_VERBOSITY"),
+            getenv("GRPC_VERBOSITY") != nullptr);
+}
+
+TEST_F(CliCoordinationTest, OnlyAFinishedCommandLeavesProcessesBehind) {
+  const std::string script = "trap 'exit 3' INT HUP USR1; sleep 100 & echo $!";
+  for (const int signal : {SIGINT, SIGHUP, SIGUSR1}) {
+    const Job job =
+        StartInGroup({"lock", "l/left", "--", "sh", "-c", script + "; wait"});
+    ASSERT_TRUE(Shows(job.output, "\n"));
+    kill(signal == SIGINT ? -job.process->pid() : job.process->pid(), signal);
+    EXPECT_EQ(job.process->Wait(kPatience), 3);
+    EXPECT_NE(kill(std::stoi(ReadFile(job.output)), 0), 0) << signal;
+  }
+  const Job job = Start({"lock", "l/left", "--", "sh", "-c", script});
+  EXPECT_EQ(job.process->Wait(kPatience), kOk);
+  EXPECT_EQ(kill(std::stoi(ReadFile(job.output)), SIGKILL), 0);
+}
+
+TEST_F(CliCoordinationTest, AWorkerGetsOneSigtermAndShutsDownUnderTheLock) {
+  const std::string worker = dir_.path() + "/worker";
+  WriteFile(worker,
+            "trap 'echo term' TERM; trap 'echo saved; exit' USR1\n"
+            "echo started; while :; do sleep 0.05; done\n");
+  for (const bool whole_group : {false, true}) {
+    const Job job = StartInGroup({"lock", "l/slow", "--ttl", "3s", "--", "sh",
+                                  "-c", "sh " + worker + "; echo finished"});
+    ASSERT_TRUE(Shows(job.output, "started"));
+    kill(whole_group ? -job.process->pid() : job.process->pid(), SIGTERM);
+    ASSERT_TRUE(Shows(job.output, "term"));
+    ASSERT_TRUE(Shows(job.error, "keeping the lock l/slow"));
+    // Longer than a worker gets after the loss of the lock.
+    EXPECT_EQ(Kv739({"lock", "l/slow", "--wait", "1s", "--", "true"}).code,
+              kNo);
+    job.process->Signal(SIGUSR1);
+    EXPECT_EQ(job.process->Wait(kPatience), 128 + SIGTERM);
+    EXPECT_EQ(ReadFile(job.output), "started\nterm\nsaved\n");
+  }
 }
 
 TEST_F(CliCoordinationTest, ALostLockStopsAllProcessesOfTheCommand) {

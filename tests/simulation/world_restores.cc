@@ -36,11 +36,10 @@ bool Touches(const kv::Transaction& transaction, absl::string_view prefix) {
 
 const CheckedPoint* DrawPoint(const BackupChecks& checks,
                               sim::SimRandom* random) {
-  std::vector<const CheckedPoint*> whole;
-  for (const auto& [name, point] : checks.points()) {
-    if (!point.restoring) whole.push_back(&point);
-  }
-  return whole.empty() ? nullptr : whole[random->Below(whole.size())];
+  const auto& points = checks.points();
+  if (points.empty()) return nullptr;
+  const auto n = static_cast<ptrdiff_t>(random->Below(points.size()));
+  return &std::next(points.begin(), n)->second;
 }
 
 }  // namespace
@@ -126,6 +125,7 @@ void Restores::PlanInheritance() {
   }
   job_->versions_above = inherited_version_;
   job_->options.replace = !world_->profile().await_restore;
+  job_->options.open = true;  // the backup may have a prefix
   if (world_->profile().await_restore) closures_.emplace_back();
   if (random_.Chance(1, 2)) return;
   for (const auto& server : world_->servers()) {
@@ -151,7 +151,7 @@ void Restores::PlanInPlace() {
   job.options.replace = random_.Chance(5, 6);
   if (random_.Chance(2, 3)) return;
   job.options.as = job.prefix = CopyOf(job.prefix);
-  job.options.replace = random_.Chance(1, 2);
+  job.options.replace = random_.Chance(1, 2) && !job.keys.empty();
   for (auto& [key, value] : std::exchange(job.keys, {})) {
     job.keys[CopyOf(key)] = std::move(value);
   }

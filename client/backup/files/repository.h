@@ -2,7 +2,8 @@
 //
 // Errors name the file. DATA_LOSS: it is missing, cut, changed or of another
 // chain. PERMISSION_DENIED: it needs a key, or another one. UNIMPLEMENTED: its
-// format is newer than this program. Others are the storage's.
+// format is newer than this program. Others are the storage's, whose denial of
+// a read becomes FAILED_PRECONDITION.
 #ifndef KV739_CLIENT_BACKUP_FILES_REPOSITORY_H_
 #define KV739_CLIENT_BACKUP_FILES_REPOSITORY_H_
 
@@ -17,6 +18,7 @@
 #include "absl/status/statusor.h"
 #include "absl/strings/string_view.h"
 #include "client/backup/files/manifest.h"
+#include "client/backup/files/read_ahead.h"
 #include "client/backup/files/record_file.h"
 #include "client/backup/storage.h"
 
@@ -77,12 +79,14 @@ struct Chain {
   std::vector<FileRef> base;
   std::vector<FileRef> events;
   std::vector<FileRef> notices;
+  std::vector<FileRef> manifests;
   std::vector<std::string> tokens;
   FileRef last;            // that manifest
   ChainPosition position;  // of that manifest
   std::optional<Cut> newest_point;
   uint64_t newest_number = 0;  // of that point
   std::optional<CountedCut> newest_counted;
+  bool mismatch = false;  // the files did not come to it; set by LoadChain()
   std::vector<kv::NamespaceSettings> namespaces = {};
 
   // Takes in the next manifest, which was stored as `file`.
@@ -94,11 +98,13 @@ struct PointChoice {
   std::optional<uint64_t> number;
   // The last manifest of the newest chain that has a point, even without a cut.
   bool loose = false;
+
+  bool is_newest() const { return !at_unix_ms && !number; }
 };
 // The newest point by default. For a date, the last point not after it, however
 // much older that is: the caller should show its date. NOT_FOUND, with the
 // first and the last point and the gaps, for an unknown number, and for a date
-// before the first point or more than a minute after the last. DATA_LOSS if the
+// before the first point. DATA_LOSS if the
 // point that would be chosen has a notice, but its manifest is missing.
 absl::StatusOr<FileName> ChoosePoint(const Catalog& catalog,
                                      const PointChoice& choice);
@@ -131,12 +137,18 @@ class Repository {
                         const std::function<bool(StoredManifest)>& visit);
   // Follows `previous` back to the head. It reads no base and no events.
   absl::StatusOr<Chain> LoadChain(const FileName& last);
+  // Finds missing and truncated files by one listing.
+  absl::Status CheckPresent(const Chain& chain);
 
  private:
+  ReadAhead* ReadAheadOf(absl::string_view name);  // null for other kinds
+  void NoteListing(const std::vector<StoredFile>& listing);
   absl::StatusOr<std::string> Fetch(const std::string& name);
 
   Storage& storage_;
   const std::optional<EncryptionKey> key_;
+  ReadAhead manifests_;
+  ReadAhead events_;
 };
 
 }  // namespace kv739::backup

@@ -8,6 +8,7 @@
 #include "absl/strings/escaping.h"
 #include "absl/strings/str_cat.h"
 #include "client/backup/files/chain_verifier.h"
+#include "kv/base/plural.h"
 
 namespace kv739::backup {
 namespace {
@@ -35,6 +36,40 @@ void NoteFiles(absl::string_view what, const std::vector<std::string>& names,
     absl::StrAppend(&note, " and ", names.size() - kShown, " more");
   }
   result->notes.push_back(std::move(note));
+}
+
+void WarnOfGap(const FileName& point, const PointChoice& choice,
+               const Warn& warn) {
+  constexpr uint64_t kMuchOlderMs = 60'000;
+  const uint64_t wanted = choice.at_unix_ms.value_or(0);
+  if (wanted <= point.unix_ms + kMuchOlderMs) return;
+  warn(absl::StrCat(DescribePoint(point), " is ",
+                    (wanted - point.unix_ms) / 1000, " s before ",
+                    FormatDate(wanted),
+                    "; the backup has no restore point in between"));
+}
+
+// A failed comparison ends its chain, and puts the points after the last good
+// one in doubt.
+void WarnOfMismatch(Repository* repository, const Catalog& catalog,
+                    const FileName& point, const Warn& warn) {
+  bool failed = false;
+  uint64_t matched_unix_ms = 0;
+  const auto visit = [&](const StoredManifest& stored) {
+    matched_unix_ms = stored.verified_unix_ms.value_or(0);
+    if (!stored.verified_unix_ms && stored.manifest.counted) failed = true;
+    return !stored.verified_unix_ms;
+  };
+  for (const FileName& last : catalog.LastManifests()) {
+    // The point may not need the manifests that cannot be read.
+    if (last.chain == point.chain)
+      repository->WalkBack(last, visit).IgnoreError();
+  }
+  if (!failed || point.unix_ms <= matched_unix_ms) return;
+  warn(absl::StrCat(
+      DescribePoint(point),
+      " may be wrong: its chain failed the next comparison with the replicas; "
+      "`kv739 backup verify` names the newest intact point"));
 }
 
 class Verifier {
@@ -162,6 +197,13 @@ class Verifier {
         compared_unix_ms = findings.compared_unix_ms;
         result_.keys = findings.keys;
       }
+      if (findings.restoring_points > 0) {
+        result_.notes.push_back(
+            absl::StrCat("chain ", name, " has ",
+                         kv::Counted(findings.restoring_points, "point"),
+                         " saved during a restore; these are not intact, and "
+                         "only --cut chooses them"));
+      }
       if (chain.points == 0 && findings.problems.empty()) {
         result_.notes.push_back(absl::StrCat(
             "chain ", name,
@@ -234,6 +276,37 @@ std::optional<FileName> NewestWholePoint(Repository* repository,
     best = catalog.Newest(points);
   }
   return best;
+}
+
+absl::StatusOr<FileName> ChooseSoundPoint(Repository* repository,
+                                          Catalog catalog,
+                                          const PointChoice& choice,
+                                          const Warn& warn) {
+  for (bool first = true;; first = false) {
+    absl::StatusOr<FileName> name = ChoosePoint(catalog, choice);
+    if (!name.ok()) return name;
+    const absl::StatusOr<StoredManifest> stored =
+        repository->ReadManifest(*name);
+    if (!stored.ok()) return stored.status();
+    const std::optional<Cut>& cut = stored->manifest.point;
+    const bool restoring = cut && cut->restoring();
+    const bool skips = restoring && !choice.number && !choice.loose;
+    if (restoring && first) {
+      warn(absl::StrCat(
+          DescribePoint(*name),
+          " was saved during a restore, so it may mix two states or lack keys",
+          skips ? "; using an earlier point" : ""));
+    }
+    if (!skips) {
+      WarnOfGap(*name, choice, warn);
+      WarnOfMismatch(repository, catalog, *name, warn);
+      return name;
+    }
+    for (Catalog::File& file : catalog.files) {
+      if (file.name.number == name->number && file.name.IsManifest())
+        file.name.kind = FileName::Kind::kManifest;
+    }
+  }
 }
 
 }  // namespace kv739::backup

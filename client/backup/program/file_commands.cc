@@ -100,12 +100,12 @@ Json ChainJson(const ChainInfo& chain) {
 }
 
 void ShowList(const BackupJob& job, const std::vector<ChainInfo>& chains,
-              const std::vector<FileName>& points) {
+              const std::vector<FileName>& points,
+              const std::optional<FileName>& newest) {
   const Context& context = job.reporter.context();
-  Json json = {
-      {"url", job.url()},
-      {"newest_point", points.empty() ? Json() : PointJson(points.back())},
-      {"chains", Json::array()}};
+  Json json = {{"url", job.url()},
+               {"newest_point", PointJson(newest)},
+               {"chains", Json::array()}};
   for (const ChainInfo& chain : chains) {
     json["chains"].push_back(ChainJson(chain));
   }
@@ -229,16 +229,21 @@ Json ChangeJson(const KeyChange& change) {
 absl::Status RunList(const BackupJob& job) {
   const absl::StatusOr<backup::Catalog> catalog = job.repository.List();
   if (!catalog.ok()) return catalog.status();
-  const auto chains = backup::ListChains(
-      &job.repository, *catalog, job.reporter.ProgressOfReading("reading"));
+  auto chains = backup::ListChains(&job.repository, *catalog,
+                                   job.reporter.ProgressOfReading("reading"));
   if (!chains.ok()) return chains.status();
   if (chains->empty()) return NoBackupAt(job);
   const std::vector<FileName> points = catalog->Points();
-  ShowList(job, *chains, points);
   std::vector<absl::Status> errors;
-  for (const ChainInfo& chain : *chains) {
+  for (ChainInfo& chain : *chains) {
     if (!chain.error.ok()) errors.push_back(chain.error);
+    if (chain.missing_file.empty() || !chain.verified_unix_ms) continue;
+    chain.verified_unix_ms.reset();
+    errors.push_back(absl::DataLossError(
+        absl::StrCat("backup file ", chain.missing_file,
+                     " is missing; run `kv739 backup verify`")));
   }
+  ShowList(job, *chains, points, catalog->Newest(points));
   if (errors.empty() && points.empty()) {
     return absl::NotFoundError("the backup has no restore point yet");
   }

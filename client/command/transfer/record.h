@@ -10,21 +10,20 @@
 
 namespace kv739::command::transfer {
 
-enum class Format { kJsonLines, kCsv, kEtcd };  // etcd's is only read
+// The last two are only read.
+enum class Format { kJsonLines, kCsv, kEtcd, kConsul };
 
 // Why a key of another store is left out, although it is not an error.
 enum class Omission { kNone, kLease, kOtherType, kVanished };
 
-// A line of JSON, a row of CSV, or a key of etcd or Redis.
+// A line of JSON, a row of CSV, or a key of another store.
 struct Record {
-  uint64_t line = 0;  // where it begins, from 1; 0 for etcd and Redis
+  uint64_t line = 0;  // where it begins, from 1; 0 for other stores
   std::string key;
   std::string value;
   uint64_t ttl_ms = 0;  // 0: the key does not expire
   bool hash = false;    // the value is as kv::EncodeHash() makes it
-  // Of a record that cannot be imported: the reason, and its text in the file.
-  std::string problem;
-  std::string text;
+  std::string problem;  // why it cannot be imported
   Omission omission = Omission::kNone;
   std::string type;  // with kOtherType
 

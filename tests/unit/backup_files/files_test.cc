@@ -79,6 +79,13 @@ class BackupFiles : public testing::Test {
   absl::StatusOr<FileName> Choose(const PointChoice& choice) {
     return ChoosePoint(List(), choice);
   }
+  FileName ChooseSound(const PointChoice& choice) {
+    warnings_.clear();
+    return ChooseSoundPoint(
+               &repository_, List(), choice,
+               [this](const std::string& line) { warnings_ += line; })
+        .value();
+  }
 
   // Its points come 20, 30 and 40 seconds after `unix_ms`.
   ChainBuilder AddChain(uint64_t unix_ms, const std::string& name = "test") {
@@ -99,6 +106,7 @@ class BackupFiles : public testing::Test {
   MemoryStorage scratch_;
   Repository repository_;
   std::vector<FileName> points_;  // of the last AddChain()
+  std::string warnings_;          // of the last ChooseSound()
 };
 
 class AnyBackupFiles : public BackupFiles,
@@ -338,7 +346,7 @@ TEST_F(BackupFiles, AWriteIsReadBack) {
     return absl::OkStatus();
   };
   EXPECT_TRUE(Fails(repository_.WriteNotice({NewChainName(kNoon, 1)}).status(),
-                    Code::kDataLoss, "other bytes"));
+                    Code::kDataLoss, "wrong SHA-256"));
 }
 
 // ---- merge ----
@@ -443,6 +451,37 @@ TEST_P(AnyBackupFiles, AMergeGoesOnAfterStorageErrorsAndCleansUp) {
   EXPECT_EQ(state, chain.state);
 }
 
+TEST_F(BackupFiles, ALongChainIsReadInFewRoundTrips) {
+  struct Batching : MemoryStorage {
+    int round_trips = 0;
+    Files GetMany(const std::vector<std::string>& names) override {
+      ++round_trips;
+      Files found;
+      for (const std::string& name : names) found[name] = files.at(name);
+      return found;
+    }
+  } storage;
+  Repository repository(&storage, std::nullopt);
+  ChainBuilder chain(&repository, kNoon);
+  chain.WriteBase(1);
+  for (size_t round = 0; round < 3 * kMaxBatchFiles; ++round) {
+    chain.Put(absl::StrCat(round), "v");
+    chain.Commit({.point = round % 3 != 0});
+  }
+  storage.before = [&](Call, const std::string&) {
+    ++storage.round_trips;
+    return absl::OkStatus();
+  };
+  const Chain files =
+      repository.LoadChain(repository.List()->Points().back()).value();
+  EXPECT_EQ(ReadModelState(StateReader::Create(&repository, &scratch_, files,
+                                               chain.CutNow())
+                               .get())
+                .value(),
+            chain.state);
+  EXPECT_EQ(storage.round_trips, 1 + 2 * (1 + 3));
+}
+
 // ---- choosing a point ----
 
 TEST_F(BackupFiles, PointsAreChosenByNumberOrDate) {
@@ -459,9 +498,9 @@ TEST_F(BackupFiles, PointsAreChosenByNumberOrDate) {
   EXPECT_EQ(at(30'000)->number, 3);
   EXPECT_EQ(at(29'999)->number, 2);
   EXPECT_EQ(at(kHour)->number, 4);
-  EXPECT_EQ(at(kHour + 100'000)->number, 8);
-  for (const auto& none :
-       {at(19'999), at(kHour + 100'001), Choose({.number = 5})}) {
+  EXPECT_EQ(ChooseSound({.at_unix_ms = kNoon + kDay}).number, 8);
+  EXPECT_THAT(warnings_, testing::HasSubstr("82760 s before"));
+  for (const auto& none : {at(19'999), Choose({.number = 5})}) {
     EXPECT_TRUE(Fails(none.status(), Code::kNotFound,
                       "from point 2 (2026-12-26T12:00:20.000Z) to point 8 "
                       "(2026-12-26T13:00:40.000Z); it has none between "
@@ -495,6 +534,34 @@ TEST_F(BackupFiles, ALostNewestManifestIsNotSkipped) {
     EXPECT_TRUE(Fails(status, Code::kDataLoss, "is point 3"));
   }
   EXPECT_EQ(Choose({.at_unix_ms = kNoon + 39'999})->number, 3);
+}
+
+TEST_F(BackupFiles, OnlyItsNumberChoosesAPointOfHalfRestoredKeys) {
+  ChainBuilder chain = AddChain(kNoon);
+  chain.restoring = true;
+  chain.Commit({});
+  const FileName half = chain.Commit({.counted = true});
+  for (const PointChoice& choice :
+       {PointChoice{}, PointChoice{.at_unix_ms = half.unix_ms},
+        PointChoice{.number = half.number}}) {
+    EXPECT_EQ(ChooseSound(choice).number, choice.number.value_or(4));
+    EXPECT_THAT(warnings_, testing::HasSubstr("during a restore"));
+  }
+  EXPECT_EQ(Verify().newest_whole_point.value().number, 4);
+  EXPECT_THAT(Verify().notes.at(0), testing::HasSubstr("2 points"));
+}
+
+TEST_F(BackupFiles, PointsBeforeAFailedComparisonGetAWarning) {
+  ChainBuilder chain = AddChain(kNoon);
+  const FileName doubtful = chain.Commit({});
+  EXPECT_FALSE(repository_.LoadChain(doubtful)->mismatch);
+  chain.next.mismatch = true;
+  const FileName last = chain.Commit({.point = false, .counted = true});
+  EXPECT_TRUE(repository_.LoadChain(last)->mismatch);
+  EXPECT_EQ(ChooseSound({}).number, doubtful.number);
+  EXPECT_THAT(warnings_, testing::HasSubstr("may be wrong"));
+  ChooseSound({.number = 4});
+  EXPECT_EQ(warnings_, "");
 }
 
 // ---- verify ----
@@ -650,6 +717,29 @@ TEST_F(BackupFiles, VerifyFailsIfItCannotTell) {
             Code::kCancelled);
 }
 
+TEST_F(BackupFiles, OneBadResponseIsNoCorruption) {
+  AddChain(kNoon);
+  const Files good = storage_.files;
+  for (const auto& file : good) {
+    for (const bool denied : {false, true}) {
+      int reads = 0;
+      storage_.before = [&](Call, const std::string& name) {
+        storage_.files = good;
+        if (name != file.first || ++reads > 1) return absl::OkStatus();
+        storage_.files[name].pop_back();
+        return denied ? absl::PermissionDeniedError("403") : absl::OkStatus();
+      };
+      EXPECT_EQ(Problems(), "");
+    }
+  }
+  storage_.before = [](Call, const std::string& name) {
+    return name.ends_with(".base") ? absl::PermissionDeniedError("403")
+                                   : absl::OkStatus();
+  };
+  EXPECT_TRUE(Fails(VerifyBackup(&repository_, &scratch_).status(),
+                    Code::kFailedPrecondition, "403"));
+}
+
 // ---- list and history ----
 
 TEST_F(BackupFiles, AListReadsTwoManifestsOfEachChain) {
@@ -665,7 +755,7 @@ TEST_F(BackupFiles, AListReadsTwoManifestsOfEachChain) {
   };
   const std::vector<ChainInfo> chains =
       ListChains(&repository_, catalog).value();
-  EXPECT_EQ(reads, 4);
+  EXPECT_EQ(reads, 5);  // the corrupt one twice
   ASSERT_EQ(chains.size(), 2);
   EXPECT_EQ(chains[0].name, "nightly");
   EXPECT_EQ(chains[0].generation, 7);
