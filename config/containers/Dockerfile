@@ -12,10 +12,12 @@ RUN --mount=from=build,source=/kv739/build/package,target=/packages \
     apt-get install --no-install-recommends -y ca-certificates curl \
       /packages/lib739kv1_*.deb /packages/kv739_*.deb /packages/kv739-server_*.deb && \
     rm -rf /var/lib/apt/lists/* && \
-    groupmod --gid 10739 kv739 && usermod --uid 10739 kv739 && \
     install -d -o kv739 -g kv739 -m 750 /var/lib/kv739
-# A number, because Kubernetes cannot check runAsNonRoot for a name.
-USER 10739:10739
+# The user kv739 owns existing Docker volumes. Kubernetes cannot check runAsNonRoot
+# for a name, so for pods without runAsUser, pass --build-arg RUN_AS=10739:10739.
+ARG RUN_AS=kv739
+RUN chown $RUN_AS /var/lib/kv739
+USER $RUN_AS
 VOLUME /var/lib/kv739
 # Ports for clients and peers, for metrics, for HTTP, and for Redis clients.
 EXPOSE 50051 9090 8080 6379

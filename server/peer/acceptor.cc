@@ -1,6 +1,7 @@
 #include "server/peer/acceptor.h"
 
 #include <fcntl.h>
+#include <poll.h>
 #include <sys/epoll.h>
 #include <sys/socket.h>
 
@@ -25,6 +26,11 @@ constexpr absl::string_view kHandshakeFailure("\x15\x03\x03\x00\x02\x02\x28",
 
 bool IsUndecided(const absl::StatusOr<Opening>& opening) {
   return opening.ok() && opening->kind == Opening::Kind::kUndecided;
+}
+
+bool CallerHasClosed(int fd) {
+  pollfd state = {fd, POLLRDHUP, 0};
+  return ::poll(&state, 1, 0) > 0;
 }
 
 }  // namespace
@@ -80,6 +86,11 @@ class Acceptor::Waiting : public Poller::Watcher {
       if (!opening.ok() || opening->kind != Opening::Kind::kTls ||
           stream_.has_tls()) {
         return opening;
+      }
+      // Handshakes with callers that have given up would keep a busy server
+      // from ever reaching one that is still waiting.
+      if (CallerHasClosed(stream_.fd())) {
+        return absl::UnavailableError("closed by the other side");
       }
       const auto& tls = acceptor_->options_.access->tls();
       if (tls == nullptr) {

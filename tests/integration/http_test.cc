@@ -532,14 +532,12 @@ TEST_F(HttpTest, VersionsAreStringsToo) {
   EXPECT_NE(version_of(batch(write)), second);
 }
 
-TEST_F(HttpTest, WrongCredentialsDoNotCloseWhatIsPublic) {
-  const std::vector<std::string> wrong = {"Authorization: Digest x"};
-  for (const char* path :
-       {"/livez", "/readyz", "/openapi.json", "/", "/console.js"}) {
-    EXPECT_NE(Ask("GET", path, "", wrong).status, 401) << path;
-  }
-  for (const char* path : {"/metrics", "/v1/kv/a"}) {
-    EXPECT_EQ(Ask("GET", path, "", wrong).status, 401) << path;
+TEST_F(HttpTest, CredentialsForAProxyAreIgnored) {
+  for (const char* header :
+       {"Authorization: Digest x", "Authorization: Basic dTpw"}) {
+    for (const char* path : {"/livez", "/", "/metrics", "/v1/kv/a"}) {
+      EXPECT_NE(Ask("GET", path, "", {header}).status, 401) << path;
+    }
   }
 }
 

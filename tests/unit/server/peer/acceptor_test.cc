@@ -42,6 +42,9 @@ class AcceptorTest : public ::testing::Test {
       Add(absl::StrCat("peer ", identity.from.value()));
     };
     options.on_bad_peer = [this](int, const absl::Status&) { Add("bad"); };
+    options.on_stranger = [this](const std::string&, const absl::Status&) {
+      Add("stranger");
+    };
     options.on_other = [this](Socket socket, int, bool) {
       char bytes[64];
       const ssize_t n = recv(socket.fd(), bytes, sizeof bytes, 0);
@@ -211,6 +214,15 @@ TEST_F(AcceptorTest, WithoutAnyDescriptorConnectionsEndAndNobodyWaits) {
   ASSERT_EQ(setrlimit(RLIMIT_NOFILE, &before), 0);
   RawPeer peer(port_);
   peer.Say(Opening(7));
+  EXPECT_EQ(Await(1)[0], "peer 7");
+}
+
+TEST_F(AcceptorTest, ACallerThatHasGivenUpGetsNoHandshake) {
+  Prepare(absl::Hours(1), 1000);
+  RawPeer(port_).Say(std::string(kTlsMagic));
+  RawPeer waiting(port_);
+  waiting.Say(Opening(7));
+  poller_.Start();
   EXPECT_EQ(Await(1)[0], "peer 7");
 }
 
