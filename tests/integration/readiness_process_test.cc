@@ -4,6 +4,7 @@
 #include <filesystem>
 #include <string>
 
+#include "absl/random/random.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "grpc/health/v1/health.grpc.pb.h"
@@ -24,10 +25,12 @@ class ReadinessProcessTest : public ClusterTest {
     SetDeadline(context);
     context.set_wait_for_ready(true);
     grpc::health::v1::HealthCheckResponse response;
-    EXPECT_TRUE(grpc::health::v1::Health::NewStub(cluster().channel(server))
-                    ->Check(&context, {}, &response)
-                    .ok());
-    return response.status() == grpc::health::v1::HealthCheckResponse::SERVING;
+    // The call fails while the server is joining.
+    const grpc::Status status =
+        grpc::health::v1::Health::NewStub(cluster().channel(server))
+            ->Check(&context, {}, &response);
+    return status.ok() &&
+           response.status() == grpc::health::v1::HealthCheckResponse::SERVING;
   }
   bool LeaderTolerates(int failures) {
     return Eventually([&] {
@@ -59,8 +62,11 @@ TEST_F(ReadinessProcessTest, AReplacementIsNotReadyBeforeItHasItsData) {
        .failed = ProgramFailed}));
   manager.WaitFor("READY=1\nSTATUS=serving");
   auto client = OpenClient();
+  absl::BitGen random;  // incompressible, so that the snapshot takes seconds
   for (int i = 0; i < 300; ++i) {
-    ASSERT_TRUE(client->Put(absl::StrCat(i), std::string(1000, 'v')).ok());
+    std::string value(1000, ' ');
+    for (char& c : value) c = static_cast<char>(absl::Uniform(random, 48, 112));
+    ASSERT_TRUE(client->Put(absl::StrCat(i), value).ok());
   }
   EXPECT_TRUE(LeaderTolerates(1));
   cluster().KillHard(2);
