@@ -7,10 +7,10 @@
 #include "absl/strings/match.h"
 #include "absl/strings/numbers.h"
 #include "absl/strings/strip.h"
+#include "client/command/base/option_values.h"
+#include "client/command/base/protected_word.h"
 #include "client/command/coordination_verbs.h"
 #include "client/command/key_verbs.h"
-#include "client/command/option_values.h"
-#include "client/command/protected_word.h"
 
 namespace kv739::command {
 namespace {

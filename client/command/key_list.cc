@@ -4,7 +4,7 @@
 #include <utility>
 
 #include "absl/strings/match.h"
-#include "client/command/protected_word.h"
+#include "client/command/base/protected_word.h"
 
 namespace kv739::command {
 namespace {

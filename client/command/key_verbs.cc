@@ -13,7 +13,7 @@
 #include "client/admin/report/transaction_json.h"
 #include "client/admin/report/value_json.h"
 #include "client/command/base/handles.h"
-#include "client/command/protected_word.h"
+#include "client/command/base/protected_word.h"
 #include "client/command/verbs.h"
 
 namespace kv739::command {

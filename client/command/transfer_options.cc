@@ -4,8 +4,8 @@
 
 #include "absl/strings/ascii.h"
 #include "client/command/backup_verbs.h"
+#include "client/command/base/option_values.h"
 #include "client/command/key_verbs.h"
-#include "client/command/option_values.h"
 #include "client/command/transfer_verbs.h"
 
 namespace kv739::command {

@@ -3,7 +3,7 @@
 #include "absl/status/status.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
-#include "client/command/option_values.h"
+#include "client/command/base/option_values.h"
 #include "client/lib739kv.h"
 
 namespace kv739::bench {

@@ -523,6 +523,8 @@ TEST_F(HttpServerTest, AnExceptionClosesOnlyItsConnection) {
 }
 
 TEST_F(HttpServerTest, WrongCredentialsGetAChallengeExceptAtPublicPaths) {
+  access_ =
+      std::make_shared<server::Access>(server::TlsMode::kRequire, nullptr);
   Start();
   const std::string rest =
       " HTTP/1.1\r\nHost: x\r\nAuthorization: Digest x\r\n\r\n";

@@ -285,6 +285,7 @@ TEST_F(LuaTest, StopsGreedyScriptsAndContinues) {
 }
 
 TEST_F(LuaTest, BoundsRepliesAndCalls) {
+  SetLimits({.time = kPatientLimits.time});
   EXPECT_THAT(Eval("local t = {('x'):rep(1e6)} "
                    "for i = 1, 60 do t = {t, {map={t, t}}} end return t"),
               StartsWith("-ERR the reply exceeds the limit"));

@@ -1,6 +1,6 @@
 // Rules for the values of all options and arguments.
-#ifndef KV739_CLIENT_COMMAND_OPTION_VALUES_H_
-#define KV739_CLIENT_COMMAND_OPTION_VALUES_H_
+#ifndef KV739_CLIENT_COMMAND_BASE_OPTION_VALUES_H_
+#define KV739_CLIENT_COMMAND_BASE_OPTION_VALUES_H_
 
 #include <CLI/CLI.hpp>
 #include <string>
@@ -23,4 +23,4 @@ std::string RejectEmpty(const std::string& word);
 
 }  // namespace kv739::command
 
-#endif  // KV739_CLIENT_COMMAND_OPTION_VALUES_H_
+#endif  // KV739_CLIENT_COMMAND_BASE_OPTION_VALUES_H_

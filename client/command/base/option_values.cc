@@ -1,4 +1,4 @@
-#include "client/command/option_values.h"
+#include "client/command/base/option_values.h"
 
 #include "absl/algorithm/container.h"
 #include "absl/strings/ascii.h"
@@ -6,7 +6,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/strip.h"
 #include "client/command/base/line.h"
-#include "client/command/protected_word.h"
+#include "client/command/base/protected_word.h"
 
 namespace kv739::command {
 namespace {

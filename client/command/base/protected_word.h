@@ -1,7 +1,7 @@
 // Gets a word past the parser, which would take it for an option or split a
 // word such as "[a,b]" into a list.
-#ifndef KV739_CLIENT_COMMAND_PROTECTED_WORD_H_
-#define KV739_CLIENT_COMMAND_PROTECTED_WORD_H_
+#ifndef KV739_CLIENT_COMMAND_BASE_PROTECTED_WORD_H_
+#define KV739_CLIENT_COMMAND_BASE_PROTECTED_WORD_H_
 
 #include <string>
 
@@ -23,4 +23,4 @@ inline std::string Unprotected(absl::string_view word) {
 
 }  // namespace kv739::command
 
-#endif  // KV739_CLIENT_COMMAND_PROTECTED_WORD_H_
+#endif  // KV739_CLIENT_COMMAND_BASE_PROTECTED_WORD_H_
