@@ -33,8 +33,9 @@ from fixture import check, wait_for
 from kubelet import Kubernetes, repeating
 
 PATIENCE_S = 900
-# Smaller files than by default, because the volumes are in memory.
-VALUES = {"settings": {"storage": {"wal_segment_bytes": "8MiB"}}}
+# Only waits and sizes differ from the chart's defaults.
+VALUES = {"settings": {"membership": {"calm_s": 5, "retire_after_s": 20},
+                       "storage": {"wal_segment_bytes": "8MiB"}}}
 
 
 class Site(Kubernetes):
@@ -196,6 +197,17 @@ def volumes(site: Site) -> None:
             check(applied >= [committed], f"{name} is ready without its data: {applied}")
 
 
+def scaling(site: Site) -> None:
+    with site.load():
+        site.run(*commands("Scale up"))
+        site.until("two groups with about half of the slots",
+                   lambda: sum(slots > 1900 for slots in site.metric("kv739_slots")) == 10)
+        site.run(*commands("Scale down"))
+        check(len(json.loads(site.kv739("--json status"))["servers"]) == 5, "five servers")
+        # Kv739ServerDown must not report the removed servers.
+        site.until("only five peers", lambda: site.metric("kv739_peer_connected") == [1] * 20)
+
+
 def full_volumes(site: Site) -> None:
     with site.load(may_fail=True):
         directories = [site.volumes[f"data-kv739-{ordinal}"] for ordinal in range(5)]
@@ -214,7 +226,7 @@ def full_volumes(site: Site) -> None:
 
 def maintenance(network: Network) -> None:
     with installed(network) as site:
-        for step in (volumes, full_volumes, rollout):
+        for step in (volumes, full_volumes, rollout, scaling):
             step(site)
             site.check_keys()
 

@@ -152,7 +152,7 @@ TEST_F(CliCoordinationTest, PrintedKeysCanBePassedBack) {
   std::string last;
   for (const std::string& key : keys) {
     last = Kv739({"range", "--prefix", "e/", "-k", "--limit", "1", "--escaped",
-                  "--after=" + last})
+                  absl::StrCat("--after=", last)})
                .output;
     ASSERT_FALSE(last.empty());
     last.pop_back();
