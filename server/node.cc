@@ -1007,8 +1007,8 @@ void NodeImpl::SeekMaps() {
   seeker_->Start();
 }
 
-// A voter gives up waiting for a leader: whoever starts a stopped cluster one
-// server after the other would otherwise never get to the second one.
+// A voter's wait for a leader times out. Otherwise a script that starts a
+// stopped cluster one server at a time would never reach the second one.
 void NodeImpl::AwaitReadiness() {
   const absl::Time give_up = MonotonicTime() + absl::Seconds(10);
   absl::Time tell_at = MonotonicTime() + absl::Seconds(1);

@@ -431,7 +431,7 @@ absl::Status BackupRun::EndCheck() {
   if (job_.result.keys == 0 && !options_.prefix.empty()) {
     environment_.OnWarning(absl::StrCat(
         "no key begins with \"", absl::Utf8SafeCHexEscape(options_.prefix),
-        "\", so the backup is empty; --prefix takes no wildcards"));
+        "\", so the backup is empty; --prefix has no wildcards"));
   }
   all_replicas_count_ = job_.from_leaders = false;
   done_ = !continuous_;
