@@ -10,25 +10,35 @@ namespace {
 
 constexpr uint8_t kHashValueFormat = 1;
 
-// False if the bytes are malformed; `visit` may have been called by then.
-template <typename Visit>
-bool VisitHashFields(absl::string_view bytes, Visit visit) {
+}  // namespace
+
+bool VisitHash(absl::string_view bytes, HashFieldVisitor visit) {
   Reader in(bytes);
   uint8_t format = 0;
   if (!in.Byte(&format) || format != kHashValueFormat) return false;
-  absl::flat_hash_set<absl::string_view> seen;
   do {
     absl::string_view field;
     absl::string_view value;
-    if (!in.Bytes(&field) || !in.Bytes(&value) || !seen.insert(field).second) {
-      return false;
-    }
+    if (!in.Bytes(&field) || !in.Bytes(&value)) return false;
     visit(field, value);
   } while (!in.done());
   return true;
 }
 
-}  // namespace
+std::pair<absl::string_view, absl::string_view> HashFieldAt(
+    absl::string_view bytes, size_t offset) {
+  Reader in(bytes.substr(offset));
+  absl::string_view field;
+  absl::string_view value;
+  if (!in.Bytes(&field) || !in.Bytes(&value)) return {};
+  return {field, value};
+}
+
+void AppendHashField(std::string* bytes, absl::string_view field,
+                     absl::string_view value) {
+  AppendBytes(bytes, field);
+  AppendBytes(bytes, value);
+}
 
 size_t HashFieldBytes(size_t field_size, size_t value_size) {
   std::string lengths;
@@ -39,24 +49,26 @@ size_t HashFieldBytes(size_t field_size, size_t value_size) {
 
 std::string EncodeHash(const HashFields& fields) {
   std::string out(1, static_cast<char>(kHashValueFormat));
-  for (const auto& [field, value] : fields) {
-    AppendBytes(&out, field);
-    AppendBytes(&out, value);
-  }
+  for (const auto& [field, value] : fields) AppendHashField(&out, field, value);
   return out;
 }
 
 std::optional<HashFields> DecodeHash(absl::string_view bytes) {
+  if (!IsEncodedHash(bytes)) return std::nullopt;
   HashFields fields;
-  const auto add = [&fields](absl::string_view field, absl::string_view value) {
+  VisitHash(bytes, [&fields](absl::string_view field, absl::string_view value) {
     fields.emplace_back(std::string(field), std::string(value));
-  };
-  if (!VisitHashFields(bytes, add)) return std::nullopt;
+  });
   return fields;
 }
 
 bool IsEncodedHash(absl::string_view bytes) {
-  return VisitHashFields(bytes, [](absl::string_view, absl::string_view) {});
+  absl::flat_hash_set<absl::string_view> seen;
+  bool unique = true;
+  const auto note = [&](absl::string_view field, absl::string_view /*value*/) {
+    unique &= seen.insert(field).second;
+  };
+  return VisitHash(bytes, note) && unique;
 }
 
 }  // namespace kv739::kv

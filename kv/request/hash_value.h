@@ -7,6 +7,7 @@
 #include <utility>
 #include <vector>
 
+#include "absl/functional/function_ref.h"
 #include "absl/strings/string_view.h"
 
 namespace kv739::kv {
@@ -24,6 +25,17 @@ std::string EncodeHash(const HashFields& fields);
 std::optional<HashFields> DecodeHash(absl::string_view bytes);
 // Whether DecodeHash() accepts them, without copying the fields.
 bool IsEncodedHash(absl::string_view bytes);
+
+// For working on the encoding, without a copy of each field.
+using HashFieldVisitor =
+    absl::FunctionRef<void(absl::string_view field, absl::string_view value)>;
+// Stops and returns false at malformed bytes. Does not check for duplicates.
+bool VisitHash(absl::string_view bytes, HashFieldVisitor visit);
+// The field that begins at `offset` of a valid encoding, and its value.
+std::pair<absl::string_view, absl::string_view> HashFieldAt(
+    absl::string_view bytes, size_t offset);
+void AppendHashField(std::string* bytes, absl::string_view field,
+                     absl::string_view value);
 
 }  // namespace kv739::kv
 

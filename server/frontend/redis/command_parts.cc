@@ -18,13 +18,13 @@ std::vector<Arguments> SplitKeys(Arguments arguments) {
   return parts;
 }
 
-void PartReplies::Add(absl::string_view reply, bool writes) {
+void PartReplies::Add(absl::string_view reply, bool writes, size_t limit) {
   const size_t line_end = reply.find("\r\n");
   const absl::string_view line = reply.substr(1, line_end - 1);
   if (reply[0] != '-') {
     type_ = reply[0];
     count_ += ParseInteger(line).value_or(0);
-    if (elements_.size() <= kMaxReplyBytes) {
+    if (elements_.size() <= limit) {
       absl::StrAppend(&elements_, reply.substr(line_end + 2));
     }
     partly_written_ |= writes;
@@ -33,7 +33,7 @@ void PartReplies::Add(absl::string_view reply, bool writes) {
   }
 }
 
-std::string PartReplies::Take() {
+std::string PartReplies::Take(size_t limit) {
   const PartReplies all = std::exchange(*this, {});
   if (!all.error_.empty()) {
     return EncodeError(
@@ -43,7 +43,7 @@ std::string PartReplies::Take() {
                            all.error_)
             : all.error_);
   }
-  Reply reply(Protocol::kResp2);  // the same in both protocols
+  Reply reply(Protocol::kResp2, limit);  // the same in both protocols
   all.type_ == '*' ? reply.Array(all.count_) : reply.Integer(all.count_);
   reply.Encoded(all.elements_);
   return reply.Take();

@@ -18,8 +18,8 @@ std::vector<Arguments> SplitKeys(Arguments arguments);
 // Adds up the counts, or joins the arrays, with which the parts reply.
 class PartReplies {
  public:
-  void Add(absl::string_view reply, bool writes);
-  std::string Take();
+  void Add(absl::string_view reply, bool writes, size_t limit);
+  std::string Take(size_t limit);
 
  private:
   bool partly_written_ = false;

@@ -266,8 +266,8 @@ void Connection::Send() {
   if (finished && output_.empty()) return Leave();
   // Replies to commands in flight cannot be held back, so they may exceed it.
   if (output_.size() > kAllowanceBytes &&
-      shared_->reply_bytes >
-          2 * shared_->options.reply_memory + kMaxReplyBytes) {
+      shared_->reply_bytes > 2 * shared_->options.reply_memory +
+                                 shared_->services->options.max_command_bytes) {
     return Drop("unread replies use too much memory");
   }
   if (MayRead() && stream_.HasMore()) {

@@ -10,21 +10,35 @@ namespace kv739::redis {
 // poller wakes up once for all results that arrive during a turn.
 class DispatcherBackend::Caller final : public server::ForwardedCaller {
  public:
-  Caller(DispatcherBackend* backend, uint64_t id)
-      : backend_(backend), poller_(backend->poller_), id_(id) {}
+  Caller(DispatcherBackend* backend, uint64_t id, bool is_read)
+      : backend_(backend),
+        poller_(backend->poller_),
+        room_(backend->room_),
+        id_(id),
+        is_read_(is_read) {}
 
   void Deliver(kv::Result result) override {
-    poller_->Post(
-        [backend = backend_, id = id_, result = std::move(result)]() mutable {
-          backend->OnResult(id, std::move(result));
-        });
+    int64_t bytes = std::ssize(result.value);
+    if (!is_read_ || bytes < int64_t{kv::kLargeValueBytes}) bytes = 0;
+    if (bytes > 0 && room_->fetch_sub(bytes) < 0) {
+      *room_ += std::exchange(bytes, 0);
+      std::string().swap(result.value);  // assigning would keep its memory
+      result = kv::Failure(kv::Code::kOverloaded, std::string(kResultDropped));
+    }
+    poller_->Post([backend = backend_, id = id_, bytes,
+                   result = std::move(result)]() mutable {
+      if (bytes > 0) *backend->room_ += bytes;
+      backend->OnResult(id, std::move(result));
+    });
   }
   void Flush() override {}
 
  private:
   DispatcherBackend* const backend_;
   const std::shared_ptr<server::Poller> poller_;
+  const std::shared_ptr<std::atomic<int64_t>> room_;
   const uint64_t id_;
+  const bool is_read_;
 };
 
 void DispatcherBackend::Execute(const server::Sender& sender,
@@ -32,8 +46,9 @@ void DispatcherBackend::Execute(const server::Sender& sender,
                                 Done done) {
   if (!std::exchange(holds_, true)) dispatcher_->Hold(true);
   callbacks_.emplace(++last_id_, std::move(done));
+  auto caller = std::make_shared<Caller>(this, last_id_, !request.IsWrite());
   dispatcher_->Execute(sender, server::Operation{std::move(request)},
-                       std::make_shared<Caller>(this, last_id_), time_left);
+                       std::move(caller), time_left);
 }
 
 void DispatcherBackend::OnResult(uint64_t id, kv::Result result) {

@@ -3,6 +3,7 @@
 #ifndef KV739_SERVER_FRONTEND_REDIS_DISPATCHER_BACKEND_H_
 #define KV739_SERVER_FRONTEND_REDIS_DISPATCHER_BACKEND_H_
 
+#include <atomic>
 #include <cstdint>
 #include <memory>
 #include <utility>
@@ -17,8 +18,10 @@ class DispatcherBackend final : public Backend {
  public:
   // `dispatcher` outlives it, and `poller` stops before it is destroyed.
   DispatcherBackend(const server::Dispatcher* dispatcher,
-                    std::shared_ptr<server::Poller> poller)
-      : dispatcher_(dispatcher), poller_(std::move(poller)) {}
+                    std::shared_ptr<server::Poller> poller, size_t result_bytes)
+      : dispatcher_(dispatcher),
+        poller_(std::move(poller)),
+        room_(std::make_shared<std::atomic<int64_t>>(result_bytes)) {}
 
   const server::Dispatcher& dispatcher() const override { return *dispatcher_; }
   // Requests are collected until SendRequests().
@@ -40,6 +43,8 @@ class DispatcherBackend final : public Backend {
 
   const server::Dispatcher* const dispatcher_;
   const std::shared_ptr<server::Poller> poller_;
+  // For large results of reads that wait for the poller.
+  const std::shared_ptr<std::atomic<int64_t>> room_;
   // Callbacks stay here, so that no other thread destroys what they own.
   absl::flat_hash_map<uint64_t, Done> callbacks_;
   uint64_t last_id_ = 0;

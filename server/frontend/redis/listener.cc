@@ -104,7 +104,7 @@ PollingListener::PollingListener(const server::Dispatcher* dispatcher,
                                  const ListenerOptions& options)
     : counts_(options.counts),
       stop_time_(options.stop_time),
-      backend_(dispatcher, poller_),
+      backend_(dispatcher, poller_, options.engine.read_memory),
       pool_(MakeScriptPool(options.scripts)),
       executor_(&backend_, pool_.get(), options.engine),
       scripts_(&backend_, pool_.get(), options.engine),
@@ -229,6 +229,7 @@ void PollingListener::EndTurn() {
   counts_->commands.store(services_.total_commands, std::memory_order_relaxed);
   for (const auto& connection : due) connection->Send();
   if (!shared_.requests_full()) WakeAll(&shared_.await_request_memory);
+  executor_.budget().SetRepliesFull(shared_.replies_full());
   if (!shared_.replies_full()) WakeAll(&shared_.await_reply_memory);
   // They continue in the next turn, after the other sockets.
   if (!scheduled_.empty()) poller_->Post([] {});

@@ -192,6 +192,7 @@ void Session::Reject(const Command* command, const std::string& error) {
 Call Session::CallOf(Pending next) const {
   Call call{next.command->on_keys, std::move(next.arguments), client_.database,
             next.command->Has(Command::kWrite)};
+  call.needs_values = !next.command->Has(Command::kIgnoresValues);
   if (!next.script) return call;
   if (next.script->ok()) {
     call.script = **std::move(next.script);
@@ -280,9 +281,10 @@ void Session::OnReply(const Job& job, std::string reply, bool gave_up) {
     database_before_exec_.reset();
   }
   if (job.kind == Job::Kind::kPart || job.kind == Job::Kind::kLastPart) {
-    parts_.Add(reply, job.calls[0].may_write);
+    const size_t limit = services_->options.max_command_bytes;
+    parts_.Add(reply, job.calls[0].may_write, limit);
     if (job.kind == Job::Kind::kPart) return;
-    reply = parts_.Take();
+    reply = parts_.Take(limit);
   }
   output_->Add(std::move(reply));
 }

@@ -106,6 +106,7 @@ void Session::Watch(const Arguments& arguments) {
   Backend* const backend = services_->backend;
   FetchKeys(backend, client_.identity, {keys.begin(), keys.end()},
             backend->MonotonicTime() + services_->options.timeout,
+            /*may_hold=*/nullptr,
             [this, self = shared_from_this()](const FetchedKeys& fetched) {
               Reply reply(client_.protocol);
               if (fetched.failure.ok()) {

@@ -82,6 +82,10 @@ ListenerOptions ListenerOptionsOf(const FrontEndParts& parts, uint16_t port) {
   options.engine.timeout = absl::Milliseconds(settings.redis_timeout_ms);
   options.engine.max_key_bytes = settings.max_key_bytes;
   options.engine.max_value_bytes = settings.max_value_bytes;
+  options.engine.max_command_bytes =
+      std::clamp<uint64_t>(parts.memory.bytes / 8, 32 << 20, kMaxReplyBytes);
+  options.engine.read_memory =
+      std::max<uint64_t>(parts.memory.bytes / 16, 16 << 20);
   options.engine.map = parts.map;
   options.scripts.time = absl::Milliseconds(settings.redis_script_timeout_ms);
   options.scripts.memory_bytes = settings.redis_script_memory_bytes;

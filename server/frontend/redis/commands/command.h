@@ -47,6 +47,7 @@ struct Command {
     kTransaction = 1 << 6,  // has no handler: the session executes it
     // With more keys than a transaction takes, it runs in parts.
     kSplittable = 1 << 7,
+    kIgnoresValues = 1 << 8,  // only the existence of its keys matters
   };
   // Positions in the arguments; a negative `last` counts from the end.
   struct KeyPositions {

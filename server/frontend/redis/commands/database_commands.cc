@@ -14,6 +14,7 @@
 #include "server/frontend/redis/commands/key_walk.h"
 #include "server/frontend/redis/commands/pattern.h"
 #include "server/frontend/redis/commands/scan_command.h"
+#include "server/frontend/redis/engine/executor.h"
 
 namespace kv739::redis {
 namespace {
@@ -25,7 +26,7 @@ class KeysCall : public KeyWalk {
                 KeyScope::Of(database, pattern.fixed_prefix())),
         pattern_(std::move(pattern)),
         key_start_(PrefixOf(database).size()),
-        keys_(protocol()) {}
+        keys_(protocol(), limit()) {}
 
   void Run() {
     if (!CheckAccess(/*writes=*/false)) return;
@@ -42,16 +43,31 @@ class KeysCall : public KeyWalk {
       keys_.Bulk(key);
       ++matches_;
     }
+    if (!budget().TryReserve(&memory_, keys_.size())) {
+      Fail(kv::Failure(kv::Code::kValueTooLarge,
+                       "other large reads use the memory that KEYS needs; use "
+                       "SCAN, or retry later"));
+      return false;
+    }
     if (!at_end() && !keys_.overflowed() && !IsClientGone()) return true;
     Answer();
     return false;
   }
 
+  void Fail(const kv::Result& failure) override {
+    budget().Release(&memory_);
+    KeyWalk::Fail(failure);
+  }
+
+  size_t limit() const { return services().options.max_command_bytes; }
+  ReadBudget& budget() const { return services().executor->budget(); }
+
   void Answer() {
+    budget().Release(&memory_);
     if (keys_.overflowed()) {
       return Finish(EncodeError(
           absl::StrCat("ERR the matching keys exceed the limit of ",
-                       kMaxReplyBytes >> 20, " MiB for a reply; use SCAN")));
+                       limit() >> 20, " MiB for a reply; use SCAN")));
     }
     Reply reply(protocol());
     reply.Array(matches_);
@@ -63,6 +79,7 @@ class KeysCall : public KeyWalk {
   const size_t key_start_;  // in a stored key
   size_t matches_ = 0;
   Reply keys_;
+  ReadBudget::Reservation memory_;
 };
 
 class SizeCall : public KeyWalk {

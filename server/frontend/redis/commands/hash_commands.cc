@@ -40,7 +40,7 @@ std::optional<int64_t> SetFields(KeyContext& c, const Hash& old,
   size_t bytes = old.bytes();
   for (const auto& [field, size] : sizes) {
     bytes += kv::HashFieldBytes(field.size(), size);
-    if (const std::string* const value = old.Find(field)) {
+    if (const auto value = old.Find(field)) {
       bytes -= kv::HashFieldBytes(field.size(), value->size());
     }
   }
@@ -76,7 +76,7 @@ void RunHMSet(KeyContext& c) {
 void RunHSetNx(KeyContext& c) {
   const Hash* const hash = ReadHashToSet(c);
   if (hash == nullptr) return;
-  if (hash->Find(c[2]) != nullptr) return c.reply().Integer(0);
+  if (hash->Find(c[2])) return c.reply().Integer(0);
   RunHSet(c);
 }
 
@@ -86,7 +86,7 @@ void RunHDel(KeyContext& c) {
   if (hash == nullptr) return;
   int64_t erased = 0;
   for (size_t n = 2; n < c.size(); ++n) {
-    if (hash->Find(c[n]) == nullptr) continue;
+    if (!hash->Find(c[n])) continue;
     Hash& changed = *c.keys().Modify(key).hash;
     changed.Erase(c[n]);
     hash = &changed;
@@ -101,8 +101,8 @@ void RunHIncrBy(KeyContext& c) {
   if (!c.ReadInteger(3, &delta)) return;
   const Hash* const hash = ReadHashToSet(c);
   if (hash == nullptr) return;
-  const std::string* const old = hash->Find(c[2]);
-  const std::optional<int64_t> before = old == nullptr ? 0 : ParseInteger(*old);
+  const std::optional<absl::string_view> old = hash->Find(c[2]);
+  const std::optional<int64_t> before = !old ? 0 : ParseInteger(*old);
   if (!before) return c.reply().Error("ERR hash value is not an integer");
   const std::optional<int64_t> after = AddIntegers(*before, delta, c.reply());
   if (after && SetFields(c, *hash, {c[2], absl::StrCat(*after)})) {
@@ -117,17 +117,16 @@ void RunHIncrByFloat(KeyContext& c) {
     return c.reply().Error("ERR value is NaN or Infinity");
   const Hash* const hash = ReadHashToSet(c);
   if (hash == nullptr) return;
-  const std::string* const old = hash->Find(c[2]);
-  const std::optional<long double> before =
-      old == nullptr ? 0 : ParseFloat(*old);
+  const std::optional<absl::string_view> old = hash->Find(c[2]);
+  const std::optional<long double> before = !old ? 0 : ParseFloat(*old);
   if (!before) return c.reply().Error("ERR hash value is not a float");
   const std::optional<std::string> after =
       AddFloats(*before, *delta, c.reply());
   if (after && SetFields(c, *hash, {c[2], *after})) c.reply().Bulk(*after);
 }
 
-void ReplyWithField(Reply& reply, const std::string* value) {
-  value == nullptr ? reply.Null() : reply.Bulk(*value);
+void ReplyWithField(Reply& reply, std::optional<absl::string_view> value) {
+  value ? reply.Bulk(*value) : reply.Null();
 }
 
 void RunHGet(KeyContext& c) {
@@ -151,7 +150,7 @@ void RunHGetAll(KeyContext& c) {
   if (hash == nullptr) return;
   Reply& reply = c.reply();
   kFields&& kValues ? reply.Map(hash->size()) : reply.Array(hash->size());
-  hash->ForEach([&reply](const std::string& field, const std::string& value) {
+  hash->ForEach([&reply](absl::string_view field, absl::string_view value) {
     if (kFields) reply.Bulk(field);
     if (kValues) reply.Bulk(value);
   });
@@ -159,7 +158,7 @@ void RunHGetAll(KeyContext& c) {
 
 void RunHExists(KeyContext& c) {
   if (const Hash* const hash = PeekHash(c)) {
-    c.reply().Integer(hash->Find(c[2]) != nullptr ? 1 : 0);
+    c.reply().Integer(hash->Find(c[2]) ? 1 : 0);
   }
 }
 
@@ -172,8 +171,7 @@ void RunHLen(KeyContext& c) {
 void RunHStrLen(KeyContext& c) {
   const Hash* const hash = PeekHash(c);
   if (hash == nullptr) return;
-  const std::string* const value = hash->Find(c[2]);
-  c.reply().Integer(value == nullptr ? 0 : static_cast<int64_t>(value->size()));
+  c.reply().Integer(static_cast<int64_t>(hash->Find(c[2]).value_or("").size()));
 }
 
 // The pattern of HSCAN, or none after replying with an error.
@@ -208,14 +206,14 @@ void RunHScan(KeyContext& c) {
   if (!pattern) return;
   absl::StatusOr<Pattern> parsed = Pattern::Parse(*pattern);
   if (!parsed.ok()) return c.reply().Error(parsed.status().message());
-  std::vector<const std::string*> words;
-  hash->ForEach([&](const std::string& field, const std::string& value) {
-    if (parsed->Matches(field)) words.insert(words.end(), {&field, &value});
+  std::vector<absl::string_view> words;
+  hash->ForEach([&](absl::string_view field, absl::string_view value) {
+    if (parsed->Matches(field)) words.insert(words.end(), {field, value});
   });
   c.reply().Array(2);
   c.reply().Bulk("0");
   c.reply().Array(words.size());
-  for (const std::string* const word : words) c.reply().Bulk(*word);
+  for (const absl::string_view word : words) c.reply().Bulk(word);
 }
 
 }  // namespace

@@ -15,6 +15,7 @@
 #include "absl/time/time.h"
 #include "kv/base/types.h"
 #include "kv/request/request.h"
+#include "server/frontend/redis/protocol/reply.h"
 #include "server/request/dispatcher.h"
 
 namespace kv739::redis {
@@ -31,6 +32,9 @@ struct EngineOptions {
   absl::Duration timeout = absl::Milliseconds(1800);
   uint32_t max_key_bytes = kv::kMaxKeyBytes;
   uint32_t max_value_bytes = kv::kMaxValueBytes;
+  // Of one command: for the values that it holds, and again for its reply.
+  size_t max_command_bytes = kMaxReplyBytes;
+  size_t read_memory = 128 << 20;   // of all commands; see ReadBudget
   server::Access::GetMap map = {};  // for namespaces; any thread
 };
 
@@ -51,6 +55,11 @@ class Backend {
   virtual absl::Duration MonotonicTime() const = 0;  // any thread
   virtual absl::Time WallTime() const = 0;           // any thread
 };
+
+// A backend drops the large result of a read while too many wait for its
+// thread. The read then fails as overloaded, with this message.
+inline constexpr absl::string_view kResultDropped =
+    "too many large values are being read; retry later";
 
 // The cluster did not serve the request in time, whatever it asked for.
 bool IsOutage(const kv::Result& failure);

@@ -65,10 +65,10 @@ Evaluation Evaluate(absl::Span<const Job> jobs, Pass* pass) {
   Workspace& keys = *pass->keys;
   Evaluation evaluation;
   evaluation.replies.reserve(jobs.size());
-  size_t reply_bytes = 0;
+  size_t& reply_bytes = evaluation.reply_bytes;
   const absl::Duration end = ScriptClock(*pass) + kBatchScriptTime;
   for (const Job& job : jobs) {
-    Reply reply(job.protocol);
+    Reply reply(job.protocol, pass->options->max_command_bytes);
     keys.BeginJob();
     RunJob(job, /*has_limits=*/true, pass, &reply);
     if (keys.ExceedsLimits() || keys.needs_commit()) {
@@ -94,7 +94,7 @@ std::vector<std::string> Replay(absl::Span<const Job> jobs, Pass* pass) {
   std::vector<std::string> replies;
   replies.reserve(jobs.size());
   for (const Job& job : jobs) {
-    Reply reply(job.protocol);
+    Reply reply(job.protocol, pass->options->max_command_bytes);
     RunJob(job, /*has_limits=*/false, pass, &reply);
     replies.push_back(reply.Take());
   }

@@ -16,6 +16,7 @@ namespace kv739::redis {
 
 struct Evaluation {
   std::vector<std::string> replies;  // of the first jobs
+  size_t reply_bytes = 0;
   // If set, the next job cannot complete here, and its writes have made the
   // workspace useless.
   std::optional<std::string> abort;

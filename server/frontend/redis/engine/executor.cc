@@ -70,7 +70,9 @@ struct Executor::Batch {
   }
   void ForgetReads() {
     workspace.reset();
+    evaluation = {};
     fetched.clear();
+    fetched_bytes = 0;
     atomic = true;
   }
 
@@ -78,12 +80,16 @@ struct Executor::Batch {
   size_t count;  // the first jobs, which this attempt runs
   bool halved = false;
   bool may_defer = true;
-  bool conflicted = false;
+  absl::string_view obstacle = "it could not be executed";  // for a timeout
   std::optional<QueueKey> queue;  // in which it has its turn
   absl::Duration commit_time;
 
   KeyStates fetched;
   bool atomic = true;  // `fetched` is of one instant
+
+  ReadBudget::Reservation memory;
+  size_t fetched_bytes = 0;
+  size_t part_bytes = 0;  // of the replies to earlier parts of the first job
 
   // Of the last pass.
   std::optional<Workspace> workspace;
@@ -94,7 +100,10 @@ struct Executor::Batch {
 
 Executor::Executor(Backend* backend, ScriptPool* pool,
                    const EngineOptions& options)
-    : backend_(backend), pool_(pool), options_(options) {}
+    : backend_(backend),
+      pool_(pool),
+      options_(options),
+      budget_(backend, options.read_memory) {}
 
 Executor::~Executor() = default;
 
@@ -112,12 +121,11 @@ void Executor::Start(BatchPtr batch) {
   if (backend_->MonotonicTime() < batch->deadline()) {
     return Evaluate(std::move(batch));
   }
-  const kv::Result failure = kv::Failure(
-      kv::Code::kTimeout,
-      absl::StrCat(batch->conflicted ? "other clients kept changing its keys"
-                                     : "it could not be executed",
-                   " within ", absl::FormatDuration(options_.timeout),
-                   " (redis.timeout_ms); nothing took effect"));
+  const kv::Result failure =
+      kv::Failure(kv::Code::kTimeout,
+                  absl::StrCat(batch->obstacle, " within ",
+                               absl::FormatDuration(options_.timeout),
+                               " (redis.timeout_ms); nothing took effect"));
   GiveUp(std::move(batch), failure);
 }
 
@@ -156,6 +164,11 @@ void Executor::OnEvaluated(BatchPtr batch) {
   batch->count = evaluation.replies.size() + (evaluation.abort ? 1 : 0);
   if (is_void) return Fetch(std::move(batch));
   if (batch->pass.needs_runner) return Start(std::move(batch));
+  const size_t bytes =
+      batch->part_bytes + batch->fetched_bytes + evaluation.reply_bytes;
+  if (!budget_.TryReserve(&batch->memory, bytes)) {
+    return WaitForMemory(std::move(batch), bytes);
+  }
   Commit(std::move(batch));
 }
 
@@ -182,12 +195,23 @@ void Executor::Fetch(BatchPtr batch) {
     if (!is_free) {
       KV739_PROBE(redis_batch_queues_for_a_key);
       queue->second.waiting.push_back(std::move(batch->jobs));
-      return;
+      return budget_.Release(&batch->memory);
     }
     batch->queue = std::move(key);
   }
-  const Batch& state = *batch;
+  Batch& state = *batch;
+  absl::AnyInvocable<bool(size_t)> may_hold;
+  if (AnyCall(state.current(),
+              [](const Call& call) { return call.needs_values; })) {
+    may_hold = [this, &state, before = state.fetched_bytes](size_t bytes) {
+      state.fetched_bytes = before + bytes;
+      return state.fetched_bytes <= options_.max_command_bytes &&
+             budget_.TryReserve(&state.memory,
+                                state.part_bytes + state.fetched_bytes);
+    };
+  }
   FetchKeys(backend_, state.identity(), std::move(keys), state.deadline(),
+            std::move(may_hold),
             [this, batch = std::move(batch)](FetchedKeys fetched) mutable {
               OnFetched(std::move(batch), std::move(fetched));
             });
@@ -196,17 +220,27 @@ void Executor::Fetch(BatchPtr batch) {
 void Executor::OnFetched(BatchPtr batch, FetchedKeys fetched) {
   if (!fetched.failure.ok())
     return OnFailure(std::move(batch), fetched.failure);
+  if (batch->fetched_bytes > options_.max_command_bytes) {
+    return OnFailure(std::move(batch), TooMuchData(options_.max_command_bytes));
+  }
+  if (fetched.stopped) {
+    const size_t bytes = batch->part_bytes + batch->fetched_bytes;
+    return WaitForMemory(std::move(batch), bytes);
+  }
   batch->workspace.reset();
   batch->atomic = fetched.atomic && batch->fetched.empty();
   batch->fetched.merge(fetched.states);
-  size_t bytes = 0;
-  for (const auto& [key, state] : batch->fetched) {
-    bytes += key.size() + (state.value ? state.value->bytes() : 0);
-  }
-  if (bytes > kv::kMaxTransactionDataBytes) {
-    return OnFailure(std::move(batch), TooMuchData());
-  }
   Start(std::move(batch));
+}
+
+// A batch that waits holds no values, and reads them again afterwards.
+void Executor::WaitForMemory(BatchPtr batch, size_t bytes) {
+  batch->ForgetReads();
+  batch->obstacle = "other large reads used the memory that it needs";
+  Batch& state = *batch;
+  budget_.Wait(
+      &state.memory, state.part_bytes, bytes,
+      [this, batch = std::move(batch)]() mutable { Start(std::move(batch)); });
 }
 
 void Executor::Commit(BatchPtr batch) {
@@ -245,7 +279,7 @@ void Executor::OnCommitted(BatchPtr batch, TransactionOutcome outcome) {
   if (!outcome.result.succeeded) {
     if (batch->comparisons > kFewComparisons) batch->Halve();
     KV739_PROBE(redis_commit_conflicts);
-    batch->conflicted = true;
+    batch->obstacle = "other clients kept changing its keys";
     batch->ForgetReads();
     return Start(std::move(batch));
   }
@@ -262,6 +296,11 @@ void Executor::OnCommitted(BatchPtr batch, TransactionOutcome outcome) {
 void Executor::OnFailure(BatchPtr batch, const kv::Result& failure) {
   if (KV739_PLANTED(Y2_unknown_commit_is_repeated) && IsOutage(failure)) {
     return Start(std::move(batch));
+  }
+  if (failure.message == kResultDropped) {
+    const size_t bytes = batch->part_bytes + batch->fetched_bytes +
+                         kv::kMaxTransactionResultBytes;
+    return WaitForMemory(std::move(batch), bytes);
   }
   if (IsOutage(failure)) return GiveUp(std::move(batch), failure);
   if (batch->count == 1) {
@@ -300,6 +339,7 @@ void Executor::GiveUp(BatchPtr batch, const kv::Result& failure) {
                        /*gave_up=*/true);
   }
   batch->jobs = std::move(remaining);
+  batch->part_bytes = 0;
   Continue(std::move(batch), std::move(owners));
 }
 
@@ -311,6 +351,10 @@ void Executor::Finish(BatchPtr batch, std::vector<std::string> replies) {
   for (size_t n = 0; n < replies.size(); ++n) {
     const Job& job = batch->jobs[n];
     NoteOwner(job, &owners);
+    batch->part_bytes = job.kind != Job::Kind::kPart
+                            ? 0
+                            : std::min(batch->part_bytes + replies[n].size(),
+                                       options_.max_command_bytes);
     job.owner->OnReply(job, std::move(replies[n]), /*gave_up=*/false);
   }
   const absl::Duration deadline = backend_->MonotonicTime() + options_.timeout;
@@ -336,8 +380,11 @@ void Executor::Continue(BatchPtr batch,
     auto rest = std::make_unique<Batch>(
         std::move(batch->jobs),
         batch->halved ? batch->count : 2 * batch->count);
+    rest->part_bytes = batch->part_bytes;
+    if (rest->part_bytes != 0) rest->memory = std::exchange(batch->memory, {});
     Evaluate(std::move(rest));
   }
+  budget_.Release(&batch->memory);
   for (const auto& owner : std::exchange(owners, {})) owner->OnProgress();
   if (batch->queue) EndTurn(*batch->queue, batch->commit_time);
 }

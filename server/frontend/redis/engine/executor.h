@@ -20,6 +20,7 @@
 #include "absl/container/flat_hash_map.h"
 #include "server/frontend/redis/engine/backend.h"
 #include "server/frontend/redis/engine/job.h"
+#include "server/frontend/redis/engine/read_budget.h"
 #include "server/frontend/redis/engine/script.h"
 
 namespace kv739::redis {
@@ -38,6 +39,7 @@ class Executor {
   // The jobs have the same identity. The owner is called later, and submits
   // nothing until all of them are answered or handed back.
   void Submit(const std::shared_ptr<JobOwner>& owner, std::vector<Job> jobs);
+  ReadBudget& budget() { return budget_; }
 
  private:
   struct Batch;
@@ -55,6 +57,7 @@ class Executor {
   void Abort(BatchPtr batch);
   void Fetch(BatchPtr batch);
   void OnFetched(BatchPtr batch, FetchedKeys fetched);
+  void WaitForMemory(BatchPtr batch, size_t bytes);
   void Commit(BatchPtr batch);
   void OnCommitted(BatchPtr batch, TransactionOutcome outcome);
   void OnFailure(BatchPtr batch, const kv::Result& failure);
@@ -67,6 +70,7 @@ class Executor {
   Backend* const backend_;
   ScriptPool* const pool_;
   const EngineOptions options_;
+  ReadBudget budget_;
   absl::flat_hash_map<QueueKey, KeyQueue> queues_;
 };
 

@@ -34,6 +34,7 @@ struct Call {
   std::shared_ptr<const Script> script;  // of EVAL and EVALSHA
   std::string reply;
   uint64_t seed = 0;  // of a script
+  bool needs_values = true;
 };
 
 struct WatchedKey {

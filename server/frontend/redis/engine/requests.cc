@@ -45,6 +45,7 @@ struct KeyFetch {
   std::shared_ptr<const Identity> identity;
   std::vector<std::string> keys;  // that remain; the last ones are next
   absl::Duration deadline;
+  absl::AnyInvocable<bool(size_t)> may_hold;
   absl::AnyInvocable<void(FetchedKeys)> done;
   size_t part_size = kv::kMaxTransactionSteps;
   size_t bytes = 0;
@@ -65,13 +66,15 @@ void OnFetchedPart(std::unique_ptr<KeyFetch> fetch,
   fetched.failure = std::move(outcome.failure);
   for (kv::StepResult& read : outcome.result.results) {
     fetch->bytes += read.value.size();
+    if (!fetch->may_hold) std::string().swap(read.value);
     fetched.states[fetch->keys.back()] = KeyState::Of(std::move(read));
     fetch->keys.pop_back();
   }
   if (fetch->bytes > kv::kMaxTransactionDataBytes) {
-    fetched.failure = TooMuchData();
+    fetched.failure = TooMuchData(kv::kMaxTransactionDataBytes);
   }
-  if (!fetched.failure.ok() || fetch->keys.empty()) {
+  fetched.stopped = fetch->may_hold && !fetch->may_hold(fetch->bytes);
+  if (!fetched.failure.ok() || fetched.stopped || fetch->keys.empty()) {
     return fetch->done(std::move(fetched));
   }
   FetchPart(std::move(fetch));
@@ -129,19 +132,19 @@ void RunTransaction(Backend* backend, const Identity& identity,
                    });
 }
 
-kv::Result TooMuchData() {
+kv::Result TooMuchData(size_t limit) {
   return kv::Failure(kv::Code::kValueTooLarge,
-                     absl::StrCat("the keys hold more than ",
-                                  kv::kMaxTransactionDataBytes >> 20,
+                     absl::StrCat("the keys hold more than ", limit >> 20,
                                   " MiB; use fewer keys at once"));
 }
 
 void FetchKeys(Backend* backend, std::shared_ptr<const Identity> identity,
                std::vector<std::string> keys, absl::Duration deadline,
+               absl::AnyInvocable<bool(size_t)> may_hold,
                absl::AnyInvocable<void(FetchedKeys)> done) {
-  FetchPart(std::make_unique<KeyFetch>(KeyFetch{backend, std::move(identity),
-                                                std::move(keys), deadline,
-                                                std::move(done)}));
+  FetchPart(std::make_unique<KeyFetch>(
+      KeyFetch{backend, std::move(identity), std::move(keys), deadline,
+               std::move(may_hold), std::move(done)}));
 }
 
 }  // namespace kv739::redis

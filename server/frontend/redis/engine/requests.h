@@ -31,16 +31,20 @@ void RunTransaction(Backend* backend, const Identity& identity,
 struct FetchedKeys {
   kv::Result failure;
   KeyStates states;
-  bool atomic = true;  // all are of one instant
+  bool atomic = true;    // all are of one instant
+  bool stopped = false;  // by `may_hold`, so `states` is incomplete
 };
 
-// The failure for keys whose values exceed what a transaction may touch.
-kv::Result TooMuchData();
+// The failure for keys whose values exceed `limit`.
+kv::Result TooMuchData(size_t limit);
 
 // Reads at least one and at most kv::kMaxTransactionSteps keys: at one instant
-// if their values fit in one result, otherwise in parts.
+// if their values fit in one result, otherwise in parts. After each part,
+// `may_hold` gets the bytes so far, and can end the fetch. Without it, the keys
+// that exist get empty values.
 void FetchKeys(Backend* backend, std::shared_ptr<const Identity> identity,
                std::vector<std::string> keys, absl::Duration deadline,
+               absl::AnyInvocable<bool(size_t)> may_hold,
                absl::AnyInvocable<void(FetchedKeys)> done);
 
 }  // namespace kv739::redis

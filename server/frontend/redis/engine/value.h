@@ -16,28 +16,39 @@
 
 namespace kv739::redis {
 
-// Fields in the order of their insertion.
+// Fields in the order of their insertion. A fetched hash keeps its stored form
+// and notes changes beside it: decoded, small fields take 15 times the memory.
 class Hash {
  public:
-  size_t size() const { return positions_.size(); }
+  Hash() = default;
+  // `stored` is a valid encoding of `size` fields.
+  Hash(std::string stored, size_t size)
+      : stored_(std::move(stored)), size_(size), bytes_(stored_.size()) {}
+
+  size_t size() const { return size_; }
   // Of the stored form.
   size_t bytes() const { return bytes_; }
-  const std::string* Find(absl::string_view field) const;
+  // Valid until the next change.
+  std::optional<absl::string_view> Find(absl::string_view field) const;
   // True if the field is new.
   bool Set(const std::string& field, std::string value);
   bool Erase(absl::string_view field);
-
-  template <typename Visit>
-  void ForEach(Visit visit) const {
-    for (const auto& field : fields_) {
-      if (field) visit(field->first, field->second);
-    }
-  }
+  void ForEach(kv::HashFieldVisitor visit) const;
 
  private:
-  // Erasing leaves a gap, so that the positions stay valid.
-  std::vector<std::optional<std::pair<std::string, std::string>>> fields_;
-  absl::flat_hash_map<std::string, size_t> positions_;
+  struct Change {
+    std::optional<std::string> value;  // none: erased
+    std::optional<size_t> position;    // in `added_`; none: as in `stored_`
+  };
+
+  std::optional<absl::string_view> FindStored(absl::string_view field) const;
+
+  std::string stored_;
+  // Where the fields of `stored_` begin, sorted by field. Filled on demand.
+  mutable std::vector<uint32_t> index_;
+  absl::flat_hash_map<std::string, Change> changes_;
+  std::vector<std::string> added_;  // with those that were erased again
+  size_t size_ = 0;
   size_t bytes_ = kv::kHashHeaderBytes;
 };
 

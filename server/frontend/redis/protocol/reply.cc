@@ -8,7 +8,7 @@ namespace kv739::redis {
 std::string Reply::Take() {
   if (!overflowed()) return std::move(bytes_);
   return EncodeError(absl::StrCat("ERR the reply exceeds the limit of ",
-                                  kMaxReplyBytes >> 20,
+                                  limit_ >> 20,
                                   " MiB; read fewer keys at once"));
 }
 

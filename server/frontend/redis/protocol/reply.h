@@ -25,11 +25,13 @@ inline constexpr absl::string_view kWrongType =
 
 class Reply {
  public:
-  explicit Reply(Protocol protocol) : protocol_(protocol) {}
+  explicit Reply(Protocol protocol, size_t limit = kMaxReplyBytes)
+      : protocol_(protocol), limit_(limit) {}
 
   Protocol protocol() const { return protocol_; }
-  // It has exceeded kMaxReplyBytes, and further strings were dropped.
-  bool overflowed() const { return bytes_.size() > kMaxReplyBytes; }
+  // It has exceeded its limit, and further strings were dropped.
+  bool overflowed() const { return size() > limit_; }
+  size_t size() const { return bytes_.size(); }
   // An error instead, if it has overflowed.
   std::string Take();
 
@@ -56,6 +58,7 @@ class Reply {
   void Line(char type, absl::string_view text);
 
   Protocol protocol_;
+  size_t limit_;
   std::string bytes_;
 };
 

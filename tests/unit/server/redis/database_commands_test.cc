@@ -96,6 +96,20 @@ TEST_F(DatabaseCommandsTest, ScanReturnsEachKeyOnceAndFilters) {
   EXPECT_EQ(Sorted(StringsIn(Call({"keys", "?*"}))), keys);
 }
 
+TEST_F(DatabaseCommandsTest, KeysDrawsOnTheBudgetOfReads) {
+  const Keys keys = Fill("k", 3000);
+  ReadBudget& budget = executor_.budget();
+  std::array<ReadBudget::Reservation, 5> others;
+  for (auto& other : others) {
+    ASSERT_TRUE(budget.TryReserve(&other, EngineOptions().read_memory / 4));
+  }
+  EXPECT_THAT(Call({"keys", "*"}), testing::HasSubstr("other large reads"));
+  budget.Release(&others.back());
+  for (int n = 0; n < 2; ++n) {
+    EXPECT_EQ(Sorted(StringsIn(Call({"keys", "*"}))), keys);
+  }
+}
+
 TEST_F(DatabaseCommandsTest, RejectsBadArguments) {
   for (const char* cursor : {"x", " 1", "99999999999999999999"}) {
     EXPECT_EQ(Call({"scan", cursor}), "-ERR invalid cursor\r\n");

@@ -95,6 +95,7 @@ struct TestServer {
         executor(backend, &pool, options),
         scripts(backend, &pool, {}) {
     services.backend = backend;
+    services.options = options;
     services.executor = &executor;
     services.scripts = &scripts;
     services.scan_positions = &positions;

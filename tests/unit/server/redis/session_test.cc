@@ -4,6 +4,7 @@
 
 #include <random>
 
+#include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
 #include "server/host/namespace_ttl.h"
 #include "tests/unit/server/redis/session_fixture.h"
@@ -259,6 +260,106 @@ TEST_F(SessionTest, LargeValuesAreReadInParts) {
   EXPECT_THAT(Pipeline({"STRLEN k0", "STRLEN k1", "STRLEN k2"}),
               Each(":600000"));
   EXPECT_THAT(Do("APPEND k0 " + large), HasSubstr("the limit is 1024000"));
+}
+
+class ReadBudgetTest : public SessionTest {
+ protected:
+  static constexpr size_t kValueBytes = 600'000;
+
+  ReadBudgetTest() {
+    for (int n = 0; n < 12; ++n) {
+      backend_.Put(absl::StrCat("k", n), std::string(kValueBytes, 'x'));
+    }
+  }
+  void Send(int connections, const std::string& line) {
+    for (int n = 0; n < connections; ++n) {
+      clients_.emplace_back(small_.Connect())->Send({line});
+    }
+  }
+
+  TestServer small_{&backend_,
+                    {.max_command_bytes = 5 << 20, .read_memory = 4 << 20}};
+  std::vector<std::unique_ptr<TestConnection>> clients_;
+};
+
+TEST_F(ReadBudgetTest, LargeReadsRunOneAtATime) {
+  size_t started = 0;
+  backend_.intercept = [&](const kv::Request& request) {
+    if (request.key == "k3") {
+      const auto is_answered = [](const auto& c) {
+        return !c->replies.empty();
+      };
+      EXPECT_EQ(absl::c_count_if(clients_, is_answered), started++);
+    }
+    return std::optional<kv::Result>();
+  };
+  Send(5, WithKeys("MGET", 8));
+  backend_.RunUntilIdle();
+  EXPECT_EQ(started, 5);
+  for (const auto& client : clients_) {
+    EXPECT_GT(client->Take().at(0).size(), 8 * kValueBytes);
+  }
+}
+
+TEST_F(ReadBudgetTest, OnlyLargeReadsWaitForALargeRead) {
+  ReadBudget::Reservation other;
+  ASSERT_TRUE(small_.executor.budget().TryReserve(&other, 5 << 20));
+  Send(1, WithKeys("MGET", 8));
+  Send(1, "MGET k0 k0 k0 k0 k0 k0 k0 k0 k0 k0 k0 k0 k0 k0 k0 k0 k0");
+  Send(20, "SET k0 v NX");
+  Send(1, WithKeys("EXISTS", 12));
+  Send(1, WithKeys("WATCH", 12));
+  backend_.RunUntilIdle();
+  EXPECT_THAT(clients_[0]->Take(), ElementsAre());
+  EXPECT_THAT(clients_[1]->Take(), ElementsAre(HasSubstr("limit of 5 MiB")));
+  EXPECT_THAT(clients_[21]->Take(), ElementsAre("$-1"));
+  EXPECT_THAT(clients_[22]->Take(), ElementsAre(":12"));
+  EXPECT_THAT(clients_[23]->Take(), ElementsAre("+OK"));
+
+  backend_.time += absl::Seconds(2);
+  small_.executor.budget().Release(&other);
+  backend_.RunUntilIdle();
+  EXPECT_THAT(clients_[0]->Take(),
+              ElementsAre(StartsWith("-UNAVAILABLE other large reads")));
+}
+
+TEST_F(ReadBudgetTest, DroppedResultsAreReadAgain) {
+  int drops = 20;
+  backend_.intercept = [&](const kv::Request& /*request*/) {
+    std::optional<kv::Result> result;
+    if (drops-- > 0) {
+      result = kv::Failure(kv::Code::kOverloaded, std::string(kResultDropped));
+    }
+    return result;
+  };
+  Send(20, "GET k0");
+  backend_.RunUntilIdle();
+  for (const auto& client : clients_) {
+    EXPECT_GT(client->Take().at(0).size(), kValueBytes);
+  }
+}
+
+TEST_F(ReadBudgetTest, LargeReadsWaitForUnsentReplies) {
+  small_.executor.budget().SetRepliesFull(true);
+  Send(1, WithKeys("MGET", 1500));
+  backend_.RunUntilIdle();
+  EXPECT_THAT(clients_[0]->Take(), ElementsAre());
+  small_.executor.budget().SetRepliesFull(false);
+  backend_.RunUntilIdle();
+  EXPECT_THAT(clients_[0]->Take(), ElementsAre(HasSubstr("more than 5 MiB")));
+  ReadBudget::Reservation next;
+  EXPECT_TRUE(small_.executor.budget().TryReserve(&next, 5 << 20));
+}
+
+TEST_F(SessionTest, AStoredHashKeepsTheOrderOfItsFields) {
+  Do("HSET h c 1 a 2 d 3 b 4");
+  const std::string expected =
+      "*10 $1 c $1 5 $1 b $1 4 $1 a $1 7 $1 e $1 8 $1 f $0 ";
+  EXPECT_THAT(Pipeline({"HDEL h a d x", "HSET h e 6 c 5 a 7", "HDEL h e",
+                        "HSET h e 8 f ", "HLEN h", "HGETALL h"}),
+              ElementsAre(":2", ":2", ":1", ":2", ":5", expected));
+  EXPECT_THAT(Pipeline({"HGETALL h", "HMGET h f b d"}),
+              ElementsAre(expected, "*3 $0  $1 4 $-1"));
 }
 
 TEST_F(SessionTest, AFullOutputStopsAPipelineUntilItIsRead) {

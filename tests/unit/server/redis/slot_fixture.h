@@ -20,6 +20,7 @@
 #include "server/frontend/redis/commands/command.h"
 #include "server/frontend/redis/commands/scan_positions.h"
 #include "server/frontend/redis/commands/services.h"
+#include "server/frontend/redis/engine/executor.h"
 
 namespace kv739::redis {
 
@@ -135,6 +136,7 @@ class SlotFixture : public ::testing::Test {
  protected:
   SlotFixture() {
     services_.backend = &backend_;
+    services_.executor = &executor_;
     services_.scan_positions = &positions_;
     Connect(1, nullptr, &client_);
   }
@@ -172,6 +174,7 @@ class SlotFixture : public ::testing::Test {
   }
 
   SlotBackend backend_;
+  Executor executor_{&backend_, /*pool=*/nullptr, {}};
   ScanPositions positions_;
   Services services_;
   ClientState client_;
