@@ -68,12 +68,19 @@ class BufferedView::MergingCursor : public Cursor {
 
   void Seek(absl::string_view key) override {
     const absl::string_view first = std::max<absl::string_view>(key, begin_);
+    // Walks seek once for each slot, and would pass the same deleted keys.
+    if (!from_.empty() && first > from_ && status().ok() &&
+        (!valid_ || first <= key_)) {
+      return;
+    }
+    from_.assign(first.data(), first.size());
     for (Run& run : runs_) run.Seek(first);
     below_->Seek(first);
     deletion_ = view_->DeletionAt(first);
     Settle();
   }
   void Next() override {
+    from_.assign(key_.data(), key_.size());
     Pass();
     Settle();
   }
@@ -151,6 +158,7 @@ class BufferedView::MergingCursor : public Cursor {
   std::vector<Run> runs_;  // newest first
   bool valid_ = false;
   absl::string_view key_;
+  std::string from_;                      // no key lies between it and key_
   DeletedRanges::Span deletion_;          // that key_ is in
   const BufferRecord* record_ = nullptr;  // null: below_ has it
 };

@@ -394,6 +394,31 @@ TEST_F(BufferedEngineTest, ChangesReachTheEngineWhenThereAreEnough) {
   EXPECT_EQ(Read(*below_.get(), "a"), "1");
 }
 
+// Each seek would otherwise pass all later deletions: 10^10 steps.
+TEST(BufferedEngineSeeks, ForwardSeeksPassEachDeletionOnce) {
+  constexpr int kKeys = 150'000;
+  TestEngine below(TestEngine::Kind::kMemory);
+  const auto engine =
+      NewBufferedEngine(std::make_unique<FailingEngine>(below.get()), {});
+  const auto key = [](int n) { return absl::StrCat(kKeys + n); };
+  const auto batch = engine->NewBatch();
+  for (int n = 0; n < kKeys; ++n) batch->Delete(key(n));
+  batch->Put("8", "v");
+  batch->Put("0", "v");
+  ASSERT_TRUE(engine->Apply(batch.get()).ok());
+  const auto view = engine->NewView();
+  const auto cursor = view->NewCursor("0", "9", CacheUse::kLeave);
+  for (int n = 0; n < kKeys; ++n) {
+    cursor->Seek(key(n));
+    ASSERT_EQ(cursor->key(), "8");
+  }
+  cursor->Next();
+  cursor->Seek("8");
+  EXPECT_TRUE(cursor->Valid());
+  cursor->Seek("0");
+  EXPECT_EQ(cursor->key(), "0");
+}
+
 TEST_F(BufferedEngineTest, RefusesWhenTheEngineDoesNotKeepUp) {
   gated_->Open(false);
   const std::string value(8 << 10, 'x');
