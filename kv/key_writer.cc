@@ -105,8 +105,18 @@ Version KeyWriter::NextVersion(Version stamp) const {
 
 Version KeyWriter::TakeVersions(Version stamp, uint64_t count) {
   const Version first = NextVersion(stamp);
-  if (count > 0) meta_.last_version = first + count - 1;
+  if (count > 0) SetLastVersion(first, first + count - 1);
   return first;
+}
+
+void KeyWriter::SetLastVersion(Version first, Version last) {
+  // A term's first entry has no command, so the applied term is the current
+  // one.
+  if (meta_.applied.term != feed_.gaps().term && level_ >= kBudgetLevel)
+      [[unlikely]] {
+    feed_.AddGap(meta_.applied.term, meta_.last_version, first);
+  }
+  meta_.last_version = last;
 }
 
 void KeyWriter::Store(Item* item, bool read, const Write& write,

@@ -82,7 +82,7 @@ class KeyWriter {
   void ForgetTouches() { last_shortened_ = meta_.last_version; }
   void NoteImportedExpiries() { clock_.has_expiries = true; }
   void RaiseLastVersion(Version least) {
-    meta_.last_version = std::max(meta_.last_version, least);
+    if (least > meta_.last_version) SetLastVersion(least, least);
   }
   void Apply(const RaiseFloor& floor);
   void Apply(const RaiseGroupLevel& raise);
@@ -124,6 +124,8 @@ class KeyWriter {
   absl::Status Reindex(const std::vector<std::string>& keys);
 
  private:
+  // The versions from `first` to `last` are new.
+  void SetLastVersion(Version first, Version last);
   void Record(const Item& item, Version serial, FeedEvent event,
               bool has_event);
   void NoteExpiry(Slot slot, Millis expiry);

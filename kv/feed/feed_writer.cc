@@ -1,5 +1,6 @@
 #include "kv/feed/feed_writer.h"
 
+#include "kv/base/fields.h"
 #include "kv/format/records.h"
 
 namespace kv739::kv {
@@ -20,6 +21,12 @@ absl::Status FeedWriter::Restore(const View& view) {
   if (!table.ok()) return table.status();
   const auto size = ReadNumberPair(view, group_, MetaRecord::kFeedSize);
   if (!size.ok()) return size.status();
+  const absl::StatusOr<bool> has_gaps =
+      view.Get(MetaRecordKey(group_, MetaRecord::kSerialGaps), &record_);
+  if (!has_gaps.ok()) return has_gaps.status();
+  auto gaps = *has_gaps ? DecodeFields<SerialGaps>(record_) : SerialGaps();
+  if (!gaps) return Damaged(group_, "list of skipped serials");
+  gaps_ = *std::move(gaps);
   table_ = *std::move(table);
   const NumberPair numbers = size->value_or(NumberPair());
   size_ = size_before_ = {numbers.first, numbers.second};
@@ -42,6 +49,11 @@ void FeedWriter::Add(Version serial, const FeedEvent& event, Batch* batch) {
   if (kept_bytes_ > kMaxKeptBytes) KeepEvents(false);
 }
 
+void FeedWriter::AddGap(raft::Term term, Version last, Version first) {
+  if (!gaps_before_) gaps_before_ = gaps_;
+  gaps_.Add(term, last, first);
+}
+
 FeedTable& FeedWriter::ChangeTable() {
   if (!table_before_) table_before_ = table_;
   return table_;
@@ -62,6 +74,10 @@ void FeedWriter::WriteTo(Batch* batch) const {
   if (table_before_) {
     batch->Put(MetaRecordKey(group_, MetaRecord::kFeedTable), table_.Encode());
   }
+  if (gaps_before_) {
+    batch->Put(MetaRecordKey(group_, MetaRecord::kSerialGaps),
+               EncodeFields(gaps_));
+  }
   if (size_.bytes != size_before_.bytes) {
     batch->Put(MetaRecordKey(group_, MetaRecord::kFeedSize),
                EncodeNumberPair({size_.last_event, size_.bytes}));
@@ -70,12 +86,14 @@ void FeedWriter::WriteTo(Batch* batch) const {
 
 void FeedWriter::Commit() {
   table_before_.reset();
+  gaps_before_.reset();
   size_before_ = size_;
   committed_events_ = events_.size();
 }
 
 void FeedWriter::Rollback() {
   if (table_before_) table_ = *std::exchange(table_before_, std::nullopt);
+  if (gaps_before_) gaps_ = *std::exchange(gaps_before_, std::nullopt);
   size_ = size_before_;
   for (; events_.size() > committed_events_; events_.pop_back()) {
     kept_bytes_ -= events_.back().record.size();

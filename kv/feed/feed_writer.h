@@ -11,6 +11,7 @@
 
 #include "absl/status/status.h"
 #include "kv/feed/feed_table.h"
+#include "kv/feed/serial_gaps.h"
 #include "kv/request/feed.h"
 #include "kv/store/engine.h"
 
@@ -32,9 +33,11 @@ class FeedWriter {
 
   const FeedTable& table() const { return table_; }
   const FeedSize& size() const { return size_; }
+  const SerialGaps& gaps() const { return gaps_; }
   bool subscribed() const { return !table_.subscriptions().empty(); }
 
   void Add(Version serial, const FeedEvent& event, Batch* batch);
+  void AddGap(raft::Term term, Version last, Version first);
   void Subscribe(Subscription subscription);
   absl::Status Apply(const HoldFeed& hold, Millis now, Version last) {
     return ChangeTable().Apply(hold, now, last);
@@ -64,6 +67,8 @@ class FeedWriter {
   FeedSize size_;
   std::optional<FeedTable> table_before_;  // if the batch has changed it
   FeedSize size_before_;
+  SerialGaps gaps_;
+  std::optional<SerialGaps> gaps_before_;  // if the batch has changed them
   bool keeps_events_ = false;
   std::vector<StoredEvent> events_;
   size_t committed_events_ = 0;

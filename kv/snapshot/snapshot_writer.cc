@@ -3,10 +3,12 @@
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "kv/base/fields.h"
 #include "kv/base/plural.h"
 #include "kv/directory/directory.h"
 #include "kv/expiry/expiry_index.h"
 #include "kv/feed/feed_table.h"
+#include "kv/feed/serial_gaps.h"
 #include "kv/format/records.h"
 #include "kv/format/stored_value.h"
 #include "kv/index/key_index.h"
@@ -26,6 +28,9 @@ bool IsDataModelMeta(raft::GroupId group, absl::string_view key,
   }
   if (key == MetaRecordKey(group, MetaRecord::kKeyIndex)) {
     return DecodeIndexState(value).has_value();
+  }
+  if (key == MetaRecordKey(group, MetaRecord::kSerialGaps)) {
+    return DecodeFields<SerialGaps>(value).has_value();
   }
   NumberPair numbers;
   return (key == MetaRecordKey(group, MetaRecord::kClock) ||

@@ -24,7 +24,8 @@ class SweepTask final : public ReplicaTask {
     const kv::StateMachine& machine = context_.machine();
     const bool has_expiries = machine.clock().has_expiries;
     if (machine.level() < kv::kBudgetLevel) {
-      if ((has_expiries || machine.session_bytes() > kv::kMaxBytesOfSession) &&
+      if ((has_expiries || machine.feed().subscribed() ||
+           machine.session_bytes() > kv::kMaxBytesOfSession) &&
           context_.map()->feature_level >= kv::kBudgetLevel) {
         next_sweep_ = context_.now();
         Propose(kv::RaiseGroupLevel{kv::kBudgetLevel}, 1);

@@ -362,15 +362,40 @@ class FeedTask final : public ReplicaTask {
                              context_.turn().now_nanos);
   }
 
+  // A cursor that follows a move has a serial of the source.
+  static bool ChecksHistory(const WatchRequest& request) {
+    return request.feed.arrival == 0 &&
+           !KV739_PLANTED(B1_other_history_continues);
+  }
+
+  // A deposed leader may be behind a cursor, but a confirmed one is not.
+  void RejectCursorAhead(Request request) {
+    context_.ConfirmLeadership(
+        [this, request = std::move(request)](const kv::Result& result) mutable {
+          if (result.ok() && ChecksHistory(*request) &&
+              request->feed.after > last_version()) {
+            return Gone(std::move(request), kOtherHistory);
+          }
+          End(std::move(request),
+              result.code == kv::Code::kNotLeader
+                  ? result
+                  : kv::Failure(kv::Code::kUnavailable,
+                                "this replica is behind the watch's cursor"));
+        });
+  }
+
   size_t ServeChanges(Request request) {
     if (request->feed.after > last_version()) {
       if (KV739_PLANTED(W3_lagging_replica_rewinds)) {
         Answer(std::move(request), {.serial = last_version()});
         return 0;
       }
-      End(std::move(request),
-          kv::Failure(kv::Code::kUnavailable,
-                      "this replica is behind the watch's cursor"));
+      RejectCursorAhead(std::move(request));
+      return 0;
+    }
+    if (ChecksHistory(*request) &&
+        feed().gaps().Contains(request->feed.after)) {
+      Gone(std::move(request), kOtherHistory);
       return 0;
     }
     if (!IsUnbroken(*request)) {
@@ -539,6 +564,9 @@ class FeedTask final : public ReplicaTask {
 
   static constexpr char kEventsTrimmed[] =
       "the events after the cursor are no longer stored";
+  static constexpr char kOtherHistory[] =
+      "the cursor is not from the cluster's history, as after its data "
+      "directories were replaced with older copies";
   static constexpr char kSubscriptionEnded[] =
       "the watch was away for too long, and changes were not recorded";
 

@@ -398,6 +398,43 @@ TEST_F(DataModelHostTest, AListingIsFollowedByItsChangesAlsoFromACursor) {
   EXPECT_THAT(Events(&resumed), ElementsAre("delete ka="));
 }
 
+TEST_F(DataModelHostTest, ACursorFromALostHistoryIsGone) {
+  const auto start_with_copy = [this] {
+    Start({}, kv::kBudgetLevel);
+    Watching watching = Watch({.prefix = "k"});
+    cluster_->Tick(2);  // for the group's level
+    EXPECT_TRUE(Put(KeyIn(1), "copied").ok());
+    Events(&watching);
+    return watching;
+  };
+  Watching watching = start_with_copy();
+  const std::string shared = watching.watcher->Cursor();
+  const uint64_t copied_at = cluster_->clock().WallMillis();
+  cluster_->clock().SetWall(copied_at + 1000);
+  ASSERT_TRUE(Put(KeyIn(1), "lost").ok());
+  ASSERT_EQ(Events(&watching).size(), 1u);
+  const std::string lost = watching.watcher->Cursor();
+
+  start_with_copy();
+  const auto expect_gone = [&] {
+    Watching resumed = Watch({.prefix = "k", .cursor = lost});
+    EXPECT_THAT(Events(&resumed), ::testing::IsEmpty());
+    EXPECT_THAT(resumed.error.value_or(kv::Result()).message,
+                ::testing::HasSubstr("older copies"));
+  };
+  ReplaceLeader(1);
+  expect_gone();  // it is above the last serial
+  cluster_->clock().SetWall(copied_at + 2000);
+  ASSERT_TRUE(Put(KeyIn(1), "new").ok());
+  expect_gone();
+  for (int node = 0; node < 5; ++node) cluster_->Crash(node);
+  for (int node = 0; node < 5; ++node) cluster_->Restart(node);
+  expect_gone();
+  Watching resumed = Watch({.prefix = "k", .cursor = shared});
+  EXPECT_THAT(Events(&resumed),
+              ::testing::ElementsAre(absl::StrCat("put ", KeyIn(1), "=new")));
+}
+
 TEST_F(DataModelHostTest, AWatchThatWasAwayTooLongIsToldSoOrListsAgain) {
   HostOptions options;
   options.feed.keep_ms = 300;
