@@ -117,7 +117,7 @@ bool BackupRun::IsDatedAhead(const kv::ClusterFacts& facts) const {
 absl::Status BackupRun::CheckRelated(const kv::ClusterFacts& facts) {
   if (options_.new_cluster) return absl::OkStatus();
   const absl::StatusOr<bool> unrelated =
-      IsUnrelated(&environment_, job_.repository, facts);
+      IsUnrelated(&cluster_, job_.repository, facts);
   if (!unrelated.ok() || !*unrelated) return unrelated.status();
   if (continuous_) job_.holder->ReportRefusal(facts);
   return absl::FailedPreconditionError(

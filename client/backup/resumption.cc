@@ -9,6 +9,7 @@
 #include "absl/strings/str_cat.h"
 #include "client/backup/cluster.h"
 #include "client/backup/files/chain_list.h"
+#include "client/backup/restore_target.h"
 #include "raft/planted.h"
 
 namespace kv739::backup {
@@ -129,24 +130,34 @@ absl::StatusOr<Resumption> PlanResumption(Repository* repository,
   return plan;
 }
 
-absl::StatusOr<bool> IsUnrelated(Environment* environment,
-                                 Repository* repository,
+absl::StatusOr<bool> IsUnrelated(Cluster* cluster, Repository* repository,
                                  const kv::ClusterFacts& facts) {
-  if (facts.restore.begun > 0 || KV739_PLANTED(B3_empty_cluster_is_saved))
-    return false;
+  if (KV739_PLANTED(B3_empty_cluster_is_saved)) return false;
   const absl::StatusOr<Catalog> catalog = repository->List();
   if (!catalog.ok()) return catalog.status();
   const auto chains = ListChains(repository, *catalog);
   if (!chains.ok()) return chains.status();
   std::set<uint64_t> saved;
+  const ChainInfo* newest = nullptr;
   for (const ChainInfo& chain : *chains) {
-    if (chain.points > 0 && chain.generation != 0)
-      saved.insert(chain.generation);
+    if (chain.points == 0 || chain.generation == 0) continue;
+    saved.insert(chain.generation);
+    newest = &chain;
   }
-  if (saved.empty() || saved.contains(facts.generation)) return false;
-  return absl::c_none_of(
-      environment->SurveyServers().earlier_generations,
-      [&saved](uint64_t one) { return saved.contains(one); });
+  if (saved.empty() || saved.contains(facts.generation) ||
+      absl::c_any_of(cluster->environment().SurveyServers().earlier_generations,
+                     [&saved](uint64_t one) { return saved.contains(one); })) {
+    return false;
+  }
+  if (facts.restore.begun == 0 || facts.restore.ClosesKeys()) return true;
+  // The restore may have been abandoned, or have been of another backup.
+  const auto key =
+      RestoreTarget(cluster, facts, {.prefix = newest->prefix}).FindKey();
+  if (!key.ok()) return key.status();
+  if (*key) return false;
+  const absl::StatusOr<Chain> last = repository->LoadChain(*newest->last_point);
+  return !last.ok() || !last->newest_counted ||
+         last->newest_counted->checksum.all.keys > 0;
 }
 
 }  // namespace kv739::backup

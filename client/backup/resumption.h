@@ -7,7 +7,7 @@
 #include <vector>
 
 #include "absl/status/statusor.h"
-#include "client/backup/environment.h"
+#include "client/backup/cluster.h"
 #include "client/backup/files/repository.h"
 
 namespace kv739::backup {
@@ -33,9 +33,9 @@ absl::StatusOr<Resumption> PlanResumption(Repository* repository,
 
 // Whether the backup has restore points, but none of this cluster or of one
 // that it was recovered from. A cluster does not remember the source of a
-// restore, so any restore makes it related.
-absl::StatusOr<bool> IsUnrelated(Environment* environment,
-                                 Repository* repository,
+// restore, so any restore makes it related, unless it has none of the backup's
+// keys.
+absl::StatusOr<bool> IsUnrelated(Cluster* cluster, Repository* repository,
                                  const kv::ClusterFacts& facts);
 
 }  // namespace kv739::backup

@@ -339,6 +339,28 @@ TEST_F(BackupHostTest, UnrelatedClusterIsSavedOnlyOnRequest) {
   EXPECT_EQ(empty.All(), lost.All());
 }
 
+TEST_F(BackupHostTest, RestoreOfOtherKeysDoesNotMakeAClusterRelated) {
+  BackupSite lost(1, 1);
+  lost.Fill("orders/", 3);
+  lost.Fill("users/", 3);
+  options_.prefix = "orders/";
+  ASSERT_TRUE(Create(lost).ok());
+  const auto orders = std::exchange(storage_.files, {});
+  options_.name = "users";
+  options_.prefix = "users/";
+  ASSERT_TRUE(Create(lost).ok());
+  BackupSite restored(2, 1);
+  ASSERT_TRUE(Restore(restored).ok());
+  EXPECT_TRUE(Create(restored).ok());
+
+  storage_.files = orders;
+  options_.name = "orders";
+  options_.prefix = "orders/";
+  EXPECT_THAT(Create(restored).status().message(), HasSubstr("--new-cluster"));
+  ASSERT_TRUE(Restore(restored).ok());
+  EXPECT_TRUE(Create(restored).ok());
+}
+
 TEST_F(BackupHostTest, RestoredOrRecoveredClusterContinuesTheBackup) {
   BackupSite lost(1, 1);
   ASSERT_TRUE(Create(lost).ok());
