@@ -23,7 +23,7 @@ add_library(kv739_world STATIC ${backup_sources} ${range_sources} ${workload_sou
   world.cc world_applications.cc
   world_elections.cc world_endings.cc world_faults.cc world_growth.cc world_heavy_writer.cc
   world_losses.cc world_lost_servers.cc world_moves.cc world_profile.cc world_queue.cc
-  world_removals.cc world_requests.cc world_small_disks.cc world_strikes.cc world_watcher.cc
+  world_put_back.cc world_removals.cc world_requests.cc world_small_disks.cc world_strikes.cc world_watcher.cc
   world_zones.cc)
 kv739_warnings(kv739_world)
 kv739_unity(kv739_world SECOND ${backup_sources} ${range_sources} ${workload_sources})

@@ -91,6 +91,7 @@ constexpr RareEvent kRareEvents[] = {
     {"restores", &Result::restores},
     {"restores abandoned", &Result::abandoned},
     {"restores into new clusters", &Result::new_clusters},
+    {"backups continued on older copies", &Result::copies_put_back},
     {"crashes of backups and restores", &Result::program_crashes},
     {"range pages by tag", &Result::tag_pages},
     {"range pages by index", &Result::index_pages},

@@ -43,6 +43,13 @@ const Model& BackupChecks::model() const {
   return world_->applications()->model();
 }
 
+void BackupChecks::ContinueFrom(const BackupChecks& lost) {
+  points_.clear();
+  for (const auto& [group, serial] : lost.trimmable_) {
+    trimmable_[group] = std::max(trimmable_[group], serial);
+  }
+}
+
 // ---- the cluster ----
 
 void BackupChecks::OnOtherWrite(absl::string_view key,

@@ -44,6 +44,8 @@ class BackupChecks {
   const std::map<std::string, CheckedPoint>& points() const { return points_; }
   uint64_t points_made() const { return points_made_; }
 
+  // The files were replaced with those of another history.
+  void ContinueFrom(const BackupChecks& lost);
   // A write of a key that the model does not know has committed.
   void OnOtherWrite(absl::string_view key, const kv::StateMachine& machine,
                     uint64_t step);

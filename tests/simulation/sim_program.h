@@ -40,6 +40,7 @@ class SimProgram : public backup::Environment {
   ~SimProgram() override;
 
   SimClock& clock() { return clock_; }
+  backup::ServerSurvey& survey() { return survey_; }
   bool running() const { return coroutine_ != nullptr; }
   const std::string& last_warning() const { return last_warning_; }
 
@@ -66,6 +67,7 @@ class SimProgram : public backup::Environment {
   void Send(uint64_t id, kv::Request request, uint32_t timeout_ms) override;
   std::vector<Completion> Wait(uint64_t until_micros) override;
   bool stop_requested() override { return stopped_ || crashed_; }
+  backup::ServerSurvey SurveyServers() override { return survey_; }
   void OnNote(const std::string& line) override;
   void OnWarning(const std::string& line) override;
 
@@ -88,6 +90,7 @@ class SimProgram : public backup::Environment {
   const Sender sender_;
   sim::SimRandom random_;
   SimClock clock_;
+  backup::ServerSurvey survey_;
   std::unique_ptr<Coroutine> coroutine_;
   std::function<void(const Ending&)> ended_;
   absl::Status status_;

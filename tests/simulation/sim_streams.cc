@@ -6,6 +6,7 @@
 #include "tests/simulation/sim_net.h"
 #include "tests/simulation/sim_server.h"
 #include "tests/simulation/world.h"
+#include "tests/simulation/world_applications.h"
 
 namespace kv739::world {
 namespace {
@@ -159,6 +160,10 @@ void SnapshotStreams::End(uint64_t number, absl::Status status,
                            static_cast<uint64_t>(status.code()));
     StartWaiting(ended.to);
     ended.sink->OnEnd(status);
+    if (status.ok() && world_->applications() != nullptr) {
+      world_->applications()->ReadDuringInstallation(
+          world_->servers()[ended.to].get(), ended.request.group);
+    }
   });
 }
 

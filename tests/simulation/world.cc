@@ -19,6 +19,7 @@
 #include "tests/simulation/world_locks.h"
 #include "tests/simulation/world_losses.h"
 #include "tests/simulation/world_new_cluster.h"
+#include "tests/simulation/world_put_back.h"
 #include "tests/simulation/world_range_deletes.h"
 #include "tests/simulation/world_ranges.h"
 #include "tests/simulation/world_redis.h"
@@ -247,7 +248,7 @@ bool World::RunUntilTrue(uint64_t nanos, F&& done) {
   return true;  // another failure is told of
 }
 
-Result World::Run() {
+Result World::Run(const std::function<void()>& interlude) {
   for (const auto& server : servers_) {
     if (!server->later()) server->Start();
   }
@@ -260,6 +261,7 @@ Result World::Run() {
   RunUntil(3 * kSecond);
   CheckIdentities();
   faults_->Start();
+  if (interlude) interlude();
   RunUntil(uint64_t{options_.seconds} * kSecond * 3 / 4);
   if (!checks_.failed()) Calm();
   Finish();
@@ -654,7 +656,22 @@ Result Simulate(const Options& options) {
   if (result.failure.empty() && world.profile().has(Fault::kNewCluster)) {
     RestoreIntoNewCluster(&world, options, &result);
   }
+  if (result.failure.empty() && world.profile().has(Fault::kPutBack)) {
+    PutCopiesBack(&world, options, &result);
+  }
   return result;
+}
+
+void AddLaterWorld(const Result& later, absl::string_view what,
+                   Result* result) {
+  result->digest ^= later.digest;
+  result->events += later.events;
+  result->program_crashes += later.program_crashes;
+  if (later.failure.empty()) return;
+  result->failure = absl::StrCat(later.failure, " (", what, ")");
+  result->last = later.last;
+  result->nanos = later.nanos;
+  absl::StrAppend(&result->profile, "; then ", later.profile);
 }
 
 }  // namespace kv739::world

@@ -98,6 +98,7 @@ struct Result {
   uint64_t restores = 0;  // in this cluster
   uint64_t abandoned = 0;
   uint64_t new_clusters = 0;
+  uint64_t copies_put_back = 0;
   uint64_t program_crashes = 0;
   // Of ranges, namespaces and session reads.
   uint64_t tag_pages = 0;
@@ -126,7 +127,9 @@ class World {
   World(const World&) = delete;
   World& operator=(const World&) = delete;
 
-  Result Run();
+  // `interlude` is called when the faults have begun, and may run them a while.
+  Result Run(const std::function<void()>& interlude = nullptr);
+  void RunUntil(uint64_t time);
 
   // ---- for its parts ----
   uint64_t now() const { return queue_.now(); }
@@ -181,7 +184,6 @@ class World {
   friend class Disaster;  // has a course of its own
 
   void Step();
-  void RunUntil(uint64_t time);
   // False when it has not become true in that time.
   template <typename F>
   bool RunUntilTrue(uint64_t nanos, F&& done);
@@ -232,6 +234,9 @@ class World {
 
 // One run of one world.
 Result Simulate(const Options& options);
+
+// Adds the outcome of a world that continues the one of `result`.
+void AddLaterWorld(const Result& later, absl::string_view what, Result* result);
 
 }  // namespace kv739::world
 

@@ -304,6 +304,22 @@ kv::Request Applications::DrawRead() {
   return request;
 }
 
+void Applications::ReadDuringInstallation(SimServer* server,
+                                          raft::GroupId group) {
+  if (world_->calm()) return;
+  const auto map = server->maps()->Get();
+  for (const std::string& key : keys_) {
+    if (map->OwnerOf(world_->SlotOf(key)) != group) continue;
+    kv::Request get = RequestFor({kv::Action::kGet, key});
+    get.stale = true;
+    server->After(random_.Below(20'000) * kMicrosecond, [this, server, get] {
+      SubmitDirectly(server, get, [this, get](const kv::Result& result) {
+        if (result.ok()) model_.End(model_.Begin(get).get(), result, false);
+      });
+    });
+  }
+}
+
 kv::Request Applications::DrawRequest() {
   const Profile& p = world_->profile();
   if (p.has(Fault::kTransactions) && random_.Chance(1, 2)) {

@@ -18,6 +18,8 @@ namespace kv739::world {
 
 class World;
 
+class SimServer;
+
 class Applications {
  public:
   Applications(World* world, uint64_t seed);
@@ -34,6 +36,8 @@ class Applications {
   // After Stop(): what has not ended or been delivered; empty: nothing.
   std::string Unfinished();
   void CloseWatches();
+  // Sends stale gets to a server while it installs a snapshot of the group.
+  void ReadDuringInstallation(SimServer* server, raft::GroupId group);
 
  private:
   void Next();

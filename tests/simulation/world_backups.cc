@@ -1,5 +1,6 @@
 #include "tests/simulation/world_backups.h"
 
+#include <cstdlib>
 #include <iterator>
 #include <utility>
 
@@ -52,6 +53,9 @@ Backups::Backups(World* world, uint64_t seed)
       storage_(world, &program_, &files_, random_.Next(),
                [this](const std::string& name) {
                  checks_.OnFileChanged(name, program_.WallMillis() - kept_ms_);
+                 if (restores_.inheriting() && checks_.points_made() > 0) {
+                   Fail("P22 a cluster that is not restored yet has a point");
+                 }
                }),
       cuts_(world, &program_, &checks_, random_.Next()),
       restores_(world, this, random_.Next()),
@@ -70,13 +74,28 @@ void Backups::Start() {
     WriteColdKey();
     if (p.has(Fault::kHiddenKeys)) HideKeys();
   }
-  program_.clock().SetWallOffset(static_cast<int64_t>(random_.Below(4'000)) -
-                                 2'000);
+  date_offset_ms_ = static_cast<int64_t>(random_.Below(4'000)) - 2'000;
   if (p.has(Fault::kProgramFaults)) program_.MakeFaults();
   if (p.has(Fault::kStorageFaults)) storage_.MakeFaults();
   cuts_.CheckFeeds();
   restores_.Start();
   RunLater();
+}
+
+void Backups::ContinueFrom(const Backups* lost, int64_t later_ms) {
+  lost_ = lost;
+  date_offset_ms_ += later_ms;
+  if (program_.running()) program_.CrashAfter(1);
+}
+
+void Backups::SetDate() {
+  constexpr int64_t kErrorsMs[] = {-3'600'000, -30'000, 30'000, 31'536'000'000};
+  const bool wrong = world_->profile().has(Fault::kWrongDates) &&
+                     !world_->calm() && random_.Chance(1, 2);
+  const int64_t error =
+      wrong ? kErrorsMs[random_.Below(std::size(kErrorsMs))] : 0;
+  program_.clock().SetWallOffset(date_offset_ms_ + error);
+  program_.survey().clock_skew_ms = std::abs(error);
 }
 
 void Backups::RunLater() {
@@ -92,6 +111,8 @@ backup::BackupOptions Backups::DrawOptions() {
   options.name = kBackupName;
   options.holder = "the simulator";
   options.prefix = prefix_;
+  // All restored keys may have expired.
+  options.new_cluster = world_->earlier() != nullptr && !may_be_rejected_;
   options.keep_feed = command_ == Command::kKeepFeed;
   if (random_.Chance(1, 4)) {
     options.bytes_per_second = random_.Between(2'000, 20'000);
@@ -112,9 +133,17 @@ backup::BackupOptions Backups::DrawOptions() {
 
 void Backups::Run() {
   // Until the end, idle clusters have nothing new to save.
-  if (restores_.inheriting() || (stopping_ && !points_before_end_)) {
-    return RunLater();
+  if (stopping_ && !points_before_end_) return RunLater();
+  if (const Backups* const lost = std::exchange(lost_, nullptr)) {
+    files_ = lost->files();
+    checks_.ContinueFrom(lost->checks());
+    // Meanwhile the serials of the groups may pass the saved ones.
+    world_->queue().Add(world_->now() + random_.Below(10'000) * kMillisecond,
+                        [this] { Run(); });
+    return;
   }
+  SetDate();
+  may_be_rejected_ = restores_.inheriting();
   began_after_end_ = points_before_end_.has_value();
   command_ = began_after_end_ || random_.Chance(5, 6)
                  ? usual_
@@ -154,6 +183,7 @@ absl::Status Backups::Execute(const backup::BackupOptions& options) {
 bool Backups::IsExcused(const absl::Status& status) const {
   const Profile& p = world_->profile();
   if (command_ == Command::kForget && absl::IsNotFound(status)) return true;
+  if (may_be_rejected_ && absl::IsFailedPrecondition(status)) return true;
   if (began_after_end_) return false;
   // DATA_LOSS: it has lost several chains in a row.
   return absl::IsUnavailable(status) || absl::IsDataLoss(status) ||

@@ -34,6 +34,9 @@ class Backups {
   const Restores& restores() const { return restores_; }
 
   void Start();
+  // The program crashes. Its next run finds the files of `lost`, at a later
+  // date.
+  void ContinueFrom(const Backups* lost, int64_t later_ms);
   // The clients end.
   void Stop() { stopping_ = true; }
   // When all else has ended. The first call asks for one more restore point.
@@ -46,6 +49,7 @@ class Backups {
   void Fail(const std::string& what);
   void RunLater();
   void Run();
+  void SetDate();
   backup::BackupOptions DrawOptions();
   absl::Status Execute(const backup::BackupOptions& options);
   void OnEnded(const SimProgram::Ending& ending);
@@ -64,6 +68,10 @@ class Backups {
   SimBackupStorage storage_;
   Cuts cuts_;
   Restores restores_;
+
+  const Backups* lost_ = nullptr;  // until its files are taken over
+  int64_t date_offset_ms_ = 0;
+  bool may_be_rejected_ = false;  // the command that runs
 
   Command usual_;
   Command command_ = Command::kCreate;

@@ -2,7 +2,6 @@
 
 #include <algorithm>
 
-#include "absl/strings/str_cat.h"
 #include "tests/simulation/sim_clients.h"
 #include "tests/simulation/world_backups.h"
 
@@ -39,16 +38,8 @@ void RestoreIntoNewCluster(World* earlier, Options options, Result* result) {
        ++n) {
     world.clients()[n]->TakeOver(earlier->clients()[n - 1].get());
   }
-  const Result later = world.Run();
-  result->digest ^= later.digest;
-  result->events += later.events;
-  result->program_crashes += later.program_crashes;
+  AddLaterWorld(world.Run(), "in the new cluster", result);
   ++result->new_clusters;
-  if (later.failure.empty()) return;
-  result->failure = absl::StrCat(later.failure, " (in the new cluster)");
-  result->last = later.last;
-  result->nanos = later.nanos;
-  absl::StrAppend(&result->profile, "; then ", later.profile);
 }
 
 }  // namespace kv739::world

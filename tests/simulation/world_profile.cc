@@ -94,6 +94,8 @@ constexpr std::array<Kind, kFaults> kKinds = {{
     {"range-deletes", 30, 0},
     {"large-values", 12, 0},
     {"write-buffer", 25, 0},
+    {"wrong-dates", 30, 0},
+    {"put-back", 70, 0},
 }};
 // Those from here on are drawn by themselves, so that worlds without them stay
 // what they were.
@@ -111,7 +113,8 @@ constexpr uint64_t kBackupStream = 0xbac0;
 constexpr uint64_t kRangeStream = 0x4a29e5;
 constexpr std::initializer_list<Fault> kBackupKinds = {
     Fault::kBackups,    Fault::kProgramFaults, Fault::kStorageFaults,
-    Fault::kHiddenKeys, Fault::kRestores,      Fault::kNewCluster};
+    Fault::kHiddenKeys, Fault::kRestores,      Fault::kNewCluster,
+    Fault::kWrongDates, Fault::kPutBack};
 
 void Drop(std::initializer_list<Fault> faults, Profile* p) {
   for (Fault fault : faults) p->faults.reset(static_cast<size_t>(fault));
@@ -161,7 +164,8 @@ void Reconcile(const Options& options, Profile* p) {
   needs(Fault::kShuttle, Fault::kMoves);
   needs(Fault::kTtlOptions, Fault::kExpiry);
   for (const Fault kind : kBackupKinds) {
-    if (requested(kind)) p->faults.set(static_cast<size_t>(Fault::kBackups));
+    if (!requested(kind)) continue;
+    p->faults.set(static_cast<size_t>(Fault::kBackups)).set(kApplicationKinds);
   }
   for (size_t i = kApplicationKinds + 1; i < kApplicationKindsEnd; ++i) {
     if (options.with[i]) p->faults.set(kApplicationKinds);
@@ -215,6 +219,14 @@ void DrawApplications(sim::SimRandom* random, Profile* p) {
 void DrawBackups(const Options& options, sim::SimRandom* random, Profile* p) {
   if (!p->has(Fault::kBackups) || p->old_server >= 0) {
     return Drop(kBackupKinds, p);
+  }
+  // Another history is recognized by the dates.
+  for (const Fault other :
+       {Fault::kWallStep, Fault::kYears, Fault::kWrongDates}) {
+    if (!p->has(other) || !p->has(Fault::kPutBack)) continue;
+    Drop({options.with[static_cast<size_t>(Fault::kPutBack)] ? other
+                                                             : Fault::kPutBack},
+         p);
   }
   // All rounds of a cut must fit into the longest pause.
   if (p->delay_us > 8'000) {

@@ -105,6 +105,9 @@ enum class Fault : uint8_t {
   // independent of the applications
   kLargeValues,  // see world_large_values.h
   kWriteBuffer,  // see sim_buffered_store.h
+  // more for the backups
+  kWrongDates,  // on the backup's host
+  kPutBack,     // see world_put_back.h
   kCount,
 };
 inline constexpr size_t kFaults = static_cast<size_t>(Fault::kCount);

@@ -314,6 +314,14 @@ TEST_F(BackupWorldTest, ANewClusterIsRestoredTheSameWayTwice) {
   EXPECT_EQ(result.digest, RunWith({Fault::kNewCluster}, 9).digest);
 }
 
+TEST_F(BackupWorldTest, OlderCopiesArePutBack) {
+  EXPECT_EQ(RunWith({Fault::kPutBack}, 9).copies_put_back, 1u);
+}
+
+TEST_F(BackupWorldTest, TheDatesOfItsHostAreWrong) {
+  EXPECT_GT(RunWith({Fault::kWrongDates}, 9).points, 0u);
+}
+
 // Each of these worlds also checks that all its operations end.
 class EndingTest : public WorldTest {
  protected:
