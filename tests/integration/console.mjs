@@ -133,6 +133,17 @@ async function phone() {
   await devTools('Emulation.clearDeviceMetricsOverride');
 }
 
+async function valueViews() {
+  await put('view/json', '{"id":12345678901234567890,"a,b":[]}');
+  await fetch(`${base}/v1/batch`, {method: 'POST', body: JSON.stringify(
+    {operations: [{op: 'set', key: 'view/hash', value: '\x01\x04name\x03<b>', hash: true}]})});
+  for (const [key, view] of [['view/json', /^\{\s+"id": 12345678901234567890,\s+"a,b": \[\]\s+\}$/], ['view/hash', '"name": "<b>"']]) {
+    await type('#key', key);
+    await click('#read');
+    await shows('#value-view', view);
+  }
+}
+
 async function folders() {
   await Promise.all([put('shop/b', '1'), put('shop/a', '22'), put('shop/orders/1', 'x'), put('shop/orders/2', 'y'),
                      fetch(`${base}/v1/kv/shop/%ff/%fe`, {method: 'PUT', body: new Uint8Array([255])})]);
@@ -143,6 +154,7 @@ async function folders() {
   await showsAll('#list .key', ['base64 /g==']);
   await click('#list a');
   await shows('#outcome', 'not plain text');
+  await shows('#value-view', /^0000 +ff +\.$/);
   await click('#crumbs li:nth-child(2) a');
   await shows('#list a', /orders\/\s+2 keys/);
   await click('#list .folder');
@@ -235,6 +247,7 @@ async function timeToLive() {
 
 async function keys() {
   await visit('keys');
+  await valueViews();
   await folders();
   await paging();
   await editing();

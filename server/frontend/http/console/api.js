@@ -50,4 +50,14 @@ export async function request(path, {timeout = TIMEOUT_MS, token = storedToken()
   }
 }
 
-export const getJson = async (path, options) => (await expectOk(await request(path, options))).json();
+// `method` is the one of Response that reads it.
+export async function bodyOf(response, method) {
+  await expectOk(response);
+  try {
+    return await response[method]();
+  } catch {
+    throw new Error('the response was incomplete or too slow');
+  }
+}
+
+export const getJson = async (path, options) => bodyOf(await request(path, options), 'json');

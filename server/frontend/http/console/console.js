@@ -41,7 +41,7 @@ function showNavigation() {
     h('a', {href: one.link?.() ?? linkTo(one.name), 'data-view': one.name, 'aria-current': one === view && 'page'},
       icon(one.name), one.label ?? one.title))));
   patch($('cluster'), status.data && facts([
-    ['Cluster', status.data.cluster_id],
+    ['Cluster', /^0*$/.test(status.data.cluster_id) ? 'unknown' : status.data.cluster_id],
     ['Map epoch', status.data.epoch],
     ['Feature level', status.data.feature_level],
   ]));

@@ -1,9 +1,10 @@
 // Reads, writes and deletes one key. Every change is conditional on the version that was read.
 // The element fires "keychange" after a write or a delete.
-import {expectOk, request} from './api.js';
+import {bodyOf, expectOk, request} from './api.js';
 import {confirmThen, h, patch} from './dom.js';
 import {count, sentence, timeLeft} from './format.js';
 import {decode, nameOf, percentEncoded} from './key_names.js';
+import {viewOf} from './value_view.js';
 import {card, textInput} from './widgets.js';
 
 // The key as the server has it, and the version that was read. No version: the key did not exist.
@@ -14,6 +15,7 @@ const button = (id, text, onclick, attributes) => h('button', {type: 'button', i
 
 const keyInput = textInput({id: 'key', class: 'key', required: true, oninput: onKeyTyped});
 const valueInput = h('textarea', {id: 'value', class: 'key', rows: 8, spellcheck: 'false'});
+const valueView = h('pre', {id: 'value-view', class: 'key', tabindex: 0, 'aria-label': 'Stored value', hidden: true});
 const ttlInput = textInput({id: 'ttl', placeholder: '30s, 1.5h, 7d', title: 'Leave this empty to keep the time to live'});
 const expires = h('span', {id: 'expires', class: 'hint'});
 const outcome = h('p', {id: 'outcome', role: 'status'});
@@ -30,6 +32,7 @@ const element = card('editor', 'View and edit', null,
     h('div', {class: 'row'}, keyInput, button('read', 'Read', () => keyInput.reportValidity() && attempt(read, wanted().key))),
     h('label', {for: 'value'}, 'Value'),
     valueInput,
+    valueView,
     h('label', {for: 'ttl'}, 'Time to live ', expires),
     h('div', {class: 'row'}, ttlInput, setTtl, removeTtl),
     h('div', {class: 'row actions'}, writeButton, deleteButton, download),
@@ -87,7 +90,9 @@ function showValue(text) {
 }
 
 // A link to the server would not carry the token.
-function offerDownload(key, content) {
+function offerDownload(key, content, view = null) {
+  valueView.textContent = view;
+  valueView.hidden = view === null;
   URL.revokeObjectURL(download.href);
   download.hidden = content === undefined;
   if (download.hidden) return;
@@ -111,7 +116,7 @@ async function read(key) {
   setCurrent(key, null);
   say('Reading.');
   const response = await request(pathOf(key));
-  const bytes = response.status === 404 ? null : await (await expectOk(response)).arrayBuffer();
+  const bytes = response.status === 404 ? null : await bodyOf(response, 'arrayBuffer');
   if (thisRead !== latestRead) return;
   if (bytes === null) {
     showValue('');
@@ -122,9 +127,8 @@ async function read(key) {
   const editable = !isHash && text !== null && !/[\0\r]/.test(text);
   setCurrent(key, response.headers.get('ETag'), expiryOf(response));
   showValue(editable ? text : null);
-  offerDownload(key, bytes);
-  const why = isHash ? ' The value is a hash; read it with the Redis command HGETALL.' :
-                       ' The value is not plain text; download it to view it.';
+  offerDownload(key, bytes, viewOf(bytes, isHash, editable ? text : null));
+  const why = isHash ? ' The value is a hash; change it with Redis commands.' : ' The value is not plain text.';
   say(`${count(bytes.byteLength, 'byte')}, version ${current.version.replaceAll('"', '')}.` +
       (editable ? '' : why));
 }

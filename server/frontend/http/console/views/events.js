@@ -7,6 +7,8 @@ import {Source} from '../sources.js';
 import {table} from '../table.js';
 import {badge, card, choices, colorClass, empty, filterBox, keyLink, serverLink, showFreshness, small, swatch} from '../widgets.js';
 
+const SAME_EVENT_MS = 5000;
+
 const log = new Source('v1/events');
 const slow = new Source('v1/slow');
 
@@ -19,11 +21,29 @@ function timeCell({time}) {
   return h('time', {datetime: time, title: dateAndTime(time)}, today ? clock(time) : dateAndTime(time));
 }
 
+// All servers log a change of the cluster. `all` is oldest first.
+function mergeRepeats(all) {
+  const latest = new Map();
+  return all.flatMap((event) => {
+    const same = latest.get(event.message);
+    if (same && same.level === event.level && !same.servers.includes(event.server) &&
+        Date.parse(event.time) - Date.parse(same.time) < SAME_EVENT_MS) {
+      same.servers.push(event.server);
+      return [];
+    }
+    latest.set(event.message, {...event, servers: [event.server]});
+    return [latest.get(event.message)];
+  });
+}
+
+const serversCell = ({servers}) =>
+  servers.length === 1 ? serverLink(servers[0]) : h('span', {title: servers.join(', ')}, `${servers.length} servers`);
+
 const EVENT_COLUMNS = [
   {title: 'Time', cell: timeCell},
   {title: 'Level', class: 'state', cell: (event) => badge(toneOf(event), event.level.toLowerCase())},
   {title: 'Type', cell: (event) => event.type ? h('span', {class: 'tag'}, event.type) : DASH},
-  {title: 'Server', class: 'broad', cell: (event) => serverLink(event.server)},
+  {title: 'Server', class: 'broad', cell: serversCell},
   {title: 'Message', class: 'wide', cell: (event) => event.message},
 ];
 
@@ -57,7 +77,8 @@ const section = card('events', '', filter.element, typeChoices, rows);
 
 function renderEvents(all) {
   const type = parameter('type');
-  const matching = all.filter((event) => (!parameter('level') || toneOf(event) !== 'info') && filter.matches(event.server, event.message));
+  const matching = mergeRepeats(
+    all.filter((event) => (!parameter('level') || toneOf(event) !== 'info') && filter.matches(event.server, event.message)));
   const types = [...new Set([...all.map(typeOf), type])].filter(Boolean).sort();
   const ofType = (name) => matching.filter((event) => !name || typeOf(event) === name);
   patch(typeChoices,
