@@ -89,6 +89,26 @@ void AddressResolver::Resolve(const std::string& host_port, Done done) {
   }
 }
 
+absl::StatusOr<AddressResolver::Addresses> AddressResolver::LookUp(
+    const std::string& host_port, State* state) {
+  using Clock = std::chrono::steady_clock;
+  constexpr Clock::duration kLongestPause = std::chrono::seconds(5);
+  const auto known = state->failures.find(host_port);
+  const Clock::time_point now = Clock::now();
+  const bool has_failed = known != state->failures.end();
+  if (has_failed && now < known->second.retry_at) return known->second.status;
+  absl::StatusOr<Addresses> answer = ResolveHostPort(host_port);
+  if (answer.ok()) {
+    state->failures.erase(host_port);
+  } else if (has_failed || state->failures.size() < kMaxNames) {
+    const Clock::time_point since = has_failed ? known->second.since : now;
+    state->failures[host_port] = {
+        answer.status(), since,
+        now + std::min((now - since) / 4, kLongestPause)};
+  }
+  return answer;
+}
+
 void AddressResolver::Run(State* state) {
   std::unique_lock lock(state->mutex);
   for (;;) {
@@ -98,7 +118,7 @@ void AddressResolver::Run(State* state) {
     // Others may join its askers meanwhile.
     const std::string host_port = state->questions.front().host_port;
     lock.unlock();
-    absl::StatusOr<Addresses> answer = ResolveHostPort(host_port);
+    absl::StatusOr<Addresses> answer = LookUp(host_port, state);
     lock.lock();
     if (state->stopping) return;
     std::vector<Done> askers = std::move(state->questions.front().askers);
