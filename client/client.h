@@ -144,6 +144,8 @@ class Client final : public Runtime, private Link::Owner {
             std::string* message);
   int Start(const std::string& server, bool is_new, int timeout_ms,
             std::string* message);
+  int StartInZone(const std::string& server, const std::string& zone,
+                  int timeout_ms, std::string* message);
   // Like Start(), but a new server also replaces a stopped one that has data.
   int StartOrReplace(const std::string& server, bool is_new, int timeout_ms,
                      std::string* message);

@@ -288,10 +288,10 @@ absl::Status FindDataOfAuto(CommandLine* line, Configuration* found) {
         "--listen auto: this host has several servers, each with its own port, "
         "so --bind must not include a port");
   }
-  if (line->redis_port != 0) {
+  if (line->redis || line->redis_port != 0) {
     return absl::InvalidArgumentError(
         "--listen auto: this host has several servers, so set resp=PORT in the "
-        "cluster file instead of --redis-port");
+        "cluster file instead of --redis or --redis-port");
   }
   line->data_root = root;
   return absl::OkStatus();

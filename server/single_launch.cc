@@ -1,12 +1,18 @@
 #include "server/single_launch.h"
 
+#include <sys/socket.h>
+#include <sys/un.h>
+#include <unistd.h>
+
 #include <algorithm>
+#include <cerrno>
 #include <filesystem>
 #include <set>
 #include <system_error>
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "absl/strings/str_format.h"
 #include "kv/cluster/cluster_map.h"
 #include "kv/cluster/supervisor_protocol.h"
 #include "server/join/data_directory.h"
@@ -79,6 +85,9 @@ SupervisedServer MakeAddedServer(const kv::Address& address,
   if (!line.settings.empty()) {
     server.command.insert(server.command.end(), {"--settings", line.settings});
   }
+  if (found.settings.redis_enabled || found.settings.redis_port != 0) {
+    server.command.emplace_back("--redis");
+  }
   // Each server has its own port.
   const std::string& bind = found.settings.bind;
   if (bind != kBindByName && !kv::Address::Parse(bind).ok()) {
@@ -87,10 +96,24 @@ SupervisedServer MakeAddedServer(const kv::Address& address,
   return server;
 }
 
+// Servers that start together would all find the same port free. The name of an
+// abstract socket reserves it among them, until this process ends.
+bool ReservePort(int port) {
+  sockaddr_un name = {.sun_family = AF_UNIX};
+  absl::SNPrintF(&name.sun_path[1], sizeof name.sun_path - 1, "kv739-port-%d",
+                 port);
+  const int fd = ::socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
+  if (::bind(fd, reinterpret_cast<const sockaddr*>(&name), sizeof name) == 0)
+    return true;
+  const bool taken = errno == EADDRINUSE;
+  ::close(fd);
+  return !taken;
+}
+
 // `first` if none is free: listening then reports the error.
 uint16_t FirstFreePort(uint16_t first, const std::set<uint32_t>& own) {
   for (int port = first; port < first + kPortsToTry; ++port) {
-    if (!own.contains(port) &&
+    if (!own.contains(port) && ReservePort(port) &&
         ListenOn(absl::StrCat(kEveryAddress, ":", port)).ok()) {
       return static_cast<uint16_t>(port);
     }

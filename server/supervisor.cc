@@ -15,6 +15,7 @@
 #include <deque>
 #include <filesystem>
 #include <memory>
+#include <optional>
 #include <system_error>
 #include <utility>
 
@@ -29,6 +30,7 @@
 #include "server/node.h"
 #include "server/old_directory.h"
 #include "server/os/local_address.h"
+#include "server/os/notify_listener.h"
 #include "server/os/service_manager.h"
 #include "server/stop_signals.h"
 #include "server/supervisor_socket.h"
@@ -109,10 +111,12 @@ class Supervisor {
       return kExitFailure;
     }
     if (!Listen()) return kExitDirectory;
-    for (Child& child : children_) Start(&child, false).IgnoreError();
-    TellServiceManager(absl::StrCat("READY=1\nSTATUS=started ", Running(),
-                                    Running() == 1 ? " server" : " servers"));
-    while (Running() > 0) Wait(signal_fd);
+    if (std::getenv("NOTIFY_SOCKET") != nullptr) notifications_.emplace();
+    for (Child& child : children_) Start(&child).IgnoreError();
+    while (Running() > 0) {
+      ReportReadiness();
+      Wait(signal_fd);
+    }
     ::close(signal_fd);
     LogInfo(EventType::kServer, "All servers have exited");
     return ExitCode();
@@ -124,6 +128,7 @@ class Supervisor {
     pid_t pid = 0;  // 0: not running
     int wait_status = 0;
     bool ended_before_stop = false;
+    bool ready = false;
   };
 
   size_t Running() const {
@@ -150,12 +155,36 @@ class Supervisor {
     return true;
   }
 
+  // The service is ready when all servers that run have been.
+  void ReportReadiness() {
+    if (!notifications_) return;
+    while (const auto message = notifications_->Receive()) {
+      const auto child = absl::c_find_if(
+          children_, [&](const Child& c) { return c.pid == message->sender; });
+      if (child == children_.end() || child->pid == 0) continue;
+      child->ready |= absl::StartsWith(message->state, "READY=1");
+      if (absl::StartsWith(message->state, "EXTEND_TIMEOUT_USEC=")) {
+        TellServiceManager(message->state);
+      }
+    }
+    const bool ready = notifications_->name().empty() ||
+                       absl::c_all_of(children_, [](const Child& c) {
+                         return c.pid == 0 || c.ready;
+                       });
+    if (!ready || signals_.stopping() || std::exchange(reported_ready_, true))
+      return;
+    TellServiceManager(absl::StrCat("READY=1\nSTATUS=started ", Running(),
+                                    Running() == 1 ? " server" : " servers"));
+  }
+
   void Wait(int signal_fd) {
-    std::vector<pollfd> polled = {{signal_fd, POLLIN, 0}};
+    std::vector<pollfd> polled = {
+        {signal_fd, POLLIN, 0},
+        {notifications_ ? notifications_->fd() : -1, POLLIN, 0}};
     const int timeout = socket_ == nullptr ? -1 : socket_->Prepare(&polled);
     if (::poll(polled.data(), polled.size(), timeout) < 0) return;
     if (socket_ != nullptr) {
-      socket_->Serve(polled.data() + 1, polled.size() - 1,
+      socket_->Serve(polled.data() + 2, polled.size() - 2,
                      [this](absl::string_view line) { return Answer(line); });
     }
     bool asked = false;
@@ -171,13 +200,19 @@ class Supervisor {
     if (asked) OnStopSignal(SIGINT);
   }
 
-  absl::Status Start(Child* child, bool join) {
+  absl::Status Start(Child* child, const kv::SupervisorRequest& request = {}) {
     std::vector<std::string> command = child->server.command;
-    if (join) command.push_back(kJoinFlag);
+    if (request.is_new) command.push_back(kJoinFlag);
+    if (!request.zone.empty()) command.push_back("--zone=" + request.zone);
     std::vector<char*> argv;
     for (std::string& argument : command) argv.push_back(argument.data());
     argv.push_back(nullptr);
-    const std::vector<char*> environment = EnvironmentOfServers();
+    std::vector<char*> environment = EnvironmentOfServers();
+    std::string notify;
+    if (notifications_) {
+      notify = "NOTIFY_SOCKET=" + notifications_->name();
+      environment.insert(environment.begin(), notify.data());
+    }
     const int null_fd = ::open("/dev/null", O_RDONLY | O_CLOEXEC);
     const pid_t self = ::getpid();
     const pid_t pid = ::fork();
@@ -206,6 +241,9 @@ class Supervisor {
   std::string Answer(absl::string_view line) {
     const auto request = kv::ParseRequest(line);
     if (!request.ok()) return kv::FormatAnswer({}, request.status());
+    if (request->verb == kv::SupervisorRequest::Verb::kPeers) {
+      return kv::FormatAnswer(*request, PeersOf(request->server.ToString()));
+    }
     return kv::FormatAnswer(*request,
                             request->verb == kv::SupervisorRequest::Verb::kStart
                                 ? StartAsked(*request)
@@ -216,6 +254,18 @@ class Supervisor {
     const auto child = absl::c_find_if(
         children_, [&](const Child& c) { return c.server.address == address; });
     return child == children_.end() ? nullptr : &*child;
+  }
+
+  kv::ServerProcess PeersOf(const std::string& address) const {
+    kv::ServerProcess process;
+    for (const Child& child : children_) {
+      if (child.pid != 0 && child.server.address != address &&
+          process.peers.size() < kv::kMaxSupervisorLine / 2) {
+        absl::StrAppend(&process.peers, process.peers.empty() ? "" : ",",
+                        child.server.address);
+      }
+    }
+    return process;
   }
 
   kv::ServerProcess StateOf(const std::string& address) {
@@ -258,7 +308,7 @@ class Supervisor {
       absl::Status prepared = PrepareNewServer(child->server, request.replace);
       if (!prepared.ok()) return prepared;
     }
-    if (absl::Status s = Start(child, request.is_new); !s.ok()) return s;
+    if (absl::Status s = Start(child, request); !s.ok()) return s;
     return StateOf(name);
   }
 
@@ -364,6 +414,8 @@ class Supervisor {
   const SupervisorConfig config_;
   std::unique_ptr<SupervisorSocket> socket_;
   std::deque<Child> children_;  // those of the file, then those added
+  std::optional<NotifyListener> notifications_;  // if the manager listens
+  bool reported_ready_ = false;
   sigset_t old_mask_;
   StopSignals signals_;
   bool killed_ = false;  // the servers, as the user wished

@@ -53,9 +53,10 @@ absl::Status RunsAlready(int fd) {
   char owner[32] = {};
   const ssize_t n = ::pread(fd, owner, sizeof(owner) - 1, 0);
   return absl::AlreadyExistsError(absl::StrCat(
-      "a supervisor for this cluster is already running on this host",
+      "the ports are in use by the servers of another kv739d on this host",
       n > 0 ? absl::StrCat(", process ", absl::StripAsciiWhitespace(owner))
-            : ""));
+            : "",
+      "; stop it, or choose other ports"));
 }
 
 // The descriptor of a lock that this process has from now on.

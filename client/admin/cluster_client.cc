@@ -377,6 +377,14 @@ ClusterAnswers ClusterClient::Ask(absl::Duration each,
     answers.servers.push_back({line.address.ToString(), absl::OkStatus(), {}});
   }
   AskServers(each, question, &answers.servers, &answers.map);
+  if (retries_slow_servers_ && !answers.map.has_value() &&
+      std::any_of(answers.servers.begin(), answers.servers.end(),
+                  [](const ServerAnswer& server) {
+                    return absl::IsDeadlineExceeded(server.status);
+                  })) {
+    each = kPerChange;
+    AskServers(each, question, &answers.servers, &answers.map);
+  }
   if (!answers.map.has_value()) {
     // All servers of the cluster file may have been replaced meanwhile.
     std::vector<ServerAnswer> others;

@@ -150,6 +150,10 @@ class ClusterClient {
   // Call it before any other function.
   void UseDns(std::optional<kv::DnsName> name) { dns_ = std::move(name); }
 
+  // Makes Ask() try again, for up to kPerChange, if all servers were too slow:
+  // this host may be busy. Call it before any other function.
+  void RetrySlowServers() { retries_slow_servers_ = true; }
+
   // Ends the calls in flight, and later ones at once.
   void Cancel();
 
@@ -186,6 +190,7 @@ class ClusterClient {
 
   const kv::ClusterFile file_;
   std::optional<kv::DnsName> dns_;
+  bool retries_slow_servers_ = false;
   const std::shared_ptr<GrpcSecurity> security_;
   const std::optional<grpc::ChannelArguments> polled_;
   std::mutex mutex_;

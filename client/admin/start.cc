@@ -66,12 +66,13 @@ std::string ByHand(const kv::Address& address, bool is_new) {
 class Start {
  public:
   Start(Servers* servers, const kv::ClusterMap& file_map, kv::Address address,
-        bool is_new)
+        bool is_new, std::string zone)
       : servers_(servers),
         file_map_(file_map),
         address_(std::move(address)),
         name_(address_.ToString()),
-        is_new_(is_new) {}
+        is_new_(is_new),
+        zone_(std::move(zone)) {}
 
   // Asks for the start.
   int Launch(std::string* message);
@@ -111,6 +112,7 @@ class Start {
   const kv::Address address_;
   const std::string name_;
   const bool is_new_;
+  const std::string zone_;
   Starter starter_;
   // What each group's leader had committed when it was first seen.
   std::map<raft::GroupId, uint64_t> goals_;
@@ -159,7 +161,7 @@ int Start::LaunchHere(bool* found, std::string* message) {
        {servers_->map().cluster_id, file_map_.cluster_id}) {
     const std::string socket = kv::SupervisorSocketPath(cluster);
     const auto started = kv::AskSupervisorAt(
-        socket, {Verb::kStart, address_, is_new_, replace_});
+        socket, {Verb::kStart, address_, is_new_, replace_, zone_});
     if (!started.ok() && IsElsewhere(started.status().code())) continue;
     *found = true;
     starter_.socket = socket;
@@ -183,6 +185,7 @@ int Start::LaunchThere(bool* found, std::string* message) {
     request.set_server(name_);
     request.set_is_new(is_new_);
     request.set_replace(replace_);
+    request.set_zone(zone_);
     const absl::Status status = AskRelay(relay, request).status();
     if (status.ok()) {
       *found = true;
@@ -246,6 +249,10 @@ bool Start::Look(std::string* waiting) {
   }
   if (node->state == kv::NodeState::kLeft) {
     hopeless_ = "has left the cluster";
+    return false;
+  }
+  if (!zone_.empty() && node->zone != zone_) {
+    *waiting = absl::StrCat("is not in zone ", zone_, " yet");
     return false;
   }
   std::vector<std::string> others;
@@ -330,13 +337,16 @@ bool Start::CaughtUpIn(
 }
 
 int StartServer(Client* client, const std::string& server, bool is_new,
-                bool may_replace, int timeout_ms, std::string* message) {
+                bool may_replace, int timeout_ms, std::string* message,
+                const std::string& zone = "") {
   const kv::ClusterMap& file_map = client->file_map();
   Servers servers(client,
                   timeout_ms == 0 ? kDefaultMembershipTimeoutMs : timeout_ms);
   const auto address = kv::Address::Parse(server);
-  if (!address.ok()) {
-    *message = std::string(address.status().message());
+  const absl::Status valid =
+      address.ok() ? kv::CheckZone(zone) : address.status();
+  if (!valid.ok()) {
+    *message = std::string(valid.message());
     return KV739_E_INVALID;
   }
   const std::string name = address->ToString();
@@ -361,7 +371,11 @@ int StartServer(Client* client, const std::string& server, bool is_new,
                      "as a new server with an empty data directory");
     return KV739_E_REFUSED;
   }
-  Start start(&servers, file_map, *address, is_new);
+  if (!zone.empty() && servers.map().feature_level < kv::kZoneLevel) {
+    *message = absl::StrCat("zones require feature level ", kv::kZoneLevel);
+    return KV739_E_REFUSED;
+  }
+  Start start(&servers, file_map, *address, is_new, zone);
   const auto ended_by = std::chrono::steady_clock::now() + kEndingTimeout;
   while (const int code = start.Launch(message)) {
     if (is_new && may_replace && start.runs()) {
@@ -398,6 +412,12 @@ int Client::Start(const std::string& server, bool is_new, int timeout_ms,
                   std::string* message) {
   return StartServer(this, server, is_new, /*may_replace=*/false, timeout_ms,
                      message);
+}
+
+int Client::StartInZone(const std::string& server, const std::string& zone,
+                        int timeout_ms, std::string* message) {
+  return StartServer(this, server, /*is_new=*/true, /*may_replace=*/false,
+                     timeout_ms, message, zone);
 }
 
 int Client::StartOrReplace(const std::string& server, bool is_new,

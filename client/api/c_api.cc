@@ -14,7 +14,7 @@
 namespace kv739::client {
 namespace {
 
-int OnServer(kv739_client* handle, ServerCall call, const char* server,
+int OnServer(kv739_client* handle, const ServerCall& call, const char* server,
              int flag, int timeout_ms) {
   return Guarded([&] {
     std::shared_ptr<Client> client;
@@ -258,6 +258,17 @@ int kv739_client_start(kv739_client* client, const char* server, int is_new,
                        int timeout_ms) {
   return OnServer(client, &kv739::client::Client::Start, server, is_new,
                   timeout_ms);
+}
+
+int kv739_client_start_in_zone(kv739_client* client, const char* server,
+                               const char* zone, int timeout_ms) {
+  const auto start = [zone](Client* own, const std::string& name,
+                            bool /*is_new*/, int timeout,
+                            std::string* message) {
+    return own->StartInZone(name, zone == nullptr ? "" : zone, timeout,
+                            message);
+  };
+  return OnServer(client, start, server, /*flag=*/1, timeout_ms);
 }
 
 int kv739_client_leave(kv739_client* client, const char* server, int clean,

@@ -189,8 +189,8 @@ std::shared_ptr<Operation> RunSync(Client* client, kv::Request&& request,
   return operation;
 }
 
-int RunOnServer(Client* client, ServerCall call, const char* server, int flag,
-                int timeout_ms) {
+int RunOnServer(Client* client, const ServerCall& call, const char* server,
+                int flag, int timeout_ms) {
   if (const int code = CheckUse(client, timeout_ms, true)) return code;
   if (server == nullptr) return Fail(KV739_E_INVALID, "the server is NULL");
   if (GrpcIsInherited()) {
@@ -200,7 +200,7 @@ int RunOnServer(Client* client, ServerCall call, const char* server, int flag,
                 "parent, or exec a program");
   }
   std::string message;
-  const int code = (client->*call)(server, flag != 0, timeout_ms, &message);
+  const int code = call(client, server, flag != 0, timeout_ms, &message);
   return code == KV739_OK ? code : Fail(code, std::move(message));
 }
 

@@ -6,6 +6,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <functional>
 #include <memory>
 #include <string>
 #include <vector>
@@ -79,10 +80,10 @@ std::shared_ptr<Operation> RunSync(Client* client, kv::Request&& request,
                                    int timeout_ms);
 
 // Die, Start or Leave of a client.
-using ServerCall = int (Client::*)(const std::string& server, bool flag,
-                                   int timeout_ms, std::string* message);
-int RunOnServer(Client* client, ServerCall call, const char* server, int flag,
-                int timeout_ms);
+using ServerCall =
+    std::function<int(Client*, const std::string&, bool, int, std::string*)>;
+int RunOnServer(Client* client, const ServerCall& call, const char* server,
+                int flag, int timeout_ms);
 
 }  // namespace kv739::client
 

@@ -107,8 +107,7 @@ constexpr char kStartHelp[] =
 constexpr char kJoinHelp[] =
     "Requires a supervisor (`kv739d -c`) on the new server's host. Otherwise "
     "run `kv739d --join` there. Waits up to 120 s (--timeout) for the server "
-    "to catch up. The server gets the supervisor's $KV739_ZONE. For another "
-    "zone, run `kv739d --join --zone ZONE` instead.";
+    "to catch up.";
 constexpr char kLeaveHelp[] =
     "The cluster accepts or rejects one plan for all the servers, and "
     "completes "
@@ -177,10 +176,13 @@ void AddMemberVerbs(CLI::App* app, const std::shared_ptr<Words>& w,
   member->require_subcommand(1);
   AddVerb(member, "list", "List servers and their roles in each group", chosen,
           [](Context& c) { return MemberList(c); });
-  AddAddressVerb(member, "add", "Add a server (same as `server start --new`)",
-                 w, chosen,
-                 [w](Context& c) { return ServerStart(c, w->address, true); })
-      ->footer(kJoinHelp);
+  AddAddressVerb(
+      member, "add", "Add a server (same as `server start --new`)", w, chosen,
+      [w](Context& c) { return ServerStart(c, w->address, true, w->key); })
+      ->footer(kJoinHelp)
+      ->add_option("--zone", w->key,
+                   "The server's zone (default: the supervisor's $KV739_ZONE)")
+      ->type_name("ZONE");
   AddLeaveVerb(member, "remove", "Remove servers from the cluster permanently",
                w, chosen)
       ->footer(kLeaveHelp);

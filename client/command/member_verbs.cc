@@ -197,16 +197,23 @@ int MemberSet(Context& context, uint64_t group,
   return kOk;
 }
 
-int ServerStart(Context& context, const std::string& address, bool is_new) {
-  if (is_new && !kv::ReadVariable(context.io.env, "KV739_ZONE").empty()) {
+int ServerStart(Context& context, const std::string& address, bool is_new,
+                const std::string& zone) {
+  if (is_new && zone.empty() &&
+      !kv::ReadVariable(context.io.env, "KV739_ZONE").empty()) {
     context.io.err
         << "kv739: note: $KV739_ZONE is the zone of this client, not "
-           "of the new server; see `kv739 help member add`"
+           "of the new server; use `kv739 member add --zone`"
         << std::endl;
   }
   return ChangeServer(
       context, address, is_new ? "started and joined" : "started and caught up",
       [&](kv739_client* client) {
+        if (!zone.empty()) {
+          return kv739_client_start_in_zone(client, address.c_str(),
+                                            zone.c_str(),
+                                            context.options.timeout_ms);
+        }
         return kv739_client_start(client, address.c_str(), is_new ? 1 : 0,
                                   context.options.timeout_ms);
       },

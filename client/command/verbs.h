@@ -68,7 +68,8 @@ int MemberList(Context& context);
 // Takes the voters of a group to `servers`, and waits for it or not.
 int MemberSet(Context& context, uint64_t group,
               std::vector<std::string> servers, bool wait);
-int ServerStart(Context& context, const std::string& address, bool is_new);
+int ServerStart(Context& context, const std::string& address, bool is_new,
+                const std::string& zone = "");
 
 // ---- leave_verb.cc ----
 

@@ -5,7 +5,9 @@
 
 #include "absl/status/status.h"
 #include "absl/strings/str_cat.h"
+#include "kv/cluster/cluster_map.h"
 #include "kv/cluster/single_server.h"
+#include "kv/cluster/supervisor_protocol.h"
 #include "kv/net/socket.h"
 
 namespace kv739::kv {
@@ -38,6 +40,14 @@ absl::StatusOr<std::string> FindClusterOrDefault(const std::string& given,
       AcceptsConnections({"::1", kSinglePort})) {
     return server;
   }
+  // Its supervisor may run servers that were added to it.
+  ClusterFile single;
+  const Address& first =
+      single.servers.emplace_back().address = {kSingleHost, kSinglePort};
+  absl::StatusOr<ServerProcess> others = AskSupervisorAt(
+      SupervisorSocketPath(InitialClusterMap(single).cluster_id),
+      {SupervisorRequest::Verb::kPeers, first});
+  if (others.ok() && !others->peers.empty()) return std::move(others->peers);
   return absl::NotFoundError(absl::StrCat(
       found.status().message(), ". No server is running on ", server,
       " either. Start one with `kv739d --single` or, if that server is "

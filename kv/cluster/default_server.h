@@ -10,8 +10,9 @@
 namespace kv739::kv {
 
 // FindCluster(), or else localhost:50051 if something accepts connections
-// there and $KV739_NO_DEFAULT_SERVER is not set. Waits for at most half a
-// second. NOT_FOUND says how to start a server.
+// there, or else the other servers that its supervisor runs. Only the first if
+// $KV739_NO_DEFAULT_SERVER is set. Waits for at most 2.5 s. NOT_FOUND says how
+// to start a server.
 absl::StatusOr<std::string> FindClusterOrDefault(const std::string& given,
                                                  const GetEnv& env);
 

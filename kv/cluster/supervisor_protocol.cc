@@ -115,21 +115,30 @@ std::string SupervisorSocketPath(uint64_t cluster_id) {
 
 std::string FormatRequest(const SupervisorRequest& request) {
   const std::string server = request.server.ToString();
-  if (request.verb == SupervisorRequest::Verb::kStatus) {
-    return absl::StrCat("status ", server);
+  if (request.verb != SupervisorRequest::Verb::kStart) {
+    const bool peers = request.verb == SupervisorRequest::Verb::kPeers;
+    return absl::StrCat(peers ? "peers " : "status ", server);
   }
-  if (!request.is_new) return absl::StrCat("start ", server, " old");
-  return absl::StrCat("start ", server, request.replace ? " replace" : " new");
+  return absl::StrCat("start ", server,
+                      !request.is_new   ? " old"
+                      : request.replace ? " replace"
+                                        : " new",
+                      request.zone.empty() ? "" : " ", request.zone);
 }
 
 absl::StatusOr<SupervisorRequest> ParseRequest(absl::string_view line) {
   const std::vector<absl::string_view> words = absl::StrSplit(line, ' ');
   SupervisorRequest request;
-  if (words.size() == 3 && words[0] == "start" &&
+  if ((words.size() == 3 || (words.size() == 4 && words[2] != "old")) &&
+      words[0] == "start" &&
       (words[2] == "old" || words[2] == "new" || words[2] == "replace")) {
     request.verb = SupervisorRequest::Verb::kStart;
     request.is_new = words[2] != "old";
     request.replace = words[2] == "replace";
+    if (words.size() == 4) request.zone = std::string(words[3]);
+    if (absl::Status valid = CheckZone(request.zone); !valid.ok()) return valid;
+  } else if (words.size() == 2 && words[0] == "peers") {
+    request.verb = SupervisorRequest::Verb::kPeers;
   } else if (words.size() != 2 || words[0] != "status") {
     return absl::InvalidArgumentError(
         "expected \"start ADDRESS old|new|replace\" or \"status ADDRESS\"");
@@ -149,6 +158,9 @@ std::string FormatAnswer(const SupervisorRequest& request,
   }
   if (request.verb == SupervisorRequest::Verb::kStart) {
     return absl::StrCat("ok ", answer->pid);
+  }
+  if (request.verb == SupervisorRequest::Verb::kPeers) {
+    return absl::StrCat("peers ", answer->peers);
   }
   switch (answer->state) {
     case ServerProcess::State::kRunning:
@@ -174,6 +186,11 @@ absl::StatusOr<ServerProcess> ParseAnswer(const SupervisorRequest& request,
     return absl::InternalError(words[2]);
   }
   ServerProcess process;
+  if (request.verb == SupervisorRequest::Verb::kPeers) {
+    if (words.size() != 2 || words[0] != "peers") return NoAnswer(line);
+    process.peers = std::string(words[1]);
+    return process;
+  }
   const bool start = request.verb == SupervisorRequest::Verb::kStart;
   if (words.size() == 2 && words[0] == (start ? "ok" : "running") &&
       absl::SimpleAtoi(words[1], &process.pid)) {

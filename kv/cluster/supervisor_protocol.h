@@ -2,8 +2,9 @@
 // it runs and by clients on that host: one line to its Unix socket, one line
 // back, and the connection ends.
 //
-//   start ADDRESS old|new|replace  ->  ok PID
+//   start ADDRESS old|new|replace  ->  ok PID; a zone may follow new or replace
 //   status ADDRESS                 ->  running PID | ended CODE TEXT | unknown
+//   peers ADDRESS                  ->  peers LIST, some others that run
 //   anything                       ->  error CODE TEXT
 //
 // CODE of `ended` is the exit code, or 128 + the signal; that of `error` is the
@@ -42,21 +43,23 @@ std::string SupervisorDirectory();
 std::string SupervisorSocketPath(uint64_t cluster_id);
 
 struct SupervisorRequest {
-  enum class Verb : uint8_t { kStart, kStatus };
+  enum class Verb : uint8_t { kStart, kStatus, kPeers };
   Verb verb = Verb::kStatus;
   Address server;
   bool is_new = false;  // kStart: on an empty data directory, to join
   // With is_new: rename the data directory first if it is not empty. The caller
   // has checked that the cluster does not need that data.
   bool replace = false;
+  std::string zone = {};  // with is_new; empty: the supervisor's
 };
 
 struct ServerProcess {
   enum class State : uint8_t { kUnknown, kRunning, kEnded };
   State state = State::kUnknown;
-  int64_t pid = 0;  // kRunning
-  int code = 0;     // kEnded
-  std::string how;  // kEnded, for people: "exited with status 3 (...)"
+  int64_t pid = 0;         // kRunning
+  int code = 0;            // kEnded
+  std::string how;         // kEnded, for people: "exited with status 3 (...)"
+  std::string peers = {};  // for kPeers: addresses, separated by commas
 };
 
 // Without the newline.

@@ -161,6 +161,9 @@ std::unique_ptr<CLI::App> MakeApp(Flags* flags) {
          "http=PORT there instead. Default: 8080, 8081, and so on.")
       ->check(CLI::Range(1, 65535))
       ->option_text("PORT");
+  app->add_flag("--redis", flags->line.redis,
+                "Accept Redis clients on the default port, as the setting "
+                "redis.enabled does: 6379, 6380, and so on.");
   app->add_option("--redis-port", flags->line.redis_port,
                   "Accept Redis clients on this port, as resp=PORT in the "
                   "cluster file does. Default: 6379 for a single server, "
@@ -306,7 +309,7 @@ absl::StatusOr<CommandLine> Interpret(const CLI::App& app, const Flags& flags) {
     if (line.join)
       return Bad(
           "--join applies to a single server and cannot be used with -c");
-    if (line.redis_port != 0) {
+    if (line.redis || line.redis_port != 0) {
       return Bad(
           "with -c, each server has its own Redis port: set resp=PORT in the "
           "cluster file, or the setting redis.enabled");

@@ -39,6 +39,7 @@ struct CommandLine {
   // of its host.
   uint16_t metrics_port = 0;
   uint16_t http_port = 0;
+  bool redis = false;
   uint16_t redis_port = 0;
   std::string data_root = "data";
   std::string settings;  // path; empty: defaults

@@ -381,6 +381,9 @@ class Loader {
       return settings_.Set(FindSetting("redis.port"),
                            absl::StrCat(line_.redis_port), "--redis-port");
     }
+    if (line_.redis) {
+      return settings_.Set(FindSetting("redis.enabled"), "true", "--redis");
+    }
     if (!found_.single || settings_.places().contains("redis.enabled")) {
       return absl::OkStatus();
     }

@@ -293,22 +293,24 @@ void AdminService::StartServer(
   if (Refuses(call)) return;
   const v1::StartServerRequest& request = call->request();
   auto server = kv::Address::Parse(request.server());
-  if (!server.ok()) {
-    call->Finish(ToGrpcStatus(server.status()));
+  const absl::Status valid =
+      server.ok() ? kv::CheckZone(request.zone()) : server.status();
+  if (!valid.ok()) {
+    call->Finish(ToGrpcStatus(valid));
     return;
   }
   const auto verb = request.only_ask() ? kv::SupervisorRequest::Verb::kStatus
                                        : kv::SupervisorRequest::Verb::kStart;
-  supervisor_.Ask(
-      {verb, *std::move(server), request.is_new(), request.replace()},
-      [call =
-           call->shared_from_this()](absl::StatusOr<kv::ServerProcess> known) {
-        if (known.ok()) {
-          call->response().set_pid(known->pid);
-          call->response().set_ended(known->how);
-        }
-        call->Finish(ToGrpcStatus(known.status()));
-      });
+  supervisor_.Ask({verb, *std::move(server), request.is_new(),
+                   request.replace(), request.zone()},
+                  [call = call->shared_from_this()](
+                      absl::StatusOr<kv::ServerProcess> known) {
+                    if (known.ok()) {
+                      call->response().set_pid(known->pid);
+                      call->response().set_ended(known->how);
+                    }
+                    call->Finish(ToGrpcStatus(known.status()));
+                  });
 }
 
 }  // namespace kv739::server

@@ -11,9 +11,11 @@ import os
 import shlex
 import shutil
 import signal
+import signal
 import socket
 import subprocess
 import sys
+import threading
 import urllib.request
 from pathlib import Path
 
@@ -135,6 +137,21 @@ class Compatibility(Case):
         with urllib.request.urlopen("http://localhost:8080/get?key=key1") as response:
             self.assertIn(b"value1", response.read())
 
+    def test_servers_that_start_together_get_their_own_ports(self) -> None:
+        servers = [self.start(f"kv739d --single --port {port} --data {port}")
+                   for port in (50051, 50052, 50053)]
+        logs = "".join(server.says("console: ").output() for server in servers)
+        for port in (9090, 9091, 9092):
+            self.assertIn(f"metrics on port {port}", logs)
+        self.expect("kv739d --single --data other", "the ports are in use", 3)
+
+    def test_status_waits_for_a_busy_host(self) -> None:
+        server = self.start_single("--no-supervisor")
+        os.kill(server.pid, signal.SIGSTOP)
+        self.expect("kv739 --timeout 1000 status", "no server responded", 3)
+        threading.Timer(2, os.kill, (server.pid, signal.SIGCONT)).start()
+        self.expect("kv739 status", "OK: ")
+
     def test_port_and_id(self) -> None:
         for port, name, redis in ((10001, "server-1", "redis-cli -p 6379"),
                                   (50051, "server", "Redis clients: port 6379 in use")):
@@ -171,15 +188,22 @@ class Growth(Case):
         server = self.start_single()
         self.expect("kv739 member add localhost:50052")
         self.expect("kv739 status", "the cluster stops if either fails", 4)
-        for port in (50053, 50054, 50055):
+        for port in (50053, 50054):
             self.expect(f"kv739 member add localhost:{port}")
+        self.expect("kv739 member add localhost:50055 --zone 'a b'", "invalid zone", 2)
+        self.expect("kv739 member add localhost:50055 --zone west")
         self.assertEqual(server.stop(), 0)
 
         server = self.start_single()
         self.await_status("OK: every group can lose 2 servers")
         self.assertNotIn("redundancy", server.output() + self.expect("kv739 status"))
+        self.expect("kv739 --json status", "west")
         self.expect("kv739 server kill localhost:50051")
-        self.expect("kv739 -c localhost:50055 get a", "1")
+        self.expect("kv739 get a", "1")
+        with socket.create_connection(("localhost", 6381)) as redis:
+            redis.sendall(b"GET a\r\n")
+            self.assertEqual(redis.recv(100), b"$1\r\n1\r\n")
+        self.expect("kv739 server start localhost:50051")
         server.stop()
 
         shutil.rmtree(self.home / "kv739-data")

@@ -149,6 +149,7 @@ std::shared_ptr<admin::ClusterClient> ClusterState::Client() {
   }
   epoch_ = map->epoch;
   client_ = std::make_shared<admin::ClusterClient>(std::move(file), security_);
+  client_->RetrySlowServers();
   return client_;
 }
 

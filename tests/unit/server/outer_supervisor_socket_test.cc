@@ -172,10 +172,8 @@ TEST_F(SupervisorSocketTest, OfOneClusterThereIsOneSupervisor) {
   } other;
   other.Begin(Config());
   EXPECT_EQ(other.Wait(), 3);
-  EXPECT_THAT(other.said_,
-              HasSubstr(absl::StrCat("a supervisor for this cluster is already "
-                                     "running on this host, process ",
-                                     pid_)));
+  EXPECT_THAT(other.said_, HasSubstr(absl::StrCat(
+                               "another kv739d on this host, process ", pid_)));
   EXPECT_EQ(StateOf(kOne).state, State::kRunning);
 
   // What a dead one leaves behind is in nobody's way.

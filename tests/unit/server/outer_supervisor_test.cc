@@ -112,12 +112,18 @@ TEST_F(SupervisorTest, AloneTellsTheServiceManager) {
   const OuterTempDir temp;
   test::NotifySocket manager(temp.Sub("notify"));
   setenv("NOTIFY_SOCKET", temp.Sub("notify").c_str(), 1);
-  Start({Script("one", "echo \"tells ${NOTIFY_SOCKET:-nobody}\"; " +
-                           std::string(kGood))});
+  // It is ready only after it has asked for more time.
+  Start({{"one",
+          {"/usr/bin/python3", "-c",
+           "import os, signal, socket, sys\n"
+           "signal.signal(signal.SIGTERM, lambda *_: sys.exit())\n"
+           "out = socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM)\n"
+           "for state in b'EXTEND_TIMEOUT_USEC=7', b'READY=1\\nSTATUS=own':\n"
+           "    out.sendto(state, '\\0' + os.environ['NOTIFY_SOCKET'][1:])\n"
+           "signal.pause()"}}});
   unsetenv("NOTIFY_SOCKET");
+  manager.WaitFor("EXTEND_TIMEOUT_USEC=7");
   manager.WaitFor("READY=1\nSTATUS=started 1 server");
-  WaitUntilSaid("tells nobody\n");
-  WaitUntilSaid("one is up\n");
   ASSERT_EQ(kill(pid_, SIGTERM), 0);
   manager.WaitFor("STOPPING=1");
   EXPECT_EQ(Wait(), 0) << said_;

@@ -32,7 +32,7 @@ SupervisorRequest Request(Verb verb, bool is_new = false) {
 
 TEST(SupervisorProtocol, RequestsThereAndBack) {
   for (const SupervisorRequest& request :
-       {Request(Verb::kStatus), Request(Verb::kStart),
+       {Request(Verb::kStatus), Request(Verb::kPeers), Request(Verb::kStart),
         Request(Verb::kStart, true)}) {
     const auto parsed = ParseRequest(FormatRequest(request));
     ASSERT_TRUE(parsed.ok()) << parsed.status();
@@ -40,9 +40,9 @@ TEST(SupervisorProtocol, RequestsThereAndBack) {
     EXPECT_EQ(parsed->server, request.server);
     EXPECT_EQ(parsed->is_new, request.is_new);
   }
-  for (const char* line :
-       {"", "status", "status a:1 b", "start a:1", "start a:1 maybe",
-        "stop a:1", "status nowhere", "start a:99999 old"}) {
+  for (const char* line : {"", "status", "status a:1 b", "start a:1",
+                           "start a:1 maybe", "stop a:1", "status nowhere",
+                           "start a:99999 old", "start a:1 new --zone=/"}) {
     EXPECT_EQ(ParseRequest(line).status().code(),
               absl::StatusCode::kInvalidArgument)
         << line;
