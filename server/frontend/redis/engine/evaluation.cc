@@ -68,7 +68,7 @@ Evaluation Evaluate(absl::Span<const Job> jobs, Pass* pass) {
   size_t& reply_bytes = evaluation.reply_bytes;
   const absl::Duration end = ScriptClock(*pass) + kBatchScriptTime;
   for (const Job& job : jobs) {
-    Reply reply(job.protocol, pass->options->max_command_bytes);
+    Reply reply(job.protocol, pass->max_reply_bytes);
     keys.BeginJob();
     RunJob(job, /*has_limits=*/true, pass, &reply);
     if (keys.ExceedsLimits() || keys.needs_commit()) {
@@ -78,6 +78,7 @@ Evaluation Evaluate(absl::Span<const Job> jobs, Pass* pass) {
       evaluation.abort = EncodeError(pass->abort);
     } else if (reply.overflowed()) {
       evaluation.abort = reply.Take();
+      evaluation.overflowed = true;
     }
     if (evaluation.abort) break;
     reply_bytes += evaluation.replies.emplace_back(reply.Take()).size();

@@ -20,6 +20,7 @@ struct Evaluation {
   // If set, the next job cannot complete here, and its writes have made the
   // workspace useless.
   std::optional<std::string> abort;
+  bool overflowed = false;  // with `abort`: the reason is the size of its reply
   bool may_run_alone =
       false;  // with `abort`: only the first job gets the error
 };

@@ -139,6 +139,9 @@ void Executor::Evaluate(BatchPtr batch) {
   batch->workspace.emplace(&batch->fetched, batch->may_defer && !has_script,
                            &options_);
   batch->pass = {backend_, &options_, backend_->WallTime(), &*batch->workspace};
+  batch->pass.max_reply_bytes =
+      std::min(options_.max_command_bytes,
+               batch->memory.exclusive ? SIZE_MAX : budget_.max_shared_bytes());
   if (!on_pool) {
     batch->evaluation = redis::Evaluate(batch->current(), &batch->pass);
     return OnEvaluated(std::move(batch));
@@ -157,6 +160,10 @@ void Executor::Evaluate(BatchPtr batch) {
 
 void Executor::OnEvaluated(BatchPtr batch) {
   const Evaluation& evaluation = batch->evaluation;
+  if (evaluation.overflowed &&
+      batch->pass.max_reply_bytes < options_.max_command_bytes) {
+    return WaitForMemory(std::move(batch), options_.max_command_bytes);
+  }
   const bool is_void = !batch->workspace->missing().empty();
   if (evaluation.may_run_alone || (evaluation.abort && !is_void)) {
     return Abort(std::move(batch));

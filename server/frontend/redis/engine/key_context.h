@@ -22,7 +22,8 @@ struct Pass {
   Workspace* keys = nullptr;
   ScriptRunner* runner = nullptr;  // null on the listener's thread
 
-  bool needs_runner = false;  // a script was skipped, so the pass is void
+  size_t max_reply_bytes = 0;  // of one job, unless the pass is a replay
+  bool needs_runner = false;   // a script was skipped, so the pass is void
   // If set, the current job must have no effect: its error.
   std::string abort;
   std::string unknown_command;  // the last that a script has called

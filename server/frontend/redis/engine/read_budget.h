@@ -25,6 +25,8 @@ class ReadBudget {
   ReadBudget(Backend* backend, size_t limit)
       : backend_(backend), limit_(limit) {}
 
+  // More than this needs the exclusive reservation.
+  size_t max_shared_bytes() const { return limit_ / 4; }
   // Raises the reservation to `bytes`, if that is possible now.
   bool TryReserve(Reservation* reservation, size_t bytes);
   // Posts `then` once the reservation has `bytes`. Meanwhile it is reduced to
@@ -43,7 +45,7 @@ class ReadBudget {
     Backend::Task then;
   };
 
-  bool IsLarge(size_t bytes) const { return bytes > limit_ / 4; }
+  bool IsLarge(size_t bytes) const { return bytes > max_shared_bytes(); }
   bool Grant(Reservation* reservation, size_t bytes);
   void Reset(Reservation* reservation, size_t bytes);
   void GrantToWaiters();

@@ -311,7 +311,7 @@ TEST_F(ReadBudgetTest, OnlyLargeReadsWaitForALargeRead) {
   Send(1, WithKeys("WATCH", 12));
   backend_.RunUntilIdle();
   EXPECT_THAT(clients_[0]->Take(), ElementsAre());
-  EXPECT_THAT(clients_[1]->Take(), ElementsAre(HasSubstr("limit of 5 MiB")));
+  EXPECT_THAT(clients_[1]->Take(), ElementsAre());
   EXPECT_THAT(clients_[21]->Take(), ElementsAre("$-1"));
   EXPECT_THAT(clients_[22]->Take(), ElementsAre(":12"));
   EXPECT_THAT(clients_[23]->Take(), ElementsAre("+OK"));
@@ -321,6 +321,15 @@ TEST_F(ReadBudgetTest, OnlyLargeReadsWaitForALargeRead) {
   backend_.RunUntilIdle();
   EXPECT_THAT(clients_[0]->Take(),
               ElementsAre(StartsWith("-UNAVAILABLE other large reads")));
+}
+
+TEST_F(ReadBudgetTest, ARepeatedKeyCountsEachTimeInTheReply) {
+  Send(2, "MGET k1 k0 k0 k0 k0 k0 k0 k0");
+  Send(1, "MGET k1 k0 k0 k0 k0 k0 k0 k0 k0");
+  backend_.RunUntilIdle();
+  EXPECT_GT(clients_[0]->Take().at(0).size(), 8 * kValueBytes);
+  EXPECT_GT(clients_[1]->Take().at(0).size(), 8 * kValueBytes);
+  EXPECT_THAT(clients_[2]->Take(), ElementsAre(HasSubstr("limit of 5 MiB")));
 }
 
 TEST_F(ReadBudgetTest, DroppedResultsAreReadAgain) {
