@@ -49,6 +49,9 @@ class Chart(unittest.TestCase):
             "backup.url=/tmp/lost-with-the-pod": "url",
             "restore.url=s3://a/b,restore.claim=c": "only one",
             "restore.url=s3://a/b,backup.url=s3://a/b": "its own backup",
+            "restore.url=s3://a/b,backup.url=s3://a/b/": "its own backup",
+            "backup.url=s3://a/b": "--s3-endpoint",
+            "settings.http.name=x": "hostNames",
             "restore.claim=shop-kv739-backup": "its own backup",
             "monitoring.alerts=true": "serviceMonitor",
         }.items():
@@ -62,8 +65,17 @@ class Chart(unittest.TestCase):
                          for level in ("info", "warn"))
         self.assertNotEqual(first["template"], second["template"])
 
+    def test_values_reach_the_servers_as_given(self) -> None:
+        objects = self.render("hostNames={*.example.com},settings.server.stop_delay_ms=90000")
+        settings = yaml.safe_load(objects["ConfigMap"]["data"]["kv739d.yaml"])
+        self.assertEqual(settings["http.name"][-1], "*.example.com")
+        pod = objects["StatefulSet"]["spec"]["template"]["spec"]
+        self.assertEqual(pod["terminationGracePeriodSeconds"], 140)
+
     def test_s3_needs_no_volume(self) -> None:
         objects = self.render("backup.url=s3://a/new,backup.secret=keys,"
+                              "backup.args={--s3-endpoint=http://s3},"
+                              "restore.args={--s3-endpoint=http://s3},"
                               "restore.url=s3://a/old,restore.secret=keys")
         self.assertNotIn("PersistentVolumeClaim", objects)
         for kind, url in (("Deployment", "s3://a/new"), ("Job", "s3://a/old")):

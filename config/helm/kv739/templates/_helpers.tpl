@@ -73,6 +73,9 @@ resources:
 
 {{/* A pod that runs .command on the backup at .url or in .claim, with .args and .secret. */}}
 {{- define "kv739.backupPod" -}}
+{{- if and .url (not (contains "--s3-endpoint" (join " " .args))) }}
+{{- fail (print .url " needs --s3-endpoint=URL in its args") }}
+{{- end -}}
 {{ include "kv739.pod" .root }}
 containers:
   - name: kv739

@@ -3,7 +3,7 @@
 {{- if and .Values.restore.url .Values.restore.claim }}
 {{- fail "restore.url and restore.claim name two backups: set only one of them" }}
 {{- end }}
-{{- if and .Values.backup.enabled (eq $from (.Values.backup.url | default (print $name "-backup"))) }}
+{{- if and .Values.backup.enabled (eq (trimAll "/" $from) (.Values.backup.url | trimAll "/" | default (print $name "-backup"))) }}
 {{- fail (print "this release would write its own backup to " $from ", which it restores: choose another backup.url or release name") }}
 {{- end }}
 {{- /* An upgrade must not restore again. */ -}}

@@ -1,6 +1,12 @@
 {{- $name := include "kv739.name" . -}}
 {{- $service := print $name "." .Release.Namespace -}}
 {{- $names := list $name $service (print $service ".svc") (print $service ".svc." .Values.clusterDomain) -}}
+{{- $own := list "http.name" "tls.mode" "tls.ca" "tls.certificate" "tls.key" "tls.revoked" -}}
+{{- range $own }}
+{{- if or (hasKey $.Values.settings .) (dig (split "." .)._0 (split "." .)._1 nil $.Values.settings) }}
+{{- fail (print "the chart sets " . " itself: use the values hostNames and tlsSecret instead") }}
+{{- end }}
+{{- end -}}
 apiVersion: v1
 kind: ConfigMap
 metadata:
@@ -19,5 +25,5 @@ data:
     tls.key: /etc/kv739/tls/tls.key
     tls.revoked: /etc/kv739/tls/revoked.crl
     # The names of the Service {{ $name }} in the namespace {{ .Release.Namespace }}.
-    http.name: [{{ concat $names .Values.hostNames | join ", " }}]
+    http.name: [{{ join ", " $names }}{{ range .Values.hostNames }}, {{ quote . }}{{ end }}]
     {{- toYaml .Values.settings | nindent 4 }}

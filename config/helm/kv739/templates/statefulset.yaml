@@ -23,7 +23,7 @@ spec:
       annotations:
         checksum/settings: {{ include (print .Template.BasePath "/settings.yaml") . | sha256sum }}
     spec:
-      terminationGracePeriodSeconds: 60
+      terminationGracePeriodSeconds: {{ add 50 (div (dig "server" "stop_delay_ms" 0 .Values.settings) 1000) }}
       {{- include "kv739.pod" . | nindent 6 }}
       # For production, use DoNotSchedule: the first placement is permanent if
       # volumes are bound to a zone.
