@@ -1042,6 +1042,7 @@ ExitCode NodeImpl::WaitUntilStopped() {
     LogInfo(EventType::kServer, "no longer ready; stopping in ",
             settings_.stop_delay_ms, " ms (server.stop_delay_ms)");
     rpc_->BeginStop();
+    if (http_ != nullptr) http_->EndKeepAlive();
     absl::SleepFor(absl::Milliseconds(settings_.stop_delay_ms));
   }
   redis_.reset();  // while this server still takes requests

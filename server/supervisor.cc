@@ -173,8 +173,11 @@ class Supervisor {
                        });
     if (!ready || signals_.stopping() || std::exchange(reported_ready_, true))
       return;
-    TellServiceManager(absl::StrCat("READY=1\nSTATUS=started ", Running(),
-                                    Running() == 1 ? " server" : " servers"));
+    TellServiceManager(absl::StrCat(
+        "READY=1\nSTATUS=started ", Running(),
+        Running() < children_.size() ? absl::StrCat(" of ", children_.size())
+                                     : "",
+        children_.size() == 1 ? " server" : " servers"));
   }
 
   void Wait(int signal_fd) {

@@ -647,7 +647,8 @@ class BeastConnection final
     DropRequest();
     response_lease_ = std::move(lease);
     if (response_lease_.bytes() > 0) WatchForStall(*parts_.response_memory);
-    if (finishing_ || !CertificateOutlastsIdleTime()) keep_ = false;
+    if (finishing_ || *parts_.draining || !CertificateOutlastsIdleTime())
+      keep_ = false;
     if (from_script_) RemovePasswordPrompt(&response);
     AskToReconnect(last_event_id_, &response);
     Compress(&response);

@@ -6,6 +6,7 @@
 #ifndef KV739_SERVER_HTTP_CONNECTION_H_
 #define KV739_SERVER_HTTP_CONNECTION_H_
 
+#include <atomic>
 #include <functional>
 #include <memory>
 
@@ -36,6 +37,9 @@ struct ConnectionParts {
   std::function<void(int status)> on_response;  // may be empty
   // How many connections of the server are followers.
   std::shared_ptr<size_t> followers = std::make_shared<size_t>(0);
+  // Once it is set, each response ends its connection.
+  std::shared_ptr<std::atomic<bool>> draining =
+      std::make_shared<std::atomic<bool>>();
 };
 
 class Connection {

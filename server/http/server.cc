@@ -115,6 +115,7 @@ class Server::Impl {
         access_(std::move(access)),
         worker_(std::make_shared<ContextWorker>(&context_)) {}
 
+  void EndKeepAlive() { *draining_ = true; }
   ~Impl() {
     worker_->Post([this] { Finish(); });
     if (thread_.joinable()) thread_.join();
@@ -216,9 +217,10 @@ class Server::Impl {
     while (IsFull() && MakeRoom()) {
     }
     const bool room = !IsFull();
-    const auto connection = Connection::Make(
-        fd, {&context_, worker_, &router_, &limits_, request_memory_,
-             response_memory_, access_, hooks_.response, followers_});
+    const auto connection =
+        Connection::Make(fd, {&context_, worker_, &router_, &limits_,
+                              request_memory_, response_memory_, access_,
+                              hooks_.response, followers_, draining_});
     connections_.insert(connection);
     const auto on_closed = [this](Connection* closed) { OnClosed(closed); };
     if (room) return connection->Start(on_closed);
@@ -302,6 +304,8 @@ class Server::Impl {
   uint16_t port_ = 0;
   absl::flat_hash_set<std::shared_ptr<Connection>> connections_;
   const std::shared_ptr<size_t> followers_ = std::make_shared<size_t>(0);
+  const std::shared_ptr<std::atomic<bool>> draining_ =
+      std::make_shared<std::atomic<bool>>();
   std::vector<int> spares_;
   bool making_room_ = false;  // what a connection leaves is for the next
   bool finishing_ = false;
@@ -313,6 +317,7 @@ Server::Server(const Limits& limits,
     : impl_(std::make_unique<Impl>(limits, std::move(access))) {}
 Server::~Server() = default;
 std::shared_ptr<Worker> Server::worker() const { return impl_->worker(); }
+void Server::EndKeepAlive() { impl_->EndKeepAlive(); }
 void Server::SetHooks(Hooks hooks) { impl_->SetHooks(std::move(hooks)); }
 void Server::Route(const std::string& method, const std::string& path,
                    Handler handler) {

@@ -52,6 +52,9 @@ class Server {
   }
   absl::Status Start(const std::vector<std::string>& hosts, uint16_t port);
   uint16_t port() const;
+  // From now on, each response tells its client to close the connection, so
+  // that a load balancer can move it. Any thread.
+  void EndKeepAlive();
 
  private:
   class Impl;

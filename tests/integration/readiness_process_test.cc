@@ -46,6 +46,11 @@ class ReadinessProcessTest : public ClusterTest {
     EXPECT_TRUE(Eventually([&] { return !GrpcServing(server); }));
     const auto value = HttpGet(cluster().http_port(server), "/v1/kv/k");
     EXPECT_EQ(value.value_or(value.status().ToString()), "v");
+    const auto response =
+        Exchange(cluster().http_port(server),
+                 "GET /v1/kv/k HTTP/1.1\r\nHost: localhost\r\n\r\n");
+    EXPECT_NE(response.value_or("").find("Connection: close"),
+              std::string::npos);
   }
 };
 
