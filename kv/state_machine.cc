@@ -11,6 +11,7 @@
 #include "absl/status/status.h"
 #include "absl/strings/str_cat.h"
 #include "kv/base/coding.h"
+#include "kv/base/fields.h"
 #include "kv/base/invariant.h"
 #include "kv/directory/directory.h"
 #include "kv/format/answer_code.h"
@@ -634,6 +635,9 @@ class StateMachineImpl : public StateMachine {
       keys_.Apply(*floor);
     } else if (const auto* raise = std::get_if<RaiseGroupLevel>(&*control)) {
       keys_.Apply(*raise);
+    } else if (const auto* from = std::get_if<SetRestoredBackups>(&*control)) {
+      batch_->Put(MetaRecordKey(group_, MetaRecord::kRestoredBackups),
+                  EncodeFields(*from));
     } else if (const auto* stale = std::get_if<SweepExpiries>(&*control)) {
       return keys_.Apply(*stale);
     } else if (const auto* sorted = std::get_if<SetSortedPrefixes>(&*control)) {

@@ -5,6 +5,7 @@
 
 #include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
+#include "kv/request/backup_status.h"
 
 namespace kv739::backup {
 namespace {
@@ -118,14 +119,12 @@ void NameHolder::SetChainLost() {
 }
 
 void NameHolder::ReportRefusal(const kv::ClusterFacts& facts) {
-  constexpr absl::string_view kWhy =
-      "refuses this cluster, since its backup is of another one: ";
   if (!std::exchange(held_, false) && FindBackup(facts, info_.name) != nullptr)
     return;
   cluster_.TellAll(facts.groups, [&](raft::GroupId group) {
     kv::HoldFeed hold = RequestFor(group);
-    hold.info.holder =
-        absl::StrCat(kWhy, info_.holder).substr(0, kv::kMaxBackupHolderBytes);
+    hold.info.holder = absl::StrCat(kv::kBackupRefuses, info_.holder)
+                           .substr(0, kv::kMaxBackupHolderBytes);
     hold.info.chain_lost = false;
     hold.lease_ms = hold.lifetime_ms = 0;
     return hold;

@@ -10,6 +10,7 @@
 #include "client/backup/restore_source.h"
 #include "client/backup/restore_target.h"
 #include "client/backup/restore_writer.h"
+#include "client/backup/resumption.h"
 #include "kv/base/plural.h"
 #include "kv/request/hash_value.h"
 #include "kv/request/transaction.h"
@@ -81,6 +82,12 @@ class RestoreRun {
     // After the keys, so that an abandoned restore leaves no namespaces.
     if (status.ok()) status = RestoreNamespaces();
     if (status.ok() && options_.with_tokens) status = RestoreTokens();
+    const ChainHead& head = source_.chain().head;
+    if (status.ok() && source_.source_prefix() == head.prefix &&
+        target_.restore().prefix == head.prefix &&
+        target_.restore().slots.empty()) {
+      status = NoteRestoredFrom(&cluster_, head);
+    }
     // Both steps keep the keys, but only kFinish ends the cluster's wait.
     if (status.ok())
       status =

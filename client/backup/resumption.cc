@@ -1,5 +1,7 @@
 #include "client/backup/resumption.h"
 
+#include <xxhash.h>
+
 #include <algorithm>
 #include <set>
 #include <utility>
@@ -9,7 +11,6 @@
 #include "absl/strings/str_cat.h"
 #include "client/backup/cluster.h"
 #include "client/backup/files/chain_list.h"
-#include "client/backup/restore_target.h"
 #include "raft/planted.h"
 
 namespace kv739::backup {
@@ -19,6 +20,10 @@ using BackupMode = kv::BackupInfo::Mode;
 
 // Below it, a chain's events never call for a new base.
 constexpr uint64_t kSmallEventBytes = 256 << 20;
+
+uint64_t BackupId(uint64_t generation, const std::string& prefix) {
+  return XXH3_64bits_withSeed(prefix.data(), prefix.size(), generation);
+}
 
 uint64_t TotalBytes(const std::vector<FileRef>& files) {
   uint64_t bytes = 0;
@@ -130,6 +135,16 @@ absl::StatusOr<Resumption> PlanResumption(Repository* repository,
   return plan;
 }
 
+absl::Status NoteRestoredFrom(Cluster* cluster, const ChainHead& head) {
+  const absl::Status status =
+      cluster
+          ->Ask(kMetadataGroup,
+                kv::RestoredFrom{{BackupId(head.generation, head.prefix)},
+                                 /*add=*/true})
+          .status();
+  return absl::IsInvalidArgument(status) ? absl::OkStatus() : status;
+}
+
 absl::StatusOr<bool> IsUnrelated(Cluster* cluster, Repository* repository,
                                  const kv::ClusterFacts& facts) {
   if (KV739_PLANTED(B3_empty_cluster_is_saved)) return false;
@@ -138,26 +153,23 @@ absl::StatusOr<bool> IsUnrelated(Cluster* cluster, Repository* repository,
   const auto chains = ListChains(repository, *catalog);
   if (!chains.ok()) return chains.status();
   std::set<uint64_t> saved;
-  const ChainInfo* newest = nullptr;
+  std::set<uint64_t> ids;
   for (const ChainInfo& chain : *chains) {
     if (chain.points == 0 || chain.generation == 0) continue;
     saved.insert(chain.generation);
-    newest = &chain;
+    ids.insert(BackupId(chain.generation, chain.prefix));
   }
   if (saved.empty() || saved.contains(facts.generation) ||
       absl::c_any_of(cluster->environment().SurveyServers().earlier_generations,
                      [&saved](uint64_t one) { return saved.contains(one); })) {
     return false;
   }
-  if (facts.restore.begun == 0 || facts.restore.ClosesKeys()) return true;
-  // The restore may have been abandoned, or have been of another backup.
-  const auto key =
-      RestoreTarget(cluster, facts, {.prefix = newest->prefix}).FindKey();
-  if (!key.ok()) return key.status();
-  if (*key) return false;
-  const absl::StatusOr<Chain> last = repository->LoadChain(*newest->last_point);
-  return !last.ok() || !last->newest_counted ||
-         last->newest_counted->checksum.all.keys > 0;
+  if (facts.restore.begun == 0) return true;
+  const absl::StatusOr<kv::BackupAnswer> answer =
+      cluster->Ask(kMetadataGroup, kv::RestoredFrom{{ids.begin(), ids.end()}});
+  if (absl::IsInvalidArgument(answer.status())) return false;
+  if (!answer.ok()) return answer.status();
+  return !answer->rejection.empty();
 }
 
 }  // namespace kv739::backup

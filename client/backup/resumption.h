@@ -31,10 +31,12 @@ absl::StatusOr<Resumption> PlanResumption(Repository* repository,
                                           const kv::BackupInfo& info,
                                           const kv::ClusterFacts& facts);
 
+// After a restore of all keys of the chain. Does nothing below level 10.
+absl::Status NoteRestoredFrom(Cluster* cluster, const ChainHead& head);
+
 // Whether the backup has restore points, but none of this cluster or of one
-// that it was recovered from. A cluster does not remember the source of a
-// restore, so any restore makes it related, unless it has none of the backup's
-// keys.
+// that it was recovered or restored from. Below level 10, any restore makes a
+// cluster related.
 absl::StatusOr<bool> IsUnrelated(Cluster* cluster, Repository* repository,
                                  const kv::ClusterFacts& facts);
 

@@ -43,6 +43,13 @@ struct RaiseGroupLevel {
   static auto Fields(auto& self) { return std::tie(self.level); }
 };
 
+// Replaces the record of the backups that the cluster was restored from.
+struct SetRestoredBackups {
+  std::vector<uint64_t> backups;  // as in RestoredFrom, oldest first
+
+  static auto Fields(auto& self) { return std::tie(self.backups); }
+};
+
 // ---- transactions across groups ----
 
 // One attempt of a transaction.
@@ -196,7 +203,7 @@ struct SweepIndex {
 using Control =
     std::variant<Tick, Expire, Prepare, Finish, Forget, Subscribe, Trim,
                  HoldFeed, RaiseFloor, SetSortedPrefixes, FillIndex, SweepIndex,
-                 RaiseGroupLevel, SweepExpiries>;
+                 RaiseGroupLevel, SweepExpiries, SetRestoredBackups>;
 std::string EncodeControl(const Control& control);
 std::optional<Control> DecodeControl(absl::string_view bytes);
 bool IsEncodedFinish(absl::string_view control);

@@ -54,10 +54,11 @@ enum class MetaRecord : uint8_t {
   kFeedTable = 6,
   kFeedSize = 7,
   kOpenTransactions = 8,
-  kMapFloor = 9,     // from feature level 6 on
-  kKeyIndex = 10,    // from feature level 8 on
-  kLevel = 11,       // from feature level 10 on
-  kSerialGaps = 12,  // from feature level 10 on
+  kMapFloor = 9,          // from feature level 6 on
+  kKeyIndex = 10,         // from feature level 8 on
+  kLevel = 11,            // from feature level 10 on
+  kSerialGaps = 12,       // from feature level 10 on
+  kRestoredBackups = 13,  // from feature level 10 on
 };
 
 // Ids of sessions hold 24 bits of the group.

@@ -36,6 +36,9 @@ struct BackupRequestCheck {
   bool operator()(const RestoreNamespace& restored) const {
     return CheckNamespace(restored.settings).ok();
   }
+  bool operator()(const RestoredFrom& from) const {
+    return !from.backups.empty();
+  }
   bool operator()(const auto& /*other*/) const { return true; }
 };
 

@@ -132,10 +132,21 @@ struct RestoreNamespace {
   static auto Fields(auto& self) { return std::tie(self.settings); }
 };
 
+// For group 0. A backup's id stands for a generation and a prefix. With `add`,
+// the cluster was restored from the first one. Otherwise the answer has a
+// rejection unless it was restored from any. Invalid below kBudgetLevel.
+struct RestoredFrom {
+  std::vector<uint64_t> backups;
+  bool add = false;
+
+  static auto Fields(auto& self) { return std::tie(self.backups, self.add); }
+};
+
 // ChangeRestore is for group 0 too, and answers with ClusterFacts.
 using BackupRequest =
     std::variant<DescribeCluster, HoldFeed, CutRound, AskChecksums, RaiseFloor,
-                 ChangeRestore, RestoreToken, ListNamespaces, RestoreNamespace>;
+                 ChangeRestore, RestoreToken, ListNamespaces, RestoreNamespace,
+                 RestoredFrom>;
 
 Request BackupRequestFor(raft::GroupId group, const BackupRequest& request);
 // Also validates it.

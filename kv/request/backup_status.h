@@ -11,6 +11,10 @@
 
 namespace kv739::kv {
 
+// Begins the holder of a name whose program does not save this cluster.
+inline constexpr char kBackupRefuses[] =
+    "refuses this cluster, since its backup is of another one: ";
+
 // For two records of one name. The newest restore point counts, and its chain
 // is lost if any group has lost events since then.
 inline bool Supersedes(const BackupInfo& record, const BackupInfo& other) {

@@ -32,6 +32,9 @@ bool IsDataModelMeta(raft::GroupId group, absl::string_view key,
   if (key == MetaRecordKey(group, MetaRecord::kSerialGaps)) {
     return DecodeFields<SerialGaps>(value).has_value();
   }
+  if (key == MetaRecordKey(group, MetaRecord::kRestoredBackups)) {
+    return DecodeFields<SetRestoredBackups>(value).has_value();
+  }
   NumberPair numbers;
   return (key == MetaRecordKey(group, MetaRecord::kClock) ||
           key == MetaRecordKey(group, MetaRecord::kFeedSize) ||

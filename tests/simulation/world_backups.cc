@@ -111,8 +111,6 @@ backup::BackupOptions Backups::DrawOptions() {
   options.name = kBackupName;
   options.holder = "the simulator";
   options.prefix = prefix_;
-  // All restored keys may have expired.
-  options.new_cluster = world_->earlier() != nullptr && !may_be_rejected_;
   options.keep_feed = command_ == Command::kKeepFeed;
   if (random_.Chance(1, 4)) {
     options.bytes_per_second = random_.Between(2'000, 20'000);

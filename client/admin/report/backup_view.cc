@@ -7,6 +7,7 @@
 #include <tuple>
 #include <utility>
 
+#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "absl/time/time.h"
@@ -45,6 +46,14 @@ std::map<uint64_t, const v1::ReplicaStatus*> NewestReplicas(
 
 BackupProblem ProblemOfBackup(const BackupView& backup) {
   const kv::BackupInfo& info = backup.info;
+  if (absl::StartsWith(info.holder, kv::kBackupRefuses)) {
+    return {absl::StrCat("backup ", Escape(info.name),
+                         " is of another cluster, and saves nothing"),
+            absl::StrCat("restore it here first, or give `kv739 backup follow` "
+                         "another URL or --new-cluster, "
+                         "or stop it and run `kv739 backup forget ",
+                         Escape(info.name), "`")};
+  }
   const bool behind = backup.age_seconds * 1000 >= kv::kBackupBehindMs;
   if (info.mode != BackupMode::kContinuous || !(behind || info.chain_lost)) {
     return {};

@@ -8,6 +8,7 @@
 #include "absl/strings/str_cat.h"
 #include "kv/base/fields.h"
 #include "kv/directory/field_codec.h"
+#include "kv/format/records.h"
 #include "raft/planted.h"
 #include "server/membership/directory_client.h"
 #include "server/replica/backup/backup_reply.h"
@@ -17,7 +18,8 @@
 namespace kv739::server {
 namespace {
 
-constexpr size_t kMaxBackupEntries = 256;  // that wait to be applied
+constexpr size_t kMaxBackupEntries = 256;    // that wait to be applied
+constexpr size_t kMaxRestoredBackups = 256;  // the newest are remembered
 
 std::vector<kv::ClusterFacts::Server> DescribeDisks(const kv::ClusterMap& map,
                                                     const RoomReports& rooms) {
@@ -226,6 +228,52 @@ class BackupTask final : public ReplicaTask {
   void Serve(Operation request, const kv::RestoreNamespace& restored) {
     if (!HasNamespaceLevel(request)) return;
     Change(std::move(request), kv::AddNamespace{restored.settings});
+  }
+
+  void Serve(Operation request, const kv::RestoredFrom& from) {
+    if (!HasDirectory(request)) return;
+    if (context_.machine().directory()->feature_level < kv::kBudgetLevel) {
+      return context_.Answer(
+          request, kv::Failure(kv::Code::kInvalidArgument,
+                               "the cluster does not record its restores yet"));
+    }
+    auto then = [this, from](Operation& asked, const kv::Result& /*ok*/) {
+      std::string record;
+      const absl::Status read =
+          context_.machine()
+              .NewView()
+              ->Get(kv::MetaRecordKey(context_.group(),
+                                      kv::MetaRecord::kRestoredBackups),
+                    &record)
+              .status();
+      if (!read.ok()) {
+        return context_.Answer(asked, kv::Failure(kv::Code::kUnavailable,
+                                                  std::string(read.message())));
+      }
+      CheckOrAdd(std::move(asked), from,
+                 kv::DecodeFields<kv::SetRestoredBackups>(record).value_or(
+                     kv::SetRestoredBackups()));
+    };
+    context_.ConfirmLeadership(Continue(std::move(request), std::move(then)));
+  }
+
+  // Only one restore runs at a time, so no other entry changes `known`.
+  void CheckOrAdd(Operation request, const kv::RestoredFrom& from,
+                  kv::SetRestoredBackups known) {
+    std::vector<uint64_t>& backups = known.backups;
+    const bool found =
+        absl::c_find_first_of(backups, from.backups) != backups.end();
+    if (found || !from.add) {
+      return ReplyToBackup(
+          context_, request,
+          {found ? "" : "the cluster was not restored from it"});
+    }
+    if (backups.size() >= kMaxRestoredBackups) backups.erase(backups.begin());
+    backups.push_back(from.backups.front());
+    auto then = [this](Operation& asked, const kv::Result& /*result*/) {
+      ReplyToBackup(context_, asked, {});
+    };
+    context_.Propose(known, 1, Continue(std::move(request), then));
   }
 
   // Answers if the metadata has the change or rejects it.

@@ -9,6 +9,7 @@
 #include "absl/strings/str_cat.h"
 #include "client/admin/report/status_json.h"
 #include "client/command/report/status_view.h"
+#include "kv/request/backup_status.h"
 
 namespace kv739::command {
 namespace {
@@ -90,6 +91,10 @@ TEST_F(BackupViewTest, TheNewestPointOfAnyLeaderCounts) {
   Add(Replica(0, 0), "main", kContinuous, 8)->set_chain_lost(true);
   EXPECT_THAT(View().problems, ElementsAre("backup main has lost its chain"));
   EXPECT_THAT(Text(), HasSubstr("`kv739 backup forget main`"));
+
+  Replica(0, 0)->clear_backups();
+  Add(Replica(0, 0), "main", kContinuous, 8)->set_holder(kv::kBackupRefuses);
+  EXPECT_THAT(View().problems, ElementsAre(HasSubstr("of another cluster")));
 }
 
 TEST_F(BackupViewTest, BackupsAreListedWithoutALeader) {

@@ -350,6 +350,7 @@ TEST_F(BackupHostTest, RestoreOfOtherKeysDoesNotMakeAClusterRelated) {
   options_.prefix = "users/";
   ASSERT_TRUE(Create(lost).ok());
   BackupSite restored(2, 1);
+  restored.hosts.Change(kv::RaiseLevel{kv::kBudgetLevel, 0, 2}).IgnoreError();
   ASSERT_TRUE(Restore(restored).ok());
   EXPECT_TRUE(Create(restored).ok());
 
@@ -357,7 +358,9 @@ TEST_F(BackupHostTest, RestoreOfOtherKeysDoesNotMakeAClusterRelated) {
   options_.name = "orders";
   options_.prefix = "orders/";
   EXPECT_THAT(Create(restored).status().message(), HasSubstr("--new-cluster"));
-  ASSERT_TRUE(Restore(restored).ok());
+  ASSERT_TRUE(Restore(restored, {.prefix = "orders/1"}).ok());
+  EXPECT_THAT(Create(restored).status().message(), HasSubstr("--new-cluster"));
+  ASSERT_TRUE(Restore(restored, {.replace = true}).ok());
   EXPECT_TRUE(Create(restored).ok());
 }
 
