@@ -107,7 +107,8 @@ constexpr char kStartHelp[] =
 constexpr char kJoinHelp[] =
     "Requires a supervisor (`kv739d -c`) on the new server's host. Otherwise "
     "run `kv739d --join` there. Waits up to 120 s (--timeout) for the server "
-    "to catch up.";
+    "to catch up. If the supervisor has $KV739_ZONE, that is the default zone, "
+    "and replaces --zone when the server restarts.";
 constexpr char kLeaveHelp[] =
     "The cluster accepts or rejects one plan for all the servers, and "
     "completes "
@@ -180,9 +181,9 @@ void AddMemberVerbs(CLI::App* app, const std::shared_ptr<Words>& w,
       member, "add", "Add a server (same as `server start --new`)", w, chosen,
       [w](Context& c) { return ServerStart(c, w->address, true, w->key); })
       ->footer(kJoinHelp)
-      ->add_option("--zone", w->key,
-                   "The server's zone (default: the supervisor's $KV739_ZONE)")
-      ->type_name("ZONE");
+      ->add_option("--zone", w->key, "The server's zone")
+      ->type_name("ZONE")
+      ->check(RejectEmpty);
   AddLeaveVerb(member, "remove", "Remove servers from the cluster permanently",
                w, chosen)
       ->footer(kLeaveHelp);

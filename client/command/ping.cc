@@ -12,6 +12,7 @@
 #include "client/command/ping_stats.h"
 #include "client/command/verbs.h"
 #include "client/rejection.h"
+#include "kv/cluster/default_server.h"
 
 namespace kv739::command {
 namespace {
@@ -38,6 +39,12 @@ absl::StatusOr<Context*> FindServers(Context& context,
   const absl::Status found =
       kv::FindCluster(context.options.config, context.io.env).status();
   if (found.ok()) return &context;
+  // The servers that were added to a single one, while that is down.
+  if (address.empty() &&
+      kv::FindClusterOrDefault("", context.io.env).value_or(kUsualAddress) !=
+          kUsualAddress) {
+    return &context;
+  }
   const absl::StatusOr<kv::Address> server =
       kv::Address::Parse(address.empty() ? kUsualAddress : address);
   if (!server.ok()) return server.status();

@@ -9,6 +9,7 @@
 #include "absl/strings/ascii.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "absl/strings/strip.h"
 #include "kv/base/edit_distance.h"
 #include "kv/base/help_layout.h"
 #include "kv/cluster/cluster_file.h"
@@ -244,8 +245,15 @@ std::vector<std::string> WithTwoDashes(const CLI::App& app, int argc,
         app.get_option_no_throw("-" + flag) != nullptr) {
       argument.insert(0, "-");
     }
-    const CLI::Option* option = app.get_option_no_throw(argument);
+    const std::string name(absl::StripSuffix(argument, "="));
+    const CLI::Option* option = app.get_option_no_throw(name);
     value_next = option != nullptr && option->get_items_expected_max() > 0;
+    if (value_next && name != argument) {
+      // The parser would give `--name=` the next word.
+      all.insert(all.end(), {name, ""});
+      value_next = false;
+      continue;
+    }
     all.push_back(std::move(argument));
   }
   return all;
@@ -377,7 +385,7 @@ absl::StatusOr<CommandLine> ParseCommandLine(int argc,
     std::vector<const char*> pointers;
     pointers.reserve(words.size());
     for (const std::string& word : words) pointers.push_back(word.c_str());
-    app->parse(argc, pointers.data());
+    app->parse(static_cast<int>(pointers.size()), pointers.data());
     const std::vector<std::string> extras = app->remaining();
     if (!extras.empty()) {
       // A mistyped flag leaves its value behind as well: name the flag.

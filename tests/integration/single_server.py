@@ -145,6 +145,12 @@ class Compatibility(Case):
             self.assertIn(f"metrics on port {port}", logs)
         self.expect("kv739d --single --data other", "the ports are in use", 3)
 
+    def test_an_empty_value_does_not_take_the_next_flag(self) -> None:
+        self.start("kv739d --single --zone= --await-restore").says("console: ")
+        self.await_status("restore")
+        self.assertNotEqual(self.call("kv739 --timeout 500 put a 1").returncode, 0)
+        self.expect("env KV739_CONFIG= kv739 del --all --yes", "KV739_CONFIG is empty", 2)
+
     def test_status_waits_for_a_busy_host(self) -> None:
         server = self.start_single("--no-supervisor")
         os.kill(server.pid, signal.SIGSTOP)
@@ -203,6 +209,7 @@ class Growth(Case):
         with socket.create_connection(("localhost", 6381)) as redis:
             redis.sendall(b"GET a\r\n")
             self.assertEqual(redis.recv(100), b"$1\r\n1\r\n")
+        self.assertNotIn("no cluster file", self.call("kv739 ping --count 1").stdout)
         self.expect("kv739 server start localhost:50051")
         server.stop()
 
