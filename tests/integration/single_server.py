@@ -145,11 +145,12 @@ class Compatibility(Case):
             self.assertIn(f"metrics on port {port}", logs)
         self.expect("kv739d --single --data other", "the ports are in use", 3)
 
-    def test_an_empty_value_does_not_take_the_next_flag(self) -> None:
-        self.start("kv739d --single --zone= --await-restore").says("console: ")
-        self.await_status("restore")
-        self.assertNotEqual(self.call("kv739 --timeout 500 put a 1").returncode, 0)
+    def test_empty_values_are_rejected(self) -> None:
+        self.expect("kv739d --single --data= --await-restore", "--data has an empty value", 2)
+        self.start_single()
         self.expect("env KV739_CONFIG= kv739 del --all --yes", "KV739_CONFIG is empty", 2)
+        self.expect("kv739 backup create b")
+        self.expect("env KV739_CONFIG= kv739 restore b --replace", "KV739_CONFIG is empty", 2)
 
     def test_status_waits_for_a_busy_host(self) -> None:
         server = self.start_single("--no-supervisor")
