@@ -9,6 +9,7 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "server/frontend/redis/engine/executor.h"
 #include "server/log/logging.h"
 #include "server/os/local_address.h"
 
@@ -240,6 +241,12 @@ void Connection::Add(std::string reply) {
   if (gone_) return;
   shared_->reply_bytes += reply.size();
   output_.Append(std::move(reply));
+  shared_->ReportReplies();
+}
+
+void Connection::Shared::ReportReplies() const {
+  services->executor->budget().SetRepliesFull(reply_bytes >
+                                              options.reply_memory / 2);
 }
 
 bool Connection::LacksReplyMemory() const {

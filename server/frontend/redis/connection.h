@@ -64,6 +64,8 @@ class Connection final : public server::Poller::Watcher,
       return request_bytes > options.request_memory;
     }
     bool replies_full() const { return reply_bytes > options.reply_memory; }
+    // Tells the executor whether there is room for a large reply.
+    void ReportReplies() const;
 
     ConnectionOptions options;
     Owner* owner = nullptr;

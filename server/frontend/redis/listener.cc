@@ -229,7 +229,7 @@ void PollingListener::EndTurn() {
   counts_->commands.store(services_.total_commands, std::memory_order_relaxed);
   for (const auto& connection : due) connection->Send();
   if (!shared_.requests_full()) WakeAll(&shared_.await_request_memory);
-  executor_.budget().SetRepliesFull(shared_.replies_full());
+  shared_.ReportReplies();
   if (!shared_.replies_full()) WakeAll(&shared_.await_reply_memory);
   // They continue in the next turn, after the other sockets.
   if (!scheduled_.empty()) poller_->Post([] {});

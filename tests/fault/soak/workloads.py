@@ -86,7 +86,20 @@ def scripts(_):
     time.sleep(15)
 
 
-ROUNDS = [renewals, large_expiry, small_expiry, slow_watchers, locks, scripts]
+def large_replies(_):
+    """Four Redis clients at once ask for the largest reply."""
+    def read(_):
+        with resp.Connection(6380) as redis:
+            return redis.call("MGET", *[f"config/{n % 4}" for n in range(32)])
+
+    with concurrent.futures.ThreadPoolExecutor(4) as pool:
+        replies = list(pool.map(read, range(4)))
+    time.sleep(30)
+    if all(isinstance(reply, resp.Error) for reply in replies):
+        raise Rejected(replies[0].text)
+
+
+ROUNDS = [renewals, large_expiry, small_expiry, slow_watchers, locks, scripts, large_replies]
 
 
 def repeat(one_round, config, successes):

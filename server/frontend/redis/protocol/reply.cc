@@ -14,6 +14,12 @@ std::string Reply::Take() {
 
 void Reply::Bulk(absl::string_view bytes) {
   if (overflowed()) return;
+  // Growing by copies would briefly take twice the memory. Pages that are not
+  // written take none.
+  constexpr size_t kLargeReplyBytes = 2 << 20;
+  if (size() > kLargeReplyBytes && size() + bytes.size() > bytes_.capacity()) {
+    bytes_.reserve(limit_ + kLargeReplyBytes);
+  }
   absl::StrAppend(&bytes_, "$", bytes.size(), "\r\n", bytes, "\r\n");
 }
 
