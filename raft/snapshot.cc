@@ -1,5 +1,6 @@
 // Snapshots and the log that they replace: Raft paper section 7. The core deals
 // with positions and configurations alone; the data is the owner's.
+#include <algorithm>
 #include <utility>
 
 #include "raft/check.h"
@@ -102,6 +103,9 @@ void Core::AskForSnapshot(Progress* peer) {
 void Core::SnapshotSent(NodeId id, Index index) {
   auto* leader = std::get_if<Leader>(&role_);
   if (leader == nullptr) return;
+  // No probe could be sent from beyond the log, and SendAppends() would not
+  // end.
+  index = std::min(index, log_.last());
   if (Progress* peer = leader->Find(id)) peer->SnapshotDone(index);
 }
 
