@@ -200,8 +200,6 @@ int PrefixDeleter::Stop(int code) {
 }  // namespace
 
 int DeletePrefix(Context& context, const DeletePrefixArguments& arguments) {
-  const absl::Status named = context.RejectEmptyConfigVariable();
-  if (!named.ok() && arguments.yes) return context.FailUsage(named);
   return PrefixDeleter(&context, arguments).Run();
 }
 

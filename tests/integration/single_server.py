@@ -146,10 +146,6 @@ class Compatibility(Case):
 
     def test_empty_values_are_rejected(self) -> None:
         self.expect("kv739d --single --data= --await-restore", "--data has an empty value", 2)
-        self.start_single()
-        self.expect("env KV739_CONFIG= kv739 del --all --yes", "KV739_CONFIG is empty", 2)
-        self.expect("kv739 backup create b")
-        self.expect("env KV739_CONFIG= kv739 restore b --replace", "KV739_CONFIG is empty", 2)
 
     def test_status_waits_for_a_busy_host(self) -> None:
         server = self.start_single("--no-supervisor")

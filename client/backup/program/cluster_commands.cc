@@ -192,8 +192,6 @@ absl::Status RunFollow(const BackupJob& job) {
 }
 
 absl::Status RunRestore(const BackupJob& job) {
-  const absl::Status named = job.reporter.context().RejectEmptyConfigVariable();
-  if (!named.ok() && job.arguments.replace) return named;
   const auto cluster = OpenCluster(&job.reporter);
   if (!cluster.ok()) return cluster.status();
   const absl::StatusOr<backup::RestoreResult> done = backup::RestoreBackup(

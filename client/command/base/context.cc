@@ -26,16 +26,6 @@ absl::Duration Context::Timeout(absl::Duration otherwise) const {
                                 : otherwise;
 }
 
-absl::Status Context::RejectEmptyConfigVariable() const {
-  const char* const value = io.env("KV739_CONFIG");
-  if (!options.config.empty() || value == nullptr || *value != '\0') {
-    return absl::OkStatus();
-  }
-  return absl::InvalidArgumentError(
-      "KV739_CONFIG is empty, so nothing was deleted; name the cluster, or "
-      "unset the variable to use the default one");
-}
-
 absl::Status Context::FindConfigOnce() {
   if (!config_.empty()) return absl::OkStatus();
   absl::StatusOr<std::string> found =

@@ -68,9 +68,6 @@ class Context {
 
   // "kv739: what" on err; returns `code`.
   int Fail(ExitCode code, const std::string& what) const;
-  // For commands that delete many keys: an unset variable of a script must not
-  // select the default cluster.
-  absl::Status RejectEmptyConfigVariable() const;
   int FailUsage(const absl::Status& status) const {
     return Fail(kUsage, std::string(status.message()));
   }
