@@ -107,6 +107,11 @@ void Engine::OnAnswer(NodeIndex node, kv::Result&& answer) {
     if (!given) PumpWaiting(identity.group);
     return;
   }
+  // The session gives a rejection by the stored value to all other attempts.
+  if (identity.session != 0 && kv::Describe(answer.code).rejection != nullptr &&
+      !KV739_PLANTED(K4_late_rejection_is_ignored)) {
+    return OnRefused(operation, node, identity, std::move(answer));
+  }
   // Otherwise another try is under way or a pause is, and the refusal of this
   // one has only taken its doubt away.
   if (operation->phase != Phase::kTrying || !newest) return;

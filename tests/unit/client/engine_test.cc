@@ -397,6 +397,16 @@ TEST_F(EngineTest, ASilentMemberIsLeftButItsLateAnswerCounts) {
   EXPECT_EQ(put->code(), 0);
 }
 
+TEST_F(EngineTest, ALateRejectionByTheStoredValueCounts) {
+  Sent first;
+  auto put = SentPut(&first);
+  Advance(kFirstTryTimeout + 10 * kMillisecond);
+  const Sent second = TakeOne();
+  Deliver(first, Refuse(first, kv::Code::kNotANumber));
+  Deliver(second, Refuse(second, kv::Code::kOverloaded));
+  EXPECT_TRUE(IsDone(put));
+}
+
 TEST_F(EngineTest, WhatIsStillQueuedAfterATryIsNotSentAndNoDoubt) {
   auto get = Submit(label::kGet, "a");  // opens nothing, marks the node
   const Sent marked = TakeOne();
