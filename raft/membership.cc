@@ -86,6 +86,8 @@ void Core::OnConfigurationChanged() {
   leader->peers = std::move(peers);
   // What the members of before have promised does not bind those of now.
   leader->lease.Forget();
+  // The new quorum may have confirmed a round already, and will not repeat it.
+  if (!KV739_PLANTED(R8_new_quorum_confirms_no_round)) ConfirmReads();
 }
 
 // ---- changes ----

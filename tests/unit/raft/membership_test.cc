@@ -77,6 +77,18 @@ TEST(Thesis41, M1ACommitOfAnEarlierTermIsNotEnough) {
             absl::StatusCode::kUnavailable);
 }
 
+TEST(Thesis4, ANewQuorumConfirmsTheReadRoundThatItHasAnswered) {
+  CoreUnderTest core = LeaderOf({1, 2, 3, 4, 5});
+  ASSERT_TRUE(core->ProposeConfiguration(Voters({1, 2, 3})).ok());
+  core->ReadIndex(1);
+  core.Turn();
+  core.Answer(2, HeartbeatResponse{Term(1), 1});
+  EXPECT_TRUE(core.reads.empty()) << "two of the five outgoing voters";
+  core.AcknowledgeAll({2, 4});
+  ASSERT_EQ(core->Status().configuration, Voters({1, 2, 3}));
+  EXPECT_EQ(core.reads.size(), 1u);
+}
+
 TEST(Thesis4, OneChangeAtATime) {
   CoreUnderTest core = LeaderOf({1, 2, 3});
   ASSERT_TRUE(core->ProposeConfiguration(Voters({1, 2, 3}, {4})).ok());
