@@ -81,9 +81,6 @@ class Recovery {
 absl::StatusOr<RecoveredLog> Recovery::Run() {
   if (absl::Status s = TakeStock(); !s.ok()) return s;
   if (absl::Status s = OpenSegments(); !s.ok()) return s;
-  uint64_t size = 0;
-  for (const auto& segment : log_.segments) size += segment->size;
-  replay_.Begin(size);
   for (size_t i = 0; i < log_.segments.size(); ++i) {
     if (absl::Status s = ReadSegment(i); !s.ok()) return s;
   }

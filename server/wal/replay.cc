@@ -53,61 +53,32 @@ absl::Status Replay::Add(const Record& record, Location at) {
   return absl::OkStatus();
 }
 
-absl::Status Replay::AddEntry(Group& group, const Record& record,
-                              Location at) const {
-  const Known entry{at, record.entry_kind, record.term};
+absl::Status Replay::AddEntry(Group& group, const Record& record, Location at) {
   const raft::Index index = record.index;
-  if ((record.flags & kFlagMoved) != 0) {
-    const bool inside =
-        index >= group.first && index < group.first + group.known.size();
-    if (inside) {
-      const Known& known = group.known[index - group.first];
-      if (known.at && known.term != entry.term) {
-        return absl::DataLossError(absl::StrCat(
-            "moved entry ", index.value(), " has term ", entry.term.value(),
-            ", the log has ", known.term.value()));
-      }
-    }
-    return Put(group, index, entry);
-  }
-  if (KV739_PLANTED(L4_truncation_not_recovered) && !group.known.empty() &&
-      index < group.first + group.known.size() && index >= group.first) {
-    group.known[index - group.first] = entry;
-    return absl::OkStatus();
-  }
-  // A new entry replaces everything from its index on.
-  while (!group.known.empty() &&
-         group.first + (group.known.size() - 1) >= index) {
-    group.known.pop_back();
-  }
-  return Put(group, index, entry);
-}
-
-absl::Status Replay::Put(Group& group, raft::Index index,
-                         const Known& known) const {
   if (index <= group.start.index) {
     return absl::DataLossError(absl::StrCat("entry ", index.value(),
                                             " lies before the log's start ",
                                             group.start.index.value()));
   }
-  if (group.known.empty()) group.first = index;
-  const raft::Index last = group.first + group.known.size();
-  const uint64_t span =
-      index < group.first ? last - index : index - group.first;
-  // Holes are filled by moved entries later on, so there is a record in the log
-  // for each of its indexes.
-  if (span > max_span_) {
-    return absl::DataLossError(
-        absl::StrCat("entry ", index.value(), " is far from the others"));
+  auto& known = group.known;
+  if ((record.flags & kFlagMoved) != 0) {
+    const auto old = known.find(index);
+    if (old != known.end() && old->second.term != record.term) {
+      return absl::DataLossError(absl::StrCat(
+          "moved entry ", index.value(), " has term ", record.term.value(),
+          ", the log has ", old->second.term.value()));
+    }
+    if (KV739_PLANTED(L4_voided_gap_is_corruption) && !known.empty() &&
+        index + 1000 < known.begin()->first) {
+      return absl::DataLossError("a gap is too large to be filled");
+    }
+  } else if (!known.empty() && known.rbegin()->first >= index &&
+             !KV739_PLANTED(L4_truncation_not_recovered)) {
+    // A new entry replaces everything from its index on.
+    known.erase(known.lower_bound(index), known.end());
   }
-  while (group.first > index) {
-    group.known.push_front(Known());
-    group.first = group.first - 1;
-  }
-  while (group.first + group.known.size() <= index) {
-    group.known.push_back(Known());
-  }
-  group.known[index - group.first] = known;
+  known.insert_or_assign(known.end(), index,
+                         Known{at, record.entry_kind, record.term});
   return absl::OkStatus();
 }
 
@@ -115,17 +86,15 @@ void Replay::AddCompaction(Group& group, const Record& record, Location at) {
   group.start = {record.term, record.index};
   group.start_at = at;
   if ((record.flags & kFlagDropsAll) != 0) group.known.clear();
-  while (!group.known.empty() && group.first <= record.index) {
-    group.known.pop_front();
-    ++group.first;
-  }
+  group.known.erase(group.known.begin(), group.known.upper_bound(record.index));
 }
 
 absl::StatusOr<GroupLog> Replay::FinishGroup(Group group) {
-  if (!group.known.empty() && group.first != group.start.index + 1) {
-    return absl::DataLossError(absl::StrCat("the log begins at entry ",
-                                            group.first.value(), ", expected ",
-                                            group.start.index.value() + 1));
+  if (!group.known.empty() &&
+      group.known.begin()->first != group.start.index + 1) {
+    return absl::DataLossError(absl::StrCat(
+        "the log begins at entry ", group.known.begin()->first.value(),
+        ", expected ", group.start.index.value() + 1));
   }
   GroupLog log;
   log.hard_state = group.hard_state;
@@ -133,9 +102,8 @@ absl::StatusOr<GroupLog> Replay::FinishGroup(Group group) {
   log.start = group.start;
   log.start_at = group.start_at;
   raft::Index index = group.start.index;
-  for (const Known& known : group.known) {
-    ++index;
-    if (!known.at) {
+  for (const auto& [found, known] : group.known) {
+    if (found != ++index) {
       return absl::DataLossError(
           absl::StrCat("entry ", index.value(), " is missing"));
     }

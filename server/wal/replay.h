@@ -4,12 +4,12 @@
 // Segments are freed oldest first, so the stream may begin in the middle: the
 // first record of an entry that is seen can be the moved copy of it, behind
 // entries that follow it. So a group's log may have holes while the stream is
-// read; at the end it must have none.
+// read. Moved entries fill them, or a later compaction voids them, so they can
+// be of any size. At the end the log must have none.
 #ifndef KV739_SERVER_WAL_REPLAY_H_
 #define KV739_SERVER_WAL_REPLAY_H_
 
-#include <deque>
-
+#include "absl/container/btree_map.h"
 #include "absl/container/flat_hash_map.h"
 #include "absl/status/status.h"
 #include "server/wal/log_index.h"
@@ -19,8 +19,6 @@ namespace kv739::wal {
 
 class Replay {
  public:
-  // A log with records of so many bytes in all. Comes first.
-  void Begin(uint64_t bytes) { max_span_ = bytes / kRecordHeaderBytes; }
   // The next record. DATA_LOSS when it contradicts those before it.
   absl::Status Add(const Record& record, Location at);
   // The logs, or DATA_LOSS when one has a hole. Commit indexes are held down
@@ -29,7 +27,7 @@ class Replay {
 
  private:
   struct Known {
-    Location at;  // nowhere: a hole
+    Location at;
     raft::EntryKind kind = raft::EntryKind::kCommand;
     raft::Term term;
   };
@@ -38,17 +36,14 @@ class Replay {
     Location hard_state_at;
     raft::LogPosition start;
     Location start_at;
-    raft::Index first{1};  // of known[0]
-    std::deque<Known> known;
+    absl::btree_map<raft::Index, Known> known;
   };
 
-  absl::Status Put(Group& group, raft::Index index, const Known& known) const;
-  absl::Status AddEntry(Group& group, const Record& record, Location at) const;
+  static absl::Status AddEntry(Group& group, const Record& record, Location at);
   static void AddCompaction(Group& group, const Record& record, Location at);
   static absl::StatusOr<GroupLog> FinishGroup(Group group);
 
   absl::flat_hash_map<raft::GroupId, Group> groups_;
-  uint64_t max_span_ = 0;
 };
 
 }  // namespace kv739::wal

@@ -193,7 +193,7 @@ TEST_F(WalDamage, ANewestSegmentThatWasCutIsReported) {
 }
 
 // Records with good checksums that no log of ours has: a number that would wrap
-// around, or an entry so far from the others that the memory would not do.
+// around, or an entry after a gap that must not be allocated.
 TEST_F(WalDamage, NumbersBeyondAllBoundsAreReported) {
   ASSERT_TRUE(Reopen().ok());
   Append(Write(1, 1, 1, 2, 10));

@@ -10,6 +10,7 @@
 #include "absl/strings/str_cat.h"
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
+#include "server/wal/replay.h"
 #include "tests/support/fake_file_system.h"
 #include "tests/support/wal_model.h"
 
@@ -449,6 +450,29 @@ TEST(Wal, IdleGroupsDoNotPinSegments) {
   auto found = Observe(*wal);
   ASSERT_TRUE(found.ok()) << found.status();
   EXPECT_EQ(*found, state);
+}
+
+// Entry 10 was moved. A compaction then voided it and the entries that were
+// still to be moved, and their segments were freed.
+TEST(Wal, ACompactionVoidsAGapOfAnySize) {
+  constexpr uint64_t kStart = 1'000'000'000;
+  Replay replay;
+  const auto add = [&](RecordKind kind, uint64_t index, uint8_t flags) {
+    Record record;
+    record.kind = kind;
+    record.flags = flags;
+    record.group = kGroup;
+    record.term = Term(1);
+    record.index = Index(index);
+    return replay.Add(record, Location());
+  };
+  ASSERT_TRUE(add(RecordKind::kEntry, kStart + 1, 0).ok());
+  ASSERT_TRUE(add(RecordKind::kEntry, 10, kFlagMoved).ok());
+  ASSERT_TRUE(add(RecordKind::kCompaction, kStart, 0).ok());
+  const auto logs = replay.Finish();
+  ASSERT_TRUE(logs.ok()) << logs.status();
+  EXPECT_EQ(logs->at(kGroup).start.index, Index(kStart));
+  EXPECT_EQ(logs->at(kGroup).last(), Index(kStart + 1));
 }
 
 // Every life begins a segment of its own. A node runs Maintain before it
