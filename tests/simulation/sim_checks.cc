@@ -174,7 +174,8 @@ std::string Checks::NotDurable(GroupId id, LogPosition at,
 // or by what came into force within it: several answers may come in one step,
 // and the first of them end a change of members.
 void Checks::OnLeaderCommit(NodeId node, GroupId id, const raft::Core& core,
-                            const raft::Configuration& before) {
+                            const raft::Configuration& before,
+                            const ShadowLog& written) {
   Group& group = groups_[id];
   const Index commit = core.commit();
   if (commit <= group.last()) return;
@@ -189,7 +190,10 @@ void Checks::OnLeaderCommit(NodeId node, GroupId id, const raft::Core& core,
       missing = NotDurable(id, at, configuration, &example);
     }
   }
-  if (!missing.empty()) {
+  if (!missing.empty() && group.closed) {
+    // Its replicas are deleted while their acknowledgements are in flight.
+    example = &written;
+  } else if (!missing.empty()) {
     return Fail(absl::StrCat("P6 ", Name(node, id), "commits ",
                              raft::Describe(at), ", ", missing));
   }
@@ -259,7 +263,7 @@ void Checks::Look(NodeId node, GroupId group, const raft::Core& core,
     // By what was in force before this step: the configuration that it appends
     // counts from the next one on.
     if (core.commit() > seen->commit) {
-      OnLeaderCommit(node, group, core, seen->configuration);
+      OnLeaderCommit(node, group, core, seen->configuration, written);
     }
     if (core.last_index() != seen->last) {
       seen->configuration = core.Status().configuration;
@@ -290,6 +294,11 @@ void Checks::OnMap(NodeId node, const kv::ClusterMap& map, uint64_t* epoch) {
   if (known->second != digest) {
     Fail(absl::StrCat("P8 node ", absl::Hex(node.value()),
                       " has another map of epoch ", map.epoch));
+  }
+  if (!first) return;
+  for (auto& [id, group] : groups_) {
+    if (id < map.NextGroup() && map.FindGroup(id) == nullptr)
+      group.closed = true;
   }
 }
 

@@ -7,8 +7,8 @@
 //   P4  what is committed stays; commit and applied never fall in a process
 //   P5  equal states at equal indexes
 //   P6  what is committed is durable on a majority of each half of the
-//       configuration; nothing else is applied; nobody acknowledges more than
-//       its disk has
+//       configuration, until the group is closed; nothing else is applied;
+//       nobody acknowledges more than its disk has
 //   P8  one map per epoch, each slot owned by one group; epochs only grow
 //   P10 a node finds on its disk all that it had promised, or does not start
 // P7 (histories) and P9 (liveness) are the world's, at its end.
@@ -109,14 +109,15 @@ class Checks {
         {raft::Term(1), raft::Index(1)}};
     raft::Configuration configuration;
     std::map<raft::Index, uint64_t> hashes;
+    bool closed = false;  // by the cluster map
     raft::Index last() const { return raft::Index(committed.size()); }
   };
 
   void OnLeader(raft::NodeId node, raft::GroupId id, const raft::Core& core,
                 const ShadowLog& written, bool log_idle);
   void OnLeaderCommit(raft::NodeId node, raft::GroupId id,
-                      const raft::Core& core,
-                      const raft::Configuration& before);
+                      const raft::Core& core, const raft::Configuration& before,
+                      const ShadowLog& written);
   // What `at` lacks to be committed in this configuration; empty: nothing.
   std::string NotDurable(raft::GroupId id, raft::LogPosition at,
                          const raft::Configuration& configuration,

@@ -431,7 +431,8 @@ void World::Calm() {
   if (!RunUntilTrue(kAnswerNanos, [&] {
         return all([](const auto& client) { return client->has_read_all(); });
       })) {
-    return checks_.Fail("P9 a read has no answer in the calm");
+    return checks_.Fail(absl::StrCat("P9 a read has no answer in the calm",
+                                     DescribeReplicas()));
   }
   AwaitEndings();
   AwaitWorkloads();

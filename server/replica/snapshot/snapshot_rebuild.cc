@@ -17,7 +17,8 @@
 // on from there. Nobody can have both, and the majority is the group. Both
 // state and log go, by a snapshot that ends in the leader's own term: it holds
 // all that was ever committed by this replica's word, so the replica may go on
-// voting. Until it is in place nothing is forgotten.
+// voting. Until it is in place nothing is forgotten. If so many are astray that
+// the leader cannot commit in its term, an earlier snapshot has to be enough.
 #include <utility>
 
 #include "absl/strings/str_cat.h"
@@ -59,8 +60,13 @@ bool ReplicaSnapshots::IsUseful() const {
   if (core.IsLeader()) return false;
   const raft::LogPosition position = receiver_.position();
   if (fault_.kind == Fault::Kind::kAstray) {
+    const bool overdue =
+        replica_->ticks_ - fault_.since_tick >
+            kLeaderlessTimeouts *
+                replica_->options_.raft.election_timeout_ticks &&
+        !KV739_PLANTED(O6_majority_waits_for_a_commit);
     return core.leader() == fault_.leader && core.term() == fault_.term &&
-           position.term == fault_.term;
+           (position.term == fault_.term || overdue);
   }
   const raft::Index applied = replica_->machine_->applied().index;
   return fault_.out ? position.index >= applied : position.index > applied;
@@ -93,6 +99,7 @@ void ReplicaSnapshots::GoAstray(Turn& turn) {
   fault.leader = core.leader();
   fault.term = core.term();
   fault.commit = core.commit();
+  fault.since_tick = replica_->ticks_;
   receiver_.Drop();
   LeaveService(std::move(fault), turn);
 }

@@ -117,6 +117,7 @@ class ReplicaSnapshots {
     raft::NodeId leader;
     raft::Term term;
     raft::Index commit;  // of one astray, when that was found
+    uint64_t since_tick = 0;
   };
 
   void Tick(Turn& turn);

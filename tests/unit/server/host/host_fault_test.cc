@@ -136,14 +136,16 @@ class PutBackTest : public HostFaultTest {
     EXPECT_TRUE(cluster.engine(node)->Flush().ok());
   }
   // Two of three are put back to before the last writes, and have had leaders,
-  // one after the other, before the third one is heard of.
-  void PutTwoBack(int newest, int leaders) {
+  // one after the other, before the third one is heard of. The lost history had
+  // `lost_leaders`.
+  void PutTwoBack(int newest, int leaders, int lost_leaders = 1) {
     std::vector<Copy> copies;
     for (int i = 0; i < 3; ++i) {
       Stop(i);
       copies.push_back(TakeCopy(i));
       ASSERT_TRUE(cluster.PowerOn(i));
     }
+    WriteUnderLeaders(lost_leaders - 1, "lost");
     for (int i = 0; i < 50; ++i) {
       Do(Put(absl::StrCat("lost", i), "v"));
     }
@@ -155,13 +157,16 @@ class PutBackTest : public HostFaultTest {
     cluster.Isolate(newest, true);
     for (int i = 0; i < 3; ++i) ASSERT_TRUE(cluster.PowerOn(i));
     Do(Put("a", "new"));
-    for (int i = 1; i < leaders; ++i) {
+    WriteUnderLeaders(leaders - 1, "new");
+    cluster.Isolate(newest, false);
+  }
+  void WriteUnderLeaders(int leaders, const std::string& value) {
+    for (int i = 0; i < leaders; ++i) {
       const int leader = cluster.ElectLeader(kGroup);
       Stop(leader);
       ASSERT_TRUE(cluster.PowerOn(leader));
-      Do(Put("a", "new"));
+      Do(Put("a", value));
     }
-    cluster.Isolate(newest, false);
   }
 
   void ExpectThatItIsToldApartAndRebuilt(int newest) {
@@ -200,6 +205,23 @@ class PutBackTest : public HostFaultTest {
 TEST_F(PutBackTest, WhoHasCommittedMoreThanTheGroupIsToldApartAndRebuilt) {
   PutTwoBack(1, 3);
   ExpectThatItIsToldApartAndRebuilt(1);
+}
+
+TEST_F(PutBackTest, AMajorityThatContradictsItsLeaderIsRebuilt) {
+  PutTwoBack(1, 1, /*lost_leaders=*/4);
+  cluster.Isolate(1, true);
+  // Up to indexes at which the two histories have different terms.
+  for (int i = 0; i < 10; ++i) Do(Put("a", "new"));
+  cluster.Tick(10);
+  cluster.Isolate(1, false);
+  cluster.Isolate(2, true);  // so that only the newest log can win
+  cluster.Tick(kLong);
+  ASSERT_EQ(cluster.ElectLeader(kGroup), 1);
+  cluster.Isolate(2, false);
+  EXPECT_EQ(Do(Get("a")), "lost");
+  cluster.Tick(kLong);
+  for (int i = 0; i < 3; ++i) EXPECT_EQ(Fault(i), "") << i;
+  ExpectEqual();
 }
 
 // Its entries look like the leader's then.
