@@ -7,6 +7,7 @@
 
 #include "absl/algorithm/container.h"
 #include "kv/format/records.h"
+#include "raft/planted.h"
 
 namespace kv739::server {
 namespace {
@@ -87,6 +88,9 @@ void NodeReports::TellRoom(uint64_t now) {
   std::vector<raft::NodeId> audience = Audience(*map);
   const bool news = !report.slots.empty() || audience != told_to_ ||
                     (map->epoch != told_epoch_ && !report.groups.empty()) ||
+                    // The older format lacks the reserve.
+                    (report.epoch != 0 && told_.epoch == 0 &&
+                     !KV739_PLANTED(D7_reserve_of_a_spare_is_unknown)) ||
                     IsShort(SpaceOf(report)) != IsShort(SpaceOf(told_)) ||
                     DifferByAPart(report.free_bytes, told_.free_bytes, 16) ||
                     DifferByAPart(RawBytesOf(report), RawBytesOf(told_), 16);

@@ -280,5 +280,26 @@ TEST(DiskReports, ARestartedPeerGetsOneWhenItConnects) {
   EXPECT_EQ(reported(), kFreeBytes);
 }
 
+TEST(DiskReports, ASpareReportsItsReserveOnceTheLevelAllowsIt) {
+  constexpr int64_t kReserveBytes = 256 << 20;
+  constexpr int kSpare = 3;
+  DiskMonitor disk([] { return 2 * kReserveBytes; }, kReserveBytes);
+  testing::HostCluster cluster(4);
+  ASSERT_EQ(cluster.map().Spares().size(), 1);
+  cluster.WatchDisk(kSpare, &disk);
+  cluster.Crash(kSpare);
+  cluster.Restart(kSpare);
+  const auto reported = [&cluster] {
+    const raft::NodeId spare = cluster.map().nodes[kSpare].id;
+    return cluster.host(0)->rooms().ServerOf(spare).disk;
+  };
+  ASSERT_TRUE(cluster.Change(kv::RaiseLevel{1}).ok());
+  cluster.Tick(100);
+  ASSERT_EQ(reported().free, kReserveBytes);
+  ASSERT_TRUE(cluster.Change(kv::RaiseLevel{kv::kPlanLevel, 0, 2}).ok());
+  cluster.Tick(100);
+  EXPECT_EQ(reported().reserve, kReserveBytes);
+}
+
 }  // namespace
 }  // namespace kv739::server
