@@ -131,9 +131,9 @@ void BackupChecks::OnFileChanged(const std::string& name,
 
 void BackupChecks::OnDeleted(const backup::FileName& name,
                              uint64_t kept_since_unix_ms) {
-  if (points_.erase(name.ToString()) > 0) {
+  if (const auto point = points_.extract(name.ToString())) {
     ++world_->result().pruned_points;
-    if (points_.empty() || name.unix_ms > kept_since_unix_ms) {
+    if (points_.empty() || point.mapped().latest_unix_ms > kept_since_unix_ms) {
       Fail(absl::StrCat("P23 ", name.ToString(), " is pruned too early"));
     }
   }
@@ -233,6 +233,10 @@ void BackupChecks::CheckPoint(const backup::FileName& manifest,
   ++world_->result().points;
   CheckedPoint& point = points_[manifest.ToString()];
   point = {manifest, cut.HighestSerial()};
+  for (auto& [file, earlier] : points_) {
+    if (earlier.manifest.chain != manifest.chain) continue;
+    earlier.latest_unix_ms = std::min(earlier.latest_unix_ms, manifest.unix_ms);
+  }
   const std::vector<kv::Millis> clocks = cut.SlotClocks();
   for (const auto& [key, value] : *state) {
     point.keys[key].bytes = value.bytes;

@@ -33,6 +33,8 @@ struct CheckedPoint {
   backup::FileName manifest;
   kv::Version highest_serial = 0;
   std::map<std::string, Value> keys;
+  // A point with a date in the future is no newer than the next of its chain.
+  uint64_t latest_unix_ms = UINT64_MAX;
 };
 
 class BackupChecks {
