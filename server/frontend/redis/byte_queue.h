@@ -53,6 +53,12 @@ class ByteQueue {
       chunks_.pop_front();
     }
   }
+  // Frees the removed part of a large first chunk once that is half of it.
+  void Shrink() {
+    if (offset_ <= kChunkBytes || 2 * offset_ < chunks_.front().size()) return;
+    std::string(Front()).swap(chunks_.front());
+    offset_ = 0;
+  }
   void Clear() { RemoveFront(size_); }
 
  private:

@@ -298,6 +298,7 @@ void Connection::Write() {
     return;
   }
   output_.RemoveFront(static_cast<size_t>(size));
+  output_.Shrink();
   shared_->reply_bytes -= static_cast<size_t>(size);
   progress_at_ = Now();
 }
@@ -330,8 +331,12 @@ void Connection::CheckTime(absl::Duration now) {
 }
 
 void Connection::OnStall() {
+  const bool blocks_others =
+      output_.size() > kAllowanceBytes &&
+      (shared_->replies_full() ||
+       shared_->services->executor->budget().waits_for_replies());
   // In the second case, each side waits for the other to read.
-  if (LacksReplyMemory() || (IsFull() && !hung_up_ && !MayRead())) {
+  if (blocks_others || (IsFull() && !hung_up_ && !MayRead())) {
     return Drop("it does not read its replies; use smaller pipelines");
   }
   if (!LacksRequestMemory()) return;

@@ -1,5 +1,6 @@
 #include "server/frontend/redis/engine/evaluation.h"
 
+#include <algorithm>
 #include <utility>
 
 #include "absl/strings/str_cat.h"
@@ -91,12 +92,16 @@ Evaluation Evaluate(absl::Span<const Job> jobs, Pass* pass) {
   return evaluation;
 }
 
-std::vector<std::string> Replay(absl::Span<const Job> jobs, Pass* pass) {
+std::optional<std::vector<std::string>> Replay(absl::Span<const Job> jobs,
+                                               size_t max_bytes, Pass* pass) {
   std::vector<std::string> replies;
   replies.reserve(jobs.size());
   for (const Job& job : jobs) {
-    Reply reply(job.protocol, pass->options->max_command_bytes);
+    Reply reply(job.protocol,
+                std::min(max_bytes, pass->options->max_command_bytes));
     RunJob(job, /*has_limits=*/false, pass, &reply);
+    if (reply.size() > max_bytes) return std::nullopt;
+    max_bytes -= reply.size();
     replies.push_back(reply.Take());
   }
   return replies;

@@ -28,7 +28,9 @@ struct Evaluation {
 // Stops when the batch is large enough for one transaction.
 Evaluation Evaluate(absl::Span<const Job> jobs, Pass* pass);
 // Computes the replies of all jobs, from the results of their transaction.
-std::vector<std::string> Replay(absl::Span<const Job> jobs, Pass* pass);
+// None if they have more than `max_bytes` together.
+std::optional<std::vector<std::string>> Replay(absl::Span<const Job> jobs,
+                                               size_t max_bytes, Pass* pass);
 
 // The error for a job that exceeds the limits of a transaction.
 std::string TooLargeForTransaction();

@@ -21,6 +21,8 @@ constexpr size_t kFewComparisons = 4;
 // servers. So its queue pauses after this many turns, for two commit times.
 constexpr size_t kTurnsBeforePause = 8;
 constexpr absl::Duration kLongestPause = absl::Milliseconds(50);
+// Enough for the results of any transaction, if no value is repeated.
+constexpr size_t kUnreservedReplyBytes = 2 * kv::kMaxTransactionResultBytes;
 
 template <typename Predicate>
 bool AnyCall(absl::Span<const Job> jobs, Predicate holds) {
@@ -290,14 +292,44 @@ void Executor::OnCommitted(BatchPtr batch, TransactionOutcome outcome) {
     batch->ForgetReads();
     return Start(std::move(batch));
   }
-  std::vector<std::string> replies = std::move(batch->evaluation.replies);
   if (deferred) {
     batch->workspace->AddResults(std::move(outcome.result.results),
                                  &batch->fetched);
-    batch->workspace.emplace(&batch->fetched, /*may_defer=*/false, &options_);
-    replies = Replay(batch->current(), &batch->pass);
+    return ReplyFromResults(std::move(batch));
   }
+  std::vector<std::string> replies = std::move(batch->evaluation.replies);
   Finish(std::move(batch), std::move(replies));
+}
+
+// Replies that repeat a value can be far larger than the results.
+void Executor::ReplyFromResults(BatchPtr batch) {
+  const size_t max_bytes =
+      batch->memory.exclusive || KV739_PLANTED(Y3_repeated_values_are_free)
+          ? SIZE_MAX
+          : batch->evaluation.reply_bytes +
+                std::max(kUnreservedReplyBytes, budget_.max_shared_bytes());
+  batch->workspace.emplace(&batch->fetched, /*may_defer=*/false, &options_);
+  if (auto replies = Replay(batch->current(), max_bytes, &batch->pass)) {
+    return Finish(std::move(batch), *std::move(replies));
+  }
+  if (!AnyCall(batch->current(),
+               [](const Call& call) { return call.may_write; })) {
+    batch->may_defer = false;
+    return WaitForMemory(std::move(batch), SIZE_MAX);
+  }
+  // The writes have taken effect, so it must keep its results while it waits.
+  Batch& state = *batch;
+  if (!budget_.TryReserve(&state.memory, kv::kMaxTransactionResultBytes)) {
+    return GiveUp(std::move(batch),
+                  kv::Failure(kv::Code::kUnknown,
+                              "the writes took effect, but other large reads "
+                              "used the memory for the reply"));
+  }
+  if (state.memory.exclusive) return ReplyFromResults(std::move(batch));
+  budget_.Wait(&state.memory, state.memory.bytes, SIZE_MAX,
+               [this, batch = std::move(batch)]() mutable {
+                 ReplyFromResults(std::move(batch));
+               });
 }
 
 void Executor::OnFailure(BatchPtr batch, const kv::Result& failure) {

@@ -60,6 +60,7 @@ class Executor {
   void WaitForMemory(BatchPtr batch, size_t bytes);
   void Commit(BatchPtr batch);
   void OnCommitted(BatchPtr batch, TransactionOutcome outcome);
+  void ReplyFromResults(BatchPtr batch);
   void OnFailure(BatchPtr batch, const kv::Result& failure);
   void GiveUp(BatchPtr batch, const kv::Result& failure);
   void Finish(BatchPtr batch, std::vector<std::string> replies);

@@ -37,6 +37,7 @@ class ReadBudget {
   // While the connections have too many unsent replies, nothing may exceed the
   // limit.
   void SetRepliesFull(bool full);
+  bool waits_for_replies() const { return replies_full_ && !large_.empty(); }
 
  private:
   struct Waiter {

@@ -15,6 +15,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "server/base/notification.h"
+#include "server/frontend/redis/byte_queue.h"
 #include "server/os/listen_address.h"
 
 namespace kv739::redis {
@@ -109,6 +110,16 @@ class RedisListener : public testing::Test {
   std::unique_ptr<Listener> listener_;
 };
 
+TEST(ByteQueue, FreesTheRemovedHalfOfALargeChunk) {
+  ByteQueue queue;
+  queue.Append(std::string(1'000'000, 'a') + "b");
+  const char* const rest = queue.Front().data() + 1'000'000;
+  queue.RemoveFront(1'000'000);
+  queue.Shrink();
+  EXPECT_NE(static_cast<const void*>(queue.Front().data()), rest);
+  EXPECT_EQ(queue.Front(), "b");
+}
+
 TEST_F(RedisListener, AnswersWhatCameBeforeTheEnd) {
   Start();
   const auto exchange = [this](absl::string_view bytes, bool half_close) {
@@ -159,6 +170,23 @@ TEST_F(RedisListener, DropsAClientThatOnlyWrites) {
   while (sent < 2000 && client.Send(command)) ++sent;
   EXPECT_LT(sent, 2000);
   EXPECT_TRUE(RawClient(port_).Pings());
+}
+
+TEST_F(RedisListener, DropsAStalledClientThatHoldsUpLargeReplies) {
+  options_.connection.reply_memory = 60'000'000;
+  options_.connection.stall_time = absl::Milliseconds(50);
+  options_.engine.read_memory = 24'000'000;
+  options_.engine.timeout = absl::Minutes(1);
+  Start();
+  RawClient stalled(port_);
+  ASSERT_TRUE(stalled.Send(Times(55, Echo(1'000'000))));
+  RawClient client(port_);
+  ASSERT_TRUE(
+      client.Send("MULTI\r\n" + Times(7, Echo(1'000'000)) + "EXEC\r\n"));
+  const std::string replies = "+OK\r\n" + Times(7, "+QUEUED\r\n") + "*7\r\n" +
+                              Times(7, Bulk(1'000'000));
+  EXPECT_TRUE(client.Read(replies.size()) == replies);
+  EXPECT_LT(stalled.Read().size(), 55'000'000);
 }
 
 TEST_F(RedisListener, RejectsALargeCommandWhenMemoryStaysShort) {

@@ -332,6 +332,42 @@ TEST_F(ReadBudgetTest, ARepeatedKeyCountsEachTimeInTheReply) {
   EXPECT_THAT(clients_[2]->Take(), ElementsAre(HasSubstr("limit of 5 MiB")));
 }
 
+TEST_F(ReadBudgetTest, RepeatedValuesOfDeferredReadsNeedMemory) {
+  Send(1, "HSET h f " + std::string(kValueBytes, 'x'));
+  backend_.RunUntilIdle();
+  ReadBudget& budget = small_.executor.budget();
+  budget.SetRepliesFull(true);
+  Send(1, "HMGET h f f f f f f");
+  Send(1, "MGET k0 k0 k0 k0 k0 k0");
+  clients_.emplace_back(small_.Connect())
+      ->Send({"MULTI", "INCR n", "MGET k0 k0 k0 k0 k0 k0", "EXEC"});
+  backend_.RunUntilIdle();
+  EXPECT_EQ(clients_[1]->Take().size(), 0);
+  EXPECT_EQ(clients_[2]->Take().size(), 0);
+  EXPECT_EQ(clients_[3]->Take().size(), 3);
+  budget.SetRepliesFull(false);
+  backend_.RunUntilIdle();
+  for (int n = 1; n <= 3; ++n) {
+    EXPECT_GT(clients_[n]->Take().at(0).size(), 6 * kValueBytes);
+  }
+  Send(1, "INCR n");
+  backend_.RunUntilIdle();
+  EXPECT_THAT(clients_[4]->Take(), ElementsAre(":2"));
+}
+
+TEST_F(ReadBudgetTest, OnlyAFewWritesWaitWithTheirResults) {
+  small_.executor.budget().SetRepliesFull(true);
+  for (int n = 0; n < 5; ++n) {
+    clients_.emplace_back(small_.Connect())
+        ->Send({"MULTI", "INCR n", "MGET k0 k0 k0 k0 k0 k0", "EXEC"});
+    backend_.RunUntilIdle();
+  }
+  EXPECT_THAT(clients_[4]->Take().back(), StartsWith("-UNKNOWN the writes"));
+  small_.executor.budget().SetRepliesFull(false);
+  backend_.RunUntilIdle();
+  EXPECT_GT(clients_[3]->Take().back().size(), 6 * kValueBytes);
+}
+
 TEST_F(ReadBudgetTest, DroppedResultsAreReadAgain) {
   int drops = 20;
   backend_.intercept = [&](const kv::Request& /*request*/) {
