@@ -140,7 +140,8 @@ absl::Status NoteRestoredFrom(Cluster* cluster, const ChainHead& head) {
       cluster
           ->Ask(kMetadataGroup,
                 kv::RestoredFrom{{BackupId(head.generation, head.prefix)},
-                                 /*add=*/true})
+                                 /*add=*/true,
+                                 /*replaces_all_keys=*/head.prefix.empty()})
           .status();
   return absl::IsInvalidArgument(status) ? absl::OkStatus() : status;
 }

@@ -37,7 +37,7 @@ struct BackupRequestCheck {
     return CheckNamespace(restored.settings).ok();
   }
   bool operator()(const RestoredFrom& from) const {
-    return !from.backups.empty();
+    return !from.backups.empty() && (from.add || !from.replaces_all_keys);
   }
   bool operator()(const auto& /*other*/) const { return true; }
 };

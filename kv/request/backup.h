@@ -138,8 +138,11 @@ struct RestoreNamespace {
 struct RestoredFrom {
   std::vector<uint64_t> backups;
   bool add = false;
+  bool replaces_all_keys = false;  // so earlier restores no longer count
 
-  static auto Fields(auto& self) { return std::tie(self.backups, self.add); }
+  static auto Fields(auto& self) {
+    return std::tie(self.backups, self.add, self.replaces_all_keys);
+  }
 };
 
 // ChangeRestore is for group 0 too, and answers with ClusterFacts.

@@ -261,6 +261,7 @@ class BackupTask final : public ReplicaTask {
   void CheckOrAdd(Operation request, const kv::RestoredFrom& from,
                   kv::SetRestoredBackups known) {
     std::vector<uint64_t>& backups = known.backups;
+    if (from.replaces_all_keys) backups.clear();
     const bool found =
         absl::c_find_first_of(backups, from.backups) != backups.end();
     if (found || !from.add) {

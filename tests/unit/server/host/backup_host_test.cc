@@ -362,6 +362,16 @@ TEST_F(BackupHostTest, RestoreOfOtherKeysDoesNotMakeAClusterRelated) {
   EXPECT_THAT(Create(restored).status().message(), HasSubstr("--new-cluster"));
   ASSERT_TRUE(Restore(restored, {.replace = true}).ok());
   EXPECT_TRUE(Create(restored).ok());
+
+  storage_.files.clear();
+  options_.name = "all";
+  options_.prefix = "";
+  ASSERT_TRUE(Create(lost).ok());
+  ASSERT_TRUE(Restore(restored, {.replace = true}).ok());
+  storage_.files = orders;
+  options_.name = "orders";
+  options_.prefix = "orders/";
+  EXPECT_THAT(Create(restored).status().message(), HasSubstr("--new-cluster"));
 }
 
 TEST_F(BackupHostTest, RestoredOrRecoveredClusterContinuesTheBackup) {
