@@ -225,7 +225,7 @@ absl::Status Refuse(const CLI::App& app, const std::string& extra) {
 }
 
 // The arguments with two dashes before each long flag. What stands behind a
-// flag that takes a value is that value, whatever it looks like.
+// flag that takes a value is left as it is.
 std::vector<std::string> WithTwoDashes(const CLI::App& app, int argc,
                                        const char* const* argv) {
   std::vector<std::string> all;
@@ -275,9 +275,16 @@ absl::Status CheckSingleFlags(const Flags& flags) {
 absl::StatusOr<CommandLine> Interpret(const CLI::App& app, const Flags& flags) {
   CommandLine line = flags.line;
   for (const CLI::Option* option : app.get_options()) {
-    if (option->count() > 0 && option->get_items_expected_max() > 0 &&
-        option->results().front().empty()) {
+    if (option->count() == 0 || option->get_items_expected_max() == 0) continue;
+    const std::string& value = option->results().front();
+    if (value.empty()) {
       return Bad(absl::StrCat(option->get_name(), " has an empty value"));
+    }
+    // An unquoted empty variable leaves no word.
+    if (absl::StartsWith(value, "--") &&
+        app.get_option_no_throw(value) != nullptr) {
+      return Bad(
+          absl::StrCat(option->get_name(), " needs a value before ", value));
     }
   }
   if (flags.help) {

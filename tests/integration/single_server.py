@@ -146,6 +146,7 @@ class Compatibility(Case):
 
     def test_empty_values_are_rejected(self) -> None:
         self.expect("kv739d --single --data= --await-restore", "--data has an empty value", 2)
+        self.expect("kv739d --single --data --await-restore", "--data needs a value", 2)
 
     def test_status_waits_for_a_busy_host(self) -> None:
         server = self.start_single("--no-supervisor")

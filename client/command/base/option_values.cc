@@ -11,8 +11,17 @@
 namespace kv739::command {
 namespace {
 
-// Follows `--name=`, to which the parser would give the next word.
-constexpr absl::string_view kEmptyValue("\0=", 2);
+// Follows `--name=`, to which the parser would give the next word, and
+// `--name=--value`, whose value is not an option.
+constexpr absl::string_view kAttachedValue("\0=", 2);
+
+bool IsLongOption(const CLI::App* command, const std::string& word) {
+  if (!absl::StartsWith(word, "--")) return false;
+  for (; command != nullptr; command = command->get_parent()) {
+    if (command->get_option_no_throw(word) != nullptr) return true;
+  }
+  return false;
+}
 
 bool TakesKeyOrValue(const CLI::Option& option) {
   constexpr absl::string_view kNames[] = {"KEY", "VALUE",    "PREFIX",  "FROM",
@@ -23,7 +32,13 @@ bool TakesKeyOrValue(const CLI::Option& option) {
 // `escaped` may be null.
 void AddValueRules(CLI::App* command, const CLI::Option* escaped) {
   for (CLI::Option* option : command->get_options()) {
-    option->transform([option, escaped](const std::string& word) {
+    option->transform([command, option, escaped](const std::string& word) {
+      // An unquoted empty variable leaves no word.
+      if (option->nonpositional() && IsLongOption(command, word)) {
+        throw CLI::ValidationError(absl::StrCat("its value is missing; if ",
+                                                word, " is the value, write ",
+                                                option->get_name(), "=", word));
+      }
       std::string value = AsTyped(word);
       // The parser reads 010 as octal.
       while (value.size() > 1 && value[0] == '0' &&
@@ -48,15 +63,16 @@ void AddValueRules(CLI::App* command, const CLI::Option* escaped) {
 
 void PrepareValues(CLI::App* app, std::vector<std::string>* words) {
   for (std::string& word : *words) {
-    if (absl::StartsWith(word, "--") && word.find('=') == word.size() - 1) {
-      absl::StrAppend(&word, kEmptyValue);
+    if (absl::StartsWith(word, "--") &&
+        (word.find('=') == word.size() - 1 || absl::StrContains(word, "=--"))) {
+      absl::StrAppend(&word, kAttachedValue);
     }
   }
   AddValueRules(app, app->get_option_no_throw("--escaped"));
 }
 
 std::string AsTyped(absl::string_view word) {
-  return std::string(absl::StripSuffix(word, kEmptyValue));
+  return std::string(absl::StripSuffix(word, kAttachedValue));
 }
 
 std::string RejectEmpty(const std::string& word) {

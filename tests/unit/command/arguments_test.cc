@@ -112,6 +112,10 @@ TEST(Arguments, AnEmptyValueSelectsNothingElse) {
   ExpectUsage({"bench", "--target-file="}, "must not be empty");
   ExpectUsage({"get", "k", "--nope="}, "unknown option --nope=;");
   ExpectUsage({"get", "--prefix="}, kAccepted);
+  ExpectUsage({"del", "--prefix", "--yes"}, "write --prefix=--yes");
+  ExpectUsage({"get", "--prefix", "--json"}, "its value is missing");
+  ExpectUsage({"get", "--prefix=--json"}, kAccepted);
+  ExpectUsage({"get", "--prefix", "--no-option"}, kAccepted);
   ExpectUsage({"--token=", "get", "k"}, kAccepted);
   EXPECT_THAT(
       RunCommand({"--token=", "get", "k"}, "", {{"KV739_TOKEN", "admin"}}).err,

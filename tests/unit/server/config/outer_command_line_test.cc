@@ -44,8 +44,7 @@ TEST(CommandLine, OneServer) {
 
 TEST(CommandLine, AServerThatJoins) {
   auto line = Parse({"--cluster", "c", "--listen", "h:1", "--data", "d",
-                     "--peers", "--id ", "--addr", "--config", "--join",
-                     "--metrics-port", "77", "--http-port", "78"});
+                     "--join", "--metrics-port", "77", "--http-port", "78"});
   ASSERT_TRUE(line.ok()) << line.status();
   EXPECT_EQ(line->action, Action::kRunNode);
   EXPECT_TRUE(line->join);
