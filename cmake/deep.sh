@@ -70,6 +70,11 @@ deep_run() {
   : >"$attempt"
   STEPS=$attempt timed "$1" "$2" "$sources" "${@:3}" </dev/null >"$log" 2>&1 9>&- ||
     { tail -n 20 "$log" >&2; say "deep: FAILED; the whole output is in $log"; }
+  # ctest exits with 0 if it has skipped a test.
+  if [[ $1 == long ]] && grep -q '(Skipped)$' "$log"; then
+    sed -i 's/\tpassed\t/\tskipped\t/' "$attempt"
+    say "deep: $2 was skipped; it needs a program or a privilege that is missing here"
+  fi
   changed=$(source_id)
   if [[ $changed != "$sources" ]]; then
     changed=$(git diff-tree -r --name-only "$sources" "$changed" | sed -n 1,3p | paste -sd ' ')
@@ -120,7 +125,7 @@ command_deep() {
         asan | tsan | coverage) install_packages sanitize ;;
         fuzz | production) install_packages "$part" ;;
         lint) install_packages lint tidy ;;
-        long) install_packages redis_clients kubernetes ;;
+        long) install_packages redis_clients kubernetes; conda_tool seaweedfs weed ;;
       esac
     done
   fi

@@ -11,7 +11,8 @@ git -c user.name=test -c user.email=test@localhost -c commit.gpgsign=false commi
 (cd "$root" && cp --parents .gitignore .ci/run cmake/*.sh tests/fuzz/CMakeLists.txt \
   tests/support/check_probes.awk "$dir")
 cp "$root/run" real-run
-mkdir -p .local/tools
+mkdir -p .local/tools .local/redis-clients tests/redis/clients
+touch tests/redis/clients/package.json .local/redis-clients/installed.json
 unset KV739_NO_INSTALL
 
 # mock FILE <SCRIPT
@@ -30,6 +31,7 @@ echo "$*" >>.local/calls
 [[ $* != *--probes* ]] || printf '3 common path\n%s rare path\n' "${RARE:-0}" >"${!#}"
 [[ $* != "${EDITS:-}" ]] || echo more >>source
 [[ $* != "${INTERRUPTS:-}" ]] || exec flock .local/piece sh -c "kill $(<.local/pid); sleep 600"
+[[ -z ${SKIPS:-} ]] || echo '  1 - slow_test (Skipped)'
 [[ $* != "${FAILS:-}" ]]
 END
 
@@ -47,6 +49,7 @@ check 1 0 'planted +not run, 0 of 10' deep --table
 FAILS='planted --tenth 3' check 1 11 'planted +FAILED, 9 of 10.*tsan +passed' deep planted tsan
 check 0 1 'planted +passed, 10 of 10' deep planted tsan
 check 1 0 'long +not run' deep --table
+KV739_NO_INSTALL=1 SKIPS=1 check 1 1 'slow_test was skipped.*long +not run' deep long
 check 1 4 'never reached: rare path' deep probes
 
 echo changed >source
