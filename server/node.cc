@@ -512,6 +512,7 @@ absl::Status NodeImpl::Listen() {
   options.client_sockets = &client_sockets_;
   options.access = credentials_.access;
   options.tls_connection_age_s = settings_.tls_grpc_connection_age_s;
+  options.stop_delay_ms = settings_.stop_delay_ms;
   StreamLimits& stream = options.key_value.stream;
   stream.max_waiting_bytes = memory_.Scale(stream.max_waiting_bytes, 16 << 20);
   stream.max_total_bytes = memory_.Scale(stream.max_total_bytes, 16 << 20);

@@ -12,4 +12,4 @@ redis:
 server:
   forward_grpc: true
   idle_when_removed: true
-  stop_delay_ms: 10000
+  stop_delay_ms: 12000

@@ -21,7 +21,7 @@ spec:
       labels:
         app.kubernetes.io/name: kv739
     spec:
-      terminationGracePeriodSeconds: 60
+      terminationGracePeriodSeconds: 62
       automountServiceAccountToken: false
       enableServiceLinks: false
       securityContext:

@@ -191,8 +191,8 @@ std::vector<Setting> MakeTable() {
      "for requests in flight."},
     {"server", "stop_delay_ms", Number(&S::stop_delay_ms, Unit::kMilliseconds, 0, 600'000),
      "How long a server keeps serving before a graceful shutdown, while it reports\n"
-     "that it is not ready. Set it to the time that your load balancer needs to\n"
-     "notice that."},
+     "that it is not ready. Set it to twice the time that your load balancer\n"
+     "needs to notice that. gRPC clients then reconnect after each third of it."},
     {"server", "idle_when_removed", BoolSetting{&S::idle_when_removed},
      "A server that was removed from the cluster does not exit. It reports that it\n"
      "is alive and not ready, so that Kubernetes does not keep restarting it."},

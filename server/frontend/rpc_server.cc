@@ -26,6 +26,20 @@ constexpr const char* kOtherNames[] = {"kv739.v1.Cluster", "kv739.v1.Admin",
 // Each open stream of reflection takes one; further ones are rejected.
 constexpr int kMaxReflectionThreads = 16;
 
+// INT_MAX means no limit.
+int MaxConnectionAgeMs(const RpcServerOptions& options) {
+  uint32_t age = INT_MAX;
+  // Clients present a renewed certificate only on a new connection.
+  if (options.access->tls() != nullptr && options.tls_connection_age_s != 0) {
+    age = options.tls_connection_age_s * 1000;
+  }
+  // gRPC has no other way to move clients off a server that is still serving.
+  if (options.stop_delay_ms != 0) {
+    age = std::min(age, std::max(options.stop_delay_ms / 3, 1000U));
+  }
+  return static_cast<int>(age);
+}
+
 void SetArguments(const RpcServerOptions& options,
                   grpc::ServerBuilder* builder) {
   // No pings: a client without a call answers them when it gets to it, which in
@@ -40,13 +54,9 @@ void SetArguments(const RpcServerOptions& options,
       GRPC_ARG_HTTP2_MIN_RECV_PING_INTERVAL_WITHOUT_DATA_MS, 4'000);
   builder->AddChannelArgument(GRPC_ARG_MAX_CONCURRENT_STREAMS,
                               options.max_connection_calls);
-  // gRPC clients present a renewed certificate only on a new connection. This
-  // sends GOAWAY; calls in flight continue for as long as they take.
-  if (options.access->tls() != nullptr && options.tls_connection_age_s != 0) {
-    builder->AddChannelArgument(
-        GRPC_ARG_MAX_CONNECTION_AGE_MS,
-        static_cast<int>(options.tls_connection_age_s * 1000));
-  }
+  // This sends GOAWAY; calls in flight continue for as long as they take.
+  builder->AddChannelArgument(GRPC_ARG_MAX_CONNECTION_AGE_MS,
+                              MaxConnectionAgeMs(options));
   builder->SetMaxReceiveMessageSize(options.max_receive_bytes);
   builder->SetMaxSendMessageSize(-1);
   // BoundedRequest does it.

@@ -63,6 +63,8 @@ struct RpcServerOptions {
   int max_connection_calls = 4096;
   // With TLS, gRPC clients are asked to reconnect after this time; 0: never.
   uint32_t tls_connection_age_s = 0;
+  // They are also asked often enough to have left within this time.
+  uint32_t stop_delay_ms = 0;
   KeyValueLimits key_value;
   AdminService::Rules admin;
   TcpTransport::Options transport;  // names cluster and node, too

@@ -52,6 +52,10 @@ class Chart(unittest.TestCase):
             "restore.url=s3://a/b,backup.url=s3://a/b/": "its own backup",
             "backup.url=s3://a/b": "--s3-endpoint",
             "settings.http.name=x": "hostNames",
+            "hostNames={*.example.com}": "hostNames",
+            "hostNames={}": "hostNames",
+            "settings.http.port=8443": "default ports",
+            "settings.server.stop_delay_ms=2m": "stop_delay_ms",
             "restore.claim=shop-kv739-backup": "its own backup",
             "monitoring.alerts=true": "serviceMonitor",
         }.items():
@@ -66,9 +70,9 @@ class Chart(unittest.TestCase):
         self.assertNotEqual(first["template"], second["template"])
 
     def test_values_reach_the_servers_as_given(self) -> None:
-        objects = self.render("hostNames={*.example.com},settings.server.stop_delay_ms=90000")
+        objects = self.render("hostNames={kv.example.com},settings.server.stop_delay_ms=90000")
         settings = yaml.safe_load(objects["ConfigMap"]["data"]["kv739d.yaml"])
-        self.assertEqual(settings["http.name"][-1], "*.example.com")
+        self.assertEqual(settings["http.name"][-1], "kv.example.com")
         pod = objects["StatefulSet"]["spec"]["template"]["spec"]
         self.assertEqual(pod["terminationGracePeriodSeconds"], 140)
 

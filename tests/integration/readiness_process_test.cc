@@ -93,6 +93,16 @@ TEST_F(ReadinessProcessTest, AStoppingServerKeepsServingForTheDelay) {
   ExpectToServeWhileNotReady(0);
 }
 
+TEST_F(ReadinessProcessTest, AStopDelayMakesGrpcClientsReconnect) {
+  ASSERT_NO_FATAL_FAILURE(StartCluster(
+      3, absl::StrCat(kTestSettings, "server.stop_delay_ms: 1000\n")));
+  ASSERT_TRUE(Eventually([&] { return GrpcServing(0); }));
+  EXPECT_TRUE(Eventually([&] {
+    return cluster().channel(0)->GetState(false) == GRPC_CHANNEL_IDLE;
+  }));
+  EXPECT_TRUE(GrpcServing(0));
+}
+
 TEST_F(ReadinessProcessTest, ARemovedServerKeepsServingForTheDelay) {
   ASSERT_NO_FATAL_FAILURE(StartCluster(
       4, absl::StrCat(kTestSettings, "server.stop_delay_ms: 600000\n")));

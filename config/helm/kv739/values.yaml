@@ -38,9 +38,9 @@ settings:
   server:
     # The Service sends a gRPC client to any server, not to the key's leader.
     forward_grpc: true
-    # A stopping server keeps serving until the readiness probe has failed (6 s)
-    # and the Service has dropped it.
-    stop_delay_ms: 10000
+    # A stopping server keeps serving until the readiness probe has failed (6 s),
+    # the Service has dropped it, and gRPC clients have reconnected.
+    stop_delay_ms: 12000
     # Kubernetes would restart a removed server that exits.
     idle_when_removed: true
   redis:

@@ -6,6 +6,11 @@
 {{- if or (hasKey $.Values.settings .) (dig (split "." .)._0 (split "." .)._1 nil $.Values.settings) }}
 {{- fail (print "the chart sets " . " itself: use the values hostNames and tlsSecret instead") }}
 {{- end }}
+{{- end }}
+{{- range list "http" "metrics" "redis" }}
+{{- if dig . "port" nil $.Values.settings }}
+{{- fail (print "remove settings." . ".port: the probes and Services use the default ports") }}
+{{- end }}
 {{- end -}}
 apiVersion: v1
 kind: ConfigMap
