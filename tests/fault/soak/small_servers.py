@@ -62,6 +62,13 @@ class SmallServers(fixture.Cluster):
         disks = [os.statvfs(self.disk(address)) for address in self.addresses]
         return min(disk.f_bavail * disk.f_frsize for disk in disks) >> 20
 
+    def describe_disks(self):
+        """The free space of each disk, and the sizes and times of its newest files."""
+        script = 'df -m "$0" | tail -n 1; du -sm "$0"/*; ls -lt --full-time "$0/db" | head -n 12'
+        return "".join(subprocess.run(["sh", "-c", script, self.data(address)], check=False,
+                                      capture_output=True, text=True).stdout
+                       for address in self.addresses)
+
     def _mount(self, address, *how):
         self.disk(address).mkdir(parents=True, exist_ok=True)
         call("mount", *how, self.disk(address))

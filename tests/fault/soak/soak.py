@@ -20,6 +20,7 @@ from small_servers import SmallServers
 
 MEMORY_MIB = 256
 DISK_MIB = 2048
+REPORTED_FREE_MIB = 64
 FULL_SECONDS = 60
 MAX_P99_MS = 100
 
@@ -45,7 +46,10 @@ class Soak:
             for server in self.cluster.servers.values():
                 server.check_running()
             check(all(worker.is_alive() for worker in self.workers), "a workload has failed")
-            self.least_free_mib = min(self.least_free_mib, self.cluster.free_mib())
+            if (free := self.cluster.free_mib()) < self.least_free_mib:
+                self.least_free_mib = free
+                if free < REPORTED_FREE_MIB:
+                    print(self.cluster.describe_disks(), flush=True)
             self.peak_mib = max(self.peak_mib, self.cluster.memory_mib())
             return condition()
         fixture.wait_for(what, checked, 300)
