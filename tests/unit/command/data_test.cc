@@ -68,7 +68,7 @@ TEST(Data, PrefixBeforeOrAfterTheKey) {
   EXPECT_EQ(Batch(keys + "get --prefix -k u/ --limit 1").out, "u/1\n");
   EXPECT_EQ(Batch(keys + "del u/ --prefix --yes\nscan").out, "v\tc\n");
   EXPECT_THAT(Batch("del '' --prefix --yes").err, HasSubstr("use --all"));
-  EXPECT_THAT(Batch("del u/ v --prefix --yes").err, HasSubstr("excludes"));
+  EXPECT_THAT(Batch("del u/ v --prefix --yes").err, HasSubstr("is missing"));
 }
 
 TEST(Data, WordsOfOtherClients) {
