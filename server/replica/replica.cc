@@ -807,6 +807,9 @@ void Replica::ReleaseReads(Turn& turn) {
     ready.now = Now(turn.now_nanos);
     ready.slots = machine_->slots();
     ready.removals_pending = !Ready() || next_expiry_ <= machine_->clock().now;
+  } else if (Ready() && !KV739_PLANTED(T8_scan_misses_the_first_expiry)) {
+    // A scan reads a later state, which may have the group's first expiry.
+    ready.now = Now(turn.now_nanos);
   }
   if (!readable_.empty()) turn.cut_short = true;
 }

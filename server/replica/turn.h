@@ -41,7 +41,8 @@ struct ReadyReads {
   // Shared: a replica may go meanwhile.
   std::shared_ptr<const kv::StateMachine> machine;
   std::vector<Operation> reads;
-  // The group's clock and its slots, if it has keys that expire.
+  // The group's clock and its slots, if it has keys that expire. A leader
+  // always has the clock.
   std::optional<kv::Millis> now;
   std::shared_ptr<const kv::SlotTable> slots;
   // Keys may have expired that no entry has removed yet.

@@ -86,6 +86,31 @@ TEST_F(DataModelHostTest, AScanOmitsKeysWhoseTimeIsUp) {
   EXPECT_TRUE(result.page->entries.empty());
 }
 
+TEST_F(DataModelHostTest, AQueuedScanOmitsTheFirstExpiringKeyOfItsGroup) {
+  Start();
+  const std::string key = KeyIn(0);
+  const int leader = cluster_->ElectLeader(Group(0));
+  for (int node = 0; node < 5; ++node) cluster_->StallLog(node, true);
+  const uint64_t put = Send({Write(Action::kPut, key, "v", 5)});
+  cluster_->Settle();
+  cluster_->clock().Advance(10'000'000);
+  cluster_->StallReaders(leader, true);
+  kv::Request scan{{Action::kScan}};
+  scan.scan = std::make_shared<kv::ScanRequest>();
+  scan.scan->slot = kv::HashSlotOf(key);
+  const uint64_t tag = Send(scan);
+  cluster_->Settle();
+  for (int node = 0; node < 5; ++node) cluster_->StallLog(node, false);
+  cluster_->Settle();
+  ASSERT_TRUE(Answered(put));
+  ASSERT_FALSE(Answered(tag));
+  cluster_->StallReaders(leader, false);
+  cluster_->Settle();
+  const kv::Result result = Await(tag);
+  ASSERT_TRUE(result.ok()) << result.message;
+  EXPECT_TRUE(result.page->entries.empty());
+}
+
 TEST_F(DataModelHostTest, BelowTheFeatureLevelNothingIsWritten) {
   Start({}, kv::kRequestLevel);
   EXPECT_THAT(Put("k", "v", 5).message,
