@@ -294,6 +294,7 @@ TEST_F(RpcPeersTest, ANodeMayTakeThePlaceAndTheAddressOfAnother) {
   Await(1, [&] { return Knows(1, 3) && StateOf(1, 3).connected; });
   // Metrics go by the address.
   EXPECT_FALSE(Knows(1, 2));
+  AwaitConnected(1, 3);  // the sender drops messages until it is connected too
   Send(3, 1, {Beat(9)});
   EXPECT_EQ(RoundOf(handler(1).TakeMessages(1)[0].second), 9u);
 }
