@@ -388,6 +388,10 @@ class Replica {
       start_configuration_ = applied_configuration_;
       disk_.term = std::max(disk_.term, start_.term);
     }
+    // The commit index is only a hint on disk. Beyond it, the new core must
+    // trust its leader, and these peers lie.
+    committed_.erase(committed_.upper_bound(std::max(applied_, disk_.commit)),
+                     committed_.end());
     Start();
   }
 
