@@ -17,8 +17,9 @@
 // on from there. Nobody can have both, and the majority is the group. Both
 // state and log go, by a snapshot that ends in the leader's own term: it holds
 // all that was ever committed by this replica's word, so the replica may go on
-// voting. Until it is in place nothing is forgotten. If so many are astray that
-// the leader cannot commit in its term, an earlier snapshot has to be enough.
+// voting. Until it is in place nothing is forgotten. A leader that a majority
+// contradicts cannot commit in its term, so after a timeout they accept an
+// earlier snapshot.
 #include <utility>
 
 #include "absl/strings/str_cat.h"
