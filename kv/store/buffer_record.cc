@@ -8,8 +8,9 @@
 namespace kv739::kv {
 
 RecordRef RecordRef::Spill(const std::string& directory, RecordRef record) {
-  // The largest batch must still find room for its table file.
-  constexpr uint64_t kMinFreeBytes = 160 << 20;
+  // The table file of the largest batch takes 128 MiB. The rest is for the WAL
+  // and for other writes meanwhile.
+  constexpr uint64_t kMinFreeBytes = 192 << 20;
   const int file =
       open(directory.c_str(), O_TMPFILE | O_RDWR | O_CLOEXEC, 0600);
   if (file < 0) return record;

@@ -132,7 +132,7 @@ std::string SpaceGate::Check(const kv::Request& write,
   if (critical && *renewed >= critical_limit) {
     return CannotRenew(kDiskIsFull, critical_limit);
   }
-  if (*renewed >= kLargeRenewalBytes && *renewed > allowance_ - written_) {
+  if (*renewed >= kLargeRenewalBytes && *renewed > AllowanceOfAll(voters)) {
     return CannotRenew("the disk is nearly full", kLargeRenewalBytes);
   }
   if (*renewed >= kSmallRenewalBytes && written_ > allowance_) {
@@ -146,6 +146,24 @@ std::string SpaceGate::Check(const kv::Request& write,
   }
   written_ += *renewed;
   return "";
+}
+
+int64_t SpaceGate::AllowanceOfAll(
+    const std::vector<raft::NodeId>& voters) const {
+  const int64_t own = allowance_ - written_;
+  if (disk_ == nullptr || !disk_->was_nearly_full() ||
+      KV739_PLANTED(D7_large_renewal_ignores_followers)) {
+    return own;
+  }
+  int64_t shortfall = 0;
+  for (const raft::NodeId voter : voters) {
+    const ServerSpace space = rooms_.ServerOf(voter).disk;
+    if (space.reserve == 0) continue;  // unknown, or without a reserve
+    shortfall = std::max(
+        shortfall, disk_->WriteAllowance() -
+                       DiskMonitor::AllowanceOf(space.free, space.reserve));
+  }
+  return own - shortfall;
 }
 
 bool SpaceGate::PaceRenewal(int64_t value_bytes, uint64_t bytes, bool critical,

@@ -6,10 +6,12 @@
 #include <cstdint>
 #include <string>
 #include <utility>
+#include <vector>
 
 #include "kv/request/request.h"
 #include "kv/state_machine.h"
 #include "server/membership/node_conditions.h"
+#include "server/membership/room_reports.h"
 #include "server/os/disk_monitor.h"
 
 namespace kv739::server {
@@ -17,8 +19,9 @@ namespace kv739::server {
 class SpaceGate {
  public:
   // `disk` may be null.
-  SpaceGate(NodeConditions* conditions, const DiskMonitor* disk)
-      : conditions_(*conditions), disk_(disk) {}
+  SpaceGate(NodeConditions* conditions, const RoomReports* rooms,
+            const DiskMonitor* disk)
+      : conditions_(*conditions), rooms_(*rooms), disk_(disk) {}
 
   // Around calls of WhyRejected(), which then usually needs no shared state.
   void BeginBatch();
@@ -48,6 +51,9 @@ class SpaceGate {
 
   std::string Check(const kv::Request& write, const kv::StateMachine& machine,
                     uint64_t now_nanos);
+  // What is left of the allowance. While disks fill together, that of the
+  // fullest voter.
+  int64_t AllowanceOfAll(const std::vector<raft::NodeId>& voters) const;
   // While a voter is full. `bytes` is what the renewal stores in all.
   bool PaceRenewal(int64_t value_bytes, uint64_t bytes, bool critical,
                    uint64_t now_nanos);
@@ -56,6 +62,7 @@ class SpaceGate {
   }
 
   NodeConditions& conditions_;
+  const RoomReports& rooms_;
   const DiskMonitor* const disk_;
   bool constrained_ = false;
   bool measures_renewals_ = false;

@@ -91,10 +91,13 @@ class DiskMonitor {
   // The bytes that clients may write until the next check without taking more
   // than a quarter of the reserve.
   int64_t WriteAllowance() const {
-    constexpr uint64_t kCopies = 4;  // log, store, event, and old value
     if (!known() || reserve_ == 0 || low()) return INT64_MAX;
-    return static_cast<int64_t>((free_bytes() - reserve_ + reserve_ / 4) /
-                                kCopies);
+    return AllowanceOf(static_cast<int64_t>(free_bytes() - reserve_),
+                       static_cast<int64_t>(reserve_));
+  }
+  static int64_t AllowanceOf(int64_t free_above_reserve, int64_t reserve) {
+    constexpr int64_t kCopies = 4;  // log, store, event, and old value
+    return (free_above_reserve + reserve / 4) / kCopies;
   }
   uint64_t reserve_bytes() const { return reserve_; }
   // False until the file system has said something.

@@ -1,4 +1,7 @@
 // What hosts do to stay within their disks, and not to wait without need.
+#include <array>
+#include <optional>
+
 #include "server/os/disk_monitor.h"
 #include "server/replica/move/slot_message.h"
 #include "tests/unit/server/host/data_model_fixture.h"
@@ -222,6 +225,33 @@ TEST_F(BudgetHostTest, ALargeRenewalNeedsSpaceForItsCopies) {
   free = 500 << 20;
   cluster_->Tick(50);
   EXPECT_TRUE(Do(Steps(renewals_)).ok());
+}
+
+TEST_F(BudgetHostTest, ALargeRenewalNeedsSpaceOnTheFullestVoter) {
+  static std::array<uint64_t, 5> free_mib;
+  static std::array<std::optional<DiskMonitor>, 5> disks;
+  StartWithValues(nullptr, 9, kv::kMaxValueBytes);
+  free_mib.fill(900);
+  for (int node = 0; node < 5; ++node) {
+    cluster_->WatchDisk(
+        node, &disks[node].emplace([node] { return free_mib[node] << 20; },
+                                   256 << 20));
+  }
+  RestartAll();
+  cluster_->Tick(1000);
+  const int leader = cluster_->ElectLeader(Group(0));
+  const auto renew_with = [&](uint64_t own_mib, uint64_t fullest_mib) {
+    free_mib.fill(own_mib);
+    free_mib[(leader + 1) % 5] = fullest_mib;
+    for (int check = 0; check < 300; ++check) disks[leader]->Check();
+    cluster_->Tick(100);
+    EXPECT_EQ(cluster_->ElectLeader(Group(0)), leader);
+    return Do(Steps(renewals_)).message;
+  };
+  EXPECT_THAT(renew_with(900, 300), ::testing::HasSubstr("renew less"));
+  EXPECT_TRUE(Do({renewals_[0]}).found);
+  EXPECT_EQ(renew_with(900, 500), "");
+  EXPECT_EQ(renew_with(2000, 300), "") << "one small disk delays nothing";
 }
 
 TEST_F(BudgetHostTest, ABusyPrefixDoesNotEndTheCursorOfAQuietOne) {
