@@ -19,6 +19,7 @@ Changes = TypeVar("Changes", bound=Union[Mapping[Any, Optional[Bytes]], Sequence
 
 _FIRST_BACKOFF_S = 0.002
 _LONGEST_BACKOFF_S = 0.1
+_MAX_COMPARISONS = 1000  # of one transaction
 
 
 class Update(Generic[Key]):
@@ -39,6 +40,9 @@ class Update(Generic[Key]):
         self._attempts += 1
         found = list(zip(self._keys, read.results))
         self.unchanged = [Compare.version(key, answer.version) for key, answer in found]
+        # touch() and persist() keep the version. With over 500 keys, not every expiry may fit.
+        expiries = [Compare.expiry(key, answer.expiry) for key, answer in found if answer]
+        self.unchanged += expiries[: _MAX_COMPARISONS - len(found)]
         return {key: answer.value for key, answer in found}
 
     @staticmethod

@@ -187,6 +187,26 @@ class TransactionTest(Case):
         self.assertEqual(update([key], lambda values: {key: None}), {key: None})
         self.assertIsNone(self.client.get(key))
 
+    def test_update_runs_again_after_a_change_of_the_expiry(self):
+        client, key = self.client, self.a
+        client.set(key, "old", ttl=100)
+        changes = [Operation.touch(key, 200), Operation.persist(key), Operation.touch(key, 300)]
+
+        def change_expiry(values):
+            if changes:
+                client.batch([changes.pop(0)])
+            return {self.b: "1"}
+
+        function = mock.Mock(side_effect=change_expiry)
+        client.update([self.c, key], function)
+        self.assertEqual((function.call_count, client.get(self.b)), (4, b"1"))
+
+    def test_update_takes_as_many_keys_as_a_transaction(self):
+        keys = [self.prefix + b"%d" % number for number in range(1000)]
+        for value in (b"created", b"changed"):
+            self.client.update(keys, lambda values: dict.fromkeys(values, value))
+            self.assertEqual(self.client.get(keys[-1]), value)
+
     def test_endless_conflicts_time_out(self):
         def conflict(values):
             self.client.incr(self.a)

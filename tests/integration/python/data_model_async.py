@@ -8,6 +8,7 @@ import subprocess
 import sys
 import unittest
 import uuid
+from unittest import mock
 
 import kv739
 from kv739 import Compare, InvalidArgument, Operation
@@ -75,6 +76,20 @@ class DataModelTest(unittest.IsolatedAsyncioTestCase):
 
         await asyncio.gather(*(self.client.update([self.a], f) for f in [add, add_later] * 8))
         self.assertEqual(await self.client.get(self.a), b"x" * 16)
+
+    async def test_update_runs_again_after_a_change_of_the_expiry(self):
+        client, key = self.client, self.a
+        await client.set(key, "old", ttl=100)
+        changes = [Operation.persist(key), Operation.touch(key, 200), Operation.touch(key, 300)]
+
+        async def change_expiry(values):
+            if changes:
+                await client.batch([changes.pop(0)])
+            return {self.b: "1"}
+
+        function = mock.AsyncMock(side_effect=change_expiry)
+        await client.update([key], function)
+        self.assertEqual((function.call_count, await client.get(self.b)), (4, b"1"))
 
     async def test_list_watch_and_resume(self):
         await self.client.put(self.a, "1")
