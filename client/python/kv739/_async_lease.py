@@ -6,23 +6,20 @@ before the first `await`. So cancelling a task never leaves a lock held.
 
 import asyncio
 import contextlib
-from typing import TYPE_CHECKING, Any, Optional
+from typing import Any, Optional
 
 from ._arguments import wait_seconds
 from ._errors import Error
 from ._lease import ABANDON_S, BaseLease, BaseLock, Holding, answer_of_put, was_released
 from ._library import milliseconds, quick
 from ._values import Answer, Bytes, Duration, to_bytes
-from ._wakeup import Wakeup, on_done, on_lost
-
-if TYPE_CHECKING:
-    from ._asynchronous import AsyncClient
+from ._wakeup import BaseAsyncClient, Wakeup, on_done, on_lost
 
 
 class AsyncLease(BaseLease):
     """Like Lease, for `async with`."""
 
-    def __init__(self, client: "AsyncClient", ttl: Duration) -> None:
+    def __init__(self, client: BaseAsyncClient, ttl: Duration) -> None:
         """Internal. Use AsyncClient.lease()."""
         self._client = client
         self._wakeup = Wakeup(client._loop())
@@ -56,7 +53,7 @@ class AsyncLease(BaseLease):
 class AsyncLock(BaseLock):
     """Like Lock, for `async with`. Renewals continue while the event loop is busy."""
 
-    def __init__(self, client: "AsyncClient", *arguments: Any) -> None:
+    def __init__(self, client: BaseAsyncClient, *arguments: Any) -> None:
         """Internal. Use AsyncClient.lock() or elect()."""
         super().__init__(client, *arguments)
         self._client = client
@@ -103,7 +100,7 @@ class AsyncLock(BaseLock):
 
 
 async def _give_up(
-    client: "AsyncClient", function: Any, pointer: Optional[int], timeout_ms: int
+    client: BaseAsyncClient, function: Any, pointer: Optional[int], timeout_ms: int
 ) -> bool:
     if not pointer:
         return False

@@ -44,7 +44,7 @@ from ._thread_state import ThreadState
 from ._transaction import Compare, Transaction, TransactionResult
 from ._update import Changes, Key, Update, Values
 from ._values import Answer, Bytes, Duration, Stats, to_bytes
-from ._wakeup import Done
+from ._wakeup import BaseAsyncClient, Done
 from ._watch import AsyncWatch
 
 # Makes what a call gives of what the library calls back with.
@@ -72,7 +72,7 @@ def connect_async(
     return AsyncClient(handle, loop)
 
 
-class AsyncClient(AsyncCalls, AsyncRanges):
+class AsyncClient(AsyncCalls, AsyncRanges, BaseAsyncClient):
     """A connection to a cluster for one event loop. Its methods mirror those of Client.
 
     It is closed by close(), at the end of an `async with` block, or by garbage
@@ -249,10 +249,6 @@ class AsyncClient(AsyncCalls, AsyncRanges):
             milliseconds(timeout), _on_answer,
         )  # fmt: skip
 
-    @property
-    def _handle(self) -> Optional[lib.Handle]:
-        return self._connection.handle
-
     def _current_handle(self) -> Optional[lib.Handle]:
         return self._connection.handle
 
@@ -265,7 +261,8 @@ class AsyncClient(AsyncCalls, AsyncRanges):
         return self._connection.loop
 
     def _failure(self, code: int) -> Error:
-        return Closed("the client is closed") if self._handle is None else lib.failure(code)
+        closed = self._connection.handle is None
+        return Closed("the client is closed") if closed else lib.failure(code)
 
     def _start_on(
         self, target: Any, function: Any, take: "Take[T]", *arguments: Any

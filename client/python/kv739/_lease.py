@@ -8,7 +8,7 @@ import contextlib
 import threading
 import time
 from ctypes import POINTER, c_char_p, c_int, c_int64, c_size_t, c_uint64, c_void_p
-from typing import TYPE_CHECKING, Any, Callable, Optional, Union
+from typing import Any, Callable, Optional
 
 from . import _library as lib
 from ._arguments import ttl_ms, wait_ms, wait_seconds
@@ -17,10 +17,6 @@ from ._interruptible import STEP_MS, interruptible, steps
 from ._library import declare, milliseconds, quick, waiting
 from ._transaction import Compare
 from ._values import Answer, Bytes, Duration, to_bytes
-
-if TYPE_CHECKING:
-    from ._asynchronous import AsyncClient
-    from ._client import Client
 
 # An interrupted attempt may have won the lock, and the program may close the client next.
 # So the interruption waits this long for the release, which then goes on in the background.
@@ -71,14 +67,16 @@ class _LockHandle(Holding):
 class BaseLease:
     def __init__(
         self,
-        client: "Union[Client, AsyncClient]",
+        client: lib.BaseClient,
         ttl: Duration,
         on_lost: Any = None,
         context: Optional[int] = None,
     ) -> None:
         self._owner = client  # a garbage collected client would lose the lease
         self._handle = _LeaseHandle()
-        code = quick.kv739_lease_open(client._handle, ttl_ms(ttl), on_lost, context, self._handle)
+        code = quick.kv739_lease_open(
+            client._current_handle(), ttl_ms(ttl), on_lost, context, self._handle
+        )
         if code < 0:
             raise client._failure(code)
 
@@ -107,7 +105,7 @@ class Lease(BaseLease):
     It is closed by close(), at the end of a `with` block, or by garbage collection.
     """
 
-    def __init__(self, client: "Client", ttl: Duration) -> None:
+    def __init__(self, client: lib.BaseClient, ttl: Duration) -> None:
         """Internal. Use Client.lease()."""
         super().__init__(client, ttl)
         self._in_use = threading.Lock()  # close() must not free the handle during a put
@@ -153,7 +151,7 @@ class Lease(BaseLease):
 class BaseLock:
     def __init__(
         self,
-        client: "Union[Client, AsyncClient]",
+        client: lib.BaseClient,
         key: Bytes,
         value: Bytes,
         ttl: Duration,
@@ -195,7 +193,7 @@ class BaseLock:
         self, attempt: Holding, done: Any = None, lost: Any = None, context: Optional[int] = None
     ) -> None:
         code = quick.kv739_lock_begin(
-            self._owner._handle, self.key, len(self.key), self._value, len(self._value),
+            self._owner._current_handle(), self.key, len(self.key), self._value, len(self._value),
             self._ttl_ms, self._wait_ms, done, lost, context, attempt,
         )  # fmt: skip
         if code < 0:

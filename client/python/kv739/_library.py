@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import Any, List, NamedTuple, Optional, Tuple, Union
 
 from ._errors import CLASSES, Error, NamespaceFull
-from ._values import Answer, Outcomes, Stats
+from ._values import Answer, Outcomes, Stats, to_bytes
 
 KEYS_ONLY = 1
 STALE = 2
@@ -168,6 +168,29 @@ class Handle(c_void_p):
         _close(pointer)
 
     __del__ = close
+
+
+class BaseClient:
+    """What both clients share, and what their watches, leases and locks use."""
+
+    def _current_handle(self) -> Optional[Handle]:
+        raise NotImplementedError
+
+    def _failure(self, code: int) -> Error:
+        raise NotImplementedError
+
+    def export_session(self) -> str:
+        """Returns what reads with session=True must not go back on, as URL-safe text."""
+        token: Optional[bytes] = quick.kv739_client_session_export(self._current_handle())
+        if token is None:
+            raise self._failure(quick.kv739_last_error_code())
+        return token.decode()
+
+    def import_session(self, token: str) -> None:
+        """Adds a session that any client or process has exported to this client's own."""
+        code = quick.kv739_client_session_import(self._current_handle(), to_bytes(token))
+        if code < 0:
+            raise self._failure(code)
 
 
 class Page(NamedTuple):

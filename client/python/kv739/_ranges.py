@@ -1,4 +1,4 @@
-"""Ranges in key order and session tokens, for the blocking client and the asyncio client."""
+"""Ranges in key order, for the blocking client and the asyncio client."""
 
 import ctypes
 from ctypes import POINTER, byref, c_char_p, c_int, c_size_t, c_uint64, c_void_p
@@ -6,7 +6,7 @@ from typing import Any, AsyncIterator, Awaitable, Iterator, List, NamedTuple, Op
 
 from . import _library as lib
 from ._arguments import unsigned
-from ._errors import Error, InvalidArgument
+from ._errors import InvalidArgument
 from ._interruptible import interruptible
 from ._library import declare, milliseconds, quick, waiting
 from ._values import Answer, Bytes, to_bytes
@@ -114,30 +114,7 @@ def _checked(code: int, result: Any) -> int:
     return code
 
 
-class Sessions:
-    """The methods of both clients that hand a session over."""
-
-    def _current_handle(self) -> Optional[lib.Handle]:
-        raise NotImplementedError
-
-    def _failure(self, code: int) -> Error:
-        raise NotImplementedError
-
-    def export_session(self) -> str:
-        """Returns what reads with session=True must not go back on, as URL-safe text."""
-        token: Optional[bytes] = quick.kv739_client_session_export(self._current_handle())
-        if token is None:
-            raise self._failure(quick.kv739_last_error_code())
-        return token.decode()
-
-    def import_session(self, token: str) -> None:
-        """Adds a session that any client or process has exported to this client's own."""
-        code = quick.kv739_client_session_import(self._current_handle(), to_bytes(token))
-        if code < 0:
-            raise self._failure(code)
-
-
-class BlockingRanges(Sessions):
+class BlockingRanges(lib.BaseClient):
     """The methods of Client on ranges."""
 
     def range(
@@ -211,7 +188,7 @@ class BlockingRanges(Sessions):
         return int(quick.kv739_range_job_keys(job))
 
 
-class AsyncRanges(Sessions):
+class AsyncRanges(lib.BaseClient):
     """The methods of AsyncClient on ranges."""
 
     def _start_call(self, function: Any, take: Any, *arguments: Any) -> Awaitable[Any]:

@@ -19,6 +19,18 @@ ReadyCallback = ctypes.CFUNCTYPE(None, c_void_p)
 LostCallback = ctypes.CFUNCTYPE(None, c_void_p, c_char_p)
 
 
+class BaseAsyncClient(lib.BaseClient):
+    """What the watches, leases and locks of an AsyncClient use."""
+
+    def _loop(self) -> asyncio.AbstractEventLoop:
+        raise NotImplementedError
+
+    def _start_on(
+        self, target: Any, function: Any, take: Callable[..., T], *arguments: Any
+    ) -> "asyncio.Future[T]":
+        raise NotImplementedError
+
+
 class Done:
     """The result of a method that has finished, but that a program may also await."""
 

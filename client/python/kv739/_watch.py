@@ -6,7 +6,7 @@ import enum
 import threading
 from ctypes import POINTER, byref, c_char_p, c_int, c_int64, c_size_t, c_uint64, c_void_p
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any, Awaitable, Generator, Optional, Union
+from typing import Any, Awaitable, Generator, Optional
 
 from . import _library as lib
 from ._arguments import wait_seconds
@@ -14,11 +14,7 @@ from ._errors import Closed, InvalidArgument
 from ._interruptible import STEP_MS, steps
 from ._library import declare, milliseconds, quick, waiting
 from ._values import Bytes, Duration, to_bytes
-from ._wakeup import Done, ReadyCallback, Wakeup, on_ready
-
-if TYPE_CHECKING:
-    from ._asynchronous import AsyncClient
-    from ._client import Client
+from ._wakeup import BaseAsyncClient, Done, ReadyCallback, Wakeup, on_ready
 
 _KEY, _LIST, _RELIST, _NOWAIT = 1, 2, 4, 8  # KV739_WATCH_*
 # With a backlog, an AsyncWatch lets other tasks run after this many events.
@@ -107,7 +103,7 @@ class _EventHandle(c_void_p):
 class _BaseWatch:
     def __init__(
         self,
-        client: "Union[Client, AsyncClient]",
+        client: lib.BaseClient,
         key: Optional[Bytes],
         prefix: Optional[Bytes],
         cursor: Optional[str],
@@ -129,7 +125,7 @@ class _BaseWatch:
         self._taken = _EventHandle()
         self._cursor = position
         code = quick.kv739_watch_open(
-            client._handle, start, len(start), flags, position, milliseconds(timeout),
+            client._current_handle(), start, len(start), flags, position, milliseconds(timeout),
             self._handle,
         )  # fmt: skip
         if code < 0:
@@ -184,7 +180,7 @@ class Watch(_BaseWatch):
     by garbage collection.
     """
 
-    def __init__(self, client: "Client", *arguments: Any) -> None:
+    def __init__(self, client: lib.BaseClient, *arguments: Any) -> None:
         """Internal. Use Client.watch()."""
         super().__init__(client, *arguments)
         self._reading = threading.Lock()
@@ -228,7 +224,7 @@ class Watch(_BaseWatch):
 class AsyncWatch(_BaseWatch):
     """Like Watch, for `async with` and `async for`. A cancelled wait loses no event."""
 
-    def __init__(self, client: "AsyncClient", *arguments: Any) -> None:
+    def __init__(self, client: BaseAsyncClient, *arguments: Any) -> None:
         """Internal. Use AsyncClient.watch()."""
         self._loop = client._loop
         self._wakeup = Wakeup(client._loop())
