@@ -25,13 +25,6 @@ class AsyncLease(BaseLease):
         self._wakeup = Wakeup(client._loop())
         super().__init__(client, ttl, on_lost, self._wakeup.number)
 
-    async def __aenter__(self) -> "AsyncLease":
-        return self
-
-    async def __aexit__(self, *error: object) -> None:
-        with contextlib.suppress(Error):  # the keys expire instead
-            await self.close()
-
     async def put(self, key: Bytes, value: Bytes, *, timeout: Optional[float] = None) -> Answer:
         name, data = to_bytes(key), to_bytes(value)
         return await self._client._start_on(
@@ -49,6 +42,16 @@ class AsyncLease(BaseLease):
         self._wakeup.wake()
         await _give_up(self._client, self._handle.give_up, self._handle.take(), timeout_ms)
 
+    # Generated from Lease. Do not edit the rest of this class.
+    # To regenerate it, run cmake/generate_asyncio.py.
+
+    async def __aenter__(self) -> "AsyncLease":
+        return self
+
+    async def __aexit__(self, *error: object) -> None:
+        with contextlib.suppress(Error):  # the keys expire instead
+            await self.close()
+
 
 class AsyncLock(BaseLock):
     """Like Lock, for `async with`. Renewals continue while the event loop is busy."""
@@ -58,15 +61,6 @@ class AsyncLock(BaseLock):
         super().__init__(client, *arguments)
         self._client = client
         self._wakeup = Wakeup(client._loop())
-
-    async def __aenter__(self) -> "AsyncLock":
-        if not await self.acquire():
-            raise self._still_held()
-        return self
-
-    async def __aexit__(self, *error: object) -> None:
-        with contextlib.suppress(Error):  # the key expires instead
-            await self.release()
 
     async def acquire(self) -> bool:
         self._client._loop()
@@ -97,6 +91,18 @@ class AsyncLock(BaseLock):
         with contextlib.suppress(Error, asyncio.TimeoutError):
             release = self._client._start_on(attempt.take(), attempt.give_up, was_released, 0)
             await asyncio.wait_for(release, ABANDON_S)
+
+    # Generated from Lock. Do not edit the rest of this class.
+    # To regenerate it, run cmake/generate_asyncio.py.
+
+    async def __aenter__(self) -> "AsyncLock":
+        if not await self.acquire():
+            raise self._still_held()
+        return self
+
+    async def __aexit__(self, *error: object) -> None:
+        with contextlib.suppress(Error):  # the key expires instead
+            await self.release()
 
 
 async def _give_up(

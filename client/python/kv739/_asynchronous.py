@@ -93,17 +93,6 @@ class AsyncClient(AsyncCalls, AsyncRanges, BaseAsyncClient):
             except RuntimeError:
                 pass  # it is closed at exit
 
-    async def __aenter__(self) -> "AsyncClient":
-        return self
-
-    async def __aexit__(
-        self,
-        kind: Optional[Type[BaseException]],
-        error: Optional[BaseException],
-        traceback: Optional[TracebackType],
-    ) -> None:
-        self.close()
-
     def close(self) -> Awaitable[None]:
         """Closes the client. Pending calls raise Closed, or OutcomeUnknown for sent writes.
 
@@ -133,51 +122,6 @@ class AsyncClient(AsyncCalls, AsyncRanges, BaseAsyncClient):
         if begun:
             await asyncio.wait(begun)
 
-    def stats(self) -> Stats:
-        if self._connection.handle is None:
-            raise Closed("the client is closed")
-        return lib.stats_of(self._connection.handle)
-
-    async def keys(
-        self, prefix: Bytes = b"", *, stale: bool = False, timeout: Optional[float] = None
-    ) -> AsyncIterator[bytes]:
-        flags = lib.KEYS_ONLY | (lib.STALE if stale else 0)
-        async for page in self._pages(prefix, flags, timeout):
-            for key, _ in page.entries:
-                yield key
-
-    async def items(
-        self, prefix: Bytes = b"", *, stale: bool = False, timeout: Optional[float] = None
-    ) -> AsyncIterator[Tuple[bytes, bytes]]:
-        async for page in self._pages(prefix, lib.STALE if stale else 0, timeout):
-            for item in page.entries:
-                yield item
-
-    async def entries(
-        self, prefix: Bytes = b"", *, stale: bool = False, timeout: Optional[float] = None
-    ) -> AsyncIterator[Tuple[bytes, Answer]]:
-        async for page in self._pages(prefix, lib.STALE if stale else 0, timeout, answers=True):
-            for entry in page.entries:
-                yield entry
-
-    async def transaction(
-        self,
-        if_: Iterable[Compare] = (),
-        then: Iterable[Operation] = (),
-        else_: Iterable[Operation] = (),
-        *,
-        timeout: Optional[float] = None,
-    ) -> TransactionResult:
-        transaction = Transaction(if_, then, else_)
-
-        def take(code: int, result: int) -> TransactionResult:
-            lib.check(code)
-            return transaction.result_of(code, result)
-
-        return await self._start(
-            quick.kv739_client_commit_async, take, transaction, milliseconds(timeout), _on_answer
-        )
-
     async def update(
         self,
         keys: Iterable[Key],
@@ -195,32 +139,6 @@ class AsyncClient(AsyncCalls, AsyncRanges, BaseAsyncClient):
             if not writes or await self.transaction(update.unchanged, writes, timeout=timeout):
                 return changes
             await asyncio.sleep(update.backoff())
-
-    def watch(
-        self,
-        key: Optional[Bytes] = None,
-        *,
-        prefix: Optional[Bytes] = None,
-        cursor: Optional[str] = None,
-        list: bool = False,
-        relist: bool = False,
-        timeout: Optional[float] = None,
-    ) -> AsyncWatch:
-        """Use `async with` or `await` on the result to wait until the watch has started."""
-        return AsyncWatch(self, key, prefix, cursor, list, relist, timeout)
-
-    def lock(
-        self, key: Bytes, ttl: Duration, *, value: Bytes = b"", wait: Optional[Duration] = None
-    ) -> AsyncLock:
-        return AsyncLock(self, key, value, ttl, wait)
-
-    def elect(
-        self, key: Bytes, name: Bytes, ttl: Duration, *, wait: Optional[Duration] = None
-    ) -> AsyncLock:
-        return AsyncLock(self, key, name, ttl, wait)
-
-    def lease(self, ttl: Duration) -> AsyncLease:
-        return AsyncLease(self, ttl)
 
     async def _pages(
         self, prefix: Bytes, flags: int, timeout: Optional[float], answers: bool = False
@@ -248,6 +166,17 @@ class AsyncClient(AsyncCalls, AsyncRanges, BaseAsyncClient):
             quick.kv739_client_execute_async, take, request_of(operation),
             milliseconds(timeout), _on_answer,
         )  # fmt: skip
+
+    def _commit(
+        self, transaction: Transaction, timeout: Optional[float]
+    ) -> Awaitable[TransactionResult]:
+        def take(code: int, result: int) -> TransactionResult:
+            lib.check(code)
+            return transaction.result_of(code, result)
+
+        return self._start(
+            quick.kv739_client_commit_async, take, transaction, milliseconds(timeout), _on_answer
+        )
 
     def _current_handle(self) -> Optional[lib.Handle]:
         return self._connection.handle
@@ -284,6 +213,83 @@ class AsyncClient(AsyncCalls, AsyncRanges, BaseAsyncClient):
             raise self._failure(code)
         self._connection.started += 1
         return future
+
+    # Generated from Client. Do not edit the rest of this class.
+    # To regenerate it, run cmake/generate_asyncio.py.
+
+    async def __aenter__(self) -> "AsyncClient":
+        return self
+
+    async def __aexit__(
+        self,
+        kind: Optional[Type[BaseException]],
+        error: Optional[BaseException],
+        traceback: Optional[TracebackType],
+    ) -> None:
+        self.close()
+
+    async def keys(
+        self, prefix: Bytes = b"", *, stale: bool = False, timeout: Optional[float] = None
+    ) -> AsyncIterator[bytes]:
+        flags = lib.KEYS_ONLY | (lib.STALE if stale else 0)
+        async for page in self._pages(prefix, flags, timeout):
+            for key, _ in page.entries:
+                yield key
+
+    async def items(
+        self, prefix: Bytes = b"", *, stale: bool = False, timeout: Optional[float] = None
+    ) -> AsyncIterator[Tuple[bytes, bytes]]:
+        async for page in self._pages(prefix, lib.STALE if stale else 0, timeout):
+            for item in page.entries:
+                yield item
+
+    async def entries(
+        self, prefix: Bytes = b"", *, stale: bool = False, timeout: Optional[float] = None
+    ) -> AsyncIterator[Tuple[bytes, Answer]]:
+        async for page in self._pages(prefix, lib.STALE if stale else 0, timeout, answers=True):
+            for item in page.entries:
+                yield item
+
+    def stats(self) -> Stats:
+        if self._current_handle() is None:
+            raise Closed("the client is closed")
+        return lib.stats_of(self._current_handle())
+
+    async def transaction(
+        self,
+        if_: Iterable[Compare] = (),
+        then: Iterable[Operation] = (),
+        else_: Iterable[Operation] = (),
+        *,
+        timeout: Optional[float] = None,
+    ) -> TransactionResult:
+        return await self._commit(Transaction(if_, then, else_), timeout)
+
+    def watch(
+        self,
+        key: Optional[Bytes] = None,
+        *,
+        prefix: Optional[Bytes] = None,
+        cursor: Optional[str] = None,
+        list: bool = False,
+        relist: bool = False,
+        timeout: Optional[float] = None,
+    ) -> AsyncWatch:
+        """Use `async with` or `await` on the result to wait until the watch has started."""
+        return AsyncWatch(self, key, prefix, cursor, list, relist, timeout)
+
+    def lock(
+        self, key: Bytes, ttl: Duration, *, value: Bytes = b"", wait: Optional[Duration] = None
+    ) -> AsyncLock:
+        return AsyncLock(self, key, value, ttl, wait)
+
+    def elect(
+        self, key: Bytes, name: Bytes, ttl: Duration, *, wait: Optional[Duration] = None
+    ) -> AsyncLock:
+        return AsyncLock(self, key, name, ttl, wait)
+
+    def lease(self, ttl: Duration) -> AsyncLease:
+        return AsyncLease(self, ttl)
 
 
 class _Connection:

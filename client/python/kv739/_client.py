@@ -142,9 +142,9 @@ class Client(BlockingCalls, BlockingRanges):
 
     def stats(self) -> Stats:
         """Returns counters since the client was opened."""
-        if self._handle is None:
+        if self._current_handle() is None:
             raise Closed("the client is closed")
-        return lib.stats_of(self._handle)
+        return lib.stats_of(self._current_handle())
 
     # ---- transactions, watches and locks ----
 
@@ -162,9 +162,7 @@ class Client(BlockingCalls, BlockingRanges):
         its writes return no old values. If an operation of the chosen branch is impossible,
         Refused is raised and nothing is written.
         """
-        transaction = Transaction(if_, then, else_)
-        begin = waiting.kv739_client_commit_begin
-        return self._call(begin, transaction, transaction, timeout, Transaction.result_of)
+        return self._commit(Transaction(if_, then, else_), timeout)
 
     def update(
         self,
@@ -254,6 +252,10 @@ class Client(BlockingCalls, BlockingRanges):
     def _run(self, operation: Operation, timeout: Optional[float], convert: Convert[T]) -> T:
         begin = waiting.kv739_client_execute_begin
         return self._call(begin, request_of(operation), operation, timeout, convert)
+
+    def _commit(self, transaction: Transaction, timeout: Optional[float]) -> TransactionResult:
+        begin = waiting.kv739_client_commit_begin
+        return self._call(begin, transaction, transaction, timeout, Transaction.result_of)
 
     def _call(
         self,

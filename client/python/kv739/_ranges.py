@@ -144,18 +144,7 @@ class BlockingRanges(lib.BaseClient):
         """Returns the first page of range(): at most `limit` keys, 1000 keys or 1 MiB."""
         bounds = _bounds_of(start, end, prefix)
         rest = _page_arguments(limit, reverse, keys_only, stale, timeout)
-
-        def work() -> RangePage:
-            result = c_void_p()
-            try:
-                code = waiting.kv739_client_range(self._current_handle(), *bounds, *rest, result)
-                if code < 0:
-                    raise self._failure(code)
-                return _page_of(code, result)
-            finally:
-                quick.kv739_scan_result_free(result)
-
-        return interruptible(work)
+        return self._range_page(*bounds, *rest)
 
     def count_range(
         self, start: Bytes = b"", end: Bytes = b"", *, prefix: Bytes = b"",
@@ -173,6 +162,19 @@ class BlockingRanges(lib.BaseClient):
         It is not atomic: after an error or an interruption, some keys may be deleted.
         """
         return self._run_job(_job_of(start, end, prefix, _DELETE), timeout)
+
+    def _range_page(self, *arguments: Any) -> RangePage:
+        def work() -> RangePage:
+            result = c_void_p()
+            try:
+                code = waiting.kv739_client_range(self._current_handle(), *arguments, result)
+                if code < 0:
+                    raise self._failure(code)
+                return _page_of(code, result)
+            finally:
+                quick.kv739_scan_result_free(result)
+
+        return interruptible(work)
 
     def _run_job(self, job: _Job, timeout: Seconds) -> int:
         def step() -> int:
@@ -194,6 +196,18 @@ class AsyncRanges(lib.BaseClient):
     def _start_call(self, function: Any, take: Any, *arguments: Any) -> Awaitable[Any]:
         raise NotImplementedError
 
+    def _range_page(self, *arguments: Any) -> Awaitable[RangePage]:
+        return self._start_call(quick.kv739_client_range_async, _page_of, *arguments)
+
+    async def _run_job(self, job: _Job, timeout: Seconds) -> int:
+        step = quick.kv739_client_range_step_async
+        while await self._start_call(step, _checked, job, milliseconds(timeout)) == lib.PENDING:
+            pass
+        return int(quick.kv739_range_job_keys(job))
+
+    # Generated from BlockingRanges. Do not edit the rest of this class.
+    # To regenerate it, run cmake/generate_asyncio.py.
+
     async def range(
         self, start: Bytes = b"", end: Bytes = b"", *, prefix: Bytes = b"",
         reverse: bool = False, limit: Optional[int] = None, keys_only: bool = False,
@@ -213,11 +227,9 @@ class AsyncRanges(lib.BaseClient):
         reverse: bool = False, limit: Optional[int] = None, keys_only: bool = False,
         stale: bool = False, timeout: Seconds = None,
     ) -> RangePage:  # fmt: skip
-        page: RangePage = await self._start_call(
-            quick.kv739_client_range_async, _page_of, *_bounds_of(start, end, prefix),
-            *_page_arguments(limit, reverse, keys_only, stale, timeout),
-        )  # fmt: skip
-        return page
+        bounds = _bounds_of(start, end, prefix)
+        rest = _page_arguments(limit, reverse, keys_only, stale, timeout)
+        return await self._range_page(*bounds, *rest)
 
     async def count_range(
         self, start: Bytes = b"", end: Bytes = b"", *, prefix: Bytes = b"",
@@ -229,9 +241,3 @@ class AsyncRanges(lib.BaseClient):
         self, start: Bytes = b"", end: Bytes = b"", *, prefix: Bytes = b"", timeout: Seconds = None
     ) -> int:
         return await self._run_job(_job_of(start, end, prefix, _DELETE), timeout)
-
-    async def _run_job(self, job: _Job, timeout: Seconds) -> int:
-        step = quick.kv739_client_range_step_async
-        while await self._start_call(step, _checked, job, milliseconds(timeout)) == lib.PENDING:
-            pass
-        return int(quick.kv739_range_job_keys(job))

@@ -272,6 +272,9 @@ class AsyncCalls:
     def _run(self, operation: Operation, timeout: Seconds, convert: Convert[T]) -> Awaitable[T]:
         raise NotImplementedError
 
+    # Generated from BlockingCalls. Do not edit the rest of this class.
+    # To regenerate it, run cmake/generate_asyncio.py.
+
     async def get(
         self, key: Bytes, *, stale: bool = False, session: bool = False, timeout: Seconds = None
     ) -> Optional[bytes]:

@@ -243,23 +243,6 @@ class AsyncWatch(_BaseWatch):
             raise
         return self
 
-    async def __aexit__(self, *error: object) -> None:
-        self.close()
-
-    def __aiter__(self) -> "AsyncWatch":
-        return self
-
-    async def __anext__(self) -> Event:
-        try:
-            event = await self.poll(None)
-        except Closed:
-            if self._handle is not None:
-                raise  # the client was closed, not the watch
-            event = None
-        if event is None:
-            raise StopAsyncIteration
-        return event
-
     async def poll(self, timeout: Optional[Duration] = 0) -> Optional[Event]:
         """Returns the next event, or None if there is none within `timeout`."""
         self._loop()
@@ -296,3 +279,23 @@ class AsyncWatch(_BaseWatch):
     def _notify(self) -> bool:
         lib.check(waiting.kv739_watch_notify(self._open_handle(), on_ready, self._wakeup.number))
         return False
+
+    # Generated from Watch. Do not edit the rest of this class.
+    # To regenerate it, run cmake/generate_asyncio.py.
+
+    async def __aexit__(self, *error: object) -> None:
+        self.close()
+
+    def __aiter__(self) -> "AsyncWatch":
+        return self
+
+    async def __anext__(self) -> Event:
+        try:
+            event = await self.poll(None)
+        except Closed:
+            if self._handle is not None:
+                raise  # the client was closed, not the watch
+            event = None
+        if event is None:
+            raise StopAsyncIteration
+        return event

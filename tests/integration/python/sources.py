@@ -3,6 +3,8 @@
 
 import ast
 import graphlib
+import subprocess
+import sys
 import unittest
 from pathlib import Path
 
@@ -27,6 +29,9 @@ class SourcesTest(unittest.TestCase):
         graph = {name: set(imports_of(path)) for name, path in MODULES.items()}
         self.assertIn("_library", graph["_client"])
         graphlib.TopologicalSorter(graph).prepare()  # raises CycleError
+
+    def test_the_generated_methods_are_current(self):
+        subprocess.run([sys.executable, ROOT / "cmake/generate_asyncio.py", "--check"], check=True)
 
 
 if __name__ == "__main__":
