@@ -12,6 +12,18 @@ if(KV739_CLIENT_ONLY)
   return()
 endif()
 
+# Escaping and UTF-8 checks, which run for each key; sizes and durations.
+kv739_library(kv739_text text/text.cc text/units.cc)
+kv739_unity(kv739_text)
+target_link_libraries(kv739_text PUBLIC absl::strings absl::str_format absl::time)
+
+# The JSON of operations, transactions and events.
+file(GLOB json_sources CONFIGURE_DEPENDS text/*json*.cc)
+kv739_library(kv739_json ${json_sources})
+kv739_unity(kv739_json)
+kv739_seldom(kv739_json)
+target_link_libraries(kv739_json PUBLIC kv739_ring kv739_text nlohmann_json::nlohmann_json)
+
 file(GLOB sources CONFIGURE_DEPENDS *.cc store/*.cc format/*.cc directory/*.cc slots/*.cc
   index/*.cc expiry/*.cc feed/*.cc transaction/*.cc snapshot/*.cc)
 kv739_library(kv739_kv ${sources})

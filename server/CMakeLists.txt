@@ -22,7 +22,7 @@ add_library(kv739_config OBJECT ${config_sources})
 kv739_warnings(kv739_config)
 kv739_unity(kv739_config MERGE ALL)
 kv739_seldom(kv739_config ONCE)
-target_link_libraries(kv739_config PUBLIC kv739_kv kv739_proto kv739_version absl::status absl::strings
+target_link_libraries(kv739_config PUBLIC kv739_kv kv739_text kv739_proto kv739_version absl::status absl::strings
   absl::time yaml-cpp CLI11::CLI11)
 
 # The calls of operators, except the status, which loops over all groups.
@@ -43,7 +43,7 @@ kv739_library(kv739_server ${sources} $<TARGET_OBJECTS:kv739_config> $<TARGET_OB
 kv739_unity(kv739_server MERGE base log os auth metrics peer
   UNITS "replica,audit,move,snapshot" "expiry,feed,lock,transaction,backup,namespace" "request,frontend,native,grpc")
 kv739_no_exceptions(kv739_server)
-target_link_libraries(kv739_server PUBLIC kv739_kv kv739_wal kv739_http kv739_proto kv739_grpc_clock kv739_version
+target_link_libraries(kv739_server PUBLIC kv739_kv kv739_text kv739_wal kv739_http kv739_proto kv739_grpc_clock kv739_version
   kv739_client_full
   absl::any_invocable absl::btree absl::flat_hash_set absl::random_random absl::synchronization
   absl::time gRPC::grpc++ PkgConfig::PROMETHEUS
@@ -59,12 +59,12 @@ add_custom_command(OUTPUT ${assets}
           -DCONSOLE=${gateway}/console "-DFILES=${console_files}"
           -P ${PROJECT_SOURCE_DIR}/cmake/Embed.cmake
   DEPENDS ${gateway}/openapi.json ${console_files} ${PROJECT_SOURCE_DIR}/cmake/Embed.cmake VERBATIM)
-file(GLOB gateway_sources CONFIGURE_DEPENDS frontend/http/*.cc)
+file(GLOB gateway_sources CONFIGURE_DEPENDS frontend/http/*.cc frontend/http/*/*.cc)
 kv739_library(kv739_gateway ${gateway_sources})
-kv739_unity(kv739_gateway)
+kv739_unity(kv739_gateway MERGE ALL)
 target_sources(kv739_gateway PRIVATE ${assets})
 set_source_files_properties(${assets} PROPERTIES COMPILE_OPTIONS -Wno-overlength-strings)
-target_link_libraries(kv739_gateway PUBLIC kv739_client_full kv739_admin_report kv739_server
+target_link_libraries(kv739_gateway PUBLIC kv739_client_full kv739_admin_report kv739_json kv739_server
   nlohmann_json::nlohmann_json)
 
 # The Redis front end.

@@ -7,8 +7,8 @@
 #include "client/api/errors.h"
 #include "client/api/handle.h"
 #include "client/api/requests.h"
-#include "client/lease.h"
-#include "client/lock.h"
+#include "client/coordination/lease.h"
+#include "client/coordination/lock.h"
 
 // Every call takes its own reference, as for kv739_client.
 struct kv739_lease {

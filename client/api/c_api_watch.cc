@@ -6,7 +6,7 @@
 #include "absl/strings/str_cat.h"
 #include "client/api/errors.h"
 #include "client/api/handle.h"
-#include "client/watch_reader.h"
+#include "client/coordination/watch_reader.h"
 
 // Every call takes its own reference, as for kv739_client.
 struct kv739_watch {

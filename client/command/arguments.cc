@@ -8,7 +8,6 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
-#include "client/admin/report/text.h"
 #include "client/command/backup_verbs.h"
 #include "client/command/base/candidates.h"
 #include "client/command/base/option_values.h"
@@ -28,6 +27,7 @@
 #include "kv/base/edit_distance.h"
 #include "kv/base/event_types.h"
 #include "kv/cluster/cluster_file.h"
+#include "kv/text/text.h"
 #include "kv739/version.h"
 
 namespace kv739::command {

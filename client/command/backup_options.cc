@@ -6,10 +6,9 @@
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_replace.h"
-#include "client/admin/report/byte_size.h"
 #include "client/admin/report/move_view.h"
-#include "client/admin/report/operation_json.h"
 #include "client/command/backup_verbs.h"
+#include "kv/text/units.h"
 
 namespace kv739::command {
 namespace {
@@ -87,9 +86,8 @@ CLI::Option* AddPeriodOption(CLI::App* verb, const char* name,
                              const char* longest, std::optional<uint64_t>* ms,
                              const char* help) {
   const auto set = [name, longest, ms](const std::string& word) {
-    const auto time = admin::ParseDurationWithDays(word);
-    if (!time || *time < absl::Seconds(1) ||
-        time > admin::ParseDurationWithDays(longest)) {
+    const auto time = ParseDuration(word);
+    if (!time || *time < absl::Seconds(1) || time > ParseDuration(longest)) {
       throw CLI::ValidationError(
           name, absl::StrCat("expected a time from 1s to ", longest,
                              ", with the unit s, m, h or d"));
@@ -101,8 +99,8 @@ CLI::Option* AddPeriodOption(CLI::App* verb, const char* name,
 }
 
 uint64_t RateArgument(const std::string& word) {
-  const std::optional<uint64_t> bytes = admin::ParseByteSize(word);
-  if (bytes && *bytes >= 1024) return *bytes;
+  const std::optional<uint64_t> bytes = ParseByteSize(word, Kilobyte::kBinary);
+  if (bytes >= 1024U && bytes < uint64_t{1} << 50) return *bytes;
   throw CLI::ValidationError(
       "--rate", "expected at least 1K bytes per second, such as 500K or 50M");
 }

@@ -13,7 +13,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
-#include "client/admin/report/text.h"
+#include "kv/text/text.h"
 
 namespace kv739::command {
 namespace {
@@ -84,10 +84,9 @@ absl::StatusOr<KeyPair> CaDirectory::ReadValidCa() const {
   if (!chain.ok()) return AboutFile(key_path(), chain.status());
   const auto expired = std::find_if(chain->begin(), chain->end(), HasExpired);
   if (expired == chain->end()) return ca;
-  return absl::FailedPreconditionError(
-      absl::StrCat(certificate_path(), ": the CA expired on ",
-                   admin::DayOf(expired->expires_unix),
-                   "; replace it with `kv739 cert ca --rotate`"));
+  return absl::FailedPreconditionError(absl::StrCat(
+      certificate_path(), ": the CA expired on ", DayOf(expired->expires_unix),
+      "; replace it with `kv739 cert ca --rotate`"));
 }
 
 absl::Status CaDirectory::Create(int days) {
@@ -174,9 +173,8 @@ absl::StatusOr<std::string> CaDirectory::Issue(const CertificateWish& wish) {
   if (!pair.ok()) return pair.status();
   if (wish.name.find('/') != std::string::npos || wish.name == "ca" ||
       wish.name + ".key" == kOldKeyName) {
-    return absl::InvalidArgumentError(
-        absl::StrCat("\"", admin::Escape(wish.name),
-                     "\" cannot name a certificate's files"));
+    return absl::InvalidArgumentError(absl::StrCat(
+        "\"", Escape(wish.name), "\" cannot name a certificate's files"));
   }
   const std::string stem = PathOf(
       wish.name.size() <= kMaxStemBytes ? wish.name : CommonNameOf(wish.name));

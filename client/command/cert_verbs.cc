@@ -8,12 +8,12 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
-#include "client/admin/report/text.h"
 #include "client/command/ca_directory.h"
 #include "client/command/certificates.h"
 #include "client/command/pem_files.h"
 #include "client/command/verbs.h"
 #include "kv/net/tls.h"
+#include "kv/text/text.h"
 
 namespace kv739::command {
 namespace {

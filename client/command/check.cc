@@ -40,7 +40,7 @@ std::string CheckText(const CheckView& view, bool use_color) {
       // A replica of which nothing is known has no state to show.
       const bool known = replica.index != 0;
       table.Add({id, replica.server, known ? absl::StrCat(replica.index) : "-",
-                 known ? admin::HexId(replica.hash) : "-",
+                 known ? HexId(replica.hash) : "-",
                  known ? absl::StrCat(replica.keys) : "-",
                  replica.finding.empty() ? "ok" : replica.finding},
                 replica.finding.empty() ? Color::kNone : Color::kRed);

@@ -11,6 +11,7 @@
 #include "client/command/base/protected_word.h"
 #include "client/command/coordination_verbs.h"
 #include "client/command/key_verbs.h"
+#include "kv/text/units.h"
 
 namespace kv739::command {
 namespace {
@@ -160,13 +161,13 @@ std::vector<CLI::Option*> AddLockOptions(CLI::App* verb, LockArguments* a) {
   CLI::Option* wait = verb->add_option_function<std::string>(
       "--wait",
       [a](const std::string& word) {
-        absl::Duration time;
-        if (!absl::ParseDuration(word, &time) || time < absl::ZeroDuration() ||
+        const std::optional<absl::Duration> time = ParseDuration(word);
+        if (!time ||
             time > absl::Milliseconds(std::numeric_limits<int>::max())) {
           throw CLI::ValidationError(
               "--wait", "expected a time of up to 596h, such as 30s or 5m");
         }
-        a->wait_ms = static_cast<int>(absl::ToInt64Milliseconds(time));
+        a->wait_ms = static_cast<int>(absl::ToInt64Milliseconds(*time));
       },
       "Give up after this time (default: no limit)");
   CLI::Option* no_wait = verb->add_flag_callback(

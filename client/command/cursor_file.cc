@@ -15,8 +15,8 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/strip.h"
-#include "client/admin/report/text.h"
 #include "kv/base/descriptor.h"
+#include "kv/text/text.h"
 
 namespace kv739::command {
 namespace {
@@ -25,9 +25,8 @@ constexpr off_t kMaxCursorBytes = 1 << 20;
 
 absl::Status CursorFileError(const char* kind, absl::string_view verb,
                              const std::string& path, absl::string_view why) {
-  return absl::InvalidArgumentError(absl::StrCat("cannot ", verb, " the ", kind,
-                                                 " file ", admin::Escape(path),
-                                                 ": ", why));
+  return absl::InvalidArgumentError(absl::StrCat(
+      "cannot ", verb, " the ", kind, " file ", Escape(path), ": ", why));
 }
 
 // Sets errno if it fails.

@@ -1,16 +1,16 @@
 #include "client/command/event_lines.h"
 
 #include "absl/strings/str_cat.h"
-#include "client/admin/report/transaction_json.h"
 #include "client/command/base/admin_names.h"
 #include "client/command/base/json_line.h"
 #include "client/command/key_verbs.h"
+#include "kv/text/transaction_json.h"
 
 namespace kv739::command {
 
 std::string WatchLine(const kv::WatchEvent& event, bool json) {
   using Kind = kv::WatchEvent::Kind;
-  if (json) return JsonLine(admin::WatchEventJson(event));
+  if (json) return JsonLine(WatchEventJson(event));
   std::string line = kv::NameOf(event.kind);
   if (!event.key.empty()) absl::StrAppend(&line, "\t", Escape(event.key));
   if (event.kind == Kind::kPut) {

@@ -7,13 +7,13 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_join.h"
-#include "client/admin/report/text.h"
 #include "client/command/base/handles.h"
 #include "client/command/base/progress.h"
 #include "client/command/transfer/encoder.h"
 #include "client/command/transfer_verbs.h"
 #include "client/command/verbs.h"
 #include "kv/base/types.h"
+#include "kv/text/text.h"
 #include "kv739/v1/kv.pb.h"
 
 namespace kv739::command {

@@ -11,7 +11,7 @@
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
-#include "client/admin/report/text.h"
+#include "kv/text/text.h"
 
 namespace kv739::command {
 namespace {
@@ -66,8 +66,8 @@ absl::Status GuardedCommand::Start(Launch launch) {
   std::vector<std::string> variables = EnvironmentWith(launch.variables);
   const std::vector<char*> arguments = PointersTo(&launch.words);
   const std::vector<char*> environment = PointersTo(&variables);
-  const std::string cannot_run = absl::StrCat(
-      "kv739: cannot run ", admin::Escape(launch.words.front()), ": ");
+  const std::string cannot_run =
+      absl::StrCat("kv739: cannot run ", Escape(launch.words.front()), ": ");
   const GuardPlan plan = {arguments.data(), environment.data(), cannot_run,
                           launch.max_silence, launch.grace};
   if (!guard_.Start([&plan](int socket) { RunGuard(plan, socket); })) {

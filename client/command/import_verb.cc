@@ -16,7 +16,6 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
-#include "client/admin/report/text.h"
 #include "client/command/base/progress.h"
 #include "client/command/transfer/bulk_writer.h"
 #include "client/command/transfer/encoder.h"
@@ -27,6 +26,7 @@
 #include "client/command/verbs.h"
 #include "kv/base/types.h"
 #include "kv/request/redis_key_names.h"
+#include "kv/text/text.h"
 
 namespace kv739::command {
 namespace {

@@ -9,12 +9,12 @@
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
-#include "client/admin/report/text.h"
-#include "client/admin/report/transaction_json.h"
-#include "client/admin/report/value_json.h"
 #include "client/command/base/handles.h"
 #include "client/command/base/protected_word.h"
 #include "client/command/verbs.h"
+#include "kv/text/text.h"
+#include "kv/text/transaction_json.h"
+#include "kv/text/value_json.h"
 
 namespace kv739::command {
 namespace {
@@ -532,7 +532,7 @@ CLI::Validator WholeNumber() {
 }
 
 int64_t TtlArgument(const char* name, const std::string& word) {
-  const absl::StatusOr<kv::Millis> ttl = admin::ParseTtl(word);
+  const absl::StatusOr<kv::Millis> ttl = ParseTtl(word);
   if (ttl.ok()) return static_cast<int64_t>(*ttl);
   throw CLI::ValidationError(name, std::string(ttl.status().message()));
 }

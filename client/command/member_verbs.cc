@@ -124,7 +124,7 @@ int MemberList(Context& context) {
       alive = answer.status.ok() && answer.response.node() == node.id();
       if (!answer.status.ok()) reason = std::string(answer.status.message());
     }
-    const std::string id = admin::HexId(node.id());
+    const std::string id = HexId(node.id());
     const std::string state = admin::NodeStateName(node.state());
     const std::vector<GroupRole> places = PlacesOf(cluster.view, node);
     const bool spare = node.state() == v1::ACTIVE && places.empty();

@@ -5,10 +5,9 @@
 #include <string>
 
 #include "absl/strings/str_cat.h"
-#include "client/admin/report/byte_size.h"
-#include "client/admin/report/json_fields.h"
-#include "client/admin/report/operation_json.h"
 #include "client/command/namespace_verbs.h"
+#include "kv/text/operation_json.h"
+#include "kv/text/units.h"
 
 namespace kv739::command {
 namespace {
@@ -41,14 +40,20 @@ struct NamespaceLimit {
   void (v1::NamespaceSettings::*set)(uint64_t);
 };
 
+std::optional<uint64_t> ParseByteQuota(absl::string_view word) {
+  constexpr uint64_t kTooLarge = 1'000'000'000'000'000;
+  const std::optional<uint64_t> bytes = ParseByteSize(word, Kilobyte::kBinary);
+  return bytes > 0U && bytes < kTooLarge ? bytes : std::nullopt;
+}
+
 std::optional<uint64_t> ParseKeyQuota(absl::string_view word) {
   uint64_t keys = 0;
-  if (!admin::ParseDigits(word, &keys) || keys == 0) return std::nullopt;
+  if (!ParseDigits(word, &keys) || keys == 0) return std::nullopt;
   return keys;
 }
 
 std::optional<uint64_t> ParseNamespaceTtl(absl::string_view word) {
-  const absl::StatusOr<kv::Millis> ttl = admin::ParseTtl(word);
+  const absl::StatusOr<kv::Millis> ttl = ParseTtl(word);
   return ttl.ok() ? std::optional<uint64_t>(*ttl) : std::nullopt;
 }
 
@@ -57,7 +62,7 @@ constexpr char kExpectedTtl[] =
 
 constexpr NamespaceLimit kNamespaceLimits[] = {
     {"--max-bytes", "SIZE", "Quota for keys and values, such as 10GiB",
-     "a size above 0, such as 500M or 10GiB", admin::ParseByteSize, "max_bytes",
+     "a size above 0, such as 500M or 10GiB", ParseByteQuota, "max_bytes",
      &v1::NamespaceSettings::set_max_bytes},
     {"--max-keys", "N", "Quota for the number of keys",
      "a whole number above 0", ParseKeyQuota, "max_keys",

@@ -13,6 +13,7 @@
 #include "client/command/verbs.h"
 #include "client/rejection.h"
 #include "kv/cluster/default_server.h"
+#include "kv/text/units.h"
 
 namespace kv739::command {
 namespace {
@@ -89,9 +90,8 @@ void Summarize(const Context& context, const std::string& id,
 }  // namespace
 
 int Ping(Context& context, const PingArguments& arguments) {
-  absl::Duration delay;
-  if (!absl::ParseDuration(arguments.delay, &delay) ||
-      delay < absl::ZeroDuration()) {
+  const std::optional<absl::Duration> delay = ParseDuration(arguments.delay);
+  if (!delay) {
     return context.Fail(kUsage,
                         absl::StrCat("--delay ", arguments.delay,
                                      " is not a duration; try 1s or 100ms"));
@@ -120,7 +120,7 @@ int Ping(Context& context, const PingArguments& arguments) {
   for (int64_t i = 0; requests == 0 || i < requests; ++i) {
     // One round over all servers at once, then a pause.
     const bool pause = i > 0 && i % int64_t(addresses.size()) == 0;
-    if (interrupt.Wait(pause ? delay : absl::ZeroDuration())) break;
+    if (interrupt.Wait(pause ? *delay : absl::ZeroDuration())) break;
     const std::string& address = addresses[i % int64_t(addresses.size())];
     const absl::Time start = SteadyNow();
     const absl::Status status =

@@ -56,8 +56,7 @@ std::string RemovalWaitsFor(const ClusterView& view,
     return WhyChanging(view, open);
   }
   if (draining == nullptr) {
-    if (!view.changes.empty())
-      return admin::JoinSome(view.changes, kListedChanges);
+    if (!view.changes.empty()) return JoinSome(view.changes, kListedChanges);
     return view.balancing_note.empty() ? "a change is in progress"
                                        : view.balancing_note;
   }

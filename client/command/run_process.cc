@@ -9,9 +9,9 @@
 #include <vector>
 
 #include "absl/synchronization/mutex.h"
-#include "client/admin/report/text.h"
 #include "client/command/base/io.h"
 #include "client/command/base/output.h"
+#include "kv/text/text.h"
 
 namespace kv739::command {
 
@@ -29,7 +29,7 @@ int RunProcess(int argc, char** argv, RunBackup backup) {
   }
   // Debian's abseil looks for deadlocks at every lock of gRPC's otherwise.
   absl::SetMutexDeadlockDetectionMode(absl::OnDeadlockCycle::kIgnore);
-  admin::InitLocale();
+  InitLocale();
   const Io io{std::cin,
               out,
               std::cerr,

@@ -8,10 +8,10 @@
 #include "absl/strings/str_join.h"
 #include "client/admin/report/backup_view.h"
 #include "client/admin/report/slow_view.h"
-#include "client/admin/report/text.h"
 #include "client/command/report/table.h"
 #include "client/command/survey.h"
 #include "client/command/verbs.h"
+#include "kv/text/text.h"
 
 namespace kv739::command {
 namespace {
@@ -54,8 +54,8 @@ std::string SlowText(const admin::SlowView& view, bool use_color) {
           ? "no slow requests (the setting log.slow_request_ms is the limit)\n"
           : table.Format(use_color);
   if (!view.unreachable.empty()) {
-    absl::StrAppend(&text, "no response from ",
-                    admin::JoinSome(view.unreachable, 8), "\n");
+    absl::StrAppend(&text, "no response from ", JoinSome(view.unreachable, 8),
+                    "\n");
   }
   return text;
 }

@@ -8,27 +8,27 @@
 
 #include "absl/strings/ascii.h"
 #include "absl/strings/str_cat.h"
-#include "client/admin/report/json_syntax.h"
-#include "client/admin/report/transaction_json.h"
 #include "client/command/base/handles.h"
 #include "client/command/base/json_line.h"
 #include "client/command/coordination_verbs.h"
 #include "client/command/transfer/line_reader.h"
 #include "client/command/transfer/record.h"
 #include "client/command/verbs.h"
+#include "kv/text/json_syntax.h"
+#include "kv/text/transaction_json.h"
 
 namespace kv739::command {
 namespace {
 
 // As UTF-8 without a byte order mark.
 absl::StatusOr<std::string> ReadTransactionText(std::istream& in) {
-  std::string bytes(admin::kMaxTransactionJsonBytes + 1, '\0');
+  std::string bytes(kMaxTransactionJsonBytes + 1, '\0');
   in.read(bytes.data(), static_cast<std::streamsize>(bytes.size()));
   if (in.bad()) return absl::InvalidArgumentError(std::strerror(errno));
   bytes.resize(in.gcount());
-  if (bytes.size() > admin::kMaxTransactionJsonBytes) {
+  if (bytes.size() > kMaxTransactionJsonBytes) {
     return absl::InvalidArgumentError(absl::StrCat(
-        "the input is larger than ", Bytes(admin::kMaxTransactionJsonBytes),
+        "the input is larger than ", Bytes(kMaxTransactionJsonBytes),
         "; split the transaction, or use `kv739 import`"));
   }
   std::istringstream saved(bytes);
@@ -45,7 +45,7 @@ absl::StatusOr<std::string> ReadTransactionText(std::istream& in) {
 
 // Names the line of a syntax error.
 absl::Status CheckJsonSyntax(const std::string& text) {
-  const std::optional<admin::JsonError> error = admin::FindJsonError(text);
+  const std::optional<JsonError> error = FindJsonError(text);
   if (!error.has_value()) return absl::OkStatus();
   if (error->offset == text.size()) {
     return absl::InvalidArgumentError(
@@ -71,7 +71,7 @@ absl::StatusOr<kv::Transaction> LoadTransaction(const Context& context,
   const absl::StatusOr<std::string> text =
       ReadTransactionText(path == "-" ? context.io.in : file);
   if (!text.ok()) return text.status();
-  absl::StatusOr<kv::Transaction> parsed = admin::ParseTransaction(*text);
+  absl::StatusOr<kv::Transaction> parsed = ParseTransaction(*text);
   if (parsed.ok()) return parsed;
   const absl::Status syntax = CheckJsonSyntax(*text);
   return syntax.ok() ? parsed.status() : syntax;
@@ -175,8 +175,8 @@ int CommitTransaction(Context& context, const std::string& file) {
   const bool succeeded = code == 0;
   context.changed =
       transaction->WritesIn(succeeded ? kv::kThen : kv::kElse) > 0;
-  context.io.out << JsonLine(admin::TransactionResultJson(
-      *transaction, ReadStepResults(succeeded, raw)));
+  context.io.out << JsonLine(
+      TransactionResultJson(*transaction, ReadStepResults(succeeded, raw)));
   return succeeded ? kOk : kNo;
 }
 

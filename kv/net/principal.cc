@@ -8,6 +8,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "absl/strings/strip.h"
+#include "kv/base/percent_encoding.h"
 
 namespace kv739 {
 namespace {
@@ -30,24 +31,6 @@ std::string Escape(absl::string_view text) {
     }
   }
   return out;
-}
-
-bool Unescape(absl::string_view text, std::string* out) {
-  while (!text.empty()) {
-    if (text[0] != '%') {
-      *out += text[0];
-      text.remove_prefix(1);
-      continue;
-    }
-    if (text.size() < 3 ||
-        !absl::ascii_isxdigit(static_cast<unsigned char>(text[1])) ||
-        !absl::ascii_isxdigit(static_cast<unsigned char>(text[2]))) {
-      return false;
-    }
-    *out += absl::HexStringToBytes(text.substr(1, 2));
-    text.remove_prefix(3);
-  }
-  return true;
 }
 
 }  // namespace
@@ -81,8 +64,8 @@ absl::StatusOr<Grant> ParseGrantUri(absl::string_view uri) {
   Grant grant{*role, ""};
   absl::string_view rest = uri.substr(end);
   if (rest.empty()) return grant;
-  if (!absl::ConsumePrefix(&rest, kPrefix) || !Unescape(rest, &grant.prefix) ||
-      *role > Role::kWriter) {
+  if (!absl::ConsumePrefix(&rest, kPrefix) ||
+      !AppendPercentDecoded(rest, &grant.prefix) || *role > Role::kWriter) {
     return absl::InvalidArgumentError(
         absl::StrCat("\"", kScheme, uri,
                      "\" is not a valid role: only reader and writer take a "

@@ -14,6 +14,7 @@
 #include "absl/time/time.h"
 #include "kv/base/plural.h"
 #include "kv/base/types.h"
+#include "kv/text/units.h"
 #include "server/config/discovery_flags.h"
 #include "server/config/own_zone.h"
 #include "server/config/server_file.h"
@@ -393,11 +394,9 @@ class Loader {
 
   static absl::StatusOr<absl::Duration> ParseTime(const std::string& text,
                                                   const char* flag) {
-    absl::Duration time;
-    if (absl::ParseDuration(text, &time) && time > absl::ZeroDuration() &&
-        time < absl::Hours(24 * 365)) {
-      return time;
-    }
+    const std::optional<absl::Duration> time = ParseDuration(text);
+    if (time > absl::ZeroDuration() && time < absl::Hours(24 * 365))
+      return *time;
     return InvalidAt(
         flag, absl::StrCat(
                   ShownText(text),

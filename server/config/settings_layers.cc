@@ -12,56 +12,21 @@
 #include "absl/strings/str_split.h"
 #include "absl/time/time.h"
 #include "kv/cluster/cluster_file.h"
+#include "kv/text/units.h"
 #include "server/config/yaml_values.h"
 
 namespace kv739::server {
 namespace {
 
-// Decimal digits and nothing else: no sign, no hexadecimal, no fraction.
-bool ParseDigits(absl::string_view text, uint64_t* value) {
-  return !text.empty() &&
-         std::all_of(text.begin(), text.end(), absl::ascii_isdigit) &&
-         absl::SimpleAtoi(text, value);
-}
-
-// "64MiB", "64 MB", "67108864". False when it is none, or beyond 64 bits.
-bool ParseBytes(absl::string_view text, uint64_t* bytes) {
-  static constexpr std::pair<absl::string_view, uint64_t> kSuffixes[] = {
-      {"KiB", uint64_t{1} << 10},
-      {"MiB", uint64_t{1} << 20},
-      {"GiB", uint64_t{1} << 30},
-      {"TiB", uint64_t{1} << 40},
-      {"KB", 1'000},
-      {"MB", 1'000'000},
-      {"GB", 1'000'000'000},
-      {"TB", 1'000'000'000'000},
-      {"B", 1}};
-  uint64_t factor = 1;
-  for (const auto& [suffix, bytes_each] : kSuffixes) {
-    if (absl::EndsWithIgnoreCase(text, suffix)) {
-      factor = bytes_each;
-      text.remove_suffix(suffix.size());
-      text = absl::StripTrailingAsciiWhitespace(text);
-      break;
-    }
-  }
-  uint64_t number = 0;
-  if (!ParseDigits(text, &number)) return false;
-  return !__builtin_mul_overflow(number, factor, bytes);
-}
-
 // "5m", "1h30m" or "250ms" as a number of `unit`. False for other units than
 // those of time, and for a duration that is not a whole number of them.
 bool ParseDurationIn(Unit unit, absl::string_view text, uint64_t* value) {
   if (unit != Unit::kSeconds && unit != Unit::kMilliseconds) return false;
-  absl::Duration duration;
-  if (text.empty() || !absl::ascii_isdigit(text.front()) ||
-      !absl::ParseDuration(text, &duration)) {
-    return false;
-  }
+  const std::optional<absl::Duration> duration = ParseDuration(text);
+  if (!duration || !absl::ascii_isdigit(text.front())) return false;
   absl::Duration rest;
   *value = static_cast<uint64_t>(absl::IDivDuration(
-      duration,
+      *duration,
       unit == Unit::kSeconds ? absl::Seconds(1) : absl::Milliseconds(1),
       &rest));
   return rest == absl::ZeroDuration();
@@ -98,9 +63,11 @@ absl::Status Assign(const Setting& setting, const NumberSetting& kind,
                     absl::string_view text, Settings* settings) {
   uint64_t value = 0;
   if (kind.unit == Unit::kBytes) {
-    if (!ParseBytes(text, &value)) {
+    const auto bytes = ParseByteSize(text, Kilobyte::kDecimal);
+    if (!bytes) {
       return Expected(setting, "a size such as 1048576 or 64MiB", text);
     }
+    value = *bytes;
   } else if (!ParseDigits(text, &value) &&
              !ParseDurationIn(kind.unit, text, &value)) {
     const absl::string_view unit = UnitName(kind.unit);

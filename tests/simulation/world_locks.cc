@@ -7,8 +7,8 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
-#include "client/lease.h"
-#include "client/lock.h"
+#include "client/coordination/lease.h"
+#include "client/coordination/lock.h"
 #include "tests/simulation/world.h"
 
 namespace kv739::world {

@@ -11,9 +11,9 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "absl/time/time.h"
-#include "client/admin/report/text.h"
-#include "client/admin/report/value_json.h"
 #include "kv/request/backup_status.h"
+#include "kv/text/text.h"
+#include "kv/text/value_json.h"
 
 namespace kv739::admin {
 namespace {

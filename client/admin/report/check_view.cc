@@ -3,7 +3,7 @@
 #include <algorithm>
 
 #include "absl/strings/str_format.h"
-#include "client/admin/report/text.h"
+#include "kv/text/text.h"
 
 namespace kv739::admin {
 namespace {

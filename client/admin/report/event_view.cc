@@ -6,8 +6,8 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "absl/time/time.h"
-#include "client/admin/report/text.h"
 #include "kv/base/event_types.h"
+#include "kv/text/text.h"
 
 namespace kv739::admin {
 namespace {

@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "client/admin/report/value_json.h"
+#include "kv/text/value_json.h"
 
 namespace kv739::admin {
 namespace {

@@ -9,9 +9,9 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
 #include "absl/time/time.h"
-#include "client/admin/report/text.h"
 #include "kv/base/types.h"
 #include "kv/cluster/cluster_map.h"
+#include "kv/text/text.h"
 #include "raft/planted.h"
 
 namespace kv739::admin {

@@ -6,8 +6,8 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
-#include "client/admin/report/text.h"
-#include "client/admin/report/value_json.h"
+#include "kv/text/text.h"
+#include "kv/text/value_json.h"
 
 namespace kv739::admin {
 

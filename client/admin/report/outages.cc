@@ -6,8 +6,8 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
-#include "client/admin/report/text.h"
 #include "kv/base/types.h"
+#include "kv/text/text.h"
 
 namespace kv739::admin {
 namespace {

@@ -6,7 +6,7 @@
 
 #include "absl/algorithm/container.h"
 #include "absl/time/time.h"
-#include "client/admin/report/value_json.h"
+#include "kv/text/value_json.h"
 
 namespace kv739::admin {
 namespace {

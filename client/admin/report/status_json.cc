@@ -2,9 +2,9 @@
 
 #include "client/admin/report/headline.h"
 #include "client/admin/report/size_view.h"
-#include "client/admin/report/text.h"
-#include "client/admin/report/value_json.h"
 #include "client/admin/report/zone_view.h"
+#include "kv/text/text.h"
+#include "kv/text/value_json.h"
 
 namespace kv739::admin {
 namespace {

@@ -13,8 +13,8 @@
 #include "client/admin/report/small_cluster.h"
 #include "client/admin/report/stuck_transactions.h"
 #include "client/admin/report/survivors.h"
-#include "client/admin/report/text.h"
 #include "client/admin/report/zone_view.h"
+#include "kv/text/text.h"
 
 namespace kv739::admin {
 namespace {

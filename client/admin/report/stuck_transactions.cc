@@ -5,7 +5,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "client/admin/report/outages.h"
-#include "client/admin/report/text.h"
+#include "kv/text/text.h"
 
 namespace kv739::admin {
 namespace {

@@ -8,7 +8,7 @@
 #include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
-#include "client/admin/report/text.h"
+#include "kv/text/text.h"
 
 namespace kv739::admin {
 namespace {

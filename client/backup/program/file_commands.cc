@@ -94,7 +94,7 @@ Json ChainJson(const ChainInfo& chain) {
   }
   json["name"] = chain.name;
   json["prefix"] = ValueJson(chain.prefix);
-  json["generation"] = admin::HexId(chain.generation);
+  json["generation"] = HexId(chain.generation);
   json["verified_date"] = DateJson(chain.verified_unix_ms);
   return json;
 }

@@ -5,13 +5,13 @@
 #include <system_error>
 
 #include "absl/strings/ascii.h"
-#include "absl/strings/escaping.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/strip.h"
 #include "client/backup/storages/directory_storage.h"
 #include "client/backup/storages/s3_storage.h"
 #include "client/backup/storages/storage_names.h"
+#include "kv/base/percent_encoding.h"
 
 namespace kv739::backup {
 namespace {
@@ -30,16 +30,7 @@ absl::StatusOr<std::string> PathOfFileUrl(absl::string_view rest) {
     return BadLocation("file:// must be followed by an absolute path");
   }
   std::string path;
-  for (size_t i = 0; i < rest.size(); ++i) {
-    if (rest[i] == '%' && i + 2 < rest.size() &&
-        absl::ascii_isxdigit(rest[i + 1]) &&
-        absl::ascii_isxdigit(rest[i + 2])) {
-      path += absl::HexStringToBytes(rest.substr(i + 1, 2));
-      i += 2;
-    } else {
-      path += rest[i];
-    }
-  }
+  AppendPercentDecoded(rest, &path);  // a single % stands for itself
   return path;
 }
 

@@ -3,19 +3,15 @@
 #define KV739_CLIENT_COMMAND_BASE_ADMIN_NAMES_H_
 
 #include "client/admin/report/status_model.h"
-#include "client/admin/report/text.h"
-#include "client/admin/report/value_json.h"
 #include "client/admin/steady_time.h"
+#include "kv/text/text.h"
+#include "kv/text/value_json.h"
 
 namespace kv739::command {
 
-using admin::Bytes;
 using admin::ClusterAnswers;
 using admin::ClusterClient;
 using admin::ClusterView;
-using admin::Count;
-using admin::DayOf;
-using admin::Escape;
 using admin::GroupView;
 using admin::kPerServer;
 using admin::MemberView;
@@ -24,7 +20,6 @@ using admin::Outage;
 using admin::ServerAnswer;
 using admin::ServerView;
 using admin::SteadyNow;
-using admin::ValueJson;
 using admin::Verdict;
 
 }  // namespace kv739::command

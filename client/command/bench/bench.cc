@@ -11,11 +11,11 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "absl/time/clock.h"
-#include "client/admin/report/text.h"
 #include "client/command/base/interrupt.h"
 #include "client/command/bench/bench_driver.h"
 #include "client/command/bench/bench_index.h"
 #include "client/command/bench/bench_report.h"
+#include "kv/text/text.h"
 
 namespace kv739::bench {
 namespace {
@@ -239,14 +239,14 @@ bool Run::Load() {
     report_.stats = stats;
     context_.io.err << absl::StrFormat("loaded only %d of %s",
                                        AllOf(stats).count(),
-                                       admin::Count(arguments_.keys, "key"))
+                                       Count(arguments_.keys, "key"))
                     << std::endl;
     return false;
   }
   context_.io.err << absl::StrFormat(
                          "loaded %s in %.1f s, %s retried",
-                         admin::Count(arguments_.keys, "key"), seconds,
-                         admin::Count(stats.failures.count(), "failed write"))
+                         Count(arguments_.keys, "key"), seconds,
+                         Count(stats.failures.count(), "failed write"))
                   << std::endl;
   return true;
 }

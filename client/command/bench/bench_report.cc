@@ -7,8 +7,8 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_join.h"
-#include "client/admin/report/text.h"
 #include "client/command/report/table.h"
+#include "kv/text/text.h"
 #include "kv739/version.h"
 
 namespace kv739::bench {
@@ -58,8 +58,8 @@ std::string Heading(const Report& report) {
   const BenchArguments& a = report.arguments;
   std::string text =
       absl::StrFormat("workload %s: %s; %s, %s, values of %s\n", a.workload,
-                      MixText(report.mix), admin::Count(a.keys, "key"),
-                      a.distribution, admin::Bytes(a.shape.value_size));
+                      MixText(report.mix), Count(a.keys, "key"), a.distribution,
+                      Bytes(a.shape.value_size));
   absl::StrAppend(&text, a.target);
   if (!report.etcd_version.empty()) {
     absl::StrAppend(&text, " ", report.etcd_version, " at ", report.endpoint);
@@ -179,16 +179,14 @@ std::string FormatTable(const Report& report, bool use_color) {
                       ? " (create the keys with --load)\n"
                       : "\n");
   if (const Histogram& scans = ScansOf(stats); scans.count() > 0) {
-    absl::StrAppendFormat(&text,
-                          "scans returned %s, %.0f per second, %.1f per scan\n",
-                          admin::Count(stats.scanned, "key"),
-                          PerSecond(stats.scanned, report.seconds),
-                          static_cast<double>(stats.scanned) /
-                              static_cast<double>(scans.count()));
+    absl::StrAppendFormat(
+        &text, "scans returned %s, %.0f per second, %.1f per scan\n",
+        Count(stats.scanned, "key"), PerSecond(stats.scanned, report.seconds),
+        static_cast<double>(stats.scanned) /
+            static_cast<double>(scans.count()));
   }
   if (!stats.first_error.empty()) {
-    absl::StrAppend(&text, "first error: ", admin::Escape(stats.first_error),
-                    "\n");
+    absl::StrAppend(&text, "first error: ", Escape(stats.first_error), "\n");
   }
   if (report.arguments.rate > 0) {
     absl::StrAppendFormat(

@@ -4,10 +4,10 @@
 #include "absl/status/status.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
-#include "client/admin/report/json_syntax.h"
-#include "client/admin/report/text.h"
 #include "client/command/bench/bench_report.h"
 #include "client/command/report/table.h"
+#include "kv/text/json_syntax.h"
+#include "kv/text/text.h"
 
 namespace kv739::bench {
 namespace {
@@ -50,7 +50,7 @@ absl::StatusOr<Bound> ParseBound(const std::string& name, const Json& json) {
   bound.name = name;
   if (!IsKnown(name)) {
     return absl::InvalidArgumentError(
-        absl::StrCat("unknown measurement ", admin::Escape(name),
+        absl::StrCat("unknown measurement ", Escape(name),
                      "; `kv739 bench --help` lists the names"));
   }
   if (!json.is_object()) {
@@ -59,9 +59,8 @@ absl::StatusOr<Bound> ParseBound(const std::string& name, const Json& json) {
   }
   for (const auto& [key, value] : json.items()) {
     if (key != "min" && key != "max") {
-      return absl::InvalidArgumentError(
-          absl::StrCat(name, " has the unknown field ", admin::Escape(key),
-                       "; use min or max"));
+      return absl::InvalidArgumentError(absl::StrCat(
+          name, " has the unknown field ", Escape(key), "; use min or max"));
     }
   }
   absl::Status status = ReadLimit(name, json, "min", &bound.min);
@@ -97,9 +96,9 @@ absl::StatusOr<std::vector<Bound>> ParseBounds(absl::string_view text) {
   const Json json = Json::parse(text.begin(), text.end(), nullptr,
                                 /*allow_exceptions=*/false);
   if (!json.is_object()) {
-    return absl::InvalidArgumentError(absl::StrCat(
-        R"(expected a JSON object such as {"p99_ms": {"max": 5}})",
-        json.is_discarded() ? "; " : "", admin::DescribeJsonError(text)));
+    return absl::InvalidArgumentError(
+        absl::StrCat(R"(expected a JSON object such as {"p99_ms": {"max": 5}})",
+                     json.is_discarded() ? "; " : "", DescribeJsonError(text)));
   }
   std::vector<Bound> bounds;
   for (const auto& [name, value] : json.items()) {

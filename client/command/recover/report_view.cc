@@ -59,7 +59,7 @@ std::string HalfDoneText(const recovery::Report& report) {
 std::string RecoveryReportText(const recovery::Plan& plan,
                                const recovery::Report& report) {
   std::string text = absl::StrCat(
-      "Recovery ", admin::HexId(plan.order.id),
+      "Recovery ", HexId(plan.order.id),
       report.was_done ? " had already finished.\n" : " has finished.\n");
   if (!report.reassigned_slots.empty()) {
     text += LabeledText(
@@ -92,10 +92,10 @@ nlohmann::ordered_json RecoveryReportJson(const recovery::Plan& plan,
   for (const HalfDone& transaction : report.half_done) {
     half_done.push_back(HalfDoneJson(transaction));
   }
-  return {{"plan", admin::HexId(plan.order.id)},
+  return {{"plan", HexId(plan.order.id)},
           {"finished", finished},
           {"already_finished", report.was_done},
-          {"generation", admin::HexId(report.generation)},
+          {"generation", HexId(report.generation)},
           {"version_floor", absl::StrCat(report.version_floor)},
           {"lost_slot_count", report.lost_slots.size()},
           {"lost_slots", JoinSlots(report.lost_slots)},

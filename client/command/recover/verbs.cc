@@ -41,9 +41,9 @@ int CheckPlanCluster(const Context& context, const Survey& cluster,
   const uint64_t id = cluster.answers.map->cluster_id();
   if (id == plan.cluster_id) return kOk;
   return context.Fail(
-      kNo, absl::StrCat("the plan is for cluster ",
-                        admin::HexId(plan.cluster_id), ", but this is cluster ",
-                        admin::HexId(id), "; check the plan file and -c"));
+      kNo, absl::StrCat("the plan is for cluster ", HexId(plan.cluster_id),
+                        ", but this is cluster ", HexId(id),
+                        "; check the plan file and -c"));
 }
 
 // Unless it was rejected, the change may be half done.

@@ -7,8 +7,8 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "absl/time/time.h"
-#include "client/admin/report/text.h"
 #include "client/command/report/table.h"
+#include "kv/text/text.h"
 
 namespace kv739::command {
 namespace {
@@ -39,10 +39,9 @@ std::vector<std::string> NamespaceCells(const admin::NamespaceView& view) {
       settings.prefix().empty() ? "-" : settings.prefix(),
       UseOfQuota(view, usage.keys(), settings.max_keys(),
                  [](uint64_t keys) { return absl::StrCat(keys); }),
-      UseOfQuota(view, usage.bytes(), settings.max_bytes(),
-                 [](uint64_t bytes) {
-                   return admin::Bytes(static_cast<double>(bytes));
-                 }),
+      UseOfQuota(
+          view, usage.bytes(), settings.max_bytes(),
+          [](uint64_t bytes) { return Bytes(static_cast<double>(bytes)); }),
       share ? absl::StrFormat("%.0f%%", std::floor(*share * 100 + 1e-9)) : "",
       NamespaceTtlCell(settings.ttl_ms()),
       NamespaceTtlCell(settings.max_ttl_ms()),
@@ -80,7 +79,7 @@ std::string NamespaceTable(std::vector<admin::NamespaceView> all, size_t most,
   }
   std::string text = table.Format(use_color);
   if (left_out > 0) {
-    absl::StrAppend(&text, admin::Count(left_out, "more namespace"),
+    absl::StrAppend(&text, Count(left_out, "more namespace"),
                     " not shown (`kv739 namespace list` shows all)\n");
   }
   return text;

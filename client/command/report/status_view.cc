@@ -11,10 +11,10 @@
 #include "client/admin/report/small_cluster.h"
 #include "client/admin/report/status_json.h"
 #include "client/admin/report/stuck_transactions.h"
-#include "client/admin/report/text.h"
 #include "client/command/report/namespace_table.h"
 #include "client/command/report/table.h"
 #include "client/command/report/usage_view.h"
+#include "kv/text/text.h"
 
 namespace kv739::command {
 namespace {
@@ -49,7 +49,7 @@ std::string VerdictLine(const ClusterView& view, bool use_color) {
       std::count_if(view.servers.begin(), view.servers.end(),
                     [](const ServerView& server) { return server.spare; });
   std::string line = absl::StrCat(
-      "cluster ", admin::HexId(view.cluster_id), " · epoch ", view.epoch, " · ",
+      "cluster ", HexId(view.cluster_id), " · epoch ", view.epoch, " · ",
       Count(view.servers.size(), "server"), " · ",
       Count(view.groups.size(), "group"),
       spares == 0 ? "" : absl::StrCat(", ", Count(spares, "spare")), " · ");
@@ -58,7 +58,7 @@ std::string VerdictLine(const ClusterView& view, bool use_color) {
                         Margin(view));
   }
   return absl::StrCat(line, Paint("DEGRADED", Color::kRed, use_color), ": ",
-                      admin::JoinSome(view.problems, kShownProblems));
+                      JoinSome(view.problems, kShownProblems));
 }
 
 std::string ZonesLine(const admin::ZonesView& zones) {

@@ -5,7 +5,7 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
-#include "client/admin/report/text.h"
+#include "kv/text/text.h"
 
 namespace kv739::command {
 
@@ -18,7 +18,7 @@ Table::Table(std::vector<Column> columns) : columns_(std::move(columns)) {}
 
 void Table::Add(std::vector<std::string> cells, Color color) {
   assert(cells.size() == columns_.size());
-  for (std::string& cell : cells) cell = admin::Escape(cell);
+  for (std::string& cell : cells) cell = Escape(cell);
   rows_.push_back({std::move(cells), color});
 }
 
@@ -31,7 +31,7 @@ std::string Table::Format(bool use_color) const {
   std::vector<int> widths(columns_.size(), 0);
   for (const Row* row : rows) {
     for (size_t i = 0; i < widths.size(); ++i) {
-      widths[i] = std::max(widths[i], admin::DisplayWidth(row->cells[i]));
+      widths[i] = std::max(widths[i], DisplayWidth(row->cells[i]));
     }
   }
   for (size_t i = 0; i < widths.size(); ++i) {
@@ -47,7 +47,7 @@ std::string Table::Format(bool use_color) const {
     for (size_t i = 0; i < widths.size(); ++i) {
       if (widths[i] < 0) continue;
       const std::string& cell = row->cells[i];
-      const std::string pad(widths[i] - admin::DisplayWidth(cell), ' ');
+      const std::string pad(widths[i] - DisplayWidth(cell), ' ');
       const bool right = columns_[i].align == Align::kRight;
       absl::StrAppend(&line, i == 0 ? "" : "  ", right ? pad : "", cell,
                       right ? "" : pad);

@@ -9,8 +9,8 @@
 #include "client/admin/report/headline.h"
 #include "client/admin/report/size_view.h"
 #include "client/admin/report/status_json.h"
-#include "client/admin/report/text.h"
 #include "client/command/report/table.h"
+#include "kv/text/text.h"
 
 namespace kv739::command {
 namespace {

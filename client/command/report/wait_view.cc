@@ -38,13 +38,13 @@ std::string WhyUnsettled(const ClusterView& view) {
   for (const GroupView& group : view.groups) {
     if (group.leader.empty()) waits.push_back(WhyLeaderless(view, group.id));
   }
-  if (!waits.empty()) return admin::JoinSome(waits, kShownWaits);
+  if (!waits.empty()) return JoinSome(waits, kShownWaits);
   for (const Outage& outage : view.outages) waits.push_back(outage.reason);
   for (const ServerView& server : view.servers) {
     if (!server.reachable || server.healthy) continue;
     waits.push_back(server.address + " is not ready");
   }
-  return admin::JoinSome(waits, kShownWaits);
+  return JoinSome(waits, kShownWaits);
 }
 
 std::string WhyChanging(const ClusterView& view,
@@ -62,7 +62,7 @@ std::string WhyChanging(const ClusterView& view,
     }
   }
   return waits.empty() ? "the cluster map does not show the change yet"
-                       : admin::JoinSome(waits, kShownWaits);
+                       : JoinSome(waits, kShownWaits);
 }
 
 std::string WhyNotJoined(const ClusterView& view, const std::string& address) {

@@ -3,7 +3,7 @@
 #include "absl/strings/escaping.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
-#include "client/admin/report/text.h"
+#include "kv/text/text.h"
 
 namespace kv739::command::transfer {
 namespace {
@@ -39,13 +39,13 @@ void AppendCsvField(absl::string_view text, std::string* out) {
 }
 
 bool FitsCsv(absl::string_view bytes) {
-  return !absl::StrContains(bytes, '\0') && admin::IsUtf8(bytes);
+  return !absl::StrContains(bytes, '\0') && IsUtf8(bytes);
 }
 
 }  // namespace
 
 void AppendJsonBytes(absl::string_view bytes, std::string* out) {
-  if (!admin::IsUtf8(bytes)) return AppendJsonBase64(bytes, out);
+  if (!IsUtf8(bytes)) return AppendJsonBase64(bytes, out);
   out->push_back('"');
   size_t plain = 0;  // where the bytes begin that are not appended yet
   for (size_t i = 0; i < bytes.size(); ++i) {

@@ -12,9 +12,9 @@
 #include "absl/strings/match.h"
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
-#include "client/admin/report/text.h"
 #include "client/command/transfer/json_splitter.h"
 #include "client/command/transfer/parser.h"
+#include "kv/text/text.h"
 
 namespace kv739::command::transfer {
 namespace {
@@ -182,7 +182,7 @@ void EtcdParser::CheckDocument() {
   if (document_.more || document_.entries < document_.count) {
     json_.Fail(absl::StrCat(
         "the input has only ", document_.entries, " of ",
-        admin::Count(document_.count, "key"),
+        Count(document_.count, "key"),
         "; repeat etcdctl without --limit or --count-only, or import this part "
         "with `jq 'del(.more, .count)'`"));
   }

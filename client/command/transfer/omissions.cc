@@ -2,7 +2,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
-#include "client/admin/report/text.h"
+#include "kv/text/text.h"
 
 namespace kv739::command::transfer {
 namespace {
@@ -18,8 +18,8 @@ void CountKey(const std::string& key, Omissions::Keys* keys) {
 
 std::string LeftOut(const Omissions::Keys& keys, absl::string_view which,
                     absl::string_view advice) {
-  return absl::StrCat("left out ", admin::Count(keys.count, "key"), " ", which,
-                      " (", absl::StrJoin(keys.examples, ", "),
+  return absl::StrCat("left out ", Count(keys.count, "key"), " ", which, " (",
+                      absl::StrJoin(keys.examples, ", "),
                       keys.count > kExampleKeys ? ", ..." : "", "); ", advice);
 }
 
@@ -36,8 +36,7 @@ void Omissions::Add(const Record& record) {
       ++vanished;
       break;
     case Omission::kOtherType: {
-      const std::string type =
-          admin::Escape(record.type.substr(0, kMaxTypeBytes));
+      const std::string type = Escape(record.type.substr(0, kMaxTypeBytes));
       const bool fits =
           other_types.size() < kMaxTypes || other_types.contains(type);
       CountKey(record.key, &other_types[fits ? type : "other"]);
@@ -63,7 +62,7 @@ std::vector<std::string> Omissions::Describe() const {
                             "only strings and hashes are imported"));
   }
   if (vanished > 0) {
-    lines.push_back(absl::StrCat("left out ", admin::Count(vanished, "key"),
+    lines.push_back(absl::StrCat("left out ", Count(vanished, "key"),
                                  " that expired or disappeared during the "
                                  "scan"));
   }

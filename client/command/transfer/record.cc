@@ -1,8 +1,8 @@
 #include "client/command/transfer/record.h"
 
 #include "absl/strings/str_cat.h"
-#include "client/admin/report/text.h"
 #include "client/lib739kv.h"
+#include "kv/text/text.h"
 
 namespace kv739::command::transfer {
 
@@ -25,7 +25,7 @@ std::string SizeProblem(size_t key_size, size_t value_size) {
 
 std::string Excerpt(absl::string_view bytes) {
   constexpr size_t kShown = 60;
-  return absl::StrCat("'", admin::Escape(bytes.substr(0, kShown)),
+  return absl::StrCat("'", Escape(bytes.substr(0, kShown)),
                       bytes.size() > kShown ? "...'" : "'");
 }
 

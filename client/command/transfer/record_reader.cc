@@ -5,7 +5,7 @@
 #include "absl/strings/ascii.h"
 #include "absl/strings/match.h"
 #include "absl/strings/strip.h"
-#include "client/admin/report/text.h"
+#include "kv/text/text.h"
 
 namespace kv739::command::transfer {
 namespace {
@@ -29,7 +29,7 @@ absl::string_view TextProblem(absl::string_view text) {
     return "found a NUL byte; the input must be UTF-8 text, or UTF-16 with a "
            "byte order mark";
   }
-  if (admin::IsUtf8(text)) return "";
+  if (IsUtf8(text)) return "";
   return "found bytes that are not valid Unicode; save the file as UTF-8, and "
          "use base64 for binary data";
 }

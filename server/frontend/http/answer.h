@@ -13,7 +13,7 @@
 namespace kv739::gateway {
 
 // Bytes that are no text are replaced: who must not lose them gives them as
-// admin::ValueJson().
+// ValueJson().
 http::Response JsonAnswer(const Json& json, int status = 200);
 // The two steps of JsonAnswer(), for a response that is built in parts.
 std::string JsonText(const Json& json);

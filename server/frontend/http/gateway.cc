@@ -4,29 +4,29 @@
 
 #include "absl/algorithm/container.h"
 #include "absl/strings/match.h"
-#include "client/admin/report/transaction_json.h"
-#include "server/frontend/http/actions.h"
+#include "kv/text/transaction_json.h"
+#include "server/frontend/http/admin/cluster_history.h"
+#include "server/frontend/http/admin/cluster_state.h"
+#include "server/frontend/http/admin/namespaces.h"
+#include "server/frontend/http/admin/steering.h"
+#include "server/frontend/http/admin/whoami.h"
 #include "server/frontend/http/answer.h"
 #include "server/frontend/http/assets.h"
-#include "server/frontend/http/batch.h"
-#include "server/frontend/http/batch_run.h"
-#include "server/frontend/http/cluster_history.h"
-#include "server/frontend/http/cluster_state.h"
-#include "server/frontend/http/folders.h"
+#include "server/frontend/http/compat/older_routes.h"
 #include "server/frontend/http/guard.h"
 #include "server/frontend/http/host_names.h"
 #include "server/frontend/http/key_client.h"
-#include "server/frontend/http/keys.h"
-#include "server/frontend/http/namespaces.h"
+#include "server/frontend/http/keys/actions.h"
+#include "server/frontend/http/keys/batch.h"
+#include "server/frontend/http/keys/batch_run.h"
+#include "server/frontend/http/keys/folders.h"
+#include "server/frontend/http/keys/keys.h"
+#include "server/frontend/http/keys/range.h"
+#include "server/frontend/http/keys/scan.h"
+#include "server/frontend/http/keys/transaction.h"
 #include "server/frontend/http/note_answer.h"
-#include "server/frontend/http/older_routes.h"
-#include "server/frontend/http/range.h"
 #include "server/frontend/http/request.h"
-#include "server/frontend/http/scan.h"
-#include "server/frontend/http/steering.h"
-#include "server/frontend/http/transaction.h"
-#include "server/frontend/http/watch.h"
-#include "server/frontend/http/whoami.h"
+#include "server/frontend/http/watch/watch.h"
 
 namespace kv739::gateway {
 namespace {
@@ -88,6 +88,7 @@ class Gateway::Impl {
     std::string path;
     Access access;
     http::Handler handler;
+    http::PathOptions options = {};  // the same for all writes of a path
   };
   std::vector<Route> Table();
 
@@ -186,10 +187,15 @@ std::vector<Gateway::Impl::Route> Gateway::Impl::Table() {
   const auto older = [this](auto route) -> http::Handler {
     return std::bind_front(route, &older_);
   };
+  // Writes through WriteKey() obey If-Match and If-None-Match.
+  constexpr http::PathOptions kConditions = {.obeys_conditions = true};
+  constexpr http::PathOptions kConditionsAndTtl = {.obeys_conditions = true,
+                                                   .obeys_ttl = true};
   std::vector<Route> table = {
       {"GET", "/v1/kv/{key}", Access::kKnown, keys(GetKey)},
-      {"PUT", "/v1/kv/{key}", Access::kWrite, keys(PutKey)},
-      {"DELETE", "/v1/kv/{key}", Access::kWrite, keys(DeleteKey)},
+      {"PUT", "/v1/kv/{key}", Access::kWrite, keys(PutKey), kConditionsAndTtl},
+      {"DELETE", "/v1/kv/{key}", Access::kWrite, keys(DeleteKey),
+       kConditionsAndTtl},
       {"GET", "/v1/scan", Access::kKnown, keys(Scan)},
       {"GET", "/v1/range", Access::kKnown, keys(GetRange)},
       {"GET", "/v1/range/count", Access::kKnown, keys(CountRange)},
@@ -198,8 +204,11 @@ std::vector<Gateway::Impl::Route> Gateway::Impl::Table() {
        std::bind_front(&Impl::Folders, this)},
       {"POST", "/v1/batch", Access::kKnown,
        std::bind_front(&Impl::Batch, this)},
-      {"POST", "/v1/txn", Access::kKnown,
-       std::bind_front(&Impl::Transaction, this)},
+      {"POST",
+       "/v1/txn",
+       Access::kKnown,
+       std::bind_front(&Impl::Transaction, this),
+       {.body_bytes = kMaxTransactionJsonBytes}},
       {"GET", "/v1/watch", Access::kKnown, keys(WatchKeys)},
       {"GET", "/v1/status", Access::kKnown, state(&ClusterState::GetStatus)},
       {"GET", "/v1/check", Access::kAdmin,
@@ -234,20 +243,28 @@ std::vector<Gateway::Impl::Route> Gateway::Impl::Table() {
          reply(Asset(OpenApiText(), "application/json"));
        }},
       {"GET", "/api/kv/{key}", Access::kKnown, older(&OlderRoutes::GetText)},
-      {"POST", "/api/kv/{key}", Access::kWrite, older(&OlderRoutes::PutText)},
-      {"PUT", "/api/kv/{key}", Access::kWrite, older(&OlderRoutes::PutText)},
+      {"POST", "/api/kv/{key}", Access::kWrite, older(&OlderRoutes::PutText),
+       kConditions},
+      {"PUT", "/api/kv/{key}", Access::kWrite, older(&OlderRoutes::PutText),
+       kConditions},
       {"DELETE", "/api/kv/{key}", Access::kWrite,
-       older(&OlderRoutes::DeleteText)},
+       older(&OlderRoutes::DeleteText), kConditions},
       {"GET", "/api/kv/workers", Access::kRead, older(&OlderRoutes::Workers)},
       {"GET", "/api/kv/worker/{id}", Access::kRead,
        older(&OlderRoutes::WorkerKeys)},
       {"GET", "/get", Access::kKnown, older(&OlderRoutes::Get)},
-      {"POST", "/set", Access::kWrite, older(&OlderRoutes::Set)},
-      {"DELETE", "/delete", Access::kWrite, older(&OlderRoutes::Delete)},
+      {"POST", "/set", Access::kWrite, older(&OlderRoutes::Set), kConditions},
+      {"DELETE", "/delete", Access::kWrite, older(&OlderRoutes::Delete),
+       kConditions},
   };
   for (const kv::Action action : ActionsWithRoutes()) {
-    table.push_back({"POST", PathBeforeKey(action) + "{key}", Access::kWrite,
-                     keys(std::bind_front(RunAction, action))});
+    const bool takes_version =
+        (kv::RowOf(action).options & kv::MaskOf(kv::Option::kIfVersion)) != 0;
+    table.push_back({"POST",
+                     PathBeforeKey(action) + "{key}",
+                     Access::kWrite,
+                     keys(std::bind_front(RunAction, action)),
+                     {.obeys_conditions = takes_version, .obeys_ttl = true}});
   }
   return table;
 }
@@ -255,6 +272,10 @@ std::vector<Gateway::Impl::Route> Gateway::Impl::Table() {
 void Gateway::Impl::AddRoute(http::Server* server, Route route) {
   if (const size_t key = route.path.find('{'); key != std::string::npos) {
     route.path.replace(key, std::string::npos, "*");
+  }
+  route.options.is_public = route.access == Access::kAnybody;
+  if (route.options.is_public || absl::string_view(route.method) != "GET") {
+    server->SetPathOptions(route.path, route.options);
   }
   server->Route(
       route.method, route.path,
@@ -286,7 +307,10 @@ void Gateway::Impl::AddRoutes(http::Server* server) {
                         reply(ConsoleAnswer(file));
                       }});
   }
-  // Whoever probes may call us as he likes.
+  // A probe may use any host name, and any credentials.
+  for (const char* path : {"/livez", "/readyz"}) {
+    server->SetPathOptions(path, {.is_public = true});
+  }
   server->Route(
       "GET", "/livez", [this](const http::Request&, http::Reply reply) {
         reply(HealthAnswer(WhyNotAlive(parts_.health.server().condition)));
@@ -305,28 +329,6 @@ Gateway::Gateway(const GatewayOptions& options, GatewayParts parts)
 Gateway::~Gateway() = default;
 void Gateway::AddRoutes(http::Server* server) const {
   impl_->AddRoutes(server);
-  for (const char* path :
-       {"/livez", "/readyz", "/openapi.json", "/v1/whoami"}) {
-    server->SetPathOptions(path, {.is_public = true});
-  }
-  for (const ConsoleFile& file : ConsoleFiles()) {
-    server->SetPathOptions(file.path, {.is_public = true});
-  }
-  // Their writes go through WriteKey().
-  for (const char* path : {"/api/kv/*", "/set", "/delete"}) {
-    server->SetPathOptions(path, {.obeys_conditions = true});
-  }
-  server->SetPathOptions("/v1/kv/*",
-                         {.obeys_conditions = true, .obeys_ttl = true});
-  for (const kv::Action action : ActionsWithRoutes()) {
-    const bool takes_version =
-        (kv::RowOf(action).options & kv::MaskOf(kv::Option::kIfVersion)) != 0;
-    server->SetPathOptions(
-        PathBeforeKey(action) + "*",
-        {.obeys_conditions = takes_version, .obeys_ttl = true});
-  }
-  server->SetPathOptions("/v1/txn",
-                         {.body_bytes = admin::kMaxTransactionJsonBytes});
 }
 void Gateway::Stop() { impl_->Stop(); }
 

@@ -8,9 +8,12 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
+#include "absl/strings/str_replace.h"
 #include "absl/strings/str_split.h"
-#include "client/admin/report/operation_json.h"
+#include "kv/base/percent_encoding.h"
 #include "kv/base/types.h"
+#include "kv/text/operation_json.h"
+#include "kv/text/units.h"
 
 namespace kv739::gateway {
 namespace {
@@ -30,7 +33,7 @@ VersionMatch ParseVersionMatch(const std::string* header, bool weak_matches) {
     // People forget the quotes.
     if (absl::ConsumePrefix(&tag, "\"")) absl::ConsumeSuffix(&tag, "\"");
     uint64_t version = 0;
-    if (admin::ParseDigits(tag, &version)) match.versions.push_back(version);
+    if (ParseDigits(tag, &version)) match.versions.push_back(version);
   }
   return match;
 }
@@ -40,22 +43,14 @@ VersionMatch ParseVersionMatch(const std::string* header, bool weak_matches) {
 absl::StatusOr<std::string> PercentDecode(absl::string_view text, Part part) {
   std::string out;
   out.reserve(text.size());
-  for (size_t i = 0; i < text.size(); ++i) {
-    if (text[i] == '+' && part == Part::kQuery) {
-      out += ' ';
-    } else if (text[i] != '%') {
-      out += text[i];
-    } else if (i + 2 < text.size() && absl::ascii_isxdigit(text[i + 1]) &&
-               absl::ascii_isxdigit(text[i + 2])) {
-      out += absl::HexStringToBytes(text.substr(i + 1, 2));
-      i += 2;
-    } else {
-      return Wrong(
-          "a % in the URL is not followed by two hexadecimal digits; write a "
-          "literal % as %25");
-    }
-  }
-  return out;
+  const bool valid =
+      part == Part::kQuery
+          ? AppendPercentDecoded(absl::StrReplaceAll(text, {{"+", " "}}), &out)
+          : AppendPercentDecoded(text, &out);
+  if (valid) return out;
+  return Wrong(
+      "a % in the URL is not followed by two hexadecimal digits; write a "
+      "literal % as %25");
 }
 
 absl::StatusOr<std::string> KeyInPath(absl::string_view path,
@@ -116,7 +111,7 @@ absl::StatusOr<size_t> Parameters::Count(const std::string& name,
   const std::string* const value = Find(name);
   if (value == nullptr) return left_out;
   uint64_t number = 0;
-  if (admin::ParseDigits(*value, &number) && number >= 1 && number <= max) {
+  if (ParseDigits(*value, &number) && number >= 1 && number <= max) {
     return number;
   }
   return Wrong(
@@ -127,11 +122,11 @@ absl::Status ReadTtl(const http::Request& request, const Parameters& parameters,
                      kv::Step* write) {
   absl::Status status;
   if (const std::string* const digits = parameters.Find("ttl_ms")) {
-    status = admin::SetOption(kv::Option::kTtl, *digits, &write->options);
+    status = SetOption(kv::Option::kTtl, *digits, &write->options);
   }
   for (const std::string* const text :
        {parameters.Find("ttl"), request.FindHeader("kv739-ttl")}) {
-    if (text != nullptr) status.Update(admin::SetTtl(*text, write));
+    if (text != nullptr) status.Update(SetTtl(*text, write));
   }
   if (status.ok() && write->action == kv::Action::kTouch &&
       !write->options.Has(kv::Option::kTtl) &&
@@ -185,7 +180,7 @@ absl::Status ParseCursor(absl::string_view word, kv::ScanRequest* position) {
       absl::StrSplit(word, absl::MaxSplits('-', 1));
   uint64_t slot = 0;
   std::optional<std::string> from = KeyFromHex(halves.second);
-  if (!admin::ParseDigits(halves.first, &slot) || slot >= kv::kSlotCount ||
+  if (!ParseDigits(halves.first, &slot) || slot >= kv::kSlotCount ||
       !absl::StrContains(word, '-') || !from) {
     return Wrong(
         "invalid cursor; use the cursor that the previous page returned");

@@ -13,8 +13,8 @@
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "absl/strings/string_view.h"
-#include "client/admin/report/json_fields.h"
 #include "kv/request/request.h"
+#include "kv/text/json_fields.h"
 #include "server/http/message.h"
 
 namespace kv739::gateway {
@@ -87,9 +87,6 @@ std::optional<std::string> KeyFromHex(absl::string_view digits);
 std::string CursorWord(const kv::ScanRequest& position);
 // Sets only `slot` and `from`.
 absl::Status ParseCursor(absl::string_view word, kv::ScanRequest* position);
-
-using admin::BytesOf;
-using admin::ParseObject;
 
 }  // namespace kv739::gateway
 

@@ -1,5 +1,5 @@
 // A lock on a scripted runtime.
-#include "client/lock.h"
+#include "client/coordination/lock.h"
 
 #include <gtest/gtest.h>
 

@@ -8,7 +8,7 @@ kv739_tests(command_tests PREFIX command_
     records_test.cc transfer_test.cc backup_arguments_test.cc
   SUPPORT fake_cluster.cc
   SECOND status_test.cc ${bench_tests}
-  COVERS client/command/ client/admin/report/
+  COVERS client/command/ client/admin/report/ kv/text/
   LIBS kv739_command kv739_fake_server LABELS command unit)
 # With calls of a library that is none.
 kv739_tests(command_data_tests PREFIX command_

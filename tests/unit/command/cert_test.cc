@@ -10,9 +10,9 @@
 #include <string>
 #include <vector>
 
-#include "client/admin/report/text.h"
 #include "client/command/certificates.h"
 #include "kv/net/tls.h"
+#include "kv/text/text.h"
 #include "tests/unit/command/harness.h"
 
 namespace kv739::command {

@@ -10,8 +10,8 @@
 #include "absl/strings/str_replace.h"
 #include "absl/strings/str_split.h"
 #include "absl/time/clock.h"
-#include "client/admin/report/text.h"
 #include "kv/base/types.h"
+#include "kv/text/text.h"
 #include "tests/unit/command/fake_cluster.h"
 #include "tests/unit/command/harness.h"
 
@@ -109,7 +109,7 @@ TEST_F(StatusTest, SizesCountEachGroupOnceAndFitTheScreen) {
   const std::vector<std::string> lines = absl::StrSplit(text, '\n');
   EXPECT_LT(lines.size(), 75u) << text;
   for (const std::string& line : lines) {
-    EXPECT_LE(admin::DisplayWidth(line), 100) << line;
+    EXPECT_LE(DisplayWidth(line), 100) << line;
   }
 }
 

@@ -1,20 +1,17 @@
 // Characters, tables, JSON of values, percentiles.
-#include "client/admin/report/text.h"
+#include "kv/text/text.h"
 
 #include <gtest/gtest.h>
 
-#include "client/admin/report/value_json.h"
 #include "client/command/base/admin_names.h"
 #include "client/command/ping_stats.h"
 #include "client/command/report/table.h"
+#include "kv/text/value_json.h"
 
 namespace kv739::command {
 namespace {
 
-using admin::DisplayWidth;
-using admin::IsUtf8;
-
-const bool kLocale = (admin::InitLocale(), true);
+const bool kLocale = (InitLocale(), true);
 
 TEST(Text, Utf8) {
   EXPECT_TRUE(IsUtf8(""));

@@ -13,8 +13,8 @@
 #include <cstring>
 
 #include "absl/strings/str_cat.h"
-#include "client/admin/report/text.h"
 #include "client/admin/steady_time.h"
+#include "kv/text/text.h"
 
 namespace kv739::command::transfer::redis {
 namespace {
@@ -25,7 +25,7 @@ absl::Status SocketError(absl::string_view what, int error) {
 
 absl::Status TlsFileError(absl::string_view what, const std::string& path) {
   return absl::InvalidArgumentError(absl::StrCat(
-      "cannot load the ", what, " ", admin::Escape(path), ": ", TlsError()));
+      "cannot load the ", what, " ", Escape(path), ": ", TlsError()));
 }
 
 absl::Status LoadTlsFiles(const TlsFiles& files, SSL_CTX* context) {

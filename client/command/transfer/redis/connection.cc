@@ -6,7 +6,7 @@
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
-#include "client/admin/report/text.h"
+#include "kv/text/text.h"
 
 namespace kv739::command::transfer::redis {
 namespace {
@@ -37,7 +37,7 @@ redisReader* NewBoundedReader() {
 }
 
 std::string Printable(absl::string_view text) {
-  return admin::Escape(text.substr(0, 200));
+  return Escape(text.substr(0, 200));
 }
 
 }  // namespace

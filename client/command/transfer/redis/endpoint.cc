@@ -7,12 +7,12 @@
 #include <utility>
 
 #include "absl/strings/ascii.h"
-#include "absl/strings/escaping.h"
 #include "absl/strings/match.h"
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
-#include "client/admin/report/text.h"
+#include "kv/base/percent_encoding.h"
+#include "kv/text/text.h"
 
 namespace kv739::command::transfer::redis {
 namespace {
@@ -31,22 +31,6 @@ absl::Status BadUrl(absl::string_view part) {
       absl::StrCat("the URL has an invalid ", part,
                    "; expected redis://[USER@]HOST[:PORT][/DATABASE], or "
                    "rediss:// for TLS"));
-}
-
-bool PercentDecode(absl::string_view text, std::string* out) {
-  while (!text.empty()) {
-    if (text.front() != '%') {
-      out->push_back(text.front());
-      text.remove_prefix(1);
-    } else if (text.size() >= 3 && absl::ascii_isxdigit(text[1]) &&
-               absl::ascii_isxdigit(text[2])) {
-      *out += absl::HexStringToBytes(text.substr(1, 2));
-      text.remove_prefix(3);
-    } else {
-      return false;
-    }
-  }
-  return true;
 }
 
 }  // namespace
@@ -72,8 +56,8 @@ absl::StatusOr<Endpoint> ParseUrl(absl::string_view url) {
   // The last one: people do not escape '@' and '/' in passwords.
   if (const size_t at = rest.rfind('@'); at != absl::string_view::npos) {
     const auto [user, password] = SplitOnce(rest.substr(0, at), ":");
-    if (!PercentDecode(user, &endpoint.user) ||
-        !PercentDecode(password, &endpoint.password)) {
+    if (!AppendPercentDecoded(user, &endpoint.user) ||
+        !AppendPercentDecoded(password, &endpoint.password)) {
       return BadUrl("user or password (write % as %25)");
     }
     rest.remove_prefix(at + 1);
@@ -98,13 +82,13 @@ absl::StatusOr<std::string> ReadPassword(const std::string& path) {
   if (!file.is_open() || file.bad()) {
     const char* why = std::strerror(errno);
     return absl::InvalidArgumentError(
-        absl::StrCat("cannot read ", admin::Escape(path), ": ", why));
+        absl::StrCat("cannot read ", Escape(path), ": ", why));
   }
   text.resize(
       std::min(static_cast<size_t>(file.gcount()), text.find_first_of("\r\n")));
   if (text.empty() || text.size() > kMaxPasswordBytes) {
-    return absl::InvalidArgumentError(absl::StrCat(
-        admin::Escape(path), ": the first line must be the password"));
+    return absl::InvalidArgumentError(
+        absl::StrCat(Escape(path), ": the first line must be the password"));
   }
   return text;
 }

@@ -7,8 +7,8 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
 #include "absl/strings/strip.h"
-#include "client/admin/report/text.h"
 #include "client/command/transfer/record.h"
+#include "kv/text/text.h"
 
 namespace kv739::command::transfer::redis {
 namespace {
@@ -133,13 +133,13 @@ absl::StatusOr<std::vector<std::string>> NoteMissedKeys(Connection* connection,
     uint64_t keys = 0;
     if (parts.size() >= 3 && absl::SimpleAtoi(parts[0], &number) &&
         absl::SimpleAtoi(parts[2], &keys) && number != database && keys > 0) {
-      others.push_back(absl::StrCat("database ", number, " has ",
-                                    admin::Count(keys, "key")));
+      others.push_back(
+          absl::StrCat("database ", number, " has ", Count(keys, "key")));
     }
   }
   if (others.empty()) return notes;
   notes.push_back(absl::StrCat(
-      "reading only database ", database, " (", admin::JoinSome(others, 15),
+      "reading only database ", database, " (", JoinSome(others, 15),
       "); end the URL with /NUMBER to import another"));
   return notes;
 }

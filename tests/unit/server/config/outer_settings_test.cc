@@ -184,7 +184,7 @@ TEST(Settings, WrongTypesAreNamed) {
                 HasSubstr("2:12: raft.tick_ms: expected a whole number"))
         << number;
   }
-  for (const char* size : {"MiB", "5XB", "-5MiB", "17179869184GiB", "1.5MiB"}) {
+  for (const char* size : {"MiB", "5XB", "-5MiB", "17179869184GiB", "infMiB"}) {
     EXPECT_THAT(ErrorOf(absl::StrCat("storage:\n  wal_segment_bytes: ", size)),
                 HasSubstr("expected a size such as 1048576 or 64MiB"))
         << size;

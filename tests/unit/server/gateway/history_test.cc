@@ -7,7 +7,7 @@
 #include <array>
 #include <string>
 
-#include "server/frontend/http/history_table.h"
+#include "server/frontend/http/admin/history_table.h"
 
 namespace kv739::gateway {
 namespace {

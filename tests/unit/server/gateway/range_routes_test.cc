@@ -13,12 +13,12 @@
 
 #include "absl/strings/str_cat.h"
 #include "kv/request/transaction.h"
-#include "server/frontend/http/batch_run.h"
-#include "server/frontend/http/folders.h"
-#include "server/frontend/http/keys.h"
-#include "server/frontend/http/range.h"
+#include "server/frontend/http/keys/batch_run.h"
+#include "server/frontend/http/keys/folders.h"
+#include "server/frontend/http/keys/keys.h"
+#include "server/frontend/http/keys/range.h"
+#include "server/frontend/http/keys/transaction.h"
 #include "server/frontend/http/request.h"
-#include "server/frontend/http/transaction.h"
 #include "server/http/producer.h"
 #include "tests/support/certificates.h"
 

@@ -7,7 +7,7 @@
 #include <string>
 
 #include "absl/strings/str_cat.h"
-#include "client/admin/report/operation_json.h"
+#include "kv/text/operation_json.h"
 
 namespace kv739::gateway {
 namespace {
@@ -111,12 +111,12 @@ TEST(Body, IsAnObjectWithKnownFields) {
   EXPECT_EQ(BytesOf(*body, "key").value(), "\xc3\xa9");
   EXPECT_EQ(BytesOf(*body, "value").value(), std::string("\0\xff", 2));
   kv::Step step;
-  EXPECT_TRUE(admin::ReadOptions({{"if_version", "7"}}, &step).ok());
+  EXPECT_TRUE(ReadOptions({{"if_version", "7"}}, &step).ok());
   EXPECT_EQ(step.options.Get(kv::Option::kIfVersion), 7u);
   EXPECT_THAT(ProblemOf(BytesOf(*body, "other").status()),
               HasSubstr("'other' is missing"));
   for (const Json& bad : {Json("x"), Json(-1), Json(1.5), Json(nullptr)}) {
-    EXPECT_FALSE(admin::ReadOptions({{"if_version", bad}}, &step).ok()) << bad;
+    EXPECT_FALSE(ReadOptions({{"if_version", bad}}, &step).ok()) << bad;
   }
   EXPECT_THAT(ProblemOf(ParseObject("{\"ttl\":1}", {"key"}).status()),
               HasSubstr("unknown field 'ttl'"));

@@ -9,10 +9,10 @@
 
 #include "absl/strings/ascii.h"
 #include "absl/strings/str_cat.h"
-#include "server/frontend/http/actions.h"
-#include "server/frontend/http/cluster_state.h"
+#include "server/frontend/http/admin/cluster_state.h"
+#include "server/frontend/http/compat/workers.h"
 #include "server/frontend/http/gateway.h"
-#include "server/frontend/http/workers.h"
+#include "server/frontend/http/keys/actions.h"
 
 namespace kv739::gateway {
 

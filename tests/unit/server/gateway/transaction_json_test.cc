@@ -1,5 +1,5 @@
 // Transactions, times to live and events, as users write and read them.
-#include "client/admin/report/transaction_json.h"
+#include "kv/text/transaction_json.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>

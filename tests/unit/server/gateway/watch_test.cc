@@ -8,8 +8,8 @@
 #include <utility>
 
 #include "kv/watch/cursor.h"
-#include "server/frontend/http/event_stream.h"
-#include "server/frontend/http/long_poll.h"
+#include "server/frontend/http/watch/event_stream.h"
+#include "server/frontend/http/watch/long_poll.h"
 #include "server/request/watch_opener.h"
 #include "tests/support/certificates.h"
 

@@ -1,0 +1,202 @@
+#include "server/frontend/http/compat/older_routes.h"
+
+#include <string>
+#include <utility>
+
+#include "absl/strings/str_cat.h"
+#include "absl/strings/str_join.h"
+#include "kv/text/operation_json.h"
+#include "kv/text/value_json.h"
+#include "server/frontend/http/answer.h"
+#include "server/frontend/http/compat/workers.h"
+#include "server/frontend/http/keys/key_write.h"
+#include "server/frontend/http/keys/scan.h"
+#include "server/frontend/http/request.h"
+#include "server/http/error.h"
+
+namespace kv739::gateway {
+namespace {
+
+constexpr absl::string_view kTextPath = "/api/kv/";
+constexpr absl::string_view kWorkerPath = "/api/kv/worker/";
+
+absl::StatusOr<std::string> TextKey(const http::Request& request) {
+  const auto parameters = Parameters::Parse(request.query, {});
+  if (!parameters.ok()) return parameters.status();
+  return KeyInPath(request.path, kTextPath);
+}
+
+// Of ?key=...
+absl::StatusOr<std::string> QueryKey(const http::Request& request) {
+  const auto parameters = Parameters::Parse(request.query, {"key"});
+  if (!parameters.ok()) return parameters.status();
+  const std::string* const key = parameters->Find("key");
+  if (key == nullptr) {
+    return absl::InvalidArgumentError("the parameter 'key' is missing");
+  }
+  return *key;
+}
+
+std::string Stored(const Placement& placement) {
+  return absl::StrCat("Stored successfully. {Synchronous Replicas: [",
+                      absl::StrJoin(placement.synchronous, ", "),
+                      "]}, {Asynchronous Replica: ",
+                      placement.asynchronous.empty()
+                          ? "none"
+                          : absl::StrJoin(placement.asynchronous, ", "),
+                      "}");
+}
+
+http::Response SetResponse(absl::string_view key, const kv::Result& result) {
+  Json json = {{"key", ValueJson(key)}};
+  AddVersion(result.version, &json);
+  json["existed"] = result.found;
+  return JsonAnswer(json);
+}
+
+}  // namespace
+
+void OlderRoutes::GetText(const http::Request& request,
+                          http::Reply reply) const {
+  const auto key = TextKey(request);
+  if (!key.ok()) return reply(BadRequest(key.status()));
+  client_for_(request).Execute(
+      KeyRequest(kv::Action::kGet, *key),
+      [this, reply = std::move(reply)](kv::Result& result) mutable {
+        if (!result.ok()) return reply(Failure(result));
+        if (!result.found) return reply(NoSuchKey());
+        reply(TextAnswer(absl::StrCat("Value: ", result.value, " (Source: ",
+                                      WorkerAt(*map_(), result.leader), ")")));
+      });
+}
+
+void OlderRoutes::PutText(const http::Request& request,
+                          http::Reply reply) const {
+  auto key = TextKey(request);
+  if (!key.ok()) return reply(BadRequest(key.status()));
+  kv::Request set = KeyRequest(kv::Action::kPut, *key, request.body);
+  set.options.Set(kv::Option::kBlind);
+  WriteKey(
+      client_for_(request), request, std::move(set),
+      [this, key = *key](const kv::Result& result) {
+        return TextAnswer(
+            Stored(PlacementOf(*map_(), key, result.leader, is_up_)));
+      },
+      std::move(reply));
+}
+
+void OlderRoutes::DeleteText(const http::Request& request,
+                             http::Reply reply) const {
+  const auto key = TextKey(request);
+  if (!key.ok()) return reply(BadRequest(key.status()));
+  WriteKey(
+      client_for_(request), request, KeyRequest(kv::Action::kDelete, *key),
+      [](const kv::Result& result) {
+        return !result.found ? NoSuchKey()
+                             : TextAnswer("Deleted successfully.");
+      },
+      std::move(reply));
+}
+
+void OlderRoutes::Workers(const http::Request& request,
+                          http::Reply reply) const {
+  const auto parameters = Parameters::Parse(request.query, {});
+  if (!parameters.ok()) return reply(BadRequest(parameters.status()));
+  Json json = Json::array();
+  const Map map = map_();
+  for (const Worker& worker : WorkersOf(*map)) {
+    if (!is_up_(worker.node->id)) continue;
+    json.push_back(
+        {{"id", worker.name}, {"server", worker.node->address.ToString()}});
+  }
+  reply(JsonAnswer(json));
+}
+
+void OlderRoutes::WorkerKeys(const http::Request& request,
+                             http::Reply reply) const {
+  const auto parameters = Parameters::Parse(request.query, {"limit", "after"});
+  if (!parameters.ok()) return reply(BadRequest(parameters.status()));
+  const auto limit = parameters->Count("limit", kDefaultPage, kLargestPage);
+  if (!limit.ok()) return reply(BadRequest(limit.status()));
+  const std::string* const after = parameters->Find("after");
+  PageRequest page;
+  const absl::Status cursor =
+      ParseCursor(after == nullptr ? "" : *after, &page.scan);
+  if (!cursor.ok()) return reply(BadRequest(cursor));
+  const absl::string_view name =
+      absl::string_view(request.path).substr(kWorkerPath.size());
+  const Map map = map_();
+  for (const Worker& worker : WorkersOf(*map)) {
+    if (worker.name != name) continue;
+    page.limit = *limit;
+    page.slots = SlotsOf(*map, worker);
+    page.function = map->slot_function;
+    page.begin = {{"worker", worker.name},
+                  {"server", worker.node->address.ToString()}};
+    return GivePage(client_for_(request), std::move(page),
+                    request.response_memory, std::move(reply));
+  }
+  reply(http::Error(404, "no_such_worker",
+                    absl::StrCat("there is no worker '", name, "'"),
+                    "/api/kv/workers lists them"));
+}
+
+void OlderRoutes::Get(const http::Request& request, http::Reply reply) const {
+  const auto key = QueryKey(request);
+  if (!key.ok()) return reply(BadRequest(key.status()));
+  client_for_(request).Execute(
+      KeyRequest(kv::Action::kGet, *key),
+      [key = *key, reply = std::move(reply)](kv::Result& result) mutable {
+        if (!result.ok()) return reply(Failure(result));
+        if (!result.found) return reply(NoSuchKey());
+        Json json = {{"key", ValueJson(key)},
+                     {"value", ValueJson(result.value)}};
+        AddVersion(result.version, &json);
+        AddExpiry(result.ttl_ms, result.expiry, &json);
+        if (result.type == kv::ValueType::kHash) json["hash"] = true;
+        reply(JsonAnswer(json));
+      },
+      KeyClient::Callback::kSlow);
+}
+
+void OlderRoutes::Set(const http::Request& request, http::Reply reply) const {
+  if (const absl::Status s = RejectTtlParameter(request.query); !s.ok()) {
+    return reply(BadRequest(s));
+  }
+  const auto body = ParseObject(request.body, {"key", "value", "if_version"});
+  if (!body.ok()) return reply(BadRequest(body.status()));
+  const auto key = BytesOf(*body, "key");
+  if (!key.ok()) return reply(BadRequest(key.status()));
+  const auto value = BytesOf(*body, "value");
+  if (!value.ok()) return reply(BadRequest(value.status()));
+  if (value->size() > kv::kMaxValueBytes) {
+    return reply(ValueTooLong(value->size()));
+  }
+  kv::Request put = KeyRequest(kv::Action::kPut, *key, *value);
+  if (const absl::Status s = ReadOptions(*body, &put); !s.ok()) {
+    return reply(BadRequest(s));
+  }
+  const bool conditional = put.IsConditional();
+  WriteKey(
+      client_for_(request), request, std::move(put),
+      [key = *key, conditional](const kv::Result& result) {
+        return conditional && !result.swapped
+                   ? VersionDiffers(409, result.version)
+                   : SetResponse(key, result);
+      },
+      std::move(reply));
+}
+
+void OlderRoutes::Delete(const http::Request& request,
+                         http::Reply reply) const {
+  const auto key = QueryKey(request);
+  if (!key.ok()) return reply(BadRequest(key.status()));
+  WriteKey(
+      client_for_(request), request, KeyRequest(kv::Action::kDelete, *key),
+      [](const kv::Result& result) {
+        return JsonAnswer({{"existed", result.found}});
+      },
+      std::move(reply));
+}
+
+}  // namespace kv739::gateway

@@ -1,0 +1,213 @@
+#include "server/frontend/http/keys/folders.h"
+
+#include <algorithm>
+#include <atomic>
+#include <memory>
+#include <optional>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "absl/time/time.h"
+#include "kv/request/range.h"
+#include "kv/text/value_json.h"
+#include "server/base/clock.h"
+#include "server/frontend/http/answer.h"
+#include "server/frontend/http/keys/folder_listing.h"
+#include "server/frontend/http/keys/range_query.h"
+#include "server/frontend/http/keys/scan.h"
+#include "server/frontend/http/request.h"
+
+namespace kv739::gateway {
+namespace {
+
+// A slow page costs about the same whatever its size, so these are full, and
+// few. A fast page is short while it is likely to end in a large folder.
+constexpr int kMostSlowFolderPages = 16;
+constexpr uint32_t kShortFolderPage = 100;
+constexpr absl::Duration kFolderRangeTime = absl::Seconds(1);
+constexpr uint64_t kMostFolderKeys = 100'000;
+constexpr absl::Duration kFolderScanTime = absl::Seconds(2);
+// A scan without values does not report their sizes, so the listed keys are
+// read: a few at a time, and only up to these bounds.
+constexpr size_t kSizesAtOnce = 8;
+constexpr uint64_t kMostSizedBytes = 8 << 20;
+constexpr absl::Duration kSizingTime = absl::Seconds(1);
+
+// One step runs at a time, except for the reads of one round of Measure().
+class FolderScan : public std::enable_shared_from_this<FolderScan> {
+ public:
+  FolderScan(KeyClient client, FolderListing listing,
+             std::shared_ptr<http::MemoryBudget> memory, http::Reply reply)
+      : client_(std::move(client)),
+        listing_(std::move(listing)),
+        memory_(std::move(memory)),
+        reply_(std::move(reply)) {}
+
+  void ReadRange(kv::ScanRequest range) {
+    range.keys_only = true;
+    client_.Execute(
+        kv::RangeRequest(range),
+        [self = shared_from_this(), range](kv::Result& result) {
+          self->OnRange(range, result);
+        },
+        KeyClient::Callback::kSlow);
+  }
+
+  void ReadPage(uint32_t slot, const std::string& from) {
+    kv::Request request;
+    request.action = kv::Action::kScan;
+    request.scan = std::make_shared<kv::ScanRequest>();
+    request.scan->slot = slot;
+    request.scan->from = from;
+    request.scan->prefix = listing_.prefix();
+    request.scan->keys_only = true;
+    request.scan->max_keys =
+        static_cast<uint32_t>(kMostFolderKeys - listing_.added());
+    client_.Execute(
+        std::move(request),
+        [self = shared_from_this()](kv::Result& result) {
+          self->OnPage(result);
+        },
+        KeyClient::Callback::kSlow);
+  }
+
+ private:
+  struct Key {
+    const std::string* name = nullptr;
+    std::optional<size_t> bytes;
+  };
+
+  bool MayGoOn(absl::Duration at_most) {
+    return server::MonotonicTime() < started_ + at_most &&
+           (listing_.bytes() <= http::kUncountedBytes ||
+            memory_->TryGrow(&lease_, listing_.bytes()));
+  }
+
+  void OnRange(kv::ScanRequest range, const kv::Result& result) {
+    if (!result.ok()) return reply_(Failure(result));
+    const kv::ScanPage& page = *result.page;
+    const kv::RangeMethod method =
+        page.method.value_or(kv::RangeMethod::kAllSlots);
+    method_ = std::max(method_.value_or(method), method);
+    if (kv::IsSlow(method)) ++slow_pages_;
+    next_key_ = listing_.AddInOrder(page);
+    if (!next_key_ || listing_.full() || slow_pages_ == kMostSlowFolderPages ||
+        !MayGoOn(kFolderRangeTime)) {
+      return StartMeasuring();
+    }
+    range.from = *next_key_;
+    const bool skipped = range.from != page.next_from;
+    range.max_keys = skipped && !kv::IsSlow(method) ? kShortFolderPage : 0;
+    ReadRange(std::move(range));
+  }
+
+  void OnPage(const kv::Result& result) {
+    if (!result.ok()) return reply_(Failure(result));
+    const kv::ScanPage& page = *result.page;
+    for (const kv::ScanPage::Entry& entry : page.entries) {
+      listing_.AddUnordered(entry.key);
+    }
+    scan_stopped_ = page.more;
+    if (page.more && listing_.added() < kMostFolderKeys &&
+        MayGoOn(kFolderScanTime)) {
+      return ReadPage(page.next_slot, page.next_from);
+    }
+    StartMeasuring();
+  }
+
+  void StartMeasuring() {
+    keys_.reserve(listing_.items().size());
+    for (const auto& [name, item] : listing_.items()) {
+      if (!item.is_folder) keys_.push_back({&name, std::nullopt});
+    }
+    started_ = server::MonotonicTime();
+    Measure(0);
+  }
+
+  void Measure(size_t first) {
+    if (first == keys_.size() || sized_bytes_ >= kMostSizedBytes ||
+        server::MonotonicTime() >= started_ + kSizingTime) {
+      return Finish();
+    }
+    const size_t end = std::min(first + kSizesAtOnce, keys_.size());
+    reading_ = end - first;
+    for (size_t i = first; i < end; ++i) {
+      client_.Execute(
+          KeyRequest(kv::Action::kGet, *keys_[i].name),
+          [self = shared_from_this(), i, end](kv::Result& result) {
+            if (result.ok() && result.found) {
+              self->keys_[i].bytes = result.value.size();
+              self->sized_bytes_ += result.value.size();
+            }
+            if (--self->reading_ == 0) self->Measure(end);
+          },
+          KeyClient::Callback::kSlow);
+    }
+  }
+
+  void Finish() {
+    Json folders = Json::array();
+    for (const auto& [name, item] : listing_.items()) {
+      if (!item.is_folder) continue;
+      folders.push_back({{"name", ValueJson(name)},
+                         {"keys", item.keys},
+                         {"exact", !item.skipped && !scan_stopped_}});
+    }
+    Json keys = Json::array();
+    for (const Key& key : keys_) {
+      keys.push_back({{"key", ValueJson(*key.name)},
+                      {"bytes", key.bytes ? Json(*key.bytes) : Json(nullptr)}});
+    }
+    Json json = {{"prefix", ValueJson(listing_.prefix())},
+                 {"delimiter", ValueJson(listing_.delimiter())},
+                 {"folders", std::move(folders)},
+                 {"keys", std::move(keys)},
+                 {"complete", !scan_stopped_ && !listing_.truncated()}};
+    AddContinuation(next_key_.has_value(), next_key_.value_or(""), &json);
+    if (method_) AddRangeMethod(*method_, &json);
+    lease_ = {};
+    reply_(JsonAnswer(json));
+  }
+
+  const KeyClient client_;
+  FolderListing listing_;
+  const std::shared_ptr<http::MemoryBudget> memory_;
+  http::MemoryBudget::Lease lease_;  // for listing_
+  http::Reply reply_;
+  absl::Time started_ = server::MonotonicTime();  // the listing, then the sizes
+  // Of a range.
+  std::optional<kv::RangeMethod> method_;
+  std::optional<std::string> next_key_;
+  int slow_pages_ = 0;
+  bool scan_stopped_ = false;  // before its end
+  std::vector<Key> keys_;
+  std::atomic<size_t> reading_{0};
+  std::atomic<uint64_t> sized_bytes_{0};
+};
+
+}  // namespace
+
+void ListFolder(uint32_t feature_level, const KeyClient& client,
+                const http::Request& request, http::Reply reply) {
+  const auto parameters = Parameters::Parse(
+      request.query, {"prefix", "delimiter", "limit", "cursor"});
+  if (!parameters.ok()) return reply(BadRequest(parameters.status()));
+  const auto limit = parameters->Count("limit", kDefaultPage, kLargestPage);
+  if (!limit.ok()) return reply(BadRequest(limit.status()));
+  auto range = ParseRange(*parameters);
+  if (!range.ok()) return reply(BadRequest(range.status()));
+  const std::string* const delimiter = parameters->Find("delimiter");
+  const auto scan = std::make_shared<FolderScan>(
+      client,
+      FolderListing(std::string(parameters->Text("prefix")),
+                    delimiter == nullptr ? "/" : *delimiter, *limit),
+      request.response_memory, std::move(reply));
+  if (feature_level < kv::kNamespaceLevel &&
+      parameters->Text("cursor").empty()) {
+    return scan->ReadPage(0, "");
+  }
+  scan->ReadRange(*std::move(range));
+}
+
+}  // namespace kv739::gateway

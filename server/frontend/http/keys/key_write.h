@@ -1,0 +1,21 @@
+// The write of one key, as all routes make it: it obeys If-Match and
+// If-None-Match, and answers 412 when they do not allow it.
+#ifndef KV739_SERVER_FRONTEND_HTTP_KEYS_KEY_WRITE_H_
+#define KV739_SERVER_FRONTEND_HTTP_KEYS_KEY_WRITE_H_
+
+#include "absl/functional/any_invocable.h"
+#include "server/frontend/http/key_client.h"
+#include "server/http/message.h"
+
+namespace kv739::gateway {
+
+// Makes the response to a write that was not rejected.
+using WriteResponse = absl::AnyInvocable<http::Response(kv::Result& result)>;
+
+// `write` is not blind if there are conditions.
+void WriteKey(const KeyClient& client, const http::Request& request,
+              kv::Request write, WriteResponse respond, http::Reply reply);
+
+}  // namespace kv739::gateway
+
+#endif  // KV739_SERVER_FRONTEND_HTTP_KEYS_KEY_WRITE_H_

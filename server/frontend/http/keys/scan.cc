@@ -1,0 +1,153 @@
+#include "server/frontend/http/keys/scan.h"
+
+#include <memory>
+#include <utility>
+
+#include "absl/time/time.h"
+#include "kv/base/types.h"
+#include "kv/text/operation_json.h"
+#include "kv/text/value_json.h"
+#include "server/base/clock.h"
+#include "server/frontend/http/answer.h"
+
+namespace kv739::gateway {
+namespace {
+
+constexpr size_t kMaxBytes = 1 << 20;
+// Where few keys match, further pages of the servers are looked at for so long.
+constexpr absl::Duration kLookFor = absl::Seconds(2);
+
+// Gathers pages of the servers until there is one for the client.
+class Gathering : public std::enable_shared_from_this<Gathering> {
+ public:
+  Gathering(KeyClient client, PageRequest request,
+            std::shared_ptr<http::MemoryBudget> memory, http::Reply reply)
+      : client_(std::move(client)),
+        request_(std::move(request)),
+        memory_(std::move(memory)),
+        reply_(std::move(reply)),
+        until_(server::MonotonicTime() + kLookFor) {}
+
+  void Next() {
+    SkipSlots();
+    if (request_.scan.slot >= kv::kSlotCount) return Finish(/*more=*/false);
+    kv::Request next;
+    next.action = kv::Action::kScan;
+    next.stale = request_.stale;
+    next.scan = std::make_shared<kv::ScanRequest>(request_.scan);
+    next.scan->max_keys =
+        static_cast<uint32_t>(request_.limit - entries_.size());
+    client_.Execute(
+        std::move(next),
+        [self = shared_from_this()](kv::Result& result) {
+          self->OnPage(result);
+        },
+        KeyClient::Callback::kSlow);
+  }
+
+ private:
+  bool Wants(size_t slot) const {
+    return request_.slots.empty() || request_.slots[slot];
+  }
+
+  void SkipSlots() {
+    kv::ScanRequest& cursor = request_.scan;
+    while (cursor.slot < kv::kSlotCount && !Wants(cursor.slot)) {
+      ++cursor.slot;
+      cursor.from.clear();
+    }
+  }
+
+  void OnPage(const kv::Result& result) {
+    if (!result.ok()) {
+      // What there is goes out, and the next page says what is wrong.
+      if (!entries_.empty()) return Finish(/*more=*/true);
+      return reply_(Failure(result));
+    }
+    for (const kv::ScanPage::Entry& entry : result.page->entries) Take(entry);
+    request_.scan.slot = result.page->next_slot;
+    request_.scan.from = result.page->next_from;
+    const bool more = result.page->more;
+    if (!more || entries_.size() >= request_.limit || bytes_ >= kMaxBytes ||
+        server::MonotonicTime() >= until_ ||
+        (bytes_ > http::kUncountedBytes &&
+         !memory_->TryGrow(&lease_, bytes_))) {
+      return Finish(more);
+    }
+    Next();
+  }
+
+  void Take(const kv::ScanPage::Entry& from) {
+    if (!Wants(kv::SlotOf(request_.function, from.key))) return;
+    bytes_ += from.key.size() + from.value.size();
+    entries_.push_back(EntryJson(from, request_.scan.keys_only));
+  }
+
+  void Finish(bool more) {
+    Json json = std::move(request_.begin);
+    json["entries"] = std::move(entries_);
+    json["cursor"] = more ? Json(CursorWord(request_.scan)) : Json(nullptr);
+    lease_ = {};
+    reply_(JsonAnswer(json));
+  }
+
+  const KeyClient client_;
+  PageRequest request_;
+  const std::shared_ptr<http::MemoryBudget> memory_;
+  http::MemoryBudget::Lease lease_;  // for entries_
+  http::Reply reply_;
+  const absl::Time until_;
+  Json entries_ = Json::array();
+  size_t bytes_ = 0;
+};
+
+absl::StatusOr<PageRequest> ParsePageRequest(const http::Request& request) {
+  const auto parameters = Parameters::Parse(
+      request.query, {"prefix", "limit", "cursor", "keys_only", "stale"});
+  if (!parameters.ok()) return parameters.status();
+  PageRequest page;
+  if (const std::string* prefix = parameters->Find("prefix")) {
+    page.scan.prefix = *prefix;
+  }
+  const auto limit = parameters->Count("limit", kDefaultPage, kLargestPage);
+  if (!limit.ok()) return limit.status();
+  page.limit = *limit;
+  const auto keys_only = parameters->Flag("keys_only");
+  if (!keys_only.ok()) return keys_only.status();
+  page.scan.keys_only = *keys_only;
+  const auto stale = parameters->Flag("stale");
+  if (!stale.ok()) return stale.status();
+  page.stale = *stale;
+  if (const std::string* word = parameters->Find("cursor")) {
+    const absl::Status cursor = ParseCursor(*word, &page.scan);
+    if (!cursor.ok()) return cursor;
+  }
+  return page;
+}
+
+}  // namespace
+
+Json EntryJson(const kv::ScanPage::Entry& entry, bool keys_only) {
+  Json json = {{"key", ValueJson(entry.key)}};
+  if (!keys_only) json["value"] = ValueJson(entry.value);
+  AddVersion(entry.version, &json);
+  AddExpiry(entry.ttl_ms, entry.expiry, &json);
+  if (entry.type == kv::ValueType::kHash) json["hash"] = true;
+  return json;
+}
+
+void GivePage(const KeyClient& client, PageRequest request,
+              std::shared_ptr<http::MemoryBudget> memory, http::Reply reply) {
+  std::make_shared<Gathering>(client, std::move(request), std::move(memory),
+                              std::move(reply))
+      ->Next();
+}
+
+void Scan(const KeyClient& client, const http::Request& request,
+          http::Reply reply) {
+  auto page = ParsePageRequest(request);
+  if (!page.ok()) return reply(BadRequest(page.status()));
+  GivePage(client, *std::move(page), request.response_memory, std::move(reply));
+}
+
+}  // namespace kv739::gateway
