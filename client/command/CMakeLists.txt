@@ -26,10 +26,11 @@ target_link_libraries(kv739_load PUBLIC 739kv kv739_admin kv739_etcd_proto)
 
 # `kv739 scan`, `export` and `import` loop over keys, so they are optimized in every
 # build. kv739_records is their file formats, which need no cluster.
-file(GLOB bulk_sources CONFIGURE_DEPENDS scan_verb.cc export_verb.cc import_verb.cc
-  transfer/bulk_writer.cc)
+file(GLOB bulk_sources CONFIGURE_DEPENDS keys/listing.cc transfer/exporter.cc
+  transfer/importer.cc transfer/bulk_writer.cc)
 file(GLOB record_sources CONFIGURE_DEPENDS transfer/*.cc)
-list(REMOVE_ITEM record_sources ${bulk_sources})
+file(GLOB transfer_commands CONFIGURE_DEPENDS transfer/export.cc transfer/import.cc)
+list(REMOVE_ITEM record_sources ${bulk_sources} ${transfer_commands})
 kv739_library(kv739_records ${record_sources})
 kv739_unity(kv739_records)
 target_link_libraries(kv739_records PUBLIC kv739_text kv739_ring absl::status absl::statusor
@@ -44,11 +45,12 @@ kv739_unity(kv739_bulk MERGE ALL)
 target_link_libraries(kv739_bulk PUBLIC kv739_command kv739_records kv739_redis_source
   absl::node_hash_map)
 
-file(GLOB sources CONFIGURE_DEPENDS *.cc base/*.cc bench/*.cc demo/*.cc recover/*.cc report/*.cc)
-list(REMOVE_ITEM sources ${load_sources} ${bulk_sources})
+file(GLOB sources CONFIGURE_DEPENDS *.cc */*.cc)
+list(REMOVE_ITEM sources ${load_sources} ${bulk_sources} ${record_sources})
 list(FILTER sources EXCLUDE REGEX "/main\\.cc$")
 kv739_library(kv739_command ${sources})
-kv739_unity(kv739_command MERGE command base bench report UNITS "recover,demo")
+kv739_unity(kv739_command UNITS "recover,demo"
+  MERGE command base keys cluster security coordination transfer backup bench report)
 kv739_seldom(kv739_command ONCE)
 target_link_libraries(kv739_command PUBLIC 739kv kv739_admin_report kv739_load kv739_ring kv739_version
   kv739_bulk kv739_recovery

@@ -1,6 +1,7 @@
 #include "client/command/help.h"
 
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "absl/strings/match.h"
@@ -9,7 +10,7 @@
 #include "absl/strings/str_replace.h"
 #include "absl/strings/str_split.h"
 #include "absl/strings/string_view.h"
-#include "client/command/examples.h"
+#include "client/command/base/command.h"
 #include "kv/base/help_layout.h"
 
 namespace kv739::command {
@@ -17,22 +18,6 @@ namespace {
 
 using kv::HelpRow;
 using kv::WrapAfter;
-
-struct CommandGroup {
-  const char* title;
-  const char* commands;  // after those whose CLI11 group is `title`
-};
-
-constexpr CommandGroup kCommandGroups[] = {
-    {"Keys", "scan range"},
-    {"Coordination", ""},
-    {"Status", "status top events slow ring check ping"},
-    {"Membership", "server member group leader move rebalance recover"},
-    {"Security", "cert token"},
-    {"Namespaces", "namespace"},
-    {"Backups", "backup restore"},
-    {"Tools", "export import compact bench shell demo version"},
-};
 
 std::string HelpSection(absl::string_view title, absl::string_view rows) {
   return rows.empty() ? "" : absl::StrCat("\n", title, ":\n", rows);
@@ -72,32 +57,16 @@ std::string ArgumentSynopsis(const CLI::Option& option) {
   return option.get_required() ? name : absl::StrCat("[", name, "]");
 }
 
-// The commands of `app`, or only the one called `name`.
-std::string CommandRows(const CLI::App& app, absl::string_view name) {
-  std::string rows;
-  for (const CLI::App* command : app.get_subcommands({})) {
-    if (!name.empty() && command->get_name() != name) continue;
-    rows += HelpRow(command->get_name(), command->get_description());
-  }
-  return rows;
-}
-
+// The program's commands are listed under the titles of their groups.
 std::string CommandSections(const CLI::App& app) {
-  if (app.get_parent() != nullptr) {
-    return HelpSection("Commands", CommandRows(app, ""));
-  }
   std::string text;
-  for (const CommandGroup& group : kCommandGroups) {
-    std::string rows;
-    for (const CLI::App* command : app.get_subcommands({})) {
-      if (command->get_group() != group.title) continue;
-      rows += HelpRow(command->get_name(), command->get_description());
-    }
-    for (absl::string_view name :
-         absl::StrSplit(group.commands, ' ', absl::SkipEmpty())) {
-      rows += CommandRows(app, name);
-    }
-    text += HelpSection(group.title, rows);
+  std::string title;
+  for (const CLI::App* command : app.get_subcommands({})) {
+    const std::string own =
+        app.get_parent() == nullptr ? command->get_group() : "Commands";
+    if (own != std::exchange(title, own))
+      absl::StrAppend(&text, "\n", own, ":\n");
+    text += HelpRow(command->get_name(), command->get_description());
   }
   return text;
 }
@@ -136,7 +105,8 @@ std::string HelpText(const CLI::App* app, const std::string& path,
   }
   const std::string commands = CommandSections(*app);
   std::string examples;
-  for (absl::string_view example : ExamplesOf(path)) {
+  for (absl::string_view example :
+       dynamic_cast<const Command&>(*app).examples()) {
     absl::StrAppend(&examples, "  ", example, "\n");
   }
   return absl::StrCat(

@@ -10,7 +10,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_replace.h"
 #include "client/command/base/handles.h"
-#include "client/command/key_verbs.h"
+#include "client/command/keys/key_verbs.h"
 #include "client/command/synonyms.h"
 
 namespace kv739::command {

@@ -1,4 +1,4 @@
-// kv739, the command: what it can do is in arguments.cc.
+// kv739, the command: commands.h lists what it can do.
 #include "client/command/base/io.h"
 
 int main(int argc, char** argv) {

@@ -2,7 +2,7 @@
 
 #include <string>
 
-#include "client/command/cursor_file.h"
+#include "client/command/base/cursor_file.h"
 
 namespace kv739::command {
 namespace {

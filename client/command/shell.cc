@@ -24,8 +24,8 @@
 #include "client/command/arguments.h"
 #include "client/command/base/interrupt.h"
 #include "client/command/base/line.h"
+#include "client/command/commands.h"
 #include "client/command/key_completion.h"
-#include "client/command/verbs.h"
 
 namespace kv739::command {
 namespace {
@@ -291,7 +291,10 @@ int RunTerminal(Context& context, const ShellExtension& extension) {
 
 }  // namespace
 
-int Shell(Context& context) { return Shell(context, {}); }
+void AddShell(Command* app) {
+  app->Add("shell", "Run commands from a prompt or standard input",
+           {"kv739 shell < commands.txt"}, [](Context& c) { return Shell(c); });
+}
 
 int Shell(Context& context, const ShellExtension& extension) {
   context.in_shell = true;

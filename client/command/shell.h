@@ -1,4 +1,4 @@
-// The shell with further commands, for `kv739 demo`.
+// The shell. `kv739 demo` gives it further commands.
 #ifndef KV739_CLIENT_COMMAND_SHELL_H_
 #define KV739_CLIENT_COMMAND_SHELL_H_
 
@@ -18,7 +18,7 @@ struct ShellExtension {
   bool ctrl_c_leaves = false;  // on an empty line
 };
 
-int Shell(Context& context, const ShellExtension& extension);
+int Shell(Context& context, const ShellExtension& extension = {});
 
 }  // namespace kv739::command
 

@@ -8,7 +8,7 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_replace.h"
-#include "client/command/certificates.h"
+#include "client/command/security/certificates.h"
 #include "kv/base/types.h"
 #include "kv739/kvstore/kvstore.grpc.pb.h"
 #include "tests/integration/tls_cluster.h"

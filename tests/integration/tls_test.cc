@@ -8,7 +8,7 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_replace.h"
-#include "client/command/certificates.h"
+#include "client/command/security/certificates.h"
 #include "client/lib739kv.h"
 #include "kv/net/frame.h"
 #include "kv/net/stream.h"

@@ -5,7 +5,7 @@
 #include <string>
 #include <vector>
 
-#include "client/command/certificates.h"
+#include "client/command/security/certificates.h"
 #include "kv/net/principal.h"
 #include "kv/net/tls.h"
 #include "tests/support/process.h"

@@ -44,8 +44,8 @@ without_exceptions "$package" >"$dir/targets"
 without_exceptions "$developer" | diff - "$dir/targets" || fail 'the builds differ in exceptions'
 
 # The developers' build optimizes the command's loops over keys too.
-for name in scan_verb export_verb import_verb bulk_writer encoder record_reader text; do
-  source=$(find client kv -name "$name.cc")
+for name in listing exporter importer bulk_writer encoder record_reader text; do
+  source=$(find client kv/text -name "$name.cc")
   unit=$(grep -rlF --include='unity_*.cxx' "\"$source\"" "$build/client" "$build/kv" || echo "$PWD/$source")
   level=$(grep -F -e "-c $unit\"" "$developer" | grep -oE ' -O[^ ]+' | tail -n 1) || true
   [[ $level == ' -O2' ]] || fail "$name.cc loops over keys, but is compiled with '$level'"

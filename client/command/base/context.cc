@@ -170,4 +170,20 @@ void Context::Print(const nlohmann::ordered_json& json) const {
          << std::endl;
 }
 
+ExitCode ExitOf(int code) {
+  if (kv739_maybe_applied(code) != 0) return kUnknown;
+  switch (code) {
+    case KV739_E_INVALID:
+    case KV739_E_CONFIG:
+      return kUsage;
+    case KV739_E_DENIED:
+    case KV739_E_REFUSED:
+      return kNo;
+    case KV739_E_GONE:
+      return kGone;
+    default:
+      return kUnreachable;
+  }
+}
+
 }  // namespace kv739::command

@@ -94,6 +94,9 @@ class Context {
   std::unique_ptr<ClusterClient> cluster_;
 };
 
+// Of a lib739kv error code.
+ExitCode ExitOf(int code);
+
 }  // namespace kv739::command
 
 #endif  // KV739_CLIENT_COMMAND_CONTEXT_H_

@@ -16,7 +16,7 @@ using GetEnv = std::function<const char*(const char*)>;
 
 class Context;
 struct BackupArguments;
-// Runs a command of backup_verbs.h, and returns its exit code.
+// Runs a command of backup/backup.h, and returns its exit code.
 using RunBackup = std::function<int(Context&, const BackupArguments&)>;
 
 // Data goes to `out`, everything else to `err`. Streams outlive the context.

@@ -3,10 +3,13 @@
 #include "absl/algorithm/container.h"
 #include "absl/strings/ascii.h"
 #include "absl/strings/match.h"
+#include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/strip.h"
 #include "client/command/base/line.h"
 #include "client/command/base/protected_word.h"
+#include "kv/text/operation_json.h"
+#include "kv/text/text.h"
 
 namespace kv739::command {
 namespace {
@@ -77,6 +80,29 @@ std::string AsTyped(absl::string_view word) {
 
 std::string RejectEmpty(const std::string& word) {
   return Unprotected(word).empty() ? "must not be empty" : "";
+}
+
+CLI::Validator WholeNumber() {
+  return CLI::Validator(
+      [](const std::string& word) {
+        uint64_t number = 0;
+        return absl::SimpleAtoi(word, &number) && word.front() != '-'
+                   ? std::string()
+                   : "not a whole number: " + Escape(word);
+      },
+      "UINT");
+}
+
+int64_t TtlArgument(const char* name, const std::string& word) {
+  const absl::StatusOr<kv::Millis> ttl = ParseTtl(word);
+  if (ttl.ok()) return static_cast<int64_t>(*ttl);
+  throw CLI::ValidationError(name, std::string(ttl.status().message()));
+}
+
+void AddGroupArgument(CLI::App* verb, uint64_t* group) {
+  verb->add_option("GROUP", *group, "Group ID")
+      ->required()
+      ->check(WholeNumber());
 }
 
 }  // namespace kv739::command

@@ -3,6 +3,7 @@
 #define KV739_CLIENT_COMMAND_BASE_OPTION_VALUES_H_
 
 #include <CLI/CLI.hpp>
+#include <cstdint>
 #include <string>
 #include <vector>
 
@@ -20,6 +21,16 @@ std::string AsTyped(absl::string_view word);
 
 // A check for a value that an unset variable of a script must not turn off.
 std::string RejectEmpty(const std::string& word);
+
+// Rejects -1, which the parser would read as a very large number.
+CLI::Validator WholeNumber();
+
+// The milliseconds of a time to live such as "30s". Throws the parser's error
+// for the argument `name`.
+int64_t TtlArgument(const char* name, const std::string& word);
+
+// The required argument GROUP.
+void AddGroupArgument(CLI::App* verb, uint64_t* group);
 
 }  // namespace kv739::command
 

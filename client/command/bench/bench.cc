@@ -15,6 +15,7 @@
 #include "client/command/bench/bench_driver.h"
 #include "client/command/bench/bench_index.h"
 #include "client/command/bench/bench_report.h"
+#include "client/command/commands.h"
 #include "kv/text/text.h"
 
 namespace kv739::bench {
@@ -413,6 +414,21 @@ int Bench(Context& context, const bench::BenchArguments& arguments,
   if (!mix.ok()) return context.FailUsage(mix.status());
   return bench::Run(context, std::move(checked), *mix, std::move(target))
       .Execute();
+}
+
+void AddBench(Command* app) {
+  auto* const a = app->Keep<bench::BenchArguments>();
+  bench::AddBenchOptions(
+      app->Add("bench", "Measure throughput and latency of kv739 or etcd",
+               {"kv739 bench --load --workload a --seconds 30",
+                "kv739 bench --workload put --mode async --in-flight 1000 "
+                "--json put.json",
+                "kv739 bench --workload get --mode unary --rate 5000 "
+                "--in-flight 256",
+                "kv739 bench --target etcd --endpoint localhost:2379 --load "
+                "--workload a"},
+               [a](Context& c) { return Bench(c, *a); }),
+      a);
 }
 
 }  // namespace kv739::command

@@ -1,5 +1,10 @@
-#include "client/command/demo/demo.h"
-
+// `kv739 demo`: a temporary cluster of five servers, with load and a shell.
+//
+//   kv739 demo           waits for a signal or for the end of the shell
+//     the shell          with the load; killed if its parent ends
+//     the caretaker      in a session of its own, so it outlives a kill -9 of
+//       kv739d -c        the others, and then removes servers and directory
+//         5 servers
 #include <signal.h>
 #include <sys/wait.h>
 #include <termios.h>
@@ -10,6 +15,7 @@
 #include <string>
 
 #include "absl/strings/str_cat.h"
+#include "client/command/commands.h"
 #include "client/command/demo/demo_cluster.h"
 #include "client/command/demo/demo_shell.h"
 
@@ -58,8 +64,7 @@ int SuperviseDemoShell(Context& context, const DemoCluster& cluster,
   return exit;
 }
 
-}  // namespace
-
+// Forks, so the process must not have started a thread.
 int Demo(Context& context) {
   if (!context.options.config.empty()) {
     return context.Fail(kUsage,
@@ -90,6 +95,21 @@ int Demo(Context& context) {
                    << std::endl;
   }
   return exit;
+}
+
+constexpr char kDemoHelp[] =
+    "Starts five servers in a temporary directory, writes sample keys, keeps a "
+    "light load on them, and opens the shell. There, `kill 2`, `kill leader`, "
+    "`stop 2` and `start 2` stop and start servers. When the command ends, the "
+    "servers and their data are removed. The demo needs kv739d, uses the "
+    "default ports if they are free, and never uses another cluster.";
+
+}  // namespace
+
+void AddDemo(Command* app) {
+  app->Add("demo", "Try a temporary cluster of five servers", {"kv739 demo"},
+           Demo)
+      ->footer(kDemoHelp);
 }
 
 }  // namespace kv739::command

@@ -20,8 +20,8 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
+#include "client/command/base/descendants.h"
 #include "client/command/base/exit_code.h"
-#include "client/command/descendants.h"
 #include "kv/cluster/cluster_file.h"
 #include "kv/cluster/supervisor_protocol.h"
 

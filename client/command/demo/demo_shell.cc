@@ -13,9 +13,9 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "client/command/base/interrupt.h"
+#include "client/command/cluster/server.h"
 #include "client/command/demo/demo_load.h"
 #include "client/command/shell.h"
-#include "client/command/verbs.h"
 #include "kv/cluster/cluster_map.h"
 #include "kv/cluster/supervisor_protocol.h"
 

@@ -11,7 +11,7 @@
 #include "client/command/base/context.h"
 #include "client/command/base/interrupt.h"
 #include "client/command/base/progress.h"
-#include "client/command/survey.h"
+#include "client/command/cluster/survey.h"
 #include "client/recovery/environment.h"
 
 namespace kv739::command {

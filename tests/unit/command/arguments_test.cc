@@ -4,7 +4,6 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
-#include "client/command/verbs.h"
 #include "kv739/version.h"
 #include "tests/unit/command/harness.h"
 

@@ -8,7 +8,7 @@
 #include <utility>
 #include <vector>
 
-#include "client/command/backup_verbs.h"
+#include "client/command/backup/backup.h"
 #include "client/command/base/line.h"
 #include "tests/unit/command/harness.h"
 

@@ -10,7 +10,7 @@
 #include <string>
 #include <vector>
 
-#include "client/command/certificates.h"
+#include "client/command/security/certificates.h"
 #include "kv/net/tls.h"
 #include "kv/text/text.h"
 #include "tests/unit/command/harness.h"

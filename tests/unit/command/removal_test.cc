@@ -2,7 +2,7 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
-#include "client/command/removal_wait.h"
+#include "client/command/cluster/removal_wait.h"
 
 namespace kv739::command {
 namespace {

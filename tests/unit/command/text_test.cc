@@ -4,7 +4,7 @@
 #include <gtest/gtest.h>
 
 #include "client/command/base/admin_names.h"
-#include "client/command/ping_stats.h"
+#include "client/command/cluster/ping_stats.h"
 #include "client/command/report/table.h"
 #include "kv/text/value_json.h"
 

@@ -1,0 +1,178 @@
+// export --from: the keys of one restore point, on standard output.
+#include <memory>
+#include <string>
+#include <vector>
+
+#include "absl/strings/match.h"
+#include "absl/strings/str_cat.h"
+#include "absl/time/clock.h"
+#include "client/backup/files/state_reader.h"
+#include "client/backup/files/verify.h"
+#include "client/command/backup/program/commands.h"
+#include "client/command/transfer/encoder.h"
+
+namespace kv739::command {
+namespace {
+
+class PointExporter {
+ public:
+  explicit PointExporter(const BackupJob& job)
+      : job_(job),
+        context_(job.reporter.context()),
+        prefix_(job.arguments.output.prefix),
+        encoder_{job.arguments.output.format == "csv"
+                     ? transfer::Format::kCsv
+                     : transfer::Format::kJsonLines,
+                 job.arguments.output.base64},
+        page_(encoder_.Header()) {}
+
+  absl::Status Run(const backup::Catalog& catalog);
+  bool has_written() const { return has_written_; }
+
+ private:
+  static constexpr size_t kPageBytes = 64 << 10;
+
+  absl::Status CheckScope(const backup::Chain& chain);
+  absl::Status CopyKeys(const backup::Chain& chain, const backup::Cut& cut);
+  // `clock` is that of the record's slot at `cut_unix_ms`.
+  absl::Status Add(const backup::Record& record, uint64_t cut_unix_ms,
+                   kv::Millis clock);
+  void WritePage();
+  void Summarize(const backup::FileName& point);
+
+  const BackupJob& job_;
+  const Context& context_;
+  const std::string& prefix_;
+  const transfer::Encoder encoder_;
+  const uint64_t now_unix_ms_ = absl::ToUnixMillis(absl::Now());
+  std::string page_;  // encoded, and not written yet
+  bool has_written_ = false;
+  uint64_t keys_ = 0;
+  uint64_t expired_ = 0;
+  uint64_t ttls_lost_ = 0;
+};
+
+absl::Status PointExporter::Run(const backup::Catalog& catalog) {
+  const absl::StatusOr<backup::FileName> point = backup::ChooseSoundPoint(
+      &job_.repository, catalog,
+      {job_.arguments.at_unix_ms, job_.arguments.cut},
+      [this](const std::string& line) { job_.reporter.Warn(line); });
+  if (!point.ok()) return point.status();
+  const absl::StatusOr<backup::Chain> chain = job_.repository.LoadChain(*point);
+  if (!chain.ok()) return chain.status();
+  if (!chain->newest_point) {
+    return absl::DataLossError(point->ToString() + " has no restore point");
+  }
+  absl::Status status = CheckScope(*chain);
+  if (status.ok()) status = CopyKeys(*chain, *chain->newest_point);
+  // Context::Finish() reports a failed write.
+  if (status.ok() && context_.io.out.good()) Summarize(*point);
+  return status;
+}
+
+absl::Status PointExporter::CheckScope(const backup::Chain& chain) {
+  const std::string& covered = chain.head.prefix;
+  if (!absl::StartsWith(prefix_, covered)) {
+    const std::string limit = absl::StrCat(
+        "the backup has only the keys under '", Escape(covered), "'");
+    if (!absl::StartsWith(covered, prefix_)) {
+      return absl::InvalidArgumentError("--prefix: " + limit);
+    }
+    if (!context_.options.json) job_.reporter.Note(limit);
+  }
+  return absl::OkStatus();
+}
+
+absl::Status PointExporter::CopyKeys(const backup::Chain& chain,
+                                     const backup::Cut& cut) {
+  const std::unique_ptr<backup::StateReader> reader =
+      backup::StateReader::Create(&job_.repository, &job_.scratch, chain, cut);
+  const std::vector<kv::Millis> clocks = cut.SlotClocks();
+  const backup::ReadProgress go_on =
+      job_.reporter.ProgressOfReading("exporting");
+  for (bool prepared = false; !prepared;) {
+    if (!go_on(0, kv::kSlotCount)) return absl::CancelledError("interrupted");
+    const absl::StatusOr<bool> done = reader->Prepare();
+    if (!done.ok()) return done.status();
+    prepared = *done;
+  }
+  while (context_.io.out.good()) {
+    const absl::StatusOr<const backup::Record*> next = reader->Next();
+    if (!next.ok()) return next.status();
+    if (*next == nullptr) break;
+    const backup::Record& record = **next;
+    if (!go_on(record.slot, kv::kSlotCount)) {
+      return absl::CancelledError("interrupted");
+    }
+    absl::Status status = Add(record, cut.unix_ms, clocks[record.slot]);
+    if (!status.ok()) return status;
+    if (page_.size() >= kPageBytes) WritePage();
+  }
+  WritePage();
+  return absl::OkStatus();
+}
+
+absl::Status PointExporter::Add(const backup::Record& record,
+                                uint64_t cut_unix_ms, kv::Millis clock) {
+  if (!absl::StartsWith(record.key, prefix_)) return absl::OkStatus();
+  uint64_t ttl_ms = 0;
+  if (record.expiry != 0) {
+    const uint64_t expires_unix_ms = cut_unix_ms + (record.expiry - clock);
+    if (expires_unix_ms <= now_unix_ms_) {
+      ++expired_;
+      return absl::OkStatus();
+    }
+    ttl_ms = expires_unix_ms - now_unix_ms_;
+    if (encoder_.format == transfer::Format::kCsv) ++ttls_lost_;
+  }
+  ++keys_;
+  return encoder_.Append(record.key, record.value, record.version, ttl_ms,
+                         record.type == kv::ValueType::kHash, &page_);
+}
+
+void PointExporter::WritePage() {
+  context_.io.out << page_ << std::flush;
+  page_.clear();
+  has_written_ = true;
+}
+
+// On standard error, also as JSON: standard output holds the data.
+void PointExporter::Summarize(const backup::FileName& point) {
+  job_.reporter.ClearProgress();
+  if (context_.options.json) {
+    Json json = {{"exported", keys_},
+                 {"stale", false},
+                 {"missing_slots", ""},
+                 {"point", PointJson(point)},
+                 {"expired", expired_}};
+    if (ttls_lost_ > 0) json["ttls_omitted"] = ttls_lost_;
+    context_.io.err << json << std::endl;
+    return;
+  }
+  WarnOfOmittedTtls(context_, ttls_lost_);
+  job_.reporter.Note(absl::StrCat(
+      "exported ", Count(keys_, "key"), " of ",
+      PointText(point.number, point.unix_ms),
+      expired_ > 0 ? "; left out " + Count(expired_, "expired key") : ""));
+}
+
+}  // namespace
+
+absl::Status RunExport(const BackupJob& job) {
+  const absl::StatusOr<backup::Catalog> catalog = job.repository.List();
+  if (!catalog.ok()) return catalog.status();
+  PointExporter exporter(job);
+  absl::Status status = exporter.Run(*catalog);
+  if (status.ok()) return status;
+  std::string message(status.message());
+  if (exporter.has_written()) message += "; the export is incomplete";
+  if (absl::IsDataLoss(status)) {
+    const auto whole = backup::NewestWholePoint(&job.repository, *catalog);
+    message += whole ? "; the newest intact one is " +
+                           PointText(whole->number, whole->unix_ms)
+                     : "; no restore point is intact";
+  }
+  return {status.code(), message};
+}
+
+}  // namespace kv739::command

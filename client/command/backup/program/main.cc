@@ -1,0 +1,75 @@
+// kv739-backup: what kv739 becomes for `backup`, `restore` and `export --from`.
+#include <memory>
+#include <optional>
+#include <utility>
+
+#include "client/backup/storages/open_storage.h"
+#include "client/command/backup/program/commands.h"
+#include "client/command/backup/program/stop_signal.h"
+
+namespace kv739::command {
+namespace {
+
+using FileCommand = absl::Status (*)(const BackupJob&);
+
+absl::Status WithFiles(FileCommand command, const BackupArguments& arguments,
+                       Reporter& reporter) {
+  backup::StorageOptions options = arguments.storage;
+  options.stop_retrying = [] { return StopSignal() != 0; };
+  const auto storage = backup::OpenStorage(arguments.url, options);
+  if (!storage.ok()) return storage.status();
+  std::optional<backup::EncryptionKey> key;
+  if (!arguments.key_file.empty()) {
+    auto read = backup::ReadKeyFile(arguments.key_file);
+    if (!read.ok()) return read.status();
+    key = *std::move(read);
+  }
+  backup::Repository repository(storage->get(), std::move(key));
+  const std::unique_ptr<backup::Storage> scratch =
+      backup::NewScratchStorage(arguments.temp_dir);
+  return command({arguments, reporter, repository, *scratch});
+}
+
+absl::Status Dispatch(const BackupArguments& arguments, Reporter& reporter) {
+  using Verb = BackupArguments::Verb;
+  switch (arguments.verb) {
+    case Verb::kCreate:
+      return WithFiles(RunCreate, arguments, reporter);
+    case Verb::kFollow:
+      return WithFiles(RunFollow, arguments, reporter);
+    case Verb::kList:
+      return WithFiles(RunList, arguments, reporter);
+    case Verb::kVerify:
+      return WithFiles(RunVerify, arguments, reporter);
+    case Verb::kPrune:
+      return WithFiles(RunPrune, arguments, reporter);
+    case Verb::kHistory:
+      return WithFiles(RunHistory, arguments, reporter);
+    case Verb::kRestore:
+      return WithFiles(RunRestore, arguments, reporter);
+    case Verb::kExport:
+      return WithFiles(RunExport, arguments, reporter);
+    case Verb::kForget:
+      return RunForget(reporter, arguments.name);
+    case Verb::kAbandon:
+      return RunAbandon(reporter);
+  }
+  return absl::InternalError("unknown command");
+}
+
+int RunBackupCommand(Context& context, const BackupArguments& arguments) {
+  const bool prints_data = arguments.verb == BackupArguments::Verb::kExport;
+  Reporter reporter(&context, !(prints_data && context.io.out_terminal));
+  absl::Status status = CatchStopSignals();
+  if (status.ok()) status = Dispatch(arguments, reporter);
+  reporter.ClearProgress();
+  return status.ok() ? int{kOk} : reporter.Fail(status);
+}
+
+}  // namespace
+}  // namespace kv739::command
+
+int main(int argc, char** argv) {
+  return kv739::command::RunProcess(argc, argv,
+                                    kv739::command::RunBackupCommand);
+}

@@ -1,0 +1,262 @@
+// export: scans the cluster, or one server, page by page into standard output.
+#include <optional>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "absl/strings/str_cat.h"
+#include "absl/strings/str_format.h"
+#include "absl/strings/str_join.h"
+#include "client/command/base/handles.h"
+#include "client/command/base/progress.h"
+#include "client/command/transfer/encoder.h"
+#include "client/command/transfer/transfer.h"
+#include "kv/base/types.h"
+#include "kv/text/text.h"
+#include "kv739/v1/kv.pb.h"
+
+namespace kv739::command {
+namespace {
+
+class Exporter {
+ public:
+  Exporter(Context* context, const ExportArguments& arguments)
+      : context_(*context),
+        arguments_(arguments),
+        encoder_{arguments.format == "csv" ? transfer::Format::kCsv
+                                           : transfer::Format::kJsonLines,
+                 arguments.base64},
+        progress_(*context, !context->io.out_terminal),
+        page_(encoder_.Header()) {}
+
+  int Run();
+
+ private:
+  struct Failure {
+    ExitCode exit = kUsage;
+    std::string message;
+  };
+
+  void ScanCluster();
+  void ScanServer(Context& connection, ClusterClient* client,
+                  const std::string& address);
+  void ConnectAndScanServer();
+  // Both return false if the export cannot continue.
+  bool Add(absl::string_view key, absl::string_view value, uint64_t version,
+           uint64_t ttl_ms, bool hash);
+  bool WritePage(uint32_t next_slot);
+  void NoteMissing(uint32_t slot, const std::string& why);
+  std::string MissingSlots() const;
+  void Summarize() const;
+
+  Context& context_;
+  const ExportArguments& arguments_;
+  const transfer::Encoder encoder_;
+  ProgressLine progress_;
+  std::string page_;  // encoded, and not written yet
+  uint64_t keys_ = 0;
+  uint64_t ttls_lost_ = 0;  // keys whose time to live the format omits
+  std::optional<Failure> failure_;
+  // Slots that the one server does not serve: first and last of each range.
+  std::vector<std::pair<uint32_t, uint32_t>> missing_;
+  uint32_t missing_count_ = 0;
+  std::string why_missing_;
+};
+
+int Exporter::Run() {
+  if (arguments_.stale) {
+    ConnectAndScanServer();
+  } else {
+    ScanCluster();
+  }
+  progress_.Clear();
+  if (!context_.io.out.good()) return kUnwritten;  // Context::Finish() says why
+  if (failure_) {
+    return context_.Fail(
+        failure_->exit,
+        absl::StrCat(failure_->message,
+                     keys_ > 0 ? "; the export is incomplete" : ""));
+  }
+  Summarize();
+  return missing_.empty() ? kOk : kDegraded;
+}
+
+bool Exporter::Add(absl::string_view key, absl::string_view value,
+                   uint64_t version, uint64_t ttl_ms, bool hash) {
+  const absl::Status status =
+      encoder_.Append(key, value, version, ttl_ms, hash, &page_);
+  if (!status.ok()) {
+    failure_ = {kUsage, std::string(status.message())};
+    return false;
+  }
+  ++keys_;
+  if (ttl_ms > 0 && encoder_.format == transfer::Format::kCsv) ++ttls_lost_;
+  return true;
+}
+
+bool Exporter::WritePage(uint32_t next_slot) {
+  context_.io.out << page_ << std::flush;
+  page_.clear();
+  if (progress_.Due()) {
+    progress_.Show(absl::StrFormat("exporting: %d keys, %d %%", keys_,
+                                   next_slot * 100 / kv::kSlotCount));
+  }
+  return context_.io.out.good();
+}
+
+void Exporter::ScanCluster() {
+  const absl::StatusOr<kv739_client*> client = context_.Data();
+  if (!client.ok()) {
+    failure_ = {kUsage, std::string(client.status().message())};
+    return;
+  }
+  const auto timeout_ms = static_cast<int>(
+      absl::ToInt64Milliseconds(context_.Timeout(kTransferTimeout)));
+  const std::string& prefix = arguments_.prefix;
+  kv739_scan_cursor cursor = {};
+  for (bool more = true; more;) {
+    kv739_scan_result* page = nullptr;
+    const int code = kv739_client_scan(*client, prefix.data(), prefix.size(), 0,
+                                       0, &cursor, timeout_ms, &page);
+    if (code != KV739_OK) {
+      failure_ = {ExitOf(code), kv739_last_error()};
+      return;
+    }
+    const Handle<kv739_scan_result> own(page);
+    for (size_t n = 0; n < kv739_scan_result_count(page); ++n) {
+      size_t key_size = 0;
+      size_t value_size = 0;
+      const char* key = kv739_scan_result_key(page, n, &key_size);
+      const char* value = kv739_scan_result_value(page, n, &value_size);
+      if (!Add({key, key_size}, {value, value_size},
+               kv739_scan_result_version(page, n),
+               kv739_scan_result_ttl_ms(page, n),
+               kv739_scan_result_is_hash(page, n) != 0)) {
+        return;
+      }
+    }
+    more = WritePage(cursor.slot) && kv739_scan_result_more(page) != 0;
+  }
+}
+
+void Exporter::ConnectAndScanServer() {
+  const auto address = kv::Address::Parse(arguments_.server);
+  if (!address.ok()) {
+    failure_ = {kUsage, absl::StrCat("--server: ", address.status().message())};
+    return;
+  }
+  // No cluster file is needed, but a connection string may carry TLS settings.
+  Options options = context_.options;
+  if (!kv::FindCluster(options.config, context_.io.env).ok()) {
+    options.config = address->ToString();
+  }
+  Context connection(options, context_.io);
+  const absl::StatusOr<ClusterClient*> client = connection.Cluster();
+  if (!client.ok()) {
+    failure_ = {kUsage, std::string(client.status().message())};
+    return;
+  }
+  if (!connection.key_namespace().empty()) {
+    failure_ = {
+        kUsage,
+        "--server reads full keys; use --prefix instead of a namespace"};
+    return;
+  }
+  ScanServer(connection, *client, address->ToString());
+}
+
+void Exporter::ScanServer(Context& connection, ClusterClient* client,
+                          const std::string& address) {
+  v1::ScanRequest request;
+  request.set_prefix(arguments_.prefix);
+  request.set_consistency(v1::STALE);
+  while (request.slot() < kv::kSlotCount) {
+    v1::ScanResponse page;
+    std::vector<admin::Rpc> scan = {{address, &request, &page}};
+    client->CallAll(&scan, {context_.Timeout(kTransferTimeout)});
+    const absl::Status& status = scan.front().status;
+    const v1::Error error = scan.front().error.value_or(v1::Error());
+    if (error.code() == v1::WRONG_GROUP || error.code() == v1::UNAVAILABLE) {
+      // Another group has the slot, or this replica has no usable state.
+      NoteMissing(request.slot(), error.message());
+      page.set_more(true);
+      page.set_next_slot(request.slot() + 1);
+    } else if (!status.ok()) {
+      if (const std::string rejection =
+              connection.Rejection({{address, status, {}}});
+          !rejection.empty()) {
+        failure_ = {kNo, rejection};
+        return;
+      }
+      failure_ = {absl::IsInvalidArgument(status) ? kUsage : kUnreachable,
+                  absl::StrCat(address, ": ", status.message())};
+      return;
+    }
+    for (const v1::ScanResponse::Entry& entry : page.entries()) {
+      if (!Add(entry.key(), entry.value(), entry.version(), entry.ttl_ms(),
+               entry.hash())) {
+        return;
+      }
+    }
+    if (!WritePage(page.next_slot()) || !page.more()) return;
+    request.set_slot(page.next_slot());
+    request.set_from(page.next_from());
+  }
+}
+
+void Exporter::NoteMissing(uint32_t slot, const std::string& why) {
+  if (missing_count_++ == 0) why_missing_ = why;
+  if (!missing_.empty() && missing_.back().second + 1 == slot) {
+    missing_.back().second = slot;
+  } else {
+    missing_.emplace_back(slot, slot);
+  }
+}
+
+std::string Exporter::MissingSlots() const {
+  return absl::StrJoin(missing_, ",", [](std::string* out, const auto& range) {
+    absl::StrAppend(out, range.first);
+    if (range.second != range.first) absl::StrAppend(out, "-", range.second);
+  });
+}
+
+// On standard error, also as JSON: standard output holds the data.
+void Exporter::Summarize() const {
+  std::ostream& err = context_.io.err;
+  if (context_.options.json) {
+    nlohmann::ordered_json json = {{"exported", keys_},
+                                   {"stale", arguments_.stale},
+                                   {"missing_slots", MissingSlots()}};
+    if (ttls_lost_ > 0) json["ttls_omitted"] = ttls_lost_;
+    err << json << std::endl;
+    return;
+  }
+  WarnOfOmittedTtls(context_, ttls_lost_);
+  err << "exported " << Count(keys_, "key")
+      << (arguments_.stale
+              ? " from one server; the latest writes may be missing"
+              : "; this is a scan, not a snapshot of one instant")
+      << std::endl;
+  if (missing_.empty()) return;
+  context_.Fail(kDegraded,
+                absl::StrCat("the export lacks ", missing_count_, " of ",
+                             kv::kSlotCount, " slots (", Escape(why_missing_),
+                             "); export them from another server. --json "
+                             "lists them"));
+}
+
+}  // namespace
+
+void WarnOfOmittedTtls(const Context& context, uint64_t keys) {
+  if (keys == 0) return;
+  context.io.err
+      << "kv739: warning: CSV omits the time to live of " << Count(keys, "key")
+      << ", which would never expire after an import; use --format jsonl"
+      << std::endl;
+}
+
+int Export(Context& context, const ExportArguments& arguments) {
+  return Exporter(&context, arguments).Run();
+}
+
+}  // namespace kv739::command

@@ -1,0 +1,562 @@
+// import: reads a file or a Redis once to check it and again to write it. A
+// pipe can be read only once, so it is checked while it is written.
+#include <cerrno>
+#include <cstring>
+#include <filesystem>
+#include <fstream>
+#include <iterator>
+#include <map>
+#include <memory>
+#include <optional>
+#include <string>
+#include <system_error>
+#include <utility>
+#include <vector>
+
+#include "absl/strings/match.h"
+#include "absl/strings/str_cat.h"
+#include "absl/strings/str_join.h"
+#include "client/command/base/progress.h"
+#include "client/command/transfer/bulk_writer.h"
+#include "client/command/transfer/encoder.h"
+#include "client/command/transfer/omissions.h"
+#include "client/command/transfer/record_reader.h"
+#include "client/command/transfer/redis/redis_source.h"
+#include "client/command/transfer/transfer.h"
+#include "kv/base/types.h"
+#include "kv/request/redis_key_names.h"
+#include "kv/text/text.h"
+
+namespace kv739::command {
+namespace {
+
+// What one pass over the input has found.
+struct InputCounts {
+  uint64_t valid = 0;
+  uint64_t filtered = 0;  // without the prefix
+  uint64_t bad = 0;
+  uint64_t expiring = 0;  // of the valid ones
+  uint64_t hashes = 0;    // likewise
+  transfer::Omissions omitted;
+
+  bool operator==(const InputCounts&) const = default;
+};
+
+transfer::ReadOptions ReadOptionsOf(const ImportArguments& arguments) {
+  transfer::ReadOptions options;
+  options.csv.header = !arguments.no_header;
+  if (!arguments.delimiter.empty()) {
+    options.csv.delimiter =
+        arguments.delimiter == "tab" ? '\t' : arguments.delimiter.front();
+  }
+  options.etcd = {static_cast<uint64_t>(arguments.lease_ttl_ms),
+                  arguments.allow_empty};
+  if (arguments.format == "etcd") {
+    options.format = transfer::Format::kEtcd;
+  } else if (arguments.format == "consul") {
+    options.format = transfer::Format::kConsul;
+  } else if (arguments.format == "jsonl") {
+    options.format = transfer::Format::kJsonLines;
+  } else if (arguments.format == "csv" || arguments.no_header ||
+             options.csv.delimiter) {
+    options.format = transfer::Format::kCsv;
+  }
+  return options;
+}
+
+absl::Status FileError(absl::string_view what, const std::string& path) {
+  const char* why = std::strerror(errno);
+  return absl::InvalidArgumentError(
+      absl::StrCat("cannot ", what, " ", Escape(path), ": ", why));
+}
+
+// Empty if the key fits behind the prefix of the database.
+std::string DatabaseKeyProblem(kv739::redis::Database database,
+                               absl::string_view key) {
+  const size_t limit =
+      kv::kMaxKeyBytes - kv739::redis::PrefixOf(database).size();
+  if (key.size() <= limit) return "";
+  return absl::StrCat("the key has ", key.size(),
+                      " bytes; the limit in database ", database, " is ",
+                      limit);
+}
+
+// What a namespace does to the times to live of its keys.
+struct NamespaceTtls {
+  std::string name;
+  uint64_t default_ms = 0;
+  uint64_t max_ms = 0;
+  bool noted = false;
+};
+
+std::string TimeText(uint64_t ms) {
+  return absl::FormatDuration(absl::Milliseconds(ms));
+}
+
+absl::StatusOr<transfer::redis::Endpoint> RedisOf(
+    const Context& context, const ImportArguments& arguments) {
+  auto redis = transfer::redis::ParseUrl(arguments.file);
+  if (!redis.ok()) return redis;
+  if (ReadOptionsOf(arguments).format) {
+    return absl::InvalidArgumentError(
+        "--format, --delimiter and --no-header apply only to files");
+  }
+  if (!redis->tls && arguments.redis_tls != TlsFiles()) {
+    return absl::InvalidArgumentError(
+        "--redis-ca and --redis-cert need a URL that starts with rediss://");
+  }
+  if (!arguments.redis_password_file.empty()) {
+    auto password =
+        transfer::redis::ReadPassword(arguments.redis_password_file);
+    if (!password.ok()) return password.status();
+    redis->password = *std::move(password);
+  }
+  for (const char* name : {"REDISCLI_AUTH", "VALKEYCLI_AUTH"}) {
+    if (!redis->password.empty()) break;
+    redis->password = kv::ReadVariable(context.io.env, name);
+  }
+  redis->tls_files = arguments.redis_tls;
+  redis->timeout = context.Timeout(kTransferTimeout);
+  redis->connect_timeout =
+      context.options.connect_timeout_ms > 0
+          ? absl::Milliseconds(context.options.connect_timeout_ms)
+          : context.Timeout(absl::Seconds(10));
+  return redis;
+}
+
+// Fails only if a server is known to be too old. Otherwise the cluster is about
+// to reach the level, or the writes report what is wrong.
+absl::Status CheckLevelOfInput(const ClusterAnswers& answers, uint32_t level) {
+  std::vector<std::string> old;
+  for (const ServerAnswer& server : answers.servers) {
+    if (server.status.ok() && server.response.feature_level() < level) {
+      old.push_back(server.address);
+    }
+  }
+  if (old.empty() || (answers.map && answers.map->feature_level() >= level)) {
+    return absl::OkStatus();
+  }
+  return absl::FailedPreconditionError(absl::StrCat(
+      "the input has ",
+      level == kv::kValueTypeLevel ? "hashes, which need"
+                                   : "keys with a time to live, which needs",
+      " feature level ", level, ": upgrade ", absl::StrJoin(old, ", ")));
+}
+
+ExitCode ExitOfInput(const absl::Status& status) {
+  if (absl::IsInvalidArgument(status)) return kUsage;
+  return absl::IsUnavailable(status) ? kUnreachable : kNo;
+}
+
+class Importer {
+ public:
+  Importer(Context* context, const ImportArguments& arguments)
+      : context_(*context),
+        arguments_(arguments),
+        progress_(*context, /*wanted=*/true) {}
+
+  int Run();
+
+ private:
+  absl::Status Open();
+  absl::Status OpenRedis();
+  absl::Status OpenFile();
+  absl::Status OpenCluster();
+  absl::Status CheckAndWrite();
+  absl::Status CheckLevel(bool expiring, bool hashes);
+  // Reads the input up to its end or to the first failure. Without a writer
+  // it only checks.
+  absl::Status Pass(transfer::BulkWriter* writer);
+  std::unique_ptr<transfer::Source> NewSource(bool with_values);
+  void ShowNotes(const transfer::Source& source);
+  void ShowNote(const std::string& note);
+  // Counts the record, and returns whether it is to be written.
+  absl::StatusOr<bool> Classify(transfer::Record* record,
+                                absl::string_view text);
+  // Why the target cannot take a record that is otherwise valid, or "".
+  std::string TargetProblem(const transfer::Record& record);
+  absl::Status SkipBad(const transfer::Record& record, absl::string_view text);
+  // A Redis may change between the passes, so the last one counts. Of a file,
+  // the first one does.
+  bool PassCounts() const { return redis_ ? checked_ || !writer_ : !checked_; }
+  // A dry run does not look at the connection string.
+  bool in_namespace() const {
+    return !context_.key_namespace().empty() ||
+           !context_.options.key_namespace.empty();
+  }
+  const InputCounts& counts() const {
+    return checked_ && !redis_ ? *checked_ : read_;
+  }
+  absl::Status InputError(absl::string_view problem) const {
+    return absl::InvalidArgumentError(absl::StrCat(name_, ": ", problem));
+  }
+  void ShowProgress(const transfer::BulkWriter* writer);
+  void PrintJson(bool complete) const;
+  void Summarize(bool complete) const;
+
+  Context& context_;
+  const ImportArguments& arguments_;
+  std::string name_;  // of the input, for messages
+  ProgressLine progress_;
+  std::optional<transfer::redis::Endpoint> redis_;  // otherwise a file
+  kv739::redis::Database database_ = 0;             // that gets the keys
+  bool is_etcd_ = false;
+  bool has_lines_ = false;
+  size_t notes_shown_ = 0;
+  uint32_t checked_level_ = 0;
+  ClusterAnswers cluster_;
+  std::map<std::string, NamespaceTtls> ttls_;  // by the prefix in our keys
+  std::ifstream file_;
+  std::istream* in_ = nullptr;
+  std::ofstream bad_lines_;
+  std::optional<transfer::BulkWriter> writer_;  // none in a dry run
+  std::optional<InputCounts> checked_;          // of the first of two passes
+  std::optional<uint64_t> checked_bytes_;
+  InputCounts read_;
+  transfer::WriteCounts written_;
+};
+
+int Importer::Run() {
+  if (const absl::Status status = Open(); !status.ok()) {
+    return context_.FailUsage(status);
+  }
+  absl::Status input = CheckAndWrite();
+  if (input.ok() && read_.bad > 0 && read_.valid + read_.filtered == 0) {
+    input = InputError("nothing can be imported, because all of it is bad");
+  }
+  transfer::WriteFailure failure;
+  if (writer_) {
+    failure = writer_->Finish();
+    written_ = writer_->counts();
+  }
+  progress_.Clear();
+  context_.changed = written_.written > 0;
+  int exit = kOk;
+  if (!input.ok()) {
+    exit = context_.Fail(ExitOfInput(input), std::string(input.message()));
+  }
+  if (failure.code != KV739_OK) {
+    exit = context_.Fail(written_.unknown > 0 ? kUnknown : ExitOf(failure.code),
+                         absl::StrCat(name_, ": ", failure.place,
+                                      ": the write failed: ", failure.message));
+  }
+  Summarize(exit == kOk);
+  return exit;
+}
+
+absl::Status Importer::OpenRedis() {
+  auto redis = RedisOf(context_, arguments_);
+  if (!redis.ok()) return redis.status();
+  name_ = redis->Name();
+  const uint32_t into =
+      arguments_.redis_into < 0 ? redis->database : arguments_.redis_into;
+  if (into >= kv739::redis::kDatabases) {
+    return InputError(absl::StrCat("kv739 has no database ", into,
+                                   "; choose 0 to 15 with --redis-into"));
+  }
+  database_ = static_cast<kv739::redis::Database>(into);
+  redis_ = *std::move(redis);
+  return absl::OkStatus();
+}
+
+absl::Status Importer::OpenFile() {
+  if (!arguments_.redis_password_file.empty() || arguments_.redis_into >= 0 ||
+      arguments_.redis_tls != TlsFiles()) {
+    return absl::InvalidArgumentError(
+        "the --redis options need a URL, such as redis://HOST:PORT");
+  }
+  const bool is_stdin = arguments_.file == "-";
+  if (is_stdin && context_.in_shell) {
+    return absl::InvalidArgumentError(
+        "the shell reads its commands from standard input; name a file");
+  }
+  name_ = is_stdin ? "standard input" : Escape(arguments_.file);
+  in_ = is_stdin ? &context_.io.in : &file_;
+  if (is_stdin) return absl::OkStatus();
+  file_.open(arguments_.file, std::ios::binary);
+  return file_.is_open() ? absl::OkStatus()
+                         : FileError("open", arguments_.file);
+}
+
+absl::Status Importer::OpenCluster() {
+  const absl::StatusOr<kv739_client*> client = context_.Data();
+  if (!client.ok()) return client.status();
+  const absl::StatusOr<ClusterClient*> servers = context_.Cluster();
+  if (!servers.ok()) return servers.status();
+  writer_.emplace(*client,
+                  transfer::WriteOptions{
+                      .if_absent = arguments_.if_absent,
+                      .rate = static_cast<uint64_t>(arguments_.rate),
+                      .timeout_ms = static_cast<int>(absl::ToInt64Milliseconds(
+                          context_.Timeout(kTransferTimeout)))});
+  cluster_ = (*servers)->Ask(kPerServer, {});
+  if (!cluster_.map) return absl::OkStatus();  // the writes report why
+  for (const v1::Namespace& space : cluster_.map->namespaces()) {
+    const uint64_t default_ms =
+        space.ttl_ms() > 0 ? space.ttl_ms() : space.max_ttl_ms();
+    const bool reached = in_namespace()
+                             ? space.name() == context_.key_namespace()
+                             : !space.prefix().empty();
+    if (default_ms == 0 || !reached) continue;
+    ttls_[in_namespace() ? "" : space.prefix()] = {space.name(), default_ms,
+                                                   space.max_ttl_ms()};
+  }
+  return absl::OkStatus();
+}
+
+absl::Status Importer::Open() {
+  absl::Status status =
+      transfer::redis::IsUrl(arguments_.file) ? OpenRedis() : OpenFile();
+  if (!status.ok()) return status;
+  if (!arguments_.dry_run) status = OpenCluster();
+  if (!status.ok()) return status;
+  if (database_ != 0 && in_namespace()) {
+    return InputError(
+        "a namespace has no Redis databases; add --redis-into 0 to import the "
+        "keys under their own names");
+  }
+  if (arguments_.skip_bad.empty()) return absl::OkStatus();
+  // `--skip-bad keys.jsonl` must not destroy data, be it the input or not.
+  std::error_code error;
+  if (std::filesystem::file_size(arguments_.skip_bad, error) > 0 && !error) {
+    return absl::InvalidArgumentError(
+        absl::StrCat("--skip-bad would overwrite ", Escape(arguments_.skip_bad),
+                     "; remove it, or name another file"));
+  }
+  bad_lines_.open(arguments_.skip_bad, std::ios::binary);
+  return bad_lines_.is_open() ? absl::OkStatus()
+                              : FileError("create", arguments_.skip_bad);
+}
+
+absl::Status Importer::CheckLevel(bool expiring, bool hashes) {
+  const uint32_t level = hashes     ? kv::kValueTypeLevel
+                         : expiring ? kv::kDataModelLevel
+                                    : 0;
+  if (level <= checked_level_) return absl::OkStatus();
+  checked_level_ = level;
+  return CheckLevelOfInput(cluster_, level);
+}
+
+absl::Status Importer::CheckAndWrite() {
+  if (!writer_) return Pass(nullptr);
+  const std::streampos start = redis_ ? std::streampos(0) : in_->tellg();
+  if (start == std::streampos(-1)) return Pass(&*writer_);
+  absl::Status status = Pass(nullptr);
+  if (status.ok()) status = CheckLevel(read_.expiring > 0, read_.hashes > 0);
+  if (!status.ok()) return status;
+  checked_ = std::exchange(read_, {});
+  if (!redis_) {
+    in_->clear();
+    checked_bytes_ = static_cast<uint64_t>(in_->tellg() - start);
+    if (!in_->seekg(start)) return InputError("cannot read it a second time");
+  }
+  return Pass(&*writer_);
+}
+
+std::unique_ptr<transfer::Source> Importer::NewSource(bool with_values) {
+  if (redis_) {
+    return transfer::redis::NewSource(*redis_,
+                                      {arguments_.prefix, with_values});
+  }
+  transfer::ReadOptions options = ReadOptionsOf(arguments_);
+  options.bytes = checked_bytes_;
+  auto reader = std::make_unique<transfer::RecordReader>(in_, options);
+  is_etcd_ = reader->is_etcd();
+  has_lines_ = reader->has_lines();
+  return reader;
+}
+
+absl::Status Importer::Pass(transfer::BulkWriter* writer) {
+  const std::unique_ptr<transfer::Source> source = NewSource(writer != nullptr);
+  ShowNotes(*source);
+  if (source->status().ok() && !is_etcd_ &&
+      (arguments_.lease_ttl_ms > 0 || arguments_.allow_empty)) {
+    return InputError(
+        "--lease-ttl and --allow-empty apply only to the output of etcdctl");
+  }
+  for (transfer::Record record; source->Next(&record);) {
+    const absl::StatusOr<bool> valid = Classify(&record, source->text());
+    if (!valid.ok()) return valid.status();
+    if (*valid && writer != nullptr) {
+      absl::Status status = CheckLevel(record.ttl_ms > 0, record.hash);
+      if (!status.ok()) return status;
+      record.key.insert(0, kv739::redis::PrefixOf(database_));
+      // The writer reports its own failure.
+      if (!writer->Add(std::exchange(record, {}))) return absl::OkStatus();
+    }
+    if (progress_.Due()) ShowProgress(writer);
+  }
+  ShowNotes(*source);
+  if (const absl::Status status = source->status(); !status.ok()) {
+    return {redis_ ? status.code() : absl::StatusCode::kInvalidArgument,
+            absl::StrCat(name_, ": ", status.message())};
+  }
+  if (checked_ && !redis_ && *checked_ != read_) {
+    return InputError("the file has changed during the import");
+  }
+  if (read_.valid < arguments_.min_keys) {
+    return InputError(absl::StrCat("found ", Count(read_.valid, "key"),
+                                   " to import, but --min-keys is ",
+                                   arguments_.min_keys));
+  }
+  if (!bad_lines_.is_open() || !PassCounts()) return absl::OkStatus();
+  bad_lines_.close();
+  return bad_lines_ ? absl::OkStatus()
+                    : FileError("write", arguments_.skip_bad);
+}
+
+void Importer::ShowNotes(const transfer::Source& source) {
+  for (; notes_shown_ < source.notes().size(); ++notes_shown_) {
+    ShowNote(source.notes()[notes_shown_]);
+  }
+}
+
+void Importer::ShowNote(const std::string& note) {
+  progress_.Clear();
+  context_.io.err << "kv739: " << name_ << ": " << note << std::endl;
+}
+
+absl::StatusOr<bool> Importer::Classify(transfer::Record* record,
+                                        absl::string_view text) {
+  // The key of a bad line is not known.
+  if (!(record->bad() && record->line > 0) &&
+      !absl::StartsWith(record->key, arguments_.prefix)) {
+    ++read_.filtered;
+    return false;
+  }
+  if (record->omission != transfer::Omission::kNone) {
+    read_.omitted.Add(*record);
+    return false;
+  }
+  if (!record->bad()) record->problem = TargetProblem(*record);
+  if (record->bad()) {
+    if (absl::Status s = SkipBad(*record, text); !s.ok()) return s;
+    return false;
+  }
+  ++read_.valid;
+  if (record->ttl_ms > 0) ++read_.expiring;
+  if (record->hash) ++read_.hashes;
+  return true;
+}
+
+std::string Importer::TargetProblem(const transfer::Record& record) {
+  if (database_ != 0) {
+    std::string problem = DatabaseKeyProblem(database_, record.key);
+    if (!problem.empty()) return problem;
+  } else if (redis_ && !in_namespace() &&
+             kv739::redis::IsReserved(record.key)) {
+    return "in database 0, keys that begin with 0xff and a byte below 16 are "
+           "reserved";
+  }
+  if (ttls_.empty()) return "";
+  const std::string key = kv739::redis::StoredKey(database_, record.key);
+  const auto after = ttls_.upper_bound(key);  // prefixes do not overlap
+  if (after == ttls_.begin()) return "";
+  auto& [prefix, ttls] = *std::prev(after);
+  if (!absl::StartsWith(key, prefix)) return "";
+  if (record.ttl_ms == 0 && !std::exchange(ttls.noted, true)) {
+    ShowNote(absl::StrCat("in namespace ", Escape(ttls.name),
+                          ", keys without a time to live, such as ",
+                          transfer::Excerpt(record.key), ", expire after ",
+                          TimeText(ttls.default_ms)));
+  }
+  if (ttls.max_ms == 0 || record.ttl_ms <= ttls.max_ms) return "";
+  return absl::StrCat("the time to live is ", TimeText(record.ttl_ms),
+                      "; the limit in namespace ", Escape(ttls.name), " is ",
+                      TimeText(ttls.max_ms));
+}
+
+absl::Status Importer::SkipBad(const transfer::Record& record,
+                               absl::string_view text) {
+  ++read_.bad;
+  const bool is_line = record.line > 0;
+  if (arguments_.skip_bad.empty()) {
+    return InputError(absl::StrCat(
+        record.Place(), ": ", record.problem,
+        is_line ? "" : "; use --skip-bad FILE to import the other keys"));
+  }
+  if (!PassCounts()) return absl::OkStatus();
+  std::string line =
+      is_line ? absl::StrCat(R"({"line":)", record.line) : R"({"key":)";
+  if (!is_line) transfer::AppendJsonBytes(record.key, &line);
+  line += R"(,"reason":)";
+  transfer::AppendJsonBytes(record.problem, &line);
+  if (is_line) {
+    line += R"(,"text":)";
+    transfer::AppendJsonBytes(text, &line);
+  }
+  bad_lines_ << line << "}\n" << std::flush;
+  return bad_lines_ ? absl::OkStatus()
+                    : FileError("write", arguments_.skip_bad);
+}
+
+void Importer::ShowProgress(const transfer::BulkWriter* writer) {
+  if (writer == nullptr) {
+    progress_.Show("checking: " + Count(read_.valid, "key"));
+    return;
+  }
+  const transfer::WriteCounts done = writer->counts();
+  progress_.Show(absl::StrCat(
+      "importing: ", done.written + done.existing,
+      checked_ ? absl::StrCat(" of ", checked_->valid) : "", " keys"));
+}
+
+void Importer::PrintJson(bool complete) const {
+  nlohmann::ordered_json json = {
+      {"complete", complete},          {"dry_run", arguments_.dry_run},
+      {"valid", counts().valid},       {"filtered", counts().filtered},
+      {"bad", counts().bad},           {"written", written_.written},
+      {"existing", written_.existing}, {"failed", written_.failed},
+      {"unknown", written_.unknown}};
+  const transfer::Omissions& omitted = counts().omitted;
+  if (is_etcd_) json["leased"] = omitted.leased.count;
+  if (redis_) {
+    json["vanished"] = omitted.vanished;
+    json["other_types"] = nlohmann::ordered_json::object();
+    for (const auto& [type, keys] : omitted.other_types) {
+      json["other_types"][type] = keys.count;
+    }
+  }
+  context_.Print(json);
+}
+
+void Importer::Summarize(bool complete) const {
+  if (context_.options.json) return PrintJson(complete);
+  if (complete) {
+    for (const std::string& line : read_.omitted.Describe()) {
+      context_.io.err << "kv739: " << name_ << ": " << line << std::endl;
+    }
+  }
+  std::string text;
+  if (!complete) {
+    text =
+        absl::StrCat("stopped: ", Count(written_.written, "key"), " written");
+  } else if (arguments_.dry_run) {
+    text = absl::StrCat("dry run: ", Count(read_.valid, "key"), " to import");
+  } else {
+    text = "imported " + Count(written_.written, "key");
+  }
+  const auto add = [&text](uint64_t count, absl::string_view what) {
+    if (count > 0) absl::StrAppend(&text, ", ", count, " ", what);
+  };
+  add(written_.existing, "already existed");
+  add(written_.failed, "failed");
+  add(written_.unknown, "with an unknown outcome");
+  if (complete) add(read_.filtered, "without the prefix");
+  if (complete) add(read_.omitted.total(), "left out");
+  if (const uint64_t bad = counts().bad;
+      bad > 0 && !arguments_.skip_bad.empty() && (checked_ || PassCounts())) {
+    absl::StrAppend(&text, ", ",
+                    Count(bad, has_lines_ ? "bad line" : "bad key"),
+                    " skipped (see ", Escape(arguments_.skip_bad), ")");
+  }
+  context_.io.err << text << std::endl;
+}
+
+}  // namespace
+
+int Import(Context& context, const ImportArguments& arguments) {
+  return Importer(&context, arguments).Run();
+}
+
+}  // namespace kv739::command
