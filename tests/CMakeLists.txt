@@ -44,6 +44,7 @@ endif()
 add_test(NAME run_script_test COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/support/run_script_test.sh)
 set_tests_properties(run_script_test PROPERTIES LABELS unit TIMEOUT 120)
 add_test(NAME python_sources_test COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/integration/python/sources.py)
+set_tests_properties(python_sources_test PROPERTIES LABELS unit TIMEOUT 120)
 
 # Pages name tests, files and other pages that exist, and the check notices when
 # they do not.

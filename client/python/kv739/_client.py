@@ -185,7 +185,7 @@ class Client(BlockingCalls, BlockingRanges):
         while True:
             changes = function(update.values(self.transaction(then=update.reads, timeout=timeout)))
             writes = update.writes(changes)
-            if not writes or self.transaction(update.unchanged, writes, timeout=timeout):
+            if not writes or self.transaction(update.unchanged(writes), writes, timeout=timeout):
                 return changes
             time.sleep(update.backoff())
 

@@ -6,12 +6,14 @@ run the loop themselves.
 
 import os
 import time
-from typing import Any, Dict, Generic, Iterable, List, Mapping, Optional, Sequence, TypeVar, Union
+from typing import (
+    Any, Dict, Generic, Iterable, List, Mapping, Optional, Sequence, Tuple, TypeVar, Union,
+)  # fmt: skip
 
 from ._errors import InvalidArgument, Timeout
 from ._requests import Operation
 from ._transaction import Compare, TransactionResult, list_of
-from ._values import Bytes
+from ._values import Answer, Bytes
 
 Key = TypeVar("Key", bound=Union[str, bytes])
 Values = Dict[Key, Optional[bytes]]
@@ -19,7 +21,8 @@ Changes = TypeVar("Changes", bound=Union[Mapping[Any, Optional[Bytes]], Sequence
 
 _FIRST_BACKOFF_S = 0.002
 _LONGEST_BACKOFF_S = 0.1
-_MAX_COMPARISONS = 1000  # of one transaction
+_MAX_COMPARISONS, _MAX_BYTES = 1000, 4 << 20  # of one transaction
+_MAX_KEY_BYTES = 256
 
 
 class Update(Generic[Key]):
@@ -33,17 +36,21 @@ class Update(Generic[Key]):
         self._backoff = _FIRST_BACKOFF_S
         self._attempts = 0
         self.reads = [Operation.get(key) for key in self._keys]
-        self.unchanged: List[Compare] = []
+        self._found: List[Tuple[Key, Answer]] = []
 
     def values(self, read: TransactionResult) -> Values[Key]:
         """Starts an attempt with the result of `reads`."""
         self._attempts += 1
-        found = list(zip(self._keys, read.results))
-        self.unchanged = [Compare.version(key, answer.version) for key, answer in found]
-        # touch() and persist() keep the version. With over 500 keys, not every expiry may fit.
-        expiries = [Compare.expiry(key, answer.expiry) for key, answer in found if answer]
-        self.unchanged += expiries[: _MAX_COMPARISONS - len(found)]
-        return {key: answer.value for key, answer in found}
+        self._found = list(zip(self._keys, read.results))
+        return {key: answer.value for key, answer in self._found}
+
+    def unchanged(self, writes: List[Operation]) -> List[Compare]:
+        """Compares all versions, and as many expiries as fit: touch() keeps the version."""
+        versions = [Compare.version(key, answer.version) for key, answer in self._found]
+        expiries = [Compare.expiry(key, answer.expiry) for key, answer in self._found if answer]
+        free_bytes = _MAX_BYTES - sum(len(write.key) + len(write.value) for write in writes)
+        room = min(_MAX_COMPARISONS, free_bytes // _MAX_KEY_BYTES)
+        return (versions + expiries)[: max(room, len(versions))]
 
     @staticmethod
     def writes(changes: Changes) -> List[Operation]:

@@ -207,6 +207,12 @@ class TransactionTest(Case):
             self.client.update(keys, lambda values: dict.fromkeys(values, value))
             self.assertEqual(self.client.get(keys[-1]), value)
 
+    def test_update_takes_as_many_bytes_as_a_transaction(self):
+        keys = [self.prefix + b"%d" % number for number in range(8)]
+        values = {key: bytes((512 << 10) - 2 * len(key)) for key in keys}
+        for _ in ("create", "change"):
+            self.assertEqual(self.client.update(keys, lambda _: values), values)
+
     def test_endless_conflicts_time_out(self):
         def conflict(values):
             self.client.incr(self.a)

@@ -163,6 +163,7 @@ TEST(Arguments, LockAndElect) {
   ExpectUsage({"lock", "k"}, "COMMAND is required");
   ExpectUsage({"lock", "k", "--"}, "COMMAND is required");
   ExpectUsage({"lock", "k", "ls", "--json"}, "put -- before the command");
+  ExpectUsage({"lock", "k", "--wait", "1d", "--", "ls"}, kAccepted);
   ExpectUsage({"lock", "k", "--wait", "5", "--", "ls"}, "such as 30s");
   ExpectUsage({"lock", "k", "--wait", "5s", "--no-wait", "--", "ls"},
               "excludes");

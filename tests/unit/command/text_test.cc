@@ -6,12 +6,36 @@
 #include "client/command/base/admin_names.h"
 #include "client/command/cluster/ping_stats.h"
 #include "client/command/report/table.h"
+#include "kv/text/units.h"
 #include "kv/text/value_json.h"
 
 namespace kv739::command {
 namespace {
 
 const bool kLocale = (InitLocale(), true);
+
+TEST(Units, OnlyTheSuffixWithoutIDependsOnTheCaller) {
+  EXPECT_EQ(ParseByteSize("10GB", Kilobyte::kDecimal), 10'000'000'000U);
+  EXPECT_EQ(ParseByteSize("10GB", Kilobyte::kBinary), uint64_t{10} << 30);
+  for (const Kilobyte kilobyte : {Kilobyte::kDecimal, Kilobyte::kBinary}) {
+    for (const char* size : {"1536", "1536 B", "1.5K", "1.5 kib"}) {
+      EXPECT_EQ(ParseByteSize(size, kilobyte), 1536U) << size;
+    }
+    EXPECT_EQ(ParseByteSize("18446744073709551615", kilobyte), UINT64_MAX);
+    for (const char* size : {"", "K", "-1K", "1X", "nan", "17179869184GiB"}) {
+      EXPECT_EQ(ParseByteSize(size, kilobyte), std::nullopt) << size;
+    }
+  }
+}
+
+TEST(Units, Durations) {
+  EXPECT_EQ(ParseDuration("0"), absl::ZeroDuration());
+  EXPECT_EQ(ParseDuration("+.5s"), absl::Milliseconds(500));
+  EXPECT_EQ(ParseDuration("1.5d30m"), absl::Minutes(36 * 60 + 30));
+  for (const char* time : {"", "5", "-1s", "d", "1d5", "1d-1h", "1h1d"}) {
+    EXPECT_EQ(ParseDuration(time), std::nullopt) << time;
+  }
+}
 
 TEST(Text, Utf8) {
   EXPECT_TRUE(IsUtf8(""));
