@@ -136,7 +136,8 @@ class AsyncClient(AsyncCalls, AsyncRanges, BaseAsyncClient):
             returned = function(update.values(read))
             changes = cast(Changes, await returned if inspect.isawaitable(returned) else returned)
             writes = update.writes(changes)
-            if not writes or await self.transaction(update.unchanged(writes), writes, timeout=timeout):
+            unchanged = update.unchanged(writes)
+            if not writes or await self.transaction(unchanged, writes, timeout=timeout):
                 return changes
             await asyncio.sleep(update.backoff())
 
