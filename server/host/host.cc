@@ -16,6 +16,7 @@
 #include "server/host/loop.h"
 #include "server/host/node_reports.h"
 #include "server/host/recovery_agent.h"
+#include "server/host/space_gate.h"
 #include "server/log/logging.h"
 #include "server/membership/map_file.h"
 #include "server/membership/map_spreader.h"
@@ -388,7 +389,9 @@ void Host::Impl::WatchDisk() {
                 " MiB are free");
       }
     }
-    if (regular) conditions_.AllowWrites(parts_.disk->WriteAllowance());
+    if (regular)
+      RenewAllowance(options_.self, *parts_.disk, *parts_.maps->Get(),
+                     directory_.rooms(), &conditions_);
     conditions_.SetDiskLow(what);  // with the current free space
     if (regular) ReportPressure();
     if (peer_connected_.exchange(false)) reports_.RepeatDiskReport();

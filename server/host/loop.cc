@@ -60,8 +60,7 @@ Loop::Loop(const HostOptions& options, const HostParts& parts,
       random_(std::make_unique<SeededRandom>(seed)),
       snapshots_(std::move(snapshots)),
       balance_(options.balance, options.self, random_.get()),
-      scans_(parts.engine, parts.clock),
-      space_(conditions, &directory->rooms(), parts.disk) {
+      scans_(parts.engine, parts.clock) {
   context_.snapshots = &snapshots_;
   context_.directory = directory;
   context_.recovery = recovery;

@@ -253,7 +253,7 @@ class Loop {
   uint64_t ticks_ = 0;
   uint64_t next_tick_nanos_ = 0;
   int skipped_ticks_ = 0;  // in a row
-  SpaceGate space_;
+  SpaceGate space_{conditions_, parts_.disk};
   bool was_low_ = false;  // short of disk space, at the last tick
   // Who may get places, and in which map.
   MapHolder::Map candidates_of_;

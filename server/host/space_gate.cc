@@ -57,13 +57,44 @@ std::string CannotRenew(absl::string_view reason, int64_t limit) {
 
 }  // namespace
 
+void RenewAllowance(raft::NodeId self, const DiskMonitor& disk,
+                    const kv::ClusterMap& map, const RoomReports& rooms,
+                    NodeConditions* conditions) {
+  const int64_t own = disk.WriteAllowance();
+  int64_t of_most = own;
+  int64_t of_all = own;
+  for (const kv::GroupInfo& group : map.groups) {
+    if (!group.Concerns(self) || KV739_PLANTED(D7_allowance_ignores_followers))
+      continue;
+    std::vector<std::pair<int64_t, raft::NodeId>> others;
+    for (const raft::NodeId member : group.members) {
+      if (member == self) continue;
+      const ServerSpace space = rooms.ServerOf(member).disk;
+      if (space.reserve == 0) continue;  // unknown, or without a reserve
+      others.emplace_back(DiskMonitor::AllowanceOf(space.free, space.reserve),
+                          member);
+    }
+    std::ranges::sort(others);
+    if (!others.empty()) of_all = std::min(of_all, others.front().first);
+    // If half the members are full, the group rejects new data anyway, and must
+    // not slow the other groups.
+    const size_t half = (group.members.size() - 1) / 2;
+    if (half < others.size() && !conditions->IsLow(others[half].second)) {
+      of_most = std::min(of_most, others[half].first);
+    }
+  }
+  conditions->AllowWrites(of_most, of_all);
+}
+
 void SpaceGate::BeginBatch() {
   constrained_ = conditions_.disk_low() || conditions_.AnyPeerIsLow() ||
                  conditions_.AnyHasBacklog();
   allowance_ = KV739_PLANTED(D7_writers_overrun_the_reserve)
                    ? INT64_MAX
                    : conditions_.write_allowance();
-  measures_renewals_ = allowance_ < kMeasuredAllowance;
+  measures_renewals_ =
+      std::min(allowance_, conditions_.allowance_everywhere()) <
+      kMeasuredAllowance;
 }
 
 std::string SpaceGate::Check(const kv::Request& write,
@@ -132,8 +163,11 @@ std::string SpaceGate::Check(const kv::Request& write,
   if (critical && *renewed >= critical_limit) {
     return CannotRenew(kDiskIsFull, critical_limit);
   }
-  if (*renewed >= kLargeRenewalBytes && *renewed > AllowanceOfAll(voters)) {
-    return CannotRenew("the disk is nearly full", kLargeRenewalBytes);
+  if (*renewed >= kLargeRenewalBytes &&
+      (*renewed > allowance_ - written_ ||
+       !conditions_.ReserveEverywhere(*renewed))) {
+    return CannotRenew("the disk is nearly full on a server",
+                       kLargeRenewalBytes);
   }
   if (*renewed >= kSmallRenewalBytes && written_ > allowance_) {
     return kDiskIsNearlyFull;
@@ -146,24 +180,6 @@ std::string SpaceGate::Check(const kv::Request& write,
   }
   written_ += *renewed;
   return "";
-}
-
-int64_t SpaceGate::AllowanceOfAll(
-    const std::vector<raft::NodeId>& voters) const {
-  const int64_t own = allowance_ - written_;
-  if (disk_ == nullptr || !disk_->was_nearly_full() ||
-      KV739_PLANTED(D7_large_renewal_ignores_followers)) {
-    return own;
-  }
-  int64_t shortfall = 0;
-  for (const raft::NodeId voter : voters) {
-    const ServerSpace space = rooms_.ServerOf(voter).disk;
-    if (space.reserve == 0) continue;  // unknown, or without a reserve
-    shortfall = std::max(
-        shortfall, disk_->WriteAllowance() -
-                       DiskMonitor::AllowanceOf(space.free, space.reserve));
-  }
-  return own - shortfall;
 }
 
 bool SpaceGate::PaceRenewal(int64_t value_bytes, uint64_t bytes, bool critical,

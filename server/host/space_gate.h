@@ -6,7 +6,6 @@
 #include <cstdint>
 #include <string>
 #include <utility>
-#include <vector>
 
 #include "kv/request/request.h"
 #include "kv/state_machine.h"
@@ -16,12 +15,16 @@
 
 namespace kv739::server {
 
+// After each regular check of the disk: what clients may write until the next.
+void RenewAllowance(raft::NodeId self, const DiskMonitor& disk,
+                    const kv::ClusterMap& map, const RoomReports& rooms,
+                    NodeConditions* conditions);
+
 class SpaceGate {
  public:
   // `disk` may be null.
-  SpaceGate(NodeConditions* conditions, const RoomReports* rooms,
-            const DiskMonitor* disk)
-      : conditions_(*conditions), rooms_(*rooms), disk_(disk) {}
+  SpaceGate(NodeConditions* conditions, const DiskMonitor* disk)
+      : conditions_(*conditions), disk_(disk) {}
 
   // Around calls of WhyRejected(), which then usually needs no shared state.
   void BeginBatch();
@@ -51,9 +54,6 @@ class SpaceGate {
 
   std::string Check(const kv::Request& write, const kv::StateMachine& machine,
                     uint64_t now_nanos);
-  // What is left of the allowance. While disks fill together, that of the
-  // fullest voter.
-  int64_t AllowanceOfAll(const std::vector<raft::NodeId>& voters) const;
   // While a voter is full. `bytes` is what the renewal stores in all.
   bool PaceRenewal(int64_t value_bytes, uint64_t bytes, bool critical,
                    uint64_t now_nanos);
@@ -62,7 +62,6 @@ class SpaceGate {
   }
 
   NodeConditions& conditions_;
-  const RoomReports& rooms_;
   const DiskMonitor* const disk_;
   bool constrained_ = false;
   bool measures_renewals_ = false;

@@ -13,6 +13,7 @@
 #include <mutex>
 #include <string>
 #include <utility>
+#include <vector>
 
 #include "absl/container/flat_hash_map.h"
 #include "raft/types.h"
@@ -36,9 +37,26 @@ class NodeConditions {
     return why_;
   }
 
-  // See DiskMonitor::WriteAllowance().
-  void AllowWrites(int64_t bytes) { allowance_ = bytes; }
+  // See DiskMonitor::WriteAllowance(). `bytes` fit this server and most members
+  // of each of its groups, `everywhere` all of them.
+  void AllowWrites(int64_t bytes, int64_t everywhere) {
+    allowance_ = bytes;
+    allowance_everywhere_ = everywhere;
+  }
   int64_t write_allowance() const { return allowance_; }
+  int64_t allowance_everywhere() const { return allowance_everywhere_; }
+  // For a small entry that makes every replica write `bytes`. It counts until
+  // the others have applied it and reported their disks. False: it does not
+  // fit.
+  bool ReserveEverywhere(int64_t bytes) {
+    const std::lock_guard lock(mutex_);
+    std::erase_if(reserved_until_,
+                  [this](uint64_t end) { return end <= ticks_; });
+    if (bytes * (std::ssize(reserved_until_) + 1) > allowance_everywhere_)
+      return false;
+    reserved_until_.push_back(ticks_ + kReservedTicks);
+    return true;
+  }
   void CountWrites(int64_t bytes) {
     if (bytes > 0) allowance_ -= bytes;
   }
@@ -76,6 +94,8 @@ class NodeConditions {
   }
 
  private:
+  static constexpr uint64_t kReservedTicks = 10 * kRepeatTicks;
+
   using Deadlines = absl::flat_hash_map<raft::NodeId, uint64_t>;
 
   uint64_t Note(Deadlines* until, raft::NodeId node) {
@@ -91,6 +111,7 @@ class NodeConditions {
   std::atomic<uint64_t> any_backlog_until_{0};
   std::atomic<bool> low_{false};
   std::atomic<int64_t> allowance_{INT64_MAX};
+  std::atomic<int64_t> allowance_everywhere_{INT64_MAX};
   std::atomic<uint64_t> any_low_until_{0};
   std::atomic<uint64_t> ticks_{0};
   mutable std::mutex mutex_;  // guards what follows
@@ -99,6 +120,7 @@ class NodeConditions {
   absl::flat_hash_map<raft::NodeId, uint64_t> low_peers_;
   Deadlines backlog_until_;
   Deadlines critical_until_;
+  std::vector<uint64_t> reserved_until_;  // all of the same size
 };
 
 }  // namespace kv739::server

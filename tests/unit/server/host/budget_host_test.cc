@@ -56,6 +56,23 @@ class BudgetHostTest : public DataModelHostTest {
     cluster_->Tick(50);
     EXPECT_TRUE(Do({renewals_[0]}).found);
   }
+  // `count` followers of group 0 get `free` bytes, the other servers 1 TiB.
+  void GiveFollowers(int count, uint64_t reserve, uint64_t free) {
+    static std::array<uint64_t, 5> bytes;
+    static std::array<std::optional<DiskMonitor>, 5> disks;
+    bytes.fill(uint64_t{1} << 40);
+    for (int node = 0; node < 5; ++node) {
+      cluster_->Crash(node);
+      cluster_->WatchDisk(
+          node, &disks[node].emplace([node] { return bytes[node]; }, reserve));
+    }
+    for (int node = 0; node < 5; ++node) cluster_->Restart(node);
+    cluster_->Tick(1000);
+    const int leader = cluster_->ElectLeader(Group(0));
+    for (int n = 1; n <= count; ++n) bytes[(leader + n) % 5] = free;
+    cluster_->Tick(150);
+    ASSERT_EQ(cluster_->ElectLeader(Group(0)), leader);
+  }
   void RestartAll() {
     for (int node = 0; node < 5; ++node) cluster_->Crash(node);
     for (int node = 0; node < 5; ++node) cluster_->Restart(node);
@@ -223,35 +240,34 @@ TEST_F(BudgetHostTest, ALargeRenewalNeedsSpaceForItsCopies) {
   StartWithValues(&disk, 9, kv::kMaxValueBytes);
   EXPECT_THAT(Do(Steps(renewals_)).message, ::testing::HasSubstr("renew less"));
   free = 500 << 20;
-  cluster_->Tick(50);
+  cluster_->Tick(100);
   EXPECT_TRUE(Do(Steps(renewals_)).ok());
 }
 
-TEST_F(BudgetHostTest, ALargeRenewalNeedsSpaceOnTheFullestVoter) {
-  static std::array<uint64_t, 5> free_mib;
-  static std::array<std::optional<DiskMonitor>, 5> disks;
+TEST_F(BudgetHostTest, LargeRenewalsMustFitAllFollowers) {
   StartWithValues(nullptr, 9, kv::kMaxValueBytes);
-  free_mib.fill(900);
-  for (int node = 0; node < 5; ++node) {
-    cluster_->WatchDisk(
-        node, &disks[node].emplace([node] { return free_mib[node] << 20; },
-                                   256 << 20));
-  }
-  RestartAll();
-  cluster_->Tick(1000);
-  const int leader = cluster_->ElectLeader(Group(0));
-  const auto renew_with = [&](uint64_t own_mib, uint64_t fullest_mib) {
-    free_mib.fill(own_mib);
-    free_mib[(leader + 1) % 5] = fullest_mib;
-    for (int check = 0; check < 300; ++check) disks[leader]->Check();
-    cluster_->Tick(100);
-    EXPECT_EQ(cluster_->ElectLeader(Group(0)), leader);
-    return Do(Steps(renewals_)).message;
-  };
-  EXPECT_THAT(renew_with(900, 300), ::testing::HasSubstr("renew less"));
+  GiveFollowers(1, 256 << 20, 300 << 20);
+  EXPECT_THAT(Do(Steps(renewals_)).message, ::testing::HasSubstr("renew less"));
   EXPECT_TRUE(Do({renewals_[0]}).found);
-  EXPECT_EQ(renew_with(900, 500), "");
-  EXPECT_EQ(renew_with(2000, 300), "") << "one small disk delays nothing";
+  GiveFollowers(1, 256 << 20, 500 << 20);
+  EXPECT_TRUE(Do(Steps(renewals_)).ok());
+  cluster_->Tick(100);
+  EXPECT_FALSE(Do(Steps(renewals_)).ok()) << "it may not be applied yet";
+  cluster_->Tick(400);
+  EXPECT_TRUE(Do(Steps(renewals_)).ok());
+}
+
+TEST_F(BudgetHostTest, FastWritersWaitForMostFollowersButNotForFew) {
+  constexpr uint64_t kReserve = 1 << 20;
+  const std::string value(4000, 'x');
+  Start();
+  for (const int nearly_full : {2, 3}) {
+    GiveFollowers(nearly_full, kReserve, kReserve + 1);
+    size_t bytes = 0;
+    while (bytes < kReserve / 8 && Put(KeyIn(0), value).ok())
+      bytes += value.size();
+    EXPECT_EQ(bytes < kReserve / 8, nearly_full == 3);
+  }
 }
 
 TEST_F(BudgetHostTest, ABusyPrefixDoesNotEndTheCursorOfAQuietOne) {
