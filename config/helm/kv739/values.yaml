@@ -54,7 +54,8 @@ backup:
   storage:
     size: 50Gi
     className: ""
-  # More options, such as --s3-endpoint=URL and --key-file=/etc/kv739/backup/key.
+  # Options, such as --s3-endpoint=URL and --key-file=/etc/kv739/backup/key. A list replaces
+  # this one, and without --keep nothing is pruned.
   args: [--keep=7d]
   # A Secret with the encryption key or S3 credentials, mounted at /etc/kv739/backup.
   secret: ""

@@ -3,6 +3,9 @@
 {{- if and .Values.restore.url .Values.restore.claim }}
 {{- fail "restore.url and restore.claim name two backups: set only one of them" }}
 {{- end }}
+{{- if and (not $from) (or .Values.restore.args .Values.restore.secret) }}
+{{- fail "restore.args and restore.secret need a backup: set restore.url or restore.claim" }}
+{{- end }}
 {{- if and .Values.backup.enabled (eq (trimAll "/" $from) (.Values.backup.url | trimAll "/" | default (print $name "-backup"))) }}
 {{- fail (print "this release would write its own backup to " $from ", which it restores: choose another backup.url or release name") }}
 {{- end }}

@@ -3,7 +3,7 @@
 {{- $names := list $name $service (print $service ".svc") (print $service ".svc." .Values.clusterDomain) -}}
 {{- $own := list "http.name" "tls.mode" "tls.ca" "tls.certificate" "tls.key" "tls.revoked" -}}
 {{- range $own }}
-{{- if or (hasKey $.Values.settings .) (dig (split "." .)._0 (split "." .)._1 nil $.Values.settings) }}
+{{- if or (hasKey $.Values.settings .) (hasKey (get $.Values.settings (split "." .)._0 | default dict) (split "." .)._1) }}
 {{- fail (print "the chart sets " . " itself: use the values hostNames and tlsSecret instead") }}
 {{- end }}
 {{- end }}
