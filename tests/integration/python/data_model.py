@@ -209,9 +209,11 @@ class TransactionTest(Case):
 
     def test_update_takes_as_many_bytes_as_a_transaction(self):
         keys = [self.prefix + b"%d" % number for number in range(8)]
-        values = {key: bytes((512 << 10) - 2 * len(key)) for key in keys}
-        for _ in ("create", "change"):
-            self.assertEqual(self.client.update(keys, lambda _: values), values)
+        values = {key: bytes((512 << 10) - len(key)) for key in keys}
+        values[keys[0]] = values[keys[0]][len(self.a):]  # room for one comparison
+        self.client.set(self.a, "1")
+        self.client.update([self.a], lambda _: values)
+        self.assertEqual(self.client.get(keys[0]), values[keys[0]])
 
     def test_endless_conflicts_time_out(self):
         def conflict(values):
