@@ -86,7 +86,7 @@ class RestoreRun {
     if (status.ok() && source_.source_prefix() == head.prefix &&
         target_.restore().prefix == head.prefix &&
         target_.restore().slots.empty()) {
-      status = NoteRestoredFrom(&cluster_, head);
+      status = NoteRestoredFrom(&cluster_, head, source_.catalog());
     }
     // Both steps keep the keys, but only kFinish ends the cluster's wait.
     if (status.ok())

@@ -21,8 +21,17 @@ using BackupMode = kv::BackupInfo::Mode;
 // Below it, a chain's events never call for a new base.
 constexpr uint64_t kSmallEventBytes = 256 << 20;
 
-uint64_t BackupId(uint64_t generation, const std::string& prefix) {
-  return XXH3_64bits_withSeed(prefix.data(), prefix.size(), generation);
+// It changes with each restore point. So a cluster that was restored from the
+// backup stays related only while the original saves nothing there.
+uint64_t BackupId(uint64_t generation, const std::string& prefix,
+                  const Catalog& catalog) {
+  uint64_t last_point = 0;
+  for (const FileName& point : catalog.Points()) {
+    last_point = std::max(last_point, point.number);
+  }
+  if (KV739_PLANTED(B3_clone_takes_over_a_live_backup)) last_point = 0;
+  const std::string name = absl::StrCat(last_point, ":", prefix);
+  return XXH3_64bits_withSeed(name.data(), name.size(), generation);
 }
 
 uint64_t TotalBytes(const std::vector<FileRef>& files) {
@@ -135,13 +144,15 @@ absl::StatusOr<Resumption> PlanResumption(Repository* repository,
   return plan;
 }
 
-absl::Status NoteRestoredFrom(Cluster* cluster, const ChainHead& head) {
+absl::Status NoteRestoredFrom(Cluster* cluster, const ChainHead& head,
+                              const Catalog& catalog) {
   const absl::Status status =
       cluster
           ->Ask(kMetadataGroup,
-                kv::RestoredFrom{{BackupId(head.generation, head.prefix)},
-                                 /*add=*/true,
-                                 /*replaces_all_keys=*/head.prefix.empty()})
+                kv::RestoredFrom{
+                    {BackupId(head.generation, head.prefix, catalog)},
+                    /*add=*/true,
+                    /*replaces_all_keys=*/head.prefix.empty()})
           .status();
   return absl::IsInvalidArgument(status) ? absl::OkStatus() : status;
 }
@@ -158,7 +169,7 @@ absl::StatusOr<bool> IsUnrelated(Cluster* cluster, Repository* repository,
   for (const ChainInfo& chain : *chains) {
     if (chain.points == 0 || chain.generation == 0) continue;
     saved.insert(chain.generation);
-    ids.insert(BackupId(chain.generation, chain.prefix));
+    ids.insert(BackupId(chain.generation, chain.prefix, *catalog));
   }
   if (saved.empty() || saved.contains(facts.generation) ||
       absl::c_any_of(cluster->environment().SurveyServers().earlier_generations,

@@ -32,11 +32,12 @@ absl::StatusOr<Resumption> PlanResumption(Repository* repository,
                                           const kv::ClusterFacts& facts);
 
 // After a restore of all keys of the chain. Does nothing below level 10.
-absl::Status NoteRestoredFrom(Cluster* cluster, const ChainHead& head);
+absl::Status NoteRestoredFrom(Cluster* cluster, const ChainHead& head,
+                              const Catalog& catalog);
 
 // Whether the backup has restore points, but none of this cluster or of one
-// that it was recovered or restored from. Below level 10, any restore makes a
-// cluster related.
+// that it was recovered from, and it was not restored from there after the last
+// of them. Below level 10, any restore makes a cluster related.
 absl::StatusOr<bool> IsUnrelated(Cluster* cluster, Repository* repository,
                                  const kv::ClusterFacts& facts);
 

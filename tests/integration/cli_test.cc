@@ -209,6 +209,9 @@ TEST_F(CliTest, AWatchSaysWhenItsEventsAreGone) {
   Run({"set", "k", "last"});
   watch.emplace_back("--relist");
   Expect(watch, kOk, "reset\nput\tk\tlast\n");
+  WriteFile(path, "");
+  watch.emplace_back("--list");
+  EXPECT_THAT(Run(watch).error, HasSubstr("is empty"));
 }
 
 }  // namespace

@@ -79,7 +79,15 @@ absl::StatusOr<std::unique_ptr<Storage>> OpenStorage(
   }
   const std::string scheme = absl::AsciiStrToLower(url.substr(0, end));
   const std::string rest = url.substr(end + 3);
-  if (scheme == "s3") return OpenS3Storage(rest, options, S3Limits());
+  if (scheme == "s3") {
+    S3Limits limits;
+    if (options.timeout_ms > 0) {
+      limits.retry_window = std::chrono::milliseconds(options.timeout_ms);
+      limits.stall_seconds =
+          std::min(limits.stall_seconds, (options.timeout_ms + 999) / 1000);
+    }
+    return OpenS3Storage(rest, options, limits);
+  }
   if (scheme == "file") {
     const absl::StatusOr<std::string> path = PathOfFileUrl(rest);
     if (!path.ok()) return path.status();

@@ -27,6 +27,8 @@ struct StorageOptions {
   std::string s3_credentials_file;
   // --s3-ca: the certificates to trust. Empty: those of the system.
   std::string s3_ca_file;
+  // --timeout: for a stalled transfer, and for all retries. 0: 30 s and 120 s.
+  int timeout_ms = 0;
   // Polled during pauses and stalled transfers, on the calling thread. While it
   // returns true nothing is retried, and a call that would have been fails with
   // CANCELLED. A request that makes progress still completes. May be null.

@@ -12,7 +12,7 @@
 
 namespace kv739::backup {
 
-// Of each request. Only tests change them.
+// Of each request.
 struct S3Limits {
   int attempts = 8;
   // It doubles with each retry, and is shortened by up to half at random.

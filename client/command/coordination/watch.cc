@@ -117,6 +117,12 @@ int WatchPrinter::Open() {
     absl::StatusOr<std::string> cursor = LoadCursor(arguments_.cursor_file);
     if (!cursor.ok()) return context_.FailUsage(cursor.status());
     saved_ = *std::move(cursor);
+    if (saved_.empty() && access(arguments_.cursor_file.c_str(), F_OK) == 0) {
+      context_.io.err << "kv739: note: the cursor file "
+                      << Escape(arguments_.cursor_file)
+                      << " is empty, so earlier events are not printed"
+                      << std::endl;
+    }
     struct stat out = {};
     tracks_pipe_ =
         fstat(context_.io.out_descriptor, &out) == 0 && S_ISFIFO(out.st_mode);

@@ -177,6 +177,15 @@ TEST_F(S3StorageTest, AStalledTransferIsGivenUp) {
       Fails(Open()->Get("a").status(), StatusCode::kUnavailable, "stalled"));
 }
 
+TEST_F(S3StorageTest, ATimeoutEndsStallsAndRetries) {
+  mock_.Script({"HTTP/1.1 200 OK\r\nContent-Length: 9\r\n\r\nhalf"});
+  options_.timeout_ms = 500;
+  const auto storage = OpenStorage("s3://bucket/p", options_).value();
+  EXPECT_TRUE(
+      Fails(storage->Get("a").status(), StatusCode::kUnavailable, "stalled"));
+  EXPECT_EQ(mock_.requests(), 1);
+}
+
 TEST_F(S3StorageTest, AStopEndsPausesAndStalls) {
   int polls = 0;
   options_.stop_retrying = [&] { return ++polls > 1; };

@@ -15,6 +15,7 @@ using FileCommand = absl::Status (*)(const BackupJob&);
 absl::Status WithFiles(FileCommand command, const BackupArguments& arguments,
                        Reporter& reporter) {
   backup::StorageOptions options = arguments.storage;
+  options.timeout_ms = reporter.context().options.timeout_ms;
   options.stop_retrying = [] { return StopSignal() != 0; };
   const auto storage = backup::OpenStorage(arguments.url, options);
   if (!storage.ok()) return storage.status();

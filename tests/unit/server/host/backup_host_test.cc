@@ -339,6 +339,19 @@ TEST_F(BackupHostTest, UnrelatedClusterIsSavedOnlyOnRequest) {
   EXPECT_EQ(empty.All(), lost.All());
 }
 
+TEST_F(BackupHostTest, ACloneDoesNotContinueTheBackupOfALiveCluster) {
+  BackupSite production(1, 1);
+  production.Fill("k", 3);
+  ASSERT_TRUE(Create(production).ok());
+  BackupSite clone(2, 1);
+  clone.hosts.Change(kv::RaiseLevel{kv::kBudgetLevel, 0, 2}).IgnoreError();
+  ASSERT_TRUE(Restore(clone).ok());
+  ASSERT_TRUE(Create(production).ok());
+  EXPECT_THAT(Create(clone).status().message(), HasSubstr("--new-cluster"));
+  ASSERT_TRUE(Restore(clone, {.replace = true}).ok());
+  EXPECT_TRUE(Create(clone).ok());
+}
+
 TEST_F(BackupHostTest, RestoreOfOtherKeysDoesNotMakeAClusterRelated) {
   BackupSite lost(1, 1);
   lost.Fill("orders/", 3);
