@@ -323,9 +323,10 @@ void AddNamespace(Command* app) {
       "namespace", "Manage key prefixes with quotas and times to live");
   parent->footer(kNamespaceHelp);
   const auto add_verb = [&](const char* name, const char* what,
-                            Examples examples, const char* footer, auto run) {
+                            const Examples& examples, const char* footer,
+                            auto run) {
     CLI::App* verb =
-        parent->Add(name, what, std::move(examples),
+        parent->Add(name, what, examples,
                     [a, run](Context& context) { return run(context, *a); });
     verb->add_option("NAME", *settings->mutable_name(), "Namespace name")
         ->required();

@@ -272,9 +272,9 @@ void AddCert(Command* app) {
   Command* cert =
       app->AddParent("cert", "Create, renew and revoke TLS certificates");
   cert->footer(kCertHelp);
-  const auto add = [&](const char* name, const char* what, Examples examples,
-                       auto run) {
-    CLI::App* verb = cert->Add(name, what, std::move(examples),
+  const auto add = [&](const char* name, const char* what,
+                       const Examples& examples, auto run) {
+    CLI::App* verb = cert->Add(name, what, examples,
                                [a, run](Context& c) { return run(c, *a); });
     verb->add_option("--dir", a->folder, "CA directory (default: .)")
         ->type_name("DIR")
