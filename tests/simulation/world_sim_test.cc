@@ -355,6 +355,13 @@ TEST_F(EndingTest, SmallDisksGetSmallerShares) {
   EXPECT_GT(result.moves_taken, 0u);
 }
 
+TEST_F(EndingTest, ADrainThatNoLongerFitsEndsOnALargerDisk) {
+  Options options;
+  options.seed = 61060872153712;
+  options.seconds = 60;
+  EXPECT_GT(Run(options).moves_taken, 1u);
+}
+
 TEST_F(EndingTest, ASlotMovesUnderHeavyWrites) {
   EXPECT_GT(RunOnly(Fault::kHeavyWrites, 1).heavy_moves, 0u);
 }

@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "absl/algorithm/container.h"
+#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "kv/cluster/ring.h"
 #include "kv/format/records.h"
@@ -20,6 +21,15 @@ namespace {
 constexpr int kBallastKeys = 256;
 // With this much free above the reserve, a group must get more slots.
 constexpr uint64_t kAmpleBytes = uint64_t{768} << 20;
+
+server::PlannerStatus PlannerOf(SimServer* leader) {
+  server::PlannerStatus status;
+  leader->host()->ForEachReplica([&](const server::Replica& replica) {
+    if (replica.group() == kv::kDirectoryGroup)
+      status = replica.Stats().planner;
+  });
+  return status;
+}
 
 }  // namespace
 
@@ -71,27 +81,40 @@ void SmallDisks::CheckReserves() {
   }
 }
 
+bool SmallDisks::IsTight(raft::NodeId id) const {
+  const auto& small = world_->profile().small_disks;
+  const SimServer* server = world_->FindServer(id);
+  const auto disk = small.find(server == nullptr ? -1 : server->index());
+  return disk != small.end() &&
+         disk->second < server->store().BallastBytes() + kAmpleBytes;
+}
+
+void SmallDisks::EnlargeIfDrainWaits(const kv::ClusterMap& map) {
+  SimServer* const leader = world_->LeaderOf(kv::kDirectoryGroup);
+  if (leader == nullptr ||
+      !absl::StrContains(PlannerOf(leader).text, "does not fit elsewhere")) {
+    return;
+  }
+  for (const kv::GroupInfo& group : map.groups) {
+    if (group.state == kv::GroupState::kDraining) continue;
+    for (raft::NodeId id : group.members) {
+      if (IsTight(id)) world_->EnlargeDisk(world_->FindServer(id)->index());
+    }
+  }
+}
+
 std::string SmallDisks::Unfinished(const kv::ClusterMap& map) {
   SimServer* const leader = world_->LeaderOf(kv::kDirectoryGroup);
   if (leader == nullptr) return "group 0 has no leader";
-  bool balanced = false;
-  leader->host()->ForEachReplica([&](const server::Replica& replica) {
-    if (replica.group() != kv::kDirectoryGroup) return;
-    balanced = replica.Stats().planner.state == server::PlannerState::kBalanced;
-  });
-  if (!balanced) return "balancing does not end";
-  const auto& small = world_->profile().small_disks;
+  if (PlannerOf(leader).state != server::PlannerState::kBalanced) {
+    return "balancing does not end";
+  }
   uint64_t limited = 0;
   for (const kv::GroupInfo& group : map.groups) {
     const auto slots = static_cast<size_t>(absl::c_count(map.slots, group.id));
     if (slots >= kv::BoundsOf(map.groups.size()).least) continue;
-    const bool tight = absl::c_any_of(group.members, [&](raft::NodeId id) {
-      const SimServer* server = world_->FindServer(id);
-      const auto disk = small.find(server == nullptr ? -1 : server->index());
-      return disk != small.end() &&
-             disk->second < server->store().BallastBytes() + kAmpleBytes;
-    });
-    if (!tight) {
+    if (absl::c_none_of(group.members,
+                        [this](raft::NodeId id) { return IsTight(id); })) {
       return absl::StrCat("group ", group.id.value(),
                           " has disk space, but not its share of slots");
     }

@@ -21,6 +21,8 @@ class SmallDisks {
   explicit SmallDisks(World* world) : world_(world) {}
   void Start();
   bool loading() const { return loading_; }
+  // As the planner advises when the data of a draining group no longer fits.
+  void EnlargeIfDrainWaits(const kv::ClusterMap& map);
   // Why the groups do not have their final shares; empty if they have.
   std::string Unfinished(const kv::ClusterMap& map);
 
@@ -29,6 +31,7 @@ class SmallDisks {
   // Writes the ballast that is missing. False if none is.
   bool Load();
   void CheckReserves();
+  bool IsTight(raft::NodeId id) const;
 
   World* const world_;
   bool loading_ = false;
