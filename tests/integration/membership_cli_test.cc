@@ -28,6 +28,9 @@ class MembershipCliTest : public ::testing::Test {
                        .failed = ProgramFailed});
     const absl::Status started = cluster_->Start();
     ASSERT_TRUE(started.ok()) << started.message();
+    // A removal is rejected until the leader has reached the other servers.
+    const absl::Status reached = cluster_->WaitForEqualReplicas(0);
+    ASSERT_TRUE(reached.ok()) << reached;
   }
   Cluster& cluster() { return *cluster_; }
   std::string address(int i) { return cluster().address(i); }

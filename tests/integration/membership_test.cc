@@ -17,6 +17,9 @@ class MembershipTest : public ClusterTest {
                        .failed = ProgramFailed});
     const absl::Status started = cluster_->Start();
     ASSERT_TRUE(started.ok()) << started.message();
+    // A removal is rejected until the leader has reached the other servers.
+    const absl::Status reached = cluster_->WaitForEqualReplicas(0);
+    ASSERT_TRUE(reached.ok()) << reached;
   }
   Cluster& cluster() { return *cluster_; }
   std::unique_ptr<Client> OpenClient() {
