@@ -23,7 +23,7 @@ size_t WireSize(const Operation& operation) {
                                 request.scan->prefix.size() +
                                 request.scan->to.size();
   const size_t asker = operation.asker == nullptr ? 0 : operation.asker->size();
-  return request.key.size() + request.value.size() + scan + asker + 64;
+  return request.bytes() + scan + asker + 64;
 }
 
 // Whether the requested group is gone for good. Each generation numbers its
@@ -34,12 +34,11 @@ bool GroupIsClosed(const Router& router, const kv::Request& request,
   if (router.epoch() == 0 || map.FindGroup(request.group) != nullptr) {
     return false;
   }
-  if (request.action == kv::Action::kWatch &&
+  const auto* feed = request.As<kv::FeedRequest>();
+  if (feed != nullptr &&
+      kv::GenerationsDiffer(feed->generation, map.generation) &&
       !KV739_PLANTED(W1_group_closed_in_another_cluster)) {
-    const auto feed = kv::DecodeFeedRequest(request.value);
-    if (feed && kv::GenerationsDiffer(feed->generation, map.generation)) {
-      return router.HasLeft(feed->generation);
-    }
+    return router.HasLeft(feed->generation);
   }
   return request.group < map.NextGroup() || is_part;
 }
@@ -527,8 +526,7 @@ std::vector<Outgoing> Engine::TakeBatch(NodeIndex node) {
     --queue.alive;
     attempt.sent = true;
     ++attempt.operation->doubt;
-    stats_.bytes_sent += attempt.operation->request.key.size() +
-                         attempt.operation->request.value.size();
+    stats_.bytes_sent += attempt.operation->request.bytes();
     Outgoing& out = batch.emplace_back();
     out.tag = tag;
     out.operation = attempt.operation;

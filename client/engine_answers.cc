@@ -4,10 +4,28 @@
 
 #include "absl/strings/str_cat.h"
 #include "client/engine.h"
+#include "kv/request/transaction.h"
 #include "raft/planted.h"
 #include "raft/probe.h"
 
 namespace kv739::client {
+namespace {
+
+// A frame does not say that its result is of a transaction. False unless there
+// is a result for each step.
+bool DecodeTransactionIn(const kv::Request& request, kv::Result* answer) {
+  if (answer->transaction == nullptr) {
+    answer->transaction =
+        kv::ResultOfTransaction(std::exchange(answer->value, {})).transaction;
+  }
+  const auto* const sent = request.As<kv::Transaction>();
+  const kv::TransactionResult* const got = answer->transaction.get();
+  return sent != nullptr && got != nullptr &&
+         got->results.size() ==
+             sent->branches[got->succeeded ? kv::kThen : kv::kElse].size();
+}
+
+}  // namespace
 
 bool Engine::OnGeneration(uint64_t generation, Instant now) {
   now_ = now;
@@ -150,6 +168,12 @@ void Engine::OnDone(const OperationPtr& operation, NodeIndex node,
     return;
   }
   stats_.bytes_received += answer.data_bytes();
+  if (request.IsTransaction() && !DecodeTransactionIn(request, &answer)) {
+    FinishFailed(operation,
+                 request.IsWrite() ? kv::Code::kUnknown : kv::Code::kInternal,
+                 "the server's result of the transaction is malformed");
+    return;
+  }
   if (request.IsBlind()) {
     // Servers of the first release tell all the same.
     answer.found = false;

@@ -12,7 +12,7 @@ namespace kv739::client {
 namespace {
 
 uint32_t LargeBytesOf(const Operation& write) {
-  const size_t bytes = write.request.value.size();
+  const size_t bytes = write.request.payload().size();
   return bytes >= kv::kLargeValueBytes ? static_cast<uint32_t>(bytes) : 0;
 }
 

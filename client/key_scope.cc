@@ -9,7 +9,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/strip.h"
 #include "kv/base/key_prefix.h"
-#include "kv/request/transaction.h"
+#include "kv/request/request_keys.h"
 
 namespace kv739::client {
 namespace {
@@ -48,31 +48,17 @@ absl::Status PrefixPage(absl::string_view prefix, kv::Request* request) {
   return status;
 }
 
-absl::Status PrefixTransaction(absl::string_view prefix, kv::Request* request) {
-  std::optional<kv::Transaction> transaction =
-      kv::DecodeTransaction(request->value);
-  if (!transaction) return absl::InvalidArgumentError("malformed transaction");
-  absl::Status status;
-  for (kv::Comparison& comparison : transaction->comparisons) {
-    status.Update(PrefixKey(prefix, &comparison.key));
-  }
-  for (std::vector<kv::Step>& steps : transaction->branches) {
-    for (kv::Step& step : steps) status.Update(PrefixKey(prefix, &step.key));
-  }
-  if (!status.ok()) return status;
-  absl::StatusOr<kv::Request> prefixed = kv::TransactionRequest(*transaction);
-  if (!prefixed.ok()) return prefixed.status();
-  request->key = std::move(prefixed->key);
-  request->value = std::move(prefixed->value);
-  return status;
-}
-
 }  // namespace
 
 absl::Status AddKeyPrefix(absl::string_view prefix, kv::Request* request) {
   if (request->IsPaged()) return PrefixPage(prefix, request);
-  if (request->IsTransaction()) return PrefixTransaction(prefix, request);
-  return PrefixKey(prefix, &request->key);
+  absl::Status status;
+  kv::ChangeEachKey(request, [&](std::string* key, kv::Step* /*step*/) {
+    status.Update(PrefixKey(prefix, key));
+  });
+  // The longer keys count towards the size of a transaction.
+  if (request->IsTransaction()) status.Update(kv::Validate(*request));
+  return status;
 }
 
 void RemoveKeyPrefix(absl::string_view prefix, kv::ScanPage* page) {

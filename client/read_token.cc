@@ -11,7 +11,7 @@
 #include "absl/strings/escaping.h"
 #include "absl/strings/strip.h"
 #include "kv/base/fields.h"
-#include "kv/request/transaction.h"
+#include "kv/request/request_keys.h"
 
 namespace kv739::client {
 namespace {
@@ -76,7 +76,11 @@ void ReadToken::Observe(const kv::Request& request, const kv::Result& result,
                            result.code == kv::Code::kValueTooLarge ||
                            kv::Describe(result.code).rejection != nullptr;
   if (!shows_state || (request.stale && !request.at_least)) return;
-  if (request.IsTransaction()) return ObserveTransaction(request, function);
+  if (request.IsTransaction()) {
+    kv::ForEachKey(request, [&](absl::string_view key, Role, const kv::Step*) {
+      ++EntryOf(function, kv::SlotOf(function, key)).marked;
+    });
+  }
   if (!request.HasKey()) return;
   Entry& entry = EntryOf(function, slot);
   entry.version = std::max({entry.version, result.version, result.read_floor});
@@ -85,24 +89,8 @@ void ReadToken::Observe(const kv::Request& request, const kv::Result& result,
         mark == entry.marked) {
       entry.cleared = mark;
     }
-  } else if (result.version == 0 || request.action == kv::Action::kTouch) {
+  } else if (result.version == 0 || request.row().keeps_version) {
     ++entry.marked;
-  }
-}
-
-void ReadToken::ObserveTransaction(const kv::Request& request,
-                                   kv::SlotFunction function) {
-  const std::optional<kv::Transaction> transaction =
-      kv::DecodeTransaction(request.value);
-  if (!transaction) return;
-  const auto mark = [&](const std::string& key) {
-    ++EntryOf(function, kv::SlotOf(function, key)).marked;
-  };
-  for (const kv::Comparison& comparison : transaction->comparisons) {
-    mark(comparison.key);
-  }
-  for (const std::vector<kv::Step>& steps : transaction->branches) {
-    for (const kv::Step& step : steps) mark(step.key);
   }
 }
 

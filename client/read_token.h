@@ -44,8 +44,6 @@ class ReadToken {
   };
 
   Entry& EntryOf(kv::SlotFunction function, kv::Slot slot);
-  void ObserveTransaction(const kv::Request& request,
-                          kv::SlotFunction function);
 
   kv::SlotFunction function_ = kv::SlotFunction::kHash;
   bool imported_ = false;

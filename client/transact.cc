@@ -52,11 +52,7 @@ class TransactLoop {
     read.branches[kv::kThen] = gets_;
     Outcome outcome = Send(read);
     if (outcome.code < 0) return outcome;
-    auto decoded = kv::DecodeTransactionResult(last_->result.value);
-    if (!decoded.ok() || decoded->results.size() != gets_.size()) {
-      return {KV739_E_INTERNAL, "a server sent a malformed transaction result"};
-    }
-    *values = std::move(decoded->results);
+    *values = std::move(last_->result.transaction->results);
     return {};
   }
 

@@ -86,10 +86,10 @@ std::shared_ptr<kv::ScanPage> TakePage(v1::ScanResponse* scan) {
   page->entries.reserve(scan->entries_size());
   for (v1::ScanResponse::Entry& entry : *scan->mutable_entries()) {
     page->bytes += entry.key().size() + entry.value().size();
-    page->entries.push_back({std::move(*entry.mutable_key()),
-                             std::move(*entry.mutable_value()),
-                             entry.version()});
-    page->entries.back().type = TypeOfValueIn(entry);
+    page->entries.push_back({{.value = std::move(*entry.mutable_value()),
+                              .version = entry.version(),
+                              .type = TypeOfValueIn(entry)},
+                             std::move(*entry.mutable_key())});
   }
   page->more = scan->more();
   if (!page->more) return page;

@@ -42,10 +42,7 @@ absl::StatusOr<bool> KeyCount::Step(uint64_t bytes) {
           !DecodeValueRecord(cursor_->key(), cursor_->value(), &value)) {
         return Damaged(group_, "value");
       }
-      if (!value.IsDue(now)) {
-        checksum_.Add(key, value.bytes, value.version, value.expiry,
-                      value.type);
-      }
+      if (!value.IsDue(now)) checksum_.Add(key, value.ItemAt(now));
       read += kKeyCost + value.bytes.size();
       if (read >= bytes) {
         cursor_->Next();

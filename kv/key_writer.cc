@@ -130,11 +130,10 @@ void KeyWriter::Store(Item* item, bool read, const Write& write,
     }
     if (!KV739_PLANTED(C7_delete_not_done)) item->Remove();
     if (KV739_PLANTED(H1_deletes_not_in_changes)) return;
-    return Record(*item, write.serial,
-                  {.kind = FeedEvent::Kind::kDelete,
-                   .continues = write.continues,
-                   .version = write.version},
-                  old.exists());
+    return Record(
+        *item, write.serial,
+        {{.version = write.version}, FeedEvent::Kind::kDelete, write.continues},
+        old.exists());
   }
   const bool touches = mutation.effect == Effect::kTouch;
   const bool sets_expiry = touches || write.options.Has(Option::kTtl);
@@ -161,7 +160,9 @@ void KeyWriter::Store(Item* item, bool read, const Write& write,
     NoteExpiry(item->slot(), value.expiry);
   }
   if (touches) {
-    value = {old.version, old.bytes, value.expiry, old.type};
+    const Millis expiry = value.expiry;
+    value = old;
+    value.expiry = expiry;
     if (KV739_PLANTED(Y1_touch_drops_the_type)) value.type = ValueType::kBytes;
     if (value.expiry != 0 && (old.expiry == 0 || value.expiry < old.expiry))
       last_shortened_ = write.serial;
@@ -175,13 +176,9 @@ void KeyWriter::Store(Item* item, bool read, const Write& write,
     return;
   }
   Record(*item, write.serial,
-         {.kind = touches ? FeedEvent::Kind::kTouched : FeedEvent::Kind::kPut,
-          .continues = write.continues,
-          .value = item->value(),
-          .version = value.version,
-          .expiry = value.expiry,
-          .ttl_ms = value.TimeLeft(now),
-          .type = value.type},
+         {item->stored().ItemAt(now),
+          touches ? FeedEvent::Kind::kTouched : FeedEvent::Kind::kPut,
+          write.continues},
          true);
 }
 
@@ -190,7 +187,7 @@ void KeyWriter::RemoveExpired(Item* item, Version stamp) {
   item->Remove();
   index_.Set(item->key(), /*exists=*/false);
   ++expired_keys_;
-  Record(*item, serial, {.kind = FeedEvent::Kind::kExpired, .version = serial},
+  Record(*item, serial, {{.version = serial}, FeedEvent::Kind::kExpired},
          !KV739_PLANTED(W2_expiry_without_event));
 }
 

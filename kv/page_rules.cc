@@ -45,9 +45,9 @@ Visibility PageRules::Of(uint32_t slot, absl::string_view key,
 ScanPage::Entry PageRules::EntryOf(uint32_t slot, absl::string_view key,
                                    const StoredValue& value,
                                    bool keys_only) const {
-  return {std::string(key), keys_only ? "" : std::string(value.bytes),
-          value.version,    value.TimeLeft(ClockOf(slot)),
-          value.expiry,     value.type};
+  return {value.ItemAt(ClockOf(slot))
+              .WithValue(std::string(keys_only ? "" : value.bytes)),
+          std::string(key)};
 }
 
 }  // namespace kv739::kv

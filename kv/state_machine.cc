@@ -1,7 +1,6 @@
 #include "kv/state_machine.h"
 
 #include <algorithm>
-#include <atomic>
 #include <deque>
 #include <optional>
 #include <utility>
@@ -35,8 +34,6 @@ using raft::LogPosition;
 // Entries that are decoded, and whose keys are looked for, before the first of
 // them is applied: their cache misses then overlap.
 constexpr size_t kChunk = 32;
-// Fewer are applied sooner than prefetched.
-constexpr size_t kMinPrefetched = 4;
 // Of a payload; the processor itself goes on behind it.
 constexpr size_t kPrefetchedPayloadBytes = 512;
 constexpr size_t kCacheLine = 64;
@@ -50,9 +47,7 @@ static_assert(kMaxBytesOfSession + kMaxValueBytes + kAnswerCost <
 class StateMachineImpl : public StateMachine {
  public:
   StateMachineImpl(Engine* engine, GroupId group)
-      : engine_(engine),
-        group_(group),
-        meta_key_(MetaKey(group)),
+      : StateMachine(engine, group),
         batch_(engine->NewBatch()),
         keys_(engine, group, batch_.get(), &meta_, &slots_),
         transactions_(std::make_unique<OpenTransactions>(group)),
@@ -101,12 +96,6 @@ class StateMachineImpl : public StateMachine {
     }
     return absl::OkStatus();
   }
-
-  void ExpectReload() override {
-    ++reloads_;
-    served_.Unsettle();
-  }
-  uint64_t reloads() const override { return reloads_; }
 
   absl::StatusOr<size_t> ApplyWithin(
       size_t max_read_bytes, absl::Span<const raft::Entry> entries,
@@ -164,59 +153,6 @@ class StateMachineImpl : public StateMachine {
     return read_bytes;
   }
 
-  absl::StatusOr<Value> Get(absl::string_view key) const override {
-    while (true) {
-      const uint64_t generation = served_.generation();
-      if (generation != 0) [[unlikely]] {
-        if (generation % 2 != 0) return GetAsServed(key);
-        if (!served_.Has(SlotOf(served_.function(), key)) &&
-            !KV739_PLANTED(R7_read_by_old_owner)) {
-          return NotServed();
-        }
-      }
-      absl::StatusOr<Value> value = GetFrom(*engine_, served_.function(), key);
-      if (served_.generation() == generation) [[likely]]
-        return value;
-    }
-  }
-
-  void GetTogether(
-      absl::Span<const absl::string_view> keys,
-      absl::FunctionRef<void(absl::StatusOr<Value>)> take) const override {
-    if (keys.size() < kMinPrefetched) {
-      for (const absl::string_view key : keys) take(Get(key));
-      return;
-    }
-    ReadMany(keys, &Engine::ReadTogether, /*max_bytes=*/SIZE_MAX,
-             [&](size_t n, const StoredValue* stored, bool /*too_large*/) {
-               // Get() knows what to say of moved slots and of damage.
-               take(stored != nullptr ? Copy(*stored) : Get(keys[n]));
-             });
-  }
-
-  void GetCached(absl::Span<const absl::string_view> keys,
-                 absl::FunctionRef<void(absl::StatusOr<Value>)> take,
-                 absl::FunctionRef<void(Deferral)> defer) const override {
-    ReadMany(keys, &Engine::ReadCached, kHugeValueBytes - 1,
-             [&](size_t /*n*/, const StoredValue* stored, bool too_large) {
-               if (stored != nullptr) return take(Copy(*stored));
-               defer(too_large ? Deferral::kHugeValue : Deferral::kNotCached);
-             });
-  }
-
-  absl::StatusOr<Version> StoredLastVersion() const override {
-    std::string record;
-    const absl::StatusOr<bool> found = engine_->Get(meta_key_, &record);
-    const absl::StatusOr<Meta> meta = ReadMeta(group_, found, record);
-    if (!meta.ok()) return meta.status();
-    return meta->last_version;
-  }
-
-  absl::Status Scan(const View& view, const ScanRequest& request,
-                    ScanPage* page) const override {
-    return ScanGroup(view, group_, request, page, &served_);
-  }
-
   LogPosition applied() const override { return meta_.applied; }
   const raft::Configuration& configuration() const override {
     return configuration_;
@@ -259,96 +195,12 @@ class StateMachineImpl : public StateMachine {
   const IndexState& index() const override { return keys_.index().state(); }
   UsageTracker& usage() override { return keys_.usage(); }
 
-  absl::StatusOr<LogPosition> durable() const override {
-    std::string record;
-    absl::StatusOr<bool> found = engine_->GetDurable(meta_key_, &record);
-    absl::StatusOr<Meta> meta = ReadMeta(group_, found, record);
-    if (!meta.ok()) return meta.status();
-    return meta->applied;
-  }
-
   absl::StatusOr<StateHash> Hash() const override { return BeginHash()->Run(); }
   std::unique_ptr<HashJob> BeginHash() const override {
     return BeginHashOf(engine_->NewView(), group_);
   }
 
  private:
-  static Value NotServed() {
-    Value value;
-    value.served = KV739_PLANTED(H2_answers_empty_instead_of_refusing);
-    return value;
-  }
-
-  static Value Copy(const StoredValue& stored) {
-    return {true,           stored.exists(),
-            stored.version, std::string(stored.bytes),
-            stored.expiry,  stored.type};
-  }
-
-  // Calls `visit(n, value, too_large)` for each key in order. The value is null
-  // unless `read` has read it intact from a slot that is served, and its record
-  // has at most `max_bytes`.
-  template <typename Visit>
-  void ReadMany(absl::Span<const absl::string_view> keys,
-                void (Engine::*read)(absl::Span<KeyRead>) const,
-                size_t max_bytes, Visit visit) const {
-    const uint64_t generation = served_.generation();
-    const SlotFunction function = served_.function();
-    // Taken, because a visitor may read again on this thread.
-    thread_local std::vector<std::string> spare_keys;
-    std::vector<std::string> data_keys = std::exchange(spare_keys, {});
-    data_keys.resize(kMaxReadTogether);
-    absl::InlinedVector<LentValue, kMaxReadTogether> records(keys.size());
-    absl::InlinedVector<KeyRead, kMaxReadTogether> reads(keys.size());
-    for (size_t n = 0; n < keys.size(); ++n) {
-      SetDataKey(group_, function, keys[n], &data_keys[n]);
-      reads[n] = {{data_keys[n], HashKey(data_keys[n])}, &records[n]};
-    }
-    if (generation % 2 == 0) (engine_->*read)(absl::MakeSpan(reads));
-    for (size_t n = 0; n < keys.size(); ++n) {
-      const bool too_large =
-          reads[n].found && records[n].bytes().size() > max_bytes;
-      StoredValue stored;
-      const bool plain =
-          reads[n].done && !too_large &&
-          (generation == 0 || served_.Has(SlotOf(function, keys[n]))) &&
-          served_.generation() == generation &&
-          (!reads[n].found ||
-           DecodeValueRecord(data_keys[n], records[n].bytes(), &stored));
-      visit(n, plain ? &stored : nullptr, too_large);
-    }
-    spare_keys = std::move(data_keys);
-  }
-
-  // Slots and value of one moment.
-  absl::StatusOr<Value> GetAsServed(absl::string_view key) const {
-    KV739_PROBE(kv_read_during_a_snapshot_installation);
-    const std::unique_ptr<View> view = engine_->NewView();
-    const absl::StatusOr<std::shared_ptr<const SlotTable>> slots =
-        ReadSlotTable(*view, group_);
-    if (!slots.ok()) return slots.status();
-    if (*slots == nullptr) return GetFrom(*view, SlotFunction::kHash, key);
-    const SlotFunction function = (*slots)->function;
-    if (!(*slots)->served[SlotOf(function, key)]) return NotServed();
-    return GetFrom(*view, function, key);
-  }
-
-  // `store`: an engine or a view.
-  template <typename Store>
-  absl::StatusOr<Value> GetFrom(const Store& store, SlotFunction function,
-                                absl::string_view key) const {
-    std::string data_key;
-    SetDataKey(group_, function, key, &data_key);
-    std::string record;
-    const absl::StatusOr<StoredValue> stored =
-        ReadValue(store, group_, data_key, &record);
-    if (!stored.ok()) return stored.status();
-    record.erase(0, record.size() - stored->bytes.size());
-    return Value{
-        true,           stored->exists(), stored->version, std::move(record),
-        stored->expiry, stored->type};
-  }
-
   bool BatchIsFull() const {
     return pending_.read_bytes() > max_read_bytes_ &&
            !KV739_PLANTED(V3_batch_counts_only_entries);
@@ -795,15 +647,10 @@ class StateMachineImpl : public StateMachine {
     return absl::OkStatus();
   }
 
-  Engine* const engine_;
-  const GroupId group_;
-  const std::string meta_key_;
   Meta meta_;
   raft::Configuration configuration_;
   std::shared_ptr<const ClusterMap> directory_;
   std::shared_ptr<const SlotTable> slots_;
-  ServedSlots served_;  // the same for reads
-  std::atomic<uint64_t> reloads_{0};
 
   // The batch under way; empty between calls of Apply, kept for its memory.
   const std::unique_ptr<Batch> batch_;

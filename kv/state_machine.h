@@ -15,8 +15,8 @@
 // (kNotOwned), and a read says so. See kv/slots/slots.h.
 //
 // Threads: Apply by one thread at a time, and applied(), configuration(),
-// last_version() and session_count() by that one; Get, Scan, durable() and
-// Hash() by any thread beside it.
+// last_version() and session_count() by that one; StateReader and Hash() by any
+// thread beside it.
 #ifndef KV739_KV_STATE_MACHINE_H_
 #define KV739_KV_STATE_MACHINE_H_
 
@@ -26,7 +26,6 @@
 #include <string>
 #include <vector>
 
-#include "absl/functional/function_ref.h"
 #include "absl/status/statusor.h"
 #include "absl/strings/string_view.h"
 #include "absl/types/span.h"
@@ -35,6 +34,7 @@
 #include "kv/key_writer.h"
 #include "kv/scan.h"
 #include "kv/slots/slots.h"
+#include "kv/state_reader.h"
 #include "kv/store/engine.h"
 #include "kv/transaction/open_transactions.h"
 #include "kv/transaction/part_read.h"
@@ -57,26 +57,7 @@ inline constexpr size_t kCountedShares = 64;
 inline constexpr raft::LogPosition kFirstPosition{raft::Term(1),
                                                   raft::Index(1)};
 
-struct Value {
-  // The group serves the key's slot. False: nothing else is said.
-  bool served = true;
-  bool found = false;
-  Version version = 0;
-  std::string value;
-  // If it is not 0, the reader must check that the key's time is not up.
-  Millis expiry = 0;
-  ValueType type = ValueType::kBytes;
-};
-
-// Why StateMachine::GetCached() has not read a key.
-enum class Deferral {
-  kNotCached,  // or something else that only Get() can handle
-  kHugeValue,
-};
-// From this size on, sending a value costs more than waking another thread.
-inline constexpr size_t kHugeValueBytes = 64 << 10;
-
-class StateMachine {
+class StateMachine : public StateReader {
  public:
   // Makes the state of a new group with this initial configuration, applied up
   // to kFirstPosition. Durable after Engine::Flush(). ALREADY_EXISTS when it is
@@ -109,10 +90,10 @@ class StateMachine {
   // A snapshot is about to be put in the place of the state, beside reads: up
   // to Reload(), or the next Apply() where nothing came of it, Get() asks the
   // engine which slots are served. By the thread that applies.
-  virtual void ExpectReload() = 0;
-  // Counts ExpectReload() and Reload(). A read during which it has changed may
-  // have seen an older state, or none. Any thread.
-  virtual uint64_t reloads() const = 0;
+  void ExpectReload() {
+    ++reloads_;
+    served_.Unsettle();
+  }
 
   // Applies entries that follow applied(), all in one batch together with the
   // applied index, and adds one result per entry to `results` (no-ops and
@@ -130,26 +111,6 @@ class StateMachine {
       size_t max_read_bytes, absl::Span<const raft::Entry> entries,
       std::vector<ApplyResult>* results) = 0;
 
-  virtual absl::StatusOr<Value> Get(absl::string_view key) const = 0;
-  // Get() of up to kMaxReadTogether keys, whose cache misses overlap. `take`
-  // is called once for each, in their order.
-  virtual void GetTogether(
-      absl::Span<const absl::string_view> keys,
-      absl::FunctionRef<void(absl::StatusOr<Value>)> take) const = 0;
-  // The same, but quick: it neither waits for the disk nor copies a huge value.
-  // For such a key it calls `defer` instead of `take`.
-  virtual void GetCached(absl::Span<const absl::string_view> keys,
-                         absl::FunctionRef<void(absl::StatusOr<Value>)> take,
-                         absl::FunctionRef<void(Deferral)> defer) const = 0;
-  // Of the state that the engine has now, so no lower than that of any Get()
-  // that has returned.
-  virtual absl::StatusOr<Version> StoredLastVersion() const = 0;
-  // One page as the view has it; `page` is empty before. Several pages, of
-  // several groups of the engine too, may share a view. NOT_FOUND when the
-  // view has nothing of the group.
-  virtual absl::Status Scan(const View& view, const ScanRequest& request,
-                            ScanPage* page) const = 0;
-
   virtual raft::LogPosition applied() const = 0;
   virtual const raft::Configuration& configuration() const = 0;
   virtual Version last_version() const = 0;
@@ -157,9 +118,6 @@ class StateMachine {
   virtual uint64_t map_floor() const = 0;
   // The store at applied(). By the thread that applies.
   virtual std::unique_ptr<View> NewView() const = 0;
-  // Applied position that a crash now would leave behind. NOT_FOUND when it
-  // would leave nothing: Create() has not been flushed.
-  virtual absl::StatusOr<raft::LogPosition> durable() const = 0;
   virtual uint64_t session_count() const = 0;
   virtual uint64_t session_bytes() const = 0;
   virtual uint64_t level() const = 0;  // see RaiseGroupLevel
@@ -214,6 +172,9 @@ class StateMachine {
     virtual absl::StatusOr<StateHash> Run() = 0;
   };
   virtual std::unique_ptr<HashJob> BeginHash() const = 0;
+
+ protected:
+  using StateReader::StateReader;
 };
 
 // Of the group as the view has it, which must live longer.

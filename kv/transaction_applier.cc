@@ -118,7 +118,7 @@ absl::Status TransactionApplier::Overwrite(Transaction transaction) {
                 {step.action, step.options, step.value, version, version,
                  keys_.feed().size().last_event != events_before},
                 Mutate(step.action, step.options, step.value, StoredValue()));
-    outcome.results.push_back({.version = version});
+    outcome.results.push_back({{.version = version}});
   }
   result_.old_value = EncodeTransactionAnswer(kThen, outcome);
   return absl::OkStatus();

@@ -169,7 +169,7 @@ uint64_t kv739_result_expiry(const kv739_result* result) {
 }
 
 int kv739_result_is_hash(const kv739_result* result) {
-  return result != nullptr && result->hash ? 1 : 0;
+  return result != nullptr && result->is_hash() ? 1 : 0;
 }
 
 size_t kv739_result_count(const kv739_result* result) {

@@ -131,7 +131,7 @@ int64_t kv739_scan_result_ttl_ms(const kv739_scan_result* result,
 
 int kv739_scan_result_is_hash(const kv739_scan_result* result, size_t index) {
   return index < kv739_scan_result_count(result) &&
-         result->page->entries[index].type == kv739::kv::ValueType::kHash;
+         result->page->entries[index].is_hash();
 }
 
 uint64_t kv739_scan_result_expiry(const kv739_scan_result* result,

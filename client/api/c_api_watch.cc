@@ -203,7 +203,7 @@ uint64_t kv739_event_expiry(const kv739_event* event) {
 }
 
 int kv739_event_is_hash(const kv739_event* event) {
-  return ContentOf(event).type == kv739::kv::ValueType::kHash;
+  return ContentOf(event).is_hash();
 }
 
 }  // extern "C"

@@ -128,28 +128,15 @@ int Report(Outcome outcome) {
 }
 
 std::unique_ptr<kv739_result> MakeResult(Operation* operation) {
-  auto result = std::make_unique<kv739_result>();
-  result->found = operation->result.found;
-  result->version = operation->result.version;
-  result->value = std::move(operation->result.value);
-  result->server = std::move(operation->server);
-  result->ttl_ms = operation->result.ttl_ms;
-  result->expiry = operation->result.expiry;
-  result->hash = operation->result.type == kv::ValueType::kHash;
-  return result;
-}
-
-void AddSteps(std::vector<kv::StepResult> steps, kv739_result* result) {
-  result->steps.reserve(steps.size());
-  for (kv::StepResult& step : steps) {
-    result->steps.push_back({.found = step.found,
-                             .version = step.version,
-                             .value = std::move(step.value),
-                             .server = result->server,
-                             .ttl_ms = step.ttl_ms,
-                             .expiry = step.expiry,
-                             .hash = step.type == kv::ValueType::kHash});
+  kv::Result& from = operation->result;
+  auto result = std::make_unique<kv739_result>(kv739_result{
+      {std::move(from.item()), from.found}, std::move(operation->server)});
+  if (from.transaction == nullptr) return result;
+  result->steps.reserve(from.transaction->results.size());
+  for (kv::StepResult& step : from.transaction->results) {
+    result->steps.push_back({std::move(step), result->server});
   }
+  return result;
 }
 
 int Collect(Operation* operation, kv739_result** result) {
@@ -158,18 +145,7 @@ int Collect(Operation* operation, kv739_result** result) {
     return Fail(code, std::move(operation->result.message),
                 operation->result.code);
   }
-  if (result == nullptr) return code;
-  std::unique_ptr<kv739_result> made = MakeResult(operation);
-  if (operation->request.IsTransaction()) {
-    auto decoded = kv::DecodeTransactionResult(std::exchange(made->value, ""));
-    if (!decoded.ok()) {
-      return Fail(
-          operation->request.IsWrite() ? KV739_E_UNKNOWN : KV739_E_INTERNAL,
-          std::string(decoded.status().message()));
-    }
-    AddSteps(std::move(decoded->results), made.get());
-  }
-  *result = made.release();
+  if (result != nullptr) *result = MakeResult(operation).release();
   return code;
 }
 

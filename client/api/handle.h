@@ -24,14 +24,8 @@ struct kv739_client {
   std::shared_ptr<kv739::client::Client> client;
 };
 
-struct kv739_result {
-  bool found = false;
-  uint64_t version = 0;
-  std::string value;
+struct kv739_result : kv739::kv::StepResult {
   std::shared_ptr<const std::string> server;
-  uint64_t ttl_ms = 0;
-  uint64_t expiry = 0;
-  bool hash = false;
   std::vector<kv739_result> steps;  // of a transaction
 };
 

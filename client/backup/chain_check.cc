@@ -33,8 +33,7 @@ absl::Status ChainCheck::ReadSome() {
       state_.reset();
       break;
     }
-    of_files_.Add(record->key, record->value, record->version, record->expiry,
-                  record->type);
+    of_files_.Add(record->key, *record);
     bytes_ += record->key.size() + record->value.size();
   }
   cluster_.environment().OnProgress({Progress::Phase::kVerifying, slot,

@@ -15,12 +15,8 @@ void ChainWriter::AddPage(const kv::ScanPage& page) {
   for (const kv::ScanPage::Entry& entry : page.entries) {
     if (base_ == nullptr)
       base_ = RecordWriter::Create(files_.repository->key());
-    base_->Add({.slot = kv::SlotOf(chain_.head.function, entry.key),
-                .key = entry.key,
-                .version = entry.version,
-                .expiry = entry.expiry,
-                .value = entry.value,
-                .type = entry.type});
+    base_->Add({entry.View(), Record::Kind::kPut,
+                kv::SlotOf(chain_.head.function, entry.key), entry.key});
   }
   position_.base_slot = page.more ? page.next_slot : kv::kSlotCount;
   position_.base_from = page.more ? page.next_from : "";

@@ -107,12 +107,11 @@ void FeedReader::Poll(raft::GroupId group, Feed* feed) {
   kv::Request request;
   request.action = kv::Action::kWatch;
   request.key = prefix_;
-  request.value =
-      kv::EncodeFeedRequest({.mode = kv::FeedRequest::Mode::kChanges,
-                             .generation = generation_,
-                             .map_epoch = map_epoch_,
-                             .after = ReadOf(group),
-                             .for_backup = true});
+  request.SetBody(kv::FeedRequest{.mode = kv::FeedRequest::Mode::kChanges,
+                                  .generation = generation_,
+                                  .map_epoch = map_epoch_,
+                                  .after = ReadOf(group),
+                                  .for_backup = true});
   request.to_group = true;
   request.group = group;
   feed->call = cluster_.Send(std::move(request), kFeedTimeoutMs);
@@ -183,10 +182,9 @@ absl::Status FeedReader::TakeIn(kv::Reader in) {
                            KV739_PLANTED(B1_deletes_not_saved))) {
       continue;
     }
-    batch_.events.push_back({static_cast<Record::Kind>(event.kind),
-                             kv::SlotOf(function_, event.key), event.key,
-                             serial, event.version, event.expiry, event.value,
-                             event.type});
+    batch_.events.push_back(
+        {event.item(), static_cast<Record::Kind>(event.kind),
+         kv::SlotOf(function_, event.key), event.key, serial});
   }
   return absl::OkStatus();
 }

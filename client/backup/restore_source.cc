@@ -214,12 +214,12 @@ bool RestoreSource::Map(const Record& record, RestoredKey* out) {
   if (!absl::StartsWith(record.key, source_prefix_)) return false;
   key_ = description_.prefix;
   absl::StrAppend(&key_, record.key.substr(source_prefix_.size()));
-  *out = {key_, record.value, kv::SlotOf(function_, key_), record.slot};
-  out->type = record.type;
+  *out = {record.item(), key_, kv::SlotOf(function_, key_), record.slot};
+  out->version = 0;
   if (record.expiry != 0) {
     const kv::Millis left =
         std::min(record.expiry - clocks_[record.slot], kv::kMaxTtl);
-    out->expires_unix_ms =
+    out->expiry =
         (options_->ttl_as_then ? now_unix_ms_ : point_.unix_ms) + left;
   }
   return description_.slots.empty() ||
@@ -227,7 +227,7 @@ bool RestoreSource::Map(const Record& record, RestoredKey* out) {
 }
 
 bool RestoreSource::HasExpired(const RestoredKey& key) const {
-  return key.expires_unix_ms != 0 && key.expires_unix_ms < now_unix_ms_;
+  return key.expiry != 0 && key.expiry < now_unix_ms_;
 }
 
 absl::StatusOr<SourceSurvey> RestoreSource::Survey(
@@ -243,8 +243,7 @@ absl::StatusOr<SourceSurvey> RestoreSource::Survey(
   std::vector<uint64_t> slot_bytes(kv::kSlotCount);
   absl::Status status =
       Read(0, Progress::Phase::kVerifying, [&](const Record& record) {
-        of_point.Add(record.key, record.value, record.version, record.expiry,
-                     record.type);
+        of_point.Add(record.key, record);
         all_bytes += record.key.size() + record.value.size();
         RestoredKey key;
         if (!Map(record, &key)) return absl::OkStatus();
@@ -256,8 +255,8 @@ absl::StatusOr<SourceSurvey> RestoreSource::Survey(
         ++survey.keys;
         survey.bytes += bytes;
         slot_bytes[key.slot] += bytes + kStoredKeyOverhead;
-        of_target.Add(key.key, key.value, 0, key.expires_unix_ms, key.type);
-        if (key.type == kv::ValueType::kHash && survey.hash_key.empty()) {
+        of_target.Add(key.key, key);
+        if (key.is_hash() && survey.hash_key.empty()) {
           survey.hash_key = std::string(key.key);
         }
         return CheckLimits(key, target);

@@ -15,13 +15,11 @@
 
 namespace kv739::backup {
 
-struct RestoredKey {
-  absl::string_view key;  // in the target
-  absl::string_view value;
-  kv::Slot slot = 0;             // in the target
-  kv::Slot source_slot = 0;      // in the backup; these never fall
-  uint64_t expires_unix_ms = 0;  // 0: never
-  kv::ValueType type = kv::ValueType::kBytes;
+// It has no version yet, and its `expiry` is a date in Unix milliseconds.
+struct RestoredKey : kv::ItemView {
+  absl::string_view key;     // in the target
+  kv::Slot slot = 0;         // in the target
+  kv::Slot source_slot = 0;  // in the backup; these never fall
 };
 
 // What reading everything once has found.

@@ -19,8 +19,8 @@ constexpr size_t kStepsOverOldValues =
 absl::Status RestoreWriter::Put(const RestoredKey& key) {
   kv::Step step{kv::Action::kPut, std::string(key.key), std::string(key.value)};
   step.options.Set(kv::Option::kBlind);
-  if (key.type == kv::ValueType::kHash) step.options.Set(kv::Option::kHash);
-  return Add(key.slot, std::move(step), key.expires_unix_ms);
+  if (key.is_hash()) step.options.Set(kv::Option::kHash);
+  return Add(key.slot, std::move(step), key.expiry);
 }
 
 absl::Status RestoreWriter::Delete(kv::Slot slot, std::string key) {

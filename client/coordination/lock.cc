@@ -19,7 +19,9 @@ constexpr uint32_t kFirstWaiterPollMs = 1000;
 constexpr Instant kUnwatchedHold = 250 * kMillisecond;
 
 kv::Request QueueRequestOf(const std::string& key, kv::QueuePlace place) {
-  return {{kv::Action::kQueue, key, place.Encode()}};
+  kv::Request request{{kv::Action::kQueue, key}};
+  request.SetBody(place);
+  return request;
 }
 
 }  // namespace

@@ -180,7 +180,7 @@ Command CommandOf(const Request& request, Version stamp) {
   command.sequence = request.sequence;
   command.floor = request.floor;
   command.key = request.key;
-  command.value = request.value;
+  command.value = request.payload();
   for (const ShortForm& form : kShortForms) {
     if (form.action != request.action) continue;
     if (form.options != request.options.mask()) continue;
@@ -217,7 +217,7 @@ Request RequestOf(const Command& write) {
     }
   }
   request.key = std::string(write.key);
-  request.value = std::string(write.value);
+  request.SetPayload(write.value);
   request.session = write.session;
   request.sequence = write.sequence;
   request.floor = write.floor;

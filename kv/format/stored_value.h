@@ -14,6 +14,7 @@
 #include "absl/status/statusor.h"
 #include "absl/strings/string_view.h"
 #include "kv/base/coding.h"
+#include "kv/base/item.h"
 #include "kv/base/types.h"
 #include "kv/format/records.h"
 
@@ -29,6 +30,10 @@ struct StoredValue {
   Millis TimeLeft(Millis now) const {
     if (expiry == 0) return 0;
     return expiry > now ? expiry - now : 1;
+  }
+  // With the time that is left at `now`.
+  ItemView ItemAt(Millis now) const {
+    return {bytes, version, TimeLeft(now), expiry, type};
   }
   bool exists() const { return version != 0; }
   bool operator==(const StoredValue&) const = default;

@@ -4,6 +4,7 @@
 
 #include <array>
 #include <functional>
+#include <utility>
 
 #include "absl/algorithm/container.h"
 #include "absl/strings/ascii.h"
@@ -77,8 +78,8 @@ struct BackupAuditText {
 
 }  // namespace
 
-void StateChecksum::Add(absl::string_view key, absl::string_view value,
-                        Version version, Millis expiry, ValueType type) {
+void StateChecksum::Add(absl::string_view key, const ItemView& item) {
+  const auto& [value, version, ttl_ms, expiry, type] = item;
   const uint64_t content = XXH3_64bits_withSeed(
       value.data(), value.size(),
       XXH3_64bits(key.data(), key.size()) + static_cast<uint64_t>(type));
@@ -92,13 +93,17 @@ void StateChecksum::Add(absl::string_view key, absl::string_view value,
   if (expiry == 0) persistent.Add({1, content});
 }
 
-Request BackupRequestFor(raft::GroupId group, const BackupRequest& request) {
+Request BackupRequestFor(raft::GroupId group, BackupRequest request) {
   Request out;
   out.action = Action::kBackup;
-  out.value = EncodeFields(request);
+  out.SetBody(std::move(request));
   out.to_group = true;
   out.group = group;
   return out;
+}
+
+std::string EncodeBody(const BackupRequest& request) {
+  return EncodeFields(request);
 }
 
 std::optional<BackupRequest> DecodeBackupRequest(absl::string_view bytes) {

@@ -1,6 +1,6 @@
-// What the backup program and a group's leader exchange: the values of
-// Action::kBackup and of its result (docs/internals/backup.md). Every request
-// may be repeated.
+// What the backup program and a group's leader exchange: the body of
+// Action::kBackup and the value of its result (docs/internals/backup.md). Every
+// request may be repeated.
 #ifndef KV739_KV_REQUEST_BACKUP_H_
 #define KV739_KV_REQUEST_BACKUP_H_
 
@@ -42,8 +42,7 @@ struct StateChecksum {
   KeySum persistent;  // of the keys without an expiry, and their values
 
   // Only for keys whose time is not up.
-  void Add(absl::string_view key, absl::string_view value, Version version,
-           Millis expiry, ValueType type = ValueType::kBytes);
+  void Add(absl::string_view key, const ItemView& item);
   void Add(const StateChecksum& other) {
     all.Add(other.all);
     persistent.Add(other.persistent);
@@ -151,7 +150,8 @@ using BackupRequest =
                  ChangeRestore, RestoreToken, ListNamespaces, RestoreNamespace,
                  RestoredFrom>;
 
-Request BackupRequestFor(raft::GroupId group, const BackupRequest& request);
+Request BackupRequestFor(raft::GroupId group, BackupRequest request);
+std::string EncodeBody(const BackupRequest& request);
 // Also validates it.
 std::optional<BackupRequest> DecodeBackupRequest(absl::string_view bytes);
 // INVALID_ARGUMENT says what a name may consist of.

@@ -98,7 +98,7 @@ bool DecodeFeedEvent(absl::string_view record, FeedEvent* out) {
   return read;
 }
 
-std::string EncodeFeedRequest(const FeedRequest& request) {
+std::string EncodeBody(const FeedRequest& request) {
   std::string out;
   out.push_back(static_cast<char>(request.mode));
   out.push_back(request.exact ? 1 : 0);

@@ -10,6 +10,7 @@
 
 #include "absl/strings/string_view.h"
 #include "kv/base/coding.h"
+#include "kv/base/item.h"
 #include "kv/base/types.h"
 #include "raft/types.h"
 
@@ -18,8 +19,8 @@ namespace kv739::kv {
 inline constexpr uint32_t kMaxFeedWaitMs = 5000;
 
 // One record of a feed. The views point into its encoding, which is the same on
-// disk and on the wire.
-struct FeedEvent {
+// disk and on the wire. `ttl_ms` is what was left when the event happened.
+struct FeedEvent : ItemView {
   enum class Kind : uint8_t {
     kPut = 0,
     kDelete = 1,
@@ -33,17 +34,11 @@ struct FeedEvent {
   bool continues = false;  // the event before it is of the same transaction
 
   absl::string_view key;
-  absl::string_view value;
-  Version version = 0;
-  Millis expiry = 0;
-  Millis ttl_ms = 0;  // left when the event happened
 
   uint64_t move = 0;
   raft::GroupId peer;
   Version fence_serial = 0;  // the source wrote nothing to the slots after it
   absl::string_view slots;   // of kLeft: two bytes each
-
-  ValueType type = ValueType::kBytes;  // of `value`
 
   bool IsMark() const { return kind >= Kind::kArrived; }
   bool HasSlot(Slot slot) const;
@@ -51,7 +46,7 @@ struct FeedEvent {
 void AppendFeedEvent(const FeedEvent& event, std::string* out);
 bool DecodeFeedEvent(absl::string_view record, FeedEvent* out);
 
-// Request::value of Action::kWatch.
+// The body of Action::kWatch.
 struct FeedRequest {
   enum class Mode : uint8_t {
     kDescribe = 0,   // only the groups
@@ -70,7 +65,7 @@ struct FeedRequest {
   // reads all groups whatever the prefix is.
   bool for_backup = false;
 };
-std::string EncodeFeedRequest(const FeedRequest& request);
+std::string EncodeBody(const FeedRequest& request);
 std::optional<FeedRequest> DecodeFeedRequest(absl::string_view bytes);
 
 // The slot of all keys that a watch matches, if they share one.

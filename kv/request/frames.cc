@@ -74,6 +74,13 @@ bool ReadString(Reader* in, std::string* out) {
   return true;
 }
 
+bool ReadPayload(Reader* in, Request* request) {
+  absl::string_view bytes;
+  if (!in->Bytes(&bytes)) return false;
+  request->SetPayload(bytes);
+  return true;
+}
+
 // The first byte of an item: the number of steps, or the kind.
 bool ReadAction(bool general, uint8_t first, Reader* in, Request* request) {
   if (general) {
@@ -119,8 +126,7 @@ void AppendRange(const Request& request, std::string* out) {
 
 bool ReadForGroup(uint8_t flags, Reader* in, Request* request) {
   request->to_group = (flags & kNarrowFlag) != 0;
-  return ReadString(in, &request->value) &&
-         ReadVarint32(in, &request->wait_ms) &&
+  return ReadPayload(in, request) && ReadVarint32(in, &request->wait_ms) &&
          (!request->to_group || in->Varint(&request->group));
 }
 
@@ -228,11 +234,10 @@ bool ReadTypes(Reader* in, Result* result) {
 void AppendResultValue(const Result& result, uint32_t client_level,
                        absl::FunctionRef<void()> append_unchanged,
                        std::string* out) {
-  const ActionRow::Kind kind = RowOf(result.label.action).kind;
   const bool older = client_level < kValueTypeLevel;
-  if (older && kind == ActionRow::Kind::kTransaction) {
-    AppendBytes(out, AnswerWithoutTypes(result.value));
-  } else if (older && kind == ActionRow::Kind::kWatch) {
+  if (result.transaction != nullptr) {
+    AppendBytes(out, EncodeTransactionAnswer(*result.transaction, !older));
+  } else if (older && result.label.action == Action::kWatch) {
     AppendBytes(out, FeedWithoutTypes(result.value));
   } else {
     append_unchanged();
@@ -282,13 +287,13 @@ void AppendRequest(FrameType type, const Request& request,
     AppendVarint(out, scan->max_keys);
     AppendVarint(out, scan->max_bytes);
   } else if (request.IsWrite()) {
-    AppendBytes(out, request.value);
+    AppendBytes(out, request.payload());
     AppendVarint(out, attempt.session);
     AppendVarint(out, attempt.sequence);
     AppendVarint(out, attempt.floor);
     if (!general) AppendVarint(out, request.options.Get(Option::kIfVersion));
-  } else if (request.row().takes_value) {
-    AppendBytes(out, request.value);
+  } else if (request.TakesBody()) {
+    AppendBytes(out, request.payload());
     if (!request.IsForGroup()) return;
     AppendVarint(out, request.wait_ms);
     if (request.to_group) AppendVarint(out, request.group.value());
@@ -328,9 +333,9 @@ bool ReadRequest(FrameType type, Reader* in, Request* request,
   if (request->IsRange()) return ReadRange(flags, in, request);
   if (request->IsForGroup()) return ReadForGroup(flags, in, request);
   if (!request->IsWrite()) {
-    return !request->row().takes_value || ReadString(in, &request->value);
+    return !request->TakesBody() || ReadPayload(in, request);
   }
-  if (!ReadString(in, &request->value) || !in->Varint(&attempt->session) ||
+  if (!ReadPayload(in, request) || !in->Varint(&attempt->session) ||
       !in->Varint(&attempt->sequence) || !in->Varint(&attempt->floor)) {
     return false;
   }

@@ -12,8 +12,8 @@
 
 namespace kv739::kv {
 
-// The value of Action::kQueue and of its result. The leader holds a request for
-// up to Request::wait_ms while it would return the same value.
+// The body of Action::kQueue, and the value of its result. The leader holds a
+// request for up to Request::wait_ms while it would return the same value.
 struct QueuePlace {
   enum class State : uint8_t { kWaiting = 0, kFirst = 1, kLeft = 2 };
   uint64_t ticket = 0;  // lower ones go first; 0 asks for a new one
@@ -34,6 +34,9 @@ struct QueuePlace {
     return valid ? std::optional(place) : std::nullopt;
   }
 };
+inline std::string EncodeBody(const QueuePlace& place) {
+  return place.Encode();
+}
 
 }  // namespace kv739::kv
 

@@ -99,7 +99,7 @@ void RangeJob::AddPage(const ScanPage& page) {
   Request& deletion = deletion_.emplace();
   deletion.action = Action::kTransaction;
   deletion.key = transaction.first_key();
-  AppendTransaction(transaction, &deletion.value);
+  deletion.SetBody(std::move(transaction));
   after_page_ = page.next_from;
   if (KV739_PLANTED(N3_deletion_stops_after_a_page)) more_ = false;
 }
@@ -113,12 +113,10 @@ bool RangeJob::AddDeletion(const Result& result) {
     return true;
   }
   if (!result.ok()) return false;
-  if (const auto deleted = DecodeTransactionResult(result.value);
-      deleted.ok()) {
-    keys_ += KV739_PLANTED(N3_deletion_counts_missing_keys)
-                 ? std::ssize(deleted->results)
-                 : std::ranges::count_if(deleted->results, &StepResult::found);
-  }
+  const std::vector<StepResult>& deleted = result.transaction->results;
+  keys_ += KV739_PLANTED(N3_deletion_counts_missing_keys)
+               ? std::ssize(deleted)
+               : std::ranges::count_if(deleted, &StepResult::found);
   deletion_.reset();
   if (more_) range_.from = std::move(after_page_);
   return true;

@@ -11,6 +11,7 @@
 #include "kv/request/feed.h"
 #include "kv/request/hash_value.h"
 #include "kv/request/queue.h"
+#include "kv/request/request_keys.h"
 #include "kv/request/transaction.h"
 
 namespace kv739::kv {
@@ -54,12 +55,47 @@ absl::Status ValidateRange(const ScanRequest& range) {
       "in reverse");
 }
 
+template <typename Content>
+std::shared_ptr<const RequestBody> BodyOrNull(std::optional<Content> content,
+                                              absl::string_view bytes) {
+  if (!content) return nullptr;
+  return std::make_shared<BodyWith<Content>>(*std::move(content),
+                                             std::string(bytes));
+}
+
+// Which options any step has, without their numbers.
+Options OptionsOfSteps(const Request& request) {
+  OptionMask mask = 0;
+  ForEachKey(request, [&mask](absl::string_view, Role, const Step* step) {
+    if (step != nullptr) mask |= step->options.mask();
+  });
+  Options all;
+  for (const Option option : kOptions) {
+    if ((mask & MaskOf(option)) != 0) all.Set(option);
+  }
+  return all;
+}
+
 }  // namespace
+
+void Request::SetPayload(absl::string_view bytes) {
+  if (!TakesBody()) {
+    value.assign(bytes.data(), bytes.size());
+  } else if (IsTransaction()) {
+    body = BodyOrNull(DecodeTransaction(bytes), bytes);
+  } else if (action == Action::kWatch) {
+    body = BodyOrNull(DecodeFeedRequest(bytes), bytes);
+  } else if (action == Action::kBackup) {
+    body = BodyOrNull(DecodeBackupRequest(bytes), bytes);
+  } else {
+    body = BodyOrNull(QueuePlace::Decode(bytes), bytes);
+  }
+}
 
 uint32_t Request::level() const {
   if (at_least) return kNamespaceLevel;
   if (action != Action::kTransaction) return Step::level();
-  return std::max(Step::level(), OptionsOfTransaction(value).level());
+  return std::max(Step::level(), OptionsOfSteps(*this).level());
 }
 
 absl::Span<const Label> AllLabels() {
@@ -123,10 +159,9 @@ absl::Status ValidateFields(const Step& step) {
   if (!row.takes_value && !step.value.empty()) {
     return InvalidRequest(row.name, " does not take a value");
   }
-  if (step.action == Action::kTouch &&
-      step.options.Has(Option::kTtl) == step.options.Has(Option::kPersist)) {
+  if (step.LacksChoice()) {
     return InvalidRequest(
-        "touch needs either a time to live, or persist to remove it");
+        row.name, " needs either a time to live, or persist to remove it");
   }
   if (step.options.mask() == 0) return absl::OkStatus();
   for (const Option option : kOptions) {
@@ -169,7 +204,7 @@ absl::Status ValidateStep(const Step& step, const RequestLimits& limits) {
         "bytes that a read of a hash returned");
   }
   const bool needs_key =
-      step.action == Action::kTouch ||
+      step.row().needs_existing_key ||
       (step.action == Action::kDelete && !limits.allows_delete_if_absent);
   if (needs_key && step.IsConditional() &&
       step.options.Get(Option::kIfVersion) == 0) {
@@ -198,22 +233,22 @@ absl::Status Validate(const Request& request, const RequestLimits& limits) {
   if (!status.ok() || request.HasKey()) return status;
   if (request.IsScan()) return ValidateScan(*request.scan, limits);
   if (request.IsRange()) return ValidateRange(*request.scan);
-  if (request.IsTransaction())
-    return ValidateEncodedTransaction(request, limits);
-  if (request.action == Action::kBackup &&
-      (!request.to_group || !DecodeBackupRequest(request.value))) {
-    return InvalidRequest("malformed backup request");
+  if (!request.TakesBody()) return status;
+  if (const auto* transaction = request.As<Transaction>()) {
+    return transaction->size() > 0 && transaction->first_key() == request.key &&
+                   transaction->Writes() == request.IsWrite()
+               ? ValidateTransaction(*transaction, limits)
+               : InvalidRequest("malformed transaction");
   }
-  if (request.action == Action::kQueue) {
-    return QueuePlace::Decode(request.value) && !request.to_group &&
-                   request.wait_ms <= kMaxFeedWaitMs
-               ? ValidateSizes(request.key.size(), 0, limits)
-               : InvalidRequest("malformed lock queue request");
+  const bool is_backup = request.action == Action::kBackup;
+  const bool is_queue = request.action == Action::kQueue;
+  if (request.body == nullptr ||
+      (is_backup ? !request.to_group : request.wait_ms > kMaxFeedWaitMs) ||
+      (is_queue && request.to_group)) {
+    return InvalidRequest("malformed ", request.row().name, " request");
   }
-  if (request.action != Action::kWatch) return status;
-  if (!DecodeFeedRequest(request.value) || request.wait_ms > kMaxFeedWaitMs) {
-    return InvalidRequest("malformed watch request");
-  }
+  if (is_backup) return status;
+  if (is_queue) return ValidateSizes(request.key.size(), 0, limits);
   return CheckSize("the prefix", request.key.size(), limits.max_key_bytes);
 }
 
@@ -233,9 +268,7 @@ std::string DescribeRejection(Code code,
 }
 
 std::string NeedsLevel(const Request& request) {
-  const Options options = request.action == Action::kTransaction
-                              ? OptionsOfTransaction(request.value)
-                              : request.options;
+  const Options options = OptionsOfSteps(request);
   const char* with = "";
   if (options.level() > request.row().level) {
     with = options.Has(Option::kHash)       ? " with a hash"

@@ -5,14 +5,18 @@
 #define KV739_KV_REQUEST_REQUEST_H_
 
 #include <algorithm>
+#include <bit>
 #include <cstdint>
 #include <memory>
 #include <optional>
 #include <string>
+#include <utility>
+#include <vector>
 
 #include "absl/status/status.h"
 #include "absl/strings/string_view.h"
 #include "absl/types/span.h"
+#include "kv/base/item.h"
 #include "kv/base/types.h"
 #include "kv/request/options.h"
 #include "kv/request/scan_page.h"
@@ -54,6 +58,12 @@ struct Step {
     return action == Action::kWatch || action == Action::kBackup ||
            action == Action::kQueue;
   }
+  bool TakesBody() const { return IsTransaction() || IsForGroup(); }
+  // It has none or several of ActionRow::needs_one_of.
+  bool LacksChoice() const {
+    return row().needs_one_of != 0 &&
+           !std::has_single_bit(options.mask() & row().needs_one_of);
+  }
   bool IsConditional() const { return options.Has(Option::kIfVersion); }
   bool IsBlind() const { return options.Has(Option::kBlind); }
   // The lowest feature level at which a cluster can execute it.
@@ -64,8 +74,20 @@ struct Step {
   bool operator==(const Step&) const = default;
 };
 
-// Transactions and watches travel encoded in `value`; see
-// kv/request/transaction.h and kv/request/feed.h.
+// A Transaction, FeedRequest, BackupRequest or QueuePlace. It never changes, so
+// the copies of a request share it, and frames and the log its encoding.
+struct RequestBody {
+  virtual ~RequestBody() = default;
+  std::string encoded;
+};
+template <typename Content>
+struct BodyWith final : RequestBody {
+  BodyWith(Content from, std::string bytes) : content(std::move(from)) {
+    encoded = std::move(bytes);
+  }
+  const Content content;
+};
+
 struct Request : Step {
   bool stale = false;  // a read that any replica may answer
   // Of IsForGroup(): for `group`, not for its key. Of a range: only the keys of
@@ -82,9 +104,30 @@ struct Request : Step {
   // The group of the session, or of kOpenSession. Routing sets it for others.
   raft::GroupId group = raft::kNoGroup;
   std::shared_ptr<ScanRequest> scan;  // of IsPaged()
+  // Of TakesBody(). Null if it was malformed, which Validate() rejects.
+  std::shared_ptr<const RequestBody> body;
   // Makes a stale get a session read: only a replica that has reached this
   // version answers, or else the leader.
   std::optional<Version> at_least;
+
+  // Null unless the body has this type.
+  template <typename Content>
+  const Content* As() const {
+    const auto* typed = dynamic_cast<const BodyWith<Content>*>(body.get());
+    return typed != nullptr ? &typed->content : nullptr;
+  }
+  template <typename Content>
+  void SetBody(Content content) {
+    std::string encoded = EncodeBody(content);
+    body = std::make_shared<BodyWith<Content>>(std::move(content),
+                                               std::move(encoded));
+  }
+  // What follows the key in frames and in the log: the value or the body.
+  absl::string_view payload() const {
+    return body != nullptr ? body->encoded : value;
+  }
+  void SetPayload(absl::string_view bytes);
+  size_t bytes() const { return key.size() + payload().size(); }
 
   // Includes the steps of a transaction.
   uint32_t level() const;
@@ -124,25 +167,36 @@ struct Label {
 // The labels that valid requests can have.
 absl::Span<const Label> AllLabels();
 
-struct Result {
+// Of a get, the item that was read. Of a write, the version that it got, and
+// the value as ActionRow::returns_new_value says, but never an old one.
+struct StepResult : Item {
+  bool found = false;  // the key existed before the transaction
+  bool operator==(const StepResult&) const = default;
+};
+
+struct TransactionResult {
+  bool succeeded = false;           // all comparisons held
+  std::vector<StepResult> results;  // one for each step of the branch that ran
+  bool operator==(const TransactionResult&) const = default;
+
+  uint64_t bytes() const;  // no fewer than its encoding has
+};
+
+// Of a get, the item that was read. Of a write, the version that it got, and
+// the value that it replaced or as ActionRow::returns_new_value says. If a
+// condition failed, the key's value and version. The answers to IsForGroup()
+// are encoded in `value`, because pages of events are shared and read in place.
+struct Result : Item {
   uint64_t tag = 0;      // tells the requests of one connection apart
   Label label;           // set by servers
   bool general = false;  // on a gRPC stream: it answers an ExecuteRequest
   Code code = Code::kOk;
 
-  bool found = false;    // the key exists; for a write: it existed before
-  bool swapped = false;  // the request had conditions, which held
-  // What was read or written. If a condition failed, what the key holds.
-  Version version = 0;
-  // What was read or replaced, or as ActionRow::returns_new_value says. If a
-  // condition failed, what the key holds.
-  std::string value;
-  // Of a get; both are 0 if the key does not expire. `expiry` is not a date: it
-  // is only good for comparisons in transactions.
-  Millis ttl_ms = 0;
-  Millis expiry = 0;
-  SessionId session = 0;           // of kOpenSession
+  bool found = false;     // the key exists; for a write: it existed before
+  bool swapped = false;   // the request had conditions, which held
+  SessionId session = 0;  // of kOpenSession
   std::shared_ptr<ScanPage> page;  // of a scan or a range
+  std::shared_ptr<TransactionResult> transaction;
   // Of a session read: with this as `at_least`, a later read of the key returns
   // nothing older. It is set for a missing key too.
   Version read_floor = 0;
@@ -158,11 +212,10 @@ struct Result {
   bool session_full = false;
   Code cause = Code::kOk;  // of a client's error: what a server said last
 
-  ValueType type = ValueType::kBytes;  // of `value`
-
   bool ok() const { return code == Code::kOk; }
   uint64_t data_bytes() const {
-    return value.size() + (page != nullptr ? page->bytes : 0);
+    return value.size() + (page != nullptr ? page->bytes : 0) +
+           (transaction != nullptr ? transaction->bytes() : 0);
   }
 };
 

@@ -10,6 +10,7 @@
 #include <utility>
 #include <vector>
 
+#include "kv/base/item.h"
 #include "kv/base/key_prefix.h"
 #include "kv/base/types.h"
 
@@ -68,13 +69,8 @@ enum class RangeMethod : uint8_t {
 };
 
 struct ScanPage {
-  struct Entry {
+  struct Entry : Item {  // with keys_only, only the value is missing
     std::string key;
-    std::string value;
-    Version version = 0;
-    Millis ttl_ms = 0;  // as in Result
-    Millis expiry = 0;
-    ValueType type = ValueType::kBytes;  // also with keys_only
 
     uint64_t bytes() const {
       return key.size() + value.size() + kScanEntryOverhead;

@@ -107,10 +107,10 @@ struct ActionRow {
     kScan,         // of the keys with a prefix
     kRange,        // of the keys between two bounds, in key order
     kSession,      // opens a session in a group
-    kTransaction,  // the value is a Transaction, and the key its first key
-    kWatch,        // the value is a FeedRequest, and the key its prefix
-    kBackup,       // the value is a BackupRequest; only in frames
-    kQueue,        // the value is a QueuePlace; only in frames
+    kTransaction,  // the body is a Transaction, and the key its first key
+    kWatch,        // the body is a FeedRequest, and the key its prefix
+    kBackup,       // the body is a BackupRequest; only in frames
+    kQueue,        // the body is a QueuePlace; only in frames
     kInternal,     // made by servers only; no front end accepts it
   };
 
@@ -121,8 +121,11 @@ struct ActionRow {
   Role role = Role::kWriter;
   bool takes_value = false;
   OptionMask options = 0;
-  bool needs_disk_space = false;   // rejected while the disk is nearly full
-  bool returns_new_value = false;  // instead of the old one
+  OptionMask needs_one_of = 0;      // exactly one of these options
+  bool needs_disk_space = false;    // rejected while the disk is nearly full
+  bool returns_new_value = false;   // instead of the old one
+  bool needs_existing_key = false;  // does nothing to a missing one
+  bool keeps_version = false;       // stores the value again, unchanged
   // The feature levels that the action needs, without and with kIfVersion.
   uint32_t level = 0;
   uint32_t conditional_level = level;
@@ -182,24 +185,24 @@ constexpr ActionRow Describe(Action action) {
       return {.name = "touch",
               .summary = "Set or remove the time to live, and keep the version",
               .options = MaskOf(kIfVersion, kTtl, kPersist),
+              .needs_one_of = MaskOf(kTtl, kPersist),
+              .needs_existing_key = true,
+              .keeps_version = true,
               .level = kDataModelLevel,
               .variant_name = "compare_and_touch"};
     case Action::kTransaction:
       return {.name = "transaction",
               .kind = ActionRow::Kind::kTransaction,
-              .takes_value = true,
               .level = kDataModelLevel};
     case Action::kReadTransaction:
       return {.name = "read_transaction",
               .kind = ActionRow::Kind::kTransaction,
               .role = Role::kReader,
-              .takes_value = true,
               .level = kDataModelLevel};
     case Action::kWatch:
       return {.name = "watch",
               .kind = ActionRow::Kind::kWatch,
               .role = Role::kReader,
-              .takes_value = true,
               .level = kDataModelLevel};
     case Action::kControl:  // the value is a kv::Control
       return {.name = "control",
@@ -217,7 +220,6 @@ constexpr ActionRow Describe(Action action) {
       return {.name = "backup",
               .kind = ActionRow::Kind::kBackup,
               .role = Role::kAdmin,
-              .takes_value = true,
               .level = kBackupLevel};
     case Action::kRange:
       return {.name = "range",
@@ -228,7 +230,6 @@ constexpr ActionRow Describe(Action action) {
     case Action::kQueue:
       return {.name = "lock_queue",
               .kind = ActionRow::Kind::kQueue,
-              .takes_value = true,
               .level = kBudgetLevel};
   }
   return {};

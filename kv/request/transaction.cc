@@ -1,6 +1,7 @@
 #include "kv/request/transaction.h"
 
 #include <algorithm>
+#include <memory>
 #include <utility>
 
 #include "absl/algorithm/container.h"
@@ -16,7 +17,7 @@ bool TakesNumber(Comparison::Kind kind) {
 }
 
 template <typename Predicate>
-bool AnyStep(const Transaction& transaction, Predicate holds) {
+bool AnyBranchStep(const Transaction& transaction, Predicate holds) {
   return absl::c_any_of(transaction.branches[kThen], holds) ||
          absl::c_any_of(transaction.branches[kElse], holds);
 }
@@ -149,10 +150,18 @@ bool ReadStepRejection(Reader* in, StepRejection* out) {
          (!exists || in->Bytes(&out->start.emplace()));
 }
 
-// One byte: 0 if the key was not found, else 1 plus the type of its value.
-void AppendFound(const StepResult& result, std::string* out) {
-  out->push_back(
-      static_cast<char>(result.found ? 1 + static_cast<int>(result.type) : 0));
+void AppendStepResults(const std::vector<StepResult>& results, bool with_types,
+                       std::string* out) {
+  AppendVarint(out, results.size());
+  for (const StepResult& result : results) {
+    // 0 if the key was not found, else 1 plus the type of its value.
+    const int type = with_types ? static_cast<int>(result.type) : 0;
+    out->push_back(static_cast<char>(result.found ? 1 + type : 0));
+    AppendFixed64(out, result.version);
+    AppendVarint(out, result.expiry);
+    AppendVarint(out, result.ttl_ms);
+    AppendBytes(out, result.value);
+  }
 }
 
 bool ReadFound(Reader* in, StepResult* out) {
@@ -194,12 +203,12 @@ size_t Transaction::WritesIn(Branch branch) const {
 }
 
 bool Transaction::NeedsDiskSpace() const {
-  return AnyStep(*this,
-                 [](const Step& step) { return step.row().needs_disk_space; });
+  return AnyBranchStep(
+      *this, [](const Step& step) { return step.row().needs_disk_space; });
 }
 
 bool Transaction::SetsExpiry() const {
-  return AnyStep(
+  return AnyBranchStep(
       *this, [](const Step& step) { return step.options.Has(Option::kTtl); });
 }
 
@@ -219,27 +228,15 @@ absl::Status ValidateTransaction(const Transaction& transaction,
   return status;
 }
 
-absl::StatusOr<Request> TransactionRequest(const Transaction& transaction) {
+absl::StatusOr<Request> TransactionRequest(Transaction transaction) {
   const absl::Status status = ValidateTransaction(transaction);
   if (!status.ok()) return status;
   Request request;
   request.action =
       transaction.Writes() ? Action::kTransaction : Action::kReadTransaction;
   request.key = transaction.first_key();
-  AppendTransaction(transaction, &request.value);
+  request.SetBody(std::move(transaction));
   return request;
-}
-
-absl::Status ValidateEncodedTransaction(const Request& request,
-                                        const RequestLimits& limits) {
-  const std::optional<Transaction> transaction =
-      DecodeTransaction(request.value);
-  if (!transaction || transaction->size() == 0 ||
-      transaction->first_key() != request.key ||
-      transaction->Writes() != request.IsWrite()) {
-    return absl::InvalidArgumentError("malformed transaction");
-  }
-  return ValidateTransaction(*transaction, limits);
 }
 
 void AppendTransaction(const Transaction& transaction, std::string* out) {
@@ -284,34 +281,10 @@ std::optional<Transaction> DecodeTransaction(absl::string_view bytes) {
   return transaction;
 }
 
-Options OptionsOfTransaction(absl::string_view bytes) {
-  Reader in(bytes);
-  Options all;
-  uint64_t count = 0;
-  uint64_t number = 0;
-  absl::string_view skipped;
-  for (bool good = in.Varint(&count); good && count > 0; --count) {
-    auto kind = Comparison::Kind::kPresent;
-    good = in.Enum(Comparison::Kind::kPresent, &kind) && in.Bytes(&skipped) &&
-           (!TakesNumber(kind) || in.Varint(&number)) &&
-           (kind != Comparison::Kind::kValue || in.Bytes(&skipped));
-  }
-  OptionMask mask = 0;
-  for (size_t n = 0; n < kBranches.size() && in.Varint(&count); ++n) {
-    for (; count > 0; --count) {
-      uint8_t action = 0;
-      Options options;
-      if (!in.Byte(&action) || !options.ReadFrom(&in) || !in.Bytes(&skipped) ||
-          !in.Bytes(&skipped)) {
-        return all;
-      }
-      mask |= options.mask();
-    }
-  }
-  for (const Option option : kOptions) {
-    if ((mask & MaskOf(option)) != 0) all.Set(option);
-  }
-  return all;
+std::string EncodeBody(const Transaction& transaction) {
+  std::string out;
+  AppendTransaction(transaction, &out);
+  return out;
 }
 
 void AppendBranchOutcome(const BranchOutcome& outcome, std::string* out) {
@@ -324,14 +297,7 @@ void AppendBranchOutcome(const BranchOutcome& outcome, std::string* out) {
     if (rejection->start) AppendBytes(out, *rejection->start);
     return;
   }
-  AppendVarint(out, outcome.results.size());
-  for (const StepResult& result : outcome.results) {
-    AppendFound(result, out);
-    AppendFixed64(out, result.version);
-    AppendVarint(out, result.expiry);
-    AppendVarint(out, result.ttl_ms);
-    AppendBytes(out, result.value);
-  }
+  AppendStepResults(outcome.results, /*with_types=*/true, out);
 }
 
 bool ReadBranchOutcome(Reader* in, BranchOutcome* out) {
@@ -353,43 +319,43 @@ std::string EncodeTransactionAnswer(Branch chosen,
   return out;
 }
 
-Result ResultOfTransaction(std::string answer) {
+std::string EncodeTransactionAnswer(const TransactionResult& result,
+                                    bool with_types) {
+  std::string out = {static_cast<char>(result.succeeded ? kThen : kElse), 0};
+  out.reserve(result.bytes());
+  AppendStepResults(result.results, with_types, &out);
+  return out;
+}
+
+uint64_t TransactionResult::bytes() const {
+  constexpr uint64_t kOverhead = 32;
+  uint64_t bytes = kOverhead;
+  for (const StepResult& step : results) bytes += kOverhead + step.value.size();
+  return bytes;
+}
+
+Result ResultOfTransaction(absl::string_view answer) {
   Reader in(answer);
-  Branch chosen = kThen;
-  bool rejected = false;
-  StepRejection rejection;
-  if (!in.Enum(kElse, &chosen) || !in.Bool(&rejected) ||
-      (rejected && !ReadStepRejection(&in, &rejection))) {
-    return Failure(Code::kInternal, "the stored answer is malformed");
-  }
-  if (rejected) {
-    return Failure(rejection.code, absl::StrCat(Explain(chosen, rejection),
-                                                "; nothing was written"));
-  }
-  Result result;
-  result.swapped = chosen == kThen;
-  result.value = std::move(answer);
-  return result;
-}
-
-std::string AnswerWithoutTypes(absl::string_view answer) {
-  absl::StatusOr<TransactionResult> result = DecodeTransactionResult(answer);
-  if (!result.ok()) return std::string(answer);
-  for (StepResult& step : result->results) step.type = ValueType::kBytes;
-  return EncodeTransactionAnswer(result->succeeded ? kThen : kElse,
-                                 {.results = std::move(result->results)});
-}
-
-absl::StatusOr<TransactionResult> DecodeTransactionResult(
-    absl::string_view value) {
-  Reader in(value);
   Branch chosen = kThen;
   BranchOutcome outcome;
   if (!in.Enum(kElse, &chosen) || !ReadBranchOutcome(&in, &outcome) ||
-      outcome.rejection || !in.done()) {
-    return absl::InternalError("the result of the transaction is malformed");
+      !in.done()) {
+    return Failure(Code::kInternal,
+                   "the result of the transaction is malformed");
   }
-  return TransactionResult{chosen == kThen, std::move(outcome.results)};
+  return ResultOfTransaction(chosen, std::move(outcome));
+}
+
+Result ResultOfTransaction(Branch chosen, BranchOutcome outcome) {
+  if (const auto& rejection = outcome.rejection) {
+    return Failure(rejection->code, absl::StrCat(Explain(chosen, *rejection),
+                                                 "; nothing was written"));
+  }
+  Result result;
+  result.swapped = chosen == kThen;
+  result.transaction = std::make_shared<TransactionResult>(
+      TransactionResult{result.swapped, std::move(outcome.results)});
+  return result;
 }
 
 }  // namespace kv739::kv

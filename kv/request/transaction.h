@@ -65,43 +65,31 @@ struct Transaction {
   bool SetsExpiry() const;
 };
 
-struct StepResult {
-  bool found = false;   // the key existed before the transaction
-  Version version = 0;  // that was read or written
-  // Of a get, or as ActionRow::returns_new_value says. Never an old value.
-  std::string value;
-  Millis ttl_ms = 0;  // of a get, as in Result
-  Millis expiry = 0;
-  ValueType type = ValueType::kBytes;  // of a get
-  bool operator==(const StepResult&) const = default;
-};
-
-struct TransactionResult {
-  bool succeeded = false;           // all comparisons held
-  std::vector<StepResult> results;  // one for each step of the branch that ran
-  bool operator==(const TransactionResult&) const = default;
-};
+// As ForEachKey() of a request. Both branches count, whichever will run.
+template <typename MaybeConstTransaction, typename Visit>
+void ForEachKeyOf(MaybeConstTransaction& transaction, Visit visit) {
+  for (auto& comparison : transaction.comparisons) {
+    visit(comparison.key, Role::kReader, nullptr);
+  }
+  for (auto& steps : transaction.branches) {
+    for (auto& step : steps) visit(step.key, step.row().role, &step);
+  }
+}
 
 // ---- for clients and front ends ----
 
 // INVALID_ARGUMENT, naming the comparison or step.
 absl::Status ValidateTransaction(const Transaction& transaction,
                                  const RequestLimits& limits = {});
-// Validates and encodes it. One without writes needs no session.
-absl::StatusOr<Request> TransactionRequest(const Transaction& transaction);
-// From the value of a successful Result; INTERNAL if it is malformed.
-absl::StatusOr<TransactionResult> DecodeTransactionResult(
-    absl::string_view value);
+// Validates it. One without writes needs no session.
+absl::StatusOr<Request> TransactionRequest(Transaction transaction);
 
 // ---- for servers ----
 
 void AppendTransaction(const Transaction& transaction, std::string* out);
 bool ReadTransaction(Reader* in, Transaction* out);
 std::optional<Transaction> DecodeTransaction(absl::string_view bytes);
-// Which options any step has, without their numbers. It copies no key or value.
-Options OptionsOfTransaction(absl::string_view bytes);
-absl::Status ValidateEncodedTransaction(const Request& request,
-                                        const RequestLimits& limits);
+std::string EncodeBody(const Transaction& transaction);
 
 // Why a branch cannot run.
 struct StepRejection {
@@ -123,12 +111,15 @@ struct BranchOutcome {
 void AppendBranchOutcome(const BranchOutcome& outcome, std::string* out);
 bool ReadBranchOutcome(Reader* in, BranchOutcome* out);
 
-// The answer to a transaction, as sessions store it, and the Result for it.
+// The answer to a transaction, as sessions store it and frames carry it.
 std::string EncodeTransactionAnswer(Branch chosen,
                                     const BranchOutcome& outcome);
-Result ResultOfTransaction(std::string answer);
-// The answer as clients below kValueTypeLevel can read it.
-std::string AnswerWithoutTypes(absl::string_view answer);
+// Clients below kValueTypeLevel cannot read types.
+std::string EncodeTransactionAnswer(const TransactionResult& result,
+                                    bool with_types);
+// Code::kInternal if the answer is malformed.
+Result ResultOfTransaction(absl::string_view answer);
+Result ResultOfTransaction(Branch chosen, BranchOutcome outcome);
 
 }  // namespace kv739::kv
 

@@ -69,7 +69,7 @@ absl::Status SetTtl(absl::string_view text, kv::Step* step) {
         absl::StrCat(step->row().name, " does not take a time to live"));
   }
   if (text == "off") {
-    if (step->action != kv::Action::kTouch) {
+    if ((step->row().options & kv::MaskOf(kv::Option::kPersist)) == 0) {
       return absl::InvalidArgumentError(
           "only touch takes the time to live 'off'; a put without a time to "
           "live also removes it");
@@ -162,26 +162,27 @@ absl::Status ParseOperation(const nlohmann::ordered_json& json,
   }
   status = kv::ValidateSizes(step->key.size(), 0);
   status.Update(ReadOptions(json, step));
-  if (status.ok() && step->action == kv::Action::kTouch &&
-      !json.contains("ttl") && !json.contains("ttl_ms")) {
-    return absl::InvalidArgumentError(
-        "touch needs 'ttl': a duration such as 30s, or off");
+  if (status.ok() && step->LacksChoice() && !json.contains("ttl") &&
+      !json.contains("ttl_ms")) {
+    return absl::InvalidArgumentError(absl::StrCat(
+        step->row().name, " needs 'ttl': a duration such as 30s, or off"));
   }
   status.Update(kv::ValidateFields(*step));
   return status;
 }
 
-void AddExpiry(kv::Millis ttl_ms, kv::Millis expiry,
-               nlohmann::ordered_json* object) {
-  if (expiry == 0) return;
-  (*object)["ttl_ms"] = ttl_ms;
-  (*object)["expiry"] = absl::StrCat(expiry);
+void AddAttributes(const kv::Item& item, nlohmann::ordered_json* object) {
+  if (item.expiry != 0) {
+    (*object)["ttl_ms"] = item.ttl_ms;
+    (*object)["expiry"] = absl::StrCat(item.expiry);
+  }
+  if (item.is_hash()) (*object)["hash"] = true;
 }
 
 nlohmann::ordered_json OperationResultJson(const kv::Step& step,
                                            const kv::StepResult& result,
                                            VersionAs form) {
-  if (!result.found && (step.IsRead() || step.action == kv::Action::kTouch)) {
+  if (!result.found && (step.IsRead() || step.row().needs_existing_key)) {
     return {{"code", "no_such_key"}};
   }
   nlohmann::ordered_json json = {{"code", "ok"}};
@@ -196,9 +197,7 @@ nlohmann::ordered_json OperationResultJson(const kv::Step& step,
     json["version"] = digits;
   }
   json["version_string"] = digits;
-  if (!step.IsRead()) return json;
-  AddExpiry(result.ttl_ms, result.expiry, &json);
-  if (result.type == kv::ValueType::kHash) json["hash"] = true;
+  if (step.IsRead()) AddAttributes(result, &json);
   return json;
 }
 

@@ -34,9 +34,8 @@ absl::Status ReadOptions(const nlohmann::ordered_json& object, kv::Step* step);
 // is not checked.
 absl::Status ParseOperation(const nlohmann::ordered_json& json, kv::Step* step);
 
-// Adds `ttl_ms` and `expiry` if the key expires.
-void AddExpiry(kv::Millis ttl_ms, kv::Millis expiry,
-               nlohmann::ordered_json* object);
+// What the item has beside its value and version.
+void AddAttributes(const kv::Item& item, nlohmann::ordered_json* object);
 
 // Batches were released with a number in `version`.
 enum class VersionAs : uint8_t { kNumber, kString };

@@ -141,8 +141,7 @@ nlohmann::ordered_json WatchEventJson(const kv::WatchEvent& event) {
   json["key"] = ValueJson(event.key);
   if (exists) json["value"] = ValueJson(event.value);
   json["version"] = absl::StrCat(event.version);
-  if (exists) AddExpiry(event.ttl_ms, event.expiry, &json);
-  if (event.type == kv::ValueType::kHash) json["hash"] = true;
+  AddAttributes(event, &json);
   if (event.listed) json["listed"] = true;
   return json;
 }

@@ -59,7 +59,7 @@ BranchOutcome EvaluateBranch(const std::vector<Step>& steps, KeyStates keys,
   for (size_t n = 0; n < steps.size(); ++n) {
     const Step& step = steps[n];
     const auto [value, now] = keys(step.key);
-    StepResult result{value.exists(), value.version};
+    StepResult result{{.version = value.version}, value.exists()};
     if (step.IsWrite()) {
       Mutation mutation = Mutate(step.action, step.options, step.value, value);
       if (mutation.effect == Mutation::Effect::kReject) {
@@ -69,15 +69,12 @@ BranchOutcome EvaluateBranch(const std::vector<Step>& steps, KeyStates keys,
         }
         return {std::move(rejection)};
       }
-      if (step.action != Action::kTouch) result.version = next_version;
+      if (!step.row().keeps_version) result.version = next_version;
       ++next_version;
       if (step.row().returns_new_value)
         result.value = std::move(mutation.computed);
     } else {
-      result.value = std::string(value.bytes);
-      result.ttl_ms = value.TimeLeft(now);
-      result.expiry = value.expiry;
-      result.type = value.type;
+      result.item() = value.ItemAt(now).Copy();
     }
     if (!results.Add(std::move(result))) {
       return RejectedBranch(StepRejection::Reason::kResultTooLarge, n);

@@ -16,12 +16,10 @@ constexpr uint8_t kPreparedFormat = 1;
 std::vector<KeyUse> KeysOf(const Transaction& transaction) {
   std::vector<KeyUse> keys;
   keys.reserve(transaction.size());
-  for (const Comparison& comparison : transaction.comparisons) {
-    keys.push_back({comparison.key, false});
-  }
-  for (const std::vector<Step>& steps : transaction.branches) {
-    for (const Step& step : steps) keys.push_back({step.key, step.IsWrite()});
-  }
+  ForEachKeyOf(transaction,
+               [&keys](absl::string_view key, Role role, const Step*) {
+                 keys.push_back({key, role == Role::kWriter});
+               });
   absl::c_sort(keys, [](const KeyUse& a, const KeyUse& b) {
     return std::tie(a.key, b.exclusive) < std::tie(b.key, a.exclusive);
   });

@@ -18,13 +18,8 @@ using raft::kNoGroup;
 WatchEvent WatchEventOf(const FeedEvent& event, size_t hidden_bytes) {
   static_assert(static_cast<int>(WatchEvent::Kind::kTouched) ==
                 static_cast<int>(FeedEvent::Kind::kTouched));
-  return {.kind = static_cast<WatchEvent::Kind>(event.kind),
-          .key = std::string(event.key.substr(hidden_bytes)),
-          .value = std::string(event.value),
-          .version = event.version,
-          .ttl_ms = event.ttl_ms,
-          .expiry = event.expiry,
-          .type = event.type};
+  return {event.Copy(), static_cast<WatchEvent::Kind>(event.kind),
+          /*listed=*/false, std::string(event.key.substr(hidden_bytes))};
 }
 
 Result MalformedAnswer() {
@@ -156,7 +151,7 @@ Request Watcher::FeedCall(FeedRequest feed, GroupId group,
   Request request;
   request.action = Action::kWatch;
   request.key = options_.prefix;
-  request.value = EncodeFeedRequest(feed);
+  request.SetBody(feed);
   request.to_group = group != kNoGroup;
   request.group = group;
   request.wait_ms = wait_ms;
@@ -336,7 +331,7 @@ void Watcher::OnGone(std::string why) {
   left_.reset();
   feeds_.clear();
   calls_.clear();
-  queued_.assign(1, {WatchEvent::Kind::kReset});
+  queued_.assign(1, {.kind = WatchEvent::Kind::kReset});
 }
 
 void Watcher::Fail(Result error, bool ends) {
@@ -361,7 +356,7 @@ bool Watcher::HasEvent() {
   while (queued_.empty() && phase_ == Phase::kFollowing && !ended_) {
     if (listing_ && listing_->complete()) {
       listing_.reset();
-      queued_.push_back({WatchEvent::Kind::kSynced});
+      queued_.push_back({.kind = WatchEvent::Kind::kSynced});
       break;
     }
     progressed_ = false;
@@ -461,14 +456,8 @@ void Watcher::Reached(GroupId group, Version serial) {
 
 std::optional<WatchEvent> Watcher::NextEntry() {
   if (std::optional<ScanPage::Entry> entry = listing_->TakeEntry()) {
-    return WatchEvent{WatchEvent::Kind::kPut,
-                      true,
-                      entry->key.substr(hidden_bytes_),
-                      std::move(entry->value),
-                      entry->version,
-                      entry->ttl_ms,
-                      entry->expiry,
-                      entry->type};
+    return WatchEvent{std::move(entry->item()), WatchEvent::Kind::kPut,
+                      /*listed=*/true, entry->key.substr(hidden_bytes_)};
   }
   // No feed has advanced yet.
   phase_ = Phase::kListing;

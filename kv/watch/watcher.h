@@ -43,7 +43,9 @@ struct WatchOptions {
   std::shared_ptr<PagePool> pages;  // null: the watch keeps its own
 };
 
-struct WatchEvent {
+// Only kPut and kTouched have a value. `ttl_ms` is what was left at the time of
+// the event. The version is that of the write, or with kTouched of the value.
+struct WatchEvent : Item {
   enum class Kind : uint8_t {
     kPut,
     kDelete,
@@ -55,11 +57,6 @@ struct WatchEvent {
   Kind kind = Kind::kPut;
   bool listed = false;  // a kPut that is part of a listing
   std::string key;
-  std::string value;                   // of kPut and kTouched
-  Version version = 0;                 // of the write; kTouched: of the value
-  Millis ttl_ms = 0;                   // left at the time of the event; 0: none
-  Millis expiry = 0;                   // as in Result
-  ValueType type = ValueType::kBytes;  // of `value`
 
   bool operator==(const WatchEvent&) const = default;
 };

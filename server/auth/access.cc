@@ -6,7 +6,7 @@
 #include "absl/strings/escaping.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
-#include "kv/request/transaction.h"
+#include "kv/request/request_keys.h"
 #include "server/auth/token_expiry.h"
 
 namespace kv739::server {
@@ -22,14 +22,16 @@ absl::Status Lacks(const Principal& principal, Role role,
                          RoleName(role))));
 }
 
+bool HasRoleForSomeKeys(const Principal& principal, Role role) {
+  return std::ranges::any_of(principal.grants,
+                             [role](const Grant& g) { return g.role >= role; });
+}
+
 absl::Status CheckRole(const Principal& principal, Role role,
                        absl::string_view prefix) {
   if (principal.May(role, prefix)) return absl::OkStatus();
   if (!prefix.empty()) return Lacks(principal, role, " for this key");
-  const bool has_prefix =
-      std::any_of(principal.grants.begin(), principal.grants.end(),
-                  [role](const Grant& g) { return g.role >= role; });
-  if (!has_prefix) return Lacks(principal, role, "");
+  if (!HasRoleForSomeKeys(principal, role)) return Lacks(principal, role, "");
   return absl::PermissionDeniedError(absl::StrCat(
       "\"", principal.name, "\" does not have the role ", RoleName(role),
       " for all keys, only for a prefix; limit the request to that prefix, or "
@@ -38,52 +40,19 @@ absl::Status CheckRole(const Principal& principal, Role role,
 
 }  // namespace
 
-// Both branches count, whichever will run.
-static absl::Status CheckTransactionRoles(const Principal& principal,
-                                          const kv::Request& request) {
-  const std::optional<kv::Transaction> transaction =
-      kv::DecodeTransaction(request.value);
-  // kv::Validate() rejects it.
-  if (!transaction)
-    return CheckRole(principal, request.row().role, request.key);
-  absl::Status may;
-  for (const kv::Comparison& comparison : transaction->comparisons) {
-    may.Update(CheckRole(principal, Role::kReader, comparison.key));
-  }
-  for (const std::vector<kv::Step>& steps : transaction->branches) {
-    for (const kv::Step& step : steps) {
-      may.Update(CheckRole(principal, step.row().role, step.key));
-    }
-  }
-  return may;
-}
-
 absl::Status CheckRoles(const Principal& principal,
                         const kv::Request& request) {
-  const Role role = request.row().role;
   if (IsAdminRequest(request)) return CheckRole(principal, Role::kAdmin, "");
-  switch (request.row().kind) {
-    case kv::ActionRow::Kind::kRead:
-    case kv::ActionRow::Kind::kWrite:
-    case kv::ActionRow::Kind::kWatch:
-    case kv::ActionRow::Kind::kBackup:
-    case kv::ActionRow::Kind::kQueue:
-    case kv::ActionRow::Kind::kInternal:
-      return CheckRole(principal, role, request.key);
-    case kv::ActionRow::Kind::kScan:
-      return CheckRole(principal, role, request.scan->prefix);
-    case kv::ActionRow::Kind::kRange:
-      return CheckRole(principal, role, request.scan->range_prefix());
-    case kv::ActionRow::Kind::kTransaction:
-      return CheckTransactionRoles(principal, request);
-    case kv::ActionRow::Kind::kSession:  // the role for any prefix is enough
-      break;
-  }
-  if (std::none_of(principal.grants.begin(), principal.grants.end(),
-                   [role](const Grant& g) { return g.role >= role; })) {
-    return Lacks(principal, role, "");
-  }
-  return absl::OkStatus();
+  std::optional<absl::Status> may;
+  kv::ForEachKey(request,
+                 [&](absl::string_view key, Role role, const kv::Step*) {
+                   if (!may || may->ok()) may = CheckRole(principal, role, key);
+                 });
+  if (may) return *may;
+  // Without keys, the role for any prefix is enough.
+  const Role role = request.row().role;
+  return HasRoleForSomeKeys(principal, role) ? absl::OkStatus()
+                                             : Lacks(principal, role, "");
 }
 
 absl::StatusOr<Caller> Access::OfToken(absl::string_view text) const {

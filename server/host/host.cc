@@ -11,11 +11,12 @@
 #include "kv/directory/map_epoch.h"
 #include "kv/format/records.h"
 #include "raft/planted.h"
+#include "server/admission/admission.h"
 #include "server/base/gate.h"
-#include "server/host/host_check.h"
 #include "server/host/loop.h"
 #include "server/host/node_reports.h"
 #include "server/host/recovery_agent.h"
+#include "server/host/routing.h"
 #include "server/host/space_gate.h"
 #include "server/log/logging.h"
 #include "server/membership/map_file.h"
@@ -257,9 +258,13 @@ class Host::Impl final : public Host {
 
 void Host::Impl::Submit(std::vector<Operation> operations) {
   const std::shared_ptr<const kv::ClusterMap> map = parts_.maps->Get();
+  const Admission admission{options_, *map, directory_.levels()};
   std::erase_if(operations, [&](Operation& operation) {
-    std::optional<kv::Result> rejection = CheckOperation(
-        options_, *map, local_slots_, directory_.levels(), operation);
+    std::optional<kv::Result> rejection = admission.Validate(operation);
+    if (!rejection) {
+      RouteOperation(*map, local_slots_, operation);
+      rejection = admission.ApplyRules(operation);
+    }
     if (!rejection) return false;
     operation.sink->Deliver(*std::move(rejection));
     operation.sink->Flush();

@@ -22,14 +22,12 @@ using Keys = absl::InlinedVector<absl::string_view, kv::kMaxReadTogether>;
 constexpr size_t kMaxCollectedBytes = 256 << 10;
 
 // Sets the time that is left. False: only the replica can say what to answer.
-bool IsAlive(const ReadyReads& ready, absl::string_view key, kv::Millis expiry,
-             kv::Result* reply) {
+bool IsAlive(const ReadyReads& ready, absl::string_view key, kv::Item* item) {
   if (!ready.now || ready.slots == nullptr) return false;
   const kv::Slot slot = kv::SlotOf(ready.slots->function, key);
   const kv::Millis now = kv::SlotClock(ready.slots.get(), slot, *ready.now);
-  const kv::StoredValue value{.expiry = expiry};
-  reply->expiry = expiry;
-  reply->ttl_ms = value.TimeLeft(now);
+  const kv::StoredValue value{.expiry = item->expiry};
+  item->ttl_ms = value.TimeLeft(now);
   return ready.slots->served[slot] && !value.IsDue(now);
 }
 
@@ -51,7 +49,7 @@ void AnswerGet(const ReadyReads& ready, Operation& operation,
   }
   kv::Result reply;
   if (value.ok() && value->expiry != 0 &&
-      !IsAlive(ready, operation.key, value->expiry, &reply)) {
+      !IsAlive(ready, operation.key, &*value)) {
     turn.blocked.push_back(std::move(operation));
     return;
   }
@@ -66,9 +64,7 @@ void AnswerGet(const ReadyReads& ready, Operation& operation,
     reply.message = kSlotNotHere;
   } else if (value.ok()) {
     reply.found = value->found;
-    reply.version = value->version;
-    reply.value = std::move(value->value);
-    reply.type = value->type;
+    reply.item() = std::move(value->item());
     if (!reply.found && KV739_PLANTED(F1_missing_key_raises_nothing)) {
       reply.read_floor = 0;
     }

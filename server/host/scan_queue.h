@@ -16,7 +16,7 @@
 #include <optional>
 
 #include "kv/range_read.h"
-#include "kv/state_machine.h"
+#include "kv/state_reader.h"
 #include "kv/store/engine.h"
 #include "server/base/clock.h"
 #include "server/base/operation.h"
@@ -47,7 +47,7 @@ class ScanQueue {
 
  private:
   struct Waiting {
-    std::shared_ptr<const kv::StateMachine> machine;
+    std::shared_ptr<const kv::StateReader> machine;
     uint64_t reloads;  // see ReadyReads
     Operation scan;
     std::unique_ptr<kv::RangeRead> range = {};  // once it has begun

@@ -5,7 +5,7 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
-#include "kv/request/transaction.h"
+#include "kv/request/request_keys.h"
 #include "raft/planted.h"
 
 namespace kv739::server {
@@ -35,17 +35,16 @@ constexpr char kCompactionIsBehind[] =
 
 // A renewal stores its value again. To bound the reads, a large one counts as
 // the largest possible.
-std::optional<int64_t> RenewedBytes(const kv::Transaction& steps,
+std::optional<int64_t> RenewedBytes(const kv::Request& write,
                                     const kv::StateMachine& machine) {
   std::optional<int64_t> bytes;
-  for (const std::vector<kv::Step>& branch : steps.branches) {
-    for (const kv::Step& step : branch) {
-      if (step.action != kv::Action::kTouch) continue;
-      bytes = bytes.value_or(0) +
-              std::ssize(machine.Get(step.key).value_or(kv::Value()).value);
-      if (bytes >= kLargeRenewalBytes) return kv::kMaxTransactionDataBytes;
-    }
-  }
+  const bool large = kv::AnyStep(write, [&](const kv::Step& step) {
+    if (!step.row().keeps_version) return false;
+    bytes = bytes.value_or(0) +
+            std::ssize(machine.Get(step.key).value_or(kv::Value()).value);
+    return bytes >= kLargeRenewalBytes;
+  });
+  if (large) return kv::kMaxTransactionDataBytes;
   return bytes;
 }
 
@@ -107,7 +106,7 @@ std::string SpaceGate::Check(const kv::Request& write,
   const bool rejects = low || 2 * full >= std::ssize(voters);
   // Disks that fill together must not leave the first full one behind.
   const bool slows = full > 0 && disk_ != nullptr && disk_->was_nearly_full();
-  const bool large = write.value.size() >= kMinSlowedBytes;
+  const bool large = write.payload().size() >= kMinSlowedBytes;
   const bool backlog =
       large && std::ranges::any_of(voters, [this](raft::NodeId voter) {
         return conditions_.HasBacklog(voter);
@@ -117,18 +116,15 @@ std::string SpaceGate::Check(const kv::Request& write,
     return "";
   }
 
-  const kv::Transaction steps =
-      write.IsTransaction()
-          ? *kv::DecodeTransaction(write.value)
-          : kv::Transaction{{},
-                            {std::vector<kv::Step>{{write.action, write.key}}}};
   const bool critical =
       (rejects || slows) &&
       ((disk_ != nullptr && disk_->critical()) ||
        std::ranges::any_of(voters, [this](raft::NodeId voter) {
          return conditions_.IsCritical(voter);
        }));
-  if (steps.NeedsDiskSpace()) {
+  if (kv::AnyStep(write, [](const kv::Step& step) {
+        return step.row().needs_disk_space;
+      })) {
     if (low) return conditions_.why();
     if (rejects) {
       return absl::StrCat(
@@ -146,11 +142,11 @@ std::string SpaceGate::Check(const kv::Request& write,
         return slows ? kDiskIsNearlyFull : kCompactionIsBehind;
       }
       next_large_write_nanos_ =
-          now_nanos + kSlowedNanosPerByte * write.value.size();
+          now_nanos + kSlowedNanosPerByte * write.payload().size();
     }
   }
   const std::optional<int64_t> renewed =
-      rejects || full > 0 || measures_renewals_ ? RenewedBytes(steps, machine)
+      rejects || full > 0 || measures_renewals_ ? RenewedBytes(write, machine)
                                                 : std::nullopt;
   if (!renewed || KV739_PLANTED(D7_renewals_count_as_their_request)) return "";
   if (*renewed >= kLargeRenewalBytes && (rejects || slows)) {
@@ -172,8 +168,7 @@ std::string SpaceGate::Check(const kv::Request& write,
   if (*renewed >= kSmallRenewalBytes && written_ > allowance_) {
     return kDiskIsNearlyFull;
   }
-  const uint64_t stored =
-      *renewed + write.key.size() + write.value.size() + kRecordBytes;
+  const uint64_t stored = *renewed + write.bytes() + kRecordBytes;
   if ((rejects || full > 0) && disk_ != nullptr &&
       !PaceRenewal(*renewed, stored, critical, now_nanos)) {
     return kDiskIsNearlyFull;

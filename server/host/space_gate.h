@@ -35,11 +35,11 @@ class SpaceGate {
                           const kv::StateMachine& machine, uint64_t now_nanos) {
     if (constrained_ || written_ > allowance_ ||
         (measures_renewals_ &&
-         (write.IsTransaction() || write.action == kv::Action::kTouch))) {
+         (write.IsTransaction() || write.row().keeps_version))) {
       std::string why = Check(write, machine, now_nanos);
       if (!why.empty()) return why;
     }
-    written_ += std::ssize(write.key) + std::ssize(write.value);
+    written_ += static_cast<int64_t>(write.bytes());
     return {};
   }
 

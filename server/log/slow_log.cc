@@ -54,7 +54,7 @@ void SlowLog::Add(const Operation& request, const kv::Result& result,
   slow.group = request.group;
   if (request.HasKey()) slow.key = request.key;
   slow.value_bytes = std::max<uint64_t>(
-      {request.value.size(), request.proposed_bytes, result.data_bytes()});
+      {request.payload().size(), request.proposed_bytes, result.data_bytes()});
   slow.code = result.code;
   slow.micros = elapsed_nanos / 1000;
   slow.phases = request.timeline.Until(elapsed_nanos);

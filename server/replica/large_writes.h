@@ -44,7 +44,7 @@ class LargeWrites {
   // Call it for every write, large or not, before Add().
   void CountWrite(const Operation& write, uint64_t now_nanos) {
     ++writes_;
-    if (write.value.size() < kv::kLargeValueBytes) {
+    if (write.payload().size() < kv::kLargeValueBytes) {
       small_until_nanos_ = now_nanos + kSmallWritesNanos;
     }
   }

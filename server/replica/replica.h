@@ -1,6 +1,6 @@
 // One group's copy on this node: the Raft core, the state machine, and the
-// clients that wait for either. Owned by its loop; every method is called by
-// the loop's owner.
+// queues of the requests that wait for either. Owned by its loop; every method
+// is called by the loop's owner.
 #ifndef KV739_SERVER_REPLICA_H_
 #define KV739_SERVER_REPLICA_H_
 
@@ -11,12 +11,10 @@
 #include <utility>
 #include <vector>
 
-#include "absl/container/flat_hash_map.h"
 #include "absl/functional/any_invocable.h"
 #include "absl/functional/function_ref.h"
 #include "absl/status/statusor.h"
 #include "kv/cluster/cluster_map.h"
-#include "kv/hybrid_clock.h"
 #include "kv/state_machine.h"
 #include "raft/core.h"
 #include "server/base/operation.h"
@@ -27,17 +25,13 @@
 #include "server/membership/leader_balance.h"
 #include "server/membership/node_pulse.h"
 #include "server/peer/transport.h"
-#include "server/replica/group_clock.h"
-#include "server/replica/large_writes.h"
 #include "server/replica/loop_context.h"
-#include "server/replica/old_values.h"
-#include "server/replica/operation_queue.h"
+#include "server/replica/read_queue.h"
 #include "server/replica/replica_options.h"
 #include "server/replica/replica_task.h"
-#include "server/replica/session_numbers.h"
 #include "server/replica/stats.h"
 #include "server/replica/turn.h"
-#include "server/replica/write_gathering.h"
+#include "server/replica/write_queue.h"
 #include "server/wal/wal.h"
 
 namespace kv739::server {
@@ -83,10 +77,6 @@ class Replica {
   // if there is one. Nobody is told how it ends.
   void HandOverTo(absl::FunctionRef<bool(raft::NodeId)> suits);
   LeaderBalance::Group BalanceView() const;
-  // Of the directory's leader: the next step towards groups that fit the
-  // servers, with equal numbers of slots.
-  void Plan(const kv::ClusterMap& map, uint64_t now_ticks,
-            DirectoryClient* directory);
 
   ReplicaTask& task(const TaskType* type);
   void WakeTasks();
@@ -109,8 +99,8 @@ class Replica {
   // for others, or entries for followers, or anything for another turn:
   // Finish() must come then, after LookAgain().
   bool BeganToWait() {
-    return (!requested_writes_.empty() || !readable_.empty() || apply_behind_ ||
-            task_yielded_ || core_->HeldBackUntil() > 0) &&
+    return (writes_.has_unproposed() || reads_.has_readable() ||
+            apply_behind_ || task_yielded_ || core_->HeldBackUntil() > 0) &&
            !std::exchange(waits_, true);
   }
   void LookAgain() { waits_ = false; }
@@ -135,9 +125,6 @@ class Replica {
  private:
   friend class ReplicaSnapshots;
   friend class TaskContext;
-  // More writes than this are worth a message and a log write of their own.
-  static constexpr size_t kMaxGathered = 256;
-  static constexpr uint64_t kMaxGatheredBytes = 256 << 10;
   // After so many ticks in which nothing could be applied nobody waits for it
   // any more.
   static constexpr uint32_t kStalledTicks = 150;
@@ -147,24 +134,6 @@ class Replica {
   // Entries that are applied in one batch. A larger one has left the
   // processor's caches before it is done, and costs more per entry.
   static constexpr size_t kMaxApplied = 64;
-
-  static constexpr char kExpiryBacklog[] =
-      "keys expire faster than the group can remove them; retry later";
-
-  struct Pending {
-    raft::LogPosition position;
-    kv::Label label;
-    uint64_t tag;
-    uint64_t start_nanos;
-    uint64_t deadline_nanos;
-    bool of_session;
-    uint32_t paced_bytes;  // LargeWrites::BytesOf()
-    std::shared_ptr<ReplySink> sink;
-    // For the log of slow requests.
-    std::string key;
-    uint32_t value_bytes;
-    Timeline timeline;
-  };
 
   Replica(const HostOptions& options, HostedReplica hosted, MapHolder* maps,
           raft::Random* random, Clock* clock, LoopContext* loop);
@@ -177,31 +146,13 @@ class Replica {
   void WatchNodes(const NodePulse& nodes);
   // Of the directory's leader, when all servers know a higher feature level.
   void RaiseLevel(const kv::ClusterMap& map, DirectoryClient* directory);
-  // Whether commands name their caller, and sessions get random numbers.
-  bool SessionsHaveOwners() const;
-  // A new cluster opens no session until they do, if that is soon.
-  bool HoldsFirstSession() const;
-  void ReleaseFirstSessions(Turn& turn);
-  // Passes a write to the task that takes its kind, or to Enqueue().
-  void Admit(Operation&& write);
-  void Enqueue(Operation&& write);
-  // Enqueues those that fit the window, or `all`. True if there were any.
-  bool ReleaseLargeWrites(bool all, Turn& turn);
+  // Of the directory's leader: the next step towards groups that fit the
+  // servers, with equal numbers of slots.
+  void Plan(const kv::ClusterMap& map, uint64_t now_ticks,
+            DirectoryClient* directory);
   ReplicaTask& TaskFor(const Operation& request);
-  // It leads and has applied all entries of earlier terms, so its clock counts.
-  bool Ready() const { return core_->IsLeader() && ready_in_ == core_->term(); }
-  kv::Millis Now(uint64_t now_nanos) const;
   void UpdateClock(Turn& turn);
-  bool NeedsTick(const Operation& first, kv::Millis now) const;
   void RunTasks();
-  void ConfirmReads(Turn& turn);
-  void ProposeRequested(Turn& turn);
-  absl::StatusOr<raft::LogPosition> ProposeWrites(
-      const std::vector<Operation>& writes, bool reads_for_all, kv::Millis now);
-  bool MayGather(Turn& turn);
-  // The writes that a pause lets through.
-  std::vector<Operation> TakeFinishes();
-  void StartReads(Turn& turn);
   void TakeReady(Turn& turn);
   void OnSoftState(const raft::SoftState& soft, Turn& turn);
   // Up to `*allowed` entries, which it counts down.
@@ -212,85 +163,31 @@ class Replica {
   bool Stuck() const {
     return apply_damaged_ || stalled_ticks_ >= kStalledTicks;
   }
-  Operation TakePending();
-  // Moves the writes in flight up to `last` on to `phase`. `*reached` is how
-  // far that has been done before.
-  void EnterPhase(Phase phase, raft::Index last, raft::Index* reached,
-                  uint64_t now_nanos);
-  // Notes what keeps requested_writes_ from being proposed.
-  void NoteWait(Phase phase, uint64_t now_nanos) {
-    if (std::exchange(wait_, phase) != phase) wait_since_nanos_ = now_nanos;
-  }
-  void AnswerApplied(const raft::Entry& entry, kv::ApplyResult result,
-                     Turn& turn);
-  void ReleaseReads(Turn& turn);
-  void FailPending(Turn& turn);
-  // Writes up to `index` whose outcome a snapshot hides.
-  void FailPendingTo(raft::Index index, Turn& turn);
-  // All reads that wait for a round or for entries.
-  void RefuseReads(const std::string& why, Turn& turn);
-  void RefuseAll(std::vector<Operation> operations, const std::string& why,
-                 Turn& turn);
-  // Of requests that were checked by a map from before a restore closed or
-  // opened its keys. That may happen while they wait.
-  bool RefuseIfOutdated(Operation& operation, Turn& turn) const;
-  void RefuseOutdated(std::vector<Operation>* operations, Turn& turn) const;
-  // Whether this replica may answer a session read from its own state.
-  bool HasReached(const Operation& get) const;
-  void RequestRead(Operation&& read, Turn& turn);
   // Tells the node of a map that the directory has got, and notes the oldest
   // map that the state allows.
   void TellDirectory();
   void CheckTransfer();
-  // Takes back the writes that tasks hold and that may proceed, or `all`.
-  void ReleaseHeldWrites(bool all);
-  kv::Result Refusal(const Operation& operation, kv::Code code,
-                     std::string message) const;
-  void Refuse(Operation& operation, kv::Code code, std::string message,
-              Turn& turn) const {
-    turn.Answer(operation, Refusal(operation, code, std::move(message)));
-  }
-  kv::Result NotLeader(const Operation& operation) const;
 
   const HostOptions& options_;
   const raft::GroupId group_;
-  MapHolder* const maps_;
-  raft::Random* const random_;
-  Clock* const clock_;
-  LoopContext* const loop_;
   const uint64_t id_ = NewId();
   std::shared_ptr<kv::StateMachine> machine_;
   std::shared_ptr<const kv::ClusterMap> directory_;  // as it was last told of
   std::unique_ptr<raft::Core> core_;
+  ReplicaContext context_;
+  WriteQueue writes_{&context_};
+  ReadQueue reads_{&context_};
   std::unique_ptr<ReplicaSnapshots> snapshots_;
   raft::SoftState soft_;
   RoleLog role_log_{group_};
-  kv::HybridClock versions_;
-  GroupClock group_clock_;
-  raft::Term ready_in_;
   GroupKeeper keeper_;
   ClusterPlanner planner_;  // of group 0
   bool touched_ = false;
   bool active_ = false;
-  uint64_t ticks_ = 0;  // the clock: also counts the ticks that it rested for
+  bool waits_ = false;  // the loop has it among those in which something waits
   uint64_t ticked_at_ = 0;
   bool retired_ = false;
 
-  // Of this turn, and of those before it while they gather.
-  OperationQueue requested_writes_;
-  LargeWrites large_writes_;  // not yet among them
-  WriteGathering gathered_;
-  Phase wait_ = Phase::kQueue;  // see NoteWait()
-  uint64_t wait_since_nanos_ = 0;
-  raft::Index synced_to_;  // see EnterPhase()
-  raft::Index committed_to_;
-  OldValues old_values_;
-  SessionNumbers session_numbers_;
-  std::vector<Operation> first_sessions_;  // while HoldsFirstSession()
-  uint64_t leads_since_ = 0;               // as ticks_
-  bool waits_ = false;  // the loop has it among those in which something waits
-  OperationQueue requested_reads_;     // of this turn
-  std::deque<Pending> pending_;        // by index
   std::deque<raft::Entry> unapplied_;  // committed, in order
   uint64_t unapplied_bytes_ = 0;       // a snapshot may have covered some
   bool apply_stalled_ = false;         // the store takes nothing now
@@ -301,33 +198,10 @@ class Replica {
   // An entry needs what cannot be read. Cleared by a rebuilt state.
   bool apply_damaged_ = false;
 
-  raft::ReadId next_read_ = 1;
-  absl::flat_hash_map<raft::ReadId, std::vector<Operation>> unconfirmed_;
-  // Confirmed, waiting for applied() to reach the index; ascending.
-  std::deque<std::pair<raft::Index, std::vector<Operation>>> confirmed_;
-  OperationQueue readable_;  // waiting for nothing but a turn
-
   std::vector<std::unique_ptr<ReplicaTask>> tasks_;  // as in TaskTypes()
-  std::vector<ReplicaTask*> interceptors_;           // of writes; normally none
-  ReplicaTask* write_check_ = nullptr;  // see TaskContext::CheckWrites()
-
-  const std::shared_ptr<OwnRequests> own_ = std::make_shared<OwnRequests>();
-  bool tasks_requested_ = false;  // entries or reads, since the last proposal
   bool task_yielded_ = false;
-  raft::Index tasks_saw_;  // applied at the last OnProgress()
-
-  // Of a leader: when a write needs the state's clock to be current.
-  bool timed_writes_wait_ = false;  // among requested_writes_
   bool tick_requested_ = false;
-  kv::Millis next_expiry_ = 0;
-  bool expiry_overloaded_ = false;
-  raft::Index expiry_proposed_at_;  // next_expiry_ may not know of this entry
-  kv::Millis last_stamped_ = 0;
-
-  // Of a leader, during the cut of a backup.
-  ReplicaTask* paused_by_ = nullptr;
-  uint64_t pause_ends_nanos_ = 0;
-  uint64_t map_floor_ = 0;  // the machine's
+  raft::Index tasks_saw_;  // applied at the last OnProgress()
 
   TransferDone transfer_done_;
   uint32_t transfer_ticks_ = 0;  // since it was asked for

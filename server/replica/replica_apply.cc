@@ -39,7 +39,7 @@ absl::Status Replica::OnApplyFailed(const absl::Status& status, Turn& turn) {
   } else {
     return status;
   }
-  if (Stuck()) RefuseReads(snapshots_->fault(), turn);
+  if (Stuck()) reads_.RejectUnready(snapshots_->fault(), turn);
   return absl::OkStatus();
 }
 
@@ -62,7 +62,7 @@ absl::Status Replica::ApplyCommitted(size_t* allowed, Turn& turn) {
     std::vector<raft::Entry> entries(
         std::make_move_iterator(unapplied_.begin()),
         std::make_move_iterator(end));
-    const bool asked = !pending_.empty();
+    const bool asked = writes_.in_flight() > 0;
     std::vector<kv::ApplyResult> results;
     if (asked) results.reserve(entries.size());
     const raft::Index before = machine_->applied().index;
@@ -80,7 +80,7 @@ absl::Status Replica::ApplyCommitted(size_t* allowed, Turn& turn) {
     read_bytes += *read;
     *allowed -= std::min(*allowed, batch.weight);
     turn.stats->entries_per_apply.Observe(entries.size());
-    turn.now_nanos = clock_->MonotonicNanos();
+    turn.now_nanos = context_.clock->MonotonicNanos();
     core_->Applied(entries.back().index);
     if (batch.task != nullptr) {
       *allowed -=
@@ -89,23 +89,23 @@ absl::Status Replica::ApplyCommitted(size_t* allowed, Turn& turn) {
     }
     for (size_t i = 0; i < results.size(); ++i) {
       old_value_bytes += results[i].old_value.size();
-      AnswerApplied(entries[i], std::move(results[i]), turn);
+      writes_.AnswerApplied(entries[i], std::move(results[i]), turn);
     }
     if (std::max(old_value_bytes, read_bytes) > kMaxOldValueBytes &&
         turn.may_wait) {
       *allowed = 0;
     }
-    if (asked) gathered_.Answered(turn.now_nanos);
+    if (asked) writes_.OnBatchAnswered(turn);
     TellDirectory();
   }
   return absl::OkStatus();
 }
 
 void Replica::TellDirectory() {
-  map_floor_ = machine_->map_floor();
+  context_.map_floor = machine_->map_floor();
   if (machine_->directory() == directory_) return;
   directory_ = machine_->directory();
-  maps_->Offer(directory_);
+  context_.maps->Offer(directory_);
 }
 
 void Replica::TickStall() {

@@ -87,7 +87,7 @@ void Replica::RaiseLevel(const kv::ClusterMap& map,
   std::optional<kv::RaiseLevel> raise = directory->levels().Decide(map);
   if (!raise) return;
   if (raise->level >= kv::kGenerationLevel)
-    raise->generation = random_->Next() | 1;
+    raise->generation = context_.random->Next() | 1;
   raise->await_restore =
       options_.await_restore && raise->level >= kv::kBackupLevel;
   directory->Send(*raise);

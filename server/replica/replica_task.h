@@ -16,9 +16,9 @@
 #include "absl/functional/any_invocable.h"
 #include "absl/status/statusor.h"
 #include "server/membership/map_holder.h"
-#include "server/replica/own_requests.h"
 #include "server/replica/replica_options.h"
 #include "server/replica/turn.h"
+#include "server/replica/write_queue.h"
 
 namespace kv739::server {
 
@@ -59,7 +59,7 @@ class TaskPort {
 // What a task may use of its replica.
 class TaskContext {
  public:
-  explicit TaskContext(Replica* replica) : replica_(*replica) {}
+  explicit TaskContext(Replica* replica);
 
   raft::GroupId group() const;
   const HostOptions& options() const;
@@ -70,7 +70,8 @@ class TaskContext {
   DirectoryClient& directory() const;
   const RecoveryGuard& recovery() const;
   ReplicaSnapshots& snapshots() const;
-  const Turn& turn() const;  // its time and conditions; not in const hooks
+  WriteQueue& writes() const;  // its gates and pauses
+  const Turn& turn() const;    // its time and conditions; not in const hooks
 
   absl::StatusOr<raft::LogPosition> Propose(kv::Op op, absl::string_view value);
   void TransferLeadership(raft::NodeId to);
@@ -101,22 +102,12 @@ class TaskContext {
   kv::Millis now() const;  // the group's clock
   uint64_t WallMillis() const;
   void RequestTick();  // an entry that brings the state's clock up to now()
-  // No key expires before `next`. Writes after it are preceded by a tick.
-  void SetExpiry(kv::Millis next, bool overloaded);
-  // The entry at `index` may bring keys that expire.
-  void ExpectExpiries(raft::Index index);
   kv::NewExpiries TakeNewExpiries();
   void KeepEvents(bool keep);
   std::vector<kv::StoredEvent> TakeEvents();
   // Asks all tasks.
   bool MayFence(const kv::SlotExport& move);
 
-  // Until then, or until Resume(), the leader proposes no write but kv::Finish,
-  // and `task` gets Advance() in every turn.
-  void PauseWrites(ReplicaTask* task, uint64_t until_nanos);
-  void Resume();
-  // No other write was proposed since PauseWrites(), even if its time is over.
-  bool paused() const;
   // All that was proposed is applied, and no task has work in other groups.
   bool IsDrained() const;
 
@@ -129,20 +120,13 @@ class TaskContext {
   void Rebuild(std::string why, bool only_from_leader);
   void GoAstray();
 
-  // The task gets CheckWrite(), and Advance() in every turn. Null ends this.
-  void CheckWrites(ReplicaTask* task);
   // The writes that were accepted from the oldest unapplied one on.
   size_t writes_in_flight() const;
   kv::UsageTracker& usage();
 
-  // From now on the task gets HoldWrite() and ReleaseWrites().
-  void InterceptWrites(ReplicaTask* task);
-  // Each write that was held gets one of these.
-  void AdmitWrite(Operation write);
-  void RejectWrite(Operation write, std::string why);  // as overloaded
-
  private:
   Replica& replica_;
+  ReplicaContext& shared_;
 };
 
 class ReplicaTask {
@@ -183,23 +167,17 @@ class ReplicaTask {
   virtual size_t OpenWrites() const { return 0; }
   virtual void AddStats(ReplicaStats* /*stats*/) const {}
 
-  // Only after CheckWrites(): the rejection of a client's write, or none.
-  virtual std::optional<kv::Result> CheckWrite(const Operation& /*write*/) {
-    return std::nullopt;
-  }
-  // Only after InterceptWrites(). True: the task has taken the write.
-  virtual bool HoldWrite(Operation* /*write*/) { return false; }
-  // Before each turn proposes. False ends the interception; `all` demands that.
-  virtual bool ReleaseWrites(bool /*all*/) { return false; }
-
   void Wake() { awake_ = true; }
+  // Advance() in every turn, but unlike Wake() it lets the replica rest.
+  void Poll(bool poll) { polls_ = poll; }
   bool awake() const { return awake_; }
   void AdvanceIfAwake() {
-    if (std::exchange(awake_, false)) Advance();
+    if (std::exchange(awake_, false) || polls_) Advance();
   }
 
  private:
   bool awake_ = false;
+  bool polls_ = false;
 };
 
 struct TaskType {

@@ -12,7 +12,7 @@
 
 #include "absl/container/flat_hash_map.h"
 #include "absl/functional/any_invocable.h"
-#include "kv/state_machine.h"
+#include "kv/state_reader.h"
 #include "raft/ready.h"
 #include "raft/types.h"
 #include "server/base/operation.h"
@@ -39,7 +39,7 @@ inline constexpr char kStateReplaced[] =
 // Reads whose state may be read now, by any thread.
 struct ReadyReads {
   // Shared: a replica may go meanwhile.
-  std::shared_ptr<const kv::StateMachine> machine;
+  std::shared_ptr<const kv::StateReader> machine;
   std::vector<Operation> reads;
   // The group's clock and its slots, if it has keys that expire. A leader
   // always has the clock.

@@ -12,8 +12,8 @@ namespace {
 
 void NoteBackupRequest(const Access& access, const Sender& sender,
                        const kv::Request& request) {
-  const auto decoded = kv::DecodeBackupRequest(request.value);
-  const std::string what = decoded ? kv::DescribeForAudit(*decoded) : "";
+  const auto* body = request.As<kv::BackupRequest>();
+  const std::string what = body != nullptr ? kv::DescribeForAudit(*body) : "";
   if (what.empty()) return;
   access.Note(sender.asker.caller, sender.asker.from, request.row().name,
               absl::StrCat("group ", request.group.value(), ": ", what),

@@ -127,7 +127,7 @@ class EmbeddedClientImpl::Call : public client::Operation {
 
   uint64_t bytes() const {
     if (request.IsRange()) return kRangeCallBytes;
-    return kCallBytes + request.key.size() + request.value.size();
+    return kCallBytes + request.bytes();
   }
   void Finished() override {
     owner_->LeaveRoom(*this);

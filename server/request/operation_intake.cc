@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "kv/request/transaction.h"
 
 namespace kv739::server {
 
@@ -13,6 +14,16 @@ void OperationIntake::Take(const Sender& sender, Operation&& operation) {
         kv::Code::kOverloaded,
         absl::StrCat("more than ", limits_->max_operations,
                      " operations in flight on one stream")));
+  }
+  if (const auto* transaction = operation.As<kv::Transaction>()) {
+    transaction_parts_ += transaction->size();
+    if (transaction_parts_ > kMaxTransactionParts) {
+      return Refuse(operation.Rejection(
+          kv::Code::kOverloaded,
+          absl::StrCat("the transactions of one message have more than ",
+                       kMaxTransactionParts,
+                       " comparisons and operations; send fewer at once")));
+    }
   }
   std::optional<kv::Result> rejection =
       dispatcher_->Add(sender, std::move(operation), batch_);

@@ -15,6 +15,9 @@ namespace kv739::server {
 
 class OperationIntake {
  public:
+  // A decoded step takes up to 30 times the bytes that it has in a frame.
+  static constexpr size_t kMaxTransactionParts = 1 << 18;
+
   // `room`: what ResultQueue::Admit() has said. The others outlive it.
   OperationIntake(const Dispatcher* dispatcher, Dispatcher::Batch* batch,
                   const StreamLimits* limits, uint32_t room)
@@ -32,6 +35,7 @@ class OperationIntake {
   Dispatcher::Batch* const batch_;
   const StreamLimits* const limits_;
   uint32_t room_;
+  size_t transaction_parts_ = 0;
   // Refusals of operations within the room, and beyond it.
   std::vector<kv::Result> admitted_;
   std::vector<kv::Result> beyond_;

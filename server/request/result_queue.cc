@@ -44,6 +44,7 @@ void DropResult(kv::Result* reply) {
       "send fewer large requests at once";
   std::string().swap(reply->value);
   reply->page = nullptr;
+  reply->transaction = nullptr;
 }
 
 uint32_t ResultQueue::Admit(uint32_t count) {

@@ -7,8 +7,8 @@
 
 #include "kv/request/backup_status.h"
 #include "kv739/version.h"
+#include "server/admission/closed_keys.h"
 #include "server/auth/prefix_visibility.h"
-#include "server/host/closed_keys.h"
 #include "server/log/log_memory.h"
 #include "server/log/slow_log.h"
 #include "server/rpc/grpc_status.h"

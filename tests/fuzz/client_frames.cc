@@ -47,7 +47,7 @@ class Port : public server::ClientConnection::Owner {
       reply.read_floor = operation.at_least.value_or(0);
       if (operation.IsRange()) {
         reply.page = std::make_shared<kv::ScanPage>();
-        reply.page->entries.push_back({operation.scan->from});
+        reply.page->entries.push_back({.key = operation.scan->from});
         reply.page->method = kv::RangeMethod::kIndex;
         reply.page->served_slots = operation.scan->to;
       }
@@ -93,7 +93,9 @@ std::string Batch(FrameType type, Input* in, uint64_t count) {
     if (request.IsPaged()) request.scan = std::make_shared<kv::ScanRequest>();
     if (type == FrameType::kRequests) AddRangeOrSession(in, &request);
     request.key = std::string(in->Bytes(20));
-    request.value = std::string(in->Bytes(100));
+    const absl::string_view bytes = in->Bytes(100);
+    request.SetPayload(bytes);
+    if (request.body == nullptr) request.value = std::string(bytes);
     kv::AppendRequest(type, request, attempt, &payload);
   }
   return payload;

@@ -41,7 +41,7 @@ void Values(absl::string_view bytes) {
   if (const auto decide = kv::DecodeDecide(bytes)) {
     KV739_FUZZ_CHECK(kv::EncodeDecide(*decide) == bytes, "another decision");
   }
-  kv::ResultOfTransaction(std::string(bytes));
+  kv::ResultOfTransaction(bytes);
   kv::DecodeFeedRequest(bytes);
   kv::FeedTable::Decode(bytes);
   server::DecodeTransactionMessage(bytes);
@@ -225,7 +225,7 @@ void Operations(absl::string_view bytes) {
       if (operation.scan != nullptr) {
         const kv::ScanRequest& scan = *operation.scan;
         reply.page = std::make_shared<kv::ScanPage>();
-        reply.page->entries.push_back({scan.prefix, scan.from, scan.slot});
+        reply.page->entries.push_back({{scan.from, scan.slot}, scan.prefix});
         reply.page->more = scan.keys_only;
         reply.page->next_slot = scan.slot;
         reply.page->next_from = scan.from;

@@ -5,6 +5,7 @@
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "kv/request/transaction.h"
 #include "tests/simulation/sim_keys.h"
 #include "tests/simulation/sim_net.h"
 #include "tests/simulation/sim_server.h"
@@ -483,7 +484,7 @@ void SimClient::SendTo(client::NodeIndex node) {
       if (request.scan != nullptr) {
         operation.scan = std::make_shared<kv::ScanRequest>(*request.scan);
       }
-      bytes += 40 + request.key.size() + request.value.size();
+      bytes += 40 + request.bytes();
       operations.push_back(std::move(operation));
     }
     auto broken = [this, node] { Broken(node); };
@@ -527,6 +528,11 @@ void SimClient::Answered(int server, const AnswerTo& to,
   uint64_t bytes = 0;
   for (const kv::Result& answer : answers) {
     bytes += answer.value.size();
+    if (answer.transaction != nullptr) {
+      bytes +=
+          kv::EncodeTransactionAnswer(*answer.transaction, /*with_types=*/true)
+              .size();
+    }
     if (answer.ok() && answer.read_floor != 0) {
       const SeenReplica* seen = world_->servers()[server]->Seen(answer.group);
       ++(seen == nullptr || seen->leader ? world_->result().leader_reads

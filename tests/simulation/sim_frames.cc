@@ -41,7 +41,7 @@ void TransmitFrame(World* world, FrameType type, OutgoingFrame* frame,
 
 void FrameIfLarge(World* world, kv::Result* result) {
   if (!world->profile().has(Fault::kLargeValues) || !result->ok() ||
-      result->value.size() < kv::kLargeValueBytes) {
+      result->page != nullptr || result->data_bytes() < kv::kLargeValueBytes) {
     return;
   }
   OutgoingFrame frame;

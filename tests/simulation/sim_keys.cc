@@ -68,8 +68,8 @@ ModelOutcome Evaluate(const kv::Transaction& transaction, ModelValues values) {
     kv::StepResult& result = outcome.results.emplace_back();
     result.found = value.exists();
     if (step.action == kv::Action::kGet) {
-      result = {value.exists(), value.version, value.bytes, 0,
-                value.expiry,   value.type};
+      result = {{value.bytes, value.version, 0, value.expiry, value.type},
+                value.exists()};
     } else if (step.action == kv::Action::kTouch) {
       result.version = value.version;
     } else if (value.type == kv::ValueType::kHash &&
@@ -89,20 +89,20 @@ bool Agrees(const kv::Transaction& transaction, const ModelOutcome& outcome,
             const kv::Result& answer) {
   if (answer.code != outcome.code) return false;
   if (!answer.ok()) return true;
-  auto decoded = kv::DecodeTransactionResult(answer.value);
-  if (!decoded.ok() || decoded->succeeded != (outcome.branch == kv::kThen) ||
-      decoded->succeeded != answer.swapped ||
-      decoded->results.size() != outcome.results.size()) {
+  kv::TransactionResult decoded = *answer.transaction;
+  if (decoded.succeeded != (outcome.branch == kv::kThen) ||
+      decoded.succeeded != answer.swapped ||
+      decoded.results.size() != outcome.results.size()) {
     return false;
   }
   for (size_t n = 0; n < outcome.results.size(); ++n) {
     const kv::Step& step = transaction.branches[outcome.branch][n];
-    kv::StepResult& got = decoded->results[n];
+    kv::StepResult& got = decoded.results[n];
     if ((got.ttl_ms == 0) != (got.expiry == 0)) return false;
     got.ttl_ms = 0;
     if (step.IsWrite() && step.action != kv::Action::kTouch) got.version = 0;
   }
-  return decoded->results == outcome.results;
+  return decoded.results == outcome.results;
 }
 
 kv::Transaction AsTransaction(const kv::Step& step) {

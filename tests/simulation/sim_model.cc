@@ -43,15 +43,20 @@ bool WasExecuted(const kv::ApplyResult& applied) {
 
 std::string DescribeCall(const kv::Request& request) {
   if (request.IsTransaction())
-    return DescribeTransaction(*kv::DecodeTransaction(request.value));
+    return DescribeTransaction(*request.As<kv::Transaction>());
   return absl::StrCat(kv::Label::Of(request).name(), " ", request.key);
 }
 
 std::string DescribeAnswer(const kv::Result& result) {
-  return absl::StrCat(kv::Describe(result.code).name, " ", result.message,
-                      ", found ", result.found, ", swapped ", result.swapped,
-                      ", version ", result.version, ", \"",
-                      absl::CHexEscape(result.value), "\"");
+  return absl::StrCat(
+      kv::Describe(result.code).name, " ", result.message, ", found ",
+      result.found, ", swapped ", result.swapped, ", version ", result.version,
+      ", \"",
+      absl::CHexEscape(result.transaction == nullptr
+                           ? result.value
+                           : kv::EncodeTransactionAnswer(*result.transaction,
+                                                         /*with_types=*/true)),
+      "\"");
 }
 
 }  // namespace
@@ -297,8 +302,8 @@ void Model::Execute(const LogFollower& log, const Committed& next,
   if (request.IsTransaction()) {
     ++(command.op == kv::Op::kDecide ? world_->result().decisions
                                      : world_->result().local_transactions);
-    call->answer = ExecuteTransaction(*kv::DecodeTransaction(request.value),
-                                      applied, command.op);
+    call->answer =
+        ExecuteTransaction(*request.As<kv::Transaction>(), applied, command.op);
     return;
   }
   const kv::Millis expiry = ValueOf(request.key).expiry;
@@ -336,8 +341,7 @@ kv::Result Model::ExecuteTransaction(const kv::Transaction& transaction,
         absl::StrCat("P17 not serializable: ", DescribeTransaction(transaction),
                      ": ", DescribeAnswer(answer)));
   } else if (answer.ok()) {
-    const std::vector<kv::StepResult> results =
-        kv::DecodeTransactionResult(answer.value)->results;
+    const std::vector<kv::StepResult> results = answer.transaction->results;
     for (size_t n = 0; n < results.size(); ++n)
       Change(transaction.branches[outcome.branch][n], results[n]);
   }
@@ -436,7 +440,9 @@ void Model::End(Call* call, const kv::Result& result, bool unknown) {
 
 void Model::EndWrite(Call* call, const kv::Result& result) {
   const auto fields = [](const kv::Result& r) {
-    return std::tie(r.code, r.found, r.swapped, r.version, r.value, r.type);
+    return std::tuple(
+        r.code, r.found, r.swapped, r.version, r.value, r.type,
+        r.transaction != nullptr ? *r.transaction : kv::TransactionResult());
   };
   if (call->answer && fields(*call->answer) == fields(result)) return;
   Fail(absl::StrCat(
@@ -447,14 +453,12 @@ void Model::EndWrite(Call* call, const kv::Result& result) {
 
 std::pair<kv::Transaction, kv::Result> Model::AsReads(
     const kv::Request& request, const kv::Result& result) {
-  if (request.IsTransaction())
-    return {*kv::DecodeTransaction(request.value), result};
+  if (request.IsTransaction()) return {*request.As<kv::Transaction>(), result};
   kv::Transaction reads;
   kv::BranchOutcome got;
   if (!request.IsScan()) {
     reads = AsTransaction(request);
-    got.results.push_back({result.found, result.version, result.value,
-                           result.ttl_ms, result.expiry, result.type});
+    got.results.push_back({result.item(), result.found});
   } else {
     using Place = std::pair<uint32_t, std::string>;
     const kv::ScanPage& page = *result.page;
@@ -468,17 +472,14 @@ std::pair<kv::Transaction, kv::Result> Model::AsReads(
       reads.branches[kv::kThen].push_back({kv::Action::kGet, name});
       kv::StepResult& one = got.results.emplace_back();
       for (const kv::ScanPage::Entry& entry : page.entries) {
-        if (entry.key == name)
-          one = {true,         entry.version, entry.value,
-                 entry.ttl_ms, entry.expiry,  entry.type};
+        if (entry.key == name) one = {entry.item(), true};
       }
       listed += one.found ? 1 : 0;
     }
     if (listed != page.entries.size())
       Fail("P17 a page has a key twice, or outside its range");
   }
-  return {reads,
-          kv::ResultOfTransaction(kv::EncodeTransactionAnswer(kv::kThen, got))};
+  return {reads, kv::ResultOfTransaction(kv::kThen, got)};
 }
 
 void Model::EndRead(const Call& call, const kv::Result& result) {

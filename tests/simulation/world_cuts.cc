@@ -24,8 +24,7 @@ constexpr uint64_t kFeedSlackBytes = 16'000;
 
 template <typename Kind>
 std::optional<Kind> BackupRequestOf(const kv::Request& request) {
-  if (request.action != kv::Action::kBackup) return std::nullopt;
-  const auto decoded = kv::DecodeBackupRequest(request.value);
+  const auto* decoded = request.As<kv::BackupRequest>();
   if (!decoded || !std::holds_alternative<Kind>(*decoded)) return std::nullopt;
   return std::get<Kind>(*decoded);
 }

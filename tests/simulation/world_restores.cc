@@ -217,7 +217,7 @@ void Restores::Send(kv::Request request, uint64_t timeout,
   // The one without an id asks whether the cluster takes hashes, and cannot
   // write.
   if (request.restore != 0) {
-    CheckTimesToLive(*kv::DecodeTransaction(request.value));
+    CheckTimesToLive(*request.As<kv::Transaction>());
   }
   const Model::CallPointer call = model().Begin(request);
   client.Execute(
@@ -256,7 +256,7 @@ void Restores::CheckTimesToLive(const kv::Transaction& transaction) {
 void Restores::OnExecute(const kv::Request& request) {
   if (request.restore == 0) {
     if (closed() &&
-        Touches(request.IsTransaction() ? *kv::DecodeTransaction(request.value)
+        Touches(request.IsTransaction() ? *request.As<kv::Transaction>()
                                         : AsTransaction(request),
                 closures_.back().prefix)) {
       Fail("P24 a client writes keys that are half restored");

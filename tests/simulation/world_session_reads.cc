@@ -34,7 +34,7 @@ size_t FirstShown(const KeyHistory& history, size_t floor,
 std::vector<std::string> KeysShownBy(const kv::Request& request,
                                      const kv::Result& result) {
   if (!request.IsTransaction()) return {request.key};
-  const kv::Transaction transaction = *kv::DecodeTransaction(request.value);
+  const kv::Transaction transaction = *request.As<kv::Transaction>();
   const std::vector<kv::Step>& steps =
       transaction.branches[result.swapped ? kv::kThen : kv::kElse];
   std::vector<std::string> keys;

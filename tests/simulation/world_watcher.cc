@@ -183,7 +183,7 @@ bool SimWatcher::AnyGroupClosed() const {
 bool SimWatcher::MayBeGone(const kv::Request& request) const {
   const kv::StateMachine* const state = model_.StateOf(request.group);
   if (state == nullptr) return false;
-  const kv::Version after = kv::DecodeFeedRequest(request.value)->after;
+  const kv::Version after = request.As<kv::FeedRequest>()->after;
   return after < state->feed().table().trimmed() ||
          model_.SubscriptionReplaced(request.group, options_.prefix, after) ||
          model_.SubscriptionEnded(options_.prefix, opened_at_);

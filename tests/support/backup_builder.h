@@ -183,9 +183,12 @@ class ChainBuilder {
     const std::unique_ptr<RecordWriter> writer =
         RecordWriter::Create(repository->key());
     for (const Event& event : events) {
-      writer->Add({event.kind, kv::SlotOf(head.function, event.key), event.key,
-                   event.serial, event.value.version, event.value.expiry,
-                   event.value.value});
+      writer->Add(
+          {{event.value.value, event.value.version, 0, event.value.expiry},
+           event.kind,
+           kv::SlotOf(head.function, event.key),
+           event.key,
+           event.serial});
     }
     return repository->Write(Name(kind), writer->Finish(), true).value();
   }
@@ -193,7 +196,7 @@ class ChainBuilder {
   kv::StateChecksum Checksum() const {
     kv::StateChecksum checksum;
     for (const auto& [key, value] : Alive()) {
-      checksum.Add(key, value.value, value.version, value.expiry);
+      checksum.Add(key, {value.value, value.version, 0, value.expiry});
     }
     return checksum;
   }

@@ -34,8 +34,7 @@ class CutSums {
     const Record& record = merged.record;
     if (!record.exists()) return;
     kv::StateChecksum one;
-    one.Add(record.key, record.value, record.version, record.expiry,
-            record.type);
+    one.Add(record.key, record);
     if (record.expiry == 0) {
       AddToRange(one.all, merged.first_cut, merged.end_cut);
       return;

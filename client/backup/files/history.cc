@@ -202,13 +202,11 @@ class HistoryReader {
 
   static KeyChange Describe(const ChainInfo& info, const SlotChain& chain,
                             const Record& record) {
-    KeyChange change;
+    KeyChange change{record.Copy()};
+    change.expiry = 0;
     change.chain = info.folder;
     change.in_base = record.serial == 0;
     change.kind = record.kind;
-    change.version = record.version;
-    change.value = std::string(record.value);
-    change.type = record.type;
     if (record.exists() && record.expiry != 0) {
       change.expires_unix_ms = chain.DateOf(record.expiry, record.serial);
     }

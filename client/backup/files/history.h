@@ -20,15 +20,13 @@ struct HistoryOptions {
   ReadProgress progress;
 };
 
-struct KeyChange {
+// It has a date instead of `expiry`.
+struct KeyChange : kv::Item {
   std::string chain;  // the folder
   // No change, but the key as the base of `chain` has it. kDelete: that base
   // lacks the key, which the entry before has.
   bool in_base = false;
   Record::Kind kind = Record::Kind::kPut;
-  kv::Version version = 0;
-  std::string value;  // of kPut and kTouched
-  kv::ValueType type = kv::ValueType::kBytes;
   std::optional<uint64_t> expires_unix_ms;  // none: never
   // The first restore point at or after the change; none if there is none yet.
   std::optional<FileName> first_point;

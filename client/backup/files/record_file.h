@@ -11,6 +11,7 @@
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "absl/strings/string_view.h"
+#include "kv/base/item.h"
 #include "kv/base/types.h"
 
 namespace kv739::backup {
@@ -20,17 +21,13 @@ struct EncryptionKey {
   std::string bytes;  // 32
 };
 
-// The views are not owned.
-struct Record {
+// The views are not owned, and `ttl_ms` is not stored.
+struct Record : kv::ItemView {
   enum class Kind : uint8_t { kPut, kDelete, kExpired, kTouched };
   Kind kind = Kind::kPut;
   kv::Slot slot = 0;
   absl::string_view key;
   kv::Version serial = 0;  // 0 in a base
-  kv::Version version = 0;
-  kv::Millis expiry = 0;  // on the slot's clock; 0: never
-  absl::string_view value;
-  kv::ValueType type = kv::ValueType::kBytes;
 
   bool exists() const { return kind == Kind::kPut || kind == Kind::kTouched; }
 };

@@ -35,15 +35,14 @@ kv::WatchEvent CopyEvent(const kv739_event* from) {
   size_t value_length = 0;
   const char* key = kv739_event_key(from, &key_length);
   const char* value = kv739_event_value(from, &value_length);
-  return {.kind = static_cast<Kind>(kv739_event_type(from) - KV739_EVENT_PUT),
-          .listed = kv739_event_listed(from) != 0,
-          .key = std::string(key, key_length),
-          .value = std::string(value, value_length),
-          .version = kv739_event_version(from),
-          .ttl_ms = static_cast<kv::Millis>(kv739_event_ttl_ms(from)),
-          .expiry = kv739_event_expiry(from),
-          .type = kv739_event_is_hash(from) != 0 ? kv::ValueType::kHash
-                                                 : kv::ValueType::kBytes};
+  return {{std::string(value, value_length), kv739_event_version(from),
+           static_cast<kv::Millis>(kv739_event_ttl_ms(from)),
+           kv739_event_expiry(from),
+           kv739_event_is_hash(from) != 0 ? kv::ValueType::kHash
+                                          : kv::ValueType::kBytes},
+          static_cast<Kind>(kv739_event_type(from) - KV739_EVENT_PUT),
+          kv739_event_listed(from) != 0,
+          std::string(key, key_length)};
 }
 
 class WatchPrinter {

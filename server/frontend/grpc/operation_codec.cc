@@ -164,17 +164,22 @@ absl::Status DecodeBounds(const Message& in, kv::ScanRequest* out) {
   return absl::OkStatus();
 }
 
+template <typename Message>
+void EncodeItem(kv::Item* in, Message* out) {
+  out->set_value(std::move(in->value));
+  out->set_version(in->version);
+  out->set_ttl_ms(in->ttl_ms);
+  out->set_expiry(in->expiry);
+  out->set_hash(in->is_hash());
+}
+
 template <typename Response>
 void EncodeEntries(kv::ScanPage* page, Response* out) {
   out->mutable_entries()->Reserve(static_cast<int>(page->entries.size()));
   for (kv::ScanPage::Entry& entry : page->entries) {
     v1::ScanResponse::Entry* to = out->add_entries();
     to->set_key(std::move(entry.key));
-    to->set_value(std::move(entry.value));
-    to->set_version(entry.version);
-    to->set_ttl_ms(entry.ttl_ms);
-    to->set_expiry(entry.expiry);
-    to->set_hash(entry.type == kv::ValueType::kHash);
+    EncodeItem(&entry, to);
   }
   out->set_more(page->more);
 }
@@ -192,11 +197,7 @@ void EncodeCost(kv::RangeMethod method, v1::RangeCost* out) {
 template <typename Outcome, typename Response>
 void EncodeValue(Outcome* in, Response* out) {
   out->set_found(in->found);
-  out->set_value(std::move(in->value));
-  out->set_version(in->version);
-  out->set_ttl_ms(in->ttl_ms);
-  out->set_expiry(in->expiry);
-  out->set_hash(in->type == kv::ValueType::kHash);
+  EncodeItem(in, out);
 }
 
 void EncodeSuccess(kv::Result* in, v1::OperationResult* out) {
@@ -299,7 +300,8 @@ absl::Status DecodeRequest(v1::TxnRequest* in, kv::Request* out) {
   status.Update(DecodeParts("else", in->mutable_else_operations(),
                             &transaction.branches[kv::kElse]));
   if (!status.ok()) return status;
-  absl::StatusOr<kv::Request> request = kv::TransactionRequest(transaction);
+  absl::StatusOr<kv::Request> request =
+      kv::TransactionRequest(std::move(transaction));
   if (!request.ok()) return request.status();
   *out = *std::move(request);
   return DecodeIdIfWrite(in->id(), out);
@@ -383,15 +385,8 @@ void EncodeResponse(kv::Result* in, v1::GetResponse* out) {
   EncodeValue(in, out);
 }
 void EncodeResponse(kv::Result* in, v1::TxnResponse* out) {
-  absl::StatusOr<kv::TransactionResult> result =
-      kv::DecodeTransactionResult(in->value);
-  if (!result.ok()) {
-    in->code = kv::Code::kUnknown;  // it may have taken effect
-    in->message = std::string(result.status().message());
-    return;
-  }
-  out->set_succeeded(result->succeeded);
-  for (kv::StepResult& step : result->results) {
+  out->set_succeeded(in->transaction->succeeded);
+  for (kv::StepResult& step : in->transaction->results) {
     EncodeValue(&step, out->add_results());
   }
 }
@@ -400,7 +395,7 @@ void EncodeResponse(kv::Result* in, v1::WriteResponse* out) {
   out->set_old_value(std::move(in->value));
   out->set_version(in->version);
   out->set_swapped(in->swapped);
-  out->set_hash(in->type == kv::ValueType::kHash);
+  out->set_hash(in->is_hash());
 }
 void EncodeResponse(kv::Result* in, v1::OpenSessionResponse* out) {
   out->set_session(in->session);
@@ -445,20 +440,14 @@ void EncodeError(const kv::Result& in, v1::Error* out) {
 
 void EncodeResult(kv::Result* in, v1::OperationResult* out) {
   out->set_tag(in->tag);
-  if (in->ok()) EncodeSuccess(in, out);
-  if (in->ok()) return;
-  out->clear_kind();
+  if (in->ok()) return EncodeSuccess(in, out);
   EncodeError(*in, out->mutable_error());
 }
 
 void EncodeEvent(kv::WatchEvent* in, v1::WatchEvent* out) {
   out->set_kind(EncodeKind(in->kind));
   out->set_key(std::move(in->key));
-  out->set_value(std::move(in->value));
-  out->set_version(in->version);
-  out->set_ttl_ms(in->ttl_ms);
-  out->set_expiry(in->expiry);
-  out->set_hash(in->type == kv::ValueType::kHash);
+  EncodeItem(in, out);
   out->set_listed(in->listed);
 }
 

@@ -128,10 +128,10 @@ absl::Status ReadTtl(const http::Request& request, const Parameters& parameters,
        {parameters.Find("ttl"), request.FindHeader("kv739-ttl")}) {
     if (text != nullptr) status.Update(SetTtl(*text, write));
   }
-  if (status.ok() && write->action == kv::Action::kTouch &&
-      !write->options.Has(kv::Option::kTtl) &&
-      !write->options.Has(kv::Option::kPersist)) {
-    return Wrong("touch needs a time to live such as ?ttl=30s, or ?ttl=off");
+  if (status.ok() && write->LacksChoice()) {
+    return Wrong(
+        absl::StrCat(write->row().name,
+                     " needs a time to live such as ?ttl=30s, or ?ttl=off"));
   }
   return status;
 }

@@ -55,8 +55,9 @@ class BackupTask final : public ReplicaTask {
           request,
           kv::Failure(kv::Code::kOverloaded, "too many backup requests wait"));
     }
+    const auto body = request.body;  // outlives the request
     std::visit([&](const auto& asked) { Serve(std::move(request), asked); },
-               *kv::DecodeBackupRequest(request.value));
+               *request.As<kv::BackupRequest>());
   }
 
   void OnApplied(const kv::ApplyResult& result) override {

@@ -81,7 +81,8 @@ void CutLeader::BeginPause(Operation request, const kv::CutRound& round) {
     EndPause();
     const uint64_t now = context_.turn().now_nanos;
     pause_ = {round.id, now, now + uint64_t{round.pause_ms} * 1'000'000};
-    context_.PauseWrites(task_, pause_->ends_nanos);
+    context_.writes().Pause(pause_->ends_nanos);
+    task_->Poll(true);
   } else if (pause_->waiting) {
     ReplyToBackup(context_, *pause_->waiting, {"the request was repeated"});
   }
@@ -97,7 +98,7 @@ void CutLeader::Advance() {
     return true;
   });
   if (!pause_) return;
-  if ((!context_.paused() && !KV739_PLANTED(B1_broken_pause_counts)) ||
+  if ((!context_.writes().paused() && !KV739_PLANTED(B1_broken_pause_counts)) ||
       (context_.turn().now_nanos > pause_->ends_nanos + kForgetPauseNanos &&
        !KV739_PLANTED(B4_pause_never_ends))) {
     ++stats_.broken_pauses;
@@ -111,7 +112,7 @@ void CutLeader::Advance() {
 
 bool CutLeader::IsUnbroken(const kv::CutRound& round) const {
   return pause_ && pause_->id == round.id && !pause_->waiting &&
-         (context_.paused() || KV739_PLANTED(B1_broken_pause_counts));
+         (context_.writes().paused() || KV739_PLANTED(B1_broken_pause_counts));
 }
 
 void CutLeader::Read(Operation request, const kv::CutRound& round) {
@@ -155,7 +156,8 @@ void CutLeader::Resume(Operation request, const kv::CutRound& round) {
 void CutLeader::EndPause() {
   if (!pause_) return;
   Pause pause = *std::exchange(pause_, std::nullopt);
-  context_.Resume();
+  context_.writes().Resume();
+  task_->Poll(false);
   const uint64_t nanos = std::clamp(context_.turn().now_nanos,
                                     pause.began_nanos, pause.ends_nanos) -
                          pause.began_nanos;

@@ -101,7 +101,7 @@ class ExpiryTask final : public ReplicaTask {
   void OnRoleChanged(bool /*leads*/) override { Reset(); }
   // The clock resumes from the last entry.
   void BeginStop() override {
-    if (!Busy() || !context_.ready() || context_.paused()) return;
+    if (!Busy() || !context_.ready() || context_.writes().paused()) return;
     context_.Propose(kv::Op::kControl, kv::EncodeControl(kv::Tick()))
         .IgnoreError();
   }
@@ -127,7 +127,7 @@ class ExpiryTask final : public ReplicaTask {
     round_ = nullptr;
     behind_since_.reset();
     backlog_ms_ = next_watched_round_ = 0;
-    context_.SetExpiry(0, false);
+    context_.writes().expiry().Set(0, false);
   }
 
   // Takes in what was applied. False if there is nothing for a leader to do.
@@ -150,7 +150,8 @@ class ExpiryTask final : public ReplicaTask {
         behind_since_
             ? now - std::min(now, std::max(*behind_since_, schedule_->next()))
             : 0;
-    context_.SetExpiry(schedule_->next(), backlog_ms_ >= kMaxBacklogMs);
+    context_.writes().expiry().Set(schedule_->next(),
+                                   backlog_ms_ >= kMaxBacklogMs);
     return true;
   }
 

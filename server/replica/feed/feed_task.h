@@ -1,4 +1,4 @@
-// Answers watch requests, renews their subscriptions and trims the feed
+// Answers watch requests from the events in memory, and passes the others on
 // (docs/internals/data_model.md).
 #ifndef KV739_SERVER_REPLICA_FEED_FEED_TASK_H_
 #define KV739_SERVER_REPLICA_FEED_FEED_TASK_H_

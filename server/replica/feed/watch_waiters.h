@@ -26,7 +26,8 @@ struct WatchRequest {
   // What another request has read from the store, from `searched` on.
   std::shared_ptr<const kv::ExaminedEvents> examined;
 };
-using WatchQueue = std::deque<std::unique_ptr<WatchRequest>>;
+using WatchPointer = std::unique_ptr<WatchRequest>;
+using WatchQueue = std::deque<WatchPointer>;
 
 class WatchWaiters {
  public:

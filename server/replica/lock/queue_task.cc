@@ -28,7 +28,7 @@ class QueueTask final : public ReplicaTask {
   explicit QueueTask(TaskContext context) : context_(context) {}
 
   void OnRequest(Operation request) override {
-    const kv::QueuePlace known = *kv::QueuePlace::Decode(request.value);
+    const kv::QueuePlace known = *request.As<kv::QueuePlace>();
     const Id id(request.key,
                 known.ticket != 0 ? known.ticket : NewTicket(request.key));
     if (known.state == State::kLeft ||
@@ -187,7 +187,7 @@ class QueueTask final : public ReplicaTask {
     Schedule(waiter, context_.turn().now_nanos + kAbsentNanos);
   }
   void Respond(Operation& request, const kv::QueuePlace& place) {
-    context_.Answer(request, {.value = place.Encode()});
+    context_.Answer(request, {{.value = place.Encode()}});
   }
 
   TaskContext context_;

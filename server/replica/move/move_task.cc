@@ -22,7 +22,7 @@ NodeMessage ToNodeMessage(const SlotMessage& message) {
   return {NodeMessage::Kind::kSlots, EncodeSlotMessage(message)};
 }
 
-class MoveTask final : public ReplicaTask {
+class MoveTask final : public ReplicaTask, public WriteGate {
  public:
   explicit MoveTask(TaskContext context)
       : context_(context),
@@ -108,21 +108,22 @@ class MoveTask final : public ReplicaTask {
     std::visit([this, from](auto& body) { On(from, body); }, *message);
   }
 
-  bool HoldWrite(Operation* write) override {
+  bool Intercept(Operation* write) override {
     return throttle_.Delay(table(), write, context_.turn().now_nanos);
   }
 
-  bool ReleaseWrites(bool all) override {
+  bool Release(bool all) override {
     WriteThrottle::Released released =
         throttle_.Release(all ? nullptr : table(), context_.turn().now_nanos);
     for (Operation& write : released.rejected) {
-      context_.RejectWrite(
-          std::move(write),
-          "the key's slot is moving and is written faster than "
-          "it can be copied; retry");
+      context_.Answer(
+          write,
+          kv::Failure(kv::Code::kOverloaded,
+                      "the key's slot is moving and is written faster than "
+                      "it can be copied; retry"));
     }
     for (Operation& write : released.admitted)
-      context_.AdmitWrite(std::move(write));
+      context_.writes().Readmit(std::move(write));
     return throttle_.active();
   }
 
@@ -211,7 +212,7 @@ class MoveTask final : public ReplicaTask {
         std::ranges::any_of(page->records, [](const kv::SlotRecord& record) {
           return record.value().expiry != 0;
         })) {
-      context_.ExpectExpiries(at->index);
+      context_.writes().expiry().Expect(at->index);
     }
     const bool again = table() != nullptr && IsRepetition(*table(), change);
     step_ = again || (page != nullptr && !page->take_over) ? std::string()
@@ -241,7 +242,7 @@ class MoveTask final : public ReplicaTask {
     PaceReport report{request.destination, request.move, turn.clients_busy};
     if (source && leads()) {
       throttle_.Limit(table(), request, turn.now_nanos);
-      if (throttle_.active()) context_.InterceptWrites(this);
+      if (throttle_.active()) context_.writes().AddGate(this);
       report.leads_source = true;
       report.slows_writers = throttle_.Slows(request.move, turn.now_nanos);
     }

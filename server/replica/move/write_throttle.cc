@@ -21,7 +21,7 @@ const kv::SlotExport* FindUnfenced(const kv::SlotTable* table, uint64_t move) {
 }
 
 uint64_t RecordBytes(const Operation& write) {
-  return write.key.size() + write.value.size() + kv::kSlotRecordOverhead;
+  return write.bytes() + kv::kSlotRecordOverhead;
 }
 
 }  // namespace

@@ -4,7 +4,7 @@
 #include <iterator>
 #include <utility>
 
-#include "kv/request/transaction.h"
+#include "kv/request/request_keys.h"
 
 namespace kv739::server {
 namespace {
@@ -142,44 +142,30 @@ void GroupUsage::OnReply(const UsageReply& reply) {
 std::optional<kv::Result> GroupUsage::Check(const Operation& write,
                                             bool others_current) {
   if (!any_quota_) return std::nullopt;
-  std::optional<kv::Result> rejection;
-  if (write.HasKey()) {
-    const kv::Step& step = write;
-    rejection = CheckSteps({&step, 1}, others_current);
-  } else if (write.IsTransaction() && write.restore == 0) {
-    // Nobody knows yet which branch will run.
-    auto [steps, other] = kv::DecodeTransaction(write.value)->branches;
-    std::ranges::move(other, std::back_inserter(steps));
-    rejection = CheckSteps(steps, others_current);
-  }
-  if (!rejection) ++writes_;
-  return rejection;
-}
-
-std::optional<kv::Result> GroupUsage::CheckSteps(
-    absl::Span<const kv::Step> steps, bool others_current) {
-  const auto account_of = [this](const kv::Step& step) -> UsageAccount* {
-    if (!step.row().needs_disk_space) return nullptr;
-    UsageAccount* const account = kv::FindByPrefix(accounts_, step.key);
+  const auto account_of = [&](const kv::Step* step) -> UsageAccount* {
+    if (step == nullptr || !step->row().needs_disk_space || write.restore != 0)
+      return nullptr;
+    UsageAccount* const account = kv::FindByPrefix(accounts_, step->key);
     return account != nullptr && account->HasQuota() ? account : nullptr;
   };
   bool any = false;
-  for (const kv::Step& step : steps) {
-    UsageAccount* const account = account_of(step);
-    if (account == nullptr) continue;
+  std::optional<kv::Result> rejection;
+  kv::ForEachKey(write, [&](absl::string_view, Role, const kv::Step* step) {
+    UsageAccount* const account = rejection ? nullptr : account_of(step);
+    if (account == nullptr) return;
     any = demand_ = true;
     const uint64_t in_flight = context_.writes_in_flight();
-    std::optional<kv::Result> rejection =
-        account->Check({groups_, others_current, moving_,
-                        writes_ - std::min(writes_, in_flight)});
-    if (rejection) return rejection;
-  }
+    rejection = account->Check({groups_, others_current, moving_,
+                                writes_ - std::min(writes_, in_flight)});
+  });
+  if (rejection) return rejection;
+  ++writes_;
   if (!any) return std::nullopt;
-  for (const kv::Step& step : steps) {
+  kv::ForEachKey(write, [&](absl::string_view, Role, const kv::Step* step) {
     if (UsageAccount* account = account_of(step)) {
-      account->Admit(writes_ + 1, {1, step.key.size() + step.value.size()});
+      account->Admit(writes_, {1, step->key.size() + step->value.size()});
     }
-  }
+  });
   return std::nullopt;
 }
 

@@ -41,8 +41,6 @@ class GroupUsage : public std::enable_shared_from_this<GroupUsage> {
   void StartCount();
   void StartStep();
   void OnStep(Count count, const absl::StatusOr<bool>& done);
-  std::optional<kv::Result> CheckSteps(absl::Span<const kv::Step> steps,
-                                       bool others_current);
 
   TaskContext context_;
   std::vector<UsageAccount> accounts_;  // as the map's namespaces

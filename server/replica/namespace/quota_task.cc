@@ -23,7 +23,7 @@ constexpr uint64_t kUsageCurrentNanos = 1'000'000'000;
 // Each mark makes a new cluster map.
 constexpr uint64_t kMarkNanos = 500'000'000;
 
-class QuotaTask final : public ReplicaTask {
+class QuotaTask final : public ReplicaTask, public WriteGate {
  public:
   explicit QuotaTask(TaskContext context) : context_(context) {}
 
@@ -50,9 +50,14 @@ class QuotaTask final : public ReplicaTask {
     Mark();
   }
 
-  std::optional<kv::Result> CheckWrite(const Operation& write) override {
-    return usage_->Check(write, nanos() < current_until_nanos_);
+  bool Intercept(Operation* write) override {
+    std::optional<kv::Result> rejection =
+        usage_->Check(*write, nanos() < current_until_nanos_);
+    if (!rejection) return false;
+    context_.Answer(*write, *std::move(rejection));
+    return true;
   }
+  bool MayHold() const override { return false; }
 
   void OnMessage(raft::NodeId from, absl::string_view payload) override {
     FollowMap();
@@ -80,7 +85,8 @@ class QuotaTask final : public ReplicaTask {
   uint64_t nanos() const { return context_.turn().now_nanos; }
 
   void End() {
-    context_.CheckWrites(nullptr);
+    context_.writes().RemoveGate(this);
+    Poll(false);
     context_.usage().Track({});
     usage_ = nullptr;
     ledger_.reset();
@@ -98,7 +104,8 @@ class QuotaTask final : public ReplicaTask {
     if (map_->namespaces.empty()) return;
     if (usage_ == nullptr) usage_ = std::make_shared<GroupUsage>(context_);
     usage_->SetMap(*map_);
-    context_.CheckWrites(this);
+    context_.writes().AddGate(this);
+    Poll(true);
     if (context_.group() != kv::kDirectoryGroup) return;
     if (!ledger_) ledger_.emplace();
     ledger_->SetMap(*map_);

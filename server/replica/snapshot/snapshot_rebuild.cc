@@ -62,7 +62,7 @@ bool ReplicaSnapshots::IsUseful() const {
   const raft::LogPosition position = receiver_.position();
   if (fault_.kind == Fault::Kind::kAstray) {
     const bool overdue =
-        replica_->ticks_ - fault_.since_tick >
+        replica_->context_.ticks - fault_.since_tick >
             kLeaderlessTimeouts *
                 replica_->options_.raft.election_timeout_ticks &&
         !KV739_PLANTED(O6_majority_waits_for_a_commit);
@@ -100,7 +100,7 @@ void ReplicaSnapshots::GoAstray(Turn& turn) {
   fault.leader = core.leader();
   fault.term = core.term();
   fault.commit = core.commit();
-  fault.since_tick = replica_->ticks_;
+  fault.since_tick = replica_->context_.ticks;
   receiver_.Drop();
   LeaveService(std::move(fault), turn);
 }
@@ -129,7 +129,8 @@ absl::Status ReplicaSnapshots::BeginAnew(raft::LogPosition position,
   turn.writes.push_back(std::move(log));
   raft::Options options = replica.options_.raft;
   options.self = replica.options_.self;
-  auto core = raft::Core::Create(options, std::move(state), replica.random_);
+  auto core =
+      raft::Core::Create(options, std::move(state), replica.context_.random);
   if (!core.ok()) return core.status();
   replica.core_ = *std::move(core);
   replica.unapplied_.clear();
@@ -215,8 +216,7 @@ void ReplicaSnapshots::LeaveService(Fault fault, Turn& turn) {
   context_->store->SetServing(replica_->group_, false);
   offers_.Clear();
   replica_->core_->SetFit(false);
-  replica_->RefuseReads(fault_.what, turn);
-  replica_->RefuseAll(replica_->readable_.Take(), fault_.what, turn);
+  replica_->reads_.RejectAll(fault_.what, turn);
 }
 
 void ReplicaSnapshots::ReturnToService() {
@@ -228,7 +228,8 @@ void ReplicaSnapshots::ReturnToService() {
 
 void ReplicaSnapshots::AskSomebodyToLead() {
   raft::Core* core = replica_->core_.get();
-  const raft::NodeId next = retreat_.Next(core->Status(), replica_->ticks_);
+  const raft::NodeId next =
+      retreat_.Next(core->Status(), replica_->context_.ticks);
   if (next) core->TransferLeadership(next).IgnoreError();
 }
 

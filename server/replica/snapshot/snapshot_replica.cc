@@ -173,8 +173,8 @@ absl::Status ReplicaSnapshots::Switch(raft::LogPosition position, Turn& turn) {
     replica.unapplied_.pop_front();
   }
   replica.apply_damaged_ = false;
-  replica.FailPendingTo(position.index, turn);
-  replica.versions_.Observe(replica.machine_->last_version());
+  replica.writes_.FailUpTo(position.index, turn);
+  replica.writes_.ObserveVersions();
   replica.TellDirectory();
   compaction_.Installed(position.index);
   if (fault_.out) {

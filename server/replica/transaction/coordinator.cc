@@ -22,10 +22,9 @@ std::pair<uint64_t, uint64_t> WriteOf(const Operation& request) {
   return {request.session, request.sequence};
 }
 
-kv::Result AnswerOf(const kv::PartOutcome& outcome) {
+kv::Result AnswerOf(kv::PartOutcome outcome) {
   const kv::Branch branch = outcome.holds ? kv::kThen : kv::kElse;
-  return kv::ResultOfTransaction(
-      kv::EncodeTransactionAnswer(branch, outcome.branches[branch]));
+  return kv::ResultOfTransaction(branch, std::move(outcome.branches[branch]));
 }
 
 }  // namespace
@@ -43,7 +42,6 @@ struct TransactionCoordinator::Call : TransactionPart {
 struct TransactionCoordinator::Run {
   Operation request;
   std::vector<Operation> copies;  // that the client has sent meanwhile
-  kv::Transaction whole;
   size_t bytes = 0;
   uint64_t since_nanos = 0;
   uint64_t deadline_nanos = 0;
@@ -55,27 +53,32 @@ struct TransactionCoordinator::Run {
   bool after_conflict = false;
   raft::GroupId contended = raft::kNoGroup;  // is prepared first, and alone
   bool prefers_destinations = false;
-  bool outdated = false;  // only the `else` branch is left of `whole`
+  // Once a comparison is known to fail: only the `else` branch.
+  std::optional<kv::Transaction> outdated;
 
   kv::TransactionId id;
   std::vector<Call> calls;  // home's part first
   bool collecting = false;  // replies count
+
+  const kv::Transaction& whole() const {
+    return *request.As<kv::Transaction>();
+  }
 };
 
 void TransactionCoordinator::Start(Operation request, bool after_conflict) {
   if (JoinRun(&request)) return;
   const auto run = std::make_shared<Run>();
-  run->whole = *kv::DecodeTransaction(request.value);
-  run->bytes = request.value.size();
+  const kv::Transaction& whole = *request.As<kv::Transaction>();
+  run->bytes = request.payload().size();
   run->since_nanos = context_.SinceOf(request);
   run->deadline_nanos = context_.DeadlineOf(request);
   run->only_reads = !request.IsWrite();
   run->after_conflict = after_conflict;
-  request.sets_expiry = run->whole.SetsExpiry();
-  request.weight = static_cast<uint32_t>(run->whole.size());
+  request.sets_expiry = whole.SetsExpiry();
+  request.weight = static_cast<uint32_t>(whole.size());
   run->request = std::move(request);
   std::string why =
-      context_.WhyNoRoom(run->whole.NeedsDiskSpace(), run->request.sets_expiry);
+      context_.WhyNoRoom(whole.NeedsDiskSpace(), run->request.sets_expiry);
   if (runs_ + context_.open().decisions().size() >= kv::kMaxOpenTransactions ||
       run_bytes_ >= kv::kMaxOpenTransactionBytes) {
     why = absl::StrCat("group ", context_.group().value(),
@@ -99,11 +102,14 @@ bool TransactionCoordinator::JoinRun(Operation* request) {
   if (run.copies.size() >= kMaxCopies ||
       run_bytes_ >= kv::kMaxOpenTransactionBytes ||
       request->session_caller != run.request.session_caller ||
-      request->value != run.request.value) {
+      request->payload() != run.request.payload()) {
     return false;
   }
   run_bytes_ += run.bytes;
   KV739_PROBE(server_retry_joins_its_transaction);
+  request->body = run.request.body;
+  request->sets_expiry = run.request.sets_expiry;
+  request->weight = run.request.weight;
   run.copies.push_back(std::move(*request));
   return true;
 }
@@ -119,13 +125,13 @@ void TransactionCoordinator::Attempt(const RunPointer& run) {
   // If home has lost the first key, its entry says so for the session.
   if (!routes.IsLocal(run->request.key) ||
       (!run->outdated &&
-       absl::c_all_of(kv::KeysOf(run->whole), [&](const kv::KeyUse& use) {
+       absl::c_all_of(kv::KeysOf(run->whole()), [&](const kv::KeyUse& use) {
          return routes.IsLocal(use.key);
        }))) {
     return RunLocally(run);
   }
   std::optional<std::vector<TransactionPart>> parts =
-      SplitTransaction(run->whole, routes);
+      SplitTransaction(run->outdated ? *run->outdated : run->whole(), routes);
   if (!parts || context_.fences().Drain())
     return RetryLater(run, "a key's slot is moving");
   run->calls.clear();
@@ -139,29 +145,23 @@ void TransactionCoordinator::Attempt(const RunPointer& run) {
 // ---- in one group ----
 
 void TransactionCoordinator::RunLocally(const RunPointer& run) {
-  // What is left of it would count as a success.
-  if (run->outdated) run->whole = *kv::DecodeTransaction(run->request.value);
   if (run->request.IsWrite()) {
-    return ClaimOwnKeys(run, run->whole, false,
+    return ClaimOwnKeys(run, run->whole(), false,
                         &TransactionCoordinator::EnqueueWhole);
   }
-  reader_.Start(
-      {.part = std::move(run->whole),
-       .since_nanos = run->since_nanos,
-       .deadline_nanos = run->deadline_nanos,
-       .done = [this, run](kv::Result result, const kv::PartRead& read) {
-         End(run, result.ok() ? AnswerOf(read.outcome) : std::move(result));
-       }});
+  reader_.Start({.part = run->whole(),
+                 .since_nanos = run->since_nanos,
+                 .deadline_nanos = run->deadline_nanos,
+                 .done = [this, run](kv::Result result, kv::PartRead read) {
+                   End(run, result.ok() ? AnswerOf(std::move(read.outcome))
+                                        : std::move(result));
+                 }});
 }
 
 void TransactionCoordinator::EnqueueWhole(const RunPointer& run) {
   Forget(*run);
   context_.Enqueue(std::move(run->request));
-  for (Operation& copy : run->copies) {
-    copy.sets_expiry = run->whole.SetsExpiry();
-    copy.weight = static_cast<uint32_t>(run->whole.size());
-    context_.Enqueue(std::move(copy));
-  }
+  for (Operation& copy : run->copies) context_.Enqueue(std::move(copy));
 }
 
 void TransactionCoordinator::ClaimOwnKeys(
@@ -194,9 +194,8 @@ void TransactionCoordinator::ClaimOwnKeys(
 // intents, the one that can succeed would wait for all of them.
 void TransactionCoordinator::ContinueWithElse(const RunPointer& run) {
   Release(run.get());
-  run->outdated = true;
-  run->whole.comparisons.clear();
-  run->whole.branches[kv::kThen].clear();
+  run->outdated.emplace().branches[kv::kElse] =
+      run->whole().branches[kv::kElse];
   Attempt(run);
 }
 
@@ -343,7 +342,7 @@ void TransactionCoordinator::EndRound(const RunPointer& run) {
 void TransactionCoordinator::Decide(const RunPointer& run) {
   const Operation& request = run->request;
   Call& own = run->calls.front();
-  kv::Decide decide{kv::DigestOfTransaction(request.value), run->id};
+  kv::Decide decide{kv::DigestOfTransaction(request.payload()), run->id};
   std::vector<TransactionPart*> others;
   for (Call& call : run->calls) {
     if (&call == &own) continue;

@@ -20,9 +20,10 @@ class TransactionContext : public TaskContext {
   // No request waits longer, whatever its deadline.
   static constexpr uint64_t kLongestWaitNanos = 10'000'000'000;
 
-  TransactionContext(TaskContext context, ReplicaTask* task)
+  TransactionContext(TaskContext context, ReplicaTask* task, WriteGate* gate)
       : TaskContext(context),
         task_(task),
+        gate_(gate),
         mail_(context, task),
         locks_([this]() -> const kv::Intents& { return open().intents(); }) {}
 
@@ -57,7 +58,7 @@ class TransactionContext : public TaskContext {
   }
 
   void Claim(LockQueue::Claim claim) {
-    InterceptWrites(task_);
+    writes().AddGate(gate_);
     locks_.Add(std::move(claim));
   }
   uint64_t DeadlineOf(const Operation& request) const {
@@ -70,6 +71,7 @@ class TransactionContext : public TaskContext {
 
  private:
   ReplicaTask* const task_;
+  WriteGate* const gate_;
   GroupMail mail_;
   LockQueue locks_;
   FenceRequests fences_;

@@ -17,9 +17,10 @@ namespace {
 
 constexpr uint64_t kSweepNanos = 100'000'000;
 
-class TransactionTask final : public ReplicaTask {
+class TransactionTask final : public ReplicaTask, public WriteGate {
  public:
-  explicit TransactionTask(TaskContext context) : context_(context, this) {}
+  explicit TransactionTask(TaskContext context)
+      : context_(context, this, this) {}
 
   void OnRequest(Operation request) override {
     coordinator_.Start(std::move(request), /*after_conflict=*/false);
@@ -37,14 +38,12 @@ class TransactionTask final : public ReplicaTask {
     }
   }
 
-  bool HoldWrite(Operation* write) override {
+  bool Intercept(Operation* write) override {
     if (!write->HasKey() || context_.locks().IsFree(write->key)) return false;
     QueueWrite(std::move(*write));
     return true;
   }
-  bool ReleaseWrites(bool all) override {
-    return !all && !context_.locks().idle();
-  }
+  bool Release(bool all) override { return !all && !context_.locks().idle(); }
 
   void OnMessage(raft::NodeId from, absl::string_view payload) override {
     std::optional<TransactionMessage> message =
@@ -183,7 +182,7 @@ class TransactionTask final : public ReplicaTask {
     LockQueue::Claim claim{.keys = {{write->key, true}},
                            .since_nanos = context_.SinceOf(*write),
                            .deadline_nanos = context_.DeadlineOf(*write),
-                           .bytes = write->key.size() + write->value.size()};
+                           .bytes = write->bytes()};
     claim.done = [this, write = std::move(write)](LockQueue::Outcome outcome,
                                                   std::string why) {
       if (outcome == LockQueue::Outcome::kCancelled || !context_.leads()) {
@@ -215,11 +214,7 @@ class TransactionTask final : public ReplicaTask {
         kv::StepResult& got =
             outcome.outcome.branches[kv::kThen].results.front();
         result.found = got.found;
-        result.version = got.version;
-        result.value = std::move(got.value);
-        result.ttl_ms = got.ttl_ms;
-        result.expiry = got.expiry;
-        result.type = got.type;
+        result.item() = std::move(got.item());
         // A key may have expired without a new version so far.
         const kv::StateMachine& machine = context_.machine();
         if (request.at_least) {

@@ -305,7 +305,7 @@ TEST_F(BackupFiles, RecordsMustBeInOrderAndInTheirSlots) {
   const kv::Slot slot = kv::TagSlotOf("{t}");
   const std::string block(kBlockBytes, 'v');
   const Record a{.slot = slot, .key = "{t}a"};
-  const Record b{.slot = slot, .key = "{t}b", .value = block};
+  const Record b{{block}, Record::Kind::kPut, slot, "{t}b"};
   EXPECT_TRUE(read(true, {a, b}).ok());
   EXPECT_TRUE(Fails(read(true, {b, a}), Code::kDataLoss, "out of order"));
   EXPECT_TRUE(Fails(read(true, {a, a}), Code::kDataLoss, "out of order"));

@@ -215,7 +215,7 @@ TEST_F(EngineTest, AScanGoesToTheGroupOfItsSlotAndIsRepeated) {
   }
   kv::Result answer = Ok(next.back());
   answer.page = std::make_shared<kv::ScanPage>();
-  answer.page->entries.push_back({"k", "v", 9});
+  answer.page->entries.push_back({{"v", 9}, "k"});
   Deliver(next.back(), answer);
   EXPECT_EQ(CodeOf(scan), KV739_OK);
   EXPECT_EQ(scan->result.page->entries[0].value, "v");

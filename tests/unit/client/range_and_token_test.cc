@@ -20,7 +20,7 @@ kv::ScanPage PartOf(char slots, const std::vector<std::string>& keys,
   page.method = kv::RangeMethod::kIndex;
   page.served_slots.assign(kv::kSlotCount / 8, slots);
   page.entries.reserve(keys.size());
-  for (const std::string& key : keys) page.entries.push_back({key});
+  for (const std::string& key : keys) page.entries.push_back({.key = key});
   page.more = !next.empty();
   page.next_from = next;
   return page;
@@ -72,7 +72,7 @@ class ReadTokenTest : public ::testing::Test {
   static constexpr kv::Slot kSlot = 7;
 
   void See(kv::Action action, kv::Version version) {
-    token_.Observe({{action, "k"}}, {.version = version}, kHash, kSlot, 0);
+    token_.Observe({{action, "k"}}, {{.version = version}}, kHash, kSlot, 0);
   }
   void SeeSessionRead(ReadToken::Floor floor, kv::Version read_floor) {
     kv::Request get{{kv::Action::kGet, "k"}};

@@ -140,8 +140,8 @@ TEST(BackupFormats, KeepTheirBytes) {
   EXPECT_EQ(handover.named.at(0).info.name, "a");
 
   StateChecksum checksum;
-  checksum.Add("key", "value", 1, 0);
-  checksum.Add("other", "", 2, 3);
+  checksum.Add("key", {"value", 1});
+  checksum.Add("other", {.version = 2, .expiry = 3});
   EXPECT_EQ(checksum, (StateChecksum{{2, 6934929029620035350u},
                                      {1, 12799176785381101966u}}));
 }

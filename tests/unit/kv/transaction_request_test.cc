@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
+#include "kv/request/request_keys.h"
 #include "kv/request/transaction.h"
 #include "kv/watch/cursor.h"
 
@@ -26,14 +27,50 @@ TEST(TransactionRequest, SurvivesItsEncoding) {
   transaction.branches[kThen][0].options.Set(Option::kTtl, 5);
   Request request = *TransactionRequest(transaction);
   EXPECT_EQ(request.action, Action::kTransaction);
-  EXPECT_EQ(DecodeTransaction(request.value), transaction);
+  EXPECT_EQ(DecodeTransaction(request.payload()), transaction);
+  EXPECT_EQ(*request.As<Transaction>(), transaction);
   EXPECT_TRUE(Validate(request).ok());
-  for (size_t size = 0; size < request.value.size(); ++size) {
-    EXPECT_FALSE(DecodeTransaction(request.value.substr(0, size))) << size;
+  for (size_t size = 0; size < request.payload().size(); ++size) {
+    Request cut = request;
+    cut.SetPayload(request.payload().substr(0, size));
+    EXPECT_FALSE(Validate(cut).ok()) << size;
   }
   // A reader must not get writes past the role check.
   request.action = Action::kReadTransaction;
   EXPECT_FALSE(Validate(request).ok());
+}
+
+std::vector<std::string> KeysAndRoles(const Request& request) {
+  std::vector<std::string> keys;
+  ForEachKey(request, [&](absl::string_view key, Role role, const Step* step) {
+    keys.push_back(absl::StrCat(key, " ", RoleName(role), " ",
+                                step != nullptr ? step->row().name : "-"));
+  });
+  return keys;
+}
+
+TEST(ForEachKey, EveryActionOfAClientButASessionNamesAKey) {
+  for (const Action action : kActions) {
+    Request request{{action, "k"}};
+    request.scan = std::make_shared<ScanRequest>();
+    EXPECT_EQ(KeysAndRoles(request).empty(), action == Action::kOpenSession)
+        << request.row().name;
+  }
+}
+
+TEST(ForEachKey, VisitsComparisonsAndBothBranches) {
+  Transaction transaction{{{Comparison::Kind::kPresent, "a"}}};
+  transaction.branches[kThen] = {{Action::kGet, "b"}};
+  transaction.branches[kElse] = {{Action::kDelete, "c"}};
+  const Request original = *TransactionRequest(transaction);
+  Request request = original;
+  ChangeEachKey(&request, [](std::string* key, Step*) { key->insert(0, "p"); });
+  EXPECT_THAT(KeysAndRoles(request),
+              ::testing::ElementsAre("pa reader -", "pb reader get",
+                                     "pc writer delete"));
+  EXPECT_TRUE(Validate(request).ok());
+  EXPECT_EQ(DecodeTransaction(request.payload()), *request.As<Transaction>());
+  EXPECT_EQ(*original.As<Transaction>(), transaction);
 }
 
 TEST(TransactionRequest, NamesWhatIsWrong) {

@@ -40,7 +40,7 @@ Request AloneInTransaction(const kv::Step& step) {
                            {Comparison::Kind::kVersion, "other", 300}}};
   transaction.branches[kElse] = {{Action::kGet, step.key}, step};
   Request request{{Action::kTransaction, "other"}};
-  AppendTransaction(transaction, &request.value);
+  request.SetBody(transaction);
   return request;
 }
 
@@ -79,8 +79,8 @@ TEST(ValueTypeFormat, ChecksumsCoverTheType) {
   }
   StateChecksum of_bytes;
   StateChecksum of_hash;
-  of_bytes.Add("k", "bytes", 7, 0);
-  of_hash.Add("k", "bytes", 7, 0, ValueType::kHash);
+  of_bytes.Add("k", {"bytes", 7});
+  of_hash.Add("k", {"bytes", 7, 0, 0, ValueType::kHash});
   EXPECT_NE(of_bytes.all, of_hash.all);
   EXPECT_NE(of_bytes.persistent, of_hash.persistent);
 }
@@ -116,17 +116,19 @@ TEST(ValueTypeRequests, ContradictionsAreInvalid) {
 }
 
 TEST(ValueTypeFrames, OnlyNewClientsGetTypesAndTheNewCode) {
-  const Result get{
-      .found = true, .value = "h", .expiry = 3, .type = ValueType::kHash};
+  Result get{{.value = "h", .expiry = 3, .type = ValueType::kHash}};
+  get.found = true;
   Result scan{.page = std::make_shared<ScanPage>()};
-  scan.page->entries = {{"a"}, {.key = "b", .type = ValueType::kHash}};
+  scan.page->entries = {{{}, "a"}, {{.type = ValueType::kHash}, "b"}};
   scan.page->method = RangeMethod::kIndex;
   Result transaction = ResultOfTransaction(EncodeTransactionAnswer(
-      kElse, {.results = {{.found = true, .type = ValueType::kHash}}}));
+      kElse, {.results = {{{.type = ValueType::kHash}, true}}}));
   transaction.label = {Action::kReadTransaction};
   Result watch{.label = {Action::kWatch}};
   std::string record;
-  AppendFeedEvent({.continues = true, .value = "h", .type = ValueType::kHash},
+  AppendFeedEvent({{.value = "h", .type = ValueType::kHash},
+                   FeedEvent::Kind::kPut,
+                   /*continues=*/true},
                   &record);
   AppendFeedAnswer({}, &watch.value);
   AppendAnsweredEvent(5, record, &watch.value);
@@ -138,8 +140,9 @@ TEST(ValueTypeFrames, OnlyNewClientsGetTypesAndTheNewCode) {
     const Result page = AsReceivedAt(level, scan);
     EXPECT_EQ(page.page->entries.at(0).type, ValueType::kBytes);
     EXPECT_EQ(page.page->entries.at(1).type, type);
-    EXPECT_EQ(*DecodeTransactionResult(AsReceivedAt(level, transaction).value),
-              (TransactionResult{false, {{.found = true, .type = type}}}));
+    EXPECT_EQ(*ResultOfTransaction(AsReceivedAt(level, transaction).value)
+                   .transaction,
+              (TransactionResult{false, {{{.type = type}, true}}}));
     const Result events = AsReceivedAt(level, watch);
     Reader in(events.value);
     FeedAnswer answer;

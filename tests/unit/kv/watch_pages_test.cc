@@ -35,7 +35,7 @@ class WatchPagesTest : public ::testing::Test {
   }
   void Serve(Watcher* watcher) const {
     for (const Watcher::Call& call : watcher->TakeCalls()) {
-      const Version after = DecodeFeedRequest(call.request.value).value().after;
+      const Version after = call.request.As<FeedRequest>()->after;
       Result result;
       AppendFeedAnswer({.group = raft::GroupId(0),
                         .map_epoch = 1,
@@ -44,9 +44,10 @@ class WatchPagesTest : public ::testing::Test {
                        &result.value);
       for (const Version serial : {after + 1, after + 2}) {
         std::string record;
-        AppendFeedEvent({.key = absl::StrCat(call.request.group.value()),
-                         .value = std::string(kValueBytes, 'x'),
-                         .version = serial},
+        AppendFeedEvent({{std::string(kValueBytes, 'x'), serial},
+                         FeedEvent::Kind::kPut,
+                         /*continues=*/false,
+                         absl::StrCat(call.request.group.value())},
                         &record);
         AppendAnsweredEvent(serial, record, &result.value);
       }
@@ -96,7 +97,7 @@ TEST_F(WatchPagesTest, AnEvictedListingContinuesAtItsFirstUnreadKey) {
     for (const char* key : {"{t}a", "{t}b"}) {
       if (key < call.request.scan->from) continue;
       result.page->entries.push_back(
-          {key, std::string(kValueBytes, 'x'), serial});
+          {{std::string(kValueBytes, 'x'), serial}, key});
     }
     slow->OnResult(call.id, std::move(result));
   };

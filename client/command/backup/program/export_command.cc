@@ -127,7 +127,7 @@ absl::Status PointExporter::Add(const backup::Record& record,
   }
   ++keys_;
   return encoder_.Append(record.key, record.value, record.version, ttl_ms,
-                         record.type == kv::ValueType::kHash, &page_);
+                         record.is_hash(), &page_);
 }
 
 void PointExporter::WritePage() {

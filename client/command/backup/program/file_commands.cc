@@ -13,6 +13,7 @@
 #include "client/backup/files/verify.h"
 #include "client/command/backup/program/commands.h"
 #include "client/command/report/table.h"
+#include "kv/text/operation_json.h"
 
 namespace kv739::command {
 namespace {
@@ -202,7 +203,7 @@ std::string HistoryTable(const std::vector<KeyChange>& changes, bool color) {
   for (const KeyChange& change : changes) {
     std::string value = change.value.substr(0, kValueBytes);
     if (change.value.size() > kValueBytes) value += "...";
-    if (change.type == kv::ValueType::kHash) value = "(a hash)";
+    if (change.is_hash()) value = "(a hash)";
     table.Add({ChangeName(change), CutCell(change.point_before),
                DateCell(change.point_before), CutCell(change.first_point),
                DateCell(change.first_point), std::move(value)});
@@ -218,7 +219,7 @@ Json ChangeJson(const KeyChange& change) {
   if (LeavesValue(change)) {
     json["version"] = absl::StrCat(change.version);
     json["value"] = ValueJson(change.value);
-    if (change.type == kv::ValueType::kHash) json["hash"] = true;
+    AddAttributes(change, &json);
     json["expires"] = DateJson(change.expires_unix_ms);
   }
   return json;

@@ -152,8 +152,7 @@ void OlderRoutes::Get(const http::Request& request, http::Reply reply) const {
         Json json = {{"key", ValueJson(key)},
                      {"value", ValueJson(result.value)}};
         AddVersion(result.version, &json);
-        AddExpiry(result.ttl_ms, result.expiry, &json);
-        if (result.type == kv::ValueType::kHash) json["hash"] = true;
+        AddAttributes(result, &json);
         reply(JsonAnswer(json));
       },
       KeyClient::Callback::kSlow);

@@ -38,7 +38,8 @@ absl::StatusOr<kv::Request> ParseAction(kv::Action action,
 }
 
 http::Response AnswerAction(kv::Action action, const kv::Result& result) {
-  if (action == kv::Action::kTouch && result.version == 0) return NoSuchKey();
+  if (kv::RowOf(action).needs_existing_key && result.version == 0)
+    return NoSuchKey();
   if (result.label.IsConditional() && !result.swapped) {
     return VersionDiffers(409, result.version);
   }

@@ -48,9 +48,7 @@ std::string ResultOf(const kv::Request& item, const kv::Result& result) {
   }
   const bool shows_value = item.IsRead() || item.row().returns_new_value;
   return JsonText(OperationResultJson(
-      item,
-      {result.found, result.version, shows_value ? result.value : "",
-       result.ttl_ms, result.expiry, result.type},
+      item, {result.WithValue(shows_value ? result.value : ""), result.found},
       VersionAs::kNumber));
 }
 

@@ -60,7 +60,7 @@ http::Response Bytes(kv::Result* result) {
   http::Response response;
   response.content_type = "application/octet-stream";
   response.body = std::move(result->value);
-  if (result->type == kv::ValueType::kHash) {
+  if (result->is_hash()) {
     response.headers.emplace_back("KV739-Type", "hash");
   }
   return response;

@@ -131,8 +131,7 @@ Json EntryJson(const kv::ScanPage::Entry& entry, bool keys_only) {
   Json json = {{"key", ValueJson(entry.key)}};
   if (!keys_only) json["value"] = ValueJson(entry.value);
   AddVersion(entry.version, &json);
-  AddExpiry(entry.ttl_ms, entry.expiry, &json);
-  if (entry.type == kv::ValueType::kHash) json["hash"] = true;
+  AddAttributes(entry, &json);
   return json;
 }
 

@@ -7,20 +7,6 @@
 #include "server/frontend/http/request.h"
 
 namespace kv739::gateway {
-namespace {
-
-http::Response AnswerTransaction(const kv::Transaction& transaction,
-                                 const kv::Result& result) {
-  if (!result.ok()) return Failure(result);
-  const auto outcome = kv::DecodeTransactionResult(result.value);
-  if (!outcome.ok()) {
-    return Failure(kv::Failure(kv::Code::kInternal,
-                               std::string(outcome.status().message())));
-  }
-  return JsonAnswer(TransactionResultJson(transaction, *outcome));
-}
-
-}  // namespace
 
 absl::StatusOr<kv::Transaction> ParseTransactionRequest(
     const http::Request& request) {
@@ -31,13 +17,14 @@ absl::StatusOr<kv::Transaction> ParseTransactionRequest(
 
 void RunTransaction(const KeyClient& client, kv::Transaction transaction,
                     http::Reply reply) {
-  auto request = kv::TransactionRequest(transaction);
+  auto request = kv::TransactionRequest(std::move(transaction));
   if (!request.ok()) return reply(BadRequest(request.status()));
   client.Execute(
-      *std::move(request),
-      [transaction = std::move(transaction),
-       reply = std::move(reply)](kv::Result& result) mutable {
-        reply(AnswerTransaction(transaction, result));
+      *request,
+      [sent = *request, reply = std::move(reply)](kv::Result& result) mutable {
+        if (!result.ok()) return reply(Failure(result));
+        reply(JsonAnswer(TransactionResultJson(*sent.As<kv::Transaction>(),
+                                               *result.transaction)));
       },
       KeyClient::Callback::kSlow);
 }

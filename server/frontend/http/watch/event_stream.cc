@@ -102,8 +102,9 @@ class EventStream final : public http::Producer {
     step->response = EventStreamHead();
     if (query_.restarts_listing) {
       step->chunk.insert(
-          0, absl::StrCat("id: ", kListingId, "\ndata: ",
-                          EncodeEvent({kv::WatchEvent::Kind::kReset})->bytes));
+          0, absl::StrCat(
+                 "id: ", kListingId, "\ndata: ",
+                 EncodeEvent({.kind = kv::WatchEvent::Kind::kReset})->bytes));
     }
   }
 

@@ -15,9 +15,8 @@ namespace {
 constexpr absl::Duration kShortestPoll = absl::Milliseconds(100);
 
 bool AsksForChanges(const kv::Request& request) {
-  if (request.action != kv::Action::kWatch) return false;
-  const auto feed = kv::DecodeFeedRequest(request.value);
-  return feed && feed->mode == kv::FeedRequest::Mode::kChanges;
+  const auto* feed = request.As<kv::FeedRequest>();
+  return feed != nullptr && feed->mode == kv::FeedRequest::Mode::kChanges;
 }
 
 }  // namespace

@@ -148,8 +148,7 @@ class ScanCall : public KeyWalk {
     for (const kv::ScanPage::Entry& entry : entries) {
       const absl::string_view key =
           absl::string_view(entry.key).substr(key_start_);
-      const char* const type =
-          entry.type == kv::ValueType::kHash ? "hash" : "string";
+      const char* const type = entry.is_hash() ? "hash" : "string";
       if ((!scan_.type || absl::EqualsIgnoreCase(*scan_.type, type)) &&
           pattern_.Matches(key)) {
         keys_.Bulk(key);

@@ -22,22 +22,13 @@ TransactionOutcome OutcomeOfStep(kv::Result result) {
   if (!result.ok()) return {std::move(result)};
   TransactionOutcome outcome;
   outcome.result.succeeded = true;
-  outcome.result.results.push_back({result.found, result.version,
-                                    std::move(result.value), result.ttl_ms,
-                                    result.expiry, result.type});
+  outcome.result.results.push_back({std::move(result.item()), result.found});
   return outcome;
 }
 
-TransactionOutcome OutcomeOfTransaction(kv::Result result, size_t steps) {
+TransactionOutcome OutcomeOfTransaction(kv::Result result) {
   if (!result.ok()) return {std::move(result)};
-  absl::StatusOr<kv::TransactionResult> decoded =
-      kv::DecodeTransactionResult(result.value);
-  if (!decoded.ok() ||
-      (decoded->succeeded && decoded->results.size() != steps)) {
-    return {kv::Failure(kv::Code::kUnknown,
-                        "the result of the transaction is malformed")};
-  }
-  return {{}, *std::move(decoded)};
+  return {{}, std::move(*result.transaction)};
 }
 
 struct KeyFetch {
@@ -117,7 +108,8 @@ void RunTransaction(Backend* backend, const Identity& identity,
           done(OutcomeOfStep(std::move(result)));
         });
   }
-  absl::StatusOr<kv::Request> request = kv::TransactionRequest(transaction);
+  absl::StatusOr<kv::Request> request =
+      kv::TransactionRequest(std::move(transaction));
   if (!request.ok()) {
     return backend->Post(
         [done = std::move(done), status = request.status()]() mutable {
@@ -126,9 +118,8 @@ void RunTransaction(Backend* backend, const Identity& identity,
         });
   }
   backend->Execute(identity.sender, *std::move(request), time_left,
-                   [done = std::move(done),
-                    count = steps.size()](kv::Result result) mutable {
-                     done(OutcomeOfTransaction(std::move(result), count));
+                   [done = std::move(done)](kv::Result result) mutable {
+                     done(OutcomeOfTransaction(std::move(result)));
                    });
 }
 

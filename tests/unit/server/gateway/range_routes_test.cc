@@ -99,7 +99,7 @@ class RangeRoutesTest : public ::testing::Test, public server::CallForwarder {
         page.next_from = *key;
         break;
       }
-      page.entries.push_back({*key});
+      page.entries.push_back({.key = *key});
     }
     ++pages_;
     keys_read_ += page.entries.size();
@@ -110,15 +110,13 @@ class RangeRoutesTest : public ::testing::Test, public server::CallForwarder {
     if (request.IsPaged()) {
       result.page = std::make_shared<kv::ScanPage>(PageOf(*request.scan));
     } else if (request.IsTransaction()) {
-      const kv::Transaction transaction =
-          kv::DecodeTransaction(request.value).value();
+      const kv::Transaction transaction = *request.As<kv::Transaction>();
       kv::BranchOutcome outcome;
       outcome.results.reserve(transaction.branches[kv::kThen].size());
       for (const kv::Step& step : transaction.branches[kv::kThen]) {
-        outcome.results.push_back({keys_.erase(step.key) == 1});
+        outcome.results.push_back({.found = keys_.erase(step.key) == 1});
       }
-      result = kv::ResultOfTransaction(
-          kv::EncodeTransactionAnswer(kv::kThen, outcome));
+      result = kv::ResultOfTransaction(kv::kThen, outcome);
     }
     return result;
   }

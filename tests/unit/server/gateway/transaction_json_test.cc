@@ -76,12 +76,13 @@ TEST(TransactionJson, ErrorsNameThePart) {
 TEST(WatchEventJson, HasOnlyTheFieldsOfItsType) {
   using Kind = kv::WatchEvent::Kind;
   EXPECT_EQ(
-      WatchEventJson({Kind::kPut, true, "k", "\xff", 7, 5, 9}).dump(),
+      WatchEventJson({{"\xff", 7, 5, 9}, Kind::kPut, true, "k"}).dump(),
       R"({"type":"put","key":"k","value":{"base64":"/w=="},"version":"7",)"
       R"("ttl_ms":5,"expiry":"9","listed":true})");
-  EXPECT_EQ(WatchEventJson({Kind::kExpired, false, "k", "", 8}).dump(),
+  EXPECT_EQ(WatchEventJson({{"", 8}, Kind::kExpired, false, "k"}).dump(),
             R"({"type":"expired","key":"k","version":"8"})");
-  EXPECT_EQ(WatchEventJson({Kind::kSynced}).dump(), R"({"type":"synced"})");
+  EXPECT_EQ(WatchEventJson({.kind = Kind::kSynced}).dump(),
+            R"({"type":"synced"})");
 }
 
 }  // namespace

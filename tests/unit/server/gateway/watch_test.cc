@@ -133,7 +133,9 @@ kv::Result AnswerOfTwoGroups(absl::string_view key, absl::string_view value) {
        .serial = 10},
       &result.value);
   std::string record;
-  kv::AppendFeedEvent({.key = key, .value = value, .version = 10}, &record);
+  kv::AppendFeedEvent(
+      {{value, 10}, kv::FeedEvent::Kind::kPut, /*continues=*/false, key},
+      &record);
   kv::AppendAnsweredEvent(10, record, &result.value);
   return result;
 }

@@ -131,15 +131,13 @@ TEST_F(DataModelHostTest, ATransactionSpansThreeGroups) {
             {{kv::Comparison::Kind::kAbsent, a},
              {kv::Comparison::Kind::kVersion, b, version}},
             {{Action::kGet, c}, {Action::kGet, a}});
-  const kv::TransactionResult first =
-      *kv::DecodeTransactionResult(Do(request).value);
+  const kv::TransactionResult first = *Do(request).transaction;
   ASSERT_TRUE(first.succeeded);
   EXPECT_EQ(first.results.at(0).value, "8");
   EXPECT_EQ(first.results.at(0).version, Get(b).version);
   EXPECT_EQ(first.results.at(1).value, "7");
   EXPECT_EQ(first.results.at(2).version, Get(a).version);
-  const kv::TransactionResult second =
-      *kv::DecodeTransactionResult(Do(request).value);
+  const kv::TransactionResult second = *Do(request).transaction;
   ASSERT_FALSE(second.succeeded);
   EXPECT_EQ(second.results.at(0).value, "y");
   EXPECT_GT(second.results.at(0).ttl_ms, 0u);
@@ -182,7 +180,7 @@ TEST_F(DataModelHostTest, ACopyOfAWaitingTransactionJoinsIt) {
   const uint64_t copy = Send(request);
   EXPECT_EQ(StatsOf(1).lock_waiters, 1u);
   LoseNothing();
-  EXPECT_EQ(Await(first).value, Await(copy).value);
+  EXPECT_EQ(*Await(first).transaction, *Await(copy).transaction);
   EXPECT_EQ(Get(b).value, "2");
 }
 
@@ -214,10 +212,10 @@ TEST_F(DataModelHostTest,
   request.sequence = request.floor = 1;
   const kv::Result first = Do(request);
   ASSERT_TRUE(first.ok()) << first.message;
-  EXPECT_EQ(Do(request).value, first.value);
+  EXPECT_EQ(*Do(request).transaction, *first.transaction);
   Move(b, 0);
   AwaitMoves();
-  EXPECT_EQ(Do(request).value, first.value);
+  EXPECT_EQ(*Do(request).transaction, *first.transaction);
   EXPECT_EQ(Get(b).value, "1");
   ExpectNothingOpen();
 }
@@ -229,8 +227,7 @@ TEST_F(DataModelHostTest, ReadingAcrossGroupsNeedsNoEntry) {
   cluster_->Tick(5);
   const auto before = cluster_->Hash(0, Group(1)).index;
   const kv::Result result = Do(Steps({{Action::kGet, a}, {Action::kGet, b}}));
-  EXPECT_EQ(kv::DecodeTransactionResult(result.value)->results.at(1).value,
-            "v");
+  EXPECT_EQ(result.transaction->results.at(1).value, "v");
   cluster_->Tick(5);
   EXPECT_EQ(cluster_->Hash(0, Group(1)).index, before);
 }
@@ -376,12 +373,11 @@ TEST_F(DataModelHostTest, QuietWatchesShareTheirReadsAfterAnElection) {
   ASSERT_TRUE(Put(busy, "second").ok());
   ReplaceLeader(0);
   const auto ask = [&](std::string key, bool exact, kv::Version after) {
-    kv::Request request{
-        {Action::kWatch, std::move(key),
-         kv::EncodeFeedRequest({.mode = kv::FeedRequest::Mode::kChanges,
-                                .exact = exact,
-                                .map_epoch = cluster_->newest_map()->epoch,
-                                .after = after})}};
+    kv::Request request{{Action::kWatch, std::move(key)}};
+    request.SetBody(kv::FeedRequest{.mode = kv::FeedRequest::Mode::kChanges,
+                                    .exact = exact,
+                                    .map_epoch = cluster_->newest_map()->epoch,
+                                    .after = after});
     request.to_group = true;
     request.group = Group(0);
     request.wait_ms = kv::kMaxFeedWaitMs;
@@ -530,7 +526,7 @@ TEST_F(DataModelHostTest, ManyWatchesDoNotRecordUnrelatedKeys) {
     request.tag = ++tag_;
     request.action = Action::kWatch;
     request.key = absl::StrCat("job/", tag_, "/");
-    request.value = kv::EncodeFeedRequest({kv::FeedRequest::Mode::kSubscribe});
+    request.SetBody(kv::FeedRequest{kv::FeedRequest::Mode::kSubscribe});
     request.to_group = true;
     request.group = Group(0);
     request.sink = cluster_->answers();

@@ -14,7 +14,8 @@ class LockTurnsTest : public DataModelHostTest {
     key_ = KeyIn(0);
   }
   uint64_t Poll(kv::QueuePlace place) {
-    kv::Request request{{Action::kQueue, key_, place.Encode()}};
+    kv::Request request{{Action::kQueue, key_}};
+    request.SetBody(place);
     request.wait_ms = kv::kMaxFeedWaitMs;
     return Send(std::move(request));
   }
@@ -87,7 +88,9 @@ TEST_F(LockTurnsTest, AMoveSendsAllWaitersOn) {
 }
 
 TEST_F(LockTurnsTest, AMalformedRequestIsRejected) {
-  EXPECT_EQ(Do({{Action::kQueue, key_, "?"}}).code, kv::Code::kInvalidArgument);
+  kv::Request request{{Action::kQueue, key_}};
+  request.SetPayload("?");
+  EXPECT_EQ(Do(request).code, kv::Code::kInvalidArgument);
 }
 
 }  // namespace

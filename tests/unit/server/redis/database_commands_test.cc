@@ -235,7 +235,7 @@ TEST_F(DatabaseCommandsTest, FlushHalvesLargeBatchesAndReportsAPartialEnd) {
   backend_.fails =
       [this](const kv::Request& request) -> std::optional<kv::Result> {
     if (!request.IsTransaction()) return std::nullopt;
-    if (request.value.size() > 1500) {
+    if (request.payload().size() > 1500) {
       return kv::Failure(kv::Code::kValueTooLarge, "too much data");
     }
     if (backend_.keys.size() > 200) return std::nullopt;

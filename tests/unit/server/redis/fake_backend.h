@@ -136,8 +136,7 @@ class FakeBackend : public Backend {
     for (const kv::Step& step : steps) {
       if (step.IsWrite() && !outcome.rejection) Write(step);
     }
-    return kv::ResultOfTransaction(
-        kv::EncodeTransactionAnswer(branch, outcome));
+    return kv::ResultOfTransaction(branch, outcome);
   }
 
   kv::Result Scan(const kv::ScanRequest& scan) const {
@@ -157,10 +156,10 @@ class FakeBackend : public Backend {
         std::tie(page.next_slot, page.next_from) = at->first;
         break;
       }
-      page.entries.push_back({.key = at->first.second,
-                              .value = scan.keys_only ? "" : at->second->bytes,
-                              .version = at->second->version,
-                              .type = at->second->type});
+      page.entries.push_back({{.value = scan.keys_only ? "" : at->second->bytes,
+                               .version = at->second->version,
+                               .type = at->second->type},
+                              at->first.second});
     }
     page.more = page.next_slot < kv::kSlotCount;
     return result;
@@ -176,7 +175,7 @@ class FakeBackend : public Backend {
     }
     if (request.IsScan()) return Scan(*request.scan);
     if (request.IsTransaction()) {
-      return Transact(*kv::DecodeTransaction(request.value));
+      return Transact(*request.As<kv::Transaction>());
     }
     if (!request.HasKey()) return kv::Failure(kv::Code::kUnsupported, "fake");
     kv::Transaction alone;
@@ -188,7 +187,7 @@ class FakeBackend : public Backend {
     }
     kv::Result result = Transact(alone);
     if (!result.ok()) return result;
-    kv::StepResult step = kv::DecodeTransactionResult(result.value)->results[0];
+    kv::StepResult step = result.transaction->results[0];
     result.found = step.found;
     result.version = step.version;
     result.value = std::move(step.value);

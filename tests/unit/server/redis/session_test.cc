@@ -6,7 +6,7 @@
 
 #include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
-#include "server/host/namespace_ttl.h"
+#include "server/admission/namespace_ttl.h"
 #include "tests/unit/server/redis/session_fixture.h"
 
 namespace kv739::redis {
@@ -46,8 +46,7 @@ TEST_F(SessionTest, APipelineWithoutDecisionsIsOneRequest) {
               ElementsAre("$1 5", ":6", ":10", ":1", ":10", ":3", "$3 abc",
                           "+OK", "$1 1", ":1"));
   ASSERT_EQ(backend_.requests.size(), 1u);
-  EXPECT_TRUE(
-      kv::DecodeTransaction(backend_.requests[0].value)->comparisons.empty());
+  EXPECT_TRUE(backend_.requests[0].As<kv::Transaction>()->comparisons.empty());
   EXPECT_EQ(backend_.keys["n"].bytes, "10");
   EXPECT_EQ(backend_.keys["n"].expiry, 10'000u);
 }
@@ -199,7 +198,8 @@ TEST_F(SessionTest, AFullDiskOrNamespaceIsOutOfMemory) {
   FailRequests(kv::Code::kOverloaded, "the disk is full: 1 MiB are free");
   EXPECT_THAT(Do("SET k v"), StartsWith("-OOM"));
   backend_.intercept = [](const kv::Request& request) {
-    return absl::StrContains(request.key + request.value, "full")
+    return absl::StrContains(absl::StrCat(request.key, request.payload()),
+                             "full")
                ? std::optional(kv::Failure(kv::Code::kOverQuota, "quota"))
                : std::nullopt;
   };

@@ -82,7 +82,7 @@ class SlotBackend : public Backend {
       return result;
     }
     const kv::Transaction deletion =
-        kv::DecodeTransaction(request.value).value_or(kv::Transaction());
+        kv::DecodeTransaction(request.payload()).value_or(kv::Transaction());
     for (const kv::Step& step : deletion.branches[kv::kThen]) {
       keys.erase(PlaceOf(step.key));
     }
@@ -105,7 +105,7 @@ class SlotBackend : public Backend {
         page.next_from = at->first.second;
         break;
       }
-      page.entries.push_back({.key = at->first.second, .type = at->second});
+      page.entries.push_back({{.type = at->second}, at->first.second});
     }
     page.more = page.next_slot < kv::kSlotCount;
     keys_read += page.entries.size();
@@ -120,7 +120,7 @@ class SlotBackend : public Backend {
       if (key < range.from || (!range.to.empty() && key >= range.to)) continue;
       page.more = page.entries.size() == range.key_limit();
       if (page.more) break;
-      page.entries.push_back({.key = key, .type = type});
+      page.entries.push_back({{.type = type}, key});
     }
     return page;
   }

@@ -17,6 +17,8 @@
 #include "kv/net/socket.h"
 #include "kv/request/feed.h"
 #include "kv/request/frames.h"
+#include "kv/request/transaction.h"
+#include "server/request/operation_intake.h"
 #include "tests/support/requests.h"
 #include "tests/unit/server/rpc/rpc_fakes.h"
 
@@ -310,6 +312,27 @@ TEST_F(ClientPortTest, TooManyOperationsUnderWayAreRefused) {
   EXPECT_EQ(handler_.Take(10).size(), 10u);
 }
 
+TEST_F(ClientPortTest, OneMessageHasABoundedNumberOfTransactionSteps) {
+  Start(TestOptions());
+  RawClient client(server_->port());
+  client.Greet();
+  kv::Transaction reads;
+  reads.branches[kv::kThen].assign(kv::kMaxTransactionSteps, {.key = "k"});
+  const kv::Request request = *kv::TransactionRequest(reads);
+  const size_t fit = OperationIntake::kMaxTransactionParts / reads.size();
+  std::string payload;
+  kv::AppendVarint(&payload, fit + 2);
+  for (uint64_t tag = 1; tag <= fit + 2; ++tag) {
+    kv::AppendRequest(FrameType::kRequests, request, {.tag = tag}, &payload);
+  }
+  client.Say(FrameType::kRequests, payload);
+  for (const auto& [tag, result] : client.Results(2)) {
+    EXPECT_GT(tag, fit);
+    EXPECT_EQ(result.code, kv::Code::kOverloaded);
+  }
+  EXPECT_EQ(handler_.Take(fit).size(), fit);
+}
+
 TEST_F(ClientPortTest, AClientThatReadsNoEventsLosesTheirBudget) {
   constexpr uint64_t kPageBytes = 4 << 20;
   constexpr uint64_t kPages = 8;  // more than the sockets hold
@@ -322,12 +345,12 @@ TEST_F(ClientPortTest, AClientThatReadsNoEventsLosesTheirBudget) {
   });
   RawClient client(server_->port());
   client.Greet();
+  kv::Request watch{{kv::Action::kWatch, "k"}};
+  watch.SetBody(kv::FeedRequest());
   std::string watches;
   kv::AppendVarint(&watches, kPages);
   for (uint64_t tag = 1; tag <= kPages; ++tag) {
-    kv::AppendRequest(FrameType::kRequests,
-                      {{kv::Action::kWatch, "k", kv::EncodeFeedRequest({})}},
-                      {.tag = tag}, &watches);
+    kv::AppendRequest(FrameType::kRequests, watch, {.tag = tag}, &watches);
   }
   client.Say(FrameType::kRequests, watches);
   const absl::Time end = absl::Now() + kPatience;

@@ -1,6 +1,6 @@
 // The default and the maximum time to live of namespaces.
-#ifndef KV739_SERVER_HOST_NAMESPACE_TTL_H_
-#define KV739_SERVER_HOST_NAMESPACE_TTL_H_
+#ifndef KV739_SERVER_ADMISSION_NAMESPACE_TTL_H_
+#define KV739_SERVER_ADMISSION_NAMESPACE_TTL_H_
 
 #include "absl/status/status.h"
 #include "kv/cluster/namespaces.h"
@@ -15,4 +15,4 @@ absl::Status ApplyNamespaceTtl(const kv::Namespaces& namespaces,
 
 }  // namespace kv739::server
 
-#endif  // KV739_SERVER_HOST_NAMESPACE_TTL_H_
+#endif  // KV739_SERVER_ADMISSION_NAMESPACE_TTL_H_

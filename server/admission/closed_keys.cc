@@ -1,4 +1,4 @@
-#include "server/host/closed_keys.h"
+#include "server/admission/closed_keys.h"
 
 #include <algorithm>
 #include <optional>
@@ -8,7 +8,7 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "kv/request/range.h"
-#include "kv/request/transaction.h"
+#include "kv/request/request_keys.h"
 
 namespace kv739::server {
 namespace {
@@ -75,21 +75,6 @@ std::string WhyRangeIsClosed(const kv::ClusterMap& map,
              : "";
 }
 
-std::string WhyTransactionIsClosed(const kv::ClusterMap& map,
-                                   const kv::RestoreState& state,
-                                   const kv::Transaction& transaction) {
-  std::string why;
-  for (const kv::Comparison& comparison : transaction.comparisons) {
-    if (why.empty()) why = WhyKeyIsClosed(map, state, comparison.key);
-  }
-  for (const std::vector<kv::Step>& steps : transaction.branches) {
-    for (const kv::Step& step : steps) {
-      if (why.empty()) why = WhyKeyIsClosed(map, state, step.key);
-    }
-  }
-  return why;
-}
-
 }  // namespace
 
 std::string WhyClosed(const kv::ClusterMap& map, const kv::RestoreState& state,
@@ -99,17 +84,20 @@ std::string WhyClosed(const kv::ClusterMap& map, const kv::RestoreState& state,
                ? ""
                : "this restore is not in progress";
   }
-  if (!operation->HasKey() && !operation->IsPaged() &&
-      !operation->IsTransaction()) {
+  if (operation->IsForGroup() ||
+      operation->action == kv::Action::kOpenSession ||
+      kv::Label::Of(*operation).IsInternal()) {
     return "";
   }
   if (state.awaited) return state.running ? kBeingRestored : kAwaitsRestore;
-  if (operation->HasKey()) return WhyKeyIsClosed(map, state, operation->key);
   if (operation->IsScan()) return WhyScanIsClosed(state, operation->scan.get());
   if (operation->IsRange())
     return WhyRangeIsClosed(map, state, *operation->scan);
-  return WhyTransactionIsClosed(map, state,
-                                *kv::DecodeTransaction(operation->value));
+  std::string why;
+  kv::ForEachKey(*operation, [&](absl::string_view key, Role, const kv::Step*) {
+    if (why.empty()) why = WhyKeyIsClosed(map, state, key);
+  });
+  return why;
 }
 
 }  // namespace kv739::server

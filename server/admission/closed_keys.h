@@ -1,7 +1,7 @@
 // Keeps clients away from keys that are being restored or were lost. An empty
 // answer would be worse than an error: programs act on "no such key".
-#ifndef KV739_SERVER_HOST_CLOSED_KEYS_H_
-#define KV739_SERVER_HOST_CLOSED_KEYS_H_
+#ifndef KV739_SERVER_ADMISSION_CLOSED_KEYS_H_
+#define KV739_SERVER_ADMISSION_CLOSED_KEYS_H_
 
 #include <string>
 
@@ -12,9 +12,12 @@ namespace kv739::server {
 
 // A new cluster's map cannot say that it waits before it has its level. With
 // hash tags it begins at level 1.
+inline bool WillAwaitRestore(const kv::ClusterMap& map, bool await_restore) {
+  return await_restore && map.feature_level < kv::kGenerationLevel;
+}
 inline kv::RestoreState RestoreStateOf(const kv::ClusterMap& map,
                                        bool await_restore) {
-  return await_restore && map.feature_level < kv::kGenerationLevel
+  return WillAwaitRestore(map, await_restore)
              ? kv::RestoreState{.awaited = true}
              : map.restore;
 }
@@ -26,4 +29,4 @@ std::string WhyClosed(const kv::ClusterMap& map, const kv::RestoreState& state,
 
 }  // namespace kv739::server
 
-#endif  // KV739_SERVER_HOST_CLOSED_KEYS_H_
+#endif  // KV739_SERVER_ADMISSION_CLOSED_KEYS_H_

@@ -1,0 +1,115 @@
+#include "server/admission/admission.h"
+
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "absl/strings/str_cat.h"
+#include "absl/strings/str_join.h"
+#include "kv/request/frames.h"
+#include "server/admission/closed_keys.h"
+#include "server/admission/namespace_ttl.h"
+
+namespace kv739::server {
+namespace {
+
+using Rejection = std::optional<kv::Result>;
+
+Rejection RejectAsInvalid(const Operation& operation, absl::string_view why) {
+  return operation.Rejection(kv::Code::kInvalidArgument, std::string(why));
+}
+
+// A forwarded call is retried in the group that the rejection names.
+Rejection RejectInGroup(const Operation& operation, kv::Code code,
+                        std::string why) {
+  kv::Result rejection = operation.Rejection(code, std::move(why));
+  rejection.group = operation.group;
+  return rejection;
+}
+
+// A cluster that has just come up reaches its level in a moment, so the client
+// retries unless a server is known to be too old. The requests of the first
+// releases have no other code for it.
+Rejection FeatureLevelRule(const Admission& admission, Operation& operation) {
+  // Servers of the first release would not know the command.
+  if (admission.map.feature_level < 1) {
+    operation.options.Clear(kv::Option::kBlind);
+  }
+  // A lock queue is not replicated, so only this server must know it.
+  if (admission.map.feature_level >= operation.level() ||
+      operation.action == kv::Action::kQueue) [[likely]] {
+    return std::nullopt;
+  }
+  const std::vector<std::string> old =
+      admission.levels.Below(admission.map, operation.level());
+  return RejectInGroup(
+      operation,
+      old.empty() || kv::FitsOperationsFrame(operation)
+          ? kv::Code::kUnavailable
+          : kv::Code::kUnsupported,
+      absl::StrCat(kv::NeedsLevel(operation), ": upgrade ",
+                   old.empty() ? "all servers, and start those that are down"
+                               : absl::StrJoin(old, ", ")));
+}
+
+Rejection ClosedKeysRule(const Admission& admission, Operation& operation) {
+  const kv::ClusterMap& map = admission.map;
+  operation.map_epoch = map.epoch;
+  const bool will_wait = WillAwaitRestore(map, admission.options.await_restore);
+  if (!will_wait && !map.restore.ClosesKeys() && operation.restore == 0)
+      [[likely]] {
+    return std::nullopt;
+  }
+  std::string why = WhyClosed(map, RestoreStateOf(map, will_wait), &operation);
+  if (why.empty()) return std::nullopt;
+  return RejectInGroup(operation, kv::Code::kUnavailable, std::move(why));
+}
+
+Rejection NamespaceTtlRule(const Admission& admission, Operation& operation) {
+  const kv::Namespaces& namespaces = admission.map.namespaces;
+  if (namespaces.empty() || !operation.IsWrite() || operation.restore != 0) {
+    return std::nullopt;
+  }
+  const absl::Status allowed = ApplyNamespaceTtl(namespaces, &operation);
+  if (allowed.ok()) return std::nullopt;
+  return RejectAsInvalid(operation, allowed.message());
+}
+
+// Asks the rules in order. As template arguments they can be inlined.
+template <auto kRule, auto... kLater>
+Rejection FirstRejection(const Admission& admission, Operation& operation) {
+  if (Rejection rejection = kRule(admission, operation)) return rejection;
+  if constexpr (sizeof...(kLater) > 0) {
+    return FirstRejection<kLater...>(admission, operation);
+  }
+  return std::nullopt;
+}
+
+}  // namespace
+
+Rejection Admission::Validate(const Operation& operation) const {
+  if (operation.finds_slot_by_hash && map.groups.size() > 1 &&
+      map.slot_function != kv::SlotFunction::kHash) {
+    return RejectAsInvalid(
+        operation,
+        "this cluster has hash_tags=on, which this client does not support; "
+        "upgrade lib739kv");
+  }
+  const absl::Status valid =
+      kv::Validate(operation, {options.max_key_bytes, options.max_value_bytes,
+                               options.portable_keys,
+                               /*allows_delete_if_absent=*/true});
+  if (!valid.ok()) return RejectAsInvalid(operation, valid.message());
+  if (operation.IsRange() && !operation.to_group) {
+    return RejectAsInvalid(operation,
+                           "a server reads a range for one group at a time");
+  }
+  return std::nullopt;
+}
+
+Rejection Admission::ApplyRules(Operation& operation) const {
+  return FirstRejection<FeatureLevelRule, ClosedKeysRule, NamespaceTtlRule>(
+      *this, operation);
+}
+
+}  // namespace kv739::server

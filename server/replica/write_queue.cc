@@ -1,0 +1,290 @@
+#include "server/replica/write_queue.h"
+
+#include <algorithm>
+
+#include "absl/algorithm/container.h"
+#include "absl/container/inlined_vector.h"
+#include "absl/strings/str_cat.h"
+#include "raft/planted.h"
+#include "raft/probe.h"
+#include "server/replica/loop_context.h"
+#include "server/replica/replica_task.h"
+
+namespace kv739::server {
+namespace {
+
+// More writes than this are worth a message and a log write of their own.
+constexpr size_t kMaxGathered = 256;
+constexpr uint64_t kMaxGatheredBytes = 256 << 10;
+
+bool PassesPause(const Operation& write) {
+  return write.action == kv::Action::kControl &&
+         kv::IsEncodedFinish(write.value);
+}
+
+}  // namespace
+
+// ---- on arrival ----
+
+void WriteQueue::Add(Operation&& write, Turn& turn) {
+  const size_t limit = replica_.options.max_pending_proposals;
+  if (size() + first_sessions_.size() >= limit) {
+    return replica_.Refuse(
+        write, kv::Code::kOverloaded,
+        absl::StrCat("more than ", limit, " writes are queued in this group"),
+        turn);
+  }
+  if (write.action == kv::Action::kOpenSession && HoldsFirstSession()) {
+    return first_sessions_.push_back(std::move(write));
+  }
+  if (expiry_.Rejects(write)) {
+    return replica_.Refuse(write, kv::Code::kOverloaded, ExpiryGate::kBacklog,
+                           turn);
+  }
+  for (WriteGate* gate : gates_) {
+    if (gate->Intercept(&write)) return;
+  }
+  Admit(std::move(write));
+}
+
+void WriteQueue::AddGate(WriteGate* gate) {
+  replica_.loop->CheckOwner();
+  if (absl::c_linear_search(gates_, gate)) return;
+  gates_.insert(gate->MayHold() ? gates_.end() : gates_.begin(), gate);
+}
+
+void WriteQueue::ReleaseHeld(bool all) {
+  // A released write may add another gate.
+  for (WriteGate* gate :
+       absl::InlinedVector<WriteGate*, 4>(gates_.begin(), gates_.end())) {
+    if (!gate->Release(all)) RemoveGate(gate);
+  }
+}
+
+void WriteQueue::Readmit(Operation write) {
+  if (!replica_.loop->turn().RefuseIfLate(write)) Admit(std::move(write));
+}
+
+bool WriteQueue::idle() const {
+  return size() == 0 && first_sessions_.empty() && large_.idle() &&
+         absl::c_none_of(gates_,
+                         [](const WriteGate* gate) { return gate->MayHold(); });
+}
+
+void WriteQueue::Admit(Operation&& write) {
+  Turn& turn = replica_.loop->turn();
+  large_.CountWrite(write, turn.now_nanos);
+  if (LargeWrites::BytesOf(write) > 0) {
+    if (large_.waiting_bytes() >= replica_.options.raft.max_uncommitted_bytes) {
+      KV739_PROBE(server_rejects_a_large_write);
+      return replica_.Refuse(
+          write, kv::Code::kOverloaded,
+          absl::StrCat("more than ",
+                       replica_.options.raft.max_uncommitted_bytes,
+                       " bytes of large values are queued in this "
+                       "group; retry later"),
+          turn);
+    }
+    write.Enter(Phase::kQueue, turn.now_nanos);
+    return large_.Add(std::move(write));
+  }
+  if (!write.IsTransaction()) return Enqueue(std::move(write));
+  write.Enter(Phase::kTransaction, turn.now_nanos);
+  replica_.transactions->OnRequest(std::move(write));
+}
+
+void WriteQueue::Enqueue(Operation&& write) {
+  if (write.level() >= kv::kDataModelLevel) timed_writes_wait_ = true;
+  write.Enter(Phase::kQueue, replica_.loop->turn().now_nanos);
+  requested_.Add(std::move(write));
+}
+
+bool WriteQueue::ReleaseLarge(bool all, Turn& turn) {
+  if (large_.idle()) return false;
+  if (KV739_PLANTED(V1_leader_proposes_all_large_writes)) all = true;
+  const size_t before = requested_.size();
+  const uint64_t window =
+      large_.Window(std::min(replica_.options.raft.max_inflight_bytes,
+                             replica_.options.raft.max_uncommitted_bytes),
+                    turn.now_nanos);
+  large_.ReleaseUpTo(all ? UINT64_MAX : window, requested_.waiting(),
+                     [&](Operation&& write) {
+                       if (turn.RefuseIfLate(write)) return false;
+                       Enqueue(std::move(write));
+                       return true;
+                     });
+  return requested_.size() > before;
+}
+
+// The state may know of the level before this node's map does.
+bool WriteQueue::SessionsHaveOwners() const {
+  return SessionNumbers::AreRandom(replica_.machine->last_session_number()) ||
+         replica_.maps->Get()->feature_level >= kv::kGenerationLevel;
+}
+
+bool WriteQueue::HoldsFirstSession() const {
+  return replica_.core->IsLeader() &&
+         replica_.machine->last_session_number() == 0 &&
+         replica_.ticks - leads_since_ <
+             replica_.options.first_session_wait_ticks &&
+         !SessionsHaveOwners();
+}
+
+// ---- before proposing ----
+
+bool WriteQueue::MayGather(Turn& turn) {
+  if (!replica_.core->IsLeader()) return false;
+  if (requested_.size() > kMaxGathered) return false;
+  uint64_t bytes = 0;
+  for (const Operation& operation : requested_.waiting()) {
+    bytes += operation.payload().size();
+  }
+  if (bytes > kMaxGatheredBytes) return false;
+  if (turn.log_busy) return true;
+  if (!turn.may_wait || replica_.options.gather_from == 0 ||
+      !gathered_.Waits(requested_.size(), in_flight_.size(), turn.now_nanos)) {
+    return false;
+  }
+  turn.WakeAt(gathered_.wait_ends());
+  return true;
+}
+
+absl::StatusOr<raft::LogPosition> WriteQueue::ProposeWrites(
+    const std::vector<Operation>& writes, bool reads_for_all, kv::Millis now) {
+  std::vector<kv::Command> commands;
+  commands.reserve(writes.size());
+  const uint64_t wall = replica_.clock->WallMillis();
+  const bool owners = SessionsHaveOwners();
+  for (const Operation& operation : writes) {
+    kv::Command& command =
+        commands.emplace_back(kv::CommandOf(operation, versions_.Next(wall)));
+    if (kv::IsTimed(command.op)) [[unlikely]] {
+      command.now = now;
+      command.weight = operation.weight;
+      if (operation.sets_expiry || operation.options.Has(kv::Option::kTtl)) {
+        expiry_.Expect(replica_.core->last_index() + commands.size());
+      }
+    }
+    if (!owners) continue;
+    if (command.op == kv::Op::kOpenSession) {
+      command.caller = operation.session_caller;
+      command.sessions_from = session_numbers_.From(
+          replica_.core->term(), replica_.machine->last_session_number(),
+          replica_.random);
+    } else if (kv::TakesSession(command.op) && command.session != 0) {
+      command.caller = operation.session_caller;
+    }
+  }
+  const auto end = [this] {
+    return raft::LogPosition{replica_.core->term(),
+                             replica_.core->last_index()};
+  };
+  std::vector<kv::Value> attached;
+  if (reads_for_all) {
+    attached =
+        old_values_.Attach(*replica_.machine, end(), absl::MakeSpan(commands));
+  }
+  std::vector<raft::Payload> payloads;
+  payloads.reserve(commands.size());
+  for (const kv::Command& command : commands) {
+    payloads.push_back(raft::MakePayload(kv::EncodeCommand(command)));
+  }
+  auto position = replica_.core->Propose(std::move(payloads));
+  if (position.ok() && kv::IsTimed(commands.front().op)) expiry_.OnStamped(now);
+  if (reads_for_all && position.ok()) old_values_.Proposed(end());
+  return position;
+}
+
+// While the log is busy, requests wait for those that come meanwhile: one
+// message to each follower, one log write there and one here serve them all.
+// They would have had to wait for the log anyway. And while many are in flight
+// a batch waits to be worth its while.
+void WriteQueue::Propose(Turn& turn) {
+  if (requested_.empty()) return;
+  const bool paused = pause_ends_nanos_ && replica_.core->IsLeader() &&
+                      (turn.now_nanos < *pause_ends_nanos_ ||
+                       KV739_PLANTED(B4_pause_never_ends));
+  if (paused) NoteWait(Phase::kBackup, turn.now_nanos);
+  if (!paused && MayGather(turn)) {
+    if (turn.log_busy) NoteWait(Phase::kDisk, turn.now_nanos);
+    return;
+  }
+  const bool timed = timed_writes_wait_ || expiry_.AnyKeyMayExpire();
+  if (timed && replica_.core->IsLeader() && !replica_.Ready()) return;
+  const bool reads_for_all = turn.reads_go_to_files &&
+                             replica_.core->IsLeader() &&
+                             replica_.maps->Get()->feature_level >= 1;
+  std::vector<Operation> writes =
+      paused ? requested_.TakeIf(PassesPause)
+             : requested_.Take(reads_for_all ? turn.keys_each : SIZE_MAX);
+  if (paused) [[unlikely]] {
+    if (!requested_.empty() && !KV739_PLANTED(B4_pause_never_ends)) {
+      turn.WakeAt(*pause_ends_nanos_);
+    }
+    if (writes.empty()) return;
+  } else {
+    pause_ends_nanos_.reset();
+  }
+  if (!paused && !requested_.empty()) {
+    turn.cut_short = true;
+    std::erase_if(writes,
+                  [&](Operation& write) { return turn.RefuseIfLate(write); });
+    if (writes.empty()) return;
+  }
+  replica_.RefuseOutdated(&writes, turn);
+  if (writes.empty()) return;
+  timed_writes_wait_ = timed_writes_wait_ && !requested_.empty();
+  const kv::Millis now =
+      timed ? replica_.Now(replica_.clock->MonotonicNanos()) : 0;
+  if (timed && expiry_.NeedsTick(writes.front(), now)) {
+    KV739_PROBE(server_ticks_before_a_write);
+    Operation& tick = *writes.emplace(writes.begin());
+    tick.action = kv::Action::kControl;
+    tick.value = kv::EncodeControl(kv::Tick());
+    replica_.own->Adopt(&tick, nullptr);
+  }
+  turn.stats->proposals_per_turn.Observe(writes.size());
+  const auto position = ProposeWrites(writes, reads_for_all, now);
+  if (!position.ok()) {
+    const absl::Status& status = position.status();
+    const kv::Code code = absl::IsResourceExhausted(status)
+                              ? kv::Code::kOverloaded
+                              : kv::Code::kUnavailable;
+    for (Operation& operation : writes) {
+      turn.Answer(operation,
+                  absl::IsFailedPrecondition(status)
+                      ? replica_.NotLeader(operation)
+                      : replica_.Refusal(operation, code,
+                                         std::string(status.message())));
+    }
+    return;
+  }
+  raft::LogPosition at = *position;
+  for (Operation& operation : writes) {
+    operation.Enter(wait_, wait_since_nanos_);
+    operation.Enter(Phase::kDisk, turn.now_nanos);
+    const uint32_t paced_bytes = LargeWrites::BytesOf(operation);
+    large_.Proposed(paced_bytes);
+    in_flight_.push_back(InFlight{
+        at, kv::Label::Of(operation), operation.tag, operation.start_nanos,
+        operation.deadline_nanos, operation.session != 0, paced_bytes,
+        std::move(operation.sink), std::move(operation.key),
+        static_cast<uint32_t>(operation.payload().size()), operation.timeline});
+    ++at.index;
+  }
+  if (requested_.empty()) NoteWait(Phase::kQueue, turn.now_nanos);
+  gathered_.Proposed(writes.size(), turn.now_nanos);
+}
+
+absl::StatusOr<raft::LogPosition> WriteQueue::ProposeNow(kv::Command command) {
+  replica_.loop->CheckOwner();
+  command.stamp = versions_.Next(replica_.clock->WallMillis());
+  if (kv::IsTimed(command.op)) {
+    command.now = replica_.Now(replica_.loop->turn().now_nanos);
+  }
+  std::vector<raft::Payload> commands;
+  commands.push_back(raft::MakePayload(kv::EncodeCommand(command)));
+  return replica_.core->Propose(std::move(commands));
+}
+
+}  // namespace kv739::server

@@ -1,0 +1,170 @@
+// A leader's writes, from their arrival to their results. On arrival a write
+// passes the gates of first sessions, expiry, the tasks and large values;
+// before it is proposed, those of backup pauses, batching and expiry. A gate
+// passes, holds or rejects it.
+#ifndef KV739_SERVER_REPLICA_WRITE_QUEUE_H_
+#define KV739_SERVER_REPLICA_WRITE_QUEUE_H_
+
+#include <algorithm>
+#include <cstdint>
+#include <deque>
+#include <memory>
+#include <optional>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "kv/hybrid_clock.h"
+#include "server/replica/expiry_gate.h"
+#include "server/replica/large_writes.h"
+#include "server/replica/old_values.h"
+#include "server/replica/operation_queue.h"
+#include "server/replica/replica_context.h"
+#include "server/replica/session_numbers.h"
+#include "server/replica/write_gathering.h"
+
+namespace kv739::server {
+
+// The gate of a task. It is asked only after WriteQueue::AddGate().
+class WriteGate {
+ public:
+  // True: it has taken the write, and has rejected it or holds it.
+  virtual bool Intercept(Operation* write) = 0;
+  // Before each turn proposes: passes on the writes that may proceed, or `all`.
+  // False removes the gate.
+  virtual bool Release(bool /*all*/) { return true; }
+  // A released write is not intercepted again, so the gates that only reject
+  // come first. The others keep the replica from resting.
+  virtual bool MayHold() const { return true; }
+
+ protected:
+  ~WriteGate() = default;
+};
+
+class WriteQueue {
+ public:
+  explicit WriteQueue(ReplicaContext* replica)
+      : replica_(*replica),
+        expiry_(replica),
+        gathered_(replica->options.gather_from) {
+    ObserveVersions();
+  }
+
+  // ---- for the replica ----
+  void Add(Operation&& write, Turn& turn);
+  // Those that need not wait any longer; they must arrive again.
+  std::vector<Operation> TakeFirstSessions() {
+    if (first_sessions_.empty() || HoldsFirstSession()) return {};
+    return std::exchange(first_sessions_, {});
+  }
+  void ReleaseHeld(bool all);
+  // Enqueues those that fit the window, or `all`. True if there were any.
+  bool ReleaseLarge(bool all, Turn& turn);
+  void Propose(Turn& turn);
+
+  void OnElected() {
+    leads_since_ = replica_.ticks;
+    ObserveVersions();
+  }
+  void OnDeposed(Turn& turn);
+  void ObserveVersions() {
+    versions_.Observe(replica_.machine->last_version());
+  }
+  void OnPersisted(raft::Index index, const Turn& turn);
+  void OnCommitted(raft::Index index, const Turn& turn) {
+    EnterPhase(Phase::kApply, index, &committed_to_, turn.now_nanos);
+  }
+  void AnswerApplied(const raft::Entry& entry, kv::ApplyResult result,
+                     Turn& turn);
+  void OnBatchAnswered(const Turn& turn) { gathered_.Answered(turn.now_nanos); }
+  // The outcome of the writes in flight up to `index` will not be known.
+  void FailUpTo(raft::Index index, Turn& turn);
+  void RejectWaiting(const std::string& why, Turn& turn);
+
+  bool idle() const;
+  bool has_unproposed() const { return !requested_.empty(); }
+  size_t in_flight() const { return in_flight_.size(); }
+  size_t size() const { return in_flight_.size() + requested_.size(); }
+  uint64_t writes_since_oldest_large() const {
+    return large_.writes_since_oldest();
+  }
+
+  // ---- for tasks ----
+  void AddGate(WriteGate* gate);
+  void RemoveGate(WriteGate* gate) { std::erase(gates_, gate); }
+  void Readmit(Operation write);    // that a gate has held
+  void Enqueue(Operation&& write);  // past all gates of its arrival
+  // Past all gates, and without a result.
+  absl::StatusOr<raft::LogPosition> ProposeNow(kv::Command command);
+  ExpiryGate& expiry() { return expiry_; }
+
+  // Until then, or until Resume(), it proposes no write but kv::Finish.
+  void Pause(uint64_t until_nanos) { pause_ends_nanos_ = until_nanos; }
+  void Resume() {
+    pause_ends_nanos_.reset();
+    replica_.tasks_requested = true;
+  }
+  // No other write was proposed since Pause(), even if its time is over.
+  bool paused() const { return pause_ends_nanos_.has_value(); }
+
+ private:
+  struct InFlight {
+    raft::LogPosition position;
+    kv::Label label;
+    uint64_t tag;
+    uint64_t start_nanos;
+    uint64_t deadline_nanos;
+    bool of_session;
+    uint32_t paced_bytes;  // LargeWrites::BytesOf()
+    std::shared_ptr<ReplySink> sink;
+    // For the log of slow requests.
+    std::string key;
+    uint32_t value_bytes;
+    Timeline timeline;
+  };
+
+  // Whether commands name their caller, and sessions get random numbers.
+  bool SessionsHaveOwners() const;
+  // A new cluster opens no session until they do, if that is soon.
+  bool HoldsFirstSession() const;
+  void Admit(Operation&& write);
+  bool MayGather(Turn& turn);
+  absl::StatusOr<raft::LogPosition> ProposeWrites(
+      const std::vector<Operation>& writes, bool reads_for_all, kv::Millis now);
+  Operation TakeInFlight();
+  // Moves the writes in flight up to `last` on to `phase`. `*reached` is how
+  // far that has been done before.
+  void EnterPhase(Phase phase, raft::Index last, raft::Index* reached,
+                  uint64_t now_nanos);
+  // Notes what keeps requested_ from being proposed.
+  void NoteWait(Phase phase, uint64_t now_nanos) {
+    if (std::exchange(wait_, phase) != phase) wait_since_nanos_ = now_nanos;
+  }
+
+  ReplicaContext& replica_;
+  std::vector<Operation> first_sessions_;  // while HoldsFirstSession()
+  uint64_t leads_since_ = 0;               // in ticks
+  ExpiryGate expiry_;
+  std::vector<WriteGate*> gates_;  // normally none
+  LargeWrites large_;
+
+  // Of this turn, and of those before it while they gather.
+  OperationQueue requested_;
+  bool timed_writes_wait_ = false;  // among them
+  std::optional<uint64_t> pause_ends_nanos_;
+  WriteGathering gathered_;
+  kv::HybridClock versions_;
+  OldValues old_values_;
+  SessionNumbers session_numbers_;
+  std::deque<InFlight> in_flight_;  // by index
+
+  // For the log of slow requests.
+  Phase wait_ = Phase::kQueue;
+  uint64_t wait_since_nanos_ = 0;
+  raft::Index synced_to_;
+  raft::Index committed_to_;
+};
+
+}  // namespace kv739::server
+
+#endif  // KV739_SERVER_REPLICA_WRITE_QUEUE_H_
