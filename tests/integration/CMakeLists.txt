@@ -122,7 +122,17 @@ foreach(case Alone Compatibility Growth)
 endforeach()
 set_tests_properties(single_server_growth PROPERTIES LABELS "integration;long")
 
-foreach(name namespaces hashes)
+# The adapters of interfaces.py for C and C++.
+add_executable(interface_program_c interface_program.c)
+add_executable(interface_program_cpp interface_program.cc)
+foreach(program interface_program_c interface_program_cpp)
+  target_compile_options(${program} PRIVATE -O0 -Wall -Wextra -Wpedantic -Werror)
+  target_include_directories(${program} PRIVATE ${PROJECT_SOURCE_DIR})
+  target_link_libraries(${program} PRIVATE 739kv)
+  add_dependencies(kv739_cluster_tests ${program})
+endforeach()
+
+foreach(name namespaces hashes interfaces)
   add_test(NAME ${name}_test
     COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/${name}.py --build ${PROJECT_BINARY_DIR})
   set_tests_properties(${name}_test PROPERTIES LABELS integration TIMEOUT 300
