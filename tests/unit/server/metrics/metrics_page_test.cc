@@ -1,5 +1,5 @@
-// docs/operating/metrics.md against the program and against config/alerts.yml:
-// what one of them has, the other has too.
+// docs/operating/metrics.md against the program, and the runbooks against
+// config/alerts.yml: what one of them has, the other has too.
 #include <arpa/inet.h>
 #include <gtest/gtest.h>
 #include <netinet/in.h>
@@ -87,25 +87,23 @@ std::string FullScrape() {
   return server.ok() ? Scrape((*server)->port()) : "";
 }
 
-// Family -> its type and labels, as a line of the page has them.
-using Families = std::map<std::string, std::string>;
-
-std::string Columns(const std::string& type, const std::string& labels) {
-  return absl::StrCat(type, " | ", labels, labels.empty() ? "|" : " |");
-}
-
-Families OfProgram() {
+// Each as the page writes it: name, or name{label,label}.
+std::set<std::string> FamiliesOfProgram() {
   static const std::regex label("([a-z_]+)=\"");
-  std::map<std::string, std::string> types;
   std::map<std::string, std::set<std::string>> labels;
   std::string family;
+  std::string described;
   const std::string scrape = FullScrape();
   for (const absl::string_view view : absl::StrSplit(scrape, '\n')) {
     const std::string line(view);
     const std::vector<std::string> words = absl::StrSplit(line, ' ');
-    if (words.size() == 4 && words[1] == "TYPE") {
+    if (words.size() >= 4 && words[1] == "HELP") {
+      described = words[2];
+    } else if (words.size() == 4 && words[1] == "TYPE") {
       family = words[2];
-      types[family] = words[3];
+      labels.try_emplace(family);
+      // The page leaves the meaning to the help text.
+      EXPECT_EQ(described, family) << family << " has no help text";
     } else if (!family.empty() && line.find('#') != 0) {
       for (std::sregex_iterator it(line.begin(), line.end(), label), end;
            it != end; ++it) {
@@ -115,51 +113,15 @@ Families OfProgram() {
       }
     }
   }
-  Families families;
-  for (const auto& [name, type] : types) {
-    families[name] = Columns(type, absl::StrJoin(labels[name], ", "));
+  std::set<std::string> families;
+  for (const auto& [name, names] : labels) {
+    const std::string list = absl::StrJoin(names, ",");
+    families.insert(list.empty() ? name : absl::StrCat(name, "{", list, "}"));
   }
   return families;
 }
 
-// Of tables with the columns metric, type, labels, meaning.
-Families OfPage() {
-  static const std::regex row(
-      R"(\| `([a-z0-9_]+)` \| ([a-z]+) \| (?:([a-z, ]+) )?\| [^|]+ \|)");
-  Families families;
-  const std::string page = ReadText(kPage);
-  for (const absl::string_view view : absl::StrSplit(page, '\n')) {
-    const std::string line(view);
-    std::smatch match;
-    if (!std::regex_match(line, match, row)) continue;
-    EXPECT_TRUE(families.emplace(match[1], Columns(match[2], match[3])).second)
-        << kPage << " has two lines for " << match[1];
-  }
-  return families;
-}
-
-TEST(MetricsPage, HasALineForEachFamilyAndNoOther) {
-  const Families program = OfProgram();
-  const Families page = OfPage();
-  EXPECT_GT(program.size(), 70u);
-  for (const auto& [name, what] : program) {
-    const auto line = page.find(name);
-    if (line == page.end()) {
-      ADD_FAILURE() << kPage << " lacks a line: | `" << name << "` | " << what
-                    << " meaning |";
-    } else {
-      EXPECT_EQ(line->second, what) << kPage << ", type and labels of " << name;
-    }
-  }
-  for (const auto& [name, what] : page) {
-    EXPECT_TRUE(program.contains(name))
-        << kPage << " has a line for " << name
-        << ", which the program does not export";
-  }
-}
-
-std::set<std::string> Matches(const std::string& path, const char* pattern) {
-  const std::string text = ReadText(path);
+std::set<std::string> Matches(const std::string& text, const char* pattern) {
   const std::regex regex(pattern);
   std::set<std::string> found;
   for (std::sregex_iterator it(text.begin(), text.end(), regex), end; it != end;
@@ -169,10 +131,28 @@ std::set<std::string> Matches(const std::string& path, const char* pattern) {
   return found;
 }
 
-TEST(MetricsPage, HasALineForEachAlertAndNoOther) {
-  const auto alerts = Matches("config/alerts.yml", "- alert: (\\w+)");
+TEST(MetricsPage, ListsEachFamilyAndNoOther) {
+  const std::string text = ReadText(kPage);
+  const size_t start = text.find("\n## All metrics\n");
+  ASSERT_NE(start, std::string::npos);
+  const auto page =
+      Matches(text.substr(start), "`([a-z0-9_]+(?:\\{[a-z_,]+\\})?)`");
+  const auto program = FamiliesOfProgram();
+  EXPECT_GT(program.size(), 70u);
+  for (const std::string& family : program) {
+    EXPECT_TRUE(page.contains(family)) << kPage << " lacks `" << family << "`";
+  }
+  for (const std::string& family : page) {
+    EXPECT_TRUE(program.contains(family))
+        << kPage << " lists " << family << ", which is not exported";
+  }
+}
+
+TEST(MetricsPage, RunbooksAndAlertsMatch) {
+  const auto alerts = Matches(ReadText("config/alerts.yml"), "- alert: (\\w+)");
   EXPECT_GT(alerts.size(), 5u);
-  EXPECT_EQ(Matches(kPage, "\\| `(Kv739\\w+)` \\|"), alerts);
+  EXPECT_EQ(Matches(ReadText("docs/operating/runbooks.md"), "## (Kv739\\w+)"),
+            alerts);
 }
 
 }  // namespace
