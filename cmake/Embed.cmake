@@ -1,4 +1,4 @@
-# cmake -DOUTPUT=SOURCE -DOPENAPI=FILE -DCONSOLE=DIRECTORY -DFILES="FILE;..." -P Embed.cmake
+# cmake -DOUTPUT=SOURCE -DSCHEMAS=FILE -DCONSOLE=DIRECTORY -DFILES="FILE;..." -P Embed.cmake
 # writes the definitions for server/frontend/http/assets.h. FILES are text files in CONSOLE.
 set(type.html text/html)
 set(type.css text/css)
@@ -15,12 +15,12 @@ foreach(file IN LISTS FILES)
     "      {\"/${path}\", \"${type${extension}}; charset=utf-8\", R\"embedded(${text})embedded\"},\n")
 endforeach()
 
-file(READ "${OPENAPI}" openapi)
+file(READ "${SCHEMAS}" schemas)
 file(WRITE "${OUTPUT}" "#include \"server/frontend/http/assets.h\"
 
 namespace kv739::gateway {
 
-const absl::string_view kOpenApi = R\"embedded(${openapi})embedded\";
+const absl::string_view kSchemas = R\"embedded(${schemas})embedded\";
 
 absl::Span<const ConsoleFile> ConsoleFiles() {
   static const ConsoleFile kFiles[] = {

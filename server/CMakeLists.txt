@@ -55,10 +55,10 @@ file(GLOB_RECURSE console_files CONFIGURE_DEPENDS ${gateway}/console/*.html ${ga
   ${gateway}/console/*.js ${gateway}/console/*.svg)
 set(assets ${CMAKE_CURRENT_BINARY_DIR}/gateway_assets.cc)
 add_custom_command(OUTPUT ${assets}
-  COMMAND ${CMAKE_COMMAND} -DOUTPUT=${assets} -DOPENAPI=${gateway}/openapi.json
+  COMMAND ${CMAKE_COMMAND} -DOUTPUT=${assets} -DSCHEMAS=${gateway}/schemas.json
           -DCONSOLE=${gateway}/console "-DFILES=${console_files}"
           -P ${PROJECT_SOURCE_DIR}/cmake/Embed.cmake
-  DEPENDS ${gateway}/openapi.json ${console_files} ${PROJECT_SOURCE_DIR}/cmake/Embed.cmake VERBATIM)
+  DEPENDS ${gateway}/schemas.json ${console_files} ${PROJECT_SOURCE_DIR}/cmake/Embed.cmake VERBATIM)
 file(GLOB gateway_sources CONFIGURE_DEPENDS frontend/http/*.cc frontend/http/*/*.cc)
 kv739_library(kv739_gateway ${gateway_sources})
 kv739_unity(kv739_gateway MERGE ALL)

@@ -93,15 +93,6 @@ std::vector<kv::Option> NumberOptions(kv::OptionMask mask) {
   return options;
 }
 
-std::vector<absl::string_view> NamesOf(const std::vector<kv::Option>& options) {
-  std::vector<absl::string_view> names;
-  names.reserve(options.size());
-  for (const kv::Option option : options) {
-    names.emplace_back(kv::Describe(option).name);
-  }
-  return names;
-}
-
 absl::Status SetOption(kv::Option option, absl::string_view digits,
                        kv::Options* options) {
   const kv::OptionRow row = kv::Describe(option);
@@ -140,8 +131,10 @@ absl::Status ReadOptions(const nlohmann::ordered_json& object, kv::Step* step) {
 absl::Status ParseOperation(const nlohmann::ordered_json& json,
                             kv::Step* step) {
   static const auto* const fields = [] {
-    auto* all = new std::vector(NamesOf(NumberOptions(~kv::OptionMask{0})));
-    all->insert(all->begin(), {"op", "key", "value"});
+    auto* all = new std::vector<absl::string_view>{"op", "key", "value"};
+    for (const kv::Option option : NumberOptions(~kv::OptionMask{0})) {
+      all->emplace_back(kv::Describe(option).name);
+    }
     all->insert(all->end(), {"ttl", "hash", "keep_ttl", "renew_ttl"});
     return all;
   }();

@@ -23,7 +23,6 @@ absl::Status SetTtl(absl::string_view text, kv::Step* step);
 
 // The options in `mask` that have a number. Flags are written in other ways.
 std::vector<kv::Option> NumberOptions(kv::OptionMask mask);
-std::vector<absl::string_view> NamesOf(const std::vector<kv::Option>& options);
 absl::Status SetOption(kv::Option option, absl::string_view digits,
                        kv::Options* options);
 // Sets each option that is a field of `object`, and "ttl".

@@ -8,7 +8,7 @@
 
 namespace kv739::gateway {
 
-extern const absl::string_view kOpenApi;  // openapi.json
+extern const absl::string_view kSchemas;  // schemas.json
 
 struct ConsoleFile {
   const char* path;  // in URLs: "/" for index.html, "/views/keys.js"

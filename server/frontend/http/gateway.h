@@ -8,7 +8,6 @@
 #include <functional>
 #include <memory>
 #include <string>
-#include <tuple>
 #include <vector>
 
 #include "kv/cluster/cluster_map.h"
@@ -44,15 +43,7 @@ struct GatewayParts {
   server::ReadinessSources health;
 };
 
-// As /openapi.json writes them: "/v1/kv/{key}".
-struct RouteName {
-  std::string method;
-  std::string path;
-  bool operator==(const RouteName&) const = default;
-  bool operator<(const RouteName& other) const {
-    return std::tie(path, method) < std::tie(other.path, other.method);
-  }
-};
+struct Services;
 
 class Gateway {
  public:
@@ -64,13 +55,11 @@ class Gateway {
 
   // Before Start() of `server`.
   void AddRoutes(http::Server* server) const;
-  std::vector<RouteName> Routes() const;
   // Ends the admin requests that wait, and rejects later ones.
   void Stop();
 
  private:
-  class Impl;
-  const std::unique_ptr<Impl> impl_;
+  const std::unique_ptr<Services> services_;
 };
 
 }  // namespace kv739::gateway

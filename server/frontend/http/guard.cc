@@ -94,6 +94,7 @@ std::optional<http::Response> Guard::Refuse(const http::Request& request,
 
 std::optional<http::Response> Guard::Judge(const http::Request& request,
                                            Access access) const {
+  if (access == Access::kProbe) return std::nullopt;
   if (!rules_.addresses.Contains(request.local)) {
     return http::Error(
         403, "metrics_only",
@@ -109,7 +110,7 @@ std::optional<http::Response> Guard::Judge(const http::Request& request,
         "use the server's address or its name in the cluster file, or add this "
         "name to http.name");
   }
-  if (access == Access::kAnybody) return std::nullopt;
+  if (IsPublic(access)) return std::nullopt;
   const absl::Status has_role =
       access == Access::kKnown || access == Access::kWrite
           ? rules_.access->CheckKnown(request.caller)

@@ -34,14 +34,18 @@ struct GuardRules {
 class Guard {
  public:
   enum class Access {
-    kAnybody,  // what is no secret
-    kKnown,    // whoever has any role
-    kRead,     // of all keys
+    kProbe,     // with any host name, and at any address
+    kAnybody,   // what is no secret
+    kOptional,  // anybody; the handler reads the credentials
+    kKnown,     // whoever has any role
+    kRead,      // of all keys
     // A write of keys. The dispatcher checks the role, as it does for reads of
     // keys, whose routes need kKnown.
     kWrite,
     kAdmin,  // also a write, unless the method is GET
   };
+
+  static bool IsPublic(Access access) { return access < Access::kKnown; }
 
   explicit Guard(GuardRules rules);
 

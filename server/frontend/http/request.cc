@@ -3,11 +3,11 @@
 #include <algorithm>
 #include <utility>
 
+#include "absl/algorithm/container.h"
 #include "absl/strings/ascii.h"
 #include "absl/strings/escaping.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
-#include "absl/strings/str_join.h"
 #include "absl/strings/str_replace.h"
 #include "absl/strings/str_split.h"
 #include "kv/base/percent_encoding.h"
@@ -38,6 +38,40 @@ VersionMatch ParseVersionMatch(const std::string* header, bool weak_matches) {
   return match;
 }
 
+bool IsTrue(absl::string_view flag) {
+  return flag.empty() || flag == "true" || flag == "1";
+}
+
+absl::Status CheckParameter(absl::string_view name, absl::string_view value,
+                            const std::vector<Parameter>& known) {
+  const auto row = absl::c_find_if(known, [name](const Parameter& parameter) {
+    return parameter.in == Parameter::In::kQuery && parameter.name == name;
+  });
+  if (row == known.end()) {
+    std::string names;
+    for (const Parameter& other : known) {
+      if (other.in != Parameter::In::kQuery) continue;
+      absl::StrAppend(&names, names.empty() ? "valid parameters: " : ", ",
+                      other.name);
+    }
+    return Wrong(absl::StrCat(
+        "unknown parameter '", name, "'; ",
+        names.empty() ? "this path accepts no parameters" : names));
+  }
+  if (row->type == Parameter::Type::kFlag && !IsTrue(value) &&
+      value != "false" && value != "0") {
+    return Wrong(
+        absl::StrCat(name, " is '", value, "'; it must be true or false"));
+  }
+  uint64_t count = 0;
+  if (row->type == Parameter::Type::kCount &&
+      (!ParseDigits(value, &count) || count < 1 || count > row->max)) {
+    return Wrong(absl::StrCat(name, " is '", value,
+                              "'; it must be between 1 and ", row->max));
+  }
+  return absl::OkStatus();
+}
+
 }  // namespace
 
 absl::StatusOr<std::string> PercentDecode(absl::string_view text, Part part) {
@@ -53,18 +87,12 @@ absl::StatusOr<std::string> PercentDecode(absl::string_view text, Part part) {
       "literal % as %25");
 }
 
-absl::StatusOr<std::string> KeyInPath(absl::string_view path,
-                                      absl::string_view beginning) {
-  path.remove_prefix(std::min(beginning.size(), path.size()));
-  return PercentDecode(path, Part::kPath);
-}
-
 kv::Request KeyRequest(kv::Action action, std::string key, std::string value) {
   return {{action, std::move(key), std::move(value)}};
 }
 
 absl::StatusOr<Parameters> Parameters::Parse(
-    absl::string_view query, const std::vector<absl::string_view>& known) {
+    absl::string_view query, const std::vector<Parameter>& known) {
   Parameters parameters;
   for (const absl::string_view pair :
        absl::StrSplit(query, '&', absl::SkipEmpty())) {
@@ -74,15 +102,16 @@ absl::StatusOr<Parameters> Parameters::Parse(
     auto value = PercentDecode(halves.second, Part::kQuery);
     if (!name.ok()) return name.status();
     if (!value.ok()) return value.status();
-    if (std::find(known.begin(), known.end(), *name) == known.end()) {
-      return Wrong(absl::StrCat(
-          "unknown parameter '", *name, "'; ",
-          known.empty() ? "this path accepts no parameters"
-                        : absl::StrCat("valid parameters: ",
-                                       absl::StrJoin(known, ", "))));
-    }
+    absl::Status status = CheckParameter(*name, *value, known);
+    if (!status.ok()) return status;
     if (!parameters.values_.emplace(*name, *std::move(value)).second) {
       return Wrong(absl::StrCat("parameter '", *name, "' is given twice"));
+    }
+  }
+  for (const Parameter& row : known) {
+    if (row.required && row.in == Parameter::In::kQuery &&
+        parameters.Find(std::string(row.name)) == nullptr) {
+      return Wrong(absl::StrCat("the parameter '", row.name, "' is missing"));
     }
   }
   return parameters;
@@ -98,28 +127,19 @@ absl::string_view Parameters::Text(const std::string& name) const {
   return value == nullptr ? absl::string_view() : *value;
 }
 
-absl::StatusOr<bool> Parameters::Flag(const std::string& name) const {
+bool Parameters::Flag(const std::string& name) const {
   const std::string* const value = Find(name);
-  if (value == nullptr || *value == "false" || *value == "0") return false;
-  if (value->empty() || *value == "true" || *value == "1") return true;
-  return Wrong(
-      absl::StrCat(name, " is '", *value, "'; it must be true or ", "false"));
+  return value != nullptr && IsTrue(*value);
 }
 
-absl::StatusOr<size_t> Parameters::Count(const std::string& name,
-                                         size_t left_out, size_t max) const {
-  const std::string* const value = Find(name);
-  if (value == nullptr) return left_out;
-  uint64_t number = 0;
-  if (ParseDigits(*value, &number) && number >= 1 && number <= max) {
-    return number;
-  }
-  return Wrong(
-      absl::StrCat(name, " is '", *value, "'; it must be between 1 and ", max));
+std::optional<size_t> Parameters::Count(const std::string& name) const {
+  uint64_t count = 0;
+  if (!ParseDigits(Text(name), &count)) return std::nullopt;
+  return count;
 }
 
-absl::Status ReadTtl(const http::Request& request, const Parameters& parameters,
-                     kv::Step* write) {
+absl::Status ReadTtl(const RouteRequest& request, kv::Step* write) {
+  const Parameters& parameters = request.parameters;
   absl::Status status;
   if (const std::string* const digits = parameters.Find("ttl_ms")) {
     status = SetOption(kv::Option::kTtl, *digits, &write->options);
@@ -134,17 +154,6 @@ absl::Status ReadTtl(const http::Request& request, const Parameters& parameters,
     return Wrong("touch needs a time to live such as ?ttl=30s, or ?ttl=off");
   }
   return status;
-}
-
-absl::Status RejectTtlParameter(absl::string_view query) {
-  for (const absl::string_view pair : absl::StrSplit(query, '&')) {
-    const absl::string_view name = pair.substr(0, pair.find('='));
-    if (name != "ttl" && name != "ttl_ms") continue;
-    return Wrong(
-        "this route does not take a time to live in the URL; use "
-        "PUT /v1/kv/{key}, or the field ttl of an operation in a batch");
-  }
-  return absl::OkStatus();
 }
 
 bool VersionMatch::Matches(uint64_t version) const {

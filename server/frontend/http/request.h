@@ -25,37 +25,63 @@ using Json = nlohmann::ordered_json;
 enum class Part { kPath, kQuery };
 absl::StatusOr<std::string> PercentDecode(absl::string_view text, Part part);
 
-// What stands behind `beginning` in the path, decoded; it may have slashes.
-absl::StatusOr<std::string> KeyInPath(absl::string_view path,
-                                      absl::string_view beginning);
 kv::Request KeyRequest(kv::Action action, std::string key,
                        std::string value = "");
+
+// Something that a request may carry outside its body, or a response header.
+struct Parameter {
+  // Parameters::Parse() checks flags and counts, and handlers the other types.
+  enum class Type : uint8_t {
+    kText,
+    kFlag,   // "true", "1" or nothing after the name; "false" or "0"
+    kCount,  // from 1 to `max`
+    kUnsigned,
+    kSigned,
+    kValueType,
+  };
+  enum class In : uint8_t { kQuery, kHeader, kPath };
+
+  absl::string_view name;
+  const char* description = nullptr;
+  Type type = Type::kText;
+  uint64_t max = 0;
+  In in = In::kQuery;
+  bool required = false;
+};
 
 // The parameters of a query. One that is not among `known`, or stands there
 // twice, is an error: nothing that was asked for is left out silently.
 class Parameters {
  public:
-  static absl::StatusOr<Parameters> Parse(
-      absl::string_view query, const std::vector<absl::string_view>& known);
+  static absl::StatusOr<Parameters> Parse(absl::string_view query,
+                                          const std::vector<Parameter>& known);
 
   const std::string* Find(const std::string& name) const;
   absl::string_view Text(const std::string& name) const;  // "" if left out
-  // "true", "1" or nothing behind the name; "false", "0" or left out.
-  absl::StatusOr<bool> Flag(const std::string& name) const;
-  // From 1 to `max`.
-  absl::StatusOr<size_t> Count(const std::string& name, size_t left_out,
-                               size_t max) const;
+  bool Flag(const std::string& name) const;               // false if left out
+  std::optional<size_t> Count(const std::string& name) const;
 
  private:
   std::map<std::string, std::string> values_;
 };
 
+// A request that has passed the checks of its route.
+struct RouteRequest : http::Request {
+  // The {parameter} at the end of the route's path, or "".
+  absl::string_view Tail() const {
+    return absl::string_view(path).substr(tail_at);
+  }
+  absl::StatusOr<std::string> DecodedTail() const {
+    return PercentDecode(Tail(), Part::kPath);
+  }
+
+  Parameters parameters;
+  size_t tail_at = 0;
+};
+
 // Sets the time to live that the parameter `ttl` or `ttl_ms`, or the header
 // KV739-TTL, gives to a write.
-absl::Status ReadTtl(const http::Request& request, const Parameters& parameters,
-                     kv::Step* write);
-// For the routes that ignore their query.
-absl::Status RejectTtlParameter(absl::string_view query);
+absl::Status ReadTtl(const RouteRequest& request, kv::Step* write);
 
 // Of If-Match or If-None-Match.
 struct VersionMatch {

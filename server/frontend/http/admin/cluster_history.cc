@@ -18,20 +18,7 @@ namespace {
 constexpr int64_t kHistoryIntervalMs = HistoryTable::kIntervalMs;
 // Asked for again, so that the intervals which were open become complete.
 constexpr int64_t kHistoryOverlapMs = 3 * kHistoryIntervalMs;
-// A caller that was away for more than an hour gets the hour.
-constexpr size_t kMostHistorySeconds = 1'000'000'000;
 constexpr int kHistoryRefreshed = 204;
-
-absl::StatusOr<HistoryTable::Query> ParseHistoryQuery(absl::string_view text) {
-  const auto parameters = Parameters::Parse(text, {"seconds", "server"});
-  if (!parameters.ok()) return parameters.status();
-  const auto seconds =
-      parameters->Count("seconds", kMostHistorySeconds, kMostHistorySeconds);
-  if (!seconds.ok()) return seconds.status();
-  const std::string* const server = parameters->Find("server");
-  return HistoryTable::Query{static_cast<int64_t>(*seconds) * 1000,
-                             server == nullptr ? "" : *server};
-}
 
 }  // namespace
 
@@ -45,10 +32,12 @@ int64_t ClusterHistory::NowMillis() const {
   return origin_ms_ + absl::ToUnixMillis(server::MonotonicTime());
 }
 
-void ClusterHistory::Get(const http::Request& request, http::Reply reply) {
-  auto query = ParseHistoryQuery(request.query);
-  if (!query.ok()) return reply(BadRequest(query.status()));
-  question_.Ask([this, query = *std::move(query),
+void ClusterHistory::Get(const RouteRequest& request, http::Reply reply) {
+  const size_t seconds =
+      request.parameters.Count("seconds").value_or(kMostHistorySeconds);
+  HistoryTable::Query query = {static_cast<int64_t>(seconds) * 1000,
+                               std::string(request.parameters.Text("server"))};
+  question_.Ask([this, query = std::move(query),
                  reply = std::move(reply)](http::Response response) mutable {
     if (response.status != kHistoryRefreshed) return reply(std::move(response));
     response = Failure(kv::Failure(kv::Code::kInternal, "internal error"));

@@ -11,9 +11,13 @@
 
 #include "server/frontend/http/admin/cluster_state.h"
 #include "server/frontend/http/admin/history_table.h"
+#include "server/frontend/http/request.h"
 #include "server/http/message.h"
 
 namespace kv739::gateway {
+
+// A caller that was away for more than an hour gets the hour.
+inline constexpr size_t kMostHistorySeconds = 1'000'000'000;
 
 class ClusterHistory {
  public:
@@ -21,7 +25,7 @@ class ClusterHistory {
   explicit ClusterHistory(ClusterState* state);
   ~ClusterHistory() { Stop(); }
 
-  void Get(const http::Request& request, http::Reply reply);
+  void Get(const RouteRequest& request, http::Reply reply);
   void Stop() { question_.Stop(); }
 
  private:

@@ -4,7 +4,6 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
-#include "absl/strings/strip.h"
 #include "kv/text/text.h"
 #include "kv/text/units.h"
 #include "server/auth/prefix_visibility.h"
@@ -14,8 +13,6 @@
 
 namespace kv739::gateway {
 namespace {
-
-constexpr absl::string_view kNamespacesPath = "/v1/namespaces/";
 
 struct NamespaceNumber {
   const char* field;
@@ -54,7 +51,7 @@ absl::Status ReadNamespaceSettings(const Json& body,
 }
 
 absl::StatusOr<v1::ChangeNamespaceRequest> ParseNamespaceRequest(
-    const http::Request& request, bool with_prefix) {
+    const RouteRequest& request, bool with_prefix) {
   std::vector<absl::string_view> known = {"sorted", "max_keys", "max_bytes",
                                           "ttl_ms", "max_ttl_ms"};
   if (with_prefix) known.emplace_back("prefix");
@@ -95,18 +92,14 @@ http::Response NoSuchNamespace() {
                      "see /v1/namespaces");
 }
 
-absl::StatusOr<std::string> NamespaceInPath(const http::Request& request) {
-  const auto parameters = Parameters::Parse(request.query, {});
-  if (!parameters.ok()) return parameters.status();
-  absl::string_view rest = request.path;
-  if (!absl::ConsumePrefix(&rest, kNamespacesPath)) return std::string();
-  absl::StatusOr<std::string> name = PercentDecode(rest, Part::kPath);
+absl::StatusOr<std::string> NamespaceInPath(const RouteRequest& request) {
+  absl::StatusOr<std::string> name = request.DecodedTail();
   if (!name.ok() || IsUtf8(*name)) return name;
   return absl::InvalidArgumentError("the name of the namespace is not UTF-8");
 }
 
 absl::StatusOr<v1::AddNamespaceRequest> ParseAddNamespace(
-    const http::Request& request) {
+    const RouteRequest& request) {
   const auto parsed = ParseNamespaceRequest(request, /*with_prefix=*/true);
   if (!parsed.ok()) return parsed.status();
   v1::AddNamespaceRequest add;
@@ -115,11 +108,11 @@ absl::StatusOr<v1::AddNamespaceRequest> ParseAddNamespace(
 }
 
 absl::StatusOr<v1::ChangeNamespaceRequest> ParseChangeNamespace(
-    const http::Request& request) {
+    const RouteRequest& request) {
   return ParseNamespaceRequest(request, /*with_prefix=*/false);
 }
 
-http::Reply SelectNamespaces(const http::Request& request, http::Reply reply) {
+http::Reply SelectNamespaces(const RouteRequest& request, http::Reply reply) {
   return [name = NamespaceInPath(request), caller = request.caller,
           reply = std::move(reply)](http::Response all) mutable {
     if (!name.ok()) return reply(BadRequest(name.status()));

@@ -7,6 +7,7 @@
 
 #include "absl/status/statusor.h"
 #include "client/admin/cluster_client.h"
+#include "server/frontend/http/request.h"
 #include "server/http/message.h"
 
 namespace kv739::gateway {
@@ -14,16 +15,16 @@ namespace kv739::gateway {
 http::Response NoSuchNamespace();
 
 // Errors are INVALID_ARGUMENT.
-absl::StatusOr<std::string> NamespaceInPath(const http::Request& request);
+absl::StatusOr<std::string> NamespaceInPath(const RouteRequest& request);
 absl::StatusOr<v1::AddNamespaceRequest> ParseAddNamespace(
-    const http::Request& request);
+    const RouteRequest& request);
 absl::StatusOr<v1::ChangeNamespaceRequest> ParseChangeNamespace(
-    const http::Request& request);
+    const RouteRequest& request);
 
 // Takes the list of all namespaces, and passes on to `reply` what the request
 // asks for: the list or one of them, without the prefixes that its caller may
 // not see.
-http::Reply SelectNamespaces(const http::Request& request, http::Reply reply);
+http::Reply SelectNamespaces(const RouteRequest& request, http::Reply reply);
 
 }  // namespace kv739::gateway
 

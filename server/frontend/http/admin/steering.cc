@@ -4,7 +4,6 @@
 
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
-#include "absl/strings/strip.h"
 #include "client/admin/report/await_map.h"
 #include "client/admin/report/check_cluster.h"
 #include "client/admin/report/check_view.h"
@@ -80,7 +79,7 @@ auto NamespaceCall(const std::string& server, const Request& change) {
 
 }  // namespace
 
-void Steering::Run(const http::Request& request, Call call, http::Reply reply) {
+void Steering::Run(const RouteRequest& request, Call call, http::Reply reply) {
   const std::lock_guard lock(mutex_);
   if (stopped_) return reply(Stopping());
   if (calls_.load() >= kMaxCalls) return reply(TooManyAdminCalls());
@@ -106,7 +105,7 @@ void Steering::Run(const http::Request& request, Call call, http::Reply reply) {
   });
 }
 
-void Steering::SetBalancing(const http::Request& request, http::Reply reply) {
+void Steering::SetBalancing(const RouteRequest& request, http::Reply reply) {
   const auto body = ParseObject(request.body, {"state"});
   if (!body.ok()) return reply(BadRequest(body.status()));
   const auto state = body->find("state");
@@ -127,10 +126,9 @@ void Steering::SetBalancing(const http::Request& request, http::Reply reply) {
       std::move(reply));
 }
 
-void Steering::CancelMove(const http::Request& request, http::Reply reply) {
-  absl::string_view id = request.path;
+void Steering::CancelMove(const RouteRequest& request, http::Reply reply) {
   uint64_t move = 0;
-  if (!absl::ConsumePrefix(&id, "/v1/moves/") || !absl::SimpleAtoi(id, &move)) {
+  if (!absl::SimpleAtoi(request.Tail(), &move)) {
     return reply(BadRequest(absl::InvalidArgumentError(
         "the move id must be a number; /v1/status lists the moves")));
   }
@@ -146,23 +144,21 @@ void Steering::CancelMove(const http::Request& request, http::Reply reply) {
       std::move(reply));
 }
 
-void Steering::AddNamespace(const http::Request& request, http::Reply reply) {
+void Steering::AddNamespace(const RouteRequest& request, http::Reply reply) {
   const auto change = ParseAddNamespace(request);
   if (!change.ok()) return reply(BadRequest(change.status()));
   Run(request, NamespaceCall<v1::AddNamespaceResponse>(server_, *change),
       std::move(reply));
 }
 
-void Steering::ChangeNamespace(const http::Request& request,
-                               http::Reply reply) {
+void Steering::ChangeNamespace(const RouteRequest& request, http::Reply reply) {
   const auto change = ParseChangeNamespace(request);
   if (!change.ok()) return reply(BadRequest(change.status()));
   Run(request, NamespaceCall<v1::ChangeNamespaceResponse>(server_, *change),
       std::move(reply));
 }
 
-void Steering::RemoveNamespace(const http::Request& request,
-                               http::Reply reply) {
+void Steering::RemoveNamespace(const RouteRequest& request, http::Reply reply) {
   const absl::StatusOr<std::string> name = NamespaceInPath(request);
   if (!name.ok()) return reply(BadRequest(name.status()));
   v1::RemoveNamespaceRequest change;
@@ -171,7 +167,7 @@ void Steering::RemoveNamespace(const http::Request& request,
       std::move(reply));
 }
 
-void Steering::Check(const http::Request& request, http::Reply reply) {
+void Steering::Check(const RouteRequest& request, http::Reply reply) {
   Run(
       request,
       [end = server::MonotonicTime() + kCheckTime](admin::ClusterClient* client,

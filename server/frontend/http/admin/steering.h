@@ -13,6 +13,7 @@
 #include "client/admin/cluster_client.h"
 #include "server/base/background.h"
 #include "server/frontend/http/admin/cluster_state.h"
+#include "server/frontend/http/request.h"
 #include "server/http/message.h"
 
 namespace kv739::gateway {
@@ -25,14 +26,14 @@ class Steering {
   ~Steering() { Stop(); }
 
   // {"state": "on"} or {"state": "paused"}.
-  void SetBalancing(const http::Request& request, http::Reply reply);
+  void SetBalancing(const RouteRequest& request, http::Reply reply);
   // /v1/moves/{id}: the move is given up.
-  void CancelMove(const http::Request& request, http::Reply reply);
+  void CancelMove(const RouteRequest& request, http::Reply reply);
   // /v1/namespaces/{name}. They answer when the servers apply the change.
-  void AddNamespace(const http::Request& request, http::Reply reply);
-  void ChangeNamespace(const http::Request& request, http::Reply reply);
-  void RemoveNamespace(const http::Request& request, http::Reply reply);
-  void Check(const http::Request& request, http::Reply reply);
+  void AddNamespace(const RouteRequest& request, http::Reply reply);
+  void ChangeNamespace(const RouteRequest& request, http::Reply reply);
+  void RemoveNamespace(const RouteRequest& request, http::Reply reply);
+  void Check(const RouteRequest& request, http::Reply reply);
   // After the state has stopped, which ends what is under way.
   void Stop();
 
@@ -42,7 +43,7 @@ class Steering {
   using Call = std::function<http::Response(admin::ClusterClient*,
                                             const std::string* asker)>;
   // On a thread of its own: one after the other.
-  void Run(const http::Request& request, Call call, http::Reply reply);
+  void Run(const RouteRequest& request, Call call, http::Reply reply);
 
   const std::string server_;
   ClusterState* const state_;

@@ -40,8 +40,6 @@ void DescribeCaller(const Principal& caller, Json* json) {
 
 http::Response WhoAmI(const server::Access& access,
                       const http::Request& request) {
-  const auto parameters = Parameters::Parse(request.query, {});
-  if (!parameters.ok()) return BadRequest(parameters.status());
   const absl::StatusOr<server::Caller> found = CallerOf(access, request);
   const server::Caller caller = found.value_or(nullptr);
   const absl::Status known =

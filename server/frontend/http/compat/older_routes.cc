@@ -17,26 +17,6 @@
 namespace kv739::gateway {
 namespace {
 
-constexpr absl::string_view kTextPath = "/api/kv/";
-constexpr absl::string_view kWorkerPath = "/api/kv/worker/";
-
-absl::StatusOr<std::string> TextKey(const http::Request& request) {
-  const auto parameters = Parameters::Parse(request.query, {});
-  if (!parameters.ok()) return parameters.status();
-  return KeyInPath(request.path, kTextPath);
-}
-
-// Of ?key=...
-absl::StatusOr<std::string> QueryKey(const http::Request& request) {
-  const auto parameters = Parameters::Parse(request.query, {"key"});
-  if (!parameters.ok()) return parameters.status();
-  const std::string* const key = parameters->Find("key");
-  if (key == nullptr) {
-    return absl::InvalidArgumentError("the parameter 'key' is missing");
-  }
-  return *key;
-}
-
 std::string Stored(const Placement& placement) {
   return absl::StrCat("Stored successfully. {Synchronous Replicas: [",
                       absl::StrJoin(placement.synchronous, ", "),
@@ -56,9 +36,9 @@ http::Response SetResponse(absl::string_view key, const kv::Result& result) {
 
 }  // namespace
 
-void OlderRoutes::GetText(const http::Request& request,
+void OlderRoutes::GetText(const RouteRequest& request,
                           http::Reply reply) const {
-  const auto key = TextKey(request);
+  const auto key = request.DecodedTail();
   if (!key.ok()) return reply(BadRequest(key.status()));
   client_for_(request).Execute(
       KeyRequest(kv::Action::kGet, *key),
@@ -70,9 +50,9 @@ void OlderRoutes::GetText(const http::Request& request,
       });
 }
 
-void OlderRoutes::PutText(const http::Request& request,
+void OlderRoutes::PutText(const RouteRequest& request,
                           http::Reply reply) const {
-  auto key = TextKey(request);
+  auto key = request.DecodedTail();
   if (!key.ok()) return reply(BadRequest(key.status()));
   kv::Request set = KeyRequest(kv::Action::kPut, *key, request.body);
   set.options.Set(kv::Option::kBlind);
@@ -85,9 +65,9 @@ void OlderRoutes::PutText(const http::Request& request,
       std::move(reply));
 }
 
-void OlderRoutes::DeleteText(const http::Request& request,
+void OlderRoutes::DeleteText(const RouteRequest& request,
                              http::Reply reply) const {
-  const auto key = TextKey(request);
+  const auto key = request.DecodedTail();
   if (!key.ok()) return reply(BadRequest(key.status()));
   WriteKey(
       client_for_(request), request, KeyRequest(kv::Action::kDelete, *key),
@@ -98,10 +78,8 @@ void OlderRoutes::DeleteText(const http::Request& request,
       std::move(reply));
 }
 
-void OlderRoutes::Workers(const http::Request& request,
+void OlderRoutes::Workers(const RouteRequest& /*request*/,
                           http::Reply reply) const {
-  const auto parameters = Parameters::Parse(request.query, {});
-  if (!parameters.ok()) return reply(BadRequest(parameters.status()));
   Json json = Json::array();
   const Map map = map_();
   for (const Worker& worker : WorkersOf(*map)) {
@@ -112,23 +90,17 @@ void OlderRoutes::Workers(const http::Request& request,
   reply(JsonAnswer(json));
 }
 
-void OlderRoutes::WorkerKeys(const http::Request& request,
+void OlderRoutes::WorkerKeys(const RouteRequest& request,
                              http::Reply reply) const {
-  const auto parameters = Parameters::Parse(request.query, {"limit", "after"});
-  if (!parameters.ok()) return reply(BadRequest(parameters.status()));
-  const auto limit = parameters->Count("limit", kDefaultPage, kLargestPage);
-  if (!limit.ok()) return reply(BadRequest(limit.status()));
-  const std::string* const after = parameters->Find("after");
   PageRequest page;
   const absl::Status cursor =
-      ParseCursor(after == nullptr ? "" : *after, &page.scan);
+      ParseCursor(request.parameters.Text("after"), &page.scan);
   if (!cursor.ok()) return reply(BadRequest(cursor));
-  const absl::string_view name =
-      absl::string_view(request.path).substr(kWorkerPath.size());
+  const absl::string_view name = request.Tail();
   const Map map = map_();
   for (const Worker& worker : WorkersOf(*map)) {
     if (worker.name != name) continue;
-    page.limit = *limit;
+    page.limit = request.parameters.Count("limit").value_or(kDefaultPage);
     page.slots = SlotsOf(*map, worker);
     page.function = map->slot_function;
     page.begin = {{"worker", worker.name},
@@ -141,12 +113,11 @@ void OlderRoutes::WorkerKeys(const http::Request& request,
                     "/api/kv/workers lists them"));
 }
 
-void OlderRoutes::Get(const http::Request& request, http::Reply reply) const {
-  const auto key = QueryKey(request);
-  if (!key.ok()) return reply(BadRequest(key.status()));
+void OlderRoutes::Get(const RouteRequest& request, http::Reply reply) const {
+  const std::string key(request.parameters.Text("key"));
   client_for_(request).Execute(
-      KeyRequest(kv::Action::kGet, *key),
-      [key = *key, reply = std::move(reply)](kv::Result& result) mutable {
+      KeyRequest(kv::Action::kGet, key),
+      [key, reply = std::move(reply)](kv::Result& result) mutable {
         if (!result.ok()) return reply(Failure(result));
         if (!result.found) return reply(NoSuchKey());
         Json json = {{"key", ValueJson(key)},
@@ -159,10 +130,7 @@ void OlderRoutes::Get(const http::Request& request, http::Reply reply) const {
       KeyClient::Callback::kSlow);
 }
 
-void OlderRoutes::Set(const http::Request& request, http::Reply reply) const {
-  if (const absl::Status s = RejectTtlParameter(request.query); !s.ok()) {
-    return reply(BadRequest(s));
-  }
+void OlderRoutes::Set(const RouteRequest& request, http::Reply reply) const {
   const auto body = ParseObject(request.body, {"key", "value", "if_version"});
   if (!body.ok()) return reply(BadRequest(body.status()));
   const auto key = BytesOf(*body, "key");
@@ -187,12 +155,10 @@ void OlderRoutes::Set(const http::Request& request, http::Reply reply) const {
       std::move(reply));
 }
 
-void OlderRoutes::Delete(const http::Request& request,
-                         http::Reply reply) const {
-  const auto key = QueryKey(request);
-  if (!key.ok()) return reply(BadRequest(key.status()));
+void OlderRoutes::Delete(const RouteRequest& request, http::Reply reply) const {
+  const std::string key(request.parameters.Text("key"));
   WriteKey(
-      client_for_(request), request, KeyRequest(kv::Action::kDelete, *key),
+      client_for_(request), request, KeyRequest(kv::Action::kDelete, key),
       [](const kv::Result& result) {
         return JsonAnswer({{"existed", result.found}});
       },

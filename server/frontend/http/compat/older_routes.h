@@ -9,6 +9,7 @@
 #include "kv/cluster/cluster_map.h"
 #include "server/frontend/http/compat/workers.h"
 #include "server/frontend/http/key_client.h"
+#include "server/frontend/http/request.h"
 #include "server/http/message.h"
 
 namespace kv739::gateway {
@@ -25,19 +26,19 @@ class OlderRoutes {
         is_up_(std::move(is_up)) {}
 
   // "Value: ... (Source: w1)"
-  void GetText(const http::Request& request, http::Reply reply) const;
+  void GetText(const RouteRequest& request, http::Reply reply) const;
   // "Stored successfully. {Synchronous Replicas: [w1, w2]}, {Asynchronous
   // Replica: w3}"
-  void PutText(const http::Request& request, http::Reply reply) const;
-  void DeleteText(const http::Request& request, http::Reply reply) const;
-  void Workers(const http::Request& request, http::Reply reply) const;
-  void WorkerKeys(const http::Request& request, http::Reply reply) const;
+  void PutText(const RouteRequest& request, http::Reply reply) const;
+  void DeleteText(const RouteRequest& request, http::Reply reply) const;
+  void Workers(const RouteRequest& request, http::Reply reply) const;
+  void WorkerKeys(const RouteRequest& request, http::Reply reply) const;
 
   // {"key", "value", "version", "version_string"}
-  void Get(const http::Request& request, http::Reply reply) const;
-  void Set(const http::Request& request, http::Reply reply) const;
+  void Get(const RouteRequest& request, http::Reply reply) const;
+  void Set(const RouteRequest& request, http::Reply reply) const;
   // {"existed"}
-  void Delete(const http::Request& request, http::Reply reply) const;
+  void Delete(const RouteRequest& request, http::Reply reply) const;
 
  private:
   const ClientFor client_for_;

@@ -189,22 +189,19 @@ class FolderScan : public std::enable_shared_from_this<FolderScan> {
 }  // namespace
 
 void ListFolder(uint32_t feature_level, const KeyClient& client,
-                const http::Request& request, http::Reply reply) {
-  const auto parameters = Parameters::Parse(
-      request.query, {"prefix", "delimiter", "limit", "cursor"});
-  if (!parameters.ok()) return reply(BadRequest(parameters.status()));
-  const auto limit = parameters->Count("limit", kDefaultPage, kLargestPage);
-  if (!limit.ok()) return reply(BadRequest(limit.status()));
-  auto range = ParseRange(*parameters);
+                const RouteRequest& request, http::Reply reply) {
+  const Parameters& parameters = request.parameters;
+  auto range = ParseRange(parameters);
   if (!range.ok()) return reply(BadRequest(range.status()));
-  const std::string* const delimiter = parameters->Find("delimiter");
+  const std::string* const delimiter = parameters.Find("delimiter");
   const auto scan = std::make_shared<FolderScan>(
       client,
-      FolderListing(std::string(parameters->Text("prefix")),
-                    delimiter == nullptr ? "/" : *delimiter, *limit),
+      FolderListing(std::string(parameters.Text("prefix")),
+                    delimiter == nullptr ? "/" : *delimiter,
+                    parameters.Count("limit").value_or(kDefaultPage)),
       request.response_memory, std::move(reply));
   if (feature_level < kv::kNamespaceLevel &&
-      parameters->Text("cursor").empty()) {
+      parameters.Text("cursor").empty()) {
     return scan->ReadPage(0, "");
   }
   scan->ReadRange(*std::move(range));

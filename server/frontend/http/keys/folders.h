@@ -9,12 +9,13 @@
 #include <cstdint>
 
 #include "server/frontend/http/key_client.h"
+#include "server/frontend/http/request.h"
 #include "server/http/message.h"
 
 namespace kv739::gateway {
 
 void ListFolder(uint32_t feature_level, const KeyClient& client,
-                const http::Request& request, http::Reply reply);
+                const RouteRequest& request, http::Reply reply);
 
 }  // namespace kv739::gateway
 

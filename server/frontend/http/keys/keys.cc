@@ -15,17 +15,8 @@
 namespace kv739::gateway {
 namespace {
 
-constexpr absl::string_view kPath = "/v1/kv/";
-
-struct KeyInRoute {
-  kv::Request request;
-  bool old = false;  // the old value is wanted
-};
-
 absl::Status ReadConsistency(const Parameters& parameters, kv::Request* get) {
-  const auto stale = parameters.Flag("stale");
-  if (!stale.ok()) return stale.status();
-  get->stale = *stale;
+  get->stale = parameters.Flag("stale");
   if (parameters.Find("at_least") == nullptr) return absl::OkStatus();
   get->stale = true;
   absl::string_view digits = parameters.Text("at_least");
@@ -39,19 +30,14 @@ absl::Status ReadConsistency(const Parameters& parameters, kv::Request* get) {
       "earlier response, or 0");
 }
 
-absl::StatusOr<KeyInRoute> ParseKeyInRoute(
-    kv::Action action, const http::Request& request,
-    const std::vector<absl::string_view>& known) {
-  auto key = KeyInPath(request.path, kPath);
+absl::StatusOr<kv::Request> ParseKeyRequest(kv::Action action,
+                                            const RouteRequest& request) {
+  auto key = request.DecodedTail();
   if (!key.ok()) return key.status();
-  const auto parameters = Parameters::Parse(request.query, known);
-  if (!parameters.ok()) return parameters.status();
-  const auto old = parameters->Flag("old");
-  if (!old.ok()) return old.status();
-  KeyInRoute parsed{KeyRequest(action, *std::move(key)), *old};
+  kv::Request parsed = KeyRequest(action, *std::move(key));
   const absl::Status status =
-      parsed.request.IsWrite() ? ReadTtl(request, *parameters, &parsed.request)
-                               : ReadConsistency(*parameters, &parsed.request);
+      parsed.IsWrite() ? ReadTtl(request, &parsed)
+                       : ReadConsistency(request.parameters, &parsed);
   if (!status.ok()) return status;
   return parsed;
 }
@@ -99,49 +85,46 @@ http::Response Written(kv::Result* result, bool old, int status) {
 
 }  // namespace
 
-void GetKey(const KeyClient& client, const http::Request& request,
+void GetKey(const KeyClient& client, const RouteRequest& request,
             http::Reply reply) {
-  auto key = ParseKeyInRoute(kv::Action::kGet, request, {"stale", "at_least"});
-  if (!key.ok()) return reply(BadRequest(key.status()));
-  const bool in_session = key->request.at_least.has_value();
-  client.Execute(std::move(key->request),
-                 [reply = std::move(reply), conditions = ConditionsOf(request),
-                  in_session](kv::Result& result) mutable {
-                   http::Response response = AnswerGet(&result, conditions);
-                   if (in_session && result.ok()) {
-                     AddAtLeast(std::max(result.version, result.read_floor),
-                                &response);
-                   }
-                   reply(std::move(response));
-                 });
+  auto get = ParseKeyRequest(kv::Action::kGet, request);
+  if (!get.ok()) return reply(BadRequest(get.status()));
+  const bool in_session = get->at_least.has_value();
+  client.Execute(*std::move(get), [reply = std::move(reply),
+                                   conditions = ConditionsOf(request),
+                                   in_session](kv::Result& result) mutable {
+    http::Response response = AnswerGet(&result, conditions);
+    if (in_session && result.ok()) {
+      AddAtLeast(std::max(result.version, result.read_floor), &response);
+    }
+    reply(std::move(response));
+  });
 }
 
-void PutKey(const KeyClient& client, const http::Request& request,
+void PutKey(const KeyClient& client, const RouteRequest& request,
             http::Reply reply) {
-  auto key =
-      ParseKeyInRoute(kv::Action::kPut, request, {"old", "ttl", "ttl_ms"});
-  if (!key.ok()) return reply(BadRequest(key.status()));
-  const bool blind = !key->old &&
-                     request.Header("prefer") == "return=minimal" &&
+  auto put = ParseKeyRequest(kv::Action::kPut, request);
+  if (!put.ok()) return reply(BadRequest(put.status()));
+  const bool old = request.parameters.Flag("old");
+  const bool blind = !old && request.Header("prefer") == "return=minimal" &&
                      !ConditionsOf(request).given();
-  kv::Request put = std::move(key->request);
-  put.value = request.body;
-  if (blind) put.options.Set(kv::Option::kBlind);
+  put->value = request.body;
+  if (blind) put->options.Set(kv::Option::kBlind);
   WriteKey(
-      client, request, std::move(put),
-      [old = key->old, blind](kv::Result& result) {
+      client, request, *std::move(put),
+      [old, blind](kv::Result& result) {
         return Written(&result, old, blind ? 204 : 201);
       },
       std::move(reply));
 }
 
-void DeleteKey(const KeyClient& client, const http::Request& request,
+void DeleteKey(const KeyClient& client, const RouteRequest& request,
                http::Reply reply) {
-  auto key = ParseKeyInRoute(kv::Action::kDelete, request, {"old"});
-  if (!key.ok()) return reply(BadRequest(key.status()));
+  auto deletion = ParseKeyRequest(kv::Action::kDelete, request);
+  if (!deletion.ok()) return reply(BadRequest(deletion.status()));
   WriteKey(
-      client, request, std::move(key->request),
-      [old = key->old](kv::Result& result) {
+      client, request, *std::move(deletion),
+      [old = request.parameters.Flag("old")](kv::Result& result) {
         if (!result.found) return NoSuchKey();
         return old ? Bytes(&result) : EmptyAnswer(204);
       },

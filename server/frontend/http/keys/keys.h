@@ -3,16 +3,17 @@
 #define KV739_SERVER_FRONTEND_HTTP_KEYS_KEYS_H_
 
 #include "server/frontend/http/key_client.h"
+#include "server/frontend/http/request.h"
 #include "server/http/message.h"
 
 namespace kv739::gateway {
 
 // `client` outlives the reply.
-void GetKey(const KeyClient& client, const http::Request& request,
+void GetKey(const KeyClient& client, const RouteRequest& request,
             http::Reply reply);
-void PutKey(const KeyClient& client, const http::Request& request,
+void PutKey(const KeyClient& client, const RouteRequest& request,
             http::Reply reply);
-void DeleteKey(const KeyClient& client, const http::Request& request,
+void DeleteKey(const KeyClient& client, const RouteRequest& request,
                http::Reply reply);
 
 }  // namespace kv739::gateway

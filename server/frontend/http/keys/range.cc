@@ -13,24 +13,6 @@
 namespace kv739::gateway {
 namespace {
 
-absl::StatusOr<kv::Request> ParseRangeRead(const http::Request& request) {
-  const auto parameters = Parameters::Parse(
-      request.query, {"from", "to", "prefix", "limit", "cursor", "reverse",
-                      "keys_only", "stale"});
-  if (!parameters.ok()) return parameters.status();
-  auto range = ParseRange(*parameters);
-  if (!range.ok()) return range.status();
-  const auto limit = parameters->Count("limit", kDefaultPage, kLargestPage);
-  if (!limit.ok()) return limit.status();
-  const auto keys_only = parameters->Flag("keys_only");
-  if (!keys_only.ok()) return keys_only.status();
-  const auto stale = parameters->Flag("stale");
-  if (!stale.ok()) return stale.status();
-  range->max_keys = static_cast<uint32_t>(*limit);
-  range->keys_only = *keys_only;
-  return kv::RangeRequest(*std::move(range), *stale);
-}
-
 http::Response AnswerRange(const kv::ScanPage& page, bool keys_only) {
   Json entries = Json::array();
   for (const kv::ScanPage::Entry& entry : page.entries) {
@@ -43,16 +25,11 @@ http::Response AnswerRange(const kv::ScanPage& page, bool keys_only) {
 }
 
 absl::StatusOr<server::RangeTask> ParseRangeCount(
-    const http::Request& request) {
-  const auto parameters = Parameters::Parse(
-      request.query, {"from", "to", "prefix", "cursor", "stale"});
-  if (!parameters.ok()) return parameters.status();
-  auto range = ParseRange(*parameters);
+    const Parameters& parameters) {
+  auto range = ParseRange(parameters);
   if (!range.ok()) return range.status();
-  const auto stale = parameters->Flag("stale");
-  if (!stale.ok()) return stale.status();
   return server::RangeTask{kv::RangeJob::Kind::kCount, *std::move(range),
-                           *stale};
+                           parameters.Flag("stale")};
 }
 
 // An empty bound is more often an unset variable than the caller's intention.
@@ -67,24 +44,23 @@ absl::Status CheckDeletionIsBounded(const Parameters& parameters) {
 }
 
 absl::StatusOr<server::RangeTask> ParseRangeDeletion(
-    const http::Request& request) {
+    const RouteRequest& request) {
   if (!request.body.empty()) {
     return absl::InvalidArgumentError(
         "this route does not accept a body; give the range in the URL");
   }
-  const auto parameters = Parameters::Parse(
-      request.query, {"from", "to", "prefix", "cursor", "unbounded"});
-  if (!parameters.ok()) return parameters.status();
-  // Not a flag: `unbounded=` with an unset variable must not count as true.
-  const std::string* const unbounded = parameters->Find("unbounded");
+  const Parameters& parameters = request.parameters;
+  // Stricter than other flags: `unbounded=` with an unset variable must not
+  // count as true.
+  const std::string* const unbounded = parameters.Find("unbounded");
   if (unbounded != nullptr && *unbounded != "true" && *unbounded != "false") {
     return absl::InvalidArgumentError("`unbounded` must be true or false");
   }
-  if (parameters->Text("unbounded") != "true") {
-    const absl::Status bounded = CheckDeletionIsBounded(*parameters);
+  if (parameters.Text("unbounded") != "true") {
+    const absl::Status bounded = CheckDeletionIsBounded(parameters);
     if (!bounded.ok()) return bounded;
   }
-  auto range = ParseRange(*parameters);
+  auto range = ParseRange(parameters);
   if (!range.ok()) return range.status();
   return server::RangeTask{kv::RangeJob::Kind::kDelete, *std::move(range)};
 }
@@ -99,13 +75,17 @@ http::Response StartRangeJob(const KeyClient& client,
 
 }  // namespace
 
-void GetRange(const KeyClient& client, const http::Request& request,
+void GetRange(const KeyClient& client, const RouteRequest& request,
               http::Reply reply) {
-  auto read = ParseRangeRead(request);
-  if (!read.ok()) return reply(BadRequest(read.status()));
-  const bool keys_only = read->scan->keys_only;
+  const Parameters& parameters = request.parameters;
+  auto range = ParseRange(parameters);
+  if (!range.ok()) return reply(BadRequest(range.status()));
+  const bool keys_only = parameters.Flag("keys_only");
+  range->keys_only = keys_only;
+  range->max_keys =
+      static_cast<uint32_t>(parameters.Count("limit").value_or(kDefaultPage));
   client.Execute(
-      *std::move(read),
+      kv::RangeRequest(*std::move(range), parameters.Flag("stale")),
       [keys_only, reply = std::move(reply)](kv::Result& result) mutable {
         reply(result.ok() ? AnswerRange(*result.page, keys_only)
                           : Failure(result));
@@ -113,12 +93,12 @@ void GetRange(const KeyClient& client, const http::Request& request,
       KeyClient::Callback::kSlow);
 }
 
-void CountRange(const KeyClient& client, const http::Request& request,
+void CountRange(const KeyClient& client, const RouteRequest& request,
                 http::Reply reply) {
-  reply(StartRangeJob(client, ParseRangeCount(request)));
+  reply(StartRangeJob(client, ParseRangeCount(request.parameters)));
 }
 
-void DeleteRange(const KeyClient& client, const http::Request& request,
+void DeleteRange(const KeyClient& client, const RouteRequest& request,
                  http::Reply reply) {
   reply(StartRangeJob(client, ParseRangeDeletion(request)));
 }

@@ -18,9 +18,7 @@ absl::StatusOr<kv::ScanRequest> ParseRange(const Parameters& parameters) {
   absl::StatusOr<kv::ScanRequest> range =
       server::ResolveRange(BoundsOf(parameters));
   if (!range.ok()) return range;
-  const auto reverse = parameters.Flag("reverse");
-  if (!reverse.ok()) return reverse.status();
-  range->reverse = *reverse;
+  range->reverse = parameters.Flag("reverse");
   const absl::string_view cursor = parameters.Text("cursor");
   if (cursor.empty()) return range;
   std::optional<std::string> key = KeyFromHex(cursor);

@@ -101,30 +101,6 @@ class Gathering : public std::enable_shared_from_this<Gathering> {
   size_t bytes_ = 0;
 };
 
-absl::StatusOr<PageRequest> ParsePageRequest(const http::Request& request) {
-  const auto parameters = Parameters::Parse(
-      request.query, {"prefix", "limit", "cursor", "keys_only", "stale"});
-  if (!parameters.ok()) return parameters.status();
-  PageRequest page;
-  if (const std::string* prefix = parameters->Find("prefix")) {
-    page.scan.prefix = *prefix;
-  }
-  const auto limit = parameters->Count("limit", kDefaultPage, kLargestPage);
-  if (!limit.ok()) return limit.status();
-  page.limit = *limit;
-  const auto keys_only = parameters->Flag("keys_only");
-  if (!keys_only.ok()) return keys_only.status();
-  page.scan.keys_only = *keys_only;
-  const auto stale = parameters->Flag("stale");
-  if (!stale.ok()) return stale.status();
-  page.stale = *stale;
-  if (const std::string* word = parameters->Find("cursor")) {
-    const absl::Status cursor = ParseCursor(*word, &page.scan);
-    if (!cursor.ok()) return cursor;
-  }
-  return page;
-}
-
 }  // namespace
 
 Json EntryJson(const kv::ScanPage::Entry& entry, bool keys_only) {
@@ -143,11 +119,18 @@ void GivePage(const KeyClient& client, PageRequest request,
       ->Next();
 }
 
-void Scan(const KeyClient& client, const http::Request& request,
+void Scan(const KeyClient& client, const RouteRequest& request,
           http::Reply reply) {
-  auto page = ParsePageRequest(request);
-  if (!page.ok()) return reply(BadRequest(page.status()));
-  GivePage(client, *std::move(page), request.response_memory, std::move(reply));
+  const Parameters& parameters = request.parameters;
+  PageRequest page;
+  page.scan.prefix = std::string(parameters.Text("prefix"));
+  page.scan.keys_only = parameters.Flag("keys_only");
+  page.limit = parameters.Count("limit").value_or(kDefaultPage);
+  page.stale = parameters.Flag("stale");
+  const absl::Status cursor =
+      ParseCursor(parameters.Text("cursor"), &page.scan);
+  if (!cursor.ok()) return reply(BadRequest(cursor));
+  GivePage(client, std::move(page), request.response_memory, std::move(reply));
 }
 
 }  // namespace kv739::gateway

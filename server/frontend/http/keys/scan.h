@@ -33,7 +33,7 @@ Json EntryJson(const kv::ScanPage::Entry& entry, bool keys_only);
 void GivePage(const KeyClient& client, PageRequest request,
               std::shared_ptr<http::MemoryBudget> memory, http::Reply reply);
 
-void Scan(const KeyClient& client, const http::Request& request,
+void Scan(const KeyClient& client, const RouteRequest& request,
           http::Reply reply);
 
 }  // namespace kv739::gateway

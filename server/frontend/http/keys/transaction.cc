@@ -4,7 +4,6 @@
 
 #include "kv/text/transaction_json.h"
 #include "server/frontend/http/answer.h"
-#include "server/frontend/http/request.h"
 
 namespace kv739::gateway {
 namespace {
@@ -21,13 +20,6 @@ http::Response AnswerTransaction(const kv::Transaction& transaction,
 }
 
 }  // namespace
-
-absl::StatusOr<kv::Transaction> ParseTransactionRequest(
-    const http::Request& request) {
-  const auto parameters = Parameters::Parse(request.query, {});
-  if (!parameters.ok()) return parameters.status();
-  return ParseTransaction(request.body);
-}
 
 void RunTransaction(const KeyClient& client, kv::Transaction transaction,
                     http::Reply reply) {

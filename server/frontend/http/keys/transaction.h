@@ -2,15 +2,12 @@
 #ifndef KV739_SERVER_FRONTEND_HTTP_KEYS_TRANSACTION_H_
 #define KV739_SERVER_FRONTEND_HTTP_KEYS_TRANSACTION_H_
 
-#include "absl/status/statusor.h"
 #include "kv/request/transaction.h"
 #include "server/frontend/http/key_client.h"
 #include "server/http/message.h"
 
 namespace kv739::gateway {
 
-absl::StatusOr<kv::Transaction> ParseTransactionRequest(
-    const http::Request& request);
 // Answers {"succeeded": ..., "results": [...]}.
 void RunTransaction(const KeyClient& client, kv::Transaction transaction,
                     http::Reply reply);

@@ -9,7 +9,7 @@
 
 namespace kv739::gateway {
 
-void WatchKeys(const KeyClient& client, const http::Request& request,
+void WatchKeys(const KeyClient& client, const RouteRequest& request,
                http::Reply reply) {
   auto query = ParseWatchQuery(request);
   if (!query.ok()) return reply(BadRequest(query.status()));

@@ -3,11 +3,12 @@
 #define KV739_SERVER_FRONTEND_HTTP_WATCH_WATCH_H_
 
 #include "server/frontend/http/key_client.h"
+#include "server/frontend/http/request.h"
 #include "server/http/message.h"
 
 namespace kv739::gateway {
 
-void WatchKeys(const KeyClient& client, const http::Request& request,
+void WatchKeys(const KeyClient& client, const RouteRequest& request,
                http::Reply reply);
 
 }  // namespace kv739::gateway

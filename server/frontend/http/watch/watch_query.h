@@ -9,6 +9,7 @@
 #include "absl/strings/string_view.h"
 #include "absl/time/time.h"
 #include "kv/watch/watcher.h"
+#include "server/frontend/http/request.h"
 #include "server/http/message.h"
 
 namespace kv739::gateway {
@@ -23,7 +24,7 @@ struct WatchQuery {
   std::optional<absl::Duration> wait;
   std::optional<size_t> limit;
 };
-absl::StatusOr<WatchQuery> ParseWatchQuery(const http::Request& request);
+absl::StatusOr<WatchQuery> ParseWatchQuery(const RouteRequest& request);
 
 }  // namespace kv739::gateway
 

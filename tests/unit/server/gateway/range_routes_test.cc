@@ -14,11 +14,9 @@
 #include "absl/strings/str_cat.h"
 #include "kv/request/transaction.h"
 #include "server/frontend/http/keys/batch_run.h"
-#include "server/frontend/http/keys/folders.h"
-#include "server/frontend/http/keys/keys.h"
-#include "server/frontend/http/keys/range.h"
 #include "server/frontend/http/keys/transaction.h"
 #include "server/frontend/http/request.h"
+#include "server/frontend/http/routes.h"
 #include "server/http/producer.h"
 #include "tests/support/certificates.h"
 
@@ -44,6 +42,20 @@ class RangeRoutesTest : public ::testing::Test, public server::CallForwarder {
     for (int n = 0; n < count; ++n) {
       keys_.insert(absl::StrCat(prefix, 10'000 + n));
     }
+  }
+
+  // The route of the table, which makes its own client.
+  Route Row(const std::string& method, const std::string& path) {
+    for (const gateway::Route& row : ApiRoutes(&services_, {})) {
+      if (row.method != method || row.path != path) continue;
+      return [row](const KeyClient&, const http::Request& request,
+                   http::Reply reply) { row.Run(request, std::move(reply)); };
+    }
+    return nullptr;
+  }
+  Route FoldersAt(uint32_t feature_level) {
+    map_->feature_level = feature_level;
+    return Row("GET", "/v1/folders");
   }
 
   void Begin(const Route& route, const std::string& query) {
@@ -77,7 +89,7 @@ class RangeRoutesTest : public ::testing::Test, public server::CallForwarder {
     return End(code).status;
   }
   Json Folders(const std::string& query) {
-    Begin(std::bind_front(ListFolder, kv::kNamespaceLevel), query);
+    Begin(FoldersAt(kv::kNamespaceLevel), query);
     return Json::parse(End().body);
   }
 
@@ -132,10 +144,16 @@ class RangeRoutesTest : public ::testing::Test, public server::CallForwarder {
           TlsContext::Make(ca_.Make("server")).value(),
           [this] { return map_; });
   const server::Dispatcher dispatcher_{access_, this};
+  Services services_{{}, {access_, &dispatcher_, [this] { return map_; }}};
+
+ protected:
+  const Route get_ = Row("GET", "/v1/range");
+  const Route count_ = Row("GET", "/v1/range/count");
+  const Route delete_ = Row("DELETE", "/v1/range");
 };
 
 TEST_F(RangeRoutesTest, ARoleMustCoverTheWholeRange) {
-  for (const Route& route : {Route(GetRange), Route(CountRange)}) {
+  for (const Route& route : {get_, count_}) {
     for (const char* query : {"prefix=r/", "from=r/&to=r0", "prefix=r/&to=z",
                               "prefix=r/&from=z", "prefix=r/&to=b"}) {
       EXPECT_EQ(StatusOf(route, query), 200) << query;
@@ -144,9 +162,9 @@ TEST_F(RangeRoutesTest, ARoleMustCoverTheWholeRange) {
       EXPECT_EQ(StatusOf(route, query), 403) << query;
     }
   }
-  EXPECT_EQ(StatusOf(DeleteRange, "prefix=a/"), 200);
-  EXPECT_EQ(StatusOf(DeleteRange, "prefix=r/"), 403) << "though it is empty";
-  EXPECT_EQ(StatusOf(DeleteRange, "from=a/&unbounded=true"), 403);
+  EXPECT_EQ(StatusOf(delete_, "prefix=a/"), 200);
+  EXPECT_EQ(StatusOf(delete_, "prefix=r/"), 403) << "though it is empty";
+  EXPECT_EQ(StatusOf(delete_, "from=a/&unbounded=true"), 403);
 }
 
 TEST_F(RangeRoutesTest, ADeletionNeedsItsBounds) {
@@ -156,14 +174,14 @@ TEST_F(RangeRoutesTest, ADeletionNeedsItsBounds) {
         "prefix=a/&to=", "unbounded", "unbounded=", "unbounded=false",
         "from=a/2&to=a/1", "prefix=a/&limit=1", "prefix=a/&cursor=null",
         "prefix=a/&cursor=00", "prefix=a/&cursor=7a", "prefix=a/&stale"}) {
-    EXPECT_EQ(StatusOf(DeleteRange, query), 400) << query;
+    EXPECT_EQ(StatusOf(delete_, query), 400) << query;
   }
   EXPECT_EQ(pages_, 0);
 }
 
 TEST_F(RangeRoutesTest, AJobEndsWithItsPageWhenTheClientHangsUp) {
   Fill("a/", 2500);
-  Begin(DeleteRange, "prefix=a/");
+  Begin(delete_, "prefix=a/");
   response_.value().producer->OnHangUp();
   Json part = Json::parse(End().body);
   EXPECT_EQ(part["deleted"], 1000);
@@ -171,7 +189,7 @@ TEST_F(RangeRoutesTest, AJobEndsWithItsPageWhenTheClientHangsUp) {
   EXPECT_EQ(part["next_key"], "a/11000");
   EXPECT_EQ(keys_.size(), 1500u);
 
-  Begin(DeleteRange, "prefix=a/&cursor=" + part["cursor"].get<std::string>());
+  Begin(delete_, "prefix=a/&cursor=" + part["cursor"].get<std::string>());
   EXPECT_EQ(calls_.at(0).operation.scan->from, "a/11000");
   response_.reset();
   EXPECT_FALSE(calls_.at(0).caller->IsAwaited());
@@ -182,15 +200,15 @@ TEST_F(RangeRoutesTest, AJobEndsWithItsPageWhenTheClientHangsUp) {
 
 TEST_F(RangeRoutesTest, AFailureAfterSomeWorkSaysWhereToContinue) {
   Fill("a/", 3500);
-  EXPECT_EQ(StatusOf(DeleteRange, "prefix=a/", kv::Code::kTimeout), 503);
+  EXPECT_EQ(StatusOf(delete_, "prefix=a/", kv::Code::kTimeout), 503);
 
-  Begin(CountRange, "prefix=a/");
+  Begin(count_, "prefix=a/");
   Step();
   Json part = Json::parse(End(kv::Code::kTimeout).body);
   EXPECT_EQ(part["count"], 1000);
   EXPECT_EQ(part["next_key"], "a/11000");
 
-  Begin(DeleteRange, "prefix=a/");
+  Begin(delete_, "prefix=a/");
   Step();
   EXPECT_EQ(End(kv::Code::kUnknown).status, 504);
 }
@@ -232,8 +250,7 @@ TEST_F(RangeRoutesTest, AFolderAtTheEndOfItsPrefixEndsTheListing) {
 
 TEST_F(RangeRoutesTest, FoldersAreScannedBelowTheLevelOfRanges) {
   keys_ = {"a/1/x", "a/1/y", "a/2", "a/3"};
-  Begin(std::bind_front(ListFolder, kv::kNamespaceLevel - 1),
-        "prefix=a/&limit=2");
+  Begin(FoldersAt(kv::kNamespaceLevel - 1), "prefix=a/&limit=2");
   EXPECT_TRUE(calls_.at(0).operation.IsScan());
   Json page = Json::parse(End().body);
   EXPECT_EQ(page["folders"],
@@ -255,7 +272,7 @@ TEST_F(RangeRoutesTest, AFullNamespaceIsInsufficientStorage) {
                           http::Reply reply) {
     RunBatch(client, {put, put}, request.response_memory, std::move(reply));
   };
-  for (const Route& route : {Route(PutKey), transaction, batch}) {
+  for (const Route& route : {Row("PUT", "/v1/kv/{key}"), transaction, batch}) {
     Begin(route, "");
     const http::Response response = End(kv::Code::kOverQuota);
     EXPECT_EQ(response.status, 507);

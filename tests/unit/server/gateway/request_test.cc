@@ -23,7 +23,7 @@ std::string ProblemOf(const absl::Status& status) {
 
 TEST(KeyInPath, TakesAnyBytes) {
   const auto key = [](const std::string& path) {
-    return KeyInPath("/v1/kv/" + path, "/v1/kv/").value_or("no key");
+    return PercentDecode(path, Part::kPath).value_or("no key");
   };
   EXPECT_EQ(key("a"), "a");
   EXPECT_EQ(key("a/b/"), "a/b/");
@@ -36,35 +36,51 @@ TEST(KeyInPath, TakesAnyBytes) {
 
 TEST(KeyInPath, SaysWhatIsWrong) {
   const auto problem = [](const std::string& path) {
-    return ProblemOf(KeyInPath("/v1/kv/" + path, "/v1/kv/").status());
+    return ProblemOf(PercentDecode(path, Part::kPath).status());
   };
   for (const char* path : {"%", "a%2", "%zz", "%2"}) {
     EXPECT_THAT(problem(path), HasSubstr("%25")) << path;
   }
 }
 
-TEST(Parameters, AreDecodedAndChecked) {
-  const auto parsed =
-      Parameters::Parse("key=a+b%2Bc%3D=&old&limit=7", {"key", "old", "limit"});
+absl::StatusOr<Parameters> ParseTestQuery(absl::string_view query) {
+  return Parameters::Parse(
+      query, {{.name = "key", .required = true},
+              {.name = "old", .type = Parameter::Type::kFlag},
+              {.name = "limit", .type = Parameter::Type::kCount, .max = 7},
+              {.name = "id", .in = Parameter::In::kPath, .required = true},
+              {.name = "Prefer", .in = Parameter::In::kHeader}});
+}
+
+TEST(Parameters, AreDecoded) {
+  const auto parsed = ParseTestQuery("key=a+b%2Bc%3D=&old&limit=7");
   ASSERT_TRUE(parsed.ok()) << parsed.status();
-  ASSERT_NE(parsed->Find("key"), nullptr);
-  EXPECT_EQ(*parsed->Find("key"), "a b+c==");
-  EXPECT_TRUE(parsed->Flag("old").value());
-  EXPECT_FALSE(parsed->Flag("other").value());
-  EXPECT_EQ(parsed->Count("limit", 1, 10).value(), 7u);
-  EXPECT_EQ(parsed->Count("other", 3, 10).value(), 3u);
-  EXPECT_THAT(ProblemOf(parsed->Count("limit", 1, 6).status()),
-              HasSubstr("between 1 and 6"));
-  EXPECT_FALSE(parsed->Flag("limit").ok());
-  EXPECT_FALSE(parsed->Count("key", 1, 10).ok());
+  EXPECT_EQ(parsed->Text("key"), "a b+c==");
+  EXPECT_TRUE(parsed->Flag("old"));
+  EXPECT_EQ(parsed->Count("limit"), 7u);
+
+  const auto fewest = ParseTestQuery("key");
+  ASSERT_TRUE(fewest.ok()) << fewest.status();
+  EXPECT_FALSE(fewest->Flag("old"));
+  EXPECT_EQ(fewest->Count("limit"), std::nullopt);
+  EXPECT_FALSE(ParseTestQuery("key&old=0").value().Flag("old"));
 }
 
 TEST(Parameters, NothingIsLeftOutSilently) {
-  EXPECT_THAT(ProblemOf(Parameters::Parse("limits=3", {"limit"}).status()),
-              HasSubstr("unknown parameter 'limits'; valid parameters: limit"));
-  EXPECT_THAT(ProblemOf(Parameters::Parse("a=1&a=2", {"a"}).status()),
-              HasSubstr("twice"));
-  EXPECT_FALSE(Parameters::Parse("a=%", {"a"}).ok());
+  for (const auto& [query, problem] :
+       {std::pair("key&limits=3",
+                  "'limits'; valid parameters: key, old, limit"),
+        {"key&id=1", "unknown parameter 'id'"},
+        {"key&Prefer=1", "unknown parameter 'Prefer'"},
+        {"key=1&key=2", "twice"},
+        {"key=%", "%25"},
+        {"old", "'key' is missing"},
+        {"key&old=yes", "true or false"},
+        {"key&limit", "between 1 and 7"},
+        {"key&limit=0", "between 1 and 7"},
+        {"key&limit=8", "between 1 and 7"}}) {
+    EXPECT_THAT(ProblemOf(ParseTestQuery(query).status()), HasSubstr(problem));
+  }
 }
 
 TEST(Conditions, ReadETags) {

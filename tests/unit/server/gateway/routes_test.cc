@@ -1,5 +1,7 @@
 // The description of the routes against the routes, and what they make of a
 // cluster map.
+#include "server/frontend/http/routes.h"
+
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
@@ -8,22 +10,16 @@
 #include <set>
 
 #include "absl/strings/ascii.h"
+#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "server/frontend/http/admin/cluster_state.h"
 #include "server/frontend/http/compat/workers.h"
-#include "server/frontend/http/gateway.h"
-#include "server/frontend/http/keys/actions.h"
+#include "server/frontend/http/openapi.h"
 
 namespace kv739::gateway {
-
-void PrintTo(const RouteName& route, std::ostream* out) {
-  *out << route.method << " " << route.path;
-}
-
 namespace {
 
 using ::testing::ElementsAre;
-using ::testing::ElementsAreArray;
 
 kv::ClusterMap MapOf(int servers) {
   std::string text;
@@ -33,34 +29,78 @@ kv::ClusterMap MapOf(int servers) {
   return kv::InitialClusterMap(*kv::ParseClusterFile(text, "test"));
 }
 
-TEST(OpenApi, DescribesEveryRouteAndNoOther) {
-  const auto json = nlohmann::json::parse(OpenApiText());
-  std::set<RouteName> described;
-  for (const auto& [path, operations] : json["paths"].items()) {
-    for (const auto& [method, operation] : operations.items()) {
-      described.insert({absl::AsciiStrToUpper(method), path});
-      EXPECT_FALSE(operation["summary"].get<std::string>().empty()) << path;
-      EXPECT_FALSE(operation["responses"].empty()) << path;
-    }
+class OpenApi : public ::testing::Test {
+ protected:
+  Services services_{{}, {}};
+  const std::vector<Route> routes_ = ApiRoutes(&services_, {});
+  const nlohmann::json json_ = nlohmann::json::parse(OpenApiText(routes_));
+};
+
+TEST_F(OpenApi, DescribesEveryRouteOnce) {
+  std::set<std::string> seen;
+  for (const Route& route : routes_) {
+    SCOPED_TRACE(route.method + " " + route.path);
+    EXPECT_TRUE(seen.insert(route.method + route.path).second);
+    const nlohmann::json& operation =
+        json_.at("paths")
+            .at(route.path)
+            .at(absl::AsciiStrToLower(route.method));
+    EXPECT_NE(operation.at("summary"), "");
+    EXPECT_LT(operation.at("responses").begin().key(), "300");
+    EXPECT_EQ(std::ranges::count(route.parameters, Parameter::In::kPath,
+                                 &Parameter::in),
+              std::ranges::count(route.path, '{'));
   }
-  const std::vector<RouteName> routes = Gateway({}, {}).Routes();
-  EXPECT_THAT(described, ElementsAreArray(std::set<RouteName>(routes.begin(),
-                                                              routes.end())));
 }
 
-TEST(OpenApi, SaysWhichRoutesNeedCredentials) {
-  const auto json = nlohmann::json::parse(OpenApiText());
-  EXPECT_EQ(json["components"]["securitySchemes"]["bearer"]["scheme"],
+TEST_F(OpenApi, UsesEverySchemaAndNoOther) {
+  std::set<std::string> used;
+  const nlohmann::json leaves = json_.flatten();
+  for (const auto& [pointer, value] : leaves.items()) {
+    if (absl::EndsWith(pointer, "/$ref")) used.insert(value.get<std::string>());
+  }
+  std::set<std::string> defined;
+  for (const auto& schema : json_["components"]["schemas"].items()) {
+    defined.insert("#/components/schemas/" + schema.key());
+  }
+  EXPECT_EQ(used, defined);
+}
+
+TEST_F(OpenApi, SaysWhichRoutesNeedCredentials) {
+  EXPECT_EQ(json_["components"]["securitySchemes"]["bearer"]["scheme"],
             "bearer");
   const std::set<std::string> open = {"/livez", "/readyz", "/openapi.json",
                                       "/v1/whoami"};
-  for (const auto& [path, operations] : json["paths"].items()) {
+  for (const auto& [path, operations] : json_["paths"].items()) {
     for (const auto& operation : operations) {
       EXPECT_EQ(operation.contains("security"), open.contains(path)) << path;
       EXPECT_NE(operation["responses"].contains("401"), open.contains(path))
           << path;
     }
   }
+}
+
+TEST(Route, ChecksTheQueryAsItsRowSays) {
+  const auto run = [](Route::Query rule, const char* query) {
+    const Route route = {
+        .path = "/a/{key}",
+        .handler =
+            [](const RouteRequest& request, http::Reply reply) {
+              reply({.body = std::string(request.Tail())});
+            },
+        .query = rule};
+    std::string outcome;
+    route.Run({.path = "/a/b/c", .query = query},
+              [&](const http::Response& response) {
+                outcome = response.status == 400 ? "rejected" : response.body;
+              });
+    return outcome;
+  };
+  EXPECT_EQ(run(Route::Query::kChecked, ""), "b/c");
+  EXPECT_EQ(run(Route::Query::kChecked, "x=1"), "rejected");
+  EXPECT_EQ(run(Route::Query::kIgnored, "ttl=%"), "b/c");
+  EXPECT_EQ(run(Route::Query::kIgnoredExceptTtl, "x=%"), "b/c");
+  EXPECT_EQ(run(Route::Query::kIgnoredExceptTtl, "x&ttl_ms=1"), "rejected");
 }
 
 TEST(Workers, SayWhereAKeyIs) {
