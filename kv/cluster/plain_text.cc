@@ -6,6 +6,7 @@
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_replace.h"
+#include "kv/base/text_encoding.h"
 
 namespace kv739::kv {
 namespace {
@@ -48,30 +49,6 @@ Encoding FindEncoding(absl::string_view bytes) {
   return GuessEncoding(bytes);
 }
 
-void AppendUtf8(uint32_t character, std::string* text) {
-  if (character > 0x10ffff || (character >= 0xd800 && character < 0xe000)) {
-    character = kNoCharacter;
-  }
-  const auto continued = [&](int shift) {
-    text->push_back(static_cast<char>(0x80 | ((character >> shift) & 0x3f)));
-  };
-  if (character < 0x80) {
-    text->push_back(static_cast<char>(character));
-  } else if (character < 0x800) {
-    text->push_back(static_cast<char>(0xc0 | (character >> 6)));
-    continued(0);
-  } else if (character < 0x10000) {
-    text->push_back(static_cast<char>(0xe0 | (character >> 12)));
-    continued(6);
-    continued(0);
-  } else {
-    text->push_back(static_cast<char>(0xf0 | (character >> 18)));
-    continued(12);
-    continued(6);
-    continued(0);
-  }
-}
-
 // From units of two or four bytes. What is cut off at the end is no character.
 std::string Decode(absl::string_view bytes, const Encoding& encoding) {
   std::string text;
@@ -95,6 +72,8 @@ std::string Decode(absl::string_view bytes, const Encoding& encoding) {
         at += 2;
       }
     }
+    const bool is_surrogate = character >= 0xd800 && character < 0xe000;
+    if (is_surrogate || character > 0x10ffff) character = kNoCharacter;
     AppendUtf8(character, &text);
   }
   if (at < bytes.size()) AppendUtf8(kNoCharacter, &text);

@@ -3,12 +3,11 @@
 #include <algorithm>
 #include <array>
 
-#include "absl/strings/escaping.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "absl/strings/strip.h"
-#include "kv/base/percent_encoding.h"
+#include "kv/base/text_encoding.h"
 
 namespace kv739 {
 namespace {
@@ -17,21 +16,6 @@ constexpr std::array<const char*, 4> kRoles = {"reader", "writer", "admin",
                                                "node"};
 constexpr absl::string_view kScheme = "kv739:";
 constexpr absl::string_view kPrefix = "?prefix=";
-
-// Letters, digits and what a URI may have anywhere stay as they are.
-std::string Escape(absl::string_view text) {
-  std::string out;
-  for (const char c : text) {
-    if (absl::ascii_isalnum(static_cast<unsigned char>(c)) ||
-        absl::StrContains("-._~", absl::string_view(&c, 1))) {
-      out += c;
-    } else {
-      absl::StrAppend(
-          &out, "%", absl::Hex(static_cast<unsigned char>(c), absl::kZeroPad2));
-    }
-  }
-  return out;
-}
 
 }  // namespace
 
@@ -49,7 +33,8 @@ absl::StatusOr<Role> ParseRole(absl::string_view name) {
 std::string GrantUri(const Grant& grant) {
   std::string uri = absl::StrCat(kScheme, RoleName(grant.role));
   if (!grant.prefix.empty()) {
-    absl::StrAppend(&uri, kPrefix, Escape(grant.prefix));
+    absl::StrAppend(&uri, kPrefix,
+                    PercentEncode(grant.prefix, HexCase::kLower));
   }
   return uri;
 }

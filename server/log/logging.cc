@@ -15,6 +15,7 @@
 #include "absl/strings/match.h"
 #include "absl/time/time.h"
 #include "kv/base/event_types.h"
+#include "kv/text/text.h"
 #include "server/log/log_memory.h"
 #include "server/log/log_writer.h"
 #include "server/log/standard_streams.h"
@@ -49,27 +50,12 @@ std::string Escape(absl::string_view text, bool json) {
   return out;
 }
 
-// Length of the UTF-8 character that `text` begins with; 0 when it is none
-// (Unicode standard, table 3-7: no overlong forms, no surrogates).
+// Length of the UTF-8 character that `text` begins with; 0 when it is none.
 size_t Utf8Length(absl::string_view text) {
-  const auto at = [&](size_t i) {
-    return i < text.size() ? static_cast<unsigned char>(text[i]) : 0;
-  };
-  const int first = at(0);
-  const size_t length = first < 0x80                     ? 1
-                        : first >= 0xc2 && first <= 0xdf ? 2
-                        : first >= 0xe0 && first <= 0xef ? 3
-                        : first >= 0xf0 && first <= 0xf4 ? 4
-                                                         : 0;
-  for (size_t i = 1; i < length; ++i) {
-    if (at(i) >> 6 != 0x2) return 0;
+  for (size_t length = 1; length <= 4; ++length) {
+    if (IsUtf8(text.substr(0, length))) return length;
   }
-  const int second = at(1);
-  if ((first == 0xe0 && second < 0xa0) || (first == 0xed && second > 0x9f) ||
-      (first == 0xf0 && second < 0x90) || (first == 0xf4 && second > 0x8f)) {
-    return 0;
-  }
-  return length;
+  return 0;
 }
 
 // JSON may hold nothing else: bytes that are no UTF-8 become "?".

@@ -9,6 +9,7 @@
 #include "absl/strings/strip.h"
 #include "client/backup/storages/open_storage.h"
 #include "client/backup/storages/secret_file.h"
+#include "kv/base/text_encoding.h"
 
 namespace kv739::backup {
 namespace {
@@ -18,9 +19,8 @@ constexpr size_t kKeyFileBytes = 32;
 std::optional<std::string> EncodedKey(absl::string_view file) {
   std::string text = WithoutByteOrderMark(file);
   absl::StripAsciiWhitespace(&text);
-  if (text.size() == 2 * kKeyFileBytes &&
-      std::all_of(text.begin(), text.end(), absl::ascii_isxdigit)) {
-    return absl::HexStringToBytes(text);
+  if (text.size() == 2 * kKeyFileBytes) {
+    if (std::optional<std::string> key = DecodeHex(text)) return key;
   }
   std::string key;
   const bool decoded = absl::Base64Unescape(text, &key) ||

@@ -11,7 +11,7 @@
 #include "client/backup/storages/directory_storage.h"
 #include "client/backup/storages/s3_storage.h"
 #include "client/backup/storages/storage_names.h"
-#include "kv/base/percent_encoding.h"
+#include "kv/base/text_encoding.h"
 
 namespace kv739::backup {
 namespace {

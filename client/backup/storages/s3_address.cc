@@ -7,9 +7,9 @@
 #include "absl/strings/match.h"
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
-#include "absl/strings/str_format.h"
 #include "absl/strings/str_split.h"
 #include "absl/strings/strip.h"
+#include "kv/base/text_encoding.h"
 
 namespace kv739::backup {
 namespace {
@@ -25,18 +25,6 @@ bool IsWordOf(absl::string_view text, absl::string_view others) {
   return !text.empty() && std::all_of(text.begin(), text.end(), [&](char c) {
     return IsAlnumOr(c, others);
   });
-}
-
-std::string PercentEncode(absl::string_view text, absl::string_view kept) {
-  std::string encoded;
-  for (const char c : text) {
-    if (IsAlnumOr(c, "-._~") || absl::StrContains(kept, c)) {
-      encoded += c;
-    } else {
-      absl::StrAppendFormat(&encoded, "%%%02X", static_cast<unsigned char>(c));
-    }
-  }
-  return encoded;
 }
 
 absl::Status CredentialsInUrl() {
@@ -142,8 +130,9 @@ absl::StatusOr<S3Address> S3Address::Parse(absl::string_view location,
 }
 
 std::string S3Address::ObjectUrl(absl::string_view name) const {
-  return absl::StrCat(bucket_url, "/",
-                      PercentEncode(absl::StrCat(prefix, name), "/"));
+  return absl::StrCat(
+      bucket_url, "/",
+      PercentEncode(absl::StrCat(prefix, name), HexCase::kUpper, "/"));
 }
 
 std::string S3Address::QueryUrl(
@@ -151,7 +140,8 @@ std::string S3Address::QueryUrl(
   std::string url = absl::StrCat(bucket_url, virtual_host ? "/" : "");
   const char* separator = "?";
   for (const auto& [name, value] : query) {
-    absl::StrAppend(&url, separator, name, "=", PercentEncode(value, ""));
+    absl::StrAppend(&url, separator, name, "=",
+                    PercentEncode(value, HexCase::kUpper));
     separator = "&";
   }
   return url;

@@ -4,9 +4,9 @@
 
 #include "absl/status/status.h"
 #include "absl/strings/ascii.h"
-#include "absl/strings/escaping.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "kv/base/text_encoding.h"
 
 namespace kv739::command {
 namespace {
@@ -32,13 +32,10 @@ absl::StatusOr<char> ReadEscape(absl::string_view line, size_t* at) {
     case '0':
       return '\0';
     case 'x': {
-      const absl::string_view digits = line.substr(start + 2, 2);
-      if (digits.size() < 2 || !absl::ascii_isxdigit(digits[0]) ||
-          !absl::ascii_isxdigit(digits[1])) {
-        return At(start, "\\x needs two hexadecimal digits");
-      }
+      const std::optional<char> byte = LeadingHexByte(line.substr(start + 2));
+      if (!byte) return At(start, "\\x needs two hexadecimal digits");
       *at = start + 4;
-      return absl::HexStringToBytes(digits)[0];
+      return *byte;
     }
     default:
       if (absl::ascii_ispunct(kind) || absl::ascii_isspace(kind)) return kind;

@@ -8,6 +8,7 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/strip.h"
+#include "kv/base/text_encoding.h"
 
 namespace kv739::command::transfer {
 namespace {
@@ -29,17 +30,6 @@ constexpr Signature kSignatures[] = {
     {"\xfd\x37zXZ", kCompressed},       {"PK\x03\x04", kSpreadsheet},
     {"\xd0\xcf\x11\xe0", kSpreadsheet}, {{"\xff\xfe\0\0", 4}, kUtf32},
     {{"\0\0\xfe\xff", 4}, kUtf32}};
-
-void AppendCodePoint(uint32_t code, std::string* out) {
-  if (code < 0x80) return out->push_back(static_cast<char>(code));
-  constexpr uint32_t kLeadBits[] = {0xc0, 0xe0, 0xf0};
-  int following = code < 0x800 ? 1 : code < 0x10000 ? 2 : 3;
-  out->push_back(
-      static_cast<char>(kLeadBits[following - 1] | code >> (6 * following)));
-  while (following-- > 0) {
-    out->push_back(static_cast<char>(0x80 | (code >> (6 * following) & 0x3f)));
-  }
-}
 
 size_t FindLineEnd(absl::string_view text, size_t from) {
   const size_t feed = text.find('\n', from);
@@ -137,10 +127,9 @@ void LineReader::AppendUtf16(absl::string_view bytes) {
     if ((unit & 0xfc00) == 0xd800) {
       high_surrogate_ = unit;
     } else if (!is_second) {
-      AppendCodePoint(unit, &buffer_);
+      AppendUtf8(unit, &buffer_);
     } else if (first != 0) {
-      AppendCodePoint(0x10000 + ((first & 0x3ff) << 10 | (unit & 0x3ff)),
-                      &buffer_);
+      AppendUtf8(0x10000 + ((first & 0x3ff) << 10 | (unit & 0x3ff)), &buffer_);
     }
   }
   if (exhausted_ && (!bytes.empty() || high_surrogate_ != 0)) {

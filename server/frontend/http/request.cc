@@ -10,7 +10,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_replace.h"
 #include "absl/strings/str_split.h"
-#include "kv/base/percent_encoding.h"
+#include "kv/base/text_encoding.h"
 #include "kv/base/types.h"
 #include "kv/text/operation_json.h"
 #include "kv/text/units.h"
@@ -171,11 +171,8 @@ Conditions ConditionsOf(const http::Request& request) {
 std::string ETag(uint64_t version) { return absl::StrCat("\"", version, "\""); }
 
 std::optional<std::string> KeyFromHex(absl::string_view digits) {
-  if (digits.size() % 2 != 0 || digits.size() > 2 * kv::kMaxKeyBytes ||
-      !std::all_of(digits.begin(), digits.end(), absl::ascii_isxdigit)) {
-    return std::nullopt;
-  }
-  return absl::HexStringToBytes(digits);
+  if (digits.size() > 2 * kv::kMaxKeyBytes) return std::nullopt;
+  return DecodeHex(digits);
 }
 
 std::string CursorWord(const kv::ScanRequest& position) {

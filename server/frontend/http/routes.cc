@@ -28,6 +28,7 @@ namespace {
 
 using Access = Guard::Access;
 using Query = Route::Query;
+using Report = ClusterState::Report;
 using Type = Parameter::Type;
 
 constexpr Parameter InPath(const char* name, const char* description,
@@ -125,18 +126,21 @@ void HandleFolders(Services* s, const RouteRequest& request,
 }
 
 void HandleSlow(Services* s, const RouteRequest& request, http::Reply reply) {
-  s->state.GetSlow(s->parts.access->Check(request.caller, Role::kReader).ok(),
-                   std::move(reply));
+  const bool with_keys =
+      s->parts.access->Check(request.caller, Role::kReader).ok();
+  s->state.Get(with_keys ? Report::kSlowWithKeys : Report::kSlow,
+               std::move(reply));
 }
 
 void HandleNamespaces(Services* s, const RouteRequest& request,
                       http::Reply reply) {
-  s->state.GetNamespaces(SelectNamespaces(request, std::move(reply)));
+  s->state.Get(Report::kNamespaces,
+               SelectNamespaces(request, std::move(reply)));
 }
 
 std::vector<Route> SingleKeyRoutes(Services* s) {
   constexpr Parameter kOld = {"old", "Return the previous value", Type::kFlag};
-  constexpr char kOldValue[] =
+  static constexpr char kOldValue[] =
       "Success; the body is the previous value, if requested";
   return {
       {.method = "GET",
@@ -387,22 +391,25 @@ std::vector<Route> ManyKeyRoutes(Services* s) {
 }
 
 std::vector<Route> StatusRoutes(Services* s) {
-  const auto state = [s](auto get) -> Route::Handler {
-    return [s, get](const RouteRequest&, http::Reply reply) {
-      (s->state.*get)(std::move(reply));
+  const auto state = [s](Report report) -> Route::Handler {
+    return [s, report](const RouteRequest&, http::Reply reply) {
+      s->state.Get(report, std::move(reply));
     };
+  };
+  const auto map = [s](const RouteRequest&, http::Reply reply) {
+    reply(JsonAnswer(MapJson(*s->parts.map())));
   };
   return {
       {.method = "GET",
        .path = "/v1/status",
-       .handler = state(&ClusterState::GetStatus),
+       .handler = state(Report::kStatus),
        .summary = "Show cluster health",
        .query = Query::kIgnored,
        .responses = {{200, "Same format as kv739 --json status", "Object"}}},
       {.method = "GET",
        .path = "/v1/top",
        .access = Access::kRead,
-       .handler = state(&ClusterState::GetTop),
+       .handler = state(Report::kTop),
        .summary = "Show the busiest groups, slots and keys",
        .query = Query::kIgnored,
        .responses = {{200, "Same format as kv739 --json top", "Object"}}},
@@ -418,14 +425,14 @@ std::vector<Route> StatusRoutes(Services* s) {
       {.method = "GET",
        .path = "/v1/events",
        .access = Access::kRead,
-       .handler = state(&ClusterState::GetEvents),
+       .handler = state(Report::kEvents),
        .summary = "List recent events",
        .query = Query::kIgnored,
        .responses = {{200, "Same format as kv739 --json events", "Object"}}},
       {.method = "GET",
        .path = "/v1/backups",
        .access = Access::kRead,
-       .handler = state(&ClusterState::GetBackups),
+       .handler = state(Report::kBackups),
        .summary = "List the backups with the age of their newest restore "
                   "points, and the keys that are closed",
        .query = Query::kIgnored,
@@ -435,7 +442,7 @@ std::vector<Route> StatusRoutes(Services* s) {
                       "Backups"}}},
       {.method = "GET",
        .path = "/v1/map",
-       .handler = state(&ClusterState::GetMap),
+       .handler = map,
        .summary =
            "Show the cluster map: servers, groups and the owner of each slot",
        .query = Query::kIgnored,

@@ -14,7 +14,7 @@ kv739_tests(kv_cluster_tests PREFIX kv_
     cluster/ring_test.cc cluster/find_security_test.cc net/principal_test.cc net/stream_test.cc
     request_frames_test.cc transaction_request_test.cc key_order_test.cc net/tls_reload_test.cc
     net/tls_context_test.cc cluster/supervisor_protocol_test.cc cluster/slot_plan_test.cc cluster/work_plan_test.cc
-    namespace_change_test.cc net/outgoing_frame_test.cc
+    namespace_change_test.cc net/outgoing_frame_test.cc text_encoding_test.cc
   COVERS kv/ kv/cluster/ kv/net/
   LIBS kv739_memory_engine kv739_test_certificates LABELS unit)
 kv739_tests(kv_store_tests PREFIX kv_

@@ -11,7 +11,7 @@
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
-#include "kv/base/percent_encoding.h"
+#include "kv/base/text_encoding.h"
 #include "kv/text/text.h"
 
 namespace kv739::command::transfer::redis {

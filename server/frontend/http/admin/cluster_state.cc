@@ -31,6 +31,53 @@ bool HasResponded(const admin::GroupView& group) {
   });
 }
 
+http::Response AskTop(admin::ClusterClient* client) {
+  v1::GetStatusRequest question;
+  question.set_load(true);
+  return JsonAnswer(admin::LoadJson(
+      admin::BuildLoad(client->Ask(kPerServer, question), kBusiestSlots)));
+}
+
+http::Response AskEvents(admin::ClusterClient* client) {
+  v1::GetStatusRequest question;
+  question.set_log_lines(kEvents);
+  return JsonAnswer(admin::EventJson(
+      admin::BuildEvents(client->Ask(kPerServer, question), kEvents)));
+}
+
+http::Response AskSlow(bool with_keys, admin::ClusterClient* client) {
+  v1::GetStatusRequest question;
+  question.set_slow_requests(true);
+  return JsonAnswer(admin::SlowJson(
+      admin::BuildSlow(client->Ask(kPerServer, question), kSlowRequests),
+      with_keys));
+}
+
+http::Response AskNamespaces(admin::ClusterClient* client) {
+  const admin::ClusterAnswers answers = client->Ask(kPerServer);
+  if (!answers.map) {
+    return Failure(kv::Failure(kv::Code::kUnavailable,
+                               "no server responded; see /v1/status"));
+  }
+  return JsonAnswer(
+      {{"namespaces", admin::NamespacesJson(admin::BuildNamespaces(answers),
+                                            /*with_keys=*/true)}});
+}
+
+http::Response AskBackups(admin::ClusterClient* client) {
+  const admin::ClusterView view = admin::FetchView(client);
+  // An empty list would mean that there are no backups.
+  if (absl::c_none_of(view.groups, HasResponded)) {
+    return Failure(kv::Failure(kv::Code::kUnavailable,
+                               "no replica responded; see /v1/status"));
+  }
+  return JsonAnswer(
+      {{"backups", admin::BackupsJson(view.backups, /*with_keys=*/true)},
+       {"closed", view.closed
+                      ? admin::ClosedKeysJson(*view.closed, /*with_keys=*/true)
+                      : Json(nullptr)}});
+}
+
 }  // namespace
 
 Json MapJson(const kv::ClusterMap& map) {
@@ -111,14 +158,20 @@ ClusterState::ClusterState(std::function<Map()> map,
     : map_(std::move(map)),
       // The server has them open already.
       security_(std::make_shared<GrpcSecurity>(
-          kv::MakeTls(security).value_or(nullptr), security.prefers())),
-      status_([this] { return AskStatus(); }),
-      top_([this] { return AskTop(); }),
-      events_([this] { return AskEvents(); }),
-      backups_([this] { return AskBackups(); }) {}
-
-void ClusterState::GetMap(http::Reply reply) const {
-  reply(JsonAnswer(MapJson(*map_())));
+          kv::MakeTls(security).value_or(nullptr), security.prefers())) {
+  const auto add = [this](Report report, auto ask) {
+    questions_.try_emplace(report, [this, ask] {
+      const auto client = Client();
+      return client == nullptr ? Stopping() : ask(client.get());
+    });
+  };
+  add(Report::kStatus, std::bind_front(&ClusterState::AskStatus, this));
+  add(Report::kTop, AskTop);
+  add(Report::kEvents, AskEvents);
+  add(Report::kSlow, std::bind_front(AskSlow, /*with_keys=*/false));
+  add(Report::kSlowWithKeys, std::bind_front(AskSlow, /*with_keys=*/true));
+  add(Report::kBackups, AskBackups);
+  add(Report::kNamespaces, AskNamespaces);
 }
 
 void ClusterState::Stop() {
@@ -127,13 +180,7 @@ void ClusterState::Stop() {
     stopped_ = true;
     if (client_ != nullptr) client_->Cancel();
   }
-  status_.Stop();
-  top_.Stop();
-  events_.Stop();
-  backups_.Stop();
-  namespaces_.Stop();
-  slow_.Stop();
-  slow_with_keys_.Stop();
+  for (auto& [report, question] : questions_) question.Stop();
 }
 
 std::shared_ptr<admin::ClusterClient> ClusterState::Client() {
@@ -152,74 +199,15 @@ std::shared_ptr<admin::ClusterClient> ClusterState::Client() {
   return client_;
 }
 
-http::Response ClusterState::AskStatus() {
-  const auto client = Client();
-  if (client == nullptr) return Stopping();
+http::Response ClusterState::AskStatus(admin::ClusterClient* client) {
   const absl::Time now = server::MonotonicTime();
   if (earlier_ && now - earlier_->at > kTooOld) earlier_.reset();
   const bool compare = earlier_ && now - earlier_->at >= kStandstill;
-  admin::ClusterView view = admin::FetchView(
-      client.get(), kPerServer, compare ? &earlier_->view : nullptr);
+  admin::ClusterView view =
+      admin::FetchView(client, kPerServer, compare ? &earlier_->view : nullptr);
   http::Response response = JsonAnswer(admin::StatusJson(view));
   if (!earlier_ || compare) earlier_ = Look{now, std::move(view)};
   return response;
-}
-
-http::Response ClusterState::AskTop() {
-  const auto client = Client();
-  if (client == nullptr) return Stopping();
-  v1::GetStatusRequest question;
-  question.set_load(true);
-  return JsonAnswer(admin::LoadJson(
-      admin::BuildLoad(client->Ask(kPerServer, question), kBusiestSlots)));
-}
-
-http::Response ClusterState::AskEvents() {
-  const auto client = Client();
-  if (client == nullptr) return Stopping();
-  v1::GetStatusRequest question;
-  question.set_log_lines(kEvents);
-  return JsonAnswer(admin::EventJson(
-      admin::BuildEvents(client->Ask(kPerServer, question), kEvents)));
-}
-
-http::Response ClusterState::AskSlow(bool with_keys) {
-  const auto client = Client();
-  if (client == nullptr) return Stopping();
-  v1::GetStatusRequest question;
-  question.set_slow_requests(true);
-  return JsonAnswer(admin::SlowJson(
-      admin::BuildSlow(client->Ask(kPerServer, question), kSlowRequests),
-      with_keys));
-}
-
-http::Response ClusterState::AskNamespaces() {
-  const auto client = Client();
-  if (client == nullptr) return Stopping();
-  const admin::ClusterAnswers answers = client->Ask(kPerServer);
-  if (!answers.map) {
-    return Failure(kv::Failure(kv::Code::kUnavailable,
-                               "no server responded; see /v1/status"));
-  }
-  return JsonAnswer(
-      {{"namespaces", admin::NamespacesJson(admin::BuildNamespaces(answers),
-                                            /*with_keys=*/true)}});
-}
-
-http::Response ClusterState::AskBackups() {
-  const auto client = Client();
-  if (client == nullptr) return Stopping();
-  const admin::ClusterView view = admin::FetchView(client.get());
-  // An empty list would mean that there are no backups.
-  if (absl::c_none_of(view.groups, HasResponded)) {
-    return Failure(kv::Failure(kv::Code::kUnavailable,
-                               "no replica responded; see /v1/status"));
-  }
-  return JsonAnswer(
-      {{"backups", admin::BackupsJson(view.backups, /*with_keys=*/true)},
-       {"closed", view.closed
-                      ? admin::ClosedKeysJson(*view.closed, /*with_keys=*/true)
-                      : Json(nullptr)}});
 }
 
 }  // namespace kv739::gateway

@@ -6,7 +6,9 @@
 #ifndef KV739_SERVER_FRONTEND_HTTP_ADMIN_CLUSTER_STATE_H_
 #define KV739_SERVER_FRONTEND_HTTP_ADMIN_CLUSTER_STATE_H_
 
+#include <cstdint>
 #include <functional>
+#include <map>
 #include <memory>
 #include <mutex>
 #include <optional>
@@ -53,32 +55,29 @@ class SharedQuestion {
 class ClusterState {
  public:
   using Map = std::shared_ptr<const kv::ClusterMap>;
+  enum class Report : uint8_t {
+    kStatus,
+    kTop,
+    kEvents,
+    kSlow,
+    kSlowWithKeys,
+    kBackups,
+    kNamespaces,  // with all prefixes
+  };
 
   ClusterState(std::function<Map()> map, const kv::ClientSecurity& security);
   ~ClusterState() { Stop(); }
 
-  void GetStatus(http::Reply reply) { status_.Ask(std::move(reply)); }
-  void GetTop(http::Reply reply) { top_.Ask(std::move(reply)); }
-  void GetEvents(http::Reply reply) { events_.Ask(std::move(reply)); }
-  void GetBackups(http::Reply reply) { backups_.Ask(std::move(reply)); }
-  // With all prefixes.
-  void GetNamespaces(http::Reply reply) { namespaces_.Ask(std::move(reply)); }
-  void GetSlow(bool with_keys, http::Reply reply) {
-    (with_keys ? slow_with_keys_ : slow_).Ask(std::move(reply));
+  void Get(Report report, http::Reply reply) {
+    questions_.at(report).Ask(std::move(reply));
   }
-  void GetMap(http::Reply reply) const;
   // For the servers of the newest map; null when stopped.
   std::shared_ptr<admin::ClusterClient> Client();
   // Ends what is being asked.
   void Stop();
 
  private:
-  http::Response AskStatus();
-  http::Response AskTop();
-  http::Response AskEvents();
-  http::Response AskBackups();
-  http::Response AskNamespaces();
-  http::Response AskSlow(bool with_keys);
+  http::Response AskStatus(admin::ClusterClient* client);
 
   const std::function<Map()> map_;
   const std::shared_ptr<GrpcSecurity> security_;
@@ -87,7 +86,7 @@ class ClusterState {
   uint64_t epoch_ = 0;
   std::shared_ptr<admin::ClusterClient> client_;
 
-  // Of the thread of status_: an earlier look tells a member that stands still
+  // Of the thread of kStatus: an earlier look tells a member that stands still
   // from one that lags.
   struct Look {
     absl::Time at;
@@ -95,14 +94,7 @@ class ClusterState {
   };
   std::optional<Look> earlier_;
 
-  SharedQuestion status_;
-  SharedQuestion top_;
-  SharedQuestion events_;
-  SharedQuestion backups_;
-  SharedQuestion namespaces_{[this] { return AskNamespaces(); }};
-  SharedQuestion slow_{[this] { return AskSlow(/*with_keys=*/false); }};
-  SharedQuestion slow_with_keys_{
-      [this] { return AskSlow(/*with_keys=*/true); }};
+  std::map<Report, SharedQuestion> questions_;
 };
 
 }  // namespace kv739::gateway

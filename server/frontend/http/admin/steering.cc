@@ -43,14 +43,14 @@ http::Response AnswerOf(const absl::Status& status) {
   return http::Error(503, "unavailable", status.message(), "retry the request");
 }
 
-template <typename Response>
-http::Response ChangeMetadata(admin::ClusterClient* client,
-                              const std::string& server,
-                              const admin::Message& change,
-                              const std::string* asker) {
-  const admin::CallOptions options = {.timeout = admin::kPerChange,
-                                      .asker = asker};
-  return AnswerOf(client->Change<Response>({server}, change, options).status());
+template <typename Response, typename Request>
+auto MetadataCall(const std::string& server, const Request& change) {
+  return
+      [server, change](admin::ClusterClient* client, const std::string* asker) {
+        const absl::StatusOr<Response> response = client->Change<Response>(
+            {server}, change, {.timeout = admin::kPerChange, .asker = asker});
+        return AnswerOf(response.status());
+      };
 }
 
 http::Response NamespaceAnswerOf(const absl::Status& status) {
@@ -114,15 +114,9 @@ void Steering::SetBalancing(const RouteRequest& request, http::Reply reply) {
     return reply(BadRequest(
         absl::InvalidArgumentError("'state' must be \"on\" or \"paused\"")));
   }
-  Run(
-      request,
-      [server = server_, on](admin::ClusterClient* client,
-                             const std::string* asker) {
-        v1::SetBalancingRequest change;
-        change.set_paused(!on);
-        return ChangeMetadata<v1::SetBalancingResponse>(client, server, change,
-                                                        asker);
-      },
+  v1::SetBalancingRequest change;
+  change.set_paused(!on);
+  Run(request, MetadataCall<v1::SetBalancingResponse>(server_, change),
       std::move(reply));
 }
 
@@ -132,15 +126,9 @@ void Steering::CancelMove(const RouteRequest& request, http::Reply reply) {
     return reply(BadRequest(absl::InvalidArgumentError(
         "the move id must be a number; /v1/status lists the moves")));
   }
-  Run(
-      request,
-      [server = server_, move](admin::ClusterClient* client,
-                               const std::string* asker) {
-        v1::CancelMoveRequest change;
-        change.set_move(move);
-        return ChangeMetadata<v1::CancelMoveResponse>(client, server, change,
-                                                      asker);
-      },
+  v1::CancelMoveRequest change;
+  change.set_move(move);
+  Run(request, MetadataCall<v1::CancelMoveResponse>(server_, change),
       std::move(reply));
 }
 

@@ -1,13 +1,13 @@
 #include "server/frontend/redis/protocol/parser.h"
 
 #include <algorithm>
-#include <charconv>
 #include <limits>
 #include <utility>
 
 #include "absl/strings/ascii.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "kv/base/text_encoding.h"
 
 namespace kv739::redis {
 namespace {
@@ -20,12 +20,10 @@ constexpr size_t kMaxKeptBytes = 256;
 
 // Removes the escape sequence after a backslash between double quotes.
 char TakeEscape(absl::string_view* text) {
-  if (text->size() >= 3 && text->front() == 'x' &&
-      absl::ascii_isxdigit((*text)[1]) && absl::ascii_isxdigit((*text)[2])) {
-    uint8_t byte = 0;
-    std::from_chars(text->data() + 1, text->data() + 3, byte, 16);
+  if (const std::optional<char> byte = LeadingHexByte(text->substr(1));
+      byte && text->front() == 'x') {
     text->remove_prefix(3);
-    return static_cast<char>(byte);
+    return *byte;
   }
   constexpr absl::string_view kLetters = "nrtba";
   constexpr absl::string_view kControls = "\n\r\t\b\a";
