@@ -5,7 +5,6 @@
 
 #include "absl/strings/match.h"
 #include "server/frontend/http/host_names.h"
-#include "server/frontend/http/note_answer.h"
 #include "server/frontend/http/routes.h"
 
 namespace kv739::gateway {

@@ -3,6 +3,7 @@
 #include <arpa/inet.h>
 
 #include <algorithm>
+#include <nlohmann/json.hpp>
 #include <utility>
 
 #include "absl/strings/ascii.h"
@@ -11,7 +12,6 @@
 #include "absl/strings/strip.h"
 #include "raft/planted.h"
 #include "server/frontend/http/host_names.h"
-#include "server/frontend/http/note_answer.h"
 #include "server/http/error.h"
 #include "server/os/local_address.h"
 
@@ -51,7 +51,27 @@ bool IsFromHere(const http::Request& request) {
           (!request.client.empty() && server::IsLocalAddress(request.client)));
 }
 
+absl::Status OutcomeOf(const http::Response& response) {
+  if (response.status < 400) return absl::OkStatus();
+  const auto error =
+      nlohmann::ordered_json::parse(response.body, nullptr, false);
+  const std::string why = error.is_object() ? error.value("message", "") : "";
+  if (response.status == 401) return absl::UnauthenticatedError(why);
+  if (response.status == 403 || response.status == 421) {
+    return absl::PermissionDeniedError(why);
+  }
+  return response.status < 500 ? absl::FailedPreconditionError(why)
+                               : absl::UnknownError(why);
+}
+
 }  // namespace
+
+void NoteAnswer(const server::Access& access, const http::Request& request,
+                absl::string_view detail, const http::Response& response) {
+  access.Note(request.caller, request.client,
+              absl::StrCat(request.method, " ", request.path), detail,
+              OutcomeOf(response));
+}
 
 Guard::Guard(GuardRules rules)
     : rules_(std::move(rules)), hosts_(NamesOfThisHost()) {

@@ -72,6 +72,11 @@ class Guard {
   std::vector<std::string> hosts_;  // this machine's names, and rules_.names
 };
 
+// Writes a request and its outcome to the audit log. `detail` must not be a
+// value of a key. Of an http::Error(), the message is logged.
+void NoteAnswer(const server::Access& access, const http::Request& request,
+                absl::string_view detail, const http::Response& response);
+
 }  // namespace kv739::gateway
 
 #endif  // KV739_SERVER_GATEWAY_GUARD_H_
