@@ -155,6 +155,7 @@ constexpr ActionRow Describe(Action action) {
               .variant_name = "compare_and_delete"};
     case Action::kAppend:
       return {.name = "append",
+              .summary = "Append to a value, creating the key if necessary",
               .takes_value = true,
               .options = MaskOf(kTtl),
               .needs_disk_space = true};

@@ -34,14 +34,18 @@ struct GuardRules {
 class Guard {
  public:
   enum class Access {
-    kAnybody,  // what is no secret
-    kKnown,    // whoever has any role
-    kRead,     // of all keys
+    kProbe,     // with any host name, and at any address
+    kAnybody,   // what is no secret
+    kOptional,  // anybody; the handler reads the credentials
+    kKnown,     // whoever has any role
+    kRead,      // of all keys
     // A write of keys. The dispatcher checks the role, as it does for reads of
     // keys, whose routes need kKnown.
     kWrite,
     kAdmin,  // also a write, unless the method is GET
   };
+
+  static bool IsPublic(Access access) { return access < Access::kKnown; }
 
   explicit Guard(GuardRules rules);
 
@@ -67,6 +71,11 @@ class Guard {
   const GuardRules rules_;
   std::vector<std::string> hosts_;  // this machine's names, and rules_.names
 };
+
+// Writes a request and its outcome to the audit log. `detail` must not be a
+// value of a key. Of an http::Error(), the message is logged.
+void NoteAnswer(const server::Access& access, const http::Request& request,
+                absl::string_view detail, const http::Response& response);
 
 }  // namespace kv739::gateway
 

@@ -4,16 +4,8 @@
 
 #include "kv/text/transaction_json.h"
 #include "server/frontend/http/answer.h"
-#include "server/frontend/http/request.h"
 
 namespace kv739::gateway {
-
-absl::StatusOr<kv::Transaction> ParseTransactionRequest(
-    const http::Request& request) {
-  const auto parameters = Parameters::Parse(request.query, {});
-  if (!parameters.ok()) return parameters.status();
-  return ParseTransaction(request.body);
-}
 
 void RunTransaction(const KeyClient& client, kv::Transaction transaction,
                     http::Reply reply) {
