@@ -1,4 +1,4 @@
-# Links lib739kv, gRPC, protobuf and abseil into the kv739 command. Loading them as 50
+# Links gRPC, protobuf and abseil into the kv739 command. Loading them as 50
 # shared libraries takes as long as all the rest of a `kv739 get`.
 option(KV739_STATIC_COMMAND "Link gRPC, protobuf and abseil into kv739, so it starts faster" ON)
 
@@ -30,7 +30,7 @@ function(kv739_link_archives program archives)
       list(APPEND shared ${library})  # a system library, by name
     endif()
     if(NOT TARGET ${library} OR library IN_LIST visited
-        OR library MATCHES "^(gRPC::|protobuf::|absl::|739kv$)")
+        OR library MATCHES "^(gRPC::|protobuf::|absl::)")
       continue()
     endif()
     list(APPEND visited ${library})
@@ -50,7 +50,6 @@ function(kv739_link_archives program archives)
   endwhile()
   set_property(TARGET ${program} PROPERTY LINK_LIBRARIES
     -Wl,--start-group ${own} ${archives} -Wl,--end-group ${shared} re2 cares z)
-  set_property(TARGET ${program} PROPERTY INSTALL_RPATH "")
   target_link_options(${program} PRIVATE LINKER:--as-needed LINKER:--gc-sections)
 endfunction()
 
@@ -59,11 +58,8 @@ function(kv739_link_command)
   if(KV739_STATIC_COMMAND AND NOT KV739_SANITIZE)
     kv739_find_grpc_archives(archives)
   endif()
-  if(NOT archives)
-    kv739_order_objects(kv739)
-    return()
-  endif()
-  target_link_libraries(kv739 PRIVATE kv739_api kv739_client_full)
   kv739_order_objects(kv739)
-  kv739_link_archives(kv739 "${archives}")
+  if(archives)
+    kv739_link_archives(kv739 "${archives}")
+  endif()
 endfunction()

@@ -8,13 +8,12 @@
 #include <utility>
 #include <vector>
 
-#include "absl/container/flat_hash_map.h"
 #include "absl/strings/str_cat.h"
 #include "client/api/errors.h"
 #include "client/api/handle.h"
 #include "client/api/requests.h"
 #include "client/wake_up.h"
-#include "kv/request/key_order.h"
+#include "kv/request/batch_run.h"
 
 namespace kv739::client {
 namespace {
@@ -55,56 +54,36 @@ using Items = absl::FunctionRef<kv739_request(size_t)>;
 // If an item ends with an error that is worth a retry, the later ones on its
 // key are not sent. A write with an unknown outcome could otherwise take effect
 // after them, and so would an item that the caller retries.
-class ItemOrder {
- public:
-  ItemOrder(size_t count, Items items)
-      : order_(count, [items](size_t i) { return UseOf(items(i)); },
-               {kInFlight, kInFlight, 0}) {}
+kv::Code SkipAfterRetryable(kv::Code code) {
+  if (!IsRetryable(ErrorOf(code))) return kv::Code::kOk;
+  return code == kv::Code::kUnknown ? kv::Code::kTimeout : code;
+}
 
-  std::optional<size_t> Next() { return order_.Next(); }
-  bool done() const { return order_.done(); }
-  void End(size_t i, kv::Code code) {
-    order_.End(i);
-    if (kv739_is_retryable(ErrorOf(code)) == 0) return;
-    const bool unknown = code == kv::Code::kUnknown;
-    cancelled_.try_emplace(
-        order_.KeyOf(i),
-        kv::Failure(
-            unknown ? kv::Code::kTimeout : code,
-            absl::StrCat("not sent, because item ", i, " on the same key ",
-                         unknown ? "has an unknown outcome" : "failed")));
-  }
-  // The result of an item that must not be sent.
-  std::optional<kv::Result> Cancellation(size_t i) const {
-    const auto found = cancelled_.find(order_.KeyOf(i));
-    if (found == cancelled_.end()) return std::nullopt;
-    return found->second;
-  }
-
- private:
-  static constexpr size_t kInFlight = 4096;  // reads, and as many writes
-
-  // An invalid key is not read; its item is rejected when it starts.
-  static kv::KeyOrder::Use UseOf(const kv739_request& item) {
-    if (item.key.data == nullptr || item.key.length > KV739_MAX_KEY) return {};
+kv::BatchRun PlanBatch(size_t count, Items items) {
+  constexpr size_t kInFlight = 4096;  // reads, and as many writes
+  kv::BatchRun run({{kInFlight, kInFlight, 0}, SkipAfterRetryable});
+  for (size_t i = 0; i < count; ++i) {
+    const kv739_request item = items(i);
+    // An invalid key is not read; its item is rejected when it starts.
+    absl::string_view key;
+    if (item.key.data != nullptr && item.key.length <= KV739_MAX_KEY) {
+      key = {static_cast<const char*>(item.key.data), item.key.length};
+    }
     const std::optional<kv::Action> action = kv::ActionFromWire(item.action);
-    return {{static_cast<const char*>(item.key.data), item.key.length},
-            action && kv::Label{*action}.IsRead() ? kv::KeyOrder::kReads
-                                                  : kv::KeyOrder::kWrites};
+    const bool reads = action && kv::Label{*action}.IsRead();
+    run.Add(key, reads ? kv::BatchRun::kReads : kv::BatchRun::kWrites);
   }
+  return run;
+}
 
-  kv::KeyOrder order_;
-  absl::flat_hash_map<size_t, kv::Result> cancelled_;  // by key
-};
-
-// Starts an item, unless it is `invalid` or `cancelled`. False: it has
+// Starts an item, unless it is `invalid` or `skipped`. False: it has
 // its result already.
 bool SubmitItem(Client* client, const std::shared_ptr<Operation>& item,
-                std::string invalid, std::optional<kv::Result> cancelled) {
+                std::string invalid, std::optional<kv::Result> skipped) {
   if (!invalid.empty()) {
     item->result = kv::Failure(kv::Code::kInvalidArgument, std::move(invalid));
-  } else if (cancelled) {
-    item->result = *std::move(cancelled);
+  } else if (skipped) {
+    item->result = *std::move(skipped);
   } else {
     return client->Submit(item) == KV739_OK;
   }
@@ -208,7 +187,7 @@ int RunBatch(kv739_client* handle, Items items, bool complete, size_t count,
     }
     if (results != nullptr) std::fill_n(results, count, nullptr);
     const auto ended = std::make_shared<EndedItems>(count);
-    ItemOrder order(count, items);
+    kv::BatchRun order = PlanBatch(count, items);
     const Instant deadline = client->DeadlineIn(timeout_ms);
     while (!order.done()) {
       while (const std::optional<size_t> i = order.Next()) {
@@ -218,7 +197,7 @@ int RunBatch(kv739_client* handle, Items items, bool complete, size_t count,
             std::make_shared<AwaitedItem>(std::move(request), ended, *i);
         item->deadline = deadline;
         if (!SubmitItem(client.get(), item, std::move(invalid),
-                        order.Cancellation(*i))) {
+                        order.Skipped(*i))) {
           item->Finished();
         }
       }
@@ -248,7 +227,7 @@ class AsyncBatch : public std::enable_shared_from_this<AsyncBatch> {
         context_(context),
         requests_(count),
         outcomes_(count),
-        order_(count, items) {
+        order_(PlanBatch(count, items)) {
     for (size_t i = 0; i < count; ++i) {
       outcomes_[i].message = MakeItem(items(i), &requests_[i]);
     }
@@ -272,12 +251,12 @@ class AsyncBatch : public std::enable_shared_from_this<AsyncBatch> {
     const size_t index;
   };
 
-  void Start(size_t i, std::optional<kv::Result> cancelled) {
+  void Start(size_t i, std::optional<kv::Result> skipped) {
     const auto item =
         std::make_shared<Item>(std::move(requests_[i]), shared_from_this(), i);
     item->deadline = deadline_;
     if (!SubmitItem(client_, item, std::move(outcomes_[i].message),
-                    std::move(cancelled))) {
+                    std::move(skipped))) {
       client_->Deliver(item);
     }
   }
@@ -287,7 +266,7 @@ class AsyncBatch : public std::enable_shared_from_this<AsyncBatch> {
     outcomes_[i] = ItemEnd(item);
     order_.End(i, outcomes_[i].reason);
     while (const std::optional<size_t> next = order_.Next()) {
-      Start(*next, order_.Cancellation(*next));
+      Start(*next, order_.Skipped(*next));
     }
     if (order_.done()) CallBack();
   }
@@ -311,7 +290,7 @@ class AsyncBatch : public std::enable_shared_from_this<AsyncBatch> {
   OpenCalls::Round call_ = 0;
   std::vector<kv::Request> requests_;
   std::vector<ItemEnd> outcomes_;
-  ItemOrder order_;
+  kv::BatchRun order_;
 };
 
 int StartBatch(kv739_client* handle, Items items, bool complete, size_t count,

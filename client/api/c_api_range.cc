@@ -10,11 +10,11 @@
 #include "client/api/handle.h"
 #include "client/api/pages.h"
 #include "kv/base/key_prefix.h"
-#include "kv/request/range.h"
+#include "kv/request/key_walk.h"
 
 // A step in flight has its own reference.
 struct kv739_range_job {
-  std::shared_ptr<kv739::kv::RangeJob> job;
+  std::shared_ptr<kv739::kv::KeyWalk> job;
 };
 
 namespace kv739::client {
@@ -64,9 +64,9 @@ int OpenRangeJob(const RangeArguments& arguments, kv739_range_job* job) {
           deletes ? KV739_RANGE_DELETE : KV739_SCAN_STALE, &request)) {
     return code;
   }
-  job->job = std::make_shared<kv::RangeJob>(
-      deletes ? kv::RangeJob::Kind::kDelete : kv::RangeJob::Kind::kCount,
-      request.scan->from, request.scan->to, request.stale);
+  job->job = std::make_shared<kv::KeyWalk>(
+      deletes ? kv::KeyWalk::Kind::kDelete : kv::KeyWalk::Kind::kCount,
+      std::move(request));
   return KV739_OK;
 }
 
@@ -77,14 +77,14 @@ int CheckRangeJob(const kv739_range_job* job) {
                     "the job is NULL or has already completed");
 }
 
-int EndRangeStep(kv::RangeJob* job, Operation* step) {
+int EndRangeStep(kv::KeyWalk* job, Operation* step) {
   if (!job->Add(step->result)) return Collect(step, nullptr);
   return job->done() ? KV739_OK : KV739_PENDING;
 }
 
 class AsyncRangeStep : public Operation {
  public:
-  AsyncRangeStep(std::shared_ptr<kv::RangeJob> job, kv739_callback done,
+  AsyncRangeStep(std::shared_ptr<kv::KeyWalk> job, kv739_callback done,
                  void* context)
       : Operation(job->Next()),
         job_(std::move(job)),
@@ -96,7 +96,7 @@ class AsyncRangeStep : public Operation {
   }
 
  private:
-  const std::shared_ptr<kv::RangeJob> job_;
+  const std::shared_ptr<kv::KeyWalk> job_;
   const kv739_callback done_;
   void* const context_;
 };

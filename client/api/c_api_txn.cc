@@ -1,6 +1,8 @@
 // The calls of lib739kv.h that build transactions, and the loop around them.
+#include <chrono>
 #include <memory>
 #include <new>
+#include <random>
 #include <string>
 #include <utility>
 #include <vector>
@@ -9,12 +11,13 @@
 #include "client/api/errors.h"
 #include "client/api/handle.h"
 #include "client/api/requests.h"
-#include "client/transact.h"
-#include "kv/request/transaction.h"
+#include "client/now.h"
+#include "kv/request/update.h"
 
 struct kv739_txn {
   kv739::kv::Transaction transaction;
   kv739::client::Outcome error;  // the first one
+  kv739::kv::Update update;      // if it has the gets of an update
 };
 
 namespace kv739::client {
@@ -73,40 +76,79 @@ int AddStep(kv739_txn* txn, kv::Branch branch, const kv739_request* request) {
   return NoteAddition(txn, added, kv::NameOf(branch), list.size());
 }
 
-int CopyKeysToRead(const kv739_slice* keys, size_t count,
-                   std::vector<std::string>* to) {
+int AddKeysToRead(const kv739_slice* keys, size_t count, kv739_txn* reads) {
   if (count == 0 || count > KV739_MAX_TRANSACT_KEYS) {
     return Fail(KV739_E_INVALID,
                 absl::StrCat("there are ", count, " keys to read; there must ",
                              "be 1 to ", KV739_MAX_TRANSACT_KEYS));
   }
   if (keys == nullptr) return Fail(KV739_E_INVALID, "the keys are NULL");
+  std::vector<kv::Step>& gets = reads->transaction.branches[kv::kThen];
   for (size_t n = 0; n < count; ++n) {
     if (const int code =
             CopyBytes(keys[n].data, keys[n].length, kv::kMaxKeyBytes, "key",
-                      &to->emplace_back())) {
+                      &gets.emplace_back().key)) {
       return code;
     }
   }
   return KV739_OK;
 }
 
-Outcome CallCompute(kv739_compute_callback compute, void* context,
-                    std::vector<kv::StepResult> values,
-                    std::vector<kv::Step>* steps) {
-  kv739_result read;
-  AddSteps(std::move(values), &read);
-  kv739_txn txn;
-  if (compute(context, &read, &txn) != 0) return {1};
-  if (txn.error.code != KV739_OK) return txn.error;
-  std::vector<kv::Step>& then = txn.transaction.branches[kv::kThen];
-  if (txn.transaction.size() != then.size()) {
-    return {KV739_E_INVALID,
-            "the compute callback may add only `then` operations; to depend "
-            "on a key, add it to the keys to read"};
+int CheckUpdateTime(const kv739_txn& reads, Instant start, Instant deadline) {
+  const absl::Status status = reads.update.CheckTime(start, deadline);
+  return status.ok() ? KV739_OK
+                     : Fail(KV739_E_TIMEOUT, std::string(status.message()));
+}
+
+// Returns the milliseconds until the next attempt, or an error.
+int PauseAfterConflict(kv739_txn* reads, Instant deadline) {
+  thread_local std::minstd_rand random{std::random_device()()};
+  const Instant now = Now();
+  const Instant pause = reads->update.Pause(now, deadline, random());
+  if (const int code = CheckUpdateTime(*reads, now + pause, deadline)) {
+    return code;
   }
-  *steps = std::move(then);
-  return {};
+  return static_cast<int>(pause / kMillisecond);
+}
+
+// kv739_client_transact, except that *last is set by every transaction.
+int Transact(Client* client, kv739_txn* reads, kv739_compute_callback compute,
+             void* context, Instant deadline,
+             std::unique_ptr<kv739_result>* last) {
+  const auto send = [&](const kv739_txn* txn) {
+    kv::Request request;
+    if (const int code = ReadRequest(txn, &request)) return code;
+    if (const int code = CheckUpdateTime(*reads, Now(), deadline)) return code;
+    const auto operation = std::make_shared<SyncOperation>(std::move(request));
+    operation->deadline = deadline;
+    client->SubmitAndWait(operation);
+    kv739_result* result = nullptr;
+    const int code = Collect(operation.get(), &result);
+    last->reset(result);
+    return code;
+  };
+  while (true) {
+    if (const int code = send(reads); code < 0) return code;
+    if (const int code = kv739_update_read(reads, last->get())) return code;
+    kv739_txn txn;
+    if (compute(context, last->get(), &txn) != 0) return 1;
+    if (txn.error.code != KV739_OK) return Report(txn.error);
+    const size_t steps = txn.transaction.branches[kv::kThen].size();
+    if (txn.transaction.size() != steps) {
+      return Fail(KV739_E_INVALID,
+                  "the compute callback may add only `then` operations; to "
+                  "depend on a key, add it to the keys to read");
+    }
+    **last = {};
+    if (steps == 0) return KV739_OK;
+    reads->update.Guard(kv::Update::Expiries::kAll, Now(), &txn.transaction);
+    if (const int code = send(&txn); code <= 0) return code;
+    const int pause_ms = PauseAfterConflict(reads, deadline);
+    if (pause_ms < 0) return pause_ms;
+    if (!client->PauseFor(std::chrono::milliseconds(pause_ms))) {
+      return Report(ClientClosed());
+    }
+  }
 }
 
 }  // namespace
@@ -173,22 +215,51 @@ int kv739_client_transact(kv739_client* client, const kv739_slice* keys,
   return Guarded([&] {
     if (result != nullptr) *result = nullptr;
     std::shared_ptr<Client> own;
-    std::vector<std::string> names;
     if (const int code = Enter(client, timeout_ms, true, &own)) return code;
     if (compute == nullptr) {
       return Fail(KV739_E_INVALID, "the callback is NULL");
     }
-    if (const int code = CopyKeysToRead(keys, count, &names)) return code;
-    std::shared_ptr<Operation> commit;
-    const int code = Report(Transact(
-        own.get(), names,
-        [&](auto values, auto* steps) {
-          return CallCompute(compute, context, std::move(values), steps);
-        },
-        own->DeadlineIn(timeout_ms), &commit));
-    if (commit != nullptr) return Collect(commit.get(), result);
-    if (code == KV739_OK && result != nullptr) *result = new kv739_result;
+    kv739_txn reads;
+    if (const int code = AddKeysToRead(keys, count, &reads)) return code;
+    std::unique_ptr<kv739_result> last;
+    const int code = Transact(own.get(), &reads, compute, context,
+                              own->DeadlineIn(timeout_ms), &last);
+    if (code == KV739_OK && result != nullptr) *result = last.release();
     return code;
+  });
+}
+
+int kv739_update_read(kv739_txn* reads, const kv739_result* values) {
+  return Guarded([&] {
+    if (reads == nullptr) return NoTransaction();
+    const auto& gets = reads->transaction.branches[kv739::kv::kThen];
+    if (values == nullptr || values->steps.size() != gets.size()) {
+      return Fail(KV739_E_INTERNAL, "the result does not match the gets");
+    }
+    std::vector<kv739::kv::Update::Read> all;
+    all.reserve(gets.size());
+    for (size_t n = 0; n < gets.size(); ++n) {
+      const kv739_result& value = values->steps[n];
+      all.push_back({gets[n].key, value.version, value.expiry});
+    }
+    reads->update.SetReads(std::move(all));
+    return KV739_OK;
+  });
+}
+
+int kv739_update_guard(kv739_txn* reads, kv739_txn* txn) {
+  return Guarded([&] {
+    if (reads == nullptr || txn == nullptr) return NoTransaction();
+    reads->update.Guard(kv739::kv::Update::Expiries::kThoseThatFit, Now(),
+                        &txn->transaction);
+    return KV739_OK;
+  });
+}
+
+int kv739_update_pause(kv739_txn* reads, int left_ms) {
+  return Guarded([&] {
+    if (reads == nullptr) return NoTransaction();
+    return PauseAfterConflict(reads, Now() + left_ms * kMillisecond);
   });
 }
 

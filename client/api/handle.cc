@@ -12,6 +12,22 @@
 #include "kv/cluster/find_cluster.h"
 
 namespace kv739::client {
+namespace {
+
+void AddSteps(std::vector<kv::StepResult> steps, kv739_result* result) {
+  result->steps.reserve(steps.size());
+  for (kv::StepResult& step : steps) {
+    result->steps.push_back({.found = step.found,
+                             .version = step.version,
+                             .value = std::move(step.value),
+                             .server = result->server,
+                             .ttl_ms = step.ttl_ms,
+                             .expiry = step.expiry,
+                             .hash = step.type == kv::ValueType::kHash});
+  }
+}
+
+}  // namespace
 
 static_assert(KV739_MAX_KEY == kv::kMaxKeyBytes);
 static_assert(KV739_MAX_VALUE == kv::kMaxValueBytes);
@@ -137,19 +153,6 @@ std::unique_ptr<kv739_result> MakeResult(Operation* operation) {
   result->expiry = operation->result.expiry;
   result->hash = operation->result.type == kv::ValueType::kHash;
   return result;
-}
-
-void AddSteps(std::vector<kv::StepResult> steps, kv739_result* result) {
-  result->steps.reserve(steps.size());
-  for (kv::StepResult& step : steps) {
-    result->steps.push_back({.found = step.found,
-                             .version = step.version,
-                             .value = std::move(step.value),
-                             .server = result->server,
-                             .ttl_ms = step.ttl_ms,
-                             .expiry = step.expiry,
-                             .hash = step.type == kv::ValueType::kHash});
-  }
 }
 
 int Collect(Operation* operation, kv739_result** result) {

@@ -67,7 +67,6 @@ int Report(Outcome outcome);
 
 // What a program gets of an operation that was done.
 std::unique_ptr<kv739_result> MakeResult(Operation* operation);
-void AddSteps(std::vector<kv::StepResult> steps, kv739_result* result);
 // The code of an operation that has ended. Notes an error with Fail();
 // otherwise sets *result unless that is null.
 int Collect(Operation* operation, kv739_result** result);

@@ -19,6 +19,11 @@ int ReadRequest(const kv739_request* from, kv::Request* request);
 // Validates and encodes a transaction (c_api_txn.cc).
 int ReadRequest(const kv739_txn* from, kv::Request* request);
 
+// For the kv739 command, which needs no C structs: validates and runs any
+// request. Returns what the C call would, and always sets *result (execute.cc).
+int Execute(kv739_client* handle, kv::Request request, int timeout_ms,
+            kv::Result* result);
+
 }  // namespace kv739::client
 
 #endif  // KV739_CLIENT_API_REQUESTS_H_

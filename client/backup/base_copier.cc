@@ -1,9 +1,9 @@
 #include "client/backup/base_copier.h"
 
 #include <algorithm>
-#include <memory>
 #include <utility>
 
+#include "kv/request/range.h"
 #include "raft/planted.h"
 
 namespace kv739::backup {
@@ -36,20 +36,18 @@ absl::Status BaseCopier::Advance(bool clients_busy) {
 }
 
 void BaseCopier::Send(uint32_t slot, const std::string& from) {
-  kv::Request request;
-  request.action = kv::Action::kScan;
-  request.stale = !asks_leader_ && !options_.from_leaders;
-  request.scan = std::make_shared<kv::ScanRequest>();
-  request.scan->slot = slot;
-  request.scan->from = from;
-  request.scan->prefix = writer_.chain().head.prefix;
-  request.scan->max_keys = options_.page_keys;
+  kv::ScanRequest scan{.slot = slot,
+                       .from = from,
+                       .prefix = writer_.chain().head.prefix,
+                       .max_keys = options_.page_keys};
   if (options_.bytes_per_second != 0) {
-    request.scan->max_bytes = static_cast<uint32_t>(std::clamp<uint64_t>(
+    scan.max_bytes = static_cast<uint32_t>(std::clamp<uint64_t>(
         options_.bytes_per_second / kPagesPerSecond, 1, UINT32_MAX));
   }
   sent_at_ = cluster_.now();
-  call_ = cluster_.Send(std::move(request), kPageTimeoutMs);
+  const bool stale = !asks_leader_ && !options_.from_leaders;
+  call_ = cluster_.Send(kv::ScanPageRequest(std::move(scan), stale),
+                        kPageTimeoutMs);
 }
 
 // The events begin at the chain's start, so an older page would leave a gap.

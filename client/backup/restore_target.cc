@@ -1,12 +1,13 @@
 #include "client/backup/restore_target.h"
 
 #include <algorithm>
-#include <memory>
+#include <utility>
 
 #include "absl/algorithm/container.h"
 #include "client/backup/checksum_collector.h"
 #include "client/backup/cut_maker.h"
 #include "client/backup/restore_writer.h"
+#include "kv/request/key_walk.h"
 
 namespace kv739::backup {
 namespace {
@@ -38,32 +39,25 @@ bool RestoreTarget::IsScanned(uint32_t slot) const {
 }
 
 absl::Status RestoreTarget::Scan(uint32_t page_keys, Visit visit) {
-  kv::ScanRequest scan{
-      .prefix = restore_.prefix, .max_keys = page_keys, .keys_only = true};
-  while (scan.slot < kv::kSlotCount) {
-    if (!IsScanned(scan.slot)) {
-      ++scan.slot;
-      scan.from.clear();
-      continue;
-    }
-    kv::Request request;
-    request.action = kv::Action::kScan;
-    request.restore = restore_.id;
-    request.scan = std::make_shared<kv::ScanRequest>(scan);
-    const absl::StatusOr<kv::Result> result = cluster_.Execute(request);
+  kv::Request first = kv::ScanPageRequest(
+      {.prefix = restore_.prefix, .max_keys = page_keys, .keys_only = true});
+  first.restore = restore_.id;
+  kv::KeyWalk walk(kv::KeyWalk::Kind::kList, std::move(first));
+  walk.SelectSlots(facts_.function,
+                   [this](kv::Slot slot) { return IsScanned(slot); });
+  while (!walk.done()) {
+    const absl::StatusOr<kv::Result> result = cluster_.Execute(walk.Next());
     if (!result.ok()) return result.status();
     if (result->page == nullptr || !result->page->HasValidNext()) {
       return absl::InternalError("a server sent a malformed page");
     }
-    kv::ScanPage& page = *result->page;
-    for (kv::ScanPage::Entry& entry : page.entries) {
+    walk.Add(*result);
+    for (kv::ScanPage::Entry& entry : result->page->entries) {
       const kv::Slot slot = kv::SlotOf(facts_.function, entry.key);
       if (!IsScanned(slot)) continue;
       const absl::StatusOr<bool> continues = visit(slot, entry);
       if (!continues.ok() || !*continues) return continues.status();
     }
-    scan.slot = page.more ? page.next_slot : kv::kSlotCount;
-    scan.from = std::move(page.next_from);
   }
   return absl::OkStatus();
 }

@@ -1,5 +1,6 @@
-# The kv739 command. Data goes through the C interface of lib739kv, the rest through
-# gRPC and the full protobuf runtime. cmake/StaticCommand.cmake says how it is linked.
+# The kv739 command. Data goes through lib739kv, the rest through gRPC and the full protobuf
+# runtime. It also uses the library's C++ side, so each program links kv739_api and
+# kv739_client_full. cmake/StaticCommand.cmake says how gRPC is linked.
 set(etcd_dir ${CMAKE_CURRENT_BINARY_DIR}/etcd)
 set(etcd_generated ${etcd_dir}/etcd.pb.cc ${etcd_dir}/etcd.grpc.pb.cc)
 add_custom_command(OUTPUT ${etcd_generated}
@@ -22,7 +23,7 @@ list(FILTER load_sources EXCLUDE REGEX "/bench(_index|_options|_report|_verdict)
 kv739_library(kv739_load ${load_sources})
 kv739_unity(kv739_load)
 kv739_no_exceptions(kv739_load)
-target_link_libraries(kv739_load PUBLIC 739kv kv739_admin kv739_etcd_proto)
+target_link_libraries(kv739_load PUBLIC kv739_admin kv739_etcd_proto)
 
 # `kv739 scan`, `export` and `import` loop over keys, so they are optimized in every
 # build. kv739_records is their file formats, which need no cluster.
@@ -42,8 +43,7 @@ target_link_libraries(kv739_redis_source PUBLIC kv739_records kv739_ring absl::t
   PRIVATE PkgConfig::HIREDIS)
 kv739_library(kv739_bulk ${bulk_sources})
 kv739_unity(kv739_bulk MERGE ALL)
-target_link_libraries(kv739_bulk PUBLIC kv739_command kv739_records kv739_redis_source
-  absl::node_hash_map)
+target_link_libraries(kv739_bulk PUBLIC kv739_command kv739_records kv739_redis_source)
 
 file(GLOB sources CONFIGURE_DEPENDS *.cc */*.cc)
 list(REMOVE_ITEM sources ${load_sources} ${bulk_sources} ${record_sources})
@@ -52,16 +52,13 @@ kv739_library(kv739_command ${sources})
 kv739_unity(kv739_command UNITS "recover,demo"
   MERGE command base keys cluster security coordination transfer backup bench report)
 kv739_seldom(kv739_command ONCE)
-target_link_libraries(kv739_command PUBLIC 739kv kv739_admin_report kv739_load kv739_ring kv739_version
+target_link_libraries(kv739_command PUBLIC kv739_admin_report kv739_load kv739_ring kv739_version
   kv739_bulk kv739_recovery
   absl::synchronization absl::time CLI11::CLI11 nlohmann_json::nlohmann_json OpenSSL::Crypto PkgConfig::LIBEDIT)
 
 add_executable(kv739 main.cc)
 kv739_warnings(kv739)
-target_link_libraries(kv739 PRIVATE kv739_command)
-# It finds lib739kv beside itself, wherever both are installed.
-file(RELATIVE_PATH to_libdir ${CMAKE_INSTALL_FULL_BINDIR} ${CMAKE_INSTALL_FULL_LIBDIR})
-set_target_properties(kv739 PROPERTIES INSTALL_RPATH "$ORIGIN/${to_libdir}")
+target_link_libraries(kv739 PRIVATE kv739_command kv739_api kv739_client_full)
 if(KV739_PACKAGE)
   set(CMAKE_INSTALL_DEFAULT_COMPONENT_NAME kv739)
   set(zsh vendor-completions)

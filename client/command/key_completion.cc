@@ -9,7 +9,7 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_replace.h"
-#include "client/command/base/handles.h"
+#include "client/command/base/walk.h"
 #include "client/command/keys/key_verbs.h"
 #include "client/command/synonyms.h"
 
@@ -39,28 +39,24 @@ bool KeyFollows(std::vector<std::string> words) {
 bool ListKeyNames(kv739_client* client, const std::string& prefix,
                   std::set<std::string>* names) {
   const absl::Time end = SteadyNow() + kCompletionTime;
-  kv739_scan_cursor cursor = {};
-  for (size_t seen = 0; seen < kMaxCompletionKeys;) {
+  kv::KeyWalk walk(kv::KeyWalk::Kind::kList,
+                   kv::ScanPageRequest({.prefix = prefix, .keys_only = true}),
+                   kMaxCompletionKeys);
+  while (!walk.done()) {
     const auto left_ms =
         static_cast<int>(absl::ToInt64Milliseconds(end - SteadyNow()));
-    kv739_scan_result* raw = nullptr;
+    kv::ScanPage page;
     if (left_ms <= 0 ||
-        kv739_client_scan(client, prefix.data(), prefix.size(),
-                          kMaxCompletionKeys - seen, KV739_SCAN_KEYS_ONLY,
-                          &cursor, left_ms, &raw) != KV739_OK) {
+        AdvanceWalk(client, left_ms, &walk, &page) != KV739_OK) {
       return false;
     }
-    const Handle<kv739_scan_result> page(raw);
-    for (size_t n = 0; n < kv739_scan_result_count(raw); ++n, ++seen) {
-      size_t length = 0;
-      const char* bytes = kv739_scan_result_key(raw, n, &length);
-      const absl::string_view key(bytes, length);
+    for (const kv::ScanPage::Entry& entry : page.entries) {
+      const std::string& key = entry.key;
       const size_t slash = key.find('/', prefix.size());
-      names->emplace(slash == key.npos ? key : key.substr(0, slash + 1));
+      names->insert(slash == key.npos ? key : key.substr(0, slash + 1));
     }
-    if (kv739_scan_result_more(raw) == 0) return true;
   }
-  return false;
+  return !walk.more();
 }
 
 // SplitLine() turns the result back into `bytes`.

@@ -5,6 +5,7 @@
 #include <memory>
 
 #include "kv/request/feed.h"
+#include "kv/request/range.h"
 
 namespace kv739::kv {
 
@@ -19,16 +20,12 @@ Listing::Listing(std::string prefix, bool exact, SlotFunction function,
       next_(slot_.value_or(0), "") {}
 
 Request Listing::NextRequest() const {
-  Request request;
-  request.action = Action::kScan;
-  request.scan = std::make_shared<ScanRequest>();
-  request.scan->slot = next_.first;
-  request.scan->from = next_.second;
-  request.scan->prefix = prefix_;
-  request.scan->one_slot = slot_.has_value();
   // A key is the first of those that have it as their prefix.
-  if (exact_) request.scan->max_keys = 1;
-  return request;
+  return ScanPageRequest({.slot = next_.first,
+                          .from = next_.second,
+                          .prefix = prefix_,
+                          .max_keys = exact_ ? 1U : 0U,
+                          .one_slot = slot_.has_value()});
 }
 
 void Listing::Add(const std::shared_ptr<const ScanPage>& page) {

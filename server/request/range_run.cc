@@ -25,28 +25,30 @@ class RangeRun final : public ForwardedCaller,
         deadline_(MonotonicTime() + task.time_left),
         last_page_at_(MonotonicTime() +
                       std::min(kRangeRunTime, task.time_left / 2)),
-        job_(task.kind, task.range.from, task.range.to, task.stale) {}
+        walk_(task.kind,
+              kv::RangeRequest({.from = task.range.from, .to = task.range.to},
+                               task.stale)) {}
 
-  void Advance() {
-    if (job_.done()) return Report();
-    kv::Request next = job_.Next();
+  // `moved`: the last result has changed the position.
+  void Advance(bool moved) {
+    if (walk_.done()) return Report();
     const RangeCaller::State state = caller_->state();
     const absl::Time now = MonotonicTime();
     if (state == RangeCaller::State::kGone) {
       return Fail(kv::Failure(kv::Code::kUnavailable,
                               "the caller is no longer waiting"));
     }
-    if (next.IsRange() && HasAdvanced() &&
+    if (moved &&
         (state == RangeCaller::State::kLeaving || now >= last_page_at_)) {
       return Report();
     }
-    dispatcher_->Execute(sender_, Operation{std::move(next)},
-                         shared_from_this(),
+    dispatcher_->Execute(sender_, Operation{walk_.Next()}, shared_from_this(),
                          std::min(deadline_ - now, kDefaultPatience));
   }
 
   void Deliver(kv::Result result) override {
-    job_.Add(result) ? Advance() : Fail(result);
+    const std::string before = position();
+    walk_.Add(result) ? Advance(position() != before) : Fail(result);
   }
   void Flush() override {}
   bool IsAwaited() const override {
@@ -55,17 +57,18 @@ class RangeRun final : public ForwardedCaller,
   bool IsQuick() const override { return false; }
 
  private:
-  bool HasAdvanced() const { return job_.position() != start_; }
+  const std::string& position() const { return walk_.position().from; }
 
   // What was done goes out, and the next run says what is wrong.
   void Fail(const kv::Result& failure) {
-    if (HasAdvanced() && failure.code != kv::Code::kUnknown) return Report();
+    if (position() != start_ && failure.code != kv::Code::kUnknown)
+      return Report();
     caller_->OnFailure(failure);
   }
   void Report() {
-    const bool more = !job_.done();
+    const bool more = !walk_.done();
     caller_->OnProgress(
-        {job_.keys(), more, more ? job_.position() : "", job_.method()});
+        {walk_.keys(), more, more ? position() : "", walk_.method()});
   }
 
   const Dispatcher* const dispatcher_;
@@ -74,14 +77,14 @@ class RangeRun final : public ForwardedCaller,
   const std::string start_;
   const absl::Time deadline_;
   const absl::Time last_page_at_;
-  kv::RangeJob job_;
+  kv::KeyWalk walk_;
 };
 
 }  // namespace
 
 void RunRange(const Dispatcher* dispatcher, const Sender& sender,
               const RangeTask& task, std::shared_ptr<RangeCaller> caller) {
-  if (task.kind == kv::RangeJob::Kind::kDelete) {
+  if (task.kind == kv::KeyWalk::Kind::kDelete) {
     const kv::Request deletion{
         {kv::Action::kDelete, std::string(task.range.range_prefix())}};
     if (const std::optional<kv::Result> denial =
@@ -90,7 +93,7 @@ void RunRange(const Dispatcher* dispatcher, const Sender& sender,
     }
   }
   std::make_shared<RangeRun>(dispatcher, sender, task, std::move(caller))
-      ->Advance();
+      ->Advance(/*moved=*/false);
 }
 
 }  // namespace kv739::server

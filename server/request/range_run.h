@@ -1,5 +1,5 @@
-// Counts or deletes a range for one request of HTTP or gRPC. A run does at
-// least one page, stops after a bounded time, and says where to continue.
+// Counts or deletes a range for one request of HTTP or gRPC. A run always
+// makes progress, stops after a bounded time, and says where to continue.
 //
 // Threads: any. The caller is asked and answered on other threads, or at once
 // if the run is rejected.
@@ -11,13 +11,13 @@
 #include <string>
 
 #include "absl/time/time.h"
-#include "kv/request/range.h"
+#include "kv/request/key_walk.h"
 #include "server/request/dispatcher.h"
 
 namespace kv739::server {
 
 struct RangeTask {
-  kv::RangeJob::Kind kind = kv::RangeJob::Kind::kCount;
+  kv::KeyWalk::Kind kind = kv::KeyWalk::Kind::kCount;
   kv::ScanRequest range;  // only its bounds count
   bool stale = false;
   absl::Duration time_left = absl::InfiniteDuration();  // of the caller

@@ -42,7 +42,7 @@ target_link_libraries(upkeep_bench PRIVATE kv739_test_cluster CLI11::CLI11 absl:
 # `kv739 bench` for Redis and ZooKeeper: compare.sh runs it.
 add_executable(rival_bench rival_bench.cc rival_protocols.cc $<TARGET_OBJECTS:kv739_load>)
 kv739_warnings(rival_bench)
-target_link_libraries(rival_bench PRIVATE kv739_command)
+target_link_libraries(rival_bench PRIVATE kv739_command kv739_api kv739_client_full)
 # Transactions and watches, side by side with etcd; run it by hand.
 add_executable(model_bench model/etcd_store.cc model/kv739_store.cc model/measurements.cc
   model/model_bench.cc)

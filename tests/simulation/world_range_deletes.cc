@@ -6,7 +6,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "kv/base/key_prefix.h"
-#include "kv/request/range.h"
+#include "kv/request/key_walk.h"
 #include "tests/simulation/world.h"
 #include "tests/simulation/world_applications.h"
 
@@ -23,8 +23,9 @@ class RangeDeletes : public Workload {
       from_ = DrawBound(std::string(kApplicationPrefix));
       to_ = DrawBound(kv::PrefixEnd(kApplicationPrefix));
       if (to_ < from_) std::swap(from_, to_);
-      job_ = std::make_unique<kv::RangeJob>(kv::RangeJob::Kind::kDelete, from_,
-                                            to_);
+      job_ = std::make_unique<kv::KeyWalk>(
+          kv::KeyWalk::Kind::kDelete,
+          kv::RangeRequest({.from = from_, .to = to_}));
       first_step_ = model().step();
       deleted_ = 0;
       Continue();
@@ -85,7 +86,7 @@ class RangeDeletes : public Workload {
   const std::vector<std::string>& keys_;
   std::string from_;
   std::string to_;
-  std::unique_ptr<kv::RangeJob> job_;
+  std::unique_ptr<kv::KeyWalk> job_;
   uint64_t first_step_ = 0;
   uint64_t deleted_ = 0;
 };

@@ -1,4 +1,4 @@
-// Deletes ranges of the applications' keys with kv::RangeJob, in small pages,
+// Deletes ranges of the applications' keys with kv::KeyWalk, in small pages,
 // while the applications use and watch them.
 //
 //   P37 a range deletion deletes no key outside its bounds; if it succeeds, no

@@ -13,8 +13,6 @@ struct FreeHandle {
   void operator()(kv739_scan_result* page) const {
     kv739_scan_result_free(page);
   }
-  void operator()(kv739_range_job* job) const { kv739_range_job_free(job); }
-  void operator()(kv739_txn* txn) const { kv739_txn_free(txn); }
   void operator()(kv739_watch* watch) const { kv739_watch_close(watch); }
   void operator()(kv739_event* event) const { kv739_event_free(event); }
 };

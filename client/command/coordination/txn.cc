@@ -5,10 +5,11 @@
 #include <optional>
 #include <sstream>
 #include <string>
+#include <utility>
 
 #include "absl/strings/ascii.h"
 #include "absl/strings/str_cat.h"
-#include "client/command/base/handles.h"
+#include "client/api/requests.h"
 #include "client/command/base/json_line.h"
 #include "client/command/commands.h"
 #include "client/command/transfer/line_reader.h"
@@ -76,105 +77,32 @@ absl::StatusOr<kv::Transaction> LoadTransaction(const Context& context,
   return syntax.ok() ? parsed.status() : syntax;
 }
 
-void AddComparison(const kv::Comparison& comparison, kv739_txn* txn) {
-  const char* key = comparison.key.data();
-  const size_t length = comparison.key.size();
-  switch (comparison.kind) {
-    case kv::Comparison::Kind::kVersion:
-      kv739_txn_if_version(txn, key, length, comparison.number);
-      break;
-    case kv::Comparison::Kind::kValue:
-      kv739_txn_if_value(txn, key, length, comparison.value.data(),
-                         comparison.value.size());
-      break;
-    case kv::Comparison::Kind::kExpiry:
-      kv739_txn_if_expiry(txn, key, length, comparison.number);
-      break;
-    case kv::Comparison::Kind::kAbsent:
-      kv739_txn_if_absent(txn, key, length);
-      break;
-    case kv::Comparison::Kind::kPresent:
-      kv739_txn_if_present(txn, key, length);
-      break;
-  }
-}
-
-// It points into `step`.
-kv739_request LibraryRequest(const kv::Step& step) {
-  kv739_request request = {};
-  request.struct_size = sizeof request;
-  request.action = static_cast<int>(step.action);
-  request.options = step.options.mask();
-  request.key = {step.key.data(), step.key.size()};
-  request.value = {step.value.data(), step.value.size()};
-  request.if_version = step.options.Get(kv::Option::kIfVersion);
-  request.delta = step.options.GetSigned(kv::Option::kDelta, 0);
-  request.min = step.options.GetSigned(kv::Option::kMin, 0);
-  request.max = step.options.GetSigned(kv::Option::kMax, 0);
-  request.ttl_ms = step.options.GetSigned(kv::Option::kTtl, 0);
-  return request;
-}
-
-// The commit reports any error of these calls.
-Handle<kv739_txn> LibraryTransaction(const kv::Transaction& transaction) {
-  Handle<kv739_txn> txn(kv739_txn_new());
-  for (const kv::Comparison& comparison : transaction.comparisons) {
-    AddComparison(comparison, txn.get());
-  }
-  for (const kv::Branch branch : kv::kBranches) {
-    const auto add = branch == kv::kThen ? kv739_txn_then : kv739_txn_else;
-    for (const kv::Step& step : transaction.branches[branch]) {
-      const kv739_request request = LibraryRequest(step);
-      add(txn.get(), &request);
-    }
-  }
-  return txn;
-}
-
-kv::TransactionResult ReadStepResults(bool succeeded,
-                                      const kv739_result* commit) {
-  kv::TransactionResult all = {.succeeded = succeeded};
-  for (size_t n = 0; n < kv739_result_count(commit); ++n) {
-    const kv739_result* step = kv739_result_at(commit, n);
-    size_t length = 0;
-    const char* value = kv739_result_value(step, &length);
-    all.results.push_back(
-        {.found = kv739_result_found(step) != 0,
-         .version = kv739_result_version(step),
-         .value = std::string(value, length),
-         .ttl_ms = static_cast<kv::Millis>(kv739_result_ttl_ms(step)),
-         .expiry = kv739_result_expiry(step),
-         .type = kv739_result_is_hash(step) != 0 ? kv::ValueType::kHash
-                                                 : kv::ValueType::kBytes});
-  }
-  return all;
-}
-
 int CommitTransaction(Context& context, const std::string& file) {
   const absl::StatusOr<kv::Transaction> transaction =
       LoadTransaction(context, file);
-  const absl::Status valid = transaction.ok()
-                                 ? kv::ValidateTransaction(*transaction)
-                                 : transaction.status();
-  if (!valid.ok()) {
+  absl::StatusOr<kv::Request> request =
+      transaction.ok() ? kv::TransactionRequest(*transaction)
+                       : transaction.status();
+  if (!request.ok()) {
     return context.Fail(
         kUsage, absl::StrCat(file == "-" ? "standard input" : Escape(file),
-                             ": ", valid.message()));
+                             ": ", request.status().message()));
   }
   const absl::StatusOr<kv739_client*> client = context.Data();
   if (!client.ok()) return context.FailUsage(client.status());
-  kv739_result* raw = nullptr;
-  const Handle<kv739_txn> txn = LibraryTransaction(*transaction);
-  const int code =
-      kv739_client_commit(*client, txn.get(), context.options.timeout_ms, &raw);
-  const Handle<kv739_result> result(raw);
+  kv::Result result;
+  const int code = client::Execute(*client, *std::move(request),
+                                   context.options.timeout_ms, &result);
   if (code < 0) return context.Fail(ExitOf(code), kv739_last_error());
-  const bool succeeded = code == 0;
+  const auto ran = kv::DecodeTransactionResult(result.value);
+  if (!ran.ok()) {
+    return context.Fail(transaction->Writes() ? kUnknown : kUnreachable,
+                        std::string(ran.status().message()));
+  }
   context.changed =
-      transaction->WritesIn(succeeded ? kv::kThen : kv::kElse) > 0;
-  context.io.out << JsonLine(
-      TransactionResultJson(*transaction, ReadStepResults(succeeded, raw)));
-  return succeeded ? kOk : kNo;
+      transaction->WritesIn(ran->succeeded ? kv::kThen : kv::kElse) > 0;
+  context.io.out << JsonLine(TransactionResultJson(*transaction, *ran));
+  return ran->succeeded ? kOk : kNo;
 }
 
 constexpr char kTxnHelp[] =

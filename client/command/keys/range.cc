@@ -3,9 +3,9 @@
 #include <string>
 
 #include "absl/strings/str_cat.h"
-#include "client/command/base/handles.h"
 #include "client/command/base/option_values.h"
 #include "client/command/base/progress.h"
+#include "client/command/base/walk.h"
 #include "client/command/commands.h"
 #include "client/command/keys/deletion.h"
 #include "client/command/keys/listing.h"
@@ -70,24 +70,20 @@ KeyBounds CheckedBounds(const RangeWords& w) {
 int CountRange(Context& context, const KeyBounds& bounds, bool stale) {
   const absl::StatusOr<kv739_client*> client = context.Data();
   if (!client.ok()) return context.FailUsage(client.status());
-  kv739_range_job* job = nullptr;
-  int code = kv739_range_job_new(bounds.from.data(), bounds.from.size(),
-                                 bounds.to.data(), bounds.to.size(),
-                                 stale ? KV739_SCAN_STALE : 0, &job);
-  const Handle<kv739_range_job> owned(job);
+  kv::KeyWalk walk(
+      kv::KeyWalk::Kind::kCount,
+      kv::RangeRequest({.from = bounds.from, .to = bounds.to}, stale));
   ProgressLine progress(context, /*wanted=*/true);
-  if (code == KV739_OK) code = KV739_PENDING;
-  while (code == KV739_PENDING) {
-    code = kv739_client_range_step(*client, job, context.options.timeout_ms);
-    if (progress.Due())
-      progress.Show("counting: " + Count(kv739_range_job_keys(job), "key"));
+  int code = KV739_OK;
+  while (code == KV739_OK && !walk.done()) {
+    code = AdvanceWalk(*client, context.options.timeout_ms, &walk);
+    if (progress.Due()) progress.Show("counting: " + Count(walk.keys(), "key"));
   }
   progress.Clear();
   if (code != KV739_OK) return context.Fail(ExitOf(code), kv739_last_error());
-  const std::string advice = kv739_range_job_advice(job);
+  const std::string advice = kv::AdviceFor(walk.method());
   if (!advice.empty()) context.io.err << "kv739: note: " << advice << std::endl;
-  const uint64_t keys = kv739_range_job_keys(job);
-  context.Show(absl::StrCat(keys, "\n"), {{"count", keys}});
+  context.Show(absl::StrCat(walk.keys(), "\n"), {{"count", walk.keys()}});
   return kOk;
 }
 

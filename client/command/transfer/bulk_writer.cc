@@ -1,6 +1,7 @@
 #include "client/command/transfer/bulk_writer.h"
 
 #include <algorithm>
+#include <optional>
 #include <utility>
 
 namespace kv739::command::transfer {
@@ -30,7 +31,7 @@ BulkWriter::BulkWriter(kv739_client* client, const WriteOptions& options)
 
 BulkWriter::~BulkWriter() {
   std::unique_lock lock(mutex_);
-  changed_.wait(lock, [this] { return queues_.empty(); });
+  changed_.wait(lock, [this] { return run_.done(); });
 }
 
 bool BulkWriter::Add(Record record) {
@@ -43,7 +44,7 @@ bool BulkWriter::Add(Record record) {
 WriteFailure BulkWriter::Finish() {
   if (!batch_.empty()) SendBatch();
   std::unique_lock lock(mutex_);
-  changed_.wait(lock, [this] { return queues_.empty(); });
+  changed_.wait(lock, [this] { return run_.done(); });
   return failure_;
 }
 
@@ -55,7 +56,7 @@ WriteCounts BulkWriter::counts() const {
 bool BulkWriter::SendBatch() {
   std::vector<Record> batch = std::exchange(batch_, {});
   const size_t bytes = std::exchange(batch_bytes_, 0);
-  std::vector<std::pair<Queue*, const Record*>> ready;
+  std::vector<Write*> ready;
   {
     std::unique_lock lock(mutex_);
     if (options_.rate > 0) {
@@ -67,31 +68,37 @@ bool BulkWriter::SendBatch() {
     }
     changed_.wait(lock, [this] {
       return failed() ||
-             (open_records_ < kWindowRecords && open_bytes_ < kWindowBytes);
+             (run_.open() < kWindowRecords && open_bytes_ < kWindowBytes);
     });
     if (failed()) return false;
-    open_records_ += batch.size();
     open_bytes_ += bytes;
     for (Record& record : batch) {
-      const auto [place, is_new] = queues_.try_emplace(record.key);
-      Queue& queue = place->second;
-      queue.records.push_back(std::move(record));
-      if (!is_new) continue;
-      queue.writer = this;
-      ready.emplace_back(&queue, &queue.records.front());
+      const size_t number = run_.Add(record.key, kv::BatchRun::kWrites);
+      if (number == writes_.size()) writes_.emplace_back();
+      writes_[number] = {this, number, std::move(record)};
     }
+    ready = TakeReady();
   }
   kv739_client_hold(client_, 1);
-  for (const auto& [queue, record] : ready) Send(queue, *record);
+  for (Write* write : ready) Send(write);
   kv739_client_hold(client_, 0);
   return true;
 }
 
-void BulkWriter::Send(Queue* queue, const Record& record) {
+std::vector<BulkWriter::Write*> BulkWriter::TakeReady() {
+  std::vector<Write*> ready;
+  while (const std::optional<size_t> next = run_.Next()) {
+    failed() ? run_.End(*next) : ready.push_back(&writes_[*next]);
+  }
+  return ready;
+}
+
+void BulkWriter::Send(Write* write) {
   const kv739_callback done = [](void* context, int code, const kv739_result*) {
-    auto* own = static_cast<Queue*>(context);
+    auto* own = static_cast<Write*>(context);
     own->writer->Complete(own, code);
   };
+  const Record& record = write->record;
   kv739_request request = {};
   request.struct_size = sizeof request;
   request.action = KV739_ACTION_PUT;
@@ -104,32 +111,26 @@ void BulkWriter::Send(Queue* queue, const Record& record) {
   request.value = {record.value.data(), record.value.size()};
   request.ttl_ms = static_cast<int64_t>(record.ttl_ms);
   const int code = kv739_client_execute_async(client_, &request,
-                                              options_.timeout_ms, done, queue);
-  if (code != KV739_OK) Complete(queue, code);
+                                              options_.timeout_ms, done, write);
+  if (code != KV739_OK) Complete(write, code);
 }
 
-void BulkWriter::Complete(Queue* queue, int code) {
+void BulkWriter::Complete(Write* write, int code) {
   std::unique_lock lock(mutex_);
-  const Record record = std::move(queue->records.front());
-  queue->records.pop_front();
+  const Record record = std::move(write->record);
   if (code >= 0) {
     ++(code == 0 ? counts_.written : counts_.existing);
   } else {
     ++(kv739_maybe_applied(code) != 0 ? counts_.unknown : counts_.failed);
     if (!failed()) failure_ = {code, record.Place(), kv739_last_error()};
   }
-  --open_records_;
   open_bytes_ -= BytesOf(record);
-  const Record* next = nullptr;
-  if (failed() || queue->records.empty()) {
-    queues_.erase(record.key);
-  } else {
-    next = &queue->records.front();
-  }
+  run_.End(write->number);
+  const std::vector<Write*> ready = TakeReady();
   // With the lock held: the writer may be destroyed as soon as it is released.
   changed_.notify_one();
   lock.unlock();
-  if (next != nullptr) Send(queue, *next);
+  for (Write* next : ready) Send(next);
 }
 
 }  // namespace kv739::command::transfer

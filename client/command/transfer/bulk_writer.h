@@ -11,14 +11,14 @@
 #include <condition_variable>
 #include <cstddef>
 #include <cstdint>
-#include <list>
+#include <deque>
 #include <mutex>
 #include <string>
 #include <vector>
 
-#include "absl/container/node_hash_map.h"
 #include "client/command/transfer/record.h"
 #include "client/lib739kv.h"
+#include "kv/request/batch_run.h"
 
 namespace kv739::command::transfer {
 
@@ -58,16 +58,17 @@ class BulkWriter {
  private:
   using Clock = std::chrono::steady_clock;
 
-  // The records of one key that are not done. Only the first is in flight.
-  struct Queue {
+  struct Write {
     BulkWriter* writer = nullptr;
-    std::list<Record> records;
+    size_t number = 0;  // in `run_`
+    Record record;
   };
 
   bool SendBatch();
-  void Send(Queue* queue, const Record& record);
-  // Counts the first record of `queue`, and sends the next.
-  void Complete(Queue* queue, int code);
+  // The writes to send now. `mutex_` is held.
+  std::vector<Write*> TakeReady();
+  void Send(Write* write);
+  void Complete(Write* write, int code);
   bool failed() const { return failure_.code != KV739_OK; }
 
   kv739_client* const client_;
@@ -82,8 +83,8 @@ class BulkWriter {
   // std::mutex: Debian's abseil is not built for the thread sanitizer.
   mutable std::mutex mutex_;  // guards the rest
   std::condition_variable changed_;
-  absl::node_hash_map<std::string, Queue> queues_;
-  size_t open_records_ = 0;  // in the queues
+  kv::BatchRun run_{{.in_flight = {0, SIZE_MAX, 0}}};  // the window bounds it
+  std::deque<Write> writes_;  // by number; they never move
   size_t open_bytes_ = 0;
   WriteCounts counts_;
   WriteFailure failure_;

@@ -7,8 +7,8 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_join.h"
-#include "client/command/base/handles.h"
 #include "client/command/base/progress.h"
+#include "client/command/base/walk.h"
 #include "client/command/transfer/encoder.h"
 #include "client/command/transfer/transfer.h"
 #include "kv/base/types.h"
@@ -112,30 +112,21 @@ void Exporter::ScanCluster() {
   }
   const auto timeout_ms = static_cast<int>(
       absl::ToInt64Milliseconds(context_.Timeout(kTransferTimeout)));
-  const std::string& prefix = arguments_.prefix;
-  kv739_scan_cursor cursor = {};
-  for (bool more = true; more;) {
-    kv739_scan_result* page = nullptr;
-    const int code = kv739_client_scan(*client, prefix.data(), prefix.size(), 0,
-                                       0, &cursor, timeout_ms, &page);
-    if (code != KV739_OK) {
+  kv::KeyWalk walk(kv::KeyWalk::Kind::kList,
+                   kv::ScanPageRequest({.prefix = arguments_.prefix}));
+  while (!walk.done()) {
+    kv::ScanPage page;
+    if (const int code = AdvanceWalk(*client, timeout_ms, &walk, &page)) {
       failure_ = {ExitOf(code), kv739_last_error()};
       return;
     }
-    const Handle<kv739_scan_result> own(page);
-    for (size_t n = 0; n < kv739_scan_result_count(page); ++n) {
-      size_t key_size = 0;
-      size_t value_size = 0;
-      const char* key = kv739_scan_result_key(page, n, &key_size);
-      const char* value = kv739_scan_result_value(page, n, &value_size);
-      if (!Add({key, key_size}, {value, value_size},
-               kv739_scan_result_version(page, n),
-               kv739_scan_result_ttl_ms(page, n),
-               kv739_scan_result_is_hash(page, n) != 0)) {
+    for (const kv::ScanPage::Entry& entry : page.entries) {
+      if (!Add(entry.key, entry.value, entry.version, entry.ttl_ms,
+               entry.type == kv::ValueType::kHash)) {
         return;
       }
     }
-    more = WritePage(cursor.slot) && kv739_scan_result_more(page) != 0;
+    if (!WritePage(page.next_slot)) return;
   }
 }
 

@@ -132,12 +132,10 @@ class AsyncClient(AsyncCalls, AsyncRanges, BaseAsyncClient):
         """`function` may be a coroutine function."""
         update = Update(keys, milliseconds(timeout) or self._timeout_ms)
         while True:
-            read = await self.transaction(then=update.reads, timeout=timeout)
-            returned = function(update.values(read))
+            returned = function(update.values(await self._commit(update, timeout)))
             changes = cast(Changes, await returned if inspect.isawaitable(returned) else returned)
-            writes = update.writes(changes)
-            unchanged = update.unchanged(writes)
-            if not writes or await self.transaction(unchanged, writes, timeout=timeout):
+            commit = update.commit_of(changes)
+            if commit is None or await self._commit(commit, timeout):
                 return changes
             await asyncio.sleep(update.backoff())
 

@@ -183,9 +183,9 @@ class Client(BlockingCalls, BlockingRanges):
         """
         update = Update(keys, milliseconds(timeout) or self._timeout_ms)
         while True:
-            changes = function(update.values(self.transaction(then=update.reads, timeout=timeout)))
-            writes = update.writes(changes)
-            if not writes or self.transaction(update.unchanged(writes), writes, timeout=timeout):
+            changes = function(update.values(self._commit(update, timeout)))
+            commit = update.commit_of(changes)
+            if commit is None or self._commit(commit, timeout):
                 return changes
             time.sleep(update.backoff())
 
@@ -255,7 +255,7 @@ class Client(BlockingCalls, BlockingRanges):
 
     def _commit(self, transaction: Transaction, timeout: Optional[float]) -> TransactionResult:
         begin = waiting.kv739_client_commit_begin
-        return self._call(begin, transaction, transaction, timeout, Transaction.result_of)
+        return self._call(begin, transaction, transaction, timeout, type(transaction).result_of)
 
     def _call(
         self,

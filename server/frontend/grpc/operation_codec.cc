@@ -332,13 +332,13 @@ absl::Status DecodeRequest(const v1::RangeRequest& in, kv::Request* out) {
 }
 
 absl::Status DecodeRequest(const v1::CountRangeRequest& in, RangeTask* out) {
-  out->kind = kv::RangeJob::Kind::kCount;
+  out->kind = kv::KeyWalk::Kind::kCount;
   out->stale = in.consistency() == v1::STALE;
   return DecodeBounds(in, &out->range);
 }
 
 absl::Status DecodeRequest(const v1::DeleteRangeRequest& in, RangeTask* out) {
-  out->kind = kv::RangeJob::Kind::kDelete;
+  out->kind = kv::KeyWalk::Kind::kDelete;
   absl::Status status = DecodeBounds(in, &out->range);
   if (!status.ok() || in.unbounded()) return status;
   return CheckBoundsOfDeletion({in.prefix(), in.from(), in.to()});

@@ -55,7 +55,7 @@ class RangeJobCall final : public DataCall<Request, v1::RangeJobResponse>,
       return this->Fail(NoEmbeddedClient());
     }
     task.time_left = this->TimeLeft();
-    if (task.kind == kv::RangeJob::Kind::kDelete) {
+    if (task.kind == kv::KeyWalk::Kind::kDelete) {
       this->sender().route = "delete_range";
     }
     RunRange(this->loop()->dispatcher(), this->sender(), task,

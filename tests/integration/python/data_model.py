@@ -220,7 +220,7 @@ class TransactionTest(Case):
             self.client.incr(self.a)
             return {self.b: "1"}
 
-        with self.assertRaisesRegex(kv739.Timeout, "wrote nothing"):
+        with self.assertRaisesRegex(kv739.Timeout, "nothing took effect"):
             self.client.update([self.a], conflict, timeout=1)
         self.assertIsNone(self.client.get(self.b))
 

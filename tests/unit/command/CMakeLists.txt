@@ -9,13 +9,13 @@ kv739_tests(command_tests PREFIX command_
   SUPPORT fake_cluster.cc
   SECOND status_test.cc ${bench_tests}
   COVERS client/command/ client/admin/report/ kv/text/
-  LIBS kv739_command kv739_fake_server LABELS command unit)
+  LIBS kv739_command kv739_api kv739_client_full kv739_fake_server LABELS command unit)
 # With calls of a library that is none.
 kv739_tests(command_data_tests PREFIX command_
   TESTS data_test.cc output_test.cc
   SUPPORT fake_cluster.cc fake_library.cc
   COVERS client/command/
-  LIBS kv739_command LABELS command unit)
+  LIBS kv739_command 739kv LABELS command unit)
 add_test(NAME command_install_test COMMAND sh ${CMAKE_CURRENT_SOURCE_DIR}/install_test.sh
   ${PROJECT_BINARY_DIR} ${CMAKE_COMMAND})
 set_tests_properties(command_install_test PROPERTIES TIMEOUT 120 LABELS command)

@@ -251,10 +251,11 @@ TEST(Data, DeleteByPrefixNeedsYesWithoutATerminal) {
 
 TEST(Data, DeleteByPrefixReportsHowFarItCame) {
   const Ran ran = Batch(
-      "put k/a 1\nput k/unknown 1\nput k/z 1\ndel --prefix k/ -y\nscan -k\n");
+      "put k/a 1\nput k/b 1\nput k/c 1\nput k/unknown 1\nput k/z 1\n"
+      "del --prefix k/ -y\nscan -k\n");
   EXPECT_EQ(ran.exit, kUnknown);
-  EXPECT_THAT(ran.err, HasSubstr("deleted 1 key with the prefix 'k/', and "
-                                 "possibly 1 more; run the command again"));
+  EXPECT_THAT(ran.err, HasSubstr("deleted 2 keys with the prefix 'k/', and "
+                                 "possibly 2 more; run the command again"));
   EXPECT_EQ(ran.out, "k/z\n");
 }
 

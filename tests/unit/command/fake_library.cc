@@ -5,20 +5,17 @@
 #include <algorithm>
 #include <cstdlib>
 #include <map>
+#include <memory>
 #include <string>
 #include <utility>
-#include <vector>
 
 #include "absl/strings/match.h"
-#include "client/lib739kv.h"
+#include "client/api/requests.h"
+#include "kv/request/transaction.h"
 
 struct kv739_client {
   std::map<std::string, std::pair<std::string, uint64_t>> values;
   uint64_t version = 116911111111111111;
-};
-struct kv739_scan_result {
-  std::vector<std::pair<std::string, std::pair<std::string, uint64_t>>> entries;
-  bool more = false;
 };
 struct kv739_result {
   bool found = false;
@@ -97,64 +94,57 @@ int kv739_client_get(kv739_client* client, const void* key, size_t key_length,
   return (*result)->found ? 0 : 1;
 }
 
-// Only deletes. The key "k/unknown" has an unknown outcome.
-int kv739_client_batch(kv739_client* client, const kv739_operation* operations,
-                       size_t count, int, int* codes, kv739_result**) {
-  int first_error = KV739_OK;
-  for (size_t n = 0; n < count; ++n) {
-    const Slice key(operations[n].key.data, operations[n].key.length);
-    codes[n] = client->values.erase(key.text) == 1 ? 0 : 1;
-    if (key.text == "k/unknown") first_error = codes[n] = KV739_E_UNKNOWN;
-  }
-  return first_error;
-}
-
-int kv739_client_scan(kv739_client* client, const void* prefix,
-                      size_t prefix_length, size_t max_keys, int flags,
-                      kv739_scan_cursor* cursor, int,
-                      kv739_scan_result** result) {
-  constexpr size_t kPageKeys = 2;
-  const Slice wanted(prefix, prefix_length);
-  if (const int code = Failure(wanted); code != 0) return code;
-  auto* page = new kv739_scan_result;
-  const size_t most = max_keys == 0 ? kPageKeys : std::min(kPageKeys, max_keys);
-  auto it = client->values.lower_bound(
-      std::string(cursor->from, cursor->from_length));
-  for (; it != client->values.end() && page->entries.size() < most; ++it) {
-    if (!absl::StartsWith(it->first, wanted.text)) continue;
-    page->entries.push_back(*it);
-    if ((flags & KV739_SCAN_KEYS_ONLY) != 0) {
-      page->entries.back().second.first.clear();
-    }
-  }
-  page->more = it != client->values.end();
-  if (page->more) {
-    cursor->from_length = static_cast<unsigned>(it->first.size());
-    it->first.copy(cursor->from, sizeof(cursor->from));
-  }
-  *result = page;
-  return KV739_OK;
-}
-void kv739_scan_result_free(kv739_scan_result* page) { delete page; }
-size_t kv739_scan_result_count(const kv739_scan_result* page) {
-  return page->entries.size();
-}
-int kv739_scan_result_more(const kv739_scan_result* page) { return page->more; }
-const char* kv739_scan_result_key(const kv739_scan_result* page, size_t index,
-                                  size_t* length) {
-  *length = page->entries[index].first.size();
-  return page->entries[index].first.c_str();
-}
-const char* kv739_scan_result_value(const kv739_scan_result* page, size_t index,
-                                    size_t* length) {
-  *length = page->entries[index].second.first.size();
-  return page->entries[index].second.first.c_str();
-}
-uint64_t kv739_scan_result_version(const kv739_scan_result* page,
-                                   size_t index) {
-  return page->entries[index].second.second;
-}
-int64_t kv739_scan_result_ttl_ms(const kv739_scan_result*, size_t) { return 0; }
-int kv739_scan_result_is_hash(const kv739_scan_result*, size_t) { return 0; }
-
 }  // extern "C"
+
+namespace kv739::client {
+namespace {
+
+std::shared_ptr<kv::ScanPage> ScanMap(const kv739_client& client,
+                                      const kv::ScanRequest& scan) {
+  constexpr uint32_t kPageKeys = 2;
+  auto page = std::make_shared<kv::ScanPage>();
+  const size_t most = std::min(kPageKeys, scan.key_limit());
+  auto it = client.values.lower_bound(scan.from);
+  for (; it != client.values.end() && page->entries.size() < most; ++it) {
+    if (!absl::StartsWith(it->first, scan.prefix)) continue;
+    kv::ScanPage::Entry& entry = page->entries.emplace_back();
+    entry.key = it->first;
+    entry.value = scan.keys_only ? "" : it->second.first;
+    entry.version = it->second.second;
+  }
+  page->more = it != client.values.end();
+  if (page->more) {
+    page->next_slot = 0;
+    page->next_from = it->first;
+  }
+  return page;
+}
+
+}  // namespace
+
+// Only scans, and transactions of deletes. One with the key "k/unknown" has an
+// unknown outcome.
+int Execute(kv739_client* handle, kv::Request request, int /*timeout_ms*/,
+            kv::Result* result) {
+  *result = {};
+  if (request.IsScan()) {
+    const std::string& prefix = request.scan->prefix;
+    const int code = Failure({prefix.data(), prefix.size()});
+    if (code != 0) result->code = kv::Code::kInternal;
+    result->page = ScanMap(*handle, *request.scan);
+    return code;
+  }
+  const kv::Transaction deletes = kv::DecodeTransaction(request.value).value();
+  kv::BranchOutcome outcome;
+  bool unknown = false;
+  for (const kv::Step& step : deletes.branches[kv::kThen]) {
+    outcome.results.emplace_back().found = handle->values.erase(step.key) == 1;
+    unknown |= step.key == "k/unknown";
+  }
+  *result = unknown ? kv::Failure(kv::Code::kUnknown, "")
+                    : kv::ResultOfTransaction(
+                          kv::EncodeTransactionAnswer(kv::kThen, outcome));
+  return unknown ? KV739_E_UNKNOWN : KV739_OK;
+}
+
+}  // namespace kv739::client

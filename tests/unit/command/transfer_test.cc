@@ -69,6 +69,13 @@ TEST_F(TransferVerbTest, AFileIsCheckedBeforeTheFirstWrite) {
   EXPECT_EQ(cluster_.operations(), 0u);
 }
 
+TEST_F(TransferVerbTest, APrefixIsDeletedWithoutTransactionsInOldServers) {
+  ASSERT_EQ(ImportFile("key,value\na1,1\na2,2\nb,3\n").exit, kOk);
+  EXPECT_EQ(RunCommand(Line({"del", "--prefix", "a", "-y", "--json"})).out,
+            "{\"complete\":true,\"deleted\":2,\"unknown\":0}\n");
+  EXPECT_EQ(RunCommand(Line({"scan", "-k"})).out, "b\n");
+}
+
 TEST_F(TransferVerbTest, APipeIsImportedUpToItsFirstBadLine) {
   const Ran ran = ImportPipe(kBadThirdLine);
   EXPECT_EQ(ran.exit, kUsage);

@@ -7,7 +7,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/time/time.h"
-#include "kv/request/key_order.h"
+#include "kv/request/batch_run.h"
 #include "kv/text/operation_json.h"
 #include "server/base/clock.h"
 #include "server/frontend/http/answer.h"
@@ -26,10 +26,14 @@ constexpr absl::Duration kStartWithin = absl::Seconds(9);
 constexpr size_t kMaxGets = 32;
 constexpr size_t kMaxWrites = 128;
 
-kv::KeyOrder::Use UseOf(const kv::Request& item) {
-  if (item.IsRead()) return {item.key, kv::KeyOrder::kReads};
-  return {item.key,
-          item.IsBlind() ? kv::KeyOrder::kBlindWrites : kv::KeyOrder::kWrites};
+kv::BatchRun::Lane LaneOf(const kv::Request& item) {
+  if (item.IsRead()) return kv::BatchRun::kReads;
+  return item.IsBlind() ? kv::BatchRun::kBlindWrites : kv::BatchRun::kWrites;
+}
+
+// Such a write could take effect after a later operation on its key.
+kv::Code SkipAfterUnknown(kv::Code code) {
+  return code == kv::Code::kUnknown ? kv::Code::kUnavailable : kv::Code::kOk;
 }
 
 std::string FailedResult(absl::string_view code, absl::string_view message) {
@@ -56,19 +60,19 @@ std::string ResultOf(const kv::Request& item, const kv::Result& result) {
 
 // Threads: any. No lock is held during a call of the client, which may call
 // back at once.
-class BatchRun : public std::enable_shared_from_this<BatchRun> {
+class BatchCall : public std::enable_shared_from_this<BatchCall> {
  public:
-  BatchRun(KeyClient client, std::vector<kv::Request> items,
-           std::shared_ptr<http::MemoryBudget> memory, http::Reply reply)
+  BatchCall(KeyClient client, std::vector<kv::Request> items,
+            std::shared_ptr<http::MemoryBudget> memory, http::Reply reply)
       : client_(std::move(client)),
         items_(std::move(items)),
         memory_(std::move(memory)),
         start_by_(server::MonotonicTime() + kStartWithin),
         reply_(std::move(reply)),
-        schedule_(items_.size(), [this](size_t i) { return UseOf(items_[i]); },
-                  {kMaxGets, kMaxWrites, kMaxBatch}),
-        results_(items_.size()),
-        uncertain_(items_.size()) {}
+        results_(items_.size()) {
+    for (const kv::Request& item : items_)
+      schedule_.Add(item.key, LaneOf(item));
+  }
 
   // Starts what may start, and replies after the last result.
   void Advance() {
@@ -94,10 +98,8 @@ class BatchRun : public std::enable_shared_from_this<BatchRun> {
  private:
   // The result of an operation that must not start, or "". mutex_ is held.
   std::string WhyNotStarted(size_t i) const {
-    if (uncertain_[schedule_.KeyOf(i)]) {
-      return FailedResult(FailureWord(kv::Code::kUnavailable),
-                          "not started, because the outcome of an earlier "
-                          "write to this key is unknown");
+    if (const std::optional<kv::Result> skipped = schedule_.Skipped(i)) {
+      return ResultOf(items_[i], *skipped);
     }
     if (items_[i].IsRead() && !full_.empty()) return full_;
     if (server::MonotonicTime() < start_by_) return "";
@@ -132,10 +134,7 @@ class BatchRun : public std::enable_shared_from_this<BatchRun> {
     if (answer.code == kv::Code::kOverQuota && ++over_quota_ == items_.size()) {
       rejection_ = Failure(answer);
     }
-    // It could take effect after a later operation on its key.
-    if (answer.code == kv::Code::kUnknown)
-      uncertain_[schedule_.KeyOf(i)] = true;
-    schedule_.End(i);
+    schedule_.End(i, answer.code);
   }
 
   // mutex_ is held.
@@ -172,10 +171,9 @@ class BatchRun : public std::enable_shared_from_this<BatchRun> {
   http::Reply reply_;
 
   std::mutex mutex_;  // guards what follows
-  kv::KeyOrder schedule_;
+  kv::BatchRun schedule_{{{kMaxGets, kMaxWrites, kMaxBatch}, SkipAfterUnknown}};
   bool advancing_ = false;
   std::vector<std::string> results_;  // as JSON
-  std::vector<bool> uncertain_;       // by key: a write's outcome is unknown
   size_t value_bytes_ = 0;
   size_t charged_bytes_ = 0;  // of the results that have values
   http::MemoryBudget::Lease lease_;
@@ -188,8 +186,8 @@ class BatchRun : public std::enable_shared_from_this<BatchRun> {
 
 void RunBatch(const KeyClient& client, std::vector<kv::Request> items,
               std::shared_ptr<http::MemoryBudget> memory, http::Reply reply) {
-  std::make_shared<BatchRun>(client, std::move(items), std::move(memory),
-                             std::move(reply))
+  std::make_shared<BatchCall>(client, std::move(items), std::move(memory),
+                              std::move(reply))
       ->Advance();
 }
 

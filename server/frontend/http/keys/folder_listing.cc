@@ -19,7 +19,6 @@ void FolderListing::Add(absl::string_view key) {
   Item& item = items_[std::string(folder.empty() ? key : folder)];
   item.is_folder = !folder.empty();
   ++item.keys;
-  ++added_;
 }
 
 std::optional<std::string> FolderListing::AddInOrder(const kv::ScanPage& page) {

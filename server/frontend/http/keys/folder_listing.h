@@ -39,7 +39,6 @@ class FolderListing {
   const std::string& delimiter() const { return delimiter_; }
   const std::map<std::string, Item>& items() const { return items_; }
   bool full() const { return items_.size() == limit_; }
-  uint64_t added() const { return added_; }
   bool truncated() const { return truncated_; }  // by AddUnordered()
   // An upper bound of the memory that the names take.
   size_t bytes() const;
@@ -53,7 +52,6 @@ class FolderListing {
   const std::string delimiter_;
   const size_t limit_;
   std::map<std::string, Item> items_;
-  uint64_t added_ = 0;
   bool truncated_ = false;
 };
 

@@ -9,7 +9,7 @@
 #include <vector>
 
 #include "absl/time/time.h"
-#include "kv/request/range.h"
+#include "kv/request/key_walk.h"
 #include "kv/text/value_json.h"
 #include "server/base/clock.h"
 #include "server/frontend/http/answer.h"
@@ -54,18 +54,9 @@ class FolderScan : public std::enable_shared_from_this<FolderScan> {
         KeyClient::Callback::kSlow);
   }
 
-  void ReadPage(uint32_t slot, const std::string& from) {
-    kv::Request request;
-    request.action = kv::Action::kScan;
-    request.scan = std::make_shared<kv::ScanRequest>();
-    request.scan->slot = slot;
-    request.scan->from = from;
-    request.scan->prefix = listing_.prefix();
-    request.scan->keys_only = true;
-    request.scan->max_keys =
-        static_cast<uint32_t>(kMostFolderKeys - listing_.added());
+  void ReadPage() {
     client_.Execute(
-        std::move(request),
+        scan_.Next(),
         [self = shared_from_this()](kv::Result& result) {
           self->OnPage(result);
         },
@@ -103,16 +94,12 @@ class FolderScan : public std::enable_shared_from_this<FolderScan> {
   }
 
   void OnPage(const kv::Result& result) {
-    if (!result.ok()) return reply_(Failure(result));
-    const kv::ScanPage& page = *result.page;
-    for (const kv::ScanPage::Entry& entry : page.entries) {
+    if (!scan_.Add(result)) return reply_(Failure(result));
+    for (const kv::ScanPage::Entry& entry : result.page->entries) {
       listing_.AddUnordered(entry.key);
     }
-    scan_stopped_ = page.more;
-    if (page.more && listing_.added() < kMostFolderKeys &&
-        MayGoOn(kFolderScanTime)) {
-      return ReadPage(page.next_slot, page.next_from);
-    }
+    scan_stopped_ = scan_.more();
+    if (!scan_.done() && MayGoOn(kFolderScanTime)) return ReadPage();
     StartMeasuring();
   }
 
@@ -180,6 +167,11 @@ class FolderScan : public std::enable_shared_from_this<FolderScan> {
   std::optional<kv::RangeMethod> method_;
   std::optional<std::string> next_key_;
   int slow_pages_ = 0;
+  // Of a scan.
+  kv::KeyWalk scan_{
+      kv::KeyWalk::Kind::kList,
+      kv::ScanPageRequest({.prefix = listing_.prefix(), .keys_only = true}),
+      kMostFolderKeys};
   bool scan_stopped_ = false;  // before its end
   std::vector<Key> keys_;
   std::atomic<size_t> reading_{0};
@@ -205,7 +197,7 @@ void ListFolder(uint32_t feature_level, const KeyClient& client,
       request.response_memory, std::move(reply));
   if (feature_level < kv::kNamespaceLevel &&
       parameters->Text("cursor").empty()) {
-    return scan->ReadPage(0, "");
+    return scan->ReadPage();
   }
   scan->ReadRange(*std::move(range));
 }

@@ -51,7 +51,7 @@ absl::StatusOr<server::RangeTask> ParseRangeCount(
   if (!range.ok()) return range.status();
   const auto stale = parameters->Flag("stale");
   if (!stale.ok()) return stale.status();
-  return server::RangeTask{kv::RangeJob::Kind::kCount, *std::move(range),
+  return server::RangeTask{kv::KeyWalk::Kind::kCount, *std::move(range),
                            *stale};
 }
 
@@ -86,7 +86,7 @@ absl::StatusOr<server::RangeTask> ParseRangeDeletion(
   }
   auto range = ParseRange(*parameters);
   if (!range.ok()) return range.status();
-  return server::RangeTask{kv::RangeJob::Kind::kDelete, *std::move(range)};
+  return server::RangeTask{kv::KeyWalk::Kind::kDelete, *std::move(range)};
 }
 
 http::Response StartRangeJob(const KeyClient& client,

@@ -76,7 +76,7 @@ class RangeProducer final : public http::Producer {
   }
 
  private:
-  bool deletes() const { return task_.kind == kv::RangeJob::Kind::kDelete; }
+  bool deletes() const { return task_.kind == kv::KeyWalk::Kind::kDelete; }
 
   http::Response Answer(const RangeMailbox::Outcome& outcome) const {
     const kv::Result& result = outcome.result;

@@ -4,7 +4,7 @@
 #include <utility>
 
 #include "absl/time/time.h"
-#include "kv/base/types.h"
+#include "kv/request/key_walk.h"
 #include "kv/text/operation_json.h"
 #include "kv/text/value_json.h"
 #include "server/base/clock.h"
@@ -26,19 +26,20 @@ class Gathering : public std::enable_shared_from_this<Gathering> {
         request_(std::move(request)),
         memory_(std::move(memory)),
         reply_(std::move(reply)),
-        until_(server::MonotonicTime() + kLookFor) {}
+        until_(server::MonotonicTime() + kLookFor),
+        walk_(kv::KeyWalk::Kind::kList,
+              kv::ScanPageRequest(request_.scan, request_.stale),
+              request_.limit) {
+    if (request_.slots.empty()) return;
+    walk_.SelectSlots(request_.function, [this](kv::Slot slot) -> bool {
+      return request_.slots[slot];
+    });
+  }
 
   void Next() {
-    SkipSlots();
-    if (request_.scan.slot >= kv::kSlotCount) return Finish(/*more=*/false);
-    kv::Request next;
-    next.action = kv::Action::kScan;
-    next.stale = request_.stale;
-    next.scan = std::make_shared<kv::ScanRequest>(request_.scan);
-    next.scan->max_keys =
-        static_cast<uint32_t>(request_.limit - entries_.size());
+    if (walk_.done()) return Finish();
     client_.Execute(
-        std::move(next),
+        walk_.Next(),
         [self = shared_from_this()](kv::Result& result) {
           self->OnPage(result);
         },
@@ -46,47 +47,30 @@ class Gathering : public std::enable_shared_from_this<Gathering> {
   }
 
  private:
-  bool Wants(size_t slot) const {
-    return request_.slots.empty() || request_.slots[slot];
-  }
-
-  void SkipSlots() {
-    kv::ScanRequest& cursor = request_.scan;
-    while (cursor.slot < kv::kSlotCount && !Wants(cursor.slot)) {
-      ++cursor.slot;
-      cursor.from.clear();
-    }
-  }
-
   void OnPage(const kv::Result& result) {
-    if (!result.ok()) {
+    if (!walk_.Add(result)) {
       // What there is goes out, and the next page says what is wrong.
-      if (!entries_.empty()) return Finish(/*more=*/true);
-      return reply_(Failure(result));
+      return entries_.empty() ? reply_(Failure(result)) : Finish();
     }
-    for (const kv::ScanPage::Entry& entry : result.page->entries) Take(entry);
-    request_.scan.slot = result.page->next_slot;
-    request_.scan.from = result.page->next_from;
-    const bool more = result.page->more;
-    if (!more || entries_.size() >= request_.limit || bytes_ >= kMaxBytes ||
+    for (const kv::ScanPage::Entry& entry : result.page->entries) {
+      if (!walk_.Includes(entry.key)) continue;
+      bytes_ += entry.key.size() + entry.value.size();
+      entries_.push_back(EntryJson(entry, request_.scan.keys_only));
+    }
+    if (walk_.done() || bytes_ >= kMaxBytes ||
         server::MonotonicTime() >= until_ ||
         (bytes_ > http::kUncountedBytes &&
          !memory_->TryGrow(&lease_, bytes_))) {
-      return Finish(more);
+      return Finish();
     }
     Next();
   }
 
-  void Take(const kv::ScanPage::Entry& from) {
-    if (!Wants(kv::SlotOf(request_.function, from.key))) return;
-    bytes_ += from.key.size() + from.value.size();
-    entries_.push_back(EntryJson(from, request_.scan.keys_only));
-  }
-
-  void Finish(bool more) {
+  void Finish() {
     Json json = std::move(request_.begin);
     json["entries"] = std::move(entries_);
-    json["cursor"] = more ? Json(CursorWord(request_.scan)) : Json(nullptr);
+    json["cursor"] =
+        walk_.more() ? Json(CursorWord(walk_.position())) : Json(nullptr);
     lease_ = {};
     reply_(JsonAnswer(json));
   }
@@ -97,6 +81,7 @@ class Gathering : public std::enable_shared_from_this<Gathering> {
   http::MemoryBudget::Lease lease_;  // for entries_
   http::Reply reply_;
   const absl::Time until_;
+  kv::KeyWalk walk_;
   Json entries_ = Json::array();
   size_t bytes_ = 0;
 };

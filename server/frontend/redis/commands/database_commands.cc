@@ -1,17 +1,15 @@
 // The commands on all keys of a database. None of them is atomic.
 #include <algorithm>
 #include <array>
-#include <iterator>
 #include <utility>
 
 #include "absl/strings/ascii.h"
 #include "absl/strings/escaping.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
-#include "kv/request/range.h"
-#include "kv/request/transaction.h"
+#include "kv/request/key_walk.h"
 #include "server/frontend/redis/commands/command.h"
-#include "server/frontend/redis/commands/key_walk.h"
+#include "server/frontend/redis/commands/database_walk.h"
 #include "server/frontend/redis/commands/pattern.h"
 #include "server/frontend/redis/commands/scan_command.h"
 #include "server/frontend/redis/engine/executor.h"
@@ -19,11 +17,11 @@
 namespace kv739::redis {
 namespace {
 
-class KeysCall : public KeyWalk {
+class KeysCall : public DatabaseWalk {
  public:
   KeysCall(ClusterContext context, Database database, Pattern pattern)
-      : KeyWalk(std::move(context),
-                KeyScope::Of(database, pattern.fixed_prefix())),
+      : DatabaseWalk(std::move(context),
+                     KeyScope::Of(database, pattern.fixed_prefix())),
         pattern_(std::move(pattern)),
         key_start_(PrefixOf(database).size()),
         keys_(protocol(), limit()) {}
@@ -56,7 +54,7 @@ class KeysCall : public KeyWalk {
 
   void Fail(const kv::Result& failure) override {
     budget().Release(&memory_);
-    KeyWalk::Fail(failure);
+    DatabaseWalk::Fail(failure);
   }
 
   size_t limit() const { return services().options.max_command_bytes; }
@@ -82,10 +80,10 @@ class KeysCall : public KeyWalk {
   ReadBudget::Reservation memory_;
 };
 
-class SizeCall : public KeyWalk {
+class SizeCall : public DatabaseWalk {
  public:
   SizeCall(ClusterContext context, KeyScope scope)
-      : KeyWalk(std::move(context), std::move(scope)) {}
+      : DatabaseWalk(std::move(context), std::move(scope)) {}
 
   void Run() {
     if (CheckAccess(/*writes=*/false)) Start();
@@ -118,10 +116,10 @@ class SizeCall : public KeyWalk {
   uint64_t largest_ = 0;  // slot
 };
 
-class FlushCall : public KeyWalk {
+class FlushCall : public DatabaseWalk {
  public:
   FlushCall(ClusterContext context, KeyScope scope)
-      : KeyWalk(std::move(context), std::move(scope)) {}
+      : DatabaseWalk(std::move(context), std::move(scope)) {}
 
   void Run() {
     if (!CheckAccess(/*writes=*/true)) return;
@@ -171,51 +169,30 @@ class FlushCall : public KeyWalk {
 
   bool Visit(Entries entries) override {
     if (checking_) return CheckNames(entries);
-    std::ranges::move(entries, std::back_inserter(found_));
-    if (!at_end() && found_.size() < kv::kMaxTransactionSteps) return true;
+    for (kv::ScanPage::Entry& entry : entries) {
+      deletion_.Push(std::move(entry.key));
+    }
+    if (!at_end() && !deletion_.full()) return true;
     DeleteFound();
     return false;
   }
 
+  // A remainder waits for the next full batch.
   void DeleteFound() {
-    if (found_.empty()) return at_end() ? Answer() : Resume();
-    const size_t count = std::min(found_.size(), batch_keys_);
-    kv::Transaction transaction;
-    std::vector<kv::Step>& steps = transaction.branches[kv::kThen];
-    steps.reserve(count);
-    for (size_t n = found_.size() - count; n < found_.size(); ++n) {
-      steps.push_back({kv::Action::kDelete, found_[n].key});
-    }
-    absl::StatusOr<kv::Request> request = kv::TransactionRequest(transaction);
-    if (!request.ok()) {
-      return Fail(kv::Failure(kv::Code::kInternal,
-                              std::string(request.status().message())));
-    }
-    Execute(
-        *std::move(request), services().options.timeout,
-        [this, count](const kv::Result& result) { OnDeleted(count, result); });
-  }
-
-  void OnDeleted(size_t count, const kv::Result& result) {
-    if (result.ok()) {
-      deleted_ += count;
-      found_.resize(found_.size() - count);
-      // A remainder waits for the next full batch.
-      if (!at_end() && found_.size() < batch_keys_) return Resume();
-    } else if (result.code == kv::Code::kValueTooLarge && count > 1) {
-      batch_keys_ = count / 2;  // their values are too much for a transaction
-    } else {
-      return Fail(result);
-    }
-    DeleteFound();
+    if (!at_end() && !deletion_.full()) return Resume();
+    if (deletion_.queue().empty()) return Answer();
+    Execute(deletion_.Next(), services().options.timeout,
+            [this](const kv::Result& result) {
+              deletion_.Add(result) ? DeleteFound() : Fail(result);
+            });
   }
 
   void Fail(const kv::Result& failure) override {
-    if (deleted_ == 0) return KeyWalk::Fail(failure);
-    Finish(
-        EncodeError(absl::StrCat("UNKNOWN the flush stopped after ", deleted_,
-                                 " keys; retry it to delete the rest (",
-                                 DescribeFailure(failure), ")")));
+    if (deletion_.deleted() == 0) return DatabaseWalk::Fail(failure);
+    Finish(EncodeError(absl::StrCat("UNKNOWN the flush stopped after ",
+                                    deletion_.deleted(),
+                                    " keys; retry it to delete the rest (",
+                                    DescribeFailure(failure), ")")));
   }
 
   void Answer() {
@@ -225,9 +202,7 @@ class FlushCall : public KeyWalk {
   }
 
   bool checking_ = false;
-  Entries found_;
-  size_t batch_keys_ = kv::kMaxTransactionSteps;
-  uint64_t deleted_ = 0;
+  kv::KeyDeletion deletion_;
 };
 
 void KeysCommand(ClusterContext context) {

@@ -10,7 +10,7 @@
 #include "absl/strings/ascii.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
-#include "server/frontend/redis/commands/key_walk.h"
+#include "server/frontend/redis/commands/database_walk.h"
 #include "server/frontend/redis/commands/pattern.h"
 #include "server/frontend/redis/commands/scan_positions.h"
 
@@ -71,12 +71,12 @@ absl::StatusOr<ScanArguments> ParseScanArguments(const Arguments& arguments) {
   return scan;
 }
 
-class ScanCall : public KeyWalk {
+class ScanCall : public DatabaseWalk {
  public:
   ScanCall(ClusterContext context, Database database, ScanArguments scan,
            Pattern pattern)
-      : KeyWalk(std::move(context),
-                KeyScope::Of(database, pattern.fixed_prefix())),
+      : DatabaseWalk(std::move(context),
+                     KeyScope::Of(database, pattern.fixed_prefix())),
         scan_(std::move(scan)),
         pattern_(std::move(pattern)),
         key_start_(PrefixOf(database).size()),

@@ -307,14 +307,11 @@ void ScriptStore::DeleteFewScripts(OnFlushed done) {
 
 void ScriptStore::DeleteScripts(uint32_t slot, const std::string& from,
                                 OnFlushed done) {
-  kv::Request scan;
-  scan.action = kv::Action::kScan;
-  scan.scan = std::make_shared<kv::ScanRequest>();
-  scan.scan->slot = slot;
-  scan.scan->from = from;
-  scan.scan->prefix = std::string(kScriptPrefix);
-  scan.scan->max_keys = kScriptsDeletedAtOnce;
-  scan.scan->keys_only = true;
+  kv::Request scan = kv::ScanPageRequest({.slot = slot,
+                                          .from = from,
+                                          .prefix = std::string(kScriptPrefix),
+                                          .max_keys = kScriptsDeletedAtOnce,
+                                          .keys_only = true});
   Execute(std::move(scan), timeout_,
           [this, done = std::move(done)](const kv::Result& result) mutable {
             if (result.ok()) return DeletePage(*result.page, std::move(done));

@@ -10,7 +10,7 @@
 #include "absl/strings/str_cat.h"
 #include "client/range_merge.h"
 #include "kv/index/key_index.h"
-#include "kv/request/range.h"
+#include "kv/request/key_walk.h"
 #include "tests/unit/server/host/data_model_fixture.h"
 
 namespace kv739::server {
@@ -186,17 +186,17 @@ TEST_F(NamespaceHostTest, AJobCountsAndDeletesARange) {
   PutMany("a", 900);
   PutMany("aa", 200);
   PutMany("b", 5);
-  const auto run = [this](kv::RangeJob::Kind kind, const std::string& to) {
-    kv::RangeJob job(kind, "a", to);
+  const auto run = [this](kv::KeyWalk::Kind kind, const std::string& to) {
+    kv::KeyWalk job(kind, kv::RangeRequest({.from = "a", .to = to}));
     while (!job.done()) {
       const kv::Request next = job.Next();
       if (!job.Add(next.IsRange() ? Page(next) : Do(next))) return uint64_t{0};
     }
     return job.keys();
   };
-  EXPECT_EQ(run(kv::RangeJob::Kind::kCount, ""), 1105u);
-  EXPECT_EQ(run(kv::RangeJob::Kind::kDelete, "b"), 1100u);
-  EXPECT_EQ(run(kv::RangeJob::Kind::kCount, ""), 5u);
+  EXPECT_EQ(run(kv::KeyWalk::Kind::kCount, ""), 1105u);
+  EXPECT_EQ(run(kv::KeyWalk::Kind::kDelete, "b"), 1100u);
+  EXPECT_EQ(run(kv::KeyWalk::Kind::kCount, ""), 5u);
 }
 
 TEST_F(NamespaceHostTest, AFullNamespaceRejectsOnlyItsOwnGrowth) {

@@ -229,7 +229,7 @@ TEST_F(DatabaseCommandsTest, FlushDeletesNothingThatMayBeAnotherProgramsKey) {
   EXPECT_EQ(backend_.keys.size(), 2502u);
 }
 
-TEST_F(DatabaseCommandsTest, FlushHalvesLargeBatchesAndReportsAPartialEnd) {
+TEST_F(DatabaseCommandsTest, FlushSplitsLargeBatchesAndReportsAPartialEnd) {
   client_.database = 1;
   Fill("k", 400, 1);
   backend_.fails =
@@ -242,7 +242,7 @@ TEST_F(DatabaseCommandsTest, FlushHalvesLargeBatchesAndReportsAPartialEnd) {
     return kv::Failure(kv::Code::kUnavailable, "no leader");
   };
   EXPECT_THAT(Call({"flushdb"}),
-              testing::StartsWith("-UNKNOWN the flush stopped after 200 keys"));
+              testing::StartsWith("-UNKNOWN the flush stopped after 224 keys"));
   EXPECT_THAT(Call({"flushdb"}), testing::StartsWith("-UNAVAILABLE"));
 }
 

@@ -7,8 +7,8 @@
 // the next ones ahead.
 //
 // Threads: the listener's.
-#ifndef KV739_SERVER_FRONTEND_REDIS_COMMANDS_KEY_WALK_H_
-#define KV739_SERVER_FRONTEND_REDIS_COMMANDS_KEY_WALK_H_
+#ifndef KV739_SERVER_FRONTEND_REDIS_COMMANDS_DATABASE_WALK_H_
+#define KV739_SERVER_FRONTEND_REDIS_COMMANDS_DATABASE_WALK_H_
 
 #include <cstddef>
 #include <cstdint>
@@ -42,14 +42,14 @@ struct KeyScope {
 };
 
 // Must be owned by a shared_ptr. Its pending requests keep it alive.
-class KeyWalk : public std::enable_shared_from_this<KeyWalk> {
+class DatabaseWalk : public std::enable_shared_from_this<DatabaseWalk> {
  public:
   using Entries = std::vector<kv::ScanPage::Entry>;
 
-  virtual ~KeyWalk() = default;
+  virtual ~DatabaseWalk() = default;
 
  protected:
-  KeyWalk(ClusterContext context, KeyScope scope);
+  DatabaseWalk(ClusterContext context, KeyScope scope);
 
   // False: the caller lacks the permission for the scope, and has its reply.
   bool CheckAccess(bool writes);
@@ -116,4 +116,4 @@ class KeyWalk : public std::enable_shared_from_this<KeyWalk> {
 
 }  // namespace kv739::redis
 
-#endif  // KV739_SERVER_FRONTEND_REDIS_COMMANDS_KEY_WALK_H_
+#endif  // KV739_SERVER_FRONTEND_REDIS_COMMANDS_DATABASE_WALK_H_

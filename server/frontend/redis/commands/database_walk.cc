@@ -1,4 +1,4 @@
-#include "server/frontend/redis/commands/key_walk.h"
+#include "server/frontend/redis/commands/database_walk.h"
 
 #include <algorithm>
 #include <array>
@@ -41,7 +41,7 @@ KeyScope KeyScope::Of(Database database, absl::string_view key_prefix) {
           database == 0 ? kDatabases : Database{0}};
 }
 
-KeyWalk::KeyWalk(ClusterContext context, KeyScope scope)
+DatabaseWalk::DatabaseWalk(ClusterContext context, KeyScope scope)
     : context_(std::move(context)),
       identity_(context_.client->identity),
       protocol_(context_.client->protocol),
@@ -49,64 +49,65 @@ KeyWalk::KeyWalk(ClusterContext context, KeyScope scope)
       first_page_keys_(kMinFirstPageKeys),
       progress_at_(Now()) {}
 
-bool KeyWalk::CheckAccess(bool writes) {
+bool DatabaseWalk::CheckAccess(bool writes) {
   const std::string error =
       CheckPermission(*services().backend, *identity_, scope_.prefix, writes);
   if (!error.empty()) Finish(EncodeError(error));
   return error.empty();
 }
 
-bool KeyWalk::IsEmptyScope() const {
+bool DatabaseWalk::IsEmptyScope() const {
   return scope_.Hides(scope_.prefix) ||
          scope_.prefix.size() > services().options.max_key_bytes;
 }
 
-void KeyWalk::Start(uint32_t small_size) {
+void DatabaseWalk::Start(uint32_t small_size) {
   slot_ = 0;
   paused_ = false;
   progress_at_ = Now();
   ReadRange(scope_.prefix, small_size, {});
 }
 
-void KeyWalk::StartAt(uint32_t slot, std::string from) {
+void DatabaseWalk::StartAt(uint32_t slot, std::string from) {
   slot_ = slot;
   from_ = std::move(from);
   Advance();
 }
 
-void KeyWalk::Fail(const kv::Result& failure) {
+void DatabaseWalk::Fail(const kv::Result& failure) {
   Finish(EncodeError(DescribeFailure(failure)));
 }
 
-void KeyWalk::SkipRestOfSlot() {
+void DatabaseWalk::SkipRestOfSlot() {
   if (inside_slot()) EnterNextSlot();
 }
 
-void KeyWalk::Resume() {
+void DatabaseWalk::Resume() {
   paused_ = false;
   progress_at_ = Now();
   Advance();
 }
 
-void KeyWalk::Finish(std::string reply) {
+void DatabaseWalk::Finish(std::string reply) {
   paused_ = true;
   std::exchange(context_.done, nullptr)(std::move(reply));
 }
 
-void KeyWalk::Execute(kv::Request request, absl::Duration time_left,
-                      Backend::Done done) {
+void DatabaseWalk::Execute(kv::Request request, absl::Duration time_left,
+                           Backend::Done done) {
   services().backend->Execute(
       identity_->sender, std::move(request), time_left,
       [self = shared_from_this(), done = std::move(done)](
           kv::Result result) mutable { done(std::move(result)); });
 }
 
-absl::Duration KeyWalk::TimeLeft() const {
+absl::Duration DatabaseWalk::TimeLeft() const {
   return progress_at_ + services().options.timeout - Now();
 }
 
 // Hidden keys in the middle of the scope split it into two ranges.
-void KeyWalk::ReadRange(std::string from, uint32_t max_keys, Entries found) {
+void DatabaseWalk::ReadRange(std::string from, uint32_t max_keys,
+                             Entries found) {
   const bool before_hidden = scope_.hidden > 0 && from < kScriptPrefix &&
                              absl::StartsWith(kScriptPrefix, scope_.prefix);
   kv::ScanRequest range;
@@ -131,7 +132,7 @@ void KeyWalk::ReadRange(std::string from, uint32_t max_keys, Entries found) {
           });
 }
 
-void KeyWalk::Advance() {
+void DatabaseWalk::Advance() {
   while (!paused_) {
     if (ahead_.empty() || ahead_.front() == nullptr ||
         !ahead_.front()->has_value()) {
@@ -145,7 +146,7 @@ void KeyWalk::Advance() {
 }
 
 // It is never further ahead than it has come, so a short walk wastes little.
-void KeyWalk::RequestAhead() {
+void DatabaseWalk::RequestAhead() {
   const size_t wanted = std::min({slots_visited_ + 1, kMaxSlotsAhead,
                                   kMaxKeysAhead / first_page_keys_,
                                   size_t{kv::kSlotCount - slot_}});
@@ -163,17 +164,15 @@ void KeyWalk::RequestAhead() {
 
 // A page that ends among the keys of other databases is continued after them at
 // once, with `found` as its start, so that slots do not wait for each other.
-void KeyWalk::RequestPage(uint32_t slot, const std::string& from, Entries found,
-                          const Response& response) {
-  kv::Request request;
-  request.action = kv::Action::kScan;
-  request.scan = std::make_shared<kv::ScanRequest>();
-  request.scan->slot = slot;
-  request.scan->from = from;
-  request.scan->prefix = scope_.prefix;
-  request.scan->max_keys = from.empty() ? first_page_keys_ : kv::kMaxScanKeys;
-  request.scan->keys_only = true;
-  request.scan->one_slot = true;
+void DatabaseWalk::RequestPage(uint32_t slot, const std::string& from,
+                               Entries found, const Response& response) {
+  kv::Request request = kv::ScanPageRequest(
+      {.slot = slot,
+       .from = from,
+       .prefix = scope_.prefix,
+       .max_keys = from.empty() ? first_page_keys_ : kv::kMaxScanKeys,
+       .keys_only = true,
+       .one_slot = true});
   Execute(std::move(request), TimeLeft(),
           [this, slot, response,
            found = std::move(found)](kv::Result result) mutable {
@@ -197,7 +196,7 @@ void KeyWalk::RequestPage(uint32_t slot, const std::string& from, Entries found,
           });
 }
 
-KeyWalk::Entries KeyWalk::TakePage(kv::ScanPage& page) {
+DatabaseWalk::Entries DatabaseWalk::TakePage(kv::ScanPage& page) {
   keys_in_slot_ += page.entries.size();
   if (page.more && page.next_slot == slot_) {
     from_ = page.next_from;
@@ -207,7 +206,7 @@ KeyWalk::Entries KeyWalk::TakePage(kv::ScanPage& page) {
   return std::move(page.entries);
 }
 
-void KeyWalk::EnterNextSlot() {
+void DatabaseWalk::EnterNextSlot() {
   first_page_keys_ = static_cast<uint32_t>(std::min<size_t>(
       kMinFirstPageKeys + 2 * keys_in_slot_, kv::kMaxScanKeys));
   keys_in_slot_ = 0;
