@@ -83,10 +83,12 @@ class SlotBackend : public Backend {
     }
     const kv::Transaction deletion =
         kv::DecodeTransaction(request.value).value_or(kv::Transaction());
+    kv::BranchOutcome outcome;
     for (const kv::Step& step : deletion.branches[kv::kThen]) {
-      keys.erase(PlaceOf(step.key));
+      outcome.results.emplace_back().found = keys.erase(PlaceOf(step.key)) > 0;
     }
-    return result;
+    return kv::ResultOfTransaction(
+        kv::EncodeTransactionAnswer(kv::kThen, outcome));
   }
 
   kv::ScanPage Scan(const kv::ScanRequest& scan) {
