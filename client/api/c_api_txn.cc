@@ -234,7 +234,7 @@ int kv739_update_read(kv739_txn* reads, const kv739_result* values) {
     if (reads == nullptr) return NoTransaction();
     const auto& gets = reads->transaction.branches[kv739::kv::kThen];
     if (values == nullptr || values->steps.size() != gets.size()) {
-      return Fail(KV739_E_INTERNAL, "the result does not match the gets");
+      return Fail(KV739_E_INVALID, "the result does not match the gets");
     }
     std::vector<kv739::kv::Update::Read> all;
     all.reserve(gets.size());

@@ -1,6 +1,7 @@
 #include "kv/request/key_walk.h"
 
 #include <memory>
+#include <vector>
 
 #include "raft/planted.h"
 
@@ -21,7 +22,7 @@ Request KeyDeletion::Next() const {
     transaction.branches[kThen].push_back({Action::kDelete, queue_[n]});
   }
   // With keys from a malformed page, it is a request that servers reject.
-  return TransactionRequest(transaction).value_or(Request());
+  return TransactionRequest(std::move(transaction)).value_or(Request());
 }
 
 bool KeyDeletion::Add(const Result& result) {
@@ -38,11 +39,11 @@ bool KeyDeletion::Add(const Result& result) {
   if (!result.ok()) return false;
   if (max_keys_ == 1) {
     deleted_ += result.found ? 1 : 0;
-  } else if (const auto done = DecodeTransactionResult(result.value);
-             done.ok()) {
+  } else {
+    const std::vector<StepResult>& steps = result.transaction->results;
     deleted_ += KV739_PLANTED(N3_deletion_counts_missing_keys)
-                    ? std::ssize(done->results)
-                    : std::ranges::count_if(done->results, &StepResult::found);
+                    ? std::ssize(steps)
+                    : std::ranges::count_if(steps, &StepResult::found);
   }
   queue_.erase(queue_.begin(), queue_.begin() + static_cast<ptrdiff_t>(keys));
   return true;

@@ -94,15 +94,11 @@ int CommitTransaction(Context& context, const std::string& file) {
   const int code = client::Execute(*client, *std::move(request),
                                    context.options.timeout_ms, &result);
   if (code < 0) return context.Fail(ExitOf(code), kv739_last_error());
-  const auto ran = kv::DecodeTransactionResult(result.value);
-  if (!ran.ok()) {
-    return context.Fail(transaction->Writes() ? kUnknown : kUnreachable,
-                        std::string(ran.status().message()));
-  }
+  const kv::TransactionResult& ran = *result.transaction;
   context.changed =
-      transaction->WritesIn(ran->succeeded ? kv::kThen : kv::kElse) > 0;
-  context.io.out << JsonLine(TransactionResultJson(*transaction, *ran));
-  return ran->succeeded ? kOk : kNo;
+      transaction->WritesIn(ran.succeeded ? kv::kThen : kv::kElse) > 0;
+  context.io.out << JsonLine(TransactionResultJson(*transaction, ran));
+  return ran.succeeded ? kOk : kNo;
 }
 
 constexpr char kTxnHelp[] =

@@ -71,8 +71,7 @@ void KeyPrinter::Print(const kv::ScanPage::Entry& entry) {
       line += R"(,"value":)";
       transfer::AppendJsonBytes(entry.value, &line);
     }
-    transfer::EndJsonLine(entry.version, entry.ttl_ms,
-                          entry.type == kv::ValueType::kHash, &line);
+    transfer::EndJsonLine(entry.version, entry.ttl_ms, entry.is_hash(), &line);
     out << line;
   } else if (arguments_.nul) {
     if (!warned_ && (absl::StrContains(entry.key, '\0') ||

@@ -122,7 +122,7 @@ void Exporter::ScanCluster() {
     }
     for (const kv::ScanPage::Entry& entry : page.entries) {
       if (!Add(entry.key, entry.value, entry.version, entry.ttl_ms,
-               entry.type == kv::ValueType::kHash)) {
+               entry.is_hash())) {
         return;
       }
     }

@@ -134,7 +134,7 @@ int Execute(kv739_client* handle, kv::Request request, int /*timeout_ms*/,
     result->page = ScanMap(*handle, *request.scan);
     return code;
   }
-  const kv::Transaction deletes = kv::DecodeTransaction(request.value).value();
+  const kv::Transaction& deletes = *request.As<kv::Transaction>();
   kv::BranchOutcome outcome;
   bool unknown = false;
   for (const kv::Step& step : deletes.branches[kv::kThen]) {
@@ -142,8 +142,7 @@ int Execute(kv739_client* handle, kv::Request request, int /*timeout_ms*/,
     unknown |= step.key == "k/unknown";
   }
   *result = unknown ? kv::Failure(kv::Code::kUnknown, "")
-                    : kv::ResultOfTransaction(
-                          kv::EncodeTransactionAnswer(kv::kThen, outcome));
+                    : kv::ResultOfTransaction(kv::kThen, outcome);
   return unknown ? KV739_E_UNKNOWN : KV739_OK;
 }
 

@@ -27,7 +27,7 @@ Result DeletionResult(size_t found, size_t missing = 0) {
   BranchOutcome outcome;
   outcome.results.resize(found + missing);
   for (size_t n = 0; n < found; ++n) outcome.results[n].found = true;
-  return ResultOfTransaction(EncodeTransactionAnswer(kThen, outcome));
+  return ResultOfTransaction(kThen, outcome);
 }
 
 TEST(KeyWalk, AScanContinuesAfterEachPageUpToItsLimit) {
