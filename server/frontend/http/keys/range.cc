@@ -28,7 +28,7 @@ absl::StatusOr<server::RangeTask> ParseRangeCount(
     const Parameters& parameters) {
   auto range = ParseRange(parameters);
   if (!range.ok()) return range.status();
-  return server::RangeTask{kv::RangeJob::Kind::kCount, *std::move(range),
+  return server::RangeTask{kv::KeyWalk::Kind::kCount, *std::move(range),
                            parameters.Flag("stale")};
 }
 
@@ -62,7 +62,7 @@ absl::StatusOr<server::RangeTask> ParseRangeDeletion(
   }
   auto range = ParseRange(parameters);
   if (!range.ok()) return range.status();
-  return server::RangeTask{kv::RangeJob::Kind::kDelete, *std::move(range)};
+  return server::RangeTask{kv::KeyWalk::Kind::kDelete, *std::move(range)};
 }
 
 http::Response StartRangeJob(const KeyClient& client,
