@@ -3,6 +3,7 @@
 #include <memory>
 #include <vector>
 
+#include "absl/strings/match.h"
 #include "raft/planted.h"
 
 namespace kv739::kv {
@@ -31,7 +32,12 @@ bool KeyDeletion::Add(const Result& result) {
     max_keys_ = kSafeDeletionKeys;
     return true;
   }
-  if (result.code == Code::kUnsupported && max_keys_ > 1) {
+  // While a server is down, the cluster may stay below its level.
+  const bool lacks_transactions =
+      result.code == Code::kUnsupported ||
+      (result.code == Code::kTimeout &&
+       absl::StrContains(result.message, kNeedsLevel));
+  if (lacks_transactions && max_keys_ > 1) {
     max_keys_ = 1;
     return true;
   }

@@ -278,7 +278,7 @@ std::string NeedsLevel(const Request& request) {
   }
   return absl::StrCat(request.IsConditional() ? "conditional " : "",
                       request.at_least ? "session " : "", request.row().name,
-                      with, " needs feature level ", request.level());
+                      with, kNeedsLevel, request.level());
 }
 
 }  // namespace kv739::kv

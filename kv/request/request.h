@@ -252,6 +252,7 @@ std::string DescribeRejection(Code code,
 
 // The start of the message for a step that the cluster cannot execute yet.
 std::string NeedsLevel(const Request& request);
+inline constexpr char kNeedsLevel[] = " needs feature level ";
 
 }  // namespace kv739::kv
 

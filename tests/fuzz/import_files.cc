@@ -47,8 +47,7 @@ void CheckExport(const transfer::Encoder& encoder, const ImportedPairs& pairs) {
   std::string text(encoder.Header());
   ImportedPairs exported;
   for (const auto& [key, value] : pairs) {
-    if (encoder.Append(key, value, 1, /*ttl_ms=*/0, /*hash=*/false, &text)
-            .ok()) {
+    if (encoder.Append(key, {value, 1}, &text).ok()) {
       exported.emplace_back(key, value);
     } else {
       KV739_FUZZ_CHECK(

@@ -71,7 +71,7 @@ void KeyPrinter::Print(const kv::ScanPage::Entry& entry) {
       line += R"(,"value":)";
       transfer::AppendJsonBytes(entry.value, &line);
     }
-    transfer::EndJsonLine(entry.version, entry.ttl_ms, entry.is_hash(), &line);
+    transfer::EndJsonLine(entry.View(), &line);
     out << line;
   } else if (arguments_.nul) {
     if (!warned_ && (absl::StrContains(entry.key, '\0') ||

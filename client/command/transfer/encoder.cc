@@ -58,11 +58,10 @@ void AppendJsonBytes(absl::string_view bytes, std::string* out) {
   out->append(bytes.data() + plain, bytes.size() - plain).push_back('"');
 }
 
-void EndJsonLine(uint64_t version, uint64_t ttl_ms, bool hash,
-                 std::string* out) {
-  absl::StrAppend(out, R"(,"version":")", version, "\"");
-  if (ttl_ms > 0) absl::StrAppend(out, R"(,"ttl_ms":)", ttl_ms);
-  if (hash) out->append(R"(,"hash":true)");
+void EndJsonLine(const kv::ItemView& item, std::string* out) {
+  absl::StrAppend(out, R"(,"version":")", item.version, "\"");
+  if (item.ttl_ms > 0) absl::StrAppend(out, R"(,"ttl_ms":)", item.ttl_ms);
+  if (item.is_hash()) out->append(R"(,"hash":true)");
   out->append("}\n");
 }
 
@@ -71,17 +70,17 @@ absl::string_view Encoder::Header() const {
   return base64 ? "key_base64,value_base64\r\n" : "key,value\r\n";
 }
 
-absl::Status Encoder::Append(absl::string_view key, absl::string_view value,
-                             uint64_t version, uint64_t ttl_ms, bool hash,
+absl::Status Encoder::Append(absl::string_view key, const kv::ItemView& item,
                              std::string* out) const {
+  const absl::string_view value = item.value;
   if (format == Format::kJsonLines) {
     const auto append = base64 ? AppendJsonBase64 : AppendJsonBytes;
     out->append(R"({"key":)");
     append(key, out);
     out->append(R"(,"value":)");
     append(value, out);
-    EndJsonLine(version, ttl_ms, hash, out);
-  } else if (hash) {
+    EndJsonLine(item, out);
+  } else if (item.is_hash()) {
     return absl::InvalidArgumentError(absl::StrCat(
         "key ", Excerpt(key),
         " holds a hash, which CSV cannot express; use --format jsonl"));

@@ -8,6 +8,7 @@
 #include "absl/status/status.h"
 #include "absl/strings/string_view.h"
 #include "client/command/transfer/record.h"
+#include "kv/base/item.h"
 
 namespace kv739::command::transfer {
 
@@ -20,16 +21,14 @@ struct Encoder {
   // INVALID_ARGUMENT, with `out` unchanged, if CSV without base64 cannot hold
   // the bytes. CSV omits `ttl_ms`, which is 0 if the key does not expire. It
   // never holds a hash.
-  absl::Status Append(absl::string_view key, absl::string_view value,
-                      uint64_t version, uint64_t ttl_ms, bool hash,
+  absl::Status Append(absl::string_view key, const kv::ItemView& item,
                       std::string* out) const;
 };
 
 // A JSON string, or {"base64":"..."} if the bytes are not UTF-8.
 void AppendJsonBytes(absl::string_view bytes, std::string* out);
 // The fields after the value, and the end of the line.
-void EndJsonLine(uint64_t version, uint64_t ttl_ms, bool hash,
-                 std::string* out);
+void EndJsonLine(const kv::ItemView& item, std::string* out);
 
 }  // namespace kv739::command::transfer
 

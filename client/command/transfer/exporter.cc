@@ -42,8 +42,7 @@ class Exporter {
                   const std::string& address);
   void ConnectAndScanServer();
   // Both return false if the export cannot continue.
-  bool Add(absl::string_view key, absl::string_view value, uint64_t version,
-           uint64_t ttl_ms, bool hash);
+  bool Add(absl::string_view key, const kv::ItemView& item);
   bool WritePage(uint32_t next_slot);
   void NoteMissing(uint32_t slot, const std::string& why);
   std::string MissingSlots() const;
@@ -81,16 +80,15 @@ int Exporter::Run() {
   return missing_.empty() ? kOk : kDegraded;
 }
 
-bool Exporter::Add(absl::string_view key, absl::string_view value,
-                   uint64_t version, uint64_t ttl_ms, bool hash) {
-  const absl::Status status =
-      encoder_.Append(key, value, version, ttl_ms, hash, &page_);
+bool Exporter::Add(absl::string_view key, const kv::ItemView& item) {
+  const absl::Status status = encoder_.Append(key, item, &page_);
   if (!status.ok()) {
     failure_ = {kUsage, std::string(status.message())};
     return false;
   }
   ++keys_;
-  if (ttl_ms > 0 && encoder_.format == transfer::Format::kCsv) ++ttls_lost_;
+  if (item.ttl_ms > 0 && encoder_.format == transfer::Format::kCsv)
+    ++ttls_lost_;
   return true;
 }
 
@@ -121,10 +119,7 @@ void Exporter::ScanCluster() {
       return;
     }
     for (const kv::ScanPage::Entry& entry : page.entries) {
-      if (!Add(entry.key, entry.value, entry.version, entry.ttl_ms,
-               entry.is_hash())) {
-        return;
-      }
+      if (!Add(entry.key, entry.View())) return;
     }
     if (!WritePage(page.next_slot)) return;
   }
@@ -184,8 +179,9 @@ void Exporter::ScanServer(Context& connection, ClusterClient* client,
       return;
     }
     for (const v1::ScanResponse::Entry& entry : page.entries()) {
-      if (!Add(entry.key(), entry.value(), entry.version(), entry.ttl_ms(),
-               entry.hash())) {
+      if (!Add(entry.key(),
+               {entry.value(), entry.version(), entry.ttl_ms(), entry.expiry(),
+                entry.hash() ? kv::ValueType::kHash : kv::ValueType::kBytes})) {
         return;
       }
     }

@@ -65,8 +65,7 @@ void ExpectProblem(const std::string& text, const std::string& problem,
 std::string Encoded(const Encoder& encoder, const KeyValues& pairs) {
   std::string text(encoder.Header());
   for (const auto& [key, value] : pairs) {
-    EXPECT_TRUE(encoder.Append(key, value, 7, 0, false, &text).ok())
-        << Excerpt(key);
+    EXPECT_TRUE(encoder.Append(key, {value, 7}, &text).ok()) << Excerpt(key);
   }
   return text;
 }
@@ -124,10 +123,9 @@ TEST(Records, TheEncodingIsStable) {
             "key,value\r\n\"a\",\"\"\"\"\r\n");
   for (const std::string& binary : {"\xff"s, "a\0"s}) {
     std::string text;
-    EXPECT_THAT(Encoder{Format::kCsv}
-                    .Append("k", binary, 1, 0, false, &text)
-                    .ToString(),
-                HasSubstr("--base64"));
+    EXPECT_THAT(
+        Encoder{Format::kCsv}.Append("k", {binary, 1}, &text).ToString(),
+        HasSubstr("--base64"));
     EXPECT_EQ(text, "");
   }
 }
@@ -135,9 +133,11 @@ TEST(Records, TheEncodingIsStable) {
 TEST(Records, OnlyJsonLinesHoldAHash) {
   const std::string hash = "\1\1f\1v";
   std::string text;
-  EXPECT_FALSE(
-      (Encoder{Format::kCsv, true}).Append("k", hash, 1, 0, true, &text).ok());
-  ASSERT_TRUE(Encoder().Append("k", hash, 1, 0, true, &text).ok());
+  EXPECT_FALSE((Encoder{Format::kCsv, true})
+                   .Append("k", {hash, 1, 0, 0, kv::ValueType::kHash}, &text)
+                   .ok());
+  ASSERT_TRUE(
+      Encoder().Append("k", {hash, 1, 0, 0, kv::ValueType::kHash}, &text).ok());
   std::istringstream in(text);
   Record record;
   ASSERT_TRUE(RecordReader(&in, {}).Next(&record));
@@ -285,8 +285,8 @@ TEST(Records, ABadJsonLineDoesNotHideTheNext) {
 
 TEST(Records, JsonLinesCarryTheTimeToLive) {
   std::string text;
-  ASSERT_TRUE(Encoder().Append("a", "1", 7, 1500, false, &text).ok());
-  ASSERT_TRUE(Encoder().Append("b", "2", 8, 0, false, &text).ok());
+  ASSERT_TRUE(Encoder().Append("a", {"1", 7, 1500}, &text).ok());
+  ASSERT_TRUE(Encoder().Append("b", {"2", 8}, &text).ok());
   EXPECT_EQ(text, R"({"key":"a","value":"1","version":"7","ttl_ms":1500}
 {"key":"b","value":"2","version":"8"}
 )");

@@ -124,5 +124,13 @@ TEST(KeyWalk, DeletesKeyByKeyInAClusterWithoutTransactions) {
   EXPECT_EQ(walk.keys(), 1U);
 }
 
+TEST(KeyWalk, DeletesSingleKeysWhileAServerThatIsDownKeepsTheLevelLow) {
+  KeyWalk walk(KeyWalk::Kind::kDelete, ScanPageRequest({}));
+  ASSERT_TRUE(walk.Add(PageOfKeys(2)));
+  EXPECT_FALSE(walk.Add(Failure(Code::kTimeout, "no leader")));
+  ASSERT_TRUE(walk.Add(Failure(Code::kTimeout, NeedsLevel(walk.Next()))));
+  EXPECT_EQ(walk.Next().action, Action::kDelete);
+}
+
 }  // namespace
 }  // namespace kv739::kv

@@ -176,13 +176,9 @@ TEST(RequestFrames, UnknownOptionsAndSeveralStepsAreMalformed) {
 }
 
 TEST(RequestFrames, ResultsAreAsDocumented) {
-  ExpectResultBytes({.tag = 9,
-                     .found = true,
-                     .swapped = true,
-                     .version = 1,
-                     .value = "v",
-                     .session = 2},
-                    "0003090100000000000000020176");
+  Result swapped{.tag = 9, .found = true, .swapped = true, .session = 2};
+  swapped.item() = {"v", 1};
+  ExpectResultBytes(swapped, "0003090100000000000000020176");
   ExpectResultBytes({.code = Code::kWrongGroup,
                      .message = "m",
                      .leader = "l",
@@ -192,7 +188,7 @@ TEST(RequestFrames, ResultsAreAsDocumented) {
   ExpectResultBytes({.code = Code::kSequenceRefused, .session_full = true},
                     "080100000000");
   ExpectResultBytes(
-      {.page = std::make_shared<ScanPage>(ScanPage{.entries = {{"k", "v", 1}},
+      {.page = std::make_shared<ScanPage>(ScanPage{.entries = {{{"v", 1}, "k"}},
                                                    .more = true,
                                                    .next_slot = 2,
                                                    .next_from = "n"})},

@@ -115,19 +115,18 @@ absl::Status PointExporter::CopyKeys(const backup::Chain& chain,
 absl::Status PointExporter::Add(const backup::Record& record,
                                 uint64_t cut_unix_ms, kv::Millis clock) {
   if (!absl::StartsWith(record.key, prefix_)) return absl::OkStatus();
-  uint64_t ttl_ms = 0;
+  kv::ItemView item = record.item();
   if (record.expiry != 0) {
     const uint64_t expires_unix_ms = cut_unix_ms + (record.expiry - clock);
     if (expires_unix_ms <= now_unix_ms_) {
       ++expired_;
       return absl::OkStatus();
     }
-    ttl_ms = expires_unix_ms - now_unix_ms_;
+    item.ttl_ms = expires_unix_ms - now_unix_ms_;
     if (encoder_.format == transfer::Format::kCsv) ++ttls_lost_;
   }
   ++keys_;
-  return encoder_.Append(record.key, record.value, record.version, ttl_ms,
-                         record.is_hash(), &page_);
+  return encoder_.Append(record.key, item, &page_);
 }
 
 void PointExporter::WritePage() {
