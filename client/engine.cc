@@ -22,8 +22,9 @@ size_t WireSize(const Operation& operation) {
                           : request.scan->from.size() +
                                 request.scan->prefix.size() +
                                 request.scan->to.size();
-  const size_t asker = operation.asker == nullptr ? 0 : operation.asker->size();
-  return request.bytes() + scan + asker + 64;
+  const size_t requester =
+      operation.requester == nullptr ? 0 : operation.requester->size();
+  return request.bytes() + scan + requester + 64;
 }
 
 // Whether the requested group is gone for good. Each generation numbers its
@@ -397,7 +398,7 @@ void Engine::FinishAtDeadline(const OperationPtr& operation) {
   }
   // To the caller of a server that forwards, that server's rejection is an
   // outage.
-  if (operation->asker == nullptr) {
+  if (operation->requester == nullptr) {
     if (std::string rejection =
             Rejection(operation->group, tried->refusal == kv::Code::kNotLeader);
         !rejection.empty()) {

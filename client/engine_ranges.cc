@@ -12,7 +12,7 @@ void Engine::BeginRound(const OperationPtr& range) {
   range->phase = Phase::kTrying;
   for (kv::Request& request : range->merge->BeginRound(router_.map())) {
     const auto part = std::make_shared<Operation>(std::move(request));
-    part->asker = range->asker;
+    part->requester = range->requester;
     part->deadline = range->deadline;
     part->connect_by = range->connect_by;
     part->is_part = true;

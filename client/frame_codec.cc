@@ -18,10 +18,10 @@ kv::Attempt AttemptOf(const Outgoing& out, Instant now, uint32_t server_level) {
     attempt.timeout_ms = static_cast<uint32_t>(std::clamp<Instant>(
         (out.deadline - now) / kMillisecond + 1, 1, UINT32_MAX));
   }
-  if (out.operation->asker != nullptr) {
-    attempt.asker = *out.operation->asker;
-    attempt.askers_session = out.operation->IsCallersSession() &&
-                             server_level >= kv::kGenerationLevel;
+  if (out.operation->requester != nullptr) {
+    attempt.requester = *out.operation->requester;
+    attempt.requester_session = out.operation->IsCallersSession() &&
+                                server_level >= kv::kGenerationLevel;
   }
   return attempt;
 }

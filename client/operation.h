@@ -77,7 +77,7 @@ class Operation {
   // Never changed once it is sent, so that it may be read anywhere.
   const kv::Request& request;
   // For whom a server forwards it, in that server's encoding; or null.
-  std::shared_ptr<const std::string> asker;
+  std::shared_ptr<const std::string> requester;
   Instant deadline = kNever;
   // The library's own request, for a watch, lease or lock. It counts neither
   // for max_pending nor in the statistics.

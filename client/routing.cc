@@ -142,7 +142,7 @@ bool Router::Update(kv::ClusterMap map, std::optional<NodeIndex> from) {
       left_generations_.erase(left_generations_.begin());
     }
     left_generations_.push_back(map_.generation);
-    taken_over_.clear();
+    past_cutover_.clear();
   }
   map_ = std::move(map);
   TakeMap();
@@ -218,7 +218,7 @@ void Router::TakeMap() {
     groups.emplace(info.id, std::move(state));
   }
   groups_ = std::move(groups);
-  absl::erase_if(taken_over_, [this](uint64_t id) {
+  absl::erase_if(past_cutover_, [this](uint64_t id) {
     return std::none_of(
         map_.moves.begin(), map_.moves.end(),
         [id](const kv::SlotMove& move) { return move.id == id; });
@@ -250,9 +250,9 @@ const kv::SlotMove* Router::MoveOf(kv::Slot slot) const {
 }
 
 raft::GroupId Router::GroupOf(kv::Slot slot) const {
-  if (taken_over_.empty()) return map_.OwnerOf(slot);
+  if (past_cutover_.empty()) return map_.OwnerOf(slot);
   return kv::RouteSlot(map_, slot, [this](const kv::SlotMove& move) {
-    return taken_over_.contains(move.id);
+    return past_cutover_.contains(move.id);
   });
 }
 
@@ -260,10 +260,10 @@ bool Router::NotServed(kv::Slot slot, raft::GroupId group) {
   const kv::SlotMove* move = MoveOf(slot);
   if (move == nullptr) return false;
   if (group == move->to) {
-    taken_over_.erase(move->id);
+    past_cutover_.erase(move->id);
     return false;
   }
-  taken_over_.insert(move->id);
+  past_cutover_.insert(move->id);
   return true;
 }
 

@@ -161,7 +161,7 @@ class Router {
   std::string renamed_;  // a server that the file calls otherwise, for messages
   absl::flat_hash_map<raft::GroupId, GroupState> groups_;
   // Moves of map_ whose slots are believed to be with the new owner.
-  absl::flat_hash_set<uint64_t> taken_over_;
+  absl::flat_hash_set<uint64_t> past_cutover_;
 };
 
 }  // namespace kv739::client

@@ -16,7 +16,7 @@ void PendingWrites::Item::Reset() {
 void PendingWrites::Item::Release() {
   value_ = {};
   if (KV739_PLANTED(V3_batch_keeps_old_values)) return;
-  lent_.Release();
+  borrowed_.Release();
   if (!made_.empty()) std::string().swap(made_);
 }
 
@@ -55,7 +55,7 @@ PendingWrites::Item* PendingWrites::Name(absl::string_view key) {
 
 bool PendingWrites::Item::Decode() {
   read_ = known_ = found_ =
-      DecodeValueRecord(data_key_, lent_.bytes(), &value_);
+      DecodeValueRecord(data_key_, borrowed_.bytes(), &value_);
   size_before_ = static_cast<uint32_t>(value_.bytes.size());
   return found_;
 }
@@ -68,7 +68,7 @@ void PendingWrites::ReadTogether(const Engine& engine) {
          ++looked_at_) {
       Item& item = items_[looked_at_];
       if (item.IsToBeRead()) {
-        reads_.push_back({item.data_key(), &item.lent_});
+        reads_.push_back({item.data_key(), &item.borrowed_});
       }
     }
     if (reads_.empty()) continue;
@@ -90,7 +90,7 @@ absl::Status PendingWrites::Read(const Engine& engine, Item* item) {
     read_bytes_ += item->value().size();
     return absl::OkStatus();
   }
-  absl::StatusOr<bool> found = engine.Read(item->data_key(), &item->lent_);
+  absl::StatusOr<bool> found = engine.Read(item->data_key(), &item->borrowed_);
   if (!found.ok()) return found.status();
   if (*found && !item->Decode()) {
     return absl::DataLossError(
@@ -108,14 +108,14 @@ void PendingWrites::Spill(const Engine& engine, Item* item) const {
   StoredValue value = item->value_;
   value.bytes = spilled->value();
   item->Release();
-  item->lent_.Lend(std::move(spilled));
+  item->borrowed_.Pin(std::move(spilled));
   item->value_ = value;
 }
 
 absl::StatusOr<std::optional<size_t>> PendingWrites::SizeBefore(
     const Engine& engine, const Item& item) {
   if (item.read_) return std::optional<size_t>(item.size_before_);
-  LentValue record;
+  PinnableValue record;
   const absl::StatusOr<bool> found = engine.Read(item.data_key(), &record);
   if (!found.ok()) return found.status();
   if (!*found) return std::nullopt;

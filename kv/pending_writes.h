@@ -63,7 +63,7 @@ class PendingWrites {
     bool IsToBeRead() const { return wanted_ && !known_; }
     void Reset();
     void Release();
-    // What lent_ holds now is the record. False when it is none.
+    // What borrowed_ holds now is the record. False when it is none.
     bool Decode();
 
     std::string data_key_;  // the engine's
@@ -74,9 +74,9 @@ class PendingWrites {
     bool changed_ = false;
     bool read_ = false;  // size_before_ is known
     std::optional<uint32_t> size_before_;
-    StoredValue value_;  // into a command, into lent_ or made_
-    LentValue lent_;     // the record as the engine has it
-    std::string made_;   // a new value that no command holds
+    StoredValue value_;       // into a command, into borrowed_ or made_
+    PinnableValue borrowed_;  // the record as the engine has it
+    std::string made_;        // a new value that no command holds
   };
 
   explicit PendingWrites(raft::GroupId group) : group_(group) {}

@@ -49,7 +49,7 @@ class RangeRead {
   struct Candidate {
     std::string key;
     std::string data_key;
-    LentValue record = {};
+    PinnableValue record = {};
     bool has_record = false;  // from the engine, so maybe newer than the view
   };
 

@@ -44,7 +44,7 @@ class ViewHash : public StateMachine::HashJob {
     if (!meta.ok()) return meta.status();
     Step(UINT64_MAX);
     if (!status_.ok()) return status_;
-    return StateMachine::StateHash{meta->applied.index, sum_.witness().hash,
+    return StateMachine::StateHash{meta->applied.index, sum_.checksum().hash,
                                    sum_.keys(), sum_.records(), sum_.shares()};
   }
 

@@ -183,7 +183,7 @@ class StateMachineImpl : public StateMachine {
                   clock().now, meta_.last_version},
                  part, time);
     // Two touches can restore an expiry, and they keep the version.
-    if (read.ok()) read->witness += keys_.last_shortened();
+    if (read.ok()) read->digest += keys_.last_shortened();
     return read;
   }
   NewExpiries TakeNewExpiries() override { return keys_.TakeNewExpiries(); }

@@ -40,7 +40,7 @@ void StateReader::ReadMany(absl::Span<const absl::string_view> keys,
   thread_local std::vector<std::string> spare_keys;
   std::vector<std::string> data_keys = std::exchange(spare_keys, {});
   data_keys.resize(kMaxReadTogether);
-  absl::InlinedVector<LentValue, kMaxReadTogether> records(keys.size());
+  absl::InlinedVector<PinnableValue, kMaxReadTogether> records(keys.size());
   absl::InlinedVector<KeyRead, kMaxReadTogether> reads(keys.size());
   for (size_t n = 0; n < keys.size(); ++n) {
     SetDataKey(group_, function, keys[n], &data_keys[n]);

@@ -46,7 +46,7 @@ void StateSum::Add(absl::string_view key, absl::string_view value) {
   if (slot < kSlotCount) ++shares_[slot * kCountedShares / kSlotCount];
 }
 
-StateWitness StateSum::witness() const {
+SnapshotChecksum StateSum::checksum() const {
   return {XXH3_64bits_digest(hash_.get()), keys_};
 }
 

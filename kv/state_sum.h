@@ -16,10 +16,10 @@ struct XXH3_state_s;
 namespace kv739::kv {
 
 // What somebody says that a state comes to.
-struct StateWitness {
+struct SnapshotChecksum {
   uint64_t hash = 0;
   uint64_t keys = 0;
-  bool operator==(const StateWitness&) const = default;
+  bool operator==(const SnapshotChecksum&) const = default;
 };
 
 class StateSum {
@@ -32,7 +32,7 @@ class StateSum {
   // A record as the engine has it; its key without the prefix of the group.
   void Add(absl::string_view key, absl::string_view value);
 
-  StateWitness witness() const;
+  SnapshotChecksum checksum() const;
   uint64_t records() const { return records_; }
   uint64_t keys() const { return keys_; }
   // Of the keys, those in each of kCountedShares (kv/state_machine.h).

@@ -19,7 +19,7 @@
 namespace kv739 {
 
 // Metadata of a call that a server forwards: who has asked for it.
-inline constexpr char kAskerMetadata[] = "kv739-asker-bin";
+inline constexpr char kRequesterMetadata[] = "kv739-asker-bin";
 
 // How servers are reached: each has to have the role of a node, whatever it is
 // called.

@@ -240,7 +240,7 @@ class NodeImpl : public Node {
   PeerWatch peer_watch_;
   MapHolder::Map logged_map_;
   std::shared_ptr<History> history_;
-  std::unique_ptr<AccessLog> access_log_;
+  std::unique_ptr<AuditLog> audit_log_;
   std::unique_ptr<DataDirectory> directory_;
   std::unique_ptr<AddressKeeper> address_keeper_;  // null: peers are configured
   std::unique_ptr<kv::Engine> engine_;
@@ -417,8 +417,8 @@ absl::Status NodeImpl::JoinCluster(MembershipConfig config) {
 
 void NodeImpl::KeepMaps() {
   background_ = std::make_unique<BackgroundThread>();
-  access_log_ = std::make_unique<AccessLog>(data_dir_ + "/access.log");
-  access_->SetLog(access_log_.get());
+  audit_log_ = std::make_unique<AuditLog>(data_dir_ + "/access.log");
+  access_->SetLog(audit_log_.get());
   map_saver_ = std::make_unique<MapSaver>(directory_->map_path(), &maps_,
                                           background_.get(), 0);
   maps_.Listen([this] { OnNewMap(); });
@@ -538,7 +538,7 @@ absl::Status NodeImpl::Listen() {
   };
   options.admin.exit_now = [this] {
     LogWarn(EventType::kServer, "immediate exit requested");
-    access_log_->Flush();
+    audit_log_->Flush();
     ExitAtOnce(kExitFailure);
   };
   options.admin.directory.is_there = [this](raft::NodeId id) {
@@ -1124,7 +1124,7 @@ void NodeImpl::Release() {
   size_background_.reset();
   map_saver_.reset();
   access_->SetLog(nullptr);
-  access_log_.reset();
+  audit_log_.reset();
   background_.reset();
   rpc_.reset();
   forwarder_.reset();

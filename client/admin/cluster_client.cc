@@ -213,8 +213,8 @@ void ClusterClient::Attempt(const std::vector<Rpc*>& calls,
     call.context.set_deadline(
         At(Clock::now() + absl::ToChronoNanoseconds(timeout)));
     call.context.AddMetadata("kv739-forward", "false");
-    if (options.asker != nullptr) {
-      call.context.AddMetadata(kAskerMetadata, *options.asker);
+    if (options.requester != nullptr) {
+      call.context.AddMetadata(kRequesterMetadata, *options.requester);
     }
     call.reader = client::Begin<Message>(call.channel, MethodOf(*rpc.request),
                                          &call.context, *rpc.request, &queue);

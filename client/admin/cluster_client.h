@@ -88,7 +88,7 @@ struct Rpc {
 struct CallOptions {
   absl::Duration timeout = kPerServer;           // of each attempt
   absl::Time deadline = absl::InfiniteFuture();  // of all, by SteadyNow()
-  const std::string* asker = nullptr;  // the original caller, if forwarded
+  const std::string* requester = nullptr;  // the original caller, if forwarded
   std::function<bool()> interrupted = nullptr;  // polled; true cancels
 };
 

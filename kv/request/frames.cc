@@ -16,7 +16,7 @@ namespace {
 // Flags of a request.
 constexpr uint8_t kStaleFlag = 1;
 constexpr uint8_t kWithoutValuesFlag = 2;  // a scan of keys, or a blind put
-constexpr uint8_t kAskersSessionFlag = 4;
+constexpr uint8_t kRequesterSessionFlag = 4;
 constexpr uint8_t kNarrowFlag =
     8;  // a scan of one slot, or a request for one group
 constexpr uint8_t kRestoreFlag = 16;  // from feature level 6 on
@@ -270,12 +270,12 @@ void AppendRequest(FrameType type, const Request& request,
       (general && request.restore != 0 ? kRestoreFlag : 0) |
       (request.at_least ? kAtLeastFlag : 0) |
       (scan != nullptr && scan->reverse ? kReverseFlag : 0) |
-      (attempt.askers_session ? kAskersSessionFlag : 0)));
+      (attempt.requester_session ? kRequesterSessionFlag : 0)));
   if (general && request.restore != 0) AppendVarint(out, request.restore);
   if (request.at_least) AppendFixed64(out, *request.at_least);
   AppendVarint(out, attempt.tag);
   AppendVarint(out, attempt.timeout_ms);
-  AppendBytes(out, attempt.asker);
+  AppendBytes(out, attempt.requester);
   AppendBytes(out, scan != nullptr ? scan->from : request.key);
   if (request.action == Action::kOpenSession) {
     AppendVarint(out, request.group.value());
@@ -308,7 +308,7 @@ bool ReadRequest(FrameType type, Reader* in, Request* request,
   if (!in->Byte(&first) || !ReadAction(general, first, in, request) ||
       !in->Byte(&flags) ||
       flags >
-          (kStaleFlag | kWithoutValuesFlag | kAskersSessionFlag |
+          (kStaleFlag | kWithoutValuesFlag | kRequesterSessionFlag |
            (general ? kNarrowFlag | kRestoreFlag | kAtLeastFlag | kReverseFlag
                     : 0)) ||
       ((flags & kRestoreFlag) != 0 &&
@@ -317,10 +317,10 @@ bool ReadRequest(FrameType type, Reader* in, Request* request,
        !in->Fixed64(&request->at_least.emplace())) ||
       ((flags & kReverseFlag) != 0 && !request->IsRange()) ||
       !in->Varint(&attempt->tag) || !ReadVarint32(in, &attempt->timeout_ms) ||
-      !in->Bytes(&attempt->asker) || !ReadString(in, &request->key)) {
+      !in->Bytes(&attempt->requester) || !ReadString(in, &request->key)) {
     return false;
   }
-  attempt->askers_session = (flags & kAskersSessionFlag) != 0;
+  attempt->requester_session = (flags & kRequesterSessionFlag) != 0;
   if (request->action == Action::kOpenSession) {
     uint64_t group = 0;
     if (!in->Varint(&group)) return false;

@@ -23,10 +23,10 @@ struct Attempt {
   SessionId session = 0;
   Sequence sequence = 0;
   Sequence floor = 0;
-  absl::string_view asker;  // for whom a server forwards it; "": for nobody
-  // The session belongs to `asker`, not to the server that forwards the write.
-  // Only for servers that know feature level 2.
-  bool askers_session = false;
+  absl::string_view requester;  // for whom a server forwards it; "": for nobody
+  // The session belongs to `requester`, not to the server that forwards the
+  // write. Only for servers that know feature level 2.
+  bool requester_session = false;
 
   bool operator==(const Attempt&) const = default;
 };
@@ -45,7 +45,7 @@ void AppendResult(const Result& result, std::string* out,
 void SpliceResult(Result* result, SplicedBytes* out, uint32_t client_level);
 
 // These fill new objects, and return false for malformed bytes.
-// `attempt->asker` points into the input.
+// `attempt->requester` points into the input.
 bool ReadRequest(FrameType type, Reader* in, Request* request,
                  Attempt* attempt);
 bool ReadResult(Reader* in, Result* result);

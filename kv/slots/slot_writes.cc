@@ -77,7 +77,7 @@ struct SlotDataWriter {
     if (!slots.empty()) DeleteSlots(slots);
   }
   void operator()(const ImportPage& page) const {
-    if (page.take_over && KV739_PLANTED(H1_last_changes_left_out)) return;
+    if (page.cutover && KV739_PLANTED(H1_last_changes_left_out)) return;
     std::string key;
     std::string stored;
     for (const SlotRecord& record : page.records) {
@@ -151,7 +151,7 @@ absl::StatusOr<SlotOutcome> WriteSlotChange(const Engine& engine,
   outcome.settles = std::holds_alternative<SettleSlots>(change);
   outcome.adds_expiries = page != nullptr && NeedAttributes(page->records);
   outcome.table = std::make_shared<const SlotTable>(*std::move(after));
-  if (page != nullptr && page->take_over &&
+  if (page != nullptr && page->cutover &&
       !KV739_PLANTED(H1_versions_begin_anew)) {
     outcome.last_version = page->last_version;
   }

@@ -38,7 +38,7 @@ enum class SlotChangeKind : uint8_t {
 };
 // Of a page.
 constexpr uint8_t kChangesFlag = 1;
-constexpr uint8_t kTakeOverFlag = 2;
+constexpr uint8_t kCutoverFlag = 2;
 constexpr uint8_t kAttributesFlag = 4;
 constexpr uint8_t kHandoverFlag = 8;
 // In front of a handover's number of clocks, which is never this high.
@@ -300,12 +300,12 @@ struct SlotChangeEncoder {
     AppendVarint(out, page.source.value());
     const bool attributes = NeedAttributes(page.records);
     out->push_back(static_cast<char>((page.changes ? kChangesFlag : 0) |
-                                     (page.take_over ? kTakeOverFlag : 0) |
+                                     (page.cutover ? kCutoverFlag : 0) |
                                      (attributes ? kAttributesFlag : 0) |
                                      (page.handover ? kHandoverFlag : 0)));
     AppendBytes(out, page.cursor);
     AppendFixed64(out, page.last_version);
-    if (page.take_over) AppendSum(out, page.sum);
+    if (page.cutover) AppendSum(out, page.sum);
     if (page.handover) {
       AppendHandover(*page.handover, out);
       AppendVarint(out, page.now);
@@ -333,7 +333,7 @@ bool ReadImportPage(Reader* in, ImportPage* out) {
   if (!in->Varint(&out->number) || !in->Varint(&out->source) ||
       !in->Byte(&flags) || flags >= 2 * kHandoverFlag ||
       !in->Bytes(&out->cursor) || !in->Fixed64(&out->last_version) ||
-      ((flags & kTakeOverFlag) != 0 && !ReadSum(in, &out->sum)) ||
+      ((flags & kCutoverFlag) != 0 && !ReadSum(in, &out->sum)) ||
       ((flags & kHandoverFlag) != 0 &&
        !(ReadHandover(in, &out->handover.emplace()) &&
          in->Varint(&out->now))) ||
@@ -341,7 +341,7 @@ bool ReadImportPage(Reader* in, ImportPage* out) {
     return false;
   }
   out->changes = (flags & kChangesFlag) != 0;
-  out->take_over = (flags & kTakeOverFlag) != 0;
+  out->cutover = (flags & kCutoverFlag) != 0;
   const bool attributes = (flags & kAttributesFlag) != 0;
   for (uint64_t n = 0; n < count; ++n) {
     absl::string_view key;
@@ -351,7 +351,7 @@ bool ReadImportPage(Reader* in, ImportPage* out) {
     out->records.emplace_back(key, value);
   }
   return attributes == NeedAttributes(out->records) &&
-         (out->take_over || !out->handover);
+         (out->cutover || !out->handover);
 }
 
 bool ReadSlotChange(Reader* in, SlotChange* out) {
@@ -472,9 +472,9 @@ struct SlotChanger {
         continue;
       }
       absl::Status status = CheckPage(move, page);
-      if (status.ok() && page.take_over) status = CheckCopy(page);
+      if (status.ok() && page.cutover) status = CheckCopy(page);
       if (!status.ok()) return status;
-      if (page.take_over ||
+      if (page.cutover ||
           (page.changes && KV739_PLANTED(H2_serves_before_the_fence))) {
         Serve(move.slots, true);
         if (page.handover && !KV739_PLANTED(T4_offset_left_behind)) {
@@ -570,7 +570,7 @@ struct SlotChanger {
                      " was read at index ", page.source.value(),
                      ", but the previous page at index ", move.source.value());
     }
-    if (move.changes ? !page.changes && !page.take_over : page.take_over) {
+    if (move.changes ? !page.changes && !page.cutover : page.cutover) {
       return Refused("page ", page.number, " of move ", move.move,
                      " is out of sequence with the end of the initial copy");
     }

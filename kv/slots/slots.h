@@ -7,7 +7,7 @@
 //   D  BeginImport   whatever D has of the slots is deleted
 //   D  ImportPage    records of S, many times: first all keys, then the changes
 //   S  Fence         S serves the slots no more
-//   D  ImportPage with `take_over`, the last changes, and what S had: from this
+//   D  ImportPage with `cutover`, the last changes, and what S had: from this
 //      entry on D serves the slots. It decides. If D has anything else than S
 //      had, it is an Abandon.
 //   S  EndExport     the data goes, once the map has the new owner
@@ -17,7 +17,7 @@
 //   S  EndExport     S serves the slots again, once the map has no such move
 //                    and S as their owner
 //
-// Of ImportPage with take_over and Abandon the first one in D's log counts. S
+// Of ImportPage with cutover and Abandon the first one in D's log counts. S
 // never lifts its fence by itself.
 //
 // A group of the first release has no table until Adopt; until then it serves
@@ -174,7 +174,7 @@ struct ImportPage {
   std::string cursor;
   // The last one: all that S had when it was fenced. `last_version` is S's, and
   // `sum` is what its members have counted.
-  bool take_over = false;
+  bool cutover = false;
   Version last_version = 0;
   SlotSum sum;
   std::optional<Handover> handover = {};
@@ -211,8 +211,8 @@ absl::StatusOr<SlotChange> DecodeSlotChange(absl::string_view bytes);
 // slots or is not known, a slot that is not served (export) or is served or in
 // another move (both), EndExport{taken} without a fence. Of pages: one out of
 // turn, also one that was taken already; one from an older state than the last
-// one; one with keys of other slots or beyond the limits; take_over before all
-// keys are there. DATA_LOSS for a take_over that would leave out keys, or add
+// one; one with keys of other slots or beyond the limits; cutover before all
+// keys are there. DATA_LOSS for a cutover that would leave out keys, or add
 // some. `table` null: there is none. `sum`: of the keys that came by the move,
 // with an ImportPage. `point`: the group now, for a change with a time. What
 // happens to the data is the state machine's.

@@ -151,7 +151,7 @@ class SnapshotWriter {
 
   // What the whole snapshot must come to. Said before the last chunk, which is
   // refused with INVALID_ARGUMENT where it does not.
-  void Expect(const StateWitness& witness) { expected_ = witness; }
+  void Expect(const SnapshotChecksum& checksum) { expected_ = checksum; }
 
   // What the sender is to go on with.
   uint64_t next_chunk() const { return checksums_.size(); }
@@ -204,7 +204,7 @@ class SnapshotWriter {
   std::string last_key_;
   SnapshotTotals totals_;
   StateSum sum_;
-  std::optional<StateWitness> expected_;
+  std::optional<SnapshotChecksum> expected_;
   SessionCheck sessions_;
   SlotFunction function_ = SlotFunction::kHash;  // as the table has it
   bool complete_ = false;

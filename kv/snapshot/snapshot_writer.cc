@@ -257,13 +257,13 @@ absl::Status SnapshotWriter::CheckRecords(const ChunkHeader& header,
 // The totals come from the walk that made the chunks: one that ended too early
 // has totals that fit.
 absl::Status SnapshotWriter::CheckSum(const StateSum& sum) const {
-  if (!expected_ || sum.witness() == *expected_ ||
+  if (!expected_ || sum.checksum() == *expected_ ||
       KV739_PLANTED(S5_short_snapshot_taken)) {
     return absl::OkStatus();
   }
   return NotOfAGroup(absl::StrCat(
       "the chunks contain ", kv::Counted(sum.keys(), "key"), " with checksum ",
-      absl::Hex(sum.witness().hash), ", but the source state has ",
+      absl::Hex(sum.checksum().hash), ", but the source state has ",
       expected_->keys, " with checksum ", absl::Hex(expected_->hash)));
 }
 

@@ -216,7 +216,7 @@ class BufferedEngine : public Engine {
   }
 
   absl::StatusOr<bool> Read(const HashedKey& key,
-                            LentValue* value) const override {
+                            PinnableValue* value) const override {
     RecordRef record;
     CountReads(1);
     const BufferTable::Where where = table_.Find(key, &record);
@@ -224,7 +224,7 @@ class BufferedEngine : public Engine {
       return cache_.Get(key, value->copy());
     }
     if (!record || record->deleted()) return false;
-    value->Lend(std::move(record));
+    value->Pin(std::move(record));
     return true;
   }
 
@@ -316,7 +316,7 @@ class BufferedEngine : public Engine {
       }
       read.done = true;
       read.found = record && !record->deleted();
-      if (read.found) read.value->Lend(std::move(record));
+      if (read.found) read.value->Pin(std::move(record));
     }
     if (count > 0) cache_.ReadTogether({below.data(), count}, disk);
   }

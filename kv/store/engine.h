@@ -12,7 +12,7 @@
 #include "absl/status/statusor.h"
 #include "absl/strings/string_view.h"
 #include "absl/types/span.h"
-#include "kv/store/lent_value.h"
+#include "kv/store/pinnable_value.h"
 
 namespace rocksdb {
 class Env;
@@ -31,7 +31,7 @@ uint64_t HashKey(absl::string_view key);
 // One of several keys that are read together.
 struct KeyRead {
   HashedKey key;
-  LentValue* value = nullptr;
+  PinnableValue* value = nullptr;
   bool done = false;   // in: has to be false
   bool found = false;  // when done
 };
@@ -180,7 +180,7 @@ class Engine {
                                    std::string* value) const = 0;
   // The same, without a copy where the engine can lend the value.
   virtual absl::StatusOr<bool> Read(const HashedKey& key,
-                                    LentValue* value) const {
+                                    PinnableValue* value) const {
     return Get(key.bytes, value->copy());
   }
   // Reads many keys at once where that is cheaper than one by one. What is not

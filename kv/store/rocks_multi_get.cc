@@ -24,7 +24,7 @@ using OrderedBlocks =
 constinit thread_local OrderedBlocks* ordered_blocks = nullptr;
 constinit thread_local bool must_not_wait = false;
 
-struct PinnedBlock : LentValue::Pinned {
+struct PinnedBlock : PinnableValue::Pinned {
   explicit PinnedBlock(rocksdb::PinnableSlice value) : slice(std::move(value)) {
     bytes = ToView(slice);
   }
@@ -58,7 +58,7 @@ void GetUndone(rocksdb::DB* db, absl::Span<KeyRead> reads) {
     read.found = statuses[n].ok();
     read.done = read.found || statuses[n].IsNotFound();
     if (read.found && values[n].size() >= kLargeValueBytes) {
-      read.value->Lend(std::make_unique<PinnedBlock>(std::move(values[n])));
+      read.value->Pin(std::make_unique<PinnedBlock>(std::move(values[n])));
     } else if (read.found) {
       read.value->copy()->assign(values[n].data(), values[n].size());
     }

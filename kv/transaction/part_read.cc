@@ -63,7 +63,7 @@ absl::StatusOr<PartRead> ReadPart(const AppliedState& state,
     // A missing key may have been created and deleted meanwhile.
     const Version version =
         value->exists() ? value->version : state.last_version;
-    read.witness +=
+    read.digest +=
         HashValue(key, {version, value->exists() ? "1" : "", value->expiry});
   }
   read.outcome = EvaluatePart(

@@ -37,7 +37,7 @@ struct PartRead {
   Visibility wait = Visibility::kVisible;
   PartOutcome outcome;
   // Equal for two reads only if no key has changed between them.
-  uint64_t witness = 0;
+  uint64_t digest = 0;
 };
 
 // One applied state of a group.

@@ -108,7 +108,7 @@ absl::Status Access::CheckKnown(const Caller& caller) const {
 void Access::Note(const Caller& caller, absl::string_view from,
                   absl::string_view what, absl::string_view detail,
                   const absl::Status& outcome) const {
-  AccessLog* const log = log_.load();
+  AuditLog* const log = log_.load();
   if (log == nullptr) return;
   log->Add({caller == nullptr ? "" : absl::string_view(caller->name), from,
             what, detail, outcome});
@@ -121,23 +121,24 @@ absl::Status Access::Check(const Caller& caller, Role role,
   return CheckRole(*caller, role, prefix);
 }
 
-std::shared_ptr<const std::string> Access::PassOn(const Asker& asker) const {
+std::shared_ptr<const std::string> Access::PassOn(
+    const Requester& requester) const {
   if (tls_ == nullptr) return nullptr;
-  return std::make_shared<const std::string>(EncodeAsker(asker));
+  return std::make_shared<const std::string>(EncodeRequester(requester));
 }
 
-absl::StatusOr<Asker> Access::PassedOn(const Asker& sender,
-                                       absl::string_view bytes) const {
+absl::StatusOr<Requester> Access::PassedOn(const Requester& sender,
+                                           absl::string_view bytes) const {
   if (IsFree(sender.caller)) return sender;
   absl::Status may = Check(sender.caller, Role::kNode);
   if (!may.ok()) return may;
-  std::optional<Asker> asker = DecodeAsker(bytes);
-  if (!asker) {
+  std::optional<Requester> requester = DecodeRequester(bytes);
+  if (!requester) {
     return absl::UnauthenticatedError(
         "malformed identity of the original caller in a forwarded request");
   }
-  absl::StrAppend(&asker->from, " via ", sender.from);
-  return *std::move(asker);
+  absl::StrAppend(&requester->from, " via ", sender.from);
+  return *std::move(requester);
 }
 
 }  // namespace kv739::server

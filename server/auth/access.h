@@ -23,8 +23,8 @@
 #include "kv/net/stream.h"
 #include "kv/net/tls.h"
 #include "kv/request/request.h"
-#include "server/auth/access_log.h"
-#include "server/auth/asker.h"
+#include "server/auth/audit_log.h"
+#include "server/auth/requester.h"
 
 namespace kv739::server {
 
@@ -86,14 +86,14 @@ class Access {
 
   // What goes with a call that is forwarded for him. Null while there is no
   // TLS.
-  std::shared_ptr<const std::string> PassOn(const Asker& asker) const;
+  std::shared_ptr<const std::string> PassOn(const Requester& requester) const;
   // Who has asked for a call that came with that. Only servers are believed: a
   // sender who may do everything anyway stands for himself, others are refused.
-  absl::StatusOr<Asker> PassedOn(const Asker& sender,
-                                 absl::string_view bytes) const;
+  absl::StatusOr<Requester> PassedOn(const Requester& sender,
+                                     absl::string_view bytes) const;
 
   // From now on; it outlives this.
-  void SetLog(AccessLog* log) { log_.store(log); }
+  void SetLog(AuditLog* log) { log_.store(log); }
   // What an operator has done, or who was refused what.
   void Note(const Caller& caller, absl::string_view from,
             absl::string_view what, absl::string_view detail,
@@ -104,7 +104,7 @@ class Access {
   const std::shared_ptr<TlsContext> tls_;
   const GetMap map_;
   const Encrypter encrypter_ = Encrypter::kOpenSsl;
-  std::atomic<AccessLog*> log_{nullptr};
+  std::atomic<AuditLog*> log_{nullptr};
 };
 
 }  // namespace kv739::server

@@ -6,7 +6,7 @@
 
 #include "absl/strings/string_view.h"
 #include "kv/base/key_prefix.h"
-#include "server/auth/asker.h"
+#include "server/auth/requester.h"
 
 namespace kv739::server {
 

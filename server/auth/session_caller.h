@@ -3,7 +3,7 @@
 #define KV739_SERVER_BASE_SESSION_CALLER_H_
 
 #include "kv/format/command.h"
-#include "server/auth/asker.h"
+#include "server/auth/requester.h"
 
 namespace kv739::server {
 

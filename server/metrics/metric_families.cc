@@ -367,7 +367,7 @@ void Builder::Replicas(const std::vector<ReplicaStats>& replicas) {
   PerGroup(replicas, kGauge, "kv739_move_stalled_seconds",
            "Time since the incoming slot move last made progress.",
            [](const R& r) {
-             return r.move && !r.move->given_up
+             return r.move && !r.move->aborted
                         ? static_cast<double>(r.move->stalled_ms) / 1000
                         : 0;
            });
@@ -388,7 +388,7 @@ void Builder::Replicas(const std::vector<ReplicaStats>& replicas) {
     for (const bool changes : {false, true}) {
       Labels labels = GroupLabel(replica.group);
       labels.push_back({"state", changes ? "follows" : "copies"});
-      moves.Add(std::move(labels), replica.move && !replica.move->given_up &&
+      moves.Add(std::move(labels), replica.move && !replica.move->aborted &&
                                            replica.move->changes == changes
                                        ? 1
                                        : 0);

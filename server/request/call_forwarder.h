@@ -33,7 +33,7 @@ struct ForwardedCall {
   // For gRPC, `group` is the one that this server has routed it to. The
   // requests of a range have none.
   Operation operation;
-  std::shared_ptr<const std::string> asker;  // Access::PassOn()
+  std::shared_ptr<const std::string> requester;  // Access::PassOn()
   std::shared_ptr<ForwardedCaller> caller;
   absl::Duration time_left = absl::InfiniteDuration();
   bool of_watch = false;  // a long poll, or a page of its listing; not routed

@@ -15,7 +15,8 @@ void NoteBackupRequest(const Access& access, const Sender& sender,
   const auto* body = request.As<kv::BackupRequest>();
   const std::string what = body != nullptr ? kv::DescribeForAudit(*body) : "";
   if (what.empty()) return;
-  access.Note(sender.asker.caller, sender.asker.from, request.row().name,
+  access.Note(sender.requester.caller, sender.requester.from,
+              request.row().name,
               absl::StrCat("group ", request.group.value(), ": ", what),
               absl::OkStatus());
 }
@@ -28,24 +29,26 @@ void Dispatcher::Start(SubmitLocally submit) {
 }
 
 void Dispatcher::Authenticate(Sender* sender) const {
-  const Caller& caller = sender->asker.caller;
+  const Caller& caller = sender->requester.caller;
   sender->free = access_->IsFree(caller);
   sender->known = access_->CheckKnown(caller);
   sender->in_sessions = SessionCallerOf(caller);
 }
 
-Sender Dispatcher::OriginalSender(const Sender& server, absl::string_view asker,
-                                  bool askers_session) const {
+Sender Dispatcher::OriginalSender(const Sender& server,
+                                  absl::string_view requester,
+                                  bool requester_session) const {
   Sender sender = server;
-  absl::StatusOr<Asker> original = access_->PassedOn(server.asker, asker);
+  absl::StatusOr<Requester> original =
+      access_->PassedOn(server.requester, requester);
   if (!original.ok()) {
     sender.known = original.status();
     return sender;
   }
   if (KV739_PLANTED(A1_forwarder_lends_its_role)) return sender;
-  sender.asker = *std::move(original);
+  sender.requester = *std::move(original);
   Authenticate(&sender);
-  if (!askers_session) sender.in_sessions = server.in_sessions;
+  if (!requester_session) sender.in_sessions = server.in_sessions;
   return sender;
 }
 
@@ -53,13 +56,14 @@ std::optional<kv::Result> Dispatcher::Authorize(
     const Sender& sender, const kv::Request& request) const {
   if (sender.free && !IsAdminRequest(request)) return std::nullopt;
   const absl::Status may =
-      sender.free ? trust_.CheckAdmin(sender.on_this_host, sender.asker.from)
-      : sender.known.ok() ? CheckRoles(*sender.asker.caller, request)
+      sender.free
+          ? trust_.CheckAdmin(sender.on_this_host, sender.requester.from)
+      : sender.known.ok() ? CheckRoles(*sender.requester.caller, request)
                           : sender.known;
   if (may.ok()) return std::nullopt;
   const kv::Label label = kv::Label::Of(request);
   access_->Note(
-      sender.asker.caller, sender.asker.from,
+      sender.requester.caller, sender.requester.from,
       sender.route.empty() ? absl::string_view(label.name()) : sender.route,
       request.IsRange() ? request.scan->range_prefix()
                         : absl::string_view(request.key),
@@ -113,7 +117,7 @@ void Dispatcher::Execute(const Sender& sender, Operation operation,
   }
   operation.session_caller = sender.in_sessions;
   forwarder_->Forward({sender.front_end, std::move(operation),
-                       access_->PassOn(sender.asker), std::move(caller),
+                       access_->PassOn(sender.requester), std::move(caller),
                        time_left, sender.watches});
 }
 

@@ -31,7 +31,7 @@ namespace kv739::server {
 // block.
 struct Sender {
   FrontEnd front_end = FrontEnd::kNative;
-  Asker asker;
+  Requester requester;
   std::string route;  // if set, names the request in the audit log
 
   absl::Status known = absl::UnauthenticatedError("not authenticated");
@@ -78,9 +78,9 @@ class Dispatcher {
   // Checks that the credentials are still valid. Once for each message.
   void Authenticate(Sender* sender) const;
   // The original caller of a request that `server` has forwarded. With
-  // `askers_session`, the request's session belongs to that caller.
-  Sender OriginalSender(const Sender& server, absl::string_view asker,
-                        bool askers_session) const;
+  // `requester_session`, the request's session belongs to that caller.
+  Sender OriginalSender(const Sender& server, absl::string_view requester,
+                        bool requester_session) const;
   // The one permission check: the rejection, which also goes to the audit log,
   // or none. Front ends call it only to reject a batch before any part runs.
   std::optional<kv::Result> Authorize(const Sender& sender,

@@ -122,7 +122,7 @@ class EmbeddedClientImpl::Call : public client::Operation {
         owner_(owner),
         caller_(std::move(from->caller)),
         quick_(caller_->IsQuick()) {
-    asker = std::move(from->asker);
+    requester = std::move(from->requester);
   }
 
   uint64_t bytes() const {

@@ -30,7 +30,7 @@ class WatchCaller final : public ForwardedCaller {
     if (owner == nullptr) return;
     // The credentials may have been withdrawn while the request waited.
     const absl::Status known =
-        owner->dispatcher->access().CheckKnown(owner->sender.asker.caller);
+        owner->dispatcher->access().CheckKnown(owner->sender.requester.caller);
     if (result.ok() && !known.ok()) {
       result = kv::Failure(absl::IsUnauthenticated(known)
                                ? kv::Code::kUnauthenticated

@@ -93,10 +93,10 @@ grpc::Status AdminService::Permitted(const grpc::ServerContext& context,
   const std::string peer = context.peer();
   // That server has checked where its caller is. Anyone on its host who
   // imitates it gains nothing that its HTTP port does not offer.
-  const bool forwarded = route == HttpRoute::kYes &&
-                         context.client_metadata().count(kAskerMetadata) > 0 &&
-                         rules_.is_server_host &&
-                         rules_.is_server_host(HostOfPeer(peer));
+  const bool forwarded =
+      route == HttpRoute::kYes &&
+      context.client_metadata().count(kRequesterMetadata) > 0 &&
+      rules_.is_server_host && rules_.is_server_host(HostOfPeer(peer));
   return ToGrpcStatus(
       rules_.trust.CheckAdmin(forwarded || IsPeerOfThisHost(peer), peer));
 }

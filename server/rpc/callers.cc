@@ -7,20 +7,20 @@ namespace kv739::server {
 
 absl::StatusOr<Caller> Callers::Of(const grpc::ServerContextBase& context) {
   if (access_->tls() == nullptr) return Caller();
-  const auto asker = PassedOn(context);
-  if (!asker) return Sender(context);
-  if (!asker->ok()) return asker->status();
-  return (*asker)->caller;
+  const auto requester = PassedOn(context);
+  if (!requester) return Sender(context);
+  if (!requester->ok()) return requester->status();
+  return (*requester)->caller;
 }
 
 std::string Callers::From(const grpc::ServerContextBase& context) {
-  const auto asker = PassedOn(context);
-  return asker && asker->ok() ? (*asker)->from : context.peer();
+  const auto requester = PassedOn(context);
+  return requester && requester->ok() ? (*requester)->from : context.peer();
 }
 
-std::optional<absl::StatusOr<Asker>> Callers::PassedOn(
+std::optional<absl::StatusOr<Requester>> Callers::PassedOn(
     const grpc::ServerContextBase& context) {
-  const auto said = context.client_metadata().find(kAskerMetadata);
+  const auto said = context.client_metadata().find(kRequesterMetadata);
   if (said == context.client_metadata().end() || access_->tls() == nullptr) {
     return std::nullopt;
   }

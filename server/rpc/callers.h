@@ -55,7 +55,7 @@ class Callers {
   // Who is at the other end of the connection.
   absl::StatusOr<Caller> Sender(const grpc::ServerContextBase& context);
   // None: the call is not forwarded.
-  std::optional<absl::StatusOr<Asker>> PassedOn(
+  std::optional<absl::StatusOr<Requester>> PassedOn(
       const grpc::ServerContextBase& context);
 
   const std::shared_ptr<const Access> access_;

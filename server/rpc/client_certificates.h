@@ -20,7 +20,7 @@
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
 #include "kv/net/tls.h"
-#include "server/auth/asker.h"
+#include "server/auth/requester.h"
 #include "server/rpc/grpc_tls_connections.h"
 
 namespace kv739::server {

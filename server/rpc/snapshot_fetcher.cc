@@ -252,7 +252,7 @@ absl::Status GrpcSnapshotFetcher::ReadAll(Job* job, Reader* reader,
     } else {
       received_bytes_ += part.chunk().size();
       if (part.has_witness()) {
-        job->sink->OnWitness({part.witness().hash(), part.witness().keys()});
+        job->sink->OnChecksum({part.witness().hash(), part.witness().keys()});
       }
       status = job->sink->OnChunk(part.chunk());
     }

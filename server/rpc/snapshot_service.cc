@@ -179,9 +179,9 @@ class SnapshotService::Send : public std::enable_shared_from_this<Send> {
       if (!status.ok()) return status;
       wire::SnapshotPart next;
       next.set_chunk(std::move(chunk));
-      if (const auto witness = (*cursor)->witness()) {
-        next.mutable_witness()->set_hash(witness->hash);
-        next.mutable_witness()->set_keys(witness->keys);
+      if (const auto checksum = (*cursor)->checksum()) {
+        next.mutable_witness()->set_hash(checksum->hash);
+        next.mutable_witness()->set_keys(checksum->keys);
       }
       Offer(std::move(next));
     }

@@ -55,7 +55,7 @@ absl::Duration AnyUnaryCall::TimeLeft() const {
 void AnyUnaryCall::Note(const absl::Status& outcome) {
   const auto* const request =
       static_cast<const google::protobuf::Message*>(request_message());
-  loop()->callers()->access().Note(asker_.caller, asker_.from,
+  loop()->callers()->access().Note(requester_.caller, requester_.from,
                                    pool_->methods_->NameOf(pool_->method_),
                                    request->ShortDebugString(), outcome);
 }
@@ -172,8 +172,8 @@ void AnyUnaryPool::OnArrived(AnyUnaryCall* call) {
   call->overloaded_ = running_ > max_calls_ - armed_target_;
   ArmOne();
   if (methods_->caller_must() != CallerMust::kNothing) {
-    call->asker_ = {loop_->callers()->Of(call->context()).value_or(nullptr),
-                    loop_->callers()->From(call->context())};
+    call->requester_ = {loop_->callers()->Of(call->context()).value_or(nullptr),
+                        loop_->callers()->From(call->context())};
   }
   const absl::Status may =
       loop_->callers()->Check(call->context(), methods_->caller_must());

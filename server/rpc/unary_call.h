@@ -165,7 +165,7 @@ class AnyUnaryCall : public Event,
   bool overloaded_ = false;
   int events_due_ = 0;
   std::atomic<bool> cancelled_{false};
-  Asker asker_;  // of an operator's call
+  Requester requester_;  // of an operator's call
   End end_{this};
   std::optional<grpc::ServerContext> context_;
   std::optional<UnaryWriter> writer_;

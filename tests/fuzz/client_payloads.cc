@@ -5,7 +5,7 @@
 
 #include "client/frame_codec.h"
 #include "kv/request/frames.h"
-#include "server/auth/asker.h"
+#include "server/auth/requester.h"
 #include "tests/fuzz/fuzz.h"
 
 namespace kv739::fuzz {
@@ -47,8 +47,8 @@ KV739_FUZZ_TARGET(client_payloads, 20000) {
   std::vector<kv::Result> answers;
   KV739_FUZZ_CHECK(client::DecodeAnswers(bytes, &answers) || answers.empty(),
                    "answers of a malformed payload");
-  if (const auto asker = server::DecodeAsker(bytes)) {
-    KV739_FUZZ_CHECK(server::EncodeAsker(*asker) == bytes,
+  if (const auto requester = server::DecodeRequester(bytes)) {
+    KV739_FUZZ_CHECK(server::EncodeRequester(*requester) == bytes,
                      "an asker has two forms");
   }
 }

@@ -324,7 +324,7 @@ TEST_F(TlsTableTest, WhatIsForwardedSaysWhoAsked) {
   // Only servers speak for others.
   grpc::ClientContext context;
   SetDeadline(context);
-  context.AddMetadata(kAskerMetadata, std::string(1, 0));
+  context.AddMetadata(kRequesterMetadata, std::string(1, 0));
   v1::WriteResponse response;
   EXPECT_THAT(
       Why(v1::KeyValue::NewStub(admin.channel)->Put(&context, put, &response)),

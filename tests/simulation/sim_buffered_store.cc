@@ -107,7 +107,7 @@ class BufferedStore : public kv::MemoryEngine {
   // By any of the ways to read a key.
   absl::StatusOr<bool> Get(absl::string_view key,
                            std::string* value) const override {
-    kv::LentValue lent;
+    kv::PinnableValue lent;
     kv::KeyRead read{{key, kv::HashKey(key)}, &lent};
     const uint64_t way = random_.Below(4);
     if (way == 0) buffer_->ReadTogether({&read, 1});

@@ -153,8 +153,8 @@ absl::StatusOr<bool> DamagedStore::Get(absl::string_view key,
 }
 
 absl::StatusOr<bool> DamagedStore::Read(const kv::HashedKey& key,
-                                        kv::LentValue* value) const {
-  struct Loan : kv::LentValue::Pinned {
+                                        kv::PinnableValue* value) const {
+  struct Loan : kv::PinnableValue::Pinned {
     ~Loan() override { *total -= record.size(); }
     std::string record;
     size_t* total = nullptr;
@@ -167,7 +167,7 @@ absl::StatusOr<bool> DamagedStore::Read(const kv::HashedKey& key,
   loan->total = &lent_bytes_;
   most_lent_bytes_ = std::max(most_lent_bytes_, lent_bytes_);
   lent_bytes_ += loan->record.size();
-  value->Lend(std::move(loan));
+  value->Pin(std::move(loan));
   return found;
 }
 

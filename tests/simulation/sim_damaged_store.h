@@ -51,7 +51,7 @@ class DamagedStore : public kv::Engine {
   absl::StatusOr<bool> Get(absl::string_view key,
                            std::string* value) const override;
   absl::StatusOr<bool> Read(const kv::HashedKey& key,
-                            kv::LentValue* value) const override;
+                            kv::PinnableValue* value) const override;
   // Of large values that Read() had lent when it was asked for one more.
   size_t most_lent_bytes() const { return most_lent_bytes_; }
   // Every third key is left to the reader threads.

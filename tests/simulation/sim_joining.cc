@@ -182,8 +182,9 @@ void Joining::AskNext() {
   auto back = [world, from, to, life,
                answered](absl::StatusOr<server::JoinReply> reply) {
     world->net().Carry(to, from, 500, [world, from, life, answered, reply] {
-      SimServer& asker = *world->servers()[from];
-      if (asker.life() == life) asker.After(0, [=] { answered(reply); });
+      SimServer& requester = *world->servers()[from];
+      if (requester.life() == life)
+        requester.After(0, [=] { answered(reply); });
     });
   };
   world_->net().Carry(from, to, 200, [world, other, ask, back] {
@@ -269,9 +270,9 @@ void Joining::Inquire(std::function<void(Answers)> done) {
         {other->address(), absl::UnavailableError("no answer")});
     auto got = [world, from, life, round, place,
                 finish](std::optional<server::InquiryReply> answer) {
-      SimServer& asker = *world->servers()[from];
-      if (asker.life() != life) return;
-      asker.After(0, [round, place, finish, answer = std::move(answer)] {
+      SimServer& requester = *world->servers()[from];
+      if (requester.life() != life) return;
+      requester.After(0, [round, place, finish, answer = std::move(answer)] {
         if (round->over) return;
         if (answer) round->answers[place].reply = *answer;
         if (--round->missing == 0) finish();

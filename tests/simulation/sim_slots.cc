@@ -48,7 +48,7 @@ void SlotChecks::OnWrite(const wal::GroupWrite& write) {
       noted.move = fence->move;
       noted.fence = true;
     } else if (const auto* page = std::get_if<kv::ImportPage>(&*change)) {
-      if (!page->take_over) continue;
+      if (!page->cutover) continue;
       noted.move = page->move;
     } else {
       continue;
@@ -212,7 +212,7 @@ void SlotChecks::FollowImports(GroupId id, const SlotTable& before,
       parts_.fail(absl::StrCat("P11 ", MoveName(in.move, id),
                                "takes slots over that have no fence"));
     }
-    parts_.step(id, *move.taken ? MoveStep::kTaken : MoveStep::kGivenUp,
+    parts_.step(id, *move.taken ? MoveStep::kTaken : MoveStep::kAborted,
                 in.move);
   }
 }

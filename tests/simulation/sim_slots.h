@@ -42,7 +42,7 @@ enum class MoveStep : uint8_t {
   kCopied,   // has all keys; changes follow
   kFence,    // the first one serves them no more
   kTaken,    // the other one does
-  kGivenUp,  // or never will
+  kAborted,  // or never will
   kEnded,    // the first one has forgotten the move
 };
 

@@ -127,10 +127,11 @@ void SnapshotStreams::SendNext(uint64_t number) {
   }
   const uint64_t bytes = chunk.size();
   Hop(number, false, bytes,
-      [this, number, repeat, witness = stream->cursor->witness(),
+      [this, number, repeat, checksum = stream->cursor->checksum(),
        chunk = std::move(chunk)]() mutable {
         Stream* carried = Find(number);
-        if (carried != nullptr && witness) carried->sink->OnWitness(*witness);
+        if (carried != nullptr && checksum)
+          carried->sink->OnChecksum(*checksum);
         if (repeat) Receive(number, chunk);
         Receive(number, std::move(chunk));
         if (Find(number) == nullptr) return;

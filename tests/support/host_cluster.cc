@@ -511,8 +511,8 @@ std::optional<absl::Status> HostCluster::Move(Stream& stream, bool* held) {
     if (fault == Fault::kRepeat) times = 2;
   }
   ++stream.number;
-  if (const auto witness = stream.cursor->witness()) {
-    stream.sink->OnWitness(*witness);
+  if (const auto checksum = stream.cursor->checksum()) {
+    stream.sink->OnChecksum(*checksum);
   }
   for (int i = 0; i < times; ++i) {
     absl::Status status = stream.sink->OnChunk(chunk);

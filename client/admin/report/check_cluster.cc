@@ -14,7 +14,7 @@ namespace kv739::admin {
 absl::StatusOr<CheckView> CheckCluster(ClusterClient* client,
                                        std::optional<uint64_t> group,
                                        absl::Duration timeout,
-                                       const std::string* asker) {
+                                       const std::string* requester) {
   const absl::Time end = SteadyNow() + timeout;
   const ClusterAnswers answers = client->Ask(std::min(kPerServer, timeout / 4));
   const ClusterView cluster = BuildView(answers, client->file());
@@ -49,7 +49,7 @@ absl::StatusOr<CheckView> CheckCluster(ClusterClient* client,
   }
   client->CallAll(&calls, {.timeout = absl::Ceil(end - SteadyNow(),
                                                  absl::Milliseconds(100)),
-                           .asker = asker});
+                           .requester = requester});
   for (const Rpc& call : calls) {
     for (const uint64_t id : led[call.address].groups()) {
       view.groups.push_back(

@@ -37,7 +37,7 @@ std::string LacksFeature(const ClusterAnswers& answers) {
                   : absl::StrJoin(old, ", "));
 }
 
-enum class Ending { kOpen, kMoved, kGivenUp };
+enum class Ending { kOpen, kMoved, kAborted };
 
 struct Followed {
   MoveView move;
@@ -86,7 +86,7 @@ class Follower {
       move.problem = ProblemOf(answers, move.id);
       followed.ending =
           !move.slots.empty() && owners[move.slots.front()] == move.from
-              ? Ending::kGivenUp
+              ? Ending::kAborted
               : Ending::kMoved;
     }
     return news;
@@ -157,7 +157,7 @@ std::string EndingName(Ending ending) {
       return "open";
     case Ending::kMoved:
       return "moved";
-    case Ending::kGivenUp:
+    case Ending::kAborted:
       return "given up";
   }
   return "";
@@ -270,7 +270,7 @@ int MoveSlots(Context& context, const std::string& slots,
                                " still running in the background (",
                                follower.Wait(), "); see `kv739 status`"));
   }
-  return follower.Count(Ending::kGivenUp) > 0 ? kNo : kOk;
+  return follower.Count(Ending::kAborted) > 0 ? kNo : kOk;
 }
 
 int CancelMove(Context& context, const std::string& move) {

@@ -19,7 +19,7 @@ inline void IdentifySender(RpcLoop* loop, const grpc::ServerContext& context,
   if (callers->access().tls() != nullptr) {
     const absl::StatusOr<Caller> caller = callers->Of(context);
     identified = caller.status();
-    sender->asker = {caller.value_or(nullptr), context.peer()};
+    sender->requester = {caller.value_or(nullptr), context.peer()};
   }
   loop->dispatcher()->Authenticate(sender);
   if (identified.ok()) return;

@@ -48,7 +48,7 @@ void OperationStream::OnAccepted(bool ok) {
   refusal_ = caller.ok() ? loop_->callers()->access().CheckKnown(*caller)
                          : caller.status();
   if (refusal_.ok()) {
-    sender_.asker = {*std::move(caller), loop_->callers()->From(*context_)};
+    sender_.requester = {*std::move(caller), loop_->callers()->From(*context_)};
     Read();
     return;
   }
@@ -109,7 +109,7 @@ void OperationStream::TakeOperations() {
   OperationIntake intake(loop_->dispatcher(), loop_->batch(), &limits_, room);
   loop_->dispatcher()->Authenticate(&sender_);
   if (!sender_.known.ok()) {
-    loop_->callers()->CloseIfStale(*context_, sender_.asker.caller);
+    loop_->callers()->CloseIfStale(*context_, sender_.requester.caller);
   }
   for (v1::Operation& message : *request_.mutable_operations()) {
     Operation operation;

@@ -82,7 +82,7 @@ Services::Services(const GatewayOptions& options, GatewayParts server_parts)
       guard(Rules(options, parts)),
       state(parts.map, options.security),
       history(&state),
-      steering(options.server, &state),
+      admin_calls(options.server, &state),
       checks(options.server, &state),
       older(std::bind_front(&Services::ClientFor, this), parts.map,
             parts.is_up) {}
@@ -105,7 +105,7 @@ void Gateway::AddRoutes(http::Server* server) const {
 void Gateway::Stop() {
   services_->state.Stop();
   services_->history.Stop();
-  services_->steering.Stop();
+  services_->admin_calls.Stop();
   services_->checks.Stop();
 }
 

@@ -36,7 +36,7 @@ KeyClient::KeyClient(const server::Dispatcher* dispatcher,
                      const http::Request& request)
     : dispatcher_(dispatcher), sender_(std::make_shared<server::Sender>()) {
   sender_->front_end = server::FrontEnd::kHttp;
-  sender_->asker = {request.caller, request.client};
+  sender_->requester = {request.caller, request.client};
   dispatcher->Authenticate(sender_.get());
   if (!sender_->free) {
     sender_->route = absl::StrCat(request.method, " ", request.path);

@@ -5,9 +5,9 @@
 #include <memory>
 #include <vector>
 
+#include "server/frontend/http/admin/admin_calls.h"
 #include "server/frontend/http/admin/cluster_history.h"
 #include "server/frontend/http/admin/cluster_state.h"
-#include "server/frontend/http/admin/steering.h"
 #include "server/frontend/http/compat/older_routes.h"
 #include "server/frontend/http/gateway.h"
 #include "server/frontend/http/guard.h"
@@ -30,8 +30,8 @@ struct Services {
   const Guard guard;
   ClusterState state;
   ClusterHistory history;
-  Steering steering;
-  Steering checks;  // they take long, and must not delay the other calls
+  AdminCalls admin_calls;
+  AdminCalls checks;  // they take long, and must not delay the other calls
   const OlderRoutes older;
 };
 

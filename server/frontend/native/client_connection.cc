@@ -165,14 +165,16 @@ absl::Status ClientConnection::OnFrame(const Frame& frame) {
       absl::StatusOr<Caller> caller =
           owner_->dispatcher()->access().OfToken(hello.token());
       known = caller.status();
-      if (caller.ok()) sender_.asker.caller = *std::move(caller);
+      if (caller.ok()) sender_.requester.caller = *std::move(caller);
     }
     if (known.ok())
-      known = owner_->dispatcher()->access().CheckKnown(sender_.asker.caller);
+      known =
+          owner_->dispatcher()->access().CheckKnown(sender_.requester.caller);
     // He learns why, and nothing else.
     if (!known.ok()) {
-      owner_->dispatcher()->access().Note(
-          sender_.asker.caller, sender_.asker.from, "connect", "", known);
+      owner_->dispatcher()->access().Note(sender_.requester.caller,
+                                          sender_.requester.from, "connect", "",
+                                          known);
       return known;
     }
     greeted_ = true;
@@ -217,8 +219,8 @@ absl::Status ClientConnection::OnOperations(const Frame& frame) {
   OperationIntake intake(dispatcher, batch, &limits_, room);
   dispatcher->Authenticate(&sender_);
   // The client retries on a new connection, with its current certificate.
-  const bool stale =
-      !sender_.known.ok() && dispatcher->access().IsStale(sender_.asker.caller);
+  const bool stale = !sender_.known.ok() &&
+                     dispatcher->access().IsStale(sender_.requester.caller);
   if (stale) {
     const std::lock_guard lock(mutex_);
     stopping_ = true;
@@ -241,11 +243,11 @@ absl::Status ClientConnection::OnOperations(const Frame& frame) {
       intake.Refuse(operation.Rejection(
           kv::Code::kUnavailable,
           std::string(stale ? sender_.known.message() : "server is stopping")));
-    } else if (attempt.asker.empty() || sender_.free) {
+    } else if (attempt.requester.empty() || sender_.free) {
       intake.Take(sender_, std::move(operation));
     } else {
-      intake.Take(dispatcher->OriginalSender(sender_, attempt.asker,
-                                             attempt.askers_session),
+      intake.Take(dispatcher->OriginalSender(sender_, attempt.requester,
+                                             attempt.requester_session),
                   std::move(operation));
     }
   }
@@ -279,7 +281,7 @@ void ClientConnection::Say(FrameType type, std::string payload) {
 }
 
 void ClientConnection::SendMaps(uint64_t count) {
-  std::string map = owner_->Map(sender_.asker.caller);
+  std::string map = owner_->Map(sender_.requester.caller);
   {
     const std::lock_guard lock(mutex_);
     map_ = std::move(map);

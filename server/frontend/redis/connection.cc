@@ -103,7 +103,7 @@ void Connection::Shake() {
 void Connection::Open() {
   auto identity = std::make_shared<Identity>();
   identity->sender.front_end = server::FrontEnd::kRedis;
-  identity->sender.asker = {stream_.principal(), address_};
+  identity->sender.requester = {stream_.principal(), address_};
   shared_->services->backend->dispatcher().Authenticate(&identity->sender);
   identity->write_denial = WriteDenial(identity->sender);
   ClientState client;

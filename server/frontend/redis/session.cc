@@ -127,7 +127,7 @@ std::string Session::Check(const Pending& next) const {
   }
   if (!IsAuthenticated() && !command->Has(Command::kBeforeAuth)) {
     const server::Sender& sender = client_.identity->sender;
-    if (sender.asker.caller == nullptr)
+    if (sender.requester.caller == nullptr)
       return "NOAUTH Authentication required.";
     return absl::StrCat(
         absl::IsUnauthenticated(sender.known) ? "NOAUTH " : "NOPERM ",

@@ -1,4 +1,4 @@
-// Collects the checksums (kv/slots/slot_tally.h) that members of a move's
+// Collects the checksums (kv/slots/slot_checksum.h) that members of a move's
 // source compute, for the leader of the destination.
 //
 // Two members must agree. Each reads all keys of the move, so only two are
@@ -14,8 +14,8 @@
 #include <optional>
 #include <vector>
 
+#include "kv/slots/slot_checksum.h"
 #include "kv/slots/slot_sum.h"
-#include "kv/slots/slot_tally.h"
 #include "raft/types.h"
 #include "server/replica/move/move_options.h"
 

@@ -35,7 +35,7 @@ struct MoveProgress {
   uint64_t bytes = 0;       // estimated, if another server led before
   uint64_t left_bytes = 0;  // estimated, until `changes`
   bool changes = false;     // the initial copy is complete
-  bool given_up = false;    // aborted, because the copy differed
+  bool aborted = false;     // because the copy differed
   uint64_t stalled_ms = 0;  // without data, not counting the pace
   std::string problem;      // for people; empty: none
 };

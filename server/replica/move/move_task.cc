@@ -10,8 +10,8 @@
 #include "server/log/logging.h"
 #include "server/membership/directory_client.h"
 #include "server/membership/recovery_guard.h"
+#include "server/replica/move/checksum_jobs.h"
 #include "server/replica/move/slot_mover.h"
-#include "server/replica/move/slot_tallies.h"
 #include "server/replica/move/write_throttle.h"
 #include "server/replica/snapshot/snapshot_replica.h"
 
@@ -78,7 +78,7 @@ class MoveTask final : public ReplicaTask, public WriteGate {
   }
 
   void OnApplied(const kv::ApplyResult& result) override {
-    StartTallies();
+    StartChecksums();
     if (!leads()) return;
     Wake();
     const bool refused = result.code == kv::ApplyCode::kRefused;
@@ -215,8 +215,8 @@ class MoveTask final : public ReplicaTask, public WriteGate {
       context_.writes().expiry().Expect(at->index);
     }
     const bool again = table() != nullptr && IsRepetition(*table(), change);
-    step_ = again || (page != nullptr && !page->take_over) ? std::string()
-                                                           : Describe(change);
+    step_ = again || (page != nullptr && !page->cutover) ? std::string()
+                                                         : Describe(change);
   }
 
   void On(raft::NodeId from, SlotPush& push) {
@@ -224,7 +224,7 @@ class MoveTask final : public ReplicaTask, public WriteGate {
     mover_.OnPush(from, std::move(push));
     Wake();
   }
-  void On(raft::NodeId from, const TallyPush& push) {
+  void On(raft::NodeId from, const ChecksumPush& push) {
     if (!leads()) return;
     mover_.OnCount(from, push);
     Wake();
@@ -249,10 +249,10 @@ class MoveTask final : public ReplicaTask, public WriteGate {
     Send(from, report);
   }
 
-  void On(raft::NodeId from, const TallyPull& pull) {
+  void On(raft::NodeId from, const ChecksumPull& pull) {
     if (vacant()) return;
-    tallies_.Ask(from, pull);
-    StartTallies();
+    checksum_jobs_.Ask(from, pull);
+    StartChecksums();
   }
 
   void On(raft::NodeId from, const SlotPull& pull) {
@@ -295,24 +295,25 @@ class MoveTask final : public ReplicaTask, public WriteGate {
   }
 
   // Counts the slots that move away, for the destinations that have asked.
-  void StartTallies() {
+  void StartChecksums() {
     // The state may be about to be replaced. The destination retries.
     if (context_.snapshots().applying_stopped()) return;
-    for (SlotTallies::Work& begun : tallies_.Begin(table())) {
+    for (ChecksumJobs::Work& begun : checksum_jobs_.Begin(table())) {
       const Priority priority =
           begun.at_once ? Priority::kUrgent : Priority::kBackground;
       context_.Run(priority, [this, work = std::move(begun)](
                                  const TaskPort& port) mutable {
-        const auto count = work.tally->Follow(port.NewView());
+        const auto count = work.checksum->Follow(port.NewView());
         if (count.ok()) {
-          port.Send(work.to, ToNodeMessage(TallyPush{work.pull.destination,
-                                                     work.pull.move, *count}));
+          port.Send(work.to,
+                    ToNodeMessage(ChecksumPush{work.pull.destination,
+                                               work.pull.move, *count}));
         }
         port.Post(
             [this, work = std::move(work), status = count.status()]() mutable {
               if (absl::IsDataLoss(status)) context_.OnDamage(status.message());
-              tallies_.Return(work.pull.move, std::move(work.tally));
-              StartTallies();
+              checksum_jobs_.Return(work.pull.move, std::move(work.checksum));
+              StartChecksums();
             });
       });
     }
@@ -323,7 +324,7 @@ class MoveTask final : public ReplicaTask, public WriteGate {
   SlotMover mover_;
   AbsentPartners absent_partners_;
   uint64_t next_partner_check_ = 0;
-  SlotTallies tallies_;
+  ChecksumJobs checksum_jobs_;
   WriteThrottle throttle_;
   // The table that CountSlots() saw last, and what it found.
   mutable std::pair<std::shared_ptr<const kv::SlotTable>, uint64_t> counted_;

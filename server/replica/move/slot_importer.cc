@@ -165,14 +165,14 @@ void SlotImporter::RequestChecksums(const kv::GroupInfo& source,
       last_page_ && now_ - last_page_at_ >= options_.count_ticks;
   for (raft::NodeId node : checksums_.Due(
            members, received_.bytes + received_.left_bytes, urgent, now_)) {
-    requests->count.emplace_back(node,
-                                 TallyPull{source.id, move_, group_, ready_});
+    requests->count.emplace_back(
+        node, ChecksumPull{source.id, move_, group_, ready_});
   }
 }
 
 // ---- responses ----
 
-void SlotImporter::OnCount(raft::NodeId from, const TallyPush& push) {
+void SlotImporter::OnCount(raft::NodeId from, const ChecksumPush& push) {
   if (push.move == move_) checksums_.OnCount(from, push.count, now_);
 }
 
@@ -214,7 +214,7 @@ uint64_t SlotImporter::OnPush(raft::NodeId from, SlotPush push) {
   next_ = {next_.number + 1, page.changes, std::move(page.cursor),
            page.applied};
   if (last) {
-    taken.take_over = true;
+    taken.cutover = true;
     taken.last_version = page.last_version;
     taken.handover = std::move(page.handover);
     last_page_ = std::move(taken);

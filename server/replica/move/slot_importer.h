@@ -41,7 +41,7 @@ class SlotImporter {
   };
   struct Requests {
     std::vector<Question> ask;
-    std::vector<std::pair<raft::NodeId, TallyPull>> count;
+    std::vector<std::pair<raft::NodeId, ChecksumPull>> count;
     MovePeers::Requests pace;
   };
   struct View {
@@ -64,7 +64,7 @@ class SlotImporter {
   void Advance(const View& view, Requests* requests);
   // Returns the bytes of keys and values that it accepted.
   uint64_t OnPush(raft::NodeId from, SlotPush push);
-  void OnCount(raft::NodeId from, const TallyPush& push);
+  void OnCount(raft::NodeId from, const ChecksumPush& push);
 
   // The next page, except the last one. It counts as lost unless Proposed() is
   // called before the next Advance().

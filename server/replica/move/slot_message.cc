@@ -13,7 +13,7 @@ namespace {
 //   pull   destination, changes and ready as bits, least, cursor
 //   push   nothing: no page; or applied, bits, last version, bytes that are
 //          left, cursor, [handover,] records
-// and of tallies, whose number is 0,
+// and of checksums, whose number is 0,
 //   pull   destination, fenced
 //   push   applied, fenced, keys, hash
 // and of the pace, whose number is 0,
@@ -23,8 +23,8 @@ constexpr uint8_t kSlotVersion = 1;
 constexpr uint8_t kPull = 1;
 constexpr uint8_t kRefusal = 2;
 constexpr uint8_t kPage = 3;
-constexpr uint8_t kTallyPull = 4;
-constexpr uint8_t kTallyPush = 5;
+constexpr uint8_t kChecksumPull = 4;
+constexpr uint8_t kChecksumPush = 5;
 constexpr uint8_t kPaceRequest = 6;
 constexpr uint8_t kPaceReport = 7;
 
@@ -130,14 +130,14 @@ bool ReadBit(kv::Reader* in, bool* bit) {
   return true;
 }
 
-bool ReadTallyPull(kv::Reader* in, TallyPull* pull) {
+bool ReadChecksumPull(kv::Reader* in, ChecksumPull* pull) {
   uint64_t destination = 0;
   if (!in->Fixed64(&destination) || !ReadBit(in, &pull->fenced)) return false;
   pull->destination = raft::GroupId(destination);
   return true;
 }
 
-bool ReadTallyPush(kv::Reader* in, TallyPush* push) {
+bool ReadChecksumPush(kv::Reader* in, ChecksumPush* push) {
   uint64_t applied = 0;
   kv::SlotCount& count = push->count;
   if (!in->Varint(&applied) || !ReadBit(in, &count.fenced) ||
@@ -186,14 +186,14 @@ std::string EncodeSlotMessage(const SlotMessage& message) {
     kv::AppendBytes(&out, pull->cursor);
     return out;
   }
-  if (const auto* pull = std::get_if<TallyPull>(&message)) {
-    AppendSlotHead(&out, kTallyPull, pull->source, pull->move, 0);
+  if (const auto* pull = std::get_if<ChecksumPull>(&message)) {
+    AppendSlotHead(&out, kChecksumPull, pull->source, pull->move, 0);
     kv::AppendFixed64(&out, pull->destination.value());
     out.push_back(pull->fenced ? 1 : 0);
     return out;
   }
-  if (const auto* push = std::get_if<TallyPush>(&message)) {
-    AppendSlotHead(&out, kTallyPush, push->destination, push->move, 0);
+  if (const auto* push = std::get_if<ChecksumPush>(&message)) {
+    AppendSlotHead(&out, kChecksumPush, push->destination, push->move, 0);
     kv::AppendVarint(&out, push->count.applied.value());
     out.push_back(push->count.fenced ? 1 : 0);
     kv::AppendVarint(&out, push->count.sum.keys);
@@ -246,10 +246,12 @@ absl::StatusOr<SlotMessage> DecodeSlotMessage(absl::string_view bytes) {
     ok = kind == kRefusal || ReadPage(&in, &push.page.emplace());
   } else if (number != 0) {
     return malformed;
-  } else if (kind == kTallyPull) {
-    ok = ReadTallyPull(&in, &message.emplace<TallyPull>(TallyPull{id, move}));
-  } else if (kind == kTallyPush) {
-    ok = ReadTallyPush(&in, &message.emplace<TallyPush>(TallyPush{id, move}));
+  } else if (kind == kChecksumPull) {
+    ok = ReadChecksumPull(
+        &in, &message.emplace<ChecksumPull>(ChecksumPull{id, move}));
+  } else if (kind == kChecksumPush) {
+    ok = ReadChecksumPush(
+        &in, &message.emplace<ChecksumPush>(ChecksumPush{id, move}));
   } else if (kind == kPaceRequest) {
     ok = ReadPaceRequest(&in, &message.emplace<PaceRequest>(
                                   PaceRequest{id, move, raft::GroupId()}));

@@ -11,8 +11,8 @@
 
 #include "absl/status/statusor.h"
 #include "absl/strings/string_view.h"
+#include "kv/slots/slot_checksum.h"
 #include "kv/slots/slot_page.h"
-#include "kv/slots/slot_tally.h"
 #include "raft/types.h"
 
 namespace kv739::server {
@@ -49,19 +49,19 @@ struct SlotPush {
 
 // The leader of the destination asks a member of the source what the slots
 // hold. It responds once it knows of the move.
-struct TallyPull {
+struct ChecksumPull {
   raft::GroupId source;
   uint64_t move = 0;
   raft::GroupId destination;
   bool fenced = false;  // to be answered behind the fence
-  bool operator==(const TallyPull&) const = default;
+  bool operator==(const ChecksumPull&) const = default;
 };
 
-struct TallyPush {
+struct ChecksumPush {
   raft::GroupId destination;
   uint64_t move = 0;
   kv::SlotCount count;
-  bool operator==(const TallyPush&) const = default;
+  bool operator==(const ChecksumPush&) const = default;
 };
 
 // For the writes to the slots of a move.
@@ -91,7 +91,7 @@ struct PaceReport {
   bool operator==(const PaceReport&) const = default;
 };
 
-using SlotMessage = std::variant<SlotPull, SlotPush, TallyPull, TallyPush,
+using SlotMessage = std::variant<SlotPull, SlotPush, ChecksumPull, ChecksumPush,
                                  PaceRequest, PaceReport>;
 
 // Begins with a version byte. Decode is INVALID_ARGUMENT for anything that

@@ -98,9 +98,9 @@ std::string Describe(const kv::SlotChange& change) {
                         begin->from.value(), ", move ", move);
   }
   if (const auto* page = std::get_if<kv::ImportPage>(&change)) {
-    return page->take_over ? absl::StrCat("now serves the slots of move ", move)
-                           : absl::StrCat("received page ", page->number,
-                                          " of move ", move);
+    return page->cutover ? absl::StrCat("now serves the slots of move ", move)
+                         : absl::StrCat("received page ", page->number,
+                                        " of move ", move);
   }
   return absl::StrCat("aborted move ", move);
 }
@@ -249,8 +249,8 @@ bool SlotMover::Applied(raft::Index at, const absl::Status& outcome) {
       if (page) ++moves_;
     } else if (absl::IsDataLoss(outcome)) {
       ++differed_;
-      given_up_ = progress();
-      if (given_up_) given_up_->given_up = true;
+      aborted_ = progress();
+      if (aborted_) aborted_->aborted = true;
     } else {
       refused_ = proposal_;
       refused_->at = now_ + options_.repeat_ticks;
@@ -270,7 +270,7 @@ void SlotMover::StepDown() {
   told_.clear();
   waiting_.clear();
   announce_.reset();
-  given_up_.reset();
+  aborted_.reset();
   importer_.reset();
 }
 
@@ -304,7 +304,7 @@ void SlotMover::Import(const View& view, Steps* steps) {
     if (!importer_ || importer_->move() != import.move) {
       if (last_page_) break;  // the table is not final yet
       importer_.emplace(options_, group_, import, now_, &pace_, &peers_);
-      given_up_.reset();
+      aborted_.reset();
     }
     importer_->Advance({view.map, import, now_, view.full,
                         MovesAhead(view.map, *move).empty()},
@@ -318,12 +318,12 @@ void SlotMover::OnPush(raft::NodeId from, SlotPush push) {
   if (importer_) bytes_ += importer_->OnPush(from, std::move(push));
 }
 
-void SlotMover::OnCount(raft::NodeId from, const TallyPush& push) {
+void SlotMover::OnCount(raft::NodeId from, const ChecksumPush& push) {
   if (importer_) importer_->OnCount(from, push);
 }
 
 std::optional<MoveProgress> SlotMover::progress() const {
-  if (!importer_) return given_up_;
+  if (!importer_) return aborted_;
   MoveProgress progress = importer_->progress();
   if (!refusal_.empty()) progress.problem = refusal_;
   return progress;

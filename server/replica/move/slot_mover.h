@@ -95,7 +95,7 @@ class SlotMover {
   // True when it was this leader's proposal, and not a pipelined page.
   bool Applied(raft::Index at, const absl::Status& outcome);
   void OnPush(raft::NodeId from, SlotPush push);
-  void OnCount(raft::NodeId from, const TallyPush& push);
+  void OnCount(raft::NodeId from, const ChecksumPush& push);
   void OnPace(raft::NodeId from, const PaceReport& report) {
     peers_.OnReport(from, report, now_);
   }
@@ -155,7 +155,7 @@ class SlotMover {
   uint64_t moves_ = 0;
   uint64_t bytes_ = 0;
   uint64_t differed_ = 0;
-  std::optional<MoveProgress> given_up_;  // the last one that differed
+  std::optional<MoveProgress> aborted_;  // the last one that differed
 };
 
 // A BeginExport or Fence that the table already shows.

@@ -52,7 +52,7 @@ class SnapshotCursor {
   // The last error means: not yet. Next() may be tried again soon.
   virtual bool waits() const { return false; }
   // What the whole snapshot must come to; known with the last chunk.
-  virtual std::optional<kv::StateWitness> witness() const {
+  virtual std::optional<kv::SnapshotChecksum> checksum() const {
     return std::nullopt;
   }
   // So many bytes have left: for progress.
@@ -80,7 +80,7 @@ class SnapshotSink {
   virtual absl::Status OnInfo(const SnapshotInfo& info) = 0;
   virtual absl::Status OnChunk(absl::string_view chunk) = 0;
   // Comes before the last chunk, from who knows it.
-  virtual void OnWitness(const kv::StateWitness& /*witness*/) {}
+  virtual void OnChecksum(const kv::SnapshotChecksum& /*checksum*/) {}
   // Comes last, once, after everything else: OK when the sender had no more;
   // else the sink's own error, or what the sender or the connection ended with.
   virtual void OnEnd(const absl::Status& status) = 0;

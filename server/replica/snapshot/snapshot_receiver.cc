@@ -71,9 +71,9 @@ absl::Status IncomingSnapshot::Add(absl::string_view chunk) {
   return status;
 }
 
-void IncomingSnapshot::Expect(const kv::StateWitness& witness) {
+void IncomingSnapshot::Expect(const kv::SnapshotChecksum& checksum) {
   const std::lock_guard lock(mutex_);
-  if (writer_ != nullptr) writer_->Expect(witness);
+  if (writer_ != nullptr) writer_->Expect(checksum);
 }
 
 absl::Status IncomingSnapshot::Commit(bool may_go_back) {
@@ -137,8 +137,8 @@ class SnapshotReceiver::Sink : public SnapshotSink {
   absl::Status OnChunk(absl::string_view chunk) override {
     return incoming_->Add(chunk);
   }
-  void OnWitness(const kv::StateWitness& witness) override {
-    incoming_->Expect(witness);
+  void OnChecksum(const kv::SnapshotChecksum& checksum) override {
+    incoming_->Expect(checksum);
   }
   void OnEnd(const absl::Status& status) override {
     post_(group_, [stream = stream_, status](Replica& replica, Turn& turn) {

@@ -58,7 +58,7 @@ class IncomingSnapshot {
   // RESOURCE_EXHAUSTED, and keep nothing, if the disk has no space for it.
   absl::Status Begin(const SnapshotInfo& info);
   absl::Status Add(absl::string_view chunk);
-  void Expect(const kv::StateWitness& witness);
+  void Expect(const kv::SnapshotChecksum& checksum);
 
   // ---- the background ----
   // `may_go_back`: as of kv::SnapshotWriter::Commit().

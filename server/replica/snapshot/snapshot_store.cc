@@ -76,9 +76,9 @@ class SnapshotStore::Impl {
       raft::GroupId group, std::shared_ptr<const kv::View> view);
   // What the state must come to. UNAVAILABLE: not known yet. Where no audit
   // tells it, `walk` is taken a step further.
-  absl::StatusOr<kv::StateWitness> Witness(Kept* entry,
-                                           const kv::SnapshotReader& reader,
-                                           kv::StateMachine::HashJob* walk);
+  absl::StatusOr<kv::SnapshotChecksum> ChecksumOf(
+      Kept* entry, const kv::SnapshotReader& reader,
+      kv::StateMachine::HashJob* walk);
   // The same of the newest from this index on.
   Kept* NewestFrom(raft::GroupId group, raft::Index at_least) const {
     Kept* best = nullptr;
@@ -122,7 +122,7 @@ absl::StatusOr<std::shared_ptr<Kept>> SnapshotStore::Impl::Open(
   return entry;
 }
 
-absl::StatusOr<kv::StateWitness> SnapshotStore::Impl::Witness(
+absl::StatusOr<kv::SnapshotChecksum> SnapshotStore::Impl::ChecksumOf(
     Kept* entry, const kv::SnapshotReader& reader,
     kv::StateMachine::HashJob* walk) {
   std::optional<kv::StateMachine::StateHash> hash;
@@ -138,7 +138,7 @@ absl::StatusOr<kv::StateWitness> SnapshotStore::Impl::Witness(
     }
   }
   if (!hash) {
-    if (walk->Step(kWitnessStepBytes)) {
+    if (walk->Step(kChecksumStepBytes)) {
       return absl::UnavailableError(
           "the checksum of the state is being computed");
     }
@@ -154,7 +154,7 @@ absl::StatusOr<kv::StateWitness> SnapshotStore::Impl::Witness(
         "two reads of the same state returned ", reader.made().records, " and ",
         hash->records, " records"));
   }
-  return kv::StateWitness{hash->hash, hash->keys};
+  return kv::SnapshotChecksum{hash->hash, hash->keys};
 }
 
 // The one that is kept from now on: another thread may have been first.
@@ -255,7 +255,9 @@ class SnapshotStore::Cursor : public SnapshotCursor {
     return more;
   }
   bool waits() const override { return waits_; }
-  std::optional<kv::StateWitness> witness() const override { return witness_; }
+  std::optional<kv::SnapshotChecksum> checksum() const override {
+    return checksum_;
+  }
 
   void Sent(uint64_t bytes) override {
     bytes_ += bytes;
@@ -265,8 +267,9 @@ class SnapshotStore::Cursor : public SnapshotCursor {
 
  private:
   absl::StatusOr<bool> NextIsLast(std::string* chunk) {
-    const auto witness = store_->Witness(kept_.get(), *reader_, walk_.get());
-    waits_ = absl::IsUnavailable(witness.status());
+    const auto checksum =
+        store_->ChecksumOf(kept_.get(), *reader_, walk_.get());
+    waits_ = absl::IsUnavailable(checksum.status());
     // Somebody waits, and the view is his.
     const uint64_t now = store_->clock->MonotonicNanos();
     outgoing_->active_nanos.store(now);
@@ -276,8 +279,8 @@ class SnapshotStore::Cursor : public SnapshotCursor {
       *chunk = previous_;
       return true;
     }
-    if (!witness.ok()) return store_->Tell(kept_->group, witness.status());
-    witness_ = *witness;
+    if (!checksum.ok()) return store_->Tell(kept_->group, checksum.status());
+    checksum_ = *checksum;
     chunk->swap(last_);
     last_.clear();
     return true;
@@ -296,7 +299,7 @@ class SnapshotStore::Cursor : public SnapshotCursor {
   std::string previous_;
   uint64_t previous_nanos_ = 0;  // when it was sent last
   bool waits_ = false;
-  std::optional<kv::StateWitness> witness_;
+  std::optional<kv::SnapshotChecksum> checksum_;
 };
 
 SnapshotStore::SnapshotStore(kv::Engine* engine, Clock* clock,

@@ -5,11 +5,11 @@
 // number is bounded: one that nobody reads makes room for a new one, and when
 // all are read, whoever wants one comes again later.
 //
-// The last chunk leaves with a witness of what all of them must come to: a walk
-// over the view of its own, and, where the view was taken behind an audit entry
-// (server/replica/audit/audit.h), the comparison with the other replicas. It is
-// held back for that comparison, but not for longer than kComparedNanos after
-// our own hash and as long as that took. For a large state all this takes
+// The last chunk leaves with a checksum of what all of them must come to: a
+// walk over the view of its own, and, where the view was taken behind an audit
+// entry (server/replica/audit/audit.h), the comparison with the other replicas.
+// It is held back for that comparison, but not for longer than kComparedNanos
+// after our own hash and as long as that took. For a large state all this takes
 // minutes. So the walk goes in steps, and the chunk before is sent again now
 // and then: receivers pass over it, and nobody takes the transfer for dead.
 //
@@ -37,7 +37,7 @@ inline constexpr size_t kMaxKeptSnapshots = 8;  // of a node
 inline constexpr uint64_t kKeptIdleNanos = 60'000'000'000;
 inline constexpr uint64_t kComparedNanos = 5'000'000'000;
 inline constexpr uint64_t kSignOfLifeNanos = 20'000'000'000;
-inline constexpr uint64_t kWitnessStepBytes = 8 << 20;
+inline constexpr uint64_t kChecksumStepBytes = 8 << 20;
 
 // One snapshot for one peer, over all its streams.
 struct OutgoingSnapshot {

@@ -36,7 +36,7 @@ struct TransactionCoordinator::Call : TransactionPart {
   int redirects = 0;
   bool answered = false;
   raft::Index prepared;
-  uint64_t witness = 0;
+  uint64_t digest = 0;
 };
 
 struct TransactionCoordinator::Run {
@@ -48,7 +48,7 @@ struct TransactionCoordinator::Run {
   std::optional<kv::Age> age;  // from the first attempt on
   // It reads all groups twice before it takes intents.
   bool only_reads = false;
-  std::optional<uint64_t> first_witness;
+  std::optional<uint64_t> first_digest;
   // What earlier attempts have met.
   bool after_conflict = false;
   raft::GroupId contended = raft::kNoGroup;  // is prepared first, and alone
@@ -226,7 +226,7 @@ void TransactionCoordinator::ReadOwnPart(const RunPointer& run) {
          Call& own = run->calls.front();
          own.answered = true;
          own.outcome = std::move(read.outcome);
-         own.witness = read.witness;
+         own.digest = read.digest;
          SendParts(run);
        }});
 }
@@ -288,7 +288,7 @@ void TransactionCoordinator::OnReply(raft::NodeId from, raft::GroupId group,
       }
       call->answered = true;
       call->prepared = reply.prepared;
-      call->witness = reply.witness;
+      call->digest = reply.digest;
       return SendParts(run);
     }
     case Status::kOutdated:
@@ -325,16 +325,16 @@ void TransactionCoordinator::OnAllAnswered(const RunPointer& run) {
 
 // If two rounds of reads agree, the values were all current between them.
 void TransactionCoordinator::EndRound(const RunPointer& run) {
-  uint64_t witness = 0;
+  uint64_t digest = 0;
   std::vector<TransactionPart*> parts;
   for (Call& call : run->calls) {
-    witness = witness * 31 + call.witness + call.group.value();
+    digest = digest * 31 + call.digest + call.group.value();
     parts.push_back(&call);
   }
-  if (run->first_witness == witness)
+  if (run->first_digest == digest)
     return End(run, AnswerOf(MergeOutcomes(parts)));
-  run->only_reads = !run->first_witness;
-  run->first_witness = witness;
+  run->only_reads = !run->first_digest;
+  run->first_digest = digest;
   Release(run.get());
   Attempt(run);
 }
@@ -430,7 +430,7 @@ void TransactionCoordinator::RetryLater(const RunPointer& run,
   }
   ++retries_;
   Release(run.get());
-  run->first_witness.reset();
+  run->first_digest.reset();
   paused_.push_back(run);
 }
 

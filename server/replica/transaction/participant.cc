@@ -96,7 +96,7 @@ void TransactionParticipant::Read(const CallPointer& call, PartRequest request,
                    if (result.ok())
                      kv::AppendPartOutcome(read.outcome, &result.value);
                    PartReply reply = ReplyFor(id, std::move(result));
-                   reply.witness = read.witness;
+                   reply.digest = read.digest;
                    Reply(call, std::move(reply));
                  }});
 }

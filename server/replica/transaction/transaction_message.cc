@@ -20,7 +20,7 @@ struct ItemWriter {
     kv::AppendTransactionId(reply.id, out);
     out->push_back(static_cast<char>(reply.status));
     kv::AppendVarint(out, reply.prepared.value());
-    kv::AppendVarint(out, reply.witness);
+    kv::AppendVarint(out, reply.digest);
     kv::AppendBytes(out, reply.detail);
   }
   void operator()(const kv::Finish& finish) const {
@@ -69,7 +69,7 @@ struct ItemReader {
   bool operator()(PartReply& reply) const {
     return kv::ReadTransactionId(in, &reply.id) &&
            in->Enum(PartReply::Status::kOutdated, &reply.status) &&
-           in->Varint(&reply.prepared) && in->Varint(&reply.witness) &&
+           in->Varint(&reply.prepared) && in->Varint(&reply.digest) &&
            in->Bytes(&reply.detail);
   }
   bool operator()(kv::Finish& finish) const {

@@ -38,8 +38,8 @@ struct PartReply {
   kv::TransactionId id;
   Status status = Status::kDone;
   raft::Index prepared;
-  uint64_t witness = 0;  // of a read
-  std::string detail;    // kDone: the kv::PartOutcome; otherwise why not
+  uint64_t digest = 0;  // of a read
+  std::string detail;   // kDone: the kv::PartOutcome; otherwise why not
 };
 
 // A kv::Finish without an index aborts every Prepare of the attempt.

@@ -367,7 +367,7 @@ TEST_F(EngineTest, ARejectedClientIsDeniedAndNotToldOfAnOutage) {
   label::Set(&request, label::kGet);
   request.key = "k";
   const auto forwarded = std::make_shared<Operation>(std::move(request));
-  forwarded->asker = std::make_shared<const std::string>("a caller");
+  forwarded->requester = std::make_shared<const std::string>("a caller");
   forwarded->deadline = now_ + kSecond;
   ASSERT_EQ(engine_.Submit(forwarded, now_), KV739_OK);
   run(/*reject=*/true);

@@ -22,13 +22,13 @@ class LendingEngine : public FailingEngine {
   using FailingEngine::FailingEngine;
 
   absl::StatusOr<bool> Read(const HashedKey& key,
-                            LentValue* value) const override {
+                            PinnableValue* value) const override {
     auto loan = std::make_unique<Loan>();
     absl::StatusOr<bool> found = Get(key.bytes, &loan->record);
     if (!found.value_or(false)) return found;
     loan->bytes = loan->record;
     loan->counted = counter_;
-    value->Lend(std::move(loan));
+    value->Pin(std::move(loan));
     most_lent = std::max<int64_t>(most_lent, counter_.use_count() - 1);
     return true;
   }
@@ -36,7 +36,7 @@ class LendingEngine : public FailingEngine {
   mutable int64_t most_lent = 0;
 
  private:
-  struct Loan : LentValue::Pinned {
+  struct Loan : PinnableValue::Pinned {
     std::string record;
     std::shared_ptr<int> counted;
   };

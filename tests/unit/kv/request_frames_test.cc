@@ -55,7 +55,7 @@ TEST(RequestFrames, BothFormsAreAsDocumented) {
     ExpectRequestBytes(FrameType::kRequests, request, attempt, general);
   };
   expect({{.key = "k"}, /*stale=*/true},
-         {.tag = 9, .timeout_ms = 300, .asker = "a"}, "010109ac020161016b",
+         {.tag = 9, .timeout_ms = 300, .requester = "a"}, "010109ac020161016b",
          "0101000109ac020161016b");
   Request put{{Action::kPut, "k", "v"}};
   put.options.Set(Option::kIfVersion, 4);

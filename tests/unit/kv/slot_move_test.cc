@@ -13,8 +13,8 @@
 
 #include "absl/strings/str_cat.h"
 #include "kv/format/records.h"
+#include "kv/slots/slot_checksum.h"
 #include "kv/slots/slot_page.h"
-#include "kv/slots/slot_tally.h"
 #include "kv/slots/slots.h"
 #include "kv/snapshot/snapshot.h"
 #include "tests/unit/kv/state_support.h"
@@ -244,8 +244,8 @@ class SlotMoveTest : public ::testing::TestWithParam<TestEngine::Kind> {
     out.changes = page.changes;
     out.cursor = page.cursor;
     out.last_version = page.last_version;
-    out.take_over = page.done && page.fenced;
-    if (out.take_over || Random(8) == 0) out.sum = Count(from, move);
+    out.cutover = page.done && page.fenced;
+    if (out.cutover || Random(8) == 0) out.sum = Count(from, move);
     drained_ = page.done;
     return out;
   }
@@ -253,12 +253,12 @@ class SlotMoveTest : public ::testing::TestWithParam<TestEngine::Kind> {
   // As a member that has counted all the time has it; and as one that begins.
   SlotSum Count(TestGroup* from, uint64_t move) {
     if (tally_ == nullptr) {
-      tally_ = std::make_unique<SlotTally>(from->id(), move);
+      tally_ = std::make_unique<SlotChecksum>(from->id(), move);
     }
     const auto count = tally_->Follow(from->engine().NewView());
     EXPECT_TRUE(count.ok()) << count.status();
     const auto anew =
-        SlotTally(from->id(), move).Follow(from->engine().NewView());
+        SlotChecksum(from->id(), move).Follow(from->engine().NewView());
     EXPECT_EQ(*count, *anew);
     return count->sum;
   }
@@ -345,7 +345,7 @@ class SlotMoveTest : public ::testing::TestWithParam<TestEngine::Kind> {
     ImportPage page;
     while (true) {
       page = Read(from, to, move);
-      if (page.take_over &&
+      if (page.cutover &&
           page.source >= to->machine().slots()->FindImport(move)->source) {
         break;
       }
@@ -391,7 +391,7 @@ class SlotMoveTest : public ::testing::TestWithParam<TestEngine::Kind> {
   uint64_t writes_ = 0;
   uint64_t moves_ = 0;
   std::vector<std::unique_ptr<View>> views_;  // of the source, of this move
-  std::unique_ptr<SlotTally> tally_;          // the same; null: none
+  std::unique_ptr<SlotChecksum> tally_;       // the same; null: none
   std::vector<ImportPage> pages_;             // that were proposed
   bool drained_ = false;
 };
@@ -434,7 +434,7 @@ TEST_P(SlotMoveTest, ARefusalIsRememberedAsAnyAnswer) {
     ImportPage page;
     do {
       page = Read(from, to, id);
-    } while (!Take(to, page) || !page.take_over);
+    } while (!Take(to, page) || !page.cutover);
     from->Do(EndExport{id, true});
     BeginMove();
   };
@@ -492,7 +492,7 @@ TEST_P(SlotMoveTest, ACopyThatLacksAKeyIsGivenUp) {
       return record.key() == keys[2];
     });
     const raft::Index taken = b_.machine().slots()->FindImport(1)->source;
-    if (page.take_over && page.source >= taken) break;
+    if (page.cutover && page.source >= taken) break;
     b_.Do(page);
   }
   EXPECT_TRUE(dropped);

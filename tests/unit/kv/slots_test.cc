@@ -71,7 +71,7 @@ ImportPage Page(uint64_t move, uint64_t number, uint64_t source,
 
 ImportPage LastPage(uint64_t move, uint64_t number, uint64_t source) {
   ImportPage page = Page(move, number, source, true);
-  page.take_over = true;
+  page.cutover = true;
   return page;
 }
 
@@ -215,7 +215,7 @@ TEST(Slots, APageBringsWhatBelongsToTheMove) {
 std::vector<SlotChange> SomeChanges() {
   ImportPage page = Page(300, 7, 1000, true);
   page.cursor = "cursor";
-  page.take_over = true;
+  page.cutover = true;
   page.last_version = 77;
   page.sum = {5, 88};
   page.records = {{"a", {5, "1"}}, {"gone", {0, ""}}, {"", {6, ""}}};
@@ -248,7 +248,7 @@ TEST(Slots, ChangesComeBackAsTheyWere) {
   const auto back = DecodeSlotChange(EncodeSlotChange(SomeChanges()[7]));
   const ImportPage& page = std::get<ImportPage>(*back);
   EXPECT_EQ(page.records, std::get<ImportPage>(SomeChanges()[7]).records);
-  EXPECT_TRUE(page.changes && page.take_over);
+  EXPECT_TRUE(page.changes && page.cutover);
   EXPECT_EQ(page.last_version, 77u);
   EXPECT_EQ(page.sum, (SlotSum{5, 88}));
   EXPECT_EQ(page.source, raft::Index(1000));
@@ -313,7 +313,7 @@ TEST(Slots, EveryTableComesBackAsItWas) {
       const SlotImport* import = table.FindImport(move);
       ImportPage page = Page(move, import == nullptr ? 0 : import->pages,
                              random() % 3 + n, random() % 2 == 0);
-      page.take_over = random() % 4 == 0;
+      page.cutover = random() % 4 == 0;
       const SlotChange choices[] = {BeginExport{move, kOther, slots},
                                     Fence{move},
                                     EndExport{move, random() % 2 == 0},

@@ -119,7 +119,7 @@ TEST_P(SnapshotTest, ArrivesWhole) {
 }
 
 // The totals in the last chunk are those of a walk that may have ended early.
-TEST_P(SnapshotTest, MustComeToWhatAWitnessSays) {
+TEST_P(SnapshotTest, MustMatchItsChecksum) {
   Fill(&sender_, 20, 100'000);
   auto reader = SnapshotReader::Open(&sender_.engine(), kGroup);
   ASSERT_TRUE(reader.ok());

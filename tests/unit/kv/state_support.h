@@ -183,7 +183,7 @@ class FailingEngine : public Engine {
     return engine_->Get(key, value);
   }
   absl::StatusOr<bool> Read(const HashedKey& key,
-                            LentValue* value) const override {
+                            PinnableValue* value) const override {
     if (!read_error.ok()) return read_error;
     return engine_->Read(key, value);
   }

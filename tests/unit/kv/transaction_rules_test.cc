@@ -37,7 +37,7 @@ class TransactionRulesTest : public ::testing::Test {
   uint64_t Witness() const {
     Transaction read;
     read.branches[kThen] = {{Action::kGet, "k"}};
-    return machine_->Read(read, {})->witness;
+    return machine_->Read(read, {})->digest;
   }
 
   const std::unique_ptr<Engine> engine_ = NewMemoryEngine();

@@ -57,7 +57,7 @@ kv739_tests(server_rpc_tests
   LIBS kv739_server kv739_fake_server LABELS unit rpc)
 kv739_tests(gateway_tests
   TESTS gateway/request_test.cc gateway/guard_test.cc gateway/routes_test.cc base/access_test.cc
-    base/usable_memory_test.cc base/access_log_test.cc gateway/transaction_json_test.cc
+    base/usable_memory_test.cc base/audit_log_test.cc gateway/transaction_json_test.cc
     gateway/watch_test.cc gateway/history_test.cc gateway/range_routes_test.cc
     metrics/readiness_test.cc peer/address_hints_test.cc
     membership/map_events_test.cc

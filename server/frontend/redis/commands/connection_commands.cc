@@ -22,7 +22,7 @@ const server::Access& AccessOf(const LocalContext& context) {
 }
 
 const server::Caller& CallerOf(const ClientState& client) {
-  return client.identity->sender.asker.caller;
+  return client.identity->sender.requester.caller;
 }
 
 // Without TLS there are no tokens. Any password is accepted then, so that URLs
@@ -34,12 +34,12 @@ bool LogIn(const LocalContext& context, absl::string_view token) {
   auto identity = std::make_shared<Identity>();
   server::Sender& sender = identity->sender;
   sender = context.client.initial_identity->sender;
-  sender.asker.caller = caller.value_or(nullptr);
+  sender.requester.caller = caller.value_or(nullptr);
   context.services.backend->dispatcher().Authenticate(&sender);
   const absl::Status& outcome = caller.ok() ? sender.known : caller.status();
   if (!outcome.ok()) {
-    access.Note(sender.asker.caller, sender.asker.from, "Redis AUTH", "",
-                outcome);
+    access.Note(sender.requester.caller, sender.requester.from, "Redis AUTH",
+                "", outcome);
     context.reply.Error(absl::StrCat(
         "WRONGPASS invalid username-password pair; the password must be a "
         "kv739 token (",
@@ -227,7 +227,7 @@ std::string DescribeClient(const ClientState& client, absl::Duration now) {
       " sub=0 psub=0 ssub=0 multi=-1 qbuf=0 qbuf-free=0 argv-mem=0 obl=0 oll=0 "
       "omem=0 tot-mem=0";
   return absl::StrCat(
-      "id=", client.id, " addr=", client.identity->sender.asker.from,
+      "id=", client.id, " addr=", client.identity->sender.requester.from,
       " laddr=", client.local_address, " name=", client.name,
       " age=", absl::ToInt64Seconds(now - client.connected_at),
       " idle=", absl::ToInt64Seconds(now - client.active_at),

@@ -52,7 +52,7 @@ std::string RunScriptCall(const KeyContext& eval, const Arguments& arguments,
 
 // True if all of KEYS are there.
 bool PrefetchScriptKeys(const KeyContext& c, size_t first, size_t count) {
-  const server::Caller& caller = c.identity().sender.asker.caller;
+  const server::Caller& caller = c.identity().sender.requester.caller;
   const size_t missing = c.keys().missing().size();
   for (size_t n = first; n < first + count; ++n) {
     const std::string key = c.Key(n);

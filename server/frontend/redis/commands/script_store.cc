@@ -56,7 +56,8 @@ bool MayWriteAnyKey(const Identity& identity) {
   return identity.write_denial.empty() &&
          (sender.free ||
           (sender.known.ok() &&
-           server::CheckRoles(*sender.asker.caller, AnyWriteRequest()).ok()));
+           server::CheckRoles(*sender.requester.caller, AnyWriteRequest())
+               .ok()));
 }
 
 absl::Status NoScript() {
@@ -110,7 +111,7 @@ void ScriptStore::Resolve(const std::shared_ptr<const Identity>& identity,
     return Begin(Goal::kFetch, absl::AsciiStrToLower(argument),
                  std::move(done));
   }
-  const server::Caller& caller = identity->sender.asker.caller;
+  const server::Caller& caller = identity->sender.requester.caller;
   Begin(MayWriteAnyKey(*identity) ? Goal::kRegister : Goal::kCompile, argument,
         std::move(done),
         caller == nullptr ? "EVAL" : "EVAL by " + caller->name);
@@ -118,7 +119,7 @@ void ScriptStore::Resolve(const std::shared_ptr<const Identity>& identity,
 
 void ScriptStore::Load(const Identity& identity, absl::string_view body,
                        OnFound done) {
-  const server::Caller& caller = identity.sender.asker.caller;
+  const server::Caller& caller = identity.sender.requester.caller;
   const bool limited = caller != nullptr && !caller->May(Role::kWriter, "");
   Begin(MayWriteAnyKey(identity) ? Goal::kLoad : Goal::kCompile, body,
         std::move(done), limited ? "SCRIPT LOAD by " + caller->name : "");
@@ -368,10 +369,10 @@ void ScriptStore::Execute(kv::Request request, absl::Duration time_left,
   const server::Dispatcher& dispatcher = backend_->dispatcher();
   server::Sender sender;
   sender.front_end = server::FrontEnd::kRedis;
-  sender.asker.from = "script store";
+  sender.requester.from = "script store";
   // Without TLS there are no callers, and everything is permitted.
   if (dispatcher.access().tls() != nullptr) {
-    sender.asker.caller = std::make_shared<const Principal>(
+    sender.requester.caller = std::make_shared<const Principal>(
         Principal{.name = "redis-scripts",
                   .grants = {{Role::kWriter, std::string(kScriptPrefix)}}});
   }

@@ -32,7 +32,7 @@ bool AnyCall(absl::Span<const Job> jobs, Predicate holds) {
 }
 
 std::string CredentialsOf(const Identity& identity) {
-  const server::Caller& caller = identity.sender.asker.caller;
+  const server::Caller& caller = identity.sender.requester.caller;
   if (caller == nullptr) return "";
   return caller->token.empty() ? absl::StrCat("c", caller->certificate)
                                : absl::StrCat("t", caller->token);

@@ -58,7 +58,7 @@ int ReadBesideAModel(rocksdb::Env* env) {
     DropFromPageCache(dir);
     for (int round = 0; round < 10; ++round) {
       std::array<std::string, kMaxReadTogether> keys;
-      std::array<LentValue, kMaxReadTogether> values;
+      std::array<PinnableValue, kMaxReadTogether> values;
       std::array<KeyRead, kMaxReadTogether> reads;
       const size_t count = 1 + random() % kMaxReadTogether;
       for (size_t n = 0; n < count; ++n) {

@@ -67,7 +67,7 @@ std::string ReadDurable(const Engine& engine, absl::string_view key) {
 size_t CheckTogether(const Engine& engine,
                      const std::map<std::string, std::string>& expected,
                      const std::set<std::string>& keys) {
-  std::vector<LentValue> values(keys.size());
+  std::vector<PinnableValue> values(keys.size());
   std::vector<KeyRead> reads;
   for (const std::string& key : keys) {
     reads.push_back({{key, HashKey(key)}, &values[reads.size()]});

@@ -116,7 +116,7 @@ class RocksDiskTest : public ::testing::Test {
     Open();
     disk_->counting = true;
     std::array<std::string, kMaxReadTogether> keys;
-    std::array<LentValue, kMaxReadTogether> values;
+    std::array<PinnableValue, kMaxReadTogether> values;
     std::array<KeyRead, kMaxReadTogether> reads;
     for (size_t n = 0; n < keys.size(); ++n) {
       keys[n] = Key(first + n * step);

@@ -243,7 +243,7 @@ class Walker {
       }
       std::sort(keys.begin(), keys.end());
       keys.erase(std::unique(keys.begin(), keys.end()), keys.end());
-      std::vector<LentValue> values(keys.size());
+      std::vector<PinnableValue> values(keys.size());
       std::vector<KeyRead> reads;
       reads.reserve(keys.size());
       for (const std::string& key : keys) {

@@ -109,7 +109,7 @@ class OneValueEngine : public Engine {
 class ValueCacheTest : public ::testing::TestWithParam<bool> {
  protected:
   std::string Get() {
-    LentValue value;
+    PinnableValue value;
     KeyRead read{WithHash("k"), &value};
     if (GetParam()) {
       cache_.ReadTogether({&read});

@@ -42,7 +42,7 @@ class AccessTest : public ::testing::Test {
   static absl::Status May(const Access& access, const Caller& caller,
                           const Operation& operation) {
     const Dispatcher dispatcher({std::shared_ptr<void>(), &access});
-    Sender sender{.asker = {caller}};
+    Sender sender{.requester = {caller}};
     dispatcher.Authenticate(&sender);
     const auto rejection = dispatcher.Authorize(sender, operation);
     if (!rejection) return absl::OkStatus();
@@ -228,10 +228,10 @@ TEST(TokenExpiry, WarnsFromTwoWeeksBeforeUntilTheTokenIsRemoved) {
 TEST_F(AccessTest, AForwardedRequestNeedsTheRoleOfItsOriginalCaller) {
   const Access access = Of(TlsMode::kRequire);
   const Dispatcher dispatcher({std::shared_ptr<void>(), &access});
-  Sender node{.asker = {Make("db1", {{Role::kNode, ""}})}};
+  Sender node{.requester = {Make("db1", {{Role::kNode, ""}})}};
   dispatcher.Authenticate(&node);
   const Sender sender = dispatcher.OriginalSender(
-      node, *access.PassOn({orders_, "afar"}), /*askers_session=*/false);
+      node, *access.PassOn({orders_, "afar"}), /*requester_session=*/false);
   Dispatcher::Batch batch;
   EXPECT_TRUE(dispatcher.Add(sender, Ask(label::kPut, "k"), &batch));
   EXPECT_EQ(batch.size(), 0u);
@@ -241,12 +241,12 @@ TEST_F(AccessTest, AForwardedRequestNeedsTheRoleOfItsOriginalCaller) {
 
 TEST_F(AccessTest, OnlyServersSayWhoHasAsked) {
   const Access access = Of(TlsMode::kAllow);
-  const Asker node = {Make("db1", {{Role::kNode, ""}}), "there"};
+  const Requester node = {Make("db1", {{Role::kNode, ""}}), "there"};
   const std::string bytes = *access.PassOn({mixed_, "afar"});
-  const Asker asker = access.PassedOn(node, bytes).value();
-  EXPECT_EQ(asker.from, "afar via there");
-  EXPECT_EQ(asker.caller->name, "mixed");
-  EXPECT_EQ(asker.caller->grants, mixed_->grants);
+  const Requester requester = access.PassedOn(node, bytes).value();
+  EXPECT_EQ(requester.from, "afar via there");
+  EXPECT_EQ(requester.caller->name, "mixed");
+  EXPECT_EQ(requester.caller->grants, mixed_->grants);
   EXPECT_FALSE(access.PassedOn(node, bytes + "x").ok());
   EXPECT_TRUE(
       absl::IsPermissionDenied(access.PassedOn({writer_, ""}, bytes).status()));

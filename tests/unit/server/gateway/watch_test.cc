@@ -32,7 +32,7 @@ class ServerWatchTest : public ::testing::Test, public server::CallForwarder {
                      .exact = true,
                      .cursor = kv::EncodeCursor({1, {{kGroup, 5}}}, key, true)};
     auto execute = server::WatchExecutor(
-        &dispatcher_, {.asker = {access_->OfToken("secret").value()}});
+        &dispatcher_, {.requester = {access_->OfToken("secret").value()}});
     auto producer = query.streams ? MakeEventStream(query, execute)
                                   : MakeLongPoll(query, execute, nullptr);
     producer->Start([] {});
@@ -145,8 +145,8 @@ TEST_F(ServerWatchTest, ALongPollWaitsForTheSlowerGroup) {
       {.options = {.prefix = "a/",
                    .cursor = kv::EncodeCursor(
                        {1, {{kGroup, 5}, {kGroup + 1, 5}}}, "a/", false)}},
-      server::WatchExecutor(&dispatcher_,
-                            {.asker = {access_->OfToken("secret").value()}}),
+      server::WatchExecutor(
+          &dispatcher_, {.requester = {access_->OfToken("secret").value()}}),
       nullptr);
   poll->Start([] {});
   Answer(AnswerOfTwoGroups("", ""));

@@ -436,7 +436,7 @@ TEST_F(LongInstallTest, TheLogIsKeptUntilTheReceiverHasCaughtUp) {
 // Each call stands for ten seconds of a slow walk.
 TEST(SnapshotStoreTest, BothEndsSeeLifeWhileTheWitnessIsMade) {
   HostCluster cluster(3);
-  PutMany(cluster, 0, 70, kWitnessStepBytes / 16);
+  PutMany(cluster, 0, 70, kChecksumStepBytes / 16);
   cluster.Tick(10);
   testing::ManualClock clock;
   SnapshotStore store(cluster.engine(0), &clock, nullptr);
@@ -448,7 +448,7 @@ TEST(SnapshotStoreTest, BothEndsSeeLifeWhileTheWitnessIsMade) {
   const auto cursor = store.OpenSnapshot(peer, request).value();
   int waits = 0;
   int repeats = 0;
-  for (std::string before; !cursor->witness();) {
+  for (std::string before; !cursor->checksum();) {
     clock.Advance(kSignOfLifeNanos / 2);
     std::string chunk;
     if (cursor->Next(&chunk).ok()) {
@@ -461,7 +461,7 @@ TEST(SnapshotStoreTest, BothEndsSeeLifeWhileTheWitnessIsMade) {
   }
   EXPECT_EQ(waits, 2);
   EXPECT_EQ(repeats, 2);
-  EXPECT_EQ(cursor->witness()->hash, cluster.Hash(0, kGroup).hash);
+  EXPECT_EQ(cursor->checksum()->hash, cluster.Hash(0, kGroup).hash);
 }
 
 TEST_F(InstallTest, ASnapshotThatDoesNotMoveDoesNotKeepTheLog) {

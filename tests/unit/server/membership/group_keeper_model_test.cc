@@ -121,7 +121,7 @@ class Model {
   int changes = 0;   // of voters
   int replaced = 0;  // automatically
   int taken_back = 0;
-  int given_up = 0;
+  int aborted = 0;
   int withdrawn = 0;  // times that somebody was
   int lost = 0;       // changes, with the leader that proposed them
   int buried = 0;
@@ -493,7 +493,7 @@ class Model {
     if (set.automatic != (seen.automatic || seen.target == config_.voters)) {
       return Fail("an operator's wish becomes ours, or ours an operator's");
     }
-    ++(voter ? replaced : given_up);
+    ++(voter ? replaced : aborted);
   }
 
   // Whoever is in a configuration that the log has, or may have again, is
@@ -528,7 +528,7 @@ class Model {
 };
 
 TEST(KeeperModel, TheGroupAlwaysGetsToItsTarget) {
-  int changes = 0, replaced = 0, taken_back = 0, given_up = 0;
+  int changes = 0, replaced = 0, taken_back = 0, aborted = 0;
   int withdrawn = 0, lost = 0, passed_over = 0;
   for (uint64_t seed = 1; seed <= kSeeds; ++seed) {
     Model model(seed);
@@ -539,7 +539,7 @@ TEST(KeeperModel, TheGroupAlwaysGetsToItsTarget) {
     changes += model.changes;
     replaced += model.replaced;
     taken_back += model.taken_back;
-    given_up += model.given_up;
+    aborted += model.aborted;
     withdrawn += model.withdrawn;
     lost += model.lost;
     passed_over += model.passed_over;
@@ -549,7 +549,7 @@ TEST(KeeperModel, TheGroupAlwaysGetsToItsTarget) {
   EXPECT_GT(changes, n);
   EXPECT_GT(replaced, n / 2);
   EXPECT_GT(taken_back, n / 10);
-  EXPECT_GT(given_up, n / 10);
+  EXPECT_GT(aborted, n / 10);
   EXPECT_GT(withdrawn, n / 2);
   EXPECT_GT(lost, n / 4);
   EXPECT_GT(passed_over, n / 10);

@@ -67,7 +67,7 @@ TEST_F(ConnectionCommandsTest, ATokenReplacesTheIdentityUntilReset) {
               AllOf(StartsWith("-WRONGPASS"), HasSubstr("expired")));
   EXPECT_THAT(Call({"hello", "3", "auth", "x", "admin"}), StartsWith("%7"));
   EXPECT_THAT(Call({"auth", "wrong"}), StartsWith("-WRONGPASS"));
-  EXPECT_EQ(client_.identity->sender.asker.caller->name, "admin");
+  EXPECT_EQ(client_.identity->sender.requester.caller->name, "admin");
   EXPECT_EQ(client_.identity->write_denial, "");
   EXPECT_EQ(Call({"select", "15"}), "+OK\r\n");
   EXPECT_EQ(Call({"select", "16"}), "-ERR DB index is out of range\r\n");

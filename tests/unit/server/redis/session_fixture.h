@@ -56,7 +56,7 @@ class TestConnection : public Session::Output {
  public:
   TestConnection(Services* services, server::Caller caller) {
     Identity identity;
-    identity.sender.asker.caller = std::move(caller);
+    identity.sender.requester.caller = std::move(caller);
     services->backend->dispatcher().Authenticate(&identity.sender);
     ClientState client;
     client.initial_identity = std::make_shared<Identity>(std::move(identity));

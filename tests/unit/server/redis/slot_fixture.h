@@ -144,7 +144,7 @@ class SlotFixture : public ::testing::Test {
 
   void Connect(uint64_t id, server::Caller caller, ClientState* client) {
     auto identity = std::make_shared<Identity>();
-    identity->sender.asker = {std::move(caller), "10.0.0.1:5"};
+    identity->sender.requester = {std::move(caller), "10.0.0.1:5"};
     backend_.dispatcher().Authenticate(&identity->sender);
     client->id = id;
     client->identity = client->initial_identity = identity;

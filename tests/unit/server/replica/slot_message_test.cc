@@ -67,17 +67,17 @@ TEST(SlotMessageTest, HasOneForm) {
   ASSERT_TRUE(decoded.ok());
   EXPECT_EQ(std::get<SlotPush>(*decoded).page->records, page.records);
 
-  const TallyPull ask{raft::GroupId(1), 300, raft::GroupId(2), true};
+  const ChecksumPull ask{raft::GroupId(1), 300, raft::GroupId(2), true};
   ExpectOneForm(ask, raft::GroupId(1));
   decoded = DecodeSlotMessage(EncodeSlotMessage(ask));
   ASSERT_TRUE(decoded.ok());
-  EXPECT_EQ(std::get<TallyPull>(*decoded), ask);
-  const TallyPush told{
+  EXPECT_EQ(std::get<ChecksumPull>(*decoded), ask);
+  const ChecksumPush told{
       raft::GroupId(2), 300, {raft::Index(6000), true, {1000, 99}}};
   ExpectOneForm(told, raft::GroupId(2));
   decoded = DecodeSlotMessage(EncodeSlotMessage(told));
   ASSERT_TRUE(decoded.ok());
-  EXPECT_EQ(std::get<TallyPush>(*decoded), told);
+  EXPECT_EQ(std::get<ChecksumPush>(*decoded), told);
 
   const PaceRequest request{raft::GroupId(1), 300, raft::GroupId(2), {9000, 5}};
   ExpectOneForm(request, raft::GroupId(1));

@@ -12,7 +12,7 @@
 
 #include "kv/base/coding.h"
 #include "server/host/client_load.h"
-#include "server/replica/move/slot_tallies.h"
+#include "server/replica/move/checksum_jobs.h"
 #include "server/replica/move/write_throttle.h"
 #include "tests/support/requests.h"
 
@@ -257,7 +257,7 @@ TEST_F(SlotMoverTest, TheNextMoveCopiesButDoesNotFenceBeforeTheMapIsUpdated) {
     destination.mover.OnCount(NodeId(node),
                               {kDestination, 1, {Index(30), true, {}}});
   }
-  EXPECT_TRUE(destination.Does<kv::ImportPage>().take_over);
+  EXPECT_TRUE(destination.Does<kv::ImportPage>().cutover);
   EXPECT_EQ(destination.Does<kv::BeginImport>().move, 2u);
   destination.Look();
   kv::SlotPage page;
@@ -366,16 +366,16 @@ TEST_F(SlotMoverTest, AllMembersAreAskedWhenTheLastPageWaits) {
   EXPECT_TRUE(destination.Look(kPollTicks - 1).count.empty());
   EXPECT_EQ(destination.Look(1).count.at(0).first, NodeId(2));
   Count(2, {});
-  EXPECT_TRUE(destination.Does<kv::ImportPage>().take_over);
+  EXPECT_TRUE(destination.Does<kv::ImportPage>().cutover);
 }
 
 TEST_F(SlotMoverTest, AChecksumRequestWaitsForTheMoveToBegin) {
-  SlotTallies tallies;
-  tallies.Ask(NodeId(4), {kSource, 1, kDestination, false});
-  EXPECT_TRUE(tallies.Begin(&*source.table).empty());
+  ChecksumJobs jobs;
+  jobs.Ask(NodeId(4), {kSource, 1, kDestination, false});
+  EXPECT_TRUE(jobs.Begin(&*source.table).empty());
   Begin();
   source.Does<kv::BeginExport>();
-  EXPECT_EQ(tallies.Begin(&*source.table).size(), 1u);
+  EXPECT_EQ(jobs.Begin(&*source.table).size(), 1u);
 }
 
 TEST_F(SlotMoverTest, APageFromAnOlderStateIsNotTaken) {
@@ -431,7 +431,7 @@ TEST_F(SlotMoverTest, TheFenceWaitsForTheDestinationAndTheLastPageForTheFence) {
   Count(1, {});
   Count(3, {});
   const auto last = destination.Does<kv::ImportPage>();
-  EXPECT_TRUE(last.take_over);
+  EXPECT_TRUE(last.cutover);
   EXPECT_EQ(last.last_version, 77u);
   EXPECT_TRUE(destination.table->served[kMoved[0]]);
 
@@ -478,7 +478,7 @@ TEST_F(SlotMoverTest, TwoMembersMustHaveCountedTheSame) {
   EXPECT_FALSE(destination.Look().propose);
   EXPECT_EQ(destination.steps.count.at(0).first, NodeId(2));
   Count(2, {});
-  EXPECT_TRUE(destination.Does<kv::ImportPage>().take_over);
+  EXPECT_TRUE(destination.Does<kv::ImportPage>().cutover);
   EXPECT_TRUE(destination.table->served[kMoved[0]]);
   EXPECT_EQ(destination.mover.differed(), 0u);
 }
@@ -488,7 +488,7 @@ TEST_F(SlotMoverTest, ACopyThatDiffersIsGivenUp) {
   PushLast();
   Count(1, {1, 99});
   Count(3, {1, 99});
-  EXPECT_TRUE(destination.Does<kv::ImportPage>().take_over);
+  EXPECT_TRUE(destination.Does<kv::ImportPage>().cutover);
   EXPECT_FALSE(destination.table->served[kMoved[0]]);
   EXPECT_EQ(destination.mover.differed(), 1u);
   ASSERT_EQ(destination.Look().tell.size(), 1u);
@@ -533,7 +533,7 @@ TEST_F(SlotMoverTest, TheNextLeaderGoesOnWithTheNextPage) {
   Push(page);
   Count(1, {});
   Count(3, {});
-  EXPECT_TRUE(destination.Does<kv::ImportPage>().take_over);
+  EXPECT_TRUE(destination.Does<kv::ImportPage>().cutover);
 }
 
 TEST_F(SlotMoverTest, WhatWasRefusedComesAgainAfterAWhile) {

@@ -1,4 +1,4 @@
-#include "server/auth/access_log.h"
+#include "server/auth/audit_log.h"
 
 #include <fcntl.h>
 #include <gmock/gmock.h>
@@ -17,9 +17,9 @@
 namespace kv739::server {
 namespace {
 
-class AccessLogTest : public ::testing::Test {
+class AuditLogTest : public ::testing::Test {
  protected:
-  static void Drain(AccessLog* log) {
+  static void Drain(AuditLog* log) {
     while (!log->Flush()) {
     }
   }
@@ -36,17 +36,17 @@ class AccessLogTest : public ::testing::Test {
   const std::string long_ = std::string(15'000, 'x');
 };
 
-TEST_F(AccessLogTest, EveryFieldIsTruncated) {
-  AccessLog log(path_);
+TEST_F(AuditLogTest, EveryFieldIsTruncated) {
+  AuditLog log(path_);
   log.Add({long_, long_, long_, long_, absl::UnauthenticatedError(long_)});
   Drain(&log);
   EXPECT_THAT(test::ReadFile(path_).size(),
               testing::AllOf(testing::Gt(1000), testing::Lt(3000)));
 }
 
-TEST_F(AccessLogTest, RotationDeletesRejectionsAndKeepsAdminCalls) {
+TEST_F(AuditLogTest, RotationDeletesRejectionsAndKeepsAdminCalls) {
   constexpr uint64_t kFileBytes = 1000;
-  AccessLog log(path_, kFileBytes);
+  AuditLog log(path_, kFileBytes);
   log.Add(
       {"ann", "here", "Admin.Die", R"(,"what":"connect")", absl::OkStatus()});
   log.Add({"bob", "here", "Admin.AddGroup", "", absl::AbortedError("busy")});
@@ -60,13 +60,13 @@ TEST_F(AccessLogTest, RotationDeletesRejectionsAndKeepsAdminCalls) {
   EXPECT_THAT(archive, testing::HasSubstr("Admin.Die"));
   EXPECT_THAT(archive, testing::HasSubstr("Admin.AddGroup"));
   EXPECT_FALSE(absl::StrContains(archive, "afar"));
-  EXPECT_LT(AllFiles().size(), 2 * kFileBytes * (AccessLog::kKept + 2));
+  EXPECT_LT(AllFiles().size(), 2 * kFileBytes * (AuditLog::kKept + 2));
 }
 
 // The writer blocks in open() until the pipe has a reader.
-TEST_F(AccessLogTest, RejectionsDoNotFillTheQueueOfAHungDisk) {
+TEST_F(AuditLogTest, RejectionsDoNotFillTheQueueOfAHungDisk) {
   ASSERT_EQ(mkfifo(path_.c_str(), 0600), 0);
-  AccessLog log(path_);
+  AuditLog log(path_);
   log.Add({"", "afar", "connect", "", absl::UnauthenticatedError("no")});
   EXPECT_FALSE(log.Flush());
   for (int i = 0; i < 2000; ++i) {

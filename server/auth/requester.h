@@ -1,7 +1,7 @@
 // Who has asked for a call, as one server tells it to the server that it
 // forwards the call to. The bytes: docs/internals/client_protocol.md.
-#ifndef KV739_SERVER_BASE_ASKER_H_
-#define KV739_SERVER_BASE_ASKER_H_
+#ifndef KV739_SERVER_AUTH_REQUESTER_H_
+#define KV739_SERVER_AUTH_REQUESTER_H_
 
 #include <memory>
 #include <optional>
@@ -14,15 +14,15 @@ namespace kv739::server {
 
 using Caller = std::shared_ptr<const Principal>;  // null: has not said
 
-struct Asker {
+struct Requester {
   Caller caller;
   std::string from;  // his address
 };
 
 // Never empty.
-std::string EncodeAsker(const Asker& asker);
-std::optional<Asker> DecodeAsker(absl::string_view bytes);
+std::string EncodeRequester(const Requester& requester);
+std::optional<Requester> DecodeRequester(absl::string_view bytes);
 
 }  // namespace kv739::server
 
-#endif  // KV739_SERVER_BASE_ASKER_H_
+#endif  // KV739_SERVER_AUTH_REQUESTER_H_

@@ -1,8 +1,8 @@
 // Admin calls over HTTP: balancing, moves of slots, namespaces, and the
 // consistency check. They are made on behalf of the caller, so the server that
 // carries one out checks and logs that caller too.
-#ifndef KV739_SERVER_FRONTEND_HTTP_ADMIN_STEERING_H_
-#define KV739_SERVER_FRONTEND_HTTP_ADMIN_STEERING_H_
+#ifndef KV739_SERVER_FRONTEND_HTTP_ADMIN_ADMIN_CALLS_H_
+#define KV739_SERVER_FRONTEND_HTTP_ADMIN_ADMIN_CALLS_H_
 
 #include <atomic>
 #include <functional>
@@ -18,12 +18,12 @@
 
 namespace kv739::gateway {
 
-class Steering {
+class AdminCalls {
  public:
   // `server`: this one, as host:port, which knows who leads the directory.
-  Steering(std::string server, ClusterState* state)
+  AdminCalls(std::string server, ClusterState* state)
       : server_(std::move(server)), state_(state) {}
-  ~Steering() { Stop(); }
+  ~AdminCalls() { Stop(); }
 
   // {"state": "on"} or {"state": "paused"}.
   void SetBalancing(const RouteRequest& request, http::Reply reply);
@@ -41,7 +41,7 @@ class Steering {
   static constexpr int kMaxCalls = 16;
 
   using Call = std::function<http::Response(admin::ClusterClient*,
-                                            const std::string* asker)>;
+                                            const std::string* requester)>;
   // On a thread of its own: one after the other.
   void Run(const RouteRequest& request, Call call, http::Reply reply);
 
@@ -55,4 +55,4 @@ class Steering {
 
 }  // namespace kv739::gateway
 
-#endif  // KV739_SERVER_FRONTEND_HTTP_ADMIN_STEERING_H_
+#endif  // KV739_SERVER_FRONTEND_HTTP_ADMIN_ADMIN_CALLS_H_

@@ -2,10 +2,10 @@
 // member of the group says what the slots hold, so that nobody has to believe
 // the one that the keys came from.
 //
-// A tally is with whoever counts, or here; so there is no lock. Threads: the
+// A checksum is with whoever counts, or here; so there is no lock. Threads: the
 // replica's.
-#ifndef KV739_SERVER_REPLICA_SLOT_TALLIES_H_
-#define KV739_SERVER_REPLICA_SLOT_TALLIES_H_
+#ifndef KV739_SERVER_REPLICA_MOVE_CHECKSUM_JOBS_H_
+#define KV739_SERVER_REPLICA_MOVE_CHECKSUM_JOBS_H_
 
 #include <cstddef>
 #include <cstdint>
@@ -14,29 +14,29 @@
 #include <optional>
 #include <vector>
 
-#include "kv/slots/slot_tally.h"
+#include "kv/slots/slot_checksum.h"
 #include "kv/slots/slots.h"
 #include "raft/types.h"
 #include "server/replica/move/slot_message.h"
 
 namespace kv739::server {
 
-class SlotTallies {
+class ChecksumJobs {
  public:
   struct Work {
     raft::NodeId to;
-    TallyPull pull;
-    std::unique_ptr<kv::SlotTally> tally;
+    ChecksumPull pull;
+    std::unique_ptr<kv::SlotChecksum> checksum;
     bool at_once = false;  // clients wait for it, and there is little to read
   };
 
   // Of several questions about a move the newest one is answered.
-  void Ask(raft::NodeId from, const TallyPull& pull);
+  void Ask(raft::NodeId from, const ChecksumPull& pull);
   // What can be counted now. Forgets moves that `table` no longer has. A
   // request that arrives before the move's BeginExport is applied waits for it.
   std::vector<Work> Begin(const kv::SlotTable* table);
   // From whoever has counted.
-  void Return(uint64_t move, std::unique_ptr<kv::SlotTally> tally);
+  void Return(uint64_t move, std::unique_ptr<kv::SlotChecksum> checksum);
 
  private:
   // With more, the oldest requests for unknown moves are dropped.
@@ -44,10 +44,10 @@ class SlotTallies {
 
   struct Question {
     raft::NodeId from;
-    TallyPull pull;
+    ChecksumPull pull;
   };
   struct Move {
-    std::unique_ptr<kv::SlotTally> tally;
+    std::unique_ptr<kv::SlotChecksum> checksum;
     bool away = false;  // somebody counts
     std::optional<Question> asked;
   };
@@ -56,4 +56,4 @@ class SlotTallies {
 
 }  // namespace kv739::server
 
-#endif  // KV739_SERVER_REPLICA_SLOT_TALLIES_H_
+#endif  // KV739_SERVER_REPLICA_MOVE_CHECKSUM_JOBS_H_

@@ -1,4 +1,4 @@
-#include "server/auth/asker.h"
+#include "server/auth/requester.h"
 
 #include <cstdint>
 #include <utility>
@@ -7,22 +7,22 @@
 
 namespace kv739::server {
 
-std::string EncodeAsker(const Asker& asker) {
+std::string EncodeRequester(const Requester& requester) {
   std::string out;
-  kv::AppendBytes(&out, asker.from);
-  if (asker.caller == nullptr) return out;
-  kv::AppendBytes(&out, asker.caller->name);
-  kv::AppendBytes(&out, asker.caller->certificate);
-  kv::AppendBytes(&out, asker.caller->token);
-  kv::AppendVarint(&out, static_cast<uint64_t>(asker.caller->expires_unix));
-  for (const Grant& grant : asker.caller->grants) {
+  kv::AppendBytes(&out, requester.from);
+  if (requester.caller == nullptr) return out;
+  kv::AppendBytes(&out, requester.caller->name);
+  kv::AppendBytes(&out, requester.caller->certificate);
+  kv::AppendBytes(&out, requester.caller->token);
+  kv::AppendVarint(&out, static_cast<uint64_t>(requester.caller->expires_unix));
+  for (const Grant& grant : requester.caller->grants) {
     out.push_back(static_cast<char>(grant.role));
     kv::AppendBytes(&out, grant.prefix);
   }
   return out;
 }
 
-std::optional<Asker> DecodeAsker(absl::string_view bytes) {
+std::optional<Requester> DecodeRequester(absl::string_view bytes) {
   kv::Reader in(bytes);
   const auto text = [&in](std::string* out) {
     absl::string_view view;
@@ -30,9 +30,9 @@ std::optional<Asker> DecodeAsker(absl::string_view bytes) {
     *out = std::string(view);
     return true;
   };
-  Asker asker;
-  if (!text(&asker.from)) return std::nullopt;
-  if (in.done()) return asker;
+  Requester requester;
+  if (!text(&requester.from)) return std::nullopt;
+  if (in.done()) return requester;
   Principal principal;
   uint64_t expires = 0;
   if (!text(&principal.name) || !text(&principal.certificate) ||
@@ -45,8 +45,8 @@ std::optional<Asker> DecodeAsker(absl::string_view bytes) {
     grant.role = static_cast<Role>(role);
     if (grant.role > Role::kNode || !text(&grant.prefix)) return std::nullopt;
   }
-  asker.caller = std::make_shared<const Principal>(std::move(principal));
-  return asker;
+  requester.caller = std::make_shared<const Principal>(std::move(principal));
+  return requester;
 }
 
 }  // namespace kv739::server

@@ -6,8 +6,8 @@
 // what one of them overlooks the other one finds.
 //
 // Threads: one caller at a time, any thread.
-#ifndef KV739_KV_SLOT_TALLY_H_
-#define KV739_KV_SLOT_TALLY_H_
+#ifndef KV739_KV_SLOTS_SLOT_CHECKSUM_H_
+#define KV739_KV_SLOTS_SLOT_CHECKSUM_H_
 
 #include <cstdint>
 #include <memory>
@@ -31,9 +31,10 @@ struct SlotCount {
   bool operator==(const SlotCount&) const = default;
 };
 
-class SlotTally {
+class SlotChecksum {
  public:
-  SlotTally(raft::GroupId group, uint64_t move) : group_(group), move_(move) {}
+  SlotChecksum(raft::GroupId group, uint64_t move)
+      : group_(group), move_(move) {}
 
   // Counts what `view` has, and keeps it until the next one. NOT_FOUND when it
   // has no such group, or the group gives nothing away by this move.
@@ -60,4 +61,4 @@ class SlotTally {
 
 }  // namespace kv739::kv
 
-#endif  // KV739_KV_SLOT_TALLY_H_
+#endif  // KV739_KV_SLOTS_SLOT_CHECKSUM_H_

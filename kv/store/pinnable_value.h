@@ -1,7 +1,7 @@
-// Bytes that were read: lent by the engine, which then makes no copy, or the
+// Bytes that were read: pinned in the engine, which then makes no copy, or the
 // reader's own.
-#ifndef KV739_KV_LENT_VALUE_H_
-#define KV739_KV_LENT_VALUE_H_
+#ifndef KV739_KV_STORE_PINNABLE_VALUE_H_
+#define KV739_KV_STORE_PINNABLE_VALUE_H_
 
 #include <memory>
 #include <string>
@@ -13,7 +13,7 @@
 
 namespace kv739::kv {
 
-class LentValue {
+class PinnableValue {
  public:
   // Keeps `bytes` in the engine's cache for as long as it lives.
   struct Pinned {
@@ -27,12 +27,12 @@ class LentValue {
     return pinned_ != nullptr ? pinned_->bytes : absl::string_view(copy_);
   }
 
-  void Lend(RecordRef record) { record_ = std::move(record); }
-  void Lend(std::unique_ptr<Pinned> pinned) {
+  void Pin(RecordRef record) { record_ = std::move(record); }
+  void Pin(std::unique_ptr<Pinned> pinned) {
     record_ = RecordRef();
     pinned_ = std::move(pinned);
   }
-  // To be filled by the engine; what was lent is given back.
+  // To be filled by the engine; what was pinned is released.
   std::string* copy() {
     record_ = RecordRef();
     pinned_ = nullptr;
@@ -52,4 +52,4 @@ class LentValue {
 
 }  // namespace kv739::kv
 
-#endif  // KV739_KV_LENT_VALUE_H_
+#endif  // KV739_KV_STORE_PINNABLE_VALUE_H_

@@ -1,21 +1,22 @@
-#include "server/replica/move/slot_tallies.h"
+#include "server/replica/move/checksum_jobs.h"
 
 #include <iterator>
 #include <utility>
 
 namespace kv739::server {
 
-void SlotTallies::Ask(raft::NodeId from, const TallyPull& pull) {
+void ChecksumJobs::Ask(raft::NodeId from, const ChecksumPull& pull) {
   moves_[pull.move].asked = Question{from, pull};
 }
 
-std::vector<SlotTallies::Work> SlotTallies::Begin(const kv::SlotTable* table) {
+std::vector<ChecksumJobs::Work> ChecksumJobs::Begin(
+    const kv::SlotTable* table) {
   std::vector<Work> work;
   for (auto it = moves_.begin(); it != moves_.end();) {
     const kv::SlotExport* const given =
         table == nullptr ? nullptr : table->FindExport(it->first);
     if (given == nullptr) {
-      const bool early = it->second.tally == nullptr && !it->second.away &&
+      const bool early = it->second.checksum == nullptr && !it->second.away &&
                          moves_.size() <= kMaxMovesKept;
       it = early ? std::next(it) : moves_.erase(it);
       continue;
@@ -25,21 +26,22 @@ std::vector<SlotTallies::Work> SlotTallies::Begin(const kv::SlotTable* table) {
     if (move.away || !move.asked || (move.asked->pull.fenced && !given->fenced))
       continue;
     const Question asked = *std::exchange(move.asked, std::nullopt);
-    if (move.tally == nullptr) {
-      move.tally =
-          std::make_unique<kv::SlotTally>(asked.pull.source, asked.pull.move);
+    if (move.checksum == nullptr) {
+      move.checksum = std::make_unique<kv::SlotChecksum>(asked.pull.source,
+                                                         asked.pull.move);
     }
-    const bool at_once = given->fenced && move.tally->begun();
+    const bool at_once = given->fenced && move.checksum->begun();
     move.away = true;
-    work.push_back({asked.from, asked.pull, std::move(move.tally), at_once});
+    work.push_back({asked.from, asked.pull, std::move(move.checksum), at_once});
   }
   return work;
 }
 
-void SlotTallies::Return(uint64_t move, std::unique_ptr<kv::SlotTally> tally) {
+void ChecksumJobs::Return(uint64_t move,
+                          std::unique_ptr<kv::SlotChecksum> checksum) {
   const auto it = moves_.find(move);
   if (it == moves_.end()) return;
-  it->second.tally = std::move(tally);
+  it->second.checksum = std::move(checksum);
   it->second.away = false;
 }
 

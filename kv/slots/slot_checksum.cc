@@ -1,4 +1,4 @@
-#include "kv/slots/slot_tally.h"
+#include "kv/slots/slot_checksum.h"
 
 #include <utility>
 
@@ -10,7 +10,7 @@
 
 namespace kv739::kv {
 
-absl::StatusOr<SlotCount> SlotTally::Follow(std::unique_ptr<View> view) {
+absl::StatusOr<SlotCount> SlotChecksum::Follow(std::unique_ptr<View> view) {
   const absl::StatusOr<Meta> meta =
       ReadMeta(group_, view->Get(MetaKey(group_), &record_), record_);
   if (!meta.ok()) return meta.status();
@@ -38,8 +38,8 @@ absl::StatusOr<SlotCount> SlotTally::Follow(std::unique_ptr<View> view) {
   return SlotCount{applied_, move->fenced, sum_};
 }
 
-absl::Status SlotTally::CountAll(const View& view,
-                                 const std::vector<Slot>& slots) {
+absl::Status SlotChecksum::CountAll(const View& view,
+                                    const std::vector<Slot>& slots) {
   sum_ = SlotSum();
   absl::Status read;
   const auto add = [&](absl::string_view whole, absl::string_view record) {
@@ -68,7 +68,7 @@ absl::Status SlotTally::CountAll(const View& view,
   return absl::OkStatus();
 }
 
-absl::Status SlotTally::CountChanges(const View& view) {
+absl::Status SlotChecksum::CountChanges(const View& view) {
   absl::flat_hash_set<std::string> seen;
   absl::Status read;
   const auto follow = [&](absl::string_view, absl::string_view record) {
@@ -88,8 +88,8 @@ absl::Status SlotTally::CountChanges(const View& view) {
   return status.ok() ? read : status;
 }
 
-absl::Status SlotTally::Count(const View& view, absl::string_view key,
-                              bool add) {
+absl::Status SlotChecksum::Count(const View& view, absl::string_view key,
+                                 bool add) {
   SetDataKey(group_, function_, key, &data_key_);
   const absl::StatusOr<StoredValue> value =
       ReadValue(view, group_, data_key_, &record_);

@@ -1,4 +1,4 @@
-#include "server/auth/access_log.h"
+#include "server/auth/audit_log.h"
 
 #include <fcntl.h>
 #include <sys/stat.h>
@@ -22,9 +22,9 @@ namespace {
 
 using Json = nlohmann::ordered_json;
 
-std::string LineOf(const AccessLog::Event& event, uint64_t left_out) {
+std::string LineOf(const AuditLog::Event& event, uint64_t left_out) {
   const auto field = [](absl::string_view text) {
-    return std::string(text.substr(0, AccessLog::kMaxFieldBytes));
+    return std::string(text.substr(0, AuditLog::kMaxFieldBytes));
   };
   Json line = {{"time", absl::FormatTime("%Y-%m-%dT%H:%M:%E3SZ", absl::Now(),
                                          absl::UTCTimeZone())},
@@ -33,7 +33,7 @@ std::string LineOf(const AccessLog::Event& event, uint64_t left_out) {
                {"what", field(event.what)}};
   if (!event.detail.empty()) {
     line["detail"] =
-        std::string(event.detail.substr(0, AccessLog::kMaxDetailBytes));
+        std::string(event.detail.substr(0, AuditLog::kMaxDetailBytes));
   }
   line["outcome"] = event.outcome.ok()
                         ? "ok"
@@ -57,7 +57,7 @@ bool IsLogFileFull(const std::string& path, uint64_t max_bytes) {
 }
 
 void RotateLogFile(const std::string& path) {
-  for (int i = AccessLog::kKept; i > 0; --i) {
+  for (int i = AuditLog::kKept; i > 0; --i) {
     const std::string from = i == 1 ? path : absl::StrCat(path, ".", i - 1);
     rename(from.c_str(), absl::StrCat(path, ".", i).c_str());
   }
@@ -78,7 +78,7 @@ absl::Status AppendToLogFile(const std::string& path,
 
 }  // namespace
 
-void AccessLog::Add(const Event& event) {
+void AuditLog::Add(const Event& event) {
   const std::lock_guard lock(mutex_);
   const std::string line = LineOf(event, left_out_);
   if (waiting_.size() >= kMaxWaitingBytes / (IsRejectionLine(line) ? 2 : 1)) {
@@ -91,13 +91,13 @@ void AccessLog::Add(const Event& event) {
   writer_.Run([this] { Write(); });
 }
 
-bool AccessLog::Flush() {
+bool AuditLog::Flush() {
   const auto written = std::make_shared<Notification>();
   writer_.Run([written] { written->Notify(); });
   return written->WaitForNotificationWithTimeout(absl::Seconds(1));
 }
 
-void AccessLog::Write() {
+void AuditLog::Write() {
   std::string lines;
   {
     const std::lock_guard lock(mutex_);
@@ -112,7 +112,7 @@ void AccessLog::Write() {
   failed_ = !written.ok();
 }
 
-absl::Status AccessLog::Append(const std::string& lines) const {
+absl::Status AuditLog::Append(const std::string& lines) const {
   if (IsLogFileFull(path_, max_file_bytes_)) {
     absl::Status archived = ArchiveAdminCalls(absl::StrCat(path_, ".", kKept));
     if (!archived.ok()) return archived;
@@ -121,7 +121,7 @@ absl::Status AccessLog::Append(const std::string& lines) const {
   return AppendToLogFile(path_, lines);
 }
 
-absl::Status AccessLog::ArchiveAdminCalls(const std::string& from) const {
+absl::Status AuditLog::ArchiveAdminCalls(const std::string& from) const {
   std::ifstream file(from, std::ios::binary);
   if (!file.is_open()) {
     return errno == ENOENT ? absl::OkStatus() : FileError("open", from, errno);

@@ -1,4 +1,4 @@
-#include "server/frontend/http/admin/steering.h"
+#include "server/frontend/http/admin/admin_calls.h"
 
 #include <utility>
 
@@ -7,7 +7,7 @@
 #include "client/admin/report/await_map.h"
 #include "client/admin/report/check_cluster.h"
 #include "client/admin/report/check_view.h"
-#include "server/auth/asker.h"
+#include "server/auth/requester.h"
 #include "server/base/clock.h"
 #include "server/frontend/http/admin/namespaces.h"
 #include "server/frontend/http/answer.h"
@@ -45,12 +45,13 @@ http::Response AnswerOf(const absl::Status& status) {
 
 template <typename Response, typename Request>
 auto MetadataCall(const std::string& server, const Request& change) {
-  return
-      [server, change](admin::ClusterClient* client, const std::string* asker) {
-        const absl::StatusOr<Response> response = client->Change<Response>(
-            {server}, change, {.timeout = admin::kPerChange, .asker = asker});
-        return AnswerOf(response.status());
-      };
+  return [server, change](admin::ClusterClient* client,
+                          const std::string* requester) {
+    const absl::StatusOr<Response> response = client->Change<Response>(
+        {server}, change,
+        {.timeout = admin::kPerChange, .requester = requester});
+    return AnswerOf(response.status());
+  };
 }
 
 http::Response NamespaceAnswerOf(const absl::Status& status) {
@@ -68,18 +69,20 @@ http::Response NamespaceAnswerOf(const absl::Status& status) {
 
 template <typename Response, typename Request>
 auto NamespaceCall(const std::string& server, const Request& change) {
-  return
-      [server, change](admin::ClusterClient* client, const std::string* asker) {
-        const absl::StatusOr<Response> response = client->Change<Response>(
-            {server}, change, {.timeout = admin::kPerChange, .asker = asker});
-        if (response.ok()) admin::AwaitMap(client, response->epoch());
-        return NamespaceAnswerOf(response.status());
-      };
+  return [server, change](admin::ClusterClient* client,
+                          const std::string* requester) {
+    const absl::StatusOr<Response> response = client->Change<Response>(
+        {server}, change,
+        {.timeout = admin::kPerChange, .requester = requester});
+    if (response.ok()) admin::AwaitMap(client, response->epoch());
+    return NamespaceAnswerOf(response.status());
+  };
 }
 
 }  // namespace
 
-void Steering::Run(const RouteRequest& request, Call call, http::Reply reply) {
+void AdminCalls::Run(const RouteRequest& request, Call call,
+                     http::Reply reply) {
   const std::lock_guard lock(mutex_);
   if (stopped_) return reply(Stopping());
   if (calls_.load() >= kMaxCalls) return reply(TooManyAdminCalls());
@@ -93,19 +96,20 @@ void Steering::Run(const RouteRequest& request, Call call, http::Reply reply) {
         if (*left) (*left)(Stopping());
         delete left;
       });
-  thread_->Run([this, call = std::move(call), owner,
-                asker = server::EncodeAsker({request.caller, request.client})] {
-    const auto client = state_->Client();
-    if (client == nullptr) return;
-    http::Response response =
-        Failure(kv::Failure(kv::Code::kInternal, "internal error"));
-    http::RunCatching([&] { response = call(client.get(), &asker); });
-    std::exchange(*owner, nullptr)(std::move(response));
-    --calls_;
-  });
+  thread_->Run(
+      [this, call = std::move(call), owner,
+       requester = server::EncodeRequester({request.caller, request.client})] {
+        const auto client = state_->Client();
+        if (client == nullptr) return;
+        http::Response response =
+            Failure(kv::Failure(kv::Code::kInternal, "internal error"));
+        http::RunCatching([&] { response = call(client.get(), &requester); });
+        std::exchange(*owner, nullptr)(std::move(response));
+        --calls_;
+      });
 }
 
-void Steering::SetBalancing(const RouteRequest& request, http::Reply reply) {
+void AdminCalls::SetBalancing(const RouteRequest& request, http::Reply reply) {
   const auto body = ParseObject(request.body, {"state"});
   if (!body.ok()) return reply(BadRequest(body.status()));
   const auto state = body->find("state");
@@ -120,7 +124,7 @@ void Steering::SetBalancing(const RouteRequest& request, http::Reply reply) {
       std::move(reply));
 }
 
-void Steering::CancelMove(const RouteRequest& request, http::Reply reply) {
+void AdminCalls::CancelMove(const RouteRequest& request, http::Reply reply) {
   uint64_t move = 0;
   if (!absl::SimpleAtoi(request.Tail(), &move)) {
     return reply(BadRequest(absl::InvalidArgumentError(
@@ -132,21 +136,23 @@ void Steering::CancelMove(const RouteRequest& request, http::Reply reply) {
       std::move(reply));
 }
 
-void Steering::AddNamespace(const RouteRequest& request, http::Reply reply) {
+void AdminCalls::AddNamespace(const RouteRequest& request, http::Reply reply) {
   const auto change = ParseAddNamespace(request);
   if (!change.ok()) return reply(BadRequest(change.status()));
   Run(request, NamespaceCall<v1::AddNamespaceResponse>(server_, *change),
       std::move(reply));
 }
 
-void Steering::ChangeNamespace(const RouteRequest& request, http::Reply reply) {
+void AdminCalls::ChangeNamespace(const RouteRequest& request,
+                                 http::Reply reply) {
   const auto change = ParseChangeNamespace(request);
   if (!change.ok()) return reply(BadRequest(change.status()));
   Run(request, NamespaceCall<v1::ChangeNamespaceResponse>(server_, *change),
       std::move(reply));
 }
 
-void Steering::RemoveNamespace(const RouteRequest& request, http::Reply reply) {
+void AdminCalls::RemoveNamespace(const RouteRequest& request,
+                                 http::Reply reply) {
   const absl::StatusOr<std::string> name = NamespaceInPath(request);
   if (!name.ok()) return reply(BadRequest(name.status()));
   v1::RemoveNamespaceRequest change;
@@ -155,22 +161,22 @@ void Steering::RemoveNamespace(const RouteRequest& request, http::Reply reply) {
       std::move(reply));
 }
 
-void Steering::Check(const RouteRequest& request, http::Reply reply) {
+void AdminCalls::Check(const RouteRequest& request, http::Reply reply) {
   Run(
       request,
-      [end = server::MonotonicTime() + kCheckTime](admin::ClusterClient* client,
-                                                   const std::string* asker) {
+      [end = server::MonotonicTime() + kCheckTime](
+          admin::ClusterClient* client, const std::string* requester) {
         const absl::Duration left = end - server::MonotonicTime();
         if (left < kLeastCheckTime) return TooManyAdminCalls();
         const auto view =
-            admin::CheckCluster(client, std::nullopt, left, asker);
+            admin::CheckCluster(client, std::nullopt, left, requester);
         return view.ok() ? JsonAnswer(admin::CheckJson(*view))
                          : AnswerOf(view.status());
       },
       std::move(reply));
 }
 
-void Steering::Stop() {
+void AdminCalls::Stop() {
   std::unique_ptr<server::BackgroundThread> thread;
   {
     const std::lock_guard lock(mutex_);

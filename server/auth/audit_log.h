@@ -8,8 +8,8 @@
 // queue are counted in the next one. Write errors go to the server log.
 //
 // Threads: any. The files are written by a thread of its own.
-#ifndef KV739_SERVER_ACCESS_LOG_H_
-#define KV739_SERVER_ACCESS_LOG_H_
+#ifndef KV739_SERVER_AUTH_AUDIT_LOG_H_
+#define KV739_SERVER_AUTH_AUDIT_LOG_H_
 
 #include <cstdint>
 #include <mutex>
@@ -22,7 +22,7 @@
 
 namespace kv739::server {
 
-class AccessLog {
+class AuditLog {
  public:
   static constexpr uint64_t kMaxFileBytes = 16 << 20;
   static constexpr int kKept = 4;
@@ -30,9 +30,9 @@ class AccessLog {
   static constexpr size_t kMaxDetailBytes = 1024;
   static constexpr size_t kMaxFieldBytes = 400;  // of each other field
 
-  explicit AccessLog(std::string path, uint64_t max_file_bytes = kMaxFileBytes)
+  explicit AuditLog(std::string path, uint64_t max_file_bytes = kMaxFileBytes)
       : path_(std::move(path)), max_file_bytes_(max_file_bytes) {}
-  ~AccessLog() { Flush(); }
+  ~AuditLog() { Flush(); }
 
   struct Event {
     absl::string_view who;   // "": anonymous
@@ -64,4 +64,4 @@ class AccessLog {
 
 }  // namespace kv739::server
 
-#endif  // KV739_SERVER_ACCESS_LOG_H_
+#endif  // KV739_SERVER_AUTH_AUDIT_LOG_H_
