@@ -198,8 +198,8 @@ TEST(ResultQueue, EventsCountUntilTheyAreSent) {
   limits.events->limit = 100'000;
   const auto send = [](ResultQueue* queue, size_t bytes) {
     queue->Admit(1);
-    kv::Result page{.label = {kv::Action::kWatch},
-                    .value = std::string(bytes, 'x')};
+    kv::Result page{.label = {kv::Action::kWatch}};
+    page.value.assign(bytes, 'x');
     queue->Answer(&page);
     return queue->Take()->replies[0].code;
   };

@@ -85,7 +85,7 @@ TEST_F(RpcServiceTest, ScansCarryAllTheirFields) {
     kind = kv::Label::Of(operation);
     kv::Result reply;
     reply.page = std::make_shared<kv::ScanPage>();
-    reply.page->entries = {{"a", "1", 7}, {"b", "", 9}};
+    reply.page->entries = {{{"1", 7}, "a"}, {{"", 9}, "b"}};
     reply.page->more = true;
     reply.page->next_slot = 12;
     reply.page->next_from = "c";

@@ -275,7 +275,7 @@ TEST_F(RpcStreamTest, PagesShareMessagesAsFarAsTheyFit) {
     reply.tag = operation.tag;
     reply.label = kv::Label::Of(operation);
     reply.page = std::make_shared<kv::ScanPage>();
-    reply.page->entries = {{"key", std::string(kv::kMaxScanBytes, 'x'), 1}};
+    reply.page->entries = {{{std::string(kv::kMaxScanBytes, 'x'), 1}, "key"}};
     reply.page->bytes = kv::kMaxScanBytes + 3;
     operation.sink->Deliver(std::move(reply));
   }

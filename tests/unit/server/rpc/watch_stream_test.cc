@@ -91,8 +91,9 @@ class WatchStreamTest : public RpcFixture {
     kv::AppendFeedAnswer(answer, &result.value);
     if (value.empty()) return result;
     std::string record;
-    kv::AppendFeedEvent({.key = "k", .value = value, .version = serial_},
-                        &record);
+    kv::AppendFeedEvent(
+        {{value, serial_}, kv::FeedEvent::Kind::kPut, /*continues=*/false, "k"},
+        &record);
     kv::AppendAnsweredEvent(serial_, record, &result.value);
     return result;
   }
