@@ -1,5 +1,5 @@
 // A group's index of the keys in sorted namespaces. It may have too many keys,
-// never too few: the value decides (docs/internals/data_model.md).
+// never too few: the value decides (docs/internals/namespaces.md).
 //
 // The changes of a batch end with Commit() or Rollback(). Not thread-safe.
 #ifndef KV739_KV_INDEX_KEY_INDEX_H_
