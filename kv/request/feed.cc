@@ -61,11 +61,11 @@ bool FeedEvent::HasSlot(Slot slot) const {
 }
 
 void AppendFeedEvent(const FeedEvent& event, std::string* out) {
+  const auto& [value, version, ttl_ms, expiry, type] = event.item();
   out->push_back(static_cast<char>(kEventFormat));
   out->push_back(static_cast<char>(event.kind));
-  out->push_back(
-      static_cast<char>(static_cast<int>(event.type) << kEventTypeShift |
-                        (event.continues ? kEventContinues : 0)));
+  out->push_back(static_cast<char>(static_cast<int>(type) << kEventTypeShift |
+                                   (event.continues ? kEventContinues : 0)));
   if (event.IsMark()) {
     AppendVarint(out, event.move);
     AppendVarint(out, event.peer.value());
@@ -74,10 +74,10 @@ void AppendFeedEvent(const FeedEvent& event, std::string* out) {
     return;
   }
   AppendBytes(out, event.key);
-  AppendFixed64(out, event.version);
-  AppendVarint(out, event.expiry);
-  AppendVarint(out, event.ttl_ms);
-  out->append(event.value.data(), event.value.size());
+  AppendFixed64(out, version);
+  AppendVarint(out, expiry);
+  AppendVarint(out, ttl_ms);
+  out->append(value.data(), value.size());
 }
 
 bool DecodeFeedEvent(absl::string_view record, FeedEvent* out) {
@@ -181,7 +181,7 @@ bool ReadAnsweredEvent(Reader* in, Version* serial, FeedEvent* out) {
          DecodeFeedEvent(record, out);
 }
 
-std::string FeedWithoutTypes(absl::string_view answer) {
+std::string FeedForClient(absl::string_view answer, uint32_t client_level) {
   Reader in(answer);
   FeedAnswer head;
   if (!ReadFeedAnswer(&in, &head)) return std::string(answer);
@@ -191,7 +191,7 @@ std::string FeedWithoutTypes(absl::string_view answer) {
     Version serial = 0;
     FeedEvent event;
     if (!ReadAnsweredEvent(&in, &serial, &event)) return std::string(answer);
-    event.type = ValueType::kBytes;
+    if (client_level < kValueTypeLevel) event.type = ValueType::kBytes;
     record.clear();
     AppendFeedEvent(event, &record);
     AppendAnsweredEvent(serial, record, &out);

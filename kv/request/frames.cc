@@ -234,11 +234,12 @@ bool ReadTypes(Reader* in, Result* result) {
 void AppendResultValue(const Result& result, uint32_t client_level,
                        absl::FunctionRef<void()> append_unchanged,
                        std::string* out) {
-  const bool older = client_level < kValueTypeLevel;
   if (result.transaction != nullptr) {
-    AppendBytes(out, EncodeTransactionAnswer(*result.transaction, !older));
-  } else if (older && result.label.action == Action::kWatch) {
-    AppendBytes(out, FeedWithoutTypes(result.value));
+    AppendBytes(out,
+                EncodeTransactionAnswer(*result.transaction, client_level));
+  } else if (client_level < kValueTypeLevel &&
+             result.label.action == Action::kWatch) {
+    AppendBytes(out, FeedForClient(result.value, client_level));
   } else {
     append_unchanged();
   }
@@ -378,13 +379,14 @@ void EncodeResult(const Result& result, std::string* out, uint32_t client_level,
       AppendBytes(out, result.page->served_slots);
     }
   } else {
-    AppendFixed64(out, result.version);
+    const auto& [value, version, ttl_ms, expiry, type] = result.item();
+    AppendFixed64(out, version);
     AppendVarint(out, result.session);
     AppendResultValue(result, client_level, append_value, out);
     if (result.read_floor != 0) AppendFixed64(out, result.read_floor);
     if (details) {
-      AppendVarint(out, result.expiry);
-      AppendVarint(out, result.ttl_ms);
+      AppendVarint(out, expiry);
+      AppendVarint(out, ttl_ms);
     }
   }
   if (types) AppendTypes(result, out);

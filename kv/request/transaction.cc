@@ -150,17 +150,18 @@ bool ReadStepRejection(Reader* in, StepRejection* out) {
          (!exists || in->Bytes(&out->start.emplace()));
 }
 
-void AppendStepResults(const std::vector<StepResult>& results, bool with_types,
+void AppendStepResults(const std::vector<StepResult>& results, uint32_t level,
                        std::string* out) {
   AppendVarint(out, results.size());
   for (const StepResult& result : results) {
+    const auto& [value, version, ttl_ms, expiry, type] = result.item();
     // 0 if the key was not found, else 1 plus the type of its value.
-    const int type = with_types ? static_cast<int>(result.type) : 0;
-    out->push_back(static_cast<char>(result.found ? 1 + type : 0));
-    AppendFixed64(out, result.version);
-    AppendVarint(out, result.expiry);
-    AppendVarint(out, result.ttl_ms);
-    AppendBytes(out, result.value);
+    const int known = level >= kValueTypeLevel ? static_cast<int>(type) : 0;
+    out->push_back(static_cast<char>(result.found ? 1 + known : 0));
+    AppendFixed64(out, version);
+    AppendVarint(out, expiry);
+    AppendVarint(out, ttl_ms);
+    AppendBytes(out, value);
   }
 }
 
@@ -297,7 +298,7 @@ void AppendBranchOutcome(const BranchOutcome& outcome, std::string* out) {
     if (rejection->start) AppendBytes(out, *rejection->start);
     return;
   }
-  AppendStepResults(outcome.results, /*with_types=*/true, out);
+  AppendStepResults(outcome.results, kFeatureLevel, out);
 }
 
 bool ReadBranchOutcome(Reader* in, BranchOutcome* out) {
@@ -320,10 +321,10 @@ std::string EncodeTransactionAnswer(Branch chosen,
 }
 
 std::string EncodeTransactionAnswer(const TransactionResult& result,
-                                    bool with_types) {
+                                    uint32_t client_level) {
   std::string out = {static_cast<char>(result.succeeded ? kThen : kElse), 0};
   out.reserve(result.bytes());
-  AppendStepResults(result.results, with_types, &out);
+  AppendStepResults(result.results, client_level, &out);
   return out;
 }
 

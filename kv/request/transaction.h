@@ -114,9 +114,9 @@ bool ReadBranchOutcome(Reader* in, BranchOutcome* out);
 // The answer to a transaction, as sessions store it and frames carry it.
 std::string EncodeTransactionAnswer(Branch chosen,
                                     const BranchOutcome& outcome);
-// Clients below kValueTypeLevel cannot read types.
+// As a client of this feature level can read it.
 std::string EncodeTransactionAnswer(const TransactionResult& result,
-                                    bool with_types);
+                                    uint32_t client_level);
 // Code::kInternal if the answer is malformed.
 Result ResultOfTransaction(absl::string_view answer);
 Result ResultOfTransaction(Branch chosen, BranchOutcome outcome);

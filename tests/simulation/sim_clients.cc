@@ -530,7 +530,7 @@ void SimClient::Answered(int server, const AnswerTo& to,
     bytes += answer.value.size();
     if (answer.transaction != nullptr) {
       bytes +=
-          kv::EncodeTransactionAnswer(*answer.transaction, /*with_types=*/true)
+          kv::EncodeTransactionAnswer(*answer.transaction, kv::kFeatureLevel)
               .size();
     }
     if (answer.ok() && answer.read_floor != 0) {

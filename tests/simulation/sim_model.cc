@@ -55,7 +55,7 @@ std::string DescribeAnswer(const kv::Result& result) {
       absl::CHexEscape(result.transaction == nullptr
                            ? result.value
                            : kv::EncodeTransactionAnswer(*result.transaction,
-                                                         /*with_types=*/true)),
+                                                         kv::kFeatureLevel)),
       "\"");
 }
 

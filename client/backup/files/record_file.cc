@@ -18,15 +18,15 @@ static_assert(kMaxRecordOverhead + kv::kMaxKeyBytes + kv::kMaxValueBytes <=
 constexpr int kRecordTypeShift = 4;
 
 void AppendRecord(const Record& record, std::string* out) {
-  out->push_back(
-      static_cast<char>(static_cast<int>(record.type) << kRecordTypeShift |
-                        static_cast<int>(record.kind)));
+  const auto& [value, version, ttl_ms, expiry, type] = record.item();
+  out->push_back(static_cast<char>(static_cast<int>(type) << kRecordTypeShift |
+                                   static_cast<int>(record.kind)));
   kv::AppendVarint(out, record.slot);
   kv::AppendBytes(out, record.key);
   kv::AppendVarint(out, record.serial);
-  kv::AppendVarint(out, record.version);
-  kv::AppendVarint(out, record.expiry);
-  kv::AppendBytes(out, record.value);
+  kv::AppendVarint(out, version);
+  kv::AppendVarint(out, expiry);
+  kv::AppendBytes(out, value);
 }
 
 bool ReadRecord(kv::Reader* in, Record* record) {
