@@ -50,14 +50,16 @@ class Options {
     if (!IsFlag(option)) numbers_[PlaceOf(option)] = 0;
   }
   bool operator==(const Options&) const = default;
-  // The feature level that they need.
-  uint32_t level() const {
-    uint32_t level = 0;
-    if (mask_ == 0) return level;
+  // The feature level that they need, and the first one that needs it.
+  uint32_t level() const { return mask_ == 0 ? 0 : newest().level; }
+  OptionRow newest() const {
+    OptionRow row;
     for (const Option option : kOptions) {
-      if (Has(option)) level = std::max(level, Describe(option).level);
+      if (Has(option) && Describe(option).level > row.level) {
+        row = Describe(option);
+      }
     }
-    return level;
+    return row;
   }
 
   void AppendTo(std::string* out) const {
@@ -92,6 +94,16 @@ class Options {
   OptionMask mask_ = 0;
   std::array<uint64_t, kOptionNumbers> numbers_{};
 };
+
+// The options of the put that stores the item.
+template <typename Bytes>
+Options PutOptions(const BasicItem<Bytes>& item) {
+  Options options;
+  ForEachAttribute(item, [&](Option option, uint64_t number) {
+    options.Set(option, number);
+  });
+  return options;
+}
 
 }  // namespace kv739::kv
 

@@ -165,18 +165,20 @@ absl::Status ValidateFields(const Step& step) {
   }
   if (step.options.mask() == 0) return absl::OkStatus();
   for (const Option option : kOptions) {
-    if (step.options.Has(option) && (row.options & MaskOf(option)) == 0) {
-      return InvalidRequest(row.name, " does not take ", Describe(option).name);
+    if (!step.options.Has(option)) continue;
+    const OptionRow given = Describe(option);
+    if ((row.options & MaskOf(option)) == 0) {
+      return InvalidRequest(row.name, " does not take ", given.name);
+    }
+    const uint64_t number = step.options.Get(option);
+    if (number < given.smallest || number > given.largest) {
+      return InvalidRequest(given.phrase, " must be ", given.range, ", not ",
+                            static_cast<int64_t>(number));
     }
   }
   if (step.options.GetSigned(Option::kMin, INT64_MIN) >
       step.options.GetSigned(Option::kMax, INT64_MAX)) {
     return InvalidRequest("min is greater than max");
-  }
-  const Millis ttl = step.options.Get(Option::kTtl);
-  if (step.options.Has(Option::kTtl) && (ttl == 0 || ttl > kMaxTtl)) {
-    return InvalidRequest("the time to live is ", static_cast<int64_t>(ttl),
-                          " ms; it must be between 1 ms and 10 years");
   }
   if (step.IsBlind() && step.IsConditional()) {
     return InvalidRequest("a blind put (set) does not take if_version");
@@ -268,14 +270,10 @@ std::string DescribeRejection(Code code,
 }
 
 std::string NeedsLevel(const Request& request) {
-  const Options options = OptionsOfSteps(request);
-  const char* with = "";
-  if (options.level() > request.row().level) {
-    with = options.Has(Option::kHash)       ? " with a hash"
-           : options.Has(Option::kKeepTtl)  ? " with keep_ttl"
-           : options.Has(Option::kRenewTtl) ? " with renew_ttl"
-                                            : " with a time to live";
-  }
+  const OptionRow option = OptionsOfSteps(request).newest();
+  const std::string with = option.level > request.row().level
+                               ? absl::StrCat(" with ", option.phrase)
+                               : "";
   return absl::StrCat(request.IsConditional() ? "conditional " : "",
                       request.at_least ? "session " : "", request.row().name,
                       with, kNeedsLevel, request.level());

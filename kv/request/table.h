@@ -14,6 +14,7 @@
 #include <utility>
 
 #include "absl/status/status.h"
+#include "kv/base/item.h"
 #include "kv/base/types.h"
 #include "kv/net/principal.h"
 
@@ -40,14 +41,20 @@ struct OptionRow {
   enum class Type : uint8_t { kFlag, kUnsigned, kSigned };
   const char* name = nullptr;  // in gRPC, HTTP and messages
   Type type = Type::kFlag;
-  uint32_t level = 0;  // the feature level that it needs
+  uint32_t level = 0;         // the feature level that it needs
+  const char* phrase = name;  // what messages call it
+  const char* range = "an integer of 64 bits";  // in messages, after "must be"
+  uint64_t smallest = 0;  // the bounds of an unsigned number
+  uint64_t largest = UINT64_MAX;
 };
 
 constexpr OptionRow Describe(Option option) {
   using enum OptionRow::Type;
   switch (option) {
     case Option::kIfVersion:
-      return {"if_version", kUnsigned};
+      return {.name = "if_version",
+              .type = kUnsigned,
+              .range = "a version, or 0 for a key that does not exist"};
     case Option::kBlind:
       return {"blind", kFlag};
     case Option::kDelta:
@@ -57,17 +64,32 @@ constexpr OptionRow Describe(Option option) {
     case Option::kMax:
       return {"max", kSigned};
     case Option::kTtl:
-      return {"ttl_ms", kUnsigned, kDataModelLevel};
+      return {.name = "ttl_ms",
+              .type = kUnsigned,
+              .level = kDataModelLevel,
+              .phrase = "a time to live",
+              .range = "a number of milliseconds between 1 ms and 10 years",
+              .smallest = 1,
+              .largest = kMaxTtl};
     case Option::kPersist:
       return {"persist", kFlag, kDataModelLevel};
     case Option::kHash:
-      return {"hash", kFlag, kValueTypeLevel};
+      return {"hash", kFlag, kValueTypeLevel, "a hash"};
     case Option::kKeepTtl:
       return {"keep_ttl", kFlag, kValueTypeLevel};
     case Option::kRenewTtl:
       return {"renew_ttl", kFlag, kValueTypeLevel};
   }
   return {};
+}
+
+// Calls visit(option, its number or true) for each attribute that the item has.
+// A put stores the attribute with that option, and JSON gives it the same name.
+template <typename Bytes, typename Visit>
+void ForEachAttribute(const BasicItem<Bytes>& item, Visit visit) {
+  const auto& [value, version, ttl_ms, expiry, type] = item;
+  if (ttl_ms != 0) visit(Option::kTtl, ttl_ms);
+  if (type == ValueType::kHash) visit(Option::kHash, true);
 }
 
 // A set of options, one bit each.

@@ -103,11 +103,7 @@ absl::Status SetOption(kv::Option option, absl::string_view digits,
   uint64_t number = 0;
   if (!ParseDigits(digits, &number) || number > largest) {
     return absl::InvalidArgumentError(
-        absl::StrCat("'", row.name, "' must be ",
-                     is_signed ? "an integer of 64 bits"
-                     : option == kv::Option::kTtl
-                         ? "a positive number of milliseconds"
-                         : "a version, or 0 for a key that does not exist"));
+        absl::StrCat("'", row.name, "' must be ", row.range));
   }
   options->Set(option, negative ? 0 - number : number);
   return absl::OkStatus();
@@ -165,11 +161,12 @@ absl::Status ParseOperation(const nlohmann::ordered_json& json,
 }
 
 void AddAttributes(const kv::Item& item, nlohmann::ordered_json* object) {
-  if (item.expiry != 0) {
-    (*object)["ttl_ms"] = item.ttl_ms;
-    (*object)["expiry"] = absl::StrCat(item.expiry);
-  }
-  if (item.is_hash()) (*object)["hash"] = true;
+  kv::ForEachAttribute(item, [&](kv::Option option, auto value) {
+    (*object)[kv::Describe(option).name] = value;
+    if (option == kv::Option::kTtl) {
+      (*object)["expiry"] = absl::StrCat(item.expiry);
+    }
+  });
 }
 
 nlohmann::ordered_json OperationResultJson(const kv::Step& step,

@@ -103,6 +103,26 @@ TEST(ValueTypeRequests, NeedTheirLevelAlsoInATransaction) {
             kDataModelLevel);
 }
 
+TEST(ValueTypeRequests, APutStoresTheAttributesOfAnItem) {
+  Item item{.value = OneFieldHash(), .version = 7};
+  EXPECT_EQ(PutOptions(item), Options());
+  item.ttl_ms = 5;
+  item.expiry = 9;
+  EXPECT_STREQ(PutOptions(item).newest().phrase, "a time to live");
+  item.type = ValueType::kHash;
+  EXPECT_EQ(PutOptions(item.View()),
+            FlaggedWrite(Action::kPut, {Option::kHash}, "", 5).options);
+  EXPECT_STREQ(PutOptions(item).newest().phrase, "a hash");
+}
+
+TEST(ValueTypeRequests, ATimeToLiveIsWithinTheBoundsOfItsRow) {
+  Request put = FlaggedWrite(Action::kPut, {});
+  for (const Millis ttl : {Millis{0}, Millis{1}, kMaxTtl, kMaxTtl + 1}) {
+    put.options.Set(Option::kTtl, ttl);
+    EXPECT_EQ(Validate(put).ok(), ttl == 1 || ttl == kMaxTtl) << ttl;
+  }
+}
+
 TEST(ValueTypeRequests, ContradictionsAreInvalid) {
   for (const Request& request :
        {FlaggedWrite(Action::kPut, {Option::kHash}, "no hash"),
