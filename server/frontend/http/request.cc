@@ -138,11 +138,15 @@ std::optional<size_t> Parameters::Count(const std::string& name) const {
   return count;
 }
 
-absl::Status ReadTtl(const RouteRequest& request, kv::Step* write) {
+absl::Status ReadWriteOptions(const RouteRequest& request, kv::Step* write) {
   const Parameters& parameters = request.parameters;
   absl::Status status;
-  if (const std::string* const digits = parameters.Find("ttl_ms")) {
-    status = SetOption(kv::Option::kTtl, *digits, &write->options);
+  for (const kv::Option option : kv::kOptions) {
+    // The route has rejected the names that it does not list.
+    if (const std::string* digits =
+            parameters.Find(kv::Describe(option).name)) {
+      status.Update(SetOption(option, *digits, &write->options));
+    }
   }
   for (const std::string* const text :
        {parameters.Find("ttl"), request.FindHeader("kv739-ttl")}) {

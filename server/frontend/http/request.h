@@ -79,9 +79,9 @@ struct RouteRequest : http::Request {
   size_t tail_at = 0;
 };
 
-// Sets the time to live that the parameter `ttl` or `ttl_ms`, or the header
-// KV739-TTL, gives to a write.
-absl::Status ReadTtl(const RouteRequest& request, kv::Step* write);
+// Sets each option with a number that is a parameter, and the time to live of
+// the parameter `ttl` or the header KV739-TTL.
+absl::Status ReadWriteOptions(const RouteRequest& request, kv::Step* write);
 
 // Of If-Match or If-None-Match.
 struct VersionMatch {

@@ -138,6 +138,24 @@ void HandleNamespaces(Services* s, const RouteRequest& request,
                SelectNamespaces(request, std::move(reply)));
 }
 
+constexpr kv::OptionMask kIfVersionMask = kv::MaskOf(kv::Option::kIfVersion);
+
+// Adds the parameters for the options that have a number.
+std::vector<Parameter> WithOptions(kv::OptionMask options,
+                                   std::vector<Parameter> parameters) {
+  if ((options & kv::MaskOf(kv::Option::kTtl)) != 0) {
+    parameters.insert(parameters.end(), {kTtlParameter, kTtlMs, kTtlHeader});
+  }
+  for (const kv::Option option : NumberOptions(options)) {
+    if (option != kv::Option::kTtl) parameters.push_back(ParameterOf(option));
+    if (option == kv::Option::kIfVersion) {
+      parameters.back().description = "Only if the key has this version";
+      parameters.insert(parameters.end(), {kIfMatch, kIfNoneMatch});
+    }
+  }
+  return parameters;
+}
+
 std::vector<Route> SingleKeyRoutes(Services* s) {
   constexpr Parameter kOld = {"old", "Return the previous value", Type::kFlag};
   static constexpr char kOldValue[] =
@@ -180,12 +198,12 @@ std::vector<Route> SingleKeyRoutes(Services* s) {
        .access = Access::kWrite,
        .handler = WithClient(s, PutKey),
        .summary = "Write a value",
-       .parameters =
+       .parameters = WithOptions(
+           kv::RowOf(kv::Action::kPut).options & ~kIfVersionMask,
            {kKeyInPath, kOld, kIfMatch, kIfNoneMatch,
             InHeader("Prefer",
                      "With return=minimal, the server skips checking whether "
-                     "the key existed, which is faster, and returns 204"),
-            kTtlParameter, kTtlMs, kTtlHeader},
+                     "the key existed, which is faster, and returns 204")}),
        .body = "Binary",
        .responses =
            {{200, kOldValue, "Binary", {{"ETag"}, kAtLeastHeader}},
@@ -214,7 +232,7 @@ Route ActionRoute(Services* s, kv::Action action) {
       .access = Access::kWrite,
       .handler = WithClient(s, std::bind_front(RunAction, action)),
       .summary = row.summary,
-      .parameters = {kKeyInPath},
+      .parameters = WithOptions(row.options, {kKeyInPath}),
       .body = row.takes_value ? "Binary" : nullptr,
       .responses = {
           {200, "Success", "ActionResult", {kAtLeastHeader}},
@@ -222,19 +240,8 @@ Route ActionRoute(Services* s, kv::Action action) {
            "The stored value does not allow the action; nothing was written"},
           {413, kValueIsTooLong},
           {501, kServersTooOld}}};
-  std::vector<Parameter>& parameters = route.parameters;
-  for (const kv::Option option : NumberOptions(row.options)) {
-    if (option == kv::Option::kTtl) {
-      parameters.insert(parameters.begin() + 1,
-                        {kTtlParameter, kTtlMs, kTtlHeader});
-      continue;
-    }
-    parameters.push_back(ParameterOf(option));
-    if (option == kv::Option::kIfVersion) {
-      parameters.back().description = "Only if the key has this version";
-      parameters.insert(parameters.end(), {kIfMatch, kIfNoneMatch});
-      route.responses.push_back({409, kIfVersionDiffers});
-    }
+  if ((row.options & kIfVersionMask) != 0) {
+    route.responses.push_back({409, kIfVersionDiffers});
   }
   if (row.needs_existing_key) route.responses.push_back({404, kKeyIsMissing});
   if (row.needs_disk_space) route.responses.push_back({507, kNamespaceIsFull});

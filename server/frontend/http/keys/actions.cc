@@ -4,33 +4,14 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
-#include "kv/text/operation_json.h"
 #include "kv/text/value_json.h"
 #include "server/frontend/http/answer.h"
 #include "server/frontend/http/keys/key_write.h"
+#include "server/frontend/http/keys/keys.h"
 #include "server/frontend/http/request.h"
 
 namespace kv739::gateway {
 namespace {
-
-absl::StatusOr<kv::Request> ParseAction(kv::Action action,
-                                        const RouteRequest& request) {
-  auto key = request.DecodedTail();
-  if (!key.ok()) return key.status();
-  kv::Request parsed = KeyRequest(action, *std::move(key), request.body);
-  const kv::OptionMask mask =
-      kv::RowOf(action).options & ~kv::MaskOf(kv::Option::kTtl);
-  for (const kv::Option option : NumberOptions(mask)) {
-    const std::string* const text =
-        request.parameters.Find(kv::Describe(option).name);
-    if (text == nullptr) continue;
-    const absl::Status status = SetOption(option, *text, &parsed.options);
-    if (!status.ok()) return status;
-  }
-  const absl::Status ttl = ReadTtl(request, &parsed);
-  if (!ttl.ok()) return ttl;
-  return parsed;
-}
 
 http::Response AnswerAction(kv::Action action, const kv::Result& result) {
   if (kv::RowOf(action).needs_existing_key && result.version == 0) {
@@ -76,8 +57,9 @@ void RunAction(kv::Action action, const KeyClient& client,
   if (request.body.size() > kv::kMaxValueBytes) {
     return reply(ValueTooLong(request.body.size()));
   }
-  auto parsed = ParseAction(action, request);
+  auto parsed = ParseKeyRequest(action, request);
   if (!parsed.ok()) return reply(BadRequest(parsed.status()));
+  parsed->value = request.body;
   WriteKey(client, request, *std::move(parsed),
            std::bind_front(AnswerAction, action), std::move(reply));
 }

@@ -30,18 +30,6 @@ absl::Status ReadConsistency(const Parameters& parameters, kv::Request* get) {
       "earlier response, or 0");
 }
 
-absl::StatusOr<kv::Request> ParseKeyRequest(kv::Action action,
-                                            const RouteRequest& request) {
-  auto key = request.DecodedTail();
-  if (!key.ok()) return key.status();
-  kv::Request parsed = KeyRequest(action, *std::move(key));
-  const absl::Status status =
-      parsed.IsWrite() ? ReadTtl(request, &parsed)
-                       : ReadConsistency(request.parameters, &parsed);
-  if (!status.ok()) return status;
-  return parsed;
-}
-
 http::Response Bytes(kv::Result* result) {
   http::Response response;
   response.content_type = "application/octet-stream";
@@ -84,6 +72,18 @@ http::Response Written(kv::Result* result, bool old, int status) {
 }
 
 }  // namespace
+
+absl::StatusOr<kv::Request> ParseKeyRequest(kv::Action action,
+                                            const RouteRequest& request) {
+  auto key = request.DecodedTail();
+  if (!key.ok()) return key.status();
+  kv::Request parsed = KeyRequest(action, *std::move(key));
+  const absl::Status status =
+      parsed.IsWrite() ? ReadWriteOptions(request, &parsed)
+                       : ReadConsistency(request.parameters, &parsed);
+  if (!status.ok()) return status;
+  return parsed;
+}
 
 void GetKey(const KeyClient& client, const RouteRequest& request,
             http::Reply reply) {

@@ -8,6 +8,10 @@
 
 namespace kv739::gateway {
 
+// The key in the path, and the options; not the value.
+absl::StatusOr<kv::Request> ParseKeyRequest(kv::Action action,
+                                            const RouteRequest& request);
+
 // `client` outlives the reply.
 void GetKey(const KeyClient& client, const RouteRequest& request,
             http::Reply reply);
