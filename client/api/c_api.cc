@@ -147,31 +147,6 @@ void kv739_close(kv739_client* client) {
 
 void kv739_result_free(kv739_result* result) { delete result; }
 
-int kv739_result_found(const kv739_result* result) {
-  return result != nullptr && result->found ? 1 : 0;
-}
-
-const char* kv739_result_value(const kv739_result* result, size_t* length) {
-  if (length != nullptr) *length = result == nullptr ? 0 : result->value.size();
-  return result == nullptr ? "" : result->value.c_str();
-}
-
-uint64_t kv739_result_version(const kv739_result* result) {
-  return result == nullptr ? 0 : result->version;
-}
-
-int64_t kv739_result_ttl_ms(const kv739_result* result) {
-  return result == nullptr ? 0 : static_cast<int64_t>(result->ttl_ms);
-}
-
-uint64_t kv739_result_expiry(const kv739_result* result) {
-  return result == nullptr ? 0 : result->expiry;
-}
-
-int kv739_result_is_hash(const kv739_result* result) {
-  return result != nullptr && result->is_hash() ? 1 : 0;
-}
-
 size_t kv739_result_count(const kv739_result* result) {
   return result == nullptr ? 0 : result->steps.size();
 }

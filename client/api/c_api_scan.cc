@@ -104,50 +104,6 @@ int kv739_scan_result_more(const kv739_scan_result* result) {
   return result != nullptr && result->page->more ? 1 : 0;
 }
 
-const char* kv739_scan_result_key(const kv739_scan_result* result, size_t index,
-                                  size_t* length) {
-  const bool there = index < kv739_scan_result_count(result);
-  if (length != nullptr) {
-    *length = there ? result->page->entries[index].key.size() : 0;
-  }
-  return there ? result->page->entries[index].key.c_str() : "";
-}
-
-const char* kv739_scan_result_value(const kv739_scan_result* result,
-                                    size_t index, size_t* length) {
-  const bool there = index < kv739_scan_result_count(result);
-  if (length != nullptr) {
-    *length = there ? result->page->entries[index].value.size() : 0;
-  }
-  return there ? result->page->entries[index].value.c_str() : "";
-}
-
-int64_t kv739_scan_result_ttl_ms(const kv739_scan_result* result,
-                                 size_t index) {
-  return index < kv739_scan_result_count(result)
-             ? static_cast<int64_t>(result->page->entries[index].ttl_ms)
-             : 0;
-}
-
-int kv739_scan_result_is_hash(const kv739_scan_result* result, size_t index) {
-  return index < kv739_scan_result_count(result) &&
-         result->page->entries[index].is_hash();
-}
-
-uint64_t kv739_scan_result_expiry(const kv739_scan_result* result,
-                                  size_t index) {
-  return index < kv739_scan_result_count(result)
-             ? result->page->entries[index].expiry
-             : 0;
-}
-
-uint64_t kv739_scan_result_version(const kv739_scan_result* result,
-                                   size_t index) {
-  return index < kv739_scan_result_count(result)
-             ? result->page->entries[index].version
-             : 0;
-}
-
 void kv739_scan_result_cursor(const kv739_scan_result* result,
                               kv739_scan_cursor* cursor) {
   if (result == nullptr || cursor == nullptr || result->page->method) return;

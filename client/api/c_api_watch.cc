@@ -13,10 +13,6 @@ struct kv739_watch {
   std::shared_ptr<kv739::client::WatchReader> reader;
 };
 
-struct kv739_event {
-  kv739::kv::WatchEvent event;
-};
-
 namespace kv739::client {
 namespace {
 
@@ -64,16 +60,6 @@ int EnterWatch(kv739_watch* watch, int wait_ms,
 std::shared_ptr<WatchReader> UsableReader(kv739_watch* watch) {
   return watch == nullptr || watch->reader->client()->Forked() ? nullptr
                                                                : watch->reader;
-}
-
-const kv::WatchEvent& ContentOf(const kv739_event* event) {
-  static const auto* const kNone = new kv::WatchEvent;
-  return event == nullptr ? *kNone : event->event;
-}
-
-const char* BytesOf(const std::string& bytes, size_t* length) {
-  if (length != nullptr) *length = bytes.size();
-  return bytes.c_str();
 }
 
 }  // namespace
@@ -128,7 +114,7 @@ int kv739_watch_next(kv739_watch* watch, int wait_ms, kv739_event** event) {
     Instant until = 0;
     if (const int code = EnterWatch(watch, wait_ms, &own, &until)) return code;
     auto next = std::make_unique<kv739_event>();
-    const int code = Report(own->Next(until, &next->event));
+    const int code = Report(own->Next(until, next.get()));
     if (code == KV739_OK) *event = next.release();
     return code;
   });
@@ -175,35 +161,7 @@ void kv739_watch_close(kv739_watch* watch) {
 void kv739_event_free(kv739_event* event) { delete event; }
 
 int kv739_event_type(const kv739_event* event) {
-  return event == nullptr ? 0 : EventTypeOf(event->event.kind);
-}
-
-int kv739_event_listed(const kv739_event* event) {
-  return ContentOf(event).listed ? 1 : 0;
-}
-
-const char* kv739_event_key(const kv739_event* event, size_t* length) {
-  return BytesOf(ContentOf(event).key, length);
-}
-
-const char* kv739_event_value(const kv739_event* event, size_t* length) {
-  return BytesOf(ContentOf(event).value, length);
-}
-
-uint64_t kv739_event_version(const kv739_event* event) {
-  return ContentOf(event).version;
-}
-
-int64_t kv739_event_ttl_ms(const kv739_event* event) {
-  return static_cast<int64_t>(ContentOf(event).ttl_ms);
-}
-
-uint64_t kv739_event_expiry(const kv739_event* event) {
-  return ContentOf(event).expiry;
-}
-
-int kv739_event_is_hash(const kv739_event* event) {
-  return ContentOf(event).is_hash();
+  return event == nullptr ? 0 : EventTypeOf(event->kind);
 }
 
 }  // extern "C"

@@ -9,8 +9,8 @@
 #include <functional>
 #include <memory>
 #include <string>
-#include <vector>
 
+#include "client/api/results.h"
 #include "client/background.h"
 #include "client/client.h"
 #include "client/lib739kv.h"
@@ -22,15 +22,6 @@
 // that it still uses.
 struct kv739_client {
   std::shared_ptr<kv739::client::Client> client;
-};
-
-struct kv739_result : kv739::kv::StepResult {
-  std::shared_ptr<const std::string> server;
-  std::vector<kv739_result> steps;  // of a transaction
-};
-
-struct kv739_scan_result {
-  std::shared_ptr<kv739::kv::ScanPage> page;
 };
 
 namespace kv739::client {

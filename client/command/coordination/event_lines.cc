@@ -16,7 +16,7 @@ std::string WatchLine(const kv::WatchEvent& event, bool json) {
   if (event.kind == Kind::kPut) {
     absl::StrAppend(&line, "\t", Escape(event.value));
   } else if (event.kind == Kind::kTouched) {
-    absl::StrAppend(&line, "\t", TtlText(static_cast<int64_t>(event.ttl_ms)));
+    absl::StrAppend(&line, "\t", TtlText(event.ttl_ms));
   }
   return line + "\n";
 }

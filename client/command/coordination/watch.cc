@@ -12,6 +12,7 @@
 
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
+#include "client/api/results.h"
 #include "client/command/base/cursor_file.h"
 #include "client/command/base/handles.h"
 #include "client/command/base/interrupt.h"
@@ -26,24 +27,6 @@ namespace {
 constexpr int kWatchTurnMs = 100;
 constexpr size_t kWatchBatchBytes = 64 << 10;
 constexpr absl::Duration kBetweenWarnings = absl::Seconds(30);
-
-kv::WatchEvent CopyEvent(const kv739_event* from) {
-  using Kind = kv::WatchEvent::Kind;
-  static_assert(static_cast<int>(Kind::kReset) ==
-                KV739_EVENT_RESET - KV739_EVENT_PUT);
-  size_t key_length = 0;
-  size_t value_length = 0;
-  const char* key = kv739_event_key(from, &key_length);
-  const char* value = kv739_event_value(from, &value_length);
-  return {{std::string(value, value_length), kv739_event_version(from),
-           static_cast<kv::Millis>(kv739_event_ttl_ms(from)),
-           kv739_event_expiry(from),
-           kv739_event_is_hash(from) != 0 ? kv::ValueType::kHash
-                                          : kv::ValueType::kBytes},
-          static_cast<Kind>(kv739_event_type(from) - KV739_EVENT_PUT),
-          kv739_event_listed(from) != 0,
-          std::string(key, key_length)};
-}
 
 class WatchPrinter {
  public:
@@ -173,7 +156,7 @@ int WatchPrinter::TakeBatch(std::string* lines) {
     const int code = kv739_watch_next(watch_.get(), wait_ms, &raw);
     if (code != KV739_OK) return code;
     const Handle<kv739_event> owned(raw);
-    const kv::WatchEvent event = CopyEvent(raw);
+    const kv::WatchEvent& event = *raw;
     const std::string line = arguments_.leaders ? leaders_.After(event, json)
                                                 : WatchLine(event, json);
     if (arguments_.leaders ? !line.empty() : !event.key.empty()) ++events_;

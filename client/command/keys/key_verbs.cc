@@ -8,11 +8,13 @@
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
+#include "client/api/results.h"
 #include "client/command/base/handles.h"
 #include "client/command/base/option_values.h"
 #include "client/command/base/protected_word.h"
 #include "client/command/keys/deletion.h"
 #include "client/command/keys/listing.h"
+#include "kv/text/operation_json.h"
 #include "kv/text/text.h"
 #include "kv/text/value_json.h"
 
@@ -42,8 +44,7 @@ struct KeyResult {
   int code = 0;                            // of kv739_client_execute
   std::optional<absl::string_view> value;  // if the result has one
   std::string version;                     // text, because JSON readers round
-  int64_t ttl_ms = 0;  // of a get; 0: the key does not expire
-  bool hash = false;   // `value` is an encoded hash
+  const kv::Item& item;  // for the attributes that a get has read
 };
 
 // ---- arguments after KEY ----
@@ -255,12 +256,12 @@ int ReportGet(Context& context, const KeyArguments& a, const KeyResult& r) {
   if (context.options.json) {
     json["value"] = ValueJson(*r.value);
     json["version"] = r.version;
-    if (r.ttl_ms > 0) json["ttl_ms"] = r.ttl_ms;
-    if (r.hash) json["hash"] = true;
+    AddAttributes(r.item, &json);
+    json.erase("expiry");
     context.Print(json);
     return kOk;
   }
-  if (r.hash && (a.verbose || context.io.out_terminal)) {
+  if (r.item.is_hash() && (a.verbose || context.io.out_terminal)) {
     context.io.err << "kv739: " << Escape(a.key)
                    << " holds a hash, shown here in its stored form; read its "
                       "fields with the Redis command HGETALL"
@@ -273,8 +274,8 @@ int ReportGet(Context& context, const KeyArguments& a, const KeyResult& r) {
   }
   if (!a.verbose) return kOk;
   context.io.err << "version " << r.version << std::endl;
-  if (r.ttl_ms > 0) {
-    context.io.err << "expires in " << TtlText(r.ttl_ms) << std::endl;
+  if (r.item.ttl_ms > 0) {
+    context.io.err << "expires in " << TtlText(r.item.ttl_ms) << std::endl;
   }
   return kOk;
 }
@@ -332,8 +333,8 @@ int ReportTtl(Context& context, const KeyArguments& a, const KeyResult& r) {
   if (!r.value) return ReportNo(context, json, "no such key: " + Escape(a.key));
   json["version"] = r.version;
   if (a.request.action == KV739_ACTION_GET) {
-    if (r.ttl_ms > 0) json["ttl_ms"] = r.ttl_ms;
-    context.Show(TtlText(r.ttl_ms) + "\n", json);
+    if (r.item.ttl_ms > 0) json["ttl_ms"] = r.item.ttl_ms;
+    context.Show(TtlText(r.item.ttl_ms) + "\n", json);
     return kOk;
   }
   json["touched"] = r.code == 0;
@@ -342,7 +343,7 @@ int ReportTtl(Context& context, const KeyArguments& a, const KeyResult& r) {
                     absl::StrCat("not changed: the key has version ", r.version,
                                  ", not ", a.request.if_version));
   }
-  const int64_t ttl_ms = a.request.ttl_ms;
+  const auto ttl_ms = static_cast<uint64_t>(a.request.ttl_ms);
   if (ttl_ms == 0) return ReportChange(context, json, "does not expire");
   json["ttl_ms"] = ttl_ms;
   return ReportChange(context, json, "expires in " + TtlText(ttl_ms));
@@ -436,17 +437,9 @@ int RunOnKey(Context& context, const KeyVerb& verb, const KeyArguments& a,
   }
   *failed = false;
   const Handle<kv739_result> owned(raw);
-  KeyResult result = {code,
-                      {},
-                      absl::StrCat(kv739_result_version(raw)),
-                      kv739_result_ttl_ms(raw),
-                      kv739_result_is_hash(raw) != 0};
-  size_t length = 0;
-  const char* bytes = kv739_result_value(raw, &length);
+  KeyResult result = {code, {}, absl::StrCat(raw->version), *raw};
   // A new counter was not found, but has a value.
-  if (length > 0 || kv739_result_found(raw) != 0) {
-    result.value.emplace(bytes, length);
-  }
+  if (!raw->value.empty() || raw->found) result.value = raw->value;
   return verb.report(context, a, result);
 }
 
@@ -511,7 +504,7 @@ void AddKeyVerbs(Command* app, absl::string_view only) {
   }
 }
 
-std::string TtlText(int64_t ttl_ms) {
+std::string TtlText(uint64_t ttl_ms) {
   return ttl_ms == 0 ? "off" : absl::FormatDuration(absl::Milliseconds(ttl_ms));
 }
 

@@ -17,7 +17,7 @@ bool IsKeyVerb(absl::string_view name);
 void AddKeyVerbs(Command* app, absl::string_view only = "");
 
 // "1m29.5s", or "off" for 0.
-std::string TtlText(int64_t ttl_ms);
+std::string TtlText(uint64_t ttl_ms);
 
 }  // namespace kv739::command
 

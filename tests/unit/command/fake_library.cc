@@ -11,16 +11,12 @@
 
 #include "absl/strings/match.h"
 #include "client/api/requests.h"
+#include "client/api/results.h"
 #include "kv/request/transaction.h"
 
 struct kv739_client {
   std::map<std::string, std::pair<std::string, uint64_t>> values;
   uint64_t version = 116911111111111111;
-};
-struct kv739_result {
-  bool found = false;
-  std::string value;
-  uint64_t version = 0;
 };
 
 namespace {
@@ -41,7 +37,7 @@ int Failure(const Slice& key) {
 kv739_result* Find(kv739_client* client, const Slice& key) {
   const auto found = client->values.find(key.text);
   if (found == client->values.end()) return new kv739_result;
-  return new kv739_result{true, found->second.first, found->second.second};
+  return new kv739_result{{{found->second.first, found->second.second}, true}};
 }
 
 }  // namespace
@@ -55,18 +51,6 @@ int kv739_open_secure(const char*, const kv739_options*, const kv739_security*,
 }
 void kv739_close(kv739_client* client) { delete client; }
 const char* kv739_last_error() { return "the library says why"; }
-void kv739_result_free(kv739_result* result) { delete result; }
-int kv739_result_found(const kv739_result* result) { return result->found; }
-const char* kv739_result_value(const kv739_result* result, size_t* length) {
-  *length = result->value.size();
-  return result->value.c_str();
-}
-uint64_t kv739_result_version(const kv739_result* result) {
-  return result->version;
-}
-
-int64_t kv739_result_ttl_ms(const kv739_result*) { return 0; }
-int kv739_result_is_hash(const kv739_result*) { return 0; }
 
 int kv739_client_execute(kv739_client* client, const kv739_request* request,
                          int, kv739_result** result) {
@@ -144,6 +128,11 @@ int Execute(kv739_client* handle, kv::Request request, int /*timeout_ms*/,
   *result = unknown ? kv::Failure(kv::Code::kUnknown, "")
                     : kv::ResultOfTransaction(kv::kThen, outcome);
   return unknown ? KV739_E_UNKNOWN : KV739_OK;
+}
+
+int Submit(kv739_client* /*handle*/, kv::Request /*request*/,
+           int /*timeout_ms*/, kv739_callback /*done*/, void* /*context*/) {
+  return KV739_E_INVALID;
 }
 
 }  // namespace kv739::client
