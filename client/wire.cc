@@ -6,6 +6,7 @@
 
 #include "kv/base/invariant.h"
 #include "kv/request/frames.h"
+#include "proto/item_codec.h"
 
 namespace kv739::client {
 namespace {
@@ -76,20 +77,13 @@ std::vector<raft::NodeId> SortedNodeIds(
   return nodes;
 }
 
-template <typename Message>
-kv::ValueType TypeOfValueIn(const Message& message) {
-  return message.hash() ? kv::ValueType::kHash : kv::ValueType::kBytes;
-}
-
 std::shared_ptr<kv::ScanPage> TakePage(v1::ScanResponse* scan) {
   auto page = std::make_shared<kv::ScanPage>();
   page->entries.reserve(scan->entries_size());
   for (v1::ScanResponse::Entry& entry : *scan->mutable_entries()) {
     page->bytes += entry.key().size() + entry.value().size();
-    page->entries.push_back({{.value = std::move(*entry.mutable_value()),
-                              .version = entry.version(),
-                              .type = TypeOfValueIn(entry)},
-                             std::move(*entry.mutable_key())});
+    page->entries.push_back(
+        {DecodeItem(&entry), std::move(*entry.mutable_key())});
   }
   page->more = scan->more();
   if (!page->more) return page;
@@ -147,21 +141,17 @@ std::vector<kv::Result> TakeAnswers(v1::ResultBatch* message) {
       continue;
     }
     switch (result.kind_case()) {
-      case v1::OperationResult::kGet: {
-        v1::GetResponse* get = result.mutable_get();
-        answer.found = get->found();
-        answer.version = get->version();
-        answer.value = std::move(*get->mutable_value());
-        answer.type = TypeOfValueIn(*get);
+      case v1::OperationResult::kGet:
+        answer.found = result.get().found();
+        answer.item() = DecodeItem(result.mutable_get());
         break;
-      }
       case v1::OperationResult::kWrite: {
         v1::WriteResponse* write = result.mutable_write();
         answer.found = write->existed();
         answer.swapped = write->swapped();
         answer.version = write->version();
         answer.value = std::move(*write->mutable_old_value());
-        answer.type = TypeOfValueIn(*write);
+        if (write->hash()) answer.type = kv::ValueType::kHash;
         break;
       }
       case v1::OperationResult::kOpenSession:

@@ -42,7 +42,7 @@ class AsyncOperation : public Operation {
   void* const context_;
 };
 
-// These take a kv739_request or a kv739_txn.
+// These take what ReadRequest() takes.
 
 template <typename From>
 int ExecuteAndWait(kv739_client* client, const From* request, int timeout_ms,
@@ -59,7 +59,7 @@ int ExecuteAndWait(kv739_client* client, const From* request, int timeout_ms,
 }
 
 template <typename From>
-int ExecuteAsync(kv739_client* client, const From* request, int timeout_ms,
+int ExecuteAsync(kv739_client* client, From* request, int timeout_ms,
                  kv739_callback done, void* context) {
   return Guarded([&] {
     std::shared_ptr<Client> own;
@@ -113,6 +113,11 @@ int Execute(kv739_client* handle, kv::Request request, int timeout_ms,
   const int code = Collect(done.get(), nullptr);
   *result = std::move(done->result);
   return code;
+}
+
+int Submit(kv739_client* handle, kv::Request request, int timeout_ms,
+           kv739_callback done, void* context) {
+  return ExecuteAsync(handle, &request, timeout_ms, done, context);
 }
 
 }  // namespace kv739::client

@@ -6,6 +6,7 @@
 #include <iterator>
 #include <optional>
 #include <string>
+#include <utility>
 
 #include "absl/strings/str_cat.h"
 #include "client/api/errors.h"
@@ -141,6 +142,11 @@ int ReadRequest(const kv739_request* from, kv::Request* request) {
   kv739_request copy;
   if (const int code = CopyRequest(from, &copy)) return code;
   return MakeRequest(copy, request);
+}
+
+int ReadRequest(kv::Request* from, kv::Request* request) {
+  *request = std::move(*from);
+  return FailUnlessValid(kv::Validate(*request));
 }
 
 }  // namespace kv739::client

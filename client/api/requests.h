@@ -16,6 +16,8 @@ int CopyRequest(const kv739_request* from, kv739_request* to);
 int MakeRequest(const kv739_request& from, kv::Request* request);
 // CopyRequest(), then MakeRequest().
 int ReadRequest(const kv739_request* from, kv::Request* request);
+// Validates `from`, and moves it.
+int ReadRequest(kv::Request* from, kv::Request* request);
 // Validates and encodes a transaction (c_api_txn.cc).
 int ReadRequest(const kv739_txn* from, kv::Request* request);
 
@@ -23,6 +25,9 @@ int ReadRequest(const kv739_txn* from, kv::Request* request);
 // request. Returns what the C call would, and always sets *result (execute.cc).
 int Execute(kv739_client* handle, kv::Request request, int timeout_ms,
             kv::Result* result);
+// The same as kv739_client_execute_async.
+int Submit(kv739_client* handle, kv::Request request, int timeout_ms,
+           kv739_callback done, void* context);
 
 }  // namespace kv739::client
 

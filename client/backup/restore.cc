@@ -55,7 +55,7 @@ class RestoreRun {
     const absl::StatusOr<SourceSurvey> survey =
         source_.Survey(target_.facts(), /*checks_room=*/!result_.resumed);
     if (!survey.ok()) return survey.status();
-    if (!survey->hash_key.empty()) status = CheckTakesHashes(survey->hash_key);
+    if (!survey->example.empty()) status = CheckLevel(*survey);
     if (survey->keys + survey->expired == 0) status = CheckUnmatchedPrefix();
     if (!status.ok()) return status;
     expected_ = survey->persistent;
@@ -150,14 +150,15 @@ class RestoreRun {
 
   // Servers check the feature level first, even of a transaction that can never
   // write. Other failures pass, or the restore meets them again.
-  absl::Status CheckTakesHashes(const std::string& key) {
+  absl::Status CheckLevel(const SourceSurvey& survey) {
     constexpr uint32_t kProbeTimeoutMs = 1000;
+    const std::string& key = survey.example;
     using Kind = kv::Comparison::Kind;
     kv::Transaction never;
     never.comparisons = {{Kind::kAbsent, key}, {Kind::kPresent, key}};
-    kv::Step put{kv::Action::kPut, key, kv::EncodeHash({{"field", "value"}})};
-    put.options.Set(kv::Option::kHash);
-    never.branches[kv::kThen].push_back(std::move(put));
+    const std::string value = kv::EncodeHash({{"f", "v"}});  // fits each type
+    never.branches[kv::kThen] = {
+        {kv::Action::kPut, key, value, survey.options}};
     absl::StatusOr<kv::Request> request = kv::TransactionRequest(never);
     if (!request.ok()) return request.status();
     Call call = cluster_.Send(*std::move(request), kProbeTimeoutMs);
@@ -167,9 +168,9 @@ class RestoreRun {
     }
     const kv::Result result = call.Take();
     if (result.code != kv::Code::kUnsupported) return absl::OkStatus();
-    return absl::FailedPreconditionError(
-        absl::StrCat("the backup has hashes, such as \"",
-                     absl::Utf8SafeCHexEscape(key), "\": ", result.message));
+    return absl::FailedPreconditionError(absl::StrCat(
+        "the backup has keys with ", survey.options.newest().phrase,
+        ", such as \"", absl::Utf8SafeCHexEscape(key), "\": ", result.message));
   }
 
   absl::Status CheckNamespaces() {

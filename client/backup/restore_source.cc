@@ -256,8 +256,10 @@ absl::StatusOr<SourceSurvey> RestoreSource::Survey(
         survey.bytes += bytes;
         slot_bytes[key.slot] += bytes + kStoredKeyOverhead;
         of_target.Add(key.key, key);
-        if (key.is_hash() && survey.hash_key.empty()) {
-          survey.hash_key = std::string(key.key);
+        const kv::Options options = kv::PutOptions(key);
+        if (options.level() > survey.options.level()) {
+          survey.options = options;
+          survey.example = std::string(key.key);
         }
         return CheckLimits(key, target);
       });

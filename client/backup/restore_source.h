@@ -28,7 +28,8 @@ struct SourceSurvey {
   uint64_t bytes = 0;
   uint64_t expired = 0;
   kv::KeySum persistent;  // what the target must come to
-  std::string hash_key;   // a key that holds a hash; empty: none does
+  kv::Options options;    // of the put that needs the highest feature level
+  std::string example;    // its key; empty: no put needs a level
 };
 
 class RestoreSource {

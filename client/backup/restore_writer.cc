@@ -17,9 +17,9 @@ constexpr size_t kStepsOverOldValues =
 }  // namespace
 
 absl::Status RestoreWriter::Put(const RestoredKey& key) {
-  kv::Step step{kv::Action::kPut, std::string(key.key), std::string(key.value)};
+  kv::Step step{kv::Action::kPut, std::string(key.key), std::string(key.value),
+                kv::PutOptions(key)};
   step.options.Set(kv::Option::kBlind);
-  if (key.is_hash()) step.options.Set(kv::Option::kHash);
   return Add(key.slot, std::move(step), key.expiry);
 }
 

@@ -4,6 +4,8 @@
 #include <optional>
 #include <utility>
 
+#include "client/api/requests.h"
+
 namespace kv739::command::transfer {
 namespace {
 
@@ -99,19 +101,13 @@ void BulkWriter::Send(Write* write) {
     own->writer->Complete(own, code);
   };
   const Record& record = write->record;
-  kv739_request request = {};
-  request.struct_size = sizeof request;
-  request.action = KV739_ACTION_PUT;
+  kv::Request put{
+      {kv::Action::kPut, record.key, record.value, kv::PutOptions(record)}};
   // Version 0 means that the key is absent.
-  request.options =
-      options_.if_absent ? KV739_OPTION_IF_VERSION : KV739_OPTION_BLIND;
-  if (record.ttl_ms > 0) request.options |= KV739_OPTION_TTL;
-  if (record.hash) request.options |= KV739_OPTION_HASH;
-  request.key = {record.key.data(), record.key.size()};
-  request.value = {record.value.data(), record.value.size()};
-  request.ttl_ms = static_cast<int64_t>(record.ttl_ms);
-  const int code = kv739_client_execute_async(client_, &request,
-                                              options_.timeout_ms, done, write);
+  put.options.Set(options_.if_absent ? kv::Option::kIfVersion
+                                     : kv::Option::kBlind);
+  const int code =
+      client::Submit(client_, std::move(put), options_.timeout_ms, done, write);
   if (code != KV739_OK) Complete(write, code);
 }
 

@@ -3,6 +3,7 @@
 #include "absl/strings/escaping.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "kv/request/options.h"
 #include "kv/text/text.h"
 
 namespace kv739::command::transfer {
@@ -60,8 +61,12 @@ void AppendJsonBytes(absl::string_view bytes, std::string* out) {
 
 void EndJsonLine(const kv::ItemView& item, std::string* out) {
   absl::StrAppend(out, R"(,"version":")", item.version, "\"");
-  if (item.ttl_ms > 0) absl::StrAppend(out, R"(,"ttl_ms":)", item.ttl_ms);
-  if (item.is_hash()) out->append(R"(,"hash":true)");
+  kv::ForEachAttribute(item, [out](kv::Option option, uint64_t number) {
+    const kv::OptionRow row = kv::Describe(option);
+    const bool is_flag = row.type == kv::OptionRow::Type::kFlag;
+    absl::StrAppend(out, ",\"", row.name,
+                    "\":", is_flag ? "true" : absl::AlphaNum(number).Piece());
+  });
   out->append("}\n");
 }
 
@@ -73,6 +78,8 @@ absl::string_view Encoder::Header() const {
 absl::Status Encoder::Append(absl::string_view key, const kv::ItemView& item,
                              std::string* out) const {
   const absl::string_view value = item.value;
+  kv::Options lost = kv::PutOptions(item);  // in CSV
+  lost.Clear(kv::Option::kTtl);             // callers only warn of that
   if (format == Format::kJsonLines) {
     const auto append = base64 ? AppendJsonBase64 : AppendJsonBytes;
     out->append(R"({"key":)");
@@ -80,10 +87,10 @@ absl::Status Encoder::Append(absl::string_view key, const kv::ItemView& item,
     out->append(R"(,"value":)");
     append(value, out);
     EndJsonLine(item, out);
-  } else if (item.is_hash()) {
-    return absl::InvalidArgumentError(absl::StrCat(
-        "key ", Excerpt(key),
-        " holds a hash, which CSV cannot express; use --format jsonl"));
+  } else if (lost.mask() != 0) {
+    return absl::InvalidArgumentError(
+        absl::StrCat("key ", Excerpt(key), " holds ", lost.newest().phrase,
+                     ", which CSV cannot express; use --format jsonl"));
   } else if (base64) {
     absl::StrAppend(out, "\"", absl::Base64Escape(key), "\",\"",
                     absl::Base64Escape(value), "\"\r\n");

@@ -20,7 +20,7 @@ struct Encoder {
   absl::string_view Header() const;
   // INVALID_ARGUMENT, with `out` unchanged, if CSV without base64 cannot hold
   // the bytes. CSV omits `ttl_ms`, which is 0 if the key does not expire. It
-  // never holds a hash.
+  // rejects an item with any other attribute.
   absl::Status Append(absl::string_view key, const kv::ItemView& item,
                       std::string* out) const;
 };

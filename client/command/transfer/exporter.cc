@@ -14,6 +14,7 @@
 #include "kv/base/types.h"
 #include "kv/text/text.h"
 #include "kv739/v1/kv.pb.h"
+#include "proto/item_codec.h"
 
 namespace kv739::command {
 namespace {
@@ -178,12 +179,8 @@ void Exporter::ScanServer(Context& connection, ClusterClient* client,
                   absl::StrCat(address, ": ", status.message())};
       return;
     }
-    for (const v1::ScanResponse::Entry& entry : page.entries()) {
-      if (!Add(entry.key(),
-               {entry.value(), entry.version(), entry.ttl_ms(), entry.expiry(),
-                entry.hash() ? kv::ValueType::kHash : kv::ValueType::kBytes})) {
-        return;
-      }
+    for (v1::ScanResponse::Entry& entry : *page.mutable_entries()) {
+      if (!Add(entry.key(), DecodeItem(&entry).View())) return;
     }
     if (!WritePage(page.next_slot()) || !page.more()) return;
     request.set_slot(page.next_slot());

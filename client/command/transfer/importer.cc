@@ -24,6 +24,7 @@
 #include "client/command/transfer/redis/redis_source.h"
 #include "client/command/transfer/transfer.h"
 #include "kv/base/types.h"
+#include "kv/request/options.h"
 #include "kv/request/redis_key_names.h"
 #include "kv/text/text.h"
 
@@ -35,8 +36,7 @@ struct InputCounts {
   uint64_t valid = 0;
   uint64_t filtered = 0;  // without the prefix
   uint64_t bad = 0;
-  uint64_t expiring = 0;  // of the valid ones
-  uint64_t hashes = 0;    // likewise
+  kv::Options options;  // of the put that needs the highest feature level
   transfer::Omissions omitted;
 
   bool operator==(const InputCounts&) const = default;
@@ -124,25 +124,6 @@ absl::StatusOr<transfer::redis::Endpoint> RedisOf(
   return redis;
 }
 
-// Fails only if a server is known to be too old. Otherwise the cluster is about
-// to reach the level, or the writes report what is wrong.
-absl::Status CheckLevelOfInput(const ClusterAnswers& answers, uint32_t level) {
-  std::vector<std::string> old;
-  for (const ServerAnswer& server : answers.servers) {
-    if (server.status.ok() && server.response.feature_level() < level) {
-      old.push_back(server.address);
-    }
-  }
-  if (old.empty() || (answers.map && answers.map->feature_level() >= level)) {
-    return absl::OkStatus();
-  }
-  return absl::FailedPreconditionError(absl::StrCat(
-      "the input has ",
-      level == kv::kValueTypeLevel ? "hashes, which need"
-                                   : "keys with a time to live, which needs",
-      " feature level ", level, ": upgrade ", absl::StrJoin(old, ", ")));
-}
-
 ExitCode ExitOfInput(const absl::Status& status) {
   if (absl::IsInvalidArgument(status)) return kUsage;
   return absl::IsUnavailable(status) ? kUnreachable : kNo;
@@ -163,7 +144,7 @@ class Importer {
   absl::Status OpenFile();
   absl::Status OpenCluster();
   absl::Status CheckAndWrite();
-  absl::Status CheckLevel(bool expiring, bool hashes);
+  absl::Status CheckLevel();
   // Reads the input up to its end or to the first failure. Without a writer
   // it only checks.
   absl::Status Pass(transfer::BulkWriter* writer);
@@ -328,13 +309,25 @@ absl::Status Importer::Open() {
                               : FileError("create", arguments_.skip_bad);
 }
 
-absl::Status Importer::CheckLevel(bool expiring, bool hashes) {
-  const uint32_t level = hashes     ? kv::kValueTypeLevel
-                         : expiring ? kv::kDataModelLevel
-                                    : 0;
+// Fails only if a server is known to be too old. Otherwise the cluster is about
+// to reach the level, or the writes report what is wrong.
+absl::Status Importer::CheckLevel() {
+  const uint32_t level = read_.options.level();
   if (level <= checked_level_) return absl::OkStatus();
   checked_level_ = level;
-  return CheckLevelOfInput(cluster_, level);
+  std::vector<std::string> old;
+  for (const ServerAnswer& server : cluster_.servers) {
+    if (server.status.ok() && server.response.feature_level() < level) {
+      old.push_back(server.address);
+    }
+  }
+  if (old.empty() || (cluster_.map && cluster_.map->feature_level() >= level)) {
+    return absl::OkStatus();
+  }
+  return absl::FailedPreconditionError(
+      absl::StrCat("the input has keys with ", read_.options.newest().phrase,
+                   ", which need feature level ", level, ": upgrade ",
+                   absl::StrJoin(old, ", ")));
 }
 
 absl::Status Importer::CheckAndWrite() {
@@ -342,7 +335,7 @@ absl::Status Importer::CheckAndWrite() {
   const std::streampos start = redis_ ? std::streampos(0) : in_->tellg();
   if (start == std::streampos(-1)) return Pass(&*writer_);
   absl::Status status = Pass(nullptr);
-  if (status.ok()) status = CheckLevel(read_.expiring > 0, read_.hashes > 0);
+  if (status.ok()) status = CheckLevel();
   if (!status.ok()) return status;
   checked_ = std::exchange(read_, {});
   if (!redis_) {
@@ -378,8 +371,7 @@ absl::Status Importer::Pass(transfer::BulkWriter* writer) {
     const absl::StatusOr<bool> valid = Classify(&record, source->text());
     if (!valid.ok()) return valid.status();
     if (*valid && writer != nullptr) {
-      absl::Status status = CheckLevel(record.ttl_ms > 0, record.hash);
-      if (!status.ok()) return status;
+      if (absl::Status status = CheckLevel(); !status.ok()) return status;
       record.key.insert(0, kv739::redis::PrefixOf(database_));
       // The writer reports its own failure.
       if (!writer->Add(std::exchange(record, {}))) return absl::OkStatus();
@@ -434,8 +426,8 @@ absl::StatusOr<bool> Importer::Classify(transfer::Record* record,
     return false;
   }
   ++read_.valid;
-  if (record->ttl_ms > 0) ++read_.expiring;
-  if (record->hash) ++read_.hashes;
+  const kv::Options options = kv::PutOptions(*record);
+  if (options.level() > read_.options.level()) read_.options = options;
   return true;
 }
 

@@ -34,7 +34,7 @@ class ObjectHandler final : public nlohmann::json::json_sax_t {
   }
   bool boolean(bool value) override {
     if (field_ != kHash) return Unexpected();
-    record_->hash = value;
+    if (value) record_->type = kv::ValueType::kHash;
     return true;
   }
   bool number_integer(number_integer_t /*value*/) override { return Number(); }
@@ -99,7 +99,7 @@ class ObjectHandler final : public nlohmann::json::json_sax_t {
     if (depth_ == 2 && !decoded_) return Unexpected();
     if (--depth_ > 0) return true;
     if (seen_[kKey] && seen_[kValue]) {
-      return !record_->hash || kv::IsEncodedHash(record_->value) ||
+      return !record_->is_hash() || kv::IsEncodedHash(record_->value) ||
              Reject("'hash' is true, but the value is not an encoded hash");
     }
     return Reject(absl::StrCat(

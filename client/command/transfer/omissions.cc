@@ -36,7 +36,8 @@ void Omissions::Add(const Record& record) {
       ++vanished;
       break;
     case Omission::kOtherType: {
-      const std::string type = Escape(record.type.substr(0, kMaxTypeBytes));
+      const std::string type =
+          Escape(record.other_type.substr(0, kMaxTypeBytes));
       const bool fits =
           other_types.size() < kMaxTypes || other_types.contains(type);
       CountKey(record.key, &other_types[fits ? type : "other"]);

@@ -7,6 +7,7 @@
 #include <string>
 
 #include "absl/strings/string_view.h"
+#include "kv/base/item.h"
 
 namespace kv739::command::transfer {
 
@@ -16,16 +17,14 @@ enum class Format { kJsonLines, kCsv, kEtcd, kConsul };
 // Why a key of another store is left out, although it is not an error.
 enum class Omission { kNone, kLease, kOtherType, kVanished };
 
-// A line of JSON, a row of CSV, or a key of another store.
-struct Record {
+// A line of JSON, a row of CSV, or a key of another store. It has no version
+// and no `expiry`.
+struct Record : kv::Item {
   uint64_t line = 0;  // where it begins, from 1; 0 for other stores
   std::string key;
-  std::string value;
-  uint64_t ttl_ms = 0;  // 0: the key does not expire
-  bool hash = false;    // the value is as kv::EncodeHash() makes it
   std::string problem;  // why it cannot be imported
   Omission omission = Omission::kNone;
-  std::string type;  // with kOtherType
+  std::string other_type;  // with kOtherType
 
   bool bad() const { return !problem.empty(); }
   // For messages: "line 3", or "key 'a'" if the input has no lines.

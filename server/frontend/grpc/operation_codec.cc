@@ -11,6 +11,7 @@
 #include "kv/base/invariant.h"
 #include "kv/request/range.h"
 #include "kv/request/transaction.h"
+#include "proto/item_codec.h"
 #include "server/request/range_bounds.h"
 
 namespace kv739::server {
@@ -162,15 +163,6 @@ absl::Status DecodeBounds(const Message& in, kv::ScanRequest* out) {
   if (!range.ok()) return range.status();
   *out = *std::move(range);
   return absl::OkStatus();
-}
-
-template <typename Message>
-void EncodeItem(kv::Item* in, Message* out) {
-  out->set_value(std::move(in->value));
-  out->set_version(in->version);
-  out->set_ttl_ms(in->ttl_ms);
-  out->set_expiry(in->expiry);
-  out->set_hash(in->is_hash());
 }
 
 template <typename Response>

@@ -141,7 +141,7 @@ TEST(Records, OnlyJsonLinesHoldAHash) {
   std::istringstream in(text);
   Record record;
   ASSERT_TRUE(RecordReader(&in, {}).Next(&record));
-  EXPECT_TRUE(record.hash && !record.bad() && record.value == hash);
+  EXPECT_TRUE(record.is_hash() && !record.bad() && record.value == hash);
   ExpectProblem(R"({"hash":true,"key":"k","value":"v"})",
                 "not an encoded hash");
   ExpectProblem(R"({"key":"k","value":"v","hash":1})", "true or false");

@@ -58,7 +58,8 @@ absl::StatusOr<bool> ServerScan::Next(Record* record) {
   if (entry.wanted) {
     absl::Status status;
     if (options_.values) {
-      status = entry.record.hash ? ReceiveHash(&entry) : ReceiveValue(&entry);
+      status =
+          entry.record.is_hash() ? ReceiveHash(&entry) : ReceiveValue(&entry);
     }
     if (status.ok()) status = ReceiveTimeToLive(&entry);
     if (!status.ok()) return status;
@@ -91,10 +92,10 @@ absl::Status ServerScan::ReadPage() {
         if (TextOf(type) == "none") {
           entry->Omit(Omission::kVanished);
         } else if (TextOf(type) == "hash") {
-          entry->record.hash = true;
+          entry->record.type = kv::ValueType::kHash;
         } else if (TextOf(type) != "string") {
           entry->Omit(Omission::kOtherType);
-          entry->record.type = std::string(TextOf(type).substr(0, 100));
+          entry->record.other_type = std::string(TextOf(type).substr(0, 100));
         }
         return type.type == REDIS_REPLY_STATUS;
       });
@@ -104,7 +105,7 @@ absl::Status ServerScan::ReadPage() {
       entry->Omit(Omission::kVanished);
       return true;
     }
-    if (!entry->record.hash) {
+    if (!entry->record.is_hash()) {
       entry->CheckSize(static_cast<size_t>(size.integer));
     } else if (size.integer > kMaxHashFields) {
       entry->record.problem = absl::StrCat(
@@ -123,7 +124,7 @@ absl::Status ServerScan::MeasureHashes() {
   std::vector<Entry*> hashes;
   size_t fields = 0;
   for (Entry& entry : page_) {
-    if (!entry.wanted || !entry.record.hash) continue;
+    if (!entry.wanted || !entry.record.is_hash()) continue;
     hashes.push_back(&entry);
     fields += entry.fields;
     if (fields < kFieldsMeasuredTogether) continue;
@@ -205,7 +206,7 @@ absl::Status ServerScan::AskAll(
     const char* command, const char* for_hash,
     absl::FunctionRef<bool(const redisReply&, Entry*)> take) {
   const auto name = [&](const Entry& entry) {
-    return entry.record.hash ? for_hash : command;
+    return entry.record.is_hash() ? for_hash : command;
   };
   for (const Entry& entry : page_) {
     if (entry.wanted) connection_.Queue({name(entry), entry.record.key});
@@ -230,7 +231,7 @@ void ServerScan::RequestValues() {
     if (!entry.wanted) continue;
     if (options_.values) {
       connection_.Queue(
-          {entry.record.hash ? "HGETALL" : "GET", entry.record.key});
+          {entry.record.is_hash() ? "HGETALL" : "GET", entry.record.key});
     }
     connection_.Queue({"PTTL", entry.record.key});
     bytes += entry.size;
