@@ -265,8 +265,6 @@ class Cases:
 
 
 class Python(Cases, unittest.TestCase):
-    omits = {"watch": "is_hash"}
-
     def setUp(self):
         super().setUp()
         self.client = store
@@ -277,7 +275,7 @@ class Python(Cases, unittest.TestCase):
     @staticmethod
     def item(answer):
         return Item(answer.value, answer.version, round((answer.ttl or 0) * 1000), answer.expiry,
-                    getattr(answer, "is_hash", False))
+                    answer.is_hash)
 
     def entries(self, entries):
         return [(key.decode(), self.item(answer)) for key, answer in entries]

@@ -43,8 +43,8 @@ from ._library import quick as _quick
 from ._ranges import RangePage
 from ._requests import Operation
 from ._transaction import Compare, TransactionResult
-from ._values import Answer, Outcomes, Stats
-from ._watch import AsyncWatch, Event, EventType, Watch
+from ._values import Answer, Event, EventType, Outcomes, Stats
+from ._watch import AsyncWatch, Watch
 
 # protoc generates the gRPC code as kv739.v1, in another directory of sys.path.
 __path__ = _extend_path(__path__, __name__)

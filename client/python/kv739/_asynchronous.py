@@ -38,7 +38,7 @@ from . import _library as lib
 from ._async_lease import AsyncLease, AsyncLock
 from ._errors import Closed, Error
 from ._library import FileName, Page, milliseconds, quick
-from ._ranges import AsyncRanges
+from ._ranges import AsyncRanges, page_of
 from ._requests import AsyncCalls, Convert, Operation, T, answers_of, request_of, requests_of
 from ._thread_state import ThreadState
 from ._transaction import Compare, Transaction, TransactionResult
@@ -348,7 +348,7 @@ def _page(answers: bool, code: int, result: int) -> Tuple[Page, lib.Cursor]:
     lib.check(code)
     cursor = lib.Cursor()
     quick.kv739_scan_result_cursor(result, byref(cursor))
-    return lib.page_of(result, answers), cursor
+    return page_of(result, answers), cursor
 
 
 def _end(number: int, *arguments: Any) -> None:

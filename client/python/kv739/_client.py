@@ -11,7 +11,7 @@ from ._errors import Closed, Error, InvalidArgument
 from ._interruptible import STEP_MS, interruptible
 from ._lease import Lease, Lock
 from ._library import FileName, Page, milliseconds, waiting
-from ._ranges import BlockingRanges
+from ._ranges import BlockingRanges, page_of
 from ._requests import BlockingCalls, Convert, Operation, T, answers_of, request_of, requests_of
 from ._transaction import Compare, Transaction, TransactionResult
 from ._update import Changes, Key, Update, Values
@@ -318,7 +318,7 @@ class Client(BlockingCalls, BlockingRanges):
             )  # fmt: skip
             if code < 0:
                 raise self._failure(code)
-            return lib.page_of(result, answers)
+            return page_of(result, answers)
         finally:
             lib.quick.kv739_scan_result_free(result)
 

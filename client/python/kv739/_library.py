@@ -7,12 +7,12 @@ than a thread switch and go through `quick`, which keeps it.
 import ctypes
 import math
 import os
-from ctypes import POINTER, byref, c_char_p, c_int, c_int64, c_size_t, c_uint64, c_void_p
+from ctypes import POINTER, byref, c_char_p, c_int, c_size_t, c_uint64, c_void_p
 from pathlib import Path
 from typing import Any, List, NamedTuple, Optional, Tuple, Union
 
 from ._errors import CLASSES, Error, NamespaceFull
-from ._values import Answer, Outcomes, Stats, to_bytes
+from ._values import Outcomes, Stats, to_bytes
 
 KEYS_ONLY = 1
 STALE = 2
@@ -103,10 +103,11 @@ BatchCallback = ctypes.CFUNCTYPE(
 )
 
 
-def declare(library: ctypes.CDLL, name: str, result: Any, *arguments: Any) -> None:
+def declare(library: ctypes.CDLL, name: str, result: Any, *arguments: Any) -> Any:
     function = getattr(library, "kv739_" + name)
     function.restype = result
     function.argtypes = arguments
+    return function
 
 
 declare(waiting, "open", c_int, c_char_p, POINTER(Options), c_void_p)
@@ -136,18 +137,11 @@ declare(quick, "result_free", None, c_void_p)
 declare(quick, "result_found", c_int, c_void_p)
 declare(quick, "result_value", c_void_p, c_void_p, POINTER(c_size_t))
 declare(quick, "result_version", c_uint64, c_void_p)
-declare(quick, "result_ttl_ms", c_int64, c_void_p)
-declare(quick, "result_expiry", c_uint64, c_void_p)
-declare(quick, "result_is_hash", c_int, c_void_p)
 declare(quick, "scan_result_free", None, c_void_p)
 declare(quick, "scan_result_count", c_size_t, c_void_p)
 declare(quick, "scan_result_more", c_int, c_void_p)
 declare(quick, "scan_result_key", c_void_p, c_void_p, c_size_t, POINTER(c_size_t))
 declare(quick, "scan_result_value", c_void_p, c_void_p, c_size_t, POINTER(c_size_t))
-declare(quick, "scan_result_version", c_uint64, c_void_p, c_size_t)
-declare(quick, "scan_result_ttl_ms", c_int64, c_void_p, c_size_t)
-declare(quick, "scan_result_expiry", c_uint64, c_void_p, c_size_t)
-declare(quick, "scan_result_is_hash", c_int, c_void_p, c_size_t)
 declare(quick, "scan_result_cursor", None, c_void_p, POINTER(Cursor))
 
 quick.kv739_allow_open_after_fork()
@@ -263,27 +257,6 @@ def value_of(result: Any) -> bytes:
     length = c_size_t()
     value = quick.kv739_result_value(result, byref(length))
     return ctypes.string_at(value, length.value)
-
-
-def page_of(page: Any, answers: bool) -> Page:
-    length = c_size_t()
-    out = byref(length)
-    entries = []
-    for i in range(quick.kv739_scan_result_count(page)):
-        key = ctypes.string_at(quick.kv739_scan_result_key(page, i, out), length.value)
-        value = ctypes.string_at(quick.kv739_scan_result_value(page, i, out), length.value)
-        entries.append((key, _answer_at(page, i, value) if answers else value))
-    return Page(entries, quick.kv739_scan_result_more(page) != 0)
-
-
-def _answer_at(page: Any, index: int, value: bytes) -> Answer:
-    answer = Answer(True, value, quick.kv739_scan_result_version(page, index))
-    expiry = quick.kv739_scan_result_expiry(page, index)
-    if expiry:
-        answer.ttl, answer.expiry = quick.kv739_scan_result_ttl_ms(page, index) / 1000, expiry
-    if quick.kv739_scan_result_is_hash(page, index):
-        answer.is_hash = True
-    return answer
 
 
 def stats_of(handle: Optional[Handle]) -> Stats:

@@ -1,4 +1,4 @@
-"""Ranges in key order, for the blocking client and the asyncio client."""
+"""Pages of keys, and ranges in key order, for the blocking client and the asyncio client."""
 
 import ctypes
 from ctypes import POINTER, byref, c_char_p, c_int, c_size_t, c_uint64, c_void_p
@@ -9,6 +9,7 @@ from ._arguments import unsigned
 from ._errors import InvalidArgument
 from ._interruptible import interruptible
 from ._library import declare, milliseconds, quick, waiting
+from ._requests import answer_reader
 from ._values import Answer, Bytes, to_bytes
 
 Seconds = Optional[float]
@@ -19,6 +20,7 @@ _range = [c_void_p, *_bounds, c_size_t, c_int, c_int]
 declare(quick, "prefix_end", c_size_t, c_char_p, c_size_t, c_void_p)
 declare(waiting, "client_range", c_int, *_range, POINTER(c_void_p))
 declare(quick, "client_range_async", c_int, *_range, lib.Callback, c_void_p)
+_entry_answer = answer_reader("scan_result_", c_void_p, c_size_t)
 declare(quick, "scan_result_next_key", c_void_p, c_void_p, POINTER(c_size_t))
 declare(quick, "scan_result_slow", c_int, c_void_p)
 declare(quick, "scan_result_advice", c_char_p, c_void_p)
@@ -61,9 +63,20 @@ def _page_arguments(
     return limit or 0, flags | (lib.STALE if stale else 0), milliseconds(timeout)
 
 
+def page_of(page: Any, answers: bool) -> lib.Page:
+    length = c_size_t()
+    out = byref(length)
+    entries = []
+    for i in range(quick.kv739_scan_result_count(page)):
+        key = ctypes.string_at(quick.kv739_scan_result_key(page, i, out), length.value)
+        value = ctypes.string_at(quick.kv739_scan_result_value(page, i, out), length.value)
+        entries.append((key, _entry_answer(True, value, page, i) if answers else value))
+    return lib.Page(entries, quick.kv739_scan_result_more(page) != 0)
+
+
 def _page_of(code: int, result: Any) -> RangePage:
     lib.check(code)
-    entries, more = lib.page_of(result, answers=True)
+    entries, more = page_of(result, answers=True)
     length = c_size_t()
     next_key = quick.kv739_scan_result_next_key(result, byref(length))
     return RangePage(

@@ -361,6 +361,28 @@ def requests_of(operations: Sequence[Operation]) -> "ctypes.Array[Request]":
     return (Request * len(operations))(*map(request_of, operations))
 
 
+def answer_reader(prefix: str, *argument_types: Any) -> Callable[..., Answer]:
+    """Returns read(done, value, *arguments), which takes the rest of an Answer from the C
+    calls with this prefix. It sets only the attributes that the item has."""
+    version_of = declare(quick, prefix + "version", c_uint64, *argument_types)
+    ttl_ms_of = declare(quick, prefix + "ttl_ms", c_int64, *argument_types)
+    expiry_of = declare(quick, prefix + "expiry", c_uint64, *argument_types)
+    is_hash = declare(quick, prefix + "is_hash", c_int, *argument_types)
+
+    def read(done: bool, value: Optional[bytes], *arguments: Any) -> Answer:
+        answer = Answer(done, value, version_of(*arguments))
+        if expiry := expiry_of(*arguments):
+            answer.ttl, answer.expiry = ttl_ms_of(*arguments) / 1000, expiry
+        if is_hash(*arguments):
+            answer.is_hash = True
+        return answer
+
+    return read
+
+
+_read_answer = answer_reader("result_", c_void_p)
+
+
 def _value(operation: Operation, code: int, result: Any) -> Optional[bytes]:
     return lib.value_of(result) if code == 0 else None
 
@@ -374,13 +396,9 @@ def _answer(operation: Operation, code: int, result: Any) -> Answer:
     touches = TOUCH <= kind <= PERSIST_IF
     has_value = kind == INCR or (not touches and quick.kv739_result_found(result))
     value = lib.value_of(result) if has_value else None
-    answer = Answer(code == 0 or kind in _WRITE_ALWAYS, value, quick.kv739_result_version(result))
-    expiry = kind in _READS and quick.kv739_result_expiry(result)
-    if expiry:
-        answer.ttl, answer.expiry = quick.kv739_result_ttl_ms(result) / 1000, expiry
-    if kind in _READS and quick.kv739_result_is_hash(result):
-        answer.is_hash = True
-    return answer
+    if kind in _READS:
+        return _read_answer(code == 0, value, result)
+    return Answer(code == 0 or kind in _WRITE_ALWAYS, value, quick.kv739_result_version(result))
 
 
 def answer_of_step(operation: Operation, result: Any) -> Answer:

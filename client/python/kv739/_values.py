@@ -1,5 +1,7 @@
 """Argument and result types."""
 
+import enum
+from dataclasses import dataclass
 from datetime import timedelta
 from typing import NamedTuple, Optional, Union
 
@@ -43,6 +45,32 @@ class Answer(_AnswerFields):
 
     def __bool__(self) -> bool:
         return self.done
+
+
+class EventType(str, enum.Enum):
+    PUT = "put"  # any write of a value
+    DELETE = "delete"
+    EXPIRED = "expired"
+    TOUCHED = "touched"  # only the time to live changed
+    SYNCED = "synced"  # the listing is complete
+    RESET = "reset"  # events were lost: forget all keys; a new listing follows
+
+    def __str__(self) -> str:
+        return str(self.value)
+
+
+@dataclass(frozen=True)
+class Event:
+    """One change of a key, or a mark of a listing."""
+
+    type: EventType
+    key: bytes  # empty for SYNCED and RESET
+    value: Optional[bytes]  # None except for PUT and TOUCHED
+    version: int
+    ttl: Optional[float] = None  # as in Answer, at the time of the event
+    expiry: int = 0
+    listed: bool = False  # True for a PUT that is part of a listing
+    is_hash: bool = False
 
 
 class Outcomes(NamedTuple):

@@ -2,10 +2,8 @@
 
 import asyncio
 import ctypes
-import enum
 import threading
-from ctypes import POINTER, byref, c_char_p, c_int, c_int64, c_size_t, c_uint64, c_void_p
-from dataclasses import dataclass
+from ctypes import POINTER, byref, c_char_p, c_int, c_size_t, c_void_p
 from typing import Any, Awaitable, Generator, Optional
 
 from . import _library as lib
@@ -13,7 +11,8 @@ from ._arguments import wait_seconds
 from ._errors import Closed, InvalidArgument
 from ._interruptible import STEP_MS, steps
 from ._library import declare, milliseconds, quick, waiting
-from ._values import Bytes, Duration, to_bytes
+from ._requests import answer_reader
+from ._values import Bytes, Duration, Event, EventType, to_bytes
 from ._wakeup import BaseAsyncClient, Done, ReadyCallback, Wakeup, on_ready
 
 _KEY, _LIST, _RELIST, _NOWAIT = 1, 2, 4, 8  # KV739_WATCH_*
@@ -34,37 +33,9 @@ declare(quick, "event_type", c_int, c_void_p)
 declare(quick, "event_listed", c_int, c_void_p)
 declare(quick, "event_key", c_void_p, c_void_p, POINTER(c_size_t))
 declare(quick, "event_value", c_void_p, c_void_p, POINTER(c_size_t))
-declare(quick, "event_version", c_uint64, c_void_p)
-declare(quick, "event_ttl_ms", c_int64, c_void_p)
-declare(quick, "event_expiry", c_uint64, c_void_p)
-
-
-class EventType(str, enum.Enum):
-    PUT = "put"  # any write of a value
-    DELETE = "delete"
-    EXPIRED = "expired"
-    TOUCHED = "touched"  # only the time to live changed
-    SYNCED = "synced"  # the listing is complete
-    RESET = "reset"  # events were lost: forget all keys; a new listing follows
-
-    def __str__(self) -> str:
-        return str(self.value)
-
+_event_answer = answer_reader("event_", c_void_p)
 
 _TYPES = dict(enumerate(EventType, 1))  # by KV739_EVENT_*
-
-
-@dataclass(frozen=True)
-class Event:
-    """One change of a key, or a mark of a listing."""
-
-    type: EventType
-    key: bytes  # empty for SYNCED and RESET
-    value: Optional[bytes]  # None except for PUT and TOUCHED
-    version: int
-    ttl: Optional[float]  # as in Answer, at the time of the event
-    expiry: int
-    listed: bool  # True for a PUT that is part of a listing
 
 
 class _WatchHandle(c_void_p):
@@ -84,16 +55,10 @@ class _EventHandle(c_void_p):
     def event(self) -> Event:
         kind = _TYPES[quick.kv739_event_type(self)]
         has_value = kind in (EventType.PUT, EventType.TOUCHED)
-        expiry = quick.kv739_event_expiry(self)
-        return Event(
-            kind,
-            self._bytes(quick.kv739_event_key),
-            self._bytes(quick.kv739_event_value) if has_value else None,
-            quick.kv739_event_version(self),
-            quick.kv739_event_ttl_ms(self) / 1000 if expiry else None,
-            expiry,
-            quick.kv739_event_listed(self) != 0,
-        )
+        value = self._bytes(quick.kv739_event_value) if has_value else None
+        item = _event_answer(True, value, self)
+        key, listed = self._bytes(quick.kv739_event_key), quick.kv739_event_listed(self) != 0
+        return Event(kind, key, value, item.version, listed=listed, **vars(item))
 
     def _bytes(self, function: Any) -> bytes:
         length = c_size_t()
