@@ -147,6 +147,14 @@ void SimClient::Begin() {
 
 void SimClient::TakeOver(SimClient* earlier) {
   if (earlier->engine_ == nullptr) return;
+  // A client never asks servers that have left: they may be in another cluster
+  // now. If the new one has no others, the process must be restarted.
+  const std::vector<std::string> known = client::MapSources(
+      earlier->engine_->router().map(), earlier->world_->first_map());
+  const auto is_known = [&known](const kv::NodeInfo& node) {
+    return std::ranges::count(known, node.address.ToString()) > 0;
+  };
+  if (std::ranges::none_of(world_->first_map().nodes, is_known)) return;
   engine_ = std::move(earlier->engine_);
   // What it had in flight has timed out since.
   began_ = earlier->Now() + 120'000 * client::kMillisecond;

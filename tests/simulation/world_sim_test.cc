@@ -362,6 +362,13 @@ TEST_F(EndingTest, ADrainThatNoLongerFitsEndsOnALargerDisk) {
   EXPECT_GT(Run(options).moves_taken, 1u);
 }
 
+TEST_F(EndingTest, ANewClusterHasOnlyTheAddressesOfRemovedServers) {
+  Options options;
+  options.seed = 53001514;
+  options.seconds = 60;
+  EXPECT_EQ(Run(options).new_clusters, 1u);
+}
+
 TEST_F(EndingTest, ASlotMovesUnderHeavyWrites) {
   EXPECT_GT(RunOnly(Fault::kHeavyWrites, 1).heavy_moves, 0u);
 }
