@@ -57,7 +57,8 @@ absl::Status AddKeyPrefix(absl::string_view prefix, kv::Request* request) {
     status.Update(PrefixKey(prefix, key));
   });
   // The longer keys count towards the size of a transaction.
-  if (request->IsTransaction()) status.Update(kv::Validate(*request));
+  if (request->IsTransaction() && request->bytes() > kv::kMaxTransactionBytes)
+    status.Update(kv::Validate(*request));
   return status;
 }
 

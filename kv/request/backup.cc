@@ -4,7 +4,6 @@
 
 #include <array>
 #include <functional>
-#include <utility>
 
 #include "absl/algorithm/container.h"
 #include "absl/strings/ascii.h"
@@ -93,10 +92,10 @@ void StateChecksum::Add(absl::string_view key, const ItemView& item) {
   if (expiry == 0) persistent.Add({1, content});
 }
 
-Request BackupRequestFor(raft::GroupId group, BackupRequest request) {
+Request BackupRequestFor(raft::GroupId group, const BackupRequest& request) {
   Request out;
   out.action = Action::kBackup;
-  out.SetBody(std::move(request));
+  out.SetBody(request);
   out.to_group = true;
   out.group = group;
   return out;

@@ -150,7 +150,7 @@ using BackupRequest =
                  ChangeRestore, RestoreToken, ListNamespaces, RestoreNamespace,
                  RestoredFrom>;
 
-Request BackupRequestFor(raft::GroupId group, BackupRequest request);
+Request BackupRequestFor(raft::GroupId group, const BackupRequest& request);
 std::string EncodeBody(const BackupRequest& request);
 // Also validates it.
 std::optional<BackupRequest> DecodeBackupRequest(absl::string_view bytes);

@@ -23,7 +23,7 @@ Request KeyDeletion::Next() const {
     transaction.branches[kThen].push_back({Action::kDelete, queue_[n]});
   }
   // With keys from a malformed page, it is a request that servers reject.
-  return TransactionRequest(std::move(transaction)).value_or(Request());
+  return TransactionRequest(transaction).value_or(Request());
 }
 
 bool KeyDeletion::Add(const Result& result) {

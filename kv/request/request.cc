@@ -1,7 +1,10 @@
 #include "kv/request/request.h"
 
 #include <algorithm>
+#include <mutex>
+#include <type_traits>
 #include <utility>
+#include <variant>
 #include <vector>
 
 #include "absl/strings/ascii.h"
@@ -11,7 +14,6 @@
 #include "kv/request/feed.h"
 #include "kv/request/hash_value.h"
 #include "kv/request/queue.h"
-#include "kv/request/request_keys.h"
 #include "kv/request/transaction.h"
 
 namespace kv739::kv {
@@ -55,20 +57,58 @@ absl::Status ValidateRange(const ScanRequest& range) {
       "in reverse");
 }
 
-template <typename Content>
-std::shared_ptr<const RequestBody> BodyOrNull(std::optional<Content> content,
-                                              absl::string_view bytes) {
-  if (!content) return nullptr;
-  return std::make_shared<BodyWith<Content>>(*std::move(content),
-                                             std::string(bytes));
+struct Body : RequestBody {
+  using Content = std::variant<std::monostate, Transaction, FeedRequest,
+                               BackupRequest, QueuePlace>;
+
+  Action action = Action::kTransaction;
+  std::optional<OptionMask> step_options;  // if known without decoding
+  mutable std::once_flag decoded;
+  mutable Content content;
+
+  template <typename Decoded>
+  void Keep(std::optional<Decoded> valid) const {
+    if (valid) content = *std::move(valid);
+  }
+  void Decode() const {
+    if (action == Action::kWatch) return Keep(DecodeFeedRequest(encoded));
+    if (action == Action::kBackup) return Keep(DecodeBackupRequest(encoded));
+    if (action == Action::kQueue) return Keep(QueuePlace::Decode(encoded));
+    Keep(DecodeTransaction(encoded));
+  }
+};
+
+const Body* BodyOf(const Request& request) {
+  return static_cast<const Body*>(request.body.get());
+}
+
+// Null without a body.
+const Body::Content* ContentOf(const Request& request) {
+  const Body* const body = BodyOf(request);
+  if (body == nullptr) return nullptr;
+  std::call_once(body->decoded, &Body::Decode, body);
+  return &body->content;
+}
+
+OptionMask MaskOfSteps(const Transaction& transaction) {
+  OptionMask mask = 0;
+  ForEachKeyOf(transaction, [&mask](absl::string_view, Role, const Step* step) {
+    if (step != nullptr) mask |= step->options.mask();
+  });
+  return mask;
 }
 
 // Which options any step has, without their numbers.
 Options OptionsOfSteps(const Request& request) {
+  if (request.action != Action::kTransaction || request.body == nullptr) {
+    return request.options;
+  }
   OptionMask mask = 0;
-  ForEachKey(request, [&mask](absl::string_view, Role, const Step* step) {
-    if (step != nullptr) mask |= step->options.mask();
-  });
+  if (const std::optional<OptionMask> known = BodyOf(request)->step_options) {
+    mask = *known;
+  } else if (const auto* transaction = request.As<Transaction>()) {
+    mask = MaskOfSteps(*transaction);
+  }
   Options all;
   for (const Option option : kOptions) {
     if ((mask & MaskOf(option)) != 0) all.Set(option);
@@ -78,18 +118,33 @@ Options OptionsOfSteps(const Request& request) {
 
 }  // namespace
 
+template <typename Content>
+const Content* Request::As() const {
+  // Asking for another type must not decode a transaction.
+  if (IsTransaction() != std::is_same_v<Content, Transaction>) return nullptr;
+  return std::get_if<Content>(ContentOf(*this));
+}
+template const Transaction* Request::As() const;
+template const FeedRequest* Request::As() const;
+template const BackupRequest* Request::As() const;
+template const QueuePlace* Request::As() const;
+
+void Request::SetBody(const Transaction& transaction) {
+  auto made = std::make_shared<Body>();
+  AppendTransaction(transaction, &made->encoded);
+  made->step_options = MaskOfSteps(transaction);
+  body = std::move(made);
+}
+
 void Request::SetPayload(absl::string_view bytes) {
   if (!TakesBody()) {
     value.assign(bytes.data(), bytes.size());
-  } else if (IsTransaction()) {
-    body = BodyOrNull(DecodeTransaction(bytes), bytes);
-  } else if (action == Action::kWatch) {
-    body = BodyOrNull(DecodeFeedRequest(bytes), bytes);
-  } else if (action == Action::kBackup) {
-    body = BodyOrNull(DecodeBackupRequest(bytes), bytes);
-  } else {
-    body = BodyOrNull(QueuePlace::Decode(bytes), bytes);
+    return;
   }
+  auto made = std::make_shared<Body>();
+  made->action = action;
+  made->encoded = std::string(bytes);
+  body = std::move(made);
 }
 
 uint32_t Request::level() const {
@@ -244,7 +299,8 @@ absl::Status Validate(const Request& request, const RequestLimits& limits) {
   }
   const bool is_backup = request.action == Action::kBackup;
   const bool is_queue = request.action == Action::kQueue;
-  if (request.body == nullptr ||
+  const Body::Content* const content = ContentOf(request);
+  if (content == nullptr || std::holds_alternative<std::monostate>(*content) ||
       (is_backup ? !request.to_group : request.wait_ms > kMaxFeedWaitMs) ||
       (is_queue && request.to_group)) {
     return InvalidRequest("malformed ", request.row().name, " request");

@@ -10,7 +10,6 @@
 #include <memory>
 #include <optional>
 #include <string>
-#include <utility>
 #include <vector>
 
 #include "absl/status/status.h"
@@ -74,18 +73,13 @@ struct Step {
   bool operator==(const Step&) const = default;
 };
 
+struct Transaction;
+
 // A Transaction, FeedRequest, BackupRequest or QueuePlace. It never changes, so
-// the copies of a request share it, and frames and the log its encoding.
+// the copies of a request share it, and frames and the log its encoding. It is
+// decoded once, at its first use, because that can take 30 times the memory.
 struct RequestBody {
-  virtual ~RequestBody() = default;
   std::string encoded;
-};
-template <typename Content>
-struct BodyWith final : RequestBody {
-  BodyWith(Content from, std::string bytes) : content(std::move(from)) {
-    encoded = std::move(bytes);
-  }
-  const Content content;
 };
 
 struct Request : Step {
@@ -103,25 +97,21 @@ struct Request : Step {
   Sequence floor = 0;
   // The group of the session, or of kOpenSession. Routing sets it for others.
   raft::GroupId group = raft::kNoGroup;
-  std::shared_ptr<ScanRequest> scan;  // of IsPaged()
-  // Of TakesBody(). Null if it was malformed, which Validate() rejects.
-  std::shared_ptr<const RequestBody> body;
+  std::shared_ptr<ScanRequest> scan;        // of IsPaged()
+  std::shared_ptr<const RequestBody> body;  // of TakesBody()
   // Makes a stale get a session read: only a replica that has reached this
   // version answers, or else the leader.
   std::optional<Version> at_least;
 
-  // Null unless the body has this type.
+  // Null if the body has another type, or is malformed. Any thread.
   template <typename Content>
-  const Content* As() const {
-    const auto* typed = dynamic_cast<const BodyWith<Content>*>(body.get());
-    return typed != nullptr ? &typed->content : nullptr;
-  }
+  const Content* As() const;
+  // `action` must be set first.
   template <typename Content>
-  void SetBody(Content content) {
-    std::string encoded = EncodeBody(content);
-    body = std::make_shared<BodyWith<Content>>(std::move(content),
-                                               std::move(encoded));
+  void SetBody(const Content& content) {
+    SetPayload(EncodeBody(content));
   }
+  void SetBody(const Transaction& transaction);
   // What follows the key in frames and in the log: the value or the body.
   absl::string_view payload() const {
     return body != nullptr ? body->encoded : value;
@@ -179,7 +169,7 @@ struct TransactionResult {
   std::vector<StepResult> results;  // one for each step of the branch that ran
   bool operator==(const TransactionResult&) const = default;
 
-  uint64_t bytes() const;  // no fewer than its encoding has
+  uint64_t bytes() const;  // in memory, which is more than encoded
 };
 
 // Of a get, the item that was read. Of a write, the version that it got, and

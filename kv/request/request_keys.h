@@ -5,7 +5,6 @@
 #define KV739_KV_REQUEST_REQUEST_KEYS_H_
 
 #include <string>
-#include <utility>
 
 #include "absl/strings/string_view.h"
 #include "kv/request/request.h"
@@ -63,7 +62,7 @@ void ChangeEachKey(Request* request, Change change) {
     change(&key, step);
   });
   request->key = changed.first_key();
-  request->SetBody(std::move(changed));
+  request->SetBody(changed);
 }
 
 }  // namespace kv739::kv

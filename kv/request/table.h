@@ -68,7 +68,7 @@ constexpr OptionRow Describe(Option option) {
               .type = kUnsigned,
               .level = kDataModelLevel,
               .phrase = "a time to live",
-              .range = "a number of milliseconds between 1 ms and 10 years",
+              .range = "between 1 ms and 10 years",
               .smallest = 1,
               .largest = kMaxTtl};
     case Option::kPersist:

@@ -229,14 +229,14 @@ absl::Status ValidateTransaction(const Transaction& transaction,
   return status;
 }
 
-absl::StatusOr<Request> TransactionRequest(Transaction transaction) {
+absl::StatusOr<Request> TransactionRequest(const Transaction& transaction) {
   const absl::Status status = ValidateTransaction(transaction);
   if (!status.ok()) return status;
   Request request;
   request.action =
       transaction.Writes() ? Action::kTransaction : Action::kReadTransaction;
   request.key = transaction.first_key();
-  request.SetBody(std::move(transaction));
+  request.SetBody(transaction);
   return request;
 }
 
@@ -282,12 +282,6 @@ std::optional<Transaction> DecodeTransaction(absl::string_view bytes) {
   return transaction;
 }
 
-std::string EncodeBody(const Transaction& transaction) {
-  std::string out;
-  AppendTransaction(transaction, &out);
-  return out;
-}
-
 void AppendBranchOutcome(const BranchOutcome& outcome, std::string* out) {
   out->push_back(outcome.rejection ? 1 : 0);
   if (const auto& rejection = outcome.rejection) {
@@ -323,13 +317,12 @@ std::string EncodeTransactionAnswer(Branch chosen,
 std::string EncodeTransactionAnswer(const TransactionResult& result,
                                     uint32_t client_level) {
   std::string out = {static_cast<char>(result.succeeded ? kThen : kElse), 0};
-  out.reserve(result.bytes());
   AppendStepResults(result.results, client_level, &out);
   return out;
 }
 
 uint64_t TransactionResult::bytes() const {
-  constexpr uint64_t kOverhead = 32;
+  constexpr uint64_t kOverhead = sizeof(StepResult);
   uint64_t bytes = kOverhead;
   for (const StepResult& step : results) bytes += kOverhead + step.value.size();
   return bytes;

@@ -82,14 +82,13 @@ void ForEachKeyOf(MaybeConstTransaction& transaction, Visit visit) {
 absl::Status ValidateTransaction(const Transaction& transaction,
                                  const RequestLimits& limits = {});
 // Validates it. One without writes needs no session.
-absl::StatusOr<Request> TransactionRequest(Transaction transaction);
+absl::StatusOr<Request> TransactionRequest(const Transaction& transaction);
 
 // ---- for servers ----
 
 void AppendTransaction(const Transaction& transaction, std::string* out);
 bool ReadTransaction(Reader* in, Transaction* out);
 std::optional<Transaction> DecodeTransaction(absl::string_view bytes);
-std::string EncodeBody(const Transaction& transaction);
 
 // Why a branch cannot run.
 struct StepRejection {

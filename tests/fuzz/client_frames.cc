@@ -93,9 +93,7 @@ std::string Batch(FrameType type, Input* in, uint64_t count) {
     if (request.IsPaged()) request.scan = std::make_shared<kv::ScanRequest>();
     if (type == FrameType::kRequests) AddRangeOrSession(in, &request);
     request.key = std::string(in->Bytes(20));
-    const absl::string_view bytes = in->Bytes(100);
-    request.SetPayload(bytes);
-    if (request.body == nullptr) request.value = std::string(bytes);
+    request.SetPayload(in->Bytes(100));
     kv::AppendRequest(type, request, attempt, &payload);
   }
   return payload;

@@ -104,7 +104,9 @@ BatchCallback = ctypes.CFUNCTYPE(
 
 
 def declare(library: ctypes.CDLL, name: str, result: Any, *arguments: Any) -> Any:
-    function = getattr(library, "kv739_" + name)
+    function = getattr(library, "kv739_" + name, None)
+    if function is None:
+        raise ImportError(f"lib739kv lacks kv739_{name}: upgrade it to the version of this module")
     function.restype = result
     function.argtypes = arguments
     return function

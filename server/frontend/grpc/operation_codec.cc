@@ -292,8 +292,7 @@ absl::Status DecodeRequest(v1::TxnRequest* in, kv::Request* out) {
   status.Update(DecodeParts("else", in->mutable_else_operations(),
                             &transaction.branches[kv::kElse]));
   if (!status.ok()) return status;
-  absl::StatusOr<kv::Request> request =
-      kv::TransactionRequest(std::move(transaction));
+  absl::StatusOr<kv::Request> request = kv::TransactionRequest(transaction);
   if (!request.ok()) return request.status();
   *out = *std::move(request);
   return DecodeIdIfWrite(in->id(), out);

@@ -115,8 +115,7 @@ void HandleTransaction(Services* s, const RouteRequest& request,
     auto refusal = s->guard.Refuse(request, Access::kWrite);
     if (refusal) return reply(*std::move(refusal));
   }
-  RunTransaction(s->ClientFor(request), *std::move(transaction),
-                 std::move(reply));
+  RunTransaction(s->ClientFor(request), *transaction, std::move(reply));
 }
 
 void HandleFolders(Services* s, const RouteRequest& request,

@@ -9,6 +9,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "kv/request/frames.h"
+#include "kv/request/transaction.h"
 #include "raft/planted.h"
 #include "server/os/local_address.h"
 #include "server/request/operation_intake.h"
@@ -268,6 +269,10 @@ absl::Status ClientConnection::OnOperations(const Frame& frame) {
 // ---- sending ----
 
 void ClientConnection::Deliver(kv::Result reply) {
+  // Encoded, it takes less memory while it waits.
+  if (const auto result = std::exchange(reply.transaction, nullptr)) {
+    reply.value = kv::EncodeTransactionAnswer(*result, client_level_);
+  }
   const std::lock_guard lock(mutex_);
   results_.Answer(&reply);
 }

@@ -149,7 +149,7 @@ void TransactionCoordinator::RunLocally(const RunPointer& run) {
     return ClaimOwnKeys(run, run->whole(), false,
                         &TransactionCoordinator::EnqueueWhole);
   }
-  reader_.Start({.part = run->whole(),
+  reader_.Start({.part = {run->request.body, &run->whole()},
                  .since_nanos = run->since_nanos,
                  .deadline_nanos = run->deadline_nanos,
                  .done = [this, run](kv::Result result, kv::PartRead read) {
@@ -217,7 +217,7 @@ void TransactionCoordinator::Begin(const RunPointer& run) {
 
 void TransactionCoordinator::ReadOwnPart(const RunPointer& run) {
   reader_.Start(
-      {.part = run->calls.front().part,
+      {.part = std::make_shared<kv::Transaction>(run->calls.front().part),
        .since_nanos = run->since_nanos,
        .deadline_nanos = run->deadline_nanos,
        .done = [this, run, id = run->id](kv::Result result, kv::PartRead read) {

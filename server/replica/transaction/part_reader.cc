@@ -47,7 +47,7 @@ void PartReader::Advance() {
       return context_.Yield(context_.task());
     Pointer read = std::move(runnable_.front());
     runnable_.pop_front();
-    keys += read->part.size();
+    keys += read->part->size();
     Try(std::move(read));
   }
 }
@@ -62,7 +62,7 @@ void PartReader::Retry() {
 
 void PartReader::Try(Pointer read) {
   absl::StatusOr<kv::PartRead> outcome =
-      context_.machine().Read(read->part, read->time);
+      context_.machine().Read(*read->part, read->time);
   if (!outcome.ok()) {
     const std::string why(outcome.status().message());
     if (absl::IsDataLoss(outcome.status())) context_.OnDamage(why);
@@ -94,10 +94,10 @@ void PartReader::Try(Pointer read) {
 }
 
 void PartReader::WaitForIntents(Pointer read, bool all_exclusive) {
-  LockQueue::Claim claim{.keys = ClaimedKeys(read->part, all_exclusive),
+  LockQueue::Claim claim{.keys = ClaimedKeys(*read->part, all_exclusive),
                          .since_nanos = read->since_nanos,
                          .deadline_nanos = read->deadline_nanos,
-                         .bytes = read->part.size() * kv::kMaxKeyBytes};
+                         .bytes = read->part->size() * kv::kMaxKeyBytes};
   claim.done = [this, read = std::move(read)](LockQueue::Outcome outcome,
                                               std::string why) mutable {
     // At once: the next transaction may take the keys in the next turn.

@@ -17,7 +17,7 @@ namespace kv739::server {
 class PartReader {
  public:
   struct Read {
-    kv::Transaction part;
+    std::shared_ptr<const kv::Transaction> part;
     kv::ReadTime time;
     uint64_t since_nanos = 0;
     uint64_t deadline_nanos = 0;

@@ -88,7 +88,8 @@ void TransactionParticipant::OnRequest(raft::NodeId from, PartRequest request) {
 
 void TransactionParticipant::Read(const CallPointer& call, PartRequest request,
                                   uint64_t since, uint64_t deadline) {
-  reader_.Start({.part = std::move(request.prepare.part),
+  reader_.Start({.part = std::make_shared<kv::Transaction>(
+                     std::move(request.prepare.part)),
                  .since_nanos = since,
                  .deadline_nanos = deadline,
                  .done = [this, call, id = request.prepare.id](

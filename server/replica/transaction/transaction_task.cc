@@ -200,10 +200,12 @@ class TransactionTask final : public ReplicaTask, public WriteGate {
   // A get, or a page that waits for its first key.
   void ReadOneKey(Operation request) {
     if (!request.read_at) request.read_at = context_.now();
-    PartReader::Read read{.time = {*request.read_at, request.stale},
+    auto get = std::make_shared<kv::Transaction>();
+    get->branches[kv::kThen].push_back({kv::Action::kGet, request.key});
+    PartReader::Read read{.part = std::move(get),
+                          .time = {*request.read_at, request.stale},
                           .since_nanos = context_.SinceOf(request),
                           .deadline_nanos = context_.DeadlineOf(request)};
-    read.part.branches[kv::kThen].push_back({kv::Action::kGet, request.key});
     read.done = [this, request = std::move(request)](
                     kv::Result result, kv::PartRead outcome) mutable {
       if (result.ok() && request.IsPaged())

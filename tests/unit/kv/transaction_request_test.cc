@@ -73,6 +73,19 @@ TEST(ForEachKey, VisitsComparisonsAndBothBranches) {
   EXPECT_EQ(*original.As<Transaction>(), transaction);
 }
 
+TEST(TransactionRequest, CopiesShareOneDecodedTransaction) {
+  Transaction transaction;
+  transaction.branches[kElse] = {{Action::kPut, "a", "1"}};
+  transaction.branches[kElse][0].options.Set(Option::kKeepTtl);
+  const Request made = *TransactionRequest(transaction);
+  Request received{{made.action, made.key}};
+  received.SetPayload(made.payload());
+  EXPECT_EQ(made.level(), kValueTypeLevel);
+  EXPECT_EQ(received.level(), kValueTypeLevel);
+  EXPECT_EQ(Request(received).As<Transaction>(), received.As<Transaction>());
+  EXPECT_EQ(*received.As<Transaction>(), transaction);
+}
+
 TEST(TransactionRequest, NamesWhatIsWrong) {
   using ::testing::HasSubstr;
   Transaction transaction;

@@ -7,9 +7,9 @@
 
 namespace kv739::gateway {
 
-void RunTransaction(const KeyClient& client, kv::Transaction transaction,
+void RunTransaction(const KeyClient& client, const kv::Transaction& transaction,
                     http::Reply reply) {
-  auto request = kv::TransactionRequest(std::move(transaction));
+  auto request = kv::TransactionRequest(transaction);
   if (!request.ok()) return reply(BadRequest(request.status()));
   client.Execute(
       *request,

@@ -9,7 +9,7 @@
 namespace kv739::gateway {
 
 // Answers {"succeeded": ..., "results": [...]}.
-void RunTransaction(const KeyClient& client, kv::Transaction transaction,
+void RunTransaction(const KeyClient& client, const kv::Transaction& transaction,
                     http::Reply reply);
 
 }  // namespace kv739::gateway

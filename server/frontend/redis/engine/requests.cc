@@ -108,8 +108,7 @@ void RunTransaction(Backend* backend, const Identity& identity,
           done(OutcomeOfStep(std::move(result)));
         });
   }
-  absl::StatusOr<kv::Request> request =
-      kv::TransactionRequest(std::move(transaction));
+  absl::StatusOr<kv::Request> request = kv::TransactionRequest(transaction);
   if (!request.ok()) {
     return backend->Post(
         [done = std::move(done), status = request.status()]() mutable {
