@@ -178,10 +178,10 @@ TEST_F(TransferVerbTest, AnOldClusterIsNamedBeforeAKeyWithATimeToLive) {
 {"key":"b","value":"2","ttl_ms":1000})";
   const Ran file = ImportFile(text);
   EXPECT_EQ(file.exit, kNo);
-  EXPECT_THAT(file.err, HasSubstr("needs feature level 5: upgrade "));
+  EXPECT_THAT(file.err, HasSubstr("need feature level 5: upgrade "));
   EXPECT_EQ(cluster_.operations(), 0u);
   EXPECT_THAT(ImportPipe(text).err,
-              HasSubstr("needs feature level 5: upgrade "));
+              HasSubstr("need feature level 5: upgrade "));
   EXPECT_EQ(cluster_.value("a"), "1");
   EXPECT_EQ(cluster_.writes("b"), 0);
 }
