@@ -37,7 +37,7 @@ class Guard {
     kProbe,     // with any host name, and at any address
     kAnybody,   // what is no secret
     kOptional,  // anybody; the handler reads the credentials
-    kKnown,     // whoever has any role
+    kKnown,     // a caller with any role
     kRead,      // of all keys
     // A write of keys. The dispatcher checks the role, as it does for reads of
     // keys, whose routes need kKnown.

@@ -2,7 +2,7 @@
 // member of the group says what the slots hold, so that nobody has to believe
 // the one that the keys came from.
 //
-// A checksum is with whoever counts, or here; so there is no lock. Threads: the
+// A checksum is owned by its job or by this class, without a lock. Threads: the
 // replica's.
 #ifndef KV739_SERVER_REPLICA_MOVE_CHECKSUM_JOBS_H_
 #define KV739_SERVER_REPLICA_MOVE_CHECKSUM_JOBS_H_
