@@ -17,6 +17,8 @@ namespace {
 constexpr uint64_t kPartSilenceNanos = 400'000'000;
 constexpr int kMaxRedirects = 2;
 constexpr size_t kMaxCopies = 8;
+// Beside its encoding: decoded, copied into a part, and queued for its key.
+constexpr size_t kBytesPerStep = 512;
 
 std::pair<uint64_t, uint64_t> WriteOf(const Operation& request) {
   return {request.session, request.sequence};
@@ -69,7 +71,7 @@ void TransactionCoordinator::Start(Operation request, bool after_conflict) {
   if (JoinRun(&request)) return;
   const auto run = std::make_shared<Run>();
   const kv::Transaction& whole = *request.As<kv::Transaction>();
-  run->bytes = request.payload().size();
+  run->bytes = request.payload().size() + whole.size() * kBytesPerStep;
   run->since_nanos = context_.SinceOf(request);
   run->deadline_nanos = context_.DeadlineOf(request);
   run->only_reads = !request.IsWrite();

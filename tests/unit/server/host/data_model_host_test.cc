@@ -184,6 +184,23 @@ TEST_F(DataModelHostTest, ACopyOfAWaitingTransactionJoinsIt) {
   EXPECT_EQ(Get(b).value, "2");
 }
 
+TEST_F(DataModelHostTest, WaitingTransactionsAreBoundedByTheirDecodedSize) {
+  Start();
+  const std::string a = KeyIn(0), b = KeyIn(1);
+  Lose<kv::Finish>();
+  ASSERT_TRUE(
+      Do(Steps({Write(Action::kIncrement, a), Write(Action::kIncrement, b)}))
+          .ok());
+  kv::Request many = Steps({Write(Action::kIncrement, b)});
+  kv::Transaction transaction = *many.As<kv::Transaction>();
+  transaction.comparisons.resize(1000, {.key = b});
+  many.SetBody(transaction);
+  for (int i = 0; i < 150; ++i) Send(many);
+  EXPECT_EQ(Await(Send(many)).code, kv::Code::kOverloaded);
+  EXPECT_GT(StatsOf(1).lock_waiters, 100u);
+  EXPECT_LT(StatsOf(1).lock_waiters, 150u);
+}
+
 TEST_F(DataModelHostTest, OneRejectedStepRejectsAll) {
   Start();
   const std::string a = KeyIn(0), b = KeyIn(1);
