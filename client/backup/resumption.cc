@@ -94,6 +94,28 @@ std::string WhyChainEnds(const Chain& chain, const kv::BackupInfo& info,
   return "";
 }
 
+// Whether a cluster that was in the backup before this one, whose generations
+// are `own`, has saved a point after this one's last. Then this one is a copy.
+bool OriginalHasContinued(const std::vector<ChainInfo>& chains,
+                          const std::set<uint64_t>& own) {
+  uint64_t first = UINT64_MAX;
+  uint64_t last = 0;
+  for (const ChainInfo& chain : chains) {
+    if (chain.points == 0 || !own.contains(chain.generation)) continue;
+    first = std::min(first, chain.first_point->number);
+    last = std::max(last, chain.last_point->number);
+  }
+  std::set<uint64_t> before;
+  std::set<uint64_t> after;
+  for (const ChainInfo& chain : chains) {
+    if (chain.points == 0 || chain.generation == 0) continue;
+    if (chain.first_point->number < first) before.insert(chain.generation);
+    if (chain.last_point->number > last) after.insert(chain.generation);
+  }
+  return absl::c_any_of(after,
+                        [&](uint64_t one) { return before.contains(one); });
+}
+
 }  // namespace
 
 absl::StatusOr<Resumption> PlanResumption(Repository* repository,
@@ -171,9 +193,13 @@ absl::StatusOr<bool> IsUnrelated(Cluster* cluster, Repository* repository,
     saved.insert(chain.generation);
     ids.insert(BackupId(chain.generation, chain.prefix, *catalog));
   }
-  if (saved.empty() || saved.contains(facts.generation) ||
-      absl::c_any_of(cluster->environment().SurveyServers().earlier_generations,
-                     [&saved](uint64_t one) { return saved.contains(one); })) {
+  if (saved.empty() || saved == std::set{facts.generation}) return false;
+  const auto earlier =
+      cluster->environment().SurveyServers().earlier_generations;
+  std::set<uint64_t> own(earlier.begin(), earlier.end());
+  own.insert(facts.generation);
+  if (absl::c_any_of(own, [&](uint64_t one) { return saved.contains(one); }) &&
+      !OriginalHasContinued(*chains, own)) {
     return false;
   }
   if (facts.restore.begun == 0) return true;

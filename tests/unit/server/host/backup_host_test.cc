@@ -350,6 +350,10 @@ TEST_F(BackupHostTest, ACloneDoesNotContinueTheBackupOfALiveCluster) {
   EXPECT_THAT(Create(clone).status().message(), HasSubstr("--new-cluster"));
   ASSERT_TRUE(Restore(clone, {.replace = true}).ok());
   EXPECT_TRUE(Create(clone).ok());
+  EXPECT_TRUE(Create(clone).ok());
+  ASSERT_TRUE(Create(production).ok());
+  EXPECT_THAT(Create(clone).status().message(), HasSubstr("--new-cluster"));
+  EXPECT_TRUE(Create(production).ok());
 }
 
 TEST_F(BackupHostTest, RestoreOfOtherKeysDoesNotMakeAClusterRelated) {
