@@ -74,10 +74,10 @@ spec:
       volumes:
         - name: tls
           secret:
-            secretName: kv739-tls
+            secretName: "kv739-tls"
             defaultMode: 288  # 0440: a key that all users can read is rejected
         - name: tmp
           emptyDir: {}
         - name: backup
           persistentVolumeClaim:
-            claimName: kv739-backup
+            claimName: "kv739-backup"

@@ -124,7 +124,7 @@ spec:
             name: kv739-settings
         - name: tls
           secret:
-            secretName: kv739-tls
+            secretName: "kv739-tls"
             defaultMode: 288  # 0440: a key that all users can read is rejected
         - name: tmp
           emptyDir: {}

@@ -45,6 +45,10 @@ class Chart(unittest.TestCase):
         for values, reason in {
             "image=": "image is not set",
             "replicas=2": "replicas",
+            "replicas=2000": "replicas",
+            "restore.claim= ": "claim",
+            "restore.claim=c,restore.args={--dry-run}": "stay closed",
+            "backup.args={--key-file=/etc/kv739/backup/key}": "set the secret",
             "hashtags=false": "hashtags",
             "backup.url=/tmp/lost-with-the-pod": "url",
             "restore.url=s3://a/b,restore.claim=c": "only one",

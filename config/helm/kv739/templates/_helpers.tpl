@@ -55,7 +55,7 @@ securityContext:
 {{- define "kv739.volumes" -}}
 - name: tls
   secret:
-    secretName: {{ .Values.tlsSecret | default (print (include "kv739.name" .) "-tls") }}
+    secretName: {{ .Values.tlsSecret | default (print (include "kv739.name" .) "-tls") | quote }}
     defaultMode: 288  # 0440: a key that all users can read is rejected
 - name: tmp
   emptyDir: {}
@@ -64,7 +64,7 @@ securityContext:
 {{- define "kv739.claim" -}}
 accessModes: [ReadWriteOnce]
 {{- with .className }}
-storageClassName: {{ . }}
+storageClassName: {{ quote . }}
 {{- end }}
 resources:
   requests:
@@ -73,6 +73,9 @@ resources:
 
 {{/* A pod that runs .command on the backup at .url or in .claim, with .args and .secret. */}}
 {{- define "kv739.backupPod" -}}
+{{- if and (contains "/etc/kv739/backup/" (join " " .args)) (not .secret) }}
+{{- fail "args name a file in /etc/kv739/backup: set the secret that holds it" }}
+{{- end }}
 {{- if and .url (not (contains "--s3-endpoint" (join " " .args))) }}
 {{- fail (print .url " needs --s3-endpoint=URL in its args") }}
 {{- end -}}
@@ -101,12 +104,12 @@ volumes:
   {{- if not .url }}
   - name: backup
     persistentVolumeClaim:
-      claimName: {{ .claim }}
+      claimName: {{ quote .claim }}
   {{- end }}
   {{- with .secret }}
   - name: secret
     secret:
-      secretName: {{ . }}
+      secretName: {{ quote . }}
       defaultMode: 288
   {{- end }}
 {{- end }}

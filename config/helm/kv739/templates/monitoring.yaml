@@ -1,6 +1,6 @@
 {{- $name := include "kv739.name" . -}}
 {{- $job := print .Release.Namespace "/" $name -}}
-{{- $secret := .Values.monitoring.secret | default (print $name "-prometheus") -}}
+{{- $secret := .Values.monitoring.secret | default (print $name "-prometheus") | quote -}}
 {{- $labels := merge (dict "app.kubernetes.io/name" $name) .Values.monitoring.labels -}}
 {{- if .Values.monitoring.serviceMonitor -}}
 apiVersion: monitoring.coreos.com/v1

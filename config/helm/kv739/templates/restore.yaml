@@ -6,6 +6,9 @@
 {{- if and (not $from) (or .Values.restore.args .Values.restore.secret) }}
 {{- fail "restore.args and restore.secret need a backup: set restore.url or restore.claim" }}
 {{- end }}
+{{- if has "--dry-run" .Values.restore.args }}
+{{- fail "with --dry-run the Job would succeed and the cluster stay closed: remove it from restore.args" }}
+{{- end }}
 {{- if and .Values.backup.enabled (eq (trimAll "/" $from) (.Values.backup.url | trimAll "/" | default (print $name "-backup"))) }}
 {{- fail (print "this release would write its own backup to " $from ", which it restores: choose another backup.url or release name") }}
 {{- end }}
