@@ -6,6 +6,7 @@
 #include "absl/container/inlined_vector.h"
 #include "kv/format/records.h"
 #include "kv/format/stored_value.h"
+#include "kv/slots/slot_page.h"
 #include "raft/planted.h"
 #include "raft/probe.h"
 
