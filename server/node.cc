@@ -9,6 +9,7 @@
 #include <utility>
 #include <vector>
 
+#include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_split.h"
@@ -542,7 +543,12 @@ absl::Status NodeImpl::Listen() {
     ExitAtOnce(kExitFailure);
   };
   options.admin.directory.is_there = [this](raft::NodeId id) {
-    return id == self_.id || rpc_->transport()->Connected(id);
+    return host_->neighbors().IsThere(id);
+  };
+  options.admin.is_server_host = [this](absl::string_view host) {
+    return absl::c_any_of(
+        host_->neighbors().Hosts(),
+        [host](const auto& server) { return server.second == host; });
   };
   options.admin.directory.propose = [this](const kv::DirectoryChange& change,
                                            DirectoryDone done) {
@@ -617,9 +623,7 @@ absl::Status NodeImpl::Listen() {
         }
         absl::Status free = CheckAddressIsFree(
             *maps_.Get(), std::get<kv::AddNode>(change).node,
-            [this](raft::NodeId id) {
-              return id == self_.id || rpc_->transport()->Connected(id);
-            });
+            [this](raft::NodeId id) { return host_->neighbors().IsThere(id); });
         if (!free.ok()) return done({std::move(free), 0, ""});
         host_->ProposeDirectoryChange(change, std::move(done));
       });
@@ -765,13 +769,14 @@ std::vector<PeerConnectionStats> NodeImpl::PeerStats() const {
 // it. A loopback address is that of a local proxy.
 void NodeImpl::HintPeerAddresses() const {
   std::map<std::string, std::string> hints;
-  for (const PeerState& peer : rpc_->Peers()) {
-    auto address = kv::Address::Parse(peer.address);
-    if (!peer.connected || !address.ok() || IsLoopbackHost(peer.remote_host)) {
+  const MapHolder::Map map = maps_.Get();
+  for (const auto& [id, host] : host_->neighbors().Hosts()) {
+    const kv::NodeInfo* node = map->FindNode(id);
+    if (node == nullptr || node->state == kv::NodeState::kLeft ||
+        IsLoopbackHost(host))
       continue;
-    }
-    address->host = peer.remote_host;
-    hints[peer.address] = address->ToString();
+    hints[node->address.ToString()] =
+        kv::Address{host, node->address.port}.ToString();
   }
   SetAddressHints(std::move(hints));
 }
@@ -860,7 +865,7 @@ void NodeImpl::MakeGateway() {
   parts.dispatcher = rpc_->dispatcher();
   parts.map = [this] { return maps_.Get(); };
   parts.is_up = [this](raft::NodeId id) {
-    return id == self_.id || rpc_->transport()->Connected(id);
+    return host_->neighbors().IsThere(id);
   };
   parts.health = readiness_sources_;
   gateway_ = std::make_unique<gateway::Gateway>(options, std::move(parts));
@@ -993,6 +998,9 @@ void NodeImpl::SeekMaps() {
   parts.maps = &maps_;
   parts.connected = [this](raft::NodeId id) {
     return rpc_->transport()->Connected(id);
+  };
+  parts.is_neighbor = [this](raft::NodeId id) {
+    return host_->neighbors().IsPermanent(id);
   };
   parts.inquire = [inquire = InquireForMaps(directory_->identity(), data_dir_,
                                             credentials_)](

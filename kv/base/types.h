@@ -59,6 +59,8 @@ inline constexpr uint32_t kZoneLevel = 7;
 inline constexpr uint32_t kNamespaceLevel = 8;
 inline constexpr uint32_t kValueTypeLevel = 9;
 inline constexpr uint32_t kBudgetLevel = 10;
+// Servers of a large cluster connect only to their neighbors.
+inline constexpr uint32_t kNeighborLevel = 10;
 
 // What the bytes of a value mean. The numbers are on disk and on the wire.
 enum class ValueType : uint8_t {

@@ -120,13 +120,6 @@ absl::Status RpcServer::Listen() {
           options_.address, [this] { return healthy_; }, options_.problems,
           options_.notices, options_.tick_ms, options_.await_restore,
           options_.resources, options_.slow_log, options_.history});
-  options_.admin.is_server_host = [this](absl::string_view host) {
-    const std::vector<PeerState> peers = Peers();
-    return std::any_of(peers.begin(), peers.end(),
-                       [host](const PeerState& peer) {
-                         return peer.connected && peer.remote_host == host;
-                       });
-  };
   admin_ = std::make_unique<AdminService>(loop_.get(), options_.admin);
   health_ = std::make_unique<HealthService>(loop_.get());
   poller_ = std::make_unique<Poller>();

@@ -86,7 +86,7 @@ class Host::Impl final : public Host {
             [this](std::vector<Operation> operations) {
               Submit(std::move(operations));
             },
-            options.planner.tick_ms),
+            options.planner.tick_ms, options.full_mesh_servers),
         reports_(options.self, parts_, &directory_),
         flusher_(parts.engine, parts.background, gate_),
         store_(parts.engine, parts.clock,
@@ -116,7 +116,7 @@ class Host::Impl final : public Host {
             if (to == options_.self) {
               return OnTaskMessage(to, std::move(message));
             }
-            parts_.transport->SendToNode(to, std::move(message));
+            directory_.neighbors().Send(to, std::move(message));
           }));
     }
   }
@@ -137,6 +137,7 @@ class Host::Impl final : public Host {
   void OnPeerLevel(raft::NodeId peer, uint32_t level) override {
     directory_.levels().Said(peer, level);
     // A peer states its level once per connection.
+    if (level > 0) directory_.neighbors().OnConnected(peer);
     if (level > 0 && !KV739_PLANTED(D7_restarted_leader_lacks_disk_reports)) {
       peer_connected_ = true;
     }
@@ -158,6 +159,7 @@ class Host::Impl final : public Host {
   }
   absl::Status StartRecovery() { return recovery_.Start(); }
   const RoomReports& rooms() override { return directory_.rooms(); }
+  const Neighbors& neighbors() override { return directory_.neighbors(); }
   // Once all replicas are there.
   void Begin() {
     parts_.maps->Listen([this] { OnNewMap(); });
@@ -348,6 +350,9 @@ void Host::Impl::OnNodeMessage(raft::NodeId from, NodeMessage message) {
       if (report.ok()) directory_.rooms().Said(from, *std::move(report));
       return;
     }
+    case NodeMessage::Kind::kRoster:
+      directory_.neighbors().OnRoster(from, message.payload);
+      return;
     case NodeMessage::Kind::kWaits:
       directory_.OnWaits(from, message.payload);
       return;
@@ -444,6 +449,7 @@ void Host::Impl::ReportZone() {
 
 void Host::Impl::OnNewMap() {
   guard_.OnNewMap();
+  directory_.neighbors().OnNewMap();
   const MapHolder::Map map = parts_.maps->Get();
   directory_.rooms().Observe(*map);
   receiving_ = ReceivesData(*map, options_.self);

@@ -118,6 +118,7 @@ class Host : public RequestHandler {
 
   // The disk space that servers have reported to this one.
   virtual const RoomReports& rooms() = 0;
+  virtual const Neighbors& neighbors() = 0;
 
   // One step of `kv739 recover`, for callers with the role admin. It needs no
   // leader. The request is not trusted; kv::DescribeRecoveryRequest() gives its

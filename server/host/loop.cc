@@ -481,6 +481,8 @@ void Loop::FinishTurn(Turn& turn) {
 void Loop::SendMessages(Turn& turn) {
   for (auto& [to, messages] : turn.outbox) {
     stats_.peer_messages_sent += messages.size();
+    // A Raft configuration can have servers that this server's map lacks there.
+    context_.directory->neighbors().Need(to);
     parts_.transport->Send(to, std::move(messages));
   }
 }
@@ -536,6 +538,7 @@ void Loop::OnLogDone(std::vector<DurableGroup> durable) {
     group.send.clear();
   }
   for (auto& [to, messages] : outbox) {
+    context_.directory->neighbors().Need(to);
     parts_.transport->Send(to, std::move(messages));
   }
   PostFrom(DurableEvent{std::move(durable)}, true);

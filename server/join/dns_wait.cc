@@ -14,6 +14,7 @@
 #include "kv/net/socket.h"
 #include "server/base/clock.h"
 #include "server/join/discovery.h"
+#include "server/join/inquiries.h"
 #include "server/join/joining_pause.h"
 #include "server/log/logging.h"
 #include "server/membership/map_file.h"
@@ -21,7 +22,6 @@
 namespace kv739::server {
 namespace {
 
-constexpr absl::Duration kLongestDnsPause = absl::Seconds(1);
 // A server that only joins needs just one running server. Inquiring at all
 // addresses would take a number of handshakes that is quadratic in the pods.
 constexpr size_t kInquiriesOfJoiner = 2;
@@ -59,7 +59,10 @@ absl::StatusOr<Discovered> DiscoverOnce(const Discovery& discovery,
     std::shuffle(lines.begin(), lines.end(), std::random_device());
     lines.resize(std::min(lines.size(), kInquiriesOfJoiner));
   }
-  const std::vector<Asked> asked = InquireOnce(listed, questions);
+  Inquiries inquiries(listed, questions);
+  inquiries.AskSome();
+  inquiries.AskSkipped();
+  const std::vector<Asked>& asked = inquiries.asked();
   for (const Asked& other : asked) {
     if (IsTooNew(other.reply.status())) return other.reply.status();
   }
@@ -82,7 +85,7 @@ absl::Status WaitForOwnName(const MembershipConfig& config) {
         "; add the name to DNS or /etc/hosts, or ",
         config.discovery ? "correct --listen" : "use --bind");
     if (!logged) LogWarn(EventType::kServer, "not started yet: ", why);
-    if (!PauseStart(config, why, kLongestDnsPause)) return StartCancelled();
+    if (!PauseStart(config, why, kLongestJoinPause)) return StartCancelled();
   }
 }
 
@@ -100,8 +103,7 @@ absl::StatusOr<Discovered> Discover(const Discovery& discovery,
   }
   absl::Time log_at = MonotonicTime() + kFirstWord;
   std::string logged;
-  for (absl::Duration pause = kJoinPause;;
-       pause = std::min(2 * pause, kLongestDnsPause)) {
+  for (absl::Duration pause = kJoinPause;; pause = NextPause(pause)) {
     absl::StatusOr<Discovered> found =
         DiscoverOnce(discovery, config, questions);
     if (!found.ok() || found->kind != Discovered::Kind::kWait) return found;

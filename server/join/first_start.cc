@@ -119,8 +119,9 @@ std::string DescribeDifference(const kv::ClusterMap& own,
                                const std::string& whose) {
   const std::string begin =
       absl::StrCat("the cluster file of ", whose, " is different: ");
-  const std::vector<std::string> here = Addresses(own);
-  const std::vector<std::string> there = Addresses(theirs);
+  const bool same = own.nodes == theirs.nodes;  // much cheaper than sorting
+  const auto here = same ? std::vector<std::string>() : Addresses(own);
+  const auto there = same ? here : Addresses(theirs);
   if (here != there) {
     const auto only = [](const std::vector<std::string>& a,
                          const std::vector<std::string>& b) {

@@ -1,9 +1,7 @@
 #include "server/join/joining.h"
 
 #include <algorithm>
-#include <atomic>
 #include <random>
-#include <thread>
 #include <utility>
 
 #include "absl/algorithm/container.h"
@@ -12,6 +10,7 @@
 #include "server/base/clock.h"
 #include "server/base/identity_file.h"
 #include "server/join/discovery.h"
+#include "server/join/inquiries.h"
 #include "server/join/joining_pause.h"
 #include "server/join/server_names.h"
 #include "server/join/single_server.h"
@@ -24,10 +23,6 @@
 namespace kv739::server {
 namespace {
 
-constexpr size_t kMaxInquiries = 32;  // at once
-// Pods start together, often with little CPU. TLS handshakes that time out
-// would be repeated, and keep the next ones from finishing.
-constexpr absl::Duration kDiscoveryInquireTimeout = absl::Seconds(5);
 constexpr uint16_t kFirstMetricsPort = 9090;
 constexpr uint16_t kFirstHttpPort = 8080;
 
@@ -93,8 +88,11 @@ absl::StatusOr<Map> WaitForMap(const MembershipConfig& config,
   absl::Time told = absl::InfinitePast();
   // A single server may be changing its address just now.
   absl::Time reject_at = absl::InfiniteFuture();
-  for (;;) {
-    const std::vector<Asked> asked = InquireOnce(config, questions);
+  Inquiries inquiries(config, questions);
+  const std::vector<Asked>& asked = inquiries.asked();
+  for (absl::Duration pause = kJoinPause;; pause = NextPause(pause)) {
+    inquiries.AskSome();
+    if (MonotonicTime() >= end) inquiries.AskSkipped();
     absl::Status known = CheckLevel(asked);
     if (!known.ok()) return known;
     absl::StatusOr<Map> map = NewestMap(asked);
@@ -121,7 +119,7 @@ absl::StatusOr<Map> WaitForMap(const MembershipConfig& config,
       LogInfo(EventType::kServer, kAlone, SingleServerAdvice(config.cluster));
       told = now;
     }
-    if (!PauseStart(config, kAlone)) return StartCancelled();
+    if (!PauseStart(config, kAlone, pause)) return StartCancelled();
   }
 }
 
@@ -375,16 +373,17 @@ class Beginner {
     absl::Time tell_at = began + kFirstWord;
     absl::Duration pause = kJoinPause;
     std::unique_ptr<Presence> presence;
+    std::optional<Inquiries> inquiries(std::in_place, config_, questions_);
+    inquiries->AskSome();
     for (;;) {
-      const std::vector<Asked> asked = InquireOnce(config_, questions_);
+      const std::vector<Asked>& asked = inquiries->asked();
       absl::Status known = CheckLevel(asked);
       if (!known.ok()) return known;
-      if (config_.cancel != nullptr && config_.cancel->HasBeenNotified()) {
-        return StartCancelled();
-      }
+      if (IsCancelled(config_)) return StartCancelled();
       const Map names = WhoseNames(*file_map_, config_.listen, asked);
       if (names != nullptr && TakeNames(*names)) {
         presence.reset();  // it says what the file says
+        inquiries.emplace(config_, questions_).AskSome();
         continue;
       }
       const absl::Time now = MonotonicTime();
@@ -394,8 +393,10 @@ class Beginner {
                                                      : MayLack::kSpares;
       const auto start =
           DecideFirstStart(*file_map_, config_.listen, asked, may_lack);
+      const bool waits = start.ok() && start->kind == FirstStart::Kind::kWait;
+      if (!waits && inquiries->AskSkipped()) continue;
       if (!start.ok()) return WithExit(start.status(), kExitUsage);
-      if (start->kind != FirstStart::Kind::kWait) {
+      if (!waits) {
         presence.reset();  // its port is needed
         if (config_.new_cluster &&
             absl::c_any_of(
@@ -423,7 +424,8 @@ class Beginner {
         tell_at = now + kNextWord;
       }
       if (!PauseStart(config_, reason, pause)) return StartCancelled();
-      pause = std::min(2 * pause, 10 * kJoinPause);
+      pause = NextPause(pause);
+      inquiries->AskSome();
     }
   }
 
@@ -516,29 +518,6 @@ class Beginner {
 };
 
 }  // namespace
-
-std::vector<Asked> InquireOnce(const MembershipConfig& config,
-                               const ServerQuestions& questions) {
-  std::vector<Asked> asked;
-  for (const kv::ServerLine& line : config.cluster.servers) {
-    if (line.address == config.listen) continue;
-    asked.push_back({line.address, absl::UnavailableError("not asked")});
-  }
-  const absl::Duration timeout =
-      config.discovery ? kDiscoveryInquireTimeout : kInquireTimeout;
-  std::atomic<size_t> next{0};
-  std::vector<std::thread> threads;
-  for (size_t i = 0; i < std::min(asked.size(), kMaxInquiries); ++i) {
-    threads.emplace_back([&] {
-      for (size_t n = next++; n < asked.size(); n = next++) {
-        asked[n].reply =
-            questions.inquire(asked[n].server, config.listen, timeout);
-      }
-    });
-  }
-  for (std::thread& thread : threads) thread.join();
-  return asked;
-}
 
 absl::StatusOr<Membership> BeginMembership(const MembershipConfig& config,
                                            const ServerQuestions& questions) {

@@ -130,9 +130,9 @@ struct Membership {
   kv::NodeInfo self;  // with the ports that it is to use
 };
 
-// Inquires at all servers of the file but this one, concurrently.
-std::vector<Asked> InquireOnce(const MembershipConfig& config,
-                               const ServerQuestions& questions);
+inline bool IsCancelled(const MembershipConfig& config) {
+  return config.cancel != nullptr && config.cancel->HasBeenNotified();
+}
 
 // Errors carry the exit code (exit_code.h); CANCELLED after `cancel`.
 absl::StatusOr<Membership> BeginMembership(const MembershipConfig& config,

@@ -1,5 +1,6 @@
 #include "server/join/joining_pause.h"
 
+#include "absl/random/random.h"
 #include "server/base/clock.h"
 #include "server/os/exit_code.h"
 #include "server/os/service_manager.h"
@@ -22,7 +23,8 @@ bool PauseStart(const MembershipConfig& config, absl::string_view why,
   static const Notification never;
   const Notification* cancel =
       config.cancel != nullptr ? config.cancel : &never;
-  return !cancel->WaitForNotificationWithTimeout(pause);
+  return !cancel->WaitForNotificationWithTimeout(
+      pause * absl::Uniform(absl::BitGen(), 0.5, 1.0));
 }
 
 absl::Status StartCancelled() {

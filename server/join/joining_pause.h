@@ -2,6 +2,8 @@
 #ifndef KV739_SERVER_JOINING_PAUSE_H_
 #define KV739_SERVER_JOINING_PAUSE_H_
 
+#include <algorithm>
+
 #include "absl/status/status.h"
 #include "absl/strings/string_view.h"
 #include "absl/time/time.h"
@@ -13,6 +15,11 @@ namespace kv739::server {
 // manager is told why, so that it does not end a server for waiting.
 bool PauseStart(const MembershipConfig& config, absl::string_view why,
                 absl::Duration pause = kJoinPause);
+
+inline constexpr absl::Duration kLongestJoinPause = absl::Seconds(1);
+inline absl::Duration NextPause(absl::Duration pause) {
+  return std::min(2 * pause, kLongestJoinPause);
+}
 
 absl::Status StartCancelled();
 

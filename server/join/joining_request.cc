@@ -103,6 +103,7 @@ absl::Status Join(const MembershipConfig& config,
   LogInfo(EventType::kMembership, "joining cluster ",
           FormatId(question.cluster_id), " as node ",
           FormatId(question.node.id.value()));
+  absl::Duration pause = kJoinPause;
   for (;;) {
     const kv::Address to = candidates.Next();
     auto answer = questions.join(to, question, kJoinAttemptTimeout);
@@ -143,7 +144,12 @@ absl::Status Join(const MembershipConfig& config,
       LogInfo(EventType::kMembership, "still joining; ", why, "; ", needed);
       tell_at = now + (now - began < kNextWord ? kJoinProgress : kNextWord);
     }
-    if (!PauseStart(config, needed)) return StartCancelled();
+    // A hint is worth following at once.
+    const bool hinted = answer.ok() && !answer->leader.empty();
+    if (!PauseStart(config, needed, hinted ? kJoinPause : pause)) {
+      return StartCancelled();
+    }
+    pause = NextPause(pause);
   }
 }
 

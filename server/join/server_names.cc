@@ -73,7 +73,7 @@ std::shared_ptr<const kv::ClusterMap> WhoseNames(
   const kv::ClusterMap* first = nullptr;
   std::vector<std::string> names = SortedAddresses(own);
   for (const Asked& other : asked) {
-    if (!other.reply.ok()) continue;
+    if (!other.reply.ok() || other.reply->map.nodes == own.nodes) continue;
     std::vector<std::string> theirs = SortedAddresses(other.reply->map);
     if (theirs >= names) continue;
     names = std::move(theirs);

@@ -44,9 +44,10 @@ class Reason {
   std::string text_ = "looking for the other servers";
 };
 
-class Inquiries : public wire::Raft::CallbackService {
+class InquiryService : public wire::Raft::CallbackService {
  public:
-  Inquiries(const kv::ClusterMap& file, std::shared_ptr<const Access> access)
+  InquiryService(const kv::ClusterMap& file,
+                 std::shared_ptr<const Access> access)
       : cluster_id_(file.cluster_id),
         map_(file.nodes.empty() ? "" : kv::EncodeClusterMap(file)),
         access_(std::move(access)) {}
@@ -144,7 +145,7 @@ class WaitingServer : public Presence {
  private:
   const std::shared_ptr<const Access> access_;
   Reason reason_;
-  Inquiries inquiries_;
+  InquiryService inquiries_;
   Refusals refusals_;
   Poller poller_;
   std::unique_ptr<GrpcDoor> clients_;

@@ -114,6 +114,7 @@ void DirectoryClient::Send(const kv::DirectoryChange& change) {
 void DirectoryClient::Tick() {
   const uint64_t now = ticks_.fetch_add(1, std::memory_order_relaxed);
   if (now % kObserveTicks != 0) return;
+  neighbors_.Tick(now);
   const MapHolder::Map map = maps_->Get();
   waits_.Observe(
       *map, [this](raft::NodeId node) { return IsThere(node); }, now);

@@ -20,6 +20,7 @@
 #include "server/base/operation.h"
 #include "server/membership/load_reports.h"
 #include "server/membership/map_holder.h"
+#include "server/membership/neighbors.h"
 #include "server/membership/peer_levels.h"
 #include "server/membership/room_reports.h"
 #include "server/membership/wait_times.h"
@@ -45,12 +46,14 @@ class DirectoryClient {
 
   // All must outlive it.
   DirectoryClient(raft::NodeId self, MapHolder* maps, Transport* transport,
-                  Clock* clock, Submit submit, uint64_t tick_ms = 20)
+                  Clock* clock, Submit submit, uint64_t tick_ms = 20,
+                  size_t full_mesh_servers = SIZE_MAX)
       : self_(self),
         maps_(maps),
         transport_(transport),
         clock_(clock),
         submit_(std::move(submit)),
+        neighbors_({self, full_mesh_servers, tick_ms}, maps, transport),
         levels_(self, transport),
         waits_(tick_ms) {}
 
@@ -61,15 +64,13 @@ class DirectoryClient {
   void Send(const kv::DirectoryChange& change);
   // One that another node has sent.
   void OnReceived(const std::string& encoded);
-  // This node, or one with a stream to it.
-  bool IsThere(raft::NodeId node) const {
-    return node == self_ || transport_->Connected(node);
-  }
+  bool IsThere(raft::NodeId node) const { return neighbors_.IsThere(node); }
+  Neighbors& neighbors() { return neighbors_; }
   PeerLevels& levels() { return levels_; }
   RoomReports& rooms() { return rooms_; }
   LoadReports& loads() { return loads_; }
   WaitTimes& waits() { return waits_; }
-  // Once a tick: keeps waits() current.
+  // Once a tick: keeps neighbors() and waits() current.
   void Tick();
   // The payload of NodeMessage::Kind::kWaits.
   void OnWaits(raft::NodeId from, const std::string& payload);
@@ -82,6 +83,7 @@ class DirectoryClient {
   Transport* const transport_;
   Clock* const clock_;
   const Submit submit_;
+  Neighbors neighbors_;
   PeerLevels levels_;
   RoomReports rooms_;
   LoadReports loads_;

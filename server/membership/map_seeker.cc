@@ -34,7 +34,7 @@ void MapSeeker::AskAtStart() {
   int questions = 0;
   for (const kv::NodeInfo& node : map->nodes) {
     if (node.id == parts_.self || node.state == kv::NodeState::kLeft ||
-        parts_.connected(node.id)) {
+        !parts_.is_neighbor(node.id) || parts_.connected(node.id)) {
       continue;
     }
     if (++questions > kMostQuestions || stop_.HasBeenNotified()) return;
@@ -61,10 +61,18 @@ std::vector<kv::Address> MapSeeker::Missing(const kv::ClusterMap& map) const {
   };
   for (const kv::NodeInfo& node : map.nodes) {
     if (node.id == parts_.self || node.state == kv::NodeState::kLeft) continue;
+    if (!parts_.is_neighbor(node.id)) continue;
     ++others;
     if (!parts_.connected(node.id)) add(node.address);
   }
   if (2 * missing.size() <= others && others > 0) return {};
+  // All neighbors may have been replaced.
+  for (const kv::NodeInfo& node : map.nodes) {
+    if (node.id != parts_.self && node.state != kv::NodeState::kLeft &&
+        !parts_.is_neighbor(node.id)) {
+      missing.push_back(node.address);
+    }
+  }
   for (const kv::Address& address : parts_.others) {
     if (map.FindNode(address) == nullptr) add(address);
   }

@@ -4,8 +4,8 @@
 // id, to nodes that the map has. A node that was taken out of the cluster while
 // it was down is therefore called by nobody; if its own calls reach nobody
 // either, because its id is large or its map old, it would wait for ever for
-// streams that do not come. So a node that has no stream with a majority of the
-// other nodes of its map asks, one after the other, those that it misses for
+// streams that do not come. So a node that has no stream with a majority of its
+// neighbors (neighbors.h) asks, one after the other, those that it misses for
 // their maps. It is no burden in a partition: one small call each kPause.
 //
 // Threads: one of its own, which blocks for the answers. The functions of Parts
@@ -39,6 +39,9 @@ class MapSeeker {
     raft::NodeId self;
     MapHolder* maps = nullptr;
     std::function<bool(raft::NodeId)> connected;
+    std::function<bool(raft::NodeId)> is_neighbor = [](raft::NodeId) {
+      return true;
+    };
     // Blocks up to the timeout.
     std::function<absl::StatusOr<kv::ClusterMap>(const kv::Address& to,
                                                  absl::Duration timeout)>

@@ -34,7 +34,7 @@ uint64_t Nanos(absl::Duration duration) {
 
 bool IsNodeMessageKind(uint32_t kind) {
   return kind >= static_cast<uint32_t>(NodeMessage::Kind::kMap) &&
-         kind <= static_cast<uint32_t>(NodeMessage::Kind::kDiskCritical);
+         kind <= static_cast<uint32_t>(NodeMessage::Kind::kRoster);
 }
 
 // A batch without messages.

@@ -46,6 +46,7 @@ class TcpTransport::Connector : public Poller::Watcher,
     }
     if (connection->came_up()) {
       delay_ = kFirstRetry;
+      handshake_timeout_ = kHandshakeTimeout;
     } else {
       TryOtherWay();
     }
@@ -77,6 +78,10 @@ class TcpTransport::Connector : public Poller::Watcher,
     gone_deferred_ = replaced_ != nullptr && connection_ != nullptr;
     return gone_deferred_;
   }
+  // The connection that the peer had opened has ended.
+  void Resume() {
+    if (std::exchange(idle_, false)) Retry();
+  }
   // For good. Its connection ends; it may be freed.
   void Stop() {
     stopped_ = true;
@@ -100,7 +105,7 @@ class TcpTransport::Connector : public Poller::Watcher,
         return;
       }
       timeouts_.Connected(MonotonicTime() - attempt_began_);
-      LimitAttempt(kHandshakeTimeout);
+      LimitAttempt(handshake_timeout_);
       if (with_tls_ && !BeginTls()) return;
     }
     if (stream_.has_tls() && !Shake()) return;
@@ -159,6 +164,9 @@ class TcpTransport::Connector : public Poller::Watcher,
   }
   void OnAddresses(const absl::StatusOr<AddressResolver::Addresses>& found) {
     if (stopped_) return;
+    const std::shared_ptr<PeerLink> link = transport_->Find(peer_.id);
+    idle_ = replaced_ == nullptr && link->Connection() != nullptr;
+    if (idle_) return;
     addresses_.clear();
     if (found.ok()) addresses_ = *found;
     next_ = 0;
@@ -184,6 +192,10 @@ class TcpTransport::Connector : public Poller::Watcher,
       timer_ = {};
       // The timeout has been the pause between two attempts.
       delay_ = kFirstRetry;
+      if (stream_.has_tls()) {
+        handshake_timeout_ =
+            std::min(2 * handshake_timeout_, kLastHandshakeTimeout);
+      }
       TryNext();
     });
   }
@@ -225,7 +237,9 @@ class TcpTransport::Connector : public Poller::Watcher,
   uint64_t tls_generation_ = 0;
   std::string own_certificate_;
   Caller peer_principal_;
+  bool idle_ = false;  // the peer has opened the connection
   bool stopped_ = false;
+  absl::Duration handshake_timeout_ = kHandshakeTimeout;
   absl::Duration delay_ = kFirstRetry;
   ConnectTimeouts timeouts_;
   absl::Time attempt_began_;
@@ -245,8 +259,8 @@ void TcpTransport::Start(PeerHandler* handler, const std::vector<Peer>& peers) {
     for (const Peer& peer : peers) Know(peer);
   }
   handler_.store(handler);
-  poller_->Post([this, peers] {
-    for (const Peer& peer : peers) Call(peer);
+  poller_->Post([this] {
+    UpdateConnectors();
     LookForSilent();
   });
   started_.store(true);
@@ -279,14 +293,13 @@ void TcpTransport::ApplyPeers() {
     }
   }
   for (raft::NodeId id : gone) RemovePeer(id);
-  for (const Peer& peer : peers) {
-    if (Find(peer.id) != nullptr) continue;
-    {
-      const std::lock_guard lock(mutex_);
-      Know(peer);
+  {
+    const std::lock_guard lock(mutex_);
+    for (const Peer& peer : peers) {
+      if (!peers_.contains(peer.id)) Know(peer);
     }
-    Call(peer);
   }
+  UpdateConnectors();
 }
 
 void TcpTransport::Know(const Peer& peer) {
@@ -295,11 +308,44 @@ void TcpTransport::Know(const Peer& peer) {
                      peer.connect};
 }
 
-void TcpTransport::Call(const Peer& peer) {
-  if (!peer.connect || peer.id <= options_.self) return;
-  auto connector = std::make_shared<Connector>(this, peer);
-  connectors_[peer.id] = connector;
-  connector->Open();
+void TcpTransport::SetNeighbors(
+    std::optional<std::vector<raft::NodeId>> peers) {
+  {
+    const std::lock_guard lock(mutex_);
+    neighbors_ = std::move(peers);
+  }
+  poller_->Post([this] { UpdateConnectors(); });
+}
+
+bool TcpTransport::IsNeighbor(raft::NodeId id) const {
+  return !neighbors_ || std::ranges::binary_search(*neighbors_, id);
+}
+
+void TcpTransport::UpdateConnectors() {
+  if (handler_.load() == nullptr) return;
+  std::vector<Peer> added;
+  std::vector<raft::NodeId> removed;
+  {
+    const std::lock_guard lock(mutex_);
+    for (const auto& [id, known] : peers_) {
+      const bool wanted = known.connect && IsNeighbor(id);
+      if (connectors_.contains(id)) {
+        if (!wanted) removed.push_back(id);
+      } else if (wanted && (neighbors_ || id > options_.self)) {
+        added.push_back({id, known.link->address()});
+      }
+    }
+  }
+  for (const raft::NodeId id : removed) StopConnector(id);
+  for (const Peer& peer : added) {
+    auto connector = std::make_shared<Connector>(this, peer);
+    connectors_[peer.id] = connector;
+    connector->Open();
+  }
+}
+
+void TcpTransport::StopConnector(raft::NodeId id) {
+  if (const auto node = connectors_.extract(id)) node.mapped()->Stop();
 }
 
 void TcpTransport::RemovePeer(raft::NodeId id) {
@@ -310,11 +356,7 @@ void TcpTransport::RemovePeer(raft::NodeId id) {
     link = std::move(it->second.link);
     peers_.erase(it);
   }
-  if (auto it = connectors_.find(id); it != connectors_.end()) {
-    const std::shared_ptr<Connector> connector = std::move(it->second);
-    connectors_.erase(it);
-    connector->Stop();
-  }
+  StopConnector(id);
   const std::shared_ptr<PeerConnection> connection = link->Connection();
   if (connection != nullptr) {
     connection->End(absl::CancelledError("connection no longer needed"));
@@ -403,6 +445,7 @@ void TcpTransport::OnGone(raft::NodeId from) {
   const auto it = connectors_.find(from);
   if (stopping_ || (it != connectors_.end() && it->second->DefersGone()))
     return;
+  if (it != connectors_.end()) it->second->Resume();
   gone_.push_back(from);
 }
 
@@ -442,6 +485,11 @@ bool TcpTransport::Connected(raft::NodeId peer) const {
   return link != nullptr && link->Connected();
 }
 
+std::string TcpTransport::RemoteHost(raft::NodeId peer) const {
+  const std::shared_ptr<PeerLink> link = Find(peer);
+  return link != nullptr ? link->State().remote_host : "";
+}
+
 void TcpTransport::SetMapEpoch(uint64_t epoch) {
   std::atomic<uint64_t>& newest = *map_epoch_;
   uint64_t known = newest.load();
@@ -463,7 +511,9 @@ std::vector<PeerState> TcpTransport::States() const {
   {
     const std::lock_guard lock(mutex_);
     for (const auto& [id, known] : peers_) {
-      if (known.connect) states.push_back(known.link->State());
+      if (known.connect && (IsNeighbor(id) || known.link->Connected())) {
+        states.push_back(known.link->State());
+      }
     }
   }
   std::sort(states.begin(), states.end(),
@@ -497,12 +547,17 @@ absl::StatusOr<std::shared_ptr<PeerLink>> TcpTransport::Admit(
                    absl::StrCat("expected ", ServerNameAndId(expected),
                                 ", but ", sender, " responded"));
   }
-  if (link == nullptr || (!expected && identity.from > options_.self)) {
-    return Refused(RefusalReason::kSender, identity.from, link.get(),
-                   absl::StrCat(sender, " may not open a connection",
-                                link == nullptr ? ": not in the map of "
-                                                : ", its id is above that of ",
-                                ServerNameAndId(options_.self)));
+  if (link == nullptr) {
+    return Refused(
+        RefusalReason::kSender, identity.from, nullptr,
+        absl::StrCat(sender, " may not open a connection: not in the map of ",
+                     ServerNameAndId(options_.self)));
+  }
+  if (!expected && identity.from > options_.self &&
+      connectors_.contains(identity.from)) {
+    return absl::FailedPreconditionError(
+        absl::StrCat(sender, " may not open a connection, because ",
+                     ServerNameAndId(options_.self), " opens it"));
   }
   status = CheckIncarnation(identity, link.get());
   if (!status.ok()) return status;

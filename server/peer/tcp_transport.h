@@ -3,6 +3,10 @@
 // server/peer/peer_connection.h for what a connection does and
 // server/peer/peer_frame.h for its bytes.
 //
+// After SetNeighbors(), a node opens connections only to its neighbors,
+// whatever their ids, and closes them when they cease to be. If both nodes try
+// to open one, the smaller id rejects the other's.
+//
 // A connection whose hello does not name this cluster, this node and a known
 // peer with the incarnation it is known by is refused: counted per
 // reason, logged at most every kRefusalLogInterval per reason. A newer
@@ -52,8 +56,10 @@ class TcpTransport final : public Transport, public PeerConnection::Owner {
  public:
   static constexpr absl::Duration kFirstRetry = absl::Milliseconds(20);
   static constexpr absl::Duration kLastRetry = absl::Milliseconds(250);
-  // Of TLS; for TCP, see server/peer/connect_timeouts.h.
+  // Of TLS, doubling after each timeout; for TCP, see
+  // server/peer/connect_timeouts.h.
   static constexpr absl::Duration kHandshakeTimeout = absl::Seconds(1);
+  static constexpr absl::Duration kLastHandshakeTimeout = absl::Seconds(8);
   static constexpr absl::Duration kRefusalLogInterval = absl::Seconds(10);
   // Between two looks at who is silent or gone.
   static constexpr absl::Duration kLookInterval = absl::Milliseconds(500);
@@ -103,8 +109,10 @@ class TcpTransport final : public Transport, public PeerConnection::Owner {
   void Send(raft::NodeId to, std::vector<GroupMessage> messages) override;
   void SendToNode(raft::NodeId to, NodeMessage message) override;
   bool Connected(raft::NodeId peer) const override;
+  std::string RemoteHost(raft::NodeId peer) const override;
+  void SetNeighbors(std::optional<std::vector<raft::NodeId>> peers) override;
   void SetMapEpoch(uint64_t epoch) override;
-  // Of those that are connected to, by id.
+  // Of the neighbors and the other connected peers, by id.
   std::vector<PeerState> States() const;
   std::array<uint64_t, kRefusalReasons> refusals() const;
   // Whether a gRPC call comes from a node that may have one:
@@ -143,7 +151,10 @@ class TcpTransport final : public Transport, public PeerConnection::Owner {
   // What SetPeers() left.
   void ApplyPeers();
   void Know(const Peer& peer);  // mutex_ is held
-  void Call(const Peer& peer);  // if it is ours to open the connection
+  // Starts and stops connectors, to match the peers and the neighbors.
+  void UpdateConnectors();
+  void StopConnector(raft::NodeId id);
+  bool IsNeighbor(raft::NodeId id) const;  // mutex_ is held
   void RemovePeer(raft::NodeId id);
   void LookForSilent();
 
@@ -159,10 +170,11 @@ class TcpTransport final : public Transport, public PeerConnection::Owner {
   std::atomic<uint64_t>* const map_epoch_;
   const Options options_;
 
-  mutable std::mutex mutex_;  // guards these two
+  mutable std::mutex mutex_;  // guards these three
   // Changed by Start(), then in the poller's thread only.
   absl::flat_hash_map<raft::NodeId, Known> peers_;
   std::optional<std::vector<Peer>> next_peers_;
+  std::optional<std::vector<raft::NodeId>> neighbors_;
   std::atomic<bool> started_{false};
   std::array<std::atomic<uint64_t>, kRefusalReasons> refusals_{};
   std::mutex log_mutex_;  // guards it

@@ -4,6 +4,7 @@
 #define KV739_SERVER_TRANSPORT_H_
 
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -37,6 +38,7 @@ struct NodeMessage {
     kWaiter = 13,        // server/replica/lock/queue_task.cc; level 10
     kBacklog = 14,       // no payload: kv::Engine::backlog(); level 10
     kDiskCritical = 15,  // no payload: DiskMonitor::critical(); level 10
+    kRoster = 16,        // server/membership/neighbors.h; level 10
   };
   Kind kind = Kind::kMap;
   std::string payload;
@@ -57,6 +59,13 @@ class Transport {
   // A stream to the peer is up, and both sides have checked each other. Any
   // thread.
   virtual bool Connected(raft::NodeId peer) const = 0;
+  // Numeric, of the latest connection; empty if it is unknown. Any thread.
+  virtual std::string RemoteHost(raft::NodeId /*peer*/) const { return ""; }
+  // From now on connections are opened only to these peers, which are sorted;
+  // none: to all, as at first. Never blocks, and calls no PeerHandler. Any
+  // thread.
+  virtual void SetNeighbors(
+      std::optional<std::vector<raft::NodeId>> /*peers*/) {}
   // What batches say of our map from now on.
   virtual void SetMapEpoch(uint64_t epoch) = 0;
 };

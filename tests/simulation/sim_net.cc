@@ -37,7 +37,8 @@ SimNet::SimNet(World* world, int servers, int clients)
       endpoints_(servers + clients),
       random_(world->random().Next()),
       links_(static_cast<size_t>(endpoints_ * endpoints_)),
-      connections_(static_cast<size_t>(servers * servers)) {}
+      connections_(static_cast<size_t>(servers * servers)),
+      neighbors_(static_cast<size_t>(servers)) {}
 
 SimNet::Connection& SimNet::ConnectionOf(int a, int b) {
   return connections_[std::min(a, b) * servers_ + std::max(a, b)];
@@ -159,7 +160,29 @@ void SimNet::ServerUp(int server) {
   }
 }
 
+void SimNet::SetNeighbors(int server,
+                          std::optional<std::vector<raft::NodeId>> peers) {
+  neighbors_[server] = std::move(peers);
+  world_->queue().Add(world_->now(), [this, server] {
+    for (int other = 0; other < servers_; ++other) {
+      if (other == server) continue;
+      if (Wants(server, other)) {
+        TryLater(server, other);
+      } else if (ConnectionOf(server, other).opener == server) {
+        Lose(server, other);
+      }
+    }
+  });
+}
+
+bool SimNet::Wants(int server, int peer) const {
+  return !neighbors_[server] ||
+         std::ranges::binary_search(*neighbors_[server],
+                                    world_->servers()[peer]->id());
+}
+
 void SimNet::ServerDown(int server, bool silent) {
+  neighbors_[server].reset();
   for (int other = 0; other < servers_; ++other) {
     if (other == server) continue;
     Connection& connection = ConnectionOf(server, other);
@@ -194,9 +217,10 @@ void SimNet::Try(int a, int b) {
   SimServer& two = *world_->servers()[b];
   Connection& connection = ConnectionOf(a, b);
   if (connection.up || (!one.running() && !two.running())) return;
-  auto dials = [](SimServer& from, SimServer& to) {
+  auto dials = [this](SimServer& from, SimServer& to) {
     const kv::NodeInfo* node = from.maps()->Get()->FindNode(to.id());
-    return node != nullptr && node->state != kv::NodeState::kLeft;
+    return node != nullptr && node->state != kv::NodeState::kLeft &&
+           Wants(from.index(), to.index());
   };
   auto accepts = [](SimServer& server, SimServer& peer) {
     return server.directory()
@@ -210,6 +234,7 @@ void SimNet::Try(int a, int b) {
     return;
   }
   connection.up = true;
+  connection.opener = dials(one, two) ? a : b;
   ++connection.number;
   world_->journal().Note("connected", a, b, connection.number);
   // Either may die of what it is told.

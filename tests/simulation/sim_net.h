@@ -45,6 +45,7 @@ class SimNet {
   void Send(int from, raft::NodeId to, PeerBatch batch);
   bool Connected(int from, raft::NodeId to);
   void ServerUp(int server);
+  void SetNeighbors(int server, std::optional<std::vector<raft::NodeId>> peers);
   // `silent`: the peers are not told by the connection's end.
   void ServerDown(int server, bool silent);
 
@@ -75,6 +76,7 @@ class SimNet {
     uint64_t known_epoch[2] = {0, 0};  // last told, of the one to the other
     uint32_t known_level[2] = {0, 0};
     uint64_t broke_at = 0;
+    int opener = 0;
   };
 
   Link& LinkOf(int from, int to) { return links_[from * endpoints_ + to]; }
@@ -89,6 +91,7 @@ class SimNet {
               uint64_t number, PeerBatch batch);
   // Sends a copy of a message about transactions much later, at times.
   void RepeatLate(int from, int to, const PeerBatch& batch);
+  bool Wants(int server, int peer) const;
   void TryLater(int a, int b);
   void Try(int a, int b);
   // Sends a connection's first batch, which has the feature level. TCP cannot
@@ -102,6 +105,8 @@ class SimNet {
   sim::SimRandom random_;
   std::vector<Link> links_;
   std::vector<Connection> connections_;  // by lower, then higher server
+  std::vector<std::optional<std::vector<raft::NodeId>>>
+      neighbors_;  // by server
   bool calm_ = false;
   // Messages of one period are repeated after the same delay; 0: not at all.
   uint64_t repeat_period_ends_ = 0;

@@ -225,6 +225,7 @@ absl::Status SimServer::StartHost(std::vector<server::HostedReplica> replicas) {
   options.self = id();
   if (!p.zones.empty()) options.zone = p.zones[index()];
   options.loops = p.servers >= 10 ? 2 : 1;
+  if (p.hold_back_ms != 2) options.full_mesh_servers = 0;
   options.gather_from = p.gather_from;
   options.raft.hold_back_nanos = uint64_t{p.hold_back_ms} * 1'000'000;
   options.raft.quiesce_after_ticks = p.quiesce_after_ticks;

@@ -26,6 +26,9 @@ class SimServer::Transport : public server::Transport {
   bool Connected(raft::NodeId peer) const override {
     return server_->world_->net().Connected(server_->index_, peer);
   }
+  void SetNeighbors(std::optional<std::vector<raft::NodeId>> peers) override {
+    server_->world_->net().SetNeighbors(server_->index_, std::move(peers));
+  }
   void SetMapEpoch(uint64_t epoch) override { epoch_ = epoch; }
 
  private:

@@ -23,7 +23,8 @@ raft::NodeId GroupMail::Ask(raft::GroupId group, const TransactionItem& item) {
       beliefs_.erase(group);
       return {};
     }
-    for (size_t left = info->members.size(); left > 0; --left) {
+    // One more step, so that all get a turn if none is known to be reachable.
+    for (size_t left = info->members.size() + 1; left > 0; --left) {
       belief.leader = info->members[belief.turn++ % info->members.size()];
       if (IsReachable(belief.leader)) break;
     }

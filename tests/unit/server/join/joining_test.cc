@@ -5,6 +5,7 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
+#include <atomic>
 #include <mutex>
 #include <set>
 #include <string>
@@ -12,6 +13,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "kv/directory/directory.h"
+#include "server/join/inquiries.h"
 #include "server/membership/map_file.h"
 #include "server/os/exit_code.h"
 #include "tests/unit/server/outer_temp_dir.h"
@@ -177,6 +179,64 @@ TEST_F(JoiningTest, ItBeginsNothingWhileOneWithDataMayBeMissing) {
   EXPECT_THAT(explanations_[0],
               HasSubstr("waiting for h:2, h:3, h:4 and h:5, which are not "
                         "responding and may hold data"));
+}
+
+// h:1 to h:100, of which those up to `last` are waiting to begin.
+class HundredServersTest : public JoiningTest {
+ protected:
+  HundredServersTest() {
+    std::string file;
+    for (int i = 1; i <= 100; ++i) absl::StrAppend(&file, "h:", i, "\n");
+    config_.cluster = File(file);
+    cluster_ = kv::InitialClusterMap(config_.cluster);
+    questions_.inquire =
+        [this](const kv::Address& to, const kv::Address&,
+               absl::Duration timeout) -> absl::StatusOr<InquiryReply> {
+      ++calls_;
+      if (to.port > last_) return absl::UnavailableError("refused");
+      if (timeout < needs_) return absl::DeadlineExceededError("slow");
+      return InquiryReply{.map = cluster_, .is_new = true};
+    };
+  }
+
+  std::atomic<size_t> calls_ = 0;
+  int last_ = 100;
+  absl::Duration needs_;
+};
+
+TEST_F(HundredServersTest, AServerThatHasRepliedIsNotAskedAgain) {
+  last_ = 50;
+  Inquiries inquiries(config_, questions_);
+  inquiries.AskSome();
+  EXPECT_LT(calls_.exchange(0), 49 + 2 * Inquiries::kFailuresPerRound);
+  inquiries.AskSome();
+  EXPECT_LT(calls_.exchange(0), 2 * Inquiries::kFailuresPerRound);
+  last_ = 100;
+  inquiries.AskSome();
+  EXPECT_EQ(calls_, 50u);
+  EXPECT_FALSE(inquiries.AskSkipped());
+}
+
+TEST_F(HundredServersTest, ASlowServerGetsMoreTime) {
+  needs_ = 3 * kInquireTimeout;
+  Inquiries inquiries(config_, questions_);
+  for (int round = 0; round < 3; ++round) {
+    inquiries.AskSome();
+    inquiries.AskSkipped();
+  }
+  for (const Asked& other : inquiries.asked()) EXPECT_TRUE(other.reply.ok());
+}
+
+TEST_F(HundredServersTest, EveryServerIsAskedBeforeItGoesOnWithoutSome) {
+  // Its own group is running, most others are down, and the last has met it.
+  questions_.inquire = [this](const kv::Address& to, const kv::Address&,
+                              absl::Duration) -> absl::StatusOr<InquiryReply> {
+    if (to.port > 5 && to.port < 100) return absl::UnavailableError("refused");
+    return InquiryReply{.map = cluster_, .met = to.port == 100};
+  };
+  const auto membership = Begin();
+  ASSERT_TRUE(membership.ok()) << membership.status();
+  EXPECT_TRUE(membership->joining);
 }
 
 TEST_F(JoiningTest, AnOperatorMaySayThatTheMissingAreGone) {

@@ -180,6 +180,26 @@ TEST(TcpTransportTest, ManyThreadsSendWhilePeersComeAndGo) {
 }
 
 // The connection of a server ends with its certificate, and no new one comes.
+TEST(TcpTransportTest, EitherNodeOpensAConnectionWhileItNeedsTheOther) {
+  Node one(1, "localhost:0");
+  Node two(2, "localhost:0");
+  for (Node* node : {&one, &two}) {
+    node->transport().SetNeighbors(std::vector<NodeId>());
+    node->Start({{NodeId(1), one.address()}, {NodeId(2), two.address()}});
+  }
+  EXPECT_TRUE(one.transport().States().empty());
+  two.transport().SetNeighbors(std::vector{NodeId(1)});
+  one.AwaitEpochs(1);
+  EXPECT_TRUE(one.transport().Connected(NodeId(2)));
+
+  // It keeps the connection that is there, and then opens its own.
+  one.transport().SetNeighbors(std::vector{NodeId(2)});
+  two.transport().SetNeighbors(std::vector<NodeId>());
+  one.AwaitGone();
+  one.AwaitEpochs(2);
+  EXPECT_EQ(one.transport().States().at(0).connects, 2u);
+}
+
 TEST(TcpTransportTest, AServerWhoseCertificateIsRevokedIsCutOff) {
   const test::TestCa ca;
   const auto access = [&](const std::string& name) {
