@@ -305,6 +305,7 @@ void Client::TellThoseThatWait(Effects* effects) {
 void Client::Perform(Effects effects) {
   while (true) {
     for (NodeIndex node : effects.send) LinkTo(node)->Pump();
+    for (NodeIndex node : effects.connect) LinkTo(node)->ConnectAhead();
     if (effects.fetch_map) LinkTo(*effects.fetch_map)->AskMap(Now());
     if (client_of_thread != this) TellThoseThatWait(&effects);
     if (effects.done.empty()) return;
@@ -572,6 +573,18 @@ void Client::TellEngine(Event event) {
 
 void Client::OnConnected(NodeIndex node) {
   TellEngine([&](Engine& engine) { engine.OnConnected(node); });
+}
+
+std::optional<raft::GroupId> Client::FirstGroup(NodeIndex node) {
+  const std::lock_guard lock(mutex_);
+  return engine_.FirstGroup(node);
+}
+
+void Client::OnOtherLeader(NodeIndex node, raft::GroupId group,
+                           const std::string& leader) {
+  TellEngine([&](Engine& engine) {
+    engine.OnOtherLeader(node, group, leader, Now());
+  });
 }
 
 void Client::OnAnswers(NodeIndex node, std::vector<kv::Result> answers,

@@ -236,6 +236,9 @@ class Client final : public Runtime, private Link::Owner {
   void OnMap(std::unique_ptr<kv::ClusterMap> map,
              const std::string& name) override;
   bool OnGeneration(uint64_t generation) override;
+  std::optional<raft::GroupId> FirstGroup(NodeIndex node) override;
+  void OnOtherLeader(NodeIndex node, raft::GroupId group,
+                     const std::string& leader) override;
 
   const OpenClientMark open_;
   const kv::ClusterMap file_map_;

@@ -181,10 +181,9 @@ void Engine::Send(const OperationPtr& operation) {
   } else if (!Settle(operation)) {
     return;
   }
-  const std::optional<NodeIndex> node =
-      operation->request.stale && !operation->needs_leader
-          ? Reader(*operation)
-          : router_.Target(operation->group);
+  const std::optional<NodeIndex> node = NeedsLeader(*operation)
+                                            ? router_.Target(operation->group)
+                                            : Reader(*operation);
   if (!node) {
     operation->last_problem =
         absl::StrCat("the cluster map has no group ", operation->group.value());
@@ -208,6 +207,11 @@ void Engine::Send(const OperationPtr& operation) {
   queue.tags.push_back(tag);
   ++queue.alive;
   Announce(*node);
+  if (std::exchange(has_sent_, true) || !NeedsLeader(*operation)) return;
+  for (size_t n = 0; n < router_.MemberCount(operation->group); ++n) {
+    const NodeIndex member = *router_.Member(operation->group, n);
+    if (member != *node) effects_.connect.push_back(member);
+  }
 }
 
 // Sends again, now or after a pause. `hop`: a leader was named.
@@ -465,6 +469,14 @@ std::vector<NodeIndex> Engine::TakeSends() {
 }
 
 size_t Engine::Waiting(NodeIndex node) { return QueueOf(node).alive; }
+
+std::optional<raft::GroupId> Engine::FirstGroup(NodeIndex node) {
+  for (const uint64_t tag : QueueOf(node).tags) {
+    const auto attempt = attempts_.find(tag);
+    if (attempt != attempts_.end()) return attempt->second.operation->group;
+  }
+  return std::nullopt;
+}
 
 // ---- attempts ----
 

@@ -39,6 +39,9 @@
 // what its ReadToken says, asks any replica, and after a rejection the leader.
 // A range becomes one request for each group (range_merge.h).
 //
+// For its first operation the engine connects to all members of the group, so
+// that the leader is ready when the first member's hello names it.
+//
 // Until the first server was connected, all that are known share the time that
 // there is for this, and an operation ends when it is over. Afterwards servers
 // that are gone are waited for until the deadline.
@@ -112,6 +115,7 @@ struct LogLine {
 struct Effects {
   std::vector<std::shared_ptr<Operation>> done;  // call Finished()
   std::vector<NodeIndex> send;                   // has something to TakeBatch
+  std::vector<NodeIndex> connect;                // may have something soon
   std::optional<NodeIndex> fetch_map;            // Cluster.GetMap there
   std::vector<LogLine> log;                      // for whoever wants them
 };
@@ -144,6 +148,12 @@ class Engine {
   // A server has said which generation it has. False: one that this client has
   // left, and nothing may be sent to it.
   bool OnGeneration(uint64_t generation, Instant now);
+  // The group of the first operation that has not been taken.
+  std::optional<raft::GroupId> FirstGroup(NodeIndex node);
+  // The node's hello names another server as the group's leader: what is queued
+  // for the leader goes there.
+  void OnOtherLeader(NodeIndex node, raft::GroupId group,
+                     const std::string& leader, Instant now);
   // There is a connection to the node.
   void OnConnected(NodeIndex node);
   // Results from a node, with the newest epoch that it knows.
@@ -262,6 +272,9 @@ class Engine {
   void DropAttempts(const OperationPtr& operation);
   NodeQueue& QueueOf(NodeIndex node);
   void Announce(NodeIndex node);
+  static bool NeedsLeader(const Operation& operation) {
+    return !operation.request.stale || operation.needs_leader;
+  }
 
   // Ranges (engine_ranges.cc).
   void BeginRound(const OperationPtr& range);
@@ -332,8 +345,9 @@ class Engine {
   Instant now_ = 0;
   bool closed_ = false;
   bool connected_ = false;  // to any server, at any time
-  size_t pending_ = 0;      // operations of callers
-  size_t background_ = 0;   // of those, with Operation::background
+  bool has_sent_ = false;
+  size_t pending_ = 0;     // operations of callers
+  size_t background_ = 0;  // of those, with Operation::background
   uint64_t next_tag_ = 1;
   absl::flat_hash_map<uint64_t, Attempt> attempts_;
   std::vector<NodeQueue> queues_;

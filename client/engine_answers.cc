@@ -64,6 +64,30 @@ bool Engine::TakeMap(kv::ClusterMap map, std::optional<NodeIndex> from) {
   return true;
 }
 
+void Engine::OnOtherLeader(NodeIndex node, raft::GroupId group,
+                           const std::string& leader, Instant now) {
+  now_ = now;
+  kv::Result rejection = kv::Failure(
+      kv::Code::kNotLeader,
+      absl::StrCat("the leader of group ", group.value(), " is ", leader));
+  rejection.leader = leader;
+  // A copy, because the retries change the queues.
+  for (const uint64_t tag : std::deque(QueueOf(node).tags)) {
+    const auto attempt = attempts_.find(tag);
+    if (attempt == attempts_.end()) continue;
+    const OperationPtr operation = attempt->second.operation;
+    if (operation->group != group || !NeedsLeader(*operation) ||
+        operation->phase != Phase::kTrying ||
+        operation->attempts.back() != tag) {
+      continue;
+    }
+    operation->answered = true;
+    operation->refusal = rejection.code;
+    DropAttempt(tag, true);
+    OnRefused(operation, node, operation->identity, rejection);
+  }
+}
+
 void Engine::OnConnected(NodeIndex node) {
   connected_ = true;
   NodeQueue& queue = QueueOf(node);

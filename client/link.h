@@ -5,6 +5,7 @@
 
 #include <cstdint>
 #include <memory>
+#include <optional>
 #include <string>
 
 #include "client/node_stream.h"
@@ -24,6 +25,10 @@ class Link {
                        const std::string& name) = 0;
     // As Engine::OnGeneration().
     virtual bool OnGeneration(uint64_t generation) = 0;
+    // As Engine::FirstGroup() and Engine::OnOtherLeader().
+    virtual std::optional<raft::GroupId> FirstGroup(NodeIndex node) = 0;
+    virtual void OnOtherLeader(NodeIndex node, raft::GroupId group,
+                               const std::string& leader) = 0;
     // In place of OnBroken(): the server runs, but it does not accept this
     // client's credentials, or this client does not trust it.
     virtual void OnRejected(NodeIndex node, const std::string& why) = 0;
@@ -35,6 +40,8 @@ class Link {
   // Something may be there to take: sends it, now or when there is a
   // connection.
   virtual void Pump() = 0;
+  // Connects in case something is sent soon. The owner hears of no failure.
+  virtual void ConnectAhead() {}
   // Sends what was held back, and ends what takes too long. To be called every
   // few milliseconds while the client has work.
   virtual void Tick(Instant /*now*/) {}

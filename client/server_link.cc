@@ -10,6 +10,7 @@
 #include <cstring>
 #include <utility>
 
+#include "absl/hash/hash.h"
 #include "absl/strings/str_cat.h"
 #include "client/fork.h"
 #include "client/frame_codec.h"
@@ -27,6 +28,11 @@ namespace {
 
 constexpr Instant kConnectTimeout = kConnectTimeoutMs * kMillisecond;
 constexpr Instant kReconnectPause = kReconnectMs * kMillisecond;
+constexpr int kMaxSlowness = 8;
+// Connecting ahead saves two round trips, and costs a handshake for each
+// server.
+constexpr Instant kFarRoundTrip = 2 * kMillisecond;
+constexpr Instant kSpareLifetime = 500 * kMillisecond;
 // How long a connection that is being replaced waits for its answers.
 constexpr Instant kDrainTimeout = 500 * kMillisecond;
 // Reads of one event.
@@ -68,8 +74,23 @@ int ErrorOf(int fd) {
   return error;
 }
 
-std::string Opening(const std::string& token) {
+bool IsFar(int fd) {
+  tcp_info info = {};
+  socklen_t size = sizeof info;
+  (void)getsockopt(fd, IPPROTO_TCP, TCP_INFO, &info, &size);
+  return info.tcpi_rtt * kMillisecond / 1000 >= kFarRoundTrip;
+}
+
+// Between half of `pause` and all of it. The clock's last digits differ enough
+// between clients.
+Instant WithJitter(Instant pause, Instant now) {
+  return pause - static_cast<Instant>(absl::HashOf(now) % (pause / 2));
+}
+
+std::string Opening(const std::string& token,
+                    std::optional<raft::GroupId> group) {
   v1::ClientHello hello;
+  if (group) hello.add_groups(group->value());
   if (!token.empty()) hello.set_token(token);
   hello.set_feature_level(kv::kFeatureLevel);
   hello.set_program(absl::StrCat("lib739kv ", kVersion));
@@ -83,12 +104,19 @@ std::string Opening(const std::string& token) {
 struct ServerLink::Connection : SendGate {
   enum class State { kFinding, kConnecting, kSecuring, kGreeting, kOpen };
 
+  void Need() {
+    if (!broken && std::exchange(spare, false) && state == State::kOpen) {
+      give_up_at = kNever;
+    }
+  }
+
   // Guarded by the link's mutex.
   State state = State::kFinding;
   int holders = 1;  // threads that are inside, and itself until it breaks
   bool broken = false;
   bool no_frames = false;  // the server does not know them
   bool tried = false;      // to connect
+  bool spare = false;      // nothing has needed it yet
   bool taking = false;     // one thread takes what has come
   bool wants_map = false;  // to be asked for
   bool keeps = false;      // `writer` has a rest that the socket did not take
@@ -109,6 +137,7 @@ struct ServerLink::Connection : SendGate {
 
   // Of the thread that takes.
   FrameParser parser{kMaxFirstPayload};
+  std::optional<raft::GroupId> group;  // whose leader the hello asks for
   std::string server_name;
   uint32_t server_level = 0;  // set before the connection is open
 
@@ -120,6 +149,7 @@ struct ServerLink::Connection : SendGate {
 struct ServerLink::Arrived {
   bool greeted = false;
   uint64_t generation = 0;
+  std::string leader;
   bool has_results = false;
   std::vector<kv::Result> answers;
   uint64_t map_epoch = 0;
@@ -181,6 +211,7 @@ void ServerLink::Pump(bool hold) {
 }
 
 bool ServerLink::MaySend(Connection* connection, bool hold, size_t waiting) {
+  if (waiting > 0) connection->Need();
   if (connection->writing) {
     connection->more = true;
     return false;
@@ -212,6 +243,7 @@ bool ServerLink::SendBatch(Connection* connection) {
   if (!batch.empty()) {
     {
       const std::lock_guard lock(mutex_);
+      connection->Need();
       connection->OnSent(batch);
     }
     sent =
@@ -289,6 +321,7 @@ void ServerLink::Tick(Instant now) {
   bool held = false;
   bool next = false;
   bool map_late = false;
+  int silent_ms = 0;
   {
     const std::lock_guard lock(mutex_);
     Connection* const connection = connection_.get();
@@ -301,6 +334,13 @@ void ServerLink::Tick(Instant now) {
       if (now >= connection->give_up_at && !connection->taking) {
         late = connection;
         next = connection->state == Connection::State::kConnecting;
+        if (late->state == Connection::State::kOpen) {
+          late->drain_by = now;  // a spare one, which must not send any more
+          late->drained = true;
+        } else if (!next && late->why.empty()) {
+          silent_ms = kConnectTimeoutMs * slowness_;
+          slowness_ = std::min(2 * slowness_, kMaxSlowness);
+        }
         late->taking = true;
         late->give_up_at = kNever;
         ++late->holders;
@@ -312,10 +352,10 @@ void ServerLink::Tick(Instant now) {
   if (late != nullptr) {
     if (next) {
       TryNext(late);
+    } else if (silent_ms != 0) {
+      Break(late, absl::StrCat("no response within ", silent_ms, " ms"));
     } else {
-      Break(late, late->why.empty() ? absl::StrCat("no response within ",
-                                                   kConnectTimeoutMs, " ms")
-                                    : late->why);
+      Break(late, late->why);
     }
     {
       const std::lock_guard lock(mutex_);
@@ -344,6 +384,7 @@ void ServerLink::AskMap(Instant now) {
       connect = true;
     }
     connection = connection_.get();
+    connection->Need();
     connection->wants_map = true;
     connection->map_by = now + kMapTimeout;
     ++connection->holders;
@@ -376,6 +417,20 @@ void ServerLink::AskMapByGrpc() {
 }
 
 // ---- the beginning ----
+
+void ServerLink::ConnectAhead() {
+  Connection* connection = nullptr;
+  {
+    const std::lock_guard lock(mutex_);
+    if (stopped_ || connection_ != nullptr || uses_grpc_) return;
+    connection_ = std::make_unique<Connection>();
+    connection = connection_.get();
+    connection->spare = true;
+    ++connection->holders;
+  }
+  Connect(connection);
+  Release(connection);
+}
 
 void ServerLink::Connect(Connection* connection) {
   bool too_soon = false;
@@ -462,9 +517,16 @@ void ServerLink::OnConnected(Connection* connection) {
     TryNext(connection);
     return;
   }
+  const bool far = IsFar(fd);
   bool with_tls = false;
   {
-    const std::lock_guard lock(mutex_);
+    std::unique_lock lock(mutex_);
+    if (connection->spare && !far) {
+      connection->drained = true;
+      lock.unlock();
+      return Break(connection, kEnded);
+    }
+    connection->give_up_at += kConnectTimeout * (slowness_ - 1);
     with_tls = with_tls_;
     if (with_tls) connection->tls_generation = security_->tls->generation();
     connection->state =
@@ -510,9 +572,10 @@ bool ServerLink::Secure(Connection* connection) {
 }
 
 void ServerLink::Greet(Connection* connection) {
+  connection->group = owner_->FirstGroup(node_);
   // Nobody else may read the token.
-  std::string opening =
-      Opening(connection->stream.has_tls() ? security_->token : "");
+  std::string opening = Opening(
+      connection->stream.has_tls() ? security_->token : "", connection->group);
   const iovec bytes = {opening.data(), opening.size()};
   if (connection->stream.Write({&bytes, 1}) !=
       static_cast<ssize_t>(opening.size())) {
@@ -627,6 +690,7 @@ absl::Status ServerLink::OnFrame(Connection* connection, const Frame& frame,
       connection->server_level = hello.feature_level();
       arrived->greeted = true;
       arrived->generation = hello.generation();
+      arrived->leader = std::move(*hello.mutable_leader());
       return absl::OkStatus();
     }
     case FrameType::kResults:
@@ -657,12 +721,17 @@ void ServerLink::Tell(Connection* connection, Arrived arrived) {
       Break(connection, kEarlierCluster);
       return;
     }
+    if (connection->group && !arrived.leader.empty()) {
+      owner_->OnOtherLeader(node_, *connection->group, arrived.leader);
+    }
     {
       const std::lock_guard lock(mutex_);
       connection->generation = arrived.generation;
       connection->state = Connection::State::kOpen;
-      connection->give_up_at = kNever;
+      connection->give_up_at =
+          connection->spare ? Now() + kSpareLifetime : kNever;
       next_connect_ = 0;
+      slowness_ = 1;
       rejection_.clear();
       if (grpc_ != nullptr) grpc_->OnFramesWork();
     }
@@ -743,15 +812,19 @@ void ServerLink::Release(Connection* connection) {
     const std::lock_guard lock(mutex_);
     if (--connection->holders > 0) return;
     ended = std::move(connection_);
-    use_grpc = ended->no_frames && !stopped_ && !GrpcIsInherited();
-    if (!use_grpc && ended->tried && ended->state != Connection::State::kOpen) {
+    ended->drained |= ended->spare;
+    use_grpc =
+        ended->no_frames && !ended->drained && !stopped_ && !GrpcIsInherited();
+    if (!use_grpc && !ended->drained && ended->tried &&
+        ended->state != Connection::State::kOpen) {
       if (ended->state == Connection::State::kFinding ||
           ended->state == Connection::State::kConnecting) {
         rejection_.clear();
       } else if (security_->prefer) {
         with_tls_ = !with_tls_;
       }
-      next_connect_ = Now() + kReconnectPause;
+      const Instant now = Now();
+      next_connect_ = now + WithJitter(kReconnectPause * slowness_, now);
       problem_ = ended->why;
     }
     if (use_grpc) rejection_.clear();
@@ -763,7 +836,8 @@ void ServerLink::Release(Connection* connection) {
     return;
   }
   if (ended->drained) {
-    Pump();  // nothing was lost, and what is waiting takes a new connection
+    // Nothing was lost, and what is waiting takes a new connection.
+    if (!ended->spare || owner_->Waiting(node_) > 0) Pump();
   } else if (rejection.empty()) {
     owner_->OnBroken(node_, ended->why);
   } else {

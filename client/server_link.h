@@ -52,6 +52,7 @@ class ServerLink final : public Link, private SocketLoop::Watcher {
   ~ServerLink() override;
 
   void Pump() override { Pump(true); }
+  void ConnectAhead() override;
   void Tick(Instant now) override;
   void AskMap(Instant now) override;
   void LeaveGeneration(uint64_t generation) override;
@@ -114,6 +115,9 @@ class ServerLink final : public Link, private SocketLoop::Watcher {
   // After a failure: when the next attempt may be made, and what was wrong.
   Instant next_connect_ ABSL_GUARDED_BY(mutex_) = 0;
   std::string problem_ ABSL_GUARDED_BY(mutex_);
+  // Multiplies the time for a hello and the pause. It doubles while the server
+  // accepts connections but is too slow to respond.
+  int slowness_ ABSL_GUARDED_BY(mutex_) = 1;
   // Kept until a connection opens or the server cannot be reached at all: a
   // rejected attempt may also end in a reset that hides the reason.
   std::string rejection_ ABSL_GUARDED_BY(mutex_);

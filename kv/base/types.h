@@ -48,7 +48,8 @@ Slot TagSlotOf(absl::string_view key);
 //   8  ranges in key order, namespaces, and session reads
 //   9  hashes, and writes that keep or renew a time to live
 //  10  queues for locks; the expiry index is swept; full session tables drop
-//      old answers first; the map knows which groups never had a slot
+//      old answers first; the map knows which groups never had a slot; servers
+//      connect only to neighbors; reads across groups start with a peek
 inline constexpr uint32_t kFeatureLevel = 10;
 inline constexpr uint32_t kGenerationLevel = 2;
 inline constexpr uint32_t kPlanLevel = 3;
@@ -59,8 +60,8 @@ inline constexpr uint32_t kZoneLevel = 7;
 inline constexpr uint32_t kNamespaceLevel = 8;
 inline constexpr uint32_t kValueTypeLevel = 9;
 inline constexpr uint32_t kBudgetLevel = 10;
-// Servers of a large cluster connect only to their neighbors.
 inline constexpr uint32_t kNeighborLevel = 10;
+inline constexpr uint32_t kPeekLevel = 10;
 
 // What the bytes of a value mean. The numbers are on disk and on the wire.
 enum class ValueType : uint8_t {

@@ -209,6 +209,9 @@ class Host::Impl final : public Host {
       return loop->AllGroupsHaveLeader();
     });
   }
+  raft::NodeId LeaderOf(raft::GroupId group) override {
+    return LoopOf(group).LeaderOf(group);
+  }
 
  private:
   Loop& LoopOf(raft::GroupId group) {

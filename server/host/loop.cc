@@ -465,17 +465,31 @@ void Loop::FinishTurn(Turn& turn) {
   for (Replica* replica : turn.touched) {
     replica->Untouch();
     Activate(replica);
-    const bool had_leader = replica->has_leader();
+    const raft::NodeId leader = replica->leader();
     absl::Status status = replica->Finish(turn);
     if (!status.ok()) {
       parts_.on_failure(status);
       continue;
     }
     if (replica->BeganToWait()) waiting_.push_back(replica->group());
-    if (had_leader != replica->has_leader()) {
-      leaderless_.fetch_add(had_leader ? 1 : -1, std::memory_order_relaxed);
+    if (leader == replica->leader()) continue;
+    PublishLeader(replica->group(), replica->leader());
+    if (!leader || !replica->leader()) {
+      leaderless_.fetch_add(leader ? 1 : -1, std::memory_order_relaxed);
     }
   }
+}
+
+void Loop::PublishLeader(raft::GroupId group, raft::NodeId leader) {
+  const std::lock_guard lock(leaders_mutex_);
+  leaders_.erase(group);
+  if (leader) leaders_[group] = leader;
+}
+
+raft::NodeId Loop::LeaderOf(raft::GroupId group) const {
+  const std::lock_guard lock(leaders_mutex_);
+  const auto found = leaders_.find(group);
+  return found == leaders_.end() ? raft::NodeId() : found->second;
 }
 
 void Loop::SendMessages(Turn& turn) {

@@ -116,6 +116,7 @@ class Loop {
   bool AllGroupsHaveLeader() const {
     return leaderless_.load(std::memory_order_relaxed) == 0;
   }
+  raft::NodeId LeaderOf(raft::GroupId group) const;
 
  private:
   // Runs turns until the inbox is empty or another thread owns the loop.
@@ -162,6 +163,7 @@ class Loop {
   void RemoveData(Replica* replica);
   bool LogBusy();
   void FinishTurn(Turn& turn);
+  void PublishLeader(raft::GroupId group, raft::NodeId leader);
   void SendMessages(Turn& turn);
   void SubmitLog(Turn& turn);
   void StartFetches(Turn& turn);
@@ -261,6 +263,8 @@ class Loop {
   bool prefers_zone_ = false;  // for leaders, by the same map
 
   std::atomic<int> leaderless_{0};
+  mutable std::mutex leaders_mutex_;  // guards leaders_
+  absl::flat_hash_map<raft::GroupId, raft::NodeId> leaders_;
 };
 
 }  // namespace kv739::server

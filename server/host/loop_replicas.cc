@@ -113,7 +113,8 @@ void Loop::Discard(raft::GroupId group, raft::LogPosition end, Turn& turn) {
 void Loop::Retire(Replica* replica, Turn& turn) {
   const raft::GroupId group = replica->group();
   replica->Retire(turn);
-  if (!replica->has_leader()) {
+  PublishLeader(replica->group(), {});
+  if (!replica->leader()) {
     leaderless_.fetch_sub(1, std::memory_order_relaxed);
   }
   std::erase(turn.touched, replica);

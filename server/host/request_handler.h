@@ -33,6 +33,8 @@ class RequestHandler : public PeerHandler {
   virtual std::shared_ptr<const kv::ClusterMap> map() const = 0;
   // True when every group here knows a leader.
   virtual bool AllGroupsHaveLeader() = 0;
+  // None if the group has no replica here, or that knows no leader.
+  virtual raft::NodeId LeaderOf(raft::GroupId /*group*/) { return {}; }
 };
 
 }  // namespace kv739::server

@@ -54,7 +54,7 @@ class Replica {
   // It holds no state yet: a snapshot has to come first.
   bool vacant() const { return !machine_->applied().index; }
   ReplicaSnapshots& snapshots() { return *snapshots_; }
-  bool has_leader() const { return static_cast<bool>(soft_.leader); }
+  raft::NodeId leader() const { return soft_.leader; }
   bool IsLeader() const { return core_->IsLeader(); }
 
   // ---- inputs; Finish() carries out what follows from them ----

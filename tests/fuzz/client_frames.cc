@@ -27,7 +27,9 @@ class Port : public server::ClientConnection::Owner {
 
   server::Poller* poller() override { return &poller_; }
   uint64_t now_nanos() const override { return 1; }
-  std::string Hello() const override { return "hello"; }
+  std::string Hello(const v1::ClientHello& /*client*/) const override {
+    return "hello";
+  }
   std::string Map(const server::Caller& /*caller*/) const override {
     return "map";
   }

@@ -181,7 +181,7 @@ absl::Status ClientConnection::OnFrame(const Frame& frame) {
     greeted_ = true;
     client_level_ = hello.feature_level();
     parser_.set_max_payload(kMaxFramePayload);
-    Say(FrameType::kHello, owner_->Hello());
+    Say(FrameType::kHello, owner_->Hello(hello));
     return absl::OkStatus();
   }
   switch (frame.type) {

@@ -44,7 +44,7 @@ class ClientConnection final
     virtual uint64_t now_nanos() const = 0;
     virtual const Dispatcher* dispatcher() const = 0;
     // The answer to a client's hello, encoded.
-    virtual std::string Hello() const = 0;
+    virtual std::string Hello(const v1::ClientHello& client) const = 0;
     // The newest map as `caller` may see it, encoded; "" while there is none.
     virtual std::string Map(const Caller& caller) const = 0;
     // For the end of the turn.

@@ -93,13 +93,22 @@ void ClientPort::OnUnfinished(ClientConnection* connection, size_t bytes) {
   }
 }
 
-std::string ClientPort::Hello() const {
+std::string ClientPort::Hello(const v1::ClientHello& client) const {
   v1::ServerHello hello;
   hello.set_cluster_id(options_.cluster_id);
   hello.set_node(options_.node.value());
   hello.set_address(options_.address);
-  if (handler_ != nullptr) hello.set_generation(handler_->map()->generation);
   hello.set_feature_level(kv::kFeatureLevel);
+  if (handler_ == nullptr) return hello.SerializeAsString();
+  const std::shared_ptr<const kv::ClusterMap> map = handler_->map();
+  hello.set_generation(map->generation);
+  if (!client.groups().empty()) {
+    const kv::NodeInfo* const leader =
+        map->FindNode(handler_->LeaderOf(raft::GroupId(client.groups(0))));
+    if (leader != nullptr && leader->id != options_.node) {
+      hello.set_leader(leader->address.ToString());
+    }
+  }
   return hello.SerializeAsString();
 }
 

@@ -42,7 +42,7 @@ class ClientPort final : public ClientConnection::Owner {
   Poller* poller() override { return &poller_; }
   uint64_t now_nanos() const override { return clock_->MonotonicNanos(); }
   const Dispatcher* dispatcher() const override { return dispatcher_; }
-  std::string Hello() const override;
+  std::string Hello(const v1::ClientHello& client) const override;
   std::string Map(const Caller& caller) const override;
   Dispatcher::Batch* batch() override { return &batch_; }
   void OnEnded(ClientConnection* connection, const absl::Status& why) override;

@@ -24,6 +24,10 @@ std::pair<uint64_t, uint64_t> WriteOf(const Operation& request) {
   return {request.session, request.sequence};
 }
 
+uint64_t AddDigest(uint64_t sum, raft::GroupId group, uint64_t digest) {
+  return sum * 31 + digest + group.value();
+}
+
 kv::Result AnswerOf(kv::PartOutcome outcome) {
   const kv::Branch branch = outcome.holds ? kv::kThen : kv::kElse;
   return kv::ResultOfTransaction(branch, std::move(outcome.branches[branch]));
@@ -39,6 +43,7 @@ struct TransactionCoordinator::Call : TransactionPart {
   bool answered = false;
   raft::Index prepared;
   uint64_t digest = 0;
+  std::optional<uint64_t> peek;
 };
 
 struct TransactionCoordinator::Run {
@@ -50,6 +55,8 @@ struct TransactionCoordinator::Run {
   std::optional<kv::Age> age;  // from the first attempt on
   // It reads all groups twice before it takes intents.
   bool only_reads = false;
+  bool may_peek = true;  // the first of those reads needs no read index
+  bool peeking = false;
   std::optional<uint64_t> first_digest;
   // What earlier attempts have met.
   bool after_conflict = false;
@@ -64,6 +71,13 @@ struct TransactionCoordinator::Run {
 
   const kv::Transaction& whole() const {
     return *request.As<kv::Transaction>();
+  }
+  // The peeks of all other groups must precede a group's confirmed read. Home
+  // peeks first, so a single participant need not wait for a second request.
+  PartRequest::Mode mode() const {
+    using Mode = PartRequest::Mode;
+    if (!peeking) return only_reads ? Mode::kRead : Mode::kPrepare;
+    return calls.size() == 2 ? Mode::kPeekThenRead : Mode::kPeek;
   }
 };
 
@@ -213,8 +227,39 @@ void TransactionCoordinator::Begin(const RunPointer& run) {
   attempts_[run->id] = run;
   run->collecting = true;
   run->calls.front().answered = !run->only_reads;
+  run->peeking = std::exchange(run->may_peek, false) && run->only_reads &&
+                 context_.map()->feature_level >= kv::kPeekLevel;
+  if (run->peeking) return PeekOwnPart(run);
   SendParts(run);
   if (run->only_reads) ReadOwnPart(run);
+}
+
+void TransactionCoordinator::PeekOwnPart(const RunPointer& run) {
+  reader_.Peek(std::make_shared<kv::Transaction>(run->calls.front().part),
+               [this, run, id = run->id](uint64_t digest) {
+                 if (run->id != id || !run->collecting) return;
+                 run->calls.front().peek = digest;
+                 SendParts(run);
+               });
+}
+
+void TransactionCoordinator::OnPeeked(const RunPointer& run, Call* call,
+                                      uint64_t digest) {
+  call->peek = digest;
+  if (run->mode() == PartRequest::Mode::kPeek) call->answered = true;
+  uint64_t sum = 0;
+  bool complete = true;
+  for (const Call& one : run->calls) {
+    if (!one.peek) return;
+    complete = complete && *one.peek != 0;
+    sum = AddDigest(sum, one.group, *one.peek);
+  }
+  if (complete) run->first_digest = sum;
+  const bool is_reading = run->mode() == PartRequest::Mode::kPeekThenRead;
+  run->peeking = false;
+  if (is_reading) return ReadOwnPart(run);
+  Release(run.get());
+  Attempt(run);
 }
 
 void TransactionCoordinator::ReadOwnPart(const RunPointer& run) {
@@ -255,7 +300,7 @@ void TransactionCoordinator::Send(const RunPointer& run, Call* call) {
   const uint64_t now = context_.nanos();
   TransactionItem item = PartRequest{
       .prepare = {run->id, *run->age, std::move(call->part)},
-      .only_reads = run->only_reads,
+      .mode = run->mode(),
       .holds_intents = run->calls.size() > 2 && call->group != run->contended,
       .after_conflict = run->after_conflict,
       .waited_ms = (now - std::min(now, run->since_nanos)) / kMilli,
@@ -291,8 +336,13 @@ void TransactionCoordinator::OnReply(raft::NodeId from, raft::GroupId group,
       call->answered = true;
       call->prepared = reply.prepared;
       call->digest = reply.digest;
+      // The reply to the peek is lost or late.
+      if (run->peeking) return OnPeeked(run, &*call, 0);
       return SendParts(run);
     }
+    case Status::kPeeked:
+      if (run->peeking) OnPeeked(run, &*call, reply.digest);
+      return;
     case Status::kOutdated:
       return ContinueWithElse(run);
     case Status::kWaiting:
@@ -330,10 +380,10 @@ void TransactionCoordinator::EndRound(const RunPointer& run) {
   uint64_t digest = 0;
   std::vector<TransactionPart*> parts;
   for (Call& call : run->calls) {
-    digest = digest * 31 + call.digest + call.group.value();
+    digest = AddDigest(digest, call.group, call.digest);
     parts.push_back(&call);
   }
-  if (run->first_digest == digest)
+  if (run->first_digest == digest || KV739_PLANTED(X6_groups_are_read_once))
     return End(run, AnswerOf(MergeOutcomes(parts)));
   run->only_reads = !run->first_digest;
   run->first_digest = digest;

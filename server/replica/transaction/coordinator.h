@@ -54,6 +54,8 @@ class TransactionCoordinator {
   void EnqueueWhole(const RunPointer& run);
   void ContinueWithElse(const RunPointer& run);
   void Begin(const RunPointer& run);
+  void PeekOwnPart(const RunPointer& run);
+  void OnPeeked(const RunPointer& run, Call* call, uint64_t digest);
   void ReadOwnPart(const RunPointer& run);
   void SendParts(const RunPointer& run);
   void Send(const RunPointer& run, Call* call);

@@ -41,6 +41,16 @@ void PartReader::Continue(Read read) {
   context_.task()->Wake();
 }
 
+void PartReader::Peek(std::shared_ptr<const kv::Transaction> part,
+                      absl::AnyInvocable<void(uint64_t)> done) {
+  Continue(
+      {.part = std::move(part),
+       .done = [done = std::move(done)](
+                   const kv::Result& /*any*/,
+                   const kv::PartRead& read) mutable { done(read.digest); },
+       .may_wait = false});
+}
+
 void PartReader::Advance() {
   for (size_t keys = 0; !runnable_.empty();) {
     if (keys >= context_.turn().keys_each)
@@ -75,6 +85,7 @@ void PartReader::Try(Pointer read) {
   if (outcome->wait == kv::Visibility::kVisible) {
     return End(std::move(read), {}, *std::move(outcome));
   }
+  if (!read->may_wait) return End(std::move(read), {});
   const bool stale = read->time.passes_intents;
   if (!stale && !context_.leads())
     return End(std::move(read), NoLongerLeader());

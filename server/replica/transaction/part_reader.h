@@ -24,6 +24,7 @@ class PartReader {
     // The read is set if the result is OK. A result of Code::kNotLeader does
     // not name the leader.
     absl::AnyInvocable<void(kv::Result, kv::PartRead)> done;
+    bool may_wait = true;
   };
 
   explicit PartReader(TransactionContext* context) : context_(*context) {}
@@ -32,6 +33,10 @@ class PartReader {
   void Start(Read read);
   // The caller has done both.
   void Continue(Read read);
+  // The digest of the applied state, which may be outdated. 0 if the part
+  // cannot be read without waiting.
+  void Peek(std::shared_ptr<const kv::Transaction> part,
+            absl::AnyInvocable<void(uint64_t)> done);
 
   void Advance();
   // The state's clock may have moved.

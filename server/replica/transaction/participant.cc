@@ -70,7 +70,7 @@ void TransactionParticipant::OnRequest(raft::NodeId from, PartRequest request) {
       std::min(now, std::min(request.waited_ms, kLongestMs) * kNanosPerMilli);
   const uint64_t deadline =
       now + std::min(request.timeout_ms, kLongestMs) * kNanosPerMilli;
-  if (request.only_reads)
+  if (request.mode != PartRequest::Mode::kPrepare)
     return Read(call, std::move(request), since, deadline);
   call->part = std::make_unique<kv::Prepared>(std::move(request.prepare));
   context_.Claim(
@@ -88,18 +88,30 @@ void TransactionParticipant::OnRequest(raft::NodeId from, PartRequest request) {
 
 void TransactionParticipant::Read(const CallPointer& call, PartRequest request,
                                   uint64_t since, uint64_t deadline) {
-  reader_.Start({.part = std::make_shared<kv::Transaction>(
-                     std::move(request.prepare.part)),
-                 .since_nanos = since,
-                 .deadline_nanos = deadline,
-                 .done = [this, call, id = request.prepare.id](
-                             kv::Result result, const kv::PartRead& read) {
-                   if (result.ok())
-                     kv::AppendPartOutcome(read.outcome, &result.value);
-                   PartReply reply = ReplyFor(id, std::move(result));
-                   reply.digest = read.digest;
-                   Reply(call, std::move(reply));
-                 }});
+  const kv::TransactionId id = request.prepare.id;
+  const auto part =
+      std::make_shared<kv::Transaction>(std::move(request.prepare.part));
+  PartReader::Read confirmed{
+      .part = part,
+      .since_nanos = since,
+      .deadline_nanos = deadline,
+      .done = [this, call, id](kv::Result result, const kv::PartRead& read) {
+        if (result.ok()) kv::AppendPartOutcome(read.outcome, &result.value);
+        PartReply reply = ReplyFor(id, std::move(result));
+        reply.digest = read.digest;
+        Reply(call, std::move(reply));
+      }};
+  if (request.mode == PartRequest::Mode::kRead)
+    return reader_.Start(std::move(confirmed));
+  reader_.Peek(part, [this, call, id, mode = request.mode,
+                      confirmed =
+                          std::move(confirmed)](uint64_t digest) mutable {
+    PartReply reply{.id = id, .status = ReplyStatus::kPeeked, .digest = digest};
+    if (mode == PartRequest::Mode::kPeek || context_.stopped())
+      return Reply(call, std::move(reply));
+    context_.mail().Tell(call->from, id.home, std::move(reply));
+    reader_.Start(std::move(confirmed));
+  });
 }
 
 void TransactionParticipant::OnClaimed(const CallPointer& call,

@@ -10,7 +10,7 @@ struct ItemWriter {
 
   void operator()(const PartRequest& request) const {
     kv::AppendPrepare(request.prepare, out);
-    out->push_back(request.only_reads ? 1 : 0);
+    out->push_back(static_cast<char>(request.mode));
     out->push_back(request.holds_intents ? 1 : 0);
     out->push_back(request.after_conflict ? 1 : 0);
     kv::AppendVarint(out, request.waited_ms);
@@ -62,13 +62,14 @@ struct ItemReader {
   bool operator()(PartRequest& request) const {
     return kv::ReadPrepare(in, &request.prepare) &&
            IsValidPart(&request.prepare.part) &&
-           in->Bool(&request.only_reads) && in->Bool(&request.holds_intents) &&
+           in->Enum(PartRequest::Mode::kPeekThenRead, &request.mode) &&
+           in->Bool(&request.holds_intents) &&
            in->Bool(&request.after_conflict) &&
            in->Varint(&request.waited_ms) && in->Varint(&request.timeout_ms);
   }
   bool operator()(PartReply& reply) const {
     return kv::ReadTransactionId(in, &reply.id) &&
-           in->Enum(PartReply::Status::kOutdated, &reply.status) &&
+           in->Enum(PartReply::Status::kPeeked, &reply.status) &&
            in->Varint(&reply.prepared) && in->Varint(&reply.digest) &&
            in->Bytes(&reply.detail);
   }

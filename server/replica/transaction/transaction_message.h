@@ -16,8 +16,10 @@ namespace kv739::server {
 
 // Home asks a participant to prepare its part, or only to read it.
 struct PartRequest {
+  // A peek is a read without a read index, of which only the digest is sent.
+  enum class Mode : uint8_t { kPrepare, kRead, kPeek, kPeekThenRead };
   kv::Prepare prepare;
-  bool only_reads = false;
+  Mode mode = Mode::kPrepare;
   bool holds_intents = false;   // the attempt may have some in other groups
   bool after_conflict = false;  // wait until the keys have no intent at all
   uint64_t waited_ms = 0;       // since the transaction arrived at home
@@ -34,6 +36,7 @@ struct PartReply {
     kRetry,      // in a moment
     kRejected,   // for now; tell the client
     kOutdated,   // a comparison can never hold again
+    kPeeked,     // the digest is 0 if the keys cannot be read at once
   };
   kv::TransactionId id;
   Status status = Status::kDone;

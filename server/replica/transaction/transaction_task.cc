@@ -147,7 +147,8 @@ class TransactionTask final : public ReplicaTask, public WriteGate {
     }
     if (auto* reply = std::get_if<PartReply>(&item)) {
       if (reply->status == PartReply::Status::kDone ||
-          reply->status == PartReply::Status::kWaiting) {
+          reply->status == PartReply::Status::kWaiting ||
+          reply->status == PartReply::Status::kPeeked) {
         mail.SetLeader(group, from);
       }
       if (context_.leads())

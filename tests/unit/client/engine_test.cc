@@ -165,6 +165,21 @@ TEST_F(EngineTest, WritesWaitForOneSessionAndKeepTheirOrder) {
   EXPECT_FALSE(IsDone(b) || IsDone(c));
 }
 
+TEST_F(EngineTest, TheFirstOperationGoesToTheLeaderThatAHelloNames) {
+  auto get = Submit(label::kGet, "k");
+  const Effects first = engine_.TakeEffects();
+  ASSERT_THAT(first.send, SizeIs(1));
+  ASSERT_THAT(first.connect, SizeIs(4));
+  const NodeIndex leader = first.connect.back();
+  ASSERT_EQ(engine_.FirstGroup(first.send[0]), raft::GroupId(0));
+  engine_.OnOtherLeader(first.send[0], raft::GroupId(0),
+                        engine_.router().AddressOf(leader), now_);
+  EXPECT_THAT(engine_.TakeBatch(first.send[0]), IsEmpty());
+  EXPECT_EQ(TakeOne().node, leader);
+  Submit(label::kGet, "k");
+  EXPECT_THAT(engine_.TakeEffects().connect, IsEmpty());
+}
+
 TEST_F(EngineTest, FollowsTheNamedLeaderAtOnceAndRemembersIt) {
   auto get = Submit(label::kGet, "k");
   const Sent first = TakeOne();

@@ -73,6 +73,7 @@ void SetString(KeyContext& c, const std::string& bytes,
   if (!c.CheckNewKey(1) || !c.CheckValueSize(bytes.size())) return;
   const std::string key = c.Key(1);
   const bool reads = options.get || options.if_missing || options.if_present;
+  if (options.if_missing) c.keys().ExpectMissing(key);
   const Value* const old = reads ? c.keys().Read(key) : nullptr;
   if (options.get && !c.CheckString(old)) return;
   const bool writes =
@@ -132,7 +133,9 @@ void RunMSet(KeyContext& c) {
 void RunMSetNx(KeyContext& c) {
   if (!CheckPairs(c)) return;
   for (size_t n = 1; n < c.size(); n += 2) {
-    if (c.keys().Read(c.Key(n)) != nullptr) return c.reply().Integer(0);
+    const std::string key = c.Key(n);
+    c.keys().ExpectMissing(key);
+    if (c.keys().Read(key) != nullptr) return c.reply().Integer(0);
   }
   PutPairs(c);
   c.reply().Integer(1);

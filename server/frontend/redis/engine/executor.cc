@@ -76,6 +76,7 @@ struct Executor::Batch {
     fetched.clear();
     fetched_bytes = 0;
     atomic = true;
+    guessed.clear();
   }
 
   std::vector<Job> jobs;
@@ -88,6 +89,8 @@ struct Executor::Batch {
 
   KeyStates fetched;
   bool atomic = true;  // `fetched` is of one instant
+  bool may_guess = true;
+  std::vector<std::string> guessed;  // in `fetched`, but never read
 
   ReadBudget::Reservation memory;
   size_t fetched_bytes = 0;
@@ -167,6 +170,10 @@ void Executor::OnEvaluated(BatchPtr batch) {
     return WaitForMemory(std::move(batch), options_.max_command_bytes);
   }
   const bool is_void = !batch->workspace->missing().empty();
+  if (!batch->guessed.empty() && (is_void || evaluation.abort)) {
+    batch->ForgetReads();
+    return Evaluate(std::move(batch));
+  }
   if (evaluation.may_run_alone || (evaluation.abort && !is_void)) {
     return Abort(std::move(batch));
   }
@@ -208,6 +215,13 @@ void Executor::Fetch(BatchPtr batch) {
     }
     batch->queue = std::move(key);
   }
+  if (MayGuess(*batch)) {
+    batch->workspace.reset();
+    for (const std::string& key : keys) batch->fetched[key] = {};
+    batch->guessed = std::move(keys);
+    batch->atomic = batch->may_guess = false;
+    return Evaluate(std::move(batch));
+  }
   Batch& state = *batch;
   absl::AnyInvocable<bool(size_t)> may_hold;
   if (AnyCall(state.current(),
@@ -226,6 +240,30 @@ void Executor::Fetch(BatchPtr batch) {
             });
 }
 
+Executor::KeyBits::reference Executor::Existed(absl::string_view key) {
+  return existed_[kv::SlotOf(kv::SlotFunction::kHash, key) % existed_.size()];
+}
+
+bool Executor::MayGuess(const Batch& batch) {
+  return batch.may_guess && batch.fetched.empty() &&
+         batch.workspace->may_guess() &&
+         absl::c_none_of(
+             batch.workspace->missing(),
+             [this](const std::string& key) -> bool { return Existed(key); });
+}
+
+void Executor::OnWrongGuess(BatchPtr batch, std::vector<kv::StepResult> reads) {
+  KV739_PROBE(redis_expected_key_exists);
+  const std::vector<std::string> keys = std::move(batch->guessed);
+  batch->ForgetReads();
+  for (size_t n = 0; n < keys.size(); ++n) {
+    Existed(keys[n]) = reads[n].found;
+    batch->fetched_bytes += reads[n].value.size();
+    batch->fetched[keys[n]] = KeyState::Of(std::move(reads[n]));
+  }
+  Start(std::move(batch));
+}
+
 void Executor::OnFetched(BatchPtr batch, FetchedKeys fetched) {
   if (!fetched.failure.ok())
     return OnFailure(std::move(batch), fetched.failure);
@@ -235,6 +273,11 @@ void Executor::OnFetched(BatchPtr batch, FetchedKeys fetched) {
   if (fetched.stopped) {
     const size_t bytes = batch->part_bytes + batch->fetched_bytes;
     return WaitForMemory(std::move(batch), bytes);
+  }
+  if (batch->workspace->may_guess()) {
+    for (const auto& [key, state] : fetched.states) {
+      Existed(key) = state.value.has_value();
+    }
   }
   batch->workspace.reset();
   batch->atomic = fetched.atomic && batch->fetched.empty();
@@ -262,6 +305,9 @@ void Executor::Commit(BatchPtr batch) {
       Finish(std::move(batch), std::move(replies));
     });
   }
+  for (const std::string& key : batch->guessed) {
+    transaction.branches[kv::kElse].push_back({kv::Action::kGet, key});
+  }
   const Batch& state = *batch;
   RunTransaction(
       backend_, *state.identity(), std::move(transaction),
@@ -276,6 +322,16 @@ void Executor::Commit(BatchPtr batch) {
 void Executor::OnCommitted(BatchPtr batch, TransactionOutcome outcome) {
   const kv::Code code = outcome.failure.code;
   const bool deferred = batch->workspace->has_deferred();
+  if (!batch->guessed.empty() && code == kv::Code::kOk &&
+      !outcome.result.succeeded) {
+    return OnWrongGuess(std::move(batch), std::move(outcome.result.results));
+  }
+  // If a key exists, the commands may have nothing to write that is rejected.
+  if (!batch->guessed.empty() && code != kv::Code::kOk &&
+      !IsOutage(outcome.failure)) {
+    batch->ForgetReads();
+    return Start(std::move(batch));
+  }
   // Halving is the cheaper answer to results that are too large.
   if (deferred && IsRejectedByValue(code) &&
       (code != kv::Code::kValueTooLarge || batch->count == 1)) {

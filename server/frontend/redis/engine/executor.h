@@ -6,10 +6,14 @@
 // wait there, from any connections with the same credentials, then share one
 // read and one commit.
 //
+// Keys that are expected not to exist are not fetched. If one does exist, the
+// commit reads them instead of writing.
+//
 // Threads: the listener's. Scripts are evaluated on the pool's.
 #ifndef KV739_SERVER_FRONTEND_REDIS_ENGINE_EXECUTOR_H_
 #define KV739_SERVER_FRONTEND_REDIS_ENGINE_EXECUTOR_H_
 
+#include <bitset>
 #include <cstddef>
 #include <deque>
 #include <memory>
@@ -56,6 +60,8 @@ class Executor {
   void OnEvaluated(BatchPtr batch);
   void Abort(BatchPtr batch);
   void Fetch(BatchPtr batch);
+  bool MayGuess(const Batch& batch);
+  void OnWrongGuess(BatchPtr batch, std::vector<kv::StepResult> reads);
   void OnFetched(BatchPtr batch, FetchedKeys fetched);
   void WaitForMemory(BatchPtr batch, size_t bytes);
   void Commit(BatchPtr batch);
@@ -73,6 +79,11 @@ class Executor {
   const EngineOptions options_;
   ReadBudget budget_;
   absl::flat_hash_map<QueueKey, KeyQueue> queues_;
+  // By a hash of the key: the last one that was expected to be missing existed.
+  // So those who wait for a lock poll with reads, and not with log entries.
+  using KeyBits = std::bitset<1024>;
+  KeyBits::reference Existed(absl::string_view key);
+  KeyBits existed_;
 };
 
 }  // namespace kv739::redis

@@ -137,6 +137,12 @@ void Workspace::Prefetch(absl::string_view key) {
   if (item.second.change != Change::kReplace) Fetch(item);
 }
 
+void Workspace::ExpectMissing(absl::string_view key) {
+  const size_t before = missing_.size();
+  Prefetch(key);
+  expected_ += missing_.size() - before;
+}
+
 void Workspace::BeginChange(Entry& entry) {
   other_written_bytes_ = written_bytes() - BytesOfValue(entry.written);
   last_written_ = &entry;

@@ -48,6 +48,8 @@ class Workspace {
                    kv::Millis expiry);
   // Asks for the key without depending on it yet.
   void Prefetch(absl::string_view key);
+  // Before Read(): the key usually does not exist, as for a lock.
+  void ExpectMissing(absl::string_view key);
 
   void Put(absl::string_view key, Value value, kv::Millis ttl_ms = 0);
   // For a change in place, which keeps the time to live. A missing key becomes
@@ -69,6 +71,8 @@ class Workspace {
   bool needs_commit() const { return needs_commit_ && missing_.empty(); }
   // If there are any, the pass is void.
   const std::vector<std::string>& missing() const { return missing_; }
+  // All of those are expected not to exist.
+  bool may_guess() const { return may_defer_ && expected_ == missing_.size(); }
   // The replies of this pass are placeholders.
   bool has_deferred() const { return has_deferred_; }
   size_t keys() const { return entries_.size(); }
@@ -131,6 +135,7 @@ class Workspace {
   absl::node_hash_map<std::string, Entry> entries_;
   std::vector<const Item*> order_;  // of their first use
   std::vector<std::string> missing_;
+  size_t expected_ = 0;  // of missing_
   bool has_deferred_ = false;
   // The caller of Modify() may still change the size of the last written value.
   const Entry* last_written_ = nullptr;

@@ -249,6 +249,44 @@ TEST_F(DataModelHostTest, ReadingAcrossGroupsNeedsNoEntry) {
   EXPECT_EQ(cluster_->Hash(0, Group(1)).index, before);
 }
 
+TEST_F(DataModelHostTest, ReadingTwoGroupsTakesOneRequestFromLevel10) {
+  for (const auto& [level, loses_peek, expected] :
+       {std::tuple(9u, false, 2), std::tuple(10u, false, 1),
+        std::tuple(10u, true, 2)}) {
+    Start({}, level);
+    const std::string a = KeyIn(0), b = KeyIn(1);
+    ASSERT_TRUE(Put(b, "v").ok());
+    Lose<Finished>();
+    int requests = 0;
+    cluster_->SetArrivalHook(
+        [&, loses = loses_peek](const NodeMessage& message) {
+          if (message.kind != NodeMessage::Kind::kTransaction) return true;
+          const TransactionItem item =
+              DecodeTransactionMessage(message.payload)->items.at(0);
+          requests += std::holds_alternative<PartRequest>(item);
+          const auto* reply = std::get_if<PartReply>(&item);
+          return !loses || reply == nullptr ||
+                 reply->status != PartReply::Status::kPeeked;
+        });
+    const kv::Result result = Do(Steps({{Action::kGet, a}, {Action::kGet, b}}));
+    EXPECT_EQ(result.transaction->results.at(1).value, "v");
+    EXPECT_EQ(requests, expected) << level;
+    LoseNothing();
+  }
+}
+
+TEST_F(DataModelHostTest, EveryReplicaNamesItsLeader) {
+  Start();
+  ReplaceLeader(1);
+  cluster_->Tick(20);
+  const int leader = cluster_->ElectLeader(Group(1));
+  for (int node = 0; node < cluster_->size(); ++node) {
+    EXPECT_EQ(cluster_->NodeOf(cluster_->host(node)->LeaderOf(Group(1))),
+              leader);
+    EXPECT_FALSE(cluster_->host(node)->LeaderOf(Group(7)));
+  }
+}
+
 TEST_F(DataModelHostTest, ReadsWritesAndFencesWaitForAnIntent) {
   Start();
   const std::string a = KeyIn(0), b = KeyIn(1);

@@ -132,6 +132,35 @@ TEST_F(SessionTest, ExecIsRepeatedAfterAConflict) {
             "*1 $4 10.5");
 }
 
+TEST_F(SessionTest, ALockTakesOneRequestAndWaitersOnlyRead) {
+  const auto only_request_writes = [this] {
+    EXPECT_EQ(backend_.requests.size(), 1u);
+    return backend_.requests.at(0).IsWrite();
+  };
+  EXPECT_EQ(Do("SET lock a NX PX 5000"), "+OK");
+  EXPECT_TRUE(only_request_writes());
+  EXPECT_EQ(Do("SET lock b NX GET"), "$1 a");
+  EXPECT_TRUE(only_request_writes());
+  EXPECT_EQ(Do("SETNX lock c"), ":0");
+  EXPECT_FALSE(only_request_writes());
+  EXPECT_EQ(Do("DEL lock"), ":1");
+  EXPECT_EQ(Do("SETNX lock d"), ":1");
+  EXPECT_EQ(Do("SETNX other e"), ":1");
+  EXPECT_TRUE(only_request_writes());
+}
+
+TEST_F(SessionTest, AKeyThatWasExpectedToBeMissingMayExist) {
+  backend_.Put("b", "old");
+  EXPECT_THAT(Pipeline({"SET a 1 NX", "MSETNX c 1 b 1", "INCR n", "GET b"}),
+              ElementsAre("+OK", ":0", ":1", "$3 old"));
+  EXPECT_FALSE(backend_.keys.contains("c"));
+  backend_.Put("held", "old");
+  backend_.before_write = [](kv::Request*) {
+    return absl::InvalidArgumentError("no");
+  };
+  EXPECT_EQ(Do("SET held new NX"), "$-1");
+}
+
 TEST_F(SessionTest, WatchSeesAChangeOfTheExpiryJustBeforeTheCommit) {
   backend_.Put("k", "1");
   BeforeCommits(1, [this] { backend_.keys["k"].expiry = 5000; });
