@@ -361,6 +361,9 @@ class BufferedEngine : public Engine {
   }
   absl::Status WriteOutFrozen() {
     Generations rest = table_.BeginWriteOut();
+    const bool large =
+        !rest.empty() &&
+        rest.back()->cost > rest.back()->size() * kLargeValueBytes;
     while (!rest.empty()) {
       const auto end = rest.begin() + std::min(std::ssize(rest), kMaxTogether);
       const Generations run(rest.begin(), end);
@@ -374,16 +377,18 @@ class BufferedEngine : public Engine {
         table_.WrittenOut();
       }
     }
-    ChooseRunFactor();
+    ChooseRunFactor(large);
     return absl::OkStatus();
   }
   // New files are merged with all that the store has, when there are so many of
-  // them. Larger ones make that happen less often.
-  void ChooseRunFactor() {
+  // them. Larger ones make that happen less often. Each file also has the
+  // large old values that sessions keep at that moment.
+  void ChooseRunFactor(bool large_values) {
     if (options_.max_run_factor == 1) return;
     const uint64_t keys = below_->NewView()->Estimate("", "\xff").keys;
-    run_factor_ = std::min(options_.max_run_factor,
-                           1 + keys / options_.keys_per_run_factor);
+    run_factor_ =
+        std::min(options_.max_run_factor,
+                 (large_values ? 2 : 1) + keys / options_.keys_per_run_factor);
   }
   absl::Status WriteOutRun(const Generations& run) {
     const auto fill = [&](Batch* batch) { WriteTo(run, batch); };

@@ -56,6 +56,9 @@ class TimedFileSystem : public wal::FileSystem {
   absl::Status CreateFilled(const std::string& path, uint64_t size) override {
     return below_->CreateFilled(path, size);
   }
+  absl::Status CreateReserved(const std::string& path, uint64_t size) override {
+    return below_->CreateReserved(path, size);
+  }
   absl::StatusOr<std::unique_ptr<wal::Filling>> BeginFilling(
       const std::string& path, uint64_t size) override {
     return below_->BeginFilling(path, size);

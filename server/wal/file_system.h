@@ -62,6 +62,11 @@ class FileSystem {
   // has a single piece.
   virtual absl::StatusOr<std::unique_ptr<Filling>> BeginFilling(
       const std::string& path, uint64_t size);
+  // As CreateFilled(), but it may only reserve the space. The first write to
+  // each part then syncs metadata too.
+  virtual absl::Status CreateReserved(const std::string& path, uint64_t size) {
+    return CreateFilled(path, size);
+  }
   virtual absl::Status Rename(const std::string& from,
                               const std::string& to) = 0;
   virtual absl::Status Remove(const std::string& path) = 0;

@@ -274,6 +274,19 @@ class PosixFileSystem : public FileSystem {
     return std::make_unique<PosixFilling>(path, fd, size);
   }
 
+  absl::Status CreateReserved(const std::string& path, uint64_t size) override {
+    const int fd =
+        open(path.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0644);
+    if (fd < 0) return Error(errno, "create", path);
+    const bool reserved =
+        fallocate(fd, 0, 0, static_cast<off_t>(size)) == 0 && fsync(fd) == 0;
+    close(fd);
+    if (reserved) return absl::OkStatus();
+    // Not all file systems can. Filling reports any other cause.
+    unlink(path.c_str());
+    return CreateFilled(path, size);
+  }
+
   absl::Status Rename(const std::string& from, const std::string& to) override {
     if (rename(from.c_str(), to.c_str()) != 0) {
       return Error(errno, absl::StrCat("rename to ", to), from);

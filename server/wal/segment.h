@@ -72,6 +72,8 @@ struct Segment {
   std::string path;
   uint64_t size = 0;  // of the file
   std::unique_ptr<File> file;
+  bool reserved = false;    // the file was not filled with zeros
+  bool left_early = false;  // so a part of it is still unwritten
 };
 
 }  // namespace kv739::wal

@@ -12,6 +12,9 @@
 namespace kv739::wal {
 namespace {
 
+// From this mean size of a write on, syncing metadata is cheaper than zeros.
+constexpr uint64_t kLargeWriteBytes = 256 << 10;
+
 uint64_t RandomId() {
   std::random_device random;
   uint64_t id = 0;
@@ -171,7 +174,8 @@ absl::Status WalImpl::EncodeAll(absl::Span<const GroupWrite> writes) {
 
 absl::Status WalImpl::Put(const Record& record) {
   const uint64_t size = RecordBytes(record.payload.size());
-  if (active_ == nullptr || buffer_.end() + size > active_->size) {
+  if (active_ == nullptr || buffer_.end() + size > active_->size ||
+      LeavesReservedSegment()) {
     // In order: the old segment's part is durable before the new one exists.
     if (buffer_.unwritten() > 0) {
       if (absl::Status s = Flush(); !s.ok()) return s;
@@ -200,6 +204,7 @@ absl::Status WalImpl::Flush() {
   if (s.ok() && !file.sync_on_write()) s = file.Sync();
   if (!s.ok()) return s;
   ++counted_.syncs;
+  ++segment_writes_;
   counted_.disk_bytes += blocks.size();
   buffer_.Written(2 * kMaxWriteBytes);
   write_start_ = last_end_ = buffer_.end();
@@ -214,19 +219,29 @@ absl::Status WalImpl::Flush() {
   return absl::OkStatus();
 }
 
+// Once writes are small again, they move on as soon as there is a filled spare.
+bool WalImpl::LeavesReservedSegment() {
+  constexpr uint64_t kPatience = 4;
+  if (!active_->reserved ||
+      segment_writes_ * kLargeWriteBytes < kPatience * active_->size) {
+    return false;
+  }
+  std::lock_guard lock(mu_);
+  reserves_ = false;
+  return active_->left_early = !spares_.empty();
+}
+
 absl::Status WalImpl::BeginSegment(uint64_t record_bytes) {
   if (last_number_ >= std::numeric_limits<uint32_t>::max()) {
     return absl::InternalError("segment numbers are used up");
   }
-  const uint64_t size =
-      std::max(options_.segment_bytes,
-               WriteBuffer::RoundUp(kFirstRecord + record_bytes));
-  absl::StatusOr<std::string> spare = SpareFor(size);
-  if (!spare.ok()) return spare.status();
   auto segment = std::make_shared<Segment>();
   segment->number = last_number_ + 1;
   segment->path = Path(SegmentName(segment->number));
-  segment->size = size;
+  segment->size = std::max(options_.segment_bytes,
+                           WriteBuffer::RoundUp(kFirstRecord + record_bytes));
+  absl::StatusOr<std::string> spare = SpareFor(segment.get());
+  if (!spare.ok()) return spare.status();
   absl::Status s = fs_->Rename(*spare, segment->path);
   if (s.ok() && !KV739_PLANTED(D3_directory_not_synced)) {
     s = fs_->SyncDir(dir_);
@@ -238,7 +253,9 @@ absl::Status WalImpl::BeginSegment(uint64_t record_bytes) {
   if (active_ != nullptr) {
     std::lock_guard lock(mu_);
     segments_.back().end = last_end_;
+    reserves_ = last_end_ >= segment_writes_ * kLargeWriteBytes;
   }
+  segment_writes_ = 0;
   buffer_.Reset();
   const SegmentHeader header = {log_id_, segment->number, last_end_,
                                 options_.format_version, segment->size};
@@ -254,8 +271,9 @@ absl::Status WalImpl::BeginSegment(uint64_t record_bytes) {
   return first_of_log ? Flush() : absl::OkStatus();
 }
 
-// Path of a filled file of that size that is nobody's.
-absl::StatusOr<std::string> WalImpl::SpareFor(uint64_t size) {
+// Path of a file of the segment's size that is nobody's.
+absl::StatusOr<std::string> WalImpl::SpareFor(Segment* segment) {
+  const uint64_t size = segment->size;
   if (size == options_.segment_bytes) {
     std::lock_guard lock(mu_);
     filling_blocked_ = false;
@@ -264,6 +282,8 @@ absl::StatusOr<std::string> WalImpl::SpareFor(uint64_t size) {
       spares_.pop_back();
       return spare;
     }
+    segment->reserved = !reserved_spare_.empty();
+    if (segment->reserved) return std::exchange(reserved_spare_, {});
   }
   const std::string path = NewFillingPath();
   if (absl::Status s = fs_->CreateFilled(path, size); !s.ok()) return s;
@@ -315,7 +335,7 @@ WalStats WalImpl::stats() const {
   std::lock_guard lock(mu_);
   WalStats stats = stats_;
   stats.segments = segments_.size();
-  stats.spares = spares_.size();
+  stats.spares = spares_.size() + (reserved_spare_.empty() ? 0 : 1);
   stats.live_bytes = index_.live_bytes();
   stats.cached_bytes = index_.cached_bytes();
   return stats;

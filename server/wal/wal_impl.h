@@ -82,7 +82,8 @@ class WalImpl : public Wal {
   absl::Status Put(const Record& record);
   absl::Status Flush();
   absl::Status BeginSegment(uint64_t record_bytes);
-  absl::StatusOr<std::string> SpareFor(uint64_t size);
+  bool LeavesReservedSegment();
+  absl::StatusOr<std::string> SpareFor(Segment* segment);
   /*[mu_]*/ void Apply(absl::Span<const GroupWrite> writes);
 
   // Maintain, in steps. Background thread.
@@ -90,6 +91,8 @@ class WalImpl : public Wal {
   absl::Status Dispose(std::shared_ptr<Segment> segment);
   bool HasSpareToRemove() const;  // under mu_
   absl::Status RemoveExtraSpare();
+  bool LacksSpare() const;  // under mu_
+  absl::Status ReserveSpare();
   absl::Status FillSpares();
   absl::Status FillPiece();
   absl::Status NoteLiveRecords();
@@ -115,6 +118,7 @@ class WalImpl : public Wal {
   uint64_t last_number_;             // of the newest segment
   uint64_t last_end_;                // where the log ends in it
   uint64_t write_start_ = 0;         // offset at which the next write begins
+  uint64_t segment_writes_ = 0;      // to the active segment
   std::vector<Location> placed_;     // of the records of this Append, in order
   std::vector<CompactionPlan> compactions_;  // one per write
   std::vector<raft::Index> commit_limits_;   // one per write
@@ -137,6 +141,10 @@ class WalImpl : public Wal {
   LogIndex index_;
   std::deque<Sealed> segments_;      // ascending, no gaps
   std::vector<std::string> spares_;  // paths
+  // While writes are large, zeros would cost more than they save. The spare is
+  // then only reserved, and keeps a name that the next start removes.
+  bool reserves_ = false;
+  std::string reserved_spare_;  // empty: none
   uint64_t next_file_id_;
   // The disk was full: no more tries until a segment is freed or taken.
   bool filling_blocked_ = false;

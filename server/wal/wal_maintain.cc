@@ -12,8 +12,9 @@ namespace {
 
 // So many old segments may lie around before live records are moved.
 constexpr size_t kUnhurriedSegments = 2;
-// Segments that are kept for use beyond spare_segments, when freed.
-constexpr uint32_t kExtraSpares = 1;
+// Segments that are kept for use beyond spare_segments, when freed. A snapshot
+// frees up to so many, and each new one would first be filled with zeros.
+constexpr uint32_t kExtraSpares = 4;
 // How much of an old segment is looked at in one read.
 constexpr uint64_t kScanBytes = 1 << 20;
 // Between two pieces of a new segment, while the log does not need it soon.
@@ -39,9 +40,7 @@ absl::Status WalImpl::Maintain() {
 bool WalImpl::wants_maintenance() const {
   std::lock_guard lock(mu_);
   if (!failure_.ok()) return false;
-  const bool fill =
-      spares_.size() < options_.spare_segments && !filling_blocked_;
-  return fill || FrontIsDead() || HasSpareToRemove() ||
+  return LacksSpare() || FrontIsDead() || HasSpareToRemove() ||
          (noted_.empty() && FrontIsToBeEmptied());
 }
 
@@ -55,8 +54,16 @@ void WalImpl::SetTrimming(bool trimming) {
   trimming_ = trimming;
 }
 
+bool WalImpl::LacksSpare() const {
+  const size_t reserved = reserves_ && !reserved_spare_.empty() ? 1 : 0;
+  return spares_.size() + reserved < options_.spare_segments &&
+         !filling_blocked_;
+}
+
 bool WalImpl::HasSpareToRemove() const {
-  return trimming_ && spares_.size() > options_.spare_segments;
+  return (trimming_ && spares_.size() > options_.spare_segments) ||
+         (!reserved_spare_.empty() &&
+          spares_.size() >= options_.spare_segments);
 }
 
 absl::Status WalImpl::RemoveExtraSpare() {
@@ -64,8 +71,11 @@ absl::Status WalImpl::RemoveExtraSpare() {
   {
     std::lock_guard lock(mu_);
     if (!HasSpareToRemove()) return absl::OkStatus();
-    spare = std::move(spares_.back());
-    spares_.pop_back();
+    spare = std::exchange(reserved_spare_, {});
+    if (spare.empty()) {
+      spare = std::move(spares_.back());
+      spares_.pop_back();
+    }
   }
   return fs_->Remove(spare);
 }
@@ -113,7 +123,8 @@ absl::Status WalImpl::Dispose(std::shared_ptr<Segment> segment) {
   const std::string path = segment->path;
   std::string spare;
   // Nobody can come by this segment any more, so a count of one stays.
-  if (segment.use_count() == 1 && segment->size == options_.segment_bytes) {
+  if (segment.use_count() == 1 && segment->size == options_.segment_bytes &&
+      !segment->left_early) {
     std::lock_guard lock(mu_);
     if (spares_.size() < options_.spare_segments + kExtraSpares) {
       spare = Path(SpareName(next_file_id_++));
@@ -141,22 +152,24 @@ std::string WalImpl::NewFillingPath() {
 // One piece per call. The file's name need not be durable: a spare that is lost
 // is made again, and one that is taken has its directory synced then.
 absl::Status WalImpl::FillSpares() {
+  bool reserve = false;
   {
     std::unique_ptr<Filling> unneeded;  // removes its file, without the lock
     std::lock_guard lock(mu_);
-    if (spares_.size() >= options_.spare_segments || filling_blocked_) {
+    if (!LacksSpare()) {
       if (trimming_) unneeded = std::move(filling_);
       return absl::OkStatus();
     }
+    reserve = reserves_ && reserved_spare_.empty() && filling_ == nullptr;
   }
-  absl::Status s = FillPiece();
+  absl::Status s = reserve ? ReserveSpare() : FillPiece();
   if (!s.ok()) {
     filling_.reset();
     std::lock_guard lock(mu_);
     filling_blocked_ = true;
     return s;
   }
-  if (missing_bytes_ > 0) return s;
+  if (reserve || missing_bytes_ > 0) return s;
   filling_.reset();
   std::string spare;
   {
@@ -167,6 +180,14 @@ absl::Status WalImpl::FillSpares() {
   std::lock_guard lock(mu_);
   spares_.push_back(std::move(spare));
   return absl::OkStatus();
+}
+
+absl::Status WalImpl::ReserveSpare() {
+  std::string path = NewFillingPath();
+  absl::Status s = fs_->CreateReserved(path, options_.segment_bytes);
+  std::lock_guard lock(mu_);
+  if (s.ok()) reserved_spare_ = std::move(path);
+  return s;
 }
 
 absl::Status WalImpl::FillPiece() {

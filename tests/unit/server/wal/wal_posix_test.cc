@@ -59,6 +59,39 @@ class WalPosix : public ::testing::TestWithParam<bool> {
   std::string dir_;
 };
 
+TEST_P(WalPosix, LargeWritesGoToReservedSegmentsAndSmallOnesLeaveThem) {
+  const WalOptions options{.segment_bytes = 2 << 20, .direct = GetParam()};
+  const raft::GroupId group(1);
+  auto wal = Wal::Open(fs_, dir_, options);
+  ASSERT_TRUE(wal.ok()) << wal.status();
+  uint64_t last = 0;
+  const auto append = [&](int count, size_t bytes) {
+    for (int n = 0; n < count; ++n) {
+      while ((*wal)->wants_maintenance()) ASSERT_TRUE((*wal)->Maintain().ok());
+      GroupWrite write{.group = group};
+      raft::Entry& entry = write.entries.emplace_back();
+      entry.term = raft::Term(1);
+      entry.index = raft::Index(++last);
+      entry.data = std::make_shared<const std::string>(bytes, 'v');
+      ASSERT_TRUE((*wal)->Append({write}).ok());
+    }
+  };
+  append(11, 600 << 10);
+  EXPECT_EQ((*wal)->stats().segments, 4u);
+  EXPECT_TRUE(std::ranges::any_of(
+      *fs_->List(dir_),
+      [](const std::string& name) { return name.starts_with("filling-"); }));
+  append(50, 100);
+  EXPECT_EQ((*wal)->stats().segments, 5u);
+  EXPECT_EQ((*wal)->stats().spares, 1u);
+  EXPECT_EQ((*wal)->stats().inline_segments, 0u);
+  EXPECT_EQ(fs_->List(dir_)->size(), 6u);
+  wal->reset();
+  wal = Wal::Open(fs_, dir_, options);
+  ASSERT_TRUE(wal.ok()) << wal.status();
+  EXPECT_EQ((*wal)->recovered().at(group).last_index, raft::Index(last));
+}
+
 TEST_P(WalPosix, FilesAreOverwrittenInPlace) {
   const std::string path = Path("a");
   ASSERT_TRUE(fs_->CreateFilled(path, 3 * kBlockBytes).ok());
@@ -182,7 +215,8 @@ TEST_P(WalPosix, SegmentsAreFilledAtThePaceOfTheLog) {
   EXPECT_FALSE(wal->wants_maintenance());
 
   // One that is not whole when the log is closed is not left behind.
-  append(3, 3 << 20);
+  for (uint64_t index = 3; index < 10; ++index) append(index, 100);
+  append(10, 3 << 20);
   ASSERT_TRUE(wal->Maintain().ok());
   EXPECT_EQ(fs_->List(dir_)->size(), 3u);
   wal.reset();
