@@ -21,6 +21,8 @@ namespace {
 
 // A thousand groups say the same thing a thousand times; --json has it all.
 constexpr size_t kShownProblems = 8;
+constexpr size_t kShownOfLarge =
+    3;  // problems, outages and groups with members
 constexpr size_t kShownChanges = 16;
 constexpr size_t kShownNamespaces = 10;
 // With more groups or servers than these, the members of healthy groups are
@@ -57,8 +59,11 @@ std::string VerdictLine(const ClusterView& view, bool use_color) {
     return absl::StrCat(line, Paint("OK", Color::kGreen, use_color), ": ",
                         Margin(view));
   }
-  return absl::StrCat(line, Paint("DEGRADED", Color::kRed, use_color), ": ",
-                      JoinSome(view.problems, kShownProblems));
+  return absl::StrCat(
+      line, Paint("DEGRADED", Color::kRed, use_color), ": ",
+      JoinSome(view.problems, view.servers.size() > kShownWholeServers
+                                  ? kShownOfLarge
+                                  : kShownProblems));
 }
 
 std::string ZonesLine(const admin::ZonesView& zones) {
@@ -147,11 +152,15 @@ std::string MembersText(const ClusterView& view, bool use_color) {
   for (const ServerView& server : view.servers)
     zones[server.address] = server.zone;
   size_t left_out = 0;
+  size_t troubled = 0;
   for (const GroupView& group : view.groups) {
     if (large && IsWhole(group)) {
       ++left_out;
       continue;
     }
+    // The table of servers has the rest.
+    if (view.servers.size() > kShownWholeServers && ++troubled > kShownOfLarge)
+      continue;
     for (const MemberView& member : group.members) {
       const bool known = member.reachable && member.state != "missing";
       const auto number = [known](uint64_t n) {
@@ -170,6 +179,11 @@ std::string MembersText(const ClusterView& view, bool use_color) {
   }
   std::string text =
       left_out == view.groups.size() ? "" : table.Format(use_color);
+  if (troubled > kShownOfLarge) {
+    absl::StrAppend(&text, "members of ",
+                    Count(troubled - kShownOfLarge, "more degraded group"),
+                    " not shown (--json lists them)\n");
+  }
   if (left_out > 0) {
     absl::StrAppend(&text, "members of ", Count(left_out, "healthy group"),
                     " not shown (--json lists them)\n");
@@ -256,7 +270,10 @@ std::string StatusText(const ClusterView& view, bool use_color) {
   std::vector<std::string> outages;
   outages.reserve(view.outages.size());
   for (const Outage& one : view.outages) outages.push_back(OutageText(one));
-  add_some(outages, kShownProblems, "more outage", Color::kRed);
+  add_some(
+      outages,
+      view.servers.size() > kShownWholeServers ? kShownOfLarge : kShownProblems,
+      "more outage", Color::kRed);
   std::vector<std::string> waiting;
   waiting.reserve(view.stuck_transactions.size());
   for (const admin::StuckTransaction& one : view.stuck_transactions)

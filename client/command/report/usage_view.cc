@@ -1,5 +1,6 @@
 #include "client/command/report/usage_view.h"
 
+#include <algorithm>
 #include <cstdint>
 #include <utility>
 #include <vector>
@@ -10,10 +11,14 @@
 #include "client/admin/report/size_view.h"
 #include "client/admin/report/status_json.h"
 #include "client/command/report/table.h"
+#include "kv/base/plural.h"
 #include "kv/text/text.h"
 
 namespace kv739::command {
 namespace {
+
+// A larger cluster shows only the servers that need attention.
+constexpr size_t kShownServers = 40;
 
 std::string BytesOrDash(uint64_t bytes) {
   return bytes == 0 ? "-" : Bytes(static_cast<double>(bytes));
@@ -36,6 +41,23 @@ std::vector<std::string> UsageCells(const ServerView& server) {
           BytesOrDash(used.data_bytes()),
           FreeDiskText(used),
           BytesOrDash(used.memory_bytes())};
+}
+
+// The reporting servers with the least free disk space, and with the most data
+// and memory.
+std::vector<const ServerView*> Extremes(const ClusterView& view) {
+  std::vector<const ServerView*> servers;
+  for (const ServerView& server : view.servers) {
+    if (server.resources) servers.push_back(&server);
+  }
+  const auto by = [](uint64_t (v1::Resources::*field)() const) {
+    return [field](const ServerView* server) {
+      return (*server->resources.*field)();
+    };
+  };
+  return {std::ranges::min(servers, {}, by(&v1::Resources::disk_free_bytes)),
+          std::ranges::max(servers, {}, by(&v1::Resources::data_bytes)),
+          std::ranges::max(servers, {}, by(&v1::Resources::memory_bytes))};
 }
 
 }  // namespace
@@ -67,7 +89,16 @@ std::string UsageText(const ClusterView& view, bool use_color) {
                                         {"MEMORY", Align::kRight}};
   if (zones) columns.insert(columns.begin() + 1, Table::Column{"ZONE"});
   Table table(std::move(columns));
+  const std::vector<const ServerView*> extremes = Extremes(view);
+  size_t left_out = 0;
   for (const ServerView& server : view.servers) {
+    if (view.servers.size() > kShownServers && server.reachable &&
+        server.problems.empty() && !server.spare &&
+        server.membership == "active" &&
+        !absl::c_linear_search(extremes, &server)) {
+      ++left_out;
+      continue;
+    }
     std::vector<std::string> cells = UsageCells(server);
     if (zones) {
       cells.insert(cells.begin() + 1, server.zone.empty() ? "-" : server.zone);
@@ -76,7 +107,10 @@ std::string UsageText(const ClusterView& view, bool use_color) {
                       (server.reachable && server.problems.empty());
     table.Add(std::move(cells), fine ? Color::kNone : Color::kRed);
   }
-  return table.Format(use_color);
+  if (left_out == 0) return table.Format(use_color);
+  return absl::StrCat(table.Format(use_color),
+                      kv::Counted(left_out, "healthy server"),
+                      " with more room not shown (--json lists them)\n");
 }
 
 }  // namespace kv739::command

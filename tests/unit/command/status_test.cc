@@ -86,7 +86,7 @@ TEST_F(StatusTest, SizesCountEachGroupOnceAndFitTheScreen) {
     v1::GetStatusResponse* const said = cluster_->status(i);
     said->mutable_resources()->set_disk_free_bytes(uint64_t{300} << 30);
     said->mutable_resources()->set_disk_total_bytes(uint64_t{400} << 30);
-    said->mutable_resources()->set_memory_bytes(512 << 20);
+    said->mutable_resources()->set_memory_bytes((i == 5 ? 600 : 512) << 20);
     v1::DataSize* const size = said->mutable_replicas(0)->mutable_size();
     size->set_keys(i < 5        ? 3
                    : i % 5 == 0 ? 1'234'567
@@ -107,7 +107,8 @@ TEST_F(StatusTest, SizesCountEachGroupOnceAndFitTheScreen) {
   EXPECT_THAT(text,
               ContainsRegex("up +~1.2M +~100.0 GiB +- +300.0 GiB .75 %."));
   const std::vector<std::string> lines = absl::StrSplit(text, '\n');
-  EXPECT_LT(lines.size(), 75u) << text;
+  EXPECT_THAT(text, HasSubstr("48 healthy servers with more room not shown"));
+  EXPECT_LT(lines.size(), 30u) << text;
   for (const std::string& line : lines) {
     EXPECT_LE(DisplayWidth(line), 100) << line;
   }
