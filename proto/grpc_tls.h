@@ -41,6 +41,7 @@ class GrpcSecurity {
   // A channel keeps the certificates that it was created with. Its owner
   // replaces it when this number changes.
   uint64_t Generation();
+  bool has_tls() const { return tls_ != nullptr; }
   // The server could not be reached. True when there is another way, which the
   // next channel takes.
   bool Failed(const std::string& address);

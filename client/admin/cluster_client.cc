@@ -200,16 +200,25 @@ std::shared_ptr<grpc::Channel> ClusterClient::ChannelTo(
 void ClusterClient::Attempt(const std::vector<Rpc*>& calls,
                             const CallOptions& options) {
   using Clock = std::chrono::steady_clock;
-  const absl::Duration timeout =
-      std::min(options.timeout, options.deadline - SteadyNow());
+  std::vector<InFlight> flights(calls.size());
+  // This thread does all TLS handshakes, which must not count as the servers'
+  // delay.
+  constexpr absl::Duration kPerHandshake = absl::Milliseconds(30);
+  absl::Duration timeout = options.timeout;
+  for (size_t i = 0; i < calls.size(); ++i) {
+    flights[i].channel = ChannelTo(calls[i]->address);
+    if (i > 0 && security_->has_tls() &&
+        flights[i].channel->GetState(false) != GRPC_CHANNEL_READY) {
+      timeout += kPerHandshake;
+    }
+  }
+  timeout = std::min(timeout, options.deadline - SteadyNow());
   // Not the callback API: it would leave threads behind that go on polling, and
   // would take turns with those of a benchmark in this process.
   grpc::CompletionQueue queue;
-  std::vector<InFlight> flights(calls.size());
   for (size_t i = 0; i < calls.size(); ++i) {
     const Rpc& rpc = *calls[i];
     InFlight& call = flights[i];
-    call.channel = ChannelTo(rpc.address);
     call.context.set_deadline(
         At(Clock::now() + absl::ToChronoNanoseconds(timeout)));
     call.context.AddMetadata("kv739-forward", "false");

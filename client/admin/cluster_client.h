@@ -68,7 +68,7 @@ inline constexpr absl::Duration kPerServer = absl::Seconds(1);
 // How long group 0 may take to commit a change.
 inline constexpr absl::Duration kPerChange = absl::Seconds(5);
 inline constexpr char kNoMetadataLeader[] =
-    "the metadata group (group 0) has no leader";
+    "the metadata group (group 0) has no leader that responds in time";
 
 using Message = google::protobuf::MessageLite;
 

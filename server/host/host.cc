@@ -80,7 +80,8 @@ class Host::Impl final : public Host {
       : options_(options),
         parts_(parts),
         pulse_(PulseOptions(options, parts), parts.maps, parts.transport),
-        spreader_(options.self, parts.maps, parts.transport),
+        spreader_(options.self, parts.maps, parts.transport,
+                  options.full_mesh_servers),
         directory_(
             options.self, parts.maps, parts.transport, parts.clock,
             [this](std::vector<Operation> operations) {
@@ -460,7 +461,7 @@ void Host::Impl::OnNewMap() {
   const kv::GroupInfo* directory = map->FindGroup(kv::kDirectoryGroup);
   // Those who have it at first hand.
   if (directory != nullptr && directory->Concerns(options_.self)) {
-    spreader_.SendToAll();
+    spreader_.Spread();
   }
   PostToLoops([](Loop& loop, Turn& turn) { loop.TakeMap(turn); });
   for (const kv::GroupInfo& group : map->groups) {

@@ -100,7 +100,7 @@ kv::ClusterFile CollectFounders(kv::ClusterFile file,
   std::vector<kv::ServerLine>& all = file.servers;
   for (const Asked& other : asked) {
     if (!other.reply.ok()) continue;
-    const std::vector<kv::NodeInfo>& nodes = other.reply->map.nodes;
+    const std::vector<kv::NodeInfo>& nodes = other.reply->map->nodes;
     std::transform(nodes.begin(), nodes.end(), std::back_inserter(all),
                    LineOfNode);
   }
@@ -206,7 +206,7 @@ std::string WhyFounderWaits(const kv::ClusterMap& own,
                             absl::Span<const Asked> asked) {
   std::vector<std::string> names;
   for (const Asked& other : asked) {
-    if (!other.reply.ok() || other.reply->map.cluster_id != own.cluster_id) {
+    if (!other.reply.ok() || other.reply->map->cluster_id != own.cluster_id) {
       names.push_back(other.server.ToString());
     }
   }

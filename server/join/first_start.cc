@@ -150,19 +150,19 @@ std::string DescribeDifference(const kv::ClusterMap& own,
 }
 
 absl::StatusOr<Map> NewestMap(absl::Span<const Asked> asked) {
-  const kv::ClusterMap* newest = nullptr;
+  Map newest;
   for (const Asked& other : asked) {
     if (!IsRunning(other)) continue;
-    const kv::ClusterMap& map = other.reply->map;
+    const kv::ClusterMap& map = *other.reply->map;
     if (newest != nullptr && newest->cluster_id != map.cluster_id) {
       return absl::InvalidArgumentError(absl::StrCat(
           "the servers of the cluster file belong to different clusters, ",
           FormatId(newest->cluster_id), " and ", FormatId(map.cluster_id)));
     }
-    if (newest == nullptr || map.epoch > newest->epoch) newest = &map;
+    if (newest == nullptr || map.epoch > newest->epoch)
+      newest = other.reply->map;
   }
-  return newest == nullptr ? nullptr
-                           : std::make_shared<const kv::ClusterMap>(*newest);
+  return newest;
 }
 
 absl::StatusOr<FirstStart> DecideFirstStart(const kv::ClusterMap& own,
@@ -205,7 +205,7 @@ absl::StatusOr<FirstStart> DecideFirstStart(const kv::ClusterMap& own,
         silent.push_back(name);
       }
     } else if (other.reply->is_new && start.map == nullptr) {
-      const kv::ClusterMap& map = other.reply->map;
+      const kv::ClusterMap& map = *other.reply->map;
       std::string difference = DescribeDifference(own, map, name);
       if (!difference.empty()) differences.push_back(std::move(difference));
       if (map.cluster_id < smallest->cluster_id) smallest = &map;

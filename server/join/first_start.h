@@ -23,6 +23,7 @@
 #include <cstdint>
 #include <memory>
 #include <string>
+#include <vector>
 
 #include "absl/status/statusor.h"
 #include "absl/types/span.h"
@@ -33,10 +34,12 @@ namespace kv739::server {
 
 // What a server says to one that starts; see proto/raft/v1/raft.proto.
 struct InquiryReply {
-  kv::ClusterMap map;
+  std::shared_ptr<const kv::ClusterMap> map;
   bool met = false;
   bool is_new = false;
   bool met_as_another = false;
+  uint64_t nonce = 0;  // see vouching.h
+  std::vector<uint64_t> vouched = {};
 };
 
 struct Asked {

@@ -14,6 +14,7 @@
 #include "server/join/joining_pause.h"
 #include "server/join/server_names.h"
 #include "server/join/single_server.h"
+#include "server/join/vouching.h"
 #include "server/log/logging.h"
 #include "server/membership/map_file.h"
 #include "server/os/bind_address.h"
@@ -28,10 +29,10 @@ constexpr uint16_t kFirstHttpPort = 8080;
 
 using Map = std::shared_ptr<const kv::ClusterMap>;
 
-absl::Status Usage(std::string text) {
+absl::Status Usage(const std::string& text) {
   return WithExit(absl::InvalidArgumentError(text), kExitUsage);
 }
-absl::Status WrongDirectory(std::string text) {
+absl::Status WrongDirectory(const std::string& text) {
   return WithExit(absl::InvalidArgumentError(text), kExitDirectory);
 }
 
@@ -369,12 +370,22 @@ class Beginner {
       const auto map = WaitForMap(config_, questions_);
       return map.ok() ? BeginJoining(*map) : map.status();
     }
+    std::unique_ptr<Presence> presence;
+    if (in_file_ != nullptr && AwaitsVoucher(config_)) {
+      auto opened = questions_.appear(*file_map_);
+      if (!opened.ok()) return opened.status();
+      presence = *std::move(opened);
+      if (const Map map =
+              AwaitVoucher(config_, questions_, *file_map_, presence.get())) {
+        return BeginAsFirst(map);
+      }
+    }
     const absl::Time began = MonotonicTime();
     absl::Time tell_at = began + kFirstWord;
     absl::Duration pause = kJoinPause;
-    std::unique_ptr<Presence> presence;
     std::optional<Inquiries> inquiries(std::in_place, config_, questions_);
     inquiries->AskSome();
+    ptrdiff_t most_replies = 0;
     for (;;) {
       const std::vector<Asked>& asked = inquiries->asked();
       absl::Status known = CheckLevel(asked);
@@ -397,6 +408,7 @@ class Beginner {
       if (!waits && inquiries->AskSkipped()) continue;
       if (!start.ok()) return WithExit(start.status(), kExitUsage);
       if (!waits) {
+        result_.vouched = Vouch(config_, questions_, asked);
         presence.reset();  // its port is needed
         if (config_.new_cluster &&
             absl::c_any_of(
@@ -419,6 +431,13 @@ class Beginner {
                                      ? WhyFounderWaits(*file_map_, asked)
                                      : start->reason;
       presence->Explain(reason);
+      // No server is missing while more and more are starting.
+      const auto replies = absl::c_count_if(
+          asked, [](const Asked& other) { return other.reply.ok(); });
+      if (replies > most_replies) {
+        most_replies = replies;
+        tell_at = std::max(tell_at, now + kFirstWord);
+      }
       if (now >= tell_at) {
         LogWarn(EventType::kServer, "not started yet: ", reason);
         tell_at = now + kNextWord;

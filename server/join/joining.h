@@ -54,6 +54,8 @@ class Presence {
   virtual ~Presence() = default;  // closes it
   // What everybody else is told.
   virtual void Explain(const std::string& why) = 0;
+  // Random and not 0; see vouching.h.
+  virtual uint64_t nonce() const = 0;
 };
 
 // Block, up to the timeout. Any thread, several at once.
@@ -127,7 +129,8 @@ struct Membership {
   // still: a new directory gets these replicas.
   kv::ClusterMap first;
   bool joining = false;
-  kv::NodeInfo self;  // with the ports that it is to use
+  std::vector<uint64_t> vouched;  // see vouching.h
+  kv::NodeInfo self;              // with the ports that it is to use
 };
 
 inline bool IsCancelled(const MembershipConfig& config) {

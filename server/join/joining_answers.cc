@@ -10,10 +10,10 @@ namespace kv739::server {
 
 InquiryReply HandleInquiry(const MapHolder& maps, DataDirectory& own,
                            absl::string_view address, uint64_t incarnation) {
-  InquiryReply answer{*maps.Get()};
+  InquiryReply answer{maps.Get()};
   const auto parsed = kv::Address::Parse(address);
   const kv::NodeInfo* node =
-      parsed.ok() ? answer.map.FindNode(*parsed) : nullptr;
+      parsed.ok() ? answer.map->FindNode(*parsed) : nullptr;
   answer.met = node != nullptr && node->state != kv::NodeState::kLeft &&
                own.HasMet(node->id);
   // Only of one that it knows: others would be remembered by this.

@@ -1,6 +1,7 @@
 #include "server/join/node_questions.h"
 
 #include <memory>
+#include <mutex>
 #include <string>
 #include <utility>
 
@@ -17,18 +18,37 @@ namespace {
 
 constexpr absl::Duration kOtherLifePause = absl::Minutes(1);
 
-absl::StatusOr<InquiryReply> Inquire(const kv::Address& to,
-                                     const kv::Address& own,
-                                     absl::Duration timeout,
-                                     GrpcSecurity* security,
-                                     uint64_t incarnation = 0) {
+// Most servers reply with the same map, so they share one decoded copy.
+// Threads: any.
+class MapDecoder {
+ public:
+  absl::StatusOr<MapHolder::Map> Decode(std::string encoded) {
+    const std::lock_guard lock(mutex_);
+    if (map_ != nullptr && encoded == encoded_) return map_;
+    absl::StatusOr<kv::ClusterMap> map = DecodeMap(encoded);
+    if (!map.ok()) return map.status();
+    encoded_ = std::move(encoded);
+    map_ = std::make_shared<const kv::ClusterMap>(*std::move(map));
+    return map_;
+  }
+
+ private:
+  std::mutex mutex_;  // guards what follows
+  std::string encoded_;
+  MapHolder::Map map_;
+};
+
+absl::StatusOr<InquiryReply> Inquire(
+    const kv::Address& to, const kv::Address& own, absl::Duration timeout,
+    GrpcSecurity* security, MapDecoder* decoder, uint64_t incarnation = 0) {
   auto answer =
       InquireAt(to.ToString(), own.ToString(), timeout, incarnation, security);
   if (!answer.ok()) return answer.status();
-  auto map = DecodeMap(answer->map);
+  auto map = decoder->Decode(std::move(answer->map));
   if (!map.ok()) return map.status();
-  return InquiryReply{*std::move(map), answer->met, answer->is_new,
-                      answer->met_as_another};
+  return InquiryReply{*std::move(map), answer->met,
+                      answer->is_new,  answer->met_as_another,
+                      answer->nonce,   std::move(answer->vouched)};
 }
 
 absl::StatusOr<JoinReply> AskToJoin(const kv::Address& to,
@@ -60,9 +80,10 @@ ServerQuestions OverTheNetwork(
     const Credentials& credentials) {
   const std::shared_ptr<GrpcSecurity> security = credentials.to_servers;
   ServerQuestions questions;
-  questions.inquire = [security](const kv::Address& to, const kv::Address& own,
-                                 absl::Duration timeout) {
-    return Inquire(to, own, timeout, security.get());
+  questions.inquire = [security, decoder = std::make_shared<MapDecoder>()](
+                          const kv::Address& to, const kv::Address& own,
+                          absl::Duration timeout) {
+    return Inquire(to, own, timeout, security.get(), decoder.get());
   };
   questions.join = [security](const kv::Address& to,
                               const JoinQuestion& question,
@@ -90,8 +111,9 @@ InquireForMaps(const Identity& own, const std::string& data_dir,
              absl::Duration timeout) -> absl::StatusOr<kv::ClusterMap> {
     const auto address = kv::Address::Parse(own.address);
     if (!address.ok()) return address.status();
-    auto answer =
-        Inquire(to, *address, timeout, security.get(), own.incarnation);
+    MapDecoder decoder;
+    auto answer = Inquire(to, *address, timeout, security.get(), &decoder,
+                          own.incarnation);
     if (!answer.ok()) return answer.status();
     if (answer->is_new) {
       return absl::UnavailableError("that server is also new");
@@ -108,22 +130,29 @@ InquireForMaps(const Identity& own, const std::string& data_dir,
           "an empty one. If this directory has the data you need, keep it "
           "and stop those servers first");
     }
-    return std::move(answer->map);
+    return *answer->map;
   };
 }
 
 NodeService::Rules AnswerOverTheNetwork(
     const MapHolder* maps, DataDirectory* directory,
+    std::vector<uint64_t> vouched,
     std::function<void(const kv::DirectoryChange&, DirectoryDone)> propose) {
   NodeService::Rules rules;
-  rules.inquire = [maps, directory](const InquireCall& call) {
+  rules.inquire = [maps, directory,
+                   vouched = std::move(vouched)](const InquireCall& call) {
     const InquiryReply reply =
         HandleInquiry(*maps, *directory, call.address, call.incarnation);
-    return InquireAnswer{reply.map.cluster_id, kv::EncodeClusterMap(reply.map),
-                         reply.met, reply.is_new, reply.met_as_another};
+    return InquireAnswer{reply.map->cluster_id,
+                         kv::EncodeClusterMap(*reply.map),
+                         reply.met,
+                         reply.is_new,
+                         reply.met_as_another,
+                         0,
+                         vouched};
   };
   rules.join = [maps, propose = std::move(propose)](
-                   JoinCall call,
+                   const JoinCall& call,
                    absl::AnyInvocable<void(absl::StatusOr<JoinAnswer>)> done) {
     JoinQuestion question;
     question.cluster_id = call.cluster_id;

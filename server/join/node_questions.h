@@ -30,6 +30,7 @@ InquireForMaps(const Identity& own, const std::string& data_dir,
 // The side of the one that is asked. All must outlive the service.
 NodeService::Rules AnswerOverTheNetwork(
     const MapHolder* maps, DataDirectory* directory,
+    std::vector<uint64_t> vouched,
     std::function<void(const kv::DirectoryChange&, DirectoryDone)> propose);
 
 }  // namespace kv739::server

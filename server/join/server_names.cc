@@ -70,17 +70,16 @@ std::shared_ptr<const kv::ClusterMap> WhoseNames(
   if (*running != nullptr) {
     return (*running)->FindNode(listen) == nullptr ? *running : nullptr;
   }
-  const kv::ClusterMap* first = nullptr;
+  std::shared_ptr<const kv::ClusterMap> first;
   std::vector<std::string> names = SortedAddresses(own);
   for (const Asked& other : asked) {
-    if (!other.reply.ok() || other.reply->map.nodes == own.nodes) continue;
-    std::vector<std::string> theirs = SortedAddresses(other.reply->map);
+    if (!other.reply.ok() || other.reply->map->nodes == own.nodes) continue;
+    std::vector<std::string> theirs = SortedAddresses(*other.reply->map);
     if (theirs >= names) continue;
     names = std::move(theirs);
-    first = &other.reply->map;
+    first = other.reply->map;
   }
-  return first == nullptr ? nullptr
-                          : std::make_shared<const kv::ClusterMap>(*first);
+  return first;
 }
 
 std::optional<kv::ClusterFile> WithNamesOf(const kv::ClusterMap& map,

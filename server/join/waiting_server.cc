@@ -7,6 +7,7 @@
 #include <mutex>
 #include <utility>
 
+#include "absl/random/random.h"
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_replace.h"
 #include "kv/directory/directory.h"
@@ -63,13 +64,17 @@ class InquiryService : public wire::Raft::CallbackService {
       response->set_cluster_id(cluster_id_);
       response->set_map(map_);
       response->set_is_new(true);
+      response->set_nonce(nonce_);
     }
     grpc::ServerUnaryReactor* reactor = context->DefaultReactor();
     reactor->Finish(may.ok() ? grpc::Status::OK : ToGrpcStatus(may));
     return reactor;
   }
 
+  uint64_t nonce() const { return nonce_; }
+
  private:
+  const uint64_t nonce_ = absl::Uniform<uint64_t>(absl::BitGen()) | 1;
   const uint64_t cluster_id_;
   const std::string map_;
   const std::shared_ptr<const Access> access_;
@@ -141,6 +146,7 @@ class WaitingServer : public Presence {
   }
 
   void Explain(const std::string& why) override { reason_.Set(why); }
+  uint64_t nonce() const override { return inquiries_.nonce(); }
 
  private:
   const std::shared_ptr<const Access> access_;

@@ -13,6 +13,8 @@ namespace kv739::server {
 namespace {
 
 constexpr uint64_t kObserveTicks = 10;
+// Outside of group 0, longer lists of servers are observed less often.
+constexpr size_t kObservedServers = 64;
 constexpr uint64_t kAskForWaitsTicks = 5 * kObserveTicks;
 
 // The directory's own code travels as the version.
@@ -116,9 +118,14 @@ void DirectoryClient::Tick() {
   if (now % kObserveTicks != 0) return;
   neighbors_.Tick(now);
   const MapHolder::Map map = maps_->Get();
-  waits_.Observe(
-      *map, [this](raft::NodeId node) { return IsThere(node); }, now);
   const kv::GroupInfo* group = map->FindGroup(kv::kDirectoryGroup);
+  const size_t rounds = group == nullptr || group->Concerns(self_)
+                            ? 1
+                            : 1 + map->nodes.size() / kObservedServers;
+  if (now % (rounds * kObserveTicks) == 0) {
+    waits_.Observe(
+        *map, [this](raft::NodeId node) { return IsThere(node); }, now);
+  }
   if (now % kAskForWaitsTicks != 0 || map->feature_level < kv::kPlanLevel ||
       group == nullptr || !waits_.Inherits()) {
     return;

@@ -4,6 +4,7 @@
 #include <memory>
 #include <utility>
 
+#include "absl/random/random.h"
 #include "server/log/logging.h"
 
 namespace kv739::server {
@@ -18,8 +19,19 @@ MapSeeker::~MapSeeker() {
 void MapSeeker::Start() {
   thread_ = std::thread([this] {
     AskAtStart();
-    while (!stop_.WaitForNotificationWithTimeout(kPause)) Round();
+    absl::BitGen random;
+    while (!stop_.WaitForNotificationWithTimeout(
+        Pause() * absl::Uniform(random, 0.8, 1.2)))
+      Round();
   });
+}
+
+absl::Duration MapSeeker::Pause() const {
+  constexpr size_t kServersPerPause = 10;
+  constexpr size_t kMostPauses = 30;
+  return kPause *
+         std::clamp<size_t>(parts_.maps->Get()->nodes.size() / kServersPerPause,
+                            1, kMostPauses);
 }
 
 // Servers that a recovery has declared lost may come back together, and have a
@@ -93,7 +105,11 @@ bool MapSeeker::Round() {
         "of epoch ",
         map->epoch, "; requesting a newer map from them");
   }
-  auto answer = parts_.inquire(missing[next_++ % missing.size()], kTimeout);
+  auto answer = parts_.inquire(missing[next_++ % missing.size()], timeout_);
+  // A TLS handshake that times out is wasted.
+  timeout_ = absl::IsDeadlineExceeded(answer.status())
+                 ? std::min(2 * timeout_, kLongestTimeout)
+                 : kTimeout;
   if (!answer.ok()) return false;
   return parts_.maps->Offer(
       std::make_shared<const kv::ClusterMap>(*std::move(answer)));

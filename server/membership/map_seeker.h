@@ -1,9 +1,9 @@
 // Asks for the cluster map when nobody brings it.
 //
-// Maps come over the streams between nodes, and those are opened by the smaller
-// id, to nodes that the map has. A node that was taken out of the cluster while
-// it was down is therefore called by nobody; if its own calls reach nobody
-// either, because its id is large or its map old, it would wait for ever for
+// Maps come over the streams between nodes, and those are opened to nodes that
+// the map has. A node that was taken out of the cluster while it was down is
+// therefore called by nobody; if its own calls reach nobody either, because
+// its map is old, it would wait for ever for
 // streams that do not come. So a node that has no stream with a majority of its
 // neighbors (neighbors.h) asks, one after the other, those that it misses for
 // their maps. It is no burden in a partition: one small call each kPause.
@@ -32,6 +32,7 @@ class MapSeeker {
   // Streams come up within this after a start, as a rule.
   static constexpr absl::Duration kPause = absl::Seconds(1);
   static constexpr absl::Duration kTimeout = absl::Seconds(1);
+  static constexpr absl::Duration kLongestTimeout = absl::Seconds(3);
   // How often the log says that nobody is there.
   static constexpr int kRoundsPerWarning = 60;
 
@@ -61,11 +62,14 @@ class MapSeeker {
   bool Round();
 
  private:
+  // Longer in a large cluster, whose servers may all be asking.
+  absl::Duration Pause() const;
   void AskAtStart();
   std::vector<kv::Address> Missing(const kv::ClusterMap& map) const;
 
   const Parts parts_;
   size_t next_ = 0;
+  absl::Duration timeout_ = kTimeout;
   int rounds_alone_ = 0;
   Notification stop_;
   std::thread thread_;

@@ -106,7 +106,9 @@ void Neighbors::Tick(uint64_t now) {
     const auto connected = [this](raft::NodeId id) {
       return transport_->Connected(id);
     };
-    if (!all_ && (changing_ || !absl::c_all_of(partners_, connected))) {
+    if (all_ || (!changing_ && absl::c_all_of(partners_, connected))) {
+      complete_at_ms_ = now_ms_;
+    } else if (now_ms_ - complete_at_ms_ >= kSparesAfterMs) {
       for (const kv::Candidate& spare : map_->Candidates()) {
         NeedLocked(spare.id);
       }

@@ -39,6 +39,8 @@ class Neighbors {
   // Messages wait this long for a connection that is opened for them.
   static constexpr uint64_t kHoldMs = 1'000;
   static constexpr size_t kMaxHeldBytes = 2 * kMaxNodeMessageBytes;
+  // Starts and most changes of members end sooner, and need no spare.
+  static constexpr uint64_t kSparesAfterMs = 3'000;
   // A cluster that stays at feature level 0 for longer is not new.
   static constexpr uint64_t kNewClusterMs = 60'000;
   // Changes are sent at once. This repairs a roster after a lost message.
@@ -98,9 +100,10 @@ class Neighbors {
   std::atomic<bool> all_{true};  // all servers are permanent neighbors
   mutable std::mutex mutex_;     // guards what follows
   uint64_t now_ms_ = 0;
-  MapHolder::Map map_;     // that the next four are of
-  bool reports_ = false;   // this server sends its roster
-  bool changing_ = false;  // one of its groups is
+  uint64_t complete_at_ms_ = 0;  // its groups last had all their members
+  MapHolder::Map map_;           // that the next four are of
+  bool reports_ = false;         // this server sends its roster
+  bool changing_ = false;        // one of its groups is
   std::set<raft::NodeId> permanent_;
   std::set<raft::NodeId> partners_;
   std::optional<std::vector<raft::NodeId>> applied_;  // none: all

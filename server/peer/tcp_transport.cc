@@ -50,6 +50,16 @@ class TcpTransport::Connector : public Poller::Watcher,
     } else {
       TryOtherWay();
     }
+    // A peer that has yet to start takes a whole TLS handshake to say so. In a
+    // large cluster those would use up the CPU that it needs.
+    const bool costly = !connection->came_up() && peer_principal_ != nullptr;
+    Retry(costly && transport_->IsLarge() ? kCostlyRetry
+                                          : absl::ZeroDuration());
+  }
+  // The peer has asked for a connection.
+  void Hurry() {
+    if (!is_pausing_) return;
+    delay_ = kFirstRetry;
     Retry();
   }
   // After a reload, opens a new connection if this server's certificate has
@@ -204,7 +214,7 @@ class TcpTransport::Connector : public Poller::Watcher,
     transport_->poller_->Unwatch(watch_, stream_.fd());
     stream_ = Stream();
   }
-  void Retry() {
+  void Retry(absl::Duration least = absl::ZeroDuration()) {
     transport_->poller_->Cancel(&timer_);
     if (stopped_) return;
     if (replaced_ != nullptr) {
@@ -214,10 +224,16 @@ class TcpTransport::Connector : public Poller::Watcher,
       return;
     }
     const absl::Duration delay =
-        delay_ * absl::Uniform(transport_->random_, 0.8, 1.2);
-    delay_ = std::min(2 * delay_, kLastRetry);
+        std::max(delay_, least) * absl::Uniform(transport_->random_, 0.8, 1.2);
+    // So the attempts per second have a bound, however many peers are down.
+    constexpr size_t kPeersPerStep = 32;
+    delay_ = std::min(
+        2 * delay_,
+        kLastRetry * (1 + transport_->connectors_.size() / kPeersPerStep));
+    is_pausing_ = true;
     timer_ = transport_->poller_->After(delay, [this] {
       timer_ = {};
+      is_pausing_ = false;
       Open();
     });
   }
@@ -228,6 +244,7 @@ class TcpTransport::Connector : public Poller::Watcher,
   size_t next_ = 0;  // of the addresses
   Stream stream_;    // on the way
   bool with_tls_;
+  bool is_pausing_ = false;
   Poller::WatchId watch_ = 0;
   Poller::TimerId timer_;
   PeerConnection* connection_ = nullptr;
@@ -342,6 +359,12 @@ void TcpTransport::UpdateConnectors() {
     connectors_[peer.id] = connector;
     connector->Open();
   }
+}
+
+bool TcpTransport::IsLarge() const {
+  constexpr size_t kMostPeersOfSmall = 15;
+  const std::lock_guard lock(mutex_);
+  return peers_.size() > kMostPeersOfSmall;
 }
 
 void TcpTransport::StopConnector(raft::NodeId id) {
@@ -555,6 +578,7 @@ absl::StatusOr<std::shared_ptr<PeerLink>> TcpTransport::Admit(
   }
   if (!expected && identity.from > options_.self &&
       connectors_.contains(identity.from)) {
+    connectors_.at(identity.from)->Hurry();
     return absl::FailedPreconditionError(
         absl::StrCat(sender, " may not open a connection, because ",
                      ServerNameAndId(options_.self), " opens it"));

@@ -56,6 +56,7 @@ class TcpTransport final : public Transport, public PeerConnection::Owner {
  public:
   static constexpr absl::Duration kFirstRetry = absl::Milliseconds(20);
   static constexpr absl::Duration kLastRetry = absl::Milliseconds(250);
+  static constexpr absl::Duration kCostlyRetry = absl::Seconds(4);
   // Of TLS, doubling after each timeout; for TCP, see
   // server/peer/connect_timeouts.h.
   static constexpr absl::Duration kHandshakeTimeout = absl::Seconds(1);
@@ -153,6 +154,7 @@ class TcpTransport final : public Transport, public PeerConnection::Owner {
   void Know(const Peer& peer);  // mutex_ is held
   // Starts and stops connectors, to match the peers and the neighbors.
   void UpdateConnectors();
+  bool IsLarge() const;
   void StopConnector(raft::NodeId id);
   bool IsNeighbor(raft::NodeId id) const;  // mutex_ is held
   void RemovePeer(raft::NodeId id);

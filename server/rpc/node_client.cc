@@ -57,8 +57,12 @@ absl::StatusOr<InquireAnswer> InquireAt(const std::string& address,
                                 &wire::Raft::Stub::Inquire, request, &response);
   if (!status.ok()) return status;
   return InquireAnswer{response.cluster_id(),
-                       std::move(*response.mutable_map()), response.met(),
-                       response.is_new(), response.met_as_another()};
+                       std::move(*response.mutable_map()),
+                       response.met(),
+                       response.is_new(),
+                       response.met_as_another(),
+                       response.nonce(),
+                       {response.vouched().begin(), response.vouched().end()}};
 }
 
 absl::StatusOr<JoinAnswer> JoinAt(const std::string& address,

@@ -9,6 +9,7 @@
 #include <cstdint>
 #include <functional>
 #include <string>
+#include <vector>
 
 #include "absl/functional/any_invocable.h"
 #include "absl/status/statusor.h"
@@ -31,6 +32,8 @@ struct InquireAnswer {
   bool met = false;
   bool is_new = false;
   bool met_as_another = false;
+  uint64_t nonce = 0;
+  std::vector<uint64_t> vouched = {};
 };
 struct JoinCall {
   uint64_t cluster_id = 0;

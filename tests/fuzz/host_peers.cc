@@ -461,6 +461,8 @@ class Node {
         break;
       default:
         message.payload = std::string(in_->Bytes(200));
+        if (in_->Below(4) == 0)
+          message.kind = server::NodeMessage::Kind::kRoster;
         if (in_->Bool()) {
           std::string head = {1, 0};
           kv::AppendFixed64(&head, Group().value());

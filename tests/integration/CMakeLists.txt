@@ -139,6 +139,11 @@ foreach(name namespaces hashes interfaces)
     SKIP_RETURN_CODE 77 ENVIRONMENT PYTHONDONTWRITEBYTECODE=1)
 endforeach()
 
+add_test(NAME hundred_servers
+  COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/hundred_servers.py --build ${PROJECT_BINARY_DIR})
+set_tests_properties(hundred_servers PROPERTIES LABELS "integration;long" TIMEOUT 1200
+  SKIP_RETURN_CODE 77 ENVIRONMENT PYTHONDONTWRITEBYTECODE=1)
+
 # The runbooks for a lost majority, as printed.
 foreach(case three_disks group_0 other_group tls_and_bad_plans)
   add_test(NAME runbook_${case}

@@ -45,6 +45,17 @@ if(NOT KV739_PRODUCTION)
   set_tests_properties(world_sim_probes PROPERTIES LABELS simulation TIMEOUT 300)
 endif()
 
+add_executable(kv739-large-cluster large/large_cluster.cc large/large_server.cc large/main.cc)
+kv739_warnings(kv739-large-cluster)
+kv739_unity(kv739-large-cluster)
+add_dependencies(kv739_all_tests kv739-large-cluster)
+target_link_libraries(kv739-large-cluster PRIVATE kv739_planted_bug kv739_world
+  $<TARGET_NAME_IF_EXISTS:PkgConfig::JEMALLOC>)
+add_test(NAME large_cluster_60 COMMAND kv739-large-cluster 60)
+set_tests_properties(large_cluster_60 PROPERTIES LABELS simulation TIMEOUT 300)
+add_test(NAME large_cluster_1024 COMMAND kv739-large-cluster 1024)
+set_tests_properties(large_cluster_1024 PROPERTIES LABELS long TIMEOUT 3600)
+
 # With crash_points_test: replica hosts that are stopped at each of their storage steps.
 kv739_tests(simulation_tests TESTS cluster_sim_test.cc shapes_sim_test.cc world_sim_test.cc
   SUPPORT crash_points_test.cc ${PROJECT_SOURCE_DIR}/tests/support/crash_world.cc

@@ -286,7 +286,7 @@ void Joining::Inquire(std::function<void(Answers)> done) {
         world->net().Carry(to, from, 1000, [got, answer] { got(answer); });
       };
       if (const Map waiting = asked->waiting_) {
-        server::InquiryReply reply{*waiting};
+        server::InquiryReply reply{waiting};
         reply.is_new = true;
         return back(std::move(reply));
       }

@@ -175,6 +175,19 @@ void SimNet::SetNeighbors(int server,
   });
 }
 
+void SimNet::SeekMap(int server, uint64_t turn) {
+  if (!neighbors_[server]) return;
+  const auto connected = static_cast<size_t>(std::ranges::count_if(
+      *neighbors_[server],
+      [&](raft::NodeId id) { return Connected(server, id); }));
+  SimServer& other = *world_->servers()[turn % servers_];
+  if (2 * connected >= neighbors_[server]->size() || !other.running() ||
+      other.paused() || CutOff(server, other.index())) {
+    return;
+  }
+  world_->servers()[server]->maps()->Offer(other.maps()->Get());
+}
+
 bool SimNet::Wants(int server, int peer) const {
   return !neighbors_[server] ||
          std::ranges::binary_search(*neighbors_[server],

@@ -46,6 +46,8 @@ class SimNet {
   bool Connected(int from, raft::NodeId to);
   void ServerUp(int server);
   void SetNeighbors(int server, std::optional<std::vector<raft::NodeId>> peers);
+  // As server::MapSeeker, for a server that connects only to its neighbors.
+  void SeekMap(int server, uint64_t turn);
   // `silent`: the peers are not told by the connection's end.
   void ServerDown(int server, bool silent);
 

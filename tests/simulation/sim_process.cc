@@ -13,6 +13,7 @@ namespace kv739::world {
 namespace {
 
 constexpr uint64_t kTickNanos = 20 * kMillisecond;
+constexpr uint64_t kTicksPerSeek = 50;
 
 }  // namespace
 
@@ -316,6 +317,9 @@ uint64_t SimServer::FreeDiskBytes() const {
 void SimServer::Tick() {
   After(kTickNanos * 1000 / clock_.rate(), [this] {
     process_->host->Tick();
+    if (++process_->ticks % kTicksPerSeek == 0) {
+      world_->net().SeekMap(index_, process_->ticks / kTicksPerSeek);
+    }
     process_->host->ForEachReplica([this](const server::Replica& replica) {
       world_->result().rests += replica.core().quiet() && replica.Rests();
       world_->budgets().CheckFeed(replica, *process_->monitor);

@@ -200,6 +200,7 @@ class SimServer {
     std::unique_ptr<server::DiskMonitor> monitor;
     std::unique_ptr<server::Host> host;
     bool saving_map = false;
+    uint64_t ticks = 0;
     uint64_t epoch = 0;  // last seen
     std::map<raft::GroupId, SeenReplica> seen;
   };

@@ -1,5 +1,7 @@
 #include "client/admin/report/await_map.h"
 
+#include <algorithm>
+
 #include "absl/time/clock.h"
 #include "client/admin/steady_time.h"
 
@@ -9,6 +11,7 @@ AwaitedMap AwaitMap(ClusterClient* client, uint64_t epoch) {
   constexpr absl::Duration kLongestWait = absl::Seconds(3);
   constexpr absl::Duration kBetweenLooks = absl::Milliseconds(20);
   for (const absl::Time end = SteadyNow() + kLongestWait;;) {
+    const absl::Time asked = SteadyNow();
     AwaitedMap awaited{client->Ask(kPerServer), {}};
     for (const ServerAnswer& server : awaited.answers.servers) {
       if (server.status.ok() && server.response.map_epoch() < epoch) {
@@ -16,7 +19,8 @@ AwaitedMap AwaitMap(ClusterClient* client, uint64_t epoch) {
       }
     }
     if (awaited.behind.empty() || SteadyNow() >= end) return awaited;
-    absl::SleepFor(kBetweenLooks);
+    absl::SleepFor(std::max(kBetweenLooks,
+                            std::min(SteadyNow() - asked, end - SteadyNow())));
   }
 }
 

@@ -78,7 +78,11 @@ int Status(Context& context, bool wait) {
   ProgressLine progress(context, wait);
   for (absl::Duration time = each; time > absl::ZeroDuration();
        time = std::min(each, end - SteadyNow())) {
+    const absl::Time asked = SteadyNow();
     const ClusterAnswers answers = (*client)->Ask(time);
+    // Servers that are slow to respond get as much time for their own work.
+    const absl::Duration pause =
+        std::clamp(SteadyNow() - asked, kBetweenAsks, kLongestPause);
     ClusterView seen = BuildView(answers, (*client)->file());
     // Servers only seem unreachable when the deadline cuts the look short.
     if (time == each || seen.AllGroupsLed()) view = std::move(seen);
@@ -89,7 +93,7 @@ int Status(Context& context, bool wait) {
       return context.Fail(kNo, rejection);
     }
     if (!wait || view.Settled() || SteadyNow() >= end ||
-        interrupt->Wait(kBetweenAsks)) {
+        interrupt->Wait(pause)) {
       break;
     }
     if (progress.Due()) progress.Show("waiting: " + WhyUnsettled(view));

@@ -49,9 +49,12 @@ class DiscoveryTest : public testing::Test {
   }
   absl::StatusOr<InquiryReply> ReplyOf(size_t pod, char state) const {
     if (state == '-') return absl::UnavailableError("refused");
-    if (state != 'n') return InquiryReply{cluster_, state == 'm', state == 'l'};
+    if (state != 'n')
+      return InquiryReply{std::make_shared<kv::ClusterMap>(cluster_),
+                          state == 'm', state == 'l'};
     if (!MayFound(discovery_, Pod(pod))) return absl::NotFoundError("joins");
-    return InquiryReply{MapOfPods(pod, 1), false, true};
+    return InquiryReply{std::make_shared<kv::ClusterMap>(MapOfPods(pod, 1)),
+                        false, true};
   }
 
   std::string domain_ = ".peers.ns.svc";
@@ -119,8 +122,10 @@ TEST_F(DiscoveryTest, ARunningClusterIsJoinedExceptByALateFounder) {
 }
 
 TEST_F(DiscoveryTest, NeitherOfTwoClustersIsJoined) {
-  const std::vector<Asked> asked = {{Pod(0), InquiryReply{cluster_}},
-                                    {Pod(5), InquiryReply{MapOfPods(5, 5)}}};
+  const std::vector<Asked> asked = {
+      {Pod(0), InquiryReply{std::make_shared<kv::ClusterMap>(cluster_)}},
+      {Pod(5),
+       InquiryReply{std::make_shared<kv::ClusterMap>(MapOfPods(5, 5))}}};
   EXPECT_THAT(
       DecideDiscovery(discovery_, kv::FileOfServers({Pod(1)}), asked).reason,
       HasSubstr("different clusters"));

@@ -37,7 +37,8 @@ class FirstStartTest : public testing::Test {
       Asked other{At(absl::StrCat("h:", i + 2)),
                   absl::UnavailableError("refused")};
       if (others[i] != '-') {
-        InquiryReply reply{others[i] == 'n' ? Map(theirs_) : cluster_};
+        InquiryReply reply{std::make_shared<kv::ClusterMap>(
+            others[i] == 'n' ? Map(theirs_) : cluster_)};
         reply.is_new = others[i] == 'n';
         reply.met = others[i] == 'm';
         other.reply = std::move(reply);

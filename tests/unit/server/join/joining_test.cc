@@ -66,6 +66,7 @@ class JoiningTest : public testing::Test {
     void Explain(const std::string& why) override {
       test_->explanations_.push_back(why);
     }
+    uint64_t nonce() const override { return 7; }
 
    private:
     JoiningTest* const test_;
@@ -78,7 +79,8 @@ class JoiningTest : public testing::Test {
     asked_.insert(to.ToString());
     if (silent_ > 0) --silent_;
     if (silent_ > 0) return absl::UnavailableError("refused");
-    InquiryReply reply{up_ ? cluster_ : kv::InitialClusterMap(File(kFive))};
+    InquiryReply reply{std::make_shared<kv::ClusterMap>(
+        up_ ? cluster_ : kv::InitialClusterMap(File(kFive)))};
     reply.is_new = !up_;
     reply.met = up_ && met_ && to == At("h:3");
     return reply;
@@ -195,7 +197,8 @@ class HundredServersTest : public JoiningTest {
       ++calls_;
       if (to.port > last_) return absl::UnavailableError("refused");
       if (timeout < needs_) return absl::DeadlineExceededError("slow");
-      return InquiryReply{.map = cluster_, .is_new = true};
+      return InquiryReply{.map = std::make_shared<kv::ClusterMap>(cluster_),
+                          .is_new = true};
     };
   }
 
@@ -232,11 +235,46 @@ TEST_F(HundredServersTest, EveryServerIsAskedBeforeItGoesOnWithoutSome) {
   questions_.inquire = [this](const kv::Address& to, const kv::Address&,
                               absl::Duration) -> absl::StatusOr<InquiryReply> {
     if (to.port > 5 && to.port < 100) return absl::UnavailableError("refused");
-    return InquiryReply{.map = cluster_, .met = to.port == 100};
+    return InquiryReply{.map = std::make_shared<kv::ClusterMap>(cluster_),
+                        .met = to.port == 100};
   };
   const auto membership = Begin();
   ASSERT_TRUE(membership.ok()) << membership.status();
   EXPECT_TRUE(membership->joining);
+}
+
+TEST_F(HundredServersTest, TheFirstServerVouchesIfAllAreNewTwice) {
+  std::atomic<size_t> new_until = 2 * 99;
+  questions_.inquire = [&](const kv::Address& to, const kv::Address&,
+                           absl::Duration) -> absl::StatusOr<InquiryReply> {
+    return InquiryReply{.map = std::make_shared<kv::ClusterMap>(cluster_),
+                        .is_new = ++calls_ <= new_until,
+                        .nonce = to.port};
+  };
+  EXPECT_EQ(Begin()->vouched.size(), 99u);
+  EXPECT_EQ(calls_.exchange(0), 2 * 99u);
+  config_.data_dir = temp_.Sub("again");
+  --new_until;
+  EXPECT_TRUE(Begin()->vouched.empty());
+}
+
+TEST_F(HundredServersTest, OnlyAServerThatIsVouchedForNeedNotAskAll) {
+  config_.listen = At("h:50");
+  for (const uint64_t vouched : {7, 8, 0}) {
+    questions_.inquire = [&](const kv::Address& to, const kv::Address&,
+                             absl::Duration) -> absl::StatusOr<InquiryReply> {
+      ++calls_;
+      if (to.port == 1 && vouched == 0) return absl::UnavailableError("down");
+      return InquiryReply{.map = std::make_shared<kv::ClusterMap>(cluster_),
+                          .met = to.port == 49,
+                          .vouched = {vouched}};
+    };
+    config_.data_dir = temp_.Sub(absl::StrCat(vouched));
+    const auto membership = Begin();
+    ASSERT_TRUE(membership.ok()) << membership.status();
+    EXPECT_EQ(membership->joining, vouched != 7);
+    EXPECT_EQ(calls_.exchange(0) == 1, vouched == 7);
+  }
 }
 
 TEST_F(JoiningTest, AnOperatorMaySayThatTheMissingAreGone) {
@@ -274,7 +312,7 @@ TEST_F(JoiningTest, AServerTakesTheNamesThatTheOthersHave) {
                            absl::Duration) -> absl::StatusOr<InquiryReply> {
     const std::lock_guard lock(mutex_);
     names.insert(own.ToString());
-    InquiryReply reply{cluster_};
+    InquiryReply reply{std::make_shared<kv::ClusterMap>(cluster_)};
     reply.is_new = !up_;
     // Only the address that the cluster has for it tells.
     reply.met = met_ && own == At("h:1") && to == At("h:3");
@@ -583,9 +621,9 @@ TEST_F(JoiningTest, ServersOfTwoClustersInOneFileAreNoted) {
   config_.listen = At("h:6");
   questions_.inquire = [&](const kv::Address& to, const kv::Address&,
                            absl::Duration) -> absl::StatusOr<InquiryReply> {
-    InquiryReply answer{cluster_};
-    if (to == At("h:2")) answer.map.cluster_id ^= 1;
-    return answer;
+    const auto map = std::make_shared<kv::ClusterMap>(cluster_);
+    if (to == At("h:2")) map->cluster_id ^= 1;
+    return InquiryReply{map};
   };
   EXPECT_THAT(Fail(kExitUsage), HasSubstr("different clusters"));
 }
@@ -600,7 +638,7 @@ TEST_F(JoiningTest, AnInquiryTellsOfServersThatHaveBeenMet) {
   EXPECT_FALSE(HandleInquiry(maps, *own->directory, "h:3").met);
   EXPECT_FALSE(HandleInquiry(maps, *own->directory, "h:9").met);
   EXPECT_FALSE(HandleInquiry(maps, *own->directory, "rub bish").met);
-  EXPECT_EQ(HandleInquiry(maps, *own->directory, "h:3").map, cluster_);
+  EXPECT_EQ(*HandleInquiry(maps, *own->directory, "h:3").map, cluster_);
   EXPECT_FALSE(HandleInquiry(maps, *own->directory, "h:2").met_as_another);
   EXPECT_FALSE(HandleInquiry(maps, *own->directory, "h:2", 5).met_as_another);
   EXPECT_TRUE(HandleInquiry(maps, *own->directory, "h:2", 6).met_as_another);

@@ -68,7 +68,7 @@ class WhoseNamesTest : public testing::Test {
   std::shared_ptr<const kv::ClusterMap> Ask(const std::string& own,
                                             const std::string& theirs,
                                             bool is_new) {
-    InquiryReply reply{Map(theirs)};
+    InquiryReply reply{std::make_shared<kv::ClusterMap>(Map(theirs))};
     reply.is_new = is_new;
     const std::vector<Asked> asked = {
         {File(own).servers[1].address, std::move(reply)},

@@ -12,6 +12,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "kv/cluster/cluster_file.h"
+#include "server/membership/map_spreader.h"
 
 namespace kv739::server {
 namespace {
@@ -43,7 +44,7 @@ class NeighborWires : public Transport {
 
 kv::ClusterMap MapOfServers(int count, uint32_t level = kv::kNeighborLevel) {
   std::string file;
-  for (int i = 1; i <= count; ++i) absl::StrAppend(&file, "h:", i, "\n");
+  for (int i = 1; i <= count; ++i) absl::StrAppend(&file, "h", i, ":1\n");
   kv::ClusterMap map =
       kv::InitialClusterMap(*kv::ParseClusterFile(file, "test"));
   map.feature_level = level;
@@ -109,6 +110,8 @@ TEST(Neighbors, IncludeSparesWhileAMemberIsMissing) {
   EXPECT_THAT(member.wires.wanted, Optional(SizeIs(9)));
   member.wires.up.erase(map.groups[2].members[1]);
   member.neighbors.Tick(2);
+  EXPECT_THAT(member.wires.wanted, Optional(SizeIs(9)));
+  member.neighbors.Tick(1 + Neighbors::kSparesAfterMs);
   EXPECT_THAT(member.wires.wanted, Optional(Contains(map.Spares().at(0))));
 }
 
@@ -175,6 +178,30 @@ TEST(Neighbors, Group0TellsWhichOtherServersAreThere) {
   EXPECT_FALSE(member.neighbors.IsThere(partner)) << "its own view counts";
   member.wires.up.erase(directory.id);
   EXPECT_FALSE(member.neighbors.IsThere(far)) << "the roster may be outdated";
+}
+
+TEST(MapSpreaderTest, ALargeClusterTakesTurnsUnlessAGroupHasChanged) {
+  kv::ClusterMap map = MapOfServers(100);
+  MapHolder maps(std::make_shared<kv::ClusterMap>(map));
+  NeighborWires wires;
+  MapSpreader spreader(raft::NodeId(1), &maps, &wires, 15);
+  for (const kv::NodeInfo& node : map.nodes) {
+    wires.up.insert(node.id);
+    spreader.OnPeerEpoch(node.id, map.epoch);
+  }
+  const auto receivers = [&wires] {
+    std::multiset<raft::NodeId> ids;
+    for (const auto& message : std::exchange(wires.sent, {}))
+      ids.insert(message.first);
+    return ids;
+  };
+  ++map.epoch;
+  map.groups[7].settled = raft::Index(9);
+  maps.Offer(std::make_shared<kv::ClusterMap>(map));
+  spreader.Spread();
+  EXPECT_THAT(receivers(), ::testing::ElementsAreArray(map.groups[7].members));
+  for (int tick = 0; tick < 59; ++tick) spreader.Tick();
+  EXPECT_THAT(receivers(), ::testing::ElementsAreArray(wires.up));
 }
 
 }  // namespace

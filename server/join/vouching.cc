@@ -1,0 +1,115 @@
+#include "server/join/vouching.h"
+
+#include <algorithm>
+#include <string>
+
+#include "absl/algorithm/container.h"
+#include "absl/strings/str_cat.h"
+#include "raft/planted.h"
+#include "server/join/inquiries.h"
+#include "server/join/joining_pause.h"
+
+namespace kv739::server {
+namespace {
+
+// Long, because a server that gives up causes much more work.
+constexpr absl::Duration kVoucherTimeout = absl::Seconds(15);
+// So the voucher gets about 40 inquiries per second.
+constexpr absl::Duration kPausePerServer = absl::Milliseconds(30);
+// Then each server finds out for itself which ones are missing.
+constexpr int kMostPauses = 20;
+
+bool UsesVoucher(const MembershipConfig& config) {
+  return config.cluster.servers.size() > kMostServersWithoutVouching &&
+         !config.discovery && !config.new_cluster;
+}
+
+// Files may list the servers in different orders.
+const kv::Address& VoucherOf(const MembershipConfig& config) {
+  return std::ranges::min_element(
+             config.cluster.servers, {},
+             [](const kv::ServerLine& line) { return line.address.ToString(); })
+      ->address;
+}
+
+bool IsRunning(const absl::StatusOr<InquiryReply>& reply) {
+  return reply.ok() && !reply->is_new;
+}
+
+bool AreAllNew(absl::Span<const Asked> asked) {
+  return absl::c_all_of(asked, [](const Asked& other) {
+    return other.reply.ok() && other.reply->is_new;
+  });
+}
+
+}  // namespace
+
+bool AwaitsVoucher(const MembershipConfig& config) {
+  return UsesVoucher(config) && VoucherOf(config) != config.listen;
+}
+
+std::shared_ptr<const kv::ClusterMap> AwaitVoucher(
+    const MembershipConfig& config, const ServerQuestions& questions,
+    const kv::ClusterMap& own, Presence* presence) {
+  const kv::Address& voucher = VoucherOf(config);
+  const std::vector<kv::ServerLine>& lines = config.cluster.servers;
+  const std::string reason =
+      absl::StrCat("waiting for ", voucher.ToString(),
+                   " to check that all servers are new; its log names those "
+                   "that are missing");
+  presence->Explain(reason);
+  size_t next = absl::c_find_if(lines,
+                                [&](const kv::ServerLine& line) {
+                                  return line.address == config.listen;
+                                }) -
+                lines.begin();
+  bool cluster_runs = false;
+  for (int pauses = 0; pauses < kMostPauses; ++pauses) {
+    const auto reply =
+        questions.inquire(voucher, config.listen, kVoucherTimeout);
+    if (IsRunning(reply)) {
+      if (!absl::c_linear_search(reply->vouched, presence->nonce()))
+        return nullptr;
+      // The rules for a server that the map has dropped or replaced still hold.
+      const auto start = DecideFirstStart(own, config.listen,
+                                          {{voucher, reply}}, MayLack::kNobody);
+      const bool begins = start.ok() && start->kind == FirstStart::Kind::kBegin;
+      return begins ? start->map : nullptr;
+    }
+    if (cluster_runs ||
+        (reply.ok() && !DescribeDifference(own, *reply->map, "").empty())) {
+      return nullptr;
+    }
+    // A server with a new disk must not wait for a voucher that is down.
+    cluster_runs =
+        (pauses == 0 || !reply.ok()) &&
+        IsRunning(questions.inquire(lines[++next % lines.size()].address,
+                                    config.listen, kVoucherTimeout));
+    if (!cluster_runs &&
+        !PauseStart(config, reason, lines.size() * kPausePerServer))
+      break;
+  }
+  return nullptr;
+}
+
+std::vector<uint64_t> Vouch(const MembershipConfig& config,
+                            const ServerQuestions& questions,
+                            absl::Span<const Asked> asked) {
+  if (!UsesVoucher(config) || AwaitsVoucher(config) || !AreAllNew(asked))
+    return {};
+  Inquiries again(config, questions);
+  constexpr int kMostRounds = 4;
+  for (int round = 0; round < kMostRounds && !AreAllNew(again.asked());
+       ++round) {
+    again.AskSome();
+  }
+  if (!AreAllNew(again.asked()) && !KV739_PLANTED(M9_vouched_after_one_round))
+    return {};
+  std::vector<uint64_t> nonces;
+  for (const Asked& other : asked) {
+    if (other.reply->nonce != 0) nonces.push_back(other.reply->nonce);
+  }
+  return nonces;
+}
+
+}  // namespace kv739::server
