@@ -38,7 +38,7 @@ command_bench() {
     esac
     shift
   done
-  mapfile -t known < <(bench_programs)
+  mapfile -t known < <(echo instructions; bench_programs)
   for program in ${programs[@]+"${programs[@]}"}; do
     case $program in
       wal_bench | table_bench | upkeep_bench)
@@ -47,6 +47,13 @@ command_bench() {
     [[ " ${known[*]} " == *" $program "* ]] || usage_error "no such program: $program (${known[*]})"
   done
   ((${#programs[@]})) || programs=("${known[@]}")
+  if [[ " ${programs[*]} " == *' instructions '* ]]; then
+    install_packages build bench
+    build release kv739d kv739 batch_client
+    tests/benchmark/instructions.py $update || result=$?
+    mapfile -t programs < <(printf '%s\n' "${programs[@]}" | grep -vx instructions)
+    ((${#programs[@]})) || return "$result"
+  fi
   install_packages build
   command -v python3 >/dev/null || install_packages bench
   build release "${programs[@]}"

@@ -24,7 +24,9 @@ declare -Ar PACKAGES=(
     nodejs'
   # For the long tests of the Helm chart; and the programs of conda-forge below.
   [kubernetes]='iproute2 python3-yaml'
-  [bench]='python3'
+  [bench]='python3 valgrind'
+  # For the benchmarks beside other systems; and Valkey, from conda-forge.
+  [compare]='python3 iproute2 etcd-client redis-tools'
   [wheel]='python3 dpkg-dev binutils'
   [format]='clang-format'
   [tidy]='clang-tidy'
@@ -67,6 +69,10 @@ install_packages() {
   if [[ " $* " == *' kubernetes '* ]]; then
     conda_tool kubernetes-client=1.34 kubectl
     conda_tool kubernetes-server=1.34 kube-apiserver kube-controller-manager
+  fi
+  if [[ " $* " == *' compare '* ]]; then
+    unpack_tool etcd-server usr/bin/etcd
+    conda_tool valkey-server=9 valkey-server
   fi
   if [[ " $* " == *' redis_clients '* ]]; then install_npm_clients; fi
 }

@@ -21,6 +21,11 @@ if(TARGET PkgConfig::JEMALLOC)
   target_link_libraries(apply_bench PRIVATE PkgConfig::JEMALLOC)
 endif()
 
+# The client that instructions.py counts.
+add_executable(batch_client batch_client.cc)
+kv739_warnings(batch_client)
+target_link_libraries(batch_client PRIVATE 739kv)
+
 # The write-ahead log against RocksDB, on a disk; run it by hand.
 add_executable(wal_bench wal_bench.cc)
 kv739_warnings(wal_bench)

@@ -2,18 +2,19 @@
 # Side by side with other systems: five members each, on this host and this
 # disk, in turn, with the same loop, keys and sizes (`kv739 bench`). Prints tables
 # of ratios as markdown, and keeps every result as JSON for plot.py. Needs
-# Debian's packages of those systems, and python3.
+# python3 and those systems; `./run install compare` gets etcd and Valkey.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 # shellcheck source=tests/benchmark/cluster.sh
 source tests/benchmark/cluster.sh
+PATH=$PWD/.local/tools:$PATH
 
 usage() {
   cat <<'TEXT'
 usage: tests/benchmark/compare.sh [OPTION...]
 
-  --with A,B,...   what to compare with (etcd): etcd, redis, zookeeper; tls, this
-                   build with TLS; other, the build in KV739_OTHER_BUILD
+  --with A,B,...   what to compare with (etcd): etcd, valkey, redis, zookeeper;
+                   tls, this build with TLS; other, the build in KV739_OTHER_BUILD
   --rounds N       alternating rounds (5); the table has median, lowest, highest
   --seconds S      that each row is measured (5), after --warmup S (1)
   --rows A,B,...   rows to run (all): put-unary-1 put-unary-64 put-unary-256
@@ -26,7 +27,7 @@ usage: tests/benchmark/compare.sh [OPTION...]
   --out DIR        where the JSON goes (a new folder below .local/compare)
 
 The row p99 is an open loop of puts, Poisson, at SATURATION (0.9) of what etcd
-carried in the same round with 256 in flight. Redis and ZooKeeper have the rows of
+carried in the same round with 256 in flight. The other systems have the rows of
 put, set and get that are not unary. Environment: KV739_BUILD
 (build/release), KV739_SETTINGS (a settings file of the servers), PORTS (where
 the ports of the other systems begin, 23700).
@@ -75,11 +76,12 @@ needs python3 'apt-get install python3'
 for system in "${rivals[@]}"; do
   case $system in
     etcd) needs etcd 'apt-get install etcd-server'; needs etcdctl 'apt-get install etcd-client' ;;
+    valkey) needs valkey-server './run install compare'; needs "$rival_bench" './run build' ;;
     redis) needs redis-server 'apt-get install redis-server'; needs "$rival_bench" './run build' ;;
     zookeeper) needs "$zookeeper_jar" 'apt-get install zookeeper'; needs "$rival_bench" './run build' ;;
     other) needs "${KV739_OTHER_BUILD:-}/server/kv739d" 'KV739_OTHER_BUILD names a build' ;;
     tls) ;;
-    *) die "no such system: $system (etcd redis zookeeper tls other)" ;;
+    *) die "no such system: $system (etcd valkey redis zookeeper tls other)" ;;
   esac
 done
 is_ours() { [[ $1 == kv739 || $1 == tls || $1 == other ]]; }
@@ -113,12 +115,13 @@ start_etcd() {
   die "etcd did not elect a leader"
 }
 
+start_valkey() { start_redis valkey-server; }
 start_redis() {
   local i primary=$((ports + 51)) follow=()
   driver=("$rival_bench" redis "127.0.0.1:$primary")
   for i in 1 2 3 4 5; do
     mkdir "$work/redis$i"
-    redis-server --bind 127.0.0.1 --port $((ports + 50 + i)) --dir "$work/redis$i" --save '' \
+    "${1:-redis-server}" --bind 127.0.0.1 --port $((ports + 50 + i)) --dir "$work/redis$i" --save '' \
       --appendonly yes --appendfsync always --repl-diskless-sync-delay 0 "${follow[@]}" \
       >"$work/redis$i.log" 2>&1 &
     pids+=($!)
@@ -216,7 +219,7 @@ field() { python3 -c 'import json, sys; print("%.4g" % json.load(open(sys.argv[1
 # row SYSTEM ROW: other systems have one mode, that of all rows.
 row() {
   local system=$1 name=$2 rate workload mode in_flight
-  if [[ $system == redis || $system == zookeeper ]]; then
+  if [[ $system =~ ^(valkey|redis|zookeeper)$ ]]; then
     [[ $name =~ ^(put|set|get)-(threads|async) ]] || return 0
   fi
   if [[ $name == p99 ]]; then

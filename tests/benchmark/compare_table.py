@@ -43,6 +43,7 @@ PROMISES = {
     "tls": "kv739 with `tls.mode: require`.",
     "other": "Another build of kv739.",
 }
+PROMISES["valkey"] = PROMISES["redis"]
 
 
 def read(folder):

@@ -134,15 +134,17 @@ def kv739_cluster(options: argparse.Namespace, groups: int, size: int = 5) -> It
 
 
 @contextlib.contextmanager
-def etcd_cluster(options: argparse.Namespace, size: int = 5) -> Iterator[System]:
+def etcd_cluster(options: argparse.Namespace, size: int = 5, host: str = "127.0.0.1",
+                 bind: str = "127.0.0.1") -> Iterator[System]:
     with fixture.Sandbox() as sandbox:
-        addresses = [f"127.0.0.1:{port}" for port in sandbox.reserve_ports(2 * size)]
+        addresses = [f"{host}:{port}" for port in sandbox.reserve_ports(2 * size)]
         clients, peers = addresses[:size], [f"http://{address}" for address in addresses[size:]]
         members = ",".join(f"m{i}={peers[i]}" for i in range(size))
         commands = [
             ["etcd", "--name", f"m{i}", "--data-dir", str(i), "--initial-cluster", members,
-             "--initial-advertise-peer-urls", peers[i], "--listen-peer-urls", peers[i],
-             "--listen-client-urls", f"http://{clients[i]}",
+             "--initial-advertise-peer-urls", peers[i],
+             "--listen-peer-urls", peers[i].replace(host, bind),
+             "--listen-client-urls", f"http://{clients[i].replace(host, bind)}",
              "--advertise-client-urls", f"http://{clients[i]}",
              "--quota-backend-bytes", str(8 << 30), "--logger", "zap", "--log-level", "error"]
             for i in range(size)

@@ -5,7 +5,7 @@
   pipelines  SET on one connection, in pipelines of 100 and one at a time
   hot        INCR and a rate limiter's script, with 50 connections on one key
   failover   INCR while a leader is killed that does not hold the connections
-  redis      redis-benchmark, in turn with Redis with four replicas and appendfsync always
+  redis      redis-benchmark, in turn with Valkey with four replicas and appendfsync always
 
 With one group, the connections go to its leader and then to a follower.
 Prints Markdown tables of the median (lowest-highest) of the rounds.
@@ -15,6 +15,7 @@ import argparse
 import contextlib
 import csv
 import json
+import shutil
 import subprocess
 import sys
 import threading
@@ -34,6 +35,7 @@ import resp  # noqa: E402
 import servers  # noqa: E402
 from ranges import Table, new_table, show  # noqa: E402
 
+VALKEY = shutil.which("valkey-server") or fixture.ROOT / ".local/tools/valkey-server"
 CONNECTIONS = 50
 FAILOVER_CONNECTIONS = 8
 # That of rate-limiter-flexible.
@@ -49,7 +51,7 @@ return {consumed, ttl}
 """
 PROMISES = """
 kv739 replies to a write when it is on disk on three of five servers. No failover loses it, and
-reads are linearizable. Redis replies when the write is on the primary's disk, and replicates it
+reads are linearizable. Valkey replies when the write is on the primary's disk, and replicates it
 afterwards. A failover can lose it, and reads can be stale around a failover."""
 
 
@@ -237,14 +239,14 @@ def measure_failover(bench: Bench) -> None:
 def replicated_redis(options: argparse.Namespace) -> Iterator[Endpoint]:
     durable = ["--appendonly", "yes", "--appendfsync", "always", "--repl-diskless-sync-delay", "0"]
     with contextlib.ExitStack() as stack:
-        port = stack.enter_context(servers.redis(*durable))
+        port = stack.enter_context(servers.redis(*durable, program=VALKEY))
         replica = [*durable, "--replicaof", "127.0.0.1", str(port)]
         for _ in range(4):
-            stack.enter_context(servers.redis(*replica))
+            stack.enter_context(servers.redis(*replica, program=VALKEY))
         with resp.Connection(port) as connection:
             fixture.wait_for("the replicas of Redis", lambda: connection.call(
                 "INFO", "replication").count(b"state=online") == 4)
-        yield Endpoint(options, "Redis", port)
+        yield Endpoint(options, "Valkey", port)
 
 
 def measure_redis(bench: Bench) -> None:
@@ -262,8 +264,8 @@ def measure_redis(bench: Bench) -> None:
     with replicated_redis(bench.options) as redis:
         redis.load_keys()
         for row, load in list(loads.items()) * bench.options.rounds:
-            bench.add_ratio(f"beside Redis ({ours.name})", row,
-                            {"kv739": ours.rate(load), "Redis": redis.rate(load)})
+            bench.add_ratio(f"beside Valkey ({ours.name})", row,
+                            {"kv739": ours.rate(load), "Valkey": redis.rate(load)})
 
 
 # The failover comes last, because it moves the leader.

@@ -65,8 +65,8 @@ def encode(*arguments: Argument) -> bytes:
 class Connection:
     """Raises ConnectionError when the server closes it, and TimeoutError when it is silent."""
 
-    def __init__(self, port: int, timeout_s: float = 120) -> None:
-        self.socket = socket.create_connection(("127.0.0.1", port), timeout_s)
+    def __init__(self, port: int, timeout_s: float = 120, host: str = "127.0.0.1") -> None:
+        self.socket = socket.create_connection((host, port), timeout_s)
         self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         self.input = self.socket.makefile("rb")
 

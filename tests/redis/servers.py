@@ -12,11 +12,11 @@ PATIENT = "redis: {timeout_ms: 30000, script_timeout_ms: 10000, allow_flush: tru
 
 
 @contextlib.contextmanager
-def redis(*flags: str) -> Iterator[int]:
+def redis(*flags: str, program: str | Path = "redis-server") -> Iterator[int]:
     """Runs a redis-server without persistence, and yields its port."""
     with fixture.Sandbox() as sandbox:
         (port,) = sandbox.reserve_ports(1)
-        sandbox.spawn(["redis-server", "--bind", "127.0.0.1", "--port", str(port), "--save", "",
+        sandbox.spawn([program, "--bind", "127.0.0.1", "--port", str(port), "--save", "",
                        *flags]).wait_for_redis(port)
         yield port
 
