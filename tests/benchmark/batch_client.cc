@@ -29,15 +29,17 @@ int main(int argc, char** argv) {
   kv739_client* client = nullptr;
   int code = kv739_open("", nullptr, &client);
   std::vector<int> codes(kBatch);
+  kv739_stats first = {};  // connecting may take retries
+  kv739_stats last = {};
   for (size_t n = 0; n < batches && code == KV739_OK; ++n) {
     code = kv739_client_batch(client, &operations[n * kBatch % kKeys], kBatch,
                               kTimeoutMs, codes.data(), nullptr);
+    if (code == KV739_OK) kv739_client_stats(client, &last, sizeof last);
+    if (n == 0) first = last;
   }
   if (code != KV739_OK) std::fprintf(stderr, "%s\n", kv739_last_error());
-  kv739_stats stats = {};
-  if (code == KV739_OK) kv739_client_stats(client, &stats, sizeof stats);
   kv739_close(client);
-  if (stats.retries > stats.redirects) {
+  if (last.retries > first.retries) {
     std::fputs("requests were resent; run it on a quieter machine\n", stderr);
     return 1;
   }
