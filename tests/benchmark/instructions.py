@@ -2,8 +2,8 @@
 """Counts the instructions of a put and a get with callgrind, in batches of 200.
 
 A count includes five servers and the client, but neither the kernel nor flushes and compactions. It
-depends on the compiler and the libraries, and not on the machine's speed. The exit status is 1 if
-one is too far above the baseline.
+depends on the compiler and the libraries, but little on the machine's speed. The exit status is 1
+if one is too far above the baseline.
 """
 
 import argparse
@@ -13,8 +13,8 @@ from pathlib import Path
 
 import fixture
 
-# With the spread of the counts, a loss of 3 % exceeds it.
-TOLERANCE = 0.02
+# Counts of a put spread by under 1 %. A get is cheap, so timers and polling show in its count.
+TOLERANCE = {"put": 0.02, "get": 0.06}
 BASELINE = Path(__file__).with_name("instructions.json")
 BATCH = 200  # as in batch_client.cc
 BATCHES = {"put": 150, "get": 600}
@@ -84,7 +84,7 @@ def main():
     for workload, (of_servers, of_client) in counts.items():
         print(f"{workload}: {totals[workload]:,} instructions ({of_servers:,} in the servers, "
               f"{of_client:,} in the client), {100 * changes[workload]:+.1f} % from the baseline")
-    return 1 if max(changes.values()) > TOLERANCE else 0
+    return 1 if any(changes[workload] > TOLERANCE[workload] for workload in changes) else 0
 
 
 if __name__ == "__main__":
