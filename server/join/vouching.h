@@ -21,7 +21,7 @@
 
 namespace kv739::server {
 
-// Up to so many servers ask each other.
+// In a cluster of at most this size, all servers ask each other.
 inline constexpr size_t kMostServersWithoutVouching = 15;
 
 // Whether this server should call AwaitVoucher() before it asks all others.

@@ -28,7 +28,7 @@ class MapSpreader {
  public:
   static constexpr uint32_t kRepeatTicks = 50;
   static constexpr size_t kTurnsPerTick = 2;
-  // After a peer got a map, it pauses for a tick per so many servers.
+  // The pause between two maps to a peer is one tick per this many servers.
   static constexpr size_t kServersPerPauseTick = 10;
 
   // Both pointers must outlive it. A large cluster has more servers than

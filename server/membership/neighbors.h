@@ -48,7 +48,7 @@ class Neighbors {
 
   struct Options {
     raft::NodeId self;
-    size_t full_mesh_servers = SIZE_MAX;  // up to so many are all neighbors
+    size_t full_mesh_servers = SIZE_MAX;  // largest size of a full mesh
     uint64_t tick_ms = 20;
   };
   // By server; the host is numeric.

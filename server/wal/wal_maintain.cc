@@ -13,7 +13,7 @@ namespace {
 // So many old segments may lie around before live records are moved.
 constexpr size_t kUnhurriedSegments = 2;
 // Segments that are kept for use beyond spare_segments, when freed. A snapshot
-// frees up to so many, and each new one would first be filled with zeros.
+// frees up to this many, and each new one would first be filled with zeros.
 constexpr uint32_t kExtraSpares = 4;
 // How much of an old segment is looked at in one read.
 constexpr uint64_t kScanBytes = 1 << 20;

@@ -39,7 +39,7 @@ class LargeCluster {
   void AddServer();
   // Cuts the servers of a zone off from all others, or ends that.
   void Isolate(int zone, bool isolated);
-  // False if `done` is still false after so many simulated seconds.
+  // False if `done` is still false after `seconds` of simulated time.
   bool RunUntil(uint64_t seconds, const std::function<bool()>& done);
 
   // These are false until all groups that own slots have done it.
