@@ -45,4 +45,5 @@ while client.stats().in_flight == 0:
     assert thread.is_alive(), ended
 client.close()
 thread.join()
-assert isinstance(ended[0], (kv739.OutcomeUnknown, kv739.Timeout)), ended
+# The write is not sent if it is the turn of a server without a connection.
+assert isinstance(ended[0], (kv739.OutcomeUnknown, kv739.Timeout, kv739.Unavailable)), ended
