@@ -2,6 +2,7 @@
 #ifndef KV739_KV_TYPES_H_
 #define KV739_KV_TYPES_H_
 
+#include <cstddef>
 #include <cstdint>
 
 #include "absl/strings/string_view.h"
@@ -88,6 +89,9 @@ using SessionId = uint64_t;
 using Sequence = uint64_t;
 // A hash of an authenticated caller's name and roles. 0: not authenticated.
 using SessionOwner = uint64_t;
+
+// In a larger cluster, servers do not all connect to each other.
+inline constexpr size_t kMostServersOfFullMesh = 15;
 
 // Defaults of the limits; the settings may lower them. That of values is also
 // a rule of the replicas, which refuse to let an append pass it.

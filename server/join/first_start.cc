@@ -139,6 +139,12 @@ std::string DescribeDifference(const kv::ClusterMap& own,
     return absl::StrCat(begin, "groups_per_five is ", theirs.groups_per_five,
                         " there and ", own.groups_per_five, " here");
   }
+  if (own.slot_function != theirs.slot_function) {
+    return absl::StrCat(begin, "hash_tags is ",
+                        own.slot_function == kv::SlotFunction::kTag
+                            ? "off there and on here"
+                            : "on there and off here");
+  }
   for (size_t i = 0; i < own.groups.size(); ++i) {
     if (own.groups[i].members == theirs.groups[i].members) continue;
     return absl::StrCat(

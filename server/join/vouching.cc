@@ -8,6 +8,7 @@
 #include "raft/planted.h"
 #include "server/join/inquiries.h"
 #include "server/join/joining_pause.h"
+#include "server/log/logging.h"
 
 namespace kv739::server {
 namespace {
@@ -18,9 +19,10 @@ constexpr absl::Duration kVoucherTimeout = absl::Seconds(15);
 constexpr absl::Duration kPausePerServer = absl::Milliseconds(30);
 // Then each server finds out for itself which ones are missing.
 constexpr int kMostPauses = 20;
+constexpr int kPausesBeforeWarning = 5;
 
 bool UsesVoucher(const MembershipConfig& config) {
-  return config.cluster.servers.size() > kMostServersWithoutVouching &&
+  return config.cluster.servers.size() > kv::kMostServersOfFullMesh &&
          !config.discovery && !config.new_cluster;
 }
 
@@ -79,6 +81,10 @@ std::shared_ptr<const kv::ClusterMap> AwaitVoucher(
     if (cluster_runs ||
         (reply.ok() && !DescribeDifference(own, *reply->map, "").empty())) {
       return nullptr;
+    }
+    if (pauses == kPausesBeforeWarning && !reply.ok()) {
+      LogWarn(EventType::kServer, "not started yet: waiting for ",
+              voucher.ToString(), ", which is not responding");
     }
     // A server with a new disk must not wait for a voucher that is down.
     cluster_runs =

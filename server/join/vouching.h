@@ -21,9 +21,6 @@
 
 namespace kv739::server {
 
-// In a cluster of at most this size, all servers ask each other.
-inline constexpr size_t kMostServersWithoutVouching = 15;
-
 // Whether this server should call AwaitVoucher() before it asks all others.
 bool AwaitsVoucher(const MembershipConfig& config);
 

@@ -9,6 +9,7 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "kv/base/types.h"
 #include "server/base/identity_file.h"
 #include "server/log/logging.h"
 #include "server/os/local_address.h"
@@ -362,9 +363,8 @@ void TcpTransport::UpdateConnectors() {
 }
 
 bool TcpTransport::IsLarge() const {
-  constexpr size_t kMostPeersOfSmall = 15;
   const std::lock_guard lock(mutex_);
-  return peers_.size() > kMostPeersOfSmall;
+  return peers_.size() > kv::kMostServersOfFullMesh;
 }
 
 void TcpTransport::StopConnector(raft::NodeId id) {

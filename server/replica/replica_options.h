@@ -49,7 +49,7 @@ struct HostOptions {
   std::string zone;    // empty: keep the one in the cluster map
   int loops = 1;
   // In a larger cluster, servers connect only to their neighbors.
-  size_t full_mesh_servers = 15;
+  size_t full_mesh_servers = kv::kMostServersOfFullMesh;
   // Requests and messages that may wait in one loop's inbox; beyond it
   // requests are answered kOverloaded and messages dropped.
   uint64_t max_inbox_events = 65536;

@@ -5,6 +5,7 @@
 #include <set>
 
 #include "absl/algorithm/container.h"
+#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_join.h"
@@ -593,6 +594,14 @@ ClusterView BuildView(const ClusterAnswers& answers,
   } else {
     view.problems.push_back(absl::StrCat("no server responded (tried ",
                                          answers.servers.size(), ")"));
+    const size_t waiting =
+        std::ranges::count_if(answers.servers, [](const ServerAnswer& server) {
+          return absl::StrContains(server.status.message(), "not started yet");
+        });
+    if (waiting > 0) {
+      absl::StrAppend(&view.problems.back(), ", but ", waiting,
+                      " of them are waiting for the first start");
+    }
   }
   AddSizes(answers, &view);
   view.verdict = !answered               ? Verdict::kUnreachable

@@ -23,6 +23,7 @@ constexpr absl::Duration kBetweenAsks = absl::Milliseconds(100);
 // load moves every few milliseconds, and on a slow disk in a second.
 constexpr absl::Duration kStandstill = absl::Seconds(2);
 constexpr absl::Duration kLongestPause = absl::Milliseconds(500);
+constexpr absl::Duration kLongestPauseOfLarge = absl::Seconds(4);
 constexpr absl::Duration kBetweenMoveLooks = absl::Milliseconds(300);
 
 // Looks until every member has moved since `first`, or long enough to say that
@@ -80,9 +81,6 @@ int Status(Context& context, bool wait) {
        time = std::min(each, end - SteadyNow())) {
     const absl::Time asked = SteadyNow();
     const ClusterAnswers answers = (*client)->Ask(time);
-    // Servers that are slow to respond get as much time for their own work.
-    const absl::Duration pause =
-        std::clamp(SteadyNow() - asked, kBetweenAsks, kLongestPause);
     ClusterView seen = BuildView(answers, (*client)->file());
     // Servers only seem unreachable when the deadline cuts the look short.
     if (time == each || seen.AllGroupsLed()) view = std::move(seen);
@@ -92,8 +90,15 @@ int Status(Context& context, bool wait) {
       if (context.options.json) context.Print(DeniedJson(view, rejection));
       return context.Fail(kNo, rejection);
     }
+    // Servers that are slow to respond get time for their own work. Asking a
+    // hundred on one host takes enough CPU to keep them from starting.
+    const absl::Duration spent = SteadyNow() - asked;
+    const absl::Duration pause =
+        answers.servers.size() > kv::kMostServersOfFullMesh
+            ? std::clamp(3 * spent, kBetweenAsks, kLongestPauseOfLarge)
+            : std::clamp(spent, kBetweenAsks, kLongestPause);
     if (!wait || view.Settled() || SteadyNow() >= end ||
-        interrupt->Wait(pause)) {
+        interrupt->Wait(std::min(pause, end - SteadyNow()))) {
       break;
     }
     if (progress.Due()) progress.Show("waiting: " + WhyUnsettled(view));

@@ -153,7 +153,13 @@ std::string MembersText(const ClusterView& view, bool use_color) {
     zones[server.address] = server.zone;
   size_t left_out = 0;
   size_t troubled = 0;
-  for (const GroupView& group : view.groups) {
+  std::vector<GroupView> groups = view.groups;
+  if (view.servers.size() > kShownWholeServers) {
+    std::stable_partition(
+        groups.begin(), groups.end(),
+        [](const GroupView& group) { return group.leader.empty(); });
+  }
+  for (const GroupView& group : groups) {
     if (large && IsWhole(group)) {
       ++left_out;
       continue;
@@ -343,8 +349,17 @@ std::string ServersText(const ClusterView& view, bool use_color) {
                {"CONSOLE"},
                {"METRICS"},
                {"NOTE"}});
+  // By the reason, of which the start is the same for servers that wait.
+  constexpr size_t kReasonStart = 32;
+  std::map<std::string, size_t> unreachable;
+  size_t left_out = 0;
   for (const ServerView& server : view.servers) {
     const bool up = server.reachable;
+    if (!up && view.servers.size() > kShownWholeServers &&
+        ++unreachable[server.reason.substr(0, kReasonStart)] > kShownProblems) {
+      ++left_out;
+      continue;
+    }
     table.Add({server.address, server.zone, StateOf(server),
                up ? server.version : "-", up ? absl::StrCat(server.pid) : "-",
                up ? absl::FormatDuration(absl::Trunc(
@@ -354,7 +369,9 @@ std::string ServersText(const ClusterView& view, bool use_color) {
                up ? absl::StrJoin(server.problems, "; ") : server.reason},
               up && server.problems.empty() ? Color::kNone : Color::kRed);
   }
-  return table.Format(use_color);
+  if (left_out == 0) return table.Format(use_color);
+  return absl::StrCat(table.Format(use_color), Count(left_out, "more server"),
+                      " with such a note not shown (--json lists them)\n");
 }
 
 }  // namespace kv739::command
